@@ -276,6 +276,7 @@ func (n *Node) openDirectory(static config.Layers) (err error) {
 	n.directories, err = storage.OpenDirectories(n.o.Runtime, n.o.FS, n.o.logDirs(), storage.DirectoryConfig{
 		ClusterID: n.quorum.ClusterID(), NodeID: n.id, Logger: n.logger, OnFailed: n.directoryFailed, Reserve: n.reserve,
 		Decompression: n.o.Memory.Decompression, Indexes: n.o.Memory.Indexes, Producers: n.o.Memory.Producers,
+		Tails: n.o.Memory.Connections,
 	})
 	return err
 }

@@ -84,7 +84,7 @@ func (r *Produce) Stage(topic int, p *Partition, batch record.Batch, nowMs int64
 		s.Message, s.Records = verdict.Message, verdict.RecordErrors
 		return
 	}
-	s.Batch, s.partition, s.undecided = verdict.Batch, p, verdict.Undecided
+	s.Batch, s.Early, s.partition, s.undecided = verdict.Batch, r.Acks != -1, p, verdict.Undecided
 }
 
 func (s *Staged) refuse(code kafka.ErrorCode) {

@@ -40,6 +40,7 @@ func SettingsFrom(l config.Layers) Settings {
 		FlushMs:                l.TopicInt("flush.ms"),
 		Preallocate:            l.TopicBool("preallocate"),
 		ProducerExpirationMs:   l.Int("producer.id.expiration.ms"),
+		AckAfterSync:           l.TopicString("ack.durability") != "memory",
 	}
 	if l.TopicString("flush.ms") == "" {
 		o.FlushMs = math.MaxInt64
@@ -52,7 +53,7 @@ func SettingsFrom(l config.Layers) Settings {
 	if v := l.TopicInt("max.decompressed.message.bytes"); v < unlimitedRecordBytes {
 		limits.MaxRecordBytes = int(v)
 	}
-	return Settings{Storage: o, Limits: limits, Memory: l.TopicString("ack.durability") == "memory",
+	return Settings{Storage: o, Limits: limits, Memory: !o.AckAfterSync,
 		MinInsync: int(l.TopicInt("min.insync.replicas")),
 		MoveRate:  l.Int("replica.alter.log.dirs.io.max.bytes.per.second"),
 		Throttle: Throttle{

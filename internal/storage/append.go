@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/record"
@@ -22,6 +23,8 @@ type Append struct {
 	Batch record.Batch
 	// Coordinator is set if the batch comes from a coordinator on this node, and not from a client.
 	Coordinator bool
+	// Early is set if the producer is answered before the batch is committed.
+	Early bool
 	// TransactionVersion is the version of the transaction protocol that the producer uses. It is set only for markers.
 	TransactionVersion int8
 
@@ -54,6 +57,7 @@ func (l *Log) AppendAsLeader(epoch int32, nowMs int64, appends []*Append) error 
 	}
 	w := appender{log: l, options: l.Options(), nowMs: nowMs, segment: l.active(), next: l.end.Load()}
 	w.position = w.segment.size.Load()
+	w.deferred = w.options.AckAfterSync && !slices.ContainsFunc(appends, func(a *Append) bool { return a.Early })
 	l.producers.clearUndo()
 	first := 0 // the first append whose batch has not been written
 	for i, a := range appends {
@@ -142,7 +146,7 @@ func (l *Log) AppendAsFollower(nowMs int64, batches []record.Batch) error {
 		return err
 	}
 	w := appender{log: l, options: l.Options(), nowMs: nowMs, segment: l.active(), next: l.end.Load()}
-	w.position = w.segment.size.Load()
+	w.position, w.deferred = w.segment.size.Load(), w.options.AckAfterSync
 	l.producers.clearUndo()
 	epoch := l.LatestEpoch()
 	for _, b := range batches {
@@ -180,6 +184,7 @@ type appender struct {
 	bytes    int64              // size of the staged batches
 	next     int64              // the offset after the staged batches
 	ended    []endedTransaction // transactions that the staged markers end
+	deferred bool               // nobody relies on the batches until they are durable
 }
 
 // prepare gets the log ready for the next batch. If the batch needs a new segment, or would exceed the limits for one
@@ -255,17 +260,7 @@ func (w *appender) write() error {
 	if err := l.writeAborted(s, w.ended); err != nil {
 		return l.dir.health.diskError(err)
 	}
-	n, err := file.WritevAt(l.buffers, w.position)
-	for err != nil && errors.Is(err, vfs.ErrNoSpace) && kafka.IsInternal(l.tp.Topic) && l.dir.reserve.ReleaseSpare() {
-		for i, b := range l.batches { // WritevAt has changed the list
-			l.buffers[i] = b
-		}
-		n, err = file.WritevAt(l.buffers, w.position)
-	}
-	if err == nil && n != w.bytes {
-		err = io.ErrShortWrite
-	}
-	if err != nil {
+	if err := w.store(file); err != nil {
 		l.undoAborted(s, aborted)
 		return l.writeFailed(file, w.position, err)
 	}
@@ -300,6 +295,25 @@ func (w *appender) write() error {
 		l.dir.health.diskError(err)
 	}
 	return nil
+}
+
+// store puts the staged batches into the file or its tail.
+func (w *appender) store(file vfs.File) error {
+	l := w.log
+	if w.hold(file) {
+		return nil
+	}
+	n, err := file.WritevAt(l.buffers, w.position)
+	for err != nil && errors.Is(err, vfs.ErrNoSpace) && kafka.IsInternal(l.tp.Topic) && l.dir.reserve.ReleaseSpare() {
+		for i, b := range l.batches { // WritevAt has changed the list
+			l.buffers[i] = b
+		}
+		n, err = file.WritevAt(l.buffers, w.position)
+	}
+	if err == nil && n != w.bytes {
+		err = io.ErrShortWrite
+	}
+	return err
 }
 
 // writeFailed handles the error of a failed write. If the disk is merely full, it truncates the file to its size before

@@ -29,7 +29,7 @@ func runEverything(t *testing.T, compact bool) {
 	}
 	o := DefaultOptions()
 	o.SegmentBytes, o.IndexIntervalBytes, o.RetentionBytes, o.FileDeleteDelayMs = 20_000, 500, 100_000, 0
-	o.Compact, o.Delete = compact, !compact
+	o.Compact, o.Delete, o.AckAfterSync = compact, !compact, true
 	l, _, err := d.OpenLog(orders, ordersA, o)
 	if err != nil {
 		t.Fatal(err)

@@ -250,6 +250,7 @@ func (f hookedFile) ReadAt(p []byte, offset int64) (int, error) {
 // next process must then recover the log as if the stopped process had never run.
 func TestRecoveryRestartsAfterStop(t *testing.T) {
 	o := smallSegments()
+	o.AckAfterSync = false // all records reach the files
 	_, disk, d, l := newFilledLog(t, o, 30)
 	if err := d.Checkpoint(); err != nil {
 		t.Fatal(err)

@@ -37,6 +37,8 @@ type DirectoryConfig struct {
 	Indexes *memory.Pool
 	// Producers limits the memory for the state of idempotent producers; nil means 32 MiB.
 	Producers *memory.Pool
+	// Tails lends the memory for records that are not yet in their segments' files; nil means 16 MiB.
+	Tails *memory.Pool
 	// Reserve is the result of NewReserve, if the caller uses the directory's reserve too; otherwise nil.
 	Reserve *vfs.Reserve
 }
@@ -62,7 +64,7 @@ type StoredPartition struct {
 //	Log.cleaning, checkpoints.writing, Log.epochsFile, Log.mu,
 //	then journal.mu,
 //	then at most one of Directory.mu, checkpoints.mu, deletions.mu, health.mu, flusher.mu and segment.mu,
-//	then indexCache.mu
+//	then indexCache.mu, or the lock of a vfs.Tail and then tails.mu
 type Directory struct {
 	runtime loop.Runtime
 	fs      vfs.FS
@@ -80,6 +82,7 @@ type Directory struct {
 	health      health       // whether the disk is full or has failed
 	flusher     flusher      // group commit
 	journal     *journal     // uses a single sync to make small appends to many logs durable
+	tails       tails        // the memory for records that are not yet in their segments' files
 	indexes     *indexCache  // indexes of sealed segments
 	producers   *memory.Pool // the memory for the producers of all logs; see Log.limitProducers
 
@@ -133,6 +136,7 @@ func OpenDirectory(rt loop.Runtime, fs vfs.FS, dir string, config DirectoryConfi
 		deleted: map[kafka.TopicPartition]uint64{},
 	}
 	d.flusher.init(&d.health, d.journal)
+	d.tails = tails{loop: rt.Loop("tails " + dir), health: &d.health, reserve: d.reserve, memory: config.Tails}
 	if err := d.open(config); err != nil {
 		return nil, fmt.Errorf("open log directory %s: %w", dir, err)
 	}

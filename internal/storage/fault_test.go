@@ -20,7 +20,9 @@ func newFaultyLog(t *testing.T) (rt *manualRuntime, disk *vfs.Faulty, d *Directo
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, _ = openLog(t, d, smallSegments())
+	o := smallSegments()
+	o.AckAfterSync = false // every append writes; tails_test.go has the faults of held appends
+	l, _ = openLog(t, d, o)
 	return rt, disk, d, l, failures
 }
 

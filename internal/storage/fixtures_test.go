@@ -112,6 +112,7 @@ func smallSegments() Options {
 	o := DefaultOptions()
 	o.SegmentBytes = 1000
 	o.IndexIntervalBytes = 100
+	o.AckAfterSync = true
 	return o
 }
 

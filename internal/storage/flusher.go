@@ -20,8 +20,7 @@ import (
 // takes all logs that were appended to, syncs their files together, and then publishes how far each log is durable.
 //
 // If a log has little new data, the flusher writes this data to the directory's journal instead, which needs only one
-// sync for all logs. syncCosts uses measured sync times to decide how much new data a log can have before syncing its
-// own files becomes cheaper than using the journal.
+// sync for all logs.
 //
 // There is no flush interval to tune. Appends that arrive during a round are covered by the next round, so a slow disk
 // gets large groups and a fast one small groups.
@@ -38,11 +37,16 @@ import (
 // the mark again and is covered by the next round.
 
 const (
+	// journalLimit is the most new data of a log that a round writes to the journal. Syncing a file that has grown takes
+	// at least two disk operations, in which common disks write about this much. Above it, the second copy costs more.
+	journalLimit = 64 << 10
 	// maxExpected is the number of waiting appends at which a round always starts immediately.
 	maxExpected = 64
 	// minLinger and maxLinger bound how long a round lingers.
 	minLinger = 20 * time.Microsecond
 	maxLinger = 150 * time.Microsecond
+	// loneRounds is the number of rounds in a row with a single append after which FlushAlone expects another one.
+	loneRounds = 4
 )
 
 // flusher syncs the logs of a directory in groups. At most one round is lingering, queued or running at a time.
@@ -64,6 +68,7 @@ type flusher struct {
 	waiting   atomic.Int32 // appends since the last round began
 	expected  atomic.Int32 // the number of waiting appends at which a round starts immediately
 	lingering atomic.Bool
+	lone      atomic.Int32 // how many rounds in a row had a single append
 
 	times loop.Timings // how long each round of syncs took
 	bytes atomic.Int64 // see Directory.Flushes
@@ -72,7 +77,6 @@ type flusher struct {
 	linger time.Duration // the maximum time that the next round lingers
 	rounds int           // how many more rounds run without the journal
 	group  flushGroup
-	costs  syncCosts
 }
 
 // flushGroup is a group of logs that are made durable together.
@@ -117,20 +121,47 @@ func (d *Directory) Flushes() (loop.Latencies, int64) {
 	return d.flusher.times.Load(), d.flusher.bytes.Load()
 }
 
-func (f *flusher) schedule(l *Log, appends int) {
-	waiting := f.waiting.Add(int32(appends))
-	start := false
-	if !l.dirty.Swap(true) {
-		f.mu.Lock()
-		f.dirty = append(f.dirty, l)
-		start = !f.running
-		f.running = true
-		f.mu.Unlock()
+// FlushAlone is like Flush, for a caller that would only wait for the sync. If appends arrive one at a time, it leaves
+// the round to the caller, which saves two switches between threads. It then returns true, and the caller must call
+// RunRound as soon as it holds no locks.
+func (d *Directory) FlushAlone(l *Log) (mustRun bool) {
+	f := &d.flusher
+	if f.lone.Load() < loneRounds {
+		f.schedule(l, 1)
+		return false
 	}
-	switch {
-	case start:
+	waiting := f.waiting.Add(1)
+	if mustRun = f.markDirty(l); !mustRun {
+		f.endLingerIfDue(waiting)
+	}
+	return mustRun
+}
+
+// RunRound runs the round that FlushAlone has left to the caller.
+func (d *Directory) RunRound() { d.flusher.run() }
+
+func (f *flusher) schedule(l *Log, appends int) {
+	if waiting := f.waiting.Add(int32(appends)); f.markDirty(l) {
 		f.startRound()
-	case f.lingering.Load() && waiting >= f.expected.Load():
+	} else {
+		f.endLingerIfDue(waiting)
+	}
+}
+
+// markDirty makes a later round sync the log. If it returns true, the caller must start that round.
+func (f *flusher) markDirty(l *Log) (start bool) {
+	if l.dirty.Swap(true) {
+		return false
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.dirty = append(f.dirty, l)
+	start, f.running = !f.running, true
+	return start
+}
+
+func (f *flusher) endLingerIfDue(waiting int32) {
+	if f.lingering.Load() && waiting >= f.expected.Load() {
 		f.endLinger()
 	}
 }
@@ -156,7 +187,7 @@ func (f *flusher) endLinger() {
 	}
 }
 
-// run is one round. It runs on the directory's loop.
+// run is one round. It runs on the directory's loop, or in RunRound.
 func (f *flusher) run() {
 	taken, began := f.waiting.Swap(0), f.runtime.Now()
 	f.mu.Lock()
@@ -177,7 +208,7 @@ func (f *flusher) run() {
 			f.journal.start()
 		}
 	} else {
-		limit = f.costs.journalLimit()
+		limit = journalLimit
 	}
 	for _, l := range logs {
 		l.dirty.Store(false) // before the end is read; see the top of the file
@@ -196,6 +227,11 @@ func (f *flusher) run() {
 	f.group.bytes = 0
 	f.linger = min(max(took/2, minLinger), maxLinger)
 	f.expected.Store(min((taken+f.waiting.Load()+1)/2, maxExpected))
+	if taken > 1 {
+		f.lone.Store(0)
+	} else if taken == 1 && f.lone.Load() < loneRounds {
+		f.lone.Add(1)
+	}
 	clear(logs)
 	f.mu.Lock()
 	f.spare = logs[:0]
@@ -211,13 +247,11 @@ func (f *flusher) run() {
 func (f *flusher) sync() error {
 	g := &f.group
 	if len(g.small) > 0 {
-		began := f.runtime.Now()
 		ok, err := f.journal.commit(g.small)
 		if err != nil {
 			return err
 		}
 		if ok {
-			f.costs.journaled(g.small, f.runtime.Now().Sub(began))
 			if err := g.finishSmall(); err != nil {
 				return err
 			}
@@ -228,12 +262,7 @@ func (f *flusher) sync() error {
 	if len(g.large) == 0 {
 		return nil
 	}
-	began := f.runtime.Now()
-	err := g.syncFiles(f.fs)
-	if err == nil {
-		f.costs.synced(g.large, f.runtime.Now().Sub(began))
-	}
-	return g.finishLarge(f.health, err)
+	return g.finishLarge(f.health, g.syncFiles(f.fs))
 }
 
 // add adds a log to the group, unless it is closed or being truncated. If the log has at most limit bytes that are not
@@ -377,6 +406,12 @@ func (g *flushGroup) syncFiles(fs vfs.FS) error {
 	}
 	if len(g.files) == 0 {
 		return nil
+	}
+	for i, file := range g.files {
+		var err error
+		if g.files[i], err = withoutTail(file); err != nil {
+			return err
+		}
 	}
 	return fs.SyncFiles(g.files)
 }

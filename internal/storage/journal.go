@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/kafka"
@@ -53,12 +54,17 @@ const (
 	retryInterval = 10 * time.Millisecond
 )
 
-// journal is the journal of a log directory. The mutex is held while a frame is written, but not during a sync.
+// journal is the journal of a log directory. The mutex is held while a frame is written, which waits for the disk,
+// but not during a sync.
 type journal struct {
 	directory *Directory
 	loop      loop.Loop // syncs the logs that have data in full files
 	growth    loop.Loop // creates files
 	firstSize int64     // size of the first two files
+
+	// Changed only with mu held. Metrics must not wait for mu, because the disk may be stuck.
+	size atomic.Int64 // total size of all files
+	used atomic.Int64 // size of the frames in the current file and the full ones
 
 	mu       sync.Mutex     // guards the fields below
 	previous uint64         // number of the last valid frame; the next frame links to it
@@ -68,10 +74,9 @@ type journal struct {
 	current  *journalFile   // nil while the journal has no file
 	full     []*journalFile // files whose logs still need syncing, oldest first
 	spare    []*journalFile
-	made     int   // number of files created so far; used to name them
-	size     int64 // total size of all files
-	growing  bool  // a file is being created
-	short    bool  // a frame did not fit; fillSlowly then speeds up and resets this flag
+	made     int  // number of files created so far; used to name them
+	growing  bool // a file is being created
+	short    bool // a frame did not fit; fillSlowly then speeds up and resets this flag
 	closed   bool
 	earlier  *earlierJournal // frames from the previous process that are still needed, or nil
 	// deleted maps each partition whose log was deleted to the last frame that may contain its records.
@@ -101,13 +106,7 @@ func (f *journalFile) available(size int) bool {
 
 // Journal returns the total size of the journal files and the number of bytes in use.
 func (d *Directory) Journal() (size, used int64) {
-	j := d.journal
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	for _, f := range j.files() {
-		used += f.used
-	}
-	return j.size, used
+	return d.journal.size.Load(), d.journal.used.Load()
 }
 
 // start creates the journal's first file, unless it already exists.
@@ -146,6 +145,7 @@ func (j *journal) append(size int, write func() error) (ok bool, err error) {
 		j.mu.Lock()
 		ok, retry, err := j.makeSpace(roundUp(size))
 		if ok {
+			j.reserveBuffer(roundUp(size))
 			err = write()
 		}
 		j.mu.Unlock()
@@ -240,6 +240,13 @@ func (j *journal) writeJobs(jobs []flushJob) error {
 	return j.write(records)
 }
 
+// reserveBuffer makes sure that a frame of the given size fits into j.buffer, which then stays aligned.
+func (j *journal) reserveBuffer(size int) {
+	if size > cap(j.buffer) {
+		j.buffer = vfs.Aligned(make([]byte, max(size, min(2*cap(j.buffer), frameRecords))+vfs.DirectBlock))
+	}
+}
+
 // extend appends n bytes to b without initializing them.
 func extend(b []byte, n int) []byte {
 	if need := len(b) + n; need > cap(b) {
@@ -255,7 +262,7 @@ func (j *journal) write(records int) error {
 	h := journalHeader{number: j.last + 1, previous: j.previous, synced: j.synced()}
 	h.first = j.oldest(h.number)
 	j.buffer = sealFrame(j.buffer, records, h)
-	if _, err := f.file.WriteAt(j.buffer, f.used); err != nil {
+	if err := vfs.WriteDirect(f.file, j.buffer, f.used); err != nil {
 		return fmt.Errorf("write to the journal: %w", err)
 	}
 	j.first = h.first
@@ -267,6 +274,7 @@ func (j *journal) write(records int) error {
 	}
 	f.last, j.last, j.previous = h.number, h.number, h.number
 	f.used += int64(len(j.buffer))
+	j.used.Add(int64(len(j.buffer)))
 	return nil
 }
 

@@ -215,7 +215,7 @@ func runWithCrashes(t testing.TB, seed uint64, bug *journalBug) (failure string)
 	j := newJournaledLogs(failureRecorder{t}, 5)
 	j.bug = bug
 	if seed%2 == 0 {
-		j.options.SegmentBytes = 1 << 20
+		j.options.SegmentBytes = 64 << 10 << (seed % 8)
 	}
 	sizes := []int{10, 100, 3000, 9000}[:1+random.IntN(4)]
 	for range 8 {
@@ -242,8 +242,8 @@ func (j *journaledLogs) stop(random *rand.Rand) *journaledLogs {
 		}
 	}
 	next := j.crash(random, "end of the process")
-	if n == 1 {
-		next.fs = j.fs.Clone() // killing the process loses no data, because the page cache survives
+	if n == 1 || n == 2 {
+		next.fs = j.fs.Clone() // killing the process loses only the tails, because the page cache survives
 	}
 	return next
 }
@@ -269,9 +269,11 @@ func (failureRecorder) Fatalf(format string, args ...any) {
 // TestPlantedJournalBugsAreFound checks that runWithCrashes fails if the journal has one of these bugs.
 func TestPlantedJournalBugsAreFound(t *testing.T) {
 	for name, bug := range map[string]*journalBug{ // any order
-		"files are reused before the logs are synced":     {skipSync: true},
-		"records that were truncated are replayed":        {keepTruncated: true},
-		"a new log inherits the records of a deleted one": {keepDeleted: true},
+		"files are reused before the logs are synced":        {skipSync: true},
+		"records that were truncated are replayed":           {keepTruncated: true},
+		"a new log inherits the records of a deleted one":    {keepDeleted: true},
+		"records are durable before the journal is synced":   {skipJournalSync: true},
+		"a block from the last use of a file is read as new": {staleIsNew: true},
 	} {
 		seed, failure := uint64(0), ""
 		for ; seed < 200 && failure == ""; seed++ {
@@ -285,7 +287,7 @@ func TestPlantedJournalBugsAreFound(t *testing.T) {
 }
 
 // journalBug is a bug that journalBugFS plants.
-type journalBug struct{ skipSync, keepTruncated, keepDeleted bool }
+type journalBug struct{ skipSync, skipJournalSync, staleIsNew, keepTruncated, keepDeleted bool }
 
 // journalBugFS is a file system that skips syncs or alters writes, as if the journal had the bug.
 type journalBugFS struct {
@@ -324,10 +326,33 @@ type journalBugFile struct {
 }
 
 func (f journalBugFile) Sync() error {
-	if f.fs.bug.skipSync && strings.HasSuffix(f.Name(), logSuffix) {
+	if f.fs.bug.skipSync && strings.HasSuffix(f.Name(), logSuffix) || f.fs.bug.skipJournalSync && hasFrames(f.File) {
 		return nil
 	}
 	return f.File.Sync()
+}
+
+// hasFrames reports whether a file is a journal file that has been filled and used.
+func hasFrames(f vfs.File) bool {
+	frame, _, _ := readFrame(f, 0, nil, map[string]string{})
+	return frame != nil
+}
+
+// ReadAt plants the staleIsNew bug. A frame that is older than the first one in its file appears as the newest frame.
+func (f journalBugFile) ReadAt(p []byte, offset int64) (int, error) {
+	n, err := f.File.ReadAt(p, offset)
+	if !f.fs.bug.staleIsNew || !isJournal(f.Name()) || offset%journalBlock != 0 {
+		return n, err
+	}
+	first, _, _ := readFrame(f.File, 0, nil, map[string]string{})
+	frame, _, _ := readFrame(f.File, offset, nil, map[string]string{})
+	if first != nil && frame != nil && frame.number < first.number {
+		number := frame.number + 1<<32
+		binary.BigEndian.PutUint64(p[8:], number)
+		binary.BigEndian.PutUint64(p[32:], number)
+		binary.BigEndian.PutUint32(p[4:], crc32.Checksum(p[8:frame.records-offset], castagnoli))
+	}
+	return n, err
 }
 
 // WriteAt plants the keepTruncated and keepDeleted bugs. It disables the journal entries that tell a later replay to

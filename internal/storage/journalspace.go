@@ -16,7 +16,7 @@ import (
 
 // grow creates another file in the background, unless the journal is at its maximum size. The caller must hold mu.
 func (j *journal) grow() {
-	if !j.growing && !j.closed && j.size < maxJournalSize {
+	if !j.growing && !j.closed && j.size.Load() < maxJournalSize {
 		j.growing = true
 		j.growth.Do(func() {
 			file, err := j.createFile(false)
@@ -118,13 +118,13 @@ func (j *journal) discard(f *journalFile) {
 // the range [at, at+piece), stopping at the end of the file, and returns the position at which to continue.
 func (f *journalFile) fill(at, piece int64) (next int64, err error) {
 	piece = min(piece, f.size-at)
-	if _, err := f.file.WriteAt(zeros[:piece], at); err != nil {
+	if err := vfs.WriteDirect(f.file, vfs.Aligned(zeros[:])[:piece], at); err != nil {
 		return at, err
 	}
 	return at + piece, f.file.Sync()
 }
 
-var zeros [urgentFillPiece]byte
+var zeros [urgentFillPiece + vfs.DirectBlock]byte
 
 // addFile adds a filled file to the journal.
 func (j *journal) addFile(file *journalFile) error {
@@ -144,7 +144,7 @@ func (j *journal) addFile(file *journalFile) error {
 
 // add adds a new file. The caller must hold mu.
 func (j *journal) add(file *journalFile) {
-	j.size += file.size
+	j.size.Add(file.size)
 	if j.current != nil {
 		j.spare = append(j.spare, file)
 		return
@@ -162,9 +162,9 @@ func (j *journal) planFile() (name string, size int64, err error) {
 			size = min(max(size, f.size*fileGrowth), maxFileSize)
 		}
 	}
-	size = min(size, maxJournalSize-j.size)
+	size = min(size, maxJournalSize-j.size.Load())
 	total, free, err := j.directory.Usage()
-	if j.size+size > total/diskShare || size > free/2 {
+	if j.size.Load()+size > total/diskShare || size > free/2 {
 		size = 0
 	}
 	j.made++
@@ -198,6 +198,7 @@ func (j *journal) release() {
 	defer j.mu.Unlock()
 	if !j.closed && len(j.full) > 0 && j.full[0] == file {
 		j.full = j.full[1:]
+		j.used.Add(-file.used)
 		file.logs = nil
 		j.spare = append(j.spare, file)
 		maps.DeleteFunc(j.deleted, func(_ kafka.TopicPartition, last uint64) bool { return last < j.needed })

@@ -264,7 +264,7 @@ func (l *Log) createSegment(base, nowMs int64) (*segment, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.file.Store(&openFile{file})
+	s.file.Store(&openFile{vfs.NewTail(file)})
 	s.activate(l, nowMs)
 	return s, nil
 }

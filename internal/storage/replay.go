@@ -106,7 +106,7 @@ func (j *journal) readFiles() (files []*journalFile, frames map[uint64]*journalF
 			return nil, nil, fmt.Errorf("read journal file %s: %w", name, err)
 		}
 		files = append(files, f)
-		j.size += f.size
+		j.size.Add(f.size)
 		var number int
 		if _, err := fmt.Sscanf(name, journalNamePattern, &number); err == nil {
 			j.made = max(j.made, number)

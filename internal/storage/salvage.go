@@ -183,7 +183,7 @@ func (l *Log) remains() (all []remains) {
 // intact reports whether a sealed segment has no known flaw and ends with intact batches at the limit. Reading all of
 // each segment could take hours, so other damage is left for the next scrub to find.
 func (s *salvage) intact(seg *segment, limit int64) bool {
-	file, err := seg.fs.Open(seg.path + logSuffix)
+	file, err := seg.openByName()
 	if err != nil {
 		return false
 	}

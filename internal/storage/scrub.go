@@ -38,7 +38,7 @@ func (s *Scrub) Step(maxBytes int64) (read int64, done bool) {
 	if l.usable() != nil || (s.segment == nil || s.segment.isRetired()) && !s.nextSegment() {
 		return 0, true
 	}
-	file, err := l.dir.fs.Open(s.segment.path + logSuffix) // by name, which notices a file that has been removed
+	file, err := s.segment.openByName() // which notices a file that has been removed
 	if err == nil {
 		read, err = s.read(file, maxBytes)
 		_ = file.Release()

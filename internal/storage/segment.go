@@ -21,7 +21,7 @@ const (
 
 	indexFlushBytes  = 4 << 20   // bytes appended between writes of the active segment's index
 	writebackBytes   = 512 << 10 // bytes appended between requests to start kernel writeback
-	reserveThreshold = 1 << 20   // segments of at least this size preallocate disk space
+	reserveThreshold = 128 << 10 // segments of this size, or of 1/16 of segment.bytes, preallocate disk space
 	maxReserve       = 16 << 20  // maximum size of a single preallocation
 )
 
@@ -110,6 +110,9 @@ func (s *segment) open(slot *atomic.Pointer[openFile], suffix string) (vfs.File,
 		if err != nil {
 			return nil, err
 		}
+		if slot == &s.file {
+			file = vfs.NewTail(file)
+		}
 		f = &openFile{file}
 		slot.Store(f)
 	}
@@ -121,6 +124,11 @@ func (s *segment) open(slot *atomic.Pointer[openFile], suffix string) (vfs.File,
 
 // closeFiles closes the segment's files. The caller must hold mu.
 func (s *segment) closeFiles() {
+	if f := s.file.Load(); f != nil {
+		if tail, ok := f.File.(*vfs.Tail); ok {
+			_ = tail.Close() // an error has taken the directory offline
+		}
+	}
 	for _, slot := range []*atomic.Pointer[openFile]{&s.file, &s.aborted} {
 		if f := slot.Swap(nil); f != nil {
 			f.Release() // the file was only read, or has been synced, so closing it cannot lose data
@@ -186,11 +194,11 @@ func (s *segment) maintain(file vfs.File, size int64, o *Options) error {
 	if s.reserved < size {
 		s.reserved = size
 	}
-	switch {
+	switch threshold := min(reserveThreshold, o.SegmentBytes/16); {
 	case o.Preallocate && s.reserved < o.SegmentBytes:
 		_ = file.Preallocate(0, o.SegmentBytes) // ignore errors: if the disk is full, a later write fails
 		s.reserved = o.SegmentBytes
-	case size >= reserveThreshold && s.reserved-size < reserveThreshold/4 && s.reserved < o.SegmentBytes:
+	case size >= threshold && s.reserved-size < threshold/4 && s.reserved < o.SegmentBytes:
 		// Reserve no more additional space than the segment already uses, so that small partitions reserve little.
 		ahead := min(size, maxReserve, o.SegmentBytes-s.reserved)
 		_ = file.Preallocate(s.reserved, ahead)
@@ -230,6 +238,9 @@ func (s *segment) writeIndex(size int64) error {
 // segment's largest timestamp.
 func (s *segment) seal() error {
 	size := s.size.Load()
+	if err := s.flushTail(); err != nil {
+		return err
+	}
 	if err := s.writeIndex(size); err != nil {
 		return err
 	}

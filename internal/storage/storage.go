@@ -2,7 +2,7 @@
 // truncates, compacts and deletes record batches, and recovers logs after a crash.
 //
 // Data that the package has reported as durable survives a power cut. A reopened log always contains a prefix of the
-// appended batches. Readers never wait for the writer. After a failed write or sync, the log directory stays offline
+// appended batches. Readers do not take the writer's lock. After a failed write or sync, the log directory stays offline
 // until the process restarts, because the operating system may have lost data that it reported as written. A full disk
 // is treated as temporary: appends fail until there is space again.
 //
@@ -48,6 +48,9 @@ type Options struct {
 	FlushMs              int64
 	Preallocate          bool
 	ProducerExpirationMs int64
+
+	// AckAfterSync means that records are committed only once they are durable. See tails.go.
+	AckAfterSync bool
 }
 
 // maxSegmentMs returns the age at which a log starts a new segment. Compaction needs sealed segments, so a compacted

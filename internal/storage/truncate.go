@@ -117,7 +117,11 @@ func (l *Log) truncateList(list []*segment, i int, fresh *segment, end int64) er
 	if err != nil {
 		return err
 	}
-	fresh.file.Store(&openFile{file})
+	if file, err = withoutTail(file); err != nil { // retiring the old segment closes its tail
+		_ = file.Release()
+		return err
+	}
+	fresh.file.Store(&openFile{vfs.NewTail(file)})
 	fresh.index.Store(&index{})
 	l.segments.Store(&cut)
 	l.end.Store(end)

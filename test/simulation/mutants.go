@@ -54,6 +54,14 @@ var Mutants = []Mutant{
 		Disk: &DiskBug{SkipSync: func(name string) bool { return strings.HasSuffix(name, ".log") }},
 	},
 	{
+		Name: "ack-before-journal-sync", Doc: "log files are synced, but the journal is not", First: 1, Seeds: 50, Nodes: 1,
+		Disk: &DiskBug{SkipSync: isJournal},
+	},
+	{
+		Name: "journal-stale-frame", Doc: "a reused journal block is read as new", First: 9, Seeds: 100, Nodes: 1,
+		Disk: &DiskBug{StaleIsNew: true},
+	},
+	{
 		Name: "journal-keeps-truncated", Doc: "recovery replays records that were truncated", First: 90, Seeds: 600, Nodes: 3,
 		Disk: &DiskBug{KeepTruncated: true},
 	},
@@ -147,6 +155,7 @@ type DiskBug struct {
 	SkipTruncate     bool
 	IgnoreSyncErrors bool
 	KeepTruncated    bool // journal entries that make recovery ignore earlier records have no effect
+	StaleIsNew       bool // a frame from the last use of a journal file appears as the newest frame
 }
 
 func isJournal(name string) bool { return strings.HasSuffix(name, ".journal") }
@@ -216,6 +225,24 @@ func (f *buggyFile) WriteAt(p []byte, offset int64) (int, error) {
 		binary.BigEndian.PutUint32(p[4:], crc32.Checksum(p[8:entry+entries], crc32.MakeTable(crc32.Castagnoli)))
 	}
 	return f.File.WriteAt(p, offset)
+}
+
+// ReadAt reads p. With StaleIsNew, a frame that is older than the first one in its file gets the highest number.
+func (f *buggyFile) ReadAt(p []byte, offset int64) (int, error) {
+	const number, first, entriesLength, entry = 8, 32, 40, 52 // in a frame
+	n, err := f.File.ReadAt(p, offset)
+	if !f.bug.StaleIsNew || !isJournal(f.Name()) || n < entry || string(p[:4]) != "gjf1" {
+		return n, err
+	}
+	var head [entry]byte
+	_, _ = f.File.ReadAt(head[:], 0)
+	own, end := binary.BigEndian.Uint64(p[number:]), entry+int(binary.BigEndian.Uint32(p[entriesLength:]))
+	if own < binary.BigEndian.Uint64(head[number:]) && end <= n {
+		binary.BigEndian.PutUint64(p[number:], own+1<<32)
+		binary.BigEndian.PutUint64(p[first:], own+1<<32)
+		binary.BigEndian.PutUint32(p[4:], crc32.Checksum(p[8:end], crc32.MakeTable(crc32.Castagnoli)))
+	}
+	return n, err
 }
 
 func (f *buggyFile) Sync() error {
