@@ -286,6 +286,15 @@ func (s *session) Drained() {
 	s.records.Flush()
 }
 
+// DrainedAlone implements server.Waiter. A session whose time is measured for a quota must not wait for the disk.
+func (s *session) DrainedAlone() {
+	if s.timed() {
+		s.Drained()
+	} else {
+		s.records.FlushAlone()
+	}
+}
+
 // Closed cancels the connection's pending fetch requests and ends its share sessions. If a node was at the other end,
 // Closed also reports that the node may have failed.
 func (s *session) Closed() {

@@ -75,6 +75,31 @@ func (l *realLoop) Do(f func()) {
 	}
 }
 
+// DoHere is like l.Do(f), but if the loop is idle, it may run f on the calling goroutine, which saves waking a thread.
+// The caller must hold no lock, and must have nothing more urgent to do.
+func DoHere(l Loop, f func()) {
+	r, ok := l.(*realLoop)
+	if !ok || !r.claim() {
+		l.Do(f)
+		return
+	}
+	f()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.running = len(r.queue) > 0; r.running {
+		go r.run()
+	}
+}
+
+// claim makes the caller the loop's goroutine, unless the loop has one.
+func (l *realLoop) claim() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	idle := !l.running
+	l.running = true
+	return idle
+}
+
 func (l *realLoop) run() {
 	for {
 		l.mu.Lock()

@@ -1,6 +1,7 @@
 package loop
 
 import (
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -58,4 +59,18 @@ func TestFunctionsCanQueueMoreOnTheirLoop(t *testing.T) {
 	done := make(chan struct{})
 	l.Do(func() { l.Do(func() { l.After(time.Microsecond, func() { close(done) }) }) })
 	<-done
+}
+
+func TestDoHereKeepsOrderAndExclusion(t *testing.T) {
+	l := Real().Loop("test")
+	var order []int
+	done := make(chan struct{})
+	DoHere(l, func() {
+		l.Do(func() { order = append(order, 2) })
+		DoHere(l, func() { order = append(order, 3); close(done) }) // the loop is busy
+		order = append(order, 1)
+	})
+	if <-done; !slices.Equal(order, []int{1, 2, 3}) {
+		t.Errorf("ran in the order %v", order)
+	}
 }

@@ -88,3 +88,9 @@ type Network interface {
 	// hold locks.
 	Call(to Address, class Class, request kmsg.Request, answered func(kmsg.Response, error))
 }
+
+// Recycler is a Network that can reuse the memory of responses in the Records class.
+type Recycler interface {
+	// Recycle tells the network that the caller no longer uses the response, nor any bytes from it.
+	Recycle(from Address, response kmsg.Response)
+}

@@ -138,19 +138,21 @@ type connection struct {
 	sockets *Sockets
 	target  target
 
-	mu       sync.Mutex // guards the fields below
-	conn     net.Conn   // nil if not connected
-	next     int32      // the correlation id of the next request
-	out      []byte     // frames to send
-	spare    []byte     // an unused buffer that becomes the next out
-	writing  bool       // the writer goroutine is running
-	pending  []call     // calls in flight, in request order
+	mu       sync.Mutex      // guards the fields below
+	conn     net.Conn        // nil if not connected
+	raw      syscall.RawConn // of conn; nil unless that is a plain socket
+	next     int32           // the correlation id of the next request
+	out      []byte          // frames to send
+	spare    []byte          // an unused buffer that becomes the next out
+	writing  bool            // the writer goroutine is running
+	pending  []call          // calls in flight, in request order
 	backoff  time.Duration
 	retryAt  time.Time // calls fail until then
 	lastErr  error
 	timer    *time.Timer // calls checkTimeouts at timerDue; nil if it is not running
 	timerDue time.Time
 	closed   bool
+	lent     lentFrame // of the latest response
 
 	// progress is when bytes last arrived, or a chunk of a large request was last sent, in Unix nanoseconds.
 	progress atomic.Int64
@@ -177,12 +179,30 @@ func (c *connection) call(request kmsg.Request, answered func(kmsg.Response, err
 	c.out = wire.AppendRequest(c.out, p.correlation, c.sockets.clientID, request)
 	c.pending = append(c.pending, p)
 	c.setTimer(p.due)
-	startWriting := !c.writing
-	c.writing = true
+	startWriting := !c.writing && !c.sendNow()
+	c.writing = c.writing || startWriting
 	c.mu.Unlock()
 	if startWriting {
 		go c.write()
 	}
+}
+
+// maxSendNow is the size of the largest request that the caller's goroutine sends.
+const maxSendNow = 16 << 10
+
+// sendNow sends as much of c.out as the socket takes without waiting, and reports whether that was all. That saves
+// waking a thread for the writer, which also handles any error. c.mu must be held, and the writer must not be running.
+func (c *connection) sendNow() bool {
+	if c.raw == nil || len(c.out) > maxSendNow {
+		return false
+	}
+	_ = c.raw.Write(func(fd uintptr) bool {
+		if n, _ := syscall.Write(int(fd), c.out); n > 0 {
+			c.out = c.out[:copy(c.out, c.out[n:])]
+		}
+		return true
+	})
+	return len(c.out) == 0
 }
 
 func (c *connection) unreachable(err error) error {
@@ -253,6 +273,9 @@ func (c *connection) write() {
 				break
 			}
 			conn, c.conn, c.backoff = dialed, dialed, 0
+			if plain, ok := conn.(*net.TCPConn); ok {
+				c.raw, _ = plain.SyscallConn()
+			}
 			go c.read(conn)
 		}
 		frames := c.out
@@ -305,7 +328,7 @@ func (c *connection) fail(err error) {
 	failed := c.pending
 	if c.conn != nil {
 		_ = c.conn.Close()
-		c.conn = nil
+		c.conn, c.raw = nil, nil
 	}
 	c.lastErr = err
 	// If no call is pending, the other node has only closed an idle connection, and the next call may reconnect
@@ -338,8 +361,18 @@ func (c *connection) fail(err error) {
 // read reads responses until the connection closes, and passes them to the callers.
 func (c *connection) read(conn net.Conn) {
 	in := wire.NewFrameReader(timedConn{conn, &c.progress})
+	var pooled *[]byte
+	buffer := func(size int) []byte {
+		if pooled = nil; c.target.class == Records {
+			pooled = takeFrame(size)
+		}
+		if pooled == nil {
+			return nil
+		}
+		return *pooled
+	}
 	for {
-		frame, err := in.Next()
+		frame, err := in.NextIn(buffer)
 		if err != nil {
 			c.end(conn, err)
 			return
@@ -357,8 +390,11 @@ func (c *connection) read(conn net.Conn) {
 		p := c.pending[0]
 		c.pending[0] = call{}
 		c.pending = c.pending[1:]
-		c.mu.Unlock()
 		response := p.request.ResponseKind()
+		if c.lent = (lentFrame{}); pooled != nil {
+			c.lent = lentFrame{response, pooled}
+		}
+		c.mu.Unlock()
 		if err := wire.ReadResponse(frame, p.correlation, response); err != nil {
 			p.answered(nil, c.unreachable(err))
 			c.end(conn, err)

@@ -88,7 +88,12 @@ func (c *Connection) Stage(r *Produce, index int, topic TopicRef, p *Partition, 
 }
 
 // Flush appends all batches that were staged. Requests that do not have to wait are complete when it returns.
-func (c *Connection) Flush() {
+func (c *Connection) Flush() { c.flush(false) }
+
+// FlushAlone is like Flush, for a connection with a single request. It may wait for the disk.
+func (c *Connection) FlushAlone() { c.flush(true) }
+
+func (c *Connection) flush(alone bool) {
 	if len(c.requests) == 0 {
 		return
 	}
@@ -109,6 +114,7 @@ func (c *Connection) Flush() {
 			c.staged = append(c.staged, s)
 		}
 	}
+	c.done.alone = alone && len(c.staged) == 1 && !c.staged[0].Early
 	c.appendStaged()
 	c.done.requests = append(c.done.requests, c.requests...)
 	clear(c.requests)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/loop"
+	"github.com/gregorhq/gregor/internal/storage"
 )
 
 // completions collects the operations that a partition completes while its lock is held, so that their callbacks can
@@ -17,6 +18,9 @@ type completions struct {
 	fetches  []waiter
 	commits  []commit
 	flushed  bool // a flush of this node's disk triggered these completions
+	alone    bool // the goroutine appends one batch, and has nothing to do until that is durable
+	// round is a directory whose flusher has left its next round to this goroutine.
+	round *storage.Directory
 
 	confirmations []confirmation
 
@@ -64,6 +68,9 @@ func (c *completions) run() {
 	}
 	for _, r := range c.fetches {
 		r.wake()
+	}
+	if c.round != nil {
+		c.round.RunRound()
 	}
 }
 

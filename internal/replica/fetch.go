@@ -73,6 +73,9 @@ type FetchRequest struct {
 	copied    int  // bytes of records that have been read into memory
 	timed     bool // a consumer reads a topic with timed delivery; set before the request is parked
 	throttled bool // records are available, but the follower must wait because of the replication quota
+	// newWatermark is set if a follower lacks the latest high watermark, and hurried once its wait has been shortened
+	// because of that.
+	newWatermark, hurried bool
 	// beyondEnd is set when a consumer seems to have read records that are not in this node's log: it asks for an offset
 	// after the end, or the leader epoch of its last record does not match. This node may have been cut off from the
 	// cluster and lack records that a newer leader has committed. FetchRequest.finish therefore first checks whether
@@ -208,8 +211,12 @@ func (r *FetchRequest) read() (complete bool) {
 		} else {
 			want.partition.read(r, want, result, max(min(left, int(want.MaxBytes)), 0), first)
 		}
-		if result.Error != kafka.None || result.DivergingEpoch >= 0 || result.PreferredReplica >= 0 || want.Follows && result.HighWatermark > want.Watermark {
+		if result.Error != kafka.None || result.DivergingEpoch >= 0 || result.PreferredReplica >= 0 {
 			complete = true
+		}
+		if want.Follows && result.HighWatermark > want.Watermark {
+			r.newWatermark = true
+			complete = complete || !r.manager.delaysWatermarks(r)
 		}
 		if n := result.Size(); n > 0 {
 			first = false
@@ -314,6 +321,10 @@ func (r *FetchRequest) readAgain(seen int64) {
 			r.unpark()
 			r.finish()
 			return
+		}
+		if r.newWatermark && !r.hurried {
+			r.stopTimer()
+			r.stopTimer, r.hurried = r.manager.after(watermarkDelay, r.Cancel), true
 		}
 		if r.signals.CompareAndSwap(seen, 0) {
 			return

@@ -135,7 +135,12 @@ func (f *fetcher) fetch() {
 	f.epoch = nextEpoch(f.epoch)
 	f.pending = append(f.pending, sent)
 	f.manager.network.Call(address, peer.Records, request, func(response kmsg.Response, err error) {
-		f.loop.Do(func() { f.answered(sent, response, err) })
+		loop.DoHere(f.loop, func() { // the connection has nothing else to read
+			f.answered(sent, response, err)
+			if recycler, ok := f.manager.network.(peer.Recycler); ok && err == nil {
+				recycler.Recycle(address, response)
+			}
+		})
 	})
 }
 

@@ -3,6 +3,7 @@ package replica
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -297,4 +298,15 @@ func (p *Partition) startInsideBatch(log *storage.Log, batches []record.Batch, s
 	}
 	p.manager.logStarts.add(p)
 	return nil
+}
+
+// watermarkDelay is how long a response that has only a new high watermark waits for records. In a busy partition, they
+// usually arrive in time, which halves the number of fetch requests.
+const watermarkDelay = 5 * time.Millisecond
+
+// delaysWatermarks reports whether watermarkDelay applies to a request. It does not in a cluster with racks, where
+// consumers read from followers and would see the delay.
+func (m *Manager) delaysWatermarks(r *FetchRequest) bool {
+	own := m.image.Load().Broker(m.node)
+	return r.Follower != nil && own != nil && own.Rack == ""
 }

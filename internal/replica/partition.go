@@ -308,8 +308,13 @@ func (p *Partition) appendLocked(batches []*Staged, appends []*storage.Append, n
 	if wrote == 0 {
 		return
 	}
-	if !settings.Memory || log.End()-log.Durable() >= settings.Storage.FlushMessages {
-		log.Directory().FlushAppends(log, wrote)
+	switch directory := log.Directory(); {
+	case done.alone && !settings.Memory:
+		if directory.FlushAlone(log) {
+			done.round = directory
+		}
+	case !settings.Memory || log.End()-log.Durable() >= settings.Storage.FlushMessages:
+		directory.FlushAppends(log, wrote)
 	}
 	done.fetches = append(done.fetches, p.parkedFollowers...)
 	if settings.Memory {

@@ -92,7 +92,7 @@ func (r *reporter) send() {
 		r.sent()
 		return
 	}
-	r.manager.network.Call(address, peer.Quorum, request, func(kmsg.Response, error) { r.loop.Do(r.sent) })
+	r.manager.network.Call(address, peer.Quorum, request, func(kmsg.Response, error) { loop.DoHere(r.loop, r.sent) })
 }
 
 // sent is called after each message. It sends the next one if there is something to report.

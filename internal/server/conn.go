@@ -50,6 +50,7 @@ type conn struct {
 
 	session   Session
 	throttler Throttler     // the session, or nil if it never delays requests
+	waiter    Waiter        // the session, or nil if it never waits
 	delay     time.Duration // how long the reading goroutine must wait before it continues
 	attempt   *Attempt      // nil if the client neither uses TLS nor logs in
 	login     Login         // nil if the listener does not require a login
@@ -81,6 +82,8 @@ type conn struct {
 	draining    bool  // the reading goroutine is dispatching, and will send the responses
 	writing     bool  // a goroutine is sending
 	closed      bool
+	// waitingSince is when the reading goroutine called Waiter.DrainedAlone, measured from opened; otherwise 0.
+	waitingSince time.Duration
 }
 
 func newConn(s *Server, nc net.Conn, peer Peer) *conn {
@@ -105,6 +108,7 @@ func (c *conn) serve() {
 	}
 	if err == nil {
 		c.throttler, _ = c.session.(Throttler)
+		c.waiter, _ = c.session.(Waiter)
 		err = c.readLoop()
 	}
 	c.close()
@@ -146,9 +150,13 @@ func (c *conn) drain() error {
 	for {
 		c.setDraining()
 		more, err := c.dispatch()
-		c.session.Drained()
+		if c.waiter != nil && c.from == c.to && c.beginWait() {
+			c.waiter.DrainedAlone()
+		} else {
+			c.session.Drained()
+		}
 		c.mu.Lock()
-		c.draining = false
+		c.draining, c.waitingSince = false, 0
 		write := c.claimWriter()
 		c.mu.Unlock()
 		if write {
@@ -166,6 +174,26 @@ func (c *conn) drain() error {
 			return net.ErrClosed
 		}
 	}
+}
+
+// maxDrainWait is how long a response is left to a reading goroutine that is in Waiter.DrainedAlone. After that, the
+// disk may be stuck, and a response that reports a timeout or a new leader must not wait for it.
+const maxDrainWait = 10 * time.Millisecond
+
+// beginWait reports whether exactly one request is waiting for its response.
+func (c *conn) beginWait() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.outstanding != 1 || c.head == nil || c.head.state != slotPending {
+		return false
+	}
+	c.waitingSince = time.Since(c.opened) + 1
+	return true
+}
+
+// readerSends reports whether the reading goroutine is about to send the responses that are ready. The caller holds mu.
+func (c *conn) readerSends() bool {
+	return c.draining && (c.waitingSince == 0 || time.Since(c.opened)-c.waitingSince < maxDrainWait)
 }
 
 func (c *conn) setDraining() {

@@ -45,6 +45,13 @@ type Session interface {
 	Closed()
 }
 
+// Waiter lets a Session finish a lone request on the connection's goroutine.
+type Waiter interface {
+	// DrainedAlone replaces Drained if only one request is waiting for its response, and no part of another one has
+	// arrived. It may wait for the disk.
+	DrainedAlone()
+}
+
 // SizeLimiter lets a Session reject a large request before the server reads it.
 type SizeLimiter interface {
 	// CheckSize is called before the server allocates memory for a large request. start is the part of the frame that

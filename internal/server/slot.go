@@ -62,7 +62,7 @@ func (s *slot) fill(state slotState, frame []byte, splices []wire.Splice) {
 		c.mu.Unlock()
 		return
 	}
-	write := !c.draining && c.claimWriter()
+	write := !c.readerSends() && c.claimWriter()
 	c.mu.Unlock()
 	if write {
 		go c.write()

@@ -42,15 +42,18 @@ func ReadResponse(frame []byte, correlation int32, response kmsg.Response) error
 	return nil
 }
 
-// FrameReader reads frames from a stream. Each frame is returned in a newly allocated buffer.
+// FrameReader reads frames from a stream.
 type FrameReader struct{ in *bufio.Reader }
 
 // NewFrameReader returns a FrameReader for in.
 func NewFrameReader(in io.Reader) *FrameReader { return &FrameReader{bufio.NewReaderSize(in, 16<<10)} }
 
-// Next reads one frame and returns it without its size prefix. It grows the buffer as data arrives, instead of trusting
-// the size in the prefix and allocating it all at once.
-func (f *FrameReader) Next() ([]byte, error) {
+// Next reads one frame into a new buffer, without its size prefix. It grows the buffer as data arrives, instead of
+// trusting the size in the prefix and allocating it all at once.
+func (f *FrameReader) Next() ([]byte, error) { return f.NextIn(func(int) []byte { return nil }) }
+
+// NextIn is like Next, but reads the frame into the buffer that buffer returns for the frame's size, unless that is nil.
+func (f *FrameReader) NextIn(buffer func(size int) []byte) ([]byte, error) {
 	var prefix [4]byte
 	if _, err := io.ReadFull(f.in, prefix[:]); err != nil {
 		return nil, err
@@ -59,7 +62,10 @@ func (f *FrameReader) Next() ([]byte, error) {
 	if size < 4 || size > maxResponseBytes {
 		return nil, fmt.Errorf("%w: invalid response size %d", ErrMalformed, size)
 	}
-	frame := make([]byte, 0, min(size, 1<<20))
+	frame := buffer(size)[:0]
+	if frame == nil {
+		frame = make([]byte, 0, min(size, 1<<20))
+	}
 	for len(frame) < size {
 		if len(frame) == cap(frame) {
 			frame = append(make([]byte, 0, min(size, 4*cap(frame))), frame...)
