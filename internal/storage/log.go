@@ -151,8 +151,13 @@ func (l *Log) TopicID() kafka.TopicID          { return l.id }
 func (l *Log) Directory() *Directory           { return l.dir }
 func (l *Log) Options() *Options               { return l.options.Load() }
 
-// SetOptions replaces the log's options.
-func (l *Log) SetOptions(o Options) { l.options.Store(&o) }
+// SetOptions replaces the log's options. The caller must hold the partition's mutex.
+func (l *Log) SetOptions(o Options) {
+	if old := l.options.Swap(&o); old.AckAfterSync && !o.AckAfterSync {
+		// The held records may now be acknowledged before their sync, so they must survive a kill.
+		_ = l.active().flushTail() // an error takes the directory offline
+	}
+}
 
 // Offline reports whether the log is damaged or its directory has failed. All operations then return KafkaStorageError.
 func (l *Log) Offline() bool { return l.usable() != nil }

@@ -408,6 +408,9 @@ func (w *segmentWriter) close(err error) error {
 // syncDamaged syncs the files of a log that is offline, so that they no longer depend on the journal.
 func (l *Log) syncDamaged() error {
 	for _, s := range l.list() {
+		if err := s.flushTail(); err != nil {
+			return err
+		}
 		for _, suffix := range []string{logSuffix, abortedSuffix} {
 			file, err := l.dir.fs.Open(s.path + suffix)
 			if err == nil {

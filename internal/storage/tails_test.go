@@ -1,6 +1,8 @@
 package storage
 
 import (
+	"errors"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"syscall"
@@ -80,6 +82,42 @@ func TestRecordsThatAreAcknowledgedBeforeTheirSyncSurviveKill(t *testing.T) {
 	h.SetOptions(o)
 	if appendOne(t, h.Log, 0, batch(1, kv{"durability", "memory"})); len(h.afterKill()) != 7 {
 		t.Errorf("ack.durability=memory: %v", h.afterKill())
+	}
+}
+
+func TestHeldRecordsSurviveKillAfterSwitchToMemoryDurability(t *testing.T) {
+	h := newHeldLog(t)
+	appendOne(t, h.Log, 0, batch(1, kv{"key", "held, and not in the journal"}))
+	o := *h.Options()
+	o.AckAfterSync = false
+	if h.SetOptions(o); len(h.afterKill()) != 4 {
+		t.Errorf("got %v", h.afterKill())
+	}
+}
+
+// TestHeldRecordsOfOfflineLogSurvivePowerCut covers the operations that sync a log by name, and then rely on its files.
+func TestHeldRecordsOfOfflineLogSurvivePowerCut(t *testing.T) {
+	for name, leave := range map[string]func(*Log) error{
+		"shutdown": func(l *Log) error { return l.dir.Close() },
+		"reopen":   func(l *Log) error { return l.dir.CloseOffline(l) },
+		"stray": func(l *Log) error {
+			_, err := l.dir.PrepareStray(l, l.id)
+			return err
+		},
+	} {
+		h := newHeldLog(t)
+		h.hold()
+		h.fail(errors.New("damage in an old segment"))
+		if err := leave(h.Log); err != nil {
+			t.Fatal(name, err)
+		}
+		for seed := range uint64(20) {
+			crash := h.memory.Crash(rand.New(rand.NewPCG(seed, 1)))
+			if size, err := crash.Size(h.active().path + logSuffix); size != h.Size() {
+				t.Errorf("%s: the file has %d of %d bytes: %v", name, size, h.Size(), err)
+				break
+			}
+		}
 	}
 }
 
