@@ -92,7 +92,9 @@ func (r *reporter) send() {
 		r.sent()
 		return
 	}
-	r.manager.network.Call(address, peer.Quorum, request, func(kmsg.Response, error) { loop.DoHere(r.loop, r.sent) })
+	// The connection's goroutine also reads the quorum's responses. It must not run r.sent, which can wait for the lock
+	// of a partition whose disk is stuck.
+	r.manager.network.Call(address, peer.Quorum, request, func(kmsg.Response, error) { r.loop.Do(r.sent) })
 }
 
 // sent is called after each message. It sends the next one if there is something to report.
