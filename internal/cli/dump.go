@@ -37,6 +37,8 @@ can read:
 Records in __consumer_offsets are decoded. If a node is using a file, the last batch may appear incomplete. If a batch
 in a *.log file has a bad checksum, the command skips its records, prints the rest, and then fails.
 
+Unless the node was stopped cleanly, its newest records may be only in the journal, which dump does not read.
+
 JSON fields, one object per line: file, type, and the fields shown in the text output. The type is batch, record,
 control, offset, group, index, timeindex, producer, entry, members, state, snapshot, replaced, or the type of a metadata
 record.`,
