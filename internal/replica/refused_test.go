@@ -114,3 +114,21 @@ func TestFollowerForgetsResentBatch(t *testing.T) {
 		}
 	}
 }
+
+func TestRefusedCopyOfStoredBatchDoesNotBlockTheNext(t *testing.T) {
+	s := newFixture(t, 1, []kafka.NodeID{1}, nil)
+	p, producer := s.partition(0), kafka.Producer{ID: 1}
+	send := func(sequence int32, want kafka.ErrorCode) {
+		t.Helper()
+		r := &request{}
+		r.Done = func() { r.responses++ }
+		r.Begin(1, 1000, 1)
+		r.Stage(0, p, batchFrom(producer, sequence).Batch, s.world.Now().UnixMilli())
+		s.send(r)
+		s.expect(r, 1, want)
+	}
+	send(0, kafka.None)
+	add(&p.refused, batchFrom(producer, 0), p.leaderEpoch, kafka.NotEnoughReplicas)
+	send(2, kafka.NotEnoughReplicas)
+	send(1, kafka.None)
+}

@@ -185,6 +185,13 @@ func (l *Log) HasBatches(producer int64) bool {
 	return s != nil && s.count > 0
 }
 
+// InSequence reports whether a batch repeats or directly follows the batches that the log remembers from its producer.
+// The caller must hold the partition's mutex.
+func (l *Log) InSequence(b record.Batch) bool {
+	_, code := l.producers.check(b)
+	return code == kafka.None && l.HasBatches(b.Producer().ID)
+}
+
 // ProducerCount returns the number of idempotent producers that the log remembers. It may be called from any goroutine.
 func (l *Log) ProducerCount() int64 { return l.counted.Load() }
 
