@@ -247,7 +247,16 @@ func (m *Manager) removeDamaged(p *Partition, log *storage.Log) error {
 		return m.deleteLog(p, log)
 	}
 	d := log.Directory()
-	if total, free, err := d.Usage(); err != nil || free-log.Size() < total/10 {
+	total, free, err := d.Usage()
+	if err != nil {
+		return err
+	}
+	for _, s := range d.Strays() {
+		if m.IsReplaced(s) {
+			free -= s.Size // its copy may still need that much
+		}
+	}
+	if !hasRoomForCopy(total, free, log.Size()) {
 		return m.deleteLog(p, log)
 	}
 	stray, err := d.PrepareStray(log, replacedID(p.TopicID))
@@ -255,6 +264,13 @@ func (m *Manager) removeDamaged(p *Partition, log *storage.Log) error {
 		return err
 	}
 	return errors.Join(d.SetAside([]storage.Stray{stray}), m.directories.Forget(p.TopicID, p.TopicPartition.Partition))
+}
+
+// hasRoomForCopy reports whether a disk can take a copy of a log, and still has as much again to spare: at least
+// 1 GiB, and at most a tenth of the disk. The old log may have records that turn out to be damaged on the leader, so a
+// large disk that is merely well filled is no reason to delete it.
+func hasRoomForCopy(total, free, size int64) bool {
+	return free-size >= min(max(size, 1<<30), total/10)
 }
 
 // replacedID maps a topic's id to that of its replaced logs, and back.
