@@ -21,6 +21,7 @@ var tailBuffers = sync.Pool{New: func() any { return new([MaxTail]byte) }}
 // lost if the process is killed.
 //
 // A Tail holds only bytes for which Preallocate has reserved space, so a full disk cannot make their write fail.
+// File systems that copy on write, such as ZFS and btrfs, do not keep that promise; the owner handles the error.
 type Tail struct {
 	File
 	from atomic.Int64 // the position of the held bytes, or nothingHeld; changed only with mu held
