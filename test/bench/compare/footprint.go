@@ -23,7 +23,7 @@ func (b builder) idle() workload {
 func (b builder) connections() workload {
 	n := b.scaled(10_000)
 	return workload{name: "idle-connections", columns: []string{"idle_mb", "kb_per_connection"}, fresh: true, skip: isVariant,
-		what: fmt.Sprintf("A new node with %d idle connections.", n),
+		what: fmt.Sprintf("A new node with %d connections that have sent no request.", n),
 		run: func(c *cluster, d time.Duration) (figures, error) {
 			before := c.memory(residentMB)
 			conns := make([]net.Conn, 0, n)

@@ -51,6 +51,7 @@ func rawProduce(name string, s shape) workload {
 		columns: []string{"requests_per_s", "mb_per_s", "cpu_s_per_gb", "cpu_us_per_request", "p50_ms", "p99_ms", "p999_ms", "peak_mb"},
 		title:   fmt.Sprintf("Batches of %d KiB, %d partitions", s.kib, s.partitions),
 		what:    fmt.Sprintf("The raw client, which encodes its requests before the measurement: %v.", s)}
+	w.newCode = s.partitions > 100 // Kafka then spends its time in code that few partitions hardly run
 	if s.conns*s.inFlight == 1 {
 		w.title = "One request at a time, p50"
 		w.columns = []string{"p50_ms", "p99_ms", "p999_ms", "requests_per_s", "cpu_s_per_gb", "cpu_us_per_request", "peak_mb"}

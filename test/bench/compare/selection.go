@@ -9,7 +9,7 @@ import (
 // headline stands for the workloads of docs/performance.md in a list of workloads.
 const headline = "headline"
 
-// headlineWorkload is a member of the headline selection, which has to fit into a quarter of an hour.
+// headlineWorkload is a member of the headline selection.
 type headlineWorkload struct {
 	memory bool // also measure Gregor with Kafka's guarantee
 	check  bool // include it in the check of the warm-up
@@ -22,12 +22,12 @@ var headlineWorkloads = map[string]headlineWorkload{
 	"raw-produce-64k-2-partitions":  {check: true, memory: true},
 	"raw-produce-1k-one-at-a-time":  {check: true, memory: true},
 	"java-produce-1024":             {check: true, memory: true},
-	"java-consume-1024":             {},
-	"librdkafka-produce-1024":       {},
-	"librdkafka-consume-1024":       {},
+	"java-consume-1024":             {check: true},
+	"librdkafka-produce-1024":       {check: true},
+	"librdkafka-consume-1024":       {check: true},
 	"end-to-end-5k":                 {memory: true},
 	"retention":                     {},
-	"partitions":                    {},
+	"partitions":                    {check: true},
 	"idle":                          {},
 
 	"cluster-java-produce-1024":       {check: true, memory: true},

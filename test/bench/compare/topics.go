@@ -47,7 +47,12 @@ func (c *cluster) createMany(topics int) (names []string, err error) {
 			return nil, err
 		}
 	}
-	return names, c.waitForProduce(names...)
+	for _, name := range names { // asking for all topics again and again would slow down a broker that is not ready
+		if err := c.waitForProduce(name); err != nil {
+			return nil, err
+		}
+	}
+	return names, nil
 }
 
 // requestTopic asks for a topic. Kafka answers before the partitions have leaders.

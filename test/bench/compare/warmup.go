@@ -9,7 +9,8 @@ import (
 // The limits of a warm-up, in seconds.
 const (
 	firstMin, firstMax = 45, 90 // a new broker JVM
-	laterMin, laterMax = 6, 30  // a JVM that has run other workloads
+	laterMin, laterMax = 10, 30 // a JVM that has run other workloads
+	newCodeMin         = 30     // such a JVM, if it has much to compile; the limit is firstMax
 	span               = 3
 	native             = 2 // no JVM takes part
 )
@@ -43,6 +44,9 @@ func (b *bench) measureCompiling(w workload, c *cluster) func() float64 {
 // JVM is still short of firstMin. newCode is set if a JVM has to compile much that no earlier workload has run.
 func (c config) warmUpRule(brokerNeeds float64, newCode bool) steady.Rule {
 	least, most := max(laterMin, brokerNeeds), float64(laterMax)
+	if newCode {
+		least = max(least, newCodeMin)
+	}
 	if brokerNeeds > 0 || newCode {
 		most = firstMax
 	}
