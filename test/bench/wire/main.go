@@ -100,13 +100,22 @@ func run(o options) (result, error) {
 			return result{}, err
 		}
 	}
-	for i := range o.conns {
+	conns := make([]net.Conn, o.conns)
+	for i := range conns {
+		c, err := connect(o)
+		if err != nil {
+			return result{}, err
+		}
+		defer c.Close()
+		conns[i] = c
+	}
+	for i, c := range conns {
 		wg.Go(func() {
 			w := &worker{o: o, n: i, batch: payload, count: &count, bytes: &bytes, measuring: &measuring, over: &over}
 			if o.mode == "fetch" {
-				errs[i] = w.fetch()
+				errs[i] = w.fetch(c)
 			} else {
-				errs[i] = w.produce()
+				errs[i] = w.produce(c)
 			}
 			latencies[i] = w.latencies
 		})
@@ -165,6 +174,23 @@ func makeBatch(o options) []byte {
 }
 
 func dial(o options) (net.Conn, error) { return net.Dial("tcp", o.addr) }
+
+// connect returns a connection that the broker has accepted and answered on. Kafka's listen queue has 50 places, so if
+// many clients connect at once, some wait a second for the kernel's retry, or are reset.
+func connect(o options) (net.Conn, error) {
+	c, err := dial(o)
+	if err != nil {
+		return nil, err
+	}
+	if _, err = c.Write(kmsg.NewRequestFormatter().AppendRequest(nil, kmsg.NewPtrApiVersionsRequest(), 1)); err == nil {
+		_, err = readFrame(bufio.NewReader(c), nil)
+	}
+	if err != nil {
+		_ = c.Close()
+		return nil, err
+	}
+	return c, nil
+}
 
 func createTopic(o options) error {
 	c, err := dial(o)
@@ -268,12 +294,7 @@ type worker struct {
 }
 
 // produce sends pipelined requests on one connection.
-func (w *worker) produce() error {
-	c, err := dial(w.o)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
+func (w *worker) produce(c net.Conn) error {
 	frame := produceRequest(w.o, w.n%w.o.partitions, w.batch)
 	var began [4096]atomic.Int64
 	window := make(chan struct{}, w.o.inFlight)
@@ -327,12 +348,7 @@ func (w *worker) readResponses(c net.Conn, began *[4096]atomic.Int64, window cha
 }
 
 // fetch reads a partition from start to end in a loop.
-func (w *worker) fetch() error {
-	c, err := dial(w.o)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
+func (w *worker) fetch(c net.Conn) error {
 	r := bufio.NewReaderSize(c, 256<<10)
 	req := kmsg.NewPtrFetchRequest()
 	req.Version, req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.ReplicaID = 4, 100, 1, int32(w.o.fetch), -1
