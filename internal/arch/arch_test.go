@@ -15,35 +15,51 @@ import (
 
 const module = "github.com/gregorhq/gregor/"
 
-// layers lists the packages of each layer, lowest first. A package imports only packages of lower layers. This list and
-// the ones below also contain packages that are planned but do not exist yet.
+// layers lists the packages of each layer, lowest first. A package imports only packages of lower layers.
 var layers = [][]string{
-	{"kafka", "must", "loop", "vfs", "memory", "pattern", "sorting", "textfile", "packaging"},
-	{"wire", "record", "config", "auth", "quota", "assign", "placement", "schema", "telemetry"},
-	{"storage", "metadata", "statemachine", "server", "peer"},
-	{"liveness", "delay", "sim", "diagnose"},
-	{"raft", "group", "txn", "sharestate", "tier"},
-	{"replica", "controller"},
-	{"share"},
-	{"api"},
-	{"node"},
-	{"admin"},
-	{"browse"},
-	{"monitor"},
-	{"streams", "connect", "registry", "gateway", "console", "simulation"},
-	{"daemon"},
-	{"cli", "gregortest"},
-	{"cmd"},
+	{"internal/kafka", "internal/must", "internal/loop", "internal/vfs", "internal/memory", "internal/pattern", "internal/sorting", "internal/textfile", "internal/textfile/textfiletest", "internal/schema/decimal", "packaging/monitoring"},
+	{"internal/wire", "internal/record", "internal/config", "internal/auth", "internal/quota", "internal/assign", "internal/placement", "internal/schema", "internal/telemetry", "internal/server/porttest"},
+	{"internal/storage", "internal/metadata", "internal/statemachine", "internal/server", "internal/peer"},
+	{"internal/liveness", "internal/delay", "internal/sim", "internal/diagnose"},
+	{"internal/raft", "internal/group", "internal/txn", "internal/sharestate"},
+	{"internal/replica", "internal/controller"},
+	{"internal/share"},
+	{"internal/api"},
+	{"internal/node"},
+	{"internal/admin"},
+	{"internal/browse"},
+	{"internal/monitor"},
+	{"internal/registry", "internal/gateway", "internal/console", "connect"},
+	{"internal/connect/child", "internal/connect/convert", "internal/connect/keystore", "internal/connect/tables", "internal/connect/transient"},
+	{"internal/connect/debezium", "internal/connect/plugin", "internal/connect/recorded", "internal/connect/transform"},
+	{"internal/connect/worker"},
+	{"internal/connect/datagen", "internal/connect/file", "internal/connect/httpsink", "internal/connect/jdbc", "internal/connect/mirror", "internal/connect/mongodb", "internal/connect/mqtt", "internal/connect/mysql", "internal/connect/postgres", "internal/connect/redis", "internal/connect/s3", "internal/connect/search", "internal/connect/workertest"},
+	{"internal/connect/connecttest", "connect/plugin", "connect/plugintest"},
+	{"streams/serde", "streams/internal/layout", "streams/internal/engine"},
+	{"streams/internal/store"},
+	{"streams/internal/disk"},
+	{"streams"},
+	{"streams/diskstore", "streams/streamsprom", "streams/streamstest"},
+	{"internal/daemon", "test/simulation"},
+	{"internal/cli", "gregortest"},
+	{"cmd/gregor"},
 }
 
-// outside lists packages that no other package imports: tests of the built product, examples and scripts.
-var outside = []string{"arch", "compat", "bench", "chaos", "recorder", "simulate", "abuse", "differential", "tour", "guides", "upgrade", "operations", "released", "roundtrip", "examples", "scripts"}
+// outside reports whether a package is no part of the product: a test of the built product, or an example.
+func outside(pkg string) bool {
+	return layerOf(pkg) < 0 && within([]string{"internal/arch", "test", "examples"}, pkg)
+}
+
+// within reports whether a package is in one of the directories, at any depth.
+func within(directories []string, pkg string) bool {
+	return slices.ContainsFunc(directories, func(dir string) bool { return strings.HasPrefix(pkg+"/", dir+"/") })
+}
 
 // ioPackages may use goroutines, channels, clocks, random numbers, files and sockets. All other packages are pure: they
 // use none of these. This lets the simulator run a whole node in one goroutine, with a random seed determining
 // everything the node does.
-var ioPackages = []string{"loop", "vfs", "textfile", "server", "peer", "streams", "connect", "console", "registry",
-	"daemon", "admin", "browse", "monitor", "gateway", "cli", "gregortest", "cmd"}
+var ioPackages = []string{"internal/loop", "internal/vfs", "internal/textfile", "internal/server", "internal/peer", "streams", "connect", "internal/connect", "internal/console", "internal/registry",
+	"internal/daemon", "internal/admin", "internal/browse", "internal/monitor", "internal/gateway", "internal/cli", "gregortest", "cmd"}
 
 // ioImports are the standard packages that only ioPackages may import.
 var ioImports = []string{"net", "os", "os/signal", "os/exec", "syscall", "crypto/rand", "net/http", "io/ioutil"}
@@ -51,22 +67,22 @@ var ioImports = []string{"net", "os", "os/signal", "os/exec", "syscall", "crypto
 // libraryUsers maps each restricted library to the packages, or individual subdirectories, that may import it.
 var libraryUsers = map[string][]string{
 	"github.com/cockroachdb/pebble/v2":  {"streams/internal/disk"},
-	"go.etcd.io/raft/v3":                {"raft"},
-	"golang.org/x/sys":                  {"vfs", "memory", "server", "daemon", "cli"},
-	"golang.org/x/term":                 {"cli"},
-	"go.yaml.in/yaml/":                  {"cli"},
-	"github.com/spf13/cobra":            {"cli"},
-	"github.com/prometheus/":            {"metrics", "daemon", "streams/streamsprom"},
-	"github.com/klauspost/compress":     {"record", "console", "internal/connect/s3", "internal/connect/mysql"},
-	"github.com/pierrec/lz4":            {"record"},
+	"go.etcd.io/raft/v3":                {"internal/raft"},
+	"golang.org/x/sys":                  {"internal/vfs", "internal/memory", "internal/server", "internal/daemon", "internal/cli"},
+	"golang.org/x/term":                 {"internal/cli"},
+	"go.yaml.in/yaml/":                  {"internal/cli"},
+	"github.com/spf13/cobra":            {"internal/cli"},
+	"github.com/prometheus/":            {"internal/daemon", "streams/streamsprom"},
+	"github.com/klauspost/compress":     {"internal/record", "internal/console", "internal/connect/s3", "internal/connect/mysql"},
+	"github.com/pierrec/lz4":            {"internal/record"},
 	"github.com/hanwen/go-fuse/":        {"chaos"},
-	"software.sslmate.com/":             {"auth"},
-	"github.com/pavlo-v-chernykh/":      {"auth"},
-	"github.com/youmark/pkcs8":          {"auth"},
-	"github.com/go-jose/":               {"auth"},
-	"github.com/bufbuild/protocompile":  {"schema"},
-	"cel.dev/":                          {"browse"},
-	"github.com/coder/websocket":        {"gateway"},
+	"software.sslmate.com/":             {"internal/auth"},
+	"github.com/pavlo-v-chernykh/":      {"internal/auth"},
+	"github.com/youmark/pkcs8":          {"internal/auth"},
+	"github.com/go-jose/":               {"internal/auth"},
+	"github.com/bufbuild/protocompile":  {"internal/schema"},
+	"cel.dev/":                          {"internal/browse"},
+	"github.com/coder/websocket":        {"internal/gateway"},
 	"github.com/go-sql-driver/mysql":    {"internal/connect/jdbc", "internal/connect/mysql"},
 	"github.com/go-mysql-org/go-mysql":  {"internal/connect/mysql"},
 	"github.com/gomodule/redigo":        {"internal/connect/redis"},
@@ -75,9 +91,9 @@ var libraryUsers = map[string][]string{
 	"modernc.org/sqlite":                {"internal/connect/jdbc"},
 	"github.com/minio/minio-go/":        {"internal/connect/s3"},
 	"github.com/parquet-go/":            {"internal/connect/s3"},
-	"github.com/twmb/franz-go/pkg/kgo":  {"admin", "browse", "monitor", "gateway", "cli", "streams", "connect", "console", "registry", "gregortest"},
-	"github.com/twmb/franz-go/pkg/sr":   {"cli", "connect"},
-	"github.com/twmb/franz-go/pkg/kadm": {"admin", "streams", "connect", "console", "registry", "gregortest"},
+	"github.com/twmb/franz-go/pkg/kgo":  {"internal/admin", "internal/browse", "internal/monitor", "internal/gateway", "internal/cli", "streams", "internal/connect", "internal/console", "internal/registry", "gregortest"},
+	"github.com/twmb/franz-go/pkg/sr":   {"internal/cli", "internal/connect"},
+	"github.com/twmb/franz-go/pkg/kadm": {"internal/admin", "streams", "internal/connect", "internal/console", "internal/registry", "gregortest"},
 }
 
 type source struct {
@@ -143,16 +159,7 @@ func hasGoMod(dir string) bool {
 	return err == nil
 }
 
-func packageOf(rel string) string {
-	parts := strings.Split(rel, "/")
-	if (parts[0] == "internal" || parts[0] == "test") && len(parts) > 2 {
-		return parts[1]
-	}
-	if len(parts) == 1 {
-		return "root"
-	}
-	return parts[0]
-}
+func packageOf(rel string) string { return filepath.ToSlash(filepath.Dir(rel)) }
 
 func layerOf(pkg string) int {
 	for i, packages := range layers {
@@ -165,7 +172,7 @@ func layerOf(pkg string) int {
 
 func TestEveryPackageHasALayer(t *testing.T) {
 	for _, s := range sources(t) {
-		if layerOf(s.pkg) < 0 && !slices.Contains(outside, s.pkg) {
+		if layerOf(s.pkg) < 0 && !outside(s.pkg) {
 			t.Errorf("%s: package %q has no layer: add it to layers in arch_test.go", s.path, s.pkg)
 		}
 	}
@@ -192,13 +199,13 @@ func TestPackagesImportOnlyLowerLayers(t *testing.T) {
 
 func TestLibrariesAreImportedOnlyWhereAllowed(t *testing.T) {
 	for _, s := range sources(t) {
-		if s.test || slices.Contains(outside, s.pkg) {
+		if s.test || outside(s.pkg) {
 			continue
 		}
 		for _, spec := range s.file.Imports {
 			path := strings.Trim(spec.Path.Value, `"`)
 			for library, users := range libraryUsers { // any order
-				if strings.HasPrefix(path, library) && !slices.Contains(users, s.pkg) && !slices.Contains(users, filepath.ToSlash(filepath.Dir(s.path))) {
+				if strings.HasPrefix(path, library) && !within(users, s.pkg) {
 					t.Errorf("%s imports %s, but only %v may", s.path, path, users)
 				}
 			}
@@ -208,7 +215,7 @@ func TestLibrariesAreImportedOnlyWhereAllowed(t *testing.T) {
 
 func TestOnlyIOPackagesDoIO(t *testing.T) {
 	for _, s := range sources(t) {
-		if s.test || slices.Contains(ioPackages, s.pkg) || slices.Contains(outside, s.pkg) || layerOf(s.pkg) < 0 {
+		if s.test || within(ioPackages, s.pkg) || outside(s.pkg) || layerOf(s.pkg) < 0 {
 			continue
 		}
 		checkPure(t, s)
@@ -262,7 +269,7 @@ func checkSelector(t *testing.T, where string, s source, pkg, name string) {
 // that stops at the first difference would leak parts of them through its timing (CVE-2021-38153).
 func TestSecretsAreComparedInConstantTime(t *testing.T) {
 	for _, s := range sources(t) {
-		if s.test || s.pkg != "auth" {
+		if s.test || s.pkg != "internal/auth" {
 			continue
 		}
 		for i, line := range s.lines {

@@ -32,8 +32,8 @@ func TestDocumentationRefersToExistingThings(t *testing.T) {
 		t.Fatal(err)
 	}
 	exists := func(parts ...string) bool {
-		_, err := os.Stat(filepath.Join(parts...))
-		return err == nil
+		found, _ := filepath.Glob(filepath.Join(parts...))
+		return len(found) > 0
 	}
 	pages := 0
 	err = filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
@@ -61,7 +61,7 @@ func TestDocumentationRefersToExistingThings(t *testing.T) {
 			return nil // the changelog may name files that no longer exist
 		}
 		for _, m := range quoted.FindAllStringSubmatch(string(text), -1) {
-			if strings.Contains(m[1], "/") && strings.HasSuffix(m[1], ".go") && !exists(root, m[1]) && !exists(root, "internal", m[1]) && !exists(dir, m[1]) {
+			if strings.Contains(m[1], "/") && strings.HasSuffix(m[1], ".go") && !exists(root, m[1]) && !exists(root, "internal", m[1]) && !exists(root, "internal/*", m[1]) && !exists(dir, m[1]) {
 				t.Errorf("%s mentions %s, which does not exist", page, m[1])
 			}
 		}

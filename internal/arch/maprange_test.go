@@ -6,7 +6,6 @@ import (
 	"go/parser"
 	"go/token"
 	"go/types"
-	"slices"
 	"strings"
 	"testing"
 )
@@ -16,7 +15,7 @@ import (
 func TestMapRangesInPurePackagesAreMarked(t *testing.T) {
 	byPackage := map[string][]source{}
 	for _, s := range sources(t) {
-		if !s.test && !slices.Contains(ioPackages, s.pkg) && !slices.Contains(outside, s.pkg) && layerOf(s.pkg) >= 0 {
+		if !s.test && !within(ioPackages, s.pkg) && !outside(s.pkg) && layerOf(s.pkg) >= 0 {
 			byPackage[s.pkg] = append(byPackage[s.pkg], s)
 		}
 	}
