@@ -11,7 +11,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/sorting"
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
@@ -48,7 +47,7 @@ func (c *Client) StrayTopics(ctx context.Context) (topics []StrayTopic, down []i
 			all = append(all, replica{s, b.ID})
 		}
 	}
-	sorting.Stable(all, func(a, b replica) int {
+	slices.SortStableFunc(all, func(a, b replica) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.TopicID, b.TopicID), cmp.Compare(a.Partition, b.Partition),
 			cmp.Compare(b.LastEpoch, a.LastEpoch), cmp.Compare(b.End, a.End)) // a longer log may end with uncommitted records
 	})

@@ -16,7 +16,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/sorting"
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
@@ -146,7 +145,7 @@ func (c *Client) brokers(ctx context.Context) (Cluster, error) {
 			b.State = Fenced
 		}
 	}
-	sorting.Sort(d.Brokers, func(a, b Broker) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(d.Brokers, func(a, b Broker) int { return cmp.Compare(a.ID, b.ID) })
 	return d, nil
 }
 
@@ -195,7 +194,7 @@ func (c *Client) features(ctx context.Context) []Feature {
 		}
 		features = append(features, f)
 	}
-	sorting.Sort(features, func(a, b Feature) int { return cmp.Compare(a.Feature, b.Feature) })
+	slices.SortFunc(features, func(a, b Feature) int { return cmp.Compare(a.Feature, b.Feature) })
 	return features
 }
 

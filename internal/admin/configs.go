@@ -13,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/config"
-	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 // Resource is something that has configs: a topic, a broker, all brokers, a group or a client metrics subscription.
@@ -126,7 +125,7 @@ func (c *Client) Configs(ctx context.Context, of Resource) ([]Config, error) {
 	for _, e := range answer.Configs {
 		entries = append(entries, configOf(of.kind, e))
 	}
-	sorting.Sort(entries, func(a, b Config) int { return cmp.Compare(a.Key, b.Key) })
+	slices.SortFunc(entries, func(a, b Config) int { return cmp.Compare(a.Key, b.Key) })
 	return entries, nil
 }
 

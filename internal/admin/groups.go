@@ -14,7 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/diagnose"
-	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 // ListedGroup is the group summary that Groups returns.
@@ -205,7 +204,7 @@ func groupOf(g kadm.DescribedGroupLag) Group {
 	for _, l := range g.Lag.Sorted() {
 		d.Offsets = append(d.Offsets, groupOffsetOf(l))
 	}
-	sorting.Sort(d.Members, func(a, b Member) int { return cmp.Compare(a.Member, b.Member) })
+	slices.SortFunc(d.Members, func(a, b Member) int { return cmp.Compare(a.Member, b.Member) })
 	return d
 }
 

@@ -14,7 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/auth"
-	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 // Need is an operation that a user attempted and that no ACL allows.
@@ -103,7 +102,7 @@ func (c *Client) refusals(ctx context.Context, principal string, since time.Time
 	for _, n := range byRight { // any order
 		needs = append(needs, *n)
 	}
-	sorting.Sort(needs, func(a, b Need) int {
+	slices.SortFunc(needs, func(a, b Need) int {
 		return cmp.Or(cmp.Compare(a.right.Resource, b.right.Resource), cmp.Compare(a.Name, b.Name), cmp.Compare(a.right.Operation, b.right.Operation))
 	})
 	slices.Sort(silent)

@@ -6,13 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/quota"
-	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 // Quota is one client quota. User, ClientID and IP identify the entity that the quota applies to. Each of them is nil
@@ -138,7 +138,7 @@ func (c *Client) Quotas(ctx context.Context) ([]Quota, error) {
 			quotas = append(quotas, q)
 		}
 	}
-	sorting.Sort(quotas, func(a, b Quota) int {
+	slices.SortFunc(quotas, func(a, b Quota) int {
 		return cmp.Or(compareNames(a.User, b.User), compareNames(a.ClientID, b.ClientID), compareNames(a.IP, b.IP), cmp.Compare(a.Key, b.Key))
 	})
 	return quotas, nil

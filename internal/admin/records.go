@@ -13,12 +13,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/diagnose"
-	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 // sortByPartition sorts a list by topic and partition.
 func sortByPartition[T any](list []T, key func(T) TopicPartition) {
-	sorting.Sort(list, func(a, b T) int {
+	slices.SortFunc(list, func(a, b T) int {
 		x, y := key(a), key(b)
 		return cmp.Or(cmp.Compare(x.Topic, y.Topic), cmp.Compare(x.Partition, y.Partition))
 	})

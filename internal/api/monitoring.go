@@ -3,11 +3,11 @@ package api
 import (
 	"cmp"
 	"encoding/json"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/replica"
-	"github.com/gregorhq/gregor/internal/sorting"
 	"github.com/gregorhq/gregor/internal/storage"
 	"github.com/gregorhq/gregor/internal/wire"
 )
@@ -44,7 +44,7 @@ func (a *API) addCounts(req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffsetsResp
 		return
 	}
 	// Short ranges come first, so that a large log that has not been counted yet does not use up their budget.
-	sorting.Stable(questions, func(a, b question) int { return cmp.Compare(a.pair[1]-a.pair[0], b.pair[1]-b.pair[0]) })
+	slices.SortStableFunc(questions, func(a, b question) int { return cmp.Compare(a.pair[1]-a.pair[0], b.pair[1]-b.pair[0]) })
 	budget := storage.NewCountBudget()
 	for _, q := range questions {
 		counted := q.partition.Count(q.pair[0], q.pair[1], budget)

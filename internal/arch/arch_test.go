@@ -17,7 +17,7 @@ const module = "github.com/gregorhq/gregor/"
 
 // layers lists the packages of each layer, lowest first. A package imports only packages of lower layers.
 var layers = [][]string{
-	{"internal/kafka", "internal/must", "internal/loop", "internal/vfs", "internal/memory", "internal/pattern", "internal/sorting", "internal/textfile", "internal/textfile/textfiletest", "internal/schema/decimal", "packaging/monitoring"},
+	{"internal/kafka", "internal/must", "internal/loop", "internal/vfs", "internal/memory", "internal/pattern", "internal/textfile", "internal/textfile/textfiletest", "internal/schema/decimal", "packaging/monitoring"},
 	{"internal/wire", "internal/record", "internal/config", "internal/auth", "internal/quota", "internal/assign", "internal/placement", "internal/schema", "internal/telemetry", "internal/server/porttest"},
 	{"internal/storage", "internal/metadata", "internal/statemachine", "internal/server", "internal/peer"},
 	{"internal/liveness", "internal/delay", "internal/sim", "internal/diagnose"},

@@ -14,7 +14,6 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 // Topic is a topic and its partition count.
@@ -125,7 +124,7 @@ func newPlan(members []Member, compare func(a, b *Member) int) *plan {
 	} else {
 		p.addTopics()
 	}
-	sorting.Sort(p.topics, func(a, b plannedTopic) int { return bytes.Compare(a.id[:], b.id[:]) })
+	slices.SortFunc(p.topics, func(a, b plannedTopic) int { return bytes.Compare(a.id[:], b.id[:]) })
 	return p
 }
 

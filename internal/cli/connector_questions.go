@@ -16,7 +16,6 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/gregorhq/gregor/internal/sorting"
 	"github.com/gregorhq/gregor/internal/textfile"
 )
 
@@ -115,7 +114,7 @@ func (s *connectorSession) askForClass(i *interview) (string, error) {
 		return "", err
 	}
 	short := func(p plugin) string { return p.Class[strings.LastIndexByte(p.Class, '.')+1:] }
-	sorting.Sort(plugins, func(a, b plugin) int { return cmp.Or(cmp.Compare(b.Type, a.Type), cmp.Compare(a.Class, b.Class)) })
+	slices.SortFunc(plugins, func(a, b plugin) int { return cmp.Or(cmp.Compare(b.Type, a.Type), cmp.Compare(a.Class, b.Class)) })
 	t := newTable("NUMBER", "TYPE", "CONNECTOR")
 	for n, p := range plugins {
 		t.add(n+1, p.Type, short(p))

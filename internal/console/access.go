@@ -17,7 +17,6 @@ import (
 	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/diagnose"
-	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 const userPrefix, rolePrefix = "User:", auth.RoleType + ":"
@@ -148,7 +147,7 @@ func (c *call) rules() (*admin.Client, *rules, error) {
 // where returns the ACLs that f selects, sorted.
 func (r *rules) where(f func(*auth.ACL) bool) []Rule {
 	all := convert(keep(r.acls, f), ruleOf)
-	sorting.Stable(all, func(a, b Rule) int { return cmp.Compare(a.name(), b.name()) })
+	slices.SortStableFunc(all, func(a, b Rule) int { return cmp.Compare(a.name(), b.name()) })
 	return all
 }
 

@@ -15,7 +15,6 @@ import (
 	"github.com/gregorhq/gregor/internal/browse"
 	"github.com/gregorhq/gregor/internal/diagnose"
 	"github.com/gregorhq/gregor/internal/monitor"
-	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 const (
@@ -78,7 +77,7 @@ func (c *call) group() (GroupDetail, error) {
 		return GroupDetail{}, err
 	}
 	positions := slices.Clone(g.Positions)
-	sorting.Stable(positions, func(a, b diagnose.Position) int {
+	slices.SortStableFunc(positions, func(a, b diagnose.Position) int {
 		return cmp.Or(cmp.Compare(b.Waiting, a.Waiting), cmp.Compare(b.Lag, a.Lag))
 	})
 	d := GroupDetail{Group: groupOf(g, c.behind(v)[g.Name]), Coordinator: g.Coordinator, Assignor: g.Assignor,
@@ -210,7 +209,7 @@ func (c *call) moved(plan []admin.OffsetReset, members int) MovedOffsets {
 		}
 	}
 	m.ReadAgain, m.Skipped = again.N, skipped.N
-	sorting.Stable(m.Partitions, func(a, b MovedOffset) int {
+	slices.SortStableFunc(m.Partitions, func(a, b MovedOffset) int {
 		return cmp.Compare(max(b.Change, -b.Change), max(a.Change, -a.Change))
 	})
 	var effects []string

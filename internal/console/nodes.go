@@ -11,7 +11,6 @@ import (
 	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/diagnose"
 	"github.com/gregorhq/gregor/internal/monitor"
-	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 func (c *call) nodes() (Nodes, error) {
@@ -51,7 +50,7 @@ func withOneReplica(v *monitor.View) []string {
 	topics := keep(v.Topics, func(t *diagnose.Topic) bool {
 		return len(v.Nodes) > 1 && slices.ContainsFunc(t.Partitions, func(p diagnose.Partition) bool { return len(p.Replicas) == 1 })
 	})
-	sorting.Stable(topics, func(a, b diagnose.Topic) int { return count(a.Internal) - count(b.Internal) })
+	slices.SortStableFunc(topics, func(a, b diagnose.Topic) int { return count(a.Internal) - count(b.Internal) })
 	return convert(topics[:min(len(topics), 20)], func(t *diagnose.Topic) string { return t.Name })
 }
 
@@ -93,7 +92,7 @@ func leadersOf(v *monitor.View) []TopicLeaders {
 	all := convert(v.Topics, func(t *diagnose.Topic) TopicLeaders {
 		return TopicLeaders{Topic: t.Name, Size: summarize(t).Size, Partitions: len(t.Partitions)}
 	})
-	sorting.Stable(all, func(a, b TopicLeaders) int { return cmp.Compare(b.Size, a.Size) })
+	slices.SortStableFunc(all, func(a, b TopicLeaders) int { return cmp.Compare(b.Size, a.Size) })
 	all = all[:min(len(all), 20)]
 	for i := range all {
 		partitions := v.Topic(all[i].Topic).Partitions
@@ -216,7 +215,7 @@ func (c *call) clients() (Clients, error) {
 		func(s *ClientSoftware) ClientSoftware {
 			return ClientSoftware{s.Software, distinct(s.Versions), distinct(s.Programs), s.Connections}
 		})
-	sorting.Stable(all.Items, func(a, b ClientSoftware) int {
+	slices.SortStableFunc(all.Items, func(a, b ClientSoftware) int {
 		return cmp.Or(cmp.Compare(b.Connections, a.Connections), cmp.Compare(a.Software, b.Software))
 	})
 	return all, nil

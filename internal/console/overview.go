@@ -19,7 +19,6 @@ import (
 	"github.com/gregorhq/gregor/internal/diagnose"
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/monitor"
-	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 func (c *call) session() (Session, error) {
@@ -284,7 +283,7 @@ func (c *call) find() (List[Found], error) {
 			matches = append(matches, match{kind, path, name, 2*rank + count(internal), detail})
 		}
 	})
-	sorting.Stable(matches, func(a, b match) int { return cmp.Compare(a.rank, b.rank) })
+	slices.SortStableFunc(matches, func(a, b match) int { return cmp.Compare(a.rank, b.rank) })
 	return List[Found]{Total: len(matches), Items: convert(matches[:min(len(matches), maxFound)], func(m *match) Found {
 		return Found{m.kind, m.name, m.detail(), m.path + url.PathEscape(strings.TrimPrefix(m.name, m.kind+" "))}
 	})}, nil

@@ -11,7 +11,6 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/metadata"
 	"github.com/gregorhq/gregor/internal/monitor"
-	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 // partitionCounts is what a node's metadata says about partitions.
@@ -114,7 +113,7 @@ func (c *collector) groupProgress(e *emitter, v *monitor.View) {
 	for i := range v.Groups {
 		groups[i], progress[&v.Groups[i]] = &v.Groups[i], v.Groups[i].Progress()
 	}
-	sorting.Stable(groups, func(a, b *diagnose.Group) int {
+	slices.SortStableFunc(groups, func(a, b *diagnose.Group) int {
 		p, q := progress[a], progress[b]
 		return cmp.Or(cmp.Compare(q.Waiting, p.Waiting), cmp.Compare(q.Lag, p.Lag))
 	})

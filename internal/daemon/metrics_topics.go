@@ -2,11 +2,11 @@ package daemon
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/replica"
-	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 // otherLabel stands for the topics or groups beyond metrics.series.max. It is not a valid topic name.
@@ -45,7 +45,7 @@ func (o *overflow) report(e *emitter, label string, limit int, all []labelled) {
 			}
 		}
 	}
-	sorting.Stable(all, func(a, b labelled) int {
+	slices.SortStableFunc(all, func(a, b labelled) int {
 		return cmp.Or(cmp.Compare(b.weight, a.weight), cmp.Compare(a.name, b.name))
 	})
 	current, rest := map[string]map[series]int64{}, map[series]int64{}

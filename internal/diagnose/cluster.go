@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 const (
@@ -66,8 +65,8 @@ func (s *Snapshot) Problems() []Problem {
 	for i := range s.Groups {
 		add(s.Lag(&s.Groups[i]))
 	}
-	sorting.Stable(all[groups:], func(a, b Problem) int { return a.Since.Compare(b.Since) })
-	sorting.Stable(all, func(a, b Problem) int { return cmp.Compare(a.Severity, b.Severity) }) // critical first
+	slices.SortStableFunc(all[groups:], func(a, b Problem) int { return a.Since.Compare(b.Since) })
+	slices.SortStableFunc(all, func(a, b Problem) int { return cmp.Compare(a.Severity, b.Severity) }) // critical first
 	return all
 }
 

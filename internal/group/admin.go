@@ -8,7 +8,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 // describe describes a group for DescribeGroups.
@@ -87,7 +86,7 @@ func (m *Machine) deleteGroup(d *decision, id string) kafka.ErrorCode {
 			offsets = append(offsets, offsetTombstone(id, kafka.TopicPartition{Topic: topic, Partition: number}))
 		}
 	}
-	sorting.Sort(offsets, func(a, b Record) int { return slices.Compare(a.Key, b.Key) })
+	slices.SortFunc(offsets, func(a, b Record) int { return slices.Compare(a.Key, b.Key) })
 	// The group's own tombstones come last. If only some of the batches survive a crash, the group then still exists,
 	// so its remaining offsets can still expire or be deleted.
 	for _, tombstone := range append(offsets, g.tombstones()...) {

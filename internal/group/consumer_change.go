@@ -8,7 +8,6 @@ import (
 
 	"github.com/gregorhq/gregor/internal/assign"
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 // consumerChange collects the records of a decision about a consumer group. The group itself changes only when the
@@ -145,7 +144,7 @@ func (m *Machine) existingTopics(names []string) []assign.Topic {
 			topics = append(topics, assign.Topic{ID: id, Partitions: n})
 		}
 	}
-	sorting.Sort(topics, func(a, b assign.Topic) int { return slices.Compare(a.ID[:], b.ID[:]) })
+	slices.SortFunc(topics, func(a, b assign.Topic) int { return slices.Compare(a.ID[:], b.ID[:]) })
 	return topics
 }
 

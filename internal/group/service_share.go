@@ -8,7 +8,6 @@ import (
 
 	"github.com/gregorhq/gregor/internal/assign"
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/sorting"
 	"github.com/gregorhq/gregor/internal/statemachine"
 )
 
@@ -141,7 +140,7 @@ func (s *Service) SharedTopics(
 				}
 			}
 		}
-		sorting.Sort(topics, func(a, b kmsg.DescribeShareGroupOffsetsRequestGroupTopic) int {
+		slices.SortFunc(topics, func(a, b kmsg.DescribeShareGroupOffsetsRequestGroupTopic) int {
 			return strings.Compare(a.Topic, b.Topic)
 		})
 		whenCommitted(d, func() { done(topics, kafka.None) }, fail)

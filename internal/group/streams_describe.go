@@ -7,7 +7,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/assign"
-	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 // StreamsAssignor is the name of the only assignor for streams groups.
@@ -33,7 +32,7 @@ func (l *layout) describe() *kmsg.StreamsGroupDescribeResponseGroupTopology {
 		for i := 0; i < len(topics) && l.ready(); i++ {
 			topics[i].NumPartitions = l.internal[topics[i].Topic]
 		}
-		sorting.Stable(topics, func(a, b kmsg.TopicInfo) int { return strings.Compare(a.Topic, b.Topic) })
+		slices.SortStableFunc(topics, func(a, b kmsg.TopicInfo) int { return strings.Compare(a.Topic, b.Topic) })
 		return topics
 	}
 	t := &kmsg.StreamsGroupDescribeResponseGroupTopology{Epoch: l.Epoch,

@@ -11,7 +11,6 @@ import (
 
 	"github.com/gregorhq/gregor/internal/assign"
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 // The codes of the statuses in a heartbeat response.
@@ -212,7 +211,7 @@ func (l *layout) findInternalTopics() {
 			"The topology reads %d partitions, but the limit is %d. Split the application.", inputs, maxInputs)
 		return
 	}
-	sorting.Stable(topics, func(a, b kmsg.TopicInfo) int { return strings.Compare(a.Topic, b.Topic) })
+	slices.SortStableFunc(topics, func(a, b kmsg.TopicInfo) int { return strings.Compare(a.Topic, b.Topic) })
 	var names []string
 	for _, t := range slices.CompactFunc(topics, func(a, b kmsg.TopicInfo) bool { return a.Topic == b.Topic }) {
 		switch t.NumPartitions = l.internal[t.Topic]; l.existing[t.Topic] {

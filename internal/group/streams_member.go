@@ -10,7 +10,6 @@ import (
 
 	"github.com/gregorhq/gregor/internal/assign"
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 // streamsMember is a member of a streams group. Request handlers work on a copy.
@@ -84,7 +83,7 @@ func (m *streamsMetadata) update(from Client, req *kmsg.StreamsGroupHeartbeatReq
 		for i, t := range req.ClientTags {
 			tags[i] = pair{Key: t.Key, Value: t.Value}
 		}
-		sorting.Stable(tags, func(a, b pair) int { return strings.Compare(a.Key, b.Key) })
+		slices.SortStableFunc(tags, func(a, b pair) int { return strings.Compare(a.Key, b.Key) })
 		m.clientTags = encodePairs(tags)
 	}
 }

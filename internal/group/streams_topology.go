@@ -9,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 type (
@@ -39,7 +38,7 @@ type topology struct {
 
 func newTopology(epoch int32, subtopologies []subtopology) *topology {
 	t := &topology{Epoch: epoch, Subtopologies: slices.Clone(subtopologies), readers: map[string]*subtopology{}}
-	sorting.Stable(t.Subtopologies, func(a, b subtopology) int { return compareID(a, b.SubtopologyID) })
+	slices.SortStableFunc(t.Subtopologies, func(a, b subtopology) int { return compareID(a, b.SubtopologyID) })
 	for i := range t.Subtopologies {
 		for topic := range inputsOf(&t.Subtopologies[i]) {
 			t.readers[topic] = &t.Subtopologies[i]

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 // Delta applies records to a base image. The result is a new image and a list of what has changed.
@@ -99,7 +98,7 @@ func (d *Delta) PartitionsChanged() []PartitionUpdate {
 		}
 		updates = append(updates, PartitionUpdate{t, d.base.TopicByID(id.Topic).Partition(id.Partition), p})
 	}
-	sorting.Sort(updates, func(a, b PartitionUpdate) int {
+	slices.SortFunc(updates, func(a, b PartitionUpdate) int {
 		return cmp.Or(cmp.Compare(a.Topic.Name, b.Topic.Name), cmp.Compare(a.New.Number, b.New.Number))
 	})
 	return updates
@@ -124,6 +123,6 @@ func sorted[K comparable](set map[K]bool, compare func(a, b K) int) []K {
 	for k := range set { // any order
 		keys = append(keys, k)
 	}
-	sorting.Sort(keys, compare)
+	slices.SortFunc(keys, compare)
 	return keys
 }

@@ -15,7 +15,6 @@ import (
 	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/diagnose"
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 // collection is a snapshot that is being taken. It asks each broker directly about all the partitions that the broker
@@ -54,7 +53,7 @@ func (t *tracker) collect(ctx context.Context) (*View, error) {
 	all.Go(func() { c.Subjects = orPrevious(ctx, t.options.Subjects, t.previous.Subjects) })
 	all.Wait()
 	c.assembleGroups(connectors)
-	sorting.Stable(c.Transactions, func(a, b diagnose.Transaction) int {
+	slices.SortStableFunc(c.Transactions, func(a, b diagnose.Transaction) int {
 		return cmp.Or(a.Started.Compare(b.Started), cmp.Compare(a.ID, b.ID))
 	})
 	return c.View, nil
@@ -128,7 +127,7 @@ func (c *collection) layout(ctx context.Context) error {
 			})
 		}
 	}
-	sorting.Sort(c.Topics, func(a, b diagnose.Topic) int { return cmp.Compare(a.Name, b.Name) })
+	slices.SortFunc(c.Topics, func(a, b diagnose.Topic) int { return cmp.Compare(a.Name, b.Name) })
 	c.addMissingNodes()
 	c.markOfflineReplicas()
 	if short && c.Controller >= 0 {
@@ -198,7 +197,7 @@ func (c *collection) markOfflineReplicas() {
 func (c *collection) topicOf(t kmsg.MetadataResponseTopic) diagnose.Topic {
 	topic := diagnose.Topic{Name: *t.Topic, ID: kafka.TopicID(t.TopicID).String(),
 		Internal: t.IsInternal || kafka.IsServiceTopic(*t.Topic)}
-	sorting.Stable(t.Partitions, func(a, b kmsg.MetadataResponseTopicPartition) int {
+	slices.SortStableFunc(t.Partitions, func(a, b kmsg.MetadataResponseTopicPartition) int {
 		return cmp.Compare(a.Partition, b.Partition)
 	})
 	down := func(id int32) bool { return !c.Node(id).Up() }

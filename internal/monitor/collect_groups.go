@@ -12,7 +12,6 @@ import (
 
 	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/diagnose"
-	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 // groupsPerRequest keeps the responses about groups small.
@@ -344,7 +343,7 @@ func (c *collection) addUncommitted(g *groupParts, room *int) {
 
 // assemble returns the group with its positions. It does not fill in their lag.
 func (g *groupParts) assemble(s *diagnose.Snapshot) diagnose.Group {
-	sorting.Stable(g.Members, func(a, b diagnose.Member) int {
+	slices.SortStableFunc(g.Members, func(a, b diagnose.Member) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID))
 	})
 	members, uses := map[string]*diagnose.Member{}, map[string]int{}

@@ -12,7 +12,6 @@ import (
 	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/browse"
 	"github.com/gregorhq/gregor/internal/diagnose"
-	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 // Time lag is how long the oldest unread record has been waiting. The record's timestamp is a poor measure, because
@@ -296,7 +295,7 @@ func (t *tracker) probe(ctx context.Context, v *View, unsure, all []tracked) {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	probed := func(one tracked) time.Time { return cmp.Or(one.track.probe, &probe{}).at }
-	sorting.Stable(unsure, func(a, b tracked) int {
+	slices.SortStableFunc(unsure, func(a, b tracked) int {
 		return cmp.Or(probed(a).Compare(probed(b)),
 			cmp.Compare(b.Lag, a.Lag))
 	})

@@ -16,6 +16,7 @@ import (
 	"maps"
 	"math"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -42,7 +43,6 @@ import (
 	"github.com/gregorhq/gregor/internal/server"
 	"github.com/gregorhq/gregor/internal/share"
 	"github.com/gregorhq/gregor/internal/sharestate"
-	"github.com/gregorhq/gregor/internal/sorting"
 	"github.com/gregorhq/gregor/internal/storage"
 	"github.com/gregorhq/gregor/internal/telemetry"
 	"github.com/gregorhq/gregor/internal/txn"
@@ -486,7 +486,7 @@ func (n *Node) describeQuorum() api.QuorumState {
 		state.Observers = append(state.Observers, replicaOf(o.Node, o.End, o.At))
 	}
 	for _, list := range [][]api.QuorumReplica{state.Voters, state.Observers} {
-		sorting.Sort(list, func(a, b api.QuorumReplica) int { return cmp.Compare(a.Node, b.Node) })
+		slices.SortFunc(list, func(a, b api.QuorumReplica) int { return cmp.Compare(a.Node, b.Node) })
 	}
 	return state
 }

@@ -11,8 +11,6 @@ package placement
 import (
 	"cmp"
 	"slices"
-
-	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 // Broker is a broker that can hold replicas.
@@ -77,11 +75,11 @@ func (l load) count(id int32, place, by int) {
 // New returns a plan without moves. Replicas can only move to the given brokers.
 func New(brokers []Broker, partitions []Partition) *Plan {
 	s := &Plan{brokers: slices.Clone(brokers), rack: map[int32]string{}, partitions: slices.Clone(partitions), load: newLoad()}
-	sorting.Sort(s.brokers, func(a, b Broker) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(s.brokers, func(a, b Broker) int { return cmp.Compare(a.ID, b.ID) })
 	for _, b := range s.brokers {
 		s.rack[b.ID] = b.Rack
 	}
-	sorting.Sort(s.partitions, func(a, b Partition) int {
+	slices.SortFunc(s.partitions, func(a, b Partition) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Number, b.Number))
 	})
 	for i := range s.partitions {
@@ -225,7 +223,7 @@ func (s *Plan) AddReplicas(topic string, replicas, limit int) (changed int) {
 // the plan.
 func (s *Plan) moveReplica() bool {
 	byLoad := slices.Clone(s.brokers)
-	sorting.Stable(byLoad, func(a, b Broker) int { return cmp.Compare(s.replicas[b.ID], s.replicas[a.ID]) })
+	slices.SortStableFunc(byLoad, func(a, b Broker) int { return cmp.Compare(s.replicas[b.ID], s.replicas[a.ID]) })
 	for _, full := range byLoad {
 		for n := len(byLoad) - 1; n >= 0; n-- {
 			empty := byLoad[n]

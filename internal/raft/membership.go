@@ -9,7 +9,6 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 const (
@@ -116,7 +115,7 @@ func chooseVoters(m members, self uint64, remaining []uint64, byID map[uint64]ca
 		return unfit
 	}
 	sorted := slices.Clone(remaining)
-	sorting.Stable(sorted, func(a, b uint64) int {
+	slices.SortStableFunc(sorted, func(a, b uint64) int {
 		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(byID[a].node, byID[b].node))
 	})
 	if len(sorted) < count {

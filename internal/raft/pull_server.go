@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/sorting"
 	"github.com/gregorhq/gregor/internal/wire"
 )
 
@@ -162,6 +161,6 @@ func (s *pullServer) recentObservers(nodes map[uint64]kafka.NodeID, members []Me
 			list = append(list, o)
 		}
 	}
-	sorting.Sort(list, func(a, b Observer) int { return cmp.Compare(a.Node, b.Node) })
+	slices.SortFunc(list, func(a, b Observer) int { return cmp.Compare(a.Node, b.Node) })
 	return list
 }

@@ -2,10 +2,10 @@ package raft
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 // Status is the quorum as one node sees it.
@@ -66,7 +66,7 @@ func (n *Node) Status() Status {
 		}
 		s.Members = append(s.Members, m)
 	}
-	sorting.Sort(s.Members, func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(s.Members, func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
 	s.Observers = n.pulls.recentObservers(nodes, s.Members)
 	if n.peers.directory != nil {
 		brokers := n.peers.directory.Brokers()

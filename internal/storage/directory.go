@@ -14,7 +14,6 @@ import (
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/loop"
 	"github.com/gregorhq/gregor/internal/memory"
-	"github.com/gregorhq/gregor/internal/sorting"
 	"github.com/gregorhq/gregor/internal/vfs"
 )
 
@@ -258,7 +257,7 @@ func (d *Directory) Partitions() ([]StoredPartition, error) {
 		}
 		found = append(found, StoredPartition{tp, id})
 	}
-	sorting.Sort(found, func(a, b StoredPartition) int { return a.Compare(b.TopicPartition) })
+	slices.SortFunc(found, func(a, b StoredPartition) int { return a.Compare(b.TopicPartition) })
 	return found, nil
 }
 

@@ -11,8 +11,6 @@ import (
 	"unicode/utf8"
 
 	"google.golang.org/protobuf/encoding/protowire"
-
-	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 // Clients push an OpenTelemetry MetricsData message. This file reads the few fields that are needed directly from the
@@ -109,7 +107,7 @@ func decode(data []byte, plan *Plan) ([]Sample, error) {
 	compare := func(a, b Sample) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Attributes, b.Attributes))
 	}
-	sorting.Stable(d.samples, compare)
+	slices.SortStableFunc(d.samples, compare)
 	return slices.Clone(slices.CompactFunc(d.samples, func(a, b Sample) bool { return compare(a, b) == 0 })), nil
 }
 

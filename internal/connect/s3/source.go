@@ -18,7 +18,6 @@ import (
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/connect/worker"
-	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 const (
@@ -276,7 +275,7 @@ func (s *source) add(f found, most int) {
 // keepFirst sorts the pending files into read order, and keeps only the first n. A later file may come after one that
 // add has dropped, and reading it would move the source's position past the dropped file.
 func (s *source) keepFirst(n int) {
-	sorting.Sort(s.pending, func(a, b found) int {
+	slices.SortFunc(s.pending, func(a, b found) int {
 		return cmp.Or(cmp.Compare(a.topic, b.topic), cmp.Compare(a.partition, b.partition), cmp.Compare(a.offset, b.offset), cmp.Compare(a.prefix, b.prefix))
 	})
 	s.pending = slices.Delete(s.pending, min(n, len(s.pending)), len(s.pending))

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"slices"
 	"time"
-
-	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 // Balancing tasks
@@ -133,7 +131,7 @@ func (b *balancer) revokeExcess(total int, kept map[string][]taskID, shares map[
 		if len(list) <= quota {
 			continue
 		}
-		sorting.Sort(list, taskID.compare)
+		slices.SortFunc(list, taskID.compare)
 		for _, t := range list[quota:] {
 			delete(owners, t)
 		}

@@ -26,7 +26,6 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/connect/plugin"
 	"github.com/gregorhq/gregor/internal/server"
-	"github.com/gregorhq/gregor/internal/sorting"
 )
 
 // Options configure a worker. A child process gets them as JSON, and makes its own for the fields that are left out.
@@ -248,7 +247,7 @@ func (s *state) tasks() []taskID {
 			all = append(all, taskID{name, i})
 		}
 	}
-	sorting.Sort(all, taskID.compare)
+	slices.SortFunc(all, taskID.compare)
 	return all
 }
 
