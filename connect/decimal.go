@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/gregorhq/gregor/internal/schema/decimal"
+	"github.com/gregorhq/gregor/internal/base/decimal"
 )
 
 // Decimal is the number Unscaled / 10^Scale. It keeps trailing zeros.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/daemon"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // A Cluster is a running cluster of brokers.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/gregorhq/gregor/internal/must"
+	"github.com/gregorhq/gregor/internal/base/must"
 )
 
 // Dial connects to a broker.

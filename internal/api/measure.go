@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 
 	"github.com/gregorhq/gregor/internal/auth"
+	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/loop"
 )
 
 // Stats counts logins, and the requests that failed, were denied or were throttled.

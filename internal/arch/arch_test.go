@@ -17,7 +17,7 @@ const module = "github.com/gregorhq/gregor/"
 
 // layers lists the packages of each layer, lowest first. A package imports only packages of lower layers.
 var layers = [][]string{
-	{"internal/kafka", "internal/must", "internal/loop", "internal/vfs", "internal/memory", "internal/pattern", "internal/textfile", "internal/textfile/textfiletest", "internal/schema/decimal", "packaging/monitoring"},
+	{"internal/kafka", "internal/base/must", "internal/base/loop", "internal/base/vfs", "internal/base/memory", "internal/base/pattern", "internal/base/textfile", "internal/base/textfile/textfiletest", "internal/base/decimal", "packaging/monitoring"},
 	{"internal/wire", "internal/record", "internal/config", "internal/auth", "internal/quota", "internal/assign", "internal/placement", "internal/schema", "internal/telemetry", "internal/server/porttest"},
 	{"internal/storage", "internal/metadata", "internal/statemachine", "internal/server", "internal/peer"},
 	{"internal/liveness", "internal/delay", "internal/sim", "internal/diagnose"},
@@ -58,7 +58,7 @@ func within(directories []string, pkg string) bool {
 // ioPackages may use goroutines, channels, clocks, random numbers, files and sockets. All other packages are pure: they
 // use none of these. This lets the simulator run a whole node in one goroutine, with a random seed determining
 // everything the node does.
-var ioPackages = []string{"internal/loop", "internal/vfs", "internal/textfile", "internal/server", "internal/peer", "streams", "connect", "internal/connect", "internal/console", "internal/registry",
+var ioPackages = []string{"internal/base/loop", "internal/base/vfs", "internal/base/textfile", "internal/server", "internal/peer", "streams", "connect", "internal/connect", "internal/console", "internal/registry",
 	"internal/daemon", "internal/admin", "internal/browse", "internal/monitor", "internal/gateway", "internal/cli", "gregortest", "cmd"}
 
 // ioImports are the standard packages that only ioPackages may import.
@@ -68,7 +68,7 @@ var ioImports = []string{"net", "os", "os/signal", "os/exec", "syscall", "crypto
 var libraryUsers = map[string][]string{
 	"github.com/cockroachdb/pebble/v2":  {"streams/internal/disk"},
 	"go.etcd.io/raft/v3":                {"internal/raft"},
-	"golang.org/x/sys":                  {"internal/vfs", "internal/memory", "internal/server", "internal/daemon", "internal/cli"},
+	"golang.org/x/sys":                  {"internal/base/vfs", "internal/base/memory", "internal/server", "internal/daemon", "internal/cli"},
 	"golang.org/x/term":                 {"internal/cli"},
 	"go.yaml.in/yaml/":                  {"internal/cli"},
 	"github.com/spf13/cobra":            {"internal/cli"},

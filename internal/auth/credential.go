@@ -11,8 +11,8 @@ import (
 	"hash"
 	"math/bits"
 
+	"github.com/gregorhq/gregor/internal/base/must"
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/must"
 )
 
 // Mechanism is a SCRAM mechanism. The numeric values match Kafka's APIs.

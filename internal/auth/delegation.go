@@ -5,7 +5,7 @@ import (
 	"crypto/sha512"
 	"encoding/base64"
 
-	"github.com/gregorhq/gregor/internal/must"
+	"github.com/gregorhq/gregor/internal/base/must"
 )
 
 // TokenSecret is the secret from which nodes derive delegation token passwords (KIP-48), so that the passwords need not

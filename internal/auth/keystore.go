@@ -18,7 +18,7 @@ import (
 	"github.com/youmark/pkcs8"
 	"software.sslmate.com/src/go-pkcs12"
 
-	"github.com/gregorhq/gregor/internal/textfile"
+	"github.com/gregorhq/gregor/internal/base/textfile"
 )
 
 // Store is the contents of a key or certificate file in PEM, PKCS#12 or Java's JKS format. The format is detected from

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gregorhq/gregor/internal/textfile/textfiletest"
+	"github.com/gregorhq/gregor/internal/base/textfile/textfiletest"
 )
 
 func testStore(t *testing.T, file, password, keyPassword string) Store {

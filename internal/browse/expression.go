@@ -14,7 +14,7 @@ import (
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
 
-	"github.com/gregorhq/gregor/internal/must"
+	"github.com/gregorhq/gregor/internal/base/must"
 	"github.com/gregorhq/gregor/internal/schema"
 )
 

@@ -11,12 +11,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/internal/controller"
 	"github.com/gregorhq/gregor/internal/daemon"
 	"github.com/gregorhq/gregor/internal/diagnose"
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/node"
-	"github.com/gregorhq/gregor/internal/textfile"
 )
 
 // recovery is one run of "gregor cluster recover".

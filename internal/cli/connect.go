@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/connect/datagen"
 	"github.com/gregorhq/gregor/internal/connect/file"
@@ -35,7 +36,6 @@ import (
 	"github.com/gregorhq/gregor/internal/daemon"
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/server"
-	"github.com/gregorhq/gregor/internal/textfile"
 )
 
 func connectCommand() *cobra.Command {

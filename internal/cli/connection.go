@@ -17,8 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/admin"
+	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/internal/daemon"
-	"github.com/gregorhq/gregor/internal/textfile"
 )
 
 const defaultBootstrap = "127.0.0.1:9092"

@@ -16,7 +16,7 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/gregorhq/gregor/internal/textfile"
+	"github.com/gregorhq/gregor/internal/base/textfile"
 )
 
 // interview prompts the user for answers.

@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gregorhq/gregor/internal/admin"
+	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/internal/config"
-	"github.com/gregorhq/gregor/internal/textfile"
 )
 
 // contexts holds the contents of the saved connections file.

@@ -18,11 +18,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/admin"
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/console"
 	"github.com/gregorhq/gregor/internal/daemon"
 	"github.com/gregorhq/gregor/internal/diagnose"
 	"github.com/gregorhq/gregor/internal/monitor"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // consoleVariable is the environment variable that commands read if --console is not set.

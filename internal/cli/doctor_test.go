@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/daemon"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 func contains(t *testing.T, text string, parts ...string) {

@@ -17,11 +17,11 @@ import (
 
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/internal/admin"
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/connect/worker"
 	"github.com/gregorhq/gregor/internal/console"
 	"github.com/gregorhq/gregor/internal/daemon"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // lagNode is a node with connectors, which the commands use by default.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/gregorhq/gregor/internal/textfile"
+	"github.com/gregorhq/gregor/internal/base/textfile"
 )
 
 // recordSource reads records. Its next method reads the next record into r, which must be empty, or returns io.EOF if

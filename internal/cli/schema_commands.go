@@ -18,8 +18,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/sr"
 
+	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/internal/schema"
-	"github.com/gregorhq/gregor/internal/textfile"
 )
 
 // subjectSchema is a version of a subject as the commands show it.

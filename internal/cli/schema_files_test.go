@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/gregorhq/gregor/gregortest"
-	"github.com/gregorhq/gregor/internal/textfile/textfiletest"
+	"github.com/gregorhq/gregor/internal/base/textfile/textfiletest"
 )
 
 func writeSchema(t *testing.T, name string, content []byte) string {

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/gregortest"
-	"github.com/gregorhq/gregor/internal/textfile/textfiletest"
+	"github.com/gregorhq/gregor/internal/base/textfile/textfiletest"
 )
 
 func saved(t *testing.T, name string, data []byte) string {

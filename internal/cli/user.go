@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gregorhq/gregor/internal/admin"
-	"github.com/gregorhq/gregor/internal/textfile"
+	"github.com/gregorhq/gregor/internal/base/textfile"
 )
 
 func userCommand() *cobra.Command {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gregorhq/gregor/internal/textfile/textfiletest"
+	"github.com/gregorhq/gregor/internal/base/textfile/textfiletest"
 )
 
 func TestPropertiesFollowJavaInEveryEncoding(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/gregorhq/gregor/internal/must"
+	"github.com/gregorhq/gregor/internal/base/must"
 )
 
 // built holds the front end. "make console" builds it from the sources in web.

@@ -12,12 +12,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/base/loop"
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/loop"
 	"github.com/gregorhq/gregor/internal/metadata"
 	"github.com/gregorhq/gregor/internal/raft"
 	"github.com/gregorhq/gregor/internal/sim"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // quorumController is a controller with a real single-node quorum. Its disk is simulated, so that tests can cut the

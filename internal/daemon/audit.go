@@ -13,11 +13,11 @@ import (
 
 	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/api"
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/metadata"
 	"github.com/gregorhq/gregor/internal/node"
 	"github.com/gregorhq/gregor/internal/peer"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // auditLog writes events to files in the data directory, and to a topic. Requests never wait for it: if it cannot keep

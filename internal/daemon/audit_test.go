@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/gregorhq/gregor/internal/api"
-	"github.com/gregorhq/gregor/internal/vfs"
+	"github.com/gregorhq/gregor/internal/base/vfs"
 )
 
 func auditText(t *testing.T, fs vfs.FS, name string) string {

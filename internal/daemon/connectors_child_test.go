@@ -18,10 +18,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/connect/file"
 	"github.com/gregorhq/gregor/internal/connect/worker"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // childArgument makes the test binary run connectors.

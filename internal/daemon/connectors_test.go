@@ -12,9 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/connect/worker"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // withConnectors returns the configuration of a node whose connectors may use the files in a directory.

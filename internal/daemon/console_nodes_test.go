@@ -7,9 +7,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/console"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 func TestConsoleChangesReplicas(t *testing.T) {

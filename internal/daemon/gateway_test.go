@@ -24,9 +24,9 @@ import (
 
 	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/auth"
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/gateway"
-	"github.com/gregorhq/gregor/internal/vfs"
 	"github.com/gregorhq/gregor/internal/wire"
 )
 

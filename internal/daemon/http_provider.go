@@ -13,9 +13,9 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/console"
-	"github.com/gregorhq/gregor/internal/textfile"
 )
 
 // providerLogin logs browser users in through the OAuth provider whose tokens the Kafka listener accepts. It uses

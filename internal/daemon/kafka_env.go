@@ -11,8 +11,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/internal/config"
-	"github.com/gregorhq/gregor/internal/textfile"
 )
 
 // The images of Apache Kafka, Confluent and Bitnami each have a start script, which turns variables and mounted files

@@ -12,8 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/gregorhq/gregor/internal/base/textfile/textfiletest"
 	"github.com/gregorhq/gregor/internal/config"
-	"github.com/gregorhq/gregor/internal/textfile/textfiletest"
 )
 
 // container returns the options of Gregor's image with an environment block and mounted files.

@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/node"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // Earlier releases read only those KAFKA_ variables that name a key. If a node that such a release has created read the

@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/config"
-	"github.com/gregorhq/gregor/internal/vfs"
 	"github.com/gregorhq/gregor/internal/wire"
 )
 

@@ -16,10 +16,10 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/auth"
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/metadata"
 	"github.com/gregorhq/gregor/internal/storage"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // An open cluster is one that requires no logins. It is secured in three steps, throughout which every node stays

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/monitor"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // TestStoppedControllerIsReportedOnce stops the active controller, which is the node that normally sends

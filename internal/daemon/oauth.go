@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/auth"
+	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/internal/config"
-	"github.com/gregorhq/gregor/internal/textfile"
 )
 
 // tokenIssuer is the OAuth provider whose tokens a listener accepts. One goroutine fetches the provider's keys. Logins

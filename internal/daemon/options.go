@@ -15,11 +15,11 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/metadata"
 	"github.com/gregorhq/gregor/internal/node"
 	"github.com/gregorhq/gregor/internal/peer"
-	"github.com/gregorhq/gregor/internal/textfile"
 )
 
 // DefaultHTTP is the default address of the HTTP port, which serves the console, metrics and other pages.

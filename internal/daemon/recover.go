@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/loop"
+	"github.com/gregorhq/gregor/internal/base/loop"
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/node"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // OpenStopped opens the data directories of a node that is not running.

@@ -13,9 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/admin"
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/registry"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // schemas sends a request to a node's schema registry, and returns the status and the body.

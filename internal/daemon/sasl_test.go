@@ -19,8 +19,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/config"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // logins returns the mechanisms with which a client can log in.

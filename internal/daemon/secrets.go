@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/auth"
-	"github.com/gregorhq/gregor/internal/vfs"
+	"github.com/gregorhq/gregor/internal/base/vfs"
 )
 
 // secrets is the directory that holds a secure node's keys. Only the directory's owner may read it.

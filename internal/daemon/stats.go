@@ -15,12 +15,12 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/base/loop"
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/diagnose"
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/loop"
 	"github.com/gregorhq/gregor/internal/monitor"
 	"github.com/gregorhq/gregor/internal/peer"
-	"github.com/gregorhq/gregor/internal/vfs"
 	"github.com/gregorhq/gregor/internal/wire"
 )
 

@@ -15,10 +15,10 @@ import (
 	"math"
 	"slices"
 
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/record"
 	"github.com/gregorhq/gregor/internal/storage"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // MaxVisibleBytes limits the range that a caller should pass to Visible, unless the range is a single batch.

@@ -7,10 +7,10 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/record"
 	"github.com/gregorhq/gregor/internal/storage"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // appendSized appends a batch with one record of the given size, and a time in the given header unless that is "".

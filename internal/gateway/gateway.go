@@ -27,9 +27,9 @@ import (
 
 	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/auth"
+	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/internal/schema"
 	"github.com/gregorhq/gregor/internal/server"
-	"github.com/gregorhq/gregor/internal/textfile"
 )
 
 const (

@@ -17,8 +17,8 @@ import (
 
 	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/auth"
+	"github.com/gregorhq/gregor/internal/base/pattern"
 	"github.com/gregorhq/gregor/internal/browse"
-	"github.com/gregorhq/gregor/internal/pattern"
 	"github.com/gregorhq/gregor/internal/schema"
 )
 

@@ -14,7 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/gregorhq/gregor/internal/textfile"
+	"github.com/gregorhq/gregor/internal/base/textfile"
 )
 
 const (

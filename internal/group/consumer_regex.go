@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/gregorhq/gregor/internal/base/pattern"
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/pattern"
 )
 
 // Members can subscribe to all topics whose names match a regular expression.

@@ -8,8 +8,8 @@ import (
 	"github.com/tidwall/btree"
 
 	"github.com/gregorhq/gregor/internal/auth"
+	"github.com/gregorhq/gregor/internal/base/must"
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/must"
 )
 
 // Delta returns a delta that is based on the image.

@@ -4,8 +4,8 @@ import (
 	"math"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/config"
-	"github.com/gregorhq/gregor/internal/loop"
 )
 
 // backgroundTasks runs the node's periodic tasks, such as retention and compaction, each on its own loop.

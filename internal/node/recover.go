@@ -9,15 +9,15 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gregorhq/gregor/internal/base/must"
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/controller"
 	"github.com/gregorhq/gregor/internal/diagnose"
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/metadata"
-	"github.com/gregorhq/gregor/internal/must"
 	"github.com/gregorhq/gregor/internal/peer"
 	"github.com/gregorhq/gregor/internal/raft"
 	"github.com/gregorhq/gregor/internal/storage"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // Stopped is the data directory of a node that is not running, opened to recover its cluster from the loss of most

@@ -4,8 +4,8 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/gregorhq/gregor/internal/loop"
-	"github.com/gregorhq/gregor/internal/vfs"
+	"github.com/gregorhq/gregor/internal/base/loop"
+	"github.com/gregorhq/gregor/internal/base/vfs"
 )
 
 // openReal opens a node with a real disk and real loops, and waits until it leads.

@@ -6,7 +6,7 @@ import (
 	etcd "go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/gregorhq/gregor/internal/vfs"
+	"github.com/gregorhq/gregor/internal/base/vfs"
 )
 
 // disk writes raft's entries, hard state and snapshots to disk. Each call to disk.process takes everything that has

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/sim"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 var noSpaceForSnapshots = vfs.Rule{Op: "create", Name: "snapshot-*.tmp", Err: vfs.ErrNoSpace}

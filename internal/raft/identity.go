@@ -9,9 +9,9 @@ import (
 	"path"
 	"strings"
 
+	"github.com/gregorhq/gregor/internal/base/must"
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/must"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // identity is the content of the text file "identity". A directory with this file is formatted.

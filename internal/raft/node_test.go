@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/sim"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // testMachine records the batches that it receives.

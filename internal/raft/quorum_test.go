@@ -9,9 +9,9 @@ import (
 	"testing/cryptotest"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/sim"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // quorum is a simulation of three voters with a fixed membership. Its network can delay, lose and duplicate individual

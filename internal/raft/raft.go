@@ -19,10 +19,10 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/base/loop"
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/loop"
 	"github.com/gregorhq/gregor/internal/peer"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // Machine is the state machine to which committed batches are applied. Its methods are called one at a time.

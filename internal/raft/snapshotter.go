@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/must"
-	"github.com/gregorhq/gregor/internal/vfs"
+	"github.com/gregorhq/gregor/internal/base/must"
+	"github.com/gregorhq/gregor/internal/base/vfs"
 )
 
 const (

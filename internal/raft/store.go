@@ -8,7 +8,7 @@ import (
 	etcd "go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
-	"github.com/gregorhq/gregor/internal/must"
+	"github.com/gregorhq/gregor/internal/base/must"
 )
 
 // store is raft's storage. The entries after the newest snapshot, and some before it, are in memory. The content

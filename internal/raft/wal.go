@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/gregorhq/gregor/internal/vfs"
+	"github.com/gregorhq/gregor/internal/base/vfs"
 )
 
 // The write-ahead log consists of files named wal-<20 digits>, numbered without gaps (docs/format/metadata.md).

@@ -13,7 +13,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"github.com/pierrec/lz4/v4"
 
-	"github.com/gregorhq/gregor/internal/memory"
+	"github.com/gregorhq/gregor/internal/base/memory"
 )
 
 // ErrTooLarge means that a batch would exceed the limit when decompressed.

@@ -3,8 +3,8 @@ package record
 import (
 	"testing"
 
+	"github.com/gregorhq/gregor/internal/base/memory"
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/memory"
 )
 
 var compressing = []Codec{Gzip, Snappy, LZ4, Zstd}

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/gregorhq/gregor/internal/base/memory"
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/memory"
 )
 
 // Limits are the topic configs that restrict batches.

@@ -12,8 +12,8 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/auth"
+	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/internal/schema"
-	"github.com/gregorhq/gregor/internal/textfile"
 )
 
 // answer is a schema as it is returned to clients.

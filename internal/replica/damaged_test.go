@@ -9,9 +9,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/metadata"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // runChecks advances time by d while every broker checks its replicas twice a second.

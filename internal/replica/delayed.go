@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/loop"
 	"github.com/gregorhq/gregor/internal/storage"
 )
 

@@ -26,11 +26,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/base/loop"
+	"github.com/gregorhq/gregor/internal/base/memory"
 	"github.com/gregorhq/gregor/internal/delay"
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/liveness"
-	"github.com/gregorhq/gregor/internal/loop"
-	"github.com/gregorhq/gregor/internal/memory"
 	"github.com/gregorhq/gregor/internal/metadata"
 	"github.com/gregorhq/gregor/internal/peer"
 	"github.com/gregorhq/gregor/internal/record"

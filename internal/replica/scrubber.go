@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/loop"
+	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/storage"
 )
 

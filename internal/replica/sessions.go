@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/base/loop"
+	"github.com/gregorhq/gregor/internal/base/memory"
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/loop"
-	"github.com/gregorhq/gregor/internal/memory"
 	"github.com/gregorhq/gregor/internal/wire"
 )
 

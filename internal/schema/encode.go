@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/gregorhq/gregor/internal/schema/decimal"
+	"github.com/gregorhq/gregor/internal/base/decimal"
 )
 
 func (s *avroSchema) encode(text []byte, form Form) ([]byte, error) {

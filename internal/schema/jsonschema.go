@@ -11,7 +11,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/gregorhq/gregor/internal/pattern"
+	"github.com/gregorhq/gregor/internal/base/pattern"
 )
 
 // jsonNode is a JSON Schema or subschema in a form that can be compared: each node has exactly one kind. A schema that

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/gregorhq/gregor/internal/schema/decimal"
+	"github.com/gregorhq/gregor/internal/base/decimal"
 )
 
 // Logical is the logical type of an Avro type. It says what the stored number or bytes stand for.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/gregorhq/gregor/internal/pattern"
+	"github.com/gregorhq/gregor/internal/base/pattern"
 )
 
 func (s *jsonSchema) encode(text []byte, _ Form) ([]byte, error) {

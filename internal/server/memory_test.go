@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/memory"
+	"github.com/gregorhq/gregor/internal/base/memory"
 )
 
 // dialMore opens n more connections to the server that c is connected to.

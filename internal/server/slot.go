@@ -3,7 +3,7 @@ package server
 import (
 	"time"
 
-	"github.com/gregorhq/gregor/internal/vfs"
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/wire"
 )
 

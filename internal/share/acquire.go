@@ -3,11 +3,11 @@ package share
 import (
 	"slices"
 
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/delay"
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/record"
 	"github.com/gregorhq/gregor/internal/storage"
-	"github.com/gregorhq/gregor/internal/vfs"
 	"github.com/gregorhq/gregor/internal/wire"
 )
 

@@ -14,8 +14,8 @@ package sharestate
 import (
 	"time"
 
+	"github.com/gregorhq/gregor/internal/base/memory"
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/memory"
 )
 
 // Config holds the coordinator's settings. The comments name the corresponding broker configs.

@@ -15,7 +15,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/loop"
+	"github.com/gregorhq/gregor/internal/base/loop"
 )
 
 // Epoch is the time at which every World begins.

@@ -7,8 +7,8 @@ import (
 	"hash/crc32"
 	"io"
 
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/record"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // Positions in a batch's header.

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // Four checkpoint files in the log directory each hold one offset per partition. Recovery after a crash starts from

@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/record"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // Compaction

@@ -5,8 +5,8 @@ import (
 	"math"
 	"slices"
 
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/record"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // findAborted collects the aborted transactions that can have records in the part of the log that is being compacted.

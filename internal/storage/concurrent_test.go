@@ -7,11 +7,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/base/loop"
+	"github.com/gregorhq/gregor/internal/base/memory"
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/loop"
-	"github.com/gregorhq/gregor/internal/memory"
 	"github.com/gregorhq/gregor/internal/record"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // TestConcurrentReadersSeeWholeBatches runs a writer, readers at the end and at the start of the log, the flusher,

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // powerCut is a file system after a power cut, along with bounds on what the log must and may contain.

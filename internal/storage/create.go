@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"path"
 
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // Creating logs

@@ -8,9 +8,9 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/gregorhq/gregor/internal/base/loop"
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/loop"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // With several log directories, the simple approach is to look for a log in each directory, and to create the log if it

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/gregorhq/gregor/internal/vfs"
+	"github.com/gregorhq/gregor/internal/base/vfs"
 )
 
 // epochStart is the first offset of a leader epoch (KIP-101). A log has a list of these entries, in which both the

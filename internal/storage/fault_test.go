@@ -6,9 +6,9 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/record"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 func newFaultyLog(t *testing.T) (rt *manualRuntime, disk *vfs.Faulty, d *Directory, l *Log, failures *[]error) {

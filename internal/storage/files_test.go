@@ -6,9 +6,9 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/gregorhq/gregor/internal/base/loop"
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/loop"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // TestMoreLogsThanFileDescriptors uses more logs than the process's open file limit allows. It reruns this test binary

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/gregorhq/gregor/internal/vfs"
+	"github.com/gregorhq/gregor/internal/base/vfs"
 )
 
 // A flaw is damage in the middle of a log: a batch with a wrong checksum, or a missing segment. Unlike damage at the

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // openMany opens n partitions of one topic.

@@ -3,8 +3,8 @@ package storage
 import (
 	"testing"
 
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/record"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // FuzzRecovery opens a log whose files hold arbitrary bytes. Opening must not panic, all batches that the log returns

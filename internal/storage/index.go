@@ -8,8 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/gregorhq/gregor/internal/memory"
-	"github.com/gregorhq/gregor/internal/vfs"
+	"github.com/gregorhq/gregor/internal/base/memory"
+	"github.com/gregorhq/gregor/internal/base/vfs"
 )
 
 // A segment's index has roughly one entry per index.interval.bytes of log data. In memory it is a single list. On disk

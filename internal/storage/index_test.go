@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gregorhq/gregor/internal/memory"
-	"github.com/gregorhq/gregor/internal/vfs"
+	"github.com/gregorhq/gregor/internal/base/memory"
+	"github.com/gregorhq/gregor/internal/base/vfs"
 )
 
 // truncateAndRegrow returns a disk holding a log whose first segment was sealed, truncated in the middle, and then

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/record"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // InspectedEnd is the end of a log on disk.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/gregorhq/gregor/internal/vfs"
+	"github.com/gregorhq/gregor/internal/base/vfs"
 )
 
 func expectEnd(t *testing.T, event string, fs *vfs.Memory, epoch int32, end int64) {

@@ -8,8 +8,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // journalFiles returns the names of the journal files.

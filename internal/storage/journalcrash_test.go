@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // journaledLogs simulates a directory with several logs that share a journal. It knows what each log must contain after

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // This file creates, reuses and removes journal files.

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // A move copies a log's files to another log directory while the log is in use. Until the move is finished, the copy is

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"unsafe"
 
-	"github.com/gregorhq/gregor/internal/memory"
+	"github.com/gregorhq/gregor/internal/base/memory"
 )
 
 // offsetMap maps keys to their latest offsets, using a fixed amount of memory. It stores 128 bits of each key's SHA-256

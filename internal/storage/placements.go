@@ -12,8 +12,8 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 const (

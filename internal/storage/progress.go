@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"path"
 
-	"github.com/gregorhq/gregor/internal/vfs"
+	"github.com/gregorhq/gregor/internal/base/vfs"
 )
 
 const progressFile = "metadata-progress-checkpoint"

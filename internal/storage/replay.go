@@ -10,8 +10,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // earlierDelay is the interval between calls to releaseEarlier, and also the delay from startup to the first call. By

@@ -7,9 +7,9 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/record"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 func scrubAll(l *Log, quick bool) {

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/record"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // scan reads and checks a segment's batches, starting at the given position. Batches at or after producersFrom are also

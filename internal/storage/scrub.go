@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 
-	"github.com/gregorhq/gregor/internal/vfs"
+	"github.com/gregorhq/gregor/internal/base/vfs"
 )
 
 // Recovery does not read old segments, and fetches send them without looking at them. Damage there would stay unknown

@@ -6,8 +6,8 @@ import (
 	"path"
 	"slices"
 
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // A stray is a log that the metadata does not know, although nothing shows that its topic was deleted. That happens

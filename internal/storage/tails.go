@@ -5,9 +5,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/loop"
-	"github.com/gregorhq/gregor/internal/memory"
-	"github.com/gregorhq/gregor/internal/vfs"
+	"github.com/gregorhq/gregor/internal/base/loop"
+	"github.com/gregorhq/gregor/internal/base/memory"
+	"github.com/gregorhq/gregor/internal/base/vfs"
 )
 
 // A small append goes to the journal before it is acknowledged, so the segment's file does not need it yet. It stays in

@@ -8,10 +8,10 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/gregorhq/gregor/internal/base/loop"
+	"github.com/gregorhq/gregor/internal/base/memory"
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/loop"
-	"github.com/gregorhq/gregor/internal/memory"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // heldLog is a log whose small appends are held in its tail.

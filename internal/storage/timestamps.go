@@ -4,8 +4,8 @@ import (
 	"errors"
 	"io"
 
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/record"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // TimestampOffset is the result of a lookup by timestamp.

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/record"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 func transactionalBatch(producer kafka.Producer, sequence int32, records ...kv) record.Batch {

@@ -6,8 +6,8 @@ import (
 	"io"
 	"sync"
 
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/record"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 var errCorruptLog = errors.New("invalid record batch")

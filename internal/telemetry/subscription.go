@@ -16,8 +16,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/base/pattern"
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/pattern"
 )
 
 // The configs of a subscription.

@@ -6,9 +6,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/base/loop"
+	"github.com/gregorhq/gregor/internal/base/pattern"
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/loop"
-	"github.com/gregorhq/gregor/internal/pattern"
 	"github.com/gregorhq/gregor/internal/statemachine"
 )
 

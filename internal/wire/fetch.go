@@ -3,8 +3,8 @@ package wire
 import (
 	"encoding/binary"
 
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // Range is a part of a file that is sent unchanged. The Range holds a reference to the file.

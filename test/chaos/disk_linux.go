@@ -15,7 +15,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
-	"github.com/gregorhq/gregor/internal/vfs"
+	"github.com/gregorhq/gregor/internal/base/vfs"
 )
 
 // inNamespaceVariable is set in the environment of a process that enterMountNamespace has started.

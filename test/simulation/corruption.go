@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/vfs"
+	"github.com/gregorhq/gregor/internal/base/vfs"
 )
 
 // corrupt kills the node of a random host and flips bits in its files. It then runs the node with these files for a few

@@ -5,7 +5,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/gregorhq/gregor/internal/vfs"
+	"github.com/gregorhq/gregor/internal/base/vfs"
 )
 
 var (

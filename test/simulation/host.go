@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/node"
 	"github.com/gregorhq/gregor/internal/peer"
-	"github.com/gregorhq/gregor/internal/vfs"
 )
 
 // dataDir is the node's data directory on every host.

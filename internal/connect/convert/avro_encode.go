@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/base/decimal"
 	"github.com/gregorhq/gregor/internal/schema"
-	"github.com/gregorhq/gregor/internal/schema/decimal"
 )
 
 func (c *avroCoder) encode(b []byte, s *connect.Schema, value any) ([]byte, error) {

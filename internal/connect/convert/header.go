@@ -17,7 +17,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/gregorhq/gregor/connect"
-	"github.com/gregorhq/gregor/internal/schema/decimal"
+	"github.com/gregorhq/gregor/internal/base/decimal"
 )
 
 // header is Kafka Connect's SimpleHeaderConverter. Headers are text, and Decode guesses the type of their values. The

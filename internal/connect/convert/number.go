@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/connect"
-	"github.com/gregorhq/gregor/internal/schema/decimal"
+	"github.com/gregorhq/gregor/internal/base/decimal"
 )
 
 // FormatFloat formats a number as Java does: 100.0, 0.001 or 1.0E10. The bits argument is 32 or 64.

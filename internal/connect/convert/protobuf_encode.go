@@ -14,8 +14,8 @@ import (
 	"google.golang.org/protobuf/types/dynamicpb"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/base/decimal"
 	"github.com/gregorhq/gregor/internal/schema"
-	"github.com/gregorhq/gregor/internal/schema/decimal"
 )
 
 var errNoPresence = errors.New("the value is null, which this Protobuf field cannot express; " +

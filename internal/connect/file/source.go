@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/internal/connect/worker"
-	"github.com/gregorhq/gregor/internal/textfile"
 )
 
 // pollPause is how often the source checks a file for new lines.

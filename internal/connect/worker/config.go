@@ -16,9 +16,9 @@ import (
 	"sync"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/base/textfile"
 	properties "github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/connect/transform"
-	"github.com/gregorhq/gregor/internal/textfile"
 )
 
 // Option group names, as shown in user interfaces.

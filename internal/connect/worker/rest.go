@@ -19,8 +19,8 @@ import (
 
 	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/auth"
+	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/internal/server"
-	"github.com/gregorhq/gregor/internal/textfile"
 )
 
 // maxRequest is the maximum size of a request body.

@@ -13,7 +13,7 @@ import (
 	"path/filepath"
 	"sync"
 
-	"github.com/gregorhq/gregor/internal/vfs"
+	"github.com/gregorhq/gregor/internal/base/vfs"
 )
 
 const firstPort, ports = 20000, 9000

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"testing/iotest"
 
-	"github.com/gregorhq/gregor/internal/textfile/textfiletest"
+	"github.com/gregorhq/gregor/internal/base/textfile/textfiletest"
 )
 
 func TestVariantsGiveTheCleanText(t *testing.T) {
