@@ -18,7 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/daemon"
-	"github.com/gregorhq/gregor/internal/server/porttest"
+	"github.com/gregorhq/gregor/internal/protocol/server/porttest"
 )
 
 // If the environment variable named by brokerDir is set, the test binary runs a broker instead of the tests. That

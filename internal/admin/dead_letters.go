@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/gregorhq/gregor/internal/config"
+	"github.com/gregorhq/gregor/internal/protocol/config"
 )
 
 // PrepareDeadLetters is called after the configs of a topic or group have changed. If the changes turn on dead

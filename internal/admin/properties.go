@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/gregorhq/gregor/internal/config"
+	"github.com/gregorhq/gregor/internal/protocol/config"
 )
 
 // ParseClientProperties reads the connection settings from a Java client's properties file, which Kafka's own tools

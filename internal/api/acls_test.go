@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/gregortest"
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // authorized holds the options that make brokers check permissions. The test's clients are super users.

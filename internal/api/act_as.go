@@ -2,7 +2,7 @@ package api
 
 import (
 	"github.com/gregorhq/gregor/internal/auth"
-	"github.com/gregorhq/gregor/internal/wire"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // handleActAs handles a request from a node that acts as a proxy for a client, such as an HTTP client. From then on,

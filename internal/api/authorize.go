@@ -8,11 +8,11 @@ import (
 
 	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/controller"
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/server"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/replica"
-	"github.com/gregorhq/gregor/internal/server"
 	"github.com/gregorhq/gregor/internal/sharestate"
-	"github.com/gregorhq/gregor/internal/wire"
 )
 
 // With an authorizer, clients may do only what the ACLs allow. If an API requires a single cluster operation, its row

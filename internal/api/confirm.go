@@ -1,6 +1,6 @@
 package api
 
-import "github.com/gregorhq/gregor/internal/kafka"
+import "github.com/gregorhq/gregor/internal/protocol/kafka"
 
 // confirmFinal calls ask to get a response from the transaction coordinator on this node, and passes it to reply.
 //

@@ -5,9 +5,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/replica"
-	"github.com/gregorhq/gregor/internal/wire"
 )
 
 // handleDescribeLogDirs returns log sizes and disk usage (KIP-113, KIP-827, KIP-1066).

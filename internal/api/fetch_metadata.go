@@ -1,6 +1,6 @@
 package api
 
-import "github.com/gregorhq/gregor/internal/wire"
+import "github.com/gregorhq/gregor/internal/protocol/wire"
 
 // handleFetchMetadata returns committed metadata to nodes that do not receive it through raft, such as quorum
 // observers.

@@ -1,6 +1,6 @@
 package api
 
-import "github.com/gregorhq/gregor/internal/wire"
+import "github.com/gregorhq/gregor/internal/protocol/wire"
 
 // handleProgress receives the durable end offsets of a follower's logs.
 func handleProgress(a *API, r *request) {

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gregorhq/gregor/internal/config"
+	"github.com/gregorhq/gregor/internal/protocol/config"
 )
 
 var update = flag.Bool("update", false, "write docs/protocol.md")

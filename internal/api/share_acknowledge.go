@@ -3,9 +3,9 @@ package api
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/share"
-	"github.com/gregorhq/gregor/internal/wire"
 )
 
 // handleShareAcknowledge acknowledges records that a member of a share group has acquired (KIP-932, KIP-1222).

@@ -8,10 +8,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/auth"
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/quota"
 	"github.com/gregorhq/gregor/internal/share"
-	"github.com/gregorhq/gregor/internal/wire"
 )
 
 // handleShareFetch acknowledges records and acquires new ones for a member of a share group (KIP-932, KIP-1206,

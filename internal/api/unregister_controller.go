@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // handleUnregisterController ends a node's role as a controller (KIP-1312). A node has a single registration for its

@@ -17,9 +17,9 @@ const module = "github.com/gregorhq/gregor/"
 
 // layers lists the packages of each layer, lowest first. A package imports only packages of lower layers.
 var layers = [][]string{
-	{"internal/kafka", "internal/base/must", "internal/base/loop", "internal/base/vfs", "internal/base/memory", "internal/base/pattern", "internal/base/textfile", "internal/base/textfile/textfiletest", "internal/base/decimal", "packaging/monitoring"},
-	{"internal/wire", "internal/record", "internal/config", "internal/auth", "internal/quota", "internal/assign", "internal/placement", "internal/schema", "internal/telemetry", "internal/server/porttest"},
-	{"internal/storage", "internal/metadata", "internal/statemachine", "internal/server", "internal/peer"},
+	{"internal/protocol/kafka", "internal/base/must", "internal/base/loop", "internal/base/vfs", "internal/base/memory", "internal/base/pattern", "internal/base/textfile", "internal/base/textfile/textfiletest", "internal/base/decimal", "packaging/monitoring"},
+	{"internal/protocol/wire", "internal/protocol/record", "internal/protocol/config", "internal/auth", "internal/quota", "internal/assign", "internal/placement", "internal/schema", "internal/telemetry", "internal/protocol/server/porttest"},
+	{"internal/storage", "internal/metadata", "internal/statemachine", "internal/protocol/server", "internal/protocol/peer"},
 	{"internal/liveness", "internal/delay", "internal/sim", "internal/diagnose"},
 	{"internal/raft", "internal/group", "internal/txn", "internal/sharestate"},
 	{"internal/replica", "internal/controller"},
@@ -58,7 +58,7 @@ func within(directories []string, pkg string) bool {
 // ioPackages may use goroutines, channels, clocks, random numbers, files and sockets. All other packages are pure: they
 // use none of these. This lets the simulator run a whole node in one goroutine, with a random seed determining
 // everything the node does.
-var ioPackages = []string{"internal/base/loop", "internal/base/vfs", "internal/base/textfile", "internal/server", "internal/peer", "streams", "connect", "internal/connect", "internal/console", "internal/registry",
+var ioPackages = []string{"internal/base/loop", "internal/base/vfs", "internal/base/textfile", "internal/protocol/server", "internal/protocol/peer", "streams", "connect", "internal/connect", "internal/console", "internal/registry",
 	"internal/daemon", "internal/admin", "internal/browse", "internal/monitor", "internal/gateway", "internal/cli", "gregortest", "cmd"}
 
 // ioImports are the standard packages that only ioPackages may import.
@@ -68,13 +68,13 @@ var ioImports = []string{"net", "os", "os/signal", "os/exec", "syscall", "crypto
 var libraryUsers = map[string][]string{
 	"github.com/cockroachdb/pebble/v2":  {"streams/internal/disk"},
 	"go.etcd.io/raft/v3":                {"internal/raft"},
-	"golang.org/x/sys":                  {"internal/base/vfs", "internal/base/memory", "internal/server", "internal/daemon", "internal/cli"},
+	"golang.org/x/sys":                  {"internal/base/vfs", "internal/base/memory", "internal/protocol/server", "internal/daemon", "internal/cli"},
 	"golang.org/x/term":                 {"internal/cli"},
 	"go.yaml.in/yaml/":                  {"internal/cli"},
 	"github.com/spf13/cobra":            {"internal/cli"},
 	"github.com/prometheus/":            {"internal/daemon", "streams/streamsprom"},
-	"github.com/klauspost/compress":     {"internal/record", "internal/console", "internal/connect/s3", "internal/connect/mysql"},
-	"github.com/pierrec/lz4":            {"internal/record"},
+	"github.com/klauspost/compress":     {"internal/protocol/record", "internal/console", "internal/connect/s3", "internal/connect/mysql"},
+	"github.com/pierrec/lz4":            {"internal/protocol/record"},
 	"github.com/hanwen/go-fuse/":        {"chaos"},
 	"software.sslmate.com/":             {"internal/auth"},
 	"github.com/pavlo-v-chernykh/":      {"internal/auth"},

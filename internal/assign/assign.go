@@ -13,7 +13,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // Topic is a topic and its partition count.

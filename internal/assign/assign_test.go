@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // topics parses a list of topics with their partition counts, such as "a3 b1". The letter is the topic's id.

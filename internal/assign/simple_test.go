@@ -6,7 +6,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 func allOf(t Topic) (all []Partition) {

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // Uniform gives all members about the same number of partitions, and moves as few partitions as possible from one

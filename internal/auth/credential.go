@@ -12,7 +12,7 @@ import (
 	"math/bits"
 
 	"github.com/gregorhq/gregor/internal/base/must"
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // Mechanism is a SCRAM mechanism. The numeric values match Kafka's APIs.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 func TestCredentialMatchesPassword(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // NodeIdentity identifies a node. It is stored in the node's certificate as the URI gregor://CLUSTER/node/ID.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	batch "github.com/gregorhq/gregor/internal/record"
+	batch "github.com/gregorhq/gregor/internal/protocol/record"
 	"github.com/gregorhq/gregor/internal/schema"
 )
 

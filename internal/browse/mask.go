@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	batch "github.com/gregorhq/gregor/internal/record"
+	batch "github.com/gregorhq/gregor/internal/protocol/record"
 	"github.com/gregorhq/gregor/internal/schema"
 )
 

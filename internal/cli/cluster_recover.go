@@ -15,8 +15,8 @@ import (
 	"github.com/gregorhq/gregor/internal/controller"
 	"github.com/gregorhq/gregor/internal/daemon"
 	"github.com/gregorhq/gregor/internal/diagnose"
-	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/node"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // recovery is one run of "gregor cluster recover".

@@ -19,7 +19,6 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/base/textfile"
-	"github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/connect/datagen"
 	"github.com/gregorhq/gregor/internal/connect/file"
 	"github.com/gregorhq/gregor/internal/connect/httpsink"
@@ -34,8 +33,9 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/search"
 	"github.com/gregorhq/gregor/internal/connect/worker"
 	"github.com/gregorhq/gregor/internal/daemon"
-	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/server"
+	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/server"
 )
 
 func connectCommand() *cobra.Command {

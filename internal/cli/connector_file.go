@@ -14,7 +14,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/gregorhq/gregor/internal/base/textfile"
-	"github.com/gregorhq/gregor/internal/config"
+	"github.com/gregorhq/gregor/internal/protocol/config"
 )
 
 // readConnector reads a connector configuration from a file, or from in if the file is "-".

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
-	"github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/connect/worker"
 	"github.com/gregorhq/gregor/internal/daemon"
+	"github.com/gregorhq/gregor/internal/protocol/config"
 )
 
 // untilOutput repeats a command until its output contains want, ignoring column widths.

@@ -13,7 +13,7 @@ import (
 	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/console"
 	"github.com/gregorhq/gregor/internal/monitor"
-	"github.com/gregorhq/gregor/internal/server"
+	"github.com/gregorhq/gregor/internal/protocol/server"
 )
 
 // defaultConsole uses the port after a node's HTTP port, so that a console and a node can run on one machine.

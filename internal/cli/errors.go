@@ -12,7 +12,7 @@ import (
 	"syscall"
 
 	"github.com/gregorhq/gregor/internal/admin"
-	"github.com/gregorhq/gregor/internal/config"
+	"github.com/gregorhq/gregor/internal/protocol/config"
 )
 
 // outputError is an error from writing to standard output. Commands do not report it if the reader of a pipe has

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
-	"github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/daemon"
+	"github.com/gregorhq/gregor/internal/protocol/config"
 )
 
 // limitedDisk is an in-memory file system that can simulate a full disk.

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/admin"
-	"github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/daemon"
+	"github.com/gregorhq/gregor/internal/protocol/config"
 )
 
 // localAddress returns the address on which a node would listen if it were started with this process's environment

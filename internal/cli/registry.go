@@ -14,8 +14,8 @@ import (
 	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/console"
 	"github.com/gregorhq/gregor/internal/daemon"
+	"github.com/gregorhq/gregor/internal/protocol/server"
 	"github.com/gregorhq/gregor/internal/registry"
-	"github.com/gregorhq/gregor/internal/server"
 )
 
 func registryCommand() *cobra.Command {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/internal/admin"
-	"github.com/gregorhq/gregor/internal/server/porttest"
+	"github.com/gregorhq/gregor/internal/protocol/server/porttest"
 )
 
 // within repeats a command until its result is as expected, because a cluster's responses can be slightly stale.

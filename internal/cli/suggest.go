@@ -1,6 +1,6 @@
 package cli
 
-import "github.com/gregorhq/gregor/internal/config"
+import "github.com/gregorhq/gregor/internal/protocol/config"
 
 // didYouMean returns a suggestion to append to an error, or "".
 func didYouMean(word string, names []string) string {

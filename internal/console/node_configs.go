@@ -7,8 +7,8 @@ import (
 
 	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/auth"
-	"github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/diagnose"
+	"github.com/gregorhq/gregor/internal/protocol/config"
 )
 
 // servingNode returns the node in the request's path, if the user may perform an operation on the cluster. Only the node

@@ -5,8 +5,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // AlterPartition accepts or rejects the ISR changes that leaders propose (KIP-497, KIP-903). An accepted proposal

@@ -3,8 +3,8 @@ package controller
 import (
 	"slices"
 
-	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // outcome is the result of an election or another change: a partition's ISR, ELR and leader.

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // moveLeadersOff moves leadership away from a broker whose disk is full, to in-sync replicas that can append. The

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // reservationTime is how long an assigned node id stays reserved. If a joining node loses its new data directory before

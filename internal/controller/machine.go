@@ -4,8 +4,8 @@ import (
 	"crypto/sha256"
 	"strings"
 
-	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // machine is the controller's state. The fields current, delta and topicByMetricName hold the metadata, which is

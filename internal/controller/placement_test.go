@@ -6,8 +6,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 func TestPlacementSpreadsReplicasOverBrokersAndRacks(t *testing.T) {

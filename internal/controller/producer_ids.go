@@ -1,8 +1,8 @@
 package controller
 
 import (
-	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // producerIDBlock is the number of producer ids in a block.

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // When most voters are lost, an operator restarts the cluster from the metadata of one node. That metadata may lack the

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/metadata"
 	"github.com/gregorhq/gregor/internal/placement"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 const (

@@ -4,8 +4,8 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/auth"
-	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // A role is stored in the metadata as a config resource whose keys are the role's members (see metadata.RoleResource).

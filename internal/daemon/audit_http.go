@@ -5,7 +5,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/api"
 	"github.com/gregorhq/gregor/internal/auth"
-	"github.com/gregorhq/gregor/internal/server"
+	"github.com/gregorhq/gregor/internal/protocol/server"
 )
 
 // The console and the gateway make their changes with Kafka requests in the name of their client, so package api

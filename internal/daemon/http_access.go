@@ -15,7 +15,7 @@ import (
 	"github.com/gregorhq/gregor/internal/api"
 	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/console"
-	"github.com/gregorhq/gregor/internal/server"
+	"github.com/gregorhq/gregor/internal/protocol/server"
 )
 
 // httpAccess protects the HTTP port like a Kafka listener with TLS: clients authenticate in the same way, ACLs decide

@@ -12,7 +12,7 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/base/textfile"
-	"github.com/gregorhq/gregor/internal/config"
+	"github.com/gregorhq/gregor/internal/protocol/config"
 )
 
 // The images of Apache Kafka, Confluent and Bitnami each have a start script, which turns variables and mounted files

@@ -11,8 +11,8 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/internal/base/vfs"
-	"github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/node"
+	"github.com/gregorhq/gregor/internal/protocol/config"
 )
 
 // finish checks the settings of a node, in which those of the block are merged. It returns an error if the node would

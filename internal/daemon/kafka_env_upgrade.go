@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
-	"github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/node"
+	"github.com/gregorhq/gregor/internal/protocol/config"
 )
 
 // Earlier releases read only those KAFKA_ variables that name a key. If a node that such a release has created read the

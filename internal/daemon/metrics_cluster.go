@@ -8,9 +8,9 @@ import (
 
 	"github.com/gregorhq/gregor/internal/console"
 	"github.com/gregorhq/gregor/internal/diagnose"
-	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/metadata"
 	"github.com/gregorhq/gregor/internal/monitor"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // partitionCounts is what a node's metadata says about partitions.

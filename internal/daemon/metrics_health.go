@@ -1,6 +1,6 @@
 package daemon
 
-import "github.com/gregorhq/gregor/internal/wire"
+import "github.com/gregorhq/gregor/internal/protocol/wire"
 
 // damage reports damaged replicas, strays and the scrubber's work.
 func (c *collector) damage(e *emitter) {

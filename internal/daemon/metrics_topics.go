@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/replica"
 )
 

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/config"
+	"github.com/gregorhq/gregor/internal/protocol/config"
 )
 
 // TestSilentClientsGoToSecureListener connects without sending anything, after the cluster has become secure. The

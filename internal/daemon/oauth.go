@@ -16,7 +16,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/base/textfile"
-	"github.com/gregorhq/gregor/internal/config"
+	"github.com/gregorhq/gregor/internal/protocol/config"
 )
 
 // tokenIssuer is the OAuth provider whose tokens a listener accepts. One goroutine fetches the provider's keys. Logins

@@ -17,8 +17,8 @@ import (
 	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/base/vfs"
-	"github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/node"
+	"github.com/gregorhq/gregor/internal/protocol/config"
 )
 
 func (d *Daemon) openNode(ctx context.Context, c Config, layers config.Layers, listens []listener) (err error) {

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/config"
+	"github.com/gregorhq/gregor/internal/protocol/config"
 )
 
 // Run runs a node until ctx is done or the process receives SIGINT or SIGTERM, even during startup, and then shuts the

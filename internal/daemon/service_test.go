@@ -9,10 +9,10 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/metadata"
 	"github.com/gregorhq/gregor/internal/node"
-	"github.com/gregorhq/gregor/internal/peer"
+	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/protocol/peer"
 )
 
 func TestKafkaVariablesAreReadOnRequest(t *testing.T) {

@@ -21,7 +21,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/api"
 	"github.com/gregorhq/gregor/internal/auth"
-	"github.com/gregorhq/gregor/internal/config"
+	"github.com/gregorhq/gregor/internal/protocol/config"
 )
 
 // tlsIdentity holds a TLS listener's certificate and client authentication settings. The node also uses it when it

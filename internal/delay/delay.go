@@ -16,8 +16,8 @@ import (
 	"slices"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
-	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/record"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/record"
 	"github.com/gregorhq/gregor/internal/storage"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/gregorhq/gregor/internal/wire"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // ignoredSettings reports the settings that have no effect although a user would expect one. It returns one problem for

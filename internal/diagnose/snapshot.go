@@ -12,8 +12,8 @@ import (
 	"sort"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/wire"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // Unknown is the value of a number in a snapshot that could not be determined.

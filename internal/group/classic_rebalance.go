@@ -3,7 +3,7 @@ package group
 import (
 	"time"
 
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // rebalance starts a rebalance, or continues the current one.

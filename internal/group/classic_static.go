@@ -3,7 +3,7 @@ package group
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // replaceStatic handles the restart of a static member (KIP-345). The new process gets a new member id and

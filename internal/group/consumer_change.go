@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/assign"
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // consumerChange collects the records of a decision about a consumer group. The group itself changes only when the

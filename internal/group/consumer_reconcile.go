@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/gregorhq/gregor/internal/assign"
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // memberState is a member's progress from its current to its target assignment. The values are stored in the log.

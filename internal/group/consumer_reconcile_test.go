@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/gregorhq/gregor/internal/assign"
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // In the cases below, an assignment has the form "epoch<previous-epoch state partitions / revoking partitions". For

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/gregorhq/gregor/internal/base/pattern"
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // Members can subscribe to all topics whose names match a regular expression.

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // maxTombstones limits the number of tombstones in a batch, because a batch must not exceed max.message.bytes (1 MiB by

@@ -3,8 +3,8 @@ package group
 import (
 	"sync"
 
-	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/record"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/record"
 )
 
 // memoryLog is an in-memory partition log. It assigns offsets, rejects appends with a stale epoch, and commits

@@ -1,6 +1,6 @@
 package group
 
-import "github.com/gregorhq/gregor/internal/kafka"
+import "github.com/gregorhq/gregor/internal/protocol/kafka"
 
 // Offsets in transactions (KIP-98)
 //

@@ -3,7 +3,7 @@ package group
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // JoinGroup adds a member to a group. It usually replies when the next generation begins, which can take as long as the

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/assign"
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // This file and the other share_*.go files implement the membership of share groups (KIP-932).

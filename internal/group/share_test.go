@@ -3,7 +3,7 @@ package group
 import (
 	"testing"
 
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // A group gets a new assignment when its metadata hash changes. That hash is the sum of the hashes of its topics, so

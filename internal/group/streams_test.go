@@ -15,7 +15,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/assign"
 	"github.com/gregorhq/gregor/internal/base/memory"
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // streamsScenario is a coordinator with one streams group, "g". It creates internal topics unless failure is set.

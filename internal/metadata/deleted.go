@@ -3,7 +3,7 @@ package metadata
 import (
 	"github.com/tidwall/btree"
 
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // maxDeletedTopics is how many deletions an image remembers.

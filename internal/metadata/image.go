@@ -18,7 +18,7 @@ import (
 	"github.com/tidwall/btree"
 
 	"github.com/gregorhq/gregor/internal/auth"
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // Image is the cluster's metadata as of one batch of the metadata log.

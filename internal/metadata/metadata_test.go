@@ -13,7 +13,7 @@ import (
 	"testing"
 
 	"github.com/gregorhq/gregor/internal/auth"
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 var rewrite = flag.Bool("rewrite", false, "rewrite the expected results in testdata")

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/gregorhq/gregor/internal/auth"
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // Record is one change to the metadata. A record describes a result, not an operation, so replaying it involves no

@@ -2,7 +2,7 @@ package metadata
 
 import (
 	"github.com/gregorhq/gregor/internal/auth"
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // snapshotBatch is the approximate size of a batch in a snapshot.

@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 
 	"github.com/gregorhq/gregor/internal/auth"
-	"github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/config"
 )
 
 // standardAuthorizer is Kafka's authorizer, which stores ACLs in the cluster's metadata.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/base/loop"
-	"github.com/gregorhq/gregor/internal/config"
+	"github.com/gregorhq/gregor/internal/protocol/config"
 )
 
 // backgroundTasks runs the node's periodic tasks, such as retention and compaction, each on its own loop.

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/config"
+	"github.com/gregorhq/gregor/internal/protocol/config"
 )
 
 // TestOffsetsCanStayForever sets the largest retention that Kafka accepts.

@@ -1,9 +1,9 @@
 package node
 
 import (
-	"github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/controller"
 	"github.com/gregorhq/gregor/internal/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/config"
 )
 
 // describeLogDirs returns what the controller needs to know to apply cordoned.log.dirs to this node.

@@ -13,9 +13,9 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/base/must"
-	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/peer"
-	"github.com/gregorhq/gregor/internal/wire"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/peer"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // Node takes part in the metadata quorum, as a member or as an observer. It wires together the components that do the

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/peer"
-	"github.com/gregorhq/gregor/internal/wire"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/peer"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // peers looks up the node id and address of each quorum member, and finds the current leader. It combines the peer

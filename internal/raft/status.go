@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // Status is the quorum as one node sees it.

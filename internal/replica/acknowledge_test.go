@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 func TestOnlyBatchesWithAcksAllStayOutOfTheFile(t *testing.T) {

@@ -3,8 +3,8 @@ package replica
 import (
 	"testing"
 
-	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // A starting node replays old metadata, in which one of its replicas is reassigned to another node. The node may delete

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/base/loop"
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // Deletion deletes a partition's records before Offset, or before the high watermark if Offset is -1 (KIP-107).

@@ -1,8 +1,8 @@
 package replica
 
 import (
-	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/record"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/record"
 )
 
 // Divert takes a batch that Stage has refused with INVALID_RECORD, and validates it again with record.Divert, which

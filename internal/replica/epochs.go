@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/gregorhq/gregor/internal/wire"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // A leader cannot append to a log that has records from a later leader epoch than the metadata's. That happens after

@@ -3,8 +3,8 @@ package replica
 import (
 	"testing"
 
-	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/record"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/record"
 )
 
 // If the leader's log start offset is inside a batch, the leader still sends the whole batch. If the follower's log

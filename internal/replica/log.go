@@ -4,8 +4,8 @@ import (
 	"errors"
 	"io"
 
-	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/record"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/record"
 	"github.com/gregorhq/gregor/internal/statemachine"
 	"github.com/gregorhq/gregor/internal/storage"
 )

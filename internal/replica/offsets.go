@@ -1,7 +1,7 @@
 package replica
 
 import (
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/storage"
 )
 

@@ -5,8 +5,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/gregorhq/gregor/internal/config"
-	"github.com/gregorhq/gregor/internal/record"
+	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/protocol/record"
 	"github.com/gregorhq/gregor/internal/storage"
 )
 

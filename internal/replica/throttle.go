@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // When replicas are copied, after a reassignment or because a node was down, the rate can be limited to leave disk and

@@ -4,10 +4,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/replica"
 	"github.com/gregorhq/gregor/internal/sharestate"
-	"github.com/gregorhq/gregor/internal/wire"
 )
 
 // Request is a ShareFetch or ShareAcknowledge request. The caller must not change it until it is answered.

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // Special session epochs.

@@ -5,7 +5,7 @@ import (
 	"sort"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/sharestate"
 )
 

@@ -4,7 +4,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/statemachine"
 )
 

@@ -3,7 +3,7 @@ package sharestate
 import (
 	"slices"
 
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // The log cannot be compacted, because an update record contains only what has changed, not the full state. Instead,

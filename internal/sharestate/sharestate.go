@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/base/memory"
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // Config holds the coordinator's settings. The comments name the corresponding broker configs.

@@ -9,9 +9,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/gregorhq/gregor/internal/peer"
-	"github.com/gregorhq/gregor/internal/server"
-	"github.com/gregorhq/gregor/internal/wire"
+	"github.com/gregorhq/gregor/internal/protocol/peer"
+	"github.com/gregorhq/gregor/internal/protocol/server"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // echo is a server that echoes each request back.

@@ -8,7 +8,7 @@ import (
 	"unicode/utf16"
 
 	"github.com/gregorhq/gregor/internal/base/loop"
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // Coordinator runs a Kafka coordinator, such as the group coordinator: one state machine for each partition of an

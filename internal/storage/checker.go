@@ -8,7 +8,7 @@ import (
 	"io"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
-	"github.com/gregorhq/gregor/internal/record"
+	"github.com/gregorhq/gregor/internal/protocol/record"
 )
 
 // Positions in a batch's header.

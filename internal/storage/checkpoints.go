@@ -10,7 +10,7 @@ import (
 	"sync"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // Four checkpoint files in the log directory each hold one offset per partition. Recovery after a crash starts from

@@ -7,7 +7,7 @@ import (
 	"math"
 	"testing"
 
-	"github.com/gregorhq/gregor/internal/record"
+	"github.com/gregorhq/gregor/internal/protocol/record"
 )
 
 func TestCompactionKeepsLastRecordOfEachKey(t *testing.T) {

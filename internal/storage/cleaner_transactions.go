@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
-	"github.com/gregorhq/gregor/internal/record"
+	"github.com/gregorhq/gregor/internal/protocol/record"
 )
 
 // findAborted collects the aborted transactions that can have records in the part of the log that is being compacted.

@@ -8,7 +8,7 @@ import (
 	"sync"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // Files are not removed as soon as a log no longer needs them. They go on a list, and RemoveDeleted removes them after

@@ -3,8 +3,8 @@ package storage
 import (
 	"testing"
 
-	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/record"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/record"
 )
 
 func TestEndOffsetForEpoch(t *testing.T) {

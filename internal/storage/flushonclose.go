@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // A clean shutdown leaves each log complete on disk: data, indexes and a producer snapshot. The simple approach is to

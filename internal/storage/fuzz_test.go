@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
-	"github.com/gregorhq/gregor/internal/record"
+	"github.com/gregorhq/gregor/internal/protocol/record"
 )
 
 // FuzzRecovery opens a log whose files hold arbitrary bytes. Opening must not panic, all batches that the log returns

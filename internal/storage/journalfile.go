@@ -8,7 +8,7 @@ import (
 	"io"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // A journal file is a sequence of frames. Each frame starts at a multiple of 4 KiB, so that writing one cannot damage

@@ -8,8 +8,8 @@ import (
 	"sync/atomic"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
-	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/record"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/record"
 )
 
 // Log is the log of one partition. It has one writer at a time: the goroutine that holds the partition's mutex. That

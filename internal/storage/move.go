@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // A move copies a log's files to another log directory while the log is in use. Until the move is finished, the copy is

@@ -7,8 +7,8 @@ import (
 	"math"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
-	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/record"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/record"
 )
 
 // Range is a sequence of whole batches in a file. If File is nil, the range is empty. Otherwise the holder must call

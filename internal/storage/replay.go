@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // earlierDelay is the interval between calls to releaseEarlier, and also the delay from startup to the first call. By

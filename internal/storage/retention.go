@@ -5,7 +5,7 @@ import (
 	"io"
 	"slices"
 
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // DeleteRecordsBefore raises the log start offset and drops the segments that lie entirely below it. It never lowers

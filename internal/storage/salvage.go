@@ -8,8 +8,8 @@ import (
 	"path"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
-	"github.com/gregorhq/gregor/internal/kafka"
-	"github.com/gregorhq/gregor/internal/record"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/record"
 )
 
 // When the only copy of a log is damaged, an operator can accept the loss. The simple approach is to truncate the log

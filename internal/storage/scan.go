@@ -6,7 +6,7 @@ import (
 	"io"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
-	"github.com/gregorhq/gregor/internal/record"
+	"github.com/gregorhq/gregor/internal/protocol/record"
 )
 
 // scan reads and checks a segment's batches, starting at the given position. Batches at or after producersFrom are also

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
-	"github.com/gregorhq/gregor/internal/record"
+	"github.com/gregorhq/gregor/internal/protocol/record"
 )
 
 // A producer snapshot, <offset>.snapshot, holds the producer state as of that offset. Without a snapshot, recovery

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // A stray is a log that the metadata does not know, although nothing shows that its topic was deleted. That happens

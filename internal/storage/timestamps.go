@@ -5,7 +5,7 @@ import (
 	"io"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
-	"github.com/gregorhq/gregor/internal/record"
+	"github.com/gregorhq/gregor/internal/protocol/record"
 )
 
 // TimestampOffset is the result of a lookup by timestamp.

@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
-	"github.com/gregorhq/gregor/internal/record"
+	"github.com/gregorhq/gregor/internal/protocol/record"
 )
 
 var errCorruptLog = errors.New("invalid record batch")

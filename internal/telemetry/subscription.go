@@ -17,7 +17,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/base/pattern"
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // The configs of a subscription.

@@ -3,7 +3,7 @@ package txn
 import (
 	"sync"
 
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // Allocate requests a block of producer ids from the controller. The block covers the ids in [first, first+count).

@@ -4,7 +4,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // transaction is the state of a transactional id: its producer, and its current or last transaction. Values are

@@ -11,7 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/gregorhq/gregor/internal/record"
+	"github.com/gregorhq/gregor/internal/protocol/record"
 )
 
 // fields is a response as a client sees it: the value of each field, keyed by its path. Array elements are identified

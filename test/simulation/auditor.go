@@ -1,7 +1,7 @@
 package simulation
 
 import (
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // auditor reads all partitions, committed offsets and topics at the end of a run, and compares them with the model.

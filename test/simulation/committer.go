@@ -3,7 +3,7 @@ package simulation
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // committer commits offsets for a group without members, and reads them back.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // addHostLater adds a host to the cluster in some runs, while clients are running and faults are being injected. The

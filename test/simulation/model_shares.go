@@ -3,7 +3,7 @@ package simulation
 import (
 	"time"
 
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // sharedOffset identifies a record of the shared topic.

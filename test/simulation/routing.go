@@ -1,8 +1,8 @@
 package simulation
 
 import (
-	"github.com/gregorhq/gregor/internal/kafka"
 	"github.com/gregorhq/gregor/internal/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // A real client sends a Metadata or FindCoordinator request when a node returns NOT_LEADER_OR_FOLLOWER or

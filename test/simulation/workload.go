@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 const ms = time.Millisecond

@@ -19,7 +19,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/gregorhq/gregor/internal/connect/workertest"
-	"github.com/gregorhq/gregor/internal/server/porttest"
+	"github.com/gregorhq/gregor/internal/protocol/server/porttest"
 )
 
 // Eventually waits until done returns true. It fails the test after two minutes. The timeout is that long because the

@@ -17,8 +17,8 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/base/textfile"
-	properties "github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/connect/transform"
+	properties "github.com/gregorhq/gregor/internal/protocol/config"
 )
 
 // Option group names, as shown in user interfaces.

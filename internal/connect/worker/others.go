@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/connect"
-	properties "github.com/gregorhq/gregor/internal/config"
 	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/connect/transform"
+	properties "github.com/gregorhq/gregor/internal/protocol/config"
 )
 
 // Treat returns what the worker does with a key that is not in a plugin's Options. known is false if the key is not in

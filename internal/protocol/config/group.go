@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // Group finds the effective values of a group's keys. If the group has not set a key NAME, the broker key group.NAME

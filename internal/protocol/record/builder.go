@@ -3,7 +3,7 @@ package record
 import (
 	"encoding/binary"
 
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // BatchOptions are the properties of a new batch, apart from its records.

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/server"
+	"github.com/gregorhq/gregor/internal/protocol/server"
 )
 
 // startHTTP starts an HTTP server with handler h and returns its address.

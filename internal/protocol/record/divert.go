@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/gregorhq/gregor/internal/base/memory"
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // Divert is like Validate, but removes the records that limits.Check refuses, and passes them to take. The batch keeps

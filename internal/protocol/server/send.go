@@ -6,7 +6,7 @@ import (
 	"runtime"
 	"sync"
 
-	"github.com/gregorhq/gregor/internal/wire"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 const (

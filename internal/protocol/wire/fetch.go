@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // Range is a part of a file that is sent unchanged. The Range holds a reference to the file.

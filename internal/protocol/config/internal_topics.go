@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // InternalTopic is a topic that holds the state of a Kafka coordinator. The active controller creates the topic when a

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 func TestTimedTopicsCheckHeaders(t *testing.T) {

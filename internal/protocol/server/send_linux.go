@@ -3,7 +3,7 @@ package server
 import (
 	"golang.org/x/sys/unix"
 
-	"github.com/gregorhq/gregor/internal/wire"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // sendfileChunk is the maximum number of bytes for one sendfile call. Larger calls would block a thread for a long

@@ -12,7 +12,7 @@ import (
 	"encoding/binary"
 	"hash/crc32"
 
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // The header of a batch, with big-endian integers:

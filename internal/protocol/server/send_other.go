@@ -2,7 +2,7 @@
 
 package server
 
-import "github.com/gregorhq/gregor/internal/wire"
+import "github.com/gregorhq/gregor/internal/protocol/wire"
 
 // transfer is empty on systems where responses are sent with net.Conn.Write.
 type transfer struct{}

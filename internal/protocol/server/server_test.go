@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/wire"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // echo responds to each request with the request's own bytes, unless the request's first byte selects a different

@@ -5,7 +5,7 @@ import (
 	"math"
 
 	"github.com/gregorhq/gregor/internal/base/memory"
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // Limits are the topic configs that restrict batches.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // On topics with timed delivery (docs/decisions/0072), Gregor uses two attribute bits that Kafka leaves unused.

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/gregorhq/gregor/internal/base/memory"
-	"github.com/gregorhq/gregor/internal/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 var compressing = []Codec{Gzip, Snappy, LZ4, Zstd}

@@ -23,7 +23,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/base/memory"
-	"github.com/gregorhq/gregor/internal/wire"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // Protocol handles the requests that arrive on connections.
