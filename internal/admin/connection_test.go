@@ -123,7 +123,7 @@ func TestClientsReadJavaStores(t *testing.T) {
 		"ssl.truststore.location=DIR/trust.p12\nssl.truststore.password=changeit\nssl.keystore.location=DIR/key.p12\nssl.keystore.password=changeit",
 		"ssl.truststore.location=DIR/trust.jks\nssl.keystore.location=DIR/key.pem\nssl.key.password=secret1", // Java needs no password for a trust store
 	} {
-		c, err := ParseClientProperties("security.protocol=SSL\n" + strings.ReplaceAll(stores, "DIR", "../auth/testdata"))
+		c, err := ParseClientProperties("security.protocol=SSL\n" + strings.ReplaceAll(stores, "DIR", "../security/auth/testdata"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -132,7 +132,7 @@ func TestClientsReadJavaStores(t *testing.T) {
 			t.Errorf("%s\ngot %v", stores, err)
 		}
 	}
-	if _, err := (&TLS{CA: "../auth/testdata/trust.jks", CAPassword: "wrong"}).Config(); err == nil || !strings.Contains(err.Error(), "trust.jks: wrong password") {
+	if _, err := (&TLS{CA: "../security/auth/testdata/trust.jks", CAPassword: "wrong"}).Config(); err == nil || !strings.Contains(err.Error(), "trust.jks: wrong password") {
 		t.Errorf("a wrong password gives %v", err)
 	}
 }

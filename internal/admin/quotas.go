@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/gregorhq/gregor/internal/quota"
+	"github.com/gregorhq/gregor/internal/security/quota"
 )
 
 // Quota is one client quota. User, ClientID and IP identify the entity that the quota applies to. Each of them is nil

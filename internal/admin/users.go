@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/gregorhq/gregor/internal/auth"
+	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
 // User is a user that can log in with a password.

@@ -1,8 +1,8 @@
 package api
 
 import (
-	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
 // handleActAs handles a request from a node that acts as a proxy for a client, such as an HTTP client. From then on,

@@ -3,8 +3,8 @@ package api
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
 // handleDeleteShareGroupOffsets deletes a share group's offsets and delivery state for the given topics (KIP-932). The

@@ -9,7 +9,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
-	"github.com/gregorhq/gregor/internal/quota"
+	"github.com/gregorhq/gregor/internal/security/quota"
 )
 
 // quotaEntrySize is the estimated size of an entry in the response, in addition to its names.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
-	"github.com/gregorhq/gregor/internal/quota"
 	"github.com/gregorhq/gregor/internal/replica"
+	"github.com/gregorhq/gregor/internal/security/quota"
 )
 
 // handleFetch reads record batches for consumers and followers (KIP-74, KIP-227, KIP-516).

@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/gregorhq/gregor/internal/auth"
+	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
 // handleListGroups lists the groups that this node coordinates and that the client may describe.

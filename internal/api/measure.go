@@ -4,9 +4,9 @@ import (
 	"reflect"
 	"sync/atomic"
 
-	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
 // Stats counts logins, and the requests that failed, were denied or were throttled.

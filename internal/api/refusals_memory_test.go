@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/auth"
+	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
 func TestRefusalsAreLimited(t *testing.T) {

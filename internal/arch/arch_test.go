@@ -18,7 +18,7 @@ const module = "github.com/gregorhq/gregor/"
 // layers lists the packages of each layer, lowest first. A package imports only packages of lower layers.
 var layers = [][]string{
 	{"internal/protocol/kafka", "internal/base/must", "internal/base/loop", "internal/base/vfs", "internal/base/memory", "internal/base/pattern", "internal/base/textfile", "internal/base/textfile/textfiletest", "internal/base/decimal", "packaging/monitoring"},
-	{"internal/protocol/wire", "internal/protocol/record", "internal/protocol/config", "internal/auth", "internal/quota", "internal/assign", "internal/placement", "internal/schema", "internal/telemetry", "internal/protocol/server/porttest"},
+	{"internal/protocol/wire", "internal/protocol/record", "internal/protocol/config", "internal/security/auth", "internal/security/quota", "internal/assign", "internal/placement", "internal/schema", "internal/telemetry", "internal/protocol/server/porttest"},
 	{"internal/storage", "internal/metadata", "internal/statemachine", "internal/protocol/server", "internal/protocol/peer"},
 	{"internal/liveness", "internal/delay", "internal/sim", "internal/diagnose"},
 	{"internal/raft", "internal/group", "internal/txn", "internal/sharestate"},
@@ -76,10 +76,10 @@ var libraryUsers = map[string][]string{
 	"github.com/klauspost/compress":     {"internal/protocol/record", "internal/console", "internal/connect/s3", "internal/connect/mysql"},
 	"github.com/pierrec/lz4":            {"internal/protocol/record"},
 	"github.com/hanwen/go-fuse/":        {"chaos"},
-	"software.sslmate.com/":             {"internal/auth"},
-	"github.com/pavlo-v-chernykh/":      {"internal/auth"},
-	"github.com/youmark/pkcs8":          {"internal/auth"},
-	"github.com/go-jose/":               {"internal/auth"},
+	"software.sslmate.com/":             {"internal/security/auth"},
+	"github.com/pavlo-v-chernykh/":      {"internal/security/auth"},
+	"github.com/youmark/pkcs8":          {"internal/security/auth"},
+	"github.com/go-jose/":               {"internal/security/auth"},
 	"github.com/bufbuild/protocompile":  {"internal/schema"},
 	"cel.dev/":                          {"internal/browse"},
 	"github.com/coder/websocket":        {"internal/gateway"},
@@ -269,7 +269,7 @@ func checkSelector(t *testing.T, where string, s source, pkg, name string) {
 // that stops at the first difference would leak parts of them through its timing (CVE-2021-38153).
 func TestSecretsAreComparedInConstantTime(t *testing.T) {
 	for _, s := range sources(t) {
-		if s.test || s.pkg != "internal/auth" {
+		if s.test || s.pkg != "internal/security/auth" {
 			continue
 		}
 		for i, line := range s.lines {

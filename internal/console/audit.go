@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/auth"
+	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
 // auditLine is a line of an audit log; see docs/operations/audit.md.

@@ -1,8 +1,8 @@
 package console
 
 import (
-	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/diagnose"
+	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
 // connectors returns the activity of each connector, summed over the tasks that the nodes report.

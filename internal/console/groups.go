@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/admin"
-	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/browse"
 	"github.com/gregorhq/gregor/internal/diagnose"
 	"github.com/gregorhq/gregor/internal/monitor"
+	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
 const (

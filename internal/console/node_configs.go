@@ -6,9 +6,9 @@ import (
 	"strconv"
 
 	"github.com/gregorhq/gregor/internal/admin"
-	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/diagnose"
 	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
 // servingNode returns the node in the request's path, if the user may perform an operation on the cluster. Only the node

@@ -8,9 +8,9 @@ import (
 	"strconv"
 
 	"github.com/gregorhq/gregor/internal/admin"
-	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/diagnose"
 	"github.com/gregorhq/gregor/internal/monitor"
+	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
 func (c *call) nodes() (Nodes, error) {

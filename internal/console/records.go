@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/admin"
-	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/browse"
+	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
 const (

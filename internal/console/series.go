@@ -10,9 +10,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/diagnose"
 	"github.com/gregorhq/gregor/internal/monitor"
+	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
 // nodeTimeout limits how long a page waits for one node.

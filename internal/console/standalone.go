@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/gregorhq/gregor/internal/auth"
+	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
 // CheckOrigin returns an error if a request to /v1 may have come from another site's page (CSRF protection). This

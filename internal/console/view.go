@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/admin"
-	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/diagnose"
 	"github.com/gregorhq/gregor/internal/monitor"
+	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
 // view returns the part of the latest snapshot that the user may see. A request calls it at most once.

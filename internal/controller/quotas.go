@@ -7,7 +7,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
-	"github.com/gregorhq/gregor/internal/quota"
+	"github.com/gregorhq/gregor/internal/security/quota"
 )
 
 // maxQuotaEntities bounds the memory that client quotas take up on every node.

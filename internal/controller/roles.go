@@ -3,9 +3,9 @@ package controller
 import (
 	"strings"
 
-	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
 // A role is stored in the metadata as a config resource whose keys are the role's members (see metadata.RoleResource).

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/gregorhq/gregor/internal/api"
-	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/protocol/server"
+	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
 // The console and the gateway make their changes with Kafka requests in the name of their client, so package api

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/admin"
-	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/metadata"
@@ -20,6 +19,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/raft"
+	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
 // WithAuthority returns the options for a node of a secure cluster whose certificate authority is stored in the

@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/admin"
-	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/console"
 	"github.com/gregorhq/gregor/internal/diagnose"
 	"github.com/gregorhq/gregor/internal/gateway"
@@ -28,6 +27,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/server"
 	"github.com/gregorhq/gregor/internal/registry"
 	"github.com/gregorhq/gregor/internal/schema"
+	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
 // apiPath is where the HTTP port serves the console's API.

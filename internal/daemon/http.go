@@ -12,10 +12,10 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/server"
+	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
 // httpHost serves everything that a node offers over HTTP, on one address. Pages are registered with h.handle.

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/admin"
-	"github.com/gregorhq/gregor/internal/auth"
+	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
 // A user without permissions uses a topic and a group. The cluster must know which permissions the user lacks, whether

@@ -14,9 +14,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
 // tokenIssuer is the OAuth provider whose tokens a listener accepts. One goroutine fetches the provider's keys. Logins

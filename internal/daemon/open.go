@@ -14,11 +14,11 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/api"
-	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/node"
 	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
 func (d *Daemon) openNode(ctx context.Context, c Config, layers config.Layers, listens []listener) (err error) {

@@ -18,8 +18,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/base/vfs"
+	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
 // secrets is the directory that holds a secure node's keys. Only the directory's owner may read it.

@@ -20,8 +20,8 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/api"
-	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
 // tlsIdentity holds a TLS listener's certificate and client authentication settings. The node also uses it when it

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/admin"
-	"github.com/gregorhq/gregor/internal/auth"
+	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
 // newTestGateway returns a gateway that cannot reach its cluster.

@@ -16,10 +16,10 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/admin"
-	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/base/pattern"
 	"github.com/gregorhq/gregor/internal/browse"
 	"github.com/gregorhq/gregor/internal/schema"
+	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
 // Error codes for consumer problems.

@@ -1,6 +1,6 @@
 package metadata
 
-import "github.com/gregorhq/gregor/internal/auth"
+import "github.com/gregorhq/gregor/internal/security/auth"
 
 // The fields of each record, in the order in which they are stored. The format may only change by adding fields at
 // the end, with a new version. A record that does not use the new fields is still written in the old version.

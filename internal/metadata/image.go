@@ -17,8 +17,8 @@ import (
 
 	"github.com/tidwall/btree"
 
-	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
 // Image is the cluster's metadata as of one batch of the metadata log.

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
 var rewrite = flag.Bool("rewrite", false, "rewrite the expected results in testdata")

@@ -3,8 +3,8 @@ package metadata
 import (
 	"slices"
 
-	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
 // Record is one change to the metadata. A record describes a result, not an operation, so replaying it involves no

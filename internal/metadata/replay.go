@@ -7,9 +7,9 @@ import (
 
 	"github.com/tidwall/btree"
 
-	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/base/must"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
 // Delta returns a delta that is based on the image.

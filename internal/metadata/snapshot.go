@@ -1,8 +1,8 @@
 package metadata
 
 import (
-	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
 // snapshotBatch is the approximate size of a batch in a snapshot.

@@ -14,8 +14,8 @@ import (
 
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/internal/admin"
-	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/registry"
+	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
 // start returns the address of a new registry for the broker's cluster.

@@ -11,9 +11,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/internal/schema"
+	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
 // answer is a schema as it is returned to clients.

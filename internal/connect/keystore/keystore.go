@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"os"
 
-	"github.com/gregorhq/gregor/internal/auth"
+	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
 // File is a key store or trust store in PEM, PKCS#12 or JKS format.

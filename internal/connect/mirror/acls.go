@@ -8,7 +8,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/admin"
-	"github.com/gregorhq/gregor/internal/auth"
+	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
 // copyACLs copies the ACLs of mirrored topics. Like MirrorMaker, it skips prefixed ACLs, wildcard ACLs and ACLs that

@@ -13,10 +13,10 @@ import (
 
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/internal/admin"
-	"github.com/gregorhq/gregor/internal/auth"
 	"github.com/gregorhq/gregor/internal/connect/connecttest"
 	"github.com/gregorhq/gregor/internal/connect/mirror"
 	"github.com/gregorhq/gregor/internal/connect/workertest"
+	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
 // migration is a connector named old, which copies the topic orders.
