@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/gregorhq/gregor/internal/placement"
+	"github.com/gregorhq/gregor/internal/cluster/placement"
 )
 
 // Reassignment is a partition whose replicas are being moved.

@@ -18,11 +18,11 @@ const module = "github.com/gregorhq/gregor/"
 // layers lists the packages of each layer, lowest first. A package imports only packages of lower layers.
 var layers = [][]string{
 	{"internal/protocol/kafka", "internal/base/must", "internal/base/loop", "internal/base/vfs", "internal/base/memory", "internal/base/pattern", "internal/base/textfile", "internal/base/textfile/textfiletest", "internal/base/decimal", "packaging/monitoring"},
-	{"internal/protocol/wire", "internal/protocol/record", "internal/protocol/config", "internal/security/auth", "internal/security/quota", "internal/assign", "internal/placement", "internal/schema", "internal/telemetry", "internal/protocol/server/porttest"},
-	{"internal/storage", "internal/metadata", "internal/statemachine", "internal/protocol/server", "internal/protocol/peer"},
-	{"internal/liveness", "internal/delay", "internal/sim", "internal/diagnose"},
-	{"internal/raft", "internal/group", "internal/txn", "internal/sharestate"},
-	{"internal/replica", "internal/controller"},
+	{"internal/protocol/wire", "internal/protocol/record", "internal/protocol/config", "internal/security/auth", "internal/security/quota", "internal/assign", "internal/cluster/placement", "internal/schema", "internal/telemetry", "internal/protocol/server/porttest"},
+	{"internal/storage", "internal/cluster/metadata", "internal/cluster/statemachine", "internal/protocol/server", "internal/protocol/peer"},
+	{"internal/cluster/liveness", "internal/delay", "internal/sim", "internal/cluster/diagnose"},
+	{"internal/cluster/raft", "internal/group", "internal/txn", "internal/sharestate"},
+	{"internal/replica", "internal/cluster/controller"},
 	{"internal/share"},
 	{"internal/api"},
 	{"internal/node"},
@@ -67,7 +67,7 @@ var ioImports = []string{"net", "os", "os/signal", "os/exec", "syscall", "crypto
 // libraryUsers maps each restricted library to the packages, or individual subdirectories, that may import it.
 var libraryUsers = map[string][]string{
 	"github.com/cockroachdb/pebble/v2":  {"streams/internal/disk"},
-	"go.etcd.io/raft/v3":                {"internal/raft"},
+	"go.etcd.io/raft/v3":                {"internal/cluster/raft"},
 	"golang.org/x/sys":                  {"internal/base/vfs", "internal/base/memory", "internal/protocol/server", "internal/daemon", "internal/cli"},
 	"golang.org/x/term":                 {"internal/cli"},
 	"go.yaml.in/yaml/":                  {"internal/cli"},

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/gregorhq/gregor/internal/placement"
+	"github.com/gregorhq/gregor/internal/cluster/placement"
 )
 
 // mover holds the flags of commands that move many replicas.

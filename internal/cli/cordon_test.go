@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/gregortest"
-	"github.com/gregorhq/gregor/internal/placement"
+	"github.com/gregorhq/gregor/internal/cluster/placement"
 )
 
 func TestDrainAvoidsCordonedNodes(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 	"reflect"
 
 	"github.com/gregorhq/gregor/internal/browse"
-	"github.com/gregorhq/gregor/internal/metadata"
-	"github.com/gregorhq/gregor/internal/raft"
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/cluster/raft"
 )
 
 func (d *dumper) metadataLog(name string) error {

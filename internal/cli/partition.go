@@ -11,7 +11,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/browse"
-	"github.com/gregorhq/gregor/internal/placement"
+	"github.com/gregorhq/gregor/internal/cluster/placement"
 )
 
 func partitionCommand() *cobra.Command {

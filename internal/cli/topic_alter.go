@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gregorhq/gregor/internal/admin"
-	"github.com/gregorhq/gregor/internal/placement"
+	"github.com/gregorhq/gregor/internal/cluster/placement"
 )
 
 // alteration is what "topic alter" changes. Numbers that are 0 stay as they are.

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/diagnose"
-	"github.com/gregorhq/gregor/internal/metadata"
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
 )
 
 // auditVerbs maps requests to the phrases that describe them in an audit entry.

@@ -1,7 +1,7 @@
 package console
 
 import (
-	"github.com/gregorhq/gregor/internal/diagnose"
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/security/auth"
 )
 

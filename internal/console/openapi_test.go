@@ -189,7 +189,7 @@ func comments(t *testing.T) map[string]string {
 		return strings.Join(strings.Fields(groups[0].Text()+groups[len(groups)-1].Text()), " ")
 	}
 	files, _ := filepath.Glob("types*.go")
-	for _, name := range append(files, "../diagnose/problem.go") {
+	for _, name := range append(files, "../cluster/diagnose/problem.go") {
 		file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.ParseComments)
 		if err != nil {
 			t.Fatal(err)

@@ -15,7 +15,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/browse"
-	"github.com/gregorhq/gregor/internal/diagnose"
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/security/auth"
 )
 

@@ -10,9 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/gregorhq/gregor/internal/admin"
-	"github.com/gregorhq/gregor/internal/diagnose"
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
+	"github.com/gregorhq/gregor/internal/cluster/placement"
 	"github.com/gregorhq/gregor/internal/monitor"
-	"github.com/gregorhq/gregor/internal/placement"
 	"github.com/gregorhq/gregor/internal/security/auth"
 )
 

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/diagnose"
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/monitor"
 	"github.com/gregorhq/gregor/internal/security/auth"
 )

@@ -3,7 +3,7 @@ package console
 import (
 	"time"
 
-	"github.com/gregorhq/gregor/internal/diagnose"
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 )
 
 // The JSON types of /v1 follow these rules. Offsets and producer ids are strings, because they may exceed 2^53. Times

@@ -3,7 +3,7 @@ package console
 import (
 	"time"
 
-	"github.com/gregorhq/gregor/internal/diagnose"
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 )
 
 // Topic summarizes a topic.

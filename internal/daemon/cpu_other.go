@@ -2,6 +2,6 @@
 
 package daemon
 
-import "github.com/gregorhq/gregor/internal/diagnose"
+import "github.com/gregorhq/gregor/internal/cluster/diagnose"
 
 func cpuSeconds() float64 { return diagnose.Unknown }

@@ -5,7 +5,7 @@ package daemon
 import (
 	"syscall"
 
-	"github.com/gregorhq/gregor/internal/diagnose"
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 )
 
 // cpuSeconds returns the processor time that the process has used.

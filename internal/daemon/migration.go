@@ -16,7 +16,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
-	"github.com/gregorhq/gregor/internal/metadata"
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/storage"

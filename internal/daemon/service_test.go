@@ -9,7 +9,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/gregorhq/gregor/internal/metadata"
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/node"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/peer"

@@ -3,8 +3,8 @@ package group
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/cluster/statemachine"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
-	"github.com/gregorhq/gregor/internal/statemachine"
 )
 
 // DescribeGroups describes groups and their members. As in Kafka, the group id may be empty.

@@ -6,8 +6,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/assign"
+	"github.com/gregorhq/gregor/internal/cluster/statemachine"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
-	"github.com/gregorhq/gregor/internal/statemachine"
 )
 
 func (s *Service) checkStreamsEnabled() error {

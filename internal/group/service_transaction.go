@@ -5,9 +5,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/cluster/statemachine"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
-	"github.com/gregorhq/gregor/internal/statemachine"
 )
 
 // ConfirmTransaction asks the transaction coordinator whether a partition of __consumer_offsets belongs to a producer's

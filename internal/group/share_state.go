@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/assign"
+	"github.com/gregorhq/gregor/internal/cluster/statemachine"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
-	"github.com/gregorhq/gregor/internal/statemachine"
 )
 
 // The state of a share group's partitions is stored in the share coordinator's log, so the group coordinator changes it

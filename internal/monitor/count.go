@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/gregorhq/gregor/internal/admin"
-	"github.com/gregorhq/gregor/internal/diagnose"
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 )
 
 // partitionTrack is what a tracker remembers about a partition.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/diagnose"
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 )
 
 // maxEvents limits the total number of events in a snapshot. maxNewEvents limits how many of them can be new since the

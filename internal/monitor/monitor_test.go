@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/diagnose"
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 )
 
 // TestLagInTimeMatchesArrivals compares the estimated lag in time with the lag computed from each record's true arrival

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/diagnose"
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 )
 
 // Only one node sends notifications at a time, and the failures that need reporting can also move that job to another

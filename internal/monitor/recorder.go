@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/diagnose"
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 )
 
 // RecordInterval is how often a node samples its own metrics.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/diagnose"
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 )
 
 // resolutions lists the tiers of a series, each with its step in seconds and its number of values. The tiers cover an

@@ -1,8 +1,8 @@
 package node
 
 import (
-	"github.com/gregorhq/gregor/internal/controller"
-	"github.com/gregorhq/gregor/internal/metadata"
+	"github.com/gregorhq/gregor/internal/cluster/controller"
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 )
 

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/metadata"
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/security/auth"

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
+	"github.com/gregorhq/gregor/internal/cluster/raft"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/peer"
-	"github.com/gregorhq/gregor/internal/raft"
 )
 
 // newCluster stops a node that has created a cluster by mistake.

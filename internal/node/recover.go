@@ -11,12 +11,12 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/must"
 	"github.com/gregorhq/gregor/internal/base/vfs"
-	"github.com/gregorhq/gregor/internal/controller"
-	"github.com/gregorhq/gregor/internal/diagnose"
-	"github.com/gregorhq/gregor/internal/metadata"
+	"github.com/gregorhq/gregor/internal/cluster/controller"
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/cluster/raft"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/peer"
-	"github.com/gregorhq/gregor/internal/raft"
 	"github.com/gregorhq/gregor/internal/storage"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/metadata"
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 

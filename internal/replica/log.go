@@ -4,9 +4,9 @@ import (
 	"errors"
 	"io"
 
+	"github.com/gregorhq/gregor/internal/cluster/statemachine"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
-	"github.com/gregorhq/gregor/internal/statemachine"
 	"github.com/gregorhq/gregor/internal/storage"
 )
 

@@ -6,10 +6,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/cluster/statemachine"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/replica"
 	"github.com/gregorhq/gregor/internal/sharestate"
-	"github.com/gregorhq/gregor/internal/statemachine"
 )
 
 type describedPartition = kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition

@@ -4,8 +4,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/gregorhq/gregor/internal/cluster/statemachine"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
-	"github.com/gregorhq/gregor/internal/statemachine"
 )
 
 // Machine is the state of one partition of __share_group_state. It changes only in Replay.

@@ -3,8 +3,8 @@ package sharestate
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/cluster/statemachine"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
-	"github.com/gregorhq/gregor/internal/statemachine"
 )
 
 // The coordinator's five APIs have the same shape: each applies one operation to a list of share partitions. This file

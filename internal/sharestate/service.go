@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/gregorhq/gregor/internal/base/loop"
+	"github.com/gregorhq/gregor/internal/cluster/statemachine"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
-	"github.com/gregorhq/gregor/internal/statemachine"
 )
 
 // Service is the share coordinator of one node. It manages the partitions of __share_group_state that the node leads.

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/metadata"
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/cluster/raft"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
-	"github.com/gregorhq/gregor/internal/raft"
 )
 
 // replace does what an operator does after a disk has failed: it starts a node with its old id and an empty disk.

@@ -8,7 +8,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/admin"
-	"github.com/gregorhq/gregor/internal/diagnose"
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 )
 
 // lagTimeout limits how long a request waits for a connector's lag.

@@ -1,0 +1,118 @@
+package controller
+
+import (
+	"crypto/sha256"
+	"strings"
+
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+)
+
+// machine is the controller's state. The fields current, delta and topicByMetricName hold the metadata, which is
+// replayed from the metadata log. Everything else exists only on the active controller, and a new controller starts
+// without it.
+type machine struct {
+	options *Options
+	current *metadata.Image
+	delta   *metadata.Delta // changes that are not in current yet; may be nil
+
+	// topicByMetricName maps metric names to topic names, to detect topic names that differ only in '.' versus '_'. A
+	// cluster cannot have two such topics, because they would have the same metric name.
+	topicByMetricName map[string]string
+
+	sessions map[kafka.NodeID]*session
+	// reservations are node ids that were assigned to nodes that have not registered yet.
+	reservations map[kafka.NodeID]reservation
+	rebalance    replicaRebalance
+}
+
+func newMachine(options *Options) *machine {
+	return &machine{
+		options: options, current: metadata.Empty(), topicByMetricName: map[string]string{},
+		sessions: map[kafka.NodeID]*session{}, reservations: map[kafka.NodeID]reservation{},
+	}
+}
+
+func (m *machine) codec() metadata.Codec {
+	return metadata.Codec{Base: func() int64 { return m.image().Offset() }}
+}
+
+// Replay applies a record to the image.
+func (m *machine) Replay(offset int64, record metadata.Record) {
+	switch r := record.(type) {
+	case *metadata.TopicRecord:
+		if strings.ContainsAny(r.Name, "._") {
+			m.topicByMetricName[metricName(r.Name)] = r.Name
+		}
+	case *metadata.RemoveTopic:
+		if t := m.image().TopicByID(r.ID); t != nil {
+			delete(m.topicByMetricName, metricName(t.Name))
+		}
+	}
+	if m.delta == nil {
+		m.delta = m.current.Delta()
+	}
+	m.delta.Replay(offset, record)
+}
+
+// image returns the metadata that reflects all records that the controller has written so far, including uncommitted
+// ones.
+func (m *machine) image() *metadata.Image {
+	if m.delta != nil {
+		m.current, m.delta = m.delta.Image(), nil
+	}
+	return m.current
+}
+
+// metricName returns the name under which a topic appears in metrics.
+func metricName(name string) string { return strings.ReplaceAll(name, ".", "_") }
+
+// active reports whether a broker can lead partitions and join an ISR.
+func (m *machine) active(id kafka.NodeID) bool { return m.image().Broker(id).Active() }
+
+// newTopicID returns a random id that is not used by any topic.
+func (m *machine) newTopicID() kafka.TopicID {
+	for {
+		var id kafka.TopicID
+		for n := range id {
+			id[n] = byte(m.options.Runtime.Rand().Uint32())
+		}
+		if id = toUUIDv4(id); m.image().TopicByID(id) == nil {
+			return id
+		}
+	}
+}
+
+// topicIDFor derives a new topic's id from the request's token (see CreateTopicsOnce). It returns the zero id if there
+// is no token.
+func topicIDFor(token [16]byte, name string) (id kafka.TopicID) {
+	if token == ([16]byte{}) {
+		return id
+	}
+	sum := sha256.Sum256(append(token[:], name...))
+	copy(id[:], sum[:])
+	return toUUIDv4(id)
+}
+
+// toUUIDv4 turns random bytes into a version 4 UUID (RFC 9562). Its string form never starts with '-', so that
+// command-line tools do not mistake it for a flag.
+func toUUIDv4(id kafka.TopicID) kafka.TopicID {
+	id[6] = id[6]&0x0f | 0x40
+	id[8] = id[8]&0x3f | 0x80
+	if id.String()[0] == '-' {
+		id[0] &= 0x7f
+	}
+	return id
+}
+
+// newDirectories returns the log directories of new replicas. For a broker with several log directories, it leaves the
+// entry unset, and the broker chooses the directory itself.
+func (m *machine) newDirectories(replicas []kafka.NodeID) []metadata.DirectoryID {
+	directories := make([]metadata.DirectoryID, len(replicas))
+	for n, id := range replicas {
+		if b := m.image().Broker(id); b != nil && len(b.Directories) == 1 {
+			directories[n] = b.Directories[0]
+		}
+	}
+	return directories
+}

@@ -1,0 +1,141 @@
+package controller
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+)
+
+// Registration is the request that a newly started broker process sends to join the cluster. The controller ignores
+// Broker.Epoch, Broker.Fenced and Broker.ShuttingDown.
+type Registration struct {
+	Broker  metadata.Broker
+	Cluster string // the cluster id that the broker has stored
+}
+
+// RegisterBroker registers a new broker process and replies with its epoch. The broker is fenced until a heartbeat
+// shows that it has applied its own registration.
+//
+// A process may retry the request with the same boot sequence number and incarnation. A request with the same boot
+// sequence number but a different incarnation is rejected, because it indicates a second process that uses a copy of
+// the data directory. Any error passed to reply wraps a kafka.ErrorCode.
+func (c *Controller) RegisterBroker(r Registration, reply func(epoch int64, err error)) {
+	var apiErr *apiError
+	var state *machine
+	c.decide(func(m *machine) []metadata.Record {
+		state = m
+		var records []metadata.Record
+		records, apiErr = m.register(r)
+		return records
+	}, func(err error) {
+		if err == nil && apiErr != nil {
+			err = apiErr
+		}
+		if err != nil {
+			reply(-1, err)
+			return
+		}
+		b := state.image().Broker(r.Broker.ID)
+		if b == nil || b.Incarnation != r.Broker.Incarnation {
+			reply(-1, errorf(kafka.StaleBrokerEpoch, "a newer process has registered as broker %d", r.Broker.ID))
+			return
+		}
+		reply(b.Epoch, nil)
+	})
+}
+
+func (m *machine) register(r Registration) ([]metadata.Record, *apiError) {
+	b := r.Broker
+	image := m.image()
+	if r.Cluster != image.ClusterID() {
+		return nil, errorf(kafka.InconsistentClusterID,
+			"broker %d belongs to cluster %q, but this is cluster %q; use an empty data directory to join this one",
+			b.ID, r.Cluster, image.ClusterID())
+	}
+	if apiErr := m.checkFeatures(&b); apiErr != nil {
+		return nil, apiErr
+	}
+	var records []metadata.Record
+	if old := image.Broker(b.ID); old != nil {
+		switch {
+		case b.BootSequence == old.BootSequence && b.Incarnation == old.Incarnation:
+			m.session(old)
+			return nil, nil // a retry
+		case b.BootSequence == old.BootSequence && sameDirectories(&b, old):
+			return nil, errorf(kafka.DuplicateBrokerRegistration,
+				"broker %d is already running from a copy of this data directory; "+
+					"start one of the two with an empty data directory",
+				b.ID)
+		case m.alive(old) && !sameDirectories(&b, old) && (b.RaftID != old.RaftID || b.RaftID == 0):
+			// A process with the same raft id has the same metadata directory: it is the same node, without its logs.
+			return nil, errorf(kafka.DuplicateBrokerRegistration,
+				"another process is running as broker %d; use a different node.id, "+
+					"or retry %v after that process has stopped",
+				b.ID, m.options.SessionTimeout)
+		case b.BootSequence < old.BootSequence && sameDirectories(&b, old):
+			return nil, errorf(kafka.DuplicateBrokerRegistration,
+				"a newer process has registered as broker %d (its boot sequence number is %d; this process has %d)",
+				b.ID, old.BootSequence, b.BootSequence)
+		}
+		records = m.removeFromISRs(b.ID)
+		b.ExcludedFromQuorum, b.AwaitingReplicas, b.Cordoned = old.ExcludedFromQuorum, old.AwaitingReplicas, old.Cordoned
+		if !sameDirectories(&b, old) {
+			// An empty disk has replaced the old one.
+			if apiErr := m.checkDataLoss(b.ID); apiErr != nil {
+				return nil, apiErr
+			}
+			records = m.removeReplicas(b.ID)
+		}
+	} else {
+		b.AwaitingReplicas = m.joinsExistingPartitions(b.ID)
+	}
+	b.Epoch, b.Fenced, b.ShuttingDown = -1, true, false
+	delete(m.sessions, b.ID)
+	delete(m.reservations, b.ID)
+	return append(records, &metadata.RegisterBroker{Broker: b}), nil
+}
+
+func sameDirectories(a, b *metadata.Broker) bool { return slices.Equal(a.Directories, b.Directories) }
+
+// checkFeatures returns an error if the broker does not support a feature level that the cluster uses.
+func (m *machine) checkFeatures(b *metadata.Broker) (apiErr *apiError) {
+	m.image().Features(func(name string, level int16) bool {
+		for _, f := range b.Features {
+			if f.Name == name && f.Min <= level && level <= f.Max {
+				return true
+			}
+		}
+		apiErr = errorf(kafka.UnsupportedVersion,
+			"broker %d does not support level %d of feature %q, which the cluster uses; upgrade the broker",
+			b.ID, level, name)
+		return false
+	})
+	return apiErr
+}
+
+// UnregisterBroker removes a broker from the cluster. The operator has to stop the broker first, because a running
+// broker registers again.
+func (c *Controller) UnregisterBroker(req *kmsg.UnregisterBrokerRequest, reply func(*kmsg.UnregisterBrokerResponse)) {
+	id := kafka.NodeID(req.BrokerID)
+	var apiErr *apiError
+	c.decide(func(m *machine) []metadata.Record {
+		b := m.image().Broker(id)
+		if b == nil {
+			apiErr = errorf(kafka.BrokerIDNotRegistered, "broker %d is not registered", id)
+			return nil
+		}
+		records := append(m.removeReplicas(id), m.cancelReassignmentsTo(id)...)
+		return append(records, &metadata.UnregisterBroker{ID: id, Epoch: b.Epoch})
+	}, func(err error) {
+		if err != nil {
+			apiErr = toAPIError(err)
+		}
+		resp := kmsg.NewPtrUnregisterBrokerResponse()
+		resp.Version = req.Version
+		apiErr.setOn(&resp.ErrorCode, &resp.ErrorMessage)
+		reply(resp)
+	})
+}
