@@ -3,7 +3,7 @@ package daemon
 import (
 	"context"
 
-	"github.com/gregorhq/gregor/internal/api"
+	"github.com/gregorhq/gregor/internal/broker/api"
 	"github.com/gregorhq/gregor/internal/protocol/server"
 	"github.com/gregorhq/gregor/internal/security/auth"
 )

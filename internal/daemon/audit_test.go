@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gregorhq/gregor/internal/api"
 	"github.com/gregorhq/gregor/internal/base/vfs"
+	"github.com/gregorhq/gregor/internal/broker/api"
 )
 
 func auditText(t *testing.T, fs vfs.FS, name string) string {

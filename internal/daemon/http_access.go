@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/api"
+	"github.com/gregorhq/gregor/internal/broker/api"
 	"github.com/gregorhq/gregor/internal/console"
 	"github.com/gregorhq/gregor/internal/protocol/server"
 	"github.com/gregorhq/gregor/internal/security/auth"

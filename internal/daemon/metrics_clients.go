@@ -5,7 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/gregorhq/gregor/internal/telemetry"
+	"github.com/gregorhq/gregor/internal/broker/telemetry"
 )
 
 // Clients choose the names and attributes of their metrics. The node exports these as label values, so that no client

@@ -8,10 +8,10 @@ import (
 
 	dto "github.com/prometheus/client_model/go"
 
+	"github.com/gregorhq/gregor/internal/broker/replica"
+	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
-	"github.com/gregorhq/gregor/internal/replica"
-	"github.com/gregorhq/gregor/internal/storage"
 )
 
 // A node can have tens of thousands of series for its partitions. A Prometheus registry would validate, hash and sort

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gregorhq/gregor/internal/broker/replica"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
-	"github.com/gregorhq/gregor/internal/replica"
 )
 
 // otherLabel stands for the topics or groups beyond metrics.series.max. It is not a valid topic name.

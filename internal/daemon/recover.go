@@ -9,7 +9,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/base/vfs"
-	"github.com/gregorhq/gregor/internal/node"
+	"github.com/gregorhq/gregor/internal/broker/node"
 )
 
 // OpenStopped opens the data directories of a node that is not running.

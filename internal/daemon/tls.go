@@ -19,7 +19,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/api"
+	"github.com/gregorhq/gregor/internal/broker/api"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/security/auth"
 )

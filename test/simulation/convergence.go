@@ -5,9 +5,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/broker/replica"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
-	"github.com/gregorhq/gregor/internal/replica"
 )
 
 // convergenceTimeout is how long the cluster and its clients may take to recover after the last fault.

@@ -1,0 +1,425 @@
+// Package api implements the Kafka protocol: one file per API, plus a table that lists them all.
+//
+// A handler turns a decoded request into calls to other packages. The connection's next request is handled once the
+// handler returns, so the handler returns as early as it safely can. It replies exactly once, possibly later and from
+// another goroutine. ApiVersions is generated from the table, so only APIs that work are advertised.
+//
+// The package uses the API versions and error codes of Apache Kafka. A connection may collect the batches of several
+// produce requests, but it always appends them to the logs before it handles a request of any other kind. A malformed
+// request closes its connection.
+//
+// Package server reads the frames, and package node creates the API.
+package api
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"reflect"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/base/loop"
+	"github.com/gregorhq/gregor/internal/base/memory"
+	"github.com/gregorhq/gregor/internal/broker/group"
+	"github.com/gregorhq/gregor/internal/broker/replica"
+	"github.com/gregorhq/gregor/internal/broker/share"
+	"github.com/gregorhq/gregor/internal/broker/sharestate"
+	"github.com/gregorhq/gregor/internal/broker/telemetry"
+	"github.com/gregorhq/gregor/internal/broker/txn"
+	"github.com/gregorhq/gregor/internal/cluster/controller"
+	"github.com/gregorhq/gregor/internal/cluster/liveness"
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/cluster/raft"
+	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/server"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/security/auth"
+	"github.com/gregorhq/gregor/internal/security/quota"
+)
+
+// Options contains the parts of the node that handlers call.
+type Options struct {
+	Runtime    loop.Runtime
+	Node       kafka.NodeID
+	Image      func() *metadata.Image
+	Replicas   *replica.Manager
+	Groups     *group.Service
+	Controller *controller.Controller // of this node
+	// ActiveController sends requests to the active controller, on this node or another.
+	ActiveController *controller.Client
+	Liveness         *liveness.Detector
+	Raft             *raft.Node
+	Producers        *txn.ProducerIDs
+	Transactions     *txn.Service
+	// Shares delivers the records of this node's partitions to share groups. ShareStates is the share coordinator.
+	Shares      *share.Manager
+	ShareStates *sharestate.Service
+	// Verifier checks that a partition has been added to a transaction before the transaction writes to it.
+	Verifier *txn.Verifier
+	// Send sends a request to a node, which may be this one, and calls answered exactly once, asynchronously.
+	Send func(to kafka.NodeID, request kmsg.Request, answered func(kmsg.Response, error))
+	// Layers returns the configs that apply to a topic, or to this broker if topic is "".
+	Layers func(image *metadata.Image, topic string) config.Layers
+	// Advertised returns this node's advertised address for the listener that peer is connected to.
+	Advertised func(peer server.Peer) (host string, port int32)
+	// AfterApplied runs f once this node has applied all metadata committed at the time of the call.
+	AfterApplied func(f func())
+	// CommittedOffset returns the offset up to which metadata is committed, as far as this node knows. The node may not
+	// have applied all of it yet.
+	CommittedOffset func() int64
+	// Quorum describes the metadata quorum.
+	Quorum func() QuorumState
+	// Features are the feature levels that this version of Gregor supports.
+	Features []metadata.FeatureRange
+	// Authorizer returns the authorizer with the latest ACLs. It is nil if authorization is disabled.
+	Authorizer func() *auth.Authorizer
+	// RackAware directs consumers to replicas in their own racks (replica.selector.class).
+	RackAware bool
+	// Serving reports whether the node serves clients. A starting node serves other nodes before it serves clients. If
+	// Serving is nil, the node always serves clients.
+	Serving func() bool
+	// Admit issues the secrets for a new node that presents an invitation. It is called only in secure clusters, and
+	// may be nil otherwise.
+	Admit func(auth.NodeIdentity, *wire.JoinClusterRequest) ([]byte, error)
+	// Registry handles a schema registry request forwarded by another node. It is nil if this node has no registry.
+	Registry func(*wire.RegistryRequest, func(*wire.RegistryResponse))
+	// TokenSecret is the secret for delegation tokens; empty if the node does not support them.
+	TokenSecret auth.TokenSecret
+	// Audit adds an event to the audit log, without blocking. It is nil if auditing is disabled.
+	Audit func(AuditEvent)
+	// Memory is the pool from which requests and responses reserve memory; nil for no limit.
+	Memory *memory.Pool
+	// Quotas records how much of their quotas clients have used.
+	Quotas *quota.Ledger
+	// Telemetry stores the metrics that clients push. It is nil if the node does not export metrics.
+	Telemetry *telemetry.Store
+	// Logger is the node's logger; it may be nil.
+	Logger *slog.Logger
+	// LogLevel is the level of the node's logger. It is nil if clients cannot change it.
+	LogLevel *slog.LevelVar
+	// MetadataLost reports whether the node has seen newer metadata than the cluster has; it may be nil.
+	MetadataLost func() bool
+	// Ignored returns the settings that have no effect although a user would expect one; it may be nil.
+	Ignored func() []wire.IgnoredSetting
+	// Observe counts requests; it may be nil.
+	Observe Observer
+}
+
+// Observer counts requests.
+type Observer interface {
+	Request(key int16)
+}
+
+// API handles requests from all connections.
+type API struct {
+	Options
+	Throttled [quota.Kinds]ThrottleStats
+	Stats     Stats
+	// Connectors is set by the process that runs the node's connectors.
+	Connectors atomic.Pointer[ConnectorStates]
+
+	rows       map[int16]*row
+	advertised []*row
+	timers     loop.Loop
+	decoding   sync.Mutex // held while a large request is decoded and dispatched
+	diverting  sync.Mutex // held while the dead letters of a produced batch are built
+	large      loop.Loop  // builds large responses, one at a time
+	local      loop.Loop  // handles requests that this node sends to itself
+	creating   nameSet    // topics that are being created automatically
+	refusals   refusals
+	// withoutLogin lists the clients that have not logged in. It is separate from refusals, the list of denied
+	// operations, so that a flood of entries in one list does not evict entries from the other.
+	withoutLogin  refusals
+	observed      atomic.Int64 // caches the result of a.observes, along with the metadata version
+	subscriptions subscriptions
+	clients       clientCounts
+	// letterWarnings holds the topics and reasons that keepRefused has logged.
+	letterWarnings nameSet
+}
+
+// New returns the API of a node.
+func New(o Options) *API {
+	if o.Logger == nil {
+		o.Logger = slog.New(slog.DiscardHandler)
+	}
+	a := &API{Options: o, rows: map[int16]*row{}, timers: o.Runtime.Loop("api"), large: o.Runtime.Loop("large responses"),
+		local: o.Runtime.Loop("local requests"), refusals: refusals{max: maxRefusals}, withoutLogin: refusals{max: maxWithoutLogin}}
+	for i := range table {
+		row := &table[i]
+		if row.tokens && len(o.TokenSecret) == 0 || row.telemetry && o.Telemetry == nil {
+			continue
+		}
+		a.rows[row.key.Int16()] = row
+		if row.callers == clients {
+			a.advertised = append(a.advertised, row)
+		}
+	}
+	return a
+}
+
+// request is a decoded request.
+type request struct {
+	session  *session
+	slot     server.Slot
+	header   wire.Header
+	body     kmsg.Request
+	frame    []byte   // the encoded request; only set for requests to the controller, which may be forwarded
+	token    [16]byte // identifies a request to the controller, which may receive it more than once
+	throttle int32    // the minimum throttle time for the response, in milliseconds
+	// If intercept is not nil, reply passes the response to it instead of sending it.
+	intercept func(kmsg.Response)
+}
+
+// reply sends the response encoded in the same version as the request.
+func (r *request) reply(response kmsg.Response) {
+	response.SetVersion(r.header.Version)
+	if r.intercept != nil {
+		r.intercept(response)
+		return
+	}
+	if r.throttle > 0 {
+		raiseThrottle(response, r.throttle)
+	}
+	depth := 2 // topics and their partitions
+	if r.header.Key == int16(kmsg.Metadata) {
+		depth = 1 // an error on a partition does not mean that the Metadata request failed
+	}
+	r.session.api.Stats.count(r.header.Key, firstError(reflect.ValueOf(response).Elem(), depth), r.throttle)
+	r.slot.Send(wire.AppendResponse(r.slot.Buffer(), r.header.Correlation, response), nil)
+}
+
+// replyApplied sends a response once this node has applied the change that the response reports. The client's next
+// request therefore sees the change. If another node forwarded the request, replyApplied responds immediately, and the
+// forwarding node waits until it has applied the change itself.
+func (r *request) replyApplied(response kmsg.Response) {
+	if r.session.forwarded {
+		r.reply(response)
+		return
+	}
+	r.session.api.AfterApplied(func() { r.reply(response) })
+}
+
+// client identifies the sender to the group coordinator.
+func (r *request) client() group.Client {
+	return group.Client{ID: string(r.header.ClientID), Host: "/" + r.session.peer.RemoteHost}
+}
+
+// session holds the state of one connection.
+type session struct {
+	api     *API
+	peer    server.Peer
+	records *replica.Connection
+	shares  share.Connection
+	// principal identifies the client, based on its login or certificate.
+	principal auth.Principal
+	address   netip.Addr // only set if there is an authorizer
+
+	login *Login    // nil if the listener does not use SASL, or the client is a node
+	end   time.Time // when the login expires; zero if it does not
+	again *Login    // the reauthentication in progress, or nil
+
+	counted   time.Time // see countWithoutLogin
+	throttle  throttle
+	telemetry telemetryState
+
+	client Client
+	listed bool // session.list has been called
+	counts bool // the connection is included in the count for s.client
+
+	transactionalID string // from the last produce request that had one
+
+	// topics caches the operations that the client may perform on each topic it uses, according to the ACLs as of
+	// aclVersion. See mayUse.
+	topics     map[kafka.TopicID]int32
+	aclVersion int64
+
+	// Each request forwarded by another node gets its own session, which carries the request's token.
+	forwarded bool
+	token     [16]byte
+
+	// These fields identify the node at the other end, based on its requests. If the connection closes, that node may
+	// have failed.
+	broker   kafka.NodeID      // a broker that registers or sends heartbeats; NoNode for none
+	member   uint64            // a member of the metadata quorum; 0 for none
+	follower *replica.Follower // a follower that fetches; nil for none
+}
+
+// Open begins a session for a new connection.
+func (a *API) Open(peer server.Peer) server.Session {
+	s := a.open(peer)
+	if peer.Type == auth.InvitationType {
+		return invitedSession{s}
+	}
+	return s
+}
+
+func (a *API) open(peer server.Peer) *session {
+	s := &session{api: a, records: a.Replicas.NewConnection(), broker: kafka.NoNode}
+	s.identify(peer)
+	return s
+}
+
+// identify sets the client's principal and address.
+func (s *session) identify(peer server.Peer) {
+	s.peer, s.principal, s.throttle.resolved = peer, auth.Anonymous, false
+	if peer.User != "" {
+		s.principal = auth.Principal{Type: cmp.Or(peer.Type, auth.Anonymous.Type), Name: peer.User}
+	}
+	if s.api.Authorizer != nil {
+		s.address, _ = netip.ParseAddr(peer.RemoteHost)
+	}
+}
+
+// Drained is called once the server has dispatched all requests received so far. It appends the batches collected from
+// produce requests.
+func (s *session) Drained() {
+	if s.timed() {
+		defer s.addTime(s.api.Runtime.Now())
+	}
+	s.records.Flush()
+}
+
+// DrainedAlone implements server.Waiter. A session whose time is measured for a quota must not wait for the disk.
+func (s *session) DrainedAlone() {
+	if s.timed() {
+		s.Drained()
+	} else {
+		s.records.FlushAlone()
+	}
+}
+
+// Closed cancels the connection's pending fetch requests and ends its share sessions. If a node was at the other end,
+// Closed also reports that the node may have failed.
+func (s *session) Closed() {
+	s.records.Close()
+	if s.counts {
+		s.api.clients.add(s.client, -1)
+	}
+	s.shares.Close()
+	s.chargeTime()
+	if s.broker != kafka.NoNode {
+		s.api.Liveness.Suspect(s.broker)
+	}
+	if s.member != 0 {
+		s.api.Raft.Disconnected(s.member)
+	}
+	if s.follower != nil {
+		s.api.Liveness.SuspectEpoch(s.follower.ID, s.follower.Epoch)
+	}
+}
+
+// fromClient reports whether a request comes from a client, and not from another node.
+func (s *session) fromClient(row *row, h wire.Header) bool {
+	return row.callers == clients && (row.nodesFrom == 0 || h.Version < row.nodesFrom || !s.mayActAsNode())
+}
+
+// Request dispatches one request.
+func (s *session) Request(frame []byte, slot server.Slot) error {
+	if !s.end.IsZero() && !s.api.Runtime.Now().Before(s.end) {
+		slot.Abort()
+		return nil
+	}
+	h, err := wire.ParseHeader(frame)
+	if err != nil {
+		return err
+	}
+	row := s.api.rows[h.Key]
+	if row == nil {
+		return fmt.Errorf("%w: API %d (%s) is not supported", wire.ErrMalformed, h.Key, wire.Name(h.Key))
+	}
+	// While the node is starting, the server retries client requests for a few seconds, and then closes the connection.
+	// ApiVersions is answered immediately: if a connection closes before its first response, some clients report that
+	// the listener probably expects TLS.
+	fromClient := s.fromClient(row, h)
+	if fromClient && h.Key != wire.KeyAPIVersions && !s.forwarded && s.api.Serving != nil && !s.api.Serving() {
+		return fmt.Errorf("%w: the node is still starting", server.ErrNotReady)
+	}
+	if row.callers == nodes && !s.mayActAsNode() {
+		return fmt.Errorf("%w: %s is an inter-node API, but the caller is %v; if the caller is a node, "+
+			"give it a certificate that identifies it as one, or add %v to super.users",
+			wire.ErrMalformed, wire.Name(h.Key), s.principal, s.principal)
+	}
+	if s.api.Observe != nil {
+		s.api.Observe.Request(h.Key)
+	}
+	if fromClient && h.Key != wire.KeyAPIVersions {
+		s.countWithoutLogin(h.ClientID)
+		if !s.listed {
+			s.list(h.ClientID)
+		}
+	}
+	if h.Version < max(row.min, row.serves) || h.Version > row.max {
+		if h.Key == wire.KeyAPIVersions {
+			s.records.Flush()
+			unsupportedAPIVersions(s.api, h, slot)
+			return nil
+		}
+		return fmt.Errorf("%w: version %d of %s is not supported; use versions %d to %d", wire.ErrMalformed, h.Version, wire.Name(h.Key), max(row.min, row.serves), row.max)
+	}
+	var throttle int32
+	if s.timed() {
+		throttle = s.chargeTime()
+		defer s.addTime(s.api.Runtime.Now())
+	}
+	if h.Key == wire.KeyProduce {
+		return s.produce(h, slot, max(throttle, s.charge(s.throttle.quotas[quota.Produce], float64(len(frame)))))
+	}
+	// This request must see the records produced by earlier requests on this connection.
+	s.records.Flush()
+	if !fromClient && h.Key != wire.KeyActAs { // after ActAs, the connection serves a client, so limits apply
+		slot.Exempt()
+	} else if !slot.Reserve(decodedSize(frame)) {
+		slot.Abort()
+		return nil
+	}
+	single := singleRequest
+	if h.Key == wire.KeyFetch { // consumers of many partitions regularly send large fetch requests
+		single = largeRequest
+	}
+	if len(frame) > single && fromClient && s.follower == nil || len(frame) > largeRequest && row.bounded() {
+		if err := s.CheckSize(frame, len(frame)); err != nil {
+			return err
+		}
+		s.api.decoding.Lock()
+		defer s.api.decoding.Unlock()
+	}
+	// Decode a copy, because the frame is valid only during this call. The decoded request may live longer, and its
+	// byte slices point into the buffer that it was decoded from.
+	body, err := wire.Decode(h.Key, h.Version, bytes.Clone(h.Body))
+	if err != nil {
+		return err
+	}
+	h.ClientID = bytes.Clone(h.ClientID)
+	h.Body = nil
+	r := &request{session: s, slot: slot, header: h, body: body, throttle: throttle}
+	if row.tokens && !s.mayUseTokens() {
+		r.reply(refusal(body, kafka.DelegationTokenRequestNotAllowed))
+		return nil
+	}
+	if response := s.api.disabledProtocol(body); response != nil {
+		r.reply(response)
+		return nil
+	}
+	if row.controller && !altersLoggers(body) {
+		r.frame, r.token = bytes.Clone(frame), s.token
+		s.api.passToController(r, row)
+		return nil
+	}
+	row.serve(s.api, r)
+	return nil
+}
+
+// message returns a pointer to text, for a nullable field, or nil if text is empty.
+func message(text string) *string {
+	if text == "" {
+		return nil
+	}
+	return &text
+}

@@ -1,0 +1,96 @@
+package api
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/broker/replica"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/security/auth"
+)
+
+// handleListOffsets returns the offset for a given timestamp, or the log start or end offset (KIP-79, KIP-734, KIP-405,
+// KIP-1005).
+func handleListOffsets(a *API, r *request) {
+	req := r.body.(*kmsg.ListOffsetsRequest)
+	resp := kmsg.NewPtrListOffsetsResponse()
+	count := 0
+	for _, t := range req.Topics {
+		count += len(t.Partitions)
+	}
+	seen := make(map[kafka.TopicPartition]int, count)
+	resp.Topics = make([]kmsg.ListOffsetsResponseTopic, 0, len(req.Topics))
+	for _, t := range req.Topics {
+		for _, p := range t.Partitions {
+			seen[kafka.TopicPartition{Topic: t.Topic, Partition: p.Partition}]++
+		}
+	}
+	for _, t := range req.Topics {
+		topic := kmsg.NewListOffsetsResponseTopic()
+		topic.Topic, topic.Partitions = t.Topic, make([]kmsg.ListOffsetsResponseTopicPartition, 0, len(t.Partitions))
+		for i := range t.Partitions {
+			duplicate := seen[kafka.TopicPartition{Topic: t.Topic, Partition: t.Partitions[i].Partition}] > 1
+			topic.Partitions = append(topic.Partitions, r.listOffset(req, t.Topic, &t.Partitions[i], duplicate))
+		}
+		resp.Topics = append(resp.Topics, topic)
+	}
+	a.addCounts(req, resp)
+	r.reply(resp)
+}
+
+func (r *request) listOffset(req *kmsg.ListOffsetsRequest, topic string, want *kmsg.ListOffsetsRequestTopicPartition, duplicate bool) kmsg.ListOffsetsResponseTopicPartition {
+	part := kmsg.NewListOffsetsResponseTopicPartition()
+	part.Partition, part.Offset, part.Timestamp, part.LeaderEpoch = want.Partition, -1, -1, -1
+	code := kafka.None
+	var found replica.FoundOffset
+	p, missing := r.partition(auth.Describe, topic, want.Partition)
+	switch {
+	case missing == kafka.TopicAuthorizationFailed:
+		code = missing
+	case duplicate:
+		code = kafka.InvalidRequest
+	case !knownTimestamp(req.Version, want.Timestamp):
+		code = kafka.UnsupportedVersion
+	case p == nil:
+		code = missing
+	default:
+		found, code = p.OffsetFor(want.Timestamp, want.CurrentLeaderEpoch, req.IsolationLevel == 1)
+	}
+	if code == kafka.OffsetNotAvailable && req.Version < 5 {
+		code = kafka.LeaderNotAvailable
+	}
+	if code != kafka.None {
+		part.ErrorCode = code.Code()
+		return part
+	}
+	part.Offset, part.Timestamp, part.LeaderEpoch = found.Offset, found.Timestamp, found.LeaderEpoch
+	return part
+}
+
+// knownTimestamp reports whether the given request version supports the timestamp. Special timestamps are negative.
+func knownTimestamp(version int16, timestamp int64) bool {
+	switch timestamp {
+	case replica.LatestTimestamp, replica.EarliestTimestamp, kafka.PendingTimestamp:
+		return true
+	case replica.MaxTimestamp:
+		return version >= 7
+	case replica.EarliestLocalTimestamp:
+		return version >= 8
+	case replica.LatestTieredTimestamp:
+		return version >= 9
+	case replica.EarliestPendingTimestamp:
+		return version >= 11
+	}
+	return timestamp >= 0
+}
+
+// partition returns this node's replica of a partition, or an error code if this node does not host one.
+func (a *API) partition(topic string, number int32) (*replica.Partition, kafka.ErrorCode) {
+	t := a.Replicas.TopicNamed(topic)
+	if t == nil || number < 0 || int(number) >= t.Count() {
+		return nil, kafka.UnknownTopicOrPartition
+	}
+	if p := t.Partition(number); p != nil {
+		return p, kafka.None
+	}
+	return nil, kafka.NotLeaderOrFollower
+}

@@ -1,0 +1,160 @@
+package api
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"sync/atomic"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/broker/replica"
+	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/record"
+)
+
+// With schema.validation.on.error=dead-letter, the records that fail schema validation go to the topic TOPIC.dlq
+// as dead letters, instead of failing their batch. The valid records are appended to the partition. Once that append is
+// acknowledged, the node writes the dead letters, and only then answers the producer. If the dead letters cannot be
+// written, the producer gets a retriable error. The partition ignores the producer's retry as a duplicate, but the node
+// tries again to write the dead letters. This works only if the same records fail validation again during the retry.
+// docs/integration.md describes the case in which they do not.
+
+const (
+	acceptsLetters = config.AcceptsDeadLetters
+	// maxLetterBytes limits the dead letters of one request before compression. The dead letter of a tiny record is
+	// much larger than the record, because of its headers.
+	maxLetterBytes = 8 << 20
+	// letterTimeout is how long the leader of the dead letter topic waits for its followers, in milliseconds.
+	letterTimeout = 10_000
+)
+
+// deadLetters are the records that were removed from one batch of a request.
+type deadLetters struct {
+	batch   int // the index in Batches
+	leader  kafka.NodeID
+	request *kmsg.ProduceRequest
+}
+
+// divert is called when the request's last batch has just been refused. If the topic is configured for dead letters,
+// divert turns the batch's invalid records into dead letters. If the topic is not, or if the records cannot be
+// diverted, the batch stays refused.
+func (r *produceRequest) divert(p *replica.Partition, batch record.Batch, now int64) {
+	image, name, index := r.api.Image(), p.Topic+config.DeadLetterSuffix, len(r.Batches)-1
+	s, own, target := &r.Batches[index], r.api.Layers(image, p.Topic), r.api.Layers(image, name)
+	if limits := &p.Settings().Limits; limits.Check == nil || !limits.Diverts {
+		return
+	}
+	topic := image.Topic(name)
+	switch {
+	case own.TopicBool(acceptsLetters): // its dead letters would wait behind the request that caused them
+		r.keepRefused(s, p, fmt.Sprintf("%s has %s=true, and a dead letter topic has no dead letters of its own",
+			p.Topic, acceptsLetters))
+		return
+	case kafka.CheckTopicName(name) != nil:
+		r.keepRefused(s, p, "the topic's name is too long to add "+config.DeadLetterSuffix)
+		return
+	case topic != nil && !target.TopicBool(acceptsLetters):
+		r.keepRefused(s, p, fmt.Sprintf("%s does not accept them; allow them with: gregor topic alter %[1]s -c %s=true",
+			name, acceptsLetters))
+		return
+	}
+	letters, stage := r.setAside(s, p, batch, now)
+	if stage == nil && r.letterBytes > maxLetterBytes {
+		r.keepRefused(s, p, lettersTooLarge)
+	}
+	if stage == nil {
+		return
+	}
+	if topic == nil {
+		r.api.AutoCreate(name, kmsg.CreateTopicsRequestTopicConfig{Name: acceptsLetters, Value: new("true")})
+		stage(true)
+		return
+	}
+	to := topic.Partition(s.Number % int32(len(topic.Partitions)))
+	if int64(len(letters)) > target.TopicInt("max.message.bytes") || !r.slot.Reserve(int64(len(letters)+len(batch))) {
+		r.keepRefused(s, p, lettersTooLarge)
+		return
+	}
+	if stage(to.Leader == kafka.NoNode); letters.Count() > 0 {
+		r.letters = append(r.letters, deadLetters{index, to.Leader, &kmsg.ProduceRequest{Version: 12, Acks: -1,
+			TimeoutMillis: letterTimeout, Topics: []kmsg.ProduceRequestTopic{{Topic: name,
+				Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: to.Number, Records: letters}}}}}})
+	}
+}
+
+const lettersTooLarge = "they are too large for one batch; send smaller batches, or raise max.message.bytes of the " +
+	"dead letter topic"
+
+// keepRefused adds to a refused batch's messages why its records cannot become dead letters. It also logs the reason,
+// once for each topic, because many clients show only the error code.
+func (r *produceRequest) keepRefused(s *replica.Staged, p *replica.Partition, reason string) {
+	why := "; no dead letters were written: " + reason
+	s.Message += why
+	if len(s.Records) > 0 { // the Java producer shows a record's message instead of the batch's
+		s.Records[0].Message += why
+	}
+	if r.api.letterWarnings.add(p.Topic + " " + reason) {
+		r.api.Logger.Warn("rejecting invalid records instead of writing dead letters", "topic", p.Topic, "reason", reason)
+	}
+}
+
+// setAside returns the dead letters of a batch, and the result of Staged.Divert. The dead letters have the same headers
+// as Kafka Connect's, so tools that replay Connect's dead letters work for them too.
+func (r *produceRequest) setAside(
+	s *replica.Staged, p *replica.Partition, batch record.Batch, now int64,
+) (record.Batch, func(later bool)) {
+	// Even a small batch can produce maxLetterBytes of dead letters, and no memory pool accounts for them until they
+	// are compressed. The lock bounds this memory by allowing only one batch to be diverted at a time.
+	r.api.diverting.Lock()
+	defer r.api.diverting.Unlock()
+	options := record.DefaultBatchOptions()
+	options.Codec = record.Zstd
+	builder := record.NewBuilder(options)
+	stage := s.Divert(p, batch, now, func(invalid record.Record, reason string) bool {
+		const headerBytes = 48 // of a decoded header
+		if r.letterBytes+builder.Size()+len(invalid.Key)+len(invalid.Value)+len(invalid.EncodedHeaders())+
+			invalid.HeaderCount()*headerBytes > maxLetterBytes {
+			r.letterBytes = maxLetterBytes + 1 // the request gets no more dead letters
+			return false
+		}
+		builder.Add(now, invalid.Key, invalid.Value, append(invalid.Headers(),
+			record.Header{Key: "__connect.errors.topic", Value: []byte(p.Topic)},
+			record.Header{Key: "__connect.errors.partition", Value: strconv.AppendInt(nil, int64(s.Number), 10)},
+			record.Header{Key: "__connect.errors.stage", Value: []byte("KAFKA_PRODUCE")},
+			record.Header{Key: "__connect.errors.exception.message", Value: []byte(reason)})...)
+		return true
+	})
+	if r.letterBytes += builder.Size(); stage == nil {
+		return nil, nil
+	}
+	return slices.Clone(builder.Build()), stage // cloning drops the buffer's capacity from before compression
+}
+
+// sendLetters writes the dead letters of the batches that have succeeded, and then sends the response.
+func (r *produceRequest) sendLetters() {
+	all := r.letters
+	r.letters = nil
+	var left atomic.Int32
+	left.Store(int32(len(all)))
+	for _, l := range all {
+		done := func() {
+			if left.Add(-1) == 0 {
+				r.answer()
+			}
+		}
+		s := &r.Batches[l.batch]
+		if s.Err != kafka.None {
+			done()
+			continue
+		}
+		r.api.Send(l.leader, l.request, func(response kmsg.Response, _ error) {
+			if resp, ok := response.(*kmsg.ProduceResponse); !ok || len(resp.Topics) != 1 ||
+				len(resp.Topics[0].Partitions) != 1 || resp.Topics[0].Partitions[0].ErrorCode != 0 {
+				s.Err, s.Message = kafka.RequestTimedOut, "the dead letters could not be written to "+l.request.Topics[0].Topic
+			}
+			done()
+		})
+	}
+}

@@ -1,0 +1,81 @@
+package api
+
+import (
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/broker/group"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/security/auth"
+)
+
+// handleStreamsGroupHeartbeat lets a member join, stay in or leave a streams group (KIP-1071).
+func handleStreamsGroupHeartbeat(a *API, r *request) {
+	req := r.body.(*kmsg.StreamsGroupHeartbeatRequest)
+	if r.refused(auth.Read, auth.Group, req.Group) {
+		return
+	}
+	if a.Authorizer != nil {
+		for _, name := range group.TopologyTopics(req.Topology) {
+			if r.refused(auth.Describe, auth.Topic, name) {
+				return
+			}
+		}
+	}
+	if !r.reserve(a.Groups.StreamsHeartbeatSize(req.Group)) {
+		return
+	}
+	client := r.client()
+	// The client may re-authenticate or disconnect while the topics are being created, so the creator gets its own
+	// session.
+	client.Creator = topicCreator{&request{header: r.header,
+		session: &session{api: a, peer: r.session.peer, principal: r.session.principal, address: r.session.address}}}
+	a.Groups.StreamsGroupHeartbeat(client, req, func(resp *kmsg.StreamsGroupHeartbeatResponse) {
+		size := int64(0)
+		if resp.PartitionsByUserEndpoint != nil {
+			size = a.Groups.StreamsHeartbeatSize(req.Group)
+		}
+		a.build(size, func() { r.reply(resp) })
+	})
+}
+
+// topicCreator implements group.TopicCreator. It creates topics as if the client had sent a CreateTopics request, so
+// that the client's permissions and quotas apply, and the audit log names the client.
+type topicCreator struct{ heartbeat *request }
+
+func (c topicCreator) MayCreate(topic string) bool { return c.heartbeat.mayCreate()(topic) }
+
+func (c topicCreator) Create(topics []kmsg.CreateTopicsRequestTopic, done func(failures []string)) {
+	s := c.heartbeat.session
+	s.api.local.Do(func() {
+		create := kmsg.NewPtrCreateTopicsRequest()
+		create.Version, create.TimeoutMillis, create.Topics = 7, int32(forwardTimeout.Milliseconds()), topics
+		h := wire.Header{Key: create.Key(), Version: create.Version, ClientID: c.heartbeat.header.ClientID}
+		s.api.passToController(&request{
+			session: s, header: h, body: create, frame: wire.AppendRequest(nil, 0, string(h.ClientID), create)[4:],
+			slot: &forwardedSlot{answered: func(frame []byte) { done(creationFailures(create, frame)) }},
+		}, s.api.rows[h.Key])
+	})
+}
+
+// creationFailures describes the errors in the response to a CreateTopics request.
+func creationFailures(req *kmsg.CreateTopicsRequest, frame []byte) (failures []string) {
+	resp := req.ResponseKind().(*kmsg.CreateTopicsResponse)
+	if len(frame) < 4 || wire.ReadResponse(frame[4:], 0, resp) != nil {
+		return []string{"the controller did not respond"}
+	}
+	for _, t := range resp.Topics {
+		code := kafka.ErrorCode(t.ErrorCode)
+		if code == kafka.None || code == kafka.TopicAlreadyExists {
+			continue
+		}
+		why := code.Error()
+		if t.ErrorMessage != nil {
+			why = *t.ErrorMessage
+		}
+		failures = append(failures, fmt.Sprintf("%s (%s)", t.Topic, why))
+	}
+	return failures
+}

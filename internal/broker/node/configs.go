@@ -1,0 +1,237 @@
+package node
+
+import (
+	"bytes"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/base/must"
+	"github.com/gregorhq/gregor/internal/broker/api"
+	"github.com/gregorhq/gregor/internal/broker/group"
+	"github.com/gregorhq/gregor/internal/broker/replica"
+	"github.com/gregorhq/gregor/internal/broker/telemetry"
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/record"
+	"github.com/gregorhq/gregor/internal/security/auth"
+)
+
+// layers resolves effective configs: dynamic ones in the metadata override static ones, which override the defaults.
+type layers struct {
+	node   kafka.NodeID
+	static config.Static
+}
+
+// of returns the effective configs of a topic, or of the broker if topic is empty.
+func (l layers) of(image *metadata.Image, topic string) config.Layers {
+	all := config.Layers{
+		Broker:        config.Layer(image.Configs(metadata.BrokerResource, strconv.Itoa(int(l.node))).Get),
+		DefaultBroker: config.Layer(image.Configs(metadata.BrokerResource, "").Get),
+		Static:        l.static.Layer(),
+	}
+	if topic != "" {
+		all.Topic = config.Layer(image.Configs(metadata.TopicResource, topic).Get)
+	}
+	return all
+}
+
+// topicSettings provides the replicas with the topic configs from one metadata image.
+type topicSettings struct {
+	layers layers
+	image  *metadata.Image
+	check  func(topic string, configs config.Layers) (record.Check, func()) // see Options.CheckRecords
+}
+
+func (t topicSettings) TopicSettings(topic string) replica.Settings {
+	configs := t.layers.of(t.image, topic)
+	settings := replica.SettingsFrom(configs)
+	if t.check != nil && !kafka.IsInternal(topic) {
+		settings.Limits.Check, settings.Limits.Refused = t.check(topic, configs)
+	}
+	return settings
+}
+
+// configs tells the controller which config keys exist, which values are valid, and what the defaults are.
+type configs struct{ layers layers }
+
+func (c configs) key(kind metadata.ResourceType, key string) *config.Key {
+	switch kind {
+	case metadata.TopicResource:
+		return config.TopicKey(key)
+	case metadata.BrokerResource:
+		return config.BrokerKey(key)
+	case metadata.GroupResource:
+		return config.GroupKey(key)
+	}
+	return nil
+}
+
+func (c configs) Check(kind metadata.ResourceType, name, key, value string) error {
+	switch kind {
+	case metadata.TopicResource:
+		return config.CheckTopicChange(key, value)
+	case metadata.BrokerResource:
+		return config.CheckBrokerChange(key, value, name != "")
+	case metadata.GroupResource:
+		return config.CheckGroupChange(key, value, c.layers.of(metadata.Empty(), ""))
+	case metadata.ClientMetricsResource:
+		return telemetry.CheckConfig(key, value)
+	case metadata.RoleResource:
+		if p, err := auth.ParsePrincipal(key); key != metadata.RoleExists && (err != nil || p.Type != auth.Anonymous.Type || len(key) > maxMember) {
+			return fmt.Errorf("invalid role member %q: use User:NAME", key)
+		}
+		return nil
+	}
+	return config.UnknownKey(key, nil)
+}
+
+// maxMember is the maximum length, in bytes, of a role member's principal.
+const maxMember = 1100
+
+func (c configs) IsList(kind metadata.ResourceType, key string) bool {
+	k := c.key(kind, key)
+	return k != nil && k.Type == config.List
+}
+
+func (c configs) Default(image *metadata.Image, kind metadata.ResourceType, name, key string) string {
+	k := c.key(kind, key)
+	if k == nil {
+		return ""
+	}
+	return c.layers.of(image, "").Get(k, kind == metadata.TopicResource)
+}
+
+func (c configs) TopicConfigs(image *metadata.Image, set *metadata.Configs) []kmsg.CreateTopicsResponseTopicConfig {
+	l := c.layers.of(image, "")
+	l.Topic = config.Layer(set.Get)
+	keys := config.TopicKeys()
+	all := make([]kmsg.CreateTopicsResponseTopicConfig, 0, len(keys))
+	for _, k := range keys {
+		v := l.Values(k, true)[0]
+		if k.Unlisted && v.Source == config.FromDefault {
+			continue
+		}
+		one := kmsg.NewCreateTopicsResponseTopicConfig()
+		one.Name, one.Source, one.IsSensitive = k.Name, int8(v.Source), k.Sensitive()
+		if !v.Null && !k.Sensitive() {
+			one.Value = kmsg.StringPtr(v.Value)
+		}
+		all = append(all, one)
+	}
+	return all
+}
+
+func (c configs) NumPartitions(image *metadata.Image) int32 {
+	return int32(c.layers.of(image, "").Int("num.partitions"))
+}
+
+// maxDefaultReplicas is the default replication factor in a cluster with enough nodes.
+const maxDefaultReplicas = 3
+
+// ReplicationFactor returns the replication factor for topics whose creation request does not specify it:
+// default.replication.factor if it is set, and otherwise the number of nodes, up to 3 (docs/decisions/0031). Gregor
+// does not use Kafka's default of 1, because a single disk failure would then lose a topic's data.
+func (c configs) ReplicationFactor(image *metadata.Image, brokers int) int16 {
+	l, key := c.layers.of(image, ""), config.BrokerKey("default.replication.factor")
+	if l.Values(key, false)[0].Source != config.FromDefault {
+		return int16(l.Int(key.Name))
+	}
+	return int16(max(1, min(brokers, maxDefaultReplicas)))
+}
+
+func (c configs) MinISR(image *metadata.Image, topic string) int {
+	return int(c.layers.of(image, topic).TopicInt("min.insync.replicas"))
+}
+
+func (c configs) InternalReplicas(image *metadata.Image, topic string) int {
+	t := config.InternalTopicNamed(topic)
+	if t == nil {
+		return 0
+	}
+	return int(c.layers.of(image, "").Int(t.ReplicationFactor))
+}
+
+// replicaRebalanceDelay returns how long the controller waits before it moves replicas to a new broker; 0 for never.
+func replicaRebalanceDelay(l config.Layers) time.Duration {
+	if !l.Bool("auto.replica.rebalance.enable") {
+		return 0
+	}
+	return ms(l.Int("auto.replica.rebalance.delay.ms"))
+}
+
+// leaderRebalanceInterval returns how often preferred leaders are elected; 0 for never.
+func leaderRebalanceInterval(l config.Layers) time.Duration {
+	if !l.Bool("auto.leader.rebalance.enable") {
+		return 0
+	}
+	return time.Duration(l.Int("leader.imbalance.check.interval.seconds")) * time.Second
+}
+
+// maxRetentionMinutes is a hundred years. Operators set larger values to keep offsets forever, but those would overflow
+// a Duration.
+const maxRetentionMinutes = 100 * 365 * 24 * 60
+
+func groupConfig(l config.Layers) group.Config {
+	return group.Config{
+		Partitions:             int32(l.Int("offsets.topic.num.partitions")),
+		MinSessionTimeout:      ms(l.Int("group.min.session.timeout.ms")),
+		MaxSessionTimeout:      ms(l.Int("group.max.session.timeout.ms")),
+		InitialRebalanceDelay:  ms(l.Int("group.initial.rebalance.delay.ms")),
+		MaxSize:                int(l.Int("group.max.size")),
+		OffsetMetadataMaxBytes: int(l.Int("offset.metadata.max.bytes")),
+		OffsetsRetention:       time.Duration(min(l.Int("offsets.retention.minutes"), maxRetentionMinutes)) * time.Minute,
+		CommitTimeout:          ms(l.Int("offsets.commit.timeout.ms")),
+		OffsetsRetentionCheck:  ms(l.Int("offsets.retention.check.interval.ms")),
+	}
+}
+
+// groupTopics provides topic metadata to the group coordinator.
+type groupTopics struct{ publisher *publisher }
+
+func (g groupTopics) PartitionCount(topic string) int32 {
+	if t := g.publisher.Image().Topic(topic); t != nil {
+		return int32(len(t.Partitions))
+	}
+	return 0
+}
+
+func (g groupTopics) NameOf(id kafka.TopicID) (string, bool) {
+	if t := g.publisher.Image().TopicByID(id); t != nil {
+		return t.Name, true
+	}
+	return "", false
+}
+
+func (g groupTopics) IDOf(name string) kafka.TopicID {
+	if t := g.publisher.Image().Topic(name); t != nil {
+		return t.ID
+	}
+	return kafka.TopicID{}
+}
+
+func (g groupTopics) After(name string, visit func(string) bool) {
+	g.publisher.Image().TopicsFrom(name, func(t *metadata.Topic) bool { return t.Name == name || visit(t.Name) })
+}
+
+func (g groupTopics) Version() int64 { return g.publisher.topicsVersion.Load() }
+
+// bootstrap returns the first metadata batches of a new cluster: its id and its feature levels.
+func (n *Node) bootstrap(clusterID string) (batches [][]byte) {
+	delta := metadata.Empty().Delta()
+	delta.Replay(0, &metadata.ClusterID{ID: clusterID})
+	for _, f := range api.SupportedFeatures() {
+		if f.Name != metadata.NoELRFeature {
+			delta.Replay(0, &metadata.FeatureLevel{Name: f.Name, Level: f.Max})
+		}
+	}
+	err := delta.Image().Snapshot(n.o.Runtime.Now().UnixMilli(), func(batch []byte) error {
+		batches = append(batches, bytes.Clone(batch))
+		return nil
+	})
+	must.NoError(err, "create the initial snapshot")
+	return batches
+}

@@ -1,0 +1,492 @@
+// Package node assembles one member of a cluster: the metadata quorum, the controller, the replicas, the group,
+// transaction and share coordinators, and the APIs in front of them.
+//
+// No matter how a node's process ends, no acknowledged change to the metadata is lost, and neither is a record that was
+// acknowledged with acks=all (unless the topic has ack.durability=memory). A node behaves the same in a simulation as
+// on a real machine. The daemon and simulation packages create nodes.
+//
+// Other packages implement the components; package node only wires them together.
+package node
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"math"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/base/loop"
+	"github.com/gregorhq/gregor/internal/base/memory"
+	"github.com/gregorhq/gregor/internal/base/vfs"
+	"github.com/gregorhq/gregor/internal/broker/api"
+	"github.com/gregorhq/gregor/internal/broker/group"
+	"github.com/gregorhq/gregor/internal/broker/replica"
+	"github.com/gregorhq/gregor/internal/broker/share"
+	"github.com/gregorhq/gregor/internal/broker/sharestate"
+	"github.com/gregorhq/gregor/internal/broker/storage"
+	"github.com/gregorhq/gregor/internal/broker/telemetry"
+	"github.com/gregorhq/gregor/internal/broker/txn"
+	"github.com/gregorhq/gregor/internal/cluster/controller"
+	"github.com/gregorhq/gregor/internal/cluster/liveness"
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/cluster/raft"
+	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/peer"
+	"github.com/gregorhq/gregor/internal/protocol/record"
+	"github.com/gregorhq/gregor/internal/protocol/server"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/security/auth"
+	"github.com/gregorhq/gregor/internal/security/quota"
+)
+
+// Options configures a node.
+type Options struct {
+	Runtime loop.Runtime
+	FS      vfs.FS
+	Dir     string // the data directory
+	// MoreDirs are the other entries of log.dirs. Each contains a log directory, as Dir does, but no metadata.
+	MoreDirs []string
+	Config   config.Static
+	Logger   *slog.Logger
+	// LogLevel is passed to api.Options.
+	LogLevel *slog.LevelVar
+	// Endpoints are the addresses of this node, one for each listener. Other nodes use the listener named by
+	// inter.broker.listener.name, or else the first one.
+	Endpoints []metadata.Endpoint
+	// Peers is the network to other nodes; nil if the cluster will never have other nodes.
+	Peers peer.Network
+	// OwnAddress reports whether an address refers to this process, under any of its host names. If it is nil, only the
+	// addresses in Endpoints count as this node's own.
+	OwnAddress func(peer.Address) bool
+	// Seeds are configured addresses of other nodes, in addition to those in the data directory.
+	Seeds []peer.Address
+	// Admission initializes the data directory of a node that has just joined a cluster (see Join). If it is nil and
+	// the data directory is new, Open creates a new cluster.
+	Admission *Admission
+	// ChosenAddress is set if the operator has chosen the port at which other nodes reach this one. Only such a node
+	// can be in the place of another cluster's member (see newCluster).
+	ChosenAddress bool
+	// ClusterID is the id of the new cluster that Open creates; "" for a random one.
+	ClusterID string
+	// TokenSecret is passed to api.Options.
+	TokenSecret auth.TokenSecret
+	// Admit is passed to api.Options.
+	Admit func(auth.NodeIdentity, *wire.JoinClusterRequest) ([]byte, error)
+	// Audit and Registry are passed to api.Options.
+	Audit    func(api.AuditEvent)
+	Registry func(*wire.RegistryRequest, func(*wire.RegistryResponse))
+	// CheckRecords returns the function that checks the records for a topic with these configs, or nil if the topic accepts
+	// all records. The result named refused has the same meaning as in record.Limits. CheckRecords itself may be nil.
+	CheckRecords func(topic string, configs config.Layers) (_ record.Check, refused func())
+	// Advertised returns the address at which clients reach this node. peer describes the connection on which the
+	// client asked for the address.
+	Advertised func(peer server.Peer) (host string, port int32)
+	// SnapshotBytes is how large the metadata log may grow before it is replaced by a snapshot; 0 for the default.
+	SnapshotBytes int64
+	// Memory limits the memory that the node uses for its clients; nil for no limit.
+	Memory *memory.Budget
+	// Failed is called once, after a fatal error. The process must then exit.
+	Failed func(error)
+	// UsersChanged is called after a change that may have deleted users or changed their passwords. It must not block.
+	// It may be nil.
+	UsersChanged func()
+	// Telemetry stores the metrics that clients push; it may be nil.
+	Telemetry *telemetry.Store
+	// Observe counts requests; it may be nil.
+	Observe api.Observer
+}
+
+// Node is one member of a cluster.
+type Node struct {
+	API          *api.API
+	Replicas     *replica.Manager
+	Groups       *group.Service
+	Transactions *txn.Service
+	Shares       *share.Manager
+	ShareStates  *sharestate.Service
+	Controller   *controller.Controller
+
+	o      Options
+	id     kafka.NodeID
+	logger *slog.Logger
+	layers layers
+	// authorizer is nil if authorization is disabled.
+	authorizer func() *auth.Authorizer
+	serving    atomic.Bool
+	failOnce   sync.Once
+
+	follower         *metadata.Follower
+	peers            *peerDirectory
+	quorum           *raft.Node
+	directories      *storage.Directories
+	liveness         *liveness.Detector
+	activeController *controller.Client
+	publisher        *publisher
+	lifecycle        *lifecycle
+	newCluster       *newCluster
+	background       *backgroundTasks
+	loss             metadataLoss
+	ignored          ignoredSettings
+	logDirs          controller.LogDirs
+	// reserve is the space for the writes that lead out of a full disk, in the first log directory.
+	reserve *vfs.Reserve
+}
+
+// Open opens or creates a data directory. The node is idle until Start is called.
+func Open(o Options) (*Node, error) {
+	if o.Logger == nil {
+		o.Logger = slog.New(slog.DiscardHandler)
+	}
+	if o.Memory == nil {
+		o.Memory = new(memory.Budget)
+	}
+	if err := o.resolveID(); err != nil {
+		return nil, err
+	}
+	static := config.Layers{Static: o.Config.Layer()}
+	n := &Node{o: o, id: kafka.NodeID(static.Int("node.id")), logger: o.Logger}
+	n.layers = layers{node: n.id, static: o.Config}
+	n.loss.node, n.reserve = n, storage.NewReserve(o.FS, o.logDirs()[0])
+	n.ignored.node, n.logDirs = n, o.describeLogDirs()
+	n.follower = metadata.NewFollower()
+	var err error
+	if n.authorizer, err = newAuthorizer(static, n.follower.Image); err != nil {
+		return nil, err
+	}
+	if err := vfs.MkdirAllSync(o.FS, o.Dir); err != nil {
+		return nil, fmt.Errorf("create data directory %s: %w", o.Dir, err)
+	}
+	n.peers = newPeerDirectory(n, strings.ToUpper(static.String("inter.broker.listener.name")))
+	if n.newCluster, err = watchNewCluster(n); err != nil {
+		return nil, err
+	}
+	if o.Admission != nil {
+		n.peers.save(o.Admission.Peers)
+	}
+	if err := n.openQuorum(static); err != nil {
+		return nil, err
+	}
+	if err := n.openDirectory(static); err != nil {
+		n.quorum.Close(func(error) {})
+		return nil, err
+	}
+	n.connect(static)
+	return n, nil
+}
+
+// checkMetadata returns an error if the data directory belongs to an existing cluster but has lost its metadata. The
+// node must not create a new cluster there.
+func (o *Options) checkMetadata() error {
+	formatted, err := Formatted(o.FS, o.Dir)
+	if err != nil || formatted || o.Admission != nil {
+		return err
+	}
+	meta, logs, err := storage.ReadMeta(o.FS, path.Join(o.Dir, "logs"))
+	if err != nil {
+		return nil // Open reports this error later, when it reads the same files
+	}
+	for _, dir := range o.logDirs()[1:] {
+		if other, ok, _ := storage.ReadMeta(o.FS, dir); ok && !logs {
+			return fmt.Errorf("%s belongs to node %d of cluster %s, but the first entry of log.dirs, %s, is empty: "+
+				"mount its disk, or use --join and --node-id %[2]d", dir, other.NodeID, other.ClusterID, o.Dir)
+		}
+	}
+	if _, err := vfs.ReadFile(o.FS, path.Join(o.Dir, peersFile), maxPeersFile); err != nil && !logs {
+		return nil
+	}
+	cluster := "a cluster"
+	if meta.ClusterID != "" {
+		cluster = "cluster " + meta.ClusterID
+	}
+	return fmt.Errorf("the data directory %s belongs to %s but has lost its metadata: restore %s, or use --join with the address of another node",
+		o.Dir, cluster, path.Join(o.Dir, "metadata"))
+}
+
+// resolveID sets node.id in the configuration. A node that has just joined a cluster uses the id in o.Admission. Any
+// other node uses the id in its data directory, unless the operator has set node.id.
+func (o *Options) resolveID() error {
+	if err := o.checkMetadata(); err != nil {
+		return err
+	}
+	if _, set := configuredID(o.Config); set && o.Admission == nil {
+		return nil
+	}
+	found, ok, err := raft.Identify(o.FS, path.Join(o.Dir, "metadata"))
+	if err != nil {
+		return nil // Open reports this error later, when it reads the same files
+	}
+	if ok && found.Node < 0 {
+		return fmt.Errorf("the data directory %s was created with the node id %d, so it cannot have records: empty it", o.Dir, found.Node)
+	}
+	if o.Admission != nil {
+		if ok {
+			return fmt.Errorf("the data directory %s already belongs to node %d: start it without joining again", o.Dir, found.Node)
+		}
+		found.Node, ok = o.Admission.Node, true
+	}
+	if ok && found.Node != 0 {
+		o.Config = maps.Clone(o.Config)
+		if o.Config == nil {
+			o.Config = config.Static{}
+		}
+		o.Config["node.id"] = strconv.Itoa(int(found.Node))
+	}
+	return nil
+}
+
+func (n *Node) openQuorum(static config.Layers) (err error) {
+	options := raft.Options{
+		Runtime: n.o.Runtime, FS: n.reserve.FS(n.o.FS), Dir: path.Join(n.o.Dir, "metadata"), Node: n.id, Machine: n.follower,
+		Bootstrap: n.bootstrap, OnLeader: n.onLeader, Failed: n.quorumFailed, Log: n.logger, SnapshotBytes: n.o.SnapshotBytes,
+		Peers: n.o.Peers, MaxVoters: int(static.Int("controller.quorum.voters.max")), Unreachable: func(id kafka.NodeID) { n.liveness.Suspect(id) },
+		Generation: func() int64 { return n.follower.Image().Generation() }, Claimed: n.newCluster.claimed,
+	}
+	if n.o.Peers != nil {
+		options.PeerDirectory = n.peers
+	}
+	options.Address, _ = n.peers.endpoint(n.o.Endpoints)
+	options.ClusterID = n.o.ClusterID
+	if a := n.o.Admission; a != nil {
+		options.ClusterID, options.RaftID = a.Cluster, a.RaftID
+	}
+	n.quorum, err = raft.Open(options)
+	return err
+}
+
+// logDirs returns the paths of the log directories.
+func (o *Options) logDirs() (paths []string) {
+	for _, dir := range append([]string{o.Dir}, o.MoreDirs...) {
+		paths = append(paths, path.Join(dir, "logs"))
+	}
+	return paths
+}
+
+func (n *Node) openDirectory(static config.Layers) (err error) {
+	n.directories, err = storage.OpenDirectories(n.o.Runtime, n.o.FS, n.o.logDirs(), storage.DirectoryConfig{
+		ClusterID: n.quorum.ClusterID(), NodeID: n.id, Logger: n.logger, OnFailed: n.directoryFailed, Reserve: n.reserve,
+		Decompression: n.o.Memory.Decompression, Indexes: n.o.Memory.Indexes, Producers: n.o.Memory.Producers,
+		Tails: n.o.Memory.Connections,
+	})
+	return err
+}
+
+// connect creates the components that use the quorum and the directory, in dependency order.
+func (n *Node) connect(static config.Layers) {
+	rt := n.o.Runtime
+	n.publisher = newPublisher(n)
+	n.liveness = liveness.New(rt, n.publisher.Image)
+	n.Controller = controller.New(controller.Options{Runtime: rt, Node: n.id, Configs: configs{n.layers}, Log: n.logger,
+		SessionTimeout: ms(static.Int("broker.session.timeout.ms")), LeaderRebalanceInterval: leaderRebalanceInterval(static),
+		Tokens: controller.TokenOptions{MaxLifetime: ms(static.Int("delegation.token.max.lifetime.ms")), Lifetime: ms(static.Int("delegation.token.expiry.time.ms")),
+			CheckInterval: ms(static.Int("delegation.token.expiry.check.interval.ms"))},
+		ReplicaRebalanceDelay: replicaRebalanceDelay(static), Features: api.SupportedFeatures(), MaxPartitions: n.o.Memory.MaxPartitions})
+	n.liveness.Subscribe(n.Controller.Suspect)
+	n.activeController = controller.NewClient(controller.ClientOptions{Runtime: rt, Node: n.id, Controller: n.Controller,
+		Leader: n.quorum.Leader, ConfirmLeader: n.quorum.ConfirmLeader, AfterOffset: n.publisher.afterOffset, Network: n.o.Peers})
+	n.Replicas = replica.New(replica.Options{Runtime: rt, Node: n.id, Directories: n.directories, Logger: n.logger,
+		Pool:        n.o.Memory.Connections,
+		Openers:     int(static.Int("num.recovery.threads.per.data.dir")),
+		TimedMemory: static.Int("timed.delivery.memory.bytes"),
+		Scrubbing:   replica.Scrubbing{BytesPerSecond: static.Int("log.scrub.bytes.per.second"), Interval: ms(static.Int("log.scrub.interval.ms"))},
+		Network:     n.o.Peers, Address: n.peers.address, Liveness: n.liveness,
+		AlterPartition:    typedCall[*kmsg.AlterPartitionRequest, *kmsg.AlterPartitionResponse](n.activeController),
+		AssignDirectories: typedCall[*kmsg.AssignReplicasToDirsRequest, *kmsg.AssignReplicasToDirsResponse](n.activeController),
+		ConfirmMetadata:   n.activeController.Barrier,
+		ConfirmTransaction: func(id string, producer kafka.Producer, tp kafka.TopicPartition, add bool, done func(kafka.ErrorCode)) {
+			n.API.Verifier.Verify(id, producer, tp, add, done)
+		},
+		MaxLag: ms(static.Int("replica.lag.time.max.ms")), MaxHold: ms(static.Int("replica.slow.evict.ms")),
+		Fetching: replica.Fetching{Wait: ms(static.Int("replica.fetch.wait.max.ms")), MaxBytes: int32(static.Int("replica.fetch.response.max.bytes")),
+			MaxPartitionBytes: int32(static.Int("replica.fetch.max.bytes"))},
+		Quota: replica.QuotaWindow{Count: int(static.Int("replication.quota.window.num")),
+			Size: time.Duration(static.Int("replication.quota.window.size.seconds")) * time.Second}})
+	n.Replicas.SetFetchSessionSlots(int(static.Int("max.incremental.fetch.session.cache.slots")))
+	groups := groupConfig(static)
+	groups.Memory, groups.Consumer = n.o.Memory.Groups, n.consumerGroupConfig(static)
+	groups.Share, groups.Streams = n.connectShares(static), n.streamsGroupConfig(static)
+	n.Groups = group.NewService(rt, groups, groupTopics{n.publisher}, n.logger)
+	n.lifecycle = newLifecycle(n)
+	producers := txn.NewProducerIDs(n.loss.allocateProducerIDs)
+	verifier := n.connectTransactions(static, producers)
+	n.publisher.coordinators = map[string]coordinator{kafka.GroupMetadataTopic: n.Groups,
+		kafka.TransactionStateTopic: n.Transactions,
+		kafka.ShareGroupStateTopic:  n.ShareStates}
+	n.API = api.New(api.Options{
+		Runtime: rt, Node: n.id, Image: n.publisher.Image, Replicas: n.Replicas, Groups: n.Groups, Controller: n.Controller,
+		ActiveController: n.activeController, Liveness: n.liveness, Raft: n.quorum,
+		Producers: producers, Transactions: n.Transactions, Verifier: verifier, Shares: n.Shares,
+		Send:        n.Shares.Cluster.Send,
+		ShareStates: n.ShareStates,
+		Layers:      n.layers.of, Advertised: n.o.Advertised, AfterApplied: n.publisher.afterApplied,
+		CommittedOffset: n.publisher.committedOffset,
+		Quorum:          n.describeQuorum, Features: api.SupportedFeatures(), Serving: n.serves, Memory: n.o.Memory.Connections, Observe: n.o.Observe,
+		Authorizer: n.authorizer, Admit: n.o.Admit, Audit: n.o.Audit, Registry: n.o.Registry, TokenSecret: n.o.TokenSecret,
+		RackAware: static.String("replica.selector.class") == rackAwareSelector, Telemetry: n.o.Telemetry,
+		Logger: n.logger, LogLevel: n.o.LogLevel, MetadataLost: n.loss.found.Load, Ignored: n.ignored.list,
+		Quotas: quota.NewLedger(time.Duration(static.Int("quota.window.size.seconds"))*time.Second,
+			time.Duration(min(static.Int("controller.quota.window.num")*static.Int("controller.quota.window.size.seconds"), math.MaxInt32))*time.Second),
+	})
+	n.background = newBackgroundTasks(n, static)
+}
+
+// rackAwareSelector is the only replica selector that Kafka provides (KIP-392). Any other selector is a user-supplied
+// Java class.
+const rackAwareSelector = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
+
+// typedCall returns Client.Call for one type of request.
+func typedCall[Q kmsg.Request, R kmsg.Response](c *controller.Client) func(Q, func(R, error)) {
+	return func(request Q, answered func(R, error)) {
+		c.Call(request, func(response kmsg.Response, err error) {
+			r, _ := response.(R)
+			answered(r, err)
+		})
+	}
+}
+
+// Start starts the node. It calls ready once, when the node begins serving clients.
+func (n *Node) Start(ready func()) {
+	n.lifecycle.ready = ready
+	n.follower.Subscribe(n.publisher.publish)
+	n.peers.checkCopy(func() {
+		n.run()
+		if n.Clustered() {
+			n.lifecycle.start() // in a single-node cluster, onLeader starts the lifecycle instead
+		}
+	})
+}
+
+// StartingStep describes what the node is waiting for while it starts.
+func (n *Node) StartingStep() string {
+	n.peers.mu.Lock()
+	previous := n.peers.previous
+	n.peers.mu.Unlock()
+	if previous != "" {
+		return "the process running this node at " + previous + " to exit"
+	}
+	if leader, _ := n.quorum.Leader(); leader == kafka.NoNode {
+		return fmt.Sprintf("a metadata quorum leader: start more of the cluster's nodes %v; if they have moved, give their addresses "+
+			"with --join; if most of them are lost for good, stop this node and run: %s", n.peers.Addresses(), recoverCommand(n.o.Dir))
+	}
+	if n.follower.Image().Offset() > n.Image().Offset() {
+		return "log recovery"
+	}
+	return "registration with the controller"
+}
+
+func (n *Node) run() {
+	n.quorum.Start()
+	n.background.start()
+	n.peers.checkSeeds()
+}
+
+// Clustered reports whether the cluster has other nodes. If so, they must be able to reach this node before it is
+// ready, because the nodes may need each other to start. Checking the quorum is not enough: with
+// controller.quorum.voters.max=1, a node can be the quorum's only member even if there are other brokers.
+func (n *Node) Clustered() bool { return !n.quorum.Alone() || n.peers.knowsOthers() }
+
+// Leave transfers the leadership of this node's partitions and of the metadata quorum to other nodes. It calls done
+// afterwards, or after a timeout. The node continues to serve until it is stopped.
+func (n *Node) Leave(done func()) {
+	n.lifecycle.controlledShutdown(func() { n.quorum.TransferLeadership(done) })
+}
+
+// Stop shuts the node down gracefully: it transfers leadership, completes pending requests, then syncs and closes all
+// logs. It calls done with the errors that occurred, or nil.
+func (n *Node) Stop(done func(error)) { n.Leave(func() { n.peers.stop(func() { n.stop(done) }) }) }
+
+func (n *Node) stop(done func(error)) {
+	n.background.stop()
+	n.lifecycle.stop()
+	n.directories.StopRecovery()
+	n.publisher.stop(func() {
+		n.publisher.resignAll("")
+		n.Replicas.Close()
+		n.Controller.Resign()
+		n.loss.save()
+		err := n.directories.Close()
+		n.quorum.Close(func(closing error) { done(errors.Join(err, closing)) })
+	})
+}
+
+// ClusterID returns the id of the node's cluster.
+func (n *Node) ClusterID() string { return n.quorum.ClusterID() }
+
+// ID returns the node's id.
+func (n *Node) ID() kafka.NodeID { return n.id }
+
+// Image returns the metadata that this node has applied.
+func (n *Node) Image() *metadata.Image { return n.publisher.Image() }
+
+// Directory returns the node's first log directory.
+func (n *Node) Directory() *storage.Directory { return n.directories.First() }
+
+// Directories returns all log directories.
+func (n *Node) Directories() *storage.Directories { return n.directories }
+
+func (n *Node) onLeader(epoch int32, leads bool) {
+	if leads {
+		n.Controller.Lead(epoch, n.quorum)
+		n.lifecycle.start()
+	} else {
+		n.Controller.Resign()
+	}
+}
+
+// directoryFailed is called when a log directory has failed. The node keeps running, unless the failed directory is the
+// first one, whose disk also holds the metadata.
+func (n *Node) directoryFailed(error) {
+	n.Replicas.DirectoryFailed()
+	if err := n.Directory().Failed(); err != nil {
+		n.fail(fmt.Errorf("the data directory %s has failed: %w", n.Directory().Path(), err))
+	}
+}
+
+func (n *Node) fail(err error) {
+	n.failOnce.Do(func() {
+		if n.o.Failed != nil {
+			n.o.Failed(err)
+		}
+	})
+}
+
+// Quorum returns the state of the metadata quorum as this node sees it.
+func (n *Node) Quorum() raft.Status { return n.quorum.Status() }
+
+func (n *Node) describeQuorum() api.QuorumState {
+	s := n.quorum.Status()
+	image := n.publisher.Image()
+	replicaOf := func(node kafka.NodeID, end int64, heard time.Time) api.QuorumReplica {
+		r := api.QuorumReplica{Node: node, LogEnd: end, Heard: heard}
+		if b := image.Broker(node); b != nil && len(b.Directories) > 0 {
+			r.Directory = b.Directories[0]
+		}
+		return r
+	}
+	state := api.QuorumState{Leader: s.LeaderNode, Epoch: s.Epoch, HighWatermark: s.Committed,
+		Joining: s.Joining, Displaced: s.Displaced, Outdated: outdatedNodes(image)}
+	for _, m := range s.Members {
+		if r := replicaOf(m.Node, m.End, m.Heard); m.Voter {
+			state.Voters = append(state.Voters, r)
+		} else {
+			state.Observers = append(state.Observers, r)
+		}
+	}
+	for _, o := range s.Observers {
+		state.Observers = append(state.Observers, replicaOf(o.Node, o.End, o.At))
+	}
+	for _, list := range [][]api.QuorumReplica{state.Voters, state.Observers} {
+		slices.SortFunc(list, func(a, b api.QuorumReplica) int { return cmp.Compare(a.Node, b.Node) })
+	}
+	return state
+}

@@ -1,0 +1,82 @@
+package node
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/base/loop"
+	"github.com/gregorhq/gregor/internal/broker/txn"
+	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/peer"
+)
+
+// connectTransactions creates the transaction coordinator. It returns the verifier: before this node appends
+// transactional records to a partition, the verifier makes sure that the transaction includes the partition.
+func (n *Node) connectTransactions(static config.Layers, producers *txn.ProducerIDs) *txn.Verifier {
+	rt := n.o.Runtime
+	cluster := coordinatorCluster{groupTopics{n.publisher}, n, rt.Loop("unreachable nodes")}
+	transactions := transactionConfig(static)
+	transactions.Memory = n.o.Memory.Groups
+	n.Transactions = txn.NewService(rt, transactions, cluster, producers, n.logger)
+	return txn.NewVerifier(rt, cluster, n.Transactions, func() bool {
+		return n.layers.of(n.Image(), "").Bool("transaction.partition.verification.enable")
+	})
+}
+
+func transactionConfig(l config.Layers) txn.Config {
+	return txn.Config{
+		Partitions:      int32(l.Int("transaction.state.log.num.partitions")),
+		MaxTimeout:      ms(l.Int("transaction.max.timeout.ms")),
+		TimeoutCheck:    ms(l.Int("transaction.abort.timed.out.transaction.cleanup.interval.ms")),
+		Expiration:      ms(l.Int("transactional.id.expiration.ms")),
+		ExpirationCheck: ms(l.Int("transaction.remove.expired.transaction.cleanup.interval.ms")),
+		Backoff: txn.Backoff{
+			Delay: ms(l.Int("add.partitions.to.txn.retry.backoff.ms")),
+			Max:   ms(l.Int("add.partitions.to.txn.retry.backoff.max.ms")),
+		},
+	}
+}
+
+// coordinatorCluster finds partition leaders, and carries the requests that partition leaders and
+// coordinators send to each other.
+type coordinatorCluster struct {
+	groupTopics
+	node *Node
+	loop loop.Loop
+}
+
+func (c coordinatorCluster) Leader(tp kafka.TopicPartition) kafka.NodeID {
+	if p := c.publisher.Image().Partition(tp.Topic, tp.Partition); p != nil {
+		return p.Leader
+	}
+	return kafka.NoNode
+}
+
+func (c coordinatorCluster) Send(to kafka.NodeID, request kmsg.Request, answered func(kmsg.Response, error)) {
+	n := c.node
+	if to == n.id {
+		n.API.Call(request, answered)
+		return
+	}
+	if b := n.Image().Broker(to); b != nil && n.o.Peers != nil {
+		if address, ok := n.peers.address(b); ok {
+			n.o.Peers.Call(address, classOf(request), request, answered)
+			return
+		}
+	}
+	c.loop.Do(func() { answered(nil, peer.ErrUnreachable) })
+}
+
+func classOf(request kmsg.Request) peer.Class {
+	switch kmsg.Key(request.Key()) {
+	case kmsg.WriteTxnMarkers:
+		return peer.Markers
+	case kmsg.Produce:
+		return peer.DeadLetters
+	case kmsg.InitializeShareGroupState, kmsg.ReadShareGroupState, kmsg.WriteShareGroupState,
+		kmsg.DeleteShareGroupState,
+		kmsg.ReadShareGroupStateSummary, kmsg.ListOffsets:
+		return peer.ShareStates
+	}
+	return peer.Transactions
+}

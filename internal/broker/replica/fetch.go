@@ -1,0 +1,564 @@
+package replica
+
+import (
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/broker/storage"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+)
+
+// FetchPartition is one partition of a fetch request.
+type FetchPartition struct {
+	Topic     string
+	ID        kafka.TopicID
+	Number    int32
+	Epoch     int32 // the leader epoch that the client knows, or -1
+	Offset    int64
+	LastEpoch int32 // the leader epoch of the last record that the client has, or -1 (KIP-595)
+	MaxBytes  int32
+	// Follows is set in a follower's request. The next fields then describe the follower's own log: its high
+	// watermark (KIP-1166), its start, and its durable end.
+	Follows   bool
+	Watermark int64
+	LogStart  int64
+	Durable   int64 // -1 if the follower did not send it
+
+	partition   *Partition // nil if this node has no replica; unavailable then holds the error
+	unavailable kafka.ErrorCode
+}
+
+// FetchRequest is one fetch request (KIP-74, KIP-227, KIP-392). The exported fields describe the request; the caller
+// must not touch them between the call to Manager.Fetch and the response.
+type FetchRequest struct {
+	// Connection is the connection on which the request arrived. Closing it ends the request. It may be nil.
+	Connection *Connection
+
+	// SessionID and SessionEpoch identify a fetch session. ByTopicID reports whether the request identifies topics by
+	// id (version 13 and later). Partitions contains the partitions that are new in the session or have changed, and
+	// Forgotten those to remove from it. With FinalEpoch, the request reads Partitions without a session, and closes
+	// the session identified by SessionID, if any.
+	SessionID, SessionEpoch int32
+	ByTopicID               bool
+	Partitions              []FetchPartition
+	Forgotten               []FetchPartition
+
+	MaxWait       time.Duration
+	MinBytes      int32
+	MaxBytes      int32
+	ReadCommitted bool
+	// Access decides which topics the client may read; nil for all.
+	Access Access
+	// Follower is the replicating broker that sent the request; nil for a consumer.
+	Follower *Follower
+	// AnyReplica allows a follower to serve the consumer. Rack is the consumer's rack, or empty (KIP-392).
+	AnyReplica bool
+	Rack       string
+	// OldClient is set for versions before 11, whose clients may not skip transaction markers.
+	OldClient bool
+
+	manager *Manager
+	done    func(*FetchResponse)
+	session openSession
+	// reading contains the partitions to read. Their order matters: the first partition that has records returns at
+	// least one batch, even if that batch exceeds the size limits (KIP-74).
+	reading  []FetchPartition
+	response FetchResponse
+
+	stopTimer func()
+	signals   atomic.Int64 // see wake
+	timedOut  atomic.Bool
+	copied    int  // bytes of records that have been read into memory
+	timed     bool // a consumer reads a topic with timed delivery; set before the request is parked
+	throttled bool // records are available, but the follower must wait because of the replication quota
+	// newWatermark is set if a follower lacks the latest high watermark, and hurried once its wait has been shortened
+	// because of that.
+	newWatermark, hurried bool
+	// beyondEnd is set when a consumer seems to have read records that are not in this node's log: it asks for an offset
+	// after the end, or the leader epoch of its last record does not match. This node may have been cut off from the
+	// cluster and lack records that a newer leader has committed. FetchRequest.finish therefore first checks whether
+	// the node's metadata is up to date.
+	beyondEnd bool
+	confirmed bool // the metadata check is done
+	upToDate  bool // the result of that check
+}
+
+// Access decides which topics a client may read. The id passed to MayRead is zero if the named topic does not exist.
+type Access interface {
+	MayRead(topic string, id kafka.TopicID) bool
+}
+
+// FetchResponse is the answer to a FetchRequest. Results[i] belongs to Partitions[i]. The receiver has to release the
+// file ranges in Results.
+type FetchResponse struct {
+	Error      kafka.ErrorCode // the error for the request as a whole
+	SessionID  int32
+	Partitions []FetchPartition
+	Results    []wire.FetchResult
+}
+
+// Follower is a replicating broker, with its broker epoch.
+type Follower struct {
+	ID    kafka.NodeID
+	Epoch int64
+}
+
+// resolve finds this node's replica of the partition and stores it in p.partition. If this node has no replica, resolve
+// stores the error in p.unavailable.
+func (m *Manager) resolve(p *FetchPartition, byID bool) {
+	var topic *Topic
+	p.partition, p.unavailable = nil, kafka.UnknownTopicOrPartition
+	if byID {
+		topic, p.unavailable = m.TopicByID(p.ID), kafka.UnknownTopicID
+	} else {
+		topic = m.TopicNamed(p.Topic)
+	}
+	if topic == nil {
+		return
+	}
+	p.Topic, p.ID = topic.Name, topic.ID
+	if p.partition = topic.Partition(p.Number); p.partition == nil {
+		p.unavailable = kafka.UnknownTopicOrPartition
+		if int(p.Number) < topic.Count() && p.Number >= 0 {
+			p.unavailable = kafka.NotLeaderOrFollower
+		}
+	}
+}
+
+// dropRepeated keeps one entry for each partition. As in Kafka, the last one wins.
+func dropRepeated(all []FetchPartition) []FetchPartition {
+	if !mayRepeat(all) {
+		return all
+	}
+	kept, places := all[:0], make(map[*Partition]int, len(all))
+	for _, want := range all {
+		if at, known := places[want.partition]; known && want.partition != nil {
+			kept[at] = want
+			continue
+		}
+		places[want.partition] = len(kept)
+		kept = append(kept, want)
+	}
+	return kept
+}
+
+// mayRepeat reports whether a partition may occur twice in a list. For a long list, it returns true without checking.
+func mayRepeat(all []FetchPartition) bool {
+	const short = 32
+	if len(all) > short {
+		return true
+	}
+	for i := range all {
+		for j := range all[:i] {
+			if all[i].partition == all[j].partition && all[i].partition != nil {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// Fetch reads records for a client or a follower. If fewer than MinBytes bytes are available, the request waits until
+// enough records have arrived, or until MaxWait has passed. done is called exactly once, from any goroutine, possibly
+// before Fetch returns.
+func (m *Manager) Fetch(r *FetchRequest, done func(*FetchResponse)) {
+	r.manager, r.done = m, done
+	if code := m.sessions.open(r); code != kafka.None {
+		r.response.Error = code
+		done(&r.response)
+		return
+	}
+	m.Stats.FetchRequests.Add(1)
+	for i := range r.reading {
+		p := &r.reading[i]
+		m.resolve(p, r.ByTopicID)
+		if unknown := p.partition == nil && p.unavailable == kafka.UnknownTopicID; r.Access != nil && !unknown && !r.Access.MayRead(p.Topic, p.ID) {
+			p.partition, p.unavailable = nil, kafka.TopicAuthorizationFailed
+		}
+		r.timed = r.timed || r.Follower == nil && p.partition != nil && p.partition.settings.Load().Limits.Filtered()
+	}
+	if r.session.session == nil {
+		r.reading = dropRepeated(r.reading)
+	}
+	r.signals.Store(1) // keep other goroutines from reading until the first read is done
+	if r.Connection != nil {
+		r.Connection.addFetch(r)
+	}
+	r.response.Results = make([]wire.FetchResult, 0, len(r.reading))
+	if r.read() || r.MaxWait <= 0 {
+		r.finish()
+		return
+	}
+	r.park()
+}
+
+// read reads every partition, and reports whether the response should be sent without waiting for more.
+func (r *FetchRequest) read() (complete bool) {
+	r.dropResults()
+	r.throttled, r.beyondEnd, r.copied = false, false, 0
+	if len(r.reading) == 0 {
+		return true
+	}
+	left, total, first := int(r.MaxBytes), 0, true
+	for i := range r.reading {
+		want := &r.reading[i]
+		r.response.Results = append(r.response.Results, wire.NewFetchResult(want.Number))
+		result := &r.response.Results[i]
+		if want.partition == nil {
+			result.Error = want.unavailable
+		} else {
+			want.partition.read(r, want, result, max(min(left, int(want.MaxBytes)), 0), first)
+		}
+		if result.Error != kafka.None || result.DivergingEpoch >= 0 || result.PreferredReplica >= 0 {
+			complete = true
+		}
+		if want.Follows && result.HighWatermark > want.Watermark {
+			r.newWatermark = true
+			complete = complete || !r.manager.delaysWatermarks(r)
+		}
+		if n := result.Size(); n > 0 {
+			first = false
+			total += n
+			left -= n
+		}
+	}
+	return complete || total >= int(r.MinBytes) || r.copied > 0 // copied records must not stay in memory
+}
+
+func (r *FetchRequest) dropResults() {
+	for i := range r.response.Results {
+		r.response.Results[i].Release()
+	}
+	r.response.Results = r.response.Results[:0]
+}
+
+// finish sends the response. Only one goroutine calls it.
+func (r *FetchRequest) finish() {
+	if r.beyondEnd && !r.confirmed && r.Follower == nil && r.manager.confirmMetadata != nil {
+		r.dropResults()
+		r.manager.confirmMetadata(func(upToDate bool) {
+			r.confirmed, r.upToDate = true, upToDate
+			r.read()
+			r.finish()
+		})
+		return
+	}
+	if r.Connection != nil {
+		r.Connection.removeFetch(r)
+	}
+	r.count()
+	for i := range r.response.Results {
+		if result := &r.response.Results[i]; r.ByTopicID && result.Error == kafka.UnknownTopicOrPartition && r.manager.TopicByID(r.reading[i].ID) == nil {
+			result.Error = kafka.UnknownTopicID // the topic was deleted while the request waited
+		}
+	}
+	r.response.Partitions = r.reading
+	r.session.finish(r)
+	r.done(&r.response)
+}
+
+// count updates the node's statistics and the replication quota.
+func (r *FetchRequest) count() {
+	m, bytes := r.manager, 0
+	for i := range r.response.Results {
+		result := &r.response.Results[i]
+		bytes += result.Size()
+		if r.Follower != nil && result.Records.Size > 0 && r.reading[i].partition.throttledAsLeader() {
+			m.sent.record(m.rt.Now(), result.Records.Size)
+		}
+		p := r.reading[i].partition
+		if result.Error != kafka.None {
+			if m.Stats.FailedFetch.Add(1); p != nil && r.Follower == nil {
+				p.traffic.FetchErrors.Add(result.Error)
+			}
+		}
+		if result.Records.Size > 0 && r.Follower == nil {
+			p.traffic.BytesOut.Add(int64(result.Size()))
+		}
+	}
+	if r.Follower != nil {
+		m.Stats.BytesToFollowers.Add(int64(bytes))
+	}
+}
+
+// park makes the request wait. The requested partitions wake it when they have new data.
+func (r *FetchRequest) park() {
+	for i := range r.reading {
+		if p := r.reading[i].partition; p != nil {
+			p.park(r)
+		}
+	}
+	wait := r.MaxWait
+	if r.throttled {
+		wait = min(wait, throttlePause)
+	}
+	r.stopTimer = r.manager.after(wait, r.Cancel)
+	r.readAgain(1) // records may have arrived between the first read and parking
+}
+
+// wake makes the request read again, unless it has been completed.
+//
+// Several goroutines may wake a request at the same time, and reading takes a while, so they only increment a signal
+// count: the goroutine that raises the count from zero reads, and reads again until no signal has arrived since the
+// last read began. The count starts at one, because the goroutine that calls Fetch reads first. Once the request is
+// complete, the count stays above zero, so later signals have no effect.
+func (r *FetchRequest) wake() {
+	switch n := r.signals.Add(1); {
+	case n == 1 && r.timed: // the caller may be a flusher, which must not wait while records are filtered
+		r.manager.timedReads.Do(func() { r.readAgain(1) })
+	case n == 1:
+		r.readAgain(n)
+	}
+}
+
+// readAgain reads until there are enough records or no signal has arrived since the last read began. The argument is
+// the signal count at the start of the first read.
+func (r *FetchRequest) readAgain(seen int64) {
+	for {
+		if r.read() || r.timedOut.Load() {
+			r.unpark()
+			r.finish()
+			return
+		}
+		if r.newWatermark && !r.hurried {
+			r.stopTimer()
+			r.stopTimer, r.hurried = r.manager.after(watermarkDelay, r.Cancel), true
+		}
+		if r.signals.CompareAndSwap(seen, 0) {
+			return
+		}
+		seen = r.signals.Load()
+	}
+}
+
+func (r *FetchRequest) unpark() {
+	if r.stopTimer != nil {
+		r.stopTimer()
+	}
+	for i := range r.reading {
+		if p := r.reading[i].partition; p != nil {
+			p.unpark(r)
+		}
+	}
+}
+
+// Cancel stops waiting and responds with the records that are available.
+func (r *FetchRequest) Cancel() {
+	r.timedOut.Store(true)
+	r.wake()
+}
+
+func (p *Partition) park(r *FetchRequest) {
+	p.mu.Lock()
+	list := p.parkedList(r)
+	*list = append(*list, r)
+	p.mu.Unlock()
+}
+
+func (p *Partition) unpark(r *FetchRequest) {
+	p.removeWaiter(p.parkedList(r), r)
+}
+
+// waiter is a fetch request or a watcher that a partition wakes when there may be something new to read.
+type waiter interface{ wake() }
+
+func (p *Partition) removeWaiter(list *[]waiter, w waiter) {
+	p.mu.Lock()
+	if i := slices.Index(*list, w); i >= 0 {
+		last := len(*list) - 1
+		(*list)[i], (*list)[last] = (*list)[last], nil
+		*list = (*list)[:last]
+	}
+	p.mu.Unlock()
+}
+
+// parkedList returns the list in which a request waits: consumers wait for the high watermark to advance, and followers
+// also wait for the log to grow. The partition's lock guards the list.
+func (p *Partition) parkedList(r *FetchRequest) *[]waiter {
+	if r.Follower != nil {
+		return &p.parkedFollowers
+	}
+	return &p.parkedConsumers
+}
+
+// watcher is a function that is woken like a consumer's fetch request.
+type watcher struct{ notify func() }
+
+func (w *watcher) wake() { w.notify() }
+
+// Watch calls notify whenever the high watermark advances or the partition's leadership changes, until stop is called.
+// notify may be called from any goroutine, even shortly after stop, and must not block.
+func (p *Partition) Watch(notify func()) (stop func()) {
+	w := &watcher{notify}
+	p.mu.Lock()
+	p.parkedConsumers = append(p.parkedConsumers, w)
+	p.mu.Unlock()
+	return func() { p.removeWaiter(&p.parkedConsumers, w) }
+}
+
+// read reads one partition for a request, and stores the records or an error in the result.
+func (p *Partition) read(r *FetchRequest, want *FetchPartition, result *wire.FetchResult, maxBytes int, atLeastOne bool) {
+	p.mu.Lock()
+	code := p.leads(want.Epoch)
+	leader, epoch := p.leader, p.leaderEpoch
+	follows := code == kafka.NotLeaderOrFollower && r.AnyReplica && p.follows(leader)
+	if follows {
+		code = p.checkLog()
+	} else if code == kafka.None && r.Rack != "" {
+		result.PreferredReplica = p.replicaInRack(r.Rack, want.Offset)
+	}
+	p.mu.Unlock()
+	if code != kafka.None {
+		result.Error = code
+		if code == kafka.NotLeaderOrFollower || code == kafka.FencedLeaderEpoch {
+			result.Leader, result.LeaderEpoch = leader, epoch
+		}
+		return
+	}
+	if r.Follower != nil {
+		p.readForFollower(r, want, result, maxBytes, atLeastOne)
+		return
+	}
+	log := p.log.Load()
+	watermark := p.watermark.Load()
+	limit := min(watermark, log.FirstUnstable())
+	result.HighWatermark, result.LastStableOffset, result.LogStart = watermark, limit, log.LogStart()
+	if !r.ReadCommitted {
+		limit = watermark
+	} else {
+		result.Aborted = []wire.AbortedTransaction{}
+	}
+	if result.PreferredReplica >= 0 {
+		return // the client fetches from the preferred replica
+	}
+	if want.LastEpoch >= 0 && p.diverges(want, result) {
+		if r.beyondLogEnd() != kafka.OffsetOutOfRange {
+			result.Error, result.DivergingEpoch, result.DivergingEnd = kafka.NotLeaderOrFollower, -1, -1
+			clearBounds(result)
+		}
+		return
+	}
+	switch {
+	case follows && want.Offset > watermark:
+		// The leader may have committed records beyond this follower's high watermark.
+		result.Error = kafka.OffsetNotAvailable
+	case want.Offset > log.End():
+		result.Error = r.beyondLogEnd()
+	case want.Offset < result.LogStart:
+		result.Error = kafka.OffsetOutOfRange
+	}
+	if result.Error != kafka.None {
+		clearBounds(result)
+		return
+	}
+	if want.Offset >= limit || maxBytes == 0 && !atLeastOne {
+		return
+	}
+	if p.settings.Load().Limits.Filtered() {
+		p.readVisible(r, log, *want, result, maxBytes, limit, atLeastOne)
+		return
+	}
+	p.sendRange(r, log, want, result, maxBytes, limit, atLeastOne)
+}
+
+// sendRange is like readRange, for records that go into a response as they are. If responses keep too many files open,
+// it copies the records, and the response ends when it has copied enough.
+func (p *Partition) sendRange(r *FetchRequest, log *storage.Log, want *FetchPartition, result *wire.FetchResult, maxBytes int, limit int64, atLeastOne bool) (next int64) {
+	if !log.CanLend() {
+		if maxBytes = min(maxBytes, maxCopiedBytes-r.copied); maxBytes <= 0 && !atLeastOne {
+			return want.Offset
+		}
+	}
+	next = p.readRange(log, want, result, maxBytes, limit, atLeastOne)
+	if !r.lend(result) {
+		return want.Offset
+	}
+	return next
+}
+
+// lend prepares a result's records for the response, and reports whether it could; see storage.Range.Lend.
+func (r *FetchRequest) lend(result *wire.FetchResult) bool {
+	err := r.lendRange(&result.Records)
+	for i := 0; i < len(result.More) && err == nil; i++ {
+		err = r.lendRange(&result.More[i])
+	}
+	if err != nil {
+		result.Release()
+		result.Error = kafka.AsErrorCode(err)
+		clearBounds(result)
+	}
+	return err == nil
+}
+
+func (r *FetchRequest) lendRange(records *wire.Range) error {
+	found := storage.Range{File: records.File, Position: records.Position, Size: records.Size}
+	copied, err := found.Lend()
+	if *records = wireRange(found); copied {
+		r.copied += found.Size
+	}
+	return err
+}
+
+func wireRange(r storage.Range) wire.Range {
+	return wire.Range{File: r.File, Position: r.Position, Size: r.Size}
+}
+
+// beyondLogEnd returns the error for a consumer that seems to have read records that are not in this node's log. It
+// sets beyondEnd, so that r.finish checks the node's metadata.
+func (r *FetchRequest) beyondLogEnd() kafka.ErrorCode {
+	r.beyondEnd = true
+	if r.confirmed && !r.upToDate {
+		return kafka.NotLeaderOrFollower // another broker may lead and have more records
+	}
+	return kafka.OffsetOutOfRange
+}
+
+// readRange finds the requested records in the log file, and stores their position and size in the result. It returns
+// the offset after them.
+func (p *Partition) readRange(log *storage.Log, want *FetchPartition, result *wire.FetchResult, maxBytes int, limit int64, atLeastOne bool) (next int64) {
+	var found storage.Range
+	var aborted []storage.AbortedTransaction
+	var err error
+	if result.Aborted == nil {
+		found, err = log.Read(want.Offset, maxBytes, limit, atLeastOne)
+	} else {
+		found, aborted, err = log.ReadCommitted(want.Offset, maxBytes, limit, atLeastOne)
+	}
+	if err != nil {
+		result.Error = kafka.AsErrorCode(err)
+		clearBounds(result)
+		return want.Offset
+	}
+	result.Records = wireRange(found)
+	for _, t := range aborted {
+		result.Aborted = append(result.Aborted, wire.AbortedTransaction(t))
+	}
+	return found.NextOffset
+}
+
+// clearBounds resets the offsets that an error response omits.
+func clearBounds(result *wire.FetchResult) {
+	result.HighWatermark, result.LastStableOffset, result.LogStart, result.Aborted = -1, -1, -1, nil
+}
+
+// diverges compares the leader epoch of the client's last record with the log, and reports whether the two logs
+// differ. If so, the result says where (KIP-595).
+func (p *Partition) diverges(want *FetchPartition, result *wire.FetchResult) bool {
+	log := p.log.Load()
+	epoch, end := log.EndOffsetForEpoch(want.LastEpoch)
+	if epoch == want.LastEpoch && end >= want.Offset {
+		return false
+	}
+	if epoch >= 0 && want.Offset < log.LogStart() {
+		return false // the caller returns OFFSET_OUT_OF_RANGE, no matter where the logs diverge
+	}
+	if epoch < 0 {
+		result.Error = kafka.OffsetOutOfRange
+		clearBounds(result)
+		return true
+	}
+	result.DivergingEpoch, result.DivergingEnd = epoch, end
+	return true
+}

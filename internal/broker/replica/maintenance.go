@@ -1,0 +1,150 @@
+package replica
+
+import (
+	"slices"
+
+	"github.com/gregorhq/gregor/internal/broker/storage"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+)
+
+// Retain rolls the active segment of each log if it is due, and deletes segments that exceed the log's retention time
+// or size. It also drops expired producer state.
+func (m *Manager) Retain() {
+	if !m.registered.Load() {
+		return // the node is still replaying old metadata, whose retention settings may be outdated
+	}
+	now := m.now()
+	m.Partitions(func(p *Partition) {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		log := p.log.Load()
+		if log == nil || log.Offline() || p.deleted {
+			return
+		}
+		if err := log.RollIfDue(now); err != nil {
+			// Continue: on a full disk, deleting expired segments frees space.
+			m.logger.Warn("cannot roll segment", "partition", p.TopicPartition.String(), "error", err)
+		}
+		n, err := log.DeleteExpired(now, p.retentionLimit())
+		if err != nil {
+			m.logger.Warn("cannot delete old segments", "partition", p.TopicPartition.String(), "error", err)
+		} else if n > 0 {
+			m.logger.Info("deleted old segments", "partition", p.TopicPartition.String(), "segments", n, "log_start", log.LogStart())
+		}
+		log.ExpireProducers(now)
+	})
+}
+
+// ExpireProducers drops the state of the producers that have not written for producer.id.expiration.ms.
+func (m *Manager) ExpireProducers() {
+	if !m.registered.Load() {
+		return // as in Retain
+	}
+	now := m.now()
+	m.Partitions(func(p *Partition) {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		if log := p.log.Load(); log != nil && !log.Offline() && !p.deleted {
+			log.ExpireProducers(now)
+		}
+	})
+}
+
+// RemoveDeleted removes the files of deleted topics and segments, after file.delete.delay.ms. If a disk is almost
+// full, it first applies retention, which otherwise runs only every few minutes.
+func (m *Manager) RemoveDeleted() {
+	if m.registered.Load() && slices.ContainsFunc(m.directories.Online(), (*storage.Directory).LowOnSpace) {
+		m.Retain()
+	}
+	for _, d := range m.directories.Online() {
+		if err := d.RemoveDeleted(m.now()); err != nil {
+			m.logger.Warn("cannot remove deleted files", "directory", d.Path(), "error", err)
+		}
+	}
+}
+
+// Clean compacts the logs that are due for compaction.
+func (m *Manager) Clean() {
+	if !m.registered.Load() {
+		return // as in Retain
+	}
+	now := m.now()
+	m.Partitions(func(p *Partition) {
+		log := p.log.Load()
+		if log == nil || log.Offline() || !log.Options().Compact {
+			return
+		}
+		upTo := p.LastStableOffset()
+		if _, due := log.CleanableRatio(now, upTo); !due {
+			return
+		}
+		cleaned, err := log.Clean(now, upTo)
+		if err != nil {
+			m.logger.Warn("cannot compact log", "partition", p.TopicPartition.String(), "error", err)
+			return
+		}
+		m.logger.Info("compacted log", "partition", p.TopicPartition.String(), "segments", cleaned.Segments,
+			"bytes_before", cleaned.BytesBefore, "bytes_after", cleaned.BytesAfter, "first_dirty_offset", cleaned.FirstDirtyOffset)
+	})
+}
+
+// Flush syncs the logs that have records which are not on disk yet (log.flush.interval.ms).
+func (m *Manager) Flush() {
+	m.Partitions(func(p *Partition) {
+		log := p.log.Load()
+		if log != nil && !log.Offline() && log.End() > log.Durable() {
+			log.Directory().Flush(log)
+		}
+	})
+}
+
+// Checkpoint writes the checkpoint files of all logs. Among other offsets, they hold each log's recovery point for the
+// next startup.
+func (m *Manager) Checkpoint() {
+	for _, d := range m.directories.Online() {
+		if err := d.Checkpoint(); err != nil {
+			m.logger.Warn("cannot write checkpoints", "directory", d.Path(), "error", err)
+		}
+	}
+}
+
+// saveLogStarts makes the partitions' log start offsets durable, so that deleted records do not come back after a
+// crash. It returns the error for each partition.
+func saveLogStarts(partitions []*Partition) []error {
+	// If a log moves to another directory after this lookup, the move saves its start offset.
+	directories := make([]*storage.Directory, len(partitions))
+	for i, p := range partitions {
+		directories[i] = p.log.Load().Directory()
+	}
+	saved, errs := map[*storage.Directory]error{}, make([]error, len(partitions))
+	for i, d := range directories {
+		if _, ok := saved[d]; !ok {
+			saved[d] = d.Checkpoint()
+		}
+		errs[i] = saved[d]
+	}
+	return errs
+}
+
+// Close stops all replicas. Pending requests fail with NOT_LEADER_OR_FOLLOWER. The logs stay open until the directory
+// is closed.
+func (m *Manager) Close() {
+	m.stopped.Store(true)
+	m.scrubber.stop()
+	m.reopening.Lock()
+	m.closed = true
+	m.reopening.Unlock()
+	m.proposals.close()
+	for _, l := range m.allLinks() {
+		l.fetcher.close()
+	}
+	m.Partitions(func(p *Partition) {
+		var done completions
+		p.mu.Lock()
+		p.leading, p.lead = false, nil
+		p.schedule()
+		p.failAll(kafka.NotLeaderOrFollower, &done)
+		p.mu.Unlock()
+		done.run()
+	})
+}

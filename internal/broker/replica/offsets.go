@@ -1,0 +1,118 @@
+package replica
+
+import (
+	"github.com/gregorhq/gregor/internal/broker/storage"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+)
+
+// The special timestamps of ListOffsets.
+const (
+	LatestTimestamp          = -1
+	EarliestTimestamp        = -2
+	MaxTimestamp             = -3 // KIP-734
+	EarliestLocalTimestamp   = -4 // KIP-405
+	LatestTieredTimestamp    = -5 // KIP-1005
+	EarliestPendingTimestamp = -6 // KIP-1023
+)
+
+// FoundOffset is the result of a lookup. All fields that do not apply are -1.
+type FoundOffset struct {
+	Offset, Timestamp int64
+	LeaderEpoch       int32
+}
+
+var nothingFound = FoundOffset{-1, -1, -1}
+
+// OffsetFor finds an offset by timestamp, or by one of the special timestamps. If the committed flag is set, it
+// considers only records that read_committed consumers can read. It returns kafka.OffsetNotAvailable if a new leader
+// does not know yet whether the offset is committed.
+func (p *Partition) OffsetFor(timestamp int64, clientEpoch int32, committed bool) (FoundOffset, kafka.ErrorCode) {
+	p.mu.Lock()
+	code, epochStart, epoch := p.leads(clientEpoch), int64(0), p.leaderEpoch
+	if p.lead != nil {
+		epochStart = p.lead.epochStart
+	}
+	p.mu.Unlock()
+	if code != kafka.None {
+		return nothingFound, code
+	}
+	log, end := p.log.Load(), p.watermark.Load()
+	// A new leader does not know yet what was committed before its epoch. If it answered now, it could return a lower
+	// offset than the previous leader did (KIP-207).
+	lags := end < epochStart
+	if committed {
+		end = p.LastStableOffset()
+	}
+	switch timestamp {
+	case LatestTimestamp:
+		if lags {
+			return nothingFound, kafka.OffsetNotAvailable
+		}
+		return FoundOffset{end, -1, epoch}, kafka.None
+	case EarliestTimestamp, EarliestLocalTimestamp:
+		start := log.LogStart()
+		return FoundOffset{start, -1, log.EpochAt(start)}, kafka.None
+	case LatestTieredTimestamp, EarliestPendingTimestamp:
+		return nothingFound, kafka.None // there is no tiered storage
+	case kafka.PendingTimestamp:
+		return p.pending()
+	case MaxTimestamp:
+		if lags {
+			return nothingFound, kafka.OffsetNotAvailable
+		}
+		return offsetResult(log.MaxTimestamp(end))
+	}
+	found, ok, err := log.OffsetForTimestamp(timestamp, end)
+	if !ok && err == nil && lags {
+		return nothingFound, kafka.OffsetNotAvailable
+	}
+	return offsetResult(found, ok, err)
+}
+
+func offsetResult(found storage.TimestampOffset, ok bool, err error) (FoundOffset, kafka.ErrorCode) {
+	if err != nil {
+		return nothingFound, kafka.AsErrorCode(err)
+	}
+	if !ok {
+		return nothingFound, kafka.None
+	}
+	return FoundOffset{found.Offset, found.Timestamp, found.LeaderEpoch}, kafka.None
+}
+
+// EpochEnd returns the largest leader epoch that is not above the given one, and its end offset (KIP-101).
+func (p *Partition) EpochEnd(epoch, clientEpoch int32) (found int32, end int64, code kafka.ErrorCode) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if code := p.leads(clientEpoch); code != kafka.None {
+		return -1, -1, code
+	}
+	log := p.log.Load()
+	if epoch == p.leaderEpoch {
+		return epoch, log.End(), kafka.None
+	}
+	found, end = log.EndOffsetForEpoch(epoch)
+	return found, end, kafka.None
+}
+
+// hasBatches reports whether the log is open and remembers a batch from the given idempotent producer.
+func (p *Partition) hasBatches(id int64) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	log := p.log.Load()
+	return log != nil && log.HasBatches(id)
+}
+
+// Producers returns the idempotent producers that the log remembers. As in Kafka, the replica does not have to be the
+// leader: a follower answers from its own log.
+func (p *Partition) Producers() ([]storage.ActiveProducer, kafka.ErrorCode) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	log := p.log.Load()
+	switch {
+	case p.deleted:
+		return nil, kafka.UnknownTopicOrPartition
+	case log == nil || log.Offline():
+		return nil, kafka.KafkaStorageError
+	}
+	return log.Producers(), kafka.None
+}

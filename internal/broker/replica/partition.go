@@ -1,0 +1,369 @@
+package replica
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"github.com/gregorhq/gregor/internal/broker/storage"
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/record"
+)
+
+// Partition is this node's replica of one partition.
+type Partition struct {
+	kafka.TopicPartition
+	TopicID kafka.TopicID
+
+	manager  *Manager
+	traffic  *Traffic // of the topic
+	settings atomic.Pointer[Settings]
+	log      atomic.Pointer[storage.Log]  // nil until it is open
+	move     atomic.Pointer[storage.Move] // nil unless the log is being moved; writers hold Manager.reopening
+	// watermark is the high watermark: consumers read below it. Writers hold mu; readers need not.
+	watermark atomic.Int64
+
+	mu          sync.Mutex
+	leading     bool
+	leaderEpoch int32
+	leader      kafka.NodeID
+	lead        *leadership // nil unless this node became the leader with a usable log
+	inSync      int         // the size of the ISR in the metadata
+	replicas    int         // the number of assigned replicas
+	deleted     bool
+	failed      string              // why the log could not be opened; empty if there was no error
+	absent      error               // the cause, if it is storage.ErrLogLost or storage.ErrDirectoryOffline; else nil
+	damage      damage              // of the current log
+	minEpoch    int32               // the lowest leader epoch in which the replica should lead; see epochs.go
+	fetchedFrom kafka.NodeID        // the leader that this node is fetching from; NoNode for none
+	state       *metadata.Partition // from the most recently applied metadata
+
+	refused         refusedBatches[int64]  // by producer id
+	held            map[int64]*heldBatches // by producer id; see transactions.go
+	waiting         produceQueue
+	parkedConsumers []waiter
+	parkedFollowers []waiter
+	// deletions are DeleteRecords operations that are complete on this node and are waiting for the followers.
+	deletions []*Deletion
+	// uncommittedDeletions are DeleteRecords operations that are waiting for the records they delete to be committed.
+	uncommittedDeletions []*Deletion
+	// savedStart is the durable start of the log, which a follower reports to its leader.
+	savedStart int64
+	// appendError is why the last records from the leader could not be appended; empty if there was no error.
+	appendError string
+	// committed reports a new high watermark to the state machine that uses this log. It is nil if no state machine
+	// uses the log.
+	committed func(offset int64)
+	// scheduler is nil unless this node leads the partition and the topic has timed delivery.
+	scheduler *scheduler
+}
+
+// State is the replica's role in the most recently applied metadata.
+type State struct {
+	Leader      kafka.NodeID
+	LeaderEpoch int32
+	Leading     bool
+}
+
+// State returns the replica's role.
+func (p *Partition) State() State {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return State{p.leader, p.leaderEpoch, p.leading}
+}
+
+// Log returns the partition's log, or nil if it is not open.
+func (p *Partition) Log() *storage.Log { return p.log.Load() }
+
+// Settings returns the topic's settings.
+func (p *Partition) Settings() *Settings { return p.settings.Load() }
+
+// HighWatermark returns the offset up to which consumers can read.
+func (p *Partition) HighWatermark() int64 { return p.watermark.Load() }
+
+// LastStableOffset returns the offset up to which read_committed consumers can read (KIP-98).
+func (p *Partition) LastStableOffset() int64 {
+	watermark := p.watermark.Load() // must be read before FirstUnstable; see its doc comment
+	if log := p.log.Load(); log != nil {
+		return min(watermark, log.FirstUnstable())
+	}
+	return watermark
+}
+
+// leads returns an error unless this node leads the partition and can serve requests. clientEpoch is the leader epoch
+// that the client knows, or -1. The partition's lock is held.
+func (p *Partition) leads(clientEpoch int32) kafka.ErrorCode {
+	switch {
+	case p.deleted:
+		return kafka.UnknownTopicOrPartition
+	case clientEpoch != -1 && clientEpoch < p.leaderEpoch:
+		return kafka.FencedLeaderEpoch
+	case clientEpoch > p.leaderEpoch:
+		return kafka.UnknownLeaderEpoch
+	case !p.leading:
+		return kafka.NotLeaderOrFollower
+	case p.lead == nil || p.log.Load() == nil || p.log.Load().Offline():
+		return kafka.KafkaStorageError
+	}
+	return kafka.None
+}
+
+// CheckLeader is like leads, for callers that do not hold the lock.
+func (p *Partition) CheckLeader(clientEpoch int32) kafka.ErrorCode {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.leads(clientEpoch)
+}
+
+// apply applies the partition's new state from the metadata. The caller has opened the log, or has tried to.
+func (p *Partition) apply(state *metadata.Partition) {
+	var done completions
+	p.mu.Lock()
+	p.changeState(state, &done)
+	p.mu.Unlock()
+	p.manager.follow(p)
+	done.run()
+}
+
+// changeState is the part of Partition.apply that runs with the partition's lock held.
+func (p *Partition) changeState(state *metadata.Partition, done *completions) {
+	p.setState(state)
+	log := p.log.Load()
+	leading := state.Leader == p.manager.node && !p.deleted && p.manager.registered.Load()
+	newEpoch := leading && (!p.leading || state.LeaderEpoch != p.leaderEpoch)
+	stepDown := p.leading && !leading
+	if state.LeaderEpoch != p.leaderEpoch {
+		p.wakeFetches(done) // waiting clients and followers have to learn about the new leader
+	}
+	p.leading, p.leaderEpoch = leading, state.LeaderEpoch
+	switch {
+	case stepDown:
+		p.lead = nil
+		p.failAll(kafka.NotLeaderOrFollower, done)
+	case newEpoch && log != nil && !log.Offline():
+		p.becomeLeader(log, state, done)
+	case leading && p.lead != nil:
+		p.lead.adopt(state, p.manager.rt.Now())
+		p.advance(log, done)
+		p.completeDeletions(done)
+	}
+	if leading && p.underMinInSync() {
+		p.waiting.fail(kafka.NotEnoughReplicasAfterAppend, done)
+	}
+	p.checkEpoch()
+	p.schedule()
+	p.propose(done)
+}
+
+// becomeLeader makes this node the leader in a new epoch. The partition's lock is held.
+func (p *Partition) becomeLeader(log *storage.Log, state *metadata.Partition, done *completions) {
+	p.lead = newLeadership(p.manager.node, state, log.LogStart(), log.End(), p.manager.rt.Now())
+	if err := log.AssignEpochStart(state.LeaderEpoch); err != nil {
+		p.manager.logger.Error("cannot save the start of the leader epoch", "partition", p.TopicPartition, "error", err)
+	}
+	// Flush the records from earlier epochs: like new records, they can be committed only once they are on disk.
+	log.Directory().Flush(log)
+	p.advance(log, done)
+}
+
+// advance raises the leader's high watermark to the end of the records that all in-sync replicas have. It queues
+// completions for the requests that were waiting for those records. The partition's lock is held.
+func (p *Partition) advance(log *storage.Log, done *completions) {
+	if !p.leading || p.lead == nil {
+		return
+	}
+	if p.underMinInSync() {
+		return // otherwise, records would be committed with too few copies (KIP-966)
+	}
+	s := p.settings.Load()
+	end := log.Durable()
+	if s.Memory {
+		if leo := log.End(); leo-end < s.Storage.FlushMessages {
+			end = leo
+		}
+	}
+	if end = p.lead.committed(end, s.Memory); end <= p.watermark.Load() {
+		return
+	}
+	p.raiseWatermark(log, end, done)
+	released := len(done.batches)
+	p.waiting.release(end, log.LogStart(), done)
+	for _, batch := range done.batches[released:] {
+		batch.replicated = !done.flushed && len(p.lead.isr) > 1
+	}
+	if p.committed != nil {
+		done.commits = append(done.commits, commit{p.committed, end})
+	}
+}
+
+// raiseWatermark raises the high watermark, on leaders and followers. It queues the completions for the requests that
+// were waiting for it. The partition's lock is held.
+func (p *Partition) raiseWatermark(log *storage.Log, end int64, done *completions) {
+	p.watermark.Store(end)
+	log.SetHighWatermark(end)
+	p.wakeFetches(done)
+	p.releaseCommitted(end, done)
+}
+
+// wakeFetches queues a wakeup for all waiting fetch requests, so that they read again. The partition's lock is held.
+func (p *Partition) wakeFetches(done *completions) {
+	done.fetches = append(append(done.fetches, p.parkedConsumers...), p.parkedFollowers...)
+}
+
+// propose proposes a new ISR to the controller if necessary. The partition's lock is held.
+func (p *Partition) propose(done *completions) {
+	log := p.log.Load()
+	if p.lead == nil || log == nil || p.replicas < 2 && !p.lead.recovering {
+		return
+	}
+	m, s := p.manager, p.settings.Load()
+	proposal := p.lead.propose(m.lag, log.End(), p.watermark.Load(), min(s.MinInsync, p.replicas), s.Memory, m, m.rt.Now())
+	if proposal != nil {
+		done.proposals = append(done.proposals, proposed{p, proposal})
+	}
+}
+
+// underMinInSync reports whether the ISR is too small for records to be committed. The ISR must have
+// min.insync.replicas members. If the partition has fewer replicas than that, the ISR must contain all of them, as in
+// Kafka (KAFKA-15583). The partition's lock is held.
+func (p *Partition) underMinInSync() bool {
+	return p.inSync < min(p.settings.Load().MinInsync, p.replicas)
+}
+
+// durable is called by the directory's flusher when more of the log is on disk. A leader then advances its high
+// watermark, and a follower reports its progress to its leader.
+func (p *Partition) durable(int64) {
+	done := completionsPool.Get().(*completions)
+	p.mu.Lock()
+	if log := p.log.Load(); log != nil {
+		done.flushed = true
+		p.advance(log, done)
+		done.flushed = false
+	}
+	report := !p.leading && p.leader != kafka.NoNode && !p.deleted
+	p.mu.Unlock()
+	if report {
+		p.manager.report(p)
+	}
+	done.run()
+	done.reset()
+	completionsPool.Put(done)
+}
+
+// failAll fails all pending produce requests and deletions, and makes the waiting fetch requests read again. The
+// partition's lock is held.
+func (p *Partition) failAll(code kafka.ErrorCode, done *completions) {
+	p.waiting.fail(code, done)
+	p.failHeld(code, done)
+	p.failDeletions(code, done)
+	p.wakeFetches(done)
+}
+
+// failIfOffline fails all pending requests if the log's directory has failed.
+func (p *Partition) failIfOffline() {
+	var done completions
+	p.mu.Lock()
+	if log := p.log.Load(); log != nil && log.Directory().Failed() != nil {
+		p.failAll(kafka.KafkaStorageError, &done)
+	}
+	p.mu.Unlock()
+	done.run()
+}
+
+// append writes the batches that one connection has staged for this partition, in order.
+func (p *Partition) append(batches []*Staged, appends []*storage.Append, now int64, done *completions) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.appendLocked(batches, appends, now, done)
+}
+
+// appendLocked is append for callers that hold the partition's lock.
+func (p *Partition) appendLocked(batches []*Staged, appends []*storage.Append, now int64, done *completions) {
+	if code := p.leads(-1); code != kafka.None {
+		for _, s := range batches {
+			p.refuse(s, code, done)
+		}
+		return
+	}
+	log := p.log.Load()
+	settings := p.settings.Load()
+	if len(p.refused.byKey) > 0 || settings.Limits.Check != nil {
+		batches, appends = p.refuseSome(log, batches, appends, done)
+	}
+	if p.underMinInSync() {
+		batches, appends = p.refuseAcksAll(batches, appends, done)
+	}
+	batches, appends = p.holdUnconfirmed(log, batches, appends, done)
+	if len(appends) > 0 {
+		// The error is also recorded in each batch that was not written.
+		_ = log.AppendAsLeader(p.leaderEpoch, now, appends)
+	}
+	logStart := log.LogStart()
+	wrote := 0
+	for _, s := range batches {
+		if p.appended(s, log, logStart, done) {
+			wrote++
+		}
+	}
+	if wrote == 0 {
+		return
+	}
+	switch directory := log.Directory(); {
+	case done.alone && !settings.Memory:
+		if directory.FlushAlone(log) {
+			done.round = directory
+		}
+	case !settings.Memory || log.End()-log.Durable() >= settings.Storage.FlushMessages:
+		directory.FlushAppends(log, wrote)
+	}
+	done.fetches = append(done.fetches, p.parkedFollowers...)
+	if settings.Memory {
+		p.advance(log, done)
+	}
+}
+
+// refuseAcksAll refuses the batches with acks=all, because too few replicas are in sync. It returns the other batches.
+func (p *Partition) refuseAcksAll(batches []*Staged, appends []*storage.Append, done *completions) ([]*Staged, []*storage.Append) {
+	kept, keptAppends := batches[:0], appends[:0]
+	for _, s := range batches {
+		if s.request.Acks == -1 {
+			p.refuse(s, kafka.NotEnoughReplicas, done)
+			continue
+		}
+		kept, keptAppends = append(kept, s), append(keptAppends, &s.Append)
+	}
+	return kept, keptAppends
+}
+
+// appended completes a batch after the write, or parks it until it is committed. It reports whether records were
+// written.
+func (p *Partition) appended(s *Staged, log *storage.Log, logStart int64, done *completions) (wrote bool) {
+	switch s.Err {
+	case kafka.None:
+	case kafka.KafkaStorageError:
+		p.refuse(s, s.Err, done)
+		return false
+	default:
+		p.reject(s, s.Err, done)
+		return false
+	}
+	s.LogStart = logStart
+	if !s.Duplicate {
+		wrote = true
+		stats := p.traffic
+		stats.BatchesIn.Add(1)
+		stats.RecordsIn.Add(int64(s.Batch.Count()))
+		stats.BytesIn.Add(int64(len(s.Batch)))
+	}
+	if s.request.Acks != -1 || s.LastOffset < p.watermark.Load() {
+		done.addBatch(s)
+		return wrote
+	}
+	p.waiting.add(s, s.LastOffset+1)
+	return wrote
+}
+
+// check validates a producer's batch. It needs no lock.
+func (p *Partition) check(batch record.Batch, now int64) record.ValidationResult {
+	return record.Validate(batch, &p.settings.Load().Limits, p.manager.Directory().Decompression(), now)
+}

@@ -1,0 +1,319 @@
+// Package replica manages the replicas of partitions on this node. It appends produced batches to the partitions that
+// this node leads, replicates the other partitions from their leaders, advances high watermarks, and serves fetch
+// requests. A record is committed, and becomes readable, when every in-sync replica has it on disk (or in memory, with
+// ack.durability=memory).
+//
+// The package guarantees:
+//
+//   - No record is readable before it is committed.
+//   - A produce request with acks=all succeeds only after its records are committed.
+//   - Batches from one connection are appended in request order.
+//   - Every waiting request is answered exactly once.
+//   - No callback runs while a partition's lock is held.
+//
+// Package replica receives requests from package api, and metadata from package node. It proposes ISRs to the
+// controller, which accepts or rejects them and elects the leaders. See DESIGN.md.
+package replica
+
+import (
+	"cmp"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/base/loop"
+	"github.com/gregorhq/gregor/internal/base/memory"
+	"github.com/gregorhq/gregor/internal/broker/delay"
+	"github.com/gregorhq/gregor/internal/broker/storage"
+	"github.com/gregorhq/gregor/internal/cluster/liveness"
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/peer"
+	"github.com/gregorhq/gregor/internal/protocol/record"
+)
+
+// Settings holds the topic settings that affect replicas.
+type Settings struct {
+	Storage storage.Options
+	Limits  record.Limits
+	// Memory is ack.durability=memory: a replica counts as having a record as soon as the record is in its log, even if
+	// it is not on disk yet.
+	Memory bool
+	// MinInsync is min.insync.replicas.
+	MinInsync int
+	Throttle  Throttle
+	// MoveRate is replica.alter.log.dirs.io.max.bytes.per.second.
+	MoveRate int64
+}
+
+// Configs provides each topic's settings.
+type Configs interface {
+	TopicSettings(topic string) Settings
+}
+
+// Options configures a Manager.
+type Options struct {
+	Runtime     loop.Runtime
+	Node        kafka.NodeID
+	Directories *storage.Directories
+	Logger      *slog.Logger
+	// Pool is the memory for connections and their fetch sessions; nil for no limit.
+	Pool *memory.Pool
+	// Openers is how many logs are opened at the same time (num.recovery.threads.per.data.dir). Values below minOpeners
+	// are raised to minOpeners.
+	Openers int
+	// TimedMemory is timed.delivery.memory.bytes.
+	TimedMemory int64
+	Scrubbing   Scrubbing
+
+	// The fields below are for clusters.
+
+	// Network sends requests to other nodes, at the addresses that Address returns.
+	Network peer.Network
+	Address func(*metadata.Broker) (peer.Address, bool)
+	// AlterPartition proposes ISRs to the active controller. After an error, the proposals may or may not have been
+	// accepted.
+	AlterPartition func(*kmsg.AlterPartitionRequest, func(*kmsg.AlterPartitionResponse, error))
+	// AssignDirectories reports damaged replicas to the active controller (AssignReplicasToDirs).
+	AssignDirectories func(*kmsg.AssignReplicasToDirsRequest, func(*kmsg.AssignReplicasToDirsResponse, error))
+	// Liveness is the failure detector. The manager's fetch traffic tells it which brokers are alive.
+	Liveness *liveness.Detector
+	// ConfirmMetadata reports whether this node has applied everything that the active controller had applied at the
+	// time of the call.
+	ConfirmMetadata func(answer func(upToDate bool))
+	// ConfirmTransaction asks the transaction coordinator whether a producer has an open transaction that includes a
+	// partition. If add is set, the coordinator adds the partition to the transaction. ConfirmTransaction calls done
+	// with the error for the producer. If the field is nil, no transaction needs to be confirmed.
+	ConfirmTransaction func(transactionalID string, producer kafka.Producer, partition kafka.TopicPartition, add bool, done func(kafka.ErrorCode))
+	// MaxLag is how long a follower may lag behind and stay in the ISR (replica.lag.time.max.ms). MaxHold is how long
+	// a single follower may keep records from being committed (replica.slow.evict.ms).
+	MaxLag, MaxHold time.Duration
+	Fetching        Fetching
+	// Quota is the time window over which replication quotas are measured. The zero value is Kafka's default.
+	Quota QuotaWindow
+}
+
+// Fetching limits the fetch requests of followers.
+type Fetching struct {
+	Wait              time.Duration // replica.fetch.wait.max.ms
+	MaxBytes          int32         // replica.fetch.response.max.bytes
+	MaxPartitionBytes int32         // replica.fetch.max.bytes
+}
+
+// Stats counts requests and replication. See also Traffic.
+type Stats struct {
+	BytesToFollowers atomic.Int64
+	BytesReplicated  atomic.Int64 // from leaders to this node
+	ProduceRequests  atomic.Int64
+	FetchRequests    atomic.Int64
+	FailedProduce    atomic.Int64
+	FailedFetch      atomic.Int64
+	BytesScrubbed    atomic.Int64
+	LastScrub        atomic.Int64 // when the scrubber last finished a pass, in Unix seconds; 0 for never
+	Replaced         atomic.Int64 // damaged replicas that were replaced with a new copy
+	Repaired         atomic.Int64 // damaged replicas whose loss an operator has accepted
+}
+
+// Manager manages the replicas of this node.
+type Manager struct {
+	Stats          Stats
+	deletedTraffic Totals // the total traffic of deleted topics; guarded by mu
+
+	rt          loop.Runtime
+	node        kafka.NodeID
+	directories *storage.Directories
+	logger      *slog.Logger
+	delayed     loop.Loop
+	sessions    *fetchSessions
+	openers     []loop.Loop
+	// creator creates the logs of new partitions, one group at a time. Each log needs several syncs, so creating all at
+	// once would stall all other disk writes.
+	creator   loop.Loop
+	deadlines deadlines
+	timed     *delay.Service
+	// timedReads runs the reads of waiting fetch requests that have to filter records. Manager.visible holds the
+	// copying mutex while it filters a large range of records.
+	timedReads loop.Loop
+	copying    sync.Mutex
+
+	network           peer.Network
+	addressOf         func(*metadata.Broker) (peer.Address, bool)
+	alterPartition    func(*kmsg.AlterPartitionRequest, func(*kmsg.AlterPartitionResponse, error))
+	assignDirectories func(*kmsg.AssignReplicasToDirsRequest, func(*kmsg.AssignReplicasToDirsResponse, error))
+	lag               lag
+	fetching          Fetching
+	sent, received    *quota // bytes of throttled replicas: sent to followers, and fetched from leaders
+	proposals         *proposals
+	logStarts         *logStarts
+	mover             *mover
+	scrubber          *scrubber
+	repairs           loop.Loop          // runs what operators ask for, which can take long
+	liveness          *liveness.Detector // may be nil
+	confirmMetadata   func(func(upToDate bool))
+	// confirmTransaction may be nil.
+	confirmTransaction func(string, kafka.Producer, kafka.TopicPartition, bool, func(kafka.ErrorCode))
+
+	// image is the metadata that is being applied or was applied most recently.
+	image atomic.Pointer[metadata.Image]
+	// registered is set when the metadata contains this process's registration. Until then, the metadata still
+	// describes this node's previous process, which may have lost records that it had not synced. If this process acted
+	// as leader in that process's leader epochs, it could write different records at the same offsets in the same
+	// epoch.
+	registered atomic.Bool
+
+	stopped       atomic.Bool // like closed, for readers that must not wait
+	raising       atomic.Bool // raiseEpochs is scheduled
+	warnedOfFiles atomic.Bool
+	strayProducer atomic.Int64 // the highest producer id in the logs that this process has set aside
+
+	linking sync.Mutex
+	links   map[kafka.NodeID]*link
+
+	// reopening is held while a log is reopened, replaced or moved. It guards closed, and must be acquired before any
+	// other lock.
+	reopening sync.Mutex
+	closed    bool
+
+	mu     sync.RWMutex
+	byName map[string]*Topic
+	byID   map[kafka.TopicID]*Topic
+}
+
+// Topic is a topic that may have replicas on this node.
+type Topic struct {
+	Name       string
+	ID         kafka.TopicID
+	Traffic    Traffic
+	partitions atomic.Pointer[[]*Partition] // by number; an entry is nil if this node has no replica of that partition
+	settings   *Settings                    // shared by all partitions; used by Apply only, nil until there is a replica
+}
+
+// Partition returns a partition, or nil if this node has no replica of it.
+func (t *Topic) Partition(number int32) *Partition {
+	if t == nil {
+		return nil
+	}
+	list := *t.partitions.Load()
+	if number < 0 || int(number) >= len(list) {
+		return nil
+	}
+	return list[number]
+}
+
+// Count returns the number of partitions that the topic has in the cluster.
+func (t *Topic) Count() int { return len(*t.partitions.Load()) }
+
+// minOpeners is the minimum number of logs that are opened at the same time. Opening a log mostly waits for the disk,
+// so it is faster to open several at a time.
+const minOpeners = 16
+
+// New returns a manager without replicas.
+func New(o Options) *Manager {
+	m := &Manager{rt: o.Runtime, node: o.Node, directories: o.Directories, logger: o.Logger,
+		delayed: o.Runtime.Loop("delayed"), byName: map[string]*Topic{}, byID: map[kafka.TopicID]*Topic{},
+		network: o.Network, addressOf: o.Address, alterPartition: o.AlterPartition, assignDirectories: o.AssignDirectories, lag: lag{o.MaxLag, o.MaxHold},
+		fetching: o.Fetching, sent: newQuota(o.Quota), received: newQuota(o.Quota), links: map[kafka.NodeID]*link{}}
+	m.liveness, m.confirmMetadata, m.confirmTransaction = o.Liveness, o.ConfirmMetadata, o.ConfirmTransaction
+	m.image.Store(metadata.Empty())
+	m.logStarts = &logStarts{manager: m, loop: o.Runtime.Loop("log starts"), moved: map[*Partition]bool{}}
+	m.mover = &mover{manager: m, loop: o.Runtime.Loop("move")}
+	m.scrubber = &scrubber{Scrubbing: o.Scrubbing, manager: m, loop: o.Runtime.Loop("scrub")}
+	m.repairs = o.Runtime.Loop("repair")
+	m.proposals = &proposals{manager: m, loop: o.Runtime.Loop("proposals")}
+	if m.logger == nil {
+		m.logger = slog.New(slog.DiscardHandler)
+	}
+	m.creator = o.Runtime.Loop("create")
+	for range max(o.Openers, minOpeners) {
+		m.openers = append(m.openers, o.Runtime.Loop("open"))
+	}
+	m.timed = delay.NewService(m.rt, o.TimedMemory, m.logger)
+	m.timedReads = o.Runtime.Loop("timed reads")
+	m.deadlines.init(m.rt, m.delayed)
+	m.sessions = newFetchSessions(o.Runtime, defaultSessions, o.Pool)
+	return m
+}
+
+// Topic returns a topic by name, or nil. It does not copy the name.
+func (m *Manager) Topic(name []byte) *Topic {
+	m.mu.RLock()
+	t := m.byName[string(name)]
+	m.mu.RUnlock()
+	return t
+}
+
+// TopicNamed returns a topic by name, or nil.
+func (m *Manager) TopicNamed(name string) *Topic {
+	m.mu.RLock()
+	t := m.byName[name]
+	m.mu.RUnlock()
+	return t
+}
+
+// TopicByID returns a topic by id, or nil.
+func (m *Manager) TopicByID(id kafka.TopicID) *Topic {
+	m.mu.RLock()
+	t := m.byID[id]
+	m.mu.RUnlock()
+	return t
+}
+
+// topics returns all topics, sorted by name.
+func (m *Manager) topics() []*Topic {
+	m.mu.RLock()
+	defer m.mu.RUnlock()
+	return slices.SortedFunc(maps.Values(m.byName), func(a, b *Topic) int { return cmp.Compare(a.Name, b.Name) })
+}
+
+// Partitions visits all replicas on this node.
+func (m *Manager) Partitions(visit func(*Partition)) {
+	for _, t := range m.topics() {
+		for _, p := range *t.partitions.Load() {
+			if p != nil {
+				visit(p)
+			}
+		}
+	}
+}
+
+// brokerEpoch returns the epoch of a broker's registration, or -1.
+func (m *Manager) brokerEpoch(id kafka.NodeID) int64 {
+	if b := m.image.Load().Broker(id); b != nil {
+		return b.Epoch
+	}
+	return -1
+}
+
+// ownEpoch returns the epoch of this node's registration.
+func (m *Manager) ownEpoch() int64 { return m.brokerEpoch(m.node) }
+
+// eligible reports whether a broker may join an ISR: it is active, and its registration has the given epoch (KIP-903).
+func (m *Manager) eligible(id kafka.NodeID, brokerEpoch int64) bool {
+	b := m.image.Load().Broker(id)
+	return b.Active() && b.Epoch == brokerEpoch
+}
+
+// address returns the address of a broker.
+func (m *Manager) address(id kafka.NodeID) (peer.Address, bool) {
+	b := m.image.Load().Broker(id)
+	if b == nil {
+		return peer.Address{}, false
+	}
+	return m.addressOf(b)
+}
+
+// Directories returns the log directories.
+func (m *Manager) Directories() *storage.Directories { return m.directories }
+
+// Directory returns the first log directory.
+func (m *Manager) Directory() *storage.Directory { return m.directories.First() }
+
+func (m *Manager) now() int64 { return m.rt.Now().UnixMilli() }
+
+// after runs f on the loop for delayed work once d has passed.
+func (m *Manager) after(d time.Duration, f func()) (stop func()) { return m.delayed.After(d, f) }

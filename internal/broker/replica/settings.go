@@ -1,0 +1,84 @@
+package replica
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"github.com/gregorhq/gregor/internal/broker/storage"
+	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/protocol/record"
+)
+
+// SettingsFrom returns a topic's settings from its effective configs.
+func SettingsFrom(l config.Layers) Settings {
+	policy := l.TopicList("cleanup.policy")
+	o := storage.Options{
+		SegmentBytes:           cmp.Or(l.TopicInt("internal.segment.bytes"), l.TopicInt("segment.bytes")),
+		SegmentMs:              l.TopicInt("segment.ms"),
+		SegmentJitterMs:        l.TopicInt("segment.jitter.ms"),
+		IndexIntervalBytes:     l.TopicInt("index.interval.bytes"),
+		IndexBytes:             l.TopicInt("segment.index.bytes"),
+		Delete:                 slices.Contains(policy, "delete"),
+		Compact:                slices.Contains(policy, "compact"),
+		RetentionMs:            l.TopicInt("retention.ms"),
+		RetentionBytes:         l.TopicInt("retention.bytes"),
+		DeleteRetentionMs:      l.TopicInt("delete.retention.ms"),
+		MinCompactionLagMs:     l.TopicInt("min.compaction.lag.ms"),
+		MaxCompactionLagMs:     l.TopicInt("max.compaction.lag.ms"),
+		MinCleanableDirtyRatio: l.TopicFloat("min.cleanable.dirty.ratio"),
+		MaxMessageBytes:        l.TopicInt("max.message.bytes"),
+		LogAppendTime:          l.TopicString("message.timestamp.type") == "LogAppendTime",
+		TimestampBeforeMax:     l.TopicInt("message.timestamp.before.max.ms"),
+		TimestampAfterMax:      l.TopicInt("message.timestamp.after.max.ms"),
+		CompressionType:        l.TopicString("compression.type"),
+		GzipLevel:              int(l.TopicInt("compression.gzip.level")),
+		LZ4Level:               int(l.TopicInt("compression.lz4.level")),
+		ZstdLevel:              int(l.TopicInt("compression.zstd.level")),
+		FileDeleteDelayMs:      l.TopicInt("file.delete.delay.ms"),
+		FlushMessages:          l.TopicInt("flush.messages"),
+		FlushMs:                l.TopicInt("flush.ms"),
+		Preallocate:            l.TopicBool("preallocate"),
+		ProducerExpirationMs:   l.Int("producer.id.expiration.ms"),
+		AckAfterSync:           l.TopicString("ack.durability") != "memory",
+	}
+	if l.TopicString("flush.ms") == "" {
+		o.FlushMs = math.MaxInt64
+	}
+	timed := l.TopicBool(config.TimedDelivery)
+	o.Compact = o.Compact && !timed // a delayed or expired record must not replace a visible one
+	limits := limitsOf(o)
+	limits.Timed, limits.MaxDelayMs = timed, l.TopicInt("timed.delivery.max.delay.ms")
+	limits.Diverts = l.TopicString("schema.validation.on.error") == "dead-letter"
+	if v := l.TopicInt("max.decompressed.message.bytes"); v < unlimitedRecordBytes {
+		limits.MaxRecordBytes = int(v)
+	}
+	return Settings{Storage: o, Limits: limits, Memory: !o.AckAfterSync,
+		MinInsync: int(l.TopicInt("min.insync.replicas")),
+		MoveRate:  l.Int("replica.alter.log.dirs.io.max.bytes.per.second"),
+		Throttle: Throttle{
+			Leader:       ParseReplicaSet(l.TopicList("leader.replication.throttled.replicas")),
+			Follower:     ParseReplicaSet(l.TopicList("follower.replication.throttled.replicas")),
+			LeaderRate:   l.Int("leader.replication.throttled.rate"),
+			FollowerRate: l.Int("follower.replication.throttled.rate"),
+		}}
+}
+
+// unlimitedRecordBytes is the default value of max.decompressed.message.bytes. It means no limit: no record is that
+// large.
+const unlimitedRecordBytes = math.MaxInt32 - 8
+
+var codecNames = map[string]record.Codec{"producer": record.KeepCodec, "uncompressed": record.Uncompressed,
+	"gzip": record.Gzip, "snappy": record.Snappy, "lz4": record.LZ4, "zstd": record.Zstd}
+
+func limitsOf(o storage.Options) record.Limits {
+	codec, ok := codecNames[o.CompressionType]
+	if !ok {
+		codec = record.KeepCodec
+	}
+	return record.Limits{
+		MaxBytes: int(min(o.MaxMessageBytes, math.MaxInt32)), SegmentBytes: int(min(o.SegmentBytes, math.MaxInt32)), Compacted: o.Compact,
+		LogAppendTime: o.LogAppendTime, BeforeMaxMs: o.TimestampBeforeMax, AfterMaxMs: o.TimestampAfterMax,
+		Compression: codec, Levels: record.CompressionLevels{Gzip: o.GzipLevel, LZ4: o.LZ4Level, Zstd: o.ZstdLevel},
+	}
+}
