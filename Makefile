@@ -25,17 +25,17 @@ bento: ## build bin/gregor-connector-bento, the Bento plugin; the first build ca
 
 # The built front end is committed, so only these targets need Node.js.
 .PHONY: console console-check console-dev console-test
-WEB := internal/console/web
+WEB := internal/service/console/web
 $(WEB)/node_modules: $(WEB)/package-lock.json
 	cd $(WEB) && npm ci --no-audit --no-fund --loglevel=error && touch node_modules
 
-console: $(WEB)/node_modules ## build the console's front end into internal/console/assets (needs Node.js 20.19)
-	$(GO) test ./internal/console -run TestFrontEndKnowsTheTypes -write-typescript
+console: $(WEB)/node_modules ## build the console's front end into internal/service/console/assets (needs Node.js 20.19)
+	$(GO) test ./internal/service/console -run TestFrontEndKnowsTheTypes -write-typescript
 	cd $(WEB) && npm run --silent build
 
 console-check: console ## lint the front end, and fail if its build differs from what is committed
 	cd $(WEB) && npm run --silent lint
-	@! git status --porcelain internal/console/assets | grep . || \
+	@! git status --porcelain internal/service/console/assets | grep . || \
 		{ echo "the built console is out of date: commit these files" >&2; exit 1; }
 
 console-dev: $(WEB)/node_modules ## serve the front end from its sources, for the node at GREGOR_HTTP (http://127.0.0.1:9464)

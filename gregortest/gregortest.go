@@ -31,10 +31,10 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/daemon"
 	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
 // A Broker is a running broker.

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/gregorhq/gregor/internal/admin"
+	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
 // errStale means that the rows on disk do not match the changelog, so all rows have to be restored. There are three

@@ -18,7 +18,7 @@ const module = "github.com/gregorhq/gregor/"
 // layers lists the packages of each layer, lowest first. A package imports only packages of lower layers.
 var layers = [][]string{
 	{"internal/protocol/kafka", "internal/base/must", "internal/base/loop", "internal/base/vfs", "internal/base/memory", "internal/base/pattern", "internal/base/textfile", "internal/base/textfile/textfiletest", "internal/base/decimal", "packaging/monitoring"},
-	{"internal/protocol/wire", "internal/protocol/record", "internal/protocol/config", "internal/security/auth", "internal/security/quota", "internal/broker/assign", "internal/cluster/placement", "internal/schema", "internal/broker/telemetry", "internal/protocol/server/porttest"},
+	{"internal/protocol/wire", "internal/protocol/record", "internal/protocol/config", "internal/security/auth", "internal/security/quota", "internal/broker/assign", "internal/cluster/placement", "internal/service/schema", "internal/broker/telemetry", "internal/protocol/server/porttest"},
 	{"internal/broker/storage", "internal/cluster/metadata", "internal/cluster/statemachine", "internal/protocol/server", "internal/protocol/peer"},
 	{"internal/cluster/liveness", "internal/broker/delay", "internal/sim", "internal/cluster/diagnose"},
 	{"internal/cluster/raft", "internal/broker/group", "internal/broker/txn", "internal/broker/sharestate"},
@@ -26,10 +26,10 @@ var layers = [][]string{
 	{"internal/broker/share"},
 	{"internal/broker/api"},
 	{"internal/broker/node"},
-	{"internal/admin"},
-	{"internal/browse"},
-	{"internal/monitor"},
-	{"internal/registry", "internal/gateway", "internal/console", "connect"},
+	{"internal/service/admin"},
+	{"internal/service/browse"},
+	{"internal/service/monitor"},
+	{"internal/service/registry", "internal/service/gateway", "internal/service/console", "connect"},
 	{"internal/connect/child", "internal/connect/convert", "internal/connect/keystore", "internal/connect/tables", "internal/connect/transient"},
 	{"internal/connect/debezium", "internal/connect/plugin", "internal/connect/recorded", "internal/connect/transform"},
 	{"internal/connect/worker"},
@@ -58,8 +58,8 @@ func within(directories []string, pkg string) bool {
 // ioPackages may use goroutines, channels, clocks, random numbers, files and sockets. All other packages are pure: they
 // use none of these. This lets the simulator run a whole node in one goroutine, with a random seed determining
 // everything the node does.
-var ioPackages = []string{"internal/base/loop", "internal/base/vfs", "internal/base/textfile", "internal/protocol/server", "internal/protocol/peer", "streams", "connect", "internal/connect", "internal/console", "internal/registry",
-	"internal/daemon", "internal/admin", "internal/browse", "internal/monitor", "internal/gateway", "internal/cli", "gregortest", "cmd"}
+var ioPackages = []string{"internal/base/loop", "internal/base/vfs", "internal/base/textfile", "internal/protocol/server", "internal/protocol/peer", "streams", "connect", "internal/connect", "internal/service/console", "internal/service/registry",
+	"internal/daemon", "internal/service/admin", "internal/service/browse", "internal/service/monitor", "internal/service/gateway", "internal/cli", "gregortest", "cmd"}
 
 // ioImports are the standard packages that only ioPackages may import.
 var ioImports = []string{"net", "os", "os/signal", "os/exec", "syscall", "crypto/rand", "net/http", "io/ioutil"}
@@ -73,16 +73,16 @@ var libraryUsers = map[string][]string{
 	"go.yaml.in/yaml/":                  {"internal/cli"},
 	"github.com/spf13/cobra":            {"internal/cli"},
 	"github.com/prometheus/":            {"internal/daemon", "streams/streamsprom"},
-	"github.com/klauspost/compress":     {"internal/protocol/record", "internal/console", "internal/connect/s3", "internal/connect/mysql"},
+	"github.com/klauspost/compress":     {"internal/protocol/record", "internal/service/console", "internal/connect/s3", "internal/connect/mysql"},
 	"github.com/pierrec/lz4":            {"internal/protocol/record"},
 	"github.com/hanwen/go-fuse/":        {"chaos"},
 	"software.sslmate.com/":             {"internal/security/auth"},
 	"github.com/pavlo-v-chernykh/":      {"internal/security/auth"},
 	"github.com/youmark/pkcs8":          {"internal/security/auth"},
 	"github.com/go-jose/":               {"internal/security/auth"},
-	"github.com/bufbuild/protocompile":  {"internal/schema"},
-	"cel.dev/":                          {"internal/browse"},
-	"github.com/coder/websocket":        {"internal/gateway"},
+	"github.com/bufbuild/protocompile":  {"internal/service/schema"},
+	"cel.dev/":                          {"internal/service/browse"},
+	"github.com/coder/websocket":        {"internal/service/gateway"},
 	"github.com/go-sql-driver/mysql":    {"internal/connect/jdbc", "internal/connect/mysql"},
 	"github.com/go-mysql-org/go-mysql":  {"internal/connect/mysql"},
 	"github.com/gomodule/redigo":        {"internal/connect/redis"},
@@ -91,9 +91,9 @@ var libraryUsers = map[string][]string{
 	"modernc.org/sqlite":                {"internal/connect/jdbc"},
 	"github.com/minio/minio-go/":        {"internal/connect/s3"},
 	"github.com/parquet-go/":            {"internal/connect/s3"},
-	"github.com/twmb/franz-go/pkg/kgo":  {"internal/admin", "internal/browse", "internal/monitor", "internal/gateway", "internal/cli", "streams", "internal/connect", "internal/console", "internal/registry", "gregortest"},
+	"github.com/twmb/franz-go/pkg/kgo":  {"internal/service/admin", "internal/service/browse", "internal/service/monitor", "internal/service/gateway", "internal/cli", "streams", "internal/connect", "internal/service/console", "internal/service/registry", "gregortest"},
 	"github.com/twmb/franz-go/pkg/sr":   {"internal/cli", "internal/connect"},
-	"github.com/twmb/franz-go/pkg/kadm": {"internal/admin", "streams", "internal/connect", "internal/console", "internal/registry", "gregortest"},
+	"github.com/twmb/franz-go/pkg/kadm": {"internal/service/admin", "streams", "internal/connect", "internal/service/console", "internal/service/registry", "gregortest"},
 }
 
 type source struct {

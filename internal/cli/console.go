@@ -10,10 +10,10 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/gregorhq/gregor/internal/admin"
-	"github.com/gregorhq/gregor/internal/console"
-	"github.com/gregorhq/gregor/internal/monitor"
 	"github.com/gregorhq/gregor/internal/protocol/server"
+	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/console"
+	"github.com/gregorhq/gregor/internal/service/monitor"
 )
 
 // defaultConsole uses the port after a node's HTTP port, so that a console and a node can run on one machine.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sr"
 
-	"github.com/gregorhq/gregor/internal/console"
-	"github.com/gregorhq/gregor/internal/schema"
+	"github.com/gregorhq/gregor/internal/service/console"
+	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
 // maxRegistryAnswer limits the size of a response that the console passes on.

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"reflect"
 
-	"github.com/gregorhq/gregor/internal/browse"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/cluster/raft"
+	"github.com/gregorhq/gregor/internal/service/browse"
 )
 
 func (d *dumper) metadataLog(name string) error {

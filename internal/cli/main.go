@@ -3,7 +3,7 @@
 // Results go to standard output; notices, progress and errors go to standard error. With -o json, standard output is
 // JSON and nothing else. The exit status is 0 only if the command did what it was asked to do.
 //
-// Most commands are clients for any Kafka cluster. Package internal/admin queries and modifies the cluster on their
+// Most commands are clients for any Kafka cluster. Package internal/service/admin queries and modifies the cluster on their
 // behalf; this package contains their flags, tables and messages. Commands such as start, dump and context work
 // locally.
 package cli

@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/gregorhq/gregor/internal/admin"
+	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
 func partitionRepair(c *connection) *cobra.Command {

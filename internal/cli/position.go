@@ -3,8 +3,8 @@ package cli
 import (
 	"strings"
 
-	"github.com/gregorhq/gregor/internal/admin"
-	"github.com/gregorhq/gregor/internal/browse"
+	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/browse"
 )
 
 // partitions parses arguments of the form TOPIC[:PARTITION,…] and returns the partitions that they name. The topics

@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/gregorhq/gregor/internal/browse"
+	"github.com/gregorhq/gregor/internal/service/browse"
 )
 
 // recordPrinter appends the text of a record to a buffer.

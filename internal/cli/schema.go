@@ -14,7 +14,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/daemon"
-	"github.com/gregorhq/gregor/internal/schema"
+	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
 // registryFlags holds the flags that locate the schema registry. Commands use the same credentials for the registry as

@@ -19,7 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/gregorhq/gregor/internal/base/textfile"
-	"github.com/gregorhq/gregor/internal/schema"
+	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
 // subjectSchema is a version of a subject as the commands show it.

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	"github.com/gregorhq/gregor/gregortest"
-	"github.com/gregorhq/gregor/internal/admin"
-	"github.com/gregorhq/gregor/internal/registry"
+	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/registry"
 )
 
 // startRegistry starts a schema registry for the broker's cluster and returns its URL.

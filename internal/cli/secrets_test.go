@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
 	saslplain "github.com/twmb/franz-go/pkg/sasl/plain"
 
-	"github.com/gregorhq/gregor/internal/admin"
+	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
 // TestSecretsStaySecret uses passwords, keys and tokens in many ways. It then checks that none of them appears in the

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/gregortest"
-	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/protocol/server/porttest"
+	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
 // within repeats a command until its result is as expected, because a cluster's responses can be slightly stale.

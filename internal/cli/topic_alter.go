@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/cluster/placement"
+	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
 // alteration is what "topic alter" changes. Numbers that are 0 stay as they are.

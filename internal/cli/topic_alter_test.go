@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/gregortest"
-	"github.com/gregorhq/gregor/internal/admin"
+	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
 // untilReplicas waits until the topic has partitions, and each has n replicas that are all in sync.

@@ -13,8 +13,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/base/textfile"
+	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
 func userCommand() *cobra.Command {

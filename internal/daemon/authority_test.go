@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gregorhq/gregor/internal/admin"
+	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
 // newKeys returns a directory with a certificate authority and a file with the admin's password.

@@ -16,18 +16,18 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
-	"github.com/gregorhq/gregor/internal/console"
-	"github.com/gregorhq/gregor/internal/gateway"
-	"github.com/gregorhq/gregor/internal/monitor"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/peer"
 	"github.com/gregorhq/gregor/internal/protocol/server"
-	"github.com/gregorhq/gregor/internal/registry"
-	"github.com/gregorhq/gregor/internal/schema"
 	"github.com/gregorhq/gregor/internal/security/auth"
+	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/console"
+	"github.com/gregorhq/gregor/internal/service/gateway"
+	"github.com/gregorhq/gregor/internal/service/monitor"
+	"github.com/gregorhq/gregor/internal/service/registry"
+	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
 // apiPath is where the HTTP port serves the console's API.

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/console"
+	"github.com/gregorhq/gregor/internal/service/console"
 )
 
 // TestOtherSitesCannotUseTheConsole checks the protection against CSRF and DNS rebinding.

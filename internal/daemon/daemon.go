@@ -25,14 +25,14 @@ import (
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/broker/api"
 	"github.com/gregorhq/gregor/internal/broker/node"
-	"github.com/gregorhq/gregor/internal/browse"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
-	"github.com/gregorhq/gregor/internal/gateway"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/peer"
 	"github.com/gregorhq/gregor/internal/protocol/server"
-	"github.com/gregorhq/gregor/internal/registry"
 	"github.com/gregorhq/gregor/internal/security/auth"
+	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/service/gateway"
+	"github.com/gregorhq/gregor/internal/service/registry"
 )
 
 // Daemon is a running node.

@@ -13,17 +13,17 @@ import (
 	"strings"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
-	"github.com/gregorhq/gregor/internal/console"
-	"github.com/gregorhq/gregor/internal/gateway"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/peer"
 	"github.com/gregorhq/gregor/internal/protocol/server"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
-	"github.com/gregorhq/gregor/internal/registry"
-	"github.com/gregorhq/gregor/internal/schema"
 	"github.com/gregorhq/gregor/internal/security/auth"
+	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/console"
+	"github.com/gregorhq/gregor/internal/service/gateway"
+	"github.com/gregorhq/gregor/internal/service/registry"
+	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
 const (

@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/broker/api"
-	"github.com/gregorhq/gregor/internal/console"
 	"github.com/gregorhq/gregor/internal/protocol/server"
 	"github.com/gregorhq/gregor/internal/security/auth"
+	"github.com/gregorhq/gregor/internal/service/console"
 )
 
 // httpAccess protects the HTTP port like a Kafka listener with TLS: clients authenticate in the same way, ACLs decide

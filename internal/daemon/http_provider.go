@@ -14,8 +14,8 @@ import (
 	"sync/atomic"
 
 	"github.com/gregorhq/gregor/internal/base/textfile"
-	"github.com/gregorhq/gregor/internal/console"
 	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/service/console"
 )
 
 // providerLogin logs browser users in through the OAuth provider whose tokens the Kafka listener accepts. It uses

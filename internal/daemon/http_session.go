@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/console"
+	"github.com/gregorhq/gregor/internal/service/console"
 )
 
 // A browser logs in once and gets a cookie with the user's name, an expiry time and a signature. Nodes store nothing,

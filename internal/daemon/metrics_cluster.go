@@ -8,9 +8,9 @@ import (
 
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
-	"github.com/gregorhq/gregor/internal/console"
-	"github.com/gregorhq/gregor/internal/monitor"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/service/console"
+	"github.com/gregorhq/gregor/internal/service/monitor"
 )
 
 // partitionCounts is what a node's metadata says about partitions.

@@ -17,7 +17,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 
 	"github.com/gregorhq/gregor/internal/base/loop"
-	"github.com/gregorhq/gregor/internal/monitor"
+	"github.com/gregorhq/gregor/internal/service/monitor"
 )
 
 // collector reads the node's counters only when Prometheus scrapes them. The code that updates a counter therefore pays

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
-	"github.com/gregorhq/gregor/internal/monitor"
 	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/service/monitor"
 )
 
 // TestStoppedControllerIsReportedOnce stops the active controller, which is the node that normally sends

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gregorhq/gregor/internal/gateway"
+	"github.com/gregorhq/gregor/internal/service/gateway"
 )
 
 func TestHTTPAPIsAreKept(t *testing.T) {
@@ -94,7 +94,7 @@ func routesInSource(t *testing.T) (routes []string) {
 			routes = append(routes, m[1]+" /connect"+m[2])
 		}
 	})
-	inspectSource(t, "internal/registry/*.go", func(n ast.Node) {
+	inspectSource(t, "internal/service/registry/*.go", func(n ast.Node) {
 		if row, ok := n.(*ast.CompositeLit); ok && len(row.Elts) > 2 && method.MatchString(literal(row.Elts[0])) {
 			routes = append(routes, literal(row.Elts[0])+" /registry/"+literal(row.Elts[1]))
 		}
@@ -105,8 +105,8 @@ func routesInSource(t *testing.T) (routes []string) {
 // fieldsInSource returns the JSON fields of the APIs that have no OpenAPI document: the tags of structs, each with the
 // name of its Go type, and the keys of maps. A commit that renames such a type has to rename it in the list too.
 func fieldsInSource(t *testing.T) (fields []string) {
-	for api, pattern := range map[string]string{"registry": "internal/registry/*.go", "rest": "internal/gateway/*.go",
-		"connect": "internal/connect/worker/*.go", "webhook": "internal/monitor/notify.go", "audit": "internal/daemon/audit.go"} {
+	for api, pattern := range map[string]string{"registry": "internal/service/registry/*.go", "rest": "internal/service/gateway/*.go",
+		"connect": "internal/connect/worker/*.go", "webhook": "internal/service/monitor/notify.go", "audit": "internal/daemon/audit.go"} {
 		var named *ast.TypeSpec
 		inspectSource(t, pattern, func(n ast.Node) {
 			switch n := n.(type) {

@@ -21,7 +21,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/gregortest"
-	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/connect/connecttest"
 	"github.com/gregorhq/gregor/internal/connect/jdbc"
 	"github.com/gregorhq/gregor/internal/connect/mysql"
@@ -29,7 +28,8 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/tables"
 	"github.com/gregorhq/gregor/internal/connect/worker"
 	"github.com/gregorhq/gregor/internal/connect/workertest"
-	"github.com/gregorhq/gregor/internal/registry"
+	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/registry"
 )
 
 // trip is a running group.

@@ -5,7 +5,7 @@ import (
 	"reflect"
 
 	"github.com/gregorhq/gregor/connect"
-	"github.com/gregorhq/gregor/internal/schema"
+	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
 func (c *avroCoder) decode(data []byte) (any, error) {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/base/decimal"
-	"github.com/gregorhq/gregor/internal/schema"
+	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
 func (c *avroCoder) encode(b []byte, s *connect.Schema, value any) ([]byte, error) {

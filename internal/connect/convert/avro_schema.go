@@ -11,7 +11,7 @@ import (
 	"strconv"
 
 	"github.com/gregorhq/gregor/connect"
-	"github.com/gregorhq/gregor/internal/schema"
+	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
 func (a avro) open(s *schema.Schema, kept *cost) (coder, error) {

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/connect"
-	"github.com/gregorhq/gregor/internal/schema"
+	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
 // The names that Confluent's JsonSchemaConverter uses.

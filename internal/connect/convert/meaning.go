@@ -9,7 +9,7 @@ import (
 	"strconv"
 
 	"github.com/gregorhq/gregor/connect"
-	"github.com/gregorhq/gregor/internal/schema"
+	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
 // timeUnits contains the units of Connect's and Debezium's logical types, by name.

@@ -15,7 +15,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/base/decimal"
-	"github.com/gregorhq/gregor/internal/schema"
+	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
 var errNoPresence = errors.New("the value is null, which this Protobuf field cannot express; " +

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/gregorhq/gregor/connect"
-	"github.com/gregorhq/gregor/internal/schema"
+	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
 // Registry is the schema registry for converters that do not configure their own.

@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kbin"
 
-	"github.com/gregorhq/gregor/internal/admin"
+	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
 // These are the record formats of MirrorMaker's topics. All numbers are big-endian. Each text field is a string with an

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/connect"
-	"github.com/gregorhq/gregor/internal/admin"
+	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
 // TestFormats checks the encoded records byte for byte, because MirrorMaker's tools read these records.

@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/connect"
-	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/connect/child"
 	"github.com/gregorhq/gregor/internal/connect/plugin"
+	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
 // setup is what a child learns first.

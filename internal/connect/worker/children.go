@@ -14,8 +14,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/connect/child"
+	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
 // MemorySetting is the node setting that supplies Children.MemoryBytes.

@@ -8,8 +8,8 @@ import (
 	"strconv"
 
 	"github.com/gregorhq/gregor/connect"
-	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/connect/plugin"
+	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
 // Host gives a connector access to its worker's cluster, for example to create topics.

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/connect"
-	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
+	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
 // lagTimeout limits how long a request waits for a connector's lag.

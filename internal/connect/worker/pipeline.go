@@ -11,9 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/connect"
-	"github.com/gregorhq/gregor/internal/admin"
 	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/connect/transform"
+	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
 // The stages at which processing a record can fail. They use Kafka Connect's names, which tools recognize.

@@ -29,7 +29,7 @@ func (v view) median() float64 { return slices.Sorted(slices.Values(v.Millis))[l
 // bytes is how much the browser downloaded for that page.
 func (b *bench) walk() (views []view, bytes float64) {
 	browser := exec.CommandContext(b.Context(), "node", "tests/measure.mjs", strings.TrimSuffix(b.node.URL, "/connect"))
-	browser.Dir, browser.Stderr = "../../../internal/console/web", os.Stderr
+	browser.Dir, browser.Stderr = "../../../internal/service/console/web", os.Stderr
 	output, err := browser.Output()
 	if err != nil {
 		b.Fatalf("%v; use make bench-browser, which needs Node.js and Chromium", err)

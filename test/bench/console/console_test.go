@@ -26,9 +26,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/connect/connecttest"
-	"github.com/gregorhq/gregor/internal/console"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
+	"github.com/gregorhq/gregor/internal/service/console"
 	"github.com/gregorhq/gregor/test/bench/cputime"
 	"github.com/gregorhq/gregor/test/bench/targets"
 )

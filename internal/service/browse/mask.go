@@ -1,0 +1,156 @@
+package browse
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	batch "github.com/gregorhq/gregor/internal/protocol/record"
+	"github.com/gregorhq/gregor/internal/service/schema"
+)
+
+// masked replaces what a Mask hides.
+const masked = "•••"
+
+// MaskRule hides a field in the records of some topics.
+type MaskRule struct {
+	topics string   // a pattern for path.Match
+	field  []string // "key", "value" or "headers", followed by nested field names; * matches any name
+}
+
+// ParseMaskRules parses rules of the form TOPIC:FIELD, such as payments:value.card.* and *:headers.token.
+func ParseMaskRules(list []string) (rules []MaskRule, err error) {
+	for _, text := range list {
+		topics, field, _ := strings.Cut(text, ":")
+		r := MaskRule{topics, strings.Split(field, ".")}
+		if r.field[0] == "headers" {
+			r.field = strings.SplitN(field, ".", 2) // header names may contain dots
+		}
+		if _, err := path.Match(topics, ""); err != nil || topics == "" || slices.Contains(r.field, "") ||
+			!slices.Contains([]string{"key", "value", "headers"}, r.field[0]) {
+			return nil, fmt.Errorf("invalid rule %q: use TOPIC:FIELD, such as payments:value.card.number", text)
+		}
+		if slices.ContainsFunc(r.field, func(name string) bool { return name != "*" && strings.Contains(name, "*") }) {
+			return nil, fmt.Errorf("invalid rule %q: in a field, * must stand for a whole name", text)
+		}
+		rules = append(rules, r)
+	}
+	return rules, nil
+}
+
+// Mask hides fields of a topic's records. It is not safe for concurrent use.
+type Mask struct {
+	fields  fields
+	decoder Decoder
+}
+
+// NewMask returns nil if no rule applies to the topic. schemas may be nil.
+func NewMask(rules []MaskRule, topic string, schemas Schemas) *Mask {
+	m := &Mask{}
+	for _, r := range rules {
+		if matches, _ := path.Match(r.topics, topic); matches {
+			m.fields = append(m.fields, r.field)
+		}
+	}
+	if m.fields == nil {
+		return nil
+	} else if schemas != nil {
+		m.decoder = Decoder{Format: Schema, Schemas: schemas, Form: schema.Bare}
+	}
+	return m
+}
+
+// fields are the paths to hide, relative to some part of a record.
+type fields [][]string
+
+// under returns the paths relative to one of the part's members.
+func (f fields) under(name string) (rest fields) {
+	for _, path := range f {
+		if len(path) == 0 {
+			rest = append(rest, path)
+		} else if path[0] == name || path[0] == "*" {
+			rest = append(rest, path[1:])
+		}
+	}
+	return rest
+}
+
+// all reports whether the whole part is hidden.
+func (f fields) all() bool {
+	return slices.ContainsFunc(f, func(path []string) bool { return len(path) == 0 })
+}
+
+// apply masks a record. It replaces the record's slices without modifying the bytes that they point to. A masked key or
+// value that has a schema is converted to JSON.
+func (m *Mask) apply(ctx context.Context, r *Record) (err error) {
+	if f := m.fields.under("headers"); f != nil {
+		headers := append([]batch.Header{}, r.Headers()...)
+		for i, h := range headers {
+			if f.under(h.Key) != nil {
+				headers[i].Value = []byte(masked)
+			}
+		}
+		r.headers = headers
+	}
+	if r.Key, err = m.hide(ctx, r.Key, m.fields.under("key")); err == nil {
+		r.Value, err = m.hide(ctx, r.Value, m.fields.under("value"))
+	}
+	return err
+}
+
+// hide masks the given fields in data. If data is not a JSON object or array, all of it is masked, because the fields
+// could be anywhere in it.
+func (m *Mask) hide(ctx context.Context, data []byte, f fields) ([]byte, error) {
+	if f == nil || data == nil {
+		return data, nil
+	}
+	text, hasSchema, err := m.decoder.Decode(ctx, data)
+	if text = skipSpace(text); err != nil || f.all() || !json.Valid(text) || text[0] != '{' && text[0] != '[' {
+		return []byte(masked), err
+	}
+	shown := appendMasked(nil, text, f, 0)
+	if !hasSchema {
+		return shown, nil
+	}
+	s, err := m.decoder.Schema(ctx, SchemaID(data))
+	if err != nil || s.Format() != schema.Protobuf {
+		return shown, err
+	}
+	// A Protobuf date or decimal is shown as one value, but it is a message, and a rule can name its fields. If one does,
+	// the standard form has more to hide.
+	_, encoded, _ := schema.CutID(data)
+	if text, err = s.Decode(encoded, schema.Standard); err != nil {
+		return []byte(masked), nil
+	}
+	if standard := appendMasked(nil, text, f, 0); bytes.Count(standard, []byte(masked)) > bytes.Count(shown, []byte(masked)) {
+		return standard, nil
+	}
+	return shown, nil
+}
+
+// appendMasked appends text, which must be valid JSON, to out, with the given fields masked. A path that reaches an
+// array applies to each of its elements.
+func appendMasked(out, text []byte, f fields, depth int) []byte {
+	switch {
+	case f != nil && (f.all() || depth > maxDepth):
+		return append(out, `"`+masked+`"`...)
+	case f == nil || text[0] != '{' && text[0] != '[':
+		return append(out, text...)
+	}
+	out = append(out, text[0])
+	for part, rest := cutValue(skipSpace(text[1:])); len(part) > 0; part, rest = cutValue(rest) {
+		inner := f
+		if text[0] == '{' {
+			name, _ := unquote(part)
+			out, inner = append(append(out, part...), ':'), f.under(string(name))
+			part, rest = cutValue(rest)
+		}
+		out = append(appendMasked(out, part, inner, depth+1), ',')
+	}
+	const toClosing = '}' - '{' // the same for ] and [
+	return append(bytes.TrimSuffix(out, []byte(",")), text[0]+toClosing)
+}

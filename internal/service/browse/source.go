@@ -1,0 +1,225 @@
+package browse
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	batch "github.com/gregorhq/gregor/internal/protocol/record"
+	"github.com/gregorhq/gregor/internal/service/admin"
+)
+
+const (
+	minFetch, maxFetch = 8 << 10, 1 << 20
+	// maxBatch limits the size of a decompressed batch.
+	maxBatch = 32 << 20
+	// yieldInterval is the number of records between two calls to yield. Visiting that many takes about 0.1 ms.
+	yieldInterval = 256
+	// A fetch that fails for a temporary reason, such as a new leader, is retried after retryPause.
+	retryPause = 100 * time.Millisecond
+)
+
+// Source reads ranges of a topic. Unlike Reader, it sends its own Fetch requests and visits the records inside their
+// batches. It can therefore jump between ranges, and makes no allocations per record. It is not safe for concurrent
+// use.
+type Source struct {
+	// Fetched is called after the records of each response have been visited. It may be nil. An error ends the scan.
+	Fetched func() error
+	// Mask changes each record before it is visited, so filters cannot reveal what it hides. It may be nil.
+	Mask *Mask
+	// Read counts the offsets that Scan has passed, and Bytes counts the bytes of keys and values that it has visited.
+	Read, Bytes int64
+
+	client    *kgo.Client
+	brokers   *admin.Client
+	timeout   time.Duration
+	topic     string
+	id        kafka.TopicID
+	leaders   map[int32]int32
+	perOffset int64 // the estimated number of bytes that one offset takes up in the log
+}
+
+// NewSource returns a source for a topic. The timeout limits each fetch, including retries.
+func NewSource(client *kgo.Client, topic admin.Topic, timeout time.Duration) *Source {
+	s := &Source{client: client, brokers: admin.New(client, timeout), timeout: timeout, topic: topic.Name}
+	s.locate(topic)
+	return s
+}
+
+func (s *Source) locate(t admin.Topic) {
+	s.id, _ = kafka.ParseTopicID(t.ID) // brokers without topic ids use the name
+	s.leaders = map[int32]int32{}
+	for _, p := range t.Partitions {
+		s.leaders[p.Partition] = p.Leader
+	}
+}
+
+// ErrStop can be returned by a visit function to end a scan early. Scan then returns nil.
+var ErrStop = errors.New("stop reading")
+
+// Scan calls visit for the records of a partition in the offset range [from, to). It skips
+// control records.
+func (s *Source) Scan(ctx context.Context, partition int32, from, to int64, visit func(*Record) error) error {
+	// Only a read_committed fetch lists aborted transactions, but such a fetch stops at the first open transaction.
+	for committed, stable := true, int64(0); from < to; {
+		p, err := s.fetch(ctx, partition, from, to, committed)
+		next := from
+		switch {
+		case errors.Is(err, kerr.OffsetOutOfRange): // retention has deleted the records
+			if next, err = s.start(ctx, partition); next <= from {
+				next = to
+			}
+		case err != nil:
+		case !committed && p.LastStableOffset > max(stable, from): // the transaction has ended, perhaps with an abort
+			committed = true
+		case len(p.RecordBatches) > 0:
+			next, err = s.visitBatches(ctx, p, from, to, visit)
+		case committed && p.LastStableOffset < p.HighWatermark:
+			committed, stable = false, p.LastStableOffset
+		default:
+			next = to
+		}
+		if err == nil {
+			s.Read, from = s.Read+min(next, to)-from, next
+			if s.Fetched != nil {
+				err = s.Fetched()
+			}
+		}
+		if errors.Is(err, ErrStop) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *Source) start(ctx context.Context, partition int32) (int64, error) {
+	starts, err := s.brokers.StartOffsets(ctx, s.topic)
+	if err != nil {
+		return 0, err
+	}
+	return starts.Of(s.topic, partition)
+}
+
+type fetched = kmsg.FetchResponseTopicPartition
+
+func (s *Source) fetch(ctx context.Context, partition int32, from, to int64, committed bool) (*fetched, error) {
+	ctx, cancel := context.WithTimeout(ctx, s.timeout)
+	defer cancel()
+	request, want := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
+	if committed {
+		request.IsolationLevel = 1
+	}
+	request.MaxBytes = int32(min(max(min(to-from, maxFetch)*s.perOffset, minFetch), maxFetch))
+	want.Partition, want.FetchOffset, want.PartitionMaxBytes = partition, from, request.MaxBytes
+	for {
+		request.Topics = []kmsg.FetchRequestTopic{{Topic: s.topic, TopicID: s.id,
+			Partitions: []kmsg.FetchRequestTopicPartition{want}}}
+		p, err := s.send(ctx, s.leaders[partition], request)
+		var refused *kerr.Error
+		if err == nil {
+			return p, nil
+		} else if errors.As(err, &refused) && !refused.Retriable {
+			return nil, PartitionError(s.topic, partition, err)
+		}
+		select {
+		case <-ctx.Done():
+			return nil, PartitionError(s.topic, partition, err)
+		case <-time.After(retryPause):
+		}
+		var missing *admin.NotFoundError
+		if topics, err := s.brokers.Topics(ctx, s.topic); err == nil {
+			s.locate(topics[0])
+		} else if errors.As(err, &missing) {
+			return nil, err
+		}
+	}
+}
+
+func (s *Source) send(ctx context.Context, leader int32, request *kmsg.FetchRequest) (*fetched, error) {
+	if leader < 0 {
+		return nil, kerr.LeaderNotAvailable
+	}
+	response, err := request.RequestWith(ctx, s.client.Broker(int(leader)))
+	switch {
+	case err != nil:
+		return nil, err
+	case len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1:
+		return nil, fmt.Errorf("the broker's response does not contain the partition (error code %d)", response.ErrorCode)
+	}
+	p := &response.Topics[0].Partitions[0]
+	return p, kerr.ErrorForCode(p.ErrorCode)
+}
+
+// visitBatches visits the records of a response, and returns the offset after its last complete batch.
+func (s *Source) visitBatches(ctx context.Context, p *fetched, from, to int64, visit func(*Record) error) (
+	int64, error) {
+	r, next, aborted := Record{Partition: p.Partition}, from, abortedTransactions{}
+	for _, t := range p.AbortedTransactions {
+		aborted[t.ProducerID] = append(aborted[t.ProducerID], t.FirstOffset)
+	}
+	each := func(one batch.Record) error {
+		if one.Offset < from || one.Offset >= to {
+			return nil
+		}
+		if r.Record, r.headers = one, nil; one.Offset%yieldInterval == 0 {
+			yield()
+		}
+		s.Bytes += int64(len(one.Key) + len(one.Value))
+		if s.Mask != nil {
+			if err := s.Mask.apply(ctx, &r); err != nil {
+				return err
+			}
+		}
+		if err := visit(&r); err != nil {
+			return err
+		}
+		return ctx.Err()
+	}
+	for data := p.RecordBatches; len(data) > 0 && next < to; {
+		b, rest, err := batch.Next(data)
+		if errors.Is(err, batch.ErrShort) && next > from {
+			break
+		}
+		if err == nil {
+			if r.Transaction = aborted.state(b, p.LastStableOffset); !b.Control() {
+				err = b.Records(batch.Decompression{MaxBytes: maxBatch}, each)
+			}
+		}
+		if errors.Is(err, batch.ErrShort) || errors.Is(err, batch.ErrCorrupt) || errors.Is(err, batch.ErrTooLarge) {
+			return next, fmt.Errorf("%s-%d: cannot read the batch at offset %d: %w", s.topic, p.Partition, next, err)
+		} else if err != nil {
+			return next, err
+		}
+		s.perOffset = int64(len(b))/(int64(max(b.LastOffsetDelta(), 0))+1) + 1
+		data, next = rest, max(next, b.LastOffset()+1)
+	}
+	return max(next, from+1), nil
+}
+
+// abortedTransactions contains the first offsets of the aborted transactions of each producer, in ascending order.
+type abortedTransactions map[int64][]int64
+
+// state returns Record.Transaction for a batch. It must be called for all batches in order.
+func (a abortedTransactions) state(b batch.Batch, lastStable int64) string {
+	if !b.Transactional() {
+		return ""
+	}
+	id := b.Producer().ID
+	switch firsts := a[id]; {
+	case lastStable >= 0 && b.BaseOffset() >= lastStable:
+		return Open
+	case len(firsts) == 0 || b.BaseOffset() < firsts[0]:
+		return ""
+	case b.Control():
+		a[id] = firsts[1:]
+	}
+	return Aborted
+}

@@ -1,0 +1,451 @@
+package console
+
+import (
+	"cmp"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
+	"github.com/gregorhq/gregor/internal/security/auth"
+	"github.com/gregorhq/gregor/internal/service/admin"
+)
+
+const userPrefix, rolePrefix = "User:", auth.RoleType + ":"
+
+var verbs = map[auth.Operation]string{auth.AllOperations: "do everything with", auth.Write: "write to",
+	auth.Describe: "see", auth.Alter: "change", auth.DescribeConfigs: "see the configs of",
+	auth.AlterConfigs: "change the configs of", auth.ClusterAction: "act as a node of",
+	auth.IdempotentWrite: "write idempotently to"}
+
+// rightText describes a right, such as "read the topic orders".
+func rightText(r admin.Right) string {
+	verb, noun := cmp.Or(verbs[r.Operation], strings.ToLower(r.Operation.String())), strings.ToLower(r.Resource.String())
+	switch {
+	case r.Resource == auth.Cluster && r.Operation == auth.Create:
+		return "create any topic"
+	case r.Resource == auth.Cluster:
+		return verb + " the cluster"
+	case r.Resource == auth.TransactionalID:
+		noun = "transactional id"
+	case r.Resource == auth.Group && r.Operation == auth.Read:
+		verb = "be a member of"
+	}
+	if prefix, ok := strings.CutSuffix(r.Name, "*"); r.Name == "*" {
+		return verb + " any " + noun
+	} else if ok {
+		return verb + " any " + noun + " that starts with " + prefix
+	}
+	return verb + " the " + noun + " " + r.Name
+}
+
+func ruleOf(a *auth.ACL) Rule {
+	right := admin.Right{Operation: a.Operation, Resource: a.Type, Name: a.Name}
+	if a.Pattern == auth.Prefixed {
+		right.Name += "*"
+	}
+	r := Rule{a.Principal, "allow", right.String(), a.Host, "may " + rightText(right),
+		slices.Contains(auth.BuiltInRoles[strings.TrimPrefix(a.Principal, rolePrefix)], *a)}
+	if a.Permission != auth.Allow {
+		r.Permission, r.Sentence = "deny", "may not "+rightText(right)
+	}
+	if a.Host != "*" {
+		r.Sentence += " from " + a.Host
+	}
+	return r
+}
+
+func (r *Rule) name() string {
+	return strings.Join([]string{r.Principal, r.Right, r.Permission, r.Host}, " ")
+}
+
+// grantOf returns the grant that gives a principal a right.
+func grantOf(principal string, r admin.Right) *Grant {
+	g := &Grant{Principal: principal}
+	switch {
+	case r.Resource == auth.Topic && r.Operation == auth.Read:
+		g.Consume = []string{r.Name}
+	case r.Resource == auth.Topic && r.Operation == auth.Write:
+		g.Produce = []string{r.Name}
+	case r.Resource == auth.Group && r.Operation == auth.Read:
+		g.Groups = []string{r.Name}
+	default:
+		g.Rights = []string{r.String()}
+	}
+	return g
+}
+
+// grantCommand returns the CLI command that allows, denies or revokes a grant, or "" if the CLI cannot express it.
+func grantCommand(verb string, g *Grant) string {
+	kind, name, _ := strings.Cut(g.Principal, ":")
+	if kind+":" != userPrefix && (kind+":" != rolePrefix || verb == "deny") || strings.HasPrefix(name, "-") ||
+		slices.ContainsFunc(g.Rights, func(right string) bool { return strings.HasPrefix(right, "all=") }) {
+		return ""
+	}
+	arguments := []string{strings.ToLower(kind), verb, name}
+	for i, names := range [][]string{g.Produce, g.Consume, g.Groups, g.Rights} {
+		for _, name := range names {
+			arguments = append(arguments, []string{"--produce", "--consume", "--group", "--right"}[i], name)
+		}
+	}
+	return diagnose.Command(arguments...)
+}
+
+// parseRight is like admin.ParseRight, but also accepts the operation "all", which ACLs can have.
+func parseRight(field, text string) (r admin.Right, err error) {
+	if resource, all := strings.CutPrefix(text, "all="); all {
+		r.Operation = auth.AllOperations
+		r.Resource, r.Name, err = admin.ParseResource(resource)
+	} else {
+		r, err = admin.ParseRight(text)
+	}
+	if err == nil && r.Name == "" {
+		err = fmt.Errorf("invalid right %q: it names no resource", text)
+	}
+	if err != nil {
+		return r, invalid(field, "%v", err)
+	}
+	return r, nil
+}
+
+// rules holds the ACLs and the roles of a cluster.
+type rules struct {
+	acls   []auth.ACL
+	roles  []admin.Role
+	checks bool // the cluster has an authorizer
+}
+
+// rules reads the ACLs and the roles. A cluster may lack either.
+func (c *call) rules() (*admin.Client, *rules, error) {
+	if err := c.needCluster(auth.Describe); err != nil {
+		return nil, nil, err
+	}
+	brokers, err := c.connect()
+	if err != nil {
+		return nil, nil, err
+	}
+	r := &rules{}
+	if r.acls, err = brokers.ACLs(c.ctx, auth.AnyResource); errors.Is(err, kerr.SecurityDisabled) {
+		return brokers, r, nil
+	} else if r.checks = true; err == nil && c.Host != nil {
+		r.roles, err = brokers.Roles(c.ctx)
+	}
+	for _, role := range r.roles {
+		r.acls = append(r.acls, auth.BuiltInRoles[role.Role]...)
+	}
+	return brokers, r, err
+}
+
+// where returns the ACLs that f selects, sorted.
+func (r *rules) where(f func(*auth.ACL) bool) []Rule {
+	all := convert(keep(r.acls, f), ruleOf)
+	slices.SortStableFunc(all, func(a, b Rule) int { return cmp.Compare(a.name(), b.name()) })
+	return all
+}
+
+func covers(a *auth.ACL, resource auth.ResourceType, name string) bool {
+	return a.Type == resource && (a.Name == name || a.Pattern == auth.Prefixed && strings.HasPrefix(name, a.Name) ||
+		a.Pattern == auth.Literal && a.Name == "*")
+}
+
+func (c *call) allUsers() (map[string]*User, error) {
+	brokers, rules, err := c.rules()
+	if err != nil {
+		return nil, err
+	}
+	users := map[string]*User{}
+	user := func(name string) *User {
+		if users[name] == nil {
+			users[name] = &User{Name: name, Roles: []string{}, Rules: []Rule{}}
+		}
+		return users[name]
+	}
+	withPassword, err := brokers.Users(c.ctx)
+	for _, u := range withPassword {
+		user(u.User).Password = true
+	}
+	if c.offers("acls") {
+		for _, name := range c.Host.SuperUsers() {
+			user(name).Super = true
+		}
+	}
+	for _, role := range rules.roles {
+		for _, name := range role.Members {
+			user(name).Roles = append(user(name).Roles, role.Role)
+		}
+	}
+	for _, rule := range rules.where(func(a *auth.ACL) bool { return strings.HasPrefix(a.Principal, userPrefix) }) {
+		u := user(rule.Principal[len(userPrefix):])
+		u.Rules = append(u.Rules, rule)
+	}
+	return users, err
+}
+
+func (c *call) users() (List[User], error) {
+	users, err := c.allUsers()
+	if err != nil {
+		return List[User]{}, err
+	}
+	return page(c, convert(slices.Collect(maps.Values(users)), func(u **User) User { return **u }),
+		ordering[User]{func(u *User) string { return u.Name }, "name", map[string]func(*User) float64{"name": nil}})
+}
+
+func (c *call) user() (UserDetail, error) {
+	name := c.r.PathValue("user")
+	users, err := c.allUsers()
+	if err != nil {
+		return UserDetail{}, err
+	}
+	var needs []admin.Need
+	if c.offers("acls") && c.may(auth.DescribeConfigs, auth.Cluster, auth.ClusterName) {
+		if needs, _, err = admin.New(c.kafka, timeout).Needs(c.ctx, name, time.Now().Add(-24*time.Hour)); err != nil {
+			return UserDetail{}, err
+		}
+	}
+	if users[name] == nil && len(needs) == 0 { // users with a certificate or token may appear only in denied requests
+		return UserDetail{}, &admin.NotFoundError{Kind: "user", Name: name, Known: slices.Collect(maps.Keys(users))}
+	}
+	// The resource names come from the client whose requests were denied, so they cannot be trusted. Leave out names
+	// that end in *, which a grant would treat as prefixes.
+	needs = slices.DeleteFunc(needs, func(n admin.Need) bool { return strings.HasSuffix(n.Name, "*") })
+	return UserDetail{*cmp.Or(users[name], &User{Name: name, Roles: []string{}, Rules: []Rule{}}),
+		convert(needs, func(n *admin.Need) Denial {
+			return Denial{n.Right().String(), rightText(n.Right()), n.Times, n.Last.UTC()}
+		})}, nil
+}
+
+func (c *call) createUser(u *NewUser) (result CreatedUser, err error) {
+	if u.Name == "" {
+		return result, invalid("name", "missing name")
+	} else if err := c.needCluster(auth.Alter); err != nil {
+		return result, err
+	}
+	users, err := c.allUsers()
+	if err != nil {
+		return result, err
+	}
+	result = CreatedUser{Files: map[string]string{}, Change: c.change(diagnose.Command("user", "create", u.Name),
+		"%s can log in with a password.", u.Name)}
+	if known := users[u.Name]; known != nil && known.Password && !u.Replace {
+		e := conflict("user_exists", "choose another name, or replace the password", "user %q already exists", u.Name)
+		e.Field = "name"
+		return result, e
+	} else if u.Replace {
+		result.Command += " --replace"
+		result.warn("Programs that use the old password are disconnected.")
+	}
+	if c.dryRun {
+		return result, nil
+	}
+	result.Password = cmp.Or(u.Password, rand.Text())
+	if c.Host != nil {
+		settings := admin.Connection{Bootstrap: []string{c.Bootstrap},
+			SASL: &admin.SASL{Mechanism: "SCRAM-SHA-512", User: u.Name, Password: result.Password}}
+		used, authority := c.Host.TLS()
+		if authority != "" {
+			settings.TLS, result.Files["ca.pem"] = &admin.TLS{CA: "ca.pem"}, authority
+		} else if used {
+			settings.TLS = &admin.TLS{}
+		}
+		maps.Copy(result.Files, settings.SettingsFiles())
+	}
+	return result, admin.New(c.kafka, timeout).CreateUser(c.ctx, u.Name, result.Password, u.Replace)
+}
+
+// alter makes a change that needs the Alter permission on the cluster. It is meant for changes that do not affect the
+// console's snapshot of the cluster.
+func (c *call) alter(result Change, change func(*admin.Client) error) (Change, error) {
+	if err := c.needCluster(auth.Alter); err != nil || c.dryRun {
+		return result, err
+	}
+	brokers, err := c.connect()
+	if err != nil {
+		return result, err
+	}
+	return result, change(brokers)
+}
+
+func (c *call) deleteUser() (Change, error) {
+	name := c.r.PathValue("user")
+	result := c.change(diagnose.Command("user", "delete", name),
+		"%s can no longer log in with a password, and is disconnected. The user's ACLs and roles remain.", name)
+	if c.Principal.String() == userPrefix+name {
+		result.warn("This is your own user.")
+	}
+	return c.alter(result, func(brokers *admin.Client) error { return brokers.DeleteUser(c.ctx, name) })
+}
+
+func (c *call) roles() (List[Role], error) {
+	_, rules, err := c.rules()
+	if err != nil {
+		return List[Role]{}, err
+	}
+	return page(c, convert(rules.roles, func(r *admin.Role) Role {
+		return Role{r.Role, r.BuiltIn, r.Members,
+			rules.where(func(a *auth.ACL) bool { return a.Principal == rolePrefix+r.Role })}
+	}), ordering[Role]{func(r *Role) string { return r.Name }, "name", map[string]func(*Role) float64{"name": nil}})
+}
+
+func (c *call) createRole(r *NewRole) (Change, error) {
+	_, rules, err := c.rules()
+	switch {
+	case err != nil:
+		return Change{}, err
+	case r.Name == "":
+		return Change{}, invalid("name", "missing name")
+	case slices.ContainsFunc(rules.roles, func(other admin.Role) bool { return other.Role == r.Name }):
+		return Change{}, conflict("role_exists", "choose another name", "role %q already exists", r.Name)
+	}
+	result := c.change(diagnose.Command("role", "create", r.Name), "The role %s has no rights or members yet.", r.Name)
+	return c.alter(result, func(brokers *admin.Client) error { return brokers.CreateRole(c.ctx, r.Name) })
+}
+
+func (c *call) deleteRole() (Change, error) {
+	name := c.r.PathValue("role")
+	if auth.BuiltInRoles[name] != nil {
+		return Change{}, conflict("role_built_in", "remove its members instead", "role %q is built in", name)
+	}
+	return c.alter(c.change(diagnose.Command("role", "delete", name), "The members of %s lose its rights.", name),
+		func(brokers *admin.Client) error { return brokers.DeleteRole(c.ctx, name) })
+}
+
+func (c *call) changeMember() (Change, error) {
+	role, user, add := c.r.PathValue("role"), c.r.PathValue("user"), c.r.Method == http.MethodPut
+	result := c.change(diagnose.Command("role", "add", role, user), "%s gets the rights of the role %s.", user, role)
+	if !add {
+		result = c.change(diagnose.Command("role", "remove", role, user), "%s loses the rights of the role %s.", user, role)
+	}
+	return c.alter(result, func(brokers *admin.Client) error {
+		return brokers.ChangeMembers(c.ctx, role, []string{user}, add)
+	})
+}
+
+func (c *call) acls() (List[Rule], error) {
+	_, rules, err := c.rules()
+	if err != nil {
+		return List[Rule]{}, err
+	}
+	topic := c.parameter("topic")
+	return page(c, rules.where(func(a *auth.ACL) bool { return topic == "" || covers(a, auth.Topic, topic) }),
+		ordering[Rule]{(*Rule).name, "principal", map[string]func(*Rule) float64{"principal": nil}})
+}
+
+// parse returns the grant, and a description of its rights.
+func (g *Grant) parse() (parsed admin.Grant, words []string, err error) {
+	if p, err := auth.ParsePrincipal(g.Principal); err != nil || p.Name == "" {
+		return parsed, nil, invalid("principal", "invalid principal %q: use User:NAME or Role:NAME", g.Principal)
+	}
+	parsed = admin.Grant{Produce: g.Produce, Consume: g.Consume, Groups: g.Groups}
+	for i, names := range [][]string{g.Produce, g.Consume, g.Groups, g.Rights} {
+		for _, name := range names {
+			r, err := parseRight("rights", []string{"write=topic:", "read=topic:", "read=group:", ""}[i]+name)
+			if err != nil {
+				return parsed, nil, err
+			} else if words = append(words, rightText(r)); i == 3 {
+				parsed.Others = append(parsed.Others, r)
+			}
+		}
+	}
+	if len(words) == 0 { // to the brokers, revoking an empty grant would mean revoking everything
+		return parsed, nil, invalid("rights", "missing rights: give produce, consume, groups or rights")
+	}
+	return parsed, words, nil
+}
+
+// grant allows, denies or revokes rights, depending on the last element of the URL path.
+func (c *call) grant(g *Grant) (Change, error) {
+	parsed, words, err := g.parse()
+	if err != nil {
+		return Change{}, err
+	}
+	verb := path.Base(c.r.URL.Path)
+	effect := map[string]string{"allow": "%s may %s.", "deny": "%s may not %s, whatever else allows it.",
+		"revoke": "The ACLs that allow or forbid %s to %s are deleted."}[verb]
+	result := c.change(grantCommand(verb, g), effect, strings.TrimPrefix(g.Principal, userPrefix), diagnose.Names(words))
+	return c.alter(result, func(brokers *admin.Client) (err error) {
+		switch verb {
+		case "allow":
+			_, err = brokers.GrantACLs(c.ctx, g.Principal, parsed, auth.Allow)
+		case "deny":
+			_, err = brokers.GrantACLs(c.ctx, g.Principal, parsed, auth.Deny)
+		default:
+			var deleted int
+			if deleted, err = brokers.RevokeACLs(c.ctx, g.Principal, parsed); err == nil && deleted == 0 {
+				return &Error{Status: http.StatusNotFound, Code: "not_found", Message: g.Principal + " has no such ACL"}
+			}
+		}
+		return err
+	})
+}
+
+func (c *call) explainAccess() (e Explanation, err error) {
+	name := c.parameter("user")
+	right, err := parseRight("right", c.parameter("right"))
+	if name == "" {
+		return e, invalid("user", "missing user")
+	} else if err != nil {
+		return e, err
+	}
+	brokers, rules, err := c.rules()
+	if err != nil || !rules.checks {
+		return Explanation{Allowed: true, Rules: []Rule{}, Sentence: fmt.Sprintf(
+			"%s may %s, because the cluster does not check permissions.", name, rightText(right))}, err
+	}
+	principals := []string{userPrefix + name, userPrefix + "*"}
+	for _, role := range rules.roles {
+		if slices.Contains(role.Members, name) {
+			principals = append(principals, rolePrefix+role.Role)
+		}
+	}
+	e.Rules = rules.where(func(a *auth.ACL) bool {
+		return slices.Contains(principals, a.Principal) && covers(a, right.Resource, right.Name)
+	})
+	decision, err := brokers.Decide(c.ctx, name, right.Operation, right.Resource, right.Name)
+	if err != nil {
+		return e, err
+	}
+	user := Client{Principal: auth.Principal{Type: auth.Anonymous.Type, Name: name}}
+	e.Allowed = decision.Allowed || c.Host != nil && c.Host.May(user, right.Operation, right.Resource, right.Name, true)
+	e.conclude(name, right, decision.Allowed)
+	return e, nil
+}
+
+// conclude sets the sentence that explains the decision and, if access is denied, the command that would allow it.
+// byACL means that the ACLs alone allow the operation.
+func (e *Explanation) conclude(user string, right admin.Right, byACL bool) {
+	deciding := func(permission string) int {
+		return slices.IndexFunc(e.Rules, func(r Rule) bool {
+			has, _ := parseRight("", r.Right)
+			return r.Permission == permission && r.Host == "*" && (has.Operation == auth.AllOperations ||
+				has.Operation == right.Operation || permission == "allow" && has.Operation.Implies(right.Operation))
+		})
+	}
+	switch allow, deny := deciding("allow"), deciding("deny"); {
+	case byACL && allow >= 0:
+		e.Sentence = fmt.Sprintf("%s may %s, because %s %s.", user, rightText(right), e.Rules[allow].Principal,
+			e.Rules[allow].Sentence)
+	case e.Allowed:
+		e.Sentence = fmt.Sprintf("%s may %s without an ACL, because of super.users, allow.everyone.if.no.acl.found "+
+			"or authorizer.mode.", user, rightText(right))
+	case deny >= 0:
+		r := e.Rules[deny]
+		e.Sentence = fmt.Sprintf("%s may not %s, because an ACL says that %s %s.", user, rightText(right), r.Principal,
+			r.Sentence)
+		e.Command = grantCommand("revoke", &Grant{Principal: r.Principal, Rights: []string{r.Right}})
+	default:
+		e.Sentence = fmt.Sprintf("%s may not %s, because no ACL allows it for every host.", user, rightText(right))
+		if !slices.ContainsFunc(e.Rules, func(r Rule) bool { return r.Host != "*" }) {
+			e.Sentence = fmt.Sprintf("%s may not %s, because no ACL allows it.", user, rightText(right))
+		}
+		e.Grant = grantOf(userPrefix+user, right)
+		e.Command = grantCommand("allow", e.Grant)
+	}
+}

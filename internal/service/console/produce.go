@@ -1,0 +1,272 @@
+package console
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/base64"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
+	"github.com/gregorhq/gregor/internal/security/auth"
+	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/browse"
+)
+
+func (c *call) produce(n *NewRecord) (result Produced, err error) {
+	name := c.r.PathValue("topic")
+	var numbers []int32
+	if n.Partition != nil {
+		numbers = []int32{*n.Partition}
+	}
+	if err = c.need(auth.Write, auth.Topic, name); err == nil {
+		err = c.enter(c.calls, nil)
+	}
+	if err != nil {
+		return result, err
+	}
+	topic, _, err := c.choosePartitions(name, numbers)
+	if err != nil {
+		return result, err
+	}
+	r, fits, err := c.newRecord(name, n)
+	if err != nil {
+		return result, err
+	}
+	result = Produced{Change: c.change(produceCommand(r), "One record is written to %s.", name), Fits: fits,
+		Partition: n.Partition}
+	if r.Value == nil {
+		result.warn("A record without a value deletes its key from a compacted topic.")
+	}
+	if !c.dryRun {
+		err = c.kafka.ProduceSync(c.ctx, r).FirstErr()
+		result.Partition, result.Offset = &r.Partition, &r.Offset
+	} else if r.Key != nil && n.Partition == nil {
+		result.Partition = new(int32(kgo.StickyKeyPartitioner(nil).ForTopic(name).Partition(r, len(topic.Partitions))))
+	}
+	return result, err
+}
+
+func (c *call) newRecord(topic string, n *NewRecord) (r *kgo.Record, fits string, err error) {
+	r = &kgo.Record{Topic: topic, Partition: *cmp.Or(n.Partition, new(int32(-1)))}
+	if r.Key, _, err = c.encode(topic, "key", n.Key); err != nil {
+		return nil, "", err
+	} else if r.Value, fits, err = c.encode(topic, "value", n.Value); err != nil {
+		return nil, "", err
+	}
+	for _, h := range n.Headers {
+		header := kgo.RecordHeader{Key: h.Key}
+		if h.Value != nil && !h.Base64 {
+			header.Value = append([]byte{}, *h.Value...)
+		} else if h.Value != nil {
+			if header.Value, err = base64.StdEncoding.AppendDecode([]byte{}, []byte(*h.Value)); err != nil {
+				return nil, "", invalid("headers", "the header %q is not base64: %v", h.Key, err)
+			}
+		}
+		r.Headers = append(r.Headers, header)
+	}
+	return r, fits, nil
+}
+
+// produceCommand returns the command that writes a record. The command includes the record if it is short and simple.
+func produceCommand(r *kgo.Record) string {
+	arguments := []string{"produce", r.Topic}
+	if len(r.Key)+len(r.Value) > 200 || len(r.Value) == 0 || r.Value[0] == '-' || len(r.Headers) > 0 ||
+		!isText(r.Key) || !isText(r.Value) || bytes.ContainsAny(r.Value, "\r\n") {
+		return diagnose.Command(append(arguments, "--json")...) + " < record.json"
+	} else if r.Key != nil {
+		arguments = append(arguments, "-k", string(r.Key))
+	}
+	if r.Partition >= 0 {
+		arguments = append(arguments, "-p", fmt.Sprint(r.Partition))
+	}
+	return diagnose.Command(append(arguments, string(r.Value))...)
+}
+
+func (c *call) deleteRecords() (Change, error) {
+	name := c.r.PathValue("topic")
+	before, err := position("before", c.parameter("before"))
+	numbers, err2 := c.partitionParameter()
+	if err = cmp.Or(err, err2, c.need(auth.Delete, auth.Topic, name)); err != nil {
+		return Change{}, err
+	}
+	brokers, err := c.connect()
+	if err != nil {
+		return Change{}, err
+	}
+	_, partitions, err := c.choosePartitions(name, numbers)
+	if err != nil {
+		return Change{}, err
+	}
+	plan, err := brokers.PlanTrim(c.ctx, partitions, before)
+	if err != nil {
+		return Change{}, err
+	}
+	total, target := diagnose.Amount{}, name
+	for _, t := range plan {
+		total = total.Add(t.Records)
+	}
+	if numbers != nil {
+		target += ":" + c.parameter("partition")
+	}
+	amount := total.Records()
+	return c.apply(c.change(diagnose.Command("topic", "trim", target, "--before", c.parameter("before")),
+		"%s of %s %s deleted for good.", strings.ToUpper(amount[:1])+amount[1:], name, diagnose.Verb(total.N, "is", "are")),
+		func(brokers *admin.Client) error {
+			done, err := brokers.Trim(c.ctx, plan)
+			if i := slices.IndexFunc(done, func(t admin.Trim) bool { return t.Error != "" }); i >= 0 {
+				return conflict("refused", "", "delete records in partition %d: %s", done[i].Partition, done[i].Error)
+			}
+			return err
+		}, nil)
+}
+
+const (
+	// replayedHeader is the header that identifies the original of a replayed record, as TOPIC/PARTITION/OFFSET.
+	replayedHeader = "gregor.replayed-from"
+	// errorHeaders is the prefix of the headers that Kafka Connect adds to a dead letter.
+	errorHeaders = "__connect.errors."
+	// maxTargets limits the number of topics that one replay writes to.
+	maxTargets = 100
+)
+
+// replaying is a replay in progress.
+type replaying struct {
+	stream
+	Replay
+	*selection
+	started, reported time.Time
+
+	mu     sync.Mutex // guards the fields below, which the Kafka client's callbacks also use
+	line   ReplayLine
+	failed error
+}
+
+func (c *call) replay() (err error) {
+	r := &replaying{stream: stream{call: c, mediaType: ndjson}, line: ReplayLine{Topics: []string{}}}
+	err = c.decode(&r.Replay)
+	if c.finish(); err != nil { // releases the body, because a replay can take hours
+		return err
+	} else if r.Rate != 0 && r.Rate < 0.01 {
+		return invalid("rate", "the rate must be at least 0.01 (got %v)", r.Rate)
+	} else if r.selection, err = c.selectRecords(r.Q, r.From, r.Until, r.Partitions); err != nil {
+		return err
+	} else if c.mask(r.name) != nil {
+		return conflict("masked", "ask an administrator for the role unmasked", "the records of %s have masked fields", r.name)
+	}
+	if err = c.enter(c.searches, nil); err == nil {
+		err = c.open(r.selection)
+	}
+	if err == nil && r.Topic != "" {
+		err = r.addTarget(r.Topic)
+	}
+	if err != nil {
+		return err
+	}
+	r.started, r.reported, r.line.Of, r.source.Fetched = time.Now(), time.Now(), browse.Length(r.ranges), r.report
+	err = c.eachMatch(r.selection, r.copy)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.ctx), timeout)
+	defer cancel()
+	err = cmp.Or(err, c.kafka.Flush(ctx))
+	line, failed := r.state()
+	if err = cmp.Or(err, failed); err == nil {
+		line.Done = true
+		err = r.send(line)
+	} else if line.Sent > 0 { // start the stream, so that the user learns how far the replay got
+		_, _ = r.Write(nil)
+	}
+	return r.end(err, func(e *Error) any { line.Error = e; return line })
+}
+
+func (r *replaying) state() (ReplayLine, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.line.Read = r.source.Read
+	return r.line, r.failed
+}
+
+func (r *replaying) report() error {
+	line, err := r.state()
+	if err != nil || time.Since(r.reported) < progressInterval {
+		return err
+	}
+	r.reported = time.Now()
+	return r.send(line)
+}
+
+// addTarget adds a topic to the replay's destinations, after checking that the user may write to it.
+func (r *replaying) addTarget(topic string) error {
+	if slices.Contains(r.line.Topics, topic) {
+		return nil
+	} else if len(r.line.Topics) == maxTargets {
+		return invalid("topic", "the records came from more than %d topics: narrow the search", maxTargets)
+	} else if strings.HasPrefix(topic, "_") && r.Topic == "" { // the topic may come from a record's header
+		return invalid("topic", "%s looks like an internal topic: name it in the request if you mean it", topic)
+	} else if err := r.need(auth.Write, auth.Topic, topic); err != nil {
+		return err
+	}
+	_, _, err := r.choosePartitions(topic, nil)
+	r.line.Topics = append(r.line.Topics, topic)
+	return err
+}
+
+// copy produces a copy of a record, or only counts it in a dry run.
+func (r *replaying) copy(original *browse.Record) error {
+	k, err := original.Kafka(r.name)
+	if err != nil {
+		return err
+	}
+	copied := &kgo.Record{Topic: r.name, Partition: -1, Key: bytes.Clone(k.Key), Value: bytes.Clone(k.Value)}
+	isCopy := false
+	for _, h := range k.Headers {
+		switch {
+		case h.Key == replayedHeader:
+			isCopy = true
+		case h.Key == errorHeaders+"topic":
+			copied.Topic = string(h.Value)
+		case !strings.HasPrefix(h.Key, errorHeaders):
+			copied.Headers = append(copied.Headers, kgo.RecordHeader{Key: h.Key, Value: bytes.Clone(h.Value)})
+		}
+	}
+	copied.Headers = append(copied.Headers, kgo.RecordHeader{Key: replayedHeader,
+		Value: fmt.Appendf(nil, "%s/%d/%d", r.name, k.Partition, k.Offset)})
+	if copied.Topic = cmp.Or(r.Topic, copied.Topic); copied.Topic == r.name {
+		copied.Partition = k.Partition // the original's producer may have used another partitioner
+	}
+	if err := r.addTarget(copied.Topic); err != nil {
+		return err
+	}
+	if r.line.Matches, r.line.Copies = r.line.Matches+1, r.line.Copies+int64(count(isCopy)); r.dryRun {
+		return nil
+	}
+	if err := r.pace(); err != nil {
+		return err
+	}
+	r.kafka.Produce(r.ctx, copied, func(_ *kgo.Record, err error) {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.line.Sent, r.failed = r.line.Sent+int64(count(err == nil)), cmp.Or(r.failed, err)
+	})
+	return nil
+}
+
+// pace waits until the next record is due. It returns an error if an earlier record could not be produced.
+func (r *replaying) pace() error {
+	for {
+		if err := r.report(); err != nil || r.Rate == 0 {
+			return err
+		}
+		wait := float64(r.line.Matches-1)/r.Rate - time.Since(r.started).Seconds()
+		if wait <= 0 {
+			return nil
+		} else if err := r.sleep(time.Duration(min(wait, progressInterval.Seconds()) * float64(time.Second))); err != nil {
+			return err
+		}
+	}
+}

@@ -1,0 +1,282 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/browse"
+)
+
+// consumerKey identifies a consumer. It contains the principal, so users cannot access each other's consumers.
+type consumerKey struct{ principal, group, name string }
+
+// consumer reads records on behalf of a v2 API client, and persists across requests. The client either subscribes to
+// topics as a member of its group, or assigns partitions manually.
+//
+// Only one request uses a consumer at a time: the one that holds the token from the turn channel.
+type consumer struct {
+	gateway *Gateway
+	key     consumerKey
+	client  Client // the consumer's creator; its permissions apply
+	options consumerOptions
+
+	turn    chan struct{}
+	closed  bool
+	used    time.Time   // when the last request ended
+	idle    *time.Timer // runs the expire method while no request uses the consumer
+	kafka   *kgo.Client // nil while the client has neither a subscription nor assigned partitions
+	member  bool        // whether the consumer joined its group by subscribing to topics
+	topics  []string    // the subscribed topics; nil if the subscription is a pattern
+	decoder browse.Decoder
+	memory  decompressor
+	saved   time.Time // when offsets were last committed automatically
+	at      *positions
+}
+
+// consumerOptions are the settings that a client chooses.
+type consumerOptions struct {
+	format     string // one of formats
+	reset      string // where to start without a committed offset: earliest, latest or none
+	autoCommit bool
+	minBytes   int
+	wait       time.Duration // how long to wait for records
+}
+
+const (
+	// consumerTimeout is how long a consumer may go without a request before it is closed.
+	consumerTimeout = 5 * time.Minute
+	// checkInterval is how often expire checks an unused consumer.
+	checkInterval = 15 * time.Second
+	// maxConsumers limits the number of consumers per node, and maxClientConsumers the number per user.
+	maxConsumers       = 1000
+	maxClientConsumers = 100
+	// maxNames limits the combined length of the group and consumer names, in bytes.
+	maxNames = 1000
+	// commitInterval is the time between automatic commits.
+	commitInterval = 5 * time.Second
+	// leaveTimeout limits how long a closing consumer waits for its group.
+	leaveTimeout = 5 * time.Second
+)
+
+// lock waits until no other request uses the consumer.
+func (s *consumer) lock(ctx context.Context) error {
+	select {
+	case <-s.turn:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if s.closed {
+		s.turn <- struct{}{}
+		return errNoConsumer
+	}
+	s.idle.Stop()
+	return nil
+}
+
+func (s *consumer) unlock() {
+	if !s.closed {
+		s.idle.Reset(checkInterval)
+	}
+	s.turn <- struct{}{}
+}
+
+// expire closes the consumer if no request has used it for too long, or if another node now hosts the consumers of its
+// group. The client can no longer reach such a consumer, but the consumer would hold on to partitions that other group
+// members could read.
+func (s *consumer) expire() {
+	if s.lock(context.Background()) == nil {
+		if time.Since(s.used) >= consumerTimeout || s.gateway.Elsewhere(s.key.group, Session{}) != nil {
+			s.close()
+		}
+		s.unlock()
+	}
+}
+
+// close removes the consumer. The caller holds the lock.
+func (s *consumer) close() {
+	s.stop()
+	s.closed = true
+	s.gateway.mu.Lock()
+	delete(s.gateway.consumers, s.key)
+	s.gateway.mu.Unlock()
+}
+
+// closeConsumers closes consumers when the node shuts down. It skips any that a request is still using after
+// leaveTimeout.
+func closeConsumers(all []*consumer) {
+	ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
+	defer cancel()
+	var closing sync.WaitGroup
+	for _, s := range all {
+		closing.Go(func() {
+			if s.lock(ctx) == nil {
+				s.close()
+				s.unlock()
+			}
+		})
+	}
+	closing.Wait()
+}
+
+// start begins reading records with a new Kafka client. The consumer must not already have a Kafka client. If member is
+// true, the Kafka client joins the consumer's group.
+func (s *consumer) start(member bool, options ...kgo.Opt) error {
+	if err := s.gateway.enter(s.client); err != nil {
+		return err
+	}
+	kafka, err := s.gateway.Connect(s.client)(append(options, kgo.FetchMaxBytes(maxFetch), kgo.FetchMaxPartitionBytes(maxFetch), kgo.WithDecompressor(&s.memory))...)
+	if err != nil {
+		s.gateway.leave(s.client)
+		return err
+	}
+	s.kafka, s.member, s.saved = kafka, member, time.Now()
+	return nil
+}
+
+// stop leaves the group. If auto-commit is enabled, it commits one last time.
+func (s *consumer) stop() {
+	if s.kafka == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
+	defer cancel()
+	if s.options.autoCommit {
+		_ = s.commit(ctx, s.at.uncommitted()) // if this fails, some records are redelivered
+	}
+	_ = s.kafka.LeaveGroupContext(ctx)
+	go s.kafka.Close() // can outlast leaveTimeout
+	s.gateway.leave(s.client)
+	s.kafka, s.member, s.topics, s.at = nil, false, nil, newPositions()
+}
+
+// subscribe makes the consumer a member of its group.
+func (s *consumer) subscribe(topics []string, pattern bool) error {
+	s.stop()
+	at := s.at                // the old Kafka client may keep using these positions after s.at is replaced
+	var brokers *admin.Client // set by OnPartitionsAssigned, which runs before AdjustFetchOffsetsFn
+	options := []kgo.Opt{kgo.ConsumerGroup(s.key.group), kgo.ConsumeTopics(topics...), kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(),
+		kgo.OnPartitionsAssigned(func(_ context.Context, kafka *kgo.Client, _ map[string][]int32) { brokers = admin.New(kafka, timeout) }),
+		kgo.AdjustFetchOffsetsFn(func(ctx context.Context, offsets map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
+			return offsets, at.begin(ctx, brokers, offsets, s.options.reset)
+		}),
+		kgo.OnPartitionsRevoked(func(ctx context.Context, kafka *kgo.Client, revoked map[string][]int32) {
+			if s.options.autoCommit {
+				_ = commitAsMember(ctx, kafka, at.uncommitted())
+			}
+			at.forget(revoked)
+		}),
+		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, lost map[string][]int32) { at.forget(lost) })}
+	if pattern {
+		options = append(options, kgo.ConsumeRegex())
+	}
+	err := s.start(true, options...)
+	if err == nil && !pattern {
+		s.topics = topics
+	}
+	return err
+}
+
+// assign makes the consumer read partitions without being a member of its group.
+func (s *consumer) assign(ctx context.Context, brokers *admin.Client, partitions []admin.TopicPartition) error {
+	s.stop()
+	committed, err := brokers.Committed(ctx, s.key.group)
+	if err != nil {
+		return err
+	}
+	offsets := map[string]map[int32]kgo.Offset{}
+	for _, p := range partitions {
+		if offsets[p.Topic] == nil {
+			offsets[p.Topic] = map[int32]kgo.Offset{}
+		}
+		offsets[p.Topic][p.Partition] = kgo.NewOffset().AtStart()
+		if n, ok := committed[p]; ok {
+			offsets[p.Topic][p.Partition] = kgo.NewOffset().At(n)
+		}
+	}
+	if err = s.at.begin(ctx, brokers, offsets, s.options.reset); err == nil {
+		err = s.start(false, kgo.ConsumePartitions(offsets))
+	}
+	if err != nil {
+		s.at = newPositions()
+	}
+	return err
+}
+
+// seek sets the offsets from which the consumer reads next.
+func (s *consumer) seek(to map[admin.TopicPartition]int64) error {
+	if err := s.at.set(to); err != nil {
+		return err
+	}
+	offsets := map[string]map[int32]kgo.EpochOffset{}
+	for p, n := range to { // any order
+		if offsets[p.Topic] == nil {
+			offsets[p.Topic] = map[int32]kgo.EpochOffset{}
+		}
+		offsets[p.Topic][p.Partition] = kgo.EpochOffset{Epoch: -1, Offset: n}
+	}
+	s.kafka.SetOffsets(offsets)
+	return nil
+}
+
+// saveProgress commits the offsets of the records that earlier requests returned, if auto-commit is enabled.
+func (s *consumer) saveProgress(ctx context.Context) {
+	if s.options.autoCommit && time.Since(s.saved) >= commitInterval {
+		s.saved = time.Now()
+		_ = s.commit(ctx, s.at.uncommitted()) // the next attempt includes these offsets
+	}
+}
+
+// commit commits offsets for the group.
+func (s *consumer) commit(ctx context.Context, offsets map[admin.TopicPartition]admin.Commit) error {
+	if len(offsets) == 0 {
+		return nil
+	}
+	var err error
+	if s.member {
+		err = commitAsMember(ctx, s.kafka, offsets)
+	} else {
+		err = admin.New(s.kafka, timeout).Commit(ctx, s.key.group, offsets)
+	}
+	if err == nil {
+		s.at.commit(offsets)
+	}
+	return err
+}
+
+// commitAsMember commits offsets for the group that a Kafka client belongs to.
+func commitAsMember(ctx context.Context, kafka *kgo.Client, offsets map[admin.TopicPartition]admin.Commit) (err error) {
+	uncommitted := map[string]map[int32]kgo.EpochOffset{}
+	for p, one := range offsets { // any order
+		if uncommitted[p.Topic] == nil {
+			uncommitted[p.Topic] = map[int32]kgo.EpochOffset{}
+		}
+		uncommitted[p.Topic][p.Partition] = kgo.EpochOffset{Epoch: -1, Offset: one.Offset}
+	}
+	ctx = kgo.PreCommitFnContext(ctx, func(r *kmsg.OffsetCommitRequest) error {
+		for i := range r.Topics {
+			for j := range r.Topics[i].Partitions {
+				p := &r.Topics[i].Partitions[j]
+				p.Metadata = offsets[admin.TopicPartition{Topic: r.Topics[i].Topic, Partition: p.Partition}].Metadata
+			}
+		}
+		return nil
+	})
+	kafka.CommitOffsetsSync(ctx, uncommitted, func(_ *kgo.Client, _ *kmsg.OffsetCommitRequest, r *kmsg.OffsetCommitResponse, failed error) {
+		if err = failed; err != nil {
+			return // there is no response
+		}
+		for _, t := range r.Topics {
+			for _, p := range t.Partitions {
+				err = errors.Join(err, kerr.ErrorForCode(p.ErrorCode))
+			}
+		}
+	})
+	return err
+}

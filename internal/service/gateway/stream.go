@@ -1,0 +1,387 @@
+package gateway
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/coder/websocket"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/service/schema"
+)
+
+const (
+	// stallTimeout is how long a client may go without reading while records are waiting for it.
+	stallTimeout = time.Minute
+	// aliveInterval is how often a stream sends a keepalive and checks the client's login.
+	aliveInterval = 15 * time.Second
+	// maxFetch and maxBatch limit a stream's memory use: the size of a fetch response, and the size of a decompressed
+	// batch.
+	maxFetch = 256 << 10
+	maxBatch = 16 << 20
+	// maxIDPartitions is the maximum number of partitions for which every server-sent event carries an ID. The ID lists
+	// the next offset of each partition, so that the client can resume from there. If a stream has more partitions,
+	// only the last event of each fetch carries an ID, because the IDs would be larger than the records.
+	maxIDPartitions = 32
+)
+
+// stream sends the records of a topic.
+func (c *call) stream() error {
+	topic, values := c.r.PathValue("topic"), c.r.URL.Query()
+	q := browse.Query{Topics: []string{topic}, Timeout: timeout}
+	now := time.Now()
+	var err error
+	if from := values.Get("from"); from != "" {
+		if q.From, err = browse.ParsePosition(from, now); err != nil {
+			return invalid(err)
+		}
+	}
+	if until := values.Get("until"); until != "" {
+		to, err := browse.ParsePosition(until, now)
+		if err != nil {
+			return invalid(err)
+		}
+		q.To = &to
+	}
+	if partitions := values.Get("partition"); partitions != "" {
+		if q.Partitions, err = browse.ParsePartitions(partitions); err != nil {
+			return invalid(err)
+		}
+	}
+	limit := int64(-1)
+	if text := values.Get("limit"); text != "" {
+		if limit, err = strconv.ParseInt(text, 10, 64); err != nil || limit < 1 {
+			return invalid(fmt.Errorf("invalid limit %q: use a number greater than 0", text))
+		}
+	}
+	switch isolation := values.Get("isolation"); isolation {
+	case "", "uncommitted":
+	case "committed":
+		q.Committed = true
+	default:
+		return invalid(fmt.Errorf("invalid isolation %q: use uncommitted or committed", isolation))
+	}
+	decoder := browse.Decoder{Form: schema.Bare, Schemas: func(ctx context.Context, id int) (*schema.Schema, error) { return c.gateway.Schema(ctx, c.Client, id) }}
+	if decoder.Format, err = browse.ParseFormat(values.Get("format")); err != nil {
+		return invalid(err)
+	}
+	filter, err := browse.ParseFilter(values.Get("q"), decoder.Schemas)
+	if err != nil {
+		return invalid(err)
+	}
+	if id := c.r.Header.Get("Last-Event-ID"); id != "" {
+		if q.Resume, err = parseID(id); err != nil {
+			return invalid(err)
+		}
+		q.From = admin.Position{}
+	}
+
+	if !c.gateway.MayRead(c.Client, topic) {
+		return &Error{40301, fmt.Sprintf("the request requires the Read permission on topic %q", topic)}
+	}
+	if err := c.gateway.enter(c.Client); err != nil {
+		return err
+	}
+	defer c.gateway.leave(c.Client)
+	ctx, cancel := context.WithTimeout(c.r.Context(), timeout)
+	reader, err := browse.Plan(ctx, c.brokers, q)
+	cancel()
+	if err != nil {
+		return err
+	}
+	if q.Resume != nil && reader.Finished() {
+		c.w.WriteHeader(http.StatusNoContent) // tells browsers not to reconnect
+		return nil
+	}
+	next := map[int32]int64{}
+	for _, r := range reader.Ranges {
+		next[r.Partition] = r.From
+	}
+	out, ctx, err := c.open(next)
+	if err != nil {
+		return nil // the client has already received a response or has disconnected
+	}
+	ctx, cancel = context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(c.gateway.closing, cancel)() // the HTTP server does not close WebSocket connections
+	err = c.send(ctx, reader, filter, &decoder, limit, next, out)
+	if err != nil && c.gateway.closing.Err() != nil {
+		err = errStopping
+	}
+	out.end(err)
+	return nil
+}
+
+// enter counts a new stream, or a consumer that starts reading records, against the limits. It returns an error if the
+// client or the node already has too many streams and consumers.
+func (g *Gateway) enter(c Client) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	switch {
+	case g.closing.Err() != nil:
+		return errStopping
+	case g.streams[c] >= maxClientStreams:
+		return &Error{42901, fmt.Sprintf("you already have %d streams and consumers on this node: close one first", maxClientStreams)}
+	case g.total >= g.MaxStreams:
+		return &Error{42901, "this node has too many streams and consumers at the moment"}
+	}
+	g.streams[c]++
+	g.total++
+	return nil
+}
+
+func (g *Gateway) leave(c Client) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.total--
+	if g.streams[c]--; g.streams[c] == 0 {
+		delete(g.streams, c)
+	}
+	if g.total == 0 && g.closing.Err() != nil {
+		close(g.ended)
+	}
+}
+
+// send sends records until the end of the query. The error is nil if the client has received everything that it asked
+// for.
+func (c *call) send(ctx context.Context, reader *browse.Reader, filter *browse.Filter, decoder *browse.Decoder,
+	limit int64, next map[int32]int64, out output) error {
+	if reader.Finished() {
+		return nil
+	}
+	var memory decompressor
+	err := reader.Open(c.gateway.Connect(c.Client), kgo.FetchMaxBytes(maxFetch), kgo.FetchMaxPartitionBytes(maxFetch), kgo.WithDecompressor(&memory))
+	if err != nil {
+		return err
+	}
+	defer reader.Client.Close()
+	var line []byte
+	alive := time.Now()
+	for {
+		batches, err := reader.Poll(ctx)
+		if err != nil {
+			return err
+		}
+		for i, b := range batches {
+			for j, r := range b.Records {
+				next[b.Partition] = r.Offset + 1
+				if r.Attrs.IsControl() {
+					continue
+				}
+				if matches, err := filter.MatchKafka(ctx, r); err != nil {
+					return err
+				} else if !matches {
+					continue
+				}
+				if line, err = decoder.AppendJSON(ctx, line[:0], r); err != nil {
+					return err
+				}
+				last := i == len(batches)-1 && j == len(b.Records)-1
+				if err := out.record(line, last || len(next) <= maxIDPartitions); err != nil {
+					return err
+				}
+				if limit--; limit == 0 {
+					return nil
+				}
+			}
+		}
+		memory.sent()
+		finished := reader.Finished()
+		if len(batches) == 0 {
+			if finished, err = reader.CheckEnd(ctx); err != nil {
+				return err
+			}
+		}
+		if now := time.Now(); now.Sub(alive) >= aliveInterval {
+			alive = now
+			if !c.Valid() {
+				return &Error{http.StatusUnauthorized, "log in again"}
+			}
+			err = out.alive()
+		}
+		if err == nil {
+			err = out.flush()
+		}
+		if finished || err != nil {
+			return err
+		}
+	}
+}
+
+// output sends records in one of the formats. Each record's line ends with a newline. resumable means that a client
+// which loses the connection after this record must be able to resume from the next one, if the format supports that.
+type output interface {
+	record(line []byte, resumable bool) error
+	alive() error // sends a keepalive to an idle client
+	flush() error
+	end(err error) // ends the stream, and sends err to the client if it is not nil
+}
+
+// open starts the response in the format that the client requested. The returned context is canceled when the client
+// disconnects.
+func (c *call) open(next map[int32]int64) (output, context.Context, error) {
+	if strings.EqualFold(c.r.Header.Get("Upgrade"), "websocket") { // other upgrades, such as to HTTP/2, are ignored
+		conn, err := websocket.Accept(c.w, c.r, nil) // rejects cross-origin requests
+		if err != nil {
+			return nil, nil, err
+		}
+		ctx := conn.CloseRead(context.WithoutCancel(c.r.Context()))
+		return &socket{conn, ctx}, ctx, nil
+	}
+	h := c.w.Header()
+	h.Set("Cache-Control", "no-store")
+	h.Set("X-Accel-Buffering", "no") // for nginx
+	control := http.NewResponseController(c.w)
+	l := &lines{control: control, out: bufio.NewWriterSize(&deadlineWriter{c.w, control}, 32<<10)}
+	if !strings.Contains(c.r.Header.Get("Accept"), "text/event-stream") {
+		h.Set("Content-Type", ndjsonType)
+		return l, c.r.Context(), l.flush()
+	}
+	h.Set("Content-Type", "text/event-stream")
+	e := &events{l, next}
+	if _, err := fmt.Fprintf(e.out, "id: %s\n\n", formatID(next)); err != nil {
+		return nil, nil, err
+	}
+	return e, c.r.Context(), e.flush()
+}
+
+// deadlineWriter sets a new deadline for each write, so that a stream can run indefinitely.
+type deadlineWriter struct {
+	http.ResponseWriter
+	control *http.ResponseController
+}
+
+func (p *deadlineWriter) Write(b []byte) (int, error) {
+	_ = p.control.SetWriteDeadline(time.Now().Add(stallTimeout))
+	return p.ResponseWriter.Write(b)
+}
+
+// lines sends each record as a line of JSON.
+type lines struct {
+	control *http.ResponseController
+	out     *bufio.Writer
+}
+
+func (l *lines) record(line []byte, _ bool) error {
+	_, err := l.out.Write(line)
+	return err
+}
+
+func (l *lines) alive() error { return nil }
+
+func (l *lines) flush() error {
+	if err := l.out.Flush(); err != nil {
+		return err
+	}
+	_ = l.control.SetWriteDeadline(time.Now().Add(stallTimeout))
+	return l.control.Flush()
+}
+
+func (l *lines) end(err error) {
+	if err != nil {
+		_, _ = l.out.Write(append(errorText(err), '\n'))
+	}
+	_ = l.flush()
+}
+
+func errorText(err error) []byte {
+	text, _ := json.Marshal(explain(err)) // cannot fail: the error is a number and a string
+	return text
+}
+
+// events sends each record as a server-sent event. The event ID contains the next offset of each partition, so that a
+// browser that reconnects receives the records it missed.
+type events struct {
+	*lines
+	next map[int32]int64
+}
+
+func (e *events) record(line []byte, resumable bool) (err error) {
+	if resumable {
+		_, err = fmt.Fprintf(e.out, "id: %s\n", formatID(e.next))
+	}
+	if err == nil {
+		_, err = fmt.Fprintf(e.out, "data: %s\n", line)
+	}
+	return err
+}
+
+func (e *events) alive() error {
+	_, err := e.out.WriteString(":\n\n")
+	return err
+}
+
+func (e *events) end(err error) {
+	if err != nil {
+		_, _ = fmt.Fprintf(e.out, "event: error\ndata: %s\n\n", errorText(err))
+	}
+	_ = e.flush()
+}
+
+func formatID(next map[int32]int64) string {
+	var b []byte
+	for i, partition := range slices.Sorted(maps.Keys(next)) {
+		if i > 0 {
+			b = append(b, ',')
+		}
+		b = strconv.AppendInt(b, int64(partition), 10)
+		b = strconv.AppendInt(append(b, ':'), next[partition], 10)
+	}
+	return string(b)
+}
+
+var errID = errors.New("invalid Last-Event-ID: use the ID of an event from this topic")
+
+func parseID(id string) (map[int32]int64, error) {
+	next := map[int32]int64{}
+	for part := range strings.SplitSeq(id, ",") {
+		partition, offset, _ := strings.Cut(part, ":")
+		p, err := strconv.ParseInt(partition, 10, 32)
+		n, err2 := strconv.ParseInt(offset, 10, 64)
+		if err != nil || err2 != nil || p < 0 || n < 0 {
+			return nil, errID
+		}
+		next[int32(p)] = n
+	}
+	return next, nil
+}
+
+// socket sends each record as a WebSocket message.
+type socket struct {
+	conn *websocket.Conn
+	ctx  context.Context
+}
+
+func (s *socket) record(line []byte, _ bool) error {
+	ctx, cancel := context.WithTimeout(s.ctx, stallTimeout)
+	defer cancel()
+	return s.conn.Write(ctx, websocket.MessageText, line[:len(line)-1])
+}
+
+func (s *socket) alive() error {
+	ctx, cancel := context.WithTimeout(s.ctx, stallTimeout)
+	defer cancel()
+	return s.conn.Ping(ctx)
+}
+
+func (s *socket) flush() error { return nil }
+
+func (s *socket) end(err error) {
+	if err == nil {
+		_ = s.conn.Close(websocket.StatusNormalClosure, "")
+		return
+	}
+	reason := explain(err).Message
+	_ = s.conn.Close(websocket.StatusInternalError, strings.ToValidUTF8(reason[:min(len(reason), 120)], ""))
+}

@@ -1,0 +1,39 @@
+package registry
+
+import "github.com/gregorhq/gregor/internal/service/schema"
+
+// A new schema gets the highest ID in its context plus one. Records in other topics may still contain the ID of a schema
+// that has been deleted permanently, so the ID must not be assigned again. But compaction removes all records of such a
+// schema, and a registry that then reads the topic sees a lower highest ID.
+//
+// A record of a new type could store the highest ID, but Confluent Schema Registry would log an error for it, and it and
+// older Gregor nodes would still reuse the ID. So when the last version with the highest ID disappears, the registry
+// writes two ordinary records: a deleted version with that ID in a reserved subject, and then a CLEAR_SUBJECT record
+// for this subject. Neither is a tombstone, so compaction keeps both, in this order. A registry that reads them counts
+// the ID and then forgets the version.
+
+const (
+	highestIDSubject = "__gregor_highest_id"
+	highestIDSchema  = `{"type":"record","name":"GregorHighestID","fields":[]}`
+)
+
+// keepHighestID returns the records that store the highest ID in a subject's context. It returns nil if a version has
+// that ID, or if such records have already been written.
+func (s *state) keepHighestID(subject string) []*record {
+	context, _ := splitSubject(subject)
+	highest, _ := s.maxIDs.Get(context)
+	kept, _ := s.keptIDs.Get(context)
+	s.withID(context, highest, func(*version) bool {
+		kept = highest
+		return false
+	})
+	if kept >= highest {
+		return nil
+	}
+	reserved := joinSubject(context, highestIDSubject)
+	return []*record{
+		{key{Type: schemaRecord, Subject: reserved, Version: 1, Magic: 1},
+			&version{Subject: reserved, Version: 1, ID: highest, Format: schema.Avro, Schema: highestIDSchema, Deleted: true}},
+		{key{Type: clearRecord, Subject: reserved}, &deletion{Subject: reserved}},
+	}
+}
