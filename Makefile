@@ -2,7 +2,7 @@
 
 GO      ?= go
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
-FLAGS   := -ldflags "-s -w -X github.com/gregorhq/gregor/internal/cli.version=$(VERSION)"
+FLAGS   := -ldflags "-s -w -X github.com/gregorhq/gregor/internal/app/cli.version=$(VERSION)"
 N       ?= 1000
 SECONDS_EACH ?= 60
 DURATION ?= 20m

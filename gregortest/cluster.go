@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/gregorhq/gregor/internal/app/daemon"
 	"github.com/gregorhq/gregor/internal/base/vfs"
-	"github.com/gregorhq/gregor/internal/daemon"
 )
 
 // A Cluster is a running cluster of brokers.

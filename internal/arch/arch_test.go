@@ -40,8 +40,8 @@ var layers = [][]string{
 	{"streams/internal/disk"},
 	{"streams"},
 	{"streams/diskstore", "streams/streamsprom", "streams/streamstest"},
-	{"internal/daemon", "test/simulation"},
-	{"internal/cli", "gregortest"},
+	{"internal/app/daemon", "test/simulation"},
+	{"internal/app/cli", "gregortest"},
 	{"cmd/gregor"},
 }
 
@@ -59,7 +59,7 @@ func within(directories []string, pkg string) bool {
 // use none of these. This lets the simulator run a whole node in one goroutine, with a random seed determining
 // everything the node does.
 var ioPackages = []string{"internal/base/loop", "internal/base/vfs", "internal/base/textfile", "internal/protocol/server", "internal/protocol/peer", "streams", "connect", "internal/connect", "internal/service/console", "internal/service/registry",
-	"internal/daemon", "internal/service/admin", "internal/service/browse", "internal/service/monitor", "internal/service/gateway", "internal/cli", "gregortest", "cmd"}
+	"internal/app/daemon", "internal/service/admin", "internal/service/browse", "internal/service/monitor", "internal/service/gateway", "internal/app/cli", "gregortest", "cmd"}
 
 // ioImports are the standard packages that only ioPackages may import.
 var ioImports = []string{"net", "os", "os/signal", "os/exec", "syscall", "crypto/rand", "net/http", "io/ioutil"}
@@ -68,11 +68,11 @@ var ioImports = []string{"net", "os", "os/signal", "os/exec", "syscall", "crypto
 var libraryUsers = map[string][]string{
 	"github.com/cockroachdb/pebble/v2":  {"streams/internal/disk"},
 	"go.etcd.io/raft/v3":                {"internal/cluster/raft"},
-	"golang.org/x/sys":                  {"internal/base/vfs", "internal/base/memory", "internal/protocol/server", "internal/daemon", "internal/cli"},
-	"golang.org/x/term":                 {"internal/cli"},
-	"go.yaml.in/yaml/":                  {"internal/cli"},
-	"github.com/spf13/cobra":            {"internal/cli"},
-	"github.com/prometheus/":            {"internal/daemon", "streams/streamsprom"},
+	"golang.org/x/sys":                  {"internal/base/vfs", "internal/base/memory", "internal/protocol/server", "internal/app/daemon", "internal/app/cli"},
+	"golang.org/x/term":                 {"internal/app/cli"},
+	"go.yaml.in/yaml/":                  {"internal/app/cli"},
+	"github.com/spf13/cobra":            {"internal/app/cli"},
+	"github.com/prometheus/":            {"internal/app/daemon", "streams/streamsprom"},
 	"github.com/klauspost/compress":     {"internal/protocol/record", "internal/service/console", "internal/connect/s3", "internal/connect/mysql"},
 	"github.com/pierrec/lz4":            {"internal/protocol/record"},
 	"github.com/hanwen/go-fuse/":        {"chaos"},
@@ -91,8 +91,8 @@ var libraryUsers = map[string][]string{
 	"modernc.org/sqlite":                {"internal/connect/jdbc"},
 	"github.com/minio/minio-go/":        {"internal/connect/s3"},
 	"github.com/parquet-go/":            {"internal/connect/s3"},
-	"github.com/twmb/franz-go/pkg/kgo":  {"internal/service/admin", "internal/service/browse", "internal/service/monitor", "internal/service/gateway", "internal/cli", "streams", "internal/connect", "internal/service/console", "internal/service/registry", "gregortest"},
-	"github.com/twmb/franz-go/pkg/sr":   {"internal/cli", "internal/connect"},
+	"github.com/twmb/franz-go/pkg/kgo":  {"internal/service/admin", "internal/service/browse", "internal/service/monitor", "internal/service/gateway", "internal/app/cli", "streams", "internal/connect", "internal/service/console", "internal/service/registry", "gregortest"},
+	"github.com/twmb/franz-go/pkg/sr":   {"internal/app/cli", "internal/connect"},
 	"github.com/twmb/franz-go/pkg/kadm": {"internal/service/admin", "streams", "internal/connect", "internal/service/console", "internal/service/registry", "gregortest"},
 }
 

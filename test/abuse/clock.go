@@ -21,7 +21,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/cli"
+	"github.com/gregorhq/gregor/internal/app/cli"
 )
 
 func main() {

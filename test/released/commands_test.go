@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/gregorhq/gregor/internal/cli"
+	"github.com/gregorhq/gregor/internal/app/cli"
 )
 
 // eachCommand visits a command and all commands below it.
@@ -26,7 +26,7 @@ func TestCommandsAreKept(t *testing.T) {
 	t.Parallel()
 	var found []string
 	var otherNames []string // that flags may have, as in Kafka's own tools
-	inspectSource(t, "internal/cli/main.go", func(n ast.Node) {
+	inspectSource(t, "internal/app/cli/main.go", func(n ast.Node) {
 		if pair, ok := n.(*ast.KeyValueExpr); ok && literal(pair.Key) != "" {
 			otherNames = append(otherNames, literal(pair.Key))
 		}
@@ -53,7 +53,7 @@ func TestCommandsAreKept(t *testing.T) {
 		}
 	})
 	variable := regexp.MustCompile(`^(GREGOR|XDG)_[A-Z_]+$`)
-	for _, pattern := range []string{"internal/cli/*.go", "internal/daemon/*.go"} {
+	for _, pattern := range []string{"internal/app/cli/*.go", "internal/app/daemon/*.go"} {
 		inspectSource(t, pattern, func(n ast.Node) {
 			if name := literal(n); variable.MatchString(name) && !strings.HasSuffix(name, "_") {
 				found = append(found, "variable "+name)

@@ -14,7 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/gregorhq/gregor/internal/cli"
+	"github.com/gregorhq/gregor/internal/app/cli"
 )
 
 // Running a command shows only the fields that have a value in that run. This test therefore reads the source: it
@@ -22,7 +22,7 @@ import (
 // fields of the types that reach them. Only dump and consume, which have their own printers, run.
 func TestJSONFieldsOfCommandsAreKept(t *testing.T) {
 	t.Parallel()
-	files, info := checkSource(t, "internal/cli")
+	files, info := checkSource(t, "internal/app/cli")
 	l := &printLister{info: info, functions: map[types.Object]*ast.FuncDecl{}, printed: map[string][]string{}}
 	var root *ast.FuncDecl
 	for _, file := range files {

@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/gregorhq/gregor/internal/cli"
+	"github.com/gregorhq/gregor/internal/app/cli"
 )
 
 // TestMain lets the nodes in this process start the test binary again, to run their connectors.

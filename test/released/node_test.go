@@ -19,7 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/gregorhq/gregor/internal/cli"
+	"github.com/gregorhq/gregor/internal/app/cli"
 )
 
 // patience bounds every wait. It only turns a hang into a failure.

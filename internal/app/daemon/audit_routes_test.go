@@ -75,7 +75,7 @@ func TestEveryChangeIsAudited(t *testing.T) {
 		"auto.replica.rebalance.enable": "false", "auto.leader.rebalance.enable": "false"}
 	d := startHTTP(t, withConnectors(Config{FS: vfs.NewMemory(), Dir: "/data", Static: static}, dir))
 	w := &auditWalk{&browser{t: t, d: d, web: new(http.Client)}, map[string]bool{}, http.NewServeMux(), map[string]bool{}}
-	list, err := os.ReadFile("../../test/released/routes.txt")
+	list, err := os.ReadFile("../../../test/released/routes.txt")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/gregorhq/gregor/internal/daemon"
+	"github.com/gregorhq/gregor/internal/app/daemon"
 )
 
 func TestFlagsFromEnvironment(t *testing.T) {

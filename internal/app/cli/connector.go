@@ -17,7 +17,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/gregorhq/gregor/internal/daemon"
+	"github.com/gregorhq/gregor/internal/app/daemon"
 )
 
 // connectVariable is the environment variable that commands read if --connect is not set.

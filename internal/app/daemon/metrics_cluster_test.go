@@ -47,7 +47,7 @@ func TestDashboardAndAlertsUseMetricsThatExist(t *testing.T) {
 	// These two metrics are missing from the page, because they need an active problem and TLS, respectively.
 	page += "\ngregor_problems{\ngregor_certificate_expiry_timestamp_seconds{"
 	for _, file := range []string{"alerts.yml", "dashboard.json"} {
-		text, err := os.ReadFile("../../packaging/monitoring/" + file)
+		text, err := os.ReadFile("../../../packaging/monitoring/" + file)
 		if err != nil {
 			t.Fatal(err)
 		}
