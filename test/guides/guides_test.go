@@ -15,7 +15,7 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
-	"github.com/gregorhq/gregor/internal/connect/connecttest"
+	"github.com/gregorhq/gregor/internal/connect/testkit/connecttest"
 )
 
 const serving = "msg=serving"

@@ -23,7 +23,7 @@ import (
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
-	"github.com/gregorhq/gregor/internal/connect/tables"
+	"github.com/gregorhq/gregor/internal/connect/testkit/tables"
 )
 
 // reason is an accepted reason to refuse a row.

@@ -17,7 +17,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/gregorhq/gregor/internal/connect/tables"
+	"github.com/gregorhq/gregor/internal/connect/testkit/tables"
 )
 
 var (

@@ -21,7 +21,7 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
-	"github.com/gregorhq/gregor/internal/connect/connecttest"
+	"github.com/gregorhq/gregor/internal/connect/testkit/connecttest"
 )
 
 var gregor = flag.String("gregor", "../../bin/gregor", "path of the gregor binary")

@@ -9,12 +9,12 @@ import (
 	"testing"
 
 	"github.com/gregorhq/gregor/internal/connect/convert"
-	"github.com/gregorhq/gregor/internal/connect/recorded"
+	"github.com/gregorhq/gregor/internal/connect/testkit/recorded"
 )
 
 // TestConvertersMatchJava compares the converters' results with results recorded from Kafka Connect.
 func TestConvertersMatchJava(t *testing.T) {
-	lines := recorded.Read(t, "../recorded/testdata/converters.jsonl.gz")
+	lines := recorded.Read(t, "../testkit/recorded/testdata/converters.jsonl.gz")
 	compared := 0
 	for _, line := range lines {
 		if differs(line) != "" {

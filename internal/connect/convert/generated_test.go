@@ -8,7 +8,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/convert"
-	"github.com/gregorhq/gregor/internal/connect/recorded"
+	"github.com/gregorhq/gregor/internal/connect/testkit/recorded"
 )
 
 var (

@@ -11,7 +11,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/convert"
-	"github.com/gregorhq/gregor/internal/connect/recorded"
+	"github.com/gregorhq/gregor/internal/connect/testkit/recorded"
 )
 
 // registerFor registers a schema for the values of a topic, and returns the header of such values.

@@ -15,7 +15,7 @@ import (
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/internal/connect/convert"
-	"github.com/gregorhq/gregor/internal/connect/recorded"
+	"github.com/gregorhq/gregor/internal/connect/testkit/recorded"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/registry"
 )
@@ -91,7 +91,7 @@ func TestRegistryConvertersKeepValues(t *testing.T) {
 		c := convert.ForTopic(newConverter(t, class, url, "scrub.invalid.names", "true"), class)
 		ask(t, "PUT", url+"/config/"+class+"-value", `{"compatibility":"NONE"}`)
 		compared, refused := 0, 0
-		for _, line := range recorded.Read(t, "../recorded/testdata/converters.jsonl.gz") {
+		for _, line := range recorded.Read(t, "../testkit/recorded/testdata/converters.jsonl.gz") {
 			if line.Kind != "encode" || !strings.HasSuffix(line.Class, "JsonConverter") || len(line.Config) > 0 || line.Error != "" {
 				continue
 			}

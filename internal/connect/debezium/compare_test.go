@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gregorhq/gregor/internal/connect/tables"
+	"github.com/gregorhq/gregor/internal/connect/testkit/tables"
 )
 
 // comparison compares the records of both sides.

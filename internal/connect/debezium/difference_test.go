@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/connect/tables"
+	"github.com/gregorhq/gregor/internal/connect/testkit/tables"
 )
 
 // refused lists the values that Gregor refuses, and those at which Debezium fails: some offsets of times, and the year 0.

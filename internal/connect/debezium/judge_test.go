@@ -19,11 +19,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/gregortest"
-	"github.com/gregorhq/gregor/internal/connect/connecttest"
-	"github.com/gregorhq/gregor/internal/connect/mysql"
-	"github.com/gregorhq/gregor/internal/connect/postgres"
-	"github.com/gregorhq/gregor/internal/connect/tables"
-	"github.com/gregorhq/gregor/internal/connect/workertest"
+	"github.com/gregorhq/gregor/internal/connect/connector/mysql"
+	"github.com/gregorhq/gregor/internal/connect/connector/postgres"
+	"github.com/gregorhq/gregor/internal/connect/testkit/connecttest"
+	"github.com/gregorhq/gregor/internal/connect/testkit/tables"
+	"github.com/gregorhq/gregor/internal/connect/testkit/workertest"
 )
 
 var (

@@ -9,9 +9,9 @@ import (
 	"testing"
 
 	"github.com/gregorhq/gregor/connect"
-	"github.com/gregorhq/gregor/internal/connect/mysql"
-	"github.com/gregorhq/gregor/internal/connect/postgres"
-	"github.com/gregorhq/gregor/internal/connect/workertest"
+	"github.com/gregorhq/gregor/internal/connect/connector/mysql"
+	"github.com/gregorhq/gregor/internal/connect/connector/postgres"
+	"github.com/gregorhq/gregor/internal/connect/testkit/workertest"
 )
 
 // checkOptions asks Kafka Connect for the options of Debezium's connectors. Gregor must know each one, and accept its

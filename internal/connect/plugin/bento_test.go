@@ -14,8 +14,8 @@ import (
 	"testing"
 
 	"github.com/gregorhq/gregor/gregortest"
+	"github.com/gregorhq/gregor/internal/connect/testkit/workertest"
 	"github.com/gregorhq/gregor/internal/connect/worker"
-	"github.com/gregorhq/gregor/internal/connect/workertest"
 )
 
 // TestBento generates 100 records with a Bento input and sends them to an HTTP server with a Bento output. The server

@@ -9,19 +9,19 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/convert"
-	"github.com/gregorhq/gregor/internal/connect/recorded"
+	"github.com/gregorhq/gregor/internal/connect/testkit/recorded"
 )
 
 // TestRecordsArriveUnchanged sends records with values and schemas of all types. The records come from the test data of
 // the converters and transformations.
 func TestRecordsArriveUnchanged(t *testing.T) {
 	var records []*connect.Record
-	for _, line := range recorded.Read(t, "../recorded/testdata/transforms.jsonl.gz") {
+	for _, line := range recorded.Read(t, "../testkit/recorded/testdata/transforms.jsonl.gz") {
 		if line.Kind == "transform" {
 			records = append(records, recorded.Record(t, line.Input))
 		}
 	}
-	for _, line := range recorded.Read(t, "../recorded/testdata/converters.jsonl.gz") {
+	for _, line := range recorded.Read(t, "../testkit/recorded/testdata/converters.jsonl.gz") {
 		if line.Kind == "encode" {
 			schema, value := recorded.Typed(t, line.Input)
 			records = append(records, &connect.Record{Topic: "t", ValueSchema: schema, Value: value})

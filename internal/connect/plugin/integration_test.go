@@ -14,9 +14,9 @@ import (
 	"testing"
 
 	"github.com/gregorhq/gregor/gregortest"
-	"github.com/gregorhq/gregor/internal/connect/connecttest"
+	"github.com/gregorhq/gregor/internal/connect/testkit/connecttest"
+	"github.com/gregorhq/gregor/internal/connect/testkit/workertest"
 	"github.com/gregorhq/gregor/internal/connect/worker"
-	"github.com/gregorhq/gregor/internal/connect/workertest"
 )
 
 // TestPythonExample runs the example connectors: one writes files to a topic, and the other sends them to a web server.

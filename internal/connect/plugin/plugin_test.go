@@ -27,12 +27,12 @@ import (
 	"github.com/gregorhq/gregor/connect"
 	program "github.com/gregorhq/gregor/connect/plugin"
 	"github.com/gregorhq/gregor/gregortest"
-	"github.com/gregorhq/gregor/internal/connect/connecttest"
-	"github.com/gregorhq/gregor/internal/connect/file"
+	"github.com/gregorhq/gregor/internal/connect/connector/file"
 	"github.com/gregorhq/gregor/internal/connect/plugin"
-	"github.com/gregorhq/gregor/internal/connect/recorded"
+	"github.com/gregorhq/gregor/internal/connect/testkit/connecttest"
+	"github.com/gregorhq/gregor/internal/connect/testkit/recorded"
+	"github.com/gregorhq/gregor/internal/connect/testkit/workertest"
 	"github.com/gregorhq/gregor/internal/connect/worker"
-	"github.com/gregorhq/gregor/internal/connect/workertest"
 )
 
 // The test binary can also run as a plugin, or as a node that uses the plugin. Its file name selects the mode.

@@ -6,13 +6,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gregorhq/gregor/internal/connect/recorded"
+	"github.com/gregorhq/gregor/internal/connect/testkit/recorded"
 	"github.com/gregorhq/gregor/internal/connect/transform"
 )
 
 // TestTransformationsMatchJava compares all results with those of Kafka Connect.
 func TestTransformationsMatchJava(t *testing.T) {
-	lines := recorded.Read(t, "../recorded/testdata/transforms.jsonl.gz")
+	lines := recorded.Read(t, "../testkit/recorded/testdata/transforms.jsonl.gz")
 	compared := 0
 	for _, line := range lines {
 		if differs(line) != "" {

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/gregorhq/gregor/gregortest"
-	"github.com/gregorhq/gregor/internal/connect/connecttest"
+	"github.com/gregorhq/gregor/internal/connect/testkit/connecttest"
 )
 
 var record = flag.Bool("record", false, "write Kafka Connect's responses to "+script)

@@ -15,7 +15,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/gregorhq/gregor/internal/connect/connecttest"
+	"github.com/gregorhq/gregor/internal/connect/testkit/connecttest"
 	"github.com/gregorhq/gregor/test/bench/cputime"
 	"github.com/gregorhq/gregor/test/bench/prewarm"
 	"github.com/gregorhq/gregor/test/bench/steady"

@@ -17,7 +17,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/connect/connecttest"
+	"github.com/gregorhq/gregor/internal/connect/testkit/connecttest"
 )
 
 var (

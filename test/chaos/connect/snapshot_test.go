@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/gregorhq/gregor/internal/connect/connecttest"
+	"github.com/gregorhq/gregor/internal/connect/testkit/connecttest"
 )
 
 // TestKillsDuringSnapshot kills the worker, the database or the broker while PostgresConnector is copying a table. A
