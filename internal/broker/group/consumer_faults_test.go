@@ -12,7 +12,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/broker/assign"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
-	"github.com/gregorhq/gregor/internal/sim"
+	"github.com/gregorhq/gregor/test/sim"
 )
 
 // TestPartitionsHaveOneOwner runs clients of the classic and the consumer protocol in one group. Clients crash and

@@ -7,7 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kbin"
 
-	"github.com/gregorhq/gregor/internal/sim"
+	"github.com/gregorhq/gregor/test/sim"
 )
 
 // The records were written by Kafka 4.4.0. The test replays them and encodes them again.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/broker/assign"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
-	"github.com/gregorhq/gregor/internal/sim"
+	"github.com/gregorhq/gregor/test/sim"
 )
 
 // clock is a host that only provides the time.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/memory"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
-	"github.com/gregorhq/gregor/internal/sim"
+	"github.com/gregorhq/gregor/test/sim"
 )
 
 // leadWithMemory returns a coordinator that leads one partition and has a pool of limit bytes.

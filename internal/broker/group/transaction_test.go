@@ -14,7 +14,7 @@ import (
 	"github.com/gregorhq/gregor/internal/base/memory"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
-	"github.com/gregorhq/gregor/internal/sim"
+	"github.com/gregorhq/gregor/test/sim"
 )
 
 // The expected bytes were generated with the Java libraries of Apache Kafka 4.4.0.

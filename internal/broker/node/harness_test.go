@@ -22,7 +22,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/peer"
 	"github.com/gregorhq/gregor/internal/protocol/server"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
-	"github.com/gregorhq/gregor/internal/sim"
+	"github.com/gregorhq/gregor/test/sim"
 )
 
 // cluster is a simulated cluster.

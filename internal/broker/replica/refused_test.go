@@ -6,7 +6,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
-	"github.com/gregorhq/gregor/internal/sim"
+	"github.com/gregorhq/gregor/test/sim"
 )
 
 func add(r *refusedBatches[int64], s *Staged, leaderEpoch int32, code kafka.ErrorCode) {

@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
-	"github.com/gregorhq/gregor/internal/sim"
+	"github.com/gregorhq/gregor/test/sim"
 )
 
 // cluster simulates a coordinator that leads the only partition of __transaction_state, and two other nodes that lead

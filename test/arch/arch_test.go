@@ -20,7 +20,7 @@ var layers = [][]string{
 	{"internal/protocol/kafka", "internal/base/must", "internal/base/loop", "internal/base/vfs", "internal/base/memory", "internal/base/pattern", "internal/base/textfile", "internal/base/textfile/textfiletest", "internal/base/decimal", "packaging/monitoring"},
 	{"internal/protocol/wire", "internal/protocol/record", "internal/protocol/config", "internal/security/auth", "internal/security/quota", "internal/broker/assign", "internal/cluster/placement", "internal/service/schema", "internal/broker/telemetry", "internal/protocol/server/porttest"},
 	{"internal/broker/storage", "internal/cluster/metadata", "internal/cluster/statemachine", "internal/protocol/server", "internal/protocol/peer"},
-	{"internal/cluster/liveness", "internal/broker/delay", "internal/sim", "internal/cluster/diagnose"},
+	{"internal/cluster/liveness", "internal/broker/delay", "test/sim", "internal/cluster/diagnose"},
 	{"internal/cluster/raft", "internal/broker/group", "internal/broker/txn", "internal/broker/sharestate"},
 	{"internal/broker/replica", "internal/cluster/controller"},
 	{"internal/broker/share"},
@@ -47,7 +47,7 @@ var layers = [][]string{
 
 // outside reports whether a package is no part of the product: a test of the built product, or an example.
 func outside(pkg string) bool {
-	return layerOf(pkg) < 0 && within([]string{"internal/arch", "test", "examples"}, pkg)
+	return layerOf(pkg) < 0 && within([]string{"test/arch", "test", "examples"}, pkg)
 }
 
 // within reports whether a package is in one of the directories, at any depth.
