@@ -1,4 +1,4 @@
-// Command goplugin is a source plugin that counts upward. Build it as gregor-connector-counter; see docs/plugins.md.
+// Command goplugin is a source plugin that counts upward. Build it as gregor-connector-counter; see docs/use/connectors/plugins.md.
 package main
 
 import (

@@ -1,4 +1,4 @@
-# Three nodes. Start them with "docker compose -f cluster.yaml up -d". See docs/install.md.
+# Three nodes. Start them with "docker compose -f cluster.yaml up -d". See docs/start/install.md.
 #
 # Programs on this machine connect to localhost:9092, and other services in this file to gregor-0:19092. The console is
 # at http://localhost:9464. Clients do not log in, so the ports are published only on this machine.

@@ -1,4 +1,4 @@
-# One node. Start it with "docker compose up -d". See docs/install.md.
+# One node. Start it with "docker compose up -d". See docs/start/install.md.
 #
 # Programs on this machine connect to localhost:9092, and other services in this file to gregor:19092. The console is
 # at http://localhost:9464. Clients do not log in, so the ports are published only on this machine.

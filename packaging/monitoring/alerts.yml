@@ -1,5 +1,5 @@
 # Alert rules for Prometheus. They expect one job for each cluster, scraped with the parameter names=cluster.
-# See docs/operations/monitoring.md. The annotation "console" links to the page that says why an alert fires, and what
+# See docs/operate/monitoring.md. The annotation "console" links to the page that says why an alert fires, and what
 # helps. Replace http with https for a secure cluster.
 groups:
   - name: gregor

@@ -15,7 +15,7 @@ import (
 //
 //	API field: Kafka's value -> Gregor's value
 //
-// reason explains the difference. docs/protocol.md lists the reasons without the signatures, so each reason must also
+// reason explains the difference. docs/reference/protocol.md lists the reasons without the signatures, so each reason must also
 // say what differs.
 var known = []struct {
 	pattern *regexp.Regexp

@@ -217,7 +217,7 @@ type buggyFile struct {
 // WriteAt writes p. Some journal frames make recovery ignore the earlier records of a partition. With
 // KeepTruncated, WriteAt changes these frames so that recovery ignores nothing.
 func (f *buggyFile) WriteAt(p []byte, offset int64) (int, error) {
-	const entry, position, upTo = 52, 52 + 28, 52 + 40 // in a frame; see docs/format/log.md
+	const entry, position, upTo = 52, 52 + 28, 52 + 40 // in a frame; see docs/internals/formats/log.md
 	if f.bug.KeepTruncated && isJournal(f.Name()) && string(p[:4]) == "gjf1" && int64(binary.BigEndian.Uint64(p[position:])) == -1 {
 		p = slices.Clone(p)
 		binary.BigEndian.PutUint64(p[upTo:], 0)

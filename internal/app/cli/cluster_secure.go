@@ -142,7 +142,7 @@ func (s *session) checkListeners(node int32) error {
 			name, _, named := strings.Cut(strings.TrimSpace(listener), "://")
 			if named && !strings.EqualFold(name, "PLAINTEXT") {
 				return fmt.Errorf("node %d has a listener named %s: this command supports only listeners named PLAINTEXT; "+
-					"see docs/operations/tls.md for setups with several listeners", node, name)
+					"see docs/secure/tls.md for setups with several listeners", node, name)
 			}
 		}
 	}

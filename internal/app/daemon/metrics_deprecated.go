@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// deprecated reports the first release's metrics that now have other names. docs/operations/upgrade.md lists them.
+// deprecated reports the first release's metrics that now have other names. docs/operate/upgrade.md lists them.
 func (c *collector) deprecated(e *emitter) {
 	count := func(name, successor string, value int64) { e.count(name, "Deprecated: use "+successor+".", value) }
 	server, traffic, image := &c.d.server.Stats, c.d.node.Replicas.Totals(), c.d.node.Image()

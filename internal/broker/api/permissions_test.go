@@ -43,7 +43,7 @@ type apiPermission struct {
 }
 
 // apiPermissions lists the permissions required for each API. TestPermissions compares it with a broker's responses,
-// and TestPermissionsAreDocumented compares it with docs/permissions.md.
+// and TestPermissionsAreDocumented compares it with docs/reference/permissions.md.
 var apiPermissions = []apiPermission{
 	{key: kmsg.Produce, needs: "Write Topic", edit: func(r kmsg.Request) {
 		r.(*kmsg.ProduceRequest).Acks = -1
@@ -183,15 +183,15 @@ var apiPermissions = []apiPermission{
 	{key: kmsg.DeleteGroups, needs: "Delete Group"},
 }
 
-const permissionsPage = "../../../docs/permissions.md"
+const permissionsPage = "../../../docs/reference/permissions.md"
 
-// TestPermissionsAreDocumented compares docs/permissions.md with apiPermissions. To regenerate the page, run "go test
+// TestPermissionsAreDocumented compares docs/reference/permissions.md with apiPermissions. To regenerate the page, run "go test
 // ./internal/broker/api -run Documented -update".
 func TestPermissionsAreDocumented(t *testing.T) {
 	var b strings.Builder
 	b.WriteString(`# Permissions
 
-With an [authorizer](operations/acls.md), clients need the permissions below, as in Kafka. A request that names
+With an [authorizer](../secure/acls.md), clients need the permissions below, as in Kafka. A request that names
 several topics or groups needs the permissions for each of them. If a permission is missing, the response contains the
 error shown, or omits what the client may not see.
 

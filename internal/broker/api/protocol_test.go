@@ -17,11 +17,11 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/config"
 )
 
-var update = flag.Bool("update", false, "write docs/protocol.md")
+var update = flag.Bool("update", false, "write docs/reference/protocol.md")
 
-const protocolPage = "../../../docs/protocol.md"
+const protocolPage = "../../../docs/reference/protocol.md"
 
-// TestProtocolIsDocumented compares docs/protocol.md with the table of APIs and with the deliberate differences that
+// TestProtocolIsDocumented compares docs/reference/protocol.md with the table of APIs and with the deliberate differences that
 // the differential test allows. "go test ./internal/broker/api -run Documented -update" writes the page.
 func TestProtocolIsDocumented(t *testing.T) {
 	want := describeProtocol(t)
@@ -50,8 +50,8 @@ Gregor implements the Apache Kafka 4.4 protocol. This page lists all client APIs
 Gregor advertise. Clients may send controller requests to any node, which forwards them. As in Kafka, clients
 must send requests for a partition to its leader, and requests for a group or a transactional id to its coordinator.
 [permissions.md](permissions.md) lists the permissions that clients need. The *quota* column names the
-[client quota](operations/quotas.md) that applies. The delegation token APIs are available only if the node has a
-[secret](operations/passwords.md#delegation-tokens) for them, and the [telemetry](operations/telemetry.md) APIs only if
+[client quota](../operate/quotas.md) that applies. The delegation token APIs are available only if the node has a
+[secret](../secure/passwords.md#delegation-tokens) for them, and the [telemetry](../operate/telemetry.md) APIs only if
 it has an HTTP port.
 
 | key | API | Kafka | Gregor | handled by | quota |
@@ -79,7 +79,7 @@ it has an HTTP port.
 	for key := range rows {
 		t.Errorf("Kafka does not have API %d", key)
 	}
-	b.WriteString("\n## Differences\n\nThe [differential test](../test/differential/README.md) compares Gregor's responses with Kafka's. These\ndifferences are deliberate:\n\n")
+	b.WriteString("\n## Differences\n\nThe [differential test](../../test/differential/README.md) compares Gregor's responses with Kafka's. These\ndifferences are deliberate:\n\n")
 	describeDifferences(t, &b)
 	b.WriteString(otherDifferences)
 	describeIgnoredConfigs(&b)
@@ -102,7 +102,7 @@ The test does not cover these:
 Gregor accepts all of Kafka's configs, except for security settings that it does not implement. It ignores those that
 only tune Kafka's threads, buffers and timers. Ignoring the configs below has consequences. While one differs from its
 default, the node logs a warning, and ` + "`gregor status`, `gregor doctor`" + ` and the console show a
-[problem](operations/monitoring.md).
+[problem](../operate/monitoring.md).
 
 | configs | consequence |
 |--|--|

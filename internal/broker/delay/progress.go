@@ -8,7 +8,7 @@ import (
 )
 
 // progress says which delayed records have been released: those with an offset below p.floor, and those with an offset
-// below p.scanned and a key of at most p.released. docs/format/log.md describes its encoding.
+// below p.scanned and a key of at most p.released. docs/internals/formats/log.md describes its encoding.
 type progress struct {
 	floor, scanned int64
 	released       key

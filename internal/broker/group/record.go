@@ -9,7 +9,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/record"
 )
 
-// Record is a record of __consumer_offsets, as described in docs/format/groups.md. Value is nil in a tombstone.
+// Record is a record of __consumer_offsets, as described in docs/internals/formats/groups.md. Value is nil in a tombstone.
 // The bytes passed to Replay are valid only until it returns.
 type Record struct {
 	Key, Value []byte

@@ -9,7 +9,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/record"
 )
 
-// Record is a record of __share_group_state, as described in docs/format/shares.md.
+// Record is a record of __share_group_state, as described in docs/internals/formats/shares.md.
 type Record struct {
 	partition kafka.SharePartition
 	kind      recordKind

@@ -36,7 +36,7 @@ type placement struct {
 }
 
 // placements owns the placement files, which record the directory that holds each log. A log without a placement is in
-// the first directory, so a node with one directory has no such files. docs/format/log.md describes their format.
+// the first directory, so a node with one directory has no such files. docs/internals/formats/log.md describes their format.
 type placements struct {
 	first *Directory
 

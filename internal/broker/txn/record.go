@@ -9,7 +9,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/record"
 )
 
-// Record is a record of __transaction_state, as described in docs/format/transactions.md: the state of a transactional
+// Record is a record of __transaction_state, as described in docs/internals/formats/transactions.md: the state of a transactional
 // id, or nil if the id has expired.
 type Record struct {
 	id    string

@@ -8,7 +8,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
-// The format of a batch. Fixed-size integers are big-endian. See docs/format/metadata.md.
+// The format of a batch. Fixed-size integers are big-endian. See docs/internals/formats/metadata.md.
 //
 //	 0  format   uint8   1
 //	 1  flags    uint8   1: part of a snapshot

@@ -15,7 +15,7 @@ import (
 	"github.com/gregorhq/gregor/internal/base/vfs"
 )
 
-// The write-ahead log consists of files named wal-<20 digits>, numbered without gaps (docs/format/metadata.md).
+// The write-ahead log consists of files named wal-<20 digits>, numbered without gaps (docs/internals/formats/metadata.md).
 // Integers are big-endian.
 //
 //	file   0 "GREGORWL"

@@ -19,7 +19,7 @@ type JoinClusterRequest struct {
 	// Otherwise, it is zero.
 	Directory [16]byte
 	// CertificateRequest is the PKCS #10 certificate signing request, if the node joins with an invitation (see
-	// docs/security.md).
+	// docs/secure/start.md).
 	CertificateRequest []byte
 	Revoke             bool // revoke the invitation instead of joining
 }

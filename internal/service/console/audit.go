@@ -10,7 +10,7 @@ import (
 	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
-// auditLine is a line of an audit log; see docs/operations/audit.md.
+// auditLine is a line of an audit log; see docs/secure/audit.md.
 type auditLine struct {
 	ID, Type, Subject string
 	Time              time.Time

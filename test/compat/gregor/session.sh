@@ -1,4 +1,4 @@
-# Runs the terminal session that docs/security.md shows, with each machine in its own network namespace. Sourced by
+# Runs the terminal session that docs/secure/start.md shows, with each machine in its own network namespace. Sourced by
 # cases.sh.
 
 case_add gregor-session gregor - quick install_session gregor_session 300
@@ -64,7 +64,7 @@ gregor_session() {
 			;;
 		esac
 		[[ $command != "gregor user allow"* ]] || session_clients
-	done 3< <(grep -E '^node[1-3]\$ ' "$ROOT/docs/security.md")
+	done 3< <(grep -E '^node[1-3]\$ ' "$ROOT/docs/secure/start.md")
 	has "$output" 'denied'
 	[ "$commands" -gt 5 ] && [ "$commands" -le 10 ] || die "the session has $commands commands"
 }
