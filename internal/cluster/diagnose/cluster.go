@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/base/bytesize"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
@@ -213,7 +214,7 @@ func (s *Snapshot) outOfSync(n *Node) *Problem {
 
 func (s *Snapshot) disk(n *Node) (p *Problem) {
 	filling := !n.DiskFullAt.IsZero() && n.DiskFullAt.Sub(s.Time) < diskWarning && n.DiskFree < n.DiskTotal/10*3
-	free := fmt.Sprintf("%s of %s are free", Bytes(n.DiskFree), Bytes(n.DiskTotal))
+	free := fmt.Sprintf("%s of %s are free", bytesize.Format(n.DiskFree), bytesize.Format(n.DiskTotal))
 	switch {
 	case n.DiskError != "":
 		p = s.nodeProblem("disk_failed", Critical, n, "has a", "failed disk", "")
@@ -236,7 +237,7 @@ func (s *Snapshot) disk(n *Node) (p *Problem) {
 		return nil
 	}
 	if t, size := s.largestOn(n.ID); t != nil {
-		p.fact("The largest topic on this node is %s, with %s.", t.Name, Bytes(size))
+		p.fact("The largest topic on this node is %s, with %s.", t.Name, bytesize.Format(size))
 		p.Remedies = append(p.Remedies, freeSpace(t)...)
 	}
 	p.remedy(Remedy{Text: "Enlarge the disk, or add a node and spread the replicas.",

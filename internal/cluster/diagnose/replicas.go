@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gregorhq/gregor/internal/base/bytesize"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
@@ -144,7 +145,7 @@ func (s *Snapshot) strays() *Problem {
 	}
 	slices.Sort(names)
 	p := s.problem("logs_unknown", Critical, Subject{"cluster", ""}, "The metadata ", "does not know the logs", " of "+Names(names))
-	p.Cause = "It was probably restored from a backup or has lost changes. The nodes have kept the logs, with " + Bytes(size) +
+	p.Cause = "It was probably restored from a backup or has lost changes. The nodes have kept the logs, with " + bytesize.Format(size) +
 		", but clients cannot use them."
 	if taken != nil {
 		p.remedy(Remedy{Text: "Another topic has the name " + taken.Topic + " now. Adopt its logs under a new name.",

@@ -56,18 +56,6 @@ func Duration(d time.Duration) string {
 	return Count(int64(d/(24*time.Hour)), "day")
 }
 
-// Bytes formats a size, such as "1.5 GB".
-func Bytes(n int64) string {
-	size, unit := float64(n), "bytes"
-	for _, larger := range []string{"kB", "MB", "GB", "TB", "PB"} {
-		if size < 999.5 {
-			break
-		}
-		size, unit = size/1000, larger
-	}
-	return Rate(size) + " " + unit
-}
-
 // Names lists up to three names, and counts the rest: "a, b, c and 2 more".
 func Names(names []string) string {
 	switch n := len(names); {

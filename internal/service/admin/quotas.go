@@ -9,9 +9,11 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/base/bytesize"
 	"github.com/gregorhq/gregor/internal/security/quota"
 )
 
@@ -81,18 +83,15 @@ func (q *Quota) SetLimit(kind quota.Kind, text string) error {
 	if q.Key, q.Value = kind.String(), 0; text == "none" {
 		return nil
 	}
-	number := strings.TrimRight(text, "kKMGiB%/s ")
-	units, example := map[string]float64{"": 1}, "20"
-	switch kind {
-	case quota.Produce, quota.Fetch:
-		units = map[string]float64{"": 1, "B": 1, "kB": 1e3, "KB": 1e3, "MB": 1e6, "GB": 1e9, "KiB": 1 << 10,
-			"MiB": 1 << 20, "GiB": 1 << 30}
-		example = "500kB or 10MiB"
-	case quota.RequestTime:
-		units["%"] = 1
+	number := strings.TrimRightFunc(text, func(r rune) bool { return r != '.' && !unicode.IsDigit(r) })
+	unit, example := 0.0, "20"
+	switch name := strings.TrimSuffix(strings.TrimSpace(text[len(number):]), "/s"); {
+	case kind == quota.Produce || kind == quota.Fetch:
+		unit, example = bytesize.Unit(name), "500kB or 10MiB"
+	case name == "", name == "%" && kind == quota.RequestTime:
+		unit = 1
 	}
 	value, err := strconv.ParseFloat(number, 64)
-	unit := units[strings.TrimSuffix(strings.TrimSpace(text[len(number):]), "/s")]
 	if q.Value = value * unit; unit > 1 {
 		q.Value = math.Round(q.Value)
 	}
@@ -102,14 +101,14 @@ func (q *Quota) SetLimit(kind quota.Kind, text string) error {
 	return nil
 }
 
-// Limit returns the value with its unit. It calls bytes to format a number of bytes.
-func (q *Quota) Limit(bytes func(int64) string) string {
+// Limit returns the value with its unit.
+func (q *Quota) Limit() string {
 	number := strconv.FormatFloat(q.Value, 'f', -1, 64)
 	switch kind, known := quota.ParseKind(q.Key); {
 	case q.Value == 0:
 		return "none"
 	case known && (kind == quota.Produce || kind == quota.Fetch):
-		return bytes(int64(q.Value)) + "/s"
+		return bytesize.Format(int64(q.Value)) + "/s"
 	case known && kind == quota.RequestTime:
 		return number + "%"
 	}

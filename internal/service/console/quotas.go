@@ -30,7 +30,7 @@ func (c *call) quotas() (List[Quotas], error) {
 		if n := len(all); n == 0 || !slices.Equal(all[n-1].Entity, q.Entity()) {
 			all = append(all, Quotas{Entity: q.Entity(), Limits: map[string]string{}})
 		}
-		all[len(all)-1].Limits[q.Name()] = q.Limit(diagnose.Bytes)
+		all[len(all)-1].Limits[q.Name()] = q.Limit()
 	}
 	return page(c, all, ordering[Quotas]{(*Quotas).name, "entity", map[string]func(*Quotas) float64{"entity": nil}})
 }
@@ -56,7 +56,7 @@ func (c *call) setQuotas(want *Quotas) (Change, error) {
 		} else if err := q.SetLimit(quota.Kind(kind), want.Limits[name]); err != nil {
 			return Change{}, invalid("limits", "%s: %v", name, err)
 		}
-		effect := quotaEffects[kind] + " is limited to " + q.Limit(diagnose.Bytes) + " on each node"
+		effect := quotaEffects[kind] + " is limited to " + q.Limit() + " on each node"
 		if q.Value == 0 {
 			effect = "the limit on " + quotaEffects[kind] + " is removed"
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/gregorhq/gregor/internal/base/bytesize"
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/cluster/placement"
 	"github.com/gregorhq/gregor/internal/security/auth"
@@ -124,7 +125,7 @@ func (c *call) startMoves(v *monitor.View, t *diagnose.Topic, moves []placement.
 		}
 	}
 	if copied > 0 {
-		result.Effect += " The nodes copy " + diagnose.Bytes(copied) + " while clients keep running."
+		result.Effect += " The nodes copy " + bytesize.Format(copied) + " while clients keep running."
 	}
 	if len(moves[0].To) == 1 && len(v.Nodes) > 1 {
 		result.warn("With one replica, a partition is unavailable whenever its node is down.")

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/gregorhq/gregor/internal/base/bytesize"
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/security/auth"
@@ -239,7 +240,7 @@ func (c *call) deleteTopic() (Change, error) {
 		records = s.amount().Records()
 	}
 	result := c.change(diagnose.Command("topic", "delete", t.Name), "%s and %s (%s) are deleted for good.", t.Name,
-		records, diagnose.Bytes(s.Size))
+		records, bytesize.Format(s.Size))
 	if groups := convert(c.readersByTopic(v)[t.Name], func(r *Reader) string { return r.Group }); len(groups) > 0 {
 		result.warn("%s %s it.", diagnose.Names(groups), diagnose.Verb(len(groups), "reads", "read"))
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/base/bytesize"
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 )
 
@@ -143,7 +144,7 @@ func ConfigText(key, value string) string {
 	case n == -1 || isTime && n > century.Milliseconds():
 		return "no limit"
 	case isSize:
-		return diagnose.Bytes(n)
+		return bytesize.Format(n)
 	}
 	for _, unit := range []struct {
 		name string
