@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/internal/service/httpapi"
 )
 
 // rootLogger is the name of a worker's only logger. It covers the worker, its connectors and their plugins.
@@ -103,7 +105,7 @@ func (w *Worker) getLoggers(r *http.Request) (answer, error) {
 
 func (w *Worker) getLogger(r *http.Request) (answer, error) {
 	if name := r.PathValue("name"); name != rootLogger {
-		return answer{}, refuse(http.StatusNotFound, "Logger %s not found.", name)
+		return answer{}, httpapi.Errorf(http.StatusNotFound, "Logger %s not found.", name)
 	}
 	return ok(w.loggerInfo(r.Context()))
 }
@@ -117,11 +119,11 @@ func (w *Worker) putLogger(r *http.Request) (answer, error) {
 	level, found := findLevel(body["level"])
 	switch name := r.PathValue("name"); {
 	case body["level"] == "":
-		return answer{}, refuse(http.StatusBadRequest, "Desired 'level' parameter was not specified in request.")
+		return answer{}, httpapi.Errorf(http.StatusBadRequest, "Desired 'level' parameter was not specified in request.")
 	case !found:
-		return answer{}, refuse(http.StatusNotFound, "invalid log level '%s'.", body["level"])
+		return answer{}, httpapi.Errorf(http.StatusNotFound, "invalid log level '%s'.", body["level"])
 	case name != rootLogger:
-		return answer{}, refuse(http.StatusNotFound, "Logger %s not found. The only logger is %s.", name, rootLogger)
+		return answer{}, httpapi.Errorf(http.StatusNotFound, "Logger %s not found. The only logger is %s.", name, rootLogger)
 	case r.URL.Query().Get("scope") == "cluster":
 		return answer{status: http.StatusNoContent}, w.configs.write(r.Context(), func() ([]*kgo.Record, error) {
 			return records(loggerKey, map[string]string{"level": level.name})

@@ -15,6 +15,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/httpapi"
 )
 
 // offsetEntry is one offset of a connector. For a source connector, it holds a source partition and its source offset.
@@ -82,7 +83,7 @@ func (w *Worker) prepareChange(r *http.Request) (kind string, err error) {
 	tasks := 0
 	_, err = w.read(r, func(name string, c *connector) (answer, error) {
 		if c.target != stopped {
-			return answer{}, refuse(http.StatusBadRequest, "Connectors must be in the STOPPED state before their offsets can be modified. "+
+			return answer{}, httpapi.Errorf(http.StatusBadRequest, "Connectors must be in the STOPPED state before their offsets can be modified. "+
 				"This can be done for the specified connector by issuing a 'PUT' request to the '/connectors/%s/stop' endpoint", name)
 		}
 		kind, tasks = w.kind(c.config), len(c.written)
@@ -107,7 +108,7 @@ func (w *Worker) patchOffsets(r *http.Request) (answer, error) {
 		return answer{}, err
 	}
 	if len(request.Offsets) == 0 {
-		return answer{}, refuse(http.StatusBadRequest, "Partitions / offsets need to be provided for an alter offsets request")
+		return answer{}, httpapi.Errorf(http.StatusBadRequest, "Partitions / offsets need to be provided for an alter offsets request")
 	}
 	for i := range request.Offsets {
 		e := &request.Offsets[i]
@@ -154,7 +155,7 @@ func (w *Worker) changePositions(ctx context.Context, name string, entries []off
 	var changed []*kgo.Record
 	for _, e := range entries {
 		if e.Partition == nil {
-			return refuse(http.StatusBadRequest, `an entry of "offsets" has no "partition"`)
+			return httpapi.Errorf(http.StatusBadRequest, `an entry of "offsets" has no "partition"`)
 		}
 		key, err := w.state.positionKey(name, convert.Integers(e.Partition).(map[string]any))
 		if err != nil {
@@ -180,7 +181,7 @@ func (w *Worker) changeGroup(ctx context.Context, group string, entries []offset
 		topic, isText := e.Partition["kafka_topic"].(string)
 		partition, err := number(e.Partition["kafka_partition"])
 		if !isText || err != nil {
-			return refuse(http.StatusBadRequest, "a sink partition must include kafka_topic and kafka_partition")
+			return httpapi.Errorf(http.StatusBadRequest, "a sink partition must include kafka_topic and kafka_partition")
 		}
 		if e.Offset == nil {
 			remove.Add(topic, int32(partition))
@@ -188,7 +189,7 @@ func (w *Worker) changeGroup(ctx context.Context, group string, entries []offset
 		}
 		offset, err := number(e.Offset["kafka_offset"])
 		if err != nil {
-			return refuse(http.StatusBadRequest, "a sink offset must include kafka_offset")
+			return httpapi.Errorf(http.StatusBadRequest, "a sink offset must include kafka_offset")
 		}
 		set.AddOffset(topic, int32(partition), offset, -1)
 	}

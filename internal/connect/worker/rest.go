@@ -18,9 +18,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/gregorhq/gregor/internal/base/textfile"
-	"github.com/gregorhq/gregor/internal/protocol/server"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/httpapi"
 )
 
 // maxRequest is the maximum size of a request body.
@@ -37,20 +37,8 @@ type object iter.Seq2[string, any]
 
 func ok(body any) (answer, error) { return answer{status: http.StatusOK, body: body}, nil }
 
-// httpError is an error with its HTTP status. Some messages are the same as in Kafka Connect, because tools match on
-// their text.
-type httpError struct {
-	status int
-	text   string
-}
-
-func (e *httpError) Error() string { return e.text }
-
-func refuse(status int, format string, args ...any) error {
-	return &httpError{status, fmt.Sprintf(format, args...)}
-}
-
-// ServeHTTP serves the Kafka Connect REST API.
+// ServeHTTP serves the Kafka Connect REST API. Some error messages are the same as in Kafka Connect, because tools match
+// on their text.
 func (w *Worker) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 	w.http.ServeHTTP(rw, withoutLastSlash(r))
 }
@@ -84,7 +72,7 @@ func (w *Worker) Serve(rw http.ResponseWriter, r *http.Request, may func(auth.Op
 		needed = auth.Describe
 	}
 	if !may(needed) {
-		writeError(rw, r, refuse(http.StatusForbidden, "the request requires the %v permission on the cluster", needed))
+		writeError(rw, httpapi.Errorf(http.StatusForbidden, "the request requires the %v permission on the cluster", needed))
 		return
 	}
 	w.ServeHTTP(rw, r)
@@ -131,11 +119,11 @@ func (w *Worker) routes() http.Handler {
 	}
 	for path := range known {
 		paths.HandleFunc(path, func(rw http.ResponseWriter, r *http.Request) {
-			writeError(rw, r, refuse(http.StatusMethodNotAllowed, "HTTP 405 Method Not Allowed"))
+			writeError(rw, httpapi.Errorf(http.StatusMethodNotAllowed, "HTTP 405 Method Not Allowed"))
 		})
 	}
 	paths.HandleFunc("/", func(rw http.ResponseWriter, r *http.Request) {
-		writeError(rw, r, refuse(http.StatusNotFound, "HTTP 404 Not Found"))
+		writeError(rw, httpapi.Errorf(http.StatusNotFound, "HTTP 404 Not Found"))
 	})
 	return http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
 		if _, pattern := mux.Handler(r); pattern == "" {
@@ -151,10 +139,10 @@ func (w *Worker) serve(rw http.ResponseWriter, r *http.Request, handle func(*htt
 	var large *http.MaxBytesError
 	switch {
 	case errors.As(err, &large):
-		writeError(rw, r, refuse(http.StatusRequestEntityTooLarge, "the request is larger than %d bytes", maxRequest))
+		writeError(rw, httpapi.Errorf(http.StatusRequestEntityTooLarge, "the request is larger than %d bytes", maxRequest))
 		return
 	case err != nil:
-		writeError(rw, r, refuse(http.StatusBadRequest, "cannot read the request: %v", err))
+		writeError(rw, httpapi.Errorf(http.StatusBadRequest, "cannot read the request: %v", err))
 		return
 	}
 	defer release()
@@ -177,7 +165,7 @@ func (w *Worker) serve(rw http.ResponseWriter, r *http.Request, handle func(*htt
 		return
 	}
 	if err != nil {
-		writeError(rw, r, err)
+		writeError(rw, err)
 		return
 	}
 	writeJSON(rw, r, a.status, a.body)
@@ -186,17 +174,17 @@ func (w *Worker) serve(rw http.ResponseWriter, r *http.Request, handle func(*htt
 // idle reports whether there are no connectors and the worker is therefore not running.
 func (w *Worker) idle() bool { return w.options.Idle != nil && w.options.Idle() }
 
-func writeError(rw http.ResponseWriter, r *http.Request, err error) {
+func writeError(rw http.ResponseWriter, err error) {
 	status := http.StatusInternalServerError
-	var known *httpError
+	var known *httpapi.Error
 	var invalid problems
 	switch {
 	case errors.As(err, &known):
-		status = known.status
+		status = known.Code
 	case errors.As(err, &invalid):
 		status = http.StatusBadRequest
 	}
-	writeJSON(rw, r, status, map[string]any{"error_code": status, "message": err.Error()})
+	httpapi.NewError(status, err.Error()).Write(rw)
 }
 
 func writeJSON(rw http.ResponseWriter, r *http.Request, status int, body any) {
@@ -208,7 +196,8 @@ func writeJSON(rw http.ResponseWriter, r *http.Request, status int, body any) {
 	if body != nil {
 		var err error
 		if text, err = marshal(body); err != nil {
-			status, text = http.StatusInternalServerError, []byte(`{"error_code":500,"message":"cannot encode the response"}`)
+			writeError(rw, errors.New("cannot encode the response"))
+			return
 		}
 	}
 	write(rw, r, status, text)
@@ -232,7 +221,7 @@ func write(rw http.ResponseWriter, r *http.Request, status int, body []byte) {
 		if strings.HasPrefix(r.URL.Path, "/admin/") {
 			kind = "Logger"
 		}
-		server.ReportChange(r.Context(), server.Change{Route: r.Pattern, Kind: kind, Name: cmp.Or(created.Name, r.PathValue("name")),
+		httpapi.ReportChange(r.Context(), httpapi.Change{Route: r.Pattern, Kind: kind, Name: cmp.Or(created.Name, r.PathValue("name")),
 			Details: map[string]string{"Task": r.PathValue("task")}})
 	}
 	if len(body) > 0 {
@@ -270,14 +259,14 @@ func (w *Worker) forward(rw http.ResponseWriter, r *http.Request, body []byte) {
 	leader := w.leaderURL
 	w.mu.Unlock()
 	if leader == "" || leader == w.options.URL || r.Header.Get(Forwarded) != "" {
-		writeError(rw, r, refuse(http.StatusConflict, "Cannot complete request momentarily due to no known leader URL, likely because a rebalance was underway."))
+		writeError(rw, httpapi.Errorf(http.StatusConflict, "Cannot complete request momentarily due to no known leader URL, likely because a rebalance was underway."))
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), 2*brokerTimeout)
 	defer cancel()
 	status, response, err := w.ask(ctx, leader, r, body)
 	if err != nil {
-		writeError(rw, r, fmt.Errorf("forward the request to the group leader: %w", err))
+		writeError(rw, fmt.Errorf("forward the request to the group leader: %w", err))
 		return
 	}
 	if err := w.topics.Sync(ctx); err != nil { // so that the client sees its change on this worker too
@@ -314,7 +303,7 @@ func decodeBody(r *http.Request, into any) error {
 		err = cmp.Or(textfile.CheckEscapes(first), d.Decode(into))
 	}
 	if err != nil {
-		return refuse(http.StatusBadRequest, "invalid JSON: %v", err)
+		return httpapi.Errorf(http.StatusBadRequest, "invalid JSON: %v", err)
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/service/httpapi"
 )
 
 // read calls f with the connector that the request's path names. It holds w.state.mu during the call.
@@ -19,7 +20,7 @@ func (w *Worker) read(r *http.Request, f func(name string, c *connector) (answer
 	defer w.state.mu.Unlock()
 	c := w.state.connectors[name]
 	if c == nil || c.config == nil {
-		return answer{}, refuse(http.StatusNotFound, "Connector %s not found", name)
+		return answer{}, httpapi.Errorf(http.StatusNotFound, "Connector %s not found", name)
 	}
 	return f(name, c)
 }
@@ -157,7 +158,7 @@ func (w *Worker) statusOf(name string, c *connector) map[string]any {
 func (w *Worker) getStatus(r *http.Request) (answer, error) {
 	a, err := w.read(r, func(name string, c *connector) (answer, error) { return ok(w.statusOf(name, c)) })
 	if err != nil {
-		return a, refuse(http.StatusNotFound, "No status found for connector %s", r.PathValue("name"))
+		return a, httpapi.Errorf(http.StatusNotFound, "No status found for connector %s", r.PathValue("name"))
 	}
 	return a, nil
 }
@@ -168,7 +169,7 @@ func (w *Worker) getTaskStatus(r *http.Request) (answer, error) {
 	defer w.state.mu.Unlock()
 	s, found := w.state.statuses[taskID{r.PathValue("name"), task}.statusKey()]
 	if err != nil || !found {
-		return answer{}, refuse(http.StatusNotFound, "No status found for task %s-%s", r.PathValue("name"), r.PathValue("task"))
+		return answer{}, httpapi.Errorf(http.StatusNotFound, "No status found for task %s-%s", r.PathValue("name"), r.PathValue("task"))
 	}
 	return ok(s.reported(&task))
 }
@@ -230,7 +231,7 @@ func (w *Worker) postConnector(r *http.Request) (answer, error) {
 		target = started
 	case paused, stopped:
 	default:
-		return answer{}, refuse(http.StatusBadRequest, "invalid initial_state %q: use RUNNING, PAUSED or STOPPED", request.InitialState)
+		return answer{}, httpapi.Errorf(http.StatusBadRequest, "invalid initial_state %q: use RUNNING, PAUSED or STOPPED", request.InitialState)
 	}
 	name := strings.TrimSpace(request.Name)
 	if name == "" {
@@ -238,7 +239,7 @@ func (w *Worker) postConnector(r *http.Request) (answer, error) {
 	}
 	return w.putConnector(r, name, texts(request.Config), func(c *connector) ([]*kgo.Record, error) {
 		if c != nil {
-			return nil, refuse(http.StatusConflict, "Connector %s already exists", name)
+			return nil, httpapi.Errorf(http.StatusConflict, "Connector %s already exists", name)
 		}
 		return records("target-state-"+name, targetState(target))
 	})
@@ -256,10 +257,10 @@ func targetState(target string) map[string]string {
 // callback returns are written ahead of the configuration.
 func (w *Worker) putConnector(r *http.Request, name string, config map[string]string, before func(*connector) ([]*kgo.Record, error)) (answer, error) {
 	if config == nil {
-		return answer{}, refuse(http.StatusBadRequest, "the request has no configuration")
+		return answer{}, httpapi.Errorf(http.StatusBadRequest, "the request has no configuration")
 	}
 	if given, ok := config["name"]; ok && given != name {
-		return answer{}, refuse(http.StatusBadRequest, "Connector name configuration (%s) doesn't match connector name in the URL (%s)", given, name)
+		return answer{}, httpapi.Errorf(http.StatusBadRequest, "Connector name configuration (%s) doesn't match connector name in the URL (%s)", given, name)
 	}
 	config = maps.Clone(config)
 	config["name"] = name
@@ -332,7 +333,7 @@ func (w *Worker) deleteConnector(r *http.Request) (answer, error) {
 	name := r.PathValue("name")
 	return answer{status: http.StatusNoContent}, w.changeAndAbort(r, name, true, func(c *connector) ([]*kgo.Record, error) {
 		if c == nil {
-			return nil, refuse(http.StatusNotFound, "Connector %s not found", name)
+			return nil, httpapi.Errorf(http.StatusNotFound, "Connector %s not found", name)
 		}
 		return records("connector-"+name, nil, "target-state-"+name, nil)
 	})
@@ -345,7 +346,7 @@ func (w *Worker) setTarget(target string, status int) func(*http.Request) (answe
 		return answer{status: status}, w.changeAndAbort(r, name, target == stopped, func(c *connector) ([]*kgo.Record, error) {
 			switch {
 			case c == nil:
-				return nil, refuse(http.StatusNotFound, "Unknown connector %s", name)
+				return nil, httpapi.Errorf(http.StatusNotFound, "Unknown connector %s", name)
 			case c.target == target:
 				return nil, nil
 			case target == stopped:
@@ -363,7 +364,7 @@ func (w *Worker) postRestart(r *http.Request) (answer, error) {
 	command := restart{IncludeTasks: query.Get("includeTasks") == "true", OnlyFailed: query.Get("onlyFailed") == "true"}
 	if err := w.change(r, name, func(c *connector) ([]*kgo.Record, error) {
 		if c == nil {
-			return nil, refuse(http.StatusNotFound, "Unknown connector: %s", name)
+			return nil, httpapi.Errorf(http.StatusNotFound, "Unknown connector: %s", name)
 		}
 		return records("restart-connector-"+name, command)
 	}); err != nil {
@@ -398,7 +399,7 @@ func (w *Worker) postTaskRestart(r *http.Request) (answer, error) {
 	task, err := strconv.Atoi(r.PathValue("task"))
 	return answer{status: http.StatusNoContent}, w.change(r, name, func(c *connector) ([]*kgo.Record, error) {
 		if c == nil || err != nil || task < 0 || task >= len(c.tasks) {
-			return nil, refuse(http.StatusNotFound, "Unknown task: %s-%s", name, r.PathValue("task"))
+			return nil, httpapi.Errorf(http.StatusNotFound, "Unknown task: %s-%s", name, r.PathValue("task"))
 		}
 		return records("restart-connector-"+name, restart{Task: &task})
 	})

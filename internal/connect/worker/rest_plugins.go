@@ -7,6 +7,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/transform"
+	"github.com/gregorhq/gregor/internal/service/httpapi"
 )
 
 func (w *Worker) getPlugins(r *http.Request) (answer, error) {
@@ -73,7 +74,7 @@ func definitions(p *connect.Plugin) (list []definition, groups []string) {
 func (w *Worker) pluginOf(r *http.Request) (*connect.Plugin, error) {
 	p := w.options.plugin(map[string]string{"connector.class": r.PathValue("class")})
 	if p == nil {
-		return nil, refuse(http.StatusNotFound, "Unknown plugin %s.", r.PathValue("class"))
+		return nil, httpapi.Errorf(http.StatusNotFound, "Unknown plugin %s.", r.PathValue("class"))
 	}
 	return p, nil
 }
@@ -98,7 +99,7 @@ func (w *Worker) validate(r *http.Request) (answer, error) {
 	}
 	config := texts(sent)
 	if class, ok := config["connector.class"]; ok && w.options.plugin(map[string]string{"connector.class": class}) != p {
-		return answer{}, refuse(http.StatusBadRequest, "Included connector type %s does not match request type %s", class, r.PathValue("class"))
+		return answer{}, httpapi.Errorf(http.StatusBadRequest, "Included connector type %s does not match request type %s", class, r.PathValue("class"))
 	}
 	config["connector.class"] = p.Class
 	p = w.options.plugin(config)

@@ -24,8 +24,8 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/child"
 	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/connect/plugin"
-	"github.com/gregorhq/gregor/internal/protocol/server"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/httpapi"
 )
 
 // Options configure a worker. A child process gets them as JSON, and makes its own for the fields that are left out.
@@ -95,7 +95,7 @@ type Worker struct {
 	configs configWriter
 	mux     *http.ServeMux
 	http    http.Handler
-	bodies  *server.Bodies
+	bodies  *httpapi.Bodies
 
 	children *child.Pool // nil without Options.Children
 
@@ -149,7 +149,7 @@ func New(ctx context.Context, options Options) (*Worker, error) {
 	}
 	w := &Worker{
 		options: options, logger: options.Logger, client: client, state: newState(options, level), ready: make(chan struct{}), changed: make(chan struct{}, 1),
-		bodies:  server.NewBodies(maxRequest),
+		bodies:  httpapi.NewBodies(maxRequest),
 		running: map[taskID]*run{}, plans: map[string]*plan{}, reported: map[string]status{}, statuses: map[int32]*kgo.Record{},
 	}
 	w.configs.worker = w

@@ -29,10 +29,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/gregorhq/gregor/internal/protocol/server"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/service/httpapi"
 	"github.com/gregorhq/gregor/internal/service/monitor"
 )
 
@@ -102,7 +102,7 @@ type Console struct {
 	Options
 	mux     *http.ServeMux
 	pages   func() http.Handler
-	bodies  *server.Bodies
+	bodies  *httpapi.Bodies
 	closing context.Context // canceled by Close
 	stop    context.CancelFunc
 	// These fields limit how many requests of each kind run concurrently. views is for requests that read the snapshot,
@@ -117,7 +117,7 @@ type Console struct {
 
 // New returns a console.
 func New(o Options) *Console {
-	c := &Console{Options: o, mux: http.NewServeMux(), pages: sync.OnceValue(assets), bodies: server.NewBodies(maxBody),
+	c := &Console{Options: o, mux: http.NewServeMux(), pages: sync.OnceValue(assets), bodies: httpapi.NewBodies(maxBody),
 		views: newLimit(16, 8), calls: newLimit(8, 4), searches: newLimit(4, 2), waits: newLimit(16, 8)}
 	c.closing, c.stop = context.WithCancel(context.Background())
 	methods := map[string][]string{}
@@ -296,7 +296,7 @@ func (c *call) decode(into any) error {
 // far more memory than its text.
 const maxCommas = 100_000
 
-func decode(bodies *server.Bodies, w http.ResponseWriter, r *http.Request, into any) (release func(), err error) {
+func decode(bodies *httpapi.Bodies, w http.ResponseWriter, r *http.Request, into any) (release func(), err error) {
 	// CSRF protection: a form on another site cannot send this content type. The check also works with browsers that
 	// send neither an Origin nor a Sec-Fetch-Site header.
 	if kind, _, _ := mime.ParseMediaType(r.Header.Get("Content-Type")); kind != "application/json" {
@@ -326,7 +326,7 @@ const maxLogin = 4 << 10
 
 // ReadLogin reads the body of POST /v1/session.
 func ReadLogin(w http.ResponseWriter, r *http.Request) (login Login, _ *Error) {
-	release, err := decode(server.NewBodies(maxLogin), w, r, &login)
+	release, err := decode(httpapi.NewBodies(maxLogin), w, r, &login)
 	release()
 	if err != nil {
 		return login, explain(err)

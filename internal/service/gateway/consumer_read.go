@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"time"
 	"unicode/utf8"
 
@@ -12,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/service/httpapi"
 )
 
 const (
@@ -101,7 +101,7 @@ func (s *consumer) encodeRecord(ctx context.Context, r *kgo.Record) ([]byte, err
 		v.Value, err = s.decode(ctx, r.Value)
 	}
 	if errors.Is(err, errUndecodable) {
-		err = &Error{codeUndecodable, fmt.Sprintf("the record at offset %d of %s-%d is not in %s format: skip it with POST …/positions", r.Offset, r.Topic, r.Partition, s.options.format)}
+		err = httpapi.Errorf(codeUndecodable, "the record at offset %d of %s-%d is not in %s format: skip it with POST …/positions", r.Offset, r.Topic, r.Partition, s.options.format)
 	}
 	if err != nil {
 		return nil, err

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"unicode/utf8"
 
+	"github.com/gregorhq/gregor/internal/service/httpapi"
 	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
@@ -134,7 +135,7 @@ func (c *call) encodeWith(r *registered, data json.RawMessage) ([]byte, error) {
 	}
 	encoded, err := r.parsed.Encode(data, schema.Standard)
 	if err != nil {
-		return nil, &Error{codeMismatch, fmt.Sprintf("the data does not match schema %d: %v", r.ID, err)}
+		return nil, httpapi.Errorf(codeMismatch, "the data does not match schema %d: %v", r.ID, err)
 	}
 	return append(schema.AppendID(nil, r.ID), encoded...), nil
 }
@@ -236,7 +237,7 @@ func (c *call) findSchema(topic string, key bool, v *content) (*registered, erro
 		return nil, err
 	}
 	if format := schemaTypes[v.Type]; format != "" && format != found.parsed.Format() {
-		return nil, &Error{codeInvalidSchema, fmt.Sprintf("the schema of subject %s has type %s, not %s", found.Subject, found.parsed.Format(), v.Type)}
+		return nil, httpapi.Errorf(codeInvalidSchema, "the schema of subject %s has type %s, not %s", found.Subject, found.parsed.Format(), v.Type)
 	}
 	return found, nil
 }
@@ -244,7 +245,7 @@ func (c *call) findSchema(topic string, key bool, v *content) (*registered, erro
 func (c *call) schemaWithID(id int) (*schema.Schema, error) {
 	s, err := c.gateway.Schema(c.r.Context(), c.Client, id)
 	if err == nil && s == nil {
-		err = &Error{codeInvalidSchema, fmt.Sprintf("there is no schema with ID %d", id)}
+		err = httpapi.Errorf(codeInvalidSchema, "there is no schema with ID %d", id)
 	}
 	return s, err
 }
@@ -271,7 +272,7 @@ func (c *call) subject(topic string, key bool, v *content) (string, error) {
 	case v.Schema != "":
 		defer c.gateway.schemas.limit(len(v.Schema))()
 		if named, err = schema.Parse(schema.Source{Format: schemaTypes[v.Type], Text: v.Schema, Lenient: true}); err != nil {
-			err = &Error{codeInvalidSchema, "invalid schema: " + err.Error()}
+			err = httpapi.NewError(codeInvalidSchema, "invalid schema: "+err.Error())
 		}
 	case v.ID != 0:
 		named, err = c.schemaWithID(v.ID)
@@ -316,7 +317,7 @@ func (c *call) versionWithID(subject string, id int) (*registered, error) {
 			return c.version(subject, strconv.Itoa(one.Version))
 		}
 	}
-	return nil, &Error{codeInvalidSchema, fmt.Sprintf("subject %s has no schema with ID %d: specify the correct subject in \"subject\"", subject, id)}
+	return nil, httpapi.Errorf(codeInvalidSchema, "subject %s has no schema with ID %d: specify the correct subject in \"subject\"", subject, id)
 }
 
 // askRegistry sends a request to the schema registry, and decodes the response. It also returns the HTTP status.
@@ -325,12 +326,12 @@ func (c *call) askRegistry(method, path string, body []byte, into any) (int, err
 	if status == http.StatusOK {
 		return status, json.Unmarshal(response, into)
 	}
-	refused := new(Error)
+	refused := new(httpapi.Error)
 	if err := json.Unmarshal(response, refused); err != nil {
 		return status, err
 	}
 	if status == http.StatusForbidden || status >= http.StatusInternalServerError {
 		return status, refused
 	}
-	return status, &Error{codeInvalidSchema, "the schema registry rejected the request: " + refused.Message}
+	return status, httpapi.NewError(codeInvalidSchema, "the schema registry rejected the request: "+refused.Message)
 }

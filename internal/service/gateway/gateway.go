@@ -12,7 +12,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"maps"
 	"net/http"
 	"runtime"
@@ -26,9 +25,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/base/textfile"
-	"github.com/gregorhq/gregor/internal/protocol/server"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/httpapi"
 	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
@@ -93,8 +92,8 @@ type Gateway struct {
 	routed   sync.Once // fills mux and methods
 	mux      *http.ServeMux
 	methods  map[string][]string // the methods for each path
-	bodies   *server.Bodies      // reads v1 API requests, whose body is a record
-	requests *server.Bodies      // reads requests to the other APIs, whose body is JSON
+	bodies   *httpapi.Bodies     // reads v1 API requests, whose body is a record
+	requests *httpapi.Bodies     // reads requests to the other APIs, whose body is JSON
 	closing  context.Context     // canceled by Close
 	stop     context.CancelFunc
 	schemas  schemaCache
@@ -118,7 +117,7 @@ type connected struct {
 
 // New returns a gateway.
 func New(o Options) *Gateway {
-	g := &Gateway{Options: o, mux: http.NewServeMux(), methods: map[string][]string{}, bodies: server.NewBodies(maxBody), requests: server.NewBodies(maxJSON),
+	g := &Gateway{Options: o, mux: http.NewServeMux(), methods: map[string][]string{}, bodies: httpapi.NewBodies(maxBody), requests: httpapi.NewBodies(maxJSON),
 		clients: map[Client]*connected{}, consumers: map[consumerKey]*consumer{}, streams: map[Client]int{}, ended: make(chan struct{})}
 	g.closing, g.stop = context.WithCancel(context.Background())
 	g.schemas.work = make(chan struct{}, max(runtime.GOMAXPROCS(0)/2, 1)) // leaves CPU time for the broker
@@ -128,7 +127,7 @@ func New(o Options) *Gateway {
 // addRoutes fills the mux. It runs when the first request arrives, so that it does not slow down the start of a node.
 func (g *Gateway) addRoutes() {
 	g.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		reply(w, http.StatusNotFound, jsonType, &Error{http.StatusNotFound, "HTTP 404 Not Found"})
+		httpapi.NewError(http.StatusNotFound, "HTTP 404 Not Found").Write(w)
 	})
 	g.handle("GET /v1/topics/{topic}/records", (*call).stream)
 	g.handle("POST /v1/topics/{topic}/records", (*call).produce)
@@ -173,7 +172,7 @@ func (g *Gateway) handle(pattern string, answer func(*call) error) {
 	if g.methods[path] == nil {
 		g.mux.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Allow", strings.Join(slices.Sorted(slices.Values(g.methods[path])), ", "))
-			reply(w, http.StatusMethodNotAllowed, jsonType, &Error{http.StatusMethodNotAllowed, "HTTP 405 Method Not Allowed"})
+			httpapi.NewError(http.StatusMethodNotAllowed, "HTTP 405 Method Not Allowed").Write(w)
 		})
 	}
 	g.methods[path] = append(g.methods[path], method)
@@ -193,15 +192,15 @@ func (g *Gateway) handle(pattern string, answer func(*call) error) {
 		}
 		if err != nil {
 			e := explain(err)
-			if e.status() == http.StatusTooManyRequests {
+			if e.Status() == http.StatusTooManyRequests {
 				w.Header().Set("Retry-After", "10")
 			}
-			c.reply(e.status(), e)
+			e.Write(w)
 		}
 	})
 }
 
-var errStopping = &Error{http.StatusServiceUnavailable, "this node is stopping: use another one, or try again later"}
+var errStopping = httpapi.NewError(http.StatusServiceUnavailable, "this node is stopping: use another one, or try again later")
 
 // acquire connects a client, or returns its open connections. The caller must call release.
 func (g *Gateway) acquire(c Client) (*connected, error) {
@@ -213,7 +212,7 @@ func (g *Gateway) acquire(c Client) (*connected, error) {
 	own := g.clients[c]
 	if own == nil {
 		if len(g.clients) >= maxClients {
-			return nil, &Error{42901, "too many clients are using this node"}
+			return nil, httpapi.NewError(42901, "too many clients are using this node")
 		}
 		kafka, err := g.Connect(c)(kgo.RecordPartitioner(admin.ExplicitPartitioner{Partitioner: kgo.StickyKeyPartitioner(nil)}),
 			kgo.ProducerLinger(0), kgo.UnknownTopicRetries(1), kgo.MaxBufferedBytes(4*maxBody))
@@ -285,33 +284,18 @@ func (g *Gateway) Close() {
 	}
 }
 
-// Error is an error that is returned to clients. The first three digits of the code are the HTTP status.
-type Error struct {
-	Code    int    `json:"error_code"`
-	Message string `json:"message"`
-}
-
-func (e *Error) Error() string { return e.Message }
-
-func (e *Error) status() int {
-	if e.Code > 999 {
-		return e.Code / 100
-	}
-	return e.Code
-}
-
-func invalid(err error) error { return &Error{http.StatusBadRequest, err.Error()} }
+func invalid(err error) error { return httpapi.NewError(http.StatusBadRequest, err.Error()) }
 
 // explain converts an error to an Error with one of Confluent's REST API error codes.
-func explain(err error) *Error {
-	var e *Error
+func explain(err error) *httpapi.Error {
+	var e *httpapi.Error
 	var missing *admin.NotFoundError
 	var large *http.MaxBytesError
 	var refused *kerr.Error
 	code := http.StatusInternalServerError
 	switch {
 	case errors.As(err, &e):
-		return &Error{e.Code, fmt.Sprintf("%.1000s", err)} // truncated, because the message may quote the request
+		return httpapi.Errorf(e.Code, "%.1000s", err) // truncated, because the message may quote the request
 	case errors.As(err, &missing) && missing.Kind != "topic":
 		code = http.StatusNotFound
 	case errors.As(err, &missing), errors.Is(err, kerr.UnknownTopicOrPartition):
@@ -319,15 +303,15 @@ func explain(err error) *Error {
 	case errors.Is(err, kerr.TopicAuthorizationFailed), errors.Is(err, kerr.GroupAuthorizationFailed), errors.Is(err, kerr.ClusterAuthorizationFailed):
 		code = 40301
 	case errors.As(err, &large), errors.Is(err, kerr.MessageTooLarge), errors.Is(err, kerr.RecordListTooLarge):
-		return &Error{http.StatusRequestEntityTooLarge, "the request or a record in it is too large"}
+		return httpapi.NewError(http.StatusRequestEntityTooLarge, "the request or a record in it is too large")
 	case errors.Is(err, context.DeadlineExceeded):
-		return &Error{http.StatusGatewayTimeout, "the cluster did not answer in time"}
+		return httpapi.NewError(http.StatusGatewayTimeout, "the cluster did not answer in time")
 	case errors.As(err, &refused) && refused.Retriable:
 		code = 50003
 	case errors.As(err, &refused) && refused != kerr.UnknownServerError:
 		code = 40002 // the cluster rejected the request
 	}
-	return &Error{code, admin.Explain(err, "").Error()}
+	return httpapi.NewError(code, admin.Explain(err, "").Error())
 }
 
 const (
@@ -341,7 +325,8 @@ func (c *call) reply(status int, answer any) { reply(c.w, status, jsonType, answ
 func reply(w http.ResponseWriter, status int, contentType string, answer any) {
 	text, err := json.Marshal(answer)
 	if err != nil {
-		status, text = http.StatusInternalServerError, fmt.Appendf(nil, "{\"error_code\":500,\"message\":%q}", err)
+		httpapi.NewError(http.StatusInternalServerError, err.Error()).Write(w)
+		return
 	}
 	w.Header().Set("Content-Type", contentType)
 	w.WriteHeader(status)
@@ -370,7 +355,7 @@ func (c *call) decode(into any) error {
 
 // explainJSON returns an error for the client, or nil if err is nil.
 func explainJSON(err error) error {
-	var own *Error
+	var own *httpapi.Error
 	var wrong *json.UnmarshalTypeError
 	switch {
 	case err == nil:
@@ -378,9 +363,9 @@ func explainJSON(err error) error {
 	case errors.As(err, &own):
 		return own
 	case errors.As(err, &wrong) && wrong.Field != "":
-		return &Error{http.StatusBadRequest, fmt.Sprintf("invalid value for %s: got a JSON %s", wrong.Field, wrong.Value)}
+		return httpapi.Errorf(http.StatusBadRequest, "invalid value for %s: got a JSON %s", wrong.Field, wrong.Value)
 	}
-	return &Error{http.StatusBadRequest, "invalid JSON: " + strings.TrimPrefix(err.Error(), "json: ")}
+	return httpapi.NewError(http.StatusBadRequest, "invalid JSON: "+strings.TrimPrefix(err.Error(), "json: "))
 }
 
 // items is an array in a request. It limits the number of elements, because each can take a hundred times as much
@@ -399,7 +384,7 @@ func (l *items[T]) UnmarshalJSON(text []byte) error {
 	_, err := d.Token()
 	for *l = nil; err == nil && d.More(); {
 		if len(*l) == maxItems {
-			return &Error{http.StatusRequestEntityTooLarge, fmt.Sprintf("a list in the request has more than %d items: send several requests", maxItems)}
+			return httpapi.Errorf(http.StatusRequestEntityTooLarge, "a list in the request has more than %d items: send several requests", maxItems)
 		}
 		var one T
 		err = d.Decode(&one)

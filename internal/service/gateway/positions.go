@@ -3,7 +3,6 @@ package gateway
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/service/httpapi"
 )
 
 // positions tracks the partitions that a consumer reads and its position in each. HTTP handlers use it, and so does the
@@ -88,7 +88,7 @@ func (at *positions) set(to map[admin.TopicPartition]int64) error {
 	defer at.mu.Unlock()
 	for p := range to { // any order
 		if _, ok := at.next[p]; !ok {
-			return &Error{codeIllegalState, fmt.Sprintf("Illegal state: No current assignment for partition %s-%d", p.Topic, p.Partition)}
+			return httpapi.Errorf(codeIllegalState, "Illegal state: No current assignment for partition %s-%d", p.Topic, p.Partition)
 		}
 	}
 	maps.Copy(at.next, to)
@@ -114,7 +114,7 @@ func (at *positions) check() error {
 	defer at.mu.Unlock()
 	for p, n := range at.next { // any order
 		if n < 0 {
-			return &Error{codeIllegalState, fmt.Sprintf("Illegal state: no offset is committed for partition %s-%d: choose one with POST …/positions", p.Topic, p.Partition)}
+			return httpapi.Errorf(codeIllegalState, "Illegal state: no offset is committed for partition %s-%d: choose one with POST …/positions", p.Topic, p.Partition)
 		}
 	}
 	return nil

@@ -15,6 +15,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/service/httpapi"
 )
 
 // headerPrefix marks the HTTP headers that become record headers.
@@ -120,7 +121,7 @@ func (w *writer) checkPartition(partition int32) error {
 		w.lookedUp = time.Now()
 	}
 	if w.missing == nil && partition >= int32(len(w.found.Partitions)) {
-		return &Error{40402, browse.NoPartition(w.found, partition).Error()}
+		return httpapi.NewError(40402, browse.NoPartition(w.found, partition).Error())
 	}
 	return w.missing
 }
@@ -136,7 +137,7 @@ func (w *writer) cleanUp(err error) error {
 	case errors.Is(err, kerr.InvalidRecord): // the Kafka client drops the broker's explanation
 		w.findObstacle.Do(func() { w.obstacle = w.brokers.DeadLetterObstacle(w.r.Context(), w.topic) })
 		if e := explain(err); w.obstacle != nil {
-			return &Error{e.Code, e.Message + "; " + w.obstacle.Error()}
+			return httpapi.NewError(e.Code, e.Message+"; "+w.obstacle.Error())
 		}
 	}
 	return err

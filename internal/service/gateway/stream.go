@@ -18,6 +18,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/service/httpapi"
 	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
@@ -88,7 +89,7 @@ func (c *call) stream() error {
 	}
 
 	if !c.gateway.MayRead(c.Client, topic) {
-		return &Error{40301, fmt.Sprintf("the request requires the Read permission on topic %q", topic)}
+		return httpapi.Errorf(40301, "the request requires the Read permission on topic %q", topic)
 	}
 	if err := c.gateway.enter(c.Client); err != nil {
 		return err
@@ -132,9 +133,9 @@ func (g *Gateway) enter(c Client) error {
 	case g.closing.Err() != nil:
 		return errStopping
 	case g.streams[c] >= maxClientStreams:
-		return &Error{42901, fmt.Sprintf("you already have %d streams and consumers on this node: close one first", maxClientStreams)}
+		return httpapi.Errorf(42901, "you already have %d streams and consumers on this node: close one first", maxClientStreams)
 	case g.total >= g.MaxStreams:
-		return &Error{42901, "this node has too many streams and consumers at the moment"}
+		return httpapi.NewError(42901, "this node has too many streams and consumers at the moment")
 	}
 	g.streams[c]++
 	g.total++
@@ -206,7 +207,7 @@ func (c *call) send(ctx context.Context, reader *browse.Reader, filter *browse.F
 		if now := time.Now(); now.Sub(alive) >= aliveInterval {
 			alive = now
 			if !c.Valid() {
-				return &Error{http.StatusUnauthorized, "log in again"}
+				return httpapi.NewError(http.StatusUnauthorized, "log in again")
 			}
 			err = out.alive()
 		}

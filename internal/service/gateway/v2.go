@@ -3,7 +3,6 @@ package gateway
 import (
 	"encoding/json"
 	"errors"
-	"fmt"
 	"mime"
 	"net/http"
 	"slices"
@@ -13,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/httpapi"
 )
 
 // v2Type is the content type of requests and responses without records. If a message has records, its content type also
@@ -62,7 +62,7 @@ func explainV2(err error) error {
 	var missing *admin.NotFoundError
 	switch {
 	case errors.As(err, &missing) && missing.Kind == "topic", errors.Is(err, kerr.UnknownTopicOrPartition):
-		return &Error{40401, "Topic not found."}
+		return httpapi.NewError(40401, "Topic not found.")
 	}
 	return err
 }
@@ -70,7 +70,7 @@ func explainV2(err error) error {
 // replyV2 sends a response that contains no records.
 func (c *call) replyV2(answer any) error {
 	if !c.accepts(v2Type) {
-		return &Error{http.StatusNotAcceptable, "HTTP 406 Not Acceptable"}
+		return httpapi.NewError(http.StatusNotAcceptable, "HTTP 406 Not Acceptable")
 	}
 	reply(c.w, http.StatusOK, v2Type, answer)
 	return nil
@@ -236,10 +236,10 @@ func (c *call) produceV2() error {
 	contentType, _, err := mime.ParseMediaType(c.r.Header.Get("Content-Type"))
 	format, known := formats[strings.TrimSuffix(strings.TrimPrefix(contentType, "application/vnd.kafka."), ".v2+json")]
 	if err != nil || !known {
-		return &Error{http.StatusUnsupportedMediaType, "unknown Content-Type: use application/vnd.kafka.FORMAT.v2+json, where FORMAT is binary, json, avro, jsonschema or protobuf"}
+		return httpapi.NewError(http.StatusUnsupportedMediaType, "unknown Content-Type: use application/vnd.kafka.FORMAT.v2+json, where FORMAT is binary, json, avro, jsonschema or protobuf")
 	}
 	if !c.accepts(v2Type) {
-		return &Error{http.StatusNotAcceptable, "HTTP 406 Not Acceptable"}
+		return httpapi.NewError(http.StatusNotAcceptable, "HTTP 406 Not Acceptable")
 	}
 	partition := int32(-1)
 	if c.r.PathValue("partition") != "" {
@@ -252,7 +252,7 @@ func (c *call) produceV2() error {
 		return err
 	}
 	if len(request.Records) == 0 {
-		return &Error{http.StatusUnprocessableEntity, "the request has no records"}
+		return httpapi.NewError(http.StatusUnprocessableEntity, "the request has no records")
 	}
 	key, err := c.schemaV2(format, true, request.KeySchema, request.KeySchemaID)
 	if err != nil {
@@ -265,10 +265,10 @@ func (c *call) produceV2() error {
 	if schemaTypes[format] != "" {
 		for _, r := range request.Records {
 			if key == nil && !isNull(r.Key) {
-				return &Error{codeNoKeySchema, "the request has keys, but no key_schema or key_schema_id"}
+				return httpapi.NewError(codeNoKeySchema, "the request has keys, but no key_schema or key_schema_id")
 			}
 			if value == nil && !isNull(r.Value) {
-				return &Error{codeNoValueSchema, "the request has values, but no value_schema or value_schema_id"}
+				return httpapi.NewError(codeNoValueSchema, "the request has values, but no value_schema or value_schema_id")
 			}
 		}
 	}
@@ -288,7 +288,7 @@ func (c *call) produceV2() error {
 			record.Value, err = c.encodeV2(format, value, r.Value)
 		}
 		if err == nil && record.Partition < -1 {
-			err = &Error{40402, fmt.Sprintf("invalid partition %d: use 0 or more", record.Partition)}
+			err = httpapi.Errorf(40402, "invalid partition %d: use 0 or more", record.Partition)
 		}
 		if err != nil {
 			failed := err
@@ -313,8 +313,8 @@ func (c *call) replyProduced(records []*kgo.Record, pending []func() error, key,
 		if e.Code == 40401 || e.Code == 40402 && c.r.PathValue("partition") != "" { // all records have this error
 			return e
 		}
-		if e.status() == http.StatusForbidden {
-			status = e.status()
+		if e.Status() == http.StatusForbidden {
+			status = e.Status()
 		}
 		offsets[i] = offsetV2{Code: &e.Code, Error: &e.Message}
 	}

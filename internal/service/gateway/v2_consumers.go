@@ -6,7 +6,6 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/json"
-	"fmt"
 	"io"
 	"net/http"
 	"net/url"
@@ -19,6 +18,7 @@ import (
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/service/httpapi"
 	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
@@ -32,7 +32,7 @@ const (
 	codeUndecodable    = 50002
 )
 
-var errNoConsumer = &Error{codeNoConsumer, "Consumer instance not found."}
+var errNoConsumer = httpapi.NewError(codeNoConsumer, "Consumer instance not found.")
 
 // handleGroup is like handle, for requests that concern a group's consumers. One node hosts all consumers in a group,
 // and the other nodes forward such requests to it, so clients can use any node.
@@ -64,7 +64,7 @@ func (c *call) forward(to http.RoundTripper) error {
 	}
 	response, err := to.RoundTrip(request)
 	if err != nil {
-		return &Error{http.StatusBadGateway, "cannot forward the request to the node that hosts this group's consumers: " + err.Error()}
+		return httpapi.NewError(http.StatusBadGateway, "cannot forward the request to the node that hosts this group's consumers: "+err.Error())
 	}
 	defer response.Body.Close()
 	c.w.Header().Set("Content-Type", response.Header.Get("Content-Type"))
@@ -129,21 +129,21 @@ func (c *call) createConsumer() error {
 	}
 	o := consumerOptions{format: strings.ToLower(cmp.Or(request.Format, "binary")), reset: cmp.Or(request.Reset, "latest")}
 	if formats[o.format] == "" {
-		return &Error{http.StatusUnprocessableEntity, "Invalid format type."}
+		return httpapi.NewError(http.StatusUnprocessableEntity, "Invalid format type.")
 	}
 	if !slices.Contains([]string{"earliest", "latest", "none"}, o.reset) {
-		return &Error{codeInvalidConfig, fmt.Sprintf("Invalid consumer configuration: auto.offset.reset is %q: use earliest, latest or none", o.reset)}
+		return httpapi.Errorf(codeInvalidConfig, "Invalid consumer configuration: auto.offset.reset is %q: use earliest, latest or none", o.reset)
 	}
 	var err error
 	if o.autoCommit, err = strconv.ParseBool(string(cmp.Or(request.AutoCommit, "true"))); err != nil {
-		return &Error{codeInvalidConfig, "Invalid consumer configuration: auto.commit.enable must be true or false"}
+		return httpapi.NewError(codeInvalidConfig, "Invalid consumer configuration: auto.commit.enable must be true or false")
 	}
 	if o.minBytes, err = strconv.Atoi(string(cmp.Or(request.MinBytes, "-1"))); err != nil {
-		return &Error{codeInvalidConfig, "Invalid consumer configuration: fetch.min.bytes must be a number"}
+		return httpapi.NewError(codeInvalidConfig, "Invalid consumer configuration: fetch.min.bytes must be a number")
 	}
 	wait, err := strconv.Atoi(string(cmp.Or(request.Wait, "1000")))
 	if err != nil || wait < 0 {
-		return &Error{codeInvalidConfig, "Invalid consumer configuration: consumer.request.timeout.ms must be 0 or more"}
+		return httpapi.NewError(codeInvalidConfig, "Invalid consumer configuration: consumer.request.timeout.ms must be 0 or more")
 	}
 	o.wait = min(time.Duration(wait)*time.Millisecond, maxWait)
 	name := cmp.Or(request.ID, request.Name)
@@ -151,7 +151,7 @@ func (c *call) createConsumer() error {
 		name = "rest-consumer-" + rand.Text()
 	}
 	if len(c.r.PathValue("group"))+len(name) > maxNames {
-		return &Error{codeInvalidConfig, fmt.Sprintf("Invalid consumer configuration: the group and consumer names together exceed %d bytes", maxNames)}
+		return httpapi.Errorf(codeInvalidConfig, "Invalid consumer configuration: the group and consumer names together exceed %d bytes", maxNames)
 	}
 	if err := c.addConsumer(name, o); err != nil {
 		return err
@@ -178,11 +178,11 @@ func (c *call) addConsumer(name string, o consumerOptions) error {
 	case g.closing.Err() != nil:
 		return errStopping
 	case g.consumers[s.key] != nil:
-		return &Error{codeConsumerExists, "Consumer with specified consumer ID already exists in the specified consumer group."}
+		return httpapi.NewError(codeConsumerExists, "Consumer with specified consumer ID already exists in the specified consumer group.")
 	case own >= maxClientConsumers:
-		return &Error{42901, fmt.Sprintf("you already have %d consumers on this node: delete one first", own)}
+		return httpapi.Errorf(42901, "you already have %d consumers on this node: delete one first", own)
 	case len(g.consumers) >= maxConsumers:
-		return &Error{42901, "this node has too many consumers at the moment"}
+		return httpapi.NewError(42901, "this node has too many consumers at the moment")
 	}
 	g.consumers[s.key] = s
 	s.idle = time.AfterFunc(checkInterval, s.expire)
@@ -200,7 +200,7 @@ func (c *call) deleteConsumer(s *consumer) error {
 }
 
 // errMixed is the error for clients that both subscribe to topics and assign partitions.
-var errMixed = &Error{codeIllegalState, "Illegal state: Subscription to topics, partitions and pattern are mutually exclusive"}
+var errMixed = httpapi.NewError(codeIllegalState, "Illegal state: Subscription to topics, partitions and pattern are mutually exclusive")
 
 func (c *call) subscribe(s *consumer) error {
 	var request struct {
@@ -212,14 +212,14 @@ func (c *call) subscribe(s *consumer) error {
 	}
 	switch {
 	case (request.Pattern == "") == (len(request.Topics) == 0):
-		return &Error{http.StatusUnprocessableEntity, "use either topics or topic_pattern"}
+		return httpapi.NewError(http.StatusUnprocessableEntity, "use either topics or topic_pattern")
 	case s.kafka != nil && !s.member:
 		return errMixed
 	}
 	topics := request.Topics
 	if request.Pattern != "" {
 		if _, err := pattern.Compile(request.Pattern); err != nil {
-			return &Error{http.StatusUnprocessableEntity, fmt.Sprintf("invalid topic_pattern %.100q: %v", request.Pattern, err)}
+			return httpapi.Errorf(http.StatusUnprocessableEntity, "invalid topic_pattern %.100q: %v", request.Pattern, err)
 		}
 		topics = []string{"^(?:" + request.Pattern + ")$"}
 	}
@@ -266,7 +266,7 @@ func (c *call) decodePartitions() ([]admin.TopicPartition, error) {
 		return nil, err
 	}
 	if len(request.Partitions) == 0 {
-		return nil, &Error{http.StatusUnprocessableEntity, `missing partitions: use {"partitions":[{"topic":"TOPIC","partition":0}]}`}
+		return nil, httpapi.NewError(http.StatusUnprocessableEntity, `missing partitions: use {"partitions":[{"topic":"TOPIC","partition":0}]}`)
 	}
 	var partitions []admin.TopicPartition
 	for _, p := range request.Partitions {
@@ -320,7 +320,7 @@ func (c *call) commitOffsets(s *consumer) error {
 	return c.replyV2([]int{})
 }
 
-var errNoPartitions = &Error{codeIllegalState, "Illegal state: Consumer is not subscribed to any topics or assigned any partitions"}
+var errNoPartitions = httpapi.NewError(codeIllegalState, "Illegal state: Consumer is not subscribed to any topics or assigned any partitions")
 
 func (c *call) getCommitted(s *consumer) error {
 	partitions, err := c.decodePartitions()
@@ -350,7 +350,7 @@ func (c *call) seek(s *consumer) error {
 	to := map[admin.TopicPartition]int64{}
 	for _, o := range request.Offsets {
 		if o.Offset < 0 {
-			return &Error{http.StatusUnprocessableEntity, fmt.Sprintf("invalid offset %d: use 0 or more", o.Offset)}
+			return httpapi.Errorf(http.StatusUnprocessableEntity, "invalid offset %d: use 0 or more", o.Offset)
 		}
 		to[o.name()] = o.Offset
 	}
@@ -408,7 +408,7 @@ const (
 func (c *call) readRecords(s *consumer) error {
 	contentType := "application/vnd.kafka." + s.options.format + ".v2+json"
 	if !c.accepts(contentType) {
-		return &Error{codeOtherFormat, "The requested embedded data format does not match the deserializer for this consumer instance"}
+		return httpapi.NewError(codeOtherFormat, "The requested embedded data format does not match the deserializer for this consumer instance")
 	}
 	query := c.r.URL.Query()
 	wait, maxBytes := s.options.wait, maxResponse
@@ -424,7 +424,7 @@ func (c *call) readRecords(s *consumer) error {
 	case s.at.check() != nil:
 		return s.at.check()
 	case !c.mayRead(s):
-		return &Error{40301, "you are not allowed to read these topics from this address"}
+		return httpapi.NewError(40301, "you are not allowed to read these topics from this address")
 	}
 	ctx, cancel := context.WithCancel(c.r.Context())
 	defer cancel()

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/httpapi"
 )
 
 func (g *Gateway) handleV3() {
@@ -63,7 +64,7 @@ func (g *Gateway) handleCluster(cluster, pattern string, answer func(*call) erro
 	method, path, _ := strings.Cut(pattern, " ")
 	g.handle(method+" "+cluster+path, func(c *call) error {
 		if id := c.r.PathValue("cluster"); id != g.ClusterID() {
-			return &Error{http.StatusNotFound, fmt.Sprintf("Cluster %s cannot be found.", id)}
+			return httpapi.Errorf(http.StatusNotFound, "Cluster %s cannot be found.", id)
 		}
 		return answer(c)
 	})
@@ -135,7 +136,7 @@ func (c *call) number(name string) (int32, error) {
 	text := c.r.PathValue(name)
 	n, err := strconv.ParseInt(text, 10, 32)
 	if err != nil || n < 0 {
-		return 0, &Error{http.StatusNotFound, fmt.Sprintf("invalid %s %q: use 0 or more", name, text)}
+		return 0, httpapi.Errorf(http.StatusNotFound, "invalid %s %q: use 0 or more", name, text)
 	}
 	return int32(n), nil
 }
@@ -201,7 +202,7 @@ func (c *call) broker() (admin.Broker, error) {
 	}
 	i := slices.IndexFunc(brokers, func(b admin.Broker) bool { return b.ID == id })
 	if i < 0 {
-		return admin.Broker{}, &Error{http.StatusNotFound, fmt.Sprintf("Broker %d cannot be found.", id)}
+		return admin.Broker{}, httpapi.Errorf(http.StatusNotFound, "Broker %d cannot be found.", id)
 	}
 	return brokers[i], nil
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/httpapi"
 )
 
 // configured is the resource whose configs a request reads or changes: the topic or broker named in the URL path, or
@@ -66,7 +67,7 @@ func (c *call) getConfig() error {
 	name := c.r.PathValue("name")
 	i := slices.IndexFunc(configs, func(config admin.Config) bool { return config.Key == name })
 	if i < 0 {
-		return &Error{http.StatusNotFound, fmt.Sprintf("Config %s cannot be found.", name)}
+		return httpapi.Errorf(http.StatusNotFound, "Config %s cannot be found.", name)
 	}
 	c.reply(http.StatusOK, c.configResource(of, configs[i]))
 	return nil

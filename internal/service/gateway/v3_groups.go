@@ -1,7 +1,6 @@
 package gateway
 
 import (
-	"fmt"
 	"net/http"
 	"slices"
 	"strconv"
@@ -9,6 +8,7 @@ import (
 	"unicode"
 
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/httpapi"
 )
 
 // upper converts a name such as PreparingRebalance to PREPARING_REBALANCE.
@@ -98,7 +98,7 @@ func (c *call) member() (g admin.Group, m admin.Member, err error) {
 	id := c.r.PathValue("consumer")
 	i := slices.IndexFunc(g.Members, func(m admin.Member) bool { return m.Member == id })
 	if i < 0 {
-		return g, m, &Error{http.StatusNotFound, fmt.Sprintf("Consumer %s cannot be found.", id)}
+		return g, m, httpapi.Errorf(http.StatusNotFound, "Consumer %s cannot be found.", id)
 	}
 	return g, g.Members[i], nil
 }
@@ -164,7 +164,7 @@ func (c *call) getLag() error {
 	topic, partition := c.r.PathValue("topic"), c.r.PathValue("partition")
 	i := slices.IndexFunc(g.Offsets, func(o admin.GroupOffset) bool { return o.Topic == topic && strconv.Itoa(int(o.Partition)) == partition })
 	if i < 0 {
-		return &Error{http.StatusNotFound, fmt.Sprintf("Consumer lag of partition %s of topic %s cannot be found.", partition, topic)}
+		return httpapi.Errorf(http.StatusNotFound, "Consumer lag of partition %s of topic %s cannot be found.", partition, topic)
 	}
 	c.reply(http.StatusOK, c.lagResource(g, g.Offsets[i]))
 	return nil
@@ -176,7 +176,7 @@ func (c *call) getLagSummary() error {
 		return err
 	}
 	if len(g.Offsets) == 0 {
-		return &Error{http.StatusNotFound, fmt.Sprintf("Consumer group lag summary for group %s cannot be found.", g.Group)}
+		return httpapi.Errorf(http.StatusNotFound, "Consumer group lag summary for group %s cannot be found.", g.Group)
 	}
 	total := int64(0)
 	for _, o := range g.Offsets {

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/base/textfile"
+	"github.com/gregorhq/gregor/internal/service/httpapi"
 )
 
 const (
@@ -103,7 +104,7 @@ func (c *call) produceStream() error {
 	stream := &recordStream{parts: parts, rest: text, decoder: json.NewDecoder(text)}
 	request, err := stream.next()
 	if err == io.EOF {
-		return &Error{codeNoRecord, "the request has no record"}
+		return httpapi.NewError(codeNoRecord, "the request has no record")
 	} else if err != nil {
 		return err
 	}
@@ -118,7 +119,7 @@ func (c *call) produceStream() error {
 	for err == nil {
 		if now := time.Now(); now.Sub(checked) >= aliveInterval {
 			if checked = now; !c.Valid() {
-				err = &Error{http.StatusUnauthorized, "log in again"}
+				err = httpapi.NewError(http.StatusUnauthorized, "log in again")
 				break
 			}
 		}
@@ -147,7 +148,7 @@ func (c *call) sendResponses(pending <-chan func() (*recordResponse, error)) {
 		status, answer := http.StatusOK, any(response)
 		if err != nil {
 			e := explain(err)
-			status, answer = e.status(), e
+			status, answer = e.Status(), e
 		} else {
 			response.Code = http.StatusOK
 		}
@@ -220,7 +221,7 @@ func (s *recordStream) next() (*recordRequest, error) {
 	case errors.As(err, &large):
 		return nil, err
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return nil, &Error{http.StatusRequestTimeout, "timed out waiting for data from the client"}
+		return nil, httpapi.NewError(http.StatusRequestTimeout, "timed out waiting for data from the client")
 	}
 	return nil, explainJSON(err)
 }
@@ -234,7 +235,7 @@ type entry struct {
 // failedEntry says why a record in a batch was not written.
 type failedEntry struct {
 	ID string `json:"id"`
-	*Error
+	*httpapi.Error
 }
 
 // produceBatch writes several records. Each of them succeeds or fails on its own.

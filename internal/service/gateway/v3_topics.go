@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"errors"
-	"fmt"
 	"iter"
 	"net/http"
 	"slices"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/service/httpapi"
 )
 
 func (c *call) topicResource(t admin.Topic) object {
@@ -143,7 +143,7 @@ func (c *call) partition() (admin.Partition, error) {
 		return admin.Partition{}, err
 	}
 	if int(id) >= len(topic.Partitions) {
-		return admin.Partition{}, &Error{40402, browse.NoPartition(topic, id).Error()}
+		return admin.Partition{}, httpapi.NewError(40402, browse.NoPartition(topic, id).Error())
 	}
 	return topic.Partitions[id], nil
 }
@@ -189,7 +189,7 @@ func (c *call) getReplica() error {
 		return err
 	}
 	if !slices.Contains(p.Replicas, broker) {
-		return &Error{http.StatusNotFound, fmt.Sprintf("Replica %d cannot be found.", broker)}
+		return httpapi.Errorf(http.StatusNotFound, "Replica %d cannot be found.", broker)
 	}
 	c.reply(http.StatusOK, c.replicaResource(p, broker))
 	return nil
@@ -235,7 +235,7 @@ func (c *call) getReassignments() error {
 		return c.list("Reassignment", each(moves, resource))
 	}
 	if len(moves) == 0 {
-		return &Error{http.StatusNotFound, fmt.Sprintf("Partition %s of topic %s is not being reassigned.", partition, topic)}
+		return httpapi.Errorf(http.StatusNotFound, "Partition %s of topic %s is not being reassigned.", partition, topic)
 	}
 	c.reply(http.StatusOK, resource(moves[0]))
 	return nil

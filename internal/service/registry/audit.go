@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/gregorhq/gregor/internal/protocol/server"
+	"github.com/gregorhq/gregor/internal/service/httpapi"
 )
 
 // reportChange reports a request that has written to the schemas topic, here or on the leader. Serializers register
@@ -22,7 +22,7 @@ func (c *call) reportChange(r *route, response Response) {
 	if result.Version == "" {
 		result.Version = json.Number(c.rest)
 	}
-	server.ReportChange(c.ctx, server.Change{
+	httpapi.ReportChange(c.ctx, httpapi.Change{
 		Route: r.method + " /" + strings.ReplaceAll(r.path, "{}", "{version}"), Kind: "Subject", Name: c.subject,
 		Details: map[string]string{"ID": string(result.ID), "Version": string(result.Version), "Compatibility": result.Compatibility,
 			"Mode": result.Mode, "Permanent": c.query.Get("permanent")},

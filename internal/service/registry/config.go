@@ -2,10 +2,10 @@ package registry
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/gregorhq/gregor/internal/service/httpapi"
 	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
@@ -20,7 +20,7 @@ const (
 // checkWritable returns an error if a mode does not allow clients to register or delete versions.
 func (c *call) checkWritable(mode string) error {
 	if mode == readOnly || mode == readOnlyOverride {
-		return &Error{codeNotPermitted, fmt.Sprintf("Subject %s is in read-only mode", c.subject)}
+		return httpapi.Errorf(codeNotPermitted, "Subject %s is in read-only mode", c.subject)
 	}
 	return nil
 }
@@ -47,7 +47,7 @@ func getConfig(c *call) (any, error) {
 }
 
 func (c *call) noLevel() error {
-	return &Error{codeNoLevel, fmt.Sprintf("Subject '%s' does not have subject-level compatibility configured", c.subject)}
+	return httpapi.Errorf(codeNoLevel, "Subject '%s' does not have subject-level compatibility configured", c.subject)
 }
 
 func putConfig(c *call) (any, error) {
@@ -57,10 +57,10 @@ func putConfig(c *call) (any, error) {
 	}
 	sent.Compatibility, sent.CompatibilityPolicy = strings.ToUpper(sent.Compatibility), strings.ToUpper(sent.CompatibilityPolicy)
 	if level := schema.Level(sent.Compatibility); level != "" && !slices.Contains(schema.Levels, level) {
-		return nil, &Error{codeInvalidLevel, fmt.Sprintf("invalid compatibility level %q: use one of %v", level, schema.Levels)}
+		return nil, httpapi.Errorf(codeInvalidLevel, "invalid compatibility level %q: use one of %v", level, schema.Levels)
 	}
 	if !slices.Contains([]string{"", "STRICT", "LENIENT"}, sent.CompatibilityPolicy) {
-		return nil, &Error{codeInvalidLevel, fmt.Sprintf("invalid compatibility policy %q: use STRICT or LENIENT", sent.CompatibilityPolicy)}
+		return nil, httpapi.Errorf(codeInvalidLevel, "invalid compatibility policy %q: use STRICT or LENIENT", sent.CompatibilityPolicy)
 	}
 	return sent, c.change(func(s *state) ([]*record, error) {
 		own, _ := s.settings.Get(c.subject)
@@ -102,7 +102,7 @@ func getMode(c *call) (any, error) {
 }
 
 func (c *call) noMode() error {
-	return &Error{codeNoMode, fmt.Sprintf("Subject '%s' does not have subject-level mode configured", c.subject)}
+	return httpapi.Errorf(codeNoMode, "Subject '%s' does not have subject-level mode configured", c.subject)
 }
 
 func putMode(c *call) (any, error) {
@@ -112,7 +112,7 @@ func putMode(c *call) (any, error) {
 	}
 	modes := []string{readWrite, readOnly, readOnlyOverride, importing}
 	if sent.Mode = strings.ToUpper(sent.Mode); !slices.Contains(modes, sent.Mode) {
-		return nil, &Error{codeInvalidMode, fmt.Sprintf("invalid mode %q: use one of %s", sent.Mode, strings.Join(modes, ", "))}
+		return nil, httpapi.Errorf(codeInvalidMode, "invalid mode %q: use one of %s", sent.Mode, strings.Join(modes, ", "))
 	}
 	return modeValue{Mode: sent.Mode}, c.change(func(s *state) ([]*record, error) {
 		var records []*record
@@ -125,7 +125,7 @@ func putMode(c *call) (any, error) {
 				})
 			}
 			if exists {
-				return nil, &Error{codeNotPermitted, "cannot import over existing subjects: delete them first, or use force=true"}
+				return nil, httpapi.NewError(codeNotPermitted, "cannot import over existing subjects: delete them first, or use force=true")
 			}
 			if c.subject != "" && s.last(c.subject) != nil {
 				records = append(records, &record{key{Type: clearRecord, Subject: c.subject}, &deletion{Subject: c.subject}})

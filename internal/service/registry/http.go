@@ -3,7 +3,6 @@ package registry
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"net/http"
 	"net/url"
@@ -11,16 +10,9 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/security/auth"
+	"github.com/gregorhq/gregor/internal/service/httpapi"
 	"github.com/gregorhq/gregor/internal/service/schema"
 )
-
-// Error is an error that is returned to clients. The first three digits of the code are the HTTP status.
-type Error struct {
-	Code    int    `json:"error_code"`
-	Message string `json:"message"`
-}
-
-func (e *Error) Error() string { return e.Message }
 
 // The error codes of Confluent Schema Registry. ForwardingFailed is exported because Options.Forward returns it.
 const (
@@ -54,20 +46,16 @@ const (
 )
 
 func failure(err error) Response {
-	var e *Error
+	var e *httpapi.Error
 	switch {
 	case errors.As(err, &e):
 	case errors.Is(err, context.DeadlineExceeded):
-		e = &Error{codeTimeout, "timed out: " + err.Error()}
+		e = httpapi.NewError(codeTimeout, "timed out: "+err.Error())
 	default:
-		e = &Error{codeStore, err.Error()}
+		e = httpapi.NewError(codeStore, err.Error())
 	}
 	body, _ := encode(e) // an int and a string can always be encoded
-	status := e.Code
-	for status > 999 {
-		status /= 10
-	}
-	return Response{Status: status, Body: body}
+	return Response{Status: e.Status(), Body: body}
 }
 
 // maxBody is the maximum size of a request. It exceeds the maximum size of a schema, because JSON escaping can turn one
@@ -122,9 +110,9 @@ func (g *Registry) readBody(w http.ResponseWriter, r *http.Request) (body []byte
 	var large *http.MaxBytesError
 	switch {
 	case errors.As(err, &large):
-		err = &Error{codeTooLarge, fmt.Sprintf("the request is larger than %d bytes", maxBody)}
+		err = httpapi.Errorf(codeTooLarge, "the request is larger than %d bytes", maxBody)
 	case err != nil:
-		err = &Error{codeMalformed, "cannot read the request: " + err.Error()}
+		err = httpapi.NewError(codeMalformed, "cannot read the request: "+err.Error())
 	}
 	return body, release, err
 }
@@ -195,12 +183,12 @@ func (c *call) find() (*route, error) {
 	path, query, _ := strings.Cut(c.Path, "?")
 	var err error
 	if c.query, err = url.ParseQuery(query); err != nil {
-		return nil, &Error{codeMalformed, "invalid query: " + err.Error()}
+		return nil, httpapi.NewError(codeMalformed, "invalid query: "+err.Error())
 	}
 	parts := strings.Split(strings.Trim(path, "/"), "/")
 	for i := range parts {
 		if parts[i], err = url.PathUnescape(parts[i]); err != nil {
-			return nil, &Error{codeMalformed, "invalid path: " + err.Error()}
+			return nil, httpapi.NewError(codeMalformed, "invalid path: "+err.Error())
 		}
 	}
 	c.context = defaultContext
@@ -220,9 +208,9 @@ func (c *call) find() (*route, error) {
 		}
 	}
 	if known {
-		return nil, &Error{codeMethodNotSupported, fmt.Sprintf("%s does not support the method %s", path, c.Method)}
+		return nil, httpapi.Errorf(codeMethodNotSupported, "%s does not support the method %s", path, c.Method)
 	}
-	return nil, &Error{codeNotFound, "unknown path " + path}
+	return nil, httpapi.NewError(codeNotFound, "unknown path "+path)
 }
 
 // matches reports whether a path matches a pattern. It stores the variable parts of the path in c.
@@ -256,9 +244,9 @@ func (c *call) authorize(r *route) error {
 
 func (c *call) forbidden(o auth.Operation, topic string) error {
 	if topic == "" {
-		return &Error{codeForbidden, fmt.Sprintf("the request requires the %v permission on the cluster", o)}
+		return httpapi.Errorf(codeForbidden, "the request requires the %v permission on the cluster", o)
 	}
-	return &Error{codeForbidden, fmt.Sprintf("the request requires the %v permission on topic %s", o, topic)}
+	return httpapi.Errorf(codeForbidden, "the request requires the %v permission on topic %s", o, topic)
 }
 
 // sees reports whether the client is allowed to see a subject.

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/httpapi"
 )
 
 // topicLog reads the _schemas topic into memory, and writes to it.
@@ -324,7 +325,7 @@ func encodeAndApply(decided []*record, draft *state) ([]*kgo.Record, error) {
 			}
 		}
 		if len(k)+len(v) > maxRecord {
-			return nil, &Error{codeTooLarge, fmt.Sprintf("the schema needs a record of %d bytes, and the maximum is %d", len(k)+len(v), maxRecord)}
+			return nil, httpapi.Errorf(codeTooLarge, "the schema needs a record of %d bytes, and the maximum is %d", len(k)+len(v), maxRecord)
 		}
 		records = append(records, &kgo.Record{Topic: Topic, Key: k, Value: v})
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gregorhq/gregor/internal/service/httpapi"
 	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
@@ -51,10 +52,10 @@ func (c *call) create(sent *submission, v *candidate) (*version, error) {
 		return nil, err // only the leader checks new versions
 	}
 	if strings.TrimSpace(c.subject) == "" {
-		return nil, &Error{codeInvalidSubject, "the subject name is empty"}
+		return nil, httpapi.NewError(codeInvalidSubject, "the subject name is empty")
 	}
 	if _, name := splitSubject(c.subject); name == highestIDSubject {
-		return nil, &Error{codeInvalidSubject, fmt.Sprintf("the subject name %s is reserved: choose another name", name)}
+		return nil, httpapi.Errorf(codeInvalidSubject, "the subject name %s is reserved: choose another name", name)
 	}
 	mode, rules, last := c.state.mode(c.subject), c.state.effective(c.subject), c.state.last(c.subject)
 	if v.flaw != nil && (mode != importing || v.parsed == nil) { // an import copies what another registry has accepted
@@ -65,14 +66,14 @@ func (c *call) create(sent *submission, v *candidate) (*version, error) {
 	}
 	if mode != importing {
 		if sent.ID > 0 {
-			return nil, &Error{codeNotPermitted, fmt.Sprintf("Subject %s is not in import mode", c.subject)}
+			return nil, httpapi.Errorf(codeNotPermitted, "Subject %s is not in import mode", c.subject)
 		}
 		problems, err := c.check(v, c.state.versions(c.subject, false), rules)
 		if err != nil {
 			return nil, err
 		}
 		if len(problems) > 0 {
-			return nil, &Error{codeIncompatible, fmt.Sprintf("Schema being registered is incompatible with an earlier schema for subject \"%s\", details: [%s]", c.subject, strings.Join(problems, ", "))}
+			return nil, httpapi.Errorf(codeIncompatible, "Schema being registered is incompatible with an earlier schema for subject \"%s\", details: [%s]", c.subject, strings.Join(problems, ", "))
 		}
 	}
 	created := v.version
@@ -82,7 +83,7 @@ func (c *call) create(sent *submission, v *candidate) (*version, error) {
 		}
 		for _, r := range created.References {
 			if target := s.version(r.Subject, r.Version); target == nil || target.Deleted {
-				return nil, &Error{codeInvalidSchema, fmt.Sprintf("Invalid schema: there is no version %d of subject %q", r.Version, r.Subject)}
+				return nil, httpapi.Errorf(codeInvalidSchema, "Invalid schema: there is no version %d of subject %q", r.Version, r.Subject)
 			}
 		}
 		return s.assign(&created, sent)
@@ -116,7 +117,7 @@ func (s *state) assign(v *version, sent *submission) ([]*record, error) {
 			return false
 		})
 		if other != nil && other.guid != v.guid {
-			return nil, &Error{codeIDMismatch, fmt.Sprintf("ID %d belongs to another schema", v.ID)}
+			return nil, httpapi.Errorf(codeIDMismatch, "ID %d belongs to another schema", v.ID)
 		}
 	}
 	records := []*record{{key{Type: schemaRecord, Subject: v.Subject, Version: v.Version, Magic: 1}, v}}
@@ -146,12 +147,12 @@ func (c *call) check(v *candidate, versions []*version, rules settings) ([]strin
 		}
 		parsed, err := c.parse(old)
 		if err != nil {
-			return nil, &Error{codeInvalidSchema, fmt.Sprintf("cannot compare the schema with version %d: %v; "+
-				"delete that version, or set the subject's compatibility level to NONE", old.Version, err)}
+			return nil, httpapi.Errorf(codeInvalidSchema, "cannot compare the schema with version %d: %v; "+
+				"delete that version, or set the subject's compatibility level to NONE", old.Version, err)
 		}
 		problems, err := schema.Compare(parsed, v.parsed, level, rules.CompatibilityPolicy == "LENIENT")
 		if err != nil {
-			return nil, &Error{codeTooLarge, err.Error()}
+			return nil, httpapi.NewError(codeTooLarge, err.Error())
 		}
 		if len(problems) == 0 {
 			continue
@@ -221,9 +222,9 @@ func deleteVersion(c *call) (any, error) {
 		case current == nil:
 			return nil, noVersion(v.Version)
 		case !permanent && current.Deleted:
-			return nil, &Error{codeVersionDeleted, fmt.Sprintf("Subject '%s' Version %d was soft deleted. Set permanent=true to delete permanently", c.subject, v.Version)}
+			return nil, httpapi.Errorf(codeVersionDeleted, "Subject '%s' Version %d was soft deleted. Set permanent=true to delete permanently", c.subject, v.Version)
 		case permanent && !current.Deleted:
-			return nil, &Error{codeVersionNotDeleted, fmt.Sprintf("Subject '%s' Version %d was not deleted first before being permanently deleted", c.subject, v.Version)}
+			return nil, httpapi.Errorf(codeVersionNotDeleted, "Subject '%s' Version %d was not deleted first before being permanently deleted", c.subject, v.Version)
 		}
 		if err := s.checkUnused(current, permanent); err != nil {
 			return nil, err
@@ -245,9 +246,9 @@ func (s *state) checkUnused(v *version, permanent bool) error {
 	if len(users) == 0 {
 		return nil
 	}
-	return &Error{codeReferenced, fmt.Sprintf(
+	return httpapi.Errorf(codeReferenced,
 		"One or more references exist to the schema {subject=%s,version=%d}: schema ID %d refers to it",
-		v.Subject, v.Version, users[0].ID)}
+		v.Subject, v.Version, users[0].ID)
 }
 
 func deleteSubject(c *call) (any, error) {
@@ -265,9 +266,9 @@ func deleteSubject(c *call) (any, error) {
 		case len(all) == 0:
 			return nil, c.noSubject()
 		case !permanent && len(live) == 0:
-			return nil, &Error{codeSubjectDeleted, fmt.Sprintf("Subject '%s' was soft deleted. Set permanent=true to delete permanently", c.subject)}
+			return nil, httpapi.Errorf(codeSubjectDeleted, "Subject '%s' was soft deleted. Set permanent=true to delete permanently", c.subject)
 		case permanent && len(live) > 0:
-			return nil, &Error{codeSubjectNotDeleted, fmt.Sprintf("Subject '%s' was not deleted first before being permanently deleted", c.subject)}
+			return nil, httpapi.Errorf(codeSubjectNotDeleted, "Subject '%s' was not deleted first before being permanently deleted", c.subject)
 		case !permanent:
 			all = live
 		}

@@ -20,9 +20,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
-	"github.com/gregorhq/gregor/internal/protocol/server"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/httpapi"
 	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
@@ -77,14 +77,14 @@ type Registry struct {
 	// work limits how many schemas are parsed and compared at the same time. Both are CPU-intensive and use much more
 	// memory than the schema text.
 	work    chan struct{}
-	bodies  *server.Bodies
+	bodies  *httpapi.Bodies
 	checker checker
 	forms   forms
 }
 
 // New returns a registry.
 func New(o Options) *Registry {
-	g := &Registry{Options: o, log: newTopicLog(o), work: make(chan struct{}, runtime.GOMAXPROCS(0)), bodies: server.NewBodies(maxBody)}
+	g := &Registry{Options: o, log: newTopicLog(o), work: make(chan struct{}, runtime.GOMAXPROCS(0)), bodies: httpapi.NewBodies(maxBody)}
 	g.checker.registry = g
 	return g
 }
@@ -139,7 +139,7 @@ func (g *Registry) Do(ctx context.Context, r Request) Response {
 		select {
 		case <-time.After(retryDelay):
 		case <-ctx.Done():
-			return failure(&Error{codeNoLeader, "no registry can make changes at the moment"})
+			return failure(httpapi.NewError(codeNoLeader, "no registry can make changes at the moment"))
 		}
 		c.state = g.log.current()
 	}

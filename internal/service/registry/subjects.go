@@ -13,6 +13,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/internal/security/auth"
+	"github.com/gregorhq/gregor/internal/service/httpapi"
 	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
@@ -38,14 +39,14 @@ func (v *version) answer() *answer {
 }
 
 func (c *call) noSubject() error {
-	return &Error{codeNoSubject, fmt.Sprintf("Subject '%s' not found.", c.subject)}
+	return httpapi.Errorf(codeNoSubject, "Subject '%s' not found.", c.subject)
 }
 
 func noVersion(number any) error {
-	return &Error{codeNoVersion, fmt.Sprintf("Version %v not found.", number)}
+	return httpapi.Errorf(codeNoVersion, "Version %v not found.", number)
 }
 
-var errNoSchema = &Error{codeNoSchema, "Schema not found"}
+var errNoSchema = httpapi.NewError(codeNoSchema, "Schema not found")
 
 func empty(*call) (any, error) { return struct{}{}, nil }
 
@@ -127,7 +128,7 @@ func (c *call) version(deleted bool) (*version, error) {
 	}
 	number, err := strconv.Atoi(c.rest)
 	if err != nil || number < 1 {
-		return nil, &Error{codeInvalidVersion, fmt.Sprintf("invalid version %q: use a positive number or \"latest\"", c.rest)}
+		return nil, httpapi.Errorf(codeInvalidVersion, "invalid version %q: use a positive number or \"latest\"", c.rest)
 	}
 	for range 2 {
 		if v := c.state.version(c.subject, number); v != nil && (deleted || !v.Deleted) {
@@ -204,7 +205,7 @@ func versionWithMetadata(c *call) (any, error) {
 func (c *call) withID(deleted bool) ([]*version, error) {
 	id, err := strconv.Atoi(c.rest)
 	if err != nil {
-		return nil, &Error{codeNotFound, fmt.Sprintf("invalid ID %q: use a number", c.rest)}
+		return nil, httpapi.Errorf(codeNotFound, "invalid ID %q: use a number", c.rest)
 	}
 	context := c.context
 	if subject := c.query.Get("subject"); subject != "" {
@@ -279,7 +280,7 @@ func (c *call) withGUID() (all []*version, err error) {
 	var g guid
 	text, err := hex.DecodeString(strings.ReplaceAll(c.rest, "-", ""))
 	if err != nil || copy(g[:], text) != len(g) || len(text) != len(g) {
-		return nil, &Error{codeNotFound, fmt.Sprintf("invalid GUID %q", c.rest)}
+		return nil, httpapi.Errorf(codeNotFound, "invalid GUID %q", c.rest)
 	}
 	for range 2 {
 		c.state.withGUID(g, func(v *version) bool {
@@ -335,7 +336,7 @@ type submission struct {
 // unmarshal decodes the request body.
 func (c *call) unmarshal(v any) error {
 	if err := textfile.UnmarshalJSON(c.Body, v); err != nil {
-		return &Error{codeMalformed, "invalid JSON in the request: " + err.Error()}
+		return httpapi.NewError(codeMalformed, "invalid JSON in the request: "+err.Error())
 	}
 	return nil
 }
@@ -400,9 +401,9 @@ func invalidSchema(err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, schema.ErrTooLarge):
-		return &Error{codeTooLarge, err.Error()}
+		return httpapi.NewError(codeTooLarge, err.Error())
 	}
-	return &Error{codeInvalidSchema, "Invalid schema: " + err.Error()}
+	return httpapi.NewError(codeInvalidSchema, "Invalid schema: "+err.Error())
 }
 
 // missing returns the error for a reference to a schema that does not exist.

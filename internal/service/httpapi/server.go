@@ -1,4 +1,6 @@
-package server
+// Package httpapi has what Gregor's HTTP APIs share: a server that limits its clients, bounded request bodies, errors in
+// the format of Kafka Connect and Confluent's APIs, and reports of changes for the audit log.
+package httpapi
 
 import (
 	"io"
@@ -20,9 +22,9 @@ const (
 	maxLargeBodies = 4
 )
 
-// NewHTTP returns an HTTP server that enforces limits on its clients. It rejects cross-origin requests that can change
+// NewServer returns an HTTP server that enforces limits on its clients. It rejects cross-origin requests that can change
 // data, because any web page in a user's browser can send requests to the user's own machine.
-func NewHTTP(h http.Handler) *http.Server {
+func NewServer(h http.Handler) *http.Server {
 	places := make(chan struct{}, maxHTTPConnections)
 	s := &http.Server{Handler: http.NewCrossOriginProtection().Handler(h), ReadHeaderTimeout: 10 * time.Second, WriteTimeout: httpTimeout,
 		IdleTimeout: httpTimeout, MaxHeaderBytes: 64 << 10}

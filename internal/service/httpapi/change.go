@@ -1,4 +1,4 @@
-package server
+package httpapi
 
 import "context"
 

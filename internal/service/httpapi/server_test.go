@@ -1,4 +1,4 @@
-package server_test
+package httpapi_test
 
 import (
 	"errors"
@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/protocol/server"
+	"github.com/gregorhq/gregor/internal/service/httpapi"
 )
 
 // startHTTP starts an HTTP server with handler h and returns its address.
@@ -21,7 +21,7 @@ func startHTTP(t *testing.T, h http.HandlerFunc) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := server.NewHTTP(h)
+	s := httpapi.NewServer(h)
 	go func() { _ = s.Serve(l) }()
 	t.Cleanup(func() { _ = s.Close() })
 	return l.Addr().String()
@@ -77,7 +77,7 @@ func TestHTTPRefusesCrossOriginWrites(t *testing.T) {
 // TestBodies sends more large bodies at once than the server allows in memory at the same time.
 func TestBodies(t *testing.T) {
 	const most = 100_000
-	bodies := server.NewBodies(most)
+	bodies := httpapi.NewBodies(most)
 	address := startHTTP(t, func(w http.ResponseWriter, r *http.Request) {
 		body, release, err := bodies.Read(w, r)
 		defer release()
@@ -130,7 +130,7 @@ func (d *deadlines) SetReadDeadline(t time.Time) error {
 // memory by sending one large part very slowly.
 func TestLargePartsHaveOneDeadline(t *testing.T) {
 	w := &deadlines{ResponseWriter: httptest.NewRecorder()}
-	parts := server.NewBodies(1<<20).Parts(w, httptest.NewRequest(http.MethodPost, "/", strings.NewReader(strings.Repeat("x", 1<<20))), time.Hour)
+	parts := httpapi.NewBodies(1<<20).Parts(w, httptest.NewRequest(http.MethodPost, "/", strings.NewReader(strings.Repeat("x", 1<<20))), time.Hour)
 	defer parts.Next()
 	read := func() time.Time {
 		t.Helper()
