@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/connect/child"
+	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
@@ -167,7 +168,7 @@ func (w *Worker) accept(ctx context.Context, kind byte, conn *net.UnixConn) {
 		w.serveDial(ctx, conn)
 	case registryKind:
 		// The registry parses the child's schemas on this goroutine, where no HTTP server would recover from a panic.
-		if err := Guard(func() error { w.serveRegistry(ctx, conn); return nil }); err != nil {
+		if err := host.Guard(func() error { w.serveRegistry(ctx, conn); return nil }); err != nil {
 			w.logger.Error("cannot answer a connector's request to the schema registry", "error", err)
 		}
 	}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/base/textfile"
+	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/transform"
 	properties "github.com/gregorhq/gregor/internal/protocol/config"
 )
@@ -64,14 +65,9 @@ func checkName(name string) error {
 	return nil
 }
 
-// MaxTasks limits the number of tasks per connector, because each task has its own connections and buffers. The
-// worker that leads the group creates the configurations of all tasks at once. Without a limit, a mistyped number could
-// crash that worker, and then each worker that takes over as leader.
-const MaxTasks = 1000
-
 func checkTasks(text string) error {
-	if n := (connect.Config{"": text}).Int(""); n < 1 || n > MaxTasks {
-		return fmt.Errorf("it must be from 1 to %d", MaxTasks)
+	if n := (connect.Config{"": text}).Int(""); n < 1 || n > host.MaxTasks {
+		return fmt.Errorf("it must be from 1 to %d", host.MaxTasks)
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/host"
 )
 
 // The kinds of jobs.
@@ -47,7 +48,7 @@ func (w *Worker) do(ctx context.Context, j job, activity *Activity) (outcome, er
 
 // perform runs a job in this process.
 func (o *Options) perform(ctx context.Context, j job, activity *Activity, ask func(question) (reply, error)) (result outcome, err error) {
-	err = Guard(func() (err error) {
+	err = host.Guard(func() (err error) {
 		switch j.Kind {
 		case checkJob:
 			config, p, secrets, _ := o.check(j.Config)

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/connect/convert"
+	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
 )
@@ -226,12 +227,8 @@ func number(value any) (int64, error) {
 	return 0, fmt.Errorf("%v is not an integer", value)
 }
 
-// PrivateField begins the name of a position's field that the REST API does not show, so that the offsets of a
-// connector look like those of the connector that it imitates.
-const PrivateField = "gregor."
-
 func withoutPrivate(position map[string]any) map[string]any {
 	position = maps.Clone(position)
-	maps.DeleteFunc(position, func(name string, _ any) bool { return strings.HasPrefix(name, PrivateField) })
+	maps.DeleteFunc(position, func(name string, _ any) bool { return strings.HasPrefix(name, host.PrivateField) })
 	return position
 }

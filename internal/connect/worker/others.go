@@ -9,6 +9,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/convert"
+	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/transform"
 	properties "github.com/gregorhq/gregor/internal/protocol/config"
 )
@@ -54,7 +55,7 @@ func matchesName(pattern, key string) bool {
 var commonOthers = []connect.OtherOptions{
 	{Treatment: connect.Harmless, Reason: "a worker has one version of each plugin", Names: []string{"*.plugin.version"}},
 	{Treatment: connect.Implemented, Names: []string{
-		"topic.creation.*", "producer.override.compression.type", "producer.override.transaction.timeout.ms", "task.class", TaskOption,
+		"topic.creation.*", "producer.override.compression.type", "producer.override.transaction.timeout.ms", "task.class", host.TaskOption,
 	}},
 	{Treatment: connect.Harmless, Reason: "a task retries temporary errors for as long as they last", Names: []string{
 		"errors.retry.timeout", "errors.retry.delay.max.ms",

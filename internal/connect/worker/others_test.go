@@ -13,6 +13,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/gregortest"
+	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/worker"
 )
 
@@ -97,7 +98,7 @@ func (s *flawedSource) Poll(ctx context.Context) ([]connect.SourceRecord, error)
 		return nil, nil
 	}
 	s.done = true
-	worker.HostOf(ctx).Skip("lines", errors.New("row 0 is not wanted"))
+	host.Of(ctx).Skip("lines", errors.New("row 0 is not wanted"))
 	return []connect.SourceRecord{{Record: connect.Record{Topic: "lines", Value: "one"}},
 		{Record: connect.Record{Topic: "lines"}, Err: errors.New("row 2, column a: unreadable")},
 		{Record: connect.Record{Topic: "lines", Value: "three"}, Source: map[string]any{}, Position: map[string]any{"row": 3}}}, nil

@@ -17,6 +17,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/gregortest"
+	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/worker"
 )
 
@@ -133,7 +134,7 @@ func TestLogLevelOfAllWorkers(t *testing.T) {
 	var logger atomic.Pointer[slog.Logger]
 	probe := &connect.Plugin{Class: "Probe", Sink: func(context.Context, connect.Config) (connect.Sink, error) { return nil, errors.New("not used") },
 		Check: func(ctx context.Context, _ connect.Config) (map[string]string, error) {
-			logger.Store(worker.HostOf(ctx).Logger)
+			logger.Store(host.Of(ctx).Logger)
 			return nil, nil
 		}}
 	first := startWorkerWith(t, func(o *worker.Options) { o.Plugins = []*connect.Plugin{probe} }, broker)

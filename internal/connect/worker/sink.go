@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/host"
 )
 
 const (
@@ -73,7 +74,7 @@ func (t *task) sink(ctx context.Context, config connect.Config, plugin *connect.
 		return err
 	}
 	t.running()
-	err = Guard(func() error { return s.copy(ctx) }) // the task must leave its group even after a panic
+	err = host.Guard(func() error { return s.copy(ctx) }) // the task must leave its group even after a panic
 	last, cancel := context.WithTimeout(context.Background(), brokerTimeout)
 	defer cancel()
 	if commitErr := s.commit(last); err == nil {
@@ -116,7 +117,7 @@ func (s *sinkRun) forget(partitions map[string][]int32) {
 		}
 	}
 	if k, ok := s.sink.(connect.Keeper); ok {
-		s.flushError = cmp.Or(s.flushError, Guard(func() error {
+		s.flushError = cmp.Or(s.flushError, host.Guard(func() error {
 			k.Forget(forgotten)
 			return nil
 		}))
@@ -299,11 +300,11 @@ func (s *sinkRun) commit(ctx context.Context) error {
 		return nil
 	}
 	if f, ok := s.sink.(connect.Flusher); ok && s.flushError == nil {
-		s.flushError = Guard(func() error { return f.Flush(ctx) }) // the client calls commit too, on a goroutine of its own
+		s.flushError = host.Guard(func() error { return f.Flush(ctx) }) // the client calls commit too, on a goroutine of its own
 	}
 	var kept map[connect.Partition]int64
 	if k, ok := s.sink.(connect.Keeper); ok && s.flushError == nil {
-		s.flushError = Guard(func() (err error) {
+		s.flushError = host.Guard(func() (err error) {
 			kept, err = k.Kept(ctx)
 			return err
 		})

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"log/slog"
 	"reflect"
-	"runtime/debug"
 	"strconv"
 	"strings"
 	"sync"
@@ -46,17 +45,6 @@ type kafkaError struct{ err error }
 
 func (e *kafkaError) Error() string { return e.err.Error() }
 func (e *kafkaError) Unwrap() error { return e.err }
-
-// Guard calls f and turns a panic into an error. Connectors use it on the goroutines that they start, so that a panic
-// fails one task and does not end the process that runs the other connectors.
-func Guard(f func() error) (err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			err = fmt.Errorf("the connector panicked: %v\n%s", p, debug.Stack())
-		}
-	}()
-	return f()
-}
 
 // run runs the task until it fails or the context is canceled.
 func (t *task) run(ctx context.Context, raw map[string]string) error {

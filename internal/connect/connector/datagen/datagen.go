@@ -15,13 +15,13 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/connect"
-	"github.com/gregorhq/gregor/internal/connect/worker"
+	"github.com/gregorhq/gregor/internal/connect/host"
 )
 
 // Plugin returns the connector.
 func Plugin(version string) *connect.Plugin {
 	return &connect.Plugin{
-		Class: "io.confluent.kafka.connect.datagen.DatagenConnector", Version: version, Source: newSource, Tasks: worker.Numbered,
+		Class: "io.confluent.kafka.connect.datagen.DatagenConnector", Version: version, Source: newSource, Tasks: host.Numbered,
 		Options: []connect.Option{
 			{Name: "kafka.topic", Required: true, Importance: "HIGH", Doc: "The topic for the records."},
 			{Name: "quickstart", Default: "orders", Allowed: slices.Sorted(maps.Keys(kinds)), AnyCase: true, Importance: "HIGH", Doc: "The kind of records to generate."},
@@ -55,7 +55,7 @@ type source struct {
 
 func newSource(_ context.Context, config connect.Config, positions func(map[string]any) map[string]any) (connect.Source, error) {
 	s := &source{
-		topic: config["kafka.topic"], kind: kinds[strings.ToLower(strings.TrimSpace(config["quickstart"]))], task: int64(config.Int(worker.TaskOption)), seed: int64(config.Int("random.seed")),
+		topic: config["kafka.topic"], kind: kinds[strings.ToLower(strings.TrimSpace(config["quickstart"]))], task: int64(config.Int(host.TaskOption)), seed: int64(config.Int("random.seed")),
 		last: int64(config.Int("iterations")), interval: config.Milliseconds("max.interval"), due: time.Now(),
 	}
 	s.next, _ = positions(s.id())["current.iteration"].(int64)

@@ -10,11 +10,11 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/gregorhq/gregor/internal/connect/worker"
+	"github.com/gregorhq/gregor/internal/connect/host"
 )
 
 // markField is the field of a position that contains a mark. Kafka Connect's positions have none.
-const markField = worker.PrivateField + "mark"
+const markField = host.PrivateField + "mark"
 
 // markLength is how many bytes a mark covers.
 const markLength = 1024

@@ -15,7 +15,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/base/textfile"
-	"github.com/gregorhq/gregor/internal/connect/worker"
+	"github.com/gregorhq/gregor/internal/connect/host"
 )
 
 // pollPause is how often the source checks a file for new lines.
@@ -45,7 +45,7 @@ type source struct {
 var lineSchema = &connect.Schema{Type: connect.TypeString}
 
 func newSource(ctx context.Context, config connect.Config, positions func(map[string]any) map[string]any) (connect.Source, error) {
-	s := &source{name: config["file"], topic: config["topic"], batch: max(config.Int("batch.size"), 1), logger: cmp.Or(worker.HostOf(ctx).Logger, slog.Default())}
+	s := &source{name: config["file"], topic: config["topic"], batch: max(config.Int("batch.size"), 1), logger: cmp.Or(host.Of(ctx).Logger, slog.Default())}
 	s.id, s.reader = map[string]any{"filename": s.name}, bufio.NewReaderSize(nil, maxLine+2)
 	stored := positions(s.id)
 	s.position, _ = stored["position"].(int64)

@@ -19,8 +19,8 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/convert"
+	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/transient"
-	"github.com/gregorhq/gregor/internal/connect/worker"
 )
 
 // Plugins returns the connectors.
@@ -196,7 +196,7 @@ type sink struct {
 	settings
 	client *http.Client
 	values convert.Plain
-	host   worker.Host
+	host   host.Host
 
 	// These fields track the current batch. After an error, Put receives the same batch again and resumes where it left
 	// off.
@@ -212,7 +212,7 @@ func newSink(ctx context.Context, s settings) (connect.Sink, error) {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	transport.MaxIdleConnsPerHost = maxRequests
 	client := &http.Client{Transport: transport, Timeout: s.timeout, CheckRedirect: checkRedirect}
-	return &sink{settings: s, client: client, values: convert.NewPlain(), host: worker.HostOf(ctx)}, nil
+	return &sink{settings: s, client: client, values: convert.NewPlain(), host: host.Of(ctx)}, nil
 }
 
 var errRedirects = errors.New("too many redirects")
@@ -278,7 +278,7 @@ func (s *sink) writeAll(ctx context.Context) (err error) {
 	failures := make([]error, len(s.pending))
 	for i, q := range s.pending {
 		group.Go(func() error {
-			failures[i] = worker.Guard(func() error { return s.drain(ctx, q) })
+			failures[i] = host.Guard(func() error { return s.drain(ctx, q) })
 			return failures[i]
 		})
 	}

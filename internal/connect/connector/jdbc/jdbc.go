@@ -18,7 +18,7 @@ import (
 	_ "time/tzdata" // for machines without a time zone database
 
 	"github.com/gregorhq/gregor/connect"
-	"github.com/gregorhq/gregor/internal/connect/worker"
+	"github.com/gregorhq/gregor/internal/connect/host"
 )
 
 // dialect abstracts over the differences between databases.
@@ -172,7 +172,7 @@ func open(ctx context.Context, config connect.Config) (*database, error) {
 	if err != nil {
 		return nil, fmt.Errorf("invalid connection.url: %w", err)
 	}
-	found := &database{d, db, a.zone, cmp.Or(worker.HostOf(ctx).Logger, slog.New(slog.DiscardHandler)), config["precision.loss"] == "fail", map[string]bool{}}
+	found := &database{d, db, a.zone, cmp.Or(host.Of(ctx).Logger, slog.New(slog.DiscardHandler)), config["precision.loss"] == "fail", map[string]bool{}}
 	for name := range a.options {
 		if !slices.Contains(urlParameters[d.name()], name) {
 			found.warn("ignoring a parameter of connection.url", "parameter", name)

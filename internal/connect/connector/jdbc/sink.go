@@ -12,7 +12,7 @@ import (
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
-	"github.com/gregorhq/gregor/internal/connect/worker"
+	"github.com/gregorhq/gregor/internal/connect/host"
 )
 
 func sinkPlugin(version string) *connect.Plugin {
@@ -60,7 +60,7 @@ type sink struct {
 	deletes bool
 	size    int
 	unsent  debezium.Placeholder
-	host    worker.Host
+	host    host.Host
 	known   map[string]*target // by table
 	tables  map[string]string  // table names, by topic
 	columns []cell             // reused by sink.row
@@ -78,7 +78,7 @@ func newSink(ctx context.Context, config connect.Config) (connect.Sink, error) {
 	s := &sink{
 		config: config, keys: config.List("pk.fields"), only: config.List("fields.whitelist"), keyMode: config["pk.mode"], deletes: config.Bool("delete.enabled"),
 		upsert: config["insert.mode"] == "upsert", update: config["insert.mode"] == "update", size: config.Int("batch.size"),
-		unsent: debezium.Placeholder(config["unavailable.value.placeholder"]), host: worker.HostOf(ctx),
+		unsent: debezium.Placeholder(config["unavailable.value.placeholder"]), host: host.Of(ctx),
 		known: map[string]*target{}, tables: map[string]string{}, rejected: connect.Rejected{},
 	}
 	if s.keyMode == "kafka" && len(s.keys) == 0 {

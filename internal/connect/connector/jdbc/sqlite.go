@@ -15,7 +15,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
-	"github.com/gregorhq/gregor/internal/connect/worker"
+	"github.com/gregorhq/gregor/internal/connect/host"
 )
 
 type sqlite struct{}
@@ -39,7 +39,7 @@ var zones sync.Map
 // time zones nor microseconds.
 var registerTime = sync.OnceValue(func() error {
 	return sqlitedriver.RegisterDeterministicScalarFunction("gregor_time", 2, func(_ *sqlitedriver.FunctionContext, args []driver.Value) (micros driver.Value, err error) {
-		err = worker.Guard(func() error {
+		err = host.Guard(func() error {
 			zone, ok := zones.Load(textOf(args[1]))
 			if args[0] == nil || !ok {
 				return nil

@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/gregorhq/gregor/connect"
-	"github.com/gregorhq/gregor/internal/connect/worker"
+	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
@@ -59,7 +59,7 @@ func (t *task) copyGroups(ctx context.Context) error {
 	var failure error // valid once done is closed
 	go func() {
 		defer close(done)
-		failure = worker.Guard(func() error {
+		failure = host.Guard(func() error {
 			g.syncs.run(reading)
 			return nil
 		})
@@ -180,7 +180,7 @@ func (g *groups) commitAll(ctx context.Context, translated map[string]kadm.Offse
 		free <- struct{}{}
 		running.Go(func() {
 			defer func() { <-free }()
-			err := worker.Guard(func() error { return target.CommitAllOffsets(ctx, group, offsets) })
+			err := host.Guard(func() error { return target.CommitAllOffsets(ctx, group, offsets) })
 			if err != nil && !inUse(err) {
 				g.host.Logger.Warn("cannot commit consumer group offsets on the target", "group", group, "error", admin.Explain(err, ""))
 			}

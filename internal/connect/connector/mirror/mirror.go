@@ -25,7 +25,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/connect"
-	"github.com/gregorhq/gregor/internal/connect/worker"
+	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
@@ -40,12 +40,12 @@ const jobTimeout = 5 * time.Minute
 func Plugins(version string) []*connect.Plugin {
 	const javaPackage = "org.apache.kafka.connect.mirror."
 	return []*connect.Plugin{
-		{Class: javaPackage + "MirrorSourceConnector", Version: version, Others: others, Options: options(nil, sourceOptions, syncOptions, topicOptions), Check: check, Tasks: worker.Numbered, Lag: lag,
+		{Class: javaPackage + "MirrorSourceConnector", Version: version, Others: others, Options: options(nil, sourceOptions, syncOptions, topicOptions), Check: check, Tasks: host.Numbered, Lag: lag,
 			Source: start((*task).openSource, (*task).copyTopics)},
 		{Class: javaPackage + "MirrorCheckpointConnector", Version: version, Others: others, Options: options(nil, sourceOptions, syncOptions, groupOptions), Check: check,
 			Source: start((*task).openSource, (*task).copyGroups)},
 		{Class: javaPackage + "MirrorHeartbeatConnector", Version: version, Others: others, Options: options(nil, heartbeatOptions), Source: start((*task).emitHeartbeats)},
-		{Class: "MirrorConnector", Version: version, Others: others, Options: options(moving, sourceOptions, syncOptions, topicOptions, groupOptions), Check: check, Tasks: worker.Numbered, Lag: lag,
+		{Class: "MirrorConnector", Version: version, Others: others, Options: options(moving, sourceOptions, syncOptions, topicOptions, groupOptions), Check: check, Tasks: host.Numbered, Lag: lag,
 			Source: start((*task).openSource, (*task).copyTopics, (*task).copyGroups)},
 	}
 }
@@ -54,7 +54,7 @@ func Plugins(version string) []*connect.Plugin {
 type task struct {
 	naming
 	config    connect.Config
-	host      worker.Host
+	host      host.Host
 	positions func(source map[string]any) map[string]any
 	topics    filter
 
@@ -78,7 +78,7 @@ type job struct {
 // parts in order. Each part sets up one piece of the task's work, such as copying topics.
 func start(parts ...func(*task, context.Context) error) func(context.Context, connect.Config, func(map[string]any) map[string]any) (connect.Source, error) {
 	return func(ctx context.Context, config connect.Config, positions func(map[string]any) map[string]any) (connect.Source, error) {
-		t := &task{naming: newNaming(config), config: config, host: worker.HostOf(ctx), positions: positions}
+		t := &task{naming: newNaming(config), config: config, host: host.Of(ctx), positions: positions}
 		var err error
 		if t.target, err = t.host.Client(); err == nil {
 			t.closers = append(t.closers, t.target.Close)
@@ -147,7 +147,7 @@ func check(ctx context.Context, config connect.Config) (map[string]string, error
 	if err != nil {
 		return invalid("cannot connect to the source: %v; check the address, %ssecurity.protocol and the login", admin.Explain(err, ""), sourcePrefix)
 	}
-	own, err := worker.HostOf(ctx).Client()
+	own, err := host.Of(ctx).Client()
 	if err != nil {
 		return nil, err
 	}
@@ -267,7 +267,7 @@ func (t *task) emitHeartbeats(ctx context.Context) error {
 }
 
 // isFirst reports whether this is the first task, which does the work that must be done only once per connector.
-func (t *task) isFirst() bool { return t.config.Int(worker.TaskOption) == 0 }
+func (t *task) isFirst() bool { return t.config.Int(host.TaskOption) == 0 }
 
 func (t *task) seconds(option string) time.Duration {
 	return time.Duration(t.config.Int(option)) * time.Second

@@ -14,7 +14,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
-	"github.com/gregorhq/gregor/internal/connect/worker"
+	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
@@ -24,7 +24,7 @@ import (
 // two clusters differ without a sign. So the task compares each position with the source before it begins to read.
 
 // epochField holds the leader epoch of the last record read, or -1. Positions from the first release do not have it.
-const epochField = worker.PrivateField + "epoch"
+const epochField = host.PrivateField + "epoch"
 
 // position is how far a task has read a partition.
 type position struct {
@@ -178,7 +178,7 @@ func (t *task) continues() bool { return t.config[lossOption] == "continue" }
 
 // lag implements connect.Plugin.Lag. It needs no running task.
 func lag(ctx context.Context, config connect.Config, positions func(map[string]any) map[string]any) (lags []connect.Lag, err error) {
-	t := &task{naming: newNaming(config), config: config, host: worker.HostOf(ctx), positions: positions}
+	t := &task{naming: newNaming(config), config: config, host: host.Of(ctx), positions: positions}
 	if t.topics, err = newFilter(config.List("topics"), config.List("topics.exclude")); err != nil {
 		return nil, err
 	}

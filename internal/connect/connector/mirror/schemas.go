@@ -12,7 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/gregorhq/gregor/internal/connect/worker"
+	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
@@ -138,7 +138,7 @@ func (c *copier) checkSchemas(ctx context.Context, records []*kgo.Record) error 
 		var running sync.WaitGroup
 		running.Go(func() {
 			warn := func(err error) { c.host.Logger.Warn("cannot read the target's schemas", "error", err) }
-			if err := worker.Guard(func() error { own.Run(reading, warn); return nil }); err != nil {
+			if err := host.Guard(func() error { own.Run(reading, warn); return nil }); err != nil {
 				warn(err)
 			}
 		})

@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/connect"
-	"github.com/gregorhq/gregor/internal/connect/worker"
+	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
@@ -144,7 +144,7 @@ func (c *copier) newPartitions(ctx context.Context, found []admin.Topic) (map[st
 // before, the connector is not new, and so it reads all records of new partitions.
 func (c *copier) newPartitionsOf(t admin.Topic) (logs []*sourceLog) {
 	for _, p := range t.Partitions {
-		if !c.reading[admin.TopicPartition{Topic: t.Name, Partition: p.Partition}] && !t.Internal && worker.Owns(c.config, t.Name, p.Partition) && c.mirrors(t.Name) {
+		if !c.reading[admin.TopicPartition{Topic: t.Name, Partition: p.Partition}] && !t.Internal && host.Owns(c.config, t.Name, p.Partition) && c.mirrors(t.Name) {
 			l := c.logOf(t, p)
 			l.at = cmp.Or(c.reached[l.TopicPartition], l.at)
 			logs, c.latest = append(logs, l), c.latest && l.at == nil

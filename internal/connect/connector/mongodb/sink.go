@@ -13,7 +13,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
-	"github.com/gregorhq/gregor/internal/connect/worker"
+	"github.com/gregorhq/gregor/internal/connect/host"
 )
 
 const (
@@ -131,7 +131,7 @@ func checkSink(_ context.Context, config connect.Config) (map[string]string, err
 }
 
 type sink struct {
-	host   worker.Host
+	host   host.Host
 	config connect.Config
 	client *mongo.Client
 	topics map[string]*settings
@@ -146,7 +146,7 @@ func newSink(ctx context.Context, config connect.Config) (connect.Sink, error) {
 		_ = disconnect(client)
 		return nil, explain(err)
 	}
-	return &sink{host: worker.HostOf(ctx), config: config, client: client, topics: map[string]*settings{}}, nil
+	return &sink{host: host.Of(ctx), config: config, client: client, topics: map[string]*settings{}}, nil
 }
 
 func (s *sink) Close() error { return disconnect(s.client) }

@@ -22,15 +22,15 @@ import (
 	"github.com/eclipse/paho.golang/paho"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/keystore"
 	"github.com/gregorhq/gregor/internal/connect/transient"
-	"github.com/gregorhq/gregor/internal/connect/worker"
 )
 
 // Plugins returns the source and the sink.
 func Plugins(version string) []*connect.Plugin {
 	return []*connect.Plugin{
-		{Class: "io.confluent.connect.mqtt.MqttSourceConnector", Version: version, Source: newSource, Tasks: worker.Numbered, Options: slices.Concat(commonOptions, sourceOptions), Others: others},
+		{Class: "io.confluent.connect.mqtt.MqttSourceConnector", Version: version, Source: newSource, Tasks: host.Numbered, Options: slices.Concat(commonOptions, sourceOptions), Others: others},
 		{Class: "io.confluent.connect.mqtt.MqttSinkConnector", Version: version, Sink: newSink, Options: slices.Concat(commonOptions, sinkOptions), Others: others},
 	}
 }

@@ -17,8 +17,8 @@ import (
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
+	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/transient"
-	"github.com/gregorhq/gregor/internal/connect/worker"
 )
 
 var sinkOptions = []connect.Option{
@@ -54,7 +54,7 @@ func (s *sink) connect(ctx context.Context) (err error) {
 	goodbye := make(chan byte, 1)
 	s.goodbye = goodbye
 	options := paho.ClientConfig{Session: s.state, OnServerDisconnect: func(d *paho.Disconnect) {
-		_ = worker.Guard(func() error { // without a reason code, the sink still notices that the connection is closed
+		_ = host.Guard(func() error { // without a reason code, the sink still notices that the connection is closed
 			select {
 			case goodbye <- d.ReasonCode:
 			default:

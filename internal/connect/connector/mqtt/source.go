@@ -14,7 +14,7 @@ import (
 	"github.com/eclipse/paho.golang/paho/session/state"
 
 	"github.com/gregorhq/gregor/connect"
-	"github.com/gregorhq/gregor/internal/connect/worker"
+	"github.com/gregorhq/gregor/internal/connect/host"
 )
 
 var sourceOptions = []connect.Option{
@@ -91,8 +91,8 @@ type message struct {
 func newSource(ctx context.Context, config connect.Config, positions func(map[string]any) map[string]any) (connect.Source, error) {
 	s := &source{topic: config["kafka.topic"], qos: qos(config), inbox: newInbox(), lost: make(chan error, 1)}
 	prefix := cmp.Or(config["mqtt.client.id"], "gregor-"+config["name"])
-	tasks, own := max(config.Int("tasks.max"), 1), config.Int(worker.TaskOption)
-	for n := own; n < worker.MaxTasks; n += tasks {
+	tasks, own := max(config.Int("tasks.max"), 1), config.Int(host.TaskOption)
+	for n := own; n < host.MaxTasks; n += tasks {
 		next := &session{id: prefix + "-" + strconv.Itoa(n)}
 		if stored, ok := positions(next.source())["topics"].(string); ok {
 			next.stored = connect.Config{"": stored}.List("")
@@ -170,17 +170,17 @@ func (s *source) open(ctx context.Context, config connect.Config, n *session) er
 	}
 	s.sessions = append(s.sessions, n)
 	if !request.CleanStart && !n.client.answer.SessionPresent && len(n.stored) > 0 {
-		worker.HostOf(ctx).Logger.Warn("the server lost the connector's session; messages may have been lost", "client", n.id)
+		host.Of(ctx).Logger.Warn("the server lost the connector's session; messages may have been lost", "client", n.id)
 	}
 	if kept := n.client.answer.Properties.SessionExpiryInterval; !request.CleanStart && kept != nil && *kept < sessionExpiry {
-		worker.HostOf(ctx).Logger.Warn("the server limits how long it keeps messages for a disconnected connector", "client", n.id, "seconds", *kept)
+		host.Of(ctx).Logger.Warn("the server limits how long it keeps messages for a disconnected connector", "client", n.id, "seconds", *kept)
 	}
 	return nil
 }
 
 // guard calls a function on one of the library's goroutines. If the function fails or panics, Poll returns the error.
 func (s *source) guard(f func() error) {
-	if err := worker.Guard(f); err != nil {
+	if err := host.Guard(f); err != nil {
 		select {
 		case s.lost <- err:
 		default:
@@ -271,7 +271,7 @@ func (s *source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 		s.subscribed = make(chan subscriptions, 1)
 		go func() {
 			var result subscriptions
-			result.err = worker.Guard(func() (err error) {
+			result.err = host.Guard(func() (err error) {
 				result.records, err = s.subscribe(context.Background()) // fails once Close disconnects
 				return err
 			})

@@ -15,7 +15,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
-	"github.com/gregorhq/gregor/internal/connect/worker"
+	"github.com/gregorhq/gregor/internal/connect/host"
 )
 
 // Plugins returns the connectors. They differ only in their names, which also appear in the records that they write.
@@ -67,7 +67,7 @@ type source struct {
 
 func newSource(ctx context.Context, connector string, config connect.Config, positions func(map[string]any) map[string]any) (connect.Source, error) {
 	s := &source{config: config, changes: debezium.NewChanges(config, connector, originFields...), batch: debezium.NewBatch(config)}
-	s.logger = cmp.Or(worker.HostOf(ctx).Logger, slog.Default())
+	s.logger = cmp.Or(host.Of(ctx).Logger, slog.Default())
 	s.changes.Placeholder = ""
 	if debezium.Mode(config, "include.schema.changes") == "true" { // Debezium's examples have it, so it is not refused
 		s.logger.Warn("include.schema.changes has no effect, because Gregor writes no schema change topic")

@@ -24,7 +24,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
-	"github.com/gregorhq/gregor/internal/connect/worker"
+	"github.com/gregorhq/gregor/internal/connect/host"
 )
 
 // Plugin returns the connector.
@@ -86,7 +86,7 @@ type source struct {
 func newSource(ctx context.Context, config connect.Config, positions func(map[string]any) map[string]any) (connect.Source, error) {
 	s := &source{
 		config: config, database: config["database.dbname"], changes: debezium.NewChanges(config, "postgresql", originFields...),
-		batch: debezium.NewBatch(config), snapshotOnly: config["snapshot.mode"] == "initial_only", logger: cmp.Or(worker.HostOf(ctx).Logger, slog.Default()),
+		batch: debezium.NewBatch(config), snapshotOnly: config["snapshot.mode"] == "initial_only", logger: cmp.Or(host.Of(ctx).Logger, slog.Default()),
 	}
 	var err error
 	if s.filter, err = debezium.NewFilter(config, "schema"); err != nil {

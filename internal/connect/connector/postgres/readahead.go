@@ -7,7 +7,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/gregorhq/gregor/connect"
-	"github.com/gregorhq/gregor/internal/connect/worker"
+	"github.com/gregorhq/gregor/internal/connect/host"
 )
 
 // While the connector has a backlog, it reads the next batch in the background, so that reading overlaps with the
@@ -75,7 +75,7 @@ func (s *stream) readAhead(ctx context.Context) {
 	s.next = next
 	go func() {
 		defer close(next.done)
-		next.err = worker.Guard(func() (err error) {
+		next.err = host.Guard(func() (err error) {
 			next.records, err = s.read(ctx)
 			return err
 		})

@@ -29,7 +29,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/base/memory"
-	"github.com/gregorhq/gregor/internal/connect/worker"
+	"github.com/gregorhq/gregor/internal/connect/host"
 )
 
 const (
@@ -142,7 +142,7 @@ func known(prefix string, classes ...string) func(string) error {
 // sink writes the records of several partitions. It implements connect.Keeper.
 type sink struct {
 	config     connect.Config
-	host       worker.Host
+	host       host.Host
 	store      *store
 	format     *format
 	layout     *layout
@@ -160,7 +160,7 @@ type sink struct {
 
 func newSink(ctx context.Context, config connect.Config, pool *memory.Pool) (connect.Sink, error) {
 	s := &sink{
-		config: config, host: worker.HostOf(ctx), memory: pool, partitions: map[connect.Partition]*partition{}, rejected: connect.Rejected{}, flushSize: config.Int("flush.size"),
+		config: config, host: host.Of(ctx), memory: pool, partitions: map[connect.Partition]*partition{}, rejected: connect.Rejected{}, flushSize: config.Int("flush.size"),
 		interval: config.Milliseconds("rotate.interval.ms"), schedule: config.Milliseconds("rotate.schedule.interval.ms"),
 	}
 	var err error
@@ -218,7 +218,7 @@ func (s *sink) complete(ctx context.Context) error {
 		}
 		full = append(full, p)
 		for _, f := range p.files {
-			uploads.Go(func() error { return worker.Guard(func() error { return f.complete(ctx) }) })
+			uploads.Go(func() error { return host.Guard(func() error { return f.complete(ctx) }) })
 		}
 	}
 	if err := uploads.Wait(); err != nil {
@@ -257,7 +257,7 @@ func (s *sink) Forget(partitions []connect.Partition) {
 	for _, id := range partitions {
 		if p := s.partitions[id]; p != nil {
 			for _, f := range p.files {
-				requests.Go(func() error { return worker.Guard(func() error { return f.object.discard(ctx) }) })
+				requests.Go(func() error { return host.Guard(func() error { return f.object.discard(ctx) }) })
 			}
 			p.clear()
 			delete(s.partitions, id)

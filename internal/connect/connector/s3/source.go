@@ -16,7 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/gregorhq/gregor/connect"
-	"github.com/gregorhq/gregor/internal/connect/worker"
+	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
@@ -35,7 +35,7 @@ const (
 func sourcePlugin(version string) *connect.Plugin {
 	files, folders := "Files", "Folders"
 	return &connect.Plugin{
-		Class: "io.confluent.connect.s3.source.S3SourceConnector", Version: version, Source: newSource, Tasks: worker.Numbered, Others: sourceOthers,
+		Class: "io.confluent.connect.s3.source.S3SourceConnector", Version: version, Source: newSource, Tasks: host.Numbered, Others: sourceOthers,
 		Options: slices.Concat(storeOptions, []connect.Option{
 			{Name: "topics", Type: connect.ListOption, Importance: "HIGH", Group: files, Doc: "The topics to restore. If unset, the connector restores all topics that have files."},
 			{Name: "s3.poll.interval.ms", Type: connect.LongOption, Default: "60000", Group: files, Doc: "How often the connector looks for new files.", Check: atLeast(1)},
@@ -56,7 +56,7 @@ func sourcePlugin(version string) *connect.Plugin {
 type source struct {
 	config    connect.Config
 	store     *store
-	host      worker.Host
+	host      host.Host
 	positions func(source map[string]any) map[string]any
 	topics    []string       // the topics that the user has chosen; empty for all
 	root      string         // the prefix of all file names
@@ -108,7 +108,7 @@ type openFile struct {
 func newSource(ctx context.Context, config connect.Config, positions func(map[string]any) map[string]any) (connect.Source, error) {
 	delimiter := regexp.QuoteMeta(config["file.delim"])
 	s := &source{
-		config: config, host: worker.HostOf(ctx), positions: positions, topics: config.List("topics"), root: config["topics.dir"] + config["directory.delim"],
+		config: config, host: host.Of(ctx), positions: positions, topics: config.List("topics"), root: config["topics.dir"] + config["directory.delim"],
 		name: regexp.MustCompile("^.+" + delimiter + `(\d+)` + delimiter + `(\d+)(\..+)$`),
 		done: map[string]progress{}, needed: map[string]int32{}, prepared: map[string]int32{},
 	}
@@ -242,7 +242,7 @@ func (s *source) find(ctx context.Context) error {
 			continue
 		}
 		s.needed[one.topic] = max(s.needed[one.topic], one.partition+1)
-		if !worker.Owns(s.config, one.topic, one.partition) || s.progress(&one).includes(offset) {
+		if !host.Owns(s.config, one.topic, one.partition) || s.progress(&one).includes(offset) {
 			continue
 		}
 		if all[one] == nil {

@@ -15,8 +15,8 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/keystore"
-	"github.com/gregorhq/gregor/internal/connect/worker"
 )
 
 // Plugins returns the Elasticsearch and OpenSearch connectors. They differ only in their class names, and in the
@@ -87,7 +87,7 @@ type sink struct {
 	upsert  bool
 	nulls   string // behavior.on.null.values
 	stream  string // data.stream.type, in lower case
-	host    worker.Host
+	host    host.Host
 	structs map[string]bool // the results of inspect, by index
 
 	keyless, schemaless []string // the topics whose keys or schemas are ignored
@@ -112,7 +112,7 @@ func newSink(ctx context.Context, config connect.Config) (connect.Sink, error) {
 		config: config, client: &http.Client{Transport: transport, Timeout: config.Milliseconds("read.timeout.ms")}, indexes: map[string]bool{},
 		limit: config.Int("bulk.size.bytes"), nulls: strings.ToUpper(config["behavior.on.null.values"]), stream: strings.ToLower(config["data.stream.type"]),
 		upsert:  strings.EqualFold(cmp.Or(config["index.write.method"], config["write.method"]), "UPSERT"),
-		keyless: config.List("topic.key.ignore"), schemaless: config.List("topic.schema.ignore"), host: worker.HostOf(ctx), structs: map[string]bool{},
+		keyless: config.List("topic.key.ignore"), schemaless: config.List("topic.schema.ignore"), host: host.Of(ctx), structs: map[string]bool{},
 	}
 	if s.limit < 0 {
 		s.limit = math.MaxInt

@@ -1,0 +1,70 @@
+// Package host is what a built-in connector knows of the worker that runs it.
+package host
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"runtime/debug"
+	"slices"
+
+	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/service/admin"
+)
+
+// Host gives a connector access to its worker's cluster, for example to create topics.
+type Host struct {
+	Client admin.Connect
+	Logger *slog.Logger
+
+	StateTopics []string                         // see HasState
+	OnSkip      func(topic string, reason error) // see Skip; nil outside a task
+}
+
+type hostKey struct{}
+
+// With returns a context that carries h.
+func With(ctx context.Context, h Host) context.Context { return context.WithValue(ctx, hostKey{}, h) }
+
+// Of returns the Host for a connector. ctx must be the context that the worker passed to one of the connect.Plugin
+// functions.
+func Of(ctx context.Context) Host {
+	host, _ := ctx.Value(hostKey{}).(Host)
+	return host
+}
+
+// HasState reports whether a topic contains the worker's state. Connectors must not write to such a topic.
+func (h Host) HasState(topic string) bool { return slices.Contains(h.StateTopics, topic) }
+
+// Skip counts and logs a record that a task leaves out because one of the connector's own options says so, such as
+// behavior.on.malformed.documents. The reason should name the record. Skip can be called concurrently. Outside a task,
+// it does nothing.
+func (h Host) Skip(topic string, reason error) {
+	if h.OnSkip != nil {
+		h.OnSkip(topic, reason)
+	}
+}
+
+// SkipRecord is Skip for a record that a sink has received. It adds the record's place to the reason.
+func (h Host) SkipRecord(r *connect.Record, reason error) {
+	if r.Partition != nil && r.Offset != nil {
+		reason = fmt.Errorf("the record at offset %d of partition %d: %w", *r.Offset, *r.Partition, reason)
+	}
+	h.Skip(cmp.Or(r.Origin, r.Topic), reason)
+}
+
+// Guard calls f and turns a panic into an error. Connectors use it on the goroutines that they start, so that a panic
+// fails one task and does not end the process that runs the other connectors.
+func Guard(f func() error) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("the connector panicked: %v\n%s", p, debug.Stack())
+		}
+	}()
+	return f()
+}
+
+// PrivateField begins the name of a position's field that the REST API does not show, so that the offsets of a
+// connector look like those of the connector that it imitates.
+const PrivateField = "gregor."
