@@ -6,6 +6,8 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
+	"errors"
+	"io/fs"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -131,6 +133,9 @@ func TestClientsReadJavaStores(t *testing.T) {
 		if err != nil || config.Certificates[0].Leaf.Subject.CommonName != "server" || config.RootCAs.Equal(x509.NewCertPool()) {
 			t.Errorf("%s\ngot %v", stores, err)
 		}
+	}
+	if _, err := (&TLS{Cert: "../../security/auth/testdata/ca.pem"}).Config(); err == nil || errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("a client certificate without a key: %v", err)
 	}
 	if _, err := (&TLS{CA: "../../security/auth/testdata/trust.jks", CAPassword: "wrong"}).Config(); err == nil || !strings.Contains(err.Error(), "trust.jks: wrong password") {
 		t.Errorf("a wrong password gives %v", err)

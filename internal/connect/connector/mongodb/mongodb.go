@@ -22,7 +22,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/writeconcern"
 
 	"github.com/gregorhq/gregor/connect"
-	"github.com/gregorhq/gregor/internal/connect/keystore"
+	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
 // Plugins returns the source and the sink.
@@ -84,10 +84,10 @@ func open(config connect.Config) (*mongo.Client, error) {
 	if !o.WriteConcern.Acknowledged() { // with w=0, the sink would not learn of errors
 		o.SetWriteConcern(writeconcern.W1())
 	}
-	authorities := keystore.File{Path: config["connection.ssl.truststore"], Password: config["connection.ssl.truststorePassword"]}
-	key := keystore.File{Path: config["connection.ssl.keystore"], Password: config["connection.ssl.keystorePassword"]}
-	if authorities.Path+key.Path != "" {
-		secure, err := keystore.ClientConfig(authorities, key)
+	stores := admin.TLS{CA: config["connection.ssl.truststore"], CAPassword: config["connection.ssl.truststorePassword"],
+		Cert: config["connection.ssl.keystore"], StorePassword: config["connection.ssl.keystorePassword"]}
+	if stores.CA+stores.Cert != "" {
+		secure, err := stores.Config()
 		if err != nil {
 			return nil, err
 		}

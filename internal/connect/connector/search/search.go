@@ -16,7 +16,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/host"
-	"github.com/gregorhq/gregor/internal/connect/keystore"
+	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
 // Plugins returns the Elasticsearch and OpenSearch connectors. They differ only in their class names, and in the
@@ -104,8 +104,8 @@ type sink struct {
 func newSink(ctx context.Context, config connect.Config) (connect.Sink, error) {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	var err error
-	authorities := keystore.File{Path: config["elastic.https.ssl.truststore.location"], Password: config["elastic.https.ssl.truststore.password"]}
-	if transport.TLSClientConfig, err = keystore.ClientConfig(authorities, keystore.File{}); err != nil {
+	authorities := admin.TLS{CA: config["elastic.https.ssl.truststore.location"], CAPassword: config["elastic.https.ssl.truststore.password"]}
+	if transport.TLSClientConfig, err = authorities.Config(); err != nil {
 		return nil, err
 	}
 	s := &sink{
