@@ -12,7 +12,6 @@ package loop
 import (
 	"math/rand/v2"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -119,64 +118,4 @@ func (l *realLoop) run() {
 		l.spare = work[:0]
 		l.mu.Unlock()
 	}
-}
-
-// timerResolution is the precision of Go's timers in an otherwise idle process.
-const timerResolution = time.Millisecond
-
-// maxSleepers limits the threads that sleep in afterShort. Each one also keeps a processor from running goroutines
-// until the scheduler notices, so thousands of short timers would stall the process. Further timers use Go's, which are
-// precise enough in a busy process.
-const maxSleepers = 16
-
-// sleepers has an element for each thread that sleeps in afterShort.
-var sleepers = make(chan struct{}, maxSleepers)
-
-func (l *realLoop) After(d time.Duration, f func()) func() {
-	if d <= 0 {
-		return l.afterShort(d, f)
-	}
-	if d < timerResolution {
-		select {
-		case sleepers <- struct{}{}:
-			return l.afterShort(d, f)
-		default:
-		}
-	}
-	var mu sync.Mutex
-	stopped := false
-	timer := time.AfterFunc(d, func() {
-		l.Do(func() {
-			mu.Lock()
-			skip := stopped
-			mu.Unlock()
-			if !skip {
-				f()
-			}
-		})
-	})
-	return func() {
-		mu.Lock()
-		stopped = true
-		mu.Unlock()
-		timer.Stop()
-	}
-}
-
-// afterShort is After for delays below timerResolution. Go's timers are not precise enough for them, so a thread
-// sleeps in the kernel instead. If d is positive, the caller must have added an element to sleepers.
-func (l *realLoop) afterShort(d time.Duration, f func()) func() {
-	var stopped atomic.Bool
-	go func() {
-		if d > 0 {
-			sleep(d)
-			<-sleepers
-		}
-		l.Do(func() {
-			if !stopped.Load() {
-				f()
-			}
-		})
-	}()
-	return func() { stopped.Store(true) }
 }
