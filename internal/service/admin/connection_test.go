@@ -134,7 +134,7 @@ func TestClientsReadJavaStores(t *testing.T) {
 			t.Errorf("%s\ngot %v", stores, err)
 		}
 	}
-	if _, err := (&TLS{Cert: "../../security/auth/testdata/ca.pem"}).Config(); err == nil || errors.Is(err, fs.ErrNotExist) {
+	if _, err := (&TLS{Cert: "../../security/auth/testdata/trust.jks", StorePassword: "changeit"}).Config(); err == nil || errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("a client certificate without a key: %v", err)
 	}
 	if _, err := (&TLS{CA: "../../security/auth/testdata/trust.jks", CAPassword: "wrong"}).Config(); err == nil || !strings.Contains(err.Error(), "trust.jks: wrong password") {
