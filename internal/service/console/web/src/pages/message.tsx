@@ -4,6 +4,7 @@ import { Columns3, Link as LinkIcon, Search, Send } from 'lucide-react'
 import { Fragment, useMemo, useState } from 'react'
 import { useLive, useSession } from '../api/client'
 import { idOf } from '../api/records'
+import { formatNames } from '../api/registry'
 import type { Content, Message, TopicDetail } from '../api/types'
 import * as f from '../lib/format'
 import { type Line, layout, parse } from '../lib/json'
@@ -15,9 +16,8 @@ import { openDialog } from '../parts/dialog'
 import { Head } from '../parts/page'
 import { Await } from '../parts/state'
 import { toast } from '../parts/toast'
-import type { Columns } from './messages'
+import type { Columns } from './messages-state'
 import { Produce } from './produce'
-import { formatNames } from './schemas'
 
 export const isJson = (c: Content | null) =>
   c?.format === 'json' || c?.format === 'schema' || (c?.format === 'text' && !!c.truncated && /^[{[]/.test(c.text))

@@ -10,7 +10,7 @@ import { useKeys } from '../lib/keys'
 import { go, here, setParams, useParam, withParams } from '../lib/router'
 import { closeDialog, Dialog, openDialog } from '../parts/dialog'
 import { Input, Labelled } from '../parts/form'
-import type { Search } from './messages'
+import type { Search } from './messages-state'
 
 /** Coloured shows an expression, and underlines everything from the error position onward. */
 function Coloured({ text, errorAt }: { text: string; errorAt?: number }) {

@@ -9,7 +9,7 @@ import * as f from '../lib/format'
 import { useWidth } from '../lib/hooks'
 import { go, here, path, withParams } from '../lib/router'
 import { TimeAxis } from '../parts/chart'
-import type { Search } from './messages'
+import type { Search } from './messages-state'
 
 interface Props {
   topic: string

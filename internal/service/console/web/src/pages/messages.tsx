@@ -9,7 +9,7 @@ import * as f from '../lib/format'
 import { fields } from '../lib/json'
 import { useKeys } from '../lib/keys'
 import { address, href, path, setParams, useParam, withParams } from '../lib/router'
-import { topicColumns, useStore } from '../lib/store'
+import { useStore } from '../lib/store'
 import { Opener } from '../parts/dialog'
 import { Select } from '../parts/form'
 import { Menu } from '../parts/menu'
@@ -19,11 +19,9 @@ import { Detail, isColumn, isJson, useWhole } from './message'
 import { MessageList } from './messages-list'
 import { Query, RangeDialog, RangeField } from './messages-query'
 import { Ribbon } from './messages-ribbon'
+import { type Columns, columnsOf, type Search, useColumns } from './messages-state'
 import { Produce } from './produce'
 import { Replay } from './replay'
-
-/** Search selects records of a topic. The message list, downloads and replays all use the same Search. */
-export type Search = Record<'q' | 'partition' | 'from' | 'until', string>
 
 export function Messages({ topic }: { topic: TopicDetail }) {
   if (useSession().has('messages')) return <Browser topic={topic} />
@@ -38,25 +36,8 @@ const recordsPath = (topic: string, search: Partial<Search>, order: string, colu
     limit: order === 'live' ? '' : search.q ? 500 : 100,
   })
 
-const columnsOf = (topic: string) => topicColumns.get().find(([t]) => t === topic)?.[1] ?? ''
-
 /** readNewest prefetches the newest records, which the page shows when its URL has no parameters. */
 export const readNewest = (topic: string) => readAhead(recordsPath(topic, {}, 'newest', columnsOf(topic)))
-
-/** useColumns returns the fields that are shown as columns. The browser remembers the last choice for each topic. */
-function useColumns(topic: string) {
-  const remembered = useStore(topicColumns)
-  const text = useParam('columns') || columnsOf(topic)
-  const columns = text ? text.split(',') : []
-  const toggle = (column: string) => {
-    const next = (columns.includes(column) ? columns.filter((c) => c !== column) : [...columns, column]).join(',')
-    topicColumns.set([[topic, next] as [string, string], ...remembered.filter(([t]) => t !== topic)].slice(0, 100))
-    setParams({ columns: next })
-  }
-  return { columns, toggle }
-}
-
-export type Columns = ReturnType<typeof useColumns>
 
 /** usePause freezes a live list while the user reads it. */
 function usePause(stream: Records, paused: boolean) {

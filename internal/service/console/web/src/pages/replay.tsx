@@ -9,7 +9,7 @@ import { Dialog } from '../parts/dialog'
 import { Input, Labelled } from '../parts/form'
 import { Meter } from '../parts/page'
 import { Note } from '../parts/state'
-import type { Search } from './messages'
+import type { Search } from './messages-state'
 
 /** useReplay runs a replay or its dry run, until it is done or the dialog is closed. */
 function useReplay() {

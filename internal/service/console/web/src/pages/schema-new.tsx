@@ -1,6 +1,7 @@
 import { Check, X } from 'lucide-react'
 import { useState } from 'react'
 import { send, useChange, usePreview } from '../api/client'
+import { formatNames, levelName, useLevel, type Version } from '../api/registry'
 import { sentence, shell } from '../lib/format'
 import { useSettled } from '../lib/hooks'
 import { pretty } from '../lib/json'
@@ -9,7 +10,6 @@ import { Editor } from '../parts/code'
 import { Dialog } from '../parts/dialog'
 import { Choice, Input, Labelled } from '../parts/form'
 import { toast } from '../parts/toast'
-import { formatNames, levelName, useLevel, type Version } from './schemas'
 
 export interface Compatibility {
   is_compatible: boolean

@@ -2,6 +2,7 @@ import { Check, Plus, SlidersHorizontal, Trash2, X } from 'lucide-react'
 import { Fragment, useMemo, useState } from 'react'
 import { send, useChange, useLive, usePreview, useSession } from '../api/client'
 import { useRecords } from '../api/records'
+import { formatOf, levelName, levels, topicOf, useLevel, type Version } from '../api/registry'
 import type { List, Reader, Topic, TopicDetail } from '../api/types'
 import { type DiffLine, diff } from '../lib/diff'
 import * as f from '../lib/format'
@@ -15,7 +16,6 @@ import { Menu } from '../parts/menu'
 import { Head, Meter, Section, Tabs } from '../parts/page'
 import { Await, Empty } from '../parts/state'
 import { type Compatibility, NewVersion, reasons } from './schema-new'
-import { formatOf, levelName, levels, topicOf, useLevel, type Version } from './schemas'
 
 // The prefix also matches subjects with longer names, which SchemaPage filters out. Even so, a single request is
 // cheaper than one request per version.
