@@ -55,6 +55,7 @@ func TestMain(m *testing.M) {
 		_, err := loaded[len(loaded)-1].Sink(context.Background(), connect.Config{"how": "hang", "address": os.Args[2], "plugin.timeout.ms": "600000"})
 		fmt.Println(err)
 	default:
+		os.Setenv("AWS_SECRET_ACCESS_KEY", "of the node") // plugins must not inherit it
 		os.Exit(m.Run())
 	}
 }
@@ -294,6 +295,7 @@ func config(options ...string) string {
 
 // TestPluginsAreLikeNativeConnectors runs the same connectors in the worker and as a plugin, and compares what they do.
 func TestPluginsAreLikeNativeConnectors(t *testing.T) {
+	t.Parallel()
 	broker, dir := gregortest.Start(t), t.TempDir()
 	url, _ := workertest.StartWith(t, broker.Addr(), func(o *worker.Options) {
 		o.Plugins, o.PluginPath = connectors("Native"), []string{link(t, pluginName)}
@@ -430,7 +432,7 @@ func (l *log) String() string {
 // TestBrokenPlugins checks that a task fails with a clear error when its plugin misbehaves, that other tasks keep
 // running, and that no secrets leak.
 func TestBrokenPlugins(t *testing.T) {
-	t.Setenv("AWS_SECRET_ACCESS_KEY", "of the node")
+	t.Parallel()
 	broker, logged := gregortest.Start(t), &log{}
 	url, _ := workertest.StartWith(t, broker.Addr(), func(o *worker.Options) {
 		o.PluginPath = []string{link(t, pluginName)}
@@ -471,6 +473,7 @@ func TestBrokenPlugins(t *testing.T) {
 // TestOnlyAdministratorsChoosePrograms creates one valid plugin and several programs that the worker must not start. It
 // checks that REST requests can neither start a program by naming it nor write to the plugin directories.
 func TestOnlyAdministratorsChoosePrograms(t *testing.T) {
+	t.Parallel()
 	dir, writable := t.TempDir(), t.TempDir()
 	started := filepath.Join(t.TempDir(), "started")
 	script := func(path string, mode os.FileMode) string {

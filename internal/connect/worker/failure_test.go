@@ -22,6 +22,7 @@ func (panickingSink) Put(context.Context, []*connect.Record) error { panic("bad 
 func (panickingSink) Close() error                                 { return nil }
 
 func TestPanicOnlyFailsTheConnector(t *testing.T) {
+	t.Parallel()
 	w := startWorkerWith(t, func(o *worker.Options) {
 		o.Plugins = append(o.Plugins,
 			&connect.Plugin{Class: "BadSink",
@@ -41,6 +42,7 @@ func TestPanicOnlyFailsTheConnector(t *testing.T) {
 
 // TestPlanStartsOverAfterLostLeadership removes the leader from its group while it plans a connector's tasks.
 func TestPlanStartsOverAfterLostLeadership(t *testing.T) {
+	t.Parallel()
 	broker := gregortest.Start(t).Addr()
 	var calls atomic.Int32
 	w := startWorkerWith(t, func(o *worker.Options) {
@@ -70,6 +72,7 @@ func TestPlanStartsOverAfterLostLeadership(t *testing.T) {
 
 // TestResetFencesOldTasks resets the offsets of a stopped source while one of its tasks still has an open transaction.
 func TestResetFencesOldTasks(t *testing.T) {
+	t.Parallel()
 	broker, in := gregortest.Start(t).Addr(), filepath.Join(t.TempDir(), "in")
 	w := startWorker(t, broker)
 	appendTo(t, in, lines(0, 1))
@@ -91,6 +94,7 @@ func TestResetFencesOldTasks(t *testing.T) {
 }
 
 func TestSinkMayNotReadItsDeadLetters(t *testing.T) {
+	t.Parallel()
 	w := startWorker(t, gregortest.Start(t).Addr())
 	for option, value := range map[string]string{"topics": "orders,orders-failed", "topics.regex": "orders.*"} {
 		status, text := w.call("POST", "/connectors", connector("out", "FileStreamSink", "file", "out", option, value,

@@ -40,6 +40,7 @@ func (l *sharedLog) await(t *testing.T, want string) {
 }
 
 func TestNoOptionIsIgnoredInSilence(t *testing.T) {
+	t.Parallel()
 	broker, in, log := gregortest.Start(t).Addr(), filepath.Join(t.TempDir(), "in"), &sharedLog{}
 	config := func(name string, more ...string) string {
 		return connector(name, "FileStreamSource", append([]string{"file", in, "topic", "lines"}, more...)...)
@@ -107,6 +108,7 @@ func (s *flawedSource) Poll(ctx context.Context) ([]connect.SourceRecord, error)
 func (*flawedSource) Close() error { return nil }
 
 func TestErrorsOfSourceRecordsAreToleratedAndLogged(t *testing.T) {
+	t.Parallel()
 	log := &sharedLog{}
 	w := startWorkerWith(t, func(o *worker.Options) {
 		o.Logger = slog.New(slog.NewTextHandler(log, nil))
@@ -127,6 +129,7 @@ func TestErrorsOfSourceRecordsAreToleratedAndLogged(t *testing.T) {
 
 // TestOrphanedTransactionsAreAborted leaves transactions open as a task does whose worker crashes.
 func TestOrphanedTransactionsAreAborted(t *testing.T) {
+	t.Parallel()
 	broker, in := gregortest.Start(t).Addr(), filepath.Join(t.TempDir(), "in")
 	w := startWorker(t, broker)
 	orphan := func(id string, r *kgo.Record) *kgo.Client {

@@ -16,6 +16,7 @@ import (
 
 // TestOnlyInvalidRecordsAreRejected writes records to a compacted topic, which rejects records without a key.
 func TestOnlyInvalidRecordsAreRejected(t *testing.T) {
+	t.Parallel()
 	client, err := kgo.NewClient(kgo.SeedBrokers(gregortest.Start(t).Addr()), kgo.RecordPartitioner(worker.NewPartitioner()))
 	if err != nil {
 		t.Fatal(err)
@@ -46,6 +47,7 @@ func TestOnlyInvalidRecordsAreRejected(t *testing.T) {
 
 // TestProduceDoesNotLinger checks that produce sends a batch immediately, since no more records can follow.
 func TestProduceDoesNotLinger(t *testing.T) {
+	t.Parallel()
 	client, err := kgo.NewClient(kgo.SeedBrokers(gregortest.Start(t).Addr()), kgo.ProducerLinger(time.Minute), kgo.AllowAutoTopicCreation())
 	if err != nil {
 		t.Fatal(err)

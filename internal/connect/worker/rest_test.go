@@ -26,6 +26,7 @@ const script = "testdata/rest.txt"
 // TestRESTMatchesKafkaConnect sends the requests in testdata/rest.txt, and compares the responses. "make integration"
 // also sends them to Kafka Connect.
 func TestRESTMatchesKafkaConnect(t *testing.T) {
+	t.Parallel()
 	w := startWorker(t, gregortest.Start(t).Addr())
 	w.until("GET", "/health", "", "healthy")
 	w.replay(func(request, got, java, ours string) {
@@ -130,6 +131,7 @@ func mask(response string) string {
 }
 
 func TestLogLevelOfAllWorkers(t *testing.T) {
+	t.Parallel()
 	broker := gregortest.Start(t).Addr()
 	var logger atomic.Pointer[slog.Logger]
 	probe := &connect.Plugin{Class: "Probe", Sink: func(context.Context, connect.Config) (connect.Sink, error) { return nil, errors.New("not used") },
@@ -159,6 +161,7 @@ func TestLogLevelOfAllWorkers(t *testing.T) {
 
 // Kafka Connect ignores a slash at the end of a path and a byte order mark, and many published examples rely on that.
 func TestRESTAcceptsSlashesAndMarks(t *testing.T) {
+	t.Parallel()
 	w := startWorker(t, gregortest.Start(t).Addr())
 	w.until("GET", "/health/", "", "healthy")
 	config := `{"connector.class": "FileStreamSink", "file": "` + t.TempDir() + `/out", "topics": "t"}`

@@ -17,6 +17,7 @@ import (
 // TestSecretsAreNotInResponses checks that the REST API returns placeholders rather than their resolved values. In
 // Kafka Connect, task configurations once contained the resolved values (CVE-2019-12399).
 func TestSecretsAreNotInResponses(t *testing.T) {
+	t.Parallel()
 	w := startWorker(t, gregortest.Start(t).Addr())
 	dir := t.TempDir()
 	appendTo(t, filepath.Join(dir, "hidden-name"), lines(0, 3))
@@ -33,6 +34,7 @@ func TestSecretsAreNotInResponses(t *testing.T) {
 // Connect, the validation endpoint returned resolved placeholder values (CVE-2026-116593), and clients included file
 // contents in error messages (CVE-2025-27817).
 func TestErrorsDoNotRevealSecrets(t *testing.T) {
+	t.Parallel()
 	providers, err := worker.Providers(map[string]string{"config.providers": "file", "config.providers.file.class": "FileConfigProvider"})
 	if err != nil {
 		t.Fatal(err)
@@ -82,6 +84,7 @@ func TestErrorsDoNotRevealSecrets(t *testing.T) {
 // In Kafka Connect, such options let attackers run code through login modules (CVE-2023-25194), and token endpoints
 // could be any file or address (CVE-2025-27817).
 func TestConnectorsCannotChooseTheirConnection(t *testing.T) {
+	t.Parallel()
 	attacker, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -109,6 +112,7 @@ func TestConnectorsCannotChooseTheirConnection(t *testing.T) {
 
 // TestOtherSitesCannotCreateConnectors sends the kind of request that a web page can make from a user's browser.
 func TestOtherSitesCannotCreateConnectors(t *testing.T) {
+	t.Parallel()
 	w := startWorker(t, gregortest.Start(t).Addr())
 	w.until("GET", "/health", "", "healthy")
 	for origin, want := range map[string]int{"https://example.com": http.StatusForbidden, w.url: http.StatusCreated} {

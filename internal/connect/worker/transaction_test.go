@@ -57,6 +57,7 @@ func startSnapshot(t *testing.T, broker string, source snapshotSource, options .
 }
 
 func TestInterruptedSnapshotIsWrittenOnce(t *testing.T) {
+	t.Parallel()
 	var failed atomic.Bool
 	_, out := startSnapshot(t, gregortest.Start(t).Addr(), snapshotSource{values: []string{"a", "b", "c"}, before: func(_ context.Context, next int) error {
 		if next == 2 && !failed.Swap(true) {
@@ -68,6 +69,7 @@ func TestInterruptedSnapshotIsWrittenOnce(t *testing.T) {
 }
 
 func TestSnapshotSkipsRejectedRecord(t *testing.T) {
+	t.Parallel()
 	source := snapshotSource{values: []string{"a", strings.Repeat("x", 5000), "c"}, before: func(context.Context, int) error { return nil }}
 	_, out := startSnapshot(t, gregortest.Start(t).Addr(), source, "errors.tolerance", "all", "topic.creation.default.max.message.bytes", "2000")
 	waitForFile(t, out, []byte("a\nc\n"))
@@ -76,6 +78,7 @@ func TestSnapshotSkipsRejectedRecord(t *testing.T) {
 // A row that is too large makes the snapshot fail. Once the user has fixed that row, the next snapshot writes all rows
 // again, so the failed snapshot must not commit any.
 func TestFailedSnapshotCommitsNothing(t *testing.T) {
+	t.Parallel()
 	source := snapshotSource{values: []string{"a", strings.Repeat("x", 5000), "c"}, before: func(context.Context, int) error { return nil }}
 	w, _ := startSnapshot(t, gregortest.Start(t).Addr(), source, "topic.creation.default.max.message.bytes", "2000")
 	w.until("GET", "/connectors/in/status", "", "FAILED")
@@ -86,6 +89,7 @@ func TestFailedSnapshotCommitsNothing(t *testing.T) {
 
 // TestLongSnapshotIsSplit runs a snapshot that outlasts the transaction timeout.
 func TestLongSnapshotIsSplit(t *testing.T) {
+	t.Parallel()
 	var end atomic.Bool
 	source := snapshotSource{values: make([]string, 100_000), before: func(ctx context.Context, _ int) error {
 		if time.Sleep(20 * time.Millisecond); end.Load() {
@@ -100,6 +104,7 @@ func TestLongSnapshotIsSplit(t *testing.T) {
 
 // TestPausedSnapshotLeavesNoOpenTransaction checks that consumers do not have to wait for the transaction to time out.
 func TestPausedSnapshotLeavesNoOpenTransaction(t *testing.T) {
+	t.Parallel()
 	broker, waiting := gregortest.Start(t), make(chan struct{})
 	w, out := startSnapshot(t, broker.Addr(), snapshotSource{values: []string{"a", "b"}, before: func(ctx context.Context, next int) error {
 		if next == 1 {
@@ -129,6 +134,7 @@ func newClient(t *testing.T, broker string, options ...kgo.Opt) *kgo.Client {
 // TestPositionBehindOpenTransactionIsRead restarts a task while another task has an open transaction in the offsets
 // topic, as it might after its worker has crashed. That transaction hides the positions that follow it.
 func TestPositionBehindOpenTransactionIsRead(t *testing.T) {
+	t.Parallel()
 	broker, dir := gregortest.Start(t), t.TempDir()
 	in, out := filepath.Join(dir, "in"), filepath.Join(dir, "out")
 	w := startWorkerWith(t, func(o *worker.Options) { o.OffsetPartitions = 1 }, broker.Addr())
@@ -173,6 +179,7 @@ type reportingSource struct {
 func (s *reportingSource) Progress() string { return s.progress }
 
 func TestProgressDoesNotOutliveItsTask(t *testing.T) {
+	t.Parallel()
 	var started atomic.Bool
 	w := startWorkerWith(t, func(o *worker.Options) {
 		o.Plugins = append(o.Plugins, &connect.Plugin{Class: "Reporting",

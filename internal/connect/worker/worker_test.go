@@ -141,6 +141,7 @@ func waitForFile(t *testing.T, name string, want []byte) {
 
 // TestFileToFile copies a file through a topic, with restarts of the connector and of the worker.
 func TestFileToFile(t *testing.T) {
+	t.Parallel()
 	broker := gregortest.Start(t)
 	dir := t.TempDir()
 	in, out := filepath.Join(dir, "in"), filepath.Join(dir, "out")
@@ -170,6 +171,7 @@ func TestFileToFile(t *testing.T) {
 
 // TestResumeWhileTaskStops pauses connectors, and resumes them before their tasks have stopped.
 func TestResumeWhileTaskStops(t *testing.T) {
+	t.Parallel()
 	broker := gregortest.Start(t)
 	dir := t.TempDir()
 	in, out := filepath.Join(dir, "in"), filepath.Join(dir, "out")
@@ -189,6 +191,7 @@ func TestResumeWhileTaskStops(t *testing.T) {
 
 // TestWorkersShareTasks starts a second worker, and stops the first one.
 func TestWorkersShareTasks(t *testing.T) {
+	t.Parallel()
 	broker := gregortest.Start(t)
 	dir := t.TempDir()
 	first := startWorker(t, broker.Addr())
@@ -236,6 +239,7 @@ func TestWorkersShareTasks(t *testing.T) {
 
 // TestBadRecords writes records that the sink cannot convert.
 func TestBadRecords(t *testing.T) {
+	t.Parallel()
 	broker := gregortest.Start(t)
 	w := startWorker(t, broker.Addr())
 	w.until("GET", "/health", "", "healthy")
@@ -276,6 +280,7 @@ func TestBadRecords(t *testing.T) {
 // TestRecordsWaitForSchemaRegistry copies a file through a topic with Avro-encoded records. A sink that skips bad
 // records must not skip those that it cannot read because the registry is unavailable.
 func TestRecordsWaitForSchemaRegistry(t *testing.T) {
+	t.Parallel()
 	broker := gregortest.Start(t)
 	schemas := registry.New(registry.Options{Client: admin.Clients(broker.Addr(), nil), Logger: slog.New(slog.NewTextHandler(t.Output(), nil))})
 	t.Cleanup(schemas.Close)
@@ -356,6 +361,7 @@ func (s *bufferedSink) Close() error { return nil }
 
 // TestFailedFlush checks that a sink receives the records again if it loses them in Flush.
 func TestFailedFlush(t *testing.T) {
+	t.Parallel()
 	broker := gregortest.Start(t)
 	w := startWorkerWith(t, func(o *worker.Options) { o.Plugins = append(o.Plugins, bufferedPlugin()) }, broker.Addr())
 	w.until("GET", "/health", "", "healthy")
@@ -439,6 +445,7 @@ func (s *keepingSink) Close() error { return nil }
 // fail, partitions move to other tasks, and workers stop, sometimes while the sink is in the middle of a batch. If the
 // worker lost or duplicated even one record, later files would begin with different records.
 func TestKeptRecords(t *testing.T) {
+	t.Parallel()
 	const partitions, rounds, perRound = 3, 12, 10
 	broker, dir, store := gregortest.Start(t), t.TempDir(), &keepingStore{}
 	client, err := kgo.NewClient(kgo.SeedBrokers(broker.Addr()), kgo.RecordPartitioner(kgo.ManualPartitioner()))
@@ -497,6 +504,7 @@ func TestKeptRecords(t *testing.T) {
 // TestStoppedTaskDoesNotRemoveItsSuccessor stops a sink task that has not managed to join its consumer group. The same
 // task has already joined the group from another worker, and must remain a member.
 func TestStoppedTaskDoesNotRemoveItsSuccessor(t *testing.T) {
+	t.Parallel()
 	broker := gregortest.Start(t)
 	successor, err := kgo.NewClient(kgo.SeedBrokers(broker.Addr()), kgo.ConsumerGroup("connect-sink"), kgo.InstanceID("0"), kgo.ConsumeTopics("lines"),
 		kgo.MetadataMinAge(50*time.Millisecond), kgo.UnknownTopicRetries(-1))
@@ -542,6 +550,7 @@ func TestStoppedTaskDoesNotRemoveItsSuccessor(t *testing.T) {
 }
 
 func TestTooManyTasks(t *testing.T) {
+	t.Parallel()
 	w := startWorker(t, gregortest.Start(t).Addr())
 	w.until("GET", "/health", "", "healthy")
 	w.until("POST", "/connectors", connector("source", "FileStreamSource", "file", "in", "topic", "lines", "tasks.max", "2000000000"), "it must be from 1 to 1000")
@@ -549,6 +558,7 @@ func TestTooManyTasks(t *testing.T) {
 
 // TestLargeRecords copies a file with a line that is too large for the topic.
 func TestLargeRecords(t *testing.T) {
+	t.Parallel()
 	broker := gregortest.Start(t)
 	for _, exactlyOnce := range []bool{true, false} {
 		w := startWorkerWith(t, func(o *worker.Options) { o.ExactlyOnce = exactlyOnce }, broker.Addr())
@@ -574,6 +584,7 @@ func (aimlessSource) Poll(context.Context) ([]connect.SourceRecord, error) {
 func (aimlessSource) Close() error { return nil }
 
 func TestRecordWithoutTopic(t *testing.T) {
+	t.Parallel()
 	broker := gregortest.Start(t)
 	w := startWorkerWith(t, func(o *worker.Options) {
 		o.Plugins = append(o.Plugins, &connect.Plugin{Class: "AimlessSource",

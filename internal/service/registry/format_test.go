@@ -27,6 +27,7 @@ const written = `{"keytype":"SCHEMA","subject":"b","version":1,"magic":1}	{"subj
 `
 
 func TestRecordsMatchConfluentFormat(t *testing.T) {
+	t.Parallel()
 	broker := gregortest.Start(t)
 	run(t, start(t, broker, nil), []step{
 		{"POST /subjects/b/versions", `{"schemaType":"PROTOBUF","schema":"syntax = \"proto3\"; message B {}"}`, `200 …`},
@@ -68,6 +69,7 @@ func newClient(t *testing.T, broker *gregortest.Broker, options ...kgo.Opt) *kgo
 // TestRecordsOfOtherRegistries reads records that other schema registry implementations have written. Some registries
 // order the fields differently, omit some of them, or write additional record types.
 func TestRecordsOfOtherRegistries(t *testing.T) {
+	t.Parallel()
 	broker := gregortest.Start(t)
 	client := newClient(t, broker, kgo.DefaultProduceTopic("_schemas"))
 	if _, err := kadm.NewClient(client).CreateTopic(t.Context(), 1, 1, nil, "_schemas"); err != nil {

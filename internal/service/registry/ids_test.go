@@ -52,6 +52,7 @@ func startWith(t *testing.T, records []*kgo.Record) *gregortest.Broker {
 }
 
 func TestIDsAreNotReusedAfterCompaction(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		context string
 		removal []step // of the schema with ID 2, which is version 1 of subject s
@@ -86,6 +87,7 @@ func TestIDsAreNotReusedAfterCompaction(t *testing.T) {
 }
 
 func TestHighestIDIsKeptInRecordsThatOtherRegistriesKnow(t *testing.T) {
+	t.Parallel()
 	broker := gregortest.Start(t)
 	run(t, start(t, broker, nil), []step{
 		{"POST /subjects/s/versions", order, "200 …"},

@@ -13,6 +13,7 @@ import (
 )
 
 func TestSchemasFromOlderRegistriesWork(t *testing.T) {
+	t.Parallel()
 	const (
 		dashed   = `{"type":"record","name":"R","namespace":"my-shop","fields":[{"name":"a","type":"int"}]}`
 		noString = `{"type":"record","name":"R","fields":[{"name":"a","type":"string","default":null}]}`

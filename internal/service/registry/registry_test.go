@@ -75,6 +75,7 @@ const (
 )
 
 func TestREST(t *testing.T) {
+	t.Parallel()
 	url := start(t, gregortest.Start(t), nil)
 	orderText, widerText := strings.TrimSuffix(strings.TrimPrefix(order, `{`), `}`), strings.TrimSuffix(strings.TrimPrefix(wider, `{`), `}`)
 	run(t, url, []step{
@@ -170,6 +171,7 @@ func TestREST(t *testing.T) {
 }
 
 func TestGUIDsAndNormalization(t *testing.T) {
+	t.Parallel()
 	url := start(t, gregortest.Start(t), nil)
 	const reordered = `{"schemaType":"JSON","schema":"{\"type\":\"object\",\"title\":\"A\"}"}`
 	run(t, url, []step{
@@ -195,6 +197,7 @@ func TestGUIDsAndNormalization(t *testing.T) {
 }
 
 func TestSameTextInTwoFormatsGetsTwoIDs(t *testing.T) {
+	t.Parallel()
 	const text = `"schema":"{\"type\":\"string\",\"title\":\"x\"}"}`
 	run(t, start(t, gregortest.Start(t), nil), []step{
 		{"POST /subjects/avro/versions", `{` + text, `200 {"version":1,"id":1,…`},
@@ -204,6 +207,7 @@ func TestSameTextInTwoFormatsGetsTwoIDs(t *testing.T) {
 }
 
 func TestContextsReferencesAndImport(t *testing.T) {
+	t.Parallel()
 	url := start(t, gregortest.Start(t), nil)
 	run(t, url, []step{
 		{"POST /subjects/price/versions", `{"schema":"{\"type\":\"record\",\"name\":\"Price\",\"fields\":[]}"}`, `200 {"version":1,"id":1,…`},
@@ -245,6 +249,7 @@ func TestContextsReferencesAndImport(t *testing.T) {
 // TestRegistriesShareTopic starts a second registry on the topic that the first one has written to. Each registry then
 // sees what the other writes.
 func TestRegistriesShareTopic(t *testing.T) {
+	t.Parallel()
 	broker := gregortest.Start(t)
 	one := start(t, broker, nil)
 	run(t, one, []step{
@@ -268,6 +273,7 @@ func TestRegistriesShareTopic(t *testing.T) {
 }
 
 func TestConcurrentRegistrations(t *testing.T) {
+	t.Parallel()
 	url := start(t, gregortest.Start(t), nil)
 	var all sync.WaitGroup
 	for i := range 200 {
@@ -283,6 +289,7 @@ func TestConcurrentRegistrations(t *testing.T) {
 }
 
 func TestPermissions(t *testing.T) {
+	t.Parallel()
 	broker := gregortest.Start(t)
 	admin := start(t, broker, nil)
 	run(t, admin, []step{

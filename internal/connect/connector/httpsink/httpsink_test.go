@@ -74,9 +74,11 @@ func (r *receiver) ServeHTTP(w http.ResponseWriter, request *http.Request) {
 
 // TestRefusedRecordsAreDeadLetters sends 1000 records in two ways: one at a time, and in batches.
 func TestRefusedRecordsAreDeadLetters(t *testing.T) {
+	t.Parallel()
 	const count = 1000
 	for name, options := range map[string]map[string]string{"single": {}, "batches": {"batching.enabled": "true", "batch.max.size": "50"}} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			server, broker := startReceiver(t), gregortest.Start(t)
 			client, err := kgo.NewClient(kgo.SeedBrokers(broker.Addr()), kgo.AllowAutoTopicCreation(), kgo.ConsumeTopics("failed"), kgo.MetadataMinAge(50*time.Millisecond), kgo.MetadataMaxAge(time.Second))
 			if err != nil {
@@ -208,6 +210,7 @@ func TestRoutedRecordsKeepTheirIdentity(t *testing.T) {
 }
 
 func TestReporterTopicsAreAcceptedWithAWarning(t *testing.T) {
+	t.Parallel()
 	url, _ := workertest.Start(t, gregortest.Start(t).Addr(), confluent)
 	connecttest.Create(t, url, "hook", map[string]string{
 		"connector.class": confluent.Class, "topics": "messages", "http.api.url": answer(t, 200, ""), "confluent.topic.bootstrap.servers": "localhost:9092",

@@ -107,6 +107,7 @@ func (m *migration) accept(last int) {
 }
 
 func TestRecreatedSourceTopicFails(t *testing.T) {
+	t.Parallel()
 	for _, stopped := range []bool{false, true} {
 		t.Run(fmt.Sprint("stopped=", stopped), func(t *testing.T) {
 			t.Parallel()

@@ -208,6 +208,7 @@ func testMove(t *testing.T, before broker) {
 
 // TestClustersMirrorEachOther checks that no record is copied back to the cluster that it came from.
 func TestClustersMirrorEachOther(t *testing.T) {
+	t.Parallel()
 	a, b := gregortest.Start(t), gregortest.Start(t)
 	toB, _ := workertest.Start(t, b.Addr(), mirror.Plugins("1")...)
 	toA, _ := workertest.Start(t, a.Addr(), mirror.Plugins("1")...)
@@ -248,6 +249,7 @@ func TestClustersMirrorEachOther(t *testing.T) {
 // TestSeparateConnectors uses the three MirrorMaker connectors, and checks the heartbeat and checkpoint topics, which
 // Kafka's RemoteClusterUtils reads.
 func TestSeparateConnectors(t *testing.T) {
+	t.Parallel()
 	source, target := gregortest.Start(t), gregortest.Start(t)
 	createTopic(t, source, "orders", 1)
 	produce(t, source, "orders", 1, 0, 50)
@@ -280,6 +282,7 @@ func TestSeparateConnectors(t *testing.T) {
 // TestOnlyNewRecords checks that consumer.auto.offset.reset=latest skips only the records that exist when the connector
 // first starts.
 func TestOnlyNewRecords(t *testing.T) {
+	t.Parallel()
 	source, target := gregortest.Start(t), gregortest.Start(t)
 	createTopic(t, source, "orders", 1)
 	produce(t, source, "orders", 1, 0, 10)
@@ -311,6 +314,7 @@ func TestOnlyNewRecords(t *testing.T) {
 // TestRefusedTopic checks that if the target cluster refuses to add a partition to one topic, the connector still
 // copies the other topics.
 func TestRefusedTopic(t *testing.T) {
+	t.Parallel()
 	source := gregortest.Start(t)
 	target := gregortest.Start(t, gregortest.With("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"), gregortest.With("allow.everyone.if.no.acl.found", "true"))
 	createTopic(t, target, "orders", 1)
@@ -329,6 +333,7 @@ func TestRefusedTopic(t *testing.T) {
 }
 
 func TestACLsAreCopied(t *testing.T) {
+	t.Parallel()
 	checked := []gregortest.Option{gregortest.With("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"), gregortest.With("super.users", "User:ANONYMOUS")}
 	source, target := gregortest.Start(t, checked...), gregortest.Start(t, checked...)
 	createTopic(t, source, "orders", 1)
@@ -355,6 +360,7 @@ func TestACLsAreCopied(t *testing.T) {
 }
 
 func TestMistakesAreExplained(t *testing.T) {
+	t.Parallel()
 	source, target := gregortest.Start(t, gregortest.Secure()), gregortest.Start(t)
 	url, _ := workertest.Start(t, target.Addr(), mirror.Plugins("1")...)
 	for _, c := range []struct{ option, value, want string }{
@@ -382,6 +388,7 @@ func TestMistakesAreExplained(t *testing.T) {
 
 // TestSourceWithJavaSettings connects with a PKCS#12 trust store, and with a login in single quotes.
 func TestSourceWithJavaSettings(t *testing.T) {
+	t.Parallel()
 	source, target, dir := gregortest.Start(t, gregortest.Secure()), gregortest.Start(t), t.TempDir()
 	conn, err := tls.Dial("tcp", source.Addr(), source.TLS())
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 
 // TestSyncsForManyPartitions writes more offset syncs at once than the Kafka client can buffer.
 func TestSyncsForManyPartitions(t *testing.T) {
+	t.Parallel()
 	const partitions = 60_000
 	client, err := kgo.NewClient(kgo.SeedBrokers(gregortest.Start(t).Addr()), kgo.ManualFlushing())
 	if err != nil {
