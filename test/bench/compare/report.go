@@ -109,7 +109,7 @@ func (c config) command() string {
 	add(len(c.systems) > 0, " SYSTEMS='%s'", strings.Join(c.systems, ";"))
 	add(c.cluster > 0, " CLUSTER=%d", c.cluster)
 	add(c.from != "", " FROM=%s", c.from)
-	add(c.rounds != 3 || c.from != "", " ROUNDS=%d", c.rounds)
+	add(c.rounds != 3 || c.from != "" || c.checkWarmUp, " ROUNDS=%d", c.rounds)
 	add(c.scale != 1, " SCALE=%g", c.scale)
 	add(c.warmUp != 1, " WARMUP=%g", c.warmUp)
 	add(c.checkWarmUp, " WARMUP_CHECK=%d", 1)
