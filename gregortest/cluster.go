@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gregorhq/gregor/internal/app/daemon"
+	"github.com/gregorhq/gregor/internal/app/host"
 	"github.com/gregorhq/gregor/internal/base/vfs"
 )
 
@@ -45,7 +45,7 @@ func (b *Broker) invite() string {
 	if !b.setup.secure {
 		return b.Addr()
 	}
-	invitation, err := daemon.Invite(b.setup.secrets, []string{b.Addr()})
+	invitation, err := host.Invite(b.setup.secrets, []string{b.Addr()})
 	if err != nil {
 		b.t.Fatalf("gregortest: %v", err)
 	}
@@ -59,7 +59,7 @@ func (c *Cluster) Addrs() string { return strings.Join(c.Seeds(), ",") }
 func (c *Cluster) Seeds() []string {
 	var seeds []string
 	for _, b := range c.Brokers {
-		if d := b.daemon.Load(); d != nil {
+		if d := b.host.Load(); d != nil {
 			seeds = append(seeds, address(d))
 		}
 	}

@@ -17,7 +17,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/gregorhq/gregor/internal/app/daemon"
+	"github.com/gregorhq/gregor/internal/app/host"
+	"github.com/gregorhq/gregor/internal/app/setup"
 	"github.com/gregorhq/gregor/internal/protocol/server/porttest"
 )
 
@@ -33,12 +34,18 @@ func TestMain(m *testing.M) {
 	if dir == "" {
 		os.Exit(m.Run())
 	}
-	o := daemon.Options{DataDir: dir, Listen: []string{"127.0.0.1:" + os.Getenv(brokerPort)}, HTTP: "off", NodeID: -1,
+	o := setup.Options{DataDir: dir, Listen: []string{"127.0.0.1:" + os.Getenv(brokerPort)}, NodeID: -1,
 		Set: []string{"num.partitions=3", "log.segment.bytes=1048576", "log.flush.offset.checkpoint.interval.ms=500"}}
-	if err := daemon.Run(context.Background(), o, slog.New(slog.NewTextHandler(os.Stderr, nil)), nil); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
+	static, _, err := o.Resolve()
+	var h *host.Host
+	if err == nil {
+		h, err = host.Start(context.Background(), host.Config{Static: static, Logger: slog.Default()})
 	}
+	if err == nil {
+		err = <-h.Failed()
+	}
+	fmt.Fprintln(os.Stderr, err)
+	os.Exit(1)
 }
 
 const (

@@ -13,9 +13,9 @@
 // contains the broker's warnings and errors.
 //
 // The broker runs the same code as in production, but keeps its data in memory unless the [OnDisk] option is set. It
-// uses the production defaults, with two exceptions: consumer groups do not wait three seconds for more members before
-// their first rebalance, and the __consumer_offsets topic has only 5 partitions. Change these and other settings with
-// [With].
+// uses the production defaults, with four exceptions: neither consumer groups nor streams groups wait for more members
+// before their first rebalance, and the topics __consumer_offsets and __share_group_state have only 5 partitions each.
+// Change these and other settings with [With]. The broker has no HTTP port, runs no connectors and calls no webhooks.
 package gregortest
 
 import (
@@ -31,7 +31,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/gregorhq/gregor/internal/app/daemon"
+	"github.com/gregorhq/gregor/internal/app/host"
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/service/admin"
@@ -39,11 +39,11 @@ import (
 
 // A Broker is a running broker.
 type Broker struct {
-	t      testing.TB
-	daemon atomic.Pointer[daemon.Daemon] // nil while the broker is stopped
-	setup  setup
-	port   int
-	admin  string // path of the admin's settings file, if the broker is secure
+	t     testing.TB
+	host  atomic.Pointer[host.Host] // nil while the broker is stopped
+	setup setup
+	port  int
+	admin string // path of the admin's settings file, if the broker is secure
 }
 
 type setup struct {
@@ -99,21 +99,21 @@ func (b *Broker) start() error {
 	if _, err := b.setup.keys.Check(); err != nil {
 		return err
 	}
-	d, err := daemon.Start(context.Background(), daemon.Config{Static: b.setup.keys, FS: b.setup.memory, Dir: b.setup.dir, HTTP: "off",
+	d, err := host.Start(context.Background(), host.Config{Static: b.setup.keys, FS: b.setup.memory, Dir: b.setup.dir,
 		Secure: b.setup.secure, Secrets: b.setup.secrets, Logger: slog.New(slog.NewTextHandler(testLog{b.t}, &slog.HandlerOptions{Level: slog.LevelWarn}))})
 	if err != nil {
 		return err
 	}
 	b.port = d.Addresses()[0].(*net.TCPAddr).Port
 	b.admin = d.AdminSettings()
-	b.daemon.Store(d)
+	b.host.Store(d)
 	return nil
 }
 
 // Addr returns the broker's address as HOST:PORT, for use as a client's bootstrap server. The broker must be running.
-func (b *Broker) Addr() string { return address(b.daemon.Load()) }
+func (b *Broker) Addr() string { return address(b.host.Load()) }
 
-func address(d *daemon.Daemon) string { return d.Addresses()[0].String() }
+func address(d *host.Host) string { return d.Addresses()[0].String() }
 
 // TLS returns a client configuration that trusts a broker started with [Secure].
 func (b *Broker) TLS() *tls.Config {
@@ -149,7 +149,7 @@ func (b *Broker) connection() admin.Connection {
 // Stop shuts the broker down. Its data remains available to [Broker.Restart] until the test ends.
 func (b *Broker) Stop() {
 	b.t.Helper()
-	d := b.daemon.Swap(nil)
+	d := b.host.Swap(nil)
 	if d == nil {
 		return
 	}

@@ -1,4 +1,4 @@
-# Tests for "promtool test rules". TestPrometheus in internal/app/daemon runs them.
+# Tests for "promtool test rules". TestPrometheus in internal/app/metrics runs them.
 rule_files: [alerts.yml]
 tests:
   - interval: 1m

@@ -53,7 +53,7 @@ func TestCommandsAreKept(t *testing.T) {
 		}
 	})
 	variable := regexp.MustCompile(`^(GREGOR|XDG)_[A-Z_]+$`)
-	for _, pattern := range []string{"internal/app/cli/*.go", "internal/app/daemon/*.go"} {
+	for _, pattern := range []string{"internal/app/*/*.go", "internal/security/pki/*.go", "internal/security/oauth/*.go"} {
 		inspectSource(t, pattern, func(n ast.Node) {
 			if name := literal(n); variable.MatchString(name) && !strings.HasSuffix(name, "_") {
 				found = append(found, "variable "+name)

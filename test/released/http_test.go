@@ -84,7 +84,7 @@ func proxyRoutes() (routes []string) {
 // routesInSource returns the routes of the node itself, of the Connect API and of the schema registry.
 func routesInSource(t *testing.T) (routes []string) {
 	pattern, method := regexp.MustCompile(`^([A-Z]+) (/\S*)$`), regexp.MustCompile(`^(GET|POST|PUT|PATCH|DELETE)$`)
-	inspectSource(t, "internal/app/daemon/*.go", func(n ast.Node) {
+	inspectSource(t, "internal/app/*/*.go", func(n ast.Node) {
 		if call, ok := n.(*ast.CallExpr); ok && strings.HasSuffix(types.ExprString(call.Fun), ".handle") && literal(call.Args[0]) != "" {
 			routes = append(routes, literal(call.Args[0]))
 		}
@@ -106,7 +106,7 @@ func routesInSource(t *testing.T) (routes []string) {
 // name of its Go type, and the keys of maps. A commit that renames such a type has to rename it in the list too.
 func fieldsInSource(t *testing.T) (fields []string) {
 	for api, pattern := range map[string]string{"registry": "internal/service/registry/*.go", "rest": "internal/service/gateway/*.go",
-		"connect": "internal/connect/worker/*.go", "webhook": "internal/service/monitor/notify.go", "audit": "internal/app/daemon/audit.go"} {
+		"connect": "internal/connect/worker/*.go", "webhook": "internal/service/monitor/notify.go", "audit": "internal/app/auditlog/auditlog.go"} {
 		var named *ast.TypeSpec
 		inspectSource(t, pattern, func(n ast.Node) {
 			switch n := n.(type) {

@@ -20,7 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/gregorhq/gregor/internal/app/daemon"
+	"github.com/gregorhq/gregor/internal/app/host"
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/streams"
@@ -96,10 +96,10 @@ func run(brokers string, length time.Duration, rate int, seed uint64, topics []T
 
 // startBroker starts a broker in this process, with its data in memory.
 func startBroker() (address string, end func(), err error) {
-	d, err := daemon.Start(context.Background(), daemon.Config{
+	d, err := host.Start(context.Background(), host.Config{
 		Static: config.Static{"listeners": "PLAINTEXT://127.0.0.1:0", "group.initial.rebalance.delay.ms": "0",
 			"group.streams.initial.rebalance.delay.ms": "0"},
-		FS: vfs.NewMemory(), Dir: "/example", HTTP: "off", Logger: slog.New(slog.DiscardHandler),
+		FS: vfs.NewMemory(), Dir: "/example", Logger: slog.New(slog.DiscardHandler),
 	})
 	if err != nil {
 		return "", nil, err

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/gregorhq/gregor/internal/app/daemon"
+	"github.com/gregorhq/gregor/internal/app/host"
 )
 
 func clusterInvite(c *connection) *cobra.Command {
@@ -29,7 +29,7 @@ JSON fields: invitation. With --revoke, the only field is "revoked".`,
 		Args: noArguments,
 	}, func(s *session, _ []string) error {
 		if revoke != "" {
-			if err := daemon.Revoke(s.ctx, revoke); err != nil {
+			if err := host.Revoke(s.ctx, revoke); err != nil {
 				return err
 			}
 			return s.print(struct {
@@ -50,7 +50,7 @@ JSON fields: invitation. With --revoke, the only field is "revoked".`,
 		if err != nil {
 			return err
 		}
-		invitation, err := daemon.Invite(filepath.Dir(connection.TLS.CA), addresses)
+		invitation, err := host.Invite(filepath.Dir(connection.TLS.CA), addresses)
 		if errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("%w; run this command on a node's machine, with that node's admin settings", err)
 		} else if err != nil {

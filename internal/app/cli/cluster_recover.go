@@ -11,7 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/gregorhq/gregor/internal/app/daemon"
+	"github.com/gregorhq/gregor/internal/app/host"
+	"github.com/gregorhq/gregor/internal/app/setup"
 	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/internal/broker/node"
 	"github.com/gregorhq/gregor/internal/cluster/controller"
@@ -101,11 +102,11 @@ func (r *recovery) run() (err error) {
 		return wrongUsage("use only one of --inventory, --survivor and --rejoin")
 	}
 	if r.dir == "" {
-		if r.dir, err = daemon.DataDir(); err != nil {
+		if r.dir, err = setup.DefaultDataDir(); err != nil {
 			return err
 		}
 	}
-	if r.stopped, err = daemon.OpenStopped(r.dir, r.moreDirs); err != nil {
+	if r.stopped, err = host.OpenStopped(r.dir, r.moreDirs); err != nil {
 		return err
 	}
 	defer r.stopped.Close()
@@ -165,7 +166,7 @@ func (r *recovery) plan(report *recoveryReport) (*controller.Recovery, error) {
 		}
 	}
 	if !r.force && !r.dryRun {
-		if running := daemon.Running(r.cmd.Context(), rest); len(running) > 0 {
+		if running := host.Running(r.cmd.Context(), rest); len(running) > 0 {
 			return nil, fmt.Errorf("node %d seems to be running at %s: stop it, and give its inventory with --survivor (see --help); "+
 				"if another program has that address, add --force", running[0].Node, running[0].Address)
 		}

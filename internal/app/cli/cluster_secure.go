@@ -15,7 +15,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/gregorhq/gregor/internal/app/daemon"
+	"github.com/gregorhq/gregor/internal/app/host"
+	"github.com/gregorhq/gregor/internal/app/setup"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
@@ -67,7 +68,7 @@ clients than the nodes can track).`,
 			return err
 		}
 		if result.dir == "" {
-			if result.dir, err = daemon.DataDir(); err != nil {
+			if result.dir, err = setup.DefaultDataDir(); err != nil {
 				return err
 			}
 		}
@@ -110,7 +111,7 @@ func (s *session) prepareNode(result *securing, invitation string) error {
 		}
 	}
 	logger := slog.New(slog.NewTextHandler(s.cmd.ErrOrStderr(), &slog.HandlerOptions{Level: slog.LevelWarn}))
-	password, existed, err := daemon.PrepareSecrets(s.ctx, result.dir, cluster.ID, invitation, logger)
+	password, existed, err := host.PrepareSecrets(s.ctx, result.dir, cluster.ID, invitation, logger)
 	if err != nil {
 		return err
 	}
@@ -118,9 +119,9 @@ func (s *session) prepareNode(result *securing, invitation string) error {
 	if !result.first {
 		return nil
 	}
-	if err := s.admin.CreateUser(s.ctx, daemon.AdminUser, password, existed); err != nil {
+	if err := s.admin.CreateUser(s.ctx, host.AdminUser, password, existed); err != nil {
 		if !existed {
-			err = errors.Join(err, daemon.DiscardSecrets(result.dir))
+			err = errors.Join(err, host.DiscardSecrets(result.dir))
 		}
 		return fmt.Errorf("create the cluster's admin user: %w", err)
 	}
@@ -168,7 +169,7 @@ func (s *session) secureCluster(result *securing, finish bool) error {
 		if slices.ContainsFunc(cluster.Brokers, func(b admin.Broker) bool { return b.ID == node.ID && b.State == admin.Serving }) {
 			continue
 		}
-		text, err := daemon.Invite(filepath.Dir(result.conn.TLS.CA), addresses)
+		text, err := host.Invite(filepath.Dir(result.conn.TLS.CA), addresses)
 		if err != nil {
 			return err
 		}
@@ -178,9 +179,9 @@ func (s *session) secureCluster(result *securing, finish bool) error {
 	if err != nil {
 		return err
 	}
-	if admin := result.conn.SASL.User; finish && admin != daemon.AdminUser {
+	if admin := result.conn.SASL.User; finish && admin != host.AdminUser {
 		return fmt.Errorf("this command is connected as %s: "+
-			"use the settings for user %s from a node's secrets directory", admin, daemon.AdminUser)
+			"use the settings for user %s from a node's secrets directory", admin, host.AdminUser)
 	}
 	switch {
 	case len(result.Nodes) > 0 && finish:
@@ -222,13 +223,13 @@ func (s *session) secureCluster(result *securing, finish bool) error {
 		// The admin's initial credentials were sent unencrypted, so an attacker who intercepted them could log in. New
 		// credentials for the same password use a different salt, which invalidates the old ones. The password does not
 		// change, so the admin settings on all nodes stay valid.
-		if err := s.admin.CreateUser(s.ctx, daemon.AdminUser, result.conn.SASL.Password, true); err != nil {
+		if err := s.admin.CreateUser(s.ctx, host.AdminUser, result.conn.SASL.Password, true); err != nil {
 			return fmt.Errorf("replace the admin's credentials: %w; run this command again", err)
 		}
 		// An attacker who logged in with the old credentials can create delegation tokens until the nodes close the
 		// attacker's connection. Wait for that to happen, then expire the admin's tokens.
 		time.Sleep(time.Second)
-		if err := s.admin.EndTokens(s.ctx, daemon.AdminUser); err != nil {
+		if err := s.admin.EndTokens(s.ctx, host.AdminUser); err != nil {
 			return fmt.Errorf("expire the admin's delegation tokens: %w; run this command again", err)
 		}
 	}

@@ -19,6 +19,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/app/daemon"
+	"github.com/gregorhq/gregor/internal/app/host"
 	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/internal/connect/connector/datagen"
 	"github.com/gregorhq/gregor/internal/connect/connector/file"
@@ -35,7 +36,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/worker"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
-	"github.com/gregorhq/gregor/internal/protocol/server"
+	"github.com/gregorhq/gregor/internal/service/httpapi"
 )
 
 func connectCommand() *cobra.Command {
@@ -96,7 +97,7 @@ func connectors(version string) []*connect.Plugin {
 
 // connectorsWithin is like connectors, for a process that has a memory limit. Buffers get at most a fifth of that.
 func connectorsWithin(version string, limit int64) []*connect.Plugin {
-	memory, _ := daemon.AvailableMemory()
+	memory, _ := host.AvailableMemory()
 	return slices.Concat(
 		file.Plugins(version), jdbc.Plugins(version), mysql.Plugins(), mirror.Plugins(version), search.Plugins(version), httpsink.Plugins(version), mqtt.Plugins(version), mongodb.Plugins(version),
 		[]*connect.Plugin{postgres.Plugin(), redis.Plugin(version), datagen.Plugin(version)}, s3.Plugins(version, min(memory/100*fileMemory, limit/5)),
@@ -163,7 +164,7 @@ func (c *connection) runWorker(cmd *cobra.Command, options worker.Options, addre
 		return c.explain(err)
 	}
 	defer w.Close()
-	rest := server.NewHTTP(w)
+	rest := httpapi.NewServer(w)
 	rest.ErrorLog = slog.NewLogLogger(options.Logger.Handler(), slog.LevelDebug)
 	served := make(chan error, 1)
 	go func() { served <- rest.Serve(listener) }()

@@ -16,7 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/gregorhq/gregor/internal/app/daemon"
+	"github.com/gregorhq/gregor/internal/app/host"
+	"github.com/gregorhq/gregor/internal/app/setup"
 	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
@@ -81,7 +82,7 @@ func (c *connection) resolve() (admin.Connection, error) {
 		found, err = savedContext(c.context)
 	case c.bootstrap == "" && file == "" && environment == "":
 		if found, err = currentContext(); err == nil && len(found.Bootstrap) == 0 {
-			file = daemon.AdminSettings()
+			file = host.AdminSettings()
 			c.implied = file
 		}
 	}
@@ -233,8 +234,8 @@ func (e unreachableError) Unwrap() error { return e.error }
 
 // packageHint returns advice for a machine on which a package has installed a node whose files this user cannot read.
 func packageHint() string {
-	if _, err := os.ReadDir(daemon.PackageDir); errors.Is(err, os.ErrPermission) {
-		return "; for a secure node in " + daemon.PackageDir + ", run the command with sudo"
+	if _, err := os.ReadDir(setup.PackageDir); errors.Is(err, os.ErrPermission) {
+		return "; for a secure node in " + setup.PackageDir + ", run the command with sudo"
 	}
 	return ""
 }

@@ -17,7 +17,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/gregorhq/gregor/internal/app/daemon"
+	"github.com/gregorhq/gregor/internal/app/setup"
 )
 
 // connectVariable is the environment variable that commands read if --connect is not set.
@@ -57,13 +57,13 @@ These commands also work with Kafka Connect.`,
 			http.MethodPost, "restart?includeTasks=true"),
 		connectorOffsets(f), connectorChange(f, "delete", "Delete a connector", "deleted", http.MethodDelete, ""))
 	f.flags(group, group.PersistentFlags())
-	group.PersistentFlags().StringVar(&f.url, "connect", "", "`URL` of the REST API (default $"+connectVariable+",\nor "+daemon.ConnectAddress+")")
+	group.PersistentFlags().StringVar(&f.url, "connect", "", "`URL` of the REST API (default $"+connectVariable+",\nor "+setup.ConnectAddress+")")
 	_ = group.RegisterFlagCompletionFunc("connect", cobra.NoFileCompletions)
 	return group
 }
 
 func (f *connectorFlags) session(ctx context.Context, cmd *cobra.Command) (*connectorSession, error) {
-	to, err := f.service(f.url, connectVariable, daemon.ConnectAddress)
+	to, err := f.service(f.url, connectVariable, setup.ConnectAddress)
 	if err != nil {
 		return nil, err
 	}

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/app/daemon"
+	"github.com/gregorhq/gregor/internal/app/host"
+	"github.com/gregorhq/gregor/internal/app/web"
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/connect/worker"
 	"github.com/gregorhq/gregor/internal/protocol/config"
@@ -30,14 +32,14 @@ func untilOutput(t *testing.T, want string, args ...string) {
 
 func TestConnectorCommands(t *testing.T) {
 	dir := t.TempDir()
-	d, err := daemon.Start(t.Context(), daemon.Config{Static: config.Static{"listeners": "PLAINTEXT://127.0.0.1:0", worker.FilesSetting: dir}, FS: vfs.NewMemory(), Dir: "/data",
-		HTTP: "127.0.0.1:0", Connectors: connectors("4.4.0")})
+	d, err := daemon.Start(t.Context(), host.Config{Static: config.Static{"listeners": "PLAINTEXT://127.0.0.1:0", worker.FilesSetting: dir}, FS: vfs.NewMemory(), Dir: "/data"},
+		web.Config{Address: "127.0.0.1:0", Connectors: connectors("4.4.0")})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = d.Close() })
 	t.Setenv("GREGOR_BOOTSTRAP", d.Addresses()[0].String())
-	t.Setenv(connectVariable, d.HTTPURL()+"/connect")
+	t.Setenv(connectVariable, d.Web.URL()+"/connect")
 	write := func(name, text string) string {
 		name = filepath.Join(dir, name)
 		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {

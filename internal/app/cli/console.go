@@ -10,9 +10,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/gregorhq/gregor/internal/protocol/server"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/console"
+	"github.com/gregorhq/gregor/internal/service/httpapi"
 	"github.com/gregorhq/gregor/internal/service/monitor"
 )
 
@@ -78,7 +78,7 @@ func (c *registryFlags) serveConsole(ctx context.Context, cmd *cobra.Command, ad
 	options.Monitor = monitor.New(watching)
 	defer options.Monitor.Close()
 	pages := console.New(options)
-	web := server.NewHTTP(pages.Standalone(c.address))
+	web := httpapi.NewServer(pages.Standalone(c.address))
 	defer context.AfterFunc(ctx, func() { pages.Close(); _ = web.Close() })()
 	fmt.Fprintf(cmd.ErrOrStderr(), "The console for %s is at http://%s\nPress Ctrl-C to stop it.\n", c.address,
 		listener.Addr())

@@ -17,7 +17,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/gregorhq/gregor/internal/app/daemon"
+	"github.com/gregorhq/gregor/internal/app/host"
+	"github.com/gregorhq/gregor/internal/app/setup"
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/service/admin"
@@ -51,7 +52,7 @@ func (d *doctor) flags(cmd *cobra.Command) {
 	d.connection.flags(cmd, cmd.Flags())
 	cmd.Flags().StringVar(&d.dataDir, "data-dir", "", "the node's data `DIRECTORY` (default: as for \"gregor start\")")
 	cmd.Flags().StringVar(&d.file, "config", "", "check the node's server.properties `FILE`")
-	cmd.Flags().StringVar(&d.url, "console", "", "`URL` of a node's HTTP port (default "+daemon.DefaultHTTP+")")
+	cmd.Flags().StringVar(&d.url, "console", "", "`URL` of a node's HTTP port (default "+setup.DefaultHTTP+")")
 }
 
 func doctorCommand() *cobra.Command {
@@ -145,7 +146,7 @@ func (d *doctor) examine(ctx context.Context) (err error) {
 
 func (d *doctor) checkSettings() {
 	environ, _ := flagsFromEnvironment(startCommand().Flags(), os.Environ()) // only the settings matter here
-	static, notices, err := daemon.Options{File: d.file, Environ: environ, NodeID: -1}.Resolve()
+	static, notices, err := setup.Options{File: d.file, Environ: environ, NodeID: -1}.Resolve()
 	if err != nil {
 		d.add("settings", "error", "%v", err)
 		return
@@ -164,7 +165,7 @@ const slowFlush = 20 * time.Millisecond
 
 func (d *doctor) checkDisk() {
 	if d.dataDir == "" {
-		d.dataDir, _ = daemon.DataDir() // after an error, use the current directory
+		d.dataDir, _ = setup.DefaultDataDir() // after an error, use the current directory
 	}
 	dir := d.dataDir
 	for _, err := os.Stat(dir); errors.Is(err, os.ErrNotExist) && dir != filepath.Dir(dir); _, err = os.Stat(dir) {
@@ -218,7 +219,7 @@ func (d *doctor) checkLimits(partitions int) {
 	} else {
 		d.add("files", "ok", "the limit is %s open files; a node needs about %s", countText(files), countText(needed))
 	}
-	switch available, limited := daemon.AvailableMemory(); {
+	switch available, limited := host.AvailableMemory(); {
 	case available < 128<<20:
 		d.add("memory", "warning", "only %s, so clients will often wait. Give the node at least 128 MiB",
 			bytesText(available))
@@ -305,7 +306,7 @@ func (d *doctor) getJSON(ctx context.Context, path string, into any) error {
 // get requests a path from the node's HTTP port, and returns the response body.
 func (d *doctor) get(ctx context.Context, path string) ([]byte, error) {
 	own := d.connection // a copy, because the service method modifies it and requests may run concurrently
-	s, err := own.service(d.url, consoleVariable, daemon.DefaultHTTP)
+	s, err := own.service(d.url, consoleVariable, setup.DefaultHTTP)
 	if err != nil {
 		return nil, err
 	}

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/app/daemon"
+	"github.com/gregorhq/gregor/internal/app/host"
+	"github.com/gregorhq/gregor/internal/app/web"
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 )
@@ -37,8 +39,8 @@ func TestDoctorWorksWithoutANode(t *testing.T) {
 }
 
 func TestSupportArchiveHasNoRecordsOrSecrets(t *testing.T) {
-	d, err := daemon.Start(t.Context(), daemon.Config{FS: vfs.NewMemory(), Dir: "/data", HTTP: "127.0.0.1:0",
-		Static: config.Static{"listeners": "127.0.0.1:0", "delegation.token.secret.key": "hunter2"}})
+	d, err := daemon.Start(t.Context(), host.Config{FS: vfs.NewMemory(), Dir: "/data",
+		Static: config.Static{"listeners": "127.0.0.1:0", "delegation.token.secret.key": "hunter2"}}, web.Config{Address: "127.0.0.1:0"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,7 +50,7 @@ func TestSupportArchiveHasNoRecordsOrSecrets(t *testing.T) {
 	must(t, "", "produce", "orders", "-k", "hunter2", "hunter2")
 	dir := t.TempDir()
 	name := filepath.Join(dir, "support.zip")
-	must(t, "", "support", name, "--console", d.HTTPURL(), "--data-dir", dir, "--seconds", "1")
+	must(t, "", "support", name, "--console", d.Web.URL(), "--data-dir", dir, "--seconds", "1")
 	archive, err := zip.OpenReader(name)
 	if err != nil {
 		t.Fatal(err)

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/gregorhq/gregor/internal/app/daemon"
+	"github.com/gregorhq/gregor/internal/app/host"
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 )
@@ -30,7 +30,7 @@ func (d *limitedDisk) fill() {
 
 func TestFullDiskIsReported(t *testing.T) {
 	disk := &limitedDisk{Faulty: vfs.NewFaulty(vfs.NewMemory())}
-	node, err := daemon.Start(t.Context(), daemon.Config{Static: config.Static{"listeners": "PLAINTEXT://127.0.0.1:0"}, FS: disk, Dir: "/data", HTTP: "off"})
+	node, err := host.Start(t.Context(), host.Config{Static: config.Static{"listeners": "PLAINTEXT://127.0.0.1:0"}, FS: disk, Dir: "/data"})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/gregorhq/gregor/internal/app/daemon"
+	"github.com/gregorhq/gregor/internal/app/setup"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
@@ -19,7 +19,7 @@ import (
 func localAddress() (string, *admin.TLS) {
 	var image config.Static
 	if kafkaEnv, _ := strconv.ParseBool(os.Getenv("GREGOR_KAFKA_ENV")); kafkaEnv {
-		image = daemon.ImageSettings()
+		image = setup.ImageSettings()
 	}
 	protocols := config.ListenerProtocols(cmp.Or(image["listener.security.protocol.map"], os.Getenv("GREGOR_LISTENER_SECURITY_PROTOCOL_MAP")))
 	controllers := config.SplitList(strings.ToUpper("CONTROLLER," + image["controller.listener.names"])) // a node does not open these

@@ -17,6 +17,8 @@ import (
 
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/internal/app/daemon"
+	"github.com/gregorhq/gregor/internal/app/host"
+	"github.com/gregorhq/gregor/internal/app/web"
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/connect/worker"
 	"github.com/gregorhq/gregor/internal/protocol/config"
@@ -33,15 +35,15 @@ type lagNode struct {
 
 func startLagNode(t *testing.T) lagNode {
 	files := t.TempDir()
-	d, err := daemon.Start(t.Context(), daemon.Config{FS: vfs.NewMemory(), Dir: "/data", HTTP: "127.0.0.1:0", Connectors: connectors("4.4.0"),
+	d, err := daemon.Start(t.Context(), host.Config{FS: vfs.NewMemory(), Dir: "/data",
 		Static: config.Static{"listeners": "PLAINTEXT://127.0.0.1:0", worker.FilesSetting: files, "group.initial.rebalance.delay.ms": "0",
-			"offsets.topic.num.partitions": "2", "transaction.state.log.num.partitions": "2"}})
+			"offsets.topic.num.partitions": "2", "transaction.state.log.num.partitions": "2"}}, web.Config{Address: "127.0.0.1:0", Connectors: connectors("4.4.0")})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = d.Close() })
 	t.Setenv("GREGOR_BOOTSTRAP", d.Addresses()[0].String())
-	t.Setenv(connectVariable, d.HTTPURL()+"/connect")
+	t.Setenv(connectVariable, d.Web.URL()+"/connect")
 	return lagNode{d, t, files}
 }
 
@@ -55,7 +57,7 @@ func lagClient(t *testing.T, address string, options ...kgo.Opt) *kgo.Client {
 	return client
 }
 
-func (n lagNode) get(path string) string { return getText(n.t, n.HTTPURL()+path) }
+func (n lagNode) get(path string) string { return getText(n.t, n.Web.URL()+path) }
 
 func getText(t *testing.T, url string) string {
 	response, err := http.Get(url)

@@ -148,7 +148,7 @@ func quotaList(c *connection) *cobra.Command {
 func quotaTable(quotas []admin.Quota) *table {
 	rows := newTable("ENTITY", "QUOTA", "LIMIT")
 	for _, q := range quotas {
-		rows.add(entityText(q), q.Name(), q.Limit(bytesText))
+		rows.add(entityText(q), q.Name(), q.Limit())
 	}
 	return rows
 }

@@ -11,10 +11,10 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/gregorhq/gregor/internal/app/daemon"
-	"github.com/gregorhq/gregor/internal/protocol/server"
+	"github.com/gregorhq/gregor/internal/app/setup"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/console"
+	"github.com/gregorhq/gregor/internal/service/httpapi"
 	"github.com/gregorhq/gregor/internal/service/registry"
 )
 
@@ -47,7 +47,7 @@ The registry has no login, so it listens only on this machine unless you give --
 			return interruptible(cmd, func(ctx context.Context) error { return c.serveRegistry(ctx, cmd, address, insecure, logger) })
 		},
 	}
-	cmd.Flags().StringVar(&address, "listen", daemon.RegistryAddress, "listen on `HOST:PORT`")
+	cmd.Flags().StringVar(&address, "listen", setup.RegistryAddress, "listen on `HOST:PORT`")
 	cmd.Flags().BoolVar(&insecure, "insecure", false, "let other machines use the registry without a login")
 	c.flags(cmd, cmd.Flags())
 	log.flags(cmd.Flags())
@@ -76,7 +76,7 @@ func (c *connection) serveRegistry(ctx context.Context, cmd *cobra.Command, addr
 			return connect(append([]kgo.Opt{kgo.ClientID("gregor-registry"), kgo.MetadataMinAge(100 * time.Millisecond)}, options...)...)
 		}})
 	defer schemas.Close()
-	web := server.NewHTTP(http.NewCrossOriginProtection().Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	web := httpapi.NewServer(http.NewCrossOriginProtection().Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if !anyHost && console.CheckHost(r, nil) != nil {
 			http.Error(w, "use localhost or an IP address to reach this port", http.StatusMisdirectedRequest)
 			return

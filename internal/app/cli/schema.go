@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/sr"
 
-	"github.com/gregorhq/gregor/internal/app/daemon"
+	"github.com/gregorhq/gregor/internal/app/setup"
 	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/service/schema"
 )
@@ -27,7 +27,7 @@ type registryFlags struct {
 // registryVariable is the environment variable that commands read if --registry is not set.
 const registryVariable = "GREGOR_REGISTRY"
 
-const registryHelp = "`URL` of the schema registry (default $" + registryVariable + ",\nor " + daemon.RegistryAddress + ")"
+const registryHelp = "`URL` of the schema registry (default $" + registryVariable + ",\nor " + setup.RegistryAddress + ")"
 
 func (r *registryFlags) flag(c *cobra.Command) {
 	f := c.PersistentFlags()
@@ -37,7 +37,7 @@ func (r *registryFlags) flag(c *cobra.Command) {
 
 // locate returns the registry's address and login. A user and a password in the URL replace those for the brokers.
 func (r *registryFlags) locate() (service, error) {
-	to, err := r.service(r.url, registryVariable, daemon.RegistryAddress)
+	to, err := r.service(r.url, registryVariable, setup.RegistryAddress)
 	if err != nil {
 		return to, err
 	}

@@ -22,7 +22,7 @@ import (
 // TestSecretsStaySecret uses passwords, keys and tokens in many ways. It then checks that none of them appears in the
 // log, the audit log, messages, configs or a metadata dump.
 func TestSecretsStaySecret(t *testing.T) {
-	h := host{t, t.TempDir()}
+	h := machine{t, t.TempDir()}
 	inHome := func(name string) string { return filepath.Join(h.home, name) }
 	write := func(name, text string) string {
 		if err := os.WriteFile(inHome(name), []byte(text), 0o600); err != nil {
@@ -159,7 +159,7 @@ const publicKeys = `{"keys":[{"kty":"EC","crv":"P-256","use":"sig","kid":"1",
 	"x":"MKBCTNIcKUSDii11ySs3526iDZ8AiTo7Tu6KPAqv7D4","y":"4Etl6SRW2YiLUrN5vfvVHuhp7x8PxltmWWlbbM4IFyM"}]}`
 
 // password returns the password in a Java properties file.
-func (h host) password(file string) string {
+func (h machine) password(file string) string {
 	text, err := os.ReadFile(filepath.Join(h.home, file))
 	if err != nil {
 		h.t.Fatal(err)

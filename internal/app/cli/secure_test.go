@@ -29,13 +29,13 @@ import (
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
-// host is a machine with its own home directory, on which gregor runs.
-type host struct {
+// machine is a machine with its own home directory, on which gregor runs.
+type machine struct {
 	t    *testing.T
 	home string
 }
 
-func (h host) command(arguments ...string) *exec.Cmd {
+func (h machine) command(arguments ...string) *exec.Cmd {
 	c := exec.Command(os.Args[0], arguments...)
 	c.Dir = h.home
 	c.Env = []string{runMain + "=1", "HOME=" + h.home, "PATH=" + os.Getenv("PATH")}
@@ -43,7 +43,7 @@ func (h host) command(arguments ...string) *exec.Cmd {
 }
 
 // gregor runs a command that must succeed, and returns its output.
-func (h host) gregor(arguments ...string) string {
+func (h machine) gregor(arguments ...string) string {
 	h.t.Helper()
 	c := h.command(arguments...)
 	var errors strings.Builder
@@ -57,7 +57,7 @@ func (h host) gregor(arguments ...string) string {
 
 // start starts a node and waits until it serves clients. If kill is not 0, it kills the node after that duration
 // instead.
-func (h host) start(kill time.Duration, arguments ...string) *exec.Cmd {
+func (h machine) start(kill time.Duration, arguments ...string) *exec.Cmd {
 	h.t.Helper()
 	if !slices.Contains(arguments, "--listen") {
 		arguments = append(arguments, "--listen", "127.0.0.1:0")
@@ -95,7 +95,7 @@ func (h host) start(kill time.Duration, arguments ...string) *exec.Cmd {
 }
 
 // options returns the client options for the settings in a Java properties file.
-func (h host) options(file string) []kgo.Opt {
+func (h machine) options(file string) []kgo.Opt {
 	h.t.Helper()
 	text, err := os.ReadFile(filepath.Join(h.home, file))
 	if err != nil {
@@ -117,7 +117,7 @@ func (h host) options(file string) []kgo.Opt {
 func TestSecureCluster(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	hosts := []host{{t, t.TempDir()}, {t, t.TempDir()}, {t, t.TempDir()}}
+	hosts := []machine{{t, t.TempDir()}, {t, t.TempDir()}, {t, t.TempDir()}}
 	first := hosts[0]
 	for i, h := range hosts {
 		how := []string{"--secure"}
@@ -205,7 +205,7 @@ func (l *load) end() {
 }
 
 // adminSalt logs in as the admin, and returns the salt of its password.
-func (h host) adminSalt() string {
+func (h machine) adminSalt() string {
 	h.t.Helper()
 	text, err := os.ReadFile(filepath.Join(h.home, ".local/share/gregor/secrets/admin.properties"))
 	if err != nil {
@@ -255,7 +255,7 @@ func (s recordedSession) Challenge(message []byte) (bool, []byte, error) {
 
 // TestOpenClusterBecomesSecure restarts each of three nodes once, while unauthenticated clients use the cluster.
 func TestOpenClusterBecomesSecure(t *testing.T) {
-	var hosts []host
+	var hosts []machine
 	var addresses []string
 	var nodes []*exec.Cmd
 	var starts [][]string
@@ -270,7 +270,7 @@ func TestOpenClusterBecomesSecure(t *testing.T) {
 		if i > 0 {
 			starts[i] = append(starts[i], "--join", addresses[0])
 		}
-		hosts = append(hosts, host{t, t.TempDir()})
+		hosts = append(hosts, machine{t, t.TempDir()})
 		nodes = append(nodes, hosts[i].start(0, starts[i]...))
 	}
 	restart := func(i int) {
@@ -383,7 +383,7 @@ func TestNamedListenersCannotBecomeSecure(t *testing.T) {
 	}
 	address := port.Addr().String()
 	_ = port.Close()
-	h := host{t, t.TempDir()}
+	h := machine{t, t.TempDir()}
 	h.start(0, "--listen", "CLIENTS://"+address, "--set", "listener.security.protocol.map=CLIENTS:PLAINTEXT", "--set", "inter.broker.listener.name=CLIENTS")
 	text, err := h.command("cluster", "secure", "-b", address).CombinedOutput()
 	if err == nil || !strings.Contains(string(text), "node 0 has a listener named CLIENTS") {

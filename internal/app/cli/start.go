@@ -11,6 +11,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/gregorhq/gregor/internal/app/daemon"
+	"github.com/gregorhq/gregor/internal/app/host"
+	"github.com/gregorhq/gregor/internal/app/setup"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
@@ -57,11 +59,11 @@ Settings use the same names as in Kafka. In order of precedence, they come from:
 				return usageError{err}
 			}
 			if authority != "" {
-				if o, err = o.WithAuthority(cmd.Context(), authority); err != nil {
+				if o.Options, err = host.WithAuthority(cmd.Context(), o.Options, authority); err != nil {
 					return err
 				}
 			}
-			o.Connectors, o.ConnectorArgs, o.Version = connectors(kafka.Level+".0"), []string{ChildCommand}, softwareVersion()
+			o.Web.Connectors, o.Web.ConnectorArgs, o.Web.Version = connectors(kafka.Level+".0"), []string{ChildCommand}, softwareVersion()
 			o.LogLevel = &log.current
 			var started func(*daemon.Daemon, string)
 			if log.forPeople(cmd.ErrOrStderr()) {
@@ -77,8 +79,8 @@ Settings use the same names as in Kafka. In order of precedence, they come from:
 	f.StringArrayVar(&o.Listen, "listen", nil, "listen on `HOST:PORT` (default 127.0.0.1:9092)")
 	f.StringArrayVar(&o.Advertise, "advertise", nil,
 		"advertise `HOST:PORT` to clients (default: the address\nthey connected to)")
-	f.StringVar(&o.HTTP, "http", "",
-		"serve the console and metrics on `HOST:PORT`, or \"off\"\n(default "+daemon.DefaultHTTP+")")
+	f.StringVar(&o.Web.Address, "http", "",
+		"serve the console and metrics on `HOST:PORT`, or \"off\"\n(default "+setup.DefaultHTTP+")")
 	f.IntVar(&o.NodeID, "node-id", -1, "id of this node (default: the next free one)")
 	f.StringSliceVar(&o.Join, "join", nil,
 		"join the cluster of the node at `HOST:PORT`, or use an\ninvitation to join a secure cluster")
@@ -150,9 +152,9 @@ func welcome(out io.Writer, d *daemon.Daemon, dir string) {
 	for _, a := range d.Addresses() {
 		addresses = append(addresses, a.String())
 	}
-	fmt.Fprintf(out, "Gregor is ready for Kafka clients on %s (node %d).\n", strings.Join(addresses, ", "), d.Node().ID())
+	fmt.Fprintf(out, "Gregor is ready for Kafka clients on %s (node %d).\n", strings.Join(addresses, ", "), d.Node.ID())
 	fmt.Fprintf(out, "Its data is in %s", dir)
-	if url := d.ConsoleURL(); url != "" {
+	if url := d.Web.ConsoleURL(); url != "" {
 		fmt.Fprintf(out, ".\nOpen the console at %s\n", url)
 	} else {
 		fmt.Fprint(out, ".\n")
@@ -173,21 +175,21 @@ func firstCommand(addresses []string) string {
 // welcomeAdmin explains how to use a secure cluster. settings is the file that holds the admin's connection settings.
 func welcomeAdmin(out io.Writer, d *daemon.Daemon, settings string) {
 	if d.Open() {
-		fmt.Fprintf(out, "Gregor is ready (node %d). The cluster is not secure yet: run \"gregor cluster secure\" for the next step.\n\n", d.Node().ID())
+		fmt.Fprintf(out, "Gregor is ready (node %d). The cluster is not secure yet: run \"gregor cluster secure\" for the next step.\n\n", d.Node.ID())
 	} else {
-		fmt.Fprintf(out, "Gregor is ready, and the cluster is secure: clients use TLS and log in (node %d).\n\n", d.Node().ID())
+		fmt.Fprintf(out, "Gregor is ready, and the cluster is secure: clients use TLS and log in (node %d).\n\n", d.Node.ID())
 	}
 	fmt.Fprintf(out, "  address for clients       %s\n", d.Addresses()[0])
-	if settings != daemon.AdminSettings() {
+	if settings != host.AdminSettings() {
 		fmt.Fprintf(out, "  first, in a new terminal  export %s=%s\n", clientVariable, settings)
 	}
 	fmt.Fprint(out, "  create a topic            gregor topic create hello\n")
 	fmt.Fprint(out, "  let a program connect     gregor user create NAME\n")
 	fmt.Fprint(out, "  add a node                gregor cluster invite\n")
-	if url := d.ConsoleURL(); url != "" {
+	if url := d.Web.ConsoleURL(); url != "" {
 		fmt.Fprintf(out, "  console                   %s\n", url)
 	}
-	if url := d.HTTPURL(); url != "" {
+	if url := d.Web.URL(); url != "" {
 		fmt.Fprintf(out, "  metrics                   %s/metrics\n", url)
 	}
 	fmt.Fprintf(out, "\nOther tools can log in as the admin with the settings in\n%s\nPress Ctrl-C to stop the node.\n",

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/gregorhq/gregor/internal/app/daemon"
+	"github.com/gregorhq/gregor/internal/app/setup"
 )
 
 func TestFlagsFromEnvironment(t *testing.T) {
@@ -57,7 +57,7 @@ func TestVariablesRankBelowFlags(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	static, notices, err := daemon.Options{NodeID: -1, DataDir: "/flag", Environ: rest, Flags: []string{"data-dir"}}.Resolve()
+	static, notices, err := setup.Options{NodeID: -1, DataDir: "/flag", Environ: rest, Flags: []string{"data-dir"}}.Resolve()
 	if err != nil || static["log.dirs"] != "/flag" || static["num.partitions"] != "3" {
 		t.Errorf("%v, %v", static, err)
 	}

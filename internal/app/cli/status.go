@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/gregorhq/gregor/internal/app/daemon"
+	"github.com/gregorhq/gregor/internal/app/host"
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/monitor"
@@ -216,7 +216,7 @@ Exit status: 0 healthy, 1 not healthy, 2 usage error.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return interruptible(cmd, func(ctx context.Context) error {
 				if c.bootstrap == "" && c.context == "" && c.commandConfig == "" {
-					if c.commandConfig = daemon.AdminSettings(); c.commandConfig == "" {
+					if c.commandConfig = host.AdminSettings(); c.commandConfig == "" {
 						c.bootstrap, c.ownKey = localAddress()
 					}
 				}

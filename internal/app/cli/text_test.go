@@ -139,7 +139,7 @@ func TestNamesFromClientsCannotControlTheTerminal(t *testing.T) {
 }
 
 func TestSettingsOfAStoppedSecureNodeAreNotUsed(t *testing.T) {
-	h := host{t, t.TempDir()}
+	h := machine{t, t.TempDir()}
 	for _, name := range []string{"XDG_DATA_HOME", "XDG_CONFIG_HOME", "GREGOR_BOOTSTRAP", "GREGOR_DATA_DIR"} {
 		t.Setenv(name, "")
 	}

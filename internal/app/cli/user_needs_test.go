@@ -25,7 +25,7 @@ func TestListItemIsOneName(t *testing.T) {
 // A client that may not describe a topic never gets as far as asking to write to it.
 func TestNeedsSuggestsTheNextPermission(t *testing.T) {
 	t.Parallel()
-	h := host{t, t.TempDir()}
+	h := machine{t, t.TempDir()}
 	h.start(0, "--secure")
 	h.gregor("user", "create", "app")
 	if err := h.command("produce", "orders", "x", "--command-config", "app/java.properties").Run(); err == nil {

@@ -5,15 +5,24 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"os"
 	"os/signal"
-	"runtime"
-	"runtime/debug"
 	"syscall"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/app/host"
+	"github.com/gregorhq/gregor/internal/app/setup"
+	"github.com/gregorhq/gregor/internal/app/web"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 )
+
+// Options are the settings of a process.
+type Options struct {
+	setup.Options
+	Web      web.Config
+	LogLevel *slog.LevelVar // as in host.Config
+}
 
 // Run runs a node until ctx is done or the process receives SIGINT or SIGTERM, even during startup, and then shuts the
 // node down cleanly. If started is not nil, Run calls it with the node and its data directory once the node is serving
@@ -58,14 +67,13 @@ func run(ctx context.Context, o Options, logger *slog.Logger, started func(d *Da
 		logger.Warn(notice)
 	}
 	tune()
-	dir, err := dataDir(config.Layers{Static: static.Layer()})
+	dir, err := setup.DataDir(config.Layers{Static: static.Layer()})
 	if err != nil {
 		return err
 	}
-	d, err := Start(ctx, Config{Static: static, Dir: dir, HTTP: o.HTTP, Logger: logger, Connectors: o.Connectors, ConnectorArgs: o.ConnectorArgs,
-		Secure: o.Secure, Insecure: o.Insecure, Create: o.Create, AdminPasswordFile: o.AdminPasswordFile,
-		LogLevel: o.LogLevel, KafkaEnv: o.KafkaEnv, guardHTTP: o.imageAsksForSecurity(),
-		Version: o.Version})
+	o.Web.Guarded = o.ImageAsksForSecurity()
+	d, err := Start(ctx, host.Config{Static: static, Dir: dir, Logger: logger, LogLevel: o.LogLevel, Secure: o.Secure,
+		Insecure: o.Insecure, Create: o.Create, AdminPasswordFile: o.AdminPasswordFile, KafkaEnv: o.KafkaEnv}, o.Web)
 	if err != nil {
 		if err == ctx.Err() {
 			logger.Info("stopped before the node was ready")
@@ -73,8 +81,8 @@ func run(ctx context.Context, o Options, logger *slog.Logger, started func(d *Da
 		}
 		return explainPermission(err, append([]string{dir}, config.SplitList(static["log.dirs"])...))
 	}
-	logger.Info("serving", "node", int(d.node.ID()), "cluster", d.node.ClusterID(), "listeners", fmt.Sprint(d.addresses),
-		"http", d.HTTPURL(), "data", dir, "started_in", time.Since(began).Round(time.Millisecond))
+	logger.Info("serving", "node", int(d.Node.ID()), "cluster", d.Node.ClusterID(), "listeners", fmt.Sprint(d.Addresses()),
+		"http", d.Web.URL(), "data", dir, "started_in", time.Since(began).Round(time.Millisecond))
 	if started != nil {
 		started(d, dir)
 	}
@@ -85,7 +93,7 @@ func run(ctx context.Context, o Options, logger *slog.Logger, started func(d *Da
 	defer release.Stop()
 	select {
 	case <-ctx.Done():
-	case err := <-d.failed:
+	case err := <-d.Failed():
 		return err
 	}
 	logger.Info("stopping")
@@ -96,20 +104,17 @@ func run(ctx context.Context, o Options, logger *slog.Logger, started func(d *Da
 	return nil
 }
 
-// tune tunes the Go runtime for a broker workload. With more threads than processors, network I/O continues while some
-// threads wait for the disk. tune also makes garbage collection less frequent: buffers are pooled, so frequent
-// collections would cost time and free little.
-func tune() {
-	if os.Getenv("GOMAXPROCS") == "" {
-		runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + 2) // the default respects the CPU limit of a container
+// notifySystemd sends a state notification to systemd, if systemd started this process. See sd_notify(3).
+func notifySystemd(state string) error {
+	socket := os.Getenv("NOTIFY_SOCKET")
+	if socket == "" {
+		return nil
 	}
-	TuneHeap()
-}
-
-// TuneHeap makes garbage collection less frequent, except when the heap approaches the available memory.
-func TuneHeap() {
-	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(200)
+	c, err := net.Dial("unixgram", socket)
+	if err != nil {
+		return err
 	}
-	limitHeap()
+	defer c.Close()
+	_, err = c.Write([]byte(state))
+	return err
 }

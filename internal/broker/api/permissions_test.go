@@ -19,7 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/gregortest"
-	"github.com/gregorhq/gregor/internal/app/daemon"
+	"github.com/gregorhq/gregor/internal/app/host"
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
@@ -418,7 +418,7 @@ func setACLs(t *testing.T, admin *peer, g grants) {
 // super user and one for user alice.
 func startAuthorized(t *testing.T) (admin, alice *peer) {
 	t.Helper()
-	d, err := daemon.Start(t.Context(), daemon.Config{FS: vfs.NewMemory(), Dir: "/data", HTTP: "off", Logger: slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})), Static: config.Static{
+	d, err := host.Start(t.Context(), host.Config{FS: vfs.NewMemory(), Dir: "/data", Logger: slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})), Static: config.Static{
 		"listeners": "PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0", "offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1",
 		"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:ANONYMOUS", "delegation.token.secret.key": "secret", "audit.topic": "audit", "audit.log.max.bytes": "1048576"}})
 	if err != nil {

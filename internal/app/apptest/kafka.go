@@ -1,0 +1,78 @@
+package apptest
+
+import (
+	"context"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/internal/app/daemon"
+	"github.com/gregorhq/gregor/internal/service/admin"
+)
+
+// AdminLogin returns the admin's settings of a secure node.
+func AdminLogin(t *testing.T, d *daemon.Daemon) admin.Connection {
+	t.Helper()
+	text, err := os.ReadFile(d.AdminSettings())
+	if err != nil {
+		t.Fatal(err)
+	}
+	connection, err := admin.ParseClientProperties(string(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return connection
+}
+
+// AsAdmin returns the client options for connecting with the admin settings.
+func AsAdmin(t *testing.T, d *daemon.Daemon) []kgo.Opt {
+	t.Helper()
+	options, err := AdminLogin(t, d).Options()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return options
+}
+
+// Ping sends a request with a new client.
+func Ping(t *testing.T, address string, options ...kgo.Opt) error {
+	t.Helper()
+	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(address), kgo.RequestRetries(0))...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	return client.Ping(t.Context())
+}
+
+// Produce writes a record to the topic t.
+func Produce(t *testing.T, d *daemon.Daemon) error {
+	t.Helper()
+	client, err := kgo.NewClient(kgo.SeedBrokers(d.Addresses()[0].String()), kgo.AllowAutoTopicCreation(), kgo.DefaultProduceTopic("t"),
+		kgo.RecordDeliveryTimeout(2*time.Second))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	defer cancel()
+	return client.ProduceSync(ctx, kgo.StringRecord("v")).FirstErr()
+}
+
+// CreateTopics creates topics, and returns the client that it has used.
+func CreateTopics(t *testing.T, d *daemon.Daemon, login []kgo.Opt, partitions int32, replicas int16, topics ...string) *kadm.Client {
+	t.Helper()
+	client, err := kgo.NewClient(append(login, kgo.SeedBrokers(d.Addresses()[0].String()))...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(client.Close)
+	admin := kadm.NewClient(client)
+	if created, err := admin.CreateTopics(t.Context(), partitions, replicas, nil, topics...); err != nil || created.Error() != nil {
+		t.Fatal(created, err)
+	}
+	return admin
+}

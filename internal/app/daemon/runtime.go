@@ -1,0 +1,45 @@
+package daemon
+
+import (
+	"os"
+	"runtime"
+	"runtime/debug"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/app/host"
+)
+
+// tune tunes the Go runtime for a broker workload. With more threads than processors, network I/O continues while some
+// threads wait for the disk. tune also makes garbage collection less frequent: buffers are pooled, so frequent
+// collections would cost time and free little.
+func tune() {
+	if os.Getenv("GOMAXPROCS") == "" {
+		runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + 2) // the default respects the CPU limit of a container
+	}
+	TuneHeap()
+}
+
+// TuneHeap makes garbage collection less frequent, except when the heap approaches the available memory.
+func TuneHeap() {
+	if os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(200)
+	}
+	limitHeap()
+}
+
+// heapShare is the percentage of a container's memory above which the garbage collector works harder. The rest is for
+// memory that Go does not manage, such as page tables and socket buffers.
+const heapShare = 80
+
+// limitHeap sets GOMEMLIMIT from the container's memory limit, unless the user has set it.
+func limitHeap() {
+	if os.Getenv("GOMEMLIMIT") != "" {
+		return
+	}
+	if available, limited := host.AvailableMemory(); limited {
+		debug.SetMemoryLimit(available / 100 * heapShare)
+	}
+}
+
+// startupTime is how long a node runs before releaseStartup frees the memory occupied by startup-only code.
+const startupTime = 2 * time.Second

@@ -1,0 +1,98 @@
+package host
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/app/setup"
+	"github.com/gregorhq/gregor/internal/base/loop"
+	"github.com/gregorhq/gregor/internal/base/vfs"
+	"github.com/gregorhq/gregor/internal/broker/node"
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/cluster/raft"
+	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/security/auth"
+	"github.com/gregorhq/gregor/internal/security/pki"
+	"github.com/gregorhq/gregor/internal/service/admin"
+)
+
+// WithAuthority returns the options for a node of a secure cluster whose certificate authority is stored in the
+// directory named by the keys argument. Such nodes need no invitation from the operator, so they can all have the same
+// settings, as the pods of a StatefulSet do. If a new node is going to create the cluster, WithAuthority writes that
+// node's secrets. Any other new node uses the authority's key to create its own invitation. A node that already belongs
+// to a cluster does not read the directory.
+func WithAuthority(ctx context.Context, o setup.Options, keys string) (setup.Options, error) {
+	static, _, err := o.Resolve()
+	if err != nil {
+		return o, err
+	}
+	l := config.Layers{Static: static.Layer()}
+	if o.Secure = true; o.Insecure {
+		return o, errors.New("the cluster is secure: remove --insecure")
+	} else if slices.ContainsFunc(l.List("join"), auth.IsInvitation) {
+		return o, errors.New("a node with --authority needs no invitation: pass only addresses to --join")
+	}
+	dir, err := setup.DataDir(l)
+	if err != nil {
+		return o, err
+	}
+	if formatted, err := node.Formatted(vfs.OS(false), dir); formatted || err != nil {
+		return o, err
+	}
+	s, err := pki.ReadAuthority(keys, filepath.Join(dir, setup.SecretsName))
+	if err != nil {
+		return o, fmt.Errorf("certificate authority in %s: %w", keys, err)
+	}
+	first, err := isFirstNode(ctx, l, o.Create)
+	if err != nil {
+		return o, err
+	}
+	join := ""
+	if first {
+		err = createFirst(s, kafka.NodeID(l.Int("node.id")), o.AdminPasswordFile)
+	} else {
+		expires := time.Now().Add(invitationLifetime)
+		invitation := auth.NewInvitation(raft.NewID(loop.Real().Rand()), expires, s.Authority, s.KeyBytes)
+		join = invitation.String() + "@" + static["join"]
+	}
+	o.Set = append(slices.Clip(o.Set), "join="+join)
+	return o, err
+}
+
+// isFirstNode reports whether a node with an empty data directory has to create the cluster.
+func isFirstNode(ctx context.Context, l config.Layers, create bool) (bool, error) {
+	if alone := len(l.List("join")) == 0; alone || !create {
+		return alone, nil
+	}
+	var self []metadata.Endpoint
+	for _, text := range slices.Concat(l.List("advertised.listeners"), l.List("listeners")) {
+		own, _, err := setup.ParseAddress(text)
+		if err != nil {
+			return false, err
+		}
+		self = append(self, metadata.Endpoint{Host: own.Host, Port: uint16(own.Port)})
+	}
+	others, err := setup.Seeds(l, self)
+	return err == nil && createsCluster(ctx, l, self, others), err
+}
+
+// createFirst writes the secrets for the first node of a cluster. When the node starts, it adds its addresses to the
+// certificate and to the admin's settings.
+func createFirst(s *pki.Secrets, id kafka.NodeID, passwordFile string) error {
+	password, err := newAdminPassword(passwordFile)
+	if err != nil {
+		return err
+	}
+	pair, err := s.NewNode(auth.NodeIdentity{Cluster: raft.NewClusterID(loop.Real().Rand()), Node: id}, nil)
+	if err != nil {
+		return err
+	}
+	login := admin.Connection{
+		SASL: &admin.SASL{Mechanism: auth.ScramSHA512.String(), User: AdminUser, Password: password}}
+	return s.Create(map[string][]byte{pki.NodeFile: pair, newAdminFile: nil, adminFile: []byte(login.JavaProperties())})
+}

@@ -1,0 +1,96 @@
+package host
+
+import (
+	"crypto/tls"
+	"fmt"
+	"log/slog"
+	"net"
+	"strconv"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/app/auditlog"
+	"github.com/gregorhq/gregor/internal/app/setup"
+	"github.com/gregorhq/gregor/internal/broker/api"
+	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/security/auth"
+	"github.com/gregorhq/gregor/internal/security/pki"
+)
+
+// Certificates holds the certificates of all TLS listeners, by listener name.
+type Certificates map[string]*pki.Identity
+
+// loadTLS loads the certificates of all TLS listeners and returns them by listener name.
+func loadTLS(static config.Static, listens []setup.Listener) (Certificates, error) {
+	if err := setup.CheckSecurityKeys(static, listens); err != nil {
+		return nil, err
+	}
+	all, work := Certificates{}, pki.NewProcessorShare()
+	for _, l := range listens {
+		if !setup.UsesTLS(l.Protocol) || all[l.Name] != nil {
+			continue
+		}
+		i, err := pki.Load(static, l.Name, work)
+		if err != nil {
+			return nil, fmt.Errorf("listener %s: %w", l.Name, err)
+		}
+		all[l.Name] = i
+	}
+	return all, nil
+}
+
+// identify tells all listeners which node they belong to. It returns an error if a certificate belongs to a different
+// node.
+func (c Certificates) identify(own auth.NodeIdentity, s *pki.Secrets, log *auditlog.Log) error {
+	for name, i := range c { // any order
+		o := pki.Owner{Node: own, Secrets: s}
+		if log != nil {
+			o.Changed = func(subject, reason string) {
+				log.Add(api.AuditEvent{Type: api.AuditSecurity, Subject: subject, Listener: name, Granted: true, Reason: reason})
+			}
+			o.Refused = func(address string, err error) {
+				log.Add(api.AuditEvent{Type: api.AuditAuthentication, Subject: "TLS", Address: address, Listener: name, Reason: api.AuditText(err.Error())})
+			}
+		}
+		if err := i.SetOwner(o); err != nil {
+			return fmt.Errorf("listener %s: %w", name, err)
+		}
+	}
+	return nil
+}
+
+// watch reloads changed certificates until the closing channel is closed.
+func (c Certificates) watch(closing <-chan struct{}, k *Keys, logger *slog.Logger) {
+	ticker := time.NewTicker(pki.CheckInterval)
+	defer ticker.Stop()
+	for now := time.Now(); ; {
+		if k.Secrets != nil {
+			if err := k.Secrets.Renew(k.Hosts, now); err != nil {
+				logger.Error("cannot renew this node's certificate", "error", err)
+			}
+		}
+		for _, i := range c { // any order
+			i.Check(now, logger)
+		}
+		select {
+		case <-closing:
+			return
+		case now = <-ticker.C:
+		}
+	}
+}
+
+// OpenListeners returns the listeners that other machines can reach and that require neither a login nor a client
+// certificate.
+func (c Certificates) OpenListeners(listens []setup.Listener) (open []string) {
+	for _, l := range listens {
+		if !setup.IsLoopback(l.Host) && !c.authenticates(l) {
+			open = append(open, l.Name+"://"+net.JoinHostPort(l.Host, strconv.Itoa(l.Port)))
+		}
+	}
+	return open
+}
+
+// authenticates reports whether a listener requires every client to log in or present a certificate.
+func (c Certificates) authenticates(l setup.Listener) bool {
+	return setup.UsesSASL(l.Protocol) || setup.UsesTLS(l.Protocol) && c[l.Name].Current.Load().ClientAuth == tls.RequireAndVerifyClientCert
+}

@@ -1,0 +1,72 @@
+package host
+
+import (
+	"log/slog"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/base/vfs"
+	"github.com/gregorhq/gregor/internal/broker/api"
+	"github.com/gregorhq/gregor/internal/broker/telemetry"
+	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/security/auth"
+)
+
+// Config configures Start.
+type Config struct {
+	Static config.Static
+	FS     vfs.FS // nil for the real disk
+	Dir    string // the data directory; "" for the one in Static
+	Logger *slog.Logger
+	// LogLevel controls the level of Logger, so that clients can change the level (KIP-412). If it is nil, they cannot.
+	LogLevel *slog.LevelVar
+	// Secure makes a new cluster secure, which means that it uses TLS and requires logins. A node in a secure cluster
+	// stays secure even if Secure is false.
+	Secure bool
+	// Insecure allows a new cluster to have listeners that clients on other machines can use without a login.
+	Insecure bool
+	// Create lets the first node listed in the join setting create the cluster, so that all nodes can have the same
+	// settings.
+	Create bool
+	// KafkaEnv is set if the settings may come from the environment of a Kafka container.
+	KafkaEnv bool
+	// AdminPasswordFile holds the admin's password for a new secure cluster. If it is empty, the password is random.
+	AdminPasswordFile string
+	// Secrets is the directory that holds a secure node's keys. It is always on the real disk, even if FS is set. If
+	// empty, it defaults to the secrets directory inside the data directory.
+	Secrets string
+	// Attach adds a service to the node, and may be nil. Start calls it when the ports are bound and the certificates
+	// loaded, but before it opens the node. AttachedAddress is where the service listens, as HOST:PORT, so that a secure
+	// node's certificate can cover it.
+	Attach          func(*Host) (Hooks, error)
+	AttachedAddress string
+
+	invitation       *auth.Invitation // from the join setting
+	open             bool             // logins are still optional because the cluster is being secured
+	progressInterval time.Duration    // for tests; 0 for the default
+}
+
+// Hooks is all that a host knows about an attached service. Every field is optional.
+type Hooks struct {
+	Observe   api.Observer     // as in node.Options
+	Telemetry *telemetry.Store // as in node.Options
+	// Exposed lists the URLs that give other machines access without a login, although the operator has not accepted
+	// that. The node then refuses to create a cluster.
+	Exposed []string
+	// Answer handles a request that another node has forwarded, or returns nil to leave it to the schema registry. Calls
+	// are concurrent.
+	Answer func(*wire.RegistryRequest) *wire.RegistryResponse
+
+	// The host calls the functions below at most once, in this order. If the node cannot be opened, it calls only Closed.
+	Opened   func() // the node exists, but has not started
+	Started  func() // the node serves clients
+	Stopping func() // Close has been called, but the node still serves clients
+	Left     func() // other nodes have taken over the partitions
+	Closed   func()
+}
+
+func callHook(hook func()) {
+	if hook != nil {
+		hook()
+	}
+}

@@ -1,0 +1,34 @@
+package host
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/broker/node"
+	"github.com/gregorhq/gregor/internal/protocol/peer"
+)
+
+const PreparedSuffix = preparedSuffix
+
+var LoadTLS, Identify, CreatesCluster = loadTLS, Certificates.identify, createsCluster
+
+func (h *Host) RequireLogins() { h.open.Store(false) }
+
+func (h *Host) NewSockets() *peer.Sockets {
+	return h.Link.newSockets(func() *node.Node { return h.Node })
+}
+
+func (c Config) WithProgressInterval(d time.Duration) Config {
+	c.progressInterval = d
+	return c
+}
+
+// Redeem uses an invitation without starting the node.
+func Redeem(ctx context.Context, c Config) error {
+	if _, err := c.useSecrets(); err != nil {
+		return err
+	}
+	c.Logger = slog.New(slog.DiscardHandler)
+	return new(Keys).redeem(ctx, c, nil)
+}

@@ -1,0 +1,180 @@
+package host
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/app/setup"
+	"github.com/gregorhq/gregor/internal/broker/node"
+	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/peer"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/security/auth"
+	"github.com/gregorhq/gregor/internal/security/pki"
+)
+
+// Link connects this node to other nodes, using TLS where they require it.
+//
+// Nodes authenticate each other with certificates. If a certificate names a node (see auth.NodeIdentity), it must name
+// the node that the other side expects. A certificate that names no node must contain the host name, as in Kafka.
+type Link struct {
+	Own string // the address at which this node reaches itself
+
+	node       *node.Node // nil until the node is open
+	peers      *peer.Sockets
+	protocol   string        // the protocol of this node's inter-node listener
+	identity   *pki.Identity // the certificate for inter-node connections; nil if there is no TLS listener
+	settings   config.Layers
+	logger     *slog.Logger
+	lastNotice atomic.Int64 // when a failure was last logged, in Unix nanoseconds
+}
+
+// noticeInterval is the minimum time between two log messages about failed TLS handshakes with other nodes.
+const noticeInterval = 10 * time.Second
+
+// newPeerLink returns this node's Link, or an error if the settings call for inter-node connections that cannot
+// work.
+func newPeerLink(c Config, l config.Layers, p *ports, all Certificates) (*Link, error) {
+	internal := p.Listeners[setup.ForNodes(l, p.Listeners)]
+	link := &Link{protocol: internal.Protocol, identity: all[internal.Name], settings: l, logger: c.Logger,
+		Own: peer.Address{Host: p.Endpoints[0].Host, Port: p.Endpoints[0].Port}.String()}
+	link.peers = link.newSockets(func() *node.Node { return link.node })
+	for _, one := range p.Listeners {
+		if link.identity == nil { // other nodes may already use TLS
+			link.identity = all[one.Name]
+		}
+	}
+	// The block of a single Kafka broker has to name a listener for other brokers, although there are none.
+	unrestricted := l.String("authorizer.class.name") == "" || l.Bool("allow.everyone.if.no.acl.found")
+	if c.KafkaEnv && !setup.UsesSASL(internal.Protocol) && len(l.List("join")) == 0 && unrestricted {
+		return link, nil
+	}
+	if strings.EqualFold(internal.Name, l.String("inter.broker.listener.name")) || l.String("security.inter.broker.protocol") != setup.Plaintext || len(l.List("join")) > 0 {
+		return link, link.check()
+	}
+	return link, nil
+}
+
+// check returns an error if other nodes cannot connect to this one, or if they would refuse its requests.
+func (l *Link) check() error {
+	if _, ok := l.certifiedNode(); ok && setup.UsesTLS(l.protocol) {
+		if l.identity.Current.Load().ClientCAs == nil {
+			return fmt.Errorf("listener %s: other nodes need certificates: set ssl.truststore.location to a file with the authorities that issue them", l.identity.Listener)
+		}
+		return nil
+	}
+	principal := auth.Anonymous
+	authorized := l.settings.String("authorizer.class.name") != ""
+	switch {
+	case setup.UsesSASL(l.protocol):
+		return errors.New("other nodes cannot connect to this node, because nodes do not log in: use SASL_SSL with a certificate that has the URI gregor://CLUSTER/node/ID, " +
+			"or name an SSL or PLAINTEXT listener in inter.broker.listener.name")
+	case l.protocol == setup.SSL:
+		current := l.identity.Current.Load()
+		if !authorized || current.ClientAuth == tls.RequestClientCert || current.ClientAuth == tls.NoClientCert {
+			return fmt.Errorf("listener %s: other nodes cannot recognize this node's certificate: use a certificate with the URI gregor://CLUSTER/node/ID, "+
+				"or set ssl.client.auth=required and an authorizer with super.users", l.identity.Listener)
+		}
+		subject, err := auth.DistinguishedName(current.Certificates[0].Leaf.RawSubject)
+		if err != nil {
+			return err
+		}
+		principal.Name, _ = l.identity.Rules.Apply(subject)
+	}
+	if !authorized {
+		return nil
+	}
+	superUsers, err := auth.ParseSuperUsers(l.settings.String("super.users"))
+	if err == nil && !slices.Contains(superUsers, principal) {
+		err = fmt.Errorf("this node connects to other nodes as %v, which is not a super user: add %v to super.users on all nodes", principal, principal)
+		if principal == auth.Anonymous {
+			err = fmt.Errorf("%w, and make sure that only nodes can reach the PLAINTEXT listener", err)
+		}
+	}
+	return err
+}
+
+// certifiedNode returns the identity in the inter-node certificate, if the certificate names a node.
+func (l *Link) certifiedNode() (auth.NodeIdentity, bool) {
+	if l.identity == nil {
+		return auth.NodeIdentity{}, false
+	}
+	return auth.CertifiedNode(l.identity.Current.Load().Certificates[0].Leaf)
+}
+
+// secure completes the TLS handshake with another node, if that node uses TLS.
+func (l *Link) secure(own *node.Node, to peer.Address, conn net.Conn) (net.Conn, error) {
+	var wanted []kafka.NodeID
+	protocol := setup.ProtocolIDs[l.protocol]
+	if own != nil {
+		newest := int64(-1)
+		for _, b := range own.BrokersAt(to) {
+			wanted = append(wanted, b.ID)
+			for _, e := range b.Endpoints {
+				// The address may have belonged to another node before, so the newest registration wins. While a
+				// cluster is being secured, an address has two protocols, and this node uses TLS if it can.
+				plain := e.Protocol == setup.ProtocolIDs[setup.Plaintext]
+				if e.Host == to.Host && e.Port == to.Port && (b.Epoch > newest || b.Epoch == newest && plain == (l.identity == nil)) {
+					newest, protocol = b.Epoch, e.Protocol
+				}
+			}
+		}
+		// Without a quorum leader, nodes cannot register new addresses, so another node may have this address by now.
+		if own.Quorum().LeaderNode == kafka.NoNode {
+			wanted = nil
+		}
+	}
+	if protocol != setup.ProtocolIDs[setup.SSL] && protocol != setup.ProtocolIDs[setup.SASLSSL] {
+		return conn, nil
+	}
+	if l.identity == nil {
+		return nil, errors.New("the other node uses TLS, but this one has no TLS listener")
+	}
+	cluster := ""
+	if own != nil {
+		cluster = own.ClusterID()
+	}
+	secured, err := pki.Handshake(conn, l.identity.Dialing(to, cluster, wanted))
+	if err == nil {
+		return secured, nil
+	}
+	// Don't log if the other node may simply have stopped, or if this node is still joining, in which case the caller
+	// logs all errors.
+	var network *net.OpError
+	stopped := errors.Is(err, io.EOF) || errors.As(err, &network) && network.Op != "remote error"
+	if errors.As(err, new(x509.UnknownAuthorityError)) {
+		err = fmt.Errorf("%w, or its certificate is not trusted: %w", peer.ErrOtherCluster, err)
+	}
+	err = fmt.Errorf("TLS handshake: %w", err)
+	if stopped || own == nil {
+		return nil, err
+	}
+	if now, last := time.Now().UnixNano(), l.lastNotice.Load(); now-last > int64(noticeInterval) && l.lastNotice.CompareAndSwap(last, now) {
+		l.logger.Warn("cannot connect to another node", "address", to.String(), "error", err)
+	}
+	return nil, err
+}
+
+// newSockets returns a peer.Network whose connections l secures. The callback returns this node, or nil while the node
+// is joining a cluster.
+func (l *Link) newSockets(own func() *node.Node) *peer.Sockets {
+	s := peer.New(wire.NodeClientID)
+	s.Secure = func(to peer.Address, conn net.Conn) (net.Conn, error) { return l.secure(own(), to, conn) }
+	return s
+}
+
+func (l *Link) close() {
+	if l != nil {
+		l.peers.Close()
+	}
+}

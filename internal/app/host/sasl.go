@@ -1,0 +1,139 @@
+package host
+
+import (
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/app/setup"
+	"github.com/gregorhq/gregor/internal/broker/api"
+	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/protocol/server"
+	"github.com/gregorhq/gregor/internal/security/auth"
+	"github.com/gregorhq/gregor/internal/security/oauth"
+	"github.com/gregorhq/gregor/internal/security/pki"
+)
+
+// saslMechanisms are the supported mechanisms, strongest first. The last two send the client's secret over the
+// connection.
+var saslMechanisms = []string{auth.ScramSHA512.String(), auth.ScramSHA256.String(), "PLAIN", setup.BearerMechanism}
+
+// saslSettings are the settings of a SASL listener.
+type saslSettings struct {
+	mechanisms []string
+	issuer     *oauth.Issuer            // nil without OAUTHBEARER
+	lifetimes  map[string]time.Duration // session lifetimes by mechanism; 0 for no limit
+}
+
+// loginState is what the SASL listeners need to check logins and to end them.
+type loginState struct {
+	sasl      map[string]saslSettings // by listener
+	users     chan struct{}           // signalled when users change
+	passwords pki.ProcessorShare      // limits password checks
+}
+
+// loadSASL reads the settings of all SASL listeners.
+func loadSASL(static config.Static, listens []setup.Listener) (*loginState, error) {
+	all := map[string]saslSettings{}
+	for _, l := range listens {
+		if !setup.UsesSASL(l.Protocol) {
+			continue
+		}
+		layers := config.Layers{Static: static.ForMechanism(l.Name, setup.BearerMechanism).Layer()}
+		mechanisms, err := enabledMechanisms(layers, setup.UsesTLS(l.Protocol) || setup.IsLoopback(l.Host))
+		if err != nil {
+			return nil, fmt.Errorf("listener %s: sasl.enabled.mechanisms: %w", l.Name, err)
+		}
+		s := saslSettings{mechanisms: mechanisms, lifetimes: map[string]time.Duration{}}
+		for _, m := range mechanisms {
+			own := config.Layers{Static: static.ForMechanism(l.Name, m).Layer()}
+			s.lifetimes[m] = time.Duration(own.Int("connections.max.reauth.ms")) * time.Millisecond
+		}
+		if slices.Contains(mechanisms, setup.BearerMechanism) {
+			if s.issuer, err = oauth.NewIssuer(layers); err != nil {
+				return nil, fmt.Errorf("listener %s: %w", l.Name, err)
+			}
+		}
+		all[l.Name] = s
+	}
+	return &loginState{all, make(chan struct{}, 1), pki.NewProcessorShare()}, nil
+}
+
+// enabledMechanisms returns the configured mechanisms, or all safe ones by default. The private argument says whether
+// the listener's connections are safe from eavesdropping, because they use TLS or the loopback interface.
+func enabledMechanisms(l config.Layers, private bool) ([]string, error) {
+	if l.Values(config.BrokerKey("sasl.enabled.mechanisms"), false)[0].Source == config.FromDefault {
+		switch {
+		case !private:
+			return saslMechanisms[:2], nil
+		case l.String("sasl.oauthbearer.expected.issuer") == "":
+			return saslMechanisms[:3], nil
+		}
+		return saslMechanisms, nil
+	}
+	mechanisms := l.List("sasl.enabled.mechanisms")
+	for _, m := range mechanisms {
+		if !slices.Contains(saslMechanisms, m) {
+			return nil, fmt.Errorf("%s is not supported: use %s", m, strings.Join(saslMechanisms, ", "))
+		}
+	}
+	if len(mechanisms) == 0 {
+		return nil, errors.New("the list is empty: remove the setting to use the default")
+	}
+	for _, m := range saslMechanisms[2:] {
+		if !private && slices.Contains(mechanisms, m) {
+			return nil, fmt.Errorf("%s would send secrets without encryption: use SASL_SSL for this listener, or remove %s", m, m)
+		}
+	}
+	return mechanisms, nil
+}
+
+// saslListener implements server.LoginListener.
+type saslListener struct {
+	net.Listener
+	api   *api.API
+	login *api.LoginOptions
+}
+
+// NewLogin returns the login state for a new connection.
+func (l *saslListener) NewLogin(peer server.Peer) server.Login {
+	return l.api.NewLogin(peer, l.login)
+}
+
+// revocationDelay is how long the node waits after a user is changed or deleted before it closes that user's
+// connections. It lets a client that has changed its own password receive the response first.
+const revocationDelay = 250 * time.Millisecond
+
+// watchUsers closes the connections of users who have been deleted or whose password has changed.
+func (l *loginState) watchUsers(closing <-chan struct{}, closeRevoked func()) {
+	for {
+		select {
+		case <-l.users:
+		case <-closing:
+			return
+		}
+		select {
+		case <-time.After(revocationDelay):
+		case <-closing:
+			return
+		}
+		closeRevoked()
+	}
+}
+
+// usersChanged wakes watchUsers.
+func (l *loginState) usersChanged() {
+	select {
+	case l.users <- struct{}{}:
+	default:
+	}
+}
+
+func nonce() (random [auth.NonceSize]byte) {
+	_, _ = rand.Read(random[:]) // never fails
+	return random
+}

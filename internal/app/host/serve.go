@@ -1,0 +1,133 @@
+package host
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/app/setup"
+	"github.com/gregorhq/gregor/internal/base/vfs"
+	"github.com/gregorhq/gregor/internal/broker/api"
+	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/protocol/server"
+	"github.com/gregorhq/gregor/internal/security/pki"
+)
+
+// spareFiles is the number of file descriptors that are reserved for purposes other than logs and clients: connections
+// to other nodes, checkpoints, and the HTTP server.
+const spareFiles = 64
+
+// maxConnections returns max.connections, or less if the process's open file limit is low. Half of the file descriptors
+// are reserved for logs.
+func maxConnections(l config.Layers) int {
+	return int(min(l.Int("max.connections"), max(vfs.MaxOpenFiles()/2-spareFiles, spareFiles)))
+}
+
+func (h *Host) newServer(fs vfs.FS, layers config.Layers) *server.Server {
+	return server.New(server.Config{
+		MaxRequestBytes:     int32(layers.Int("socket.request.max.bytes")),
+		OnConnections:       func(n int64) { vfs.CountConnections(fs, n) },
+		Memory:              h.Memory.Connections,
+		MaxIdle:             time.Duration(layers.Int("connections.max.idle.ms")) * time.Millisecond,
+		MaxConnections:      maxConnections(layers),
+		MaxConnectionsPerIP: int(layers.Int("max.connections.per.ip")),
+		FailedLoginDelay:    time.Duration(layers.Int("connection.failed.authentication.delay.ms")) * time.Millisecond,
+		Logger:              h.Config.Logger,
+	}, protocol{h})
+}
+
+// protocol implements server.Protocol. The server exists before the node does, but serves the Kafka protocol only once
+// the node has been opened.
+type protocol struct{ *Host }
+
+func (p protocol) Open(peer server.Peer) server.Session { return p.Node.API.Open(peer) }
+
+func (p protocol) AdmitConnection(peer server.Peer) (time.Duration, bool) {
+	return p.Node.API.AdmitConnection(peer)
+}
+
+func (h *Host) serve(ctx context.Context) error {
+	callHook(h.hooks.Opened)
+	if len(h.TLS) > 0 {
+		go h.TLS.watch(h.closing, &h.Keys, h.Config.Logger)
+	}
+	if len(h.logins.sasl) > 0 {
+		go h.logins.watchUsers(h.closing, h.Server.CloseRevoked)
+	}
+	for _, s := range h.logins.sasl { // any order
+		if s.issuer != nil {
+			go s.issuer.Watch(h.closing, h.Config.Logger)
+		}
+	}
+	h.Node.Start(func() { close(h.ready) })
+	// In a cluster, other nodes must be able to reach this one before it is ready.
+	early := h.Node.Clustered()
+	if early {
+		if err := h.Link.check(); err != nil {
+			return err
+		}
+		if err := h.accept(); err != nil {
+			return err
+		}
+	}
+	if err := h.awaitReady(ctx, cmp.Or(h.Config.progressInterval, progressInterval)); err != nil || early {
+		return err
+	}
+	if err := h.createAdmin(ctx); err != nil {
+		return err
+	}
+	return h.accept()
+}
+
+// progressInterval is how often a starting node logs what it is waiting for.
+const progressInterval = 10 * time.Second
+
+// awaitReady waits until the node is serving clients. There is no time limit: recovering many logs is slow, and a node
+// in a cluster may have to wait for other nodes to start.
+func (h *Host) awaitReady(ctx context.Context, interval time.Duration) error {
+	began, progress := time.Now(), time.NewTicker(interval)
+	defer progress.Stop()
+	for {
+		select {
+		case <-h.ready:
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		case err := <-h.failed:
+			return err
+		case <-progress.C:
+			h.Config.Logger.Warn("still starting", "waiting_for", h.Node.StartingStep(), "open_logs", len(h.Node.Directory().Logs()),
+				"elapsed", time.Since(began).Round(time.Second))
+		}
+	}
+}
+
+// accept starts accepting connections.
+func (h *Host) accept() error {
+	for i, socket := range h.sockets {
+		name := h.Listeners[i].Name
+		if h.open.Load() {
+			secure, plain := pki.Split(socket, h.open.Load)
+			if err := h.Server.Serve(setup.Plaintext, plain); err != nil {
+				return err
+			}
+			socket = secure
+		}
+		if identity := h.TLS[name]; identity != nil {
+			socket = identity.Listen(socket)
+		}
+		if s, ok := h.logins.sasl[name]; ok {
+			socket = &saslListener{socket, h.Node.API, &api.LoginOptions{
+				Mechanisms: s.mechanisms, CheckPassword: h.logins.passwords.Run, CheckToken: s.issuer.Check, Lifetimes: s.lifetimes, Nonce: nonce,
+			}}
+		}
+		if err := h.Server.Serve(name, socket); err != nil {
+			return err
+		}
+	}
+	if h.open.Load() {
+		h.Config.Logger.Info("clients can connect with or without a login until you run \"gregor cluster secure --finish\"")
+		go h.awaitLoginRequired()
+	}
+	return nil
+}

@@ -1,0 +1,199 @@
+package web
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/app/host"
+	"github.com/gregorhq/gregor/internal/broker/api"
+	"github.com/gregorhq/gregor/internal/broker/node"
+	"github.com/gregorhq/gregor/internal/protocol/server"
+	"github.com/gregorhq/gregor/internal/security/auth"
+	"github.com/gregorhq/gregor/internal/security/pki"
+	"github.com/gregorhq/gregor/internal/service/console"
+)
+
+// httpAccess protects the HTTP port like a Kafka listener with TLS: clients authenticate in the same way, ACLs decide
+// what they may do, and the same limits apply to clients that have not logged in.
+type httpAccess struct {
+	*host.Guard
+	server         *server.Server
+	node           *node.Node // nil until the node is open
+	providerSecret string     // "" unless browsers can log in through an OAuth provider
+}
+
+// listen returns a TLS listener for clients that authenticate. While an existing cluster is being migrated to TLS and
+// authentication, logins are still optional, and listen also returns a plaintext listener.
+func (a *httpAccess) listen(l net.Listener) (secure, plain net.Listener) {
+	if a.Open() {
+		l, plain = pki.Split(l, a.Open)
+	}
+	return &httpListener{a.Identity.Listen(l), a.server}, plain
+}
+
+type httpListener struct {
+	net.Listener
+	server *server.Server
+}
+
+func (l *httpListener) Accept() (net.Conn, error) {
+	nc, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	return &httpConn{Conn: nc.(*pki.Conn), attempt: l.server.NewAttempt("HTTP", nc)}, nil
+}
+
+// httpConn is a connection that completes the TLS handshake in its first Read.
+type httpConn struct {
+	*pki.Conn
+	attempt *server.Attempt
+	peer    server.Peer // TLS is set after the handshake
+
+	login         *api.Login // the last successful login; nil for none
+	authorization string     // the Authorization header used for that login
+	tokenEnd      time.Time  // when the last request's OAuth token expires
+}
+
+func (c *httpConn) Read(b []byte) (int, error) {
+	if c.peer.TLS {
+		return c.Conn.Read(b)
+	}
+	kind, user, err := c.Authenticate()
+	if err != nil {
+		var plain tls.RecordHeaderError
+		if errors.As(err, &plain) && plain.Conn != nil {
+			_, _ = io.WriteString(plain.Conn, "HTTP/1.0 400 Bad Request\r\n\r\nThis port uses TLS: use an https:// URL\n")
+		}
+		c.attempt.Fail(err)
+		return 0, io.EOF
+	}
+	c.peer = c.attempt.Peer()
+	c.peer.TLS, c.peer.Type, c.peer.User = true, kind, user
+	return c.Conn.Read(b)
+}
+
+func (c *httpConn) Close() error {
+	c.attempt.End()
+	return c.Conn.Close()
+}
+
+type httpConnKey struct{}
+
+func withConn(ctx context.Context, c net.Conn) context.Context {
+	return context.WithValue(ctx, httpConnKey{}, c)
+}
+
+// permit reports whether the client may perform an operation on the cluster. If not, permit writes an error response.
+func (a *httpAccess) permit(w http.ResponseWriter, r *http.Request, o auth.Operation) bool {
+	client, ok := a.login(w, r)
+	if !ok {
+		return false
+	}
+	if client == nil { // the cluster is being secured
+		return o == auth.Describe || refuseHTTP(w, r, http.StatusForbidden, needsLogin)
+	}
+	return a.node.API.MayUseCluster(*client, o) ||
+		refuseHTTP(w, r, http.StatusForbidden, fmt.Sprintf("%s requires the %v permission on the cluster", r.URL.Path, o))
+}
+
+const needsLogin = "use an https:// URL and log in"
+
+// login returns the client that sent a request, or nil if logins are still optional because the cluster is being
+// secured. If the client has to log in first, login writes an error response and returns false.
+func (a *httpAccess) login(w http.ResponseWriter, r *http.Request) (*server.Peer, bool) {
+	c, secure := r.Context().Value(httpConnKey{}).(*httpConn)
+	if !secure {
+		return nil, a.Open() || refuseHTTP(w, r, http.StatusForbidden, needsLogin)
+	}
+	client := c.peer
+	if a.SASL && client.Type == "" {
+		if client.User, _, _ = a.session(r); client.User == "" {
+			if client.User = a.headerLogin(w, r, c); client.User == "" {
+				return nil, false
+			}
+		}
+	}
+	c.attempt.End()
+	w.Header().Del("Connection")
+	return &client, true
+}
+
+// headerLogin returns the user in the Authorization header. If it returns "", it has written an error response.
+func (a *httpAccess) headerLogin(w http.ResponseWriter, r *http.Request, c *httpConn) string {
+	if token, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer "); ok && a.Issuer != nil {
+		user, end, err := a.Issuer.Check(token)
+		if c.login, c.tokenEnd = nil, end; err != nil {
+			a.refuseLogin(w, r, c, err)
+		}
+		return user
+	}
+	user, password, given := r.BasicAuth()
+	if !given {
+		askForLogin(w, r, "log in with a user name and a password")
+		return ""
+	}
+	// A proxy may send requests from several clients over one connection, so reuse the last login only if the header
+	// is the same.
+	header := r.Header.Get("Authorization")
+	if c.login == nil || !hmac.Equal([]byte(c.authorization), []byte(header)) || c.login.Revoked() {
+		if !a.checkPassword(w, r, c, user, password) {
+			return ""
+		}
+		c.authorization = header
+	}
+	return user
+}
+
+// checkPassword sets c.login. If it returns false, it has written an error response.
+func (a *httpAccess) checkPassword(w http.ResponseWriter, r *http.Request, c *httpConn, user, password string) bool {
+	c.login = a.node.API.NewLogin(c.peer, &api.LoginOptions{CheckPassword: a.CheckPassword})
+	c.authorization = ""
+	if err := c.login.Password(user, password); err != nil {
+		c.login = nil
+		return a.refuseLogin(w, r, c, err)
+	}
+	return true
+}
+
+// askForLogin responds with 401 Unauthorized. The console has its own login form, so responses to the console omit the
+// WWW-Authenticate header, which would make the browser show its built-in login dialog.
+func askForLogin(w http.ResponseWriter, r *http.Request, reason string) {
+	if r.Header.Get("X-Requested-With") == "" {
+		w.Header().Set("WWW-Authenticate", `Basic realm="Gregor", charset="UTF-8"`)
+	}
+	refuseHTTP(w, r, http.StatusUnauthorized, reason)
+}
+
+func (a *httpAccess) refuseLogin(w http.ResponseWriter, r *http.Request, c *httpConn, err error) bool {
+	if errors.Is(err, server.ErrNotReady) {
+		return refuseHTTP(w, r, http.StatusServiceUnavailable, "starting")
+	}
+	c.attempt.Fail(err)
+	if !c.attempt.Refuse(func() { askForLogin(w, r, auth.ErrCredentials.Error()) }) {
+		panic(http.ErrAbortHandler) // closes the connection
+	}
+	return false
+}
+
+// refuseHTTP writes an error response and returns false.
+func refuseHTTP(w http.ResponseWriter, r *http.Request, status int, reason string) bool {
+	_ = r.Context().Value(httpConnKey{}).(net.Conn).SetDeadline(time.Now().Add(time.Second)) // don't wait for the rest of the request
+	w.Header().Set("Connection", "close")
+	if !strings.HasPrefix(r.URL.Path, apiPath) {
+		http.Error(w, reason, status)
+	} else if status == http.StatusServiceUnavailable {
+		console.WriteError(w, unavailable(reason))
+	} else {
+		console.WriteError(w, &console.Error{Status: status, Code: "login_required", Message: reason})
+	}
+	return false
+}

@@ -1,0 +1,229 @@
+package web
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/app/host"
+	"github.com/gregorhq/gregor/internal/base/must"
+	"github.com/gregorhq/gregor/internal/broker/node"
+	"github.com/gregorhq/gregor/internal/connect/convert"
+	"github.com/gregorhq/gregor/internal/connect/worker"
+	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/peer"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/security/auth"
+	"github.com/gregorhq/gregor/internal/service/monitor"
+)
+
+const (
+	// connectPath is where the HTTP port serves the REST API for connectors.
+	connectPath = "/connect"
+
+	// connectorsInterval is how often a node whose worker is not running checks whether the cluster has connectors.
+	connectorsInterval = time.Second
+	// connectorsRetry is the delay between attempts to start the worker.
+	connectorsRetry = time.Second
+	// connectorsTimeout limits how long a stopping node waits for its connectors.
+	connectorsTimeout = 10 * time.Second
+)
+
+// connectorsTopic contains the configurations of all connectors. It exists if the cluster has ever had a connector.
+const connectorsTopic = monitor.ConnectorsTopic
+
+// connectors is this node's Kafka Connect worker. It starts as soon as the cluster has a connector.
+//
+// The worker's group and topics deliberately avoid Kafka Connect's usual names. Otherwise, if a Kafka Connect
+// deployment shared the cluster, the nodes would run its connectors too.
+type connectors struct {
+	node    *node.Node
+	link    *host.Link
+	gate    *gate
+	options worker.Options
+	ctx     context.Context // cancelled when the node stops
+	cancel  context.CancelFunc
+	stopped chan struct{} // closed when the worker has stopped
+
+	mu      sync.RWMutex
+	worker  *worker.Worker // nil before the first request
+	running bool
+}
+
+// newConnectors returns this node's worker.
+func newConnectors(h *host.Host, own Config, l config.Layers, clients *gate, schemas http.RoundTripper) *connectors {
+	options, _, _, err := worker.ParseOptions(map[string]string{
+		"group.id": "gregor-connect", "config.storage.topic": connectorsTopic, "offset.storage.topic": "_connect-offsets", "status.storage.topic": "_connect-status",
+		"offset.storage.partitions": "5", "status.storage.partitions": "1",
+		"config.providers": "file", "config.providers.file.class": "FileConfigProvider", "plugin.path": l.String("plugin.path"),
+	})
+	must.NoError(err, "connector settings")
+	options.Logger, options.Plugins, options.Version, options.Files = h.Config.Logger, own.Connectors, kafka.Level+".0", l.String(worker.FilesSetting)
+	if own.ConnectorArgs != nil {
+		memory := l.Int(worker.MemorySetting)
+		if memory < 0 {
+			available, _ := host.AvailableMemory()
+			memory = available / 2
+		}
+		options.Children = &worker.Children{Args: own.ConnectorArgs, MemoryBytes: memory, ClientID: host.OwnClients + "connect", Dial: h.Link.DialAsNode, Broker: h.Link.Own}
+	}
+	options.Registry = convert.Registry{URL: "http://registry", Transport: schemas}
+	options.Client, options.URL = h.Link.ClientsAsNode().As(host.OwnClients+"connect"), "http://"+h.Link.Own
+	c := &connectors{node: h.Node, link: h.Link, gate: clients, options: options, stopped: make(chan struct{})}
+	c.options.Idle, c.options.Start, c.options.Transport = c.idle, c.start, c
+	c.ctx, c.cancel = context.WithCancel(context.Background())
+	return c
+}
+
+// idle reports whether the cluster has never had connectors.
+func (c *connectors) idle() bool { return c.node.Image().Topic(connectorsTopic) == nil }
+
+// get returns the worker, which may not be running yet.
+func (c *connectors) get() (_ *worker.Worker, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if err = c.ctx.Err(); err == nil && c.worker == nil {
+		c.worker, err = worker.New(c.ctx, c.options)
+	}
+	return c.worker, err
+}
+
+// start starts the worker if it is not already running.
+func (c *connectors) start() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.running && c.ctx.Err() == nil {
+		c.running = true
+		go c.run(c.worker)
+	}
+}
+
+func (c *connectors) run(w *worker.Worker) {
+	defer close(c.stopped)
+	for c.ctx.Err() == nil {
+		if err := w.Run(c.ctx); err != nil && c.ctx.Err() == nil {
+			c.options.Logger.Warn("cannot start connectors; retrying", "error", err)
+			select {
+			case <-c.ctx.Done():
+			case <-time.After(connectorsRetry):
+			}
+		}
+	}
+}
+
+// watch starts the worker right away if the cluster has connectors, or else when another node creates the first
+// connector.
+func (c *connectors) watch() {
+	ticker := time.NewTicker(connectorsInterval)
+	defer ticker.Stop()
+	for c.idle() {
+		select {
+		case <-c.ctx.Done():
+			return
+		case <-ticker.C:
+		}
+	}
+	if _, err := c.get(); err == nil {
+		c.start()
+	} else if c.ctx.Err() == nil {
+		c.options.Logger.Warn("cannot start connectors", "error", err)
+	}
+}
+
+// metrics returns nil if the worker is not running or its plugins are still starting.
+func (c *connectors) metrics() *worker.Metrics {
+	if c == nil || !c.mu.TryRLock() {
+		return nil
+	}
+	defer c.mu.RUnlock()
+	if !c.running {
+		return nil
+	}
+	m := c.worker.Metrics()
+	return &m
+}
+
+// close stops the worker, so that other nodes take over its tasks immediately. It does nothing if c is nil.
+func (c *connectors) close() {
+	if c == nil {
+		return
+	}
+	c.cancel() // before locking: c.get holds c.mu while plugins start
+	c.mu.Lock()
+	running, own := c.running, c.worker // these fields no longer change
+	c.mu.Unlock()
+	if running {
+		select {
+		case <-c.stopped:
+		case <-time.After(connectorsTimeout):
+			c.options.Logger.Warn("stopping the node although some connectors have not stopped")
+		}
+	}
+	if own != nil {
+		own.Close()
+	}
+}
+
+// serveClient serves the Kafka Connect REST API, with the same authentication and authorization as the Kafka port.
+func (c *connectors) serveClient(w http.ResponseWriter, r *http.Request) {
+	client := c.gate.clientWhenReady(w, r)
+	if client == nil {
+		return
+	}
+	r = r.WithContext(c.gate.auditing(r.Context(), principalOf(client), client.RemoteHost))
+	c.serve(w, r, func(o auth.Operation) bool { return c.node.API.MayUseCluster(*client, o) })
+}
+
+func (c *connectors) serve(w http.ResponseWriter, r *http.Request, may func(auth.Operation) bool) {
+	own, err := c.get()
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		return
+	}
+	own.Serve(w, r, may)
+}
+
+// RoundTrip implements http.RoundTripper for requests to another node's worker. The requests travel over the inter-node
+// connections, because a node's HTTP port may not be reachable from other machines.
+func (c *connectors) RoundTrip(r *http.Request) (*http.Response, error) {
+	defer r.Body.Close()
+	to, err := node.ParseAddress(r.URL.Host)
+	if err != nil {
+		return nil, err
+	}
+	body, err := io.ReadAll(r.Body)
+	if err != nil {
+		return nil, err
+	}
+	response, err := c.link.ForwardHTTP(r.Context(), to, peer.Connectors, &wire.RegistryRequest{Method: r.Method, Path: connectPath + r.URL.RequestURI(), Body: body})
+	if err != nil {
+		return nil, err
+	}
+	if response.ErrorCode != 0 {
+		return nil, errors.New("the other node does not run connectors")
+	}
+	return (&recorder{status: int(response.Status), body: *bytes.NewBuffer(response.Body)}).response(r), nil
+}
+
+// answer handles a request forwarded by another node's worker. That node has already checked the client's permissions.
+func (c *connectors) answer(method, path string, body []byte) *wire.RegistryResponse {
+	refused := &wire.RegistryResponse{ErrorCode: kafka.UnsupportedVersion.Code()}
+	if c == nil {
+		return refused
+	}
+	request, err := http.NewRequestWithContext(c.ctx, method, path, bytes.NewReader(body))
+	if err != nil {
+		return refused
+	}
+	request.Header.Set(worker.Forwarded, "node")
+	w := &recorder{header: http.Header{}}
+	c.serve(w, request, func(auth.Operation) bool { return true })
+	status := cmp.Or(w.status, http.StatusServiceUnavailable) // the worker may stop without responding
+	return &wire.RegistryResponse{Status: int16(status), Body: w.body.Bytes()}
+}

@@ -1,0 +1,113 @@
+package web
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"sync/atomic"
+	"syscall"
+
+	"github.com/gregorhq/gregor/internal/app/setup"
+	"github.com/gregorhq/gregor/internal/security/auth"
+	"github.com/gregorhq/gregor/internal/service/httpapi"
+)
+
+// httpHost serves everything that a node offers over HTTP, on one address. Pages are registered with h.handle,
+// before h.open is set.
+type httpHost struct {
+	mux      *http.ServeMux
+	server   *http.Server
+	listener net.Listener
+	bind     func(network, address string) (net.Listener, error) // net.Listen, except in tests
+	access   *httpAccess                                         // nil if all clients may use all pages
+	open     atomic.Bool                                         // whether the node has started far enough for the pages to use it
+}
+
+// otherSites detects state-changing requests that a cross-origin page sends through a user's browser (CSRF). The
+// browser can reach this machine's ports and may have the user's password.
+var otherSites = http.NewCrossOriginProtection()
+
+// ServeHTTP serves the pages. Until h.open is set, /healthz and /livez report that the process is alive, and all
+// other pages report that the node is starting.
+func (h *httpHost) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if h.access != nil {
+		w.Header().Set("Connection", "close") // httpAccess.login removes this header if the client logs in
+	}
+	switch err := otherSites.Check(r); {
+	case err != nil:
+		http.Error(w, err.Error(), http.StatusForbidden)
+	case h.open.Load():
+		h.mux.ServeHTTP(w, r)
+	case r.URL.Path == "/healthz", r.URL.Path == "/livez":
+		alive(w, r)
+	default:
+		http.Error(w, "starting", http.StatusServiceUnavailable)
+	}
+}
+
+func newHTTPHost() *httpHost { return &httpHost{mux: http.NewServeMux(), bind: net.Listen} }
+
+// handle registers a page. The pattern syntax is that of http.ServeMux. If the port is protected, clients need
+// permission to perform operation o on the cluster. If o is 0, no permission is required.
+func (h *httpHost) handle(pattern string, o auth.Operation, handler http.HandlerFunc) {
+	h.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
+		if o == 0 || h.access == nil || h.access.permit(w, r, o) {
+			handler(w, r)
+		}
+	})
+}
+
+// listen serves the address. If address is empty, listen uses DefaultHTTP, or any free port if the default port is
+// taken.
+func (h *httpHost) listen(address string) error {
+	chosen := address != ""
+	if !chosen {
+		address = setup.DefaultHTTP
+	}
+	l, err := h.bind("tcp", address)
+	if !chosen && errors.Is(err, syscall.EADDRINUSE) {
+		l, err = h.bind("tcp", "127.0.0.1:0")
+	}
+	if err != nil {
+		return fmt.Errorf("cannot serve HTTP: %w; choose a different address with --http HOST:PORT", err)
+	}
+	var plain net.Listener
+	if h.access != nil {
+		l, plain = h.access.listen(l)
+	}
+	h.listener = l
+	h.server = httpapi.NewServer(h)
+	h.server.ConnContext = withConn
+	go func() { _ = h.server.Serve(h.listener) }()
+	if plain != nil {
+		go func() { _ = h.server.Serve(plain) }()
+	}
+	return nil
+}
+
+// local reports whether only this machine can reach the host.
+func (h *httpHost) local() bool {
+	tcp, ok := h.listener.Addr().(*net.TCPAddr)
+	return ok && tcp.IP.IsLoopback()
+}
+
+// exposed reports whether other machines can use the host without a login.
+func (h *httpHost) exposed() bool { return h.listener != nil && h.access == nil && !h.local() }
+
+// url returns the URL of the host, or "" if the host is not listening.
+func (h *httpHost) url() string {
+	switch {
+	case h.listener == nil:
+		return ""
+	case h.access != nil:
+		return "https://" + h.listener.Addr().String()
+	}
+	return "http://" + h.listener.Addr().String()
+}
+
+func (h *httpHost) close() {
+	if h.server != nil {
+		_ = h.server.Close()
+	}
+}

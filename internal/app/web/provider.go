@@ -1,0 +1,182 @@
+package web
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/url"
+	"strings"
+	"sync/atomic"
+
+	"github.com/gregorhq/gregor/internal/base/textfile"
+	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/security/oauth"
+	"github.com/gregorhq/gregor/internal/service/console"
+)
+
+// providerLogin logs browser users in through the OAuth provider whose tokens the Kafka listener accepts. It uses
+// OpenID Connect's authorization code flow with PKCE. A login in progress is stored only in a cookie, so it costs the
+// node no memory.
+type providerLogin struct {
+	*httpAccess
+	logger *slog.Logger
+	client string
+	urls   atomic.Pointer[oauth.URLs] // nil until they are needed
+	asking chan struct{}              // limits requests to the provider, which any client can trigger
+}
+
+// loginSeconds is how long a user has to fill in the provider's forms.
+const loginSeconds = 600
+
+// newProviderLogin returns nil if logins through a provider are not configured. The argument a may be nil.
+func newProviderLogin(a *httpAccess, l config.Layers, logger *slog.Logger) (*providerLogin, error) {
+	p := &providerLogin{httpAccess: a, logger: logger, client: l.String("console.oidc.client.id"), asking: make(chan struct{}, 4)}
+	if p.client == "" {
+		return nil, nil
+	} else if a == nil || a.Issuer == nil {
+		return nil, errors.New("console.oidc.client.id needs a SASL_SSL listener that accepts OAUTHBEARER: set sasl.oauthbearer.expected.issuer")
+	}
+	secret, err := textfile.Read(l.String("console.oidc.client.secret.file"), textfile.Password)
+	if p.providerSecret = strings.TrimSpace(secret); p.providerSecret == "" {
+		return nil, errors.Join(errors.New("console.oidc.client.secret.file must name a file with the client's secret"), err)
+	}
+	return p, nil
+}
+
+func (p *providerLogin) register(h *httpHost) {
+	h.handle("GET /login/provider", 0, func(w http.ResponseWriter, _ *http.Request) { // for the login page
+		_ = json.NewEncoder(w).Encode(map[string]string{"issuer": p.Issuer.Rules.Issuer})
+	})
+	h.handle("GET /login/start", 0, p.start)
+	h.handle("GET /login/callback", 0, p.finish)
+}
+
+// ask runs a request to the provider, as soon as the limit on concurrent requests allows.
+func (p *providerLogin) ask(ctx context.Context, request func() error) error {
+	select {
+	case p.asking <- struct{}{}:
+		defer func() { <-p.asking }()
+		return request()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (p *providerLogin) discover(ctx context.Context) (*oauth.URLs, error) {
+	if urls := p.urls.Load(); urls != nil {
+		return urls, nil
+	}
+	err := p.ask(ctx, func() error {
+		urls, err := p.Issuer.Discover(ctx)
+		if err == nil {
+			if err = oauth.CheckURL(urls.AuthorizeURL); err == nil {
+				p.urls.Store(&urls)
+			}
+		}
+		return err
+	})
+	return p.urls.Load(), err
+}
+
+// loginCookie returns the cookie for a login in progress. Its value is the PKCE verifier, a dot, and the page to return
+// to.
+func (p *providerLogin) loginCookie(value string, seconds int) *http.Cookie {
+	return &http.Cookie{Name: p.cookieName() + "-login", Value: value, Path: "/", MaxAge: seconds, Secure: true,
+		HttpOnly: true, SameSite: http.SameSiteLaxMode}
+}
+
+func digest(text string) string {
+	sum := sha256.Sum256([]byte(text))
+	return base64.RawURLEncoding.EncodeToString(sum[:])
+}
+
+func callbackURL(r *http.Request) string {
+	return "https://" + r.Host + console.BasePath(r) + "login/callback"
+}
+
+// start sends the browser to the provider.
+func (p *providerLogin) start(w http.ResponseWriter, r *http.Request) {
+	urls, err := p.discover(r.Context())
+	if err != nil {
+		p.logger.Warn("cannot reach the OAuth provider", "error", err)
+		refuseHTTP(w, r, http.StatusBadGateway, "the node cannot reach the login provider: see the node's log")
+		return
+	}
+	verifier, separator := rand.Text()+rand.Text(), "?"
+	http.SetCookie(w, p.loginCookie(verifier+"."+url.QueryEscape(r.URL.Query().Get("page")), loginSeconds))
+	if strings.Contains(urls.AuthorizeURL, "?") {
+		separator = "&"
+	}
+	http.Redirect(w, r, urls.AuthorizeURL+separator+url.Values{
+		"response_type": {"code"}, "client_id": {p.client}, "redirect_uri": {callbackURL(r)}, "scope": {"openid profile email"},
+		"state": {digest("state " + verifier)}, "code_challenge": {digest(verifier)}, "code_challenge_method": {"S256"},
+	}.Encode(), http.StatusSeeOther)
+}
+
+// finish starts a session when the browser comes back from the provider.
+func (p *providerLogin) finish(w http.ResponseWriter, r *http.Request) {
+	c, secure := r.Context().Value(httpConnKey{}).(*httpConn)
+	var verifier, page string
+	if cookie, err := r.Cookie(p.loginCookie("", 0).Name); err == nil {
+		verifier, page, _ = strings.Cut(cookie.Value, ".")
+	}
+	if !secure || verifier == "" || r.URL.Query().Get("state") != digest("state "+verifier) {
+		refuseHTTP(w, r, http.StatusBadRequest, "this login has expired, or another browser started it: open the console, and log in again")
+		return
+	}
+	http.SetCookie(w, p.loginCookie("", -1))
+	user, err := p.userOf(r, verifier)
+	if err != nil {
+		p.logger.Info("a login through the OAuth provider failed", "error", err)
+		c.attempt.Fail(err)
+		if !c.attempt.Refuse(func() { refuseHTTP(w, r, http.StatusForbidden, "the login failed: see the node's log") }) {
+			panic(http.ErrAbortHandler) // closes the connection
+		}
+		return
+	}
+	c.attempt.End()
+	p.setCookie(w, user, byProvider)
+	page, _ = url.QueryUnescape(page)
+	http.Redirect(w, r, "https://"+r.Host+console.BasePath(r)+strings.TrimPrefix(page, "/"), http.StatusSeeOther)
+}
+
+// userOf exchanges the code in a request for an ID token, and returns the user that the token names.
+func (p *providerLogin) userOf(r *http.Request, verifier string) (string, error) {
+	if refusal := r.URL.Query().Get("error"); refusal != "" {
+		return "", fmt.Errorf("the provider refused: %.100q", refusal)
+	}
+	urls, err := p.discover(r.Context())
+	if err != nil {
+		return "", err
+	}
+	form := url.Values{"grant_type": {"authorization_code"}, "code": {r.URL.Query().Get("code")},
+		"redirect_uri": {callbackURL(r)}, "code_verifier": {verifier}}
+	request, err := http.NewRequestWithContext(r.Context(), http.MethodPost, urls.TokenURL, strings.NewReader(form.Encode()))
+	if err != nil {
+		return "", err
+	}
+	request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+	request.SetBasicAuth(url.QueryEscape(p.client), url.QueryEscape(p.providerSecret))
+	var tokens struct {
+		ID string `json:"id_token"`
+	}
+	if err := p.ask(r.Context(), func() error {
+		text, err := oauth.Ask(request)
+		if err != nil {
+			return err
+		}
+		return json.Unmarshal(text, &tokens)
+	}); err != nil {
+		return "", err
+	}
+	rules := p.Issuer.Rules
+	rules.Audience = []string{p.client}
+	user, _, err := p.Issuer.CheckWith(&rules, tokens.ID)
+	return user, err
+}

@@ -1,0 +1,63 @@
+package pki
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"net"
+	"slices"
+
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/peer"
+	"github.com/gregorhq/gregor/internal/security/auth"
+)
+
+// Dialing returns the TLS configuration for a connection to another node. cluster is the expected cluster id, or "" to
+// accept any cluster. wanted lists the nodes expected at the address, or is nil to accept any node.
+func (i *Identity) Dialing(to peer.Address, cluster string, wanted []kafka.NodeID) *tls.Config {
+	current := i.Current.Load()
+	return &tls.Config{
+		MinVersion: current.MinVersion, MaxVersion: current.MaxVersion, CipherSuites: current.CipherSuites, DynamicRecordSizingDisabled: true,
+		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &current.Certificates[0], nil },
+		InsecureSkipVerify:   true, // VerifyConnection does the check; crypto/tls can only verify host names
+		VerifyConnection: func(state tls.ConnectionState) error {
+			options := x509.VerifyOptions{Roots: current.ClientCAs}
+			n, isNode := auth.CertifiedNode(state.PeerCertificates[0])
+			switch {
+			case !isNode && i.settings.String("ssl.endpoint.identification.algorithm") != "":
+				options.DNSName = to.Host
+			case !isNode:
+			case cluster != "" && n.Cluster != cluster:
+				return otherCluster{n.Cluster, cluster}
+			case wanted != nil && !slices.Contains(wanted, n.Node):
+				return fmt.Errorf("reached node %d instead of node %d", n.Node, wanted[0])
+			}
+			return verifyChain(state, options)
+		},
+	}
+}
+
+// otherCluster is the error for a node whose certificate names the wrong cluster.
+type otherCluster struct{ found, wanted string }
+
+func (e otherCluster) Error() string {
+	return fmt.Sprintf("the node belongs to cluster %s, not to %s", e.found, e.wanted)
+}
+
+func (otherCluster) Unwrap() error { return peer.ErrOtherCluster }
+
+// verifyChain verifies the peer's certificate chain.
+func verifyChain(state tls.ConnectionState, options x509.VerifyOptions) error {
+	options.Intermediates = x509.NewCertPool()
+	for _, one := range state.PeerCertificates[1:] {
+		options.Intermediates.AddCert(one)
+	}
+	_, err := state.PeerCertificates[0].Verify(options)
+	return err
+}
+
+// Handshake secures a connection as its client.
+func Handshake(conn net.Conn, c *tls.Config) (net.Conn, error) {
+	secured := tls.Client(conn, c)
+	return quickConn{secured}, secured.Handshake()
+}

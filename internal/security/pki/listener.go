@@ -1,0 +1,145 @@
+package pki
+
+import (
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/security/auth"
+)
+
+type tlsListener struct {
+	net.Listener
+	identity *Identity
+}
+
+func (l *tlsListener) Accept() (net.Conn, error) {
+	nc, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	return &Conn{quickConn{tls.Server(&tlsSocket{Conn: nc, work: l.identity.work}, l.identity.Current.Load())}, l.identity}, nil
+}
+
+// tlsSocket is the socket underneath a client's TLS connection. Each handshake message from the client triggers key and
+// signature computations. If hundreds of clients connected at once, other clients' requests would queue behind all of
+// that work, so only a limited number of handshakes may run these computations at a time.
+type tlsSocket struct {
+	net.Conn
+	work    ProcessorShare
+	working bool // the handshake holds a slot in s.work
+	done    bool // the handshake has ended
+}
+
+func (s *tlsSocket) endWork() {
+	if s.working {
+		s.working = false
+		s.work.end()
+	}
+}
+
+// Read reads from the client and, during the handshake, acquires a slot in s.work before it returns. No slot is held
+// while waiting for the client, so slow clients cannot lock out other clients.
+func (s *tlsSocket) Read(data []byte) (int, error) {
+	s.endWork()
+	n, err := s.Conn.Read(data)
+	if n > 0 && !s.done {
+		s.work.begin()
+		s.working = true
+	}
+	return n, err
+}
+
+// Write releases the slot in s.work and sends data to the client.
+func (s *tlsSocket) Write(data []byte) (int, error) {
+	s.endWork()
+	return s.Conn.Write(data)
+}
+
+// Conn implements server.Authenticator.
+type Conn struct {
+	quickConn
+	identity *Identity
+}
+
+var errDistrusted = errors.New("the client rejected this node's certificate")
+
+// Authenticate is like authenticate, but also reports failures to the audit log.
+func (c *Conn) Authenticate() (kind, name string, err error) {
+	kind, name, err = c.authenticate()
+	// A client that hangs up has not tried to log in. For example, browsers open connections in advance and close the
+	// ones that they do not need. Neither has a client that does not trust this node's certificate.
+	if err != nil && c.identity.owner.Refused != nil && !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, errDistrusted) {
+		host, _, _ := net.SplitHostPort(c.RemoteAddr().String())
+		c.identity.owner.Refused(host, err)
+	}
+	return kind, name, err
+}
+
+// authenticate completes the handshake, and returns the principal in the client's certificate: a node in this cluster,
+// or a user.
+func (c *Conn) authenticate() (kind, name string, err error) {
+	err = c.Handshake()
+	socket := c.NetConn().(*tlsSocket)
+	socket.endWork()
+	socket.done = true
+	if err != nil {
+		var plain tls.RecordHeaderError
+		if errors.As(err, &plain) && plain.RecordHeader[0] == 0 { // a Kafka request, which begins with its size
+			return "", "", errors.New("received a request without TLS on a TLS listener; " +
+				"set security.protocol=SSL in the client, or SASL_SSL if it logs in")
+		}
+		// An OpenSSL client may send its alert unencrypted, which Go reports as a bad record MAC.
+		var alert *net.OpError
+		if errors.As(err, &alert) && (alert.Op == "remote error" || strings.Contains(err.Error(), "bad record MAC")) {
+			return "", "", fmt.Errorf("TLS handshake: %w: %w", errDistrusted, err)
+		}
+		return "", "", fmt.Errorf("TLS handshake: %w", err)
+	}
+	state := c.ConnectionState()
+	if len(state.PeerCertificates) == 0 {
+		return "", "", nil
+	}
+	if n, ok := auth.CertifiedNode(state.PeerCertificates[0]); ok && n.Cluster == c.identity.owner.Node.Cluster {
+		return auth.NodeType, n.Name(), nil
+	}
+	if s := c.identity.owner.Secrets; s != nil {
+		if i, ok := auth.Invited(state.PeerCertificates[0], s.Authority, s.KeyBytes); ok {
+			if time.Now().After(i.Expires) {
+				return "", "", errors.New("the joining node's invitation has expired")
+			}
+			return auth.InvitationType, i.Name(), nil
+		}
+	}
+	if len(state.VerifiedChains) == 0 { // ssl.client.auth=none
+		return "", "", nil
+	}
+	subject, err := auth.DistinguishedName(state.PeerCertificates[0].RawSubject)
+	if err != nil {
+		return "", "", err
+	}
+	if name, _ = c.identity.Rules.Apply(subject); name == "" {
+		return "", "", fmt.Errorf("ssl.principal.mapping.rules yields no user name for client certificate %q", subject)
+	}
+	if name == auth.Anonymous.Name { // often a super user, because nodes without TLS connect as this user
+		return "", "", fmt.Errorf("the client certificate %q must not map to user %s", subject, name)
+	}
+	return "", name, nil
+}
+
+// quickConn is a TLS connection that closes in the background, so that Close returns immediately. Sending the
+// close_notify alert can take seconds.
+type quickConn struct{ *tls.Conn }
+
+func (c quickConn) Close() error {
+	go func() { _ = c.Conn.Close() }()
+	return nil
+}
+
+// Listen returns a listener that accepts TLS connections on a socket. The connections have the type *Conn.
+func (i *Identity) Listen(socket net.Listener) net.Listener { return &tlsListener{socket, i} }
