@@ -37,7 +37,7 @@ func main() {
 			}
 		}
 	}()
-	os.Exit(cli.Main(os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
+	os.Exit(cli.Main(builtin.Plugins, os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 }
 `
 

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/gregorhq/gregor/internal/app/cli"
+	"github.com/gregorhq/gregor/internal/connect/builtin"
 )
 
 // eachCommand visits a command and all commands below it.
@@ -31,7 +32,7 @@ func TestCommandsAreKept(t *testing.T) {
 			otherNames = append(otherNames, literal(pair.Key))
 		}
 	})
-	root := cli.Root()
+	root := cli.Root(builtin.Plugins)
 	root.InitDefaultHelpCmd()
 	eachCommand(root, func(c *cobra.Command) {
 		path := c.CommandPath()
@@ -53,7 +54,7 @@ func TestCommandsAreKept(t *testing.T) {
 		}
 	})
 	variable := regexp.MustCompile(`^(GREGOR|XDG)_[A-Z_]+$`)
-	for _, pattern := range []string{"internal/app/*/*.go", "internal/security/pki/*.go", "internal/security/oauth/*.go"} {
+	for _, pattern := range []string{"internal/app/*/*.go", "internal/app/cli/*/*.go", "internal/security/pki/*.go", "internal/security/oauth/*.go"} {
 		inspectSource(t, pattern, func(n ast.Node) {
 			if name := literal(n); variable.MatchString(name) && !strings.HasSuffix(name, "_") {
 				found = append(found, "variable "+name)

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gregorhq/gregor/internal/app/cli"
+	"github.com/gregorhq/gregor/internal/connect/builtin"
 )
 
 // Running a command shows only the fields that have a value in that run. This test therefore reads the source: it
@@ -36,14 +37,14 @@ func TestJSONFieldsOfCommandsAreKept(t *testing.T) {
 	}
 	l.follow(root, "gregor", map[*ast.FuncDecl]bool{})
 	found := slices.Concat(dumpFields(t), consumeFields(t))
-	eachCommand(cli.Root(), func(c *cobra.Command) {
+	eachCommand(cli.Root(builtin.Plugins), func(c *cobra.Command) {
 		command := c.CommandPath()
 		fields, ok := l.printed[command]
 		if !ok {
 			fields, ok = l.printed[strings.TrimSuffix(command, c.Name())+computedName]
 		}
 		if !ok && c.Flags().Lookup("output") != nil && c.Name() != "dump" && c.Name() != "consume" {
-			t.Errorf("cannot find what %s prints as JSON: pass a value of a concrete type to session.print", command)
+			t.Errorf("cannot find what %s prints as JSON: pass a value of a concrete type to Session.Print", command)
 		}
 		for _, field := range fields {
 			found = append(found, command+": "+field)
@@ -95,7 +96,7 @@ func commandName(f *ast.FuncDecl) string {
 // result returns the value that a call prints as JSON, or nil.
 func (l *printLister) result(call *ast.CallExpr) ast.Expr {
 	name := strings.TrimPrefix(path.Ext("."+types.ExprString(call.Fun)), ".")
-	if signature, ok := l.info.TypeOf(call.Fun).(*types.Signature); ok && (strings.HasPrefix(name, "print") || name == "writeJSON") {
+	if signature, ok := l.info.TypeOf(call.Fun).(*types.Signature); ok && (strings.HasPrefix(strings.ToLower(name), "print") || name == "WriteJSON") {
 		for i := range signature.Params().Len() {
 			if signature.Params().At(i).Name() == "v" {
 				return call.Args[i]

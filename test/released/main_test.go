@@ -5,12 +5,14 @@ import (
 	"testing"
 
 	"github.com/gregorhq/gregor/internal/app/cli"
+	"github.com/gregorhq/gregor/internal/app/cli/serve"
+	"github.com/gregorhq/gregor/internal/connect/builtin"
 )
 
 // TestMain lets the nodes in this process start the test binary again, to run their connectors.
 func TestMain(m *testing.M) {
-	if len(os.Args) == 2 && os.Args[1] == cli.ChildCommand {
-		os.Exit(cli.Main(os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
+	if len(os.Args) == 2 && os.Args[1] == serve.ChildCommand {
+		os.Exit(cli.Main(builtin.Plugins, os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 	}
 	os.Exit(m.Run())
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/app/cli"
+	"github.com/gregorhq/gregor/internal/connect/builtin"
 )
 
 // patience bounds every wait. It only turns a hang into a failure.
@@ -64,7 +65,7 @@ func startArguments(format int, dir string) []string {
 
 // startToday runs today's code on the data in dir, until the test ends.
 func startToday(t *testing.T, format int, dir string, flags ...string) *node {
-	log, root := new(nodeLog), cli.Root()
+	log, root := new(nodeLog), cli.Root(builtin.Plugins)
 	root.SetArgs(slices.Concat(startArguments(format, dir), []string{"--set", "log.cleaner.enable=false"}, flags))
 	root.SetErr(log)
 	ctx, stop := context.WithCancel(context.Background())
@@ -216,7 +217,7 @@ func (n *node) call(request, body string) string {
 func gregor(t *testing.T, args ...string) string {
 	t.Helper()
 	var out, errors strings.Builder
-	if status := cli.Main(args, strings.NewReader(""), &out, &errors); status != 0 {
+	if status := cli.Main(builtin.Plugins, args, strings.NewReader(""), &out, &errors); status != 0 {
 		t.Fatalf("gregor %s: status %d\n%s", strings.Join(args, " "), status, &errors)
 	}
 	return out.String()

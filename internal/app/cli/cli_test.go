@@ -52,7 +52,7 @@ func lines(n int) string {
 func TestProduceAndConsumeKeepEveryByteWithEveryCodec(t *testing.T) {
 	start(t)
 	text := lines(20_000)
-	for _, codec := range codecNames {
+	for _, codec := range []string{"none", "gzip", "snappy", "lz4", "zstd"} {
 		must(t, "", "topic", "create", codec, "-p", "1")
 		must(t, text, "produce", codec, "-z", codec)
 		if got := must(t, "", "consume", codec, "-e"); got != text {
@@ -190,7 +190,9 @@ func TestConsumeEndsWithStatusZeroOnCtrlC(t *testing.T) {
 	for _, group := range [][]string{nil, {"-g", "g"}} {
 		out, stderr := &signalingWriter{wrote: make(chan struct{}, 1)}, &bytes.Buffer{}
 		status := make(chan int)
-		go func() { status <- Main(append([]string{"consume", "t"}, group...), strings.NewReader(""), out, stderr) }()
+		go func() {
+			status <- Main(testConnectors, append([]string{"consume", "t"}, group...), strings.NewReader(""), out, stderr)
+		}()
 		<-out.wrote
 		if err := syscall.Kill(syscall.Getpid(), syscall.SIGINT); err != nil {
 			t.Fatal(err)
@@ -212,7 +214,7 @@ func TestConsumeLeavesGroupOnCtrlCDuringRebalance(t *testing.T) {
 	var stderr bytes.Buffer
 	status := make(chan int)
 	go func() {
-		status <- Main([]string{"consume", "t", "-g", "g"}, strings.NewReader(""), &bytes.Buffer{}, &stderr)
+		status <- Main(testConnectors, []string{"consume", "t", "-g", "g"}, strings.NewReader(""), &bytes.Buffer{}, &stderr)
 	}()
 	for !strings.Contains(run("", "group", "describe", "g").stdout, "members      1") {
 		time.Sleep(time.Millisecond)
@@ -236,7 +238,7 @@ func TestProduceReportsABrokerThatStops(t *testing.T) {
 	var stdout, stderr bytes.Buffer
 	status := make(chan int)
 	go func() {
-		status <- Main([]string{"produce", "t", "--timeout", "1s"}, in, &stdout, &stderr)
+		status <- Main(testConnectors, []string{"produce", "t", "--timeout", "1s"}, in, &stdout, &stderr)
 	}()
 	if _, err := io.WriteString(feed, "first\n"); err != nil {
 		t.Fatal(err)

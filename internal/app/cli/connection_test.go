@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/gregorhq/gregor/internal/app/cli/command"
 )
 
 // silentListener returns the address of a listener that accepts connections and never answers.
@@ -114,7 +116,9 @@ func TestConsumeEndsWhenItsReaderExits(t *testing.T) {
 	}
 	status := make(chan int)
 	var stderr strings.Builder
-	go func() { status <- Main([]string{"consume", "t"}, strings.NewReader(""), writer, &stderr) }()
+	go func() {
+		status <- Main(testConnectors, []string{"consume", "t"}, strings.NewReader(""), writer, &stderr)
+	}()
 	if _, err := io.ReadFull(reader, make([]byte, 6)); err != nil {
 		t.Fatal(err)
 	}
@@ -146,7 +150,7 @@ func TestContexts(t *testing.T) {
 	if !strings.Contains(out, "prod     yes      127.0.0.1:1") || strings.Contains(out, "secret") {
 		t.Error(out)
 	}
-	name, err := contextsFile()
+	name, err := command.ContextsFile()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/app/daemon"
 	"github.com/gregorhq/gregor/internal/app/host"
 	"github.com/gregorhq/gregor/internal/app/web"
@@ -33,13 +34,13 @@ func untilOutput(t *testing.T, want string, args ...string) {
 func TestConnectorCommands(t *testing.T) {
 	dir := t.TempDir()
 	d, err := daemon.Start(t.Context(), host.Config{Static: config.Static{"listeners": "PLAINTEXT://127.0.0.1:0", worker.FilesSetting: dir}, FS: vfs.NewMemory(), Dir: "/data"},
-		web.Config{Address: "127.0.0.1:0", Connectors: connectors("4.4.0")})
+		web.Config{Address: "127.0.0.1:0", Connectors: testConnectors("4.4.0", 0, 0)})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = d.Close() })
 	t.Setenv("GREGOR_BOOTSTRAP", d.Addresses()[0].String())
-	t.Setenv(connectVariable, d.Web.URL()+"/connect")
+	t.Setenv(command.ConnectVariable, d.Web.URL()+"/connect")
 	write := func(name, text string) string {
 		name = filepath.Join(dir, name)
 		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
@@ -102,7 +103,7 @@ func TestConnectorCommands(t *testing.T) {
 		}
 	}
 	untilOutput(t, "no connectors", "connector", "list")
-	t.Setenv(connectVariable, "http://127.0.0.1:1")
+	t.Setenv(command.ConnectVariable, "http://127.0.0.1:1")
 	if r := run("", "connector", "list"); r.status != 1 || !strings.Contains(r.stderr, "connection refused; start a node") {
 		t.Error(r.text())
 	}

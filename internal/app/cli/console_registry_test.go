@@ -13,13 +13,15 @@ import (
 	"testing"
 
 	"github.com/gregorhq/gregor/gregortest"
+	"github.com/gregorhq/gregor/internal/app/cli/command"
+	"github.com/gregorhq/gregor/internal/app/cli/serve"
 )
 
 // startConsoleCommand runs "gregor console", and returns a function that sends a request to it.
 func startConsoleCommand(t *testing.T, args ...string) func(request, body string) string {
 	ctx, stop := context.WithCancel(t.Context())
 	messages, stderr := io.Pipe()
-	cmd := consoleCommand()
+	cmd := serve.Console()
 	cmd.SetArgs(append(args, "--http", "127.0.0.1:0"))
 	cmd.SetErr(stderr)
 	go func() { stderr.CloseWithError(cmd.ExecuteContext(ctx)) }()
@@ -56,7 +58,7 @@ func startConsoleCommand(t *testing.T, args ...string) func(request, body string
 func TestConsoleForAnotherClusterUsesItsRegistry(t *testing.T) {
 	broker := gregortest.Start(t)
 	t.Setenv("GREGOR_BOOTSTRAP", broker.Addr())
-	t.Setenv(registryVariable, "")
+	t.Setenv(command.RegistryVariable, "")
 	open, err := url.Parse(startRegistry(t, broker))
 	if err != nil {
 		t.Fatal(err)

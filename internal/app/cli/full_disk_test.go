@@ -42,7 +42,7 @@ func TestFullDiskIsReported(t *testing.T) {
 	}()
 	t.Setenv("GREGOR_BOOTSTRAP", node.Addresses()[0].String())
 	must(t, "", "topic", "create", "t")
-	if out := must(t, "", "status"); !strings.Contains(out, "50.0 GiB free (50%)") {
+	if out := must(t, "", "status"); !strings.Contains(out, "54 GB free (50%)") {
 		t.Error(out)
 	}
 	disk.fill()

@@ -10,19 +10,20 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/packaging/monitoring"
 )
 
 func generateCommand() *cobra.Command {
 	printing := func(use, short, file, text string) *cobra.Command {
-		return &cobra.Command{Use: use, Short: short, Args: noArguments,
+		return &cobra.Command{Use: use, Short: short, Args: command.NoArguments,
 			Example: "  gregor generate " + use + " > " + file,
 			RunE: func(cmd *cobra.Command, _ []string) error {
 				_, err := io.WriteString(cmd.OutOrStdout(), text)
 				return err
 			}}
 	}
-	return commandFamily(&cobra.Command{
+	return command.Family(&cobra.Command{
 		Use:     "generate",
 		Short:   "Generate a dashboard, alert rules or man pages",
 		Example: "  gregor generate grafana > gregor.json\n  gregor generate alerts > alerts.yml",
@@ -33,7 +34,7 @@ func generateCommand() *cobra.Command {
 			Use:     "man DIRECTORY",
 			Short:   "Write a man page for each command",
 			Example: "  gregor generate man /usr/local/share/man/man1",
-			Args:    exactly(1, "directory"),
+			Args:    command.Exactly(1, "directory"),
 			RunE: func(cmd *cobra.Command, args []string) error {
 				if err := os.MkdirAll(args[0], 0o755); err != nil {
 					return err
@@ -66,7 +67,7 @@ func manPage(c *cobra.Command) string {
 			fmt.Fprintf(&b, ".SH %s\n%s", title, text)
 		}
 	}
-	fmt.Fprintf(&b, ".TH %q 1 \"\" \"Gregor %s\"\n.nh\n.ad l\n", strings.ToUpper(manName(c)), softwareVersion())
+	fmt.Fprintf(&b, ".TH %q 1 \"\" \"Gregor %s\"\n.nh\n.ad l\n", strings.ToUpper(manName(c)), command.SoftwareVersion())
 	section("NAME", manName(c)+` \- `+roff(c.Short))
 	usage, commands, flags := c.UseLine(), "", ""
 	for _, m := range c.Commands() {

@@ -10,7 +10,7 @@ import (
 func TestGenerateWritesManPages(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "man1")
 	var out strings.Builder
-	if status := Main([]string{"generate", "man", dir}, nil, &out, &out); status != 0 {
+	if status := Main(testConnectors, []string{"generate", "man", dir}, nil, &out, &out); status != 0 {
 		t.Fatalf("exit status %d: %s", status, &out)
 	}
 	for name, want := range map[string]string{

@@ -7,6 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/gregorhq/gregor/internal/app/cli/command"
 )
 
 // helpWidth is the default terminal width.
@@ -139,7 +141,7 @@ func helpCommand() *cobra.Command {
 			for _, name := range args {
 				next := subcommand(c, name)
 				if next == nil {
-					return unknownCommand(c, name)
+					return command.UnknownCommand(c, name)
 				}
 				c = next
 			}

@@ -16,7 +16,7 @@ func eachCommand(c *cobra.Command, f func(*cobra.Command)) {
 }
 
 func TestHelpFitsATerminalAndStartsWithAVerb(t *testing.T) {
-	eachCommand(newRoot(allCommands()...), func(c *cobra.Command) {
+	eachCommand(newRoot(allCommands(nil)...), func(c *cobra.Command) {
 		if c.Parent() != nil && c.Parent().Name() == "completion" {
 			return // cobra's own text
 		}

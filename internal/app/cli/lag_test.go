@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/gregortest"
+	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/app/daemon"
 	"github.com/gregorhq/gregor/internal/app/host"
 	"github.com/gregorhq/gregor/internal/app/web"
@@ -37,13 +38,13 @@ func startLagNode(t *testing.T) lagNode {
 	files := t.TempDir()
 	d, err := daemon.Start(t.Context(), host.Config{FS: vfs.NewMemory(), Dir: "/data",
 		Static: config.Static{"listeners": "PLAINTEXT://127.0.0.1:0", worker.FilesSetting: files, "group.initial.rebalance.delay.ms": "0",
-			"offsets.topic.num.partitions": "2", "transaction.state.log.num.partitions": "2"}}, web.Config{Address: "127.0.0.1:0", Connectors: connectors("4.4.0")})
+			"offsets.topic.num.partitions": "2", "transaction.state.log.num.partitions": "2"}}, web.Config{Address: "127.0.0.1:0", Connectors: testConnectors("4.4.0", 0, 0)})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = d.Close() })
 	t.Setenv("GREGOR_BOOTSTRAP", d.Addresses()[0].String())
-	t.Setenv(connectVariable, d.Web.URL()+"/connect")
+	t.Setenv(command.ConnectVariable, d.Web.URL()+"/connect")
 	return lagNode{d, t, files}
 }
 
@@ -217,8 +218,8 @@ func (n lagNode) wrongLags(groups []randomGroup, offsets map[admin.TopicPartitio
 		total := []any{g.total, g.upTo}
 		if sink, ok := strings.CutPrefix(g.name, "connect-"); ok {
 			lags := []int64{}
-			for _, o := range decoded[[]struct{ Lag *connectorLag }](run("", "connector", "offsets", sink, "-o", "json").stdout) {
-				lags = append(lags, o.Lag.amount().N)
+			for _, o := range decoded[[]struct{ Lag struct{ Records int64 } }](run("", "connector", "offsets", sink, "-o", "json").stdout) {
+				lags = append(lags, o.Lag.Records)
 			}
 			same("connector offsets "+sink, lags, g.lags)
 			var shown []any

@@ -5,8 +5,16 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/app/cli/command"
+	"github.com/gregorhq/gregor/internal/app/cli/serve"
+	"github.com/gregorhq/gregor/internal/connect/connector/datagen"
+	"github.com/gregorhq/gregor/internal/connect/connector/file"
+	"github.com/gregorhq/gregor/internal/connect/connector/mirror"
 )
 
 // process starts gregor in a separate process, which the test can kill.
@@ -29,8 +37,8 @@ const runMain = "CLI_TEST_RUN_MAIN"
 
 // TestMain isolates the tests from the user's saved connections and environment variables.
 func TestMain(m *testing.M) {
-	if os.Getenv(runMain) != "" || len(os.Args) == 2 && os.Args[1] == ChildCommand {
-		os.Exit(Main(os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
+	if os.Getenv(runMain) != "" || len(os.Args) == 2 && os.Args[1] == serve.ChildCommand {
+		os.Exit(Main(testConnectors, os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 	}
 	dir, err := os.MkdirTemp("", "gregor-cli-")
 	if err != nil {
@@ -55,8 +63,13 @@ func TestErrorsWithSeveralCausesKeepTheirText(t *testing.T) {
 		"gregor: open x: a: b; do this\n": fmt.Errorf("open x: %w: %w; do this", a, b),
 	} {
 		var out strings.Builder
-		if status := report(err, &out); status != statusFailed || out.String() != want {
+		if status := report(err, &out); status != command.StatusFailed || out.String() != want {
 			t.Errorf("got status %d and %q, want %q", status, out.String(), want)
 		}
 	}
+}
+
+// testConnectors returns the connectors that the tests use.
+func testConnectors(version string, _, _ int64) []*connect.Plugin {
+	return slices.Concat(file.Plugins(version), mirror.Plugins(version), []*connect.Plugin{datagen.Plugin(version)})
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/gregorhq/gregor/gregortest"
+	"github.com/gregorhq/gregor/internal/app/cli/serve"
 )
 
 func TestRegistryForAnotherCluster(t *testing.T) {
@@ -25,7 +26,7 @@ func TestRegistryForAnotherCluster(t *testing.T) {
 	for _, args := range [][]string{{"register", "orders-value", schema}, {"list"}} {
 		ctx, stop := context.WithCancel(t.Context())
 		messages, stderr := io.Pipe()
-		cmd := registryCommand()
+		cmd := serve.Registry()
 		cmd.SetArgs([]string{"--listen", "127.0.0.1:0"})
 		cmd.SetErr(stderr)
 		go func() { stderr.CloseWithError(cmd.ExecuteContext(ctx)) }()

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/gregorhq/gregor/gregortest"
+	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/base/textfile/textfiletest"
 )
 
@@ -20,7 +21,7 @@ func writeSchema(t *testing.T, name string, content []byte) string {
 }
 
 func TestSchemaFilesFromAnyEditor(t *testing.T) {
-	t.Setenv(registryVariable, startRegistry(t, gregortest.Start(t)))
+	t.Setenv(command.RegistryVariable, startRegistry(t, gregortest.Start(t)))
 	for name, text := range map[string]string{
 		"rate.AVSC":  "// Written by the shop team.\n{\"type\":\"record\",\"name\":\"Rate\",\"doc\":\"é\",\n\"fields\":[{\"name\":\"r\",\"type\":\"double\",\"default\":\"NaN\"}]}\n",
 		"rate.PROTO": "syntax = \"proto3\";\n// é\nmessage Rate { double r = 1; }\n",
@@ -42,7 +43,7 @@ func TestSchemaFilesFromAnyEditor(t *testing.T) {
 func TestSchemaFromOlderRegistry(t *testing.T) {
 	broker := gregortest.Start(t)
 	t.Setenv("GREGOR_BOOTSTRAP", broker.Addr())
-	t.Setenv(registryVariable, startRegistry(t, broker))
+	t.Setenv(command.RegistryVariable, startRegistry(t, broker))
 	const stored = `{"key":"{\"keytype\":\"SCHEMA\",\"subject\":\"old-value\",\"version\":1,\"magic\":1}","value":"{\"subject\":\"old-value\",\"version\":1,\"id\":1,` +
 		`\"schema\":\"{\\\"type\\\":\\\"record\\\",\\\"name\\\":\\\"R\\\",\\\"namespace\\\":\\\"my-shop\\\",\\\"fields\\\":[{\\\"name\\\":\\\"a\\\",\\\"type\\\":\\\"int\\\"}]}\",\"deleted\":false}"}`
 	file := writeSchema(t, "old.avsc", []byte(`{"type":"record","name":"R","namespace":"my-shop","fields":[{"name":"a","type":"int"}]}`+"\n"))

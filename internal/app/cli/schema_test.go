@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/gregorhq/gregor/gregortest"
+	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/registry"
 )
@@ -28,7 +29,7 @@ func startRegistry(t *testing.T, broker *gregortest.Broker) string {
 func TestSubjectCompletion(t *testing.T) {
 	broker := gregortest.Start(t)
 	t.Setenv("GREGOR_BOOTSTRAP", broker.Addr())
-	t.Setenv(registryVariable, startRegistry(t, broker))
+	t.Setenv(command.RegistryVariable, startRegistry(t, broker))
 	if r := run(`"int"`, "schema", "register", "orders-value", "-", "--type", "avro"); r.status != 0 {
 		t.Fatal(r.text())
 	}
@@ -40,7 +41,7 @@ func TestSubjectCompletion(t *testing.T) {
 }
 
 func TestNoRegistry(t *testing.T) {
-	t.Setenv(registryVariable, "http://127.0.0.1:1")
+	t.Setenv(command.RegistryVariable, "http://127.0.0.1:1")
 	if r := run("", "schema", "list"); r.status != 1 || !strings.Contains(r.stderr, "connection refused; start a node") {
 		t.Errorf("without a registry: %+v", r)
 	}

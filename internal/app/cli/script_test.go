@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/gregorhq/gregor/gregortest"
+	"github.com/gregorhq/gregor/internal/app/cli/command"
 )
 
 var rewrite = flag.Bool("rewrite", false, "write the output of commands to testdata")
@@ -50,7 +51,7 @@ func runScript(t *testing.T, name string) {
 	broker := gregortest.Start(t, options...)
 	t.Setenv("GREGOR_BOOTSTRAP", broker.Addr())
 	if bytes.HasPrefix(text, []byte("# with a schema registry")) {
-		t.Setenv(registryVariable, startRegistry(t, broker))
+		t.Setenv(command.RegistryVariable, startRegistry(t, broker))
 	}
 	var out strings.Builder
 	for _, block := range blocks(string(text)) {
@@ -155,7 +156,7 @@ type result struct {
 
 func run(stdin string, args ...string) result {
 	var stdout, stderr bytes.Buffer
-	status := Main(args, strings.NewReader(stdin), &stdout, &stderr)
+	status := Main(testConnectors, args, strings.NewReader(stdin), &stdout, &stderr)
 	return result{status, stdout.String(), stderr.String()}
 }
 

@@ -25,6 +25,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"github.com/gregorhq/gregor/internal/app/apptest"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
@@ -283,6 +284,14 @@ func TestOpenClusterBecomesSecure(t *testing.T) {
 		}
 		nodes[i] = hosts[i].start(0, starts[i]...)
 	}
+	type securing struct {
+		State string
+		Nodes []struct {
+			Node       int32
+			Invitation string
+		}
+		Clients []admin.AnonymousClient
+	}
 	secure := func(i int, arguments ...string) (state securing) {
 		t.Helper()
 		if err := json.Unmarshal([]byte(hosts[i].gregor(append([]string{"cluster", "secure", "-o", "json"}, arguments...)...)), &state); err != nil {
@@ -358,8 +367,8 @@ func TestOpenClusterBecomesSecure(t *testing.T) {
 	}
 	restart(1) // the node restarts with the flags from before the cluster was secured
 	for i, address := range addresses {
-		if open, err := openAddresses(t.Context(), []string{address}); err != nil || len(open) > 0 {
-			t.Errorf("node %d may accept clients without a login; error %v", i, err)
+		if err := apptest.Ping(t, address); err == nil {
+			t.Errorf("node %d accepts clients without a login", i)
 		}
 		hosts[i].gregor("health")
 	}

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
 	"runtime/debug"
@@ -12,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/gregortest"
+	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/base/textfile/textfiletest"
 )
 
@@ -66,39 +66,6 @@ func TestProduceReadsTextInEveryEncoding(t *testing.T) {
 	}
 }
 
-func TestConnectorFilesInEveryFormat(t *testing.T) {
-	want := map[string]string{"name": "c", "connector.class": "X", "tasks.max": "2", "v": "café #1", "n": "9007199254740993"}
-	const yamlOptions = "v: \"café #1\" # a comment\nn: 9007199254740993\nnone:\n"
-	indented := func(spaces, text string) string { return spaces + strings.ReplaceAll(text, "\n", "\n"+spaces) + "\n" }
-	for file, text := range map[string]string{
-		"a.json":       `{"name": "c", "config": {"connector.class": "X", "tasks.max": 2.0,` + "\n" + `"v": "café #1", "n": 9007199254740993, "none": null}}`,
-		"a.properties": "name: c\nconnector.class: X\ntasks.max=2\nv=café #1\nn 9007199254740993\n",
-		"a.YML":        "---\nname: 'c'\nconnector.class: X\ntasks.max: 2\n" + yamlOptions,
-		"unnamed":      "name: c\nconfig:\n  connector.class: X\n  tasks.max: 2\n" + indented("  ", yamlOptions),
-		"strimzi.yaml": "kind: KafkaConnector\nmetadata:\n  name: c\nspec:\n  class: X\n  tasksMax: 2\n  config:\n" + indented("    ", yamlOptions),
-	} {
-		variants := textfiletest.Variants(text)
-		latin1 := []byte(strings.ReplaceAll(text, "é", "\xe9"))
-		if file == "a.properties" {
-			variants["Latin-1"] = latin1
-		} else if _, err := readConnector(nil, saved(t, file, latin1)); err == nil || !strings.Contains(err.Error(), "0xE9") {
-			t.Errorf("%s in Latin-1: %v", file, err)
-		}
-		for name, data := range variants {
-			if got, err := readConnector(nil, saved(t, file, data)); err != nil || !maps.Equal(got, want) {
-				t.Errorf("%s, %s: got %q, %v", file, name, got, err)
-			}
-		}
-	}
-	for text, want := range map[string]string{
-		"{\n\"a\": 1,\n}": "line 3, column 1", "connector.class: X\ntopics: [a, b]": `line 2: the value of "topics"`, "connector.class: X\n---\nname: d": "more than one",
-	} {
-		if _, err := readConnector(strings.NewReader(text), "-"); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%q: got %v, want %s", text, err, want)
-		}
-	}
-}
-
 func TestSettingsAndPasswordsInEveryEncoding(t *testing.T) {
 	b := gregortest.Start(t)
 	t.Setenv("GREGOR_BOOTSTRAP", freeAddress(t)) // where a command goes that loses the file's first key
@@ -108,7 +75,7 @@ func TestSettingsAndPasswordsInEveryEncoding(t *testing.T) {
 		}
 	}
 	for name, data := range textfiletest.Variants("my café \n") {
-		if got, err := newPassword(data); err != nil || got != "my café " {
+		if got, err := command.NewPassword(data); err != nil || got != "my café " {
 			t.Errorf("%s: got %q, %v", name, got, err)
 		}
 	}
@@ -145,19 +112,19 @@ func TestSettingsOfAStoppedSecureNodeAreNotUsed(t *testing.T) {
 	}
 	t.Setenv("HOME", h.home)
 	secure := h.start(0, "--secure")
-	if found, err := new(connection).resolve(); err != nil || found.TLS == nil {
+	if found, err := new(command.Connection).Resolve(); err != nil || found.TLS == nil {
 		t.Errorf("while the node runs: %+v, %v", found, err)
 	}
 	_ = secure.Process.Kill()
 	_ = secure.Wait()
-	if found, err := new(connection).resolve(); err != nil || found.TLS != nil || found.Bootstrap[0] != defaultBootstrap {
+	if found, err := new(command.Connection).Resolve(); err != nil || found.TLS != nil || found.Bootstrap[0] != command.DefaultBootstrap {
 		t.Errorf("after it has stopped: %+v, %v", found, err)
 	}
 }
 
 func TestVersionOfAnInstalledModule(t *testing.T) {
 	for version, want := range map[string]string{"v1.2.3": "v1.2.3", "v1.2.3+dirty": "v1.2.3-dirty", "(devel)": "unknown"} {
-		if got := moduleVersion(&debug.BuildInfo{Main: debug.Module{Version: version}}); got != want {
+		if got := command.ModuleVersion(&debug.BuildInfo{Main: debug.Module{Version: version}}); got != want {
 			t.Errorf("%s: got %s", version, got)
 		}
 	}

@@ -1,0 +1,246 @@
+package command
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/internal/app/host"
+	"github.com/gregorhq/gregor/internal/app/setup"
+	"github.com/gregorhq/gregor/internal/base/textfile"
+	"github.com/gregorhq/gregor/internal/service/admin"
+)
+
+// DefaultBootstrap is where commands connect if nothing else is set.
+const DefaultBootstrap = "127.0.0.1:9092"
+
+// Connection holds the flags for connecting to a cluster, plus -o.
+type Connection struct {
+	Bootstrap, Context, CommandConfig string
+	Timeout                           time.Duration
+	Output                            string
+
+	OwnKey *admin.TLS // for "gregor health": the TLS settings for the node on this machine
+
+	Address string // where the command connects, for messages
+	tls     bool   // whether it connects with TLS
+	implied string // the settings file that it uses although the user has named none, or ""
+}
+
+// Flags adds the flags to a command.
+func (c *Connection) Flags(cmd *cobra.Command, f *pflag.FlagSet) {
+	f.StringVarP(&c.Bootstrap, "bootstrap", "b", "", "`HOST:PORT` of brokers, separated by commas")
+	f.StringVar(&c.Context, "context", "", "use the saved connection `NAME`")
+	f.StringVar(&c.CommandConfig, "command-config", "", "use a Java client's properties `FILE`")
+	c.Timeout = 30 * time.Second
+	f.Var((*PositiveDuration)(&c.Timeout), "timeout", "`TIME` to wait for a response")
+	_ = cmd.RegisterFlagCompletionFunc("context", completeContexts)
+	_ = cmd.RegisterFlagCompletionFunc("timeout", cobra.NoFileCompletions)
+	_ = cmd.RegisterFlagCompletionFunc("bootstrap", cobra.NoFileCompletions)
+}
+
+// PositiveDuration is a duration flag that must be greater than 0.
+type PositiveDuration time.Duration
+
+func (d *PositiveDuration) String() string { return time.Duration(*d).String() }
+func (*PositiveDuration) Type() string     { return "duration" }
+
+func (d *PositiveDuration) Set(text string) error {
+	v, err := time.ParseDuration(text)
+	if err == nil && v <= 0 {
+		err = errors.New("must be greater than 0")
+	}
+	*d = PositiveDuration(v)
+	return err
+}
+
+// ClientVariable is the environment variable that commands read if --command-config is not set.
+const ClientVariable = "GREGOR_CLIENT"
+
+// Resolve determines which connection to use. It overrides a saved connection's address only if the user gives both
+// --context and --bootstrap, so that a saved password is never sent to a different cluster by accident. If the user has
+// given no connection settings and this machine runs a node of a secure cluster, Resolve uses the settings of that
+// cluster's admin.
+func (c *Connection) Resolve() (admin.Connection, error) {
+	var found admin.Connection
+	var err error
+	environment, file := os.Getenv("GREGOR_BOOTSTRAP"), c.CommandConfig
+	if file == "" && c.Context == "" {
+		file = os.Getenv(ClientVariable)
+	}
+	switch {
+	case c.Context != "":
+		found, err = savedContext(c.Context)
+	case c.Bootstrap == "" && file == "" && environment == "":
+		if found, err = currentContext(); err == nil && len(found.Bootstrap) == 0 {
+			file = host.AdminSettings()
+			c.implied = file
+		}
+	}
+	if err != nil {
+		return found, err
+	}
+	if file != "" {
+		if found, err = fromProperties(file, found); err != nil {
+			return found, err
+		}
+	}
+	switch {
+	case c.Bootstrap != "":
+		found.Bootstrap = admin.SplitAddresses(c.Bootstrap)
+	case len(found.Bootstrap) > 0:
+	case environment != "":
+		found.Bootstrap = admin.SplitAddresses(environment)
+	default:
+		found.Bootstrap = []string{DefaultBootstrap}
+	}
+	for _, address := range found.Bootstrap {
+		if address == "" {
+			return found, WrongUsage("invalid address %q: use HOST:PORT", strings.Join(found.Bootstrap, ","))
+		}
+	}
+	found.TLS = cmp.Or(found.TLS, c.OwnKey)
+	c.Address, c.tls = strings.Join(found.Bootstrap, ","), found.TLS != nil
+	return found, nil
+}
+
+// Service describes how a command reaches one of a node's HTTP services. It uses the same credentials as for brokers.
+type Service struct {
+	URL            string
+	TLS            *tls.Config // nil for the default
+	User, Password string      // "" for none
+}
+
+// Service returns the URL and credentials of an HTTP service. The URL is the value of flag or, if that is empty, of the
+// named environment variable. If neither is set, the URL points to usual, the service's default HOST:PORT address.
+func (c *Connection) Service(flag, variable, usual string) (s Service, err error) {
+	conn, err := c.Resolve()
+	if err != nil {
+		return s, err
+	}
+	s.URL = "http://" + usual
+	if conn.TLS != nil {
+		s.URL = "https://" + usual
+		if s.TLS, err = conn.TLS.Config(); err != nil {
+			return s, err
+		}
+	}
+	if conn.SASL != nil {
+		s.User = conn.SASL.User
+		if s.Password, err = conn.SASL.Secret(); err != nil {
+			return s, err
+		}
+	}
+	s.URL = strings.TrimSuffix(cmp.Or(flag, os.Getenv(variable), s.URL), "/")
+	return s, nil
+}
+
+func fromProperties(file string, base admin.Connection) (admin.Connection, error) {
+	read, err := textfile.Read(file, func(data []byte) (admin.Connection, error) { return admin.ParseClientProperties(string(data)) })
+	if err != nil {
+		return base, UsageError{Err: err}
+	}
+	if len(read.Bootstrap) == 0 {
+		read.Bootstrap = base.Bootstrap
+	}
+	return read, nil
+}
+
+// Dial returns a client that has reached a broker. It gives up after --timeout, even if the network never responds.
+func (c *Connection) Dial(ctx context.Context, options ...kgo.Opt) (*kgo.Client, error) {
+	found, err := c.Resolve()
+	if err != nil {
+		return nil, err
+	}
+	base, err := found.Options()
+	if err != nil {
+		return nil, UsageError{Err: err}
+	}
+	// Brokers are tried in turn, so the timeout is divided among them.
+	each := min(max(c.Timeout/time.Duration(len(found.Bootstrap)), 200*time.Millisecond), 10*time.Second)
+	base = append(base, kgo.ClientID("gregor"), kgo.SoftwareNameAndVersion("gregor", SoftwareVersion()),
+		kgo.DialTimeout(each), kgo.RequestTimeoutOverhead(each), kgo.RetryTimeout(c.Timeout), kgo.MetadataMinAge(100*time.Millisecond))
+	client, err := kgo.NewClient(append(base, options...)...)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", c.Address, err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	answered := make(chan error, 1)
+	go func() { answered <- client.Ping(ctx) }()
+	select {
+	case err = <-answered:
+	case <-ctx.Done():
+		err = ctx.Err()
+	}
+	if err != nil {
+		go client.Close()
+		return nil, c.unreachable(err)
+	}
+	return client, nil
+}
+
+// unreachable returns an error that explains why no broker responded and what to do about it.
+func (c *Connection) unreachable(err error) error {
+	var dns *net.DNSError
+	reason := UnreachableError{}
+	switch {
+	case IsRefused(err) && strings.HasPrefix(c.Address, "127.") && !strings.Contains(c.Address, ","):
+		reason.error = fmt.Errorf("cannot connect to %s: connection refused; start a broker with \"gregor start\", or choose another one with -b HOST:PORT", c.Address)
+	case IsRefused(err):
+		reason.error = fmt.Errorf("cannot connect to %s: connection refused; check the address and that the broker is running", c.Address)
+	case certificateProblem(err) != "":
+		reason.error = fmt.Errorf("cannot connect to %s: %s", c.Address, certificateProblem(err))
+	case errors.As(err, &dns):
+		reason.error = fmt.Errorf("cannot connect to %s: unknown host %q", c.Address, dns.Name)
+	case errors.Is(err, context.Canceled):
+		return ErrInterrupted
+	case errors.Is(err, context.DeadlineExceeded), isTimeout(err):
+		reason.error = fmt.Errorf("cannot connect to %s: no answer within %v; check the address and the network", c.Address, c.Timeout)
+	case isClosed(err) && c.tls:
+		reason.error = fmt.Errorf("cannot connect to %s: the connection was closed; perhaps the port does not use TLS", c.Address)
+	case isClosed(err), strings.Contains(err.Error(), "plaintext connection speaking to a tls endpoint"):
+		reason.error = fmt.Errorf("cannot connect to %s: the connection was closed; perhaps the port needs TLS or SASL (see \"gregor context create --help\")%s", c.Address, packageHint())
+	case errors.Is(err, kerr.SaslAuthenticationFailed):
+		reason.error = fmt.Errorf("cannot connect to %s: wrong user name or password", c.Address)
+	case errors.Is(err, kerr.IllegalSaslState), errors.Is(err, kerr.UnsupportedSaslMechanism):
+		reason.error = fmt.Errorf("cannot connect to %s: the port does not accept this SASL mechanism: %w", c.Address, admin.Explain(err, ""))
+	default:
+		reason.error = fmt.Errorf("cannot connect to %s: %w", c.Address, admin.Explain(err, ""))
+	}
+	if errors.Is(err, context.DeadlineExceeded) || isTimeout(err) || isClosed(err) {
+		reason.error = fmt.Errorf("%w; a node also does not answer while it waits for other nodes: see its log, "+
+			"and \"gregor cluster recover --help\" if they are lost", reason.error)
+	}
+	if c.implied != "" {
+		reason.error = fmt.Errorf("%w (the settings came from %s; use -b HOST:PORT for another cluster)", reason.error, c.implied)
+	}
+	return reason
+}
+
+// UnreachableError is returned when a command cannot reach any broker.
+type UnreachableError struct{ error }
+
+func (e UnreachableError) Unwrap() error { return e.error }
+
+// packageHint returns advice for a machine on which a package has installed a node whose files this user cannot read.
+func packageHint() string {
+	if _, err := os.ReadDir(setup.PackageDir); errors.Is(err, os.ErrPermission) {
+		return "; for a secure node in " + setup.PackageDir + ", run the command with sudo"
+	}
+	return ""
+}
+
+// ConnectVariable is the environment variable that commands read if --connect is not set.
+const ConnectVariable = "GREGOR_CONNECT"

@@ -1,0 +1,79 @@
+package manage
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/gregorhq/gregor/internal/app/cli/command"
+)
+
+// printNode prints the result of a command that changed a node.
+func printNode(s *command.Session, id int32, done string) error {
+	return s.Print(struct {
+		Node int32  `json:"node"`
+		Done string `json:"done"`
+	}{id, done}, func(w *strings.Builder) error {
+		_, err := fmt.Fprintf(w, "node %d %s\n", id, done)
+		return err
+	})
+}
+
+func clusterRemove(c *command.Connection) *cobra.Command {
+	vote := false
+	cmd := c.Command(&cobra.Command{
+		Use:   "remove NODE",
+		Short: "Remove a stopped node from the cluster permanently",
+		Long: `First empty the node with "gregor cluster drain" and stop it. If it was a voter in the metadata quorum, another node takes its place.
+
+With --vote, the node keeps serving and only leaves the metadata quorum.
+
+JSON fields: node, done.`,
+		Example: `  gregor cluster remove 3
+  gregor cluster remove --vote 3`,
+		Args:              command.Exactly(1, "node id"),
+		ValidArgsFunction: c.CompleteBrokers,
+	}, func(s *command.Session, args []string) error {
+		id, err := brokerID(args[0])
+		if err != nil {
+			return err
+		}
+		if vote {
+			if err := s.Admin.RemoveVoter(s.Ctx, id); err != nil {
+				return err
+			}
+			return printNode(s, id, "removed from the quorum")
+		}
+		if err := s.Admin.RemoveNode(s.Ctx, id); err != nil {
+			return err
+		}
+		return printNode(s, id, "removed")
+	})
+	cmd.Flags().BoolVar(&vote, "vote", false, "only remove the node from the metadata quorum")
+	return cmd
+}
+
+func clusterAdd(c *command.Connection) *cobra.Command {
+	return c.Command(&cobra.Command{
+		Use:   "add NODE",
+		Short: "Allow a node to vote again after \"remove --vote\"",
+		Long: `The cluster decides how many voters the metadata quorum has, so the node may remain an observer.
+
+To add a new node, start it with "gregor start --join HOST:PORT".
+
+JSON fields: node, done.`,
+		Example:           `  gregor cluster add 3`,
+		Args:              command.Exactly(1, "node id"),
+		ValidArgsFunction: c.CompleteBrokers,
+	}, func(s *command.Session, args []string) error {
+		id, err := brokerID(args[0])
+		if err != nil {
+			return err
+		}
+		if err := s.Admin.AddVoter(s.Ctx, id); err != nil {
+			return err
+		}
+		return printNode(s, id, "allowed to vote again")
+	})
+}

@@ -1,0 +1,427 @@
+package manage
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/gregorhq/gregor/internal/app/cli/command"
+	"github.com/gregorhq/gregor/internal/app/setup"
+)
+
+// connectorFlags holds the flags that locate the Connect REST API.
+type connectorFlags struct {
+	command.Connection
+	url string
+}
+
+// connectorSession holds the state of a running command that uses the Connect REST API.
+type connectorSession struct {
+	ctx   context.Context
+	cmd   *cobra.Command
+	flags *connectorFlags
+	to    command.Service
+	web   *http.Client
+}
+
+// Connector returns the command "gregor connector".
+func Connector() *cobra.Command {
+	f := &connectorFlags{}
+	group := command.Family(&cobra.Command{
+		Use:   "connector",
+		Short: "List, create, pause, restart and delete connectors",
+		Long: `Connectors copy records between topics and other systems. They run on the cluster's nodes.
+
+These commands also work with Kafka Connect.`,
+		Example: `  gregor connector create orders.json
+  gregor connector list
+  gregor connector status orders`,
+	}, connectorList(f), connectorCreate(f), connectorStatus(f),
+		connectorChange(f, "pause", "Stop copying records but keep the tasks", "paused", http.MethodPut, "pause"),
+		connectorChange(f, "resume", "Resume a paused or stopped connector", "resumed", http.MethodPut, "resume"),
+		connectorChange(f, "stop", "Stop a connector and all its tasks", "stopped", http.MethodPut, "stop"),
+		connectorChange(f, "restart", "Restart a connector and all its tasks", "restarting",
+			http.MethodPost, "restart?includeTasks=true"),
+		connectorOffsets(f), connectorChange(f, "delete", "Delete a connector", "deleted", http.MethodDelete, ""))
+	f.Flags(group, group.PersistentFlags())
+	group.PersistentFlags().StringVar(&f.url, "connect", "", "`URL` of the REST API (default $"+command.ConnectVariable+",\nor "+setup.ConnectAddress+")")
+	_ = group.RegisterFlagCompletionFunc("connect", cobra.NoFileCompletions)
+	return group
+}
+
+func (f *connectorFlags) session(ctx context.Context, cmd *cobra.Command) (*connectorSession, error) {
+	to, err := f.Service(f.url, command.ConnectVariable, setup.ConnectAddress)
+	if err != nil {
+		return nil, err
+	}
+	return &connectorSession{ctx, cmd, f, to, &http.Client{Transport: &http.Transport{TLSClientConfig: to.TLS}}}, nil
+}
+
+func (f *connectorFlags) command(c *cobra.Command, run func(s *connectorSession, args []string) error) *cobra.Command {
+	f.OutputFlag(c)
+	c.RunE = func(cmd *cobra.Command, args []string) error {
+		if err := f.CheckOutput(); err != nil {
+			return err
+		}
+		return command.Interruptible(cmd, func(ctx context.Context) error {
+			s, err := f.session(ctx, cmd)
+			if err != nil {
+				return err
+			}
+			defer s.web.CloseIdleConnections()
+			return run(s, args)
+		})
+	}
+	if c.ValidArgsFunction == nil {
+		c.ValidArgsFunction = f.completeConnectors
+	}
+	return c
+}
+
+func (f *connectorFlags) completeConnectors(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
+	ctx, cancel := context.WithTimeout(cmd.Context(), command.CompletionTimeout)
+	defer cancel()
+	names := []string{}
+	if s, err := f.session(ctx, cmd); err == nil && len(args) == 0 {
+		_ = s.call(http.MethodGet, "", nil, &names)
+	}
+	return names, cobra.ShellCompDirectiveNoFileComp
+}
+
+// connectorRetry is the delay between retries while the workers rebalance connectors and tasks.
+const connectorRetry = 300 * time.Millisecond
+
+// call sends a request to a path under /connectors and decodes the response into the last argument, unless that is nil.
+// Workers respond with status 409 during a rebalance, in which case call retries.
+func (s *connectorSession) call(method, path string, body, into any) error {
+	_, err := s.request(method, "/connectors"+path, body, into)
+	return err
+}
+
+// request is like call, but takes the full URL path, and also returns the status of a successful response.
+func (s *connectorSession) request(method, path string, body, into any) (status int, err error) {
+	ctx, cancel := context.WithTimeout(s.ctx, s.flags.Timeout)
+	defer cancel()
+	text := []byte(nil)
+	if body != nil {
+		if text, err = json.Marshal(body); err != nil {
+			return 0, err
+		}
+	}
+	for {
+		status, response, err := s.send(ctx, method, s.to.URL+path, text)
+		if err != nil {
+			return 0, err
+		}
+		if status < 300 {
+			if into == nil {
+				return status, nil
+			}
+			return status, json.Unmarshal(response, into)
+		}
+		var refusal struct {
+			Message string `json:"message"`
+		}
+		if json.Unmarshal(response, &refusal) != nil || refusal.Message == "" {
+			refusal.Message = fmt.Sprintf("%s returned status %d: %s", s.to.URL, status,
+				strings.TrimSpace(string(response)))
+		}
+		refused := errors.New(refusal.Message)
+		if status != http.StatusConflict || strings.Contains(refusal.Message, "already exists") {
+			return 0, refused
+		}
+		select {
+		case <-ctx.Done():
+			return 0, refused
+		case <-time.After(connectorRetry):
+		}
+	}
+}
+
+func (s *connectorSession) send(ctx context.Context, method, address string, body []byte) (status int, response []byte, err error) {
+	request, err := http.NewRequestWithContext(ctx, method, address, bytes.NewReader(body))
+	if err != nil {
+		return 0, nil, command.UsageError{Err: err}
+	}
+	request.Header.Set("Content-Type", "application/json")
+	if s.to.User != "" {
+		request.SetBasicAuth(s.to.User, s.to.Password)
+	}
+	answered, err := s.web.Do(request)
+	if command.IsRefused(err) {
+		return 0, nil, fmt.Errorf("cannot connect to %s: connection refused; start a node with \"gregor start\", or choose another address with --connect URL", s.to.URL)
+	} else if err != nil {
+		return 0, nil, fmt.Errorf("cannot reach %s: %w", s.to.URL, err)
+	}
+	defer answered.Body.Close()
+	response, err = io.ReadAll(answered.Body)
+	return answered.StatusCode, response, err
+}
+
+// connectorState is the state of a connector as the commands show it.
+type connectorState struct {
+	Name     string      `json:"name"`
+	Type     string      `json:"type"`
+	State    string      `json:"state"`
+	Error    string      `json:"error"`
+	Tasks    []taskState `json:"tasks"`
+	Warnings []string    `json:"warnings"`
+}
+
+type taskState struct {
+	Task     int    `json:"task"`
+	State    string `json:"state"`
+	Worker   string `json:"worker"`
+	Error    string `json:"error"`
+	Progress string `json:"progress"`
+}
+
+// reportedState is the state of a connector as the REST API reports it.
+type reportedState struct {
+	Name, Type string
+	Connector  struct{ State, Trace string }
+	Tasks      []struct {
+		ID                     int
+		State, Trace, Progress string
+		Worker                 string `json:"worker_id"`
+	}
+	Waiting  []int `json:"waiting_tasks"`
+	Warnings []struct{ Message string }
+}
+
+func (r reportedState) state() connectorState {
+	c := connectorState{r.Name, r.Type, strings.ToLower(r.Connector.State), r.Connector.Trace, []taskState{}, []string{}}
+	for _, t := range r.Tasks {
+		c.Tasks = append(c.Tasks, taskState{t.ID, strings.ToLower(t.State), t.Worker, t.Trace, t.Progress})
+	}
+	for _, id := range r.Waiting {
+		c.Tasks = append(c.Tasks, taskState{Task: id, State: "unassigned"})
+	}
+	slices.SortFunc(c.Tasks, func(a, b taskState) int { return a.Task - b.Task })
+	for _, w := range r.Warnings {
+		c.Warnings = append(c.Warnings, w.Message)
+	}
+	return c
+}
+
+// count returns the number of tasks in a state.
+func (c connectorState) count(state string) (n int) {
+	for _, t := range c.Tasks {
+		if t.State == state {
+			n++
+		}
+	}
+	return n
+}
+
+// condition says whether the connector copies records, as in "is running". Its own state says that only in part: a
+// connector whose tasks have all failed is still "running".
+func (c connectorState) condition() string {
+	failed, all := c.count("failed"), len(c.Tasks)
+	switch idle := all - c.count("running"); {
+	case c.State == "failed" || failed > 0 && failed == all:
+		return "has failed"
+	case failed > 0:
+		return fmt.Sprintf("has %s out of %d", command.Plural(failed, "failed task"), all)
+	case c.State != "running":
+		return "is " + c.State
+	case idle == all:
+		return "has no running task"
+	case idle > 0:
+		return fmt.Sprintf("runs only %d of its %d tasks", all-idle, all)
+	}
+	return "is running"
+}
+
+// reason returns the first line of the first error.
+func (c connectorState) reason() string {
+	text := c.Error
+	for _, t := range c.Tasks {
+		if text == "" {
+			text = t.Error
+		}
+	}
+	first, _, _ := strings.Cut(text, "\n")
+	return first
+}
+
+func connectorList(f *connectorFlags) *cobra.Command {
+	return f.command(&cobra.Command{
+		Use:     "list",
+		Aliases: []string{"ls"},
+		Short:   "List connectors and their states",
+		Long:    `JSON fields of each item: name, type, state, error, tasks (task, state, worker, error, progress), warnings.`,
+		Example: `  gregor connector list
+  gregor connector list -o json`,
+		Args:              command.NoArguments,
+		ValidArgsFunction: cobra.NoFileCompletions,
+	}, func(s *connectorSession, _ []string) error {
+		var all map[string]struct{ Status reportedState }
+		if err := s.call(http.MethodGet, "?expand=status", nil, &all); err != nil {
+			return err
+		}
+		list := []connectorState{}
+		for _, name := range slices.Sorted(maps.Keys(all)) {
+			list = append(list, all[name].Status.state())
+		}
+		if len(list) == 0 && s.flags.Output != "json" {
+			fmt.Fprintln(s.cmd.ErrOrStderr(), "gregor: no connectors")
+			return nil
+		}
+		return command.PrintResult(s.cmd, s.flags.Output, list, func(w *strings.Builder) error {
+			t := command.NewTable("CONNECTOR", "TYPE", "STATE", "TASKS", "ERROR")
+			for _, c := range list {
+				t.Add(c.Name, c.Type, c.State, fmt.Sprintf("%d/%d running", c.count("running"), len(c.Tasks)), c.reason())
+			}
+			return t.Write(w)
+		})
+	})
+}
+
+func connectorStatus(f *connectorFlags) *cobra.Command {
+	return f.command(&cobra.Command{
+		Use:     "status CONNECTOR",
+		Aliases: []string{"describe"},
+		Short:   "Show the state of a connector and its tasks, with errors and progress",
+		Long:    `JSON fields: name, type, state, error, tasks (task, state, worker, error, progress), warnings.`,
+		Example: `  gregor connector status orders`,
+		Args:    command.Exactly(1, "connector"),
+	}, func(s *connectorSession, args []string) error {
+		var reported reportedState
+		if err := s.call(http.MethodGet, "/"+url.PathEscape(args[0])+"/status", nil, &reported); err != nil {
+			return err
+		}
+		c := reported.state()
+		return command.PrintResult(s.cmd, s.flags.Output, c, func(w *strings.Builder) error {
+			fmt.Fprintf(w, "%s is a %s and %s.\n", c.Name, c.Type, c.condition())
+			if c.Error != "" {
+				fmt.Fprintf(w, "%s\n", c.Error)
+			}
+			for _, warning := range c.Warnings {
+				fmt.Fprintf(w, "warning: %s\n", warning)
+			}
+			if len(c.Tasks) == 0 {
+				return nil
+			}
+			t := command.NewTable("TASK", "STATE", "WORKER")
+			for _, one := range c.Tasks {
+				t.Add(one.Task, one.State, one.Worker)
+			}
+			w.WriteString("\n")
+			if err := t.Write(w); err != nil {
+				return err
+			}
+			for _, one := range c.Tasks {
+				if text := cmp.Or(one.Error, one.Progress); text != "" {
+					fmt.Fprintf(w, "\ntask %d: %s\n", one.Task, text)
+				}
+			}
+			return nil
+		})
+	})
+}
+
+func connectorCreate(f *connectorFlags) *cobra.Command {
+	replace := false
+	c := f.command(&cobra.Command{
+		Use:   "create [FILE] [KEY=VALUE…]",
+		Short: "Create a connector from a file or arguments, or by answering questions",
+		Long: `The configuration must include the connector's name. FILE contains JSON, YAML or Java properties; use - for
+standard input. Without arguments, the command asks for the most important options.
+
+JSON fields: name, config.`,
+		Example: `  gregor connector create
+  gregor connector create name=t connector.class=DatagenConnector kafka.topic=t
+  gregor connector create orders.json
+  gregor connector create orders.properties kafka.topic=test --replace`,
+		Args: cobra.ArbitraryArgs,
+		ValidArgsFunction: func(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
+			return []string{"json", "properties", "yaml", "yml"}, cobra.ShellCompDirectiveFilterFileExt
+		},
+	}, func(s *connectorSession, args []string) error {
+		sent, err := s.configuration(args)
+		if err != nil {
+			return err
+		}
+		if sent["name"] == "" {
+			return errors.New("the configuration does not name the connector: add the key \"name\"")
+		}
+		created := struct {
+			Name   string            `json:"name"`
+			Config map[string]string `json:"config"`
+		}{}
+		status := http.StatusCreated
+		if replace {
+			status, err = s.request(http.MethodPut, "/connectors/"+url.PathEscape(sent["name"])+"/config", sent, &created)
+		} else {
+			err = s.call(http.MethodPost, "", map[string]any{"name": sent["name"], "config": sent}, &created)
+		}
+		if err != nil {
+			return err
+		}
+		var reported reportedState
+		_ = s.call(http.MethodGet, "/"+url.PathEscape(created.Name)+"/status", nil, &reported) // Kafka Connect may have none yet
+		for _, w := range reported.Warnings {
+			fmt.Fprintln(s.cmd.ErrOrStderr(), "gregor: warning:", w.Message)
+		}
+		return command.PrintResult(s.cmd, s.flags.Output, created, func(w *strings.Builder) error {
+			done := "replaced"
+			if status == http.StatusCreated {
+				done = "created"
+			}
+			fmt.Fprintf(w, "%s connector %s; see \"gregor connector status %[2]s\"\n", done, created.Name)
+			return nil
+		})
+	})
+	c.Flags().BoolVar(&replace, "replace", false, "update the configuration if the connector exists")
+	return c
+}
+
+// configuration returns the configuration that the arguments of "connector create" describe.
+func (s *connectorSession) configuration(args []string) (sent map[string]string, err error) {
+	if len(args) == 0 {
+		return s.askForConnector()
+	}
+	if sent = map[string]string{}; !strings.Contains(args[0], "=") {
+		if sent, err = readConnector(s.cmd.InOrStdin(), args[0]); err != nil {
+			return nil, err
+		}
+		args = args[1:]
+	}
+	settings, _, err := parseSettings(args)
+	for key, value := range settings {
+		sent[key] = *value
+	}
+	return sent, err
+}
+
+// connectorChange returns a command that sends one request for a connector.
+func connectorChange(f *connectorFlags, verb, short, done, method, path string) *cobra.Command {
+	return f.command(&cobra.Command{
+		Use:     verb + " CONNECTOR",
+		Short:   short,
+		Long:    `JSON fields: name, result.`,
+		Example: `  gregor connector ` + verb + ` orders`,
+		Args:    command.Exactly(1, "connector"),
+	}, func(s *connectorSession, args []string) error {
+		if err := s.call(method, strings.TrimSuffix("/"+url.PathEscape(args[0])+"/"+path, "/"), nil, nil); err != nil {
+			return err
+		}
+		return command.PrintResult(s.cmd, s.flags.Output, map[string]string{"name": args[0], "result": done}, func(w *strings.Builder) error {
+			fmt.Fprintf(w, "%s: %s\n", args[0], done)
+			return nil
+		})
+	})
+}

@@ -1,0 +1,136 @@
+package manage
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/gregorhq/gregor/internal/app/cli/command"
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
+)
+
+// connectorLag is the number of records that a connector has yet to copy. Kafka Connect does not report it.
+type connectorLag struct {
+	Records *int64 `json:"records"` // nil if it is unknown
+	UpTo    bool   `json:"up_to"`
+	Error   string `json:"error,omitempty"`
+}
+
+func (l *connectorLag) amount() diagnose.Amount {
+	if l == nil || l.Records == nil {
+		return diagnose.Amount{Unknown: true}
+	}
+	return diagnose.Amount{N: *l.Records, UpTo: l.UpTo}
+}
+
+// reportedOffsets is the response to a request for a connector's offsets.
+type reportedOffsets struct {
+	Offsets []struct {
+		Partition json.RawMessage `json:"partition"`
+		Offset    json.RawMessage `json:"offset"`
+		Lag       *connectorLag   `json:"lag,omitempty"`
+	}
+	Lag *connectorLag
+}
+
+func connectorOffsets(f *connectorFlags) *cobra.Command {
+	reset := false
+	c := f.command(&cobra.Command{
+		Use:   "offsets CONNECTOR",
+		Short: "Show or reset a connector's offsets",
+		Long: `After --reset, the connector starts from the beginning. Stop the connector before you reset it.
+
+For a sink and for a mirror, the command also shows the lag: the number of records that remain to be copied.
+For a mirror, the exit status is 1 if a task has failed or the lag is unknown.
+
+JSON fields of each item: partition, offset, lag (records, up_to, error).`,
+		Example: `  gregor connector offsets orders
+  gregor connector stop orders
+  gregor connector offsets orders --reset
+  gregor connector resume orders`,
+		Args: command.Exactly(1, "connector"),
+	}, func(s *connectorSession, args []string) error {
+		name, path := args[0], "/"+url.PathEscape(args[0])
+		if reset {
+			if err := s.call(http.MethodDelete, path+"/offsets", nil, nil); err != nil {
+				return err
+			}
+		}
+		var answer reportedOffsets
+		if err := s.call(http.MethodGet, path+"/offsets?expand=lag", nil, &answer); err != nil {
+			return err
+		}
+		var reported reportedState
+		_ = s.call(http.MethodGet, path+"/status", nil, &reported) // Kafka Connect may have none yet
+		state := reported.state()
+		err := command.PrintResult(s.cmd, s.flags.Output, answer.Offsets, func(w *strings.Builder) error {
+			if reset || len(answer.Offsets) == 0 {
+				fmt.Fprintf(w, "%s starts from the beginning\n", name)
+				return nil
+			}
+			return answer.write(w, state.Type == "sink")
+		})
+		if err != nil || reset {
+			return err
+		}
+		unknown := answer.Lag != nil && answer.Lag.Records == nil
+		if unknown {
+			fmt.Fprintln(s.cmd.ErrOrStderr(), "gregor: the lag is unknown:", strings.Map(command.Printable, answer.Lag.Error))
+		}
+		if condition := state.condition(); state.State != "" && condition != "is running" {
+			if reason := state.reason(); reason != "" {
+				condition += ": " + reason
+			}
+			fmt.Fprintln(s.cmd.ErrOrStderr(), "gregor:", strings.Map(command.Printable, name+" "+condition))
+		}
+		if answer.Lag != nil && state.Type == "source" && (unknown || state.State == "failed" || state.count("failed") > 0) {
+			return command.ExitError{Status: command.StatusFailed}
+		}
+		return nil
+	})
+	c.Flags().BoolVar(&reset, "reset", false, "delete all offsets")
+	return c
+}
+
+func (r reportedOffsets) write(w *strings.Builder, sink bool) error {
+	t := command.NewTable("PARTITION", "OFFSET")
+	if sink && r.Lag != nil { // a source has its lag in its offsets
+		t.Header = append(t.Header, "LAG")
+	}
+	for _, o := range r.Offsets {
+		offset := readable(o.Offset)
+		if string(o.Offset) == "null" {
+			offset = noCommit
+		}
+		t.Add([]any{readable(o.Partition), offset, amountText(o.Lag.amount())}[:len(t.Header)]...)
+	}
+	if err := t.Write(w); err != nil || r.Lag == nil {
+		return err
+	}
+	total := r.Lag.amount()
+	fmt.Fprintf(w, "\n%s %s to be copied\n", total.Records(), diagnose.Verb(total.N, "remains", "remain"))
+	return nil
+}
+
+// readable formats a JSON object as key=value pairs, such as "position=17".
+func readable(object json.RawMessage) string {
+	var fields map[string]json.RawMessage
+	if json.Unmarshal(object, &fields) != nil {
+		return string(object)
+	}
+	var list []string
+	for _, name := range slices.Sorted(maps.Keys(fields)) {
+		value := strings.Trim(string(fields[name]), `"`)
+		if name == "lag" && value == "null" {
+			value = "unknown"
+		}
+		list = append(list, name+"="+value)
+	}
+	return strings.Join(list, " ")
+}

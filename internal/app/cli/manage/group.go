@@ -1,0 +1,159 @@
+package manage
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/gregorhq/gregor/internal/app/cli/command"
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
+	"github.com/gregorhq/gregor/internal/service/admin"
+)
+
+// Group returns the command "gregor group".
+func Group() *cobra.Command {
+	c := &command.Connection{}
+	group := command.Family(&cobra.Command{
+		Use:   "group",
+		Short: "List, describe, reset and delete consumer and share groups",
+		Example: `  gregor group list --lag
+  gregor group describe billing
+  gregor group reset billing --topic orders --to earliest --dry-run`,
+	}, groupList(c), groupDescribe(c), groupReset(c), groupDelete(c), groupRedrive(c))
+	c.Flags(group, group.PersistentFlags())
+	return group
+}
+
+func groupList(c *command.Connection) *cobra.Command {
+	lag := false
+	cmd := c.Command(&cobra.Command{
+		Use:     "list [TEXT]",
+		Aliases: []string{"ls"},
+		Short:   "List groups, or those whose names contain TEXT",
+		Long: `LAG is the number of records that a group has not read yet. "gregor group describe --help" has the details.
+
+JSON fields of each item: group, state, type, coordinator; --lag adds members, lag, lag_up_to, lag_unknown.`,
+		Example: `  gregor group list --lag
+  gregor group list bill -o json`,
+		Args: command.AtMost(1),
+	}, func(s *command.Session, args []string) error {
+		matches := func(name string) bool { return len(args) == 0 || strings.Contains(name, args[0]) }
+		if lag {
+			return listLags(s, matches)
+		}
+		groups, err := s.Admin.Groups(s.Ctx)
+		if err = incomplete(s, err); err != nil {
+			return err
+		}
+		list := []admin.ListedGroup{}
+		for _, g := range groups {
+			if matches(g.Group) {
+				list = append(list, g)
+			}
+		}
+		return s.PrintList("groups", len(list), list, func() *command.Table {
+			t := command.NewTable("GROUP", "STATE", "TYPE", "COORDINATOR")
+			for _, g := range list {
+				t.Add(g.Group, g.State, g.Type, g.Coordinator)
+			}
+			return t
+		})
+	})
+	cmd.Flags().BoolVarP(&lag, "lag", "l", false, "show the members and the lag of each group")
+	return cmd
+}
+
+// incomplete prints a notice and returns nil if err means that some brokers did not answer. It returns other errors
+// unchanged.
+func incomplete(s *command.Session, err error) error {
+	if errors.Is(err, admin.ErrIncomplete) {
+		s.Notice("%v", err)
+		return nil
+	}
+	return err
+}
+
+func listLags(s *command.Session, matches func(string) bool) error {
+	type listed struct {
+		admin.ListedGroup
+		Members int   `json:"members"`
+		Lag     int64 `json:"lag"`
+		UpTo    bool  `json:"lag_up_to,omitempty"`
+		Unknown bool  `json:"lag_unknown,omitempty"`
+	}
+	groups, err := s.Admin.Lags(s.Ctx)
+	if err = incomplete(s, err); err != nil {
+		return err
+	}
+	list := []listed{}
+	for _, g := range groups {
+		if matches(g.Group) {
+			list = append(list, listed{admin.ListedGroup{Group: g.Group, State: g.State, Type: g.Type, Coordinator: g.Coordinator}, len(g.Members), g.Lag, g.LagUpTo, g.LagUnknown})
+		}
+	}
+	return s.PrintList("groups", len(list), list, func() *command.Table {
+		t := command.NewTable("GROUP", "STATE", "TYPE", "COORDINATOR", "MEMBERS", "LAG")
+		for _, g := range list {
+			t.Add(g.Group, g.State, g.Type, g.Coordinator, g.Members, amountText(diagnose.Amount{N: g.Lag, UpTo: g.UpTo, Unknown: g.Unknown}))
+		}
+		return t
+	})
+}
+
+func groupDelete(c *command.Connection) *cobra.Command {
+	var topics []string
+	cmd := c.Command(&cobra.Command{
+		Use:     "delete GROUP…",
+		Aliases: []string{"rm"},
+		Short:   "Delete groups, or their offsets for specific topics",
+		Long: `Stop the members of a group first: a group with members cannot be deleted.
+
+JSON fields of each item: group, topic (empty for all), deleted, error.`,
+		Example: `  gregor group delete billing
+  gregor group delete billing --topic orders`,
+		Args:              command.AtLeast(1, "group name"),
+		ValidArgsFunction: c.CompleteGroups,
+	}, func(s *command.Session, args []string) error {
+		type outcome struct {
+			Group   string `json:"group"`
+			Topic   string `json:"topic"`
+			Deleted bool   `json:"deleted"`
+			Error   string `json:"error,omitempty"`
+		}
+		outcomes, failures := []outcome{}, []error(nil)
+		note := func(group, topic string, err error) {
+			o := outcome{Group: group, Topic: topic, Deleted: err == nil}
+			if err = c.Explain(err); err != nil {
+				o.Error = err.Error()
+				failures = append(failures, err)
+			}
+			outcomes = append(outcomes, o)
+		}
+		for _, name := range args {
+			if len(topics) == 0 {
+				note(name, "", s.Admin.DeleteGroup(s.Ctx, name))
+			}
+			for _, topic := range topics {
+				note(name, topic, s.Admin.DeleteGroupOffsets(s.Ctx, name, topic))
+			}
+		}
+		err := s.Print(outcomes, func(w *strings.Builder) error {
+			for _, o := range outcomes {
+				switch {
+				case !o.Deleted:
+				case o.Topic == "":
+					fmt.Fprintf(w, "deleted group %s\n", command.Cell(o.Group))
+				default:
+					fmt.Fprintf(w, "deleted the offsets of group %s in topic %s\n", command.Cell(o.Group), o.Topic)
+				}
+			}
+			return nil
+		})
+		return errors.Join(append(failures, err)...)
+	})
+	cmd.Flags().StringSliceVar(&topics, "topic", nil, "delete only the offsets for this `TOPIC`; can be repeated")
+	_ = cmd.RegisterFlagCompletionFunc("topic", c.CompleteTopics)
+	return command.ArgumentFlag(cmd, "group", c.CompleteGroups)
+}

@@ -1,0 +1,113 @@
+package manage
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/gregorhq/gregor/internal/app/cli/command"
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
+	"github.com/gregorhq/gregor/internal/service/admin"
+)
+
+func groupDescribe(c *command.Connection) *cobra.Command {
+	showMembers := false
+	cmd := c.Command(&cobra.Command{
+		Use:   "describe GROUP…",
+		Short: "Show the offsets, lag and members of groups",
+		Long: `COMMITTED is the next offset that the group will read, END is the offset after the last record, and LAG
+is the number of records in between. Transaction markers and aborted records do not count. "up to" marks an upper
+bound: the group has no commit yet in a partition, or the brokers cannot count records.
+
+For a share group, START is the offset of the first record that the group has not finished processing, and LAG is
+the number of such records. In JSON, START is called committed.
+
+JSON fields of each item: group, state, type, assignor, coordinator, lag, lag_up_to, lag_unknown, members (member, instance, client, host, partitions, tasks, standbys), offsets (topic, partition, committed, end, lag, lag_up_to, metadata, member, client, host, error).`,
+		Example: `  gregor group describe billing
+  gregor group describe billing --members
+  gregor group describe billing -o json | jq '.[0].lag'`,
+		Args:              command.AtLeast(1, "group name"),
+		ValidArgsFunction: c.CompleteGroups,
+	}, func(s *command.Session, args []string) error {
+		list := []admin.Group{}
+		for _, name := range args {
+			g, err := s.Admin.Group(s.Ctx, name)
+			if err != nil {
+				return err
+			}
+			list = append(list, g)
+		}
+		return s.Print(list, func(w *strings.Builder) error {
+			for i, g := range list {
+				if i > 0 {
+					w.WriteString("\n")
+				}
+				if err := writeGroup(w, g, showMembers); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+	})
+	cmd.Flags().BoolVar(&showMembers, "members", false, "show members instead of offsets")
+	return command.ArgumentFlag(cmd, "group", c.CompleteGroups)
+}
+
+func writeGroup(w *strings.Builder, g admin.Group, showMembers bool) error {
+	fmt.Fprintf(w, "group        %s\nstate        %s\ncoordinator  %d\n", command.Cell(g.Group), g.State, g.Coordinator)
+	if g.Assignor != "" {
+		fmt.Fprintf(w, "assignor     %s\n", command.Cell(g.Assignor))
+	}
+	fmt.Fprintf(w, "members      %d\nlag          %s\n", len(g.Members), amountText(g.Amount()))
+	t := command.NewTable("TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER", "CLIENT", "HOST")
+	if showMembers && g.Type == admin.StreamsType {
+		t = command.NewTable("MEMBER", "INSTANCE", "CLIENT", "HOST", "TASKS", "STANDBYS")
+		for _, m := range g.Members {
+			t.Add(m.Member, m.Instance, m.Client, m.Host, strings.Join(m.Tasks, ","), strings.Join(m.Standbys, ","))
+		}
+	} else if showMembers {
+		t = command.NewTable("MEMBER", "INSTANCE", "CLIENT", "HOST", "PARTITIONS")
+		for _, m := range g.Members {
+			t.Add(m.Member, m.Instance, m.Client, m.Host, m.Partitions)
+		}
+	} else if g.Type == admin.ShareType {
+		t = command.NewTable("TOPIC", "PARTITION", "START", "END", "LAG", "MEMBERS", "CLIENTS")
+		for _, o := range g.Offsets {
+			members := strings.FieldsFunc(o.Member, func(r rune) bool { return r == ',' })
+			t.Add(o.Topic, o.Partition, committedText(o), o.End, amountText(o.Amount()), len(members), o.Client)
+		}
+	} else {
+		for _, o := range g.Offsets {
+			t.Add(o.Topic, o.Partition, committedText(o), o.End, amountText(o.Amount()), o.Member, o.Client, o.Host)
+		}
+	}
+	if len(t.Rows) == 0 {
+		return nil
+	}
+	w.WriteString("\n")
+	return t.Write(w)
+}
+
+// noCommit takes the place of the offset that a group has not committed.
+const noCommit = "no commit yet"
+
+func committedText(o admin.GroupOffset) any {
+	if o.Committed == nil && o.Error == "" {
+		return noCommit
+	}
+	return o.Committed
+}
+
+// amountText formats a number of records for a table.
+func amountText(a diagnose.Amount) string {
+	switch n := strconv.FormatInt(a.N, 10); {
+	case a.Unknown:
+		return "unknown"
+	case a.UpTo:
+		return "up to " + n
+	default:
+		return n
+	}
+}

@@ -1,0 +1,124 @@
+package manage
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/gregorhq/gregor/internal/app/cli/command"
+	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/browse"
+)
+
+func groupReset(c *command.Connection) *cobra.Command {
+	var topics []string
+	to, create, share, dryRun := "", false, false, false
+	cmd := c.Command(&cobra.Command{
+		Use:   "reset GROUP --to WHERE",
+		Short: "Change the offsets from which a group resumes",
+		Long: `Without --topic, the command resets all topics for which the group has committed offsets. Stop the
+group's members first. A share group forgets which later records it has already processed.
+
+WHERE is one of:
+
+  earliest  the first record
+  latest    the end: only records that are produced later
+  N         offset N
+  +N, -N    N records after or before the committed offset
+  @TIME     the first record at or after this time
+
+` + browse.TimeHelp + `
+
+If a partition has no committed offset, +N counts from its start. An offset that is out of range is clamped to the start
+or end of the partition. The command fails if offset N is past the end of every partition.
+
+JSON fields of each item: topic, partition, before (null if nothing was committed), after, change.`,
+		Example: `  gregor group reset billing --to earliest --dry-run
+  gregor group reset billing --topic orders --to @-1h
+  gregor group reset billing --topic orders:0,2 --to -100
+  gregor group reset new-group --topic orders --to latest --create`,
+		Args:              command.Exactly(1, "group name"),
+		ValidArgsFunction: c.CompleteGroups,
+	}, func(s *command.Session, args []string) error {
+		position, err := parseResetPosition(to, time.Now())
+		if err != nil {
+			return command.UsageError{Err: err}
+		}
+		var partitions []admin.TopicPartition
+		if len(topics) > 0 {
+			if partitions, err = s.Partitions(topics); err != nil {
+				return err
+			}
+		}
+		plan, err := s.Admin.PlanReset(s.Ctx, args[0], partitions, position, create)
+		var missing *admin.NotFoundError
+		if errors.As(err, &missing) && missing.Kind == "group" {
+			if near := config.Nearest(missing.Name, missing.Known); near != "" {
+				return fmt.Errorf("%v: did you mean %q? For a new group, use --create", missing, near)
+			}
+			return command.NotFound(missing, "for a new group, use --create")
+		}
+		if err == nil && !dryRun {
+			err = s.Admin.ResetGroup(s.Ctx, args[0], plan, share)
+		}
+		if err != nil {
+			return err
+		}
+		if dryRun {
+			s.Notice("dry run: nothing was changed")
+		}
+		return s.Print(plan, func(w *strings.Builder) error {
+			t := command.NewTable("TOPIC", "PARTITION", "BEFORE", "AFTER", "CHANGE")
+			for _, p := range plan {
+				t.Add(p.Topic, p.Partition, p.Before, strconv.FormatInt(p.After, 10), fmt.Sprintf("%+d", p.Change))
+			}
+			return t.Write(w)
+		})
+	})
+	f := cmd.Flags()
+	f.StringVar(&to, "to", "", "`WHERE` to resume: earliest, latest, N, +N, -N or @TIME")
+	f.StringArrayVar(&topics, "topic", nil, "reset only this `TOPIC[:PARTITIONS]`; can be repeated")
+	f.BoolVar(&create, "create", false, "create the group if it does not exist")
+	f.BoolVar(&share, "share", false, "with --create, create a share group")
+	f.BoolVar(&dryRun, "dry-run", false, "show what would be changed")
+	_ = cmd.RegisterFlagCompletionFunc("topic", c.CompleteTopics)
+	command.CompleteValues(cmd, "to", "earliest", "latest", "@-1h", "@-1d")
+	return command.ArgumentFlag(cmd, "group", c.CompleteGroups)
+}
+
+// parseResetPosition is like browse.ParsePosition, but +N and -N count from the committed offset. It also accepts "offset N",
+// "shift N" and "timestamp T", which resemble --to-offset, --shift-by and --to-datetime in Kafka's own tool.
+func parseResetPosition(text string, now time.Time) (admin.Position, error) {
+	words := strings.Fields(strings.NewReplacer("=", " ", "offset:", "offset ", "shift:", "shift ").Replace(text))
+	if len(words) == 2 {
+		switch words[0] {
+		case "offset":
+			text = words[1]
+		case "shift":
+			text = words[1]
+			if text[0] != '-' && text[0] != '+' {
+				text = "+" + text
+			}
+		case "timestamp":
+			text = "@" + strings.TrimPrefix(words[1], "@")
+		}
+	}
+	if text == "" {
+		return admin.Position{}, errors.New("missing --to: use earliest, latest, N, +N, -N or @TIME")
+	}
+	if text[0] == '+' || text[0] == '-' {
+		if n, err := strconv.ParseInt(text, 10, 64); err == nil {
+			return admin.Position{Kind: admin.FromGroup, N: n}, nil
+		}
+	}
+	position, err := browse.ParsePosition(text, now)
+	if err != nil && text[0] != '@' {
+		err = fmt.Errorf("invalid --to %q: use earliest, latest, N, +N, -N or @TIME", text)
+	}
+	return position, err
+}

@@ -1,0 +1,169 @@
+package manage
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/gregorhq/gregor/internal/app/cli/command"
+	"github.com/gregorhq/gregor/internal/security/auth"
+	"github.com/gregorhq/gregor/internal/service/admin"
+)
+
+// Role returns the command "gregor role".
+func Role() *cobra.Command {
+	c := &command.Connection{}
+	role := command.Family(&cobra.Command{
+		Use:   "role",
+		Short: "Manage roles, which give several users the same permissions",
+		Example: `  gregor role create billing
+  gregor role allow billing --consume 'orders*' --group billing
+  gregor role add billing alice bob`,
+	}, roleCreate(c), roleAllow(c), roleRevoke(c), roleAdd(c), roleRemove(c), roleShow(c), roleList(c), roleDelete(c))
+	c.Flags(role, role.PersistentFlags())
+	return role
+}
+
+// changedRole prints the result of a command that changes a role.
+func changedRole(s *command.Session, role, text string, args ...any) error {
+	return s.Print(map[string]string{"role": role}, func(w *strings.Builder) error {
+		_, err := fmt.Fprintf(w, text+"\n", args...)
+		return err
+	})
+}
+
+func roleCreate(c *command.Connection) *cobra.Command {
+	return c.Command(&cobra.Command{
+		Use:     "create ROLE",
+		Short:   "Create a role that has no permissions or members yet",
+		Long:    `JSON fields: role.`,
+		Example: `  gregor role create billing`,
+		Args:    command.Exactly(1, "role name"),
+	}, func(s *command.Session, args []string) error {
+		if err := s.Admin.CreateRole(s.Ctx, args[0]); err != nil {
+			return err
+		}
+		return changedRole(s, args[0], "created role %s", command.Cell(args[0]))
+	})
+}
+
+func roleAllow(c *command.Connection) *cobra.Command {
+	return grant(c, roleHolder(c), auth.Allow, &cobra.Command{
+		Use:     "allow ROLE",
+		Short:   "Allow the members of a role to produce, consume or administer",
+		Long:    grantHelp,
+		Example: `  gregor role allow billing --consume 'orders*' --group billing`,
+	})
+}
+
+func roleRevoke(c *command.Connection) *cobra.Command {
+	return revoke(c, roleHolder(c), &cobra.Command{
+		Use:   "revoke ROLE",
+		Short: "Remove permissions granted with \"allow\"",
+		Long:  grantHelp,
+		Example: `  gregor role revoke billing --consume 'orders*'
+  gregor role revoke billing --all`,
+	})
+}
+
+func roleAdd(c *command.Connection) *cobra.Command {
+	return roleMembers(c, true, &cobra.Command{Use: "add ROLE USER…", Short: "Add users to a role",
+		Example: `  gregor role add billing alice bob`})
+}
+
+func roleRemove(c *command.Connection) *cobra.Command {
+	return roleMembers(c, false, &cobra.Command{Use: "remove ROLE USER…", Short: "Remove users from a role",
+		Example: `  gregor role remove billing bob`})
+}
+
+func roleMembers(c *command.Connection, add bool, use *cobra.Command) *cobra.Command {
+	use.Long, use.Args = `JSON fields: role.`, command.AtLeast(2, "role or user name")
+	use.ValidArgsFunction = func(cmd *cobra.Command, args []string, text string) ([]string, cobra.ShellCompDirective) {
+		if len(args) == 0 {
+			return c.CompleteRoles(cmd, args, text)
+		}
+		return c.CompleteUsers(cmd, args[1:], text)
+	}
+	return c.Command(use, func(s *command.Session, args []string) error {
+		if err := s.Admin.ChangeMembers(s.Ctx, args[0], args[1:], add); err != nil {
+			return err
+		}
+		change := "removed %s from role %s"
+		if add {
+			change = "added %s to role %s"
+		}
+		return changedRole(s, args[0], change, command.Cell(strings.Join(args[1:], ", ")), command.Cell(args[0]))
+	})
+}
+
+func roleShow(c *command.Connection) *cobra.Command {
+	return c.Command(&cobra.Command{
+		Use:   "show ROLE",
+		Short: "Show a role's members and permissions",
+		Long: `JSON fields: role, members, built_in, acls (permission, principal, host,
+operation, resource, name).`,
+		Example:           `  gregor role show billing`,
+		Args:              command.Exactly(1, "role name"),
+		ValidArgsFunction: c.CompleteRoles,
+	}, func(s *command.Session, args []string) error {
+		role, err := s.Admin.Role(s.Ctx, args[0])
+		if err != nil {
+			return err
+		}
+		acls, err := s.Admin.RoleACLs(s.Ctx, args[0])
+		if err != nil {
+			return err
+		}
+		return s.Print(struct {
+			admin.Role
+			ACLs []admin.ACL `json:"acls"`
+		}{role, acls}, func(w *strings.Builder) error {
+			fmt.Fprintf(w, "members  %s\n\n", command.Cell(strings.Join(role.Members, ", ")))
+			return aclTable(acls).Write(w)
+		})
+	})
+}
+
+func roleList(c *command.Connection) *cobra.Command {
+	return c.Command(&cobra.Command{
+		Use:     "list",
+		Aliases: []string{"ls"},
+		Short:   "List roles",
+		Long: `There are three built-in roles: admin can do anything, reader can read everything except internal topics,
+and monitor can see everything except records.
+
+JSON fields of each item: role, members, built_in.`,
+		Example: `  gregor role list`,
+		Args:    command.NoArguments,
+	}, func(s *command.Session, _ []string) error {
+		roles, err := s.Admin.Roles(s.Ctx)
+		if err != nil {
+			return err
+		}
+		return s.PrintList("roles", len(roles), roles, func() *command.Table {
+			rows := command.NewTable("ROLE", "BUILT IN", "MEMBERS")
+			for _, r := range roles {
+				rows.Add(r.Role, r.BuiltIn, strings.Join(r.Members, ", "))
+			}
+			return rows
+		})
+	})
+}
+
+func roleDelete(c *command.Connection) *cobra.Command {
+	return c.Command(&cobra.Command{
+		Use:               "delete ROLE",
+		Aliases:           []string{"rm"},
+		Short:             "Delete a role and its permissions",
+		Long:              `JSON fields: role.`,
+		Example:           `  gregor role delete billing`,
+		Args:              command.Exactly(1, "role name"),
+		ValidArgsFunction: c.CompleteRoles,
+	}, func(s *command.Session, args []string) error {
+		if err := s.Admin.DeleteRole(s.Ctx, args[0]); err != nil {
+			return err
+		}
+		return changedRole(s, args[0], "deleted role %s", command.Cell(args[0]))
+	})
+}

@@ -1,0 +1,246 @@
+package manage
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/gregorhq/gregor/internal/app/cli/command"
+	"github.com/gregorhq/gregor/internal/app/host"
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
+	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/monitor"
+)
+
+// statusUnreachable is the exit status of "gregor status" if no broker answers.
+const statusUnreachable = 3
+
+// Status returns the command "gregor status".
+func Status() *cobra.Command {
+	c := &command.Connection{}
+	cmd := c.Command(&cobra.Command{
+		Use:   "status",
+		Short: "Show the health of a cluster on one screen",
+		Long: `The command lists each problem with its cause and how to fix it. A cluster is healthy if it has no
+critical problems, all replicas are in sync, and no node is waiting to become a voter. A failed connector is a
+critical problem. Warnings, such as a group that is behind or a topic with one replica, do not change the exit status.
+
+Exit status: 0 healthy, 1 degraded or another error, 2 usage error, 3 unreachable.
+
+JSON fields: healthy, cluster, controller, brokers (id, host, port, rack, fenced, state, disks, leaders, replicas),
+topics, internal_topics, partitions, leaderless, under_replicated, moving, groups, connectors, problems, warnings, and
+details, which lists the problems and warnings with their causes and remedies.`,
+		Example: `  gregor status
+  gregor status -b kafka.example.org:9092 -o json
+  gregor status > status.txt || mail -s kafka ops@example.org < status.txt`,
+		Args: command.NoArguments,
+	}, func(s *command.Session, _ []string) error {
+		v := monitor.Examine(s.Ctx, s.Client, monitor.Options{})
+		if v.Failure != "" {
+			return cmp.Or(s.Ctx.Err(), errors.New(v.Failure))
+		}
+		status := statusOf(v)
+		if err := s.Print(status, func(w *strings.Builder) error { return writeStatus(w, status) }); err != nil {
+			return err
+		}
+		if !status.Healthy {
+			return command.ExitError{Status: command.StatusFailed}
+		}
+		return nil
+	})
+	run := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		err := run(cmd, args)
+		var unreachable command.UnreachableError
+		if errors.As(err, &unreachable) {
+			return command.ExitError{Status: statusUnreachable, Err: err}
+		}
+		return err
+	}
+	c.Flags(cmd, cmd.Flags())
+	return cmd
+}
+
+// clusterStatus summarizes the health of a cluster.
+type clusterStatus struct {
+	Healthy         bool               `json:"healthy"`
+	Cluster         string             `json:"cluster"`
+	Controller      int32              `json:"controller"` // -1: none
+	Brokers         []brokerStatus     `json:"brokers"`
+	Topics          int                `json:"topics"`          // excluding internal topics
+	InternalTopics  int                `json:"internal_topics"` // such as __consumer_offsets
+	Partitions      int                `json:"partitions"`      // across all topics
+	Leaderless      int                `json:"leaderless"`
+	UnderReplicated int                `json:"under_replicated"`
+	Moving          int                `json:"moving"` // partitions whose replicas are being moved
+	Groups          int                `json:"groups"`
+	Connectors      *int               `json:"connectors"` // nil if no broker reports them
+	Problems        []string           `json:"problems"`   // why the cluster is not healthy
+	Warnings        []string           `json:"warnings"`   // what else needs attention
+	Details         []diagnose.Problem `json:"details"`
+}
+
+// brokerStatus is a broker with the number of partitions it leads and the number of replicas it hosts.
+type brokerStatus struct {
+	admin.Broker
+	Leaders  int `json:"leaders"`
+	Replicas int `json:"replicas"`
+}
+
+// degrades reports whether a problem makes a cluster unhealthy. Besides critical problems, out-of-sync replicas also
+// do, because a rolling restart script that waits for a healthy cluster must wait until they have caught up. For
+// the same reason, so does a node that has joined but does not vote yet.
+func degrades(p diagnose.Problem) bool {
+	return p.Severity == diagnose.Critical || p.Kind == "out_of_sync" || p.Kind == "voters_joining"
+}
+
+func statusOf(v *monitor.View) clusterStatus {
+	s := clusterStatus{Cluster: v.ID, Controller: v.Controller, Groups: len(v.Groups), Problems: []string{},
+		Warnings: []string{}, Details: v.Found}
+	if !v.ConnectorsUnknown {
+		s.Connectors = new(len(v.Connectors))
+	}
+	for _, p := range s.Details {
+		if degrades(p) {
+			s.Problems = append(s.Problems, p.Sentence)
+		} else {
+			s.Warnings = append(s.Warnings, p.Sentence)
+		}
+	}
+	leaders, replicas := map[int32]int{}, map[int32]int{}
+	for _, t := range v.Topics {
+		if t.Internal {
+			s.InternalTopics++
+		} else {
+			s.Topics++
+		}
+		for _, p := range t.Partitions {
+			s.Partitions++
+			leaders[p.Leader]++
+			for _, id := range p.Replicas {
+				replicas[id]++
+			}
+			if p.Moving {
+				s.Moving++
+			} else if p.UnderReplicated() {
+				s.UnderReplicated++
+			}
+		}
+	}
+	for _, b := range v.Brokers {
+		s.Brokers = append(s.Brokers, brokerStatus{b, leaders[b.ID], replicas[b.ID]})
+	}
+	s.Healthy, s.Leaderless = len(s.Problems) == 0, leaders[diagnose.Unknown]
+	return s
+}
+
+func writeStatus(w *strings.Builder, s clusterStatus) error {
+	state := "healthy"
+	if !s.Healthy {
+		state = "degraded"
+	}
+	fmt.Fprintf(w, "status      %s\ncluster     %s\ncontroller  %s\n", state, s.Cluster, idOrNone(s.Controller))
+	internal := ""
+	if s.InternalTopics > 0 {
+		internal = fmt.Sprintf(" and %d internal", s.InternalTopics)
+	}
+	fmt.Fprintf(w, "topics      %s%s\npartitions  %s\n", command.CountText(int64(s.Topics)), internal, command.CountText(int64(s.Partitions)))
+	if s.Moving > 0 {
+		fmt.Fprintf(w, "moving      %s\n", command.Plural(s.Moving, "partition"))
+	}
+	fmt.Fprintf(w, "groups      %s\n", command.CountText(int64(s.Groups)))
+	if s.Connectors == nil {
+		w.WriteString("connectors  unknown; see \"gregor connector list\"\n")
+	} else if *s.Connectors > 0 {
+		fmt.Fprintf(w, "connectors  %s\n", command.CountText(int64(*s.Connectors)))
+	}
+	w.WriteString("\n")
+	t := command.NewTable("BROKER", "ADDRESS", "STATE", "LEADERS", "REPLICAS", "DISK")
+	for _, b := range s.Brokers {
+		t.Add(strconv.Itoa(int(b.ID)), b.Address(), string(b.State), b.Leaders, b.Replicas, disksText(b.Disks))
+	}
+	if err := t.Write(w); err != nil {
+		return err
+	}
+	writeProblems(w, "problems:", slices.DeleteFunc(slices.Clone(s.Details),
+		func(p diagnose.Problem) bool { return !degrades(p) }))
+	writeProblems(w, "warnings:", slices.DeleteFunc(slices.Clone(s.Details), degrades))
+	return nil
+}
+
+// shownProblems is how many problems, and how many warnings, fit on a screen.
+const shownProblems = 5
+
+func writeProblems(w *strings.Builder, title string, problems []diagnose.Problem) {
+	if len(problems) == 0 {
+		return
+	}
+	fmt.Fprintf(w, "\n%s\n", title)
+	for _, p := range problems[:min(len(problems), shownProblems)] {
+		lines := []string{p.Sentence, "  " + p.Cause}
+		for _, r := range p.Remedies {
+			if lines = append(lines, "  "+r.Text); r.Command != "" {
+				lines = append(lines, "    "+r.Command)
+			}
+		}
+		for _, line := range lines {
+			fmt.Fprintf(w, "  %s\n", strings.Map(command.Printable, line))
+		}
+	}
+	if more := len(problems) - shownProblems; more > 0 {
+		fmt.Fprintf(w, "  and %s more; see \"gregor doctor\"\n", command.CountText(int64(more)))
+	}
+}
+
+// Health returns the command "gregor health".
+func Health() *cobra.Command {
+	c := &command.Connection{}
+	cmd := &cobra.Command{
+		Use:   "health",
+		Short: "Check the health of one node, for example in a container",
+		Long: `A node is healthy if it responds to Kafka requests and its disk is working and has free space. The rest
+of the cluster does not matter; for that, see "gregor status".
+
+Without -b, --context or --command-config, the command checks the secure node on this machine, if there is one.
+Otherwise it uses the address in $GREGOR_LISTEN, $GREGOR_LISTENERS or $GREGOR_BOOTSTRAP, and falls back to
+127.0.0.1:9092.
+
+Exit status: 0 healthy, 1 not healthy, 2 usage error.`,
+		Example: `  gregor health
+  HEALTHCHECK CMD ["gregor", "health"]`,
+		Args: command.NoArguments,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return command.Interruptible(cmd, func(ctx context.Context) error {
+				if c.Bootstrap == "" && c.Context == "" && c.CommandConfig == "" {
+					if c.CommandConfig = host.AdminSettings(); c.CommandConfig == "" {
+						c.Bootstrap, c.OwnKey = localAddress()
+					}
+				}
+				client, err := c.Dial(ctx)
+				if err != nil {
+					return err
+				}
+				defer client.Close()
+				ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+				defer cancel()
+				if err := admin.New(client, c.Timeout).CheckNode(ctx); err != nil {
+					return fmt.Errorf("%s is not healthy: %w", c.Address, c.Explain(err))
+				}
+				_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is healthy\n", c.Address)
+				return err
+			})
+		},
+	}
+	c.Flags(cmd, cmd.Flags())
+	timeout := cmd.Flags().Lookup("timeout")
+	timeout.DefValue = "3s"
+	c.Timeout = 3 * time.Second
+	return cmd
+}

@@ -1,0 +1,142 @@
+package manage
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/gregorhq/gregor/internal/app/cli/command"
+	"github.com/gregorhq/gregor/internal/service/admin"
+)
+
+// Topic returns the command "gregor topic".
+func Topic() *cobra.Command {
+	c := &command.Connection{}
+	group := command.Family(&cobra.Command{
+		Use:   "topic",
+		Short: "Create, list, describe, alter, trim and delete topics",
+		Example: `  gregor topic create orders -p 6 -c retention.ms=86400000
+  gregor topic list
+  gregor topic describe orders`,
+	}, topicCreate(c), topicList(c), topicDescribe(c), topicAlter(c), topicTrim(c), topicDelete(c), topicAdopt(c))
+	c.Flags(group, group.PersistentFlags())
+	return group
+}
+
+// parseSettings parses key=value words. It returns the values by key, and the keys in their original order.
+func parseSettings(words []string) (values map[string]*string, keys []string, err error) {
+	values = map[string]*string{}
+	for _, word := range words {
+		key, value, ok := strings.Cut(word, "=")
+		if !ok || key == "" {
+			return nil, nil, command.WrongUsage("invalid config %q: use key=value", word)
+		}
+		if _, twice := values[key]; twice {
+			return nil, nil, command.WrongUsage("config %q is given twice", key)
+		}
+		values[key] = &value
+		keys = append(keys, key)
+	}
+	return values, keys, nil
+}
+
+// topicSummary is a topic as "topic list" shows it.
+type topicSummary struct {
+	Topic       string `json:"topic"`
+	Partitions  int    `json:"partitions"`
+	Replication int    `json:"replication"`
+	Internal    bool   `json:"internal"`
+	ID          string `json:"id"`
+}
+
+func summarize(t admin.Topic) topicSummary {
+	return topicSummary{t.Name, len(t.Partitions), t.Replication(), t.Internal, t.ID}
+}
+
+func topicList(c *command.Connection) *cobra.Command {
+	internal := false
+	cmd := c.Command(&cobra.Command{
+		Use:     "list [TEXT]",
+		Aliases: []string{"ls"},
+		Short:   "List topics, or those whose names contain TEXT",
+		Long:    `JSON fields of each item: topic, partitions, replication, internal, id.`,
+		Example: `  gregor topic list
+  gregor topic list order -o json
+  gregor topic list --internal`,
+		Args: command.AtMost(1),
+	}, func(s *command.Session, args []string) error {
+		topics, err := s.Admin.Topics(s.Ctx)
+		if err != nil {
+			return err
+		}
+		list := []topicSummary{}
+		for _, t := range topics {
+			if (internal || !t.Internal) && (len(args) == 0 || strings.Contains(t.Name, args[0])) {
+				list = append(list, summarize(t))
+			}
+		}
+		return s.PrintList("topics", len(list), list, func() *command.Table {
+			t := command.NewTable("TOPIC", "PARTITIONS", "REPLICATION")
+			for _, s := range list {
+				t.Add(s.Topic, s.Partitions, s.Replication)
+			}
+			return t
+		})
+	})
+	cmd.Flags().BoolVar(&internal, "internal", false, "include Kafka's internal topics")
+	return cmd
+}
+
+func topicDelete(c *command.Connection) *cobra.Command {
+	missingOK := false
+	cmd := c.Command(&cobra.Command{
+		Use:     "delete TOPIC…",
+		Aliases: []string{"rm"},
+		Short:   "Delete topics and all their records",
+		Long: `This cannot be undone.
+
+JSON fields of each item: topic, deleted, error.`,
+		Example: `  gregor topic delete orders
+  gregor topic delete orders payments --if-exists`,
+		Args:              command.AtLeast(1, "topic name"),
+		ValidArgsFunction: c.CompleteTopics,
+	}, func(s *command.Session, args []string) error {
+		type outcome struct {
+			Topic   string `json:"topic"`
+			Deleted bool   `json:"deleted"`
+			Error   string `json:"error,omitempty"`
+		}
+		outcomes, failures := []outcome{}, []error(nil)
+		for _, name := range args {
+			err := s.Admin.DeleteTopic(s.Ctx, name)
+			one := outcome{Topic: name, Deleted: err == nil}
+			var missing *admin.NotFoundError
+			if errors.As(err, &missing) {
+				if err = command.NotFound(missing, "use --if-exists to ignore that"); missingOK {
+					err = nil
+				}
+			}
+			if err != nil {
+				one.Error = err.Error()
+				failures = append(failures, err)
+			}
+			outcomes = append(outcomes, one)
+		}
+		err := s.Print(outcomes, func(w *strings.Builder) error {
+			for _, o := range outcomes {
+				switch {
+				case o.Deleted:
+					fmt.Fprintf(w, "deleted topic %s\n", o.Topic)
+				case o.Error == "":
+					fmt.Fprintf(w, "topic %s does not exist\n", o.Topic)
+				}
+			}
+			return nil
+		})
+		return errors.Join(append(failures, err)...)
+	})
+	cmd.Flags().BoolVar(&missingOK, "if-exists", false, "succeed if a topic does not exist")
+	return command.ArgumentFlag(cmd, "topic", c.CompleteTopics)
+}

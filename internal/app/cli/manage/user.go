@@ -1,0 +1,181 @@
+package manage
+
+import (
+	"cmp"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/gregorhq/gregor/internal/app/cli/command"
+	"github.com/gregorhq/gregor/internal/base/textfile"
+	"github.com/gregorhq/gregor/internal/service/admin"
+)
+
+// User returns the command "gregor user".
+func User() *cobra.Command {
+	c := &command.Connection{}
+	user := command.Family(&cobra.Command{
+		Use:   "user",
+		Short: "Manage users, their passwords and their permissions",
+		Example: `  gregor user create alice
+  gregor user allow alice --consume orders --group billing
+  gregor user why alice read orders`,
+	}, userCreate(c), userList(c), userDelete(c), userAllow(c), userDeny(c), userRevoke(c), userWhy(c), userNeeds(c), userLimit(c))
+	c.Flags(user, user.PersistentFlags())
+	return user
+}
+
+// plainName matches user names that have no special meaning in a path or in any of the generated settings files.
+var plainName = regexp.MustCompile(`^[\w@-][\w.@-]*$`)
+
+func userCreate(c *command.Connection) *cobra.Command {
+	file, dir, replace := "", "", false
+	cmd := c.Command(&cobra.Command{
+		Use:   "create USER",
+		Short: "Create a user and print the generated password",
+		Long: `The cluster stores only a hash of the password, so the password cannot be shown again.
+
+If the command connects with a login of its own and generates the password, it also writes connection settings for the
+user's applications: for Java, for librdkafka and kcat, and as environment variables.
+
+JSON fields: user, password (unless read from a file), settings (the directory, if it was written).`,
+		Example: `  gregor user create alice
+  gregor user create alice --password-file alice.txt
+  gregor user create alice --replace`,
+		Args: command.Exactly(1, "user name"),
+	}, func(s *command.Session, args []string) error {
+		created := struct {
+			User     string `json:"user"`
+			Password string `json:"password,omitempty"`
+			Settings string `json:"settings,omitempty"`
+		}{User: args[0]}
+		password := ""
+		if file == "" {
+			created.Password = rand.Text()
+			password = created.Password
+		} else {
+			var err error
+			if password, err = textfile.Read(file, command.NewPassword); err != nil {
+				return fmt.Errorf("read the password: %w", err)
+			} else if password == "" {
+				return fmt.Errorf("read the password: %s is empty", file)
+			}
+		}
+		connection, err := c.Resolve()
+		if err != nil {
+			return err
+		}
+		if connection.SASL != nil && created.Password != "" {
+			if created.Settings = cmp.Or(dir, args[0]); !plainName.MatchString(args[0]) {
+				return command.WrongUsage("invalid user name %q: use letters, digits, '.', '_', '@' and '-', or set the password with --password-file", args[0])
+			}
+			connection.SASL = &admin.SASL{Mechanism: "SCRAM-SHA-512", User: args[0], Password: password}
+			if connection.Bootstrap, err = s.Admin.Addresses(s.Ctx); err != nil {
+				return err
+			}
+			if !replace {
+				if err := connection.WriteSettings(created.Settings, false); err != nil {
+					return fmt.Errorf("%w; choose another one with --dir", err)
+				}
+			}
+		}
+		if err := s.Admin.CreateUser(s.Ctx, args[0], password, replace); err != nil {
+			if created.Settings != "" && !replace {
+				err = errors.Join(err, os.RemoveAll(created.Settings))
+			}
+			return err
+		}
+		if created.Settings != "" && replace { // keep the old settings until the cluster accepts the new password
+			if err := connection.WriteSettings(created.Settings, true); err != nil {
+				return fmt.Errorf("changed the password but could not write the settings: %w; "+
+					"run the command again with another --dir", err)
+			}
+		}
+		return s.Print(created, func(w *strings.Builder) error {
+			fmt.Fprintf(w, "user      %s\n", command.Cell(created.User))
+			if created.Password != "" {
+				fmt.Fprintf(w, "password  %s\n", created.Password)
+			}
+			if d := created.Settings; d != "" {
+				fmt.Fprintf(w, "settings  %s\n\nGrant the user permissions: "+
+					"gregor user allow %s --produce TOPIC --consume TOPIC --group GROUP\n", d, command.Cell(created.User))
+				fmt.Fprintf(w, "Then try the settings:      kcat -F %s -L\n", filepath.Join(d, "librdkafka.conf"))
+			}
+			return nil
+		})
+	})
+	cmd.Flags().StringVar(&file, "password-file", "", "use the password in `FILE` instead of a generated one")
+	cmd.Flags().StringVar(&dir, "dir", "", "write the settings to the new directory `DIR` (default: the user name)")
+	cmd.Flags().BoolVar(&replace, "replace", false, "change the password if the user exists")
+	return cmd
+}
+
+func userList(c *command.Connection) *cobra.Command {
+	return c.Command(&cobra.Command{
+		Use:     "list [TEXT]",
+		Aliases: []string{"ls"},
+		Short:   "List users, or those whose names contain TEXT",
+		Long:    `JSON fields of each item: user, mechanisms.`,
+		Example: `  gregor user list
+  gregor user list -o json`,
+		Args: command.AtMost(1),
+	}, func(s *command.Session, args []string) error {
+		users, err := s.Admin.Users(s.Ctx)
+		if err != nil {
+			return err
+		}
+		if len(args) > 0 {
+			users = slices.DeleteFunc(users, func(u admin.User) bool { return !strings.Contains(u.User, args[0]) })
+		}
+		return s.PrintList("users", len(users), users, func() *command.Table {
+			rows := command.NewTable("USER", "MECHANISMS")
+			for _, u := range users {
+				rows.Add(u.User, strings.Join(u.Mechanisms, ","))
+			}
+			return rows
+		})
+	})
+}
+
+func userDelete(c *command.Connection) *cobra.Command {
+	return c.Command(&cobra.Command{
+		Use:               "delete USER…",
+		Aliases:           []string{"rm"},
+		Short:             "Delete users",
+		Long:              `JSON fields of each item: user, deleted, error.`,
+		Example:           `  gregor user delete alice`,
+		Args:              command.AtLeast(1, "user name"),
+		ValidArgsFunction: c.CompleteUsers,
+	}, func(s *command.Session, args []string) error {
+		type outcome struct {
+			User    string `json:"user"`
+			Deleted bool   `json:"deleted"`
+			Error   string `json:"error,omitempty"`
+		}
+		outcomes, failures := []outcome{}, []error(nil)
+		for _, name := range args {
+			o := outcome{User: name, Deleted: true}
+			if err := c.Explain(s.Admin.DeleteUser(s.Ctx, name)); err != nil {
+				o = outcome{User: name, Error: err.Error()}
+				failures = append(failures, err)
+			}
+			outcomes = append(outcomes, o)
+		}
+		err := s.Print(outcomes, func(w *strings.Builder) error {
+			for _, o := range outcomes {
+				if o.Deleted {
+					fmt.Fprintf(w, "deleted user %s\n", command.Cell(o.User))
+				}
+			}
+			return nil
+		})
+		return errors.Join(append(failures, err)...)
+	})
+}

@@ -1,0 +1,212 @@
+package records
+
+import (
+	"bufio"
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/app/cli/command"
+	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/browse"
+)
+
+// consumption is a running consume command.
+type consumption struct {
+	o        *consumeOptions
+	out      *bufio.Writer
+	reader   *browse.Reader
+	topics   []string
+	progress *progress
+	written  int64
+	line     []byte
+
+	mu        sync.Mutex                           // guards pending and committed, which client callbacks also use
+	pending   map[admin.TopicPartition]*kgo.Record // last record read from each partition, if not yet committed
+	committed time.Time                            // when offsets were last committed
+}
+
+func newConsumption(o *consumeOptions, cmd *cobra.Command, topics []string) *consumption {
+	return &consumption{o: o, out: bufio.NewWriterSize(cmd.OutOrStdout(), 1<<18), topics: topics, progress: newProgress(cmd.ErrOrStderr()),
+		pending: map[admin.TopicPartition]*kgo.Record{}}
+}
+
+func (c *consumption) run(ctx context.Context, cmd *cobra.Command) error {
+	if err := c.plan(ctx, cmd); err != nil || c.reader.Finished() {
+		return err
+	}
+	timeout := time.Duration(0)
+	if c.o.to != nil {
+		timeout = c.o.Timeout
+	}
+	options := []kgo.Opt{kgo.WithHooks(newConnectionNotices(cmd.ErrOrStderr(), timeout)), kgo.FetchMaxPartitionBytes(4 << 20)}
+	// After Ctrl-C, a group member still has to commit offsets, so its client does not use ctx.
+	alive, disconnect := context.WithCancel(context.WithoutCancel(ctx))
+	defer disconnect()
+	if c.o.group != "" {
+		options = append(options, kgo.WithContext(alive))
+		options = append(options, c.groupOptions()...)
+	}
+	err := c.reader.Open(func(all ...kgo.Opt) (*kgo.Client, error) { return c.o.Dial(ctx, all...) }, options...)
+	if err != nil {
+		return err
+	}
+	defer c.close(ctx, disconnect)
+	c.progress.start()
+	defer c.progress.end()
+	err = c.read(ctx)
+	if unwritten := command.AsOutputError(c.out.Flush()); unwritten != nil {
+		return cmp.Or(err, unwritten) // do not commit, so that the group rereads the records
+	}
+	if committed := c.commit(ctx, err == nil || ctx.Err() != nil); err == nil {
+		err = committed
+	}
+	if err == nil && ctx.Err() == nil {
+		c.progress.summary("consumed")
+	}
+	c.reportFailures(cmd.ErrOrStderr())
+	return err
+}
+
+// reportFailures reports how many records the filter could not evaluate, so that a misspelt field does not go
+// unnoticed.
+func (c *consumption) reportFailures(w io.Writer) {
+	missing, other := c.o.filter.Failures()
+	for _, field := range slices.Sorted(maps.Keys(missing)) {
+		fmt.Fprintf(w, "gregor: no %s in %s\n", command.Cell(field), command.Plural(missing[field], "record"))
+	}
+	for _, reason := range slices.Sorted(maps.Keys(other)) {
+		fmt.Fprintf(w, "gregor: the filter failed for %s: %s\n", command.Plural(other[reason], "record"), command.Cell(reason))
+	}
+}
+
+// close leaves the consumer group and closes the client. disconnect cancels all of the client's requests.
+//
+// A client that is joining a group cannot leave until the rebalance completes. After Ctrl-C, the process would exit
+// before then, and the group would wait for the missing member until its session timed out. To avoid this, close uses a
+// second client to ask the coordinator to remove the member.
+func (c *consumption) close(ctx context.Context, disconnect func()) {
+	member := ""
+	if ctx.Err() != nil {
+		member, _ = c.reader.Client.GroupMetadata()
+		disconnect()
+	}
+	c.reader.Client.CloseAllowingRebalance()
+	if member == "" {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), command.InterruptGrace/4)
+	defer cancel()
+	client, err := c.o.Dial(ctx)
+	if err != nil {
+		return // the group waits until the session times out
+	}
+	defer client.Close()
+	request := kmsg.NewPtrLeaveGroupRequest()
+	request.Group, request.MemberID = c.o.group, member
+	one := kmsg.NewLeaveGroupRequestMember()
+	one.MemberID = member
+	request.Members = append(request.Members, one)
+	_, _ = request.RequestWith(ctx, client)
+}
+
+// read fetches and prints records until the command is finished or ctx is canceled.
+func (c *consumption) read(ctx context.Context) error {
+	for {
+		batches, err := c.reader.Poll(ctx)
+		if err != nil {
+			return err
+		}
+		for _, b := range batches {
+			if finished, err := c.write(ctx, b); finished || err != nil {
+				return err
+			}
+		}
+		if err := command.AsOutputError(c.out.Flush()); err != nil {
+			return err
+		}
+		if err := c.commit(ctx, len(batches) == 0 && c.o.to != nil); err != nil {
+			return err
+		}
+		finished := c.reader.Finished()
+		if len(batches) == 0 {
+			if finished, err = c.reader.CheckEnd(ctx); err != nil {
+				return fmt.Errorf("%w; %s printed", err, command.Plural(c.written, "record"))
+			}
+		}
+		if finished {
+			return nil
+		}
+		c.reader.Client.AllowRebalance()
+	}
+}
+
+// write prints the records in a batch, skipping control records. It reports whether the --count limit has been reached.
+func (c *consumption) write(ctx context.Context, b browse.Batch) (finished bool, err error) {
+	size, before := 0, c.written
+	defer func() { c.progress.add(c.written-before, int64(size)) }()
+	for _, r := range b.Records {
+		matches := !r.Attrs.IsControl()
+		if matches {
+			if matches, err = c.o.filter.MatchKafka(ctx, r); err != nil {
+				return false, err
+			}
+		}
+		if matches {
+			if c.line, err = c.o.print(ctx, c.line[:0], r); err != nil {
+				return false, err
+			}
+			if _, err := c.out.Write(c.line); err != nil {
+				return false, command.AsOutputError(err)
+			}
+			c.written++
+			size += len(r.Key) + len(r.Value)
+			finished = c.o.count > 0 && c.written == c.o.count
+		}
+		if c.o.group != "" && (finished || r == b.Records[len(b.Records)-1]) {
+			c.mu.Lock()
+			c.pending[b.TopicPartition] = r
+			c.mu.Unlock()
+		}
+		if finished {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+// commit commits the offsets of the records that a group member has printed. Unless the now argument is true, it does
+// so at most once a second. After Ctrl-C, it uses a short timeout, so that the command can exit quickly.
+func (c *consumption) commit(ctx context.Context, now bool) error {
+	c.mu.Lock()
+	if len(c.pending) == 0 || !now && time.Since(c.committed) < time.Second {
+		c.mu.Unlock()
+		return nil
+	}
+	var records []*kgo.Record
+	for _, r := range c.pending { // any order
+		records = append(records, r)
+	}
+	clear(c.pending)
+	c.committed = time.Now()
+	c.mu.Unlock()
+	limit := min(c.o.Timeout, 10*time.Second)
+	if ctx.Err() != nil {
+		limit = command.InterruptGrace / 2
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
+	defer cancel()
+	if err := c.reader.Client.CommitRecords(ctx, records...); err != nil {
+		return fmt.Errorf("commit offsets of group %q: %w", c.o.group, admin.Explain(err, ""))
+	}
+	return nil
+}

@@ -1,0 +1,221 @@
+package records
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/internal/app/cli/command"
+	"github.com/gregorhq/gregor/internal/service/admin"
+)
+
+// production is a running produce command.
+type production struct {
+	o                   *produceOptions
+	topic               string
+	rules               admin.RecordRules
+	keys, values        *schemaEncoder // nil without a schema
+	client              *kgo.Client
+	progress            *progress
+	notices             io.Writer
+	stopReading         context.CancelFunc
+	given, acknowledged atomic.Int64 // records passed to the client, and records acknowledged by the brokers
+}
+
+// allocatedRecords is how many records are allocated at a time.
+const allocatedRecords = 512
+
+func (p *production) run(ctx context.Context, source recordSource) error {
+	work, fail := context.WithCancelCause(context.WithoutCancel(ctx))
+	defer fail(nil)
+	context.AfterFunc(work, p.stopReading)
+	// After Ctrl-C, the command waits briefly for the acknowledgements of records that were already sent.
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(command.InterruptGrace/2, func() { fail(command.ErrInterrupted) }) })()
+	p.progress.start()
+	defer p.progress.end()
+	done := func(r *kgo.Record, err error) {
+		if err != nil {
+			fail(err)
+			return
+		}
+		p.acknowledged.Add(1)
+		p.progress.add(1, int64(len(r.Key)+len(r.Value)))
+	}
+	go p.watch(work, fail)
+	err := p.send(work, source, done)
+	if work.Err() == nil {
+		_ = p.client.Flush(work) // errors are reported to each record's callback
+	}
+	p.progress.end()
+	acknowledged := command.Plural(p.acknowledged.Load(), "record") + " acknowledged"
+	switch {
+	case work.Err() != nil:
+		return p.failure(context.Cause(work), acknowledged)
+	case ctx.Err() != nil:
+		return fmt.Errorf("interrupted; %s", acknowledged)
+	case err != nil:
+		return fmt.Errorf("%w; %s", err, acknowledged)
+	}
+	p.progress.summary("produced")
+	return nil
+}
+
+var errNoAcknowledgement = errors.New("no acknowledgement")
+
+// stalledAfter is how long the command waits for an acknowledgement before it investigates the delay.
+const stalledAfter = 2 * time.Second
+
+// watch fails the command if records are pending and none is acknowledged within the timeout. The Kafka client's own
+// timeout is not suitable, because it counts from the record's timestamp, which can be arbitrary.
+func (p *production) watch(work context.Context, fail context.CancelCauseFunc) {
+	ticker := time.NewTicker(100 * time.Millisecond)
+	defer ticker.Stop()
+	last, since, stalled := int64(-1), time.Now(), false
+	for {
+		select {
+		case <-work.Done():
+			return
+		case <-ticker.C:
+		}
+		acknowledged := p.acknowledged.Load()
+		switch waited := time.Since(since); {
+		case acknowledged != last || p.given.Load() == acknowledged:
+			last, since, stalled = acknowledged, time.Now(), false
+		case waited > p.o.Timeout:
+			fail(errNoAcknowledgement)
+			return
+		case waited > stalledAfter && !stalled:
+			stalled = true
+			go p.explainStall(work)
+		}
+	}
+}
+
+// explainStall prints a message for each disk that is full or has failed. The Kafka client reports no error in these
+// cases: it keeps retrying, because the partition may get a new leader or disk space may be freed.
+func (p *production) explainStall(work context.Context) {
+	for _, problem := range p.diskProblems(work) {
+		fmt.Fprintf(p.notices, "gregor: %s; retrying for %v\n", problem, p.o.Timeout)
+	}
+}
+
+func (p *production) diskProblems(ctx context.Context) []string {
+	ctx, cancel := context.WithTimeout(ctx, stalledAfter)
+	defer cancel()
+	return admin.New(p.client, stalledAfter).DiskProblems(ctx)
+}
+
+// send passes all records to the Kafka client, which blocks while its buffer is full.
+func (p *production) send(work context.Context, source recordSource, done func(*kgo.Record, error)) error {
+	var headers []kgo.RecordHeader
+	for _, h := range p.o.headers {
+		key, value, _ := strings.Cut(h, "=")
+		headers = append(headers, kgo.RecordHeader{Key: key, Value: []byte(value)})
+	}
+	var records []kgo.Record
+	for n := int64(1); work.Err() == nil; n++ {
+		if len(records) == 0 {
+			records = make([]kgo.Record, allocatedRecords)
+		}
+		r := &records[0]
+		records = records[1:]
+		switch err := source.next(r); {
+		case err == io.EOF:
+			return nil
+		case errors.Is(err, errTooLong):
+			return fmt.Errorf("record %d is longer than the topic's max.message.bytes, %d", n, p.rules.MaxBytes)
+		case err != nil:
+			return fmt.Errorf("record %d: %w", n, err)
+		}
+		if _, lines := source.(*lineSource); lines && p.values != nil && !p.o.tombstones && r.Key == nil && len(bytes.TrimSpace(r.Value)) == 0 {
+			continue // a blank line is not JSON, so --value-schema skips it, as --json does
+		}
+		p.complete(r, headers)
+		if err := p.encode(r); err != nil {
+			unit := "record"
+			if _, ok := source.(*lineSource); ok {
+				unit = "line"
+			}
+			return fmt.Errorf("%s %d: %w", unit, n, err)
+		}
+		if r.Key == nil && p.rules.KeyRequired {
+			return fmt.Errorf("record %d has no key, and topic %q is compacted: use --key or --key-delimiter", n, p.topic)
+		}
+		p.given.Add(1)
+		p.client.Produce(work, r, done)
+	}
+	return nil
+}
+
+// complete applies the flags to a record.
+func (p *production) complete(r *kgo.Record, headers []kgo.RecordHeader) {
+	if p.o.nullGiven {
+		if string(r.Key) == p.o.null {
+			r.Key = nil
+		}
+		if string(r.Value) == p.o.null {
+			r.Value = nil
+		}
+	}
+	if p.o.tombstones && len(r.Value) == 0 {
+		r.Value = nil
+	}
+	if p.o.keyGiven && r.Key == nil {
+		r.Key = []byte(p.o.key)
+	}
+	if p.o.partition >= 0 {
+		r.Partition = p.o.partition
+	}
+	if len(headers) > 0 {
+		r.Headers = append(slices.Clip(r.Headers), headers...)
+	}
+	p.o.addTimes(r)
+}
+
+// encode encodes the key and the value, each with its schema if it has one.
+func (p *production) encode(r *kgo.Record) (err error) {
+	if r.Key, err = p.keys.encode(r.Key); err != nil {
+		return fmt.Errorf("key: %w", err)
+	}
+	if r.Value, err = p.values.encode(r.Value); err != nil {
+		return fmt.Errorf("value: %w", err)
+	}
+	return nil
+}
+
+func (p *production) failure(err error, acknowledged string) error {
+	if errors.Is(err, kerr.InvalidRecord) { // the client library drops the broker's reason
+		ctx, cancel := context.WithTimeout(context.Background(), p.o.Timeout)
+		defer cancel()
+		if why := admin.New(p.client, p.o.Timeout).DeadLetterObstacle(ctx, p.topic); why != nil {
+			return fmt.Errorf("a record was rejected instead of becoming a dead letter: %w; %s", why, acknowledged)
+		}
+	}
+	switch {
+	case errors.Is(err, command.ErrInterrupted):
+		return fmt.Errorf("interrupted; %s; the topic may contain some of the other records", acknowledged)
+	case errors.Is(err, errNoAcknowledgement):
+		reason := fmt.Sprintf("no record was acknowledged for %v", p.o.Timeout)
+		if problems := p.diskProblems(context.Background()); len(problems) > 0 {
+			reason += ": " + strings.Join(problems, ", ")
+		}
+		return fmt.Errorf("%s; %s; the topic may contain some of the other records", reason, acknowledged)
+	case errors.Is(err, kerr.InvalidRecord) && p.rules.Timed:
+		return fmt.Errorf("a record was rejected: %w; deliver-at and expires-at must be in "+
+			"Unix milliseconds or RFC 3339, and deliver-at must be before expires-at and within "+
+			"timed.delivery.max.delay.ms; %s",
+			admin.Explain(err, ""), acknowledged)
+	case errors.Is(err, kerr.InvalidRecord) && p.o.valueSchema == "":
+		return fmt.Errorf("a record was rejected: %w; if the topic accepts only records with a schema, use --value-schema; %s", admin.Explain(err, ""), acknowledged)
+	}
+	return fmt.Errorf("a record was rejected: %w; %s", admin.Explain(p.o.Explain(err), ""), acknowledged)
+}

@@ -1,0 +1,63 @@
+package records
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/service/browse"
+)
+
+// deadline is the value of --delay or --expires: either an absolute time, or a duration that starts when each record is
+// sent.
+type deadline struct {
+	text  string // empty if the flag is not set
+	at    time.Time
+	after time.Duration
+}
+
+func (d *deadline) String() string { return d.text }
+func (d *deadline) Type() string   { return "time" }
+
+func (d *deadline) Set(text string) (err error) {
+	*d = deadline{text: text}
+	if d.at, err = time.Parse(time.RFC3339, text); err == nil {
+		return nil
+	}
+	if d.after, err = browse.ParseDuration(text); err != nil || d.after < 0 {
+		return errors.New("use a duration such as 90s or 2d, or a time such as 2030-01-02T15:04:05Z")
+	}
+	return nil
+}
+
+// addHeader adds the header for the deadline to a record, if the flag is set.
+func (d *deadline) addHeader(r *kgo.Record, key string) {
+	if d.text == "" {
+		return
+	}
+	at := d.at
+	if at.IsZero() {
+		at = time.Now().Add(d.after)
+	}
+	r.Headers = append(slices.Clip(r.Headers), kgo.RecordHeader{Key: key, Value: strconv.AppendInt(nil, at.UnixMilli(),
+		10)})
+}
+
+// addTimes adds the headers for --delay and --expires.
+func (o *produceOptions) addTimes(r *kgo.Record) {
+	o.delay.addHeader(r, kafka.DeliverAt)
+	o.expires.addHeader(r, kafka.ExpiresAt)
+}
+
+// timed reports whether the records need a topic with timed delivery.
+func (o *produceOptions) timed() bool { return o.delay.text != "" || o.expires.text != "" }
+
+func errNotTimed(topic string) error {
+	return fmt.Errorf("topic %q would ignore --delay and --expires: "+
+		"run 'gregor topic alter %s -c timed.delivery.enable=true'", topic, topic)
+}

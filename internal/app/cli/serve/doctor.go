@@ -1,0 +1,332 @@
+package serve
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/internal/app/cli/command"
+	"github.com/gregorhq/gregor/internal/app/host"
+	"github.com/gregorhq/gregor/internal/app/setup"
+	"github.com/gregorhq/gregor/internal/base/bytesize"
+	"github.com/gregorhq/gregor/internal/base/vfs"
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
+	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/console"
+	"github.com/gregorhq/gregor/internal/service/monitor"
+)
+
+// consoleVariable is the environment variable that commands read if --console is not set.
+const consoleVariable = "GREGOR_CONSOLE_URL"
+
+// finding is the result of one check.
+type finding struct {
+	Check  string `json:"check"`
+	Result string `json:"result"` // ok, warning or error
+	Text   string `json:"text"`
+}
+
+// doctor examines this machine and a cluster.
+type doctor struct {
+	command.Connection
+	dataDir, file, url string
+
+	findings []finding
+	client   *kgo.Client   // nil if no broker answers
+	view     *monitor.View // nil if no broker answers
+	http     error         // why the node's HTTP port cannot be used
+	private  bool          // omit messages that may quote the contents of records
+}
+
+func (d *doctor) flags(cmd *cobra.Command) {
+	d.Connection.Flags(cmd, cmd.Flags())
+	cmd.Flags().StringVar(&d.dataDir, "data-dir", "", "the node's data `DIRECTORY` (default: as for \"gregor start\")")
+	cmd.Flags().StringVar(&d.file, "config", "", "check the node's server.properties `FILE`")
+	cmd.Flags().StringVar(&d.url, "console", "", "`URL` of a node's HTTP port (default "+setup.DefaultHTTP+")")
+}
+
+// Doctor returns the command "gregor doctor".
+func Doctor() *cobra.Command {
+	d := &doctor{}
+	cmd := &cobra.Command{
+		Use:   "doctor",
+		Short: "Check this machine and a cluster, and say what to do",
+		Long: `The command checks the data directory, the limits and the settings of a node on this machine, even if that
+node does not start. It then looks for all problems that the console shows, and for risks such as nodes with
+different versions. Clocks and certificates are checked only if a node's HTTP port answers.
+
+Exit status: 0 if there is no error, 1 if there is one, 2 for a usage error.
+
+JSON fields of each item: check, result (ok, warning or error), text.`,
+		Example: `  gregor doctor
+  gregor doctor --data-dir /var/lib/gregor --config server.properties
+  gregor doctor -b kafka.example.org:9092 -o json`,
+		Args: command.NoArguments,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := d.CheckOutput(); err != nil {
+				return err
+			}
+			return command.Interruptible(cmd, func(ctx context.Context) error {
+				defer d.close()
+				if err := d.examine(ctx); err != nil {
+					return err
+				}
+				err := command.PrintResult(cmd, d.Output, d.findings, func(w *strings.Builder) error { d.write(w); return nil })
+				if err == nil && d.count("error") > 0 {
+					return command.ExitError{Status: command.StatusFailed}
+				}
+				return err
+			})
+		},
+	}
+	d.flags(cmd)
+	d.OutputFlag(cmd)
+	return cmd
+}
+
+func (d *doctor) add(check, result, format string, args ...any) {
+	d.findings = append(d.findings, finding{check, result, fmt.Sprintf(format, args...)})
+}
+
+func (d *doctor) count(result string) (n int) {
+	for _, f := range d.findings {
+		if f.Result == result {
+			n++
+		}
+	}
+	return n
+}
+
+func (d *doctor) write(w *strings.Builder) {
+	marks := map[string]string{"ok": "✓", "warning": "▲", "error": "✗"}
+	for _, f := range d.findings {
+		fmt.Fprintf(w, "%s %-12s %s\n", marks[f.Result], f.Check, strings.Map(command.Printable, f.Text))
+	}
+	fmt.Fprintf(w, "%s, %s\n", command.Plural(d.count("warning"), "warning"), command.Plural(d.count("error"), "error"))
+}
+
+func (d *doctor) close() {
+	if d.client != nil {
+		d.client.Close()
+	}
+}
+
+// examine runs all checks. It returns an error only for a usage error.
+func (d *doctor) examine(ctx context.Context) (err error) {
+	var usage command.UsageError
+	if d.client, err = d.Dial(ctx); errors.As(err, &usage) {
+		return err
+	}
+	partitions := 0
+	if err == nil {
+		d.view = monitor.Examine(ctx, d.client, monitor.Options{})
+		for _, t := range d.view.Topics {
+			partitions += len(t.Partitions)
+		}
+	}
+	d.checkSettings()
+	d.checkDisk()
+	d.checkLimits(partitions)
+	if d.http = err; err != nil {
+		d.add("cluster", "error", "%v", err)
+		return nil
+	}
+	d.checkCluster(ctx)
+	return nil
+}
+
+func (d *doctor) checkSettings() {
+	environ, _ := flagsFromEnvironment(Start(nil).Flags(), os.Environ()) // only the settings matter here
+	static, notices, err := setup.Options{File: d.file, Environ: environ, NodeID: -1}.Resolve()
+	if err != nil {
+		d.add("settings", "error", "%v", err)
+		return
+	}
+	for _, notice := range notices {
+		d.add("settings", "warning", "%s", notice)
+	}
+	first, _, _ := strings.Cut(static["log.dirs"], ",")
+	if d.dataDir = cmp.Or(d.dataDir, first); len(static) > 0 && len(notices) == 0 {
+		d.add("settings", "ok", "%s, all valid", command.Plural(len(static), "setting"))
+	}
+}
+
+// slowFlush is the flush time above which the disk noticeably slows down producers.
+const slowFlush = 20 * time.Millisecond
+
+func (d *doctor) checkDisk() {
+	if d.dataDir == "" {
+		d.dataDir, _ = setup.DefaultDataDir() // after an error, use the current directory
+	}
+	dir := d.dataDir
+	for _, err := os.Stat(dir); errors.Is(err, os.ErrNotExist) && dir != filepath.Dir(dir); _, err = os.Stat(dir) {
+		dir = filepath.Dir(dir) // a node would create its directory here
+	}
+	if total, free, err := vfs.OS(false).Usage(dir); err == nil {
+		switch disk, text := (admin.Disk{Total: total, Free: free}), bytesize.Format(free)+" free in "+dir; {
+		case disk.Full():
+			d.add("space", "error", "only %s. Free some space, or enlarge the disk", text)
+		case disk.Low():
+			d.add("space", "warning", "only %s. Shorten retention, or enlarge the disk", text)
+		default:
+			d.add("space", "ok", "%s", text)
+		}
+	}
+	switch median, worst, err := timeFlushes(dir); {
+	case err != nil:
+		d.add("disk", "error", "%v. Run as the node's user, or choose another directory with --data-dir", err)
+	case median > slowFlush:
+		d.add("disk", "warning", "a flush takes %v, and each write with acks=all waits for one. Use an SSD", median)
+	default:
+		d.add("disk", "ok", "a flush takes %v (slowest: %v)", median, worst)
+	}
+}
+
+// timeFlushes measures how long it takes to append to a temporary file and sync it, as a node does with a log.
+func timeFlushes(dir string) (median, worst time.Duration, err error) {
+	f, err := os.CreateTemp(dir, ".doctor-*")
+	if err != nil {
+		return 0, 0, fmt.Errorf("cannot write to %s: %w", dir, errors.Unwrap(err))
+	}
+	defer os.Remove(f.Name())
+	defer f.Close()
+	var times []time.Duration
+	for start := time.Now(); len(times) < 30 && time.Since(start) < time.Second && err == nil; {
+		began := time.Now()
+		_, err = f.Write(make([]byte, 4096))
+		err = cmp.Or(err, f.Sync())
+		times = append(times, time.Since(began).Round(10*time.Microsecond))
+	}
+	slices.Sort(times)
+	return times[len(times)/2], times[len(times)-1], err
+}
+
+func (d *doctor) checkLimits(partitions int) {
+	// A node uses half of its file descriptors for logs, and each log needs about three. The other half should be
+	// enough for a thousand connections.
+	if files, needed := vfs.MaxOpenFiles(), int64(2*max(3*partitions, 1000)); files < needed {
+		d.add("files", "warning", "the limit is %s open files, but a node needs about %s. Raise it, for example with LimitNOFILE",
+			command.CountText(files), command.CountText(needed))
+	} else {
+		d.add("files", "ok", "the limit is %s open files; a node needs about %s", command.CountText(files), command.CountText(needed))
+	}
+	switch available, limited := host.AvailableMemory(); {
+	case available < 128<<20:
+		d.add("memory", "warning", "only %s, so clients will often wait. Give the node at least 128 MiB",
+			bytesize.Format(available))
+	case limited:
+		d.add("memory", "ok", "the container may use %s", bytesize.Format(available))
+	default:
+		d.add("memory", "ok", "the machine has %s", bytesize.Format(available))
+	}
+}
+
+// hangingAfter is how long a transaction that no coordinator knows about must be idle before it counts as hanging.
+const hangingAfter = 15 * time.Minute
+
+func (d *doctor) checkCluster(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, d.Timeout)
+	defer cancel()
+	problems := slices.Concat(d.view.Found, d.view.Advice())
+	for _, p := range d.askConsole(ctx) {
+		if i := slices.IndexFunc(problems, func(other diagnose.Problem) bool { return other.ID == p.ID }); i >= 0 {
+			problems[i] = p // prefer the node's version: the node has watched the cluster for longer
+		} else {
+			problems = append(problems, p)
+		}
+	}
+	for _, n := range d.view.Nodes {
+		if n.State == string(admin.Unreachable) {
+			d.add("address", "error", "node %d advertises the address %s, which does not answer from here. "+
+				"If the node is running, set --advertise", n.ID, n.Address)
+		}
+	}
+	if len(problems) == 0 {
+		d.add("cluster", "ok", "%s, %s and %s, without problems", command.Plural(len(d.view.Nodes), "node"),
+			command.Plural(len(d.view.Topics), "topic"), command.Plural(len(d.view.Groups), "group"))
+	}
+	for _, p := range problems {
+		if d.private && p.Subject.Kind == "connector" {
+			p.Cause = ""
+		}
+		text := strings.TrimSpace(p.Sentence + ". " + p.Cause)
+		if len(p.Remedies) > 0 {
+			text = strings.TrimSpace(text + " " + p.Remedies[0].Text + " " + p.Remedies[0].Command)
+		}
+		if p.Kind == "no_controller" { // its second remedy is the only way out if the first is impossible
+			last := p.Remedies[len(p.Remedies)-1]
+			text += " " + last.Text + " See \"gregor cluster recover --help\"."
+		}
+		result := "warning"
+		if p.Severity == diagnose.Critical {
+			result = "error"
+		}
+		d.add(p.Subject.Kind, result, "%s", text)
+	}
+	if hanging, _ := admin.New(d.client, d.Timeout).HangingTransactions(ctx, hangingAfter); len(hanging) > 0 {
+		d.add("transaction", "error", "%s will block read_committed consumers until aborted. See \"gregor txn hanging\"",
+			command.Plural(len(hanging), "transaction"))
+	}
+}
+
+// askConsole returns the problems that a node's console shows, if that node belongs to the cluster.
+func (d *doctor) askConsole(ctx context.Context) []diagnose.Problem {
+	var cluster console.Cluster
+	var problems console.Problems
+	if d.http = d.getJSON(ctx, "/v1/cluster", &cluster); d.http == nil && cluster.ID != d.view.ID {
+		d.http = errors.New("that node belongs to another cluster")
+	} else if d.http == nil {
+		d.http = d.getJSON(ctx, "/v1/problems", &problems)
+	}
+	if d.http != nil && (d.url != "" || os.Getenv(consoleVariable) != "") {
+		d.add("console", "warning", "clocks and certificates were not checked: %v", d.http)
+	} else if d.http != nil {
+		d.add("console", "ok", "not found; give --console URL to check clocks and certificates, too")
+	}
+	return problems.Items
+}
+
+func (d *doctor) getJSON(ctx context.Context, path string, into any) error {
+	body, err := d.get(ctx, path)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(body, into)
+}
+
+// get requests a path from the node's HTTP port, and returns the response body.
+func (d *doctor) get(ctx context.Context, path string) ([]byte, error) {
+	own := d.Connection // a copy, because the service method modifies it and requests may run concurrently
+	s, err := own.Service(d.url, consoleVariable, setup.DefaultHTTP)
+	if err != nil {
+		return nil, err
+	}
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, s.URL+path, nil)
+	if err != nil {
+		return nil, err
+	}
+	if s.User != "" && request.URL.Scheme == "https" {
+		request.SetBasicAuth(s.User, s.Password)
+	}
+	response, err := (&http.Transport{TLSClientConfig: s.TLS, DisableKeepAlives: true}).RoundTrip(request)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", s.URL, err)
+	}
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("%s answered %s", request.URL, response.Status)
+	}
+	return io.ReadAll(response.Body)
+}

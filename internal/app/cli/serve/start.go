@@ -1,0 +1,200 @@
+// Package serve has the commands that run a server (start, connect, registry and console), and those that examine a
+// node's machine and files (doctor, support and dump).
+package serve
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/gregorhq/gregor/internal/app/cli/command"
+	"github.com/gregorhq/gregor/internal/app/daemon"
+	"github.com/gregorhq/gregor/internal/app/host"
+	"github.com/gregorhq/gregor/internal/app/setup"
+)
+
+// Start returns the command "gregor start".
+func Start(connectors Connectors) *cobra.Command {
+	var o daemon.Options
+	var log logOptions
+	var authority string
+	c := &cobra.Command{
+		Use:   "start",
+		Short: "Start a node",
+		Long: `Start a node.
+
+A single node is a complete Kafka cluster and needs no configuration. With --join,
+the node becomes a member of an existing cluster; it remembers that, so --join is
+only needed once.
+
+Settings use the same names as in Kafka. In order of precedence, they come from:
+  --set key=value
+  the flags below
+  the environment: GREGOR_LOG_RETENTION_MS sets log.retention.ms, and
+    GREGOR_DATA_DIR is the same as --data-dir
+  a Kafka server.properties file (--config)`,
+		Example: `  gregor start
+  gregor start --secure
+  gregor start --data-dir ./data --listen 127.0.0.1:19092
+  gregor start --data-dir ./data-2 --listen 127.0.0.1:9093 --join 127.0.0.1:9092
+  gregor start --secure --listen 0.0.0.0:9092 --advertise kafka.example.org:9092
+  gregor start --config server.properties --set log.retention.hours=24`,
+		Args: command.NoArguments,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			var err error
+			if o.Environ, err = flagsFromEnvironment(cmd.Flags(), os.Environ()); err != nil {
+				return command.UsageError{Err: err}
+			}
+			cmd.Flags().VisitAll(func(f *pflag.Flag) { o.Flags = append(o.Flags, f.Name) })
+			logger, err := log.logger(cmd.ErrOrStderr())
+			if err != nil {
+				return command.UsageError{Err: err}
+			}
+			if o.NodeID < 0 && cmd.Flags().Changed("node-id") {
+				return command.WrongUsage("--node-id must be at least 0 (got %d)", o.NodeID)
+			}
+			if _, _, err := o.Resolve(); err != nil {
+				return command.UsageError{Err: err}
+			}
+			if authority != "" {
+				if o.Options, err = host.WithAuthority(cmd.Context(), o.Options, authority); err != nil {
+					return err
+				}
+			}
+			o.Web.Connectors, o.Web.ConnectorArgs, o.Web.Version = connectors.plugins(), []string{ChildCommand}, command.SoftwareVersion()
+			o.LogLevel = &log.current
+			var started func(*daemon.Daemon, string)
+			if log.forPeople(cmd.ErrOrStderr()) {
+				started = func(d *daemon.Daemon, dir string) { welcome(cmd.ErrOrStderr(), d, dir) }
+			}
+			return daemon.Run(cmd.Context(), o, logger, started)
+		},
+	}
+	f := c.Flags()
+	f.StringVar(&o.DataDir, "data-dir", "", "directory for all data (default: in your home directory)")
+	f.StringArrayVar(&o.LogDirs, "extra-data-dir", nil,
+		"also store partitions in `DIR`, such as another disk;\ncan be repeated")
+	f.StringArrayVar(&o.Listen, "listen", nil, "listen on `HOST:PORT` (default 127.0.0.1:9092)")
+	f.StringArrayVar(&o.Advertise, "advertise", nil,
+		"advertise `HOST:PORT` to clients (default: the address\nthey connected to)")
+	f.StringVar(&o.Web.Address, "http", "",
+		"serve the console and metrics on `HOST:PORT`, or \"off\"\n(default "+setup.DefaultHTTP+")")
+	f.IntVar(&o.NodeID, "node-id", -1, "id of this node (default: the next free one)")
+	f.StringSliceVar(&o.Join, "join", nil,
+		"join the cluster of the node at `HOST:PORT`, or use an\ninvitation to join a secure cluster")
+	f.BoolVar(&o.Secure, "secure", false, "secure a new cluster with TLS and passwords")
+	f.BoolVar(&o.Insecure, "insecure", false, "let clients on other machines use a new cluster\nwithout logging in")
+	f.BoolVar(&o.Create, "create-cluster", false,
+		"create the cluster if this node is first in the --join list and no other node answers")
+	f.StringVar(&authority, "authority", "",
+		"create or join a secure cluster with the files ca.pem and ca.key in `DIR`, without an invitation")
+	f.StringVar(&o.AdminPasswordFile, "admin-password-file", "",
+		"read the admin's password for a new secure cluster from `FILE` (default: a random password)")
+	f.BoolVar(&o.KafkaEnv, "kafka-env", false,
+		"also read settings from variables such as KAFKA_LOG_RETENTION_MS")
+	command.HideDefaults(f, "node-id")
+	f.StringVar(&o.File, "config", "", "read a Kafka server.properties `FILE`")
+	f.StringArrayVar(&o.Set, "set", nil, "set one `key=value`")
+	log.flags(f)
+	_ = c.RegisterFlagCompletionFunc("set", command.CompleteSettings)
+	command.CompleteValues(c, "log-level", "debug", "info", "warn", "error")
+	command.CompleteValues(c, "log-format", "text", "json")
+	return c
+}
+
+// flagsFromEnvironment sets each flag that is not on the command line from its environment variable, such as
+// GREGOR_DATA_DIR for --data-dir. It returns GREGOR_SET, any GREGOR_ variables that do not correspond to a flag, and
+// the KAFKA_ variables.
+func flagsFromEnvironment(flags *pflag.FlagSet, environ []string) (rest []string, err error) {
+	for _, variable := range environ {
+		name, value, _ := strings.Cut(variable, "=")
+		suffix, ours := strings.CutPrefix(name, "GREGOR_")
+		if strings.HasPrefix(name, "KAFKA_") {
+			rest = append(rest, variable)
+		}
+		if !ours || suffix == "HELP" || clientVariables[name] {
+			continue
+		}
+		flag := flags.Lookup(strings.ReplaceAll(strings.ToLower(suffix), "_", "-"))
+		if flag == nil || flag.Name == "set" { // --set overrides other flags, but GREGOR_SET must not
+			rest = append(rest, variable)
+			continue
+		}
+		if flag.Changed {
+			continue
+		}
+		values := []string{value}
+		if flag.Value.Type() == "stringArray" {
+			values = strings.Split(value, ",")
+		}
+		for _, one := range values {
+			if err := flags.Set(flag.Name, one); err != nil {
+				return nil, fmt.Errorf("%s: %w", name, command.ExplainFlagValue(err))
+			}
+		}
+	}
+	return rest, nil
+}
+
+// clientVariables are read by the commands that connect to a cluster.
+var clientVariables = map[string]bool{"GREGOR_BOOTSTRAP": true, "GREGOR_CONTEXT": true, command.ClientVariable: true,
+	command.RegistryVariable: true, command.ConnectVariable: true, consoleVariable: true}
+
+// welcome prints the node's addresses, its data directory, and a command to try next.
+func welcome(out io.Writer, d *daemon.Daemon, dir string) {
+	if file := d.AdminSettings(); file != "" {
+		welcomeAdmin(out, d, file)
+		return
+	}
+	var addresses []string
+	for _, a := range d.Addresses() {
+		addresses = append(addresses, a.String())
+	}
+	fmt.Fprintf(out, "Gregor is ready for Kafka clients on %s (node %d).\n", strings.Join(addresses, ", "), d.Node.ID())
+	fmt.Fprintf(out, "Its data is in %s", dir)
+	if url := d.Web.ConsoleURL(); url != "" {
+		fmt.Fprintf(out, ".\nOpen the console at %s\n", url)
+	} else {
+		fmt.Fprint(out, ".\n")
+	}
+	fmt.Fprintf(out, "Try %q in another terminal. Press Ctrl-C to stop the node.\n", firstCommand(addresses))
+}
+
+// firstCommand returns a command to try first. It includes the node's address, unless that is command.DefaultBootstrap, which
+// clients use by default.
+func firstCommand(addresses []string) string {
+	line := "gregor topic create hello"
+	if len(addresses) == 0 || slices.Contains(addresses, command.DefaultBootstrap) {
+		return line
+	}
+	return line + " -b " + addresses[0]
+}
+
+// welcomeAdmin explains how to use a secure cluster. settings is the file that holds the admin's connection settings.
+func welcomeAdmin(out io.Writer, d *daemon.Daemon, settings string) {
+	if d.Open() {
+		fmt.Fprintf(out, "Gregor is ready (node %d). The cluster is not secure yet: run \"gregor cluster secure\" for the next step.\n\n", d.Node.ID())
+	} else {
+		fmt.Fprintf(out, "Gregor is ready, and the cluster is secure: clients use TLS and log in (node %d).\n\n", d.Node.ID())
+	}
+	fmt.Fprintf(out, "  address for clients       %s\n", d.Addresses()[0])
+	if settings != host.AdminSettings() {
+		fmt.Fprintf(out, "  first, in a new terminal  export %s=%s\n", command.ClientVariable, settings)
+	}
+	fmt.Fprint(out, "  create a topic            gregor topic create hello\n")
+	fmt.Fprint(out, "  let a program connect     gregor user create NAME\n")
+	fmt.Fprint(out, "  add a node                gregor cluster invite\n")
+	if url := d.Web.ConsoleURL(); url != "" {
+		fmt.Fprintf(out, "  console                   %s\n", url)
+	}
+	if url := d.Web.URL(); url != "" {
+		fmt.Fprintf(out, "  metrics                   %s/metrics\n", url)
+	}
+	fmt.Fprintf(out, "\nOther tools can log in as the admin with the settings in\n%s\nPress Ctrl-C to stop the node.\n",
+		settings)
+}

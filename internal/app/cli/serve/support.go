@@ -1,0 +1,179 @@
+package serve
+
+import (
+	"archive/zip"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/gregorhq/gregor/internal/app/cli/command"
+	"github.com/gregorhq/gregor/internal/base/bytesize"
+	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/monitor"
+)
+
+// partTimeout is how long each part of a support archive may take, in addition to any time spent profiling.
+const partTimeout = 10 * time.Second
+
+// part is a file in a support archive.
+type part struct {
+	name string
+	get  func(context.Context) ([]byte, error)
+	data []byte
+	err  error
+}
+
+// Support returns the command "gregor support".
+func Support() *cobra.Command {
+	d := &doctor{private: true}
+	seconds := 10
+	cmd := &cobra.Command{
+		Use:   "support [FILE]",
+		Short: "Collect facts about a cluster in a zip file, for a bug report",
+		Long: `The file contains the report of "gregor doctor", the brokers' settings, the state of all topics and groups,
+and the names and sizes of the files in the data directory. From the node whose HTTP port answers, it also has metrics,
+samples, goroutines, and profiles of the heap and the processor.
+
+It contains the names of topics, groups and hosts, but no records, keys or passwords. It does not contain the node's
+log, which goes to standard error. A part that cannot be collected is left out, so the command also works on a cluster
+that is down.`,
+		Example: `  gregor support
+  gregor support incident.zip -b node-2:9092 --console https://node-2:9464`,
+		Args: command.AtMost(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if seconds < 1 || seconds > 60 {
+				return command.WrongUsage("--seconds must be from 1 to 60 (got %d)", seconds)
+			}
+			name := append(args, time.Now().UTC().Format("gregor-support-2006-01-02-150405.zip"))[0]
+			return command.Interruptible(cmd, func(ctx context.Context) error { return d.support(ctx, cmd, name, seconds) })
+		},
+	}
+	d.flags(cmd)
+	cmd.Flags().IntVar(&seconds, "seconds", seconds, "profile the node for this `NUMBER` of seconds")
+	return cmd
+}
+
+func (d *doctor) support(ctx context.Context, cmd *cobra.Command, name string, seconds int) error {
+	defer d.close()
+	if err := d.examine(ctx); err != nil {
+		return err
+	}
+	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	parts := append(d.localParts(), d.nodeParts(time.Duration(seconds)*time.Second)...)
+	ctx, cancel := context.WithTimeout(ctx, partTimeout+time.Duration(seconds)*time.Second)
+	defer cancel()
+	var all sync.WaitGroup
+	for _, p := range parts {
+		all.Go(func() { p.data, p.err = p.get(ctx) })
+	}
+	all.Wait()
+	archive, contents := zip.NewWriter(f), command.NewTable("FILE", "SIZE")
+	for _, p := range parts {
+		if p.err != nil {
+			fmt.Fprintf(cmd.ErrOrStderr(), "gregor: left out %s: %v\n", p.name, p.err)
+			continue
+		}
+		w, failed := archive.CreateHeader(&zip.FileHeader{Name: p.name, Method: zip.Deflate, Modified: time.Now()})
+		if failed == nil {
+			_, failed = w.Write(p.data)
+		}
+		err = errors.Join(err, failed)
+		contents.Add(p.name, bytesize.Format(int64(len(p.data))))
+	}
+	if err = errors.Join(err, archive.Close(), f.Close()); err != nil {
+		return fmt.Errorf("write %s: %w", name, err)
+	}
+	fmt.Fprintf(cmd.OutOrStdout(), "wrote %s; check it before you send it\n\n", name)
+	return command.AsOutputError(contents.Write(cmd.OutOrStdout()))
+}
+
+// localParts returns the parts that are collected on this machine or fetched over the Kafka protocol.
+func (d *doctor) localParts() []*part {
+	parts := []*part{
+		{name: "doctor.txt", get: func(context.Context) ([]byte, error) {
+			var w strings.Builder
+			fmt.Fprintf(&w, "gregor %s, commit %s\n", command.SoftwareVersion(), command.Commit())
+			d.write(&w)
+			return []byte(w.String()), nil
+		}},
+		{name: "files.txt", get: func(context.Context) ([]byte, error) { return listFiles(d.dataDir) }},
+	}
+	if d.view == nil {
+		return parts
+	}
+	parts = append(parts, &part{name: "cluster.json", get: func(context.Context) ([]byte, error) {
+		return json.MarshalIndent(d.view, "", " ") // contains no record keys: a single snapshot samples none
+	}})
+	for _, n := range d.view.Nodes {
+		if n.Up() {
+			parts = append(parts, &part{name: fmt.Sprintf("settings-%d.json", n.ID),
+				get: func(ctx context.Context) ([]byte, error) {
+					configs, err := admin.New(d.client, partTimeout).Configs(ctx, admin.BrokerResource(n.ID))
+					if err != nil {
+						return nil, err
+					}
+					values := map[string]*string{} // brokers do not return secrets
+					for _, c := range configs {
+						if values[c.Key] = c.Value; c.Sensitive && c.Source != "default" {
+							values[c.Key] = new("•••")
+						}
+					}
+					return json.MarshalIndent(values, "", " ")
+				}})
+		}
+	}
+	return parts
+}
+
+// nodeParts returns the parts that come from a node's HTTP port. They are tried even if no broker answers, because a
+// node that hangs may still show why it hangs.
+func (d *doctor) nodeParts(measure time.Duration) (parts []*part) {
+	if d.view != nil && d.http != nil {
+		return []*part{{name: "metrics and profiles", get: func(context.Context) ([]byte, error) { return nil, d.http }}}
+	}
+	add := func(name, path string, after time.Duration) {
+		parts = append(parts, &part{name: name, get: func(ctx context.Context) ([]byte, error) {
+			select {
+			case <-ctx.Done():
+			case <-time.After(after):
+			}
+			return d.get(ctx, path)
+		}})
+	}
+	add("metrics-before.txt", "/metrics", 0)
+	add("metrics-after.txt", "/metrics?detail=partition", measure)
+	add("nodes.json", "/v1/nodes", 0)
+	add("changes.json", "/v1/changes?limit=500", 0)
+	add("samples.json", "/v1/series?for=1d&name="+strings.Join(monitor.NodeSeries, ","), 0)
+	add("goroutines.txt", "/debug/pprof/goroutine?debug=1", 0)
+	add("heap.pprof", "/debug/pprof/heap", 0)
+	add("cpu.pprof", fmt.Sprint("/debug/pprof/profile?seconds=", int(measure.Seconds())), 0)
+	return parts
+}
+
+func listFiles(dir string) (list []byte, err error) {
+	if _, err := os.Stat(dir); err != nil {
+		return nil, err
+	}
+	err = filepath.WalkDir(dir, func(name string, entry fs.DirEntry, err error) error {
+		if err != nil {
+			list = fmt.Appendln(list, err) // such as a segment that retention has just deleted
+		} else if info, err := entry.Info(); err == nil && !entry.IsDir() {
+			list = fmt.Appendf(list, "%12d %s %s\n", info.Size(), info.ModTime().UTC().Format(time.RFC3339), name)
+		}
+		return nil
+	})
+	return list, err
+}
