@@ -30,6 +30,11 @@ func StartCluster(t testing.TB, brokers int, options ...Option) *Cluster {
 			} else {
 				s.memory = vfs.NewMemory()
 			}
+			// A cluster uses this interval anyway. With the default, no other broker could stop until the heartbeat that the
+			// first one has scheduled while it was alone.
+			if key := "broker.heartbeat.interval.ms"; s.keys[key] == "" {
+				s.keys[key] = "100"
+			}
 			if i > 0 {
 				s.keys["join"] = c.Brokers[0].invite()
 			}

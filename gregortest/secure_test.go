@@ -10,6 +10,7 @@ import (
 )
 
 func TestSecureCluster(t *testing.T) {
+	t.Parallel()
 	cluster := gregortest.StartCluster(t, 2, gregortest.Secure())
 	for i, broker := range cluster.Brokers {
 		if i == 0 {

@@ -3,6 +3,9 @@ package apptest
 
 import (
 	"cmp"
+	"flag"
+	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"testing"
@@ -11,8 +14,20 @@ import (
 	"github.com/gregorhq/gregor/internal/app/host"
 	"github.com/gregorhq/gregor/internal/app/web"
 	"github.com/gregorhq/gregor/internal/base/vfs"
+	"github.com/gregorhq/gregor/internal/connect/worker"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 )
+
+// Main runs a package's tests, or the connectors if StartConnectors has started the process. The tests mostly wait, so
+// by default more of them run at once than there are processors.
+func Main(m *testing.M) {
+	if len(os.Args) == 2 && os.Args[1] == childArgument {
+		fmt.Fprintln(os.Stderr, worker.ServeChild(testConnectors, 0))
+		return
+	}
+	_ = flag.Set("test.parallel", "8")
+	m.Run()
+}
 
 // Start starts a node without an HTTP port.
 func Start(t *testing.T, c host.Config) *daemon.Daemon {
@@ -32,6 +47,10 @@ func StartWeb(t *testing.T, c host.Config, w web.Config) *daemon.Daemon {
 	if c.Static == nil {
 		c.Static = config.Static{"listeners": "127.0.0.1:0"}
 	}
+	// A cluster uses this interval anyway. With the default, a node that has just joined could not stop until the first
+	// node's next heartbeat.
+	c.Static = maps.Clone(c.Static)
+	c.Static["broker.heartbeat.interval.ms"] = "100"
 	w.Address = cmp.Or(w.Address, "127.0.0.1:0")
 	d, err := daemon.Start(t.Context(), c, w)
 	if err != nil {

@@ -24,15 +24,6 @@ import (
 // childArgument makes the test binary run connectors.
 const childArgument = "run-connectors"
 
-// Main runs the tests of a package that uses StartConnectors, or the connectors if a node has started the process.
-func Main(m *testing.M) {
-	if len(os.Args) == 2 && os.Args[1] == childArgument {
-		fmt.Fprintln(os.Stderr, worker.ServeChild(testConnectors, 0))
-		return
-	}
-	m.Run()
-}
-
 // StartConnectors starts a node whose connectors may use the files in a directory. TestMain must call Main.
 func StartConnectors(t *testing.T, c host.Config, files string) *daemon.Daemon {
 	t.Helper()

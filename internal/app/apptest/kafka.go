@@ -52,7 +52,7 @@ func Ping(t *testing.T, address string, options ...kgo.Opt) error {
 func Produce(t *testing.T, d *daemon.Daemon) error {
 	t.Helper()
 	client, err := kgo.NewClient(kgo.SeedBrokers(d.Addresses()[0].String()), kgo.AllowAutoTopicCreation(), kgo.DefaultProduceTopic("t"),
-		kgo.RecordDeliveryTimeout(2*time.Second))
+		kgo.RecordDeliveryTimeout(2*time.Second), kgo.MetadataMinAge(50*time.Millisecond))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -231,6 +231,9 @@ func TestConsumeLeavesGroupOnCtrlCDuringRebalance(t *testing.T) {
 }
 
 func TestProduceReportsABrokerThatStops(t *testing.T) {
+	if ranInOwnProcess(t) {
+		return
+	}
 	b := start(t)
 	addr := b.Addr()
 	must(t, "", "topic", "create", "t")
@@ -261,6 +264,9 @@ func TestProduceReportsABrokerThatStops(t *testing.T) {
 }
 
 func TestClusterSpreadAndDrain(t *testing.T) {
+	if ranInOwnProcess(t) {
+		return
+	}
 	cluster := gregortest.StartCluster(t, 3, gregortest.With("offsets.topic.num.partitions", "3"))
 	t.Setenv("GREGOR_BOOTSTRAP", cluster.Addrs())
 	must(t, "", "topic", "create", "orders", "-p", "6", "-r", "2")
@@ -323,6 +329,9 @@ func TestClusterSpreadAndDrain(t *testing.T) {
 }
 
 func TestClusterRemovesAndAddsAVoter(t *testing.T) {
+	if ranInOwnProcess(t) {
+		return
+	}
 	cluster := gregortest.StartCluster(t, 4)
 	t.Setenv("GREGOR_BOOTSTRAP", cluster.Addrs())
 	roles := func() (voters, observers []int32) {
@@ -360,6 +369,9 @@ func TestClusterRemovesAndAddsAVoter(t *testing.T) {
 // Compaction can remove the last records of a partition. The consumer then never fetches a record that shows it has
 // reached the end.
 func TestConsumeAndBenchEndWithoutLastRecords(t *testing.T) {
+	if ranInOwnProcess(t) {
+		return
+	}
 	b := start(t, gregortest.With("log.cleaner.backoff.ms", "10"), gregortest.With("log.retention.check.interval.ms", "10"))
 	must(t, "", "topic", "create", "t", "-p", "1", "-c", "segment.ms=1", "-c", "min.cleanable.dirty.ratio=0")
 	must(t, "", "topic", "create", "empty", "-p", "3")

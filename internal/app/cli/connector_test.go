@@ -32,8 +32,12 @@ func untilOutput(t *testing.T, want string, args ...string) {
 }
 
 func TestConnectorCommands(t *testing.T) {
+	if ranInOwnProcess(t) {
+		return
+	}
 	dir := t.TempDir()
-	d, err := daemon.Start(t.Context(), host.Config{Static: config.Static{"listeners": "PLAINTEXT://127.0.0.1:0", worker.FilesSetting: dir}, FS: vfs.NewMemory(), Dir: "/data"},
+	d, err := daemon.Start(t.Context(), host.Config{Static: config.Static{"listeners": "PLAINTEXT://127.0.0.1:0", worker.FilesSetting: dir,
+		"group.initial.rebalance.delay.ms": "0"}, FS: vfs.NewMemory(), Dir: "/data"},
 		web.Config{Address: "127.0.0.1:0", Connectors: testConnectors("4.4.0", 0, 0)})
 	if err != nil {
 		t.Fatal(err)

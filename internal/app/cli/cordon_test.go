@@ -11,6 +11,9 @@ import (
 )
 
 func TestDrainAvoidsCordonedNodes(t *testing.T) {
+	if ranInOwnProcess(t) {
+		return
+	}
 	first := start(t, gregortest.With("auto.replica.rebalance.enable", "false"))
 	must(t, "", "topic", "create", "orders", "-p", "4")
 	gregortest.Start(t, gregortest.With("join", first.Addr()), gregortest.With("cordoned.log.dirs", "*"))

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -26,17 +25,13 @@ func eventually(t *testing.T, text string, args ...string) {
 
 // startProcess runs a node in its own process, and returns a function that kills it.
 func startProcess(t *testing.T, args ...string) (client *kgo.Client, kill func()) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	address := l.Addr().String()
-	l.Close()
+	address := freeAddress(t)
 	node := process(t, append([]string{"start", "--listen", address, "--http", "off"}, args...)...)
 	t.Setenv("GREGOR_BOOTSTRAP", address)
 	eventually(t, address, "cluster", "describe", "-o", "json")
 	eventually(t, "serving", "cluster", "describe")
-	if client, err = kgo.NewClient(kgo.SeedBrokers(address)); err != nil {
+	client, err := kgo.NewClient(kgo.SeedBrokers(address))
+	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(client.Close)
@@ -47,6 +42,9 @@ func startProcess(t *testing.T, args ...string) (client *kgo.Client, kill func()
 }
 
 func TestProcessKeepsServingWhenADirectoryFails(t *testing.T) {
+	if ranInOwnProcess(t) {
+		return
+	}
 	dir := t.TempDir()
 	second := filepath.Join(dir, "b")
 	args := []string{"--data-dir", filepath.Join(dir, "a"), "--extra-data-dir", second}

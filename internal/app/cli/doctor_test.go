@@ -39,6 +39,9 @@ func TestDoctorWorksWithoutANode(t *testing.T) {
 }
 
 func TestSupportArchiveHasNoRecordsOrSecrets(t *testing.T) {
+	if ranInOwnProcess(t) {
+		return
+	}
 	d, err := daemon.Start(t.Context(), host.Config{FS: vfs.NewMemory(), Dir: "/data",
 		Static: config.Static{"listeners": "127.0.0.1:0", "delegation.token.secret.key": "hunter2"}}, web.Config{Address: "127.0.0.1:0"})
 	if err != nil {

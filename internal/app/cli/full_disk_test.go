@@ -29,6 +29,9 @@ func (d *limitedDisk) fill() {
 }
 
 func TestFullDiskIsReported(t *testing.T) {
+	if ranInOwnProcess(t) {
+		return
+	}
 	disk := &limitedDisk{Faulty: vfs.NewFaulty(vfs.NewMemory())}
 	node, err := host.Start(t.Context(), host.Config{Static: config.Static{"listeners": "PLAINTEXT://127.0.0.1:0"}, FS: disk, Dir: "/data"})
 	if err != nil {

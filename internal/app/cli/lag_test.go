@@ -167,6 +167,9 @@ func commitRandomly(n lagNode, random *rand.Rand, offsets map[admin.TopicPartiti
 // TestAllPlacesReportTheSameLag compares the commands, the console, the metrics and the connectors with the offsets that
 // the producers were given.
 func TestAllPlacesReportTheSameLag(t *testing.T) {
+	if ranInOwnProcess(t) {
+		return
+	}
 	for seed := range uint64(2) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			n, random := startLagNode(t), rand.New(rand.NewPCG(seed, 35))
@@ -303,6 +306,9 @@ func TestFailedMirrorShowsWhatRemains(t *testing.T) {
 
 // TestLostNodeMakesLagUnknown stops the node that has the only replica of a partition.
 func TestLostNodeMakesLagUnknown(t *testing.T) {
+	if ranInOwnProcess(t) {
+		return
+	}
 	var nodes []*exec.Cmd
 	first, web := freeAddress(t), freeAddress(t)
 	for i := range 3 {

@@ -8,8 +8,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/app/apptest"
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/app/cli/serve"
 	"github.com/gregorhq/gregor/internal/connect/connector/datagen"
@@ -32,6 +34,25 @@ func process(t *testing.T, args ...string) *exec.Cmd {
 	return c
 }
 
+// ranInOwnProcess lets a test that sets environment variables run in parallel with others. It runs the test in a new
+// process and returns true. In that process, it returns false.
+func ranInOwnProcess(t *testing.T) bool {
+	const variable = "CLI_TEST_OWN_PROCESS"
+	if os.Getenv(variable) != "" {
+		return false
+	}
+	t.Parallel()
+	c := exec.Command(os.Args[0], "-test.v", "-test.run=^"+t.Name()+"$")
+	if end, ok := t.Deadline(); ok { // a test that hangs must print its stacks before this process ends
+		c.Args = append(c.Args, fmt.Sprint("-test.timeout=", time.Until(end)*9/10))
+	}
+	c.Env = append(os.Environ(), variable+"=1")
+	if out, err := c.CombinedOutput(); err != nil || !strings.Contains(string(out), "--- PASS: "+t.Name()) {
+		t.Errorf("%v\n%s", err, out)
+	}
+	return true
+}
+
 // runMain is the environment variable that makes the test binary behave like gregor.
 const runMain = "CLI_TEST_RUN_MAIN"
 
@@ -51,9 +72,8 @@ func TestMain(m *testing.M) {
 			os.Exit(1)
 		}
 	}
-	status := m.Run()
+	apptest.Main(m)
 	_ = os.RemoveAll(dir)
-	os.Exit(status)
 }
 
 func TestErrorsWithSeveralCausesKeepTheirText(t *testing.T) {

@@ -22,6 +22,7 @@ import (
 // TestSecretsStaySecret uses passwords, keys and tokens in many ways. It then checks that none of them appears in the
 // log, the audit log, messages, configs or a metadata dump.
 func TestSecretsStaySecret(t *testing.T) {
+	t.Parallel()
 	h := machine{t, t.TempDir()}
 	inHome := func(name string) string { return filepath.Join(h.home, name) }
 	write := func(name, text string) string {

@@ -116,6 +116,7 @@ func (h machine) options(file string) []kgo.Opt {
 // TestSecureCluster repeatedly kills each of three nodes at a random point in its first startup. Afterwards, the nodes
 // must form a cluster, and a new user must be able to use it.
 func TestSecureCluster(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	hosts := []machine{{t, t.TempDir()}, {t, t.TempDir()}, {t, t.TempDir()}}
@@ -256,17 +257,13 @@ func (s recordedSession) Challenge(message []byte) (bool, []byte, error) {
 
 // TestOpenClusterBecomesSecure restarts each of three nodes once, while unauthenticated clients use the cluster.
 func TestOpenClusterBecomesSecure(t *testing.T) {
+	t.Parallel()
 	var hosts []machine
 	var addresses []string
 	var nodes []*exec.Cmd
 	var starts [][]string
 	for i := range 3 {
-		port, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		addresses = append(addresses, port.Addr().String())
-		_ = port.Close()
+		addresses = append(addresses, freeAddress(t))
 		starts = append(starts, []string{"--listen", "PLAINTEXT://" + addresses[i]})
 		if i > 0 {
 			starts[i] = append(starts[i], "--join", addresses[0])
@@ -386,6 +383,7 @@ func TestOpenClusterBecomesSecure(t *testing.T) {
 // TestNamedListenersCannotBecomeSecure checks that the command fails before creating keys that would prevent the node
 // from starting.
 func TestNamedListenersCannotBecomeSecure(t *testing.T) {
+	t.Parallel()
 	port, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -54,6 +54,9 @@ func TestStatusAndHealth(t *testing.T) {
 func freeAddress(*testing.T) string { return porttest.Address() }
 
 func TestClusterWithoutAControllerShowsWhichBrokersAreDown(t *testing.T) {
+	if ranInOwnProcess(t) {
+		return
+	}
 	var nodes []*exec.Cmd
 	first := freeAddress(t)
 	for i := range 3 {
@@ -100,6 +103,9 @@ func kill(t *testing.T, c *exec.Cmd) {
 }
 
 func TestPartitionsAreMovedAndTheirLeadersElected(t *testing.T) {
+	if ranInOwnProcess(t) {
+		return
+	}
 	cluster := gregortest.StartCluster(t, 3)
 	t.Setenv("GREGOR_BOOTSTRAP", cluster.Addrs())
 	must(t, "", "topic", "create", "orders", "-p", "1", "-r", "1")

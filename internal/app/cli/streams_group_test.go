@@ -12,6 +12,9 @@ import (
 )
 
 func TestGroupCommandsShowStreamsGroups(t *testing.T) {
+	if ranInOwnProcess(t) {
+		return
+	}
 	b := start(t)
 	must(t, "", "topic", "create", "lines", "--partitions", "2")
 	must(t, "one\n", "produce", "lines")

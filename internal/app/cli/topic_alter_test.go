@@ -30,6 +30,9 @@ func alter(t *testing.T, want string, args ...string) {
 }
 
 func TestTopicGetsReplicasWhileTheClusterGrows(t *testing.T) {
+	if ranInOwnProcess(t) {
+		return
+	}
 	options := []gregortest.Option{gregortest.With("auto.replica.rebalance.enable", "true"),
 		gregortest.With("auto.replica.rebalance.delay.ms", "1000"), gregortest.With("offsets.topic.num.partitions", "2")}
 	first := start(t, options...)
@@ -60,6 +63,9 @@ func TestTopicGetsReplicasWhileTheClusterGrows(t *testing.T) {
 }
 
 func TestChangeOfReplicasContinuesAMoveInProgress(t *testing.T) {
+	if ranInOwnProcess(t) {
+		return
+	}
 	cluster := gregortest.StartCluster(t, 3)
 	t.Setenv("GREGOR_BOOTSTRAP", cluster.Addrs())
 	client := admin.New(lagClient(t, cluster.Brokers[0].Addr()), time.Minute)

@@ -11,6 +11,7 @@ import (
 	"github.com/gregorhq/gregor/internal/app/daemon"
 	"github.com/gregorhq/gregor/internal/app/setup"
 	"github.com/gregorhq/gregor/internal/app/web"
+	"github.com/gregorhq/gregor/internal/protocol/server/porttest"
 )
 
 func terminate(t *testing.T) {
@@ -42,7 +43,7 @@ func TestSignalStopsNodeThatHasJustStarted(t *testing.T) {
 
 func TestSignalStopsNodeThatWaitsForCluster(t *testing.T) {
 	o := daemon.Options{Web: web.Config{Address: "off"},
-		Options: setup.Options{DataDir: t.TempDir(), Listen: []string{"127.0.0.1:0"}, NodeID: -1, Join: []string{"127.0.0.1:1"}}}
+		Options: setup.Options{DataDir: t.TempDir(), Listen: []string{"127.0.0.1:0"}, NodeID: -1, Join: []string{porttest.Address()}}}
 	log := slog.New(slog.NewTextHandler(apptest.WriterFunc(func(line string) {
 		if strings.Contains(line, "cannot join a cluster yet") {
 			terminate(t)

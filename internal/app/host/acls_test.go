@@ -22,6 +22,7 @@ import (
 
 // A node must refuse to start if its settings ask for access control that it would not actually enforce.
 func TestAuthorizerSettings(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		static config.Static
 		want   string // substring of the expected error
@@ -45,6 +46,7 @@ func TestAuthorizerSettings(t *testing.T) {
 }
 
 func TestOnlyAdministratorsManageACLs(t *testing.T) {
+	t.Parallel()
 	d := startWithUsers(t, config.Static{"listeners": "PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0",
 		"authorizer.class.name": apptest.StandardAuthorizer, "super.users": "User:ANONYMOUS"})
 	connect := func(listener int, options ...kgo.Opt) *kadm.Client {
@@ -95,6 +97,7 @@ func TestOnlyAdministratorsManageACLs(t *testing.T) {
 
 // Clients connect to the second node, which forwards some of their requests to the first.
 func TestPermissionsInCluster(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	static := config.Static{"listeners": "PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0",

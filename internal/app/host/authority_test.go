@@ -31,6 +31,7 @@ func newKeys(t *testing.T) string {
 }
 
 func TestNodesWithOneAuthorityFormASecureCluster(t *testing.T) {
+	t.Parallel()
 	keys := newKeys(t)
 	run := func(o setup.Options) *daemon.Daemon {
 		t.Helper()

@@ -27,6 +27,7 @@ import (
 // TestRollingRestart restarts the nodes of a cluster one at a time while a client produces. The restarted nodes must
 // find their peers without the join setting.
 func TestRollingRestart(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	disks := []vfs.FS{vfs.NewMemory(), vfs.NewMemory(), vfs.NewMemory()}
@@ -109,6 +110,7 @@ func (f *fetchedFrom) OnFetchBatchRead(m kgo.BrokerMetadata, _ string, _ int32, 
 // With Kafka's rack-aware replica selector, a consumer with client.rack reads from the replica in its rack (KIP-392).
 // Followers also answer DescribeProducers requests (KIP-664).
 func TestConsumerReadsFromItsRack(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	for selector, nearby := range map[string]bool{"org.apache.kafka.common.replica.RackAwareReplicaSelector": true, "": false} { // any order
@@ -158,6 +160,7 @@ func TestConsumerReadsFromItsRack(t *testing.T) {
 }
 
 func TestNodeCannotJoinItself(t *testing.T) {
+	t.Parallel()
 	first := apptest.Start(t, host.Config{FS: vfs.NewMemory(), Dir: "/data"})
 	address := first.Addresses()[0].String()
 	if err := first.Close(); err != nil {
@@ -172,6 +175,7 @@ func TestNodeCannotJoinItself(t *testing.T) {
 // When a client connects through a listener, all node addresses that the client receives belong to listeners with that
 // same name. Nodes connect to each other through the listener named in inter.broker.listener.name.
 func TestClientsStayOnTheirListener(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	static := func(join string) config.Static {

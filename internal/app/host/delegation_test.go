@@ -15,6 +15,7 @@ import (
 )
 
 func TestDelegationTokens(t *testing.T) {
+	t.Parallel()
 	d := startWithUsers(t, config.Static{"listeners": "PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0", "delegation.token.secret.key": "secret",
 		"connection.failed.authentication.delay.ms": "1", "delegation.token.expiry.check.interval.ms": "10"})
 	connect := func(listener int, m sasl.Mechanism) *kgo.Client {
@@ -110,6 +111,7 @@ func TestDelegationTokens(t *testing.T) {
 
 // Without delegation.token.secret.key, a node cannot create tokens, so it must not advertise the token APIs.
 func TestDelegationTokensNeedSecret(t *testing.T) {
+	t.Parallel()
 	d := startWithUsers(t, config.Static{"listeners": "PLAINTEXT://127.0.0.1:0"})
 	resp, err := dialRaw(t, d.Addresses()[0].String()).call(kmsg.NewPtrApiVersionsRequest())
 	if err != nil {
@@ -124,6 +126,7 @@ func TestDelegationTokensNeedSecret(t *testing.T) {
 
 // TestOtherUsersCannotExpireTokens checks that, as in Kafka, no ACL allows a user to expire other users' tokens.
 func TestOtherUsersCannotExpireTokens(t *testing.T) {
+	t.Parallel()
 	d := startWithUsers(t, config.Static{"listeners": "PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0", "delegation.token.secret.key": "secret",
 		"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:ANONYMOUS"})
 	admin, alice, bob := dialRaw(t, d.Addresses()[0].String()), dialRaw(t, d.Addresses()[1].String()), dialRaw(t, d.Addresses()[1].String())

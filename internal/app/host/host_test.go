@@ -18,6 +18,7 @@ import (
 )
 
 func TestNodesCannotSharePortOrDirectory(t *testing.T) {
+	t.Parallel()
 	disk := vfs.NewMemory()
 	first := apptest.Start(t, host.Config{FS: disk, Dir: "/data"})
 	_, err := host.Start(t.Context(), host.Config{FS: vfs.NewMemory(), Dir: "/other", Static: config.Static{"listeners": first.Addresses()[0].String()}})
@@ -40,6 +41,7 @@ func TestNodesCannotSharePortOrDirectory(t *testing.T) {
 // These configurations describe multi-node Kafka clusters. Each node starts its own cluster with them, and has to say
 // so.
 func TestKafkaClusterConfigurationsCauseWarning(t *testing.T) {
+	t.Parallel()
 	warns := func(static config.Static) bool {
 		var log strings.Builder
 		static["listeners"] = "127.0.0.1:0"
@@ -71,6 +73,7 @@ func TestKafkaClusterConfigurationsCauseWarning(t *testing.T) {
 // It uses the host name LOCALHOST, which resolves to a loopback address. The node treats that name as reachable from
 // other machines, because it only recognizes the lowercase spelling "localhost".
 func TestNewClusterNeedsLogins(t *testing.T) {
+	t.Parallel()
 	ca := pkitest.NewAuthority(t)
 	server := ca.Issue(t, pkitest.CertificateFor("server", time.Now().Add(time.Hour)))
 	for _, c := range []struct {
@@ -107,6 +110,7 @@ func TestNewClusterNeedsLogins(t *testing.T) {
 }
 
 func TestOpenNodeWarnsOnRestart(t *testing.T) {
+	t.Parallel()
 	disk := vfs.NewMemory()
 	for _, c := range []struct {
 		insecure bool
@@ -124,6 +128,7 @@ func TestOpenNodeWarnsOnRestart(t *testing.T) {
 }
 
 func TestKafkaDataDirectoryIsRefused(t *testing.T) {
+	t.Parallel()
 	disk := vfs.NewMemory()
 	if err := vfs.MkdirAllSync(disk, "/data"); err != nil {
 		t.Fatal(err)
@@ -162,6 +167,7 @@ func (c *countingFS) SyncDir(dir string) error {
 
 // Cancelling Start at any point must result in a clean shutdown.
 func TestStartCanBeCancelled(t *testing.T) {
+	t.Parallel()
 	disk := vfs.NewMemory()
 	first := apptest.Start(t, host.Config{FS: disk, Dir: "/data"})
 	if err := apptest.Produce(t, first); err != nil {
@@ -194,6 +200,7 @@ func TestStartCanBeCancelled(t *testing.T) {
 }
 
 func TestNodeReportsThatItWaitsForOtherNodes(t *testing.T) {
+	t.Parallel()
 	disks := []vfs.FS{vfs.NewMemory(), vfs.NewMemory()}
 	first := apptest.Start(t, host.Config{FS: disks[0], Dir: "/data"})
 	address := first.Addresses()[0].String()

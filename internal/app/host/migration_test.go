@@ -16,6 +16,7 @@ import (
 // TestSecondStartKeepsPreparedSecrets starts a second node on the same data directory, as an operator might by mistake.
 // The secrets prepared for the first node's next start must be left alone.
 func TestSecondStartKeepsPreparedSecrets(t *testing.T) {
+	t.Parallel()
 	c := host.Config{Dir: t.TempDir(), Static: config.Static{"listeners": "PLAINTEXT://127.0.0.1:0"}}
 	d, err := host.Start(t.Context(), c)
 	if err != nil {
@@ -35,6 +36,7 @@ func TestSecondStartKeepsPreparedSecrets(t *testing.T) {
 }
 
 func TestHTTPWhileClusterBecomesSecure(t *testing.T) {
+	t.Parallel()
 	c := apptest.Secure(t, "")
 	if err := apptest.Start(t, c).Close(); err != nil {
 		t.Fatal(err)

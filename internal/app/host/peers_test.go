@@ -48,6 +48,7 @@ func secureNodes(t *testing.T, protocol string, disks []vfs.FS, files func(node 
 // TestReplicationWithTLSWhileCertificatesAreReplaced replaces a cluster's certificate authority without stopping a
 // producer.
 func TestReplicationWithTLSWhileCertificatesAreReplaced(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	dir, later := t.TempDir(), time.Now().Add(time.Hour)
@@ -121,6 +122,7 @@ func TestReplicationWithTLSWhileCertificatesAreReplaced(t *testing.T) {
 
 // TestClusterMovesToTLS restarts the nodes one by one: first to switch them to TLS, then to remove the old listener.
 func TestClusterMovesToTLS(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	ca, later := pkitest.NewAuthority(t), time.Now().Add(time.Hour)
@@ -169,6 +171,7 @@ func TestClusterMovesToTLS(t *testing.T) {
 
 // A node with a certificate issued for the cluster may use a SASL listener without logging in. No other node can join.
 func TestOnlyCertifiedNodesCanJoin(t *testing.T) {
+	t.Parallel()
 	ca, other := pkitest.NewAuthority(t), pkitest.NewAuthority(t)
 	later := time.Now().Add(time.Hour)
 	static := func(pair, trusted string) config.Static {
@@ -213,6 +216,7 @@ func TestOnlyCertifiedNodesCanJoin(t *testing.T) {
 }
 
 func TestNodeRefusesAnotherNodesCertificate(t *testing.T) {
+	t.Parallel()
 	ca, later, disk := pkitest.NewAuthority(t), time.Now().Add(time.Hour), vfs.NewMemory()
 	for node, want := range []string{"", "the certificate belongs to node 1", ""} {
 		d, err := host.Start(t.Context(), host.Config{FS: disk, Dir: "/data", Static: config.Static{
@@ -228,6 +232,7 @@ func TestNodeRefusesAnotherNodesCertificate(t *testing.T) {
 
 // TestNodeChecksWhichNodeItReaches replaces a node with one that has a valid certificate for a different node.
 func TestNodeChecksWhichNodeItReaches(t *testing.T) {
+	t.Parallel()
 	ca, later := pkitest.NewAuthority(t), time.Now().Add(time.Hour)
 	nodes := secureNodes(t, "SSL", []vfs.FS{vfs.NewMemory(), vfs.NewMemory()}, func(node int) config.Static {
 		return config.Static{"ssl.keystore.certificate.chain": ca.IssueNode(t, node, later), "ssl.truststore.certificates": ca.PEM}
@@ -256,6 +261,7 @@ func TestNodeChecksWhichNodeItReaches(t *testing.T) {
 
 // Only nodes and super users may use the inter-node APIs on a TLS listener.
 func TestClientsCannotUseInterNodeAPIs(t *testing.T) {
+	t.Parallel()
 	ca, later := pkitest.NewAuthority(t), time.Now().Add(time.Hour)
 	keys := config.Static{"ssl.keystore.certificate.chain": ca.Issue(t, pkitest.CertificateFor("node0", later)), "ssl.truststore.certificates": ca.PEM,
 		"ssl.client.auth": "requested", "authorizer.class.name": apptest.StandardAuthorizer,
@@ -292,6 +298,7 @@ func TestClientsCannotUseInterNodeAPIs(t *testing.T) {
 // TestClientConnectionsCannotActAsNodes uses a connection that has assumed a client's identity. It must not be able to
 // regain node privileges.
 func TestClientConnectionsCannotActAsNodes(t *testing.T) {
+	t.Parallel()
 	d := apptest.StartHTTP(t, apptest.Secure(t, ""))
 	conn, err := d.Link.DialAs(auth.Principal{Type: "User", Name: "eve"}, "10.0.0.1")(context.Background(), "tcp", d.Addresses()[0].String())
 	if err != nil {

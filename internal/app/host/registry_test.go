@@ -19,6 +19,7 @@ import (
 
 // TestTopicsAcceptOnlyTheirSchemas produces to topics that have schema validation enabled.
 func TestTopicsAcceptOnlyTheirSchemas(t *testing.T) {
+	t.Parallel()
 	d, _ := apptest.StartGateway(t, "free")
 	on, byType := "true", "io.confluent.kafka.serializers.subject.RecordNameStrategy"
 	client, err := kgo.NewClient(kgo.SeedBrokers(d.Addresses()[0].String()), kgo.ProducerBatchCompression(kgo.ZstdCompression()), kgo.ProducerLinger(0))
@@ -72,6 +73,7 @@ func TestTopicsAcceptOnlyTheirSchemas(t *testing.T) {
 }
 
 func TestInvalidRecordsBecomeDeadLetters(t *testing.T) {
+	t.Parallel()
 	b := apptest.StartConsole(t)
 	const validated = `"confluent.value.schema.validation":"true","schema.validation.on.error":"dead-letter"`
 	b.Want("POST /v1/topics", `{"name":"strict.dlq"}`, "200 ")

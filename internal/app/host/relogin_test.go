@@ -108,6 +108,7 @@ func (c *rawClient) metadata() error {
 }
 
 func TestReauthentication(t *testing.T) {
+	t.Parallel()
 	d := startWithUsers(t, config.Static{"listeners": "PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0,SHORT://127.0.0.1:0,ENDLESS://127.0.0.1:0",
 		"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,SHORT:SASL_PLAINTEXT,ENDLESS:SASL_PLAINTEXT",
 		"connections.max.reauth.ms":      "600000", "listener.name.short.plain.connections.max.reauth.ms": "1", "listener.name.endless.connections.max.reauth.ms": "0"})
@@ -207,6 +208,7 @@ func TestProduceWithShortTokens(t *testing.T) {
 }
 
 func TestCredentialChangeClosesConnections(t *testing.T) {
+	t.Parallel()
 	d := startWithUsers(t, config.Static{"listeners": "PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0"})
 	manager, err := kgo.NewClient(kgo.SeedBrokers(d.Addresses()[0].String()))
 	if err != nil {

@@ -41,6 +41,7 @@ func startWithPermissions(t *testing.T) (connect func(listener int, options ...k
 }
 
 func TestRoles(t *testing.T) {
+	t.Parallel()
 	connect, root := startWithPermissions(t)
 	alice := connect(1, kgo.SASL(logins("alice", "secret")["SCRAM-SHA-256"]))
 	produce := func() error { return alice.ProduceSync(t.Context(), kgo.StringRecord("v")).FirstErr() }

@@ -52,6 +52,7 @@ func TestEnabledMechanisms(t *testing.T) {
 }
 
 func TestOAuthSettings(t *testing.T) {
+	t.Parallel()
 	p := oauthtest.StartProvider(t)
 	file := filepath.Join(t.TempDir(), "keys.json")
 	if err := os.WriteFile(file, p.Keys(), 0o600); err != nil {

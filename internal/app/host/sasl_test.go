@@ -61,6 +61,7 @@ func startWithUsers(t *testing.T, static config.Static) *daemon.Daemon {
 }
 
 func TestLogins(t *testing.T) {
+	t.Parallel()
 	ca := pkitest.NewAuthority(t)
 	file := filepath.Join(t.TempDir(), "server.pem")
 	apptest.WriteFile(t, file, ca.Issue(t, pkitest.CertificateFor("server", time.Now().Add(time.Hour))))
@@ -101,6 +102,7 @@ func TestLogins(t *testing.T) {
 
 // Nodes without certificates connect as the super user ANONYMOUS, so no client may log in under that name.
 func TestNoLoginAsAnonymous(t *testing.T) {
+	t.Parallel()
 	d := startWithUsers(t, config.Static{"listeners": "PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0", "connection.failed.authentication.delay.ms": "1"})
 	client, err := kgo.NewClient(kgo.SeedBrokers(d.Addresses()[0].String()))
 	if err != nil {
@@ -119,6 +121,7 @@ func TestNoLoginAsAnonymous(t *testing.T) {
 }
 
 func TestProduceAndConsumeAfterLogin(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	d := startWithUsers(t, config.Static{"listeners": "PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0"})

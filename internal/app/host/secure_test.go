@@ -26,6 +26,7 @@ import (
 )
 
 func TestSecureNodeStaysSecure(t *testing.T) {
+	t.Parallel()
 	c := apptest.Secure(t, "")
 	for range 2 {
 		d := apptest.Start(t, c)
@@ -72,6 +73,7 @@ func TestSecureNodeStaysSecure(t *testing.T) {
 }
 
 func TestOpenClusterDoesNotBecomeSecureByFlag(t *testing.T) {
+	t.Parallel()
 	c := apptest.Secure(t, "")
 	c.Secure = false
 	if err := apptest.Start(t, c).Close(); err != nil {
@@ -84,6 +86,7 @@ func TestOpenClusterDoesNotBecomeSecureByFlag(t *testing.T) {
 }
 
 func TestSecureClusterRefusesInsecure(t *testing.T) {
+	t.Parallel()
 	c := apptest.Secure(t, "")
 	c.Insecure = true
 	if _, err := host.Start(t.Context(), c); err == nil || !strings.Contains(err.Error(), "remove --insecure") {
@@ -92,6 +95,7 @@ func TestSecureClusterRefusesInsecure(t *testing.T) {
 }
 
 func TestSecureNodeRenewsItsCertificate(t *testing.T) {
+	t.Parallel()
 	d := apptest.Start(t, apptest.Secure(t, ""))
 	identity := d.TLS[setup.SASLSSL]
 	first := identity.Current.Load().Certificates[0].Leaf
@@ -114,6 +118,7 @@ func TestSecureNodeRenewsItsCertificate(t *testing.T) {
 }
 
 func TestInvitations(t *testing.T) {
+	t.Parallel()
 	first, other := apptest.Start(t, apptest.Secure(t, "")), apptest.Start(t, apptest.Secure(t, ""))
 	address := first.Addresses()[0].String()
 	invite := func(d *daemon.Daemon) string {
@@ -142,6 +147,7 @@ func TestInvitations(t *testing.T) {
 
 // TestInvitationAdmitsOneMachine lets two machines use an invitation before either of them has registered.
 func TestInvitationAdmitsOneMachine(t *testing.T) {
+	t.Parallel()
 	first := apptest.Start(t, apptest.Secure(t, ""))
 	invitation, err := host.Invite(first.Keys.Secrets.Dir, []string{first.Addresses()[0].String()})
 	if err != nil {
@@ -162,6 +168,7 @@ func TestInvitationAdmitsOneMachine(t *testing.T) {
 }
 
 func TestRevokedInvitation(t *testing.T) {
+	t.Parallel()
 	first := apptest.Start(t, apptest.Secure(t, ""))
 	invitation, err := host.Invite(first.Keys.Secrets.Dir, []string{first.Addresses()[0].String()})
 	if err != nil {
@@ -179,6 +186,7 @@ func TestRevokedInvitation(t *testing.T) {
 
 // TestNewNodesMayOnlyJoin connects directly with an invitation's client certificate.
 func TestNewNodesMayOnlyJoin(t *testing.T) {
+	t.Parallel()
 	d := apptest.Start(t, apptest.Secure(t, ""))
 	invitation := func(lifetime time.Duration) auth.Invitation {
 		return auth.NewInvitation(7, time.Now().Add(lifetime), d.Keys.Secrets.Authority, d.Keys.Secrets.KeyBytes)
@@ -219,6 +227,7 @@ func TestNewNodesMayOnlyJoin(t *testing.T) {
 
 // TestUnfinishedJoin starts a node that was killed after receiving its secrets. It must not create its own cluster.
 func TestUnfinishedJoin(t *testing.T) {
+	t.Parallel()
 	first := apptest.Start(t, apptest.Secure(t, ""))
 	invitation, err := host.Invite(first.Keys.Secrets.Dir, []string{first.Addresses()[0].String()})
 	if err != nil {

@@ -9,7 +9,6 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -29,6 +28,7 @@ import (
 )
 
 func TestProduceAndConsumeWithTLS(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	ca := pkitest.NewAuthority(t)
@@ -75,6 +75,7 @@ func TestProduceAndConsumeWithTLS(t *testing.T) {
 
 // TestFailedHandshakes checks that a failed handshake releases its pki.ProcessorShare slot.
 func TestFailedHandshakes(t *testing.T) {
+	t.Parallel()
 	ca := pkitest.NewAuthority(t)
 	d := apptest.Start(t, host.Config{FS: vfs.NewMemory(), Dir: "/data", Static: config.Static{"listeners": "SSL://127.0.0.1:0",
 		"ssl.keystore.certificate.chain": ca.Issue(t, pkitest.CertificateFor("server", time.Now().Add(time.Hour)))}})
@@ -175,6 +176,7 @@ func TestNewCertificatesAreLoaded(t *testing.T) {
 }
 
 func TestClientsWithTheWrongProtocolAreLogged(t *testing.T) {
+	t.Parallel()
 	ca := pkitest.NewAuthority(t)
 	lines := make(chan string, 100)
 	d := apptest.Start(t, host.Config{FS: vfs.NewMemory(), Dir: "/data", Logger: slog.New(slog.NewTextHandler(apptest.WriterFunc(func(line string) { lines <- line }), nil)), Static: config.Static{
@@ -194,15 +196,18 @@ func TestClientsWithTheWrongProtocolAreLogged(t *testing.T) {
 }
 
 func TestInvalidTLSSettings(t *testing.T) {
+	t.Parallel()
 	ca := pkitest.NewAuthority(t)
 	pair := ca.Issue(t, pkitest.CertificateFor("server", time.Now().Add(time.Hour)))
+	binary := filepath.Join(t.TempDir(), "program")
+	apptest.WriteFile(t, binary, "\x7fELF\x02\x01\x01\x00\xff")
 	for _, c := range []struct {
 		keys config.Static
 		want string
 	}{
 		{config.Static{}, "set ssl.keystore.location"},
 		{config.Static{"ssl.keystore.location": "/nowhere.pem"}, "ssl.keystore.location: open /nowhere.pem"},
-		{config.Static{"ssl.keystore.location": os.Args[0]}, "neither PEM"},
+		{config.Static{"ssl.keystore.location": binary}, "neither PEM"},
 		{config.Static{"ssl.keystore.location": "/a.pem", "ssl.keystore.certificate.chain": pair}, "both set"},
 		{config.Static{"ssl.keystore.certificate.chain": ca.PEM + pair}, "private keys"},
 		{config.Static{"ssl.keystore.certificate.chain": pair[:strings.Index(pair, "-----BEGIN PRIVATE")], "ssl.keystore.key": ca.PEM[strings.Index(ca.PEM, "-----BEGIN PRIVATE"):]}, "does not belong"},

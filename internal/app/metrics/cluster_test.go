@@ -21,6 +21,7 @@ import (
 )
 
 func TestDashboardAndAlertsUseMetricsThatExist(t *testing.T) {
+	t.Parallel()
 	files := t.TempDir()
 	b := &apptest.Browser{T: t, Client: new(http.Client), Daemon: apptest.StartConnectors(t, host.Config{FS: vfs.NewMemory(), Dir: "/data",
 		Static: config.Static{"listeners": "127.0.0.1:0", "offsets.topic.num.partitions": "1"}}, files)}
@@ -38,9 +39,11 @@ func TestDashboardAndAlertsUseMetricsThatExist(t *testing.T) {
 		t.Errorf("the connector has just written records, but its rate is zero: %s", got)
 	}
 	page := b.Want("GET /metrics?names=cluster,kafka_exporter", "", `gregor_topic_records_in_total{topic="orders"} 30`,
-		`gregor_consumer_group_lag_seconds{group="billing",topic="orders"} 35`, "gregor_ready 1",
-		"gregor_active_controller 1",
+		"gregor_ready 1", "gregor_active_controller 1",
 		`kafka_consumergroup_lag_sum{consumergroup="billing",topic="orders"} 26`)
+	if !regexp.MustCompile(`gregor_consumer_group_lag_seconds\{group="billing",topic="orders"\} 3[5-9]\d\d\b`).MatchString(page) {
+		t.Error("the oldest unread record has not been waiting for about an hour")
+	}
 	if strings.Contains(page, `gregor_acknowledge_seconds_count{waits_for="disk"} 0`) {
 		t.Error("no write latency was recorded")
 	}
@@ -95,6 +98,7 @@ func checkAliases(t *testing.T, b *apptest.Browser) {
 }
 
 func TestRequestsAndErrorsAreCounted(t *testing.T) {
+	t.Parallel()
 	b := apptest.StartConsole(t, "message.max.bytes=1000")
 	b.Fill("orders", 3)
 	client := b.Kafka()
@@ -119,6 +123,7 @@ func TestRequestsAndErrorsAreCounted(t *testing.T) {
 }
 
 func TestSumOfOtherTopicsNeverFalls(t *testing.T) {
+	t.Parallel()
 	b := apptest.StartConsole(t, "metrics.series.max=1", "metrics.deprecated.enable=false")
 	b.Fill("large", 30)
 	b.Fill("small", 3)

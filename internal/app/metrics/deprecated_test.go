@@ -30,6 +30,7 @@ func lacks(b *apptest.Browser, request string, parts ...string) {
 }
 
 func TestDeprecatedMetrics(t *testing.T) {
+	t.Parallel()
 	b := apptest.StartConsole(t)
 	b.Fill("orders", 5)
 	b.Fill("gone", 2)
@@ -64,6 +65,7 @@ func TestDeprecatedMetrics(t *testing.T) {
 }
 
 func TestDeprecatedMetricsKeepTheHighestLags(t *testing.T) {
+	t.Parallel()
 	b := apptest.StartConsole(t, "metrics.deprecated.partitions.max=2")
 	client := b.Kafka()
 	if _, err := kadm.NewClient(client).CreateTopic(t.Context(), 1, 1, nil, "t"); err != nil {

@@ -112,6 +112,7 @@ func TestImageBlocksAreRefusedWithTheCause(t *testing.T) {
 }
 
 func TestNodeWithDataStillStartsWithItsBlock(t *testing.T) {
+	t.Parallel()
 	o := container(t, "KAFKA_LISTENERS=PLAINTEXT://127.0.0.1:0", nil)
 	if err := startContainer(t, o).Close(); err != nil {
 		t.Fatal(err)
@@ -126,6 +127,7 @@ func TestNodeWithDataStillStartsWithItsBlock(t *testing.T) {
 }
 
 func TestUpgradeDoesNotChangeWhatABlockMeans(t *testing.T) {
+	t.Parallel()
 	o := container(t, "KAFKA_LISTENERS=PLAINTEXT://127.0.0.1:0", nil)
 	if err := startContainer(t, o).Close(); err != nil {
 		t.Fatal(err)
@@ -159,6 +161,7 @@ func TestUpgradeDoesNotChangeWhatABlockMeans(t *testing.T) {
 }
 
 func TestBlockWithAnAuthorizerThatAllowsEveryoneWorks(t *testing.T) {
+	t.Parallel()
 	o := container(t, `KAFKA_LISTENERS=INTERNAL://127.0.0.1:0 KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=INTERNAL:PLAINTEXT KAFKA_INTER_BROKER_LISTENER_NAME=INTERNAL
 		KAFKA_AUTHORIZER_CLASS_NAME=kafka.security.authorizer.AclAuthorizer KAFKA_ALLOW_EVERYONE_IF_NO_ACL_FOUND=true`, nil)
 	if err := apptest.Produce(t, startContainer(t, o)); err != nil {
@@ -199,6 +202,7 @@ func TestTLSBlocksOfTheImagesWork(t *testing.T) {
 }
 
 func TestWritingOutDefaultsEqualsLeavingThemOut(t *testing.T) {
+	t.Parallel()
 	text := ""
 	for _, k := range config.BrokerKeys() {
 		if k.Name != "authorizer.class.name" && k.Name != "audit.log.max.bytes" { // a secure node has other defaults

@@ -110,6 +110,7 @@ func TestConnectorMetrics(t *testing.T) {
 
 // TestConnectorsAfterRestart checks that connectors resume after a node restarts, without waiting for an API request.
 func TestConnectorsAfterRestart(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	in, out := filepath.Join(dir, "in"), filepath.Join(dir, "out")
 	c := host.Config{FS: vfs.NewMemory(), Dir: "/data", Static: config.Static{"listeners": "127.0.0.1:0"}}
@@ -188,6 +189,7 @@ func TestConnectorsInSecureCluster(t *testing.T) {
 
 // TestConnectorsMayNotUseFiles tries to read and write files outside connector.files.dir.
 func TestConnectorsMayNotUseFiles(t *testing.T) {
+	t.Parallel()
 	secret := filepath.Join(t.TempDir(), "secret")
 	appendLine(t, secret, "password=x")
 	dir := t.TempDir()

@@ -36,6 +36,7 @@ func startExposed(t *testing.T, c host.Config, guarded bool) (*host.Host, *Serve
 // The image passes --insecure by default, which must not turn the HTTP port into a way around a block's logins. The node
 // takes LOCALHOST for an address that other machines can reach.
 func TestBlockWithLoginsDoesNotOpenTheHTTPPort(t *testing.T) {
+	t.Parallel()
 	for listens, want := range map[string]bool{
 		"SASL_PLAINTEXT://LOCALHOST:0,PLAINTEXT://127.0.0.1:0": true,
 		"SSL://LOCALHOST:0": true,
@@ -56,6 +57,7 @@ func TestBlockWithLoginsDoesNotOpenTheHTTPPort(t *testing.T) {
 }
 
 func TestOpenHTTPPortNeedsInsecure(t *testing.T) {
+	t.Parallel()
 	c := host.Config{FS: vfs.NewMemory(), Dir: "/data", Static: config.Static{"listeners": "127.0.0.1:0"}}
 	if _, _, err := startExposed(t, c, false); err == nil || !strings.Contains(err.Error(), "could use http://") {
 		t.Fatalf("a new cluster with an open HTTP port: %v", err)

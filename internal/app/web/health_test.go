@@ -20,6 +20,7 @@ func health(t *testing.T, d *daemon.Daemon) int {
 }
 
 func TestNodeStopsWhenItsDiskFails(t *testing.T) {
+	t.Parallel()
 	disk := vfs.NewFaulty(vfs.NewMemory())
 	d := apptest.StartHTTP(t, host.Config{FS: disk, Dir: "/data"})
 	if err := apptest.Produce(t, d); err != nil {
@@ -54,6 +55,7 @@ type fullDisk struct{ vfs.FS }
 func (fullDisk) Usage(string) (total, free int64, err error) { return 1 << 40, 0, nil }
 
 func TestFullDiskIsVisibleToMonitoring(t *testing.T) {
+	t.Parallel()
 	d := apptest.Start(t, host.Config{FS: fullDisk{vfs.NewMemory()}, Dir: "/data"})
 	for path, want := range map[string]string{"/healthz": "disk full", "/metrics": `gregor_log_dir_full{directory="/data/logs"} 1`} {
 		w := httptest.NewRecorder()

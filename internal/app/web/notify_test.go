@@ -1,6 +1,7 @@
 package web_test
 
 import (
+	"context"
 	"encoding/json"
 	"maps"
 	"net/http"
@@ -21,6 +22,7 @@ import (
 // TestStoppedControllerIsReportedOnce stops the active controller, which is the node that normally sends
 // notifications. The webhook must still receive exactly one notification that the node is down.
 func TestStoppedControllerIsReportedOnce(t *testing.T) {
+	t.Parallel()
 	notes := make(chan string, 100)
 	webhook := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		var n monitor.Notification
@@ -49,17 +51,20 @@ func TestStoppedControllerIsReportedOnce(t *testing.T) {
 	leader := slices.IndexFunc(nodes, func(d *daemon.Daemon) bool { return d.Node.Quorum().Leads })
 	expect := func(event string) {
 		t.Helper()
-		select {
-		case got := <-notes:
-			if want := event + " node_down/" + strconv.Itoa(leader); got != want {
-				t.Fatalf("got %q, want %q", got, want)
+		waitUntil(t, "the webhook hears that the problem has "+event, func() bool {
+			for _, d := range nodes { // after slow snapshots, a monitor would wait up to 20 s for the next one
+				ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+				_, _ = d.Web.Monitor().Refresh(ctx)
+				cancel()
 			}
-		case <-time.After(time.Minute):
-			t.Fatalf("no notification that the problem has %s", event)
+			return len(notes) > 0
+		})
+		if got, want := <-notes, event+" node_down/"+strconv.Itoa(leader); got != want {
+			t.Fatalf("got %q, want %q", got, want)
 		}
 	}
 	_ = nodes[leader].Close()
 	expect("started")
-	apptest.StartHTTP(t, configs[leader])
+	nodes[leader] = apptest.StartHTTP(t, configs[leader])
 	expect("ended")
 }

@@ -7,6 +7,7 @@ import (
 )
 
 func TestHTTPPagesWhileStarting(t *testing.T) {
+	t.Parallel()
 	h := newHTTPHost()
 	for path, want := range map[string]int{"/healthz": http.StatusOK, "/readyz": http.StatusServiceUnavailable, "/metrics": http.StatusServiceUnavailable} {
 		w := httptest.NewRecorder()

@@ -23,6 +23,7 @@ import (
 )
 
 func TestRegistryOnSecureNode(t *testing.T) {
+	t.Parallel()
 	d := apptest.StartHTTP(t, apptest.Secure(t, ""))
 	client, err := kgo.NewClient(append(apptest.AsAdmin(t, d), kgo.SeedBrokers(d.Addresses()[0].String()))...)
 	if err != nil {
@@ -60,6 +61,7 @@ func TestRegistryOnSecureNode(t *testing.T) {
 // TestRegistryWithoutLoginUsesACLs uses an HTTP port without logins. Its clients must not be able to do more than
 // anonymous clients on the Kafka port.
 func TestRegistryWithoutLoginUsesACLs(t *testing.T) {
+	t.Parallel()
 	d := apptest.StartHTTP(t, host.Config{FS: vfs.NewMemory(), Dir: "/data", Static: config.Static{"listeners": "PLAINTEXT://127.0.0.1:0",
 		"authorizer.class.name": apptest.StandardAuthorizer, "super.users": "User:admin"}})
 	for _, request := range []string{"POST /subjects/orders-value/versions", "DELETE /subjects/orders-value", "PUT /config"} {
@@ -72,6 +74,7 @@ func TestRegistryWithoutLoginUsesACLs(t *testing.T) {
 // TestRegistryInCluster registers schemas through each node. All nodes must see each new schema immediately. This must
 // still hold after the node that leads the registry's topic has stopped.
 func TestRegistryInCluster(t *testing.T) {
+	t.Parallel()
 	nodes := make([]*daemon.Daemon, 3)
 	for i := range nodes {
 		c := host.Config{FS: vfs.NewMemory(), Dir: "/data", Static: config.Static{"listeners": "127.0.0.1:0"}}
@@ -133,6 +136,7 @@ func TestRegistryInCluster(t *testing.T) {
 
 // TestRegistryPortMayBeTaken starts two nodes that both want the default schema registry port.
 func TestRegistryPortMayBeTaken(t *testing.T) {
+	t.Parallel()
 	for range 2 {
 		d, err := daemon.Start(t.Context(), host.Config{FS: vfs.NewMemory(), Dir: "/data", Static: config.Static{"listeners": "127.0.0.1:0"}}, web.Config{})
 		if err != nil {

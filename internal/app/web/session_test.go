@@ -19,6 +19,7 @@ import (
 
 // TestOtherSitesCannotUseTheConsole checks the protection against CSRF and DNS rebinding.
 func TestOtherSitesCannotUseTheConsole(t *testing.T) {
+	t.Parallel()
 	b := apptest.StartConsole(t, "console.hosts=kafka.example.org")
 	for _, other := range []*apptest.Browser{b.With("Sec-Fetch-Site", "cross-site"), b.With("Sec-Fetch-Site", "same-site"),
 		b.With("Origin", "http://evil.example")} {
@@ -34,6 +35,7 @@ func TestOtherSitesCannotUseTheConsole(t *testing.T) {
 }
 
 func TestSessions(t *testing.T) {
+	t.Parallel()
 	stranger, admin := apptest.StartSecureConsole(t)
 	stranger.Want("GET /v1/topics", "", "401", "login_required")
 	stranger.Want("POST /v1/session", `{"user":"ann","password":"Secret"}`, "401")
@@ -83,6 +85,7 @@ func TestSessions(t *testing.T) {
 }
 
 func TestLoginThroughProvider(t *testing.T) {
+	t.Parallel()
 	p, c, secret := oauthtest.StartProvider(t), apptest.Secure(t, ""), filepath.Join(t.TempDir(), "secret")
 	if err := os.WriteFile(secret, []byte("hush\n"), 0o600); err != nil {
 		t.Fatal(err)

@@ -26,6 +26,7 @@ import (
 // TestOtherSitesCannotChangeSchemas checks the CSRF protection. It sends the requests that a browser would send on
 // behalf of a cross-site page and a same-origin page.
 func TestOtherSitesCannotChangeSchemas(t *testing.T) {
+	t.Parallel()
 	d := apptest.StartHTTP(t, host.Config{FS: vfs.NewMemory(), Dir: "/data", Static: config.Static{"listeners": "127.0.0.1:0"}})
 	for site, want := range map[string]int{"cross-site": http.StatusForbidden, "same-origin": http.StatusOK} {
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, d.Web.URL()+"/registry/subjects/orders-value/versions", strings.NewReader(`{"schema":"\"int\""}`))
@@ -45,6 +46,7 @@ func TestOtherSitesCannotChangeSchemas(t *testing.T) {
 }
 
 func TestHTTPOnSecureNode(t *testing.T) {
+	t.Parallel()
 	d := apptest.StartHTTP(t, apptest.Secure(t, ""))
 	client, err := kgo.NewClient(append(apptest.AsAdmin(t, d), kgo.SeedBrokers(d.Addresses()[0].String()))...)
 	if err != nil {
@@ -102,6 +104,7 @@ func TestHTTPOnSecureNode(t *testing.T) {
 }
 
 func TestHTTPWithClientCertificates(t *testing.T) {
+	t.Parallel()
 	ca := pkitest.NewAuthority(t)
 	dir := t.TempDir()
 	apptest.WriteFile(t, filepath.Join(dir, "server.pem"), ca.Issue(t, pkitest.CertificateFor("server", time.Now().Add(time.Hour))))
@@ -125,6 +128,7 @@ func TestHTTPWithClientCertificates(t *testing.T) {
 // TestHTTPSharesLimitsForLogins opens many idle connections to the Kafka port and the HTTP port. These connections must
 // not lock out other clients.
 func TestHTTPSharesLimitsForLogins(t *testing.T) {
+	t.Parallel()
 	d := apptest.StartHTTP(t, apptest.Secure(t, ""))
 	for i := range 400 {
 		address := d.Addresses()[0].String()
@@ -149,6 +153,7 @@ func TestHTTPSharesLimitsForLogins(t *testing.T) {
 }
 
 func TestOpenPortIsNoWayAroundProtectedListeners(t *testing.T) {
+	t.Parallel()
 	b := apptest.StartConsole(t)
 	b.Fill("orders", 1)
 	b.Daemon.Web.ServeOwnMachineOnly() // as if the port listened on all interfaces
@@ -163,6 +168,7 @@ func TestOpenPortIsNoWayAroundProtectedListeners(t *testing.T) {
 }
 
 func TestPortInUseLeavesDataDirectoryUntouched(t *testing.T) {
+	t.Parallel()
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

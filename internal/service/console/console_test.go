@@ -12,6 +12,7 @@ import (
 )
 
 func TestConsoleAnswersWithoutNullLists(t *testing.T) {
+	t.Parallel()
 	b := apptest.StartConsole(t)
 	for range 2 { // the cluster is empty in the first round, and has a topic in the second
 		apptest.Fetch[console.Session](b, "GET /v1/session", "")
@@ -41,6 +42,7 @@ func TestConsoleAnswersWithoutNullLists(t *testing.T) {
 }
 
 func TestConsoleManagesTopics(t *testing.T) {
+	t.Parallel()
 	b := apptest.StartConsole(t)
 	b.Want("POST /v1/topics?dry_run=true", `{"name":"orders","partitions":2}`, "gregor topic create orders -p 2")
 	b.Want("GET /v1/topics/orders", "", "404")
@@ -75,6 +77,7 @@ func TestConsoleManagesTopics(t *testing.T) {
 }
 
 func TestConsoleExplainsLag(t *testing.T) {
+	t.Parallel()
 	b := apptest.StartConsole(t, "console.lag.warning.ms=50", "group.initial.rebalance.delay.ms=0")
 	b.Fill("orders", 30)
 	consumer := b.Kafka(kgo.ConsumerGroup("bill/ing"), kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit(),
@@ -106,6 +109,7 @@ func TestConsoleExplainsLag(t *testing.T) {
 }
 
 func TestConsoleShowsTransactions(t *testing.T) {
+	t.Parallel()
 	b := apptest.StartConsole(t, "transaction.state.log.num.partitions=1")
 	b.Fill("orders", 0)
 	producer := b.Kafka(kgo.TransactionalID("tx"))
@@ -124,6 +128,7 @@ func TestConsoleShowsTransactions(t *testing.T) {
 }
 
 func TestConsoleSettingsRestrictIt(t *testing.T) {
+	t.Parallel()
 	b := apptest.StartConsole(t, "console=read-only", "console.messages=off")
 	apptest.CreateTopics(t, b.Daemon, nil, 1, 1, "t")
 	b.Want("GET /v1/topics/t", "", "200", `"may":["read","describe_configs"]`)
@@ -137,6 +142,7 @@ func TestConsoleSettingsRestrictIt(t *testing.T) {
 }
 
 func TestConsoleManagesQuotas(t *testing.T) {
+	t.Parallel()
 	b := apptest.StartConsole(t)
 	const ann = `{"entity":["user=ann","client-id=*"],"limits":`
 	b.Want("PATCH /v1/quotas?dry_run=true", ann+`{"produce":"10MB"}}`, "producing is limited to 10", "gregor quota set user=ann")
@@ -151,6 +157,7 @@ func TestConsoleManagesQuotas(t *testing.T) {
 }
 
 func TestConsoleShowsShareGroups(t *testing.T) {
+	t.Parallel()
 	b := apptest.StartConsole(t, "share.coordinator.state.topic.num.partitions=1")
 	b.Want("POST /v1/topics", `{"name":"jobs","partitions":1}`, "200 ")
 	for range 5 {
@@ -178,6 +185,7 @@ func TestConsoleShowsShareGroups(t *testing.T) {
 }
 
 func TestConsoleFollowsACLs(t *testing.T) {
+	t.Parallel()
 	stranger, admin := apptest.StartSecureConsole(t)
 	for _, topic := range []string{"orders", "salaries"} {
 		admin.Want("POST /v1/topics", `{"name":"`+topic+`"}`, "200")

@@ -43,6 +43,7 @@ func TestCSVDownloadSuitsSpreadsheets(t *testing.T) {
 }
 
 func TestConsoleSearchesRecords(t *testing.T) {
+	t.Parallel()
 	b := apptest.StartConsole(t)
 	b.Fill("orders", 300)
 	for query, want := range map[string]string{
@@ -78,6 +79,7 @@ func TestConsoleSearchesRecords(t *testing.T) {
 }
 
 func TestConsoleProducesWithSchemasAndReplays(t *testing.T) {
+	t.Parallel()
 	b := apptest.StartConsole(t)
 	b.Fill("orders", 0)
 	b.Fill("dead", 0)
@@ -101,6 +103,7 @@ func TestConsoleProducesWithSchemasAndReplays(t *testing.T) {
 }
 
 func TestHostileRecordsStayData(t *testing.T) {
+	t.Parallel()
 	b := apptest.StartConsole(t)
 	b.Fill("t", 0)
 	const script = `<script>alert(1)</script>`
@@ -129,6 +132,7 @@ func TestHostileRecordsStayData(t *testing.T) {
 }
 
 func TestMaskedFieldsStayHidden(t *testing.T) {
+	t.Parallel()
 	b := apptest.StartConsole(t, "console.mask=payments:value.card,*:headers.token")
 	b.Want("POST /v1/topics", `{"name":"payments","partitions":1}`, "200")
 	b.Want("POST /registry/subjects/payments-value/versions",

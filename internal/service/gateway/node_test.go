@@ -30,6 +30,7 @@ import (
 )
 
 func TestGatewayWritesAndReadsRecords(t *testing.T) {
+	t.Parallel()
 	d, url := apptest.StartGateway(t, "orders")
 	large := strings.Repeat("x", 1<<20+1)
 	for _, c := range []struct{ request, body, want string }{
@@ -125,6 +126,7 @@ func nextEvent(t *testing.T, url, id string, wantData bool) (next, data string) 
 
 // TestGatewayEventsResume reads server-sent events like a browser that loses its connection after each event.
 func TestGatewayEventsResume(t *testing.T) {
+	t.Parallel()
 	_, url := apptest.StartGateway(t, "orders")
 	url += "/v1/topics/orders/records"
 	if got := apptest.Send(t, http.DefaultClient, url, "", "POST ", "old"); !strings.HasPrefix(got, "200 ") {
@@ -155,6 +157,7 @@ func TestGatewayEventsResume(t *testing.T) {
 }
 
 func TestGatewayWebSocket(t *testing.T) {
+	t.Parallel()
 	_, url := apptest.StartGateway(t, "orders")
 	url += "/v1/topics/orders/records"
 	conn, _, err := websocket.Dial(t.Context(), url, nil)
@@ -196,6 +199,7 @@ func TestGatewayWebSocket(t *testing.T) {
 }
 
 func TestGatewayEndsStreamsWhenNodeStops(t *testing.T) {
+	t.Parallel()
 	d, url := apptest.StartGateway(t, "orders")
 	conn, _, err := websocket.Dial(t.Context(), url+"/v1/topics/orders/records", nil)
 	if err != nil {
@@ -251,6 +255,7 @@ func (l *lostConnection) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, _ int, _
 // TestGatewayWriteEndsWithoutBroker loses the connection to the broker during a write. The gateway must stop waiting
 // for the broker when the HTTP client cancels the request.
 func TestGatewayWriteEndsWithoutBroker(t *testing.T) {
+	t.Parallel()
 	d, _ := apptest.StartGateway(t, "orders")
 	connect := d.Web.Gateway().Connect
 	d.Web.Gateway().Connect = func(c gateway.Client) admin.Connect {
@@ -281,6 +286,7 @@ func (m *metadataRequests) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, size i
 // TestGatewayForgetsUnknownTopics writes to topics that do not exist. The gateway's metadata requests must not contain
 // the topics of earlier writes.
 func TestGatewayForgetsUnknownTopics(t *testing.T) {
+	t.Parallel()
 	d, url := apptest.StartGateway(t)
 	var requests metadataRequests
 	connect := d.Web.Gateway().Connect
@@ -302,6 +308,7 @@ func TestGatewayForgetsUnknownTopics(t *testing.T) {
 
 // TestGatewayWaitsForSlowReaders writes more than the connection's buffers can hold before the client reads anything.
 func TestGatewayWaitsForSlowReaders(t *testing.T) {
+	t.Parallel()
 	d, url := apptest.StartGateway(t, "orders")
 	resp := open(t, http.DefaultClient, url+"/v1/topics/orders/records", "")
 	client, err := kgo.NewClient(kgo.SeedBrokers(d.Addresses()[0].String()), kgo.DefaultProduceTopic("orders"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
@@ -339,6 +346,7 @@ func (d *decompressed) OnFetchBatchRead(_ kgo.BrokerMetadata, _ string, _ int32,
 // TestGatewayLimitsDecompression reads batches that are small until they are decompressed. A single fetch returns all
 // of them.
 func TestGatewayLimitsDecompression(t *testing.T) {
+	t.Parallel()
 	d, url := apptest.StartGateway(t, "orders")
 	url += "/v1/topics/orders/records?until=end"
 	client, err := kgo.NewClient(kgo.SeedBrokers(d.Addresses()[0].String()), kgo.DefaultProduceTopic("orders"),
@@ -374,6 +382,7 @@ func TestGatewayLimitsDecompression(t *testing.T) {
 }
 
 func TestGatewayLimitsStreams(t *testing.T) {
+	t.Parallel()
 	_, url := apptest.StartGateway(t, "orders")
 	url += "/v1/topics/orders/records"
 	for i := range 17 { // a client may have 16 streams
@@ -390,6 +399,7 @@ func TestGatewayLimitsStreams(t *testing.T) {
 // TestGatewayActsAsItsClients uses a secure cluster in which each node leads one partition of each topic. Requests must
 // run with the user's permissions on both nodes.
 func TestGatewayActsAsItsClients(t *testing.T) {
+	t.Parallel()
 	first := apptest.StartHTTP(t, apptest.Secure(t, ""))
 	invitation, err := host.Invite(first.Keys.Secrets.Dir, []string{first.Addresses()[0].String()})
 	if err != nil {
@@ -428,6 +438,7 @@ func TestGatewayActsAsItsClients(t *testing.T) {
 
 // TestGatewayWhileClusterBecomesSecure uses a node that has TLS but does not require a login yet.
 func TestGatewayWhileClusterBecomesSecure(t *testing.T) {
+	t.Parallel()
 	c := apptest.Secure(t, "")
 	if err := apptest.Start(t, c).Close(); err != nil {
 		t.Fatal(err)

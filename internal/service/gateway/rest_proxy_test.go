@@ -31,6 +31,7 @@ var differing = []struct {
 // file. Each request line gives the method, the path, the record format (if any) and the body. If a string follows a
 // "|", the request is retried until the response contains that string.
 func TestRESTProxy(t *testing.T) {
+	t.Parallel()
 	const name = "testdata/rest_proxy.txt"
 	text, err := os.ReadFile(name)
 	if err != nil {
@@ -162,6 +163,7 @@ func TestConsumersAreOnOneNode(t *testing.T) {
 // TestRecordsAreAnsweredWhileTheRequestContinues streams records in a single request, waiting for each response before
 // it sends the next record.
 func TestRecordsAreAnsweredWhileTheRequestContinues(t *testing.T) {
+	t.Parallel()
 	d, url := apptest.StartGateway(t, "orders")
 	body, out := io.Pipe()
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, url+"/v3/clusters/"+d.Node.ClusterID()+"/topics/orders/records", body)

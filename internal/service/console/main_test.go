@@ -1,0 +1,9 @@
+package console_test
+
+import (
+	"testing"
+
+	"github.com/gregorhq/gregor/internal/app/apptest"
+)
+
+func TestMain(m *testing.M) { apptest.Main(m) }
