@@ -29,7 +29,7 @@ func handleShareAcknowledge(a *API, r *request) {
 }
 
 func answerShareAcknowledge(r *request, from *share.Response) {
-	resp := &kmsg.ShareAcknowledgeResponse{ErrorCode: from.Code.Code(), ErrorMessage: message(from.Message),
+	resp := &kmsg.ShareAcknowledgeResponse{ErrorCode: from.Failure.Code.Code(), ErrorMessage: message(from.Failure.Message),
 		AcquisitionLockTimeoutMillis: int32(from.LockDuration.Milliseconds())}
 	var endpoints []wire.Endpoint
 	for i, p := range from.Results {

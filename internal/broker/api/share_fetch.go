@@ -18,17 +18,17 @@ import (
 // KIP-1222).
 func handleShareFetch(a *API, r *request) {
 	req := r.body.(*kmsg.ShareFetchRequest)
-	fail := func(f share.Failure) {
+	fail := func(f kafka.Error) {
 		r.reply(&kmsg.ShareFetchResponse{ErrorCode: f.Code.Code(), ErrorMessage: message(f.Message)})
 	}
 	q, failure := r.shareRequest(req.GroupID, req.MemberID, req.ShareSessionEpoch, req.IsRenewAck)
 	switch {
 	case failure.Code != kafka.None:
 	case req.IsRenewAck && (req.MaxWaitMillis != 0 || req.MinBytes != 0 || req.MaxBytes != 0 || req.MaxRecords != 0):
-		failure = share.Failure{Code: kafka.InvalidRequest,
+		failure = kafka.Error{Code: kafka.InvalidRequest,
 			Message: "A request that renews locks cannot fetch records."}
 	case req.ShareAcquireMode != 0 && req.ShareAcquireMode != 1:
-		failure = share.Failure{Code: kafka.InvalidRequest, Message: "The acquire mode is unknown."}
+		failure = kafka.Error{Code: kafka.InvalidRequest, Message: "The acquire mode is unknown."}
 	}
 	if failure.Code != kafka.None {
 		fail(failure)
@@ -56,7 +56,7 @@ func handleShareFetch(a *API, r *request) {
 		q.MaxBytes, q.MinBytes = min(q.MaxBytes, burst), min(q.MinBytes, burst)
 	}
 	a.Shares.Handle(&q.Request, func(resp *share.Response) {
-		if resp.Code != kafka.None {
+		if resp.Failure.Code != kafka.None {
 			fail(resp.Failure)
 		} else {
 			answerShareFetch(a, r, resp, limit)
@@ -103,15 +103,15 @@ type shareRequest struct {
 const maxShareID = 1 << 10
 
 // shareRequest checks the fields that ShareFetch and ShareAcknowledge have in common.
-func (r *request) shareRequest(group, member *string, epoch int32, renews bool) (*shareRequest, share.Failure) {
+func (r *request) shareRequest(group, member *string, epoch int32, renews bool) (*shareRequest, kafka.Error) {
 	a := r.session.api
 	switch {
 	case group == nil || *group == "" || len(*group) > maxShareID:
-		return nil, share.Failure{Code: kafka.InvalidRequest, Message: "The group id is missing or too long."}
+		return nil, kafka.Error{Code: kafka.InvalidRequest, Message: "The group id is missing or too long."}
 	case !r.may(auth.Read, auth.Group, *group):
-		return nil, share.Failure{Code: kafka.GroupAuthorizationFailed}
+		return nil, kafka.Error{Code: kafka.GroupAuthorizationFailed}
 	case member == nil || *member == "" || len(*member) > maxShareID:
-		return nil, share.Failure{Code: kafka.InvalidRequest, Message: "The member id is missing or too long."}
+		return nil, kafka.Error{Code: kafka.InvalidRequest, Message: "The member id is missing or too long."}
 	}
 	q := &shareRequest{places: map[share.PartitionID]int{},
 		Request: share.Request{Connection: &r.session.shares, Group: *group, Member: *member, Epoch: epoch,
@@ -130,7 +130,7 @@ func (r *request) shareRequest(group, member *string, epoch int32, renews bool) 
 			return allowed
 		}
 	}
-	return q, share.Failure{}
+	return q, kafka.Error{}
 }
 
 // partition returns the request's entry for a partition, and adds one if necessary.

@@ -1,7 +1,6 @@
 package group
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -17,19 +16,6 @@ const (
 	leaveEpoch       = -1
 	leaveStaticEpoch = -2 // the member will return with the same instance id
 )
-
-// refusal is an error with a message for the client.
-type refusal struct {
-	code kafka.ErrorCode
-	text string
-}
-
-func (r refusal) Error() string { return r.text }
-func (r refusal) Unwrap() error { return r.code }
-
-func refuse(code kafka.ErrorCode, format string, args ...any) error {
-	return refusal{code, fmt.Sprintf(format, args...)}
-}
 
 // consumerHeartbeat handles a ConsumerGroupHeartbeat request.
 func (m *Machine) consumerHeartbeat(
@@ -54,10 +40,7 @@ func (m *Machine) consumerHeartbeat(
 
 func heartbeatFailed(err error) *kmsg.ConsumerGroupHeartbeatResponse {
 	resp := kmsg.NewPtrConsumerGroupHeartbeatResponse()
-	resp.ErrorCode = kafka.AsErrorCode(err).Code()
-	if why, ok := err.(refusal); ok {
-		resp.ErrorMessage = &why.text
-	}
+	resp.ErrorCode, resp.ErrorMessage = kafka.ErrorFields(err)
 	return resp
 }
 
@@ -127,13 +110,13 @@ func (m *Machine) consumerGroupFor(req *kmsg.ConsumerGroupHeartbeatRequest) (*co
 	case *classicGroup:
 		switch {
 		case req.MemberEpoch != joinEpoch:
-			return nil, nil, refuse(kafka.GroupIDNotFound, "Group %s is not a consumer group.", req.Group)
+			return nil, nil, kafka.Errorf(kafka.GroupIDNotFound, "Group %s is not a consumer group.", req.Group)
 		case g.state == empty: // there may be pending member ids, but their clients can join the new group
 			return newConsumerGroup(m, req.Group), g.tombstones(), nil
 		}
 		return g.upgrade()
 	}
-	return nil, nil, refuse(kafka.GroupIDNotFound, "Group %s not found.", req.Group)
+	return nil, nil, kafka.Errorf(kafka.GroupIDNotFound, "Group %s not found.", req.Group)
 }
 
 // checkCapacity checks group.consumer.max.size, and whether there is memory for a new member.
@@ -142,10 +125,10 @@ func (g *consumerGroup) checkCapacity(memberID string, instanceID *string) error
 		return nil
 	}
 	if len(g.members) >= g.machine.config.Consumer.MaxSize {
-		return refuse(kafka.GroupMaxSizeReached, "The consumer group has reached its maximum capacity of %d members.", g.machine.config.Consumer.MaxSize)
+		return kafka.Errorf(kafka.GroupMaxSizeReached, "The consumer group has reached its maximum capacity of %d members.", g.machine.config.Consumer.MaxSize)
 	}
 	if !g.machine.hasMemory(maxForMembers, g.id) {
-		return refuse(kafka.GroupMaxSizeReached, "The coordinator has no memory for more members.")
+		return kafka.Errorf(kafka.GroupMaxSizeReached, "The coordinator has no memory for more members.")
 	}
 	return nil
 }
@@ -177,7 +160,7 @@ func (c *consumerChange) findMember(req *kmsg.ConsumerGroupHeartbeatRequest, cla
 	case joins:
 		return newConsumerMember(req.MemberID, g.subscriptionOf(nil, "")), nil
 	}
-	return nil, refuse(kafka.UnknownMemberID, "Member %s is not a member of group %s.", req.MemberID, g.id)
+	return nil, kafka.Errorf(kafka.UnknownMemberID, "Member %s is not a member of group %s.", req.MemberID, g.id)
 }
 
 // checkEpoch checks the member epoch of a heartbeat.

@@ -11,7 +11,7 @@ import (
 func (m *Machine) leaveConsumerGroup(d *decision, _ Client, req *kmsg.ConsumerGroupHeartbeatRequest) (*kmsg.ConsumerGroupHeartbeatResponse, error) {
 	g, ok := m.groups[req.Group].(*consumerGroup)
 	if !ok {
-		return nil, refuse(kafka.GroupIDNotFound, "Group %s not found.", req.Group)
+		return nil, kafka.Errorf(kafka.GroupIDNotFound, "Group %s not found.", req.Group)
 	}
 	member := g.members[req.MemberID]
 	if req.InstanceID != nil {
@@ -21,7 +21,7 @@ func (m *Machine) leaveConsumerGroup(d *decision, _ Client, req *kmsg.ConsumerGr
 		}
 	}
 	if member == nil {
-		return nil, refuse(kafka.UnknownMemberID, "Member %s is not a member of group %s.", req.MemberID, g.id)
+		return nil, kafka.Errorf(kafka.UnknownMemberID, "Member %s is not a member of group %s.", req.MemberID, g.id)
 	}
 	if req.MemberEpoch == leaveStaticEpoch {
 		g.suspend(d, member)

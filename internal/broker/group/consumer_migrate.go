@@ -61,7 +61,7 @@ func (old *classicGroup) checkUpgrade() error {
 	default:
 		return nil
 	}
-	return refuse(kafka.GroupIDNotFound, "Cannot upgrade classic group %s to consumer group because %s.", old.id, why)
+	return kafka.Errorf(kafka.GroupIDNotFound, "Cannot upgrade classic group %s to consumer group because %s.", old.id, why)
 }
 
 // convert converts a classic group member to a consumer group member.
@@ -69,10 +69,10 @@ func (g *consumerGroup) convert(m *member) (*consumerMember, error) {
 	var subscription kmsg.ConsumerMemberMetadata
 	var assignment kmsg.ConsumerMemberAssignment
 	if subscription.ReadFrom(m.protocols[0].metadata) != nil || len(m.assignment) > 0 && assignment.ReadFrom(m.assignment) != nil {
-		return nil, refuse(kafka.GroupIDNotFound, "Cannot upgrade classic group %s to consumer group because the metadata of member %s is invalid.", g.id, m.id)
+		return nil, kafka.Errorf(kafka.GroupIDNotFound, "Cannot upgrade classic group %s to consumer group because the metadata of member %s is invalid.", g.id, m.id)
 	}
 	if len(assignment.UserData) > 0 {
-		return nil, refuse(kafka.GroupIDNotFound, "Cannot upgrade classic group %s to consumer group because an unsupported custom assignor is in use.", g.id)
+		return nil, kafka.Errorf(kafka.GroupIDNotFound, "Cannot upgrade classic group %s to consumer group because an unsupported custom assignor is in use.", g.id)
 	}
 	converted := newConsumerMember(m.id, g.subscriptionOf(subscription.Topics, ""))
 	if m.instanceID != nil {

@@ -32,9 +32,9 @@ func checkRegex(expression string) error {
 	_, err := pattern.Compile(expression)
 	switch {
 	case errors.Is(err, pattern.ErrTooLarge):
-		return refuse(kafka.InvalidRegularExpression, "SubscribedTopicRegex is too large.")
+		return kafka.Errorf(kafka.InvalidRegularExpression, "SubscribedTopicRegex is too large.")
 	case err != nil:
-		return refuse(kafka.InvalidRegularExpression, "SubscribedTopicRegex `%s` is not a valid regular expression: %v.", expression, err)
+		return kafka.Errorf(kafka.InvalidRegularExpression, "SubscribedTopicRegex `%s` is not a valid regular expression: %v.", expression, err)
 	}
 	return nil
 }

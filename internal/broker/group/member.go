@@ -29,7 +29,7 @@ func (m standing) checkEpoch(epoch int32, ownsOnlyAssigned func() bool) error {
 	case epoch == m.previousEpoch && ownsOnlyAssigned():
 		return nil
 	}
-	return refuse(kafka.FencedMemberEpoch, "The member has a %s epoch (%d) than the one known by the group "+
+	return kafka.Errorf(kafka.FencedMemberEpoch, "The member has a %s epoch (%d) than the one known by the group "+
 		"coordinator (%d). It must abandon all its partitions and rejoin.", relation, epoch, m.epoch)
 }
 
@@ -84,9 +84,9 @@ func (m standing) checkFetch(memberID *string, epoch int32) kafka.ErrorCode {
 func checkInstance(owner, memberID, instanceID string) error {
 	switch {
 	case owner == "":
-		return refuse(kafka.UnknownMemberID, "Instance id %s is unknown.", instanceID)
+		return kafka.Errorf(kafka.UnknownMemberID, "Instance id %s is unknown.", instanceID)
 	case owner != memberID:
-		return refuse(kafka.FencedInstanceID, "Static member %s with instance id %s was fenced by member %s.",
+		return kafka.Errorf(kafka.FencedInstanceID, "Static member %s with instance id %s was fenced by member %s.",
 			memberID, instanceID, owner)
 	}
 	return nil
@@ -94,7 +94,7 @@ func checkInstance(owner, memberID, instanceID string) error {
 
 // unreleasedInstance returns the error for a member that joins with an instance id that is still in use.
 func unreleasedInstance(memberID, instanceID, owner string) error {
-	return refuse(kafka.UnreleasedInstanceID, "Static member %s with instance id %s cannot join the group because the "+
+	return kafka.Errorf(kafka.UnreleasedInstanceID, "Static member %s with instance id %s cannot join the group because the "+
 		"instance id is owned by member %s.", memberID, instanceID, owner)
 }
 

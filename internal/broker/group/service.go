@@ -84,7 +84,7 @@ func commitError(err error) kafka.ErrorCode {
 // decideOrFail calls fail. Otherwise, decide is responsible for sending the response.
 func (s *Service) decideOrFail(id string, decide func(*Machine, *decision) error, fail func(error)) {
 	if id == "" || checkIDs(id) != kafka.None {
-		fail(refuse(kafka.InvalidGroupID, "The group id must be valid UTF-8 of 1 to %d bytes.", maxIDBytes))
+		fail(kafka.Errorf(kafka.InvalidGroupID, "The group id must be valid UTF-8 of 1 to %d bytes.", maxIDBytes))
 		return
 	}
 	s.Decide(id, func(m *Machine, d *decision) {
@@ -103,12 +103,4 @@ func whenCommitted(d *decision, reply func(), fail func(error)) {
 			reply()
 		}
 	})
-}
-
-// errorFields returns the error code and the error message for a response.
-func errorFields(err error) (int16, *string) {
-	if why, ok := err.(refusal); ok {
-		return why.code.Code(), &why.text
-	}
-	return kafka.AsErrorCode(err).Code(), nil
 }

@@ -38,27 +38,27 @@ func (s *Service) checkHeartbeat(c Client, req *kmsg.ConsumerGroupHeartbeatReque
 	joins, assignors := req.MemberEpoch == joinEpoch, s.config.Consumer.Assignors
 	switch {
 	case !s.config.Consumer.Enabled():
-		return refuse(kafka.UnsupportedVersion, "The consumer protocol is disabled.")
+		return kafka.Errorf(kafka.UnsupportedVersion, "The consumer protocol is disabled.")
 	case req.MemberID == "" && (req.Version >= 1 || req.MemberEpoch > joinEpoch || req.MemberEpoch == leaveEpoch):
-		return refuse(kafka.InvalidRequest, "MemberId can't be empty.")
+		return kafka.Errorf(kafka.InvalidRequest, "MemberId can't be empty.")
 	case req.Group == "":
-		return refuse(kafka.InvalidRequest, "GroupId can't be empty.")
+		return kafka.Errorf(kafka.InvalidRequest, "GroupId can't be empty.")
 	case isEmpty(req.InstanceID):
-		return refuse(kafka.InvalidRequest, "InstanceId can't be empty.")
+		return kafka.Errorf(kafka.InvalidRequest, "InstanceId can't be empty.")
 	case isEmpty(req.RackID):
-		return refuse(kafka.InvalidRequest, "RackId can't be empty.")
+		return kafka.Errorf(kafka.InvalidRequest, "RackId can't be empty.")
 	case joins && req.RebalanceTimeoutMillis == -1:
-		return refuse(kafka.InvalidRequest, "RebalanceTimeoutMs must be provided in first request.")
+		return kafka.Errorf(kafka.InvalidRequest, "RebalanceTimeoutMs must be provided in first request.")
 	case joins && (req.Topics == nil || len(req.Topics) > 0):
-		return refuse(kafka.InvalidRequest, "TopicPartitions must be empty when (re-)joining.")
+		return kafka.Errorf(kafka.InvalidRequest, "TopicPartitions must be empty when (re-)joining.")
 	case joins && req.SubscribedTopicNames == nil && req.SubscribedTopicRegex == nil:
-		return refuse(kafka.InvalidRequest, "Either SubscribedTopicNames or SubscribedTopicRegex must be non-null when (re-)joining.")
+		return kafka.Errorf(kafka.InvalidRequest, "Either SubscribedTopicNames or SubscribedTopicRegex must be non-null when (re-)joining.")
 	case req.MemberEpoch == leaveStaticEpoch && req.InstanceID == nil:
-		return refuse(kafka.InvalidRequest, "InstanceId can't be null.")
+		return kafka.Errorf(kafka.InvalidRequest, "InstanceId can't be null.")
 	case req.MemberEpoch < leaveStaticEpoch:
-		return refuse(kafka.InvalidRequest, "MemberEpoch is invalid.")
+		return kafka.Errorf(kafka.InvalidRequest, "MemberEpoch is invalid.")
 	case req.ServerAssignor != nil && !slices.Contains(assignors, *req.ServerAssignor):
-		return refuse(kafka.UnsupportedAssignor, "ServerAssignor %s is not supported. Supported assignors: %s.", *req.ServerAssignor, strings.Join(assignors, ", "))
+		return kafka.Errorf(kafka.UnsupportedAssignor, "ServerAssignor %s is not supported. Supported assignors: %s.", *req.ServerAssignor, strings.Join(assignors, ", "))
 	}
 	return checkHeartbeatSize(c, req)
 }
@@ -73,21 +73,21 @@ const (
 
 func checkHeartbeatSize(c Client, req *kmsg.ConsumerGroupHeartbeatRequest) error {
 	if code := checkIDs(req.Group, c.ID, req.MemberID, optional(req.InstanceID), optional(req.RackID)); code != kafka.None {
-		return refuse(code, "The id of the group, member, instance, rack or client is invalid or longer than %d bytes.", maxIDBytes)
+		return kafka.Errorf(code, "The id of the group, member, instance, rack or client is invalid or longer than %d bytes.", maxIDBytes)
 	}
 	size := 0
 	for _, name := range req.SubscribedTopicNames {
 		size += len(name) + 2
 	}
 	if size > maxSubscriptionBytes {
-		return refuse(kafka.InvalidRequest, "The subscribed topic names are longer than %d bytes.", maxSubscriptionBytes)
+		return kafka.Errorf(kafka.InvalidRequest, "The subscribed topic names are longer than %d bytes.", maxSubscriptionBytes)
 	}
 	owned := 0
 	for _, t := range req.Topics {
 		owned += 1 + len(t.Partitions)
 	}
 	if owned > maxOwnedPartitions {
-		return refuse(kafka.InvalidRequest, "A member cannot own more than %d partitions.", maxOwnedPartitions)
+		return kafka.Errorf(kafka.InvalidRequest, "A member cannot own more than %d partitions.", maxOwnedPartitions)
 	}
 	return nil
 }

@@ -17,7 +17,7 @@ const maxShareMemberID = 36
 // decideShare calls decideOrFail if share groups are enabled.
 func (s *Service) decideShare(id string, decide func(*Machine, *decision) error, fail func(error)) {
 	if s.config.Share.Enabled == nil || !s.config.Share.Enabled() {
-		fail(refuse(kafka.UnsupportedVersion, "Share groups are disabled. Raise the share.version feature."))
+		fail(kafka.Errorf(kafka.UnsupportedVersion, "Share groups are disabled. Raise the share.version feature."))
 		return
 	}
 	s.decideOrFail(id, decide, fail)
@@ -31,7 +31,7 @@ func (s *Service) ShareGroupHeartbeat(
 ) {
 	fail := func(err error) {
 		resp := kmsg.NewPtrShareGroupHeartbeatResponse()
-		resp.ErrorCode, resp.ErrorMessage = errorFields(err)
+		resp.ErrorCode, resp.ErrorMessage = kafka.ErrorFields(err)
 		reply(resp)
 	}
 	if err := checkShareHeartbeat(c, req); err != nil {
@@ -64,15 +64,15 @@ func (s *Service) ShareGroupHeartbeat(
 func checkShareHeartbeat(c Client, req *kmsg.ShareGroupHeartbeatRequest) error {
 	switch {
 	case req.MemberID == "" || len(req.MemberID) > maxShareMemberID:
-		return refuse(kafka.InvalidRequest, "MemberId must have 1 to %d characters.", maxShareMemberID)
+		return kafka.Errorf(kafka.InvalidRequest, "MemberId must have 1 to %d characters.", maxShareMemberID)
 	case req.GroupID == "":
-		return refuse(kafka.InvalidRequest, "GroupId can't be empty.")
+		return kafka.Errorf(kafka.InvalidRequest, "GroupId can't be empty.")
 	case req.RackID != nil && *req.RackID == "":
-		return refuse(kafka.InvalidRequest, "RackId can't be empty.")
+		return kafka.Errorf(kafka.InvalidRequest, "RackId can't be empty.")
 	case req.MemberEpoch == joinEpoch && len(req.SubscribedTopicNames) == 0:
-		return refuse(kafka.InvalidRequest, "SubscribedTopicNames must be set in first request.")
+		return kafka.Errorf(kafka.InvalidRequest, "SubscribedTopicNames must be set in first request.")
 	case req.MemberEpoch < leaveEpoch:
-		return refuse(kafka.InvalidRequest, "MemberEpoch is invalid.")
+		return kafka.Errorf(kafka.InvalidRequest, "MemberEpoch is invalid.")
 	}
 	return checkHeartbeatSize(c, &kmsg.ConsumerGroupHeartbeatRequest{Group: req.GroupID, RackID: req.RackID,
 		SubscribedTopicNames: req.SubscribedTopicNames})
@@ -86,7 +86,7 @@ func (s *Service) ShareGroupDescribe(
 		fail := func(err error) {
 			resp := kmsg.NewShareGroupDescribeResponseGroup()
 			resp.GroupID = req.GroupIDs[i]
-			resp.ErrorCode, resp.ErrorMessage = errorFields(err)
+			resp.ErrorCode, resp.ErrorMessage = kafka.ErrorFields(err)
 			done(resp)
 		}
 		s.decideShare(req.GroupIDs[i], func(m *Machine, d *decision) error {
@@ -155,7 +155,7 @@ func (s *Service) AlterShareGroupOffsets(
 ) {
 	fail := func(err error) {
 		resp := kmsg.NewPtrAlterShareGroupOffsetsResponse()
-		resp.ErrorCode, resp.ErrorMessage = errorFields(err)
+		resp.ErrorCode, resp.ErrorMessage = kafka.ErrorFields(err)
 		reply(resp)
 	}
 	s.decideShare(req.GroupID, func(m *Machine, d *decision) error {
@@ -225,7 +225,7 @@ func (s *Service) DeleteShareGroupOffsets(
 ) {
 	resp := kmsg.NewPtrDeleteShareGroupOffsetsResponse()
 	finish := func(err error) {
-		if resp.ErrorCode, resp.ErrorMessage = errorFields(err); resp.ErrorCode != 0 {
+		if resp.ErrorCode, resp.ErrorMessage = kafka.ErrorFields(err); resp.ErrorCode != 0 {
 			resp.Topics = nil
 		}
 		reply(resp)

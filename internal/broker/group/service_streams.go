@@ -12,7 +12,7 @@ import (
 
 func (s *Service) checkStreamsEnabled() error {
 	if s.config.Streams.Enabled == nil || !s.config.Streams.Enabled() {
-		return refuse(kafka.UnsupportedVersion, "Streams groups are disabled. Raise the streams.version feature, and "+
+		return kafka.Errorf(kafka.UnsupportedVersion, "Streams groups are disabled. Raise the streams.version feature, and "+
 			"include streams in group.coordinator.rebalance.protocols.")
 	}
 	return nil
@@ -24,7 +24,7 @@ func (s *Service) StreamsGroupHeartbeat(
 ) {
 	fail := func(err error) {
 		resp := kmsg.NewPtrStreamsGroupHeartbeatResponse()
-		resp.ErrorCode, resp.ErrorMessage = errorFields(err)
+		resp.ErrorCode, resp.ErrorMessage = kafka.ErrorFields(err)
 		resp.Status = []status{}
 		reply(resp)
 	}
@@ -88,7 +88,7 @@ func checkStreamsHeartbeat(c Client, req *kmsg.StreamsGroupHeartbeatRequest) err
 	default:
 		return checkStreamsHeartbeatSize(c, req)
 	}
-	return refuse(kafka.InvalidRequest, "%s", why)
+	return kafka.Errorf(kafka.InvalidRequest, "%s", why)
 }
 
 // maxClientTagBytes limits the total size of a member's client tags.
@@ -100,14 +100,14 @@ func checkStreamsHeartbeatSize(c Client, req *kmsg.StreamsGroupHeartbeatRequest)
 		ids = append(ids, req.UserEndpoint.Host)
 	}
 	if code := checkIDs(req.Group, ids...); code != kafka.None {
-		return refuse(code, "An id or the endpoint is invalid or longer than %d bytes.", maxIDBytes)
+		return kafka.Errorf(code, "An id or the endpoint is invalid or longer than %d bytes.", maxIDBytes)
 	}
 	size := 0
 	for _, t := range req.ClientTags {
 		size += len(t.Key) + len(t.Value) + 3
 	}
 	if size > maxClientTagBytes {
-		return refuse(kafka.InvalidRequest, "The client tags are longer than %d bytes.", maxClientTagBytes)
+		return kafka.Errorf(kafka.InvalidRequest, "The client tags are longer than %d bytes.", maxClientTagBytes)
 	}
 	owned := 0
 	for _, list := range [][]kmsg.TaskIDs{req.ActiveTasks, req.StandbyTasks, req.WarmupTasks} {
@@ -116,14 +116,14 @@ func checkStreamsHeartbeatSize(c Client, req *kmsg.StreamsGroupHeartbeatRequest)
 		}
 	}
 	if max(owned, len(req.TaskOffsets), len(req.TaskEndOffsets)) > 2*maxInputs+maxSubtopologies {
-		return refuse(kafka.InvalidRequest, "The request has more tasks than a topology can have.")
+		return kafka.Errorf(kafka.InvalidRequest, "The request has more tasks than a topology can have.")
 	}
 	for _, offsets := range [][]kmsg.TaskOffset{req.TaskOffsets, req.TaskEndOffsets} {
 		seen := make(map[assign.Task]bool, len(offsets))
 		for _, o := range offsets {
 			task := assign.Task{Subtopology: o.SubtopologyID, Partition: o.Partition}
 			if len(task.Subtopology) > maxSubtopologyID || seen[task] {
-				return refuse(kafka.InvalidRequest, "The offset of task %.100s_%d is repeated, or its subtopology id "+
+				return kafka.Errorf(kafka.InvalidRequest, "The offset of task %.100s_%d is repeated, or its subtopology id "+
 					"is too long.", task.Subtopology, task.Partition)
 			}
 			seen[task] = true
@@ -158,7 +158,7 @@ func (s *Service) StreamsGroupDescribe(
 		fail := func(err error) {
 			resp := kmsg.NewStreamsGroupDescribeResponseGroup()
 			resp.Group = req.Groups[i]
-			resp.ErrorCode, resp.ErrorMessage = errorFields(err)
+			resp.ErrorCode, resp.ErrorMessage = kafka.ErrorFields(err)
 			done(resp)
 		}
 		if err := s.checkStreamsEnabled(); err != nil {

@@ -62,14 +62,14 @@ func (m *Machine) shareGroup(id string, create bool) (*shareGroup, error) {
 		return g, nil
 	case nil:
 		if !create {
-			return nil, refuse(kafka.GroupIDNotFound, "Group %s not found.", id)
+			return nil, kafka.Errorf(kafka.GroupIDNotFound, "Group %s not found.", id)
 		}
 		if !m.hasMemory(maxForGroups, id) {
-			return nil, refuse(kafka.GroupMaxSizeReached, "The coordinator has no memory for more groups.")
+			return nil, kafka.Errorf(kafka.GroupMaxSizeReached, "The coordinator has no memory for more groups.")
 		}
 		return newShareGroup(m, id), nil
 	}
-	return nil, refuse(kafka.GroupIDNotFound, "Group %s is not a share group.", id)
+	return nil, kafka.Errorf(kafka.GroupIDNotFound, "Group %s is not a share group.", id)
 }
 
 func (g *shareGroup) name() string               { return g.id }

@@ -54,18 +54,18 @@ func (g *shareGroup) findMember(req *kmsg.ShareGroupHeartbeatRequest) (*shareMem
 	m, limit := g.members[req.MemberID], g.machine.config.Share.MaxSize
 	switch {
 	case m == nil && req.MemberEpoch != joinEpoch:
-		return nil, refuse(kafka.UnknownMemberID, "Member %s is not a member of group %s.", req.MemberID, g.id)
+		return nil, kafka.Errorf(kafka.UnknownMemberID, "Member %s is not a member of group %s.", req.MemberID, g.id)
 	case m == nil && len(g.members) >= limit:
-		return nil, refuse(kafka.GroupMaxSizeReached, "The share group has reached its maximum capacity of %d members.",
+		return nil, kafka.Errorf(kafka.GroupMaxSizeReached, "The share group has reached its maximum capacity of %d members.",
 			limit)
 	case (m == nil || namesSize(req.SubscribedTopicNames) > namesSize(m.topics)) &&
 		!g.machine.hasMemory(maxForMembers, g.id):
-		return nil, refuse(kafka.GroupMaxSizeReached,
+		return nil, kafka.Errorf(kafka.GroupMaxSizeReached,
 			"The coordinator has no memory for more members or subscriptions.")
 	case m == nil:
 		return &shareMember{id: req.MemberID}, nil
 	case req.MemberEpoch > joinEpoch && req.MemberEpoch != m.epoch && req.MemberEpoch != m.previousEpoch:
-		return nil, refuse(kafka.FencedMemberEpoch,
+		return nil, kafka.Errorf(kafka.FencedMemberEpoch,
 			"The member has epoch %d, but the group coordinator expects %d. It must rejoin.",
 			req.MemberEpoch, m.epoch)
 	}

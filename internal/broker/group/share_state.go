@@ -205,9 +205,9 @@ func (g *shareGroup) initializeSubscribed(d *decision, partitions []assign.Parti
 func (g *shareGroup) checkIdle() error {
 	switch {
 	case len(g.members) > 0:
-		return refuse(kafka.NonEmptyGroup, "Share group %s is not empty. Stop its members first.", g.id)
+		return kafka.Errorf(kafka.NonEmptyGroup, "Share group %s is not empty. Stop its members first.", g.id)
 	case g.machine.changingState[g.id] != nil:
-		return refuse(kafka.CoordinatorLoadInProgress,
+		return kafka.Errorf(kafka.CoordinatorLoadInProgress,
 			"Another change to the offsets of share group %s is in progress.", g.id)
 	}
 	return nil

@@ -73,9 +73,9 @@ func (m *Machine) streamsGroup(id string) (*streamsGroup, error) {
 	case *streamsGroup:
 		return g, nil
 	case nil:
-		return nil, refuse(kafka.GroupIDNotFound, "Streams group %s not found.", id)
+		return nil, kafka.Errorf(kafka.GroupIDNotFound, "Streams group %s not found.", id)
 	}
-	return nil, refuse(kafka.GroupIDNotFound, "Group %s is not a streams group.", id)
+	return nil, kafka.Errorf(kafka.GroupIDNotFound, "Group %s is not a streams group.", id)
 }
 
 func (g *streamsGroup) name() string              { return g.id }

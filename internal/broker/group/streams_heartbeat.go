@@ -118,17 +118,17 @@ func (c *streamsChange) prepare(from Client, req *kmsg.StreamsGroupHeartbeatRequ
 	}
 	switch {
 	case g.topology == nil && t == nil:
-		return refuse(kafka.UnknownMemberID, "Group %s has no topology. The member must rejoin.", g.id)
+		return kafka.Errorf(kafka.UnknownMemberID, "Group %s has no topology. The member must rejoin.", g.id)
 	case g.topology == nil, len(g.members) == 0 && t.value != g.topology.value: // Kafka would refuse the change
 		c.write(Record{Key: consumerKey(keyTopology, g.id), Value: []byte(t.value)})
 		need += t.bytes
 	case t != nil && t.Epoch >= g.topology.Epoch && t.value != g.topology.value:
-		return refuse(kafka.InvalidRequest, "Topology updates are not supported yet.")
+		return kafka.Errorf(kafka.InvalidRequest, "Topology updates are not supported yet.")
 	default:
 		t = g.topology
 	}
 	if need > 0 && !g.machine.hasMemoryFor(need, maxForMembers, g.id) {
-		return refuse(kafka.GroupMaxSizeReached, "The coordinator has no memory for more members or topologies.")
+		return kafka.Errorf(kafka.GroupMaxSizeReached, "The coordinator has no memory for more members or topologies.")
 	}
 	if c.layout = g.layoutOf(t); c.layout.invalid != nil {
 		return c.layout.invalid
@@ -145,14 +145,14 @@ func (c *streamsChange) findMember(req *kmsg.StreamsGroupHeartbeatRequest, owned
 			return unreleasedInstance(req.MemberID, *req.InstanceID, static.id)
 		}
 		if other := g.members[req.MemberID]; other != nil && other != static {
-			return refuse(kafka.InvalidRequest, "Member id %s belongs to another member.", req.MemberID)
+			return kafka.Errorf(kafka.InvalidRequest, "Member id %s belongs to another member.", req.MemberID)
 		}
 		c.replaceStatic(static, req.MemberID)
 		return nil
 	}
 	if joins && g.members[req.MemberID] == nil {
 		if len(g.members) >= limit {
-			return refuse(kafka.GroupMaxSizeReached,
+			return kafka.Errorf(kafka.GroupMaxSizeReached,
 				"The streams group has reached its maximum capacity of %d members.", limit)
 		}
 		c.before = newStreamsMember(req.MemberID)
@@ -177,7 +177,7 @@ func (g *streamsGroup) member(req *kmsg.StreamsGroupHeartbeatRequest) (*streamsM
 	if m := g.members[req.MemberID]; m != nil {
 		return m, nil
 	}
-	return nil, refuse(kafka.UnknownMemberID, "Member %s is not a member of group %s.", req.MemberID, g.id)
+	return nil, kafka.Errorf(kafka.UnknownMemberID, "Member %s is not a member of group %s.", req.MemberID, g.id)
 }
 
 // replaceStatic transfers a static member's tasks to a new process with the same instance id.
@@ -220,12 +220,12 @@ func (l *layout) checkTasks(tasks taskSet) error {
 		if s == nil || s.ID != t.Subtopology {
 			i, ok := l.find(t.Subtopology)
 			if !ok {
-				return refuse(kafka.InvalidRequest, "Subtopology %.200s does not exist in the topology.", t.Subtopology)
+				return kafka.Errorf(kafka.InvalidRequest, "Subtopology %.200s does not exist in the topology.", t.Subtopology)
 			}
 			s = &l.tasks[i]
 		}
 		if t.Partition < 0 || t.Partition >= s.Tasks {
-			return refuse(kafka.InvalidRequest, "Task %d for subtopology %s is invalid. Number of tasks for this "+
+			return kafka.Errorf(kafka.InvalidRequest, "Task %d for subtopology %s is invalid. Number of tasks for this "+
 				"subtopology: %d", t.Partition, s.ID, s.Tasks)
 		}
 	}

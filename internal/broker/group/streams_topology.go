@@ -142,7 +142,7 @@ func parseTopology(from *kmsg.StreamsGroupHeartbeatRequestTopology) (*topology, 
 }
 
 func invalidTopology(format string, args ...any) error {
-	return refuse(kafka.StreamsInvalidTopology, format, args...)
+	return kafka.Errorf(kafka.StreamsInvalidTopology, format, args...)
 }
 
 // check returns an error if the topology is invalid regardless of which topics exist.
@@ -156,7 +156,7 @@ func (t *topology) check() error {
 		case len(id) > maxSubtopologyID:
 			return invalidTopology("A subtopology id is longer than %d bytes.", maxSubtopologyID)
 		case len(s.SourceTopicRegex) > 0:
-			return refuse(kafka.InvalidRequest, "Regular expressions for source topics are not supported yet.")
+			return kafka.Errorf(kafka.InvalidRequest, "Regular expressions for source topics are not supported yet.")
 		case i > 0 && id == t.Subtopologies[i-1].SubtopologyID:
 			return invalidTopology("Two subtopologies have the id %s.", id)
 		case len(s.SourceTopics)+len(s.RepartitionSourceTopics) == 0:

@@ -109,7 +109,7 @@ func (p *partition) acquire(holder *member, b *budget, result *Result) {
 	case kafka.AsErrorCode(err) == kafka.OffsetOutOfRange || a.skipped:
 		p.wake() // the window has moved or is about to, so there may be more to deliver
 	case err != nil && len(result.Acquired) == 0:
-		result.Fetch = Failure{kafka.KafkaStorageError, "The broker cannot read the partition's log."}
+		result.Fetch = kafka.Error{Code: kafka.KafkaStorageError, Message: "The broker cannot read the partition's log."}
 	}
 	if len(result.Acquired) > 0 || p.window.dirty {
 		p.changed()

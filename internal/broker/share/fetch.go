@@ -39,15 +39,9 @@ type RequestPartition struct {
 	Acknowledgements []Acknowledgement
 }
 
-// Failure is an error for a client. The zero value means success.
-type Failure struct {
-	Code    kafka.ErrorCode
-	Message string
-}
-
 // Response is the answer to a Request.
 type Response struct {
-	Failure
+	Failure      kafka.Error
 	LockDuration time.Duration
 	// Results contains every partition in the request, plus any other partition in the session that has records or an
 	// error. It is sorted by topic id and partition number.
@@ -57,7 +51,7 @@ type Response struct {
 // Result is the part of a response for one partition. The receiver must release the file ranges in Records.
 type Result struct {
 	PartitionID
-	Fetch, Acknowledge Failure
+	Fetch, Acknowledge kafka.Error
 	Records            []wire.Range
 	Acquired           []wire.AcquiredRecords
 }
@@ -83,7 +77,7 @@ func (m *Manager) Handle(r *Request, done func(*Response)) {
 	})
 }
 
-func (g *group) sessionFor(r *Request) (s *session, f Failure) {
+func (g *group) sessionFor(r *Request) (s *session, f kafka.Error) {
 	acknowledges := func(p RequestPartition) bool { return len(p.Acknowledgements) > 0 }
 	switch {
 	case r.Epoch != OpenEpoch:
@@ -91,7 +85,7 @@ func (g *group) sessionFor(r *Request) (s *session, f Failure) {
 	case !r.Fetch:
 		f.Code = kafka.InvalidShareSessionEpoch
 	case slices.ContainsFunc(r.Partitions, acknowledges):
-		f = Failure{kafka.InvalidRequest, "A request that opens a share session cannot contain acknowledgements."}
+		f = kafka.Error{Code: kafka.InvalidRequest, Message: "A request that opens a share session cannot contain acknowledgements."}
 	default:
 		s, f = g.openSession(r.Member, r.Client, r.Connection)
 	}
@@ -130,7 +124,7 @@ func (f *fetch) start() {
 		if f.Fetch && f.Epoch != FinalEpoch && !s.subscribe(p.PartitionID) {
 			// There is no memory to add the partition to this session, so the client must open a new session.
 			s.close()
-			f.done(&Response{Failure: Failure{Code: kafka.ShareSessionNotFound}})
+			f.done(&Response{Failure: kafka.Error{Code: kafka.ShareSessionNotFound}})
 			return
 		}
 		result.Acknowledge = checkAcknowledgements(p.Acknowledgements, f.Renews, s.g.settings())
@@ -154,59 +148,59 @@ func (f *fetch) start() {
 }
 
 // checkAcknowledgements checks that a partition's acknowledgements are well-formed.
-func checkAcknowledgements(acks []Acknowledgement, renews bool, s *Settings) Failure {
+func checkAcknowledgements(acks []Acknowledgement, renews bool, s *Settings) kafka.Error {
 	previous := int64(-1)
 	for _, a := range acks {
 		switch {
 		case a.First <= previous || a.Last < a.First || a.Last >= sharestate.MaxOffset:
-			return Failure{kafka.InvalidRequest,
-				"Acknowledgement batches must be in ascending order and must not overlap."}
+			return kafka.Error{Code: kafka.InvalidRequest,
+				Message: "Acknowledgement batches must be in ascending order and must not overlap."}
 		case len(a.Types) != 1 && int64(len(a.Types)) != a.Last-a.First+1:
-			return Failure{kafka.InvalidRequest, "An acknowledgement batch must have one type, or one for each offset."}
+			return kafka.Error{Code: kafka.InvalidRequest, Message: "An acknowledgement batch must have one type, or one for each offset."}
 		case slices.Min(a.Types) < ackGap, slices.Max(a.Types) > ackRenew, slices.Max(a.Types) == ackRenew && !renews:
-			return Failure{kafka.InvalidRequest, "The acknowledgement type is invalid for this request."}
+			return kafka.Error{Code: kafka.InvalidRequest, Message: "The acknowledgement type is invalid for this request."}
 		case slices.Max(a.Types) == ackRenew && !s.Renew:
-			return Failure{kafka.InvalidRecordState,
-				"The group does not allow renewing locks (share.renew.acknowledge.enable)."}
+			return kafka.Error{Code: kafka.InvalidRecordState,
+				Message: "The group does not allow renewing locks (share.renew.acknowledge.enable)."}
 		}
 		previous = a.Last
 	}
-	return Failure{}
+	return kafka.Error{}
 }
 
 func (f *fetch) acknowledge(want RequestPartition) {
 	_, failure := f.replica(want.PartitionID)
 	p := f.session.g.partitions[want.PartitionID]
 	if failure.Code == kafka.None && (p == nil || !p.checkLeader() || !p.loaded) {
-		failure = Failure{kafka.InvalidRecordState, "The record has not been acquired from this leader."}
+		failure = kafka.Error{Code: kafka.InvalidRecordState, Message: "The record has not been acquired from this leader."}
 	}
 	if failure.Code != kafka.None {
 		f.result(want.PartitionID).Acknowledge = failure
 		return
 	}
 	f.unstored++
-	p.acknowledge(&f.session.member, want.Acknowledgements, func(failure Failure) {
+	p.acknowledge(&f.session.member, want.Acknowledgements, func(failure kafka.Error) {
 		f.result(want.PartitionID).Acknowledge = failure
 		f.stored()
 	})
 }
 
 // replica returns this node's replica of a partition, if the node leads it and the client may read it.
-func (f *fetch) replica(id PartitionID) (*replica.Partition, Failure) {
+func (f *fetch) replica(id PartitionID) (*replica.Partition, kafka.Error) {
 	topic := f.session.g.m.Replicas.TopicByID(id.Topic)
 	switch {
 	case topic == nil:
-		return nil, Failure{Code: kafka.UnknownTopicID}
+		return nil, kafka.Error{Code: kafka.UnknownTopicID}
 	case f.MayRead != nil && !f.MayRead(topic.Name):
-		return nil, Failure{Code: kafka.TopicAuthorizationFailed}
+		return nil, kafka.Error{Code: kafka.TopicAuthorizationFailed}
 	case id.Number < 0 || int(id.Number) >= topic.Count():
-		return nil, Failure{Code: kafka.UnknownTopicOrPartition}
+		return nil, kafka.Error{Code: kafka.UnknownTopicOrPartition}
 	}
 	r := topic.Partition(id.Number)
 	if r == nil {
-		return nil, Failure{Code: kafka.NotLeaderOrFollower}
+		return nil, kafka.Error{Code: kafka.NotLeaderOrFollower}
 	}
-	return r, Failure{Code: r.CheckLeader(-1)}
+	return r, kafka.Error{Code: r.CheckLeader(-1)}
 }
 
 // stored is called whenever a partition's acknowledgements have been stored or have failed. After the last partition,

@@ -22,7 +22,7 @@ type partition struct {
 
 	leaderEpoch, stateEpoch int32
 	loaded                  bool
-	closed                  Failure // why the partition was closed
+	closed                  kafka.Error // why the partition was closed
 	window                  window
 	keys                    keyIndex
 	bytes                   int64    // charged to account
@@ -34,7 +34,7 @@ type partition struct {
 	// At most one write to the share coordinator is in progress. The changes that arrive in the meantime go into the
 	// next write.
 	writing          bool
-	written, pending []func(Failure) // callbacks of the write in progress, and of the next one
+	written, pending []func(kafka.Error) // callbacks of the write in progress, and of the next one
 	// The next write waits until it has the expected number of callbacks, but not beyond lingerEnd. See lingers.
 	expected  int
 	lingerEnd time.Time
@@ -52,12 +52,12 @@ const retryDelay = 100 * time.Millisecond
 
 // partition returns the share partition for a replica that this node leads, and starts loading it if necessary. A new
 // partition is charged to a.
-func (g *group) partition(id PartitionID, r *replica.Partition, a *account) (*partition, Failure) {
+func (g *group) partition(id PartitionID, r *replica.Partition, a *account) (*partition, kafka.Error) {
 	if p := g.partitions[id]; p != nil && p.checkLeader() {
-		return p, Failure{}
+		return p, kafka.Error{}
 	}
 	if !a.hasMemory(maxForSessions) {
-		return nil, Failure{kafka.KafkaStorageError, "The broker has no memory for more share partitions of this client."}
+		return nil, kafka.Error{Code: kafka.KafkaStorageError, Message: "The broker has no memory for more share partitions of this client."}
 	}
 	p := &partition{g: g, id: id, replica: r, leaderEpoch: r.State().LeaderEpoch}
 	p.unwatch = r.Watch(p.wake)
@@ -65,7 +65,7 @@ func (g *group) partition(id PartitionID, r *replica.Partition, a *account) (*pa
 	p.chargeTo(g.m.openAccount(a.client))
 	p.charge()
 	p.load()
-	return p, Failure{}
+	return p, kafka.Error{}
 }
 
 func (p *partition) open() bool { return p.closed.Code == kafka.None }
@@ -108,14 +108,14 @@ func (p *partition) load() {
 			// later start offset.
 			if p.window.dirty = p.window.dirty || r.Start < 0; !p.window.dirty {
 				p.written, p.pending = p.pending, nil
-				p.completeWrite(Failure{})
+				p.completeWrite(kafka.Error{})
 			}
 			p.settle()
 			p.sendLetters()
 		case kafka.CoordinatorNotAvailable, kafka.OffsetNotAvailable:
 			p.after(retryDelay, p.load)
 		case kafka.InvalidRequest:
-			p.close(Failure{kafka.UnknownTopicOrPartition, "The partition has not been assigned to the share group."})
+			p.close(kafka.Error{Code: kafka.UnknownTopicOrPartition, Message: "The partition has not been assigned to the share group."})
 		default:
 			p.close(reloading)
 		}
@@ -123,7 +123,7 @@ func (p *partition) load() {
 }
 
 // reloading is the error of a partition that has been fenced. It makes clients refresh their metadata and retry.
-var reloading = Failure{kafka.NotLeaderOrFollower, "The leader or the state of the share partition has changed."}
+var reloading = kafka.Error{Code: kafka.NotLeaderOrFollower, Message: "The leader or the state of the share partition has changed."}
 
 // firstOffset applies share.auto.offset.reset.
 func (p *partition) firstOffset() (int64, kafka.ErrorCode) {
@@ -231,14 +231,14 @@ func (p *partition) serve() {
 }
 
 // afterWrite calls done once all changes so far are stored.
-func (p *partition) afterWrite(done func(Failure)) {
+func (p *partition) afterWrite(done func(kafka.Error)) {
 	switch {
 	case !p.loaded || p.window.dirty:
 		p.pending = append(p.pending, done)
 	case p.writing:
 		p.written = append(p.written, done)
 	default:
-		done(Failure{})
+		done(kafka.Error{})
 	}
 }
 
@@ -258,10 +258,10 @@ func (p *partition) write() {
 			p.expected, p.lingerEnd = len(p.written)+len(p.pending), now.Add(min(now.Sub(began), maxLinger))
 			p.keys.endWrite()
 			p.sendLetters()
-			p.completeWrite(Failure{})
+			p.completeWrite(kafka.Error{})
 		case kafka.CoordinatorNotAvailable:
 			p.window.restoreChanges()
-			p.completeWrite(Failure{r.Code, "The share coordinator is unavailable. The request may still take effect."})
+			p.completeWrite(kafka.Error{Code: r.Code, Message: "The share coordinator is unavailable. The request may still take effect."})
 		default:
 			p.close(reloading)
 		}
@@ -300,7 +300,7 @@ func (p *partition) lingers() bool {
 	return true
 }
 
-func (p *partition) completeWrite(f Failure) {
+func (p *partition) completeWrite(f kafka.Error) {
 	callbacks := p.written
 	p.writing, p.written = false, nil
 	for _, done := range callbacks {
@@ -309,7 +309,7 @@ func (p *partition) completeWrite(f Failure) {
 }
 
 // acknowledge applies all of a member's acknowledgements or none, and calls done once they are stored.
-func (p *partition) acknowledge(holder *member, acks []Acknowledgement, done func(Failure)) {
+func (p *partition) acknowledge(holder *member, acks []Acknowledgement, done func(kafka.Error)) {
 	if f := p.window.check(holder, acks); f.Code != kafka.None {
 		done(f)
 		return
@@ -347,7 +347,7 @@ func (p *partition) charge() {
 }
 
 // close discards the partition with all its locks, and fails the requests that wait for it.
-func (p *partition) close(why Failure) {
+func (p *partition) close(why kafka.Error) {
 	if !p.open() {
 		return
 	}

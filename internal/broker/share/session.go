@@ -43,9 +43,9 @@ type member struct {
 type subscription struct {
 	id        PartitionID
 	session   *session
-	partition *partition // nil if it is not loaded
-	ready     bool       // the session may acquire records
-	failure   Failure    // for the current fetch
+	partition *partition  // nil if it is not loaded
+	ready     bool        // the session may acquire records
+	failure   kafka.Error // for the current fetch
 }
 
 // Connection is the state of one client connection. The zero value is a new connection.
@@ -93,11 +93,11 @@ func (c *Connection) Close() {
 }
 
 // openSession opens a session. If the member already has one, the new session replaces it and keeps its locks.
-func (g *group) openSession(id, client string, c *Connection) (*session, Failure) {
+func (g *group) openSession(id, client string, c *Connection) (*session, kafka.Error) {
 	s, a := g.sessions[id], g.m.openAccount(client)
 	if (s == nil || s.account != a) && a.sessions.Load() > 0 && g.m.Sessions() < int64(g.m.MaxSessions) && !a.mayOpenSession() {
 		defer a.close()
-		return nil, Failure{kafka.ShareSessionLimitReached, fmt.Sprintf("The %d share sessions of %s use all that one client may "+
+		return nil, kafka.Error{Code: kafka.ShareSessionLimitReached, Message: fmt.Sprintf("The %d share sessions of %s use all that one client may "+
 			"use on this broker. Close some of them, or raise group.share.max.share.sessions or the broker's memory.",
 			a.sessions.Load(), client)}
 	}
@@ -105,7 +105,7 @@ func (g *group) openSession(id, client string, c *Connection) (*session, Failure
 		if g.m.sessions.Add(1) > int64(g.m.MaxSessions) || !a.hasMemory(maxForSessions) {
 			g.m.sessions.Add(-1)
 			a.close()
-			return nil, Failure{Code: kafka.ShareSessionLimitReached}
+			return nil, kafka.Error{Code: kafka.ShareSessionLimitReached}
 		}
 		s = &session{g: g, member: member{strings.Clone(id), map[PartitionID]*partition{}},
 			byID: map[PartitionID]*subscription{}}
@@ -119,9 +119,9 @@ func (g *group) openSession(id, client string, c *Connection) (*session, Failure
 	}
 	if s.connection, s.epoch = c, 1; !c.add(s) {
 		s.close()
-		return nil, Failure{Code: kafka.ShareSessionLimitReached}
+		return nil, kafka.Error{Code: kafka.ShareSessionLimitReached}
 	}
-	return s, Failure{}
+	return s, kafka.Error{}
 }
 
 func (s *session) size() int64 { return sessionBytes + int64(len(s.id)+len(s.g.id)) }
@@ -207,8 +207,8 @@ func (s *session) forget(selected func(PartitionID) bool) {
 // records only after that write has succeeded.
 func (sub *subscription) attach(p *partition) {
 	sub.partition, p.subscribers = p, append(p.subscribers, sub)
-	var await func(Failure)
-	await = func(f Failure) {
+	var await func(kafka.Error)
+	await = func(f kafka.Error) {
 		switch {
 		case sub.partition != p:
 		case f.Code == kafka.None:

@@ -230,7 +230,7 @@ type Acknowledgement struct {
 
 // check returns an error unless a member holds all records that it acknowledges. Records below the start are done, and
 // are ignored.
-func (w *window) check(holder *member, acks []Acknowledgement) Failure {
+func (w *window) check(holder *member, acks []Acknowledgement) kafka.Error {
 	for _, a := range acks {
 		if a.Last < w.start() {
 			continue
@@ -240,16 +240,16 @@ func (w *window) check(holder *member, acks []Acknowledgement) Failure {
 			if w.start() == w.end() { // as in Kafka; a new leader has no records in flight
 				code = kafka.InvalidRecordState
 			}
-			return Failure{code, "The record has not been acquired from this leader."}
+			return kafka.Error{Code: code, Message: "The record has not been acquired from this leader."}
 		}
 		for i := w.find(a.First); w.spans[i].first <= a.Last; i++ {
 			if w.spans[i].holder != holder {
-				return Failure{kafka.InvalidRecordState,
-					"The member does not hold the record. Its lock may have expired."}
+				return kafka.Error{Code: kafka.InvalidRecordState,
+					Message: "The member does not hold the record. Its lock may have expired."}
 			}
 		}
 	}
-	return Failure{}
+	return kafka.Error{}
 }
 
 // acknowledge applies acknowledgements that have passed check.

@@ -86,11 +86,6 @@ func NewSubscription(configs iter.Seq2[string, string]) (*Subscription, error) {
 	return s, nil
 }
 
-// requestError is an error that Kafka reports as INVALID_REQUEST instead of INVALID_CONFIG.
-type requestError struct{ error }
-
-func (requestError) Unwrap() error { return kafka.InvalidRequest }
-
 // CheckConfig returns an error if a subscription cannot have the given config. The error for an unknown key, or for an
 // interval that is out of range, wraps kafka.InvalidRequest.
 func CheckConfig(key, value string) error { return new(Subscription).set(key, value) }
@@ -105,8 +100,8 @@ func (s *Subscription) set(key, value string) error {
 			return fmt.Errorf("%s must be a number (got %.40q)", key, value)
 		}
 		if s.interval = time.Duration(millis) * time.Millisecond; s.interval < minInterval || s.interval > maxInterval {
-			return requestError{fmt.Errorf("%s must be between %d and %d (got %d)", key, minInterval.Milliseconds(),
-				maxInterval.Milliseconds(), millis)}
+			return kafka.Errorf(kafka.InvalidRequest, "%s must be between %d and %d (got %d)", key, minInterval.Milliseconds(),
+				maxInterval.Milliseconds(), millis)
 		}
 	case MatchKey:
 		for _, item := range items(value) {
@@ -122,8 +117,8 @@ func (s *Subscription) set(key, value string) error {
 			s.match = append(s.match, condition{name, p})
 		}
 	default:
-		return requestError{fmt.Errorf("unknown config %.60q: a client metrics subscription has metrics, interval.ms "+
-			"and match", key)}
+		return kafka.Errorf(kafka.InvalidRequest, "unknown config %.60q: a client metrics subscription has metrics, interval.ms "+
+			"and match", key)
 	}
 	return nil
 }

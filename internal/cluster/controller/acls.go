@@ -20,7 +20,7 @@ const (
 // CreateACLs creates ACLs. Creating an ACL that already exists is not an error. If some ACLs in the request are
 // invalid, the valid ones are still created.
 func (c *Controller) CreateACLs(req *kmsg.CreateACLsRequest, reply func(*kmsg.CreateACLsResponse)) {
-	failed := make([]*apiError, len(req.Creations))
+	failed := make([]*kafka.Error, len(req.Creations))
 	c.decide(func(m *machine) (records []metadata.Record) {
 		added := map[auth.ACL]bool{}
 		for n := range req.Creations {
@@ -39,7 +39,7 @@ func (c *Controller) CreateACLs(req *kmsg.CreateACLsRequest, reply func(*kmsg.Cr
 				failed[n] = toAPIError(err)
 			}
 			result := kmsg.NewCreateACLsResponseResult()
-			failed[n].setOn(&result.ErrorCode, &result.ErrorMessage)
+			failed[n].SetOn(&result.ErrorCode, &result.ErrorMessage)
 			resp.Results = append(resp.Results, result)
 		}
 		reply(resp)
@@ -53,7 +53,7 @@ func aclOf(c *kmsg.CreateACLsRequestCreation) auth.ACL {
 
 // checkACL returns an error if the ACL cannot be created. added is the number of ACLs that the same request has added
 // so far.
-func (m *machine) checkACL(a *auth.ACL, added int) *apiError {
+func (m *machine) checkACL(a *auth.ACL, added int) *kafka.Error {
 	if err := a.Validate(); err != nil {
 		return errorFrom(kafka.InvalidRequest, err)
 	}
@@ -62,15 +62,15 @@ func (m *machine) checkACL(a *auth.ACL, added int) *apiError {
 	}
 	switch {
 	case len(a.Name)+len(a.Principal) > maxACLText:
-		return errorf(kafka.InvalidRequest,
+		return kafka.Errorf(kafka.InvalidRequest,
 			"an ACL's resource name and principal must not exceed %d bytes in total", maxACLText)
 	case added >= maxRecords:
-		return errorf(kafka.PolicyViolation, "the request creates more than %d ACLs; split it into smaller requests", maxRecords)
+		return kafka.Errorf(kafka.PolicyViolation, "the request creates more than %d ACLs; split it into smaller requests", maxRecords)
 	case m.image().ACLCount()+added >= maxACLs && !m.image().HasACL(a):
-		return errorf(kafka.PolicyViolation, "the cluster already has %d ACLs, which is the limit; replace some of them with prefixed ACLs", maxACLs)
+		return kafka.Errorf(kafka.PolicyViolation, "the cluster already has %d ACLs, which is the limit; replace some of them with prefixed ACLs", maxACLs)
 	}
 	if apiErr := m.checkLevel(metadata.ACLFeature, 0, upgrade); apiErr != nil {
-		return errorf(kafka.UnsupportedVersion, "upgrade all nodes before you create ACLs: %s", apiErr.message)
+		return kafka.Errorf(kafka.UnsupportedVersion, "upgrade all nodes before you create ACLs: %s", apiErr.Message)
 	}
 	return nil
 }
@@ -80,22 +80,22 @@ func (m *machine) checkACL(a *auth.ACL, added int) *apiError {
 func (c *Controller) DeleteACLs(req *kmsg.DeleteACLsRequest, reply func(*kmsg.DeleteACLsResponse)) {
 	results := make([]kmsg.DeleteACLsResponseResult, len(req.Filters))
 	c.decide(func(m *machine) (records []metadata.Record) {
-		var tooLarge *apiError
+		var tooLarge *kafka.Error
 		if len(req.Filters)*m.image().ACLCount() > maxACLComparisons {
-			tooLarge = errorf(kafka.InvalidRequest, "the request has too many filters; split it into smaller requests")
+			tooLarge = kafka.Errorf(kafka.InvalidRequest, "the request has too many filters; split it into smaller requests")
 		}
 		removed, matches := map[auth.ACL]bool{}, 0
 		for n := range req.Filters {
 			f := filterOf(&req.Filters[n])
 			results[n] = kmsg.NewDeleteACLsResponseResult()
 			if err := f.Validate(); err != nil {
-				errorFrom(kafka.InvalidRequest, err).setOn(&results[n].ErrorCode, &results[n].ErrorMessage)
+				errorFrom(kafka.InvalidRequest, err).SetOn(&results[n].ErrorCode, &results[n].ErrorMessage)
 				continue
 			}
 			m.image().ACLs(func(a *auth.ACL) bool {
 				if tooLarge == nil && f.Matches(a) {
 					if matches++; matches > maxRecords {
-						tooLarge = errorf(kafka.InvalidRequest, "the filters match more than %d ACLs; split the request, or use filters that match fewer", maxRecords)
+						tooLarge = kafka.Errorf(kafka.InvalidRequest, "the filters match more than %d ACLs; split the request, or use filters that match fewer", maxRecords)
 						return false
 					}
 					results[n].MatchingACLs = append(results[n].MatchingACLs, matchingACL(a))
@@ -122,10 +122,10 @@ func (c *Controller) DeleteACLs(req *kmsg.DeleteACLsRequest, reply func(*kmsg.De
 	})
 }
 
-func failAll(results []kmsg.DeleteACLsResponseResult, apiErr *apiError) {
+func failAll(results []kmsg.DeleteACLsResponseResult, apiErr *kafka.Error) {
 	for n := range results {
 		results[n] = kmsg.NewDeleteACLsResponseResult()
-		apiErr.setOn(&results[n].ErrorCode, &results[n].ErrorMessage)
+		apiErr.SetOn(&results[n].ErrorCode, &results[n].ErrorMessage)
 	}
 }
 

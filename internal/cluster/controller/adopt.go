@@ -25,7 +25,7 @@ func (m *machine) planAdoption(plan *topicPlan, t *kmsg.CreateTopicsRequestTopic
 	}
 	id, err := kafka.ParseTopicID(text)
 	if other := m.image().TopicByID(id); err != nil || id.IsZero() || other != nil && other.Name != t.Topic {
-		plan.err = errorf(kafka.InvalidRequest, "the topic id %q is invalid or in use", text)
+		plan.err = kafka.Errorf(kafka.InvalidRequest, "the topic id %q is invalid or in use", text)
 		return true
 	}
 	plan.id = id
@@ -43,19 +43,19 @@ func adopts(tags *kmsg.Tags) bool {
 
 // adoptPartitions changes the records of new partitions if the request says that they adopt strays. The first replica
 // of each has the newest log, so it starts as the only one in the ISR.
-func adoptPartitions(records []metadata.Record, tags *kmsg.Tags) ([]metadata.Record, *apiError) {
+func adoptPartitions(records []metadata.Record, tags *kmsg.Tags) ([]metadata.Record, *kafka.Error) {
 	var epoch int32
 	if !wire.Tag(tags, wire.AdoptEpochTag, &epoch) {
 		return records, nil
 	}
 	if epoch < 0 || epoch > maxRaisedEpoch {
-		return nil, errorf(kafka.InvalidRequest, "the leader epoch %d is invalid", epoch)
+		return nil, kafka.Errorf(kafka.InvalidRequest, "the leader epoch %d is invalid", epoch)
 	}
 	for _, record := range records {
 		if r, ok := record.(*metadata.PartitionRecord); ok {
 			p := &r.Partition
 			if p.ISR, p.LeaderEpoch = p.ISR[:1], epoch; p.Leader != p.Replicas[0] {
-				return nil, errorf(kafka.InvalidReplicaAssignment, "broker %d is not running", p.Replicas[0])
+				return nil, kafka.Errorf(kafka.InvalidReplicaAssignment, "broker %d is not running", p.Replicas[0])
 			}
 		}
 	}

@@ -47,7 +47,7 @@ func (c *Controller) AlterPartition(req *kmsg.AlterPartitionRequest, reply func(
 	}, func(err error) {
 		if err != nil {
 			resp.Topics = nil
-			resp.ErrorCode = toAPIError(err).code.Code()
+			resp.ErrorCode = toAPIError(err).Code.Code()
 		}
 		reply(resp)
 	})

@@ -54,7 +54,7 @@ func (c *Controller) AssignReplicasToDirs(
 	}, func(err error) {
 		if err != nil {
 			resp.Directories = nil
-			resp.ErrorCode = toAPIError(err).code.Code()
+			resp.ErrorCode = toAPIError(err).Code.Code()
 		}
 		reply(resp)
 	})

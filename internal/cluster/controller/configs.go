@@ -27,7 +27,7 @@ type resourceEdit struct {
 	name    string
 	edits   []configEdit
 	replace bool // remove all other keys
-	err     *apiError
+	err     *kafka.Error
 }
 
 // IncrementalAlterConfigs changes individual keys (KIP-339).
@@ -47,7 +47,7 @@ func (c *Controller) IncrementalAlterConfigs(
 		for _, r := range resources {
 			result := kmsg.NewIncrementalAlterConfigsResponseResource()
 			result.ResourceType, result.ResourceName = r.kind, r.name
-			r.err.setOn(&result.ErrorCode, &result.ErrorMessage)
+			r.err.SetOn(&result.ErrorCode, &result.ErrorMessage)
 			resp.Resources = append(resp.Resources, result)
 		}
 		reply(resp)
@@ -69,7 +69,7 @@ func (c *Controller) AlterConfigs(req *kmsg.AlterConfigsRequest, reply func(*kms
 		for _, r := range resources {
 			result := kmsg.NewAlterConfigsResponseResource()
 			result.ResourceType, result.ResourceName = r.kind, r.name
-			r.err.setOn(&result.ErrorCode, &result.ErrorMessage)
+			r.err.SetOn(&result.ErrorCode, &result.ErrorMessage)
 			resp.Resources = append(resp.Resources, result)
 		}
 		reply(resp)
@@ -89,12 +89,12 @@ func (c *Controller) alterConfigs(resources []resourceEdit, validateOnly bool, d
 		for n := range resources {
 			r := &resources[n]
 			if times[key{r.kind, r.name}] > 1 {
-				r.err = errorf(kafka.InvalidRequest, "the request contains resource %q more than once", r.name)
+				r.err = kafka.Errorf(kafka.InvalidRequest, "the request contains resource %q more than once", r.name)
 				continue
 			}
 			changes, apiErr := m.editConfigs(r)
 			if apiErr == nil && len(records)+len(changes) > maxRecords {
-				apiErr = errorf(kafka.PolicyViolation,
+				apiErr = kafka.Errorf(kafka.PolicyViolation,
 					"the request makes more than %d changes; split it into smaller requests", maxRecords)
 			}
 			if r.err = apiErr; apiErr == nil && !validateOnly {
@@ -119,18 +119,18 @@ const maxConfigs = 1000
 // editConfigs returns the records for the changes to one resource, which succeed or fail together. If there are several
 // problems, it reports the problem that Kafka would report. In particular, a missing topic is the last thing that Kafka
 // checks.
-func (m *machine) editConfigs(r *resourceEdit) ([]metadata.Record, *apiError) {
+func (m *machine) editConfigs(r *resourceEdit) ([]metadata.Record, *kafka.Error) {
 	named, added := map[string]bool{}, 0 // added is the net change, which may be negative
-	var unknown *apiError
+	var unknown *kafka.Error
 	for _, e := range r.edits {
 		if e.op < kmsg.IncrementalAlterConfigOpSet || e.op > kmsg.IncrementalAlterConfigOpSubtract {
-			unknown = errorf(kafka.InvalidRequest, "unknown operation %d for config %q", e.op, e.key)
+			unknown = kafka.Errorf(kafka.InvalidRequest, "unknown operation %d for config %q", e.op, e.key)
 		}
 		switch {
 		case named[e.key]:
-			return nil, errorf(kafka.InvalidRequest, "the request changes config %q more than once", e.key)
+			return nil, kafka.Errorf(kafka.InvalidRequest, "the request changes config %q more than once", e.key)
 		case e.value == nil && e.op != kmsg.IncrementalAlterConfigOpDelete:
-			return nil, errorf(kafka.InvalidRequest, "config %q has no value", e.key)
+			return nil, kafka.Errorf(kafka.InvalidRequest, "config %q has no value", e.key)
 		}
 		named[e.key] = true
 	}
@@ -150,7 +150,7 @@ func (m *machine) editConfigs(r *resourceEdit) ([]metadata.Record, *apiError) {
 	if unknown != nil {
 		return nil, unknown
 	}
-	if invalid != nil && invalid.code != kafka.UnknownTopicOrPartition {
+	if invalid != nil && invalid.Code != kafka.UnknownTopicOrPartition {
 		return nil, invalid
 	}
 	set := m.image().Configs(resource.Type, resource.Name)
@@ -189,7 +189,7 @@ func (m *machine) editConfigs(r *resourceEdit) ([]metadata.Record, *apiError) {
 		}
 	}
 	if added > 0 && set.Len()+added > maxConfigs {
-		return nil, errorf(kafka.PolicyViolation, "%q would have more than %d configs", r.name, maxConfigs)
+		return nil, kafka.Errorf(kafka.PolicyViolation, "%q would have more than %d configs", r.name, maxConfigs)
 	}
 	if apiErr := m.checkTogether(set.Get, changedBy(set, records)); apiErr != nil {
 		return nil, apiErr
@@ -213,25 +213,25 @@ func changedBy(before *metadata.Configs, records []metadata.Record) config.Layer
 
 // checkTogether returns an error if a resource's configs would contradict each other after a change, or if a node could
 // not apply them. before is nil for a new resource.
-func (m *machine) checkTogether(before, after config.Layer) *apiError {
+func (m *machine) checkTogether(before, after config.Layer) *kafka.Error {
 	if err := config.CheckTopicConfigs(before, after); err != nil {
 		return errorFrom(kafka.InvalidConfig, err)
 	}
 	if config.IsTimed(after) && !config.IsTimed(before) {
 		// An older node would deliver delayed records early, and its retention would delete pending ones.
 		if apiErr := m.checkLevel(metadata.TimedFeature, 0, upgrade); apiErr != nil {
-			return errorf(kafka.InvalidConfig, "upgrade all nodes before you set %s: %s", config.TimedDelivery,
-				apiErr.message)
+			return kafka.Errorf(kafka.InvalidConfig, "upgrade all nodes before you set %s: %s", config.TimedDelivery,
+				apiErr.Message)
 		}
 	}
 	return nil
 }
 
 // checkOperation returns an error if the operation is not valid for the key.
-func (m *machine) checkOperation(kind metadata.ResourceType, e configEdit) *apiError {
+func (m *machine) checkOperation(kind metadata.ResourceType, e configEdit) *kafka.Error {
 	edits := e.op == kmsg.IncrementalAlterConfigOpAppend || e.op == kmsg.IncrementalAlterConfigOpSubtract
 	if edits && !m.options.Configs.IsList(kind, e.key) {
-		return errorf(kafka.InvalidConfig,
+		return kafka.Errorf(kafka.InvalidConfig,
 			"config %q is not a list; set its value instead of appending or subtracting", e.key)
 	}
 	return nil
@@ -239,7 +239,7 @@ func (m *machine) checkOperation(kind metadata.ResourceType, e configEdit) *apiE
 
 // newValue returns the new value of a key, or nil to remove it. The caller must have validated the edit with
 // checkOperation.
-func (m *machine) newValue(r metadata.Resource, set *metadata.Configs, e configEdit) (*string, *apiError) {
+func (m *machine) newValue(r metadata.Resource, set *metadata.Configs, e configEdit) (*string, *kafka.Error) {
 	if e.op == kmsg.IncrementalAlterConfigOpDelete {
 		return nil, nil
 	}
@@ -289,18 +289,18 @@ func splitList(list string) (parts []string) {
 }
 
 // checkResource returns the named resource, along with an error if that resource cannot have configs.
-func (m *machine) checkResource(kind kmsg.ConfigResourceType, name string) (metadata.Resource, *apiError) {
+func (m *machine) checkResource(kind kmsg.ConfigResourceType, name string) (metadata.Resource, *kafka.Error) {
 	r := metadata.Resource{Type: metadata.ResourceType(kind), Name: name}
 	switch r.Type {
 	case metadata.TopicResource:
 		if name == "" {
-			return r, errorf(kafka.InvalidRequest, "Default topic resources are not allowed.")
+			return r, kafka.Errorf(kafka.InvalidRequest, "Default topic resources are not allowed.")
 		}
 		if err := kafka.CheckTopicName(name); err != nil {
 			return r, errorFrom(kafka.InvalidTopicException, err)
 		}
 		if m.image().Topic(name) == nil {
-			return r, errorf(kafka.UnknownTopicOrPartition, "The topic '%s' does not exist.", name)
+			return r, kafka.Errorf(kafka.UnknownTopicOrPartition, "The topic '%s' does not exist.", name)
 		}
 	case metadata.BrokerResource:
 		if name == "" { // all brokers
@@ -308,21 +308,21 @@ func (m *machine) checkResource(kind kmsg.ConfigResourceType, name string) (meta
 		}
 		id, err := strconv.ParseInt(name, 10, 32)
 		if err != nil || id < 0 {
-			return r, errorf(kafka.InvalidRequest,
+			return r, kafka.Errorf(kafka.InvalidRequest,
 				"invalid broker id %q: use a number, or an empty name for all brokers", name)
 		}
 		if m.image().Broker(kafka.NodeID(id)) == nil {
-			return r, errorf(kafka.BrokerIDNotRegistered, "broker %d is not registered", id)
+			return r, kafka.Errorf(kafka.BrokerIDNotRegistered, "broker %d is not registered", id)
 		}
 		r.Name = strconv.FormatInt(id, 10)
 	case metadata.GroupResource, metadata.ClientMetricsResource:
 		if name == "" {
-			return r, errorf(kafka.InvalidRequest, "missing resource name")
+			return r, kafka.Errorf(kafka.InvalidRequest, "missing resource name")
 		}
 	case metadata.RoleResource:
 		return r, m.checkRole(name)
 	default:
-		return r, errorf(kafka.InvalidRequest, "the controller does not store configs for resource type %d", kind)
+		return r, kafka.Errorf(kafka.InvalidRequest, "the controller does not store configs for resource type %d", kind)
 	}
 	return r, nil
 }

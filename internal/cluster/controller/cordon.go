@@ -53,10 +53,10 @@ func (m *machine) storeCordon(b *metadata.Broker) []metadata.Record {
 }
 
 // checkNotCordoned returns an error if one of the replicas is on a cordoned broker, and is not among the existing ones.
-func (m *machine) checkNotCordoned(replicas, existing []kafka.NodeID) *apiError {
+func (m *machine) checkNotCordoned(replicas, existing []kafka.NodeID) *kafka.Error {
 	for _, id := range replicas {
 		if b := m.image().Broker(id); b != nil && !slices.Contains(existing, id) && m.cordoned(b) {
-			return errorf(kafka.InvalidReplicaAssignment,
+			return kafka.Errorf(kafka.InvalidReplicaAssignment,
 				"The manual partition assignment includes broker %d, but all its log directories are cordoned.", id)
 		}
 	}
@@ -65,10 +65,10 @@ func (m *machine) checkNotCordoned(replicas, existing []kafka.NodeID) *apiError 
 
 // checkCordon validates a new value of cordoned.log.dirs for one broker, or for all if the resource has no name. It
 // accepts any directory for a broker that has not reported its own; that broker then reports a wrong one as a problem.
-func (m *machine) checkCordon(r metadata.Resource, value string) *apiError {
+func (m *machine) checkCordon(r metadata.Resource, value string) *kafka.Error {
 	entries := config.SplitList(value)
 	if len(entries) > 1 && slices.Contains(entries, config.AllLogDirs) {
-		return errorf(kafka.InvalidRequest, "When %s is set to *, it must not contain other values", config.CordonedLogDirs)
+		return kafka.Errorf(kafka.InvalidRequest, "When %s is set to *, it must not contain other values", config.CordonedLogDirs)
 	}
 	var known config.LogDirs
 	complete := true
@@ -81,7 +81,7 @@ func (m *machine) checkCordon(r metadata.Resource, value string) *apiError {
 	})
 	for _, entry := range entries {
 		if complete && !known.Has(entry) {
-			return errorf(kafka.InvalidRequest, "Invalid entry in %s: %s. All cordoned log dirs must be entries of log.dirs.",
+			return kafka.Errorf(kafka.InvalidRequest, "Invalid entry in %s: %s. All cordoned log dirs must be entries of log.dirs.",
 				config.CordonedLogDirs, entry)
 		}
 	}

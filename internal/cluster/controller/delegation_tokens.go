@@ -46,7 +46,7 @@ func (c *Controller) CreateToken(t metadata.DelegationToken, lifetime time.Durat
 		return []metadata.Record{&t}
 	}, func(err error) {
 		if err != nil {
-			code = toAPIError(err).code
+			code = toAPIError(err).Code
 		}
 		reply(&t, code)
 	})
@@ -119,7 +119,7 @@ func (c *Controller) ExpireToken(id string, by auth.Principal, period time.Durat
 		return nil
 	}, func(err error) {
 		if err != nil {
-			code = toAPIError(err).code
+			code = toAPIError(err).Code
 		}
 		reply(end, code)
 	})

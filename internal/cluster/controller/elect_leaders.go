@@ -37,7 +37,7 @@ func (c *Controller) ElectLeaders(req *kmsg.ElectLeadersRequest, reply func(*kms
 	}, func(err error) {
 		if err != nil {
 			resp.Topics = nil
-			resp.ErrorCode = toAPIError(err).code.Code()
+			resp.ErrorCode = toAPIError(err).Code.Code()
 		}
 		reply(resp)
 	})
@@ -45,8 +45,8 @@ func (c *Controller) ElectLeaders(req *kmsg.ElectLeadersRequest, reply func(*kms
 
 // refuseElection rejects a request that has an unknown election type.
 func refuseElection(req *kmsg.ElectLeadersRequest, resp *kmsg.ElectLeadersResponse) {
-	apiErr := errorf(kafka.InvalidRequest, "Unknown election type %d", req.ElectionType)
-	resp.ErrorCode = apiErr.code.Code()
+	apiErr := kafka.Errorf(kafka.InvalidRequest, "Unknown election type %d", req.ElectionType)
+	resp.ErrorCode = apiErr.Code.Code()
 	for _, t := range req.Topics {
 		result := kmsg.NewElectLeadersResponseTopic()
 		result.Topic = t.Topic
@@ -65,12 +65,12 @@ func (m *machine) electNamed(req *kmsg.ElectLeadersRequest, resp *kmsg.ElectLead
 		topic := m.image().Topic(t.Topic)
 		for _, number := range t.Partitions {
 			var record *metadata.PartitionChange
-			apiErr := errorf(kafka.UnknownTopicOrPartition, "topic %q has no partition %d", t.Topic, number)
+			apiErr := kafka.Errorf(kafka.UnknownTopicOrPartition, "topic %q has no partition %d", t.Topic, number)
 			if p := topic.Partition(number); p != nil {
 				id := metadata.PartitionID{Topic: topic.ID, Partition: number}
 				record, apiErr = m.electRequested(req.ElectionType, topic, p)
 				if record != nil && !decided[id] && len(records) == maxRecords {
-					apiErr = errorf(kafka.PolicyViolation, "the request changes more than %d partitions; split it into smaller requests", maxRecords)
+					apiErr = kafka.Errorf(kafka.PolicyViolation, "the request changes more than %d partitions; split it into smaller requests", maxRecords)
 				} else if record != nil && !decided[id] {
 					decided[id] = true
 					records = append(records, record)
@@ -90,7 +90,7 @@ func (m *machine) electAll(req *kmsg.ElectLeadersRequest, resp *kmsg.ElectLeader
 		result.Topic = t.Name
 		for _, p := range t.Partitions {
 			record, apiErr := m.electRequested(req.ElectionType, t, p)
-			if apiErr != nil && apiErr.code == kafka.ElectionNotNeeded {
+			if apiErr != nil && apiErr.Code == kafka.ElectionNotNeeded {
 				continue
 			}
 			if record != nil {
@@ -106,45 +106,45 @@ func (m *machine) electAll(req *kmsg.ElectLeadersRequest, resp *kmsg.ElectLeader
 	return records
 }
 
-func electionResult(number int32, apiErr *apiError) kmsg.ElectLeadersResponseTopicPartition {
+func electionResult(number int32, apiErr *kafka.Error) kmsg.ElectLeadersResponseTopicPartition {
 	r := kmsg.NewElectLeadersResponseTopicPartition()
 	r.Partition = number
-	apiErr.setOn(&r.ErrorCode, &r.ErrorMessage)
+	apiErr.SetOn(&r.ErrorCode, &r.ErrorMessage)
 	return r
 }
 
 func (m *machine) electRequested(
 	electionType int8, t *metadata.Topic, p *metadata.Partition,
-) (*metadata.PartitionChange, *apiError) {
+) (*metadata.PartitionChange, *kafka.Error) {
 	switch electionType {
 	case preferredElection:
 		preferred := p.Replicas[0]
 		if p.Leader == preferred {
-			return nil, errorf(kafka.ElectionNotNeeded, "the preferred replica, broker %d, is already the leader",
+			return nil, kafka.Errorf(kafka.ElectionNotNeeded, "the preferred replica, broker %d, is already the leader",
 				preferred)
 		}
 		o := unchanged(p)
 		if !m.active(preferred) || !slices.Contains(p.ISR, preferred) {
-			return nil, errorf(kafka.PreferredLeaderNotAvailable,
+			return nil, kafka.Errorf(kafka.PreferredLeaderNotAvailable,
 				"the preferred replica, broker %d, is not running or not in sync", preferred)
 		}
 		o.leader = preferred
 		return changeTo(t.ID, p, o), nil
 	case uncleanElection:
 		if p.Leader != kafka.NoNode {
-			return nil, errorf(kafka.ElectionNotNeeded, "the partition has a leader, broker %d", p.Leader)
+			return nil, kafka.Errorf(kafka.ElectionNotNeeded, "the partition has a leader, broker %d", p.Leader)
 		}
 		if o := elect(p, unchanged(p), m.minISR(t, p), m.active); o.leader != kafka.NoNode {
 			return changeTo(t.ID, p, o), nil // a replica with all records has returned
 		}
 		o, ok := electUnclean(p, m.active)
 		if !ok {
-			return nil, errorf(kafka.EligibleLeadersNotAvailable, "no replica is running: start one of the brokers %v",
+			return nil, kafka.Errorf(kafka.EligibleLeadersNotAvailable, "no replica is running: start one of the brokers %v",
 				p.Replicas)
 		}
 		m.options.Log.Warn("unclean leader election on request: committed records may be lost",
 			"topic", t.Name, "partition", p.Number, "leader", o.leader, "isr", p.ISR, "elr", p.ELR)
 		return changeTo(t.ID, p, o), nil
 	}
-	return nil, errorf(kafka.InvalidRequest, "unknown election type %d", electionType)
+	return nil, kafka.Errorf(kafka.InvalidRequest, "unknown election type %d", electionType)
 }

@@ -17,7 +17,7 @@ const (
 // UpdateFeatures finalizes feature levels: either all levels in the request or none. As in Kafka 4, an error is
 // reported for the whole request, even in old request versions, which have an error code for each feature.
 func (c *Controller) UpdateFeatures(req *kmsg.UpdateFeaturesRequest, reply func(*kmsg.UpdateFeaturesResponse)) {
-	var first *apiError
+	var first *kafka.Error
 	c.decide(func(m *machine) (records []metadata.Record) {
 		seen := map[string]bool{}
 		for _, u := range req.FeatureUpdates {
@@ -30,7 +30,7 @@ func (c *Controller) UpdateFeatures(req *kmsg.UpdateFeaturesRequest, reply func(
 			}
 			changes, apiErr := m.setLevel(u.Feature, u.MaxVersionLevel, kind)
 			if seen[u.Feature] {
-				apiErr = errorf(kafka.InvalidRequest, "the request contains feature %q more than once", u.Feature)
+				apiErr = kafka.Errorf(kafka.InvalidRequest, "the request contains feature %q more than once", u.Feature)
 			}
 			seen[u.Feature] = true
 			if first == nil {
@@ -48,12 +48,12 @@ func (c *Controller) UpdateFeatures(req *kmsg.UpdateFeaturesRequest, reply func(
 		resp := kmsg.NewPtrUpdateFeaturesResponse()
 		resp.Version = req.Version
 		if err != nil {
-			toAPIError(err).setOn(&resp.ErrorCode, &resp.ErrorMessage)
+			toAPIError(err).SetOn(&resp.ErrorCode, &resp.ErrorMessage)
 			reply(resp)
 			return
 		}
 		if first != nil || req.Version >= 2 {
-			first.setOn(&resp.ErrorCode, &resp.ErrorMessage)
+			first.SetOn(&resp.ErrorCode, &resp.ErrorMessage)
 			reply(resp)
 			return
 		}
@@ -67,33 +67,33 @@ func (c *Controller) UpdateFeatures(req *kmsg.UpdateFeaturesRequest, reply func(
 }
 
 // setLevel returns the records that change the level of a feature.
-func (m *machine) setLevel(name string, level int16, kind int8) ([]metadata.Record, *apiError) {
+func (m *machine) setLevel(name string, level int16, kind int8) ([]metadata.Record, *kafka.Error) {
 	switch name {
 	case metadata.ELRFeature:
 		return m.setELRLevel(level, kind)
 	case metadata.NoELRFeature:
-		return nil, errorf(kafka.InvalidUpdateVersion, "feature %q is internal; change %s instead", name, metadata.ELRFeature)
+		return nil, kafka.Errorf(kafka.InvalidUpdateVersion, "feature %q is internal; change %s instead", name, metadata.ELRFeature)
 	}
 	return []metadata.Record{&metadata.FeatureLevel{Name: name, Level: level}}, m.checkLevel(name, level, kind)
 }
 
 // setELRLevel turns eligible leader replicas on or off. When they are turned off, only partitions without an ISR keep
 // their ELR, because they would otherwise never have a leader again.
-func (m *machine) setELRLevel(level int16, kind int8) ([]metadata.Record, *apiError) {
+func (m *machine) setELRLevel(level int16, kind int8) ([]metadata.Record, *kafka.Error) {
 	now := m.image().ELRLevel()
 	if apiErr := checkDirection(metadata.ELRFeature, now, level, kind); apiErr != nil || level == now {
 		return nil, apiErr
 	}
 	if level > 1 {
-		return nil, errorf(kafka.InvalidUpdateVersion, "feature %q has only the levels 0 and 1", metadata.ELRFeature)
+		return nil, kafka.Errorf(kafka.InvalidUpdateVersion, "feature %q has only the levels 0 and 1", metadata.ELRFeature)
 	}
 	records := []metadata.Record{&metadata.FeatureLevel{Name: metadata.NoELRFeature, Level: 1 - level}}
 	if level == 1 {
 		return records, nil
 	}
 	if apiErr := m.checkLevel(metadata.NoELRFeature, 1, upgrade); apiErr != nil {
-		return nil, errorf(kafka.InvalidUpdateVersion, "upgrade all nodes before you turn off %s: %s",
-			metadata.ELRFeature, apiErr.message)
+		return nil, kafka.Errorf(kafka.InvalidUpdateVersion, "upgrade all nodes before you turn off %s: %s",
+			metadata.ELRFeature, apiErr.Message)
 	}
 	m.image().Topics(func(t *metadata.Topic) bool {
 		for _, p := range t.Partitions {
@@ -107,8 +107,10 @@ func (m *machine) setELRLevel(level int16, kind int8) ([]metadata.Record, *apiEr
 }
 
 // checkDirection returns an error unless a request of the given upgrade type may change a level from now to level.
-func checkDirection(name string, now, level int16, kind int8) *apiError {
-	bad := func(text string, args ...any) *apiError { return errorf(kafka.InvalidUpdateVersion, text, args...) }
+func checkDirection(name string, now, level int16, kind int8) *kafka.Error {
+	bad := func(text string, args ...any) *kafka.Error {
+		return kafka.Errorf(kafka.InvalidUpdateVersion, text, args...)
+	}
 	switch {
 	case kind != upgrade && kind != safeDowngrade && kind != unsafeDowngrade:
 		return bad("unknown upgrade type %d", kind)
@@ -124,15 +126,17 @@ func checkDirection(name string, now, level int16, kind int8) *apiError {
 
 // checkLevel returns an error if the feature cannot be set to the level. Some features only have level 0; to check that
 // every broker knows such a feature, call checkLevel(name, 0, upgrade).
-func (m *machine) checkLevel(name string, level int16, kind int8) *apiError {
-	bad := func(text string, args ...any) *apiError { return errorf(kafka.InvalidUpdateVersion, text, args...) }
+func (m *machine) checkLevel(name string, level int16, kind int8) *kafka.Error {
+	bad := func(text string, args ...any) *kafka.Error {
+		return kafka.Errorf(kafka.InvalidUpdateVersion, text, args...)
+	}
 	if apiErr := checkDirection(name, m.image().Feature(name), level, kind); apiErr != nil {
 		return apiErr
 	}
 	if !supports(m.options.Features, name, level) {
 		return bad("the active controller does not support level %d of feature %q; upgrade its node", level, name)
 	}
-	var apiErr *apiError
+	var apiErr *kafka.Error
 	m.image().Brokers(func(b *metadata.Broker) bool {
 		if !supports(b.Features, name, level) {
 			apiErr = bad("broker %d does not support level %d of feature %q; upgrade it", b.ID, level, name)

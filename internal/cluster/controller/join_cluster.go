@@ -34,7 +34,7 @@ func (a *JoinRequest) invited() bool { return a.Machine != [32]byte{} }
 // The error contains a kafka.ErrorCode and a message for the node's operator.
 func (c *Controller) AssignNodeID(a JoinRequest, reply func(node kafka.NodeID, err error)) {
 	var node kafka.NodeID
-	var apiErr *apiError
+	var apiErr *kafka.Error
 	c.decide(func(m *machine) (records []metadata.Record) {
 		node = kafka.NoNode
 		if a.invited() || a.Revoke {
@@ -65,19 +65,19 @@ const invitationMemory = 3 * time.Hour
 
 // useInvitation returns the records that reserve an invitation for the first machine that uses it, or that revoke the
 // invitation. The same machine may retry its request.
-func (m *machine) useInvitation(a *JoinRequest) (records []metadata.Record, apiErr *apiError) {
+func (m *machine) useInvitation(a *JoinRequest) (records []metadata.Record, apiErr *kafka.Error) {
 	const create = "create a new one with \"gregor cluster invite\""
 	used := m.image().Invitation(a.RaftID)
 	switch {
 	case used != nil && used.Machine == a.Machine:
 		return nil, nil
 	case used != nil && used.Machine == [32]byte{}:
-		return nil, errorf(kafka.InvalidRequest, "the invitation was revoked; %s", create)
+		return nil, kafka.Errorf(kafka.InvalidRequest, "the invitation was revoked; %s", create)
 	case used != nil:
-		return nil, errorf(kafka.InvalidRequest, "the invitation has been used; %s", create)
+		return nil, kafka.Errorf(kafka.InvalidRequest, "the invitation has been used; %s", create)
 	}
 	if apiErr := m.checkLevel(metadata.InvitationFeature, 0, upgrade); apiErr != nil {
-		return nil, errorf(kafka.UnsupportedVersion, "upgrade all nodes before you use invitations: %s", apiErr.message)
+		return nil, kafka.Errorf(kafka.UnsupportedVersion, "upgrade all nodes before you use invitations: %s", apiErr.Message)
 	}
 	now := m.options.Runtime.Now()
 	m.image().Invitations(func(old *metadata.InvitationRecord) bool {
@@ -89,10 +89,10 @@ func (m *machine) useInvitation(a *JoinRequest) (records []metadata.Record, apiE
 	return append(records, &metadata.InvitationRecord{RaftID: a.RaftID, Machine: a.Machine, Until: now.Add(invitationMemory).UnixMilli()}), nil
 }
 
-func (m *machine) assignNodeID(a JoinRequest) (kafka.NodeID, *apiError) {
+func (m *machine) assignNodeID(a JoinRequest) (kafka.NodeID, *kafka.Error) {
 	image := m.image()
 	if a.Cluster != "" && a.Cluster != image.ClusterID() {
-		return kafka.NoNode, errorf(kafka.InconsistentClusterID,
+		return kafka.NoNode, kafka.Errorf(kafka.InconsistentClusterID,
 			"this is cluster %s, but the node wants to join cluster %s", image.ClusterID(), a.Cluster)
 	}
 	if a.Node == kafka.NoNode {
@@ -102,14 +102,14 @@ func (m *machine) assignNodeID(a JoinRequest) (kafka.NodeID, *apiError) {
 	switch {
 	case old == nil:
 		if r := m.reservations[a.Node]; r.raftID != a.RaftID && m.options.Runtime.Now().Before(r.until) {
-			return kafka.NoNode, errorf(kafka.DuplicateBrokerRegistration,
+			return kafka.NoNode, kafka.Errorf(kafka.DuplicateBrokerRegistration,
 				"node id %d was just assigned to another node; leave out --node-id to get a free one", a.Node)
 		}
 	case old.RaftID == a.RaftID && a.RaftID != 0:
 	case a.invited() && !old.UsesTLS() && slices.Contains(old.Directories, a.Directory):
 		return a.Node, nil // an open cluster is being secured, and this running node needs a certificate
 	case m.alive(old):
-		return kafka.NoNode, errorf(kafka.DuplicateBrokerRegistration,
+		return kafka.NoNode, kafka.Errorf(kafka.DuplicateBrokerRegistration,
 			"node id %d is in use by a live node; leave out --node-id to get a free one", a.Node)
 	case slices.Contains(old.Directories, a.Directory):
 		// Only the node's metadata is lost. Its logs are still there.
@@ -166,7 +166,7 @@ func (m *machine) freeNodeID(raft uint64) kafka.NodeID {
 
 // checkDataLoss is called for a broker that has come back with an empty disk. It returns an error if the broker's
 // previous disk held the only copy of a partition.
-func (m *machine) checkDataLoss(id kafka.NodeID) *apiError {
+func (m *machine) checkDataLoss(id kafka.NodeID) *kafka.Error {
 	topic, number, count := "", int32(0), 0
 	m.image().Topics(func(t *metadata.Topic) bool {
 		for _, p := range t.Partitions {
@@ -185,7 +185,7 @@ func (m *machine) checkDataLoss(id kafka.NodeID) *apiError {
 	if count > 1 {
 		others = fmt.Sprintf(" (and %d more)", count-1)
 	}
-	return errorf(kafka.InvalidRegistration, "node %d has an empty disk, but its previous disk held the only copy of partition %s-%d%s; "+
+	return kafka.Errorf(kafka.InvalidRegistration, "node %d has an empty disk, but its previous disk held the only copy of partition %s-%d%s; "+
 		"restore the old data directory, or discard the data with: gregor cluster remove %d", id, topic, number, others, id)
 }
 

@@ -88,22 +88,22 @@ func (m *machine) brokers() (active, inactive []*metadata.Broker) {
 // As in Kafka, replicas are assigned to brokers that are down only if too few brokers are running. The brokers that are
 // down come last in the replica list and join the ISR when they return. This allows topics to be created during a
 // rolling restart.
-func (m *machine) placeNewPartitions(partitions, replicas int) ([][]kafka.NodeID, *apiError) {
+func (m *machine) placeNewPartitions(partitions, replicas int) ([][]kafka.NodeID, *kafka.Error) {
 	active, inactive := m.brokers()
 	usable, registered := len(active)+len(inactive), 0
 	m.image().Brokers(func(*metadata.Broker) bool { registered++; return true })
 	if usable < registered && (usable < replicas || len(active) == 0) {
-		return nil, errorf(kafka.InvalidReplicationFactor,
+		return nil, kafka.Errorf(kafka.InvalidReplicationFactor,
 			"Unable to replicate the partition %d time(s): %d of the %d registered broker(s) have all their log "+
 				"directories cordoned, and %d of the others are running.", replicas, registered-usable, registered, len(active))
 	}
 	if registered < replicas {
-		return nil, errorf(kafka.InvalidReplicationFactor,
+		return nil, kafka.Errorf(kafka.InvalidReplicationFactor,
 			"Unable to replicate the partition %d time(s): The target replication factor of %d cannot be reached "+
 				"because only %d broker(s) are registered.", replicas, replicas, registered)
 	}
 	if len(active) == 0 {
-		return nil, errorf(kafka.InvalidReplicationFactor,
+		return nil, kafka.Errorf(kafka.InvalidReplicationFactor,
 			"Unable to replicate the partition %d time(s): All brokers are currently fenced.", replicas)
 	}
 	rng := m.options.Runtime.Rand()
@@ -117,22 +117,22 @@ func (m *machine) placeNewPartitions(partitions, replicas int) ([][]kafka.NodeID
 }
 
 // checkAssignment validates a client's manual replica assignment for a partition, including the replica count.
-func (m *machine) checkAssignment(replicas []kafka.NodeID, number int) *apiError {
+func (m *machine) checkAssignment(replicas []kafka.NodeID, number int) *kafka.Error {
 	if len(replicas) == 0 {
-		return errorf(kafka.InvalidReplicaAssignment, "The manual partition assignment includes an empty replica list.")
+		return kafka.Errorf(kafka.InvalidReplicaAssignment, "The manual partition assignment includes an empty replica list.")
 	}
 	for n, id := range replicas {
 		if slices.Contains(replicas[:n], id) {
-			return errorf(kafka.InvalidReplicaAssignment,
+			return kafka.Errorf(kafka.InvalidReplicaAssignment,
 				"The manual partition assignment includes the broker %d more than once.", id)
 		}
 		if m.image().Broker(id) == nil {
-			return errorf(kafka.InvalidReplicaAssignment,
+			return kafka.Errorf(kafka.InvalidReplicaAssignment,
 				"The manual partition assignment includes broker %d, but no such broker is registered.", id)
 		}
 	}
 	if len(replicas) != number {
-		return errorf(kafka.InvalidReplicaAssignment, "The manual partition assignment includes a partition with %d "+
+		return kafka.Errorf(kafka.InvalidReplicaAssignment, "The manual partition assignment includes a partition with %d "+
 			"replica(s), but this is not consistent with previous partitions, which have %d replica(s).",
 			len(replicas), number)
 	}
@@ -140,7 +140,7 @@ func (m *machine) checkAssignment(replicas []kafka.NodeID, number int) *apiError
 }
 
 // newPartition returns a new partition, with all running replicas in the ISR and the first of them as its leader.
-func (m *machine) newPartition(number int32, replicas []kafka.NodeID) (metadata.Partition, *apiError) {
+func (m *machine) newPartition(number int32, replicas []kafka.NodeID) (metadata.Partition, *kafka.Error) {
 	p := metadata.Partition{Number: number, Replicas: replicas, Directories: m.newDirectories(replicas)}
 	for _, id := range replicas {
 		if m.active(id) {
@@ -148,7 +148,7 @@ func (m *machine) newPartition(number int32, replicas []kafka.NodeID) (metadata.
 		}
 	}
 	if len(p.ISR) == 0 {
-		return p, errorf(kafka.InvalidReplicaAssignment, "All brokers specified in the manual partition assignment for "+
+		return p, kafka.Errorf(kafka.InvalidReplicaAssignment, "All brokers specified in the manual partition assignment for "+
 			"partition %d are fenced or in controlled shutdown.", number)
 	}
 	p.Leader = p.ISR[0]

@@ -18,11 +18,11 @@ func (c *Controller) AllocateProducerIDs(
 	c.decide(func(m *machine) []metadata.Record {
 		b := m.image().Broker(broker)
 		if b == nil || b.Epoch != epoch {
-			apiErr = errorf(kafka.StaleBrokerEpoch, "broker %d is not registered with epoch %d", broker, epoch)
+			apiErr = kafka.Errorf(kafka.StaleBrokerEpoch, "broker %d is not registered with epoch %d", broker, epoch)
 			return nil
 		}
 		if first = m.image().NextProducerID(); first > 1<<62 {
-			apiErr = errorf(kafka.UnknownServerError, "all producer ids have been allocated")
+			apiErr = kafka.Errorf(kafka.UnknownServerError, "all producer ids have been allocated")
 			return nil
 		}
 		return []metadata.Record{&metadata.ProducerIDs{Broker: broker, Epoch: epoch, Next: first + producerIDBlock}}

@@ -15,7 +15,7 @@ const maxQuotaEntities = 20_000
 
 // AlterClientQuotas sets and removes client quotas (KIP-546). Each entity succeeds or fails independently.
 func (c *Controller) AlterClientQuotas(req *kmsg.AlterClientQuotasRequest, reply func(*kmsg.AlterClientQuotasResponse)) {
-	failed := make([]*apiError, len(req.Entries))
+	failed := make([]*kafka.Error, len(req.Entries))
 	c.decide(func(m *machine) (records []metadata.Record) {
 		seen, entities := map[string]bool{}, m.image().QuotaEntityCount()
 		unsupported := m.checkLevel(metadata.QuotaFeature, 0, upgrade)
@@ -26,13 +26,13 @@ func (c *Controller) AlterClientQuotas(req *kmsg.AlterClientQuotasRequest, reply
 			case apiErr != nil:
 				failed[i] = apiErr
 			case seen[name]:
-				failed[i] = errorf(kafka.InvalidRequest, "the request contains the entity more than once")
+				failed[i] = kafka.Errorf(kafka.InvalidRequest, "the request contains the entity more than once")
 			case unsupported != nil:
-				failed[i] = errorf(kafka.UnsupportedVersion, "upgrade all nodes before you set quotas: %s", unsupported.message)
+				failed[i] = kafka.Errorf(kafka.UnsupportedVersion, "upgrade all nodes before you set quotas: %s", unsupported.Message)
 			case len(records)+len(changes) > maxRecords:
-				failed[i] = errorf(kafka.PolicyViolation, "the request makes more than %d changes; split it into smaller requests", maxRecords)
+				failed[i] = kafka.Errorf(kafka.PolicyViolation, "the request makes more than %d changes; split it into smaller requests", maxRecords)
 			case adds && entities >= maxQuotaEntities:
-				failed[i] = errorf(kafka.PolicyViolation, "%d entities already have quotas, which is the limit; use a default quota", maxQuotaEntities)
+				failed[i] = kafka.Errorf(kafka.PolicyViolation, "%d entities already have quotas, which is the limit; use a default quota", maxQuotaEntities)
 			case adds:
 				entities++
 				fallthrough
@@ -50,7 +50,7 @@ func (c *Controller) AlterClientQuotas(req *kmsg.AlterClientQuotasRequest, reply
 			if err != nil {
 				failed[i] = toAPIError(err)
 			}
-			failed[i].setOn(code, text)
+			failed[i].SetOn(code, text)
 		}))
 	})
 }
@@ -70,7 +70,7 @@ func QuotaResults(req *kmsg.AlterClientQuotasRequest, set func(i int, code *int1
 }
 
 // quotaChanges returns the stored name of an entry's entity, and the records that change its quotas.
-func (m *machine) quotaChanges(entry *kmsg.AlterClientQuotasRequestEntry) (name string, records []metadata.Record, apiErr *apiError) {
+func (m *machine) quotaChanges(entry *kmsg.AlterClientQuotasRequestEntry) (name string, records []metadata.Record, apiErr *kafka.Error) {
 	components := make([]quota.Component, len(entry.Entity))
 	for i, c := range entry.Entity {
 		components[i] = quota.Component{Type: c.Type, Name: c.Name}
@@ -88,14 +88,14 @@ func (m *machine) quotaChanges(entry *kmsg.AlterClientQuotasRequestEntry) (name 
 		repeated := seen[op.Key]
 		switch seen[op.Key] = true; {
 		case repeated:
-			return name, nil, errorf(kafka.InvalidRequest, "the request changes %.60q more than once", op.Key)
+			return name, nil, kafka.Errorf(kafka.InvalidRequest, "the request changes %.60q more than once", op.Key)
 		case op.Remove && !set:
 			continue
 		case op.Remove:
 		case !known:
-			return name, nil, errorf(kafka.InvalidRequest, "unknown quota %.60q", op.Key)
+			return name, nil, kafka.Errorf(kafka.InvalidRequest, "unknown quota %.60q", op.Key)
 		case !entity.Allows(kind):
-			return name, nil, errorf(kafka.InvalidRequest, "%s cannot be set on entity type %s", kind, entity[0].Type)
+			return name, nil, kafka.Errorf(kafka.InvalidRequest, "%s cannot be set on entity type %s", kind, entity[0].Type)
 		default:
 			if err := kind.Check(op.Value); err != nil {
 				return name, nil, errorFrom(kafka.InvalidRequest, err)

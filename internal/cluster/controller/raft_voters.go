@@ -10,39 +10,39 @@ import (
 // AddRaftVoter allows a node to be a voter again after RemoveRaftVoter (KIP-853). The metadata quorum chooses its
 // voters itself, so the node does not necessarily become a voter.
 func (c *Controller) AddRaftVoter(req *kmsg.AddRaftVoterRequest, reply func(*kmsg.AddRaftVoterResponse)) {
-	c.setQuorumExclusion(kafka.NodeID(req.VoterID), req.ClusterID, req.VoterDirectoryID, false, func(apiErr *apiError) {
+	c.setQuorumExclusion(kafka.NodeID(req.VoterID), req.ClusterID, req.VoterDirectoryID, false, func(apiErr *kafka.Error) {
 		resp := kmsg.NewPtrAddRaftVoterResponse()
 		resp.Version = req.Version
-		apiErr.setOn(&resp.ErrorCode, &resp.ErrorMessage)
+		apiErr.SetOn(&resp.ErrorCode, &resp.ErrorMessage)
 		reply(resp)
 	})
 }
 
 // RemoveRaftVoter removes a node from the voter set. The quorum replaces it with another node if one is available.
 func (c *Controller) RemoveRaftVoter(req *kmsg.RemoveRaftVoterRequest, reply func(*kmsg.RemoveRaftVoterResponse)) {
-	c.setQuorumExclusion(kafka.NodeID(req.VoterID), req.ClusterID, req.VoterDirectoryID, true, func(apiErr *apiError) {
+	c.setQuorumExclusion(kafka.NodeID(req.VoterID), req.ClusterID, req.VoterDirectoryID, true, func(apiErr *kafka.Error) {
 		resp := kmsg.NewPtrRemoveRaftVoterResponse()
 		resp.Version = req.Version
-		apiErr.setOn(&resp.ErrorCode, &resp.ErrorMessage)
+		apiErr.SetOn(&resp.ErrorCode, &resp.ErrorMessage)
 		reply(resp)
 	})
 }
 
 func (c *Controller) setQuorumExclusion(
-	id kafka.NodeID, cluster *string, directory [16]byte, excluded bool, reply func(*apiError),
+	id kafka.NodeID, cluster *string, directory [16]byte, excluded bool, reply func(*kafka.Error),
 ) {
-	var apiErr *apiError
+	var apiErr *kafka.Error
 	c.decide(func(m *machine) (records []metadata.Record) {
 		b := m.image().Broker(id)
 		switch {
 		case cluster != nil && *cluster != m.image().ClusterID():
-			apiErr = errorf(kafka.InconsistentClusterID, "this is cluster %s, not %s", m.image().ClusterID(), *cluster)
+			apiErr = kafka.Errorf(kafka.InconsistentClusterID, "this is cluster %s, not %s", m.image().ClusterID(), *cluster)
 		case b == nil || b.RaftID == 0:
-			apiErr = errorf(kafka.VoterNotFound, "node %d is not registered", id)
+			apiErr = kafka.Errorf(kafka.VoterNotFound, "node %d is not registered", id)
 		case directory != [16]byte{} && (len(b.Directories) == 0 || b.Directories[0] != directory):
-			apiErr = errorf(kafka.VoterNotFound, "node %d has no directory with id %s", id, kafka.TopicID(directory))
+			apiErr = kafka.Errorf(kafka.VoterNotFound, "node %d has no directory with id %s", id, kafka.TopicID(directory))
 		case excluded && m.otherVoters(id) == 0:
-			apiErr = errorf(kafka.InvalidRequest, "node %d is the only possible voter; add another node first", id)
+			apiErr = kafka.Errorf(kafka.InvalidRequest, "node %d is the only possible voter; add another node first", id)
 		case excluded && !b.ExcludedFromQuorum:
 			records = append(records, &metadata.BrokerChange{ID: id, Epoch: b.Epoch, ExcludedFromQuorum: metadata.Set})
 		case !excluded && b.ExcludedFromQuorum:

@@ -43,14 +43,14 @@ func (c *Controller) AlterPartitionReassignments(
 					displaces = displaces || !onlyAdds(topic.Partition(a.Partition), toNodeIDs(a.Replicas))
 					switch changes.add(change) {
 					case kafka.InvalidRequest:
-						apiErr = errorf(kafka.InvalidRequest,
+						apiErr = kafka.Errorf(kafka.InvalidRequest,
 							"the request contains partition %d of topic %q more than once", a.Partition, t.Topic)
 					case kafka.OperationNotAttempted:
-						apiErr = errorf(kafka.PolicyViolation,
+						apiErr = kafka.Errorf(kafka.PolicyViolation,
 							"the request changes more than %d partitions; split it into smaller requests", maxRecords)
 					}
 				}
-				apiErr.setOn(&r.ErrorCode, &r.ErrorMessage)
+				apiErr.SetOn(&r.ErrorCode, &r.ErrorMessage)
 				result.Partitions = append(result.Partitions, r)
 			}
 			resp.Topics = append(resp.Topics, result)
@@ -64,7 +64,7 @@ func (c *Controller) AlterPartitionReassignments(
 	}, func(err error) {
 		if err != nil {
 			resp.Topics = nil
-			toAPIError(err).setOn(&resp.ErrorCode, &resp.ErrorMessage)
+			toAPIError(err).SetOn(&resp.ErrorCode, &resp.ErrorMessage)
 		}
 		reply(resp)
 	})
@@ -80,15 +80,15 @@ func onlyAdds(p *metadata.Partition, target []kafka.NodeID) bool {
 
 func (m *machine) planReassignment(name string, t *metadata.Topic, a kmsg.AlterPartitionAssignmentsRequestTopicPartition,
 	req *kmsg.AlterPartitionAssignmentsRequest,
-) (*metadata.PartitionChange, *apiError) {
+) (*metadata.PartitionChange, *kafka.Error) {
 	p := t.Partition(a.Partition)
 	if p == nil {
-		return nil, errorf(kafka.UnknownTopicOrPartition, "topic %q has no partition %d", name, a.Partition)
+		return nil, kafka.Errorf(kafka.UnknownTopicOrPartition, "topic %q has no partition %d", name, a.Partition)
 	}
 	var target []kafka.NodeID
 	if a.Replicas == nil {
 		if !p.Reassigning() {
-			return nil, errorf(kafka.NoReassignmentInProgress, "partition %d of topic %q is not being reassigned",
+			return nil, kafka.Errorf(kafka.NoReassignmentInProgress, "partition %d of topic %q is not being reassigned",
 				a.Partition, name)
 		}
 		target = originalReplicas(p)
@@ -101,7 +101,7 @@ func (m *machine) planReassignment(name string, t *metadata.Topic, a kmsg.AlterP
 			return nil, apiErr
 		}
 		if original := originalReplicas(p); req.Version >= 1 && !req.AllowReplicationFactorChange && len(target) != len(original) {
-			return nil, errorf(kafka.InvalidReplicationFactor, "The replication factor is changed from %d to %d",
+			return nil, kafka.Errorf(kafka.InvalidReplicationFactor, "The replication factor is changed from %d to %d",
 				len(original), len(target))
 		}
 	}
@@ -109,13 +109,13 @@ func (m *machine) planReassignment(name string, t *metadata.Topic, a kmsg.AlterP
 		return c, nil
 	}
 	if a.Replicas == nil {
-		return nil, errorf(kafka.InvalidReplicaAssignment,
+		return nil, kafka.Errorf(kafka.InvalidReplicaAssignment,
 			"cannot cancel the reassignment of partition %d of topic %q: too few of its original replicas %v are in sync",
 			a.Partition, name, target)
 	}
 	// A new reassignment drops the replicas that the current one has added, and by now only those may have all records.
 	if complete := slices.Concat(p.ISR, p.ELR); len(complete) > 0 && len(intersect(complete, slices.Concat(target, originalReplicas(p)))) == 0 {
-		return nil, errorf(kafka.InvalidReplicaAssignment,
+		return nil, kafka.Errorf(kafka.InvalidReplicaAssignment,
 			"cannot replace the reassignment of partition %d of topic %q: only the replicas %v have all records; keep one of them",
 			a.Partition, name, complete)
 	}
@@ -266,7 +266,7 @@ func (c *Controller) ListPartitionReassignments(
 	}, func(err error) {
 		if err != nil {
 			resp.Topics = nil
-			toAPIError(err).setOn(&resp.ErrorCode, &resp.ErrorMessage)
+			toAPIError(err).SetOn(&resp.ErrorCode, &resp.ErrorMessage)
 		}
 		reply(resp)
 	})

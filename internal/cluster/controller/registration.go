@@ -23,7 +23,7 @@ type Registration struct {
 // sequence number but a different incarnation is rejected, because it indicates a second process that uses a copy of
 // the data directory. Any error passed to reply wraps a kafka.ErrorCode.
 func (c *Controller) RegisterBroker(r Registration, reply func(epoch int64, err error)) {
-	var apiErr *apiError
+	var apiErr *kafka.Error
 	var state *machine
 	c.decide(func(m *machine) []metadata.Record {
 		state = m
@@ -40,18 +40,18 @@ func (c *Controller) RegisterBroker(r Registration, reply func(epoch int64, err 
 		}
 		b := state.image().Broker(r.Broker.ID)
 		if b == nil || b.Incarnation != r.Broker.Incarnation {
-			reply(-1, errorf(kafka.StaleBrokerEpoch, "a newer process has registered as broker %d", r.Broker.ID))
+			reply(-1, kafka.Errorf(kafka.StaleBrokerEpoch, "a newer process has registered as broker %d", r.Broker.ID))
 			return
 		}
 		reply(b.Epoch, nil)
 	})
 }
 
-func (m *machine) register(r Registration) ([]metadata.Record, *apiError) {
+func (m *machine) register(r Registration) ([]metadata.Record, *kafka.Error) {
 	b := r.Broker
 	image := m.image()
 	if r.Cluster != image.ClusterID() {
-		return nil, errorf(kafka.InconsistentClusterID,
+		return nil, kafka.Errorf(kafka.InconsistentClusterID,
 			"broker %d belongs to cluster %q, but this is cluster %q; use an empty data directory to join this one",
 			b.ID, r.Cluster, image.ClusterID())
 	}
@@ -65,18 +65,18 @@ func (m *machine) register(r Registration) ([]metadata.Record, *apiError) {
 			m.session(old)
 			return nil, nil // a retry
 		case b.BootSequence == old.BootSequence && sameDirectories(&b, old):
-			return nil, errorf(kafka.DuplicateBrokerRegistration,
+			return nil, kafka.Errorf(kafka.DuplicateBrokerRegistration,
 				"broker %d is already running from a copy of this data directory; "+
 					"start one of the two with an empty data directory",
 				b.ID)
 		case m.alive(old) && !sameDirectories(&b, old) && (b.RaftID != old.RaftID || b.RaftID == 0):
 			// A process with the same raft id has the same metadata directory: it is the same node, without its logs.
-			return nil, errorf(kafka.DuplicateBrokerRegistration,
+			return nil, kafka.Errorf(kafka.DuplicateBrokerRegistration,
 				"another process is running as broker %d; use a different node.id, "+
 					"or retry %v after that process has stopped",
 				b.ID, m.options.SessionTimeout)
 		case b.BootSequence < old.BootSequence && sameDirectories(&b, old):
-			return nil, errorf(kafka.DuplicateBrokerRegistration,
+			return nil, kafka.Errorf(kafka.DuplicateBrokerRegistration,
 				"a newer process has registered as broker %d (its boot sequence number is %d; this process has %d)",
 				b.ID, old.BootSequence, b.BootSequence)
 		}
@@ -101,14 +101,14 @@ func (m *machine) register(r Registration) ([]metadata.Record, *apiError) {
 func sameDirectories(a, b *metadata.Broker) bool { return slices.Equal(a.Directories, b.Directories) }
 
 // checkFeatures returns an error if the broker does not support a feature level that the cluster uses.
-func (m *machine) checkFeatures(b *metadata.Broker) (apiErr *apiError) {
+func (m *machine) checkFeatures(b *metadata.Broker) (apiErr *kafka.Error) {
 	m.image().Features(func(name string, level int16) bool {
 		for _, f := range b.Features {
 			if f.Name == name && f.Min <= level && level <= f.Max {
 				return true
 			}
 		}
-		apiErr = errorf(kafka.UnsupportedVersion,
+		apiErr = kafka.Errorf(kafka.UnsupportedVersion,
 			"broker %d does not support level %d of feature %q, which the cluster uses; upgrade the broker",
 			b.ID, level, name)
 		return false
@@ -120,11 +120,11 @@ func (m *machine) checkFeatures(b *metadata.Broker) (apiErr *apiError) {
 // broker registers again.
 func (c *Controller) UnregisterBroker(req *kmsg.UnregisterBrokerRequest, reply func(*kmsg.UnregisterBrokerResponse)) {
 	id := kafka.NodeID(req.BrokerID)
-	var apiErr *apiError
+	var apiErr *kafka.Error
 	c.decide(func(m *machine) []metadata.Record {
 		b := m.image().Broker(id)
 		if b == nil {
-			apiErr = errorf(kafka.BrokerIDNotRegistered, "broker %d is not registered", id)
+			apiErr = kafka.Errorf(kafka.BrokerIDNotRegistered, "broker %d is not registered", id)
 			return nil
 		}
 		records := append(m.removeReplicas(id), m.cancelReassignmentsTo(id)...)
@@ -135,7 +135,7 @@ func (c *Controller) UnregisterBroker(req *kmsg.UnregisterBrokerRequest, reply f
 		}
 		resp := kmsg.NewPtrUnregisterBrokerResponse()
 		resp.Version = req.Version
-		apiErr.setOn(&resp.ErrorCode, &resp.ErrorMessage)
+		apiErr.SetOn(&resp.ErrorCode, &resp.ErrorMessage)
 		reply(resp)
 	})
 }

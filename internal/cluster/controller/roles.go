@@ -17,9 +17,9 @@ const (
 )
 
 // checkRole returns an error if the role cannot be created or changed.
-func (m *machine) checkRole(name string) *apiError {
+func (m *machine) checkRole(name string) *kafka.Error {
 	if name == "" || len(name) > maxRoleName || strings.ContainsAny(name, ":*\x00") {
-		return errorf(kafka.InvalidRequest,
+		return kafka.Errorf(kafka.InvalidRequest,
 			"invalid role name %q: use up to %d bytes, with no ':' or '*'", name, maxRoleName)
 	}
 	if m.image().Configs(metadata.RoleResource, name).Len() > 0 {
@@ -31,19 +31,19 @@ func (m *machine) checkRole(name string) *apiError {
 		return true
 	})
 	if count >= maxRoles {
-		return errorf(kafka.PolicyViolation, "the cluster already has %d roles, which is the limit; delete some of them", maxRoles)
+		return kafka.Errorf(kafka.PolicyViolation, "the cluster already has %d roles, which is the limit; delete some of them", maxRoles)
 	}
 	if apiErr := m.checkLevel(metadata.RoleFeature, 0, upgrade); apiErr != nil {
-		return errorf(kafka.UnsupportedVersion, "upgrade all nodes before you create roles: %s", apiErr.message)
+		return kafka.Errorf(kafka.UnsupportedVersion, "upgrade all nodes before you create roles: %s", apiErr.Message)
 	}
 	return nil
 }
 
 // checkBuiltIn returns an error if an ACL is for a built-in role.
-func checkBuiltIn(a *auth.ACL) *apiError {
+func checkBuiltIn(a *auth.ACL) *kafka.Error {
 	p, err := auth.ParsePrincipal(a.Principal)
 	if err == nil && p.Type == auth.RoleType && auth.BuiltInRoles[p.Name] != nil {
-		return errorf(kafka.InvalidRequest, "role %s is built in and cannot be changed; create a new role", p.Name)
+		return kafka.Errorf(kafka.InvalidRequest, "role %s is built in and cannot be changed; create a new role", p.Name)
 	}
 	return nil
 }

@@ -103,9 +103,9 @@ func (c *Controller) serveRegistration(req *kmsg.BrokerRegistrationRequest, repl
 	c.RegisterBroker(parseRegistration(req), func(epoch int64, err error) {
 		if resp.BrokerEpoch = epoch; err != nil {
 			resp.ErrorCode = kafka.AsErrorCode(err).Code()
-			var r *apiError
+			var r *kafka.Error
 			if errors.As(err, &r) {
-				resp.UnknownTags.Set(tagMessage, []byte(r.message))
+				resp.UnknownTags.Set(tagMessage, []byte(r.Message))
 			}
 		}
 		reply(resp)
@@ -126,7 +126,7 @@ func RegistrationReply(resp *kmsg.BrokerRegistrationResponse) (epoch int64, err 
 	if text == "" {
 		return -1, code
 	}
-	return -1, errorf(code, "%s", text)
+	return -1, kafka.Errorf(code, "%s", text)
 }
 
 func (c *Controller) serveHeartbeat(req *kmsg.BrokerHeartbeatRequest, reply func(kmsg.Response)) {
@@ -165,7 +165,7 @@ func (c *Controller) serveJoin(req *wire.JoinClusterRequest, reply func(kmsg.Res
 		resp := &wire.JoinClusterResponse{Node: int32(node)}
 		if err != nil {
 			r := toAPIError(err)
-			resp.ErrorCode, resp.Message = r.code.Code(), r.message
+			resp.ErrorCode, resp.Message = r.Code.Code(), r.Message
 		}
 		reply(resp)
 	})

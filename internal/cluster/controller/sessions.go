@@ -80,7 +80,7 @@ type HeartbeatReply struct {
 // Heartbeat renews a broker's session and unfences the broker when it is ready. If the broker is shutting down or its
 // disk is full, Heartbeat elects new leaders for its partitions. The error is a kafka.ErrorCode.
 func (c *Controller) Heartbeat(h Heartbeat, reply func(HeartbeatReply, error)) {
-	var apiErr *apiError
+	var apiErr *kafka.Error
 	var state *machine
 	c.decide(func(m *machine) []metadata.Record {
 		state = m
@@ -89,7 +89,7 @@ func (c *Controller) Heartbeat(h Heartbeat, reply func(HeartbeatReply, error)) {
 		return records
 	}, func(err error) {
 		if err == nil && apiErr != nil {
-			err = apiErr.code
+			err = apiErr.Code
 		}
 		if err != nil {
 			reply(HeartbeatReply{}, err)
@@ -106,13 +106,13 @@ func (c *Controller) Heartbeat(h Heartbeat, reply func(HeartbeatReply, error)) {
 	})
 }
 
-func (m *machine) heartbeat(h Heartbeat) ([]metadata.Record, *apiError) {
+func (m *machine) heartbeat(h Heartbeat) ([]metadata.Record, *kafka.Error) {
 	b := m.image().Broker(h.Broker)
 	if b == nil {
-		return nil, errorf(kafka.BrokerIDNotRegistered, "broker %d is not registered", h.Broker)
+		return nil, kafka.Errorf(kafka.BrokerIDNotRegistered, "broker %d is not registered", h.Broker)
 	}
 	if b.Epoch != h.Epoch {
-		return nil, errorf(kafka.StaleBrokerEpoch, "broker %d is registered with epoch %d, not %d",
+		return nil, kafka.Errorf(kafka.StaleBrokerEpoch, "broker %d is registered with epoch %d, not %d",
 			h.Broker, b.Epoch, h.Epoch)
 	}
 	s := m.session(b)

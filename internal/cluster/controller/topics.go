@@ -47,7 +47,7 @@ func (c *Controller) CreateTopicsOnce(
 // topicPlan is the controller's decision for one topic in a request.
 type topicPlan struct {
 	name       string
-	err        *apiError
+	err        *kafka.Error
 	id         kafka.TopicID // zero for a validate-only request
 	partitions int
 	replicas   int
@@ -58,7 +58,7 @@ type topicPlan struct {
 func (p *topicPlan) response() kmsg.CreateTopicsResponseTopic {
 	t := kmsg.NewCreateTopicsResponseTopic()
 	t.Topic = p.name
-	p.err.setOn(&t.ErrorCode, &t.ErrorMessage)
+	p.err.SetOn(&t.ErrorCode, &t.ErrorMessage)
 	t.Configs = []kmsg.CreateTopicsResponseTopicConfig{}
 	if p.err == nil {
 		t.TopicID = p.id
@@ -82,7 +82,7 @@ func (m *machine) planTopics(token [16]byte, req *kmsg.CreateTopicsRequest) []to
 		case tooMany != nil:
 			plan.err = tooMany
 		case seen[t.Topic] > 1:
-			plan.err = errorf(kafka.InvalidRequest, "Duplicate topic name.")
+			plan.err = kafka.Errorf(kafka.InvalidRequest, "Duplicate topic name.")
 			seen[t.Topic] = -1 // report it only once
 		case seen[t.Topic] < 0:
 			continue
@@ -114,9 +114,9 @@ func (m *machine) planTopics(token [16]byte, req *kmsg.CreateTopicsRequest) []to
 }
 
 // tooLarge returns the error for a topic whose records do not fit into its request.
-func (p *topicPlan) tooLarge() *apiError {
+func (p *topicPlan) tooLarge() *kafka.Error {
 	if len(p.records) <= maxRecords {
-		return errorf(kafka.PolicyViolation,
+		return kafka.Errorf(kafka.PolicyViolation,
 			"the request creates more than %d topics, partitions and configs in total; split it into smaller requests", maxRecords)
 	}
 	return tooManyPartitions(p.name, p.partitions, len(p.records)-p.partitions-1)
@@ -124,9 +124,9 @@ func (p *topicPlan) tooLarge() *apiError {
 
 // tooManyPartitions returns the error for a topic that is too large for a request of its own. The topic itself and each
 // of its configs take one record.
-func tooManyPartitions(topic string, partitions, configs int) *apiError {
+func tooManyPartitions(topic string, partitions, configs int) *kafka.Error {
 	limit := max(maxRecords-1-configs, 0)
-	return errorf(kafka.PolicyViolation, "Excessively large number of partitions per request. "+
+	return kafka.Errorf(kafka.PolicyViolation, "Excessively large number of partitions per request. "+
 		"A topic can be created with at most %d partitions, and each config counts as one; "+
 		"create it with %d, and then add up to %d at a time with: gregor topic alter %s -p %d",
 		maxRecords-1, limit, maxRecords, topic, min(partitions, limit+maxRecords))
@@ -135,7 +135,7 @@ func tooManyPartitions(topic string, partitions, configs int) *apiError {
 // checkPartitionCount rejects a request that would create too many partitions. As in Kafka, it then creates no topic.
 // times counts the occurrences of each topic in the request. Duplicate topics do not count, because they are not
 // created.
-func (m *machine) checkPartitionCount(topics []kmsg.CreateTopicsRequestTopic, times map[string]int) *apiError {
+func (m *machine) checkPartitionCount(topics []kmsg.CreateTopicsRequestTopic, times map[string]int) *kafka.Error {
 	count := 0
 	for _, t := range topics {
 		switch {
@@ -152,18 +152,18 @@ func (m *machine) checkPartitionCount(topics []kmsg.CreateTopicsRequestTopic, ti
 		return tooManyPartitions(topics[0].Topic, count, len(topics[0].Configs))
 	}
 	if count > maxRecords {
-		return errorf(kafka.PolicyViolation, "Excessively large number of partitions per request.")
+		return kafka.Errorf(kafka.PolicyViolation, "Excessively large number of partitions per request.")
 	}
 	return nil
 }
 
 // checkMemory rejects new partitions if this node does not have enough memory for them.
-func (m *machine) checkMemory(added int) *apiError {
+func (m *machine) checkMemory(added int) *kafka.Error {
 	limit, existing := m.options.MaxPartitions, m.image().PartitionCount()
 	if limit == 0 || existing+added <= limit {
 		return nil
 	}
-	return errorf(kafka.PolicyViolation, "the cluster has %d partitions, and the active controller has memory for %d: delete topics, or give the nodes more memory",
+	return kafka.Errorf(kafka.PolicyViolation, "the cluster has %d partitions, and the active controller has memory for %d: delete topics, or give the nodes more memory",
 		existing, limit)
 }
 
@@ -172,7 +172,7 @@ func (m *machine) checkMemory(added int) *apiError {
 // keyed by metricName of the topic's name.
 func (m *machine) planTopic(plan *topicPlan, t *kmsg.CreateTopicsRequestTopic, planned map[string]string) {
 	if t.Topic == kafka.ClusterMetadataTopic {
-		plan.err = errorf(kafka.InvalidRequest, "Creation of internal topic %s is prohibited.", kafka.ClusterMetadataTopic)
+		plan.err = kafka.Errorf(kafka.InvalidRequest, "Creation of internal topic %s is prohibited.", kafka.ClusterMetadataTopic)
 		return
 	}
 	if old := m.image().Topic(t.Topic); old != nil && old.ID == plan.id {
@@ -211,9 +211,9 @@ func (m *machine) planTopic(plan *topicPlan, t *kmsg.CreateTopicsRequestTopic, p
 	plan.configs = m.options.Configs.TopicConfigs(m.image(), set)
 }
 
-func (m *machine) checkNewName(name string, planned map[string]string) *apiError {
+func (m *machine) checkNewName(name string, planned map[string]string) *kafka.Error {
 	if m.image().Topic(name) != nil {
-		return errorf(kafka.TopicAlreadyExists, "Topic '%s' already exists.", name)
+		return kafka.Errorf(kafka.TopicAlreadyExists, "Topic '%s' already exists.", name)
 	}
 	if err := kafka.CheckTopicName(name); err != nil {
 		return errorFrom(kafka.InvalidTopicException, err)
@@ -221,7 +221,7 @@ func (m *machine) checkNewName(name string, planned map[string]string) *apiError
 	if strings.ContainsAny(name, "._") {
 		for _, others := range []map[string]string{m.topicByMetricName, planned} {
 			if other := others[metricName(name)]; other != "" {
-				return errorf(kafka.InvalidTopicException, "Topic '%s' collides with existing topic: %s", name, other)
+				return kafka.Errorf(kafka.InvalidTopicException, "Topic '%s' collides with existing topic: %s", name, other)
 			}
 		}
 	}
@@ -230,11 +230,11 @@ func (m *machine) checkNewName(name string, planned map[string]string) *apiError
 
 // checkNewConfigs returns the configs of a new topic, or an error if one is invalid. If the request sets a config more
 // than once, only the last value counts, as in Kafka.
-func (m *machine) checkNewConfigs(t *kmsg.CreateTopicsRequestTopic) (*metadata.Configs, *apiError) {
+func (m *machine) checkNewConfigs(t *kmsg.CreateTopicsRequestTopic) (*metadata.Configs, *kafka.Error) {
 	last := map[string]int{}
 	for i, c := range t.Configs {
 		if c.Value == nil {
-			return nil, errorf(kafka.InvalidConfig, "config %q has no value", c.Name)
+			return nil, kafka.Errorf(kafka.InvalidConfig, "config %q has no value", c.Name)
 		}
 		last[c.Name] = i
 	}
@@ -256,7 +256,7 @@ func (m *machine) checkNewConfigs(t *kmsg.CreateTopicsRequestTopic) (*metadata.C
 }
 
 // newAssignment returns the replicas of a new topic's partitions, as assigned by the client or by placeNewPartitions.
-func (m *machine) newAssignment(t *kmsg.CreateTopicsRequestTopic) ([][]kafka.NodeID, *apiError) {
+func (m *machine) newAssignment(t *kmsg.CreateTopicsRequestTopic) ([][]kafka.NodeID, *kafka.Error) {
 	if len(t.ReplicaAssignment) > 0 {
 		return m.manualAssignment(t)
 	}
@@ -270,34 +270,34 @@ func (m *machine) newAssignment(t *kmsg.CreateTopicsRequestTopic) ([][]kafka.Nod
 	}
 	switch {
 	case replicas <= 0:
-		return nil, errorf(kafka.InvalidReplicationFactor,
+		return nil, kafka.Errorf(kafka.InvalidReplicationFactor,
 			"Replication factor must be larger than 0, or -1 to use the default value.")
 	case partitions <= 0:
-		return nil, errorf(kafka.InvalidPartitions, "Number of partitions was set to an invalid non-positive value.")
+		return nil, kafka.Errorf(kafka.InvalidPartitions, "Number of partitions was set to an invalid non-positive value.")
 	case partitions > maxRecords:
-		return nil, errorf(kafka.PolicyViolation, "cannot create %d partitions at once; the maximum is %d",
+		return nil, kafka.Errorf(kafka.PolicyViolation, "cannot create %d partitions at once; the maximum is %d",
 			partitions, maxRecords)
 	}
 	return m.placeNewPartitions(int(partitions), int(replicas))
 }
 
-func (m *machine) manualAssignment(t *kmsg.CreateTopicsRequestTopic) ([][]kafka.NodeID, *apiError) {
+func (m *machine) manualAssignment(t *kmsg.CreateTopicsRequestTopic) ([][]kafka.NodeID, *kafka.Error) {
 	if t.ReplicationFactor != -1 {
-		return nil, errorf(kafka.InvalidRequest,
+		return nil, kafka.Errorf(kafka.InvalidRequest,
 			"A manual partition assignment was specified, but replication factor was not set to -1.")
 	}
 	if t.NumPartitions != -1 {
-		return nil, errorf(kafka.InvalidRequest,
+		return nil, kafka.Errorf(kafka.InvalidRequest,
 			"A manual partition assignment was specified, but numPartitions was not set to -1.")
 	}
 	assignment := make([][]kafka.NodeID, len(t.ReplicaAssignment))
 	for _, a := range t.ReplicaAssignment {
 		switch {
 		case a.Partition < 0 || int(a.Partition) >= len(assignment):
-			return nil, errorf(kafka.InvalidReplicaAssignment,
+			return nil, kafka.Errorf(kafka.InvalidReplicaAssignment,
 				"partitions should be a consecutive 0-based integer sequence")
 		case assignment[a.Partition] != nil:
-			return nil, errorf(kafka.InvalidReplicaAssignment,
+			return nil, kafka.Errorf(kafka.InvalidReplicaAssignment,
 				"Found multiple manual partition assignments for partition %d", a.Partition)
 		}
 		replicas := toNodeIDs(a.Replicas)
@@ -322,7 +322,7 @@ type TopicSpec struct {
 
 // EnsureTopic creates an internal topic if it does not exist.
 func (c *Controller) EnsureTopic(spec TopicSpec, reply func(error)) {
-	var apiErr *apiError
+	var apiErr *kafka.Error
 	c.decide(func(m *machine) []metadata.Record {
 		if m.image().Topic(spec.Name) != nil {
 			return nil
@@ -364,10 +364,10 @@ func (c *Controller) DeleteTopics(
 		}
 	}
 	results := make([]kmsg.DeleteTopicsResponseTopic, len(topics))
-	answer := func(n int, name *string, id kafka.TopicID, apiErr *apiError) {
+	answer := func(n int, name *string, id kafka.TopicID, apiErr *kafka.Error) {
 		results[n] = kmsg.NewDeleteTopicsResponseTopic()
 		results[n].Topic, results[n].TopicID = name, id
-		apiErr.setOn(&results[n].ErrorCode, &results[n].ErrorMessage)
+		apiErr.SetOn(&results[n].ErrorCode, &results[n].ErrorMessage)
 	}
 	c.decide(func(m *machine) []metadata.Record {
 		found := make([]*metadata.Topic, len(topics))
@@ -386,7 +386,7 @@ func (c *Controller) DeleteTopics(
 		}
 		var records []metadata.Record
 		for n, t := range topics {
-			var apiErr *apiError
+			var apiErr *kafka.Error
 			id := kafka.TopicID(t.TopicID)
 			describe, remove := true, true
 			if t.Topic != nil {
@@ -396,23 +396,23 @@ func (c *Controller) DeleteTopics(
 			}
 			switch topic := found[n]; {
 			case t.Topic != nil && !id.IsZero():
-				apiErr = errorf(kafka.InvalidRequest, "a topic must have a name or an id, not both")
+				apiErr = kafka.Errorf(kafka.InvalidRequest, "a topic must have a name or an id, not both")
 			case t.Topic == nil && id.IsZero():
-				apiErr = errorf(kafka.InvalidRequest, "a topic has neither a name nor an id")
+				apiErr = kafka.Errorf(kafka.InvalidRequest, "a topic has neither a name nor an id")
 			case t.Topic != nil && named[*t.Topic] > 1:
-				apiErr = errorf(kafka.InvalidRequest, "Duplicate topic name.")
+				apiErr = kafka.Errorf(kafka.InvalidRequest, "Duplicate topic name.")
 			case t.Topic != nil && !describe, topic != nil && !remove:
-				apiErr = errorf(kafka.TopicAuthorizationFailed, "Authorization failed.")
+				apiErr = kafka.Errorf(kafka.TopicAuthorizationFailed, "Authorization failed.")
 				if t.Topic == nil && describe {
 					answer(n, &topic.Name, id, apiErr)
 					continue
 				}
 			case topic == nil && t.Topic != nil:
-				apiErr = errorf(kafka.UnknownTopicOrPartition, unknownTopic)
+				apiErr = kafka.Errorf(kafka.UnknownTopicOrPartition, unknownTopic)
 			case topic == nil:
-				apiErr = errorf(kafka.UnknownTopicID, "no topic has the id %s", id)
+				apiErr = kafka.Errorf(kafka.UnknownTopicID, "no topic has the id %s", id)
 			case times[topic.ID] > 1:
-				apiErr = errorf(kafka.InvalidRequest, "the request contains topic %q %d times",
+				apiErr = kafka.Errorf(kafka.InvalidRequest, "the request contains topic %q %d times",
 					topic.Name, times[topic.ID])
 			default:
 				records = append(records, &metadata.RemoveTopic{ID: topic.ID})
@@ -437,10 +437,10 @@ func (c *Controller) DeleteTopics(
 // CreatePartitions adds partitions to topics.
 func (c *Controller) CreatePartitions(req *kmsg.CreatePartitionsRequest, reply func(*kmsg.CreatePartitionsResponse)) {
 	var results []kmsg.CreatePartitionsResponseTopic
-	answer := func(topic string, apiErr *apiError) {
+	answer := func(topic string, apiErr *kafka.Error) {
 		t := kmsg.NewCreatePartitionsResponseTopic()
 		t.Topic = topic
-		apiErr.setOn(&t.ErrorCode, &t.ErrorMessage)
+		apiErr.SetOn(&t.ErrorCode, &t.ErrorMessage)
 		results = append(results, t)
 	}
 	c.decide(func(m *machine) (records []metadata.Record) {
@@ -451,7 +451,7 @@ func (c *Controller) CreatePartitions(req *kmsg.CreatePartitionsRequest, reply f
 		for i := range req.Topics {
 			t := &req.Topics[i]
 			if seen[t.Topic] > 1 {
-				answer(t.Topic, errorf(kafka.InvalidRequest, "Duplicate topic name."))
+				answer(t.Topic, kafka.Errorf(kafka.InvalidRequest, "Duplicate topic name."))
 				seen[t.Topic] = -1 // report it only once
 				continue
 			}
@@ -484,10 +484,10 @@ func (c *Controller) CreatePartitions(req *kmsg.CreatePartitionsRequest, reply f
 
 // addPartitions returns the records for the new partitions of a topic. planned is the number of partitions that the
 // request adds to earlier topics.
-func (m *machine) addPartitions(t *kmsg.CreatePartitionsRequestTopic, planned int) ([]metadata.Record, *apiError) {
+func (m *machine) addPartitions(t *kmsg.CreatePartitionsRequestTopic, planned int) ([]metadata.Record, *kafka.Error) {
 	topic := m.image().Topic(t.Topic)
 	if topic == nil {
-		return nil, errorf(kafka.UnknownTopicOrPartition, unknownTopic)
+		return nil, kafka.Errorf(kafka.UnknownTopicOrPartition, unknownTopic)
 	}
 	has := len(topic.Partitions)
 	added := int(t.Count) - has
@@ -495,17 +495,17 @@ func (m *machine) addPartitions(t *kmsg.CreatePartitionsRequestTopic, planned in
 	case kafka.IsInternal(t.Topic):
 		// The number of partitions determines which partition stores the state of a transactional id, group or
 		// share partition.
-		return nil, errorf(kafka.InvalidPartitions, "the number of partitions of %s cannot change", t.Topic)
+		return nil, kafka.Errorf(kafka.InvalidPartitions, "the number of partitions of %s cannot change", t.Topic)
 	case added == 0:
-		return nil, errorf(kafka.InvalidPartitions, "Topic already has %d partition(s).", has)
+		return nil, kafka.Errorf(kafka.InvalidPartitions, "Topic already has %d partition(s).", has)
 	case added < 0:
-		return nil, errorf(kafka.InvalidPartitions,
+		return nil, kafka.Errorf(kafka.InvalidPartitions,
 			"The topic %s currently has %d partition(s); %d would not be an increase.", t.Topic, has, t.Count)
 	case added > maxRecords:
-		return nil, errorf(kafka.PolicyViolation, "at most %d partitions can be added at a time; begin with: gregor topic alter %s -p %d",
+		return nil, kafka.Errorf(kafka.PolicyViolation, "at most %d partitions can be added at a time; begin with: gregor topic alter %s -p %d",
 			maxRecords, t.Topic, has+maxRecords)
 	case planned+added > maxRecords:
-		return nil, errorf(kafka.PolicyViolation,
+		return nil, kafka.Errorf(kafka.PolicyViolation,
 			"the request adds more than %d partitions; split it into smaller requests", maxRecords)
 	}
 	if err := m.checkMemory(planned + added); err != nil {
@@ -514,12 +514,12 @@ func (m *machine) addPartitions(t *kmsg.CreatePartitionsRequestTopic, planned in
 	replicas := len(targetReplicas(topic.Partitions[0])) // during a reassignment, Replicas also has the old ones
 	var assignment [][]kafka.NodeID
 	if t.Assignment == nil {
-		var apiErr *apiError
+		var apiErr *kafka.Error
 		if assignment, apiErr = m.placeNewPartitions(added, replicas); apiErr != nil {
 			return nil, apiErr
 		}
 	} else if len(t.Assignment) != added {
-		return nil, errorf(kafka.InvalidReplicaAssignment,
+		return nil, kafka.Errorf(kafka.InvalidReplicaAssignment,
 			"Attempted to add %d additional partition(s), but only %d assignment(s) were specified.",
 			added, len(t.Assignment))
 	}

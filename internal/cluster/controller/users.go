@@ -38,7 +38,7 @@ func (c *Controller) AlterUserScramCredentials(
 			StoredKey: metadata.Secret(credential.StoredKey), ServerKey: metadata.Secret(credential.ServerKey),
 		})
 	}
-	failed := map[string]*apiError{} // by user
+	failed := map[string]*kafka.Error{} // by user
 	c.decide(func(m *machine) (records []metadata.Record) {
 		type key struct {
 			user      string
@@ -49,12 +49,12 @@ func (c *Controller) AlterUserScramCredentials(
 			e := &edits[n]
 			apiErr := m.checkCredential(e, invalid[n])
 			if id := (key{e.User, e.Mechanism}); seen[id] {
-				apiErr = errorf(kafka.DuplicateResource, "the request changes a credential of user %q more than once", e.User)
+				apiErr = kafka.Errorf(kafka.DuplicateResource, "the request changes a credential of user %q more than once", e.User)
 			} else {
 				seen[id] = true
 			}
 			if len(edits) > maxRecords {
-				apiErr = errorf(kafka.PolicyViolation, "the request makes more than %d changes; split it into smaller requests", maxRecords)
+				apiErr = kafka.Errorf(kafka.PolicyViolation, "the request makes more than %d changes; split it into smaller requests", maxRecords)
 			}
 			if failed[e.User] == nil {
 				failed[e.User] = apiErr
@@ -88,7 +88,7 @@ func (c *Controller) AlterUserScramCredentials(
 			if err != nil {
 				failed[e.User] = toAPIError(err)
 			}
-			failed[e.User].setOn(&result.ErrorCode, &result.ErrorMessage)
+			failed[e.User].SetOn(&result.ErrorCode, &result.ErrorMessage)
 			resp.Results = append(resp.Results, result)
 		}
 		reply(resp)
@@ -124,22 +124,22 @@ func (m *machine) tokensOfDeletedUsers(changes []metadata.Record) []metadata.Rec
 
 // checkCredential returns an error if the change cannot be applied. invalid is the error from validating the new
 // password, or nil.
-func (m *machine) checkCredential(e *metadata.UserCredential, invalid error) *apiError {
+func (m *machine) checkCredential(e *metadata.UserCredential, invalid error) *kafka.Error {
 	same := func(other *metadata.UserCredential) bool { return other.Mechanism == e.Mechanism }
 	switch mechanism := auth.Mechanism(e.Mechanism); {
 	case e.User == "" || len(e.User) > maxUserName || strings.ContainsRune(e.User, 0):
-		return errorf(kafka.UnacceptableCredential, "a user name must be 1 to %d bytes, with no NUL bytes", maxUserName)
+		return kafka.Errorf(kafka.UnacceptableCredential, "a user name must be 1 to %d bytes, with no NUL bytes", maxUserName)
 	case mechanism != auth.ScramSHA256 && mechanism != auth.ScramSHA512:
-		return errorf(kafka.UnsupportedSaslMechanism, "unknown SCRAM mechanism %d", mechanism)
+		return kafka.Errorf(kafka.UnsupportedSaslMechanism, "unknown SCRAM mechanism %d", mechanism)
 	case invalid != nil:
 		return errorFrom(kafka.AsErrorCode(invalid), invalid)
 	case e.Iterations == 0 && !slices.ContainsFunc(m.image().Credentials(e.User), same):
-		return errorf(kafka.ResourceNotFound, "user %q has no %s credential", e.User, mechanism)
+		return kafka.Errorf(kafka.ResourceNotFound, "user %q has no %s credential", e.User, mechanism)
 	case m.image().UserCount() >= maxUsers && m.image().Credentials(e.User) == nil:
-		return errorf(kafka.PolicyViolation, "the cluster already has %d users, which is the limit; delete some of them", maxUsers)
+		return kafka.Errorf(kafka.PolicyViolation, "the cluster already has %d users, which is the limit; delete some of them", maxUsers)
 	}
 	if apiErr := m.checkLevel(metadata.UserCredentials, 0, upgrade); apiErr != nil {
-		return errorf(kafka.UnsupportedVersion, "upgrade all nodes before you create users: %s", apiErr.message)
+		return kafka.Errorf(kafka.UnsupportedVersion, "upgrade all nodes before you create users: %s", apiErr.Message)
 	}
 	return nil
 }

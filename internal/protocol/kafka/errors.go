@@ -1,7 +1,9 @@
 package kafka
 
 import (
+	"cmp"
 	"errors"
+	"fmt"
 	"strconv"
 )
 
@@ -313,4 +315,37 @@ func AsErrorCode(err error) ErrorCode {
 		return code
 	}
 	return UnknownServerError
+}
+
+// Error is an error for a client: a code, and a message for the user. The zero value means success. If Kafka has a
+// message for the same error, Gregor uses the same wording, because client test suites match on it.
+type Error struct {
+	Code    ErrorCode
+	Message string
+}
+
+// Errorf returns an error with a formatted message.
+func Errorf(code ErrorCode, format string, args ...any) *Error {
+	return &Error{code, fmt.Sprintf(format, args...)}
+}
+
+// Error returns the message, or the code's name if there is no message.
+func (e *Error) Error() string { return cmp.Or(e.Message, e.Code.Error()) }
+
+// Unwrap returns the code.
+func (e *Error) Unwrap() error { return e.Code }
+
+// SetOn stores the error in the fields of a response. If e is nil, it stores error code 0, which means success.
+func (e *Error) SetOn(code *int16, message **string) {
+	if *code = 0; e != nil {
+		*code, *message = ErrorFields(e)
+	}
+}
+
+// ErrorFields returns the error code and the error message for a response. Only an Error has a message.
+func ErrorFields(err error) (int16, *string) {
+	if e, ok := err.(*Error); ok {
+		return e.Code.Code(), new(e.Message)
+	}
+	return AsErrorCode(err).Code(), nil
 }
