@@ -266,7 +266,7 @@ func (r *FetchRequest) count() {
 		result := &r.response.Results[i]
 		bytes += result.Size()
 		if r.Follower != nil && result.Records.Size > 0 && r.reading[i].partition.throttledAsLeader() {
-			m.sent.record(m.rt.Now(), result.Records.Size)
+			m.sent.charge(m.rt.Now(), result.Records.Size, r.reading[i].partition.Settings().Throttle.LeaderRate)
 		}
 		p := r.reading[i].partition
 		if result.Error != kafka.None {

@@ -268,7 +268,7 @@ func (f *fetcher) answered(sent *pendingFetch, response kmsg.Response, err error
 			}
 			records += len(p.RecordBatches)
 			if q.partition.throttledAsFollower() {
-				f.manager.received.record(now, len(p.RecordBatches))
+				f.manager.received.charge(now, len(p.RecordBatches), q.partition.Settings().Throttle.FollowerRate)
 			}
 			q.watermark = p.HighWatermark
 			if q.partition.applyFetched(f.leader, q.requested, p) == fetchFailed {

@@ -7,6 +7,7 @@ import (
 	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/security/quota"
 )
 
 // mover moves replicas between this node's log directories (KIP-113). It copies only one piece of one log at a time, so
@@ -20,6 +21,7 @@ type mover struct {
 
 	queue   []*Partition // a partition's move may have been canceled since it was added
 	running bool         // a step is scheduled
+	bucket  quota.Bucket
 }
 
 // finishRetry is how long the mover waits before it tries again to finish a move that it could not finish, for example
@@ -90,7 +92,7 @@ func (v *mover) step() {
 	move, rate := p.move.Load(), max(p.Settings().MoveRate, 1)
 	limit := min(max(rate/4, 1), storage.MoveBytes)
 	copied, err := move.Copy(limit)
-	pause := time.Duration(float64(copied) / float64(rate) * float64(time.Second))
+	pause := v.bucket.Charge(float64(copied), float64(rate), 0, m.rt.Now())
 	if err == nil && copied < limit {
 		if err = p.finishMove(move); p.move.Load() != nil {
 			pause += finishRetry

@@ -94,7 +94,7 @@ type Options struct {
 	// a single follower may keep records from being committed (replica.slow.evict.ms).
 	MaxLag, MaxHold time.Duration
 	Fetching        Fetching
-	// Quota is the time window over which replication quotas are measured. The zero value is Kafka's default.
+	// Quota sets the burst and the longest delay of replication throttles. The zero value is Kafka's default.
 	Quota QuotaWindow
 }
 
@@ -147,7 +147,7 @@ type Manager struct {
 	assignDirectories func(*kmsg.AssignReplicasToDirsRequest, func(*kmsg.AssignReplicasToDirsResponse, error))
 	lag               lag
 	fetching          Fetching
-	sent, received    *quota // bytes of throttled replicas: sent to followers, and fetched from leaders
+	sent, received    *limiter // bytes of throttled replicas: sent to followers, and fetched from leaders
 	proposals         *proposals
 	logStarts         *logStarts
 	mover             *mover
@@ -217,7 +217,7 @@ func New(o Options) *Manager {
 	m := &Manager{rt: o.Runtime, node: o.Node, directories: o.Directories, logger: o.Logger,
 		delayed: o.Runtime.Loop("delayed"), byName: map[string]*Topic{}, byID: map[kafka.TopicID]*Topic{},
 		network: o.Network, addressOf: o.Address, alterPartition: o.AlterPartition, assignDirectories: o.AssignDirectories, lag: lag{o.MaxLag, o.MaxHold},
-		fetching: o.Fetching, sent: newQuota(o.Quota), received: newQuota(o.Quota), links: map[kafka.NodeID]*link{}}
+		fetching: o.Fetching, sent: newLimiter(o.Quota), received: newLimiter(o.Quota), links: map[kafka.NodeID]*link{}}
 	m.liveness, m.confirmMetadata, m.confirmTransaction = o.Liveness, o.ConfirmMetadata, o.ConfirmTransaction
 	m.image.Store(metadata.Empty())
 	m.logStarts = &logStarts{manager: m, loop: o.Runtime.Loop("log starts"), moved: map[*Partition]bool{}}

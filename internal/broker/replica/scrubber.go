@@ -6,6 +6,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/broker/storage"
+	"github.com/gregorhq/gregor/internal/security/quota"
 )
 
 // Scrubbing configures the scrubber, which reads all logs from time to time to find damage that no client has met yet.
@@ -33,6 +34,7 @@ type scrubber struct {
 	began   time.Time
 	left    []*Partition // of this pass
 	current *storage.Scrub
+	bucket  quota.Bucket
 	cancel  func() // stops the timer; may be nil
 }
 
@@ -86,7 +88,7 @@ func (s *scrubber) step() {
 		}
 		s.left = s.left[1:]
 	}
-	s.after(time.Duration(float64(read)/float64(s.BytesPerSecond)*float64(time.Second)), s.step)
+	s.after(s.bucket.Charge(float64(read), float64(s.BytesPerSecond), 0, m.rt.Now()), s.step)
 }
 
 func (s *scrubber) endPass() {

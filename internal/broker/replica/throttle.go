@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/security/quota"
 )
 
 // When replicas are copied, after a reassignment or because a node was down, the rate can be limited to leave disk and
@@ -59,68 +60,42 @@ func (s *ReplicaSet) has(partition int32, broker kafka.NodeID) bool {
 // throttlePause is how long a throttled replica waits before the rate is checked again.
 const throttlePause = 100 * time.Millisecond
 
-// QuotaWindow is the time over which a rate is measured: replication.quota.window.num and
-// replication.quota.window.size.seconds.
+// QuotaWindow holds replication.quota.window.num and replication.quota.window.size.seconds. After a pause, throttled
+// replicas may transfer one window's worth of bytes at once. A transfer delays later ones by at most Count windows.
 type QuotaWindow struct {
 	Count int
 	Size  time.Duration
 }
 
-// quota measures a rate. The bytes of a response are counted when it is sent or received, not in advance. So one
-// response may exceed the rate limit, and the following responses are then delayed for longer, as in Kafka
-// (SimpleRate).
-type quota struct {
+// limiter enforces a replication rate. The bytes of a response are counted when it is sent or received, not in advance.
+// So one response may exceed the rate limit, and the following responses are then delayed for longer, as in Kafka.
+type limiter struct {
 	window QuotaWindow
 
-	mu      sync.Mutex
-	samples []sample // oldest first
+	mu     sync.Mutex
+	bucket quota.Bucket
 }
 
-type sample struct {
-	start time.Time
-	bytes int64
-}
-
-func newQuota(w QuotaWindow) *quota {
+func newLimiter(w QuotaWindow) *limiter {
 	if w.Count <= 0 || w.Size <= 0 {
 		w = QuotaWindow{Count: 11, Size: time.Second}
 	}
-	return &quota{window: w}
+	return &limiter{window: w}
 }
 
-func (q *quota) record(now time.Time, bytes int) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.expire(now)
-	if n := len(q.samples); n == 0 || now.Sub(q.samples[n-1].start) >= q.window.Size {
-		q.samples = append(q.samples, sample{start: now})
+// charge counts bytes against a rate, in bytes per second, and reports whether the rate is exceeded.
+func (l *limiter) charge(now time.Time, bytes int, rate int64) (exceeded bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delay := l.bucket.Charge(float64(bytes), float64(max(rate, 1)), l.window.Size, now)
+	// In-sync replicas never wait, so without a limit their debt could stall the other replicas for hours.
+	if longest := time.Duration(l.window.Count) * l.window.Size; longest > 0 && delay > longest {
+		l.bucket.Forgive(longest + l.window.Size)
 	}
-	q.samples[len(q.samples)-1].bytes += int64(bytes)
+	return delay > 0
 }
 
-// exceeded reports whether the measured rate is above the given rate, in bytes per second.
-func (q *quota) exceeded(now time.Time, rate int64) bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.expire(now)
-	if len(q.samples) == 0 {
-		return false
-	}
-	total := int64(0)
-	for _, s := range q.samples {
-		total += s.bytes
-	}
-	elapsed := max(now.Sub(q.samples[0].start), q.window.Size)
-	return float64(total) > float64(rate)*elapsed.Seconds()
-}
-
-func (q *quota) expire(now time.Time) {
-	old := 0
-	for old < len(q.samples) && now.Sub(q.samples[old].start) >= time.Duration(q.window.Count)*q.window.Size {
-		old++
-	}
-	q.samples = slices.Delete(q.samples, 0, old)
-}
+func (l *limiter) exceeded(now time.Time, rate int64) bool { return l.charge(now, 0, rate) }
 
 // throttledAsLeader reports whether the bytes that followers fetch from this replica count against the leader's rate.
 func (p *Partition) throttledAsLeader() bool {

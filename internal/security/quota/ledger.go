@@ -28,25 +28,14 @@ type Ledger struct {
 	bursts [Kinds]time.Duration
 
 	mu      sync.Mutex // guards the fields below
-	buckets map[[16]byte]bucket
+	buckets map[[16]byte]Bucket
 	swept   time.Time
-}
-
-type bucket struct {
-	used float64   // how far the bucket is from being full
-	rate float64   // the quota's rate when the bucket was last used
-	at   time.Time // when the bucket was last used
-}
-
-// usedAt returns how far the bucket is from being full at the given time. It tolerates a clock that has been set back.
-func (b bucket) usedAt(now time.Time) float64 {
-	return max(b.used-b.rate*max(now.Sub(b.at).Seconds(), 0), 0)
 }
 
 // NewLedger returns an empty ledger. The burst argument sets the size of the buckets: an idle client can accumulate
 // that much time's worth of unused quota. For Mutations quotas, mutationBurst applies instead.
 func NewLedger(burst, mutationBurst time.Duration) *Ledger {
-	l := &Ledger{buckets: map[[16]byte]bucket{}}
+	l := &Ledger{buckets: map[[16]byte]Bucket{}}
 	for kind := range Kinds {
 		l.bursts[kind] = burst
 	}
@@ -74,12 +63,11 @@ func (l *Ledger) Charge(q Quota, amount float64, now time.Time) time.Duration {
 		q.account = [16]byte{byte(q.Kind)}
 		b = l.buckets[q.account]
 	}
-	b = bucket{max(b.usedAt(now)+amount, 0), q.Rate, now}
+	delay := b.Charge(amount, q.Rate, l.bursts[q.Kind], now)
 	if known || b.used > 0 {
 		l.buckets[q.account] = b
 	}
-	seconds := max(b.used-l.Burst(q), 0) / q.Rate
-	return time.Duration(min(seconds, MaxDelay.Seconds()) * float64(time.Second))
+	return delay
 }
 
 // sweep forgets full buckets, which behave just like new ones.
