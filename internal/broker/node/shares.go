@@ -28,7 +28,7 @@ func (n *Node) connectShares(static config.Layers) group.ShareConfig {
 		ColdInterval:       ms(static.Int("share.coordinator.cold.partition.snapshot.interval.ms")),
 		Memory:             n.o.Memory.Groups, Prune: cluster.pruneStateTopic,
 	}, cluster, n.logger)
-	states := sharestate.NewClient(rt, n.id, n.ShareStates, cluster)
+	states := sharestate.NewClient(rt, n.id, n.ShareStates, cluster, func() { n.API.AutoCreate(kafka.ShareGroupStateTopic) })
 	n.Shares = share.NewManager(share.Options{
 		Runtime: rt, Node: n.id, Logger: n.logger, Replicas: n.Replicas, States: states, Cluster: cluster,
 		Image: n.publisher.Image, Settings: n.shareSettings, Layers: n.layers.of, Memory: n.o.Memory.Groups,
@@ -48,8 +48,6 @@ func (n *Node) shareSettings(image *metadata.Image, id string) share.Settings {
 	}
 	return settings
 }
-
-func (c coordinatorCluster) CreateStateTopic() { c.node.API.AutoCreate(kafka.ShareGroupStateTopic) }
 
 func (c coordinatorCluster) CreateDeadLetterTopic(name string) {
 	c.node.API.AutoCreate(name,

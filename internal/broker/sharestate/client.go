@@ -7,32 +7,24 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/base/loop"
+	"github.com/gregorhq/gregor/internal/broker/route"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
-
-// Cluster connects a Client to the coordinators. Its methods may be called from any goroutine.
-type Cluster interface {
-	Topics
-	// Leader returns the leader of a partition, or kafka.NoNode.
-	Leader(kafka.TopicPartition) kafka.NodeID
-	// Send sends a request to a node, and calls answered exactly once, asynchronously.
-	Send(to kafka.NodeID, request kmsg.Request, answered func(kmsg.Response, error))
-	// CreateStateTopic starts creating __share_group_state.
-	CreateStateTopic()
-}
 
 // Client sends operations to the share coordinators of the cluster.
 type Client struct {
 	rt      loop.Runtime
 	node    kafka.NodeID
 	local   *Service
-	cluster Cluster
+	cluster route.Cluster
+	create  func()
 	retries loop.Loop
 }
 
-// NewClient returns the client of a node. local is the node's own coordinator.
-func NewClient(rt loop.Runtime, node kafka.NodeID, local *Service, cluster Cluster) *Client {
-	return &Client{rt: rt, node: node, local: local, cluster: cluster, retries: rt.Loop("share state retries")}
+// NewClient returns the client of a node. local is the node's own coordinator. create starts creating
+// __share_group_state, and may be called from any goroutine.
+func NewClient(rt loop.Runtime, node kafka.NodeID, local *Service, cluster route.Cluster, create func()) *Client {
+	return &Client{rt: rt, node: node, local: local, cluster: cluster, create: create, retries: rt.Loop("share state retries")}
 }
 
 const (
@@ -90,7 +82,7 @@ func (c *Client) retry(op Operation, what call, deadline time.Time, backoff time
 		case r.Code == kafka.NotCoordinator, r.Code == kafka.CoordinatorNotAvailable,
 			r.Code == kafka.CoordinatorLoadInProgress:
 		// If this node knows the partition, the coordinator's metadata is out of date, so retry.
-		case r.Code == kafka.UnknownTopicOrPartition && exists(c.cluster, what.partition):
+		case r.Code == kafka.UnknownTopicOrPartition && exists(c.local.topics, what.partition):
 		default:
 			done(r)
 			return
@@ -106,7 +98,7 @@ func (c *Client) attempt(op Operation, what call, done func(Result)) {
 		c.local.Do(op, what.partition, what.arg, done)
 	case kafka.NoNode:
 		if c.cluster.PartitionCount(kafka.ShareGroupStateTopic) == 0 {
-			c.cluster.CreateStateTopic()
+			c.create()
 		}
 		done(Result{Code: kafka.CoordinatorNotAvailable})
 	default:

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/base/loop"
+	"github.com/gregorhq/gregor/internal/broker/route"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
@@ -15,13 +16,13 @@ import (
 // leaders, and retries until every marker is written. It sends one request at a time to each node. Markers that are
 // queued while a request is in flight go into the next one.
 type markers struct {
-	cluster Cluster
+	cluster route.Cluster
 	logger  *slog.Logger
 	loop    loop.Loop
 
 	// The fields below are only used on the loop.
 
-	nodes map[kafka.NodeID]*markerQueue
+	queue route.Queue[marker]
 	later []marker // markers waiting to be retried
 }
 
@@ -48,11 +49,6 @@ type marker struct {
 	partition kafka.TopicPartition
 }
 
-type markerQueue struct {
-	waiting []marker
-	busy    bool // a request is in flight, or about to be sent
-}
-
 const (
 	// maxMarkers limits the number of partitions in a request.
 	maxMarkers = 1000
@@ -60,8 +56,10 @@ const (
 	markerRetryDelay = 100 * time.Millisecond
 )
 
-func newMarkers(rt loop.Runtime, cluster Cluster, logger *slog.Logger) *markers {
-	return &markers{cluster: cluster, logger: logger, loop: rt.Loop("transaction markers"), nodes: map[kafka.NodeID]*markerQueue{}}
+func newMarkers(rt loop.Runtime, cluster route.Cluster, logger *slog.Logger) *markers {
+	m := &markers{cluster: cluster, logger: logger, loop: rt.Loop("transaction markers")}
+	m.queue = route.Queue[marker]{Cluster: cluster, Loop: m.loop, Next: nextMarkers, Answered: m.received}
+	return m
 }
 
 // send writes a transaction's marker to the given partitions. It calls e.written once all of the writes are done.
@@ -91,16 +89,7 @@ func (m *markers) route(one marker) {
 		m.retry(one)
 		return
 	}
-	q := m.nodes[leader]
-	if q == nil {
-		q = new(markerQueue)
-		m.nodes[leader] = q
-	}
-	q.waiting = append(q.waiting, one)
-	if !q.busy {
-		q.busy = true
-		m.loop.Do(func() { m.next(leader, q) }) // runs after send has queued all partitions of the transaction
-	}
+	m.queue.Add(leader, one)
 }
 
 func (m *markers) retry(one marker) {
@@ -116,28 +105,20 @@ func (m *markers) retry(one marker) {
 	}
 }
 
-// next sends the next request to a node.
-func (m *markers) next(node kafka.NodeID, q *markerQueue) {
-	if len(q.waiting) == 0 {
-		delete(m.nodes, node)
-		return
+func nextMarkers(waiting []marker) (request kmsg.Request, sent, rest []marker) {
+	n := min(len(waiting), maxMarkers)
+	return markerRequest(waiting[:n]), waiting[:n], waiting[n:]
+}
+
+func (m *markers) received(sent []marker, response kmsg.Response) {
+	codes := markerResults(response)
+	for _, one := range sent {
+		code, ok := codes[markerKey{one.producer.ID, one.partition}]
+		if !ok {
+			code = kafka.NetworkException
+		}
+		m.answered(one, code)
 	}
-	n := min(len(q.waiting), maxMarkers)
-	sent := q.waiting[:n:n]
-	q.waiting = q.waiting[n:]
-	m.cluster.Send(node, markerRequest(sent), func(response kmsg.Response, err error) {
-		m.loop.Do(func() {
-			codes := markerResults(response)
-			for _, one := range sent {
-				code, ok := codes[markerKey{one.producer.ID, one.partition}]
-				if !ok {
-					code = kafka.NetworkException
-				}
-				m.answered(one, code)
-			}
-			m.next(node, q)
-		})
-	})
 }
 
 // answered handles the result for one partition.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/base/pattern"
+	"github.com/gregorhq/gregor/internal/broker/route"
 	"github.com/gregorhq/gregor/internal/cluster/statemachine"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
@@ -18,7 +19,7 @@ type Service struct {
 	// Coordinator runs a machine for each partition that this node leads, and finds the machine for a transactional id.
 	*statemachine.Coordinator[Record, *Machine]
 	config    Config
-	cluster   Cluster
+	cluster   route.Cluster
 	producers *ProducerIDs
 	now       func() time.Time
 	loop      loop.Loop
@@ -26,7 +27,7 @@ type Service struct {
 }
 
 // NewService returns a coordinator that does not lead any partition yet.
-func NewService(rt loop.Runtime, config Config, cluster Cluster, producers *ProducerIDs, logger *slog.Logger) *Service {
+func NewService(rt loop.Runtime, config Config, cluster route.Cluster, producers *ProducerIDs, logger *slog.Logger) *Service {
 	markers := newMarkers(rt, cluster, logger)
 	return &Service{config: config, cluster: cluster, producers: producers, now: rt.Now, loop: rt.Loop("transaction requests"), Coordinator: statemachine.NewCoordinator(statemachine.CoordinatorOptions[Record, *Machine]{
 		Runtime: rt, Topic: kafka.TransactionStateTopic, Codec: codec{}, CommitTimeout: commitTimeout, Logger: logger,

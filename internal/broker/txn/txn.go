@@ -17,9 +17,8 @@ package txn
 import (
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/gregorhq/gregor/internal/base/memory"
+	"github.com/gregorhq/gregor/internal/broker/route"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
@@ -65,18 +64,6 @@ func DefaultConfig() Config {
 // request comes from another node, this timeout expires before that node gives up waiting for the response.
 const commitTimeout = 3 * time.Second
 
-// Cluster gives the coordinator and the Verifier access to metadata and to other nodes. Its methods may be called from
-// any goroutine.
-type Cluster interface {
-	// PartitionCount returns 0 if the topic does not exist.
-	PartitionCount(topic string) int32
-	// Leader returns the leader of a partition, or kafka.NoNode if it has none.
-	Leader(tp kafka.TopicPartition) kafka.NodeID
-	// Send sends a request to a node, which may be this one. It calls answered exactly once with the response or an
-	// error, asynchronously and from any goroutine.
-	Send(to kafka.NodeID, request kmsg.Request, answered func(kmsg.Response, error))
-}
-
-func exists(c Cluster, tp kafka.TopicPartition) bool {
+func exists(c route.Cluster, tp kafka.TopicPartition) bool {
 	return tp.Partition >= 0 && tp.Partition < c.PartitionCount(tp.Topic)
 }

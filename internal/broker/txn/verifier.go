@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/base/loop"
+	"github.com/gregorhq/gregor/internal/broker/route"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
@@ -18,11 +19,10 @@ import (
 // A Verifier sends one request at a time to each coordinator. Calls to Verify that arrive while a request is in flight
 // are batched into the next request.
 type Verifier struct {
-	cluster Cluster
 	backoff Backoff
 	loop    loop.Loop
 	now     func() time.Time
-	nodes   map[kafka.NodeID]*verifierQueue           // by coordinator; only used on the loop
+	calls   route.Queue[*verification]
 	find    func(transactionalID string) kafka.NodeID // returns the coordinator
 	enabled func() bool
 }
@@ -32,11 +32,13 @@ type Verifier struct {
 //
 // enabled reports whether transaction.partition.verification.enable is set. If it is not, Verify still adds partitions
 // to transactions, but calls that would only verify a partition succeed without asking the coordinator.
-func NewVerifier(rt loop.Runtime, cluster Cluster, coordinator *Service, enabled func() bool) *Verifier {
+func NewVerifier(rt loop.Runtime, cluster route.Cluster, coordinator *Service, enabled func() bool) *Verifier {
 	find := func(id string) kafka.NodeID {
 		return cluster.Leader(kafka.TopicPartition{Topic: kafka.TransactionStateTopic, Partition: coordinator.PartitionFor(id)})
 	}
-	return &Verifier{cluster: cluster, backoff: coordinator.config.Backoff, loop: rt.Loop("transaction verifier"), now: rt.Now, find: find, enabled: enabled, nodes: map[kafka.NodeID]*verifierQueue{}}
+	v := &Verifier{backoff: coordinator.config.Backoff, loop: rt.Loop("transaction verifier"), now: rt.Now, find: find, enabled: enabled}
+	v.calls = route.Queue[*verification]{Cluster: cluster, Loop: v.loop, Next: nextVerifications, Answered: v.received}
+	return v
 }
 
 // Verify adds a partition to a producer's transaction. If add is false, it only verifies that the transaction includes
@@ -74,56 +76,31 @@ type verifiedTransaction struct {
 	add      bool
 }
 
-type verifierQueue struct {
-	waiting []*verification
-	busy    bool // a request is in flight, or about to be sent
-}
-
 func (v *Verifier) queue(one *verification) {
 	node := v.find(one.id)
 	if node == kafka.NoNode {
 		one.done(kafka.NotEnoughReplicas)
 		return
 	}
-	q := v.nodes[node]
-	if q == nil {
-		q = new(verifierQueue)
-		v.nodes[node] = q
-	}
-	q.waiting = append(q.waiting, one)
-	if !q.busy {
-		q.busy = true
-		v.loop.Do(func() { v.next(node, q) }) // runs after concurrent calls have been queued, to batch them
-	}
+	v.calls.Add(node, one)
 }
 
-// next sends the next request to a coordinator.
-func (v *Verifier) next(node kafka.NodeID, q *verifierQueue) {
-	if len(q.waiting) == 0 {
-		delete(v.nodes, node)
-		return
+func (v *Verifier) received(sent []*verification, response kmsg.Response) {
+	results := verifyResults(response)
+	for _, one := range sent {
+		v.answered(one, results)
 	}
-	sent := q.take()
-	v.cluster.Send(node, verifyRequest(sent), func(response kmsg.Response, err error) {
-		v.loop.Do(func() {
-			results := verifyResults(response)
-			for _, one := range sent {
-				v.answered(one, results)
-			}
-			v.next(node, q)
-		})
-	})
 }
 
 // maxVerified limits the number of partitions in a request.
 const maxVerified = 1000
 
-// take removes the calls for the next request from the queue, and returns them sorted by transactional id and
+// nextVerifications chooses the calls for the next request, and returns them sorted by transactional id and
 // partition. A request can contain a transactional id only once, with one producer and one value of add. If a call has
 // the same id as an earlier call, but a different producer or value of add, it therefore waits for a later request.
-func (q *verifierQueue) take() (sent []*verification) {
+func nextVerifications(waiting []*verification) (request kmsg.Request, sent, rest []*verification) {
 	transactions := map[string]verifiedTransaction{}
-	q.waiting = slices.DeleteFunc(q.waiting, func(one *verification) bool {
+	rest = slices.DeleteFunc(waiting, func(one *verification) bool {
 		if t, known := transactions[one.id]; len(sent) == maxVerified || known && t != one.verifiedTransaction {
 			return false
 		}
@@ -134,7 +111,7 @@ func (q *verifierQueue) take() (sent []*verification) {
 	slices.SortStableFunc(sent, func(a, b *verification) int {
 		return cmp.Or(cmp.Compare(a.id, b.id), a.partition.Compare(b.partition))
 	})
-	return sent
+	return verifyRequest(sent), sent, rest
 }
 
 // verifyRequest builds the request for the given calls, which must be sorted.
