@@ -15,26 +15,12 @@ import (
 func (n *Node) connectTransactions(static config.Layers, producers *txn.ProducerIDs) *txn.Verifier {
 	rt := n.o.Runtime
 	cluster := coordinatorCluster{groupTopics{n.publisher}, n, rt.Loop("unreachable nodes")}
-	transactions := transactionConfig(static)
+	transactions := txn.ConfigFrom(static)
 	transactions.Memory = n.o.Memory.Groups
 	n.Transactions = txn.NewService(rt, transactions, cluster, producers, n.logger)
 	return txn.NewVerifier(rt, cluster, n.Transactions, func() bool {
 		return n.layers.of(n.Image(), "").Bool("transaction.partition.verification.enable")
 	})
-}
-
-func transactionConfig(l config.Layers) txn.Config {
-	return txn.Config{
-		Partitions:      int32(l.Int("transaction.state.log.num.partitions")),
-		MaxTimeout:      ms(l.Int("transaction.max.timeout.ms")),
-		TimeoutCheck:    ms(l.Int("transaction.abort.timed.out.transaction.cleanup.interval.ms")),
-		Expiration:      ms(l.Int("transactional.id.expiration.ms")),
-		ExpirationCheck: ms(l.Int("transaction.remove.expired.transaction.cleanup.interval.ms")),
-		Backoff: txn.Backoff{
-			Delay: ms(l.Int("add.partitions.to.txn.retry.backoff.ms")),
-			Max:   ms(l.Int("add.partitions.to.txn.retry.backoff.max.ms")),
-		},
-	}
 }
 
 // coordinatorCluster finds partition leaders, and carries the requests that partition leaders and

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/test/sim"
 )
@@ -40,7 +41,7 @@ func newCluster(t *testing.T, seed uint64, change func(*Config)) *cluster {
 		c.world.Schedule(time.Millisecond, func() { reply(next, 1000, nil) })
 	})
 	c.log = sim.NewLog(c.world)
-	config := DefaultConfig()
+	config := ConfigFrom(config.Layers{})
 	if change != nil {
 		change(&config)
 	}

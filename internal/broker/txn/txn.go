@@ -19,6 +19,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/memory"
 	"github.com/gregorhq/gregor/internal/broker/route"
+	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
@@ -48,15 +49,19 @@ func (b Backoff) next(waited time.Duration) (delay time.Duration, ok bool) {
 	return delay, waited+delay <= b.Max
 }
 
-// DefaultConfig returns Kafka's defaults.
-func DefaultConfig() Config {
+// ConfigFrom returns the settings for a broker's configs, without a memory limit.
+func ConfigFrom(l config.Layers) Config {
+	ms := func(key string) time.Duration { return time.Duration(l.Int(key)) * time.Millisecond }
 	return Config{
-		Partitions:      50,
-		MaxTimeout:      15 * time.Minute,
-		TimeoutCheck:    10 * time.Second,
-		Expiration:      7 * 24 * time.Hour,
-		ExpirationCheck: time.Hour,
-		Backoff:         Backoff{Delay: 20 * time.Millisecond, Max: 100 * time.Millisecond},
+		Partitions:      int32(l.Int("transaction.state.log.num.partitions")),
+		MaxTimeout:      ms("transaction.max.timeout.ms"),
+		TimeoutCheck:    ms("transaction.abort.timed.out.transaction.cleanup.interval.ms"),
+		Expiration:      ms("transactional.id.expiration.ms"),
+		ExpirationCheck: ms("transaction.remove.expired.transaction.cleanup.interval.ms"),
+		Backoff: Backoff{
+			Delay: ms("add.partitions.to.txn.retry.backoff.ms"),
+			Max:   ms("add.partitions.to.txn.retry.backoff.max.ms"),
+		},
 	}
 }
 
