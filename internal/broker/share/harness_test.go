@@ -1,4 +1,4 @@
-package node_test
+package share_test
 
 import (
 	"fmt"
@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/broker/node/nodetest"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
@@ -16,90 +17,61 @@ import (
 
 // queue is a cluster in which share group g reads partition 0 of topic t.
 type queue struct {
-	*cluster
+	*nodetest.Cluster
 	topic kafka.TopicID
 }
 
 // newQueue starts a cluster, and sets the group's configs. By default, the group starts at offset 0.
 func newQueue(t *testing.T, nodes int, configs ...string) *queue {
-	c := newCluster(t, 1)
-	c.config["offsets.topic.num.partitions"] = "1"
-	c.config["transaction.state.log.num.partitions"] = "1"
-	c.config["share.coordinator.state.topic.num.partitions"] = "3"
-	c.config["errors.deadletterqueue.auto.create.topics.enable"] = "true"
-	first := c.create()
+	c := nodetest.NewCluster(t, 1)
+	c.Config["offsets.topic.num.partitions"] = "1"
+	c.Config["transaction.state.log.num.partitions"] = "1"
+	c.Config["share.coordinator.state.topic.num.partitions"] = "3"
+	c.Config["errors.deadletterqueue.auto.create.topics.enable"] = "true"
+	first := c.Create()
 	for range nodes - 1 {
-		c.await("the new node is serving", c.join(first).serves)
+		c.Await("the new node is serving", c.Join(first).Serves)
 	}
-	c.awaitAgreement()
-	if code := c.createTopic(first, "t", int16(nodes)); code != kafka.None {
+	c.AwaitAgreement()
+	if code := c.CreateTopic(first, "t", int16(nodes)); code != kafka.None {
 		t.Fatal(code)
 	}
-	q := &queue{c, first.node().Image().Topic("t").ID}
-	q.configure(append([]string{"share.auto.offset.reset=earliest"}, configs...)...)
-	c.request(first, kmsg.NewPtrFindCoordinatorRequest())
-	c.awaitAgreement()
-	c.world.Run(time.Second)
+	q := &queue{c, first.Node().Image().Topic("t").ID}
+	q.ConfigureGroup(append([]string{"share.auto.offset.reset=earliest"}, configs...)...)
+	c.Request(first, kmsg.NewPtrFindCoordinatorRequest())
+	c.AwaitAgreement()
+	c.World.Run(time.Second)
 	return q
-}
-
-func (q *queue) configure(configs ...string) {
-	q.t.Helper()
-	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeGroupConfig,
-		ResourceName: "g"}
-	for _, c := range configs {
-		name, value, _ := strings.Cut(c, "=")
-		resource.Configs = append(resource.Configs,
-			kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Value: &value})
-	}
-	resource.Configs = lastOfEach(resource.Configs)
-	req := &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{resource}}
-	if r := q.request(q.controller(), req).(*kmsg.IncrementalAlterConfigsResponse).Resources[0]; r.ErrorCode != 0 {
-		q.t.Fatal(*r.ErrorMessage)
-	}
-	q.world.Run(time.Second)
-}
-
-func lastOfEach(
-	all []kmsg.IncrementalAlterConfigsRequestResourceConfig,
-) (kept []kmsg.IncrementalAlterConfigsRequestResourceConfig) {
-	seen := map[string]bool{}
-	for i := len(all) - 1; i >= 0; i-- {
-		if !seen[all[i].Name] {
-			seen[all[i].Name], kept = true, append(kept, all[i])
-		}
-	}
-	return kept
 }
 
 // produce writes one batch, with a record for each letter. The letter is the record's key; "-" means no key.
 func (q *queue) produce(keys string) {
-	q.t.Helper()
+	q.T.Helper()
 	b := record.NewBuilder(record.DefaultBatchOptions())
 	for _, key := range strings.Split(keys, "") {
 		if key == "-" {
-			b.Add(q.world.Now().UnixMilli(), nil, []byte("value"))
+			b.Add(q.World.Now().UnixMilli(), nil, []byte("value"))
 		} else {
-			b.Add(q.world.Now().UnixMilli(), []byte(key), []byte("value"))
+			b.Add(q.World.Now().UnixMilli(), []byte(key), []byte("value"))
 		}
 	}
 	req := &kmsg.ProduceRequest{Version: 12, Acks: -1, TimeoutMillis: 5000,
 		Topics: []kmsg.ProduceRequestTopic{{Topic: "t",
 			Partitions: []kmsg.ProduceRequestTopicPartition{{Records: b.Build()}}}}}
-	q.try("Produce", "t", 0, req, func(resp kmsg.Response) int16 {
+	q.Try("Produce", "t", 0, req, func(resp kmsg.Response) int16 {
 		return resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode
 	})
 }
 
 // ask sends a request to the group coordinator.
 func (q *queue) ask(req kmsg.Request) kmsg.Response {
-	q.t.Helper()
-	return q.request(q.leader(kafka.GroupMetadataTopic, 0), req)
+	q.T.Helper()
+	return q.Request(q.Leader(kafka.GroupMetadataTopic, 0), req)
 }
 
 // progress returns the group's start offset and lag.
 func (q *queue) progress() string {
-	q.t.Helper()
+	q.T.Helper()
 	req := &kmsg.DescribeShareGroupOffsetsRequest{Version: 1,
 		Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: "g"}}}
 	g := q.ask(req).(*kmsg.DescribeShareGroupOffsetsResponse).Groups[0]
@@ -112,15 +84,15 @@ func (q *queue) progress() string {
 // deadLetters describes each record in the dead-letter topic: its original offset, its delivery count, its key, and the
 // start of its error message.
 func (q *queue) deadLetters() string {
-	q.t.Helper()
-	leader := q.leader("dlq.t", 0)
+	q.T.Helper()
+	leader := q.Leader("dlq.t", 0)
 	if leader == nil {
 		return ""
 	}
 	req := &kmsg.FetchRequest{Version: 4, ReplicaID: -1, MaxBytes: 1 << 20, Topics: []kmsg.FetchRequestTopic{
 		{Topic: "dlq.t", Partitions: []kmsg.FetchRequestTopicPartition{{PartitionMaxBytes: 1 << 20}}}}}
 	var letters []string
-	_ = record.Split(q.request(leader, req).(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches,
+	_ = record.Split(q.Request(leader, req).(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches,
 		func(b record.Batch) error {
 			return b.Records(record.Decompression{}, func(r record.Record) error {
 				h := r.Headers()
@@ -132,9 +104,9 @@ func (q *queue) deadLetters() string {
 }
 
 func (q *queue) want(got, want any) {
-	q.t.Helper()
+	q.T.Helper()
 	if fmt.Sprint(got) != fmt.Sprint(want) {
-		q.t.Fatalf("got %q, want %q", fmt.Sprint(got), fmt.Sprint(want))
+		q.T.Fatalf("got %q, want %q", fmt.Sprint(got), fmt.Sprint(want))
 	}
 }
 
@@ -144,17 +116,17 @@ type worker struct {
 	id                        string
 	memberEpoch, sessionEpoch int32
 	conn                      *sim.Conn
-	pending                   *exchange
+	pending                   *nodetest.Exchange
 	strict                    bool
 	maxRecords, minBytes      int32
 	sent                      int // batches in the last response
 }
 
 func (q *queue) worker(id string) *worker {
-	q.t.Helper()
+	q.T.Helper()
 	w := &worker{queue: q, id: id, maxRecords: 500}
 	if resp := w.heartbeat(0); resp.ErrorCode != 0 || len(resp.Assignment.TopicPartitions) == 0 {
-		q.t.Fatalf("the first heartbeat returned no partitions: %+v", resp)
+		q.T.Fatalf("the first heartbeat returned no partitions: %+v", resp)
 	}
 	return w
 }
@@ -183,22 +155,22 @@ func (w *worker) disconnect() {
 	old := w.conn
 	w.conn, w.sessionEpoch = nil, 0
 	old.Close()
-	w.world.Run(100 * time.Millisecond)
+	w.World.Run(100 * time.Millisecond)
 }
 
 func (w *worker) send(req kmsg.Request) {
 	if w.conn == nil {
-		w.conn = w.client.Dial(w.address(w.leader("t", 0).number), w)
+		w.conn = w.Client.Dial(w.Address(w.Leader("t", 0).Number), w)
 	}
-	w.pending = &exchange{t: w.t, response: req.ResponseKind()}
+	w.pending = &nodetest.Exchange{T: w.T, Response: req.ResponseKind()}
 	w.conn.Send(wire.AppendRequest(nil, 0, w.id, req))
 	w.sessionEpoch++
 }
 
 func (w *worker) receive() kmsg.Response {
-	w.t.Helper()
-	w.await(w.id+" gets a response", func() bool { return w.pending.done })
-	return w.pending.response
+	w.T.Helper()
+	w.Await(w.id+" gets a response", func() bool { return w.pending.Done })
+	return w.pending.Response
 }
 
 func (w *worker) startFetch(wait time.Duration) {
@@ -217,13 +189,13 @@ func (w *worker) startFetch(wait time.Duration) {
 
 // fetch returns the acquired records as ranges with their delivery counts, such as "0-2×1", or an error.
 func (w *worker) fetch() string {
-	w.t.Helper()
+	w.T.Helper()
 	w.startFetch(500 * time.Millisecond)
 	return w.fetched()
 }
 
 func (w *worker) fetched() string {
-	w.t.Helper()
+	w.T.Helper()
 	resp := w.receive().(*kmsg.ShareFetchResponse)
 	if resp.ErrorCode != 0 {
 		return kafka.ErrorCode(resp.ErrorCode).Error()
@@ -243,7 +215,7 @@ func (w *worker) fetched() string {
 	var ranges []string
 	for _, a := range p.AcquiredRecords {
 		if !sent[a.FirstOffset] || !sent[a.LastOffset] {
-			w.t.Fatalf("the response lacks the records of %+v", a)
+			w.T.Fatalf("the response lacks the records of %+v", a)
 		}
 		ranges = append(ranges, fmt.Sprintf("%d-%d×%d", a.FirstOffset, a.LastOffset, a.DeliveryCount))
 	}
@@ -253,7 +225,7 @@ func (w *worker) fetched() string {
 const accept, release, reject, renew int8 = 1, 2, 3, 4
 
 func (w *worker) ack(first, last int64, types ...int8) kafka.ErrorCode {
-	w.t.Helper()
+	w.T.Helper()
 	w.startAck(first, last, types...)
 	return w.acked()
 }
@@ -269,7 +241,7 @@ func (w *worker) startAck(first, last int64, types ...int8) {
 }
 
 func (w *worker) acked() kafka.ErrorCode {
-	w.t.Helper()
+	w.T.Helper()
 	resp := w.receive().(*kmsg.ShareAcknowledgeResponse)
 	if resp.ErrorCode != 0 {
 		return kafka.ErrorCode(resp.ErrorCode)

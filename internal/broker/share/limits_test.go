@@ -1,4 +1,4 @@
-package node_test
+package share_test
 
 import (
 	"fmt"
@@ -16,12 +16,12 @@ import (
 
 // limitShares restarts the only node with a memory pool of the given size for groups and share sessions.
 func (q *queue) limitShares(bytes int64) *memory.Pool {
-	q.memory = &memory.Budget{Groups: memory.NewPool(bytes)}
-	q.hosts[0].kill()
-	q.hosts[0].start()
-	q.awaitAgreement()
-	q.world.Run(time.Second)
-	return q.memory.Groups
+	q.Memory = &memory.Budget{Groups: memory.NewPool(bytes)}
+	q.Hosts[0].Kill()
+	q.Hosts[0].Start()
+	q.AwaitAgreement()
+	q.World.Run(time.Second)
+	return q.Memory.Groups
 }
 
 // greedyClient opens share sessions, each on a connection of its own.
@@ -32,13 +32,13 @@ type greedyClient struct {
 }
 
 func (q *queue) greedyClient() *greedyClient {
-	return &greedyClient{queue: q, process: q.network.Start(peer.Address{Host: "greedy", Port: 1})}
+	return &greedyClient{queue: q, process: q.Network.Start(peer.Address{Host: "greedy", Port: 1})}
 }
 
 // open opens a session for the first partitions of topic t. If records is 0, the request loads no share partitions.
 func (c *greedyClient) open(group string, partitions, records int32) *kmsg.ShareFetchResponse {
 	w := &worker{queue: c.queue, id: fmt.Sprint("greedy", len(c.workers))}
-	w.conn, c.workers = c.process.Dial(c.address(1), w), append(c.workers, w)
+	w.conn, c.workers = c.process.Dial(c.Address(1), w), append(c.workers, w)
 	topic := kmsg.ShareFetchRequestTopic{TopicID: c.topic}
 	for p := range partitions {
 		topic.Partitions = append(topic.Partitions, kmsg.ShareFetchRequestTopicPartition{Partition: p})
@@ -67,7 +67,7 @@ func (c *greedyClient) disconnect() {
 
 func TestOneClientCannotTakeAllMemoryForShareSessions(t *testing.T) {
 	q := newQueue(t, 1)
-	q.request(q.hosts[0], &kmsg.CreatePartitionsRequest{TimeoutMillis: 1000,
+	q.Request(q.Hosts[0], &kmsg.CreatePartitionsRequest{TimeoutMillis: 1000,
 		Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: "t", Count: 100}}})
 	pool := q.limitShares(1 << 20)
 	a, greedy := q.worker("a"), q.greedyClient()
@@ -86,7 +86,7 @@ func TestOneClientCannotTakeAllMemoryForShareSessions(t *testing.T) {
 
 func TestOneClientCannotTakeAllShareSessions(t *testing.T) {
 	q := newQueue(t, 1)
-	q.config["group.share.max.share.sessions"] = "20"
+	q.Config["group.share.max.share.sessions"] = "20"
 	q.limitShares(1 << 20)
 	a := q.worker("a")
 	q.produce("--")
@@ -100,7 +100,7 @@ func TestOneClientCannotTakeAllShareSessions(t *testing.T) {
 func TestOneClientCannotTakeAllMemoryWithSharePartitions(t *testing.T) {
 	const partitions, groups = 20, 30
 	q := newQueue(t, 1)
-	q.request(q.hosts[0], &kmsg.CreatePartitionsRequest{TimeoutMillis: 1000,
+	q.Request(q.Hosts[0], &kmsg.CreatePartitionsRequest{TimeoutMillis: 1000,
 		Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: "t", Count: partitions}}})
 	pool := q.limitShares(1 << 20)
 	a, greedy := q.worker("a"), q.greedyClient()

@@ -1,12 +1,15 @@
-package node_test
+package share_test
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/broker/node/nodetest"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
@@ -42,12 +45,12 @@ func TestShareWriteDoesNotWaitForIdleMember(t *testing.T) {
 	q.want(a.fetch(), "0-0×1")
 	q.produce("-")
 	q.want(b.fetch(), "1-1×1")
-	began := q.world.Now()
+	began := q.World.Now()
 	a.startAck(0, 0, accept)
 	b.startAck(1, 1, accept)
 	q.want(a.acked(), kafka.None)
 	q.want(b.acked(), kafka.None)
-	q.want(q.world.Now().Sub(began) < time.Second, true)
+	q.want(q.World.Now().Sub(began) < time.Second, true)
 	q.want(q.progress(), "start 2 lag 0")
 }
 
@@ -66,7 +69,7 @@ func TestShareFetchSendsOnlyNeededBatches(t *testing.T) {
 func TestShareFetchWaitsForRecords(t *testing.T) {
 	q := newQueue(t, 1)
 	a, b := q.worker("a"), q.worker("b")
-	began := q.world.Now()
+	began := q.World.Now()
 	a.startFetch(time.Minute)
 	q.produce("-")
 	q.want(a.fetched(), "0-0×1")
@@ -76,10 +79,10 @@ func TestShareFetchWaitsForRecords(t *testing.T) {
 	b.minBytes = 150
 	b.startFetch(time.Minute)
 	q.produce("-")
-	q.world.Run(time.Second)
+	q.World.Run(time.Second)
 	q.produce("--")
 	q.want(b.fetched(), "1-3×1")
-	q.want(q.world.Now().Sub(began) < 5*time.Second, true)
+	q.want(q.World.Now().Sub(began) < 5*time.Second, true)
 }
 
 func TestShareLocksExpireUnlessRenewed(t *testing.T) {
@@ -87,13 +90,13 @@ func TestShareLocksExpireUnlessRenewed(t *testing.T) {
 	a, b := q.worker("a"), q.worker("b")
 	q.produce("--")
 	q.want(a.fetch(), "0-1×1")
-	q.world.Run(20 * time.Second)
+	q.World.Run(20 * time.Second)
 	q.want(a.ack(1, 1, renew), kafka.None)
 	q.want(b.fetch(), "")
-	q.world.Run(11 * time.Second)
+	q.World.Run(11 * time.Second)
 	q.want(b.fetch(), "0-0×2")
 	q.want(a.ack(0, 0, accept), kafka.InvalidRecordState)
-	q.configure("share.renew.acknowledge.enable=false")
+	q.ConfigureGroup("share.renew.acknowledge.enable=false")
 	q.want(a.ack(1, 1, renew), kafka.InvalidRecordState)
 	q.want(a.ack(1, 1, accept), kafka.None)
 }
@@ -127,24 +130,24 @@ func TestFailingRecordsAreIsolatedAndBecomeDeadLetters(t *testing.T) {
 	q.want(a.ack(0, 3, release, release, reject, accept), kafka.None)
 	q.want(a.fetch(), "0-0×5")
 	q.want(a.ack(0, 0, release), kafka.None)
-	q.world.Run(5 * time.Second)
+	q.World.Run(5 * time.Second)
 	q.want(q.deadLetters(), "2×4 c Offset rejected, 0×5 a Offset delivery")
 	q.want(q.progress(), "start 1 lag 5")
 }
 
 func TestDeadLettersFitIntoSegments(t *testing.T) {
 	q := newQueue(t, 1, "errors.deadletterqueue.topic.name=dlq.t")
-	q.config["log.segment.bytes"] = "2000"
-	q.hosts[0].kill()
-	q.hosts[0].start()
-	q.awaitAgreement()
-	q.world.Run(time.Second)
+	q.Config["log.segment.bytes"] = "2000"
+	q.Hosts[0].Kill()
+	q.Hosts[0].Start()
+	q.AwaitAgreement()
+	q.World.Run(time.Second)
 	a := q.worker("a")
 	q.produce(strings.Repeat("-", 50))
 	q.want(a.fetch(), "0-49×1")
 	q.want(a.ack(0, 49, reject), kafka.None)
-	q.world.Run(10 * time.Second)
-	q.want(q.hosts[0].node().Replicas.TopicNamed("dlq.t").Partition(0).HighWatermark(), 50)
+	q.World.Run(10 * time.Second)
+	q.want(q.Hosts[0].Node().Replicas.TopicNamed("dlq.t").Partition(0).HighWatermark(), 50)
 }
 
 func TestMisconfiguredDeadLetterTopicDoesNotStopGroup(t *testing.T) {
@@ -154,7 +157,7 @@ func TestMisconfiguredDeadLetterTopicDoesNotStopGroup(t *testing.T) {
 	q.want(a.fetch(), "0-0×1")
 	q.want(a.ack(0, 0, reject), kafka.None)
 	q.want(q.progress(), "start 0 lag 1")
-	q.world.Run(10 * time.Second)
+	q.World.Run(10 * time.Second)
 	q.want(q.progress(), "start 1 lag 0")
 }
 
@@ -164,11 +167,11 @@ func TestRedeliveryDelayDoubles(t *testing.T) {
 	q.produce("-")
 	q.want(a.fetch(), "0-0×1")
 	for _, want := range []time.Duration{2 * time.Second, 4 * time.Second, 6 * time.Second} {
-		released := q.world.Now()
+		released := q.World.Now()
 		q.want(a.ack(0, 0, release), kafka.None)
 		a.startFetch(time.Minute)
 		q.want(a.fetched()[:3], "0-0")
-		q.want(q.world.Now().Sub(released).Truncate(100*time.Millisecond), want)
+		q.want(q.World.Now().Sub(released).Truncate(100*time.Millisecond), want)
 	}
 }
 
@@ -191,15 +194,15 @@ func TestRecordsWithSameKeyAreDeliveredOneAtATime(t *testing.T) {
 
 func TestShareGroupSkipsAbortedRecords(t *testing.T) {
 	q := newQueue(t, 1, "share.isolation.level=read_committed")
-	a, p := q.worker("a"), &transactionalProducer{cluster: q.cluster}
-	p.init()
-	p.produce(0)
+	a, p := q.worker("a"), &nodetest.TransactionalProducer{Cluster: q.Cluster}
+	p.Init()
+	p.Produce(0)
 	q.produce("-")
 	q.want(a.fetch(), "") // the transaction is open
-	p.init()              // aborts it, with a marker at offset 2
-	p.produce(0)
-	p.commit()
-	q.world.Run(time.Second)
+	p.Init()              // aborts it, with a marker at offset 2
+	p.Produce(0)
+	p.Commit()
+	q.World.Run(time.Second)
 	q.want(a.fetch(), "1-1×1 3-3×1")
 	q.want(a.ack(1, 1, accept), kafka.None)
 	q.want(a.ack(3, 3, accept), kafka.None)
@@ -211,12 +214,12 @@ func TestShareGroupStart(t *testing.T) {
 		"earliest": "0-2×1"} { // any order
 		q := newQueue(t, 1, "share.auto.offset.reset="+reset)
 		q.produce("-")
-		q.world.Run(time.Minute)
+		q.World.Run(time.Minute)
 		q.produce("-")
 		a := q.worker("a")
 		a.minBytes = 1 << 20
 		a.startFetch(2 * time.Second)
-		q.world.Run(time.Second)
+		q.World.Run(time.Second)
 		q.produce("-")
 		q.want(a.fetched(), want)
 	}
@@ -228,7 +231,7 @@ func TestShareGroupSkipsDeletedRecords(t *testing.T) {
 	q.produce("--")
 	q.want(a.fetch(), "0-1×1")
 	q.produce("--")
-	q.request(q.hosts[0], &kmsg.DeleteRecordsRequest{TimeoutMillis: 1000,
+	q.Request(q.Hosts[0], &kmsg.DeleteRecordsRequest{TimeoutMillis: 1000,
 		Topics: []kmsg.DeleteRecordsRequestTopic{{Topic: "t",
 			Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: 3}}}}})
 	q.want(a.fetch(), "3-3×1")
@@ -245,14 +248,14 @@ func TestAcknowledgementsSurviveFailures(t *testing.T) {
 		q.want(a.fetch(), "0-4×1")
 		q.want(a.ack(0, 3, accept, release, accept, reject), kafka.None)
 		for _, i := range victims {
-			q.hosts[i].kill()
+			q.Hosts[i].Kill()
 		}
-		q.world.Run(10 * time.Second)
+		q.World.Run(10 * time.Second)
 		for _, i := range victims {
-			q.hosts[i].start()
+			q.Hosts[i].Start()
 		}
-		q.awaitAgreement()
-		q.world.Run(10 * time.Second)
+		q.AwaitAgreement()
+		q.World.Run(10 * time.Second)
 		a.disconnect()
 		// The first delivery of offset 4 is counted only if its leader has survived.
 		if got := a.fetch(); got != "1-1×2 4-4×1" && got != "1-1×2 4-4×2" {
@@ -267,22 +270,22 @@ func TestDeposedLeaderCannotStoreAcknowledgements(t *testing.T) {
 	a, b := q.worker("a"), q.worker("b")
 	q.produce("-")
 	q.want(a.fetch(), "0-0×1")
-	old := q.leader("t", 0)
-	own := q.address(old.number).Host
-	for _, h := range q.hosts { // the client can still reach the old leader
-		q.network.Cut(own, q.address(h.number).Host, h != old)
-		q.network.Cut(q.address(h.number).Host, own, h != old)
+	old := q.Leader("t", 0)
+	own := q.Address(old.Number).Host
+	for _, h := range q.Hosts { // the client can still reach the old leader
+		q.Network.Cut(own, q.Address(h.Number).Host, h != old)
+		q.Network.Cut(q.Address(h.Number).Host, own, h != old)
 	}
-	q.world.Run(15 * time.Second)
-	for _, h := range q.hosts {
-		if h != old && h.node().Replicas.TopicNamed("t").Partition(0).State().Leading {
-			b.conn = q.client.Dial(q.address(h.number), b)
+	q.World.Run(15 * time.Second)
+	for _, h := range q.Hosts {
+		if h != old && h.Node().Replicas.TopicNamed("t").Partition(0).State().Leading {
+			b.conn = q.Client.Dial(q.Address(h.Number), b)
 		}
 	}
 	q.want(b.fetch(), "0-0×1")
 	q.want(a.ack(0, 0, accept), kafka.CoordinatorNotAvailable)
-	q.network.RestoreAll()
-	q.awaitAgreement()
+	q.Network.RestoreAll()
+	q.AwaitAgreement()
 	q.want(q.progress(), "start 0 lag 1")
 }
 
@@ -316,10 +319,10 @@ func TestShareGroupMembership(t *testing.T) {
 		kafka.InconsistentGroupProtocol)
 	q.want(kafka.ErrorCode(q.ask(&kmsg.OffsetFetchRequest{Version: 7,
 		Group: "g"}).(*kmsg.OffsetFetchResponse).ErrorCode), kafka.None) // no offsets, as in Kafka
-	q.request(q.hosts[0], &kmsg.CreatePartitionsRequest{TimeoutMillis: 1000,
+	q.Request(q.Hosts[0], &kmsg.CreatePartitionsRequest{TimeoutMillis: 1000,
 		Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: "t", Count: 5}}})
 	for range 12 { // b's session expires
-		q.world.Run(5 * time.Second)
+		q.World.Run(5 * time.Second)
 		q.want(a.heartbeat(a.memberEpoch).ErrorCode, 0)
 	}
 	q.want(kafka.ErrorCode(b.heartbeat(b.memberEpoch).ErrorCode), kafka.UnknownMemberID)
@@ -378,17 +381,56 @@ func TestShareStateTopicIsPruned(t *testing.T) {
 		q.want(a.ack(2*offset+1, 2*offset+1, accept), kafka.None)
 	}
 	a.disconnect()
-	q.world.Run(11 * time.Minute)
+	q.World.Run(11 * time.Minute)
 	records := int64(0)
 	for number := range int32(3) {
-		log := q.hosts[0].node().Replicas.TopicNamed(kafka.ShareGroupStateTopic).Partition(number).Log()
+		log := q.Hosts[0].Node().Replicas.TopicNamed(kafka.ShareGroupStateTopic).Partition(number).Log()
 		records += log.End() - log.LogStart()
 	}
 	q.want(records, 3) // one snapshot for each partition of t
-	q.hosts[0].kill()
-	q.hosts[0].start()
-	q.awaitAgreement()
-	q.world.Run(time.Second)
+	q.Hosts[0].Kill()
+	q.Hosts[0].Start()
+	q.AwaitAgreement()
+	q.World.Run(time.Second)
 	a.maxRecords = 2
 	q.want(a.fetch(), "0-0×2 2-2×2")
+}
+
+// As in Kafka, the number of records depends on their first delivery, and not on the batches in the log.
+func TestReleasedRecordsAreDeliveredInHalvesAndThenAlone(t *testing.T) {
+	singles := slices.Repeat([]int64{1}, 50)
+	want := slices.Concat([]int64{100, 100, 100, 50}, singles, []int64{50}, singles)
+	for _, batches := range [][]int{{100}, {1, 30, 69}} {
+		q := newQueue(t, 1)
+		a := q.worker("a")
+		for _, n := range batches {
+			q.produce(strings.Repeat("-", n))
+		}
+		var got []int64
+		for fetched := a.fetch(); fetched != ""; fetched = a.fetch() {
+			var first, last, count int64
+			if _, err := fmt.Sscanf(fetched, "%d-%d×%d", &first, &last, &count); err != nil {
+				t.Fatal(fetched)
+			}
+			got = append(got, last-first+1)
+			q.want(a.ack(first, last, release), kafka.None)
+		}
+		q.want(got, want)
+	}
+}
+
+func TestSharePartitionWithoutRecordsHasNoOffset(t *testing.T) {
+	q := newQueue(t, 1, "share.auto.offset.reset=latest")
+	a := q.worker("a")
+	q.want(a.fetch(), "")
+	q.want(q.progress(), "start -1 lag -1")
+	a.disconnect()
+	q.produce("--") // the group has started, so it must get these records even from a new leader
+	q.want(q.progress(), "start 0 lag 2")
+	q.want(a.fetch(), "0-1×1")
+
+	q = newQueue(t, 1)
+	q.ask(&kmsg.AlterShareGroupOffsetsRequest{GroupID: "g", Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{{Topic: "t",
+		Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{StartOffset: 0}}}}})
+	q.want(q.progress(), "start 0 lag 0")
 }
