@@ -26,6 +26,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/base/memory"
+	"github.com/gregorhq/gregor/internal/broker/deadletter"
 	"github.com/gregorhq/gregor/internal/broker/group"
 	"github.com/gregorhq/gregor/internal/broker/replica"
 	"github.com/gregorhq/gregor/internal/broker/share"
@@ -63,8 +64,8 @@ type Options struct {
 	ShareStates *sharestate.Service
 	// Verifier checks that a partition has been added to a transaction before the transaction writes to it.
 	Verifier *txn.Verifier
-	// Send sends a request to a node, which may be this one, and calls answered exactly once, asynchronously.
-	Send func(to kafka.NodeID, request kmsg.Request, answered func(kmsg.Response, error))
+	// Letters writes the records that fail schema validation to their dead letter topics.
+	Letters *deadletter.Writer
 	// Layers returns the configs that apply to a topic, or to this broker if topic is "".
 	Layers func(image *metadata.Image, topic string) config.Layers
 	// Advertised returns this node's advertised address for the listener that peer is connected to.

@@ -1,13 +1,14 @@
 package api
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"sync/atomic"
+	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
+	"github.com/gregorhq/gregor/internal/broker/deadletter"
 	"github.com/gregorhq/gregor/internal/broker/replica"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
@@ -20,21 +21,25 @@ import (
 // written, the producer gets a retriable error. The partition ignores the producer's retry as a duplicate, but the node
 // tries again to write the dead letters. This works only if the same records fail validation again during the retry.
 // docs/integration.md describes the case in which they do not.
+//
+// A permanent error tells the producer that nothing was appended, so it may reuse the batch's sequence numbers, and the
+// partition would drop those records as duplicates. The node therefore checks before the append whether the dead letter
+// topic accepts the dead letters, and returns only retriable errors after it.
 
 const (
 	acceptsLetters = config.AcceptsDeadLetters
 	// maxLetterBytes limits the dead letters of one request before compression. The dead letter of a tiny record is
 	// much larger than the record, because of its headers.
 	maxLetterBytes = 8 << 20
-	// letterTimeout is how long the leader of the dead letter topic waits for its followers, in milliseconds.
-	letterTimeout = 10_000
+	// letterTimeout is how long the leader of the dead letter topic waits for its followers.
+	letterTimeout = 10 * time.Second
 )
 
 // deadLetters are the records that were removed from one batch of a request.
 type deadLetters struct {
 	batch   int // the index in Batches
-	leader  kafka.NodeID
-	request *kmsg.ProduceRequest
+	target  deadletter.Target
+	records record.Batch
 }
 
 // divert is called when the request's last batch has just been refused. If the topic is configured for dead letters,
@@ -42,11 +47,11 @@ type deadLetters struct {
 // diverted, the batch stays refused.
 func (r *produceRequest) divert(p *replica.Partition, batch record.Batch, now int64) {
 	image, name, index := r.api.Image(), p.Topic+config.DeadLetterSuffix, len(r.Batches)-1
-	s, own, target := &r.Batches[index], r.api.Layers(image, p.Topic), r.api.Layers(image, name)
+	s, own := &r.Batches[index], r.api.Layers(image, p.Topic)
 	if limits := &p.Settings().Limits; limits.Check == nil || !limits.Diverts {
 		return
 	}
-	topic := image.Topic(name)
+	target, err := r.api.Letters.Find(image, name, s.Number)
 	switch {
 	case own.TopicBool(acceptsLetters): // its dead letters would wait behind the request that caused them
 		r.keepRefused(s, p, fmt.Sprintf("%s has %s=true, and a dead letter topic has no dead letters of its own",
@@ -55,7 +60,7 @@ func (r *produceRequest) divert(p *replica.Partition, batch record.Batch, now in
 	case kafka.CheckTopicName(name) != nil:
 		r.keepRefused(s, p, "the topic's name is too long to add "+config.DeadLetterSuffix)
 		return
-	case topic != nil && !target.TopicBool(acceptsLetters):
+	case err == deadletter.ErrNotAllowed:
 		r.keepRefused(s, p, fmt.Sprintf("%s does not accept them; allow them with: gregor topic alter %[1]s -c %s=true",
 			name, acceptsLetters))
 		return
@@ -67,25 +72,37 @@ func (r *produceRequest) divert(p *replica.Partition, batch record.Batch, now in
 	if stage == nil {
 		return
 	}
-	if topic == nil {
-		r.api.AutoCreate(name, kmsg.CreateTopicsRequestTopicConfig{Name: acceptsLetters, Value: new("true")})
+	if err == nil {
+		err = r.checkLetters(target, letters, batch, now)
+	}
+	switch err {
+	case nil:
+		if stage(false); letters.Count() > 0 {
+			r.letters = append(r.letters, deadLetters{index, target, letters})
+		}
+	case deadletter.ErrMissing:
+		r.api.Letters.Create(name)
 		stage(true)
-		return
-	}
-	to := topic.Partition(s.Number % int32(len(topic.Partitions)))
-	if int64(len(letters)) > target.TopicInt("max.message.bytes") || !r.slot.Reserve(int64(len(letters)+len(batch))) {
-		r.keepRefused(s, p, lettersTooLarge)
-		return
-	}
-	if stage(to.Leader == kafka.NoNode); letters.Count() > 0 {
-		r.letters = append(r.letters, deadLetters{index, to.Leader, &kmsg.ProduceRequest{Version: 12, Acks: -1,
-			TimeoutMillis: letterTimeout, Topics: []kmsg.ProduceRequestTopic{{Topic: name,
-				Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: to.Number, Records: letters}}}}}})
+	case deadletter.ErrUnavailable:
+		stage(true)
+	default:
+		r.keepRefused(s, p, err.Error())
 	}
 }
 
-const lettersTooLarge = "they are too large for one batch; send smaller batches, or raise max.message.bytes of the " +
-	"dead letter topic"
+// checkLetters reserves the memory for the dead letters of a batch, and checks that the target accepts them.
+func (r *produceRequest) checkLetters(target deadletter.Target, letters, batch record.Batch, now int64) error {
+	switch {
+	case len(letters) > target.MaxBytes || !r.slot.Reserve(int64(len(letters)+len(batch))):
+		return errors.New(lettersTooLarge)
+	case letters.Count() == 0:
+		return nil
+	}
+	return r.api.Letters.Check(target, letters, now)
+}
+
+const lettersTooLarge = "they are too large for one batch; send smaller batches, or raise max.message.bytes and " +
+	"segment.bytes of the dead letter topic"
 
 // keepRefused adds to a refused batch's messages why its records cannot become dead letters. It also logs the reason,
 // once for each topic, because many clients show only the error code.
@@ -149,10 +166,9 @@ func (r *produceRequest) sendLetters() {
 			done()
 			continue
 		}
-		r.api.Send(l.leader, l.request, func(response kmsg.Response, _ error) {
-			if resp, ok := response.(*kmsg.ProduceResponse); !ok || len(resp.Topics) != 1 ||
-				len(resp.Topics[0].Partitions) != 1 || resp.Topics[0].Partitions[0].ErrorCode != 0 {
-				s.Err, s.Message = kafka.RequestTimedOut, "the dead letters could not be written to "+l.request.Topics[0].Topic
+		r.api.Letters.Write(l.target, l.records, letterTimeout, func(err error) {
+			if err != nil {
+				s.Err, s.Message = kafka.RequestTimedOut, "the dead letters could not be written to "+l.target.Topic+": "+err.Error()
 			}
 			done()
 		})

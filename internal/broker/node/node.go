@@ -326,7 +326,7 @@ func (n *Node) connect(static config.Layers) {
 		Runtime: rt, Node: n.id, Image: n.publisher.Image, Replicas: n.Replicas, Groups: n.Groups, Controller: n.Controller,
 		ActiveController: n.activeController, Liveness: n.liveness, Raft: n.quorum,
 		Producers: producers, Transactions: n.Transactions, Verifier: verifier, Shares: n.Shares,
-		Send:        n.Shares.Cluster.Send,
+		Letters:     n.Shares.Letters,
 		ShareStates: n.ShareStates,
 		Layers:      n.layers.of, Advertised: n.o.Advertised, AfterApplied: n.publisher.afterApplied,
 		CommittedOffset: n.publisher.committedOffset,

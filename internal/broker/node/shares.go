@@ -6,13 +6,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/broker/api"
+	"github.com/gregorhq/gregor/internal/broker/deadletter"
 	"github.com/gregorhq/gregor/internal/broker/group"
 	"github.com/gregorhq/gregor/internal/broker/replica"
+	"github.com/gregorhq/gregor/internal/broker/route"
 	"github.com/gregorhq/gregor/internal/broker/share"
 	"github.com/gregorhq/gregor/internal/broker/sharestate"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/record"
 )
 
 // connectShares creates the share coordinator and the manager of share partitions. It returns the settings for the
@@ -32,7 +35,7 @@ func (n *Node) connectShares(static config.Layers) group.ShareConfig {
 	n.Shares = share.NewManager(share.Options{
 		Runtime: rt, Node: n.id, Logger: n.logger, Replicas: n.Replicas, States: states, Cluster: cluster,
 		Image: n.publisher.Image, Settings: n.shareSettings, Layers: n.layers.of, Memory: n.o.Memory.Groups,
-		MaxSessions: int(static.Int("group.share.max.share.sessions")),
+		MaxSessions: int(static.Int("group.share.max.share.sessions")), Letters: n.newLetterWriter(cluster),
 	})
 	return group.ShareConfig{
 		Enabled: func() bool { return n.Image().Feature(api.ShareVersion) > 0 },
@@ -49,10 +52,13 @@ func (n *Node) shareSettings(image *metadata.Image, id string) share.Settings {
 	return settings
 }
 
-func (c coordinatorCluster) CreateDeadLetterTopic(name string) {
-	c.node.API.AutoCreate(name,
-		kmsg.CreateTopicsRequestTopicConfig{Name: "errors.deadletterqueue.group.enable", Value: kmsg.StringPtr("true")},
-		kmsg.CreateTopicsRequestTopicConfig{Name: "message.timestamp.type", Value: kmsg.StringPtr("CreateTime")})
+func (n *Node) newLetterWriter(cluster route.Cluster) *deadletter.Writer {
+	return &deadletter.Writer{Cluster: cluster, Layers: n.layers.of, Decompression: n.Replicas.Directory().Decompression(),
+		Limits: func(image *metadata.Image, topic string) record.Limits {
+			return topicSettings{n.layers, image, n.o.CheckRecords}.TopicSettings(topic).Limits
+		},
+		AutoCreate: func(name string, configs ...kmsg.CreateTopicsRequestTopicConfig) { n.API.AutoCreate(name, configs...) },
+	}
 }
 
 // pruneTimeout is how long the leader waits for the followers when it deletes obsolete share states.

@@ -1,7 +1,6 @@
 package share
 
 import (
-	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -9,7 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/broker/deadletter"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
 )
@@ -33,9 +32,6 @@ const (
 	// maxLetterBytes limits the size of a batch of several dead letters.
 	maxLetterBytes = 256 << 10
 )
-
-// errUnavailable is a temporary error, which goes away without an operator's help.
-var errUnavailable = errors.New("the dead letter topic is unavailable")
 
 // sendLetters produces one batch of dead letters, for the first records that are in the archiving state. It skips
 // records that are marked dirty. It must be called only when the share coordinator has stored the state of all other
@@ -70,40 +66,30 @@ func (p *partition) produceLetters(spans []span) {
 		done(nil)
 		return
 	}
-	target, maxBytes, err := p.letterPartition(name)
+	target, err := p.letterPartition(name)
 	if err != nil {
 		done(err)
 		return
 	}
 	var batch record.Batch
-	batch, last = p.buildLetters(spans, maxBytes)
-	req := &kmsg.ProduceRequest{Version: 12, Acks: -1, TimeoutMillis: int32(letterTimeout.Milliseconds()),
-		Topics: []kmsg.ProduceRequestTopic{{Topic: name,
-			Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: target.Number, Records: batch}}}}}
-	p.g.m.Cluster.Send(target.Leader, req, func(resp kmsg.Response, _ error) { done(produceError(resp)) })
+	batch, last = p.buildLetters(spans, target.MaxBytes)
+	p.g.m.Letters.Write(target, batch, letterTimeout, done)
 }
 
-// letterPartition returns the partition for the dead letters, and the size of the largest batch that it accepts.
-func (p *partition) letterPartition(name string) (target *metadata.Partition, maxBytes int, err error) {
+// letterPartition returns the partition for the dead letters.
+func (p *partition) letterPartition(name string) (deadletter.Target, error) {
 	m := p.g.m
 	image := m.Image()
-	topic, configs := image.Topic(name), m.Layers(image, name)
-	switch prefix := configs.String("errors.deadletterqueue.topic.name.prefix"); {
-	case !strings.HasPrefix(name, prefix):
-		return nil, 0, fmt.Errorf("the topic's name must start with %q (errors.deadletterqueue.topic.name.prefix)",
-			prefix)
-	case topic == nil:
-		if configs.Bool("errors.deadletterqueue.auto.create.topics.enable") {
-			m.Cluster.CreateDeadLetterTopic(name)
-		}
-		return nil, 0, errors.New("the topic does not exist: create it with errors.deadletterqueue.group.enable=true")
-	case !configs.TopicBool("errors.deadletterqueue.group.enable"):
-		return nil, 0, errors.New("the topic must have errors.deadletterqueue.group.enable=true")
+	configs := m.Layers(image, name)
+	if prefix := configs.String("errors.deadletterqueue.topic.name.prefix"); !strings.HasPrefix(name, prefix) {
+		return deadletter.Target{},
+			fmt.Errorf("the topic's name must start with %q (errors.deadletterqueue.topic.name.prefix)", prefix)
 	}
-	if target = topic.Partition(p.id.Number % int32(len(topic.Partitions))); target.Leader == kafka.NoNode {
-		return nil, 0, errUnavailable
+	target, err := m.Letters.Find(image, name, p.id.Number)
+	if err == deadletter.ErrMissing && configs.Bool("errors.deadletterqueue.auto.create.topics.enable") {
+		m.Letters.Create(name, kmsg.CreateTopicsRequestTopicConfig{Name: "message.timestamp.type", Value: new("CreateTime")})
 	}
-	return target, int(min(configs.TopicInt("max.message.bytes"), configs.TopicInt("segment.bytes"))), nil
+	return target, err
 }
 
 // buildLetters returns a batch with the dead letters of the first records in the spans, and the offset of the last of
@@ -170,29 +156,12 @@ func (p *partition) expiryHeader(r record.Record) []record.Header {
 	return []record.Header{{Key: kafka.DeadLetterExpiresAt, Value: strconv.AppendInt(nil, r.Times().ExpiresAt, 10)}}
 }
 
-// produceError returns the error in the response to a produce request for one partition.
-func produceError(response kmsg.Response) error {
-	resp, ok := response.(*kmsg.ProduceResponse)
-	if !ok || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return errUnavailable
-	}
-	switch code := kafka.ErrorCode(resp.Topics[0].Partitions[0].ErrorCode); code {
-	case kafka.None:
-		return nil
-	case kafka.NotLeaderOrFollower, kafka.UnknownTopicOrPartition, kafka.RequestTimedOut, kafka.KafkaStorageError,
-		kafka.NotEnoughReplicas, kafka.NotEnoughReplicasAfterAppend:
-		return errUnavailable
-	default:
-		return fmt.Errorf("the topic refuses the dead letters: %w", code)
-	}
-}
-
 // lettersSent handles the result of producing the dead letters of the records in the spans, up to offset last.
 func (p *partition) lettersSent(spans []span, last int64, err error) {
-	if err != nil && err != errUnavailable {
+	if err != nil && err != deadletter.ErrUnavailable {
 		p.letterFailures++
 	}
-	if err == errUnavailable || err != nil && p.letterFailures < maxLetterFailures {
+	if err == deadletter.ErrUnavailable || err != nil && p.letterFailures < maxLetterFailures {
 		p.after(letterRetryDelay, func() { p.produceLetters(spans) })
 		return
 	}

@@ -21,11 +21,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/base/memory"
+	"github.com/gregorhq/gregor/internal/broker/deadletter"
 	"github.com/gregorhq/gregor/internal/broker/replica"
+	"github.com/gregorhq/gregor/internal/broker/route"
 	"github.com/gregorhq/gregor/internal/broker/sharestate"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/config"
@@ -39,7 +39,8 @@ type Options struct {
 	Logger   *slog.Logger
 	Replicas *replica.Manager
 	States   *sharestate.Client
-	Cluster  Cluster
+	Cluster  route.Cluster
+	Letters  *deadletter.Writer
 	Image    func() *metadata.Image
 	// Settings returns the settings of a group.
 	Settings func(image *metadata.Image, group string) Settings
@@ -47,14 +48,6 @@ type Options struct {
 	Layers      func(image *metadata.Image, topic string) config.Layers
 	MaxSessions int          // group.share.max.share.sessions
 	Memory      *memory.Pool // for sessions and share partitions; nil for no limit
-}
-
-// Cluster reaches the leaders of other partitions.
-type Cluster interface {
-	// Send sends a request to a node, which may be this one, and calls answered once, later.
-	Send(to kafka.NodeID, request kmsg.Request, answered func(kmsg.Response, error))
-	// CreateDeadLetterTopic starts creating a topic that accepts dead letters.
-	CreateDeadLetterTopic(name string)
 }
 
 // Settings are the configs of a group that affect deliveries. See SettingsFrom for the config key of each field.

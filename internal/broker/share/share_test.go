@@ -161,6 +161,18 @@ func TestMisconfiguredDeadLetterTopicDoesNotStopGroup(t *testing.T) {
 	q.want(q.progress(), "start 1 lag 0")
 }
 
+func TestRefusedDeadLettersDoNotStopGroup(t *testing.T) {
+	q := newQueue(t, 1, "errors.deadletterqueue.topic.name=dlq.t")
+	q.want(q.CreateTopic(q.Hosts[0], "dlq.t", 1, "errors.deadletterqueue.group.enable=true", "cleanup.policy=compact"), kafka.None)
+	a := q.worker("a")
+	q.produce("-") // a compacted topic refuses records without a key
+	q.want(a.fetch(), "0-0×1")
+	q.want(a.ack(0, 0, reject), kafka.None)
+	q.World.Run(10 * time.Second)
+	q.want(q.progress(), "start 1 lag 0")
+	q.want(q.deadLetters(), "")
+}
+
 func TestRedeliveryDelayDoubles(t *testing.T) {
 	q := newQueue(t, 1, "share.redelivery.delay.ms=2000", "share.redelivery.delay.max.ms=6000")
 	a := q.worker("a")

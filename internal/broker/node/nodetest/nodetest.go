@@ -41,6 +41,7 @@ type Cluster struct {
 	Config   config.Static  // shared by all nodes
 	MoreDirs []string       // extra data directories, used by all nodes
 	Memory   *memory.Budget // for the nodes that start from now on; nil for no limit
+	Check    record.Check   // checks the records of topic t; may be nil
 }
 
 // Host has an address, a disk, and a process that runs a node.
@@ -177,15 +178,23 @@ func (h *Host) openNode(admission *node.Admission, static config.Static) {
 	h.Faulty = vfs.NewFaulty(h.Disk)
 	n, err := node.Open(node.Options{Runtime: p, FS: h.Faulty, Dir: "/gregor", MoreDirs: c.MoreDirs, Config: all,
 		Logger: h.logger(), Peers: p, Admission: admission, Seeds: h.Seeds, ChosenAddress: true, Memory: c.Memory,
-		Endpoints:  []metadata.Endpoint{{Listener: "PLAINTEXT", Host: address.Host, Port: address.Port}},
-		Advertised: func(server.Peer) (string, int32) { return address.Host, int32(address.Port) },
-		Failed:     func(err error) { p.Failure = err }})
+		Endpoints:    []metadata.Endpoint{{Listener: "PLAINTEXT", Host: address.Host, Port: address.Port}},
+		CheckRecords: c.checkRecords,
+		Advertised:   func(server.Peer) (string, int32) { return address.Host, int32(address.Port) },
+		Failed:       func(err error) { p.Failure = err }})
 	if err != nil {
 		c.T.Fatalf("%v: %v", h, err)
 	}
 	p.Node = n
 	p.Listen(n.API)
 	n.Start(func() { p.Serving = true })
+}
+
+func (c *Cluster) checkRecords(topic string, _ config.Layers) (_ record.Check, refused func()) {
+	if topic != "t" {
+		return nil, nil
+	}
+	return c.Check, nil
 }
 
 // Kill ends the process and cuts power to the disk, which may lose writes that were not synced.
@@ -313,13 +322,17 @@ func (c *Cluster) Controller() *Host {
 	return nil
 }
 
-// CreateTopic creates a topic with three partitions.
-func (c *Cluster) CreateTopic(h *Host, name string, replicas int16) kafka.ErrorCode {
+// CreateTopic creates a topic with three partitions. Each config is given as KEY=VALUE.
+func (c *Cluster) CreateTopic(h *Host, name string, replicas int16, configs ...string) kafka.ErrorCode {
 	c.T.Helper()
 	request := kmsg.NewPtrCreateTopicsRequest()
 	request.Version, request.TimeoutMillis = 7, 20_000
 	topic := kmsg.NewCreateTopicsRequestTopic()
 	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, 3, replicas
+	for _, pair := range configs {
+		key, value, _ := strings.Cut(pair, "=")
+		topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: &value})
+	}
 	request.Topics = append(request.Topics, topic)
 	response, ok := c.Request(h, request).(*kmsg.CreateTopicsResponse)
 	if !ok {
