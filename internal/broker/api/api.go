@@ -1,4 +1,4 @@
-// Package api implements the Kafka protocol: one file per API, plus a table that lists them all.
+// Package api implements the Kafka protocol: one file per API or family of APIs, plus a table that lists them all.
 //
 // A handler turns a decoded request into calls to other packages. The connection's next request is handled once the
 // handler returns, so the handler returns as early as it safely can. It replies exactly once, possibly later and from

@@ -7,6 +7,36 @@ import (
 	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
+// noAuthorizer is Kafka's error message for ACL changes when no authorizer is configured.
+const noAuthorizer = "No Authorizer is configured."
+
+// handleCreateACLs creates ACLs. Without an authorizer, it refuses them, because they would have no effect.
+func handleCreateACLs(a *API, r *request) {
+	req := r.body.(*kmsg.CreateACLsRequest)
+	if a.Authorizer == nil {
+		resp := kmsg.NewPtrCreateACLsResponse()
+		result := kmsg.CreateACLsResponseResult{ErrorCode: kafka.SecurityDisabled.Code(), ErrorMessage: message(noAuthorizer)}
+		resp.Results = repeat(result, len(req.Creations))
+		r.reply(resp)
+		return
+	}
+	a.Controller.CreateACLs(req, func(resp *kmsg.CreateACLsResponse) { r.replyApplied(resp) })
+}
+
+// handleDeleteACLs deletes the ACLs that match the request's filters. If the node has no authorizer, it returns
+// SECURITY_DISABLED for each filter.
+func handleDeleteACLs(a *API, r *request) {
+	req := r.body.(*kmsg.DeleteACLsRequest)
+	if a.Authorizer == nil {
+		resp := kmsg.NewPtrDeleteACLsResponse()
+		result := kmsg.DeleteACLsResponseResult{ErrorCode: kafka.SecurityDisabled.Code(), ErrorMessage: message(noAuthorizer)}
+		resp.Results = repeat(result, len(req.Filters))
+		r.reply(resp)
+		return
+	}
+	a.Controller.DeleteACLs(req, func(resp *kmsg.DeleteACLsResponse) { r.replyApplied(resp) })
+}
+
 // describedACLBytes is the estimated memory per ACL, excluding its strings. It covers both the response struct and its
 // encoding.
 const describedACLBytes = 200

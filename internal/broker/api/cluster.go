@@ -7,6 +7,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // The endpoint types of KIP-919. All Gregor listeners are of type endpointBrokers.
@@ -54,4 +55,34 @@ func handleDescribeCluster(a *API, r *request) {
 		resp.ClusterAuthorizedOperations = r.clusterOperations()
 	}
 	r.reply(resp)
+}
+
+// handleBrokerRequest handles the requests that brokers send to the active controller: registration, heartbeats,
+// producer id allocation and replica directory assignment (KIP-500). When a broker registers or sends a heartbeat, the
+// session records the broker's id, so that Closed can report the broker as possibly failed when the connection ends.
+func handleBrokerRequest(a *API, r *request) {
+	switch req := r.body.(type) {
+	case *kmsg.BrokerRegistrationRequest:
+		r.session.broker = kafka.NodeID(req.BrokerID)
+	case *kmsg.BrokerHeartbeatRequest:
+		r.session.broker = kafka.NodeID(req.BrokerID)
+		a.Liveness.Alive(r.session.broker)
+	}
+	a.Controller.Serve(r.body, func(resp kmsg.Response) { r.reply(resp) })
+}
+
+// handleUnregisterBroker removes a broker from the metadata (KIP-500).
+func handleUnregisterBroker(a *API, r *request) {
+	a.Controller.UnregisterBroker(r.body.(*kmsg.UnregisterBrokerRequest), func(resp *kmsg.UnregisterBrokerResponse) { r.replyApplied(resp) })
+}
+
+// handleUpdateFeatures raises or lowers feature levels (KIP-584).
+func handleUpdateFeatures(a *API, r *request) {
+	a.Controller.UpdateFeatures(r.body.(*kmsg.UpdateFeaturesRequest), func(resp *kmsg.UpdateFeaturesResponse) { r.replyApplied(resp) })
+}
+
+// handleProgress receives the durable end offsets of a follower's logs.
+func handleProgress(a *API, r *request) {
+	a.Replicas.Progress(r.body.(*wire.ProgressRequest))
+	r.reply(new(wire.ProgressResponse))
 }

@@ -75,3 +75,10 @@ func describeUsers(req *kmsg.DescribeUserSCRAMCredentialsRequest, image *metadat
 	}
 	return resp
 }
+
+// handleAlterUserScramCredentials creates and deletes users, and changes their passwords (KIP-554).
+func handleAlterUserScramCredentials(a *API, r *request) {
+	a.Controller.AlterUserScramCredentials(r.body.(*kmsg.AlterUserSCRAMCredentialsRequest), func(resp *kmsg.AlterUserSCRAMCredentialsResponse) {
+		r.replyApplied(resp)
+	})
+}

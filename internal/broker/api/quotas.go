@@ -95,3 +95,8 @@ func checkQuotaFilter(components []kmsg.DescribeClientQuotasRequestComponent) (c
 	}
 	return kafka.None, ""
 }
+
+// handleAlterClientQuotas sets and removes client quotas (KIP-546).
+func handleAlterClientQuotas(a *API, r *request) {
+	a.Controller.AlterClientQuotas(r.body.(*kmsg.AlterClientQuotasRequest), func(resp *kmsg.AlterClientQuotasResponse) { r.replyApplied(resp) })
+}
