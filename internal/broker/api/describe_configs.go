@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/base/bytesize"
 	"github.com/gregorhq/gregor/internal/broker/telemetry"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/config"
@@ -31,7 +32,7 @@ func handleDescribeConfigs(a *API, r *request) {
 	})
 	size := a.describedSize(req)
 	if a.Memory != nil && size > 2*a.Memory.Limit() {
-		refuseDescribeConfigs(r, req, fmt.Sprintf("the response would need about %d MB of memory, which this node does not have: describe fewer resources, or only the configs that you need", size>>20))
+		refuseDescribeConfigs(r, req, fmt.Sprintf("the response would need about %s of memory, which this node does not have: describe fewer resources, or only the configs that you need", bytesize.Format(size)))
 		return
 	}
 	if !r.reserve(size) {
