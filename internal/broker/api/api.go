@@ -23,6 +23,7 @@ import (
 	"github.com/gregorhq/gregor/internal/base/memory"
 	"github.com/gregorhq/gregor/internal/broker/deadletter"
 	"github.com/gregorhq/gregor/internal/broker/group"
+	"github.com/gregorhq/gregor/internal/broker/group/member"
 	"github.com/gregorhq/gregor/internal/broker/replica"
 	"github.com/gregorhq/gregor/internal/broker/share"
 	"github.com/gregorhq/gregor/internal/broker/sharestate"
@@ -203,8 +204,8 @@ func (r *request) replyApplied(response kmsg.Response) {
 }
 
 // client identifies the sender to the group coordinator.
-func (r *request) client() group.Client {
-	return group.Client{ID: string(r.header.ClientID), Host: "/" + r.session.peer.RemoteHost}
+func (r *request) client() member.Client {
+	return member.Client{ID: string(r.header.ClientID), Host: "/" + r.session.peer.RemoteHost}
 }
 
 // message returns a pointer to text, for a nullable field, or nil if text is empty.

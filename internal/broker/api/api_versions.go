@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/broker/group"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/server"
@@ -90,21 +91,11 @@ func unsupportedAPIVersions(a *API, h wire.Header, slot server.Slot) {
 	slot.Send(wire.AppendResponse(slot.Buffer(), h.Correlation, resp), nil)
 }
 
-// GroupVersion is the feature that enables the consumer protocol (KIP-848) at level 1 and above.
-const GroupVersion = "group.version"
-
-// ShareVersion is the feature that enables share groups (KIP-932) at level 1, and their dead letters (KIP-1191) at
-// level 2.
-const ShareVersion = "share.version"
-
-// StreamsVersion is the feature that enables streams groups (KIP-1071) at level 1.
-const StreamsVersion = "streams.version"
-
 // SupportedFeatures returns the feature levels that this release supports. At level 2 of transaction.version, clients
 // use the KIP-890 protocol.
 func SupportedFeatures() []metadata.FeatureRange {
-	return []metadata.FeatureRange{{Name: GroupVersion, Min: 0, Max: 1}, {Name: "metadata.version", Min: 7, Max: 33},
-		{Name: ShareVersion, Min: 0, Max: 2}, {Name: StreamsVersion, Min: 0, Max: 1},
+	return []metadata.FeatureRange{{Name: group.GroupVersion, Min: 0, Max: 1}, {Name: "metadata.version", Min: 7, Max: 33},
+		{Name: group.ShareVersion, Min: 0, Max: 2}, {Name: group.StreamsVersion, Min: 0, Max: 1},
 		{Name: "transaction.version", Min: 0, Max: 2},
 		{Name: metadata.UserCredentials}, {Name: metadata.ACLFeature}, {Name: metadata.InvitationFeature}, {Name: metadata.RoleFeature},
 		{Name: metadata.DelegationTokens}, {Name: metadata.QuotaFeature}, {Name: kafka.StreamsTagsFeature},

@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/broker/group"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
@@ -25,7 +26,7 @@ func (a *API) disabledProtocol(body kmsg.Request) kmsg.Response {
 	case *kmsg.ShareGroupHeartbeatRequest, *kmsg.ShareGroupDescribeRequest, *kmsg.ShareFetchRequest,
 		*kmsg.ShareAcknowledgeRequest, *kmsg.DescribeShareGroupOffsetsRequest, *kmsg.AlterShareGroupOffsetsRequest,
 		*kmsg.DeleteShareGroupOffsetsRequest:
-		if a.Image().Feature(ShareVersion) > 0 {
+		if a.Image().Feature(group.ShareVersion) > 0 {
 			return nil
 		}
 	default:

@@ -6,7 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/gregorhq/gregor/internal/broker/group"
+	"github.com/gregorhq/gregor/internal/broker/group/streams"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/security/auth"
@@ -19,7 +19,7 @@ func handleStreamsGroupHeartbeat(a *API, r *request) {
 		return
 	}
 	if a.Authorizer != nil {
-		for _, name := range group.TopologyTopics(req.Topology) {
+		for _, name := range streams.TopologyTopics(req.Topology) {
 			if r.refused(auth.Describe, auth.Topic, name) {
 				return
 			}
@@ -28,7 +28,7 @@ func handleStreamsGroupHeartbeat(a *API, r *request) {
 	if !r.reserve(a.Groups.StreamsHeartbeatSize(req.Group)) {
 		return
 	}
-	client := r.client()
+	client := streams.Client{Client: r.client()}
 	// The client may re-authenticate or disconnect while the topics are being created, so the creator gets its own
 	// session.
 	client.Creator = topicCreator{&request{header: r.header,
@@ -42,7 +42,7 @@ func handleStreamsGroupHeartbeat(a *API, r *request) {
 	})
 }
 
-// topicCreator implements group.TopicCreator. It creates topics as if the client had sent a CreateTopics request, so
+// topicCreator implements streams.TopicCreator. It creates topics as if the client had sent a CreateTopics request, so
 // that the client's permissions and quotas apply, and the audit log names the client.
 type topicCreator struct{ heartbeat *request }
 

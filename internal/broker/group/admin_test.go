@@ -9,6 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/broker/group/grouptest"
+	"github.com/gregorhq/gregor/internal/broker/group/member"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/test/sim"
 )
@@ -16,14 +18,14 @@ import (
 // A large group's offset tombstones do not fit in one batch.
 func TestDeleteLargeGroup(t *testing.T) {
 	const count = 2500
-	id := strings.Repeat("g", maxIDBytes)
-	var offsets []Record
+	id := strings.Repeat("g", member.MaxIDBytes)
+	var offsets []member.Record
 	for n := range int32(count) {
 		tp := kafka.TopicPartition{Topic: strings.Repeat("t", 249), Partition: n}
 		offsets = append(offsets, offsetRecord(id, tp, offset{expires: -1}))
 	}
 	world := sim.New(1)
-	log := &memoryLog{epoch: 1, maxBytes: 1048588, later: func(f func()) { world.Schedule(time.Millisecond, f) }}
+	log := &grouptest.Log{Epoch: 1, MaxBytes: 1048588, Later: func(f func()) { world.Schedule(time.Millisecond, f) }}
 	for records := range slices.Chunk(offsets, 500) {
 		batch, err := codec{}.Encode(records, 1)
 		if err != nil {
@@ -36,7 +38,7 @@ func TestDeleteLargeGroup(t *testing.T) {
 	// deleteGroup starts a new coordinator, deletes the group, and returns how many offsets the group had before.
 	deleteGroup := func() (before int) {
 		t.Helper()
-		s := NewService(world, DefaultConfig(), fixedTopics(1), slog.New(slog.DiscardHandler))
+		s := NewService(world, defaultConfig(), grouptest.FixedTopics(1), slog.New(slog.DiscardHandler))
 		s.Elect(0, 1, log)
 		world.Run(time.Second)
 		s.Offsets(func(string, kafka.TopicPartition, int64) { before++ })
@@ -59,15 +61,15 @@ func TestDeleteLargeGroup(t *testing.T) {
 		s.Resign(0)
 		return before
 	}
-	written := len(log.batches)
+	written := len(log.Batches)
 	if n := deleteGroup(); n != count {
 		t.Fatalf("the group had %d offsets", n)
 	}
 	// Any prefix of the batches may survive a crash. The next coordinator can delete the rest.
-	batches := log.batches
+	batches := log.Batches
 	for n := written + 1; n < len(batches); n++ {
-		log.batches, log.end = batches[:n:n], batches[n].BaseOffset()
-		log.committed = log.end
+		log.Batches, log.End = batches[:n:n], batches[n].BaseOffset()
+		log.Committed = log.End
 		if left := deleteGroup(); left != count-(n-written)*maxTombstones {
 			t.Errorf("after %d of %d batches, the group had %d offsets", n-written, len(batches)-written, left)
 		}

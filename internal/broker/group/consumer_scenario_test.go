@@ -10,18 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/broker/assign"
+	"github.com/gregorhq/gregor/internal/broker/group/grouptest"
+	"github.com/gregorhq/gregor/internal/broker/group/member"
 )
-
-// After visits the topics whose names sort after the given name, in order.
-func (s *scenario) After(name string, visit func(string) bool) {
-	for _, topic := range slices.Sorted(maps.Keys(s.topics)) {
-		if topic > name && s.topics[topic] > 0 && !visit(topic) {
-			return
-		}
-	}
-}
-
-func (s *scenario) Version() int64 { return s.topicsVersion }
 
 // beat A: client A sends ConsumerGroupHeartbeat with its member epoch. With epoch=0, it joins the group. Options: v,
 // group, id, instance, rack, rebalance, topics, regex, assignor, owned. The owned option lists partitions, such as
@@ -49,10 +40,10 @@ func (s *scenario) beat(c command) {
 	} else if ok {
 		req.Topics = []kmsg.ConsumerGroupHeartbeatRequestTopic{}
 		partitionsOf(c.list("owned", ""), func(topic string, number int32, _ int64) {
-			req.Topics = append(req.Topics, kmsg.ConsumerGroupHeartbeatRequestTopic{TopicID: s.IDOf(topic), Partitions: []int32{number}})
+			req.Topics = append(req.Topics, kmsg.ConsumerGroupHeartbeatRequestTopic{TopicID: s.topics.IDOf(topic), Partitions: []int32{number}})
 		})
 	}
-	from := Client{ID: c.text("client", client), Host: "/1.2.3.4"}
+	from := member.Client{ID: c.text("client", client), Host: "/1.2.3.4"}
 	s.service.ConsumerGroupHeartbeat(from, req, func(resp *kmsg.ConsumerGroupHeartbeatResponse) {
 		if resp.ErrorCode != 0 {
 			s.print("%s: %s", client, code(resp.ErrorCode))
@@ -67,7 +58,7 @@ func (s *scenario) beat(c command) {
 					all = append(all, assign.Partition{Topic: t.TopicID, Number: n})
 				}
 			}
-			text = showPartitions(all)
+			text = grouptest.ShowPartitions(all)
 		}
 		s.print("%s: epoch %d assignment %s", client, resp.MemberEpoch, text)
 	})
@@ -102,20 +93,11 @@ func (s *scenario) syncPartitions(client string, req *kmsg.SyncGroupRequest, ass
 		var all []assign.Partition
 		for _, t := range a.Topics {
 			for _, n := range t.Partitions {
-				all = append(all, assign.Partition{Topic: s.IDOf(t.Topic), Number: n})
+				all = append(all, assign.Partition{Topic: s.topics.IDOf(t.Topic), Number: n})
 			}
 		}
-		s.print("%s synced: %s %s %s version %d", client, show(resp.ProtocolType), show(resp.Protocol), showPartitions(all), a.Version)
+		s.print("%s synced: %s %s %s version %d", client, show(resp.ProtocolType), show(resp.Protocol), grouptest.ShowPartitions(all), a.Version)
 	})
-}
-
-// showPartitions returns text such as [t/0 t/1].
-func showPartitions(all []assign.Partition) string {
-	var words []string
-	for _, p := range all {
-		words = append(words, fmt.Sprintf("%s/%d", nameIn(p.Topic), p.Number))
-	}
-	return "[" + strings.Join(words, " ") + "]"
 }
 
 // describe-consumer g: sends ConsumerGroupDescribe.
@@ -129,7 +111,7 @@ func (s *scenario) describeConsumer(c command) {
 				all = append(all, assign.Partition{Topic: t.TopicID, Number: n})
 			}
 		}
-		return showPartitions(all)
+		return grouptest.ShowPartitions(all)
 	}
 	s.service.ConsumerGroupDescribe(req, func(resp *kmsg.ConsumerGroupDescribeResponse) {
 		for _, g := range resp.Groups {
@@ -146,59 +128,67 @@ func (s *scenario) describeConsumer(c command) {
 	})
 }
 
-// showConsumerRecord formats a consumer group record. It decodes the record with the functions that
-// TestConsumerRecordsMatchKafka checks.
+// showConsumerRecord formats a consumer group record.
 func (s *scenario) showConsumerRecord(key, value []byte) string {
 	r := &kbin.Reader{Src: key[2:]}
 	group, name := r.String(), ""
 	if len(r.Src) > 0 {
 		name = " " + r.String()
 	}
-	kind := map[int16]string{3: "epoch", 4: "topics", 5: "member", 6: "target epoch", 7: "target", 8: "assignment", 16: "regex"}[keyKind(key)]
+	kind := map[int16]string{3: "epoch", 4: "topics", 5: "member", 6: "target epoch", 7: "target", 8: "assignment", 16: "regex"}[member.KeyKind(key)]
 	text := kind + " " + group + name
 	if value == nil {
 		return text + " deleted"
 	}
-	m := newMachine(DefaultConfig(), s, nil, nil)
-	m.replayConsumer(Record{Key: key, Value: value})
-	g := m.groups[group].(*consumerGroup)
-	switch keyKind(key) {
-	case keyConsumerGroup:
-		return fmt.Sprintf("%s = %d", text, g.epoch)
-	case keyTarget:
-		if g.assignedAt == 0 {
-			return fmt.Sprintf("%s = %d at 0", text, g.assignmentEpoch)
+	r = &kbin.Reader{Src: value[2:]}
+	switch kind {
+	case "epoch":
+		return fmt.Sprintf("%s = %d", text, r.Int32())
+	case "target epoch":
+		epoch, at := member.ReadTarget(r)
+		if at == 0 {
+			return fmt.Sprintf("%s = %d at 0", text, epoch)
 		}
-		return fmt.Sprintf("%s = %d", text, g.assignmentEpoch)
-	case keyRegex:
-		return fmt.Sprintf("%s = %v", text, g.regexes[name[1:]].topics)
+		return fmt.Sprintf("%s = %d", text, epoch)
+	case "regex":
+		return fmt.Sprintf("%s = %v", text, member.ReadStrings(r))
+	case "member":
+		return text + " = " + showMember(r)
+	case "target":
+		return text + " = " + grouptest.ShowPartitions(member.ReadPartitions(r))
 	}
-	member := g.members[name[1:]]
-	switch keyKind(key) {
-	case keyConsumerMember:
-		text = fmt.Sprintf("%s = %s%s topics %v", text, member.clientID, member.clientHost, member.subscription.names)
-		for _, field := range []string{member.subscription.regex, member.instanceID, member.rackID, member.assignor} {
-			if field != "" {
-				text += " " + field
-			}
-		}
-		if member.classic != nil {
-			text += fmt.Sprintf(" classic %s", member.classic.protocols[0].name)
-		}
-		return text
-	case keyMemberTarget:
-		return text + " = " + showPartitions(member.target)
+	states := []string{"stable", "unrevoked", "unreleased"}
+	text = fmt.Sprintf("%s = epoch %d after %d %s%s", text, r.Int32(), r.Int32(), states[r.Int8()], showOwned(r))
+	if revoking := showOwned(r); revoking != "" {
+		text += " revoking" + revoking
 	}
-	show := func(all []ownedPartition) (text string) {
-		for _, p := range all {
-			text += fmt.Sprintf(" %s/%d@%d", nameIn(p.Topic), p.Number, p.epoch)
+	return text
+}
+
+func showMember(r *kbin.Reader) string {
+	instance, rack := r.CompactNullableString(), r.CompactNullableString()
+	text := fmt.Sprintf("%s%s topics %v", r.CompactString(), r.CompactString(), member.ReadStrings(r))
+	regex, _, assignor := r.CompactNullableString(), r.Int32(), r.CompactNullableString()
+	for _, field := range []*string{regex, instance, rack, assignor} {
+		if member.Optional(field) != "" {
+			text += " " + *field
 		}
-		return text
 	}
-	state := []string{"stable", "unrevoked", "unreleased"}[member.state]
-	text = fmt.Sprintf("%s = epoch %d after %d %s%s", text, member.epoch, member.previousEpoch, state, show(member.assigned))
-	if len(member.revoking) > 0 {
-		text += " revoking" + show(member.revoking)
+	if r.Src, _ = member.ReadTags(r); r.Int8() == 1 {
+		_, _, protocol := r.Int32(), r.CompactArrayLen(), r.CompactString()
+		text += " classic " + protocol
+	}
+	return text
+}
+
+func showOwned(r *kbin.Reader) (text string) {
+	for range r.CompactArrayLen() {
+		partitions := member.ReadTopic(r, nil)
+		field, _ := member.ReadTags(r)
+		epochs := member.ReadArray(&kbin.Reader{Src: field}, (*kbin.Reader).Int32)
+		for i, p := range partitions {
+			text += fmt.Sprintf(" %s/%d@%d", grouptest.NameIn(p.Topic), p.Number, epochs[i])
+		}
 	}
 	return text
 }

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/gregorhq/gregor/internal/broker/group/member"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
@@ -12,11 +13,11 @@ import (
 const maxTombstones = 500
 
 func (m *Machine) scheduleExpiry() {
-	m.host.After(m.config.OffsetsRetentionCheck, func(*decision) {
+	m.Host.After(m.config.OffsetsRetentionCheck, func(*decision) {
 		m.scheduleExpiry()
-		for _, id := range m.groupIDs() {
+		for _, id := range m.GroupIDs() {
 			// One decision for each group keeps batches small, and lets other requests run in between.
-			m.host.After(0, func(d *decision) { m.expireOffsets(d, id) })
+			m.Host.After(0, func(d *decision) { m.expireOffsets(d, id) })
 		}
 	})
 }
@@ -24,25 +25,25 @@ func (m *Machine) scheduleExpiry() {
 // expireOffsets deletes the expired offsets of a group (KIP-211), and then deletes the group itself if it has neither
 // members nor offsets left.
 func (m *Machine) expireOffsets(d *decision, id string) {
-	g := m.groups[id]
+	g := m.Group(id)
 	if g == nil {
 		return
 	}
 	expired, kept := m.expiredOffsets(g, id)
 	if len(expired) > maxTombstones {
 		expired, kept = expired[:maxTombstones], kept+1
-		m.host.After(0, func(d *decision) { m.expireOffsets(d, id) })
+		m.Host.After(0, func(d *decision) { m.expireOffsets(d, id) })
 	}
 	for _, tp := range expired {
 		d.Append(offsetTombstone(id, tp))
 	}
-	if kept == 0 && g.unused() {
-		d.Append(g.tombstones()...)
+	if kept == 0 && g.Unused() {
+		d.Append(g.Tombstones()...)
 	}
 }
 
-func (m *Machine) expiredOffsets(g group, id string) (expired []kafka.TopicPartition, kept int) {
-	now, retention := m.nowMs(), m.config.OffsetsRetention.Milliseconds()
+func (m *Machine) expiredOffsets(g member.Group, id string) (expired []kafka.TopicPartition, kept int) {
+	now, retention := m.NowMs(), m.config.OffsetsRetention.Milliseconds()
 	for topic, partitions := range m.offsets[id] { // any order
 		for number, stored := range partitions { // any order
 			o := stored.committed
@@ -50,7 +51,7 @@ func (m *Machine) expiredOffsets(g group, id string) (expired []kafka.TopicParti
 				kept++
 				continue
 			}
-			from, counts := g.expiresFrom(topic, o)
+			from, counts := g.ExpiresFrom(topic, o.committed)
 			over := counts && now-from >= retention
 			if counts && o.expires >= 0 {
 				over = now >= o.expires
@@ -68,7 +69,7 @@ func (m *Machine) expiredOffsets(g group, id string) (expired []kafka.TopicParti
 
 // topicsDeleted deletes all offsets of deleted topics.
 func (m *Machine) topicsDeleted(d *decision, topics []string) {
-	m.deleteTopics(d, topics, m.groupIDs(), m.replayed)
+	m.deleteTopics(d, topics, m.GroupIDs(), m.replayed)
 }
 
 // deleteTopics deletes the given groups' offsets for the given topics, in as many decisions as necessary. It keeps
@@ -82,7 +83,7 @@ func (m *Machine) deleteTopics(d *decision, topics, groups []string, upTo int64)
 					continue
 				}
 				if d.Len() == maxTombstones {
-					m.host.After(0, func(d *decision) { m.deleteTopics(d, topics, groups[i:], upTo) })
+					m.Host.After(0, func(d *decision) { m.deleteTopics(d, topics, groups[i:], upTo) })
 					return
 				}
 				d.Append(offsetTombstone(id, kafka.TopicPartition{Topic: topic, Partition: number}))

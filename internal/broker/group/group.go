@@ -10,124 +10,138 @@
 // Package api calls a Service, which has one method per API. Package node tells the Service which partitions of
 // __consumer_offsets this node leads. Callers check permissions first. The exceptions are OffsetFetch and subscriptions
 // by regular expression: for these, the coordinator asks the caller which topics the client may see (see OffsetAccess
-// and Client.MayDescribe). Callers must not change a request until it is answered. DESIGN.md has an overview.
+// and member.Client.MayDescribe). Callers must not change a request until it is answered. DESIGN.md has an overview.
 package group
 
 import (
+	"slices"
+	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/gregorhq/gregor/internal/base/memory"
-	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/broker/assign"
+	"github.com/gregorhq/gregor/internal/broker/group/consumer"
+	"github.com/gregorhq/gregor/internal/broker/group/member"
+	"github.com/gregorhq/gregor/internal/broker/group/share"
+	"github.com/gregorhq/gregor/internal/broker/group/streams"
+	"github.com/gregorhq/gregor/internal/protocol/config"
 )
 
 // Config holds the coordinator's settings. The comments name the corresponding broker configs.
 type Config struct {
 	Partitions             int32         // offsets.topic.num.partitions, used until the topic exists
-	MinSessionTimeout      time.Duration // group.min.session.timeout.ms
-	MaxSessionTimeout      time.Duration // group.max.session.timeout.ms
-	InitialRebalanceDelay  time.Duration // group.initial.rebalance.delay.ms
-	MaxSize                int           // group.max.size
 	OffsetMetadataMaxBytes int           // offset.metadata.max.bytes, counted in UTF-16 code units as in Kafka
 	OffsetsRetention       time.Duration // offsets.retention.minutes
 	CommitTimeout          time.Duration // offsets.commit.timeout.ms
 	OffsetsRetentionCheck  time.Duration // offsets.retention.check.interval.ms
 	Memory                 *memory.Pool  // for groups, members and offsets; nil for no limit
-	Consumer               ConsumerConfig
-	Share                  ShareConfig
-	Streams                StreamsConfig
+	Consumer               consumer.Config
+	Share                  share.Config
+	Streams                streams.Config
 }
 
-// DefaultConfig returns Kafka's defaults.
-func DefaultConfig() Config {
+// GroupVersion is the feature that enables the consumer protocol (KIP-848) at level 1 and above.
+const GroupVersion = "group.version"
+
+// ShareVersion is the feature that enables share groups (KIP-932) at level 1, and their dead letters (KIP-1191) at
+// level 2.
+const ShareVersion = "share.version"
+
+// StreamsVersion is the feature that enables streams groups (KIP-1071) at level 1.
+const StreamsVersion = "streams.version"
+
+// Metadata provides the settings that can change while a node runs. Its methods may be called from any goroutine.
+type Metadata interface {
+	GroupConfigs(id string) config.Group
+	// Enabled reports whether the level of a feature is above 0.
+	Enabled(feature string) bool
+}
+
+// maxRetentionMinutes is a hundred years. Operators set larger values to keep offsets forever, but those would overflow
+// a Duration.
+const maxRetentionMinutes = 100 * 365 * 24 * 60
+
+// ConfigFrom returns the settings for a broker's configs. The caller sets Memory and Share.States.
+func ConfigFrom(l config.Layers, live Metadata) Config {
+	enabled := func(protocol, feature string) func() bool {
+		listed := slices.Contains(l.List("group.coordinator.rebalance.protocols"), protocol)
+		return func() bool { return listed && live.Enabled(feature) }
+	}
+	policy := strings.ToLower(l.String("group.consumer.migration.policy"))
+	classic := consumer.ClassicConfig{
+		MinSessionTimeout:     ms(l.Int("group.min.session.timeout.ms")),
+		MaxSessionTimeout:     ms(l.Int("group.max.session.timeout.ms")),
+		InitialRebalanceDelay: ms(l.Int("group.initial.rebalance.delay.ms")),
+		MaxSize:               int(l.Int("group.max.size")),
+	}
 	return Config{
-		Partitions:             50,
-		MinSessionTimeout:      6 * time.Second,
-		MaxSessionTimeout:      30 * time.Minute,
-		InitialRebalanceDelay:  3 * time.Second,
-		MaxSize:                1<<31 - 1,
-		OffsetMetadataMaxBytes: 4096,
-		OffsetsRetention:       7 * 24 * time.Hour,
-		CommitTimeout:          5 * time.Second,
-		OffsetsRetentionCheck:  10 * time.Minute,
-		Consumer:               defaultConsumerConfig(),
+		Partitions:             int32(l.Int("offsets.topic.num.partitions")),
+		OffsetMetadataMaxBytes: int(l.Int("offset.metadata.max.bytes")),
+		OffsetsRetention:       time.Duration(min(l.Int("offsets.retention.minutes"), maxRetentionMinutes)) * time.Minute,
+		CommitTimeout:          ms(l.Int("offsets.commit.timeout.ms")),
+		OffsetsRetentionCheck:  ms(l.Int("offsets.retention.check.interval.ms")),
+		Consumer: consumer.Config{
+			Enabled:              enabled("consumer", GroupVersion),
+			Assignors:            assignors(l.List("group.consumer.assignors")),
+			MaxSize:              int(l.Int("group.consumer.max.size")),
+			RegexRefreshInterval: ms(l.Int("group.consumer.regex.refresh.interval.ms")),
+			Upgrade:              policy == "upgrade" || policy == "bidirectional",
+			Downgrade:            policy == "downgrade" || policy == "bidirectional",
+			Settings:             func(id string) member.Settings { return memberSettings(live.GroupConfigs(id), "consumer.") },
+			Classic:              classic,
+		},
+		Share: share.Config{
+			Enabled:  func() bool { return live.Enabled(ShareVersion) },
+			MaxSize:  int(l.Int("group.share.max.size")),
+			Settings: func(id string) member.Settings { return memberSettings(live.GroupConfigs(id), "share.") },
+		},
+		Streams: streams.Config{
+			Enabled:           enabled("streams", StreamsVersion),
+			MaxSize:           int(l.Int("group.streams.max.size")),
+			MaxStandbys:       int(l.Int("group.streams.max.standby.replicas")),
+			MinSessionTimeout: classic.MinSessionTimeout, MaxSessionTimeout: classic.MaxSessionTimeout,
+			Settings: func(id string) streams.Settings { return streamsSettings(live.GroupConfigs(id)) },
+		},
 	}
 }
 
-// newMemberTimeout is how long a new member can wait for its first generation. After that, the coordinator assumes that
-// the client has failed, and removes the member. The timeout is longer than most session timeouts, because a rebalance
-// can outlast a session timeout.
-const newMemberTimeout = 5 * time.Minute
-
-// Client identifies the sender of a request. ID and Host appear in group descriptions.
-type Client struct {
-	ID   string
-	Host string // in Kafka's format, such as "/10.0.0.1"
-	// MayDescribe reports whether the client may see a topic. The client's regular expressions match only such topics.
-	// MayDescribe is set only for the consumer protocol.
-	MayDescribe func(topic string) bool
-	// Creator creates the internal topics of a streams group. It is set only for StreamsGroupHeartbeat.
-	Creator TopicCreator
+// memberSettings returns a group's member settings, whose keys start with prefix.
+func memberSettings(g config.Group, prefix string) member.Settings {
+	return member.Settings{
+		SessionTimeout:     ms(g.Int(prefix + "session.timeout.ms")),
+		HeartbeatInterval:  ms(g.Int(prefix + "heartbeat.interval.ms")),
+		AssignmentInterval: ms(g.Int(prefix + "assignment.interval.ms")),
+	}
 }
 
-// Topics provides the topic metadata that the coordinator needs. Its methods may be called from any goroutine.
-type Topics interface {
-	// PartitionCount returns 0 if the topic does not exist.
-	PartitionCount(topic string) int32
-	// NameOf returns the name of a topic.
-	NameOf(id kafka.TopicID) (name string, ok bool)
-	// IDOf returns the zero id if the topic does not exist.
-	IDOf(name string) kafka.TopicID
-	// After visits the topics whose names sort after the given name, in order, until visit returns false.
-	After(name string, visit func(name string) bool)
-	// Version returns a number that increases whenever a topic or partition is created or deleted. It is at least 1.
-	Version() int64
+func streamsSettings(g config.Group) streams.Settings {
+	return streams.Settings{
+		Settings:              memberSettings(g, "streams."),
+		InitialRebalanceDelay: ms(g.Int("streams.initial.rebalance.delay.ms")),
+		Standbys:              int(g.Int("streams.num.standby.replicas")),
+		RackAwareTags:         g.List("streams.rack.aware.assignment.tags"),
+		TaskOffsetInterval:    ms(g.Int("streams.task.offset.interval.ms")),
+		AcceptableRecoveryLag: g.Int("streams.acceptable.recovery.lag"),
+	}
 }
 
-// group is a group of any protocol.
-type group interface {
-	// name returns the id of the group.
-	name() string
-	// listing returns what ListGroups shows.
-	listing() listing
-	// checkCommit reports whether a client can commit offsets. In a classic group, a valid commit outside of a
-	// transaction also renews the member's session.
-	checkCommit(c committer) kafka.ErrorCode
-	// checkFetch reports whether a client can fetch offsets. A member of a consumer group sends its id and epoch.
-	checkFetch(memberID *string, epoch int32) kafka.ErrorCode
-	// checkDelete reports whether the group can be deleted now.
-	checkDelete() kafka.ErrorCode
-	// checkOffsetDelete reports whether the group's offsets can be deleted now. Even if so, the offsets of a topic
-	// cannot be deleted while subscribes returns true for that topic.
-	checkOffsetDelete() kafka.ErrorCode
-	subscribes(topic string) bool
-	// expiresFrom returns the start of an offset's retention period (KIP-211), or false if the offset cannot expire
-	// now.
-	expiresFrom(topic string, o *offset) (ms int64, ok bool)
-	// unused reports whether the group can be removed once it has no offsets.
-	unused() bool
-	// tombstones returns the records that delete the group.
-	tombstones() []Record
-	// loaded starts a session for each member. It is called when the log has been replayed, and when a consumer group
-	// has become a classic group.
-	loaded()
-	// close stops the group's timers and answers all waiting requests with code.
-	close(code kafka.ErrorCode)
-	// used returns the memory charged for the group's members. It may be called from any goroutine.
-	used() int64
-	// release returns the memory charged for the group's members to the pool.
-	release()
-}
+// ms converts a config value in milliseconds to a duration of at most a year, which cannot overflow.
+func ms(n int64) time.Duration { return time.Duration(min(n, 365*24*3600*1000)) * time.Millisecond }
 
-// listing is the description of a group in ListGroups.
-type listing struct{ protocolType, state, kind string }
-
-// committer identifies the client that commits offsets.
-type committer struct {
-	memberID      string
-	instanceID    *string
-	generation    int32
-	transactional bool // the client has sent TxnOffsetCommit
-	request       *kmsg.OffsetCommitRequest
+// assignors returns the names of the configured assignors. It also accepts the names of Kafka's Java classes, such as
+// org.apache.kafka.coordinator.group.assignor.UniformAssignor. It ignores assignors that Gregor does not implement. If
+// none are left, it returns the defaults.
+func assignors(configured []string) []string {
+	var names []string
+	for _, name := range configured {
+		name = name[strings.LastIndexByte(name, '.')+1:]
+		name = strings.ToLower(strings.TrimSuffix(name, "Assignor"))
+		if assign.Named(name) != nil && !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	if len(names) == 0 {
+		return []string{"uniform", "range"}
+	}
+	return names
 }

@@ -10,6 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/base/memory"
+	"github.com/gregorhq/gregor/internal/broker/group/grouptest"
+	"github.com/gregorhq/gregor/internal/broker/group/member"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/test/sim"
 )
@@ -17,33 +19,12 @@ import (
 // leadWithMemory returns a coordinator that leads one partition and has a pool of limit bytes.
 func leadWithMemory(limit int64) (*sim.World, *Service, *memory.Pool) {
 	world := sim.New(1)
-	config := DefaultConfig()
+	config := defaultConfig()
 	config.Memory = memory.NewPool(limit)
-	s := NewService(world, config, fixedTopics(1), slog.New(slog.DiscardHandler))
-	s.Elect(0, 1, &memoryLog{epoch: 1, later: func(f func()) { world.Schedule(0, f) }})
+	s := NewService(world, config, grouptest.FixedTopics(1), slog.New(slog.DiscardHandler))
+	s.Elect(0, 1, &grouptest.Log{Epoch: 1, Later: func(f func()) { world.Schedule(0, f) }})
 	world.Run(time.Second)
 	return world, s, config.Memory
-}
-
-func joinRequest(group string) *kmsg.JoinGroupRequest {
-	req := kmsg.NewPtrJoinGroupRequest()
-	req.Version, req.Group, req.ProtocolType = 5, group, "consumer"
-	req.SessionTimeoutMillis, req.RebalanceTimeoutMillis = 1_000_000, 10_000
-	req.Protocols = []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: make([]byte, 1000)}}
-	return req
-}
-
-// joinWithNewID joins a group with the id that the coordinator assigns.
-func joinWithNewID(s *Service, req *kmsg.JoinGroupRequest, reply func(*kmsg.JoinGroupResponse)) {
-	s.JoinGroup(Client{ID: "c"}, req, func(first *kmsg.JoinGroupResponse) {
-		if first.ErrorCode != kafka.MemberIDRequired.Code() {
-			reply(first)
-			return
-		}
-		again := *req
-		again.MemberID = first.MemberID
-		s.JoinGroup(Client{ID: "c"}, &again, reply)
-	})
 }
 
 func TestFullCoordinatorServesExistingGroups(t *testing.T) {
@@ -67,13 +48,13 @@ func TestFullCoordinatorServesExistingGroups(t *testing.T) {
 			t.Errorf("commit for an existing group: %v", code)
 		}
 	})
-	joinWithNewID(s, joinRequest("g0"), func(r *kmsg.JoinGroupResponse) {
+	grouptest.JoinWithNewID(s, grouptest.JoinRequest("g0"), func(r *kmsg.JoinGroupResponse) {
 		if r.ErrorCode != 0 {
 			t.Errorf("a consumer of an existing group cannot join: %v", kafka.ErrorCode(r.ErrorCode))
 		}
 	})
 	world.Run(10 * time.Second)
-	joinWithNewID(s, joinRequest("new"), func(r *kmsg.JoinGroupResponse) {
+	grouptest.JoinWithNewID(s, grouptest.JoinRequest("new"), func(r *kmsg.JoinGroupResponse) {
 		if r.ErrorCode != kafka.GroupMaxSizeReached.Code() {
 			t.Errorf("join a new group: %v", kafka.ErrorCode(r.ErrorCode))
 		}
@@ -89,7 +70,7 @@ func TestFullCoordinatorServesExistingGroups(t *testing.T) {
 func TestDeletedGroupsReturnMemory(t *testing.T) {
 	world, s, pool := leadWithMemory(1 << 30)
 	var member string
-	joinWithNewID(s, joinRequest("g"), func(r *kmsg.JoinGroupResponse) { member = r.MemberID })
+	grouptest.JoinWithNewID(s, grouptest.JoinRequest("g"), func(r *kmsg.JoinGroupResponse) { member = r.MemberID })
 	world.Run(10 * time.Second)
 	if member == "" || pool.Used() < 1000 {
 		t.Fatalf("member %q uses %d bytes", member, pool.Used())
@@ -110,27 +91,9 @@ func TestDeletedGroupsReturnMemory(t *testing.T) {
 	}
 }
 
-// TestUnusedMemberIDsAreForgotten checks that clients which ask for member ids and never join can neither exhaust the
-// memory nor keep other clients from joining.
-func TestUnusedMemberIDsAreForgotten(t *testing.T) {
-	world, s, _ := leadWithMemory(1 << 30)
-	for range 10_000 {
-		s.JoinGroup(Client{ID: strings.Repeat("x", 500)}, joinRequest("g"), func(*kmsg.JoinGroupResponse) {})
-	}
-	joined := false
-	joinWithNewID(s, joinRequest("other"), func(r *kmsg.JoinGroupResponse) { joined = r.ErrorCode == 0 })
-	world.Run(10 * time.Second)
-	if m := s.Led()[0].Machine(); m.pendingBytes > maxPendingBytes || m.pending.Len() == 0 {
-		t.Errorf("%d member ids use %d bytes", m.pending.Len(), m.pendingBytes)
-	}
-	if !joined {
-		t.Error("a client could not join")
-	}
-}
-
 func TestLongAndInvalidIDsAreRefused(t *testing.T) {
 	world, s, _ := leadWithMemory(1 << 30)
-	long := strings.Repeat("x", maxIDBytes+1)
+	long := strings.Repeat("x", member.MaxIDBytes+1)
 	for _, group := range []string{long, "bad\xff"} {
 		commit(s, group, 0, 1, func(code kafka.ErrorCode) {
 			if code != kafka.InvalidGroupID {
@@ -138,7 +101,7 @@ func TestLongAndInvalidIDsAreRefused(t *testing.T) {
 			}
 		})
 	}
-	s.JoinGroup(Client{ID: long}, joinRequest("g"), func(r *kmsg.JoinGroupResponse) {
+	s.JoinGroup(member.Client{ID: long}, grouptest.JoinRequest("g"), func(r *kmsg.JoinGroupResponse) {
 		if r.ErrorCode != kafka.InvalidRequest.Code() {
 			t.Errorf("join with a long client id: %v", kafka.ErrorCode(r.ErrorCode))
 		}

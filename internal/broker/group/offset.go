@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/broker/group/member"
 	"github.com/gregorhq/gregor/internal/cluster/statemachine"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
@@ -16,18 +17,18 @@ import (
 func (m *Machine) offsetCommit(
 	d *decision, req *kmsg.OffsetCommitRequest, producer *kafka.Producer, reply func(*kmsg.OffsetCommitResponse),
 ) {
-	groupErr := firstError(checkIDs(req.Group), m.checkCommit(req, producer != nil))
+	groupErr := member.FirstError(member.CheckIDs(req.Group), m.checkCommit(req, producer != nil))
 	resp := kmsg.NewPtrOffsetCommitResponse()
 	resp.Version = req.Version
 	for _, rt := range req.Topics {
 		topic := kmsg.NewOffsetCommitResponseTopic()
 		topic.Topic, topic.TopicID = rt.Topic, rt.TopicID
-		name, unknown := topicName(m.topics, req.Version >= 10, rt.Topic, rt.TopicID)
+		name, unknown := member.TopicName(m.Topics, req.Version >= 10, rt.Topic, rt.TopicID)
 		for _, rp := range rt.Partitions {
 			partition := kmsg.NewOffsetCommitResponseTopicPartition()
 			partition.Partition = rp.Partition
 			at := groupPartition{req.Group, kafka.TopicPartition{Topic: name, Partition: rp.Partition}}
-			code := firstError(unknown, m.checkPartition(name, rp), groupErr, m.checkMemory(at, producer != nil))
+			code := member.FirstError(unknown, m.checkPartition(name, rp), groupErr, m.checkMemory(at, producer != nil))
 			if code == kafka.None {
 				r := m.newOffsetRecord(req, at.TopicPartition, rt.TopicID, rp)
 				r.Producer = producer
@@ -40,38 +41,18 @@ func (m *Machine) offsetCommit(
 	}
 	d.Answer(func(err error) {
 		if err != nil {
-			resp = commitFailed(m.topics, req, commitError(err))
+			resp = commitFailed(m.Topics, req, commitError(err))
 		}
 		reply(resp)
 	})
 }
 
-// firstError returns the first code that is not None.
-func firstError(codes ...kafka.ErrorCode) kafka.ErrorCode {
-	for _, code := range codes {
-		if code != kafka.None {
-			return code
-		}
-	}
-	return kafka.None
-}
-
-// topicName returns the name of a topic in a request. Newer request versions identify topics by id.
-func topicName(topics Topics, byID bool, name string, id kafka.TopicID) (string, kafka.ErrorCode) {
-	if !byID {
-		return name, kafka.None
-	}
-	if name, ok := topics.NameOf(id); ok {
-		return name, kafka.None
-	}
-	return "", kafka.UnknownTopicID
-}
-
 func (m *Machine) checkCommit(req *kmsg.OffsetCommitRequest, transactional bool) kafka.ErrorCode {
-	g := m.groups[req.Group]
+	g := m.Group(req.Group)
 	switch {
 	case g != nil:
-		return g.checkCommit(committer{req.MemberID, req.InstanceID, req.Generation, transactional, req})
+		return g.CheckCommit(member.Committer{MemberID: req.MemberID, InstanceID: req.InstanceID,
+			Generation: req.Generation, Transactional: transactional, Request: req})
 	case req.Generation < 0:
 		return kafka.None // this creates a simple group
 	case req.Version >= 9:
@@ -82,29 +63,22 @@ func (m *Machine) checkCommit(req *kmsg.OffsetCommitRequest, transactional bool)
 
 func (m *Machine) checkPartition(topic string, p kmsg.OffsetCommitRequestTopicPartition) kafka.ErrorCode {
 	if p.Metadata != nil && utf16Length(*p.Metadata) > m.config.OffsetMetadataMaxBytes {
-		return firstError(checkExists(m.topics, topic, p.Partition), kafka.OffsetMetadataTooLarge)
+		return member.FirstError(member.CheckExists(m.Topics, topic, p.Partition), kafka.OffsetMetadataTooLarge)
 	}
-	return checkExists(m.topics, topic, p.Partition)
-}
-
-func checkExists(topics Topics, topic string, partition int32) kafka.ErrorCode {
-	if partition < 0 || partition >= topics.PartitionCount(topic) {
-		return kafka.UnknownTopicOrPartition
-	}
-	return kafka.None
+	return member.CheckExists(m.Topics, topic, p.Partition)
 }
 
 // checkMemory returns an error if there is not enough memory for a new offset. A commit that replaces an existing
 // offset is always allowed, unless it is part of a transaction.
 func (m *Machine) checkMemory(at groupPartition, transactional bool) kafka.ErrorCode {
-	share := int64(maxForOffsets)
+	share := int64(member.MaxForOffsets)
 	if _, exists := m.offsets[at.group][at.Topic][at.Partition]; exists {
 		if !transactional {
 			return kafka.None
 		}
-		share = maxForPending
+		share = member.MaxForPending
 	}
-	if !m.hasMemory(share, at.group) {
+	if !m.HasMemory(share, at.group) {
 		return kafka.InvalidCommitOffsetSize
 	}
 	return kafka.None
@@ -121,8 +95,8 @@ func utf16Length(s string) int {
 
 func (m *Machine) newOffsetRecord(
 	req *kmsg.OffsetCommitRequest, tp kafka.TopicPartition, id kafka.TopicID, p kmsg.OffsetCommitRequestTopicPartition,
-) Record {
-	o := offset{offset: p.Offset, leaderEpoch: p.LeaderEpoch, committed: m.nowMs(), expires: -1}
+) member.Record {
+	o := offset{offset: p.Offset, leaderEpoch: p.LeaderEpoch, committed: m.NowMs(), expires: -1}
 	if p.Metadata != nil {
 		o.metadata = *p.Metadata
 	}
@@ -152,7 +126,7 @@ func (m *Machine) fetchOffsets(version int16, req *kmsg.OffsetFetchRequestGroup,
 	for _, rt := range req.Topics {
 		topic := kmsg.NewOffsetFetchResponseGroupTopic()
 		topic.Topic, topic.TopicID = rt.Topic, rt.TopicID
-		name, unknown := topicName(m.topics, byID, rt.Topic, rt.TopicID)
+		name, unknown := member.TopicName(m.Topics, byID, rt.Topic, rt.TopicID)
 		for _, number := range rt.Partitions {
 			partition := m.fetchOffset(req.Group, name, number, rt.TopicID, stable)
 			if unknown != kafka.None {
@@ -177,7 +151,7 @@ func (m *Machine) fetchAll(resp *kmsg.OffsetFetchResponseGroup, byID, stable boo
 		topic := kmsg.NewOffsetFetchResponseGroupTopic()
 		topic.Topic = name
 		if byID {
-			if topic.TopicID = m.topics.IDOf(name); kafka.TopicID(topic.TopicID).IsZero() {
+			if topic.TopicID = m.Topics.IDOf(name); kafka.TopicID(topic.TopicID).IsZero() {
 				continue
 			}
 		}
@@ -215,10 +189,10 @@ func (m *Machine) fetchOffset(
 func (m *Machine) offsetDelete(d *decision, req *kmsg.OffsetDeleteRequest, reply func(*kmsg.OffsetDeleteResponse)) {
 	resp := kmsg.NewPtrOffsetDeleteResponse()
 	resp.Version = req.Version
-	g := m.groups[req.Group]
+	g := m.Group(req.Group)
 	groupErr := kafka.GroupIDNotFound
 	if g != nil {
-		groupErr = g.checkOffsetDelete()
+		groupErr = g.CheckOffsetDelete()
 	}
 	resp.ErrorCode = groupErr.Code()
 	for i := 0; groupErr == kafka.None && i < len(req.Topics); i++ {
@@ -233,17 +207,17 @@ func (m *Machine) offsetDelete(d *decision, req *kmsg.OffsetDeleteRequest, reply
 }
 
 func (m *Machine) deleteOffsets(
-	d *decision, g group, id string, rt kmsg.OffsetDeleteRequestTopic,
+	d *decision, g member.Group, id string, rt kmsg.OffsetDeleteRequestTopic,
 ) kmsg.OffsetDeleteResponseTopic {
 	topic := kmsg.NewOffsetDeleteResponseTopic()
 	topic.Topic = rt.Topic
-	subscribed := g.subscribes(rt.Topic)
+	subscribed := g.Subscribes(rt.Topic)
 	for _, rp := range rt.Partitions {
 		partition := kmsg.NewOffsetDeleteResponseTopicPartition()
 		partition.Partition = rp.Partition
 		_, found := m.offsets[id][rt.Topic][rp.Partition]
 		switch {
-		case rp.Partition < 0 || rp.Partition >= m.topics.PartitionCount(rt.Topic):
+		case rp.Partition < 0 || rp.Partition >= m.Topics.PartitionCount(rt.Topic):
 			partition.ErrorCode = kafka.UnknownTopicOrPartition.Code()
 		case subscribed:
 			partition.ErrorCode = kafka.GroupSubscribedToTopic.Code()

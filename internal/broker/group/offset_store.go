@@ -1,6 +1,9 @@
 package group
 
-import "github.com/gregorhq/gregor/internal/protocol/kafka"
+import (
+	"github.com/gregorhq/gregor/internal/broker/group/member"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+)
 
 // Offsets in transactions (KIP-98)
 //
@@ -30,10 +33,10 @@ type transaction struct {
 	offsets map[groupPartition]*offset
 }
 
-func (m *Machine) replayOffset(at int64, place groupPartition, r Record) {
+func (m *Machine) replayOffset(at int64, place groupPartition, r member.Record) {
 	o := readOffset(r.Value)
-	if o != nil && m.groups[place.group] == nil {
-		m.addGroup(newClassicGroup(m, place.group)) // a simple group, which has only offsets
+	if o != nil && m.Group(place.group) == nil {
+		m.AddSimple(place.group)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -77,7 +80,7 @@ func (m *Machine) addPending(producer kafka.Producer, place groupPartition, o *o
 	}
 	m.removePending(t, place)
 	t.epoch, t.offsets[place] = producer.Epoch, o
-	m.use(place.size() + o.size())
+	m.Use(place.size() + o.size())
 	stored := m.stored(place)
 	stored.pending++
 	m.store(place, stored)
@@ -89,7 +92,7 @@ func (m *Machine) removePending(t *transaction, place groupPartition) {
 		return
 	}
 	delete(t.offsets, place)
-	m.use(-place.size() - o.size())
+	m.Use(-place.size() - o.size())
 	stored := m.stored(place)
 	stored.pending--
 	m.store(place, stored)
@@ -97,7 +100,7 @@ func (m *Machine) removePending(t *transaction, place groupPartition) {
 
 func (m *Machine) setCommitted(place groupPartition, o *offset) {
 	stored := m.stored(place)
-	m.use(o.size() - stored.committed.size())
+	m.Use(o.size() - stored.committed.size())
 	stored.committed = o
 	m.store(place, stored)
 }
@@ -138,3 +141,17 @@ func (m *Machine) store(place groupPartition, stored partitionOffset) {
 		delete(m.offsets, place.group)
 	}
 }
+
+// offsetBytes is the estimated memory for an offset without its metadata.
+const offsetBytes = 150
+
+// size estimates the memory for an offset. It returns 0 if o is nil.
+func (o *offset) size() int64 {
+	if o == nil {
+		return 0
+	}
+	return offsetBytes + int64(len(o.metadata))
+}
+
+// size estimates the memory for the key of a pending offset.
+func (p groupPartition) size() int64 { return offsetBytes + int64(len(p.group)+len(p.Topic)) }

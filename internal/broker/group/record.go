@@ -1,40 +1,26 @@
 package group
 
 import (
-	"encoding/binary"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/broker/group/member"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
 )
-
-// Record is a record of __consumer_offsets, as described in docs/internals/formats/groups.md. Value is nil in a tombstone.
-// The bytes passed to Replay are valid only until it returns.
-type Record struct {
-	Key, Value []byte
-	// Producer is set if the record belongs to a transaction. All records of a decision must have the same producer,
-	// because they are written in one batch, and a batch has only one producer.
-	Producer *kafka.Producer
-	// Marker is set if the record ends the producer's transaction. Key and Value are then unset.
-	Marker *record.Marker
-}
 
 // Versions of keys and values. The version of a key determines the type of the record. Records of unknown types are
 // ignored.
 const (
 	keyOffset        = 1 // and 0 in records written by old Kafka versions
-	keyGroup         = 2
 	valueOffset      = 3
 	valueOffsetID    = 4 // with the topic id
 	valueOffsetUntil = 1 // with an expiry time, which clients can request in OffsetCommit v2 to v4
-	valueGroup       = 3
 )
 
 // codec encodes and decodes batches of records.
 type codec struct{}
 
-func (codec) Encode(records []Record, now int64) ([]byte, error) {
+func (codec) Encode(records []member.Record, now int64) ([]byte, error) {
 	options := record.DefaultBatchOptions()
 	if first := records[0]; first.Producer != nil {
 		options.Producer, options.Transactional, options.Sequence = *first.Producer, true, 0 // as in Kafka
@@ -43,7 +29,7 @@ func (codec) Encode(records []Record, now int64) ([]byte, error) {
 		}
 	}
 	batch := buildBatch(options, records, now)
-	if len(batch) > batchBytes {
+	if len(batch) > member.BatchBytes {
 		// A single record holds all members of a classic group, or all topics that match a regular expression. For a
 		// large group, the batch fits within max.message.bytes only if it is compressed.
 		options.Codec = record.Zstd
@@ -52,7 +38,7 @@ func (codec) Encode(records []Record, now int64) ([]byte, error) {
 	return batch, nil
 }
 
-func buildBatch(options record.BatchOptions, records []Record, now int64) []byte {
+func buildBatch(options record.BatchOptions, records []member.Record, now int64) []byte {
 	builder := record.NewBuilder(options)
 	for _, r := range records {
 		builder.Add(now, r.Key, r.Value)
@@ -63,7 +49,7 @@ func buildBatch(options record.BatchOptions, records []Record, now int64) []byte
 // largestBatch limits the size of a decompressed batch.
 const largestBatch = 1 << 30
 
-func (codec) Decode(offset int64, batch []byte, visit func(int64, Record)) error {
+func (codec) Decode(offset int64, batch []byte, visit func(int64, member.Record)) error {
 	b, _, err := record.Next(batch)
 	if err != nil {
 		return err
@@ -75,12 +61,12 @@ func (codec) Decode(offset int64, batch []byte, visit func(int64, Record)) error
 	}
 	if b.Control() {
 		if m, ok := b.Marker(); ok && producer != nil {
-			visit(offset, Record{Producer: producer, Marker: &m})
+			visit(offset, member.Record{Producer: producer, Marker: &m})
 		}
 		return nil
 	}
 	return b.Records(record.Decompression{MaxBytes: largestBatch}, func(r record.Record) error {
-		visit(offset+r.Offset-b.BaseOffset(), Record{Key: r.Key, Value: r.Value, Producer: producer})
+		visit(offset+r.Offset-b.BaseOffset(), member.Record{Key: r.Key, Value: r.Value, Producer: producer})
 		return nil
 	})
 }
@@ -103,7 +89,7 @@ func offsetKey(group string, tp kafka.TopicPartition) []byte {
 	return key.AppendTo(nil)
 }
 
-func offsetRecord(group string, tp kafka.TopicPartition, o offset) Record {
+func offsetRecord(group string, tp kafka.TopicPartition, o offset) member.Record {
 	value := kmsg.NewOffsetCommitValue()
 	switch {
 	case o.expires >= 0:
@@ -115,11 +101,11 @@ func offsetRecord(group string, tp kafka.TopicPartition, o offset) Record {
 	}
 	value.Offset, value.LeaderEpoch, value.Metadata = o.offset, o.leaderEpoch, o.metadata
 	value.CommitTimestamp, value.ExpireTimestamp, value.TopicID = o.committed, o.expires, o.topicID
-	return Record{Key: offsetKey(group, tp), Value: value.AppendTo(nil)}
+	return member.Record{Key: offsetKey(group, tp), Value: value.AppendTo(nil)}
 }
 
-func offsetTombstone(group string, tp kafka.TopicPartition) Record {
-	return Record{Key: offsetKey(group, tp)}
+func offsetTombstone(group string, tp kafka.TopicPartition) member.Record {
+	return member.Record{Key: offsetKey(group, tp)}
 }
 
 // readOffset decodes the value of an offset record. It returns nil if the value is invalid.
@@ -137,18 +123,4 @@ func readOffset(p []byte) *offset {
 		o.expires, o.leaderEpoch = value.ExpireTimestamp, -1
 	}
 	return o
-}
-
-func groupKey(group string) []byte {
-	key := kmsg.NewGroupMetadataKey()
-	key.Version, key.Group = keyGroup, group
-	return key.AppendTo(nil)
-}
-
-// keyKind returns the version of a key, or -1 if the key is too short.
-func keyKind(key []byte) int16 {
-	if len(key) < 2 {
-		return -1
-	}
-	return int16(binary.BigEndian.Uint16(key))
 }

@@ -1,6 +1,11 @@
 package group
 
-import "github.com/twmb/franz-go/pkg/kmsg"
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/broker/group/member"
+	"github.com/gregorhq/gregor/internal/broker/group/share"
+)
 
 // A request of a few bytes can produce a response that lists every group, or every offset of many groups. The functions
 // below estimate how many bytes such a response uses while it is built and sent, so that the caller can wait until
@@ -8,7 +13,6 @@ import "github.com/twmb/franz-go/pkg/kmsg"
 //
 // The constants cover both the response struct, whose slices double in size when they grow, and its encoded bytes.
 const (
-	listedGroupBytes   = 350
 	fetchedGroupBytes  = 250
 	fetchedTopicBytes  = 250
 	fetchedOffsetBytes = 250
@@ -22,7 +26,7 @@ const (
 // ListGroupsSize estimates the size of the response to ListGroups. It ignores the request's filters.
 func (s *Service) ListGroupsSize() (bytes int64) {
 	for _, p := range s.Led() {
-		bytes += p.Machine().listed.Load()
+		bytes += p.Machine().ListSize()
 	}
 	return bytes
 }
@@ -57,7 +61,7 @@ func (m *Machine) offsetsSize(version int16, req *kmsg.OffsetFetchRequestGroup) 
 		return bytes
 	}
 	for _, rt := range req.Topics {
-		name, _ := topicName(m.topics, version >= 10, rt.Topic, rt.TopicID)
+		name, _ := member.TopicName(m.Topics, version >= 10, rt.Topic, rt.TopicID)
 		bytes += fetchedTopicBytes + int64(len(name))
 		for _, number := range rt.Partitions {
 			bytes += fetchedOffsetBytes + topics[name][number].committed.metadataSize()
@@ -79,17 +83,15 @@ func (s *Service) DescribeSize(groups []string) (bytes int64) {
 	for _, id := range groups {
 		bytes += describedGroupBytes + describedRatio*int64(len(id))
 		if p := s.Partition(id); p != nil {
-			bytes += describedRatio * p.Machine().memberBytes(id)
+			bytes += describedRatio * p.Machine().membersSize(id)
 		}
 	}
 	return bytes
 }
 
-func (m *Machine) memberBytes(group string) int64 {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	if g := m.groups[group]; g != nil {
-		return g.used()
+func (m *Machine) membersSize(group string) int64 {
+	if g := m.Peek(group); g != nil {
+		return g.Used()
 	}
 	return 0
 }
@@ -97,7 +99,15 @@ func (m *Machine) memberBytes(group string) int64 {
 // SharedPartitions returns an upper bound on the number of partitions for which a share group has state.
 func (s *Service) SharedPartitions(group string) int64 {
 	if p := s.Partition(group); p != nil {
-		return p.Machine().memberBytes(group) / sharedBytes
+		return p.Machine().membersSize(group) / share.PartitionBytes
+	}
+	return 0
+}
+
+// StreamsHeartbeatSize estimates the size of the endpoints in the response to a StreamsGroupHeartbeat request.
+func (s *Service) StreamsHeartbeatSize(group string) int64 {
+	if p := s.Partition(group); p != nil {
+		return p.Machine().streams.EndpointsSize(group)
 	}
 	return 0
 }

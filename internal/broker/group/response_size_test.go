@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/broker/group/grouptest"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
@@ -55,9 +56,9 @@ func TestResponseSizesAreEstimated(t *testing.T) {
 	world.Run(time.Second)
 
 	for i := range 40 {
-		beat(t, s, firstHeartbeat("consumer", fmt.Sprint("m", i), strings.Repeat("x", 200), strings.Repeat("y", 200), strings.Repeat("z", 200)), kafka.None)
+		grouptest.Beat(t, s, grouptest.FirstHeartbeat("consumer", fmt.Sprint("m", i), strings.Repeat("x", 200), strings.Repeat("y", 200), strings.Repeat("z", 200)), kafka.None)
 	}
-	joinWithNewID(s, joinRequest("classic"), func(joined *kmsg.JoinGroupResponse) {
+	grouptest.JoinWithNewID(s, grouptest.JoinRequest("classic"), func(joined *kmsg.JoinGroupResponse) {
 		sync := kmsg.NewPtrSyncGroupRequest()
 		sync.Version, sync.Group, sync.MemberID, sync.Generation = 4, "classic", joined.MemberID, joined.Generation
 		sync.GroupAssignment = []kmsg.SyncGroupRequestGroupAssignment{{MemberID: joined.MemberID, MemberAssignment: make([]byte, 30_000)}}

@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/broker/group/grouptest"
+	"github.com/gregorhq/gregor/internal/broker/group/member"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
 )
@@ -42,7 +44,7 @@ func (s *scenario) join(c command) {
 		}
 		req.Protocols = append(req.Protocols, p)
 	}
-	from := Client{ID: c.text("client", client), Host: "/1.2.3.4"}
+	from := member.Client{ID: c.text("client", client), Host: "/1.2.3.4"}
 	s.service.JoinGroup(from, req, func(resp *kmsg.JoinGroupResponse) {
 		s.name(client, resp.MemberID)
 		if resp.ErrorCode == 0 || resp.ErrorCode == kafka.MemberIDRequired.Code() {
@@ -188,7 +190,7 @@ func (s *scenario) commit(c command) {
 	req.RetentionTimeMillis = int64(c.number("retention", -1))
 	partitionsOf(c.words, func(topic string, number int32, offset int64) {
 		rt := kmsg.NewOffsetCommitRequestTopic()
-		rt.Topic, rt.TopicID = topic, s.IDOf(topic)
+		rt.Topic, rt.TopicID = topic, s.topics.IDOf(topic)
 		rp := kmsg.NewOffsetCommitRequestTopicPartition()
 		rp.Partition, rp.Offset, rp.LeaderEpoch, rp.Metadata = number, offset, 7, c.optional("meta")
 		if long := c.number("long", 0); long > 0 {
@@ -225,7 +227,7 @@ func (s *scenario) txnCommit(c command) {
 	req.InstanceID = c.optional("instance")
 	partitionsOf(c.words, func(topic string, number int32, offset int64) {
 		rt := kmsg.NewTxnOffsetCommitRequestTopic()
-		rt.Topic, rt.TopicID = topic, s.IDOf(topic)
+		rt.Topic, rt.TopicID = topic, s.topics.IDOf(topic)
 		rp := kmsg.NewTxnOffsetCommitRequestTopicPartition()
 		rp.Partition, rp.Offset, rp.LeaderEpoch, rp.Metadata = number, offset, 7, c.optional("meta")
 		rt.Partitions = append(rt.Partitions, rp)
@@ -278,7 +280,7 @@ func (s *scenario) fetch(c command) {
 		rg.Group, req.Group = group, group
 		partitionsOf(c.words, func(topic string, number int32, _ int64) {
 			rt := kmsg.NewOffsetFetchRequestGroupTopic()
-			rt.Topic, rt.TopicID, rt.Partitions = topic, s.IDOf(topic), []int32{number}
+			rt.Topic, rt.TopicID, rt.Partitions = topic, s.topics.IDOf(topic), []int32{number}
 			rg.Topics = append(rg.Topics, rt)
 			old := kmsg.NewOffsetFetchRequestTopic()
 			old.Topic, old.Partitions = topic, []int32{number}
@@ -307,7 +309,7 @@ func (s *scenario) fetched(req *kmsg.OffsetFetchRequest, resp *kmsg.OffsetFetchR
 		for _, t := range g.Topics {
 			name := t.Topic
 			if req.Version >= 10 {
-				name = nameIn(t.TopicID)
+				name = grouptest.NameIn(t.TopicID)
 			}
 			for _, p := range t.Partitions {
 				text += showOffset(name, p.Partition, p.Offset, p.LeaderEpoch, p.Metadata, p.ErrorCode)

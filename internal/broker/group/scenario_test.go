@@ -14,6 +14,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/broker/group/grouptest"
+	"github.com/gregorhq/gregor/internal/broker/group/member"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
 	"github.com/gregorhq/gregor/test/sim"
@@ -68,7 +70,7 @@ func TestNewCoordinatorReplacesMissingLeader(t *testing.T) {
 	}
 }
 
-func runScenario(t *testing.T, script string) string {
+func runScenario(t testing.TB, script string) string {
 	s := newScenario(t)
 	var out strings.Builder
 	for line := range strings.Lines(script) {
@@ -89,51 +91,31 @@ func runScenario(t *testing.T, script string) string {
 
 // scenario is a coordinator of one partition, with its log, topics and clients.
 type scenario struct {
-	t             *testing.T
-	world         *sim.World
-	service       *Service
-	log           *memoryLog
-	printed       int // how many of the log's batches have been printed
-	topics        map[string]int32
-	topicVersions map[string]byte         // how many times a topic has been created or deleted
-	topicsVersion int64                   // how many times any topic has changed
-	ids           map[string]string       // the current member id of each client
-	gens          map[string]int32        // the current generation or member epoch of each client
-	names         []string                // pairs of a member id and its name in the output
-	taken         map[string]int          // how many member ids each client has received
-	confirms      []func(kafka.ErrorCode) // outstanding requests to the transaction coordinator
-	output        []string
+	t        testing.TB
+	world    *sim.World
+	service  *Service
+	log      *grouptest.Log
+	printed  int // how many of the log's batches have been printed
+	topics   *grouptest.Topics
+	ids      map[string]string       // the current member id of each client
+	gens     map[string]int32        // the current generation or member epoch of each client
+	names    []string                // pairs of a member id and its name in the output
+	taken    map[string]int          // how many member ids each client has received
+	confirms []func(kafka.ErrorCode) // outstanding requests to the transaction coordinator
+	output   []string
 }
 
-func newScenario(t *testing.T) *scenario {
+func newScenario(t testing.TB) *scenario {
 	s := &scenario{
-		t: t, world: sim.New(1), topics: map[string]int32{"t": 3, "u": 1, kafka.GroupMetadataTopic: 1},
-		topicVersions: map[string]byte{}, topicsVersion: 1, ids: map[string]string{}, gens: map[string]int32{}, taken: map[string]int{},
+		t: t, world: sim.New(1), topics: grouptest.NewTopics(map[string]int32{"t": 3, "u": 1}),
+		ids: map[string]string{}, gens: map[string]int32{}, taken: map[string]int{},
 	}
-	s.log = &memoryLog{epoch: 1, later: func(f func()) { s.world.Schedule(time.Millisecond, f) }}
-	s.service = NewService(s.world, DefaultConfig(), s, slog.New(slog.DiscardHandler))
+	s.log = &grouptest.Log{Epoch: 1, Later: func(f func()) { s.world.Schedule(time.Millisecond, f) }}
+	s.service = NewService(s.world, defaultConfig(), s.topics, slog.New(slog.DiscardHandler))
 	s.service.Elect(0, 1, s.log)
 	s.world.Run(10 * time.Millisecond)
 	return s
 }
-
-func (s *scenario) PartitionCount(topic string) int32 { return s.topics[topic] }
-
-// IDOf returns an id that consists of the topic's name and version.
-func (s *scenario) IDOf(name string) (id kafka.TopicID) {
-	if s.topics[name] > 0 {
-		copy(id[:], name)
-		id[15] = s.topicVersions[name]
-	}
-	return id
-}
-
-func (s *scenario) NameOf(id kafka.TopicID) (string, bool) {
-	name := nameIn(id)
-	return name, s.IDOf(name) == id && s.topics[name] > 0
-}
-
-func nameIn(id kafka.TopicID) string { return strings.TrimRight(string(id[:15]), "\x00") }
 
 func (s *scenario) print(format string, args ...any) {
 	s.output = append(s.output, fmt.Sprintf(format, args...))
@@ -267,8 +249,8 @@ func (s *scenario) run(c command) {
 
 // elect: starts a new coordinator, which knows only what is in the log. With t=0, topic t is deleted at the same time.
 func (s *scenario) elect(c command) {
-	s.log.epoch++ // no lock is needed: everything runs in this goroutine
-	s.service.Elect(0, s.log.epoch, s.log)
+	s.log.Epoch++ // no lock is needed: everything runs in this goroutine
+	s.service.Elect(0, s.log.Epoch, s.log)
 	if c.text("t", "") == "0" {
 		s.topic(command{words: []string{"t", "0"}})
 	}
@@ -278,27 +260,27 @@ func (s *scenario) elect(c command) {
 func (s *scenario) resign(command) { s.service.Resign(0) }
 
 // hold: the log commits nothing until the "release" command.
-func (s *scenario) hold(command) { s.log.held = true }
+func (s *scenario) hold(command) { s.log.Held = true }
 
 func (s *scenario) release(command) {
-	s.log.held = false
-	s.log.commit()
+	s.log.Held = false
+	s.log.Commit()
 }
 
 // refuse MESSAGE_TOO_LARGE: the next append fails with this error.
 func (s *scenario) refuse(c command) {
-	s.log.refuse = errorNamed(c.word(0))
+	s.log.Refuse = errorNamed(c.word(0))
 }
 
 // topic t 3: creates topic t with three partitions, or adds partitions to it. topic t 0: deletes it. With quiet=1,
 // the coordinator is not notified.
 func (s *scenario) topic(c command) {
 	count, _ := strconv.Atoi(c.word(1))
-	if count == 0 || s.topics[c.word(0)] == 0 {
-		s.topicVersions[c.word(0)]++
+	if count == 0 || s.topics.Partitions[c.word(0)] == 0 {
+		s.topics.Incarnations[c.word(0)]++
 	}
-	s.topics[c.word(0)] = int32(count)
-	s.topicsVersion++
+	s.topics.Partitions[c.word(0)] = int32(count)
+	s.topics.Changes++
 	if count == 0 && c.text("quiet", "") == "" {
 		s.service.TopicsDeleted(c.word(0))
 	}
@@ -307,24 +289,24 @@ func (s *scenario) topic(c command) {
 // config size=2 delay=0ms downgrade=0: starts a coordinator with a different configuration. It must be the first
 // command. With downgrade=0, consumer groups do not become classic groups again.
 func (s *scenario) config(c command) {
-	config := DefaultConfig()
-	config.MaxSize = c.number("size", config.MaxSize)
+	config := defaultConfig()
+	config.Consumer.Classic.MaxSize = c.number("size", config.Consumer.Classic.MaxSize)
 	config.Consumer.MaxSize = c.number("size", config.Consumer.MaxSize)
 	config.Consumer.Downgrade = c.number("downgrade", 1) == 1
 	if delay, err := time.ParseDuration(c.text("delay", "3s")); err == nil {
-		config.InitialRebalanceDelay = delay
+		config.Consumer.Classic.InitialRebalanceDelay = delay
 	}
 	s.service.Resign(0)
-	s.service = NewService(s.world, config, s, slog.New(slog.DiscardHandler))
+	s.service = NewService(s.world, config, s.topics, slog.New(slog.DiscardHandler))
 	s.elect(c)
 }
 
 // log: prints the records that were written since the last "log" command. It decodes offset and classic group records
 // with kmsg rather than with this package's functions, which are under test.
 func (s *scenario) showLog(command) {
-	for ; s.printed < len(s.log.batches); s.printed++ {
+	for ; s.printed < len(s.log.Batches); s.printed++ {
 		var records []string
-		b, transaction := s.log.batches[s.printed], ""
+		b, transaction := s.log.Batches[s.printed], ""
 		if b.Transactional() {
 			transaction = fmt.Sprintf("producer %d epoch %d: ", b.Producer().ID, b.Producer().Epoch)
 		}
@@ -333,7 +315,7 @@ func (s *scenario) showLog(command) {
 			continue
 		}
 		_ = b.Records(record.Decompression{MaxBytes: 1 << 20}, func(r record.Record) error {
-			if keyKind(r.Key) >= keyConsumerGroup {
+			if member.KeyKind(r.Key) > 2 {
 				records = append(records, s.showConsumerRecord(r.Key, r.Value))
 			} else {
 				records = append(records, showRecord(r.Key, r.Value))

@@ -1,11 +1,14 @@
 package group
 
 import (
-	"fmt"
 	"log/slog"
 
 	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/base/pattern"
+	"github.com/gregorhq/gregor/internal/broker/group/consumer"
+	"github.com/gregorhq/gregor/internal/broker/group/member"
+	"github.com/gregorhq/gregor/internal/broker/group/share"
+	"github.com/gregorhq/gregor/internal/broker/group/streams"
 	"github.com/gregorhq/gregor/internal/cluster/statemachine"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
@@ -15,15 +18,26 @@ import (
 type Service struct {
 	// Coordinator runs a state machine (a Machine) for each partition that this node leads, and finds the state machine
 	// for a group.
-	*statemachine.Coordinator[Record, *Machine]
+	*statemachine.Coordinator[member.Record, *Machine]
 	config Config
-	topics Topics
+	topics member.Topics
+
+	*consumerService
+	*shareService
+	*streamsService
 }
 
+// Each protocol contributes the methods for its own APIs.
+type (
+	consumerService = consumer.Service
+	shareService    = share.Service
+	streamsService  = streams.Service
+)
+
 // NewService returns a coordinator that does not lead any partition yet.
-func NewService(rt loop.Runtime, config Config, topics Topics, logger *slog.Logger) *Service {
+func NewService(rt loop.Runtime, config Config, topics member.Topics, logger *slog.Logger) *Service {
 	pacer := new(pattern.Pacer)
-	return &Service{config: config, topics: topics, Coordinator: statemachine.NewCoordinator(statemachine.CoordinatorOptions[Record, *Machine]{
+	s := &Service{config: config, topics: topics, Coordinator: statemachine.NewCoordinator(statemachine.CoordinatorOptions[member.Record, *Machine]{
 		Runtime: rt, Topic: kafka.GroupMetadataTopic, Codec: codec{}, CommitTimeout: config.CommitTimeout, Logger: logger,
 		Partitions: func() int32 {
 			if n := topics.PartitionCount(kafka.GroupMetadataTopic); n > 0 {
@@ -31,15 +45,20 @@ func NewService(rt loop.Runtime, config Config, topics Topics, logger *slog.Logg
 			}
 			return config.Partitions
 		},
-		New: func(h host) *Machine { return newMachine(config, topics, pacer, h) },
+		New: func(h member.Host) *Machine { return newMachine(config, topics, pacer, h) },
 	})}
+	s.consumerService = consumer.NewService(config.Consumer, routeTo(s, func(m *Machine) *consumer.Machine { return m.consumers }))
+	s.shareService = share.NewService(config.Share, routeTo(s, func(m *Machine) *share.Machine { return m.shares }))
+	s.streamsService = streams.NewService(config.Streams, routeTo(s, func(m *Machine) *streams.Machine { return m.streams }))
+	return s
 }
 
-// ConsumerEnabled reports whether groups can use the consumer protocol (KIP-848).
-func (s *Service) ConsumerEnabled() bool { return s.config.Consumer.Enabled() }
-
-// StreamsEnabled reports whether there can be streams groups (KIP-1071).
-func (s *Service) StreamsEnabled() bool { return s.checkStreamsEnabled() == nil }
+// routeTo returns the router for one protocol's part of each Machine.
+func routeTo[M any](s *Service, part func(*Machine) M) member.Router[M] {
+	return func(id string, decide func(M, *decision), fail func(kafka.ErrorCode)) {
+		s.Decide(id, func(m *Machine, d *decision) { decide(part(m), d) }, fail)
+	}
+}
 
 // TopicsDeleted deletes the offsets of topics that no longer exist.
 func (s *Service) TopicsDeleted(topics ...string) {
@@ -61,14 +80,6 @@ func (s *Service) Offsets(visit func(group string, tp kafka.TopicPartition, offs
 	}
 }
 
-// newUUID returns a random UUID (RFC 9562, version 4), as in Kafka's member ids.
-func newUUID(h host) string {
-	hi, lo := h.Uint64(), h.Uint64()
-	hi = hi&^0xf000 | 0x4000
-	lo = lo&^(3<<62) | 2<<62
-	return fmt.Sprintf("%08x-%04x-%04x-%04x-%012x", hi>>32, hi>>16&0xffff, hi&0xffff, lo>>48, lo&0xffffffffffff)
-}
-
 // commitError returns the error for a commit that could not be written. If the offsets do not fit into a batch, the
 // client has to commit fewer offsets per request.
 func commitError(err error) kafka.ErrorCode {
@@ -80,27 +91,10 @@ func commitError(err error) kafka.ErrorCode {
 	}
 }
 
-// decideOrFail runs decide on the state machine that manages a group. If decide returns an error or cannot run,
-// decideOrFail calls fail. Otherwise, decide is responsible for sending the response.
-func (s *Service) decideOrFail(id string, decide func(*Machine, *decision) error, fail func(error)) {
-	if id == "" || checkIDs(id) != kafka.None {
-		fail(kafka.Errorf(kafka.InvalidGroupID, "The group id must be valid UTF-8 of 1 to %d bytes.", maxIDBytes))
-		return
+// Epochs calls visit with the epoch of each group that this node coordinates, in no particular order. The epoch of a
+// group, or the generation of a classic group, grows with each rebalance. visit must not call the service.
+func (s *Service) Epochs(visit func(group string, epoch int32)) {
+	for _, p := range s.Led() {
+		p.Machine().Epochs(visit)
 	}
-	s.Decide(id, func(m *Machine, d *decision) {
-		if err := decide(m, d); err != nil {
-			whenCommitted(d, func() { fail(err) }, fail)
-		}
-	}, func(code kafka.ErrorCode) { fail(code) })
-}
-
-// whenCommitted calls reply once the decision's records are committed, or calls fail if the commit fails.
-func whenCommitted(d *decision, reply func(), fail func(error)) {
-	d.Answer(func(err error) {
-		if err != nil {
-			fail(statemachine.CoordinatorError(err))
-		} else {
-			reply()
-		}
-	})
 }

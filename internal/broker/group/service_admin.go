@@ -3,31 +3,10 @@ package group
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/broker/group/member"
 	"github.com/gregorhq/gregor/internal/cluster/statemachine"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
-
-// DescribeGroups describes groups and their members. As in Kafka, the group id may be empty.
-func (s *Service) DescribeGroups(req *kmsg.DescribeGroupsRequest, reply func(*kmsg.DescribeGroupsResponse)) {
-	statemachine.Gather(len(req.Groups), func(i int, done func(kmsg.DescribeGroupsResponseGroup)) {
-		id := req.Groups[i]
-		fail := func(code kafka.ErrorCode) { done(describeFailed(req.Version, id, code)) }
-		s.Decide(id, func(m *Machine, d *decision) {
-			resp := m.describe(req.Version, id)
-			d.Answer(func(err error) {
-				if err != nil {
-					fail(statemachine.CoordinatorError(err))
-					return
-				}
-				done(resp)
-			})
-		}, fail)
-	}, func(all []kmsg.DescribeGroupsResponseGroup) {
-		resp := kmsg.NewPtrDescribeGroupsResponse()
-		resp.Version, resp.Groups = req.Version, all
-		reply(resp)
-	})
-}
 
 // DeleteGroups deletes groups without members. As in Kafka, the group id may be empty, and a group that appears twice
 // in the request is deleted once.
@@ -48,8 +27,8 @@ func (s *Service) DeleteGroups(req *kmsg.DeleteGroupsRequest, reply func(*kmsg.D
 			done(resp)
 		}
 		s.Decide(id, func(m *Machine, d *decision) {
-			if g, ok := m.groups[id].(*shareGroup); ok {
-				g.delete(d, answer)
+			if g, ok := m.Group(id).(member.Deleter); ok {
+				g.Delete(d, answer)
 				return
 			}
 			code := m.deleteGroup(d, id)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/broker/group/member"
 	"github.com/gregorhq/gregor/internal/cluster/statemachine"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
@@ -18,17 +19,17 @@ func (s *Service) OffsetCommit(req *kmsg.OffsetCommitRequest, reply func(*kmsg.O
 
 // commitFailed returns the response to a request that failed. Partitions that do not exist get an error of their own,
 // because Kafka checks for them before it asks the coordinator.
-func commitFailed(topics Topics, req *kmsg.OffsetCommitRequest, code kafka.ErrorCode) *kmsg.OffsetCommitResponse {
+func commitFailed(topics member.Topics, req *kmsg.OffsetCommitRequest, code kafka.ErrorCode) *kmsg.OffsetCommitResponse {
 	resp := kmsg.NewPtrOffsetCommitResponse()
 	resp.Version = req.Version
 	for _, rt := range req.Topics {
 		topic := kmsg.NewOffsetCommitResponseTopic()
 		topic.Topic, topic.TopicID = rt.Topic, rt.TopicID
-		name, unknown := topicName(topics, req.Version >= 10, rt.Topic, rt.TopicID)
+		name, unknown := member.TopicName(topics, req.Version >= 10, rt.Topic, rt.TopicID)
 		for _, rp := range rt.Partitions {
 			partition := kmsg.NewOffsetCommitResponseTopicPartition()
 			partition.Partition = rp.Partition
-			partition.ErrorCode = firstError(unknown, checkExists(topics, name, rp.Partition), code).Code()
+			partition.ErrorCode = member.FirstError(unknown, member.CheckExists(topics, name, rp.Partition), code).Code()
 			topic.Partitions = append(topic.Partitions, partition)
 		}
 		resp.Topics = append(resp.Topics, topic)
@@ -111,10 +112,10 @@ func (s *Service) fetchGroup(
 		done(resp)
 	}
 	s.Decide(rg.Group, func(m *Machine, d *decision) {
-		g := m.groups[rg.Group]
+		g := m.Group(rg.Group)
 		if g != nil && req.Version >= 9 {
-			if code := g.checkFetch(rg.MemberID, rg.MemberEpoch); code != kafka.None {
-				d.Answer(func(err error) { fail(firstError(statemachine.CoordinatorError(err), code)) })
+			if code := g.CheckFetch(rg.MemberID, rg.MemberEpoch); code != kafka.None {
+				d.Answer(func(err error) { fail(member.FirstError(statemachine.CoordinatorError(err), code)) })
 				return
 			}
 		}

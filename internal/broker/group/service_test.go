@@ -14,28 +14,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/base/loop"
+	"github.com/gregorhq/gregor/internal/broker/group/grouptest"
+	"github.com/gregorhq/gregor/internal/broker/group/member"
+	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
 	"github.com/gregorhq/gregor/test/sim"
 )
 
-// fixedTopics contains two topics: "t", which has 8 partitions, and __consumer_offsets. The int32 value is the number
-// of partitions of __consumer_offsets.
-type fixedTopics int32
-
-func (f fixedTopics) PartitionCount(topic string) int32 {
-	switch topic {
-	case "t":
-		return 8
-	case kafka.GroupMetadataTopic:
-		return int32(f)
-	}
-	return 0
-}
-func (fixedTopics) NameOf(kafka.TopicID) (string, bool) { return "", false }
-func (fixedTopics) IDOf(string) kafka.TopicID           { return kafka.TopicID{} }
-func (fixedTopics) After(string, func(string) bool)     {}
-func (fixedTopics) Version() int64                      { return 1 }
+func defaultConfig() Config { return ConfigFrom(config.Layers{}, grouptest.Defaults{}) }
 
 func TestPartitionForMatchesKafka(t *testing.T) {
 	for id, want := range map[string]int32{ // from java.lang.String.hashCode
@@ -46,7 +33,7 @@ func TestPartitionForMatchesKafka(t *testing.T) {
 		"BB":                 2112 % 50,
 		"\U0001F600":         1772899 % 50, // two UTF-16 units: 0xD83D * 31 + 0xDE00
 	} {
-		if got := NewService(sim.New(1), DefaultConfig(), fixedTopics(0), slog.New(slog.DiscardHandler)).PartitionFor(id); got != want {
+		if got := NewService(sim.New(1), defaultConfig(), grouptest.FixedTopics(0), slog.New(slog.DiscardHandler)).PartitionFor(id); got != want {
 			t.Errorf("%q belongs to partition %d, want %d", id, got, want)
 		}
 	}
@@ -54,9 +41,9 @@ func TestPartitionForMatchesKafka(t *testing.T) {
 
 func TestOffsetFetchForGroupsInSeveralPartitions(t *testing.T) {
 	world := sim.New(3)
-	s := NewService(world, DefaultConfig(), fixedTopics(4), slog.New(slog.DiscardHandler))
+	s := NewService(world, defaultConfig(), grouptest.FixedTopics(4), slog.New(slog.DiscardHandler))
 	for n := range int32(3) { // another node leads partition 3
-		s.Elect(n, 1, &memoryLog{epoch: 1, later: func(f func()) { world.Schedule(time.Millisecond, f) }})
+		s.Elect(n, 1, &grouptest.Log{Epoch: 1, Later: func(f func()) { world.Schedule(time.Millisecond, f) }})
 	}
 	world.Run(time.Second)
 	req := kmsg.NewPtrOffsetFetchRequest()
@@ -95,7 +82,7 @@ func TestOffsetFetchForGroupsInSeveralPartitions(t *testing.T) {
 
 func TestOnlyHeartbeatsSucceedWhileLoading(t *testing.T) {
 	world := sim.New(4)
-	log := &memoryLog{epoch: 1, later: func(f func()) { world.Schedule(0, f) }}
+	log := &grouptest.Log{Epoch: 1, Later: func(f func()) { world.Schedule(0, f) }}
 	for range 4 { // enough data that requests arrive while the coordinator is still loading
 		builder := record.NewBuilder(record.DefaultBatchOptions())
 		builder.Add(1, []byte{0, 99}, make([]byte, 1<<20))
@@ -103,7 +90,7 @@ func TestOnlyHeartbeatsSucceedWhileLoading(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	s := NewService(world, DefaultConfig(), fixedTopics(1), slog.New(slog.DiscardHandler))
+	s := NewService(world, defaultConfig(), grouptest.FixedTopics(1), slog.New(slog.DiscardHandler))
 	s.Elect(0, 1, log)
 	codes := map[string]kafka.ErrorCode{}
 	ask := func() {
@@ -126,8 +113,8 @@ func TestOnlyHeartbeatsSucceedWhileLoading(t *testing.T) {
 
 func TestRequestsFailIfTheLogDoesNotCommit(t *testing.T) {
 	world := sim.New(1)
-	log := &memoryLog{epoch: 1, held: true, later: func(f func()) { world.Schedule(0, f) }}
-	s := NewService(world, DefaultConfig(), fixedTopics(1), slog.New(slog.DiscardHandler))
+	log := &grouptest.Log{Epoch: 1, Held: true, Later: func(f func()) { world.Schedule(0, f) }}
+	s := NewService(world, defaultConfig(), grouptest.FixedTopics(1), slog.New(slog.DiscardHandler))
 	s.Elect(0, 1, log)
 	world.Run(time.Second)
 	var answers []string
@@ -148,18 +135,18 @@ func TestRequestsFailIfTheLogDoesNotCommit(t *testing.T) {
 	expect("heartbeat=UNKNOWN_MEMBER_ID")
 	world.Run(200 * time.Millisecond)
 	expect("heartbeat=UNKNOWN_MEMBER_ID first=COORDINATOR_NOT_AVAILABLE")
-	log.held = false
-	log.commit()
+	log.Held = false
+	log.Commit()
 	world.Run(time.Second)
 	expect("heartbeat=UNKNOWN_MEMBER_ID first=COORDINATOR_NOT_AVAILABLE second=NONE")
 }
 
 func TestReplayIgnoresUnknownAndInvalidRecords(t *testing.T) {
 	world := sim.New(5)
-	log := &memoryLog{epoch: 1, later: func(f func()) { world.Schedule(0, f) }}
-	for _, r := range []Record{
+	log := &grouptest.Log{Epoch: 1, Later: func(f func()) { world.Schedule(0, f) }}
+	for _, r := range []member.Record{
 		{Key: []byte{0, 3, 1, 2}, Value: []byte{1}}, {Key: []byte{0}}, {Key: nil}, {Key: []byte{0, 2}, Value: []byte{1}},
-		{Key: []byte{0, 1, 0, 9}}, {Key: groupKey("g"), Value: []byte{0, 3, 0}}, {Key: groupKey("h"), Value: []byte{}},
+		{Key: []byte{0, 1, 0, 9}}, {Key: member.Key(2, "g"), Value: []byte{0, 3, 0}}, {Key: member.Key(2, "h"), Value: []byte{}},
 		{Key: offsetKey("g", kafka.TopicPartition{Topic: "t"}), Value: []byte{9}},
 		offsetRecord("kept", kafka.TopicPartition{Topic: "t"}, offset{offset: 5}),
 	} {
@@ -169,7 +156,7 @@ func TestReplayIgnoresUnknownAndInvalidRecords(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	s := NewService(world, DefaultConfig(), fixedTopics(1), slog.New(slog.DiscardHandler))
+	s := NewService(world, defaultConfig(), grouptest.FixedTopics(1), slog.New(slog.DiscardHandler))
 	s.Elect(0, 1, log)
 	world.Run(time.Second)
 	var groups []string
@@ -187,8 +174,8 @@ func TestReplayIgnoresUnknownAndInvalidRecords(t *testing.T) {
 // Very old consumers commit offsets with an empty group id. As in Kafka, such a group can be described and deleted.
 func TestEmptyGroupID(t *testing.T) {
 	world := sim.New(6)
-	s := NewService(world, DefaultConfig(), fixedTopics(1), slog.New(slog.DiscardHandler))
-	s.Elect(0, 1, &memoryLog{epoch: 1, later: func(f func()) { world.Schedule(0, f) }})
+	s := NewService(world, defaultConfig(), grouptest.FixedTopics(1), slog.New(slog.DiscardHandler))
+	s.Elect(0, 1, &grouptest.Log{Epoch: 1, Later: func(f func()) { world.Schedule(0, f) }})
 	var answers []string
 	add := func(name string, code int16, text string) {
 		answers = append(answers, strings.TrimSpace(name+" "+kafka.ErrorCode(code).Error()+" "+text))
@@ -229,7 +216,7 @@ func commit(s *Service, group string, partition int32, at int64, reply func(kafk
 // must be able to load it. Otherwise, the members would rejoin forever.
 func TestLargeClassicGroupIsStored(t *testing.T) {
 	s := newScenario(t)
-	s.log.maxBytes = 1 << 20
+	s.log.MaxBytes = 1 << 20
 	members := []string{"A", "B", "C"}
 	for _, name := range members {
 		s.do("join " + name + " v=3 meta=" + strings.Repeat(name, 1_000_000))
@@ -254,8 +241,8 @@ func TestLargeClassicGroupIsStored(t *testing.T) {
 // offsets for a new topic with the same name.
 func TestOffsetsOfRecreatedTopicAreKept(t *testing.T) {
 	world := sim.New(1)
-	log := &memoryLog{epoch: 1, later: func(f func()) { world.Schedule(time.Millisecond, f) }}
-	s := NewService(world, DefaultConfig(), fixedTopics(1), slog.New(slog.DiscardHandler))
+	log := &grouptest.Log{Epoch: 1, Later: func(f func()) { world.Schedule(time.Millisecond, f) }}
+	s := NewService(world, defaultConfig(), grouptest.FixedTopics(1), slog.New(slog.DiscardHandler))
 	s.Elect(0, 1, log)
 	world.Run(time.Second)
 	last := ""
@@ -285,8 +272,8 @@ func TestOffsetFetchReturnsCommittedOffsets(t *testing.T) {
 	for seed := range uint64(30) {
 		world := sim.New(seed)
 		rng := rand.New(rand.NewPCG(seed, 7))
-		log := &memoryLog{epoch: 1, later: func(f func()) { world.Schedule(time.Duration(rng.IntN(20))*time.Millisecond, f) }}
-		s := NewService(world, DefaultConfig(), fixedTopics(1), slog.New(slog.DiscardHandler))
+		log := &grouptest.Log{Epoch: 1, Later: func(f func()) { world.Schedule(time.Duration(rng.IntN(20))*time.Millisecond, f) }}
+		s := NewService(world, defaultConfig(), grouptest.FixedTopics(1), slog.New(slog.DiscardHandler))
 		s.Elect(0, 1, log)
 		possible := [8][]int64{} // what a read may return, starting with the last value acknowledged or read, or -1
 		for i := range possible {
@@ -297,13 +284,13 @@ func TestOffsetFetchReturnsCommittedOffsets(t *testing.T) {
 			n := int32(rng.IntN(8))
 			switch at := int64(op); rng.IntN(12) {
 			case 0:
-				log.depose()
-				s.Elect(0, log.epoch, log)
+				log.Depose()
+				s.Elect(0, log.Epoch, log)
 			case 1:
-				log.held = !log.held
-				log.commit()
+				log.Held = !log.Held
+				log.Commit()
 			case 2:
-				log.refuse = kafka.MessageTooLarge
+				log.Refuse = kafka.MessageTooLarge
 			case 3:
 				world.Run(time.Duration(rng.IntN(50)) * time.Millisecond)
 			case 4, 5, 6, 7:
@@ -332,8 +319,8 @@ func TestOffsetFetchReturnsCommittedOffsets(t *testing.T) {
 				})
 			}
 		}
-		log.held = false
-		log.commit()
+		log.Held = false
+		log.Commit()
 		world.Run(10 * time.Second)
 		if asked != answered {
 			t.Fatalf("seed %d: %d requests, %d answers", seed, asked, answered)
@@ -360,12 +347,12 @@ func read(s *Service, partition int32, reply func(int64, kafka.ErrorCode)) {
 // TestConcurrentClients uses real goroutines instead of the simulator, so that the race detector can find bugs: members
 // join, sync and leave while the coordinator changes. Each request must be answered once.
 func TestConcurrentClients(t *testing.T) {
-	config := DefaultConfig()
-	config.InitialRebalanceDelay = time.Millisecond
-	s := NewService(loop.Real(), config, fixedTopics(4), slog.New(slog.DiscardHandler))
-	logs := make([]*memoryLog, 4)
+	config := defaultConfig()
+	config.Consumer.Classic.InitialRebalanceDelay = time.Millisecond
+	s := NewService(loop.Real(), config, grouptest.FixedTopics(4), slog.New(slog.DiscardHandler))
+	logs := make([]*grouptest.Log, 4)
 	for n := range logs {
-		logs[n] = &memoryLog{epoch: 1, later: func(f func()) { go f() }}
+		logs[n] = &grouptest.Log{Epoch: 1, Later: func(f func()) { go f() }}
 		s.Elect(int32(n), 1, logs[n])
 	}
 	var asked, answered atomic.Int64
@@ -386,10 +373,10 @@ func TestConcurrentClients(t *testing.T) {
 	for round := range 20 {
 		time.Sleep(5 * time.Millisecond)
 		n := round % 4
-		logs[n].mu.Lock()
-		logs[n].epoch++
-		epoch := logs[n].epoch
-		logs[n].mu.Unlock()
+		logs[n].Mu.Lock()
+		logs[n].Epoch++
+		epoch := logs[n].Epoch
+		logs[n].Mu.Unlock()
 		if round%3 == 0 {
 			s.Resign(int32(n))
 		}
@@ -440,7 +427,7 @@ func (c *realClient) run() {
 		p := kmsg.NewJoinGroupRequestProtocol()
 		p.Name = "p"
 		req.Protocols = append(req.Protocols, p)
-		c.service.JoinGroup(Client{ID: "c"}, req, func(resp *kmsg.JoinGroupResponse) {
+		c.service.JoinGroup(member.Client{ID: "c"}, req, func(resp *kmsg.JoinGroupResponse) {
 			mu.Lock()
 			id, generation, leads = resp.MemberID, resp.Generation, resp.LeaderID == resp.MemberID
 			if kafka.ErrorCode(resp.ErrorCode) == kafka.UnknownMemberID {
@@ -474,5 +461,13 @@ func (c *realClient) run() {
 			req.Version, req.Group, req.MemberID = 2, c.group, c.id
 			c.service.LeaveGroup(req, func(*kmsg.LeaveGroupResponse) { done() })
 		})
+	}
+}
+
+// TestOffsetsCanStayForever sets the largest retention that Kafka accepts.
+func TestOffsetsCanStayForever(t *testing.T) {
+	static := config.Static{"offsets.retention.minutes": "2147483647"}
+	if got := ConfigFrom(config.Layers{Static: static.Layer()}, grouptest.Defaults{}).OffsetsRetention; got < 50*365*24*time.Hour {
+		t.Errorf("offsets expire after %v", got)
 	}
 }

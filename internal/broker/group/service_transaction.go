@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/broker/group/member"
 	"github.com/gregorhq/gregor/internal/cluster/statemachine"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
@@ -124,7 +125,7 @@ func (s *Service) WriteMarker(
 			answer(code)
 			return
 		}
-		d.Append(Record{Producer: &producer, Marker: &marker})
+		d.Append(member.Record{Producer: &producer, Marker: &marker})
 		d.Answer(func(err error) { answer(statemachine.CoordinatorError(err)) })
 	}, answer)
 }

@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/base/memory"
+	"github.com/gregorhq/gregor/internal/broker/group/grouptest"
+	"github.com/gregorhq/gregor/internal/broker/group/member"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
 	"github.com/gregorhq/gregor/test/sim"
@@ -22,19 +24,19 @@ func TestTransactionalBatchesMatchKafka(t *testing.T) {
 	r := offsetRecord("g", kafka.TopicPartition{Topic: "t", Partition: 2}, offset{offset: 42, leaderEpoch: 7, metadata: "m", committed: 1000, expires: -1})
 	r.Producer = &kafka.Producer{ID: 5, Epoch: 6}
 	for _, test := range []struct {
-		record Record
+		record member.Record
 		want   string
 	}{
 		{r, `00000000000000000000005dffffffff02a123df8300100000000000000000000003e800000000000003e80000000000000005000600000000
 			000000015600000018000100016700017400000002320003000000000000002a0000000700016d00000000000003e800`},
-		{Record{Producer: r.Producer, Marker: &record.Marker{Commit: true, CoordinatorEpoch: 3}}, `000000000000000000000042ffffffff02
+		{member.Record{Producer: r.Producer, Marker: &record.Marker{Commit: true, CoordinatorEpoch: 3}}, `000000000000000000000042ffffffff02
 			6737401c00300000000000000000000003e800000000000003e800000000000000050006ffffffff000000012000000008000000010c00000000000300`},
 	} {
-		batch, err := codec{}.Encode([]Record{test.record}, 1000)
+		batch, err := codec{}.Encode([]member.Record{test.record}, 1000)
 		if want := strings.Join(strings.Fields(test.want), ""); err != nil || hex.EncodeToString(batch) != want {
 			t.Errorf("got\n%x, want\n%s (%v)", batch, want, err)
 		}
-		err = codec{}.Decode(100, batch, func(at int64, got Record) {
+		err = codec{}.Decode(100, batch, func(at int64, got member.Record) {
 			if at != 100 || *got.Producer != *r.Producer || (got.Marker == nil) != (test.record.Marker == nil) {
 				t.Errorf("decoded %+v at %d", got, at)
 			}
@@ -91,10 +93,10 @@ func TestPendingOffsetsMatchModel(t *testing.T) {
 	const partitions = 4
 	for seed := range uint64(50) {
 		world, rng := sim.New(seed), rand.New(rand.NewPCG(seed, 3))
-		config := DefaultConfig()
+		config := defaultConfig()
 		config.Memory = memory.NewPool(1 << 30)
-		log := &memoryLog{epoch: 1, later: func(f func()) { world.Schedule(0, f) }}
-		s := NewService(world, config, fixedTopics(1), slog.New(slog.DiscardHandler))
+		log := &grouptest.Log{Epoch: 1, Later: func(f func()) { world.Schedule(0, f) }}
+		s := NewService(world, config, grouptest.FixedTopics(1), slog.New(slog.DiscardHandler))
 		s.Elect(0, 1, log)
 		world.Run(time.Second)
 		var model history
@@ -112,8 +114,8 @@ func TestPendingOffsetsMatchModel(t *testing.T) {
 			partition, producer := rng.Int32N(partitions), 1+rng.Int64N(3)
 			switch rng.IntN(10) {
 			case 0:
-				log.depose()
-				s.Elect(0, log.epoch, log)
+				log.Depose()
+				s.Elect(0, log.Epoch, log)
 			case 1, 2:
 				end(producer, rng.IntN(3) > 0)
 			case 3:

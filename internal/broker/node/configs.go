@@ -10,7 +10,6 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/must"
 	"github.com/gregorhq/gregor/internal/broker/api"
-	"github.com/gregorhq/gregor/internal/broker/group"
 	"github.com/gregorhq/gregor/internal/broker/replica"
 	"github.com/gregorhq/gregor/internal/broker/telemetry"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
@@ -171,25 +170,7 @@ func leaderRebalanceInterval(l config.Layers) time.Duration {
 	return time.Duration(l.Int("leader.imbalance.check.interval.seconds")) * time.Second
 }
 
-// maxRetentionMinutes is a hundred years. Operators set larger values to keep offsets forever, but those would overflow
-// a Duration.
-const maxRetentionMinutes = 100 * 365 * 24 * 60
-
-func groupConfig(l config.Layers) group.Config {
-	return group.Config{
-		Partitions:             int32(l.Int("offsets.topic.num.partitions")),
-		MinSessionTimeout:      ms(l.Int("group.min.session.timeout.ms")),
-		MaxSessionTimeout:      ms(l.Int("group.max.session.timeout.ms")),
-		InitialRebalanceDelay:  ms(l.Int("group.initial.rebalance.delay.ms")),
-		MaxSize:                int(l.Int("group.max.size")),
-		OffsetMetadataMaxBytes: int(l.Int("offset.metadata.max.bytes")),
-		OffsetsRetention:       time.Duration(min(l.Int("offsets.retention.minutes"), maxRetentionMinutes)) * time.Minute,
-		CommitTimeout:          ms(l.Int("offsets.commit.timeout.ms")),
-		OffsetsRetentionCheck:  ms(l.Int("offsets.retention.check.interval.ms")),
-	}
-}
-
-// groupTopics provides topic metadata to the group coordinator.
+// groupTopics provides topics, features and group configs to the group coordinator.
 type groupTopics struct{ publisher *publisher }
 
 func (g groupTopics) PartitionCount(topic string) int32 {
@@ -234,4 +215,15 @@ func (n *Node) bootstrap(clusterID string) (batches [][]byte) {
 	})
 	must.NoError(err, "create the initial snapshot")
 	return batches
+}
+
+func (g groupTopics) Enabled(feature string) bool { return g.publisher.Image().Feature(feature) > 0 }
+
+func (g groupTopics) GroupConfigs(id string) config.Group {
+	return g.publisher.node.groupConfigs(g.publisher.Image(), id)
+}
+
+// groupConfigs returns the configs of a group. The broker's settings apply unless the group has its own.
+func (n *Node) groupConfigs(image *metadata.Image, id string) config.Group {
+	return config.Group{Own: image.Configs(metadata.GroupResource, id).Get, Broker: n.layers.of(image, "")}
 }

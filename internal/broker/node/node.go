@@ -312,9 +312,8 @@ func (n *Node) connect(static config.Layers) {
 		Quota: replica.QuotaWindow{Count: int(static.Int("replication.quota.window.num")),
 			Size: time.Duration(static.Int("replication.quota.window.size.seconds")) * time.Second}})
 	n.Replicas.SetFetchSessionSlots(int(static.Int("max.incremental.fetch.session.cache.slots")))
-	groups := groupConfig(static)
-	groups.Memory, groups.Consumer = n.o.Memory.Groups, n.consumerGroupConfig(static)
-	groups.Share, groups.Streams = n.connectShares(static), n.streamsGroupConfig(static)
+	groups := group.ConfigFrom(static, groupTopics{n.publisher})
+	groups.Memory, groups.Share.States = n.o.Memory.Groups, n.connectShares(static)
 	n.Groups = group.NewService(rt, groups, groupTopics{n.publisher}, n.logger)
 	n.lifecycle = newLifecycle(n)
 	producers := txn.NewProducerIDs(n.loss.allocateProducerIDs)

@@ -5,7 +5,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/gregorhq/gregor/internal/broker/api"
 	"github.com/gregorhq/gregor/internal/broker/deadletter"
 	"github.com/gregorhq/gregor/internal/broker/group"
 	"github.com/gregorhq/gregor/internal/broker/replica"
@@ -18,9 +17,9 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/record"
 )
 
-// connectShares creates the share coordinator and the manager of share partitions. It returns the settings for the
+// connectShares creates the share coordinator and the manager of share partitions. It returns the client for the
 // group coordinator, which manages the members of share groups.
-func (n *Node) connectShares(static config.Layers) group.ShareConfig {
+func (n *Node) connectShares(static config.Layers) shareStates {
 	rt := n.o.Runtime
 	cluster := coordinatorCluster{groupTopics{n.publisher}, n, rt.Loop("share requests")}
 	n.ShareStates = sharestate.NewService(rt, sharestate.Config{
@@ -37,16 +36,12 @@ func (n *Node) connectShares(static config.Layers) group.ShareConfig {
 		Image: n.publisher.Image, Settings: n.shareSettings, Layers: n.layers.of, Memory: n.o.Memory.Groups,
 		MaxSessions: int(static.Int("group.share.max.share.sessions")), Letters: n.newLetterWriter(cluster),
 	})
-	return group.ShareConfig{
-		Enabled: func() bool { return n.Image().Feature(api.ShareVersion) > 0 },
-		MaxSize: int(static.Int("group.share.max.size")), Settings: n.memberSettings("share."),
-		States: shareStates{states},
-	}
+	return shareStates{states}
 }
 
 func (n *Node) shareSettings(image *metadata.Image, id string) share.Settings {
 	settings := share.SettingsFrom(n.groupConfigs(image, id))
-	if image.Feature(api.ShareVersion) < 2 {
+	if image.Feature(group.ShareVersion) < 2 {
 		settings.DeadLetters = ""
 	}
 	return settings
@@ -76,7 +71,7 @@ func (c coordinatorCluster) pruneStateTopic(number int32, offset int64) {
 	})
 }
 
-// shareStates implements group.ShareStates.
+// shareStates implements the States interface of group/share.
 type shareStates struct{ client *sharestate.Client }
 
 func (s shareStates) Initialize(
