@@ -17,6 +17,7 @@ var authorized = []gregortest.Option{
 	gregortest.With("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"), gregortest.With("super.users", "User:ANONYMOUS")}
 
 func TestACLsWithoutAuthorizer(t *testing.T) {
+	t.Parallel()
 	p := connect(t, gregortest.Start(t))
 	for version := int16(1); version <= 3; version++ {
 		describe := kmsg.NewPtrDescribeACLsRequest()
@@ -65,6 +66,7 @@ func createACLs(t *testing.T, p *peer, acls ...string) string {
 }
 
 func TestACLs(t *testing.T) {
+	t.Parallel()
 	cluster := gregortest.StartCluster(t, 2, authorized...)
 	controller, other := connect(t, cluster.Brokers[0]), connect(t, cluster.Brokers[1])
 	const read, write, prefix, every = "TOPIC:LITERAL:orders User:alice * READ ALLOW", "TOPIC:LITERAL:orders User:bob 10.0.0.0/8 WRITE DENY",

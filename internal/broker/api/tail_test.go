@@ -14,6 +14,7 @@ import (
 // A fetch at the end of the log returns as soon as a record is appended, whether the fetch is already waiting or
 // arrives together with the record.
 func TestFetchAtEndReturnsAfterEveryAppend(t *testing.T) {
+	t.Parallel()
 	for name, options := range map[string][]gregortest.Option{"memory": nil, "disk": {gregortest.OnDisk(t.TempDir())}} {
 		t.Run(name, func(t *testing.T) {
 			p := connect(t, gregortest.Start(t, options...))

@@ -13,6 +13,7 @@ import (
 )
 
 func TestUserScramCredentials(t *testing.T) {
+	t.Parallel()
 	cluster := gregortest.StartCluster(t, 2)
 	controller, other := connect(t, cluster.Brokers[0]), connect(t, cluster.Brokers[1])
 	set := func(user string, mechanism int8, iterations int32) kmsg.AlterUserSCRAMCredentialsRequestUpsertion {

@@ -17,6 +17,7 @@ import (
 
 // A large group's offset tombstones do not fit in one batch.
 func TestDeleteLargeGroup(t *testing.T) {
+	t.Parallel()
 	const count = 2500
 	id := strings.Repeat("g", member.MaxIDBytes)
 	var offsets []member.Record

@@ -26,6 +26,7 @@ var rewrite = flag.Bool("rewrite", false, "rewrite the expected output in testda
 // TestScenarios runs the scenarios in testdata. Each line is a command, and the lines after it that start with two
 // spaces are the expected output. Each command is documented on the scenario method that implements it.
 func TestScenarios(t *testing.T) {
+	t.Parallel()
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("no scenarios: %v", err)

@@ -90,6 +90,7 @@ func (h history) end(producer int64, commit bool) {
 // TestPendingOffsetsMatchModel runs random operations: it commits offsets with and without transactions, deletes
 // offsets, ends transactions and changes the coordinator.
 func TestPendingOffsetsMatchModel(t *testing.T) {
+	t.Parallel()
 	const partitions = 4
 	for seed := range uint64(50) {
 		world, rng := sim.New(seed), rand.New(rand.NewPCG(seed, 3))

@@ -118,6 +118,7 @@ func TestOffsetMapUsesAllOfItsMemory(t *testing.T) {
 
 // Compaction must not rewrite the log again and again if it cannot get past a batch.
 func TestCompactionReportsBatchWithTooManyKeys(t *testing.T) {
+	t.Parallel()
 	o := smallSegments()
 	o.Compact, o.Delete = true, false
 	rt, _, _, l := newLog(t, o)

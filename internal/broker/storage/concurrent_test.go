@@ -126,6 +126,7 @@ func runEverything(t *testing.T, compact bool) {
 
 // TestDeletingLogsDoesNotFailDirectory deletes and recreates a partition while background tasks work on it.
 func TestDeletingLogsDoesNotFailDirectory(t *testing.T) {
+	t.Parallel()
 	d, err := OpenDirectory(loop.Real(), vfs.OS(false), t.TempDir(), DirectoryConfig{NodeID: 1})
 	if err != nil {
 		t.Fatal(err)

@@ -24,6 +24,7 @@ type powerCut struct {
 // TestPowerCutBeforeEveryDiskChange runs a workload and simulates a power cut before each call that changes the disk.
 // After each power cut, the reopened log must have all durable records, and no record that was not written.
 func TestPowerCutBeforeEveryDiskChange(t *testing.T) {
+	t.Parallel()
 	for _, journal := range []bool{false, true} {
 		for seed := range uint64(12) {
 			t.Run(fmt.Sprintf("seed %d, journal %v", seed, journal), func(t *testing.T) {

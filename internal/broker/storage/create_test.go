@@ -61,6 +61,7 @@ func expectOwnName(t *testing.T, o *Opening, durable int64, when string) {
 }
 
 func TestPowerCutBeforeEveryDiskChangeOfCreatingLogs(t *testing.T) {
+	t.Parallel()
 	const n = 5
 	for seed := range uint64(8) {
 		paths := []string{"/a", "/b"}[:1+seed%2]

@@ -70,6 +70,7 @@ func withoutUnsynced(fs *vfs.Memory) (worst *vfs.Memory) {
 // TestDamageToJournalIsNoticed flips a bit in every 97th byte of a journal, one at a time. The records are only in the
 // journal. If any are lost, either the directory must fail to open or the log must be offline.
 func TestDamageToJournalIsNoticed(t *testing.T) {
+	t.Parallel()
 	j := newUsedJournal(t)
 	lost := withoutUnsynced(j.fs)
 	var refused, offline, whole int

@@ -249,6 +249,7 @@ func (j *journaledLogs) stop(random *rand.Rand) *journaledLogs {
 }
 
 func TestJournaledLogsSurviveRepeatedCrashes(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(15) {
 		if failure := runWithCrashes(t, seed, nil); failure != "" {
 			t.Fatalf("seed %d: %s", seed, failure)

@@ -133,6 +133,7 @@ type model struct {
 
 // TestLogMatchesModel compares a log with a model under random operations and restarts.
 func TestLogMatchesModel(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(40) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { compareWithModel(t, seed) })
 	}

@@ -73,6 +73,7 @@ func (m *movingLog) step(random *rand.Rand) {
 }
 
 func TestPowerCutBeforeEveryDiskChangeOfAMove(t *testing.T) {
+	t.Parallel()
 	paths := []string{"/a", "/b", "/c"}
 	for seed := range uint64(4) {
 		random, fs := rand.New(rand.NewPCG(seed, 3)), vfs.NewMemory()

@@ -161,6 +161,7 @@ func consumeCommitted(t *testing.T, l *Log, limit int64, maxBytes int) (offsets 
 // TestReadCommittedMatchesModel runs random transactions with truncations, compactions, restarts and power cuts. All
 // keys are distinct, so compaction removes only aborted records.
 func TestReadCommittedMatchesModel(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(200) {
 		random := rand.New(rand.NewPCG(seed, 1))
 		rt, fs := newManualRuntime(seed), vfs.NewMemory()
@@ -346,6 +347,7 @@ func TestLastStableOffsetIsNotBelowLogStart(t *testing.T) {
 // If the offset map fills up, compaction rewrites a whole segment but compacts only the first part of it. Consumers
 // must not see aborted records in the rest of the segment, even after a crash.
 func TestFullOffsetMapDoesNotRevealAbortedRecords(t *testing.T) {
+	t.Parallel()
 	o := DefaultOptions()
 	o.Compact, o.Delete = true, false
 	rt, fs, _, l := newLog(t, o)

@@ -20,6 +20,7 @@ import (
 // coordinator moves and its log stalls. A consumer must only receive assignments for its own generation. After the
 // faults, all running consumers must be in one stable generation.
 func TestGroupStabilizesAfterFaults(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(40) {
 		world := sim.New(seed)
 		rng := rand.New(rand.NewPCG(seed, 9))

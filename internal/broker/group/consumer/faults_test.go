@@ -23,6 +23,7 @@ import (
 // never be assigned a partition that another client still owns. Once the faults stop, every partition must have an
 // owner, and the partitions must be spread about evenly over the clients.
 func TestPartitionsHaveOneOwner(t *testing.T) {
+	t.Parallel()
 	for seed := range uint64(60) {
 		f := newFaultyGroup(t, seed)
 		for range 150 {

@@ -113,6 +113,7 @@ func TestAssignLargeTopic(t *testing.T) {
 // Each member can subscribe to an expensive regular expression. Other requests must not wait until the coordinator has
 // matched all expressions.
 func TestMatchManyRegexesInSeveralDecisions(t *testing.T) {
+	t.Parallel()
 	topic := strings.Repeat("x", 249)
 	world, topics := sim.New(1), grouptest.NewTopics(map[string]int32{topic: 1})
 	s := group.NewService(world, defaultConfig(), topics, slog.New(slog.DiscardHandler))
