@@ -1,7 +1,7 @@
 // Package config contains the table of all configuration keys. It parses properties files, validates values, finds the
 // effective value of a key, and suggests a correction for a misspelt key.
 //
-// Keys, types, valid values and defaults match Apache Kafka's, except where a note in docs/decisions explains a
+// Keys, types, valid values and defaults match Apache Kafka's, except where docs/reference/differences.md lists a
 // difference. Keys that only Kafka uses are in the table too, marked as ignored or unsupported. Unknown keys are
 // errors, except for the keys of plug-ins and for keys that clients set on running brokers.
 //
