@@ -22,7 +22,9 @@ var known = []struct {
 	reason  string
 	when    func(kmsg.Request) bool // nil for all requests
 }{
-	{regexp.MustCompile(`^ApiVersions (ApiKeys|SupportedFeatures|FinalizedFeatures) \[.*\]: present -> missing$`), "Gregor does not support all APIs and features yet.", nil},
+	{regexp.MustCompile(`^ApiVersions (SupportedFeatures|FinalizedFeatures) \[kraft\.version\]: present -> missing$`), "Gregor lacks the feature kraft.version, because its metadata quorum does not use KRaft.", nil},
+	{regexp.MustCompile(`^ApiVersions ApiKeys \[(38|39|40|41)\]: present -> missing$`),
+		"Gregor lists the delegation token APIs only if the node has a secret for them. Kafka always lists them.", nil},
 	{regexp.MustCompile(`^ApiVersions SupportedFeatures \[(acls|user\.credentials|delegation\.tokens|invitations|roles|client\.quotas|timed\.delivery)\]: missing -> present$`),
 		"Only Gregor has the features acls, user.credentials, delegation.tokens, invitations, roles, client.quotas and timed.delivery. Each indicates that a node can read certain metadata records.", nil},
 	{regexp.MustCompile(`^ApiVersions SupportedFeatures \[streams\.client\.tags\]: missing -> present$`),

@@ -9,12 +9,9 @@ import (
 	"go/token"
 	"os"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
-
-	"github.com/gregorhq/gregor/internal/protocol/config"
 )
 
 var update = flag.Bool("update", false, "write docs/reference/protocol.md")
@@ -49,7 +46,7 @@ func describeProtocol(t *testing.T) string {
 Gregor implements the Apache Kafka 4.4 protocol. This page lists all client APIs, with the versions that Kafka and
 Gregor advertise. Clients may send controller requests to any node, which forwards them. As in Kafka, clients
 must send requests for a partition to its leader, and requests for a group or a transactional id to its coordinator.
-[permissions.md](permissions.md) lists the permissions that clients need. The *quota* column names the
+[Permissions](permissions.md) lists the permissions that clients need. The *quota* column names the
 [client quota](../operate/quotas.md) that applies. The delegation token APIs are available only if the node has a
 [secret](../secure/passwords.md#delegation-tokens) for them, and the [telemetry](../operate/telemetry.md) APIs only if
 it has an HTTP port.
@@ -82,7 +79,6 @@ it has an HTTP port.
 	b.WriteString("\n## Differences\n\nThe [differential test](../../test/differential/README.md) compares Gregor's responses with Kafka's. These\ndifferences are deliberate:\n\n")
 	describeDifferences(t, &b)
 	b.WriteString(otherDifferences)
-	describeIgnoredConfigs(&b)
 	return b.String()
 }
 
@@ -96,45 +92,7 @@ The test does not cover these:
   in-sync replica is down. Kafka keeps that replica in the ISR.
 - **DescribeShareGroupOffsets**: Gregor has a start offset as soon as a member has fetched from a partition that has or
   has had records. Kafka has one only after the first acknowledgement or expired lock.
-
-## Ignored configs
-
-Gregor accepts all of Kafka's configs, except for security settings that it does not implement. It ignores those that
-only tune Kafka's threads, buffers and timers. Ignoring the configs below has consequences. While one differs from its
-default, the node logs a warning, and ` + "`gregor status`, `gregor doctor`" + ` and the console show a
-[problem](../operate/monitoring.md).
-
-| configs | consequence |
-|--|--|
 `
-
-// describeIgnoredConfigs lists the keys with a consequence in keys.tsv. Keys with the same consequence share a row.
-func describeIgnoredConfigs(b *strings.Builder) {
-	var order []string
-	keys := map[string][]string{}
-	for _, k := range slices.Concat(config.BrokerKeys(), config.TopicKeys(), config.GroupKeys()) {
-		name := "`" + k.Name + "`"
-		switch {
-		case k.Consequence == "" || k.Consequence == "harmless":
-			continue
-		case strings.HasPrefix(k.Name, "remote."):
-			name = "`remote.*`"
-		case !k.Ignored && strings.HasPrefix(k.Name, "ssl."):
-			name = "`ssl.*` as dynamic configs"
-		case !k.Ignored:
-			name += " as a dynamic config"
-		}
-		if keys[k.Consequence] == nil {
-			order = append(order, k.Consequence)
-		}
-		if !slices.Contains(keys[k.Consequence], name) {
-			keys[k.Consequence] = append(keys[k.Consequence], name)
-		}
-	}
-	for _, consequence := range order {
-		fmt.Fprintf(b, "| %s | %s |\n", strings.Join(keys[consequence], ", "), consequence)
-	}
-}
 
 func versions(low, high string) string {
 	if low == high {
