@@ -46,7 +46,7 @@ func TestREADME(t *testing.T) {
 	r.dir = filepath.Join(r.home, "gregor")
 	const first, second, third, clock = "make run", "bin/gregor start --data-dir data-1", "bin/gregor start --data-dir data-2", "while sleep 1"
 	const bothWords, secure = "hello\nworld|world\nhello", "bin/gregor start --secure"
-	r.follow("../../README.md", map[string]step{
+	r.follow([]string{"README.md", "docs/start/first-cluster.md", "docs/use/go-tests.md"}, map[string]step{
 		"make test": {skip: true}, "docker": {skip: true},
 		first:                               {serves: true, want: serving},
 		"bin/gregor consume words":          {want: bothWords},
@@ -89,11 +89,11 @@ func TestIntegrationGuide(t *testing.T) {
 	if r == nil {
 		return
 	}
-	bin, err := filepath.Abs("../../bin")
-	r.check(err)
-	r.env = append(r.env, "PATH="+bin+":"+os.Getenv("PATH"), "PGHOST=localhost", "PGUSER=gregor")
+	r.install()
+	r.env = append(r.env, "PGHOST=localhost", "PGUSER=gregor")
 	const node, secure = "gregor start\n", "gregor start --secure"
-	r.follow("../../docs/integration.md", map[string]step{
+	pages := []string{"docs/use/schemas.md", "docs/use/connectors/example.md", "docs/start/migrate.md", "docs/use/http.md"}
+	r.follow(pages, map[string]step{
 		node:                         {serves: true, want: serving},
 		"gregor schema check":        {want: "compatible"},
 		"gregor consume orders --de": {want: `\{"id":7\}`},
@@ -117,6 +117,30 @@ func TestIntegrationGuide(t *testing.T) {
 		secure: {serves: true, want: serving, before: func() { r.stop(node, syscall.SIGINT) }},
 		"curl --cacert ann/ca.pem -u \"$LOGIN\" https": {want: `^\[\]`},
 	})
+}
+
+func TestTopicsAndBackup(t *testing.T) {
+	r := isolate(t, func(string) {})
+	if r == nil {
+		return
+	}
+	r.install()
+	r.open("node", "gregor start --data-dir data", serving)
+	r.follow([]string{"docs/use/topics.md", "docs/reference/configuration.md", "docs/operate/backup.md"}, map[string]step{
+		"gregor config get": {want: `retention.ms +3600000`},
+		"tar":               {before: func() { r.stop("node", syscall.SIGINT) }},
+		"gregor start": {serves: true, want: serving, after: func() {
+			r.run("gregor consume prices -e", "25\n")
+			r.run("gregor config get --topic prices cleanup.policy", "compact")
+		}},
+	})
+}
+
+// install puts the built binary on the reader's path.
+func (r *reader) install() {
+	bin, err := filepath.Abs("../../bin")
+	r.check(err)
+	r.env = append(r.env, "PATH="+bin+":"+os.Getenv("PATH"))
 }
 
 // startShop starts the database and the store that the guide's example names.

@@ -1,6 +1,6 @@
 //go:build integration && linux
 
-// Package guides runs the commands of the README and of docs/integration.md as they are printed, in order. Each guide
+// Package guides runs the commands of the README and of pages in docs as they are printed, in order. Each guide
 // gets its own network, processes and home directory, so it can use the default ports. "make guides" runs the tests,
 // which need root.
 package guides
@@ -116,10 +116,15 @@ func (r *reader) write(name, text string) {
 	r.check(os.WriteFile(filepath.Join(r.home, name), []byte(text), 0o644))
 }
 
-// follow types the commands of a page. The keys of the steps are the starts of commands.
-func (r *reader) follow(page string, steps map[string]step) {
+// follow types the commands of pages, whose paths are relative to the repository. The keys of the steps are the starts
+// of commands.
+func (r *reader) follow(pages []string, steps map[string]step) {
+	var commands []command
+	for _, page := range pages {
+		commands = append(commands, commandsOf(r.T, filepath.Join("../..", page))...)
+	}
 	used := map[string]bool{}
-	for _, c := range commandsOf(r.T, page) {
+	for _, c := range commands {
 		key := ""
 		for start := range steps {
 			if strings.HasPrefix(c.text, start) && len(start) > len(key) {
@@ -150,7 +155,7 @@ func (r *reader) follow(page string, steps map[string]step) {
 	}
 	for start := range steps {
 		if !used[start] {
-			r.Errorf("no command of %s starts with %q", page, start)
+			r.Errorf("no command of %s starts with %q", pages, start)
 		}
 	}
 }
