@@ -15,39 +15,9 @@ import (
 
 const module = "github.com/gregorhq/gregor/"
 
-// layers lists the packages of each layer, lowest first. A package imports only packages of lower layers.
-var layers = [][]string{
-	{"internal/protocol/kafka", "internal/base/must", "internal/base/loop", "internal/base/vfs", "internal/base/memory", "internal/base/pattern", "internal/base/textfile", "internal/base/textfile/textfiletest", "internal/base/decimal", "packaging/monitoring"},
-	{"internal/protocol/wire", "internal/protocol/record", "internal/protocol/config", "internal/security/auth", "internal/security/quota", "internal/broker/assign", "internal/cluster/placement", "internal/service/schema", "internal/broker/telemetry", "internal/protocol/server/porttest"},
-	{"internal/broker/storage", "internal/cluster/metadata", "internal/cluster/statemachine", "internal/protocol/server", "internal/protocol/peer"},
-	{"internal/cluster/liveness", "internal/broker/delay", "test/sim", "internal/cluster/diagnose"},
-	{"internal/cluster/raft", "internal/broker/group", "internal/broker/txn", "internal/broker/sharestate"},
-	{"internal/broker/replica", "internal/cluster/controller"},
-	{"internal/broker/share"},
-	{"internal/broker/api"},
-	{"internal/broker/node"},
-	{"internal/service/admin"},
-	{"internal/service/browse"},
-	{"internal/service/monitor"},
-	{"internal/service/registry", "internal/service/gateway", "internal/service/console", "connect"},
-	{"internal/connect/child", "internal/connect/convert", "internal/connect/keystore", "internal/connect/testkit/tables", "internal/connect/transient"},
-	{"internal/connect/debezium", "internal/connect/plugin", "internal/connect/testkit/recorded", "internal/connect/transform"},
-	{"internal/connect/worker"},
-	{"internal/connect/connector/datagen", "internal/connect/connector/file", "internal/connect/connector/httpsink", "internal/connect/connector/jdbc", "internal/connect/connector/mirror", "internal/connect/connector/mongodb", "internal/connect/connector/mqtt", "internal/connect/connector/mysql", "internal/connect/connector/postgres", "internal/connect/connector/redis", "internal/connect/connector/s3", "internal/connect/connector/search", "internal/connect/testkit/workertest"},
-	{"internal/connect/testkit/connecttest", "connect/plugin", "connect/plugintest"},
-	{"streams/serde", "streams/internal/layout", "streams/internal/engine"},
-	{"streams/internal/store"},
-	{"streams/internal/disk"},
-	{"streams"},
-	{"streams/diskstore", "streams/streamsprom", "streams/streamstest"},
-	{"internal/app/daemon", "test/simulation"},
-	{"internal/app/cli", "gregortest"},
-	{"cmd/gregor"},
-}
-
 // outside reports whether a package is no part of the product: a test of the built product, or an example.
 func outside(pkg string) bool {
-	return layerOf(pkg) < 0 && within([]string{"test/arch", "test", "examples"}, pkg)
+	return layerOf(pkg) < 0 && within([]string{"test", "examples"}, pkg)
 }
 
 // within reports whether a package is in one of the directories, at any depth.
@@ -58,8 +28,14 @@ func within(directories []string, pkg string) bool {
 // ioPackages may use goroutines, channels, clocks, random numbers, files and sockets. All other packages are pure: they
 // use none of these. This lets the simulator run a whole node in one goroutine, with a random seed determining
 // everything the node does.
-var ioPackages = []string{"internal/base/loop", "internal/base/vfs", "internal/base/textfile", "internal/protocol/server", "internal/protocol/peer", "streams", "connect", "internal/connect", "internal/service/console", "internal/service/registry",
-	"internal/app/daemon", "internal/service/admin", "internal/service/browse", "internal/service/monitor", "internal/service/gateway", "internal/app/cli", "gregortest", "cmd"}
+var ioPackages = []string{
+	"internal/base/loop", "internal/base/textfile", "internal/base/vfs",
+	"internal/protocol/peer", "internal/protocol/server",
+	"internal/security/oauth", "internal/security/pki",
+	"internal/service/admin", "internal/service/browse", "internal/service/console", "internal/service/gateway",
+	"internal/service/httpapi", "internal/service/monitor", "internal/service/registry",
+	"internal/connect", "internal/app", "cmd", "connect", "gregortest", "streams",
+}
 
 // ioImports are the standard packages that only ioPackages may import.
 var ioImports = []string{"net", "os", "os/signal", "os/exec", "syscall", "crypto/rand", "net/http", "io/ioutil"}
@@ -75,7 +51,7 @@ var libraryUsers = map[string][]string{
 	"github.com/prometheus/":            {"internal/app/daemon", "streams/streamsprom"},
 	"github.com/klauspost/compress":     {"internal/protocol/record", "internal/service/console", "internal/connect/connector/s3", "internal/connect/connector/mysql"},
 	"github.com/pierrec/lz4":            {"internal/protocol/record"},
-	"github.com/hanwen/go-fuse/":        {"chaos"},
+	"github.com/hanwen/go-fuse/":        {"test/chaos"},
 	"software.sslmate.com/":             {"internal/security/auth"},
 	"github.com/pavlo-v-chernykh/":      {"internal/security/auth"},
 	"github.com/youmark/pkcs8":          {"internal/security/auth"},
@@ -143,15 +119,25 @@ func parseTree() (all []source, err error) {
 		if err != nil {
 			return err
 		}
-		fset := token.NewFileSet()
-		file, err := parser.ParseFile(fset, path, text, parser.ParseComments)
-		if err != nil {
-			return err
-		}
-		all = append(all, source{packageOf(rel), rel, strings.HasSuffix(path, "_test.go"), file, strings.Split(string(text), "\n"), fset})
-		return nil
+		s, err := parse(rel, text)
+		all = append(all, s)
+		return err
 	})
 	return all, err
+}
+
+// parse parses a file. Its path is relative to the repository's root.
+func parse(rel string, text []byte) (source, error) {
+	fset := token.NewFileSet()
+	file, err := parser.ParseFile(fset, rel, text, parser.ParseComments)
+	return source{packageOf(rel), rel, strings.HasSuffix(rel, "_test.go"), file, strings.Split(string(text), "\n"), fset}, err
+}
+
+func (s source) imports() (paths []string) {
+	for _, spec := range s.file.Imports {
+		paths = append(paths, strings.Trim(spec.Path.Value, `"`))
+	}
+	return paths
 }
 
 func hasGoMod(dir string) bool {
@@ -160,42 +146,6 @@ func hasGoMod(dir string) bool {
 }
 
 func packageOf(rel string) string { return filepath.ToSlash(filepath.Dir(rel)) }
-
-func layerOf(pkg string) int {
-	for i, packages := range layers {
-		if slices.Contains(packages, pkg) {
-			return i
-		}
-	}
-	return -1
-}
-
-func TestEveryPackageHasALayer(t *testing.T) {
-	for _, s := range sources(t) {
-		if layerOf(s.pkg) < 0 && !outside(s.pkg) {
-			t.Errorf("%s: package %q has no layer: add it to layers in arch_test.go", s.path, s.pkg)
-		}
-	}
-}
-
-func TestPackagesImportOnlyLowerLayers(t *testing.T) {
-	for _, s := range sources(t) {
-		mine := layerOf(s.pkg)
-		if mine < 0 || s.test {
-			continue // tests may import any package
-		}
-		for _, spec := range s.file.Imports {
-			path := strings.Trim(spec.Path.Value, `"`)
-			if !strings.HasPrefix(path, module) {
-				continue
-			}
-			other := packageOf(strings.TrimPrefix(path, module) + "/x.go")
-			if other != s.pkg && layerOf(other) >= mine {
-				t.Errorf("%s: %s (layer %d) imports %s (layer %d), but packages may import only lower layers", s.path, s.pkg, mine, other, layerOf(other))
-			}
-		}
-	}
-}
 
 func TestLibrariesAreImportedOnlyWhereAllowed(t *testing.T) {
 	for _, s := range sources(t) {
@@ -282,9 +232,7 @@ func TestSecretsAreComparedInConstantTime(t *testing.T) {
 	}
 }
 
-func imports(s source, path string) bool {
-	return slices.ContainsFunc(s.file.Imports, func(spec *ast.ImportSpec) bool { return strings.Trim(spec.Path.Value, `"`) == path })
-}
+func imports(s source, path string) bool { return slices.Contains(s.imports(), path) }
 
 func itoa(n int) string {
 	if n < 10 {
