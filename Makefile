@@ -48,8 +48,10 @@ console-test: console ## drive the console with Chromium against a real cluster;
 run: build ## start a node that keeps its data in ./data
 	./bin/gregor start --data-dir data
 
-test: ## run the tests; takes about four minutes on two cores, after the first build
-	$(GO) test ./...
+# Many tests wait for timeouts, so more of them run at once than there are cores. "make lint" runs vet.
+CORES := $(shell getconf _NPROCESSORS_ONLN)
+test: ## run the tests
+	$(GO) test -vet=off -p $$(($(CORES) + 1)) -parallel $$(($(CORES) + 4)) ./...
 
 test-long: ## run the tests with ten times as many random inputs
 	GREGOR_TEST_ROUNDS=10 $(GO) test -timeout 30m ./...
