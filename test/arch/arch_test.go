@@ -48,14 +48,14 @@ var libraryUsers = map[string][]string{
 	"golang.org/x/term":                 {"internal/app/cli"},
 	"go.yaml.in/yaml/":                  {"internal/app/cli"},
 	"github.com/spf13/cobra":            {"internal/app/cli"},
-	"github.com/prometheus/":            {"internal/app/daemon", "streams/streamsprom"},
+	"github.com/prometheus/":            {"internal/app/metrics", "streams/streamsprom"},
 	"github.com/klauspost/compress":     {"internal/protocol/record", "internal/service/console", "internal/connect/connector/s3", "internal/connect/connector/mysql"},
 	"github.com/pierrec/lz4":            {"internal/protocol/record"},
 	"github.com/hanwen/go-fuse/":        {"test/chaos"},
 	"software.sslmate.com/":             {"internal/security/auth"},
 	"github.com/pavlo-v-chernykh/":      {"internal/security/auth"},
 	"github.com/youmark/pkcs8":          {"internal/security/auth"},
-	"github.com/go-jose/":               {"internal/security/auth"},
+	"github.com/go-jose/":               {"internal/security/auth", "internal/security/oauth/oauthtest"},
 	"github.com/bufbuild/protocompile":  {"internal/service/schema"},
 	"cel.dev/":                          {"internal/service/browse"},
 	"github.com/coder/websocket":        {"internal/service/gateway"},
@@ -67,9 +67,9 @@ var libraryUsers = map[string][]string{
 	"modernc.org/sqlite":                {"internal/connect/connector/jdbc"},
 	"github.com/minio/minio-go/":        {"internal/connect/connector/s3"},
 	"github.com/parquet-go/":            {"internal/connect/connector/s3"},
-	"github.com/twmb/franz-go/pkg/kgo":  {"internal/service/admin", "internal/service/browse", "internal/service/monitor", "internal/service/gateway", "internal/app/cli", "streams", "internal/connect", "internal/service/console", "internal/service/registry", "gregortest"},
+	"github.com/twmb/franz-go/pkg/kgo":  {"internal/service/admin", "internal/service/browse", "internal/service/monitor", "internal/service/gateway", "internal/app/cli", "streams", "internal/connect", "internal/service/console", "internal/service/registry", "internal/app/apptest", "gregortest"},
 	"github.com/twmb/franz-go/pkg/sr":   {"internal/app/cli", "internal/connect"},
-	"github.com/twmb/franz-go/pkg/kadm": {"internal/service/admin", "streams", "internal/connect", "internal/service/console", "internal/service/registry", "gregortest"},
+	"github.com/twmb/franz-go/pkg/kadm": {"internal/service/admin", "streams", "internal/connect", "internal/service/console", "internal/service/registry", "internal/app/apptest", "gregortest"},
 }
 
 type source struct {

@@ -19,17 +19,19 @@ var areas = []struct {
 	{"internal/base", []string{"bytesize decimal loop memory must pattern textfile textfile/textfiletest vfs"}},
 	{"internal/protocol", []string{"kafka", "config record wire", "peer server server/porttest"}},
 	{"test/sim", []string{"."}},
-	{"internal/security", []string{"auth quota"}},
+	{"internal/security", []string{"auth quota", "oauth oauth/oauthtest pki pki/pkitest"}},
 	{"internal/cluster", []string{"placement", "metadata statemachine", "diagnose liveness", "raft", "controller"}},
 	{"internal/broker", []string{
-		"assign telemetry",
-		"storage",
-		"delay",
+		"assign route telemetry",
+		"deadletter storage",
+		"delay group/member",
+		"group/consumer group/grouptest group/share group/streams",
 		"group sharestate txn",
 		"replica",
 		"share",
 		"api",
 		"node",
+		"node/nodetest",
 	}},
 	{"test/simulation", []string{"."}},
 	{"internal/service", []string{"httpapi schema", "admin", "browse", "monitor", "console gateway registry"}},
@@ -39,13 +41,21 @@ var areas = []struct {
 		"debezium plugin testkit/recorded transform",
 		"worker connector/datagen connector/file connector/httpsink connector/jdbc connector/mirror connector/mongodb " +
 			"connector/mqtt connector/mysql connector/postgres connector/redis connector/s3 connector/search",
-		"testkit/workertest",
+		"builtin testkit/workertest",
 		"testkit/connecttest",
 	}},
 	{"connect", []string{"plugin plugintest"}},
 	{"streams", []string{"internal/engine internal/layout serde", "internal/store", "internal/disk", ".", "diskstore streamsprom streamstest"}},
 	{"packaging", []string{"monitoring"}},
-	{"internal/app", []string{"daemon", "cli"}},
+	{"internal/app", []string{
+		"auditlog setup",
+		"host metrics",
+		"web",
+		"daemon",
+		"apptest cli/command",
+		"cli/manage cli/records cli/serve",
+		"cli",
+	}},
 	{".", []string{"cmd/gregor gregortest"}},
 }
 
@@ -137,10 +147,11 @@ func TestPlantedImportsAreFound(t *testing.T) {
 
 // unwanted lists what a package must not import, not even through others of our packages.
 var unwanted = map[string][]string{
-	"gregortest": {"internal/service/console", "internal/service/gateway", "internal/connect", "cel.dev", "github.com/prometheus"},
-	"streams":    {"internal/broker", "internal/connect", "github.com/prometheus"},
-	"connect":    {"internal/protocol", "internal/service"},
-	"cmd/gregor": {"test", "testing"},
+	"gregortest":       {"internal/service/console", "internal/service/gateway", "internal/connect", "cel.dev", "github.com/prometheus"},
+	"streams":          {"internal/broker", "internal/connect", "github.com/prometheus"},
+	"connect":          {"internal/protocol", "internal/service"},
+	"internal/app/cli": {"internal/connect/connector"},
+	"cmd/gregor":       {"test", "testing"},
 }
 
 func TestUsersCompileOnlyWhatTheyImport(t *testing.T) {
