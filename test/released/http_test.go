@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -23,7 +24,7 @@ func TestHTTPAPIsAreKept(t *testing.T) {
 		n.call(request, "") // the node serves each API under the prefix that the list has for it
 	}
 	keep(t, "routes.txt", append(append(routes, proxyRoutes()...), routesInSource(t)...), nil)
-	keep(t, "http-json.txt", append(fields, fieldsInSource(t)...), nil)
+	keep(t, "http-json.txt", slices.Concat(fields, fieldsInSource(t), n.errorFields()), nil)
 	keep(t, "connectors.txt", n.connectorOptions(), nil)
 }
 
@@ -129,6 +130,17 @@ func fieldsInSource(t *testing.T) (fields []string) {
 				}
 			}
 		})
+	}
+	return fields
+}
+
+// errorFields returns the fields of an error from each API that takes its errors from package httpapi.
+func (n *node) errorFields() (fields []string) {
+	for api, owner := range map[string]string{"registry": "Error", "rest": "Error", "connect": "{}"} {
+		_, text := n.try("GET /"+api+"/unknown", "")
+		for name := range decode[map[string]any](n, text) {
+			fields = append(fields, api+" "+owner+"."+name)
+		}
 	}
 	return fields
 }
