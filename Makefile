@@ -90,7 +90,7 @@ upgrade: build ## upgrade a running cluster from each release to this commit, un
 operations: build ## run operators' bad days with real processes; needs root, to mount small file systems
 	$(GO) test -count=1 -timeout 20m -parallel 8 -tags integration ./test/operations $(if $(TESTS),-run '$(TESTS)')
 
-guides: build ## run the commands of the README and of docs/integration.md as they are printed; needs root, kcat, curl and jq
+guides: build ## run the commands of the README and of the guides in docs as they are printed; needs root, kcat, curl and jq
 	SYSTEMS=postgres,s3 test/integration -timeout 10m ./test/guides
 
 released: ## add new commands, flags, configs, JSON fields, routes, metrics and Go names to the lists in test/released

@@ -73,7 +73,7 @@ func (u *user) expect(got, want string) {
 	}
 }
 
-// TestTableBecomesParquetFiles follows the example in docs/integration.md, and does the same with JdbcSourceConnector.
+// TestTableBecomesParquetFiles follows the example in docs/use/connectors/example.md, and does the same with JdbcSourceConnector.
 func TestTableBecomesParquetFiles(t *testing.T) {
 	u := start(t)
 	db := connecttest.StartPostgres(t)

@@ -23,7 +23,7 @@ func (c *RequestCounts) Request(key int16) {
 	}
 }
 
-// own reports the metrics that describe this node. docs/operate/monitoring.md lists them.
+// own reports the metrics that describe this node. docs/reference/metrics.md lists them.
 func (c *collector) own(e *emitter) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -1,5 +1,5 @@
 // Package metrics serves a node's metrics to Prometheus, under Gregor's names and under those that the dashboards of
-// other products ask for. docs/operate/monitoring.md lists them.
+// other products ask for. docs/reference/metrics.md lists them.
 package metrics
 
 import (

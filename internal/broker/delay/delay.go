@@ -1,5 +1,5 @@
 // Package delay implements timed delivery: a record becomes visible to consumers at the time in its deliver-at header,
-// and is hidden again from the time in its expires-at header. docs/decisions/0072 explains the design.
+// and is hidden again from the time in its expires-at header. DESIGN.md explains the design.
 //
 // Visible removes delayed and expired records from what a consumer reads. A Scheduler runs on the leader of a
 // partition, and releases each delayed record when it is due: it appends a copy that Visible does not remove.

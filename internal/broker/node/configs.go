@@ -132,7 +132,7 @@ func (c configs) NumPartitions(image *metadata.Image) int32 {
 const maxDefaultReplicas = 3
 
 // ReplicationFactor returns the replication factor for topics whose creation request does not specify it:
-// default.replication.factor if it is set, and otherwise the number of nodes, up to 3 (docs/decisions/0031). Gregor
+// default.replication.factor if it is set, and otherwise the number of nodes, up to 3 (docs/reference/differences.md). Gregor
 // does not use Kafka's default of 1, because a single disk failure would then lose a topic's data.
 func (c configs) ReplicationFactor(image *metadata.Image, brokers int) int16 {
 	l, key := c.layers.of(image, ""), config.BrokerKey("default.replication.factor")

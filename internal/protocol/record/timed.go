@@ -8,7 +8,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
-// On topics with timed delivery (docs/decisions/0072), Gregor uses two attribute bits that Kafka leaves unused.
+// On topics with timed delivery (internal/broker/delay/DESIGN.md), Gregor uses two attribute bits that Kafka leaves unused.
 // Consumers never see these bits.
 const (
 	attributeReleased = 0x2000

@@ -90,7 +90,7 @@ type RecordError struct {
 const maxRecordErrors = 100
 
 // Validate checks a batch from a producer, and adapts it to the topic's configs. now is the current time in Unix
-// milliseconds. Errors are checked in the same order as in Kafka. docs/decisions/0010 lists the checks that are omitted
+// milliseconds. Errors are checked in the same order as in Kafka. docs/reference/differences.md lists the checks that are omitted
 // for compressed batches. Validate does not check whether the producer id, epoch and sequence are valid for the
 // partition.
 //

@@ -1,4 +1,4 @@
-// Command gregor-connector-bento is a plugin that provides Bento's inputs and outputs. docs/use/connectors/README.md describes how to
+// Command gregor-connector-bento is a plugin that provides Bento's inputs and outputs. docs/use/connectors/bento.md describes how to
 // use it.
 package main
 
