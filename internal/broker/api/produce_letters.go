@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -24,7 +25,7 @@ import (
 //
 // A permanent error tells the producer that nothing was appended, so it may reuse the batch's sequence numbers, and the
 // partition would drop those records as duplicates. The node therefore checks before the append whether the dead letter
-// topic accepts the dead letters, and returns only retriable errors after it.
+// topic accepts the dead letters, and returns only retriable errors after it, also to a retry.
 
 const (
 	acceptsLetters = config.AcceptsDeadLetters
@@ -54,20 +55,20 @@ func (r *produceRequest) divert(p *replica.Partition, batch record.Batch, now in
 	target, err := r.api.Letters.Find(image, name, s.Number)
 	switch {
 	case own.TopicBool(acceptsLetters): // its dead letters would wait behind the request that caused them
-		r.keepRefused(s, p, fmt.Sprintf("%s has %s=true, and a dead letter topic has no dead letters of its own",
+		r.keepRefused(s, p, batch, fmt.Sprintf("%s has %s=true, and a dead letter topic has no dead letters of its own",
 			p.Topic, acceptsLetters))
 		return
 	case kafka.CheckTopicName(name) != nil:
-		r.keepRefused(s, p, "the topic's name is too long to add "+config.DeadLetterSuffix)
+		r.keepRefused(s, p, batch, "the topic's name is too long to add "+config.DeadLetterSuffix)
 		return
 	case err == deadletter.ErrNotAllowed:
-		r.keepRefused(s, p, fmt.Sprintf("%s does not accept them; allow them with: gregor topic alter %[1]s -c %s=true",
+		r.keepRefused(s, p, batch, fmt.Sprintf("%s does not accept them; allow them with: gregor topic alter %[1]s -c %s=true",
 			name, acceptsLetters))
 		return
 	}
 	letters, stage := r.setAside(s, p, batch, now)
 	if stage == nil && r.letterBytes > maxLetterBytes {
-		r.keepRefused(s, p, lettersTooLarge)
+		r.keepRefused(s, p, batch, lettersTooLarge)
 	}
 	if stage == nil {
 		return
@@ -86,7 +87,7 @@ func (r *produceRequest) divert(p *replica.Partition, batch record.Batch, now in
 	case deadletter.ErrUnavailable:
 		stage(true)
 	default:
-		r.keepRefused(s, p, err.Error())
+		r.keepRefused(s, p, batch, err.Error())
 	}
 }
 
@@ -106,13 +107,17 @@ const lettersTooLarge = "they are too large for one batch; send smaller batches,
 
 // keepRefused adds to a refused batch's messages why its records cannot become dead letters. It also logs the reason,
 // once for each topic, because many clients show only the error code.
-func (r *produceRequest) keepRefused(s *replica.Staged, p *replica.Partition, reason string) {
+func (r *produceRequest) keepRefused(s *replica.Staged, p *replica.Partition, batch record.Batch, reason string) {
+	if p.Holds(batch) { // see the top of the file
+		s.Err, s.Records = kafka.RequestTimedOut, nil
+	}
 	why := "; no dead letters were written: " + reason
 	s.Message += why
 	if len(s.Records) > 0 { // the Java producer shows a record's message instead of the batch's
 		s.Records[0].Message += why
 	}
-	if r.api.letterWarnings.add(p.Topic + " " + reason) {
+	kind, _, _ := strings.Cut(reason, ":") // the rest can differ from batch to batch
+	if r.api.letterWarnings.add(p.Topic + " " + kind) {
 		r.api.Logger.Warn("rejecting invalid records instead of writing dead letters", "topic", p.Topic, "reason", reason)
 	}
 }

@@ -63,3 +63,33 @@ func TestBatchIsRefusedIfItsDeadLettersWouldBe(t *testing.T) {
 		})
 	}
 }
+
+// After a permanent error, the producer could reuse the sequence numbers of a batch that is in the log.
+func TestRetryOfAppendedBatchGetsNoPermanentError(t *testing.T) {
+	c := nodetest.NewCluster(t, 1)
+	c.Check = func(_, value []byte) (reason string, undecided bool) { return string(value), false }
+	h := c.Create()
+	want(t, "t.dlq", c.CreateTopic(h, "t.dlq", 1, config.AcceptsDeadLetters+"=true").Code(), kafka.None)
+	want(t, "t", c.CreateTopic(h, "t", 1, "schema.validation.on.error=dead-letter").Code(), kafka.None)
+	produce := func(policy string, sequence int32) int16 {
+		c.Request(h, &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
+			ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: "t.dlq",
+			Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "cleanup.policy", Value: &policy}}}}})
+		c.World.Run(time.Second)
+		options := record.DefaultBatchOptions()
+		options.Producer, options.Sequence = kafka.Producer{ID: 7}, sequence
+		b := record.NewBuilder(options)
+		b.Add(c.World.Now().UnixMilli(), nil, nil)
+		b.Add(c.World.Now().UnixMilli(), nil, []byte("invalid"))
+		req := &kmsg.ProduceRequest{Version: 12, Acks: -1, TimeoutMillis: 5000, Topics: []kmsg.ProduceRequestTopic{
+			{Topic: "t", Partitions: []kmsg.ProduceRequestTopicPartition{{Records: b.Build()}}}}}
+		return c.Request(h, req).(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode
+	}
+	want(t, "the first attempt", produce("delete", 0), kafka.None)
+	want(t, "a retry whose dead letter has no key", produce("compact", 0), kafka.RequestTimedOut)
+	want(t, "a new batch", produce("compact", 2), kafka.InvalidRecord)
+	want(t, "a retry after the repair", produce("delete", 0), kafka.None)
+	if end := h.Node().Replicas.TopicNamed("t").Partition(0).Log().End(); end != 2 {
+		t.Errorf("t ends at offset %d, want 2", end)
+	}
+}

@@ -19,3 +19,11 @@ func (s *Staged) Divert(p *Partition, batch record.Batch, nowMs int64, take func
 		s.Batch = verdict.Batch
 	}
 }
+
+// Holds reports whether a batch is an idempotent producer's retry of one that has been appended.
+func (p *Partition) Holds(batch record.Batch) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	log := p.log.Load()
+	return log != nil && len(batch) >= record.HeaderSize && log.Holds(batch)
+}

@@ -192,6 +192,12 @@ func (l *Log) InSequence(b record.Batch) bool {
 	return code == kafka.None && l.HasBatches(b.Producer().ID)
 }
 
+// Holds reports whether a batch repeats one that the log remembers. The caller must hold the partition's mutex.
+func (l *Log) Holds(b record.Batch) bool {
+	repeated, _ := l.producers.check(b)
+	return repeated != nil
+}
+
 // ProducerCount returns the number of idempotent producers that the log remembers. It may be called from any goroutine.
 func (l *Log) ProducerCount() int64 { return l.counted.Load() }
 
