@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"bytes"
+	"context"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -242,8 +243,17 @@ func (c *call) findSchema(topic string, key bool, v *content) (*registered, erro
 	return found, nil
 }
 
+// lookUpSchema calls Options.Schema. It drops the code of the registry's errors, which means something else in this API.
+func (g *Gateway) lookUpSchema(ctx context.Context, c Client, id int) (*schema.Schema, error) {
+	s, err := g.Schema(ctx, c, id)
+	if _, coded := errors.AsType[*httpapi.Error](err); coded {
+		err = errors.New(err.Error())
+	}
+	return s, err
+}
+
 func (c *call) schemaWithID(id int) (*schema.Schema, error) {
-	s, err := c.gateway.Schema(c.r.Context(), c.Client, id)
+	s, err := c.gateway.lookUpSchema(c.r.Context(), c.Client, id)
 	if err == nil && s == nil {
 		err = httpapi.Errorf(codeInvalidSchema, "there is no schema with ID %d", id)
 	}

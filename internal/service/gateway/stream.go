@@ -73,7 +73,9 @@ func (c *call) stream() error {
 	default:
 		return invalid(fmt.Errorf("invalid isolation %q: use uncommitted or committed", isolation))
 	}
-	decoder := browse.Decoder{Form: schema.Bare, Schemas: func(ctx context.Context, id int) (*schema.Schema, error) { return c.gateway.Schema(ctx, c.Client, id) }}
+	decoder := browse.Decoder{Form: schema.Bare, Schemas: func(ctx context.Context, id int) (*schema.Schema, error) {
+		return c.gateway.lookUpSchema(ctx, c.Client, id)
+	}}
 	if decoder.Format, err = browse.ParseFormat(values.Get("format")); err != nil {
 		return invalid(err)
 	}

@@ -165,7 +165,7 @@ func (c *call) addConsumer(name string, o consumerOptions) error {
 	g := c.gateway
 	s := &consumer{gateway: g, key: c.consumerKey(name), client: c.Client, options: o, turn: make(chan struct{}, 1), used: time.Now(), at: newPositions()}
 	s.turn <- struct{}{}
-	s.decoder = browse.Decoder{Format: browse.Schema, Form: schema.Standard, Schemas: func(ctx context.Context, id int) (*schema.Schema, error) { return g.Schema(ctx, s.client, id) }}
+	s.decoder = browse.Decoder{Format: browse.Schema, Form: schema.Standard, Schemas: func(ctx context.Context, id int) (*schema.Schema, error) { return g.lookUpSchema(ctx, s.client, id) }}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	own := 0
