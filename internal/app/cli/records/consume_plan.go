@@ -20,7 +20,7 @@ func (c *consumption) plan(ctx context.Context, cmd *cobra.Command) error {
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(ctx, c.o.Timeout)
 	defer cancel()
-	s := &command.Session{ctx, cmd, &c.o.Connection, admin.New(client, c.o.Timeout), client}
+	s := &command.Session{Ctx: ctx, Cmd: cmd, Flags: &c.o.Connection, Admin: admin.New(client, c.o.Timeout), Client: client}
 	if c.topics, err = c.o.matchTopics(s, c.topics); err != nil {
 		return err
 	}
