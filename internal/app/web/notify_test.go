@@ -1,7 +1,6 @@
 package web_test
 
 import (
-	"context"
 	"encoding/json"
 	"maps"
 	"net/http"
@@ -51,20 +50,17 @@ func TestStoppedControllerIsReportedOnce(t *testing.T) {
 	leader := slices.IndexFunc(nodes, func(d *daemon.Daemon) bool { return d.Node.Quorum().Leads })
 	expect := func(event string) {
 		t.Helper()
-		waitUntil(t, "the webhook hears that the problem has "+event, func() bool {
-			for _, d := range nodes { // after slow snapshots, a monitor would wait up to 20 s for the next one
-				ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-				_, _ = d.Web.Monitor().Refresh(ctx)
-				cancel()
+		select {
+		case got := <-notes:
+			if want := event + " node_down/" + strconv.Itoa(leader); got != want {
+				t.Fatalf("got %q, want %q", got, want)
 			}
-			return len(notes) > 0
-		})
-		if got, want := <-notes, event+" node_down/"+strconv.Itoa(leader); got != want {
-			t.Fatalf("got %q, want %q", got, want)
+		case <-time.After(time.Minute):
+			t.Fatalf("no notification that the problem has %s", event)
 		}
 	}
 	_ = nodes[leader].Close()
 	expect("started")
-	nodes[leader] = apptest.StartHTTP(t, configs[leader])
+	apptest.StartHTTP(t, configs[leader])
 	expect("ended")
 }
