@@ -105,7 +105,9 @@ func TestNewPartitionsStopStatefulApp(t *testing.T) {
 	}
 	select {
 	case err := <-r.done:
-		if err == nil || !strings.Contains(err.Error(), "app-words-changelog has 1 partitions, but the topology needs 2") {
+		// Either the app or the group's coordinator notices first.
+		if err == nil || !strings.Contains(err.Error(), "app-words-changelog has 1 partitions, but the topology needs 2") &&
+			!strings.Contains(err.Error(), "app-words-changelog has different number of partitions: expected 2, found 1") {
 			t.Error(err)
 		}
 		r.done <- nil
