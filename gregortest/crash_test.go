@@ -3,7 +3,6 @@ package gregortest_test
 import (
 	"bytes"
 	"context"
-	"flag"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
@@ -33,7 +32,6 @@ const (
 func TestMain(m *testing.M) {
 	dir := os.Getenv(brokerDir)
 	if dir == "" {
-		_ = flag.Set("test.parallel", "12") // the tests mostly wait
 		os.Exit(m.Run())
 	}
 	o := setup.Options{DataDir: dir, Listen: []string{"127.0.0.1:" + os.Getenv(brokerPort)}, NodeID: -1,

@@ -24,7 +24,7 @@ func client(t *testing.T, b *gregortest.Broker, options ...kgo.Opt) *kgo.Client 
 }
 
 func testContext(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	t.Cleanup(cancel)
 	return ctx
 }

@@ -3,7 +3,6 @@ package apptest
 
 import (
 	"cmp"
-	"flag"
 	"fmt"
 	"maps"
 	"os"
@@ -18,14 +17,12 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/config"
 )
 
-// Main runs a package's tests, or the connectors if StartConnectors has started the process. The tests mostly wait, so
-// by default more of them run at once than there are processors.
+// Main runs a package's tests, or the connectors if StartConnectors has started the process.
 func Main(m *testing.M) {
 	if len(os.Args) == 2 && os.Args[1] == childArgument {
 		fmt.Fprintln(os.Stderr, worker.ServeChild(testConnectors, 0))
 		return
 	}
-	_ = flag.Set("test.parallel", "8")
 	m.Run()
 }
 

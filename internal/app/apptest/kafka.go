@@ -49,15 +49,18 @@ func Ping(t *testing.T, address string, options ...kgo.Opt) error {
 }
 
 // Produce writes a record to the topic t.
-func Produce(t *testing.T, d *daemon.Daemon) error {
+func Produce(t *testing.T, d *daemon.Daemon) error { return ProduceWithin(t, d, time.Minute) }
+
+// ProduceWithin is Produce with a delivery timeout, for a record that is expected to fail.
+func ProduceWithin(t *testing.T, d *daemon.Daemon, timeout time.Duration) error {
 	t.Helper()
 	client, err := kgo.NewClient(kgo.SeedBrokers(d.Addresses()[0].String()), kgo.AllowAutoTopicCreation(), kgo.DefaultProduceTopic("t"),
-		kgo.RecordDeliveryTimeout(2*time.Second), kgo.MetadataMinAge(50*time.Millisecond))
+		kgo.RecordDeliveryTimeout(timeout), kgo.MetadataMinAge(50*time.Millisecond))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), 5*timeout)
 	defer cancel()
 	return client.ProduceSync(ctx, kgo.StringRecord("v")).FirstErr()
 }

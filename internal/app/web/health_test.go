@@ -30,7 +30,7 @@ func TestNodeStopsWhenItsDiskFails(t *testing.T) {
 		t.Errorf("/healthz returned %d for a healthy node", code)
 	}
 	disk.Add(vfs.Rule{Op: "sync", Name: "*.log", Err: errors.New("input/output error")})
-	if err := apptest.Produce(t, d); err == nil {
+	if err := apptest.ProduceWithin(t, d, 2*time.Second); err == nil {
 		t.Error("a record that is not on disk was acknowledged")
 	}
 	select {

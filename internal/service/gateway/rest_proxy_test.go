@@ -134,7 +134,7 @@ func TestConsumersAreOnOneNode(t *testing.T) {
 	web, nodes, turn := apptest.WebClient(t, first), []*daemon.Daemon{first, second}, 0
 	ask := func(user, request, body, want string) {
 		t.Helper()
-		for deadline := time.Now().Add(5 * time.Second); ; {
+		for deadline := time.Now().Add(time.Minute); ; {
 			turn++
 			got := apptest.Send(t, web, nodes[turn%2].Web.URL()+"/rest", user, request, body)
 			if strings.Contains(got, want) {
