@@ -223,6 +223,9 @@ func (t *transactor) produce(tx *transaction, tp kafka.TopicPartition, value str
 
 // commitOffset commits the transaction's number as an offset.
 func (t *transactor) commitOffset(tx *transaction) {
+	if tx.failed {
+		return // a retry would carry the new epoch, and so become part of the next transaction
+	}
 	request := kmsg.NewPtrTxnOffsetCommitRequest()
 	request.TransactionalID, request.Group, request.ProducerID, request.ProducerEpoch = t.name, t.name, t.producer.ID, t.producer.Epoch
 	request.Generation = -1
