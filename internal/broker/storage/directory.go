@@ -143,35 +143,6 @@ func OpenDirectory(rt loop.Runtime, fs vfs.FS, dir string, config DirectoryConfi
 	return d, nil
 }
 
-// closeIdle closes files that have not been used for a while. It stops as soon as enough() returns true.
-func (d *Directory) closeIdle(enough func() bool) {
-	var unsynced []*Log
-	for _, l := range d.Logs() {
-		if enough() {
-			return
-		}
-		if l.closeIdle(); l.synced.Load() < l.durable.Load() {
-			unsynced = append(unsynced, l)
-		}
-	}
-	// Logs whose latest records are durable only in the journal keep their files open. Sync these files, so that the
-	// next call can close them. Skip a log that is locked: the goroutine that holds the lock may itself be waiting for
-	// closeIdle to close a file.
-	for some := range slices.Chunk(unsynced, 16) {
-		var group flushGroup
-		for _, l := range some {
-			if l.mu.TryLock() {
-				group.add(l, 0)
-				l.mu.Unlock()
-			}
-		}
-		if err := group.finishLarge(&d.health, group.syncFiles(d.fs)); err != nil {
-			d.health.fail(err)
-			return
-		}
-	}
-}
-
 func (d *Directory) open(config DirectoryConfig) error {
 	if err := d.fs.MkdirAll(d.path); err != nil {
 		return err

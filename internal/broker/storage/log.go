@@ -300,25 +300,6 @@ func (l *Log) RollIfDue(nowMs int64) error {
 	return l.roll(l.end.Load(), nowMs)
 }
 
-// closeIdle closes files that have not been used for a while. Files that are not synced stay open, because a sync
-// reports errors of earlier writes reliably only if the file has stayed open since those writes.
-func (l *Log) closeIdle() {
-	if !l.mu.TryLock() {
-		return // the log is in use
-	}
-	defer l.mu.Unlock()
-	if l.closed || l.truncating {
-		return
-	}
-	list := l.list()
-	for i, s := range list {
-		last := i == len(list)-1
-		if !slices.Contains(l.unsynced, s) && (!last || l.synced.Load() == l.end.Load()) {
-			s.closeIdle()
-		}
-	}
-}
-
 // close closes the log's files. Readers that hold a Range can still read it.
 func (l *Log) close() {
 	l.epochsFile.Lock() // wait until leader-epoch-checkpoint is written

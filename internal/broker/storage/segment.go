@@ -136,15 +136,6 @@ func (s *segment) closeFiles() {
 	}
 }
 
-// closeIdle closes the segment's files if they were not used since the last call. They are reopened when needed.
-func (s *segment) closeIdle() {
-	if s.used.Swap(false) || !s.mu.TryLock() {
-		return
-	}
-	defer s.mu.Unlock()
-	s.closeFiles()
-}
-
 // retire closes the segment. Readers that hold the file can still read it.
 func (s *segment) retire() {
 	s.mu.Lock()
