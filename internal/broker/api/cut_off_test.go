@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/gregortest"
+	"github.com/gregorhq/gregor/internal/broker/node/nodetest"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
 )
@@ -76,4 +77,30 @@ func until(t *testing.T, what string, done func() bool) {
 			t.Fatalf("timed out waiting for: %s", what)
 		}
 	}
+}
+
+// A newer coordinator may have created the group, and GROUP_ID_NOT_FOUND would end its member.
+func TestIsolatedCoordinatorDoesNotDenyAGroup(t *testing.T) {
+	c := nodetest.NewClusterOfThree(t, 1)
+	c.Request(c.Hosts[0], &kmsg.FindCoordinatorRequest{CoordinatorKey: "g"})
+	c.World.Run(time.Second)
+	h := c.Leader(kafka.GroupMetadataTopic, c.Hosts[0].Node().Groups.PartitionFor("g"))
+	expect := func(code kafka.ErrorCode) {
+		t.Helper()
+		consumer := kmsg.NewPtrConsumerGroupHeartbeatRequest()
+		consumer.Version, consumer.Group, consumer.MemberID, consumer.MemberEpoch = 1, "g", "m", 4
+		want(t, "consumer", c.Request(h, consumer).(*kmsg.ConsumerGroupHeartbeatResponse).ErrorCode, code)
+		share := &kmsg.ShareGroupHeartbeatRequest{Version: 1, GroupID: "g", MemberID: "m", MemberEpoch: 4}
+		want(t, "share", c.Request(h, share).(*kmsg.ShareGroupHeartbeatResponse).ErrorCode, code)
+		streams := kmsg.NewPtrStreamsGroupHeartbeatRequest()
+		streams.Group, streams.MemberID, streams.MemberEpoch = "g", "m", 4
+		want(t, "streams", c.Request(h, streams).(*kmsg.StreamsGroupHeartbeatResponse).ErrorCode, code)
+	}
+	expect(kafka.GroupIDNotFound)
+	for _, other := range c.Hosts {
+		if other != h {
+			other.Freeze()
+		}
+	}
+	expect(kafka.NotCoordinator)
 }

@@ -62,7 +62,11 @@ func handleConsumerGroupHeartbeat(a *API, r *request) {
 	if a.Authorizer != nil {
 		client.MayDescribe = func(topic string) bool { return r.sees(auth.Describe, auth.Topic, topic) }
 	}
-	a.Groups.ConsumerGroupHeartbeat(client, req, func(resp *kmsg.ConsumerGroupHeartbeatResponse) { r.reply(resp) })
+	confirmFinal(a, func(done func(*kmsg.ConsumerGroupHeartbeatResponse)) {
+		a.Groups.ConsumerGroupHeartbeat(client, req, done)
+	},
+		func(resp *kmsg.ConsumerGroupHeartbeatResponse, visit func(*int16)) { visit(&resp.ErrorCode) },
+		func(resp *kmsg.ConsumerGroupHeartbeatResponse) { r.reply(resp) })
 }
 
 // handleConsumerGroupDescribe describes consumer-protocol groups and their members (KIP-848).

@@ -23,7 +23,10 @@ func handleShareGroupHeartbeat(a *API, r *request) {
 			return
 		}
 	}
-	a.Groups.ShareGroupHeartbeat(r.client(), req, func(resp *kmsg.ShareGroupHeartbeatResponse) { r.reply(resp) })
+	client := r.client()
+	confirmFinal(a, func(done func(*kmsg.ShareGroupHeartbeatResponse)) { a.Groups.ShareGroupHeartbeat(client, req, done) },
+		func(resp *kmsg.ShareGroupHeartbeatResponse, visit func(*int16)) { visit(&resp.ErrorCode) },
+		func(resp *kmsg.ShareGroupHeartbeatResponse) { r.reply(resp) })
 }
 
 // handleShareGroupDescribe describes share groups and their members (KIP-932).

@@ -33,13 +33,17 @@ func handleStreamsGroupHeartbeat(a *API, r *request) {
 	// session.
 	client.Creator = topicCreator{&request{header: r.header,
 		session: &session{api: a, peer: r.session.peer, principal: r.session.principal, address: r.session.address}}}
-	a.Groups.StreamsGroupHeartbeat(client, req, func(resp *kmsg.StreamsGroupHeartbeatResponse) {
-		size := int64(0)
-		if resp.PartitionsByUserEndpoint != nil {
-			size = a.Groups.StreamsHeartbeatSize(req.Group)
-		}
-		a.build(size, func() { r.reply(resp) })
-	})
+	confirmFinal(a, func(done func(*kmsg.StreamsGroupHeartbeatResponse)) {
+		a.Groups.StreamsGroupHeartbeat(client, req, done)
+	},
+		func(resp *kmsg.StreamsGroupHeartbeatResponse, visit func(*int16)) { visit(&resp.ErrorCode) },
+		func(resp *kmsg.StreamsGroupHeartbeatResponse) {
+			size := int64(0)
+			if resp.PartitionsByUserEndpoint != nil {
+				size = a.Groups.StreamsHeartbeatSize(req.Group)
+			}
+			a.build(size, func() { r.reply(resp) })
+		})
 }
 
 // topicCreator implements streams.TopicCreator. It creates topics as if the client had sent a CreateTopics request, so
