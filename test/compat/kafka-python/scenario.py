@@ -139,11 +139,11 @@ class Member(threading.Thread):
 
     def run(self):
         while not self.stop:
-            for records in self.consumer.poll(100).values():
-                for m in records:
-                    self.seen[m.value] = self.seen.get(m.value, 0) + 1
-                if records:
-                    self.consumer.commit()
+            records = [m for some in self.consumer.poll(100).values() for m in some]
+            if records:
+                self.consumer.commit()  # first, because the test starts a rebalance once all records count as seen
+            for m in records:
+                self.seen[m.value] = self.seen.get(m.value, 0) + 1
             self.has = {tp.partition for tp in self.consumer.assignment()}
         self.consumer.close()
 
