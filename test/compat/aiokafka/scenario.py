@@ -121,9 +121,9 @@ class Member:
     async def run(self):
         while self.running:
             for ms in (await self.consumer.getmany(timeout_ms=100)).values():
+                await self.consumer.commit()
                 for m in ms:
                     self.seen[m.value] = self.seen.get(m.value, 0) + 1
-                await self.consumer.commit()
 
     async def stop(self):
         self.running = False

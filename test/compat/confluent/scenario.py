@@ -179,8 +179,8 @@ class Member(threading.Thread):
         while not self.stop:
             m = self.consumer.poll(0.1)
             if m is not None and not m.error():
-                self.seen.setdefault(m.value(), []).append((self.name, m.partition(), m.offset(), time.time()))
                 self.consumer.commit(m, asynchronous=False)
+                self.seen.setdefault(m.value(), []).append((self.name, m.partition(), m.offset(), time.time()))
             self.has = {tp.partition for tp in self.consumer.assignment()}
         self.consumer.close()
 
