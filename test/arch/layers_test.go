@@ -16,7 +16,7 @@ var areas = []struct {
 	dir    string
 	layers []string // each has the directories of its packages, relative to dir
 }{
-	{"internal/base", []string{"bytesize decimal loop memory must pattern textfile textfile/textfiletest vfs"}},
+	{"internal/base", []string{"bucket bytesize decimal loop memory must pattern textfile textfile/textfiletest vfs"}},
 	{"internal/protocol", []string{"kafka", "config record wire", "peer server server/porttest"}},
 	{"test/sim", []string{"."}},
 	{"internal/security", []string{"auth quota", "oauth oauth/oauthtest pki pki/pkitest"}},

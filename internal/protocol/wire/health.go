@@ -50,6 +50,9 @@ type Health struct {
 	MetadataLost bool `json:"metadata_lost,omitempty"`
 	// Ignored lists the settings that have no effect on the node although a user would expect one.
 	Ignored []IgnoredSetting `json:"ignored,omitempty"`
+	// Bucket is nil if the node has none. Backup is nil unless the cluster has had a backup, or was restored from one.
+	Bucket *BucketHealth `json:"bucket,omitempty"`
+	Backup *BackupStatus `json:"backup,omitempty"`
 }
 
 // IgnoredSetting is a config that a node ignores, or the hosts of ACLs that never match. It holds no config value.
