@@ -20,6 +20,10 @@ func handleAlterReplicaLogDirs(a *API, r *request) {
 		a.repair(r, *repair)
 		return
 	}
+	if command := new(wire.BackupCommand); wire.Tag(&req.UnknownTags, wire.BackupTag, command) {
+		a.controlBackup(r, *command)
+		return
+	}
 	resp, targets := moveResults(req, kafka.None)
 	var left atomic.Int64
 	left.Store(int64(len(targets)) + 1)

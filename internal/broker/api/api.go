@@ -21,6 +21,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/base/memory"
+	"github.com/gregorhq/gregor/internal/broker/archive"
 	"github.com/gregorhq/gregor/internal/broker/deadletter"
 	"github.com/gregorhq/gregor/internal/broker/group"
 	"github.com/gregorhq/gregor/internal/broker/group/member"
@@ -52,6 +53,7 @@ type Options struct {
 	// ActiveController sends requests to the active controller, on this node or another.
 	ActiveController *controller.Client
 	Liveness         *liveness.Detector
+	Archive          *archive.Service
 	Raft             *raft.Node
 	Producers        *txn.ProducerIDs
 	Transactions     *txn.Service

@@ -1,6 +1,8 @@
 package api
 
 import (
+	"time"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/broker/replica"
@@ -29,20 +31,44 @@ func handleListOffsets(a *API, r *request) {
 		topic.Topic, topic.Partitions = t.Topic, make([]kmsg.ListOffsetsResponseTopicPartition, 0, len(t.Partitions))
 		for i := range t.Partitions {
 			duplicate := seen[kafka.TopicPartition{Topic: t.Topic, Partition: t.Partitions[i].Partition}] > 1
-			topic.Partitions = append(topic.Partitions, r.listOffset(req, t.Topic, &t.Partitions[i], duplicate))
+			p, missing := r.partition(auth.Describe, t.Topic, t.Partitions[i].Partition)
+			topic.Partitions = append(topic.Partitions, listOffset(req, p, missing, &t.Partitions[i], duplicate))
 		}
 		resp.Topics = append(resp.Topics, topic)
+	}
+	r.awaitLookups(req, resp, 0)
+}
+
+// awaitLookups repeats the lookups that wait for the bucket until the request's timeout (KIP-1075), and then replies.
+func (r *request) awaitLookups(req *kmsg.ListOffsetsRequest, resp *kmsg.ListOffsetsResponse, waited time.Duration) {
+	a, pending := r.session.api, false
+	for i, t := range req.Topics {
+		for j := range t.Partitions {
+			part := &resp.Topics[i].Partitions[j]
+			if part.ErrorCode == kafka.RequestTimedOut.Code() && waited > 0 {
+				p, missing := a.partition(t.Topic, part.Partition)
+				*part = listOffset(req, p, missing, &t.Partitions[j], false)
+			}
+			pending = pending || part.ErrorCode == kafka.RequestTimedOut.Code()
+		}
+	}
+	timeout := int64(req.TimeoutMillis)
+	if pending && (req.Version < 10 || timeout <= 0) {
+		timeout = a.Layers(a.Image(), "").Int("remote.list.offsets.request.timeout.ms")
+	}
+	if pause := min(2*time.Millisecond+waited/4, 100*time.Millisecond); pending && waited.Milliseconds() < timeout {
+		a.timers.After(pause, func() { r.awaitLookups(req, resp, waited+pause) })
+		return
 	}
 	a.addCounts(req, resp)
 	r.reply(resp)
 }
 
-func (r *request) listOffset(req *kmsg.ListOffsetsRequest, topic string, want *kmsg.ListOffsetsRequestTopicPartition, duplicate bool) kmsg.ListOffsetsResponseTopicPartition {
+func listOffset(req *kmsg.ListOffsetsRequest, p *replica.Partition, missing kafka.ErrorCode, want *kmsg.ListOffsetsRequestTopicPartition, duplicate bool) kmsg.ListOffsetsResponseTopicPartition {
 	part := kmsg.NewListOffsetsResponseTopicPartition()
 	part.Partition, part.Offset, part.Timestamp, part.LeaderEpoch = want.Partition, -1, -1, -1
 	code := kafka.None
 	var found replica.FoundOffset
-	p, missing := r.partition(auth.Describe, topic, want.Partition)
 	switch {
 	case missing == kafka.TopicAuthorizationFailed:
 		code = missing

@@ -16,7 +16,8 @@ import (
 
 // health returns what is wrong with this node's data.
 func (a *API) health() wire.Health {
-	h := wire.Health{Faults: a.Replicas.Faults(), MetadataLost: a.MetadataLost != nil && a.MetadataLost()}
+	h := wire.Health{Faults: a.Replicas.Faults(), MetadataLost: a.MetadataLost != nil && a.MetadataLost(),
+		Bucket: a.Archive.Health(), Backup: a.Archive.Backup()}
 	if a.Ignored != nil {
 		h.Ignored = a.Ignored()
 	}

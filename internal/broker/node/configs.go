@@ -23,6 +23,7 @@ import (
 type layers struct {
 	node   kafka.NodeID
 	static config.Static
+	bucket bool // the node has one
 }
 
 // of returns the effective configs of a topic, or of the broker if topic is empty.
@@ -48,6 +49,7 @@ type topicSettings struct {
 func (t topicSettings) TopicSettings(topic string) replica.Settings {
 	configs := t.layers.of(t.image, topic)
 	settings := replica.SettingsFrom(configs)
+	settings.Storage.Tiered = t.layers.bucket && configs.TopicBool(config.Tiered) && !kafka.IsInternal(topic)
 	if t.check != nil && !kafka.IsInternal(topic) {
 		settings.Limits.Check, settings.Limits.Refused = t.check(topic, configs)
 	}
@@ -209,11 +211,14 @@ func (n *Node) bootstrap(clusterID string) (batches [][]byte) {
 			delta.Replay(0, &metadata.FeatureLevel{Name: f.Name, Level: f.Max})
 		}
 	}
-	err := delta.Image().Snapshot(n.o.Runtime.Now().UnixMilli(), func(batch []byte) error {
+	return snapshotOf(delta.Image(), n.o.Runtime.Now())
+}
+
+func snapshotOf(image *metadata.Image, now time.Time) (batches [][]byte) {
+	must.NoError(image.Snapshot(now.UnixMilli(), func(batch []byte) error {
 		batches = append(batches, bytes.Clone(batch))
 		return nil
-	})
-	must.NoError(err, "create the initial snapshot")
+	}), "encode the metadata")
 	return batches
 }
 

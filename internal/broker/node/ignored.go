@@ -43,6 +43,12 @@ func (s *ignoredSettings) list() []wire.IgnoredSetting {
 	found.addBrokerConfigs(s.node, image)
 	found.addConfigs(image, metadata.TopicResource, wire.OfTopics, config.TopicKey)
 	found.addConfigs(image, metadata.GroupResource, wire.OfGroups, config.GroupKey)
+	image.ConfiguredResources(metadata.TopicResource, func(name string, configs *metadata.Configs) bool {
+		if s.node.o.Bucket == nil && (config.Layers{Topic: configs.Get}).TopicBool(config.Tiered) {
+			found.add(wire.OfTopics, config.Tiered, name, "without --bucket, records stay on the local disks until retention deletes them")
+		}
+		return true
+	})
 	image.ACLs(func(a *auth.ACL) bool {
 		if a.NeverMatches() {
 			found.add(wire.OfACLs, "host", a.Host, "an ACL whose host is not an IP address, a network or * never matches")

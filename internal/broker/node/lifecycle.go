@@ -8,7 +8,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/base/loop"
-	"github.com/gregorhq/gregor/internal/broker/api"
 	"github.com/gregorhq/gregor/internal/cluster/controller"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
@@ -80,7 +79,7 @@ func (l *lifecycle) register() {
 	meta := l.node.Directory().Meta()
 	broker := metadata.Broker{ID: l.node.id, BootSequence: uint64(meta.BootSeq), Incarnation: l.incarnation, Endpoints: l.node.o.Endpoints,
 		Rack: l.node.layers.of(metadata.Empty(), "").String("broker.rack"), Directories: []metadata.DirectoryID{metadata.DirectoryID(meta.DirectoryID)},
-		Features: api.SupportedFeatures(), RaftID: l.node.quorum.ID()}
+		Features: l.node.features(), RaftID: l.node.quorum.ID()}
 	request := controller.RegistrationRequest(controller.Registration{Broker: broker, Cluster: l.node.ClusterID()})
 	l.node.activeController.Call(request, func(response kmsg.Response, err error) {
 		l.loop.Do(func() {

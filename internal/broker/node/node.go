@@ -29,6 +29,7 @@ import (
 	"github.com/gregorhq/gregor/internal/base/memory"
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/broker/api"
+	"github.com/gregorhq/gregor/internal/broker/archive"
 	"github.com/gregorhq/gregor/internal/broker/group"
 	"github.com/gregorhq/gregor/internal/broker/replica"
 	"github.com/gregorhq/gregor/internal/broker/share"
@@ -96,6 +97,8 @@ type Options struct {
 	SnapshotBytes int64
 	// Memory limits the memory that the node uses for its clients; nil for no limit.
 	Memory *memory.Budget
+	// Bucket is for tiered storage and the backup; nil for none.
+	Bucket *archive.Bucket
 	// Failed is called once, after a fatal error. The process must then exit.
 	Failed func(error)
 	// UsersChanged is called after a change that may have deleted users or changed their passwords. It must not block.
@@ -116,6 +119,7 @@ type Node struct {
 	Shares       *share.Manager
 	ShareStates  *sharestate.Service
 	Controller   *controller.Controller
+	Archive      *archive.Service
 
 	o      Options
 	id     kafka.NodeID
@@ -156,7 +160,7 @@ func Open(o Options) (*Node, error) {
 	}
 	static := config.Layers{Static: o.Config.Layer()}
 	n := &Node{o: o, id: kafka.NodeID(static.Int("node.id")), logger: o.Logger}
-	n.layers = layers{node: n.id, static: o.Config}
+	n.layers = layers{node: n.id, static: o.Config, bucket: o.Bucket != nil}
 	n.loss.node, n.reserve = n, storage.NewReserve(o.FS, o.logDirs()[0])
 	n.ignored.node, n.logDirs = n, o.describeLogDirs()
 	n.follower = metadata.NewFollower()
@@ -294,7 +298,8 @@ func (n *Node) connect(static config.Layers) {
 	n.liveness.Subscribe(n.Controller.Suspect)
 	n.activeController = controller.NewClient(controller.ClientOptions{Runtime: rt, Node: n.id, Controller: n.Controller,
 		Leader: n.quorum.Leader, ConfirmLeader: n.quorum.ConfirmLeader, AfterOffset: n.publisher.afterOffset, Network: n.o.Peers})
-	n.Replicas = replica.New(replica.Options{Runtime: rt, Node: n.id, Directories: n.directories, Logger: n.logger,
+	n.Archive = n.newArchive()
+	n.Replicas = replica.New(replica.Options{Remote: n.Archive.Remote, Runtime: rt, Node: n.id, Directories: n.directories, Logger: n.logger,
 		Pool:        n.o.Memory.Connections,
 		Openers:     int(static.Int("num.recovery.threads.per.data.dir")),
 		TimedMemory: static.Int("timed.delivery.memory.bytes"),
@@ -311,6 +316,7 @@ func (n *Node) connect(static config.Layers) {
 			MaxPartitionBytes: int32(static.Int("replica.fetch.max.bytes"))},
 		Quota: replica.QuotaWindow{Count: int(static.Int("replication.quota.window.num")),
 			Size: time.Duration(static.Int("replication.quota.window.size.seconds")) * time.Second}})
+	n.Archive.Attach(n.Replicas)
 	n.Replicas.SetFetchSessionSlots(int(static.Int("max.incremental.fetch.session.cache.slots")))
 	groups := group.ConfigFrom(static, groupTopics{n.publisher})
 	groups.Memory, groups.Share.States = n.o.Memory.Groups, n.connectShares(static)
@@ -323,7 +329,7 @@ func (n *Node) connect(static config.Layers) {
 		kafka.ShareGroupStateTopic:  n.ShareStates}
 	n.API = api.New(api.Options{
 		Runtime: rt, Node: n.id, Image: n.publisher.Image, Replicas: n.Replicas, Groups: n.Groups, Controller: n.Controller,
-		ActiveController: n.activeController, Liveness: n.liveness, Raft: n.quorum,
+		ActiveController: n.activeController, Liveness: n.liveness, Raft: n.quorum, Archive: n.Archive,
 		Producers: producers, Transactions: n.Transactions, Verifier: verifier, Shares: n.Shares,
 		Letters:     n.Shares.Letters,
 		ShareStates: n.ShareStates,
@@ -355,7 +361,10 @@ func typedCall[Q kmsg.Request, R kmsg.Response](c *controller.Client) func(Q, fu
 
 // Start starts the node. It calls ready once, when the node begins serving clients.
 func (n *Node) Start(ready func()) {
-	n.lifecycle.ready = ready
+	n.lifecycle.ready = func() {
+		n.Archive.Start()
+		ready()
+	}
 	n.follower.Subscribe(n.publisher.publish)
 	n.peers.checkCopy(func() {
 		n.run()
@@ -406,6 +415,7 @@ func (n *Node) Stop(done func(error)) { n.Leave(func() { n.peers.stop(func() { n
 
 func (n *Node) stop(done func(error)) {
 	n.background.stop()
+	n.Archive.Stop()
 	n.lifecycle.stop()
 	n.directories.StopRecovery()
 	n.publisher.stop(func() {

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/gregorhq/gregor/internal/base/must"
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/cluster/controller"
@@ -160,11 +159,7 @@ func (s *Stopped) Backup() string {
 func (s *Stopped) Recover(plan *controller.Recovery) error {
 	now := s.o.Runtime.Now()
 	return s.quorum.Recover(s.Backup(), func(offset int64, raftID uint64) (batches [][]byte) {
-		must.NoError(plan.Image(offset, raftID, now).Snapshot(now.UnixMilli(), func(batch []byte) error {
-			batches = append(batches, slices.Clone(batch))
-			return nil
-		}), "encode the recovered metadata")
-		return batches
+		return snapshotOf(plan.Image(offset, raftID, now), now)
 	})
 }
 

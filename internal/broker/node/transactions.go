@@ -8,6 +8,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/peer"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // connectTransactions creates the transaction coordinator. It returns the verifier: before this node appends
@@ -17,6 +18,7 @@ func (n *Node) connectTransactions(static config.Layers, producers *txn.Producer
 	cluster := coordinatorCluster{groupTopics{n.publisher}, n, rt.Loop("unreachable nodes")}
 	transactions := txn.ConfigFrom(static)
 	transactions.Memory = n.o.Memory.Groups
+	transactions.FirstProducerID = func() int64 { return n.Image().Archive().FirstProducerID }
 	n.Transactions = txn.NewService(rt, transactions, cluster, producers, n.logger)
 	return txn.NewVerifier(rt, cluster, n.Transactions, func() bool {
 		return n.layers.of(n.Image(), "").Bool("transaction.partition.verification.enable")
@@ -57,6 +59,14 @@ func classOf(request kmsg.Request) peer.Class {
 	switch kmsg.Key(request.Key()) {
 	case kmsg.WriteTxnMarkers:
 		return peer.Markers
+	case wire.KeyArchive:
+		switch request.(*wire.ArchiveRequest).Call {
+		case wire.CopyBatches:
+			return peer.Copies
+		case wire.RelayCommand:
+			return peer.Forwarded
+		}
+		return peer.Cuts
 	case kmsg.Produce:
 		return peer.DeadLetters
 	case kmsg.InitializeShareGroupState, kmsg.ReadShareGroupState, kmsg.WriteShareGroupState,

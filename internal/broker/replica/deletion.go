@@ -26,6 +26,7 @@ type Deletion struct {
 	Done func(lowWatermark int64, code kafka.ErrorCode)
 
 	own      int64 // the durable start of this node's log
+	epoch    int32 // the leader epoch in which the offset was checked
 	low      int64 // the lowest log start, for Done
 	code     kafka.ErrorCode
 	deadline time.Time
@@ -107,6 +108,7 @@ func (m *Manager) deleteCommitted(deletions []*Deletion) {
 	for _, d := range deletions {
 		d.Partition.mu.Lock()
 		d.own, d.code = d.Partition.deleteTo(&d.Offset)
+		d.epoch = d.Partition.leaderEpoch
 		d.Partition.mu.Unlock()
 		if d.code == kafka.None {
 			moved = append(moved, d.Partition)
@@ -120,12 +122,29 @@ func (m *Manager) deleteCommitted(deletions []*Deletion) {
 			}
 			errs = errs[1:]
 		}
+		if d.code == kafka.OffsetMovedToTieredStorage {
+			d.trimList()
+			continue
+		}
 		if d.code != kafka.None {
 			d.Done(-1, d.code)
 			continue
 		}
 		d.awaitFollowers(max(d.deadline.Sub(m.rt.Now()), 0))
 	}
+}
+
+// trimList deletes the records from a tiered partition's list of objects, and then starts the deletion again.
+func (d *Deletion) trimList() {
+	m, change := d.Partition.manager, d.Partition.NextChange(d.epoch)
+	change.Start = d.Offset
+	m.remote.Change(change, func(err error) {
+		if err != nil || m.stopped.Load() {
+			d.Done(-1, kafka.RequestTimedOut)
+			return
+		}
+		m.logStarts.loop.Do(func() { m.deleteCommitted([]*Deletion{d}) })
+	})
 }
 
 func (d *Deletion) awaitFollowers(timeout time.Duration) {
@@ -161,10 +180,13 @@ func (p *Partition) deleteTo(offset *int64) (logStart int64, code kafka.ErrorCod
 	if *offset < 0 || *offset > watermark {
 		return -1, kafka.OffsetOutOfRange
 	}
+	if list, tiered := p.Tier(); tiered && list.Start < *offset {
+		return -1, kafka.OffsetMovedToTieredStorage
+	}
 	if err := log.DeleteRecordsBefore(*offset); err != nil {
 		return -1, kafka.AsErrorCode(err)
 	}
-	return log.LogStart(), kafka.None
+	return p.LogStart(), kafka.None
 }
 
 // completeDeletions completes the deletions that every live or electable replica has carried out.

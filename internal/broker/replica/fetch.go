@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/broker/storage"
+	"github.com/gregorhq/gregor/internal/broker/tier"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
@@ -417,6 +418,15 @@ func (p *Partition) read(r *FetchRequest, want *FetchPartition, result *wire.Fet
 		}
 		return
 	}
+	if follows && p.manager.remote != nil {
+		defer func() { // this node may not know yet that the leader has moved the records to the bucket
+			if want.Offset < p.log.Load().LogStart() && r.Follower == nil {
+				result.Release()
+				result.Error, result.Leader, result.LeaderEpoch = kafka.NotLeaderOrFollower, leader, epoch
+				clearBounds(result)
+			}
+		}()
+	}
 	if r.Follower != nil {
 		p.readForFollower(r, want, result, maxBytes, atLeastOne)
 		return
@@ -424,7 +434,7 @@ func (p *Partition) read(r *FetchRequest, want *FetchPartition, result *wire.Fet
 	log := p.log.Load()
 	watermark := p.watermark.Load()
 	limit := min(watermark, log.FirstUnstable())
-	result.HighWatermark, result.LastStableOffset, result.LogStart = watermark, limit, log.LogStart()
+	result.HighWatermark, result.LastStableOffset, result.LogStart = watermark, limit, p.LogStart()
 	if !r.ReadCommitted {
 		limit = watermark
 	} else {
@@ -453,15 +463,21 @@ func (p *Partition) read(r *FetchRequest, want *FetchPartition, result *wire.Fet
 		clearBounds(result)
 		return
 	}
-	if want.Offset >= limit || maxBytes == 0 && !atLeastOne {
+	if want.Offset >= limit || maxBytes == 0 && !atLeastOne || r.copied >= maxRemoteBytes {
 		return
 	}
 	if p.settings.Load().Limits.Filtered() {
 		p.readVisible(r, log, *want, result, maxBytes, limit, atLeastOne)
-		return
+	} else {
+		p.sendRange(r, log, want, result, maxBytes, limit, atLeastOne)
 	}
-	p.sendRange(r, log, want, result, maxBytes, limit, atLeastOne)
+	if want.Offset < log.LogStart() {
+		r.copied += result.Size()
+	}
 }
+
+// maxRemoteBytes is the size of the records from the bucket at which a response is full. They are in memory.
+const maxRemoteBytes = 8 << 20
 
 // sendRange is like readRange, for records that go into a response as they are. If responses keep too many files open,
 // it copies the records, and the response ends when it has copied enough.
@@ -471,7 +487,7 @@ func (p *Partition) sendRange(r *FetchRequest, log *storage.Log, want *FetchPart
 			return want.Offset
 		}
 	}
-	next = p.readRange(log, want, result, maxBytes, limit, atLeastOne)
+	next = p.readRange(want, result, maxBytes, limit, atLeastOne)
 	if !r.lend(result) {
 		return want.Offset
 	}
@@ -517,14 +533,10 @@ func (r *FetchRequest) beyondLogEnd() kafka.ErrorCode {
 
 // readRange finds the requested records in the log file, and stores their position and size in the result. It returns
 // the offset after them.
-func (p *Partition) readRange(log *storage.Log, want *FetchPartition, result *wire.FetchResult, maxBytes int, limit int64, atLeastOne bool) (next int64) {
-	var found storage.Range
-	var aborted []storage.AbortedTransaction
-	var err error
-	if result.Aborted == nil {
-		found, err = log.Read(want.Offset, maxBytes, limit, atLeastOne)
-	} else {
-		found, aborted, err = log.ReadCommitted(want.Offset, maxBytes, limit, atLeastOne)
+func (p *Partition) readRange(want *FetchPartition, result *wire.FetchResult, maxBytes int, limit int64, atLeastOne bool) (next int64) {
+	found, aborted, err := p.Read(want.Offset, maxBytes, limit, atLeastOne, result.Aborted != nil)
+	if err == tier.ErrPending {
+		return want.Offset
 	}
 	if err != nil {
 		result.Error = kafka.AsErrorCode(err)

@@ -114,7 +114,7 @@ func (p *Partition) checkLog() kafka.ErrorCode {
 // there is none, or if the leader is in that rack, too. The partition's lock is held.
 func (p *Partition) replicaInRack(rack string, offset int64) kafka.NodeID {
 	image := p.manager.image.Load()
-	if own := image.Broker(p.manager.node); own == nil || own.Rack == rack {
+	if own := image.Broker(p.manager.node); own == nil || own.Rack == rack || offset < p.log.Load().LogStart() {
 		return kafka.NoNode
 	}
 	best, end := kafka.NodeID(kafka.NoNode), int64(-1)
@@ -162,7 +162,11 @@ func (p *Partition) applyFetchedLocked(leader kafka.NodeID, requested logState, 
 	case r.DivergingEpoch.Epoch >= 0:
 		return p.truncate(log, r.DivergingEpoch.Epoch, r.DivergingEpoch.EndOffset)
 	case code == kafka.OffsetOutOfRange && r.LogStartOffset > requested.offset:
-		return p.startOver(log, r.LogStartOffset)
+		if p.settings.Load().Storage.Tiered {
+			p.askForTail(log)
+			return fetchFailed
+		}
+		return p.startOver(log, r.LogStartOffset, nil)
 	case code != kafka.None:
 		return fetchFailed
 	}
@@ -220,10 +224,10 @@ func (p *Partition) truncate(log *storage.Log, epoch int32, end int64) fetchOutc
 
 // startOver empties the log and starts it where the leader's log starts, because the leader has deleted the records
 // before that.
-func (p *Partition) startOver(log *storage.Log, at int64) fetchOutcome {
+func (p *Partition) startOver(log *storage.Log, at int64, producers []byte) fetchOutcome {
 	p.manager.logger.Info("log ends before the leader's log start, starting over", "partition", p.TopicPartition.String(),
 		"leader", int(p.leader), "end", log.End(), "log_start", at)
-	if err := log.TruncateFullyAndStartAt(at); err != nil {
+	if err := log.StartAt(at, producers); err != nil {
 		return fetchFailed
 	}
 	p.refused.forgetAll()

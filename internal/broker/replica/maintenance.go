@@ -25,7 +25,11 @@ func (m *Manager) Retain() {
 			// Continue: on a full disk, deleting expired segments frees space.
 			m.logger.Warn("cannot roll segment", "partition", p.TopicPartition.String(), "error", err)
 		}
-		n, err := log.DeleteExpired(now, p.retentionLimit())
+		limit := p.retentionLimit()
+		if _, tiered := p.Tier(); tiered || m.Image().Archive().Held {
+			limit = log.LogStart() // only the segments whose records have been deleted in other ways
+		}
+		n, err := log.DeleteExpired(now, limit)
 		if err != nil {
 			m.logger.Warn("cannot delete old segments", "partition", p.TopicPartition.String(), "error", err)
 		} else if n > 0 {
@@ -74,7 +78,7 @@ func (m *Manager) Clean() {
 		if log == nil || log.Offline() || !log.Options().Compact {
 			return
 		}
-		upTo := p.LastStableOffset()
+		upTo := p.compactionLimit()
 		if _, due := log.CleanableRatio(now, upTo); !due {
 			return
 		}

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"github.com/gregorhq/gregor/internal/broker/storage"
+	"github.com/gregorhq/gregor/internal/broker/tier"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
@@ -25,7 +26,7 @@ var nothingFound = FoundOffset{-1, -1, -1}
 
 // OffsetFor finds an offset by timestamp, or by one of the special timestamps. If the committed flag is set, it
 // considers only records that read_committed consumers can read. It returns kafka.OffsetNotAvailable if a new leader
-// does not know yet whether the offset is committed.
+// does not know yet whether the offset is committed, and kafka.RequestTimedOut while the lookup waits for the bucket.
 func (p *Partition) OffsetFor(timestamp int64, clientEpoch int32, committed bool) (FoundOffset, kafka.ErrorCode) {
 	p.mu.Lock()
 	code, epochStart, epoch := p.leads(clientEpoch), int64(0), p.leaderEpoch
@@ -51,18 +52,22 @@ func (p *Partition) OffsetFor(timestamp int64, clientEpoch int32, committed bool
 		return FoundOffset{end, -1, epoch}, kafka.None
 	case EarliestTimestamp, EarliestLocalTimestamp:
 		start := log.LogStart()
+		if v, ok := p.view(log); ok && timestamp == EarliestTimestamp {
+			first, _ := v.Image.ObjectAt(v.Partition, v.Start)
+			return FoundOffset{v.Start, -1, first.Epoch}, kafka.None
+		}
 		return FoundOffset{start, -1, log.EpochAt(start)}, kafka.None
 	case LatestTieredTimestamp, EarliestPendingTimestamp:
-		return nothingFound, kafka.None // there is no tiered storage
+		return p.tieredOffset(log, timestamp), kafka.None
 	case kafka.PendingTimestamp:
 		return p.pending()
 	case MaxTimestamp:
 		if lags {
 			return nothingFound, kafka.OffsetNotAvailable
 		}
-		return offsetResult(log.MaxTimestamp(end))
+		return offsetResult(p.searchTime(log, timestamp, end))
 	}
-	found, ok, err := log.OffsetForTimestamp(timestamp, end)
+	found, ok, err := p.searchTime(log, timestamp, end)
 	if !ok && err == nil && lags {
 		return nothingFound, kafka.OffsetNotAvailable
 	}
@@ -70,6 +75,9 @@ func (p *Partition) OffsetFor(timestamp int64, clientEpoch int32, committed bool
 }
 
 func offsetResult(found storage.TimestampOffset, ok bool, err error) (FoundOffset, kafka.ErrorCode) {
+	if err == tier.ErrPending {
+		return nothingFound, kafka.RequestTimedOut
+	}
 	if err != nil {
 		return nothingFound, kafka.AsErrorCode(err)
 	}

@@ -21,7 +21,8 @@ type Partition struct {
 	log      atomic.Pointer[storage.Log]  // nil until it is open
 	move     atomic.Pointer[storage.Move] // nil unless the log is being moved; writers hold Manager.reopening
 	// watermark is the high watermark: consumers read below it. Writers hold mu; readers need not.
-	watermark atomic.Int64
+	watermark      atomic.Int64
+	compactionHold atomic.Pointer[compactionHold] // may be nil
 
 	mu          sync.Mutex
 	leading     bool
@@ -50,7 +51,8 @@ type Partition struct {
 	// savedStart is the durable start of the log, which a follower reports to its leader.
 	savedStart int64
 	// appendError is why the last records from the leader could not be appended; empty if there was no error.
-	appendError string
+	appendError   string
+	askingForTail bool
 	// committed reports a new high watermark to the state machine that uses this log. It is nil if no state machine
 	// uses the log.
 	committed func(offset int64)
@@ -169,7 +171,7 @@ func (p *Partition) becomeLeader(log *storage.Log, state *metadata.Partition, do
 // advance raises the leader's high watermark to the end of the records that all in-sync replicas have. It queues
 // completions for the requests that were waiting for those records. The partition's lock is held.
 func (p *Partition) advance(log *storage.Log, done *completions) {
-	if !p.leading || p.lead == nil {
+	if !p.leading || p.lead == nil || p.manager.paused.Load() {
 		return
 	}
 	if p.underMinInSync() {
@@ -187,7 +189,7 @@ func (p *Partition) advance(log *storage.Log, done *completions) {
 	}
 	p.raiseWatermark(log, end, done)
 	released := len(done.batches)
-	p.waiting.release(end, log.LogStart(), done)
+	p.waiting.release(end, p.LogStart(), done)
 	for _, batch := range done.batches[released:] {
 		batch.replicated = !done.flushed && len(p.lead.isr) > 1
 	}
@@ -298,7 +300,7 @@ func (p *Partition) appendLocked(batches []*Staged, appends []*storage.Append, n
 		// The error is also recorded in each batch that was not written.
 		_ = log.AppendAsLeader(p.leaderEpoch, now, appends)
 	}
-	logStart := log.LogStart()
+	logStart := p.LogStart()
 	wrote := 0
 	for _, s := range batches {
 		if p.appended(s, log, logStart, done) {

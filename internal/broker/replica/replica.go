@@ -49,6 +49,8 @@ type Settings struct {
 	Throttle  Throttle
 	// MoveRate is replica.alter.log.dirs.io.max.bytes.per.second.
 	MoveRate int64
+	// Tiering applies if Storage.Tiered is set, which needs Options.Remote.
+	Tiering Tiering
 }
 
 // Configs provides each topic's settings.
@@ -70,6 +72,8 @@ type Options struct {
 	// TimedMemory is timed.delivery.memory.bytes.
 	TimedMemory int64
 	Scrubbing   Scrubbing
+	// Remote is nil if the node has no bucket.
+	Remote *Remote
 
 	// The fields below are for clusters.
 
@@ -136,6 +140,8 @@ type Manager struct {
 	creator   loop.Loop
 	deadlines deadlines
 	timed     *delay.Service
+	remote    *Remote     // may be nil
+	paused    atomic.Bool // see Pause
 	// timedReads runs the reads of waiting fetch requests that have to filter records. Manager.visible holds the
 	// copying mutex while it filters a large range of records.
 	timedReads loop.Loop
@@ -214,7 +220,7 @@ const minOpeners = 16
 
 // New returns a manager without replicas.
 func New(o Options) *Manager {
-	m := &Manager{rt: o.Runtime, node: o.Node, directories: o.Directories, logger: o.Logger,
+	m := &Manager{rt: o.Runtime, node: o.Node, directories: o.Directories, logger: o.Logger, remote: o.Remote,
 		delayed: o.Runtime.Loop("delayed"), byName: map[string]*Topic{}, byID: map[kafka.TopicID]*Topic{},
 		network: o.Network, addressOf: o.Address, alterPartition: o.AlterPartition, assignDirectories: o.AssignDirectories, lag: lag{o.MaxLag, o.MaxHold},
 		fetching: o.Fetching, sent: newLimiter(o.Quota), received: newLimiter(o.Quota), links: map[kafka.NodeID]*link{}}

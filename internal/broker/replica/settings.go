@@ -56,6 +56,9 @@ func SettingsFrom(l config.Layers) Settings {
 	return Settings{Storage: o, Limits: limits, Memory: !o.AckAfterSync,
 		MinInsync: int(l.TopicInt("min.insync.replicas")),
 		MoveRate:  l.Int("replica.alter.log.dirs.io.max.bytes.per.second"),
+		Tiering: Tiering{LocalMs: l.LocalLimit("ms"), LocalBytes: l.LocalLimit("bytes"), LagMs: l.CopyLag("ms"), LagBytes: l.CopyLag("bytes"),
+			CopyDisabled: l.TopicBool("remote.log.copy.disable"), FetchRate: l.Int("remote.log.manager.fetch.max.bytes.per.second"),
+			SkipTiered: l.Bool("follower.fetch.last.tiered.offset.enable")},
 		Throttle: Throttle{
 			Leader:       ParseReplicaSet(l.TopicList("leader.replication.throttled.replicas")),
 			Follower:     ParseReplicaSet(l.TopicList("follower.replication.throttled.replicas")),

@@ -89,7 +89,7 @@ func (p *Partition) readVisible(r *FetchRequest, log *storage.Log, want FetchPar
 		want.Offset = r.Connection.skipHidden(id, hidden)
 	}
 	maxBytes = min(maxBytes, delay.MaxVisibleBytes, max(maxCopiedBytes-r.copied, 0))
-	next := p.readRange(log, &want, result, maxBytes, limit, atLeastOne)
+	next := p.readRange(&want, result, maxBytes, limit, atLeastOne)
 	var one [1]storage.Range
 	parts, copied, err := p.manager.visible(one[:0], log, result.Records, want.Offset)
 	result.Records = wire.Range{}

@@ -6,6 +6,7 @@ import (
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/broker/delay"
 	"github.com/gregorhq/gregor/internal/broker/storage"
+	"github.com/gregorhq/gregor/internal/broker/tier"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
@@ -53,7 +54,7 @@ func (p *partition) windowLimits() (soft, hard int64) {
 
 // candidates returns the records that a fetch could acquire now, before key ordering is taken into account.
 func (p *partition) candidates() []run {
-	if start := p.replica.Log().LogStart(); start > p.window.start() {
+	if start := p.replica.LogStart(); start > p.window.start() {
 		p.window.skip(0, start-1) // the records have been deleted
 		p.window.compact()
 	}
@@ -71,7 +72,7 @@ func (p *partition) readableBytes(limit int) int {
 	if len(runs) == 0 {
 		return 0
 	}
-	found, _ := p.replica.Log().Read(runs[0].first, limit, p.readLimit(), true)
+	found, _, _ := p.replica.Read(runs[0].first, limit, p.readLimit(), true, false)
 	defer found.Release()
 	if found.Size > 0 && found.NextOffset < p.readLimit() {
 		return limit
@@ -108,7 +109,7 @@ func (p *partition) acquire(holder *member, b *budget, result *Result) {
 	switch {
 	case kafka.AsErrorCode(err) == kafka.OffsetOutOfRange || a.skipped:
 		p.wake() // the window has moved or is about to, so there may be more to deliver
-	case err != nil && len(result.Acquired) == 0:
+	case err != nil && err != tier.ErrPending && len(result.Acquired) == 0:
 		result.Fetch = kafka.Error{Code: kafka.KafkaStorageError, Message: "The broker cannot read the partition's log."}
 	}
 	if len(result.Acquired) > 0 || p.window.dirty {
@@ -151,17 +152,13 @@ func (a *acquisition) read() (err error) {
 	if timed || !log.CanLend() {
 		maxBytes = min(maxBytes, maxTimedBytes)
 	}
-	if a.settings.ReadCommitted {
-		found, aborted, err = log.ReadCommitted(from, maxBytes, a.p.readLimit(), a.budget.empty)
-	} else {
-		found, err = log.Read(from, maxBytes, a.p.readLimit(), a.budget.empty)
-	}
+	found, aborted, err = a.p.replica.Read(from, maxBytes, a.p.readLimit(), a.budget.empty, a.settings.ReadCommitted)
 	if err == nil && timed {
 		found, err = delay.Visible(log, found, a.p.g.m.Runtime.Now().UnixMilli())
 	}
 	if err == nil {
 		var copied bool
-		if copied, err = found.Lend(); copied {
+		if copied, err = found.Lend(); copied || from < log.LogStart() {
 			a.budget.bytes = min(a.budget.bytes, maxCopiedBytes)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/broker/deadletter"
+	"github.com/gregorhq/gregor/internal/broker/tier"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
 )
@@ -72,7 +73,10 @@ func (p *partition) produceLetters(spans []span) {
 		return
 	}
 	var batch record.Batch
-	batch, last = p.buildLetters(spans, target.MaxBytes)
+	if batch, last = p.buildLetters(spans, target.MaxBytes); batch == nil {
+		done(deadletter.ErrUnavailable)
+		return
+	}
 	p.g.m.Letters.Write(target, batch, letterTimeout, done)
 }
 
@@ -94,6 +98,7 @@ func (p *partition) letterPartition(name string) (deadletter.Target, error) {
 
 // buildLetters returns a batch with the dead letters of the first records in the spans, and the offset of the last of
 // these records. If a record has been deleted from the log, or is too large, its dead letter has no key and no value.
+// The batch is nil while the first record is being read from the bucket.
 func (p *partition) buildLetters(spans []span, maxBytes int) (batch record.Batch, last int64) {
 	builder, now := record.NewBuilder(record.DefaultBatchOptions()), p.g.m.Runtime.Now().UnixMilli()
 	overhead, full := 300+len(p.g.id)+len(p.replica.Topic), false
@@ -117,12 +122,17 @@ func (p *partition) buildLetters(spans []span, maxBytes int) (batch record.Batch
 		}
 		if p.g.settings().CopyRecords {
 			// An unreadable record is treated like a deleted one.
-			_ = p.readRecords(max(s.first, p.replica.Log().LogStart()), s.last+1, func(r record.Record) bool {
+			err := p.readRecords(max(s.first, p.replica.LogStart()), s.last+1, func(r record.Record) bool {
 				if addEmpty(r.Offset) {
 					add(r.Key, r.Value, p.expiryHeader(r)...)
 				}
 				return !full
 			})
+			if err == tier.ErrPending && builder.Len() == 0 {
+				return nil, last
+			} else if err == tier.ErrPending {
+				break
+			}
 		}
 		if !addEmpty(s.last + 1) {
 			break

@@ -101,7 +101,7 @@ func (p *partition) indexKeys() error {
 	fill := func(to int64) {
 		k.hashes = append(k.hashes, make([]uint64, max(to-k.end(), 0))...)
 	}
-	fill(min(p.replica.Log().LogStart(), limit))
+	fill(min(p.replica.LogStart(), limit))
 	if err := p.readRecords(k.end(), limit, func(r record.Record) bool {
 		if fill(r.Offset + 1); r.Key != nil {
 			h := fnv.New64a()
@@ -125,11 +125,10 @@ var errEnough = errors.New("enough records")
 // readRecords calls visit for each record with an offset in the range [from, to), until visit returns false. A record
 // is valid only during the call.
 func (p *partition) readRecords(from, to int64, visit func(record.Record) bool) error {
-	log := p.replica.Log()
 	limits := record.DecompressionFor(p.replica.Settings().Limits.MaxBytes, p.g.m.Replicas.Directory().Decompression())
 	var buffer []byte
 	for from < to {
-		found, err := log.Read(from, readBytes, p.replica.HighWatermark(), true)
+		found, _, err := p.replica.Read(from, readBytes, p.replica.HighWatermark(), true, false)
 		if err != nil || found.File == nil {
 			return err
 		}

@@ -112,7 +112,7 @@ func (p *partition) load() {
 			}
 			p.settle()
 			p.sendLetters()
-		case kafka.CoordinatorNotAvailable, kafka.OffsetNotAvailable:
+		case kafka.CoordinatorNotAvailable, kafka.OffsetNotAvailable, kafka.RequestTimedOut:
 			p.after(retryDelay, p.load)
 		case kafka.InvalidRequest:
 			p.close(kafka.Error{Code: kafka.UnknownTopicOrPartition, Message: "The partition has not been assigned to the share group."})

@@ -371,7 +371,7 @@ func (r *recovery) load(list []*segment) error {
 	}
 	l.epochs.Store(&epochs)
 	var from int64
-	if l.producers, from, err = l.loadSnapshot(r.durable); err != nil {
+	if l.producers, from, err = l.loadSnapshot(max(r.durable, list[0].base)); err != nil {
 		return err
 	}
 	if err := r.replayProducers(list, from); err != nil {

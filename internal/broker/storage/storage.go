@@ -51,6 +51,8 @@ type Options struct {
 
 	// AckAfterSync means that records are committed only once they are durable. See tails.go.
 	AckAfterSync bool
+	// Tiered means that records before the log start offset may still exist in a bucket.
+	Tiered bool
 }
 
 // maxSegmentMs returns the age at which a log starts a new segment. Compaction needs sealed segments, so a compacted

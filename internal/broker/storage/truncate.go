@@ -23,6 +23,10 @@ func (l *Log) Truncate(to int64) (end int64, err error) {
 		return l.end.Load(), nil
 	}
 	list := l.list()
+	if to == list[0].base && l.Options().Tiered {
+		state, _ := l.ProducersAt(to)() // without it, the log only fails to recognize some retries
+		return to, l.StartAt(to, state)
+	}
 	if to <= list[0].base || to < l.logStart.Load() {
 		return to, l.TruncateFullyAndStartAt(to)
 	}
@@ -217,8 +221,16 @@ func (l *Log) reloadProducers(end int64) error {
 
 // TruncateFullyAndStartAt removes all records and restarts the log at the given offset. The caller must hold
 // the partition's mutex.
-func (l *Log) TruncateFullyAndStartAt(at int64) error {
-	if err := l.usable(); err != nil {
+func (l *Log) TruncateFullyAndStartAt(at int64) error { return l.StartAt(at, nil) }
+
+// StartAt is like TruncateFullyAndStartAt, but the log then knows the producers in state, which is nil or comes from
+// ProducersAt.
+func (l *Log) StartAt(at int64, state []byte) error {
+	known, err := newProducers(), l.usable()
+	if state != nil && err == nil {
+		known, err = decodeProducers(state)
+	}
+	if err != nil {
 		return err
 	}
 	if err := l.removeDropped(); err != nil {
@@ -229,7 +241,7 @@ func (l *Log) TruncateFullyAndStartAt(at int64) error {
 	if err := l.lowerRecoveryPoint(min(at, list[0].base)); err != nil {
 		return err
 	}
-	if err := l.replaceAll(list, at); err != nil {
+	if err := l.replaceAll(list, at, known); err != nil {
 		l.dir.health.fail(fmt.Errorf("truncate %s fully: %w", l.tp, err))
 		return kafka.KafkaStorageError
 	}
@@ -261,7 +273,7 @@ func (l *Log) removeDropped() (err error) {
 	return l.dir.fs.SyncDir(l.path)
 }
 
-func (l *Log) replaceAll(list []*segment, at int64) error {
+func (l *Log) replaceAll(list []*segment, at int64, known *producers) error {
 	fs := l.dir.fs
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -277,6 +289,12 @@ func (l *Log) replaceAll(list []*segment, at int64) error {
 	if err := l.dropSnapshotsAfter(-1); err != nil {
 		return err
 	}
+	if len(known.byID) > 0 {
+		if err := vfs.WriteFile(l.dir.essential, snapshotName(l.path, at), known.encode()); err != nil {
+			return err
+		}
+		l.snapshots = append(l.snapshots, at)
+	}
 	s, err := l.createSegment(at, l.dir.runtime.Now().UnixMilli())
 	if err != nil {
 		return err
@@ -284,8 +302,8 @@ func (l *Log) replaceAll(list []*segment, at int64) error {
 	if err := fs.SyncDir(l.path); err != nil {
 		return err
 	}
-	l.producers = newProducers()
-	l.countProducers(0)
+	l.producers = known
+	l.countProducers(len(known.byID))
 	l.updateUnstable()
 	l.unsynced = nil
 	l.size.Store(0)

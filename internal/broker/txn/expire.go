@@ -9,7 +9,10 @@ import (
 // abortTimedOut runs every Config.TimeoutCheck and aborts transactions that have exceeded their timeout. If a
 // transaction stayed open, consumers with isolation.level=read_committed could not read past it.
 func (m *Machine) abortTimedOut() {
-	m.periodically(m.config.TimeoutCheck, (*transaction).timedOut, func(d *decision, id string) {
+	due := func(t *transaction, now int64) bool {
+		return t.timedOut(now) || t.state == ongoing && m.predatesRestore(t)
+	}
+	m.periodically(m.config.TimeoutCheck, due, func(d *decision, id string) {
 		if !exhausted(m.ids[id].producer.Epoch) {
 			m.change(d, id, m.ids[id].fence(-1, m.now()))
 			return
@@ -19,7 +22,7 @@ func (m *Machine) abortTimedOut() {
 				return // the next check tries again
 			}
 			m.host.After(0, func(d *decision) {
-				if t := m.ids[id]; t != nil && t.timedOut(m.now()) {
+				if t := m.ids[id]; t != nil && due(t, m.now()) {
 					m.change(d, id, t.fence(newID, m.now()))
 				}
 			})

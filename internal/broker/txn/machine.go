@@ -70,6 +70,12 @@ func (m *Machine) Close() {
 	m.use(-m.used.Load())
 }
 
+// predatesRestore reports whether a transactional id's producer may have written records that a restore has lost. It must
+// not commit the rest of their transaction.
+func (m *Machine) predatesRestore(t *transaction) bool {
+	return m.config.FirstProducerID != nil && t.producer.ID < m.config.FirstProducerID()
+}
+
 func (m *Machine) now() int64 { return m.host.Now().UnixMilli() }
 
 // change writes the next state of a transactional id. If that state decides the outcome of a transaction, change also
@@ -138,6 +144,8 @@ func (m *Machine) initProducer(d *decision, id string, given kafka.Producer, new
 			return kafka.NoProducer, kafka.PolicyViolation
 		}
 		t = newTransaction(newID)
+	} else if m.predatesRestore(t) && t.state != ongoing && !t.state.prepared() {
+		t = newTransaction(newID)
 	}
 	next, code := t.initProducer(given, newID, timeout, m.now())
 	m.change(d, id, next)
@@ -153,6 +161,8 @@ func (m *Machine) add(d *decision, a *addition) []kafka.ErrorCode {
 	switch {
 	case t == nil:
 		return a.all(kafka.InvalidProducerIDMapping)
+	case m.predatesRestore(t):
+		return a.all(kafka.ProducerFenced)
 	case a.verifyOnly:
 		codes := make([]kafka.ErrorCode, len(a.partitions))
 		for i, tp := range a.partitions {
@@ -178,6 +188,9 @@ func (m *Machine) end(d *decision, id string, producer kafka.Producer, commit bo
 	t := m.ids[id]
 	if t == nil {
 		return kafka.NoProducer, kafka.InvalidProducerIDMapping
+	}
+	if m.predatesRestore(t) {
+		return kafka.NoProducer, kafka.ProducerFenced
 	}
 	if version < version2 {
 		next, code := t.end(producer, commit, m.now())

@@ -32,6 +32,8 @@ type Config struct {
 	ExpirationCheck time.Duration // transaction.remove.expired.transaction.cleanup.interval.ms
 	Backoff         Backoff
 	Memory          *memory.Pool // for transactional ids and their partitions; nil for no limit
+	// FirstProducerID returns the lowest producer id that was not given out before the cluster was restored. It may be nil.
+	FirstProducerID func() int64
 }
 
 // Backoff controls how long requests that begin a transaction wait for the producer's previous transaction to complete.

@@ -303,6 +303,8 @@ func errorCode(response kmsg.Response) kafka.ErrorCode {
 		return kafka.ErrorCode(r.ErrorCode)
 	case *kmsg.AlterPartitionResponse:
 		return kafka.ErrorCode(r.ErrorCode)
+	case *wire.ArchiveResponse:
+		return kafka.ErrorCode(r.ErrorCode)
 	case *wire.JoinClusterResponse:
 		return kafka.ErrorCode(r.ErrorCode)
 	case *wire.ForwardResponse:

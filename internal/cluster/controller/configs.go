@@ -194,6 +194,9 @@ func (m *machine) editConfigs(r *resourceEdit) ([]metadata.Record, *kafka.Error)
 	if apiErr := m.checkTogether(set.Get, changedBy(set, records)); apiErr != nil {
 		return nil, apiErr
 	}
+	if resource.Type == metadata.TopicResource && isTiered(set.Get) && !isTiered(changedBy(set, records)) {
+		records = append(records, m.emptyTiers(m.image().Topic(resource.Name))...)
+	}
 	return records, nil
 }
 
@@ -224,7 +227,7 @@ func (m *machine) checkTogether(before, after config.Layer) *kafka.Error {
 				apiErr.Message)
 		}
 	}
-	return nil
+	return m.checkTiering(before, after)
 }
 
 // checkOperation returns an error if the operation is not valid for the key.

@@ -102,6 +102,9 @@ func sameDirectories(a, b *metadata.Broker) bool { return slices.Equal(a.Directo
 
 // checkFeatures returns an error if the broker does not support a feature level that the cluster uses.
 func (m *machine) checkFeatures(b *metadata.Broker) (apiErr *kafka.Error) {
+	if m.image().ObjectCount() > 0 && !supports(b.Features, metadata.BucketFeature, 0) {
+		return kafka.Errorf(kafka.UnsupportedVersion, "the cluster keeps records in a bucket: start node %d with its --bucket URL", b.ID)
+	}
 	m.image().Features(func(name string, level int16) bool {
 		for _, f := range b.Features {
 			if f.Name == name && f.Min <= level && level <= f.Max {

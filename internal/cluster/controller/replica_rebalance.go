@@ -113,7 +113,7 @@ func (m *machine) rebalanceReplicas() []metadata.Record {
 	if r.moved > 0 {
 		m.options.Log.Info("moved replicas to new brokers", "brokers", brokers, "partitions", r.moved)
 	}
-	return m.finishRebalance(brokers)
+	return append(m.finishRebalance(brokers), m.forgetRestoredReplicas()...)
 }
 
 // canRebalance reports whether there are new brokers, and all brokers have been active for long enough.
@@ -181,11 +181,11 @@ func (m *machine) newPlan() (plan *placement.Plan, stuck bool) {
 }
 
 // moveReplicas starts at most limit reassignments. It also adds replicas to internal topics that were created when
-// there were too few brokers.
+// there were too few brokers, and to restored topics.
 func (m *machine) moveReplicas(plan *placement.Plan, limit int) (records []metadata.Record) {
 	left := limit
 	m.image().Topics(func(t *metadata.Topic) bool {
-		if replicas := m.options.Configs.InternalReplicas(m.image(), t.Name); replicas > 0 {
+		if replicas := max(m.options.Configs.InternalReplicas(m.image(), t.Name), restoredReplicas(m.image(), t)); replicas > 0 {
 			left -= plan.AddReplicas(t.Name, replicas, left)
 		}
 		return true

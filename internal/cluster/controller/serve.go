@@ -36,6 +36,15 @@ func (c *Controller) Serve(request kmsg.Request, reply func(kmsg.Response)) bool
 		c.AssignReplicasToDirs(r, func(resp *kmsg.AssignReplicasToDirsResponse) { reply(resp) })
 	case *wire.JoinClusterRequest:
 		c.serveJoin(r, reply)
+	case *wire.ArchiveRequest:
+		switch r.Call {
+		case wire.ChangeTier:
+			serveArchive(c, r, reply, (*machine).changeTier)
+		case wire.ChangeArchive:
+			serveArchive(c, r, reply, (*machine).changeArchive)
+		default:
+			return false
+		}
 	default:
 		return false
 	}

@@ -202,6 +202,8 @@ func newRecord(kind recordType) Record {
 		return &ACLRecord{}
 	case typeInvitation:
 		return &InvitationRecord{}
+	case typeTier:
+		return &TierRecord{}
 	case typeDelegationToken:
 		return &DelegationToken{}
 	}

@@ -22,6 +22,8 @@ const (
 	// QuorumResource is for facts about the metadata quorum itself (see Image.Generation). The config APIs cannot read
 	// or change it.
 	QuorumResource ResourceType = 102
+	// ArchiveResource holds Image.Archive under the empty name. The config APIs cannot read or change it.
+	ArchiveResource ResourceType = 103
 )
 
 // Resource is something that has configs: a topic, a broker, a group, a client metrics subscription, a role

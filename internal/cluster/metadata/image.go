@@ -48,6 +48,8 @@ type Image struct {
 	invitations btree.Map[string, *InvitationRecord] // used or revoked invitations, by raft id
 
 	deleted deletedTopics
+	tiers   tiers
+	archive Archive
 
 	partitions int // in all topics
 

@@ -8,7 +8,7 @@ import (
 )
 
 // Record is one change to the metadata. A record describes a result, not an operation, so replaying it involves no
-// decisions. This file defines all record types.
+// decisions. This file defines all record types but TierRecord.
 type Record interface {
 	recordType() recordType
 	encode(*encoder)
@@ -36,6 +36,7 @@ const (
 	typeACL              recordType = 15
 	typeDelegationToken  recordType = 16
 	typeInvitation       recordType = 20
+	typeTier             recordType = 21
 )
 
 // ClusterID sets the cluster id. It is written once, when the cluster is created.

@@ -24,6 +24,7 @@ func (i *Image) Delta() *Delta {
 			configs: copyTree(&i.configs), features: copyTree(&i.features), users: copyTree(&i.users),
 			acls: copyTree(&i.acls), aclVersion: i.aclVersion, aclChange: i.aclChange, invitations: copyTree(&i.invitations),
 			tokens: copyTree(&i.tokens), quotaVersion: i.quotaVersion, quotaEntities: i.quotaEntities, deleted: i.deleted.copy(),
+			tiers: i.tiers.copy(), archive: i.archive,
 		},
 		ownTopics: map[kafka.TopicID]*Topic{}, ownPartitions: map[*Partition]bool{},
 		topics: map[kafka.TopicID]bool{}, partitions: map[PartitionID]bool{}, configs: map[Resource]bool{},
@@ -64,6 +65,8 @@ func (d *Delta) Replay(offset int64, record Record) {
 		d.changePartition(r)
 	case *ConfigRecord:
 		d.setConfig(r)
+	case *TierRecord:
+		d.changeTier(r)
 	case *ProducerIDs:
 		d.next.producerIDs = max(d.next.producerIDs, r.Next)
 	case *FeatureLevel:
@@ -169,6 +172,7 @@ func (d *Delta) removeTopic(r *RemoveTopic) {
 }
 
 func (d *Delta) deleteTopic(t *Topic) {
+	d.deleteTiers(t)
 	d.next.topics.Delete(t.Name)
 	d.next.ids.Delete(string(t.ID[:]))
 	d.next.partitions -= len(t.Partitions)
@@ -269,6 +273,9 @@ func (d *Delta) setConfig(r *ConfigRecord) {
 	c := old.with(r.Key, value, r.Value == nil)
 	if member, err := auth.ParsePrincipal(r.Key); err == nil && r.Resource.Type == RoleResource && c.Len() != old.Len() {
 		d.next.changedACL(d.next.offset, auth.Change{Membership: auth.Membership{Role: r.Resource.Name, Member: member}, Removed: r.Value == nil})
+	}
+	if r.Resource == (Resource{Type: ArchiveResource}) {
+		d.next.archive = parseArchive(value)
 	}
 	if r.Resource.Type == QuotaResource {
 		d.next.quotaVersion = max(d.next.offset, 1)

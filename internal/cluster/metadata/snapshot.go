@@ -28,6 +28,7 @@ func (i *Image) Records(visit func(Record)) {
 		visit(&TopicRecord{t.Name, t.ID})
 		for _, p := range t.Partitions {
 			visit(&PartitionRecord{t.ID, *p})
+			i.tierRecords(PartitionID{t.ID, p.Number}, visit)
 		}
 		return true
 	})

@@ -101,6 +101,15 @@ func (o *Options) format() (identity, error) {
 	})
 }
 
+// Format creates the metadata directory of a new cluster, without running it.
+func Format(o Options) error {
+	if err := vfs.MkdirAllSync(o.FS, o.Dir); err != nil {
+		return err
+	}
+	_, err := o.format()
+	return err
+}
+
 // formatObserver formats the directory of a joining node. The node starts with an empty snapshot, which has no
 // members. Because the node is not a voter, it cannot start an election, and so it never creates its own cluster.
 func (o *Options) formatObserver() (identity, error) {

@@ -68,6 +68,11 @@ const (
 	ShareStates
 	// DeadLetters is for producing dead letters. Partition leaders respond once the dead letters are replicated.
 	DeadLetters
+	// Cuts is for the backup's requests that are answered at once, and Copies for those that wait for the bucket.
+	Cuts
+	Copies
+	// Tails is for new replicas of tiered partitions, which ask their leaders where to start.
+	Tails
 )
 
 // ErrUnreachable is returned, wrapped, when a node cannot be reached or does not respond. The node may or may not have

@@ -90,7 +90,7 @@ type BackupStatus struct {
 
 	// Only the active controller's node sets the fields below.
 	Controller bool `json:"controller,omitempty"`
-	// CopiedBytes and PendingBytes tell how far the backup has got since the last moment that can be restored.
+	// CopiedBytes and PendingBytes tell how much of the local logs the backup has, and about how much it lacks.
 	CopiedBytes  int64  `json:"copied_bytes,omitempty"`
 	PendingBytes int64  `json:"pending_bytes,omitempty"`
 	Error        string `json:"error,omitempty"` // why the last attempt gave no such moment

@@ -18,6 +18,7 @@ const (
 	KeyForward
 	KeyRegistry
 	KeyActAs
+	KeyArchive
 	endOfPeerKeys // one past the last key
 )
 
@@ -48,6 +49,8 @@ func newPeerRequest(key int16) kmsg.Request {
 		return new(ForwardRequest)
 	case KeyRegistry:
 		return new(RegistryRequest)
+	case KeyArchive:
+		return new(ArchiveRequest)
 	case KeyActAs:
 		return new(ActAsRequest)
 	}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/memory"
 	"github.com/gregorhq/gregor/internal/base/vfs"
+	"github.com/gregorhq/gregor/internal/broker/archive"
 	"github.com/gregorhq/gregor/internal/broker/node"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/config"
@@ -42,6 +43,8 @@ type Cluster struct {
 	MoreDirs []string       // extra data directories, used by all nodes
 	Memory   *memory.Budget // for the nodes that start from now on; nil for no limit
 	Check    record.Check   // checks the records of topic t; may be nil
+	// Bucket returns the bucket of a process; it may be nil.
+	Bucket func(*Process) *archive.Bucket
 }
 
 // Host has an address, a disk, and a process that runs a node.
@@ -176,7 +179,11 @@ func (h *Host) openNode(admission *node.Admission, static config.Static) {
 		}
 	}
 	h.Faulty = vfs.NewFaulty(h.Disk)
-	n, err := node.Open(node.Options{Runtime: p, FS: h.Faulty, Dir: "/gregor", MoreDirs: c.MoreDirs, Config: all,
+	var store *archive.Bucket
+	if c.Bucket != nil {
+		store = c.Bucket(p)
+	}
+	n, err := node.Open(node.Options{Bucket: store, Runtime: p, FS: h.Faulty, Dir: "/gregor", MoreDirs: c.MoreDirs, Config: all,
 		Logger: h.logger(), Peers: p, Admission: admission, Seeds: h.Seeds, ChosenAddress: true, Memory: c.Memory,
 		Endpoints:    []metadata.Endpoint{{Listener: "PLAINTEXT", Host: address.Host, Port: address.Port}},
 		CheckRecords: c.checkRecords,

@@ -1,0 +1,246 @@
+package archive
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/base/bucket"
+	"github.com/gregorhq/gregor/internal/broker/backup"
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+)
+
+const (
+	// A node releases itself after minPause. If that spoils cuts, the limit doubles up to maxPause.
+	minPause, maxPause = 50 * time.Millisecond, 800 * time.Millisecond
+	// idlePoll is how often a node looks whether it has to take steps, and the longest wait after a step that is no cut.
+	idlePoll = time.Second
+	// answerTime is how long a step waits for the answers that need no disk and no bucket.
+	answerTime = 2 * time.Second
+)
+
+// steps takes the steps of the backup, while this node's controller is the active one.
+type steps struct {
+	worker
+	state  backup.State
+	pause  time.Duration
+	busy   bool
+	cancel func() // stops the timer for the next step
+	goals  []*goal
+}
+
+// step is the step in progress.
+type step struct {
+	*steps
+	backup.Step
+	archive metadata.Archive
+	began   time.Time
+	goals   []*goal // that were there when it began
+	nodes   []kafka.NodeID
+	marks   map[metadata.PartitionID]mark
+	flaw    error // why it is no cut
+}
+
+func (s *steps) begin() {
+	if s.busy {
+		return
+	}
+	s.cancel()
+	a := s.Image().Archive()
+	if !s.Active() || !a.Running {
+		s.state, s.goals, s.cancel = backup.State{}, nil, s.after(idlePoll, s.begin)
+		return
+	}
+	s.busy = true
+	t := &step{steps: s, archive: a, began: s.Runtime.Now(), goals: slices.Clone(s.goals), marks: map[metadata.PartitionID]mark{}}
+	head, ok := backup.ParseCut(a.Head)
+	switch err := s.health.writable(a.Claim); {
+	case err != nil:
+		t.end(err)
+	case !ok:
+		s.state = backup.State{}
+		t.check()
+	case head == s.state.Cut:
+		t.check()
+	default:
+		t.load(head)
+	}
+}
+
+func (t *step) load(head backup.Cut) {
+	var state backup.State
+	t.use(func(h bucket.Home) (err error) {
+		state, err = backup.ReadState(h, head)
+		return err
+	}, func(err error) {
+		if bucket.IsPermanent(err) {
+			t.Logger.Error("cannot go on with the backup, copying everything again", "error", err)
+		} else if err != nil {
+			t.end(err)
+			return
+		}
+		t.state = state
+		t.check()
+	})
+}
+
+// ask sends a request to the step's nodes, and calls done with their answers. It drops the nodes that fail, and those that
+// have not answered when gone returns true.
+func ask[A any](t *step, call wire.ArchiveCall, body func(kafka.NodeID) any, gone func(kafka.NodeID) bool, done func(map[kafka.NodeID]A)) {
+	answers, waiting := map[kafka.NodeID]A{}, slices.Clone(t.nodes)
+	settle := func(id kafka.NodeID, a A, err error) {
+		is := func(other kafka.NodeID) bool { return other == id }
+		if !slices.Contains(waiting, id) {
+			return
+		}
+		if waiting = slices.DeleteFunc(waiting, is); err == nil {
+			answers[id] = a
+		} else {
+			t.nodes, t.flaw = slices.DeleteFunc(t.nodes, is), cmp.Or(t.flaw, fmt.Errorf("node %d: %w", id, err))
+		}
+		if len(waiting) == 0 {
+			done(answers)
+		}
+	}
+	if len(waiting) == 0 {
+		t.end(cmp.Or(t.flaw, errors.New("no node is running")))
+		return
+	}
+	for _, id := range t.nodes {
+		t.Send(id, wire.NewArchiveRequest(call, body(id)), wire.ArchiveAnswer(func(a A, err error) { t.do(func() { settle(id, a, err) }) }))
+	}
+	var poll func()
+	poll = func() {
+		for _, id := range slices.Clone(waiting) {
+			if gone(id) {
+				settle(id, *new(A), errors.New("it does not answer"))
+			}
+		}
+		if len(waiting) > 0 {
+			t.after(answerTime, poll)
+		}
+	}
+	t.after(answerTime, poll)
+}
+
+func askQuickly[A any](t *step, call wire.ArchiveCall, body any, done func(map[kafka.NodeID]A)) {
+	ask(t, call, func(kafka.NodeID) any { return body }, func(kafka.NodeID) bool { return true }, done)
+}
+
+// check makes sure that a dead node or a failed bucket does not make the others pause in vain.
+func (t *step) check() {
+	t.steps.Image().Brokers(func(b *metadata.Broker) bool {
+		if !b.Fenced {
+			t.nodes = append(t.nodes, b.ID)
+		}
+		return true
+	})
+	askQuickly(t, wire.CheckBucket, t.archive.Claim, func(map[kafka.NodeID]struct{}) {
+		if t.flaw != nil {
+			t.end(t.flaw)
+			return
+		}
+		t.Number = t.state.Cut.Next(t.Runtime.Now(), t.Runtime.Rand())
+		t.Horizon = backup.NumberAt(t.Runtime.Now().Add(-milliseconds(t.archive.RetentionMs)))
+		askQuickly(t, wire.PauseWatermarks, pauseRequest{t.Number, t.pause}, func(map[kafka.NodeID]struct{}) {
+			askQuickly(t, wire.ReleaseWatermarks, t.Number, t.compare)
+		})
+	})
+}
+
+// compare keeps the watermarks that come from the current leaders.
+func (t *step) compare(reports map[kafka.NodeID]report) {
+	t.confirm(func(image *metadata.Image) {
+		if t.Step.Image = image; image == nil {
+			t.end(kafka.NotController)
+			return
+		}
+		limit := t.pause
+		t.pause = max(limit-limit/8, minPause)
+		for _, id := range t.nodes {
+			if reports[id].Early {
+				t.pause, t.flaw = min(2*limit, maxPause), cmp.Or(t.flaw, fmt.Errorf("the nodes took longer than %v to pause", limit))
+			}
+			for _, m := range reports[id].Marks {
+				if p := image.TopicByID(m.ID.Topic).Partition(m.ID.Partition); p != nil && p.Leader == id && p.LeaderEpoch == m.Epoch {
+					t.marks[m.ID] = m
+				}
+			}
+		}
+		t.copy()
+	})
+}
+
+func (t *step) copy() {
+	tasks, image := t.plan(), t.Step.Image
+	body := func(id kafka.NodeID) any {
+		return copyRequest{t.Number, tasks[id], milliseconds(t.archive.IntervalMs) / 2}
+	}
+	gone := func(id kafka.NodeID) bool {
+		now, before := t.steps.Image().Broker(id), image.Broker(id)
+		return now == nil || before == nil || now.Fenced || now.Epoch != before.Epoch
+	}
+	ask(t, wire.CopyBatches, body, gone, func(results map[kafka.NodeID]copied) {
+		t.apply(results)
+		state := t.state
+		t.use(func(h bucket.Home) (err error) {
+			if t.Bucket.Secrets != nil {
+				t.Secrets = t.Bucket.Secrets()
+			}
+			state, err = t.Write(h, state)
+			return err
+		}, func(err error) {
+			if t.health.note(writing, err); err != nil {
+				t.end(err)
+				return
+			}
+			t.commit(state)
+		})
+	})
+}
+
+func (t *step) commit(state backup.State) {
+	a := t.steps.Image().Archive()
+	if !a.Running || a.Head != t.archive.Head || a.StartedAt != t.archive.StartedAt {
+		t.end(errors.New("the backup was stopped, or another controller has taken over"))
+		return
+	}
+	if a.Head = state.Cut.Name(); t.Complete {
+		a.LastCut, a.Newest = a.Head, t.Number.Time().UnixMilli()
+		a.Oldest = cmp.Or(a.Oldest, a.Newest)
+	}
+	t.changeArchive(a, t.then(func(err error) {
+		if err == nil {
+			t.state = state
+		}
+		t.end(err)
+	}))
+}
+
+func (t *step) end(err error) {
+	interval := milliseconds(t.archive.IntervalMs)
+	wait := min(interval, idlePoll)
+	switch err = cmp.Or(err, t.flaw); {
+	case err == nil && t.Complete:
+		t.stats.Cuts.Add(1)
+		for _, g := range t.goals {
+			g.reach(t.marks)
+		}
+		wait = interval - t.Runtime.Now().Sub(t.began).Abs()
+		if slices.ContainsFunc(t.steps.goals, func(g *goal) bool { return !g.done && t.began.Sub(g.askedAt) < goalTime }) {
+			wait = 2 * minPause
+		}
+	case err == nil: // it is catching up
+		wait = 0
+	}
+	t.health.change(func() {
+		if t.health.steps.Error = ""; err != nil {
+			t.health.steps.Error = err.Error()
+		}
+	})
+	t.busy, t.cancel = false, t.after(max(wait, minPause), t.begin)
+}

@@ -1,0 +1,142 @@
+package archive
+
+import (
+	"cmp"
+	"errors"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/base/bucket"
+	"github.com/gregorhq/gregor/internal/broker/replica"
+	"github.com/gregorhq/gregor/internal/broker/tier"
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/security/quota"
+)
+
+// tiering applies the plans for the tiered partitions that this node leads.
+type tiering struct {
+	worker
+	partitions map[*replica.Partition]*tiered
+	queue      []*tiered // waiting for an upload
+	uploads    int
+	quota      quota.Bucket
+	throttled  bool
+}
+
+// tiered is the work in progress on a partition.
+type tiered struct {
+	*replica.Partition
+	changing, uploading bool  // uploading includes the time in the queue
+	dueSince            int64 // since when the next upload has been due; 0 if there is none
+}
+
+func (t *tiering) pass() {
+	var topics []wire.TieredTopic
+	known := t.partitions
+	t.partitions = map[*replica.Partition]*tiered{}
+	t.replicas.Partitions(func(p *replica.Partition) {
+		list, is := p.Tier()
+		if !is || p.CheckLeader(-1) != kafka.None {
+			return
+		}
+		q := cmp.Or(known[p], &tiered{Partition: p})
+		t.partitions[p] = q
+		if n := len(topics); n == 0 || topics[n-1].Topic != p.Topic {
+			topics = append(topics, wire.TieredTopic{Topic: p.Topic})
+		}
+		plan, sum := t.advance(q), &topics[len(topics)-1]
+		sum.Bytes, sum.Objects = sum.Bytes+list.Bytes, sum.Objects+list.Objects
+		for _, s := range plan.due {
+			sum.LagBytes, sum.LagSegments = sum.LagBytes+s.Size, sum.LagSegments+1
+			sum.LagSince = min(cmp.Or(sum.LagSince, q.dueSince), q.dueSince)
+		}
+	})
+	t.health.change(func() { t.health.topics = topics })
+	t.startUploads()
+	t.after(t.interval(), t.pass)
+}
+
+// advance does what is due for a partition, and queues its next upload.
+func (t *tiering) advance(q *tiered) plan {
+	plan, ok := makePlan(q.Partition, t.replicas.Image(), t.now())
+	if len(plan.due) == 0 {
+		q.dueSince = 0
+	} else if q.dueSince == 0 {
+		q.dueSince = t.now()
+	}
+	if !ok {
+		return plan
+	}
+	if plan.changes && !q.changing {
+		q.changing = true
+		t.change(wire.ChangeTier, plan.change, t.then(func(err error) {
+			if q.changing = false; err == nil {
+				t.advance(q)
+				t.startUploads()
+			}
+		}))
+	}
+	if err := q.Release(plan.change.Epoch, plan.release, plan.roll); err != nil {
+		t.Logger.Warn("cannot apply the local retention", "partition", q.TopicPartition.String(), "error", err)
+	}
+	if len(plan.due) > 0 && !q.uploading {
+		q.uploading, t.queue = true, append(t.queue, q)
+	}
+	return plan
+}
+
+func (t *tiering) startUploads() {
+	configs, claim := t.Configs(), t.Image().Archive().Claim
+	charge := func(bytes int64) time.Duration {
+		return t.quota.Charge(float64(bytes), float64(configs.Int("remote.log.manager.copy.max.bytes.per.second")), time.Second, t.Runtime.Now())
+	}
+	for len(t.queue) > 0 && !t.throttled && t.health.writable(claim) == nil && int64(t.uploads) < configs.Int("remote.log.manager.copier.thread.pool.size") {
+		if wait := charge(0); wait > 0 {
+			t.throttled = true
+			t.after(wait, func() {
+				t.throttled = false
+				t.startUploads()
+			})
+			return
+		}
+		q := t.queue[0]
+		t.queue = t.queue[1:]
+		plan, _ := makePlan(q.Partition, t.replicas.Image(), t.now())
+		if q.uploading = len(plan.due) > 0; q.uploading {
+			object, size := plan.nextObject()
+			charge(size)
+			t.upload(q, plan, object, claim)
+		}
+	}
+}
+
+func (t *tiering) upload(q *tiered, plan plan, o metadata.Object, claim string) {
+	t.uploads++
+	o.ID, o.Uploaded = t.Runtime.Rand().Uint64(), t.now()
+	finish := func(err error) {
+		if t.uploads, q.uploading = t.uploads-1, false; err == nil { // otherwise, the next pass tries again
+			q.dueSince = 0
+			t.advance(q)
+		}
+		t.startUploads()
+	}
+	t.use(func(h bucket.Home) (err error) {
+		o, err = tier.Upload(h, plan.log, o)
+		return err
+	}, func(err error) {
+		if !errors.Is(err, tier.ErrLog) {
+			t.stats.Copies.Count(o.Size, err)
+			t.health.note(writing, err)
+		}
+		if err != nil {
+			finish(err)
+			return
+		}
+		commit := plan.change
+		if commit.Add, commit.Claim = &o, claim; plan.list.Objects == 0 {
+			commit.Start = o.Base
+		}
+		t.change(wire.ChangeTier, commit, t.then(finish))
+	})
+}

@@ -1,0 +1,247 @@
+package backup
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/gregorhq/gregor/internal/base/bucket"
+	"github.com/gregorhq/gregor/internal/broker/tier"
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/record"
+)
+
+// Source reads the backup of one cluster.
+type Source struct {
+	bucket.Home
+	// Parallel calls do(0) to do(n-1), and returns an error if one of them does. If it is nil, they run one by one.
+	Parallel func(n int, do func(i int) error) error
+	// Retry wraps each use of the store. It may be nil.
+	Retry func(attempt func() error) error
+	// Progress reports how many bytes have been restored. It may be nil.
+	Progress func(done, total int64)
+}
+
+// The limits for what is downloaded at once.
+const (
+	windowObjects = 64
+	windowBytes   = 64 << 20
+)
+
+func (s Source) try(attempt func() error) error {
+	if s.Retry == nil {
+		return attempt()
+	}
+	return s.Retry(attempt)
+}
+
+func (s Source) each(n int, do func(i int) error) (err error) {
+	one := func(i int) error { return s.try(func() error { return do(i) }) }
+	if s.Parallel != nil {
+		return s.Parallel(n, one)
+	}
+	for i := 0; i < n && err == nil; i++ {
+		err = one(i)
+	}
+	return err
+}
+
+// Cuts returns the cuts that can be restored, oldest first. It needs no key.
+func (s Source) Cuts() (cuts []Cut, err error) {
+	err = s.try(func() (err error) {
+		cuts, err = listStates(s.Home)
+		return err
+	})
+	return slices.DeleteFunc(cuts, func(c Cut) bool { return !c.Complete }), err
+}
+
+// Snapshot is a cluster at a cut.
+type Snapshot struct {
+	State
+	Image   *metadata.Image
+	Secrets []byte // nil unless the backup is encrypted
+
+	source      Source
+	done, total int64
+}
+
+// Open reads the metadata of a cut.
+func (s Source) Open(c Cut) (*Snapshot, error) {
+	snapshot := &Snapshot{source: s}
+	err := s.try(func() (err error) {
+		if snapshot.State, err = ReadState(s.Home, c); err == nil {
+			snapshot.Image, snapshot.Secrets, err = readMetadata(s.Home, snapshot.State)
+		}
+		return err
+	})
+	if errors.Is(err, bucket.ErrDamaged) {
+		if marker, unread := ReadMarker(s.Home); unread == nil {
+			err = cmp.Or(s.Key.Match(marker.Key), err)
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range snapshot.Partitions {
+		snapshot.total += p.Run.Bytes + snapshot.Image.Tier(p.ID).Bytes
+	}
+	return snapshot, nil
+}
+
+func (s *Snapshot) advance(bytes int64) {
+	if s.done += bytes; s.source.Progress != nil {
+		s.source.Progress(s.done, s.total)
+	}
+}
+
+// steps returns the names of the steps that lead to the cut, oldest first. The bucket may have others, which no controller
+// has gone on from.
+func (s *Snapshot) steps() (names []string, err error) {
+	previous := map[Number]Number{}
+	err = s.source.try(func() error {
+		return s.source.Walk(stepsDir, func(name string) bool {
+			var n, before Number
+			if _, err := fmt.Sscanf(name, stepFormat, &n, &before); err == nil && before < n {
+				previous[n] = before
+			}
+			return n <= s.Cut.Number
+		})
+	})
+	for n := s.Cut.Number; n >= s.Cut.Oldest && err == nil; n = previous[n] {
+		if _, ok := previous[n]; !ok {
+			return nil, s.source.Explain(fmt.Sprintf(stepsDir+"%016x-*", n), bucket.ErrMissing)
+		}
+		names = append(names, fmt.Sprintf(stepFormat, n, previous[n]))
+	}
+	slices.Reverse(names)
+	return names, err
+}
+
+// ReadLogs calls visit with the batches of the partitions' local logs, in order for each partition. They are valid only
+// during the call. The first batch of a partition may begin before its start.
+func (s *Snapshot) ReadLogs(partitions []Partition, visit func(partition int, batches []record.Batch) error) error {
+	r := logReader{Snapshot: s, partitions: partitions, visit: visit, places: map[metadata.PartitionID]int{}}
+	for i, p := range partitions {
+		r.places[p.ID], r.ends = i, append(r.ends, p.Start)
+	}
+	names, err := s.steps()
+	if err != nil {
+		return err
+	}
+	for some := range slices.Chunk(names, windowObjects) {
+		packs := make([][]Pack, len(some))
+		err := s.source.each(len(some), func(i int) error { return readDocument(s.source.Home, some[i], &packs[i]) })
+		if err == nil {
+			err = r.read(slices.DeleteFunc(slices.Concat(packs...), func(p Pack) bool { return !slices.ContainsFunc(p.Extents, r.needs) }))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	for i, p := range partitions {
+		if r.ends[i] != p.End {
+			return r.gap(i, p.End)
+		}
+	}
+	return nil
+}
+
+// logReader is the state of ReadLogs.
+type logReader struct {
+	*Snapshot
+	partitions []Partition
+	places     map[metadata.PartitionID]int
+	ends       []int64
+	visit      func(int, []record.Batch) error
+}
+
+func (r *logReader) needs(e Extent) bool {
+	i, ok := r.places[e.Partition]
+	return ok && e.Run == r.partitions[i].Run.ID && e.To > r.partitions[i].Start
+}
+
+func (r *logReader) gap(i int, to int64) error {
+	id := r.partitions[i].ID
+	return fmt.Errorf("the backup lacks the offsets %d to %d of %s-%d", r.ends[i], to-1, r.Image.TopicByID(id.Topic).Name, id.Partition)
+}
+
+func (r *logReader) read(packs []Pack) (err error) {
+	for len(packs) > 0 && err == nil {
+		var data [][]byte
+		for size := 0; len(data) < min(len(packs), windowObjects) && size < windowBytes; data = append(data, nil) {
+			size += packs[len(data)].size()
+		}
+		err = r.source.each(len(data), func(i int) (err error) {
+			data[i], err = r.source.ReadAt(packs[i].Name, 0, make([]byte, packs[i].size()+r.source.Key.Overhead()))
+			return err
+		})
+		for i := 0; i < len(data) && err == nil; i++ {
+			err = r.unpack(packs[i], data[i])
+		}
+		packs = packs[len(data):]
+	}
+	return err
+}
+
+func (r *logReader) unpack(pack Pack, data []byte) error {
+	for _, e := range pack.Extents {
+		own, i := data[:e.Size], r.places[e.Partition]
+		if data = data[e.Size:]; !r.needs(e) {
+			continue
+		}
+		if e.From > r.ends[i] {
+			return r.gap(i, e.From)
+		}
+		var batches []record.Batch
+		err := r.source.Explain(pack.Name, record.Split(own, func(b record.Batch) error {
+			if b.LastOffset() >= r.ends[i] {
+				batches = append(batches, b)
+			}
+			return nil
+		}))
+		if r.ends[i] = e.To; err == nil && len(batches) > 0 {
+			err = r.visit(i, batches)
+		}
+		if r.advance(int64(e.Size)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// CopyTiers copies the tiered objects to the directory of a new cluster, and claims it. A nil target is the source's store.
+func (s *Snapshot) CopyTiers(target bucket.Store, cluster, claim string) error {
+	from, to := s.source.Home, bucket.Home{Store: cmp.Or(target, s.source.Store), Cluster: cluster, Key: s.source.Key}
+	type object struct {
+		name string
+		size int64
+	}
+	var all []object
+	for _, p := range s.Partitions {
+		s.Image.Objects(p.ID, 0, func(o metadata.Object) bool {
+			all = append(all, object{tier.Name(p.ID, o), o.Size})
+			return true
+		})
+	}
+	copyOne := func(o object) error {
+		if target == nil {
+			return to.Store.Copy(from.Path(o.name), to.Path(o.name))
+		}
+		body, err := from.Store.Get(from.Path(o.name), 0, bucket.Whole)
+		if err != nil {
+			return err
+		}
+		defer body.Close()
+		return to.Store.Put(to.Path(o.name), o.size, body)
+	}
+	for some := range slices.Chunk(all, windowObjects) {
+		if err := s.source.each(len(some), func(i int) error { return from.Explain(some[i].name, copyOne(some[i])) }); err != nil {
+			return err
+		}
+		for _, o := range some {
+			s.advance(o.size)
+		}
+	}
+	return s.source.try(func() error { return WriteMarker(to, claim) })
+}

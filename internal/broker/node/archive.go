@@ -1,0 +1,29 @@
+package node
+
+import (
+	"github.com/gregorhq/gregor/internal/broker/api"
+	"github.com/gregorhq/gregor/internal/broker/archive"
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+)
+
+func (n *Node) newArchive() *archive.Service {
+	cluster := coordinatorCluster{groupTopics{n.publisher}, n, n.o.Runtime.Loop("archive requests")}
+	return archive.New(archive.Options{Runtime: n.o.Runtime, Logger: n.logger, Cluster: n.ClusterID(), Bucket: n.o.Bucket,
+		Configs: func() config.Layers { return n.layers.of(n.Image(), "") }, Image: n.Image,
+		AfterOffset: n.publisher.afterOffset, AfterApplied: n.publisher.afterApplied,
+		Controller: n.activeController, Active: n.Controller.Active, Send: cluster.Send,
+		Leader: func() kafka.NodeID {
+			id, _ := n.quorum.Leader()
+			return id
+		}})
+}
+
+// features returns the features with which the node registers.
+func (n *Node) features() []metadata.FeatureRange {
+	if n.o.Bucket == nil {
+		return api.SupportedFeatures()
+	}
+	return append(api.SupportedFeatures(), metadata.FeatureRange{Name: metadata.BucketFeature})
+}

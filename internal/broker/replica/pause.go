@@ -1,0 +1,67 @@
+package replica
+
+import (
+	"time"
+
+	"github.com/gregorhq/gregor/internal/broker/storage"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+)
+
+// Watermark is where a partition's committed records ended during a pause.
+type Watermark struct {
+	Partition  *Partition
+	Epoch      int32
+	Log        *storage.Log
+	Generation uint64 // of the log
+	Start, End int64  // the local start and the high watermark
+	Written    int64  // the end of the log
+}
+
+// Pause stops the high watermarks of the partitions that this node leads from rising, until Resume, and returns them. It
+// leaves out partitions whose new leader does not know yet what is committed.
+func (m *Manager) Pause() (all []Watermark) {
+	m.paused.Store(true)
+	m.Partitions(func(p *Partition) {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		if log, end := p.log.Load(), p.watermark.Load(); p.leads(-1) == kafka.None && end >= p.lead.epochStart {
+			all = append(all, Watermark{p, p.leaderEpoch, log, log.Generation(), min(log.LogStart(), end), end, log.End()})
+		}
+	})
+	return all
+}
+
+// Resume ends a pause.
+func (m *Manager) Resume() {
+	m.paused.Store(false)
+	m.Partitions(func(p *Partition) {
+		var done completions
+		p.mu.Lock()
+		if log := p.log.Load(); log != nil && !log.Offline() {
+			p.advance(log, &done)
+		}
+		p.mu.Unlock()
+		done.run()
+	})
+}
+
+// HoldCompaction keeps compaction below an offset until a time. It replaces an earlier hold.
+func (p *Partition) HoldCompaction(below int64, until time.Time) {
+	p.compactionHold.Store(&compactionHold{below, until})
+}
+
+type compactionHold struct {
+	below int64
+	until time.Time
+}
+
+// compactionLimit returns the offset up to which the log may be compacted.
+func (p *Partition) compactionLimit() int64 {
+	if _, tiered := p.Tier(); tiered {
+		return 0 // older values in the bucket would come back to life
+	}
+	if hold := p.compactionHold.Load(); hold != nil && p.manager.rt.Now().Before(hold.until) {
+		return min(hold.below, p.LastStableOffset())
+	}
+	return p.LastStableOffset()
+}

@@ -1,0 +1,192 @@
+package replica
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/broker/storage"
+	"github.com/gregorhq/gregor/internal/broker/tier"
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/security/quota"
+)
+
+// This file reads a partition across both tiers. Package archive moves the records; see its DESIGN.md.
+
+// Remote connects replicas with the bucket.
+type Remote struct {
+	Cache *tier.Cache
+	// Change asks the controller to change a partition's list of objects. It calls done once this node has applied that.
+	Change func(c metadata.TierChange, done func(error))
+
+	mu    sync.Mutex
+	quota quota.Bucket
+}
+
+// Tiering holds the settings of a tiered topic. A limit of -1 means none.
+type Tiering struct {
+	LocalMs, LocalBytes int64
+	LagMs, LagBytes     int64
+	CopyDisabled        bool
+	FetchRate           int64 // remote.log.manager.fetch.max.bytes.per.second
+	SkipTiered          bool  // follower.fetch.last.tiered.offset.enable
+}
+
+// ID identifies the partition.
+func (p *Partition) ID() metadata.PartitionID {
+	return metadata.PartitionID{Topic: p.TopicID, Partition: p.TopicPartition.Partition}
+}
+
+// Tier returns the partition's list of objects, and whether the partition is tiered.
+func (p *Partition) Tier() (list metadata.Tier, tiered bool) {
+	o := &p.settings.Load().Storage
+	if !o.Tiered {
+		return list, false
+	}
+	list = p.manager.Image().Tier(p.ID())
+	return list, !o.Compact || list.Objects > 0 // a broker's default can ask for compaction
+}
+
+// LogStart returns the first offset that may be read, in either tier. The log must be open.
+func (p *Partition) LogStart() int64 {
+	start := p.log.Load().LogStart() // it moves only after the list has the records, so it is loaded first
+	if list, _ := p.Tier(); list.Objects > 0 {
+		return min(start, list.Start)
+	}
+	return start
+}
+
+// NextChange returns a change that the leader may add to. If the log does not continue the list, as after an unclean
+// election, the change cuts the list back to the start of the log.
+func (p *Partition) NextChange(epoch int32) metadata.TierChange {
+	log, image := p.log.Load(), p.manager.Image()
+	list, start := image.Tier(p.ID()), log.LogStart()
+	c := metadata.TierChange{TierRecord: metadata.TierRecord{Partition: p.ID(), Version: list.Version, Epoch: epoch, Cut: metadata.NoCut}}
+	if end := max(list.Start, list.End); list.Epoch != epoch && end > start {
+		last, _ := image.ObjectAt(p.ID(), list.End-1)
+		if _, own := log.EndOffsetForEpoch(list.Epoch); own < end || list.End > start && log.EpochAt(list.End-1) != last.LastEpoch {
+			c.Cut = start
+		}
+	}
+	return c
+}
+
+// Release deletes the local records before an offset, and seals the active segment if roll is set. It does nothing unless
+// this node leads in the given epoch.
+func (p *Partition) Release(epoch int32, before int64, roll bool) (err error) {
+	var done completions
+	p.mu.Lock()
+	if log := p.log.Load(); p.leads(epoch) == kafka.None {
+		if before = min(before, p.watermark.Load()); before > log.LogStart() {
+			err = log.DeleteRecordsBefore(before)
+			p.wakeFetches(&done)
+		}
+		if roll && err == nil {
+			err = log.Roll(p.manager.now())
+		}
+	}
+	p.mu.Unlock()
+	done.run()
+	return err
+}
+
+// RetentionLimit returns the lowest offset that retention must keep on the local disk.
+func (p *Partition) RetentionLimit() int64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.retentionLimit()
+}
+
+// Wake makes the waiting consumers read again.
+func (p *Partition) Wake() {
+	p.mu.Lock()
+	done := completions{fetches: slices.Clone(p.parkedConsumers)}
+	p.mu.Unlock()
+	done.run()
+}
+
+// view returns the offsets that only the bucket has. ok is false if there are none.
+func (p *Partition) view(log *storage.Log) (v tier.View, ok bool) {
+	if !p.settings.Load().Storage.Tiered {
+		return v, false
+	}
+	end, image := log.LogStart(), p.manager.Image()
+	list := image.Tier(p.ID())
+	return tier.View{Cache: p.manager.remote.Cache, Image: image, Partition: p.ID(), Start: list.Start, End: end, Reader: p},
+		list.Objects > 0 && list.Start < end
+}
+
+// Read is like storage.Log.Read, or like ReadCommitted if committed is set, for both tiers. After tier.ErrPending, the
+// partition's watchers are woken.
+func (p *Partition) Read(from int64, maxBytes int, limit int64, atLeastOne, committed bool) (r storage.Range, aborted []storage.AbortedTransaction, err error) {
+	for log := p.log.Load(); ; from = r.NextOffset {
+		if committed {
+			r, aborted, err = log.ReadCommitted(from, maxBytes, limit, atLeastOne)
+		} else {
+			r, err = log.Read(from, maxBytes, limit, atLeastOne)
+		}
+		if err != kafka.OffsetOutOfRange {
+			return r, aborted, err
+		}
+		v, ok := p.view(log)
+		switch {
+		case !ok || from < v.Start || from >= v.End:
+			return r, nil, err
+		case p.chargeRemote(0):
+			return r, nil, tier.ErrPending
+		}
+		if r, aborted, err = v.Read(from, maxBytes, atLeastOne); !committed {
+			aborted = nil
+		}
+		if err != nil || r.File != nil || r.NextOffset == from {
+			p.chargeRemote(r.Size)
+			return r, aborted, err
+		}
+	}
+}
+
+// chargeRemote counts bytes against the quota for reading from the bucket (KIP-956), and reports whether it is exceeded.
+func (p *Partition) chargeRemote(bytes int) bool {
+	remote := p.manager.remote
+	remote.mu.Lock()
+	defer remote.mu.Unlock()
+	wait := remote.quota.Charge(float64(bytes), float64(p.Settings().Tiering.FetchRate), time.Second, p.manager.rt.Now())
+	if wait > 0 && bytes > 0 {
+		p.manager.after(wait, p.Wake)
+	}
+	return wait > 0
+}
+
+// tieredOffset answers the lookups of the last tiered offset and of the next one to upload.
+func (p *Partition) tieredOffset(log *storage.Log, timestamp int64) FoundOffset {
+	list, tiered := p.Tier()
+	next := max(list.End, log.LogStart())
+	switch last, ok := p.manager.Image().ObjectAt(p.ID(), list.End-1); {
+	case tiered && timestamp == LatestTieredTimestamp && ok:
+		return FoundOffset{list.End - 1, -1, last.LastEpoch}
+	case tiered && timestamp == EarliestPendingTimestamp && log.End() > 0:
+		return FoundOffset{next, -1, log.EpochAt(next)}
+	}
+	return nothingFound
+}
+
+// searchTime finds the first record below end with a timestamp, or that with the largest one, in both tiers.
+func (p *Partition) searchTime(log *storage.Log, timestamp, end int64) (found storage.TimestampOffset, ok bool, err error) {
+	// The log comes first, so that the view includes the segments that are deleted during the search.
+	if timestamp == MaxTimestamp {
+		found, ok, err = log.MaxTimestamp(end)
+	} else {
+		found, ok, err = log.OffsetForTimestamp(timestamp, end)
+	}
+	v, remote := p.view(log)
+	if remote && err == nil && timestamp == MaxTimestamp {
+		timestamp, err = v.LargestTimestamp(log, found.Timestamp)
+	}
+	if remote && err == nil {
+		if earlier, ok, err := v.OffsetForTimestamp(log, timestamp); ok || err != nil {
+			return earlier, ok, err
+		}
+	}
+	return found, ok, err
+}

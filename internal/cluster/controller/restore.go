@@ -1,0 +1,69 @@
+package controller
+
+import (
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+)
+
+// replicasKey is a config of metadata.ArchiveResource, under a topic's id. It holds the replication factor that a restored
+// topic gets back as nodes join.
+const replicasKey = "replicas"
+
+func restoredTopic(t *metadata.Topic) metadata.Resource {
+	return metadata.Resource{Type: metadata.ArchiveResource, Name: t.ID.String()}
+}
+
+func restoredReplicas(image *metadata.Image, t *metadata.Topic) int {
+	text, _ := image.Config(metadata.ArchiveResource, t.ID.String(), replicasKey)
+	n, _ := strconv.Atoi(text) // 0 if it is not set
+	return n
+}
+
+// RestoredImage returns the first metadata of a cluster of one node that has all logs of a backup from the given time. As
+// in a recovery, leader epochs and producer ids skip what clients may have seen since.
+func RestoredImage(old *metadata.Image, cluster string, node kafka.NodeID, at time.Time) *metadata.Image {
+	delta, own := metadata.Empty().Delta(), []kafka.NodeID{node}
+	old.Records(func(record metadata.Record) {
+		switch r := record.(type) {
+		case *metadata.RegisterBroker, *metadata.InvitationRecord:
+			return
+		case *metadata.ConfigRecord:
+			if t := r.Resource.Type; t == metadata.QuorumResource || t == metadata.ArchiveResource || t == metadata.BrokerResource && r.Resource.Name != "" {
+				return
+			}
+		case *metadata.PartitionRecord:
+			p, t := r.Partition, old.TopicByID(r.Topic)
+			if n := max(len(p.Replicas)-len(p.Removing), restoredReplicas(old, t)); p.Number == 0 && n > 1 {
+				delta.Replay(0, &metadata.ConfigRecord{Resource: restoredTopic(t), Key: replicasKey, Value: new(strconv.Itoa(n))})
+			}
+			r.Partition = metadata.Partition{Number: p.Number, Replicas: own, Directories: make([]metadata.DirectoryID, 1), ELR: own,
+				Leader: kafka.NoNode, LeaderEpoch: p.LeaderEpoch + lostEpochs}
+		}
+		delta.Replay(0, record)
+	})
+	a := old.Archive()
+	a.RestoredAt, a.Held, a.FirstProducerID = at.UnixMilli(), true, old.NextProducerID()+lostProducerIDs
+	if old.ObjectCount() == 0 {
+		a.Claim = ""
+	}
+	delta.Replay(0, a.Record())
+	delta.Replay(0, &metadata.ClusterID{ID: cluster})
+	delta.Replay(0, &metadata.ProducerIDs{Broker: kafka.NoNode, Epoch: -1, Next: a.FirstProducerID})
+	return delta.Image()
+}
+
+// forgetRestoredReplicas returns the records that leave the topics that have their replicas back to the operator.
+func (m *machine) forgetRestoredReplicas() (records []metadata.Record) {
+	m.image().Topics(func(t *metadata.Topic) bool {
+		n := restoredReplicas(m.image(), t)
+		if n > 0 && !slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return len(p.Replicas) < n }) {
+			records = append(records, &metadata.ConfigRecord{Resource: restoredTopic(t), Key: replicasKey})
+		}
+		return m.image().Archive().RestoredAt != 0
+	})
+	return records
+}

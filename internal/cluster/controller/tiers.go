@@ -1,0 +1,122 @@
+package controller
+
+import (
+	"cmp"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+)
+
+// serveArchive answers with the offset of the metadata that includes the change.
+func serveArchive[Q any](c *Controller, r *wire.ArchiveRequest, reply func(kmsg.Response), change func(*machine, Q) (metadata.Record, error)) {
+	wire.ServeArchive(r, reply, func(q Q, answer func(int64, error)) {
+		var refusal error
+		var state *machine
+		c.decide(func(m *machine) []metadata.Record {
+			record, err := change(m, q)
+			if state, refusal = m, err; err != nil {
+				return nil
+			}
+			return []metadata.Record{record}
+		}, func(err error) {
+			if err = cmp.Or(err, refusal); err != nil {
+				answer(0, err)
+				return
+			}
+			answer(state.image().Offset(), nil)
+		})
+	})
+}
+
+var errOutdated = kafka.Errorf(kafka.InvalidUpdateVersion, "the metadata has changed in the meantime")
+
+// changeTier decides on a change to a partition's list of objects.
+func (m *machine) changeTier(c metadata.TierChange) (metadata.Record, error) {
+	image, id := m.image(), c.Partition
+	topic, list := image.TopicByID(id.Topic), image.Tier(id)
+	p := topic.Partition(id.Partition)
+	r := &metadata.TierRecord{Partition: id, Start: list.Start, Version: list.Version, Epoch: list.Epoch, Cut: metadata.NoCut}
+	if c.Fence || c.Add != nil || c.Cut != metadata.NoCut {
+		if r.Version++; c.Version != list.Version {
+			return nil, errOutdated
+		}
+	}
+	switch lacking := m.checkBuckets(); {
+	case p == nil:
+		return nil, kafka.UnknownTopicOrPartition
+	case lacking != nil:
+		return nil, lacking
+	case c.Fence:
+		return r, nil
+	case c.Epoch != p.LeaderEpoch:
+		return nil, kafka.NotLeaderOrFollower
+	case !isTiered(image.Configs(metadata.TopicResource, topic.Name).Get):
+		return nil, errOutdated
+	case c.Add != nil && (c.Claim != image.Archive().Claim || c.Add.End <= list.End):
+		return nil, errOutdated
+	case c.Cut != metadata.NoCut:
+		r.Cut, r.Start = c.Cut, min(r.Start, c.Cut)
+	}
+	r.Start, r.Epoch, r.Add = max(r.Start, c.Start), c.Epoch, c.Add
+	return r, nil
+}
+
+// changeArchive replaces the state of the bucket and the backup.
+func (m *machine) changeArchive(next metadata.Archive) (metadata.Record, error) {
+	now := m.image().Archive()
+	if next.Revision != now.Revision+1 || next.Claim != now.Claim && m.image().ObjectCount() > 0 {
+		return nil, errOutdated
+	}
+	if lacking := m.checkBuckets(); lacking != nil && next.Running && !now.Running {
+		return nil, lacking
+	}
+	return next.Record(), nil
+}
+
+// checkBuckets returns an error unless all nodes have a bucket.
+func (m *machine) checkBuckets() *kafka.Error {
+	if id := m.image().WithoutBucket(); id != kafka.NoNode {
+		return kafka.Errorf(kafka.InvalidConfig, "node %d has no bucket: start every node with --bucket URL", id)
+	}
+	return nil
+}
+
+func isTiered(topic config.Layer) bool { return config.Layers{Topic: topic}.TopicBool(config.Tiered) }
+
+// checkTiering is the part of checkTogether that concerns tiered storage.
+func (m *machine) checkTiering(before, after config.Layer) *kafka.Error {
+	was := isTiered(before)
+	switch lacking := m.checkBuckets(); {
+	case !was && !isTiered(after):
+		return nil
+	case was && lacking != nil:
+		return nil // the setting has no effect, so it must not stand in the way of other changes
+	case lacking != nil:
+		return lacking
+	}
+	effective := config.Layers{Topic: func(key string) (string, bool) {
+		if value, ok := after(key); ok {
+			return value, true
+		}
+		return m.options.Configs.Default(m.image(), metadata.TopicResource, "", key), true
+	}}
+	if err := config.CheckTiering(was, effective); err != nil {
+		return errorFrom(kafka.InvalidConfig, err)
+	}
+	return nil
+}
+
+// emptyTiers returns the records that remove a topic's objects from its lists.
+func (m *machine) emptyTiers(t *metadata.Topic) (records []metadata.Record) {
+	for _, p := range t.Partitions {
+		id := metadata.PartitionID{Topic: t.ID, Partition: p.Number}
+		if list := m.image().Tier(id); list != (metadata.Tier{}) {
+			records = append(records, &metadata.TierRecord{Partition: id, Version: list.Version + 1, Cut: 0})
+		}
+	}
+	return records
+}
