@@ -103,7 +103,7 @@ var sections = []struct {
 	{"Run a node:", []string{"start", "health", "doctor", "support"}},
 	{"Work with records:", []string{"topic", "produce", "consume", "group", "txn", "schema", "registry", "connect",
 		"connector"}},
-	{"Operate a cluster:", []string{"status", "console", "cluster", "partition", "config", "user", "role", "quota",
+	{"Operate a cluster:", []string{"status", "console", "cluster", "backup", "restore", "partition", "config", "user", "role", "quota",
 		"bench", "dump"}},
 	{"Other commands:", []string{"context", "generate", "completion", "version"}},
 }
@@ -113,7 +113,8 @@ func allCommands(connectors serve.Connectors) []*cobra.Command {
 		serve.Start(connectors), manage.Status(), manage.Health(), manage.Topic(), manage.Partition(), records.Produce(),
 		records.Consume(), manage.Group(), manage.Txn(), manage.Schema(), manage.Connector(), serve.Connect(connectors),
 		serve.Registry(), serve.Console(), serve.Doctor(), serve.Support(), generateCommand(), manage.Config(),
-		manage.Cluster(), manage.User(), manage.Role(), manage.Quota(), command.Context(), records.Bench(), serve.Dump(),
+		manage.Cluster(), manage.Backup(), serve.Restore(),
+		manage.User(), manage.Role(), manage.Quota(), command.Context(), records.Bench(), serve.Dump(),
 		versionCommand(),
 	}
 }

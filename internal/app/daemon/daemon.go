@@ -4,9 +4,13 @@ package daemon
 
 import (
 	"context"
+	"errors"
 
+	"github.com/gregorhq/gregor/internal/app/buckets"
 	"github.com/gregorhq/gregor/internal/app/host"
 	"github.com/gregorhq/gregor/internal/app/web"
+	"github.com/gregorhq/gregor/internal/base/bucket"
+	"github.com/gregorhq/gregor/internal/broker/archive"
 )
 
 // Daemon is a running node with its HTTP port. Close stops both.
@@ -21,10 +25,25 @@ func Start(ctx context.Context, c host.Config, w web.Config) (*Daemon, error) {
 	if err != nil {
 		return nil, err
 	}
+	if c.Bucket, err = openBucket(c.Static["bucket.url"], c.Static["bucket.key.file"]); err != nil {
+		return nil, err
+	}
 	c.Attach, c.AttachedAddress = s.Attach, w.Address
 	h, err := host.Start(ctx, c)
 	if err != nil {
 		return nil, err
 	}
 	return &Daemon{h, s}, nil
+}
+
+func openBucket(url, keyFile string) (*archive.Bucket, error) {
+	key, err := buckets.ReadKey(keyFile)
+	if url == "" && key != nil {
+		err = errors.New("--bucket-key needs --bucket")
+	}
+	if url == "" || err != nil {
+		return nil, err
+	}
+	store, err := buckets.Open(url)
+	return &archive.Bucket{URL: url, Run: bucket.Background(store), Key: key}, err
 }

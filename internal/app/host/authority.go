@@ -54,7 +54,7 @@ func WithAuthority(ctx context.Context, o setup.Options, keys string) (setup.Opt
 	}
 	join := ""
 	if first {
-		err = createFirst(s, kafka.NodeID(l.Int("node.id")), o.AdminPasswordFile)
+		err = createFirst(s, auth.NodeIdentity{Cluster: raft.NewClusterID(loop.Real().Rand()), Node: kafka.NodeID(l.Int("node.id"))}, o.AdminPasswordFile)
 	} else {
 		expires := time.Now().Add(invitationLifetime)
 		invitation := auth.NewInvitation(raft.NewID(loop.Real().Rand()), expires, s.Authority, s.KeyBytes)
@@ -83,12 +83,12 @@ func isFirstNode(ctx context.Context, l config.Layers, create bool) (bool, error
 
 // createFirst writes the secrets for the first node of a cluster. When the node starts, it adds its addresses to the
 // certificate and to the admin's settings.
-func createFirst(s *pki.Secrets, id kafka.NodeID, passwordFile string) error {
+func createFirst(s *pki.Secrets, id auth.NodeIdentity, passwordFile string) error {
 	password, err := newAdminPassword(passwordFile)
 	if err != nil {
 		return err
 	}
-	pair, err := s.NewNode(auth.NodeIdentity{Cluster: raft.NewClusterID(loop.Real().Rand()), Node: id}, nil)
+	pair, err := s.NewNode(id, nil)
 	if err != nil {
 		return err
 	}

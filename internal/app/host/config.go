@@ -6,6 +6,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/broker/api"
+	"github.com/gregorhq/gregor/internal/broker/archive"
 	"github.com/gregorhq/gregor/internal/broker/telemetry"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
@@ -35,6 +36,8 @@ type Config struct {
 	// Secrets is the directory that holds a secure node's keys. It is always on the real disk, even if FS is set. If
 	// empty, it defaults to the secrets directory inside the data directory.
 	Secrets string
+	// Bucket is for tiered storage and the backup; nil for none.
+	Bucket *archive.Bucket
 	// Attach adds a service to the node, and may be nil. Start calls it when the ports are bound and the certificates
 	// loaded, but before it opens the node. AttachedAddress is where the service listens, as HOST:PORT, so that a secure
 	// node's certificate can cover it.

@@ -24,6 +24,9 @@ func (h *Host) openNode(ctx context.Context, c Config, layers config.Layers) (er
 		Observe: h.hooks.Observe, Telemetry: h.hooks.Telemetry, Memory: h.Memory, Admit: h.Keys.admit,
 		TokenSecret: h.Keys.tokenSecret(layers), LogLevel: c.LogLevel,
 	}
+	if o.Bucket = c.Bucket; o.Bucket != nil && h.Keys.Secrets != nil {
+		o.Bucket.Secrets = h.Keys.Secrets.AuthorityPEM
+	}
 	if c.open {
 		o.Endpoints = append(openEndpoints(h.Endpoints), h.Endpoints...) // older versions of Gregor use the first endpoint's protocol
 	}

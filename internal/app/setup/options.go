@@ -25,6 +25,8 @@ type Options struct {
 	Join      []string // HOST:PORT of nodes in the cluster to join
 	Secure    bool     // make a new cluster secure
 	Insecure  bool     // let clients on other machines use a new cluster without a login
+	Bucket    string   // a URL
+	BucketKey string   // a file
 	File      string   // a Kafka server.properties
 	Set       []string // key=value
 	Environ   []string // as from os.Environ; GREGOR_SET has key=value pairs
@@ -124,6 +126,12 @@ func (o Options) Resolve() (static config.Static, notices []string, err error) {
 	}
 	if o.NodeID >= 0 {
 		override("node.id", strconv.Itoa(o.NodeID))
+	}
+	if o.Bucket != "" {
+		override("bucket.url", o.Bucket)
+	}
+	if o.BucketKey != "" {
+		override("bucket.key.file", o.BucketKey)
 	}
 	if len(o.Join) > 0 {
 		override("join", strings.Join(o.Join, ","))

@@ -106,6 +106,12 @@ func (c *connectors) start() {
 
 func (c *connectors) run(w *worker.Worker) {
 	defer close(c.stopped)
+	for c.ctx.Err() == nil && c.node.Image().Archive().Held { // the cluster that was backed up may still run them
+		select {
+		case <-c.ctx.Done():
+		case <-time.After(connectorsInterval):
+		}
+	}
 	for c.ctx.Err() == nil {
 		if err := w.Run(c.ctx); err != nil && c.ctx.Err() == nil {
 			c.options.Logger.Warn("cannot start connectors; retrying", "error", err)

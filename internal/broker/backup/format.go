@@ -92,6 +92,7 @@ type State struct {
 	Cut          Cut         `json:"-"`
 	Metadata     Number      `json:"metadata"` // the step that has stored it
 	MetadataHash []byte      `json:"metadata_hash"`
+	Secure       bool        `json:"secure,omitempty"` // the cluster has a certificate authority of its own
 	Partitions   []Partition `json:"partitions"`
 }
 
@@ -201,7 +202,7 @@ func (s Step) Write(h bucket.Home, previous State) (State, error) {
 		hash.Write(batch)
 		return nil
 	})
-	next := State{Cut{s.Number, 0, s.Complete}, previous.Metadata, hash.Sum(nil), s.Partitions}
+	next := State{Cut{s.Number, 0, s.Complete}, previous.Metadata, hash.Sum(nil), s.Secrets != nil, s.Partitions}
 	if !bytes.Equal(next.MetadataHash, previous.MetadataHash) || next.Metadata < s.Horizon {
 		next.Metadata = s.Number
 		if err := writeDocument(h, metadataName(s.Number), stored); err != nil {

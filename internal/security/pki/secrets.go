@@ -103,6 +103,16 @@ func ReadAuthority(keys, dir string) (*Secrets, error) {
 		}
 		text = auth.JoinPEM(text, part)
 	}
+	return ParseAuthority(text, dir)
+}
+
+// AuthorityPEM returns the authority's certificate and key.
+func (s *Secrets) AuthorityPEM() []byte {
+	return append(CertificatePEM(s.Authority.Raw), PrivateKeyPEM(s.KeyBytes)...)
+}
+
+// ParseAuthority is like ReadAuthority, for the result of AuthorityPEM.
+func ParseAuthority(text []byte, dir string) (*Secrets, error) {
 	pair, err := auth.Store{Data: text}.KeyPair()
 	if err != nil {
 		return nil, err

@@ -17,9 +17,11 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/gregorhq/gregor/internal/app/buckets"
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/app/host"
 	"github.com/gregorhq/gregor/internal/app/setup"
+	"github.com/gregorhq/gregor/internal/base/bucket"
 	"github.com/gregorhq/gregor/internal/base/bytesize"
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
@@ -41,7 +43,7 @@ type finding struct {
 // doctor examines this machine and a cluster.
 type doctor struct {
 	command.Connection
-	dataDir, file, url string
+	dataDir, file, url, bucket string
 
 	findings []finding
 	client   *kgo.Client   // nil if no broker answers
@@ -54,6 +56,7 @@ func (d *doctor) flags(cmd *cobra.Command) {
 	d.Connection.Flags(cmd, cmd.Flags())
 	cmd.Flags().StringVar(&d.dataDir, "data-dir", "", "the node's data `DIRECTORY` (default: as for \"gregor start\")")
 	cmd.Flags().StringVar(&d.file, "config", "", "check the node's server.properties `FILE`")
+	cmd.Flags().StringVar(&d.bucket, "bucket", "", "try the bucket at `URL`")
 	cmd.Flags().StringVar(&d.url, "console", "", "`URL` of a node's HTTP port (default "+setup.DefaultHTTP+")")
 }
 
@@ -147,15 +150,30 @@ func (d *doctor) examine(ctx context.Context) (err error) {
 	return nil
 }
 
+func (d *doctor) checkBucket(url string) {
+	store, err := buckets.Open(url)
+	if err == nil {
+		err = bucket.Try(store, "probes/", fmt.Sprint(time.Now().UnixNano()))
+	}
+	if err != nil {
+		d.add("bucket", "error", "%v", err)
+		return
+	}
+	d.add("bucket", "ok", "%s can be written, read, listed and deleted from", url)
+}
+
 func (d *doctor) checkSettings() {
 	environ, _ := flagsFromEnvironment(Start(nil).Flags(), os.Environ()) // only the settings matter here
-	static, notices, err := setup.Options{File: d.file, Environ: environ, NodeID: -1}.Resolve()
+	static, notices, err := setup.Options{File: d.file, Bucket: cmp.Or(d.bucket, os.Getenv("GREGOR_BUCKET")), Environ: environ, NodeID: -1}.Resolve()
 	if err != nil {
 		d.add("settings", "error", "%v", err)
 		return
 	}
 	for _, notice := range notices {
 		d.add("settings", "warning", "%s", notice)
+	}
+	if url := static["bucket.url"]; url != "" {
+		d.checkBucket(url)
 	}
 	first, _, _ := strings.Cut(static["log.dirs"], ",")
 	if d.dataDir = cmp.Or(d.dataDir, first); len(static) > 0 && len(notices) == 0 {

@@ -95,6 +95,8 @@ Settings use the same names as in Kafka. In order of precedence, they come from:
 		"create or join a secure cluster with the files ca.pem and ca.key in `DIR`, without an invitation")
 	f.StringVar(&o.AdminPasswordFile, "admin-password-file", "",
 		"read the admin's password for a new secure cluster from `FILE` (default: a random password)")
+	f.StringVar(&o.Bucket, "bucket", "", "keep tiered topics and the backup at `URL`:\ns3://, azblob:// or file://")
+	f.StringVar(&o.BucketKey, "bucket-key", "", "encrypt the bucket's objects with the key in `FILE`")
 	f.BoolVar(&o.KafkaEnv, "kafka-env", false,
 		"also read settings from variables such as KAFKA_LOG_RETENTION_MS")
 	command.HideDefaults(f, "node-id")

@@ -1,0 +1,36 @@
+package command
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/base/bytesize"
+)
+
+// Bar shows on a terminal how many of a known number of bytes are done.
+type Bar struct {
+	out   io.Writer
+	shown time.Time
+}
+
+// NewBar returns a bar, which shows nothing unless out is a terminal.
+func NewBar(out io.Writer) *Bar {
+	if !IsTerminal(out) {
+		out = io.Discard
+	}
+	return &Bar{out: out}
+}
+
+// Show draws the bar, at most five times a second.
+func (b *Bar) Show(done, total int64) {
+	const width = 30
+	if total = max(total, done, 1); time.Since(b.shown) > time.Second/5 {
+		b.shown = time.Now()
+		fmt.Fprintf(b.out, "\r\033[K[%-*s] %s of %s", width, strings.Repeat("#", int(done*width/total)), bytesize.Format(done), bytesize.Format(total))
+	}
+}
+
+// End erases the bar.
+func (b *Bar) End() { fmt.Fprint(b.out, "\r\033[K") }

@@ -1,0 +1,81 @@
+package manage
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/gregorhq/gregor/internal/app/cli/command"
+	"github.com/gregorhq/gregor/internal/base/bytesize"
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+)
+
+// Backup returns the command "gregor backup".
+func Backup() *cobra.Command {
+	c := new(command.Connection)
+	var retention, interval time.Duration
+	start := backupAction(c, "start", "Start the backup, or change its settings", func() wire.BackupCommand {
+		return wire.BackupCommand{Action: wire.StartBackup, RetentionMs: retention.Milliseconds(), IntervalMs: interval.Milliseconds()}
+	})
+	start.Flags().DurationVar(&retention, "retention", 0, "how far back a restore can go (at first 168h)")
+	start.Flags().DurationVar(&interval, "interval", 0, "time between two restorable moments (at first 5s)")
+	status := c.Command(&cobra.Command{Use: "status", Short: "Show which moments can be restored", Example: "  gregor backup status", Args: command.NoArguments},
+		func(s *command.Session, _ []string) error {
+			status, err := s.Admin.Backup(s.Ctx)
+			if err != nil {
+				return err
+			}
+			return printBackup(s, status)
+		})
+	plain := func(action wire.BackupAction, short string) *cobra.Command {
+		return backupAction(c, string(action), short, func() wire.BackupCommand { return wire.BackupCommand{Action: action} })
+	}
+	cmd := command.Family(&cobra.Command{Use: "backup", Short: "Back up the cluster to its bucket, continuously"}, start, status,
+		plain(wire.BackUpNow, "Wait until everything acknowledged so far can be restored"),
+		plain(wire.StopBackup, "Stop the backup; what it holds expires with its retention"),
+		plain(wire.ResumeCluster, "Start retention, connectors and the backup after a restore"))
+	c.Flags(cmd, cmd.PersistentFlags())
+	return cmd
+}
+
+func backupAction(c *command.Connection, name, short string, request func() wire.BackupCommand) *cobra.Command {
+	return c.LongCommand(&cobra.Command{Use: name, Short: short, Example: "  gregor backup " + name, Args: command.NoArguments},
+		func(s *command.Session, _ []string) error {
+			bar := command.NewBar(s.Cmd.ErrOrStderr())
+			status, err := s.Admin.ControlBackup(s.Ctx, request(), c.Timeout, func(b wire.BackupStatus) {
+				if b.PendingBytes > 0 {
+					bar.Show(b.CopiedBytes, b.CopiedBytes+b.PendingBytes)
+				}
+			})
+			if bar.End(); err != nil {
+				return err
+			}
+			return printBackup(s, status)
+		})
+}
+
+func printBackup(s *command.Session, b wire.BackupStatus) error {
+	return s.Print(b, func(w *strings.Builder) error {
+		line := func(name, text string) { fmt.Fprintf(w, "%-12s%s\n", name, text) }
+		at := func(ms int64) string { return time.UnixMilli(ms).Format(time.RFC3339) }
+		line("running", command.Cell(b.Running))
+		if b.Newest == 0 {
+			line("restorable", "nothing")
+		} else {
+			line("restorable", at(b.Oldest)+" to "+at(b.Newest))
+		}
+		if b.RetentionMs > 0 {
+			line("retention", diagnose.Duration(time.Duration(b.RetentionMs)*time.Millisecond))
+		}
+		if b.PendingBytes > 0 {
+			line("to copy", "about "+bytesize.Format(b.PendingBytes))
+		}
+		if b.Error != "" {
+			line("error", command.Cell(b.Error))
+		}
+		return nil
+	})
+}

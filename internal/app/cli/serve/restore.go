@@ -1,0 +1,157 @@
+package serve
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"sort"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/gregorhq/gregor/internal/app/buckets"
+	"github.com/gregorhq/gregor/internal/app/cli/command"
+	"github.com/gregorhq/gregor/internal/app/host"
+	"github.com/gregorhq/gregor/internal/base/bucket"
+	"github.com/gregorhq/gregor/internal/broker/backup"
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
+)
+
+type restore struct {
+	command.Connection
+	host.Restore
+	from, cluster, keyFile, time, bucket string
+}
+
+// Restore returns the command "gregor restore".
+func Restore() *cobra.Command {
+	r := new(restore)
+	cmd := &cobra.Command{
+		Use:   "restore --from URL --data-dir DIR",
+		Short: "Make a cluster from a backup",
+		Long: `The command makes the data directory of a new cluster's first node. Offsets stay the same, and every transaction is
+whole or absent. The backup is not changed. Retention and connectors pause until "gregor backup resume".
+
+JSON fields: cluster, time, topics, tiered_objects, new_authority, admin_settings.`,
+		Example: `  gregor restore --from s3://backups/kafka --data-dir ./data`,
+		Args:    command.NoArguments,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if r.from == "" || r.Dir == "" {
+				return command.WrongUsage("give the bucket with --from, and a new directory with --data-dir")
+			}
+			if err := r.CheckOutput(); err != nil {
+				return err
+			}
+			return r.run(cmd)
+		},
+	}
+	f := cmd.Flags()
+	f.StringVar(&r.from, "from", "", "the `URL` that the cluster had as its --bucket")
+	f.StringVar(&r.Dir, "data-dir", "", "the new data `DIR`")
+	f.StringVar(&r.time, "time", "", "restore the last moment before `TIME`, in RFC 3339")
+	f.StringVar(&r.cluster, "cluster", "", "the cluster's `ID`, if several have used the bucket")
+	f.StringVar(&r.keyFile, "bucket-key", "", "the `FILE` with the key of an encrypted bucket")
+	f.StringVar(&r.bucket, "bucket", "", "the new cluster's bucket `URL` (default: --from)")
+	f.StringVar(&r.Authority, "authority", "", "use the files ca.pem and ca.key in `DIR`")
+	f.StringVar(&r.AdminPasswordFile, "admin-password-file", "", "give the admin the password in `FILE`")
+	r.OutputFlag(cmd)
+	return cmd
+}
+
+func (r *restore) run(cmd *cobra.Command) error {
+	bar := command.NewBar(cmd.ErrOrStderr())
+	snapshot, err := r.open(backup.Source{Parallel: inParallel, Progress: bar.Show})
+	if err == nil && r.bucket != "" && r.bucket != r.from {
+		r.Target, err = buckets.Open(r.bucket)
+	}
+	if err != nil {
+		return err
+	}
+	done, err := r.Run(snapshot)
+	if bar.End(); err != nil {
+		return err
+	}
+	return command.PrintResult(cmd, r.Output, done, func(w *strings.Builder) error {
+		start := []string{"start", "--data-dir", r.Dir, "--bucket", cmp.Or(r.bucket, r.from)}
+		if r.keyFile != "" {
+			start = append(start, "--bucket-key", r.keyFile)
+		}
+		fmt.Fprintf(w, "restored %s as of %s into the new cluster %s\n", command.Plural(done.Topics, "topic"), done.Time.Format(time.RFC3339), done.Cluster)
+		if done.NewAuthority {
+			fmt.Fprintln(w, "The cluster has a new certificate authority, which its clients must trust.")
+		}
+		if done.AdminSettings != "" {
+			fmt.Fprintf(w, "The admin's new password is in %s.\n", done.AdminSettings)
+		}
+		fmt.Fprintf(w, "Start the node, let the others join, and then resume:\n  %s\n  gregor backup resume\n", diagnose.Command(start...))
+		return nil
+	})
+}
+
+// open opens the cut that the flags choose.
+func (r *restore) open(source backup.Source) (_ *backup.Snapshot, err error) {
+	until, err := time.Parse(time.RFC3339, r.time)
+	if err != nil && r.time != "" {
+		return nil, command.WrongUsage("invalid --time %q: use a time such as 2030-01-31T09:30:00Z", r.time)
+	}
+	if source.Store, err = buckets.Open(r.from); err == nil {
+		source.Key, err = buckets.ReadKey(r.keyFile)
+	}
+	if err != nil {
+		return nil, command.UsageError{Err: err}
+	}
+	cuts, err := r.findCuts(&source)
+	if err != nil {
+		return nil, err
+	}
+	n := sort.Search(len(cuts), func(i int) bool { return r.time != "" && cuts[i].Time().After(until) })
+	if n == 0 {
+		return nil, fmt.Errorf("the backup goes back only to %s", cuts[0].Time().Format(time.RFC3339Nano))
+	}
+	source.Retry = patiently // only now, so that a wrong address or password fails at once
+	return source.Open(cuts[n-1])
+}
+
+// findCuts sets the source's cluster, and returns at least one cut.
+func (r *restore) findCuts(source *backup.Source) (cuts []backup.Cut, err error) {
+	ids, found := []string{r.cluster}, []string(nil)
+	if r.cluster == "" {
+		ids, err = backup.Clusters(source.Store)
+	}
+	for i := 0; i < len(ids) && err == nil; i++ {
+		var own []backup.Cut
+		if own, err = (backup.Source{Home: bucket.Home{Store: source.Store, Cluster: ids[i]}}).Cuts(); len(own) > 0 {
+			source.Cluster, cuts = ids[i], own
+			found = append(found, fmt.Sprintf("%s (last changed %s)", ids[i], own[len(own)-1].Time().Format(time.RFC3339)))
+		}
+	}
+	switch {
+	case err == nil && len(found) == 0:
+		err = fmt.Errorf("%s has no backup that can be restored: check the URL and --cluster", r.from)
+	case err == nil && len(found) > 1:
+		err = fmt.Errorf("several clusters have a backup there; choose one with --cluster: %s", strings.Join(found, ", "))
+	}
+	return cuts, err
+}
+
+func inParallel(n int, do func(int) error) error {
+	var group errgroup.Group
+	group.SetLimit(32)
+	for i := range n {
+		group.Go(func() error { return do(i) })
+	}
+	return group.Wait()
+}
+
+// patiently tries for about a minute, so that a short outage does not end a long restore.
+func patiently(attempt func() error) error {
+	for pause := 250 * time.Millisecond; ; pause *= 2 {
+		if err := attempt(); err == nil || bucket.IsPermanent(err) || errors.Is(err, metadata.ErrNewer) || pause > time.Minute {
+			return err
+		}
+		time.Sleep(pause)
+	}
+}
