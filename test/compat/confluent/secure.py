@@ -1,11 +1,12 @@
 """The client for test/compat/secure.sh: confluent-kafka for Python."""
 import sys
 
-from confluent_kafka import Consumer, KafkaException, Producer
+from confluent_kafka import Consumer, KafkaError, KafkaException, Producer
 
 
 def fail(error):
-    raise KafkaException(error)
+    if error.code() != KafkaError._ALL_BROKERS_DOWN:  # it would replace the exception with the cause
+        raise KafkaException(error)
 
 
 def delivered(error, _):
