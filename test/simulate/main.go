@@ -32,17 +32,18 @@ func main() {
 		"give each node several log directories, and move replicas between them")
 	timed := flag.Bool("timed", false, "make the clients also use delayed and expiring records")
 	shares := flag.Bool("shares", false, "also run the members of a share group")
+	bucket := flag.Bool("bucket", false, "add a bucket with faults, for tiered topics and the backup; with -mutants, plant only its bugs")
 	mutants := flag.Bool("mutants", false, "check that the simulation finds each planted bug")
 	flag.Parse()
 	debug.SetGCPercent(400) // a run allocates heavily, but its live heap is small
 	debug.SetMemoryLimit(2 << 30)
 	if *mutants {
-		os.Exit(findMutants())
+		os.Exit(findMutants(*bucket))
 	}
 	if *seed > 0 {
 		*from, *n = *seed, 1
 	}
-	o := simulation.Options{Faults: *faults, Nodes: *nodes, Shares: *shares, Timed: *timed, Directories: *directories}
+	o := simulation.Options{Faults: *faults, Nodes: *nodes, Shares: *shares, Timed: *timed, Directories: *directories, Bucket: *bucket}
 	if *verbose {
 		o.Log = func(line string) { fmt.Println(line) }
 	}
@@ -114,6 +115,9 @@ func report(r simulation.Result, o simulation.Options) {
 	if o.Directories {
 		flags += " -directories"
 	}
+	if o.Bucket {
+		flags += " -bucket"
+	}
 	if o.Timed {
 		flags += " -timed"
 	}
@@ -163,10 +167,13 @@ func format(counts map[string]int) string {
 }
 
 // findMutants runs seeds with each planted bug until a run fails. It returns the exit code.
-func findMutants() int {
+func findMutants(onlyBucket bool) int {
 	missed := 0
 	for i := range simulation.Mutants {
 		m := &simulation.Mutants[i]
+		if onlyBucket && !m.Bucket {
+			continue
+		}
 		start, found := time.Now(), simulation.Result{}
 		for seed := m.First; seed < m.First+m.Seeds && found.Failure == ""; seed++ {
 			found = runSeed(seed, simulation.Options{Faults: -1, Mutant: m})

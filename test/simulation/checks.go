@@ -25,6 +25,9 @@ func (s *simulation) finalChecks() {
 	auditor.start()
 	s.waitUntil(auditor.idle, "the last crash", auditor.String)
 	s.count("partitions audited", len(s.model.partitions))
+	if s.archivist != nil {
+		s.archivist.finish()
+	}
 	s.ended = true
 	for _, h := range s.hosts {
 		h.checkSnapshot("after the last crash")

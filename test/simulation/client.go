@@ -19,6 +19,7 @@ type client struct {
 	conns       map[*host]*conn
 	formatter   *kmsg.RequestFormatter
 	correlation int32
+	silent      bool  // it sends no more requests
 	from        *conn // the connection on which the current response arrived
 }
 
@@ -31,7 +32,9 @@ type call struct {
 }
 
 func newClient(s *simulation, name string) *client {
-	return &client{sim: s, name: name, conns: map[*host]*conn{}, formatter: kmsg.NewRequestFormatter(kmsg.FormatterClientID(name))}
+	c := &client{sim: s, name: name, conns: map[*host]*conn{}, formatter: kmsg.NewRequestFormatter(kmsg.FormatterClientID(name))}
+	s.allClients = append(s.allClients, c)
+	return c
 }
 
 func (c *client) String() string { return c.name }
@@ -53,6 +56,9 @@ func (c *client) callAny(request kmsg.Request, version int16, done func(kmsg.Res
 // call sends a request to a node. It calls done with the response, or with nil if no response arrives. In that case,
 // the node may still have handled the request.
 func (c *client) call(to *host, request kmsg.Request, version int16, done func(kmsg.Response)) {
+	if c.silent {
+		return
+	}
 	conn := c.connect(to)
 	if conn == nil {
 		c.sim.after(c.sim.between(5*time.Millisecond, 200*time.Millisecond), func() { done(nil) })

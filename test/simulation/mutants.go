@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
@@ -41,6 +42,10 @@ type Mutant struct {
 	Timed bool
 	// Directories is set if the run needs several log directories.
 	Directories bool
+	// Bucket is set if the run needs a bucket. Upload runs when a leader asks the controller to commit an object. NoPause
+	// lets high watermarks rise during a cut.
+	Bucket, NoPause bool
+	Upload          func(*process, *metadata.TierChange)
 }
 
 // Mutants lists all planted bugs.
@@ -145,6 +150,18 @@ var Mutants = []Mutant{
 	{
 		Name: "no-revocation", Doc: "the coordinator does not wait for members to give up partitions", First: 34, Seeds: 100, Nodes: 1,
 		ClientRequest: removeOwnedPartitions,
+	},
+	{
+		Name: "stale-upload", Doc: "the controller accepts the upload of a former leader", First: 1, Seeds: 300, Nodes: 3,
+		Bucket: true, Upload: passAsCurrent,
+	},
+	{
+		Name: "delete-before-commit", Doc: "local records go before their upload is committed", First: 1, Seeds: 50, Nodes: 3,
+		Bucket: true, Upload: releaseAtOnce,
+	},
+	{
+		Name: "cut-without-pause", Doc: "high watermarks go on rising during a cut", First: 1, Seeds: 600, Nodes: 3,
+		Bucket: true, NoPause: true,
 	},
 }
 

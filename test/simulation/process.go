@@ -68,6 +68,7 @@ func (p *process) open(admission *node.Admission) {
 		SnapshotBytes: s.snapshotBytes,
 		Advertised:    func(server.Peer) (string, int32) { return address.Host, int32(address.Port) },
 		Admission:     admission,
+		Bucket:        s.store.attach(p),
 	}
 	if len(s.hosts) > 1 {
 		o.Peers, o.Seeds = p, h.seeds()
@@ -155,6 +156,9 @@ func (p *process) Call(to peer.Address, class peer.Class, request kmsg.Request, 
 	if m := p.sim.options.Mutant; m != nil && m.NodeRequest != nil {
 		m.NodeRequest(request)
 	}
+	if m := p.sim.options.Mutant; m != nil && m.Upload != nil {
+		p.editUpload(request, m.Upload)
+	}
 	p.Process.Call(to, class, request, answered)
 }
 
@@ -224,6 +228,9 @@ func (l *processLoop) runNext() {
 	previous := l.process.current
 	l.running, l.process.current = true, l
 	f()
+	if m := l.process.sim.options.Mutant; m != nil && m.NoPause && l.name == "pause" {
+		l.process.node.Replicas.Resume()
+	}
 	l.running, l.process.current = false, previous
 	l.schedule()
 }

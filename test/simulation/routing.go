@@ -66,12 +66,7 @@ func (s *simulation) isLeader(p *process, tp kafka.TopicPartition) bool {
 	if !s.multiNode() {
 		return true
 	}
-	for _, h := range s.hosts {
-		if h.running() {
-			s.observe(h.process.node.Image())
-		}
-	}
-	if p.Dead() || s.latest == nil {
+	if s.latestImage() == nil || p.Dead() {
 		return false
 	}
 	committed := s.latest.Partition(tp.Topic, tp.Partition)
@@ -82,6 +77,16 @@ func (s *simulation) isLeader(p *process, tp kafka.TopicPartition) bool {
 // isCoordinator reports whether a process coordinates a group. See isLeader.
 func (s *simulation) isCoordinator(p *process, group string) bool {
 	return !p.Dead() && s.isLeader(p, coordinatorPartition(p, group))
+}
+
+// latestImage returns the newest metadata that any node has applied, or nil.
+func (s *simulation) latestImage() *metadata.Image {
+	for _, h := range s.hosts {
+		if h.running() {
+			s.observe(h.process.node.Image())
+		}
+	}
+	return s.latest
 }
 
 // observe remembers the newest metadata that any node has applied. That metadata remains committed even if the node

@@ -37,6 +37,8 @@ type Options struct {
 	Timed bool
 	// Directories gives each node three log directories, and moves replicas between them.
 	Directories bool
+	// Bucket adds a bucket with faults, tiers most topics, runs the backup, and restores each of its cuts.
+	Bucket bool
 	// Mutant is a deliberate bug to plant in the nodes, to test that the checks detect it. It is nil for none.
 	Mutant *Mutant
 	// Log receives the run's log, line by line. It may be nil.
@@ -72,9 +74,13 @@ type simulation struct {
 	maxAhead      time.Duration   // the most that any clock has been ahead
 	latest        *metadata.Image // the newest committed metadata that any node has applied
 
-	workloads []workload
-	model     *model
-	counts    map[string]int // see Result.Counts
+	store     *objectStore // nil without a bucket
+	archivist *archivist
+
+	allClients []*client
+	workloads  []workload
+	model      *model
+	counts     map[string]int // see Result.Counts
 
 	injector      *injector
 	faults        map[string]int              // by kind
@@ -146,6 +152,9 @@ func (s *simulation) randomScenario() {
 	}
 	if m := s.options.Mutant; s.options.Directories || m != nil && m.Directories {
 		s.addDirectories()
+	}
+	if m := s.options.Mutant; s.options.Bucket || m != nil && m.Bucket {
+		s.addBucket()
 	}
 	s.startCluster()
 	for _, w := range s.workloads {

@@ -63,6 +63,14 @@ func TestSeveralDirectoriesKeepGuaranteesUnderFaults(t *testing.T) {
 	}
 }
 
+func TestBucketKeepsGuaranteesUnderFaults(t *testing.T) {
+	for seed := uint64(1); seed <= 2*rounds; seed++ {
+		if r := runSeed(seed, Options{Faults: -1, Bucket: true}); r.Failure != "" {
+			t.Fatalf("seed %d: %s\nTo reproduce: go run ./test/simulate -bucket -seed %d -v", seed, r.Failure, seed)
+		}
+	}
+}
+
 func TestSameSeedProducesSameRun(t *testing.T) {
 	for seed := uint64(1); seed <= rounds; seed++ {
 		first, second := runSeed(seed, Options{Faults: -1}), runSeed(seed, Options{Faults: -1})

@@ -36,7 +36,7 @@ func (s *setup) start() {
 		return
 	}
 	name := s.names[0]
-	s.createTopic(name, s.partitions[name], permanentTopics[name].configs, func(id kafka.TopicID) {
+	s.createTopic(name, s.partitions[name], s.sim.topicConfigs(name), func(id kafka.TopicID) {
 		s.sim.model.topics[name] = &topic{name: name, id: id, partitions: int32(s.partitions[name])}
 		s.names = s.names[1:]
 		s.start()

@@ -78,12 +78,13 @@ var (
 	errOtherStep = errors.New("it has restarted, or another controller has begun a step")
 )
 
-func (l *leader) check(claim string, answer func(struct{}, error)) {
+// check answers with the last step that the node has seen, which may be that of a controller whose clock is ahead.
+func (l *leader) check(claim string, answer func(backup.Number, error)) {
 	err := l.health.writable(claim)
 	if err == nil && l.copying.Load() {
 		err = errBusy
 	}
-	answer(struct{}{}, err)
+	l.loop.Do(func() { answer(l.step, err) })
 }
 
 func (l *leader) pause(r pauseRequest, answer func(struct{}, error)) {

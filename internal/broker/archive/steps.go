@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -139,12 +140,12 @@ func (t *step) check() {
 		}
 		return true
 	})
-	askQuickly(t, wire.CheckBucket, t.archive.Claim, func(map[kafka.NodeID]struct{}) {
+	askQuickly(t, wire.CheckBucket, t.archive.Claim, func(seen map[kafka.NodeID]backup.Number) {
 		if t.flaw != nil {
 			t.end(t.flaw)
 			return
 		}
-		t.Number = t.state.Cut.Next(t.Runtime.Now(), t.Runtime.Rand())
+		t.Number = max(t.state.Cut.Number, slices.Max(slices.Collect(maps.Values(seen)))).Next(t.Runtime.Now(), t.Runtime.Rand())
 		t.Horizon = backup.NumberAt(t.Runtime.Now().Add(-milliseconds(t.archive.RetentionMs)))
 		askQuickly(t, wire.PauseWatermarks, pauseRequest{t.Number, t.pause}, func(map[kafka.NodeID]struct{}) {
 			askQuickly(t, wire.ReleaseWatermarks, t.Number, t.compare)

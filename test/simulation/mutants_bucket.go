@@ -1,0 +1,32 @@
+package simulation
+
+import (
+	"encoding/json"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+)
+
+// editUpload changes a request if it commits an object.
+func (p *process) editUpload(request kmsg.Request, edit func(*process, *metadata.TierChange)) {
+	var c metadata.TierChange
+	if r, ok := request.(*wire.ArchiveRequest); ok && r.Call == wire.ChangeTier && json.Unmarshal(r.Body, &c) == nil && c.Add != nil {
+		edit(p, &c)
+		r.Body = wire.NewArchiveRequest(r.Call, c).Body
+	}
+}
+
+func passAsCurrent(p *process, c *metadata.TierChange) {
+	image := p.sim.latestImage()
+	if now := image.TopicByID(c.Partition.Topic).Partition(c.Partition.Partition); now != nil && now.LeaderEpoch != c.Epoch {
+		c.Epoch, c.Version = now.LeaderEpoch, image.Tier(c.Partition).Version
+	}
+}
+
+func releaseAtOnce(p *process, c *metadata.TierChange) {
+	if own := p.node.Replicas.TopicByID(c.Partition.Topic).Partition(c.Partition.Partition); own != nil {
+		_ = own.Release(c.Epoch, c.Add.End, false) // a failed disk only hides the bug
+	}
+}
