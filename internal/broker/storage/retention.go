@@ -5,6 +5,7 @@ import (
 	"io"
 	"slices"
 
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
@@ -19,6 +20,12 @@ func (l *Log) DeleteRecordsBefore(offset int64) error {
 	}
 	if offset <= l.logStart.Load() {
 		return nil
+	}
+	if list := l.list(); l.Options().Tiered && findSegment(list, offset) > 0 {
+		// On a full disk, deleting matters more.
+		if err := l.keepSnapshot(list[findSegment(list, offset)].base); err != nil && !errors.Is(err, vfs.ErrNoSpace) {
+			return l.dir.health.diskError(err)
+		}
 	}
 	l.logStart.Store(offset)
 	l.dropSegments(findSegment(l.list(), offset), l.dir.runtime.Now().UnixMilli())

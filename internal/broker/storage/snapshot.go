@@ -30,7 +30,7 @@ import (
 //	count    int32
 //	count × { producerId int64, lastSequence int32, lastOffset int64, offsetDelta int32, timestamp int64 }   oldest first
 //
-// The files are not synced. A torn snapshot fails its checksum, and recovery falls back to an older snapshot or to
+// Most files are not synced. A torn snapshot fails its checksum, and recovery falls back to an older snapshot or to
 // reading the log.
 const (
 	snapshotVersion    = 1
@@ -158,7 +158,7 @@ func parseSnapshotName(name string) (int64, bool) {
 
 // writeSnapshot writes a snapshot for the log end offset.
 func (l *Log) writeSnapshot(end int64) error {
-	if err := vfs.ReplaceFile(l.dir.fs, snapshotName(l.path, end), l.producers.encode(), false); err != nil {
+	if err := vfs.ReplaceFile(l.dir.fs, snapshotName(l.path, end), l.producers.encode(), l.Options().Tiered && end == l.list()[0].base); err != nil {
 		return err
 	}
 	if n := len(l.snapshots); n == 0 || l.snapshots[n-1] != end {
@@ -166,6 +166,27 @@ func (l *Log) writeSnapshot(end int64) error {
 	}
 	l.sinceSnapshot = 0
 	return l.pruneSnapshots()
+}
+
+// keepSnapshot makes the snapshot at the base of a segment durable, before a tiered log drops the segments that it could
+// be rebuilt from. Their records live on in the bucket, so their retries must still be recognized.
+func (l *Log) keepSnapshot(base int64) error {
+	name := snapshotName(l.path, base)
+	if _, found, _ := l.loadSnapshot(base); found == base {
+		file, err := l.dir.fs.Open(name)
+		if err != nil {
+			return err
+		}
+		return errors.Join(file.Sync(), file.Release(), l.dir.fs.SyncDir(l.path))
+	}
+	state, err := l.ProducersAt(base)()
+	if err == nil {
+		err = vfs.WriteFile(l.dir.essential, name, state)
+	}
+	if i, known := slices.BinarySearch(l.snapshots, base); err == nil && !known {
+		l.snapshots = slices.Insert(l.snapshots, i, base)
+	}
+	return err
 }
 
 // snapshotIfDue writes a snapshot each time the log has grown by snapshotEveryBytes. This limits how much data recovery
@@ -185,6 +206,9 @@ func (l *Log) snapshotIfDue() {
 func (l *Log) pruneSnapshots() error {
 	list := l.list()
 	start := l.logStart.Load()
+	if l.Options().Tiered {
+		start = list[0].base // see keepSnapshot
+	}
 	var keep []int64
 	for i, offset := range l.snapshots {
 		needed := i >= len(l.snapshots)-2
