@@ -18,6 +18,7 @@ import (
 func newRegistry(l *Link) *registry.Registry {
 	return registry.New(registry.Options{
 		Client: l.ClientsAsNode().As(OwnClients + "registry"), Logger: l.logger,
+		Restores: func() int { return l.node.Image().Archive().Restores },
 		Local: func() bool {
 			_, other := l.node.LeaderOf(registry.Topic, 0)
 			return !other

@@ -24,6 +24,10 @@ func handleAlterReplicaLogDirs(a *API, r *request) {
 		a.controlBackup(r, *command)
 		return
 	}
+	if batches := new(wire.Import); wire.Tag(&req.UnknownTags, wire.ImportTag, batches) {
+		a.importBatches(r, *batches)
+		return
+	}
 	resp, targets := moveResults(req, kafka.None)
 	var left atomic.Int64
 	left.Store(int64(len(targets)) + 1)

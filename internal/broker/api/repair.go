@@ -30,11 +30,7 @@ func (a *API) health() wire.Health {
 
 // repair answers an AlterReplicaLogDirs request that holds a wire.Repair.
 func (a *API) repair(r *request, repair wire.Repair) {
-	reply := func(result wire.Repaired) {
-		resp := kmsg.NewPtrAlterReplicaLogDirsResponse()
-		wire.SetTag(&resp.UnknownTags, wire.RepairTag, result)
-		r.reply(resp)
-	}
+	reply := func(result wire.Repaired) { r.replyTagged(wire.RepairTag, result) }
 	replyError := func(err error) {
 		var result wire.Repaired
 		if err != nil {
@@ -55,13 +51,16 @@ func (a *API) repair(r *request, repair wire.Repair) {
 	}
 }
 
-// auditedRepair describes a request that holds a wire.Repair for the audit log. ok is false for any other request.
+// auditedRepair describes a request that holds a wire.Repair or another tag for the audit log. ok is false for any other.
 func auditedRepair(request kmsg.Request, response kmsg.Response) (change any, changed, ok bool) {
 	var repair wire.Repair
 	var result wire.Repaired
 	req, is := request.(*kmsg.AlterReplicaLogDirsRequest)
-	if !is || !wire.Tag(&req.UnknownTags, wire.RepairTag, &repair) {
+	if !is {
 		return nil, false, false
+	}
+	if !wire.Tag(&req.UnknownTags, wire.RepairTag, &repair) {
+		return auditedBackup(req, response)
 	}
 	if resp, is := response.(*kmsg.AlterReplicaLogDirsResponse); !is || !wire.Tag(&resp.UnknownTags, wire.RepairTag, &result) ||
 		result.Error != "" || repair.DryRun && repair.DiscardStrays == "" {

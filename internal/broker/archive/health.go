@@ -41,9 +41,15 @@ type health struct {
 	mu       sync.Mutex
 	claim    string // that the last check has found in the bucket
 	failures [activities]failure
-	damaged  map[string]string // error messages by object
+	damaged  map[string]damage // by object
 	topics   []wire.TieredTopic
 	steps    wire.BackupStatus // the fields of the controller's node
+}
+
+// damage counts until the same part of the object has been read.
+type damage struct {
+	position int64
+	text     string
 }
 
 type failure struct {
@@ -68,17 +74,22 @@ func (h *health) note(a activity, err error) {
 	})
 }
 
-func (h *health) downloaded(name string, err error) {
+func (h *health) downloaded(name string, position int64, err error) {
 	if !bucket.IsPermanent(err) {
+		h.change(func() {
+			if err == nil && h.damaged[name].position == position {
+				delete(h.damaged, name)
+			}
+		})
 		h.note(reading, err)
 		return
 	}
 	h.change(func() {
 		if h.damaged == nil {
-			h.damaged = map[string]string{}
+			h.damaged = map[string]damage{}
 		}
-		if h.damaged[name] == "" && len(h.damaged) < maxDamaged {
-			h.damaged[name] = err.Error()
+		if h.damaged[name].text == "" && len(h.damaged) < maxDamaged {
+			h.damaged[name] = damage{position, err.Error()}
 			h.logger.Error("cannot read records from the bucket", "error", err)
 		}
 	})
@@ -112,7 +123,7 @@ func (s *Service) Health() *wire.BucketHealth {
 	}
 	for _, name := range slices.Sorted(maps.Keys(h.damaged)) {
 		if p, o, _ := tier.ParseName(name); isListed(image, p, o) {
-			report.Damaged = append(report.Damaged, h.damaged[name])
+			report.Damaged = append(report.Damaged, h.damaged[name].text)
 		} else {
 			delete(h.damaged, name)
 		}

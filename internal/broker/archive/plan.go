@@ -81,7 +81,7 @@ func makePlan(p *replica.Partition, image *metadata.Image, now int64) (plan, boo
 	if n.changes = n.change.Cut != metadata.NoCut; n.changes {
 		return n, true
 	}
-	if settings.Storage.Delete && !image.Archive().Held {
+	if settings.Storage.Delete && !p.Held() {
 		n.total = limits{settings.Storage.RetentionMs, settings.Storage.RetentionBytes}
 	}
 	pending := after(segments, max(n.list.Start, n.list.End, n.log.LogStart()))

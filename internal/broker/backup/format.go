@@ -196,7 +196,7 @@ func (s Step) Write(h bucket.Home, previous State) (State, error) {
 		hash.Write(s.Secrets)
 	}
 	a := s.Image.Archive()
-	delta.Replay(0, metadata.Archive{Claim: a.Claim, RetentionMs: a.RetentionMs, IntervalMs: a.IntervalMs}.Record()) // the rest and the offset change with each step
+	delta.Replay(0, metadata.Archive{Claim: a.Claim, Restores: a.Restores, RetentionMs: a.RetentionMs, IntervalMs: a.IntervalMs}.Record()) // the rest and the offset change with each step
 	_ = delta.Image().Snapshot(0, func(batch []byte) error {
 		stored.Batches = append(stored.Batches, batch)
 		hash.Write(batch)

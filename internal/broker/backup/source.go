@@ -83,10 +83,16 @@ func (s Source) Open(c Cut) (*Snapshot, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, p := range snapshot.Partitions {
-		snapshot.total += p.Run.Bytes + snapshot.Image.Tier(p.ID).Bytes
-	}
+	snapshot.expect(snapshot.Partitions)
 	return snapshot, nil
+}
+
+// expect sets the total for the progress.
+func (s *Snapshot) expect(partitions []Partition) {
+	s.done, s.total = 0, 0
+	for _, p := range partitions {
+		s.total += p.Run.Bytes + s.Image.Tier(p.ID).Bytes
+	}
 }
 
 func (s *Snapshot) advance(bytes int64) {

@@ -26,7 +26,7 @@ func (m *Manager) Retain() {
 			m.logger.Warn("cannot roll segment", "partition", p.TopicPartition.String(), "error", err)
 		}
 		limit := p.retentionLimit()
-		if _, tiered := p.Tier(); tiered || m.Image().Archive().Held {
+		if _, tiered := p.Tier(); tiered || p.Held() {
 			limit = log.LogStart() // only the segments whose records have been deleted in other ways
 		}
 		n, err := log.DeleteExpired(now, limit)

@@ -289,6 +289,10 @@ func (p *Partition) appendLocked(batches []*Staged, appends []*storage.Append, n
 	}
 	log := p.log.Load()
 	settings := p.settings.Load()
+	if settings.Closed != nil {
+		refuseClosed(settings.Closed, batches, done)
+		return
+	}
 	if len(p.refused.byKey) > 0 || settings.Limits.Check != nil {
 		batches, appends = p.refuseSome(log, batches, appends, done)
 	}

@@ -60,8 +60,16 @@ func (p *Partition) compactionLimit() int64 {
 	if _, tiered := p.Tier(); tiered {
 		return 0 // older values in the bucket would come back to life
 	}
+	if p.settings.Load().Closed != nil {
+		return 0
+	}
 	if hold := p.compactionHold.Load(); hold != nil && p.manager.rt.Now().Before(hold.until) {
 		return min(hold.below, p.LastStableOffset())
 	}
 	return p.LastStableOffset()
+}
+
+// Held reports whether retention waits for the end of a restore.
+func (p *Partition) Held() bool {
+	return p.settings.Load().Closed != nil || p.manager.Image().Archive().Held
 }

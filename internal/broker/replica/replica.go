@@ -51,6 +51,9 @@ type Settings struct {
 	MoveRate int64
 	// Tiering applies if Storage.Tiered is set, which needs Options.Remote.
 	Tiering Tiering
+	// Closed is the answer to producers while only Import may write, or nil. Retention, compaction and the release of delayed
+	// records wait until the topic opens.
+	Closed *kafka.Error
 }
 
 // Configs provides each topic's settings.

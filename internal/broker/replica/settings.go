@@ -7,6 +7,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
 )
 
@@ -53,7 +54,11 @@ func SettingsFrom(l config.Layers) Settings {
 	if v := l.TopicInt("max.decompressed.message.bytes"); v < unlimitedRecordBytes {
 		limits.MaxRecordBytes = int(v)
 	}
-	return Settings{Storage: o, Limits: limits, Memory: !o.AckAfterSync,
+	var closed *kafka.Error
+	if l.TopicBool(config.Restoring) {
+		closed = kafka.Errorf(kafka.PolicyViolation, "the topic is being restored from a backup")
+	}
+	return Settings{Closed: closed, Storage: o, Limits: limits, Memory: !o.AckAfterSync,
 		MinInsync: int(l.TopicInt("min.insync.replicas")),
 		MoveRate:  l.Int("replica.alter.log.dirs.io.max.bytes.per.second"),
 		Tiering: Tiering{LocalMs: l.LocalLimit("ms"), LocalBytes: l.LocalLimit("bytes"), LagMs: l.CopyLag("ms"), LagBytes: l.CopyLag("bytes"),

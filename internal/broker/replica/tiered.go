@@ -51,8 +51,10 @@ func (p *Partition) Tier() (list metadata.Tier, tiered bool) {
 // LogStart returns the first offset that may be read, in either tier. The log must be open.
 func (p *Partition) LogStart() int64 {
 	start := p.log.Load().LogStart() // it moves only after the list has the records, so it is loaded first
-	if list, _ := p.Tier(); list.Objects > 0 {
+	if list, tiered := p.Tier(); list.Objects > 0 {
 		return min(start, list.Start)
+	} else if tiered && p.manager.Image().WasDeleted(p.TopicID) {
+		return 0 // the list goes a moment before the replica, which must not look as if records had been trimmed
 	}
 	return start
 }
@@ -131,6 +133,8 @@ func (p *Partition) Read(from int64, maxBytes int, limit int64, atLeastOne, comm
 		}
 		v, ok := p.view(log)
 		switch {
+		case p.manager.Image().WasDeleted(p.TopicID):
+			return r, nil, kafka.UnknownTopicOrPartition
 		case !ok || from < v.Start || from >= v.End:
 			return r, nil, err
 		case p.chargeRemote(0):

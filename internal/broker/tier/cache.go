@@ -40,7 +40,7 @@ type CacheOptions struct {
 	Home    func(bucket.Store) bucket.Home
 	Bytes   int64
 	// Downloaded is called after each download, from any goroutine.
-	Downloaded func(name string, bytes int64, err error)
+	Downloaded func(name string, position, bytes int64, err error)
 }
 
 // Cache holds the chunks and indexes that were downloaded most recently. No call waits for the bucket. A response may
@@ -186,7 +186,7 @@ func (c *Cache) download(p *part, name string) {
 	c.o.Run(func(s bucket.Store) {
 		data, err = c.o.Home(s).ReadAt(name, p.key.position, make([]byte, p.size-partOverhead))
 	}, func() {
-		c.o.Downloaded(name, p.size-partOverhead, err)
+		c.o.Downloaded(name, p.key.position, p.size-partOverhead, err)
 		c.wake(&p.waiting, func() {
 			if c.downloads--; err == nil {
 				p.data, p.at, p.element = data, c.o.Runtime.Now(), c.order.PushBack(p)

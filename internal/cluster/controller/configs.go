@@ -194,6 +194,9 @@ func (m *machine) editConfigs(r *resourceEdit) ([]metadata.Record, *kafka.Error)
 	if apiErr := m.checkTogether(set.Get, changedBy(set, records)); apiErr != nil {
 		return nil, apiErr
 	}
+	if resource.Type == metadata.TopicResource && !isRestoring(set.Get) && isRestoring(changedBy(set, records)) {
+		return nil, kafka.Errorf(kafka.InvalidConfig, "%s can be set only when a topic is created", config.Restoring)
+	}
 	if resource.Type == metadata.TopicResource && isTiered(set.Get) && !isTiered(changedBy(set, records)) {
 		records = append(records, m.emptyTiers(m.image().Topic(resource.Name))...)
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
@@ -47,7 +48,7 @@ func RestoredImage(old *metadata.Image, cluster string, node kafka.NodeID, at ti
 	})
 	a := old.Archive()
 	a.RestoredAt, a.Held, a.FirstProducerID = at.UnixMilli(), true, old.NextProducerID()+lostProducerIDs
-	if old.ObjectCount() == 0 {
+	if a.Restores++; old.ObjectCount() == 0 {
 		a.Claim = ""
 	}
 	delta.Replay(0, a.Record())
@@ -66,4 +67,8 @@ func (m *machine) forgetRestoredReplicas() (records []metadata.Record) {
 		return m.image().Archive().RestoredAt != 0
 	})
 	return records
+}
+
+func isRestoring(topic config.Layer) bool {
+	return config.Layers{Topic: topic}.TopicBool(config.Restoring)
 }

@@ -9,6 +9,9 @@ import (
 // Tiered is the topic config that moves older records to the bucket (KIP-405).
 const Tiered = "remote.storage.enable"
 
+// Restoring is the topic config that closes a new topic to producers while it is restored from a backup.
+const Restoring = "restore.in.progress"
+
 // sameAsTotal is the local limit that stands for the limit of both tiers.
 const sameAsTotal = -2
 

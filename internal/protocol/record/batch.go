@@ -92,6 +92,12 @@ func (b Batch) Size() int64 {
 // LastOffset returns the last offset of the batch. Compaction may have removed the record at that offset.
 func (b Batch) LastOffset() int64 { return b.BaseOffset() + int64(b.LastOffsetDelta()) }
 
+// SetProducerID changes the producer id, and the CRC with it.
+func (b Batch) SetProducerID(id int64) {
+	binary.BigEndian.PutUint64(b[offsetProducerID:], uint64(id))
+	b.UpdateCRC()
+}
+
 // Producer returns the idempotent producer that wrote the batch. Its ID is -1 if there is none.
 func (b Batch) Producer() kafka.Producer {
 	return kafka.Producer{

@@ -164,3 +164,12 @@ func (b Batch) recompress(codec Codec, level int, payload []byte) Batch {
 	batch.UpdateCRC()
 	return batch
 }
+
+// EmptyBatch returns a batch without records, such as compaction leaves, that takes up an offset.
+func EmptyBatch(offset int64) Batch {
+	builder := NewBuilder(DefaultBatchOptions())
+	builder.ExtendTo(0)
+	b := builder.Build()
+	b.SetBaseOffset(offset)
+	return b
+}

@@ -42,12 +42,11 @@ type Outcome struct {
 // Import adds batches from a backup, at their offsets, to a topic with restore.in.progress=true. It is safe to repeat.
 type Import struct {
 	Topic     string `json:"topic"`
+	TopicID   string `json:"topic_id"`
 	Partition int32  `json:"partition"`
 	// From is the offset at which the previous Import ended. If First is set, the empty log is moved there.
-	From  int64 `json:"from"`
-	First bool  `json:"first,omitempty"`
-	// Start is the offset before which records are deleted.
-	Start   int64  `json:"start"`
+	From    int64  `json:"from"`
+	First   bool   `json:"first,omitempty"`
 	Batches []byte `json:"-"`
 }
 

@@ -41,16 +41,19 @@ func (c *Client) backupCommand(ctx context.Context, command wire.BackupCommand) 
 	request := kmsg.NewPtrAlterReplicaLogDirsRequest()
 	wire.SetTag(&request.UnknownTags, wire.BackupTag, command)
 	for _, b := range cluster.Brokers {
-		var response *kmsg.AlterReplicaLogDirsResponse
-		if response, err = request.RequestWith(ctx, c.kafka.Broker(int(b.ID))); err != nil {
-			continue
+		if outcome, err = c.askTagged(ctx, b.ID, request, wire.BackupTag); err == nil {
+			return outcome, nil
 		}
-		if !wire.Tag(&response.UnknownTags, wire.BackupTag, &outcome) {
-			err = errors.New("the node has refused the request: it needs a current version of Gregor, and the permission to alter the cluster")
-		}
-		return outcome, err
 	}
 	return outcome, cmp.Or(err, errors.New("no node is running"))
+}
+
+func (c *Client) askTagged(ctx context.Context, node int32, request *kmsg.AlterReplicaLogDirsRequest, tag uint32) (outcome wire.Outcome, err error) {
+	response, err := request.RequestWith(ctx, c.kafka.Broker(int(node)))
+	if err == nil && !wire.Tag(&response.UnknownTags, tag, &outcome) {
+		outcome.Error = "the node has refused the request: it needs a current version of Gregor, and the permission to alter the cluster"
+	}
+	return outcome, err
 }
 
 // Backup returns the state of the cluster's backup.

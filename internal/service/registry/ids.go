@@ -37,3 +37,12 @@ func (s *state) keepHighestID(subject string) []*record {
 		{key{Type: clearRecord, Subject: reserved}, &deletion{Subject: reserved}},
 	}
 }
+
+// skippedIDs returns the ID above which new ones start. Clients may have cached IDs that a restore has lost, and would read
+// records with the wrong schema if these were given out again.
+func (r *Registry) skippedIDs() int {
+	if r.Restores == nil {
+		return 0
+	}
+	return r.Restores() * 1_000_000
+}

@@ -86,15 +86,15 @@ func (c *call) create(sent *submission, v *candidate) (*version, error) {
 				return nil, httpapi.Errorf(codeInvalidSchema, "Invalid schema: there is no version %d of subject %q", r.Version, r.Subject)
 			}
 		}
-		return s.assign(&created, sent)
+		return s.assign(&created, sent, c.registry.skippedIDs())
 	})
 }
 
 // assign gives a new version its number and ID, and returns the records to write.
-func (s *state) assign(v *version, sent *submission) ([]*record, error) {
+func (s *state) assign(v *version, sent *submission, skipped int) ([]*record, error) {
 	context, _ := splitSubject(v.Subject)
 	highest, known := s.maxIDs.Get(context)
-	v.Version, v.ID = 1, highest+1
+	v.Version, v.ID = 1, max(highest, skipped)+1
 	if last := s.last(v.Subject); last != nil {
 		v.Version = last.Version + 1
 	}

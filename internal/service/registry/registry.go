@@ -37,6 +37,8 @@ type Options struct {
 	Forward func(context.Context, Request) (Response, error)
 	// ClusterID returns the Kafka cluster ID.
 	ClusterID func() string
+	// Restores returns how often the cluster has been restored from a backup. It may be nil.
+	Restores func() int
 }
 
 // ErrNotLeader means that a write request reached a registry that is not, or is no longer, the leader.

@@ -60,7 +60,7 @@ func backupAction(c *command.Connection, name, short string, request func() wire
 func printBackup(s *command.Session, b wire.BackupStatus) error {
 	return s.Print(b, func(w *strings.Builder) error {
 		line := func(name, text string) { fmt.Fprintf(w, "%-12s%s\n", name, text) }
-		at := func(ms int64) string { return time.UnixMilli(ms).Format(time.RFC3339) }
+		at := func(ms int64) string { return time.UnixMilli(ms).Format("2006-01-02T15:04:05.000Z07:00") }
 		line("running", command.Cell(b.Running))
 		if b.Newest == 0 {
 			line("restorable", "nothing")

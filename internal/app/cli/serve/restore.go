@@ -18,35 +18,49 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/backup"
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 type restore struct {
 	command.Connection
 	host.Restore
 	from, cluster, keyFile, time, bucket string
+	topic, as                            string
+	set                                  []string
 }
 
 // Restore returns the command "gregor restore".
 func Restore() *cobra.Command {
 	r := new(restore)
-	cmd := &cobra.Command{
-		Use:   "restore --from URL --data-dir DIR",
-		Short: "Make a cluster from a backup",
-		Long: `The command makes the data directory of a new cluster's first node. Offsets stay the same, and every transaction is
-whole or absent. The backup is not changed. Retention and connectors pause until "gregor backup resume".
+	cmd := r.LongCommand(&cobra.Command{
+		Use:   "restore --from URL (--data-dir DIR | --topic TOPIC)",
+		Short: "Restore a cluster or a topic from a backup",
+		Long: `With --data-dir, the command makes the first node of a new cluster. With --topic, it adds a topic to a running
+cluster. Offsets stay the same, and every transaction is whole or absent. The backup is not changed.
 
-JSON fields: cluster, time, topics, tiered_objects, new_authority, admin_settings.`,
-		Example: `  gregor restore --from s3://backups/kafka --data-dir ./data`,
-		Args:    command.NoArguments,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if r.from == "" || r.Dir == "" {
-				return command.WrongUsage("give the bucket with --from, and a new directory with --data-dir")
-			}
-			if err := r.CheckOutput(); err != nil {
-				return err
-			}
+JSON fields: cluster, time, topics, tiered_objects, new_authority, admin_settings; or topic, time, groups,
+skipped_groups.`,
+		Example: `  gregor restore --from s3://backups/kafka --data-dir ./data
+  gregor restore --from s3://backups/kafka --topic orders --as orders-before`,
+		Args: command.NoArguments,
+	}, r.runTopic)
+	connected := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		switch err := r.CheckOutput(); {
+		case err != nil:
+			return err
+		case r.from == "" || (r.Dir == "") == (r.topic == ""):
+			return command.WrongUsage("give the bucket with --from, and either a new --data-dir or a --topic")
+		case r.topic == "" && (r.as != "" || r.set != nil):
+			return command.WrongUsage("--as and --set need --topic")
+		case r.topic == "":
 			return r.run(cmd)
-		},
+		case r.bucket+r.Authority+r.AdminPasswordFile != "":
+			return command.WrongUsage("--bucket, --authority and --admin-password-file need --data-dir")
+		case kafka.IsInternal(cmp.Or(r.as, r.topic)):
+			return command.WrongUsage("an internal topic is restored with its cluster, or under another name")
+		}
+		return connected(cmd, args)
 	}
 	f := cmd.Flags()
 	f.StringVar(&r.from, "from", "", "the `URL` that the cluster had as its --bucket")
@@ -57,7 +71,10 @@ JSON fields: cluster, time, topics, tiered_objects, new_authority, admin_setting
 	f.StringVar(&r.bucket, "bucket", "", "the new cluster's bucket `URL` (default: --from)")
 	f.StringVar(&r.Authority, "authority", "", "use the files ca.pem and ca.key in `DIR`")
 	f.StringVar(&r.AdminPasswordFile, "admin-password-file", "", "give the admin the password in `FILE`")
-	r.OutputFlag(cmd)
+	f.StringVar(&r.topic, "topic", "", "restore only `TOPIC`, as it last was")
+	f.StringVar(&r.as, "as", "", "give the topic another `NAME`")
+	f.StringArrayVar(&r.set, "set", nil, "change a config of the topic, as `KEY=VALUE`")
+	r.Flags(cmd, f)
 	return cmd
 }
 
@@ -112,6 +129,9 @@ func (r *restore) open(source backup.Source) (_ *backup.Snapshot, err error) {
 		return nil, fmt.Errorf("the backup goes back only to %s", cuts[0].Time().Format(time.RFC3339Nano))
 	}
 	source.Retry = patiently // only now, so that a wrong address or password fails at once
+	if r.topic != "" {
+		return source.OpenLastWith(cuts[:n], r.topic)
+	}
 	return source.Open(cuts[n-1])
 }
 

@@ -1,0 +1,165 @@
+package backup
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"sort"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/broker/tier"
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/record"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+)
+
+// OpenLastWith opens the last of the cuts that has a topic.
+func (s Source) OpenLastWith(cuts []Cut, topic string) (*Snapshot, error) {
+	for len(cuts) > 0 {
+		snapshot, err := s.Open(cuts[len(cuts)-1])
+		if err != nil || snapshot.Image.Topic(topic) != nil {
+			return snapshot, err
+		}
+		cuts = cuts[:sort.Search(len(cuts)-1, func(i int) bool { return cuts[i].Number >= snapshot.Metadata })]
+	}
+	return nil, fmt.Errorf("the backup has no topic %q", topic)
+}
+
+const (
+	// foreignProducers moves producer ids to a range that no cluster gives out. Otherwise, the next batches of a producer that
+	// is still running could look like duplicates.
+	foreignProducers = 1 << 62
+	importBytes      = 4 << 20
+)
+
+// RestoredTopic is what is left to do after ReadTopic.
+type RestoredTopic struct {
+	Starts  map[int32]int64                             // the log starts that lie inside a batch
+	Offsets map[string]map[int32]kmsg.OffsetCommitValue // by group and partition
+}
+
+// topicReader turns the batches of a topic into imports.
+type topicReader struct {
+	*Snapshot
+	RestoredTopic
+	send     func(wire.Import) error
+	imports  []partitionImport
+	buffered int
+}
+
+type partitionImport struct {
+	wire.Import
+	next int64
+	open map[int64]kafka.Producer // the open transactions, by the original producer id
+}
+
+// ReadTopic sends the imports that restore a topic from both tiers, in order for each partition. It ends open transactions
+// as the cut's transaction log says.
+func (s *Snapshot) ReadTopic(name string, send func(wire.Import) error) (RestoredTopic, error) {
+	own, c := s.partitionsOf(name), newCoordinators(name)
+	all := slices.Concat(own, s.partitionsOf(kafka.TransactionStateTopic), s.partitionsOf(kafka.GroupMetadataTopic))
+	r := topicReader{Snapshot: s, RestoredTopic: RestoredTopic{map[int32]int64{}, c.offsets}, send: send, imports: make([]partitionImport, len(own))}
+	s.expect(all)
+	for i, p := range own {
+		if err := r.readTier(&r.imports[i], p); err != nil {
+			return r.RestoredTopic, err
+		}
+	}
+	err := s.ReadLogs(all, func(i int, batches []record.Batch) (err error) {
+		for j := 0; j < len(batches) && err == nil; j++ {
+			if i < len(own) {
+				err = r.add(&r.imports[i], batches[j])
+			} else {
+				err = c.replay(s.Image.TopicByID(all[i].ID.Topic).Name, all[i].ID.Partition, batches[j])
+			}
+		}
+		return err
+	})
+	committed := c.finish()
+	for i := 0; i < len(own) && err == nil; i++ {
+		err = r.finish(&r.imports[i], own[i].End, committed)
+	}
+	return r.RestoredTopic, err
+}
+
+func (s *Snapshot) partitionsOf(name string) []Partition {
+	t := s.Image.Topic(name)
+	return slices.DeleteFunc(slices.Clone(s.Partitions), func(p Partition) bool { return t == nil || p.ID.Topic != t.ID })
+}
+
+// readTier begins a partition with the records that only its tiered objects have.
+func (r *topicReader) readTier(to *partitionImport, p Partition) (err error) {
+	start := p.Start
+	if list := r.Image.Tier(p.ID); list.Objects > 0 {
+		start = min(start, list.Start)
+	}
+	*to = partitionImport{wire.Import{Partition: p.ID.Partition, From: start, First: true}, start, map[int64]kafka.Producer{}}
+	r.Image.Objects(p.ID, start, func(o metadata.Object) bool {
+		if end := min(o.End, p.Start); o.Base < end {
+			err = tier.ReadAll(r.source.Home, p.ID, o, r.source.try, func(batches []byte) error {
+				return record.Split(batches, func(b record.Batch) error {
+					if b.BaseOffset() >= end {
+						return nil
+					}
+					return r.add(to, b)
+				})
+			})
+		}
+		r.advance(o.Size)
+		return err == nil
+	})
+	return err
+}
+
+func (r *topicReader) add(to *partitionImport, b record.Batch) (err error) {
+	if b.LastOffset() < to.next {
+		return nil
+	}
+	if to.First && b.BaseOffset() < to.From {
+		r.Starts[to.Partition], to.From = to.From, b.BaseOffset()
+	}
+	if p := b.Producer(); p.ID >= 0 {
+		if b.SetProducerID(p.ID | foreignProducers); b.Control() {
+			delete(to.open, p.ID)
+		} else if b.Transactional() {
+			to.open[p.ID] = p
+		}
+	}
+	to.Batches, to.next, r.buffered = append(to.Batches, b...), b.LastOffset()+1, r.buffered+len(b)
+	if len(to.Batches) >= importBytes {
+		return r.flush(to)
+	}
+	for i, full := 0, r.buffered > windowBytes; full && i < len(r.imports) && err == nil; i++ {
+		if len(r.imports[i].Batches) > 0 {
+			err = r.flush(&r.imports[i])
+		}
+	}
+	return err
+}
+
+func (r *topicReader) flush(to *partitionImport) error {
+	err := r.send(to.Import)
+	r.buffered -= len(to.Batches)
+	to.From, to.First, to.Batches = to.next, false, nil
+	return err
+}
+
+func (r *topicReader) finish(to *partitionImport, end int64, committed map[int64]bool) (err error) {
+	if to.next < end { // compaction has removed the last batches
+		err = r.add(to, record.EmptyBatch(end-1))
+	}
+	for _, id := range slices.Sorted(maps.Keys(to.open)) {
+		options := record.DefaultBatchOptions()
+		options.Producer = to.open[id]
+		marker := record.NewMarkerBatch(options, record.Marker{Commit: committed[id]}, r.Cut.Time().UnixMilli())
+		if marker.SetBaseOffset(to.next); err == nil {
+			err = r.add(to, marker)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	return r.flush(to)
+}
