@@ -30,7 +30,7 @@ func (i *injector) corruptWhenHealthy(tries int) {
 	case s.healing || tries == 0:
 		s.corrupted = nil
 		return
-	case !s.healthy() || !s.hasQuorumWithout(h):
+	case !s.healthy() || !s.hasQuorumWithout(h) || s.removingVoters > 0:
 		for _, other := range s.hosts { // cancel upcoming disk faults: healthy would wait for them
 			other.faults.powerCutAt, other.faults.errors = 0, nil
 		}

@@ -2,6 +2,7 @@ package simulation
 
 import (
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -106,8 +107,10 @@ func (o *operator) electLeader(tp kafka.TopicPartition) {
 // can be promoted, the controller may remove a second voter, to keep the number of voters odd.
 func (o *operator) removeVoter(node int32) {
 	request := kmsg.NewPtrRemoveRaftVoterRequest()
+	o.sim.removingVoters++
 	request.VoterID = node
 	o.callAny(request, 0, func(r kmsg.Response) {
+		o.sim.after(3*time.Second, func() { o.sim.removingVoters-- })
 		if response, ok := r.(*kmsg.RemoveRaftVoterResponse); ok {
 			switch code := kafka.ErrorCode(response.ErrorCode); code {
 			case kafka.None:

@@ -82,13 +82,14 @@ type simulation struct {
 	model      *model
 	counts     map[string]int // see Result.Counts
 
-	injector      *injector
-	faults        map[string]int              // by kind
-	delayed       map[[2]string]time.Duration // extra latency from one host name to another
-	healing       bool                        // the last fault has ended: no new faults, and no new work for the clients
-	replacing     *host                       // host being replaced, or nil; it stays down until the injector starts it
-	corrupted     *host                       // host to corrupt, or nil; no other faults until its disk is replaced
-	noManualMoves bool                        // only the controller reassigns partitions
+	injector       *injector
+	faults         map[string]int              // by kind
+	delayed        map[[2]string]time.Duration // extra latency from one host name to another
+	healing        bool                        // the last fault has ended: no new faults, and no new work for the clients
+	replacing      *host                       // host being replaced, or nil; it stays down until the injector starts it
+	corrupted      *host                       // host to corrupt, or nil; no other faults until its disk is replaced
+	removingVoters int                         // requests that may still shrink the quorum
+	noManualMoves  bool                        // only the controller reassigns partitions
 }
 
 // violation is the panic value of a failed check.
