@@ -125,12 +125,20 @@ func TestTopicsAndBackup(t *testing.T) {
 		return
 	}
 	r.install()
-	r.open("node", "gregor start --data-dir data", serving)
-	r.follow([]string{"docs/use/topics.md", "docs/reference/configuration.md", "docs/operate/backup.md"}, map[string]step{
+	const node, restored = "gregor start --data-dir data", "gregor start --data-dir new"
+	prices := func() { r.run("gregor consume prices -e", "25\n") }
+	r.follow([]string{"docs/operate/bucket.md", "docs/use/topics.md", "docs/reference/configuration.md", "docs/operate/backup.md"}, map[string]step{
+		node:                {serves: true, want: serving, after: func() { r.run("gregor doctor --bucket file://$PWD/bucket || true", "can be written") }},
 		"gregor config get": {want: `retention.ms +3600000`},
-		"tar":               {before: func() { r.stop("node", syscall.SIGINT) }},
+		"gregor restore --from file://$PWD/bucket --topic": {after: func() {
+			prices()
+			r.run("gregor backup now", "")
+			r.stop(node, syscall.SIGINT)
+		}},
+		restored: {serves: true, want: serving, after: prices},
+		"tar":    {before: func() { r.stop(restored, syscall.SIGINT) }},
 		"gregor start": {serves: true, want: serving, after: func() {
-			r.run("gregor consume prices -e", "25\n")
+			prices()
 			r.run("gregor config get --topic prices cleanup.policy", "compact")
 		}},
 	})
