@@ -89,7 +89,11 @@ upgrade: build ## upgrade a running cluster from each release to this commit, un
 	test/upgrade/run
 
 operations: build ## run operators' bad days with real processes; needs root, to mount small file systems
-	$(GO) test -count=1 -timeout 20m -parallel 8 -tags integration ./test/operations $(if $(TESTS),-run '$(TESTS)')
+	SYSTEMS=s3,azure,kafka test/integration -timeout 20m ./test/operations $(if $(TESTS),-run '$(TESTS)')
+
+.PHONY: bucket-kills bench-bucket
+bucket-kills: build ## kill nodes and cut off their bucket for DURATION (20m), then delete all disks and restore the cluster
+	SYSTEMS=s3,azure,kafka test/integration -timeout 3h -v ./test/operations -run TestAllDisksAreLost -faults $(DURATION)
 
 guides: build ## run the commands of the README and of the guides in docs as they are printed; needs root, kcat, curl and jq
 	SYSTEMS=postgres,s3 test/integration -timeout 10m ./test/guides
@@ -144,6 +148,9 @@ bench-quotas: build ## check that client quotas hold within 5%; takes two minute
 
 bench-timed: build ## measure how late 1 million delayed records are delivered; takes 90 seconds
 	$(GO) test -count=1 -tags integration -v ./test/bench/timed
+
+bench-bucket: build ## measure tiered storage and the backup; needs 25 GB of disk; BENCH_FLAGS="-run /read" selects a part
+	SYSTEMS=s3 test/integration -timeout 30m -v ./test/bench/bucket $(BENCH_FLAGS)
 
 TARGETS = linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 cross: ## build for Linux and macOS, amd64 and arm64, into dist/; TARGETS=OS/ARCHITECTURE selects one

@@ -48,7 +48,7 @@ var areas = []struct {
 	{"streams", []string{"internal/engine internal/layout serde", "internal/store", "internal/disk", ".", "diskstore streamsprom streamstest"}},
 	{"packaging", []string{"monitoring"}},
 	{"internal/app", []string{
-		"auditlog buckets setup",
+		"auditlog buckets buckets/buckettest setup",
 		"host metrics",
 		"web",
 		"daemon",

@@ -8,6 +8,8 @@ package operations
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"flag"
 	"fmt"
 	"io"
@@ -40,6 +42,8 @@ type cluster struct {
 	home  string
 	nodes []*node
 	acked map[position]string
+	env   []string // for nodes and commands
+	login []kgo.Opt
 }
 
 // position identifies a record.
@@ -131,7 +135,7 @@ func (c *cluster) add(flags ...string) *node {
 func (c *cluster) environment() []string {
 	path, err := filepath.Abs(*binary)
 	c.check(err)
-	return []string{"HOME=" + c.home, "PATH=" + filepath.Dir(path) + ":" + os.Getenv("PATH"), "GREGOR_BOOTSTRAP=" + strings.Join(c.addresses(), ",")}
+	return append([]string{"HOME=" + c.home, "PATH=" + filepath.Dir(path) + ":" + os.Getenv("PATH"), "GREGOR_BOOTSTRAP=" + strings.Join(c.addresses(), ",")}, c.env...)
 }
 
 // addresses returns the addresses of the running nodes, or of all nodes if none is running.
@@ -238,8 +242,12 @@ func (n *node) kill() {
 
 // get requests a path from the node's HTTP port. The status is 0 if the node does not answer.
 func (n *node) get(path string) (status int, body string) {
-	client := http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
-	response, err := client.Get("http://" + n.http + path)
+	scheme, roots := "http://", x509.NewCertPool()
+	if authority, _ := os.ReadFile(n.dir + "/secrets/ca.pem"); roots.AppendCertsFromPEM(authority) {
+		scheme = "https://"
+	}
+	client := http.Client{Timeout: 10 * time.Second, Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: roots}}}
+	response, err := client.Get(scheme + n.http + path)
 	if err != nil {
 		return 0, err.Error()
 	}
@@ -298,10 +306,15 @@ func (c *cluster) eventually(what string, condition func() bool) {
 
 func (c *cluster) awaitHealthy() {
 	c.Helper()
-	c.eventually("the cluster is healthy", func() bool {
-		_, err := c.try("gregor status --timeout 5s")
+	c.eventually("the cluster is healthy", c.succeeds("gregor status --timeout 5s"))
+}
+
+// succeeds returns a condition for eventually.
+func (c *cluster) succeeds(command string) func() bool {
+	return func() bool {
+		_, err := c.try(command)
 		return err == nil
-	})
+	}
 }
 
 // awaitProblem waits until gregor status fails and prints the given words, and returns its output.
@@ -318,7 +331,7 @@ func (c *cluster) awaitProblem(words string) (out string) {
 // client returns a Kafka client for the running nodes. The caller closes it.
 func (c *cluster) client(options ...kgo.Opt) *kgo.Client {
 	c.Helper()
-	client, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(c.addresses()...), kgo.MetadataMinAge(100 * time.Millisecond)}, options...)...)
+	client, err := kgo.NewClient(slices.Concat(c.login, []kgo.Opt{kgo.SeedBrokers(c.addresses()...), kgo.MetadataMinAge(100 * time.Millisecond)}, options)...)
 	c.check(err)
 	return client
 }

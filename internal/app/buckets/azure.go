@@ -127,7 +127,7 @@ func (a *azure) Get(name string, offset, length int64) (io.ReadCloser, error) {
 }
 
 func (a *azure) List(dir, page string) (names []string, next string, err error) {
-	query := url.Values{"restype": {"container"}, "comp": {"list"}, "prefix": {a.prefix + dir}}
+	query := url.Values{"restype": {"container"}, "comp": {"list"}, "maxresults": {"1000"}, "prefix": {a.prefix + dir}}
 	if page != "" {
 		query.Set("marker", page)
 	}

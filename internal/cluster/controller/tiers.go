@@ -89,12 +89,16 @@ func isTiered(topic config.Layer) bool { return config.Layers{Topic: topic}.Topi
 
 // checkTiering is the part of checkTogether that concerns tiered storage.
 func (m *machine) checkTiering(before, after config.Layer) *kafka.Error {
-	was := isTiered(before)
+	was, anyBucket := isTiered(before), false
+	m.image().Brokers(func(b *metadata.Broker) bool {
+		anyBucket = supports(b.Features, metadata.BucketFeature, 0)
+		return !anyBucket
+	})
 	switch lacking := m.checkBuckets(); {
 	case !was && !isTiered(after):
 		return nil
-	case was && lacking != nil:
-		return nil // the setting has no effect, so it must not stand in the way of other changes
+	case !anyBucket || was && lacking != nil:
+		return nil // the setting has no effect, which the nodes report; Kafka refuses it, but earlier releases did not
 	case lacking != nil:
 		return lacking
 	}
