@@ -19,16 +19,12 @@ const (
 
 // bucketProblems reports what is wrong with tiered storage and the backup.
 func (s *Snapshot) bucketProblems() (problems []*Problem) {
-	var backup wire.BackupStatus
 	add := func(p *Problem, cause string, remedy Remedy) {
 		p.Cause, problems = cause, append(problems, p)
 		p.remedy(remedy)
 	}
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
-		if b := n.Health.Backup; b != nil && !backup.Controller {
-			backup = *b
-		}
 		b, name := cmp.Or(n.Health.Bucket, new(wire.BucketHealth)), fmt.Sprintf("Node %d ", n.ID)
 		late := func(t wire.TieredTopic) bool {
 			return t.LagSince > 0 && s.Time.Sub(time.UnixMilli(t.LagSince)) > maxUploadLag
@@ -48,6 +44,7 @@ func (s *Snapshot) bucketProblems() (problems []*Problem) {
 				Remedy{Text: "Put the object back, or give up the partition's records up to its end with \"gregor topic trim\"."})
 		}
 	}
+	backup := s.backupStatus()
 	cluster, age := Subject{"cluster", ""}, s.Time.Sub(time.UnixMilli(max(backup.Newest, backup.StartedAt)))
 	if backup.Running && age > maxBackupDelay+time.Duration(backup.IntervalMs)*time.Millisecond {
 		add(s.problem("backup_behind", Warning, cluster, "The backup is ", Duration(age)+" behind", ""),

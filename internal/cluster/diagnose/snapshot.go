@@ -69,11 +69,12 @@ func (n *Node) Up() bool { return n != nil && n.State == "serving" }
 
 // Topic is a topic.
 type Topic struct {
-	Name, ID   string
-	Internal   bool
-	MinInSync  int               // min.insync.replicas; 0 if unknown
-	Config     map[string]string // a few important configs; nil if unknown
-	Partitions []Partition       // by number
+	Name, ID    string
+	Internal    bool
+	MinInSync   int               // min.insync.replicas; 0 if unknown
+	Config      map[string]string // a few important configs; nil if unknown
+	RemoteBytes int64             // in the bucket
+	Partitions  []Partition       // by number
 }
 
 // Partition is a partition of a topic.
