@@ -69,7 +69,12 @@ func (c *Client) StableOffsets(ctx context.Context, topics ...string) (Offsets, 
 // OffsetsAt returns, for each partition, the offset of the first record with a timestamp of at least ms (in
 // milliseconds since 1970), or the end offset if there is no such record.
 func (c *Client) OffsetsAt(ctx context.Context, ms int64, topics ...string) (Offsets, error) {
-	return listed(c.admin.ListOffsetsAfterMilli(ctx, ms, topics...))
+	offsets, err := c.admin.ListOffsetsAfterMilli(ctx, ms, topics...)
+	offsets.Each(func(l kadm.ListedOffset) {
+		l.Err = c.ExplainRead(ctx, TopicPartition{l.Topic, l.Partition}, l.Err)
+		offsets[l.Topic][l.Partition] = l
+	})
+	return listed(offsets, err)
 }
 
 // PositionKind determines how Position.N is interpreted.
@@ -124,8 +129,10 @@ func (s span) resolve(at Position, topic string, partition int32) (start, offset
 	case FromEnd:
 		return start, end - at.N, end, nil
 	case AtTime:
-		if n := s.times.Known(topic, partition); n != nil && *n >= 0 {
-			return start, *n, end, nil
+		if n, err := s.times.Of(topic, partition); err != nil {
+			return 0, 0, 0, fmt.Errorf("look up the time in %s-%d: %w", topic, partition, err)
+		} else if n >= 0 {
+			return start, n, end, nil
 		}
 	}
 	return start, end, end, nil
@@ -273,7 +280,7 @@ func (c *Client) Ranges(ctx context.Context, partitions []TopicPartition, from P
 // Unread returns the ranges that still contain records, and moves the start of each one to its first record. Offsets
 // alone do not show whether a range contains records: compaction can remove the last records of a range, and the
 // markers that end transactions have offsets but are not records. Unread therefore fetches batches from each range
-// until it finds a record. A range whose leader does not respond counts as unread.
+// until it finds a record. A range whose leader does not respond, or waits for the bucket, counts as unread.
 func (c *Client) Unread(ctx context.Context, ranges []Range, committed bool) ([]Range, error) {
 	var partitions []TopicPartition
 	for _, r := range ranges {
@@ -312,17 +319,18 @@ func (c *Client) nextRecord(ctx context.Context, r Range, id kadm.TopicID, leade
 	partition.Partition, partition.FetchOffset, partition.PartitionMaxBytes = r.Partition, r.From, 1 // a broker returns at least one whole batch, however large
 	topic.Topic, topic.TopicID, topic.Partitions = r.Topic, id, append(topic.Partitions, partition)
 	req.MaxBytes, req.Topics = 1, append(req.Topics, topic)
-	resp, err := req.RequestWith(ctx, c.kafka.Broker(int(leader)))
-	if err != nil || len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return r.From, false
-	}
-	answer := &resp.Topics[0].Partitions[0]
-	if answer.ErrorCode == kerr.OffsetOutOfRange.Code { // the oldest records have been deleted
+	answer, err := c.sendFetch(ctx, leader, req)
+	if errors.Is(err, kerr.OffsetOutOfRange) { // the oldest records have been deleted
 		if starts, err := c.StartOffsets(ctx, r.Topic); err == nil {
 			if start := starts.Known(r.Topic, r.Partition); start != nil {
 				return max(r.From, *start), false
 			}
 		}
+	}
+	if err != nil {
+		return r.From, false
+	}
+	if pending, err := c.awaitsBucket(ctx, leader, req, answer); pending || err != nil {
 		return r.From, false
 	}
 	fetched, next := kgo.ProcessFetchPartition(o, answer, kgo.DefaultDecompressor(), nil)

@@ -114,16 +114,15 @@ func (c *Client) BatchAt(ctx context.Context, tp TopicPartition, offset int64) (
 	partition.Partition, partition.FetchOffset, partition.PartitionMaxBytes = tp.Partition, offset, 1
 	req.MaxBytes, req.Topics = 1, []kmsg.FetchRequestTopic{{Topic: tp.Topic, TopicID: t.ID,
 		Partitions: []kmsg.FetchRequestTopicPartition{partition}}}
-	resp, err := req.RequestWith(ctx, c.kafka.Broker(int(t.Partitions[tp.Partition].Leader)))
-	if err != nil {
+	answer, err := c.FetchPartition(ctx, t.Partitions[tp.Partition].Leader, *req)
+	if errors.Is(err, kerr.OffsetOutOfRange) {
+		return nil, nil
+	} else if err != nil {
 		return fail(err)
 	}
-	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return fail(cmp.Or(kerr.ErrorForCode(resp.ErrorCode), errors.New("the broker returned no partition")))
-	}
 	options := kgo.ProcessFetchPartitionOpts{Topic: tp.Topic, Partition: tp.Partition, Offset: offset}
-	fetched, _ := kgo.ProcessFetchPartition(options, &resp.Topics[0].Partitions[0], kgo.DefaultDecompressor(), nil)
-	if fetched.Err != nil && !errors.Is(fetched.Err, kerr.OffsetOutOfRange) {
+	fetched, _ := kgo.ProcessFetchPartition(options, answer, kgo.DefaultDecompressor(), nil)
+	if fetched.Err != nil {
 		return fail(fetched.Err)
 	}
 	return fetched.Records, nil

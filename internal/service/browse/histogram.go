@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/service/admin"
@@ -90,6 +91,10 @@ func (s *Source) before(ctx context.Context, ranges []admin.Range, ms int64) (n,
 	n, first = Length(ranges), -1
 	for _, t := range response.Topics {
 		for _, p := range t.Partitions {
+			if err := kerr.ErrorForCode(p.ErrorCode); err == kerr.RequestTimedOut || err == kerr.UnknownServerError { // from the bucket
+				tp := admin.TopicPartition{Topic: s.topic, Partition: p.Partition}
+				return 0, 0, PartitionError(s.topic, p.Partition, s.brokers.ExplainRead(ctx, tp, err))
+			}
 			if r := byNumber[p.Partition]; p.ErrorCode == 0 && p.Offset >= 0 {
 				n -= r.To - min(max(p.Offset, r.From), r.To)
 				if first < 0 || p.Timestamp < first {

@@ -114,7 +114,7 @@ func (r *Reader) Poll(ctx context.Context) ([]Batch, error) {
 	poll, cancel := context.WithTimeout(ctx, 2*r.wait)
 	fetches := r.Client.PollFetches(poll)
 	cancel()
-	if err := cmp.Or(FetchError(fetches), ctx.Err()); err != nil {
+	if err := cmp.Or(FetchError(ctx, r.Client, fetches), ctx.Err()); err != nil {
 		return nil, err
 	}
 	var batches []Batch
@@ -136,8 +136,11 @@ func (r *Reader) Poll(ctx context.Context) ([]Batch, error) {
 	return batches, nil
 }
 
-// FetchError returns the first error in the result of a poll. It ignores timeouts and cancellation.
-func FetchError(fetches kgo.Fetches) error {
+// explainTimeout limits the search for the cause of an error.
+const explainTimeout = 5 * time.Second
+
+// FetchError returns the first error in the result of a client's poll. It ignores timeouts and cancellation.
+func FetchError(ctx context.Context, client *kgo.Client, fetches kgo.Fetches) error {
 	for _, e := range fetches.Errors() {
 		if errors.Is(e.Err, context.DeadlineExceeded) || errors.Is(e.Err, context.Canceled) {
 			continue
@@ -145,7 +148,8 @@ func FetchError(fetches kgo.Fetches) error {
 		if e.Topic == "" {
 			return e.Err
 		}
-		return PartitionError(e.Topic, e.Partition, e.Err)
+		tp := admin.TopicPartition{Topic: e.Topic, Partition: e.Partition}
+		return PartitionError(e.Topic, e.Partition, admin.New(client, explainTimeout).ExplainRead(ctx, tp, e.Err))
 	}
 	return nil
 }

@@ -122,7 +122,7 @@ func (s *Source) fetch(ctx context.Context, partition int32, from, to int64, com
 	for {
 		request.Topics = []kmsg.FetchRequestTopic{{Topic: s.topic, TopicID: s.id,
 			Partitions: []kmsg.FetchRequestTopicPartition{want}}}
-		p, err := s.send(ctx, s.leaders[partition], request)
+		p, err := s.brokers.FetchPartition(ctx, s.leaders[partition], *request)
 		var refused *kerr.Error
 		if err == nil {
 			return p, nil
@@ -141,21 +141,6 @@ func (s *Source) fetch(ctx context.Context, partition int32, from, to int64, com
 			return nil, err
 		}
 	}
-}
-
-func (s *Source) send(ctx context.Context, leader int32, request *kmsg.FetchRequest) (*fetched, error) {
-	if leader < 0 {
-		return nil, kerr.LeaderNotAvailable
-	}
-	response, err := request.RequestWith(ctx, s.client.Broker(int(leader)))
-	switch {
-	case err != nil:
-		return nil, err
-	case len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1:
-		return nil, fmt.Errorf("the broker's response does not contain the partition (error code %d)", response.ErrorCode)
-	}
-	p := &response.Topics[0].Partitions[0]
-	return p, kerr.ErrorForCode(p.ErrorCode)
 }
 
 // visitBatches visits the records of a response, and returns the offset after its last complete batch.

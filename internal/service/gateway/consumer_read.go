@@ -49,7 +49,7 @@ func (s *consumer) read(ctx context.Context, maxBytes int, wait time.Duration) (
 		fetched := fetches.Records()
 		s.at.add(fetched)
 		s.kafka.AllowRebalance()
-		err := browse.FetchError(fetches)
+		err := browse.FetchError(ctx, s.kafka, fetches)
 		switch {
 		case ctx.Err() != nil:
 			return nil, ctx.Err()

@@ -123,7 +123,7 @@ func (b *benchOptions) receive(ctx context.Context, s *command.Session, consumer
 		if ctx.Err() != nil {
 			return nil, nil, stopReason(ctx)
 		}
-		if err := browse.FetchError(fetches); err != nil {
+		if err := browse.FetchError(s.Ctx, consumer, fetches); err != nil {
 			return nil, nil, err
 		}
 		if late && fetches.Empty() {

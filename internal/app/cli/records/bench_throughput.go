@@ -119,7 +119,7 @@ func (b *benchOptions) consume(s *command.Session, topic string) (*benchResult, 
 		poll, cancel := context.WithTimeout(s.Ctx, min(s.Flags.Timeout, time.Second))
 		fetches := client.PollFetches(poll)
 		cancel()
-		if err := browse.FetchError(fetches); err != nil {
+		if err := browse.FetchError(s.Ctx, client, fetches); err != nil {
 			return nil, err
 		}
 		if s.Ctx.Err() != nil {
