@@ -130,6 +130,11 @@ func (c *collection) layout(ctx context.Context) error {
 	slices.SortFunc(c.Topics, func(a, b diagnose.Topic) int { return cmp.Compare(a.Name, b.Name) })
 	c.addMissingNodes()
 	c.markOfflineReplicas()
+	for i := range c.Topics {
+		if tiered := c.Tiered(c.Topics[i].Name); tiered != nil {
+			c.Topics[i].RemoteBytes = tiered.Bytes
+		}
+	}
 	if short && c.Controller >= 0 {
 		moves, _ := c.brokers.Reassignments(ctx)
 		for _, m := range moves {

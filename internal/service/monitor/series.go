@@ -192,10 +192,16 @@ func (h *history) samples(of diagnose.Subject, name string, now time.Time, span 
 // rates, so they are estimated from the average size of a record in each partition.
 func TopicRates(t *diagnose.Topic) (records, bytes float64) {
 	records, bytes = diagnose.Unknown, diagnose.Unknown
+	// The disks may have only a few of a tiered topic's records. The tiers overlap, so the larger estimate counts.
+	count := int64(0)
+	for i := range t.Partitions {
+		count += t.Partitions[i].Records.N
+	}
+	remote := float64(t.RemoteBytes) / float64(max(count, 1))
 	for i := range t.Partitions {
 		if p := &t.Partitions[i]; p.Rate >= 0 {
 			records = diagnose.AddKnown(records, p.Rate)
-			bytes = diagnose.AddKnown(bytes, p.Rate*float64(p.Size)/float64(max(p.Records.N, 1)))
+			bytes = diagnose.AddKnown(bytes, p.Rate*max(float64(p.Size)/float64(max(p.Records.N, 1)), remote))
 		}
 	}
 	return records, bytes
