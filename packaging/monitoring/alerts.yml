@@ -107,3 +107,38 @@ groups:
         annotations:
           summary: "A certificate of {{ $labels.instance }} expires within a week."
           console: "http://{{ $labels.instance }}/nodes"
+      - alert: GregorBucketFailing
+        expr: >-
+          gregor_bucket_failing == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot use its bucket."
+          console: "http://{{ $labels.instance }}/"
+      - alert: GregorUploadBehind
+        expr: >-
+          gregor_upload_lag_seconds > 600 unless gregor_bucket_failing == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Uploads on {{ $labels.instance }} have been waiting for {{ $value | humanizeDuration }}."
+          console: "http://{{ $labels.instance }}/"
+      - alert: GregorObjectDamaged
+        expr: >-
+          gregor_bucket_damaged_objects > 0
+        for: 0m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has found missing or damaged objects in the bucket. Consumers stop there."
+          console: "http://{{ $labels.instance }}/"
+      - alert: GregorBackupBehind
+        expr: >-
+          max by (job) (gregor_backup_running) == 1
+          unless min by (job) (gregor_backup_age_seconds - gregor_backup_interval_seconds) < 60
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The backup is behind, so recent records cannot be restored."
+          console: >-
+            http://{{ printf "gregor_build_info{job=%q}" $labels.job | query | first | label "instance"
+            }}/

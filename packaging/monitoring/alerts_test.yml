@@ -22,3 +22,18 @@ tests:
         exp_alerts:
           - exp_labels: {job: shop, severity: warning}
             exp_annotations: {summary: Only 1 nodes answer., console: "http://a:9464/nodes"}
+  - interval: 1m
+    input_series:
+      - {series: 'gregor_build_info{job="shop",instance="a:9464"}', values: 1x30}
+      - {series: 'gregor_backup_running{job="shop",instance="a:9464"}', values: 1x30}
+      - {series: 'gregor_backup_interval_seconds{job="shop",instance="a:9464"}', values: 600x30}
+      - {series: 'gregor_backup_age_seconds{job="shop",instance="a:9464"}', values: 0+60x30}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: GregorBackupBehind}
+      - eval_time: 20m
+        alertname: GregorBackupBehind
+        exp_alerts:
+          - exp_labels: {job: shop, severity: warning}
+            exp_annotations:
+              summary: The backup is behind, so recent records cannot be restored.
+              console: http://a:9464/
