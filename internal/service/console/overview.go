@@ -50,7 +50,7 @@ func (c *call) cluster() (Cluster, error) {
 		return Cluster{}, err
 	}
 	s := Cluster{ID: v.ID, AsOf: v.Time, Nodes: len(v.Nodes), Groups: len(v.Groups), Schemas: len(v.Subjects),
-		Connectors: len(v.Connectors), Transactions: len(v.Transactions)}
+		Connectors: len(v.Connectors), Transactions: len(v.Transactions), Bucket: v.Bucket(), Backup: v.Backup()}
 	problems, _ := c.split(v.Found)
 	for _, p := range problems {
 		s.Critical += count(p.Severity == diagnose.Critical)

@@ -130,7 +130,7 @@ func (c *call) topic() (TopicDetail, error) {
 	}
 	d := TopicDetail{topicOf(v, t, c.readersByTopic(v)[t.Name]), t.ID, len(nodes), subject(v, t.Name+"-key"),
 		c.operations(auth.Topic, t.Name, auth.Read, auth.Write, auth.Alter, auth.Delete, auth.DescribeConfigs,
-			auth.AlterConfigs)}
+			auth.AlterConfigs), v.Tiered(t.Name)}
 	d.Trend = c.trend(v, "topic", t.Name, "records_in")
 	return d, nil
 }
@@ -243,6 +243,9 @@ func (c *call) deleteTopic() (Change, error) {
 		records, bytesize.Format(s.Size))
 	if groups := convert(c.readersByTopic(v)[t.Name], func(r *Reader) string { return r.Group }); len(groups) > 0 {
 		result.warn("%s %s it.", diagnose.Names(groups), diagnose.Verb(len(groups), "reads", "read"))
+	}
+	if tiered := v.Tiered(t.Name); tiered != nil && tiered.Bytes > 0 {
+		result.warn("Its %s in the bucket are deleted too.", bytesize.Format(tiered.Bytes))
 	}
 	if t.Internal {
 		result.warn("The cluster keeps its own state in this topic.")

@@ -95,6 +95,9 @@ type Cluster struct {
 	BytesOut      *float64 `json:"bytes_out"`
 	AckP50Seconds *float64 `json:"ack_p50_seconds"` // time to acknowledge a write with acks=all
 	AckP99Seconds *float64 `json:"ack_p99_seconds"`
+
+	Bucket *diagnose.Bucket `json:"bucket"` // null without a bucket, or without the permission to describe the cluster
+	Backup *diagnose.Backup `json:"backup"` // null if it was never started, or without that permission
 }
 
 // Problems lists what needs attention, worst first.

@@ -49,6 +49,8 @@ type TopicDetail struct {
 	// May lists the operations that the user may perform on the topic, out of read, write, alter, delete,
 	// describe_configs and alter_configs.
 	May []string `json:"may"`
+	// Tiered is null unless the topic is tiered and the user may describe the cluster.
+	Tiered *diagnose.Tiered `json:"tiered"`
 }
 
 // Reader is a group that reads a topic.

@@ -17,6 +17,21 @@ export interface AuditEntry {
   times: number
 }
 
+export interface Backup {
+  running: boolean
+  age_seconds: number | null
+}
+
+export interface Bucket {
+  url: string
+  failing: boolean
+  bytes: number
+  objects: number
+  lag_bytes: number
+  lag_segments: number
+  lag_seconds: number
+}
+
 export interface Change {
   dry_run: boolean
   effect: string
@@ -65,6 +80,8 @@ export interface Cluster {
   bytes_out: number | null
   ack_p50_seconds: number | null
   ack_p99_seconds: number | null
+  bucket: Bucket | null
+  backup: Backup | null
 }
 
 export interface ConfigChange {
@@ -561,6 +578,14 @@ export interface Subject {
   name: string
 }
 
+export interface Tiered {
+  bytes: number
+  objects: number
+  lag_bytes: number
+  lag_segments: number
+  lag_seconds: number
+}
+
 export interface Topic {
   name: string
   internal: boolean
@@ -611,6 +636,7 @@ export interface TopicDetail {
   nodes: number
   key_schema: string
   may: string[]
+  tiered: Tiered | null
 }
 
 export interface TopicLeaders {

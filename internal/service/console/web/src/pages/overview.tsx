@@ -4,6 +4,7 @@ import { send, useChange, useLive, useSession } from '../api/client'
 import type { Cluster, ClusterEvent, Group, List, Problem, Problems, Topic } from '../api/types'
 import * as f from '../lib/format'
 import { Link } from '../lib/router'
+import { BucketStats } from '../parts/bucket'
 import { Chart, Legend, Range, useSeries } from '../parts/chart'
 import { Menu } from '../parts/menu'
 import { Head, Section } from '../parts/page'
@@ -41,6 +42,7 @@ export function Overview() {
             <Attention />
             <SampleNote cluster={c} />
             <Stats cluster={c} />
+            {c.bucket && <BucketStats bucket={c.bucket} backup={c.backup} />}
             <Traffic now={c} />
             <div className="wide">
               <Busiest total={c.topics} />

@@ -5,6 +5,7 @@ import type { Delayed, List, Partition, Reader, Rule, Setting, TopicDetail } fro
 import * as f from '../lib/format'
 import { useKeys } from '../lib/keys'
 import { go, Link, path, setParams, useParam, withParams } from '../lib/router'
+import { tieredSentence } from '../parts/bucket'
 import { ChangeDialog, Opener, openDialog } from '../parts/dialog'
 import { Input, Labelled } from '../parts/form'
 import { Menu } from '../parts/menu'
@@ -23,8 +24,9 @@ function describe(t: TopicDetail) {
     t.retention_ms === null ? '' : t.retention_ms < 0 ? ', kept for ever' : `, kept for ${f.kept(t.retention_ms)}`
   const records = f.capital(f.recordsPhrase(t))
   const size = `${f.bytes(t.size)} on ${f.plural(t.nodes, 'node')}${t.compacted ? ', compacted' : retention}`
+  const tiered = t.tiered ? ` ${tieredSentence(t.tiered)}` : ''
   const arriving = t.records_in ? ` ${f.rate(t.records_in)} arrive each second.` : ''
-  return `${records} in ${f.plural(t.partitions, 'partition')}, ${size}.${arriving}`
+  return `${records} in ${f.plural(t.partitions, 'partition')}, ${size}.${tiered}${arriving}`
 }
 
 export function TopicPage({ name, tab }: { name: string; tab: string }) {
