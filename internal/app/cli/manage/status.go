@@ -35,7 +35,8 @@ critical problem. Warnings, such as a group that is behind or a topic with one r
 Exit status: 0 healthy, 1 degraded or another error, 2 usage error, 3 unreachable.
 
 JSON fields: healthy, cluster, controller, brokers (id, host, port, rack, fenced, state, disks, leaders, replicas),
-topics, internal_topics, partitions, leaderless, under_replicated, moving, groups, connectors, problems, warnings, and
+topics, internal_topics, partitions, leaderless, under_replicated, moving, groups, connectors, bucket (url, failing,
+bytes, objects, lag_bytes, lag_segments, lag_seconds), backup (running, age_seconds), problems, warnings, and
 details, which lists the problems and warnings with their causes and remedies.`,
 		Example: `  gregor status
   gregor status -b kafka.example.org:9092 -o json
@@ -82,8 +83,10 @@ type clusterStatus struct {
 	Moving          int                `json:"moving"` // partitions whose replicas are being moved
 	Groups          int                `json:"groups"`
 	Connectors      *int               `json:"connectors"` // nil if no broker reports them
-	Problems        []string           `json:"problems"`   // why the cluster is not healthy
-	Warnings        []string           `json:"warnings"`   // what else needs attention
+	Bucket          *diagnose.Bucket   `json:"bucket,omitempty"`
+	Backup          *diagnose.Backup   `json:"backup,omitempty"`
+	Problems        []string           `json:"problems"` // why the cluster is not healthy
+	Warnings        []string           `json:"warnings"` // what else needs attention
 	Details         []diagnose.Problem `json:"details"`
 }
 
@@ -103,7 +106,7 @@ func degrades(p diagnose.Problem) bool {
 
 func statusOf(v *monitor.View) clusterStatus {
 	s := clusterStatus{Cluster: v.ID, Controller: v.Controller, Groups: len(v.Groups), Problems: []string{},
-		Warnings: []string{}, Details: v.Found}
+		Warnings: []string{}, Details: v.Found, Bucket: v.Bucket(), Backup: v.Backup()}
 	if !v.ConnectorsUnknown {
 		s.Connectors = new(len(v.Connectors))
 	}
@@ -161,6 +164,7 @@ func writeStatus(w *strings.Builder, s clusterStatus) error {
 	} else if *s.Connectors > 0 {
 		fmt.Fprintf(w, "connectors  %s\n", command.CountText(int64(*s.Connectors)))
 	}
+	s.writeBucket(w)
 	w.WriteString("\n")
 	t := command.NewTable("BROKER", "ADDRESS", "STATE", "LEADERS", "REPLICAS", "DISK")
 	for _, b := range s.Brokers {

@@ -16,7 +16,8 @@ import (
 
 type describedTopic struct {
 	topicSummary
-	Size *int64 `json:"size"` // nil if no broker reports it
+	Size   *int64           `json:"size"` // nil if no broker reports it
+	Tiered *diagnose.Tiered `json:"tiered,omitempty"`
 	recordCount
 	Configs    []admin.Config       `json:"configs"`
 	Partitions []describedPartition `json:"partition_list"`
@@ -55,7 +56,7 @@ func topicDescribe(c *command.Connection) *cobra.Command {
 transaction markers and aborted records. SIZE is the total disk space used by all replicas.
 For a topic with timed delivery, DELAYED is the number of records that are not due yet.
 
-JSON fields of each item: topic, id, internal, partitions, replication, size, records, records_up_to, configs (the fields of "gregor config get"), partition_list (topic, partition, leader, leader_epoch, replicas, isr, offline, start, end, size, records, records_up_to, delayed, error).`,
+JSON fields of each item: topic, id, internal, partitions, replication, size, tiered (bytes, objects, lag_bytes, lag_segments, lag_seconds), records, records_up_to, configs (the fields of "gregor config get"), partition_list (topic, partition, leader, leader_epoch, replicas, isr, offline, start, end, size, records, records_up_to, delayed, error).`,
 		Example: `  gregor topic describe orders
   gregor topic describe orders -o json | jq '.[0].partition_list[].end'`,
 		Args:              command.AtLeast(1, "topic name"),
@@ -107,6 +108,9 @@ func describeTopic(s *command.Session, topic admin.Topic) describedTopic {
 		if e.Source == "topic" {
 			d.Configs = append(d.Configs, e)
 		}
+		if e.Key == "remote.storage.enable" && strings.EqualFold(configText(e), "true") {
+			d.Tiered = s.Admin.Tiered(s.Ctx, topic.Name)
+		}
 		if e.Key == config.TimedDelivery && strings.EqualFold(configText(e), "true") {
 			d.addDelayed(s.Admin.Delayed(s.Ctx, topic))
 		}
@@ -141,6 +145,9 @@ func (d describedTopic) write(w *strings.Builder) error {
 	fmt.Fprintf(w, "records      %s\n", d.text)
 	if d.Size != nil {
 		fmt.Fprintf(w, "size         %s\n", bytesize.Format(*d.Size))
+	}
+	if d.Tiered != nil {
+		fmt.Fprintf(w, "tiered       %s\n", tieredText(*d.Tiered))
 	}
 	for i, e := range d.Configs {
 		fmt.Fprintf(w, "%-13s%s=%s\n", map[bool]string{true: "configs"}[i == 0], e.Key, configText(e))
