@@ -91,7 +91,7 @@ func loseAllDisks(c *cluster, store *buckettest.Server) {
 	c.startSecure()
 	c.run("gregor backup resume")
 	c.eventually("open transactions have ended", c.succeeds("gregor txn list >list && ! grep -iE 'ongoing|prepare' list"))
-	c.eventually("the replicas are back", c.succeeds("gregor topic describe transfers -o json | jq -e '[.partitions[].isr | length] | min == 3'"))
+	c.eventually("the replicas are back", c.succeeds("gregor topic describe transfers -o json | jq -e '[.[0].partitions[].isr | length] | min == 3'"))
 	byKcat += c.output(kcat, "-e")
 	c.expectTransfers("librdkafka", byKcat, outcomes)
 	c.expectTransfers("Java", byJava+c.output(java, strings.Count(byKcat, "\n")-101), outcomes)
@@ -131,7 +131,7 @@ func TestRestoreWithoutTheAuthority(t *testing.T) {
 	n := c.add("--bucket", url)
 	c.startSecure()
 	register := func(kind string) string {
-		return c.run(`echo '"%s"' >s.avsc && gregor schema register %[1]s s.avsc --registry https://%s`, kind, n.http)
+		return c.run(`echo '"%s"' >s.avsc && gregor schema register %[1]s s.avsc --registry https://%s/registry`, kind, n.http)
 	}
 	register("int")
 	c.run("gregor topic create orders && gregor quota set user=shop --produce 1MB && gregor backup start")

@@ -12,9 +12,9 @@ import (
 // editUpload changes a request if it commits an object.
 func (p *process) editUpload(request kmsg.Request, edit func(*process, *metadata.TierChange)) {
 	var c metadata.TierChange
-	if r, ok := request.(*wire.ArchiveRequest); ok && r.Call == wire.ChangeTier && json.Unmarshal(r.Body, &c) == nil && c.Add != nil {
+	if r, ok := request.(*wire.ServiceRequest); ok && r.Call == wire.ChangeTier && json.Unmarshal(r.Body, &c) == nil && c.Add != nil {
 		edit(p, &c)
-		r.Body = wire.NewArchiveRequest(r.Call, c).Body
+		r.Body = wire.NewServiceRequest(r.Call, c).Body
 	}
 }
 

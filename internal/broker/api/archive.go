@@ -15,7 +15,7 @@ import (
 // handleArchive handles another node's request about tiered storage or the backup.
 func handleArchive(a *API, r *request) {
 	if !a.Controller.Serve(r.body, r.reply) {
-		a.Archive.Serve(r.body.(*wire.ArchiveRequest), r.reply)
+		a.Archive.Serve(r.body.(*wire.ServiceRequest), r.reply)
 	}
 }
 
@@ -49,7 +49,7 @@ func (a *API) importBatches(r *request, in wire.Import) {
 	case p.TopicID.String() != in.TopicID:
 		err = kafka.UnknownTopicID
 	case err == nil:
-		err = p.Import(-1, in.From, in.First, batches)
+		err = p.Import(-1, in.From, batches)
 	}
 	if err != nil {
 		passing := []kafka.ErrorCode{kafka.NotLeaderOrFollower, kafka.UnknownTopicOrPartition, kafka.UnknownTopicID, kafka.KafkaStorageError}

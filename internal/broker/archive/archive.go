@@ -127,25 +127,25 @@ func (s *Service) Stop() { s.env.stopped.Store(true) }
 var errNoBucket = kafka.Errorf(kafka.InvalidConfig, "it has no bucket: start every node with --bucket URL")
 
 // Serve answers a request from a node, other than those for the controller.
-func (s *Service) Serve(r *wire.ArchiveRequest, reply func(kmsg.Response)) {
+func (s *Service) Serve(r *wire.ServiceRequest, reply func(kmsg.Response)) {
 	refuse := func(err error) {
-		wire.ServeArchive(r, reply, func(_ json.RawMessage, answer func(any, error)) { answer(nil, err) })
+		wire.Serve(r, reply, func(_ json.RawMessage, answer func(any, error)) { answer(nil, err) })
 	}
 	switch {
 	case r.Call == wire.RelayCommand:
-		wire.ServeArchive(r, reply, s.execute)
+		wire.Serve(r, reply, s.execute)
 	case r.Call == wire.FindTail:
-		wire.ServeArchive(r, reply, s.env.replicas.FindTail)
+		wire.Serve(r, reply, s.env.replicas.FindTail)
 	case s.Remote == nil:
 		refuse(errNoBucket)
 	case r.Call == wire.CheckBucket:
-		wire.ServeArchive(r, reply, s.leader.check)
+		wire.Serve(r, reply, s.leader.check)
 	case r.Call == wire.PauseWatermarks:
-		wire.ServeArchive(r, reply, s.leader.pause)
+		wire.Serve(r, reply, s.leader.pause)
 	case r.Call == wire.ReleaseWatermarks:
-		wire.ServeArchive(r, reply, s.leader.release)
+		wire.Serve(r, reply, s.leader.release)
 	case r.Call == wire.CopyBatches:
-		wire.ServeArchive(r, reply, s.leader.copy)
+		wire.Serve(r, reply, s.leader.copy)
 	default:
 		refuse(kafka.UnsupportedVersion)
 	}
@@ -167,8 +167,8 @@ func (e *env) interval() time.Duration {
 func milliseconds(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
 
 // change asks the controller for a change, and calls done from any goroutine once this node has applied it.
-func (e *env) change(call wire.ArchiveCall, body any, done func(error)) {
-	e.Controller.Call(wire.NewArchiveRequest(call, body), wire.ArchiveAnswer(func(offset int64, err error) {
+func (e *env) change(call wire.ServiceCall, body any, done func(error)) {
+	e.Controller.Call(wire.NewServiceRequest(call, body), wire.ServiceAnswer(func(offset int64, err error) {
 		if err != nil {
 			done(err)
 			return

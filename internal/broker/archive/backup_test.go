@@ -113,6 +113,15 @@ func TestEveryCutHasWholeTransactions(t *testing.T) {
 		r := c.restore(s, cut)
 		first = r.consume(0, 9000)
 		equal(t, "records", [][]string{r.consume(1, 9000), r.consume(2, 9000)}, [][]string{first, first})
+
+		r.deleteTopic()
+		r.create("restore.in.progress=true")
+		snapshot, _ := s.Open(cut)
+		_, err := snapshot.ReadTopic("t", r.importBatches)
+		equal(t, "ReadTopic", err, nil)
+		for partition := range int32(3) {
+			equal(t, "records of the topic alone", r.consume(partition, 9000), first)
+		}
 	}
 	equal(t, "transactions in the last cut", len(first), 25)
 }

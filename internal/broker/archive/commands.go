@@ -26,7 +26,7 @@ const (
 
 // Command carries out an operator's command on the active controller's node.
 func (s *Service) Command(c wire.BackupCommand, done func(wire.Outcome)) {
-	s.env.Send(s.env.Leader(), wire.NewArchiveRequest(wire.RelayCommand, c), wire.ArchiveAnswer(func(o wire.Outcome, err error) {
+	s.env.Send(s.env.Leader(), wire.NewServiceRequest(wire.RelayCommand, c), wire.ServiceAnswer(func(o wire.Outcome, err error) {
 		if err != nil {
 			o = wire.Outcome{Error: err.Error(), Again: !errors.Is(err, kafka.InvalidConfig)}
 		}

@@ -61,7 +61,7 @@ func after(segments []storage.Segment, offset int64) []storage.Segment {
 	rest := slices.DeleteFunc(slices.Clone(segments), func(s storage.Segment) bool { return s.End <= offset })
 	if len(rest) > 0 && rest[0].Base < offset {
 		s := &rest[0]
-		s.Base, s.Size = offset, max(s.Size*(s.End-offset)/(s.End-s.Base), 1)
+		s.Base, s.Size = offset, max(int64(float64(s.Size)*float64(s.End-offset)/float64(s.End-s.Base)), 1)
 	}
 	return rest
 }

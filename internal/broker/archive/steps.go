@@ -91,7 +91,7 @@ func (t *step) load(head backup.Cut) {
 
 // ask sends a request to the step's nodes, and calls done with their answers. It drops the nodes that fail, and those that
 // have not answered when gone returns true.
-func ask[A any](t *step, call wire.ArchiveCall, body func(kafka.NodeID) any, gone func(kafka.NodeID) bool, done func(map[kafka.NodeID]A)) {
+func ask[A any](t *step, call wire.ServiceCall, body func(kafka.NodeID) any, gone func(kafka.NodeID) bool, done func(map[kafka.NodeID]A)) {
 	answers, waiting := map[kafka.NodeID]A{}, slices.Clone(t.nodes)
 	settle := func(id kafka.NodeID, a A, err error) {
 		is := func(other kafka.NodeID) bool { return other == id }
@@ -112,7 +112,7 @@ func ask[A any](t *step, call wire.ArchiveCall, body func(kafka.NodeID) any, gon
 		return
 	}
 	for _, id := range t.nodes {
-		t.Send(id, wire.NewArchiveRequest(call, body(id)), wire.ArchiveAnswer(func(a A, err error) { t.do(func() { settle(id, a, err) }) }))
+		t.Send(id, wire.NewServiceRequest(call, body(id)), wire.ServiceAnswer(func(a A, err error) { t.do(func() { settle(id, a, err) }) }))
 	}
 	var poll func()
 	poll = func() {
@@ -128,7 +128,7 @@ func ask[A any](t *step, call wire.ArchiveCall, body func(kafka.NodeID) any, gon
 	t.after(answerTime, poll)
 }
 
-func askQuickly[A any](t *step, call wire.ArchiveCall, body any, done func(map[kafka.NodeID]A)) {
+func askQuickly[A any](t *step, call wire.ServiceCall, body any, done func(map[kafka.NodeID]A)) {
 	ask(t, call, func(kafka.NodeID) any { return body }, func(kafka.NodeID) bool { return true }, done)
 }
 

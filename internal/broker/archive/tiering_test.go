@@ -189,3 +189,17 @@ func TestNewReplicaKnowsTheProducersBeforeItsTail(t *testing.T) {
 	equal(t, "copied", c.Hosts[1].Node().Replicas.TopicNamed("t").Partition(0).Log().Size(), 0)
 	equal(t, "offset of the retry", c.send(0, options, c.World.Now().UnixMilli(), nil, nil), 0)
 }
+
+func TestRetriesAreRecognizedAfterPowerCuts(t *testing.T) {
+	c, options := newTiered(t, 1), record.DefaultBatchOptions()
+	for id := range int64(8) {
+		options.Producer, options.Sequence = kafka.Producer{ID: id}, 0
+		offset, h := c.send(0, options, c.World.Now().UnixMilli(), nil, nil), c.Hosts[0]
+		c.World.Run(2 * time.Minute) // until the segment's file is gone
+		h.Kill()
+		h.Disk = h.Disk.Crash(c.Rand)
+		h.Start()
+		c.Await("the node serves again", h.Serves)
+		equal(t, "offset of the retry", c.send(0, options, c.World.Now().UnixMilli(), nil, nil), offset)
+	}
+}

@@ -36,7 +36,7 @@ const (
 
 // RestoredTopic is what is left to do after ReadTopic.
 type RestoredTopic struct {
-	Starts  map[int32]int64                             // the log starts that lie inside a batch
+	Starts  map[int32]int64                             // by partition
 	Offsets map[string]map[int32]kmsg.OffsetCommitValue // by group and partition
 }
 
@@ -95,12 +95,13 @@ func (r *topicReader) readTier(to *partitionImport, p Partition) (err error) {
 	if list := r.Image.Tier(p.ID); list.Objects > 0 {
 		start = min(start, list.Start)
 	}
-	*to = partitionImport{wire.Import{Partition: p.ID.Partition, From: start, First: true}, start, map[int64]kafka.Producer{}}
+	*to = partitionImport{wire.Import{Partition: p.ID.Partition}, 0, map[int64]kafka.Producer{}}
+	r.Starts[p.ID.Partition] = start
 	r.Image.Objects(p.ID, start, func(o metadata.Object) bool {
 		if end := min(o.End, p.Start); o.Base < end {
 			err = tier.ReadAll(r.source.Home, p.ID, o, r.source.try, func(batches []byte) error {
 				return record.Split(batches, func(b record.Batch) error {
-					if b.BaseOffset() >= end {
+					if b.BaseOffset() >= end || b.LastOffset() < start {
 						return nil
 					}
 					return r.add(to, b)
@@ -116,9 +117,6 @@ func (r *topicReader) readTier(to *partitionImport, p Partition) (err error) {
 func (r *topicReader) add(to *partitionImport, b record.Batch) (err error) {
 	if b.LastOffset() < to.next {
 		return nil
-	}
-	if to.First && b.BaseOffset() < to.From {
-		r.Starts[to.Partition], to.From = to.From, b.BaseOffset()
 	}
 	if p := b.Producer(); p.ID >= 0 {
 		if b.SetProducerID(p.ID | foreignProducers); b.Control() {
@@ -142,12 +140,12 @@ func (r *topicReader) add(to *partitionImport, b record.Batch) (err error) {
 func (r *topicReader) flush(to *partitionImport) error {
 	err := r.send(to.Import)
 	r.buffered -= len(to.Batches)
-	to.From, to.First, to.Batches = to.next, false, nil
+	to.From, to.Batches = to.next, nil
 	return err
 }
 
 func (r *topicReader) finish(to *partitionImport, end int64, committed map[int64]bool) (err error) {
-	if to.next < end { // compaction has removed the last batches
+	if to.next < end { // the last batches have been deleted
 		err = r.add(to, record.EmptyBatch(end-1))
 	}
 	for _, id := range slices.Sorted(maps.Keys(to.open)) {

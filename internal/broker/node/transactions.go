@@ -59,8 +59,8 @@ func classOf(request kmsg.Request) peer.Class {
 	switch kmsg.Key(request.Key()) {
 	case kmsg.WriteTxnMarkers:
 		return peer.Markers
-	case wire.KeyArchive:
-		switch request.(*wire.ArchiveRequest).Call {
+	case wire.KeyService:
+		switch request.(*wire.ServiceRequest).Call {
 		case wire.CopyBatches:
 			return peer.Copies
 		case wire.RelayCommand:

@@ -171,7 +171,7 @@ func (p *Partition) deleteTo(offset *int64) (logStart int64, code kafka.ErrorCod
 		return -1, code
 	}
 	log, watermark := p.log.Load(), p.watermark.Load()
-	if o := p.settings.Load().Storage; !o.Delete && o.Compact {
+	if s := p.settings.Load(); !s.Storage.Delete && s.Storage.Compact && s.Closed == nil {
 		return -1, kafka.PolicyViolation
 	}
 	if *offset == -1 {

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
@@ -24,9 +23,8 @@ func CheckedBatches(data []byte) (batches []record.Batch, err error) {
 	return batches, err
 }
 
-// Import appends the batches that follow an offset, except those that the log has. It gives them this leader's epoch. If
-// first is set, an empty log moves to that offset.
-func (p *Partition) Import(epoch int32, from int64, first bool, batches []record.Batch) error {
+// Import appends the batches that follow an offset, except those that the log has. It gives them this leader's epoch.
+func (p *Partition) Import(epoch int32, from int64, batches []record.Batch) error {
 	var done completions
 	defer done.run()
 	p.mu.Lock()
@@ -37,13 +35,8 @@ func (p *Partition) Import(epoch int32, from int64, first bool, batches []record
 		return code
 	case p.settings.Load().Closed == nil:
 		return errOpen
-	case log.End() >= from:
-	case !first || p.LogStart() < log.End():
+	case log.End() < from:
 		return kafka.Errorf(kafka.OffsetOutOfRange, "%s has lost the offsets %d to %d", p.TopicPartition, log.End(), from-1)
-	default:
-		if err := cmp.Or(log.TruncateFullyAndStartAt(from), log.AssignEpochStart(p.leaderEpoch)); err != nil {
-			return err
-		}
 	}
 	batches = slices.DeleteFunc(batches, func(b record.Batch) bool { return b.LastOffset() < log.End() })
 	for _, b := range batches {

@@ -59,7 +59,7 @@ func (p *Partition) askForTail(log *storage.Log) {
 		return
 	}
 	p.askingForTail = true
-	m.network.Call(address, peer.Tails, wire.NewArchiveRequest(wire.FindTail, TailRequest{p.ID(), epoch}), wire.ArchiveAnswer(func(t Tail, err error) {
+	m.network.Call(address, peer.Tails, wire.NewServiceRequest(wire.FindTail, TailRequest{p.ID(), epoch}), wire.ServiceAnswer(func(t Tail, err error) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.askingForTail = false

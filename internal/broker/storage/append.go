@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
@@ -193,7 +194,8 @@ type appender struct {
 func (w *appender) prepare(b record.Batch, last int64) (written bool, err error) {
 	l := w.log
 	size := int64(len(b))
-	roll := !w.segment.fits(last, size, w.position+w.bytes, w.options) || w.rollByTime(b)
+	far := last-w.next > math.MaxInt32 // an index cannot span such a gap
+	roll := far || !w.segment.fits(last, size, w.position+w.bytes, w.options) || w.rollByTime(b)
 	if !roll && w.bytes+size <= maxWriteBytes && len(l.buffers) < maxWriteBatches {
 		return false, nil
 	}
@@ -203,12 +205,21 @@ func (w *appender) prepare(b record.Batch, last int64) (written bool, err error)
 		}
 		written = true
 	}
+	if far {
+		if err := l.markCompacted(b.BaseOffset()); err != nil {
+			return written, l.dir.health.diskError(err)
+		}
+		w.next = b.BaseOffset()
+	}
 	if roll {
 		if err := l.roll(w.next, w.nowMs); err != nil {
 			return written, err
 		}
 		w.segment = l.active()
 		w.position = w.segment.size.Load()
+	}
+	if far {
+		l.publish(w.segment, 0, w.next)
 	}
 	return written, nil
 }

@@ -303,7 +303,7 @@ func errorCode(response kmsg.Response) kafka.ErrorCode {
 		return kafka.ErrorCode(r.ErrorCode)
 	case *kmsg.AlterPartitionResponse:
 		return kafka.ErrorCode(r.ErrorCode)
-	case *wire.ArchiveResponse:
+	case *wire.ServiceResponse:
 		return kafka.ErrorCode(r.ErrorCode)
 	case *wire.JoinClusterResponse:
 		return kafka.ErrorCode(r.ErrorCode)

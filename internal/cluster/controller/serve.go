@@ -36,7 +36,7 @@ func (c *Controller) Serve(request kmsg.Request, reply func(kmsg.Response)) bool
 		c.AssignReplicasToDirs(r, func(resp *kmsg.AssignReplicasToDirsResponse) { reply(resp) })
 	case *wire.JoinClusterRequest:
 		c.serveJoin(r, reply)
-	case *wire.ArchiveRequest:
+	case *wire.ServiceRequest:
 		switch r.Call {
 		case wire.ChangeTier:
 			serveArchive(c, r, reply, (*machine).changeTier)

@@ -12,8 +12,8 @@ import (
 )
 
 // serveArchive answers with the offset of the metadata that includes the change.
-func serveArchive[Q any](c *Controller, r *wire.ArchiveRequest, reply func(kmsg.Response), change func(*machine, Q) (metadata.Record, error)) {
-	wire.ServeArchive(r, reply, func(q Q, answer func(int64, error)) {
+func serveArchive[Q any](c *Controller, r *wire.ServiceRequest, reply func(kmsg.Response), change func(*machine, Q) (metadata.Record, error)) {
+	wire.Serve(r, reply, func(q Q, answer func(int64, error)) {
 		var refusal error
 		var state *machine
 		c.decide(func(m *machine) []metadata.Record {

@@ -44,9 +44,8 @@ type Import struct {
 	Topic     string `json:"topic"`
 	TopicID   string `json:"topic_id"`
 	Partition int32  `json:"partition"`
-	// From is the offset at which the previous Import ended. If First is set, the empty log is moved there.
+	// From is the offset at which the previous Import ended.
 	From    int64  `json:"from"`
-	First   bool   `json:"first,omitempty"`
 	Batches []byte `json:"-"`
 }
 

@@ -18,7 +18,7 @@ const (
 	KeyForward
 	KeyRegistry
 	KeyActAs
-	KeyArchive
+	KeyService
 	endOfPeerKeys // one past the last key
 )
 
@@ -49,8 +49,8 @@ func newPeerRequest(key int16) kmsg.Request {
 		return new(ForwardRequest)
 	case KeyRegistry:
 		return new(RegistryRequest)
-	case KeyArchive:
-		return new(ArchiveRequest)
+	case KeyService:
+		return new(ServiceRequest)
 	case KeyActAs:
 		return new(ActAsRequest)
 	}

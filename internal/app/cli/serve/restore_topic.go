@@ -85,13 +85,17 @@ func (r *restore) createTopic(s *command.Session, image *metadata.Image, name st
 
 // finish sets the log starts and the groups' offsets, and opens the topic.
 func (t *restoredTopic) finish(s *command.Session, rest backup.RestoredTopic, withGroups bool) error {
+	var plan []admin.Trim
 	for partition, start := range rest.Starts {
-		trimmed, err := s.Admin.Trim(s.Ctx, []admin.Trim{{Topic: t.Topic, Partition: partition, After: start}})
-		if err != nil {
-			return err
-		}
-		if problem := trimmed[0].Error; problem != "" {
-			fmt.Fprintf(s.Cmd.ErrOrStderr(), "Partition %d keeps a few deleted records before offset %d: %s\n", partition, start, problem)
+		plan = append(plan, admin.Trim{Topic: t.Topic, Partition: partition, After: start})
+	}
+	plan, err := s.Admin.Trim(s.Ctx, plan)
+	if err != nil {
+		return err
+	}
+	for _, p := range plan {
+		if p.Error != "" {
+			fmt.Fprintf(s.Cmd.ErrOrStderr(), "Partition %d may keep a few deleted records before offset %d: %s\n", p.Partition, p.After, p.Error)
 		}
 	}
 	for _, group := range slices.Sorted(maps.Keys(rest.Offsets)) {
