@@ -195,7 +195,9 @@ func (t *step) copy() {
 			state, err = t.Write(h, state)
 			return err
 		}, func(err error) {
+			t.stats.Backups.Requests.Add(t.Requests)
 			if t.health.note(writing, err); err != nil {
+				t.stats.Backups.Errors.Add(1)
 				t.end(err)
 				return
 			}

@@ -3,6 +3,7 @@ package archive
 import (
 	"cmp"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/base/bucket"
@@ -27,9 +28,12 @@ type tiering struct {
 // tiered is the work in progress on a partition.
 type tiered struct {
 	*replica.Partition
-	changing, uploading bool  // uploading includes the time in the queue
-	dueSince            int64 // since when the next upload has been due; 0 if there is none
+	changing, uploading bool      // uploading includes the time in the queue
+	waiting             []backlog // oldest first
 }
+
+// backlog says since when the segments before an offset have been due.
+type backlog struct{ end, since int64 }
 
 func (t *tiering) pass() {
 	var topics []wire.TieredTopic
@@ -49,7 +53,7 @@ func (t *tiering) pass() {
 		sum.Bytes, sum.Objects = sum.Bytes+list.Bytes, sum.Objects+list.Objects
 		for _, s := range plan.due {
 			sum.LagBytes, sum.LagSegments = sum.LagBytes+s.Size, sum.LagSegments+1
-			sum.LagSince = min(cmp.Or(sum.LagSince, q.dueSince), q.dueSince)
+			sum.LagSince = min(cmp.Or(sum.LagSince, q.waiting[0].since), q.waiting[0].since)
 		}
 	})
 	t.health.change(func() { t.health.topics = topics })
@@ -60,10 +64,9 @@ func (t *tiering) pass() {
 // advance does what is due for a partition, and queues its next upload.
 func (t *tiering) advance(q *tiered) plan {
 	plan, ok := makePlan(q.Partition, t.replicas.Image(), t.now())
-	if len(plan.due) == 0 {
-		q.dueSince = 0
-	} else if q.dueSince == 0 {
-		q.dueSince = t.now()
+	q.waiting = slices.DeleteFunc(q.waiting, func(b backlog) bool { return len(plan.due) == 0 || b.end <= plan.due[0].Base })
+	if due, n := plan.due, len(q.waiting); len(due) > 0 && (n == 0 || q.waiting[n-1].end < due[len(due)-1].End) {
+		q.waiting = append(q.waiting, backlog{due[len(due)-1].End, t.now()})
 	}
 	if !ok {
 		return plan
@@ -116,7 +119,6 @@ func (t *tiering) upload(q *tiered, plan plan, o metadata.Object, claim string) 
 	o.ID, o.Uploaded = t.Runtime.Rand().Uint64(), t.now()
 	finish := func(err error) {
 		if t.uploads, q.uploading = t.uploads-1, false; err == nil { // otherwise, the next pass tries again
-			q.dueSince = 0
 			t.advance(q)
 		}
 		t.startUploads()

@@ -184,11 +184,12 @@ type Step struct {
 	Image      *metadata.Image
 	Secrets    []byte // stored only in an encrypted backup
 	Horizon    Number // objects of earlier steps are due for renewal
+	Requests   int64  // that Write has sent
 }
 
 // Write stores a step that follows a state, and returns the next state. If nothing has changed, it stores nothing and
 // returns the same state.
-func (s Step) Write(h bucket.Home, previous State) (State, error) {
+func (s *Step) Write(h bucket.Home, previous State) (State, error) {
 	var stored storedMetadata
 	hash, delta := sha256.New(), s.Image.Delta()
 	if h.Key != nil {
@@ -205,7 +206,7 @@ func (s Step) Write(h bucket.Home, previous State) (State, error) {
 	next := State{Cut{s.Number, 0, s.Complete}, previous.Metadata, hash.Sum(nil), s.Secrets != nil, s.Partitions}
 	if !bytes.Equal(next.MetadataHash, previous.MetadataHash) || next.Metadata < s.Horizon {
 		next.Metadata = s.Number
-		if err := writeDocument(h, metadataName(s.Number), stored); err != nil {
+		if err := s.write(h, metadataName(s.Number), stored); err != nil {
 			return previous, err
 		}
 	} else if slices.Equal(s.Partitions, previous.Partitions) && (previous.Cut.Complete || !s.Complete) {
@@ -215,8 +216,13 @@ func (s Step) Write(h bucket.Home, previous State) (State, error) {
 	for _, p := range s.Partitions {
 		next.Cut.Oldest = min(next.Cut.Oldest, cmp.Or(p.Run.ID, s.Number), cmp.Or(p.Renewal.ID, s.Number))
 	}
-	if err := writeDocument(h, fmt.Sprintf(stepFormat, s.Number, previous.Cut.Number), s.Packs); err != nil {
+	if err := s.write(h, fmt.Sprintf(stepFormat, s.Number, previous.Cut.Number), s.Packs); err != nil {
 		return previous, err
 	}
-	return next, writeDocument(h, next.Cut.Name(), next)
+	return next, s.write(h, next.Cut.Name(), next)
+}
+
+func (s *Step) write(h bucket.Home, name string, value any) error {
+	s.Requests++
+	return writeDocument(h, name, value)
 }

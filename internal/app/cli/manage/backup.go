@@ -33,7 +33,8 @@ func Backup() *cobra.Command {
 	plain := func(action wire.BackupAction, short string) *cobra.Command {
 		return backupAction(c, string(action), short, func() wire.BackupCommand { return wire.BackupCommand{Action: action} })
 	}
-	cmd := command.Family(&cobra.Command{Use: "backup", Short: "Back up the cluster to its bucket, continuously"}, start, status,
+	cmd := command.Family(&cobra.Command{Use: "backup", Short: "Back up the cluster to its bucket, continuously",
+		Example: "  gregor backup start\n  gregor backup status"}, start, status,
 		plain(wire.BackUpNow, "Wait until everything acknowledged so far can be restored"),
 		plain(wire.StopBackup, "Stop the backup; what it holds expires with its retention"),
 		plain(wire.ResumeCluster, "Start retention, connectors and the backup after a restore"))
