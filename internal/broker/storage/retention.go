@@ -121,6 +121,10 @@ func (l *Log) dropSegments(count int, nowMs int64) {
 	if count == 0 {
 		return
 	}
+	if err := l.syncBefore(l.list()[count].base); err != nil {
+		l.dir.health.diskError(err)
+		return
+	}
 	l.mu.Lock()
 	list := l.list()
 	gone, keep := list[:count], slices.Clone(list[count:])
@@ -135,7 +139,6 @@ func (l *Log) dropSegments(count int, nowMs int64) {
 		}
 		s.retire()
 	}
-	// Dropped segments need no sync.
 	l.unsynced = slices.DeleteFunc(l.unsynced, func(u *segment) bool { return slices.Contains(gone, u) })
 	l.generation.Add(1) // a flush round in progress may still be using the old list
 	l.mu.Unlock()
@@ -143,4 +146,37 @@ func (l *Log) dropSegments(count int, nowMs int64) {
 	if err := l.pruneSnapshots(); err != nil {
 		l.dir.health.diskError(err)
 	}
+}
+
+// syncBefore syncs the segments before an offset that the flusher has not reached. Until the next checkpoint, a power cut
+// brings dropped segments back, and recovery would not get past a torn one. The segment that stays must have a durable
+// name, too, because it may be all that tells where the log ends.
+func (l *Log) syncBefore(offset int64) error {
+	l.mu.Lock()
+	pending := slices.DeleteFunc(slices.Clone(l.unsynced), func(s *segment) bool { return s.base >= offset })
+	named := l.filesMade == l.filesSynced
+	l.mu.Unlock()
+	if !named {
+		if err := l.dir.fs.SyncDir(l.path); err != nil {
+			return err
+		}
+	}
+	for _, s := range pending {
+		file, err := s.acquire()
+		if errors.Is(err, errRetired) {
+			continue // compaction has replaced it
+		} else if err != nil {
+			return err
+		}
+		g := flushGroup{files: []vfs.File{file}}
+		g.addAborted(s)
+		for _, f := range g.files {
+			err = errors.Join(err, f.Sync(), f.Release())
+		}
+		if err != nil {
+			l.dir.health.fail(err)
+			return err
+		}
+	}
+	return nil
 }
