@@ -7,6 +7,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -91,7 +92,7 @@ func loseAllDisks(c *cluster, store *buckettest.Server) {
 	c.startSecure()
 	c.run("gregor backup resume")
 	c.eventually("open transactions have ended", c.succeeds("gregor txn list >list && ! grep -iE 'ongoing|prepare' list"))
-	c.eventually("the replicas are back", c.succeeds("gregor topic describe transfers -o json | jq -e '[.[0].partitions[].isr | length] | min == 3'"))
+	c.eventually("the replicas are back", c.succeeds("gregor topic describe transfers -o json | jq -e '[.. | .isr? | arrays | length] | min == 3'"))
 	byKcat += c.output(kcat, "-e")
 	c.expectTransfers("librdkafka", byKcat, outcomes)
 	c.expectTransfers("Java", byJava+c.output(java, strings.Count(byKcat, "\n")-101), outcomes)
@@ -148,4 +149,22 @@ func TestRestoreWithoutTheAuthority(t *testing.T) {
 	c.expectAll("orders")
 	c.find(c.run("gregor quota list"), "shop")
 	c.find(register("long"), "1000001")
+}
+
+func TestRepairKeepsTheBucketsRecords(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 1, append([]string{"--bucket", "file://" + t.TempDir()}, quickUploads...)...)
+	c.run("gregor topic create orders -p 1 -c remote.storage.enable=true -c internal.segment.bytes=20000")
+	c.produce("orders", 10, 15000)
+	c.eventually("the sealed segments are uploaded", func() bool {
+		_, metrics := c.nodes[0].get("/metrics")
+		return regexp.MustCompile(`topic_remote_\w*bytes.* 13\d{4}\n`).MatchString(metrics)
+	})
+	c.nodes[0].stop()
+	c.run("rm -r data-0/logs/orders-0")
+	c.nodes[0].start()
+	c.run("gregor partition repair orders --accept-loss")
+	if lost := c.lost("orders"); len(lost) != 1 {
+		t.Errorf("lost %v, want only the last record", lost)
+	}
 }

@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"bytes"
 	"encoding/json"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -28,5 +29,18 @@ func passAsCurrent(p *process, c *metadata.TierChange) {
 func releaseAtOnce(p *process, c *metadata.TierChange) {
 	if own := p.node.Replicas.TopicByID(c.Partition.Topic).Partition(c.Partition.Partition); own != nil {
 		_ = own.Release(c.Epoch, c.Add.End, false) // a failed disk only hides the bug
+	}
+}
+
+// skipPause makes the other nodes end their pauses at once, and hides that from the controller's node.
+func skipPause(request kmsg.Request, answered func(kmsg.Response, error)) func(kmsg.Response, error) {
+	if r, ok := request.(*wire.ServiceRequest); ok && r.Call == wire.PauseWatermarks {
+		r.Body = bytes.Replace(r.Body, []byte(`"Limit"`), []byte(`"Ignored"`), 1)
+	}
+	return func(response kmsg.Response, err error) {
+		if r, ok := response.(*wire.ServiceResponse); ok {
+			r.Body = bytes.Replace(r.Body, []byte(`"Early":true`), []byte(`"Early":false`), 1)
+		}
+		answered(response, err)
 	}
 }

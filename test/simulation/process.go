@@ -14,6 +14,7 @@ import (
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/peer"
 	"github.com/gregorhq/gregor/internal/protocol/server"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/test/sim"
 )
 
@@ -159,6 +160,14 @@ func (p *process) Call(to peer.Address, class peer.Class, request kmsg.Request, 
 	if m := p.sim.options.Mutant; m != nil && m.Upload != nil {
 		p.editUpload(request, m.Upload)
 	}
+	if m := p.sim.options.Mutant; m != nil && m.NoPause {
+		answered = skipPause(request, answered)
+	}
+	if r, ok := request.(*wire.ServiceRequest); ok && r.Call == wire.PauseWatermarks && !p.sim.healing && p.sim.rand.IntN(3) == 0 {
+		p.sim.fault("late pause", "") // cuts are brief, so other faults rarely hit one
+		p.loops[0].After(p.sim.between(0, 60*ms), func() { p.Process.Call(to, class, request, answered) })
+		return
+	}
 	p.Process.Call(to, class, request, answered)
 }
 
@@ -228,9 +237,6 @@ func (l *processLoop) runNext() {
 	previous := l.process.current
 	l.running, l.process.current = true, l
 	f()
-	if m := l.process.sim.options.Mutant; m != nil && m.NoPause && l.name == "pause" {
-		l.process.node.Replicas.Resume()
-	}
 	l.running, l.process.current = false, previous
 	l.schedule()
 }

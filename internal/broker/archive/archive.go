@@ -95,7 +95,8 @@ func New(o Options) *Service {
 	s.leader = &leader{worker: s.env.worker("pause"), packing: s.env.worker("packs")}
 	s.steps = &steps{worker: s.env.worker("backup"), pause: minPause, cancel: func() {}}
 	s.Remote = &replica.Remote{
-		Change: func(c metadata.TierChange, done func(error)) { s.env.change(wire.ChangeTier, c, done) },
+		PausedMicros: &s.Stats.PausedMicros,
+		Change:       func(c metadata.TierChange, done func(error)) { s.env.change(wire.ChangeTier, c, done) },
 		Cache: tier.NewCache(tier.CacheOptions{Runtime: o.Runtime, Run: o.Bucket.Run, Home: s.env.home,
 			Bytes: o.Configs().Int("bucket.cache.bytes"),
 			Downloaded: func(name string, position, bytes int64, err error) {

@@ -2,9 +2,9 @@ package archive
 
 import (
 	"cmp"
-	"crypto/sha256"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/base/bucket"
@@ -36,17 +36,20 @@ func (c *claimer) check() {
 			}
 			tried = true
 		}
-		marker, err := backup.ReadMarker(h)
+		marker, err := backup.ReadMarker(h, a.Claim)
+		claim, missing, otherKey := a.Claim, errors.Is(err, bucket.ErrMissing), h.Key.Match(marker.Key)
 		switch {
-		case errors.Is(err, bucket.ErrMissing) && mayClaim:
-			marker, err = backup.Marker{Claim: claimOf(c.Bucket), Key: h.Key.Fingerprint()}, backup.WriteMarker(h, claimOf(c.Bucket))
-		case errors.Is(err, bucket.ErrMissing) && a.Claim == "":
+		case mayClaim && (missing || err == nil && otherKey != nil && a.Newest == 0):
+			claim, err = token, backup.WriteMarker(h, token)
+		case a.Claim == "":
 			return nil // the controller's node is about to claim it
-		case errors.Is(err, bucket.ErrMissing):
-			return fmt.Errorf("%w (%w)", errOtherBucket, err)
+		case missing:
+			err = fmt.Errorf("%w (%w)", errOtherBucket, err)
+		case err == nil:
+			err = otherKey
 		}
-		if err = cmp.Or(err, h.Key.Match(marker.Key)); err == nil {
-			found = marker.Claim
+		if err == nil {
+			found = claim
 		}
 		return err
 	}, func(err error) {
@@ -59,17 +62,36 @@ func (c *claimer) check() {
 	})
 }
 
-// claimOf returns the claim for a new bucket. It is not random, so that a late write of a marker changes nothing.
-func claimOf(b *Bucket) string { return fmt.Sprintf("%.8x", sha256.Sum256([]byte(b.URL))) }
-
 func (c *claimer) checked(found string, err error) {
-	claim, wait := c.Image().Archive().Claim, c.interval()
-	if found != "" && claim != "" && found != claim {
-		err = errOtherBucket
-	}
 	c.health.note(checking, err)
-	if c.health.change(func() { c.health.claim = found }); c.health.writable(claim) != nil {
-		wait = min(wait, claimRetry)
+	c.health.change(func() { c.health.claim = found })
+	c.rest(c.interval())
+}
+
+// rest waits for the next check, which is soon if the node has not found the current claim.
+func (c *claimer) rest(left time.Duration) {
+	c.after(min(left, claimRetry), func() {
+		if left <= claimRetry || c.health.writable(c.Image().Archive().Claim) != nil {
+			c.check()
+		} else {
+			c.rest(left - claimRetry)
+		}
+	})
+}
+
+// store is like use, for work that writes. A directory may have been unmounted since the last check, and then takes the
+// objects itself, so the marker must be there before and after.
+func (w worker) store(work func(bucket.Home) error, done func(error)) {
+	check := func(h bucket.Home) (err error) {
+		if strings.HasPrefix(w.Bucket.URL, "file:") {
+			_, err = backup.ReadMarker(h, w.Image().Archive().Claim)
+		}
+		return err
 	}
-	c.after(wait, c.check)
+	w.use(func(h bucket.Home) error {
+		if err := check(h); err != nil {
+			return err
+		}
+		return cmp.Or(work(h), check(h))
+	}, done)
 }

@@ -73,6 +73,9 @@ func applyCommand(image *metadata.Image, c wire.BackupCommand, now int64) (metad
 		return a, nil
 	case wire.ResumeCluster:
 		held := a.Held
+		if held {
+			a.ResumedAt = now
+		}
 		if a.Held = false; !held || lacking != kafka.NoNode || a.Claim == "" {
 			return a, nil
 		}

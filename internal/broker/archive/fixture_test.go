@@ -1,6 +1,7 @@
 package archive_test
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -26,6 +27,7 @@ type cluster struct {
 	store   *bucket.Memory
 	key     *bucket.Key
 	down    bool
+	wrap    func(bucket.Store) bucket.Store // may be nil
 	latency time.Duration
 	values  [3][]string // acknowledged, by partition
 }
@@ -46,10 +48,12 @@ func newCluster(t *testing.T, store *bucket.Memory, key *bucket.Key, nodes int) 
 		"log.cleaner.backoff.ms": "500", "auto.replica.rebalance.delay.ms": "1000"}
 	c.Bucket = func(p *nodetest.Process) *archive.Bucket {
 		answers := p.Loop("bucket")
-		return &archive.Bucket{URL: "memory:", Key: key, Run: func(work func(bucket.Store), done func()) {
+		return &archive.Bucket{URL: "file:///memory", Key: key, Run: func(work func(bucket.Store), done func()) {
 			c.World.Schedule(c.latency, func() { // also if the process has died meanwhile
 				if c.down {
 					work(downStore{})
+				} else if c.wrap != nil {
+					work(c.wrap(store))
 				} else {
 					work(store)
 				}
@@ -192,4 +196,21 @@ func (c *cluster) restart(h *nodetest.Host) {
 	h.Start()
 	c.Await("the node serves again", h.Serves)
 	c.settle()
+}
+
+// unanswered stores objects, but reports a failure.
+type unanswered struct{ bucket.Store }
+
+func (s unanswered) Put(name string, size int64, body io.Reader) error {
+	return cmp.Or(s.Store.Put(name, size, body), errDown)
+}
+
+// unreadable fails to read the backup's objects.
+type unreadable struct{ bucket.Store }
+
+func (s unreadable) Get(name string, offset, length int64) (io.ReadCloser, error) {
+	if strings.Contains(name, "/backup/") {
+		return nil, errDown
+	}
+	return s.Store.Get(name, offset, length)
 }

@@ -43,6 +43,12 @@ func TestImportKeepsDistantOffsets(t *testing.T) {
 	equal(t, "a hole is refused", c.importBatches(wire.Import{From: 1}) != nil, true)
 	equal(t, "Import", c.importBatches(in), nil)
 	for _, h := range c.Hosts {
+		h.Kill()
+		h.Disk = h.Disk.Crash(c.Rand)
+		h.Start()
+	}
+	c.settle()
+	for _, h := range c.Hosts {
 		c.restart(h)
 		equal(t, "records", c.consume(0, 1), want)
 		equal(t, "faults", len(h.Node().Replicas.Faults()), 0)

@@ -28,12 +28,11 @@ type leader struct {
 	worker
 	packing worker
 
-	step     backup.Number
-	pausedAt time.Time // zero unless the watermarks are paused
-	marks    []replica.Watermark
-	stamps   map[metadata.PartitionID]stamp
-	copying  atomic.Bool
-	failing  bool // the last copy has failed
+	step    backup.Number
+	marks   []replica.Watermark
+	stamps  map[metadata.PartitionID]stamp
+	copying atomic.Bool
+	failing bool // the last copy has failed
 }
 
 // stamp is a random number that stands for one version of one log.
@@ -65,7 +64,7 @@ type mark struct {
 type copyRequest struct {
 	Step    backup.Number
 	Tasks   []backup.Task // renewals come last
-	Renewal time.Duration // how long after the start they may still be worked on
+	Renewal time.Duration // how long they may be worked on
 }
 
 type copied struct {
@@ -89,23 +88,10 @@ func (l *leader) check(claim string, answer func(backup.Number, error)) {
 
 func (l *leader) pause(r pauseRequest, answer func(struct{}, error)) {
 	l.loop.Do(func() {
-		l.resume()
-		l.step, l.pausedAt, l.marks = r.Step, l.Runtime.Now(), l.replicas.Pause()
-		l.loop.After(min(r.Limit, maxPause), func() {
-			if l.step == r.Step {
-				l.resume()
-			}
-		})
+		l.replicas.Resume()
+		l.step, l.marks = r.Step, l.replicas.Pause(min(r.Limit, maxPause))
 		answer(struct{}{}, nil)
 	})
-}
-
-func (l *leader) resume() {
-	if !l.pausedAt.IsZero() {
-		l.replicas.Resume()
-		l.stats.PausedMicros.Add(max(l.Runtime.Now().Sub(l.pausedAt).Microseconds(), 0))
-		l.pausedAt = time.Time{}
-	}
 }
 
 func (l *leader) release(step backup.Number, answer func(report, error)) {
@@ -114,8 +100,7 @@ func (l *leader) release(step backup.Number, answer func(report, error)) {
 			answer(report{}, errOtherStep)
 			return
 		}
-		r, stamps := report{Early: l.pausedAt.IsZero()}, map[metadata.PartitionID]stamp{}
-		l.resume()
+		r, stamps := report{Early: !l.replicas.Resume()}, map[metadata.PartitionID]stamp{}
 		for _, m := range l.marks {
 			id := m.Partition.ID()
 			if stamps[id] = l.stamps[id]; stamps[id].log != m.Log || stamps[id].generation != m.Generation {
@@ -162,6 +147,9 @@ func (l *leader) copy(r copyRequest, answer func(copied, error)) {
 func (l *leader) holdCompaction(tasks []backup.Task) {
 	limits := map[metadata.PartitionID]int64{}
 	for _, t := range tasks {
+		if t.Renewal && t.Run.ID == 0 {
+			continue // it may have to wait for the others
+		}
 		if limits[t.Partition] = t.Run.End; t.Run.Stamp != 0 {
 			limits[t.Partition] = 0
 		}
@@ -178,10 +166,10 @@ func (l *leader) holdCompaction(tasks []backup.Task) {
 // copier stores the packs of one step.
 type copier struct {
 	worker
-	packer  backup.Packer
-	began   time.Time
-	renewal time.Duration
-	done    func(error)
+	packer          backup.Packer
+	began, renewing time.Time
+	renewal         time.Duration
+	done            func(error)
 
 	uploads int
 	spare   []byte
@@ -190,7 +178,11 @@ type copier struct {
 
 func (c *copier) fill() {
 	for t := c.packer.Remaining(); t != nil && c.err == nil && c.uploads < maxPacks; t = c.packer.Remaining() {
-		if took := c.Runtime.Now().Sub(c.began); len(c.packer.Packs) > 0 && (took > copyTime || t.Renewal && took > c.renewal) {
+		now := c.Runtime.Now()
+		if t.Renewal {
+			c.renewing = cmp.Or(c.renewing, now)
+		}
+		if len(c.packer.Packs) > 0 && (now.Sub(c.began) > copyTime || t.Renewal && now.Sub(c.renewing) > c.renewal) {
 			break
 		}
 		name, data := c.packer.Fill(c.spare, c.Runtime.Rand().Uint64())
@@ -198,7 +190,7 @@ func (c *copier) fill() {
 			continue
 		}
 		c.uploads++
-		c.use(func(h bucket.Home) error { return h.Write(name, data) }, func(err error) {
+		c.store(func(h bucket.Home) error { return h.Write(name, data) }, func(err error) {
 			c.stats.Backups.Count(int64(len(data)), err)
 			c.health.note(writing, err)
 			c.uploads, c.spare, c.err = c.uploads-1, data, cmp.Or(c.err, err)

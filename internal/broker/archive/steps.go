@@ -188,7 +188,7 @@ func (t *step) copy() {
 	ask(t, wire.CopyBatches, body, gone, func(results map[kafka.NodeID]copied) {
 		t.apply(results)
 		state := t.state
-		t.use(func(h bucket.Home) (err error) {
+		t.store(func(h bucket.Home) (err error) {
 			if t.Bucket.Secrets != nil {
 				t.Secrets = t.Bucket.Secrets()
 			}

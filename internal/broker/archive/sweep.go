@@ -28,6 +28,7 @@ type sweep struct {
 	horizon     time.Time
 	kept        backup.Kept
 	listed      int
+	broken      error // what the backup lacks
 	uncommitted map[string]bool
 	fences      []metadata.TierChange
 }
@@ -48,7 +49,11 @@ func (s *sweeper) begin(image *metadata.Image) {
 		for _, fence := range w.fences {
 			s.change(wire.ChangeTier, fence, func(error) {}) // the next sweep tries again
 		}
-		if err == nil {
+		if a := s.Image().Archive(); w.broken != nil && s.Active() {
+			s.Logger.Error("the backup has lost an object, copying everything again", "error", w.broken)
+			a.Head, a.Oldest, a.Newest = "", 0, 0
+			s.changeArchive(a, func(error) {})
+		} else if err == nil {
 			w.noteOldest()
 		}
 		s.rest(w.listed + w.kept.Listed)
@@ -62,6 +67,14 @@ func (w *sweep) run(h bucket.Home) (err error) {
 		return err
 	}
 	a := w.image.Archive()
+	if head, ok := backup.ParseCut(a.Head); ok && a.Running {
+		if w.listed, err = backup.Audit(h, head); bucket.IsPermanent(err) {
+			w.broken = err
+		}
+		if err != nil {
+			return err
+		}
+	}
 	if a.StartedAt != 0 {
 		if w.kept, err = backup.Expire(h, a, w.horizon, remove); err != nil {
 			return err
@@ -97,7 +110,7 @@ func (w *sweep) run(h bucket.Home) (err error) {
 func (w *sweep) noteOldest() {
 	a := w.Image().Archive()
 	switch oldest := w.kept.Oldest.Time().UnixMilli(); {
-	case oldest > a.Oldest:
+	case oldest > a.Oldest && a.Newest != 0:
 		a.Oldest = oldest
 	case oldest == 0 && !a.Running && a.Newest != 0 && a == w.image.Archive():
 		a.Oldest, a.Newest, a.LastCut = 0, 0, ""

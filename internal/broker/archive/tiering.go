@@ -123,7 +123,7 @@ func (t *tiering) upload(q *tiered, plan plan, o metadata.Object, claim string) 
 		}
 		t.startUploads()
 	}
-	t.use(func(h bucket.Home) (err error) {
+	t.store(func(h bucket.Home) (err error) {
 		o, err = tier.Upload(h, plan.log, o)
 		return err
 	}, func(err error) {

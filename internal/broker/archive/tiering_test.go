@@ -50,7 +50,7 @@ func TestOffsetsOfBothTiers(t *testing.T) {
 	equal(t, "objects", c.objects(""), nil)
 }
 
-// KAFKA-20732, KAFKA-17062, Aiven 562 and 596, Redpanda 8959.
+// Aiven 562 and 596, Redpanda 8959.
 func TestNewLeaderCountsAndUploadsEachRecordOnce(t *testing.T) {
 	c := newTiered(t, 3, "retention.bytes=13000")
 	c.produce(0, 30)

@@ -52,7 +52,7 @@ type Cut struct {
 
 const (
 	stateFormat = statesDir + "%016x-%016x-%t"
-	stepFormat  = stepsDir + "%016x-%016x" // with the number of the previous step
+	stepFormat  = stepsDir + "%016x-%016x-%d" // with the previous step, and the number of packs
 )
 
 // Name returns the name of the state's object.
@@ -216,7 +216,7 @@ func (s *Step) Write(h bucket.Home, previous State) (State, error) {
 	for _, p := range s.Partitions {
 		next.Cut.Oldest = min(next.Cut.Oldest, cmp.Or(p.Run.ID, s.Number), cmp.Or(p.Renewal.ID, s.Number))
 	}
-	if err := s.write(h, fmt.Sprintf(stepFormat, s.Number, previous.Cut.Number), s.Packs); err != nil {
+	if err := s.write(h, fmt.Sprintf(stepFormat, s.Number, previous.Cut.Number, len(s.Packs)), s.Packs); err != nil {
 		return previous, err
 	}
 	return next, s.write(h, next.Cut.Name(), next)

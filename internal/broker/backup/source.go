@@ -21,6 +21,8 @@ type Source struct {
 	Retry func(attempt func() error) error
 	// Progress reports how many bytes have been restored. It may be nil.
 	Progress func(done, total int64)
+	// Lost reports what a restore leaves out, from any goroutine. If it is nil, the restore fails instead.
+	Lost func(error)
 }
 
 // The limits for what is downloaded at once.
@@ -36,8 +38,16 @@ func (s Source) try(attempt func() error) error {
 	return s.Retry(attempt)
 }
 
+func (s Source) accept(err error) error {
+	if s.Lost == nil || !bucket.IsPermanent(err) {
+		return err
+	}
+	s.Lost(err)
+	return nil
+}
+
 func (s Source) each(n int, do func(i int) error) (err error) {
-	one := func(i int) error { return s.try(func() error { return do(i) }) }
+	one := func(i int) error { return s.accept(s.try(func() error { return do(i) })) }
 	if s.Parallel != nil {
 		return s.Parallel(n, one)
 	}
@@ -76,8 +86,8 @@ func (s Source) Open(c Cut) (*Snapshot, error) {
 		return err
 	})
 	if errors.Is(err, bucket.ErrDamaged) {
-		if marker, unread := ReadMarker(s.Home); unread == nil {
-			err = cmp.Or(s.Key.Match(marker.Key), err)
+		if wrong := wrongKey(s.Home); wrong != nil {
+			err = fmt.Errorf("%w (or else %w)", wrong, err)
 		}
 	}
 	if err != nil {
@@ -101,29 +111,6 @@ func (s *Snapshot) advance(bytes int64) {
 	}
 }
 
-// steps returns the names of the steps that lead to the cut, oldest first. The bucket may have others, which no controller
-// has gone on from.
-func (s *Snapshot) steps() (names []string, err error) {
-	previous := map[Number]Number{}
-	err = s.source.try(func() error {
-		return s.source.Walk(stepsDir, func(name string) bool {
-			var n, before Number
-			if _, err := fmt.Sscanf(name, stepFormat, &n, &before); err == nil && before < n {
-				previous[n] = before
-			}
-			return n <= s.Cut.Number
-		})
-	})
-	for n := s.Cut.Number; n >= s.Cut.Oldest && err == nil; n = previous[n] {
-		if _, ok := previous[n]; !ok {
-			return nil, s.source.Explain(fmt.Sprintf(stepsDir+"%016x-*", n), bucket.ErrMissing)
-		}
-		names = append(names, fmt.Sprintf(stepFormat, n, previous[n]))
-	}
-	slices.Reverse(names)
-	return names, err
-}
-
 // ReadLogs calls visit with the batches of the partitions' local logs, in order for each partition. They are valid only
 // during the call. The first batch of a partition may begin before its start.
 func (s *Snapshot) ReadLogs(partitions []Partition, visit func(partition int, batches []record.Batch) error) error {
@@ -131,13 +118,17 @@ func (s *Snapshot) ReadLogs(partitions []Partition, visit func(partition int, ba
 	for i, p := range partitions {
 		r.places[p.ID], r.ends = i, append(r.ends, p.Start)
 	}
-	names, err := s.steps()
+	var steps []chained
+	err := s.source.try(func() (err error) {
+		steps, err = chain(s.source.Home, s.Cut, s.source.accept)
+		return err
+	})
 	if err != nil {
 		return err
 	}
-	for some := range slices.Chunk(names, windowObjects) {
+	for some := range slices.Chunk(steps, windowObjects) {
 		packs := make([][]Pack, len(some))
-		err := s.source.each(len(some), func(i int) error { return readDocument(s.source.Home, some[i], &packs[i]) })
+		err := s.source.each(len(some), func(i int) error { return readDocument(s.source.Home, some[i].name, &packs[i]) })
 		if err == nil {
 			err = r.read(slices.DeleteFunc(slices.Concat(packs...), func(p Pack) bool { return !slices.ContainsFunc(p.Extents, r.needs) }))
 		}
@@ -146,8 +137,8 @@ func (s *Snapshot) ReadLogs(partitions []Partition, visit func(partition int, ba
 		}
 	}
 	for i, p := range partitions {
-		if r.ends[i] != p.End {
-			return r.gap(i, p.End)
+		if err := r.gap(i, p.End); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -167,9 +158,13 @@ func (r *logReader) needs(e Extent) bool {
 	return ok && e.Run == r.partitions[i].Run.ID && e.To > r.partitions[i].Start
 }
 
+// gap handles the offsets that a partition lacks before an offset.
 func (r *logReader) gap(i int, to int64) error {
 	id := r.partitions[i].ID
-	return fmt.Errorf("the backup lacks the offsets %d to %d of %s-%d", r.ends[i], to-1, r.Image.TopicByID(id.Topic).Name, id.Partition)
+	if r.ends[i] >= to {
+		return nil
+	}
+	return r.source.accept(fmt.Errorf("the part of %s-%d from offset %d to %d: %w", r.Image.TopicByID(id.Topic).Name, id.Partition, r.ends[i], to-1, bucket.ErrMissing))
 }
 
 func (r *logReader) read(packs []Pack) (err error) {
@@ -179,11 +174,15 @@ func (r *logReader) read(packs []Pack) (err error) {
 			size += packs[len(data)].size()
 		}
 		err = r.source.each(len(data), func(i int) (err error) {
-			data[i], err = r.source.ReadAt(packs[i].Name, 0, make([]byte, packs[i].size()+r.source.Key.Overhead()))
+			if data[i], err = r.source.ReadAt(packs[i].Name, 0, make([]byte, packs[i].size()+r.source.Key.Overhead())); err != nil {
+				data[i] = nil
+			}
 			return err
 		})
 		for i := 0; i < len(data) && err == nil; i++ {
-			err = r.unpack(packs[i], data[i])
+			if data[i] != nil {
+				err = r.unpack(packs[i], data[i])
+			}
 		}
 		packs = packs[len(data):]
 	}
@@ -196,8 +195,8 @@ func (r *logReader) unpack(pack Pack, data []byte) error {
 		if data = data[e.Size:]; !r.needs(e) {
 			continue
 		}
-		if e.From > r.ends[i] {
-			return r.gap(i, e.From)
+		if err := r.gap(i, e.From); err != nil {
+			return err
 		}
 		var batches []record.Batch
 		err := r.source.Explain(pack.Name, record.Split(own, func(b record.Batch) error {

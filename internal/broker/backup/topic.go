@@ -109,6 +109,7 @@ func (r *topicReader) readTier(to *partitionImport, p Partition) (err error) {
 			})
 		}
 		r.advance(o.Size)
+		err = r.source.accept(err)
 		return err == nil
 	})
 	return err

@@ -26,7 +26,7 @@ func (m *Machine) scheduleExpiry() {
 // members nor offsets left.
 func (m *Machine) expireOffsets(d *decision, id string) {
 	g := m.Group(id)
-	if g == nil {
+	if g == nil || m.config.RetainFrom != nil && m.NowMs()-m.config.RetainFrom() < m.config.OffsetsRetention.Milliseconds() {
 		return
 	}
 	expired, kept := m.expiredOffsets(g, id)

@@ -34,10 +34,12 @@ type Config struct {
 	OffsetsRetention       time.Duration // offsets.retention.minutes
 	CommitTimeout          time.Duration // offsets.commit.timeout.ms
 	OffsetsRetentionCheck  time.Duration // offsets.retention.check.interval.ms
-	Memory                 *memory.Pool  // for groups, members and offsets; nil for no limit
-	Consumer               consumer.Config
-	Share                  share.Config
-	Streams                streams.Config
+	// RetainFrom returns the earliest time from which the retention of offsets counts. It may be nil.
+	RetainFrom func() int64
+	Memory     *memory.Pool // for groups, members and offsets; nil for no limit
+	Consumer   consumer.Config
+	Share      share.Config
+	Streams    streams.Config
 }
 
 // GroupVersion is the feature that enables the consumer protocol (KIP-848) at level 1 and above.

@@ -1,6 +1,9 @@
 package node
 
 import (
+	"cmp"
+	"math"
+
 	"github.com/gregorhq/gregor/internal/broker/api"
 	"github.com/gregorhq/gregor/internal/broker/archive"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
@@ -26,4 +29,12 @@ func (n *Node) features() []metadata.FeatureRange {
 		return api.SupportedFeatures()
 	}
 	return append(api.SupportedFeatures(), metadata.FeatureRange{Name: metadata.BucketFeature})
+}
+
+// resumedAt returns when the hold after a restore has ended, or a time long ago.
+func (n *Node) resumedAt() int64 {
+	if a := n.Image().Archive(); !a.Held {
+		return cmp.Or(a.ResumedAt, math.MinInt64/2)
+	}
+	return n.o.Runtime.Now().UnixMilli()
 }

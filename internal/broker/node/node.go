@@ -320,6 +320,7 @@ func (n *Node) connect(static config.Layers) {
 	n.Replicas.SetFetchSessionSlots(int(static.Int("max.incremental.fetch.session.cache.slots")))
 	groups := group.ConfigFrom(static, groupTopics{n.publisher})
 	groups.Memory, groups.Share.States = n.o.Memory.Groups, n.connectShares(static)
+	groups.RetainFrom = n.resumedAt
 	n.Groups = group.NewService(rt, groups, groupTopics{n.publisher}, n.logger)
 	n.lifecycle = newLifecycle(n)
 	producers := txn.NewProducerIDs(n.loss.allocateProducerIDs)

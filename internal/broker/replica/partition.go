@@ -53,6 +53,8 @@ type Partition struct {
 	// appendError is why the last records from the leader could not be appended; empty if there was no error.
 	appendError   string
 	askingForTail bool
+	// holesBefore is the end of the records that a salvage may have lost, and that the bucket still has.
+	holesBefore int64
 	// committed reports a new high watermark to the state machine that uses this log. It is nil if no state machine
 	// uses the log.
 	committed func(offset int64)
@@ -159,6 +161,7 @@ func (p *Partition) changeState(state *metadata.Partition, done *completions) {
 
 // becomeLeader makes this node the leader in a new epoch. The partition's lock is held.
 func (p *Partition) becomeLeader(log *storage.Log, state *metadata.Partition, done *completions) {
+	p.continueTier(log)
 	p.lead = newLeadership(p.manager.node, state, log.LogStart(), log.End(), p.manager.rt.Now())
 	if err := log.AssignEpochStart(state.LeaderEpoch); err != nil {
 		p.manager.logger.Error("cannot save the start of the leader epoch", "partition", p.TopicPartition, "error", err)
@@ -171,7 +174,7 @@ func (p *Partition) becomeLeader(log *storage.Log, state *metadata.Partition, do
 // advance raises the leader's high watermark to the end of the records that all in-sync replicas have. It queues
 // completions for the requests that were waiting for those records. The partition's lock is held.
 func (p *Partition) advance(log *storage.Log, done *completions) {
-	if !p.leading || p.lead == nil || p.manager.paused.Load() {
+	if !p.leading || p.lead == nil || p.manager.paused.Load() != nil {
 		return
 	}
 	if p.underMinInSync() {

@@ -17,10 +17,12 @@ type Watermark struct {
 	Written    int64  // the end of the log
 }
 
-// Pause stops the high watermarks of the partitions that this node leads from rising, until Resume, and returns them. It
-// leaves out partitions whose new leader does not know yet what is committed.
-func (m *Manager) Pause() (all []Watermark) {
-	m.paused.Store(true)
+// Pause stops the high watermarks of the partitions that this node leads from rising, until Resume or for a limited
+// time, and returns them. It leaves out partitions whose new leader does not know yet what is committed.
+func (m *Manager) Pause(limit time.Duration) (all []Watermark) {
+	began := new(m.rt.Now())
+	m.paused.Store(began)
+	m.after(limit, func() { m.endPause(began) }) // first, because a partition's lock may be held for long
 	m.Partitions(func(p *Partition) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
@@ -31,18 +33,36 @@ func (m *Manager) Pause() (all []Watermark) {
 	return all
 }
 
-// Resume ends a pause.
-func (m *Manager) Resume() {
-	m.paused.Store(false)
+// Resume ends a pause, and reports whether that had lasted until now.
+func (m *Manager) Resume() bool { return m.endPause(m.paused.Load()) }
+
+func (m *Manager) endPause(began *time.Time) bool {
+	if began == nil || !m.paused.CompareAndSwap(began, nil) {
+		return false
+	}
+	m.remote.PausedMicros.Add(max(m.rt.Now().Sub(*began).Microseconds(), 0))
+	var busy []*Partition
 	m.Partitions(func(p *Partition) {
-		var done completions
-		p.mu.Lock()
-		if log := p.log.Load(); log != nil && !log.Offline() {
-			p.advance(log, &done)
+		if p.mu.TryLock() {
+			p.advanceAndUnlock()
+		} else {
+			busy = append(busy, p)
 		}
-		p.mu.Unlock()
-		done.run()
 	})
+	for _, p := range busy {
+		p.mu.Lock()
+		p.advanceAndUnlock()
+	}
+	return true
+}
+
+func (p *Partition) advanceAndUnlock() {
+	var done completions
+	if log := p.log.Load(); log != nil && !log.Offline() {
+		p.advance(log, &done)
+	}
+	p.mu.Unlock()
+	done.run()
 }
 
 // HoldCompaction keeps compaction below an offset until a time. It replaces an earlier hold.

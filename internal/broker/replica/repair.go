@@ -94,6 +94,7 @@ func (m *Manager) repair(p *Partition, dryRun bool) (result wire.Repaired, err e
 	p.mu.Lock()
 	fault, log, epoch, gone := p.fault(), p.log.Load(), p.leaderEpoch, p.absent == storage.ErrLogLost
 	p.mu.Unlock()
+	list, _ := p.Tier()
 	switch {
 	case m.closed:
 		return result, errStopping
@@ -103,6 +104,8 @@ func (m *Manager) repair(p *Partition, dryRun bool) (result wire.Repaired, err e
 		return result, fmt.Errorf("the replica is not damaged, but cannot be opened: %s", fault.Reason)
 	case !fault.OnlyCopy:
 		return result, errors.New("another replica has all records: the node copies them as soon as that replica's node is running")
+	case gone && list.Objects > 0:
+		result.Note = fmt.Sprintf("the records that are not in the bucket are lost, and offsets start again at %d", list.End)
 	case gone:
 		result.Note = "all records are lost, and offsets start again at 0"
 	case fault.Kind == wire.Cut && log.End() != log.Cut().From:
@@ -121,7 +124,9 @@ func (m *Manager) repair(p *Partition, dryRun bool) (result wire.Repaired, err e
 		lost, err = log.Loss(epoch)
 	}
 	for _, r := range lost {
-		result.Lost = append(result.Lost, [2]int64{r.From, r.To - 1})
+		if from := max(r.From, list.End); from < r.To {
+			result.Lost = append(result.Lost, [2]int64{from, r.To - 1})
+		}
 	}
 	return result, err
 }
@@ -133,6 +138,11 @@ func (m *Manager) salvage(p *Partition, log *storage.Log, gone bool, reason stri
 			return m.directories.Forget(p.TopicID, p.TopicPartition.Partition)
 		}
 		lost, err = log.Directory().Salvage(log, epoch)
+		if list, _ := p.Tier(); len(lost) > 0 && lost[0].From < list.End {
+			p.mu.Lock()
+			p.holesBefore = list.End
+			p.mu.Unlock()
+		}
 		return err
 	})
 	return lost, err
@@ -157,6 +167,10 @@ func (m *Manager) reopenAfter(p *Partition, log *storage.Log, reason string, cha
 	m.open(p)
 	p.mu.Lock()
 	p.minEpoch = max(p.minEpoch, p.leaderEpoch+1)
+	if log := p.log.Load(); log != nil {
+		_ = log.DeleteRecordsBefore(min(p.holesBefore, log.End())) // it fails only if the log is offline
+		p.holesBefore = 0
+	}
 	p.mu.Unlock()
 	if p.openFailed() {
 		return nil // open retries

@@ -143,8 +143,8 @@ type Manager struct {
 	creator   loop.Loop
 	deadlines deadlines
 	timed     *delay.Service
-	remote    *Remote     // may be nil
-	paused    atomic.Bool // see Pause
+	remote    *Remote                   // may be nil
+	paused    atomic.Pointer[time.Time] // since when; see Pause
 	// timedReads runs the reads of waiting fetch requests that have to filter records. Manager.visible holds the
 	// copying mutex while it filters a large range of records.
 	timedReads loop.Loop

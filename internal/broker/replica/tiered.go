@@ -3,6 +3,7 @@ package replica
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/broker/storage"
@@ -19,6 +20,8 @@ type Remote struct {
 	Cache *tier.Cache
 	// Change asks the controller to change a partition's list of objects. It calls done once this node has applied that.
 	Change func(c metadata.TierChange, done func(error))
+	// PausedMicros counts the time in Manager.Pause.
+	PausedMicros *atomic.Int64
 
 	mu    sync.Mutex
 	quota quota.Bucket
@@ -45,7 +48,8 @@ func (p *Partition) Tier() (list metadata.Tier, tiered bool) {
 		return list, false
 	}
 	list = p.manager.Image().Tier(p.ID())
-	return list, !o.Compact || list.Objects > 0 // a broker's default can ask for compaction
+	// A broker's default can ask for compaction, and nodes get their buckets one by one.
+	return list, list.Objects > 0 || !o.Compact && p.manager.Image().WithoutBucket() == kafka.NoNode
 }
 
 // LogStart returns the first offset that may be read, in either tier. The log must be open.
@@ -59,8 +63,16 @@ func (p *Partition) LogStart() int64 {
 	return start
 }
 
-// NextChange returns a change that the leader may add to. If the log does not continue the list, as after an unclean
-// election, the change cuts the list back to the start of the log.
+// continueTier starts a new leader's log again after the objects, if it ends before them. That takes an unclean election or a
+// lost disk, after which the bucket has the only copy. The partition's lock is held.
+func (p *Partition) continueTier(log *storage.Log) {
+	if list, _ := p.Tier(); log.End() < list.End && p.startOver(log, list.End, nil) == fetchFailed {
+		log.TakeOffline("the log ends before the records in the bucket, and cannot be started again")
+	}
+}
+
+// NextChange returns a change that the leader may add to. If the log has other records than the list, after an
+// unclean election, the change cuts the list back to the start of the log.
 func (p *Partition) NextChange(epoch int32) metadata.TierChange {
 	log, image := p.log.Load(), p.manager.Image()
 	list, start := image.Tier(p.ID()), log.LogStart()

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"slices"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
@@ -17,6 +16,9 @@ const (
 	maxWriteBytes   = 1 << 20
 	maxWriteBatches = 512
 )
+
+// farGap is the largest gap inside a segment, whose index has 32 bits for offsets. An empty segment stands for a larger one.
+const farGap = 1 << 30
 
 // Append is one batch for AppendAsLeader, and its result.
 type Append struct {
@@ -194,7 +196,7 @@ type appender struct {
 func (w *appender) prepare(b record.Batch, last int64) (written bool, err error) {
 	l := w.log
 	size := int64(len(b))
-	far := last-w.next > math.MaxInt32 // an index cannot span such a gap
+	far := b.BaseOffset()-w.next > farGap && last == b.LastOffset()
 	roll := far || !w.segment.fits(last, size, w.position+w.bytes, w.options) || w.rollByTime(b)
 	if !roll && w.bytes+size <= maxWriteBytes && len(l.buffers) < maxWriteBatches {
 		return false, nil
@@ -208,6 +210,9 @@ func (w *appender) prepare(b record.Batch, last int64) (written bool, err error)
 	if far {
 		if err := l.markCompacted(b.BaseOffset()); err != nil {
 			return written, l.dir.health.diskError(err)
+		}
+		if err := l.roll(w.next, w.nowMs); err != nil {
+			return written, err
 		}
 		w.next = b.BaseOffset()
 	}

@@ -387,7 +387,8 @@ func (r *recovery) load(list []*segment) error {
 		// All segments after a truncated one are dropped. So are those after a gap: above the recovery point, a gap
 		// means that a segment was lost. Compaction also leaves gaps, but only below the recovery point. If the
 		// recovery points are lost, a gap may come from compaction, so the segments after it are kept.
-		compacted := l.dir.checkpoints.recoveryPointsLost || r.rescan && !l.neverCompacted(end)
+		far := i > first && list[i-1].size.Load() == 0 && s.base-end > farGap
+		compacted := l.dir.checkpoints.recoveryPointsLost || (r.rescan || far) && !l.neverCompacted(end)
 		if cut := r.report.TruncatedBytes > 0 || r.report.Suspect; i > first && (cut || s.base != end && !compacted) {
 			if end < r.promised {
 				break // the log is damaged, so leave its files untouched

@@ -98,7 +98,9 @@ func (c *Cache) get(id metadata.PartitionID, o metadata.Object, position, size i
 	key := partKey{o.ID, position}
 	p := c.parts[key]
 	if c.usedAt = c.o.Runtime.Now(); p == nil {
-		if p = (&part{key: key, size: size + partOverhead}); !c.makeRoom(p.size, reader == nil) {
+		// Chunks that wait for their readers must not keep out the small index that leads to them.
+		urgent := reader != nil && position+size == o.Size && c.downloads < maxDownloads && c.bytes < 2*c.o.Bytes
+		if p = (&part{key: key, size: size + partOverhead}); !c.makeRoom(p.size, reader == nil) && !urgent {
 			return nil, c.awaitRoom(reader)
 		}
 		c.download(p, Name(id, o))

@@ -24,6 +24,7 @@ type Archive struct {
 	// RestoredAt is the moment to which the cluster was restored. While it is Held, retention and connectors pause.
 	RestoredAt int64 `json:"restored_ms,omitempty"`
 	Held       bool  `json:"held,omitempty"`
+	ResumedAt  int64 `json:"resumed_ms,omitempty"`
 	// Restores counts the restores that have led to this cluster.
 	Restores int `json:"restores,omitempty"`
 	// FirstProducerID is the lowest producer id that was not given out before the restore.

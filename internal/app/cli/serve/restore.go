@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
+	"log"
 	"sort"
 	"strings"
 	"time"
@@ -25,6 +27,7 @@ type restore struct {
 	command.Connection
 	host.Restore
 	from, cluster, keyFile, time, bucket string
+	acceptLoss                           bool
 	topic, as                            string
 	set                                  []string
 }
@@ -74,13 +77,14 @@ skipped_groups.`,
 	f.StringVar(&r.topic, "topic", "", "restore only `TOPIC`, as it last was")
 	f.StringVar(&r.as, "as", "", "give the topic another `NAME`")
 	f.StringArrayVar(&r.set, "set", nil, "change a config of the topic, as `KEY=VALUE`")
+	f.BoolVar(&r.acceptLoss, "accept-loss", false, "leave out missing and damaged objects")
 	r.Flags(cmd, f)
 	return cmd
 }
 
 func (r *restore) run(cmd *cobra.Command) error {
 	bar := command.NewBar(cmd.ErrOrStderr())
-	snapshot, err := r.open(backup.Source{Parallel: inParallel, Progress: bar.Show})
+	snapshot, err := r.open(bar, cmd.ErrOrStderr())
 	if err == nil && r.bucket != "" && r.bucket != r.from {
 		r.Target, err = buckets.Open(r.bucket)
 	}
@@ -89,7 +93,7 @@ func (r *restore) run(cmd *cobra.Command) error {
 	}
 	done, err := r.Run(snapshot)
 	if bar.End(); err != nil {
-		return err
+		return explainLoss(err)
 	}
 	return command.PrintResult(cmd, r.Output, done, func(w *strings.Builder) error {
 		start := []string{"start", "--data-dir", r.Dir, "--bucket", cmp.Or(r.bucket, r.from)}
@@ -109,7 +113,11 @@ func (r *restore) run(cmd *cobra.Command) error {
 }
 
 // open opens the cut that the flags choose.
-func (r *restore) open(source backup.Source) (_ *backup.Snapshot, err error) {
+func (r *restore) open(bar *command.Bar, messages io.Writer) (_ *backup.Snapshot, err error) {
+	source := backup.Source{Parallel: inParallel, Progress: bar.Show}
+	if lost := log.New(messages, "left out: ", 0); r.acceptLoss {
+		source.Lost = func(err error) { lost.Print(err) }
+	}
 	until, err := time.Parse(time.RFC3339, r.time)
 	if err != nil && r.time != "" {
 		return nil, command.WrongUsage("invalid --time %q: use a time such as 2030-01-31T09:30:00Z", r.time)
@@ -155,6 +163,13 @@ func (r *restore) findCuts(source *backup.Source) (cuts []backup.Cut, err error)
 		err = fmt.Errorf("several clusters have a backup there; choose one with --cluster: %s", strings.Join(found, ", "))
 	}
 	return cuts, err
+}
+
+func explainLoss(err error) error {
+	if bucket.IsPermanent(err) {
+		return fmt.Errorf("%w, with an earlier --time, or with --accept-loss, which may split transactions", err)
+	}
+	return err
 }
 
 func inParallel(n int, do func(int) error) error {

@@ -29,7 +29,7 @@ type restoredTopic struct {
 
 func (r *restore) runTopic(s *command.Session, _ []string) error {
 	bar := command.NewBar(s.Cmd.ErrOrStderr())
-	snapshot, err := r.open(backup.Source{Parallel: inParallel, Progress: bar.Show})
+	snapshot, err := r.open(bar, s.Cmd.ErrOrStderr())
 	if err != nil {
 		return err
 	}
@@ -48,7 +48,7 @@ func (r *restore) runTopic(s *command.Session, _ []string) error {
 		err = done.finish(s, rest, done.Topic == r.topic)
 	}
 	if err != nil {
-		return fmt.Errorf("%w; delete the incomplete topic %s before you try again", err, done.Topic)
+		return explainLoss(fmt.Errorf("%w; delete the incomplete topic %s before you try again", err, done.Topic))
 	}
 	return s.Print(done, func(w *strings.Builder) error {
 		fmt.Fprintf(w, "restored topic %s as of %s, with the offsets of %s\n", done.Topic, done.Time.Format(time.RFC3339), command.Plural(len(done.Groups), "group"))
@@ -99,15 +99,17 @@ func (t *restoredTopic) finish(s *command.Session, rest backup.RestoredTopic, wi
 		}
 	}
 	for _, group := range slices.Sorted(maps.Keys(rest.Offsets)) {
-		commits := map[admin.TopicPartition]admin.Commit{}
-		for partition, o := range rest.Offsets[group] {
+		commits, positions := map[admin.TopicPartition]admin.Commit{}, []byte(nil)
+		for _, partition := range slices.Sorted(maps.Keys(rest.Offsets[group])) {
+			o := rest.Offsets[group][partition]
+			positions = fmt.Appendf(positions, " %s:%d=%d", t.Topic, partition, o.Offset)
 			commits[admin.TopicPartition{Topic: t.Topic, Partition: partition}] = admin.Commit{Offset: o.Offset, Metadata: &o.Metadata}
 		}
 		if !withGroups || len(commits) == 0 {
 			continue
 		}
 		if err := s.Admin.Commit(s.Ctx, group, commits); err != nil {
-			t.SkippedGroups[group] = err.Error()
+			t.SkippedGroups[group] = fmt.Sprintf("%v; its members may skip records, so stop them and reset it to%s", err, positions)
 		} else {
 			t.Groups = append(t.Groups, group)
 		}

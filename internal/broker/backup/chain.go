@@ -1,0 +1,62 @@
+package backup
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/gregorhq/gregor/internal/base/bucket"
+)
+
+// chained is what the name of a step says.
+type chained struct {
+	name             string
+	number, previous Number
+	packs            int
+}
+
+// chain returns the steps that lead to a state, oldest first. The bucket may have others, which no controller has gone on
+// from. After a missing step, it goes on with the one before it, unless missing returns an error.
+func chain(h bucket.Home, to Cut, missing func(error) error) (steps []chained, err error) {
+	var all []chained
+	err = h.Walk(stepsDir, func(name string) bool {
+		s := chained{name: name}
+		if _, err := fmt.Sscanf(name, stepFormat, &s.number, &s.previous, &s.packs); err == nil {
+			all = append(all, s)
+		}
+		return s.number <= to.Number
+	})
+	next := to.Number
+	for _, s := range slices.Backward(append([]chained{{}}, all...)) {
+		if err == nil && next >= to.Oldest && s.number < next {
+			next, err = s.number, missing(h.Explain(fmt.Sprintf(stepsDir+"%016x-*", next), bucket.ErrMissing))
+		}
+		if next >= to.Oldest && s.number == next {
+			steps, next = append(steps, s), s.previous
+		}
+	}
+	slices.Reverse(steps)
+	return steps, err
+}
+
+// Audit returns bucket.ErrMissing if the bucket lacks an object that later steps would build on. It lists the packs, but
+// does not read them.
+func Audit(h bucket.Home, head Cut) (listed int, err error) {
+	state, err := ReadState(h, head)
+	if err == nil {
+		_, err = h.Read(metadataName(state.Metadata))
+	}
+	steps, broken := chain(h, head, func(err error) error { return err })
+	packs := map[Number]int{}
+	err = cmp.Or(err, broken, h.Walk(packsDir, func(name string) bool {
+		var n Number
+		_, _ = fmt.Sscanf(name, packsDir+"%016x", &n) // any other object counts for no step
+		packs[n]++
+		listed++
+		return true
+	}))
+	if i := slices.IndexFunc(steps, func(s chained) bool { return packs[s.number] < s.packs }); err == nil && i >= 0 {
+		err = h.Explain(fmt.Sprintf(packsDir+"%016x-*", steps[i].number), bucket.ErrMissing)
+	}
+	return listed + len(steps), err
+}
