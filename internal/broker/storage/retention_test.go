@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"errors"
 	"runtime"
 	"slices"
 	"testing"
@@ -202,5 +203,34 @@ func TestDeletedPartitionCanBeRecreated(t *testing.T) {
 	found, err := d.Partitions()
 	if err != nil || !slices.Equal(found, []StoredPartition{{orders, kafka.TopicID{7}}}) || len(readAll(t, l, 10)) != 1 {
 		t.Fatal(found, err)
+	}
+}
+
+func TestPowerCutAfterAllSegmentsHaveExpired(t *testing.T) {
+	for _, removed := range []bool{false, true} {
+		o := smallSegments()
+		o.RetentionMs, o.FileDeleteDelayMs = 1, 0
+		rt, fs, d, l := newFilledLog(t, o, 60)
+		if removed { // the files are synced, so the roll starts no flush
+			if err := d.Close(); err != nil {
+				t.Fatal(err)
+			}
+			d = openDirectory(t, rt, fs)
+			l, _ = openLog(t, d, o)
+		} else {
+			mustAppend(t, l, 0, batch(1, kv{"not", "synced"}))
+		}
+		_, err := l.DeleteExpired(1e9, l.End())
+		if removed {
+			err = errors.Join(err, d.Checkpoint(), d.RemoveDeleted(2e9))
+		} else {
+			mustAppend(t, l, 0, batch(1e9, kv{"must", "stay"}))
+			rt.run()
+		}
+		for range 50 {
+			if again, report := openLog(t, openDirectory(t, rt, fs.Crash(rt.rand)), o); err != nil || report.Damaged || again.End() != l.End() {
+				t.Fatalf("removed=%v: the log ends at %d instead of %d: %v %+v", removed, again.End(), l.End(), err, report)
+			}
+		}
 	}
 }
