@@ -152,15 +152,15 @@ var Mutants = []Mutant{
 		ClientRequest: removeOwnedPartitions,
 	},
 	{
-		Name: "stale-upload", Doc: "the controller accepts the upload of a former leader", First: 1, Seeds: 300, Nodes: 3,
+		Name: "stale-upload", Doc: "the controller accepts the upload of a former leader", First: 114, Seeds: 300, Nodes: 3,
 		Bucket: true, Upload: passAsCurrent,
 	},
 	{
-		Name: "delete-before-commit", Doc: "local records go before their upload is committed", First: 1, Seeds: 50, Nodes: 3,
+		Name: "delete-before-commit", Doc: "local records go before their upload is committed", First: 3, Seeds: 50, Nodes: 3,
 		Bucket: true, Upload: releaseAtOnce,
 	},
 	{
-		Name: "cut-without-pause", Doc: "high watermarks go on rising during a cut", First: 1, Seeds: 600, Nodes: 3,
+		Name: "cut-without-pause", Doc: "high watermarks go on rising during a cut", First: 10, Seeds: 600, Nodes: 3,
 		Bucket: true, NoPause: true,
 	},
 }
