@@ -28,7 +28,7 @@ var areas = []struct {
 		"group/consumer group/grouptest group/share group/streams",
 		"group sharestate txn",
 		"backup replica",
-		"archive share",
+		"archive link share",
 		"api",
 		"node",
 		"node/nodetest",

@@ -24,6 +24,10 @@ func handleAlterReplicaLogDirs(a *API, r *request) {
 		a.controlBackup(r, *command)
 		return
 	}
+	if command := new(wire.LinkCommand); wire.Tag(&req.UnknownTags, wire.LinkTag, command) {
+		a.controlLink(r, *command)
+		return
+	}
 	if batches := new(wire.Import); wire.Tag(&req.UnknownTags, wire.ImportTag, batches) {
 		a.importBatches(r, *batches)
 		return

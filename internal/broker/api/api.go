@@ -25,6 +25,7 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/deadletter"
 	"github.com/gregorhq/gregor/internal/broker/group"
 	"github.com/gregorhq/gregor/internal/broker/group/member"
+	"github.com/gregorhq/gregor/internal/broker/link"
 	"github.com/gregorhq/gregor/internal/broker/replica"
 	"github.com/gregorhq/gregor/internal/broker/share"
 	"github.com/gregorhq/gregor/internal/broker/sharestate"
@@ -54,6 +55,7 @@ type Options struct {
 	ActiveController *controller.Client
 	Liveness         *liveness.Detector
 	Archive          *archive.Service
+	Links            *link.Service
 	Raft             *raft.Node
 	Producers        *txn.ProducerIDs
 	Transactions     *txn.Service

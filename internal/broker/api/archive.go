@@ -12,9 +12,9 @@ import (
 	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
-// handleArchive handles another node's request about tiered storage or the backup.
+// handleArchive handles another node's request about tiered storage, the backup or a link.
 func handleArchive(a *API, r *request) {
-	if !a.Controller.Serve(r.body, r.reply) {
+	if !a.Controller.Serve(r.body, r.reply) && !a.Links.Serve(r.body.(*wire.ServiceRequest), r.reply) {
 		a.Archive.Serve(r.body.(*wire.ServiceRequest), r.reply)
 	}
 }
@@ -48,6 +48,8 @@ func (a *API) importBatches(r *request, in wire.Import) {
 		err = missing
 	case p.TopicID.String() != in.TopicID:
 		err = kafka.UnknownTopicID
+	case p.Settings().Link != "":
+		err = p.Settings().Closed
 	case err == nil:
 		err = p.Import(-1, in.From, batches)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/replica"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/security/quota"
 )
 
@@ -34,6 +35,9 @@ func handleFetch(a *API, r *request) {
 	} else {
 		if a.Authorizer != nil {
 			fetch.Access = r.session
+		}
+		if req.UnknownTags.Len() > 0 && wire.Tag(&req.UnknownTags, wire.StoredTag, &fetch.Stored) {
+			fetch.SeesHidden = r.sees(auth.Describe, auth.Cluster, auth.ClusterName)
 		}
 		fetch.MaxBytes = min(fetch.MaxBytes, int32(a.Layers(a.Image(), "").Int("fetch.max.bytes")))
 		if limit = r.session.throttle.quotas[quota.Fetch]; limit.Rate > 0 { // smaller responses, shorter throttling

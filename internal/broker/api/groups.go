@@ -7,6 +7,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/broker/group"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
@@ -140,6 +141,9 @@ func handleListGroups(a *API, r *request) {
 		return
 	}
 	a.Groups.ListGroups(r.body.(*kmsg.ListGroupsRequest), func(resp *kmsg.ListGroupsResponse) {
+		if wire.Tag(&r.body.(*kmsg.ListGroupsRequest).UnknownTags, wire.StoredTag, new(bool)) {
+			wire.SetTag(&resp.UnknownTags, wire.StoredTag, true)
+		}
 		if !r.sees(auth.Describe, auth.Cluster, auth.ClusterName) {
 			resp.Groups = slices.DeleteFunc(resp.Groups, func(g kmsg.ListGroupsResponseGroup) bool { return !r.sees(auth.Describe, auth.Group, g.Group) })
 		}

@@ -17,7 +17,7 @@ import (
 // health returns what is wrong with this node's data.
 func (a *API) health() wire.Health {
 	h := wire.Health{Faults: a.Replicas.Faults(), MetadataLost: a.MetadataLost != nil && a.MetadataLost(),
-		Bucket: a.Archive.Health(), Backup: a.Archive.Backup()}
+		Bucket: a.Archive.Health(), Backup: a.Archive.Backup(), Links: a.Links.Status()}
 	if a.Ignored != nil {
 		h.Ignored = a.Ignored()
 	}
@@ -58,6 +58,10 @@ func auditedRepair(request kmsg.Request, response kmsg.Response) (change any, ch
 	req, is := request.(*kmsg.AlterReplicaLogDirsRequest)
 	if !is {
 		return nil, false, false
+	}
+	if command := new(wire.LinkCommand); wire.Tag(&req.UnknownTags, wire.LinkTag, command) {
+		change, changed = auditedLink(*command, response)
+		return change, changed, true
 	}
 	if !wire.Tag(&req.UnknownTags, wire.RepairTag, &repair) {
 		return auditedBackup(req, response)

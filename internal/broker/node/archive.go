@@ -17,10 +17,12 @@ func (n *Node) newArchive() *archive.Service {
 		Configs: func() config.Layers { return n.layers.of(n.Image(), "") }, Image: n.Image,
 		AfterOffset: n.publisher.afterOffset, AfterApplied: n.publisher.afterApplied,
 		Controller: n.activeController, Active: n.Controller.Active, Send: cluster.Send,
-		Leader: func() kafka.NodeID {
-			id, _ := n.quorum.Leader()
-			return id
-		}})
+		Leader: n.controllerNode})
+}
+
+func (n *Node) controllerNode() kafka.NodeID {
+	id, _ := n.quorum.Leader()
+	return id
 }
 
 // features returns the features with which the node registers.

@@ -31,6 +31,7 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/api"
 	"github.com/gregorhq/gregor/internal/broker/archive"
 	"github.com/gregorhq/gregor/internal/broker/group"
+	"github.com/gregorhq/gregor/internal/broker/link"
 	"github.com/gregorhq/gregor/internal/broker/replica"
 	"github.com/gregorhq/gregor/internal/broker/share"
 	"github.com/gregorhq/gregor/internal/broker/sharestate"
@@ -99,6 +100,8 @@ type Options struct {
 	Memory *memory.Budget
 	// Bucket is for tiered storage and the backup; nil for none.
 	Bucket *archive.Bucket
+	// DialSource connects links with their sources; nil if the node runs none.
+	DialSource link.Dial
 	// Failed is called once, after a fatal error. The process must then exit.
 	Failed func(error)
 	// UsersChanged is called after a change that may have deleted users or changed their passwords. It must not block.
@@ -120,6 +123,7 @@ type Node struct {
 	ShareStates  *sharestate.Service
 	Controller   *controller.Controller
 	Archive      *archive.Service
+	Links        *link.Service
 
 	o      Options
 	id     kafka.NodeID
@@ -328,9 +332,10 @@ func (n *Node) connect(static config.Layers) {
 	n.publisher.coordinators = map[string]coordinator{kafka.GroupMetadataTopic: n.Groups,
 		kafka.TransactionStateTopic: n.Transactions,
 		kafka.ShareGroupStateTopic:  n.ShareStates}
+	n.Links = n.newLinks()
 	n.API = api.New(api.Options{
 		Runtime: rt, Node: n.id, Image: n.publisher.Image, Replicas: n.Replicas, Groups: n.Groups, Controller: n.Controller,
-		ActiveController: n.activeController, Liveness: n.liveness, Raft: n.quorum, Archive: n.Archive,
+		ActiveController: n.activeController, Liveness: n.liveness, Raft: n.quorum, Archive: n.Archive, Links: n.Links,
 		Producers: producers, Transactions: n.Transactions, Verifier: verifier, Shares: n.Shares,
 		Letters:     n.Shares.Letters,
 		ShareStates: n.ShareStates,
@@ -364,6 +369,7 @@ func typedCall[Q kmsg.Request, R kmsg.Response](c *controller.Client) func(Q, fu
 func (n *Node) Start(ready func()) {
 	n.lifecycle.ready = func() {
 		n.Archive.Start()
+		n.Links.Start()
 		ready()
 	}
 	n.follower.Subscribe(n.publisher.publish)
@@ -417,6 +423,7 @@ func (n *Node) Stop(done func(error)) { n.Leave(func() { n.peers.stop(func() { n
 func (n *Node) stop(done func(error)) {
 	n.background.stop()
 	n.Archive.Stop()
+	n.Links.Stop()
 	n.lifecycle.stop()
 	n.directories.StopRecovery()
 	n.publisher.stop(func() {

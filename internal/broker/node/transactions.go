@@ -63,10 +63,16 @@ func classOf(request kmsg.Request) peer.Class {
 		switch request.(*wire.ServiceRequest).Call {
 		case wire.CopyBatches:
 			return peer.Copies
+		case wire.RelayLinkCommand:
+			return peer.LinkCommands
+		case wire.ReportLink, wire.VerifyPartitions:
+			return peer.Links
 		case wire.RelayCommand:
 			return peer.Forwarded
 		}
 		return peer.Cuts
+	case kmsg.ListGroups, kmsg.OffsetFetch, kmsg.OffsetCommit:
+		return peer.Links
 	case kmsg.Produce:
 		return peer.DeadLetters
 	case kmsg.InitializeShareGroupState, kmsg.ReadShareGroupState, kmsg.WriteShareGroupState,

@@ -256,7 +256,7 @@ func (m *Manager) applyConfigs(delta *metadata.Delta, configs Configs) {
 	var changed []*Topic
 	for _, r := range delta.ConfigsChanged() {
 		switch r.Type {
-		case metadata.TopicResource:
+		case metadata.TopicResource, metadata.LinkedTopicResource:
 			if t := m.TopicNamed(r.Name); t != nil && !slices.Contains(changed, t) {
 				changed = append(changed, t)
 			}
@@ -283,7 +283,9 @@ func (t *Topic) configure(configs Configs) {
 func (p *Partition) configure(settings *Settings) {
 	var done completions
 	p.mu.Lock()
-	p.settings.Store(settings)
+	if old := p.settings.Swap(settings); old != nil && old.Link != "" && settings.Link == "" {
+		p.opensAt = storage.OwnEpoch
+	}
 	if log := p.log.Load(); log != nil {
 		log.SetOptions(settings.Storage)
 		log.Directory().Flush(log) // a stricter durability setting applies to existing records too

@@ -21,6 +21,7 @@ import (
 type Deletion struct {
 	Partition *Partition
 	Offset    int64
+	ByLink    bool // only a link may trim a linked topic
 	// Done is called once. On success, a crash cannot bring the records back, and lowWatermark is the lowest log start
 	// of all replicas that are live or could be elected.
 	Done func(lowWatermark int64, code kafka.ErrorCode)
@@ -39,7 +40,9 @@ func (m *Manager) DeleteRecords(deletions []*Deletion, timeout time.Duration) {
 	var ready []*Deletion
 	for _, d := range deletions {
 		d.deadline = deadline
-		if !d.awaitCommit(timeout) {
+		if d.Partition.settings.Load().Link != "" && !d.ByLink {
+			d.Done(-1, kafka.PolicyViolation)
+		} else if !d.awaitCommit(timeout) {
 			ready = append(ready, d)
 		}
 	}

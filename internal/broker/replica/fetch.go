@@ -59,6 +59,8 @@ type FetchRequest struct {
 	Rack       string
 	// OldClient is set for versions before 11, whose clients may not skip transaction markers.
 	OldClient bool
+	// Stored is set for a link; see wire.StoredTag. SeesHidden says that it may read what a topic hides from consumers.
+	Stored, SeesHidden bool
 
 	manager *Manager
 	done    func(*FetchResponse)
@@ -466,9 +468,14 @@ func (p *Partition) read(r *FetchRequest, want *FetchPartition, result *wire.Fet
 	if want.Offset >= limit || maxBytes == 0 && !atLeastOne || r.copied >= maxRemoteBytes {
 		return
 	}
-	if p.settings.Load().Limits.Filtered() {
+	switch filtered := p.settings.Load().Limits.Filtered(); {
+	case r.Stored && filtered && !r.SeesHidden:
+		result.Error = kafka.ClusterAuthorizationFailed
+	case r.Stored:
+		p.readStored(r, log, want, result, maxBytes, limit, atLeastOne)
+	case filtered:
 		p.readVisible(r, log, *want, result, maxBytes, limit, atLeastOne)
-	} else {
+	default:
 		p.sendRange(r, log, want, result, maxBytes, limit, atLeastOne)
 	}
 	if want.Offset < log.LogStart() {

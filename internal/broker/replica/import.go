@@ -1,15 +1,22 @@
 package replica
 
 import (
+	"math"
 	"slices"
 
+	"github.com/gregorhq/gregor/internal/base/vfs"
+	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // This file fills a closed partition with batches that have their offsets already. See Settings.Closed.
 
-var errOpen = kafka.Errorf(kafka.PolicyViolation, "the topic is open to producers")
+var errOpen = kafka.Errorf(kafka.PolicyViolation, "the topic takes no more copied batches")
+
+// ErrOpening makes producers wait for the end of a promotion. Every client retries its code.
+var ErrOpening = kafka.Errorf(kafka.NotEnoughReplicas, "the topic's link is being promoted")
 
 // CheckedBatches splits batches that come from outside, and checks what the log relies on.
 func CheckedBatches(data []byte) (batches []record.Batch, err error) {
@@ -33,12 +40,15 @@ func (p *Partition) Import(epoch int32, from int64, batches []record.Batch) erro
 	switch code := p.leads(epoch); {
 	case code != kafka.None:
 		return code
-	case p.settings.Load().Closed == nil:
+	case p.settings.Load().Closed == nil || p.settings.Load().Link.Sealed():
 		return errOpen
 	case log.End() < from:
 		return kafka.Errorf(kafka.OffsetOutOfRange, "%s has lost the offsets %d to %d", p.TopicPartition, log.End(), from-1)
 	}
-	batches = slices.DeleteFunc(batches, func(b record.Batch) bool { return b.LastOffset() < log.End() })
+	return p.appendImported(log, slices.DeleteFunc(batches, func(b record.Batch) bool { return b.LastOffset() < log.End() }), &done)
+}
+
+func (p *Partition) appendImported(log *storage.Log, batches []record.Batch, done *completions) error {
 	for _, b := range batches {
 		b.SetLeaderEpoch(p.leaderEpoch)
 		p.traffic.BatchesIn.Add(1)
@@ -48,18 +58,82 @@ func (p *Partition) Import(epoch int32, from int64, batches []record.Batch) erro
 	err := log.AppendAsFollower(p.manager.now(), batches)
 	log.Directory().Flush(log)
 	done.fetches = append(done.fetches, p.parkedFollowers...)
-	p.advance(log, &done)
+	p.advance(log, done)
 	return err
 }
 
 // refuseClosed answers the batches for a closed partition. A marker succeeds without taking an offset: its transaction has
 // written nothing here.
-func refuseClosed(why *kafka.Error, batches []*Staged, done *completions) {
+func (p *Partition) refuseClosed(why *kafka.Error, batches []*Staged, done *completions) {
 	for _, s := range batches {
 		if !s.Batch.Control() {
+			if why == ErrOpening {
+				p.refused.add(s.Batch.Producer().ID, s.Batch, p.leaderEpoch, why.Code)
+			}
 			s.refuse(why.Code)
 			s.Message = why.Message
 		}
 		done.addBatch(s)
+	}
+}
+
+// Imported is the state of a linked partition.
+type Imported struct {
+	Start, End int64 `json:",omitempty"` // of the committed records
+	// Open and Producers are some of the producers that have an open transaction, and that have written in the last minute.
+	Open, Producers []int64 `json:",omitempty"`
+	// Settled is set if the partition is sealed, and all replicas that could lead have exactly this log.
+	Settled bool  `json:",omitempty"`
+	Aborted int64 `json:",omitempty"` // the markers of a failover, which end the log
+}
+
+// failoverEpoch is the coordinator epoch of the markers that a failover writes.
+const failoverEpoch = math.MaxInt32
+
+// Imported returns the state of a linked partition. During a failover, it first aborts the open transactions.
+func (p *Partition) Imported(epoch int32) (s Imported, err error) {
+	const most = 5
+	var done completions
+	defer done.run()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if code := p.leads(epoch); code != kafka.None {
+		return s, code
+	}
+	log, settings, now := p.log.Load(), p.settings.Load(), p.manager.now()
+	var markers []record.Batch
+	for _, producer := range log.Producers() {
+		switch open := producer.TxnStartOffset >= 0; {
+		case open && settings.Link == wire.FailingOver:
+			options := record.DefaultBatchOptions()
+			options.Producer, options.BaseOffset = producer.Producer, log.End()+int64(len(markers))
+			markers = append(markers, record.NewMarkerBatch(options, record.Marker{CoordinatorEpoch: failoverEpoch}, now))
+		case open && len(s.Open) < most:
+			s.Open = append(s.Open, producer.ID)
+		case producer.CoordinatorEpoch == failoverEpoch && settings.Link == wire.FailingOver:
+			s.Aborted++
+		}
+		if now-producer.LastTimestamp < 60_000 && len(s.Producers) < most {
+			s.Producers = append(s.Producers, producer.ID)
+		}
+	}
+	s.Start, s.End = p.LogStart(), p.watermark.Load()
+	if len(markers) > 0 {
+		return s, p.appendImported(log, markers, &done)
+	}
+	s.Settled = settings.Link.Sealed() && s.End == log.End() && !p.underMinInSync()
+	p.lead.maximal(func(f *follower) { s.Settled = s.Settled && f.fetched && f.held(settings.Memory) == s.End })
+	return s, nil
+}
+
+// readStored reads the batches as they are stored, for a link.
+func (p *Partition) readStored(r *FetchRequest, log *storage.Log, want *FetchPartition, result *wire.FetchResult, maxBytes int, limit int64, atLeastOne bool) {
+	if p.sendRange(r, log, want, result, maxBytes, limit, atLeastOne); result.Size() > 0 || result.Error != kafka.None {
+		return
+	}
+	rest, _, err := p.Read(want.Offset, 1, limit, true, false)
+	if rest.Release(); err == nil && rest.File == nil { // compaction has removed the last batches, and the copy must end here too
+		gap := record.EmptyBatch(limit - 1)
+		result.Records = wireRange(storage.Range{File: vfs.NewBuffer(gap), Size: len(gap)})
 	}
 }

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"sync"
 	"sync/atomic"
 
@@ -55,6 +56,8 @@ type Partition struct {
 	askingForTail bool
 	// holesBefore is the end of the records that a salvage may have lost, and that the bucket still has.
 	holesBefore int64
+	// opensAt is the leader epoch from which producers may write. The settings of a promoted topic arrive a moment before it.
+	opensAt int32
 	// committed reports a new high watermark to the state machine that uses this log. It is nil if no state machine
 	// uses the log.
 	committed func(offset int64)
@@ -292,8 +295,8 @@ func (p *Partition) appendLocked(batches []*Staged, appends []*storage.Append, n
 	}
 	log := p.log.Load()
 	settings := p.settings.Load()
-	if settings.Closed != nil {
-		refuseClosed(settings.Closed, batches, done)
+	if settings.Closed != nil || p.leaderEpoch < p.opensAt {
+		p.refuseClosed(cmp.Or(settings.Closed, ErrOpening), batches, done)
 		return
 	}
 	if len(p.refused.byKey) > 0 || settings.Limits.Check != nil {

@@ -80,7 +80,7 @@ func (p *Partition) compactionLimit() int64 {
 	if _, tiered := p.Tier(); tiered {
 		return 0 // older values in the bucket would come back to life
 	}
-	if p.settings.Load().Closed != nil {
+	if s := p.settings.Load(); s.Closed != nil && s.Link == "" {
 		return 0
 	}
 	if hold := p.compactionHold.Load(); hold != nil && p.manager.rt.Now().Before(hold.until) {
@@ -89,7 +89,7 @@ func (p *Partition) compactionLimit() int64 {
 	return p.LastStableOffset()
 }
 
-// Held reports whether retention waits for the end of a restore.
+// Held reports whether retention waits for the end of a restore or a link.
 func (p *Partition) Held() bool {
 	return p.settings.Load().Closed != nil || p.manager.Image().Archive().Held
 }

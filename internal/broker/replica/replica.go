@@ -35,6 +35,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/peer"
 	"github.com/gregorhq/gregor/internal/protocol/record"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // Settings holds the topic settings that affect replicas.
@@ -51,9 +52,11 @@ type Settings struct {
 	MoveRate int64
 	// Tiering applies if Storage.Tiered is set, which needs Options.Remote.
 	Tiering Tiering
-	// Closed is the answer to producers while only Import may write, or nil. Retention, compaction and the release of delayed
-	// records wait until the topic opens.
+	// Closed is the answer to producers while only Import may write, or nil. Retention and the release of delayed records
+	// wait until the topic opens.
 	Closed *kafka.Error
+	// Link is the topic's state if a link has closed it, or empty.
+	Link wire.LinkState
 }
 
 // Configs provides each topic's settings.

@@ -90,3 +90,6 @@ func limitsOf(o storage.Options) record.Limits {
 		Compression: codec, Levels: record.CompressionLevels{Gzip: o.GzipLevel, LZ4: o.LZ4Level, Zstd: o.ZstdLevel},
 	}
 }
+
+// Hides reports whether consumers do not get the batches as they are stored.
+func (s Settings) Hides() bool { return s.Limits.Filtered() }

@@ -62,6 +62,7 @@ func (l *Log) AppendAsLeader(epoch int32, nowMs int64, appends []*Append) error 
 	w.position = w.segment.size.Load()
 	w.deferred = w.options.AckAfterSync && !slices.ContainsFunc(appends, func(a *Append) bool { return a.Early })
 	l.producers.clearUndo()
+	l.producers.enter(epoch)
 	first := 0 // the first append whose batch has not been written
 	for i, a := range appends {
 		b := a.Batch
@@ -196,9 +197,10 @@ type appender struct {
 func (w *appender) prepare(b record.Batch, last int64) (written bool, err error) {
 	l := w.log
 	size := int64(len(b))
+	opens := b.LeaderEpoch() >= OwnEpoch && !l.producers.own // what is staged could not be undone afterwards
 	far := b.BaseOffset()-w.next > farGap && last == b.LastOffset()
 	roll := far || !w.segment.fits(last, size, w.position+w.bytes, w.options) || w.rollByTime(b)
-	if !roll && w.bytes+size <= maxWriteBytes && len(l.buffers) < maxWriteBatches {
+	if !roll && !opens && w.bytes+size <= maxWriteBytes && len(l.buffers) < maxWriteBatches {
 		return false, nil
 	}
 	if len(l.buffers) > 0 {

@@ -90,7 +90,7 @@ func (l *Log) AssignEpochStart(epoch int32) error {
 	if err := l.usable(); err != nil {
 		return err
 	}
-	if epoch > l.LatestEpoch() {
+	if l.producers.enter(epoch); epoch > l.LatestEpoch() {
 		l.startEpoch(epoch, l.end.Load())
 	}
 	return nil

@@ -22,6 +22,27 @@ type producers struct {
 	// markers have been written but are not yet below the high watermark.
 	open  []int64
 	ended []endedTransaction
+	own   bool // the log has reached OwnEpoch
+}
+
+// OwnEpoch is the lowest leader epoch of a partition that was copied from another cluster and then opened. A log forgets its
+// producers there, because this cluster gives out the same ids.
+const OwnEpoch = 1 << 30
+
+// enter notes the leader epoch of the next batch. No transaction is open when a partition opens.
+func (p *producers) enter(epoch int32) {
+	if epoch >= OwnEpoch && !p.own {
+		clear(p.byID)
+		p.own = true
+	}
+}
+
+// abandon ends all open transactions. Their records have been deleted.
+func (p *producers) abandon() {
+	for _, s := range p.sorted() {
+		p.undoLog = append(p.undoLog, undoEntry{s, *s, false})
+		p.setFirstOffset(s, -1)
+	}
 }
 
 type producerState struct {
@@ -116,7 +137,10 @@ func (p *producers) undo() {
 // transaction, apply returns that transaction and true.
 func (p *producers) apply(b record.Batch) (ended endedTransaction, ok bool) {
 	producer := b.Producer()
-	if producer.ID < 0 {
+	if p.enter(b.LeaderEpoch()); producer.ID < 0 {
+		if b.Skips() {
+			p.abandon()
+		}
 		return endedTransaction{}, false
 	}
 	s := p.byID[producer.ID]

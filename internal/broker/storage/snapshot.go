@@ -29,6 +29,7 @@ import (
 //
 //	count    int32
 //	count × { producerId int64, lastSequence int32, lastOffset int64, offsetDelta int32, timestamp int64 }   oldest first
+//	own      int8    1, only if the log has reached OwnEpoch
 //
 // Most files are not synced. A torn snapshot fails its checksum, and recovery falls back to an older snapshot or to
 // reading the log.
@@ -73,6 +74,9 @@ func (p *producers) encode() []byte {
 			out = binary.BigEndian.AppendUint32(out, uint32(b.offsetDelta))
 			out = binary.BigEndian.AppendUint64(out, uint64(b.timestamp))
 		}
+	}
+	if p.own {
+		out = append(out, 1)
 	}
 	binary.BigEndian.PutUint32(out[2:], crc32.Checksum(out[snapshotHeader:], record.Castagnoli))
 	return out
@@ -140,6 +144,7 @@ func (p *producers) decodeEarlier(rest []byte) error {
 		s.count++
 		rest = rest[snapshotEarlier:]
 	}
+	p.own = len(rest) > 0
 	return nil
 }
 

@@ -105,6 +105,9 @@ func (m *machine) checkFeatures(b *metadata.Broker) (apiErr *kafka.Error) {
 	if m.image().ObjectCount() > 0 && !supports(b.Features, metadata.BucketFeature, 0) {
 		return kafka.Errorf(kafka.UnsupportedVersion, "the cluster keeps records in a bucket: start node %d with its --bucket URL", b.ID)
 	}
+	if len(m.image().Links()) > 0 && !supports(b.Features, metadata.LinkFeature, 0) {
+		return kafka.Errorf(kafka.UnsupportedVersion, "the cluster has links: upgrade node %d", b.ID)
+	}
 	m.image().Features(func(name string, level int16) bool {
 		for _, f := range b.Features {
 			if f.Name == name && f.Min <= level && level <= f.Max {

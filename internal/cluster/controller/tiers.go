@@ -1,8 +1,6 @@
 package controller
 
 import (
-	"cmp"
-
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
@@ -14,21 +12,11 @@ import (
 // serveArchive answers with the offset of the metadata that includes the change.
 func serveArchive[Q any](c *Controller, r *wire.ServiceRequest, reply func(kmsg.Response), change func(*machine, Q) (metadata.Record, error)) {
 	wire.Serve(r, reply, func(q Q, answer func(int64, error)) {
-		var refusal error
-		var state *machine
-		c.decide(func(m *machine) []metadata.Record {
-			record, err := change(m, q)
-			if state, refusal = m, err; err != nil {
-				return nil
-			}
-			return []metadata.Record{record}
-		}, func(err error) {
-			if err = cmp.Or(err, refusal); err != nil {
-				answer(0, err)
-				return
-			}
-			answer(state.image().Offset(), nil)
-		})
+		c.Edit(func(e *Editor) error {
+			record, err := change(e.m, q)
+			e.Add(record)
+			return err
+		}, answer)
 	})
 }
 

@@ -459,6 +459,9 @@ func (c *Controller) CreatePartitions(req *kmsg.CreatePartitionsRequest, reply f
 				continue
 			}
 			added, apiErr := m.addPartitions(t, partitions)
+			if linked, ok := m.image().LinkedTopic(t.Topic); ok && !linked.State.Open() {
+				added, apiErr = nil, kafka.Errorf(kafka.PolicyViolation, "the link %s copies this topic: add the partitions on its source", linked.Link)
+			}
 			if apiErr == nil {
 				added, apiErr = adoptPartitions(added, &t.UnknownTags)
 			}

@@ -37,10 +37,7 @@ const archiveKey = "state"
 func (i *Image) Archive() Archive { return i.archive }
 
 // Record returns the record that stores the state.
-func (a Archive) Record() Record {
-	text, _ := json.Marshal(a) // it has only plain fields
-	return &ConfigRecord{Resource: Resource{Type: ArchiveResource}, Key: archiveKey, Value: new(string(text))}
-}
+func (a Archive) Record() Record { return Document(ArchiveResource, "", a) }
 
 func parseArchive(text string) (a Archive) {
 	_ = json.Unmarshal([]byte(text), &a) // Record has written it

@@ -24,6 +24,11 @@ const (
 	QuorumResource ResourceType = 102
 	// ArchiveResource holds Image.Archive under the empty name. The config APIs cannot read or change it.
 	ArchiveResource ResourceType = 103
+	// These hold each Link, each LinkedTopic, and a mark for each ACL that a link has added. The config APIs cannot read or
+	// change them.
+	LinkResource        ResourceType = 104
+	LinkedTopicResource ResourceType = 105
+	LinkedACLResource   ResourceType = 106
 )
 
 // Resource is something that has configs: a topic, a broker, a group, a client metrics subscription, a role

@@ -73,6 +73,9 @@ const (
 	Copies
 	// Tails is for new replicas of tiered partitions, which ask their leaders where to start.
 	Tails
+	// Links is for the requests that steer links, and LinkCommands for the operators' commands, which wait for those.
+	Links
+	LinkCommands
 )
 
 // ErrUnreachable is returned, wrapped, when a node cannot be reached or does not respond. The node may or may not have

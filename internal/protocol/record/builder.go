@@ -166,10 +166,24 @@ func (b Batch) recompress(codec Codec, level int, payload []byte) Batch {
 }
 
 // EmptyBatch returns a batch without records, such as compaction leaves, that takes up an offset.
-func EmptyBatch(offset int64) Batch {
-	builder := NewBuilder(DefaultBatchOptions())
-	builder.ExtendTo(0)
-	b := builder.Build()
-	b.SetBaseOffset(offset)
-	return b
+func EmptyBatch(offset int64) Batch { return emptyBatch(offset, NoSequence) }
+
+// skipSequence marks a SkipBatch.
+const skipSequence = -2
+
+// SkipBatch is like EmptyBatch, but says that the offsets before it are lost, with the markers of the open transactions.
+func SkipBatch(offset int64) Batch { return emptyBatch(offset, skipSequence) }
+
+func emptyBatch(offset int64, sequence int32) Batch {
+	options := DefaultBatchOptions()
+	options.BaseOffset, options.Sequence, options.LeaderEpoch = offset, sequence, -1
+	builder := NewBuilder(options)
+	builder.ExtendTo(offset)
+	return builder.Build()
 }
+
+// IsGap reports whether the batch has neither records nor a producer.
+func (b Batch) IsGap() bool { return b.Count() == 0 && b.Producer().ID < 0 }
+
+// Skips reports whether the batch is a SkipBatch.
+func (b Batch) Skips() bool { return b.BaseSequence() == skipSequence && b.IsGap() }

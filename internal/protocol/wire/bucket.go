@@ -31,12 +31,16 @@ type BackupCommand struct {
 	Ticket      uint64       `json:"ticket,omitempty"`       // a random number
 }
 
-// Outcome is the result of a BackupCommand or an Import. It is a success if Error is empty and Again is not set.
+// Outcome is the result of a command or an Import. It is a success if Error is empty and Again is not set.
 type Outcome struct {
 	// Again asks the client to repeat the request after a moment. Error then says why, unless the work is merely under way.
 	Again  bool          `json:"again,omitempty"`
 	Error  string        `json:"error,omitempty"`
 	Backup *BackupStatus `json:"backup,omitempty"`
+	// Link is the state after a LinkCommand, with the obstacles that concern it. Messages say what was given up.
+	Link         *LinkStatus   `json:"link,omitempty"`
+	Verification *Verification `json:"verification,omitempty"`
+	Messages     []string      `json:"messages,omitempty"`
 }
 
 // Import adds batches from a backup, at their offsets, to a topic with restore.in.progress=true. It is safe to repeat.

@@ -53,6 +53,8 @@ type Health struct {
 	// Bucket is nil if the node has none. Backup is nil unless the cluster has had a backup, or was restored from one.
 	Bucket *BucketHealth `json:"bucket,omitempty"`
 	Backup *BackupStatus `json:"backup,omitempty"`
+	// Links is set only by the active controller's node.
+	Links []LinkStatus `json:"links,omitempty"`
 }
 
 // IgnoredSetting is a config that a node ignores, or the hosts of ACLs that never match. It holds no config value.

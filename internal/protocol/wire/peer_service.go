@@ -24,6 +24,10 @@ const (
 	PauseWatermarks   ServiceCall = "pause"
 	ReleaseWatermarks ServiceCall = "release"
 	CopyBatches       ServiceCall = "copy"
+
+	RelayLinkCommand ServiceCall = "link command" // to the active controller's node
+	ReportLink       ServiceCall = "report link"  // from there to the leaders
+	VerifyPartitions ServiceCall = "verify"       // likewise
 )
 
 // ServiceRequest is a request between the nodes' background services, such as the backup. Such requests are rare, so
@@ -50,6 +54,9 @@ func (*ServiceRequest) ResponseKind() kmsg.Response { return new(ServiceResponse
 func (r *ServiceRequest) MaxWait() time.Duration {
 	if r.Call == CopyBatches || r.Call == FindTail {
 		return 2 * time.Minute
+	}
+	if r.Call == RelayLinkCommand {
+		return 20 * time.Second
 	}
 	return 0
 }

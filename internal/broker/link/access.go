@@ -1,0 +1,160 @@
+package link
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/cluster/controller"
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/security/auth"
+)
+
+// sourceACLs returns all ACLs of the source, unless the link copies none.
+func sourceACLs(t *task, s Source, spec wire.LinkSpec) (all []auth.ACL, err error) {
+	if spec.NoACLs {
+		return nil, nil
+	}
+	r, err := call[*kmsg.DescribeACLsResponse](t, s.Call, kafka.NoNode, &kmsg.DescribeACLsRequest{Version: 2, ResourceType: kmsg.ACLResourceTypeAny,
+		ResourcePatternType: kmsg.ACLResourcePatternTypeAny, Operation: kmsg.ACLOperationAny, PermissionType: kmsg.ACLPermissionTypeAny})
+	if err != nil || r.ErrorCode == kafka.SecurityDisabled.Code() {
+		return nil, err
+	}
+	if err := refusal(r.ErrorCode, "Describe for the cluster"); err != nil {
+		return nil, fmt.Errorf("cannot read the ACLs, which a link with --no-acls does not need: %w", err)
+	}
+	for _, resource := range r.Resources {
+		for _, a := range resource.ACLs {
+			all = append(all, auth.ACL{Type: auth.ResourceType(resource.ResourceType), Pattern: auth.PatternType(resource.ResourcePatternType), Name: resource.ResourceName,
+				Principal: a.Principal, Host: a.Host, Operation: auth.Operation(a.Operation), Permission: auth.Permission(a.PermissionType)})
+		}
+	}
+	return all, nil
+}
+
+// markOf returns the name of the resource that shows that a link has added an ACL.
+func markOf(link string, a auth.ACL) string {
+	text, _ := json.Marshal([]any{int(a.Type), int(a.Pattern), a.Name, a.Principal, a.Host, int(a.Operation), int(a.Permission)})
+	return link + "/" + string(text)
+}
+
+func marksOf(image *metadata.Image, link string) (marks []string) {
+	image.ConfiguredResources(metadata.LinkedACLResource, func(name string, _ *metadata.Configs) bool {
+		if strings.HasPrefix(name, link+"/") {
+			marks = append(marks, name)
+		}
+		return true
+	})
+	return marks
+}
+
+// relevant drops the ACLs that concern only what the link does not copy, and those of the source's brokers.
+func (r *round) relevant(all []auth.ACL) []auth.ACL {
+	topics, _ := newFilter(r.link.Topics, r.link.ExcludeTopics)
+	groups, _ := newFilter(r.link.Groups, r.link.ExcludeGroups)
+	covers := func(a auth.ACL, f filter, names []string) bool {
+		i, _ := slices.BinarySearch(names, a.Name)
+		return a.Name == "*" || f.has(a.Name) || a.Pattern == auth.Prefixed && i < len(names) && strings.HasPrefix(names[i], a.Name)
+	}
+	topicNames, groupNames := r.selected(), slices.Sorted(maps.Keys(r.groups))
+	return slices.DeleteFunc(all, func(a auth.ACL) bool {
+		return a.Type == auth.Topic && !covers(a, topics, topicNames) || a.Type == auth.Group && !covers(a, groups, groupNames) ||
+			a.Type == auth.Cluster && (a.Operation == auth.ClusterAction || topics.include != nil)
+	})
+}
+
+// syncAccess copies the ACLs, and finds the users who cannot log in here.
+func (r *round) syncAccess(t *task) error {
+	if r.link.State != wire.Copying {
+		return nil
+	}
+	acls, err := sourceACLs(t, r.source, r.link.LinkSpec)
+	if err != nil {
+		return err
+	}
+	acls = r.relevant(acls)
+	stale, missing := map[string]*auth.ACL{}, []auth.ACL(nil)
+	for _, mark := range marksOf(r.Image(), r.name) {
+		stale[mark] = nil
+	}
+	for _, a := range acls {
+		mark := markOf(r.name, a)
+		if _, added := stale[mark]; !added && !r.Image().HasACL(&a) {
+			missing = append(missing, a)
+		}
+		delete(stale, mark)
+	}
+	slices.SortStableFunc(missing, func(a, b auth.ACL) int { return cmp.Compare(a.Permission, b.Permission) }) // denials first
+	var refused []string
+	err = editAll(t, missing, func(e *controller.Editor, a auth.ACL) error {
+		if err := e.CreateACL(a); err != nil {
+			refused = append(refused, fmt.Sprintf("%s on %s (%v)", a.Principal, a.Name, err))
+		} else {
+			e.Add(metadata.Document(metadata.LinkedACLResource, markOf(r.name, a), true))
+		}
+		return nil
+	})
+	r.note("These ACLs cannot be copied", refused)
+	if r.found.ACLs = len(acls) - len(refused); len(acls) > 0 && r.Configs().String("authorizer.class.name") == "" {
+		r.found.Notes = append(r.found.Notes, "This cluster does not enforce the copied ACLs until it is made secure.")
+	}
+	r.findUsers(t, acls)
+	return cmp.Or(err, removeACLs(t, r.name, stale), r.checkSight(t))
+}
+
+func removeACLs(t *task, link string, stale map[string]*auth.ACL) error {
+	t.Image().ACLs(func(a *auth.ACL) bool {
+		if _, ok := stale[markOf(link, *a)]; ok {
+			stale[markOf(link, *a)] = new(*a)
+		}
+		return len(stale) > 0
+	})
+	return editAll(t, slices.Sorted(maps.Keys(stale)), func(e *controller.Editor, mark string) error {
+		if e.Add(metadata.Document(metadata.LinkedACLResource, mark, nil)); stale[mark] != nil {
+			e.Add(&metadata.ACLRecord{ACL: *stale[mark], Removed: true})
+		}
+		return nil
+	})
+}
+
+// findUsers notes the users who have no password here. No cluster reveals passwords (KIP-554).
+func (r *round) findUsers(t *task, acls []auth.ACL) {
+	var users []string
+	// Not every source has this API, or lets the link use it. The ACLs then name the users.
+	scram, err := call[*kmsg.DescribeUserSCRAMCredentialsResponse](t, r.source.Call, kafka.NoNode, new(kmsg.DescribeUserSCRAMCredentialsRequest))
+	for i := 0; err == nil && i < len(scram.Results); i++ {
+		users = append(users, scram.Results[i].User)
+	}
+	for _, a := range acls {
+		if name, ok := strings.CutPrefix(a.Principal, "User:"); ok && a.Permission == auth.Allow && name != "*" && name != "ANONYMOUS" && !strings.Contains(name, "=") {
+			users = append(users, name)
+		}
+	}
+	users = slices.DeleteFunc(users, func(name string) bool { return name == r.source.User() || r.Image().Credentials(name) != nil })
+	if len(users) > 0 {
+		r.block("users", "", fmt.Errorf("these users need a password here (gregor user create), unless they log in otherwise (--ignore-users): %s", list(users)))
+	}
+}
+
+// checkSight says if the source may have topics that it does not show to the link.
+func (r *round) checkSight(t *task) error {
+	const absent = "gregor-link-permission-check"
+	if r.sight == nil && len(r.link.Topics) == 0 {
+		l, err := describe(t, r.source, false, absent)
+		if err != nil {
+			return err
+		}
+		r.sight = new(l.topics[absent] == nil || l.topics[absent].ErrorCode != kafka.TopicAuthorizationFailed.Code())
+	}
+	if r.sight != nil && !*r.sight {
+		r.found.Notes = append(r.found.Notes, "The link's user may not describe every topic, so compare the topics here with the source's.")
+	}
+	return nil
+}

@@ -1,0 +1,213 @@
+package link
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/broker/replica"
+	"github.com/gregorhq/gregor/internal/cluster/controller"
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+)
+
+// pilot steers a link, while this node's controller is the active one.
+type pilot struct {
+	*crew
+	name   string
+	source Source
+	memory
+
+	wish  atomic.Pointer[wish]
+	hurry atomic.Bool
+	last  atomic.Pointer[summary]
+}
+
+// memory is what a pilot knows from earlier rounds. It is lost when the controller changes.
+type memory struct {
+	since                   time.Time
+	contactAt, failingSince int64
+	sight                   *bool // whether the link's user may describe any topic; nil until that is known
+	configuredAt            time.Time
+	seen                    map[string]*seenTopic
+	groups                  map[string]*seenGroup
+}
+
+// seenTopic is what the source has last shown of a topic.
+type seenTopic struct {
+	ends         []int64
+	stillSince   time.Time
+	written      bool // the ends were seen to move
+	differsSince time.Time
+	unsynced     error // why the topic or its configs cannot be copied
+}
+
+// round is one pass over a link.
+type round struct {
+	*pilot
+	link    metadata.Link
+	wish    *wish // may be nil
+	began   time.Time
+	layout  layout
+	reports map[kafka.TopicPartition]report
+	unseen  map[string]error // the topics whose ends this round lacks
+	found   wire.LinkStatus
+}
+
+func startPilot(e *env, l metadata.Link) *pilot {
+	p := &pilot{crew: e.newCrew("link pilot"), name: l.Name}
+	p.start(func(t *task) {
+		p.source = p.Dial(l.LinkSpec)
+		defer p.source.Close()
+		for {
+			p.steer(t)
+			t.sleep(tick)
+			for rest := p.interval - tick; rest > 0 && !p.hurry.Swap(false); rest -= tick {
+				t.sleep(tick)
+			}
+		}
+	})
+	return p
+}
+
+func (p *pilot) steer(t *task) {
+	link, ok := p.Image().Link(p.name)
+	if !ok || !p.Controller.Active() {
+		p.memory = memory{}
+		p.last.Store(nil)
+		return
+	}
+	r := &round{pilot: p, link: link, wish: p.wish.Load(), began: p.Runtime.Now(), unseen: map[string]error{}}
+	if p.seen == nil {
+		p.memory = memory{since: r.began, seen: map[string]*seenTopic{}, groups: map[string]*seenGroup{}}
+	}
+	err := r.look(t)
+	r.reports = gather(t, r.name)
+	finishFailover(t, r.name, r.reports)
+	if r.heed(t); r.layout.cluster == link.Cluster && link.State != wire.Paused {
+		r.block("source", "", r.syncGroups(t, false))
+		r.block("source", "", r.syncAccess(t))
+	}
+	if err == nil {
+		p.failingSince = 0
+	} else if r.found.Error = err.Error(); p.failingSince == 0 {
+		p.failingSince = p.now()
+		p.Logger.Warn("cannot reach all of a link's source, retrying", "link", p.name, "error", err)
+	}
+	if r.layout.topics == nil {
+		r.block("source", "", err)
+	}
+	r.sumUp()
+	r.promote(t)
+	p.last.Store(&summary{r.found, r.wish, r.began.Sub(p.since) > p.quiet()})
+}
+
+func (r *round) topics() []metadata.LinkedTopic { return r.Image().LinkedTopics(r.name) }
+
+func (r *round) topic(name string) *seenTopic {
+	if r.seen[name] == nil {
+		r.seen[name] = new(seenTopic)
+	}
+	return r.seen[name]
+}
+
+// look copies the source's topics, and notes where they end.
+func (r *round) look(t *task) (err error) {
+	if r.layout, err = describe(t, r.source, false); err != nil {
+		return err
+	}
+	if r.layout.cluster == r.link.Cluster && r.link.State == wire.Copying {
+		r.block("source", "", r.syncTopics(t))
+	}
+	return r.readEnds(t)
+}
+
+func (r *round) readEnds(t *task) error {
+	var places []place
+	topics := r.topics()
+	for _, topic := range topics {
+		found, err := r.layout.find(r.link, &topic)
+		r.unseen[topic.Name] = err
+		for n := 0; err == nil && n < len(found.Partitions); n++ {
+			places = append(places, placeOf(found, int32(n)))
+		}
+	}
+	offsets, err := listOffsets(t, r.source, places, replica.LatestTimestamp, 0)
+	for _, topic := range topics {
+		var ends []int64
+		for n := 0; r.unseen[topic.Name] == nil && n < len(r.layout.topics[topic.Name].Partitions); n++ {
+			end, ok := offsets[kafka.TopicPartition{Topic: topic.Name, Partition: int32(n)}]
+			if ends = append(ends, end); !ok {
+				r.unseen[topic.Name] = cmp.Or(err, errNoLeader)
+			}
+		}
+		if seen := r.topic(topic.Name); r.unseen[topic.Name] == nil && !slices.Equal(ends, seen.ends) {
+			seen.ends, seen.written, seen.stillSince = ends, seen.ends != nil, r.Runtime.Now()
+		}
+	}
+	if err == nil {
+		r.contactAt = r.now()
+	}
+	return err
+}
+
+// gather returns the reports of the current leaders.
+func gather(t *task, link string) map[kafka.TopicPartition]report {
+	all := askLeaders[report](t, wire.ReportLink, question{Link: link})
+	reports := make(map[kafka.TopicPartition]report, len(all))
+	for _, r := range all {
+		if p := t.Image().Partition(r.Topic, r.Partition); p != nil && p.LeaderEpoch == r.Epoch {
+			reports[kafka.TopicPartition{Topic: r.Topic, Partition: r.Partition}] = r
+		}
+	}
+	return reports
+}
+
+// reportsOf returns the reports about a topic's current run, and whether all its partitions have one.
+func reportsOf(image *metadata.Image, reports map[kafka.TopicPartition]report, topic metadata.LinkedTopic) (own []report, whole bool) {
+	local := image.TopicByID(topic.ID)
+	for n := 0; local != nil && n < len(local.Partitions); n++ {
+		r, ok := reports[kafka.TopicPartition{Topic: topic.Name, Partition: int32(n)}]
+		if ok && r.Run == topic.Run && r.Epoch == local.Partitions[n].LeaderEpoch {
+			own = append(own, r)
+		}
+	}
+	return own, local != nil && len(own) == len(local.Partitions)
+}
+
+// heed stores what the reports and the source say about the topics that are being copied. The next round repeats what fails.
+func (r *round) heed(t *task) {
+	for _, topic := range r.topics() {
+		reports, whole := reportsOf(r.Image(), r.reports, topic)
+		seen, reason, caughtUp := r.topic(topic.Name), "", r.now()
+		if err := r.unseen[topic.Name]; !isDifference(err) {
+			seen.differsSince = time.Time{}
+		} else if seen.differsSince = cmp.Or(seen.differsSince, r.began); r.began.Sub(seen.differsSince) >= r.interval {
+			reason = err.Error()
+		}
+		for _, p := range reports {
+			if caughtUp, whole = min(caughtUp, p.CaughtUp), whole && !p.Unchecked; p.Failed {
+				reason = fmt.Sprintf("partition %d: %s", p.Partition, p.Problem)
+			}
+		}
+		compacted := topic.TombstoneMs >= 0
+		switch {
+		case topic.State != wire.Copying:
+		case reason != "":
+			r.Logger.Error("a linked topic has stopped", "link", r.name, "topic", topic.Name, "reason", reason)
+			_ = t.move(wire.Failed, reason, topic)
+		case whole && (topic.SkipGap && (!compacted || caughtUp > 0) || compacted && caughtUp-topic.CaughtUp > topic.TombstoneMs/10):
+			_ = t.change([]metadata.LinkedTopic{topic}, func(_ *controller.Editor, now *metadata.LinkedTopic) error {
+				now.SkipGap, now.CaughtUp = false, max(caughtUp, now.CaughtUp)
+				return nil
+			})
+		}
+	}
+	maps.DeleteFunc(r.seen, func(name string, seen *seenTopic) bool {
+		return seen.ends == nil && r.layout.topics[name] == nil && r.unseen[name] == nil
+	})
+}

@@ -1,0 +1,108 @@
+package link
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/broker/storage"
+	"github.com/gregorhq/gregor/internal/cluster/controller"
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+)
+
+// wishTime is how long a promotion may still begin after its client has last asked for it.
+const wishTime = 2 * time.Second
+
+// wish is an operator's request for a promotion.
+type wish struct {
+	wire.LinkCommand
+	at time.Time
+}
+
+func concerns(c wire.LinkCommand, topic string) bool {
+	return len(c.Topics) == 0 || topic == "" || slices.Contains(c.Topics, topic)
+}
+
+func obstaclesFor(c wire.LinkCommand, all []wire.Obstacle) []wire.Obstacle {
+	return slices.DeleteFunc(slices.Clone(all), func(o wire.Obstacle) bool { return !concerns(c, o.Topic) || o.Kind == "users" && c.IgnoreUsers })
+}
+
+func inState(topics []metadata.LinkedTopic, states ...wire.LinkState) []metadata.LinkedTopic {
+	return slices.DeleteFunc(slices.Clone(topics), func(t metadata.LinkedTopic) bool { return !slices.Contains(states, t.State) })
+}
+
+// promote seals the topics that the operator wants, if nothing is in the way, and opens those that are sealed.
+func (r *round) promote(t *task) {
+	w := r.pilot.wish.Load()
+	if r.wish != nil && w.Ticket == r.wish.Ticket && !w.DryRun && r.Runtime.Now().Sub(w.at) < wishTime && len(obstaclesFor(w.LinkCommand, r.found.Obstacles)) == 0 {
+		wanted := slices.DeleteFunc(inState(r.topics(), wire.Copying), func(t metadata.LinkedTopic) bool { return !concerns(w.LinkCommand, t.Name) })
+		r.block("source", "", t.move(wire.Promoting, "", wanted...))
+	}
+	if sealed := inState(r.topics(), wire.Promoting); len(sealed) > 0 {
+		r.hurry.Store(true)
+		r.block("source", "", r.finishPromotion(t, sealed))
+	}
+}
+
+var errUnsettled = kafka.Errorf(kafka.NotEnoughReplicas, "not every partition has a leader whose in-sync replicas have all its records")
+
+func (r *round) finishPromotion(t *task, sealed []metadata.LinkedTopic) (err error) {
+	r.reports = gather(t, r.name)
+	for _, topic := range sealed {
+		if !settled(reportsOf(r.Image(), r.reports, topic)) {
+			return errUnsettled
+		}
+	}
+	if r.layout, err = describe(t, r.source, false); err == nil {
+		err = r.syncGroups(t, true)
+	}
+	if err != nil {
+		return err
+	}
+	_ = r.readEnds(t) // r.unseen has the errors of each topic
+	for _, topic := range sealed {
+		reports, _ := reportsOf(r.Image(), r.reports, topic)
+		err := r.unseen[topic.Name]
+		if err != nil && !isDifference(err) {
+			return err
+		}
+		if seen := r.topic(topic.Name); err != nil || !slices.Equal(endsOf(reports), seen.ends) || seen.written && r.began.Before(seen.stillSince) ||
+			slices.ContainsFunc(reports, func(p report) bool { return len(p.Open) > 0 }) {
+			return cmp.Or(t.move(wire.Copying, "", sealed...), errors.New("the source has changed during the promotion"))
+		}
+	}
+	return each(t, sealed, 16, func(t *task, topic metadata.LinkedTopic) error { return open(t, topic, wire.Promoted, r.reports) })
+}
+
+func settled(reports []report, whole bool) bool {
+	return whole && !slices.ContainsFunc(reports, func(r report) bool { return !r.Settled })
+}
+
+// finishFailover opens the topics whose leaders have aborted the open transactions. A later call opens the others.
+func finishFailover(t *task, link string, reports map[kafka.TopicPartition]report) {
+	_ = each(t, inState(t.Image().LinkedTopics(link), wire.FailingOver), 16, func(t *task, topic metadata.LinkedTopic) error {
+		return open(t, topic, wire.FailedOver, reports)
+	})
+}
+
+// open lets producers write, unless a leader has changed since its report.
+func open(t *task, topic metadata.LinkedTopic, state wire.LinkState, reports map[kafka.TopicPartition]report) error {
+	return t.change([]metadata.LinkedTopic{topic}, func(e *controller.Editor, now *metadata.LinkedTopic) error {
+		own, whole := reportsOf(e.Image(), reports, topic)
+		if !settled(own, whole) {
+			return errUnsettled
+		}
+		for i, old := range e.Image().TopicByID(topic.ID).Partitions {
+			p := *old
+			p.LeaderEpoch, p.PartitionEpoch = p.LeaderEpoch+storage.OwnEpoch, p.PartitionEpoch+1
+			e.Add(&metadata.PartitionRecord{Topic: topic.ID, Partition: p})
+			now.Aborted += own[i].Aborted
+		}
+		now.Ends = endsOf(own)
+		now.Move(state, "")
+		return nil
+	})
+}

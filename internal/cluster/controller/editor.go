@@ -1,0 +1,97 @@
+package controller
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/security/auth"
+)
+
+// Editor collects the records of one decision, for a service on the active controller's node. Its methods make the usual
+// checks. Image does not show the records that it has collected.
+type Editor struct {
+	m       *machine
+	records []metadata.Record
+}
+
+// Edit runs a decision. Nothing changes if it returns an error. done gets the offset of the metadata that has the change.
+func (c *Controller) Edit(decide func(*Editor) error, done func(offset int64, err error)) {
+	var e Editor
+	var refusal error
+	c.decide(func(m *machine) []metadata.Record {
+		e = Editor{m: m}
+		if refusal = decide(&e); refusal != nil {
+			return nil
+		}
+		return e.records
+	}, func(err error) {
+		if err = cmp.Or(err, refusal); err != nil {
+			done(0, err)
+			return
+		}
+		done(e.Image().Offset(), nil)
+	})
+}
+
+// Image returns the metadata before the decision.
+func (e *Editor) Image() *metadata.Image { return e.m.image() }
+
+// Add adds records without checking them.
+func (e *Editor) Add(records ...metadata.Record) { e.records = append(e.records, records...) }
+
+func (e *Editor) addUnless(records []metadata.Record, err *kafka.Error) error {
+	if err != nil {
+		return err
+	}
+	e.Add(records...)
+	return nil
+}
+
+// Need returns an error unless all nodes support a feature.
+func (e *Editor) Need(feature string) error {
+	if err := e.m.checkLevel(feature, 0, upgrade); err != nil {
+		return kafka.Errorf(kafka.InvalidRequest, "upgrade all nodes first: %s", err.Message)
+	}
+	return nil
+}
+
+// CreateTopic creates a topic with the default number of replicas.
+func (e *Editor) CreateTopic(name string, partitions int, configs map[string]string) (kafka.TopicID, error) {
+	t := kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: int32(min(partitions, maxRecords/2)), ReplicationFactor: -1}
+	for _, key := range slices.Sorted(maps.Keys(configs)) {
+		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: new(configs[key])})
+	}
+	plan := e.m.planTopics([16]byte{}, &kmsg.CreateTopicsRequest{Topics: []kmsg.CreateTopicsRequestTopic{t}})[0]
+	return plan.id, e.addUnless(plan.records, plan.err)
+}
+
+// Grow adds partitions to a topic that has fewer. Like CreateTopic, it leaves very many to the next call.
+func (e *Editor) Grow(t *metadata.Topic, partitions int) error {
+	if len(t.Partitions) >= partitions {
+		return nil
+	}
+	return e.addUnless(e.m.addPartitions(&kmsg.CreatePartitionsRequestTopic{Topic: t.Name, Count: int32(min(partitions, len(t.Partitions)+maxRecords/2))}, 0))
+}
+
+// Configure sets a topic's configs, and removes those whose value is nil.
+func (e *Editor) Configure(topic string, changes map[string]*string) error {
+	r := resourceEdit{kind: kmsg.ConfigResourceTypeTopic, name: topic}
+	for _, key := range slices.Sorted(maps.Keys(changes)) {
+		edit := configEdit{key, kmsg.IncrementalAlterConfigOpSet, changes[key]}
+		if edit.value == nil {
+			edit.op = kmsg.IncrementalAlterConfigOpDelete
+		}
+		r.edits = append(r.edits, edit)
+	}
+	return e.addUnless(e.m.editConfigs(&r))
+}
+
+// CreateACL creates an ACL.
+func (e *Editor) CreateACL(a auth.ACL) error {
+	return e.addUnless([]metadata.Record{&metadata.ACLRecord{ACL: a}}, e.m.checkACL(&a, len(e.records)))
+}
