@@ -1,0 +1,65 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+)
+
+// ControlLink carries out a command, and returns its last outcome, even with an error. It calls progress, which may be
+// nil, while it waits. It gives up after errors, or obstacles to a promotion, have lasted for the duration of patience.
+func (c *Client) ControlLink(ctx context.Context, command wire.LinkCommand, patience time.Duration, progress func(wire.Outcome)) (wire.Outcome, error) {
+	command.Ticket = rand.Uint64()
+	promotes := command.Action == wire.PromoteLink && !command.DryRun
+	o := order{tag: wire.LinkTag, command: command, takes: 5 * time.Second, patience: patience, watch: func(outcome wire.Outcome) string {
+		if progress != nil {
+			progress(outcome)
+		}
+		if promotes && outcome.Link != nil && len(outcome.Link.Obstacles) > 0 {
+			return "the link cannot be promoted yet"
+		}
+		return ""
+	}}
+	if command.Action == wire.CreateLink || command.Action == wire.UpdateLink || command.Action == wire.DeleteLink {
+		o.takes = time.Minute // the node asks each broker of the source, or changes each topic
+	}
+	outcome, err := c.control(ctx, o)
+	if promotes && err != nil && (outcome.Again || ctx.Err() != nil) && c.withdrawPromotion(ctx, command) {
+		err = RefusedError(`the promotion has begun, and goes on: see "gregor link status ` + command.Name + `"`)
+	}
+	return outcome, err
+}
+
+// withdrawPromotion replaces the request with a dry run, because it would stay valid for a few seconds. It reports
+// whether that was too late.
+func (c *Client) withdrawPromotion(ctx context.Context, command wire.LinkCommand) (begun bool) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), probeTimeout)
+	defer cancel()
+	command.DryRun = true
+	outcome, _ := c.askAny(ctx, new([]Broker), order{tag: wire.LinkTag, command: command})
+	return outcome.Link != nil && slices.ContainsFunc(outcome.Link.Topics, func(t wire.LinkedTopic) bool { return t.State == wire.Promoting })
+}
+
+// Links returns the state of all links, sorted by name.
+func (c *Client) Links(ctx context.Context) ([]wire.LinkStatus, error) {
+	cluster, err := c.brokers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	c.probe(ctx, cluster.Brokers)
+	for _, b := range cluster.Brokers {
+		if len(b.Health.Links) > 0 {
+			return b.Health.Links, nil
+		}
+	}
+	if cluster.Controller < 0 {
+		return nil, errors.New(`the links are unknown while the cluster has no controller: see "gregor status"`)
+	}
+	var health wire.Health // only the controller's answer shows that there are none
+	_, err = c.disks(ctx, cluster.Controller, &health)
+	return append([]wire.LinkStatus{}, health.Links...), Explain(err, "")
+}
