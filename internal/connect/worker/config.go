@@ -3,9 +3,7 @@ package worker
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
@@ -13,13 +11,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/transform"
-	properties "github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
 // Option group names, as shown in user interfaces.
@@ -141,7 +138,7 @@ func (o *Options) check(raw map[string]string) (config connect.Config, plugin *c
 	}
 	provided := map[string]bool{} // whether an option's value contains placeholders
 	for key, value := range raw {
-		resolved, hidden, err := o.provide(value)
+		resolved, hidden, err := o.files().Provide(value)
 		secrets = append(secrets, hidden...)
 		if err != nil {
 			found.add(key, value, err.Error())
@@ -189,7 +186,7 @@ func (o *Options) check(raw map[string]string) (config connect.Config, plugin *c
 			invalid(option.Name, reason)
 		}
 		if option.File != nil {
-			if err := o.checkFile(option.File(value)); err != nil {
+			if err := o.files().Check(option.File(value)); err != nil {
 				invalid(option.Name, err.Error())
 			}
 		}
@@ -281,44 +278,8 @@ func checkOption(option connect.Option, value string) string {
 	return ""
 }
 
-// checkFile returns an error if connectors may not use a file. An empty name means no file and is always allowed.
-func (o Options) checkFile(name string) error {
-	switch {
-	case name == "" || o.Files == string(filepath.Separator) && len(o.PluginPath) == 0:
-		return nil
-	case o.Files == "":
-		return errors.New("connectors may not use files on this node; put the files in a directory and specify it in the node setting " + FilesSetting)
-	}
-	// Check the resolved path, because a symbolic link could lead to any file.
-	path, err := realPath(name)
-	if _, missing := os.Lstat(name); errors.Is(missing, fs.ErrNotExist) { // the connector will create the file
-		path, err = realPath(filepath.Dir(name))
-		path = filepath.Join(path, filepath.Base(name))
-	}
-	if err != nil {
-		return fmt.Errorf("connectors may only use files in %s: %w", o.Files, err)
-	}
-	contains := func(dir string) bool {
-		dir, err := realPath(dir)
-		inside, relErr := filepath.Rel(dir, path)
-		return err == nil && relErr == nil && filepath.IsLocal(inside)
-	}
-	if slices.ContainsFunc(o.PluginPath, contains) {
-		return errors.New("connectors may not use the programs in plugin.path")
-	}
-	if !contains(o.Files) {
-		return fmt.Errorf("connectors may only use files in %s", o.Files)
-	}
-	return nil
-}
-
-// realPath returns the absolute path of a file, with symbolic links resolved.
-func realPath(name string) (string, error) {
-	path, err := filepath.Abs(name)
-	if err != nil {
-		return "", err
-	}
-	return filepath.EvalSymlinks(path)
+func (o *Options) files() admin.Files {
+	return admin.Files{Users: "connectors", Dir: o.Files, PluginPath: o.PluginPath, Providers: o.Providers}
 }
 
 // resolve returns the complete configuration of a connector, or an error if it is not valid. Callers must pass the
@@ -331,32 +292,6 @@ func (o *Options) resolve(ctx context.Context, raw map[string]string) (context.C
 	return o.contextFor(ctx, config["name"], secrets), config, p, nil
 }
 
-// placeholder matches ${provider:path:key} and ${provider:key}.
-var placeholder = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`\$\{([^}:]+):(?:([^}]*):)?([^}:]*)\}`)
-})
-
-// provide replaces the placeholders in a value. secrets contains the resolved values.
-func (o *Options) provide(value string) (result string, secrets []string, failure error) {
-	result = placeholder().ReplaceAllStringFunc(value, func(match string) string {
-		parts := placeholder().FindStringSubmatch(match)
-		provider := o.Providers[parts[1]]
-		if provider == nil {
-			return match
-		}
-		resolved, err := "", o.checkFile(parts[2])
-		if err == nil {
-			resolved, err = provider(parts[2], parts[3])
-		}
-		if err != nil {
-			failure = err
-		}
-		secrets = append(secrets, resolved)
-		return resolved
-	})
-	return result, secrets, failure
-}
-
 // Providers returns the functions that look up the values of placeholders, keyed by the names in the worker's
 // config.providers option.
 func Providers(worker map[string]string) (map[string]func(path, key string) (string, error), error) {
@@ -365,7 +300,7 @@ func Providers(worker map[string]string) (map[string]func(path, key string) (str
 		class := worker["config.providers."+name+".class"]
 		switch class[strings.LastIndexByte(class, '.')+1:] {
 		case "FileConfigProvider":
-			providers[name] = fromProperties
+			providers[name] = admin.FromProperties
 		case "DirectoryConfigProvider":
 			providers[name] = func(path, key string) (string, error) {
 				if key != filepath.Base(key) {
@@ -386,23 +321,6 @@ func Providers(worker map[string]string) (map[string]func(path, key string) (str
 		}
 	}
 	return providers, nil
-}
-
-// fromProperties returns a value from a properties file.
-func fromProperties(path, key string) (string, error) {
-	b, err := os.ReadFile(path)
-	if err != nil {
-		return "", err
-	}
-	parsed, err := properties.ParseProperties(b)
-	if err != nil {
-		return "", fmt.Errorf("%s is not a properties file", path) // err quotes the file, which may hold secrets
-	}
-	value, ok := parsed[key]
-	if !ok {
-		return "", fmt.Errorf("%s has no key %q", path, key)
-	}
-	return value, nil
 }
 
 // topicSettings returns the settings for a topic that a source creates: those of the first group in

@@ -135,7 +135,7 @@ type run struct {
 }
 
 // FilesSetting is the node setting that supplies Options.Files.
-const FilesSetting = "connector.files.dir"
+const FilesSetting = admin.FilesSetting
 
 // New returns a worker, which does nothing until it receives a request or Run is called. The caller must call Close
 // after Run. The context bounds the time spent loading plugins.
