@@ -48,7 +48,7 @@ var areas = []struct {
 	{"streams", []string{"internal/engine internal/layout serde", "internal/store", "internal/disk", ".", "diskstore streamsprom streamstest"}},
 	{"packaging", []string{"monitoring"}},
 	{"internal/app", []string{
-		"auditlog buckets buckets/buckettest setup",
+		"auditlog buckets buckets/buckettest setup sources",
 		"host metrics",
 		"web",
 		"daemon",

@@ -10,6 +10,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/app/auditlog"
 	"github.com/gregorhq/gregor/internal/app/setup"
+	"github.com/gregorhq/gregor/internal/app/sources"
 	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/broker/node"
@@ -22,7 +23,7 @@ func (h *Host) openNode(ctx context.Context, c Config, layers config.Layers) (er
 		Runtime: loop.Real(), FS: c.FS, Dir: c.Dir, Config: c.Static, Logger: c.Logger, Peers: h.Link.peers,
 		Endpoints: h.Endpoints, OwnAddress: h.ownAddress, Advertised: h.advertise, Failed: h.fail, UsersChanged: h.logins.usersChanged,
 		Observe: h.hooks.Observe, Telemetry: h.hooks.Telemetry, Memory: h.Memory, Admit: h.Keys.admit,
-		TokenSecret: h.Keys.tokenSecret(layers), LogLevel: c.LogLevel,
+		TokenSecret: h.Keys.tokenSecret(layers), LogLevel: c.LogLevel, DialSource: sources.Dialer(layers),
 	}
 	if o.Bucket = c.Bucket; o.Bucket != nil && h.Keys.Secrets != nil {
 		o.Bucket.Secrets = h.Keys.Secrets.AuthorityPEM

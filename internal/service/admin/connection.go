@@ -48,6 +48,8 @@ type SASL struct {
 	Password     string `json:"password,omitempty"`
 	PasswordFile string `json:"password_file,omitempty"`
 	PasswordEnv  string `json:"password_env,omitempty"`
+
+	login sasl.Mechanism // replaces the user and the password; only LinkProperties sets it
 }
 
 // Mechanisms are the supported SASL mechanisms.
@@ -163,6 +165,9 @@ func shortened(value string) string {
 }
 
 func (s *SASL) mechanism() (sasl.Mechanism, error) {
+	if s.login != nil {
+		return s.login, nil
+	}
 	password, err := s.Secret()
 	if err != nil {
 		return nil, err

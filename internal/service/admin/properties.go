@@ -22,7 +22,11 @@ func ParseClientProperties(text string) (Connection, error) {
 }
 
 // ClientProperties is like ParseClientProperties, but takes settings that are already parsed.
-func ClientProperties(keys map[string]string) (c Connection, err error) {
+func ClientProperties(keys map[string]string) (Connection, error) {
+	return connectionProperties(keys, saslProperties)
+}
+
+func connectionProperties(keys map[string]string, login func(map[string]string) (*SASL, error)) (c Connection, err error) {
 	if err := checkSpelling(keys); err != nil {
 		return c, err
 	}
@@ -42,7 +46,7 @@ func ClientProperties(keys map[string]string) (c Connection, err error) {
 		c.TLS = TLSProperties(keys)
 	}
 	if strings.HasPrefix(protocol, "SASL") {
-		c.SASL, err = saslProperties(keys)
+		c.SASL, err = login(keys)
 	}
 	return c, err
 }
@@ -127,18 +131,25 @@ func (c Connection) protocol() string {
 	return protocol
 }
 
-func saslProperties(keys map[string]string) (*SASL, error) {
-	modules, err := config.ParseJAAS(keys["sasl.jaas.config"])
-	var module config.LoginModule
-	if len(modules) > 0 {
+// loginModule returns the entry of sasl.jaas.config, which is empty if there is none.
+func loginModule(keys map[string]string) (module config.LoginModule, err error) {
+	switch modules, err := config.ParseJAAS(keys["sasl.jaas.config"]); {
+	case err != nil:
+		return module, fmt.Errorf("sasl.jaas.config: %w", err)
+	case len(modules) > 1:
+		return module, fmt.Errorf("sasl.jaas.config has %d login modules; a client can use only one", len(modules))
+	case len(modules) == 1:
 		module = modules[0]
 	}
+	return module, nil
+}
+
+func saslProperties(keys map[string]string) (*SASL, error) {
+	module, err := loginModule(keys)
 	s := &SASL{Mechanism: strings.TrimSpace(keys["sasl.mechanism"]), User: module.Options["username"], Password: module.Options["password"]}
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("sasl.jaas.config: %w", err)
-	case len(modules) > 1:
-		return nil, fmt.Errorf("sasl.jaas.config has %d login modules; a client can use only one", len(modules))
+		return nil, err
 	case !slices.Contains(Mechanisms, strings.ToUpper(s.Mechanism)):
 		return nil, fmt.Errorf("sasl.mechanism: %q is not supported; set it to one of %s", s.Mechanism, strings.Join(Mechanisms, ", "))
 	case module.Class != "" && !module.Is("ScramLoginModule") && !module.Is("PlainLoginModule"):
