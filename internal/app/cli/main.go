@@ -113,7 +113,7 @@ func allCommands(connectors serve.Connectors) []*cobra.Command {
 		serve.Start(connectors), manage.Status(), manage.Health(), manage.Topic(), manage.Partition(), records.Produce(),
 		records.Consume(), manage.Group(), manage.Txn(), manage.Schema(), manage.Connector(), serve.Connect(connectors),
 		serve.Registry(), serve.Console(), serve.Doctor(), serve.Support(), generateCommand(), manage.Config(),
-		manage.Cluster(), manage.Backup(), serve.Restore(),
+		manage.Cluster(), manage.Link(), manage.Backup(), serve.Restore(),
 		manage.User(), manage.Role(), manage.Quota(), command.Context(), records.Bench(), serve.Dump(),
 		versionCommand(),
 	}

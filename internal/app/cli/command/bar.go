@@ -26,9 +26,15 @@ func NewBar(out io.Writer) *Bar {
 // Show draws the bar, at most five times a second.
 func (b *Bar) Show(done, total int64) {
 	const width = 30
-	if total = max(total, done, 1); time.Since(b.shown) > time.Second/5 {
+	total = max(total, done, 1)
+	b.Say(fmt.Sprintf("[%-*s] %s of %s", width, strings.Repeat("#", int(done*width/total)), bytesize.Format(done), bytesize.Format(total)))
+}
+
+// Say is like Show, but draws one line of text in place of the bar.
+func (b *Bar) Say(text string) {
+	if time.Since(b.shown) > time.Second/5 {
 		b.shown = time.Now()
-		fmt.Fprintf(b.out, "\r\033[K[%-*s] %s of %s", width, strings.Repeat("#", int(done*width/total)), bytesize.Format(done), bytesize.Format(total))
+		fmt.Fprintf(b.out, "\r\033[K%.79s", Cell(text))
 	}
 }
 
