@@ -47,7 +47,7 @@ func (s *Snapshot) Problems() []Problem {
 	for _, p := range s.dataProblems() {
 		add(p)
 	}
-	for _, p := range append(s.ignoredSettings(), s.bucketProblems()...) {
+	for _, p := range slices.Concat(s.ignoredSettings(), s.bucketProblems(), s.linkProblems()) {
 		add(p)
 	}
 	if s.allUp() {

@@ -13,7 +13,7 @@ const (
 
 // Subject is what a problem or an event is about.
 type Subject struct {
-	Kind string `json:"kind"` // cluster, node, topic, group, connector or transaction
+	Kind string `json:"kind"` // cluster, node, topic, group, connector, link or transaction
 	Name string `json:"name"` // for a node, its id
 }
 

@@ -1,0 +1,109 @@
+package diagnose
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+)
+
+// maxSourceSilence is how long a link may fail to reach its source, which covers the restart of a broker.
+const maxSourceSilence = 30 * time.Second
+
+// linkReport is a link, and the problems that have been found with it.
+type linkReport struct {
+	wire.LinkStatus
+	snapshot *Snapshot
+	problems []*Problem
+}
+
+// linkProblems reports what is wrong with the links. Topics with the same trouble share a problem.
+func (s *Snapshot) linkProblems() (problems []*Problem) {
+	links, now := s.links()
+	for _, l := range links {
+		r := &linkReport{LinkStatus: l, snapshot: s}
+		r.leftBehind()
+		if !l.State.Open() {
+			r.unreachable(now)
+			r.stopped()
+			r.slow()
+		}
+		problems = append(problems, r.problems...)
+	}
+	return problems
+}
+
+func (r *linkReport) where(holds func(wire.LinkedTopic) bool) []wire.LinkedTopic {
+	return slices.DeleteFunc(slices.Clone(r.Topics), func(t wire.LinkedTopic) bool { return !holds(t) })
+}
+
+// add adds a problem whose sentence ends with the names of topics.
+func (r *linkReport) add(kind string, severity Severity, highlight string, topics []wire.LinkedTopic, cause string, remedies ...Remedy) {
+	var names []string
+	for _, t := range topics {
+		names = append(names, t.Topic)
+	}
+	p := r.snapshot.problem(kind, severity, Subject{"link", r.Name}, "The link "+r.Name+" ", highlight, strings.TrimRight(" "+Names(names), " "))
+	p.Cause, p.Remedies = cause, append(remedies, Remedy{Text: "See the link's topics.", Command: Command("link", "status", r.Name)})
+	for _, t := range topics[:min(len(topics), 5)] {
+		if t.Lag > 0 {
+			p.fact("The copy of %s lacks %s.", t.Topic, Count(t.Lag, "offset"))
+		}
+	}
+	r.problems = append(r.problems, p)
+}
+
+func reasonOf(t wire.LinkedTopic) string {
+	return "For " + t.Topic + ": " + sentence(cmp.Or(t.Reason, "the old cluster has "+Count(t.Lag, "offset")+" more than were copied"))
+}
+
+func (r *linkReport) leftBehind() {
+	topics := r.where(func(t wire.LinkedTopic) bool { return LeftBehind(r.LinkStatus, t) })
+	if len(topics) == 0 {
+		return
+	}
+	cause := "The old cluster was changed after the move."
+	if r.State == wire.FailedOver || topics[0].State == wire.FailedOver {
+		cause = "They were lost in the failover, or came afterwards."
+	}
+	r.add("link_source_written", Critical, "has not copied the old cluster's writes to", topics, cause+" "+reasonOf(topics[0]),
+		Remedy{Text: "Move the clients that still use the old cluster. Then find the missing offsets, and produce their records here.",
+			Command: Command("link", "verify", r.Name, "--topic", topics[0].Topic)},
+		Remedy{Text: "Delete the link once the old cluster no longer matters.", Command: Command("link", "delete", r.Name)})
+}
+
+func (r *linkReport) unreachable(now time.Time) {
+	if silence := now.Sub(time.UnixMilli(r.FailingSince)); r.Error != "" && r.FailingSince > 0 && silence > maxSourceSilence {
+		r.add("link_unreachable", Warning, "cannot reach its source", nil, "It has tried for "+Duration(silence)+": "+sentence(r.Error),
+			Remedy{Text: `Check the source. If its address or login has changed, use "gregor link update".`},
+			Remedy{Text: `If the source is lost for good, "gregor link failover" opens the topics without it.`})
+	}
+}
+
+func (r *linkReport) stopped() {
+	if topics := r.where(func(t wire.LinkedTopic) bool { return t.State == wire.Failed }); len(topics) > 0 {
+		run := func(action string) string { return Command("link", action, r.Name, "--topic", topics[0].Topic) }
+		r.add("link_topic_failed", Critical, "has stopped copying", topics, reasonOf(topics[0]),
+			Remedy{Text: "If the source has what you need, delete the copy, and copy the topic again.", Command: run("resume") + " --discard"},
+			Remedy{Text: "If the source has only deleted records before they were copied, go on without them.", Command: run("resume") + " --skip-gap"},
+			Remedy{Text: "Or keep the copy as it is, and open it to producers.", Command: run("failover")})
+	}
+	if topics := r.where(func(t wire.LinkedTopic) bool { return t.State == wire.Unlinked }); len(topics) > 0 {
+		r.add("link_topic_unlinked", Warning, "cannot copy", topics, reasonOf(topics[0]),
+			Remedy{Text: "Remove the cause. The link then starts to copy by itself."})
+	}
+}
+
+func (r *linkReport) slow() {
+	held := r.where(func(t wire.LinkedTopic) bool { return t.Reason != "" && (t.State == wire.Copying || t.State.Sealed()) })
+	if len(held) > 0 && r.Error == "" {
+		r.add("link_topic_held", Warning, "is held up on", held, reasonOf(held[0]), Remedy{Text: "Remove the cause. The link retries by itself."})
+	}
+	if topics := r.where(func(t wire.LinkedTopic) bool { return t.AtRisk && t.State != wire.Failed && !t.State.Open() }); len(topics) > 0 {
+		r.add("link_at_risk", Warning, "may soon miss deletions in", topics,
+			"The copy has been behind for half of delete.retention.ms. After that time, compaction on the source may remove tombstones.",
+			Remedy{Text: "Let the link catch up, or raise delete.retention.ms on the source."})
+	}
+}
