@@ -46,20 +46,42 @@ func (c *Client) withdrawPromotion(ctx context.Context, command wire.LinkCommand
 
 // Links returns the state of all links, sorted by name.
 func (c *Client) Links(ctx context.Context) ([]wire.LinkStatus, error) {
-	cluster, err := c.brokers(ctx)
+	brokers, err := c.probed(ctx)
 	if err != nil {
 		return nil, err
 	}
-	c.probe(ctx, cluster.Brokers)
-	for _, b := range cluster.Brokers {
+	for _, b := range brokers {
 		if len(b.Health.Links) > 0 {
 			return b.Health.Links, nil
 		}
 	}
-	if cluster.Controller < 0 {
-		return nil, errors.New(`the links are unknown while the cluster has no controller: see "gregor status"`)
+	quorum := c.Quorum(ctx)
+	if quorum == nil || quorum.Leader < 0 {
+		return nil, errors.New("cannot read the links: that needs an active controller, and the permission to describe the cluster")
 	}
 	var health wire.Health // only the controller's answer shows that there are none
-	_, err = c.disks(ctx, cluster.Controller, &health)
+	_, err = c.disks(ctx, quorum.Leader, &health)
 	return append([]wire.LinkStatus{}, health.Links...), Explain(err, "")
+}
+
+// TopicLink is the link that a topic belongs to, and the topic's state in it.
+type TopicLink struct {
+	Name  string         `json:"name"`
+	State wire.LinkState `json:"state"`
+}
+
+// TopicLinks returns the links of topics, as far as the running nodes tell them.
+func (c *Client) TopicLinks(ctx context.Context) map[string]*TopicLink {
+	all := map[string]*TopicLink{}
+	brokers, _ := c.probed(ctx)
+	for _, b := range brokers {
+		for _, l := range b.Health.Links {
+			for _, t := range l.Topics {
+				if t.State != wire.Unlinked {
+					all[t.Topic] = &TopicLink{l.Name, t.State}
+				}
+			}
+		}
+	}
+	return all
 }

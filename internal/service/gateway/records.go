@@ -80,6 +80,8 @@ type writer struct {
 	refused error
 	// obstacle is the reason why the topic rejects invalid records although it should write dead letters.
 	obstacle     error
+	findRefusal  sync.Once
+	refusal      error // why the topic takes no writes
 	findObstacle sync.Once
 }
 
@@ -134,6 +136,9 @@ func (w *writer) cleanUp(err error) error {
 	case errors.Is(err, kerr.UnknownTopicOrPartition), errors.Is(err, kerr.TopicAuthorizationFailed):
 		// Otherwise, the Kafka client would ask for this topic in all its later metadata requests.
 		w.own.kafka.PurgeTopicsFromProducing(w.topic)
+	case errors.Is(err, kerr.PolicyViolation):
+		w.findRefusal.Do(func() { w.refusal = w.brokers.ExplainRefusal(w.r.Context(), err, w.topic) })
+		return w.refusal
 	case errors.Is(err, kerr.InvalidRecord): // the Kafka client drops the broker's explanation
 		w.findObstacle.Do(func() { w.obstacle = w.brokers.DeadLetterObstacle(w.r.Context(), w.topic) })
 		if e := explain(err); w.obstacle != nil {

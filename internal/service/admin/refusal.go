@@ -1,0 +1,26 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// ExplainRefusal adds the reason to a producer's error if one of the topics takes no writes, because the client library
+// drops the broker's message. It names the link if the user may describe the cluster. It returns other errors as they are.
+func (c *Client) ExplainRefusal(ctx context.Context, err error, topics ...string) error {
+	if !errors.Is(err, kerr.PolicyViolation) {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+	defer cancel()
+	links := c.TopicLinks(ctx)
+	for _, topic := range topics {
+		if l := links[topic]; l != nil && !l.State.Open() {
+			return Explain(err, fmt.Sprintf(`the link %s copies this topic from another cluster: write there, or run "gregor link promote %[1]s"`, l.Name))
+		}
+	}
+	return Explain(err, "the topic takes no writes: a link may be copying it from another cluster, or it is being restored")
+}
