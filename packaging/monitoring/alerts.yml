@@ -142,3 +142,50 @@ groups:
           console: >-
             http://{{ printf "gregor_build_info{job=%q}" $labels.job | query | first | label "instance"
             }}/
+      - alert: GregorLinkSourceUnreachable
+        expr: max by (job, link) (gregor_link_failing) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The link {{ $labels.link }} cannot reach its source."
+          console: >-
+            http://{{ printf "gregor_build_info{job=%q}" $labels.job | query | first | label "instance"
+            }}/links/{{ $labels.link }}
+      - alert: GregorLinkTopicStopped
+        expr: max by (job, link) (gregor_link_topics{state=~"failed|unlinked"}) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The link {{ $labels.link }} does not copy all its topics."
+          console: >-
+            http://{{ printf "gregor_build_info{job=%q}" $labels.job | query | first | label "instance"
+            }}/links/{{ $labels.link }}
+      - alert: GregorLinkAtRisk
+        expr: max by (job, link) (gregor_link_topics_at_risk) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The link {{ $labels.link }} may soon miss deletions in a compacted topic."
+          console: >-
+            http://{{ printf "gregor_build_info{job=%q}" $labels.job | query | first | label "instance"
+            }}/links/{{ $labels.link }}
+      - alert: GregorLinkSourceWritten
+        expr: max by (job, link) (gregor_link_topics_left_behind) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The link {{ $labels.link }} has ended, and the old cluster has writes that were not copied."
+          console: >-
+            http://{{ printf "gregor_build_info{job=%q}" $labels.job | query | first | label "instance"
+            }}/links/{{ $labels.link }}
+      - alert: GregorLinkBehind
+        expr: >-
+          max by (job, link) (min_over_time(gregor_link_lag_offsets[5m]))
+          > max by (job, link) (max_over_time(gregor_link_lag_offsets[5m] offset 10m))
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The link {{ $labels.link }} is behind and falling further."
+          console: >-
+            http://{{ printf "gregor_build_info{job=%q}" $labels.job | query | first | label "instance"
+            }}/links/{{ $labels.link }}

@@ -37,3 +37,16 @@ tests:
             exp_annotations:
               summary: The backup is behind, so recent records cannot be restored.
               console: http://a:9464/
+  - interval: 1m
+    input_series:
+      - {series: 'gregor_build_info{job="shop",instance="a:9464"}', values: 1x30}
+      - {series: 'gregor_link_lag_offsets{job="shop",link="slow"}', values: 0+100x30}
+      - {series: 'gregor_link_lag_offsets{job="shop",link="new"}', values: 9000-100x30}
+    alert_rule_test:
+      - eval_time: 30m
+        alertname: GregorLinkBehind
+        exp_alerts:
+          - exp_labels: {job: shop, link: slow, severity: warning}
+            exp_annotations:
+              summary: The link slow is behind and falling further.
+              console: http://a:9464/links/slow

@@ -24,10 +24,11 @@ func TestDashboardAndAlertsUseMetricsThatExist(t *testing.T) {
 	t.Parallel()
 	files := t.TempDir()
 	b := &apptest.Browser{T: t, Client: new(http.Client), Daemon: apptest.StartConnectors(t, host.Config{FS: vfs.NewMemory(), Dir: "/data",
-		Static: config.Static{"listeners": "127.0.0.1:0", "offsets.topic.num.partitions": "1",
+		Static: config.Static{"listeners": "127.0.0.1:0", "offsets.topic.num.partitions": "1", "link.sync.interval.ms": "200",
 			"bucket.url": "file://" + t.TempDir(), "remote.log.manager.task.interval.ms": "50"}}, files)}
 	b.FillTiered("old")
 	b.BackUp()
+	b.Link("moved")
 	b.Fill("orders", 30)
 	offsets := kadm.Offsets{}
 	offsets.AddOffset("orders", 0, 4, -1)

@@ -62,9 +62,9 @@ type collector struct {
 
 	rows atomic.Int64 // how many replicas and committed offsets the latest scrape found
 
-	mu                     sync.Mutex // held while the node's own metrics are collected; guards the fields below
-	succeeded              [128]int64 // requests by API, as last reported
-	topics, groups, tiered overflow
+	mu                             sync.Mutex // held while the node's own metrics are collected; guards the fields below
+	succeeded                      [128]int64 // requests by API, as last reported
+	topics, groups, tiered, linked overflow
 }
 
 // A scrape with series for all partitions can take tens of megabytes. maxLargeScrapes of them may run at once, and each
