@@ -74,7 +74,7 @@ func TestEveryChangeIsAudited(t *testing.T) {
 	dir := t.TempDir()
 	static := config.Static{"listeners": "127.0.0.1:0", "audit.log.max.bytes": "1000000", "offsets.topic.num.partitions": "1", "transaction.state.log.num.partitions": "1",
 		"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:ANONYMOUS",
-		"auto.replica.rebalance.enable": "false", "auto.leader.rebalance.enable": "false"}
+		"auto.replica.rebalance.enable": "false", "auto.leader.rebalance.enable": "false", "link.sync.interval.ms": "200"}
 	d := apptest.StartConnectors(t, host.Config{FS: vfs.NewMemory(), Dir: "/data", Static: static}, dir)
 	w := &auditWalk{&apptest.Browser{T: t, Daemon: d, Client: new(http.Client)}, map[string]bool{}, http.NewServeMux(), map[string]bool{}}
 	list, err := os.ReadFile("../../../test/released/routes.txt")
@@ -87,7 +87,7 @@ func TestEveryChangeIsAudited(t *testing.T) {
 			w.left[route] = true
 		}
 	}
-	for _, walk := range []func(){w.topics, w.proxy, w.access, w.groups, w.schemas, func() { w.connectors(dir) }, w.nodes} {
+	for _, walk := range []func(){w.topics, w.proxy, w.access, w.groups, w.schemas, func() { w.connectors(dir) }, w.links, w.nodes} {
 		walk()
 	}
 	if len(w.left) > 0 {
@@ -114,6 +114,16 @@ func (w *auditWalk) topics() {
 	w.next("created auto")
 	w.change("DELETE /v1/topics/auto", "", "deleted auto")
 	w.change("POST /v1/problems/dismiss", `{"id":"x","for":"1h"}`, "changed the configs of the cluster")
+}
+
+func (w *auditWalk) links() {
+	w.Link("old")
+	w.next("created the link old")
+	w.change("POST /v1/links/old/pause", "", "paused the link old")
+	w.change("POST /v1/links/old/resume", "", "resumed the link old")
+	w.change("POST /v1/links/old/promote", "{}", "promoted the link old")
+	w.Link("lost")
+	w.change("POST /v1/links/lost/failover", "", "failed over the link lost")
 }
 
 func (w *auditWalk) proxy() {

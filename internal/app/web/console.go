@@ -165,6 +165,9 @@ func (c *webConsole) Features() []string {
 	if c.connectors != nil {
 		features = append(features, "connectors")
 	}
+	if len(c.node.Image().Links()) > 0 {
+		features = append(features, "links")
+	}
 	if c.node.API.Authorizer != nil {
 		features = append(features, "acls")
 	}

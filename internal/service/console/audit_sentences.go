@@ -42,6 +42,7 @@ const passwordsAPI = "AlterUserScramCredentials"
 
 // loggedChange has the fields of the logged requests that need more than a verb and a list of names.
 type loggedChange struct {
+	Link, Action          string
 	NewUsers              []string
 	Upsertions, Deletions []struct{ Name, Mechanism string }
 	Resources             []struct {
@@ -65,6 +66,10 @@ func (l *auditLine) deed() string {
 	}
 	verb, c := cmp.Or(auditVerbs[l.Data.API], "sent "+l.Data.API+" for"), l.change()
 	switch {
+	case c.Link != "" && c.Action == "failover":
+		return "failed over the link " + c.Link
+	case c.Link != "":
+		return c.Action + "d the link " + c.Link
 	case len(c.NewUsers) > 0 && len(c.NewUsers) == len(names):
 		verb = "created the user"
 	case len(c.Upsertions) > 0:

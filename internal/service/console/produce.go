@@ -45,7 +45,7 @@ func (c *call) produce(n *NewRecord) (result Produced, err error) {
 		result.warn("A record without a value deletes its key from a compacted topic.")
 	}
 	if !c.dryRun {
-		err = c.kafka.ProduceSync(c.ctx, r).FirstErr()
+		err = admin.New(c.kafka, timeout).ExplainRefusal(c.ctx, c.kafka.ProduceSync(c.ctx, r).FirstErr(), name)
 		result.Partition, result.Offset = &r.Partition, &r.Offset
 	} else if r.Key != nil && n.Partition == nil {
 		result.Partition = new(int32(kgo.StickyKeyPartitioner(nil).ForTopic(name).Partition(r, len(topic.Partitions))))
@@ -181,6 +181,7 @@ func (c *call) replay() (err error) {
 	} else if line.Sent > 0 { // start the stream, so that the user learns how far the replay got
 		_, _ = r.Write(nil)
 	}
+	err = admin.New(c.kafka, timeout).ExplainRefusal(c.ctx, err, line.Topics...)
 	return r.end(err, func(e *Error) any { line.Error = e; return line })
 }
 

@@ -49,7 +49,7 @@ type Session struct {
 	ReadOnly  bool     `json:"read_only"`   // the console refuses all changes
 	// May lists the user's operations on the cluster: describe, describe_configs, create, alter and alter_configs.
 	May []string `json:"may"`
-	// Features lists what this cluster offers: messages, schemas, connectors, stats, acls, audit and dismiss.
+	// Features lists what this cluster offers: messages, schemas, connectors, links, stats, acls, audit and dismiss.
 	Features  []string `json:"features"`
 	Cluster   string   `json:"cluster"`   // the cluster's name
 	Bootstrap string   `json:"bootstrap"` // the address for Kafka clients

@@ -13,6 +13,8 @@ import { NewConnector } from './pages/connector-form'
 import { activityPath, Connectors, connectorsPath } from './pages/connectors'
 import { GroupPage } from './pages/group'
 import { Groups, groupsQuery } from './pages/groups'
+import { LinkPage } from './pages/link'
+import { Links } from './pages/links'
 import { MessagePage } from './pages/message'
 import { readNewest } from './pages/messages'
 import { NodePage, NodesPage } from './pages/nodes'
@@ -93,6 +95,8 @@ const routes: Route[] = [
     crumbs: () => ['New connector'],
     load: () => fetched('/connect/connector-plugins'),
   },
+  { path: '/links', page: () => <Links />, load: () => fetched('/v1/links') },
+  { path: '/links/:link', page: (l) => <LinkPage name={l} />, load: (_, l) => fetched(path`/v1/links/${l}`) },
   { path: '/nodes', page: () => <NodesPage />, load: () => fetched('/v1/nodes') },
   {
     path: '/nodes/:id',

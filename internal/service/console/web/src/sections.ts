@@ -1,4 +1,15 @@
-import { Activity, ArrowLeftRight, Braces, Cable, Layers, type LucideIcon, Server, Shield, Users } from 'lucide-react'
+import {
+  Activity,
+  ArrowLeftRight,
+  Braces,
+  Cable,
+  Layers,
+  Link2,
+  type LucideIcon,
+  Server,
+  Shield,
+  Users,
+} from 'lucide-react'
 import type { Cluster } from './api/types'
 import { exact } from './lib/format'
 
@@ -77,6 +88,7 @@ export const sections: Section[] = [
     startsGroup: true,
     count: (c) => (c.nodes_up < c.nodes ? [`${c.nodes - c.nodes_up} down`, 'bad'] : plain(c.nodes)),
   },
+  { to: '/links', label: 'Links', icon: Link2, key: 'm', kind: 'link', feature: 'links' },
   {
     to: '/access',
     label: 'Access',

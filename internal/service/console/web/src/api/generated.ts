@@ -261,6 +261,42 @@ export interface Histogram {
   counts: number[]
 }
 
+export interface LinkDetail {
+  name: string
+  from: string
+  state: string
+  topics: number
+  stopped: number
+  lag: number | null
+  error?: string
+  contact: string | null
+  groups: number
+  moved_groups: number
+  acls: number
+  obstacles: string[]
+  lacks_users: boolean
+  notes: string[]
+  problems: Problem[]
+}
+
+export interface LinkSummary {
+  name: string
+  from: string
+  state: string
+  topics: number
+  stopped: number
+  lag: number | null
+  error?: string
+}
+
+export interface LinkedTopic {
+  topic: string
+  state: string
+  partitions: number
+  lag: number | null
+  note: string
+}
+
 export interface List<T> {
   items: T[]
   total: number
@@ -427,6 +463,10 @@ export interface Progress {
   missing?: { [key: string]: number }
   failures?: { [key: string]: number }
   waiting?: boolean
+}
+
+export interface Promotion {
+  ignore_users?: boolean
 }
 
 export interface Quorum {
