@@ -103,7 +103,7 @@ var sections = []struct {
 	{"Run a node:", []string{"start", "health", "doctor", "support"}},
 	{"Work with records:", []string{"topic", "produce", "consume", "group", "txn", "schema", "registry", "connect",
 		"connector"}},
-	{"Operate a cluster:", []string{"status", "console", "cluster", "backup", "restore", "partition", "config", "user", "role", "quota",
+	{"Operate a cluster:", []string{"status", "console", "cluster", "link", "backup", "restore", "partition", "config", "user", "role", "quota",
 		"bench", "dump"}},
 	{"Other commands:", []string{"context", "generate", "completion", "version"}},
 }

@@ -53,6 +53,17 @@ func linkFails(l wire.LinkStatus) bool {
 
 func linkStateText(s wire.LinkState) string { return strings.ReplaceAll(string(s), "_", " ") }
 
+// linkText describes a link in one line.
+func linkText(l diagnose.LinkSummary) string {
+	text := fmt.Sprintf("%s from %s: %s, %s", l.Name, l.From, linkStateText(l.State), command.Plural(l.Topics, "topic"))
+	if l.Error != "" {
+		return text + ", no contact"
+	} else if l.Lag != nil {
+		return text + ", lag " + command.CountText(*l.Lag)
+	}
+	return text
+}
+
 func linksTable(links []wire.LinkStatus) *command.Table {
 	t := command.NewTable("LINK", "FROM", "STATE", "TOPICS", "STOPPED", "LAG", "ERROR")
 	for _, l := range links {

@@ -36,7 +36,8 @@ Exit status: 0 healthy, 1 degraded or another error, 2 usage error, 3 unreachabl
 
 JSON fields: healthy, cluster, controller, brokers (id, host, port, rack, fenced, state, disks, leaders, replicas),
 topics, internal_topics, partitions, leaderless, under_replicated, moving, groups, connectors, bucket (url, failing,
-bytes, objects, lag_bytes, lag_segments, lag_seconds), backup (running, age_seconds), problems, warnings, and
+bytes, objects, lag_bytes, lag_segments, lag_seconds), backup (running, age_seconds), links (name, from, state,
+topics, stopped, lag, error), problems, warnings, and
 details, which lists the problems and warnings with their causes and remedies.`,
 		Example: `  gregor status
   gregor status -b kafka.example.org:9092 -o json
@@ -71,23 +72,24 @@ details, which lists the problems and warnings with their causes and remedies.`,
 
 // clusterStatus summarizes the health of a cluster.
 type clusterStatus struct {
-	Healthy         bool               `json:"healthy"`
-	Cluster         string             `json:"cluster"`
-	Controller      int32              `json:"controller"` // -1: none
-	Brokers         []brokerStatus     `json:"brokers"`
-	Topics          int                `json:"topics"`          // excluding internal topics
-	InternalTopics  int                `json:"internal_topics"` // such as __consumer_offsets
-	Partitions      int                `json:"partitions"`      // across all topics
-	Leaderless      int                `json:"leaderless"`
-	UnderReplicated int                `json:"under_replicated"`
-	Moving          int                `json:"moving"` // partitions whose replicas are being moved
-	Groups          int                `json:"groups"`
-	Connectors      *int               `json:"connectors"` // nil if no broker reports them
-	Bucket          *diagnose.Bucket   `json:"bucket,omitempty"`
-	Backup          *diagnose.Backup   `json:"backup,omitempty"`
-	Problems        []string           `json:"problems"` // why the cluster is not healthy
-	Warnings        []string           `json:"warnings"` // what else needs attention
-	Details         []diagnose.Problem `json:"details"`
+	Healthy         bool                   `json:"healthy"`
+	Cluster         string                 `json:"cluster"`
+	Controller      int32                  `json:"controller"` // -1: none
+	Brokers         []brokerStatus         `json:"brokers"`
+	Topics          int                    `json:"topics"`          // excluding internal topics
+	InternalTopics  int                    `json:"internal_topics"` // such as __consumer_offsets
+	Partitions      int                    `json:"partitions"`      // across all topics
+	Leaderless      int                    `json:"leaderless"`
+	UnderReplicated int                    `json:"under_replicated"`
+	Moving          int                    `json:"moving"` // partitions whose replicas are being moved
+	Groups          int                    `json:"groups"`
+	Connectors      *int                   `json:"connectors"` // nil if no broker reports them
+	Bucket          *diagnose.Bucket       `json:"bucket,omitempty"`
+	Backup          *diagnose.Backup       `json:"backup,omitempty"`
+	Links           []diagnose.LinkSummary `json:"links,omitempty"`
+	Problems        []string               `json:"problems"` // why the cluster is not healthy
+	Warnings        []string               `json:"warnings"` // what else needs attention
+	Details         []diagnose.Problem     `json:"details"`
 }
 
 // brokerStatus is a broker with the number of partitions it leads and the number of replicas it hosts.
@@ -107,6 +109,9 @@ func degrades(p diagnose.Problem) bool {
 func statusOf(v *monitor.View) clusterStatus {
 	s := clusterStatus{Cluster: v.ID, Controller: v.Controller, Groups: len(v.Groups), Problems: []string{},
 		Warnings: []string{}, Details: v.Found, Bucket: v.Bucket(), Backup: v.Backup()}
+	for _, l := range v.Links() {
+		s.Links = append(s.Links, diagnose.SumUpLink(l))
+	}
 	if !v.ConnectorsUnknown {
 		s.Connectors = new(len(v.Connectors))
 	}
@@ -165,6 +170,9 @@ func writeStatus(w *strings.Builder, s clusterStatus) error {
 		fmt.Fprintf(w, "connectors  %s\n", command.CountText(int64(*s.Connectors)))
 	}
 	s.writeBucket(w)
+	for _, l := range s.Links {
+		fmt.Fprintf(w, "link        %s\n", command.Cell(linkText(l)))
+	}
 	w.WriteString("\n")
 	t := command.NewTable("BROKER", "ADDRESS", "STATE", "LEADERS", "REPLICAS", "DISK")
 	for _, b := range s.Brokers {

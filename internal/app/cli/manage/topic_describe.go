@@ -18,6 +18,7 @@ type describedTopic struct {
 	topicSummary
 	Size   *int64           `json:"size"` // nil if no broker reports it
 	Tiered *diagnose.Tiered `json:"tiered,omitempty"`
+	Link   *admin.TopicLink `json:"link,omitempty"`
 	recordCount
 	Configs    []admin.Config       `json:"configs"`
 	Partitions []describedPartition `json:"partition_list"`
@@ -56,7 +57,7 @@ func topicDescribe(c *command.Connection) *cobra.Command {
 transaction markers and aborted records. SIZE is the total disk space used by all replicas.
 For a topic with timed delivery, DELAYED is the number of records that are not due yet.
 
-JSON fields of each item: topic, id, internal, partitions, replication, size, tiered (bytes, objects, lag_bytes, lag_segments, lag_seconds), records, records_up_to, configs (the fields of "gregor config get"), partition_list (topic, partition, leader, leader_epoch, replicas, isr, offline, start, end, size, records, records_up_to, delayed, error).`,
+JSON fields of each item: topic, id, internal, partitions, replication, size, tiered (bytes, objects, lag_bytes, lag_segments, lag_seconds), link (name, state), records, records_up_to, configs (the fields of "gregor config get"), partition_list (topic, partition, leader, leader_epoch, replicas, isr, offline, start, end, size, records, records_up_to, delayed, error).`,
 		Example: `  gregor topic describe orders
   gregor topic describe orders -o json | jq '.[0].partition_list[].end'`,
 		Args:              command.AtLeast(1, "topic name"),
@@ -69,6 +70,10 @@ JSON fields of each item: topic, id, internal, partitions, replication, size, ti
 		list := []describedTopic{}
 		for _, t := range topics {
 			list = append(list, describeTopic(s, t))
+		}
+		links := s.Admin.TopicLinks(s.Ctx)
+		for i, t := range topics {
+			list[i].Link = links[t.Name]
 		}
 		return s.Print(list, func(w *strings.Builder) error {
 			for i, t := range list {
@@ -145,6 +150,9 @@ func (d describedTopic) write(w *strings.Builder) error {
 	fmt.Fprintf(w, "records      %s\n", d.text)
 	if d.Size != nil {
 		fmt.Fprintf(w, "size         %s\n", bytesize.Format(*d.Size))
+	}
+	if d.Link != nil {
+		fmt.Fprintf(w, "link         %s (%s)\n", d.Link.Name, linkStateText(d.Link.State))
 	}
 	if d.Tiered != nil {
 		fmt.Fprintf(w, "tiered       %s\n", tieredText(*d.Tiered))

@@ -217,5 +217,6 @@ func (p *production) failure(err error, acknowledged string) error {
 	case errors.Is(err, kerr.InvalidRecord) && p.o.valueSchema == "":
 		return fmt.Errorf("a record was rejected: %w; if the topic accepts only records with a schema, use --value-schema; %s", admin.Explain(err, ""), acknowledged)
 	}
+	err = admin.New(p.client, p.o.Timeout).ExplainRefusal(context.Background(), err, p.topic)
 	return fmt.Errorf("a record was rejected: %w; %s", admin.Explain(p.o.Explain(err), ""), acknowledged)
 }
