@@ -92,7 +92,7 @@ func TestIntegrationGuide(t *testing.T) {
 	r.install()
 	r.env = append(r.env, "PGHOST=localhost", "PGUSER=gregor")
 	const node, secure = "gregor start\n", "gregor start --secure"
-	pages := []string{"docs/use/schemas.md", "docs/use/connectors/example.md", "docs/start/migrate.md", "docs/use/http.md"}
+	pages := []string{"docs/use/schemas.md", "docs/use/connectors/example.md", "docs/use/connectors/mirror.md", "docs/use/http.md"}
 	r.follow(pages, map[string]step{
 		node:                         {serves: true, want: serving},
 		"gregor schema check":        {want: "compatible"},
@@ -116,6 +116,26 @@ func TestIntegrationGuide(t *testing.T) {
 		"curl localhost:8082/consumers/billing/instances/one/re": {waits: true, want: `"amount":5`},
 		secure: {serves: true, want: serving, before: func() { r.stop(node, syscall.SIGINT) }},
 		"curl --cacert ann/ca.pem -u \"$LOGIN\" https": {want: `^\[\]`},
+	})
+}
+
+func TestMigration(t *testing.T) {
+	r := isolate(t, func(string) {})
+	if r == nil {
+		return
+	}
+	r.install()
+	r.open("new", "gregor start --set link.sync.interval.ms=200", serving)
+	r.open("old", "gregor start --data-dir old --listen 127.0.0.2:9092 --http off", serving)
+	r.run("seq 3000 | gregor produce orders --create -b old:9092", "")
+	copied := func() { r.until("gregor consume payments -e | wc -l", "100") }
+	r.follow([]string{"docs/start/migrate.md"}, map[string]step{
+		"gregor link status old":     {waits: true, want: `orders +copying +\d+ +0`},
+		"gregor link verify":         {want: "no differences"},
+		"gregor link promote old --": {waits: true, want: "nothing is in the way"},
+		"gregor link delete":         {after: func() { r.run("echo new | gregor produce orders; gregor consume orders -e | wc -l", "3001") }},
+		"gregor link create main":    {before: func() { r.run("seq 100 | gregor produce payments --create -b old:9092", "") }, after: copied},
+		"gregor link failover":       {before: func() { r.stop("old", syscall.SIGKILL) }, want: "What may be lost", after: copied},
 	})
 }
 
