@@ -56,7 +56,7 @@ func (r *linkReport) add(kind string, severity Severity, highlight string, topic
 }
 
 func reasonOf(t wire.LinkedTopic) string {
-	return "For " + t.Topic + ": " + sentence(cmp.Or(t.Reason, "the old cluster has "+Count(t.Lag, "offset")+" more than were copied"))
+	return "For " + t.Topic + ": " + sentence(cmp.Or(t.Reason, "it has records there that were not copied"))
 }
 
 func (r *linkReport) leftBehind() {
@@ -66,7 +66,7 @@ func (r *linkReport) leftBehind() {
 	}
 	cause := "The old cluster was changed after the move."
 	if r.State == wire.FailedOver || topics[0].State == wire.FailedOver {
-		cause = "They were lost in the failover, or came afterwards."
+		cause = "Records were lost in the failover, or written to the old cluster afterwards."
 	}
 	r.add("link_source_written", Critical, "has not copied the old cluster's writes to", topics, cause+" "+reasonOf(topics[0]),
 		Remedy{Text: "Move the clients that still use the old cluster. Then find the missing offsets, and produce their records here.",
@@ -76,7 +76,7 @@ func (r *linkReport) leftBehind() {
 
 func (r *linkReport) unreachable(now time.Time) {
 	if silence := now.Sub(time.UnixMilli(r.FailingSince)); r.Error != "" && r.FailingSince > 0 && silence > maxSourceSilence {
-		r.add("link_unreachable", Warning, "cannot reach its source", nil, "It has tried for "+Duration(silence)+": "+sentence(r.Error),
+		r.add("link_unreachable", Warning, "cannot reach its source", nil, "The source has been out of reach for "+Duration(silence)+": "+sentence(r.Error),
 			Remedy{Text: `Check the source. If its address or login has changed, use "gregor link update".`},
 			Remedy{Text: `If the source is lost for good, "gregor link failover" opens the topics without it.`})
 	}
@@ -86,6 +86,7 @@ func (r *linkReport) stopped() {
 	if topics := r.where(func(t wire.LinkedTopic) bool { return t.State == wire.Failed }); len(topics) > 0 {
 		run := func(action string) string { return Command("link", action, r.Name, "--topic", topics[0].Topic) }
 		r.add("link_topic_failed", Critical, "has stopped copying", topics, reasonOf(topics[0]),
+			Remedy{Text: `The copy may hold records that the source has lost. Compare the two, and then see "gregor link resume --help".`, Command: run("verify")},
 			Remedy{Text: "If the source has what you need, delete the copy, and copy the topic again.", Command: run("resume") + " --discard"},
 			Remedy{Text: "If the source has only deleted records before they were copied, go on without them.", Command: run("resume") + " --skip-gap"},
 			Remedy{Text: "Or keep the copy as it is, and open it to producers.", Command: run("failover")})
