@@ -19,6 +19,18 @@ func newRegistry(l *Link) *registry.Registry {
 	return registry.New(registry.Options{
 		Client: l.ClientsAsNode().As(OwnClients + "registry"), Logger: l.logger,
 		Restores: func() int { return l.node.Image().Archive().Restores },
+		TopicID: func() (id kafka.TopicID) {
+			if topic := l.node.Image().Topic(registry.Topic); topic != nil {
+				id = topic.ID
+			}
+			return id
+		},
+		Link: func() string {
+			if topic, ok := l.node.Image().LinkedTopic(registry.Topic); ok && !topic.State.Open() {
+				return topic.Link
+			}
+			return ""
+		},
 		Local: func() bool {
 			_, other := l.node.LeaderOf(registry.Topic, 0)
 			return !other

@@ -65,8 +65,8 @@ func (g *Registry) CountReject() { g.checker.rejects.Add(1) }
 // Counts returns the number of schema versions and the number of records that have failed a check. The number of
 // versions is -1 until the registry is first used, because the registry does not read its topic before then.
 func (g *Registry) Counts() (versions int, rejects int64) {
-	if versions = -1; g.log.current().complete {
-		versions = g.log.current().subjects.Len()
+	if versions = -1; g.log().current().complete {
+		versions = g.log().current().subjects.Len()
 	}
 	return versions, g.checker.rejects.Load()
 }
@@ -85,7 +85,7 @@ func (c *checker) check(topic string, isKey bool, strategy schema.Strategy, data
 		return fmt.Sprintf("the %s does not begin with a schema ID: the producer must use a Schema Registry serializer", part), false
 	}
 	valid, unnamed := false, []*version(nil)
-	c.registry.log.current().withID(defaultContext, id, func(v *version) bool {
+	c.registry.log().current().withID(defaultContext, id, func(v *version) bool {
 		if v.Deleted {
 			return true
 		}
@@ -143,7 +143,7 @@ func (c *checker) learn(unnamed []*version) {
 	}
 	c.learning = true
 	go func() {
-		ctx, cancel := context.WithTimeout(c.registry.log.closed, 2*timeout)
+		ctx, cancel := context.WithTimeout(c.registry.log().closed, 2*timeout)
 		defer cancel()
 		names := map[guid]string{}
 		for _, v := range unnamed {
@@ -152,7 +152,7 @@ func (c *checker) learn(unnamed []*version) {
 			}
 		}
 		began := time.Now()
-		_, err := c.registry.log.sync(ctx)
+		_, err := c.registry.log().sync(ctx)
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		if c.learning = false; err == nil {
@@ -167,7 +167,7 @@ func (c *checker) learn(unnamed []*version) {
 
 // typeName returns the name of the type that a schema describes, or "".
 func (g *Registry) typeName(ctx context.Context, v *version) string {
-	c := &call{registry: g, ctx: ctx, state: g.log.current(), context: defaultContext}
+	c := &call{registry: g, ctx: ctx, state: g.log().current(), context: defaultContext}
 	defer c.release()
 	parsed, err := c.parse(v)
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
 )
@@ -29,6 +30,7 @@ type topicLog struct {
 	Options
 
 	state atomic.Pointer[state]
+	id    atomic.Pointer[kafka.TopicID] // nil until the topic exists
 
 	mu      sync.Mutex    // guards reader and writing; also held while the state is copied and replaced
 	reader  *admin.Reader // nil until the first request
@@ -37,6 +39,7 @@ type topicLog struct {
 	syncing sync.Mutex // held while a goroutine reads the topic up to its end
 	synced  time.Time  // start time of the last successful read to the end
 
+	wrote   bool // whether writeAll has written a record
 	waiting chan *change
 	closed  context.Context
 	close   context.CancelFunc
@@ -82,6 +85,7 @@ func (l *topicLog) update(f func(*state)) {
 	defer l.mu.Unlock()
 	next := l.current().copy()
 	f(next)
+	l.outdated() // notes which topic the state comes from
 	l.state.Store(next)
 }
 
@@ -205,6 +209,8 @@ func (l *topicLog) writeAll() {
 		var err error
 		if client == nil {
 			client, err = l.beginWriting(ctx)
+		} else if !l.wrote { // a link may have filled the empty topic
+			_, err = l.sync(ctx)
 		}
 		if err == nil {
 			together, err = l.commit(ctx, client, together)
@@ -283,6 +289,7 @@ func (l *topicLog) commit(ctx context.Context, client *kgo.Client, together []*c
 	if err := client.EndTransaction(ctx, kgo.TryCommit); err != nil {
 		return together, fmt.Errorf("write to %s: %w", Topic, err)
 	}
+	l.wrote = true
 	reader, err := l.follow()
 	if err == nil {
 		err = reader.AwaitRecords(ctx, records)

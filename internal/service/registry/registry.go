@@ -20,6 +20,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
@@ -39,6 +40,10 @@ type Options struct {
 	ClusterID func() string
 	// Restores returns how often the cluster has been restored from a backup. It may be nil.
 	Restores func() int
+	// TopicID returns the id of the topic, or zero if it does not exist. It must be fast, and may be nil.
+	TopicID func() kafka.TopicID
+	// Link returns the name of the link that copies the topic, or "" if the topic accepts writes. It may be nil.
+	Link func() string
 }
 
 // ErrNotLeader means that a write request reached a registry that is not, or is no longer, the leader.
@@ -75,7 +80,7 @@ type list iter.Seq[any]
 // Registry answers requests. It is safe for concurrent use.
 type Registry struct {
 	Options
-	log *topicLog
+	logs logs
 	// work limits how many schemas are parsed and compared at the same time. Both are CPU-intensive and use much more
 	// memory than the schema text.
 	work    chan struct{}
@@ -86,20 +91,21 @@ type Registry struct {
 
 // New returns a registry.
 func New(o Options) *Registry {
-	g := &Registry{Options: o, log: newTopicLog(o), work: make(chan struct{}, runtime.GOMAXPROCS(0)), bodies: httpapi.NewBodies(maxBody)}
+	g := &Registry{Options: o, work: make(chan struct{}, runtime.GOMAXPROCS(0)), bodies: httpapi.NewBodies(maxBody)}
 	g.checker.registry = g
+	g.logs.current.Store(newTopicLog(o))
 	return g
 }
 
 // Close stops the registry. It waits for changes that are being written.
-func (g *Registry) Close() { g.log.stop() }
+func (g *Registry) Close() { g.logs.stop() }
 
 // loaded returns the state. The first call reads the whole topic.
 func (g *Registry) loaded(ctx context.Context) (*state, error) {
-	if s := g.log.current(); s.complete {
+	if s := g.log().current(); s.complete {
 		return s, nil
 	}
-	return g.log.sync(ctx)
+	return g.log().sync(ctx)
 }
 
 // retryDelay is how long to wait before retrying a write request that no registry was able to handle.
@@ -143,7 +149,7 @@ func (g *Registry) Do(ctx context.Context, r Request) Response {
 		case <-ctx.Done():
 			return failure(httpapi.NewError(codeNoLeader, "no registry can make changes at the moment"))
 		}
-		c.state = g.log.current()
+		c.state = g.log().current()
 	}
 }
 
@@ -178,7 +184,7 @@ func (c *call) forward() (any, error) {
 	forwarded.Forwarded, forwarded.May = true, nil
 	response, err := c.registry.Forward(c.ctx, forwarded)
 	if err == nil {
-		_, err = c.registry.log.follow() // the topic exists now
+		_, err = c.registry.log().follow() // the topic exists now
 	}
 	if err == nil {
 		err = c.refresh()
@@ -234,8 +240,13 @@ func (c *call) change(decide func(*state) ([]*record, error)) error {
 	if err := c.leads(); err != nil {
 		return err
 	}
+	if c.registry.Link != nil {
+		if link := c.registry.Link(); link != "" {
+			return httpapi.Errorf(codeNotPermitted, "the link %s copies the schemas from another cluster: change them there, or run \"gregor link promote %[1]s\"", link)
+		}
+	}
 	c.release()
-	return c.registry.log.write(c.ctx, func(s *state) ([]*record, error) {
+	return c.registry.log().write(c.ctx, func(s *state) ([]*record, error) {
 		records, err := decide(s)
 		c.wrote = c.wrote || err == nil && len(records) > 0
 		return records, err
@@ -245,7 +256,7 @@ func (c *call) change(decide func(*state) ([]*record, error)) error {
 // refresh updates c.state with the records that have been written to the topic since c.state was obtained. Another node
 // may have registered a schema just before a client asks this node for that schema.
 func (c *call) refresh() error {
-	s, err := c.registry.log.sync(c.ctx)
+	s, err := c.registry.log().sync(c.ctx)
 	if err == nil {
 		c.state = s
 	}
