@@ -46,6 +46,8 @@ func (l *line) explain(err error) error {
 		cause = "does not offer " + l.mechanism + ": check sasl.mechanism"
 	case errors.Is(err, kerr.IllegalSaslState):
 		cause = "expects no login on this port: check security.protocol"
+	case closed && l.proven:
+		cause = "has closed the connection: it is stopping, or its security settings have changed"
 	case !l.greeted.Load() && l.tls == nil:
 		cause = "does not answer as a broker without TLS: check the port, or set security.protocol to SSL or SASL_SSL"
 	case !l.greeted.Load():

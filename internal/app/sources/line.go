@@ -30,6 +30,7 @@ type line struct {
 	fail    context.CancelCauseFunc
 	// greeted is set once the broker has answered ApiVersions, which needs no login, and served once it has answered a call.
 	greeted, served atomic.Bool
+	proven          bool // whether the link's settings have worked before
 
 	mu    sync.Mutex
 	heard time.Time // in the future while the broker throttles the link

@@ -145,9 +145,16 @@ func (s *source) choose() (address string, err error) {
 }
 
 func (s *source) send(address string, request capped) (response kmsg.Response, err error) {
-	l, err := s.line(route{address, request.Key() == kmsg.Fetch.Int16()})
-	if err == nil {
-		response, err = l.send(request)
+	r := route{address, request.Key() == kmsg.Fetch.Int16()}
+	for range 2 { // the broker may have closed an idle connection
+		var l *line
+		if l, err = s.line(r); err != nil {
+			break
+		}
+		// A fetch advances its session, so it cannot be repeated.
+		if response, err = l.send(request); err == nil || r.fetches || !l.served.Load() || errors.Is(err, errSilent) {
+			break
+		}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -186,7 +193,7 @@ func (s *source) line(r route) (*line, error) {
 		if l, err = newLine(s.ctx, r.address, settings); err != nil {
 			return nil, err
 		}
-		s.lines[r], s.user = l, settings.user
+		s.lines[r], s.user, l.proven = l, settings.user, s.brokers != nil
 	}
 	return s.lines[r], nil
 }

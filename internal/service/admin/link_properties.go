@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 )
@@ -51,6 +52,7 @@ func LinkProperties(raw map[string]string, files Files) (c Connection, secrets [
 	for _, name := range []string{"password", "clientSecret", "awsSecretAccessKey", "awsSessionToken"} {
 		secrets = append(secrets, module.Options[name])
 	}
+	secrets = append(secrets, os.Getenv("AWS_SESSION_TOKEN"))
 	return c, slices.DeleteFunc(secrets, func(s string) bool { return s == "" }), err
 }
 
