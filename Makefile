@@ -95,6 +95,10 @@ operations: build ## run operators' bad days with real processes; needs root, to
 bucket-kills: build ## kill nodes and cut off their bucket for DURATION (20m), then delete all disks and restore the cluster
 	SYSTEMS=s3,azure,kafka test/integration -timeout 3h -v ./test/operations -run TestAllDisksAreLost -faults $(DURATION)
 
+.PHONY: link-kills bench-links
+link-kills: build ## move from Apache Kafka with a link while nodes on both sides are killed for DURATION (2m), and from Kafka 2.8
+	SYSTEMS=links test/integration -tags integration,links -timeout 3h -v ./test/operations -run '$(or $(TESTS),TestLink)' -faults $(if $(filter file,$(origin DURATION)),2m,$(DURATION))
+
 guides: build ## run the commands of the README and of the guides in docs as they are printed; needs root, kcat, curl and jq
 	SYSTEMS=postgres,s3 test/integration -timeout 10m ./test/guides
 
@@ -151,6 +155,9 @@ bench-timed: build ## measure how late 1 million delayed records are delivered; 
 
 bench-bucket: build ## measure tiered storage and the backup; needs 25 GB of disk; BENCH_FLAGS="-run /read" selects a part
 	SYSTEMS=s3 test/integration -timeout 30m -v ./test/bench/bucket $(BENCH_FLAGS)
+
+bench-links: build ## compare a link with MirrorMaker 2, and measure idle linked partitions; takes under four minutes
+	SYSTEMS=links test/integration -timeout 15m -v ./test/bench/links $(BENCH_FLAGS)
 
 TARGETS = linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 cross: ## build for Linux and macOS, amd64 and arm64, into dist/; TARGETS=OS/ARCHITECTURE selects one
