@@ -26,7 +26,7 @@ func TestInlinedStoresNeedNoFiles(t *testing.T) {
 		t.Errorf("a store with a placeholder is not left to the nodes: %v", err)
 	}
 	keys["ssl.truststore.password"] = "other"
-	if _, err = InlineFiles(keys); err == nil || !strings.Contains(err.Error(), "wrong password") {
+	if _, err = InlineFiles(keys); err == nil || !strings.Contains(err.Error(), "password incorrect") {
 		t.Errorf("with a wrong password: %v", err)
 	}
 }
