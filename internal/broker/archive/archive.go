@@ -99,6 +99,9 @@ func New(o Options) *Service {
 		Change:       func(c metadata.TierChange, done func(error)) { s.env.change(wire.ChangeTier, c, done) },
 		Cache: tier.NewCache(tier.CacheOptions{Runtime: o.Runtime, Run: o.Bucket.Run, Home: s.env.home,
 			Bytes: o.Configs().Int("bucket.cache.bytes"),
+			Confirm: func(id metadata.PartitionID, object metadata.Object, done func(bool)) {
+				s.env.Controller.Barrier(func(upToDate bool) { done(upToDate && isListed(s.env.Image(), id, object)) })
+			},
 			Downloaded: func(name string, position, bytes int64, err error) {
 				s.Stats.Fetches.Count(bytes, err)
 				s.env.health.downloaded(name, position, err)

@@ -39,6 +39,8 @@ type CacheOptions struct {
 	Run     bucket.Runner
 	Home    func(bucket.Store) bucket.Home
 	Bytes   int64
+	// Confirm finds out whether the newest metadata lists an object. A node that lags may ask for one that has expired.
+	Confirm func(id metadata.PartitionID, o metadata.Object, done func(listed bool))
 	// Downloaded is called after each download, from any goroutine.
 	Downloaded func(name string, position, bytes int64, err error)
 }
@@ -103,7 +105,7 @@ func (c *Cache) get(id metadata.PartitionID, o metadata.Object, position, size i
 		if p = (&part{key: key, size: size + partOverhead}); !c.makeRoom(p.size, reader == nil) && !urgent {
 			return nil, c.awaitRoom(reader)
 		}
-		c.download(p, Name(id, o))
+		c.download(p, id, o)
 	}
 	switch {
 	case bucket.IsPermanent(p.err):
@@ -177,7 +179,7 @@ func (c *Cache) wake(readers *[]Waker, change func()) {
 	}
 }
 
-func (c *Cache) download(p *part, name string) {
+func (c *Cache) download(p *part, id metadata.PartitionID, o metadata.Object) {
 	c.parts[p.key], c.bytes, c.unread, c.downloads = p, c.bytes+p.size, c.unread+p.size, c.downloads+1
 	if !c.expiring {
 		c.expiring = true
@@ -185,10 +187,13 @@ func (c *Cache) download(p *part, name string) {
 	}
 	var data []byte
 	var err error
-	c.o.Run(func(s bucket.Store) {
-		data, err = c.o.Home(s).ReadAt(name, p.key.position, make([]byte, p.size-partOverhead))
-	}, func() {
-		c.o.Downloaded(name, p.key.position, p.size-partOverhead, err)
+	name := Name(id, o)
+	finish := func(counts bool) {
+		if counts {
+			c.o.Downloaded(name, p.key.position, p.size-partOverhead, err)
+		} else {
+			err = ErrPending
+		}
 		c.wake(&p.waiting, func() {
 			if c.downloads--; err == nil {
 				p.data, p.at, p.element = data, c.o.Runtime.Now(), c.order.PushBack(p)
@@ -197,6 +202,15 @@ func (c *Cache) download(p *part, name string) {
 			p.err = err
 			c.loop.After(retryDelay, func() { c.wake(&p.waiting, func() { c.remove(p) }) })
 		})
+	}
+	c.o.Run(func(s bucket.Store) {
+		data, err = c.o.Home(s).ReadAt(name, p.key.position, make([]byte, p.size-partOverhead))
+	}, func() {
+		if bucket.IsPermanent(err) {
+			c.o.Confirm(id, o, finish)
+		} else {
+			finish(true)
+		}
 	})
 }
 
