@@ -67,12 +67,13 @@ lint: ## gofmt, vet and staticcheck
 fuzz: ## run every fuzz target for SECONDS_EACH seconds (60)
 	scripts/fuzz $(SECONDS_EACH)
 
-simulate: ## simulate N (1000) clusters with fault injection, and N/4 each with a share group, delayed records, several log directories and a bucket
+simulate: ## simulate N (1000) clusters with fault injection, and N/4 each with a share group, delayed records, several log directories, a bucket and a link
 	$(GO) run ./test/simulate -n $(N)
 	$(GO) run ./test/simulate -n $$((($(N) + 3) / 4)) -shares
 	$(GO) run ./test/simulate -n $$((($(N) + 3) / 4)) -timed
 	$(GO) run ./test/simulate -n $$((($(N) + 3) / 4)) -directories
 	$(GO) run ./test/simulate -n $$((($(N) + 3) / 4)) -bucket
+	$(GO) run ./test/simulate -n $$((($(N) + 3) / 4)) -link
 
 simulate-mutants: ## check that the simulation finds planted bugs
 	$(GO) run ./test/simulate -mutants

@@ -85,13 +85,17 @@ func (c *consumer) seekToStart(p *position, then func()) {
 	}
 	p.seeking = true
 	deletedTo := c.sim.model.partition(p.TopicPartition).deletedTo
+	known := p.logStart
 	c.listOffset(p.TopicPartition, earliest, func(start int64, ok bool) {
 		p.seeking = false
 		if !ok {
 			c.retry(func() { c.seekToStart(p, then) })
 			return
 		}
-		c.observeLogStart(p, start, deletedTo)
+		// A fetch on another connection may have overtaken this answer.
+		if start < known || start >= p.logStart {
+			c.observeLogStart(p, start, deletedTo)
+		}
 		p.next, p.inSession = max(p.next, start), false
 		then()
 	})
