@@ -159,6 +159,9 @@ func (p *pilot) status() wire.LinkStatus {
 		if local := image.TopicByID(topic.ID); local != nil {
 			t.Partitions = len(local.Partitions)
 		}
+		if t.State.Open() != topic.State.Open() {
+			t.Reason = "" // it was about the copying
+		}
 		t.State, t.Reason, t.Aborted, t.LeftOut = topic.State, cmp.Or(topic.Reason, t.Reason), topic.Aborted, topic.LeftOut
 		rest[topic.Name] = t
 	}

@@ -178,9 +178,9 @@ func (r *round) create(t *task, topic metadata.LinkedTopic, partitions int) erro
 	case r.Replicas.HasStrays(topic.Name):
 		return errors.New("this cluster has records of an earlier topic with this name: see \"gregor topic adopt\"")
 	case local != nil && topic.Name != schemasTopic:
-		return errors.New("this cluster has a topic with this name: delete it, or exclude it from the link")
+		return errors.New("this cluster has a topic with this name: delete it, or create the link again with --exclude-topics")
 	case local != nil && !r.isUnused(t, local):
-		return errors.New("this cluster's registry has schemas of its own, whose ids would collide: delete its topic, or exclude it from the link")
+		return errors.New("this cluster's registry has schemas of its own, whose ids would collide: delete its topic, or create the link again with --exclude-topics")
 	case local != nil:
 		topic.ID, topic.Synced = local.ID, nil
 	case replica.SettingsFrom(config.Layers{Topic: config.Static(topic.Synced).Layer()}).Hides():

@@ -30,6 +30,7 @@ var peerMessages = []struct {
 	{&RegistryRequest{Method: "POST", Path: "/subjects/s/versions?normalize=true", Body: []byte("{}"), Header: []string{"Accept", "text/html"}},
 		&RegistryResponse{ErrorCode: 6, Status: 409, Body: []byte("answer"), Header: []string{"Content-Type", "text/html"}}},
 	{&ActAsRequest{Principal: "User:alice", RemoteHost: "10.0.0.1"}, &ActAsResponse{}},
+	{NewServiceRequest(ChangeTier, 1), &ServiceResponse{ErrorCode: 41, Body: []byte("2")}},
 }
 
 func TestPeerMessagesRoundTrip(t *testing.T) {

@@ -22,7 +22,20 @@ func Backup() *cobra.Command {
 	})
 	start.Flags().DurationVar(&retention, "retention", 0, "how far back a restore can go (at first 168h)")
 	start.Flags().DurationVar(&interval, "interval", 0, "time between two restorable moments (at first 5s)")
-	status := c.Command(&cobra.Command{Use: "status", Short: "Show which moments can be restored", Example: "  gregor backup status", Args: command.NoArguments},
+	plain := func(action wire.BackupAction, short string) *cobra.Command {
+		return backupAction(c, string(action), short, func() wire.BackupCommand { return wire.BackupCommand{Action: action} })
+	}
+	cmd := command.Family(&cobra.Command{Use: "backup", Short: "Back up the cluster to its bucket, continuously",
+		Example: "  gregor backup start\n  gregor backup status"}, start, backupStatus(c),
+		plain(wire.BackUpNow, "Wait until everything acknowledged so far can be restored"),
+		plain(wire.StopBackup, "Stop the backup; what it holds expires with its retention"),
+		plain(wire.ResumeCluster, "Start retention, connectors and the backup after a restore"))
+	c.Flags(cmd, cmd.PersistentFlags())
+	return cmd
+}
+
+func backupStatus(c *command.Connection) *cobra.Command {
+	return c.Command(&cobra.Command{Use: "status", Short: "Show which moments can be restored", Example: "  gregor backup status", Args: command.NoArguments},
 		func(s *command.Session, _ []string) error {
 			status, err := s.Admin.Backup(s.Ctx)
 			if err != nil {
@@ -30,16 +43,6 @@ func Backup() *cobra.Command {
 			}
 			return printBackup(s, status)
 		})
-	plain := func(action wire.BackupAction, short string) *cobra.Command {
-		return backupAction(c, string(action), short, func() wire.BackupCommand { return wire.BackupCommand{Action: action} })
-	}
-	cmd := command.Family(&cobra.Command{Use: "backup", Short: "Back up the cluster to its bucket, continuously",
-		Example: "  gregor backup start\n  gregor backup status"}, start, status,
-		plain(wire.BackUpNow, "Wait until everything acknowledged so far can be restored"),
-		plain(wire.StopBackup, "Stop the backup; what it holds expires with its retention"),
-		plain(wire.ResumeCluster, "Start retention, connectors and the backup after a restore"))
-	c.Flags(cmd, cmd.PersistentFlags())
-	return cmd
 }
 
 func backupAction(c *command.Connection, name, short string, request func() wire.BackupCommand) *cobra.Command {

@@ -28,7 +28,7 @@ func Link() *cobra.Command {
 
 // linkAction completes a command that sends a request for the link in its argument.
 func linkAction(c *command.Connection, request *wire.LinkCommand, cmd *cobra.Command, run func(*command.Session, wire.LinkCommand) error) *cobra.Command {
-	cmd.Use, cmd.Args, cmd.ValidArgsFunction = string(request.Action)+" NAME", command.Exactly(1, "link name"), completeLinks(c)
+	cmd.Args, cmd.ValidArgsFunction = command.Exactly(1, "link name"), completeLinks(c)
 	if !slices.Contains([]wire.LinkAction{wire.CreateLink, wire.UpdateLink, wire.DeleteLink}, request.Action) {
 		cmd.Flags().StringArrayVar(&request.Topics, "topic", nil, "only this `TOPIC`; can be repeated")
 		_ = cmd.RegisterFlagCompletionFunc("topic", c.CompleteTopics)
@@ -86,12 +86,12 @@ func changeLink(s *command.Session, request wire.LinkCommand) error {
 
 func linkPause(c *command.Connection) *cobra.Command {
 	return linkAction(c, &wire.LinkCommand{Action: wire.PauseLink},
-		&cobra.Command{Short: "Stop copying for a while", Example: "  gregor link pause old"}, changeLink)
+		&cobra.Command{Use: "pause NAME", Short: "Stop copying for a while", Example: "  gregor link pause old"}, changeLink)
 }
 
 func linkResume(c *command.Connection) *cobra.Command {
 	request := &wire.LinkCommand{Action: wire.ResumeLink}
-	cmd := linkAction(c, request, &cobra.Command{Short: "Go on copying paused or failed topics",
+	cmd := linkAction(c, request, &cobra.Command{Use: "resume NAME", Short: "Go on copying paused or failed topics",
 		Example: "  gregor link resume old\n  gregor link resume old --topic orders --discard"}, changeLink)
 	cmd.Flags().BoolVar(&request.SkipGap, "skip-gap", false, "go on without what the source has deleted")
 	cmd.Flags().BoolVar(&request.Discard, "discard", false, "delete the copy, and copy the topic again")
@@ -105,7 +105,7 @@ func comparedText(v *wire.Verification) string {
 }
 
 func linkVerify(c *command.Connection) *cobra.Command {
-	return linkAction(c, &wire.LinkCommand{Action: wire.VerifyLink}, &cobra.Command{Short: "Compare both clusters, batch by batch",
+	return linkAction(c, &wire.LinkCommand{Action: wire.VerifyLink}, &cobra.Command{Use: "verify NAME", Short: "Compare both clusters, batch by batch",
 		Long: `Compare both clusters, batch by batch. For compacted topics, compare the offsets that both hold, and each key's
 last value. The exit status is 1 if they differ.
 
@@ -140,7 +140,7 @@ func failIf(failed bool, err error) error {
 
 func linkPromote(c *command.Connection) *cobra.Command {
 	request := &wire.LinkCommand{Action: wire.PromoteLink}
-	cmd := linkAction(c, request, &cobra.Command{Short: "Open the topics to producers, without loss",
+	cmd := linkAction(c, request, &cobra.Command{Use: "promote NAME", Short: "Open the topics to producers, without loss",
 		Long: `Open the topics to producers, once the source is quiet and the copy is complete. This cannot be undone. The
 command waits for up to --timeout. It then names what is in the way, and its exit status is 1.`,
 		Example: "  gregor link promote old --dry-run\n  gregor link promote old --timeout 5m"}, promoteLink)
@@ -176,7 +176,7 @@ func promoteLink(s *command.Session, request wire.LinkCommand) error {
 }
 
 func linkFailover(c *command.Connection) *cobra.Command {
-	return linkAction(c, &wire.LinkCommand{Action: wire.FailOverLink}, &cobra.Command{Short: "Open the topics at once, without the source",
+	return linkAction(c, &wire.LinkCommand{Action: wire.FailOverLink}, &cobra.Command{Use: "failover NAME", Short: "Open the topics at once, without the source",
 		Long: `Open the topics at once, and abort their open transactions. What was not copied is lost. This cannot be undone.
 If the source still works, use "gregor link promote".`,
 		Example: "  gregor link failover old"}, func(s *command.Session, request wire.LinkCommand) error {
@@ -194,7 +194,7 @@ If the source still works, use "gregor link promote".`,
 
 func linkDelete(c *command.Connection) *cobra.Command {
 	request := &wire.LinkCommand{Action: wire.DeleteLink}
-	cmd := linkAction(c, request, &cobra.Command{Short: "Delete a link, and keep its open topics", Example: "  gregor link delete old"},
+	cmd := linkAction(c, request, &cobra.Command{Use: "delete NAME", Short: "Delete a link, and keep its open topics", Example: "  gregor link delete old"},
 		func(s *command.Session, request wire.LinkCommand) error {
 			if _, err := controlLink(s, request); err != nil {
 				return err

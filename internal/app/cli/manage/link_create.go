@@ -20,7 +20,7 @@ import (
 func linkCreate(c *command.Connection) *cobra.Command {
 	request := &wire.LinkCommand{Action: wire.CreateLink}
 	var configs []string
-	cmd := linkAction(c, request, &cobra.Command{Short: "Start copying another cluster",
+	cmd := linkAction(c, request, &cobra.Command{Use: "create NAME", Short: "Start copying another cluster",
 		Long: `Start copying the topics, configs, group offsets and ACLs of another cluster, which the link only reads.
 Filters are regular expressions that match whole names, separated by commas.`,
 		Example: `  gregor link create old --from old:9092 --topics 'orders,shop-.*'
@@ -49,7 +49,7 @@ Filters are regular expressions that match whole names, separated by commas.`,
 
 func linkUpdate(c *command.Connection) *cobra.Command {
 	request := &wire.LinkCommand{Action: wire.UpdateLink}
-	return sourceFlags(linkAction(c, request, &cobra.Command{Short: "Change the source's address or login",
+	return sourceFlags(linkAction(c, request, &cobra.Command{Use: "update NAME", Short: "Change the source's address or login",
 		Example: "  gregor link update old --source-config old.properties"}, defineLink), request)
 }
 
