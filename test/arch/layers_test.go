@@ -29,7 +29,7 @@ var areas = []struct {
 		"group sharestate txn",
 		"backup replica",
 		"archive link share",
-		"api",
+		"api link/linktest",
 		"node",
 		"node/nodetest",
 	}},

@@ -33,17 +33,18 @@ func main() {
 	timed := flag.Bool("timed", false, "make the clients also use delayed and expiring records")
 	shares := flag.Bool("shares", false, "also run the members of a share group")
 	bucket := flag.Bool("bucket", false, "add a bucket with faults, for tiered topics and the backup; with -mutants, plant only its bugs")
+	link := flag.Bool("link", false, "move the cluster to a second one with a link; with -mutants, plant only its bugs")
 	mutants := flag.Bool("mutants", false, "check that the simulation finds each planted bug")
 	flag.Parse()
 	debug.SetGCPercent(400) // a run allocates heavily, but its live heap is small
 	debug.SetMemoryLimit(2 << 30)
 	if *mutants {
-		os.Exit(findMutants(*bucket))
+		os.Exit(findMutants(*bucket, *link))
 	}
 	if *seed > 0 {
 		*from, *n = *seed, 1
 	}
-	o := simulation.Options{Faults: *faults, Nodes: *nodes, Shares: *shares, Timed: *timed, Directories: *directories, Bucket: *bucket}
+	o := simulation.Options{Faults: *faults, Nodes: *nodes, Shares: *shares, Timed: *timed, Directories: *directories, Bucket: *bucket, Link: *link}
 	if *verbose {
 		o.Log = func(line string) { fmt.Println(line) }
 	}
@@ -118,6 +119,9 @@ func report(r simulation.Result, o simulation.Options) {
 	if o.Bucket {
 		flags += " -bucket"
 	}
+	if o.Link {
+		flags += " -link"
+	}
 	if o.Timed {
 		flags += " -timed"
 	}
@@ -167,11 +171,11 @@ func format(counts map[string]int) string {
 }
 
 // findMutants runs seeds with each planted bug until a run fails. It returns the exit code.
-func findMutants(onlyBucket bool) int {
+func findMutants(onlyBucket, onlyLink bool) int {
 	missed := 0
 	for i := range simulation.Mutants {
 		m := &simulation.Mutants[i]
-		if onlyBucket && !m.Bucket {
+		if onlyBucket && !m.Bucket || onlyLink && m.Linked == nil {
 			continue
 		}
 		start, found := time.Now(), simulation.Result{}

@@ -34,7 +34,7 @@ func newHost(s *simulation, number int) *host {
 
 // address returns the address at which clients and other nodes reach the host's node.
 func (h *host) address() peer.Address {
-	return peer.Address{Host: fmt.Sprint("host", h.number), Port: 9092}
+	return peer.Address{Host: fmt.Sprint(h.sim.prefix, "host", h.number), Port: 9092}
 }
 
 // seeds returns the addresses of all other hosts.

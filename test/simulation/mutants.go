@@ -46,6 +46,8 @@ type Mutant struct {
 	// lets high watermarks rise during a cut.
 	Bucket, NoPause bool
 	Upload          func(*process, *metadata.TierChange)
+	// Linked makes the run one with a link, and changes its destination once that has the topics.
+	Linked func(*simulation)
 }
 
 // Mutants lists all planted bugs.
@@ -162,6 +164,10 @@ var Mutants = []Mutant{
 	{
 		Name: "cut-without-pause", Doc: "high watermarks go on rising during a cut", First: 10, Seeds: 600, Nodes: 3,
 		Bucket: true, NoPause: true,
+	},
+	{
+		Name: "producer-ids-collide", Doc: "a promoted topic remembers the producers of its source", First: 1, Seeds: 50, Nodes: 3,
+		Linked: rememberProducers,
 	},
 }
 

@@ -70,6 +70,7 @@ func (p *process) open(admission *node.Admission) {
 		Advertised:    func(server.Peer) (string, int32) { return address.Host, int32(address.Port) },
 		Admission:     admission,
 		Bucket:        s.store.attach(p),
+		DialSource:    p.dialSource(),
 	}
 	if len(s.hosts) > 1 {
 		o.Peers, o.Seeds = p, h.seeds()
@@ -80,7 +81,9 @@ func (p *process) open(admission *node.Admission) {
 		p.startFailed(err)
 		return
 	}
-	p.node = n
+	if p.node = n; s.source != nil {
+		s.nodes = append(s.nodes, n)
+	}
 	p.Listen(n.API)
 	s.logf("process %d starts on host %d", p.number, h.number)
 	n.Start(func() {

@@ -18,6 +18,7 @@ import (
 	"sort"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/broker/node"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/peer"
@@ -39,6 +40,8 @@ type Options struct {
 	Directories bool
 	// Bucket adds a bucket with faults, tiers most topics, runs the backup, and restores each of its cuts.
 	Bucket bool
+	// Link runs another scenario: a second cluster copies the first, and takes over.
+	Link bool
 	// Mutant is a deliberate bug to plant in the nodes, to test that the checks detect it. It is nil for none.
 	Mutant *Mutant
 	// Log receives the run's log, line by line. It may be nil.
@@ -76,6 +79,10 @@ type simulation struct {
 
 	store     *objectStore // nil without a bucket
 	archivist *archivist
+
+	prefix string       // of the hosts' names and of the log's lines
+	source *simulation  // the cluster that a link copies, or nil
+	nodes  []*node.Node // all that have run on the destination of a link
 
 	allClients []*client
 	workloads  []workload
@@ -116,6 +123,9 @@ func newSimulation(seed uint64, o Options) *simulation {
 // Run runs the simulation for a seed.
 func Run(seed uint64, o Options) Result {
 	s := newSimulation(seed, o)
+	if o.Link || o.Mutant != nil && o.Mutant.Linked != nil {
+		return s.run(s.linkScenario)
+	}
 	return s.run(s.randomScenario)
 }
 
@@ -305,7 +315,7 @@ func (s *simulation) expect(ok bool, format string, args ...any) {
 func (s *simulation) logf(format string, args ...any) {
 	if s.options.Log != nil {
 		at := s.world.Now().Sub(sim.Epoch).Round(time.Microsecond)
-		s.options.Log(fmt.Sprintf("%12s %s", at, fmt.Sprintf(format, args...)))
+		s.options.Log(fmt.Sprintf("%12s %s%s", at, s.prefix, fmt.Sprintf(format, args...)))
 	}
 }
 

@@ -71,6 +71,14 @@ func TestBucketKeepsGuaranteesUnderFaults(t *testing.T) {
 	}
 }
 
+func TestLinkKeepsGuaranteesUnderFaults(t *testing.T) {
+	for seed := uint64(1); seed <= 2*rounds; seed++ {
+		if r := runSeed(seed, Options{Faults: -1, Link: true}); r.Failure != "" {
+			t.Fatalf("seed %d: %s\nTo reproduce: go run ./test/simulate -link -seed %d -v", seed, r.Failure, seed)
+		}
+	}
+}
+
 func TestSameSeedProducesSameRun(t *testing.T) {
 	for seed := uint64(1); seed <= rounds; seed++ {
 		first, second := runSeed(seed, Options{Faults: -1}), runSeed(seed, Options{Faults: -1})

@@ -24,6 +24,7 @@ type copier struct {
 	image      *metadata.Image // that partitions is based on
 	partitions []*partition
 	fetchers   map[kafka.NodeID]bool // that are running, by the source's broker
+	unasked    []kafka.NodeID        // the source's brokers take turns, because one may have stale metadata
 	trimming   bool
 	checks     []*check
 }
@@ -95,7 +96,16 @@ func (c *copier) locate(t *task) {
 	if len(names) == 0 {
 		return
 	}
-	l, unreachable := describe(t, c.source, false, slices.Compact(names)...)
+	if len(c.unasked) == 0 {
+		c.unasked = []kafka.NodeID{kafka.NoNode}
+	}
+	asked := c.unasked[0]
+	l, unreachable := describeAt(t, c.source, asked, false, slices.Compact(names))
+	if c.unasked = c.unasked[1:]; asked == kafka.NoNode {
+		c.unasked = l.brokers
+	} else if unreachable != nil {
+		return
+	}
 	for _, p := range wanted {
 		found, err := l.find(c.link, p.topic)
 		if err = cmp.Or(unreachable, err); err != nil {
@@ -103,7 +113,7 @@ func (c *copier) locate(t *task) {
 			continue
 		}
 		at := placeOf(found, p.TopicPartition.Partition)
-		if at == p.source {
+		if at == p.source || at.epoch < p.source.epoch && p.source.leader != kafka.NoNode {
 			continue
 		}
 		if p.halt(p.problem); at.leader == kafka.NoNode {

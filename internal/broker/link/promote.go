@@ -97,7 +97,7 @@ func open(t *task, topic metadata.LinkedTopic, state wire.LinkState, reports map
 		}
 		for i, old := range e.Image().TopicByID(topic.ID).Partitions {
 			p := *old
-			p.LeaderEpoch, p.PartitionEpoch = p.LeaderEpoch+storage.OwnEpoch, p.PartitionEpoch+1
+			p.LeaderEpoch, p.PartitionEpoch = (p.LeaderEpoch+1)|storage.OwnEpoch, p.PartitionEpoch+1
 			e.Add(&metadata.PartitionRecord{Topic: topic.ID, Partition: p})
 			now.Aborted += own[i].Aborted
 		}

@@ -46,11 +46,15 @@ type layout struct {
 
 // describe returns the named topics, or all if there are no names.
 func describe(t *task, s Source, rights bool, names ...string) (layout, error) {
+	return describeAt(t, s, kafka.NoNode, rights, names)
+}
+
+func describeAt(t *task, s Source, broker kafka.NodeID, rights bool, names []string) (layout, error) {
 	request := &kmsg.MetadataRequest{Version: 11, IncludeTopicAuthorizedOperations: rights}
 	for _, name := range names {
 		request.Topics = append(request.Topics, kmsg.MetadataRequestTopic{Topic: &name})
 	}
-	r, err := call[*kmsg.MetadataResponse](t, s.Call, kafka.NoNode, request)
+	r, err := call[*kmsg.MetadataResponse](t, s.Call, broker, request)
 	if err != nil {
 		return layout{}, err
 	}

@@ -76,7 +76,7 @@ func (r *round) sumUp() {
 	r.found.ContactAt, r.found.FailingSince = r.contactAt, r.failingSince
 	linked := map[string]bool{}
 	for _, topic := range r.topics() {
-		s := wire.LinkedTopic{Topic: topic.Name, Lag: lag(r.topic(topic.Name).ends, topic.Ends)}
+		s := wire.LinkedTopic{Topic: topic.Name, State: topic.State, Lag: lag(r.topic(topic.Name).ends, topic.Ends)}
 		if linked[topic.Name] = true; !topic.State.Open() {
 			r.examine(topic, &s)
 		} else if err := r.unseen[topic.Name]; isDifference(err) {
@@ -147,7 +147,11 @@ func (p *pilot) status() wire.LinkStatus {
 	first := summary{LinkStatus: wire.LinkStatus{Obstacles: []wire.Obstacle{{Kind: "source", Text: "the source has not been asked yet"}}}}
 	s := cmp.Or(p.last.Load(), &first).LinkStatus
 	link, _ := image.Link(p.name)
+	wasOpen := map[string]bool{}
 	for _, t := range s.Topics {
+		if wasOpen[t.Topic] = t.State.Open(); t.State != wire.Unlinked {
+			t.State = "" // unless the link still has it
+		}
 		rest[t.Topic] = t
 	}
 	s.Name, s.From, s.Cluster, s.State = link.Name, link.From, link.Cluster, link.State
@@ -159,7 +163,7 @@ func (p *pilot) status() wire.LinkStatus {
 		if local := image.TopicByID(topic.ID); local != nil {
 			t.Partitions = len(local.Partitions)
 		}
-		if t.State.Open() != topic.State.Open() {
+		if wasOpen[topic.Name] != topic.State.Open() {
 			t.Reason = "" // it was about the copying
 		}
 		t.State, t.Reason, t.Aborted, t.LeftOut = topic.State, cmp.Or(topic.Reason, t.Reason), topic.Aborted, topic.LeftOut

@@ -3,6 +3,7 @@
 package nodetest
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"log/slog"
@@ -19,6 +20,7 @@ import (
 	"github.com/gregorhq/gregor/internal/base/memory"
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/broker/archive"
+	"github.com/gregorhq/gregor/internal/broker/link"
 	"github.com/gregorhq/gregor/internal/broker/node"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/config"
@@ -45,6 +47,9 @@ type Cluster struct {
 	Check    record.Check   // checks the records of topic t; may be nil
 	// Bucket returns the bucket of a process; it may be nil.
 	Bucket func(*Process) *archive.Bucket
+	// DialSource connects the links of a process; it may be nil. Subnet tells clusters in one network apart.
+	DialSource func(*Process) link.Dial
+	Subnet     int
 }
 
 // Host has an address, a disk, and a process that runs a node.
@@ -100,7 +105,7 @@ func NewClusterOfThree(t *testing.T, seed uint64) *Cluster {
 
 // Address returns the address of the host with the given number.
 func (c *Cluster) Address(number int) peer.Address {
-	return peer.Address{Host: fmt.Sprintf("10.0.0.%d", number), Port: 9092}
+	return peer.Address{Host: fmt.Sprintf("10.0.%d.%d", c.Subnet, number), Port: 9092}
 }
 
 // AddHost adds a host with an empty disk.
@@ -183,7 +188,11 @@ func (h *Host) openNode(admission *node.Admission, static config.Static) {
 	if c.Bucket != nil {
 		store = c.Bucket(p)
 	}
-	n, err := node.Open(node.Options{Bucket: store, Runtime: p, FS: h.Faulty, Dir: "/gregor", MoreDirs: c.MoreDirs, Config: all,
+	var dial link.Dial
+	if c.DialSource != nil {
+		dial = c.DialSource(p)
+	}
+	n, err := node.Open(node.Options{Bucket: store, DialSource: dial, Runtime: p, FS: h.Faulty, Dir: "/gregor", MoreDirs: c.MoreDirs, Config: all,
 		Logger: h.logger(), Peers: p, Admission: admission, Seeds: h.Seeds, ChosenAddress: true, Memory: c.Memory,
 		Endpoints:    []metadata.Endpoint{{Listener: "PLAINTEXT", Host: address.Host, Port: address.Port}},
 		CheckRecords: c.checkRecords,
@@ -456,19 +465,20 @@ func (c *Cluster) Try(what, topic string, partition int32, request kmsg.Request,
 	return nil
 }
 
-// TransactionalProducer is a client with the transactional id "x". It retries requests until they succeed.
+// TransactionalProducer is a client with a transactional id. It retries requests until they succeed.
 type TransactionalProducer struct {
 	*Cluster
+	ID       string // "x" if it is empty
 	producer kafka.Producer
 }
 
 // Init gets the producer's id and epoch.
 func (p *TransactionalProducer) Init() {
 	find := kmsg.NewPtrFindCoordinatorRequest()
-	find.Version, find.CoordinatorType, find.CoordinatorKey = 1, 1, "x"
+	find.Version, find.CoordinatorType, find.CoordinatorKey = 1, 1, cmp.Or(p.ID, "x")
 	p.Request(p.Hosts[0], find)
 	req := kmsg.NewPtrInitProducerIDRequest()
-	req.Version, req.TransactionalID, req.TransactionTimeoutMillis = 5, kmsg.StringPtr("x"), 60_000
+	req.Version, req.TransactionalID, req.TransactionTimeoutMillis = 5, kmsg.StringPtr(cmp.Or(p.ID, "x")), 60_000
 	p.Try("InitProducerId", kafka.TransactionStateTopic, 0, req, func(resp kmsg.Response) int16 {
 		r := resp.(*kmsg.InitProducerIDResponse)
 		p.producer = kafka.Producer{ID: r.ProducerID, Epoch: r.ProducerEpoch}
@@ -483,7 +493,7 @@ func (p *TransactionalProducer) Produce(partition int32) {
 	b := record.NewBuilder(options)
 	b.Add(p.World.Now().UnixMilli(), nil, []byte("value"))
 	req := kmsg.NewPtrProduceRequest()
-	req.Version, req.TransactionID, req.Acks, req.TimeoutMillis = 12, kmsg.StringPtr("x"), -1, 5000
+	req.Version, req.TransactionID, req.Acks, req.TimeoutMillis = 12, kmsg.StringPtr(cmp.Or(p.ID, "x")), -1, 5000
 	req.Topics = []kmsg.ProduceRequestTopic{{Topic: "t", Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: partition, Records: b.Build()}}}}
 	p.Try("Produce", "t", partition, req, func(resp kmsg.Response) int16 {
 		return resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode
@@ -493,7 +503,7 @@ func (p *TransactionalProducer) Produce(partition int32) {
 // Commit commits the transaction, and returns its coordinator.
 func (p *TransactionalProducer) Commit() *Host {
 	req := kmsg.NewPtrEndTxnRequest()
-	req.Version, req.TransactionalID, req.ProducerID, req.ProducerEpoch, req.Commit = 5, "x", p.producer.ID, p.producer.Epoch, true
+	req.Version, req.TransactionalID, req.ProducerID, req.ProducerEpoch, req.Commit = 5, cmp.Or(p.ID, "x"), p.producer.ID, p.producer.Epoch, true
 	return p.Try("EndTxn", kafka.TransactionStateTopic, 0, req, func(resp kmsg.Response) int16 { return resp.(*kmsg.EndTxnResponse).ErrorCode })
 }
 
