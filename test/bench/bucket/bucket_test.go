@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -52,7 +53,8 @@ func TestBucket(t *testing.T) {
 		t.Setenv(name, value)
 	}
 	t.Run("read", func(t *testing.T) { bench{T: t, report: report}.reading() })
-	t.Run("backup", func(t *testing.T) { bench{T: t, report: report}.backup() })
+	t.Run("latency", func(t *testing.T) { bench{T: t, report: report}.latency() })
+	t.Run("throughput", func(t *testing.T) { bench{T: t, report: report}.throughput() })
 	t.Run("memory", func(t *testing.T) { bench{T: t, report: report}.memory() })
 	report.Note(targets.Legend(*rounds))
 	bench{T: t}.check(report.Write(*results, "bucket", "Object storage", 1))
@@ -168,32 +170,45 @@ func (b bench) reading() {
 	b.report.AtLeast("a consumer, against a plain download", 0.8, ratio, "×", fmt.Sprintf("%s; %.2f s of the node's CPU per GB", details, cpu))
 }
 
-func (b bench) backup() {
+// withAndWithout measures a load with the backup on and off, in turns.
+func (b *bench) withAndWithout(load, unit string, measure func(topic string, began time.Time) float64) (ratio float64, details string) {
 	b.start(buckettest.Start(b, "s3").Direct)
-	var rates, p99 [2][]float64
+	var figures [2][]float64
 	var age time.Duration
 	for turn := range 2 * *rounds {
 		on, topic := (turn+1)/2%2, fmt.Sprint("hot", turn)
 		b.run("topic create -p 4 " + topic)
 		b.run([]string{"backup stop", "backup start --retention 1s"}[on])
-		began, stop := time.Now(), b.watchAge(&age)
-		paced := b.produce(topic, 1000, func(sent int) bool {
-			time.Sleep(time.Until(began.Add(time.Duration(sent) * 200 * time.Microsecond)))
-			return sent < 50_000
-		})
-		began = time.Now()
-		full := b.produce(topic, 100, func(int) bool { return time.Since(began) < 10*time.Second })
-		rates[on], p99[on] = append(rates[on], float64(len(full))/1e4/time.Since(began).Seconds()), append(p99[on], paced[len(paced)*99/100])
+		b.produce(topic, 100, func(sent int) bool { return sent == 0 })
+		syscall.Sync()
+		stop := b.watchAge(&age)
+		figures[on] = append(figures[on], measure(topic, time.Now()))
 		if stop(); on == 1 {
 			b.run("backup now")
 		}
 		b.run("topic delete " + topic)
 	}
-	ratio, details := compare(rates[1], rates[0], "MB/s")
-	b.report.AtLeast("throughput of 100 B records with the backup", 0.85, ratio, "×", details)
-	ratio, details = compare(p99[1], p99[0], "ms")
+	b.report.AtMost("age of the last restorable moment "+load, 15, age.Seconds(), " s", "the highest")
+	return compare(figures[1], figures[0], unit)
+}
+
+func (b bench) latency() {
+	ratio, details := b.withAndWithout("at 5 MB/s", "ms", func(topic string, began time.Time) float64 {
+		latencies := b.produce(topic, 1000, func(sent int) bool {
+			time.Sleep(time.Until(began.Add(time.Duration(sent) * 200 * time.Microsecond)))
+			return sent < 50_000
+		})
+		return latencies[len(latencies)*99/100]
+	})
 	b.report.AtMost("p99 at 5 MB/s with the backup", 1.5, ratio, "×", details)
-	b.report.AtMost("age of the last restorable moment", 15, age.Seconds(), " s", "the highest under both loads")
+}
+
+func (b bench) throughput() {
+	ratio, details := b.withAndWithout("at full speed", "MB/s", func(topic string, began time.Time) float64 {
+		const seconds = 10
+		return float64(len(b.produce(topic, 100, func(int) bool { return time.Since(began) < seconds*time.Second }))) / 1e4 / seconds
+	})
+	b.report.AtLeast("throughput of 100 B records with the backup", 0.85, ratio, "×", details)
 }
 
 func (b bench) watchAge(highest *time.Duration) (stop func()) {
