@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"sync"
 
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
@@ -139,7 +140,12 @@ func (s *sender) copyRange(r wire.Range) {
 }
 
 // copyThrough sends a large file range through the buffer, in pieces.
+// A range that is in memory needs no copy.
 func (s *sender) copyThrough(r wire.Range) {
+	if memory, ok := r.File.(*vfs.Buffer); ok {
+		s.write(memory.Bytes()[r.Position:][:r.Size])
+		return
+	}
 	for r.Size > 0 && s.err == nil {
 		n := min(r.Size, copyLimit)
 		s.copyRange(wire.Range{File: r.File, Position: r.Position, Size: n})
