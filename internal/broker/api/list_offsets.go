@@ -80,6 +80,9 @@ func listOffset(req *kmsg.ListOffsetsRequest, p *replica.Partition, missing kafk
 		code = missing
 	default:
 		found, code = p.OffsetFor(want.Timestamp, want.CurrentLeaderEpoch, req.IsolationLevel == 1)
+		if code == kafka.None && req.ReplicaID == kafka.DebuggingReplica && want.Timestamp == replica.LatestTimestamp {
+			found.Offset = p.Log().End()
+		}
 	}
 	if code == kafka.OffsetNotAvailable && req.Version < 5 {
 		code = kafka.LeaderNotAvailable

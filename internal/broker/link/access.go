@@ -55,7 +55,7 @@ func marksOf(image *metadata.Image, link string) (marks []string) {
 	return marks
 }
 
-// relevant drops the ACLs that concern only what the link does not copy, and those of the source's brokers.
+// relevant drops the grants that concern only what the link does not copy, and those of the source's brokers.
 func (r *round) relevant(all []auth.ACL) []auth.ACL {
 	topics, _ := newFilter(r.link.Topics, r.link.ExcludeTopics)
 	groups, _ := newFilter(r.link.Groups, r.link.ExcludeGroups)
@@ -65,6 +65,9 @@ func (r *round) relevant(all []auth.ACL) []auth.ACL {
 	}
 	topicNames, groupNames := r.selected(), slices.Sorted(maps.Keys(r.groups))
 	return slices.DeleteFunc(all, func(a auth.ACL) bool {
+		if a.Permission == auth.Deny { // it may narrow a wide grant that is copied
+			return false
+		}
 		return a.Type == auth.Topic && !covers(a, topics, topicNames) || a.Type == auth.Group && !covers(a, groups, groupNames) ||
 			a.Type == auth.Cluster && (a.Operation == auth.ClusterAction || topics.include != nil)
 	})

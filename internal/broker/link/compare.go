@@ -136,21 +136,24 @@ func (c *comparison) step(pair [2]record.Batch) error {
 	case both:
 		c.Batches, c.Bytes = c.Batches+1, c.Bytes+int64(len(own))
 	}
-	records := map[int64][2]digest{}
+	records, visible := map[int64][2]digest{}, [2]bool{}
 	for i, b := range pair {
 		if b == nil {
 			continue
 		}
-		if visible := c.sides[i].pop(); !same || len(c.open) > 0 {
+		if visible[i] = c.sides[i].pop(); !same || len(c.open) > 0 {
 			if err := b.Records(c.limits, func(r record.Record) error {
 				found := records[r.Offset]
-				found[i] = digestOf(r, visible)
+				found[i] = digestOf(r, visible[i])
 				records[r.Offset] = found
 				return nil
 			}); err != nil {
 				return err
 			}
 		}
+	}
+	if both && c.compacted && theirs.Count() > 0 && own.Count() > 0 && visible[source] != visible[local] {
+		return differs("the transaction at offset %d has ended differently", own.BaseOffset())
 	}
 	return c.merge(records)
 }

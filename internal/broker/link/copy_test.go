@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/cluster/controller"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
@@ -47,6 +48,7 @@ func TestRecreatedSourceStopsTheTopic(t *testing.T) {
 	p.do(wire.CreateLink)
 	p.old.Request(p.old.Controller(), &kmsg.DeleteTopicsRequest{Version: 1, TopicNames: onlyT, TimeoutMillis: 5000})
 	p.says(p.status().Topics, "has deleted the topic")
+	equal(t, "lag", p.status().Topics[0].Lag, -1)
 	p.old.CreateTopic(p.old.Controller(), "t", 1)
 	p.old.produce("b=1")
 	p.old.produce("c=1")
@@ -106,6 +108,11 @@ func TestTombstoneThatTheCopyHasMissed(t *testing.T) {
 	p.old.churn()
 	p.do(wire.ResumeLink)
 	p.expectFailure("delete.retention.ms")
+	p.old.set("delete.retention.ms", "86400000")
+	for range 3 {
+		p.do(wire.ResumeLink)
+		p.expectFailure("delete.retention.ms")
+	}
 	p.must(wire.LinkCommand{Action: wire.ResumeLink, SkipGap: true, Topics: onlyT})
 	p.says(p.differences(), "only the copy has the one at offset 1")
 }
@@ -137,4 +144,24 @@ func TestLinkedTopicIsTieredAndBackedUp(t *testing.T) {
 	p.old.produce("c=1")
 	p.expectSame()
 	equal(t, "the backup is current", p.new.World.Now().UnixMilli()-p.new.image().Archive().Newest < 6000, true)
+}
+
+func TestRetentionPassesAnEmptyCopy(t *testing.T) {
+	p := newPair(t, 1)
+	p.do(wire.CreateLink)
+	p.do(wire.PauseLink)
+	p.old.produce("a=1", "b=1", "c=1")
+	p.old.trim(2)
+	p.do(wire.ResumeLink)
+	p.expectFailure("has deleted the 2 offsets")
+	p.must(wire.LinkCommand{Action: wire.ResumeLink, SkipGap: true, Topics: onlyT})
+	p.expectSame()
+}
+
+func TestRestoredLinkIsPaused(t *testing.T) {
+	p := newPair(t, 1)
+	p.do(wire.CreateLink)
+	image := controller.RestoredImage(p.new.image(), "restored", 0, p.new.World.Now())
+	topic, _ := image.LinkedTopic("t")
+	equal(t, "states", []wire.LinkState{image.Links()[0].State, topic.State}, []wire.LinkState{wire.Paused, wire.Paused})
 }

@@ -33,6 +33,8 @@ func define(t *task, c wire.LinkCommand) error {
 		return nil
 	case exists && c.Action == wire.CreateLink:
 		return refuse("the link %s already exists", c.Name)
+	case exists && cmp.Or(c.Spec.From, old.From) != old.From && c.Spec.Settings == nil && old.Settings["sasl.mechanism"] != "":
+		return refuse("the stored login is not sent to a new address: give --source-config again")
 	case exists:
 		link.LinkSpec, link.State = old.LinkSpec, old.State
 		if link.From = cmp.Or(c.Spec.From, old.From); c.Spec.Settings != nil {

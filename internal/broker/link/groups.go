@@ -2,6 +2,7 @@ package link
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"reflect"
@@ -52,9 +53,24 @@ func (r *round) syncGroups(t *task, final bool) error {
 	if slices.Sort(r.found.MovedGroups); !final {
 		r.note("These groups still have members on the source", s.running)
 		r.note("These groups were used here, but are further on the source; delete them here to copy them again", s.overtaken)
+		if r.link.NoACLs { // otherwise the user may describe the cluster, and so sees all groups
+			s.checkSight(t)
+		}
 		r.note("The positions of share groups are not copied", shares)
 	}
 	return err
+}
+
+// checkSight warns if the source hides groups, which it does without an error.
+func (s *groupSync) checkSight(t *task) {
+	found, err := call[*kmsg.FindCoordinatorResponse](t, s.source.Call, kafka.NoNode, &kmsg.FindCoordinatorRequest{Version: 3, CoordinatorKey: "gregor-link-permission-check"})
+	switch {
+	case err != nil || found.ErrorCode != kafka.GroupAuthorizationFailed.Code():
+	case len(s.groups)+len(s.link.Groups)+len(s.link.ExcludeGroups) == 0:
+		s.block("source", "", errors.New("the link's user sees no group on the source: give it the permission Describe for the groups"))
+	default:
+		s.found.Notes = append(s.found.Notes, "The link's user may not describe every group, so offsets may be missing.")
+	}
 }
 
 // list finds the source's groups. Earlier ones stay known, because no broker lists a group while its coordinator changes.
@@ -174,7 +190,7 @@ func (s *groupSync) sync(t *task, group string) error {
 				s.groups[group].written[tp] = [2]int64{here.Offset, offset}
 				commit.Partitions = append(commit.Partitions, kmsg.OffsetCommitRequestTopicPartition{Partition: p.Partition, Offset: offset, LeaderEpoch: -1, Metadata: p.Metadata})
 			}
-			if ok && has && here.Offset < min(p.Offset, limit) && moved {
+			if ok && moved && (has && here.Offset < min(p.Offset, limit) || !has && s.used[group] && p.Offset >= 0) {
 				s.overtaken = append(s.overtaken, group)
 			}
 		}

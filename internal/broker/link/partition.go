@@ -195,7 +195,7 @@ func (p *partition) relocate(start, end int64) error {
 			return errDiffers{err}
 		}
 		return err
-	case start > p.next && p.next > 0 && !p.topic.SkipGap:
+	case start > p.next && (p.next > 0 || p.TopicPartition.Partition < p.topic.Begun) && !p.topic.SkipGap:
 		return differs("the source has deleted the %d offsets from %d on before they were copied", start-p.next, p.next)
 	case start > p.next:
 		p.jump, p.start = start, start

@@ -131,7 +131,9 @@ func (r *round) readEnds(t *task) error {
 	topics := r.topics()
 	for _, topic := range topics {
 		found, err := r.layout.find(r.link, &topic)
-		r.unseen[topic.Name] = err
+		if r.unseen[topic.Name] = err; err != nil && !topic.State.Open() {
+			r.topic(topic.Name).ends = nil // so that its lag is unknown, and not an old one
+		}
 		for n := 0; err == nil && n < len(found.Partitions); n++ {
 			places = append(places, placeOf(found, int32(n)))
 		}
@@ -200,6 +202,11 @@ func (r *round) heed(t *task) {
 		case reason != "":
 			r.Logger.Error("a linked topic has stopped", "link", r.name, "topic", topic.Name, "reason", reason)
 			_ = t.move(wire.Failed, reason, topic)
+		case whole && int(topic.Begun) < len(reports):
+			_ = t.change([]metadata.LinkedTopic{topic}, func(_ *controller.Editor, now *metadata.LinkedTopic) error {
+				now.Begun = int32(len(reports))
+				return nil
+			})
 		case whole && (topic.SkipGap && (!compacted || caughtUp > 0) || compacted && caughtUp-topic.CaughtUp > topic.TombstoneMs/10):
 			_ = t.change([]metadata.LinkedTopic{topic}, func(_ *controller.Editor, now *metadata.LinkedTopic) error {
 				now.SkipGap, now.CaughtUp = false, max(caughtUp, now.CaughtUp)

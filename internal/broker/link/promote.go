@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/broker/replica"
 	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/cluster/controller"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
@@ -74,7 +75,22 @@ func (r *round) finishPromotion(t *task, sealed []metadata.LinkedTopic) (err err
 			return cmp.Or(t.move(wire.Copying, "", sealed...), errors.New("the source has changed during the promotion"))
 		}
 	}
+	if r.hasUnreplicated(t, sealed) {
+		return cmp.Or(t.move(wire.Copying, "", sealed...), errors.New("a leader on the source has records that its followers lack"))
+	}
 	return each(t, sealed, 16, func(t *task, topic metadata.LinkedTopic) error { return open(t, topic, wire.Promoted, r.reports) })
+}
+
+// hasUnreplicated reports whether the source has records that no consumer sees yet. It may have acknowledged them with acks=1.
+func (r *round) hasUnreplicated(t *task, topics []metadata.LinkedTopic) bool {
+	var places []place
+	for _, topic := range topics {
+		for n := range r.topic(topic.Name).ends {
+			places = append(places, placeOf(r.layout.topics[topic.Name], int32(n)))
+		}
+	}
+	ends, _ := listOffsets(t, r.source, places, replica.LatestTimestamp, unreplicated) // a hosted source may refuse this
+	return slices.ContainsFunc(places, func(p place) bool { return ends[p.TopicPartition] > r.topic(p.Topic).ends[p.Partition] })
 }
 
 func settled(reports []report, whole bool) bool {

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
@@ -74,4 +76,33 @@ func TestEarlyProducerWaitsAndForgottenOneIsNoticed(t *testing.T) {
 	p.old.produce("forgotten=1")
 	equal(t, "lag", p.status().Topics[0].Lag, 1)
 	p.says(p.differences(), "offsets 21 to 21")
+}
+
+func TestPromotionWaitsForRecordsAboveTheHighWatermark(t *testing.T) {
+	old, b := newPair(t, 3).new, record.NewBuilder(record.DefaultBatchOptions())
+	old.CreateTopic(old.Controller(), "t", 3, "min.insync.replicas=3")
+	p, follower := old.destination(1), old.Hosts[1]
+	if p.do(wire.CreateLink); follower == old.Leader("t", 0) {
+		follower = old.Hosts[2]
+	}
+	follower.Kill()
+	p.settle()
+	b.Add(old.World.Now().UnixMilli(), []byte("a"), []byte("1"))
+	old.Request(old.Leader("t", 0), &kmsg.ProduceRequest{Version: 9, Acks: 1, TimeoutMillis: 1000,
+		Topics: []kmsg.ProduceRequestTopic{{Topic: "t", Partitions: []kmsg.ProduceRequestTopicPartition{{Records: b.Build()}}}}})
+	equal(t, "it waits", p.try(wire.LinkCommand{Action: wire.PromoteLink}).Again, true)
+	follower.Start()
+	p.settle()
+	p.do(wire.PromoteLink)
+	equal(t, "records", p.new.records(), []string{"0:a=1"})
+}
+
+func TestSecondFailoverCountsOnlyItsOwnMarkers(t *testing.T) {
+	p := newPair(t, 1)
+	p.old.begin("x", 0)
+	for _, markers := range []int64{1, 0} {
+		p.do(wire.CreateLink)
+		equal(t, "markers", p.do(wire.FailOverLink).Link.Topics[0].Aborted, markers)
+		p = p.new.destination(1)
+	}
 }

@@ -87,7 +87,7 @@ func (l layout) find(link metadata.Link, topic *metadata.LinkedTopic) (*kmsg.Met
 	case l.cluster != link.Cluster:
 		return nil, differs("another cluster, %s, answers at the source's address", l.cluster)
 	case found == nil || found.ErrorCode == kafka.UnknownTopicOrPartition.Code():
-		return nil, errors.New("the source has deleted the topic, or no longer shows it to the link's user")
+		return nil, errors.New(`the source has deleted the topic, or no longer shows it to the link's user: delete the copy, or keep it with "gregor link failover --topic"`)
 	case found.ErrorCode != 0:
 		return nil, refusal(found.ErrorCode, "Describe")
 	case found.TopicID != topic.SourceID:
@@ -115,6 +115,9 @@ func placeOf(t *kmsg.MetadataResponseTopic, partition int32) place {
 
 var errNoLeader = errors.New("a partition has no leader on the source")
 
+// unreplicated is an isolation level that asks for a leader's log end, beyond its high watermark.
+const unreplicated = -1
+
 // listOffsets returns the offsets that the source gives, and one of the errors of the others.
 func listOffsets(t *task, s Source, places []place, timestamp int64, isolation int8) (map[kafka.TopicPartition]int64, error) {
 	requests, offsets := map[kafka.NodeID]*kmsg.ListOffsetsRequest{}, make(map[kafka.TopicPartition]int64, len(places))
@@ -123,6 +126,9 @@ func listOffsets(t *task, s Source, places []place, timestamp int64, isolation i
 			requests[p.leader] = &kmsg.ListOffsetsRequest{Version: 6, ReplicaID: -1, IsolationLevel: isolation}
 		}
 		r := requests[p.leader]
+		if isolation == unreplicated {
+			r.ReplicaID, r.IsolationLevel = kafka.DebuggingReplica, 0
+		}
 		if n := len(r.Topics); n == 0 || r.Topics[n-1].Topic != p.Topic {
 			r.Topics = append(r.Topics, kmsg.ListOffsetsRequestTopic{Topic: p.Topic})
 		}

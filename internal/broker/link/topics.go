@@ -142,6 +142,9 @@ func (r *round) syncTopic(t *task, d kmsg.DescribeConfigsResponseResource) error
 	}
 	want := r.wanted(d)
 	topic, linked := r.Image().LinkedTopic(name)
+	if old := topic.TombstoneMs; linked && old >= 0 && r.now()-topic.CaughtUp > max(old, 3*r.interval.Milliseconds()) && (want.TombstoneMs < 0 || want.TombstoneMs > old) {
+		want.TombstoneMs = old // a longer time brings no tombstone back, so it counts only once the copy has caught up
+	}
 	switch {
 	case !linked:
 		want.Name, want.Link, want.SourceID, want.State, want.CaughtUp = name, r.name, source.TopicID, wire.Copying, r.now()

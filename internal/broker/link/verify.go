@@ -231,7 +231,7 @@ func (r *remoteLog) compare(v *verdict) error {
 		return err
 	case copied > theirEnd:
 		return differs("the copy ends at offset %d, but the source at %d", copied, theirEnd)
-	case theirStart > copied && copied > 0:
+	case theirStart > copied && (copied > 0 || p.TopicPartition.Partition < p.topic.Begun):
 		return differs("the source has deleted the offsets %d to %d, which were not copied", copied, theirStart-1)
 	case p.topic.State.Open() && theirEnd > copied:
 		return differs("the source has the offsets %d to %d, which were not copied", copied, theirEnd-1)

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"hash/crc32"
 	"math"
 	"slices"
 
@@ -87,8 +88,11 @@ type Imported struct {
 	Aborted int64 `json:",omitempty"` // the markers of a failover, which end the log
 }
 
-// failoverEpoch is the coordinator epoch of the markers that a failover writes.
-const failoverEpoch = math.MaxInt32
+// failoverEpoch is the coordinator epoch of the markers that a failover writes. The copy of a topic that has failed over
+// has such markers too, so it depends on the topic's id.
+func (p *Partition) failoverEpoch() int32 {
+	return math.MaxInt32 - int32(crc32.ChecksumIEEE(p.TopicID[:])>>2)
+}
 
 // Imported returns the state of a linked partition. During a failover, it first aborts the open transactions.
 func (p *Partition) Imported(epoch int32) (s Imported, err error) {
@@ -107,10 +111,10 @@ func (p *Partition) Imported(epoch int32) (s Imported, err error) {
 		case open && settings.Link == wire.FailingOver:
 			options := record.DefaultBatchOptions()
 			options.Producer, options.BaseOffset = producer.Producer, log.End()+int64(len(markers))
-			markers = append(markers, record.NewMarkerBatch(options, record.Marker{CoordinatorEpoch: failoverEpoch}, now))
+			markers = append(markers, record.NewMarkerBatch(options, record.Marker{CoordinatorEpoch: p.failoverEpoch()}, now))
 		case open && len(s.Open) < most:
 			s.Open = append(s.Open, producer.ID)
-		case producer.CoordinatorEpoch == failoverEpoch && settings.Link == wire.FailingOver:
+		case producer.CoordinatorEpoch == p.failoverEpoch() && settings.Link == wire.FailingOver:
 			s.Aborted++
 		}
 		if now-producer.LastTimestamp < 60_000 && len(s.Producers) < most {

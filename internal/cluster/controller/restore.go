@@ -8,6 +8,7 @@ import (
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // replicasKey is a config of metadata.ArchiveResource, under a topic's id. It holds the replication factor that a restored
@@ -46,6 +47,18 @@ func RestoredImage(old *metadata.Image, cluster string, node kafka.NodeID, at ti
 		}
 		delta.Replay(0, record)
 	})
+	for _, link := range old.Links() { // it would repeat what the restore undoes, such as a trim on its source
+		for _, t := range old.LinkedTopics(link.Name) {
+			if t.State == wire.Copying || t.State == wire.Promoting {
+				t.Move(wire.Paused, "")
+				delta.Replay(0, t.Record())
+			}
+		}
+		if link.State == wire.Copying {
+			link.State = wire.Paused
+			delta.Replay(0, link.Record())
+		}
+	}
 	a := old.Archive()
 	a.RestoredAt, a.Held, a.FirstProducerID = at.UnixMilli(), true, old.NextProducerID()+lostProducerIDs
 	if a.Restores++; old.ObjectCount() == 0 {

@@ -107,6 +107,7 @@ func FailoverLosses(l wire.LinkStatus, topics []string, now time.Time) (sentence
 	say(unlinked != nil, "There is no copy of %s.", Names(unlinked))
 	say(aborted > 0, "Open transactions were aborted, with %s.", Count(aborted, "marker"))
 	say(known != nil || unknown != nil, "A transaction may be split: committed in one partition, and aborted or missing in another.")
+	say(l.Groups > 0 && (known != nil || unknown != nil), "A group's offsets may be ahead of its copied output: rewind the applications that read and write.")
 	return sentences
 }
 

@@ -30,6 +30,8 @@ type LinkedTopic struct {
 	// Run counts the changes of State. A leader starts afresh in each run.
 	Run     int  `json:"run"`
 	SkipGap bool `json:"skip_gap,omitempty"`
+	// Begun counts the partitions that have matched the source. They may skip nothing, even if they are empty.
+	Begun int32 `json:"begun,omitempty"`
 	// CaughtUp is a time at which the copy lacked nothing, or at which it began. TombstoneMs is the source's
 	// delete.retention.ms, or -1 if it does not compact the topic.
 	CaughtUp    int64 `json:"caught_up_ms"`

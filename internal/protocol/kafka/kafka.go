@@ -22,6 +22,9 @@ type NodeID int32
 // NoNode means that there is no node. The protocol uses the same value.
 const NoNode NodeID = -1
 
+// DebuggingReplica is the replica id with which ListOffsets looks beyond the high watermark.
+const DebuggingReplica = -2
+
 // TopicID identifies a topic (KIP-516). If a topic is deleted and recreated, it gets a new id.
 type TopicID [16]byte
 

@@ -119,7 +119,7 @@ JSON fields: partitions, done, batches, bytes, behind, differences.`,
 		return failIf(len(v.Differences) > 0, s.Print(v, func(w *strings.Builder) error {
 			fmt.Fprintln(w, comparedText(v))
 			if v.Behind > 0 {
-				fmt.Fprintln(w, "not copied yet, and so not compared:", command.Plural(v.Behind, "offset"))
+				fmt.Fprintln(w, "not compared, because not copied yet or behind an open transaction:", command.Plural(v.Behind, "offset"))
 			}
 			if len(v.Differences) == 0 {
 				w.WriteString("no differences\n")
