@@ -56,11 +56,14 @@ func loseAllDisks(c *cluster, store *buckettest.Server) {
 	c.run("gregor topic create transfers -p %d -c local.retention.ms=3000 %s", transferPartitions, tiered)
 	c.run("gregor user create shop && gregor user allow shop --consume transfers --group java --group kcat")
 	c.eventually("the backup runs", c.succeeds("gregor backup start --retention 5m"))
-	first, second := c.transfer("first"), c.transfer("second")
+	early := c.transfer("first")
 	java := javaTool("consumer.ConsoleConsumer") + " --command-config shop/java.properties --topic transfers --group java --from-beginning " +
 		"--isolation-level read_committed --bootstrap-server $GREGOR_BOOTSTRAP --max-messages %d"
-	const kcat = "kcat -q -F shop/librdkafka.conf -X auto.offset.reset=earliest -G kcat %s transfers"
-	byJava, byKcat := c.output(java, 101), c.output(kcat, "-c 101")
+	const kcat = "kcat -q -F shop/librdkafka.conf -X auto.offset.reset=earliest -G kcat -e transfers"
+	byJava := c.output(java, 101)
+	outcomes := early() // kcat reads to the end, because it can commit records that it has not printed if it stops sooner
+	byKcat := c.output(kcat)
+	first, second := c.transfer("first"), c.transfer("second")
 
 	kills := 0
 	for end := time.Now().Add(*faultTime); time.Now().Before(end); kills++ {
@@ -76,7 +79,7 @@ func loseAllDisks(c *cluster, store *buckettest.Server) {
 	store.Stalled.Store(false)
 	c.eventually("records have left the disks", c.succeeds("! "+javaTool("GetOffsetShell")+" --command-config shop/java.properties "+
 		"--bootstrap-server $GREGOR_BOOTSTRAP --topic transfers --time -4 2>&1 | grep -v ':[1-9][0-9]*$'"))
-	outcomes := first()
+	maps.Copy(outcomes, first())
 	c.run("gregor backup now --timeout 80s")
 	for _, n := range c.nodes {
 		n.kill()
@@ -93,7 +96,7 @@ func loseAllDisks(c *cluster, store *buckettest.Server) {
 	c.run("gregor backup resume")
 	c.eventually("open transactions have ended", c.succeeds("gregor txn list >list && ! grep -iE 'ongoing|prepare' list"))
 	c.eventually("the replicas are back", c.succeeds("gregor topic describe transfers -o json | jq -e '[.. | .isr? | arrays | length] | min == 3'"))
-	byKcat += c.output(kcat, "-e")
+	byKcat += c.output(kcat)
 	c.expectTransfers("librdkafka", byKcat, outcomes)
 	c.expectTransfers("Java", byJava+c.output(java, strings.Count(byKcat, "\n")-101), outcomes)
 	c.run("gregor backup now")
