@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -25,6 +24,7 @@ import (
 type migration struct {
 	*client
 	old, new *simulation
+	skipped  [][2]int64 // the first offset and the length of each gap that the operator has given up
 }
 
 // linkScenario is the scenario for Options.Link.
@@ -148,7 +148,10 @@ func (m *migration) await(c wire.LinkCommand) wire.Outcome {
 func (m *migration) watch() {
 	for _, t := range m.topics() {
 		if t.State == wire.Failed {
-			m.sim.expect(t.Name == "retention" && strings.Contains(t.Reason, "has deleted"), "%s has failed: %s", t.Name, t.Reason)
+			var gap [2]int64
+			_, err := fmt.Sscanf(t.Reason, "partition 0: the source has deleted the %d offsets from %d", &gap[1], &gap[0])
+			m.sim.expect(t.Name == "retention" && err == nil, "%s has failed: %s", t.Name, t.Reason)
+			m.skipped = append(m.skipped, gap)
 			m.sim.count("gaps skipped", 1)
 			m.send(wire.LinkCommand{Action: wire.ResumeLink, SkipGap: true, Topics: []string{t.Name}}, func(wire.Outcome) { m.retry(m.watch) })
 			return
@@ -198,6 +201,11 @@ func (m *migration) failOver() {
 			maps.DeleteFunc(model.partition(kafka.TopicPartition{Topic: t.Name, Partition: int32(n)}).committed, func(offset int64, _ string) bool { return offset >= end })
 		}
 		m.sim.count("transactions aborted by failovers", int(t.Aborted))
+	}
+	for _, gap := range m.skipped { // the failover may come before the log start has passed it
+		maps.DeleteFunc(model.partition(kafka.TopicPartition{Topic: "retention"}).committed, func(offset int64, _ string) bool {
+			return offset >= gap[0] && offset < gap[0]+gap[1]
+		})
 	}
 	for _, tx := range model.transactions {
 		if tx.outcome == committed {
