@@ -234,3 +234,28 @@ func TestPowerCutAfterAllSegmentsHaveExpired(t *testing.T) {
 		}
 	}
 }
+
+// A power cut brings back the segments that were dropped since the last checkpoint, so their snapshot must still be there.
+func TestTieredLogKeepsItsProducersWhenDroppedSegmentsComeBack(t *testing.T) {
+	o, options := smallSegments(), record.DefaultBatchOptions()
+	o.Tiered, options.Producer, options.Sequence = true, kafka.Producer{ID: 7}, 0
+	retried := func() record.Batch {
+		b := record.NewBuilder(options)
+		b.Add(1, nil, []byte("once"))
+		return b.Build()
+	}
+	rt, fs, d, l := newLog(t, o)
+	for _, b := range []record.Batch{retried(), batch(1, kv{"other", "producer"})} {
+		check(t, d.Checkpoint())
+		mustAppend(t, l, 0, b)
+		check(t, l.Roll(1))
+		rt.run()
+		check(t, l.DeleteRecordsBefore(l.End()))
+	}
+	for range 20 {
+		again, _ := openLog(t, openDirectory(t, rt, fs.Crash(rt.rand)), o)
+		if appendOne(t, again, 0, retried()); again.End() != 2 {
+			t.Fatalf("the log ends at %d after a retry, want 2", again.End())
+		}
+	}
+}

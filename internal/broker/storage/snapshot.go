@@ -227,6 +227,10 @@ func (l *Log) pruneSnapshots() error {
 			keep = append(keep, offset)
 			continue
 		}
+		if offset < start && l.Options().Tiered { // until the next checkpoint, a crash brings back the segments that start from it
+			l.dir.deletions.add(deletion{name: snapshotName(l.path, offset)})
+			continue
+		}
 		if err := l.dir.fs.Remove(snapshotName(l.path, offset)); err != nil && !errors.Is(err, vfs.ErrNotExist) {
 			return err
 		}
