@@ -24,11 +24,12 @@ var areas = []struct {
 	{"internal/broker", []string{
 		"assign route telemetry",
 		"deadletter storage",
-		"delay group/member tier",
+		"delay group/member keys tier",
 		"group/consumer group/grouptest group/share group/streams",
 		"group sharestate txn",
 		"backup replica",
 		"archive link share",
+		"erasure",
 		"api link/linktest",
 		"node",
 		"node/nodetest",

@@ -23,6 +23,7 @@ import (
 	"github.com/gregorhq/gregor/internal/base/memory"
 	"github.com/gregorhq/gregor/internal/broker/archive"
 	"github.com/gregorhq/gregor/internal/broker/deadletter"
+	"github.com/gregorhq/gregor/internal/broker/erasure"
 	"github.com/gregorhq/gregor/internal/broker/group"
 	"github.com/gregorhq/gregor/internal/broker/group/member"
 	"github.com/gregorhq/gregor/internal/broker/link"
@@ -56,6 +57,7 @@ type Options struct {
 	Liveness         *liveness.Detector
 	Archive          *archive.Service
 	Links            *link.Service
+	Erasures         *erasure.Service
 	Raft             *raft.Node
 	Producers        *txn.ProducerIDs
 	Transactions     *txn.Service

@@ -12,10 +12,10 @@ import (
 	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
-// handleArchive handles another node's request about tiered storage, the backup or a link.
+// handleArchive handles another node's request about tiered storage, the backup, a link or an erasure.
 func handleArchive(a *API, r *request) {
-	if !a.Controller.Serve(r.body, r.reply) && !a.Links.Serve(r.body.(*wire.ServiceRequest), r.reply) {
-		a.Archive.Serve(r.body.(*wire.ServiceRequest), r.reply)
+	if req := r.body.(*wire.ServiceRequest); !a.Controller.Serve(req, r.reply) && !a.Links.Serve(req, r.reply) && !a.Erasures.Serve(req, r.reply) {
+		a.Archive.Serve(req, r.reply)
 	}
 }
 

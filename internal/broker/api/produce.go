@@ -229,7 +229,7 @@ func (r *produceRequest) mustConfirm() bool {
 		return false
 	}
 	for i := range r.Batches {
-		if isFinal(r.Batches[i].Err) {
+		if isFinal(r.Batches[i].Err) || r.Batches[i].Conflict {
 			return true
 		}
 	}
@@ -248,8 +248,8 @@ func isFinal(code kafka.ErrorCode) bool {
 func (r *produceRequest) confirm(upToDate bool) {
 	r.confirmed = true
 	for i := range r.Batches {
-		if s := &r.Batches[i]; isFinal(s.Err) && (!upToDate || !s.StillRefused()) {
-			s.Err = kafka.NotLeaderOrFollower
+		if s := &r.Batches[i]; (isFinal(s.Err) || s.Conflict) && (!upToDate || !s.StillRefused()) {
+			s.Err, s.Message, s.Records = kafka.NotLeaderOrFollower, "", nil
 		}
 	}
 	r.answer()

@@ -17,7 +17,7 @@ import (
 // health returns what is wrong with this node's data.
 func (a *API) health() wire.Health {
 	h := wire.Health{Faults: a.Replicas.Faults(), MetadataLost: a.MetadataLost != nil && a.MetadataLost(),
-		Bucket: a.Archive.Health(), Backup: a.Archive.Backup(), Links: a.Links.Status()}
+		Bucket: a.Archive.Health(), Backup: a.Archive.Backup(), Links: a.Links.Status(), Keys: a.Erasures.Health()}
 	if a.Ignored != nil {
 		h.Ignored = a.Ignored()
 	}
@@ -57,7 +57,7 @@ func auditedRepair(request kmsg.Request, response kmsg.Response) (change any, ch
 	var result wire.Repaired
 	req, is := request.(*kmsg.AlterReplicaLogDirsRequest)
 	if !is {
-		return nil, false, false
+		return auditedErasure(request, response)
 	}
 	if command := new(wire.LinkCommand); wire.Tag(&req.UnknownTags, wire.LinkTag, command) {
 		change, changed = auditedLink(*command, response)

@@ -9,6 +9,7 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/replica"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
@@ -184,6 +185,10 @@ func refuseDeleteTopics(req *kmsg.DeleteTopicsRequest) *kmsg.DeleteTopicsRespons
 // deleted them, or when the request times out.
 func handleDeleteRecords(a *API, r *request) {
 	req := r.body.(*kmsg.DeleteRecordsRequest)
+	if e := new(wire.Erase); wire.Tag(&req.UnknownTags, wire.EraseTag, e) {
+		a.erase(r, *e)
+		return
+	}
 	resp := kmsg.NewPtrDeleteRecordsResponse()
 	var left atomic.Int64
 	left.Store(1) // delays the response until the loop below is done

@@ -30,7 +30,13 @@ type sweep struct {
 	listed      int
 	broken      error // what the backup lacks
 	uncommitted map[string]bool
+	only        []string // the directories to sweep, or nil for all
+	held        []string // their objects that only the backup needs
 	fences      []metadata.TierChange
+}
+
+func (s *sweeper) newSweep(image *metadata.Image) *sweep {
+	return &sweep{sweeper: s, image: image, uncommitted: map[string]bool{}, horizon: s.Runtime.Now().Add(-milliseconds(image.Archive().RetentionMs))}
 }
 
 func (s *sweeper) rest(listed int) {
@@ -42,7 +48,7 @@ func (s *sweeper) begin(image *metadata.Image) {
 		s.rest(0)
 		return
 	}
-	w := &sweep{sweeper: s, image: image, uncommitted: map[string]bool{}, horizon: s.Runtime.Now().Add(-milliseconds(image.Archive().RetentionMs))}
+	w := s.newSweep(image)
 	s.use(w.run, func(err error) {
 		s.health.note(sweeping, err)
 		s.suspects = w.uncommitted
@@ -67,7 +73,7 @@ func (w *sweep) run(h bucket.Home) (err error) {
 		return err
 	}
 	a := w.image.Archive()
-	if head, ok := backup.ParseCut(a.Head); ok && a.Running {
+	if head, ok := backup.ParseCut(a.Head); ok && a.Running && w.only == nil {
 		if w.listed, err = backup.Audit(h, head); bucket.IsPermanent(err) {
 			w.broken = err
 		}
@@ -92,13 +98,18 @@ func (w *sweep) run(h bucket.Home) (err error) {
 			if w.uncommitted[name] = true; w.suspects[name] {
 				w.fences = append(w.fences, metadata.TierChange{Fence: true, TierRecord: metadata.TierRecord{Partition: p, Version: o.Version}})
 			}
-		case a.Running && w.kept.Image == nil: // the first cut may be about to name it
-		case isDead(cmp.Or(w.kept.Image, w.image), p, o):
+		case (!a.Running || w.kept.Image != nil) && isDead(cmp.Or(w.kept.Image, w.image), p, o): // a first cut may be about to name it
 			err = remove(name)
+		case w.only != nil && isDead(w.image, p, o):
+			w.held = append(w.held, h.Path(name))
 		}
 		return err == nil && !w.stopped.Load()
 	}
-	for _, dir := range []string{tier.Directory, probesDir} {
+	directories := w.only
+	if directories == nil {
+		directories = []string{tier.Directory, probesDir}
+	}
+	for _, dir := range directories {
 		if listing := h.Walk(dir, visit); err != nil || listing != nil {
 			return cmp.Or(err, listing)
 		}

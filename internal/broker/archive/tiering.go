@@ -30,6 +30,8 @@ type tiered struct {
 	*replica.Partition
 	changing, uploading bool      // uploading includes the time in the queue
 	waiting             []backlog // oldest first
+	erasure             objectErasure
+	erasedTo            int64
 }
 
 // backlog says since when the segments before an offset have been due.
@@ -106,7 +108,7 @@ func (t *tiering) startUploads() {
 		q := t.queue[0]
 		t.queue = t.queue[1:]
 		plan, _ := makePlan(q.Partition, t.replicas.Image(), t.now())
-		if q.uploading = len(plan.due) > 0; q.uploading {
+		if q.uploading = len(plan.due) > 0 && !q.Erasing() && !q.erasure.busy; q.uploading {
 			object, size := plan.nextObject()
 			charge(size)
 			t.upload(q, plan, object, claim)

@@ -73,6 +73,7 @@ type Snapshot struct {
 	Secrets []byte // nil unless the backup is encrypted
 
 	source      Source
+	erasers     map[metadata.PartitionID]*record.Eraser // nil until Erasures is called
 	done, total int64
 }
 
@@ -198,8 +199,12 @@ func (r *logReader) unpack(pack Pack, data []byte) error {
 		if err := r.gap(i, e.From); err != nil {
 			return err
 		}
+		own, err := r.erase(e.Partition, own)
+		if err != nil {
+			return err
+		}
 		var batches []record.Batch
-		err := r.source.Explain(pack.Name, record.Split(own, func(b record.Batch) error {
+		err = r.source.Explain(pack.Name, record.Split(own, func(b record.Batch) error {
 			if b.LastOffset() >= r.ends[i] {
 				batches = append(batches, b)
 			}

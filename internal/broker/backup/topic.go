@@ -100,6 +100,10 @@ func (r *topicReader) readTier(to *partitionImport, p Partition) (err error) {
 	r.Image.Objects(p.ID, start, func(o metadata.Object) bool {
 		if end := min(o.End, p.Start); o.Base < end {
 			err = tier.ReadAll(r.source.Home, p.ID, o, r.source.try, func(batches []byte) error {
+				batches, err := r.erase(p.ID, batches)
+				if err != nil {
+					return err
+				}
 				return record.Split(batches, func(b record.Batch) error {
 					if b.BaseOffset() >= end || b.LastOffset() < start {
 						return nil

@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/broker/replica"
-	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
@@ -71,7 +70,7 @@ func (p *partition) load() error {
 		p.next, p.lastEpoch = end, -1
 	}
 	if p.anchor, p.jump = nil, 0; p.LogStart() < p.next {
-		batches, _, err := readOwn(p.Partition, p.next-1, p.next, false)
+		batches, _, err := p.ReadBatches(p.next-1, 1, p.next, false)
 		if err != nil {
 			return err
 		}
@@ -81,21 +80,6 @@ func (p *partition) load() error {
 	}
 	p.loaded = true
 	return nil
-}
-
-// readOwn returns the next batches of the copy.
-func readOwn(p *replica.Partition, from, limit int64, committed bool) ([]record.Batch, storage.AbortedTransactions, error) {
-	r, aborted, err := p.Read(from, 1<<20, limit, true, committed)
-	if err != nil || r.File == nil {
-		return nil, nil, err
-	}
-	defer r.Release()
-	data := make([]byte, r.Size)
-	if n, _ := r.ReadAt(data, 0); n < r.Size {
-		return nil, nil, kafka.KafkaStorageError
-	}
-	batches, err := replica.CheckedBatches(data)
-	return batches, aborted, err
 }
 
 func (p *partition) position() position {

@@ -188,7 +188,7 @@ func (r *remoteLog) read(from int64, isolation int8) (batches []record.Batch, ab
 func (r *remoteLog) readOwn(from, end int64, committed bool) (batches []record.Batch, aborted storage.AbortedTransactions, err error) {
 	r.task.sleep(0) // the copier shares the loop
 	for waits := 0; ; waits++ {
-		if batches, aborted, err = readOwn(r.of.Partition, from, end, committed); err != tier.ErrPending || waits > 2000 {
+		if batches, aborted, err = r.of.ReadBatches(from, 1<<20, end, committed); err != tier.ErrPending || waits > 2000 {
 			return batches, aborted, err
 		}
 		r.task.sleep(10 * time.Millisecond)

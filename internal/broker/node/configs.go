@@ -50,6 +50,7 @@ func (t topicSettings) TopicSettings(topic string) replica.Settings {
 	configs := t.layers.of(t.image, topic)
 	settings := replica.SettingsFrom(configs)
 	settings.Storage.Tiered = t.layers.bucket && configs.TopicBool(config.Tiered) && !kafka.IsInternal(topic)
+	settings.Limits.Keyed = settings.Limits.Keyed && !kafka.IsInternal(topic)
 	closeIfLinked(&settings, t.image, topic)
 	if t.check != nil && !kafka.IsInternal(topic) {
 		settings.Limits.Check, settings.Limits.Refused = t.check(topic, configs)

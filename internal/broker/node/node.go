@@ -30,6 +30,7 @@ import (
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/broker/api"
 	"github.com/gregorhq/gregor/internal/broker/archive"
+	"github.com/gregorhq/gregor/internal/broker/erasure"
 	"github.com/gregorhq/gregor/internal/broker/group"
 	"github.com/gregorhq/gregor/internal/broker/link"
 	"github.com/gregorhq/gregor/internal/broker/replica"
@@ -124,6 +125,7 @@ type Node struct {
 	Controller   *controller.Controller
 	Archive      *archive.Service
 	Links        *link.Service
+	Erasures     *erasure.Service
 
 	o      Options
 	id     kafka.NodeID
@@ -306,6 +308,7 @@ func (n *Node) connect(static config.Layers) {
 	n.Replicas = replica.New(replica.Options{Remote: n.Archive.Remote, Runtime: rt, Node: n.id, Directories: n.directories, Logger: n.logger,
 		Pool:        n.o.Memory.Connections,
 		Openers:     int(static.Int("num.recovery.threads.per.data.dir")),
+		KeyMemory:   static.Int("key.index.memory.bytes"),
 		TimedMemory: static.Int("timed.delivery.memory.bytes"),
 		Scrubbing:   replica.Scrubbing{BytesPerSecond: static.Int("log.scrub.bytes.per.second"), Interval: ms(static.Int("log.scrub.interval.ms"))},
 		Network:     n.o.Peers, Address: n.peers.address, Liveness: n.liveness,
@@ -333,9 +336,12 @@ func (n *Node) connect(static config.Layers) {
 		kafka.TransactionStateTopic: n.Transactions,
 		kafka.ShareGroupStateTopic:  n.ShareStates}
 	n.Links = n.newLinks()
+	n.Erasures = erasure.New(erasure.Options{Runtime: rt, Replicas: n.Replicas, Archive: n.Archive, Controller: n.Controller,
+		Cluster: coordinatorCluster{groupTopics{n.publisher}, n, rt.Loop("erasure requests")}, Image: n.Image, Leader: n.controllerNode,
+		Configs: func(topic string) config.Layers { return n.layers.of(n.Image(), topic) }, AfterOffset: n.publisher.afterOffset})
 	n.API = api.New(api.Options{
 		Runtime: rt, Node: n.id, Image: n.publisher.Image, Replicas: n.Replicas, Groups: n.Groups, Controller: n.Controller,
-		ActiveController: n.activeController, Liveness: n.liveness, Raft: n.quorum, Archive: n.Archive, Links: n.Links,
+		ActiveController: n.activeController, Liveness: n.liveness, Raft: n.quorum, Archive: n.Archive, Links: n.Links, Erasures: n.Erasures,
 		Producers: producers, Transactions: n.Transactions, Verifier: verifier, Shares: n.Shares,
 		Letters:     n.Shares.Letters,
 		ShareStates: n.ShareStates,
@@ -424,6 +430,7 @@ func (n *Node) stop(done func(error)) {
 	n.background.stop()
 	n.Archive.Stop()
 	n.Links.Stop()
+	n.Erasures.Stop()
 	n.lifecycle.stop()
 	n.directories.StopRecovery()
 	n.publisher.stop(func() {

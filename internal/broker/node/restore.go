@@ -30,7 +30,11 @@ func Restore(o Options, s *backup.Snapshot, target bucket.Store) error {
 	}
 	configs := layers{static: o.Config}
 	configs.node = kafka.NodeID(configs.of(metadata.Empty(), "").Int("node.id"))
-	image := controller.RestoredImage(s.Image, o.ClusterID, configs.node, s.Cut.Time())
+	erasures, err := s.Erasures()
+	if err != nil {
+		return err
+	}
+	image := controller.RestoredImage(s.Image, o.ClusterID, configs.node, s.Cut.Time(), erasures)
 	if err := vfs.MkdirAllSync(o.FS, o.Dir); err != nil {
 		return err
 	}

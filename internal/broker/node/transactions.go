@@ -63,9 +63,9 @@ func classOf(request kmsg.Request) peer.Class {
 		switch request.(*wire.ServiceRequest).Call {
 		case wire.CopyBatches:
 			return peer.Copies
-		case wire.RelayLinkCommand:
+		case wire.RelayLinkCommand, wire.RelayErase:
 			return peer.LinkCommands
-		case wire.ReportLink, wire.VerifyPartitions:
+		case wire.ReportLink, wire.VerifyPartitions, wire.MarkKey, wire.ReportErasures:
 			return peer.Links
 		case wire.RelayCommand:
 			return peer.Forwarded

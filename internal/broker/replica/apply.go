@@ -13,7 +13,7 @@ import (
 // to open. The caller must not apply the next delta until then.
 func (m *Manager) Apply(delta *metadata.Delta, configs Configs, done func()) {
 	image := delta.Image()
-	m.image.Store(image)
+	m.eraser.update(delta, func() { m.image.Store(image) })
 	for _, topic := range delta.TopicsDeleted() {
 		m.deleteTopic(topic)
 	}
@@ -23,6 +23,8 @@ func (m *Manager) Apply(delta *metadata.Delta, configs Configs, done func()) {
 		m.removeReassigned(image)
 		updates = m.ownPartitions(image)
 		m.scrubber.start()
+		opened := done
+		done = func() { m.eraser.beforeServing(opened) }
 	}
 	left := new(atomic.Int64)
 	left.Store(1)
@@ -292,6 +294,7 @@ func (p *Partition) configure(settings *Settings) {
 		p.advance(log, &done)
 	}
 	p.schedule()
+	p.attachIndex()
 	p.mu.Unlock()
 	done.run()
 }

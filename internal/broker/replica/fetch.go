@@ -476,9 +476,9 @@ func (p *Partition) read(r *FetchRequest, want *FetchPartition, result *wire.Fet
 	case filtered:
 		p.readVisible(r, log, *want, result, maxBytes, limit, atLeastOne)
 	default:
-		p.sendRange(r, log, want, result, maxBytes, limit, atLeastOne)
+		skipErased(result, p.sendRange(r, log, want, result, maxBytes, limit, atLeastOne))
 	}
-	if want.Offset < log.LogStart() {
+	if want.Offset < log.LogStart() || p.eraserAt(want.Offset) != nil {
 		r.copied += result.Size()
 	}
 }

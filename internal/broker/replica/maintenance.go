@@ -145,6 +145,9 @@ func (m *Manager) Close() {
 	m.Partitions(func(p *Partition) {
 		var done completions
 		p.mu.Lock()
+		if x := p.index.Load(); x != nil {
+			x.Close()
+		}
 		p.leading, p.lead = false, nil
 		p.schedule()
 		p.failAll(kafka.NotLeaderOrFollower, &done)

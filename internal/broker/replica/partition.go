@@ -5,6 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/gregorhq/gregor/internal/broker/keys"
 	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
@@ -24,6 +25,11 @@ type Partition struct {
 	// watermark is the high watermark: consumers read below it. Writers hold mu; readers need not.
 	watermark      atomic.Int64
 	compactionHold atomic.Pointer[compactionHold] // may be nil
+	index          atomic.Pointer[keys.Index]     // may be nil; writers hold mu
+	indexError     atomic.Pointer[error]
+	erased         atomic.Pointer[erased]
+	delayHolds     atomic.Int32 // see HoldDelayed
+	linkFetched    atomic.Bool
 
 	mu          sync.Mutex
 	leading     bool
@@ -159,6 +165,7 @@ func (p *Partition) changeState(state *metadata.Partition, done *completions) {
 	}
 	p.checkEpoch()
 	p.schedule()
+	p.attachIndex()
 	p.propose(done)
 }
 
@@ -306,7 +313,9 @@ func (p *Partition) appendLocked(batches []*Staged, appends []*storage.Append, n
 		batches, appends = p.refuseAcksAll(batches, appends, done)
 	}
 	batches, appends = p.holdUnconfirmed(log, batches, appends, done)
-	if len(appends) > 0 {
+	if settings.Limits.Keyed {
+		batches = p.appendChecked(log, batches, now, done)
+	} else if len(appends) > 0 {
 		// The error is also recorded in each batch that was not written.
 		_ = log.AppendAsLeader(p.leaderEpoch, now, appends)
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/gregorhq/gregor/internal/broker/keys"
 	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
@@ -32,6 +33,8 @@ type Staged struct {
 	LogStart   int64 // -1 on error
 	Message    string
 	Records    []record.RecordError
+	Conflict   bool         // a condition does not hold
+	keys       *keys.Append // nil unless the topic has a key index
 	partition  *Partition
 	request    *Produce
 	order      int   // position among the connection's staged batches
@@ -85,10 +88,15 @@ func (r *Produce) Stage(topic int, p *Partition, batch record.Batch, nowMs int64
 		return
 	}
 	s.Batch, s.Early, s.partition, s.undecided = verdict.Batch, r.Acks != -1, p, verdict.Undecided
+	if p.settings.Load().Limits.Keyed && !p.prepareKeys(s, p.manager.Directory().Decompression()) {
+		s.partition = nil
+	}
 }
 
 func (s *Staged) refuse(code kafka.ErrorCode) {
-	s.Err = code
+	if s.Err = code; s.Conflict { // the rival record may be lost
+		s.Conflict, s.Message, s.Records = false, "", nil
+	}
 	s.BaseOffset, s.LastOffset, s.AppendTime, s.LogStart = -1, -1, -1, -1
 }
 

@@ -77,6 +77,7 @@ type Options struct {
 	Openers int
 	// TimedMemory is timed.delivery.memory.bytes.
 	TimedMemory int64
+	KeyMemory   int64 // key.index.memory.bytes
 	Scrubbing   Scrubbing
 	// Remote is nil if the node has no bucket.
 	Remote *Remote
@@ -117,6 +118,8 @@ type Fetching struct {
 
 // Stats counts requests and replication. See also Traffic.
 type Stats struct {
+	ConditionalAppends, Conflicts, KeyReads atomic.Int64
+
 	BytesToFollowers atomic.Int64
 	BytesReplicated  atomic.Int64 // from leaders to this node
 	ProduceRequests  atomic.Int64
@@ -145,6 +148,8 @@ type Manager struct {
 	// once would stall all other disk writes.
 	creator   loop.Loop
 	deadlines deadlines
+	indexer   indexer
+	eraser    eraser
 	timed     *delay.Service
 	remote    *Remote                   // may be nil
 	paused    atomic.Pointer[time.Time] // since when; see Pause
@@ -248,6 +253,8 @@ func New(o Options) *Manager {
 	m.timedReads = o.Runtime.Loop("timed reads")
 	m.deadlines.init(m.rt, m.delayed)
 	m.sessions = newFetchSessions(o.Runtime, defaultSessions, o.Pool)
+	m.indexer = indexer{m: m, loop: o.Runtime.Loop("key indexes"), merges: o.Runtime.Loop("key merges"), budget: o.KeyMemory}
+	m.eraser = eraser{m: m, loop: o.Runtime.Loop("eraser")}
 	return m
 }
 

@@ -50,6 +50,7 @@ func SettingsFrom(l config.Layers) Settings {
 	o.Compact = o.Compact && !timed // a delayed or expired record must not replace a visible one
 	limits := limitsOf(o)
 	limits.Timed, limits.MaxDelayMs = timed, l.TopicInt("timed.delivery.max.delay.ms")
+	limits.Keyed = l.TopicBool(config.KeyIndex)
 	limits.Diverts = l.TopicString("schema.validation.on.error") == "dead-letter"
 	if v := l.TopicInt("max.decompressed.message.bytes"); v < unlimitedRecordBytes {
 		limits.MaxRecordBytes = int(v)

@@ -131,9 +131,8 @@ func (p *Partition) view(log *storage.Log) (v tier.View, ok bool) {
 		list.Objects > 0 && list.Start < end
 }
 
-// Read is like storage.Log.Read, or like ReadCommitted if committed is set, for both tiers. After tier.ErrPending, the
-// partition's watchers are woken.
-func (p *Partition) Read(from int64, maxBytes int, limit int64, atLeastOne, committed bool) (r storage.Range, aborted []storage.AbortedTransaction, err error) {
+// readTiers is Read without regard to erasures.
+func (p *Partition) readTiers(from int64, maxBytes int, limit int64, atLeastOne, committed bool) (r storage.Range, aborted []storage.AbortedTransaction, err error) {
 	for log := p.log.Load(); ; from = r.NextOffset {
 		if committed {
 			r, aborted, err = log.ReadCommitted(from, maxBytes, limit, atLeastOne)

@@ -95,13 +95,14 @@ type journalFile struct {
 	unsynced    uint64    // number of the first frame that may be unsynced; 0 if all are synced
 	entries     int       // number of entries in its frames
 	logs        []*Log    // logs with records in this file
+	condemned   bool      // it may have erased records, and takes no more
 	since       time.Time // when it became the current file
 }
 
 // available reports whether the file has space for a frame of the given size. The last block is reserved; see
 // makeSpace.
 func (f *journalFile) available(size int) bool {
-	return f.used+int64(size)+journalBlock <= f.size && f.entries < maxFileEntries
+	return f.used+int64(size)+journalBlock <= f.size && f.entries < maxFileEntries && !f.condemned
 }
 
 // Journal returns the total size of the journal files and the number of bytes in use.
@@ -174,7 +175,7 @@ func (j *journal) makeSpace(size int) (ok, retry bool, err error) {
 	}
 	best, blocked := -1, false
 	for i, f := range j.spare {
-		if f.size < int64(size)+journalBlock {
+		if f.size < int64(size)+journalBlock || f.condemned {
 			continue
 		}
 		if f.last >= j.needed && f.last > 0 {

@@ -215,11 +215,7 @@ func (j *journal) close(clean bool) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.closed = true
-	files := append(j.files(), j.spare...)
-	if j.earlier != nil {
-		files = append(files, j.earlier.files...)
-	}
-	for _, f := range files {
+	for _, f := range j.allFiles() {
 		if released := f.file.Release(); err == nil {
 			err = released
 		}

@@ -13,12 +13,16 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/bucket"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // Directory holds the objects in a cluster's part of the bucket.
 const Directory = "tiered/"
 
 const nameFormat = Directory + "%x/%d/%020d-%d-%016x"
+
+// TopicDirectory holds the objects of a topic.
+func TopicDirectory(id kafka.TopicID) string { return fmt.Sprintf(Directory+"%x/", id[:]) }
 
 // Name returns the name of an object.
 func Name(p metadata.PartitionID, o metadata.Object) string {

@@ -25,6 +25,7 @@ var ErrLog = errors.New("cannot read the log")
 func Upload(h bucket.Home, log *storage.Log, o metadata.Object) (metadata.Object, error) {
 	name := Name(metadata.PartitionID{Topic: log.TopicID(), Partition: log.Partition().Partition}, o)
 	u := &upload{key: h.Key, log: log, name: name, object: o}
+	u.load = u.readChunk
 	var err error
 	if u.failed = u.plan(); u.failed == nil {
 		err = h.Store.Put(h.Path(name), u.object.Size, u)
@@ -44,7 +45,8 @@ type upload struct {
 	chunks  []chunk
 	aborted [][]storage.AbortedTransaction // for each chunk
 
-	next         int // the number of the next part; the index follows the chunks
+	load         func() ([]byte, error) // returns the next chunk
+	next         int                    // the number of the next part; the index follows the chunks
 	buffer, rest []byte
 	failed       error
 }
@@ -75,7 +77,10 @@ func (u *upload) Read(p []byte) (int, error) {
 	switch {
 	case len(u.rest) > 0 || u.failed != nil:
 	case u.next < len(u.chunks):
-		u.failed = u.readChunk()
+		if u.buffer, u.failed = u.load(); u.failed == nil {
+			u.buffer = u.key.Seal(u.name, u.chunks[u.next].Position, u.buffer)
+			u.rest, u.next = u.buffer, u.next+1
+		}
 	case u.next == len(u.chunks):
 		index, _ := binary.Append(nil, binary.BigEndian, u.chunks) // its fields have fixed sizes
 		u.rest, u.next = u.key.Seal(u.name, u.object.Size-u.object.IndexSize, index), u.next+1
@@ -87,21 +92,19 @@ func (u *upload) Read(p []byte) (int, error) {
 	return n, u.failed
 }
 
-func (u *upload) readChunk() error {
+func (u *upload) readChunk() ([]byte, error) {
 	c, from := &u.chunks[u.next], u.object.Base
 	if u.next > 0 {
 		from = u.chunks[u.next-1].End
 	}
 	data, _, err := u.log.AppendChecked(slices.Grow(u.buffer[:0], int(c.Size)), from, chunkBytes, c.End)
 	if err != nil || int64(len(data)) != c.Batches {
-		return cmp.Or(err, errors.New("it has changed during the upload"))
+		return nil, cmp.Or(err, errors.New("it has changed during the upload"))
 	}
 	_ = record.Split(data, func(b record.Batch) error { // AppendChecked has split them before
 		c.MaxTime = max(c.MaxTime, b.MaxTimestamp())
 		return nil
 	})
-	data, _ = binary.Append(data, binary.BigEndian, u.aborted[u.next])
-	u.buffer = u.key.Seal(u.name, c.Position, data)
-	u.rest, u.next, u.object.MaxTime = u.buffer, u.next+1, max(u.object.MaxTime, c.MaxTime)
-	return nil
+	u.object.MaxTime = max(u.object.MaxTime, c.MaxTime)
+	return binary.Append(data, binary.BigEndian, u.aborted[u.next])
 }

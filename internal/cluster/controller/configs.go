@@ -230,6 +230,11 @@ func (m *machine) checkTogether(before, after config.Layer) *kafka.Error {
 				apiErr.Message)
 		}
 	}
+	if config.IsKeyed(after) && !config.IsKeyed(before) {
+		if apiErr := m.checkLevel(metadata.KeysFeature, 0, upgrade); apiErr != nil {
+			return kafka.Errorf(kafka.InvalidConfig, "upgrade all nodes before you set %s: %s", config.KeyIndex, apiErr.Message)
+		}
+	}
 	return m.checkTiering(before, after)
 }
 

@@ -95,3 +95,13 @@ func (e *Editor) Configure(topic string, changes map[string]*string) error {
 func (e *Editor) CreateACL(a auth.ACL) error {
 	return e.addUnless([]metadata.Record{&metadata.ACLRecord{ACL: a}}, e.m.checkACL(&a, len(e.records)))
 }
+
+// FenceUploads keeps the uploads that are in progress for a topic from being committed.
+func (e *Editor) FenceUploads(t *metadata.Topic) {
+	for n := 0; n < len(t.Partitions) && isTiered(e.Image().Configs(metadata.TopicResource, t.Name).Get); n++ {
+		id := metadata.PartitionID{Topic: t.ID, Partition: int32(n)}
+		if r, err := e.m.changeTier(metadata.TierChange{Fence: true, TierRecord: metadata.TierRecord{Partition: id, Version: e.Image().Tier(id).Version}}); err == nil {
+			e.Add(r)
+		}
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
@@ -104,6 +105,16 @@ func sameDirectories(a, b *metadata.Broker) bool { return slices.Equal(a.Directo
 func (m *machine) checkFeatures(b *metadata.Broker) (apiErr *kafka.Error) {
 	if m.image().ObjectCount() > 0 && !supports(b.Features, metadata.BucketFeature, 0) {
 		return kafka.Errorf(kafka.UnsupportedVersion, "the cluster keeps records in a bucket: start node %d with its --bucket URL", b.ID)
+	}
+	if !supports(b.Features, metadata.KeysFeature, 0) {
+		needed := len(m.image().Erasures()) > 0
+		m.image().ConfiguredResources(metadata.TopicResource, func(_ string, c *metadata.Configs) bool {
+			needed = needed || config.IsKeyed(c.Get)
+			return !needed
+		})
+		if needed {
+			return kafka.Errorf(kafka.UnsupportedVersion, "the cluster has key indexes or erasures: upgrade node %d", b.ID)
+		}
 	}
 	if len(m.image().Links()) > 0 && !supports(b.Features, metadata.LinkFeature, 0) {
 		return kafka.Errorf(kafka.UnsupportedVersion, "the cluster has links: upgrade node %d", b.ID)

@@ -27,7 +27,7 @@ func restoredReplicas(image *metadata.Image, t *metadata.Topic) int {
 
 // RestoredImage returns the first metadata of a cluster of one node that has all logs of a backup from the given time. As
 // in a recovery, leader epochs and producer ids skip what clients may have seen since.
-func RestoredImage(old *metadata.Image, cluster string, node kafka.NodeID, at time.Time) *metadata.Image {
+func RestoredImage(old *metadata.Image, cluster string, node kafka.NodeID, at time.Time, erasures []metadata.Erasure) *metadata.Image {
 	delta, own := metadata.Empty().Delta(), []kafka.NodeID{node}
 	old.Records(func(record metadata.Record) {
 		switch r := record.(type) {
@@ -58,6 +58,12 @@ func RestoredImage(old *metadata.Image, cluster string, node kafka.NodeID, at ti
 			link.State = wire.Paused
 			delta.Replay(0, link.Record())
 		}
+	}
+	ledger := old.Ledger()
+	for _, e := range erasures {
+		ledger.Number = max(ledger.Number, e.Number)
+		delta.Replay(0, metadata.Document(metadata.ErasureResource, e.Name(), e))
+		delta.Replay(0, metadata.Document(metadata.LedgerResource, "", ledger))
 	}
 	a := old.Archive()
 	a.RestoredAt, a.Held, a.FirstProducerID = at.UnixMilli(), true, old.NextProducerID()+lostProducerIDs

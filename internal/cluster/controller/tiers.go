@@ -44,8 +44,12 @@ func (m *machine) changeTier(c metadata.TierChange) (metadata.Record, error) {
 		return nil, kafka.NotLeaderOrFollower
 	case !isTiered(image.Configs(metadata.TopicResource, topic.Name).Get):
 		return nil, errOutdated
-	case c.Add != nil && (c.Claim != image.Archive().Claim || c.Add.End <= list.End):
+	case c.Add != nil && (c.Claim != image.Archive().Claim || c.Add.End <= list.End && c.Replace == 0):
 		return nil, errOutdated
+	case c.Add != nil && c.Replace != 0:
+		if old, _ := image.ObjectAt(id, c.Add.End-1); old.ID != c.Replace || old.End != c.Add.End {
+			return nil, errOutdated
+		}
 	case c.Cut != metadata.NoCut:
 		r.Cut, r.Start = c.Cut, min(r.Start, c.Cut)
 	}

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
@@ -459,6 +460,9 @@ func (c *Controller) CreatePartitions(req *kmsg.CreatePartitionsRequest, reply f
 				continue
 			}
 			added, apiErr := m.addPartitions(t, partitions)
+			if apiErr == nil && config.IsKeyed(m.image().Configs(metadata.TopicResource, t.Topic).Get) && !adopts(&t.UnknownTags) {
+				added, apiErr = nil, kafka.Errorf(kafka.InvalidPartitions, "a topic with %s=true keeps its partitions, because its keys would move", config.KeyIndex)
+			}
 			if linked, ok := m.image().LinkedTopic(t.Topic); ok && !linked.State.Open() {
 				added, apiErr = nil, kafka.Errorf(kafka.PolicyViolation, "the link %s copies this topic: add the partitions on its source", linked.Link)
 			}

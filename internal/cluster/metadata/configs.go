@@ -29,6 +29,10 @@ const (
 	LinkResource        ResourceType = 104
 	LinkedTopicResource ResourceType = 105
 	LinkedACLResource   ResourceType = 106
+	// Likewise, these hold each pending Erasure, each finished one, and the Ledger.
+	ErasureResource ResourceType = 107
+	ErasedResource  ResourceType = 108
+	LedgerResource  ResourceType = 109
 )
 
 // Resource is something that has configs: a topic, a broker, a group, a client metrics subscription, a role

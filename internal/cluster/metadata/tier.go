@@ -34,7 +34,7 @@ type Object struct {
 	Epoch, LastEpoch int32  // the leader epochs of the first and the last offset
 }
 
-// TierRecord changes a partition's list of objects. It removes everything from the offset Cut on, adds an object, and
+// TierRecord changes a partition's list of objects. It removes everything from the offset Cut on, adds or replaces an object, and
 // removes the objects that end at or before Start.
 type TierRecord struct {
 	Partition      PartitionID
@@ -47,8 +47,9 @@ type TierRecord struct {
 // TierChange is a request for a TierRecord. Its Version is the one that the sender saw.
 type TierChange struct {
 	TierRecord
-	Claim string // of the bucket that has the new object
-	Fence bool   // only raise the version, so that no upload in progress can be committed
+	Claim   string // of the bucket that has the new object
+	Replace uint64 // the ID of the object whose offsets the new one has, or 0
+	Fence   bool   // only raise the version, so that no upload in progress can be committed
 }
 
 // WithoutBucket returns a registered broker that has no bucket, or kafka.NoNode.
@@ -135,6 +136,9 @@ func (d *Delta) changeTier(r *TierRecord) {
 		}
 	}
 	if r.Add != nil && r.Add.End > 0 {
+		if old, ok := objects.Get(tierName(p, r.Add.End)); ok {
+			remove(old)
+		}
 		add(*r.Add)
 	}
 	for o, ok := image.ObjectAt(p, 0); ok && o.End <= r.Start; o, ok = image.ObjectAt(p, 0) {

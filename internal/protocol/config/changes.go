@@ -133,8 +133,16 @@ func CheckTopicConfigs(before, after Layer) error {
 	case IsTimed(before) && !IsTimed(after):
 		return errors.New(TimedDelivery + " cannot be turned off, because consumers would get the delayed records " +
 			"again, or early: create a new topic")
+	case IsKeyed(after) && (IsTimed(after) || (Layers{Topic: after}).TopicString("schema.validation.on.error") == "dead-letter"):
+		return errors.New("a topic with " + KeyIndex + "=true can have neither timed delivery nor dead letters for invalid records, which would split appends")
 	case IsTimed(after) && strings.Contains(policy, "compact"):
 		return errors.New("a topic with " + TimedDelivery + "=true cannot be compacted: use cleanup.policy=delete")
 	}
 	return nil
 }
+
+// KeyIndex is the topic config for conditional appends and reads by key.
+const KeyIndex = "key.index.enable"
+
+// IsKeyed reports whether a topic's own configs, which may be nil, turn on KeyIndex.
+func IsKeyed(topic Layer) bool { return Layers{Topic: topic}.TopicBool(KeyIndex) }

@@ -73,7 +73,7 @@ const (
 	Copies
 	// Tails is for new replicas of tiered partitions, which ask their leaders where to start.
 	Tails
-	// Links is for the requests that steer links, and LinkCommands for the operators' commands, which wait for those.
+	// Links is for the requests that steer links and erasures, and LinkCommands for the operators' commands, which wait for those.
 	Links
 	LinkCommands
 )

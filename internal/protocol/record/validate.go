@@ -16,6 +16,8 @@ type Limits struct {
 	MaxRecordBytes int
 	// Compacted means that every record needs a key.
 	Compacted bool
+	// Keyed is key.index.enable.
+	Keyed bool
 	// LogAppendTime means that the broker sets the timestamps (message.timestamp.type).
 	LogAppendTime bool
 	// BeforeMaxMs and AfterMaxMs limit how far a timestamp may differ from the current time
@@ -103,7 +105,7 @@ func Validate(b Batch, limits *Limits, gate *memory.Gate, now int64) ValidationR
 	c := validation{batch: b, limits: limits, now: now}
 	recompress := limits.Compression != KeepCodec && limits.Compression != b.Codec()
 	read := b.Codec() == Uncompressed || recompress || limits.Compacted || limits.MaxRecordBytes > 0 ||
-		limits.Check != nil || limits.Timed
+		limits.Check != nil || limits.Timed || limits.Keyed
 	// If nothing else requires reading the records, it is enough to check the timestamps in the header. If those are
 	// invalid, the records are read after all, so that the error can list the invalid ones.
 	if !read && c.validHeaderTimestamps() {

@@ -55,6 +55,7 @@ type Health struct {
 	Backup *BackupStatus `json:"backup,omitempty"`
 	// Links is set only by the active controller's node.
 	Links []LinkStatus `json:"links,omitempty"`
+	Keys  *KeyHealth   `json:"keys,omitempty"`
 }
 
 // IgnoredSetting is a config that a node ignores, or the hosts of ACLs that never match. It holds no config value.

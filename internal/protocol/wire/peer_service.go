@@ -28,6 +28,10 @@ const (
 	RelayLinkCommand ServiceCall = "link command" // to the active controller's node
 	ReportLink       ServiceCall = "report link"  // from there to the leaders
 	VerifyPartitions ServiceCall = "verify"       // likewise
+
+	RelayErase     ServiceCall = "erase"           // to the active controller's node
+	MarkKey        ServiceCall = "mark key"        // from there to all nodes
+	ReportErasures ServiceCall = "report erasures" // likewise
 )
 
 // ServiceRequest is a request between the nodes' background services, such as the backup. Such requests are rare, so

@@ -1,0 +1,107 @@
+package archive
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/base/bucket"
+	"github.com/gregorhq/gregor/internal/broker/backup"
+	"github.com/gregorhq/gregor/internal/broker/replica"
+	"github.com/gregorhq/gregor/internal/broker/tier"
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+)
+
+// objectErasure is how far the leader of a tiered partition has got with an erasure.
+type objectErasure struct {
+	number, next int64
+	busy         bool
+	err          error
+}
+
+// ErasedTo works on the objects of a partition that this node leads, and answers with the last erasure that they have had.
+func (s *Service) ErasedTo(p *replica.Partition, answer func(int64, error)) {
+	t := s.tiering
+	t.loop.Do(func() {
+		q := cmp.Or(t.partitions[p], &tiered{Partition: p})
+		t.partitions[p] = q
+		t.erase(q)
+		answer(q.erasedTo, q.erasure.err)
+	})
+}
+
+// erase replaces the next object that has records to erase. Uploads wait meanwhile, because each would void the other.
+func (t *tiering) erase(q *tiered) {
+	e, image := &q.erasure, t.replicas.Image()
+	eraser, number := q.Erasure()
+	if eraser == nil || e.busy || q.erasedTo >= number || image.Ledger().Number != number {
+		return
+	}
+	if e.next == 0 {
+		e.number = number // a later erasure gets a pass of its own
+	}
+	may := q.MayHave(eraser)
+	old, ok := image.ObjectAt(q.ID(), e.next)
+	for ok && old.Base < eraser.End && !may(old.Base, old.End) {
+		old, ok = image.ObjectAt(q.ID(), old.End)
+	}
+	if !ok || old.Base >= eraser.End {
+		q.erasedTo, q.erasure = e.number, objectErasure{}
+		return
+	}
+	change, fresh, changed := q.NextChange(q.State().LeaderEpoch), old, false
+	change.Claim, change.Replace, change.Add = image.Archive().Claim, old.ID, &fresh
+	if err := t.health.writable(change.Claim); err != nil || change.Cut != metadata.NoCut {
+		e.err = err
+		return
+	}
+	fresh.ID, fresh.Version, e.busy = t.Runtime.Rand().Uint64(), change.Version, true
+	finish := func(err error) {
+		if e.busy, e.err = false, err; err == nil {
+			e.next = old.End
+			t.erase(q)
+		}
+	}
+	t.store(func(h bucket.Home) (err error) {
+		fresh, changed, err = tier.Erase(h, q.ID(), old, fresh, eraser)
+		return err
+	}, func(err error) {
+		if err != nil || !changed {
+			finish(err)
+			return
+		}
+		t.stats.Copies.Count(fresh.Size, nil)
+		t.change(wire.ChangeTier, change, t.then(finish))
+	})
+}
+
+// NoteErasures stores erasures beside the backup, if there is one.
+func (s *Service) NoteErasures(all []metadata.Erasure, done func(error)) {
+	a := s.env.Image().Archive()
+	if err := s.env.health.writable(a.Claim); !a.Running && a.Newest == 0 {
+		done(nil)
+	} else if err != nil {
+		done(err)
+	} else {
+		head, _ := backup.ParseCut(a.Head)
+		n := head.Next(s.env.Runtime.Now().Add(time.Hour), s.env.Runtime.Rand()) // the next controller's clock may be ahead
+		s.steps.store(func(h bucket.Home) error { return backup.WriteErasures(h, n, all) }, done)
+	}
+}
+
+// SweepTopics deletes the dead objects of some topics, and answers with those that the backup still holds.
+func (s *Service) SweepTopics(topics []kafka.TopicID, done func(held []string, err error)) {
+	sweeps := &sweeper{worker: s.env.worker("sweep")}
+	sweeps.confirm(func(image *metadata.Image) {
+		if err := s.env.health.writable(s.env.Image().Archive().Claim); err != nil || image == nil {
+			done(nil, cmp.Or(err, error(kafka.NotController)))
+			return
+		}
+		w := sweeps.newSweep(image)
+		for _, id := range topics {
+			w.only = append(w.only, tier.TopicDirectory(id))
+		}
+		sweeps.use(w.run, func(err error) { done(w.held, err) })
+	})
+}

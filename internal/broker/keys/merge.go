@@ -1,0 +1,134 @@
+package keys
+
+import (
+	"cmp"
+	"iter"
+	"path"
+	"slices"
+)
+
+// mergeFactor is how many files of a similar size become one.
+const mergeFactor = 4
+
+// Flush moves the table's entries before an offset to a file. They must be committed and durable. Calls must not overlap.
+func (x *Index) Flush(to int64) error {
+	x.mu.Lock()
+	seen, f := x.state, &file{from: x.filed, to: min(to, x.state.Next)}
+	rows := x.table[:x.rowsBefore(f.to)]
+	x.mu.Unlock()
+	if len(rows) == 0 {
+		return nil
+	}
+	entries := make([]Entry, len(rows))
+	for i, r := range rows {
+		entries[i] = r.Entry
+	}
+	slices.SortFunc(entries, compare)
+	f.epoch, f.slots = x.Log.EpochAt(f.to-1), len(entries)/slotEntries+1
+	return x.create(f, "flush", slices.Values(entries), func() bool {
+		if x.state.cuts != seen.cuts {
+			return false
+		}
+		x.files, x.filed = append(slices.Clip(x.files), f), f.to
+		x.setTable(x.table[len(rows):])
+		return true
+	})
+}
+
+// create writes a file. It keeps it if install, which runs with mu held, returns true.
+func (x *Index) create(f *file, purpose string, entries iter.Seq[Entry], install func() bool) error {
+	fs, dir := x.Log.Place()
+	name := path.Join(dir, "keys-"+purpose+".tmp")
+	out, err := fs.Create(name)
+	if err == nil {
+		err = cmp.Or(f.write(out, x.Log.TopicID(), entries), out.Release())
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if err == nil && !x.closed && !x.Log.Offline() && install() {
+		if err = fs.Rename(name, path.Join(dir, f.name())); err == nil {
+			return nil
+		}
+		x.truncate(f.from)
+	}
+	_ = fs.Remove(name) // otherwise, the next attempt does
+	return err
+}
+
+// due returns the files to merge: the newest ones, as far back as the rest outweighs the first.
+func (x *Index) due(start int64) (due []*file) {
+	later := 0
+	for i, f := range slices.Backward(x.files) {
+		if n := len(x.files) - i; n >= mergeFactor && later >= 2*f.count || n >= 2*mergeFactor && later >= f.count {
+			due = x.files[i:]
+		}
+		later += f.count
+	}
+	if due == nil && len(x.files) > 0 && start > (x.files[0].from+x.files[0].to)/2 {
+		return x.files[:min(2, len(x.files))] // most of its records are gone
+	}
+	return due
+}
+
+// Merge merges files if that is due. It drops the entries before the log's start, and those that compaction has replaced
+// before cleaned. Calls must not overlap.
+func (x *Index) Merge(start, cleaned int64) error {
+	x.mu.Lock()
+	old := x.due(start)
+	if len(old) == 0 || len(old) == 1 && old[0].count == 0 {
+		x.mu.Unlock()
+		return nil
+	}
+	last := old[len(old)-1]
+	f := &file{from: old[0].from, to: last.to, epoch: last.epoch, slots: 1}
+	if old[0] == x.files[0] {
+		f.from = min(max(f.from, start), f.to-1)
+	}
+	readers, err := x.acquire(nil, old)
+	x.mu.Unlock()
+	for i := range readers {
+		f.slots, readers[i].window = f.slots+readers[i].count/slotEntries, make([]byte, min(readers[i].count/pageEntries+1, 64)*pageSize)
+	}
+	if err == nil && (len(old) > 1 || f.from > old[0].from) {
+		err = x.create(f, "merge", merged(readers, f.from, cleaned), func() bool {
+			end := slices.Index(x.files, last) + 1
+			if end == 0 || slices.ContainsFunc(readers, func(r reader) bool { return r.damaged }) {
+				return false
+			}
+			x.files = slices.Concat(x.files[:end-len(old)], []*file{f}, x.files[end:])
+			x.state.First = x.files[0].from
+			x.remove(old...)
+			return true
+		})
+	}
+	return cmp.Or(err, x.release(readers))
+}
+
+func merged(readers []reader, from, cleaned int64) iter.Seq[Entry] {
+	return func(yield func(Entry) bool) {
+		positions, heads := make([]int, len(readers)), make([]Entry, len(readers))
+		for i := range readers {
+			if readers[i].count > 0 {
+				heads[i] = readers[i].at(0)
+			}
+		}
+		var held Entry
+		for holds := false; ; {
+			least := -1
+			for i := range readers {
+				if positions[i] < readers[i].count && (least < 0 || compare(heads[i], heads[least]) < 0) {
+					least = i
+				}
+			}
+			next := heads[max(least, 0)]
+			replaced := least >= 0 && next.Key == held.Key && next.Offset() < cleaned && !next.Transactional()
+			if holds && !replaced && !yield(held) || least < 0 || readers[least].damaged {
+				return
+			}
+			held, holds = next, next.Offset() >= from
+			if positions[least]++; positions[least] < readers[least].count {
+				heads[least] = readers[least].at(positions[least])
+			}
+		}
+	}
+}

@@ -1,0 +1,212 @@
+package replica
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"math"
+
+	"github.com/gregorhq/gregor/internal/base/bucket"
+	"github.com/gregorhq/gregor/internal/broker/keys"
+	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/record"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+)
+
+// The limits of one page of a key's records.
+const pageRecords, pageBytes, pageReadBytes = 1000, 1 << 20, 64 << 20
+
+// keyReader reads the records of one key on a leader.
+type keyReader struct {
+	*Partition
+	index  *keys.Index
+	key    kafka.KeyHash
+	locked bool  // the partition's lock is held, and uncommitted records count
+	writer int64 // the producer whose open transaction counts, or -1
+
+	// A reader sees the high watermark end, and where the transactions begin that have no marker below it, by producer.
+	end  int64
+	open map[int64]int64
+
+	buffer []byte
+	read   int
+}
+
+// catchUp brings the index to the end of the log if that takes little, as after an election.
+func (r *keyReader) catchUp() error {
+	ix := &r.manager.indexer
+	if own, _ := r.index.Sizes(); r.locked && !ix.hasRoom() && own*int64(len(ix.all())) >= ix.budget {
+		return keys.ErrBehind
+	}
+	for range 4 {
+		if lag := r.index.Log.End() - r.index.State().Next; lag <= 0 || lag > 10_000 {
+			break
+		}
+		if err := r.indexNext(r.index, math.MaxInt64); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// batchOf returns the batch of an entry, or nil if that is gone or aborted. The batch is valid until the next call.
+func (r *keyReader) batchOf(e keys.Entry) (record.Batch, error) {
+	if !e.Transactional() && r.eraserAt(e.Offset()) == nil {
+		if b := r.index.Log.BatchAt(e.Offset(), &r.buffer); b != nil {
+			r.read += len(b)
+			return b, nil
+		}
+	}
+	batches, aborted, err := r.ReadBatches(e.Offset(), 1, math.MaxInt64, e.Transactional())
+	if err != nil || len(batches) == 0 || batches[0].BaseOffset() > e.Offset() || aborted.Contain(batches[0]) || batches[0].Control() {
+		return nil, err
+	}
+	r.read += len(batches[0])
+	return batches[0], nil
+}
+
+func (r *keyReader) undecided(b record.Batch) bool {
+	first, open := r.open[b.Producer().ID]
+	if r.locked {
+		first, open = r.index.Log.OpenTransaction(b.Producer().ID)
+	}
+	return open && first <= b.BaseOffset() && b.Producer().ID != r.writer
+}
+
+var errFound = errors.New("found")
+
+// version returns the offset of the key's last record below an offset, or -1, and whether its transaction is open.
+func (r *keyReader) version(below int64, hint keys.Hint) (_ int64, open bool, _ error) {
+	for doubtful := false; ; hint = (keys.Hint{}) {
+		e, ok, err := r.index.Last(r.key, r.LogStart(), below, hint)
+		if err != nil || !ok {
+			return -1, false, err
+		}
+		if below = e.Offset(); !doubtful && !e.Transactional() && !e.Tombstone() {
+			return below, false, nil
+		}
+		b, err := r.batchOf(e)
+		if b != nil {
+			err = b.Records(record.Stored, func(one record.Record) error {
+				if one.Offset == below {
+					return errFound
+				}
+				return nil
+			})
+		}
+		switch {
+		case err == errFound:
+			return below, r.undecided(b), nil
+		case err != nil || !e.Transactional(): // whatever has removed the record has removed the earlier ones first
+			return -1, false, err
+		}
+		doubtful = doubtful || e.Tombstone()
+	}
+}
+
+// decided returns the offset below which the key has only committed or aborted records.
+func (r *keyReader) decided(end int64) (int64, error) {
+	from := end
+	for _, first := range r.open { // any order
+		from = min(from, first)
+	}
+	for from = max(from, r.LogStart()); ; {
+		entries, err := r.index.List(r.key, from, end, pageRecords)
+		if err != nil || len(entries) == 0 {
+			return end, err
+		}
+		for _, e := range entries {
+			if from = e.Offset() + 1; !e.Transactional() {
+				continue
+			}
+			if b, err := r.batchOf(e); err != nil || b != nil && r.undecided(b) {
+				return e.Offset(), err
+			}
+		}
+	}
+}
+
+// ReadKey returns a page of a key's committed records.
+func (p *Partition) ReadKey(q wire.KeyQuery) (page wire.KeyPage, err error) {
+	p.mu.Lock()
+	p.attachIndex()
+	code, epoch := p.leads(-1), p.leaderEpoch
+	lags := code == kafka.None && p.watermark.Load() < p.lead.epochStart
+	r := keyReader{Partition: p, index: p.index.Load(), key: kafka.HashKey(p.TopicID, q.Key), writer: -1, end: p.watermark.Load()}
+	if r.index != nil {
+		r.open = r.index.Log.Undecided(r.end)
+	}
+	p.mu.Unlock()
+	switch {
+	case code != kafka.None:
+		return page, code
+	case !p.Settings().Limits.Keyed:
+		return page, kafka.Errorf(kafka.InvalidRequest, "the topic %s has no key index: set %s=true", p.Topic, config.KeyIndex)
+	case lags || r.index == nil:
+		return page, kafka.Errorf(kafka.OffsetNotAvailable, "the partition has a new leader")
+	}
+	p.manager.Stats.KeyReads.Add(1)
+	if page, err = r.page(q); p.CheckLeader(epoch) != kafka.None {
+		err = kafka.NotLeaderOrFollower
+	} else if err != nil && !bucket.IsPermanent(err) {
+		p.manager.indexer.wake()
+		err = kafka.Errorf(kafka.OffsetNotAvailable, "%v", err)
+	}
+	return page, err
+}
+
+func (r *keyReader) page(q wire.KeyQuery) (page wire.KeyPage, err error) {
+	if err := r.catchUp(); err != nil {
+		return page, err
+	}
+	end, err := r.decided(r.end)
+	if page.Next = -1; err == nil {
+		page.Version, _, err = r.version(end, keys.Hint{})
+	}
+	if q.Last {
+		q.From = max(q.From, page.Version)
+	}
+	entries, unlisted := r.index.List(r.key, max(q.From, r.LogStart()), page.Version+1, pageRecords)
+	if err = cmp.Or(err, unlisted); err != nil || len(entries) == 0 {
+		return page, err
+	}
+	options := record.DefaultBatchOptions()
+	options.BaseOffset = entries[0].Offset()
+	out, next := record.NewBuilder(options), options.BaseOffset
+	for len(entries) > 0 && out.Size() < pageBytes && r.read < pageReadBytes && entries[0].Offset()-options.BaseOffset < math.MaxInt32/2 || next == options.BaseOffset {
+		b, err := r.batchOf(entries[0])
+		if err != nil && next > options.BaseOffset {
+			break // the next page gets the error, unless the bucket has answered by then
+		}
+		from := entries[0].Offset()
+		if next = from + 1; b != nil {
+			next, err = b.LastOffset()+1, b.Records(record.Stored, func(one record.Record) error {
+				if one.Offset >= from && one.Offset <= page.Version && one.Key != nil && bytes.Equal(one.Key, q.Key) {
+					out.AddRecord(one)
+				}
+				return nil
+			})
+		}
+		if err != nil {
+			return page, err
+		}
+		for len(entries) > 0 && entries[0].Offset() < next {
+			entries = entries[1:]
+		}
+	}
+	if next <= page.Version {
+		page.Next = next
+	}
+	if out.Len() > 0 {
+		page.Batch = out.Build()
+		r.traffic.BytesOut.Add(int64(len(page.Batch)))
+	}
+	if !r.Settings().Storage.Compact || out.Len() > 0 {
+		return page, nil
+	}
+	if later, _ := r.index.List(r.key, end, r.index.Log.Compacting(), 1); len(later) > 0 {
+		return page, errors.New("the key has changed during the read")
+	}
+	return page, nil
+}

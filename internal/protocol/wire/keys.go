@@ -1,0 +1,70 @@
+package wire
+
+// Tagged fields for single keys, like those in bucket.go.
+const (
+	// KeyTag in a DescribeProducers request holds a KeyQuery. The leader of kafka.PartitionOf(key) answers with a KeyPage
+	// under the same tag, and with its records under KeyRecordsTag, as one uncompressed batch.
+	KeyTag        = 10_000
+	KeyRecordsTag = 10_001
+	// EraseTag in a DeleteRecords request holds an Erase. Any node answers with an Erased under the same tag.
+	EraseTag = 10_000
+)
+
+// KeyQuery asks for a key's committed records, in a topic with key.index.enable. It needs Read on the topic.
+type KeyQuery struct {
+	Topic string `json:"topic"`
+	Key   []byte `json:"key"`
+	From  int64  `json:"from,omitempty"` // the lowest offset
+	Last  bool   `json:"last,omitempty"` // only the last record
+}
+
+// KeyPage has up to 1,000 records, or about 1 MiB.
+type KeyPage struct {
+	// Code is a Kafka error code. OFFSET_NOT_AVAILABLE means that the index or the bucket needs a moment, and
+	// INVALID_REQUEST that the topic has no index.
+	Code      int16  `json:"code,omitempty"`
+	Message   string `json:"message,omitempty"`
+	Partition int32  `json:"partition"`
+	// Version is the offset of the key's last record, or -1 for none. If Next is not -1, more records follow from there, and
+	// only the last page's version fits all of them.
+	Version int64  `json:"version"`
+	Next    int64  `json:"next"`
+	Batch   []byte `json:"-"`
+}
+
+// Erase removes a key's records from all partitions of a topic. It needs Delete on the topic. The client repeats it, with
+// the same ticket, until the answer is Done or Refused. Once it is Recorded, it goes on without the client.
+type Erase struct {
+	Topic  string `json:"topic"`
+	Key    []byte `json:"key"`
+	Ticket uint64 `json:"ticket"` // a random number
+}
+
+// Erased is the state of an erasure. Times are in Unix milliseconds.
+type Erased struct {
+	Refused  string `json:"refused,omitempty"`
+	Recorded bool   `json:"recorded"`
+	Done     bool   `json:"done"`
+	First    bool   `json:"first,omitempty"` // this request has recorded it
+	// KeyHash is the keyed hash that the audit log has.
+	KeyHash string `json:"key_hash,omitempty"`
+	// Found lists the partitions that had the key. Their tombstones, which hold it, are removed at TombstonesUntil.
+	Found           []int32 `json:"found_in,omitempty"`
+	TombstonesUntil int64   `json:"tombstones_until_ms,omitempty"`
+	// Waiting has a phrase for each node or step that is not done. Working is set if one of them is making progress.
+	Waiting []string `json:"waiting,omitempty"`
+	Working bool     `json:"working,omitempty"`
+	// Unreached has a phrase for each known copy that the erasure cannot change.
+	Unreached []string `json:"unreached,omitempty"`
+}
+
+// KeyHealth is the state of a node's key indexes and erasures.
+type KeyHealth struct {
+	// Indexing lists some of the partitions that this node leads whose index is not ready, with the reason.
+	Indexing []string `json:"indexing,omitempty"`
+	// Erasures counts those that are pending in the cluster. The oldest was recorded at ErasingSince.
+	Erasures     int   `json:"erasures,omitempty"`
+	ErasingSince int64 `json:"erasing_since_ms,omitempty"`
+	// Waiting is as in Erased. Only the active controller's node sets it.
+	Waiting []string `json:"waiting,omitempty"`
+}
