@@ -34,17 +34,18 @@ func main() {
 	shares := flag.Bool("shares", false, "also run the members of a share group")
 	bucket := flag.Bool("bucket", false, "add a bucket with faults, for tiered topics and the backup; with -mutants, plant only its bugs")
 	link := flag.Bool("link", false, "move the cluster to a second one with a link; with -mutants, plant only its bugs")
+	keys := flag.Bool("keys", false, "add conditional appends and erasures; with -mutants, plant only their bugs")
 	mutants := flag.Bool("mutants", false, "check that the simulation finds each planted bug")
 	flag.Parse()
 	debug.SetGCPercent(400) // a run allocates heavily, but its live heap is small
 	debug.SetMemoryLimit(2 << 30)
 	if *mutants {
-		os.Exit(findMutants(*bucket, *link))
+		os.Exit(findMutants(*bucket, *link, *keys))
 	}
 	if *seed > 0 {
 		*from, *n = *seed, 1
 	}
-	o := simulation.Options{Faults: *faults, Nodes: *nodes, Shares: *shares, Timed: *timed, Directories: *directories, Bucket: *bucket, Link: *link}
+	o := simulation.Options{Faults: *faults, Nodes: *nodes, Shares: *shares, Timed: *timed, Directories: *directories, Bucket: *bucket, Link: *link, Keys: *keys}
 	if *verbose {
 		o.Log = func(line string) { fmt.Println(line) }
 	}
@@ -122,6 +123,9 @@ func report(r simulation.Result, o simulation.Options) {
 	if o.Link {
 		flags += " -link"
 	}
+	if o.Keys {
+		flags += " -keys"
+	}
 	if o.Timed {
 		flags += " -timed"
 	}
@@ -171,11 +175,11 @@ func format(counts map[string]int) string {
 }
 
 // findMutants runs seeds with each planted bug until a run fails. It returns the exit code.
-func findMutants(onlyBucket, onlyLink bool) int {
+func findMutants(onlyBucket, onlyLink, onlyKeys bool) int {
 	missed := 0
 	for i := range simulation.Mutants {
 		m := &simulation.Mutants[i]
-		if onlyBucket && !m.Bucket || onlyLink && m.Linked == nil {
+		if onlyBucket && !m.Bucket || onlyLink && m.Linked == nil || onlyKeys && m.Index == nil {
 			continue
 		}
 		start, found := time.Now(), simulation.Result{}

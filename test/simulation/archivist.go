@@ -27,8 +27,9 @@ type archivist struct {
 
 // expectedCut is a cut that must be restorable.
 type expectedCut struct {
-	store *bucket.Memory                 // as it was just before the cut expired
-	ends  map[kafka.TopicPartition]int64 // what "backup now" has promised
+	store    *bucket.Memory                 // as it was just before the cut expired
+	ends     map[kafka.TopicPartition]int64 // what "backup now" has promised
+	erasures int                            // how many were done before it expired
 }
 
 // addBucket gives all nodes a bucket. It must be called before they start.
@@ -123,7 +124,9 @@ func (a *archivist) beforeDelete(path string) {
 		s.expect(listed.ID != o.ID, "the live object %s was deleted", name)
 	}
 	if c, _ := backup.ParseCut(name); c.Complete && a.cut(name).store == nil {
-		a.cut(name).store = s.store.Clone()
+		if a.cut(name).store = s.store.Clone(); s.events != nil {
+			a.cut(name).erasures = len(s.events.eraser.done)
+		}
 	}
 }
 

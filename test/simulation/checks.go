@@ -25,6 +25,9 @@ func (s *simulation) finalChecks() {
 	auditor.start()
 	s.waitUntil(auditor.idle, "the last crash", auditor.String)
 	s.count("partitions audited", len(s.model.partitions))
+	if s.events != nil {
+		s.events.finish()
+	}
 	if s.archivist != nil {
 		s.archivist.finish()
 	}

@@ -48,6 +48,8 @@ type Mutant struct {
 	Upload          func(*process, *metadata.TierChange)
 	// Linked makes the run one with a link, and changes its destination once that has the topics.
 	Linked func(*simulation)
+	// Index makes the run one with a key index, and returns its bug.
+	Index func() indexBug
 }
 
 // Mutants lists all planted bugs.
@@ -69,7 +71,7 @@ var Mutants = []Mutant{
 		Disk: &DiskBug{StaleIsNew: true},
 	},
 	{
-		Name: "journal-keeps-truncated", Doc: "recovery replays records that were truncated", First: 90, Seeds: 600, Nodes: 3,
+		Name: "journal-keeps-truncated", Doc: "recovery replays records that were truncated", First: 111, Seeds: 600, Nodes: 3,
 		Disk: &DiskBug{KeepTruncated: true},
 	},
 	{
@@ -126,7 +128,7 @@ var Mutants = []Mutant{
 		Config: config.Static{"log.ack.durability": "memory"},
 	},
 	{
-		Name: "followers-lie", Doc: "followers report records as durable before they are on disk", First: 441, Seeds: 600, Nodes: 3,
+		Name: "followers-lie", Doc: "followers report records as durable before they are on disk", First: 478, Seeds: 600, Nodes: 3,
 		NodeRequest: reportAllDurable,
 	},
 	{
@@ -134,7 +136,7 @@ var Mutants = []Mutant{
 		NodeRequest: removeLastFetchedEpoch,
 	},
 	{
-		Name: "unclean-elections", Doc: "replicas that lack records can become leaders", First: 108, Seeds: 300, Nodes: 3,
+		Name: "unclean-elections", Doc: "replicas that lack records can become leaders", First: 134, Seeds: 300, Nodes: 3,
 		Config: config.Static{"unclean.leader.election.enable": "true"},
 	},
 	{
@@ -168,6 +170,14 @@ var Mutants = []Mutant{
 	{
 		Name: "producer-ids-collide", Doc: "a promoted topic remembers the producers of its source", First: 1, Seeds: 50, Nodes: 3,
 		Linked: rememberProducers,
+	},
+	{
+		Name: "stale-index", Doc: "a new leader's key index lacks what it has copied as a follower", First: 1, Seeds: 50, Nodes: 3,
+		Index: skipOnFollowers,
+	},
+	{
+		Name: "uncommitted-unchecked", Doc: "conditions are checked only against committed records", First: 1, Seeds: 50, Nodes: 3,
+		Index: hideUncommitted,
 	},
 }
 

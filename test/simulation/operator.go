@@ -26,6 +26,9 @@ func (o *operator) start() {
 	}
 	o.sim.after(o.sim.between(0, 4000*ms), func() {
 		topics := []string{"plain", "plain", "retention", "compaction", kafka.GroupMetadataTopic}
+		if o.sim.events != nil {
+			topics = append(topics, eventsTopic, eventsTopic, eventsTopic)
+		}
 		name := topics[o.sim.rand.IntN(len(topics))]
 		image := o.sim.anyImage()
 		if image == nil || image.Topic(name) == nil || o.sim.healing || o.sim.noManualMoves {

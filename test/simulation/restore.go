@@ -44,6 +44,11 @@ func (s *simulation) checkRestore(name string, want *expectedCut) {
 			s.expect(end >= want.ends[tp], "the restored %s ends at %d, but %d was backed up", tp, end, want.ends[tp])
 		}
 	}
+	for _, state := range snapshot.Partitions {
+		if p := r.hosts[0].process.node.Replicas.TopicByID(state.ID.Topic).Partition(state.ID.Partition); p != nil && p.Topic == eventsTopic {
+			s.events.checkLog("a restore", p.TopicPartition, r.readValues(p, func(string) {}), state.End, want.erasures)
+		}
+	}
 	r.checkTransactions()
 	r.hosts[0].process.Kill()
 	s.count("cuts restored", 1)
@@ -83,7 +88,7 @@ func (r *restored) checkPartition(model *partition) (end int64) {
 			end = state.End
 		}
 	}
-	records, newer := r.read(p), map[string]bool{}
+	records, newer := r.readValues(p, func(value string) { r.visible[r.original.model.transactionOf[value]]++ }), map[string]bool{}
 	for offset := end - 1; offset >= 0; offset-- {
 		want, got := model.committed[offset], records[offset]
 		if model.policy == compact && got != "" {
@@ -100,16 +105,16 @@ func (r *restored) checkPartition(model *partition) (end int64) {
 	return end
 }
 
-// read returns the values of a partition by offset, and notes those of committed transactions.
-func (r *restored) read(p *replica.Partition) map[int64]string {
+// readValues returns the values of a partition by offset, and calls visible for those of committed transactions.
+func (s *simulation) readValues(p *replica.Partition, visible func(string)) map[int64]string {
 	records := map[int64]string{}
 	for at, waits := p.LogStart(), 0; at < p.HighWatermark(); {
 		found, list, err := p.Read(at, 1<<20, p.HighWatermark(), true, true)
 		if waits++; err == tier.ErrPending && waits < 10_000 {
-			r.runFor(20 * ms)
+			s.runFor(20 * ms)
 			continue
 		}
-		if r.expect(err == nil, "read the restored %s at offset %d: %v", p.TopicPartition, at, err); found.File == nil {
+		if s.expect(err == nil, "read %s at offset %d: %v", p.TopicPartition, at, err); found.File == nil {
 			break
 		}
 		data, aborted := make([]byte, found.Size), storage.AbortedTransactions(list)
@@ -123,12 +128,12 @@ func (r *restored) read(p *replica.Partition) map[int64]string {
 			}
 			return b.Records(record.Decompression{MaxBytes: 1 << 20}, func(one record.Record) error {
 				if records[one.Offset] = string(one.Value); b.Transactional() && !hidden {
-					r.visible[r.original.model.transactionOf[string(one.Value)]]++
+					visible(string(one.Value))
 				}
 				return nil
 			})
 		})
-		r.expect(err == nil, "read the restored %s: %v", p.TopicPartition, err)
+		s.expect(err == nil, "read %s: %v", p.TopicPartition, err)
 	}
 	return records
 }

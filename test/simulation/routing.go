@@ -54,6 +54,15 @@ func (s *simulation) coordinator(group string) *host {
 	return s.leader(coordinatorPartition(h.process, group))
 }
 
+// transactionCoordinator returns the host that coordinates the producer's transactions, according to a random node.
+func (c *client) transactionCoordinator() *host {
+	h := c.sim.anyHost()
+	if !h.serves() {
+		return h
+	}
+	return c.sim.leader(kafka.TopicPartition{Topic: kafka.TransactionStateTopic, Partition: h.process.node.Transactions.PartitionFor(c.name)})
+}
+
 // coordinatorPartition returns the partition of __consumer_offsets whose leader coordinates a group.
 func coordinatorPartition(p *process, group string) kafka.TopicPartition {
 	return kafka.TopicPartition{Topic: kafka.GroupMetadataTopic, Partition: p.node.Groups.PartitionFor(group)}

@@ -40,6 +40,8 @@ type Options struct {
 	Directories bool
 	// Bucket adds a bucket with faults, tiers most topics, runs the backup, and restores each of its cuts.
 	Bucket bool
+	// Keys adds conditional appends and erasures. Half of these runs have a bucket, and a quarter several directories.
+	Keys bool
 	// Link runs another scenario: a second cluster copies the first, and takes over.
 	Link bool
 	// Mutant is a deliberate bug to plant in the nodes, to test that the checks detect it. It is nil for none.
@@ -79,6 +81,7 @@ type simulation struct {
 
 	store     *objectStore // nil without a bucket
 	archivist *archivist
+	events    *eventStore // nil without Options.Keys
 
 	prefix string       // of the hosts' names and of the log's lines
 	source *simulation  // the cluster that a link copies, or nil
@@ -161,11 +164,14 @@ func (s *simulation) randomScenario() {
 	if m := s.options.Mutant; s.options.Timed || m != nil && m.Timed {
 		s.addTimed()
 	}
-	if m := s.options.Mutant; s.options.Directories || m != nil && m.Directories {
+	if m := s.options.Mutant; s.options.Directories || m != nil && m.Directories || s.options.Keys && s.rand.IntN(4) == 0 {
 		s.addDirectories()
 	}
-	if m := s.options.Mutant; s.options.Bucket || m != nil && m.Bucket {
+	if m := s.options.Mutant; s.options.Bucket || m != nil && m.Bucket || s.options.Keys && s.rand.IntN(2) == 0 {
 		s.addBucket()
+	}
+	if m := s.options.Mutant; s.options.Keys || m != nil && m.Index != nil {
+		s.addKeys()
 	}
 	s.startCluster()
 	for _, w := range s.workloads {

@@ -79,6 +79,14 @@ func TestLinkKeepsGuaranteesUnderFaults(t *testing.T) {
 	}
 }
 
+func TestEventStoreKeepsGuaranteesUnderFaults(t *testing.T) {
+	for seed := uint64(1); seed <= 2*rounds; seed++ {
+		if r := runSeed(seed, Options{Faults: -1, Keys: true}); r.Failure != "" {
+			t.Fatalf("seed %d: %s\nTo reproduce: go run ./test/simulate -keys -seed %d -v", seed, r.Failure, seed)
+		}
+	}
+}
+
 func TestSameSeedProducesSameRun(t *testing.T) {
 	for seed := uint64(1); seed <= rounds; seed++ {
 		first, second := runSeed(seed, Options{Faults: -1}), runSeed(seed, Options{Faults: -1})

@@ -60,15 +60,6 @@ func newTransactor(s *simulation, name string, partitions []kafka.TopicPartition
 
 func (t *transactor) idle() bool { return t.current == nil }
 
-// coordinator returns the host that coordinates the producer's transactions, according to a random node.
-func (t *transactor) coordinator() *host {
-	h := t.sim.anyHost()
-	if !h.serves() {
-		return h
-	}
-	return t.sim.leader(kafka.TopicPartition{Topic: kafka.TransactionStateTopic, Partition: h.process.node.Transactions.PartitionFor(t.name)})
-}
-
 // start sends FindCoordinator, which creates the __transaction_state topic, and then calls initialize.
 func (t *transactor) start() {
 	if !t.sim.model.topicExists("transactions") || !t.sim.model.hasCoordinator {
@@ -93,7 +84,7 @@ func (t *transactor) initialize() {
 	request := kmsg.NewPtrInitProducerIDRequest()
 	request.TransactionalID, request.TransactionTimeoutMillis = kmsg.StringPtr(t.name), int32(t.timeout/ms)
 	request.ProducerID, request.ProducerEpoch = -1, -1
-	t.call(t.coordinator(), request, int16(3+t.sim.rand.IntN(3)), func(r kmsg.Response) {
+	t.call(t.transactionCoordinator(), request, int16(3+t.sim.rand.IntN(3)), func(r kmsg.Response) {
 		response, ok := r.(*kmsg.InitProducerIDResponse)
 		if !ok || response.ErrorCode != 0 {
 			if ok && response.ErrorCode != kafka.ConcurrentTransactions.Code() {
@@ -157,7 +148,7 @@ func (t *transactor) add(tx *transaction, to []kafka.TopicPartition, then func()
 		topic.Partitions = append(topic.Partitions, tp.Partition)
 	}
 	request.Topics = append(request.Topics, topic)
-	t.call(t.coordinator(), request, int16(t.sim.rand.IntN(4)), func(r kmsg.Response) {
+	t.call(t.transactionCoordinator(), request, int16(t.sim.rand.IntN(4)), func(r kmsg.Response) {
 		response, ok := r.(*kmsg.AddPartitionsToTxnResponse)
 		code := kafka.NetworkException
 		if ok {
@@ -260,7 +251,7 @@ func (t *transactor) commitOffset(tx *transaction) {
 	}
 	add := kmsg.NewPtrAddOffsetsToTxnRequest()
 	add.TransactionalID, add.ProducerID, add.ProducerEpoch, add.Group = t.name, t.producer.ID, t.producer.Epoch, t.name
-	t.call(t.coordinator(), add, 3, func(r kmsg.Response) {
+	t.call(t.transactionCoordinator(), add, 3, func(r kmsg.Response) {
 		code := kafka.NetworkException
 		if response, ok := r.(*kmsg.AddOffsetsToTxnResponse); ok {
 			code = kafka.ErrorCode(response.ErrorCode)
@@ -316,7 +307,7 @@ func (t *transactor) finish(tx *transaction, commit bool) {
 	if t.version >= 2 {
 		version = 5
 	}
-	t.call(t.coordinator(), request, version, func(r kmsg.Response) {
+	t.call(t.transactionCoordinator(), request, version, func(r kmsg.Response) {
 		response, ok := r.(*kmsg.EndTxnResponse)
 		if !ok {
 			t.retry(func() { t.finish(tx, commit) })

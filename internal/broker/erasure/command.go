@@ -100,7 +100,7 @@ func (s *Service) record(id kafka.TopicID, c wire.Erase, marks map[kafka.NodeID]
 		}
 		for _, p := range topic.Partitions {
 			m := marks[p.Leader][p.Number]
-			if !m.Done && len(state.Waiting) < maxPhrases {
+			if (!m.Done || m.Epoch != p.LeaderEpoch) && len(state.Waiting) < maxPhrases {
 				state.Waiting = append(state.Waiting, fmt.Sprintf("%s-%d: %s", c.Topic, p.Number, cmp.Or(m.Waiting, "it has no working leader")))
 			}
 			if e.Ends, state.Working = append(e.Ends, m.End), state.Working || m.Working; m.Found {

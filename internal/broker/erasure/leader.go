@@ -18,6 +18,7 @@ const searchTime = 30 * time.Second
 // mark says where a partition's records of a key end.
 type mark struct {
 	End                             int64
+	Epoch                           int32 // of the leader
 	Found, Tombstone, Done, Working bool
 	Waiting                         string
 }
@@ -89,8 +90,11 @@ func (s *Service) scan(f *search) {
 		return
 	}
 	found, err := f.step()
-	m := mark{End: f.end, Found: found, Tombstone: found && p.Settings().Closed == nil}
+	m := mark{End: f.end, Epoch: f.epoch, Found: found, Tombstone: found && p.Settings().Closed == nil}
 	if m.Tombstone {
+		if _, kind, _ := find(s.Replicas.Image(), p.TopicID, wire.Erase{Key: f.name, Ticket: f.ticket}); kind != 0 {
+			return // the question was late, and nothing would remove a second tombstone
+		}
 		m.End, err = p.AppendTombstone(f.epoch, f.name)
 	}
 	switch {
