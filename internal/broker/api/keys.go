@@ -6,6 +6,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/security/auth"
+	"github.com/gregorhq/gregor/internal/security/quota"
 )
 
 // readKey answers a DescribeProducers request that holds a wire.KeyQuery.
@@ -23,7 +24,7 @@ func (a *API) readKey(r *request, q wire.KeyQuery) {
 		page = wire.KeyPage{Code: kafka.AsErrorCode(err).Code(), Message: err.Error()}
 	}
 	resp := kmsg.NewPtrDescribeProducersResponse()
-	page.Partition = number
+	page.Partition, resp.ThrottleMillis = number, r.session.charge(r.session.throttle.quotas[quota.Fetch], float64(len(page.Batch)))
 	wire.SetTag(&resp.UnknownTags, wire.KeyTag, page)
 	resp.UnknownTags.Set(wire.KeyRecordsTag, page.Batch)
 	r.reply(resp)

@@ -251,12 +251,17 @@ func (s *Service) due(image *metadata.Image) (all []metadata.Erasure) {
 func (s *Service) expireTombstones(editor *controller.Editor) error {
 	var second []metadata.Erasure
 	for _, e := range s.due(editor.Image()) {
-		if editor.Add(metadata.Document(metadata.ErasedResource, e.Name(), nil)); len(e.Tombstones) > 0 && editor.Image().TopicByID(e.Topic) != nil {
+		if editor.Add(metadata.Document(metadata.ErasedResource, e.Name(), nil)); len(e.Found) > 0 && !e.Second && editor.Image().TopicByID(e.Topic) != nil {
 			ends := make([]int64, len(e.Ends))
-			for _, n := range e.Tombstones {
-				ends[n] = e.Ends[n] + 1
+			for _, n := range e.Found {
+				if int(n) < len(ends) { // a restored topic may have fewer partitions
+					ends[n] = e.Ends[n]
+				}
 			}
-			second = append(second, metadata.Erasure{Ticket: e.Ticket, Topic: e.Topic, Key: e.Key, Ends: ends, Found: e.Found})
+			for _, n := range e.Tombstones {
+				ends[n]++
+			}
+			second = append(second, metadata.Erasure{Ticket: e.Ticket, Topic: e.Topic, Key: e.Key, Ends: ends, Found: e.Found, Second: true})
 		}
 	}
 	s.begin(editor, second...)

@@ -11,6 +11,9 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/record"
 )
 
+// MaxRecords limits a batch, whose entries must fit into memory at once.
+const MaxRecords = 200_000
+
 // Append is what a producer's batch asks of the index.
 type Append struct {
 	Entries    []Entry // with offsets from 0
@@ -88,6 +91,9 @@ func (g group) incomplete() error {
 
 // Parse reads a validated batch for one of a topic's partitions. After an error, at is the record at fault.
 func Parse(b record.Batch, limits record.Decompression, topic kafka.TopicID, partition int32, partitions int) (a *Append, at int32, err error) {
+	if b.Count() > MaxRecords {
+		return nil, 0, fmt.Errorf("a topic with key.index.enable takes %d records in a batch, not %d: lower the producer's batch size", MaxRecords, b.Count())
+	}
 	a = &Append{Entries: make([]Entry, 0, min(b.Count(), 1024))}
 	groups, noted := map[kafka.KeyHash]group{}, 0
 	err = b.Records(limits, func(r record.Record) error {

@@ -1,10 +1,14 @@
 package keys
 
 import (
+	"bytes"
 	"cmp"
 	"iter"
+	"maps"
 	"path"
 	"slices"
+
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // mergeFactor is how many files of a similar size become one.
@@ -84,18 +88,35 @@ func (x *Index) Merge(start, cleaned int64) error {
 	if old[0] == x.files[0] {
 		f.from = min(max(f.from, start), f.to-1)
 	}
-	readers, err := x.acquire(nil, old)
+	if x.mu.Unlock(); len(old) == 1 && f.from == old[0].from {
+		return nil
+	}
+	return x.rewrite(old, f, "merge", cleaned, func(e Entry) bool { return e.Offset() >= f.from })
+}
+
+// rewrite replaces some files with one, unless others have taken their place.
+func (x *Index) rewrite(old []*file, f *file, purpose string, cleaned int64, keep func(Entry) bool) (err error) {
+	place := func() int {
+		if at := slices.Index(x.files, old[0]); at >= 0 && slices.Equal(x.files[at:min(at+len(old), len(x.files))], old) {
+			return at
+		}
+		return -1
+	}
+	var readers []reader
+	if x.mu.Lock(); place() >= 0 {
+		readers, err = x.acquire(nil, old)
+	}
 	x.mu.Unlock()
 	for i := range readers {
 		f.slots, readers[i].window = f.slots+readers[i].count/slotEntries, make([]byte, min(readers[i].count/pageEntries+1, 64)*pageSize)
 	}
-	if err == nil && (len(old) > 1 || f.from > old[0].from) {
-		err = x.create(f, "merge", merged(readers, f.from, cleaned), func() bool {
-			end := slices.Index(x.files, last) + 1
-			if end == 0 || slices.ContainsFunc(readers, func(r reader) bool { return r.damaged }) {
+	if err == nil && readers != nil {
+		err = x.create(f, purpose, merged(readers, cleaned, keep), func() bool {
+			at := place()
+			if at < 0 || slices.ContainsFunc(readers, func(r reader) bool { return r.damaged }) {
 				return false
 			}
-			x.files = slices.Concat(x.files[:end-len(old)], []*file{f}, x.files[end:])
+			x.files = slices.Concat(x.files[:at], []*file{f}, x.files[at+len(old):])
 			x.state.First = x.files[0].from
 			x.remove(old...)
 			return true
@@ -104,7 +125,37 @@ func (x *Index) Merge(start, cleaned int64) error {
 	return cmp.Or(err, x.release(readers))
 }
 
-func merged(readers []reader, from, cleaned int64) iter.Seq[Entry] {
+// Forget drops the entries of some keys, each before its offset. The caller syncs the log's directory. Calls must not overlap.
+func (x *Index) Forget(before map[kafka.KeyHash]int64) error {
+	keep := func(e Entry) bool { return e.Offset() >= before[e.Key] }
+	x.mu.Lock()
+	x.state.cuts++
+	x.setTable(slices.DeleteFunc(slices.Clone(x.table), func(r row) bool { return !keep(r.Entry) }))
+	x.mu.Unlock()
+	for left := Sorted(before); len(left) > 0 && !x.Log.Offline(); {
+		x.mu.Lock()
+		files, from, to := x.files, x.state.First, min(x.filed, x.state.Next, before[left[0]])
+		x.mu.Unlock()
+		e, found, err := x.Last(left[0], from, to, Hint{})
+		if found && err == nil {
+			old := files[slices.IndexFunc(files, func(f *file) bool { return f.to > e.Offset() })]
+			err = x.rewrite([]*file{old}, &file{from: old.from, to: old.to, epoch: old.epoch, slots: 1}, "forget", 0, keep)
+		} else {
+			left = left[1:]
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Sorted returns the keys of a map in order.
+func Sorted(offsets map[kafka.KeyHash]int64) []kafka.KeyHash {
+	return slices.SortedFunc(maps.Keys(offsets), func(a, b kafka.KeyHash) int { return bytes.Compare(a[:], b[:]) })
+}
+
+func merged(readers []reader, cleaned int64, keep func(Entry) bool) iter.Seq[Entry] {
 	return func(yield func(Entry) bool) {
 		positions, heads := make([]int, len(readers)), make([]Entry, len(readers))
 		for i := range readers {
@@ -125,7 +176,7 @@ func merged(readers []reader, from, cleaned int64) iter.Seq[Entry] {
 			if holds && !replaced && !yield(held) || least < 0 || readers[least].damaged {
 				return
 			}
-			held, holds = next, next.Offset() >= from
+			held, holds = next, keep(next)
 			if positions[least]++; positions[least] < readers[least].count {
 				heads[least] = readers[least].at(positions[least])
 			}

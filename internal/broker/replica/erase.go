@@ -1,10 +1,8 @@
 package replica
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -39,6 +37,7 @@ type eraser struct {
 	loop    loop.Loop
 	pending atomic.Pointer[erasures] // nil for none
 	purged  atomic.Int64             // the last erasure after which the journals and the deleted files were purged
+	deleted atomic.Int64             // how many logs the node had deleted by then
 	problem atomic.Pointer[error]
 
 	running bool
@@ -130,6 +129,11 @@ func (e *eraser) pass(all bool) (done bool) {
 }
 
 func (e *eraser) purge(number int64, logs []*storage.Log) (bool, error) {
+	if n := e.m.directories.DeletedLogs(); n != e.deleted.Load() {
+		e.dirty = true
+		e.purged.Store(0)
+		e.deleted.Store(n)
+	}
 	if !e.dirty && e.purged.Load() >= number {
 		return true, nil
 	}
@@ -153,6 +157,9 @@ func (e *eraser) purge(number int64, logs []*storage.Log) (bool, error) {
 
 func (p *Partition) erase(log *storage.Log, eraser *record.Eraser, number int64, complete bool) error {
 	if log.Erased() < number {
+		if err := p.forget(log, eraser.Expired); err != nil {
+			return err
+		}
 		p.reschedule() // it knows delayed records by their positions
 		if err := log.Erase(eraser, p.MayHave(eraser), &p.mu); err != nil || !complete {
 			return err
@@ -166,6 +173,23 @@ func (p *Partition) erase(log *storage.Log, eraser *record.Eraser, number int64,
 	return nil
 }
 
+// forget removes keys from the index. An index that has missed a tombstone would otherwise keep the version before it.
+func (p *Partition) forget(log *storage.Log, expired map[kafka.KeyHash]int64) error {
+	if len(expired) == 0 {
+		return nil
+	}
+	p.mu.Lock()
+	p.attachIndex()
+	x := p.index.Load()
+	if x == nil {
+		keys.Open(log, new(atomic.Int64)).StartAt(0) // the topic may have had one
+	}
+	if p.mu.Unlock(); x == nil {
+		return nil
+	}
+	return x.Forget(expired)
+}
+
 func (p *Partition) reschedule() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -174,12 +198,12 @@ func (p *Partition) reschedule() {
 
 // MayHave returns a function that is false for the offsets at which the index knows none of an eraser's keys.
 func (p *Partition) MayHave(eraser *record.Eraser) func(from, to int64) bool {
-	all := slices.SortedFunc(maps.Keys(eraser.Keys), func(a, b kafka.KeyHash) int { return bytes.Compare(a[:], b[:]) })
+	all := keys.Sorted(eraser.Keys)
 	return func(from, to int64) bool {
 		x := p.index.Load()
 		return x == nil || from < x.Log.CleanedTo() || slices.ContainsFunc(all, func(key kafka.KeyHash) bool {
 			_, found, err := x.Last(key, from, min(to, eraser.Keys[key]), keys.Hint{})
-			return found || err != nil
+			return found || err != nil || from < eraser.Expired[key] && eraser.Expired[key] <= to
 		})
 	}
 }
@@ -207,8 +231,11 @@ func (p *Partition) Erasing() bool {
 }
 
 // Purged returns the last erasure of which the node has no copies outside its logs, and why its work fails.
-func (m *Manager) Purged() (int64, error) {
-	return m.eraser.purged.Load(), *cmp.Or(m.eraser.problem.Load(), new(error))
+func (m *Manager) Purged() (number int64, _ error) {
+	if m.eraser.deleted.Load() == m.directories.DeletedLogs() {
+		number = m.eraser.purged.Load()
+	}
+	return number, *cmp.Or(m.eraser.problem.Load(), new(error))
 }
 
 // eraserAt returns what a read from an offset must leave out, or nil.

@@ -83,7 +83,7 @@ func (r *keyReader) version(below int64, hint keys.Hint) (_ int64, open bool, _ 
 		if err != nil || !ok {
 			return -1, false, err
 		}
-		if below = e.Offset(); !doubtful && !e.Transactional() && !e.Tombstone() {
+		if below = e.Offset(); !doubtful && !e.Transactional() && !e.Tombstone() && below >= r.index.Log.Compacting() {
 			return below, false, nil
 		}
 		b, err := r.batchOf(e)

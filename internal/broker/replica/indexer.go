@@ -189,13 +189,17 @@ func (p *Partition) indexNext(x *keys.Index, limit int64) error {
 		return nil // a follower may hear of an upload late
 	}
 	var entries []keys.Entry
-	next := limit
+	next, topic := limit, p.manager.Image().TopicByID(p.TopicID)
 	batches, _, err := p.readBatches(p.readTiers, seen.Next, 256<<10, limit, false)
 	for _, b := range batches {
 		if next = b.LastOffset() + 1; !b.Control() && err == nil {
 			err = b.Records(record.Stored, func(r record.Record) error {
 				if r.Key != nil && r.Offset >= seen.Next {
 					entries = append(entries, keys.EntryOf(p.TopicID, b, r))
+					if topic != nil && kafka.PartitionOf(r.Key, len(topic.Partitions)) != p.TopicPartition.Partition && !p.misplacedKeys.Swap(true) {
+						p.manager.logger.Warn("records from before the key index are in the wrong partition, so conditions and reads by key miss them",
+							"partition", p.TopicPartition.String(), "offset", r.Offset)
+					}
 				}
 				return nil
 			})

@@ -29,6 +29,7 @@ type Partition struct {
 	indexError     atomic.Pointer[error]
 	erased         atomic.Pointer[erased]
 	delayHolds     atomic.Int32 // see HoldDelayed
+	misplacedKeys  atomic.Bool  // the node has warned of them
 	linkFetched    atomic.Bool
 
 	mu          sync.Mutex

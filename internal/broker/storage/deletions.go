@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
@@ -31,6 +32,7 @@ import (
 type deletions struct {
 	fs     vfs.FS
 	health *health
+	logs   atomic.Int64 // counts the directories that were added
 
 	mu       sync.Mutex // guards the fields below
 	finished sync.Cond  // signaled when a removal finishes
@@ -52,6 +54,11 @@ func (d *deletions) add(deleted ...deletion) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.pending = append(d.pending, deleted...)
+	for _, item := range deleted {
+		if item.directory {
+			d.logs.Add(1)
+		}
+	}
 }
 
 // cancel drops the pending deletions whose names start with prefix, because new files may take those names. If such a

@@ -157,6 +157,14 @@ func (l *Log) replaceSegment(old, fresh *segment, name string) error {
 	return nil
 }
 
+// DeletedLogs counts the logs that were deleted since the start. Their files stay for a while.
+func (s *Directories) DeletedLogs() (n int64) {
+	for _, d := range s.all {
+		n += d.deletions.logs.Load()
+	}
+	return n
+}
+
 // BeginPurge removes the files of deleted segments and logs at once, and condemns the journal's files, which hold second
 // copies of small writes. logs are those whose removals must survive a power cut.
 func (d *Directory) BeginPurge(logs []*Log) error {

@@ -148,7 +148,19 @@ func (l *Log) MaxTimestamp(limit int64) (found TimestampOffset, ok bool, err err
 	if largest == record.NoTimestamp {
 		return found, false, nil
 	}
-	return l.OffsetForTimestamp(largest, limit)
+	// A batch keeps its largest timestamp when that record is erased, so bisect for the largest that a record has.
+	for low, ms := int64(0), largest; ; ms = low + (largest-low)/2 {
+		switch next, exists, err := l.OffsetForTimestamp(ms, limit); {
+		case err != nil || exists && next.Timestamp >= largest:
+			return next, exists, err
+		case exists:
+			found, ok, low = next, true, next.Timestamp+1
+		case ms == low:
+			return found, ok, nil
+		default:
+			largest = ms - 1
+		}
+	}
 }
 
 // largestTimeBelow returns the largest timestamp among the segment's records with offsets below limit. Callers pass

@@ -2,6 +2,7 @@ package metadata
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
@@ -23,6 +24,8 @@ type Erasure struct {
 	Found      []int32 `json:"found,omitempty"`
 	Tombstones []int32 `json:"tombstones,omitempty"`
 	Due        int64   `json:"due_ms"`
+	// Second is set for that erasure, which also removes the key from the indexes.
+	Second bool `json:"second,omitempty"`
 	// Unreached is set when the erasure is finished; see wire.Erased.
 	Unreached []string `json:"unreached,omitempty"`
 }
@@ -49,12 +52,16 @@ func (i *Image) Erasures() (all []Erasure) {
 func Erasers(all []Erasure) map[PartitionID]*record.Eraser {
 	erasers := map[PartitionID]*record.Eraser{}
 	for _, e := range all {
+		// After a restore, both erasures can be pending, and the first one needs the indexes.
+		expired := e.Second && !slices.ContainsFunc(all, func(o Erasure) bool { return o.Ticket == e.Ticket && o.Key == e.Key && !o.Second })
 		for n, end := range e.Ends {
 			id := PartitionID{e.Topic, int32(n)}
 			if erasers[id] == nil {
-				erasers[id] = &record.Eraser{Topic: e.Topic}
+				erasers[id] = &record.Eraser{Topic: e.Topic, Expired: map[kafka.KeyHash]int64{}}
 			}
-			erasers[id].Add(e.Key, end)
+			if erasers[id].Add(e.Key, end); expired && end > 0 {
+				erasers[id].Expired[e.Key] = max(erasers[id].Expired[e.Key], end)
+			}
 		}
 	}
 	return erasers

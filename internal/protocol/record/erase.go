@@ -13,6 +13,8 @@ type Eraser struct {
 	Topic kafka.TopicID
 	Keys  map[kafka.KeyHash]int64 // the offset before which each key's records go
 	End   int64                   // the highest of these
+	// Expired is like Keys, for the keys of which at most a tombstone is left, just before the offset.
+	Expired map[kafka.KeyHash]int64
 }
 
 // Add adds a key.
