@@ -41,9 +41,8 @@ func (t *tiering) erase(q *tiered) {
 	if e.next == 0 {
 		e.number = number // a later erasure gets a pass of its own
 	}
-	may := q.MayHave(eraser)
 	old, ok := image.ObjectAt(q.ID(), e.next)
-	for ok && old.Base < eraser.End && !may(old.Base, old.End) {
+	for ok && old.Base < eraser.End && !eraser.Touches(old.Base, old.End) {
 		old, ok = image.ObjectAt(q.ID(), old.End)
 	}
 	if !ok || old.Base >= eraser.End {

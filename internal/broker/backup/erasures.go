@@ -39,7 +39,7 @@ func (s *Snapshot) Erasures() (all []metadata.Erasure, err error) {
 		if t := s.Image.TopicByID(e.Topic); t != nil && !known[e.Number] {
 			end := func(n int32) int64 { return ends[metadata.PartitionID{Topic: e.Topic, Partition: n}] }
 			e.Tombstones = slices.DeleteFunc(e.Tombstones, func(n int32) bool { return e.Ends[n] >= end(n) })
-			e.Ends = e.Ends[:min(len(e.Ends), len(t.Partitions))]
+			e.Ends, e.Spans = e.Ends[:min(len(e.Ends), len(t.Partitions))], nil
 			for n := range e.Ends {
 				e.Ends[n] = min(e.Ends[n], end(int32(n)))
 			}

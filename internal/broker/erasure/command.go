@@ -98,6 +98,7 @@ func (s *Service) record(id kafka.TopicID, c wire.Erase, marks map[kafka.NodeID]
 		if _, kind, _ := find(editor.Image(), id, c); topic == nil || kind != 0 {
 			return nil
 		}
+		e.Spans = map[int32][][2]int64{}
 		for _, p := range topic.Partitions {
 			m := marks[p.Leader][p.Number]
 			if (!m.Done || m.Epoch != p.LeaderEpoch) && len(state.Waiting) < maxPhrases {
@@ -105,6 +106,9 @@ func (s *Service) record(id kafka.TopicID, c wire.Erase, marks map[kafka.NodeID]
 			}
 			if e.Ends, state.Working = append(e.Ends, m.End), state.Working || m.Working; m.Found {
 				e.Found = append(e.Found, p.Number)
+			}
+			if m.Spans != nil {
+				e.Spans[p.Number] = m.Spans
 			}
 			if m.Tombstone {
 				e.Tombstones, e.Due = append(e.Tombstones, p.Number), s.now()+min(s.Configs(c.Topic).TopicInt("delete.retention.ms"), 1<<50)

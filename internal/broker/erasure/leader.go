@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/broker/replica"
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
@@ -18,7 +19,8 @@ const searchTime = 30 * time.Second
 // mark says where a partition's records of a key end.
 type mark struct {
 	End                             int64
-	Epoch                           int32 // of the leader
+	Epoch                           int32      // of the leader
+	Spans                           [][2]int64 // see metadata.Erasure
 	Found, Tombstone, Done, Working bool
 	Waiting                         string
 }
@@ -102,7 +104,7 @@ func (s *Service) scan(f *search) {
 		f.result.Store(&mark{Waiting: err.Error(), Working: s.now()-f.movedAt < 5000})
 		s.scans.After(20*time.Millisecond, func() { s.scan(f) })
 	case found || f.next >= f.end:
-		m.Done = true
+		m.Done, m.Spans = true, f.spans(s.Replicas.Image(), m.End)
 		f.result.Store(&m)
 	default:
 		f.movedAt = s.now()
@@ -113,8 +115,9 @@ func (s *Service) scan(f *search) {
 
 func (f *search) step() (found bool, err error) {
 	p, size := f.partition, 1<<20
-	if f.next = max(f.next, p.LogStart()); p.Index() != nil {
-		if entries, err := p.Index().List(f.key, f.next, f.end, 1); err == nil && len(entries) == 0 {
+	f.next = max(f.next, p.LogStart())
+	if x := p.Index(); x != nil {
+		if entries, err := x.List(f.key, f.next, f.end, 1); err == nil && len(entries) == 0 {
 			f.next = f.end
 		} else if err == nil {
 			f.next, size = entries[0].Offset(), 1
@@ -137,4 +140,33 @@ func (f *search) step() (found bool, err error) {
 		f.next = next
 	}
 	return found, err
+}
+
+// maxSpans limits the size of an erasure in the metadata.
+const maxSpans = 200
+
+// spans says which of a partition's objects need a rewrite. No index can tell that later, because it may have been built from
+// a log that was erased before the objects.
+func (f *search) spans(image *metadata.Image, end int64) [][2]int64 {
+	p, at := f.partition, f.next
+	if list, _ := p.Tier(); list.Objects == 0 {
+		return nil
+	}
+	spans := [][2]int64{{0, p.LogStart()}} // deleted records can still be stored
+	for x := p.Index(); x != nil && len(spans) < maxSpans; {
+		entries, err := x.List(f.key, at, f.end, 1)
+		if err != nil {
+			break
+		} else if len(entries) == 0 {
+			at = f.end
+			break
+		}
+		at = entries[0].Offset()
+		o, ok := image.ObjectAt(p.ID(), at)
+		if !ok {
+			break
+		}
+		spans, at = append(spans, [2]int64{at, o.End}), o.End
+	}
+	return append(spans, [2]int64{at, end})
 }

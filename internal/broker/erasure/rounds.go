@@ -195,7 +195,7 @@ func (s *Service) finish(ready []metadata.Erasure, reports map[kafka.NodeID]repo
 				if editor.Add(metadata.Document(metadata.ErasureResource, e.Name(), nil)); len(e.Tombstones) == 0 {
 					e.Due = s.now() + lingerMs
 				}
-				e.Unreached = s.unreached(e, reports, held)
+				e.Unreached, e.Spans = s.unreached(e, reports, held), nil
 				editor.Add(metadata.Document(metadata.ErasedResource, e.Name(), e))
 			}
 			return nil
@@ -252,16 +252,16 @@ func (s *Service) expireTombstones(editor *controller.Editor) error {
 	var second []metadata.Erasure
 	for _, e := range s.due(editor.Image()) {
 		if editor.Add(metadata.Document(metadata.ErasedResource, e.Name(), nil)); len(e.Found) > 0 && !e.Second && editor.Image().TopicByID(e.Topic) != nil {
-			ends := make([]int64, len(e.Ends))
+			ends, spans := make([]int64, len(e.Ends)), map[int32][][2]int64{}
 			for _, n := range e.Found {
 				if int(n) < len(ends) { // a restored topic may have fewer partitions
-					ends[n] = e.Ends[n]
+					ends[n], spans[n] = e.Ends[n], [][2]int64{{e.Ends[n], e.Ends[n] + 1}}
 				}
 			}
 			for _, n := range e.Tombstones {
 				ends[n]++
 			}
-			second = append(second, metadata.Erasure{Ticket: e.Ticket, Topic: e.Topic, Key: e.Key, Ends: ends, Found: e.Found, Second: true})
+			second = append(second, metadata.Erasure{Ticket: e.Ticket, Topic: e.Topic, Key: e.Key, Ends: ends, Found: e.Found, Second: true, Spans: spans})
 		}
 	}
 	s.begin(editor, second...)

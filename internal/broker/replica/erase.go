@@ -161,7 +161,7 @@ func (p *Partition) erase(log *storage.Log, eraser *record.Eraser, number int64,
 			return err
 		}
 		p.reschedule() // it knows delayed records by their positions
-		if err := log.Erase(eraser, p.MayHave(eraser), &p.mu); err != nil || !complete {
+		if err := log.Erase(eraser, p.mayHave(eraser), &p.mu); err != nil || !complete {
 			return err
 		}
 		if err := log.MarkErased(number); err != nil {
@@ -196,12 +196,15 @@ func (p *Partition) reschedule() {
 	p.schedule()
 }
 
-// MayHave returns a function that is false for the offsets at which the index knows none of an eraser's keys.
-func (p *Partition) MayHave(eraser *record.Eraser) func(from, to int64) bool {
+// mayHave returns a function that is false for offsets at which the local log has none of an eraser's keys.
+func (p *Partition) mayHave(eraser *record.Eraser) func(from, to int64) bool {
 	all := keys.Sorted(eraser.Keys)
 	return func(from, to int64) bool {
 		x := p.index.Load()
-		return x == nil || from < x.Log.CleanedTo() || slices.ContainsFunc(all, func(key kafka.KeyHash) bool {
+		if !eraser.Touches(from, to) {
+			return false
+		}
+		return x == nil || from < max(x.Log.CleanedTo(), x.Log.LogStart()) || slices.ContainsFunc(all, func(key kafka.KeyHash) bool {
 			_, found, err := x.Last(key, from, min(to, eraser.Keys[key]), keys.Hint{})
 			return found || err != nil || from < eraser.Expired[key] && eraser.Expired[key] <= to
 		})

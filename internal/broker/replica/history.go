@@ -147,7 +147,10 @@ func (p *Partition) ReadKey(q wire.KeyQuery) (page wire.KeyPage, err error) {
 		return page, kafka.Errorf(kafka.OffsetNotAvailable, "the partition has a new leader")
 	}
 	p.manager.Stats.KeyReads.Add(1)
-	if page, err = r.page(q); p.CheckLeader(epoch) != kafka.None {
+	if page, err = r.page(q); err == nil && r.overtaken() {
+		err = errors.New("the key has changed during the read")
+	}
+	if p.CheckLeader(epoch) != kafka.None {
 		err = kafka.NotLeaderOrFollower
 	} else if err != nil && !bucket.IsPermanent(err) {
 		p.manager.indexer.wake()
@@ -160,9 +163,9 @@ func (r *keyReader) page(q wire.KeyQuery) (page wire.KeyPage, err error) {
 	if err := r.catchUp(); err != nil {
 		return page, err
 	}
-	end, err := r.decided(r.end)
+	r.end, err = r.decided(r.end)
 	if page.Next = -1; err == nil {
-		page.Version, _, err = r.version(end, keys.Hint{})
+		page.Version, _, err = r.version(r.end, keys.Hint{})
 	}
 	if q.Last {
 		q.From = max(q.From, page.Version)
@@ -202,11 +205,11 @@ func (r *keyReader) page(q wire.KeyQuery) (page wire.KeyPage, err error) {
 		page.Batch = out.Build()
 		r.traffic.BytesOut.Add(int64(len(page.Batch)))
 	}
-	if !r.Settings().Storage.Compact || out.Len() > 0 {
-		return page, nil
-	}
-	if later, _ := r.index.List(r.key, end, r.index.Log.Compacting(), 1); len(later) > 0 {
-		return page, errors.New("the key has changed during the read")
-	}
 	return page, nil
+}
+
+// overtaken reports whether compaction may have replaced the key's records with some that the reader does not see.
+func (r *keyReader) overtaken() bool {
+	later, err := r.index.List(r.key, r.end, r.index.Log.Compacting(), 1)
+	return len(later) > 0 || err != nil
 }

@@ -2,7 +2,6 @@ package metadata
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
@@ -26,6 +25,8 @@ type Erasure struct {
 	Due        int64   `json:"due_ms"`
 	// Second is set for that erasure, which also removes the key from the indexes.
 	Second bool `json:"second,omitempty"`
+	// Spans has for some partitions the ranges of offsets that include the records, while the erasure is pending.
+	Spans map[int32][][2]int64 `json:"spans,omitempty"`
 	// Unreached is set when the erasure is finished; see wire.Erased.
 	Unreached []string `json:"unreached,omitempty"`
 }
@@ -52,14 +53,17 @@ func (i *Image) Erasures() (all []Erasure) {
 func Erasers(all []Erasure) map[PartitionID]*record.Eraser {
 	erasers := map[PartitionID]*record.Eraser{}
 	for _, e := range all {
-		// After a restore, both erasures can be pending, and the first one needs the indexes.
-		expired := e.Second && !slices.ContainsFunc(all, func(o Erasure) bool { return o.Ticket == e.Ticket && o.Key == e.Key && !o.Second })
 		for n, end := range e.Ends {
 			id := PartitionID{e.Topic, int32(n)}
 			if erasers[id] == nil {
 				erasers[id] = &record.Eraser{Topic: e.Topic, Expired: map[kafka.KeyHash]int64{}}
 			}
-			if erasers[id].Add(e.Key, end); expired && end > 0 {
+			spans, known := e.Spans[int32(n)]
+			if !known {
+				spans = [][2]int64{{0, end}}
+			}
+			erasers[id].Spans = append(erasers[id].Spans, spans...)
+			if erasers[id].Add(e.Key, end); e.Second && end > 0 {
 				erasers[id].Expired[e.Key] = max(erasers[id].Expired[e.Key], end)
 			}
 		}

@@ -15,6 +15,13 @@ type Eraser struct {
 	End   int64                   // the highest of these
 	// Expired is like Keys, for the keys of which at most a tombstone is left, just before the offset.
 	Expired map[kafka.KeyHash]int64
+	// Spans are ranges of offsets that include all of the records.
+	Spans [][2]int64
+}
+
+// Touches reports whether the offsets [from, to) may have records to erase.
+func (e *Eraser) Touches(from, to int64) bool {
+	return slices.ContainsFunc(e.Spans, func(s [2]int64) bool { return max(from, s[0]) < min(to, s[1]) })
 }
 
 // Add adds a key.
