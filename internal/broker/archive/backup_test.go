@@ -16,6 +16,7 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/node"
 	"github.com/gregorhq/gregor/internal/broker/node/nodetest"
 	"github.com/gregorhq/gregor/internal/cluster/raft"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
@@ -88,6 +89,27 @@ func TestRestoreOfBothTiers(t *testing.T) {
 	s.Key = &bucket.Key{2}
 	_, err := s.Open(cuts[0])
 	equal(t, "a wrong key is named", strings.Contains(fmt.Sprint(err), "another key"), true)
+}
+
+func TestBackupCopiesWhatALeaderHasTakenBackFromTheBucket(t *testing.T) {
+	c := newCluster(t, bucket.NewMemory(), nil, 1)
+	c.create("remote.storage.enable=true", "local.retention.bytes=2000")
+	c.produce(0, 40)
+	c.settle()
+	equal(t, "uploads end", c.set("remote.log.copy.disable=true", "local.retention.bytes=-2"), kafka.None)
+	c.command(wire.BackupCommand{Action: wire.StartBackup})
+	c.command(wire.BackupCommand{Action: wire.BackUpNow})
+	c.Hosts[0].Kill()
+	equal(t, "lose the local start", c.Hosts[0].Disk.Remove("/gregor/logs/log-start-offset-checkpoint"), nil)
+	c.Hosts[0].Start()
+	c.settle()
+	equal(t, "the local start", c.offset(0, -4), 0)
+	p := c.Hosts[0].Node().Replicas.TopicNamed("t").Partition(0)
+	change := p.NextChange(p.State().LeaderEpoch)
+	change.Cut = 0
+	c.Hosts[0].Node().Archive.Remote.Change(change, func(err error) { equal(t, "the cut", err, nil) })
+	c.settle()
+	equal(t, "records", c.restoreNow().consume(0, 5000), c.values[0])
 }
 
 func TestEveryCutHasWholeTransactions(t *testing.T) {

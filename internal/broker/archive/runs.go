@@ -31,6 +31,9 @@ func (t *step) plan() map[kafka.NodeID][]backup.Task {
 			}
 			checked := p.Epoch == m.Epoch
 			p = moved(p, m)
+			if list.Version > 0 && max(p.Run.Start, p.Renewal.Start) > max(m.Start, list.Start, list.End) {
+				p.Run, p.Renewal = backup.Run{}, backup.Run{} // the list was cut back, so only the log has the records before the run
+			}
 			if p.Start < p.End && (p.Run.End != p.End || !checked) {
 				tasks[state.Leader] = append(tasks[state.Leader], backup.Task{Partition: id, Start: p.Start, End: p.End, Run: p.Run})
 			}

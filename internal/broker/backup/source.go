@@ -118,6 +118,13 @@ func (s *Snapshot) ReadLogs(partitions []Partition, visit func(partition int, ba
 	r := logReader{Snapshot: s, partitions: partitions, visit: visit, places: map[metadata.PartitionID]int{}}
 	for i, p := range partitions {
 		r.places[p.ID], r.ends = i, append(r.ends, p.Start)
+		if list := s.Image.Tier(p.ID); list.Objects > 0 {
+			r.ends[i] = list.End
+			if err := r.gap(i, p.Start); err != nil {
+				return err
+			}
+			r.ends[i] = p.Start
+		}
 	}
 	var steps []chained
 	err := s.source.try(func() (err error) {
