@@ -21,11 +21,8 @@ func (l *Log) DeleteRecordsBefore(offset int64) error {
 	if offset <= l.logStart.Load() {
 		return nil
 	}
-	if list := l.list(); l.Options().Tiered && findSegment(list, offset) > 0 {
-		// On a full disk, deleting matters more.
-		if err := l.keepSnapshot(list[findSegment(list, offset)].base); err != nil && !errors.Is(err, vfs.ErrNoSpace) {
-			return l.dir.health.diskError(err)
-		}
+	if err := l.keepProducers(findSegment(l.list(), offset)); err != nil {
+		return err
 	}
 	l.logStart.Store(offset)
 	l.dropSegments(findSegment(l.list(), offset), l.dir.runtime.Now().UnixMilli())
@@ -78,9 +75,22 @@ func (l *Log) DeleteExpired(nowMs, highWatermark int64) (segments int, err error
 			return 0, l.dir.health.diskError(err)
 		}
 	}
+	if err := l.keepProducers(count); err != nil {
+		return 0, err
+	}
 	l.dropSegments(count, nowMs)
 	l.advanceEpochs(l.logStart.Load())
 	return count, nil
+}
+
+// keepProducers prepares a tiered log for the loss of its first segments. On a full disk, deleting matters more.
+func (l *Log) keepProducers(dropped int) error {
+	if l.Options().Tiered && dropped > 0 {
+		if err := l.keepSnapshot(l.list()[dropped].base); err != nil && !errors.Is(err, vfs.ErrNoSpace) {
+			return l.dir.health.diskError(err)
+		}
+	}
+	return nil
 }
 
 func (l *Log) largestTimeOf(s *segment) (int64, error) {

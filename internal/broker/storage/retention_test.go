@@ -259,3 +259,28 @@ func TestTieredLogKeepsItsProducersWhenDroppedSegmentsComeBack(t *testing.T) {
 		}
 	}
 }
+
+func TestEndedTransactionStaysEndedWhenItsMarkerIsDropped(t *testing.T) {
+	for _, tiered := range []bool{true, false} {
+		o, options := smallSegments(), record.DefaultBatchOptions()
+		o.Tiered, options.Producer, options.Sequence, options.Transactional = tiered, kafka.Producer{ID: 7}, 0, true
+		rt, fs, d, l := newLog(t, o)
+		b := record.NewBuilder(options)
+		b.Add(1, nil, []byte("value"))
+		mustAppend(t, l, 0, b.Build())
+		check(t, l.Roll(1))
+		mustAppend(t, l, 0, record.NewMarkerBatch(options, record.Marker{Commit: true}, 1))
+		rt.run()
+		check(t, l.DeleteRecordsBefore(2))
+		_, err := l.DeleteExpired(1, 2)
+		check(t, err)
+		check(t, d.Checkpoint())
+		for range 100 {
+			again, _ := openLog(t, openDirectory(t, rt, fs.Crash(rt.rand)), o)
+			if _, open := again.OpenTransaction(7); open || tiered && !again.HasBatches(7) {
+				t.Errorf("tiered=%v: the producers are %+v", tiered, again.Producers())
+				break
+			}
+		}
+	}
+}

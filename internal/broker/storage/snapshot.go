@@ -266,6 +266,11 @@ func (l *Log) loadSnapshot(most int64) (*producers, int64, error) {
 			return nil, 0, err
 		}
 		if p, err := decodeProducers(data); err == nil {
+			if offset < l.list()[0].base { // their markers may be gone; later records open them again
+				for _, s := range p.byID { // any order
+					p.setFirstOffset(s, -1)
+				}
+			}
 			return p, offset, nil
 		}
 		l.dir.logger.Warn("producer snapshot is missing or damaged; using an older snapshot or rebuilding from the log",
