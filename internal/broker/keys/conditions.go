@@ -14,6 +14,10 @@ import (
 // MaxRecords limits a batch, whose entries must fit into memory at once.
 const MaxRecords = 200_000
 
+// ErrPartitioner means that a key was sent to the wrong partition.
+var ErrPartitioner = errors.New("use Java's partitioner, which is partitioner=murmur2_random in librdkafka, " +
+	"Murmur2Balancer in kafka-go, and NewMurmur2Partitioner in sarama")
+
 // Append is what a producer's batch asks of the index.
 type Append struct {
 	Entries    []Entry // with offsets from 0
@@ -96,15 +100,14 @@ func Parse(b record.Batch, limits record.Decompression, topic kafka.TopicID, par
 	}
 	a = &Append{Entries: make([]Entry, 0, min(b.Count(), 1024))}
 	groups, noted := map[kafka.KeyHash]group{}, 0
-	err = b.Records(limits, func(r record.Record) error {
+	err = b.Placed(limits, func(r record.Record, place record.Place) error {
 		if at = int32(len(a.Entries)); r.Key == nil {
 			return errors.New("a topic with key.index.enable needs a key on every record")
 		}
 		if own := kafka.PartitionOf(r.Key, partitions); own != partition {
-			return fmt.Errorf("the key %.60q belongs to partition %d, not %d: use Java's partitioner, which is partitioner=murmur2_random in librdkafka, "+
-				"Murmur2Balancer in kafka-go, and NewMurmur2Partitioner in sarama", r.Key, own, partition)
+			return fmt.Errorf("the key %.60q belongs to partition %d, not %d: %w", r.Key, own, partition, ErrPartitioner)
 		}
-		e := EntryOf(topic, b, r)
+		e := EntryOf(topic, b, r, place)
 		h, err := headersOf(r)
 		if a.Entries = append(a.Entries, e); err != nil || h == (headers{}) && noted == 0 {
 			return err

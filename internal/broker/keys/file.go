@@ -21,8 +21,8 @@ import (
 // The layout of a file; see docs/internals/formats/log.md.
 const (
 	nameFormat  = "%020d-%020d-%d-%d-%d.keys"
-	entrySize   = 24
-	pageEntries = 42
+	entrySize   = 32
+	pageEntries = 32
 	pageSize    = pageEntries*entrySize + crc32.Size
 	slotEntries = 8
 	slotSize    = 8
@@ -88,6 +88,7 @@ func (f *file) write(to vfs.File, topic kafka.TopicID, entries iter.Seq[Entry]) 
 	for e := range entries {
 		fill(f.slot(e.Key))
 		page = binary.BigEndian.AppendUint64(append(page, e.Key[:]...), e.value)
+		page = binary.BigEndian.AppendUint64(page, uint64(e.Place))
 		if f.count++; f.count%pageEntries == 0 {
 			seal()
 		}
@@ -123,13 +124,13 @@ func (r *reader) at(i int) Entry {
 		return Entry{}
 	}
 	e := r.window[(i/pageEntries-r.first)*pageSize+i%pageEntries*entrySize:]
-	return Entry{kafka.KeyHash(e), binary.BigEndian.Uint64(e[len(kafka.KeyHash{}):])}
+	return Entry{kafka.KeyHash(e), binary.BigEndian.Uint64(e[16:]), record.Place(binary.BigEndian.Uint64(e[24:]))}
 }
 
 // search returns the position of the first entry that is not below a key's offset. The directory only tells where to begin,
 // so it needs no checksum.
 func (r *reader) search(key kafka.KeyHash, offset int64) int {
-	want, slot := Entry{key, uint64(offset) << flagBits}, r.slot(key)
+	want, slot := Entry{Key: key, value: uint64(offset) << flagBits}, r.slot(key)
 	if offset >= r.to {
 		slot = min(slot+1, r.slots-1)
 	}

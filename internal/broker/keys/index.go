@@ -18,6 +18,7 @@ import (
 type Entry struct {
 	Key   kafka.KeyHash
 	value uint64 // the offset, and then the flags
+	Place record.Place
 }
 
 const (
@@ -36,8 +37,8 @@ func (e Entry) Tombstone() bool { return e.value&tombstone != 0 }
 func (e Entry) Transactional() bool { return e.value&transactional != 0 }
 
 // EntryOf returns the entry of a record that has a key.
-func EntryOf(topic kafka.TopicID, b record.Batch, r record.Record) Entry {
-	e := Entry{kafka.HashKey(topic, r.Key), uint64(r.Offset) << flagBits}
+func EntryOf(topic kafka.TopicID, b record.Batch, r record.Record, place record.Place) Entry {
+	e := Entry{kafka.HashKey(topic, r.Key), uint64(r.Offset) << flagBits, place}
 	if r.Value == nil {
 		e.value |= tombstone
 	}
@@ -48,7 +49,7 @@ func EntryOf(topic kafka.TopicID, b record.Batch, r record.Record) Entry {
 }
 
 // EntryBytes estimates the memory of an entry in a table.
-const EntryBytes = 96
+const EntryBytes = 112
 
 // ErrBehind means that the index does not cover the offsets in question yet.
 var ErrBehind = errors.New("the key index is catching up")

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"cmp"
+	"errors"
 
 	"github.com/gregorhq/gregor/internal/base/memory"
 	"github.com/gregorhq/gregor/internal/broker/keys"
@@ -21,6 +22,11 @@ func (p *Partition) prepareKeys(s *Staged, gate *memory.Gate) bool {
 		return false
 	}
 	parsed, at, err := keys.Parse(s.Batch, record.DecompressionFor(p.Settings().Limits.MaxBytes, gate), p.TopicID, s.Number, len(topic.Partitions))
+	if errors.Is(err, keys.ErrPartitioner) { // most clients drop the message
+		if minute := p.manager.now() / 60_000; p.manager.indexer.warned.Swap(minute) != minute {
+			p.manager.logger.Warn("refusing keys that a producer sends to the wrong partition", "topic", p.Topic, "fix", keys.ErrPartitioner)
+		}
+	}
 	if err != nil {
 		s.refuse(kafka.InvalidRecord)
 		s.Message, s.Records = err.Error(), []record.RecordError{{Index: at, Message: err.Error()}}

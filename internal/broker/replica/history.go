@@ -50,14 +50,16 @@ func (r *keyReader) catchUp() error {
 	return nil
 }
 
-// batchOf returns the batch of an entry, or nil if that is gone or aborted. The batch is valid until the next call.
-func (r *keyReader) batchOf(e keys.Entry) (record.Batch, error) {
-	if !e.Transactional() && r.eraserAt(e.Offset()) == nil {
-		if b := r.index.Log.BatchAt(e.Offset(), &r.buffer); b != nil {
-			r.read += len(b)
-			return b, nil
-		}
+// recordOf returns the record of an entry if that is cheap and needs no further checks. It is valid until the next call.
+func (r *keyReader) recordOf(e keys.Entry) (record.Record, bool) {
+	if e.Transactional() || r.eraserAt(e.Offset()) != nil {
+		return record.Record{}, false
 	}
+	return r.index.Log.RecordAt(e.Offset(), e.Place, &r.buffer)
+}
+
+// batchOf returns the batch of an entry, or nil if that is gone or aborted.
+func (r *keyReader) batchOf(e keys.Entry) (record.Batch, error) {
 	batches, aborted, err := r.ReadBatches(e.Offset(), 1, math.MaxInt64, e.Transactional())
 	if err != nil || len(batches) == 0 || batches[0].BaseOffset() > e.Offset() || aborted.Contain(batches[0]) || batches[0].Control() {
 		return nil, err
@@ -178,6 +180,11 @@ func (r *keyReader) page(q wire.KeyQuery) (page wire.KeyPage, err error) {
 	options.BaseOffset = entries[0].Offset()
 	out, next := record.NewBuilder(options), options.BaseOffset
 	for len(entries) > 0 && out.Size() < pageBytes && r.read < pageReadBytes && entries[0].Offset()-options.BaseOffset < math.MaxInt32/2 || next == options.BaseOffset {
+		if one, ok := r.recordOf(entries[0]); ok {
+			out.AddRecord(one)
+			entries, next = entries[1:], one.Offset+1
+			continue
+		}
 		b, err := r.batchOf(entries[0])
 		if err != nil && next > options.BaseOffset {
 			break // the next page gets the error, unless the bucket has answered by then

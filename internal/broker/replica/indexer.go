@@ -29,6 +29,7 @@ type indexer struct {
 	loop, merges loop.Loop
 	budget       int64
 	memory       atomic.Int64
+	warned       atomic.Int64 // the minute of the last warning about a partitioner
 	queued       atomic.Bool
 	merging      atomic.Bool
 	ticking      bool
@@ -193,9 +194,9 @@ func (p *Partition) indexNext(x *keys.Index, limit int64) error {
 	batches, _, err := p.readBatches(p.readTiers, seen.Next, 256<<10, limit, false)
 	for _, b := range batches {
 		if next = b.LastOffset() + 1; !b.Control() && err == nil {
-			err = b.Records(record.Stored, func(r record.Record) error {
+			err = b.Placed(record.Stored, func(r record.Record, place record.Place) error {
 				if r.Key != nil && r.Offset >= seen.Next {
-					entries = append(entries, keys.EntryOf(p.TopicID, b, r))
+					entries = append(entries, keys.EntryOf(p.TopicID, b, r, place))
 					if topic != nil && kafka.PartitionOf(r.Key, len(topic.Partitions)) != p.TopicPartition.Partition && !p.misplacedKeys.Swap(true) {
 						p.manager.logger.Warn("records from before the key index are in the wrong partition, so conditions and reads by key miss them",
 							"partition", p.TopicPartition.String(), "offset", r.Offset)

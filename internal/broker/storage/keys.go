@@ -54,57 +54,74 @@ func (l *Log) Undecided(watermark int64) map[int64]int64 {
 // Compacting returns the offset up to which compaction may have been at work.
 func (l *Log) Compacting() int64 { return l.rewrittenTo.Load() }
 
-// BatchAt reads the batch with an offset into a buffer, usually with one system call. It returns nil in all unusual cases,
-// for which there is Read.
-func (l *Log) BatchAt(offset int64, buffer *[]byte) record.Batch {
+// RecordAt reads one record into a buffer, with one or two small reads. It fails in all unusual cases, for which there is Read.
+func (l *Log) RecordAt(offset int64, place record.Place, buffer *[]byte) (r record.Record, ok bool) {
 	segments := l.segments.Load()
 	s := (*segments)[findSegment(*segments, offset)]
-	if offset < max(s.base, l.logStart.Load()) || l.Offline() {
-		return nil
+	if place == 0 || offset < max(s.base, l.logStart.Load()) || l.Offline() {
+		return r, false
 	}
 	file, err := s.acquire()
 	if err != nil {
-		return nil
+		return r, false
 	}
 	defer file.Release()
-	size, from := s.size.Load(), int64(0)
-	x, err := s.loadIndex(file, size)
+	w := window{file, s.size.Load(), buffer}
+	x, err := s.loadIndex(file, w.size)
 	if err != nil {
-		return nil
+		return r, false
 	}
-	i, to := x.lastMatch(func(e *indexEntry) bool { return s.base+int64(e.last) < offset }), size
+	at, data := w.findBatch(x, s.base, offset)
+	if data == nil {
+		return r, false
+	}
+	*buffer = append((*buffer)[:0], data[:record.HeaderSize]...)
+	if position, length := place.Span(); position+length <= int64(len(data)) {
+		data = data[position:]
+	} else {
+		data = w.read(at+position, length)
+	}
+	r, ok = place.Decode((*buffer)[:record.HeaderSize], data)
+	return r, ok && r.Offset == offset && l.segments.Load() == segments
+}
+
+// window reads parts of a segment into a buffer, after some room for a header.
+type window struct {
+	file   vfs.File
+	size   int64
+	buffer *[]byte
+}
+
+func (w window) read(from, n int64) []byte {
+	end := record.HeaderSize + int(max(min(n, w.size-from), 0))
+	*w.buffer = slices.Grow(*w.buffer, max(end-len(*w.buffer), 0))[:end]
+	got, _ := w.file.ReadAt((*w.buffer)[record.HeaderSize:], from)
+	return (*w.buffer)[record.HeaderSize:][:got]
+}
+
+// findBatch returns the position of the batch with an offset, and at least its header, or nil.
+func (w window) findBatch(x *index, base, offset int64) (from int64, data record.Batch) {
+	const step = 6 << 10
+	i, to := x.lastMatch(func(e *indexEntry) bool { return base+int64(e.last) < offset }), w.size
 	if i >= 0 {
 		from = int64(x.at(i).position)
 	}
 	if i+1 < x.len() {
-		to = min(to, int64(x.at(i+1).position)+512)
+		if to = int64(x.at(i + 1).position); to-from > step { // large batches have index entries of their own
+			if data = w.read(to, record.HeaderSize); len(data) == record.HeaderSize && data.BaseOffset() <= offset {
+				return to, data
+			}
+		}
 	}
-	read := func(n int64) []byte {
-		n = max(min(n, size-from), 0)
-		*buffer = slices.Grow((*buffer)[:0], int(n))[:n]
-		got, _ := file.ReadAt(*buffer, from)
-		return (*buffer)[:got]
-	}
-	for data := []byte(nil); from < size; {
+	for data = nil; from < w.size; from, data = from+data.Size(), data[min(data.Size(), int64(len(data))):] {
 		if len(data) < record.HeaderSize {
-			data = read(min(max(to-from, 512), 6<<10))
+			data = w.read(from, min(max(to-from, 0)+512, step))
 		}
-		b := record.Batch(data)
-		if len(b) < record.HeaderSize || !plausible(b) || b.BaseOffset() > offset {
-			return nil
+		if len(data) < record.HeaderSize || !plausible(data) {
+			break
+		} else if data.LastOffset() >= offset {
+			return from, data
 		}
-		n := b.Size()
-		if b.LastOffset() < offset {
-			from, data = from+n, data[min(n, int64(len(data))):]
-			continue
-		}
-		if n > int64(len(b)) {
-			b = read(n)
-		}
-		if n > int64(len(b)) || b[:n].ComputeCRC() != b.CRC() || l.segments.Load() != segments {
-			return nil
-		}
-		return b[:n]
 	}
-	return nil
+	return 0, nil
 }
