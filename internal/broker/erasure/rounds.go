@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/broker/replica"
+	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/broker/tier"
 	"github.com/gregorhq/gregor/internal/cluster/controller"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
@@ -41,6 +42,7 @@ type replicaReport struct {
 
 func (s *Service) report(_ wire.Erase, answer func(report, error)) {
 	r, left := report{Unreached: map[string][]string{}}, 1
+	strays := s.Replicas.Strays()
 	finish := func() {
 		if left--; left == 0 {
 			purged, err := s.Replicas.Purged() // last, because a rewrite resets it
@@ -58,6 +60,10 @@ func (s *Service) report(_ wire.Erase, answer func(report, error)) {
 		i, own := len(r.Replicas), replicaReport{ID: p.ID(), Erased: p.ErasedTo()}
 		if p.Moving() != nil {
 			own.Erased, own.Obstacle = 0, "it is moving to another directory"
+		} else if slices.ContainsFunc(strays, func(old storage.Stray) bool {
+			return old.TopicPartition == p.TopicPartition && s.Replicas.IsReplaced(old)
+		}) {
+			own.Erased, own.Obstacle = 0, "it keeps its damaged log until the new copy is in sync"
 		} else if p.HighWatermark() < eraser.End {
 			own.Obstacle = "it is behind"
 		}
@@ -79,7 +85,7 @@ func (s *Service) report(_ wire.Erase, answer func(report, error)) {
 			})
 		}
 	})
-	for _, stray := range s.Replicas.Strays() {
+	for _, stray := range strays {
 		r.Unreached[stray.Topic] = append(r.Unreached[stray.Topic], "the stray log "+stray.Path)
 	}
 	for _, d := range s.Replicas.Directories().All() {

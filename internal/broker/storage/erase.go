@@ -52,13 +52,11 @@ func (l *Log) Erase(e *record.Eraser, may func(from, to int64) bool, partition s
 		}
 		if err == nil && list[i].base < e.End && may(list[i].base, min(end, e.End)) {
 			err = eachBatchOf(list[i], func(b record.Batch) error {
-				rest, err := e.Erase(b)
+				rest, err := l.without(b, e)
 				if rest != nil {
 					return errFound
-				} else if err != nil {
-					return fmt.Errorf("the batch at offset %d: %w", b.BaseOffset(), err)
 				}
-				return l.usable()
+				return cmp.Or(err, l.usable())
 			})
 		}
 		if err == errFound {
@@ -73,6 +71,15 @@ func (l *Log) Erase(e *record.Eraser, may func(from, to int64) bool, partition s
 		}
 	}
 	return nil
+}
+
+// without is Eraser.Erase. It reports damage to the log, so that the replica is replaced.
+func (l *Log) without(b record.Batch, e *record.Eraser) (record.Batch, error) {
+	rest, err := e.Erase(b)
+	if err != nil {
+		err = fmt.Errorf("the batch at offset %d: %w", b.BaseOffset(), cmp.Or(l.VerifyBatch(b.BaseOffset()), err))
+	}
+	return rest, err
 }
 
 func eachBatchOf(s *segment, visit func(record.Batch) error) error {
@@ -106,7 +113,7 @@ func (l *Log) rewriteWithout(old *segment, e *record.Eraser, partition sync.Lock
 	fresh.file.Store(&openFile{file})
 	fresh.timesKnown.Store(true)
 	err = eachBatchOf(old, func(b record.Batch) error {
-		rest, err := e.Erase(b)
+		rest, err := l.without(b, e)
 		if rest != nil {
 			b = rest
 		}
