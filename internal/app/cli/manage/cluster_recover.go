@@ -1,8 +1,6 @@
 package manage
 
 import (
-	"bufio"
-	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -256,10 +254,8 @@ func (p *recoveryReport) addSteps(plan *controller.Recovery, self node.Member) {
 func (r *recovery) carryOut(report *recoveryReport, change func() error) error {
 	asked := !r.dryRun && !r.yes
 	if asked {
-		fmt.Fprintf(r.cmd.ErrOrStderr(), "%s\nType yes to continue: ", report.summary)
-		if answer, _ := bufio.NewReader(r.cmd.InOrStdin()).ReadString('\n'); strings.TrimSpace(answer) != "yes" {
-			fmt.Fprintln(r.cmd.ErrOrStderr())
-			return errors.New("nothing was changed: type yes, or add --yes")
+		if err := confirm(r.cmd, report.summary); err != nil {
+			return err
 		}
 	}
 	if !r.dryRun {

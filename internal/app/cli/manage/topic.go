@@ -20,7 +20,7 @@ func Topic() *cobra.Command {
 		Example: `  gregor topic create orders -p 6 -c retention.ms=86400000
   gregor topic list
   gregor topic describe orders`,
-	}, topicCreate(c), topicList(c), topicDescribe(c), topicAlter(c), topicTrim(c), topicDelete(c), topicAdopt(c))
+	}, topicCreate(c), topicList(c), topicDescribe(c), topicAlter(c), topicTrim(c), topicErase(c), topicDelete(c), topicAdopt(c))
 	c.Flags(group, group.PersistentFlags())
 	return group
 }

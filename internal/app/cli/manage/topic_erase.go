@@ -1,0 +1,110 @@
+package manage
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/gregorhq/gregor/internal/app/cli/command"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+)
+
+func topicErase(c *command.Connection) *cobra.Command {
+	var flags command.KeyFlags
+	registry, yes := "", false
+	cmd := c.LongCommand(&cobra.Command{
+		Use:   "erase TOPIC --key KEY",
+		Short: "Remove all records of one key from every replica",
+		Long: `The records are removed from the disks of all nodes, and from tiered storage. No offset changes. A tombstone
+tells consumers to delete their copies, and is itself erased after delete.retention.ms. This cannot be undone.
+
+` + command.KeyHelp + `
+
+The command waits for the result, and names the copies that it cannot reach. It fails if nothing makes progress for
+--timeout, as when a node is down. An erasure that the cluster has recorded then goes on by itself.
+
+JSON fields: recorded, done, key_hash (as in the audit log), found_in (partitions), tombstones_until_ms, waiting,
+unreached.`,
+		Example: `  gregor topic erase accounts --key ann
+  gregor topic erase accounts --key-base64 AAAAKg== --yes
+  gregor topic erase orders --key '{"id":7}' --key-schema orders-key`,
+		Args:              command.Exactly(1, "topic name"),
+		ValidArgsFunction: c.CompleteOneTopic,
+		PreRunE: func(*cobra.Command, []string) error {
+			if !flags.Given() {
+				return command.WrongUsage("name the key to erase with --key or --key-base64")
+			}
+			return flags.Check()
+		},
+	}, func(s *command.Session, args []string) error {
+		ctx, cancel := context.WithTimeout(s.Ctx, c.Timeout)
+		defer cancel()
+		topic := args[0]
+		if _, err := s.Admin.Topics(ctx, topic); err != nil {
+			return err
+		}
+		key, err := flags.Bytes(ctx, command.RegistryFlags{Connection: *c, URL: registry}, topic)
+		if err == nil && !yes {
+			err = confirm(s.Cmd, fmt.Sprintf("All records with the key %.200q will be erased from topic %s. This cannot be undone.", key, topic))
+		}
+		if err != nil {
+			return err
+		}
+		bar := command.NewBar(s.Cmd.ErrOrStderr())
+		state, err := s.Admin.Erase(s.Ctx, topic, key, func(state wire.Erased) { bar.Say("waiting for: " + waitingFor(state)) })
+		if bar.End(); err != nil && s.Ctx.Err() == nil {
+			return fmt.Errorf("erase from topic %s: %w", topic, err)
+		}
+		return errors.Join(s.Print(state, func(w *strings.Builder) error {
+			writeErased(w, topic, state)
+			return nil
+		}), unfinishedErasure(state))
+	})
+	flags.Flags(cmd, "the `KEY` to erase")
+	cmd.Flags().StringVar(&registry, "registry", "", command.RegistryHelp)
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
+	return command.ArgumentFlag(cmd, "topic", c.CompleteTopics)
+}
+
+func waitingFor(state wire.Erased) string {
+	return cmp.Or(strings.Join(state.Waiting, "; "), "the reports of the nodes")
+}
+
+// unfinishedErasure returns nil if the erasure is done.
+func unfinishedErasure(state wire.Erased) error {
+	switch {
+	case state.Done:
+		return nil
+	case state.Recorded:
+		return fmt.Errorf(`the erasure is not done, and goes on by itself (see "gregor status"); waiting for: %s`, waitingFor(state))
+	}
+	return fmt.Errorf("the cluster has not confirmed the erasure, so run the command again; waiting for: %s", waitingFor(state))
+}
+
+func writeErased(w *strings.Builder, topic string, state wire.Erased) {
+	where := fmt.Sprintf("topic %s, partition %s", topic, command.Cell(state.Found))
+	switch {
+	case !state.Recorded:
+		return
+	case len(state.Found) == 0:
+		fmt.Fprintf(w, "the key was not found in topic %s\n", topic)
+		fmt.Fprintln(w, "keys are compared byte by byte: a binary key needs --key-base64 or --key-schema")
+	case state.Done:
+		fmt.Fprintf(w, "erased the key from %s\n", where)
+	default:
+		fmt.Fprintf(w, "the key's records in %s, are hidden, but not yet erased everywhere\n", where)
+	}
+	if state.TombstonesUntil != 0 {
+		fmt.Fprintf(w, "a tombstone holds the key until %s\n", time.UnixMilli(state.TombstonesUntil).UTC().Format(time.RFC3339))
+	}
+	fmt.Fprintf(w, "the key's hash for the audit log is %s\n", command.Cell(state.KeyHash))
+	for _, phrase := range state.Unreached {
+		fmt.Fprintf(w, "not reached: %s\n", command.Cell(phrase))
+	}
+	fmt.Fprintln(w, "not checked: sinks, dead letters, other topics, consumers and disk snapshots")
+}
