@@ -36,6 +36,7 @@ var areas = []struct {
 	}},
 	{"test/simulation", []string{"."}},
 	{"internal/service", []string{"httpapi keyed schema", "admin", "browse", "monitor", "console gateway registry"}},
+	{"eventstore", []string{"."}},
 	{"connect", []string{"."}},
 	{"internal/connect", []string{
 		"child convert host testkit/tables transient",
@@ -150,6 +151,7 @@ func TestPlantedImportsAreFound(t *testing.T) {
 var unwanted = map[string][]string{
 	"gregortest":       {"internal/service/console", "internal/service/gateway", "internal/connect", "cel.dev", "github.com/prometheus"},
 	"streams":          {"internal/broker", "internal/connect", "github.com/prometheus"},
+	"eventstore":       {"internal/broker", "internal/cluster", "internal/service/admin"},
 	"connect":          {"internal/protocol", "internal/service"},
 	"internal/app/cli": {"internal/connect/connector"},
 	"cmd/gregor":       {"test", "testing"},

@@ -110,7 +110,7 @@ func goapiWithout(a, b []string) []string {
 }
 
 // goapiRoots are the directories that contain the public packages.
-var goapiRoots = []string{"streams", "connect", "gregortest"}
+var goapiRoots = []string{"streams", "connect", "eventstore", "gregortest"}
 
 // goapiLoad compiles the public packages, and reads their export data.
 func goapiLoad(t *testing.T) (public []*types.Package) {
