@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/streams/internal/engine"
 )
 
@@ -74,10 +75,11 @@ func (q *inputQueue) setFirst(fetched []*kgo.Record) {
 // taskOutput produces a task's output records. The first record that cannot be written stops the app, or aborts the
 // transaction.
 type taskOutput struct {
-	client *kgo.Client      // nil until the task runs
-	early  []engine.Message // records that processors emitted during initialization, before client was set
-	dirty  bool             // the task has written records since the last commit
-	err    atomic.Pointer[error]
+	client  *kgo.Client      // nil until the task runs
+	early   []engine.Message // records that processors emitted during initialization, before client was set
+	dirty   bool             // the task has written records since the last commit
+	err     atomic.Pointer[error]
+	targets admin.Destinations
 	// logged maps the changelog of each on-disk store to the offset after the last written record, or -1.
 	logged map[string]*atomic.Int64
 }
@@ -103,6 +105,10 @@ func (p *taskOutput) produce(m engine.Message) {
 	r := &kgo.Record{Topic: m.Topic, Partition: m.Partition, Key: m.Key, Value: m.Value, Headers: m.Headers}
 	if m.Timestamp != engine.NoTimestamp {
 		r.Timestamp = time.UnixMilli(m.Timestamp)
+	}
+	if err := p.targets.Unconditional(context.Background(), p.client, r); err != nil {
+		p.err.CompareAndSwap(nil, new(fmt.Errorf("streams: write to %s: %w", r.Topic, transactionError{err})))
+		return
 	}
 	p.client.Produce(context.Background(), r, func(r *kgo.Record, err error) {
 		if err != nil {

@@ -374,3 +374,29 @@ func TestJoinNeedsCopartitionedTopics(t *testing.T) {
 		t.Fatal(err)
 	}
 }
+
+func TestConditionsAreNotForwardedToTopicWithKeyIndex(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, map[string]int32{"in": 1, "plain": 1})
+	if _, err := c.admin.CreateTopic(t.Context(), 5, -1, map[string]*string{"key.index.enable": new("true")}, "events"); err != nil {
+		t.Fatal(err)
+	}
+	want := map[string]string{}
+	for _, key := range strings.Fields("a b c d e f") {
+		want[key] = "v"
+		c.client.Produce(t.Context(), &kgo.Record{Topic: "in", Key: []byte(key), Value: []byte("v"),
+			Headers: []kgo.RecordHeader{{Key: "expected-offset", Value: []byte("77")}, {Key: "append", Value: []byte("1:2")}}}, nil)
+	}
+	c.flush()
+	c.run(streams.Config{}, func(b *streams.Builder) {
+		in := stream(b, "in")
+		in.To(topicOf("events"))
+		in.To(topicOf("plain"))
+	})
+	c.waitForTable("events", want)
+	c.waitForTable("plain", want)
+	c.client.AddConsumeTopics("plain")
+	if got := c.client.PollRecords(t.Context(), 1).Records()[0].Headers; len(got) != 2 || got[0].Key != "expected-offset" {
+		t.Errorf("a topic without an index got the headers %q", got)
+	}
+}

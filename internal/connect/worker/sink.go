@@ -277,6 +277,9 @@ func (s *sinkRun) reject(ctx context.Context, r *kgo.Record, err error) error {
 		s.topics[topic] = true
 	}
 	letter := deadLetter(r, topic, s.id.Connector, s.id.Task, cause, s.config.Bool("errors.deadletterqueue.context.headers.enable"))
+	if err := s.targets.Fit(ctx, s.client, letter); err != nil {
+		return &kafkaError{err}
+	}
 	s.activity.DeadLetters.Add(1)
 	if err := s.client.ProduceSync(ctx, letter).FirstErr(); err != nil {
 		s.activity.LostDeadLetters.Add(1)

@@ -33,6 +33,7 @@ type task struct {
 	pipeline *pipeline
 	topics   map[string]bool // topics that the task has used
 	limits   sync.Map        // by topic: max.message.bytes, as an int32
+	targets  admin.Destinations
 
 	transaction transaction
 	keys        map[string][]byte // by canonical source partition: the key of the record that stores its position
@@ -292,6 +293,9 @@ func (t *task) write(ctx context.Context, client *kgo.Client, config connect.Con
 				return err
 			}
 		}
+		if err := t.targets.Unconditional(ctx, client, k); err != nil {
+			return &kafkaError{err}
+		}
 		records, converted[i] = append(records, k), k
 	}
 	t.activity.read(read)
@@ -368,7 +372,8 @@ func (t *task) prepareTopic(ctx context.Context, client *kgo.Client, config conn
 // withoutRejected is called after brokers have rejected some of the records. It returns the records that have to be
 // written again.
 func (t *task) withoutRejected(ctx context.Context, client *kgo.Client, records []*kgo.Record, rejected map[*kgo.Record]error) (again []*kgo.Record, err error) {
-	changed := map[string]bool{} // topics whose limit changed; smaller batches may now succeed
+	changed := map[string]bool{}   // topics whose limit changed; smaller batches may now succeed
+	var current admin.Destinations // a topic may have got its key index a moment ago
 	for _, r := range records {
 		cause := rejected[r]
 		if cause == nil {
@@ -380,6 +385,16 @@ func (t *task) withoutRejected(ctx context.Context, client *kgo.Client, records 
 		if _, checked := changed[r.Topic]; errors.Is(cause, kerr.MessageTooLarge) && !checked {
 			if changed[r.Topic], err = t.readLimit(ctx, client, r.Topic); err != nil {
 				return nil, err
+			}
+		}
+		if errors.Is(cause, kerr.InvalidRecord) {
+			if indexed, err := current.Indexed(ctx, client, r.Topic); err != nil {
+				return nil, &kafkaError{err}
+			} else if indexed && admin.RemoveConditions(r) {
+				again = append(again, r)
+				continue
+			} else if indexed {
+				cause = fmt.Errorf("topic %s: %w; %s", r.Topic, cause, admin.KeyIndexRules)
 			}
 		}
 		if changed[r.Topic] {

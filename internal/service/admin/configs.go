@@ -54,6 +54,9 @@ func (c *Client) AnyBroker(ctx context.Context) (Resource, error) {
 	return Resource{}, errors.New("all brokers are fenced")
 }
 
+// Name returns the name of the topic, the group or the broker.
+func (r Resource) Name() string { return r.name }
+
 func (r Resource) String() string {
 	switch {
 	case r.kind == kmsg.ConfigResourceTypeTopic:

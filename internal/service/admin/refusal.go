@@ -4,18 +4,26 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
-// ExplainRefusal adds the reason to a producer's error if one of the topics takes no writes, because the client library
-// drops the broker's message. It names the link if the user may describe the cluster. It returns other errors as they are.
+// ExplainRefusal adds the reason to a producer's error if one of the topics takes no writes or has a key index, because
+// the client library drops the broker's message. It names the link if the user may describe the cluster.
+// It returns other errors as they are.
 func (c *Client) ExplainRefusal(ctx context.Context, err error, topics ...string) error {
-	if !errors.Is(err, kerr.PolicyViolation) {
+	if !errors.Is(err, kerr.PolicyViolation) && !errors.Is(err, kerr.InvalidRecord) {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
+	if errors.Is(err, kerr.InvalidRecord) {
+		if slices.ContainsFunc(topics, func(topic string) bool { return c.RecordRules(ctx, topic).Indexed }) {
+			return Explain(err, "a record was rejected: "+KeyIndexRules)
+		}
+		return err
+	}
 	links := c.TopicLinks(ctx)
 	for _, topic := range topics {
 		if l := links[topic]; l != nil && !l.State.Open() {

@@ -107,6 +107,8 @@ type CreatedTopic struct {
 	Replication int16  `json:"replication"`
 	ID          string `json:"id"`
 	Error       string `json:"error,omitempty"`
+	// Configs includes the inherited ones. It is empty if the user may not describe them.
+	Configs map[string]*string `json:"-"`
 }
 
 // CreateTopic creates a topic. If the topic exists, the error wraps kerr.TopicAlreadyExists.
@@ -114,7 +116,12 @@ func (c *Client) CreateTopic(ctx context.Context, t NewTopic) (CreatedTopic, err
 	answer, err := c.createTopic(ctx, t)
 	switch {
 	case err == nil:
-		return CreatedTopic{Topic: t.Name, Created: !t.DryRun, Partitions: answer.NumPartitions, Replication: answer.ReplicationFactor, ID: kafka.TopicID(answer.TopicID).String()}, nil
+		configs := map[string]*string{}
+		for _, c := range answer.Configs {
+			configs[c.Name] = c.Value
+		}
+		return CreatedTopic{Topic: t.Name, Created: !t.DryRun, Partitions: answer.NumPartitions, Replication: answer.ReplicationFactor,
+			ID: kafka.TopicID(answer.TopicID).String(), Configs: configs}, nil
 	case errors.Is(err, kerr.TopicAlreadyExists):
 		return CreatedTopic{Topic: t.Name}, withCode(err, "topic %q already exists", t.Name)
 	case errors.Is(err, kerr.InvalidReplicationFactor):
@@ -203,6 +210,7 @@ type RecordRules struct {
 	MaxBytes    int  // maximum batch size; 0 if the cluster does not report it
 	KeyRequired bool // the topic is compacted
 	Timed       bool // the topic has timed delivery
+	Indexed     bool // the topic has a key index
 }
 
 // RecordRules returns a topic's requirements for its records.
@@ -216,6 +224,8 @@ func (c *Client) RecordRules(ctx context.Context, topic string) RecordRules {
 		switch e.Key {
 		case "max.message.bytes":
 			rules.MaxBytes, _ = strconv.Atoi(*e.Value)
+		case "key.index.enable":
+			rules.Indexed = isTrue(e.Value)
 		case "timed.delivery.enable":
 			rules.Timed = strings.EqualFold(*e.Value, "true")
 		case "cleanup.policy":

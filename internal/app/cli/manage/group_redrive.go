@@ -67,6 +67,7 @@ type redrive struct {
 	// Otherwise, a client with write access to the dead letter topic could make this command write to any topic.
 	sources map[admin.TopicPartition]bool
 	batch   []*kgo.Record // the most recently read batch of original records
+	targets admin.Destinations
 }
 
 func (r *redrive) progressGroup() string { return r.Group + "-redrive" }
@@ -78,7 +79,7 @@ func (r *redrive) run() error {
 		return err
 	}
 	dial := func(options ...kgo.Opt) (*kgo.Client, error) { return s.Flags.Dial(s.Ctx, options...) }
-	if err := reader.Open(dial, kgo.RecordPartitioner(kgo.ManualPartitioner()),
+	if err := reader.Open(dial, kgo.RecordPartitioner(admin.ExplicitPartitioner{Partitioner: kgo.StickyKeyPartitioner(nil)}),
 		kgo.RecordDeliveryTimeout(max(s.Flags.Timeout, time.Second))); err != nil {
 		return err
 	}
@@ -152,6 +153,9 @@ func (r *redrive) returnAll(producer *kgo.Client, letters browse.Batch) error {
 			return err
 		}
 		if original != nil {
+			if err := r.targets.Fit(s.Ctx, s.Client, original); err != nil {
+				return err
+			}
 			records = append(records, original)
 		}
 	}

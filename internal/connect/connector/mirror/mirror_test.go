@@ -415,3 +415,29 @@ func TestSourceWithJavaSettings(t *testing.T) {
 	}))
 	wantOnce(t, target, "orders", 1, 1)
 }
+
+func TestConditionsAreRemovedOnlyForTopicsWithKeyIndex(t *testing.T) {
+	before, after := gregortest.Start(t), gregortest.Start(t)
+	createTopic(t, before, "events", 1, "key.index.enable", "true")
+	createTopic(t, before, "plain", 1)
+	createTopic(t, after, "events", 1, "key.index.enable", "true")
+	produce(t, after, "events", 1, 0, 1) // the copies get other offsets
+	for _, topic := range []string{"events", "plain"} {
+		for _, version := range []string{"none", "0", "1"} {
+			r := &kgo.Record{Topic: topic, Key: []byte("ann"), Value: []byte(version),
+				Headers: []kgo.RecordHeader{{Key: "expected-offset", Value: []byte(version)}, {Key: "h"}}}
+			if err := client(t, before).ProduceSync(t.Context(), r).FirstErr(); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	url, _ := workertest.Start(t, after.Addr(), mirror.Plugins("1")...)
+	connecttest.Create(t, url, "old", fast(before, "Mirror", nil))
+	for topic, count := range map[string]int{"events": 4, "plain": 3} {
+		for got := range consume(t, client(t, after, fromStart(topic)...), count) {
+			if strings.Contains(got, "expected-offset") != (topic == "plain") || !strings.Contains(got, "h=") {
+				t.Errorf("%s has %s", topic, got)
+			}
+		}
+	}
+}
