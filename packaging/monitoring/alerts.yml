@@ -142,6 +142,15 @@ groups:
           console: >-
             http://{{ printf "gregor_build_info{job=%q}" $labels.job | query | first | label "instance"
             }}/
+      - alert: GregorErasureStuck
+        expr: max by (job) (gregor_erasure_age_seconds) > 600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "An erasure is not done, so a disk or the bucket may still have the key's records."
+          console: >-
+            http://{{ printf "gregor_build_info{job=%q}" $labels.job | query | first | label "instance"
+            }}/
       - alert: GregorLinkSourceUnreachable
         expr: max by (job, link) (gregor_link_failing) > 0
         for: 5m

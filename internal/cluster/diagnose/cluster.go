@@ -39,7 +39,7 @@ func (s *Snapshot) Problems() []Problem {
 	add(s.joiningVoters())
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
-		for _, rule := range []func(*Node) *Problem{s.nodeDown, s.disk, s.outOfSync, s.certificate, s.clock} {
+		for _, rule := range []func(*Node) *Problem{s.nodeDown, s.disk, s.outOfSync, s.certificate, s.clock, s.keyIndex} {
 			add(rule(n))
 		}
 	}
@@ -50,6 +50,7 @@ func (s *Snapshot) Problems() []Problem {
 	for _, p := range slices.Concat(s.ignoredSettings(), s.bucketProblems(), s.linkProblems()) {
 		add(p)
 	}
+	add(s.stuckErasure())
 	if s.allUp() {
 		add(s.oneReplica())
 	}

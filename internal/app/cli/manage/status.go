@@ -36,7 +36,7 @@ Exit status: 0 healthy, 1 degraded or another error, 2 usage error, 3 unreachabl
 
 JSON fields: healthy, cluster, controller, brokers (id, host, port, rack, fenced, state, disks, leaders, replicas),
 topics, internal_topics, partitions, leaderless, under_replicated, moving, groups, connectors, bucket (url, failing,
-bytes, objects, lag_bytes, lag_segments, lag_seconds), backup (running, age_seconds), links (name, from, state,
+bytes, objects, lag_bytes, lag_segments, lag_seconds), backup (running, age_seconds), erasures, links (name, from, state,
 topics, stopped, lag, error), problems, warnings, and
 details, which lists the problems and warnings with their causes and remedies.`,
 		Example: `  gregor status
@@ -87,8 +87,9 @@ type clusterStatus struct {
 	Bucket          *diagnose.Bucket       `json:"bucket,omitempty"`
 	Backup          *diagnose.Backup       `json:"backup,omitempty"`
 	Links           []diagnose.LinkSummary `json:"links,omitempty"`
-	Problems        []string               `json:"problems"` // why the cluster is not healthy
-	Warnings        []string               `json:"warnings"` // what else needs attention
+	Erasures        int                    `json:"erasures,omitempty"` // that are pending
+	Problems        []string               `json:"problems"`           // why the cluster is not healthy
+	Warnings        []string               `json:"warnings"`           // what else needs attention
 	Details         []diagnose.Problem     `json:"details"`
 }
 
@@ -109,6 +110,8 @@ func degrades(p diagnose.Problem) bool {
 func statusOf(v *monitor.View) clusterStatus {
 	s := clusterStatus{Cluster: v.ID, Controller: v.Controller, Groups: len(v.Groups), Problems: []string{},
 		Warnings: []string{}, Details: v.Found, Bucket: v.Bucket(), Backup: v.Backup()}
+	erasures, _ := v.Erasures()
+	s.Erasures = erasures.Erasures
 	for _, l := range v.Links() {
 		s.Links = append(s.Links, diagnose.SumUpLink(l))
 	}
@@ -170,6 +173,9 @@ func writeStatus(w *strings.Builder, s clusterStatus) error {
 		fmt.Fprintf(w, "connectors  %s\n", command.CountText(int64(*s.Connectors)))
 	}
 	s.writeBucket(w)
+	if s.Erasures > 0 {
+		fmt.Fprintf(w, "erasures    %d pending\n", s.Erasures)
+	}
 	for _, l := range s.Links {
 		fmt.Fprintf(w, "link        %s\n", command.Cell(linkText(l)))
 	}
