@@ -144,6 +144,7 @@ func alterConfigs(s *command.Session, of admin.Resource, changes []admin.ConfigC
 	err := s.Admin.AlterConfigs(s.Ctx, of, changes, dryRun)
 	if err == nil && !dryRun {
 		prepareDeadLetters(s, of, changes)
+		noticeNewIndex(s, of, changes)
 	}
 	if !errors.Is(err, kerr.InvalidConfig) {
 		return err
@@ -164,6 +165,22 @@ func prepareDeadLetters(s *command.Session, of admin.Resource, changes []admin.C
 	if err := s.Admin.PrepareDeadLetters(s.Ctx, of, changes); err != nil {
 		s.Notice("warning: %v", err)
 	}
+}
+
+// noticeNewIndex warns if the changes give a key index to a topic with retention.
+func noticeNewIndex(s *command.Session, of admin.Resource, changes []admin.ConfigChange) {
+	if !slices.ContainsFunc(changes, func(c admin.ConfigChange) bool { return c.Key == config.KeyIndex }) {
+		return
+	}
+	entries, _ := s.Admin.Configs(s.Ctx, of)
+	values := map[string]*string{}
+	for _, e := range entries {
+		values[e.Key] = e.Value
+	}
+	for _, c := range changes { // the broker that answered may not know them yet
+		values[c.Key] = c.Value
+	}
+	s.NoticeHistoryLoss(of.Name(), values)
 }
 
 // suggestKey adds a suggestion to an error about an unknown key, unless a Gregor broker has already added one.

@@ -77,6 +77,7 @@ func createTopic(s *command.Session, t admin.NewTopic, keys []string, ifNotExist
 	created, err := s.Admin.CreateTopic(s.Ctx, t)
 	switch {
 	case err == nil:
+		s.NoticeHistoryLoss(t.Name, created.Configs)
 		prepareDeadLetters(s, admin.TopicResource(t.Name),
 			[]admin.ConfigChange{{Key: config.OnInvalidRecord, Value: t.Configs[config.OnInvalidRecord]}})
 	case errors.Is(err, kerr.TopicAlreadyExists) && ifNotExists:

@@ -24,6 +24,8 @@ type consumeOptions struct {
 	json, exitAtEnd, follow, fromBeginning, regex bool
 	count                                         int64
 	partitions                                    string
+	key                                           command.KeyFlags
+	last                                          bool
 
 	print   recordPrinter
 	decoder browse.Decoder
@@ -67,6 +69,11 @@ With --decode, keys and values are shown in a different format:
 With --where, only the records that match a filter are printed. ` + browse.FilterHelp + ` With --decode schema, the
 filter sees the decoded records.
 
+With --key, the command prints the committed records of one key, oldest first, and exits. The topic needs
+key.index.enable=true. The offset of the last record is the key's version, for "produce --expect".
+
+` + command.KeyHelp + `
+
 With --group, the command reads as a member of a consumer group. It resumes where the group left off and commits the
 offsets of the records it prints or filters out.
 
@@ -78,11 +85,15 @@ Keys and values that are not valid UTF-8 appear in key_base64 and value_base64.`
   gregor consume orders --offset @-2h --until @-1h -o json | jq .value
   gregor consume orders --decode schema
   gregor consume orders -e --where 'value.amount > 500'
+  gregor consume accounts --key ann -f '%o %v\n'
   gregor consume --regex 'orders-.*' -f '%t %v\n'
   gregor consume orders -g billing -n 100`,
 		Args: command.AtLeast(1, "topic name"),
 		RunE: func(cmd *cobra.Command, topics []string) error {
 			if err := o.check(cmd); err != nil {
+				return command.UsageError{Err: err}
+			}
+			if err := o.checkKey(cmd, topics); err != nil {
 				return command.UsageError{Err: err}
 			}
 			return command.Interruptible(cmd, func(ctx context.Context) error { return o.run(ctx, cmd, topics) })
@@ -97,6 +108,8 @@ Keys and values that are not valid UTF-8 appear in key_base64 and value_base64.`
 	f.BoolVar(&o.json, "json", false, "same as -o json")
 	f.StringVar(&o.decode, "decode", "text", "show keys and values as `FORMAT`: text, json, base64 or schema")
 	f.StringVar(&o.where, "where", "", "print only records that match this `FILTER`: words or a CEL expression")
+	o.key.Flags(c, "print the records of this `KEY`, and exit")
+	f.BoolVar(&o.last, "last", false, "with --key, print only its last record")
 	f.StringVar(&o.registry, "registry", "", command.RegistryHelp)
 	f.StringVar(&o.null, "null-value", "", "print this `TEXT` for a null key or value")
 	f.StringVar(&o.offset, "offset", "beginning", "`WHERE` to start: beginning, end, N, -N or @TIME")

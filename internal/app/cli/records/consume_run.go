@@ -41,6 +41,9 @@ func newConsumption(o *consumeOptions, cmd *cobra.Command, topics []string) *con
 }
 
 func (c *consumption) run(ctx context.Context, cmd *cobra.Command) error {
+	if c.o.key.Given() {
+		return c.readKey(ctx, cmd)
+	}
 	if err := c.plan(ctx, cmd); err != nil || c.reader.Finished() {
 		return err
 	}

@@ -33,6 +33,9 @@ type produceOptions struct {
 	keyGiven, nullGiven, formatGiven bool
 	keySchema, valueSchema, registry string
 	delay, expires                   deadline
+	expect                           string
+	conditional                      bool // --expect is given
+	expected                         int64
 }
 
 // Produce returns the command "gregor produce".
@@ -65,6 +68,10 @@ the same for keys.
 --delay and --expires need a topic with timed.delivery.enable=true. Each takes a duration from now, such as 10m, or a
 time, such as 2030-01-02T15:04:05Z.
 
+With --expect, all records must have the same key. They are written together if the key's last record is at that
+offset, or with "none", if the key has no records. Otherwise, nothing is written, and the exit status is 1. The topic
+needs key.index.enable=true.
+
 The command exits once all records are acknowledged. If it fails, it reports how many records were acknowledged.`,
 		Example: `  gregor produce words hello world
   gregor produce words < /usr/share/dict/words
@@ -74,6 +81,7 @@ The command exits once all records are acknowledged. If it fails, it reports how
   gregor consume old -e -o json | gregor produce new --json
   gregor produce orders '{"id":7}' --value-schema order.avsc
   gregor produce reminders 'call Ann' --delay 10m --expires 1h
+  gregor produce accounts -k ann opened 'paid 5' --expect none
   gregor produce people -k ann -Z ''   # deletes ann from a compacted topic`,
 		Args: command.AtLeast(1, "topic name"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -98,6 +106,7 @@ The command exits once all records are acknowledged. If it fails, it reports how
 	f.StringVar(&o.null, "null-value", "", "send null for a key or value equal to this `TEXT`")
 	f.Var(&o.delay, "delay", "deliver the records after a `DURATION|TIME`")
 	f.Var(&o.expires, "expires", "do not deliver the records after a `DURATION|TIME`")
+	f.StringVar(&o.expect, "expect", "", "write only if the key's version is `OFFSET|none`")
 	f.BoolVar(&o.create, "create", false, "create the topic if it does not exist")
 	f.StringVar(&o.keySchema, "key-schema", "", "`FILE|SUBJECT` with the key schema")
 	f.StringVar(&o.valueSchema, "value-schema", "", "`FILE|SUBJECT` with the value schema")
@@ -143,6 +152,9 @@ func (o *produceOptions) run(ctx context.Context, cmd *cobra.Command, topic stri
 	defer client.Close()
 	p := &production{o: o, topic: topic, rules: rules, keys: keys, values: encodedValues, client: client, progress: newProgress(cmd.ErrOrStderr()), notices: cmd.ErrOrStderr(), stopReading: stopReading}
 	p.progress.shown = p.progress.shown && !in.terminal // the progress line would be mixed with the text that the user types
+	if o.conditional {
+		return p.appendAll(ctx, source)
+	}
 	return p.run(ctx, source)
 }
 
@@ -172,7 +184,7 @@ func producerOptions(codec, acks string) ([]kgo.Opt, error) {
 // options checks the flags, and returns the client options that they require. It neither reads the input nor connects.
 func (o *produceOptions) options(cmd *cobra.Command, values []string) ([]kgo.Opt, error) {
 	options, err := producerOptions(o.codec, o.acks)
-	if err != nil {
+	if err = cmp.Or(err, o.checkExpect(cmd)); err != nil {
 		return nil, err
 	}
 	ways := 0
@@ -326,6 +338,8 @@ func (o *produceOptions) prepare(ctx context.Context, cmd *cobra.Command, topic 
 		wanted := admin.NewTopic{Name: topic, Partitions: -1, Replication: -1}
 		if o.timed() {
 			wanted.Configs = map[string]*string{config.TimedDelivery: new("true")}
+		} else if o.conditional {
+			wanted.Configs = map[string]*string{config.KeyIndex: new("true")}
 		}
 		created, err := s.Admin.CreateTopic(ctx, wanted)
 		if err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
@@ -333,6 +347,7 @@ func (o *produceOptions) prepare(ctx context.Context, cmd *cobra.Command, topic 
 		}
 		if err == nil {
 			s.Notice("created topic %s with %s", topic, command.Plural(created.Partitions, "partition"))
+			s.NoticeHistoryLoss(topic, created.Configs)
 		}
 	}
 	topics, err := s.Admin.Topics(ctx, topic)
@@ -348,6 +363,9 @@ func (o *produceOptions) prepare(ctx context.Context, cmd *cobra.Command, topic 
 	}
 	if rules.MaxBytes == 0 {
 		rules.MaxBytes = defaultMaxBatch
+		if o.json || o.formatGiven { // only these can be copies
+			rules.Indexed, _ = s.Admin.HasKeyIndex(ctx, topic)
+		}
 	}
 	rules.MaxBytes = min(max(rules.MaxBytes, 1024), largestBatch)
 	return rules, nil

@@ -29,6 +29,7 @@ type production struct {
 	notices             io.Writer
 	stopReading         context.CancelFunc
 	given, acknowledged atomic.Int64 // records passed to the client, and records acknowledged by the brokers
+	removedConditions   bool
 }
 
 // allocatedRecords is how many records are allocated at a time.
@@ -51,7 +52,11 @@ func (p *production) run(ctx context.Context, source recordSource) error {
 		p.progress.add(1, int64(len(r.Key)+len(r.Value)))
 	}
 	go p.watch(work, fail)
-	err := p.send(work, source, done)
+	err := p.each(work, source, func(r *kgo.Record) error {
+		p.given.Add(1)
+		p.client.Produce(work, r, done) // blocks while the client's buffer is full
+		return nil
+	})
 	if work.Err() == nil {
 		_ = p.client.Flush(work) // errors are reported to each record's callback
 	}
@@ -114,8 +119,8 @@ func (p *production) diskProblems(ctx context.Context) []string {
 	return admin.New(p.client, stalledAfter).DiskProblems(ctx)
 }
 
-// send passes all records to the Kafka client, which blocks while its buffer is full.
-func (p *production) send(work context.Context, source recordSource, done func(*kgo.Record, error)) error {
+// each reads all records, completes and encodes them, and passes them to send.
+func (p *production) each(work context.Context, source recordSource, send func(*kgo.Record) error) error {
 	var headers []kgo.RecordHeader
 	for _, h := range p.o.headers {
 		key, value, _ := strings.Cut(h, "=")
@@ -139,6 +144,7 @@ func (p *production) send(work context.Context, source recordSource, done func(*
 		if _, lines := source.(*lineSource); lines && p.values != nil && !p.o.tombstones && r.Key == nil && len(bytes.TrimSpace(r.Value)) == 0 {
 			continue // a blank line is not JSON, so --value-schema skips it, as --json does
 		}
+		p.fitCopy(source, r)
 		p.complete(r, headers)
 		if err := p.encode(r); err != nil {
 			unit := "record"
@@ -150,8 +156,12 @@ func (p *production) send(work context.Context, source recordSource, done func(*
 		if r.Key == nil && p.rules.KeyRequired {
 			return fmt.Errorf("record %d has no key, and topic %q is compacted: use --key or --key-delimiter", n, p.topic)
 		}
-		p.given.Add(1)
-		p.client.Produce(work, r, done)
+		if r.Key == nil && (p.rules.Indexed || p.o.conditional) {
+			return fmt.Errorf("record %d has no key, which a key index needs: use --key or --key-delimiter", n)
+		}
+		if err := send(r); err != nil {
+			return err
+		}
 	}
 	return nil
 }
@@ -209,6 +219,8 @@ func (p *production) failure(err error, acknowledged string) error {
 			reason += ": " + strings.Join(problems, ", ")
 		}
 		return fmt.Errorf("%s; %s; the topic may contain some of the other records", reason, acknowledged)
+	case errors.Is(err, kerr.InvalidRecord) && p.rules.Indexed:
+		return fmt.Errorf("a record was rejected: %w; %s; %s", admin.Explain(err, ""), admin.KeyIndexRules, acknowledged)
 	case errors.Is(err, kerr.InvalidRecord) && p.rules.Timed:
 		return fmt.Errorf("a record was rejected: %w; deliver-at and expires-at must be in "+
 			"Unix milliseconds or RFC 3339, and deliver-at must be before expires-at and within "+

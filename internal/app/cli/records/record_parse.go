@@ -249,12 +249,13 @@ func parseHeaders(r *kgo.Record, text string) error {
 type jsonSource struct {
 	decoder                *json.Decoder
 	keySchema, valueSchema bool
+	copied                 bool // the last record had an offset, so it comes from a topic
 }
 
 type jsonInput struct {
 	Topic       string          `json:"topic"`
 	Partition   *int32          `json:"partition"`
-	Offset      int64           `json:"offset"`
+	Offset      *int64          `json:"offset"`
 	Timestamp   *int64          `json:"timestamp"`
 	Key         json.RawMessage `json:"key"`
 	KeyBase64   string          `json:"key_base64"`
@@ -270,7 +271,7 @@ type jsonInput struct {
 func newJSONSource(in io.Reader, keySchema, valueSchema bool) *jsonSource {
 	d := json.NewDecoder(in)
 	d.DisallowUnknownFields()
-	return &jsonSource{d, keySchema, valueSchema}
+	return &jsonSource{decoder: d, keySchema: keySchema, valueSchema: valueSchema}
 }
 
 func (s *jsonSource) next(r *kgo.Record) error {
@@ -299,7 +300,7 @@ func (s *jsonSource) next(r *kgo.Record) error {
 		}
 		r.Headers = append(r.Headers, kgo.RecordHeader{Key: h.Key, Value: value})
 	}
-	r.Partition = -1
+	r.Partition, s.copied = -1, in.Offset != nil
 	if in.Partition != nil {
 		r.Partition = *in.Partition
 	}
