@@ -48,7 +48,7 @@ func (d *dumper) metadataBatch(kind string, fields []any, batch []byte) error {
 		return err
 	}
 	for _, r := range b.Records {
-		fields := pairs(r)
+		fields := pairs(withoutSecret(r))
 		if d.json {
 			fields = withDeprecatedFields(fields)
 		}
@@ -57,6 +57,14 @@ func (d *dumper) metadataBatch(kind string, fields []any, batch []byte) error {
 		}
 	}
 	return nil
+}
+
+// withoutSecret hides the value of the erasures' ledger. Its secret would let a reader test keys against the audit log.
+func withoutSecret(r metadata.Record) metadata.Record {
+	if c, is := r.(*metadata.ConfigRecord); is && c.Resource.Type == metadata.LedgerResource && c.Value != nil {
+		return &metadata.ConfigRecord{Resource: c.Resource, Key: c.Key, Value: new("•••")}
+	}
+	return r
 }
 
 // deprecatedFields pairs the names of fields with the names that they had in the first release.
