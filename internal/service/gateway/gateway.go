@@ -28,6 +28,7 @@ import (
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
+	"github.com/gregorhq/gregor/internal/service/keyed"
 	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
@@ -110,6 +111,7 @@ type Gateway struct {
 type connected struct {
 	client Client
 	kafka  *kgo.Client
+	keys   *keyed.Client
 	uses   int         // the number of requests that are using the Kafka client
 	idle   *time.Timer // closes the Kafka client; nil while the client is in use
 	seen   seenTopics
@@ -219,7 +221,7 @@ func (g *Gateway) acquire(c Client) (*connected, error) {
 		if err != nil {
 			return nil, err
 		}
-		own = &connected{client: c, kafka: kafka}
+		own = &connected{client: c, kafka: kafka, keys: keyed.New(kafka)}
 		g.clients[c] = own
 	}
 	if own.idle != nil {

@@ -60,7 +60,12 @@ func (c *call) produce() error {
 	}
 	defer release()
 	record.Value = append([]byte{}, body...) // an empty body is an empty value, not a null one
-	if err := c.writer(record.Topic).write(record)(); err != nil {
+	if httpapi.IsConditional(c.r) {
+		err = c.appendIf(record)
+	} else {
+		err = c.writer(record.Topic).write(record)()
+	}
+	if err != nil {
 		return err
 	}
 	c.reply(http.StatusOK, produced{record.Topic, record.Partition, record.Offset, record.Timestamp.UnixMilli()})
@@ -78,7 +83,7 @@ type writer struct {
 	// creates is set if the writer has a missing topic created. refused is the reason why brokers do not create it.
 	creates bool
 	refused error
-	// obstacle is the reason why the topic rejects invalid records although it should write dead letters.
+	// obstacle is the likely reason why the topic rejects records: its key index, or dead letters that it cannot write.
 	obstacle     error
 	findRefusal  sync.Once
 	refusal      error // why the topic takes no writes
@@ -95,6 +100,9 @@ func (c *call) writer(topic string) *writer { return &writer{call: c, topic: top
 // until the cluster has acknowledged the record, or returns an error. Once the attempt to send the record has finished,
 // write clears its key, value and headers.
 func (w *writer) write(record *kgo.Record) (wait func() error) {
+	if httpapi.IsConditional(w.r) {
+		return func() error { return httpapi.NewError(http.StatusBadRequest, httpapi.NoConditions) }
+	}
 	err := w.create()
 	if err == nil {
 		err = w.checkPartition(record.Partition)
@@ -140,7 +148,13 @@ func (w *writer) cleanUp(err error) error {
 		w.findRefusal.Do(func() { w.refusal = w.brokers.ExplainRefusal(w.r.Context(), err, w.topic) })
 		return w.refusal
 	case errors.Is(err, kerr.InvalidRecord): // the Kafka client drops the broker's explanation
-		w.findObstacle.Do(func() { w.obstacle = w.brokers.DeadLetterObstacle(w.r.Context(), w.topic) })
+		w.findObstacle.Do(func() {
+			if w.brokers.RecordRules(w.r.Context(), w.topic).Indexed {
+				w.obstacle = errors.New(admin.KeyIndexRules)
+			} else {
+				w.obstacle = w.brokers.DeadLetterObstacle(w.r.Context(), w.topic)
+			}
+		})
 		if e := explain(err); w.obstacle != nil {
 			return httpapi.NewError(e.Code, e.Message+"; "+w.obstacle.Error())
 		}

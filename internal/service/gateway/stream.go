@@ -37,7 +37,7 @@ const (
 	maxIDPartitions = 32
 )
 
-// stream sends the records of a topic.
+// stream sends the records of a topic, or those of one key.
 func (c *call) stream() error {
 	topic, values := c.r.PathValue("topic"), c.r.URL.Query()
 	q := browse.Query{Topics: []string{topic}, Timeout: timeout}
@@ -83,6 +83,10 @@ func (c *call) stream() error {
 	if err != nil {
 		return invalid(err)
 	}
+	key, err := c.keyQuery(q)
+	if err != nil {
+		return invalid(err)
+	}
 	if id := c.r.Header.Get("Last-Event-ID"); id != "" {
 		if q.Resume, err = parseID(id); err != nil {
 			return invalid(err)
@@ -97,6 +101,9 @@ func (c *call) stream() error {
 		return err
 	}
 	defer c.gateway.leave(c.Client)
+	if key != nil {
+		return c.history(*key, limit, &decoder)
+	}
 	ctx, cancel := context.WithTimeout(c.r.Context(), timeout)
 	reader, err := browse.Plan(ctx, c.brokers, q)
 	cancel()
