@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"time"
@@ -19,8 +20,8 @@ func accountName(n int) string { return fmt.Sprintf("account-%02d", n) }
 
 // customers generate commands: they open accounts, deposit money and withdraw it. Some withdrawals exceed the balance.
 type customers struct {
-	s       *demo.Demo
-	numbers [accountCount]int64 // each account's last command number
+	s        *demo.Demo
+	commands chan<- Command
 }
 
 func (c *customers) sendCommands(ctx context.Context) error {
@@ -29,8 +30,7 @@ func (c *customers) sendCommands(ctx context.Context) error {
 		if n >= accountCount {
 			account = c.s.Rand.IntN(accountCount)
 		}
-		c.numbers[account]++
-		command := Command{Number: c.numbers[account], Kind: "deposit", Cents: 1 + c.s.Rand.Int64N(100_00)}
+		command := Command{ID: rand.Text(), Account: accountName(account), Kind: "deposit", Cents: 1 + c.s.Rand.Int64N(100_00)}
 		switch chance := c.s.Rand.IntN(100); {
 		case n < accountCount:
 			command.Kind, command.Cents = "open", 0
@@ -39,8 +39,19 @@ func (c *customers) sendCommands(ctx context.Context) error {
 		case chance == 99:
 			command.Kind, command.Cents = "open", 0
 		}
-		return demo.Produce(c.s, commands, accountName(account), command, time.Now())
+		c.send(ctx, command)
+		if n%10 == 0 { // a double click: two writers race for the same account
+			c.send(ctx, command)
+		}
+		return nil
 	})
+}
+
+func (c *customers) send(ctx context.Context, command Command) {
+	select {
+	case c.commands <- command:
+	case <-ctx.Done():
+	}
 }
 
 // showAccount prints one account from the reader's store every two seconds.

@@ -21,20 +21,15 @@ func driver(t *testing.T, build func() (*streams.Topology, error)) *streamstest.
 	return streamstest.NewDriver(t, built)
 }
 
-func TestWriterAnswersEachCommandWithOneEvent(t *testing.T) {
-	d := driver(t, writerTopology)
-	in := streamstest.NewInput(d, commands)
-	for n, c := range []Command{
+func TestEachCommandBecomesOneEvent(t *testing.T) {
+	var account Account
+	var got []string
+	for _, c := range []Command{
 		{Kind: "deposit", Cents: 5}, {Kind: "open"}, {Kind: "open"}, {Kind: "deposit", Cents: 100}, {Kind: "deposit"}, {Kind: "withdraw", Cents: 101},
 		{Kind: "withdraw", Cents: 100}, {Kind: "burn", Cents: 1},
 	} {
-		c.Number = int64(n + 1)
-		in.Send("ann", c, time.Now())
-	}
-	in.Send("ann", Command{Number: 4, Kind: "deposit", Cents: 100}, time.Now()) // the same command again, as after a crash
-	var got []string
-	for _, r := range streamstest.NewOutput(d, events).Read() {
-		got = append(got, fmt.Sprintf("%d %s %s", r.Value.Command, r.Value.Kind, r.Value.Reason))
+		e := account.decide(c)
+		account, got = account.apply(e), append(got, fmt.Sprintf("%d %s %s", e.Number, e.Kind, e.Reason))
 	}
 	want := []string{
 		"1 refused no such account", "2 opened ", "3 refused account is already open", "4 deposited ", "5 refused amount must be positive",
@@ -48,7 +43,7 @@ func TestWriterAnswersEachCommandWithOneEvent(t *testing.T) {
 func TestReaderAppliesEachEventOnce(t *testing.T) {
 	d := driver(t, readerTopology)
 	in := streamstest.NewInput(d, events)
-	for _, e := range []Event{{1, "opened", 0, ""}, {2, "deposited", 70, ""}, {2, "deposited", 70, ""}, {3, "refused", 900, "…"}, {4, "withdrawn", 50, ""}} {
+	for _, e := range []Event{{1, "", "opened", 0, ""}, {2, "", "deposited", 70, ""}, {2, "", "deposited", 70, ""}, {3, "", "refused", 900, "…"}, {4, "", "withdrawn", 50, ""}} {
 		in.Send("ann", e, time.Now())
 	}
 	if got, _ := accounts.Open(d).Get("ann"); got != (Account{20, 4, true}) {
@@ -63,9 +58,9 @@ func TestReaderAppliesEachEventOnce(t *testing.T) {
 	}
 }
 
-// The commands are sent in three rounds, with a restart of the writer in between. Each command must take effect exactly
-// once. A reader that starts later computes the same accounts from the events.
-func TestCommandsTakeEffectOnceAcrossRestarts(t *testing.T) {
+// The writers race for more money than there is, and get each command twice. A reader that starts later computes the
+// account from the events.
+func TestRacingWritersSpendMoneyOnce(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	s, err := demo.New(ctx, []string{gregortest.Start(t).Addr()}, 7, topics)
@@ -73,40 +68,23 @@ func TestCommandsTakeEffectOnceAcrossRestarts(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer s.Close()
-	const rounds, each = 3, 40
-	want := map[string]Account{}
-	number := int64(0)
-	for round := range rounds {
-		for range each {
-			number++
-			for account := range accountCount {
-				c := Command{Number: number, Kind: "deposit", Cents: number}
-				if number == 1 {
-					c.Kind = "open"
-				}
-				if err := demo.Produce(s, commands, accountName(account), c, time.Now()); err != nil {
-					t.Fatal(err)
-				}
-				want[accountName(account)] = want[accountName(account)].apply(want[accountName(account)].decide(c))
-			}
+	for _, step := range []struct {
+		kind  string
+		count int
+	}{{"open", 1}, {"deposit", 10}, {"withdraw", 20}} {
+		commands := make(chan Command, 2*step.count)
+		for n := range cap(commands) {
+			commands <- Command{fmt.Sprint(step.kind, n/2), "ann", step.kind, 100}
 		}
-		writer, err := app(s, "writer", writerTopology)
-		if err != nil {
+		close(commands)
+		if err := (&writers{s: s, commands: commands}).run(ctx); err != nil {
 			t.Fatal(err)
 		}
-		running, stop := context.WithCancel(ctx)
-		if err := s.RunAll(running, writer.Run, func(ctx context.Context) error {
-			defer stop()
-			seen := 0
-			return demo.Consume(ctx, s, events, func(string, Event, time.Time) bool {
-				seen++
-				return seen < (round+1)*each*accountCount
-			})
-		}); err != nil {
-			t.Fatal(err)
-		}
-		stop()
 	}
+	if all, err := readAll(ctx, s, events); err != nil || len(all) != 31 {
+		t.Fatalf("got %d events: %v", len(all), err)
+	}
+	want := map[string]Account{"ann": {0, 31, true}}
 	reader, err := app(s, "late-reader", readerTopology)
 	if err != nil {
 		t.Fatal(err)

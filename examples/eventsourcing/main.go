@@ -19,20 +19,18 @@ func main() {
 }
 
 func run(ctx context.Context, s *demo.Demo) error {
-	writer, err := app(s, "ledger-writer", writerTopology)
-	if err != nil {
-		return err
-	}
 	reader, err := app(s, "ledger-reader", readerTopology)
 	if err != nil {
 		return err
 	}
-	customers := &customers{s: s}
-	if err := s.RunAll(ctx, writer.Run, reader.Run, customers.sendCommands,
+	commands := make(chan Command)
+	customers, writers := &customers{s, commands}, &writers{s: s, commands: commands}
+	if err := s.RunAll(ctx, writers.run, reader.Run, customers.sendCommands,
 		func(ctx context.Context) error { return customers.showAccount(ctx, reader) },
 		func(ctx context.Context) error { return serveAccounts(ctx, s, reader) }); err != nil {
 		return err
 	}
+	s.Printf("%d writers decided again after %d conflicts.", writerCount, writers.conflicts.Load())
 	return replay(context.WithoutCancel(ctx), s)
 }
 
@@ -87,7 +85,7 @@ func replay(ctx context.Context, s *demo.Demo) error {
 	}
 	again := map[string]Account{}
 	for _, e := range allEvents {
-		if a := again[e.key]; e.value.Command > a.Events {
+		if a := again[e.key]; e.value.Number > a.Events {
 			again[e.key] = a.apply(e.value)
 		}
 	}
