@@ -40,6 +40,9 @@ const (
 // maxHeaders limits the number of headers in a record. A small compressed batch can expand to millions of headers.
 const maxHeaders = 10_000
 
+// HeaderCount returns the number of headers.
+func (r *Record) HeaderCount() int { return max(len(r.headers), r.Record.HeaderCount()) }
+
 // Headers returns the record's headers, or none if there are too many.
 func (r *Record) Headers() []batch.Header {
 	if r.headers != nil || r.HeaderCount() > maxHeaders {
@@ -170,12 +173,16 @@ func (f *Filter) MatchKafka(ctx context.Context, k *kgo.Record) (bool, error) {
 	if f == nil {
 		return true, nil
 	}
+	return f.Match(ctx, fromKafka(k))
+}
+
+func fromKafka(k *kgo.Record) *Record {
 	r := &Record{Partition: k.Partition,
 		Record: batch.Record{Offset: k.Offset, Timestamp: k.Timestamp.UnixMilli(), Key: k.Key, Value: k.Value}}
 	for _, h := range k.Headers {
 		r.headers = append(r.headers, batch.Header(h))
 	}
-	return f.Match(ctx, r)
+	return r
 }
 
 func inHeaders(r *Record, word []byte) bool {

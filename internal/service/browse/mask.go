@@ -102,6 +102,9 @@ func (m *Mask) apply(ctx context.Context, r *Record) (err error) {
 	return err
 }
 
+// HidesKey reports whether the mask, which may be nil, covers any part of the keys.
+func (m *Mask) HidesKey() bool { return m != nil && m.fields.under("key") != nil }
+
 // hide masks the given fields in data. If data is not a JSON object or array, all of it is masked, because the fields
 // could be anywhere in it.
 func (m *Mask) hide(ctx context.Context, data []byte, f fields) ([]byte, error) {

@@ -159,7 +159,11 @@ func (s *Search[T]) read(ctx context.Context, p *strand[T]) error {
 	}
 	p.pending, p.reached, p.chunk = found, reached, max(to-from, 1)
 	if len(found) <= s.keep/2 && s.source.Bytes-bytes < maxChunkBytes {
-		p.chunk = min(2*p.chunk, maxChunk)
+		if s.source.keys == nil {
+			p.chunk = min(2*p.chunk, maxChunk)
+		} else { // the offsets of other keys cost nothing
+			p.chunk = min(4*p.chunk, p.unread.To)
+		}
 	}
 	return nil
 }
@@ -177,7 +181,7 @@ func Newest[T any](ctx context.Context, source *Source, ranges []admin.Range, fi
 			*found, matches = append(*found, value), matches+1
 		}
 	}
-	if filter == nil {
+	if filter == nil && source.keys == nil {
 		return Length(ranges), nil
 	}
 	for _, p := range s.all {

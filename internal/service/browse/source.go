@@ -13,6 +13,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	batch "github.com/gregorhq/gregor/internal/protocol/record"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/keyed"
 )
 
 const (
@@ -42,7 +43,9 @@ type Source struct {
 	topic     string
 	id        kafka.TopicID
 	leaders   map[int32]int32
-	perOffset int64 // the estimated number of bytes that one offset takes up in the log
+	perOffset int64         // the estimated number of bytes that one offset takes up in the log
+	keys      *keyed.Client // nil without OnlyKey
+	key       []byte
 }
 
 // NewSource returns a source for a topic. The timeout limits each fetch, including retries.
@@ -66,6 +69,9 @@ var ErrStop = errors.New("stop reading")
 // Scan calls visit for the records of a partition in the offset range [from, to). It skips
 // control records.
 func (s *Source) Scan(ctx context.Context, partition int32, from, to int64, visit func(*Record) error) error {
+	if s.keys != nil {
+		return s.scanKey(ctx, partition, from, to, visit)
+	}
 	// Only a read_committed fetch lists aborted transactions, but such a fetch stops at the first open transaction.
 	for committed, stable := true, int64(0); from < to; {
 		p, err := s.fetch(ctx, partition, from, to, committed)

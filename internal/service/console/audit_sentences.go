@@ -43,6 +43,8 @@ const passwordsAPI = "AlterUserScramCredentials"
 // loggedChange has the fields of the logged requests that need more than a verb and a list of names.
 type loggedChange struct {
 	Link, Action          string
+	ErasedKeyHash         string
+	Done                  bool
 	NewUsers              []string
 	Upsertions, Deletions []struct{ Name, Mechanism string }
 	Resources             []struct {
@@ -66,6 +68,10 @@ func (l *auditLine) deed() string {
 	}
 	verb, c := cmp.Or(auditVerbs[l.Data.API], "sent "+l.Data.API+" for"), l.change()
 	switch {
+	case c.ErasedKeyHash != "" && c.Done:
+		verb = "erased a key from"
+	case c.ErasedKeyHash != "":
+		verb = "began to erase a key from"
 	case c.Link != "" && c.Action == "failover":
 		return "failed over the link " + c.Link
 	case c.Link != "":

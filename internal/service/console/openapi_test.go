@@ -70,6 +70,8 @@ var parameterDocs = map[string]string{
 	"from":      "Where the range begins: beginning, end, an offset, -N records before the end, or @TIME such as @-1h.",
 	"until":     "Where the range ends, in the same form as from.",
 	"before":    "The first record to keep: end, an offset, -N records before the end, or @TIME such as @-7d.",
+	"key":       "Only the committed records with this key. The topic needs key.index.enable.",
+	"key_of":    "Like key, for the key of the record at PARTITION/OFFSET.",
 	"columns":   "Fields to extract, such as value.amount,headers.source.",
 	"order":     "newest (the default), oldest, or live for a sample of at most 50 new records per second.",
 	"format":    "ndjson (the default), which \"gregor produce --json\" reads, or csv.",

@@ -17,10 +17,14 @@ import (
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/service/httpapi"
 )
 
 func (c *call) produce(n *NewRecord) (result Produced, err error) {
 	name := c.r.PathValue("topic")
+	if httpapi.IsConditional(c.r) {
+		return result, invalid("", httpapi.NoConditions)
+	}
 	var numbers []int32
 	if n.Partition != nil {
 		numbers = []int32{*n.Partition}
@@ -142,6 +146,7 @@ type replaying struct {
 	Replay
 	*selection
 	started, reported time.Time
+	targets           admin.Destinations
 
 	mu     sync.Mutex // guards the fields below, which the Kafka client's callbacks also use
 	line   ReplayLine
@@ -160,6 +165,7 @@ func (c *call) replay() (err error) {
 	} else if c.mask(r.name) != nil {
 		return conflict("masked", "ask an administrator for the role unmasked", "the records of %s have masked fields", r.name)
 	}
+	r.key, r.keyOf = r.Key, r.KeyOf
 	if err = c.enter(c.searches, nil); err == nil {
 		err = c.open(r.selection)
 	}
@@ -247,6 +253,8 @@ func (r *replaying) copy(original *browse.Record) error {
 		return nil
 	}
 	if err := r.pace(); err != nil {
+		return err
+	} else if err := r.targets.Fit(r.ctx, r.kafka, copied); err != nil {
 		return err
 	}
 	r.kafka.Produce(r.ctx, copied, func(_ *kgo.Record, err error) {

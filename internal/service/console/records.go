@@ -38,6 +38,8 @@ type selection struct {
 	numbers    []int32
 	from       admin.Position
 	until      *admin.Position
+	key        *string
+	keyOf      string      // the PARTITION/OFFSET of a record with the key
 	topic      admin.Topic // the fields from here on are set by open
 	partitions []admin.TopicPartition
 	ranges     []admin.Range
@@ -84,7 +86,14 @@ func (c *call) selectByQuery() (*selection, error) {
 	if err != nil {
 		return nil, err
 	}
-	return c.selectRecords(c.parameter("q"), c.parameter("from"), c.parameter("until"), partitions)
+	s, err := c.selectRecords(c.parameter("q"), c.parameter("from"), c.parameter("until"), partitions)
+	if err != nil {
+		return nil, err
+	}
+	if s.keyOf = c.parameter("key_of"); c.r.URL.Query().Has("key") {
+		s.key = new(c.r.URL.Query().Get("key"))
+	}
+	return s, nil
 }
 
 // open finds the offsets of a selection. The caller must have called enter first.
@@ -96,8 +105,10 @@ func (c *call) open(s *selection) (err error) {
 	defer cancel()
 	s.source = browse.NewSource(c.kafka, s.topic, timeout)
 	s.source.Mask = c.mask(s.name)
-	s.ranges, err = admin.New(c.kafka, timeout).Ranges(ctx, s.partitions, s.from, s.until, false)
-	return err
+	if s.ranges, err = admin.New(c.kafka, timeout).Ranges(ctx, s.partitions, s.from, s.until, false); err != nil {
+		return err
+	}
+	return s.narrowToKey(ctx)
 }
 
 // mask returns the mask for a topic's records, or nil if the user may see all their fields.
@@ -339,7 +350,7 @@ func (c *call) readOne(visit func(*browse.Record) error) error {
 		missing.Code, missing.Message = "not_found", fmt.Sprintf("%s has not been written; the next offset is %d", name, r.To)
 		return missing
 	default:
-		missing.Message = name + " has been replaced by a newer record with the same key, or marks the end of a transaction"
+		missing.Message = name + " has been replaced by a newer record with the same key, has been erased, or marks the end of a transaction"
 	}
 	result := error(missing)
 	err = s.source.Scan(c.ctx, r.Partition, at, at+1, func(r *browse.Record) error {

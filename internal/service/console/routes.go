@@ -19,7 +19,7 @@ type route struct {
 
 const (
 	listParameters  = "?q&sort&limit&cursor"
-	rangeParameters = "?q&partition&from&until&columns"
+	rangeParameters = "?q&partition&from&until&columns&key&key_of"
 	ndjson          = "application/x-ndjson"
 )
 

@@ -130,7 +130,7 @@ func (c *call) topic() (TopicDetail, error) {
 	}
 	d := TopicDetail{topicOf(v, t, c.readersByTopic(v)[t.Name]), t.ID, len(nodes), subject(v, t.Name+"-key"),
 		c.operations(auth.Topic, t.Name, auth.Read, auth.Write, auth.Alter, auth.Delete, auth.DescribeConfigs,
-			auth.AlterConfigs), v.Tiered(t.Name)}
+			auth.AlterConfigs), v.Tiered(t.Name), strings.EqualFold(t.Config["key.index.enable"], "true")}
 	d.Trend = c.trend(v, "topic", t.Name, "records_in")
 	return d, nil
 }
@@ -201,6 +201,9 @@ func (c *call) createTopic(t *NewTopic) (result CreatedTopic, err error) {
 		t.Name, created.Partitions, created.Replication}
 	if v, err := c.Monitor.View(c.ctx); err == nil && created.Replication == 1 && len(v.Nodes) > 1 {
 		result.warn("With one replica, a partition is unavailable whenever its node is down.")
+	}
+	if limits := admin.HistoryLoss(created.Configs); limits != nil {
+		result.warn("With %s, keys lose their oldest records. The value -1 keeps them.", strings.Join(limits, " and "))
 	}
 	return result, nil
 }

@@ -51,6 +51,8 @@ type TopicDetail struct {
 	May []string `json:"may"`
 	// Tiered is null unless the topic is tiered and the user may describe the cluster.
 	Tiered *diagnose.Tiered `json:"tiered"`
+	// KeyIndex is set if the records can be read by key.
+	KeyIndex bool `json:"key_index"`
 }
 
 // Reader is a group that reads a topic.
@@ -323,6 +325,9 @@ type Replay struct {
 	From       string  `json:"from,omitempty"`
 	Until      string  `json:"until,omitempty"`
 	Partitions []int32 `json:"partitions,omitempty"`
+	// Key selects one key in a topic with a key index. KeyOf names the key by a record, as PARTITION/OFFSET.
+	Key   *string `json:"key,omitempty"`
+	KeyOf string  `json:"key_of,omitempty"`
 	// Topic is the topic to write the copies to. By default, a dead letter goes to the topic that it originally came
 	// from, and any other record goes to the topic that was searched.
 	Topic string  `json:"topic,omitempty"`

@@ -539,6 +539,8 @@ export interface Replay {
   from?: string
   until?: string
   partitions?: number[]
+  key?: string
+  key_of?: string
   topic?: string
   rate?: number
 }
@@ -677,6 +679,7 @@ export interface TopicDetail {
   key_schema: string
   may: string[]
   tiered: Tiered | null
+  key_index: boolean
 }
 
 export interface TopicLeaders {

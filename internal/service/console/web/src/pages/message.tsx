@@ -108,6 +108,8 @@ export function Detail(p: Props) {
     m.key?.format === 'text' && !m.key.truncated
       ? `key == ${JSON.stringify(m.key.text)}`
       : m.key?.format === 'json' && m.key.text.length < 200 && m.key.text
+  const typed = m.key?.format === 'text' && /^[^\r\n]{1,200}$/.test(m.key.text)
+  const history = topic.key_index && m.key && { key: typed ? m.key.text : '', key_of: typed ? '' : idOf(m) }
   useKeys({ c: async () => (await copy(m.value?.text ?? '')) && toast('The value is copied.') })
   return (
     <>
@@ -151,7 +153,12 @@ export function Detail(p: Props) {
             Edit and produce
           </button>
         )}
-        {sameKey && (
+        {history && (
+          <Link className="button small" to={withParams(page, history)}>
+            Key history
+          </Link>
+        )}
+        {sameKey && !history && (
           <Link className="button small" to={withParams(page, { q: sameKey })}>
             Same key
           </Link>

@@ -1,6 +1,6 @@
 // The input fields of the message search: the query, and the range of the topic to search.
 
-import { Clock, Search as SearchIcon, X } from 'lucide-react'
+import { Clock, KeyRound, Search as SearchIcon, X } from 'lucide-react'
 import { type KeyboardEvent, useEffect, useLayoutEffect, useRef, useState } from 'react'
 import { detailsOf, useLive } from '../api/client'
 import type { FilterCheck } from '../api/types'
@@ -102,6 +102,43 @@ export function Query({ value, fields, again }: { value: string; fields: string[
         <span className="complaint" role="status">
           {f.sentence(error.message)} {f.sentence(detailsOf(error).hint ?? '')}
         </span>
+      )}
+    </span>
+  )
+}
+
+/** KeyField limits the list to the history of one key, which the topic's index finds without a search. */
+export function KeyField({ search: { key, key_of } }: { search: Search }) {
+  const [text, setText] = useState(key)
+  useEffect(() => setText(key), [key, key_of])
+  const show = (key: string) => void go(here({ key, key_of: '', partition: '', at: '' }))
+  const onKey = (e: KeyboardEvent<HTMLInputElement>) => {
+    if (e.key === 'Enter') show(text)
+    if (e.key === 'Enter' || e.key === 'Escape') e.currentTarget.blur()
+  }
+  return (
+    <span className="field" style={{ flex: 'none', width: 190 }}>
+      <KeyRound />
+      <input
+        aria-label="History of a key"
+        placeholder={key_of ? `The key of ${key_of}` : 'Any key'}
+        spellCheck={false}
+        autoComplete="off"
+        autoCapitalize="off"
+        value={text}
+        onChange={(e) => setText(e.target.value)}
+        onKeyDown={onKey}
+      />
+      {(key || key_of) && (
+        <button
+          type="button"
+          className="button plain small"
+          style={{ marginRight: -7 }}
+          aria-label="Show all keys"
+          onClick={() => show('')}
+        >
+          <X />
+        </button>
       )}
     </span>
   )

@@ -4,7 +4,7 @@ import { setParams, useParam } from '../lib/router'
 import { topicColumns, useStore } from '../lib/store'
 
 /** Search selects records of a topic. The message list, downloads and replays all use the same Search. */
-export type Search = Record<'q' | 'partition' | 'from' | 'until', string>
+export type Search = Record<'q' | 'partition' | 'from' | 'until' | 'key' | 'key_of', string>
 
 export const columnsOf = (topic: string) => topicColumns.get().find(([t]) => t === topic)?.[1] ?? ''
 

@@ -17,7 +17,7 @@ import { Meter } from '../parts/page'
 import { Empty, ErrorNote, Failure, Skeleton } from '../parts/state'
 import { Detail, isColumn, isJson, useWhole } from './message'
 import { MessageList } from './messages-list'
-import { Query, RangeDialog, RangeField } from './messages-query'
+import { KeyField, Query, RangeDialog, RangeField } from './messages-query'
 import { Ribbon } from './messages-ribbon'
 import { type Columns, columnsOf, type Search, useColumns } from './messages-state'
 import { Produce } from './produce'
@@ -53,6 +53,8 @@ function Browser({ topic }: { topic: TopicDetail }) {
   const live = order === 'live'
   const search = {
     q: get('q'),
+    key: get('key'),
+    key_of: get('key_of'),
     partition: get('partition'),
     from: live ? '' : get('from'),
     until: live ? '' : get('until'),
@@ -208,6 +210,7 @@ function Controls(p: { topic: TopicDetail; order: string; search: Search; stream
         />
       )}
       {!live && <RangeField search={search} />}
+      {(topic.key_index || search.key || search.key_of) && <KeyField search={search} />}
       <Query value={search.q} fields={known} again={stream.restart} />
       {stream.running ? (
         !live &&
@@ -391,7 +394,7 @@ function NoRecords({
         <button
           type="button"
           className="button"
-          onClick={() => setParams({ q: '', partition: '', from: '', until: '' })}
+          onClick={() => setParams({ q: '', key: '', key_of: '', partition: '', from: '', until: '' })}
         >
           Clear the search
         </button>

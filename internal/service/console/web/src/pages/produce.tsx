@@ -65,7 +65,7 @@ function Form({ topic, replace, done, ...p }: Props) {
   const partition = chosen ?? (like?.key && key === like.key.text ? String(like.partition) : '')
   const [format, setFormat] = useState(initialFormat(topic, like))
   const [text, setText] = useState(() => editable(like?.value))
-  const [headers, setHeaders] = useState(like?.headers ?? [])
+  const [headers, setHeaders] = useState(like?.headers.filter((h) => !(topic.key_index && isCondition(h))) ?? [])
   const [keyFormat, setKeyFormat] = useState(
     like?.key?.format.replace('json', 'text') ?? (topic.key_schema ? 'schema' : 'text'),
   )
@@ -202,6 +202,9 @@ function Verdict({ text, fits }: { text: string; fits?: string }) {
     )
   return /^\s*[{[]/.test(text) && !parse(text) && <span className="tag warn push">not valid JSON: sent as text</span>
 }
+
+/** isCondition reports whether a header belongs to the original's conditional append, and so would fail a copy. */
+const isCondition = (h: Header) => h.key === 'expected-offset' || h.key === 'append'
 
 function HeaderFields({ headers, set }: { headers: Header[]; set: (headers: Header[]) => void }) {
   const change = (i: number, part: Partial<Header>) => set(headers.with(i, { ...headers[i], ...part }))

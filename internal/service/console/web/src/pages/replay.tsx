@@ -39,6 +39,8 @@ export function Replay({ topic, search }: { topic: string; search: Search }) {
   const settled = useSettled(target.trim(), 400)
   const body = {
     q: search.q || undefined,
+    key: search.key || undefined,
+    key_of: search.key_of || undefined,
     from: search.from || undefined,
     until: search.until || undefined,
     partitions: search.partition ? search.partition.split(',').map(Number) : undefined,
