@@ -157,7 +157,7 @@ func TestSettingsThatWouldBreakConditionsAreRefused(t *testing.T) {
 	if code := c.Request(c.Hosts[0], grow).(*kmsg.CreatePartitionsResponse).Topics[0].ErrorCode; code != kafka.InvalidPartitions.Code() {
 		t.Errorf("more partitions: %v", kafka.ErrorCode(code))
 	}
-	for i, other := range []string{config.TimedDelivery + "=true", "schema.validation.on.error=dead-letter"} {
+	for i, other := range []string{config.TimedDelivery + "=true", config.AcceptsDeadLetters + "=true", "schema.validation.on.error=dead-letter"} {
 		if code := c.CreateTopic(c.Hosts[0], fmt.Sprint(i), 1, other, "key.index.enable=true"); code != kafka.InvalidConfig {
 			t.Errorf("%s: %v", other, code)
 		}

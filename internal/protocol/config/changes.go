@@ -135,6 +135,8 @@ func CheckTopicConfigs(before, after Layer) error {
 			"again, or early: create a new topic")
 	case IsKeyed(after) && (IsTimed(after) || (Layers{Topic: after}).TopicString("schema.validation.on.error") == "dead-letter"):
 		return errors.New("a topic with " + KeyIndex + "=true can have neither timed delivery nor dead letters for invalid records, which would split appends")
+	case IsKeyed(after) && (Layers{Topic: after}).TopicBool(AcceptsDeadLetters):
+		return errors.New("a topic with " + KeyIndex + "=true cannot accept dead letters, which may lack keys or belong to other partitions")
 	case IsTimed(after) && strings.Contains(policy, "compact"):
 		return errors.New("a topic with " + TimedDelivery + "=true cannot be compacted: use cleanup.policy=delete")
 	}
