@@ -179,6 +179,8 @@ func (r *keyReader) page(q wire.KeyQuery) (page wire.KeyPage, err error) {
 	options := record.DefaultBatchOptions()
 	options.BaseOffset = entries[0].Offset()
 	out, next := record.NewBuilder(options), options.BaseOffset
+	_, typical := entries[0].Place.Span()
+	out.Grow(int(min(typical*int64(len(entries)), pageBytes)))
 	for len(entries) > 0 && out.Size() < pageBytes && r.read < pageReadBytes && entries[0].Offset()-options.BaseOffset < math.MaxInt32/2 || next == options.BaseOffset {
 		if one, ok := r.recordOf(entries[0]); ok {
 			out.AddRecord(one)

@@ -2,6 +2,7 @@ package record
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
@@ -70,6 +71,9 @@ func (b *Builder) Add(timestamp int64, key, value []byte, headers ...Header) {
 	delta := b.lastDelta + 1
 	b.records = appendRecord(b.records, b.advance(timestamp, delta), delta, key, value, headers)
 }
+
+// Grow reserves room for some more bytes of records.
+func (b *Builder) Grow(n int) { b.records = slices.Grow(b.records, n) }
 
 // AddRecord appends a record at the offset r.Offset. Offsets must increase, starting at BaseOffset or above. AddRecord
 // copies the headers without decoding them, because decoded headers can take twenty times as much memory.

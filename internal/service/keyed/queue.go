@@ -64,8 +64,19 @@ func (q *queue) abandon(ctx context.Context, a *pending) {
 
 func (q *queue) run() {
 	for appends := q.take(); len(appends) > 0; appends = q.take() {
+		served := len(appends)
 		q.deliver(appends)
-		runtime.Gosched() // the callers that have just got their results can join the next batch
+		q.gather(served)
+	}
+}
+
+// gather lets the callers that have just got their results join the next batch, for a small part of the time of a sync.
+func (q *queue) gather(callers int) {
+	for began, joined := time.Now(), 0; joined < callers && time.Since(began) < 50*time.Microsecond; {
+		runtime.Gosched()
+		q.mu.Lock()
+		joined = max(len(q.waiting), 1)
+		q.mu.Unlock()
 	}
 }
 
