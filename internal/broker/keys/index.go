@@ -66,6 +66,7 @@ type Index struct {
 	table   []row   // by offset
 	newest  map[kafka.KeyHash]int32
 	closed  bool
+	frozen  bool // see Freeze
 	wasRead bool
 }
 
@@ -134,7 +135,7 @@ func (x *Index) State() State {
 func (x *Index) Add(seen State, base int64, entries []Entry, next int64) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if x.closed || x.state.Next != seen.Next || x.state.cuts != seen.cuts {
+	if x.closed || x.frozen || x.state.Next != seen.Next || x.state.cuts != seen.cuts {
 		return
 	}
 	for _, e := range entries {
@@ -179,6 +180,23 @@ func (x *Index) truncate(to int64) {
 	}
 	x.setTable(x.table[:x.rowsBefore(to)])
 	x.state.First, x.state.Next, x.filed = min(x.state.First, to), to, min(x.filed, to)
+}
+
+// Freeze makes Add fail while the log is truncated, because a reader may then miss even the records that stay. The result ends
+// that, and truncates the index. x may be nil.
+func (x *Index) Freeze() (thaw func(to int64)) {
+	if x == nil {
+		return func(int64) {}
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.frozen = true
+	return func(to int64) {
+		x.mu.Lock()
+		defer x.mu.Unlock()
+		x.frozen = false
+		x.truncate(to)
+	}
 }
 
 // StartAt empties the index, and lets it begin at an offset.

@@ -159,6 +159,17 @@ func TestDamagedFileNeverGivesAWrongAnswer(t *testing.T) {
 	}
 }
 
+func TestWhatWasReadDuringATruncationIsNotIndexed(t *testing.T) {
+	m := newModel(t, 1)
+	m.append(0, 10)
+	thaw, seen := m.Freeze(), m.State()
+	m.Add(seen, 0, nil, 10)
+	thaw(10)
+	m.Add(seen, 0, nil, 10)
+	m.catchUp()
+	m.check(m.compare(m.keys[0], 0, 10, Hint{}))
+}
+
 func TestMergeDropsWhatCompactionHasReplaced(t *testing.T) {
 	m := newModel(t, 1)
 	for range mergeFactor {

@@ -213,8 +213,9 @@ func (p *Partition) truncate(log *storage.Log, epoch int32, end int64) fetchOutc
 		log.SetHighWatermark(end)
 	}
 	was := log.End()
-	defer p.truncateIndex(log)
+	thaw := p.Index().Freeze()
 	cut, err := log.Truncate(end)
+	thaw(log.End())
 	if err != nil {
 		return fetchFailed
 	}
@@ -228,9 +229,8 @@ func (p *Partition) truncate(log *storage.Log, epoch int32, end int64) fetchOutc
 func (p *Partition) startOver(log *storage.Log, at int64, producers []byte) fetchOutcome {
 	p.manager.logger.Info("log ends before the leader's log start, starting over", "partition", p.TopicPartition.String(),
 		"leader", int(p.leader), "end", log.End(), "log_start", at)
-	if x := p.index.Load(); x != nil {
-		defer x.Truncate(p.watermark.Load())
-	}
+	thaw := p.Index().Freeze()
+	defer thaw(p.watermark.Load())
 	if err := log.StartAt(at, producers); err != nil {
 		return fetchFailed
 	}

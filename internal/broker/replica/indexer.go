@@ -11,7 +11,6 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/broker/keys"
-	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/broker/tier"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
@@ -210,10 +209,4 @@ func (p *Partition) indexNext(x *keys.Index, limit int64) error {
 		x.Add(seen, 0, entries, next)
 	}
 	return err
-}
-
-func (p *Partition) truncateIndex(log *storage.Log) {
-	if x := p.index.Load(); x != nil {
-		x.Truncate(log.End())
-	}
 }

@@ -45,7 +45,9 @@ func (l *Log) Suspects() (all []string) {
 // mutex, which the caller does not hold.
 func (l *Log) Erase(e *record.Eraser, may func(from, to int64) bool, partition sync.Locker) error {
 	for at := int64(0); at < e.End; {
+		partition.Lock() // during a truncation, the last segment looks empty
 		end, list := l.End(), l.list()
+		partition.Unlock()
 		i, err := findSegment(list, at), l.usable()
 		if i < len(list)-1 {
 			end = list[i+1].base
