@@ -34,12 +34,12 @@ func (s *Service) ErasedTo(p *replica.Partition, answer func(int64, error)) {
 // erase replaces the next object that has records to erase. Uploads wait meanwhile, because each would void the other.
 func (t *tiering) erase(q *tiered) {
 	e, image := &q.erasure, t.replicas.Image()
-	eraser, number := q.Erasure()
-	if eraser == nil || e.busy || q.erasedTo >= number || image.Ledger().Number != number {
+	eraser := q.Erasure()
+	if eraser == nil || e.busy || q.erasedTo >= eraser.Number || image.Ledger().Number < eraser.Number {
 		return
 	}
 	if e.next == 0 {
-		e.number = number // a later erasure gets a pass of its own
+		e.number = eraser.Number // a later erasure gets a pass of its own
 	}
 	old, ok := image.ObjectAt(q.ID(), e.next)
 	for ok && old.Base < eraser.End && !eraser.Touches(old.Base, old.End) {

@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/cluster/controller"
@@ -56,7 +57,7 @@ func find(image *metadata.Image, topic kafka.TopicID, c wire.Erase) (e metadata.
 func (s *Service) execute(c wire.Erase, answer func(wire.Erased, error)) {
 	var topic *metadata.Topic
 	s.edit(func(e *controller.Editor) error {
-		if topic = e.Image().Topic(c.Topic); topic == nil || kafka.IsInternal(c.Topic) {
+		if topic = e.Image().Topic(c.Topic); topic == nil || kafka.IsInternal(c.Topic) || kafka.IsServiceTopic(c.Topic) {
 			return kafka.Errorf(kafka.InvalidRequest, "the topic %q does not exist, or is internal", c.Topic)
 		}
 		if _, kind, full := find(e.Image(), topic.ID, c); full && kind == 0 {
@@ -68,6 +69,8 @@ func (s *Service) execute(c wire.Erase, answer func(wire.Erased, error)) {
 			answer(wire.Erased{}, err)
 		} else if state := s.state(topic.ID, c); state.Recorded {
 			answer(state, nil)
+		} else if n := slices.IndexFunc(topic.Partitions, func(p *metadata.Partition) bool { return p.Leader == kafka.NoNode }); n >= 0 {
+			answer(wire.Erased{Waiting: []string{fmt.Sprintf("%s-%d: it has no leader", c.Topic, n)}}, nil) // before any tombstone is written
 		} else {
 			askAll(s, s.Image(), wire.MarkKey, c, func(marks map[kafka.NodeID]map[int32]mark, _ []string) { s.record(topic.ID, c, marks, answer) })
 		}
@@ -107,7 +110,7 @@ func (s *Service) record(id kafka.TopicID, c wire.Erase, marks map[kafka.NodeID]
 			if e.Ends, state.Working = append(e.Ends, m.End), state.Working || m.Working; m.Found {
 				e.Found = append(e.Found, p.Number)
 			}
-			if m.Spans != nil {
+			if e.Epochs = append(e.Epochs, m.Epoch); m.Spans != nil {
 				e.Spans[p.Number] = m.Spans
 			}
 			if m.Tombstone {

@@ -42,13 +42,17 @@ func (c cluster) write(partition int32, words string, headers ...record.Header) 
 	return now
 }
 
+func (c cluster) fetch(version int16, partition int32, at int64, maxBytes int32) []byte {
+	req, p := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
+	req.Version, p.Partition, p.FetchOffset, p.PartitionMaxBytes = version, partition, at, maxBytes
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: "t", Partitions: []kmsg.FetchRequestTopicPartition{p}}}
+	return c.Request(c.Leader("t", partition), req).(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches
+}
+
 // read returns a partition's records as OFFSET:KEY=VALUE. It fetches one batch at a time.
 func (c cluster) read(partition int32) (all []string) {
 	for at, end := int64(0), c.offset(partition, -1); at < end; {
-		req, p := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
-		req.Version, p.Partition, p.FetchOffset, p.PartitionMaxBytes = 11, partition, at, 1
-		req.Topics = []kmsg.FetchRequestTopic{{Topic: "t", Partitions: []kmsg.FetchRequestTopicPartition{p}}}
-		data := c.Request(c.Leader("t", partition), req).(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches
+		data := c.fetch(11, partition, at, 1)
 		if len(data) <= record.HeaderSize {
 			c.T.Fatalf("some clients would not get past offset %d", at)
 		}
@@ -175,4 +179,73 @@ func TestDelayedRecordsOfOtherKeysAreStillDeliveredOnce(t *testing.T) {
 		values = append(values, r[strings.Index(r, ":")+1:])
 	}
 	c.expect([]any{values, c.filesWith("alice")}, "[[bob=1 bob=2] []]")
+}
+
+func TestDeliveryGoesOnBetweenErasures(t *testing.T) {
+	c := newCluster(t, config.TimedDelivery+"=true")
+	c.write(0, "0=v 1=v 2=v")
+	c.write(0, "bob=due", record.Header{Key: kafka.DeliverAt, Value: fmt.Append(nil, c.World.Now().UnixMilli()+2000)})
+	for i := range 3 {
+		c.Erase(fmt.Sprint(i), 1)
+		c.World.Run(time.Second)
+	}
+	c.expect(strings.Count(fmt.Sprint(c.read(0)), "bob=due"), "1")
+}
+
+// kafka-go panics at two empty batches, and delivers markers as records.
+func TestOldClientGetsNeitherEmptyBatchesNorMarkers(t *testing.T) {
+	c := newCluster(t)
+	for _, words := range []string{"alice=private", "alice=private", "bob=1", "alice=private"} {
+		c.write(0, words)
+	}
+	c.erase()
+	c.World.Run(3 * time.Minute)
+	for from, want := range map[int64]string{0: "[2]", 3: "[]"} {
+		var bases []int64
+		_ = record.Split(c.fetch(10, 0, from, 1<<20), func(b record.Batch) error { bases = append(bases, b.BaseOffset()); return nil })
+		c.expect(bases, want)
+	}
+}
+
+func TestBatchThatCannotBeDecodedStaysAndIsNamed(t *testing.T) {
+	c, builder := newCluster(t), record.NewBuilder(record.DefaultBatchOptions())
+	builder.Add(c.World.Now().UnixMilli(), nil, []byte("not gzip"))
+	b := builder.Build()
+	b[22] = byte(record.Gzip)
+	b.UpdateCRC()
+	c.expect(c.Append(0, b).ErrorCode, "0")
+	c.write(0, "alice=private")
+	c.erase()
+	c.expect(c.Erase("alice", 1).Unreached[0], "batches that cannot be decoded, up to offset 0 of t-0 (node 0)")
+	c.expect(len(c.filesWith("not gzip")), "3")
+}
+
+func TestRecordsOfAnUncleanLeaderStay(t *testing.T) {
+	c, own := cluster{nodetest.NewClusterOfThree(t, 1)}, kafka.PartitionOf([]byte("alice"), 3)
+	c.CreateTopic(c.Hosts[0], "t", 2, "unclean.leader.election.enable=true", "min.insync.replicas=1", "key.index.enable=true", "delete.retention.ms=420000")
+	c.write(own, "alice=private")
+	leader, follower := c.Leader("t", own), c.Hosts[c.Hosts[0].Node().Image().Partition("t", own).Replicas[1]]
+	follower.Kill()
+	c.World.Run(15 * time.Second)
+	c.write(own, strings.Repeat("alice=private ", 5))
+	c.expect(c.Erase("alice", 1).Recorded, "true")
+	leader.Kill()
+	follower.Start()
+	c.World.Run(330 * time.Second)
+	leader.Start()
+	c.World.Run(20 * time.Second)
+	c.expect([]any{c.Erase("alice", 1).Done, c.filesWith("private")}, "[true []]")
+	c.write(own, "alice=new")
+	c.World.Run(2 * time.Minute)
+	c.expect([]any{c.read(own), fmt.Sprint(c.Load("alice")), leader.Node().Image().Erasures()}, "[[1:alice=new] [new] 1 []]")
+}
+
+func TestNoTombstoneIsWrittenWhileAPartitionHasNoLeader(t *testing.T) {
+	c := cluster{nodetest.NewClusterOfThree(t, 1)}
+	c.CreateTopic(c.Hosts[0], "t", 1)
+	c.write(0, "alice=private")
+	c.Leader("t", 1).Kill()
+	c.World.Run(15 * time.Second)
+	c.expect(c.Erase("alice", 1).Waiting, "[t-1: it has no leader]")
+	c.expect(c.read(0), "[0:alice=private]")
 }

@@ -35,11 +35,13 @@ type searchKey struct {
 // search looks for a key in one partition.
 type search struct {
 	searchKey
-	name               []byte
-	next, end, movedAt int64
-	dropped            atomic.Bool
-	askedAt            atomic.Int64
-	result             atomic.Pointer[mark]
+	name                    []byte
+	next, end, movedAt      int64
+	first, last             int64 // the offsets of the key's records so far, if found is set
+	found, deleted, holding bool  // deleted means that the last one is a tombstone
+	dropped                 atomic.Bool
+	askedAt                 atomic.Int64
+	result                  atomic.Pointer[mark]
 }
 
 func (s *Service) mark(c wire.Erase, answer func(map[int32]mark, error)) {
@@ -63,9 +65,7 @@ func (s *Service) mark(c wire.Erase, answer func(map[int32]mark, error)) {
 		if committed := p.HighWatermark(); m.Done && (committed < m.End || m.Tombstone && committed == m.End || p.CheckLeader(key.epoch) != kafka.None) {
 			m.Done, m.Waiting = false, "its last records are not committed yet"
 		}
-		if marks[n] = m; m.Found {
-			p.HoldDelayed()
-		}
+		marks[n] = m
 	}
 	answer(marks, nil)
 }
@@ -91,19 +91,27 @@ func (s *Service) scan(f *search) {
 	if f.dropped.Load() || s.stopped.Load() {
 		return
 	}
-	found, err := f.step()
-	m := mark{End: f.end, Epoch: f.epoch, Found: found, Tombstone: found && p.Settings().Closed == nil}
-	if m.Tombstone {
-		if _, kind, _ := find(s.Replicas.Image(), p.TopicID, wire.Erase{Key: f.name, Ticket: f.ticket}); kind != 0 {
-			return // the question was late, and nothing would remove a second tombstone
-		}
+	var err error
+	linked := p.Settings().Closed != nil
+	if !f.found || linked {
+		err = f.step()
+	}
+	m := mark{End: f.end, Epoch: f.epoch, Found: f.found, Tombstone: f.found && (!linked || f.deleted)}
+	switch {
+	case !m.Tombstone:
+	case linked: // it takes no writes, but may have its source's tombstone
+		m.End = f.last
+	case s.recorded(f):
+		return // the question was late, and nothing would remove a second tombstone
+	default:
+		s.holdDelayed(f)
 		m.End, err = p.AppendTombstone(f.epoch, f.name)
 	}
 	switch {
 	case err != nil:
 		f.result.Store(&mark{Waiting: err.Error(), Working: s.now()-f.movedAt < 5000})
 		s.scans.After(20*time.Millisecond, func() { s.scan(f) })
-	case found || f.next >= f.end:
+	case f.found && !linked || f.next >= f.end:
 		m.Done, m.Spans = true, f.spans(s.Replicas.Image(), m.End)
 		f.result.Store(&m)
 	default:
@@ -113,7 +121,29 @@ func (s *Service) scan(f *search) {
 	}
 }
 
-func (f *search) step() (found bool, err error) {
+func (s *Service) recorded(f *search) bool {
+	_, kind, _ := find(s.Replicas.Image(), f.partition.TopicID, wire.Erase{Key: f.name, Ticket: f.ticket})
+	return kind != 0
+}
+
+// holdDelayed keeps the key's delayed records from being copied past the tombstone, until the erasure is recorded.
+func (s *Service) holdDelayed(f *search) {
+	var wait func()
+	wait = func() {
+		if f.dropped.Load() || s.stopped.Load() || s.recorded(f) {
+			f.partition.HoldDelayed(-1)
+		} else {
+			s.loop.After(100*time.Millisecond, wait)
+		}
+	}
+	if !f.holding && f.partition.Settings().Limits.Timed {
+		f.holding = true
+		f.partition.HoldDelayed(1)
+		wait()
+	}
+}
+
+func (f *search) step() error {
 	p, size := f.partition, 1<<20
 	f.next = max(f.next, p.LogStart())
 	if x := p.Index(); x != nil {
@@ -124,22 +154,29 @@ func (f *search) step() (found bool, err error) {
 		}
 	}
 	if f.next >= f.end {
-		return false, nil
+		return nil
 	}
 	batches, _, err := p.ReadBatches(f.next, size, f.end, false)
-	next := f.end
+	if err != nil {
+		return err
+	}
+	f.next = f.end
 	for _, b := range batches {
-		if next = b.LastOffset() + 1; !b.Control() && err == nil {
-			err = b.Records(record.Stored, func(r record.Record) error {
-				found = found || r.Key != nil && bytes.Equal(r.Key, f.name)
-				return nil
-			})
+		if f.next = b.LastOffset() + 1; !b.Control() && b.Records(record.Stored, f.visit) != nil {
+			p.NoteOpaque(b.BaseOffset())
 		}
 	}
-	if err == nil && !found {
-		f.next = next
+	return nil
+}
+
+func (f *search) visit(r record.Record) error {
+	if r.Key != nil && bytes.Equal(r.Key, f.name) {
+		if !f.found {
+			f.first = r.Offset
+		}
+		f.found, f.last, f.deleted = true, r.Offset, r.Value == nil
 	}
-	return found, err
+	return nil
 }
 
 // maxSpans limits the size of an erasure in the metadata.
@@ -149,6 +186,9 @@ const maxSpans = 200
 // a log that was erased before the objects.
 func (f *search) spans(image *metadata.Image, end int64) [][2]int64 {
 	p, at := f.partition, f.next
+	if f.found {
+		at = f.first
+	}
 	if list, _ := p.Tier(); list.Objects == 0 {
 		return nil
 	}

@@ -9,8 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/broker/replica"
-	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/broker/tier"
 	"github.com/gregorhq/gregor/internal/cluster/controller"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
@@ -23,78 +21,6 @@ const (
 	maxPhrases    = 10
 	maxPerRound   = 100
 )
-
-// report is how far a node has got.
-type report struct {
-	Purged   int64
-	Problem  string
-	Replicas []replicaReport
-	// Unreached is as in wire.Erased, by topic.
-	Unreached map[string][]string
-}
-
-type replicaReport struct {
-	ID       metadata.PartitionID
-	Erased   int64
-	Objects  int64 // the last erasure that the tiered objects have had; only from the leader
-	Obstacle string
-}
-
-func (s *Service) report(_ wire.Erase, answer func(report, error)) {
-	r, left := report{Unreached: map[string][]string{}}, 1
-	strays := s.Replicas.Strays()
-	finish := func() {
-		if left--; left == 0 {
-			purged, err := s.Replicas.Purged() // last, because a rewrite resets it
-			if r.Purged = purged; err != nil {
-				r.Problem = err.Error()
-			}
-			answer(r, nil)
-		}
-	}
-	s.Replicas.Partitions(func(p *replica.Partition) {
-		eraser, _ := p.Erasure()
-		if eraser == nil || p.Log() == nil || p.Log().Offline() {
-			return
-		}
-		i, own := len(r.Replicas), replicaReport{ID: p.ID(), Erased: p.ErasedTo()}
-		if p.Moving() != nil {
-			own.Erased, own.Obstacle = 0, "it is moving to another directory"
-		} else if slices.ContainsFunc(strays, func(old storage.Stray) bool {
-			return old.TopicPartition == p.TopicPartition && s.Replicas.IsReplaced(old)
-		}) {
-			own.Erased, own.Obstacle = 0, "it keeps its damaged log until the new copy is in sync"
-		} else if p.HighWatermark() < eraser.End {
-			own.Obstacle = "it is behind"
-		}
-		for _, name := range p.Log().Suspects() {
-			r.Unreached[p.Topic] = append(r.Unreached[p.Topic], "the damaged bytes in "+name)
-		}
-		if p.CopiedByLink() {
-			r.Unreached[p.Topic] = append(r.Unreached[p.Topic], "the cluster whose link copies this topic")
-		}
-		if r.Replicas = append(r.Replicas, own); p.Settings().Storage.Tiered && p.CheckLeader(-1) == kafka.None {
-			left++
-			s.Archive.ErasedTo(p, func(number int64, err error) {
-				s.loop.Do(func() {
-					if r.Replicas[i].Objects = number; err != nil {
-						r.Replicas[i].Obstacle = err.Error()
-					}
-					finish()
-				})
-			})
-		}
-	})
-	for _, stray := range strays {
-		r.Unreached[stray.Topic] = append(r.Unreached[stray.Topic], "the stray log "+stray.Path)
-	}
-	for _, d := range s.Replicas.Directories().All() {
-		if d.Failed() != nil {
-			r.Unreached[""] = append(r.Unreached[""], "the failed directory "+d.Path())
-		}
-	}
-	finish()
-}
 
 // round finishes the erasures that all nodes have carried out, and begins those of expired tombstones.
 func (s *Service) round() {
@@ -184,7 +110,8 @@ func (s *Service) finish(ready []metadata.Erasure, reports map[kafka.NodeID]repo
 	var tiered []kafka.TopicID
 	for _, e := range ready {
 		for n := range e.Ends {
-			if s.Image().Tier(metadata.PartitionID{Topic: e.Topic, Partition: int32(n)}).Version > 0 && s.Archive.Remote != nil && !slices.Contains(tiered, e.Topic) {
+			stored := s.Image().Tier(metadata.PartitionID{Topic: e.Topic, Partition: int32(n)}).Version > 0 || s.Image().TopicByID(e.Topic) == nil
+			if stored && s.Archive.Remote != nil && !slices.Contains(tiered, e.Topic) {
 				tiered = append(tiered, e.Topic)
 			}
 		}
@@ -267,7 +194,7 @@ func (s *Service) expireTombstones(editor *controller.Editor) error {
 			for _, n := range e.Tombstones {
 				ends[n]++
 			}
-			second = append(second, metadata.Erasure{Ticket: e.Ticket, Topic: e.Topic, Key: e.Key, Ends: ends, Found: e.Found, Second: true, Spans: spans})
+			second = append(second, metadata.Erasure{Ticket: e.Ticket, Topic: e.Topic, Key: e.Key, Ends: ends, Epochs: e.Epochs, Found: e.Found, Second: true, Spans: spans})
 		}
 	}
 	s.begin(editor, second...)

@@ -151,8 +151,8 @@ func (x *Index) Forget(before map[kafka.KeyHash]int64) error {
 }
 
 // Sorted returns the keys of a map in order.
-func Sorted(offsets map[kafka.KeyHash]int64) []kafka.KeyHash {
-	return slices.SortedFunc(maps.Keys(offsets), func(a, b kafka.KeyHash) int { return bytes.Compare(a[:], b[:]) })
+func Sorted[V any](m map[kafka.KeyHash]V) []kafka.KeyHash {
+	return slices.SortedFunc(maps.Keys(m), func(a, b kafka.KeyHash) int { return bytes.Compare(a[:], b[:]) })
 }
 
 func merged(readers []reader, cleaned int64, keep func(Entry) bool) iter.Seq[Entry] {

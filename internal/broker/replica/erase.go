@@ -3,18 +3,17 @@ package replica
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/base/loop"
-	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/broker/keys"
 	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
-	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // This file carries out erasures on a node; see the design of package erasure.
@@ -31,35 +30,42 @@ type erased struct {
 	number int64
 }
 
+// purge is the removal of the journal and of deleted files, with what had happened before it.
+type purge struct {
+	number  int64                  // of the last erasure
+	deleted int64                  // see storage.Directories.DeletedLogs
+	logs    map[*storage.Log]int64 // the last erasure of each
+	polls   int
+}
+
 // eraser is the work on them.
 type eraser struct {
 	m       *Manager
 	loop    loop.Loop
 	pending atomic.Pointer[erasures] // nil for none
-	purged  atomic.Int64             // the last erasure after which the journals and the deleted files were purged
-	deleted atomic.Int64             // how many logs the node had deleted by then
+	used    atomic.Bool              // the cluster has had an erasure
+	purged  atomic.Pointer[purge]    // the last finished one, or nil
 	problem atomic.Pointer[error]
 
 	running bool
-	purging int64
-	dirty   bool
+	purging *purge
 }
 
-const eraseTick = 50 * time.Millisecond
+const eraseTick, maxPolls = 50 * time.Millisecond, 100
 
 // update calls publish to make the image visible. New erasures apply before that, and finished ones until after it.
 func (e *eraser) update(delta *metadata.Delta, publish func()) {
-	if !slices.ContainsFunc(delta.ConfigsChanged(), func(r metadata.Resource) bool { return r.Type == metadata.ErasureResource }) {
+	if !slices.ContainsFunc(delta.ConfigsChanged(), func(r metadata.Resource) bool {
+		return r.Type == metadata.ErasureResource || r.Type == metadata.LedgerResource
+	}) {
 		publish()
 		return
 	}
 	all, number := delta.Image().Erasures(), delta.Image().Ledger().Number
-	e.pending.Store(&erasures{number, metadata.Erasers(append(e.m.Image().Erasures(), all...))})
-	if publish(); len(all) == 0 {
-		e.pending.Store(nil)
-	} else {
-		e.pending.Store(&erasures{number, metadata.Erasers(all)})
-	}
+	e.used.Store(true)
+	e.setPending(number, append(e.m.Image().Erasures(), all...))
+	publish()
+	e.setPending(number, all)
 	e.m.Partitions(func(p *Partition) {
 		if p.Settings().Limits.Timed {
 			p.reschedule()
@@ -72,11 +78,24 @@ func (e *eraser) update(delta *metadata.Delta, publish func()) {
 	})
 }
 
+func (e *eraser) setPending(number int64, all []metadata.Erasure) {
+	pending := &erasures{number, metadata.Erasers(all)}
+	for id, eraser := range pending.partitions { // any order
+		eraser.Opaque = func(offset int64) { e.m.TopicByID(id.Topic).Partition(id.Partition).NoteOpaque(offset) }
+	}
+	if len(all) == 0 {
+		pending = nil
+	}
+	e.pending.Store(pending)
+}
+
 func (e *eraser) run() {
 	if e.running = e.pending.Load() != nil && !e.m.stopped.Load(); !e.running {
+		e.purging = nil
+		e.purged.Store(nil)
 		return
 	}
-	wait := 10 * eraseTick
+	wait := 4 * eraseTick
 	if began := e.m.rt.Now(); e.m.registered.Load() && !e.pass(false) {
 		if wait = eraseTick; e.problem.Load() != nil {
 			wait += 10 * (eraseTick + e.m.rt.Now().Sub(began))
@@ -93,7 +112,7 @@ func (e *eraser) beforeServing(done func()) {
 	}
 	var try func(int)
 	try = func(n int) {
-		if e.m.stopped.Load() || e.pass(n == 0) || e.problem.Load() != nil || n == 100 {
+		if e.m.stopped.Load() || e.pass(n == 0) || e.problem.Load() != nil || n == maxPolls {
 			done()
 			return
 		}
@@ -102,79 +121,120 @@ func (e *eraser) beforeServing(done func()) {
 	e.loop.Do(func() { try(0) })
 }
 
-// pass rewrites the logs that have all records in question, or all logs, and reports whether the purge after it is done.
+// pass rewrites the logs that have all records in question, or all logs, and reports whether the purge after it is done. A
+// purge comes before further rewrites, so that new erasures do not hold up earlier ones.
 func (e *eraser) pass(all bool) (done bool) {
-	pending := cmp.Or(e.pending.Load(), new(erasures))
-	var logs []*storage.Log
 	var problem error
-	e.m.Partitions(func(p *Partition) {
-		eraser, log := pending.partitions[p.ID()], p.log.Load()
-		if eraser == nil || log == nil || log.Offline() {
-			return
+	if all || e.purging == nil || e.purging.polls >= maxPolls {
+		problem = e.rewrite(all)
+	}
+	done = true
+	for _, d := range e.m.directories.Online() {
+		if e.purging != nil {
+			purged, err := d.Purged()
+			done, problem = done && purged && err == nil, cmp.Or(problem, err)
 		}
-		complete := p.HighWatermark() >= eraser.End
-		if logs = append(logs, log); p.ErasedTo() < pending.number && (complete || all) {
-			e.dirty = true
-			e.purged.Store(0)
-			if err := p.erase(log, eraser, pending.number, complete); err != nil {
-				problem = fmt.Errorf("%s: %w", p.TopicPartition, err)
-			}
-		}
-	})
-	done, err := e.purge(pending.number, logs)
-	if e.problem.Store(nil); cmp.Or(problem, err) != nil {
-		e.problem.Store(new(cmp.Or(problem, err)))
+	}
+	if !done {
+		e.purging.polls++
+	} else if e.purging != nil {
+		e.purged.Store(e.purging)
+		e.purging = nil
+	}
+	if e.problem.Store(nil); problem != nil {
+		e.problem.Store(&problem)
 	}
 	return done && problem == nil
 }
 
-func (e *eraser) purge(number int64, logs []*storage.Log) (bool, error) {
-	if n := e.m.directories.DeletedLogs(); n != e.deleted.Load() {
-		e.dirty = true
-		e.purged.Store(0)
-		e.deleted.Store(n)
-	}
-	if !e.dirty && e.purged.Load() >= number {
-		return true, nil
-	}
-	done := true
-	for _, d := range e.m.directories.Online() {
-		if e.dirty || e.purging < number {
-			if err := d.BeginPurge(logs); err != nil {
-				return false, err
+// rewrite erases in the logs, and begins a purge if anything has changed since the last one.
+func (e *eraser) rewrite(all bool) (problem error) {
+	pending, logs := cmp.Or(e.pending.Load(), new(erasures)), []*storage.Log(nil)
+	next, last := &purge{number: pending.number, logs: map[*storage.Log]int64{}}, cmp.Or(e.purged.Load(), new(purge))
+	e.m.Partitions(func(p *Partition) {
+		eraser, log := pending.partitions[p.ID()], p.log.Load()
+		if eraser == nil || log == nil || log.Offline() || e.m.stopped.Load() {
+			return
+		}
+		if complete := p.HasAll(eraser); p.erasedTo(log) < eraser.Number && (complete || all) {
+			if err := p.erase(log, eraser, complete); err != nil {
+				problem = fmt.Errorf("%s: %w", p.TopicPartition, err)
 			}
 		}
-		purged, err := d.Purged()
-		if done = done && purged; err != nil {
-			return false, err
+		logs, next.logs[log] = append(logs, log), p.erasedTo(log)
+	})
+	e.purging, next.deleted = nil, e.m.directories.DeletedLogs()
+	if !all && next.number == last.number && next.deleted == last.deleted && maps.Equal(next.logs, last.logs) {
+		return problem
+	}
+	for _, d := range e.m.directories.Online() {
+		if err := d.BeginPurge(logs); err != nil {
+			return err
 		}
 	}
-	if e.dirty, e.purging = false, number; done {
-		e.purged.Store(number)
-	}
-	return done, nil
+	e.purging = next
+	return problem
 }
 
-func (p *Partition) erase(log *storage.Log, eraser *record.Eraser, number int64, complete bool) error {
-	if log.Erased() < number {
-		if err := p.forget(log, eraser.Expired); err != nil {
+// HasAll reports whether the replica has all records that an eraser concerns, apart from those lost in an unclean election.
+func (p *Partition) HasAll(eraser *record.Eraser) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	end := p.watermark.Load()
+	inSync := p.manager.registered.Load() && p.state != nil && slices.Contains(p.state.ISR, p.manager.node) && end == p.log.Load().End()
+	for _, limits := range eraser.Keys { // any order
+		if slices.ContainsFunc(limits, func(l record.Limit) bool { return end < l.Before && (!inSync || p.leaderEpoch <= l.Epoch) }) {
+			return false
+		}
+	}
+	return true
+}
+
+func (p *Partition) erase(log *storage.Log, eraser *record.Eraser, complete bool) error {
+	if log.Erased() < eraser.Number {
+		if err := p.forget(log, eraser); err != nil {
 			return err
 		}
 		p.reschedule() // it knows delayed records by their positions
 		if err := log.Erase(eraser, p.mayHave(eraser), &p.mu); err != nil || !complete {
 			return err
 		}
-		if err := log.MarkErased(number); err != nil {
-			return err
+		if _, opaque := p.Opaque(); !opaque { // otherwise, the next process must find that batch again
+			if err := log.MarkErased(eraser.Number); err != nil {
+				return err
+			}
 		}
 	}
-	p.erased.Store(&erased{log, number})
+	p.erased.Store(&erased{log, eraser.Number})
 	p.reschedule()
 	return nil
 }
 
+// NoteOpaque remembers an intact batch whose records cannot be decoded. p may be nil.
+func (p *Partition) NoteOpaque(offset int64) {
+	if p != nil && offset >= p.opaque.Load() && p.opaque.Swap(offset+1) == 0 {
+		p.manager.logger.Warn("cannot decode a batch to find its keys", "partition", p.TopicPartition.String(), "offset", offset)
+	}
+}
+
+// Opaque returns the offset of the last such batch.
+func (p *Partition) Opaque() (offset int64, ok bool) {
+	return p.opaque.Load() - 1, p.opaque.Load() > p.LogStart()
+}
+
 // forget removes keys from the index. An index that has missed a tombstone would otherwise keep the version before it.
-func (p *Partition) forget(log *storage.Log, expired map[kafka.KeyHash]int64) error {
+func (p *Partition) forget(log *storage.Log, eraser *record.Eraser) error {
+	expired := map[kafka.KeyHash]int64{}
+	for key, limits := range eraser.Keys { // any order
+		for _, l := range limits {
+			if _, end := log.EndOffsetForEpoch(l.Epoch); end >= 0 {
+				l.Before = min(l.Before, end)
+			}
+			if l.Expired && l.Before > expired[key] {
+				expired[key] = l.Before
+			}
+		}
+	}
 	if len(expired) == 0 {
 		return nil
 	}
@@ -205,23 +265,24 @@ func (p *Partition) mayHave(eraser *record.Eraser) func(from, to int64) bool {
 			return false
 		}
 		return x == nil || from < max(x.Log.CleanedTo(), x.Log.LogStart()) || slices.ContainsFunc(all, func(key kafka.KeyHash) bool {
-			_, found, err := x.Last(key, from, min(to, eraser.Keys[key]), keys.Hint{})
-			return found || err != nil || from < eraser.Expired[key] && eraser.Expired[key] <= to
+			return slices.ContainsFunc(eraser.Keys[key], func(l record.Limit) bool {
+				_, found, err := x.Last(key, from, min(to, l.Before), keys.Hint{})
+				return found || err != nil || l.Expired && from < l.Before && l.Before <= to
+			})
 		})
 	}
 }
 
-// Erasure returns what is pending for the partition, or nil, and the number of the last erasure.
-func (p *Partition) Erasure() (*record.Eraser, int64) {
+// Erasure returns what is pending for the partition, or nil.
+func (p *Partition) Erasure() *record.Eraser {
 	if pending := p.manager.eraser.pending.Load(); pending != nil {
-		return pending.partitions[p.ID()], pending.number
+		return pending.partitions[p.ID()]
 	}
-	return nil, 0
+	return nil
 }
 
-// ErasedTo returns the last erasure that the local log has had.
-func (p *Partition) ErasedTo() int64 {
-	if e := p.erased.Load(); e != nil && e.log == p.log.Load() {
+func (p *Partition) erasedTo(log *storage.Log) int64 {
+	if e := p.erased.Load(); e != nil && e.log == log {
 		return e.number
 	}
 	return 0
@@ -229,96 +290,24 @@ func (p *Partition) ErasedTo() int64 {
 
 // Erasing reports whether the local log may have records that are to be erased.
 func (p *Partition) Erasing() bool {
-	eraser, number := p.Erasure()
-	return eraser != nil && p.ErasedTo() < number
+	eraser := p.Erasure()
+	return eraser != nil && p.erasedTo(p.log.Load()) < eraser.Number
 }
 
-// Purged returns the last erasure of which the node has no copies outside its logs, and why its work fails.
+// Purged returns the last erasure that the local log has had, with a purge after it.
+func (p *Partition) Purged() int64 {
+	return cmp.Or(p.manager.eraser.purged.Load(), new(purge)).logs[p.log.Load()]
+}
+
+// Purged returns the last erasure of which the node has no copies in deleted logs, and why its work fails.
 func (m *Manager) Purged() (number int64, _ error) {
-	if m.eraser.deleted.Load() == m.directories.DeletedLogs() {
-		number = m.eraser.purged.Load()
+	if last := m.eraser.purged.Load(); last != nil && last.deleted == m.directories.DeletedLogs() {
+		number = last.number
 	}
 	return number, *cmp.Or(m.eraser.problem.Load(), new(error))
 }
 
-// eraserAt returns what a read from an offset must leave out, or nil.
-func (p *Partition) eraserAt(from int64) *record.Eraser {
-	if eraser, number := p.Erasure(); eraser != nil && from < eraser.End && (p.ErasedTo() < number || p.settings.Load().Storage.Tiered) {
-		return eraser
-	}
-	return nil
-}
-
-// Read is like storage.Log.Read, or like ReadCommitted if committed is set, for both tiers and without the records that are
-// being erased. After tier.ErrPending, the partition's watchers are woken.
-func (p *Partition) Read(from int64, maxBytes int, limit int64, atLeastOne, committed bool) (storage.Range, []storage.AbortedTransaction, error) {
-	eraser := p.eraserAt(from)
-	if eraser == nil {
-		return p.readTiers(from, maxBytes, limit, atLeastOne, committed)
-	}
-	r, aborted, err := p.readTiers(from, min(maxBytes, readChunk), limit, atLeastOne, committed)
-	if err != nil || r.File == nil {
-		return r, nil, err
-	}
-	data, err := bytesOf(r)
-	if err == nil {
-		data, _, err = eraser.EraseAll(data)
-	}
-	if err != nil {
-		return storage.Range{}, nil, kafka.KafkaStorageError
-	}
-	r.File, r.Position, r.Size = vfs.NewBuffer(data), 0, len(data)
-	return r, aborted, nil
-}
-
-// bytesOf reads a range, and releases it.
-func bytesOf(r storage.Range) ([]byte, error) {
-	defer r.Release()
-	data := make([]byte, r.Size)
-	if n, _ := r.ReadAt(data, 0); n < r.Size {
-		return nil, kafka.KafkaStorageError
-	}
-	return data, nil
-}
-
-// ReadBatches is like Read with atLeastOne, but returns batches whose CRCs it has checked.
-func (p *Partition) ReadBatches(from int64, maxBytes int, limit int64, committed bool) ([]record.Batch, storage.AbortedTransactions, error) {
-	return p.readBatches(p.Read, from, maxBytes, limit, committed)
-}
-
-type readFunc func(from int64, maxBytes int, limit int64, atLeastOne, committed bool) (storage.Range, []storage.AbortedTransaction, error)
-
-func (p *Partition) readBatches(read readFunc, from int64, maxBytes int, limit int64, committed bool) ([]record.Batch, storage.AbortedTransactions, error) {
-	r, aborted, err := read(from, maxBytes, limit, true, committed)
-	if err != nil || r.File == nil {
-		return nil, nil, err
-	}
-	data, err := bytesOf(r)
-	batches, damaged := CheckedBatches(data)
-	if damaged != nil && len(batches) == 0 {
-		return nil, nil, cmp.Or(p.log.Load().VerifyBatch(from), damaged)
-	}
-	return batches, aborted, err
-}
-
-// skipErased replaces a consumer's records with a marker if all of them are erased, because some clients do not get past a
-// response that has only empty batches.
-func skipErased(result *wire.FetchResult, next int64) {
-	r, erased := storage.Range{File: result.Records.File, Position: result.Records.Position, Size: result.Records.Size}, false
-	options, timestamp := record.DefaultBatchOptions(), int64(0)
-	if r.Size > 0 && r.Size%record.HeaderSize == 0 && r.Headers(func(_ int64, b record.Batch) bool {
-		erased, options.LeaderEpoch, timestamp = b.Erased(), b.LeaderEpoch(), b.MaxTimestamp()
-		return erased
-	}) == nil && erased {
-		r.Release()
-		options.BaseOffset = next - 1
-		marker := record.NewMarkerBatch(options, record.Marker{Commit: true}, timestamp)
-		result.Records = wireRange(storage.Range{File: vfs.NewBuffer(marker), Size: len(marker)})
-	}
-}
-
-// AppendTombstone appends a key's tombstone, and returns its offset. It holds delayed records back for a while, so that the
-// key's are not copied to later offsets before the erasure begins.
+// AppendTombstone appends a key's tombstone, and returns its offset.
 func (p *Partition) AppendTombstone(epoch int32, key []byte) (int64, error) {
 	options := record.DefaultBatchOptions()
 	if p.Settings().Limits.LogAppendTime {
@@ -326,21 +315,14 @@ func (p *Partition) AppendTombstone(epoch int32, key []byte) (int64, error) {
 	}
 	b := record.NewBuilder(options)
 	b.Add(p.manager.now(), append([]byte{}, key...), nil)
-	p.HoldDelayed()
 	next, err := p.appendOwn(epoch, b.Build())
 	return next - 1, err
 }
 
-// HoldDelayed stops the release of delayed records for a few seconds.
-func (p *Partition) HoldDelayed() {
-	if p.Settings().Limits.Timed {
-		p.delayHolds.Add(1)
-		p.reschedule()
-		p.manager.after(5*time.Second, func() {
-			p.delayHolds.Add(-1)
-			p.reschedule()
-		})
-	}
+// HoldDelayed adds or removes a reason to release no delayed records.
+func (p *Partition) HoldDelayed(change int32) {
+	p.delayHolds.Add(change)
+	p.reschedule()
 }
 
 // CopiedByLink reports whether another cluster's link has fetched from this replica since the node started.

@@ -473,8 +473,10 @@ func (p *Partition) read(r *FetchRequest, want *FetchPartition, result *wire.Fet
 		result.Error = kafka.ClusterAuthorizationFailed
 	case r.Stored:
 		p.readStored(r, log, want, result, maxBytes, limit, atLeastOne)
-	case filtered:
+	case filtered, r.OldClient && p.manager.eraser.used.Load(): // kafka-go panics at two empty batches
 		p.readVisible(r, log, *want, result, maxBytes, limit, atLeastOne)
+	case r.OldClient:
+		p.sendRange(r, log, want, result, maxBytes, limit, atLeastOne)
 	default:
 		skipErased(result, p.sendRange(r, log, want, result, maxBytes, limit, atLeastOne))
 	}

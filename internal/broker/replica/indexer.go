@@ -193,7 +193,7 @@ func (p *Partition) indexNext(x *keys.Index, limit int64) error {
 	batches, _, err := p.readBatches(p.readTiers, seen.Next, 256<<10, limit, false)
 	for _, b := range batches {
 		if next = b.LastOffset() + 1; !b.Control() && err == nil {
-			err = b.Placed(record.Stored, func(r record.Record, place record.Place) error {
+			invalid := b.Placed(record.Stored, func(r record.Record, place record.Place) error {
 				if r.Key != nil && r.Offset >= seen.Next {
 					entries = append(entries, keys.EntryOf(p.TopicID, b, r, place))
 					if topic != nil && kafka.PartitionOf(r.Key, len(topic.Partitions)) != p.TopicPartition.Partition && !p.misplacedKeys.Swap(true) {
@@ -203,6 +203,9 @@ func (p *Partition) indexNext(x *keys.Index, limit int64) error {
 				}
 				return nil
 			})
+			if invalid != nil {
+				p.NoteOpaque(b.BaseOffset())
+			}
 		}
 	}
 	if err == nil {

@@ -28,6 +28,7 @@ type Partition struct {
 	index          atomic.Pointer[keys.Index]     // may be nil; writers hold mu
 	indexError     atomic.Pointer[error]
 	erased         atomic.Pointer[erased]
+	opaque         atomic.Int64 // see NoteOpaque; the offset plus 1
 	delayHolds     atomic.Int32 // see HoldDelayed
 	misplacedKeys  atomic.Bool  // the node has warned of them
 	linkFetched    atomic.Bool

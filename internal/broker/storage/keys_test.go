@@ -29,7 +29,7 @@ func TestRecordAtReadsEveryRecordUnlessItsBatchHasChanged(t *testing.T) {
 	}
 	rt.run()
 	eraser := &record.Eraser{Topic: l.TopicID()}
-	eraser.Add(kafka.HashKey(l.TopicID(), []byte("7 1")), l.End())
+	eraser.Add(kafka.HashKey(l.TopicID(), []byte("7 1")), record.Limit{Before: l.End()})
 	check(t, l.Erase(eraser, func(_, _ int64) bool { return true }, new(sync.Mutex)))
 	var buffer []byte
 	for i, r := range want {

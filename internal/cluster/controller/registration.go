@@ -108,6 +108,10 @@ func (m *machine) checkFeatures(b *metadata.Broker) (apiErr *kafka.Error) {
 	}
 	if !supports(b.Features, metadata.KeysFeature, 0) {
 		needed := len(m.image().Erasures()) > 0
+		m.image().ConfiguredResources(metadata.ErasedResource, func(string, *metadata.Configs) bool {
+			needed = true // for their tombstones
+			return false
+		})
 		m.image().ConfiguredResources(metadata.TopicResource, func(_ string, c *metadata.Configs) bool {
 			needed = needed || config.IsKeyed(c.Get)
 			return !needed

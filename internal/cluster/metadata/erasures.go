@@ -20,6 +20,7 @@ type Erasure struct {
 	// Ends has for each partition the offset before which the records go. In the partitions of Tombstones, the key's
 	// tombstone is at that offset, and a second erasure removes it at the time Due.
 	Ends       []int64 `json:"ends"`
+	Epochs     []int32 `json:"epochs"` // of the leaders that chose the ends
 	Found      []int32 `json:"found,omitempty"`
 	Tombstones []int32 `json:"tombstones,omitempty"`
 	Due        int64   `json:"due_ms"`
@@ -56,16 +57,15 @@ func Erasers(all []Erasure) map[PartitionID]*record.Eraser {
 		for n, end := range e.Ends {
 			id := PartitionID{e.Topic, int32(n)}
 			if erasers[id] == nil {
-				erasers[id] = &record.Eraser{Topic: e.Topic, Expired: map[kafka.KeyHash]int64{}}
+				erasers[id] = &record.Eraser{Topic: e.Topic}
 			}
 			spans, known := e.Spans[int32(n)]
 			if !known {
 				spans = [][2]int64{{0, end}}
 			}
 			erasers[id].Spans = append(erasers[id].Spans, spans...)
-			if erasers[id].Add(e.Key, end); e.Second && end > 0 {
-				erasers[id].Expired[e.Key] = max(erasers[id].Expired[e.Key], end)
-			}
+			erasers[id].Number = max(erasers[id].Number, e.Number)
+			erasers[id].Add(e.Key, record.Limit{Before: end, Epoch: e.Epochs[n], Expired: e.Second})
 		}
 	}
 	return erasers

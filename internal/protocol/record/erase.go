@@ -10,13 +10,21 @@ import (
 
 // Eraser removes the records of some keys from the batches of one partition.
 type Eraser struct {
-	Topic kafka.TopicID
-	Keys  map[kafka.KeyHash]int64 // the offset before which each key's records go
-	End   int64                   // the highest of these
-	// Expired is like Keys, for the keys of which at most a tombstone is left, just before the offset.
-	Expired map[kafka.KeyHash]int64
+	Topic  kafka.TopicID
+	Number int64 // of the last erasure
+	Keys   map[kafka.KeyHash][]Limit
+	End    int64 // the highest offset of the limits
 	// Spans are ranges of offsets that include all of the records.
 	Spans [][2]int64
+	// Opaque learns of each intact batch that cannot be decoded, and so stays. It may be nil.
+	Opaque func(offset int64)
+}
+
+// Limit says which of a key's records go.
+type Limit struct {
+	Before  int64
+	Epoch   int32 // the last one; after an unclean election, a later leader writes new records at the same offsets
+	Expired bool  // at most a tombstone is left, just before the offset
 }
 
 // Touches reports whether the offsets [from, to) may have records to erase.
@@ -25,11 +33,11 @@ func (e *Eraser) Touches(from, to int64) bool {
 }
 
 // Add adds a key.
-func (e *Eraser) Add(key kafka.KeyHash, before int64) {
+func (e *Eraser) Add(key kafka.KeyHash, limit Limit) {
 	if e.Keys == nil {
-		e.Keys = map[kafka.KeyHash]int64{}
+		e.Keys = map[kafka.KeyHash][]Limit{}
 	}
-	e.Keys[key], e.End = max(e.Keys[key], before), max(e.End, before)
+	e.Keys[key], e.End = append(e.Keys[key], limit), max(e.End, limit.Before)
 }
 
 // erasedTime is the base timestamp of a batch whose records have all been erased.
@@ -52,6 +60,14 @@ func (e *Eraser) Erase(b Batch) (Batch, error) {
 	if b.CRC() != b.ComputeCRC() { // a new CRC would hide the damage
 		return nil, ErrCorrupt
 	}
+	rest, err := e.rewrite(b)
+	if err != nil && e.Opaque != nil { // brokers store most compressed batches unread
+		e.Opaque(b.BaseOffset())
+	}
+	return rest, nil
+}
+
+func (e *Eraser) rewrite(b Batch) (Batch, error) {
 	payload, release, err := b.payload(Stored)
 	if err != nil {
 		return nil, err
@@ -59,13 +75,16 @@ func (e *Eraser) Erase(b Batch) (Batch, error) {
 	defer release()
 	var f fields
 	var kept []byte
+	goes := func(l Limit) bool {
+		return b.BaseOffset()+int64(f.offsetDelta) < l.Before && b.LeaderEpoch() <= l.Epoch
+	}
 	count, rest := b.Count(), payload
 	for range b.Count() {
 		next, ok := f.parse(rest)
 		if !ok {
 			return nil, ErrCorrupt
 		}
-		if f.key != nil && b.BaseOffset()+int64(f.offsetDelta) < e.Keys[kafka.HashKey(e.Topic, f.key)] {
+		if f.key != nil && slices.ContainsFunc(e.Keys[kafka.HashKey(e.Topic, f.key)], goes) {
 			kept, payload, count = append(kept, payload[:len(payload)-len(rest)]...), next, count-1
 		}
 		rest = next

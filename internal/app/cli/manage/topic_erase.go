@@ -50,7 +50,8 @@ unreached.`,
 		}
 		key, err := flags.Bytes(ctx, command.RegistryFlags{Connection: *c, URL: registry}, topic)
 		if err == nil && !yes {
-			err = confirm(s.Cmd, fmt.Sprintf("All records with the key %.200q will be erased from topic %s. This cannot be undone.", key, topic))
+			err = confirm(s.Cmd, fmt.Sprintf("All records with the key %.200q will be erased from topic %s. Consumers get a tombstone, "+
+				"which stops sinks that refuse null values. This cannot be undone.", key, topic))
 		}
 		if err != nil {
 			return err
@@ -83,7 +84,7 @@ func unfinishedErasure(state wire.Erased) error {
 	case state.Recorded:
 		return fmt.Errorf(`the erasure is not done, and goes on by itself (see "gregor status"); waiting for: %s`, waitingFor(state))
 	}
-	return fmt.Errorf("the cluster has not confirmed the erasure, so run the command again; waiting for: %s", waitingFor(state))
+	return fmt.Errorf("the cluster has not confirmed the erasure, but may have written its tombstone, so run the command again; waiting for: %s", waitingFor(state))
 }
 
 func writeErased(w *strings.Builder, topic string, state wire.Erased) {

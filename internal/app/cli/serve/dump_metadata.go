@@ -59,9 +59,9 @@ func (d *dumper) metadataBatch(kind string, fields []any, batch []byte) error {
 	return nil
 }
 
-// withoutSecret hides the value of the erasures' ledger. Its secret would let a reader test keys against the audit log.
+// withoutSecret hides erasures and their ledger, with which a reader could test guesses of the keys.
 func withoutSecret(r metadata.Record) metadata.Record {
-	if c, is := r.(*metadata.ConfigRecord); is && c.Resource.Type == metadata.LedgerResource && c.Value != nil {
+	if c, is := r.(*metadata.ConfigRecord); is && c.Resource.Type >= metadata.ErasureResource && c.Resource.Type <= metadata.LedgerResource && c.Value != nil {
 		return &metadata.ConfigRecord{Resource: c.Resource, Key: c.Key, Value: new("•••")}
 	}
 	return r

@@ -1,0 +1,96 @@
+package erasure
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/gregorhq/gregor/internal/broker/replica"
+	"github.com/gregorhq/gregor/internal/broker/storage"
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+)
+
+// report is how far a node has got.
+type report struct {
+	Purged   int64
+	Problem  string
+	Replicas []replicaReport
+	// Unreached is as in wire.Erased, by topic.
+	Unreached map[string][]string
+}
+
+type replicaReport struct {
+	ID       metadata.PartitionID
+	Erased   int64
+	Objects  int64 // the last erasure that the tiered objects have had; only from the leader
+	Obstacle string
+}
+
+func (s *Service) report(_ wire.Erase, answer func(report, error)) {
+	r, left := report{Unreached: map[string][]string{}}, 1
+	strays := s.Replicas.Strays()
+	finish := func() {
+		if left--; left == 0 {
+			s.Replicas.Partitions(func(p *replica.Partition) {
+				if p.Erasure() != nil && p.Log() != nil {
+					r.Unreached[p.Topic] = append(r.Unreached[p.Topic], outOfReach(p)...)
+				}
+			})
+			purged, err := s.Replicas.Purged() // last, because a deleted log resets it
+			if r.Purged = purged; err != nil {
+				r.Problem = err.Error()
+			}
+			answer(r, nil)
+		}
+	}
+	s.Replicas.Partitions(func(p *replica.Partition) {
+		eraser := p.Erasure()
+		if eraser == nil || p.Log() == nil || p.Log().Offline() {
+			return
+		}
+		i, own := len(r.Replicas), replicaReport{ID: p.ID(), Erased: p.Purged()}
+		if p.Moving() != nil {
+			own.Erased, own.Obstacle = 0, "it is moving to another directory"
+		} else if slices.ContainsFunc(strays, func(old storage.Stray) bool {
+			return old.TopicPartition == p.TopicPartition && s.Replicas.IsReplaced(old)
+		}) {
+			own.Erased, own.Obstacle = 0, "it keeps its damaged log until the new copy is in sync"
+		} else if !p.HasAll(eraser) {
+			own.Obstacle = "it is behind"
+		}
+		if r.Replicas = append(r.Replicas, own); p.Settings().Storage.Tiered && p.CheckLeader(-1) == kafka.None {
+			left++
+			s.Archive.ErasedTo(p, func(number int64, err error) {
+				s.loop.Do(func() {
+					if r.Replicas[i].Objects = number; err != nil {
+						r.Replicas[i].Obstacle = err.Error()
+					}
+					finish()
+				})
+			})
+		}
+	})
+	for _, stray := range strays {
+		r.Unreached[stray.Topic] = append(r.Unreached[stray.Topic], "the stray log "+stray.Path)
+	}
+	for _, d := range s.Replicas.Directories().All() {
+		if d.Failed() != nil {
+			r.Unreached[""] = append(r.Unreached[""], "the failed directory "+d.Path())
+		}
+	}
+	finish()
+}
+
+func outOfReach(p *replica.Partition) (all []string) {
+	for _, name := range p.Log().Suspects() {
+		all = append(all, "the damaged bytes in "+name)
+	}
+	if offset, ok := p.Opaque(); ok {
+		all = append(all, fmt.Sprintf("batches that cannot be decoded, up to offset %d of %s", offset, p.TopicPartition))
+	}
+	if p.CopiedByLink() {
+		all = append(all, "the cluster whose link copies this topic")
+	}
+	return all
+}
