@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"sync"
 	"time"
 
@@ -46,6 +47,11 @@ func main() {
 	if address := os.Getenv("KAFKA_BOOTSTRAP_SERVERS"); address != "" {
 		bootstrap = []string{address}
 		secure(os.Args[1])
+		return
+	}
+	if os.Args[1] == "driver" {
+		bootstrap = strings.Split(os.Args[2], ",")
+		drive()
 		return
 	}
 	bootstrap = os.Args[1:2]
