@@ -25,6 +25,7 @@ var (
 // results that tabs separate. A result is "ok", or "failed" and the client's error, unless noted:
 //
 //	producer default|murmur2|transactional   replaces the idempotent producer; only the first has the default partitioner
+//	producer round-robin                     only in Java
 //	begin, commit, abort
 //	append TOPIC KEY EXPECTED VALUE…         for each value "ok OFFSET", "refused ERROR" for INVALID_RECORD, or "failed ERROR"
 //	read TOPIC PARTITION ISOLATION COUNT     the next records, as recordText prints them

@@ -40,6 +40,7 @@ public class Driver {
         if (producer != null) producer.close(Duration.ZERO);
         Map<String, Object> config = new HashMap<>(Map.of("bootstrap.servers", bootstrap, "linger.ms", 10000, "delivery.timeout.ms", 60000));
         if (kind.equals("transactional")) config.put("transactional.id", "java");
+        if (kind.equals("round-robin")) config.put("partitioner.class", RoundRobinPartitioner.class);
         producer = new KafkaProducer<>(config, new StringSerializer(), new StringSerializer());
         if (kind.equals("transactional")) producer.initTransactions();
     }
