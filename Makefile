@@ -67,13 +67,14 @@ lint: ## gofmt, vet and staticcheck
 fuzz: ## run every fuzz target for SECONDS_EACH seconds (60)
 	scripts/fuzz $(SECONDS_EACH)
 
-simulate: ## simulate N (1000) clusters with fault injection, and N/4 each with a share group, delayed records, several log directories, a bucket and a link
+simulate: ## simulate N (1000) clusters with fault injection, and N/4 each with a share group, delayed records, several log directories, a bucket, a link and a key index
 	$(GO) run ./test/simulate -n $(N)
 	$(GO) run ./test/simulate -n $$((($(N) + 3) / 4)) -shares
 	$(GO) run ./test/simulate -n $$((($(N) + 3) / 4)) -timed
 	$(GO) run ./test/simulate -n $$((($(N) + 3) / 4)) -directories
 	$(GO) run ./test/simulate -n $$((($(N) + 3) / 4)) -bucket
 	$(GO) run ./test/simulate -n $$((($(N) + 3) / 4)) -link
+	$(GO) run ./test/simulate -n $$((($(N) + 3) / 4)) -keys
 
 simulate-mutants: ## check that the simulation finds planted bugs
 	$(GO) run ./test/simulate -mutants
@@ -90,7 +91,7 @@ upgrade: build ## upgrade a running cluster from each release to this commit, un
 	test/upgrade/run
 
 operations: build ## run operators' bad days with real processes; needs root, to mount small file systems
-	SYSTEMS=s3,azure,kafka test/integration -timeout 20m ./test/operations $(if $(TESTS),-run '$(TESTS)')
+	SYSTEMS=s3,azure,kafka,clients test/integration -timeout 20m ./test/operations $(if $(TESTS),-run '$(TESTS)')
 
 .PHONY: bucket-kills bench-bucket
 bucket-kills: build ## kill nodes and cut off their bucket for DURATION (20m), then delete all disks and restore the cluster
@@ -99,6 +100,10 @@ bucket-kills: build ## kill nodes and cut off their bucket for DURATION (20m), t
 .PHONY: link-kills bench-links
 link-kills: build ## move from Apache Kafka with a link while nodes on both sides are killed for DURATION (2m), and from Kafka 2.8
 	SYSTEMS=links test/integration -tags integration,links -timeout 3h -v ./test/operations -run '$(or $(TESTS),TestLink)' -faults $(if $(filter file,$(origin DURATION)),2m,$(DURATION))
+
+.PHONY: event-kills bench-events
+event-kills: build ## race conditional appends of four clients while nodes are killed for DURATION (20m), and check each key's history
+	SYSTEMS=clients test/integration -timeout 3h -v ./test/operations -run TestWritersRaceOnAccounts -faults $(DURATION)
 
 guides: build ## run the commands of the README and of the guides in docs as they are printed; needs root, kcat, curl and jq
 	SYSTEMS=postgres,s3 test/integration -timeout 10m ./test/guides
@@ -159,6 +164,9 @@ bench-bucket: build ## measure tiered storage and the backup; needs 25 GB of dis
 
 bench-links: build ## compare a link with MirrorMaker 2, and measure idle linked partitions; takes under four minutes
 	SYSTEMS=links test/integration -timeout 15m -v ./test/bench/links $(BENCH_FLAGS)
+
+bench-events: build ## compare conditional appends and reads of a key with PostgreSQL and NATS JetStream; takes BENCH_FLAGS
+	test/bench/events/run $(BENCH_FLAGS)
 
 TARGETS = linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 cross: ## build for Linux and macOS, amd64 and arm64, into dist/; TARGETS=OS/ARCHITECTURE selects one
