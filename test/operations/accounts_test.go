@@ -5,6 +5,7 @@ package operations
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"regexp"
@@ -14,6 +15,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/service/keyed"
 )
@@ -99,6 +102,30 @@ func (b *bank) spend(name string, client driver, key string, state account) oper
 	return o
 }
 
+// impatient appends with Gregor's own client, and often gives up. The Kafka clients retry until they know the outcome.
+func impatient(client *keyed.Client) driver {
+	return func(format string, arguments ...any) (results []string) {
+		words := strings.Fields(fmt.Sprintf(format, arguments...))
+		expected, _ := keyed.ParseVersion(words[3])
+		var records []*kgo.Record
+		for _, value := range words[4:] {
+			records = append(records, kgo.StringRecord(value))
+		}
+		ctx, cancel := context.WithTimeout(context.Background(), 100*time.Microsecond<<rand.N(12))
+		defer cancel()
+		_, err := client.Append(ctx, words[1], []byte(words[2]), expected, records...)
+		if conflict, ok := errors.AsType[*keyed.Conflict](err); ok && !errors.Is(err, keyed.ErrUnknownOutcome) {
+			return []string{"refused " + conflict.Message}
+		} else if err != nil {
+			return []string{"failed " + err.Error()}
+		}
+		for _, r := range records {
+			results = append(results, fmt.Sprint("ok ", r.Offset))
+		}
+		return results
+	}
+}
+
 // awaitProgress waits until each client has had another conflict, and appended again, with one event and with several.
 func (b *bank) awaitProgress() {
 	count := func(t tally) int {
@@ -106,7 +133,7 @@ func (b *bank) awaitProgress() {
 		defer b.mu.Unlock()
 		return b.counts[t]
 	}
-	before := map[tally]int{}
+	before := map[tally]int{{"impatient", unknown, true}: 0}
 	for _, name := range clientNames {
 		for _, t := range []tally{{name, appended, false}, {name, appended, true}, {name, conflicted, false}} {
 			before[t] = count(t)
@@ -131,6 +158,9 @@ func TestWritersRaceOnAccounts(t *testing.T) {
 		b.find(client("producer murmur2")[0], "^ok")
 		writers.Go(func() { b.race(ctx, name, client, keyed.New(reader)) })
 	}
+	own := b.client()
+	t.Cleanup(own.Close)
+	writers.Go(func() { b.race(ctx, "impatient", impatient(keyed.New(own)), keyed.New(own)) })
 	b.awaitProgress()
 	kills := 0
 	for end := time.Now().Add(*faultTime); kills < len(b.nodes) || time.Now().Before(end); kills++ {
@@ -169,7 +199,7 @@ func (b *bank) audit() {
 			b.Errorf("%s: %v", key, err)
 		}
 	}
-	for _, name := range clientNames {
+	for _, name := range append([]string{"impatient"}, clientNames...) {
 		totals := map[outcome]int{}
 		for t, n := range b.counts {
 			if t.client == name {
