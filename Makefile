@@ -106,7 +106,7 @@ event-kills: build ## race conditional appends of four clients while nodes are k
 	SYSTEMS=clients test/integration -timeout 3h -v ./test/operations -run TestWritersRaceOnAccounts -faults $(DURATION)
 
 guides: build ## run the commands of the README and of the guides in docs as they are printed; needs root, kcat, curl and jq
-	SYSTEMS=postgres,s3 test/integration -timeout 10m ./test/guides
+	SYSTEMS=postgres,s3,kafka,python test/integration -timeout 10m ./test/guides
 
 released: ## add new commands, flags, configs, JSON fields, routes, metrics and Go names to the lists in test/released
 	$(GO) test ./test/released -run 'AreKept|TestGoAPIKeeps' -update -update-goapi
