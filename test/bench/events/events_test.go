@@ -180,6 +180,7 @@ func (b bench) loads() {
 		all = append(all, b.startPostgres(1, keys))
 	}
 	node.awaitIdle()
+	node.prewarm()
 	times := compare(all, func(s *system) float64 { return b.loadTurn(s, keys) })
 	ours, what := times[node.system], fmt.Sprintf("%d events among %d", eventsPerKey, keys*eventsPerKey)
 	b.report.Note(fmt.Sprintf("Gregor loads %s in %s µs. %s.", what, targets.Rounds(ours), filled))

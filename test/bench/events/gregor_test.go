@@ -1,12 +1,14 @@
 package events
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"math"
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -64,6 +66,23 @@ func (n *node) OnBrokerWrite(_ kgo.BrokerMetadata, key int16, _ int, _, _ time.D
 
 // perBatch returns the mean number of events in a batch since the last call.
 func (n *node) perBatch() float64 { return float64(n.appends.Swap(0)) / float64(n.batches.Swap(0)) }
+
+// prewarm reads the node's files into the page cache, as pg_prewarm does for PostgreSQL. Some machines drop idle pages.
+func (n *node) prewarm() {
+	line, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", n.process.PID()))
+	n.b.check(err)
+	args := strings.Split(string(line), "\x00")
+	names, _ := filepath.Glob(filepath.Join(args[slices.Index(args, "--data-dir")+1], "logs", topic+"-*", "*"))
+	if len(names) == 0 {
+		n.b.Fatalf("found no files of the node %q", args)
+	}
+	for _, name := range names {
+		if file, err := os.Open(name); !os.IsNotExist(err) { // a merge may have removed it
+			_, unread := io.Copy(io.Discard, file)
+			n.b.check(errors.Join(err, unread, file.Close()))
+		}
+	}
+}
 
 // awaitIdle waits for the end of background work, such as merges.
 func (n *node) awaitIdle() {
