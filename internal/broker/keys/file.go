@@ -21,8 +21,8 @@ import (
 // The layout of a file; see docs/internals/formats/log.md.
 const (
 	nameFormat  = "%020d-%020d-%d-%d-%d.keys"
-	entrySize   = 32
-	pageEntries = 32
+	entrySize   = 40
+	pageEntries = 25
 	pageSize    = pageEntries*entrySize + crc32.Size
 	slotEntries = 8
 	slotSize    = 8
@@ -88,7 +88,7 @@ func (f *file) write(to vfs.File, topic kafka.TopicID, entries iter.Seq[Entry]) 
 	for e := range entries {
 		fill(f.slot(e.Key))
 		page = binary.BigEndian.AppendUint64(append(page, e.Key[:]...), e.value)
-		page = binary.BigEndian.AppendUint64(page, uint64(e.Place))
+		page = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(page, e.Place.Bits), uint64(e.Place.Timestamp))
 		if f.count++; f.count%pageEntries == 0 {
 			seal()
 		}
@@ -124,7 +124,8 @@ func (r *reader) at(i int) Entry {
 		return Entry{}
 	}
 	e := r.window[(i/pageEntries-r.first)*pageSize+i%pageEntries*entrySize:]
-	return Entry{kafka.KeyHash(e), binary.BigEndian.Uint64(e[16:]), record.Place(binary.BigEndian.Uint64(e[24:]))}
+	return Entry{kafka.KeyHash(e), binary.BigEndian.Uint64(e[16:]),
+		record.Place{Bits: binary.BigEndian.Uint64(e[24:]), Timestamp: int64(binary.BigEndian.Uint64(e[32:]))}}
 }
 
 // search returns the position of the first entry that is not below a key's offset. The directory only tells where to begin,

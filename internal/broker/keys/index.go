@@ -49,7 +49,7 @@ func EntryOf(topic kafka.TopicID, b record.Batch, r record.Record, place record.
 }
 
 // EntryBytes estimates the memory of an entry in a table.
-const EntryBytes = 112
+const EntryBytes = 120
 
 // ErrBehind means that the index does not cover the offsets in question yet.
 var ErrBehind = errors.New("the key index is catching up")

@@ -55,7 +55,7 @@ func (m *model) append(epoch int32, count int) {
 
 func (m *model) catchUp() {
 	for at := m.State().Next; at < m.Log.End(); at++ {
-		m.Add(m.State(), at, []Entry{{Key: m.keys[at], Place: record.Place(at)}}, at+1)
+		m.Add(m.State(), at, []Entry{{Key: m.keys[at], Place: record.Place{Bits: uint64(at), Timestamp: -at}}}, at+1)
 	}
 }
 
@@ -71,7 +71,7 @@ func (m *model) compare(key kafka.KeyHash, from, to int64, hint Hint) error {
 	var want []Entry
 	for at := from; at < to; at++ {
 		if m.keys[at] == key {
-			want = append(want, Entry{key, uint64(at) << flagBits, record.Place(at)})
+			want = append(want, Entry{key, uint64(at) << flagBits, record.Place{Bits: uint64(at), Timestamp: -at}})
 		}
 	}
 	last, found, err := m.Last(key, from, to, hint)

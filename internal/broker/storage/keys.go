@@ -58,7 +58,7 @@ func (l *Log) Compacting() int64 { return l.rewrittenTo.Load() }
 func (l *Log) RecordAt(offset int64, place record.Place, buffer *[]byte) (r record.Record, ok bool) {
 	segments := l.segments.Load()
 	s := (*segments)[findSegment(*segments, offset)]
-	if place == 0 || offset < max(s.base, l.logStart.Load()) || l.Offline() {
+	if place.Bits == 0 || offset < max(s.base, l.logStart.Load()) || l.Offline() {
 		return r, false
 	}
 	file, err := s.acquire()
@@ -71,21 +71,11 @@ func (l *Log) RecordAt(offset int64, place record.Place, buffer *[]byte) (r reco
 	if err != nil {
 		return r, false
 	}
-	at, data := w.findBatch(x, s.base, offset)
-	if data == nil {
-		return r, false
-	}
-	*buffer = append((*buffer)[:0], data[:record.HeaderSize]...)
-	if position, length := place.Span(); position+length <= int64(len(data)) {
-		data = data[position:]
-	} else {
-		data = w.read(at+position, length)
-	}
-	r, ok = place.Decode((*buffer)[:record.HeaderSize], data)
-	return r, ok && r.Offset == offset && l.segments.Load() == segments
+	r, ok = w.find(x, s.base, offset, place)
+	return r, ok && l.segments.Load() == segments
 }
 
-// window reads parts of a segment into a buffer, after some room for a header.
+// window reads parts of a segment into a buffer.
 type window struct {
 	file   vfs.File
 	size   int64
@@ -93,35 +83,42 @@ type window struct {
 }
 
 func (w window) read(from, n int64) []byte {
-	end := record.HeaderSize + int(max(min(n, w.size-from), 0))
-	*w.buffer = slices.Grow(*w.buffer, max(end-len(*w.buffer), 0))[:end]
-	got, _ := w.file.ReadAt((*w.buffer)[record.HeaderSize:], from)
-	return (*w.buffer)[record.HeaderSize:][:got]
+	n = max(min(n, w.size-from), 0)
+	*w.buffer = slices.Grow((*w.buffer)[:0], int(n))[:n]
+	got, _ := w.file.ReadAt(*w.buffer, from)
+	return (*w.buffer)[:got]
 }
 
-// findBatch returns the position of the batch with an offset, and at least its header, or nil.
-func (w window) findBatch(x *index, base, offset int64) (from int64, data record.Batch) {
+func (w window) find(x *index, base, offset int64, place record.Place) (record.Record, bool) {
 	const step = 6 << 10
-	i, to := x.lastMatch(func(e *indexEntry) bool { return base+int64(e.last) < offset }), w.size
-	if i >= 0 {
-		from = int64(x.at(i).position)
+	start := func(i int64) int64 {
+		if i >= x.len() {
+			return w.size
+		} else if i < 0 {
+			return 0
+		}
+		return int64(x.at(i).position)
 	}
-	if i+1 < x.len() {
-		if to = int64(x.at(i + 1).position); to-from > step { // large batches have index entries of their own
-			if data = w.read(to, record.HeaderSize); len(data) == record.HeaderSize && data.BaseOffset() <= offset {
-				return to, data
-			}
+	i := x.lastMatch(func(e *indexEntry) bool { return base+int64(e.last) < offset })
+	from, to := start(i), start(i+1)
+	position, length := place.Span()
+	if size := start(i+2) - to; size > step { // for a large batch, the index usually tells all that its header would
+		if r, ok := place.Decode(w.read(to+position, length), offset, base+int64(x.at(i+1).last), size); ok {
+			return r, true
 		}
 	}
-	for data = nil; from < w.size; from, data = from+data.Size(), data[min(data.Size(), int64(len(data))):] {
-		if len(data) < record.HeaderSize {
-			data = w.read(from, min(max(to-from, 0)+512, step))
+	for b := record.Batch(nil); from < w.size; from, b = from+b.Size(), b[min(b.Size(), int64(len(b))):] {
+		if len(b) < record.HeaderSize {
+			b = w.read(from, min(max(to-from, 0)+512, step))
 		}
-		if len(data) < record.HeaderSize || !plausible(data) {
+		if len(b) < record.HeaderSize || !plausible(b) {
 			break
-		} else if data.LastOffset() >= offset {
-			return from, data
+		}
+		if last, size := b.LastOffset(), b.Size(); last >= offset && position+length <= int64(len(b)) {
+			return place.Decode(b[position:], offset, last, size)
+		} else if last >= offset {
+			return place.Decode(w.read(from+position, length), offset, last, size)
 		}
 	}
-	return 0, nil
+	return record.Record{}, false
 }
