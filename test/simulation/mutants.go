@@ -156,7 +156,7 @@ var Mutants = []Mutant{
 		ClientRequest: removeOwnedPartitions,
 	},
 	{
-		Name: "stale-upload", Doc: "the controller accepts the upload of a former leader", First: 114, Seeds: 300, Nodes: 3,
+		Name: "stale-upload", Doc: "the controller accepts the upload of a former leader", First: 489, Seeds: 300, Nodes: 3,
 		Bucket: true, Upload: passAsCurrent,
 	},
 	{
@@ -164,7 +164,7 @@ var Mutants = []Mutant{
 		Bucket: true, Upload: releaseAtOnce,
 	},
 	{
-		Name: "cut-without-pause", Doc: "high watermarks go on rising during a cut", First: 10, Seeds: 600, Nodes: 3,
+		Name: "cut-without-pause", Doc: "high watermarks go on rising during a cut", First: 40, Seeds: 600, Nodes: 3,
 		Bucket: true, NoPause: true,
 	},
 	{
