@@ -151,6 +151,20 @@ func TestCompactedKeyHasNoVersionOnceItsTombstoneIsGone(t *testing.T) {
 	expect(c, plain("a ?none"), "offset 21.")
 }
 
+func TestKeysOfOneBatchKeepTheirOwnVersionsAfterCompaction(t *testing.T) {
+	c := newCluster(t, "cleanup.policy=compact", "internal.segment.bytes=200", "delete.retention.ms=100", "min.cleanable.dirty.ratio=0")
+	b, other := record.NewBuilder(record.DefaultBatchOptions()), manyKeys(1)[0]
+	b.Add(record.NoTimestamp, []byte("a"), nil)
+	b.Add(record.NoTimestamp, []byte("c"), []byte("value"))
+	expect(c, b.Build(), "offset 0.")
+	for range 10 {
+		expect(c, plain(other), "offset")
+		c.World.Run(time.Second)
+	}
+	expect(c, plain("c ?1", "a ?0"), `record 1: conflict: the key "a" is at version none`)
+	expect(c, plain("a ?none", "c ?1"), "offset 12.")
+}
+
 func TestSettingsThatWouldBreakConditionsAreRefused(t *testing.T) {
 	c := newCluster(t)
 	grow := &kmsg.CreatePartitionsRequest{TimeoutMillis: 1000, Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: "t", Count: 4}}}

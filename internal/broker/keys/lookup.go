@@ -68,6 +68,13 @@ func (x *Index) Last(key kafka.KeyHash, from, to int64, hint Hint) (e Entry, fou
 	}
 	x.mu.Lock()
 	at := x.newest[key]
+	if to <= x.filed {
+		at = 0
+	} else if to < x.state.Next {
+		if i := x.rowsBefore(to); i < len(x.table) && x.table[i].Key == key { // the caller walks back through the key's entries
+			at = x.table[i].previous
+		}
+	}
 	for at > 0 && x.table[at-1].Offset() >= to {
 		at = x.table[at-1].previous
 	}

@@ -29,8 +29,9 @@ type keyReader struct {
 	end  int64
 	open map[int64]int64
 
-	buffer []byte
-	read   int
+	buffer   []byte
+	read     int
+	outlines outlines
 }
 
 // catchUp brings the index to the end of the log if that takes little, as after an election.
@@ -58,14 +59,20 @@ func (r *keyReader) recordOf(e keys.Entry) (record.Record, bool) {
 	return r.index.Log.RecordAt(e.Offset(), e.Place, &r.buffer)
 }
 
-// batchOf returns the batch of an entry, or nil if that is gone or aborted.
-func (r *keyReader) batchOf(e keys.Entry) (record.Batch, error) {
+// batchOf returns the batch of an entry, or nil if that is gone or aborted, and the offset up to which the result holds.
+func (r *keyReader) batchOf(e keys.Entry) (_ record.Batch, next int64, _ error) {
 	batches, aborted, err := r.ReadBatches(e.Offset(), 1, math.MaxInt64, e.Transactional())
-	if err != nil || len(batches) == 0 || batches[0].BaseOffset() > e.Offset() || aborted.Contain(batches[0]) || batches[0].Control() {
-		return nil, err
+	if err != nil || len(batches) == 0 {
+		return nil, e.Offset() + 1, err
 	}
-	r.read += len(batches[0])
-	return batches[0], nil
+	b := batches[0]
+	switch r.read += len(b); {
+	case b.BaseOffset() > e.Offset():
+		return nil, b.BaseOffset(), nil
+	case aborted.Contain(b) || b.Control():
+		return nil, b.LastOffset() + 1, nil
+	}
+	return b, b.LastOffset() + 1, nil
 }
 
 func (r *keyReader) undecided(b record.Batch) bool {
@@ -75,8 +82,6 @@ func (r *keyReader) undecided(b record.Batch) bool {
 	}
 	return open && first <= b.BaseOffset() && b.Producer().ID != r.writer
 }
-
-var errFound = errors.New("found")
 
 // version returns the offset of the key's last record below an offset, or -1, and whether its transaction is open.
 func (r *keyReader) version(below int64, hint keys.Hint) (_ int64, open bool, _ error) {
@@ -88,18 +93,9 @@ func (r *keyReader) version(below int64, hint keys.Hint) (_ int64, open bool, _ 
 		if below = e.Offset(); !doubtful && !e.Transactional() && !e.Tombstone() && below >= r.index.Log.Compacting() {
 			return below, false, nil
 		}
-		b, err := r.batchOf(e)
-		if b != nil {
-			err = b.Records(record.Stored, func(one record.Record) error {
-				if one.Offset == below {
-					return errFound
-				}
-				return nil
-			})
-		}
-		switch {
-		case err == errFound:
-			return below, r.undecided(b), nil
+		switch header, err := r.outlines.headerOf(r.Partition, e); {
+		case header != nil:
+			return below, r.undecided(header), nil
 		case err != nil || !e.Transactional(): // whatever has removed the record has removed the earlier ones first
 			return -1, false, err
 		}
@@ -119,10 +115,12 @@ func (r *keyReader) decided(end int64) (int64, error) {
 			return end, err
 		}
 		for _, e := range entries {
-			if from = e.Offset() + 1; !e.Transactional() {
+			if e.Offset() < from || !e.Transactional() {
+				from = max(from, e.Offset()+1)
 				continue
 			}
-			if b, err := r.batchOf(e); err != nil || b != nil && r.undecided(b) {
+			var b record.Batch
+			if b, from, err = r.batchOf(e); err != nil || b != nil && r.undecided(b) {
 				return e.Offset(), err
 			}
 		}
@@ -181,19 +179,20 @@ func (r *keyReader) page(q wire.KeyQuery) (page wire.KeyPage, err error) {
 	out, next := record.NewBuilder(options), options.BaseOffset
 	_, typical := entries[0].Place.Span()
 	out.Grow(int(min(typical*int64(len(entries)), pageBytes)))
+	r.read = 0
 	for len(entries) > 0 && out.Size() < pageBytes && r.read < pageReadBytes && entries[0].Offset()-options.BaseOffset < math.MaxInt32/2 || next == options.BaseOffset {
 		if one, ok := r.recordOf(entries[0]); ok {
 			out.AddRecord(one)
 			entries, next = entries[1:], one.Offset+1
 			continue
 		}
-		b, err := r.batchOf(entries[0])
+		b, after, err := r.batchOf(entries[0])
 		if err != nil && next > options.BaseOffset {
 			break // the next page gets the error, unless the bucket has answered by then
 		}
 		from := entries[0].Offset()
-		if next = from + 1; b != nil {
-			next, err = b.LastOffset()+1, b.Records(record.Stored, func(one record.Record) error {
+		if next = after; b != nil {
+			err = b.Records(record.Stored, func(one record.Record) error {
 				if one.Offset >= from && one.Offset <= page.Version && one.Key != nil && bytes.Equal(one.Key, q.Key) {
 					out.AddRecord(one)
 				}

@@ -488,13 +488,23 @@ func (p *TransactionalProducer) Init() {
 
 // Produce writes a record to a partition of topic t.
 func (p *TransactionalProducer) Produce(partition int32) {
+	b := record.NewBuilder(p.Options())
+	b.Add(p.World.Now().UnixMilli(), nil, []byte("value"))
+	p.Send(partition, b.Build())
+}
+
+// Options returns the options of the transaction's first batch in a partition.
+func (p *TransactionalProducer) Options() record.BatchOptions {
 	options := record.DefaultBatchOptions()
 	options.Producer, options.Sequence, options.Transactional = p.producer, 0, true
-	b := record.NewBuilder(options)
-	b.Add(p.World.Now().UnixMilli(), nil, []byte("value"))
+	return options
+}
+
+// Send writes such a batch to a partition of topic t.
+func (p *TransactionalProducer) Send(partition int32, b record.Batch) {
 	req := kmsg.NewPtrProduceRequest()
 	req.Version, req.TransactionID, req.Acks, req.TimeoutMillis = 12, kmsg.StringPtr(cmp.Or(p.ID, "x")), -1, 5000
-	req.Topics = []kmsg.ProduceRequestTopic{{Topic: "t", Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: partition, Records: b.Build()}}}}
+	req.Topics = []kmsg.ProduceRequestTopic{{Topic: "t", Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: partition, Records: b}}}}
 	p.Try("Produce", "t", partition, req, func(resp kmsg.Response) int16 {
 		return resp.(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode
 	})
