@@ -18,6 +18,16 @@ type report struct {
 	Replicas []replicaReport
 	// Unreached is as in wire.Erased, by topic.
 	Unreached map[string][]string
+
+	byID map[metadata.PartitionID]replicaReport // set by indexed
+}
+
+func (r report) indexed() report {
+	r.byID = make(map[metadata.PartitionID]replicaReport, len(r.Replicas))
+	for _, own := range r.Replicas {
+		r.byID[own.ID] = own
+	}
+	return r
 }
 
 type replicaReport struct {

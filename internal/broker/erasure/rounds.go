@@ -19,8 +19,20 @@ import (
 const (
 	roundInterval = 300 * time.Millisecond
 	maxPhrases    = 10
-	maxPerRound   = 100
+	// A round changes its erasures in one batch of metadata, and each lists the partitions of its topic.
+	maxPerRound, maxPartitionsPerRound = 100, 50_000
 )
+
+// forOneRound returns the first erasures, as many as fit into a round, and at least one.
+func forOneRound(all []metadata.Erasure) []metadata.Erasure {
+	partitions := 0
+	for i, e := range all {
+		if partitions += len(e.Ends); i == maxPerRound || i > 0 && partitions > maxPartitionsPerRound {
+			return all[:i]
+		}
+	}
+	return all
+}
 
 // round finishes the erasures that all nodes have carried out, and begins those of expired tombstones.
 func (s *Service) round() {
@@ -38,6 +50,9 @@ func (s *Service) round() {
 	default:
 		s.note(image)
 		askAll(s, image, wire.ReportErasures, wire.Erase{}, func(reports map[kafka.NodeID]report, silent []string) {
+			for node, r := range reports { // any order
+				reports[node] = r.indexed()
+			}
 			progress := &wire.Erased{Waiting: silent}
 			ready := slices.DeleteFunc(image.Erasures(), func(e metadata.Erasure) bool { return !carriedOut(image, e, reports, progress) || silent != nil })
 			if len(ready) == 0 {
@@ -45,7 +60,7 @@ func (s *Service) round() {
 				next(nil)
 				return
 			}
-			s.finish(ready[:min(len(ready), maxPerRound)], reports, func(err error) {
+			s.finish(forOneRound(ready), reports, func(err error) {
 				if err != nil {
 					s.progress.Store(&wire.Erased{Waiting: []string{err.Error()}})
 				}
@@ -87,10 +102,7 @@ func carriedOut(image *metadata.Image, e metadata.Erasure, reports map[kafka.Nod
 		id, objects := metadata.PartitionID{Topic: e.Topic, Partition: int32(n)}, replicaReport{Obstacle: "it has no working leader"}
 		for _, node := range topic.Partitions[n].Replicas {
 			r, answered := reports[node]
-			own := replicaReport{Obstacle: "it is offline"}
-			if i := slices.IndexFunc(r.Replicas, func(r replicaReport) bool { return r.ID == id }); i >= 0 {
-				own = r.Replicas[i]
-			}
+			own := cmp.Or(r.byID[id], replicaReport{Obstacle: "it is offline"})
 			if done = done && (answered || image.Broker(node) == nil); answered && own.Erased < e.Number {
 				wait(fmt.Sprintf("%s-%d on node %d", topic.Name, n, node), cmp.Or(own.Obstacle, r.Problem), "erasing")
 			}
@@ -178,7 +190,7 @@ func (s *Service) due(image *metadata.Image) (all []metadata.Erasure) {
 		}
 		return e.Due <= s.now() && len(all) < maxPerRound
 	})
-	return all
+	return forOneRound(all)
 }
 
 func (s *Service) expireTombstones(editor *controller.Editor) error {
