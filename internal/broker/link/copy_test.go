@@ -178,3 +178,17 @@ func TestCopyIsTheSameAfterAnErasureOnBothClusters(t *testing.T) {
 	p.says(p.new.Erase("a", 1).Unreached, "link")
 	p.expectSame()
 }
+
+func TestErasureOnACopyHidesTheEmptyBatchesOfItsSourceFromOldClients(t *testing.T) {
+	p := newPair(t, 1)
+	p.old.produce("a=1")
+	p.old.Erase("a", 1)
+	p.do(wire.CreateLink)
+	p.settle()
+	p.new.Erase("any key", 1)
+	req, first := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
+	req.Version, first.PartitionMaxBytes = 10, 1<<20
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: "t", Partitions: []kmsg.FetchRequestTopicPartition{first}}}
+	data := p.new.Request(p.new.Leader("t", 0), req).(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches
+	equal(t, "the first batch", record.Batch(data).BaseOffset(), 1)
+}
