@@ -112,6 +112,26 @@ func TestBackupCopiesWhatALeaderHasTakenBackFromTheBucket(t *testing.T) {
 	equal(t, "records", c.restoreNow().consume(0, 5000), c.values[0])
 }
 
+func TestRestoreNamesRecordsThatNeitherTierHas(t *testing.T) {
+	c := newCluster(t, bucket.NewMemory(), nil, 1)
+	c.create("remote.storage.enable=true", "local.retention.bytes=2000")
+	c.produce(0, 40)
+	c.settle()
+	c.command(wire.BackupCommand{Action: wire.StartBackup})
+	c.command(wire.BackupCommand{Action: wire.BackUpNow})
+	s, cuts := c.source()
+	snapshot, err := s.Open(cuts[len(cuts)-1])
+	equal(t, "Open", err, nil)
+	p := snapshot.Partitions[slices.IndexFunc(snapshot.Partitions, func(p backup.Partition) bool { return snapshot.Image.Tier(p.ID).Objects > 0 })]
+	read := func() error {
+		return snapshot.ReadLogs([]backup.Partition{p}, func(int, []record.Batch) error { return nil })
+	}
+	equal(t, "a whole cut", read(), nil)
+	end := snapshot.Image.Tier(p.ID).End
+	p.Start = end + 1
+	equal(t, "a cut with a gap", fmt.Sprint(read()), fmt.Sprintf("the part of t-0 from offset %d to %d: %v", end, end, bucket.ErrMissing))
+}
+
 func TestEveryCutHasWholeTransactions(t *testing.T) {
 	c := newCluster(t, bucket.NewMemory(), nil, 3)
 	c.create()

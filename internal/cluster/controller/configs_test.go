@@ -233,3 +233,23 @@ func TestTimedDeliveryNeedsNewBrokers(t *testing.T) {
 	}
 	expect(kafka.None)
 }
+
+func TestOldBrokerCannotJoinWhileKeysAreIndexedOrErased(t *testing.T) {
+	for _, r := range []metadata.Record{
+		&metadata.ConfigRecord{Resource: metadata.Resource{Type: metadata.TopicResource, Name: "t"}, Key: config.KeyIndex, Value: new("true")},
+		metadata.Document(metadata.ErasureResource, "pending", metadata.Erasure{Number: 1}),
+		metadata.Document(metadata.ErasedResource, "with a tombstone", metadata.Erasure{Number: 1}),
+	} {
+		c := newCluster(t, 1)
+		c.mustCreate(topic("t", 1, 1))
+		c.Edit(func(e *Editor) error { e.Add(r); return nil }, func(int64, error) {})
+		b := c.broker(2)
+		if _, err := c.register(b); kafka.AsErrorCode(err) != kafka.UnsupportedVersion {
+			t.Errorf("%v: an old broker got %v", r, err)
+		}
+		b.Features = append(b.Features, metadata.FeatureRange{Name: metadata.KeysFeature})
+		if _, err := c.register(b); err != nil {
+			t.Errorf("%v: a new broker got %v", r, err)
+		}
+	}
+}
