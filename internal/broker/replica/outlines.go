@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 	"slices"
+	"sort"
 
 	"github.com/gregorhq/gregor/internal/broker/keys"
 	"github.com/gregorhq/gregor/internal/broker/storage"
@@ -14,52 +15,71 @@ import (
 // outlines remember, for one request, which offsets of a batch have records. Many keys can have their last records in the
 // same batch, and reading it for each would take the square of its size.
 type outlines struct {
-	deltas map[outlined][]int32 // from the base offset
+	eraser *record.Eraser                      // that was applied to them
+	local  map[[record.HeaderSize]byte]outline // by header, whose CRC changes if compaction rewrites the batch
+	remote []outline                           // by offset; only an erasure changes a batch in the bucket
 	bytes  int
 }
 
-// outlined identifies the contents of a batch: a rewrite changes the CRC in its header.
-type outlined struct {
-	header [record.HeaderSize]byte
-	eraser *record.Eraser
+// outline describes a batch.
+type outline struct {
+	header  record.Batch
+	deltas  []int32 // of its records' offsets, or nil if none has been removed
+	aborted bool
 }
 
-// maxOutlineBytes limits the memory of outlines, and outlineBytes estimates that of one without its offsets.
-const maxOutlineBytes, outlineBytes = 8 << 20, 200
+// maxOutlineBytes limits the memory of outlines, and outlineBytes estimates that of one without its deltas.
+const maxOutlineBytes, outlineBytes = 8 << 20, 300
 
 // headerOf returns the header of the batch that has an entry's record, or nil if the record is gone or aborted.
 func (o *outlines) headerOf(p *Partition, e keys.Entry) (record.Batch, error) {
-	id := outlined{eraser: p.eraserAt(e.Offset())}
-	r, aborted, err := p.readTiers(e.Offset(), 1, math.MaxInt64, true, e.Transactional())
-	if err != nil || r.File == nil {
+	b, err := o.find(p, e)
+	if err != nil || b.header == nil || b.header.BaseOffset() > e.Offset() || b.header.Control() || b.aborted {
 		return nil, err
 	}
-	defer r.Release()
-	header := record.Batch(id.header[:])
-	if n, _ := r.ReadAt(header, 0); n < len(header) {
-		return nil, kafka.KafkaStorageError
-	}
-	deltas, known := o.deltas[id]
-	if !known {
-		if deltas, err = p.outline(r, id.eraser); err != nil {
-			return nil, err
-		}
-		if o.deltas == nil || o.bytes > maxOutlineBytes {
-			*o = outlines{deltas: map[outlined][]int32{}}
-		}
-		o.deltas[id], o.bytes = deltas, o.bytes+outlineBytes+4*cap(deltas)
-	}
-	if header.BaseOffset() > e.Offset() || header.Control() || (*storage.AbortedTransactions)(&aborted).Contain(header) {
+	if _, found := slices.BinarySearch(b.deltas, int32(e.Offset()-b.header.BaseOffset())); b.deltas != nil && !found {
 		return nil, nil
 	}
-	if _, found := slices.BinarySearch(deltas, int32(e.Offset()-header.BaseOffset())); deltas != nil && !found {
-		return nil, nil
-	}
-	return header, nil
+	return b.header, nil
 }
 
-// outline checks a range of one batch, and returns the offset deltas of its records, or nil if none has been removed.
-func (p *Partition) outline(r storage.Range, eraser *record.Eraser) (deltas []int32, err error) {
+// find returns the first batch that does not end before an entry, if there is one.
+func (o *outlines) find(p *Partition, e keys.Entry) (outline, error) {
+	if eraser := p.eraserAt(0); o.local == nil || o.eraser != eraser || o.bytes > maxOutlineBytes {
+		*o = outlines{eraser: eraser, local: map[[record.HeaderSize]byte]outline{}}
+	}
+	at := sort.Search(len(o.remote), func(i int) bool { return o.remote[i].header.LastOffset() >= e.Offset() })
+	if at < len(o.remote) && o.remote[at].header.BaseOffset() <= e.Offset() {
+		return o.remote[at], nil
+	}
+	remote := e.Offset() < p.log.Load().LogStart()
+	free := func(int) bool { return false } // a check that the quota interrupts would begin again, and might never end
+	r, aborted, err := p.readCharging(free, e.Offset(), 1, math.MaxInt64, true, e.Transactional())
+	if err != nil || r.File == nil {
+		return outline{}, err
+	}
+	defer r.Release()
+	var header [record.HeaderSize]byte
+	if n, _ := r.ReadAt(header[:], 0); n < len(header) {
+		return outline{}, kafka.KafkaStorageError
+	}
+	b, known := o.local[header]
+	if !known {
+		if b.deltas, err = p.deltasOf(r, o.eraser); err != nil {
+			return outline{}, err
+		}
+		b.header, o.bytes = header[:], o.bytes+outlineBytes+4*cap(b.deltas)
+	}
+	if b.aborted = (*storage.AbortedTransactions)(&aborted).Contain(b.header); remote && r.FirstOffset <= e.Offset() {
+		o.remote = slices.Insert(o.remote, at, b)
+	} else {
+		o.local[header] = b
+	}
+	return b, nil
+}
+
+// deltasOf checks a range of one batch, and returns the deltas for its outline.
+func (p *Partition) deltasOf(r storage.Range, eraser *record.Eraser) (deltas []int32, err error) {
 	b := make(record.Batch, r.Size)
 	if n, _ := r.ReadAt(b, 0); n < len(b) {
 		return nil, kafka.KafkaStorageError

@@ -132,7 +132,13 @@ func (p *Partition) view(log *storage.Log) (v tier.View, ok bool) {
 }
 
 // readTiers is Read without regard to erasures.
-func (p *Partition) readTiers(from int64, maxBytes int, limit int64, atLeastOne, committed bool) (r storage.Range, aborted []storage.AbortedTransaction, err error) {
+func (p *Partition) readTiers(from int64, maxBytes int, limit int64, atLeastOne, committed bool) (storage.Range, []storage.AbortedTransaction, error) {
+	return p.readCharging(p.chargeRemote, from, maxBytes, limit, atLeastOne, committed)
+}
+
+// readCharging is readTiers with another function in the place of chargeRemote.
+func (p *Partition) readCharging(charge func(bytes int) bool, from int64, maxBytes int, limit int64, atLeastOne, committed bool) (
+	r storage.Range, aborted []storage.AbortedTransaction, err error) {
 	for log := p.log.Load(); ; from = r.NextOffset {
 		if committed {
 			r, aborted, err = log.ReadCommitted(from, maxBytes, limit, atLeastOne)
@@ -148,14 +154,14 @@ func (p *Partition) readTiers(from int64, maxBytes int, limit int64, atLeastOne,
 			return r, nil, kafka.UnknownTopicOrPartition
 		case !ok || from < v.Start || from >= v.End:
 			return r, nil, err
-		case p.chargeRemote(0):
+		case charge(0):
 			return r, nil, tier.ErrPending
 		}
 		if r, aborted, err = v.Read(from, maxBytes, atLeastOne); !committed {
 			aborted = nil
 		}
 		if err != nil || r.File != nil || r.NextOffset == from {
-			p.chargeRemote(r.Size)
+			charge(r.Size)
 			return r, aborted, err
 		}
 	}
