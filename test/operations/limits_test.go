@@ -30,20 +30,20 @@ func (n *node) freeBytes() int64 {
 	return int64(s.Bavail) * s.Bsize
 }
 
-// takeRest takes all free bytes of the node's disk, as another program would.
+// takeRest takes all free bytes of the node's disk, as another program would. A running node may free more at any time.
 func (n *node) takeRest() {
 	f, err := os.OpenFile(filepath.Join(filepath.Dir(n.dir), "other"), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
 	n.c.check(err)
 	defer f.Close()
-	for size := 1 << 20; size >= 512; {
-		if _, err := f.Write(make([]byte, size)); err != nil {
-			size /= 2
-			n.c.check(f.Sync())
+	n.c.eventually("the disk is full", func() bool {
+		for size := 1 << 20; size >= 512; {
+			if _, err := f.Write(make([]byte, size)); err != nil {
+				size /= 2
+				n.c.check(f.Sync())
+			}
 		}
-	}
-	if free := n.freeBytes(); free > 4096 {
-		n.c.Fatalf("%d bytes are still free", free)
-	}
+		return n.freeBytes() <= 4096
+	})
 }
 
 func TestFullDiskCanBeFreed(t *testing.T) {
