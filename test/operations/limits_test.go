@@ -24,6 +24,20 @@ func (n *node) mountSmallDisk() {
 	n.dir = filepath.Join(mount, "data")
 }
 
+func startOnSmallDisks(t *testing.T, size int, flags ...string) *cluster {
+	c := newCluster(t)
+	for i := range size {
+		n := c.add(append([]string{"--set", "offsets.topic.num.partitions=1"}, flags...)...)
+		if i > 0 {
+			n.flags = append(n.flags, "--join", c.nodes[0].address)
+		}
+		n.mountSmallDisk()
+		n.start()
+	}
+	c.awaitHealthy()
+	return c
+}
+
 func (n *node) freeBytes() int64 {
 	var s syscall.Statfs_t
 	n.c.check(syscall.Statfs(n.dir, &s))
@@ -48,16 +62,7 @@ func (n *node) takeRest() {
 
 func TestFullDiskCanBeFreed(t *testing.T) {
 	withOneAndThreeNodes(t, func(t *testing.T, size int) {
-		c := newCluster(t)
-		for i := range size {
-			n := c.add("--set", "offsets.topic.num.partitions=1")
-			if i > 0 {
-				n.flags = append(n.flags, "--join", c.nodes[0].address)
-			}
-			n.mountSmallDisk()
-			n.start()
-		}
-		c.awaitHealthy()
+		c := startOnSmallDisks(t, size)
 		c.run("gregor topic create a b c -c segment.bytes=2000000 && gregor topic create one-segment && gregor topic create filler -p 20")
 		for topic, count := range map[string]int{"a": 6000, "b": 12000, "c": 4000, "one-segment": 3000} {
 			c.produce(topic, count, 1000)
@@ -109,6 +114,30 @@ func TestFullDiskCanBeFreed(t *testing.T) {
 			t.Errorf("%d records of a are missing; want the 5000 that were trimmed", len(lost))
 		}
 	})
+}
+
+// Disks do not fill up at the same moment, so the leader has records that a follower cannot store.
+func TestTrimFreesAFollowerThatIsBehind(t *testing.T) {
+	t.Parallel()
+	for name, before := range map[string]int64{"inside its log": 15_000, "beyond its log": 22_000} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := startOnSmallDisks(t, 3, "--set", "replica.lag.time.max.ms=2000")
+			c.run("gregor topic create t -c segment.bytes=2000000")
+			c.produce("t", 18_000, 1000)
+			c.awaitHealthy()
+			c.nodes[2].takeRest()
+			c.produce("t", 5000, 1000)
+			c.nodes[2].takeRest()
+			c.awaitProblem("has a full disk")
+
+			c.run("gregor topic trim t --before %d", before)
+			c.awaitHealthy()
+			if lost := c.lost("t"); len(lost) != int(before) || lost[before-1].offset != before-1 {
+				t.Errorf("%d records are missing; want the %d that were trimmed", len(lost), before)
+			}
+		})
+	}
 }
 
 func TestMorePartitionsThanDescriptors(t *testing.T) {

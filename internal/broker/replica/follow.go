@@ -176,9 +176,24 @@ func (p *Partition) applyFetchedLocked(leader kafka.NodeID, requested logState, 
 			p.appendError = err.Error()
 			p.manager.logger.Warn("cannot append records from the leader, retrying", "partition", p.TopicPartition.String(), "leader", int(leader), "error", err)
 		}
+		if log.Directory().Full() {
+			p.adoptBounds(log, r, done) // deleting what the leader has deleted makes room
+		}
 		return fetchFailed
 	}
 	p.appendError = ""
+	if !p.adoptBounds(log, r, done) {
+		return fetchFailed
+	}
+	if settings := p.settings.Load(); wrote && (!settings.Memory || log.End()-log.Durable() >= settings.Storage.FlushMessages) {
+		log.Directory().FlushAppends(log, 1)
+	}
+	return fetchApplied
+}
+
+// adoptBounds raises the high watermark and the log start to the leader's, as far as the log reaches. The response must
+// show that the log is a prefix of the leader's. The partition's lock is held.
+func (p *Partition) adoptBounds(log *storage.Log, r *kmsg.FetchResponseTopicPartition, done *completions) (ok bool) {
 	if end := min(r.HighWatermark, log.End()); end > p.watermark.Load() {
 		p.raiseWatermark(log, end, done)
 	}
@@ -187,14 +202,11 @@ func (p *Partition) applyFetchedLocked(leader kafka.NodeID, requested logState, 
 		// start must be saved even then, because the leader may be waiting for this follower's log start to become
 		// durable.
 		if err := log.DeleteRecordsBefore(start); err != nil {
-			return fetchFailed
+			return false
 		}
 		p.manager.logStarts.add(p)
 	}
-	if settings := p.settings.Load(); wrote && (!settings.Memory || log.End()-log.Durable() >= settings.Storage.FlushMessages) {
-		log.Directory().FlushAppends(log, 1)
-	}
-	return fetchApplied
+	return true
 }
 
 // truncate truncates the log to the last offset that it may have in common with the leader's log. The arguments come
