@@ -172,7 +172,8 @@ func (n *node) launchCommand(arguments []string) {
 		_ = process.Process.Kill() // fails if the process has exited
 		<-exited
 		if text := log.String(); n.c.Failed() {
-			n.c.Logf("%s\n%s", strings.Join(arguments, " "), text[max(len(text)-12000, 0):])
+			// Not Logf, which would bury the reason for the failure under the nodes' logs.
+			fmt.Printf("%s: %s\n%s\n", n.c.Name(), strings.Join(arguments, " "), text[max(len(text)-12000, 0):])
 		}
 	})
 }
