@@ -13,7 +13,6 @@ import (
 	"flag"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -29,6 +28,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/internal/protocol/server/porttest"
 )
 
 var binary = flag.String("gregor", "../../bin/gregor", "path of the gregor binary, which must be called gregor")
@@ -110,23 +111,9 @@ func withOneAndThreeNodes(t *testing.T, test func(t *testing.T, size int)) {
 	}
 }
 
-var lastPort atomic.Int32
-
-// freeAddress returns a loopback address whose port is below the range that the kernel gives to outgoing connections,
-// so that it stays free while its node is down.
-func freeAddress() string {
-	for {
-		address := fmt.Sprintf("127.0.0.1:%d", 12000+(os.Getpid()*500+int(lastPort.Add(1)))%20000)
-		if l, err := net.Listen("tcp", address); err == nil {
-			l.Close()
-			return address
-		}
-	}
-}
-
 // add adds a node, but does not start it.
 func (c *cluster) add(flags ...string) *node {
-	n := &node{c: c, dir: filepath.Join(c.home, fmt.Sprintf("data-%d", len(c.nodes))), address: freeAddress(), http: freeAddress(), flags: flags}
+	n := &node{c: c, dir: filepath.Join(c.home, fmt.Sprintf("data-%d", len(c.nodes))), address: porttest.Address(), http: porttest.Address(), flags: flags}
 	c.nodes = append(c.nodes, n)
 	return n
 }

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/gregorhq/gregor/internal/protocol/server/porttest"
 )
 
 // loseDisk kills a node, and deletes its data directory.
@@ -157,7 +159,7 @@ func TestAllAddressesChange(t *testing.T) {
 		c := startCluster(t, size)
 		c.run("gregor topic create t -p 3")
 		for _, move := range []func(i int, old []string) string{
-			func(int, []string) string { return freeAddress() },
+			func(int, []string) string { return porttest.Address() },
 			func(i int, old []string) string { return old[(i+1)%size] }, // each takes the next one's address
 		} {
 			c.produce("t", 30, 10)
@@ -202,7 +204,7 @@ func TestSecureClusterMovesAndLosesItsFirstNode(t *testing.T) {
 	c.run("%s gregor topic create t -p 3 -r 3 && seq 100 | gregor produce t", as(0))
 	var fresh []string
 	for range 3 {
-		fresh = append(fresh, strings.Replace(freeAddress(), "127.0.0.1", "127.0.0.2", 1)) // not in the certificates
+		fresh = append(fresh, strings.Replace(porttest.Address(), "127.0.0.1", "127.0.0.2", 1)) // not in the certificates
 	}
 	for turn := range 2 {
 		for i, n := range c.nodes {
