@@ -143,6 +143,7 @@ type API struct {
 	observed      atomic.Int64 // caches the result of a.observes, along with the metadata version
 	subscriptions subscriptions
 	clients       clientCounts
+	oldClients    oldClients
 	// letterWarnings holds the topics and reasons that keepRefused has logged.
 	letterWarnings nameSet
 }

@@ -78,6 +78,8 @@ func listOffset(req *kmsg.ListOffsetsRequest, p *replica.Partition, missing kafk
 		code = kafka.UnsupportedVersion
 	case p == nil:
 		code = missing
+	case req.Version == 0 && want.Timestamp >= 0:
+		found, code = offsetOrEnd(p, want.Timestamp)
 	default:
 		found, code = p.OffsetFor(want.Timestamp, want.CurrentLeaderEpoch, req.IsolationLevel == 1)
 		if code == kafka.None && req.ReplicaID == kafka.DebuggingReplica && want.Timestamp == replica.LatestTimestamp {
@@ -92,7 +94,26 @@ func listOffset(req *kmsg.ListOffsetsRequest, p *replica.Partition, missing kafk
 		return part
 	}
 	part.Offset, part.Timestamp, part.LeaderEpoch = found.Offset, found.Timestamp, found.LeaderEpoch
+	if req.Version == 0 && want.MaxNumOffsets > 0 {
+		part.OldStyleOffsets = []int64{found.Offset}
+	}
 	return part
+}
+
+// offsetOrEnd answers a lookup by time in version 0, which asks for an offset from which a consumer misses no record of
+// that time or later. Kafka 3 approximates it with the start of a segment.
+func offsetOrEnd(p *replica.Partition, timestamp int64) (replica.FoundOffset, kafka.ErrorCode) {
+	const anyEpoch = -1
+	// Read the end first, so that it does not lie beyond a record that arrives during the lookup.
+	end, code := p.OffsetFor(replica.LatestTimestamp, anyEpoch, false)
+	if code != kafka.None {
+		return end, code
+	}
+	found, code := p.OffsetFor(timestamp, anyEpoch, false)
+	if found.Offset < 0 {
+		return end, code
+	}
+	return found, code
 }
 
 // knownTimestamp reports whether the given request version supports the timestamp. Special timestamps are negative.

@@ -84,7 +84,7 @@ func (s *session) produce(h wire.Header, slot server.Slot, throttle int32) error
 		if !ok {
 			break
 		}
-		r.stageTopic(&parsed, topic, string(h.ClientID) == adminClient, now)
+		r.stageTopic(&parsed, topic, h.ClientID, now)
 	}
 	code := r.CheckTransaction()
 	if r.transactional && r.Transaction.ID == "" {
@@ -106,10 +106,10 @@ func (s *session) intern(transactionalID []byte) string {
 	return s.transactionalID
 }
 
-func (r *produceRequest) stageTopic(parsed *wire.Produce, named wire.ProduceTopic, admin bool, now int64) {
+func (r *produceRequest) stageTopic(parsed *wire.Produce, named wire.ProduceTopic, clientID []byte, now int64) {
 	place := r.addTopic(named)
 	topic, code := r.find(named)
-	readOnly := topic != nil && kafka.IsInternal(topic.Name) && !admin
+	readOnly := topic != nil && kafka.IsInternal(topic.Name) && string(clientID) != adminClient
 	mayWrite := r.mayWrite(topic, named)
 	count := 0
 	for {
@@ -127,6 +127,7 @@ func (r *produceRequest) stageTopic(parsed *wire.Produce, named wire.ProduceTopi
 			r.refuseMissing(place, number, records, code)
 			continue
 		}
+		r.session.noteOldFormat(clientID, records)
 		r.stagePartition(place, topic, number, records, readOnly, now)
 	}
 	r.topics[place].partitions = count

@@ -85,6 +85,9 @@ it has an HTTP port.
 const otherDifferences = `
 The test does not cover these:
 
+- **Versions that Kafka 4 has removed**: Gregor serves some for [old clients](../start/clients.md#old-clients).
+  ListOffsets 0 returns one exact offset, where Kafka 3 lists the starts of segments. OffsetCommit 1 ignores the
+  client's timestamp, so offsets expire as in later versions.
 - **Cordoned directories**: The controller applies a change of ` + "`cordoned.log.dirs`" + ` at once. The key can also be set
   for all brokers, and an unknown directory in a node's own configuration is a problem instead of a reason not to start.
   Moving a replica to the cordoned directory that already holds it succeeds, because that cancels a move.

@@ -7,6 +7,8 @@ import (
 	"net/netip"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/gregorhq/gregor/internal/broker/replica"
 	"github.com/gregorhq/gregor/internal/broker/share"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
@@ -37,6 +39,8 @@ type session struct {
 	client Client
 	listed bool // session.list has been called
 	counts bool // the connection is included in the count for s.client
+
+	usedAPIs [kmsg.MaxKey + 1]bool // by API key; see acceptVersion
 
 	transactionalID string // from the last produce request that had one
 
@@ -143,14 +147,15 @@ func (s *session) Request(frame []byte, slot server.Slot) error {
 	if err := s.admit(row, h, fromClient); err != nil {
 		return err
 	}
-	if h.Version < max(row.min, row.serves) || h.Version > row.max {
+	if h.Version < row.oldest() || h.Version > row.max {
 		if h.Key == wire.KeyAPIVersions {
 			s.records.Flush()
 			unsupportedAPIVersions(s.api, h, slot)
 			return nil
 		}
-		return fmt.Errorf("%w: version %d of %s is not supported; use versions %d to %d", wire.ErrMalformed, h.Version, wire.Name(h.Key), max(row.min, row.serves), row.max)
+		return s.refuseVersion(row, h)
 	}
+	s.acceptVersion(h)
 	var throttle int32
 	if s.timed() {
 		throttle = s.chargeTime()

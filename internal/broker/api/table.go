@@ -46,6 +46,9 @@ type row struct {
 	quota quota.Kind
 }
 
+// oldest returns the lowest version that the node accepts.
+func (r *row) oldest() int16 { return max(r.min, r.serves) }
+
 // allVersions is the value of row.nodesFrom for an API whose versions are all meant for nodes.
 const allVersions = -1
 
@@ -59,15 +62,21 @@ const (
 // table lists every supported API. The versions match those that Apache Kafka 4.4 advertises on a broker listener.
 // Clients depend on these ranges: a client may use any version that is advertised, and some clients look for exact
 // ranges.
+//
+// The table also has versions that Kafka 4.0 removed (KIP-896), because common clients send them whatever the broker
+// advertises:
+//   - ListOffsets 0: librdkafka 1.x
+//   - OffsetCommit 1, DescribeConfigs 0 and DescribeLogDirs 0: sarama 1.38
+//   - CreateTopics 0 and DeleteTopics 0: kafka-go 0.3
 var table = []row{
 	// If the range does not begin at 0, librdkafka before 2.11 concludes that the broker does not support compression
 	// (KAFKA-18659). So versions 0 to 2 of Produce are advertised but not served, as in Kafka. Produce has no handler
 	// here: see session.produce.
 	{key: kmsg.Produce, min: 0, max: 13, serves: 3, quota: quota.Produce},
 	{key: kmsg.Fetch, min: 4, max: 18, handle: handleFetch, quota: quota.Fetch},
-	{key: kmsg.ListOffsets, min: 1, max: 11, handle: handleListOffsets},
+	{key: kmsg.ListOffsets, min: 0, max: 11, handle: handleListOffsets},
 	{key: kmsg.Metadata, min: 0, max: 13, handle: handleMetadata},
-	{key: kmsg.OffsetCommit, min: 2, max: 10, handle: handleOffsetCommit, changesIf: commitsAsNoMember},
+	{key: kmsg.OffsetCommit, min: 1, max: 10, handle: handleOffsetCommit, changesIf: commitsAsNoMember},
 	{key: kmsg.OffsetFetch, min: 1, max: 10, handle: handleOffsetFetch},
 	{key: kmsg.FindCoordinator, min: 0, max: 6, handle: handleFindCoordinator},
 	{key: kmsg.JoinGroup, min: 0, max: 9, handle: handleJoinGroup},
@@ -78,8 +87,8 @@ var table = []row{
 	{key: kmsg.ListGroups, min: 0, max: 5, handle: handleListGroups},
 	{key: kmsg.SASLHandshake, min: 0, max: 1, handle: handleSaslHandshake},
 	{key: kmsg.ApiVersions, min: 0, max: 5, handle: handleAPIVersions},
-	{key: kmsg.CreateTopics, min: 2, max: 7, handle: handleCreateTopics, controller: true, quota: quota.Mutations},
-	{key: kmsg.DeleteTopics, min: 1, max: 6, handle: handleDeleteTopics, controller: true, quota: quota.Mutations},
+	{key: kmsg.CreateTopics, min: 0, max: 7, handle: handleCreateTopics, controller: true, quota: quota.Mutations},
+	{key: kmsg.DeleteTopics, min: 0, max: 6, handle: handleDeleteTopics, controller: true, quota: quota.Mutations},
 	{key: kmsg.DeleteRecords, min: 0, max: 2, handle: handleDeleteRecords, changes: true},
 	{key: kmsg.InitProducerID, min: 0, max: 5, handle: handleInitProducerID},
 	{key: kmsg.AddPartitionsToTxn, min: 0, max: 5, nodesFrom: 4, handle: handleAddPartitionsToTxn},
@@ -91,11 +100,11 @@ var table = []row{
 	{key: kmsg.DescribeACLs, min: 1, max: 3, handle: handleDescribeACLs, cluster: auth.Describe},
 	{key: kmsg.CreateACLs, min: 1, max: 3, handle: handleCreateACLs, controller: true, cluster: auth.Alter},
 	{key: kmsg.DeleteACLs, min: 1, max: 3, handle: handleDeleteACLs, controller: true, cluster: auth.Alter},
-	{key: kmsg.DescribeConfigs, min: 1, max: 4, handle: handleDescribeConfigs},
+	{key: kmsg.DescribeConfigs, min: 0, max: 4, handle: handleDescribeConfigs},
 	{key: kmsg.AlterConfigs, min: 0, max: 2, handle: handleAlterConfigs, controller: true},
 	{key: kmsg.AlterReplicaLogDirs, min: 1, max: 2, handle: handleAlterReplicaLogDirs, cluster: auth.Alter,
 		changes: true},
-	{key: kmsg.DescribeLogDirs, min: 1, max: 5, handle: handleDescribeLogDirs, cluster: auth.Describe},
+	{key: kmsg.DescribeLogDirs, min: 0, max: 5, handle: handleDescribeLogDirs, cluster: auth.Describe},
 	{key: kmsg.SASLAuthenticate, min: 0, max: 2, handle: handleSaslAuthenticate},
 	{key: kmsg.CreatePartitions, min: 0, max: 3, handle: handleCreatePartitions, controller: true, quota: quota.Mutations},
 	{key: kmsg.CreateDelegationToken, min: 1, max: 3, handle: handleCreateDelegationToken, controller: true, tokens: true},

@@ -47,7 +47,7 @@ func (s *Snapshot) Problems() []Problem {
 	for _, p := range s.dataProblems() {
 		add(p)
 	}
-	for _, p := range slices.Concat(s.ignoredSettings(), s.bucketProblems(), s.linkProblems()) {
+	for _, p := range slices.Concat(s.ignoredSettings(), s.bucketProblems(), s.linkProblems(), s.oldClients()) {
 		add(p)
 	}
 	add(s.stuckErasure())

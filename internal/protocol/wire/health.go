@@ -56,6 +56,15 @@ type Health struct {
 	// Links is set only by the active controller's node.
 	Links []LinkStatus `json:"links,omitempty"`
 	Keys  *KeyHealth   `json:"keys,omitempty"`
+	// OldClients lists the clients that the node has recently refused for their age.
+	OldClients []OldClient `json:"old_clients,omitempty"`
+}
+
+// OldClient is a client that has sent a request version or a message format that is too old.
+type OldClient struct {
+	ID   string `json:"id"` // chosen by the client, so it may contain control characters
+	Host string `json:"host"`
+	Sent string `json:"sent"` // such as "Fetch version 3" or "message format v1"
 }
 
 // IgnoredSetting is a config that a node ignores, or the hosts of ACLs that never match. It holds no config value.

@@ -1,0 +1,26 @@
+package diagnose
+
+import (
+	"testing"
+
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+)
+
+func TestOldClientIsOneProblemAcrossNodes(t *testing.T) {
+	s := healthy()
+	s.Nodes[0].Health.OldClients = []wire.OldClient{
+		{ID: "billing", Host: "10.0.0.2", Sent: "Fetch version 3"},
+		{ID: "red\x1b[31m\n", Host: "10.0.0.3", Sent: "message format v1"},
+	}
+	s.Nodes[1].Health.OldClients = []wire.OldClient{
+		{ID: "billing", Host: "10.0.0.2", Sent: "Produce version 2"},
+		{ID: "billing", Host: "10.0.0.1", Sent: "Fetch version 3"},
+	}
+	problems := s.Problems()
+	if len(problems) != 2 || problems[0].Kind != "client_too_old" {
+		t.Fatalf("got %v", problems)
+	}
+	check(t, &problems[0], []string{`warning: Client "billing" at 10.0.0.1 and 10.0.0.2 is too old`,
+		"sent Fetch version 3 and Produce version 2,", "upgrade"})
+	check(t, &problems[1], []string{`"red\x1b[31m\n" at 10.0.0.3`, "message format v1"})
+}
