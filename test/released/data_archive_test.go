@@ -23,7 +23,7 @@ func pack(t *testing.T, dir string) []byte {
 	zipped := must(gzip.NewWriterLevel(&archive, gzip.BestCompression))(t)
 	w := tar.NewWriter(zipped)
 	check(t, fs.WalkDir(os.DirFS(dir), ".", func(name string, entry fs.DirEntry, err error) error {
-		if err != nil || name == "." || name == "data/address" {
+		if err != nil || name == "." || strings.HasSuffix(name, "data/address") {
 			return err
 		}
 		if entry.IsDir() {

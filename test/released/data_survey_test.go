@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -30,6 +31,11 @@ func (n *node) survey() []string {
 		s.access()
 		s.services()
 	}
+	if n.format > 2 {
+		s.keys()
+		s.links()
+		s.backup()
+	}
 	slices.Sort(s.lines)
 	return slices.Compact(s.lines)
 }
@@ -50,7 +56,11 @@ func (s *survey) topics() {
 		starts, ends := must(s.admin.ListStartOffsets(s.ctx(), t.Topic))(s), must(s.admin.ListEndOffsets(s.ctx(), t.Topic))(s)
 		middles := must(s.admin.ListOffsetsAfterMilli(s.ctx(), firstTime.UnixMilli()+7, t.Topic))(s)
 		for p := range t.Partitions {
-			s.add("partition %s-%d: offsets %d to %d, by time %d", t.Topic, p, starts[t.Topic][p].Offset, ends[t.Topic][p].Offset, middles[t.Topic][p].Offset)
+			byTime := fmt.Sprint(", by time ", middles[t.Topic][p].Offset)
+			if slices.Contains(misdatedTopics, t.Topic) {
+				byTime = "" // the release's answer is wrong
+			}
+			s.add("partition %s-%d: offsets %d to %d%s", t.Topic, p, starts[t.Topic][p].Offset, ends[t.Topic][p].Offset, byTime)
 			s.add("partition %s-%d: all: %s", t.Topic, p, digest(s.read(t.Topic, p, kgo.ReadUncommitted())))
 			s.add("partition %s-%d: committed: %s", t.Topic, p, digest(s.read(t.Topic, p, kgo.ReadCommitted())))
 		}
@@ -75,6 +85,7 @@ func digest(records []*kgo.Record) string {
 func (n *node) read(topic string, partition int32, isolation kgo.IsolationLevel) (records []*kgo.Record) {
 	n.Helper()
 	id := must(n.admin.ListTopics(n.ctx(), topic))(n)[topic].ID
+	ctx := n.ctx()
 	for offset := must(n.admin.ListStartOffsets(n.ctx(), topic))(n)[topic][partition].Offset; ; {
 		p, request := kmsg.NewFetchRequestTopicPartition(), kmsg.NewPtrFetchRequest()
 		p.Partition, p.FetchOffset, p.PartitionMaxBytes = partition, offset, 1<<20
@@ -82,13 +93,17 @@ func (n *node) read(topic string, partition int32, isolation kgo.IsolationLevel)
 		if isolation == kgo.ReadCommitted() {
 			request.IsolationLevel = 1
 		}
-		response := must(request.RequestWith(n.ctx(), n.client.SeedBrokers()[0]))(n)
+		response := must(request.RequestWith(ctx, n.client.SeedBrokers()[0]))(n)
 		fetched, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Offset: offset, IsolationLevel: isolation, Topic: topic, Partition: partition},
 			&response.Topics[0].Partitions[0], kgo.DefaultDecompressor(), nil)
 		if fetched.Err != nil {
 			n.Fatalf("read %s-%d at offset %d: %v", topic, partition, offset, fetched.Err)
 		}
-		if records = append(records, fetched.Records...); next == offset {
+		records = append(records, fetched.Records...)
+		downloading := next == offset && slices.Contains(tieredTopics, topic) && offset < fetched.LastStableOffset
+		if downloading {
+			time.Sleep(5 * time.Millisecond)
+		} else if next == offset {
 			return records
 		}
 		offset = next

@@ -17,8 +17,12 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 )
 
-// formats lists the data formats. Commit 5c35139 wrote the data of format 1, and c7d0e203 that of format 2.
-var formats = []int{1, 2}
+// formats lists the data formats. Commit 5c35139 wrote the data of format 1, c7d0e203 that of format 2, and 8712d73b
+// that of format 3.
+var formats = []int{1, 2, 3}
+
+// tokenFormat is the format whose data has a delegation token. An unchanged release cannot make one that outlasts a year.
+const tokenFormat = 2
 
 var writeData = flag.String("write-data", "", "path of a release's `binary`, which writes the archive of a format that has none")
 
@@ -49,6 +53,9 @@ func TestStoredDataOpensWhole(t *testing.T) {
 				n.checkLogins()
 				n.checkShareGroup()
 				n.checkSchemaIDs()
+			}
+			if format > 2 {
+				n.checkKeyVersions()
 			}
 			gregor(t, "status", "-b", n.addresses[0])
 		})
@@ -87,11 +94,12 @@ func (n *node) checkOpenTransaction() {
 
 // checkLogins logs in with both hashes of a password and with a token. Only a role lets the user see the topic plain.
 func (n *node) checkLogins() {
-	token := must(n.asAlice().DescribeDelegationTokens(n.ctx()))(n)[0]
-	for name, mechanism := range map[string]sasl.Mechanism{
-		"SCRAM-SHA-256": alice.AsSha256Mechanism(), "SCRAM-SHA-512": alice.AsSha512Mechanism(),
-		"a token": scram.Auth{User: token.TokenID, Pass: base64.StdEncoding.EncodeToString(token.HMAC), IsToken: true}.AsSha256Mechanism(),
-	} {
+	logins := map[string]sasl.Mechanism{"SCRAM-SHA-256": alice.AsSha256Mechanism(), "SCRAM-SHA-512": alice.AsSha512Mechanism()}
+	if n.format == tokenFormat {
+		token := must(n.asAlice().DescribeDelegationTokens(n.ctx()))(n)[0]
+		logins["a token"] = scram.Auth{User: token.TokenID, Pass: base64.StdEncoding.EncodeToString(token.HMAC), IsToken: true}.AsSha256Mechanism()
+	}
+	for name, mechanism := range logins {
 		topics, err := kadm.NewClient(n.connect(kgo.SeedBrokers(n.addresses[1]), kgo.SASL(mechanism))).ListTopics(n.ctx())
 		if err != nil || !slices.Equal(topics.Names(), []string{"plain"}) {
 			n.Errorf("with %s, alice sees the topics %v; error: %v", name, topics.Names(), err)

@@ -26,6 +26,7 @@ var (
 	firstTime    = time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC) // the records of a topic are a millisecond apart
 	alice        = scram.Auth{User: "alice", Pass: "the password of alice"}
 	releasedJobs = []int64{3, 6, 7}
+	zstd         = kgo.ProducerBatchCompression(kgo.ZstdCompression())
 )
 
 // release is a node that runs a release's binary.
@@ -38,7 +39,10 @@ type release struct {
 func startRelease(t *testing.T, format int, binary, dir string) release {
 	log, exited := new(nodeLog), make(chan struct{})
 	process := exec.Command(binary, append(startArguments(format, dir), "--set", "log.cleaner.backoff.ms=100")...)
-	process.Stderr = log
+	if format > 2 {
+		process.Args = append(process.Args, promptRetention...)
+	}
+	process.Dir, process.Stderr = dir, log
 	check(t, process.Start())
 	go func() { _ = process.Wait(); close(exited) }()
 	stop := func(s os.Signal) { _ = process.Process.Signal(s); <-exited } // Signal fails if the process has exited
@@ -50,12 +54,24 @@ func startRelease(t *testing.T, format int, binary, dir string) release {
 // formats end with a power failure.
 func writeArchive(t *testing.T, format int, binary string) {
 	dir := t.TempDir()
+	if format > 2 {
+		makeBucket(t, dir)
+	}
 	r := startRelease(t, format, binary, dir)
 	r.fillLogs()
 	r.fillGroups()
 	if format > 1 {
 		r.fillAccess()
 		r.fillSchemas()
+	}
+	var source release
+	if format > 2 {
+		source = r.startSource()
+		r.fillStandbyLink(source)
+		r.fillBucket()
+		r.fillMisdated()
+		r.fillKeys()
+		r.erase(erasedKeys[0])
 	}
 	r.forceSnapshot()
 	r.stop(syscall.SIGTERM)
@@ -65,6 +81,13 @@ func writeArchive(t *testing.T, format int, binary string) {
 	r.run("topic alter plain -p 3")
 	r.write("late", 1, 3)
 	r.write("plain", 2, 3)
+	if format > 2 {
+		r.fillPromotedLink(source)
+		r.extendHistory(dir)
+		r.run("config set --topic misdated-local segment.ms=3153600000000") // the next batches stay in active segments
+		r.writeMisdated(longAgo.Add(time.Hour))
+		r.erase(erasedKeys[1])
+	}
 	end := os.Signal(syscall.SIGTERM)
 	if format > 1 {
 		r.fillTransactions()
@@ -75,6 +98,10 @@ func writeArchive(t *testing.T, format int, binary string) {
 	}
 	facts := r.survey()
 	r.removeWorkers()
+	if format > 2 {
+		r.run("backup now")
+		r.retireSource(source)
+	}
 	r.stop(end)
 	if format > 1 {
 		r.loseUnsyncedWrites()
@@ -116,8 +143,12 @@ func (r release) fillLogs() {
 	r.run("topic create compressed -p 4")
 	r.run("topic create idempotent deleted -p 1")
 	r.run("topic create stamped -p 1 -c message.timestamp.type=LogAppendTime")
-	r.run("topic create segments trimmed -p 1 -c segment.bytes=1048576")
-	r.run("topic create compacted -p 1 -c segment.bytes=1048576 -c cleanup.policy=compact -c delete.retention.ms=3153600000000")
+	roll, codec := "segment.bytes=1048576", kgo.ProducerBatchCompression(kgo.NoCompression())
+	if r.format > 2 { // the archive cannot compress the encrypted backup of these topics
+		roll, codec = "segment.ms=900", zstd
+	}
+	r.run("topic create segments trimmed -p 1 -c " + roll)
+	r.run("topic create compacted -p 1 -c cleanup.policy=compact -c delete.retention.ms=3153600000000 -c " + roll)
 	r.write("plain", 0, 20)
 	check(r, r.client.ProduceSync(r.ctx(), &kgo.Record{Topic: "plain", Partition: 1, Key: []byte{0xff}, Value: []byte{0xfe},
 		Headers: []kgo.RecordHeader{{Key: "h", Value: []byte{0xfd}}}}, &kgo.Record{Topic: "plain", Partition: 1},
@@ -128,12 +159,12 @@ func (r release) fillLogs() {
 	r.write("stamped", 0, 5)
 	r.write("deleted", 0, 5)
 	r.run("topic delete deleted")
-	r.write("segments", 0, 2200)
-	r.write("trimmed", 0, 1200)
+	r.write("segments", 0, 2200, codec)
+	r.write("trimmed", 0, 1200, codec)
 	var before kadm.Offsets
 	before.AddOffset("trimmed", 0, 1100, -1)
 	check(r, must(r.admin.DeleteRecords(r.ctx(), before))(r).Error())
-	r.write("compacted", 0, 1200)
+	r.write("compacted", 0, 1200, codec)
 	r.eventually("the topic is compacted", func() bool { return len(r.read("compacted", 0, kgo.ReadUncommitted())) < 1000 })
 	id := r.request(kmsg.NewPtrInitProducerIDRequest()).(*kmsg.InitProducerIDResponse).ProducerID
 	for sequence := range int32(3) {
@@ -146,10 +177,15 @@ func (n *node) produceSequence(producer int64, sequence int32) int64 {
 	options := record.DefaultBatchOptions()
 	options.Producer, options.Sequence = kafka.Producer{ID: producer}, sequence
 	b := record.NewBuilder(options)
-	b.Add(firstTime.UnixMilli(), nil, []byte("once"))
-	id := must(n.admin.ListTopics(n.ctx(), "idempotent"))(n)["idempotent"].ID
+	b.Add(time.Now().UnixMilli(), nil, []byte("once"))
+	return n.produceBatch("idempotent", 0, b.Build())
+}
+
+// produceBatch sends a batch as it is, and returns its offset.
+func (n *node) produceBatch(topic string, partition int32, batch record.Batch) int64 {
+	id := must(n.admin.ListTopics(n.ctx(), topic))(n)[topic].ID
 	request := &kmsg.ProduceRequest{Acks: -1, TimeoutMillis: 60_000,
-		Topics: []kmsg.ProduceRequestTopic{{Topic: "idempotent", TopicID: id, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: b.Build()}}}}}
+		Topics: []kmsg.ProduceRequestTopic{{Topic: topic, TopicID: id, Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: partition, Records: batch}}}}}
 	result := must(request.RequestWith(n.ctx(), n.client.SeedBrokers()[0]))(n).Topics[0].Partitions[0]
 	check(n, kerr.ErrorForCode(result.ErrorCode))
 	return result.BaseOffset
@@ -193,9 +229,11 @@ func (r release) fillAccess() {
 	r.run("role allow readers --consume pla* --group billing")
 	r.run("role add readers alice")
 	r.run("user deny alice --produce plain")
-	token := must(r.asAlice().CreateDelegationToken(r.ctx(), kadm.CreateDelegationToken{}))(r)
-	if token.ExpiryTimestamp.Before(time.Now().AddDate(90, 0, 0)) {
-		r.Fatalf("the token expires too soon, at %v", token.ExpiryTimestamp)
+	if r.format == tokenFormat {
+		token := must(r.asAlice().CreateDelegationToken(r.ctx(), kadm.CreateDelegationToken{}))(r)
+		if token.ExpiryTimestamp.Before(time.Now().AddDate(90, 0, 0)) {
+			r.Fatalf("the token expires too soon, at %v", token.ExpiryTimestamp)
+		}
 	}
 	quota := func(kind string, name *string, key string) kadm.AlterClientQuotaEntry {
 		return kadm.AlterClientQuotaEntry{Entity: kadm.ClientQuotaEntity{{Type: kind, Name: name}}, Ops: []kadm.AlterClientQuotaOp{{Key: key, Value: 1e9}}}

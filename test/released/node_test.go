@@ -57,11 +57,19 @@ func startArguments(format int, dir string) []string {
 			settings = append(settings, "group."+protocol+".max.session.timeout.ms="+never, "group."+protocol+".session.timeout.ms="+never)
 		}
 	}
+	if format > 2 {
+		args = append(args, "--bucket", bucketURL(dir), "--bucket-key", bucketKeyFile(dir))
+		settings = append(settings, "remote.log.manager.task.interval.ms=200", "link.sync.interval.ms=200", "key.index.memory.bytes=1024")
+	}
 	for _, s := range settings {
 		args = append(args, "--set", s)
 	}
 	return args
 }
+
+// promptRetention has the flags with which a node soon removes the files of expired and uploaded segments. Such a node
+// also forgets old producers.
+var promptRetention = []string{"--set", "log.retention.check.interval.ms=200", "--set", "log.segment.delete.delay.ms=0"}
 
 // startToday runs today's code on the data in dir, until the test ends.
 func startToday(t *testing.T, format int, dir string, flags ...string) *node {
@@ -221,6 +229,12 @@ func gregor(t *testing.T, args ...string) string {
 		t.Fatalf("gregor %s: status %d\n%s", strings.Join(args, " "), status, &errors)
 	}
 	return out.String()
+}
+
+// command runs a command of today's code on the node, and returns its output.
+func (n *node) command(args ...string) string {
+	n.Helper()
+	return gregor(n.T, append(args, "-b", n.addresses[0])...)
 }
 
 func decode[T any](t failer, text string) (v T) {
