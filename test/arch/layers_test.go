@@ -17,7 +17,7 @@ var areas = []struct {
 	layers []string // each has the directories of its packages, relative to dir
 }{
 	{"internal/base", []string{"bucket bytesize decimal loop memory must pattern textfile textfile/textfiletest vfs"}},
-	{"internal/protocol", []string{"kafka", "config record wire", "peer server server/porttest"}},
+	{"internal/protocol", []string{"kafka", "config record record/recordtest wire", "peer server server/porttest"}},
 	{"test/sim", []string{"."}},
 	{"internal/security", []string{"auth quota", "oauth oauth/oauthtest pki pki/pkitest"}},
 	{"internal/cluster", []string{"placement", "metadata statemachine", "diagnose liveness", "raft", "controller"}},

@@ -101,8 +101,12 @@ type Gate struct {
 	used         atomic.Int64
 }
 
-// A request counts as small if it asks for at most Gate.Max()/smallShare bytes.
-const smallShare = 8
+// A request counts as small if it asks for at most Gate.Max()/smallShare bytes, and at most maxSmall. More memory
+// than that is held for long, however much the machine has.
+const (
+	smallShare = 8
+	maxSmall   = 16 << 20
+)
 
 // NewGate returns a gate with a limit in bytes.
 func NewGate(limit int64) *Gate {
@@ -113,6 +117,9 @@ func NewGate(limit int64) *Gate {
 // Max returns the number of bytes that a single goroutine can use.
 func (g *Gate) Max() int64 { return g.half }
 
+// Small returns the size of the largest request that never waits behind large ones.
+func (g *Gate) Small() int64 { return min(g.half/smallShare, maxSmall) }
+
 // Limit returns the number of bytes that all goroutines can use together.
 func (g *Gate) Limit() int64 { return 2 * g.half }
 
@@ -120,7 +127,7 @@ func (g *Gate) Limit() int64 { return 2 * g.half }
 func (g *Gate) Used() int64 { return g.used.Load() }
 
 func (g *Gate) queue(bytes int64) *semaphore.Weighted {
-	if bytes <= g.half/smallShare {
+	if bytes <= g.Small() {
 		return g.small
 	}
 	return g.large

@@ -128,7 +128,7 @@ func (r *produceRequest) stageTopic(parsed *wire.Produce, named wire.ProduceTopi
 			continue
 		}
 		r.session.noteOldFormat(clientID, records)
-		r.stagePartition(place, topic, number, records, readOnly, now)
+		r.stagePartition(place, topic, number, record.TrimPadding(records), readOnly, now)
 	}
 	r.topics[place].partitions = count
 }

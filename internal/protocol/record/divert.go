@@ -14,17 +14,17 @@ import (
 // refused.
 func Divert(b Batch, limits *Limits, gate *memory.Gate, now int64, take func(r Record, reason string) bool) ValidationResult {
 	unchecked := *limits
-	unchecked.Check = func(_, _ []byte) (string, bool) { return "", false } // Validate must still read all records
+	unchecked.Check = func(_, _ []byte) (string, bool) { return "", false } // the batch must still fit into memory
 	result := Validate(b, &unchecked, gate, now)
 	if result.Code != kafka.None {
 		return result
 	}
 	b = result.Batch
-	payload, release, err := b.payload(DecompressionFor(limits.MaxBytes, gate))
+	payload, z, err := b.payload(DecompressionFor(limits.MaxBytes, gate))
 	if err != nil {
 		return reject(kafka.InvalidRecord, "the invalid records cannot be set aside")
 	}
-	defer release()
+	defer z.release()
 	if b.Codec() == Uncompressed {
 		payload = slices.Clone(payload) // the payload points into the request, which must not be modified
 	}

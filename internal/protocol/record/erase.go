@@ -61,18 +61,18 @@ func (e *Eraser) Erase(b Batch) (Batch, error) {
 		return nil, ErrCorrupt
 	}
 	rest, err := e.rewrite(b)
-	if err != nil && e.Opaque != nil { // brokers store most compressed batches unread
+	if err != nil && e.Opaque != nil { // logs of format 3 hold compressed batches that were stored unread
 		e.Opaque(b.BaseOffset())
 	}
 	return rest, nil
 }
 
 func (e *Eraser) rewrite(b Batch) (Batch, error) {
-	payload, release, err := b.payload(Stored)
+	payload, z, err := b.payload(Stored)
 	if err != nil {
 		return nil, err
 	}
-	defer release()
+	defer z.release()
 	var f fields
 	var kept []byte
 	goes := func(l Limit) bool {

@@ -61,41 +61,95 @@ func (r Record) Headers() []Header {
 // returns. Records returns the first error from visit. If the batch cannot be read, it returns ErrCorrupt or
 // ErrTooLarge.
 func (b Batch) Records(d Decompression, visit func(Record) error) error {
-	payload, release, err := b.payload(d)
+	payload, z, err := b.payload(d)
 	if err != nil {
 		return err
 	}
-	defer release()
+	defer z.release()
+	left, err := b.visitRecords(payload, b.Count(), visit)
+	if err == nil && left > 0 {
+		return ErrCorrupt
+	}
+	return err
+}
+
+// Scan is like Records, for callers that keep none of the records. It also reads a batch that exceeds d.MaxBytes.
+func (b Batch) Scan(d Decompression, visit func(Record) error) error {
+	if err := b.Records(d, visit); err != ErrTooLarge {
+		return err
+	}
+	left := b.Count()
+	_, err := d.inParts(b, func(part []byte) (err error) {
+		left, err = b.visitRecords(part, left, visit)
+		return err
+	})
+	if err == nil && left > 0 {
+		return ErrCorrupt
+	}
+	return err
+}
+
+// visitRecords calls visit for up to count records in a part of the batch's payload, and returns how many are left.
+func (b Batch) visitRecords(part []byte, count int32, visit func(Record) error) (left int32, err error) {
 	// If compaction has set a delete horizon, the base timestamp field holds that horizon. The timestamp deltas are
 	// then relative to the horizon.
 	base, baseTime, appendTime := b.BaseOffset(), b.BaseTimestamp(), b.LogAppendTime()
 	var f fields
-	for range b.Count() {
-		rest, ok := f.parse(payload)
+	for left = count; left > 0 && len(part) > 0; left-- {
+		rest, ok := f.parse(part)
 		if !ok {
-			return ErrCorrupt
+			return left, ErrCorrupt
 		}
-		payload = rest
+		part = rest
 		r := f.record(base+int64(f.offsetDelta), baseTime)
 		if appendTime {
 			r.Timestamp = b.MaxTimestamp()
 		}
 		if err := visit(r); err != nil {
-			return err
+			return left, err
 		}
 	}
-	return nil
+	return left, nil
 }
 
-// payload returns the batch's uncompressed records. They must not be used after release is called.
-func (b Batch) payload(d Decompression) (payload []byte, release func(), err error) {
+// MayMisstateTime reports whether the largest timestamp in the header of a stored batch can be wrong. Logs of format 3
+// and earlier hold compressed batches as their producers sent them.
+func (b Batch) MayMisstateTime() bool {
+	return b.Codec() != Uncompressed && b.Count() > 0 && !b.LogAppendTime()
+}
+
+// LargestTime returns the largest timestamp of a stored batch's records, or fallback if they have none or cannot be
+// read. It needs only the header unless MayMisstateTime is true.
+func (b Batch) LargestTime(d Decompression, fallback int64) int64 {
+	largest := b.MaxTimestamp()
+	if b.MayMisstateTime() {
+		largest = NoTimestamp
+		err := b.Scan(d, func(r Record) error {
+			largest = max(largest, r.Timestamp)
+			return nil
+		})
+		if err != nil {
+			return fallback
+		}
+	}
+	if largest < 0 && b.Count() > 0 {
+		return fallback
+	}
+	return largest
+}
+
+// payload returns the batch's uncompressed records. They must not be used after z is released.
+func (b Batch) payload(d Decompression) (payload []byte, z *decoder, err error) {
 	if len(b) < HeaderSize || b.Count() < 0 {
 		return nil, nil, ErrCorrupt
 	}
 	if b.Codec() == Uncompressed || len(b) == HeaderSize {
-		return b[HeaderSize:], func() {}, nil
+		return b[HeaderSize:], nil, nil
 	}
-	return d.decompress(b.Codec(), b[HeaderSize:], b.Count())
+	if z, err = d.whole(b); err != nil {
+		return nil, nil, err
+	}
+	return z.out, z, nil
 }
 
 // fields is a decoded record. It is reused from record to record to avoid allocations.
@@ -122,8 +176,11 @@ func (f *fields) parse(p []byte) (rest []byte, ok bool) {
 	}
 	end := at + int(length)
 	body := p[:end]
-	if f.timeDelta, at = varint(body, at+1); at < 0 { // +1 for the attributes, which are unused
-		return nil, false
+	timeAt := at + 1 // after the attributes, which are unused
+	if f.timeDelta, at = varint(body, timeAt); at < 0 {
+		if f.timeDelta, at = varlong(body, timeAt); at < 0 {
+			return nil, false
+		}
 	}
 	delta, at := varint(body, at)
 	if at < 0 || delta != int64(int32(delta)) {
@@ -246,6 +303,15 @@ func varint(p []byte, at int) (v int64, next int) {
 	if at+1 < len(p) && p[at+1] < 0x80 {
 		return zigzag(uint64(p[at]&0x7f) | uint64(p[at+1])<<7), at + 2
 	}
+	v, next = varlong(p, at)
+	if next-at > binary.MaxVarintLen32 { // Java reads no more of a 32-bit integer
+		return 0, -1
+	}
+	return v, next
+}
+
+// varlong is like varint, for a 64-bit integer.
+func varlong(p []byte, at int) (v int64, next int) {
 	v, n := binary.Varint(p[min(at, len(p)):])
 	if n <= 0 {
 		return 0, -1

@@ -40,3 +40,12 @@ func Split(data []byte, visit func(Batch) error) error {
 	}
 	return nil
 }
+
+// TrimPadding removes the bytes after the first batch in data if they are too few to give the length of another batch.
+// Kafka ignores such bytes in a produce request.
+func TrimPadding(data []byte) []byte {
+	if b, rest, err := Next(data); err == nil && len(rest) < LengthOverhead {
+		return b
+	}
+	return data
+}

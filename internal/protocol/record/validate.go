@@ -1,6 +1,7 @@
 package record
 
 import (
+	"errors"
 	"fmt"
 	"math"
 
@@ -92,9 +93,9 @@ type RecordError struct {
 const maxRecordErrors = 100
 
 // Validate checks a batch from a producer, and adapts it to the topic's configs. now is the current time in Unix
-// milliseconds. Errors are checked in the same order as in Kafka. docs/reference/differences.md lists the checks that are omitted
-// for compressed batches. Validate does not check whether the producer id, epoch and sequence are valid for the
-// partition.
+// milliseconds. It reads every record, because producers write wrong headers. If a batch is flawed but its records are
+// not in doubt, Validate returns an encoding that every consumer reads. Errors are checked in the same order as in
+// Kafka. Validate does not check whether the producer id, epoch and sequence are valid for the partition.
 //
 // It changes b in place, but only if it accepts the batch. It reserves the memory for decompression from gate, which
 // may be nil.
@@ -102,24 +103,74 @@ func Validate(b Batch, limits *Limits, gate *memory.Gate, now int64) ValidationR
 	if refused := validateHeader(b, limits); refused.Code != kafka.None {
 		return refused
 	}
-	c := validation{batch: b, limits: limits, now: now}
-	recompress := limits.Compression != KeepCodec && limits.Compression != b.Codec()
-	read := b.Codec() == Uncompressed || recompress || limits.Compacted || limits.MaxRecordBytes > 0 ||
-		limits.Check != nil || limits.Timed || limits.Keyed
-	// If nothing else requires reading the records, it is enough to check the timestamps in the header. If those are
-	// invalid, the records are read after all, so that the error can list the invalid ones.
-	if !read && c.validHeaderTimestamps() {
-		c.maxTime = b.MaxTimestamp()
-		return c.accept(b)
+	d := DecompressionFor(limits.MaxBytes, gate)
+	payload, z, err := b.payload(d)
+	if err == ErrTooLarge && !limits.needsWhole(b) {
+		return validateInParts(b, limits, d, now)
 	}
-	payload, release, err := b.payload(DecompressionFor(limits.MaxBytes, gate))
+	if err != nil {
+		return unreadable(err, d)
+	}
+	defer z.release()
+	c := newValidation(b, limits, now)
+	irregular := z != nil && z.irregular
+	if !c.walk(payload) || c.misnumbered {
+		irregular = true
+		payload = normalize(payload)
+		// The walk goes on where it has stopped, so that Limits.Check sees each record once.
+		if payload == nil || !c.walk(skipRecords(payload, c.count)) {
+			return malformed()
+		}
+	}
+	if refused := c.verdict(); refused.Code != kafka.None {
+		return refused
+	}
+	if codec := c.targetCodec(); irregular || codec != b.Codec() {
+		b = b.recompress(codec, limits.Levels.For(codec), payload)
+	}
+	return c.accept(b)
+}
+
+// needsWhole reports whether the broker has to hold all records of a batch at once, now or later.
+func (l *Limits) needsWhole(b Batch) bool {
+	recompress := l.Compression != KeepCodec && l.Compression != b.Codec()
+	return recompress || l.Compacted || l.Check != nil || l.Timed || l.Keyed
+}
+
+// validateInParts validates a batch that is too large to be decompressed whole. It can repair only the header.
+func validateInParts(b Batch, limits *Limits, d Decompression, now int64) ValidationResult {
+	c := newValidation(b, limits, now)
+	irregular, err := d.inParts(b, func(part []byte) error {
+		if !c.walk(part) {
+			return errMalformed
+		}
+		return nil
+	})
+	switch {
+	case err == errMalformed:
+		return malformed()
+	case err != nil:
+		return unreadable(err, d)
+	case irregular || c.misnumbered:
+		return unreadable(ErrTooLarge, d)
+	}
+	if refused := c.verdict(); refused.Code != kafka.None {
+		return refused
+	}
+	return c.accept(b)
+}
+
+var errMalformed = errors.New("the batch's records are malformed")
+
+func malformed() ValidationResult { return reject(kafka.InvalidRecord, errMalformed.Error()) }
+
+// unreadable refuses a batch that cannot be decompressed. Its checksum is right, so the error must not invite a retry.
+func unreadable(err error, d Decompression) ValidationResult {
 	if err == ErrTooLarge {
-		return reject(kafka.InvalidRecord, "the batch is too large when decompressed")
-	} else if err != nil {
-		return reject(kafka.CorruptMessage, "the batch cannot be decompressed")
+		return reject(kafka.InvalidRecord, fmt.Sprintf("the batch is too large when decompressed: the limit of %d bytes "+
+			"grows with max.message.bytes and memory.budget.bytes", d.MaxBytes))
 	}
-	defer release()
-	return c.validateRecords(payload, recompress)
+	return reject(kafka.InvalidRecord, "the batch cannot be decompressed")
 }
 
 // validateHeader does all checks that need only the header.
@@ -139,8 +190,6 @@ func validateHeader(b Batch, limits *Limits) ValidationResult {
 		return reject(kafka.InvalidRecord, "the record count does not match the last offset")
 	case b.Control():
 		return reject(kafka.InvalidRecord, "clients must not write control batches")
-	case b.Attributes()&attributeDeleteHorizon != 0:
-		return reject(kafka.InvalidRecord, "clients must not set a delete horizon")
 	case b.Producer().ID >= 0 && b.BaseSequence() < 0:
 		return reject(kafka.InvalidRecord, "a batch from an idempotent producer needs a sequence number")
 	case b.Codec() > Zstd:
@@ -158,49 +207,39 @@ type validation struct {
 	limits *Limits
 	now    int64
 
-	maxTime   int64
-	ordered   bool   // offset deltas are 0, 1, 2, …
-	badTime   bool   // a timestamp is out of bounds
-	badRecord string // the first record error that is not about a timestamp
-	undecided bool   // see Check
-	timed     bool   // a record has a deliver-at or expires-at header
-	errors    []RecordError
+	count       int32 // the records that have been checked
+	maxTime     int64
+	misnumbered bool   // the offset deltas are not 0, 1, 2, …
+	oversized   bool   // a record exceeds Limits.MaxRecordBytes
+	badTime     bool   // a timestamp is out of bounds
+	badRecord   string // the first record error that is not about a timestamp
+	undecided   bool   // see Check
+	timed       bool   // a record has a deliver-at or expires-at header
+	errors      []RecordError
 }
 
-// validHeaderTimestamps checks the timestamps of a compressed batch without decompressing it.
-func (c *validation) validHeaderTimestamps() bool {
-	return !c.batch.LogAppendTime() && !c.outOfBounds(c.batch.MaxTimestamp()) && !c.outOfBounds(c.batch.BaseTimestamp())
+func newValidation(b Batch, limits *Limits, now int64) validation {
+	return validation{batch: b, limits: limits, now: now, maxTime: NoTimestamp}
 }
 
-// validateRecords validates a batch by reading its records.
-func (c *validation) validateRecords(payload []byte, recompress bool) ValidationResult {
-	if !c.walk(payload) {
-		return reject(kafka.InvalidRecord, "the batch's records are malformed")
-	}
+// verdict returns the error for the records that walk has checked, if there is one.
+func (c *validation) verdict() ValidationResult {
+	// Kafka clears a producer's LogAppendTime bit if it checks the timestamps, and refuses the bit otherwise.
+	checksTimes := !c.limits.LogAppendTime && c.batch.MaxTimestamp() != NoTimestamp
 	switch {
-	case c.batch.LogAppendTime():
+	case c.count != c.batch.Count():
+		return malformed()
+	case c.batch.LogAppendTime() && !checksTimes:
 		return reject(kafka.InvalidTimestamp, "Producer should not set timestamp type to LogAppendTime.")
 	case c.badTime:
 		return ValidationResult{Code: kafka.InvalidTimestamp, RecordErrors: c.errors,
 			Message: "One or more records have been rejected due to invalid timestamp"}
 	case c.badRecord != "":
 		return ValidationResult{Code: kafka.InvalidRecord, RecordErrors: c.errors, Message: "One or more records have been rejected: " + c.badRecord}
-	case c.batch.Codec() != Uncompressed && c.limits.MaxRecordBytes > 0 && largestRecord(payload) > c.limits.MaxRecordBytes:
+	case c.oversized:
 		return reject(kafka.InvalidRecord, "a record is larger than max.decompressed.message.bytes")
 	}
-	batch := c.batch
-	switch {
-	case !c.ordered:
-		batch = c.renumber(payload, c.targetCodec())
-	case c.timed && batch.Codec() != Uncompressed:
-		batch = batch.recompress(Uncompressed, 0, payload)
-	case recompress && !c.timed:
-		batch = batch.recompress(c.limits.Compression, c.limits.Levels.For(c.limits.Compression), payload)
-	}
-	if len(batch) > c.limits.MaxBytes {
-		return reject(kafka.MessageTooLarge, fmt.Sprintf("the recompressed batch is %d bytes, but max.message.bytes is %d", len(batch), c.limits.MaxBytes))
-	}
-	return c.accept(batch)
+	return ValidationResult{}
 }
 
 func (c *validation) targetCodec() Codec {
@@ -213,12 +252,16 @@ func (c *validation) targetCodec() Codec {
 	return c.limits.Compression
 }
 
-// walk checks all records. It allocates only if a record has an error. It reports false if the records are malformed.
+// walk checks the batch's next records. It allocates only if a record has an error. It stops and reports false at a
+// record that is malformed, or that the header does not count.
 func (c *validation) walk(payload []byte) bool {
-	c.maxTime, c.ordered = NoTimestamp, true
+	maxSize := math.MaxInt
+	if c.batch.Codec() != Uncompressed && c.limits.MaxRecordBytes > 0 {
+		maxSize = c.limits.MaxRecordBytes
+	}
 	base, compacted, check := c.batch.BaseTimestamp(), c.limits.Compacted, c.limits.Check
 	var f fields
-	for i, count := int32(0), c.batch.Count(); i < count; i++ {
+	for i, count := c.count, c.batch.Count(); i < count && len(payload) > 0; i++ {
 		rest, ok := f.parseShort(payload)
 		if !ok || check != nil { // parseShort leaves out the value
 			if rest, ok = f.parse(payload); !ok {
@@ -230,9 +273,12 @@ func (c *validation) walk(payload []byte) bool {
 				}
 			}
 		}
-		payload = rest
+		if len(payload)-len(rest) > maxSize {
+			c.oversized = true
+		}
+		payload, c.count = rest, i+1
 		if f.offsetDelta != i {
-			c.ordered = false
+			c.misnumbered = true
 		}
 		if compacted && f.key == nil {
 			c.reject(i, "Compacted topic cannot accept message without key")
@@ -259,18 +305,6 @@ func (c *validation) walk(payload []byte) bool {
 		c.maxTime = max(c.maxTime, timestamp)
 	}
 	return len(payload) == 0
-}
-
-// largestRecord returns the size of the largest record in a payload. All records must be valid.
-func largestRecord(payload []byte) int {
-	largest := 0
-	var f fields
-	for len(payload) > 0 {
-		rest, _ := f.parse(payload)
-		largest = max(largest, len(payload)-len(rest))
-		payload = rest
-	}
-	return largest
 }
 
 // addLimited returns a+b, or the largest int64 if the sum would overflow.
@@ -301,18 +335,19 @@ func (c *validation) outOfBounds(timestamp int64) bool {
 	if c.limits.LogAppendTime || timestamp == NoTimestamp {
 		return false
 	}
-	if timestamp < 0 {
-		return true
-	}
 	return c.now-timestamp > c.limits.BeforeMaxMs || timestamp-c.now > c.limits.AfterMaxMs
 }
 
 // accept checks the batch's final size, and sets its largest timestamp and its timestamp type.
 func (c *validation) accept(batch Batch) ValidationResult {
+	if len(batch) > c.limits.MaxBytes {
+		return reject(kafka.MessageTooLarge, fmt.Sprintf("the recompressed batch is %d bytes, but max.message.bytes is %d", len(batch), c.limits.MaxBytes))
+	}
 	if len(batch) > c.limits.SegmentBytes {
 		return reject(kafka.RecordListTooLarge, fmt.Sprintf("the batch is %d bytes, but segment.bytes is %d", len(batch), c.limits.SegmentBytes))
 	}
-	attributes := batch.Attributes()
+	// Only the broker sets these bits. A producer's delete horizon would let compaction remove its tombstones at once.
+	attributes := batch.Attributes() &^ (attributeLogAppendTime | attributeDeleteHorizon)
 	if c.limits.Filtered() {
 		attributes = c.markTimed(attributes)
 	}
@@ -326,17 +361,4 @@ func (c *validation) accept(batch Batch) ValidationResult {
 		batch.UpdateCRC()
 	}
 	return ValidationResult{Batch: batch, MaxTimestamp: c.maxTime, Undecided: c.undecided}
-}
-
-// renumber rebuilds the batch with the offset deltas 0, 1, 2, …. Some producers do not set these deltas.
-func (c *validation) renumber(payload []byte, codec Codec) Batch {
-	options := BatchOptionsOf(c.batch)
-	options.Codec, options.Level = codec, c.limits.Levels.For(codec)
-	builder := NewBuilder(options)
-	var f fields
-	for offset := range int64(c.batch.Count()) {
-		payload, _ = f.parse(payload)
-		builder.AddRecord(f.record(offset, c.batch.BaseTimestamp()))
-	}
-	return builder.Build()
 }

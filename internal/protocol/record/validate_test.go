@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/record/recordtest"
 )
 
 func TestValidBatchIsNotChanged(t *testing.T) {
@@ -48,13 +49,13 @@ func TestValidate(t *testing.T) {
 		{name: "zero records", change: func(b *kmsg.RecordBatch, _ []kmsg.Record) { b.NumRecords, b.LastOffsetDelta = 0, -1 }, want: kafka.InvalidRecord},
 		{name: "count and last offset disagree", change: func(b *kmsg.RecordBatch, _ []kmsg.Record) { b.LastOffsetDelta++ }, want: kafka.InvalidRecord},
 		{name: "control", change: func(b *kmsg.RecordBatch, _ []kmsg.Record) { b.Attributes |= attributeControl }, want: kafka.InvalidRecord},
-		{name: "delete horizon", change: func(b *kmsg.RecordBatch, _ []kmsg.Record) { b.Attributes |= attributeDeleteHorizon }, want: kafka.InvalidRecord},
+		{name: "delete horizon", change: func(b *kmsg.RecordBatch, _ []kmsg.Record) { b.Attributes |= attributeDeleteHorizon }},
 		{name: "idempotent without sequence", change: producer(5, -1), want: kafka.InvalidRecord},
 		{name: "idempotent", change: producer(5, 0)},
 		{name: "codec 5", after: func(b Batch) Batch { b.setAttributes(5); b.UpdateCRC(); return b }, want: kafka.InvalidRecord},
 		{name: "fewer records than counted", change: func(b *kmsg.RecordBatch, _ []kmsg.Record) { b.NumRecords++; b.LastOffsetDelta++ }, want: kafka.InvalidRecord},
 		{name: "more records than counted", change: func(b *kmsg.RecordBatch, _ []kmsg.Record) { b.NumRecords--; b.LastOffsetDelta-- }, want: kafka.InvalidRecord},
-		{name: "log append time bit", change: func(b *kmsg.RecordBatch, _ []kmsg.Record) { b.Attributes |= attributeLogAppendTime }, want: kafka.InvalidTimestamp},
+		{name: "log append time bit", change: func(b *kmsg.RecordBatch, _ []kmsg.Record) { b.Attributes |= attributeLogAppendTime }},
 		{name: "log append time bit on a log append time topic", change: func(b *kmsg.RecordBatch, _ []kmsg.Record) { b.Attributes |= attributeLogAppendTime },
 			limits: func(l *Limits) { l.LogAppendTime = true }, want: kafka.InvalidTimestamp},
 		{name: "from the future", change: func(_ *kmsg.RecordBatch, r []kmsg.Record) { r[2].TimestampDelta64 = 3_600_001 }, want: kafka.InvalidTimestamp, errors: []int32{2}},
@@ -215,9 +216,14 @@ func TestValidatingUncompressedBatchDoesNotAllocate(t *testing.T) {
 func FuzzValidate(f *testing.F) {
 	for _, codec := range codecs {
 		f.Add([]byte(kmsgBatch(codec, 3, 20, nil)), byte(codec), true)
+		for _, flaw := range recordtest.Flaws(int(codec)) {
+			draft := recordtest.New(int(codec), now, now+2, now+1)
+			flaw.Apply(draft)
+			f.Add(draft.Bytes(), byte(0), false)
+		}
 	}
 	f.Fuzz(func(t *testing.T, data []byte, to byte, compacted bool) {
-		b := Batch(data)
+		b := Batch(bytes.Clone(data))
 		if len(b) >= HeaderSize { // correct the length and CRC, so that the fuzzer reaches the other checks
 			binary.BigEndian.PutUint32(b[offsetLength:], uint32(len(b)-LengthOverhead))
 			b.UpdateCRC()
@@ -232,21 +238,7 @@ func FuzzValidate(f *testing.F) {
 		if got.Size() != int64(len(got)) || got.CRC() != got.ComputeCRC() || got.MaxTimestamp() != result.MaxTimestamp {
 			t.Fatal("accepted an invalid batch")
 		}
-		if b.Codec() != Uncompressed && !compacted && (limits.Compression == KeepCodec || limits.Compression == b.Codec()) {
-			return // Validate may have read only the header
-		}
-		count := int64(0)
-		err := got.Records(DecompressionFor(limits.MaxBytes, nil), func(r Record) error {
-			if r.Offset != count {
-				t.Fatalf("record %d has offset %d", count, r.Offset)
-			}
-			r.Headers()
-			count++
-			return nil
-		})
-		if err != nil || count != int64(got.Count()) {
-			t.Fatalf("read %d of %d records of an accepted batch: %v", count, got.Count(), err)
-		}
+		checkStorable(t, got)
 	})
 }
 
