@@ -157,6 +157,13 @@ func (f *Faulty) Size(name string) (int64, error) {
 	return f.inner.Size(name)
 }
 
+func (f *Faulty) ModTime(name string) (time.Time, error) {
+	if _, err := f.check("size", name); err != nil {
+		return time.Time{}, err
+	}
+	return f.inner.ModTime(name)
+}
+
 func (f *Faulty) SyncDir(dir string) error {
 	if _, err := f.check("syncdir", dir); err != nil {
 		return err

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
+	"time"
 )
 
 // Memory is an in-memory file system for tests and simulations. It tracks which data and names would survive a power
@@ -273,6 +274,12 @@ func (m *Memory) Size(name string) (int64, error) {
 		return 0, pathError("size", name, ErrNotExist)
 	}
 	return int64(len(found.data)), nil
+}
+
+// ModTime returns the zero time for any file, because a Memory has no clock.
+func (m *Memory) ModTime(name string) (time.Time, error) {
+	_, err := m.Size(name)
+	return time.Time{}, err
 }
 
 func (m *Memory) SyncDir(dir string) error {

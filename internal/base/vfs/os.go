@@ -8,6 +8,7 @@ import (
 	"sort"
 	"sync"
 	"sync/atomic"
+	"time"
 )
 
 // maxParallelSyncs is how many files are synced at once: enough to keep the disk's queue full without using many
@@ -75,6 +76,14 @@ func (o *osFS) Size(name string) (int64, error) {
 		return 0, err
 	}
 	return info.Size(), nil
+}
+
+func (o *osFS) ModTime(name string) (time.Time, error) {
+	info, err := os.Stat(name)
+	if err != nil {
+		return time.Time{}, err
+	}
+	return info.ModTime(), nil
 }
 
 func (o *osFS) SyncDir(dir string) error {

@@ -15,6 +15,7 @@ import (
 	"io"
 	"io/fs"
 	"syscall"
+	"time"
 )
 
 // Errors that all implementations return. Compare them with errors.Is.
@@ -43,6 +44,8 @@ type FS interface {
 	List(dir string) ([]string, error)
 	// Size returns a file's size in bytes.
 	Size(name string) (int64, error)
+	// ModTime returns the time of the last write to a file, or the zero time if the file system keeps none.
+	ModTime(name string) (time.Time, error)
 	// SyncDir makes all creations, removals and renames in a directory durable.
 	SyncDir(dir string) error
 	// SyncDirs is like SyncDir for many directories, but faster than syncing them one by one. After an error, none of

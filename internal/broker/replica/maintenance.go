@@ -14,29 +14,53 @@ func (m *Manager) Retain() {
 		return // the node is still replaying old metadata, whose retention settings may be outdated
 	}
 	now := m.now()
-	m.Partitions(func(p *Partition) {
-		p.mu.Lock()
-		defer p.mu.Unlock()
+	m.Partitions(func(p *Partition) { m.retain(p, now) })
+	m.Partitions(func(p *Partition) { m.readAndRetain(p, now) })
+}
+
+// maxReadingMs is how long one pass of retention goes on to read further segments. They must not hold up the next pass.
+const maxReadingMs = 60_000
+
+// readAndRetain reads the segments whose age is in doubt, and deletes those that have expired.
+func (m *Manager) readAndRetain(p *Partition, now int64) {
+	for more := true; more && !m.stopped.Load(); {
 		log := p.log.Load()
-		if log == nil || log.Offline() || p.deleted {
+		if log == nil || p.Held() {
 			return
 		}
-		if err := log.RollIfDue(now); err != nil {
-			// Continue: on a full disk, deleting expired segments frees space.
-			m.logger.Warn("cannot roll segment", "partition", p.TopicPartition.String(), "error", err)
-		}
-		limit := p.retentionLimit()
-		if _, tiered := p.Tier(); tiered || p.Held() {
-			limit = log.LogStart() // only the segments whose records have been deleted in other ways
-		}
-		n, err := log.DeleteExpired(now, limit)
+		expired, err := log.ReadExpiring(now)
 		if err != nil {
-			m.logger.Warn("cannot delete old segments", "partition", p.TopicPartition.String(), "error", err)
-		} else if n > 0 {
-			m.logger.Info("deleted old segments", "partition", p.TopicPartition.String(), "segments", n, "log_start", log.LogStart())
+			m.logger.Warn("cannot read old segments", "partition", p.TopicPartition.String(), "error", err)
 		}
-		log.ExpireProducers(now)
-	})
+		if expired {
+			m.retain(p, now)
+		}
+		more = expired && m.now()-now < maxReadingMs
+	}
+}
+
+func (m *Manager) retain(p *Partition, now int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	log := p.log.Load()
+	if log == nil || log.Offline() || p.deleted {
+		return
+	}
+	if err := log.RollIfDue(now); err != nil {
+		// Continue: on a full disk, deleting expired segments frees space.
+		m.logger.Warn("cannot roll segment", "partition", p.TopicPartition.String(), "error", err)
+	}
+	limit := p.retentionLimit()
+	if _, tiered := p.Tier(); tiered || p.Held() {
+		limit = log.LogStart() // only the segments whose records have been deleted in other ways
+	}
+	n, err := log.DeleteExpired(now, limit)
+	if err != nil {
+		m.logger.Warn("cannot delete old segments", "partition", p.TopicPartition.String(), "error", err)
+	} else if n > 0 {
+		m.logger.Info("deleted old segments", "partition", p.TopicPartition.String(), "segments", n, "log_start", log.LogStart())
+	}
+	log.ExpireProducers(now)
 }
 
 // ExpireProducers drops the state of the producers that have not written for producer.id.expiration.ms.
@@ -58,7 +82,9 @@ func (m *Manager) ExpireProducers() {
 // full, it first applies retention, which otherwise runs only every few minutes.
 func (m *Manager) RemoveDeleted() {
 	if m.registered.Load() && slices.ContainsFunc(m.directories.Online(), (*storage.Directory).LowOnSpace) {
-		m.Retain()
+		now := m.now()
+		m.Partitions(func(p *Partition) { m.retain(p, now) })
+		defer m.Partitions(func(p *Partition) { m.readAndRetain(p, now) }) // after the removal, because it can take long
 	}
 	for _, d := range m.directories.Online() {
 		if err := d.RemoveDeleted(m.now()); err != nil {

@@ -115,6 +115,12 @@ func (l *Log) cleanable(list []*segment, nowMs, upTo int64) (int, error) {
 		if ms > nowMs-lag {
 			return i, nil
 		}
+		if s.base < l.cleanedTo.Load() {
+			continue
+		}
+		if old, err := l.olderThan(s, nowMs-lag+1, thoroughly); err != nil || !old {
+			return i, err
+		}
 	}
 	return 0, nil
 }

@@ -241,6 +241,9 @@ func (l *Log) Producers() []ActiveProducer {
 func (l *Log) ExpireProducers(nowMs int64) (forgotten int) {
 	limit := l.Options().ProducerExpirationMs
 	for id, s := range l.producers.byID { // any order
+		if s.lastTimestamp < 0 { // the time is unknown, so it counts from the first check
+			s.lastTimestamp = nowMs
+		}
 		if s.txnFirstOffset < 0 && nowMs-s.lastTimestamp >= limit {
 			delete(l.producers.byID, id)
 			forgotten++

@@ -32,7 +32,8 @@ func (l *Log) DeleteRecordsBefore(offset int64) error {
 
 // DeleteExpired drops the oldest segments if they lie below the log start offset or, with cleanup.policy "delete",
 // exceed retention.bytes or retention.ms. It keeps all segments that extend past the high watermark. If the active
-// segment has expired too, an empty segment replaces it. The caller must hold the partition's mutex.
+// segment has expired too, an empty segment replaces it. A segment whose age is in doubt stays until ReadExpiring has
+// read it. The caller must hold the partition's mutex.
 func (l *Log) DeleteExpired(nowMs, highWatermark int64) (segments int, err error) {
 	if err := l.usable(); err != nil {
 		return 0, err
@@ -55,11 +56,9 @@ func (l *Log) DeleteExpired(nowMs, highWatermark int64) (segments int, err error
 		}
 		expired := next <= l.logStart.Load() || excess >= size
 		if !expired && o.Delete && o.RetentionMs >= 0 {
-			largest, err := l.largestTimeOf(s)
-			if err != nil {
+			if expired, err = l.olderThan(s, nowMs-o.RetentionMs, quickly); err != nil {
 				return 0, err
 			}
-			expired = largest >= 0 && nowMs-largest > o.RetentionMs
 		}
 		if !expired {
 			break

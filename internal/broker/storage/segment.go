@@ -61,6 +61,8 @@ type segment struct {
 	maxTime    atomic.Int64 // the largest timestamp, or -1
 	maxLast    atomic.Int64 // the last offset of the batch with that timestamp
 
+	recordTime atomic.Pointer[recordTime] // nil if the records have not been read; see age.go
+
 	// Guarded by the partition's mutex, and used only while the segment is active.
 	sinceIndex     int64 // bytes since the last index entry
 	firstTimestamp int64 // largest timestamp of the first batch, from which segment.ms is measured; -1 if there is none

@@ -56,10 +56,14 @@ func (l *Log) searchTime(s *segment, ms, start, limit int64) (found TimestampOff
 	defer file.Release()
 	size := s.size.Load()
 	largest, err := s.largestTime(file, size)
-	if err != nil || largest < ms {
+	if err != nil {
 		return found, false, err
 	}
-	from, err := s.startFromIndex(file, size, func(e *indexEntry) bool { return e.maxTime < ms })
+	hidden, err := l.hidesTime(s, largest, ms)
+	if err != nil || largest < ms && !hidden {
+		return found, false, err
+	}
+	from, err := s.startFromIndex(file, size, func(e *indexEntry) bool { return e.maxTime < ms && !hidden })
 	if err != nil {
 		return found, false, err
 	}
@@ -76,7 +80,8 @@ func (l *Log) searchTime(s *segment, ms, start, limit int64) (found TimestampOff
 		if header.BaseOffset() >= limit {
 			return found, false, nil
 		}
-		if header.MaxTimestamp() >= ms && header.LastOffset() >= start {
+		doubtful := header.MayMisstateTime() && (hidden || header.MaxTimestamp() < 0)
+		if (header.MaxTimestamp() >= ms || doubtful) && header.LastOffset() >= start {
 			b, err := w.readBatch(header)
 			if err != nil {
 				return found, false, err
@@ -92,7 +97,7 @@ func (l *Log) searchTime(s *segment, ms, start, limit int64) (found TimestampOff
 }
 
 // undecodable reports whether an error means that a batch's records cannot be decoded even though its CRC is correct.
-// The broker stores most compressed batches without decoding them, so the fault lies with the producer, not the disk.
+// Nodes of format 3 stored compressed batches without decoding them, so the fault lies with the producer, not the disk.
 func undecodable(err error) bool {
 	return errors.Is(err, record.ErrCorrupt) || errors.Is(err, record.ErrTooLarge)
 }

@@ -1,0 +1,170 @@
+package storage
+
+// Retention needs to know whether all records of a segment are older than some time. The simple way is to take the
+// largest timestamp from the headers of its batches, as the index does. But nodes of format 3 and earlier stored
+// compressed batches unread, and several producers write a time there that is years too early, or -1. Such batches
+// also reach new segments, through replication, links and restores, so no mark on a log can vouch for them.
+//
+// Reading every segment before it is deleted would double a node's I/O. Instead, the headers need a second witness. The
+// usual one is the time when the file was last written. If that is too late, or far from the headers' time, as after a
+// backfill or a copy of the files, the segment's records are read once, without the partition's mutex. Records that
+// have no timestamp or cannot be read are as old as the last write.
+
+import (
+	"errors"
+	"io"
+
+	"github.com/gregorhq/gregor/internal/base/vfs"
+	"github.com/gregorhq/gregor/internal/protocol/record"
+)
+
+const (
+	// agreementMs is how far a file's time may be from that of its headers, and still confirm it.
+	agreementMs = 3_600_000
+	// quickReadBytes is how much of a segment is read for a caller that must not be held up.
+	quickReadBytes = 1 << 20
+)
+
+// recordTime is the largest timestamp of the records in the first size bytes of a segment.
+type recordTime struct{ size, largest int64 }
+
+// effort says how much work a caller allows for finding the age of a segment.
+type effort int
+
+const (
+	quickly    effort = iota // reads little and decompresses nothing, so the caller may hold the partition's mutex
+	thoroughly               // may read the whole segment, and wait for memory
+)
+
+// olderThan reports whether all records of a segment are known to be from before cutoff.
+func (l *Log) olderThan(s *segment, cutoff int64, e effort) (bool, error) {
+	stated, err := l.largestTimeOf(s)
+	if err != nil || stated >= cutoff {
+		return false, err
+	}
+	written, known := l.writtenAt(s)
+	agrees := known && max(written-stated, stated-written) <= agreementMs
+	switch {
+	case agrees && written < cutoff:
+		return true, nil
+	case known && stated < 0 && written >= cutoff:
+		return false, nil
+	}
+	largest, complete, err := l.readTime(s, written, e)
+	if err != nil {
+		return false, l.unreadable(s, err)
+	}
+	return complete && largest < cutoff, nil
+}
+
+// writtenAt returns the time of the last write to a segment, or the current time if that is not known.
+func (l *Log) writtenAt(s *segment) (ms int64, known bool) {
+	if s.flushTail() == nil {
+		if modified, err := s.fs.ModTime(s.path + logSuffix); err == nil && modified.Unix() > 0 {
+			return modified.UnixMilli(), true
+		}
+	}
+	return l.dir.runtime.Now().UnixMilli(), false
+}
+
+// readTime returns the largest timestamp of a segment's records. It reads only what earlier calls have not read.
+// complete is false if that takes more effort.
+func (l *Log) readTime(s *segment, written int64, e effort) (largest int64, complete bool, err error) {
+	read := recordTime{largest: record.NoTimestamp}
+	if earlier := s.recordTime.Load(); earlier != nil {
+		read = *earlier
+	}
+	size := s.size.Load()
+	if read.size == size || e == quickly && size-read.size > quickReadBytes {
+		return read.largest, read.size == size, nil
+	}
+	file, err := s.acquire()
+	if err != nil {
+		return 0, false, err
+	}
+	defer file.Release()
+	err = l.extendTime(&read, file, size, written, e)
+	if errors.Is(err, errCorruptLog) { // the scrubber reports damage, which must not stop retention
+		read = recordTime{size, max(read.largest, written)}
+	} else if err != nil {
+		return 0, false, err
+	}
+	s.recordTime.Store(&read)
+	return read.largest, read.size == size, nil
+}
+
+// extendTime adds the batches up to a position to read.
+func (l *Log) extendTime(read *recordTime, file vfs.File, size, written int64, e effort) error {
+	w := newScanner(file, read.size, size)
+	defer w.close()
+	for l.usable() == nil {
+		b, err := w.peek()
+		if err == io.EOF {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		if b.MayMisstateTime() {
+			if e == quickly {
+				return nil
+			}
+			if b, err = w.readBatch(b); err != nil {
+				return err
+			}
+		}
+		w.skip(b)
+		*read = recordTime{w.position, max(read.largest, b.LargestTime(l.decompression(), written))}
+	}
+	return nil
+}
+
+// ReadExpiring reads the first segment that retention.ms would delete if its headers could be trusted, so that
+// DeleteExpired and OlderThan can judge it. It reports whether there was one, and it has expired. The caller must not hold the
+// partition's mutex.
+func (l *Log) ReadExpiring(nowMs int64) (expired bool, err error) {
+	o := l.Options()
+	if l.usable() != nil || !o.Delete || o.RetentionMs < 0 {
+		return false, nil
+	}
+	cutoff := nowMs - o.RetentionMs
+	for _, s := range l.list() {
+		if s.size.Load() == 0 {
+			continue
+		}
+		old, err := l.olderThan(s, cutoff, quickly)
+		if old {
+			continue
+		}
+		if err == nil {
+			old, err = l.olderThan(s, cutoff, thoroughly)
+		}
+		if s.isRetired() {
+			return false, nil
+		}
+		return old, err
+	}
+	return false, nil
+}
+
+// OlderThan reports whether all records of the segment that holds an offset are known to be from before cutoff.
+func (l *Log) OlderThan(offset, cutoff int64) bool {
+	list := l.list()
+	old, err := l.olderThan(list[max(findSegment(list, offset), 0)], cutoff, quickly)
+	return old && err == nil
+}
+
+// hidesTime reports whether a segment has a record from ms on, although its headers state an earlier time. It reads
+// the segment only if the headers state no time at all, and otherwise knows what retention has found.
+func (l *Log) hidesTime(s *segment, stated, ms int64) (bool, error) {
+	if stated >= 0 {
+		read := s.recordTime.Load()
+		return read != nil && read.largest > stated && read.largest >= ms, nil
+	}
+	written, known := l.writtenAt(s)
+	if known && written < ms-agreementMs {
+		return false, nil
+	}
+	largest, _, err := l.readTime(s, written, thoroughly)
+	return largest >= ms, err
+}
