@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -22,6 +23,7 @@ func (b builder) rawWorkloads() []workload {
 		rawProduce("16-partitions", shape{kib: 1, conns: 16, inFlight: 2, partitions: 16}),
 		rawProduce("128-partitions", shape{kib: 1, conns: 128, inFlight: 2, partitions: 128}),
 		rawProduce("512-partitions", shape{kib: 1, conns: 512, inFlight: 2, partitions: 512}),
+		rawCompressed("gzip"), rawCompressed("snappy"), rawCompressed("lz4"), rawCompressed("zstd"),
 		b.rawFetch("raw-fetch-1m", 1), b.rawFetch("raw-fetch-1m-4-connections", 4),
 	}
 }
@@ -57,6 +59,18 @@ func rawProduce(name string, s shape) workload {
 		w.columns = []string{"p50_ms", "p99_ms", "p999_ms", "requests_per_s", "cpu_s_per_gb", "cpu_us_per_request", "peak_mb"}
 	}
 	return w
+}
+
+// rawCompressed measures what it costs to read the records of compressed batches.
+func rawCompressed(codec string) workload {
+	const partitions = 2
+	args := []any{"-codec", codec, "-batch", 64 << 10, "-record", 250, "-conns", partitions, "-partitions", partitions}
+	return workload{name: "raw-produce-" + codec, output: topicSpec{partitions: partitions},
+		columns: []string{"mb_per_s", "cpu_s_per_gb", "p50_ms", "p99_ms", "peak_mb"},
+		title:   "JSON with " + codec,
+		what: fmt.Sprintf("The raw client sends compressed JSON: `wire %s`. Bytes are counted before compression.",
+			strings.TrimSpace(fmt.Sprintln(args...))),
+		run: func(c *cluster, d time.Duration) (figures, error) { return c.wire(c.output, d, args...) }}
 }
 
 func (b builder) rawFetch(name string, conns int) workload {

@@ -24,6 +24,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/protocol/record"
+	"github.com/gregorhq/gregor/internal/protocol/record/recordtest"
 	"github.com/gregorhq/gregor/test/bench/cputime"
 )
 
@@ -40,6 +41,7 @@ type options struct {
 	pid        int
 	mode       string
 	fetch      int
+	codec      string
 }
 
 type result struct {
@@ -76,6 +78,7 @@ func main() {
 	flag.IntVar(&o.pid, "pid", 0, "measure the CPU time of the process with this `id`")
 	flag.StringVar(&o.mode, "mode", "produce", "produce or fetch")
 	flag.IntVar(&o.fetch, "fetch", 1<<20, "bytes per fetch")
+	flag.StringVar(&o.codec, "codec", "", "send JSON that is compressed with this `codec`, and count its bytes before compression")
 	flag.Parse()
 	r, err := run(o)
 	if err != nil {
@@ -94,7 +97,10 @@ func run(o options) (result, error) {
 	latencies := make([][]int64, o.conns)
 	errs := make([]error, o.conns)
 	var wg sync.WaitGroup
-	payload := makeBatch(o)
+	payload, size, err := makeBatch(o)
+	if err != nil {
+		return result{}, err
+	}
 	if o.mode != "fetch" {
 		if err := waitForLeaders(o, payload); err != nil {
 			return result{}, err
@@ -111,7 +117,7 @@ func run(o options) (result, error) {
 	}
 	for i, c := range conns {
 		wg.Go(func() {
-			w := &worker{o: o, n: i, batch: payload, count: &count, bytes: &bytes, measuring: &measuring, over: &over}
+			w := &worker{o: o, n: i, batch: payload, size: size, count: &count, bytes: &bytes, measuring: &measuring, over: &over}
 			if o.mode == "fetch" {
 				errs[i] = w.fetch(c)
 			} else {
@@ -158,17 +164,29 @@ func percentile(sorted []int64, q float64) float64 {
 	return float64(sorted[min(int(q*float64(len(sorted))), len(sorted)-1)]) / 1e6
 }
 
-func makeBatch(o options) []byte {
-	b := record.NewBuilder(record.DefaultBatchOptions())
-	now := time.Now().UnixMilli()
+// makeBatch returns the batch to send, and its size before compression.
+func makeBatch(o options) (batch []byte, size int, err error) {
+	options := record.DefaultBatchOptions()
+	if o.codec != "" {
+		codec := slices.Index(recordtest.Codecs, o.codec)
+		if codec < 0 {
+			return nil, 0, fmt.Errorf("unknown codec %q: use one of %v", o.codec, recordtest.Codecs)
+		}
+		options.Codec = record.Codec(codec)
+	}
+	b := record.NewBuilder(options)
+	now, rng := time.Now().UnixMilli(), rand.New(rand.NewPCG(1, 0))
 	value := make([]byte, o.record)
 	for {
 		for i := range value {
-			value[i] = byte(rand.Uint32())
+			value[i] = byte(rng.Uint32())
+		}
+		if o.codec != "" {
+			value = recordtest.JSON(rng, o.record)
 		}
 		b.Add(now, nil, value)
-		if b.Size()+o.record > o.batch {
-			return b.Build()
+		if size = b.Size(); size+o.record > o.batch {
+			return b.Build(), size, nil
 		}
 	}
 }
@@ -288,6 +306,7 @@ type worker struct {
 	o               options
 	n               int
 	batch           []byte
+	size            int // of the batch before compression
 	count, bytes    *atomic.Int64
 	measuring, over *atomic.Bool
 	latencies       []int64
@@ -339,7 +358,7 @@ func (w *worker) readResponses(c net.Conn, began *[4096]atomic.Int64, window cha
 			return fmt.Errorf("produce: error %d", code)
 		}
 		w.count.Add(1)
-		w.bytes.Add(int64(len(w.batch)))
+		w.bytes.Add(int64(w.size))
 		if w.measuring.Load() {
 			w.latencies = append(w.latencies, time.Now().UnixNano()-began[i%len(began)].Load())
 		}
