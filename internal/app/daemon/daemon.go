@@ -5,6 +5,7 @@ package daemon
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 
 	"github.com/gregorhq/gregor/internal/app/buckets"
 	"github.com/gregorhq/gregor/internal/app/host"
@@ -17,6 +18,8 @@ import (
 type Daemon struct {
 	*host.Host
 	Web *web.Server
+
+	bucketWork *atomic.Int64
 }
 
 // Start is like host.Start, but attaches the HTTP port.
@@ -28,12 +31,16 @@ func Start(ctx context.Context, c host.Config, w web.Config) (*Daemon, error) {
 	if c.Bucket, err = openBucket(c.Static["bucket.url"], c.Static["bucket.key.file"]); err != nil {
 		return nil, err
 	}
+	bucketWork := new(atomic.Int64)
+	if c.Bucket != nil {
+		c.Bucket.Run = counting(c.Bucket.Run, bucketWork)
+	}
 	c.Attach, c.AttachedAddress = s.Attach, w.Address
 	h, err := host.Start(ctx, c)
 	if err != nil {
 		return nil, err
 	}
-	return &Daemon{h, s}, nil
+	return &Daemon{h, s, bucketWork}, nil
 }
 
 func openBucket(url, keyFile string) (*archive.Bucket, error) {

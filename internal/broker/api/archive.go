@@ -81,5 +81,9 @@ func auditedBackup(req *kmsg.AlterReplicaLogDirsRequest, response kmsg.Response)
 	}
 	resp, is := response.(*kmsg.AlterReplicaLogDirsResponse)
 	changed = is && wire.Tag(&resp.UnknownTags, wire.BackupTag, &outcome) && outcome.Error == "" && command.Action != wire.BackUpNow
+	if command.Action == wire.AdoptBucket {
+		adopted := changed && !command.DryRun && len(outcome.Messages) > 0
+		return map[string]any{"Backup": command.Action, "Discard": command.Discard}, adopted, true
+	}
 	return map[string]any{"Backup": command.Action, "RetentionMs": command.RetentionMs, "IntervalMs": command.IntervalMs}, changed, true
 }

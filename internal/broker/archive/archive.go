@@ -67,6 +67,8 @@ type Service struct {
 	tiering *tiering
 	leader  *leader
 	steps   *steps
+	adopter *adopter
+	lists   *listAdopter
 }
 
 // env is what the parts of a service share.
@@ -76,6 +78,8 @@ type env struct {
 	stats    *Stats
 	health   health
 	stopped  atomic.Bool
+	// published is the last bucket epoch whose marker this process has written unopposed, or nil.
+	published atomic.Pointer[metadata.BucketEpochID]
 }
 
 // worker is a part of the service with a loop of its own.
@@ -94,6 +98,8 @@ func New(o Options) *Service {
 	s.tiering = &tiering{worker: s.env.worker("tiering"), partitions: map[*replica.Partition]*tiered{}}
 	s.leader = &leader{worker: s.env.worker("pause"), packing: s.env.worker("packs")}
 	s.steps = &steps{worker: s.env.worker("backup"), pause: minPause, cancel: func() {}}
+	s.adopter = &adopter{worker: s.env.worker("adoption")}
+	s.lists = &listAdopter{worker: s.adopter.worker}
 	s.Remote = &replica.Remote{
 		PausedMicros: &s.Stats.PausedMicros,
 		Change:       func(c metadata.TierChange, done func(error)) { s.env.change(wire.ChangeTier, c, done) },
@@ -120,7 +126,7 @@ func (s *Service) Start() {
 	}
 	claims, sweeps := &claimer{worker: s.env.worker("claim")}, &sweeper{worker: s.env.worker("sweep")}
 	claims.do(claims.check)
-	sweeps.do(func() { sweeps.rest(0) })
+	sweeps.do(sweeps.start)
 	s.tiering.do(s.tiering.pass)
 	s.steps.do(s.steps.begin)
 }
@@ -150,6 +156,8 @@ func (s *Service) Serve(r *wire.ServiceRequest, reply func(kmsg.Response)) {
 		wire.Serve(r, reply, s.leader.release)
 	case r.Call == wire.CopyBatches:
 		wire.Serve(r, reply, s.leader.copy)
+	case r.Call == wire.AdoptObjects:
+		wire.Serve(r, reply, s.lists.serve)
 	default:
 		refuse(kafka.UnsupportedVersion)
 	}

@@ -23,6 +23,13 @@ import (
 
 func (c *cluster) command(command wire.BackupCommand) {
 	c.T.Helper()
+	outcome := c.outcome(command)
+	if outcome.Again || outcome.Error != "" {
+		c.T.Fatalf("%s: %s %+v", command.Action, outcome.Error, outcome.Backup)
+	}
+}
+
+func (c *cluster) outcome(command wire.BackupCommand) wire.Outcome {
 	req, outcome := &kmsg.AlterReplicaLogDirsRequest{Version: 2}, wire.Outcome{Again: true}
 	command.Ticket = c.Rand.Uint64()
 	wire.SetTag(&req.UnknownTags, wire.BackupTag, command)
@@ -31,9 +38,7 @@ func (c *cluster) command(command wire.BackupCommand) {
 		wire.Tag(&c.Request(c.Hosts[len(c.Hosts)-1], req).(*kmsg.AlterReplicaLogDirsResponse).UnknownTags, wire.BackupTag, &outcome)
 		c.World.Run(20 * time.Millisecond)
 	}
-	if outcome.Again || outcome.Error != "" {
-		c.T.Fatalf("%s: %s %+v", command.Action, outcome.Error, outcome.Backup)
-	}
+	return outcome
 }
 
 func (c *cluster) source() (backup.Source, []backup.Cut) {

@@ -4,11 +4,11 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/base/bucket"
 	"github.com/gregorhq/gregor/internal/broker/backup"
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
 )
 
 // claimRetry is the delay after a check that has not found the cluster's claim.
@@ -20,12 +20,46 @@ const probesDir = "probes/"
 // claimer checks that the node's bucket works, and is the one that the cluster uses.
 type claimer struct {
 	worker
-	tried bool // the node has all permissions that it needs
+	tried  bool // the node has all permissions that it needs
+	passed bool // the last check has found the claim
 }
 
 var errOtherBucket = errors.New("this is not the bucket that the cluster uses: give all nodes the same --bucket, and check that it is mounted")
 
+// check makes sure that the cluster is not behind the bucket, before it tries or claims it.
 func (c *claimer) check() {
+	image := c.Image()
+	var markers backup.Markers
+	var found survey
+	needsSurvey := !c.passed && image.BucketEpoch().Behind == ""
+	failed := func(err error) { c.checked("", err) }
+	c.use(func(h bucket.Home) (err error) {
+		if markers, err = backup.ListMarkers(h); err != nil {
+			return err
+		}
+		if needsSurvey && len(markers.Epochs) == 0 && len(markers.Claims) > 0 {
+			found, err = takeSurvey(h, image)
+			return err
+		}
+		return c.contest(h, markers)
+	}, unlessFailed(failed, func() {
+		against := func(image *metadata.Image) string {
+			return cmp.Or(markerEvidence(markers)(image), c.surveyEvidence(found)(image))
+		}
+		c.judge(against, func(err error) {
+			switch {
+			case err == nil:
+				c.checkClaim()
+			case err == errUnconfirmed: // the bucket is not to blame, and each write checks again
+				c.rest(claimRetry)
+			default:
+				failed(err)
+			}
+		})
+	}))
+}
+
+func (c *claimer) checkClaim() {
 	image := c.Image()
 	a, token := image.Archive(), fmt.Sprintf("%016x", c.Runtime.Rand().Uint64())
 	mayClaim, tried, found := c.Active() && image.ObjectCount() == 0 && !a.Running, c.tried, ""
@@ -63,6 +97,7 @@ func (c *claimer) check() {
 }
 
 func (c *claimer) checked(found string, err error) {
+	c.passed = found != ""
 	c.health.note(checking, err)
 	c.health.change(func() { c.health.claim = found })
 	c.rest(c.interval())
@@ -71,27 +106,11 @@ func (c *claimer) checked(found string, err error) {
 // rest waits for the next check, which is soon if the node has not found the current claim.
 func (c *claimer) rest(left time.Duration) {
 	c.after(min(left, claimRetry), func() {
-		if left <= claimRetry || c.health.writable(c.Image().Archive().Claim) != nil {
+		image := c.Image()
+		if left <= claimRetry || c.health.writable(image.Archive().Claim) != nil || image.BucketEpoch().Behind != "" {
 			c.check()
 		} else {
 			c.rest(left - claimRetry)
 		}
 	})
-}
-
-// store is like use, for work that writes. A directory may have been unmounted since the last check, and then takes the
-// objects itself, so the marker must be there before and after.
-func (w worker) store(work func(bucket.Home) error, done func(error)) {
-	check := func(h bucket.Home) (err error) {
-		if strings.HasPrefix(w.Bucket.URL, "file:") {
-			_, err = backup.ReadMarker(h, w.Image().Archive().Claim)
-		}
-		return err
-	}
-	w.use(func(h bucket.Home) error {
-		if err := check(h); err != nil {
-			return err
-		}
-		return cmp.Or(work(h), check(h))
-	}, done)
 }

@@ -47,8 +47,10 @@ func (s *Service) execute(c wire.BackupCommand, answer func(wire.Outcome, error)
 		answer(wire.Outcome{}, kafka.NotController)
 	case err != nil:
 		answer(wire.Outcome{}, err)
-	case c.Action == wire.BackUpNow && s.Remote == nil:
+	case (c.Action == wire.BackUpNow || c.Action == wire.AdoptBucket) && s.Remote == nil:
 		answer(wire.Outcome{}, errNoBucket)
+	case c.Action == wire.AdoptBucket:
+		s.adopter.loop.Do(func() { answer(s.adopter.execute(c), nil) })
 	case c.Action == wire.BackUpNow:
 		s.steps.loop.Do(func() { answer(wire.Outcome{Again: !s.steps.reached(c.Ticket), Backup: s.Backup()}, nil) })
 	default:
@@ -62,7 +64,13 @@ func applyCommand(image *metadata.Image, c wire.BackupCommand, now int64) (metad
 	refuse := func(format string, args ...any) (metadata.Archive, error) {
 		return a, kafka.Errorf(kafka.InvalidConfig, format, args...)
 	}
+	needsBucket := c.Action == wire.StartBackup || c.Action == wire.BackUpNow
+	if reason := image.BucketEpoch().Behind; reason != "" && needsBucket {
+		return refuse("%v", behindError(reason))
+	}
 	switch c.Action {
+	case wire.AdoptBucket:
+		return a, nil
 	case wire.StopBackup:
 		a.Running, a.Head = false, ""
 		return a, nil

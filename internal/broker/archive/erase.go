@@ -55,7 +55,7 @@ func (t *tiering) erase(q *tiered) {
 		e.err = err
 		return
 	}
-	fresh.ID, fresh.Version, e.busy = t.Runtime.Rand().Uint64(), change.Version, true
+	fresh.ID, fresh.Version, e.busy = t.newObjectID(), change.Version, true
 	finish := func(err error) {
 		if e.busy, e.err = false, err; err == nil {
 			e.next = old.End
@@ -85,7 +85,8 @@ func (s *Service) NoteErasures(all []metadata.Erasure, done func(error)) {
 	} else {
 		head, _ := backup.ParseCut(a.Head)
 		n := head.Next(s.env.Runtime.Now().Add(time.Hour), s.env.Runtime.Rand()) // the next controller's clock may be ahead
-		s.steps.store(func(h bucket.Home) error { return backup.WriteErasures(h, n, all) }, done)
+		write := func() { s.steps.store(func(h bucket.Home) error { return backup.WriteErasures(h, n, all) }, done) }
+		s.steps.do(func() { s.steps.raiseEpoch(unlessFailed(done, write)) })
 	}
 }
 
@@ -101,6 +102,7 @@ func (s *Service) SweepTopics(topics []kafka.TopicID, done func(held []string, e
 		for _, id := range topics {
 			w.only = append(w.only, tier.TopicDirectory(id))
 		}
-		sweeps.use(w.run, func(err error) { done(w.held, err) })
+		finish := func(err error) { done(w.held, err) }
+		sweeps.raiseEpoch(unlessFailed(finish, func() { sweeps.use(w.run, finish) }))
 	})
 }

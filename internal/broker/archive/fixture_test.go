@@ -43,7 +43,11 @@ func (downStore) Delete(string) error                             { return errDo
 func (downStore) Copy(_, _ string) error                          { return errDown }
 
 func newCluster(t *testing.T, store *bucket.Memory, key *bucket.Key, nodes int) *cluster {
-	c := &cluster{Cluster: nodetest.NewCluster(t, 1), store: store, key: key, latency: 5 * time.Millisecond}
+	return newSeededCluster(t, 1, store, key, nodes)
+}
+
+func newSeededCluster(t *testing.T, seed uint64, store *bucket.Memory, key *bucket.Key, nodes int) *cluster {
+	c := &cluster{Cluster: nodetest.NewCluster(t, seed), store: store, key: key, latency: 5 * time.Millisecond}
 	c.Config = config.Static{"remote.log.manager.task.interval.ms": "300", "transaction.state.log.num.partitions": "1",
 		"log.cleaner.backoff.ms": "500", "auto.replica.rebalance.delay.ms": "1000"}
 	c.Bucket = func(p *nodetest.Process) *archive.Bucket {

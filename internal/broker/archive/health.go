@@ -3,6 +3,7 @@ package archive
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
@@ -11,7 +12,9 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/bucket"
 	"github.com/gregorhq/gregor/internal/base/loop"
+	"github.com/gregorhq/gregor/internal/broker/replica"
 	"github.com/gregorhq/gregor/internal/broker/tier"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
@@ -27,7 +30,7 @@ const (
 )
 
 const (
-	// maxDamaged limits the objects that a node reports as missing or damaged.
+	// maxDamaged limits the objects that a node reports as missing or damaged, and likewise its gaps.
 	maxDamaged = 10
 	// forgetAfter is how long a failure to read or write counts if nothing tries again.
 	forgetAfter = 5 * time.Minute
@@ -43,6 +46,7 @@ type health struct {
 	failures [activities]failure
 	damaged  map[string]damage // by object
 	topics   []wire.TieredTopic
+	gaps     []string
 	steps    wire.BackupStatus // the fields of the controller's node
 }
 
@@ -64,6 +68,10 @@ func (h *health) change(f func()) {
 }
 
 func (h *health) note(a activity, err error) {
+	_, behind := err.(behindError)
+	if a != checking && (behind || err == errUnconfirmed || err == errUnchecked) {
+		return // the bucket has not failed
+	}
 	h.change(func() {
 		f, now := &h.failures[a], h.rt.Now()
 		if err != nil && (f.err == nil || now.Sub(f.last) > forgetAfter) {
@@ -95,6 +103,20 @@ func (h *health) downloaded(name string, position int64, err error) {
 	})
 }
 
+// findGaps notes the gaps in the partitions that this node leads.
+func (e *env) findGaps() {
+	var gaps []string
+	e.replicas.Partitions(func(p *replica.Partition) {
+		if _, tiered := p.Tier(); !tiered || len(gaps) == maxDamaged || p.CheckLeader(-1) != kafka.None {
+			return
+		}
+		if from, to, found := p.Gap(); found {
+			gaps = append(gaps, fmt.Sprintf("%s from offset %d to %d", p.TopicPartition, from, to-1))
+		}
+	})
+	e.health.change(func() { e.health.gaps = gaps })
+}
+
 var errUnchecked = errors.New("the bucket has not been checked yet")
 
 // writable returns an error unless the node has found the given claim in its bucket.
@@ -115,8 +137,13 @@ func (s *Service) Health() *wire.BucketHealth {
 	h, image := &s.env.health, s.env.Image()
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	report := &wire.BucketHealth{URL: s.env.Bucket.URL, Encrypted: s.env.Bucket.Key != nil, Topics: h.topics}
+	report := &wire.BucketHealth{URL: s.env.Bucket.URL, Encrypted: s.env.Bucket.Key != nil, Topics: h.topics,
+		Behind: image.BucketEpoch().Behind, Gaps: h.gaps}
 	for a, f := range h.failures {
+		if reason, behind := f.err.(behindError); behind {
+			report.Behind = string(reason)
+			continue
+		}
 		if f.err != nil && report.Error == "" && (activity(a) == checking || h.rt.Now().Sub(f.last) < forgetAfter) {
 			report.Error, report.FailingSince = f.err.Error(), f.since.UnixMilli()
 		}

@@ -145,7 +145,8 @@ func (t *step) check() {
 			t.end(t.flaw)
 			return
 		}
-		t.Number = max(t.state.Cut.Number, slices.Max(slices.Collect(maps.Values(seen)))).Next(t.Runtime.Now(), t.Runtime.Rand())
+		adopted := backup.Number(t.steps.Image().BucketEpoch().Adopted.Step)
+		t.Number = max(t.state.Cut.Number, adopted, slices.Max(slices.Collect(maps.Values(seen)))).Next(t.Runtime.Now(), t.Runtime.Rand())
 		t.Horizon = backup.NumberAt(t.Runtime.Now().Add(-milliseconds(t.archive.RetentionMs)))
 		askQuickly(t, wire.PauseWatermarks, pauseRequest{t.Number, t.pause}, func(map[kafka.NodeID]struct{}) {
 			askQuickly(t, wire.ReleaseWatermarks, t.Number, t.compare)
@@ -187,26 +188,44 @@ func (t *step) copy() {
 	}
 	ask(t, wire.CopyBatches, body, gone, func(results map[kafka.NodeID]copied) {
 		t.apply(results)
-		state := t.state
-		t.store(func(h bucket.Home) (err error) {
-			if t.Bucket.Secrets != nil {
-				t.Secrets = t.Bucket.Secrets()
-			}
-			state, err = t.Write(h, state)
-			return err
-		}, func(err error) {
-			t.stats.Backups.Requests.Add(t.Requests)
-			if t.health.note(writing, err); err != nil {
-				t.stats.Backups.Errors.Add(1)
-				t.end(err)
-				return
-			}
-			t.commit(state)
-		})
+		if t.Bucket.Secrets != nil {
+			t.Secrets = t.Bucket.Secrets()
+		}
+		switch {
+		case t.Prepare(t.Bucket.Key, t.state):
+			t.raiseEpoch(unlessFailed(t.fail, t.write))
+		case len(t.goals) > 0: // another copy of the cluster may have written a later state
+			t.checkMarkers(unlessFailed(t.fail, func() { t.commit(t.state) }))
+		default:
+			t.commit(t.state)
+		}
 	})
 }
 
+func (t *step) write() {
+	state := t.state
+	t.store(func(h bucket.Home) (err error) {
+		state, err = t.Write(h, state)
+		return err
+	}, func(err error) {
+		t.stats.Backups.Requests.Add(t.Requests)
+		if err != nil {
+			t.fail(err)
+			return
+		}
+		t.commit(state)
+	})
+}
+
+// fail ends a step that could not write to the bucket.
+func (t *step) fail(err error) {
+	t.health.note(writing, err)
+	t.stats.Backups.Errors.Add(1)
+	t.end(err)
+}
+
 func (t *step) commit(state backup.State) {
+	t.health.note(writing, nil)
 	a := t.steps.Image().Archive()
 	if !a.Running || a.Head != t.archive.Head || a.StartedAt != t.archive.StartedAt {
 		t.end(errors.New("the backup was stopped, or another controller has taken over"))

@@ -18,7 +18,8 @@ const namesPerInterval = 1000
 // sweeper deletes the objects that nothing needs. It works only on the active controller's node.
 type sweeper struct {
 	worker
-	suspects map[string]bool // the uncommitted objects and the probes that the last sweep saw
+	suspects  map[string]bool // the uncommitted objects and the probes that the last sweep saw
+	announced bool            // an earlier round has raised the bucket epoch
 }
 
 // sweep is one pass over the bucket.
@@ -33,11 +34,15 @@ type sweep struct {
 	only        []string // the directories to sweep, or nil for all
 	held        []string // their objects that only the backup needs
 	fences      []metadata.TierChange
+	census      census
 }
 
 func (s *sweeper) newSweep(image *metadata.Image) *sweep {
 	return &sweep{sweeper: s, image: image, uncommitted: map[string]bool{}, horizon: s.Runtime.Now().Add(-milliseconds(image.Archive().RetentionMs))}
 }
+
+// start waits longer than rest. If this is a copy of an idle cluster, the original therefore raises the bucket epoch first.
+func (s *sweeper) start() { s.after(s.interval(), func() { s.rest(0) }) }
 
 func (s *sweeper) rest(listed int) {
 	s.after(s.interval()*time.Duration(2+listed/namesPerInterval), func() { s.confirm(s.begin) })
@@ -48,26 +53,48 @@ func (s *sweeper) begin(image *metadata.Image) {
 		s.rest(0)
 		return
 	}
-	w := s.newSweep(image)
-	s.use(w.run, func(err error) {
-		s.health.note(sweeping, err)
-		s.suspects = w.uncommitted
-		for _, fence := range w.fences {
-			s.change(wire.ChangeTier, fence, func(error) {}) // the next sweep tries again
+	s.raiseEpoch(func(err error) {
+		// The first round deletes nothing, so that another running copy has time to contest the epoch.
+		if err != nil || !s.announced {
+			s.announced = s.announced || err == nil
+			s.health.note(sweeping, err)
+			s.rest(0)
+			return
 		}
-		if a := s.Image().Archive(); w.broken != nil && s.Active() {
-			s.Logger.Error("the backup has lost an object, copying everything again", "error", w.broken)
-			a.Head, a.Oldest, a.Newest = "", 0, 0
-			s.changeArchive(a, func(error) {})
-		} else if err == nil {
-			w.noteOldest()
-		}
-		s.rest(w.listed + w.kept.Listed)
+		w := s.newSweep(image)
+		s.use(w.run, func(err error) {
+			s.health.note(sweeping, err)
+			s.judge(w.census.newerObjects, func(behind error) {
+				if behind == nil {
+					w.commit(err)
+				}
+				s.rest(w.listed + w.kept.Listed)
+			})
+		})
 	})
 }
 
+// commit changes the metadata after a sweep that has ended with the given error.
+func (w *sweep) commit(err error) {
+	w.suspects = w.uncommitted
+	for _, fence := range w.fences {
+		w.change(wire.ChangeTier, fence, func(error) {}) // the next sweep tries again
+	}
+	if a := w.Image().Archive(); w.broken != nil && w.Active() {
+		w.Logger.Error("the backup has lost an object, copying everything again", "error", w.broken)
+		a.Head, a.Oldest, a.Newest = "", 0, 0
+		w.changeArchive(a, func(error) {})
+	} else if err == nil {
+		w.noteOldest()
+	}
+}
+
 func (w *sweep) run(h bucket.Home) (err error) {
+	term := w.image.BucketEpoch().Term
 	remove := func(name string) error {
+		if now := w.Image().BucketEpoch(); now.Behind != "" || now.Term != term {
+			return behindError(cmp.Or(now.Behind, "an adoption has interrupted the sweep"))
+		}
 		err := h.Explain(name, h.Store.Delete(h.Path(name)))
 		w.stats.Deletes.Count(0, err)
 		return err
@@ -86,19 +113,28 @@ func (w *sweep) run(h bucket.Home) (err error) {
 			return err
 		}
 	}
+	// A first cut may be about to name a dead object. A cut from before an adoption may be that of another copy, and then
+	// says nothing about the later cuts.
+	oldest := cmp.Or(w.kept.Image, w.image)
+	mayDelete := (!a.Running || w.kept.Image != nil) && oldest.BucketEpoch().Term == term
 	visit := func(name string) bool {
 		w.listed++
-		switch p, o, ok := tier.ParseName(name); {
+		p, o, ok := tier.ParseName(name)
+		if ok {
+			w.census.add(w.image, p, o)
+		}
+		switch {
 		case strings.HasPrefix(name, probesDir):
 			if w.uncommitted[name] = true; w.suspects[name] {
 				err = remove(name)
 			}
 		case !ok:
 		case w.image.TopicByID(p.Topic) != nil && o.Version == w.image.Tier(p).Version:
-			if w.uncommitted[name] = true; w.suspects[name] {
+			if w.uncommitted[name] = true; w.suspects[name] && isGuarded(o) {
 				w.fences = append(w.fences, metadata.TierChange{Fence: true, TierRecord: metadata.TierRecord{Partition: p, Version: o.Version}})
 			}
-		case (!a.Running || w.kept.Image != nil) && isDead(cmp.Or(w.kept.Image, w.image), p, o): // a first cut may be about to name it
+		case w.only == nil && mayBeListedElsewhere(w.image, p, o):
+		case mayDelete && isDead(oldest, p, o) && isDead(w.image, p, o):
 			err = remove(name)
 		case w.only != nil && isDead(w.image, p, o):
 			w.held = append(w.held, h.Path(name))

@@ -23,6 +23,7 @@ type tiering struct {
 	uploads    int
 	quota      quota.Bucket
 	throttled  bool
+	releases   releases
 }
 
 // tiered is the work in progress on a partition.
@@ -32,6 +33,7 @@ type tiered struct {
 	waiting             []backlog // oldest first
 	erasure             objectErasure
 	erasedTo            int64
+	awaitsEpoch         bool // it is in releases.waiting
 }
 
 // backlog says since when the segments before an offset have been due.
@@ -59,6 +61,8 @@ func (t *tiering) pass() {
 		}
 	})
 	t.health.change(func() { t.health.topics = topics })
+	t.findGaps()
+	t.coverUploads()
 	t.startUploads()
 	t.after(t.interval(), t.pass)
 }
@@ -82,7 +86,7 @@ func (t *tiering) advance(q *tiered) plan {
 			}
 		}))
 	}
-	if err := q.Release(plan.change.Epoch, plan.release, plan.roll); err != nil {
+	if err := q.Release(plan.change.Epoch, t.releasable(q, plan), plan.roll); err != nil {
 		t.Logger.Warn("cannot apply the local retention", "partition", q.TopicPartition.String(), "error", err)
 	}
 	if len(plan.due) > 0 && !q.uploading {
@@ -118,10 +122,12 @@ func (t *tiering) startUploads() {
 
 func (t *tiering) upload(q *tiered, plan plan, o metadata.Object, claim string) {
 	t.uploads++
-	o.ID, o.Uploaded = t.Runtime.Rand().Uint64(), t.now()
+	o.ID, o.Uploaded = t.newObjectID(), t.now()
 	finish := func(err error) {
 		if t.uploads, q.uploading = t.uploads-1, false; err == nil { // otherwise, the next pass tries again
+			t.releases.wanted = true
 			t.advance(q)
+			t.coverUploads()
 		}
 		t.startUploads()
 	}

@@ -60,3 +60,34 @@ func Audit(h bucket.Home, head Cut) (listed int, err error) {
 	}
 	return listed + len(steps), err
 }
+
+// Progress is how far a backup has got, according to the bucket.
+type Progress struct {
+	Step           Number // the last one
+	Oldest, Newest Cut    // that can be restored; zero if there is none
+	// Committed is the last cut that another step goes on from. Some controller must have committed it.
+	Committed Number
+}
+
+// ReadProgress lists the backup's states and steps.
+func ReadProgress(h bucket.Home) (p Progress, err error) {
+	cuts, err := Source{Home: h}.Cuts()
+	if err != nil {
+		return p, err
+	}
+	complete := map[Number]bool{}
+	for _, c := range cuts {
+		complete[c.Number] = true
+		p.Oldest, p.Newest = cmp.Or(p.Oldest, c), c
+	}
+	err = h.Walk(stepsDir, func(name string) bool {
+		var s chained
+		_, _ = fmt.Sscanf(name, stepFormat, &s.number, &s.previous, &s.packs) // any other object counts as step 0
+		p.Step = max(p.Step, s.number)
+		if complete[s.previous] {
+			p.Committed = max(p.Committed, s.previous)
+		}
+		return true
+	})
+	return p, err
+}

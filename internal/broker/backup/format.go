@@ -185,32 +185,42 @@ type Step struct {
 	Secrets    []byte // stored only in an encrypted backup
 	Horizon    Number // objects of earlier steps are due for renewal
 	Requests   int64  // that Write has sent
+
+	stored storedMetadata
+	next   State
 }
 
-// Write stores a step that follows a state, and returns the next state. If nothing has changed, it stores nothing and
-// returns the same state.
-func (s *Step) Write(h bucket.Home, previous State) (State, error) {
-	var stored storedMetadata
+// Prepare reports whether the step changes anything after a state. Only then may the caller call Write.
+func (s *Step) Prepare(key *bucket.Key, previous State) bool {
+	stored := &s.stored
 	hash, delta := sha256.New(), s.Image.Delta()
-	if h.Key != nil {
+	if key != nil {
 		stored.Secrets = s.Secrets
 		hash.Write(s.Secrets)
 	}
 	a := s.Image.Archive()
 	delta.Replay(0, metadata.Archive{Claim: a.Claim, Restores: a.Restores, RetentionMs: a.RetentionMs, IntervalMs: a.IntervalMs}.Record()) // the rest and the offset change with each step
+	delta.Replay(0, metadata.BucketEpoch{Term: s.Image.BucketEpoch().Term}.Record())
 	_ = delta.Image().Snapshot(0, func(batch []byte) error {
 		stored.Batches = append(stored.Batches, batch)
 		hash.Write(batch)
 		return nil
 	})
-	next := State{Cut{s.Number, 0, s.Complete}, previous.Metadata, hash.Sum(nil), s.Secrets != nil, s.Partitions}
-	if !bytes.Equal(next.MetadataHash, previous.MetadataHash) || next.Metadata < s.Horizon {
-		next.Metadata = s.Number
-		if err := s.write(h, metadataName(s.Number), stored); err != nil {
+	s.next = State{Cut{s.Number, 0, s.Complete}, previous.Metadata, hash.Sum(nil), s.Secrets != nil, s.Partitions}
+	if !bytes.Equal(s.next.MetadataHash, previous.MetadataHash) || previous.Metadata < s.Horizon {
+		s.next.Metadata = s.Number
+		return true
+	}
+	return !slices.Equal(s.Partitions, previous.Partitions) || s.Complete && !previous.Cut.Complete
+}
+
+// Write stores a step that follows a state, and returns the next state.
+func (s *Step) Write(h bucket.Home, previous State) (State, error) {
+	next := s.next
+	if next.Metadata == s.Number {
+		if err := s.write(h, metadataName(s.Number), s.stored); err != nil {
 			return previous, err
 		}
-	} else if slices.Equal(s.Partitions, previous.Partitions) && (previous.Cut.Complete || !s.Complete) {
-		return previous, nil
 	}
 	next.Cut.Oldest = next.Metadata
 	for _, p := range s.Partitions {

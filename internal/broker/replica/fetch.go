@@ -459,7 +459,7 @@ func (p *Partition) read(r *FetchRequest, want *FetchPartition, result *wire.Fet
 	case want.Offset > log.End():
 		result.Error = r.beyondLogEnd()
 	case want.Offset < result.LogStart:
-		result.Error = kafka.OffsetOutOfRange
+		result.Error = p.beforeLogStart(want.Offset)
 	}
 	if result.Error != kafka.None {
 		clearBounds(result)

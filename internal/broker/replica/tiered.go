@@ -131,6 +131,34 @@ func (p *Partition) view(log *storage.Log) (v tier.View, ok bool) {
 		list.Objects > 0 && list.Start < end
 }
 
+// beforeLogStart returns the error for a consumer at an offset before LogStart. If the metadata is older than the first
+// upload, the bucket may still have the records, and the consumer must not reset its position.
+func (p *Partition) beforeLogStart(offset int64) kafka.ErrorCode {
+	list, tiered := p.Tier()
+	if tiered && offset >= list.Start && p.manager.Image().BucketEpoch().Behind != "" {
+		return tier.ErrGap.Code
+	}
+	return kafka.OffsetOutOfRange
+}
+
+// Gap returns the first offsets [from, to) after the partition's start that neither tier has. The log must be open.
+func (p *Partition) Gap() (from, to int64, found bool) {
+	v, ok := p.view(p.log.Load())
+	if !ok {
+		return 0, 0, false
+	}
+	from, to = v.Start, v.End
+	v.Image.Objects(v.Partition, from, func(o metadata.Object) bool {
+		if o.Base > from {
+			to = min(to, o.Base)
+			return false
+		}
+		from = o.End
+		return true
+	})
+	return from, to, from < to
+}
+
 // readTiers is Read without regard to erasures.
 func (p *Partition) readTiers(from int64, maxBytes int, limit int64, atLeastOne, committed bool) (storage.Range, []storage.AbortedTransaction, error) {
 	return p.readCharging(p.chargeRemote, from, maxBytes, limit, atLeastOne, committed)

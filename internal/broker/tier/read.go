@@ -8,11 +8,16 @@ import (
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
 )
 
 // readAhead is how many chunks are downloaded before a reader needs them.
 const readAhead = 12
+
+// ErrGap is the error for offsets that neither tier has. Clients try again, because an adoption can bring the records back,
+// and because a follower can see its log's start move before it sees the object.
+var ErrGap = kafka.Errorf(kafka.KafkaStorageError, "records are missing between the bucket and the local log")
 
 // View is the part of a partition that is read from the bucket: the offsets [Start, End). Its methods return ErrPending
 // until the cache has what they need.
@@ -33,11 +38,17 @@ type piece struct {
 }
 
 // pieces visits the chunks from an offset on that have a timestamp of at least ms, until visit returns false or an error.
+// It returns ErrGap instead of passing offsets that no object has, unless the next object is older than ms.
 func (v View) pieces(from, ms int64, reader Waker, visit func(piece) (more bool, err error)) (err error) {
-	more := true
+	more, reached := true, from
 	v.Image.Objects(v.Partition, from, func(o metadata.Object) bool {
-		if o.Base >= v.End || o.MaxTime < ms {
-			return o.Base < v.End
+		afterGap := o.Base > reached && o.MaxTime >= ms
+		if o.Base >= v.End || afterGap {
+			return false
+		}
+		reached = o.End
+		if o.MaxTime < ms {
+			return true
 		}
 		var index []byte
 		index, err = v.Cache.get(v.Partition, o, o.Size-o.IndexSize, o.IndexSize, reader)
@@ -53,6 +64,9 @@ func (v View) pieces(from, ms int64, reader Waker, visit func(piece) (more bool,
 		}
 		return more && err == nil
 	})
+	if more && err == nil && reached < v.End {
+		return ErrGap
+	}
 	return err
 }
 

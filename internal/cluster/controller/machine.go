@@ -24,6 +24,8 @@ type machine struct {
 	// reservations are node ids that were assigned to nodes that have not registered yet.
 	reservations map[kafka.NodeID]reservation
 	rebalance    replicaRebalance
+	// bucketToken marks the bucket epochs of this controller. It is 0 until the first one.
+	bucketToken uint64
 }
 
 func newMachine(options *Options) *machine {

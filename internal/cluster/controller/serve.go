@@ -42,6 +42,10 @@ func (c *Controller) Serve(request kmsg.Request, reply func(kmsg.Response)) bool
 			serveArchive(c, r, reply, (*machine).changeTier)
 		case wire.ChangeArchive:
 			serveArchive(c, r, reply, (*machine).changeArchive)
+		case wire.ChangeBucketEpoch:
+			serveArchive(c, r, reply, (*machine).changeBucketEpoch)
+		case wire.AdoptList:
+			wire.Serve(r, reply, c.serveAdoptList)
 		default:
 			return false
 		}

@@ -33,6 +33,12 @@ func (m *machine) changeTier(c metadata.TierChange) (metadata.Record, error) {
 			return nil, errOutdated
 		}
 	}
+	if image.BucketEpoch().Behind != "" {
+		if c.Add != nil || c.Fence {
+			return nil, errBehindBucket
+		}
+		r.Version = list.Version // an adoption tells the newer objects by it
+	}
 	switch lacking := m.checkBuckets(); {
 	case p == nil:
 		return nil, kafka.UnknownTopicOrPartition

@@ -37,6 +37,8 @@ func TestBucketProblems(t *testing.T) {
 		{func(h wire.Health) { h.Backup.Newest, h.Backup.StartedAt = 0, now.UnixMilli() }, "", ""},
 		{func(h wire.Health) { h.Backup.Newest, h.Backup.IntervalMs = hourAgo, time.Hour.Milliseconds() }, "", ""},
 		{func(h wire.Health) { h.Backup.Newest, h.Backup.Running = hourAgo, false }, "", ""},
+		{func(h wire.Health) { h.Bucket.Behind, h.Backup.Newest = "of a copy", hourAgo }, "behind_bucket", "critical: The cluster is behind its bucket"},
+		{func(h wire.Health) { h.Bucket.Gaps = []string{"t-0 from offset 5 to 9"} }, "tier_gap", "t-0 from offset 5 to 9"},
 		{func(h wire.Health) { h.Backup.Held = true }, "restore_held", "gregor backup resume"},
 	} {
 		s := withBucket()

@@ -6,6 +6,7 @@ import (
 
 	"github.com/tidwall/btree"
 
+	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
@@ -110,6 +111,11 @@ func (i *Image) ObjectAt(p PartitionID, offset int64) (found Object, ok bool) {
 		return false
 	})
 	return found, ok
+}
+
+// IsTiered reports whether a topic has remote.storage.enable=true.
+func (i *Image) IsTiered(t *Topic) bool {
+	return config.Layers{Topic: i.Configs(TopicResource, t.Name).Get}.TopicBool(config.Tiered)
 }
 
 // ObjectCount returns the number of objects in all lists.

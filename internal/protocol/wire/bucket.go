@@ -21,6 +21,8 @@ const (
 	BackUpNow BackupAction = "now"
 	// ResumeCluster ends the hold on a restored cluster. It also starts the backup, if all nodes have a bucket.
 	ResumeCluster BackupAction = "resume"
+	// AdoptBucket makes a cluster that is behind its bucket the bucket's owner. Outcome.Messages say what that changes.
+	AdoptBucket BackupAction = "adopt"
 )
 
 // BackupCommand controls the cluster's backup. It is safe to repeat.
@@ -29,6 +31,9 @@ type BackupCommand struct {
 	RetentionMs int64        `json:"retention_ms,omitempty"` // 0 keeps the setting
 	IntervalMs  int64        `json:"interval_ms,omitempty"`  // 0 keeps the setting
 	Ticket      uint64       `json:"ticket,omitempty"`       // a random number
+	// With DryRun, AdoptBucket changes nothing. With Discard, it gives up the objects that conflict with the logs.
+	DryRun  bool `json:"dry_run,omitempty"`
+	Discard bool `json:"discard,omitempty"`
 }
 
 // Outcome is the result of a command or an Import. It is a success if Error is empty and Again is not set.
@@ -62,6 +67,10 @@ type BucketHealth struct {
 	FailingSince int64  `json:"failing_since_ms,omitempty"`
 	// Damaged has an error message, which names the object, for some of the objects that are missing or damaged.
 	Damaged []string `json:"damaged,omitempty"`
+	// Behind says why the cluster's metadata counts as older than the bucket.
+	Behind string `json:"behind,omitempty"`
+	// Gaps names some of the partitions, with the offsets, of which neither tier has all records.
+	Gaps []string `json:"gaps,omitempty"`
 	// Topics covers the tiered partitions that the node leads, sorted by name.
 	Topics []TieredTopic `json:"topics,omitempty"`
 }

@@ -25,6 +25,10 @@ const (
 	ReleaseWatermarks ServiceCall = "release"
 	CopyBatches       ServiceCall = "copy"
 
+	ChangeBucketEpoch ServiceCall = "change bucket epoch" // to the active controller
+	AdoptObjects      ServiceCall = "adopt objects"       // from its node to a leader
+	AdoptList         ServiceCall = "adopt list"          // from that leader to the active controller
+
 	RelayLinkCommand ServiceCall = "link command" // to the active controller's node
 	ReportLink       ServiceCall = "report link"  // from there to the leaders
 	VerifyPartitions ServiceCall = "verify"       // likewise

@@ -31,3 +31,11 @@ func (c *Client) Backup(ctx context.Context) (status wire.BackupStatus, err erro
 	}
 	return status, err
 }
+
+// AdoptBucket carries out a wire.AdoptBucket command, and returns what it changes. That is nothing unless the cluster is
+// behind its bucket.
+func (c *Client) AdoptBucket(ctx context.Context, command wire.BackupCommand, patience time.Duration) ([]string, error) {
+	command.Ticket = rand.Uint64()
+	outcome, err := c.control(ctx, order{tag: wire.BackupTag, command: command, patience: patience, watch: func(wire.Outcome) string { return "" }})
+	return outcome.Messages, err
+}
