@@ -47,6 +47,7 @@ func (s *simulation) addBucket() {
 	}
 	s.workloads = append(s.workloads, s.archivist)
 	s.store.disturb()
+	s.rehearse()
 }
 
 // topicConfigs returns the configs of a permanent topic. With a bucket, most are tiered.
@@ -133,6 +134,7 @@ func (a *archivist) beforeDelete(path string) {
 // checkLists checks that each partition's objects exist and follow each other, and returns how many there are.
 func (a *archivist) checkLists() (count int) {
 	s, image := a.sim, a.sim.latestImage()
+	s.expect(image.BucketEpoch().Behind == "", "a false alarm: %s", image.BucketEpoch().Behind)
 	image.Topics(func(t *metadata.Topic) bool {
 		for n := range t.Partitions {
 			id, end := metadata.PartitionID{Topic: t.ID, Partition: int32(n)}, int64(-1)

@@ -25,7 +25,8 @@ type objectStore struct {
 	delay    time.Duration // before and after each piece of work, at most
 	late     int           // changes that have failed, and will still arrive
 
-	beforeDelete func(name string) // may be nil
+	beforeDelete, beforePut func(name string) // may be nil
+	markers                 *bucket.Memory    // see unguarded; usually nil
 }
 
 var errStore = errors.New("the store does not answer")
@@ -38,7 +39,11 @@ func (o *objectStore) attach(p *process) *archive.Bucket {
 	answers, view := p.Loop("bucket"), storeView{o, p.host}
 	return &archive.Bucket{URL: "memory:", Key: o.key, Run: func(work func(bucket.Store), done func()) {
 		answers.After(view.latency(), func() {
-			work(view)
+			if o.markers != nil {
+				work(unguarded{view, o.markers})
+			} else {
+				work(view)
+			}
 			answers.After(view.latency(), done)
 		})
 	}}
@@ -104,6 +109,9 @@ func (v storeView) change(apply func() error) error {
 }
 
 func (v storeView) Put(name string, size int64, body io.Reader) error {
+	if v.beforePut != nil {
+		v.beforePut(name)
+	}
 	data := make([]byte, size)
 	if _, err := io.ReadFull(body, data); err != nil {
 		return err

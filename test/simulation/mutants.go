@@ -46,6 +46,8 @@ type Mutant struct {
 	// lets high watermarks rise during a cut.
 	Bucket, NoPause bool
 	Upload          func(*process, *metadata.TierChange)
+	// NoGuard hides the bucket epochs of the cluster from its older copies.
+	NoGuard bool
 	// Linked makes the run one with a link, and changes its destination once that has the topics.
 	Linked func(*simulation)
 	// Index makes the run one with a key index, and returns its bug.
@@ -166,6 +168,10 @@ var Mutants = []Mutant{
 	{
 		Name: "cut-without-pause", Doc: "high watermarks go on rising during a cut", First: 40, Seeds: 600, Nodes: 3,
 		Bucket: true, NoPause: true,
+	},
+	{
+		Name: "unguarded-copy", Doc: "an older copy of the cluster takes itself for the bucket's owner", First: 1, Seeds: 50, Nodes: 1,
+		Bucket: true, NoGuard: true,
 	},
 	{
 		Name: "producer-ids-collide", Doc: "a promoted topic remembers the producers of its source", First: 1, Seeds: 50, Nodes: 3,

@@ -3,9 +3,12 @@ package simulation
 import (
 	"bytes"
 	"encoding/json"
+	"io"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/base/bucket"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
@@ -44,3 +47,30 @@ func skipPause(request kmsg.Request, answered func(kmsg.Response, error)) func(k
 		answered(response, err)
 	}
 }
+
+// unguarded keeps the markers and probes of an older copy in a store of their own, so that the copy sees no other owner.
+type unguarded struct {
+	bucket.Store
+	markers bucket.Store
+}
+
+func (u unguarded) storeOf(name string) bucket.Store {
+	if strings.HasPrefix(name, "clusters/") || strings.Contains(name, "/probes/") {
+		return u.markers
+	}
+	return u.Store
+}
+
+func (u unguarded) Put(name string, size int64, body io.Reader) error {
+	return u.storeOf(name).Put(name, size, body)
+}
+
+func (u unguarded) Get(name string, offset, length int64) (io.ReadCloser, error) {
+	return u.storeOf(name).Get(name, offset, length)
+}
+
+func (u unguarded) List(dir, page string) ([]string, string, error) {
+	return u.storeOf(dir).List(dir, page)
+}
+
+func (u unguarded) Delete(name string) error { return u.storeOf(name).Delete(name) }

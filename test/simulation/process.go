@@ -154,9 +154,20 @@ func (p *process) resume() {
 	}
 }
 
-// Call sends a request to another node. If the run has a deliberately planted bug (Options.Mutant), that bug may change
-// the request.
+// Call sends a request to another node. It delays some changes to lists of objects, so that elections and sweeps overtake them.
 func (p *process) Call(to peer.Address, class peer.Class, request kmsg.Request, answered func(kmsg.Response, error)) {
+	r, ok := request.(*wire.ServiceRequest)
+	if ok && r.Call == wire.ChangeTier && !p.sim.healing && p.sim.rand.IntN(8) == 0 {
+		p.sim.fault("late commit", "")
+		p.loops[0].After(p.sim.between(0, 5*time.Second), func() { p.send(to, class, request, answered) })
+		return
+	}
+	p.send(to, class, request, answered)
+}
+
+// send is Call without that delay. If the run has a deliberately planted bug (Options.Mutant), that bug may change the
+// request.
+func (p *process) send(to peer.Address, class peer.Class, request kmsg.Request, answered func(kmsg.Response, error)) {
 	if m := p.sim.options.Mutant; m != nil && m.NodeRequest != nil {
 		m.NodeRequest(request)
 	}

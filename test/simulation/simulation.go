@@ -38,7 +38,8 @@ type Options struct {
 	Timed bool
 	// Directories gives each node three log directories, and moves replicas between them.
 	Directories bool
-	// Bucket adds a bucket with faults, tiers most topics, runs the backup, and restores each of its cuts.
+	// Bucket adds a bucket with faults, tiers most topics, runs the backup, and restores each of its cuts. It also starts
+	// older copies of the cluster against that bucket.
 	Bucket bool
 	// Keys adds conditional appends and erasures. Half of these runs have a bucket, and a quarter several directories.
 	Keys bool
