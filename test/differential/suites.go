@@ -20,6 +20,7 @@ type suite struct {
 
 var suites = []suite{
 	{"requests", 7, (*runner).testRequests},
+	{"batches", 2, (*runner).testBatches},
 	{"transactions", 1, (*runner).testTransactions},
 	{"consumer-groups", 1, (*runner).testConsumerGroups},
 	{"streams-groups", 1, (*runner).testStreamsGroups},

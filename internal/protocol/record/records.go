@@ -143,7 +143,7 @@ func (b Batch) payload(d Decompression) (payload []byte, z *decoder, err error) 
 	if len(b) < HeaderSize || b.Count() < 0 {
 		return nil, nil, ErrCorrupt
 	}
-	if b.Codec() == Uncompressed || len(b) == HeaderSize {
+	if b.Codec() == Uncompressed || len(b) == HeaderSize && b.Count() == 0 {
 		return b[HeaderSize:], nil, nil
 	}
 	if z, err = d.whole(b); err != nil {

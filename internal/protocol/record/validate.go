@@ -170,7 +170,7 @@ func unreadable(err error, d Decompression) ValidationResult {
 		return reject(kafka.InvalidRecord, fmt.Sprintf("the batch is too large when decompressed: the limit of %d bytes "+
 			"grows with max.message.bytes and memory.budget.bytes", d.MaxBytes))
 	}
-	return reject(kafka.InvalidRecord, "the batch cannot be decompressed")
+	return reject(kafka.UnknownServerError, "the batch cannot be decompressed") // as in Kafka
 }
 
 // validateHeader does all checks that need only the header.

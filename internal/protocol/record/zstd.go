@@ -28,6 +28,9 @@ var zstdDecoders = sync.Pool{New: func() any {
 }}
 
 func (z *decoder) decodeZstd(src []byte) error {
+	if len(src) == 0 {
+		return nil // unlike the other codecs, zstd needs no frame for no content
+	}
 	return z.decodeFrames(src, zstdMagic, (*decoder).decodeZstdFrame)
 }
 
