@@ -4,7 +4,6 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/gregorhq/gregor/internal/broker/replica"
 	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/broker/tier"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
@@ -20,14 +19,15 @@ const (
 
 // plan is what is due for a tiered partition.
 type plan struct {
-	log     *storage.Log
-	list    metadata.Tier
-	total   limits
-	change  metadata.TierChange
-	changes bool              // the change is needed, even without an upload
-	release int64             // the local records before it can go
-	roll    bool              // the active segment is past the local retention, and must be sealed for its upload
-	due     []storage.Segment // to be uploaded
+	log      *storage.Log
+	list     metadata.Tier
+	total    limits
+	change   metadata.TierChange
+	changes  bool              // the change is needed, even without an upload
+	release  int64             // the local records before it can go
+	roll     bool              // the active segment is past the local retention, and must be sealed for its upload
+	due      []storage.Segment // to be uploaded
+	doubtful *metadata.Object  // retention waits until it has been read; may be nil
 }
 
 // limits is a retention. A negative limit means none.
@@ -67,7 +67,7 @@ func after(segments []storage.Segment, offset int64) []storage.Segment {
 }
 
 // makePlan returns false unless this node leads the partition, and it is tiered.
-func makePlan(p *replica.Partition, image *metadata.Image, now int64) (plan, bool) {
+func makePlan(p *tiered, image *metadata.Image, now int64) (plan, bool) {
 	epoch := p.State().LeaderEpoch
 	if _, tiered := p.Tier(); !tiered || p.CheckLeader(epoch) != kafka.None {
 		return plan{}, false
@@ -85,7 +85,7 @@ func makePlan(p *replica.Partition, image *metadata.Image, now int64) (plan, boo
 		n.total = limits{settings.Storage.RetentionMs, settings.Storage.RetentionBytes}
 	}
 	pending := after(segments, max(n.list.Start, n.list.End, n.log.LogStart()))
-	n.change.Start = n.total.expired(bothTiers(image, p.ID(), pending), n.list.Bytes+sizeOf(pending), keep, now)
+	n.change.Start = n.total.expired(n.bothTiers(image, p, pending, now), n.list.Bytes+sizeOf(pending), keep, now)
 	n.changes, n.release = n.change.Start > n.list.Start, n.list.Start
 	if settings.Tiering.CopyDisabled {
 		return n, true
@@ -106,19 +106,26 @@ func makePlan(p *replica.Partition, image *metadata.Image, now int64) (plan, boo
 	return n, true
 }
 
-// bothTiers lists a partition's objects, and then the segments that are not uploaded.
-func bothTiers(image *metadata.Image, id metadata.PartitionID, pending []storage.Segment) iter.Seq[storage.Segment] {
+// bothTiers lists a partition's objects, and then the segments that are not uploaded. A part has an expired time only
+// if that is confirmed.
+func (n *plan) bothTiers(image *metadata.Image, q *tiered, pending []storage.Segment, now int64) iter.Seq[storage.Segment] {
 	return func(yield func(storage.Segment) bool) {
 		more := true
-		image.Objects(id, 0, func(o metadata.Object) bool {
-			if o.MaxTime < 0 {
-				o.MaxTime = o.Uploaded
+		image.Objects(q.ID(), 0, func(o metadata.Object) bool {
+			largest, worthReading := q.age.timeOf(o, n.total, now)
+			more = yield(storage.Segment{Base: o.Base, End: o.End, Size: o.Size, MaxTime: largest})
+			if !more && worthReading {
+				n.doubtful = &o
 			}
-			more = yield(storage.Segment{Base: o.Base, End: o.End, Size: o.Size, MaxTime: o.MaxTime})
 			return more
 		})
-		if more {
-			slices.Values(pending)(yield)
+		for i := 0; more && i < len(pending); i++ {
+			s := pending[i]
+			s.MaxTime = max(s.MaxTime, 0)
+			if s.Size > 0 && n.total.isOld(s.MaxTime, now) && !n.log.OlderThan(s.Base, now-n.total.ms) {
+				s.MaxTime = now
+			}
+			more = yield(s)
 		}
 	}
 }

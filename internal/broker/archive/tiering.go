@@ -20,6 +20,7 @@ type tiering struct {
 	worker
 	partitions map[*replica.Partition]*tiered
 	queue      []*tiered // waiting for an upload
+	undated    []*tiered // waiting for the age of an object, which is being read for the first
 	uploads    int
 	quota      quota.Bucket
 	throttled  bool
@@ -31,6 +32,7 @@ type tiered struct {
 	*replica.Partition
 	changing, uploading bool      // uploading includes the time in the queue
 	waiting             []backlog // oldest first
+	age                 objectAge
 	erasure             objectErasure
 	erasedTo            int64
 	awaitsEpoch         bool // it is in releases.waiting
@@ -69,7 +71,7 @@ func (t *tiering) pass() {
 
 // advance does what is due for a partition, and queues its next upload.
 func (t *tiering) advance(q *tiered) plan {
-	plan, ok := makePlan(q.Partition, t.replicas.Image(), t.now())
+	plan, ok := makePlan(q, t.replicas.Image(), t.now())
 	q.waiting = slices.DeleteFunc(q.waiting, func(b backlog) bool { return len(plan.due) == 0 || b.end <= plan.due[0].Base })
 	if due, n := plan.due, len(q.waiting); len(due) > 0 && (n == 0 || q.waiting[n-1].end < due[len(due)-1].End) {
 		q.waiting = append(q.waiting, backlog{due[len(due)-1].End, t.now()})
@@ -88,6 +90,9 @@ func (t *tiering) advance(q *tiered) plan {
 	}
 	if err := q.Release(plan.change.Epoch, t.releasable(q, plan), plan.roll); err != nil {
 		t.Logger.Warn("cannot apply the local retention", "partition", q.TopicPartition.String(), "error", err)
+	}
+	if plan.doubtful != nil {
+		t.date(q)
 	}
 	if len(plan.due) > 0 && !q.uploading {
 		q.uploading, t.queue = true, append(t.queue, q)
@@ -111,7 +116,7 @@ func (t *tiering) startUploads() {
 		}
 		q := t.queue[0]
 		t.queue = t.queue[1:]
-		plan, _ := makePlan(q.Partition, t.replicas.Image(), t.now())
+		plan, _ := makePlan(q, t.replicas.Image(), t.now())
 		if q.uploading = len(plan.due) > 0 && !q.Erasing() && !q.erasure.busy; q.uploading {
 			object, size := plan.nextObject()
 			charge(size)

@@ -154,17 +154,24 @@ func (l *Log) OlderThan(offset, cutoff int64) bool {
 	return old && err == nil
 }
 
-// hidesTime reports whether a segment has a record from ms on, although its headers state an earlier time. It reads
-// the segment only if the headers state no time at all, and otherwise knows what retention has found.
+// hidesTime reports whether a segment has a record from ms on, although its headers state an earlier time. A lookup
+// cannot afford to read every segment. It reads those that state no time at all, and the newest one if that was written
+// long after the time it states. Of the others, it knows what retention has found.
 func (l *Log) hidesTime(s *segment, stated, ms int64) (bool, error) {
-	if stated >= 0 {
-		read := s.recordTime.Load()
-		return read != nil && read.largest > stated && read.largest >= ms, nil
+	wouldFindNothing := stated < ms && l.endOf(s) == l.End()
+	if s.size.Load() > 0 && (stated < 0 || wouldFindNothing) {
+		written, _ := l.writtenAt(s)
+		if written-stated > agreementMs && written >= ms-agreementMs {
+			if _, _, err := l.readTime(s, written, thoroughly); err != nil {
+				return false, err
+			}
+		}
 	}
-	written, known := l.writtenAt(s)
-	if known && written < ms-agreementMs {
-		return false, nil
-	}
-	largest, _, err := l.readTime(s, written, thoroughly)
-	return largest >= ms, err
+	read := s.recordTime.Load()
+	return read != nil && read.largest > stated && read.largest >= ms, nil
+}
+
+// LargestTime is record.Batch.LargestTime with the log's limits for decompression.
+func (l *Log) LargestTime(b record.Batch, fallback int64) int64 {
+	return b.LargestTime(l.decompression(), fallback)
 }

@@ -112,6 +112,14 @@ func TestLookupReadsBatchesThatStateNoTime(t *testing.T) {
 	}
 }
 
+func TestLookupReadsTheNewestSegmentIfItLooksTooOld(t *testing.T) {
+	const old = today - 6*dayMs
+	l := writtenLog(t, today, misstated(old, old, today))
+	if found, ok, err := l.OffsetForTimestamp(today-5, l.End()); !ok || found.Offset != 1 {
+		t.Fatalf("found %+v, %t: %v", found, ok, err)
+	}
+}
+
 func TestProducerWithoutATimeIsRemembered(t *testing.T) {
 	draft := misstated(-1, today)
 	draft.Header.ProducerID, draft.Header.ProducerEpoch, draft.Header.FirstSequence = 7, 0, 0

@@ -97,11 +97,11 @@ func (l *Log) ProducersAt(offset int64) func() ([]byte, error) {
 	}
 }
 
-// FindRecord returns the first record in some batches for which match returns true. It ignores batches whose timestamps
+// FindRecord returns the first record in some batches for which match returns true. It may ignore batches whose timestamps
 // are all below ms, and offsets from limit on.
 func (l *Log) FindRecord(batches []byte, ms, limit int64, match func(record.Record) bool) (found TimestampOffset, ok bool, err error) {
 	err = record.Split(batches, func(b record.Batch) (err error) {
-		if !ok && b.MaxTimestamp() >= ms {
+		if !ok && (b.MaxTimestamp() >= ms || b.MayMisstateTime()) {
 			found, ok, err = l.firstRecord(b, limit, match)
 		}
 		return err

@@ -102,7 +102,11 @@ func (u *upload) readChunk() ([]byte, error) {
 		return nil, cmp.Or(err, errors.New("it has changed during the upload"))
 	}
 	_ = record.Split(data, func(b record.Batch) error { // AppendChecked has split them before
-		c.MaxTime = max(c.MaxTime, b.MaxTimestamp())
+		largest := b.MaxTimestamp()
+		if largest < 0 {
+			largest = u.log.LargestTime(b, record.NoTimestamp)
+		}
+		c.MaxTime = max(c.MaxTime, largest)
 		return nil
 	})
 	u.object.MaxTime = max(u.object.MaxTime, c.MaxTime)
