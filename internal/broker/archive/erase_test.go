@@ -40,3 +40,38 @@ func TestErasureWaitsForTheBucketAndRewritesEncryptedObjects(t *testing.T) {
 	c.restart(c.Hosts[0])
 	equal(t, "the records", c.consume(0, 1<<20), append(c.values[0], ""))
 }
+
+func TestOlderCopyErasesNothingInTheBucket(t *testing.T) {
+	c := newTiered(t, 1)
+	c.backUp()
+	c.tier(12)
+	older := c.snapshot()
+	c.tier(12)
+	older.forbidChanges()
+	older.startAt(c)
+	older.settle()
+	waiting := strings.Join(older.Erase("k", 1).Waiting, "; ")
+	equal(t, waiting, strings.Contains(waiting, "behind its bucket"), true)
+}
+
+func TestAdoptionTakesTheObjectsThatAnErasureHasRewritten(t *testing.T) {
+	for _, backupHoldsTheOldOnes := range []bool{false, true} {
+		c := newTiered(t, 1)
+		if backupHoldsTheOldOnes {
+			c.backUp()
+		}
+		write := func() {
+			c.produce(0, 7)
+			c.send(0, record.DefaultBatchOptions(), c.World.Now().UnixMilli(), []byte("alice"), []byte("private"))
+			c.tier(7)
+		}
+		write()
+		older := c.snapshot()
+		write()
+		equal(t, "done", c.Erase("alice", 1).Done, true)
+		c.settle()
+		c.putMetadataBack(older)
+		c.adopt()
+		equal(t, "the records", c.consume(0, 1<<20), append(c.values[0], ""))
+	}
+}
