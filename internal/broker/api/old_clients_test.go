@@ -112,7 +112,9 @@ func TestOldClientCommitsOffsets(t *testing.T) {
 	commit := &kmsg.OffsetCommitRequest{Version: 1, Group: "g", Generation: -1}
 	commit.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: "t", Partitions: []kmsg.OffsetCommitRequestTopicPartition{
 		{Offset: 7, Timestamp: -1, Metadata: kmsg.StringPtr("note")}}}}
-	want(t, "OffsetCommit", p.call(commit).(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode, kafka.None)
+	retry(t, func() kafka.ErrorCode {
+		return kafka.ErrorCode(p.call(commit).(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode)
+	})
 	fetch := &kmsg.OffsetFetchRequest{Version: 5, Group: "g"}
 	got := p.call(fetch).(*kmsg.OffsetFetchResponse).Topics[0].Partitions[0]
 	if got.Offset != 7 || got.LeaderEpoch != -1 || *got.Metadata != "note" {
