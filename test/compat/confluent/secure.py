@@ -22,7 +22,7 @@ for n in range(5):
     producer.produce(topic, str(n + 1), on_delivery=delivered)
 while producer.flush(1):  # re-raises any exception from the callbacks
     pass
-consumer = Consumer(conf | {"group.id": "readers", "auto.offset.reset": "earliest"})
+consumer = Consumer({**conf, "group.id": "readers", "auto.offset.reset": "earliest"})
 consumer.subscribe([topic])
 for record in consumer.consume(5):
     print(record.value().decode())

@@ -3,6 +3,7 @@
 case_add kafkajs kafkajs 2.2.4 quick install_kafkajs kafkajs 120
 case_add kafkajs-secure kafkajs 2.2.4 full install_kafkajs kafkajs_secure
 
+kafkajs_dir() { echo "$CACHE/node/kafkajs-$(md5sum <"$COMPAT/kafkajs/package.json" | cut -c-8)"; }
 install_kafkajs() {
 	apt_need node nodejs
 	apt_need npm npm
@@ -16,7 +17,7 @@ kafkajs() { kafkajs_program scenario "$BOOTSTRAP"; }
 kafkajs_secure() { secure KafkaJSSASLAuthenticationError "unable to verify the first certificate" TOPIC_AUTHORIZATION_FAILED kafkajs_program secure; }
 kafkajs_program() { # NAME ARGUMENT
 	local dir
-	dir=$CACHE/node/kafkajs-$(md5sum <"$COMPAT/kafkajs/package.json" | cut -c-8)
+	dir=$(kafkajs_dir)
 	cp "$COMPAT/kafkajs/$1.js" "$dir"
 	KAFKAJS_NO_PARTITIONER_WARNING=1 node "$dir/$1.js" "$2"
 }
