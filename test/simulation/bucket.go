@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"path"
 	"strings"
 	"testing/iotest"
 	"time"
@@ -24,6 +25,7 @@ type objectStore struct {
 	failures int           // in percent of the requests
 	delay    time.Duration // before and after each piece of work, at most
 	late     int           // changes that have failed, and will still arrive
+	refused  string        // a directory in which all writes fail, or ""
 
 	beforeDelete, beforePut func(name string) // may be nil
 	markers                 *bucket.Memory    // see unguarded; usually nil
@@ -111,6 +113,9 @@ func (v storeView) change(apply func() error) error {
 func (v storeView) Put(name string, size int64, body io.Reader) error {
 	if v.beforePut != nil {
 		v.beforePut(name)
+	}
+	if path.Dir(name) == v.refused {
+		return errStore
 	}
 	data := make([]byte, size)
 	if _, err := io.ReadFull(body, data); err != nil {

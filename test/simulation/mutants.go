@@ -46,6 +46,8 @@ type Mutant struct {
 	// lets high watermarks rise during a cut.
 	Bucket, NoPause bool
 	Upload          func(*process, *metadata.TierChange)
+	// Overtaken restarts each leader whose commit is late. Random faults rarely hit that moment.
+	Overtaken bool
 	// NoGuard hides the bucket epochs of the cluster from its older copies.
 	NoGuard bool
 	// Linked makes the run one with a link, and changes its destination once that has the topics.
@@ -158,15 +160,15 @@ var Mutants = []Mutant{
 		ClientRequest: removeOwnedPartitions,
 	},
 	{
-		Name: "stale-upload", Doc: "the controller accepts the upload of a former leader", First: 489, Seeds: 300, Nodes: 3,
-		Bucket: true, Upload: passAsCurrent,
+		Name: "stale-upload", Doc: "the controller accepts the upload of a former leader", First: 4, Seeds: 300, Nodes: 3,
+		Bucket: true, Upload: passAsCurrent, Overtaken: true,
 	},
 	{
 		Name: "delete-before-commit", Doc: "local records go before their upload is committed", First: 3, Seeds: 50, Nodes: 3,
 		Bucket: true, Upload: releaseAtOnce,
 	},
 	{
-		Name: "cut-without-pause", Doc: "high watermarks go on rising during a cut", First: 40, Seeds: 600, Nodes: 3,
+		Name: "cut-without-pause", Doc: "high watermarks go on rising during a cut", First: 49, Seeds: 600, Nodes: 3,
 		Bucket: true, NoPause: true,
 	},
 	{

@@ -4,12 +4,15 @@ import (
 	"bytes"
 	"encoding/json"
 	"io"
+	"path"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/base/bucket"
+	"github.com/gregorhq/gregor/internal/broker/tier"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/peer"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
@@ -20,6 +23,32 @@ func (p *process) editUpload(request kmsg.Request, edit func(*process, *metadata
 		edit(p, &c)
 		r.Body = wire.NewServiceRequest(r.Call, c).Body
 	}
+}
+
+// overtake restarts a leader, and delivers its commit once a sweep has deleted the object. The partition's other
+// uploads fail meanwhile.
+func (p *process) overtake(r *wire.ServiceRequest) {
+	var c metadata.TierChange
+	s := p.sim
+	if json.Unmarshal(r.Body, &c) != nil || c.Add == nil || s.corrupted != nil || s.replacing != nil || s.store.refused != "" {
+		return
+	}
+	name := s.latestImage().ClusterID() + "/" + tier.Name(c.Partition, *c.Add)
+	s.store.refused = path.Dir(name)
+	var deliver func()
+	deliver = func() {
+		via := s.anyHost()
+		if len(s.store.Names(name)) > 0 || !via.serves() {
+			s.after(100*ms, deliver)
+			return
+		}
+		s.store.refused = ""
+		for _, to := range via.seeds() {
+			via.process.send(to, peer.Control, wire.NewServiceRequest(r.Call, c), func(kmsg.Response, error) {})
+		}
+	}
+	s.after(0, p.host.restart)
+	deliver()
 }
 
 func passAsCurrent(p *process, c *metadata.TierChange) {

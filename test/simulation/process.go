@@ -159,6 +159,9 @@ func (p *process) Call(to peer.Address, class peer.Class, request kmsg.Request, 
 	r, ok := request.(*wire.ServiceRequest)
 	if ok && r.Call == wire.ChangeTier && !p.sim.healing && p.sim.rand.IntN(8) == 0 {
 		p.sim.fault("late commit", "")
+		if m := p.sim.options.Mutant; m != nil && m.Overtaken {
+			p.overtake(r)
+		}
 		p.loops[0].After(p.sim.between(0, 5*time.Second), func() { p.send(to, class, request, answered) })
 		return
 	}
@@ -179,7 +182,11 @@ func (p *process) send(to peer.Address, class peer.Class, request kmsg.Request, 
 	}
 	if r, ok := request.(*wire.ServiceRequest); ok && r.Call == wire.PauseWatermarks && !p.sim.healing && p.sim.rand.IntN(3) == 0 {
 		p.sim.fault("late pause", "") // cuts are brief, so other faults rarely hit one
-		p.loops[0].After(p.sim.between(0, 60*ms), func() { p.Process.Call(to, class, request, answered) })
+		longest := 60 * ms
+		if m := p.sim.options.Mutant; m != nil && m.NoPause {
+			longest = 700 * ms // time for whole transactions
+		}
+		p.loops[0].After(p.sim.between(0, longest), func() { p.Process.Call(to, class, request, answered) })
 		return
 	}
 	p.Process.Call(to, class, request, answered)
