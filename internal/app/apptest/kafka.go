@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/app/daemon"
 	"github.com/gregorhq/gregor/internal/service/admin"
@@ -78,4 +79,21 @@ func CreateTopics(t *testing.T, d *daemon.Daemon, login []kgo.Opt, partitions in
 		t.Fatal(created, err)
 	}
 	return admin
+}
+
+// CatchUp returns when the given brokers have the controller's metadata. A broker catches up before it relays a response
+// of the controller.
+func CatchUp(t *testing.T, login []kgo.Opt, addresses ...string) {
+	t.Helper()
+	client, err := kgo.NewClient(append(login, kgo.SeedBrokers(addresses...))...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	for _, broker := range client.SeedBrokers() {
+		response, err := kmsg.NewPtrListPartitionReassignmentsRequest().RequestWith(t.Context(), broker)
+		if err != nil || response.ErrorCode != 0 {
+			t.Fatalf("list reassignments: %+v, %v", response, err)
+		}
+	}
 }

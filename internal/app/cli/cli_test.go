@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/gregortest"
+	"github.com/gregorhq/gregor/internal/app/apptest"
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
@@ -267,12 +268,14 @@ func TestClusterSpreadAndDrain(t *testing.T) {
 	if ranInOwnProcess(t) {
 		return
 	}
-	cluster := gregortest.StartCluster(t, 3, gregortest.With("offsets.topic.num.partitions", "3"))
+	manual := gregortest.With("auto.replica.rebalance.enable", "false") // only the commands move replicas
+	cluster := gregortest.StartCluster(t, 3, manual, gregortest.With("offsets.topic.num.partitions", "3"))
 	t.Setenv("GREGOR_BOOTSTRAP", cluster.Addrs())
 	must(t, "", "topic", "create", "orders", "-p", "6", "-r", "2")
 	must(t, strings.Repeat("a line\n", 1000), "produce", "orders")
 	must(t, "", "topic", "create", "wide", "-p", "1", "-r", "3")
 	load := func() map[int32]int {
+		apptest.CatchUp(t, nil, cluster.Seeds()...)
 		var topics []struct {
 			Partitions []struct {
 				Replicas, ISR []int32
@@ -291,21 +294,13 @@ func TestClusterSpreadAndDrain(t *testing.T) {
 		}
 		return replicas
 	}
-	// The dry run should fail because of the topic "wide". Retry, because it succeeds as long as the responding node
-	// has not yet learned of that topic.
 	r := run("", "cluster", "drain", "1", "--dry-run")
-	for deadline := time.Now().Add(10 * time.Second); r.status == 0 && time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
-		r = run("", "cluster", "drain", "1", "--dry-run")
-	}
 	if r.status != 1 || !strings.Contains(r.stderr, "cannot drain node 1: wide-0 has 3 replicas") {
 		t.Errorf("draining a node that a topic needs: status %d, stderr %q", r.status, r.stderr)
 	}
-	joined := gregortest.Start(t, gregortest.With("join", cluster.Brokers[0].Addr()))
-	// The responding node may not know yet that the new node is serving.
+	joined := gregortest.Start(t, manual, gregortest.With("join", cluster.Brokers[0].Addr()))
+	cluster.Brokers = append(cluster.Brokers, joined)
 	r = run("", "cluster", "spread", "--at-once", "100")
-	for deadline := time.Now().Add(10 * time.Second); strings.Contains(r.stderr, "is not serving") && time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
-		r = run("", "cluster", "spread", "--at-once", "100")
-	}
 	if r.status != 0 || r.stderr != "" {
 		t.Fatalf("cluster spread: status %d, stderr %q", r.status, r.stderr)
 	}
@@ -323,6 +318,7 @@ func TestClusterSpreadAndDrain(t *testing.T) {
 	}
 	joined.Stop()
 	must(t, "", "cluster", "remove", "3") // the command waits until the cluster notices that the node has stopped
+	apptest.CatchUp(t, nil, cluster.Seeds()...)
 	if lines := must(t, "", "consume", "orders", "-e"); strings.Count(lines, "a line\n") != 1000 {
 		t.Errorf("%d of 1000 lines are left", strings.Count(lines, "a line\n"))
 	}

@@ -119,10 +119,15 @@ func (c *Client) Addresses(ctx context.Context) ([]string, error) {
 
 // brokers sends a DescribeCluster request (KIP-700), or a Metadata request if the cluster does not support that.
 func (c *Client) brokers(ctx context.Context) (Cluster, error) {
+	return c.brokersFrom(ctx, c.kafka)
+}
+
+// brokersFrom is like brokers, but sends the DescribeCluster request to the given broker.
+func (c *Client) brokersFrom(ctx context.Context, broker kmsg.Requestor) (Cluster, error) {
 	d := Cluster{Features: []Feature{}, Brokers: []Broker{}}
 	request := kmsg.NewPtrDescribeClusterRequest()
 	request.IncludeFencedBrokers = true
-	response, err := request.RequestWith(ctx, c.kafka)
+	response, err := request.RequestWith(ctx, broker)
 	if err == nil && response.ErrorCode == 0 {
 		d.ID, d.Controller = response.ClusterID, response.ControllerID
 		for _, b := range response.Brokers {

@@ -26,8 +26,12 @@ type Reassignment struct {
 
 // Reassignments returns all reassignments in progress.
 func (c *Client) Reassignments(ctx context.Context) ([]Reassignment, error) {
+	return listReassignments(ctx, c.kafka)
+}
+
+func listReassignments(ctx context.Context, broker kmsg.Requestor) ([]Reassignment, error) {
 	request := kmsg.NewPtrListPartitionReassignmentsRequest() // a request without topics lists all reassignments
-	response, err := request.RequestWith(ctx, c.kafka)
+	response, err := request.RequestWith(ctx, broker)
 	if err == nil {
 		err = codeError(response.ErrorCode, response.ErrorMessage)
 	}
@@ -154,8 +158,54 @@ type layout struct {
 	moving                 map[TopicPartition]Reassignment
 }
 
-func (c *Client) layout(ctx context.Context) (*layout, error) {
-	cluster, err := c.brokers(ctx)
+// askOneBroker calls read with a broker for all of its requests, and again with another one if that broker fails.
+//
+// Any broker's metadata can be behind the controller's, so a plan could miss a topic or a move that the previous command
+// has just finished. A Gregor node catches up before it relays a response of the controller. Its metadata is therefore
+// current once the same node has listed the reassignments.
+func (c *Client) askOneBroker(ctx context.Context, read func(broker kmsg.Requestor) error) error {
+	for {
+		cluster, err := c.brokers(ctx)
+		if err != nil {
+			return err
+		}
+		if cluster.Controller < 0 {
+			return read(c.kafka)
+		}
+		broker := &watchedBroker{Requestor: c.kafka.Broker(int(cluster.Controller))}
+		err = read(broker)
+		tryAnother := err != nil && broker.failed || errors.Is(err, kerr.NotController)
+		if !tryAnother || pause(ctx) != nil {
+			return err
+		}
+	}
+}
+
+// watchedBroker notes whether its last request went without a response.
+type watchedBroker struct {
+	kmsg.Requestor
+	failed bool
+}
+
+func (b *watchedBroker) Request(ctx context.Context, request kmsg.Request) (kmsg.Response, error) {
+	response, err := b.Requestor.Request(ctx, request)
+	b.failed = err != nil
+	return response, err
+}
+
+func (c *Client) layout(ctx context.Context) (l *layout, err error) {
+	err = c.askOneBroker(ctx, func(broker kmsg.Requestor) (err error) {
+		l, err = c.layoutFrom(ctx, broker)
+		return err
+	})
+	return l, err
+}
+
+func (c *Client) layoutFrom(ctx context.Context, broker kmsg.Requestor) (*layout, error) {
+	if _, err := listReassignments(ctx, broker); err != nil { // makes the list of brokers current
+		return nil, err
+	}
+	cluster, err := c.brokersFrom(ctx, broker)
 	if err != nil {
 		return nil, err
 	}
@@ -174,13 +224,13 @@ func (c *Client) layout(ctx context.Context) (*layout, error) {
 	}
 	// The metadata lists both the old and the new replicas of a partition that is moving. A move can start or end at any
 	// time, so the moves are listed before and after it.
-	if err := c.addReassignments(ctx, l.moving); err != nil {
+	if err := addReassignments(ctx, broker, l.moving); err != nil {
 		return nil, err
 	}
-	if l.topics, err = c.currentTopics(ctx); err != nil {
+	if l.topics, err = currentTopics(ctx, broker); err != nil {
 		return nil, err
 	}
-	if err := c.addReassignments(ctx, l.moving); err != nil {
+	if err := addReassignments(ctx, broker, l.moving); err != nil {
 		return nil, err
 	}
 	var partitions []placement.Partition
@@ -193,8 +243,8 @@ func (c *Client) layout(ctx context.Context) (*layout, error) {
 	return l, nil
 }
 
-func (c *Client) addReassignments(ctx context.Context, to map[TopicPartition]Reassignment) error {
-	current, err := c.Reassignments(ctx)
+func addReassignments(ctx context.Context, broker kmsg.Requestor, to map[TopicPartition]Reassignment) error {
+	current, err := listReassignments(ctx, broker)
 	for _, r := range current {
 		to[TopicPartition{r.Topic, r.Partition}] = r
 	}

@@ -178,10 +178,10 @@ func (c *Client) awaitVoters(ctx context.Context) {
 // replicationProgress also returns a partition that has the wrong number of replicas and is not moving, if there is one.
 func (c *Client) replicationProgress(ctx context.Context, plan *ReplicationPlan) (progress ReplicationProgress, stray *Partition, _ error) {
 	moving := map[TopicPartition]Reassignment{}
-	if err := c.addReassignments(ctx, moving); err != nil {
+	if err := addReassignments(ctx, c.kafka, moving); err != nil {
 		return progress, nil, err
 	}
-	topics, err := c.currentTopics(ctx, plan.topics...)
+	topics, err := currentTopics(ctx, c.kafka, plan.topics...)
 	for _, t := range topics {
 		for _, p := range t.Partitions {
 			id := TopicPartition{t.Name, p.Partition}
@@ -201,12 +201,12 @@ func (c *Client) replicationProgress(ctx context.Context, plan *ReplicationPlan)
 }
 
 // currentTopics is like Topics, but does not use the client's cache. It sets only the names, leaders and replicas.
-func (c *Client) currentTopics(ctx context.Context, names ...string) (topics []Topic, _ error) {
+func currentTopics(ctx context.Context, broker kmsg.Requestor, names ...string) (topics []Topic, _ error) {
 	request := kmsg.NewPtrMetadataRequest()
 	for _, name := range names {
 		request.Topics = append(request.Topics, kmsg.MetadataRequestTopic{Topic: &name})
 	}
-	response, err := request.RequestWith(ctx, c.kafka)
+	response, err := request.RequestWith(ctx, broker)
 	if err != nil {
 		return nil, err
 	}
