@@ -2,7 +2,11 @@ package released
 
 import (
 	"encoding/binary"
+	"fmt"
+	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/protocol/record"
 )
@@ -20,6 +24,26 @@ const (
 	headerTooOld         // the same, but the headers say 1999
 	trulyOld             // both the records and the headers are of 1999
 )
+
+func TestRetentionKeepsStoredRecordsWithWrongHeaders(t *testing.T) {
+	t.Parallel()
+	n := startToday(t, 3, unpack(t, 3), promptRetention...)
+	retention := time.Since(longAgo.AddDate(10, 0, 0)) // between the headers' age and the records', in any year
+	for _, topic := range misdatedTopics {
+		n.command("config", "set", "--topic", topic, fmt.Sprint("retention.ms=", retention.Milliseconds()))
+		for range 3 { // each deletion takes a later pass over all partitions
+			last := n.produceBatch(topic, trulyOld, gzipBatch(longAgo, longAgo.UnixMilli()))
+			n.eventually("retention has deleted the old records of "+topic, func() bool {
+				return must(n.admin.ListStartOffsets(n.ctx(), topic))(n)[topic][trulyOld].Offset > last
+			})
+		}
+		for _, partition := range []int32{headerUnknown, headerTooOld} {
+			if kept := len(n.read(topic, partition, kgo.ReadUncommitted())); kept != 6 {
+				t.Errorf("%s-%d has %d of its 6 records", topic, partition, kept)
+			}
+		}
+	}
+}
 
 func (r release) fillMisdated() {
 	r.run("topic create misdated-local -p 3 -c retention.ms=-1 -c segment.ms=1000")
