@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"io"
 	"math/rand/v2"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -26,6 +25,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/gregorhq/gregor/internal/app/apptest"
+	"github.com/gregorhq/gregor/internal/protocol/server/porttest"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
@@ -384,12 +384,7 @@ func TestOpenClusterBecomesSecure(t *testing.T) {
 // from starting.
 func TestNamedListenersCannotBecomeSecure(t *testing.T) {
 	t.Parallel()
-	port, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	address := port.Addr().String()
-	_ = port.Close()
+	address := porttest.Address()
 	h := machine{t, t.TempDir()}
 	h.start(0, "--listen", "CLIENTS://"+address, "--set", "listener.security.protocol.map=CLIENTS:PLAINTEXT", "--set", "inter.broker.listener.name=CLIENTS")
 	text, err := h.command("cluster", "secure", "-b", address).CombinedOutput()

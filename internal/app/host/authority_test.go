@@ -3,7 +3,6 @@ package host_test
 import (
 	"crypto/rand"
 	"crypto/x509"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"github.com/gregorhq/gregor/internal/app/daemon"
 	"github.com/gregorhq/gregor/internal/app/host"
 	"github.com/gregorhq/gregor/internal/app/setup"
+	"github.com/gregorhq/gregor/internal/protocol/server/porttest"
 	"github.com/gregorhq/gregor/internal/security/pki"
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
@@ -45,12 +45,7 @@ func TestNodesWithOneAuthorityFormASecureCluster(t *testing.T) {
 		}
 		return apptest.Start(t, host.Config{Static: static, Secure: o.Secure})
 	}
-	free, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	address := free.Addr().String()
-	_ = free.Close()
+	address := porttest.Address()
 	one := setup.Options{DataDir: t.TempDir(), Listen: []string{address}, Join: []string{address}, Create: true,
 		AdminPasswordFile: filepath.Join(keys, "password")}
 	two := one

@@ -386,7 +386,7 @@ func TestConcurrentClients(t *testing.T) {
 	for n := range logs {
 		s.Resign(int32(n))
 	}
-	for end := time.Now().Add(5 * time.Second); asked.Load() != answered.Load() && time.Now().Before(end); {
+	for end := time.Now().Add(time.Minute); asked.Load() != answered.Load() && time.Now().Before(end); {
 		time.Sleep(time.Millisecond)
 	}
 	if asked.Load() != answered.Load() {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/protocol/server/porttest"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
@@ -240,7 +241,7 @@ func TestLostConnectionFailsPendingCalls(t *testing.T) {
 }
 
 func TestCallsFailDuringBackoff(t *testing.T) {
-	gone := listen(t, "127.0.0.1:0")
+	gone := listen(t, porttest.Address())
 	to := gone.address()
 	gone.close()
 	s := New("gregor-1")

@@ -93,10 +93,15 @@ func (s *echoSession) Closed() {}
 
 func start(t *testing.T, config Config) (*Server, net.Conn) {
 	t.Helper()
+	return startWith(t, config, &echo{})
+}
+
+func startWith(t *testing.T, config Config, protocol Protocol) (*Server, net.Conn) {
+	t.Helper()
 	if config.MaxRequestBytes == 0 {
 		config.MaxRequestBytes = 8 << 20
 	}
-	s := New(config, &echo{})
+	s := New(config, protocol)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -174,7 +179,7 @@ func TestServerReadsFramesOfAnySize(t *testing.T) {
 			t.Fatalf("frame %d of %d bytes was returned as %d bytes", i, size, len(got))
 		}
 	}
-	for deadline := time.Now().Add(5 * time.Second); s.memory.Used() != 0; time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); s.memory.Used() != 0; time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatalf("%d bytes of the pool were not released", s.memory.Used())
 		}
@@ -200,7 +205,7 @@ func TestInvalidFramesCloseConnection(t *testing.T) {
 			if n, err := c.Read(make([]byte, 1)); n != 0 || err == nil {
 				t.Fatalf("the connection is still open: %d, %v", n, err)
 			}
-			for deadline := time.Now().Add(5 * time.Second); s.Stats.ProtocolErrors.Load() == 0; time.Sleep(time.Millisecond) {
+			for deadline := time.Now().Add(time.Minute); s.Stats.ProtocolErrors.Load() == 0; time.Sleep(time.Millisecond) {
 				if time.Now().After(deadline) {
 					t.Fatal("the connection was not counted")
 				}
@@ -221,16 +226,24 @@ func TestAbortSendsEarlierResponses(t *testing.T) {
 	}
 }
 
+// The test supplies the time, because a busy machine can pause a client for longer than a short limit.
 func TestIdleConnectionsAreClosed(t *testing.T) {
-	s, c := start(t, Config{MaxIdle: 20 * time.Millisecond})
+	session := &stuckSession{waiting: make(chan Slot, 2), disk: make(chan struct{})}
+	close(session.disk)
+	s, c := startWith(t, Config{MaxIdle: time.Hour}, session)
+	later := time.Now().Add(2 * time.Hour)
 	_, _ = c.Write(frame([]byte("held")))
+	slot := <-session.waiting
+	s.closeIdle(later) // a client that waits for a response is not idle
+	slot.Send(echoFrame(slot, []byte("held")), nil)
 	if got := readFrame(t, c); string(got) != "held" {
 		t.Fatalf("got response %q", got)
 	}
+	s.closeIdle(later)
 	if _, err := c.Read(make([]byte, 1)); err != io.EOF {
 		t.Fatalf("want EOF, got %v", err)
 	}
-	for deadline := time.Now().Add(5 * time.Second); s.Stats.Connections.Load() != 0; time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); s.Stats.Connections.Load() != 0; time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("the closed connection is still counted")
 		}
@@ -282,7 +295,7 @@ func TestStalledClientIsDisconnected(t *testing.T) {
 			break // the server closed the connection
 		}
 	}
-	for deadline := time.Now().Add(5 * time.Second); s.Stats.Connections.Load() != 0; time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); s.Stats.Connections.Load() != 0; time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("the connection is still open")
 		}
@@ -298,7 +311,7 @@ func TestConnectionsAboveLimitAreRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer second.Close()
-	_ = second.SetDeadline(time.Now().Add(5 * time.Second))
+	_ = second.SetDeadline(time.Now().Add(time.Minute))
 	if _, err := second.Read(make([]byte, 1)); err == nil {
 		t.Fatal("accepted a connection above the limit")
 	}

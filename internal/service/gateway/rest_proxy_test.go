@@ -115,12 +115,17 @@ func sendJSON(t *testing.T, url, request string) string {
 // the consumer must serve all of these requests, with the user's permissions.
 func TestConsumersAreOnOneNode(t *testing.T) {
 	t.Parallel()
-	first := apptest.StartHTTP(t, apptest.Secure(t, ""))
+	startNode := func(join string) *daemon.Daemon {
+		c := apptest.Secure(t, join)
+		c.Static["group.initial.rebalance.delay.ms"] = "0"
+		return apptest.StartHTTP(t, c)
+	}
+	first := startNode("")
 	invitation, err := host.Invite(first.Keys.Secrets.Dir, []string{first.Addresses()[0].String()})
 	if err != nil {
 		t.Fatal(err)
 	}
-	second := apptest.StartHTTP(t, apptest.Secure(t, invitation))
+	second := startNode(invitation)
 	admin := apptest.CreateTopics(t, first, apptest.AsAdmin(t, first), 1, 1, "orders")
 	for user, operation := range map[string]kadm.ACLOperation{"ann": kadm.OpAll, "bob": kadm.OpDescribe} {
 		if altered, err := admin.AlterUserSCRAMs(t.Context(), nil, []kadm.UpsertSCRAM{{User: user, Mechanism: kadm.ScramSha512, Password: "secret"}}); err != nil || altered.Error() != nil {
@@ -131,6 +136,7 @@ func TestConsumersAreOnOneNode(t *testing.T) {
 			t.Fatal(results, err)
 		}
 	}
+	apptest.CatchUp(t, apptest.AsAdmin(t, first), first.Addresses()[0].String(), second.Addresses()[0].String())
 	web, nodes, turn := apptest.WebClient(t, first), []*daemon.Daemon{first, second}, 0
 	ask := func(user, request, body, want string) {
 		t.Helper()
