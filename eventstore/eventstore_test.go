@@ -44,7 +44,7 @@ func (f fixture) create(name string, partitions int32, indexed string) {
 }
 
 func (f fixture) connect(options ...kgo.Opt) *kgo.Client {
-	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(f.seeds...))...)
+	client, err := kgo.NewClient(append(options, kgo.AlwaysRetryEOF(), kgo.SeedBrokers(f.seeds...))...)
 	if err != nil {
 		f.Fatal(err)
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/gregortest"
@@ -17,7 +18,7 @@ func TestClusterSurvivesBrokerStop(t *testing.T) {
 	if seeds := cluster.Seeds(); len(seeds) != 3 {
 		t.Fatalf("got brokers %v", seeds)
 	}
-	c, err := kgo.NewClient(kgo.SeedBrokers(cluster.Seeds()...), kgo.AllowAutoTopicCreation(), kgo.MetadataMinAge(10*time.Millisecond), kgo.ConsumeTopics("t"),
+	c, err := kgo.NewClient(kgo.AlwaysRetryEOF(), kgo.SeedBrokers(cluster.Seeds()...), kgo.AllowAutoTopicCreation(), kgo.MetadataMinAge(10*time.Millisecond), kgo.ConsumeTopics("t"),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	if err != nil {
 		t.Fatal(err)
@@ -42,7 +43,7 @@ func TestJoiningBrokerGetsReplicas(t *testing.T) {
 	t.Parallel()
 	keys := []gregortest.Option{gregortest.With("auto.replica.rebalance.delay.ms", "100"), gregortest.With("num.partitions", "12")}
 	cluster := gregortest.StartCluster(t, 2, keys...)
-	client, err := kgo.NewClient(kgo.SeedBrokers(cluster.Seeds()...), kgo.AllowAutoTopicCreation(), kgo.MetadataMinAge(20*time.Millisecond))
+	client, err := kgo.NewClient(kgo.AlwaysRetryEOF(), kgo.SeedBrokers(cluster.Seeds()...), kgo.AllowAutoTopicCreation(), kgo.MetadataMinAge(20*time.Millisecond))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -72,6 +73,10 @@ func TestJoiningBrokerGetsReplicas(t *testing.T) {
 		time.Sleep(20 * time.Millisecond)
 	}
 	ends, err := admin.ListEndOffsets(ctx, "orders")
+	for err == nil && kerr.IsRetriable(ends.Error()) { // a broker that was just elected may not lead yet
+		time.Sleep(20 * time.Millisecond)
+		ends, err = admin.ListEndOffsets(ctx, "orders")
+	}
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -60,7 +60,7 @@ func TestConsumerProtocolSurvivesRestarts(t *testing.T) {
 	const partitions, records = 6, 1500
 	cluster := gregortest.StartCluster(t, 3, gregortest.With("num.partitions", fmt.Sprint(partitions)), gregortest.With("offsets.topic.num.partitions", "3"),
 		gregortest.With("group.consumer.heartbeat.interval.ms", "50"), gregortest.With("group.consumer.assignment.interval.ms", "10"))
-	source, err := kgo.NewClient(kgo.SeedBrokers(cluster.Seeds()...), kgo.AllowAutoTopicCreation(), kgo.DefaultProduceTopic("t"),
+	source, err := kgo.NewClient(kgo.AlwaysRetryEOF(), kgo.SeedBrokers(cluster.Seeds()...), kgo.AllowAutoTopicCreation(), kgo.DefaultProduceTopic("t"),
 		kgo.MetadataMinAge(10*time.Millisecond))
 	if err != nil {
 		t.Fatal(err)
@@ -211,7 +211,7 @@ func (g *groupOfConsumers) start(id int, options ...kgo.Opt) (stop func()) {
 			g.t.Errorf("no consumer is reading after consumer %d lost its partitions", id)
 		}
 	}
-	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(g.seeds...), kgo.ConsumerGroup("g"), kgo.ConsumeTopics("t"),
+	client, err := kgo.NewClient(append(options, kgo.AlwaysRetryEOF(), kgo.SeedBrokers(g.seeds...), kgo.ConsumerGroup("g"), kgo.ConsumeTopics("t"),
 		kgo.OnPartitionsAssigned(assigned), kgo.OnPartitionsRevoked(revoked), kgo.OnPartitionsLost(revoked),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.MetadataMinAge(10*time.Millisecond), kgo.FetchMaxWait(100*time.Millisecond))...)
 	if err != nil {

@@ -146,9 +146,10 @@ func (l *acknowledged) add(r *kgo.Record) {
 }
 
 // write produces records until the writing context is canceled, and then waits for the outstanding acknowledgements. It
-// uses the client's defaults: an idempotent producer with acks=all.
+// uses the client's defaults: an idempotent producer with acks=all. Without AlwaysRetryEOF, franz-go mistakes a broker that
+// is killed before its first response for one that requires a login, and fails the buffered records.
 func write(ctx, writing context.Context, t *testing.T, address string, number int, acked *acknowledged) {
-	client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.DefaultProduceTopic(crashTopic), kgo.AllowAutoTopicCreation(),
+	client, err := kgo.NewClient(kgo.AlwaysRetryEOF(), kgo.SeedBrokers(address), kgo.DefaultProduceTopic(crashTopic), kgo.AllowAutoTopicCreation(),
 		kgo.UnknownTopicRetries(-1), kgo.MetadataMinAge(10*time.Millisecond), kgo.ProducerLinger(0), kgo.MaxBufferedRecords(200),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 5 * time.Millisecond }), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	if err != nil {

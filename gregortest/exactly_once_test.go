@@ -61,7 +61,7 @@ func TestExactlyOnce(t *testing.T) {
 
 // copyRecords copies records from topic "source" to topic "t" until ctx is done or a transaction fails.
 func copyRecords(ctx context.Context, t *testing.T, cluster *gregortest.Cluster, id string) {
-	session, err := kgo.NewGroupTransactSession(kgo.SeedBrokers(cluster.Seeds()...), kgo.TransactionalID(id), kgo.AllowAutoTopicCreation(),
+	session, err := kgo.NewGroupTransactSession(kgo.AlwaysRetryEOF(), kgo.SeedBrokers(cluster.Seeds()...), kgo.TransactionalID(id), kgo.AllowAutoTopicCreation(),
 		kgo.ConsumerGroup("copiers"), kgo.ConsumeTopics("source"), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.HeartbeatInterval(100*time.Millisecond)) // keeps rebalances short
 	if err != nil {

@@ -14,7 +14,7 @@ import (
 
 func client(t *testing.T, b *gregortest.Broker, options ...kgo.Opt) *kgo.Client {
 	t.Helper()
-	c, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(b.Addr()), kgo.AllowAutoTopicCreation(),
+	c, err := kgo.NewClient(append([]kgo.Opt{kgo.AlwaysRetryEOF(), kgo.SeedBrokers(b.Addr()), kgo.AllowAutoTopicCreation(),
 		kgo.MetadataMinAge(10 * time.Millisecond)}, options...)...) // otherwise, discovering a new topic can take 5 seconds
 	if err != nil {
 		t.Fatal(err)

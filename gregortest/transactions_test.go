@@ -19,7 +19,7 @@ func TestTransactions(t *testing.T) {
 	const perTransaction = 5
 	cluster := gregortest.StartCluster(t, 3, gregortest.With("num.partitions", "4"),
 		gregortest.With("transaction.state.log.num.partitions", "3"))
-	producer, err := kgo.NewClient(kgo.SeedBrokers(cluster.Seeds()...), kgo.AllowAutoTopicCreation(), kgo.TransactionalID("orders"))
+	producer, err := kgo.NewClient(kgo.AlwaysRetryEOF(), kgo.SeedBrokers(cluster.Seeds()...), kgo.AllowAutoTopicCreation(), kgo.TransactionalID("orders"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -54,7 +54,7 @@ func TestTransactions(t *testing.T) {
 
 // consumeCommitted consumes topic "t" until it has at least n committed records. It returns their values, sorted.
 func consumeCommitted(ctx context.Context, t *testing.T, cluster *gregortest.Cluster, n int) (values []string) {
-	consumer, err := kgo.NewClient(kgo.SeedBrokers(cluster.Seeds()...), kgo.ConsumeTopics("t"), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+	consumer, err := kgo.NewClient(kgo.AlwaysRetryEOF(), kgo.SeedBrokers(cluster.Seeds()...), kgo.ConsumeTopics("t"), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	if err != nil {
 		t.Fatal(err)

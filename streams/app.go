@@ -104,15 +104,24 @@ func (a *App) setClient(client *kgo.Client) {
 // the commit failed or a task could not be closed. If ctx is done before the app starts to join the group, Run returns
 // a context error.
 func (a *App) Run(ctx context.Context) (err error) {
-	setup, err := kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(a.config.Brokers...), kgo.MetadataMaxAge(a.config.MetadataMaxAge), kgo.MetadataMinAge(a.config.metadataMinAge())}, a.config.ClientOptions...)...)
+	// By default, franz-go takes a connection that closes before its first response for wrong TLS or SASL settings, and
+	// gives up. That suits only the first client. For all later ones, it means that a broker has stopped, so they retry.
+	probe, err := a.newAdminClient()
+	if err != nil {
+		return err
+	}
+	a.admin = kadm.NewClient(probe)
+	err = a.waitForTopics(ctx)
+	probe.Close()
+	if err != nil {
+		return err
+	}
+	setup, err := a.newAdminClient(kgo.AlwaysRetryEOF())
 	if err != nil {
 		return err
 	}
 	defer setup.Close()
 	a.admin = kadm.NewClient(setup)
-	if err := a.waitForTopics(ctx); err != nil {
-		return err
-	}
 	if a.globals, err = a.startGlobals(ctx); err != nil {
 		return err
 	}
@@ -128,6 +137,11 @@ func (a *App) Run(ctx context.Context) (err error) {
 		case <-time.After(rejoinDelay):
 		}
 	}
+}
+
+func (a *App) newAdminClient(options ...kgo.Opt) (*kgo.Client, error) {
+	options = append(options, kgo.SeedBrokers(a.config.Brokers...), kgo.MetadataMaxAge(a.config.MetadataMaxAge), kgo.MetadataMinAge(a.config.metadataMinAge()))
+	return kgo.NewClient(append(options, a.config.ClientOptions...)...)
 }
 
 // rejoinDelay is the time between attempts to join a group that has refused or removed this instance.
@@ -259,6 +273,7 @@ func (a *App) producerOptions() []kgo.Opt {
 		kgo.RecordPartitioner(admin.ExplicitPartitioner{Partitioner: kgo.StickyKeyPartitioner(nil)}),
 		kgo.ProducerLinger(5 * time.Millisecond),
 		kgo.MaxBufferedRecords(100_000),
+		kgo.AlwaysRetryEOF(),
 	}
 }
 

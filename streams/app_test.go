@@ -31,7 +31,7 @@ func startCluster(t *testing.T, topics map[string]int32, options ...gregortest.O
 
 // connect connects to running brokers and creates the given topics. addr is a comma-separated list of broker addresses.
 func connect(t *testing.T, addr string, topics map[string]int32) *cluster {
-	client, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(addr, ",")...), kgo.MetadataMaxAge(time.Second), kgo.MetadataMinAge(100*time.Millisecond))
+	client, err := kgo.NewClient(kgo.AlwaysRetryEOF(), kgo.SeedBrokers(strings.Split(addr, ",")...), kgo.MetadataMaxAge(time.Second), kgo.MetadataMinAge(100*time.Millisecond))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -102,7 +102,7 @@ func (d *franzDriver) run(format string, arguments ...any) []string {
 }
 
 func (d *franzDriver) client(options ...kgo.Opt) (*kgo.Client, error) {
-	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(d.seeds...), kgo.MetadataMinAge(100*time.Millisecond))...)
+	client, err := kgo.NewClient(append(options, kgo.AlwaysRetryEOF(), kgo.SeedBrokers(d.seeds...), kgo.MetadataMinAge(100*time.Millisecond))...)
 	if err == nil {
 		d.c.Cleanup(client.Close)
 	}

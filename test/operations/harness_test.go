@@ -319,7 +319,7 @@ func (c *cluster) awaitProblem(words string) (out string) {
 // client returns a Kafka client for the running nodes. The caller closes it.
 func (c *cluster) client(options ...kgo.Opt) *kgo.Client {
 	c.Helper()
-	client, err := kgo.NewClient(slices.Concat(c.login, []kgo.Opt{kgo.SeedBrokers(c.addresses()...), kgo.MetadataMinAge(100 * time.Millisecond)}, options)...)
+	client, err := kgo.NewClient(slices.Concat(c.login, []kgo.Opt{kgo.AlwaysRetryEOF(), kgo.SeedBrokers(c.addresses()...), kgo.MetadataMinAge(100 * time.Millisecond)}, options)...)
 	c.check(err)
 	return client
 }

@@ -41,7 +41,7 @@ type load struct {
 func startLoad(ctx context.Context, addresses []string) (*load, error) {
 	l := &load{addresses: addresses, acked: map[string]int{}}
 	// With the default, awaitInSync would see the same cached metadata for five seconds.
-	client, err := kgo.NewClient(kgo.SeedBrokers(addresses...), kgo.MetadataMinAge(20*time.Millisecond))
+	client, err := kgo.NewClient(kgo.AlwaysRetryEOF(), kgo.SeedBrokers(addresses...), kgo.MetadataMinAge(20*time.Millisecond))
 	if err != nil {
 		return nil, err
 	}

@@ -44,7 +44,7 @@ func TestRollingRestart(t *testing.T) {
 			t.Errorf("the node that joined in position %d has id %d", i, id)
 		}
 	}
-	client, err := kgo.NewClient(kgo.SeedBrokers(addresses...), kgo.DefaultProduceTopic("t"), kgo.MetadataMinAge(50*time.Millisecond))
+	client, err := kgo.NewClient(kgo.AlwaysRetryEOF(), kgo.SeedBrokers(addresses...), kgo.DefaultProduceTopic("t"), kgo.MetadataMinAge(50*time.Millisecond))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -75,7 +75,7 @@ func TestReplicationWithTLSWhileCertificatesAreReplaced(t *testing.T) {
 	}
 	both := old.Client(t, "")
 	both.RootCAs.AddCert(renewed.Certificate)
-	client, err := kgo.NewClient(kgo.SeedBrokers(nodes[0].Addresses()[0].String(), nodes[1].Addresses()[0].String()), kgo.DialTLSConfig(both),
+	client, err := kgo.NewClient(kgo.AlwaysRetryEOF(), kgo.SeedBrokers(nodes[0].Addresses()[0].String(), nodes[1].Addresses()[0].String()), kgo.DialTLSConfig(both),
 		kgo.DefaultProduceTopic("t"), kgo.MetadataMinAge(50*time.Millisecond))
 	if err != nil {
 		t.Fatal(err)
@@ -143,7 +143,7 @@ func TestClusterMovesToTLS(t *testing.T) {
 		nodes = append(nodes, apptest.Start(t, host.Config{FS: disk, Dir: "/data", Static: static}))
 		plain, secure = append(plain, nodes[i].Addresses()[0].String()), append(secure, nodes[i].Addresses()[1].String())
 	}
-	client, err := kgo.NewClient(kgo.SeedBrokers(secure...), kgo.DialTLSConfig(ca.Client(t, "")), kgo.MetadataMinAge(50*time.Millisecond))
+	client, err := kgo.NewClient(kgo.AlwaysRetryEOF(), kgo.SeedBrokers(secure...), kgo.DialTLSConfig(ca.Client(t, "")), kgo.MetadataMinAge(50*time.Millisecond))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -102,7 +102,7 @@ func TestRegistryInCluster(t *testing.T) {
 		}
 	}
 	register()
-	client, err := kgo.NewClient(kgo.SeedBrokers(nodes[0].Addresses()[0].String(), nodes[1].Addresses()[0].String()))
+	client, err := kgo.NewClient(kgo.AlwaysRetryEOF(), kgo.SeedBrokers(nodes[0].Addresses()[0].String(), nodes[1].Addresses()[0].String()))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -19,8 +19,11 @@ type Connect func(...kgo.Opt) (*kgo.Client, error)
 
 // Clients returns a function that creates clients for the cluster that has a broker at address. The clients discover
 // new topics within 50 ms. If dial is nil, they use plain TCP connections.
+//
+// By default, franz-go takes a connection that closes before its first response for wrong TLS or SASL settings, and fails
+// the request and the buffered records. These clients have no such settings, so the broker has stopped, and they retry.
 func Clients(address string, dial Dial) Connect {
-	own := []kgo.Opt{kgo.SeedBrokers(address), kgo.MetadataMinAge(50 * time.Millisecond)}
+	own := []kgo.Opt{kgo.SeedBrokers(address), kgo.MetadataMinAge(50 * time.Millisecond), kgo.AlwaysRetryEOF()}
 	if dial != nil {
 		own = append(own, kgo.Dialer(dial))
 	}

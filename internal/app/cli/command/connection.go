@@ -171,6 +171,8 @@ func (c *Connection) Dial(ctx context.Context, options ...kgo.Opt) (*kgo.Client,
 	each := min(max(c.Timeout/time.Duration(len(found.Bootstrap)), 200*time.Millisecond), 10*time.Second)
 	base = append(base, kgo.ClientID("gregor"), kgo.SoftwareNameAndVersion("gregor", SoftwareVersion()),
 		kgo.DialTimeout(each), kgo.RequestTimeoutOverhead(each), kgo.RetryTimeout(c.Timeout), kgo.MetadataMinAge(100*time.Millisecond))
+	// Ping reports wrong TLS or SASL settings. After it, a connection that closes at once means that a broker has stopped.
+	base = append(base, kgo.AlwaysRetryEOF())
 	client, err := kgo.NewClient(append(base, options...)...)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", c.Address, err)

@@ -133,6 +133,7 @@ func runWorker(c *command.Connection, cmd *cobra.Command, options worker.Options
 	if err != nil {
 		return command.UsageError{Err: err}
 	}
+	base = append(base, kgo.AlwaysRetryEOF()) // Dial has checked the TLS and SASL settings
 	options.Client = func(more ...kgo.Opt) (*kgo.Client, error) {
 		return kgo.NewClient(append(append(base[:len(base):len(base)], kgo.ClientID("gregor-connect"), kgo.SoftwareNameAndVersion("gregor", command.SoftwareVersion())), more...)...)
 	}

@@ -82,6 +82,7 @@ func (t *task) copyTopics(ctx context.Context) error {
 	t.closers = append(t.closers, c.syncs.close)
 	// Transaction markers are not copied, but positions move past them, and so reach the end of their partitions.
 	c.consumer, err = t.connectSource(kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(), kgo.ConsumeResetOffset(kgo.NoResetOffset()),
+		kgo.AlwaysRetryEOF(), // a broker that stops must not fail the task; t.source reports wrong TLS or SASL settings
 		kgo.FetchMaxBytes(maxFetch), kgo.MaxDecompressBatchBytes(maxBatch))
 	if err != nil {
 		return err

@@ -39,7 +39,7 @@ func StartWith(t testing.TB, broker string, edit func(*worker.Options)) (url str
 	}
 	options.Logger, options.URL = slog.New(slog.NewTextHandler(t.Output(), nil)), server.URL
 	options.Client = func(more ...kgo.Opt) (*kgo.Client, error) {
-		return kgo.NewClient(append(more, kgo.SeedBrokers(broker), kgo.MetadataMinAge(50*time.Millisecond))...)
+		return kgo.NewClient(append(more, kgo.AlwaysRetryEOF(), kgo.SeedBrokers(broker), kgo.MetadataMinAge(50*time.Millisecond))...)
 	}
 	edit(&options)
 	w, err := worker.New(t.Context(), options)
