@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/broker/node/nodetest"
+	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
@@ -213,7 +214,11 @@ func TestBatchThatCannotBeDecodedStaysAndIsNamed(t *testing.T) {
 	b := builder.Build()
 	b[22] = byte(record.Gzip)
 	b.UpdateCRC()
-	c.expect(c.Append(0, b).ErrorCode, "0")
+	// Only earlier releases accepted such a batch from a producer.
+	p := c.Leader("t", 0).Node().Replicas.TopicNamed("t").Partition(0)
+	if err := p.Log().AppendAsLeader(p.State().LeaderEpoch, c.World.Now().UnixMilli(), []*storage.Append{{Batch: b}}); err != nil {
+		t.Fatal(err)
+	}
 	c.write(0, "alice=private")
 	c.erase()
 	c.expect(c.Erase("alice", 1).Unreached[0], "batches that cannot be decoded, up to offset 0 of t-0 (node 0)")
