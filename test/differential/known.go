@@ -23,6 +23,8 @@ var known = []struct {
 	when    func(kmsg.Request) bool // nil for all requests
 }{
 	{regexp.MustCompile(`^ApiVersions (SupportedFeatures|FinalizedFeatures) \[kraft\.version\]: present -> missing$`), "Gregor lacks the feature kraft.version, because its metadata quorum does not use KRaft.", nil},
+	{regexp.MustCompile(`^ApiVersions ApiKeys\.MinVersion \[(2|8|19|20|32|35)\]: [12] -> [01]$`),
+		"Gregor serves some versions that Kafka 4.0 has removed, because old clients need them.", nil},
 	{regexp.MustCompile(`^ApiVersions ApiKeys \[(38|39|40|41)\]: present -> missing$`),
 		"Gregor lists the delegation token APIs only if the node has a secret for them. Kafka always lists them.", nil},
 	{regexp.MustCompile(`^ApiVersions SupportedFeatures \[(acls|user\.credentials|delegation\.tokens|invitations|roles|client\.quotas|timed\.delivery)\]: missing -> present$`),

@@ -97,6 +97,7 @@ func loseAllDisks(c *cluster, store *buckettest.Server) {
 	c.eventually("open transactions have ended", c.succeeds("gregor txn list >list && ! grep -iE 'ongoing|prepare' list"))
 	c.eventually("the replicas are back", c.succeeds("gregor topic describe transfers -o json | jq -e '[.. | .isr? | arrays | length] | min == 3'"))
 	byKcat += c.output(kcat)
+	c.expectTransfers("a consumer without a group", c.output("kcat -q -F shop/librdkafka.conf -C -e -t transfers"), outcomes)
 	c.expectTransfers("librdkafka", byKcat, outcomes)
 	c.expectTransfers("Java", byJava+c.output(java, strings.Count(byKcat, "\n")-101), outcomes)
 	c.run("gregor backup now")

@@ -66,10 +66,14 @@ func (c *cluster) expectTransfers(who, printed string, outcomes map[string]bool)
 	for _, value := range strings.Fields(printed) {
 		counts[value]++
 	}
+	var torn []string
 	for value, n := range counts {
-		if n != 2 {
-			c.Fatalf("%s has read %d records of the transfer %s", who, n, value)
+		if committed, known := outcomes[value]; n != 2 {
+			torn = append(torn, fmt.Sprintf("%d records of %s (committed: %t, known: %t)", n, value, committed, known))
 		}
+	}
+	if slices.Sort(torn); len(torn) > 0 {
+		c.Fatalf("%s has not read %d of %d transfers whole: %v", who, len(torn), len(counts), torn[:min(len(torn), 20)])
 	}
 	for value, committed := range outcomes {
 		if committed != (counts[value] > 0) {
