@@ -4,8 +4,8 @@ import (
 	"bytes"
 	"encoding/binary"
 
+	"github.com/golang/snappy"
 	"github.com/klauspost/compress/s2"
-	"github.com/klauspost/compress/snappy"
 )
 
 // The framing of snappy-java ("xerial"), which Java clients, franz-go and sarama use:
@@ -74,7 +74,7 @@ func (z *decoder) decodeSnappyBlock(block []byte) error {
 	if err != nil {
 		return err
 	}
-	if _, err := snappy.DecodeStrict(out, block); err == nil && size > 0 {
+	if _, err := snappy.Decode(out, block); err == nil && size > 0 {
 		return nil
 	}
 	// The block is empty, or uses S2, an extension of snappy that only Go clients read.
