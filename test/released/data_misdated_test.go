@@ -45,6 +45,18 @@ func TestRetentionKeepsStoredRecordsWithWrongHeaders(t *testing.T) {
 	}
 }
 
+func TestLookupFindsStoredRecordsWhoseHeadersHaveNoTime(t *testing.T) {
+	t.Parallel()
+	n := startToday(t, 3, unpack(t, 3))
+	for _, topic := range misdatedTopics {
+		n.eventually("a lookup finds the first record of "+topic, func() bool {
+			offsets, err := n.admin.ListOffsetsAfterMilli(n.ctx(), longAgo.UnixMilli(), topic)
+			found, ok := offsets.Lookup(topic, headerUnknown)
+			return err == nil && ok && found.Err == nil && found.Offset == 0
+		})
+	}
+}
+
 func (r release) fillMisdated() {
 	r.run("topic create misdated-local -p 3 -c retention.ms=-1 -c segment.ms=1000")
 	r.run("topic create misdated-tiered -p 3 -c retention.ms=-1 -c remote.storage.enable=true -c local.retention.bytes=0")

@@ -53,7 +53,8 @@ type Cache struct {
 
 	mu        sync.Mutex
 	parts     map[partKey]*part
-	order     list.List // of the parts that are not being downloaded; the front is evicted first
+	times     map[partKey]int64 // see largestTime
+	order     list.List         // of the parts that are not being downloaded; the front is evicted first
 	bytes     int64
 	unread    int64 // the bytes of parts that nobody has read yet
 	downloads int

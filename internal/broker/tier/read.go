@@ -42,12 +42,12 @@ type piece struct {
 func (v View) pieces(from, ms int64, reader Waker, visit func(piece) (more bool, err error)) (err error) {
 	more, reached := true, from
 	v.Image.Objects(v.Partition, from, func(o metadata.Object) bool {
-		afterGap := o.Base > reached && o.MaxTime >= ms
+		afterGap := o.Base > reached && mayReach(o, o.MaxTime, ms)
 		if o.Base >= v.End || afterGap {
 			return false
 		}
 		reached = o.End
-		if o.MaxTime < ms {
+		if !mayReach(o, o.MaxTime, ms) {
 			return true
 		}
 		var index []byte
@@ -57,7 +57,7 @@ func (v View) pieces(from, ms int64, reader Waker, visit func(piece) (more bool,
 			if !ok {
 				break
 			}
-			if c.MaxTime >= ms {
+			if mayReach(o, c.MaxTime, ms) {
 				more, err = visit(piece{c, o, at, min(c.End, end), at > from && c.End <= end})
 			}
 			at = c.End
@@ -149,6 +149,9 @@ func (v View) readAhead(from int64) {
 // OffsetForTimestamp is like that of the log, which it uses only to decode batches.
 func (v View) OffsetForTimestamp(log *storage.Log, ms int64) (found storage.TimestampOffset, ok bool, err error) {
 	err = v.pieces(v.Start, ms, v.Reader, func(p piece) (bool, error) {
+		if largest, err := v.largestTime(log, p); err != nil || largest < ms {
+			return true, err
+		}
 		data, err := v.load(p, v.Reader)
 		if err == nil {
 			found, ok, err = log.FindRecord(data[:p.Batches], ms, p.to, func(r record.Record) bool { return r.Timestamp >= ms && r.Offset >= p.from })
