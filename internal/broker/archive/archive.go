@@ -124,7 +124,7 @@ func (s *Service) Start() {
 	if s.Remote == nil {
 		return
 	}
-	claims, sweeps := &claimer{worker: s.env.worker("claim")}, &sweeper{worker: s.env.worker("sweep")}
+	claims, sweeps := &claimer{unlisted: &s.Remote.Unlisted, worker: s.env.worker("claim")}, &sweeper{worker: s.env.worker("sweep")}
 	claims.do(claims.check)
 	sweeps.do(sweeps.start)
 	s.tiering.do(s.tiering.pass)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/base/bucket"
@@ -20,8 +21,9 @@ const probesDir = "probes/"
 // claimer checks that the node's bucket works, and is the one that the cluster uses.
 type claimer struct {
 	worker
-	tried  bool // the node has all permissions that it needs
-	passed bool // the last check has found the claim
+	unlisted *atomic.Pointer[map[metadata.PartitionID]int64] // that of replica.Remote
+	tried    bool                                            // the node has all permissions that it needs
+	passed   bool                                            // the last check has found the claim
 }
 
 var errOtherBucket = errors.New("this is not the bucket that the cluster uses: give all nodes the same --bucket, and check that it is mounted")
@@ -38,10 +40,12 @@ func (c *claimer) check() {
 			return err
 		}
 		if needsSurvey && len(markers.Epochs) == 0 && len(markers.Claims) > 0 {
-			found, err = takeSurvey(h, image)
-			return err
+			if found, err = takeSurvey(h, image); err != nil {
+				return err
+			}
+			return found.describeNext(h)
 		}
-		return c.contest(h, markers)
+		return cmp.Or(c.contest(h, markers), c.findUnlisted(h, image, markers))
 	}, unlessFailed(failed, func() {
 		against := func(image *metadata.Image) string {
 			return cmp.Or(markerEvidence(markers)(image), c.surveyEvidence(found)(image))
@@ -57,6 +61,23 @@ func (c *claimer) check() {
 			}
 		})
 	}))
+}
+
+// findUnlisted tells the replicas of a cluster that is behind which partitions have newer objects. It lists the bucket once.
+func (c *claimer) findUnlisted(h bucket.Home, image *metadata.Image, markers backup.Markers) error {
+	if image.BucketEpoch().Behind == "" {
+		c.unlisted.Store(nil)
+		return nil
+	}
+	mounted := len(markers.Claims) > 0
+	if c.unlisted.Load() != nil || !mounted {
+		return nil
+	}
+	found, err := takeSurvey(h, image)
+	if err == nil {
+		c.unlisted.Store(&found.newerFrom)
+	}
+	return err
 }
 
 func (c *claimer) checkClaim() {

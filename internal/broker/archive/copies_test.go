@@ -228,6 +228,8 @@ func TestOlderDisksAdoptRecordsBeyondTheirLogs(t *testing.T) {
 		age()
 		older.startAt(c)
 		older.settle()
+		preview := fmt.Sprint(older.outcome(wire.BackupCommand{Action: wire.AdoptBucket, DryRun: true}).Messages)
+		equal(t, preview, strings.Contains(preview, "transactions around that end can be incomplete"), true)
 		older.adopt()
 		older.values = c.values
 		older.tier(10)
@@ -255,12 +257,69 @@ func TestAdoptionLetsTheOperatorChooseBetweenConflictingRecords(t *testing.T) {
 		} else {
 			older.deleteBefore(13)
 			older.adopt()
-			older.values[0] = c.values[0][13:]
+			older.values[0] = c.values[0][10:]
 		}
 		older.tier(10)
 		equal(t, "behind", older.behind(), false)
 		older.readsAll()
 	}
+}
+
+func TestOutdatedRetentionWaitsForTheAdoption(t *testing.T) {
+	c := newTiered(t, 1, "retention.ms=10000")
+	c.tier(10)
+	older := c.snapshot()
+	equal(t, "set", c.set("retention.ms=-1"), kafka.None)
+	c.tier(10)
+	c.World.Run(10 * time.Second)
+	older.down = true
+	older.startAt(c)
+	older.settle()
+	older.down = false
+	older.settle()
+	equal(t, "set", older.set("retention.ms=-1"), kafka.None)
+	older.adopt()
+	older.values = c.values
+	older.readsAll()
+}
+
+func TestMetadataFromBeforeTieringStopsConsumers(t *testing.T) {
+	c := newCluster(t, bucket.NewMemory(), nil, 1)
+	c.create()
+	c.tier(10)
+	older := c.snapshot()
+	equal(t, "set", c.set("remote.storage.enable=true", "local.retention.ms=1"), kafka.None)
+	c.tier(10)
+	c.putMetadataBack(older)
+	equal(t, "the earliest offset", c.offset(0, -2), 0)
+	equal(t, "a fetch in the gap", kafka.ErrorCode(c.fetch(5, 9000, 0)[0].ErrorCode), kafka.KafkaStorageError)
+	c.adopt()
+	c.readsAll()
+}
+
+func TestTrimmedTopicWithoutObjectsStaysReadableWhileBehind(t *testing.T) {
+	c := newCluster(t, bucket.NewMemory(), nil, 1)
+	c.create()
+	c.tier(10)
+	c.deleteBefore(6)
+	older := c.snapshot()
+	c.backUp()
+	older.startAt(c)
+	older.settle()
+	equal(t, "behind", older.behind(), true)
+	equal(t, "records", older.consume(0, 9000), c.values[0][6:])
+}
+
+func TestCopyOfAnEarlierVersionIsBehindASingleObject(t *testing.T) {
+	c := newTiered(t, 1)
+	c.tier(3)
+	older := c.snapshot()
+	c.tier(1)
+	c.removeEpochs()
+	older.forbidChanges()
+	older.startAt(c)
+	older.settle()
+	equal(t, "behind", older.behind(), true)
 }
 
 func TestGapThatTheBucketCannotFillIsReportedUntilATrim(t *testing.T) {

@@ -50,8 +50,8 @@ func TestOlderCopyErasesNothingInTheBucket(t *testing.T) {
 	older.forbidChanges()
 	older.startAt(c)
 	older.settle()
-	waiting := strings.Join(older.Erase("k", 1).Waiting, "; ")
-	equal(t, waiting, strings.Contains(waiting, "behind its bucket"), true)
+	refusal := older.Erase("k", 1).Refused
+	equal(t, refusal, strings.Contains(refusal, "behind its bucket"), true)
 }
 
 func TestAdoptionTakesTheObjectsThatAnErasureHasRewritten(t *testing.T) {

@@ -24,12 +24,26 @@ type merge struct {
 	now              int64
 	described        map[string]metadata.Object
 
+	from     int64             // the new list has no earlier offsets
 	objects  []metadata.Object // the new list
 	rejected []metadata.Object // newer objects that do not fit
 	version  int64             // above that of all objects
 }
 
+// run takes newer objects even from before the start of an empty list. The trim that has moved that start gave up this
+// cluster's records, and not those that another copy has stored at the same offsets.
 func (m *merge) run(h bucket.Home) error {
+	list := m.image.Tier(m.id)
+	if list.Objects == 0 && list.Start > 0 {
+		if err := m.build(h, 0); err != nil || len(m.rejected) == 0 {
+			return err
+		}
+	}
+	return m.build(h, list.Start)
+}
+
+func (m *merge) build(h bucket.Home, from int64) error {
+	m.from, m.objects, m.rejected = from, nil, nil
 	found, err := m.candidates(h)
 	if err != nil {
 		return err
@@ -78,7 +92,7 @@ func (m *merge) candidates(h bucket.Home) (found []metadata.Object, err error) {
 	})
 	found = append(found, unlisted...)
 	slices.SortStableFunc(found, func(a, b metadata.Object) int { return cmp.Compare(a.Base, b.Base) })
-	return slices.DeleteFunc(found, func(o metadata.Object) bool { return o.End <= max(o.Base, list.Start) }), nil
+	return slices.DeleteFunc(found, func(o metadata.Object) bool { return o.End <= max(o.Base, m.from) }), nil
 }
 
 func (m *merge) isListed(o metadata.Object) bool { return isListed(m.image, m.id, o) }
@@ -180,8 +194,9 @@ func (m *merge) agreesWithLog(h bucket.Home, o metadata.Object) (bool, error) {
 // change returns the request that turns the old list into the new one.
 func (m *merge) change(epoch int32) metadata.ListAdoption {
 	c := metadata.ListAdoption{Partition: m.id, Epoch: epoch, Version: m.version, Add: m.objects}
+	c.Start = m.image.Tier(m.id).Start
 	if len(m.objects) > 0 {
-		c.Start = m.objects[0].Base
+		c.Start = max(m.objects[0].Base, m.from)
 	}
 	m.image.Objects(m.id, c.Start, func(o metadata.Object) bool {
 		same := len(c.Add) > 0 && c.Add[0] == o
@@ -197,6 +212,10 @@ func (m *merge) change(epoch int32) metadata.ListAdoption {
 func (m *merge) notes() (notes []string) {
 	if added := slices.DeleteFunc(slices.Clone(m.objects), m.isListed); len(added) > 0 {
 		notes = append(notes, fmt.Sprintf("offsets %d to %d come from the bucket", added[0].Base, added[len(added)-1].End-1))
+		if m.end() > m.logEnd {
+			notes = append(notes, "later records were never uploaded, so transactions around that end can be incomplete; "+
+				"only a restore of the backup keeps them whole")
+		}
 		if !m.image.IsTiered(m.image.TopicByID(m.id.Topic)) {
 			notes = append(notes, "its topic gets remote.storage.enable=true")
 		}
@@ -221,5 +240,6 @@ func (m *merge) conflict(discard bool) string {
 	if discard {
 		return text + ", and are given up"
 	}
-	return text + "; give them up with --discard, or give up this cluster's with \"gregor topic trim\""
+	return text + "; give them up with --discard, or give up all of this cluster's records in the partition, " +
+		"also the earlier ones, with \"gregor topic trim --before latest\""
 }

@@ -81,7 +81,9 @@ func makePlan(p *tiered, image *metadata.Image, now int64) (plan, bool) {
 	if n.changes = n.change.Cut != metadata.NoCut; n.changes {
 		return n, true
 	}
-	if settings.Storage.Delete && !p.Held() {
+	// Older metadata may have a retention that was lifted since. An adoption would then delete the objects that it has dropped.
+	mayBeOutdated := n.list.Objects > 0 && (!p.bucketChecked || image.BucketEpoch().Behind != "")
+	if settings.Storage.Delete && !p.Held() && !mayBeOutdated {
 		n.total = limits{settings.Storage.RetentionMs, settings.Storage.RetentionBytes}
 	}
 	pending := after(segments, max(n.list.Start, n.list.End, n.log.LogStart()))

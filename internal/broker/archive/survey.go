@@ -42,6 +42,7 @@ func mayBeListedElsewhere(image *metadata.Image, p metadata.PartitionID, o metad
 type census struct {
 	partitions []metadata.PartitionID // in the order of the listing
 	counts     map[metadata.PartitionID]objectCount
+	newerFrom  map[metadata.PartitionID]int64 // the first offset of the objects that an adoption could take
 }
 
 type objectCount struct {
@@ -52,6 +53,7 @@ type objectCount struct {
 func (c *census) add(image *metadata.Image, p metadata.PartitionID, o metadata.Object) {
 	if c.counts == nil {
 		c.counts = map[metadata.PartitionID]objectCount{}
+		c.newerFrom = map[metadata.PartitionID]int64{}
 	}
 	count, seen := c.counts[p]
 	if !seen {
@@ -64,6 +66,9 @@ func (c *census) add(image *metadata.Image, p metadata.PartitionID, o metadata.O
 	}
 	count.version = max(count.version, o.Version)
 	c.counts[p] = count
+	if first, found := c.newerFrom[p]; o.Version >= image.Tier(p).Version && (!found || o.Base < first) {
+		c.newerFrom[p] = o.Base
+	}
 }
 
 // newerObjects is the evidence of an upload for a version that its list has never had.
@@ -102,13 +107,38 @@ func partitionName(image *metadata.Image, p metadata.PartitionID) string {
 type survey struct {
 	census
 	progress backup.Progress
+	next     []nextObject
 	newest   backup.State // of the last cut, if it can be read
+}
+
+// nextObject was uploaded for the current version of its list. Either its commit has failed, or the metadata lacks it.
+type nextObject struct {
+	metadata.Object
+	partition metadata.PartitionID
+}
+
+// describeNext finds out where the next objects end.
+func (s *survey) describeNext(h bucket.Home) error {
+	for i, o := range s.next {
+		described, err := tier.Describe(h, o.partition, o.Object)
+		if bucket.IsPermanent(err) { // no adoption can use it either
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		s.next[i].End = described.End
+	}
+	return nil
 }
 
 func takeSurvey(h bucket.Home, image *metadata.Image) (s survey, err error) {
 	err = h.Walk(tier.Directory, func(name string) bool {
 		if p, o, ok := tier.ParseName(name); ok {
 			s.add(image, p, o)
+			if isKnown(image, p) && o.Version == image.Tier(p).Version {
+				s.next = append(s.next, nextObject{o, p})
+			}
 		}
 		return true
 	})
@@ -135,8 +165,19 @@ func (e *env) surveyEvidence(s survey) evidence {
 		if len(s.unknown(image)) > 0 {
 			return "the bucket has objects of partitions that the metadata does not know"
 		}
+		for _, o := range s.next {
+			if isKnown(image, o.partition) && e.leadsShorterLog(o.partition, o.End) {
+				return fmt.Sprintf("the bucket has records of %s beyond the end of its log", partitionName(image, o.partition))
+			}
+		}
 		return cmp.Or(s.newerObjects(image), e.newerBackup(s, image))
 	}
+}
+
+// leadsShorterLog reports whether this node leads a partition whose log ends before an offset.
+func (e *env) leadsShorterLog(id metadata.PartitionID, end int64) bool {
+	p := e.replicas.TopicByID(id.Topic).Partition(id.Partition)
+	return p != nil && p.CheckLeader(-1) == kafka.None && p.Log().End() < end
 }
 
 // newerBackup looks for a cut that the metadata lacks, and that is more than a step whose commit has failed.
@@ -153,8 +194,7 @@ func (e *env) newerBackup(s survey, image *metadata.Image) string {
 		return reason
 	}
 	for _, state := range s.newest.Partitions {
-		p := e.replicas.TopicByID(state.ID.Topic).Partition(state.ID.Partition)
-		lacksRecords := p != nil && p.CheckLeader(-1) == kafka.None && p.Log().End() < state.End
+		lacksRecords := e.leadsShorterLog(state.ID, state.End)
 		lacksPartition := !isKnown(image, state.ID) && !image.WasDeleted(state.ID.Topic)
 		if lacksRecords || lacksPartition {
 			return reason

@@ -18,13 +18,14 @@ import (
 // tiering applies the plans for the tiered partitions that this node leads.
 type tiering struct {
 	worker
-	partitions map[*replica.Partition]*tiered
-	queue      []*tiered // waiting for an upload
-	undated    []*tiered // waiting for the age of an object, which is being read for the first
-	uploads    int
-	quota      quota.Bucket
-	throttled  bool
-	releases   releases
+	partitions    map[*replica.Partition]*tiered
+	queue         []*tiered // waiting for an upload
+	undated       []*tiered // waiting for the age of an object, which is being read for the first
+	uploads       int
+	quota         quota.Bucket
+	throttled     bool
+	releases      releases
+	bucketChecked bool // this process has once found that the cluster is not behind its bucket
 }
 
 // tiered is the work in progress on a partition.
@@ -34,6 +35,7 @@ type tiered struct {
 	waiting             []backlog // oldest first
 	age                 objectAge
 	erasure             objectErasure
+	bucketChecked       bool // as of the last pass
 	erasedTo            int64
 	awaitsEpoch         bool // it is in releases.waiting
 }
@@ -43,6 +45,7 @@ type backlog struct{ end, since int64 }
 
 func (t *tiering) pass() {
 	var topics []wire.TieredTopic
+	t.bucketChecked = t.bucketChecked || t.health.writable(t.Image().Archive().Claim) == nil
 	known := t.partitions
 	t.partitions = map[*replica.Partition]*tiered{}
 	t.replicas.Partitions(func(p *replica.Partition) {
@@ -52,6 +55,7 @@ func (t *tiering) pass() {
 		}
 		q := cmp.Or(known[p], &tiered{Partition: p})
 		t.partitions[p] = q
+		q.bucketChecked = t.bucketChecked
 		if n := len(topics); n == 0 || topics[n-1].Topic != p.Topic {
 			topics = append(topics, wire.TieredTopic{Topic: p.Topic})
 		}

@@ -60,7 +60,12 @@ func (s *Service) execute(c wire.Erase, answer func(wire.Erased, error)) {
 		if topic = e.Image().Topic(c.Topic); topic == nil || kafka.IsInternal(c.Topic) || kafka.IsServiceTopic(c.Topic) {
 			return kafka.Errorf(kafka.InvalidRequest, "the topic %q does not exist, or is internal", c.Topic)
 		}
-		if _, kind, full := find(e.Image(), topic.ID, c); full && kind == 0 {
+		_, kind, full := find(e.Image(), topic.ID, c)
+		if kind == 0 && e.Image().BucketEpoch().Behind != "" {
+			return kafka.Errorf(kafka.InvalidRequest, "the cluster is behind its bucket, whose newer objects may have the key: "+
+				"erase it after \"gregor backup adopt\"")
+		}
+		if full && kind == 0 {
 			return kafka.Errorf(kafka.InvalidRequest, "the cluster has %d pending erasures, or %d whose tombstones are left", maxPending, maxFinished)
 		}
 		return e.Need(metadata.KeysFeature)

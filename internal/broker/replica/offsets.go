@@ -56,6 +56,9 @@ func (p *Partition) OffsetFor(timestamp int64, clientEpoch int32, committed bool
 			first, _ := v.Image.ObjectAt(v.Partition, v.Start)
 			return FoundOffset{v.Start, -1, first.Epoch}, kafka.None
 		}
+		if earlier, ok := p.unlistedStart(); ok && earlier < start && timestamp == EarliestTimestamp {
+			return FoundOffset{earlier, -1, -1}, kafka.None // a new consumer waits there
+		}
 		return FoundOffset{start, -1, log.EpochAt(start)}, kafka.None
 	case LatestTieredTimestamp, EarliestPendingTimestamp:
 		return p.tieredOffset(log, timestamp), kafka.None

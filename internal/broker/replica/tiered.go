@@ -22,6 +22,9 @@ type Remote struct {
 	Change func(c metadata.TierChange, done func(error))
 	// PausedMicros counts the time in Manager.Pause.
 	PausedMicros *atomic.Int64
+	// Unlisted has the first offset of each partition's objects that are newer than the metadata. It is nil unless the cluster
+	// is behind its bucket, and the node has listed that.
+	Unlisted atomic.Pointer[map[metadata.PartitionID]int64]
 
 	mu    sync.Mutex
 	quota quota.Bucket
@@ -134,11 +137,25 @@ func (p *Partition) view(log *storage.Log) (v tier.View, ok bool) {
 // beforeLogStart returns the error for a consumer at an offset before LogStart. If the metadata is older than the first
 // upload, the bucket may still have the records, and the consumer must not reset its position.
 func (p *Partition) beforeLogStart(offset int64) kafka.ErrorCode {
-	list, tiered := p.Tier()
-	if tiered && offset >= list.Start && p.manager.Image().BucketEpoch().Behind != "" {
+	if start, ok := p.unlistedStart(); ok && offset >= start {
 		return tier.ErrGap.Code
 	}
 	return kafka.OffsetOutOfRange
+}
+
+// unlistedStart returns the first offset that an adoption of the bucket may bring back, if there is one.
+func (p *Partition) unlistedStart() (start int64, ok bool) {
+	image, remote := p.manager.Image(), p.manager.remote
+	if remote == nil || image.BucketEpoch().Behind == "" || p.Settings().Storage.Compact {
+		return 0, false
+	}
+	list := image.Tier(p.ID())
+	unlisted := remote.Unlisted.Load()
+	if unlisted == nil { // any partition may have been tiered since
+		return list.Start, true
+	}
+	start, ok = (*unlisted)[p.ID()]
+	return max(start, list.Start), ok
 }
 
 // Gap returns the first offsets [from, to) after the partition's start that neither tier has. The log must be open.

@@ -55,8 +55,12 @@ func (e *Editor) adoptList(a metadata.ListAdoption) error {
 		}
 	}
 	list := image.Tier(a.Partition)
+	start := max(list.Start, a.Start)
+	if list.Objects == 0 && len(a.Add) > 0 {
+		start = a.Start // the objects may replace records that were trimmed
+	}
 	change := func(cut int64, add *metadata.Object) {
-		e.Add(&metadata.TierRecord{Partition: a.Partition, Start: max(list.Start, a.Start), Version: max(list.Version, a.Version),
+		e.Add(&metadata.TierRecord{Partition: a.Partition, Start: start, Version: max(list.Version, a.Version),
 			Epoch: max(a.Epoch, a.NextEpoch), Cut: cut, Add: add})
 	}
 	change(a.Cut, nil)
