@@ -137,13 +137,14 @@ func (a *App) handleQuery(w http.ResponseWriter, r *http.Request, key *string) {
 		return
 	}
 	rows := httpRows{Store: name, Rows: []httpRow{}}
-	restoring := a.isRestoring(name)
+	asksOthers := r.Header.Get(localQuery) == ""
+	incomplete := a.isRestoring(name) || asksOthers && a.hasUnlocatedTask(name)
 	err = a.collect(name, httpQuery{key, form.Get("from"), form.Get("to"), form.Get("asof")}, limit, &rows)
-	if r.Header.Get(localQuery) == "" && (err == nil || errors.Is(err, ErrStoreUnavailable)) {
+	if asksOthers && (err == nil || errors.Is(err, ErrStoreUnavailable)) {
 		err = a.collectRemote(r, err, key != nil, limit, &rows)
 	}
-	if err == nil && restoring && (key == nil || len(rows.Rows) == 0) {
-		err = ErrStoreUnavailable // the missing rows may belong to a task that is still restoring
+	if err == nil && incomplete && (key == nil || len(rows.Rows) == 0) {
+		err = ErrStoreUnavailable // the missing rows may belong to a task that is still restoring or moving
 	}
 	var bad queryError
 	switch {

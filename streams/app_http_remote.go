@@ -67,6 +67,27 @@ func (a *App) otherInstances(store string) (urls []string) {
 	return urls
 }
 
+// hasUnlocatedTask reports whether a task with the given store runs neither here nor on an instance that this one knows.
+// After it has given up a task, an instance learns of the new owner only with a later heartbeat.
+func (a *App) hasUnlocatedTask(store string) bool {
+	layout := a.layout.Load()
+	if layout == nil || a.config.QueryURL == "" || a.topology.stores[store].global {
+		return false
+	}
+	located := map[TaskID]bool{}
+	for _, id := range a.Tasks() {
+		located[id] = true
+	}
+	if g := a.group.Load(); g != nil {
+		for url, tasks := range g.Tasks {
+			for _, id := range tasks {
+				located[id] = located[id] || url != a.config.QueryURL
+			}
+		}
+	}
+	return slices.ContainsFunc(layout.tasks(), func(id TaskID) bool { return !located[id] && a.topology.hasStore(id, store) })
+}
+
 func (t *Topology) hasStore(id TaskID, store string) bool {
 	return slices.ContainsFunc(t.subtopologies[id.Subtopology].nodes, func(n *node) bool { return slices.Contains(n.stores, store) })
 }

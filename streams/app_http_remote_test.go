@@ -70,3 +70,30 @@ func TestMissingKeyIsUnavailableWhileTaskRestores(t *testing.T) {
 		}
 	}
 }
+
+func TestQueryIsUnavailableUntilAllTasksAreLocated(t *testing.T) {
+	other := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { reply(w, http.StatusOK, httpRows{}) }))
+	defer other.Close()
+	b := NewBuilder()
+	StreamFrom(b, NewTopic("in", serde.String, serde.String)).GroupByKey().Count(NewKVStore("rows", serde.String, serde.Int64))
+	topology, err := b.Build()
+	if err != nil {
+		t.Fatal(err)
+	}
+	a, err := NewApp(topology, Config{ApplicationID: "app", Brokers: []string{"127.0.0.1:1"}, QueryURL: "http://this"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	a.layout.Store(&topicLayout{partitions: map[string]int32{"in": 2}, topics: map[int][]string{0: {"in"}}})
+	for want, tasks := range map[int]map[string][]TaskID{
+		http.StatusServiceUnavailable: {other.URL: {{0, 0}}, "http://this": {{0, 1}}}, // which has given up that task
+		http.StatusOK:                 {other.URL: {{0, 0}, {0, 1}}},
+	} {
+		a.group.Store(&groupInfo{Tasks: tasks})
+		w := httptest.NewRecorder()
+		a.QueryHandler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/stores/rows", nil))
+		if w.Code != want {
+			t.Errorf("%v: got %d %s, want %d", tasks, w.Code, w.Body, want)
+		}
+	}
+}

@@ -88,6 +88,10 @@ func TestQueryHandlerAsksOtherInstances(t *testing.T) {
 	c.wantCounts("memory", 10)
 	for _, r := range instances {
 		h := r.app.QueryHandler()
+		waitUntil(t, "the owners of all tasks", func() bool {
+			status, _ := getJSON(t, h, "/stores/in-memory")
+			return status != http.StatusServiceUnavailable
+		})
 		for key := range strings.SplitSeq("abcde", "") {
 			if status, answer := getJSON(t, h, "/stores/in-memory/"+key); status != http.StatusOK || !strings.Contains(answer, `"value":10`) {
 				t.Errorf("key %s: %d %s", key, status, answer)
