@@ -57,6 +57,11 @@ func TestMetricsAreKept(t *testing.T) {
 			break
 		}
 	}
+	// A client's metrics can come and go between two reads of the plain page, and then seem to belong to a query.
+	found = slices.DeleteFunc(found, func(entry string) bool {
+		_, metric, _ := strings.Cut(entry, " ")
+		return !slices.Contains(listed, entry) && slices.Contains(listed, "/metrics "+metric)
+	})
 	keep(t, "metrics.txt", found, nil)
 }
 
