@@ -140,7 +140,8 @@ func (a *App) Run(ctx context.Context) (err error) {
 }
 
 func (a *App) newAdminClient(options ...kgo.Opt) (*kgo.Client, error) {
-	options = append(options, kgo.SeedBrokers(a.config.Brokers...), kgo.MetadataMaxAge(a.config.MetadataMaxAge), kgo.MetadataMinAge(a.config.metadataMinAge()))
+	options = append(options, kgo.SeedBrokers(a.config.Brokers...))
+	options = append(options, kgo.MetadataMaxAge(a.config.MetadataMaxAge), kgo.MetadataMinAge(a.config.metadataMinAge()))
 	return kgo.NewClient(append(options, a.config.ClientOptions...)...)
 }
 

@@ -57,7 +57,11 @@ func (a *App) startGlobals(ctx context.Context) (*globals, error) {
 			}
 		}
 	}
-	if g.client, err = kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(a.config.Brokers...), kgo.ConsumePartitions(from), a.config.isolation(), kgo.KeepControlRecords(), kgo.AlwaysRetryEOF(), kgo.FetchMaxWait(fetchMaxWait)}, a.config.ClientOptions...)...); err != nil {
+	options := []kgo.Opt{
+		kgo.SeedBrokers(a.config.Brokers...), kgo.ConsumePartitions(from), a.config.isolation(), kgo.KeepControlRecords(),
+		kgo.AlwaysRetryEOF(), kgo.FetchMaxWait(fetchMaxWait),
+	}
+	if g.client, err = kgo.NewClient(append(options, a.config.ClientOptions...)...); err != nil {
 		return nil, err
 	}
 	for len(left) > 0 {
