@@ -18,7 +18,7 @@ var areas = []struct {
 }{
 	{"internal/base", []string{"bucket bytesize decimal loop memory must pattern textfile textfile/textfiletest vfs"}},
 	{"internal/protocol", []string{"kafka", "config record record/recordtest wire", "peer server server/porttest"}},
-	{"test/sim", []string{"."}},
+	{"test", []string{"harness sim"}},
 	{"internal/security", []string{"auth quota", "oauth oauth/oauthtest pki pki/pkitest"}},
 	{"internal/cluster", []string{"placement", "metadata statemachine", "diagnose liveness", "raft", "controller"}},
 	{"internal/broker", []string{

@@ -1,0 +1,87 @@
+package harness
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// Cluster is a set of nodes, and the records that they have acknowledged.
+type Cluster struct {
+	*testing.T
+	Binary string // the absolute path of the program, which must be called gregor
+	Home   string // the home and working directory of nodes and commands
+	Nodes  []*Node
+	Acked  map[Position]string
+	Env    []string  // for nodes and commands
+	Login  []kgo.Opt // for clients
+}
+
+// NewCluster returns a cluster without nodes. Binary is the path of the program, which must be called gregor.
+func NewCluster(t *testing.T, binary string) *Cluster {
+	t.Helper()
+	path, err := filepath.Abs(binary)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &Cluster{T: t, Binary: path, Home: t.TempDir(), Acked: map[Position]string{}}
+}
+
+// StartCluster starts nodes as the guide does: the first without --join. It returns when the cluster is healthy.
+func StartCluster(t *testing.T, binary string, size int, flags ...string) *Cluster {
+	t.Helper()
+	c := NewCluster(t, binary)
+	c.Add(flags...).Start()
+	for range size - 1 {
+		c.Add(append(slices.Clone(flags), "--join", c.Nodes[0].Address)...).Start()
+	}
+	c.AwaitHealthy()
+	return c
+}
+
+// Add adds a node, but does not start it.
+func (c *Cluster) Add(flags ...string) *Node {
+	dir := filepath.Join(c.Home, fmt.Sprintf("data-%d", len(c.Nodes)))
+	n := &Node{Cluster: c, Dir: dir, Address: Address(), HTTP: Address(), Flags: flags}
+	c.Nodes = append(c.Nodes, n)
+	return n
+}
+
+// Environment returns the variables of a user's shell, with gregor on the path.
+func (c *Cluster) Environment() []string {
+	return append([]string{
+		"HOME=" + c.Home,
+		"PATH=" + filepath.Dir(c.Binary) + ":" + os.Getenv("PATH"),
+		"GREGOR_BOOTSTRAP=" + strings.Join(c.Addresses(), ","),
+	}, c.Env...)
+}
+
+// Addresses returns the addresses of the running nodes, or of all nodes if none is running.
+func (c *Cluster) Addresses() (addresses []string) {
+	anyRunning := slices.ContainsFunc(c.Nodes, (*Node).Running)
+	for _, n := range c.Nodes {
+		if n.Running() || !anyRunning {
+			addresses = append(addresses, n.Address)
+		}
+	}
+	return addresses
+}
+
+// Check ends the test if there is an error.
+func (c *Cluster) Check(err error) {
+	c.Helper()
+	if err != nil {
+		c.Fatal(err)
+	}
+}
+
+// Eventually calls the function Eventually for the cluster's test.
+func (c *Cluster) Eventually(what string, condition func() bool) {
+	c.Helper()
+	Eventually(c.T, what, condition)
+}
