@@ -69,12 +69,7 @@ func (k *keyEraser) erase(a *account, command wire.Erase, version int64) {
 
 func (k *keyEraser) recorded() []metadata.Erasure {
 	image := k.sim.latestImage()
-	all := image.Erasures()
-	image.ConfiguredResources(metadata.ErasedResource, func(name string, _ *metadata.Configs) bool {
-		all = append(all, image.Erasure(metadata.ErasedResource, name))
-		return true
-	})
-	return all
+	return slices.AppendSeq(image.Erasures(), image.FinishedErasures)
 }
 
 // finish waits until the tombstones have expired, and then also searches for the keys.

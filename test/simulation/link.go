@@ -30,11 +30,7 @@ type migration struct {
 // linkScenario is the scenario for Options.Link.
 func (s *simulation) linkScenario() {
 	m := &migration{old: s, new: s.addCluster()}
-	defer func() {
-		for _, n := range m.new.nodes {
-			n.Links.Abandon()
-		}
-	}()
+	defer m.new.abandonNodes()
 	m.client = newClient(m.new, "link-operator")
 	for _, c := range []*simulation{m.old, m.new} {
 		c.addHosts(cmp.Or(s.options.Nodes, []int{1, 3, 3}[s.rand.IntN(3)]))

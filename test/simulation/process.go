@@ -81,7 +81,7 @@ func (p *process) open(admission *node.Admission) {
 		p.startFailed(err)
 		return
 	}
-	if p.node = n; s.source != nil {
+	if p.node = n; s.source != nil || s.events != nil {
 		s.nodes = append(s.nodes, n)
 	}
 	p.Listen(n.API)
@@ -300,4 +300,11 @@ func (w logWriter) Write(line []byte) (int, error) {
 		p.sim.logf("host %d process %d: %s", p.host.number, p.number, strings.TrimRight(string(line), "\n"))
 	}
 	return len(line), nil
+}
+
+// abandonNodes frees the tasks that are waiting when a run ends.
+func (s *simulation) abandonNodes() {
+	for _, n := range s.nodes {
+		n.Abandon()
+	}
 }

@@ -86,7 +86,7 @@ type simulation struct {
 
 	prefix string       // of the hosts' names and of the log's lines
 	source *simulation  // the cluster that a link copies, or nil
-	nodes  []*node.Node // all that have run on the destination of a link
+	nodes  []*node.Node // all that have run with links or erasures
 
 	allClients []*client
 	workloads  []workload
@@ -148,6 +148,7 @@ func (s *simulation) run(scenario func()) (r Result) {
 		r.Seed, r.Events, r.Trace, r.Simulated = s.seed, s.world.Steps(), s.world.Trace(), s.world.Now().Sub(sim.Epoch)
 		r.Faults, r.Counts = s.faults, s.counts
 	}()
+	defer s.abandonNodes()
 	scenario()
 	return r
 }

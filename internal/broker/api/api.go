@@ -28,6 +28,7 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/group/member"
 	"github.com/gregorhq/gregor/internal/broker/link"
 	"github.com/gregorhq/gregor/internal/broker/replica"
+	"github.com/gregorhq/gregor/internal/broker/route"
 	"github.com/gregorhq/gregor/internal/broker/share"
 	"github.com/gregorhq/gregor/internal/broker/sharestate"
 	"github.com/gregorhq/gregor/internal/broker/telemetry"
@@ -61,6 +62,8 @@ type Options struct {
 	Raft             *raft.Node
 	Producers        *txn.ProducerIDs
 	Transactions     *txn.Service
+	// Calls answers the requests between the nodes' services.
+	Calls route.Calls
 	// Shares delivers the records of this node's partitions to share groups. ShareStates is the share coordinator.
 	Shares      *share.Manager
 	ShareStates *sharestate.Service

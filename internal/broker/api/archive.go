@@ -12,13 +12,6 @@ import (
 	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
-// handleArchive handles another node's request about tiered storage, the backup, a link or an erasure.
-func handleArchive(a *API, r *request) {
-	if req := r.body.(*wire.ServiceRequest); !a.Controller.Serve(req, r.reply) && !a.Links.Serve(req, r.reply) && !a.Erasures.Serve(req, r.reply) {
-		a.Archive.Serve(req, r.reply)
-	}
-}
-
 // controlBackup answers an AlterReplicaLogDirs request that holds a wire.BackupCommand.
 func (a *API) controlBackup(r *request, command wire.BackupCommand) {
 	a.Archive.Command(command, func(outcome wire.Outcome) { r.replyTagged(wire.BackupTag, outcome) })

@@ -86,3 +86,6 @@ func handleProgress(a *API, r *request) {
 	a.Replicas.Progress(r.body.(*wire.ProgressRequest))
 	r.reply(new(wire.ProgressResponse))
 }
+
+// handleService handles another node's request about tiered storage, the backup, a link or an erasure.
+func handleService(a *API, r *request) { a.Calls.Serve(r.body.(*wire.ServiceRequest), r.reply) }

@@ -167,6 +167,6 @@ var table = []row{
 	{key: wire.KeyJoinCluster, handle: handleJoinCluster, callers: nodes, cluster: auth.ClusterAction},
 	{key: wire.KeyForward, handle: handleForward, callers: nodes, cluster: auth.ClusterAction},
 	{key: wire.KeyRegistry, handle: handleRegistry, callers: nodes, cluster: auth.ClusterAction},
-	{key: wire.KeyService, handle: handleArchive, callers: nodes, cluster: auth.ClusterAction},
+	{key: wire.KeyService, handle: handleService, callers: nodes, cluster: auth.ClusterAction},
 	{key: wire.KeyActAs, handle: handleActAs, callers: nodes, cluster: auth.ClusterAction},
 }

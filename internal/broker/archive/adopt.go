@@ -9,6 +9,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/bucket"
 	"github.com/gregorhq/gregor/internal/broker/backup"
+	"github.com/gregorhq/gregor/internal/broker/route"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
@@ -172,9 +173,9 @@ func (a *adoption) askLeaders(left []metadata.PartitionID, dryRun bool, done fun
 			a.askLeaders(left[1:], dryRun, done)
 		}
 	}
-	a.Send(leader, wire.NewServiceRequest(wire.AdoptObjects, request), wire.ServiceAnswer(func(r listResult, err error) {
+	route.Ask(a.Nodes, leader, wire.AdoptObjects, request, func(r listResult, err error) {
 		a.do(func() { answered(r, err) })
-	}))
+	})
 }
 
 // adoptBackup commits the bucket's moments, so that they expire and hear of erasures. The runs may hold another copy's

@@ -5,16 +5,14 @@
 package archive
 
 import (
-	"encoding/json"
 	"log/slog"
 	"sync/atomic"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/gregorhq/gregor/internal/base/bucket"
 	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/broker/replica"
+	"github.com/gregorhq/gregor/internal/broker/route"
 	"github.com/gregorhq/gregor/internal/broker/tier"
 	"github.com/gregorhq/gregor/internal/cluster/controller"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
@@ -44,11 +42,10 @@ type Options struct {
 	// AfterOffset runs f when Image has reached an offset, and AfterApplied when it has all that is known to be committed.
 	AfterOffset  func(offset int64, f func())
 	AfterApplied func(f func())
-	// Controller reaches the active controller. Leader returns its node, and Active reports whether that is this one.
+	// Controller reaches the active controller, and Active reports whether that is on this node.
 	Controller *controller.Client
-	Leader     func() kafka.NodeID
 	Active     func() bool
-	Send       func(to kafka.NodeID, request kmsg.Request, answered func(kmsg.Response, error))
+	Nodes      route.Nodes
 }
 
 // Stats counts a node's use of the bucket.
@@ -136,31 +133,23 @@ func (s *Service) Stop() { s.env.stopped.Store(true) }
 
 var errNoBucket = kafka.Errorf(kafka.InvalidConfig, "it has no bucket: start every node with --bucket URL")
 
-// Serve answers a request from a node, other than those for the controller.
-func (s *Service) Serve(r *wire.ServiceRequest, reply func(kmsg.Response)) {
-	refuse := func(err error) {
-		wire.Serve(r, reply, func(_ json.RawMessage, answer func(any, error)) { answer(nil, err) })
+// Register adds the calls that the service answers.
+func (s *Service) Register(calls route.Calls) {
+	route.Handle(calls, wire.RelayCommand, s.execute)
+	route.Handle(calls, wire.FindTail, s.env.replicas.FindTail)
+	route.Handle(calls, wire.CheckBucket, withBucket(s, s.leader.check))
+	route.Handle(calls, wire.PauseWatermarks, withBucket(s, s.leader.pause))
+	route.Handle(calls, wire.ReleaseWatermarks, withBucket(s, s.leader.release))
+	route.Handle(calls, wire.CopyBatches, withBucket(s, s.leader.copy))
+	route.Handle(calls, wire.AdoptObjects, withBucket(s, s.lists.serve))
+}
+
+// withBucket returns the handler, or one that refuses if the node has no bucket.
+func withBucket[Q, A any](s *Service, handler func(Q, func(A, error))) func(Q, func(A, error)) {
+	if s.Remote != nil {
+		return handler
 	}
-	switch {
-	case r.Call == wire.RelayCommand:
-		wire.Serve(r, reply, s.execute)
-	case r.Call == wire.FindTail:
-		wire.Serve(r, reply, s.env.replicas.FindTail)
-	case s.Remote == nil:
-		refuse(errNoBucket)
-	case r.Call == wire.CheckBucket:
-		wire.Serve(r, reply, s.leader.check)
-	case r.Call == wire.PauseWatermarks:
-		wire.Serve(r, reply, s.leader.pause)
-	case r.Call == wire.ReleaseWatermarks:
-		wire.Serve(r, reply, s.leader.release)
-	case r.Call == wire.CopyBatches:
-		wire.Serve(r, reply, s.leader.copy)
-	case r.Call == wire.AdoptObjects:
-		wire.Serve(r, reply, s.lists.serve)
-	default:
-		refuse(kafka.UnsupportedVersion)
-	}
+	return func(_ Q, answer func(A, error)) { answer(*new(A), errNoBucket) }
 }
 
 func (e *env) worker(name string) worker { return worker{e, e.Runtime.Loop(name)} }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/broker/route"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
@@ -26,12 +27,12 @@ const (
 
 // Command carries out an operator's command on the active controller's node.
 func (s *Service) Command(c wire.BackupCommand, done func(wire.Outcome)) {
-	s.env.Send(s.env.Leader(), wire.NewServiceRequest(wire.RelayCommand, c), wire.ServiceAnswer(func(o wire.Outcome, err error) {
+	route.Relay(s.env.Nodes, wire.RelayCommand, c, func(o wire.Outcome, err error) {
 		if err != nil {
 			o = wire.Outcome{Error: err.Error(), Again: !errors.Is(err, kafka.InvalidConfig)}
 		}
 		done(o)
-	}))
+	})
 }
 
 func (s *Service) execute(c wire.BackupCommand, answer func(wire.Outcome, error)) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/bucket"
 	"github.com/gregorhq/gregor/internal/broker/backup"
+	"github.com/gregorhq/gregor/internal/broker/route"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
@@ -89,57 +90,38 @@ func (t *step) load(head backup.Cut) {
 	})
 }
 
-// ask sends a request to the step's nodes, and calls done with their answers. It drops the nodes that fail, and those that
-// have not answered when gone returns true.
-func ask[A any](t *step, call wire.ServiceCall, body func(kafka.NodeID) any, gone func(kafka.NodeID) bool, done func(map[kafka.NodeID]A)) {
-	answers, waiting := map[kafka.NodeID]A{}, slices.Clone(t.nodes)
-	settle := func(id kafka.NodeID, a A, err error) {
-		is := func(other kafka.NodeID) bool { return other == id }
-		if !slices.Contains(waiting, id) {
-			return
-		}
-		if waiting = slices.DeleteFunc(waiting, is); err == nil {
-			answers[id] = a
-		} else {
-			t.nodes, t.flaw = slices.DeleteFunc(t.nodes, is), cmp.Or(t.flaw, fmt.Errorf("node %d: %w", id, err))
-		}
-		if len(waiting) == 0 {
-			done(answers)
-		}
-	}
-	if len(waiting) == 0 {
+// ask sends a question to the step's nodes, and calls done with their answers. The nodes that fail leave the step.
+func ask[A any](t *step, q route.Question, done func(map[kafka.NodeID]A)) {
+	if len(t.nodes) == 0 {
 		t.end(cmp.Or(t.flaw, errors.New("no node is running")))
 		return
 	}
-	for _, id := range t.nodes {
-		t.Send(id, wire.NewServiceRequest(call, body(id)), wire.ServiceAnswer(func(a A, err error) { t.do(func() { settle(id, a, err) }) }))
-	}
-	var poll func()
-	poll = func() {
-		for _, id := range slices.Clone(waiting) {
-			if gone(id) {
-				settle(id, *new(A), errors.New("it does not answer"))
+	q.To, q.Timeout = t.nodes, answerTime
+	route.AskAll(t.loop, t.Nodes, q, func(answers []route.Answer[A]) {
+		if t.stopped.Load() {
+			return
+		}
+		values := map[kafka.NodeID]A{}
+		t.nodes = nil
+		for _, a := range answers {
+			if a.Err != nil {
+				t.flaw = cmp.Or(t.flaw, fmt.Errorf("node %d: %w", a.Node, a.Err))
+				continue
 			}
+			t.nodes = append(t.nodes, a.Node)
+			values[a.Node] = a.Value
 		}
-		if len(waiting) > 0 {
-			t.after(answerTime, poll)
-		}
-	}
-	t.after(answerTime, poll)
+		done(values)
+	})
 }
 
 func askQuickly[A any](t *step, call wire.ServiceCall, body any, done func(map[kafka.NodeID]A)) {
-	ask(t, call, func(kafka.NodeID) any { return body }, func(kafka.NodeID) bool { return true }, done)
+	ask(t, route.Question{Call: call, Body: body}, done)
 }
 
 // check makes sure that a dead node or a failed bucket does not make the others pause in vain.
 func (t *step) check() {
-	t.steps.Image().Brokers(func(b *metadata.Broker) bool {
-		if !b.Fenced {
-			t.nodes = append(t.nodes, b.ID)
-		}
-		return true
-	})
+	t.nodes = route.Running(t.steps.Image())
 	askQuickly(t, wire.CheckBucket, t.archive.Claim, func(seen map[kafka.NodeID]backup.Number) {
 		if t.flaw != nil {
 			t.end(t.flaw)
@@ -182,11 +164,11 @@ func (t *step) copy() {
 	body := func(id kafka.NodeID) any {
 		return copyRequest{t.Number, tasks[id], milliseconds(t.archive.IntervalMs) / 2}
 	}
-	gone := func(id kafka.NodeID) bool {
+	stillRuns := func(id kafka.NodeID) bool {
 		now, before := t.steps.Image().Broker(id), image.Broker(id)
-		return now == nil || before == nil || now.Fenced || now.Epoch != before.Epoch
+		return now != nil && before != nil && !now.Fenced && now.Epoch == before.Epoch
 	}
-	ask(t, wire.CopyBatches, body, gone, func(results map[kafka.NodeID]copied) {
+	ask(t, route.Question{Call: wire.CopyBatches, BodyFor: body, Extend: stillRuns}, func(results map[kafka.NodeID]copied) {
 		t.apply(results)
 		if t.Bucket.Secrets != nil {
 			t.Secrets = t.Bucket.Secrets()

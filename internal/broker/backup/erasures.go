@@ -38,8 +38,8 @@ func (s *Snapshot) Erasures() (all []metadata.Erasure, err error) {
 	for _, e := range slices.Concat(append(lists, s.Image.Erasures())...) {
 		if t := s.Image.TopicByID(e.Topic); t != nil && !known[e.Number] {
 			end := func(n int32) int64 { return ends[metadata.PartitionID{Topic: e.Topic, Partition: n}] }
-			e.Tombstones = slices.DeleteFunc(e.Tombstones, func(n int32) bool { return e.Ends[n] >= end(n) })
-			e.Ends, e.Spans = e.Ends[:min(len(e.Ends), len(t.Partitions))], nil
+			e.Tombstones = slices.DeleteFunc(slices.Clone(e.Tombstones), func(n int32) bool { return e.Ends[n] >= end(n) })
+			e.Ends, e.Spans = slices.Clone(e.Ends[:min(len(e.Ends), len(t.Partitions))]), nil
 			for n := range e.Ends {
 				e.Ends[n] = min(e.Ends[n], end(int32(n)))
 			}

@@ -6,9 +6,9 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
 
+	"github.com/gregorhq/gregor/internal/base/loop"
+	"github.com/gregorhq/gregor/internal/broker/route"
 	"github.com/gregorhq/gregor/internal/cluster/controller"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
@@ -28,82 +28,86 @@ func (s *Service) Command(e wire.Erase, done func(wire.Erased)) {
 		done(wire.Erased{Refused: fmt.Sprintf("the key exceeds %d bytes", maxKeyBytes)})
 		return
 	}
-	s.Cluster.Send(s.Leader(), wire.NewServiceRequest(wire.RelayErase, e), wire.ServiceAnswer(func(state wire.Erased, err error) {
+	route.Relay(s.Cluster, wire.RelayErase, e, func(state wire.Erased, err error) {
 		if errors.Is(err, kafka.InvalidRequest) {
 			state.Refused = err.Error()
 		} else if err != nil {
 			state.Waiting = []string{"the controller: " + err.Error()}
 		}
 		done(state)
-	}))
+	})
 }
 
-// find returns the erasure of a command, and its kind of resource, or 0. full is set if there is no room for another.
-func find(image *metadata.Image, topic kafka.TopicID, c wire.Erase) (e metadata.Erasure, found metadata.ResourceType, full bool) {
-	suffix, key := fmt.Sprintf("-%x", c.Ticket), kafka.HashKey(topic, c.Key)
-	for i, kind := range []metadata.ResourceType{metadata.ErasureResource, metadata.ErasedResource} {
-		room := []int{maxPending, maxFinished}[i]
-		image.ConfiguredResources(kind, func(name string, _ *metadata.Configs) bool {
-			if room--; strings.HasSuffix(name, suffix) && image.Erasure(kind, name).Key == key {
-				e, found = image.Erasure(kind, name), kind
-			}
-			return found == 0
-		})
-		full = full || room <= 0
+func isRecorded(image *metadata.Image, topic kafka.TopicID, c wire.Erase) bool {
+	_, state := image.FindErasure(kafka.HashKey(topic, c.Key), c.Ticket)
+	return state != metadata.ErasureAbsent
+}
+
+// admit returns an error unless the cluster can take another erasure.
+func admit(e *controller.Editor) error {
+	if e.Image().BucketEpoch().Behind != "" {
+		return kafka.Errorf(kafka.InvalidRequest, "the cluster is behind its bucket, whose newer objects may have the key: "+
+			"erase it after \"gregor backup adopt\"")
 	}
-	return e, found, full
+	if pending, finished := e.Image().ErasureCounts(); pending >= maxPending || finished >= maxFinished {
+		return kafka.Errorf(kafka.InvalidRequest, "the cluster has %d pending erasures, or %d whose tombstones are left",
+			maxPending, maxFinished)
+	}
+	return e.Need(metadata.KeysFeature)
 }
 
-func (s *Service) execute(c wire.Erase, answer func(wire.Erased, error)) {
+func (s *Service) execute(t *loop.Task, c wire.Erase) (wire.Erased, error) {
 	var topic *metadata.Topic
-	s.edit(func(e *controller.Editor) error {
-		if topic = e.Image().Topic(c.Topic); topic == nil || kafka.IsInternal(c.Topic) || kafka.IsServiceTopic(c.Topic) {
+	err := s.edit(t, func(e *controller.Editor) error {
+		topic = e.Image().Topic(c.Topic)
+		if topic == nil || kafka.IsInternal(c.Topic) || kafka.IsServiceTopic(c.Topic) {
 			return kafka.Errorf(kafka.InvalidRequest, "the topic %q does not exist, or is internal", c.Topic)
 		}
-		_, kind, full := find(e.Image(), topic.ID, c)
-		if kind == 0 && e.Image().BucketEpoch().Behind != "" {
-			return kafka.Errorf(kafka.InvalidRequest, "the cluster is behind its bucket, whose newer objects may have the key: "+
-				"erase it after \"gregor backup adopt\"")
+		if isRecorded(e.Image(), topic.ID, c) {
+			return nil
 		}
-		if full && kind == 0 {
-			return kafka.Errorf(kafka.InvalidRequest, "the cluster has %d pending erasures, or %d whose tombstones are left", maxPending, maxFinished)
-		}
-		return e.Need(metadata.KeysFeature)
-	}, func(err error) {
-		if err != nil {
-			answer(wire.Erased{}, err)
-		} else if state := s.state(topic.ID, c); state.Recorded {
-			answer(state, nil)
-		} else if n := slices.IndexFunc(topic.Partitions, func(p *metadata.Partition) bool { return p.Leader == kafka.NoNode }); n >= 0 {
-			answer(wire.Erased{Waiting: []string{fmt.Sprintf("%s-%d: it has no leader", c.Topic, n)}}, nil) // before any tombstone is written
-		} else {
-			askAll(s, s.Image(), wire.MarkKey, c, func(marks map[kafka.NodeID]map[int32]mark, _ []string) { s.record(topic.ID, c, marks, answer) })
-		}
+		return admit(e)
 	})
+	if err != nil {
+		return wire.Erased{}, err
+	}
+	if state := s.state(topic.ID, c); state.Recorded {
+		return state, nil
+	}
+	for _, p := range topic.Partitions { // before any tombstone is written
+		if p.Leader == kafka.NoNode {
+			return wire.Erased{Waiting: []string{fmt.Sprintf("%s-%d: it has no leader", c.Topic, p.Number)}}, nil
+		}
+	}
+	marks := askNodes[map[int32]mark](s, t, s.Image(), wire.MarkKey, c)
+	return s.record(t, topic.ID, c, marks)
 }
 
 func (s *Service) state(topic kafka.TopicID, c wire.Erase) wire.Erased {
 	image := s.Image()
-	e, kind, _ := find(image, topic, c)
+	e, stage := image.FindErasure(kafka.HashKey(topic, c.Key), c.Ticket)
 	state := wire.Erased{Done: true, Unreached: e.Unreached}
-	if kind != metadata.ErasedResource {
+	if stage != metadata.ErasureFinished {
 		state = *cmp.Or(s.progress.Load(), &wire.Erased{Working: true})
 		state.Unreached = s.unreached(e, nil, nil)
 	}
 	mac := hmac.New(sha256.New, image.Ledger().Secret)
 	mac.Write(c.Key)
-	if state.Recorded, state.Found, state.KeyHash = kind != 0, e.Found, fmt.Sprintf("%.16x", mac.Sum(nil)); len(e.Tombstones) > 0 {
+	state.Recorded = stage != metadata.ErasureAbsent
+	state.Found = e.Found
+	state.KeyHash = fmt.Sprintf("%.16x", mac.Sum(nil))
+	if len(e.Tombstones) > 0 {
 		state.TombstonesUntil = e.Due
 	}
 	return state
 }
 
 // record records an erasure if the leaders of all partitions have marked the key.
-func (s *Service) record(id kafka.TopicID, c wire.Erase, marks map[kafka.NodeID]map[int32]mark, answer func(wire.Erased, error)) {
+func (s *Service) record(t *loop.Task, id kafka.TopicID, c wire.Erase, marks map[kafka.NodeID]map[int32]mark) (wire.Erased, error) {
 	var state wire.Erased
-	s.edit(func(editor *controller.Editor) error {
+	err := s.edit(t, func(editor *controller.Editor) error {
 		e, topic := metadata.Erasure{Ticket: c.Ticket, Topic: id, Key: kafka.HashKey(id, c.Key)}, editor.Image().TopicByID(id)
-		if _, kind, _ := find(editor.Image(), id, c); topic == nil || kind != 0 {
+		if topic == nil || isRecorded(editor.Image(), id, c) {
 			return nil
 		}
 		e.Spans = map[int32][][2]int64{}
@@ -126,11 +130,10 @@ func (s *Service) record(id kafka.TopicID, c wire.Erase, marks map[kafka.NodeID]
 			s.begin(editor, e)
 		}
 		return nil
-	}, func(err error) {
-		if state.First && err == nil {
-			state = s.state(id, c)
-			state.First = true
-		}
-		answer(state, err)
 	})
+	if state.First && err == nil {
+		state = s.state(id, c)
+		state.First = true
+	}
+	return state, err
 }

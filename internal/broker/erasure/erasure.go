@@ -4,11 +4,8 @@ package erasure
 import (
 	"cmp"
 	"encoding/binary"
-	"fmt"
 	"sync/atomic"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/broker/archive"
@@ -27,17 +24,17 @@ type Options struct {
 	Replicas    *replica.Manager
 	Archive     *archive.Service
 	Controller  *controller.Controller
-	Cluster     route.Cluster
+	Cluster     route.Nodes
 	Configs     func(topic string) config.Layers
 	Image       func() *metadata.Image
 	AfterOffset func(offset int64, f func())
-	Leader      func() kafka.NodeID
 }
 
 // Service is a node's part in erasures. Its exported methods may be called from any goroutine.
 type Service struct {
 	Options
 	loop, scans      loop.Loop
+	tasks            *loop.Group // on loop
 	running, stopped atomic.Bool
 	progress         atomic.Pointer[wire.Erased] // of the last round
 
@@ -48,18 +45,28 @@ type Service struct {
 
 // New returns a service that is idle until the cluster has an erasure.
 func New(o Options) *Service {
-	return &Service{Options: o, loop: o.Runtime.Loop("erasures"), scans: o.Runtime.Loop("key searches"), searches: map[searchKey]*search{}}
+	s := &Service{Options: o, searches: map[searchKey]*search{}}
+	s.loop = o.Runtime.Loop("erasures")
+	s.scans = o.Runtime.Loop("key searches")
+	s.tasks = loop.NewGroup(s.loop)
+	return s
 }
 
 // Update must be called whenever the node has applied metadata.
 func (s *Service) Update() {
 	if !s.running.Load() && s.Image().Ledger().Number > 0 && !s.running.Swap(true) {
-		s.loop.Do(s.round)
+		s.tasks.Start(s.steer)
 	}
 }
 
 // Stop ends all work.
-func (s *Service) Stop() { s.stopped.Store(true) }
+func (s *Service) Stop() {
+	s.stopped.Store(true)
+	s.tasks.Stop()
+}
+
+// Abandon frees the tasks of a simulated process that has died.
+func (s *Service) Abandon() { s.tasks.Abandon() }
 
 func (s *Service) now() int64 { return s.Runtime.Now().UnixMilli() }
 
@@ -82,19 +89,13 @@ type question struct {
 	wire.Erase
 }
 
-// Serve answers a request from a node, and reports whether it is about erasures.
-func (s *Service) Serve(r *wire.ServiceRequest, reply func(kmsg.Response)) bool {
-	switch r.Call {
-	case wire.RelayErase:
-		wire.Serve(r, reply, s.execute)
-	case wire.MarkKey:
-		wire.Serve(r, reply, whenCurrent(s, s.mark))
-	case wire.ReportErasures:
-		wire.Serve(r, reply, whenCurrent(s, s.report))
-	default:
-		return false
-	}
-	return true
+// Register adds the calls that the service answers.
+func (s *Service) Register(calls route.Calls) {
+	route.Handle(calls, wire.RelayErase, func(c wire.Erase, answer func(wire.Erased, error)) {
+		s.tasks.Start(func(t *loop.Task) { answer(s.execute(t, c)) })
+	})
+	route.Handle(calls, wire.MarkKey, whenCurrent(s, s.mark))
+	route.Handle(calls, wire.ReportErasures, whenCurrent(s, s.report))
 }
 
 func whenCurrent[A any](s *Service, handle func(wire.Erase, func(A, error))) func(question, func(A, error)) {
@@ -103,44 +104,29 @@ func whenCurrent[A any](s *Service, handle func(wire.Erase, func(A, error))) fun
 	}
 }
 
-// askAll continues on the loop with the answers of the nodes, and a phrase for each of the others.
-func askAll[A any](s *Service, image *metadata.Image, call wire.ServiceCall, e wire.Erase, done func(answers map[kafka.NodeID]A, silent []string)) {
-	answers, left := map[kafka.NodeID]A{}, 0
-	finish := func() {
-		var silent []string
-		image.Brokers(func(b *metadata.Broker) bool {
-			if _, ok := answers[b.ID]; !ok {
-				silent = append(silent, fmt.Sprintf("node %d is down or does not answer", b.ID))
-			}
-			return true
-		})
-		left = 0
-		done(answers, silent)
-	}
-	stop := s.loop.After(3*time.Second, finish)
-	image.Brokers(func(b *metadata.Broker) bool {
-		if b.Fenced {
-			return true
+// answerTime is how long the controller's node waits for another.
+const answerTime = 3 * time.Second
+
+// askNodes returns the answers of the nodes that give one. The caller must check which nodes are missing.
+func askNodes[A any](s *Service, t *loop.Task, image *metadata.Image, call wire.ServiceCall, e wire.Erase) map[kafka.NodeID]A {
+	q := route.Question{To: route.Running(image), Call: call, Body: question{image.Offset(), e}, Timeout: answerTime}
+	values := map[kafka.NodeID]A{}
+	for _, a := range route.AwaitAll[A](t, s.Cluster, q) {
+		if a.Err == nil {
+			values[a.Node] = a.Value
 		}
-		left++
-		s.Cluster.Send(b.ID, wire.NewServiceRequest(call, question{image.Offset(), e}), wire.ServiceAnswer(func(a A, err error) {
-			s.loop.Do(func() {
-				if left--; left >= 0 && err == nil {
-					answers[b.ID] = a
-				}
-				if left == 0 {
-					stop()
-					finish()
-				}
-			})
-		}))
-		return true
-	})
+	}
+	return values
 }
 
-// edit changes the metadata, and continues on the loop once this node has applied that.
-func (s *Service) edit(decide func(*controller.Editor) error, done func(error)) {
-	s.Controller.Edit(decide, func(offset int64, err error) { s.AfterOffset(offset, func() { s.loop.Do(func() { done(err) }) }) })
+// edit changes the metadata, and waits until this node has applied that.
+func (s *Service) edit(t *loop.Task, decide func(*controller.Editor) error) error {
+	offset, err := loop.Await(t, func(done func(int64, error)) { s.Controller.Edit(decide, done) })
+	if err != nil {
+		return err
+	}
+	t.Wait(func(done func()) { s.AfterOffset(offset, done) })
+	return nil
 }
 
 // begin records erasures, and voids the uploads that are in progress for their topics.

@@ -122,8 +122,8 @@ func (s *Service) scan(f *search) {
 }
 
 func (s *Service) recorded(f *search) bool {
-	_, kind, _ := find(s.Replicas.Image(), f.partition.TopicID, wire.Erase{Key: f.name, Ticket: f.ticket})
-	return kind != 0
+	_, state := s.Replicas.Image().FindErasure(f.key, f.ticket)
+	return state != metadata.ErasureAbsent
 }
 
 // holdDelayed keeps the key's delayed records from being copied past the tombstone, until the erasure is recorded.

@@ -1,5 +1,23 @@
 package erasure
 
+// This file decides when an erasure is finished, which is the claim that no copy within reach has the records.
+//
+// The simple way is to order each replica to erase, and to count the acknowledgements. That fails because copies appear
+// meanwhile. A new replica may fetch from a log that still has the records, a node may return with a log that it no longer
+// owns, and the count dies with its controller.
+//
+// So the erasure is metadata, which each node carries out by itself, and the controller's node only observes, in rounds that
+// need nothing from earlier ones. A round asks all nodes for the number of the last erasure that their replicas, deleted files
+// and tiered objects have had. A node without an answer holds up every erasure, even if it has no replica of the topic. For
+// the erasures that are carried out everywhere, the round then takes three steps, each of which is safe to repeat:
+//
+//  1. It stores them beside the backup, so that no restore brings the records back.
+//  2. It deletes the tiered objects that the leaders have replaced.
+//  3. It marks them as finished. That decision compares the reports with the newest metadata, and fails if a replica was
+//     added since. A replica that is added later can only copy logs without the records.
+//
+// A finished erasure stays until it is due. A round then replaces it with a second erasure, for the key's tombstones.
+
 import (
 	"cmp"
 	"errors"
@@ -9,6 +27,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/broker/tier"
 	"github.com/gregorhq/gregor/internal/cluster/controller"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
@@ -34,40 +53,51 @@ func forOneRound(all []metadata.Erasure) []metadata.Erasure {
 	return all
 }
 
-// round finishes the erasures that all nodes have carried out, and begins those of expired tombstones.
-func (s *Service) round() {
-	next := func(error) { s.loop.After(roundInterval, s.round) }
-	switch image := s.Image(); {
-	case s.stopped.Load():
-	case !s.Controller.Active():
-		s.progress.Store(nil)
-		next(nil)
-	case len(s.due(image)) > 0:
-		s.edit(s.expireTombstones, next)
-	case len(image.Erasures()) == 0:
-		s.progress.Store(nil)
-		next(nil)
-	default:
-		s.note(image)
-		askAll(s, image, wire.ReportErasures, wire.Erase{}, func(reports map[kafka.NodeID]report, silent []string) {
-			for node, r := range reports { // any order
-				reports[node] = r.indexed()
-			}
-			progress := &wire.Erased{Waiting: silent}
-			ready := slices.DeleteFunc(image.Erasures(), func(e metadata.Erasure) bool { return !carriedOut(image, e, reports, progress) || silent != nil })
-			if len(ready) == 0 {
-				s.progress.Store(progress)
-				next(nil)
-				return
-			}
-			s.finish(forOneRound(ready), reports, func(err error) {
-				if err != nil {
-					s.progress.Store(&wire.Erased{Waiting: []string{err.Error()}})
-				}
-				next(nil)
-			})
-		})
+// steer runs a round, and schedules the next one.
+func (s *Service) steer(t *loop.Task) {
+	if err := s.round(t); err != nil {
+		s.progress.Store(&wire.Erased{Waiting: []string{err.Error()}})
 	}
+	s.loop.After(roundInterval, func() { s.tasks.Start(s.steer) })
+}
+
+// round finishes the erasures that all nodes have carried out, and begins those of expired tombstones.
+func (s *Service) round(t *loop.Task) error {
+	image, active := s.Image(), s.Controller.Active()
+	if active && len(s.due(image)) > 0 {
+		return s.edit(t, s.expireTombstones)
+	}
+	if pending, _ := image.ErasureCounts(); !active || pending == 0 {
+		s.progress.Store(nil)
+		return nil
+	}
+	s.note(image)
+	reports, silent := s.gather(t, image)
+	progress := &wire.Erased{Waiting: silent}
+	var ready []metadata.Erasure
+	for _, e := range image.Erasures() {
+		if carriedOut(image, e, reports, progress) {
+			ready = append(ready, e)
+		}
+	}
+	if len(ready) == 0 || len(silent) > 0 {
+		s.progress.Store(progress)
+		return nil
+	}
+	return s.finish(t, forOneRound(ready), reports)
+}
+
+// gather returns the reports of the nodes, and a phrase for each node that gives none.
+func (s *Service) gather(t *loop.Task, image *metadata.Image) (reports map[kafka.NodeID]report, silent []string) {
+	reports = askNodes[report](s, t, image, wire.ReportErasures, wire.Erase{})
+	for b := range image.Brokers {
+		if r, answered := reports[b.ID]; answered {
+			reports[b.ID] = r.indexed()
+		} else {
+			silent = append(silent, fmt.Sprintf("node %d is down or does not answer", b.ID))
+		}
+	}
+	return reports, silent
 }
 
 // note tells the backup of new erasures at once, because a node that is down may keep them pending for long.
@@ -117,8 +147,31 @@ func carriedOut(image *metadata.Image, e metadata.Erasure, reports map[kafka.Nod
 	return done
 }
 
-// finish removes the old objects, and marks erasures as finished. It calls done on the loop.
-func (s *Service) finish(ready []metadata.Erasure, reports map[kafka.NodeID]report, done func(error)) {
+// finish removes the old objects, and marks erasures as finished.
+func (s *Service) finish(t *loop.Task, ready []metadata.Erasure, reports map[kafka.NodeID]report) error {
+	held, err := s.cleanBucket(t, ready)
+	if err != nil {
+		return fmt.Errorf("the bucket: %w", err)
+	}
+	return s.edit(t, func(editor *controller.Editor) error {
+		for _, e := range ready {
+			if !editor.Image().IsPending(e) || !carriedOut(editor.Image(), e, reports, new(wire.Erased)) {
+				return errors.New("the topic has a new replica or leader")
+			}
+			editor.Add(metadata.Document(metadata.ErasureResource, e.Name(), nil))
+			if len(e.Tombstones) == 0 {
+				e.Due = s.now() + lingerMs
+			}
+			e.Unreached = s.unreached(e, reports, held)
+			e.Spans = nil
+			editor.Add(metadata.Document(metadata.ErasedResource, e.Name(), e))
+		}
+		return nil
+	})
+}
+
+// cleanBucket stores erasures beside the backup, and deletes the old objects. It returns those that the backup holds.
+func (s *Service) cleanBucket(t *loop.Task, ready []metadata.Erasure) (held []string, err error) {
 	var tiered []kafka.TopicID
 	for _, e := range ready {
 		for n := range e.Ends {
@@ -128,31 +181,11 @@ func (s *Service) finish(ready []metadata.Erasure, reports map[kafka.NodeID]repo
 			}
 		}
 	}
-	commit := func(held []string, err error) {
-		s.edit(func(editor *controller.Editor) error {
-			if err != nil {
-				return fmt.Errorf("the bucket: %w", err)
-			}
-			for _, e := range ready {
-				if !carriedOut(editor.Image(), e, reports, new(wire.Erased)) || editor.Image().Erasure(metadata.ErasureResource, e.Name()).Number == 0 {
-					return errors.New("the topic has a new replica or leader")
-				}
-				if editor.Add(metadata.Document(metadata.ErasureResource, e.Name(), nil)); len(e.Tombstones) == 0 {
-					e.Due = s.now() + lingerMs
-				}
-				e.Unreached, e.Spans = s.unreached(e, reports, held), nil
-				editor.Add(metadata.Document(metadata.ErasedResource, e.Name(), e))
-			}
-			return nil
-		}, done)
+	err = t.Try(func(done func(error)) { s.Archive.NoteErasures(ready, done) })
+	if err != nil || len(tiered) == 0 {
+		return nil, err
 	}
-	s.Archive.NoteErasures(ready, func(err error) {
-		if err != nil || tiered == nil {
-			commit(nil, err)
-		} else {
-			s.Archive.SweepTopics(tiered, commit)
-		}
-	})
+	return loop.Await(t, func(done func([]string, error)) { s.Archive.SweepTopics(tiered, done) })
 }
 
 // unreached names the copies that an erasure cannot change.
@@ -183,13 +216,12 @@ func (s *Service) unreached(e metadata.Erasure, reports map[kafka.NodeID]report,
 
 // due returns some of the finished erasures whose time has come.
 func (s *Service) due(image *metadata.Image) (all []metadata.Erasure) {
-	image.ConfiguredResources(metadata.ErasedResource, func(name string, _ *metadata.Configs) bool {
-		e := image.Erasure(metadata.ErasedResource, name)
-		if e.Due <= s.now() {
-			all = append(all, e)
+	for e := range image.FinishedErasures {
+		if e.Due > s.now() || len(all) == maxPerRound {
+			break
 		}
-		return e.Due <= s.now() && len(all) < maxPerRound
-	})
+		all = append(all, e)
+	}
 	return forOneRound(all)
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/gregorhq/gregor/internal/broker/route"
 	"github.com/gregorhq/gregor/internal/cluster/controller"
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
@@ -15,12 +16,12 @@ import (
 
 // Command carries out an operator's command on the active controller's node.
 func (s *Service) Command(c wire.LinkCommand, done func(wire.Outcome)) {
-	s.commands.Cluster.Send(s.commands.Leader(), wire.NewServiceRequest(wire.RelayLinkCommand, c), wire.ServiceAnswer(func(o wire.Outcome, err error) {
+	route.Relay(s.commands.Cluster, wire.RelayLinkCommand, c, func(o wire.Outcome, err error) {
 		if err != nil {
 			o = wire.Outcome{Error: err.Error(), Again: !errors.Is(err, kafka.InvalidRequest)}
 		}
 		done(o)
-	}))
+	})
 }
 
 // refuse returns an error that repeating the command does not mend.
@@ -212,12 +213,9 @@ func (o *order) remove() error {
 	for _, mark := range marksOf(o.Image(), o.Name) {
 		records = append(records, metadata.Document(metadata.LinkedACLResource, mark, nil))
 	}
-	o.Image().ConfiguredResources(metadata.LinkedTopicResource, func(name string, _ *metadata.Configs) bool {
-		if t, _ := o.Image().LinkedTopic(name); t.Link == o.Name {
-			records = append(records, metadata.Document(metadata.LinkedTopicResource, name, nil))
-		}
-		return true
-	})
+	for _, t := range o.Image().StoredLinkedTopics(o.Name) {
+		records = append(records, metadata.Document(metadata.LinkedTopicResource, t.Name, nil))
+	}
 	return editAll(o.task, append(records, metadata.Document(metadata.LinkResource, o.Name, nil)), func(e *controller.Editor, r metadata.Record) error {
 		e.Add(r)
 		return nil

@@ -17,7 +17,7 @@ const tick = 100 * time.Millisecond
 
 // copier copies the partitions of a link that this node leads.
 type copier struct {
-	*crew
+	*worker
 	link   metadata.Link
 	source Source
 
@@ -30,7 +30,7 @@ type copier struct {
 }
 
 func startCopier(e *env, l metadata.Link) *copier {
-	c := &copier{crew: e.newCrew("link copier"), link: l, fetchers: map[kafka.NodeID]bool{}}
+	c := &copier{worker: e.newWorker("link copier"), link: l, fetchers: map[kafka.NodeID]bool{}}
 	c.start(c.run)
 	return c
 }
@@ -39,7 +39,7 @@ func (c *copier) run(t *task) {
 	c.source = c.Dial(c.link.LinkSpec)
 	defer c.source.Close()
 	var located time.Time
-	for backoff := tick; ; t.sleep(tick) {
+	for backoff := tick; ; t.Sleep(tick) {
 		c.refresh()
 		c.trim()
 		waited := c.Runtime.Now().Sub(located).Abs()

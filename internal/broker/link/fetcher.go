@@ -43,7 +43,7 @@ func (f *fetcher) run(t *task) {
 		if len(f.asked) == 0 && waiting == 0 {
 			return
 		} else if len(f.asked) == 0 {
-			t.sleep(waiting)
+			t.Sleep(waiting)
 			continue
 		}
 		r, err := call[*kmsg.FetchResponse](t, f.source.Call, f.broker, request)

@@ -43,14 +43,13 @@ type Options struct {
 	Dial       Dial // nil if the node cannot run links
 	Replicas   *replica.Manager
 	Controller *controller.Controller
-	Cluster    route.Cluster
+	Cluster    route.Nodes
 	// Configs returns the node's configs, and Image the metadata that it has applied. AfterOffset runs f when that has
 	// reached an offset.
 	Configs     func() config.Layers
 	Image       func() *metadata.Image
 	AfterOffset func(offset int64, f func())
-	// Leader returns the active controller's node, and GroupPartition the partition of a group's coordinator.
-	Leader         func() kafka.NodeID
+	// GroupPartition returns the partition of a group's coordinator.
 	GroupPartition func(group string) int32
 }
 
@@ -64,7 +63,7 @@ func (e *env) now() int64 { return e.Runtime.Now().UnixMilli() }
 
 // Service is a node's part in the cluster's links. Its methods may be called from any goroutine.
 type Service struct {
-	commands *crew
+	commands *worker
 
 	mu      sync.Mutex
 	serving bool
@@ -81,7 +80,7 @@ type running struct {
 // New returns a service that is idle until Start.
 func New(o Options) *Service {
 	e := &env{o, time.Duration(o.Configs().Int("link.sync.interval.ms")) * time.Millisecond}
-	return &Service{commands: e.newCrew("link commands"), links: map[string]*running{}}
+	return &Service{commands: e.newWorker("link commands"), links: map[string]*running{}}
 }
 
 // Start must be called once the node has current metadata.
@@ -90,15 +89,15 @@ func (s *Service) Start() { s.setServing(s.commands.Dial != nil) }
 // Stop ends all work, without waiting for it.
 func (s *Service) Stop() {
 	s.setServing(false)
-	s.commands.loop.Do(s.commands.dismiss)
+	s.commands.tasks.Stop()
 }
 
 // Abandon frees the tasks of a simulated process that has died.
 func (s *Service) Abandon() {
-	s.commands.dismiss()
+	s.commands.tasks.Abandon()
 	for _, r := range s.links { // any order
-		r.copier.dismiss()
-		r.pilot.dismiss()
+		r.copier.tasks.Abandon()
+		r.pilot.tasks.Abandon()
 	}
 }
 
@@ -118,8 +117,8 @@ func (s *Service) Update() {
 	for _, name := range slices.Sorted(maps.Keys(s.links)) {
 		r := s.links[name]
 		if !s.serving || !slices.ContainsFunc(links, func(l metadata.Link) bool { return l.Name == name && l.Ticket == r.ticket }) {
-			r.copier.loop.Do(r.copier.dismiss)
-			r.pilot.loop.Do(r.pilot.dismiss)
+			r.copier.tasks.Stop()
+			r.pilot.tasks.Stop()
 			delete(s.links, name)
 		}
 	}
@@ -154,21 +153,13 @@ type question struct {
 	Topics []string // to verify
 }
 
-// Serve answers a request from a node, and reports whether it is about links.
-func (s *Service) Serve(r *wire.ServiceRequest, reply func(kmsg.Response)) bool {
-	switch r.Call {
-	case wire.RelayLinkCommand:
-		wire.Serve(r, reply, func(c wire.LinkCommand, answer func(wire.Outcome, error)) {
-			s.commands.start(func(t *task) { answer(s.execute(t, c)) })
-		})
-	case wire.ReportLink:
-		wire.Serve(r, reply, onCopier(s, (*copier).report))
-	case wire.VerifyPartitions:
-		wire.Serve(r, reply, onCopier(s, (*copier).verify))
-	default:
-		return false
-	}
-	return true
+// Register adds the calls that the service answers.
+func (s *Service) Register(calls route.Calls) {
+	route.Handle(calls, wire.RelayLinkCommand, func(c wire.LinkCommand, answer func(wire.Outcome, error)) {
+		s.commands.start(func(t *task) { answer(s.execute(t, c)) })
+	})
+	route.Handle(calls, wire.ReportLink, onCopier(s, (*copier).report))
+	route.Handle(calls, wire.VerifyPartitions, onCopier(s, (*copier).verify))
 }
 
 func onCopier[A any](s *Service, handle func(*copier, question) A) func(question, func(A, error)) {
@@ -184,23 +175,18 @@ func onCopier[A any](s *Service, handle func(*copier, question) A) func(question
 	}
 }
 
-// askLeaders returns the answers of the nodes that are running.
-func askLeaders[A any](t *task, call wire.ServiceCall, q question) (all []A) {
-	var nodes []kafka.NodeID
-	q.Offset = t.Image().Offset()
-	t.Image().Brokers(func(b *metadata.Broker) bool {
-		if !b.Fenced {
-			nodes = append(nodes, b.ID)
+// answerTime is how long the steering node waits for a leader.
+const answerTime = 3 * time.Second
+
+// askLeaders returns what the nodes say about their partitions. The caller must check which partitions are missing.
+func askLeaders[A any](t *task, call wire.ServiceCall, body question) (all []A) {
+	image := t.Image()
+	body.Offset = image.Offset()
+	q := route.Question{To: route.Running(image), Call: call, Body: body, Timeout: answerTime}
+	for _, a := range route.AwaitAll[[]A](t.Task, t.Cluster, q) {
+		if a.Err == nil {
+			all = append(all, a.Value...)
 		}
-		return true
-	})
-	_ = each(t, nodes, len(nodes), func(t *task, id kafka.NodeID) error { // the caller notices which partitions are missing
-		some, err := await(t, func(done func([]A, error)) {
-			t.Cluster.Send(id, wire.NewServiceRequest(call, q), wire.ServiceAnswer(done))
-			t.loop.After(3*time.Second, func() { done(nil, kafka.RequestTimedOut) })
-		})
-		all = append(all, some...)
-		return err
-	})
+	}
 	return all
 }

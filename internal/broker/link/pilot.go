@@ -17,7 +17,7 @@ import (
 
 // pilot steers a link, while this node's controller is the active one.
 type pilot struct {
-	*crew
+	*worker
 	name   string
 	source Source
 	memory
@@ -59,15 +59,15 @@ type round struct {
 }
 
 func startPilot(e *env, l metadata.Link) *pilot {
-	p := &pilot{crew: e.newCrew("link pilot"), name: l.Name}
+	p := &pilot{worker: e.newWorker("link pilot"), name: l.Name}
 	p.start(func(t *task) {
 		p.source = p.Dial(l.LinkSpec)
 		defer p.source.Close()
 		for {
 			p.steer(t)
-			t.sleep(tick)
+			t.Sleep(tick)
 			for rest := p.interval - tick; rest > 0 && !p.hurry.Swap(false); rest -= tick {
-				t.sleep(tick)
+				t.Sleep(tick)
 			}
 		}
 	})

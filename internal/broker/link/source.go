@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/broker/replica"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
@@ -20,7 +21,7 @@ import (
 type sender func(kafka.NodeID, kmsg.Request, func(kmsg.Response, error))
 
 func call[R kmsg.Response](t *task, send sender, to kafka.NodeID, request kmsg.Request) (R, error) {
-	response, err := await(t, func(done func(kmsg.Response, error)) { send(to, request, done) })
+	response, err := loop.Await(t.Task, func(done func(kmsg.Response, error)) { send(to, request, done) })
 	r, _ := response.(R)
 	return r, err
 }

@@ -1,10 +1,7 @@
 package link
 
 import (
-	"errors"
-	"iter"
 	"slices"
-	"time"
 
 	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/cluster/controller"
@@ -13,110 +10,39 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
-// crew runs tasks on one loop. Only one of them runs at a time, so they share state without locks.
-type crew struct {
+// worker is a part of the service with a loop of its own.
+type worker struct {
 	*env
-	loop    loop.Loop
-	tasks   []*task
-	stopped bool
+	loop  loop.Loop
+	tasks *loop.Group
 }
 
-// task is a coroutine. While it waits, its loop is free.
+// task is a task of a worker.
 type task struct {
-	*crew
-	yield  func(struct{}) bool
-	resume func() (struct{}, bool)
-	stop   func()
+	*worker
+	*loop.Task
 }
 
-// errStopped unwinds the tasks of a crew that has stopped.
-var errStopped = errors.New("the task has stopped")
-
-func (e *env) newCrew(name string) *crew { return &crew{env: e, loop: e.Runtime.Loop(name)} }
+func (e *env) newWorker(name string) *worker {
+	l := e.Runtime.Loop(name)
+	return &worker{e, l, loop.NewGroup(l)}
+}
 
 // start starts a task. It may be called from any goroutine.
-func (c *crew) start(body func(*task)) {
-	c.loop.Do(func() {
-		if c.stopped {
-			return
-		}
-		t := &task{crew: c}
-		t.resume, t.stop = iter.Pull(func(yield func(struct{}) bool) {
-			defer func() {
-				c.tasks = slices.DeleteFunc(c.tasks, func(other *task) bool { return other == t })
-				if p := recover(); p != nil && p != errStopped {
-					panic(p)
-				}
-			}()
-			t.yield = yield
-			body(t)
-		})
-		c.tasks = append(c.tasks, t)
-		t.resume()
-	})
+func (w *worker) start(body func(*task)) {
+	w.tasks.Start(func(t *loop.Task) { body(&task{w, t}) })
 }
 
-// dismiss ends all tasks where they wait, and runs their deferred calls. None of them may be running.
-func (c *crew) dismiss() {
-	c.stopped = true
-	for _, t := range slices.Clone(c.tasks) {
-		t.stop()
-	}
-}
-
-// await waits for the first call of a callback, which may come from any goroutine.
-func await[T any](t *task, begin func(done func(T, error))) (result T, err error) {
-	answered := false
-	begin(func(r T, e error) {
-		t.loop.Do(func() {
-			if !answered {
-				result, err, answered = r, e, true
-				t.resume()
-			}
-		})
-	})
-	if !t.yield(struct{}{}) {
-		panic(errStopped)
-	}
-	return result, err
-}
-
-func (t *task) wait(begin func(done func())) {
-	_, _ = await(t, func(done func(struct{}, error)) { begin(func() { done(struct{}{}, nil) }) })
-}
-
-func (t *task) sleep(d time.Duration) { t.wait(func(done func()) { t.loop.After(d, done) }) }
-
-// each calls do for all items, for up to width at a time, and returns the first error.
-func each[T any](t *task, items []T, width int, do func(*task, T) error) (first error) {
-	left := min(width, len(items))
-	if left == 0 {
-		return nil
-	}
-	t.wait(func(done func()) {
-		for range left {
-			t.start(func(t *task) {
-				for len(items) > 0 {
-					item := items[0]
-					items = items[1:]
-					if err := do(t, item); first == nil {
-						first = err
-					}
-				}
-				if left--; left == 0 {
-					done()
-				}
-			})
-		}
-	})
-	return first
+// each is loop.Each for the tasks of a worker.
+func each[T any](t *task, items []T, width int, do func(*task, T) error) error {
+	return loop.Each(t.Task, items, width, func(own *loop.Task, item T) error { return do(&task{t.worker, own}, item) })
 }
 
 // edit changes the metadata, and waits until this node has applied that.
 func (t *task) edit(decide func(*controller.Editor) error) error {
-	offset, err := await(t, func(done func(int64, error)) { t.Controller.Edit(decide, done) })
+	offset, err := loop.Await(t.Task, func(done func(int64, error)) { t.Controller.Edit(decide, done) })
 	if err == nil {
-		t.wait(func(done func()) { t.AfterOffset(offset, done) })
+		t.Wait(func(done func()) { t.AfterOffset(offset, done) })
 	}
 	return err
 }

@@ -131,7 +131,7 @@ type remoteLog struct {
 
 // retry calls attempt with the source's partition until that works, or has failed for too long.
 func (r *remoteLog) retry(attempt func(place, *kmsg.MetadataResponseTopic) error) (err error) {
-	for ; !r.check.abandoned(); r.task.sleep(2 * tick) {
+	for ; !r.check.abandoned(); r.task.Sleep(2 * tick) {
 		var found *kmsg.MetadataResponseTopic
 		if err != nil || r.layout.topics[r.of.Topic] == nil {
 			r.layout, err = describe(r.task, r.source, false, r.of.Topic)
@@ -150,7 +150,7 @@ func (r *remoteLog) retry(attempt func(place, *kmsg.MetadataResponseTopic) error
 			return err
 		}
 	}
-	return errStopped
+	return errors.New("the client no longer asks for the result")
 }
 
 func (r *remoteLog) offset(timestamp int64, isolation int8) (offset int64, err error) {
@@ -186,12 +186,12 @@ func (r *remoteLog) read(from int64, isolation int8) (batches []record.Batch, ab
 }
 
 func (r *remoteLog) readOwn(from, end int64, committed bool) (batches []record.Batch, aborted storage.AbortedTransactions, err error) {
-	r.task.sleep(0) // the copier shares the loop
+	r.task.Sleep(0) // the copier shares the loop
 	for waits := 0; ; waits++ {
 		if batches, aborted, err = r.of.ReadBatches(from, 1<<20, end, committed); err != tier.ErrPending || waits > 2000 {
 			return batches, aborted, err
 		}
-		r.task.sleep(10 * time.Millisecond)
+		r.task.Sleep(10 * time.Millisecond)
 	}
 }
 

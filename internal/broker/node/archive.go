@@ -8,7 +8,6 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/archive"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/config"
-	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 func (n *Node) newArchive() *archive.Service {
@@ -16,13 +15,7 @@ func (n *Node) newArchive() *archive.Service {
 	return archive.New(archive.Options{Runtime: n.o.Runtime, Logger: n.logger, Cluster: n.ClusterID(), Bucket: n.o.Bucket,
 		Configs: func() config.Layers { return n.layers.of(n.Image(), "") }, Image: n.Image,
 		AfterOffset: n.publisher.afterOffset, AfterApplied: n.publisher.afterApplied,
-		Controller: n.activeController, Active: n.Controller.Active, Send: cluster.Send,
-		Leader: n.controllerNode})
-}
-
-func (n *Node) controllerNode() kafka.NodeID {
-	id, _ := n.quorum.Leader()
-	return id
+		Controller: n.activeController, Active: n.Controller.Active, Nodes: cluster})
 }
 
 // features returns the features with which the node registers.

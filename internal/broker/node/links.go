@@ -12,7 +12,7 @@ func (n *Node) newLinks() *link.Service {
 	return link.New(link.Options{Runtime: n.o.Runtime, Logger: n.logger, Dial: n.o.DialSource, Replicas: n.Replicas, Controller: n.Controller,
 		Cluster: coordinatorCluster{groupTopics{n.publisher}, n, n.o.Runtime.Loop("link requests")},
 		Configs: func() config.Layers { return n.layers.of(n.Image(), "") }, Image: n.Image, AfterOffset: n.publisher.afterOffset,
-		Leader: n.controllerNode, GroupPartition: n.Groups.PartitionFor})
+		GroupPartition: n.Groups.PartitionFor})
 }
 
 // closeIfLinked keeps producers away from a topic that a link copies.

@@ -337,12 +337,13 @@ func (n *Node) connect(static config.Layers) {
 		kafka.ShareGroupStateTopic:  n.ShareStates}
 	n.Links = n.newLinks()
 	n.Erasures = erasure.New(erasure.Options{Runtime: rt, Replicas: n.Replicas, Archive: n.Archive, Controller: n.Controller,
-		Cluster: coordinatorCluster{groupTopics{n.publisher}, n, rt.Loop("erasure requests")}, Image: n.Image, Leader: n.controllerNode,
+		Cluster: coordinatorCluster{groupTopics{n.publisher}, n, rt.Loop("erasure requests")}, Image: n.Image,
 		Configs: func(topic string) config.Layers { return n.layers.of(n.Image(), topic) }, AfterOffset: n.publisher.afterOffset})
 	n.API = api.New(api.Options{
 		Runtime: rt, Node: n.id, Image: n.publisher.Image, Replicas: n.Replicas, Groups: n.Groups, Controller: n.Controller,
 		ActiveController: n.activeController, Liveness: n.liveness, Raft: n.quorum, Archive: n.Archive, Links: n.Links, Erasures: n.Erasures,
 		Producers: producers, Transactions: n.Transactions, Verifier: verifier, Shares: n.Shares,
+		Calls:       n.serviceCalls(),
 		Letters:     n.Shares.Letters,
 		ShareStates: n.ShareStates,
 		Layers:      n.layers.of, Advertised: n.o.Advertised, AfterApplied: n.publisher.afterApplied,

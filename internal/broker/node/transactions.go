@@ -40,6 +40,11 @@ func (c coordinatorCluster) Leader(tp kafka.TopicPartition) kafka.NodeID {
 	return kafka.NoNode
 }
 
+func (c coordinatorCluster) Controller() kafka.NodeID {
+	id, _ := c.node.quorum.Leader()
+	return id
+}
+
 func (c coordinatorCluster) Send(to kafka.NodeID, request kmsg.Request, answered func(kmsg.Response, error)) {
 	n := c.node
 	if to == n.id {

@@ -1,4 +1,5 @@
-// Package route carries the requests that coordinators and partition leaders send to the leaders of other partitions.
+// Package route carries the requests that coordinators and partition leaders send to the leaders of other partitions, and
+// those of the services that the active controller steers.
 package route
 
 import (

@@ -96,12 +96,19 @@ func (e *Editor) CreateACL(a auth.ACL) error {
 	return e.addUnless([]metadata.Record{&metadata.ACLRecord{ACL: a}}, e.m.checkACL(&a, len(e.records)))
 }
 
-// FenceUploads keeps the uploads that are in progress for a topic from being committed.
+// FenceUploads keeps the uploads that are in progress for a topic from being committed. It does so even while a node lacks a
+// bucket, because that node may have one by the time of the commit.
 func (e *Editor) FenceUploads(t *metadata.Topic) {
-	for n := 0; n < len(t.Partitions) && isTiered(e.Image().Configs(metadata.TopicResource, t.Name).Get); n++ {
-		id := metadata.PartitionID{Topic: t.ID, Partition: int32(n)}
-		if r, err := e.m.changeTier(metadata.TierChange{Fence: true, TierRecord: metadata.TierRecord{Partition: id, Version: e.Image().Tier(id).Version}}); err == nil {
-			e.Add(r)
-		}
+	image := e.Image()
+	mayUpload := image.Archive().Claim != "" && isTiered(image.Configs(metadata.TopicResource, t.Name).Get)
+	// A cluster that is behind commits no uploads, and its adoption tells the newer objects by the versions.
+	if !mayUpload || image.BucketEpoch().Behind != "" {
+		return
+	}
+	for _, p := range t.Partitions {
+		id := metadata.PartitionID{Topic: t.ID, Partition: p.Number}
+		list := image.Tier(id)
+		e.Add(&metadata.TierRecord{Partition: id, Start: list.Start, Version: list.Version + 1, Epoch: list.Epoch,
+			Cut: metadata.NoCut})
 	}
 }

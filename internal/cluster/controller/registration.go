@@ -107,11 +107,8 @@ func (m *machine) checkFeatures(b *metadata.Broker) (apiErr *kafka.Error) {
 		return kafka.Errorf(kafka.UnsupportedVersion, "the cluster keeps records in a bucket: start node %d with its --bucket URL", b.ID)
 	}
 	if !supports(b.Features, metadata.KeysFeature, 0) {
-		needed := len(m.image().Erasures()) > 0
-		m.image().ConfiguredResources(metadata.ErasedResource, func(string, *metadata.Configs) bool {
-			needed = true // for their tombstones
-			return false
-		})
+		pending, finished := m.image().ErasureCounts()
+		needed := pending+finished > 0 // the finished ones have tombstones to remove
 		m.image().ConfiguredResources(metadata.TopicResource, func(_ string, c *metadata.Configs) bool {
 			needed = needed || config.IsKeyed(c.Get)
 			return !needed

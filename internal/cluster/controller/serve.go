@@ -37,18 +37,11 @@ func (c *Controller) Serve(request kmsg.Request, reply func(kmsg.Response)) bool
 	case *wire.JoinClusterRequest:
 		c.serveJoin(r, reply)
 	case *wire.ServiceRequest:
-		switch r.Call {
-		case wire.ChangeTier:
-			serveArchive(c, r, reply, (*machine).changeTier)
-		case wire.ChangeArchive:
-			serveArchive(c, r, reply, (*machine).changeArchive)
-		case wire.ChangeBucketEpoch:
-			serveArchive(c, r, reply, (*machine).changeBucketEpoch)
-		case wire.AdoptList:
-			wire.Serve(r, reply, c.serveAdoptList)
-		default:
+		handler := c.Calls()[r.Call]
+		if handler == nil {
 			return false
 		}
+		handler(r, reply)
 	default:
 		return false
 	}

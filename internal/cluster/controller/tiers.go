@@ -9,15 +9,30 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
-// serveArchive answers with the offset of the metadata that includes the change.
-func serveArchive[Q any](c *Controller, r *wire.ServiceRequest, reply func(kmsg.Response), change func(*machine, Q) (metadata.Record, error)) {
-	wire.Serve(r, reply, func(q Q, answer func(int64, error)) {
+type serviceHandler = func(*wire.ServiceRequest, func(kmsg.Response))
+
+// Calls returns a new table with the service calls that the controller answers.
+func (c *Controller) Calls() map[wire.ServiceCall]serviceHandler {
+	return map[wire.ServiceCall]serviceHandler{
+		wire.ChangeTier:        serveChange(c, (*machine).changeTier),
+		wire.ChangeArchive:     serveChange(c, (*machine).changeArchive),
+		wire.ChangeBucketEpoch: serveChange(c, (*machine).changeBucketEpoch),
+		wire.AdoptList: func(r *wire.ServiceRequest, reply func(kmsg.Response)) {
+			wire.Serve(r, reply, c.serveAdoptList)
+		},
+	}
+}
+
+// serveChange returns a handler that answers with the offset of the metadata that includes the change.
+func serveChange[Q any](c *Controller, change func(*machine, Q) (metadata.Record, error)) serviceHandler {
+	edit := func(q Q, answer func(int64, error)) {
 		c.Edit(func(e *Editor) error {
 			record, err := change(e.m, q)
 			e.Add(record)
 			return err
 		}, answer)
-	})
+	}
+	return func(r *wire.ServiceRequest, reply func(kmsg.Response)) { wire.Serve(r, reply, edit) }
 }
 
 var errOutdated = kafka.Errorf(kafka.InvalidUpdateVersion, "the metadata has changed in the meantime")

@@ -1,7 +1,5 @@
 package metadata
 
-import "encoding/json"
-
 // Archive is what the cluster knows about its bucket and its backup. Times are in Unix milliseconds. It is stored as a
 // config, which every version can read.
 type Archive struct {
@@ -31,15 +29,8 @@ type Archive struct {
 	FirstProducerID int64 `json:"first_producer_id,omitempty"`
 }
 
-const archiveKey = "state"
-
 // Archive returns the state of the bucket and the backup.
 func (i *Image) Archive() Archive { return i.archive }
 
 // Record returns the record that stores the state.
 func (a Archive) Record() Record { return Document(ArchiveResource, "", a) }
-
-func parseArchive(text string) (a Archive) {
-	_ = json.Unmarshal([]byte(text), &a) // Record has written it
-	return a
-}

@@ -62,10 +62,7 @@ type ListAdoption struct {
 const bucketEpochName = "epoch"
 
 // BucketEpoch returns the current bucket epoch. It is zero until the cluster has first raised it.
-func (i *Image) BucketEpoch() (e BucketEpoch) {
-	i.document(ArchiveResource, bucketEpochName, &e)
-	return e
-}
+func (i *Image) BucketEpoch() BucketEpoch { return i.bucketEpoch }
 
 // Record returns the record that stores the bucket epoch.
 func (e BucketEpoch) Record() Record { return Document(ArchiveResource, bucketEpochName, e) }

@@ -47,6 +47,9 @@ func (Codec) BatchNumbered() {}
 
 // Encode returns a batch that contains the records.
 func (c Codec) Encode(records []Record, now int64) ([]byte, error) {
+	if err := checkDocuments(records); err != nil {
+		return nil, err
+	}
 	return appendRecords(appendHeader(nil, 0, c.Base(), now), records), nil
 }
 
@@ -61,6 +64,9 @@ func (c Codec) Decode(offset int64, batch []byte, visit func(offset int64, recor
 		offset = b.base
 	} else if b.base != c.Base() {
 		return nil
+	}
+	if err := checkDocuments(b.records); err != nil {
+		return err
 	}
 	for _, r := range b.records {
 		visit(offset, r)

@@ -1,7 +1,11 @@
 package metadata
 
 import (
+	"encoding/binary"
 	"fmt"
+	"strings"
+
+	"github.com/tidwall/btree"
 
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
@@ -10,7 +14,7 @@ import (
 // KeysFeature is advertised by the brokers that check conditional appends and carry out erasures. It has only level 0.
 const KeysFeature = "keys"
 
-// Erasure removes a key's records from a topic.
+// Erasure removes a key's records from a topic. One from an image shares its slices and maps, which must not be modified.
 type Erasure struct {
 	// Number orders erasures. It is their time in Unix milliseconds, unless that would not rise.
 	Number int64         `json:"number"`
@@ -35,19 +39,87 @@ type Erasure struct {
 // Name returns the erasure's name as a resource. Names sort by Due.
 func (e Erasure) Name() string { return fmt.Sprintf("%020d-%d-%x", e.Due, e.Number, e.Ticket) }
 
-// Erasure returns a pending or finished erasure.
-func (i *Image) Erasure(kind ResourceType, name string) (e Erasure) {
-	i.document(kind, name, &e)
-	return e
+// erasures holds the erasures and their ledger.
+type erasures struct {
+	pending, finished btree.Map[string, *Erasure] // by name
+	// byCommand has an entry for each of these, under commandKey and then Resource.key. A restore can make an erasure pending
+	// that is also finished. The pending one then comes first.
+	byCommand btree.Map[string, *Erasure]
+	ledger    Ledger
+}
+
+func commandKey(key kafka.KeyHash, ticket uint64) string {
+	return string(binary.BigEndian.AppendUint64(key[:], ticket))
+}
+
+func (s *erasures) copy() erasures {
+	return erasures{copyTree(&s.pending), copyTree(&s.finished), copyTree(&s.byCommand), s.ledger}
+}
+
+// set stores an erasure, or removes it if it is nil.
+func (s *erasures) set(r Resource, e *Erasure) {
+	byName := &s.pending
+	if r.Type == ErasedResource {
+		byName = &s.finished
+	}
+	if old, had := byName.Delete(r.Name); had {
+		s.byCommand.Delete(commandKey(old.Key, old.Ticket) + r.key())
+	}
+	if e == nil {
+		return
+	}
+	byName.Set(r.Name, e)
+	s.byCommand.Set(commandKey(e.Key, e.Ticket)+r.key(), e)
+}
+
+// ErasureState says how far an erasure is.
+type ErasureState int8
+
+const (
+	ErasureAbsent ErasureState = iota
+	ErasurePending
+	ErasureFinished
+)
+
+// FindErasure returns the erasure of a key that the command with a ticket has recorded.
+func (i *Image) FindErasure(key kafka.KeyHash, ticket uint64) (found Erasure, state ErasureState) {
+	prefix := commandKey(key, ticket)
+	i.erasures.byCommand.Ascend(prefix, func(entry string, e *Erasure) bool {
+		resource, matches := strings.CutPrefix(entry, prefix)
+		switch {
+		case !matches:
+		case resourceOfKey(resource).Type == ErasureResource:
+			found, state = *e, ErasurePending
+		default:
+			found, state = *e, ErasureFinished
+		}
+		return false
+	})
+	return found, state
+}
+
+// IsPending reports whether an erasure is among the pending ones.
+func (i *Image) IsPending(e Erasure) bool {
+	_, ok := i.erasures.pending.Get(e.Name())
+	return ok
+}
+
+// ErasureCounts returns the numbers of erasures.
+func (i *Image) ErasureCounts() (pending, finished int) {
+	return i.erasures.pending.Len(), i.erasures.finished.Len()
 }
 
 // Erasures returns the pending erasures.
 func (i *Image) Erasures() (all []Erasure) {
-	i.ConfiguredResources(ErasureResource, func(name string, _ *Configs) bool {
-		all = append(all, i.Erasure(ErasureResource, name))
-		return true
-	})
+	for _, e := range i.erasures.pending.Scan {
+		all = append(all, *e)
+	}
 	return all
+}
+
+// FinishedErasures calls visit for each finished erasure in the order of Due, until visit returns false.
+func (i *Image) FinishedErasures(visit func(Erasure) bool) {
+	i.erasures.finished.Scan(func(_ string, e *Erasure) bool { return visit(*e) })
 }
 
 // Erasers returns what some erasures mean for each partition.
@@ -78,7 +150,4 @@ type Ledger struct {
 }
 
 // Ledger returns the ledger, which is zero before the first erasure.
-func (i *Image) Ledger() (l Ledger) {
-	i.document(LedgerResource, "", &l)
-	return l
-}
+func (i *Image) Ledger() Ledger { return i.erasures.ledger }

@@ -49,7 +49,12 @@ type Image struct {
 
 	deleted deletedTopics
 	tiers   tiers
-	archive Archive
+
+	// These hold the decoded documents among the configs.
+	archive     Archive
+	bucketEpoch BucketEpoch
+	links       links
+	erasures    erasures
 
 	partitions int // in all topics
 

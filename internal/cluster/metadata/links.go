@@ -1,7 +1,9 @@
 package metadata
 
 import (
-	"encoding/json"
+	"slices"
+
+	"github.com/tidwall/btree"
 
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
@@ -10,7 +12,7 @@ import (
 // LinkFeature is advertised by the brokers that keep linked topics closed. It has only level 0.
 const LinkFeature = "links"
 
-// Link copies topics from another cluster.
+// Link copies topics from another cluster. One from an image shares its slices and maps, which must not be modified.
 type Link struct {
 	Name string `json:"-"`
 	wire.LinkSpec
@@ -19,7 +21,7 @@ type Link struct {
 	State   wire.LinkState `json:"state"`
 }
 
-// LinkedTopic is a topic of a link. It outlives the local topic.
+// LinkedTopic is a topic of a link. It outlives the local topic. Like a Link, it shares its slices and maps with the image.
 type LinkedTopic struct {
 	Name     string         `json:"-"`
 	Link     string         `json:"link"`
@@ -49,59 +51,89 @@ func (t *LinkedTopic) Move(to wire.LinkState, reason string) {
 	t.State, t.Reason, t.Run = to, reason, t.Run+1
 }
 
-// Document returns the record that stores a value as the only config of a resource, or removes it if the value is nil.
-func Document(kind ResourceType, name string, value any) Record {
-	r := &ConfigRecord{Resource: Resource{kind, name}, Key: archiveKey}
-	if value != nil {
-		text, _ := json.Marshal(value) // it has only plain fields
-		r.Value = new(string(text))
-	}
-	return r
-}
-
-func (i *Image) document(kind ResourceType, name string, into any) bool {
-	text, ok := i.Config(kind, name, archiveKey)
-	return ok && json.Unmarshal([]byte(text), into) == nil
-}
-
 // Record returns the record that stores the link.
 func (l Link) Record() Record { return Document(LinkResource, l.Name, l) }
 
 // Record returns the record that stores the topic's state.
 func (t LinkedTopic) Record() Record { return Document(LinkedTopicResource, t.Name, t) }
 
+// links holds the links and their topics.
+type links struct {
+	byName       btree.Map[string, *Link]
+	topics       btree.Map[string, *LinkedTopic] // by name
+	topicsByLink btree.Map[string, *LinkedTopic] // the same topics, by linkedTopicKey
+}
+
+func linkedTopicKey(link, topic string) string { return link + "\x00" + topic }
+
+func (l *links) copy() links {
+	return links{copyTree(&l.byName), copyTree(&l.topics), copyTree(&l.topicsByLink)}
+}
+
+// setLink stores a link, or removes it if it is nil.
+func (l *links) setLink(name string, link *Link) {
+	if link == nil {
+		l.byName.Delete(name)
+		return
+	}
+	link.Name = name
+	l.byName.Set(name, link)
+}
+
+// setTopic stores a topic, or removes it if it is nil.
+func (l *links) setTopic(name string, t *LinkedTopic) {
+	if old, had := l.topics.Delete(name); had {
+		l.topicsByLink.Delete(linkedTopicKey(old.Link, name))
+	}
+	if t == nil {
+		return
+	}
+	t.Name = name
+	l.topics.Set(name, t)
+	l.topicsByLink.Set(linkedTopicKey(t.Link, name), t)
+}
+
 // Link returns a link.
-func (i *Image) Link(name string) (l Link, ok bool) {
-	l.Name = name
-	ok = i.document(LinkResource, name, &l)
-	return l, ok
+func (i *Image) Link(name string) (Link, bool) {
+	l, ok := i.links.byName.Get(name)
+	if !ok {
+		return Link{Name: name}, false
+	}
+	return *l, true
 }
 
 // Links returns all links, sorted by name.
 func (i *Image) Links() (all []Link) {
-	i.ConfiguredResources(LinkResource, func(name string, _ *Configs) bool {
-		if l, ok := i.Link(name); ok {
-			all = append(all, l)
-		}
-		return true
-	})
+	for _, l := range i.links.byName.Scan {
+		all = append(all, *l)
+	}
 	return all
 }
 
 // LinkedTopic returns the state of a topic in its link. ok is false if there is none, or if the copy was deleted before it
 // opened.
-func (i *Image) LinkedTopic(name string) (t LinkedTopic, ok bool) {
-	t.Name = name
-	ok = i.document(LinkedTopicResource, name, &t) && (t.State.Open() || i.TopicByID(t.ID) != nil)
-	return t, ok
+func (i *Image) LinkedTopic(name string) (_ LinkedTopic, ok bool) {
+	t, stored := i.links.topics.Get(name)
+	if !stored {
+		return LinkedTopic{Name: name}, false
+	}
+	return *t, !i.isDiscarded(*t)
 }
 
+func (i *Image) isDiscarded(t LinkedTopic) bool { return !t.State.Open() && i.TopicByID(t.ID) == nil }
+
 // LinkedTopics returns the topics of a link, sorted by name.
-func (i *Image) LinkedTopics(link string) (all []LinkedTopic) {
-	i.ConfiguredResources(LinkedTopicResource, func(name string, _ *Configs) bool {
-		if t, ok := i.LinkedTopic(name); ok && t.Link == link {
-			all = append(all, t)
+func (i *Image) LinkedTopics(link string) []LinkedTopic {
+	return slices.DeleteFunc(i.StoredLinkedTopics(link), i.isDiscarded)
+}
+
+// StoredLinkedTopics is like LinkedTopics, but includes the copies that were deleted before they opened.
+func (i *Image) StoredLinkedTopics(link string) (all []LinkedTopic) {
+	i.links.topicsByLink.Ascend(linkedTopicKey(link, ""), func(_ string, t *LinkedTopic) bool {
+		if t.Link != link {
+			return false
 		}
+		all = append(all, *t)
 		return true
 	})
 	return all

@@ -24,7 +24,8 @@ func (i *Image) Delta() *Delta {
 			configs: copyTree(&i.configs), features: copyTree(&i.features), users: copyTree(&i.users),
 			acls: copyTree(&i.acls), aclVersion: i.aclVersion, aclChange: i.aclChange, invitations: copyTree(&i.invitations),
 			tokens: copyTree(&i.tokens), quotaVersion: i.quotaVersion, quotaEntities: i.quotaEntities, deleted: i.deleted.copy(),
-			tiers: i.tiers.copy(), archive: i.archive,
+			tiers: i.tiers.copy(), archive: i.archive, bucketEpoch: i.bucketEpoch,
+			links: i.links.copy(), erasures: i.erasures.copy(),
 		},
 		ownTopics: map[kafka.TopicID]*Topic{}, ownPartitions: map[*Partition]bool{},
 		topics: map[kafka.TopicID]bool{}, partitions: map[PartitionID]bool{}, configs: map[Resource]bool{},
@@ -274,9 +275,7 @@ func (d *Delta) setConfig(r *ConfigRecord) {
 	if member, err := auth.ParsePrincipal(r.Key); err == nil && r.Resource.Type == RoleResource && c.Len() != old.Len() {
 		d.next.changedACL(d.next.offset, auth.Change{Membership: auth.Membership{Role: r.Resource.Name, Member: member}, Removed: r.Value == nil})
 	}
-	if r.Resource == (Resource{Type: ArchiveResource}) {
-		d.next.archive = parseArchive(value)
-	}
+	d.setDocument(r)
 	if r.Resource.Type == QuotaResource {
 		d.next.quotaVersion = max(d.next.offset, 1)
 		d.next.quotaEntities += min(c.Len(), 1) - min(old.Len(), 1)

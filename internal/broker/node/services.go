@@ -1,0 +1,18 @@
+package node
+
+import "github.com/gregorhq/gregor/internal/broker/route"
+
+// serviceCalls returns the table of the calls that this node answers for the services of all nodes.
+func (n *Node) serviceCalls() route.Calls {
+	calls := route.Calls(n.Controller.Calls())
+	n.Archive.Register(calls)
+	n.Links.Register(calls)
+	n.Erasures.Register(calls)
+	return calls
+}
+
+// Abandon frees the tasks of a simulated process that has died.
+func (n *Node) Abandon() {
+	n.Links.Abandon()
+	n.Erasures.Abandon()
+}

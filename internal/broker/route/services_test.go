@@ -1,0 +1,64 @@
+package route
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/base/loop"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/test/sim"
+)
+
+// slowNodes is a cluster whose node n answers after n seconds.
+type slowNodes struct {
+	Cluster
+	loop  loop.Loop
+	calls Calls
+}
+
+func (c slowNodes) Send(to kafka.NodeID, request kmsg.Request, answered func(kmsg.Response, error)) {
+	c.loop.After(time.Duration(to)*time.Second, func() {
+		c.calls.Serve(request.(*wire.ServiceRequest), func(r kmsg.Response) { answered(r, nil) })
+	})
+}
+
+// results returns each result that AskAll gives within a minute.
+func results(q Question) (all [][]Answer[int]) {
+	world := sim.New(1)
+	c := slowNodes{loop: world.Loop("nodes"), calls: Calls{}}
+	Handle(c.calls, "double", func(n int, answer func(int, error)) { answer(2*n, nil) })
+	q.Timeout = 3 * time.Second
+	c.loop.Do(func() {
+		AskAll(c.loop, c, q, func(answers []Answer[int]) { all = append(all, answers) })
+	})
+	world.Run(time.Minute)
+	return all
+}
+
+func TestAskAllHasOneAnswerForEachNode(t *testing.T) {
+	own := func(id kafka.NodeID) any { return id }
+	last := func(id kafka.NodeID) bool { return id == 10 }
+	for want, q := range map[string]Question{
+		"[[]]":                        {},
+		"[[{2 8 <nil>} {1 8 <nil>}]]": {To: []kafka.NodeID{2, 1}, Body: 4},
+		"[[{1 2 <nil>} {5 0 it does not answer}]]":   {To: []kafka.NodeID{1, 5}, BodyFor: own},
+		"[[{5 0 it does not answer} {10 20 <nil>}]]": {To: []kafka.NodeID{5, 10}, BodyFor: own, Extend: last},
+	} {
+		q.Call = "double"
+		if got := fmt.Sprint(results(q)); got != want {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
+func TestCallOfALaterVersionIsUnsupported(t *testing.T) {
+	err := results(Question{To: []kafka.NodeID{1}, Call: "later"})[0][0].Err
+	if !errors.Is(err, kafka.UnsupportedVersion) {
+		t.Errorf("got %v", err)
+	}
+}
