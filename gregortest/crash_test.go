@@ -1,7 +1,6 @@
 package gregortest_test
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"log/slog"
@@ -20,6 +19,7 @@ import (
 	"github.com/gregorhq/gregor/internal/app/host"
 	"github.com/gregorhq/gregor/internal/app/setup"
 	"github.com/gregorhq/gregor/internal/protocol/server/porttest"
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 // If the environment variable named by brokerDir is set, the test binary runs a broker instead of the tests. That
@@ -85,7 +85,7 @@ func TestAcknowledgedRecordsSurviveKills(t *testing.T) {
 	stop()
 	all.Wait()
 	if ctx.Err() != nil || t.Failed() {
-		t.Fatalf("failed, or did not finish within %d s; broker log:\n%s", maxSeconds, b.log.String())
+		t.Fatalf("failed, or did not finish within %d s; broker log:\n%s", maxSeconds, b.latest.Log())
 	}
 	acked.compare(t, readAll(ctx, t, b.address()))
 	t.Logf("%d kills, %d records acknowledged", times, acked.count.Load())
@@ -102,29 +102,24 @@ func rounds() int {
 
 // process is a broker in a separate process.
 type process struct {
-	t    *testing.T
-	dir  string
-	port int
-	cmd  *exec.Cmd
-	log  bytes.Buffer
+	t      *testing.T
+	dir    string
+	port   int
+	latest *harness.Process
 }
 
 func (p *process) address() string { return fmt.Sprintf("127.0.0.1:%d", p.port) }
 
 func (p *process) start() {
-	p.log.Reset()
-	p.cmd = exec.Command(os.Args[0])
-	p.cmd.Env = append(os.Environ(), brokerDir+"="+p.dir, fmt.Sprintf("%s=%d", brokerPort, p.port))
-	p.cmd.Stderr = &p.log
-	if err := p.cmd.Start(); err != nil {
-		p.t.Fatal(err)
-	}
+	cmd := exec.Command(os.Args[0])
+	cmd.Env = append(os.Environ(), brokerDir+"="+p.dir, fmt.Sprintf("%s=%d", brokerPort, p.port))
+	p.latest = harness.Launch(p.t, cmd)
 }
 
 func (p *process) kill() {
-	_ = p.cmd.Process.Kill()
-	if err := p.cmd.Wait(); err != nil && !strings.Contains(err.Error(), "signal: killed") && !strings.Contains(err.Error(), "already") {
-		p.t.Errorf("the broker exited unexpectedly: %v\n%s", err, p.log.String())
+	p.latest.Kill()
+	if err := p.latest.Err(); err != nil && !strings.Contains(err.Error(), "signal: killed") {
+		p.t.Errorf("the broker exited unexpectedly: %v", err)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/streams"
 	"github.com/gregorhq/gregor/streams/diskstore"
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 // If the brokerEnv environment variable is set, the test binary runs an instance of the app instead of the tests.
@@ -64,19 +65,10 @@ func collectSets(b *streams.Builder) {
 }
 
 // startProcess starts an instance of the app in another process.
-func startProcess(t *testing.T, env ...string) *exec.Cmd {
+func startProcess(t *testing.T, env ...string) *harness.Process {
 	victim := exec.Command(os.Args[0], "-test.run=^$")
 	victim.Env = append(os.Environ(), env...)
-	victim.Stderr = os.Stderr
-	if err := victim.Start(); err != nil {
-		t.Fatal(err)
-	}
-	return victim
-}
-
-func kill(victim *exec.Cmd) {
-	_ = victim.Process.Kill()
-	_ = victim.Wait()
+	return harness.Launch(t, victim)
 }
 
 // Instances are killed with SIGKILL while they process records, and restart with their state directories. In the end,
@@ -84,12 +76,12 @@ func kill(victim *exec.Cmd) {
 func TestNoRecordIsLostWhenInstancesAreKilled(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, map[string]int32{"lines": 4, "counts": 2}, gregortest.With("group.min.session.timeout.ms", "1000"))
-	start := func(dir string) *exec.Cmd { return startProcess(t, brokerEnv+"="+c.addr, stateDirEnv+"="+dir) }
+	start := func(dir string) *harness.Process { return startProcess(t, brokerEnv+"="+c.addr, stateDirEnv+"="+dir) }
 	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}
-	instances := []*exec.Cmd{start(dirs[0]), start(dirs[1]), start(dirs[2])}
+	instances := []*harness.Process{start(dirs[0]), start(dirs[1]), start(dirs[2])}
 	defer func() {
 		for _, i := range instances {
-			kill(i)
+			i.Kill()
 		}
 	}()
 	sets, n := map[string][]string{}, 0
@@ -104,7 +96,7 @@ func TestNoRecordIsLostWhenInstancesAreKilled(t *testing.T) {
 		c.flush()
 		if time.Now().After(next) {
 			i := rand.IntN(len(instances))
-			kill(instances[i])
+			instances[i].Kill()
 			instances[i] = start(dirs[i])
 			kills++
 			next = time.Now().Add(rand.N(2 * time.Second))

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -18,6 +17,7 @@ import (
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/streams"
 	"github.com/gregorhq/gregor/streams/diskstore"
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 // countOnce counts records by the first letter of their value, in both an in-memory store and an on-disk store. Each
@@ -38,7 +38,7 @@ func TestExactlyOnceWhenInstancesAreKilled(t *testing.T) {
 		gregortest.With("group.initial.rebalance.delay.ms", "0"), gregortest.With("transaction.abort.timed.out.transaction.cleanup.interval.ms", "500"))
 	c := connect(t, brokers.Addrs(), map[string]int32{"lines": 4, "memory": 2, "disk": 2})
 	env := []string{exactlyOnceEnv + "=1", brokerEnv + "=" + brokers.Addrs()}
-	var instances []*exec.Cmd
+	var instances []*harness.Process
 	var dirs []string
 	for i := range 3 {
 		dirs = append(dirs, stateDirEnv+"="+t.TempDir())
@@ -46,7 +46,7 @@ func TestExactlyOnceWhenInstancesAreKilled(t *testing.T) {
 	}
 	defer func() {
 		for _, i := range instances {
-			kill(i)
+			i.Kill()
 		}
 	}()
 	sent := 0
@@ -61,7 +61,7 @@ func TestExactlyOnceWhenInstancesAreKilled(t *testing.T) {
 			if i := rand.IntN(3); faults%3 == 2 {
 				brokers.Brokers[i].Restart()
 			} else {
-				kill(instances[i])
+				instances[i].Kill()
 				instances[i] = startProcess(t, append(env, dirs[i])...)
 			}
 			faults++
@@ -73,7 +73,7 @@ func TestExactlyOnceWhenInstancesAreKilled(t *testing.T) {
 		c.wantCounts(topic, sent/5)
 	}
 	for _, i := range instances {
-		kill(i)
+		i.Kill()
 	}
 	survivor := c.run(streams.Config{ExactlyOnce: true, StateDir: strings.TrimPrefix(dirs[0], stateDirEnv+"=")}, countOnce)
 	for _, store := range []string{"in-memory", "on-disk"} {

@@ -166,13 +166,13 @@ func runAttack(ctx context.Context, a attack) (*result, error) {
 			r.after.p99().Round(time.Millisecond), threshold.Round(time.Millisecond)))
 	}
 	late := len(r.harm)
-	if !n.running() {
+	if !n.process.Running() {
 		r.harm = append(r.harm, "the node has stopped")
 	}
 	if r.peakMB = n.peakMB(); r.peakMB > *limitMB {
 		r.harm = append(r.harm, fmt.Sprintf("used %d MB of memory, more than the limit of %d MB", r.peakMB, *limitMB))
 	}
-	if n.running() {
+	if n.process.Running() {
 		if r.lost, err = c.lost(ctx); err != nil {
 			r.harm = append(r.harm, err.Error())
 		} else if r.lost > 0 {

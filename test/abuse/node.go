@@ -1,8 +1,8 @@
 package main
 
 import (
+	"context"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -10,6 +10,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 // node is the process under attack.
@@ -21,8 +23,7 @@ type node struct {
 	files         int    // open file limit; 0 for the default
 	secure        bool
 	twoDirs       bool
-	command       *exec.Cmd
-	exited        chan struct{}
+	process       *harness.Process
 	mounted       bool
 	peak          int // peak resident memory in MB, across restarts
 }
@@ -33,10 +34,8 @@ func startNode(a attack) (*node, error) {
 		return nil, err
 	}
 	n := &node{dir: dir, files: a.files, secure: a.secure, twoDirs: a.twoDirs, program: *program}
-	if n.address, err = freeAddress(); err == nil {
-		n.http, err = freeAddress()
-	}
-	if err == nil && a.jumps {
+	n.address, n.http = harness.Address(), harness.Address()
+	if a.jumps {
 		n.program, err = buildJumpingClock(dir)
 	}
 	if err == nil && a.diskMB > 0 {
@@ -57,11 +56,6 @@ func startNode(a attack) (*node, error) {
 
 // start runs the node, and waits until it serves clients.
 func (n *node) start() error {
-	log, err := os.OpenFile(filepath.Join(n.dir, "log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	defer log.Close()
 	script := `exec "$@"`
 	if n.files > 0 {
 		script = fmt.Sprintf("ulimit -n %d; ", n.files) + script
@@ -69,34 +63,24 @@ func (n *node) start() error {
 	if n.cgroup != "" {
 		script = fmt.Sprintf("echo $$ >%s/cgroup.procs; ", n.cgroup) + script
 	}
-	n.command = exec.Command("sh", "-c", script, "sh", n.program, "start", "--data-dir", filepath.Join(n.dir, "data"), "--listen", n.address, "--http", n.http)
+	command := exec.Command("sh", "-c", script, "sh", n.program, "start", "--data-dir", filepath.Join(n.dir, "data"), "--listen", n.address, "--http", n.http)
 	if n.secure {
-		n.command.Args = append(n.command.Args, "--secure")
+		command.Args = append(command.Args, "--secure")
 	}
 	if n.twoDirs {
-		n.command.Args = append(n.command.Args, "--extra-data-dir", filepath.Join(n.dir, "extra"))
+		command.Args = append(command.Args, "--extra-data-dir", filepath.Join(n.dir, "extra"))
 	}
-	n.command.Stdout, n.command.Stderr = log, log
-	if err := n.command.Start(); err != nil {
+	process, err := harness.Start(command, filepath.Join(n.dir, "log"))
+	if err != nil {
 		return err
 	}
-	exited := make(chan struct{})
-	n.exited = exited
-	command := n.command
-	go func() {
-		_ = command.Wait()
-		close(exited)
-	}()
-	for end := time.Now().Add(30 * time.Second); time.Now().Before(end) && n.running(); time.Sleep(10 * time.Millisecond) {
+	n.process = process
+	return process.Await(context.Background(), 30*time.Second, func() error {
 		if _, err := os.Stat(n.settings()); n.secure && err != nil {
-			continue
+			return err
 		}
-		if c, err := net.Dial("tcp", n.address); err == nil {
-			return c.Close()
-		}
-	}
-	n.printLog()
-	return fmt.Errorf("the node exited or did not accept connections within 30 seconds")
+		return harness.Listening(n.address)()
+	})
 }
 
 // settings returns the path of the admin's client settings file.
@@ -105,24 +89,14 @@ func (n *node) settings() string { return filepath.Join(n.dir, "data", "secrets"
 // kill terminates the process without a clean shutdown.
 func (n *node) kill() {
 	n.peak = n.peakMB()
-	_ = n.command.Process.Kill()
-	<-n.exited
+	n.process.Kill()
 }
 
-func (n *node) signal(s syscall.Signal) { _ = n.command.Process.Signal(s) }
-
-func (n *node) running() bool {
-	select {
-	case <-n.exited:
-		return false
-	default:
-		return true
-	}
-}
+func (n *node) signal(s syscall.Signal) { _ = n.process.Signal(s) }
 
 // peakMB returns the node's peak resident memory so far, in MB, across restarts.
 func (n *node) peakMB() int {
-	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.command.Process.Pid))
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.process.PID()))
 	for line := range strings.Lines(string(status)) {
 		if f := strings.Fields(line); len(f) > 1 && f[0] == "VmHWM:" {
 			kb, _ := strconv.Atoi(f[1])
@@ -142,9 +116,7 @@ func (n *node) printLog() {
 }
 
 func (n *node) close() {
-	if n.command != nil && n.command.Process != nil {
-		n.kill()
-	}
+	n.process.Kill()
 	if n.cgroup != "" {
 		_ = os.Remove(n.cgroup)
 	}
@@ -165,15 +137,6 @@ func (n *node) mountDisk(megabytes int) error {
 	}
 	n.mounted = true
 	return nil
-}
-
-func freeAddress() (string, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return "", err
-	}
-	defer l.Close()
-	return l.Addr().String(), nil
 }
 
 // limitMemory creates a memory-limited cgroup under this process's cgroup and returns its path. It returns "" if

@@ -16,6 +16,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 // clientBuilders maps the name of each program in clients/ to its build function. The function builds the program if
@@ -116,8 +118,7 @@ type clientProgram struct {
 	history *history
 	errors  *errorCounts
 	onRead  func() // called for each record that the program has read
-	input   io.WriteCloser
-	command *exec.Cmd
+	process *harness.Process
 	flushed chan struct{} // closed when every record has a response or the program has exited
 	exited  chan struct{} // closed when all output has been added to the history
 
@@ -148,37 +149,25 @@ func (w *workload) startProgram(env environment, name string, command []string, 
 	args := append(slices.Clone(command[1:]),
 		strings.Join(w.seeds, ","), topic, strconv.Itoa(int(w.partitions)), strconv.FormatInt(w.history.startNanos, 10),
 		strconv.Itoa(int(producer)), strconv.FormatFloat(perSecond, 'f', 3, 64), strconv.FormatUint(seed%1_000_000, 10))
-	p.command = exec.Command(command[0], args...)
-	p.command.SysProcAttr = childAttributes()
-	input, err := p.command.StdinPipe()
-	if err != nil {
+	err := env.startClient(func() (err error) {
+		p.process, err = harness.StartPiped(harness.Detached(exec.Command(command[0], args...)), log)
 		return err
-	}
-	output, err := p.command.StdoutPipe()
+	})
 	if err != nil {
-		return err
-	}
-	errorOutput, err := os.Create(log)
-	if err != nil {
-		return err
-	}
-	p.input, p.command.Stderr = input, errorOutput
-	if err := env.startClient(p.command); err != nil {
 		return fmt.Errorf("start client %s: %w", name, err)
 	}
 	w.programs = append(w.programs, p)
 	go func() {
 		defer close(p.exited)
-		defer errorOutput.Close()
-		p.readOutput(output)
-		if err := p.command.Wait(); err != nil {
+		p.readOutput(p.process.Output)
+		if err := p.process.Err(); err != nil {
 			p.errors.add(name, fmt.Errorf("the program failed: %w", err))
 		}
 	}()
 	return nil
 }
 
-func (p *clientProgram) send(command string) { _, _ = io.WriteString(p.input, command+"\n") }
+func (p *clientProgram) send(command string) { _, _ = io.WriteString(p.process.Input, command+"\n") }
 
 // readOutput adds all events that the program prints to the history.
 func (p *clientProgram) readOutput(output io.Reader) {
@@ -331,7 +320,7 @@ func (w *workload) stopPrograms() {
 		select {
 		case <-p.exited:
 		case <-time.After(20 * time.Second):
-			_ = p.command.Process.Kill()
+			p.process.Kill()
 			<-p.exited
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
@@ -16,6 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 // cluster starts and stops the node processes. Except for the violation method, it is not safe for concurrent use.
@@ -35,8 +36,8 @@ type cluster struct {
 type node struct {
 	id      int
 	dataDir string
-	command *exec.Cmd
-	exited  chan struct{} // closed when the process has exited
+	process *harness.Process
+	exited  chan struct{} // closed when the process has exited, and any violation has been recorded
 	paused  bool
 	// expected is true once the test expects the process to exit. The cluster's lock guards the value.
 	expected *bool
@@ -104,18 +105,6 @@ func (c *cluster) create(ctx context.Context, partitions int) error {
 	return c.waitInSync(ctx)
 }
 
-func (n *node) running() bool {
-	if n.command == nil {
-		return false
-	}
-	select {
-	case <-n.exited:
-		return false
-	default:
-		return true
-	}
-}
-
 // start starts a node. join is false only when the first node starts for the first time, because that start creates the
 // cluster.
 func (c *cluster) start(n *node, join bool) error {
@@ -135,26 +124,23 @@ func (c *cluster) start(n *node, join bool) error {
 	} else {
 		args = append(args, "--insecure")
 	}
-	log, err := os.OpenFile(c.logFile(n), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
-	if err != nil {
+	var process *harness.Process
+	err := c.env.startNode(n.id, func() (err error) {
+		process, err = harness.Start(harness.Detached(exec.Command(c.binary, args...)), c.logFile(n))
 		return err
-	}
-	defer log.Close()
-	command := exec.Command(c.binary, args...)
-	command.Stdout, command.Stderr = log, log
-	command.SysProcAttr = childAttributes()
-	if err := c.env.startNode(n.id, command); err != nil {
+	})
+	if err != nil {
 		return fmt.Errorf("start node %d: %w", n.id, err)
 	}
 	exited, expected := make(chan struct{}), new(bool)
-	n.command, n.exited, n.expected, n.paused = command, exited, expected, false
+	n.process, n.exited, n.expected, n.paused = process, exited, expected, false
 	go func() {
-		err := command.Wait()
+		err := process.Err()
 		c.mu.Lock()
 		ok := *expected
 		c.mu.Unlock()
 		if !ok {
-			c.violation("node-exited", "node %d exited (%v); end of its log: %s", n.id, err, tail(c.logFile(n)))
+			c.violation("node-exited", "node %d exited (%v); end of its log: %s", n.id, err, process.Tail(500))
 		}
 		close(exited)
 	}()
@@ -165,12 +151,6 @@ func (c *cluster) logFile(n *node) string {
 	return filepath.Join(c.dir, "node-"+strconv.Itoa(n.id)+".log")
 }
 
-// tail returns the end of a file.
-func tail(path string) string {
-	text, _ := os.ReadFile(path)
-	return string(text[max(0, len(text)-500):])
-}
-
 // expectExit allows a node's current process to exit without causing a violation.
 func (c *cluster) expectExit(n *node) {
 	c.mu.Lock()
@@ -179,11 +159,13 @@ func (c *cluster) expectExit(n *node) {
 }
 
 func (c *cluster) kill(n *node) {
-	if !n.running() {
+	if n.process == nil {
 		return
 	}
-	c.expectExit(n)
-	_ = n.command.Process.Kill()
+	if n.process.Running() {
+		c.expectExit(n)
+	}
+	n.process.Kill()
 	<-n.exited
 }
 
@@ -206,30 +188,26 @@ func (c *cluster) stopTimeout(n *node) time.Duration {
 
 // stop stops a node gracefully.
 func (c *cluster) stop(n *node) {
-	if !n.running() {
+	if !n.process.Running() {
 		return
 	}
 	c.expectExit(n)
-	_ = n.command.Process.Signal(syscall.SIGTERM)
 	timeout := c.stopTimeout(n)
-	select {
-	case <-n.exited:
-	case <-time.After(timeout):
+	if errors.Is(n.process.Stop(timeout), harness.ErrKilled) {
 		c.violation("slow-stop", "node %d was still running %v after SIGTERM", n.id, timeout)
-		c.kill(n)
 	}
 }
 
 func (c *cluster) pause(n *node) {
-	if n.running() {
-		_ = n.command.Process.Signal(syscall.SIGSTOP)
+	if n.process.Running() {
+		_ = n.process.Signal(syscall.SIGSTOP)
 		n.paused = true
 	}
 }
 
 func (c *cluster) resume(n *node) {
-	if n.running() && n.paused {
-		_ = n.command.Process.Signal(syscall.SIGCONT)
+	if n.process.Running() && n.paused {
+		_ = n.process.Signal(syscall.SIGCONT)
 	}
 	n.paused = false
 }
@@ -238,7 +216,7 @@ func (c *cluster) resume(n *node) {
 func (c *cluster) startAll() error {
 	for _, n := range c.nodes {
 		c.resume(n)
-		if !n.running() {
+		if !n.process.Running() {
 			if err := c.start(n, true); err != nil {
 				return err
 			}
@@ -250,21 +228,11 @@ func (c *cluster) startAll() error {
 // waitInSync waits until all nodes are running and all replicas are in sync. It asks every node, because any one of
 // them may lack the latest metadata.
 func (c *cluster) waitInSync(ctx context.Context) error {
-	last := errors.New("no node has responded")
-	for {
-		err := c.checkInSync(ctx)
-		if err == nil {
-			return nil
-		}
-		if ctx.Err() == nil {
-			last = err
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("the cluster is not in sync: %w", last)
-		case <-time.After(200 * time.Millisecond):
-		}
+	err := harness.AwaitEvery(ctx, 200*time.Millisecond, harness.NoTimeout, func() error { return c.checkInSync(ctx) })
+	if err != nil {
+		return fmt.Errorf("the cluster is not in sync: %w", err)
 	}
+	return nil
 }
 
 func (c *cluster) checkInSync(ctx context.Context) error {

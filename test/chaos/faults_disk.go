@@ -84,11 +84,11 @@ func (i *injector) failDisk(ctx context.Context, n *node) error {
 	}
 	faults := all[i.rand.IntN(len(all))]
 	i.logf("disk errors on node %d: reads %t, writes %t, flushes %t", n.id, faults.failReads, faults.failWrites, faults.failFlushes)
-	if n.running() {
+	if n.process.Running() {
 		i.cluster.expectExit(n)
 	}
 	i.cluster.disks.device(n.id).set(faults)
-	if n.running() {
+	if n.process.Running() {
 		select {
 		case <-n.exited:
 		case <-ctx.Done():

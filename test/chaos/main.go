@@ -140,7 +140,7 @@ func run(ctx context.Context, o options) (count int, err error) {
 	defer client.Close()
 	c.client, c.admin = client, kadm.NewClient(client)
 	if err := c.create(ctx, o.partitions); err != nil {
-		return 0, fmt.Errorf("%w; end of node 0's log: %s", err, tail(c.logFile(c.nodes[0])))
+		return 0, fmt.Errorf("%w; end of node 0's log: %s", err, c.nodes[0].process.Tail(500))
 	}
 
 	i := &injector{

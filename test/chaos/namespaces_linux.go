@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"os/exec"
 	"runtime"
 	"strconv"
 
@@ -18,8 +17,7 @@ import (
 
 func newEnvironment(o options) (environment, links, error) {
 	if o.loopback {
-		l, err := newLoopback(o.nodes)
-		return l, nil, err
+		return newLoopback(o.nodes), nil, nil
 	}
 	n, err := newNamespaces(o.nodes, rand.New(rand.NewPCG(o.seed, 100)))
 	if err != nil {
@@ -65,7 +63,7 @@ func newNamespaces(nodes int, random *rand.Rand) (*namespaces, error) {
 }
 
 // run runs f on a thread in a namespace, and then moves the thread back to the original namespace. The thread must not
-// exit, because the kernel would then kill the nodes that the thread has started; see childAttributes. If the thread
+// exit, because the kernel would then kill the nodes that the thread has started; see harness.Start. If the thread
 // cannot move back, it stays locked, so that no other goroutine runs in the wrong namespace.
 func (n *namespaces) run(namespace *os.File, f func() error) (err error) {
 	runtime.LockOSThread()
@@ -154,12 +152,12 @@ func (n *namespaces) address(node int) string {
 	return net.JoinHostPort(n.addresses[node].String(), strconv.Itoa(port))
 }
 
-func (n *namespaces) startNode(node int, command *exec.Cmd) error {
-	return n.run(n.all[node], command.Start)
+func (n *namespaces) startNode(node int, start func() error) error {
+	return n.run(n.all[node], start)
 }
 
-func (n *namespaces) startClient(command *exec.Cmd) error {
-	return n.run(n.all[len(n.all)-1], command.Start)
+func (n *namespaces) startClient(start func() error) error {
+	return n.run(n.all[len(n.all)-1], start)
 }
 
 // dial creates a socket in the clients' namespace, and the socket remains in that namespace. This works only for IP

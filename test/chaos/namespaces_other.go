@@ -8,6 +8,5 @@ func newEnvironment(o options) (environment, links, error) {
 	if !o.loopback {
 		return nil, nil, errors.New("network faults need network namespaces and TUN devices, which exist only on Linux; use -loopback")
 	}
-	l, err := newLoopback(o.nodes)
-	return l, nil, err
+	return newLoopback(o.nodes), nil, nil
 }

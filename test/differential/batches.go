@@ -19,6 +19,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
 	"github.com/gregorhq/gregor/internal/protocol/record/recordtest"
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 // batchSuite sends batches with wrong headers and framing, and reads them back with the Java consumer.
@@ -33,24 +34,17 @@ type batchSuite struct {
 func (r *runner) testBatches() (found int, err error) {
 	reader := exec.Command("java", "-XX:TieredStopAtLevel=1", "-cp", filepath.Join(*jars, "*"), "Reader")
 	reader.Stderr = os.Stderr
-	input, err := reader.StdinPipe()
+	process, err := harness.StartPiped(reader, "")
 	if err != nil {
 		return 0, err
 	}
-	output, err := reader.StdoutPipe()
-	if err != nil {
-		return 0, err
-	}
-	if err := reader.Start(); err != nil {
-		return 0, err
-	}
-	s := &batchSuite{runner: r, toReader: input, fromReader: bufio.NewReader(output), outcomes: map[string]int{}}
+	s := &batchSuite{runner: r, toReader: process.Input, fromReader: process.Output, outcomes: map[string]int{}}
 	found = r.playSequences(s.play)
 	for _, outcome := range slices.Sorted(maps.Keys(s.outcomes)) {
 		fmt.Printf("%6d  %s\n", s.outcomes[outcome], outcome)
 	}
-	input.Close()
-	return found, reader.Wait()
+	process.Input.Close()
+	return found, process.Wait(harness.Patience)
 }
 
 // flips is how many batches of a sequence have a flipped bit in place of a known flaw.

@@ -307,11 +307,11 @@ func (r *runner) play(sequence []operation, settle time.Duration, visit func(res
 		if stuck[0] { // Kafka accepts some invalid configs that then stop its broker from applying any metadata
 			return r.restartKafka()
 		}
-		if r.kafka.hasEnded() {
+		if !r.kafka.process.Running() {
 			fmt.Printf("\n=== seed %d: Kafka exited after %s\n", *seed, show(o.request))
 			return r.restartKafka()
 		}
-		if r.gregor.hasEnded() {
+		if !r.gregor.process.Running() {
 			return fmt.Errorf("gregor exited after this request: %s", show(res.request[1]))
 		}
 		r.requests++

@@ -1,27 +1,27 @@
 package main
 
 import (
-	"errors"
+	"context"
 	"fmt"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
-	"syscall"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/test/bench/kafka"
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 // system is a running Gregor or Apache Kafka node.
 type system struct {
 	name, address string
-	process       *exec.Cmd
-	ended         chan struct{}
+	process       *harness.Process
 	connection    net.Conn
 	frames        *wire.FrameReader
 	correlation   int32
@@ -31,24 +31,6 @@ type system struct {
 // responseTimeout is how long call waits for a response.
 const responseTimeout = 5 * time.Second
 
-// freePorts returns the first of two adjacent free ports. The second one is for Kafka's controller, or for
-// Gregor's HTTP server.
-func freePorts() (int, error) {
-	for port := 30_000 + os.Getpid()%10_000; port < 60_000; port += 2 {
-		a, err := net.Listen("tcp", "127.0.0.1:"+strconv.Itoa(port))
-		if err != nil {
-			continue
-		}
-		b, err := net.Listen("tcp", "127.0.0.1:"+strconv.Itoa(port+1))
-		a.Close()
-		if err == nil {
-			b.Close()
-			return port, nil
-		}
-	}
-	return 0, errors.New("no free ports")
-}
-
 // settings make the responses of both systems independent of timing.
 var settings = []string{"offsets.topic.num.partitions=1", "share.coordinator.state.topic.num.partitions=1",
 	"group.initial.rebalance.delay.ms=0", "group.streams.initial.rebalance.delay.ms=0",
@@ -56,11 +38,8 @@ var settings = []string{"offsets.topic.num.partitions=1", "share.coordinator.sta
 	"group.streams.assignment.interval.ms=0"}
 
 func startKafka(jars, dir string) (*system, error) {
-	port, err := freePorts()
-	if err != nil {
-		return nil, err
-	}
-	lines := append(kafka.SingleNode(dir, port), settings...)
+	port := harness.Port()
+	lines := append(kafka.SingleNode(dir, port, harness.Port()), settings...)
 	lines = append(lines, "metric.reporters=Receiver", // see Receiver.java
 		"log.dirs="+filepath.Join(dir, "data")+","+filepath.Join(dir, "extra"))
 	properties, format, err := kafka.WriteProperties(jars, dir, lines)
@@ -77,13 +56,10 @@ func startKafka(jars, dir string) (*system, error) {
 }
 
 func startGregor(binary, dir string) (*system, error) {
-	port, err := freePorts()
-	if err != nil {
-		return nil, err
-	}
+	port := harness.Port()
 	cmd := exec.Command(binary, "start", "--data-dir", filepath.Join(dir, "data"), "--listen",
 		"127.0.0.1:"+strconv.Itoa(port), "--node-id", "1", "--log-level", "warn",
-		"--http", "127.0.0.1:"+strconv.Itoa(port+1), "--extra-data-dir", filepath.Join(dir, "extra"))
+		"--http", harness.Address(), "--extra-data-dir", filepath.Join(dir, "extra"))
 	for _, setting := range settings {
 		cmd.Args = append(cmd.Args, "--set", setting)
 	}
@@ -95,57 +71,38 @@ func start(name string, port int, dir string, cmd *exec.Cmd) (*system, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
 	}
-	log, err := os.Create(filepath.Join(dir, "log"))
+	process, err := harness.Start(cmd, filepath.Join(dir, "log"))
 	if err != nil {
 		return nil, err
 	}
-	defer log.Close()
-	cmd.Stdout, cmd.Stderr = log, log
-	if err := cmd.Start(); err != nil {
-		return nil, err
+	s := &system{name: name, address: "127.0.0.1:" + strconv.Itoa(port), process: process}
+	if err := process.Await(context.Background(), harness.Patience, s.checkReady); err != nil {
+		s.stop()
+		return nil, fmt.Errorf("%s did not start: %w", name, err)
 	}
-	s := &system{name: name, address: "127.0.0.1:" + strconv.Itoa(port), process: cmd, ended: make(chan struct{})}
-	go func() {
-		_ = cmd.Wait()
-		close(s.ended)
-	}()
-	for deadline := time.Now().Add(90 * time.Second); ; time.Sleep(50 * time.Millisecond) {
-		find := kmsg.NewPtrFindCoordinatorRequest()
-		find.Version, find.CoordinatorKey = 1, "any"
-		response, err := s.call(find)
-		if err == nil && response.(*kmsg.FindCoordinatorResponse).ErrorCode == 0 {
-			response, err = s.call(kmsg.NewPtrInitProducerIDRequest())
-			if err == nil && response.(*kmsg.InitProducerIDResponse).ErrorCode == 0 {
-				return s, nil
-			}
-		}
-		if time.Now().After(deadline) || s.hasEnded() {
-			s.stop()
-			text, _ := os.ReadFile(log.Name())
-			return nil, fmt.Errorf("%s did not start: %v: %s", name, err, text[max(0, len(text)-2000):])
-		}
-	}
+	return s, nil
 }
 
-func (s *system) hasEnded() bool {
-	select {
-	case <-s.ended:
-		return true
-	default:
-		return false
+func (s *system) checkReady() error {
+	find := kmsg.NewPtrFindCoordinatorRequest()
+	find.Version, find.CoordinatorKey = 1, "any"
+	response, err := s.call(find)
+	if err != nil {
+		return err
 	}
+	if err := kerr.ErrorForCode(response.(*kmsg.FindCoordinatorResponse).ErrorCode); err != nil {
+		return err
+	}
+	response, err = s.call(kmsg.NewPtrInitProducerIDRequest())
+	if err != nil {
+		return err
+	}
+	return kerr.ErrorForCode(response.(*kmsg.InitProducerIDResponse).ErrorCode)
 }
 
 func (s *system) stop() {
-	if s == nil {
-		return
-	}
-	_ = s.process.Process.Signal(syscall.SIGTERM)
-	select {
-	case <-s.ended:
-	case <-time.After(20 * time.Second):
-		_ = s.process.Process.Kill()
-		<-s.ended
+	if s != nil {
+		_ = s.process.Stop(20 * time.Second) // the JVM exits with an error after SIGTERM
 	}
 }
 

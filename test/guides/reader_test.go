@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 const insideVariable = "GREGOR_GUIDE_HOME"
@@ -69,7 +71,7 @@ type reader struct {
 	*testing.T
 	home, dir string
 	env       []string
-	terminals map[string]*exec.Cmd // by the start of their command
+	terminals map[string]*harness.Process // by the start of their command
 }
 
 // isolate runs the test again in new namespaces. It returns nil in the outer test. prepare runs outside, where it has
@@ -89,7 +91,7 @@ func isolate(t *testing.T, prepare func(home string)) *reader {
 		}
 		return nil
 	}
-	r := &reader{T: t, home: home, dir: home, terminals: map[string]*exec.Cmd{}, env: []string{"HOME=" + home, "PATH=" + os.Getenv("PATH")}}
+	r := &reader{T: t, home: home, dir: home, terminals: map[string]*harness.Process{}, env: []string{"HOME=" + home, "PATH=" + os.Getenv("PATH")}}
 	r.check(unix.Mount("proc", "/proc", "proc", 0, ""))
 	r.write("hosts", "127.0.0.1 localhost\n127.0.0.2 old\n")
 	r.check(unix.Mount(filepath.Join(home, "hosts"), "/etc/hosts", "", unix.MS_BIND, ""))
@@ -182,12 +184,7 @@ func (r *reader) run(text, want string) { r.Helper(); r.check(r.try(text, want))
 
 func (r *reader) eventually(try func() error) {
 	r.Helper()
-	for deadline := time.Now().Add(5 * time.Minute); ; time.Sleep(100 * time.Millisecond) {
-		if err := try(); err == nil || time.Now().After(deadline) {
-			r.check(err)
-			return
-		}
-	}
+	r.check(harness.Await(r.Context(), 5*time.Minute, try))
 }
 
 func (r *reader) until(text, want string) {
@@ -198,18 +195,14 @@ func (r *reader) until(text, want string) {
 // open runs a command in another terminal, and waits for its output.
 func (r *reader) open(name, text, want string) {
 	r.Helper()
-	log, err := os.CreateTemp(r.home, "terminal")
-	r.check(err)
-	defer log.Close()
 	c := r.shell(r.Context(), "trap 'echo the command has ended' EXIT\n"+text+"\nexit")
-	c.Stdout, c.Stderr, c.SysProcAttr = log, log, &syscall.SysProcAttr{Setpgid: true}
-	r.check(c.Start())
-	r.terminals[name] = c
+	terminal := harness.Launch(r.T, harness.Detached(c))
+	r.terminals[name] = terminal
 	r.eventually(func() error {
-		out, _ := os.ReadFile(log.Name())
-		if strings.Contains(string(out), "the command has ended") {
+		out := terminal.Log()
+		if strings.Contains(out, "the command has ended") {
 			r.Fatalf("$ %s\n%s", text, out)
-		} else if !regexp.MustCompile(want).Match(out) {
+		} else if !regexp.MustCompile(want).MatchString(out) {
 			return fmt.Errorf("$ %s\n%s\nwant the output %s", text, out, want)
 		}
 		return nil
@@ -219,7 +212,7 @@ func (r *reader) open(name, text, want string) {
 
 // stop sends a signal to all processes of a terminal, and waits until they have ended.
 func (r *reader) stop(name string, signal syscall.Signal) {
-	group := r.terminals[name].Process.Pid
+	group := r.terminals[name].PID()
 	r.check(syscall.Kill(-group, signal))
 	for { // this process is the first of its namespace, so it inherits the orphans
 		if _, err := syscall.Wait4(-group, nil, 0, nil); err != nil && err != syscall.EINTR {

@@ -5,6 +5,7 @@
 package harness
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
@@ -27,10 +28,14 @@ func Address() string { return porttest.Address() }
 // ErrKilled means that a process did not exit in time, and that Stop or Wait killed it.
 var ErrKilled = errors.New("killed")
 
-// Process is one run of a command. It is safe for concurrent use. Running and Kill accept a nil Process, which stands
-// for a command that has not been started.
+// Process is one run of a command. It is safe for concurrent use. Running, Kill, Log and Tail accept a nil Process,
+// which stands for a command that has not been started.
 type Process struct {
 	Command *exec.Cmd // read-only; its ProcessState is valid after the exit
+
+	// Input and Output are the standard input and output of a process from StartPiped. Output stays readable after the exit.
+	Input  io.WriteCloser
+	Output *bufio.Reader
 
 	log      string
 	logStart int64 // earlier runs wrote the bytes before it
@@ -71,6 +76,34 @@ func Start(command *exec.Cmd, log string) (*Process, error) {
 		close(p.exited)
 	}()
 	return p, nil
+}
+
+// StartPiped is like Start, for a program that takes commands on its standard input and answers on its standard output.
+func StartPiped(command *exec.Cmd, log string) (*Process, error) {
+	input, err := command.StdinPipe()
+	if err != nil {
+		return nil, err
+	}
+	// Not StdoutPipe, which drops the unread output when the process exits.
+	output, childOutput, err := os.Pipe()
+	if err != nil {
+		return nil, err
+	}
+	defer childOutput.Close()
+	command.Stdout = childOutput
+	p, err := Start(command, log)
+	if err != nil {
+		return nil, errors.Join(err, output.Close())
+	}
+	p.Input = input
+	p.Output = bufio.NewReader(output) // the garbage collector closes the file
+	return p, nil
+}
+
+// Detached gives a command its own process group, so that Ctrl-C reaches only the suite. It returns the command.
+func Detached(command *exec.Cmd) *exec.Cmd {
+	command.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	return command
 }
 
 func (p *Process) name() string { return filepath.Base(p.Command.Path) }
@@ -130,7 +163,7 @@ func (p *Process) Kill() {
 
 // Log returns what has been written to the log since the process started.
 func (p *Process) Log() string {
-	if p.log == "" {
+	if p == nil || p.log == "" {
 		return ""
 	}
 	text, err := os.ReadFile(p.log)

@@ -27,6 +27,20 @@ func TestLogHoldsOnlyTheLatestRun(t *testing.T) {
 	}
 }
 
+func TestOutputOutlivesProcess(t *testing.T) {
+	p, err := StartPiped(exec.Command("head", "-n", "1"), "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = io.WriteString(p.Input, "last words\n")
+	if err := errors.Join(err, p.Wait(Patience)); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := io.ReadAll(p.Output); string(got) != "last words\n" || err != nil {
+		t.Errorf("got %q, %v", got, err)
+	}
+}
+
 func TestStopKillsProcessThatIgnoresIt(t *testing.T) {
 	p := Launch(t, exec.Command("sh", "-c", "trap '' TERM; echo deaf; exec sleep 600"))
 	Eventually(t, "the process ignores SIGTERM", func() bool { return p.Log() == "deaf\n" })

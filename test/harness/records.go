@@ -32,6 +32,9 @@ func (c *Cluster) Client(options ...kgo.Opt) *kgo.Client {
 
 var lastValue atomic.Int64
 
+// Unique returns a number that no earlier call has returned, to tell records apart.
+func Unique() int64 { return lastValue.Add(1) }
+
 // Produce writes distinct records of at least the given size to a topic's partitions in turn, in uncompressed batches
 // of at most 16 KiB, and remembers them. It ends the test unless all are acknowledged.
 func (c *Cluster) Produce(topic string, count, size int) {
@@ -50,7 +53,7 @@ func (c *Cluster) TryProduce(topic string, count, size int, timeout time.Duratio
 	defer context.AfterFunc(ctx, client.Close)() // an idempotent producer ignores the context of a record that it has sent
 	records := make([]*kgo.Record, count)
 	for i := range records {
-		records[i] = &kgo.Record{Topic: topic, Value: fmt.Appendf(nil, "%-*d", size, lastValue.Add(1))}
+		records[i] = &kgo.Record{Topic: topic, Value: fmt.Appendf(nil, "%-*d", size, Unique())}
 	}
 	results := client.ProduceSync(ctx, records...)
 	for _, result := range results {

@@ -4,9 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"time"
 )
+
+// NoTimeout is the timeout of a wait that only its context bounds.
+const NoTimeout = time.Duration(math.MaxInt64)
 
 type permanent struct{ error }
 
@@ -20,15 +24,16 @@ func Permanent(err error) error { return permanent{err} }
 // long ones cost little CPU.
 func Await(ctx context.Context, timeout time.Duration, try func() error) error {
 	pause := func(waited time.Duration) time.Duration { return min(max(waited/10, 10*time.Millisecond), time.Second) }
-	return await(ctx, timeout, pause, try)
+	return AwaitPaced(ctx, pause, timeout, try)
 }
 
 // AwaitEvery is like Await, but with a fixed pause, for benchmarks that measure how long the wait takes.
 func AwaitEvery(ctx context.Context, pause, timeout time.Duration, try func() error) error {
-	return await(ctx, timeout, func(time.Duration) time.Duration { return pause }, try)
+	return AwaitPaced(ctx, func(time.Duration) time.Duration { return pause }, timeout, try)
 }
 
-func await(ctx context.Context, timeout time.Duration, pause func(waited time.Duration) time.Duration, try func() error) error {
+// AwaitPaced is like Await, but a function chooses each pause from the time waited so far.
+func AwaitPaced(ctx context.Context, pause func(time.Duration) time.Duration, timeout time.Duration, try func() error) error {
 	began := time.Now()
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/service/keyed"
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 // bank collects what racing writers have seen.
@@ -79,7 +80,7 @@ func (b *bank) spend(name string, client driver, key string, state account) oper
 	o, values := operation{client: name, seen: state, begin: b.clock.Add(1)}, ""
 	for range max(1, rand.N(4)) {
 		amount := cmp.Or(-(state.balance*3+3)/4, 100)
-		e := event{value: fmt.Sprintf("%s:%d/%d", key, lastValue.Add(1), amount)}
+		e := event{value: fmt.Sprintf("%s:%d/%d", key, harness.Unique(), amount)}
 		o.events, values, state = append(o.events, e), values+" "+e.value, state.after(e)
 	}
 	results, acknowledged := client("append accounts %s %s%s", key, keyed.FormatVersion(o.seen.version), values), 0
@@ -140,45 +141,45 @@ func (b *bank) awaitProgress() {
 		}
 	}
 	for t, n := range before {
-		b.eventually(fmt.Sprintf("there is another %+v", t), func() bool { return count(t) > n })
+		b.Eventually(fmt.Sprintf("there is another %+v", t), func() bool { return count(t) > n })
 	}
 }
 
 func TestWritersRaceOnAccounts(t *testing.T) {
 	t.Parallel()
 	b := &bank{cluster: startCluster(t, 3), histories: map[string][]operation{}, counts: map[tally]int{}}
-	b.run("gregor topic create accounts -p 3 -c key.index.enable=true -c internal.segment.bytes=200000")
+	b.Run("gregor topic create accounts -p 3 -c key.index.enable=true -c internal.segment.bytes=200000")
 	ctx, stop := context.WithCancel(t.Context())
 	var writers sync.WaitGroup
 	defer writers.Wait()
 	defer stop()
 	for _, name := range clientNames {
-		client, reader := b.drive(name), b.client()
+		client, reader := drive(b.cluster, name), b.Client()
 		t.Cleanup(reader.Close)
-		b.find(client("producer murmur2")[0], "^ok")
+		b.Find(client("producer murmur2")[0], "^ok")
 		writers.Go(func() { b.race(ctx, name, client, keyed.New(reader)) })
 	}
-	own := b.client()
+	own := b.Client()
 	t.Cleanup(own.Close)
 	writers.Go(func() { b.race(ctx, "impatient", impatient(keyed.New(own)), keyed.New(own)) })
 	b.awaitProgress()
 	kills := 0
-	for end := time.Now().Add(*faultTime); kills < len(b.nodes) || time.Now().Before(end); kills++ {
+	for end := time.Now().Add(*faultTime); kills < len(b.Nodes) || time.Now().Before(end); kills++ {
 		time.Sleep(rand.N(2 * time.Second))
-		victims := []*node{b.nodes[kills%len(b.nodes)]}
+		victims := []*node{b.Nodes[kills%len(b.Nodes)]}
 		if kills%7 == 6 {
-			victims = b.nodes
+			victims = b.Nodes
 		}
 		for _, n := range victims {
-			n.kill()
+			n.Kill()
 		}
 		if len(victims) == 1 && kills%2 == 0 { // otherwise the node may be back before it has lost its partitions
 			b.awaitProgress()
 		}
 		for _, n := range victims {
-			n.launch()
+			n.Launch()
 		}
-		b.awaitHealthy()
+		b.AwaitHealthy()
 		b.awaitProgress()
 	}
 	stop()
@@ -189,9 +190,9 @@ func TestWritersRaceOnAccounts(t *testing.T) {
 
 func (b *bank) audit() {
 	logs := map[string][]event{}
-	for at, value := range b.read("accounts") {
+	for at, value := range b.Read("accounts") {
 		key, _, _ := strings.Cut(value, ":")
-		logs[key] = append(logs[key], event{at.offset, value})
+		logs[key] = append(logs[key], event{at.Offset, value})
 	}
 	for key, history := range b.histories {
 		slices.SortFunc(logs[key], func(a, b event) int { return cmp.Compare(a.offset, b.offset) })

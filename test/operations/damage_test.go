@@ -13,20 +13,21 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 )
 
 // segments returns the node's segment files of the partition t-0.
-func (n *node) segments() []string {
-	files, err := filepath.Glob(filepath.Join(n.dir, "logs", "t-0", "*.log"))
-	n.c.check(err)
+func segments(n *node) []string {
+	files, err := filepath.Glob(filepath.Join(n.Dir, "logs", "t-0", "*.log"))
+	n.Cluster.Check(err)
 	return files
 }
 
-func (c *cluster) flipByte(name string, position int64) {
+func flipByte(c *cluster, name string, position int64) {
 	data, err := os.ReadFile(name)
-	c.check(err)
-	c.overwrite(name, position, string([]byte{^data[position]}))
+	c.Check(err)
+	overwrite(c, name, position, string([]byte{^data[position]}))
 }
 
 // damages lists what can happen to the files of t-0, which has four segments. survive is the least number of its 3500
@@ -35,14 +36,14 @@ var damages = map[string]struct {
 	survive int
 	apply   func(c *cluster, segments []string)
 }{
-	"all segments emptied":   {0, func(c *cluster, s []string) { c.run("truncate -s 0 %s", strings.Join(s, " ")) }},
-	"directory removed":      {0, func(c *cluster, s []string) { c.check(os.RemoveAll(filepath.Dir(s[0]))) }},
-	"first segment removed":  {2400, func(c *cluster, s []string) { c.run("rm %s.*", strings.TrimSuffix(s[0], ".log")) }},
-	"middle segment removed": {2400, func(c *cluster, s []string) { c.run("rm %s.*", strings.TrimSuffix(s[1], ".log")) }},
-	"old segment cut":        {2900, func(c *cluster, s []string) { c.check(os.Truncate(s[1], 500_000)) }},
-	"byte flipped":           {3480, func(c *cluster, s []string) { c.flipByte(s[1], 300_000) }},
+	"all segments emptied":   {0, func(c *cluster, s []string) { c.Run("truncate -s 0 %s", strings.Join(s, " ")) }},
+	"directory removed":      {0, func(c *cluster, s []string) { c.Check(os.RemoveAll(filepath.Dir(s[0]))) }},
+	"first segment removed":  {2400, func(c *cluster, s []string) { c.Run("rm %s.*", strings.TrimSuffix(s[0], ".log")) }},
+	"middle segment removed": {2400, func(c *cluster, s []string) { c.Run("rm %s.*", strings.TrimSuffix(s[1], ".log")) }},
+	"old segment cut":        {2900, func(c *cluster, s []string) { c.Check(os.Truncate(s[1], 500_000)) }},
+	"byte flipped":           {3480, func(c *cluster, s []string) { flipByte(c, s[1], 300_000) }},
 	"topic id unreadable": {3500, func(c *cluster, s []string) {
-		c.overwrite(filepath.Join(filepath.Dir(s[0]), "partition.metadata"), 0, strings.Repeat("?", 30))
+		overwrite(c, filepath.Join(filepath.Dir(s[0]), "partition.metadata"), 0, strings.Repeat("?", 30))
 	}},
 }
 
@@ -50,88 +51,93 @@ var damages = map[string]struct {
 // reading it. With one node, every channel must report the damage, and the printed command must save the rest.
 func TestDamageIsReportedAndRepaired(t *testing.T) {
 	withOneAndThreeNodes(t, func(t *testing.T, size int) {
-		notified := new(transcript)
-		hook := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { _, _ = io.Copy(notified, r.Body) }))
+		var notified atomic.Bool
+		hook := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			body, _ := io.ReadAll(r.Body) // a short body does not count
+			if strings.Contains(string(body), "damaged records in t:0") {
+				notified.Store(true)
+			}
+		}))
 		defer hook.Close()
 		c := startCluster(t, size, "--set", "log.scrub.interval.ms=200", "--set", "notify.webhook.url="+hook.URL, "--set", "notify.delay.ms=0")
-		n := c.nodes[0]
+		n := c.Nodes[0]
 		for name, damage := range damages {
 			t.Log("damage:", name)
-			clear(c.acked)
-			c.run("gregor topic delete t --if-exists && gregor topic create t -c segment.bytes=1048576")
-			c.produce("t", 3500, 1000)
-			n.stop()
-			damage.apply(c, n.segments())
-			n.start()
+			clear(c.Acked)
+			c.Run("gregor topic delete t --if-exists && gregor topic create t -c segment.bytes=1048576")
+			c.Produce("t", 3500, 1000)
+			n.Stop()
+			damage.apply(c, segments(n))
+			n.Start()
 			if size > 1 {
-				c.awaitMetric(n, `gregor_replica_repairs_total{how="copied"} 1`)
-				c.awaitHealthy()
-				c.eventually("the old log is deleted", func() bool { return strings.Contains(c.run("gregor topic adopt"), "no logs") })
-				c.run("gregor partition move t:0 --to 0 --wait") // only the repaired replica is left
-				c.expectAll("t")
+				awaitMetric(c, n, `gregor_replica_repairs_total{how="copied"} 1`)
+				c.AwaitHealthy()
+				c.Eventually("the old log is deleted", func() bool { return strings.Contains(c.Run("gregor topic adopt"), "no logs") })
+				c.Run("gregor partition move t:0 --to 0 --wait") // only the repaired replica is left
+				c.ExpectAll("t")
 				continue
 			}
-			c.expectReported(n)
-			c.eventually("the webhook is called", func() bool { return strings.Contains(notified.String(), "damaged records in t:0") })
-			n.stop()
-			if _, err := os.Stat(filepath.Join(n.dir, "logs", ".kafka_cleanshutdown")); err != nil {
+			expectReported(c, n)
+			c.Eventually("the webhook is called", notified.Load)
+			n.Stop()
+			if _, err := os.Stat(filepath.Join(n.Dir, "logs", ".kafka_cleanshutdown")); err != nil {
 				t.Errorf("%s: the damage has prevented a clean shutdown: %v", name, err)
 			}
-			n.start()
-			c.repairAndCompare(damage.survive)
+			n.Start()
+			repairAndCompare(c, damage.survive)
 		}
 	})
 }
 
-func (c *cluster) awaitMetric(n *node, line string) {
+func awaitMetric(c *cluster, n *node, line string) {
 	c.Helper()
-	c.eventually("the metrics have "+line, func() bool {
-		_, metrics := n.get("/metrics?names=cluster")
+	c.Eventually("the metrics have "+line, func() bool {
+		_, metrics := n.Get("/metrics?names=cluster")
 		return strings.Contains(metrics, line)
 	})
 }
 
-func (c *cluster) expectReported(n *node) {
+func expectReported(c *cluster, n *node) {
 	c.Helper()
-	c.awaitProblem("Node 0 has damaged records in t:0")
-	doctor, err := c.try("gregor doctor --data-dir " + n.dir)
-	if c.expect(doctor, "gregor partition repair t:0"); err == nil {
+	c.AwaitProblem("Node 0 has damaged records in t:0")
+	doctor, err := c.Try("gregor doctor --data-dir " + n.Dir)
+	if expect(c, doctor, "gregor partition repair t:0"); err == nil {
 		c.Error("gregor doctor has succeeded")
 	}
-	c.expect(c.run("gregor partition list --unhealthy -o json"), `"damage":`)
-	if out, err := c.try("gregor partition elect t:0 --unclean"); err == nil || !strings.Contains(out, "partition repair t:0") {
+	expect(c, c.Run("gregor partition list --unhealthy -o json"), `"damage":`)
+	if out, err := c.Try("gregor partition elect t:0 --unclean"); err == nil || !strings.Contains(out, "partition repair t:0") {
 		c.Error("an unclean election does not point to the remedy")
 	}
-	c.awaitMetric(n, `gregor_problems{kind="replica_damaged",severity="critical"} 1`)
-	_, problems := n.get("/v1/problems")
-	c.expect(problems, "replica_damaged")
+	awaitMetric(c, n, `gregor_problems{kind="replica_damaged",severity="critical"} 1`)
+	_, problems := n.Get("/v1/problems")
+	expect(c, problems, "replica_damaged")
 }
 
 // repairAndCompare runs the remedy, and checks that exactly the offsets that it reports are lost.
-func (c *cluster) repairAndCompare(survive int) {
+func repairAndCompare(c *cluster, survive int) {
 	c.Helper()
-	status := c.awaitProblem("Node 0 has damaged records in t:0")
-	plan := c.run("%s", c.command(status, "gregor partition repair t:0"))
-	done := c.run("%s", c.command(status, "gregor partition repair --accept-loss"))
+	status := c.AwaitProblem("Node 0 has damaged records in t:0")
+	plan := c.Run("%s", command(c, status, "gregor partition repair t:0"))
+	done := c.Run("%s", command(c, status, "gregor partition repair --accept-loss"))
 	reported := offsetsIn(done)
 	if !slices.Equal(offsetsIn(plan), reported) {
 		c.Errorf("the repair has lost other offsets than it had announced")
 	}
-	c.awaitHealthy()
-	total := len(c.acked)
-	c.expect(c.run("gregor consume t -e | wc -l"), fmt.Sprint(total-len(reported)))
-	c.produce("t", 10, 10)
-	c.nodes[0].kill()
-	c.nodes[0].start()
+	c.AwaitHealthy()
+	total := len(c.Acked)
+	expect(c, c.Run("gregor consume t -e | wc -l"), fmt.Sprint(total-len(reported)))
+	c.Produce("t", 10, 10)
+	c.Nodes[0].Kill()
+	c.Nodes[0].Start()
 	var lost []int64
-	for _, at := range c.lost("t") {
-		lost = append(lost, at.offset)
+	for _, at := range c.Lost("t") {
+		lost = append(lost, at.Offset)
 	}
-	if !slices.Equal(lost, reported) || total-len(lost) < survive || len(c.acked) != total+10 {
+	if !slices.Equal(lost, reported) || total-len(lost) < survive || len(c.Acked) != total+10 {
 		c.Errorf("%d records are lost and %d reported; %d must survive; %d offsets were given twice",
-			len(lost), len(reported), survive, total+10-len(c.acked))
+			len(lost), len(reported), survive, total+10-len(c.Acked))
 	}
-	c.awaitHealthy()
+	c.AwaitHealthy()
 }
 
 func offsetsIn(report string) (offsets []int64) {
@@ -149,30 +155,30 @@ func offsetsIn(report string) (offsets []int64) {
 func TestScrubberFindsDamageWhileRunning(t *testing.T) {
 	withOneAndThreeNodes(t, func(t *testing.T, size int) {
 		c := startCluster(t, size)
-		n := c.nodes[size-1]
-		c.run("gregor topic create t -c segment.bytes=1048576")
-		c.produce("t", 2500, 1000)
-		old := n.segments()[0]
+		n := c.Nodes[size-1]
+		c.Run("gregor topic create t -c segment.bytes=1048576")
+		c.Produce("t", 2500, 1000)
+		old := segments(n)[0]
 		intact, err := os.ReadFile(old)
-		c.check(err)
-		c.flipByte(old, 400_000)
+		c.Check(err)
+		flipByte(c, old, 400_000)
 		if size > 1 {
-			c.awaitMetric(n, `gregor_replica_repairs_total{how="copied"} 1`)
-			c.awaitHealthy()
+			awaitMetric(c, n, `gregor_replica_repairs_total{how="copied"} 1`)
+			c.AwaitHealthy()
 			if copied, _ := os.ReadFile(old); !slices.Equal(copied, intact) {
 				t.Error("the segment is not as it was")
 			}
-			c.expectAll("t")
+			c.ExpectAll("t")
 			return
 		}
-		c.awaitProblem("consumers stop at the damage")
-		c.produce("t", 10, 10)
+		c.AwaitProblem("consumers stop at the damage")
+		c.Produce("t", 10, 10)
 		// A backup of the file ends the problem without a loss.
-		n.stop()
-		c.check(os.WriteFile(old, intact, 0o644))
-		n.start()
-		c.awaitHealthy()
-		c.expectAll("t")
+		n.Stop()
+		c.Check(os.WriteFile(old, intact, 0o644))
+		n.Start()
+		c.AwaitHealthy()
+		c.ExpectAll("t")
 	})
 }
 
@@ -180,21 +186,21 @@ func TestScrubberFindsDamageWhileRunning(t *testing.T) {
 func TestDamageAfterKillIsNotCutOffInSilence(t *testing.T) {
 	t.Parallel()
 	for name, damage := range map[string]func(c *cluster, segments []string){
-		"wrong bytes":     func(c *cluster, s []string) { c.overwrite(s[len(s)-1], 1000, "garbage!") },
-		"zeros":           func(c *cluster, s []string) { c.overwrite(s[len(s)-1], 4096, string(make([]byte, 4096))) },
-		"missing segment": func(c *cluster, s []string) { c.run("rm %s.*", strings.TrimSuffix(s[1], ".log")) },
+		"wrong bytes":     func(c *cluster, s []string) { overwrite(c, s[len(s)-1], 1000, "garbage!") },
+		"zeros":           func(c *cluster, s []string) { overwrite(c, s[len(s)-1], 4096, string(make([]byte, 4096))) },
+		"missing segment": func(c *cluster, s []string) { c.Run("rm %s.*", strings.TrimSuffix(s[1], ".log")) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c := startCluster(t, 1)
-			n := c.nodes[0]
-			c.run("gregor topic create t -c segment.bytes=1048576")
-			c.produce("t", 19, 200_000)
-			n.kill()
-			c.run("rm -f %s/logs/*.journal", n.dir)
-			damage(c, n.segments())
-			n.start()
-			c.repairAndCompare(14)
+			n := c.Nodes[0]
+			c.Run("gregor topic create t -c segment.bytes=1048576")
+			c.Produce("t", 19, 200_000)
+			n.Kill()
+			c.Run("rm -f %s/logs/*.journal", n.Dir)
+			damage(c, segments(n))
+			n.Start()
+			repairAndCompare(c, 14)
 		})
 	}
 }
@@ -203,22 +209,22 @@ func TestDamageAfterKillIsNotCutOffInSilence(t *testing.T) {
 func TestDamageOnAllReplicasLosesNothing(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, "--set", "log.scrub.interval.ms=200")
-	c.run("gregor topic create t -r 3 -c segment.bytes=1048576 -c min.insync.replicas=1")
-	c.run("gregor partition move t:0 --to 0,1 --wait")
-	c.produce("t", 3500, 1000)
-	for i, n := range c.nodes[:2] {
-		c.flipByte(n.segments()[i], 400_000)
+	c.Run("gregor topic create t -r 3 -c segment.bytes=1048576 -c min.insync.replicas=1")
+	c.Run("gregor partition move t:0 --to 0,1 --wait")
+	c.Produce("t", 3500, 1000)
+	for i, n := range c.Nodes[:2] {
+		flipByte(c, segments(n)[i], 400_000)
 	}
-	c.awaitProblem("consumers stop at the damage")
-	c.produce("t", 10, 10)
-	status := c.awaitProblem("may be damaged elsewhere")
-	c.run("%s", c.command(status, "gregor topic adopt --as"))
-	c.run("%s", c.command(status, "gregor partition repair --accept-loss"))
-	c.run("%s", c.command(c.awaitProblem("damaged records in t-damaged:0"), "gregor partition repair --accept-loss"))
-	c.awaitHealthy()
-	lost, other := c.lost("t"), c.read("t-damaged")
+	c.AwaitProblem("consumers stop at the damage")
+	c.Produce("t", 10, 10)
+	status := c.AwaitProblem("may be damaged elsewhere")
+	c.Run("%s", command(c, status, "gregor topic adopt --as"))
+	c.Run("%s", command(c, status, "gregor partition repair --accept-loss"))
+	c.Run("%s", command(c, c.AwaitProblem("damaged records in t-damaged:0"), "gregor partition repair --accept-loss"))
+	c.AwaitHealthy()
+	lost, other := c.Lost("t"), c.Read("t-damaged")
 	for _, at := range lost {
-		if value := c.acked[at]; other[position{"t-damaged", 0, at.offset}] != value {
+		if value := c.Acked[at]; other[position{Topic: "t-damaged", Offset: at.Offset}] != value {
 			t.Fatalf("%v is lost, although one node had it", at)
 		}
 	}

@@ -3,17 +3,19 @@
 package operations
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"os/exec"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 var (
@@ -34,25 +36,21 @@ var (
 type driver func(format string, arguments ...any) []string
 
 // drive starts one of clientNames. A driver serves one goroutine at a time.
-func (c *cluster) drive(name string) driver {
+func drive(c *cluster, name string) driver {
 	if name == "franz-go" {
-		return (&franzDriver{c: c, seeds: c.addresses(), consumers: map[[3]string]*kgo.Client{}}).run
+		return (&franzDriver{c: c, seeds: c.Addresses(), consumers: map[[3]string]*kgo.Client{}}).run
 	}
-	ctx, cancel := context.WithCancel(c.Context())
-	process, log := exec.CommandContext(ctx, "../compat/driver", name, strings.Join(c.addresses(), ",")), new(transcript)
-	process.Stderr = log
-	in, err1 := process.StdinPipe()
-	out, err2 := process.StdoutPipe()
-	c.check(errors.Join(err1, err2, process.Start()))
-	c.Cleanup(func() { _ = process.Wait() }) // it is killed
-	lines := bufio.NewReader(out)
+	program := exec.Command("../compat/driver", name, strings.Join(c.Addresses(), ","))
+	process, err := harness.StartPiped(program, filepath.Join(c.TempDir(), "log"))
+	c.Check(err)
+	c.Cleanup(process.Kill)
 	return func(format string, arguments ...any) []string {
-		defer time.AfterFunc(patience, cancel).Stop()
+		defer time.AfterFunc(harness.Patience, process.Kill).Stop()
 		command := fmt.Sprintf(format, arguments...)
-		fmt.Fprintln(in, command)
-		line, err := lines.ReadString('\n')
+		fmt.Fprintln(process.Input, command)
+		line, err := process.Output.ReadString('\n')
 		if err != nil {
-			c.Errorf("%s has not answered %q; SYSTEMS=clients installs it\n%s", name, command, log)
+			c.Errorf("%s has not answered %q; SYSTEMS=clients installs it\n%s", name, command, process.Log())
 			return []string{"failed " + err.Error()}
 		}
 		return strings.Split(strings.TrimSuffix(line, "\n"), "\t")
@@ -75,7 +73,7 @@ type franzDriver struct {
 }
 
 func (d *franzDriver) run(format string, arguments ...any) []string {
-	ctx, cancel := context.WithTimeout(d.c.Context(), patience)
+	ctx, cancel := context.WithTimeout(d.c.Context(), harness.Patience)
 	defer cancel()
 	results, err := []string{"ok"}, error(nil)
 	switch words := strings.Fields(fmt.Sprintf(format, arguments...)); words[0] {

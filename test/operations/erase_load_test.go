@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/app/buckets/buckettest"
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 const erasedKey = "ada@example.org"
@@ -49,15 +50,15 @@ type people struct {
 
 func startPeople(t *testing.T) *people {
 	p := &people{cluster: newCluster(t), store: buckettest.Start(t, "s3"), aborted: map[*kgo.Record]bool{}}
-	p.env = buckettest.Environment
+	p.Env = buckettest.Environment
 	flags := slices.Concat(quickUploads, fewPartitions, []string{"--bucket", p.store.URL})
-	first := p.add(flags...).start()
+	first := p.Add(flags...).Start()
 	for range 2 {
-		p.add(flags...).start("--join", first.address)
+		p.Add(flags...).Start("--join", first.Address)
 	}
-	p.awaitHealthy()
+	p.AwaitHealthy()
 	for _, topic := range peopleTopics {
-		p.run("gregor topic create %s -p %d -c delete.retention.ms=1000 %s", topic.name, topic.partitions, topic.configs)
+		p.Run("gregor topic create %s -p %d -c delete.retention.ms=1000 %s", topic.name, topic.partitions, topic.configs)
 	}
 	return p
 }
@@ -65,7 +66,7 @@ func startPeople(t *testing.T) *people {
 var fewPartitions = []string{"--set", "offsets.topic.num.partitions=1", "--set", "transaction.state.log.num.partitions=1"}
 
 func (p *people) producer(options ...kgo.Opt) *kgo.Client {
-	client := p.client(append(options, kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
+	client := p.Client(append(options, kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 	p.Cleanup(client.Close)
 	return client
 }
@@ -79,7 +80,7 @@ func (p *people) write(client *kgo.Client, keys ...string) (records []*kgo.Recor
 				if key == erasedKey {
 					kind = "private"
 				}
-				mark := func() []byte { return fmt.Appendf(nil, "%s-%d;", kind, lastValue.Add(1)) }
+				mark := func() []byte { return fmt.Appendf(nil, "%s-%d;", kind, harness.Unique()) }
 				noise := make([]byte, 400)
 				rand.Read(noise)
 				records = append(records, &kgo.Record{Topic: topic.name, Partition: partition, Key: []byte(key),
@@ -87,21 +88,21 @@ func (p *people) write(client *kgo.Client, keys ...string) (records []*kgo.Recor
 			}
 		}
 	}
-	ctx, cancel := context.WithTimeout(p.Context(), patience)
+	ctx, cancel := context.WithTimeout(p.Context(), harness.Patience)
 	defer cancel()
 	defer context.AfterFunc(ctx, client.Close)()
-	p.check(client.ProduceSync(ctx, records...).FirstErr())
+	p.Check(client.ProduceSync(ctx, records...).FirstErr())
 	p.written = append(p.written, records...)
 	return records
 }
 
 // begin writes a transaction, whose first batch has only erasedKey.
 func (p *people) begin() (end func(commit bool)) {
-	client := p.producer(kgo.TransactionalID(rand.Text()), kgo.TransactionTimeout(5*patience))
-	p.check(client.BeginTransaction())
+	client := p.producer(kgo.TransactionalID(rand.Text()), kgo.TransactionTimeout(5*harness.Patience))
+	p.Check(client.BeginTransaction())
 	records := append(p.write(client, erasedKey), p.write(client, "bob", erasedKey)...)
 	return func(commit bool) {
-		p.check(client.EndTransaction(p.Context(), kgo.TransactionEndTry(commit)))
+		p.Check(client.EndTransaction(p.Context(), kgo.TransactionEndTry(commit)))
 		for _, r := range records {
 			p.aborted[r] = !commit
 		}
@@ -134,7 +135,7 @@ func (p *people) fill() {
 	written := p.written[len(p.written)-1].Offset
 	p.fillSegment(erasedKey)
 	client := kadm.NewClient(p.producer())
-	p.eventually("the first segments are read from the bucket", func() bool { // their files stay for a while
+	p.Eventually("the first segments are read from the bucket", func() bool { // their files stay for a while
 		starts, err := client.ListLocalLogStartOffsets(p.Context(), "tiered", "tiered-indexed")
 		return err == nil && min(starts["tiered"][0].Offset, starts["tiered-indexed"][0].Offset) >= written
 	})

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 // erase runs the command for all topics at once, and returns its answers by topic.
@@ -29,7 +30,7 @@ func (p *people) erase(done bool) map[string]wire.Erased {
 			if !done {
 				timeout = 3 * time.Second
 			}
-			if _, err := p.try(fmt.Sprintf("gregor topic erase %s --key %s --yes --timeout %v -o json >%[1]s.json", topic.name, erasedKey, timeout)); done != (err == nil) {
+			if _, err := p.Try(fmt.Sprintf("gregor topic erase %s --key %s --yes --timeout %v -o json >%[1]s.json", topic.name, erasedKey, timeout)); done != (err == nil) {
 				p.Errorf("the erasure in %s ended with the error %v", topic.name, err)
 			}
 		})
@@ -38,7 +39,7 @@ func (p *people) erase(done bool) map[string]wire.Erased {
 	answers := map[string]wire.Erased{}
 	for _, topic := range peopleTopics {
 		var answer wire.Erased
-		p.check(json.Unmarshal([]byte(p.run("cat %s.json", topic.name)), &answer))
+		p.Check(json.Unmarshal([]byte(p.Run("cat %s.json", topic.name)), &answer))
 		if answers[topic.name] = answer; answer.Done != done || done && len(answer.Found) != int(topic.partitions) {
 			p.Fatalf("the answer for %s is %+v", topic.name, answer)
 		}
@@ -47,8 +48,8 @@ func (p *people) erase(done bool) map[string]wire.Erased {
 }
 
 func (p *people) searchAll(pattern *regexp.Regexp) findings {
-	found := p.searchDisks(pattern, p.nodes...)
-	maps.Copy(found, p.searchBucket(pattern, p.store))
+	found := searchDisks(p.cluster, pattern, p.Nodes...)
+	maps.Copy(found, searchBucket(p.cluster, pattern, p.store))
 	return found
 }
 
@@ -79,17 +80,17 @@ func (p *people) expectFindable() {
 
 // searchWhenReady starts a node, and freezes it for a search as soon as it is ready.
 func (p *people) searchWhenReady(n *node) findings {
-	n.launch()
-	for deadline := time.Now().Add(patience); ; time.Sleep(2 * time.Millisecond) {
-		if status, body := n.get("/readyz"); status == http.StatusOK {
+	n.Launch()
+	for deadline := time.Now().Add(harness.Patience); ; time.Sleep(2 * time.Millisecond) {
+		if status, body := n.Get("/readyz"); status == http.StatusOK {
 			break
-		} else if time.Now().After(deadline) || !n.running() {
+		} else if time.Now().After(deadline) || !n.Running() {
 			p.Fatalf("the node is not ready: %s", body)
 		}
 	}
-	p.check(n.process.Process.Signal(syscall.SIGSTOP))
-	found := p.searchDisks(erasedValues, n)
-	p.check(n.process.Process.Signal(syscall.SIGCONT))
+	p.Check(n.Process.Signal(syscall.SIGSTOP))
+	found := searchDisks(p.cluster, erasedValues, n)
+	p.Check(n.Process.Signal(syscall.SIGCONT))
 	return found
 }
 
@@ -100,25 +101,25 @@ func TestErasureLeavesNothing(t *testing.T) {
 	endFirst, endSecond := p.begin(), p.begin()
 	p.expectFindable()
 
-	down := p.nodes[0]
-	down.kill()
+	down := p.Nodes[0]
+	down.Kill()
 	p.write(p.producer(), erasedKey, "bob") // waits for new leaders
-	p.eventually("the erasures are recorded, and wait for the node", func() bool {
+	p.Eventually("the erasures are recorded, and wait for the node", func() bool {
 		return !slices.ContainsFunc(slices.Collect(maps.Values(p.erase(false))), func(e wire.Erased) bool {
 			return !e.Recorded || !strings.Contains(strings.Join(e.Waiting, " "), "node 0 is down")
 		})
 	})
-	p.awaitNothing("the running nodes have erased the values", func() findings { return p.searchDisks(erasedValues, p.nodes[1:]...) })
+	awaitNothing(p.cluster, "the running nodes have erased the values", func() findings { return searchDisks(p.cluster, erasedValues, p.Nodes[1:]...) })
 	endFirst(true)
 	endSecond(false)
 	p.fillSegment("bob") // so that the tombstones go to the bucket
 	p.expectTombstones()
-	if len(p.searchDisks(erasedValues, down)) == 0 {
+	if len(searchDisks(p.cluster, erasedValues, down)) == 0 {
 		t.Fatal("the node that is down has nothing to erase")
 	}
-	p.expectNothing("when the node is back", p.searchWhenReady(down))
-	p.awaitNothing("the erasure has ended by itself", func() findings { return p.searchAll(erasedKeys) })
-	p.expectNothing("after the first erasure", p.searchAll(erasedValues))
+	expectNothing(p.cluster, "when the node is back", p.searchWhenReady(down))
+	awaitNothing(p.cluster, "the erasure has ended by itself", func() findings { return p.searchAll(erasedKeys) })
+	expectNothing(p.cluster, "after the first erasure", p.searchAll(erasedValues))
 
 	// The key comes back, and this erasure empties the ends of the logs.
 	p.fillSegment(erasedKey)
@@ -127,8 +128,8 @@ func TestErasureLeavesNothing(t *testing.T) {
 			t.Errorf("%s has no other copies, but the command names %q", topic, answer.Unreached)
 		}
 	}
-	p.expectNothing("when the command has ended", p.searchAll(erasedValues))
-	p.awaitNothing("the tombstones have expired", func() findings { return p.searchAll(erasedKeys) })
+	expectNothing(p.cluster, "when the command has ended", p.searchAll(erasedValues))
+	awaitNothing(p.cluster, "the tombstones have expired", func() findings { return p.searchAll(erasedKeys) })
 	p.expectClientsReadOn()
 }
 
@@ -136,9 +137,9 @@ func TestErasureLeavesNothing(t *testing.T) {
 func (p *people) expectTombstones() {
 	for _, topic := range peopleTopics {
 		told := map[int32]bool{}
-		for at, value := range p.read(topic.name) {
+		for at, value := range p.Read(topic.name) {
 			if value == "" {
-				told[at.partition] = true
+				told[at.Partition] = true
 			} else if erasedValues.MatchString(value) {
 				p.Fatalf("a consumer gets %.20s at %v", value, at)
 			}
@@ -154,7 +155,7 @@ func (p *people) expectClientsReadOn() {
 	var readers sync.WaitGroup
 	clients := map[string]driver{}
 	for _, name := range clientNames {
-		client := p.drive(name)
+		client := drive(p.cluster, name)
 		clients[name] = client
 		readers.Go(func() { p.expectKept(name, client, "", 0) })
 	}
@@ -170,14 +171,14 @@ func (p *people) expectClientsReadOn() {
 func TestErasureSurvivesARestore(t *testing.T) {
 	t.Parallel()
 	p := startPeople(t)
-	p.eventually("the backup runs", p.succeeds("gregor backup start"))
+	p.Eventually("the backup runs", p.Succeeds("gregor backup start"))
 	p.fill()
-	p.eventually("the transactions have ended", p.succeeds("gregor txn list >list && ! grep -iE 'ongoing|prepare' list"))
-	p.run("gregor backup now --timeout 80s")
+	p.Eventually("the transactions have ended", p.Succeeds("gregor txn list >list && ! grep -iE 'ongoing|prepare' list"))
+	p.Run("gregor backup now --timeout 80s")
 	restore := fmt.Sprintf("gregor restore --from '%s' --time %s", p.store.URL, time.Now().Format(time.RFC3339Nano))
 
 	answers := p.erase(true)
-	p.expectNothing("when the command has ended", p.searchDisks(erasedValues, p.nodes...))
+	expectNothing(p.cluster, "when the command has ended", searchDisks(p.cluster, erasedValues, p.Nodes...))
 	held := p.expectNamed(answers)
 	newCopies := func() findings {
 		found := p.searchAll(erasedValues)
@@ -186,21 +187,21 @@ func TestErasureSurvivesARestore(t *testing.T) {
 	}
 
 	for _, topic := range peopleTopics {
-		p.run("%s --topic %s --as copy-%[2]s", restore, topic.name)
+		p.Run("%s --topic %s --as copy-%[2]s", restore, topic.name)
 	}
-	p.expectKept("the reader of a restored topic", p.drive("franz-go"), "copy-", 0)
-	p.awaitNothing("the restored topics' objects have no erased values", newCopies)
+	p.expectKept("the reader of a restored topic", drive(p.cluster, "franz-go"), "copy-", 0)
+	awaitNothing(p.cluster, "the restored topics' objects have no erased values", newCopies)
 
-	for _, n := range p.nodes {
-		n.kill()
-		p.check(os.RemoveAll(n.dir))
+	for _, n := range p.Nodes {
+		n.Kill()
+		p.Check(os.RemoveAll(n.Dir))
 	}
-	p.nodes = p.nodes[:1]
-	p.run("%s --data-dir data-0", restore)
-	p.expectNothing("after the restore", p.searchDisks(erasedValues, p.nodes...))
-	p.nodes[0].start()
-	p.expectKept("the reader of the restored cluster", p.drive("franz-go"), "", 0)
-	p.awaitNothing("the restored cluster has erased its copies of the objects", newCopies)
+	p.Nodes = p.Nodes[:1]
+	p.Run("%s --data-dir data-0", restore)
+	expectNothing(p.cluster, "after the restore", searchDisks(p.cluster, erasedValues, p.Nodes...))
+	p.Nodes[0].Start()
+	p.expectKept("the reader of the restored cluster", drive(p.cluster, "franz-go"), "", 0)
+	awaitNothing(p.cluster, "the restored cluster has erased its copies of the objects", newCopies)
 }
 
 // expectNamed checks that the answers name each object with an erased value, or its directory. It returns those objects.
@@ -209,8 +210,8 @@ func (p *people) expectNamed(answers map[string]wire.Erased) findings {
 	for _, answer := range answers {
 		named = append(named, regexp.MustCompile(`[^ ,]+/[^ ,]*`).FindAllString(strings.Join(answer.Unreached, " "), -1)...)
 	}
-	held := p.searchBucket(erasedValues, p.store)
-	p.find(strings.Join(held.names(), " "), "/backup/packs/.*/tiered/")
+	held := searchBucket(p.cluster, erasedValues, p.store)
+	p.Find(strings.Join(held.names(), " "), "/backup/packs/.*/tiered/")
 	for _, object := range held.names() {
 		if !slices.ContainsFunc(named, func(name string) bool { return strings.HasPrefix(object, name) }) {
 			p.Errorf("the command does not name %s, which has %s", object, held[object][0])

@@ -15,34 +15,36 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/test/harness"
 )
 
-func (c *cluster) createLoadTopics() {
-	c.run("gregor topic create events -p 3 && gregor topic create transfers -p %d", transferPartitions)
-	c.run("gregor topic create table -p 2 -c cleanup.policy=compact -c segment.ms=2000 -c min.cleanable.dirty.ratio=0.01")
+func createLoadTopics(c *cluster) {
+	c.Run("gregor topic create events -p 3 && gregor topic create transfers -p %d", transferPartitions)
+	c.Run("gregor topic create table -p 2 -c cleanup.policy=compact -c segment.ms=2000 -c min.cleanable.dirty.ratio=0.01")
 }
 
 // load writes transfers, and to events and table with an idempotent producer for each codec. stop is like transfer's.
-func (c *cluster) load() (stop func() map[string]bool) {
+func load(c *cluster) (stop func() map[string]bool) {
 	ctx, cancel := context.WithCancel(c.Context())
 	var mu sync.Mutex
 	var running sync.WaitGroup
 	c.Cleanup(running.Wait)
 	for _, codec := range []kgo.CompressionCodec{kgo.NoCompression(), kgo.GzipCompression(), kgo.SnappyCompression(), kgo.Lz4Compression(), kgo.ZstdCompression()} {
-		client := c.client(kgo.ProducerBatchCompression(codec), kgo.UnknownTopicRetries(-1))
+		client := c.Client(kgo.ProducerBatchCompression(codec), kgo.UnknownTopicRetries(-1))
 		context.AfterFunc(c.Context(), client.Close)
 		running.Go(func() {
 			for ; ctx.Err() == nil; time.Sleep(200 * time.Millisecond) {
 				records := []*kgo.Record{{Topic: "table", Key: fmt.Append(nil, rand.N(200))}} // a tombstone
 				for range 8 {
-					value := fmt.Appendf(nil, "%060d", lastValue.Add(1))
+					value := fmt.Appendf(nil, "%060d", harness.Unique())
 					records = append(records, &kgo.Record{Topic: "table", Key: fmt.Append(nil, rand.N(200)), Value: value},
 						&kgo.Record{Topic: "events", Key: fmt.Append(nil, rand.N(200)), Value: value, Headers: []kgo.RecordHeader{{Key: "trace", Value: value}}})
 				}
 				for _, result := range client.ProduceSync(c.Context(), records...) {
 					mu.Lock()
 					if r := result.Record; result.Err == nil {
-						c.acked[position{r.Topic, r.Partition, r.Offset}] = string(r.Value)
+						c.Acked[harness.PositionOf(r)] = string(r.Value)
 					} else if c.Context().Err() == nil {
 						c.Errorf("produce to %s: %v", r.Topic, result.Err)
 					}
@@ -51,7 +53,7 @@ func (c *cluster) load() (stop func() map[string]bool) {
 			}
 		})
 	}
-	transfers := c.transfer("teller")
+	transfers := transfer(c, "teller")
 	return func() map[string]bool {
 		cancel()
 		running.Wait()
@@ -60,14 +62,14 @@ func (c *cluster) load() (stop func() map[string]bool) {
 }
 
 // scan returns a topic's records and markers up to its current end, in the order of each partition.
-func (c *cluster) scan(topic string, isolation kgo.IsolationLevel) (records []*kgo.Record) {
+func scan(c *cluster, topic string, isolation kgo.IsolationLevel) (records []*kgo.Record) {
 	c.Helper()
-	client := c.client(kgo.ConsumeTopics(topic), kgo.KeepControlRecords(), kgo.FetchIsolationLevel(isolation), kgo.FetchMaxWait(200*time.Millisecond))
+	client := c.Client(kgo.ConsumeTopics(topic), kgo.KeepControlRecords(), kgo.FetchIsolationLevel(isolation), kgo.FetchMaxWait(200*time.Millisecond))
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(c.Context(), patience)
+	ctx, cancel := context.WithTimeout(c.Context(), harness.Patience)
 	defer cancel()
 	var unread map[int32]kadm.ListedOffset
-	c.eventually(topic+" has offsets", func() bool {
+	c.Eventually(topic+" has offsets", func() bool {
 		ends, err := kadm.NewClient(client).ListEndOffsets(ctx, topic)
 		unread = ends[topic]
 		return err == nil && ends.Error() == nil
@@ -79,15 +81,15 @@ func (c *cluster) scan(topic string, isolation kgo.IsolationLevel) (records []*k
 				delete(unread, r.Partition)
 			}
 		}
-		c.check(ctx.Err())
+		c.Check(ctx.Err())
 	}
 	return records
 }
 
 // committed returns the values that a read_committed consumer gets.
-func (c *cluster) committed(topic string) (values []string) {
+func committed(c *cluster, topic string) (values []string) {
 	c.Helper()
-	for _, r := range c.scan(topic, kgo.ReadCommitted()) {
+	for _, r := range scan(c, topic, kgo.ReadCommitted()) {
 		if !r.Attrs.IsControl() {
 			values = append(values, string(r.Value))
 		}
@@ -97,12 +99,12 @@ func (c *cluster) committed(topic string) (values []string) {
 
 // expectCopy compares all that a consumer sees. Of a compacted topic, it compares the offsets that both clusters hold,
 // and each key's last record.
-func (c *cluster) expectCopy(source *cluster, topic string, compacted bool) {
+func expectCopy(c *cluster, source *cluster, topic string, compacted bool) {
 	c.Helper()
 	view := func(of *cluster) (all map[position]string, last map[string]int64) {
 		all, last = map[position]string{}, map[string]int64{}
-		for _, r := range of.scan(topic, kgo.ReadUncommitted()) {
-			all[position{topic, r.Partition, r.Offset}] = fmt.Sprintf("%q %q %q %v", r.Key, r.Value, r.Headers, []any{r.Timestamp.UnixMilli(),
+		for _, r := range scan(of, topic, kgo.ReadUncommitted()) {
+			all[harness.PositionOf(r)] = fmt.Sprintf("%q %q %q %v", r.Key, r.Value, r.Headers, []any{r.Timestamp.UnixMilli(),
 				r.Attrs.CompressionType(), r.Attrs.TimestampType(), r.Attrs.IsTransactional(), r.Attrs.IsControl(), r.ProducerID, r.ProducerEpoch})
 			last[fmt.Sprint(r.Partition, r.Key)] = r.Offset
 		}
@@ -122,25 +124,25 @@ func (c *cluster) expectCopy(source *cluster, topic string, compacted bool) {
 }
 
 // startApplications runs testdata/Applications.java without local state. consumed returns what its group has read.
-func (c *cluster) startApplications() (consumed func() []string, stop func()) {
+func startApplications(c *cluster) (consumed func() []string, stop func()) {
 	program, err := filepath.Abs("testdata/Applications.java")
-	c.check(err)
-	n := newCluster(c.T).add()
-	n.launchCommand(java(newestJars, program, strings.Join(c.addresses(), ",")))
+	c.Check(err)
+	n := newCluster(c.T).Add()
+	n.LaunchCommand(java(newestJars, program, strings.Join(c.Addresses(), ",")))
 	consumed = func() []string {
-		if !n.running() && !n.process.ProcessState.Success() {
+		if !n.Running() && n.Process.Err() != nil {
 			c.Fatal("the applications have failed")
 		}
-		text, _ := os.ReadFile(n.c.home + "/consumed") // it is missing at first
+		text, _ := os.ReadFile(n.Cluster.Home + "/consumed") // it is missing at first
 		return strings.Fields(string(text))
 	}
 	return consumed, func() {
-		n.c.run("touch stop")
-		n.awaitExit()
+		n.Cluster.Run("touch stop")
+		n.AwaitExit()
 	}
 }
 
-func (c *cluster) expectOnce(who string, got, events []string) {
+func expectOnce(c *cluster, who string, got, events []string) {
 	c.Helper()
 	counts := map[string]int{}
 	for _, event := range got {

@@ -15,14 +15,14 @@ func TestClientsTakeRefusals(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := *shared
 			c.T = t
-			c.run("gregor topic create %s -p 7 -c key.index.enable=true", name)
-			client := c.drive(name)
+			c.Run("gregor topic create %s -p 7 -c key.index.enable=true", name)
+			client := drive(&c, name)
 			// expect returns the match of an expression in the results of a command.
 			expect := func(expression, format string, arguments ...any) string {
 				t.Helper()
 				results := strings.Join(client(format, arguments...), " | ")
 				t.Logf("%s: %s", fmt.Sprintf(format, arguments...), results)
-				return c.find(results, expression)
+				return c.Find(results, expression)
 			}
 			const written = `^ok (\d+)$`
 
@@ -48,7 +48,7 @@ func TestClientsTakeRefusals(t *testing.T) {
 			expect("^ok", "producer transactional")
 			expect("^ok", "begin")
 			expect(written, "append %s bob none aborted", name)
-			c.find(c.run("! echo rival | gregor produce %s --key bob --expect none", name), "still open")
+			c.Find(c.Run("! echo rival | gregor produce %s --key bob --expect none", name), "still open")
 			expect("^refused", "append %s ada none stale", name)
 			if name != "franz-go" { // it would commit the other records, so the program has to abort
 				expect("^failed", "commit")
@@ -58,8 +58,8 @@ func TestClientsTakeRefusals(t *testing.T) {
 			expect(written, "append %s bob none committed", name)
 			expect(written, "append %s ada %s fourth", name, version)
 			expect("^ok", "commit")
-			c.eventually("only the accepted records are committed", func() bool {
-				return c.run("gregor consume %s --key ada && gregor consume %[1]s --key bob", name) == "first\nsecond\nthird\nfourth\ncommitted\n"
+			c.Eventually("only the accepted records are committed", func() bool {
+				return c.Run("gregor consume %s --key ada && gregor consume %[1]s --key bob", name) == "first\nsecond\nthird\nfourth\ncommitted\n"
 			})
 		})
 	}

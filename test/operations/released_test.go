@@ -25,25 +25,25 @@ var firstMetrics = map[string][]string{
 func TestDashboardsOfTheFirstReleaseWork(t *testing.T) {
 	withOneAndThreeNodes(t, func(t *testing.T, size int) {
 		c := startCluster(t, size, "--set", "offsets.topic.num.partitions=1")
-		c.run("gregor topic create orders -p 1")
-		c.produce("orders", 10, 10)
-		c.expectAll("orders")
-		client := c.client()
+		c.Run("gregor topic create orders -p 1")
+		c.Produce("orders", 10, 10)
+		c.ExpectAll("orders")
+		client := c.Client()
 		defer client.Close()
 		var offsets kadm.Offsets
 		offsets.AddOffset("orders", 0, 4, -1)
-		c.check(kadm.NewClient(client).CommitAllOffsets(c.Context(), "billing", offsets))
+		c.Check(kadm.NewClient(client).CommitAllOffsets(c.Context(), "billing", offsets))
 
 		scrape := func() (pages string) {
-			for _, n := range c.nodes {
-				_, page := n.get("/metrics")
+			for _, n := range c.Nodes {
+				_, page := n.Get("/metrics")
 				pages += page
 			}
 			return pages
 		}
 		for kind, all := range firstMetrics {
 			for _, series := range all {
-				c.eventually("/metrics has the "+kind+" gregor_"+series, func() bool { // followers learn the high watermark later
+				c.Eventually("/metrics has the "+kind+" gregor_"+series, func() bool { // followers learn the high watermark later
 					pages, name := scrape(), series[:strings.IndexAny(series, "{ ")]
 					return strings.Contains(pages, "\ngregor_"+series) && strings.Contains(pages, "# TYPE gregor_"+name+" "+kind)
 				})
@@ -53,7 +53,7 @@ func TestDashboardsOfTheFirstReleaseWork(t *testing.T) {
 		for line := range strings.Lines(scrape()) {
 			if value, ok := strings.CutPrefix(line, "gregor_records_in_total "); ok {
 				n, err := strconv.Atoi(strings.TrimSpace(value))
-				c.check(err)
+				c.Check(err)
 				records += n
 			}
 		}
@@ -61,8 +61,8 @@ func TestDashboardsOfTheFirstReleaseWork(t *testing.T) {
 			t.Errorf("the nodes have counted %d records, want 10", records)
 		}
 
-		c.run("gregor config set --broker-defaults metrics.deprecated.enable=false")
-		c.eventually("the deprecated names are gone", func() bool {
+		c.Run("gregor config set --broker-defaults metrics.deprecated.enable=false")
+		c.Eventually("the deprecated names are gone", func() bool {
 			pages := scrape()
 			return strings.Count(pages, "\ngregor_ready ") == size && !strings.Contains(pages, "gregor_records_in_total")
 		})
@@ -72,11 +72,11 @@ func TestDashboardsOfTheFirstReleaseWork(t *testing.T) {
 func TestDumpHasTheFieldsOfTheFirstRelease(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1)
-	c.nodes[0].stop()
+	c.Nodes[0].Stop()
 	checked := map[any]bool{}
-	for line := range strings.Lines(c.run("gregor dump %s/metadata -o json", c.nodes[0].dir)) {
+	for line := range strings.Lines(c.Run("gregor dump %s/metadata -o json", c.Nodes[0].Dir)) {
 		var fields map[string]any
-		c.check(json.Unmarshal([]byte(line), &fields))
+		c.Check(json.Unmarshal([]byte(line), &fields))
 		kind := fields["type"]
 		if kind == "RegisterBroker" {
 			fields = fields["broker"].(map[string]any)
@@ -106,21 +106,21 @@ func TestSettingsOfTheFirstReleaseWork(t *testing.T) {
 				flags = append(flags, "--set", setting)
 			}
 			c := startCluster(t, 1, flags...)
-			c.run("gregor topic create kept -p 1 -c retention.ms=-1 -c remote.storage.enable=true")
-			c.run("gregor topic create dropped -p 1")
-			c.produce("kept", 5, 10)
-			c.produce("dropped", 5, 10)
-			client := c.client()
+			c.Run("gregor topic create kept -p 1 -c retention.ms=-1 -c remote.storage.enable=true")
+			c.Run("gregor topic create dropped -p 1")
+			c.Produce("kept", 5, 10)
+			c.Produce("dropped", 5, 10)
+			client := c.Client()
 			defer client.Close()
-			c.eventually("a retention of 0 has deleted the records", func() bool {
+			c.Eventually("a retention of 0 has deleted the records", func() bool {
 				starts, err := kadm.NewClient(client).ListStartOffsets(c.Context(), "dropped")
 				return err == nil && starts["dropped"][0].Offset == 5
 			})
-			c.expectAll("kept")
+			c.ExpectAll("kept")
 		})
 	}
 	const key = "security.inter.broker.protocol"
-	if out := newCluster(t).add().refuses("--set", key+"=SASL_PLAINTEXT"); !strings.Contains(out, key) {
+	if out := newCluster(t).Add().Refuses("--set", key+"=SASL_PLAINTEXT"); !strings.Contains(out, key) {
 		t.Errorf("the error does not name the setting: %s", out)
 	}
 }

@@ -57,23 +57,23 @@ func (f findings) search(name string, data []byte, pattern *regexp.Regexp) {
 var decompressor = kgo.DefaultDecompressor()
 
 // searchDisks searches every file of the nodes' data directories, and their output.
-func (c *cluster) searchDisks(pattern *regexp.Regexp, nodes ...*node) findings {
+func searchDisks(c *cluster, pattern *regexp.Regexp, nodes ...*node) findings {
 	found := findings{}
 	for _, n := range nodes {
-		if n.log != nil {
-			found.search("the output of "+n.address, []byte(n.log.String()), pattern)
+		if n.Process != nil {
+			found.search("the output of "+n.Address, []byte(n.Process.Log()), pattern)
 		}
-		c.eventually("no file is renamed or removed during the search", func() bool {
-			err := filepath.WalkDir(n.dir, func(name string, entry fs.DirEntry, err error) error {
+		c.Eventually("no file is renamed or removed during the search", func() bool {
+			err := filepath.WalkDir(n.Dir, func(name string, entry fs.DirEntry, err error) error {
 				if err != nil || !entry.Type().IsRegular() {
 					return err
 				}
 				data, err := os.ReadFile(name)
-				found.search(strings.TrimPrefix(name, c.home), data, pattern)
+				found.search(strings.TrimPrefix(name, c.Home), data, pattern)
 				return err
 			})
 			if !errors.Is(err, fs.ErrNotExist) {
-				c.check(err)
+				c.Check(err)
 			}
 			return err == nil
 		})
@@ -82,19 +82,19 @@ func (c *cluster) searchDisks(pattern *regexp.Regexp, nodes ...*node) findings {
 }
 
 // searchBucket searches every object of an S3 server. Names are relative to the prefix in its URL.
-func (c *cluster) searchBucket(pattern *regexp.Regexp, store *buckettest.Server) findings {
+func searchBucket(c *cluster, pattern *regexp.Regexp, store *buckettest.Server) findings {
 	u, err := url.Parse(store.Direct)
-	c.check(err)
+	c.Check(err)
 	keys := strings.Join(buckettest.Environment, " ")
 	client, err := minio.New(strings.TrimPrefix(u.Query().Get("endpoint"), "http://"), &minio.Options{Region: u.Query().Get("region"),
-		Creds: credentials.NewStaticV4(c.find(keys, `AWS_ACCESS_KEY_ID=(\S+)`), c.find(keys, `AWS_SECRET_ACCESS_KEY=(\S+)`), "")})
-	c.check(err)
+		Creds: credentials.NewStaticV4(c.Find(keys, `AWS_ACCESS_KEY_ID=(\S+)`), c.Find(keys, `AWS_SECRET_ACCESS_KEY=(\S+)`), "")})
+	c.Check(err)
 	found := findings{}
 	for listed := range client.ListObjects(c.Context(), u.Host, minio.ListObjectsOptions{Recursive: true}) {
-		c.check(listed.Err)
-		c.eventually(listed.Key+" is read or deleted", func() bool {
+		c.Check(listed.Err)
+		c.Eventually(listed.Key+" is read or deleted", func() bool {
 			object, err := client.GetObject(c.Context(), u.Host, listed.Key, minio.GetObjectOptions{})
-			c.check(err)
+			c.Check(err)
 			defer object.Close()
 			data, err := io.ReadAll(object)
 			found.search(strings.TrimPrefix("/"+listed.Key, u.Path+"/"), data, pattern)
@@ -104,7 +104,7 @@ func (c *cluster) searchBucket(pattern *regexp.Regexp, store *buckettest.Server)
 	return found
 }
 
-func (c *cluster) expectNothing(when string, found findings) {
+func expectNothing(c *cluster, when string, found findings) {
 	c.Helper()
 	for _, name := range found.names() {
 		c.Errorf("%s, %s has %d matches, such as %s", when, name, len(found[name]), found[name][0])
@@ -112,11 +112,11 @@ func (c *cluster) expectNothing(when string, found findings) {
 }
 
 // awaitNothing repeats a search until it finds nothing.
-func (c *cluster) awaitNothing(what string, search func() findings) {
+func awaitNothing(c *cluster, what string, search func() findings) {
 	c.Helper()
 	var found findings
-	defer func() { c.expectNothing("in the end", found) }()
-	c.eventually(what, func() bool {
+	defer func() { expectNothing(c, "in the end", found) }()
+	c.Eventually(what, func() bool {
 		found = search()
 		return len(found) == 0
 	})

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 var faultTime = flag.Duration("faults", 10*time.Second, "how long the tests with a steady load inject faults")
@@ -22,13 +24,13 @@ const transferPartitions = 6
 
 // transfer writes transactions until stop is called, each with the same value in two partitions. Some are aborted. stop
 // returns whether each value was committed, and leaves out those whose fate is unknown.
-func (c *cluster) transfer(id string, options ...kgo.Opt) (stop func() map[string]bool) {
+func transfer(c *cluster, id string, options ...kgo.Opt) (stop func() map[string]bool) {
 	ctx, cancel := context.WithCancel(c.Context())
 	outcomes, done := map[string]bool{}, make(chan struct{})
-	options = slices.Concat(c.login, []kgo.Opt{kgo.SeedBrokers(c.addresses()...), kgo.MetadataMinAge(100 * time.Millisecond), kgo.TransactionalID(id),
+	options = slices.Concat(c.Login, []kgo.Opt{kgo.SeedBrokers(c.Addresses()...), kgo.MetadataMinAge(100 * time.Millisecond), kgo.TransactionalID(id),
 		kgo.TransactionTimeout(10 * time.Second), kgo.DefaultProduceTopic("transfers"), kgo.RecordPartitioner(kgo.ManualPartitioner())}, options)
 	one := func(client *kgo.Client) error {
-		n, from := lastValue.Add(1), rand.Int32N(transferPartitions)
+		n, from := harness.Unique(), rand.Int32N(transferPartitions)
 		value := fmt.Appendf(nil, "%d-%x", n, rand.Int())
 		err := client.BeginTransaction()
 		if err == nil {
@@ -60,7 +62,7 @@ func (c *cluster) transfer(id string, options ...kgo.Opt) (stop func() map[strin
 }
 
 // expectTransfers checks the values that a read_committed consumer has printed.
-func (c *cluster) expectTransfers(who, printed string, outcomes map[string]bool) {
+func expectTransfers(c *cluster, who, printed string, outcomes map[string]bool) {
 	c.Helper()
 	counts := map[string]int{}
 	for _, value := range strings.Fields(printed) {
@@ -86,11 +88,11 @@ func (c *cluster) expectTransfers(who, printed string, outcomes map[string]bool)
 }
 
 // output is like run, but returns only the standard output, and keeps it out of the log.
-func (c *cluster) output(format string, arguments ...any) string {
+func output(c *cluster, format string, arguments ...any) string {
 	c.Helper()
-	c.run(format+" >output", arguments...)
-	text, err := os.ReadFile(c.home + "/output")
-	c.check(err)
+	c.Run(format+" >output", arguments...)
+	text, err := os.ReadFile(c.Home + "/output")
+	c.Check(err)
 	return string(text)
 }
 

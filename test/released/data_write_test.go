@@ -20,6 +20,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 var (
@@ -37,17 +38,18 @@ type release struct {
 }
 
 func startRelease(t *testing.T, format int, binary, dir string) release {
-	log, exited := new(nodeLog), make(chan struct{})
+	log := new(nodeLog)
 	process := exec.Command(binary, append(startArguments(format, dir), "--set", "log.cleaner.backoff.ms=100")...)
 	if format > 2 {
 		process.Args = append(process.Args, promptRetention...)
 	}
 	process.Dir, process.Stderr = dir, log
-	check(t, process.Start())
-	go func() { _ = process.Wait(); close(exited) }()
-	stop := func(s os.Signal) { _ = process.Process.Signal(s); <-exited } // Signal fails if the process has exited
-	t.Cleanup(func() { stop(os.Kill) })
-	return release{awaitNode(t, format, log, exited), binary, dir, stop}
+	running := harness.Launch(t, process)
+	stop := func(s os.Signal) {
+		_ = running.Signal(s) // fails if the process has exited
+		<-running.Exited()
+	}
+	return release{awaitNode(t, format, log, running.Exited()), binary, dir, stop}
 }
 
 // writeArchive has a release fill a data directory and report on it. Format 1 ends with a clean shutdown, and later

@@ -21,6 +21,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/app/cli"
 	"github.com/gregorhq/gregor/internal/connect/builtin"
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 // patience bounds every wait. It only turns a hang into a failure.
@@ -181,11 +182,7 @@ func check(t failer, err error) {
 
 func (n *node) eventually(what string, condition func() bool) {
 	n.Helper()
-	for deadline := time.Now().Add(patience); !condition(); time.Sleep(20 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			n.Fatalf("gave up waiting until %s", what)
-		}
-	}
+	harness.Eventually(n.T, what, condition)
 }
 
 func (n *node) request(r kmsg.Request) kmsg.Response {

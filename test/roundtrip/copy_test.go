@@ -30,6 +30,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/worker"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/registry"
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 // trip is a running group.
@@ -119,15 +120,20 @@ func (r *trip) connector(name string, options ...map[string]string) {
 // await waits for a connector to get somewhere. It fails the test if the connector fails.
 func (r *trip) await(name string, done func() bool) {
 	r.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); !done(); time.Sleep(50 * time.Millisecond) {
+	harness.Retry(r, func() error {
+		if done() {
+			return nil
+		}
 		var status struct {
 			Tasks []struct{ State, Trace string }
 		}
 		_ = workertest.Call("GET", r.url+"/connectors/"+name+"/status", nil, &status) // a new connector has none
-		if len(status.Tasks) > 0 && status.Tasks[0].State == "FAILED" || time.Now().After(deadline) {
-			r.Fatalf("the connector %s is stuck: %v\n%s", name, status, r.log.tail())
+		stuck := fmt.Errorf("the connector %s is stuck: %v\n%s", name, status, r.log.tail())
+		if len(status.Tasks) > 0 && status.Tasks[0].State == "FAILED" {
+			return harness.Permanent(stuck)
 		}
-	}
+		return stuck
+	})
 }
 
 // follow takes a snapshot, and then captures the changes. A row in a further table tells when each phase is over.

@@ -12,6 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 const (
@@ -147,19 +149,12 @@ func (l *load) changeTopics(ctx context.Context) error {
 
 // awaitInSync waits until all replicas are in sync, as an operator does before upgrading the next node.
 func (l *load) awaitInSync(ctx context.Context) error {
-	for {
+	return harness.Await(ctx, harness.NoTimeout, harness.Until("the replicas are in sync", func() bool {
 		m, err := l.admin.Metadata(ctx)
 		inSync := err == nil && len(m.Brokers) == nodeCount && len(m.Topics) > 0
 		m.Topics.EachPartition(func(p kadm.PartitionDetail) { inSync = inSync && p.Err == nil && len(p.ISR) == len(p.Replicas) })
-		if inSync {
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("the replicas are not in sync: %w", ctx.Err())
-		case <-time.After(20 * time.Millisecond):
-		}
-	}
+		return inSync
+	}))
 }
 
 // finish stops the clients and compares the topic with what was acknowledged.
@@ -169,12 +164,14 @@ func (l *load) finish(ctx context.Context) error {
 	if err := l.verify(ctx); err != nil {
 		return err
 	}
-	for l.consumed.Load() < l.sent.Load() {
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("the group has consumed %d of %d records: %w", l.consumed.Load(), l.sent.Load(), ctx.Err())
-		case <-time.After(20 * time.Millisecond):
+	err := harness.Await(ctx, harness.NoTimeout, func() error {
+		if l.consumed.Load() < l.sent.Load() {
+			return fmt.Errorf("the group has consumed %d of %d records", l.consumed.Load(), l.sent.Load())
 		}
+		return nil
+	})
+	if err != nil {
+		return err
 	}
 	l.stopRead()
 	l.reading.Wait()

@@ -26,6 +26,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 const nodeCount = 3
@@ -70,11 +72,7 @@ func run(ctx context.Context, from, to string, pause time.Duration) (err error) 
 	c := &cluster{dir: dir}
 	defer c.kill()
 	for i := range nodeCount {
-		address, err := freeAddress()
-		if err != nil {
-			return err
-		}
-		c.nodes = append(c.nodes, &node{id: i, address: address, data: filepath.Join(dir, "data-"+strconv.Itoa(i))})
+		c.nodes = append(c.nodes, &node{id: i, address: harness.Address(), data: filepath.Join(dir, "data-"+strconv.Itoa(i))})
 	}
 	for _, n := range c.nodes {
 		if err := c.start(ctx, n, from); err != nil {
@@ -114,20 +112,6 @@ func run(ctx context.Context, from, to string, pause time.Duration) (err error) 
 	return nil
 }
 
-var lastPort atomic.Int32
-
-// freeAddress returns a loopback address whose port is below the range that the kernel gives to outgoing connections,
-// so that it stays free while its node is down.
-func freeAddress() (address string, err error) {
-	for range 1000 {
-		var l net.Listener
-		if l, err = net.Listen("tcp", fmt.Sprint("127.0.0.1:", 12000+(os.Getpid()*500+int(lastPort.Add(1)))%20000)); err == nil {
-			return l.Addr().String(), l.Close()
-		}
-	}
-	return "", err
-}
-
 type cluster struct {
 	dir   string
 	nodes []*node
@@ -137,8 +121,7 @@ type node struct {
 	id      int
 	address string
 	data    string
-	command *exec.Cmd
-	ended   chan error
+	process *harness.Process
 }
 
 func (c *cluster) addresses() (all []string) {
@@ -154,63 +137,37 @@ func (c *cluster) start(ctx context.Context, n *node, binary string) error {
 	if n.id > 0 {
 		args = append(args, "--join", c.nodes[0].address)
 	}
-	log, err := os.OpenFile(filepath.Join(c.dir, fmt.Sprintf("node-%d.log", n.id)), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
+	process, err := harness.Start(exec.Command(binary, args...), filepath.Join(c.dir, fmt.Sprintf("node-%d.log", n.id)))
 	if err != nil {
 		return err
 	}
-	defer log.Close()
-	n.command, n.ended = exec.Command(binary, args...), make(chan error, 1)
-	n.command.Stdout, n.command.Stderr = log, log
-	if err := n.command.Start(); err != nil {
-		return err
-	}
-	go func() { n.ended <- n.command.Wait() }()
+	n.process = process
 	client, err := kgo.NewClient(kgo.SeedBrokers(n.address))
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	for {
-		select {
-		case <-n.ended:
-			state := n.command.ProcessState
-			n.command = nil // otherwise, kill would wait for n.ended again
-			return fmt.Errorf("node %d exited before it served clients: %v", n.id, state)
-		case <-ctx.Done():
-			return fmt.Errorf("node %d is not serving clients: %w", n.id, ctx.Err())
-		case <-time.After(20 * time.Millisecond):
-		}
+	return process.Await(ctx, harness.NoTimeout, harness.Until(fmt.Sprintf("node %d serves clients", n.id), func() bool {
 		brokers, err := kadm.NewClient(client).ListBrokers(ctx)
-		if err == nil && slices.ContainsFunc(brokers, func(b kadm.BrokerDetail) bool {
+		return err == nil && slices.ContainsFunc(brokers, func(b kadm.BrokerDetail) bool {
 			return n.address == net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
-		}) {
-			return nil
-		}
-	}
+		})
+	}))
 }
 
 func (c *cluster) stop(n *node) error {
-	if err := n.command.Process.Signal(syscall.SIGTERM); err != nil {
-		return err
+	if !n.process.Running() {
+		return fmt.Errorf("node %d exited on its own: %v", n.id, n.process.Command.ProcessState)
 	}
-	select {
-	case err := <-n.ended:
-		n.command = nil
-		if err != nil {
-			return fmt.Errorf("node %d did not stop cleanly: %w", n.id, err)
-		}
-		return nil
-	case <-time.After(30 * time.Second):
-		return fmt.Errorf("node %d is still running 30 s after SIGTERM", n.id)
+	if err := n.process.Stop(30 * time.Second); err != nil {
+		return fmt.Errorf("node %d did not stop cleanly: %w", n.id, err)
 	}
+	return nil
 }
 
 func (c *cluster) kill() {
 	for _, n := range c.nodes {
-		if n.command != nil {
-			_ = n.command.Process.Kill()
-			<-n.ended
-		}
+		n.process.Kill()
 	}
 }
 

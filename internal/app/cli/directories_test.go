@@ -36,8 +36,7 @@ func startProcess(t *testing.T, args ...string) (client *kgo.Client, kill func()
 	}
 	t.Cleanup(client.Close)
 	return client, func() {
-		_ = node.Process.Kill()
-		_ = node.Wait()
+		node.Kill()
 	}
 }
 

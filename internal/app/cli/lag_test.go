@@ -6,7 +6,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"net/http"
-	"os/exec"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -25,6 +25,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/console"
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 // lagNode is a node with connectors, which the commands use by default.
@@ -309,7 +310,7 @@ func TestLostNodeMakesLagUnknown(t *testing.T) {
 	if ranInOwnProcess(t) {
 		return
 	}
-	var nodes []*exec.Cmd
+	var nodes []*harness.Process
 	first, web := freeAddress(t), freeAddress(t)
 	for i := range 3 {
 		args := []string{"start", "--data-dir", t.TempDir(), "--set", "offsets.topic.num.partitions=2", "--http", web, "--listen", first}
@@ -341,7 +342,7 @@ func TestLostNodeMakesLagUnknown(t *testing.T) {
 	}
 	shows("/v1/problems", "1 topic has one replica")
 
-	if err := nodes[2].Process.Kill(); err != nil {
+	if err := nodes[2].Signal(os.Kill); err != nil {
 		t.Fatal(err)
 	}
 	shows("/v1/groups/g", `"lag_unknown":true`)

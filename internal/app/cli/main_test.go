@@ -17,21 +17,15 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/connector/datagen"
 	"github.com/gregorhq/gregor/internal/connect/connector/file"
 	"github.com/gregorhq/gregor/internal/connect/connector/mirror"
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 // process starts gregor in a separate process, which the test can kill.
-func process(t *testing.T, args ...string) *exec.Cmd {
+func process(t *testing.T, args ...string) *harness.Process {
 	t.Helper()
 	c := exec.Command(os.Args[0], args...)
 	c.Env = append(os.Environ(), runMain+"=1")
-	if err := c.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = c.Process.Kill()
-		_ = c.Wait()
-	})
-	return c
+	return harness.Launch(t, c)
 }
 
 // ranInOwnProcess lets a test that sets environment variables run in parallel with others. It runs the test in a new

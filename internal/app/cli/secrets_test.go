@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -17,6 +16,7 @@ import (
 	saslplain "github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 // TestSecretsStaySecret uses passwords, keys and tokens in many ways. It then checks that none of them appears in the
@@ -38,27 +38,9 @@ func TestSecretsStaySecret(t *testing.T) {
 		}
 		return string(text)
 	}
-	log, err := os.Create(inHome("log"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	node := h.command("start", "--secure", "--http", "off", "--listen", "127.0.0.1:0", "--log-level", "debug", "--set", "audit.topic=_audit",
+	node := h.start(0, "--secure", "--log-level", "debug", "--set", "audit.topic=_audit",
 		"--set", "sasl.oauthbearer.expected.issuer=http://127.0.0.1", "--set", "sasl.oauthbearer.expected.audience=kafka",
 		"--set", "sasl.oauthbearer.jwks.endpoint.url=file://"+write("keys.json", publicKeys), "--set", "ssl.key.password=planted-start")
-	node.Stderr = log
-	if err := node.Start(); err != nil {
-		t.Fatal(err)
-	}
-	ended := make(chan error, 1)
-	go func() { ended <- node.Wait() }()
-	t.Cleanup(func() { _ = node.Process.Kill() })
-	for !strings.Contains(read("log"), "msg=serving") {
-		select {
-		case err := <-ended:
-			t.Fatalf("the node exited: %v\n%s", err, read("log"))
-		case <-time.After(10 * time.Millisecond):
-		}
-	}
 
 	const secrets = ".local/share/gregor/secrets/"
 	messages := []string{
@@ -125,15 +107,12 @@ func TestSecretsStaySecret(t *testing.T) {
 		fetches.EachRecord(func(r *kgo.Record) { topic += string(r.Value) })
 	}
 	messages = append(messages, h.gregor("config", "get", "--broker", "0"), h.gregor("config", "get", "--broker-defaults"))
-	if err := node.Process.Signal(syscall.SIGTERM); err != nil {
-		t.Fatal(err)
-	}
-	if err := <-ended; err != nil {
+	if err := node.Stop(harness.Patience); err != nil {
 		t.Error(err)
 	}
 	audit := read(".local/share/gregor/audit.log")
 	for name, text := range map[string]string{
-		"the log": read("log"), "the audit log": audit, "the topic": topic, "messages": strings.Join(messages, "\n"),
+		"the log": node.Log(), "the audit log": audit, "the topic": topic, "messages": strings.Join(messages, "\n"),
 		"the dump": h.gregor("dump", inHome(".local/share/gregor/metadata")),
 	} {
 		if text == "" {

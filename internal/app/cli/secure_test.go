@@ -1,10 +1,8 @@
 package cli
 
 import (
-	"bufio"
 	"context"
 	"encoding/json"
-	"io"
 	"math/rand/v2"
 	"os"
 	"os/exec"
@@ -28,6 +26,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/server/porttest"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 // machine is a machine with its own home directory, on which gregor runs.
@@ -58,41 +57,23 @@ func (h machine) gregor(arguments ...string) string {
 
 // start starts a node and waits until it serves clients. If kill is not 0, it kills the node after that duration
 // instead.
-func (h machine) start(kill time.Duration, arguments ...string) *exec.Cmd {
+func (h machine) start(kill time.Duration, arguments ...string) *harness.Process {
 	h.t.Helper()
 	if !slices.Contains(arguments, "--listen") {
 		arguments = append(arguments, "--listen", "127.0.0.1:0")
 	}
 	c := h.command(append([]string{"start", "--http", "off"}, arguments...)...)
-	log, err := c.StderrPipe()
-	if err == nil {
-		err = c.Start()
-	}
-	if err != nil {
-		h.t.Fatal(err)
-	}
+	node := harness.Launch(h.t, c)
 	if kill > 0 {
 		time.Sleep(kill)
-		_ = c.Process.Kill()
-		_, _ = io.Copy(io.Discard, log)
-		_ = c.Wait()
+		node.Kill()
 		return nil
 	}
-	h.t.Cleanup(func() {
-		_ = c.Process.Kill()
-		_ = c.Wait()
-	})
-	var seen strings.Builder
-	lines := bufio.NewScanner(log)
-	for lines.Scan() {
-		seen.WriteString(lines.Text() + "\n")
-		if strings.Contains(lines.Text(), "msg=serving") {
-			go func() { _, _ = io.Copy(io.Discard, log) }()
-			return c
-		}
+	serves := harness.Until("the node serves", func() bool { return strings.Contains(node.Log(), "msg=serving") })
+	if err := node.Await(h.t.Context(), harness.Patience, serves); err != nil {
+		h.t.Fatal(err)
 	}
-	h.t.Fatalf("the node did not start:\n%s", seen.String())
-	return nil
+	return node
 }
 
 // options returns the client options for the settings in a Java properties file.
@@ -260,7 +241,7 @@ func TestOpenClusterBecomesSecure(t *testing.T) {
 	t.Parallel()
 	var hosts []machine
 	var addresses []string
-	var nodes []*exec.Cmd
+	var nodes []*harness.Process
 	var starts [][]string
 	for i := range 3 {
 		addresses = append(addresses, freeAddress(t))
@@ -273,10 +254,10 @@ func TestOpenClusterBecomesSecure(t *testing.T) {
 	}
 	restart := func(i int) {
 		t.Helper()
-		if err := nodes[i].Process.Signal(syscall.SIGTERM); err != nil {
+		if err := nodes[i].Signal(syscall.SIGTERM); err != nil {
 			t.Fatal(err)
 		}
-		if err := nodes[i].Wait(); err != nil {
+		if err := nodes[i].Err(); err != nil {
 			t.Errorf("node %d: %v", i, err)
 		}
 		nodes[i] = hosts[i].start(0, starts[i]...)

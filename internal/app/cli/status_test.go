@@ -2,7 +2,7 @@ package cli
 
 import (
 	"encoding/json"
-	"os/exec"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -10,6 +10,7 @@ import (
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/internal/protocol/server/porttest"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 // within repeats a command until its result is as expected, because a cluster's responses can be slightly stale.
@@ -57,7 +58,7 @@ func TestClusterWithoutAControllerShowsWhichBrokersAreDown(t *testing.T) {
 	if ranInOwnProcess(t) {
 		return
 	}
-	var nodes []*exec.Cmd
+	var nodes []*harness.Process
 	first := freeAddress(t)
 	for i := range 3 {
 		args := []string{"start", "--data-dir", t.TempDir(), "--http", "off", "--listen", first}
@@ -94,12 +95,12 @@ func TestClusterWithoutAControllerShowsWhichBrokersAreDown(t *testing.T) {
 	}
 }
 
-func kill(t *testing.T, c *exec.Cmd) {
+func kill(t *testing.T, c *harness.Process) {
 	t.Helper()
-	if err := c.Process.Kill(); err != nil {
+	if err := c.Signal(os.Kill); err != nil {
 		t.Fatal(err)
 	}
-	_ = c.Wait()
+	<-c.Exited()
 }
 
 func TestPartitionsAreMovedAndTheirLeadersElected(t *testing.T) {

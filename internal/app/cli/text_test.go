@@ -115,8 +115,7 @@ func TestSettingsOfAStoppedSecureNodeAreNotUsed(t *testing.T) {
 	if found, err := new(command.Connection).Resolve(); err != nil || found.TLS == nil {
 		t.Errorf("while the node runs: %+v, %v", found, err)
 	}
-	_ = secure.Process.Kill()
-	_ = secure.Wait()
+	secure.Kill()
 	if found, err := new(command.Connection).Resolve(); err != nil || found.TLS != nil || found.Bootstrap[0] != command.DefaultBootstrap {
 		t.Errorf("after it has stopped: %+v, %v", found, err)
 	}

@@ -6,7 +6,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"net"
 	"net/http"
 	"net/url"
 	"os"
@@ -27,6 +26,7 @@ import (
 	"github.com/gregorhq/gregor/internal/app/host"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/packaging/monitoring"
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 // TestPrometheus has Prometheus scrape a three-node cluster under load, and then stops one of the nodes.
@@ -127,33 +127,26 @@ func startPrometheus(t *testing.T, nodes []*daemon.Daemon, rules string) (await 
 	if err := os.WriteFile(dir+"/prometheus.yml", []byte(settings), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	free, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_ = free.Close()
-	server := exec.CommandContext(t.Context(), "prometheus", "--config.file", dir+"/prometheus.yml",
-		"--storage.tsdb.path", dir+"/data", "--web.listen-address", free.Addr().String(), "--log.level", "warn")
-	server.Stderr = os.Stderr
-	if err := server.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = server.Wait() })
+	address := harness.Address()
+	server := exec.Command("prometheus", "--config.file", dir+"/prometheus.yml",
+		"--storage.tsdb.path", dir+"/data", "--web.listen-address", address, "--log.level", "warn")
+	harness.Launch(t, server)
 	return func(query string) {
 		t.Helper()
 		var answer struct {
 			Error string
 			Data  struct{ Result []any }
 		}
-		for end := time.Now().Add(2 * time.Minute); len(answer.Data.Result) == 0; time.Sleep(50 * time.Millisecond) {
-			if answer.Error != "" || time.Now().After(end) {
-				t.Fatalf("no data for %s: %s", query, answer.Error)
-			}
-			r, err := http.Get("http://" + free.Addr().String() + "/api/v1/query?query=" + url.QueryEscape(query))
+		harness.Eventually(t, "there is data for "+query, func() bool {
+			r, err := http.Get("http://" + address + "/api/v1/query?query=" + url.QueryEscape(query))
 			if err == nil {
 				_ = json.NewDecoder(r.Body).Decode(&answer) // Prometheus returns plain text during startup
 				_ = r.Body.Close()
 			}
-		}
+			if answer.Error != "" {
+				t.Fatalf("no data for %s: %s", query, answer.Error)
+			}
+			return len(answer.Data.Result) > 0
+		})
 	}
 }

@@ -34,7 +34,10 @@ var (
 	gregor  = flag.String("gregor", "../../../bin/gregor", "path of the gregor binary")
 	results = flag.String("results", "../reports", "directory for the report")
 	rounds  = flag.Int("rounds", 5, "rounds of each comparison")
+	scale   = flag.Float64("scale", 1, "multiplies the amounts of data and the durations")
 )
+
+func scaled(n float64) float64 { return n * *scale }
 
 const recordBytes = 10_000
 
@@ -57,7 +60,7 @@ func TestBucket(t *testing.T) {
 	t.Run("throughput", func(t *testing.T) { bench{T: t, report: report}.throughput() })
 	t.Run("memory", func(t *testing.T) { bench{T: t, report: report}.memory() })
 	report.Note(targets.Legend(*rounds))
-	bench{T: t}.check(report.Write(*results, "bucket", "Object storage", 1))
+	bench{T: t}.check(report.Write(*results, "bucket", "Object storage", *scale))
 }
 
 func (b bench) check(err error) {
@@ -160,13 +163,13 @@ func (b bench) reading() {
 	url := buckettest.Start(b, "s3").Direct
 	b.start(url)
 	var consumed, downloaded []float64
-	end := b.fill(1e9)
+	end := b.fill(int(scaled(1e9)))
 	cpu := cputime.Seconds(b.node.PID())
 	for range *rounds + 1 {
 		consumed, downloaded = append(consumed, b.consume(end)), append(downloaded, b.download(url))
 	}
 	ratio, details := compare(consumed[1:], downloaded[1:], "MB/s")
-	cpu = (cputime.Seconds(b.node.PID()) - cpu) / float64(len(consumed))
+	cpu = (cputime.Seconds(b.node.PID()) - cpu) / scaled(float64(len(consumed)))
 	b.report.AtLeast("a consumer, against a plain download", 0.8, ratio, "×", fmt.Sprintf("%s; %.2f s of the node's CPU per GB", details, cpu))
 }
 
@@ -196,7 +199,7 @@ func (b bench) latency() {
 	ratio, details := b.withAndWithout("at 5 MB/s", "ms", func(topic string, began time.Time) float64 {
 		latencies := b.produce(topic, 1000, func(sent int) bool {
 			time.Sleep(time.Until(began.Add(time.Duration(sent) * 200 * time.Microsecond)))
-			return sent < 50_000
+			return float64(sent) < scaled(50_000)
 		})
 		return latencies[len(latencies)*99/100]
 	})
@@ -205,8 +208,8 @@ func (b bench) latency() {
 
 func (b bench) throughput() {
 	ratio, details := b.withAndWithout("at full speed", "MB/s", func(topic string, began time.Time) float64 {
-		const seconds = 10
-		return float64(len(b.produce(topic, 100, func(int) bool { return time.Since(began) < seconds*time.Second }))) / 1e4 / seconds
+		seconds := scaled(10)
+		return float64(len(b.produce(topic, 100, func(int) bool { return time.Since(began).Seconds() < seconds }))) / 1e4 / seconds
 	})
 	b.report.AtLeast("throughput of 100 B records with the backup", 0.85, ratio, "×", details)
 }
@@ -232,7 +235,7 @@ func (b bench) memory() {
 	b.start("file://" + b.TempDir())
 	var peaks []float64
 	for gigabytes := 2; gigabytes <= 20; gigabytes += 2 {
-		if end := b.fill(2e9); gigabytes == 2 || gigabytes == 20 {
+		if end := b.fill(int(scaled(2e9))); gigabytes == 2 || gigabytes == 20 {
 			b.consume(end)
 			status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", b.node.PID()))
 			b.check(err)

@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/test/bench/cputime"
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 // cluster is a running system with one or more nodes. Each node is a process on this machine.
@@ -48,7 +49,7 @@ type node struct {
 	dir        string
 	partitions string // the directory that contains the partitions' directories
 	command    func() *exec.Cmd
-	process    *process // nil while it is down
+	process    *harness.Process // nil while it is down
 }
 
 // firstTopic has one partition, and exists as long as its cluster.
@@ -57,15 +58,8 @@ const firstTopic = "first"
 func (n *node) addr() string { return "127.0.0.1:" + strconv.Itoa(n.port) }
 
 // start starts a node's process. Its output goes to a log file.
-func (c *cluster) start(n *node) error {
-	log, err := os.OpenFile(n.log(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
-	if err != nil {
-		return err
-	}
-	defer log.Close()
-	cmd := n.command()
-	cmd.Stdout, cmd.Stderr = log, log
-	n.process, err = c.processes.start(cmd)
+func (c *cluster) start(n *node) (err error) {
+	n.process, err = c.processes.start(harness.Start, n.command(), n.log())
 	return err
 }
 
@@ -76,7 +70,8 @@ func (n *node) stop(signal syscall.Signal) {
 	if n.process == nil {
 		return
 	}
-	n.process.stop(signal, 5*time.Minute) // Kafka needs minutes to close thousands of logs
+	_ = n.process.Signal(signal)
+	_ = n.process.Wait(5 * time.Minute) // Kafka needs minutes to close thousands of logs
 	n.process = nil
 }
 
@@ -168,24 +163,21 @@ func (c *cluster) bootstrap() string { return strings.Join(c.addrs(), ",") }
 // retry calls try until it succeeds, a node exits or the timeout has passed. The pauses grow with the time that has
 // passed, so that they add at most a few percent to a measurement.
 func (c *cluster) retry(what string, timeout time.Duration, try func(context.Context) error) error {
-	began := time.Now()
-	for {
-		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
-		err := try(ctx)
-		cancel()
-		if err == nil {
-			return nil
-		}
+	pause := func(waited time.Duration) time.Duration { return min(time.Millisecond+waited/30, 5*pollEvery) }
+	err := harness.AwaitPaced(context.Background(), pause, timeout, func() error {
 		for _, n := range c.nodes {
-			if n.process != nil && n.process.ended() {
-				return fmt.Errorf("%s: node %d exited: %v", what, n.id, n.process.err)
+			if n.process != nil && !n.process.Running() {
+				return harness.Permanent(fmt.Errorf("node %d exited: %v", n.id, n.process.Err()))
 			}
 		}
-		if time.Since(began) > timeout {
-			return fmt.Errorf("%s: timed out after %v: %w", what, timeout, err)
-		}
-		time.Sleep(min(time.Millisecond+time.Since(began)/30, 5*pollEvery))
+		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+		defer cancel()
+		return try(ctx)
+	})
+	if err != nil {
+		return fmt.Errorf("%s: %w", what, err)
 	}
+	return nil
 }
 
 // pollEvery is the interval between the client's retries.
@@ -249,7 +241,7 @@ func (c *cluster) controller() (leader *node, err error) {
 func (c *cluster) cpu() (seconds float64) {
 	for _, n := range c.nodes {
 		if n.process != nil {
-			seconds += cputime.Seconds(n.process.pid())
+			seconds += cputime.Seconds(n.process.PID())
 		}
 	}
 	return seconds
@@ -258,7 +250,7 @@ func (c *cluster) cpu() (seconds float64) {
 func (c *cluster) memory(of func(pid int) float64) (mb float64) {
 	for _, n := range c.nodes {
 		if n.process != nil {
-			mb += of(n.process.pid())
+			mb += of(n.process.PID())
 		}
 	}
 	return mb
@@ -267,7 +259,7 @@ func (c *cluster) memory(of func(pid int) float64) (mb float64) {
 // resetPeak resets the nodes' peak memory to their current usage.
 func (c *cluster) resetPeak() {
 	for _, n := range c.nodes {
-		_ = os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", n.process.pid()), []byte("5"), 0)
+		_ = os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", n.process.PID()), []byte("5"), 0)
 	}
 }
 

@@ -106,11 +106,11 @@ func (b builder) frozen() workload {
 				return nil, err
 			}
 			defer p.client.Close()
-			result := figures{"before_mb": c.memory(residentMB) - residentMB(follower.process.pid())}
+			result := figures{"before_mb": c.memory(residentMB) - residentMB(follower.process.PID())}
 			p.reset()
 			began := time.Now()
-			follower.process.signal(syscall.SIGSTOP)
-			defer func() { follower.process.signal(syscall.SIGCONT) }()
+			_ = follower.process.Signal(syscall.SIGSTOP)
+			defer func() { _ = follower.process.Signal(syscall.SIGCONT) }()
 			// The node may have responded to some requests just before it stopped, so wait for later acknowledgements.
 			if err := p.waitForAcks(began.Add(100*time.Millisecond), time.Minute); err != nil {
 				return nil, err
@@ -123,9 +123,9 @@ func (b builder) frozen() workload {
 			time.Sleep(time.Until(until))
 			result["longest_ms"] = max(result["longest_ms"], milliseconds(p.pause()))
 			result["p50_ms"], result["p99_ms"] = milliseconds(p.percentile(.5)), milliseconds(p.percentile(.99))
-			result["peak_mb"] = c.memory(peakMB) - peakMB(follower.process.pid())
+			result["peak_mb"] = c.memory(peakMB) - peakMB(follower.process.PID())
 			began = time.Now()
-			follower.process.signal(syscall.SIGCONT)
+			_ = follower.process.Signal(syscall.SIGCONT)
 			if err := c.waitForLeaders(2*time.Minute, true, probed); err != nil {
 				return nil, err
 			}

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 const (
@@ -220,15 +222,12 @@ func (g *consumerGroup) eachMissing(f func(acked time.Time)) {
 
 // waitForRecords waits until the group has consumed a record from each partition after time t.
 func (g *consumerGroup) waitForRecords(t time.Time, timeout time.Duration) error {
-	for deadline := time.Now().Add(timeout); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
+	try := harness.Until("the group consumes from each partition", func() bool {
 		g.mu.Lock()
-		late := slices.ContainsFunc(g.last, func(last time.Time) bool { return last.Before(t) })
-		g.mu.Unlock()
-		if !late {
-			return nil
-		}
-	}
-	return fmt.Errorf("the group consumed nothing from at least one partition for %v", timeout)
+		defer g.mu.Unlock()
+		return !slices.ContainsFunc(g.last, func(last time.Time) bool { return last.Before(t) })
+	})
+	return harness.AwaitEvery(context.Background(), 10*time.Millisecond, timeout, try)
 }
 
 // finish waits until the group has consumed all acknowledged records. It returns how many are missing after the

@@ -50,7 +50,7 @@ func (b builder) clusterPartitions() workload {
 // restartAll stops all nodes gracefully and measures how long they take to start again.
 func (c *cluster) restartAll(result figures, names []string) error {
 	for _, n := range c.nodes {
-		n.process.signal(syscall.SIGTERM)
+		_ = n.process.Signal(syscall.SIGTERM)
 	}
 	for _, n := range c.nodes {
 		n.stop(syscall.SIGTERM)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -8,6 +9,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 // groupLeave measures how fast a large group using the consumer protocol (KIP-848) reassigns the partitions of a member
@@ -123,7 +126,7 @@ func (g *heartbeatGroup) join(id string, leave chan struct{}) {
 // waitUntilAssigned waits until all partitions are assigned, and the given number of members each own at least one
 // partition.
 func (g *heartbeatGroup) waitUntilAssigned(partitions, members int) error {
-	for deadline := time.Now().Add(2 * time.Minute); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
+	return harness.AwaitEvery(context.Background(), 10*time.Millisecond, 2*time.Minute, func() error {
 		g.mu.Lock()
 		assigned, err := len(g.owners), g.firstErr
 		owners := map[string]bool{}
@@ -131,12 +134,14 @@ func (g *heartbeatGroup) waitUntilAssigned(partitions, members int) error {
 			owners[owner] = true
 		}
 		g.mu.Unlock()
-		if err != nil || assigned == partitions && len(owners) == members {
-			return err
+		if err != nil {
+			return harness.Permanent(err)
 		}
-	}
-	return fmt.Errorf("the group's %d members were not assigned all %d partitions within 2 minutes", members,
-		partitions)
+		if assigned != partitions || len(owners) != members {
+			return fmt.Errorf("the group's %d members were not assigned all %d partitions", members, partitions)
+		}
+		return nil
+	})
 }
 
 // runMember sends a member's heartbeats until the group is stopped or the member leaves.

@@ -1,47 +1,34 @@
 package main
 
 import (
-	"bufio"
 	"bytes"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
-	"syscall"
 	"time"
 
 	"github.com/gregorhq/gregor/test/bench/kafka"
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 // javaClient is the JVM that runs test/bench/java/Load.java. It serves all workloads and systems, so it has to warm up
 // only once, and each system meets the same compiled code.
 type javaClient struct {
 	config
-	process  *process
-	commands io.Writer
-	answers  *bufio.Reader
-	stderr   bytes.Buffer
-	warmed   float64 // seconds of warm-up since the JVM started
+	process *harness.Process
+	stderr  bytes.Buffer
+	warmed  float64 // seconds of warm-up since the JVM started
 }
 
 // start starts the JVM unless it is running. Its heap is that of Kafka's performance tools.
-func (j *javaClient) start() error {
+func (j *javaClient) start() (err error) {
 	if j.process != nil {
 		return nil
 	}
 	cmd := kafka.Java("-Xmx512m", "-cp", j.tool("java")+string(os.PathListSeparator)+filepath.Join(j.tool("jars"), "*"), "Load")
-	in, err := cmd.StdinPipe()
-	if err != nil {
-		return err
-	}
-	out, err := cmd.StdoutPipe()
-	if err != nil {
-		return err
-	}
 	j.stderr.Reset()
 	cmd.Stderr = &j.stderr
-	j.commands, j.answers = in, bufio.NewReader(out)
-	j.process, err = j.processes.start(cmd)
+	j.process, err = j.processes.start(harness.StartPiped, cmd, "")
 	return err
 }
 
@@ -51,14 +38,14 @@ func (j *javaClient) run(words ...any) (figures, error) {
 	if p == nil {
 		return nil, fmt.Errorf("the Java client failed on another system, and a new one would not be warm")
 	}
-	timeout := time.AfterFunc(loadTimeout, func() { p.signal(syscall.SIGKILL) })
+	timeout := time.AfterFunc(loadTimeout, p.Kill)
 	defer timeout.Stop()
-	_, _ = fmt.Fprintln(j.commands, words...) // if this fails, so does the read
-	line, err := j.answers.ReadString('\n')
+	_, _ = fmt.Fprintln(p.Input, words...) // if this fails, so does the read
+	line, err := p.Output.ReadString('\n')
 	if err != nil {
-		p.stop(syscall.SIGKILL, 0)
+		p.Kill()
 		j.process, j.warmed = nil, 0
-		return nil, fmt.Errorf("run the Java client with %v: %v: %s", words, p.err, lastLine(j.stderr.String()))
+		return nil, fmt.Errorf("run the Java client with %v: %v: %s", words, p.Err(), lastLine(j.stderr.String()))
 	}
 	return parseFigures(line)
 }

@@ -10,6 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 // probe is a producer with default settings that sends a record to each partition every few milliseconds. The timing of
@@ -113,15 +115,12 @@ func (p *probe) reset() {
 
 // waitForAcks waits until each partition has acknowledged a record after time t.
 func (p *probe) waitForAcks(t time.Time, timeout time.Duration) error {
-	for deadline := time.Now().Add(timeout); time.Now().Before(deadline); time.Sleep(10 * time.Millisecond) {
+	try := harness.Until("each partition acknowledges a record", func() bool {
 		p.mu.Lock()
-		late := slices.ContainsFunc(p.last, func(last time.Time) bool { return last.Before(t) })
-		p.mu.Unlock()
-		if !late {
-			return nil
-		}
-	}
-	return fmt.Errorf("a partition did not acknowledge any record for %v", timeout)
+		defer p.mu.Unlock()
+		return !slices.ContainsFunc(p.last, func(last time.Time) bool { return last.Before(t) })
+	})
+	return harness.AwaitEvery(context.Background(), 10*time.Millisecond, timeout, try)
 }
 
 // pause returns the longest time without an acknowledgement in any partition since the last reset.

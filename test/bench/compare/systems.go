@@ -88,7 +88,7 @@ func (s system) configureGregor(n, first *node, settings []string) {
 // configureKafka formats a KRaft node that is both broker and controller. Its heap is that of Kafka's start script.
 func (s system) configureKafka(c config, n *node, settings []string) error {
 	n.partitions = filepath.Join(n.dir, "data")
-	lines := kafka.SingleNode(n.dir, n.port)
+	lines := kafka.SingleNode(n.dir, n.port, n.port+1)
 	if c.nodes() > 1 {
 		var voters []string
 		for id := range c.nodes() {

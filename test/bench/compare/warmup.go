@@ -27,10 +27,10 @@ const jitPercent = "jit_percent"
 func (b *bench) measureCompiling(w workload, c *cluster) func() float64 {
 	before := map[int]float64{}
 	for _, n := range c.nodes {
-		before[n.process.pid()] = steady.CompilerSeconds(n.process.pid())
+		before[n.process.PID()] = steady.CompilerSeconds(n.process.PID())
 	}
 	if p := b.java.process; w.java && p != nil {
-		before[p.pid()] = steady.CompilerSeconds(p.pid())
+		before[p.PID()] = steady.CompilerSeconds(p.PID())
 	}
 	return func() (seconds float64) {
 		for pid, then := range before {

@@ -20,6 +20,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/testkit/connecttest"
 	"github.com/gregorhq/gregor/test/bench/steady"
 	"github.com/gregorhq/gregor/test/bench/targets"
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 var (
@@ -87,10 +88,8 @@ func (b *bench) check(err error) {
 // until is like connecttest.Eventually, but polls more often.
 func (b *bench) until(problem string, done func() bool) {
 	b.Helper()
-	for deadline := time.Now().Add(3 * time.Minute); !done(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			b.Fatal(problem)
-		}
+	if harness.AwaitEvery(b.Context(), 10*time.Millisecond, 3*time.Minute, harness.Until("done", done)) != nil {
+		b.Fatal(problem)
 	}
 }
 

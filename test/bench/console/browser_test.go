@@ -71,9 +71,9 @@ func (b *bench) browser() {
 		if i > 0 {
 			b.start()
 		}
-		b.populate(c.topics)
+		b.populate(max(int(float64(c.topics)**scale), 20))
 		b.fillFirstTopic()
-		time.Sleep(c.settle)
+		time.Sleep(time.Duration(float64(c.settle) * *scale))
 		views, bytes := b.walk()
 		first, slowest := views[0], slices.MaxFunc(views[1:], func(a, b view) int {
 			return cmp.Compare(a.median(), b.median())

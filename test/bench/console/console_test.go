@@ -37,7 +37,7 @@ var (
 	gregor  = flag.String("gregor", "../../../bin/gregor", "path of the gregor binary")
 	results = flag.String("results", "../reports", "directory for the report")
 	only    = flag.String("loads", "search,needle,large", "comma-separated loads to run")
-	scale   = flag.Float64("scale", 1, "multiplier for the number of records")
+	scale   = flag.Float64("scale", 1, "multiplier for the number of records, and of topics that the browser sees")
 )
 
 var loads = map[string]func(*bench){"search": (*bench).search, "needle": (*bench).needle, "large": (*bench).large,

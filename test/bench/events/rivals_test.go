@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/gregorhq/gregor/internal/connect/testkit/connecttest"
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 // startPostgres creates a table with the events of some keys, in the order in which Gregor gets them.
@@ -57,12 +58,10 @@ func (b bench) startPostgres(writers, keys int) *system {
 }
 
 func (b bench) startNATS() *system {
-	ctx, dir, address := b.Context(), b.TempDir(), fmt.Sprint("127.0.0.1:", connecttest.FreePort(b))
+	ctx, dir, address := b.Context(), b.TempDir(), harness.Address()
 	config := filepath.Join(dir, "nats.conf")
 	b.check(os.WriteFile(config, fmt.Appendf(nil, "listen: %q\njetstream { store_dir: %q, sync_interval: always }\n", address, dir), 0o644))
-	server := exec.Command("nats-server", "-c", config)
-	b.check(server.Start())
-	b.Cleanup(func() { _, _ = server.Process.Kill(), server.Wait() }) // Wait reports the kill
+	harness.Launch(b, exec.Command("nats-server", "-c", config))
 	var conn *nats.Conn
 	connecttest.Eventually(b, func() bool {
 		conn, _ = nats.Connect(address)

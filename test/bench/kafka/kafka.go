@@ -10,12 +10,12 @@ import (
 	"strings"
 )
 
-// SingleNode returns the configuration for a combined broker and controller. The controller listens on port+1.
-func SingleNode(dir string, port int) []string {
+// SingleNode returns the configuration for a combined broker and controller.
+func SingleNode(dir string, port, controllerPort int) []string {
 	return []string{
 		"process.roles=broker,controller", "node.id=1",
-		fmt.Sprintf("controller.quorum.voters=1@127.0.0.1:%d", port+1),
-		fmt.Sprintf("listeners=PLAINTEXT://127.0.0.1:%d,CONTROLLER://127.0.0.1:%d", port, port+1),
+		fmt.Sprintf("controller.quorum.voters=1@127.0.0.1:%d", controllerPort),
+		fmt.Sprintf("listeners=PLAINTEXT://127.0.0.1:%d,CONTROLLER://127.0.0.1:%d", port, controllerPort),
 		fmt.Sprintf("advertised.listeners=PLAINTEXT://127.0.0.1:%d", port),
 		"controller.listener.names=CONTROLLER", "log.dirs=" + filepath.Join(dir, "data"),
 		"offsets.topic.replication.factor=1", "transaction.state.log.replication.factor=1", "transaction.state.log.min.isr=1",

@@ -21,6 +21,7 @@ import (
 	"github.com/gregorhq/gregor/test/bench/kafka"
 	"github.com/gregorhq/gregor/test/bench/steady"
 	"github.com/gregorhq/gregor/test/bench/targets"
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 var (
@@ -86,16 +87,14 @@ func (b bench) connect(address string, options ...kgo.Opt) *kgo.Client {
 }
 
 func (b bench) startKafka() (address string) {
-	jars, dir, port := os.Getenv("GREGOR_LINK_JARS"), b.TempDir(), connecttest.FreePort(b)
-	address, controller := fmt.Sprint("127.0.0.1:", port), fmt.Sprint("127.0.0.1:", connecttest.FreePort(b))
-	properties, format, err := kafka.WriteProperties(jars, dir, append(kafka.SingleNode(dir, port), "controller.quorum.voters=1@"+controller,
-		"listeners=PLAINTEXT://"+address+",CONTROLLER://"+controller))
+	jars, dir, port := os.Getenv("GREGOR_LINK_JARS"), b.TempDir(), harness.Port()
+	address = fmt.Sprint("127.0.0.1:", port)
+	properties, format, err := kafka.WriteProperties(jars, dir, kafka.SingleNode(dir, port, harness.Port()))
 	b.check(err)
 	b.check(format.Run())
 	server := kafka.Server(jars, properties, "1g")
 	server.Env = append(os.Environ(), "JAVA_TOOL_OPTIONS=-Dorg.slf4j.simpleLogger.defaultLogLevel=off")
-	b.check(server.Start())
-	b.Cleanup(func() { _, _ = server.Process.Kill(), server.Wait() }) // Wait reports the kill
+	harness.Launch(b, server)
 	client := b.connect(address)
 	connecttest.Eventually(b, func() bool { return client.Ping(b.Context()) == nil }, "Kafka does not start")
 	return address

@@ -28,9 +28,10 @@ import (
 )
 
 var (
-	gregor   = flag.String("gregor", "../../../bin/gregor", "path of the gregor binary")
-	results  = flag.String("results", "../reports", "directory for the report")
-	duration = flag.Duration("duration", time.Minute, "how long the clients exceed their quotas")
+	gregor    = flag.String("gregor", "../../../bin/gregor", "path of the gregor binary")
+	results   = flag.String("results", "../reports", "directory for the report")
+	duration  = flag.Duration("duration", time.Minute, "how long the clients exceed their quotas")
+	tolerance = flag.Float64("tolerance", 5, "percentage by which a rate may differ from its quota; short runs need more")
 )
 
 // greedy is a client that ignores throttle times, and sends its next request as soon as it has a response.
@@ -81,8 +82,8 @@ func TestQuotas(t *testing.T) {
 	all.Wait()
 	for i, g := range clients {
 		report += fmt.Sprintf("| %s | %.0f | %.2f | %+.1f%% |\n", g.what, g.limit, rates[i], 100*(rates[i]/g.limit-1))
-		if math.Abs(rates[i]/g.limit-1) > 0.05 {
-			t.Errorf("%s: the rate is not within 5%% of the quota", g.what)
+		if math.Abs(rates[i]/g.limit-1) > *tolerance/100 {
+			t.Errorf("%s: the rate is not within %g%% of the quota", g.what, *tolerance)
 		}
 	}
 

@@ -111,8 +111,8 @@ func measure(load string) (string, error) {
 	}
 	defer theirs.close()
 	defer onInterrupt(func() {
-		ours.kill()
-		theirs.kill()
+		ours.process.Kill()
+		theirs.process.Kill()
 		n.close()
 	})()
 

@@ -12,6 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 // node is the Gregor node that holds the topics of one workload.
@@ -20,7 +22,7 @@ type node struct {
 	dir     string // for the node's data and the applications' state
 	epoch   time.Time
 	keys    [][]byte
-	process *exec.Cmd
+	process *harness.Process
 	client  *kgo.Client
 	admin   *kadm.Client
 }
@@ -51,13 +53,15 @@ func (n *node) start() (err error) {
 		return err
 	}
 	// The delay is just long enough for all of Java's threads to join the first generation. A restore is charged for it.
-	n.process = exec.Command(*gregor, "start", "--data-dir", filepath.Join(n.dir, "node"), "--listen", *broker, "--http", "off",
+	command := exec.Command(*gregor, "start", "--data-dir", filepath.Join(n.dir, "node"), "--listen", *broker, "--http", "off",
 		"--log-level", "warn", "--set", "group.initial.rebalance.delay.ms=100")
-	n.process.Stderr = os.Stderr
-	if err := n.process.Start(); err != nil {
+	command.Stderr = os.Stderr
+	n.process, err = harness.Start(command, "")
+	if err != nil {
 		return err
 	}
-	if err := until(10*time.Second, func() error { return n.client.Ping(context.Background()) }); err != nil {
+	ctx := context.Background()
+	if err := n.process.Await(ctx, patience, func() error { return n.client.Ping(ctx) }); err != nil {
 		return err
 	}
 	if n.load == restoring {
@@ -73,10 +77,7 @@ func (n *node) start() (err error) {
 
 func (n *node) close() {
 	n.client.Close()
-	if n.process != nil && n.process.Process != nil {
-		_ = n.process.Process.Kill()
-		_ = n.process.Wait()
-	}
+	n.process.Kill()
 	_ = os.RemoveAll(n.dir)
 }
 
@@ -133,7 +134,7 @@ func (n *node) produce(topic string, first, end int64, record func(int64) *kgo.R
 // few results, because the two sides would then have done different work.
 func (n *node) waitForResults(id string, input int64) error {
 	ctx := context.Background()
-	err := until(patience, func() error {
+	err := harness.Await(context.Background(), patience, func() error {
 		offsets, err := n.admin.FetchOffsets(ctx, id)
 		var committed int64
 		for _, o := range offsets[id+"-in"] {
@@ -161,13 +162,4 @@ func (n *node) waitForResults(id string, input int64) error {
 		return fmt.Errorf("%s has written %d results instead of %d", id, written, want)
 	}
 	return nil
-}
-
-// until calls try until it succeeds. After the timeout, it returns the last error.
-func until(timeout time.Duration, try func() error) error {
-	for deadline := time.Now().Add(timeout); ; time.Sleep(20 * time.Millisecond) {
-		if err := try(); err == nil || time.Now().After(deadline) {
-			return err
-		}
-	}
 }

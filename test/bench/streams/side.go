@@ -1,9 +1,7 @@
 package main
 
 import (
-	"bufio"
 	"fmt"
-	"io"
 	"log"
 	"os"
 	"os/exec"
@@ -13,6 +11,7 @@ import (
 
 	"github.com/gregorhq/gregor/test/bench/prewarm"
 	"github.com/gregorhq/gregor/test/bench/steady"
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 // patience limits each step of a pass.
@@ -20,14 +19,12 @@ const patience = 5 * time.Minute
 
 // side is the process that runs a workload in Go or in Java. It lives for all passes, so that the JVM stays warm.
 type side struct {
-	node     *node
-	name     string
-	id       string // the application id, which is also the prefix of its topics
-	state    string
-	process  *exec.Cmd
-	commands io.WriteCloser
-	answers  *bufio.Reader
-	sent     int64 // input records in all passes so far
+	node    *node
+	name    string
+	id      string // the application id, which is also the prefix of its topics
+	state   string
+	process *harness.Process
+	sent    int64 // input records in all passes so far
 }
 
 // pass is the result of processing one portion of input, or of one restore.
@@ -45,37 +42,28 @@ func startSide(n *node, name string) (s *side, err error) {
 		return nil, err
 	}
 	count := fmt.Sprint(n.passRecords())
+	var command *exec.Cmd
 	if name == "go" {
-		s.process = exec.Command(os.Args[0], "-broker", *broker, "-records", count, "-profile", *profile, "app", n.load, s.id, s.state)
+		command = exec.Command(os.Args[0], "-broker", *broker, "-records", count, "-profile", *profile, "app", n.load, s.id, s.state)
 	} else {
-		s.process = exec.Command("java", "-Xmx1g", "-cp", *java, "Bench", n.load, s.id, s.state, *broker, count, fmt.Sprint(threads()))
+		command = exec.Command("java", "-Xmx1g", "-cp", *java, "Bench", n.load, s.id, s.state, *broker, count, fmt.Sprint(threads()))
 	}
-	s.process.Stderr = os.Stderr
-	if s.commands, err = s.process.StdinPipe(); err != nil {
-		return nil, err
-	}
-	answers, err := s.process.StdoutPipe()
-	if err != nil {
-		return nil, err
-	}
-	s.answers = bufio.NewReader(answers)
-	return s, s.process.Start()
+	command.Stderr = os.Stderr
+	s.process, err = harness.StartPiped(command, "")
+	return s, err
 }
 
 func (s *side) close() {
-	defer time.AfterFunc(10*time.Second, s.kill).Stop()
-	_ = s.commands.Close()
-	_ = s.process.Wait()
+	_ = s.process.Input.Close()
+	_ = s.process.Wait(10 * time.Second)
 }
-
-func (s *side) kill() { _ = s.process.Process.Kill() }
 
 // ask sends a command, and parses the answer like fmt.Sscanf.
 func (s *side) ask(command, format string, values ...any) error {
-	defer time.AfterFunc(patience, s.kill).Stop()
-	_, err := fmt.Fprintln(s.commands, command)
+	defer time.AfterFunc(patience, s.process.Kill).Stop()
+	_, err := fmt.Fprintln(s.process.Input, command)
 	if err == nil {
-		_, err = fmt.Fscanf(s.answers, format+"\n", values...)
+		_, err = fmt.Fscanf(s.process.Output, format+"\n", values...)
 	}
 	if err != nil {
 		return fmt.Errorf("the %s side did not answer %q: %w", s.name, command, err)
@@ -92,7 +80,7 @@ func (s *side) pass() (p pass, err error) {
 	syscall.Sync() // so that this turn does not pay for the dirty pages of earlier ones
 	prewarm.File(s.state+".prewarm", written)
 
-	pid := s.process.Process.Pid
+	pid := s.process.PID()
 	began, compiled := time.Now(), steady.CompilerSeconds(pid)
 	var cpu, wall time.Duration
 	var kib float64

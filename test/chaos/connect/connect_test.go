@@ -8,6 +8,7 @@
 package connect
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -18,6 +19,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/connect/testkit/connecttest"
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 var (
@@ -169,17 +171,20 @@ func compare(t *testing.T, database *connecttest.Postgres, table string) {
 	}
 	difference := fmt.Sprintf("(SELECT 'missing', * FROM (%[1]s EXCEPT %[2]s) a LIMIT 5) UNION ALL "+
 		"(SELECT 'extra', * FROM (%[2]s EXCEPT %[1]s) b LIMIT 5)", rows("public."+table), rows("copy."+table))
-	var found []string
-	var err error
-	for until := time.Now().Add(3 * time.Minute); time.Now().Before(until); time.Sleep(time.Second) {
-		if found, err = database.Query(difference); err == nil && len(found) == 0 {
-			count, err := database.Query("SELECT count(*) FROM copy." + table)
-			if err != nil {
-				t.Fatal(err)
-			}
-			t.Logf("%s: all %s rows are equal", table, count[0])
-			return
+	err := harness.AwaitEvery(t.Context(), time.Second, 3*time.Minute, func() error {
+		found, err := database.Query(difference)
+		if len(found) > 0 {
+			return errors.New(strings.Join(found, "\n"))
 		}
+		return err
+	})
+	if err != nil {
+		t.Errorf("the copy of %s differs: %v", table, err)
+		return
 	}
-	t.Errorf("the copy of %s differs: %v\n%s", table, err, strings.Join(found, "\n"))
+	count, err := database.Query("SELECT count(*) FROM copy." + table)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Logf("%s: all %s rows are equal", table, count[0])
 }

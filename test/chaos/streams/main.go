@@ -17,16 +17,16 @@ import (
 	"fmt"
 	"log"
 	"math/rand/v2"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
-	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 var (
@@ -61,7 +61,7 @@ type testRun struct {
 	dir       string
 	broker    string
 	random    *rand.Rand
-	instances [3]*exec.Cmd
+	instances [3]*harness.Process
 	checker   *checker
 	counts    map[string]int // number of injected faults, by name
 }
@@ -73,11 +73,11 @@ func run() (err error) {
 	}
 	defer os.RemoveAll(dir)
 	d := &testRun{dir: dir, random: rand.New(rand.NewPCG(*seed, 0)), checker: newChecker(), counts: map[string]int{}}
-	stop, err := d.startNode()
+	node, err := d.startNode()
 	if err != nil {
 		return err
 	}
-	defer stop()
+	defer node.Kill()
 	client, err := kgo.NewClient(kgo.SeedBrokers(d.broker), kgo.RecordPartitioner(kgo.StickyKeyPartitioner(nil)))
 	if err != nil {
 		return err
@@ -126,22 +126,11 @@ func run() (err error) {
 	return d.compareWithJava(client, &d.checker.output)
 }
 
-func (d *testRun) startNode() (stop func(), err error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return nil, err
-	}
-	d.broker = l.Addr().String()
-	l.Close()
+func (d *testRun) startNode() (*harness.Process, error) {
+	d.broker = harness.Address()
 	node := exec.Command(*gregor, "start", "--data-dir", filepath.Join(d.dir, "node"), "--listen", d.broker, "--http", "off", "--log-level", "warn")
 	node.Stderr = os.Stderr
-	if err := node.Start(); err != nil {
-		return nil, err
-	}
-	return func() {
-		_ = node.Process.Kill()
-		_ = node.Wait()
-	}, nil
+	return harness.Start(node, "")
 }
 
 func nameOf(key string) string { return "name of " + key }
@@ -153,8 +142,8 @@ const keys = 97
 func prepare(client *kgo.Client) error {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	for client.Ping(ctx) != nil && ctx.Err() == nil {
-		time.Sleep(50 * time.Millisecond)
+	if err := harness.Await(ctx, harness.NoTimeout, func() error { return client.Ping(ctx) }); err != nil {
+		return err
 	}
 	made, err := kadm.NewClient(client).CreateTopics(ctx, 4, 1, nil, lines.Name(), names.Name(), copies.Name(), joined.Name(), sets.Name(), totals.Name())
 	if err := errors.Join(err, made.Error()); err != nil {
@@ -191,11 +180,11 @@ func (d *testRun) send(ctx context.Context, client *kgo.Client) error {
 
 func (d *testRun) stateDir(i int) string { return filepath.Join(d.dir, fmt.Sprint("instance-", i)) }
 
-func (d *testRun) start(i int) error {
+func (d *testRun) start(i int) (err error) {
 	c := exec.Command(os.Args[0], fmt.Sprintf("-exactly-once=%v", *once), "instance", d.broker, d.stateDir(i))
 	c.Stderr = os.Stderr
-	d.instances[i] = c
-	return c.Start()
+	d.instances[i], err = harness.Start(c, "")
+	return err
 }
 
 // kill kills an instance. It returns an error if the instance had already exited.
@@ -205,12 +194,10 @@ func (d *testRun) kill(i int) error {
 		return nil
 	}
 	d.instances[i] = nil
-	if err := c.Process.Kill(); err != nil {
-		return fmt.Errorf("instance %d exited unexpectedly: %w", i, c.Wait())
+	if !c.Running() {
+		return fmt.Errorf("instance %d exited unexpectedly: %v", i, c.Command.ProcessState)
 	}
-	if err := c.Wait(); c.ProcessState.ExitCode() >= 0 {
-		return fmt.Errorf("instance %d exited unexpectedly: %w", i, err)
-	}
+	c.Kill()
 	return nil
 }
 
@@ -221,10 +208,7 @@ func (d *testRun) stop(i int) error {
 		return nil
 	}
 	d.instances[i] = nil
-	if err := c.Process.Signal(syscall.SIGTERM); err != nil {
-		return err
-	}
-	return c.Wait()
+	return c.Stop(harness.Patience)
 }
 
 func (d *testRun) killAll() {
@@ -235,20 +219,19 @@ func (d *testRun) killAll() {
 
 // waitForResults waits until all results have arrived.
 func (d *testRun) waitForResults(reading <-chan error) error {
-	for end := time.Now().Add(3 * time.Minute); ; time.Sleep(time.Second) {
+	return harness.AwaitEvery(context.Background(), time.Second, 3*time.Minute, func() error {
 		count, example, err := d.checker.missing()
-		switch {
-		case err != nil:
-			return err
-		case count == 0:
+		if err != nil {
+			return harness.Permanent(err)
+		}
+		if count == 0 {
 			return nil
-		case time.Now().After(end):
-			return fmt.Errorf("%d results are missing, for example: %s", count, example)
 		}
 		select {
 		case err := <-reading:
-			return err
+			return harness.Permanent(fmt.Errorf("the reader of the results has stopped: %w", err))
 		default:
+			return fmt.Errorf("%d results are missing, for example: %s", count, example)
 		}
-	}
+	})
 }

@@ -14,6 +14,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 // javaPrefix is the name prefix of the topics that Reference.java writes to.
@@ -57,12 +59,15 @@ func (d *testRun) compareWithJava(client *kgo.Client, ours *output) error {
 	java := exec.CommandContext(ctx, "java", "-cp", *classPath, "test/chaos/streams/Reference.java",
 		d.broker, filepath.Join(d.dir, "java"), strconv.Itoa(groups))
 	java.Stderr = os.Stderr
-	if err := java.Start(); err != nil {
+	process, err := harness.Start(java, "")
+	if err != nil {
 		return err
 	}
-	exited := make(chan struct{})
-	go func() { _ = java.Wait(); cancel(); close(exited) }()
-	defer func() { cancel(); <-exited }()
+	defer process.Kill()
+	go func() {
+		<-process.Exited()
+		cancel()
+	}()
 
 	var theirs output
 	for theirs.records < ours.records {

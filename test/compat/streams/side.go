@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/streams"
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 // application is a streams application that one of the sides runs.
@@ -97,24 +98,17 @@ type javaSide struct {
 func startJava(classes string, log io.Writer) (*javaSide, error) {
 	c := exec.Command("java", "-Xmx1g", "-XX:TieredStopAtLevel=1", "-cp", classes, "Twin")
 	c.Stderr = log
-	in, err := c.StdinPipe()
+	jvm, err := harness.StartPiped(c, "")
 	if err != nil {
 		return nil, err
 	}
-	out, err := c.StdoutPipe()
-	if err != nil {
-		return nil, err
-	}
-	if err := c.Start(); err != nil {
-		return nil, err
-	}
-	j := &javaSide{in: in, answers: map[string]chan string{}, dead: map[string]string{}}
-	go j.listen(out, c)
+	j := &javaSide{in: jvm.Input, answers: map[string]chan string{}, dead: map[string]string{}}
+	go j.listen(jvm)
 	return j, nil
 }
 
-func (j *javaSide) listen(out io.Reader, c *exec.Cmd) {
-	lines := bufio.NewScanner(out)
+func (j *javaSide) listen(jvm *harness.Process) {
+	lines := bufio.NewScanner(jvm.Output)
 	lines.Buffer(nil, 1<<20)
 	for lines.Scan() {
 		what, rest, _ := strings.Cut(lines.Text(), " ")
@@ -131,7 +125,7 @@ func (j *javaSide) listen(out io.Reader, c *exec.Cmd) {
 		}
 		j.mu.Unlock()
 	}
-	err := c.Wait()
+	err := jvm.Err()
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.ended = fmt.Errorf("the JVM exited: %w", errors.Join(err, lines.Err(), io.EOF))

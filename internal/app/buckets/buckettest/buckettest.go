@@ -19,6 +19,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"github.com/gregorhq/gregor/internal/connect/testkit/connecttest"
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 const account, secret = "gregor", "secret-secret"
@@ -69,13 +70,13 @@ func AzureToken() string {
 }
 
 func startAzurite(t testing.TB) string {
-	port := fmt.Sprint(connecttest.FreePort(t))
-	process := exec.CommandContext(t.Context(), "azurite-blob", "--blobHost", "127.0.0.1", "--blobPort", port, "--location", t.TempDir(), "--disableTelemetry", "--silent")
+	port := fmt.Sprint(harness.Port())
+	process := exec.Command("azurite-blob", "--blobHost", "127.0.0.1", "--blobPort", port, "--location", t.TempDir(), "--disableTelemetry", "--silent")
 	process.Env = append(process.Environ(), "AZURITE_ACCOUNTS="+account+":"+base64.StdEncoding.EncodeToString([]byte(secret)))
-	if err := process.Start(); err != nil {
-		t.Fatalf("%v; use test/integration", err)
+	if process.Err != nil {
+		t.Fatalf("%v; use test/integration", process.Err)
 	}
-	t.Cleanup(func() { _ = process.Wait() })
+	harness.Launch(t, process)
 	connecttest.Eventually(t, func() bool {
 		request, _ := http.NewRequest(http.MethodPut, "http://127.0.0.1:"+port+"/"+account+"/kafka?restype=container&"+AzureToken(), nil)
 		response, err := http.DefaultClient.Do(request)

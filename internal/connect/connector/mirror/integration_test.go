@@ -5,7 +5,6 @@ package mirror_test
 import (
 	"fmt"
 	"os"
-	"syscall"
 	"testing"
 	"time"
 
@@ -16,6 +15,7 @@ import (
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/monitor"
 	"github.com/gregorhq/gregor/test/bench/kafka"
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 // apacheKafka is the address of an Apache Kafka broker.
@@ -25,26 +25,20 @@ func (a apacheKafka) Addr() string { return string(a) }
 
 // TestMoveFromApacheKafka is like TestMoveToAnotherCluster, but the old cluster runs Apache Kafka.
 func TestMoveFromApacheKafka(t *testing.T) {
-	jars, port := os.Getenv("GREGOR_KAFKA_JARS"), connecttest.FreePort(t)
+	jars, port := os.Getenv("GREGOR_KAFKA_JARS"), harness.Port()
 	if jars == "" {
 		t.Fatal("Apache Kafka is not installed; use make integration")
 	}
 	dir := t.TempDir()
-	properties, format, err := kafka.WriteProperties(jars, dir, append(kafka.SingleNode(dir, port), "group.initial.rebalance.delay.ms=0"))
+	lines := append(kafka.SingleNode(dir, port, harness.Port()), "group.initial.rebalance.delay.ms=0")
+	properties, format, err := kafka.WriteProperties(jars, dir, lines)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if out, err := format.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	server := kafka.Server(jars, properties, "400m")
-	if err := server.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = server.Process.Signal(syscall.SIGKILL)
-		_ = server.Wait()
-	})
+	harness.Launch(t, kafka.Server(jars, properties, "400m"))
 	broker := apacheKafka(fmt.Sprintf("127.0.0.1:%d", port))
 	connecttest.Eventually(t, func() bool {
 		c, err := kgo.NewClient(kgo.SeedBrokers(broker.Addr()))

@@ -28,6 +28,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/connector/s3"
 	"github.com/gregorhq/gregor/internal/connect/testkit/connecttest"
 	"github.com/gregorhq/gregor/internal/connect/testkit/workertest"
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 // The tests run in parallel, because each of them starts its own store and has to wait for it: a new store takes 17
@@ -134,23 +135,15 @@ func duckdb(t testing.TB, files map[string][]byte, query string) string {
 }
 
 // startProcess starts a worker in a separate process, and returns the address of its REST API.
-func startProcess(t testing.TB, program, broker string) (url string, process *exec.Cmd) {
+func startProcess(t testing.TB, program, broker string) (url string, process *harness.Process) {
 	t.Helper()
-	address := fmt.Sprintf("127.0.0.1:%d", connecttest.FreePort(t))
+	address := harness.Address()
 	properties := t.TempDir() + "/worker.properties"
 	text := "group.id=files\nvalue.converter=JsonConverter\nscheduled.rebalance.max.delay.ms=0\noffset.flush.interval.ms=100\n"
 	if err := os.WriteFile(properties, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	process = exec.Command(program, "connect", "-b", broker, "--listen", address, "--config", properties)
-	process.Stderr = t.Output()
-	if err := process.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		_ = process.Process.Kill()
-		_ = process.Wait()
-	})
+	process = harness.Launch(t, exec.Command(program, "connect", "-b", broker, "--listen", address, "--config", properties))
 	url = "http://" + address
 	connecttest.Eventually(t, func() bool {
 		response, err := http.Get(url + "/health")
@@ -182,7 +175,7 @@ func TestFilesAreTheSameAfterCrashes(t *testing.T) {
 			produce(t, broker.Addr(), from, from+70, 550)
 			if crashes && (from == 210 || from == 630) {
 				connecttest.Eventually(t, func() bool { return len(store.files()) >= from/100*3 }, "the files did not arrive")
-				if err := process.Process.Kill(); err != nil {
+				if err := process.Signal(os.Kill); err != nil {
 					t.Fatal(err)
 				}
 				_, process = startProcess(t, program, broker.Addr())

@@ -19,17 +19,15 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/gregorhq/gregor/internal/connect/testkit/workertest"
-	"github.com/gregorhq/gregor/internal/protocol/server/porttest"
+	"github.com/gregorhq/gregor/test/harness"
 )
 
-// Eventually waits until done returns true. It fails the test after two minutes. The timeout is that long because the
-// workers' group takes 45 seconds to notice that a worker was killed.
+// Eventually is like harness.Eventually, but takes the message of the failure. Its pauses do not grow, because many
+// conditions also drive a connector.
 func Eventually(t testing.TB, done func() bool, problem string) {
 	t.Helper()
-	for deadline := time.Now().Add(2 * time.Minute); !done(); time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal(problem)
-		}
+	if harness.AwaitEvery(context.Background(), 50*time.Millisecond, harness.Patience, harness.Until("done", done)) != nil {
+		t.Fatal(problem)
 	}
 }
 
@@ -50,7 +48,7 @@ type server struct {
 	user    string // the user that the process runs as, because databases refuse to run as root
 	dir     string
 	Port    int
-	process *exec.Cmd
+	process *harness.Process
 }
 
 // newServer finds a free port, and creates a directory.
@@ -68,49 +66,36 @@ func newServer(t testing.TB, owner string) server {
 			t.Fatal(err)
 		}
 	}
-	s.Port = FreePort(t)
+	s.Port = harness.Port()
 	return s
 }
 
-// FreePort returns an unused port, which stays free while its server is down.
-func FreePort(testing.TB) int { return porttest.Port() }
+// launch starts the server's process. It does not use harness.Launch, because a server that a test has restarted must
+// still outlive the connectors that use it.
+func (s *server) launch(command *exec.Cmd) {
+	s.t.Helper()
+	process, err := harness.Start(command, filepath.Join(s.dir, "output"))
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	s.process = process
+}
 
 // run starts the server's process, and waits until it is ready. If the process exits instead, as it may while the
 // system still cleans up after a killed one, run starts it again.
 func (s *server) run(command func() *exec.Cmd, ready func() bool) {
 	s.t.Helper()
-	log, err := os.CreateTemp(s.dir, "output")
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	defer log.Close()
-	started := false
-	defer func() {
-		if text, _ := os.ReadFile(log.Name()); !started {
-			s.t.Logf("the end of the server's output:\n%s", text[max(0, len(text)-4000):])
+	s.launch(command())
+	harness.Retry(s.t, func() error {
+		if !s.process.Running() {
+			s.t.Logf("starting the server again after: %v\n%s", s.process.Err(), s.process.Tail(500))
+			s.launch(command())
 		}
-	}()
-	s.process = nil
-	Eventually(s.t, func() bool {
-		if s.process != nil && isRunning(s.process.Process.Pid) {
-			return ready()
-		} else if s.process != nil {
-			s.t.Logf("starting the server again after: %v", s.process.Wait())
+		if !ready() {
+			return fmt.Errorf("the database did not start:\n%s", s.process.Tail(4000))
 		}
-		s.process = command()
-		s.process.Stdout, s.process.Stderr = log, log
-		if err := s.process.Start(); err != nil {
-			s.t.Fatal(err)
-		}
-		return false
-	}, "the database did not start")
-	started = true
-}
-
-// isRunning reports whether a child process has not exited yet.
-func isRunning(pid int) bool {
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	return err != nil || !bytes.Contains(stat, []byte(") Z ")) // without /proc, assume that it runs
+		return nil
+	})
 }
 
 func (s *server) command(path string, args ...string) *exec.Cmd {
@@ -127,15 +112,17 @@ func (s *server) command(path string, args ...string) *exec.Cmd {
 // Kill kills the server and its child processes, simulating a crash. PostgreSQL won't restart while a child is still
 // running.
 func (s *server) Kill() {
-	pid := s.process.Process.Pid
-	_ = syscall.Kill(pid, syscall.SIGSTOP) // so that it starts no more children
+	if !s.process.Running() {
+		return
+	}
+	pid := s.process.PID()
+	_ = s.process.Signal(syscall.SIGSTOP) // so that it starts no more children
 	children, _ := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/children", pid, pid))
 	for _, field := range strings.Fields(string(children)) {
 		child, _ := strconv.Atoi(field)
 		_ = syscall.Kill(child, syscall.SIGKILL)
 	}
-	_ = s.process.Process.Kill()
-	_ = s.process.Wait()
+	s.process.Kill()
 	for _, child := range strings.Fields(string(children)) {
 		Eventually(s.t, func() bool {
 			_, err := os.Stat("/proc/" + child + "/exe") // a process that has exited has no executable
@@ -314,13 +301,11 @@ func StartS3(t testing.TB, key, secret string) (port int) {
 	args := []string{"server", "-ip=127.0.0.1", "-dir=" + s.dir, "-s3", "-s3.config=" + s.dir + "/users.json", fmt.Sprintf("-s3.port=%d", s.Port), "-s3.port.iceberg=0",
 		"-master.telemetry=false", "-master.volumeSizeLimitMB=64", "-volume.max=0"}
 	for _, name := range []string{"master.port", "master.port.grpc", "volume.port", "volume.port.grpc", "filer.port", "filer.port.grpc", "s3.port.grpc"} {
-		args = append(args, fmt.Sprintf("-%s=%d", name, FreePort(t)))
+		args = append(args, fmt.Sprintf("-%s=%d", name, harness.Port()))
 	}
-	s.process = s.command("weed", args...)
-	s.process.Dir = s.dir
-	if err := s.process.Start(); err != nil {
-		t.Fatal(err)
-	}
+	weed := s.command("weed", args...)
+	weed.Dir = s.dir
+	s.launch(weed)
 	t.Cleanup(s.Kill)
 	return s.Port
 }

@@ -51,10 +51,7 @@ func (m *MongoDB) Start() {
 	if bin == "" {
 		m.t.Fatal("MongoDB is not installed; use make integration")
 	}
-	m.process = m.command(bin+"/mongod", "--dbpath", m.dir, "--port", strconv.Itoa(m.Port), "--bind_ip", "127.0.0.1", "--replSet", "test", "--wiredTigerCacheSizeGB", "0.25", "--nounixsocket")
-	if err := m.process.Start(); err != nil {
-		m.t.Fatal(err)
-	}
+	m.launch(m.command(bin+"/mongod", "--dbpath", m.dir, "--port", strconv.Itoa(m.Port), "--bind_ip", "127.0.0.1", "--replSet", "test", "--wiredTigerCacheSizeGB", "0.25", "--nounixsocket"))
 	if m.Client != nil {
 		m.awaitPrimary()
 	}

@@ -75,10 +75,7 @@ func (m *Mosquitto) secure() {
 // Start starts the server. Tests can call it after Kill.
 func (m *Mosquitto) Start() {
 	m.t.Helper()
-	m.process = m.command("mosquitto", "-c", m.dir+"/configuration")
-	if err := m.process.Start(); err != nil {
-		m.t.Fatal(err)
-	}
+	m.launch(m.command("mosquitto", "-c", m.dir+"/configuration"))
 	Eventually(m.t, func() bool {
 		_, err := m.client("mosquitto_pub", "-t", "open/start", "-n").CombinedOutput()
 		return err == nil
@@ -90,7 +87,7 @@ func (m *Mosquitto) Save() {
 	m.t.Helper()
 	file := m.dir + "/mosquitto.db"
 	_ = os.Remove(file)
-	if err := m.process.Process.Signal(syscall.SIGUSR1); err != nil {
+	if err := m.process.Signal(syscall.SIGUSR1); err != nil {
 		m.t.Fatal(err)
 	}
 	Eventually(m.t, func() bool {

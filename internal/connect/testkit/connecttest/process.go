@@ -10,17 +10,20 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 // Process is a node or worker that runs as a separate process. If the test fails, the end of its log is printed.
 type Process struct {
+	*harness.Process // of the latest start
+
 	URL     string // the base URL of the Connect REST API
 	Address string // the Kafka address; empty for a worker
 
-	t       testing.TB
-	args    []string
-	log     string
-	command *exec.Cmd
+	t    testing.TB
+	args []string
+	log  string
 }
 
 // startProcess runs a command until the test ends, and waits for its REST API to respond.
@@ -49,29 +52,12 @@ func startProcess(t testing.TB, url string, args ...string) *Process {
 // Start restarts the process after Kill. It does not wait for the process to become ready.
 func (p *Process) Start() {
 	p.t.Helper()
-	log, err := os.OpenFile(p.log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
+	process, err := harness.Start(exec.Command(p.args[0], p.args[1:]...), p.log)
 	if err != nil {
 		p.t.Fatal(err)
 	}
-	defer log.Close()
-	p.command = exec.Command(p.args[0], p.args[1:]...)
-	p.command.Stdout, p.command.Stderr = log, log
-	if err := p.command.Start(); err != nil {
-		p.t.Fatal(err)
-	}
+	p.Process = process
 }
-
-// Kill kills the process with SIGKILL.
-func (p *Process) Kill() {
-	_ = p.command.Process.Kill()
-	_ = p.command.Wait()
-}
-
-// Signal sends a signal to the process.
-func (p *Process) Signal(s os.Signal) { _ = p.command.Process.Signal(s) }
-
-// PID returns the process id.
-func (p *Process) PID() int { return p.command.Process.Pid }
 
 // Children returns the ids of the processes that the process has started. It works only on Linux.
 func (p *Process) Children() (pids []int) {
@@ -89,12 +75,10 @@ func (p *Process) Children() (pids []int) {
 	return pids
 }
 
-func freeAddress(t testing.TB) string { return fmt.Sprintf("127.0.0.1:%d", FreePort(t)) }
-
 // StartNode runs "gregor start" on free ports with the given extra flags. The gregor argument is the binary's path.
 func StartNode(t testing.TB, gregor string, flags ...string) *Process {
 	t.Helper()
-	address, host := freeAddress(t), freeAddress(t)
+	address, host := harness.Address(), harness.Address()
 	p := startProcess(t, "http://"+host+"/connect", append([]string{gregor, "start", "--data-dir", t.TempDir(), "--listen", address, "--http", host}, flags...)...)
 	p.Address = address
 	return p
@@ -125,7 +109,7 @@ func StartKafkaConnect(t testing.TB, broker string, properties ...string) *Proce
 // workerProperties writes a worker's configuration file. Both converters default to StringConverter.
 func workerProperties(t testing.TB, broker, group string, more []string) (url, file string) {
 	t.Helper()
-	url, file = "http://"+freeAddress(t), filepath.Join(t.TempDir(), "worker.properties")
+	url, file = "http://"+harness.Address(), filepath.Join(t.TempDir(), "worker.properties")
 	lines := append([]string{
 		"bootstrap.servers=" + broker, "listeners=" + url, "group.id=" + group,
 		"config.storage.topic=" + group + "-configs", "offset.storage.topic=" + group + "-offsets", "status.storage.topic=" + group + "-status",

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 // Redis is a Redis server.
@@ -28,10 +30,7 @@ func StartRedis(t testing.TB) *Redis {
 // Start starts the server. Tests can call it after Kill.
 func (r *Redis) Start() {
 	r.t.Helper()
-	r.process = r.command("redis-server", "--bind", "127.0.0.1", "--port", strconv.Itoa(r.Port), "--dir", r.dir, "--appendonly", "yes", "--appendfsync", "always")
-	if err := r.process.Start(); err != nil {
-		r.t.Fatal(err)
-	}
+	r.launch(r.command("redis-server", "--bind", "127.0.0.1", "--port", strconv.Itoa(r.Port), "--dir", r.dir, "--appendonly", "yes", "--appendfsync", "always"))
 	Eventually(r.t, func() bool { return r.Query("PING") == "PONG" }, "Redis did not start")
 }
 
@@ -66,10 +65,7 @@ func (o *OpenSearch) Start() {
 	if jars == "" {
 		o.t.Fatal("OpenSearch is not installed; use make integration")
 	}
-	o.process = exec.Command("java", "-Xmx512m", "-cp", jars+"/*", o.program, o.dir, strconv.Itoa(o.Port), strconv.Itoa(FreePort(o.t)))
-	if err := o.process.Start(); err != nil {
-		o.t.Fatal(err)
-	}
+	o.launch(exec.Command("java", "-Xmx512m", "-cp", jars+"/*", o.program, o.dir, strconv.Itoa(o.Port), strconv.Itoa(harness.Port())))
 	Eventually(o.t, func() bool {
 		response, err := http.Get(o.URL() + "/_cluster/health?wait_for_status=yellow")
 		if err != nil {
