@@ -23,6 +23,12 @@ build: ## build bin/gregor, a static binary
 bento: ## build bin/gregor-connector-bento, the Bento plugin; the first build can take half an hour
 	cd connect/bento && $(GO) build -mod=mod $(FLAGS) -o ../../bin/gregor-connector-bento ./cmd/gregor-connector-bento
 
+.PHONY: bento-test
+bento-test: ## test the Bento plugin, built with only its basic components
+	$(GO) test -C connect/bento -mod=mod -vet=off .
+	$(GO) build -C connect/bento -mod=mod -overlay testdata/overlay.json -o ../../bin/bento-test/ ./cmd/gregor-connector-bento
+	$(GO) test -count=1 -vet=off -tags integration,bento ./internal/connect/plugin -run TestBento -plugins ../../../bin/bento-test
+
 # The built front end is committed, so only these targets need Node.js.
 .PHONY: console console-check console-dev console-test
 WEB := internal/service/console/web
@@ -41,7 +47,7 @@ console-check: console ## lint the front end, and fail if its build differs from
 console-dev: $(WEB)/node_modules ## serve the front end from its sources, for the node at GREGOR_HTTP (http://127.0.0.1:9464)
 	cd $(WEB) && npm run dev
 
-console-test: console ## drive the console with Chromium against a real cluster; TESTS=jobs selects tests
+console-test: $(WEB)/node_modules console ## drive the console with Chromium against a real cluster; TESTS=jobs selects tests
 	$(MAKE) build
 	cd $(WEB) && npx playwright test $(TESTS)
 
@@ -53,28 +59,28 @@ CORES := $(shell getconf _NPROCESSORS_ONLN)
 test: ## run the tests
 	$(GO) test -vet=off -p $$(($(CORES) + 1)) -parallel $$(($(CORES) + 4)) ./...
 
-test-long: ## run the tests with ten times as many random inputs
-	GREGOR_TEST_ROUNDS=10 $(GO) test -timeout 30m ./...
+test-long: ## run the tests with ten times as many random inputs; PACKAGES selects packages
+	GREGOR_TEST_ROUNDS=10 $(GO) test -vet=off -timeout 30m $(or $(PACKAGES),./...)
 
-race: ## run the tests with the race detector (needs a C compiler)
-	CGO_ENABLED=1 $(GO) test -race ./...
+race: ## run the tests with the race detector (needs a C compiler); PACKAGES selects packages
+	CGO_ENABLED=1 $(GO) test -race -vet=off -timeout 20m $(or $(PACKAGES),./...)
 
 lint: ## gofmt, vet and staticcheck
 	@! gofmt -l $$(git ls-files '*.go') | grep .
-	$(GO) vet ./...
-	$(GO) run honnef.co/go/tools/cmd/staticcheck@v0.8.2 ./...
+	scripts/lint
 
-fuzz: ## run every fuzz target for SECONDS_EACH seconds (60)
+.PHONY: lint-python lint-workflows
+lint-python: ## ruff and mypy
+	scripts/lint-python
+
+lint-workflows: ## check the GitHub workflows with actionlint
+	$(GO) run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12 .github/workflows/*.yml
+
+fuzz: ## run every fuzz target for SECONDS_EACH seconds (60), or with INPUTS inputs
 	scripts/fuzz $(SECONDS_EACH)
 
-simulate: ## simulate N (1000) clusters with fault injection, and N/4 each with a share group, delayed records, several log directories, a bucket, a link and a key index
+simulate: ## simulate N (1000) clusters with fault injection; each seed chooses its own features
 	$(GO) run ./test/simulate -n $(N)
-	$(GO) run ./test/simulate -n $$((($(N) + 3) / 4)) -shares
-	$(GO) run ./test/simulate -n $$((($(N) + 3) / 4)) -timed
-	$(GO) run ./test/simulate -n $$((($(N) + 3) / 4)) -directories
-	$(GO) run ./test/simulate -n $$((($(N) + 3) / 4)) -bucket
-	$(GO) run ./test/simulate -n $$((($(N) + 3) / 4)) -link
-	$(GO) run ./test/simulate -n $$((($(N) + 3) / 4)) -keys
 
 simulate-mutants: ## check that the simulation finds planted bugs
 	$(GO) run ./test/simulate -mutants
@@ -92,6 +98,10 @@ upgrade: build ## upgrade a running cluster from each release to this commit, un
 
 operations: build ## run operators' bad days with real processes; needs root, to mount small file systems
 	SYSTEMS=s3,azure,kafka,clients test/integration -timeout 20m ./test/operations $(if $(TESTS),-run '$(TESTS)')
+
+.PHONY: life
+life: build ## take data through combinations of features, with real processes and an S3 server; TESTS=name selects tests
+	SYSTEMS=s3 test/integration -timeout 10m ./test/life $(if $(TESTS),-run '$(TESTS)')
 
 .PHONY: bucket-kills bench-bucket
 bucket-kills: build ## kill nodes and cut off their bucket for DURATION (20m), then delete all disks and restore the cluster
@@ -129,8 +139,8 @@ compat-streams: build ## compare streams with Java Kafka Streams on random topol
 record-streams: ## record the expected results of the streams tests with Java Kafka Streams
 	test/recorder/run
 
-integration: build ## test connectors against the real systems, such as PostgreSQL
-	test/integration
+integration: build ## test connectors against the real systems, such as PostgreSQL; PACKAGES selects packages
+	test/integration $(PACKAGES)
 
 record-connect: ## record the expected results of the converters and transformations with Java's Kafka Connect
 	test/recorder/connect/run
@@ -148,16 +158,16 @@ bench-connect: build ## benchmark connectors and the schema registry; BENCH_FLAG
 	SYSTEMS=postgres,s3,java test/integration -timeout 30m -v ./test/bench/connect $(BENCH_FLAGS)
 
 bench-console: build ## measure the console's search and pages; BENCH_FLAGS="-loads search -scale 0.2" selects and scales loads
-	$(GO) test -count=1 -timeout 30m -tags integration -v ./test/bench/console $(BENCH_FLAGS)
+	$(GO) test -count=1 -vet=off -timeout 30m -tags integration -v ./test/bench/console $(BENCH_FLAGS)
 
 bench-browser: $(WEB)/node_modules ## measure how fast Chromium shows the console's pages; takes three minutes
-	$(MAKE) bench-console BENCH_FLAGS="-loads browser"
+	$(MAKE) bench-console BENCH_FLAGS="-loads browser $(BENCH_FLAGS)"
 
 bench-quotas: build ## check that client quotas hold within 5%; takes two minutes
-	$(GO) test -count=1 -tags integration -v ./test/bench/quotas
+	$(GO) test -count=1 -vet=off -tags integration -v ./test/bench/quotas $(BENCH_FLAGS)
 
 bench-timed: build ## measure how late 1 million delayed records are delivered; takes 90 seconds
-	$(GO) test -count=1 -tags integration -v ./test/bench/timed
+	$(GO) test -count=1 -vet=off -tags integration -v ./test/bench/timed $(BENCH_FLAGS)
 
 bench-bucket: build ## measure tiered storage and the backup; needs 25 GB of disk; BENCH_FLAGS="-run /read" selects a part
 	SYSTEMS=s3 test/integration -timeout 30m -v ./test/bench/bucket $(BENCH_FLAGS)

@@ -14,11 +14,12 @@ BROKER_LOG=/dev/null
 settings=group.initial.rebalance.delay.ms=0
 
 # The port is below the range that the kernel gives to other sockets, so it stays free while its node is down.
+# It is also below the ports of the browser tests and of test/harness, which may run at the same time.
 free_port() {
 	python3 -c '
 import random, socket
 while True:
-    port = random.randrange(10000, 30000)
+    port = random.randrange(10000, 19000)
     with socket.socket() as s:
         if s.connect_ex(("127.0.0.1", port)):
             break

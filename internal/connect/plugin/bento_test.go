@@ -3,6 +3,7 @@
 package plugin_test
 
 import (
+	"flag"
 	"fmt"
 	"io"
 	"net/http"
@@ -18,10 +19,12 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/worker"
 )
 
+var bentoDir = flag.String("plugins", "../../../bin", "directory of gregor-connector-bento")
+
 // TestBento generates 100 records with a Bento input and sends them to an HTTP server with a Bento output. The server
 // rejects every tenth record.
 func TestBento(t *testing.T) {
-	programs, err := filepath.Abs("../../../bin")
+	programs, err := filepath.Abs(*bentoDir)
 	if err != nil {
 		t.Fatal(err)
 	}

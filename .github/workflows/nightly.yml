@@ -1,0 +1,12 @@
+name: nightly
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+permissions:
+  contents: read
+jobs:
+  nightly:
+    uses: ./.github/workflows/stage.yml
+    with:
+      stage: nightly
