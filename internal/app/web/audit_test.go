@@ -122,6 +122,7 @@ func (w *auditWalk) links() {
 	w.change("POST /v1/links/old/pause", "", "paused the link old")
 	w.change("POST /v1/links/old/resume", "", "resumed the link old")
 	w.change("POST /v1/links/old/promote", "{}", "promoted the link old")
+	w.next("asked to promote the link old")
 	w.Link("lost")
 	w.change("POST /v1/links/lost/failover", "", "failed over the link lost")
 }

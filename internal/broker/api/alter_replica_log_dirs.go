@@ -9,29 +9,12 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/replica"
 	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
-	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // handleAlterReplicaLogDirs starts moving replicas between this node's log directories (KIP-113). If the request
 // names a partition more than once, the last directory wins, as in Kafka.
 func handleAlterReplicaLogDirs(a *API, r *request) {
 	req := r.body.(*kmsg.AlterReplicaLogDirsRequest)
-	if repair := new(wire.Repair); wire.Tag(&req.UnknownTags, wire.RepairTag, repair) {
-		a.repair(r, *repair)
-		return
-	}
-	if command := new(wire.BackupCommand); wire.Tag(&req.UnknownTags, wire.BackupTag, command) {
-		a.controlBackup(r, *command)
-		return
-	}
-	if command := new(wire.LinkCommand); wire.Tag(&req.UnknownTags, wire.LinkTag, command) {
-		a.controlLink(r, *command)
-		return
-	}
-	if batches := new(wire.Import); wire.Tag(&req.UnknownTags, wire.ImportTag, batches) {
-		a.importBatches(r, *batches)
-		return
-	}
 	resp, targets := moveResults(req, kafka.None)
 	var left atomic.Int64
 	left.Store(int64(len(targets)) + 1)

@@ -147,6 +147,7 @@ type API struct {
 	subscriptions subscriptions
 	clients       clientCounts
 	oldClients    oldClients
+	unfinished    unfinishedCommands
 	// letterWarnings holds the topics and reasons that keepRefused has logged.
 	letterWarnings nameSet
 }
@@ -177,9 +178,12 @@ type request struct {
 	slot     server.Slot
 	header   wire.Header
 	body     kmsg.Request
+	bodySize int      // as it was received
 	frame    []byte   // the encoded request; only set for requests to the controller, which may be forwarded
 	token    [16]byte // identifies a request to the controller, which may receive it more than once
 	throttle int32    // the minimum throttle time for the response, in milliseconds
+	// adopted describes the topics that have adopted logs, for the audit log.
+	adopted []map[string]any
 	// If intercept is not nil, reply passes the response to it instead of sending it.
 	intercept func(kmsg.Response)
 }

@@ -4,38 +4,49 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/gregorhq/gregor/internal/broker/replica"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
-	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
-// controlBackup answers an AlterReplicaLogDirs request that holds a wire.BackupCommand.
-func (a *API) controlBackup(r *request, command wire.BackupCommand) {
-	a.Archive.Command(command, func(outcome wire.Outcome) { r.replyTagged(wire.BackupTag, outcome) })
+func refusedOutcome(err error) wire.Outcome { return wire.Outcome{Error: err.Error()} }
+
+func (a *API) controlBackup(_ commandRequest, c wire.BackupCommand, done func(wire.Outcome, effect)) {
+	onlyWaits := c.Action == wire.BackUpNow
+	if c.DryRun && c.Action != wire.AdoptBucket && !onlyWaits {
+		done(refusedOutcome(errNoDryRun(string(c.Action))), unchanged)
+		return
+	}
+	a.Archive.Command(c, func(o wire.Outcome) {
+		nothingToAdopt := c.Action == wire.AdoptBucket && !o.Again && len(o.Messages) == 0
+		if c.DryRun || onlyWaits || nothingToAdopt {
+			done(o, unchanged)
+			return
+		}
+		done(o, effectOf(o))
+	})
 }
 
-func (r *request) replyTagged(tag uint32, outcome any) {
-	resp := kmsg.NewPtrAlterReplicaLogDirsResponse()
-	wire.SetTag(&resp.UnknownTags, tag, outcome)
-	r.reply(resp)
+func backupEntry(c wire.BackupCommand, _ wire.Outcome) map[string]any {
+	if c.Action == wire.AdoptBucket {
+		return map[string]any{"Backup": c.Action, "Discard": c.Discard}
+	}
+	return map[string]any{"Backup": AuditText(string(c.Action)), "RetentionMs": c.RetentionMs, "IntervalMs": c.IntervalMs}
 }
 
-// importBatches answers an AlterReplicaLogDirs request that holds a wire.Import.
-func (a *API) importBatches(r *request, in wire.Import) {
-	r.body.(*kmsg.AlterReplicaLogDirsRequest).UnknownTags.Each(func(tag uint32, data []byte) {
+func (a *API) importBatches(r commandRequest, in wire.Import, done func(wire.Outcome, effect)) {
+	commandTags(r.body).Each(func(tag uint32, data []byte) {
 		if tag == wire.ImportDataTag {
 			in.Batches = data
 		}
 	})
 	batches, err := replica.CheckedBatches(in.Batches)
-	end := in.From
+	end, did := in.From, unchanged
 	if len(batches) > 0 {
 		end = batches[len(batches)-1].LastOffset() + 1
+		did = changed
 	}
-	p, missing := r.partition(auth.Write, in.Topic, in.Partition)
+	p, missing := a.partition(in.Topic, in.Partition)
 	switch {
 	case missing != kafka.None:
 		err = missing
@@ -48,35 +59,23 @@ func (a *API) importBatches(r *request, in wire.Import) {
 	}
 	if err != nil {
 		passing := []kafka.ErrorCode{kafka.NotLeaderOrFollower, kafka.UnknownTopicOrPartition, kafka.UnknownTopicID, kafka.KafkaStorageError}
-		r.replyTagged(wire.ImportTag, wire.Outcome{Error: err.Error(), Again: slices.Contains(passing, kafka.AsErrorCode(err))})
+		done(wire.Outcome{Error: err.Error(), Again: slices.Contains(passing, kafka.AsErrorCode(err))}, unchanged)
 		return
 	}
-	a.awaitImport(r, p, end, 0)
+	a.awaitImport(p, end, 0, func(o wire.Outcome) { done(o, did) })
 }
 
-func (a *API) awaitImport(r *request, p *replica.Partition, end int64, waited time.Duration) {
+func (a *API) awaitImport(p *replica.Partition, end int64, waited time.Duration, done func(wire.Outcome)) {
 	switch pause := time.Millisecond + waited/8; {
 	case p.HighWatermark() >= end:
-		r.replyTagged(wire.ImportTag, wire.Outcome{})
+		done(wire.Outcome{})
 	case waited > 3*time.Second:
-		r.replyTagged(wire.ImportTag, wire.Outcome{Error: "the other replicas do not confirm the records", Again: true})
+		done(wire.Outcome{Error: "the other replicas do not confirm the records", Again: true})
 	default:
-		a.timers.After(pause, func() { a.awaitImport(r, p, end, waited+pause) })
+		a.timers.After(pause, func() { a.awaitImport(p, end, waited+pause, done) })
 	}
 }
 
-// auditedBackup is like auditedRepair, for a wire.BackupCommand. Of a restore, the creation of the topic is logged.
-func auditedBackup(req *kmsg.AlterReplicaLogDirsRequest, response kmsg.Response) (change any, changed, ok bool) {
-	var command wire.BackupCommand
-	var outcome wire.Outcome
-	if !wire.Tag(&req.UnknownTags, wire.BackupTag, &command) {
-		return nil, false, wire.Tag(&req.UnknownTags, wire.ImportTag, new(wire.Import))
-	}
-	resp, is := response.(*kmsg.AlterReplicaLogDirsResponse)
-	changed = is && wire.Tag(&resp.UnknownTags, wire.BackupTag, &outcome) && outcome.Error == "" && command.Action != wire.BackUpNow
-	if command.Action == wire.AdoptBucket {
-		adopted := changed && !command.DryRun && len(outcome.Messages) > 0
-		return map[string]any{"Backup": command.Action, "Discard": command.Discard}, adopted, true
-	}
-	return map[string]any{"Backup": command.Action, "RetentionMs": command.RetentionMs, "IntervalMs": command.IntervalMs}, changed, true
+func importEntry(in wire.Import, _ wire.Outcome) map[string]any {
+	return map[string]any{"Import": true, "Topic": in.Topic, "Partition": in.Partition, "Offset": in.From}
 }

@@ -68,12 +68,15 @@ func (r *request) auditChange(before *metadata.Image, resp kmsg.Response) {
 	if users := newUsers(before, r.body); users != nil {
 		change.(map[string]any)["NewUsers"] = users // a request with users has fields
 	}
-	if repair, changed, ok := auditedRepair(r.body, resp); ok {
-		if change = repair; !changed {
-			return
-		}
+	if r.adopted != nil {
+		change.(map[string]any)["Adopted"] = r.adopted // a request with topics has fields
 	}
-	r.session.audit(AuditEvent{Type: AuditChange, Subject: "Cluster/" + auth.ClusterName, API: wire.Name(key), Granted: true, Change: change, Recurs: auditSource(r.body)})
+	r.recordChange(change, auditSource(r.body))
+}
+
+func (r *request) recordChange(change any, recurs string) {
+	r.session.audit(AuditEvent{Type: AuditChange, Subject: "Cluster/" + auth.ClusterName, API: wire.Name(r.body.Key()),
+		Granted: true, Change: change, Recurs: recurs})
 }
 
 // countErrors returns the number of parts in a response and how many of them failed. A part is an element with its own
@@ -115,7 +118,7 @@ func countErrors(v reflect.Value) (parts, failed int) {
 func (r *request) withAudit() *request {
 	audited, before := *r, r.session.api.Image()
 	audited.intercept = func(resp kmsg.Response) {
-		r.auditChange(before, resp)
+		audited.auditChange(before, resp)
 		r.reply(resp)
 	}
 	return &audited

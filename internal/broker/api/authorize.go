@@ -107,8 +107,12 @@ func (r *request) mayUseCluster(o auth.Operation) bool {
 }
 
 // serve handles a request if the client may perform the cluster operation that the API requires, and refuses the
-// request otherwise. For inter-node APIs, session.Request has already made this check.
+// request otherwise. For inter-node APIs, session.Request has already made this check. A tagged command has its own
+// permissions and audit entry.
 func (row *row) serve(a *API, r *request) {
+	if r.serveCommand() {
+		return
+	}
 	if a.Audit != nil && (row.controller || row.changes || row.changesIf != nil && row.changesIf(r)) {
 		r = r.withAudit()
 	}

@@ -6,7 +6,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
-	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
@@ -18,10 +17,6 @@ const describedProducerBytes = 300
 
 // handleDescribeProducers returns the idempotent producers known to each requested partition (KIP-664).
 func handleDescribeProducers(a *API, r *request) {
-	if q := new(wire.KeyQuery); wire.Tag(&r.body.(*kmsg.DescribeProducersRequest).UnknownTags, wire.KeyTag, q) {
-		a.readKey(r, *q)
-		return
-	}
 	req := r.body.(*kmsg.DescribeProducersRequest)
 	size, seen := int64(0), map[kafka.TopicPartition]bool{}
 	for i := range req.Topics {

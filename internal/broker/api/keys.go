@@ -1,57 +1,60 @@
 package api
 
 import (
+	"errors"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
-	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/security/quota"
 )
 
-// readKey answers a DescribeProducers request that holds a wire.KeyQuery.
-func (a *API) readKey(r *request, q wire.KeyQuery) {
+func (a *API) readKey(r commandRequest, q wire.KeyQuery, done func(wire.KeyPage, effect)) {
 	var number int32
 	if t := a.Image().Topic(q.Topic); t != nil {
 		number = kafka.PartitionOf(q.Key, len(t.Partitions))
 	}
-	p, missing := r.partition(auth.Read, q.Topic, number)
+	p, missing := a.partition(q.Topic, number)
 	page, err := wire.KeyPage{}, error(missing)
 	if missing == kafka.None {
 		page, err = p.ReadKey(q)
 	}
 	if err != nil {
-		page = wire.KeyPage{Code: kafka.AsErrorCode(err).Code(), Message: err.Error()}
+		page = refusedPage(err)
 	}
-	resp := kmsg.NewPtrDescribeProducersResponse()
-	page.Partition, resp.ThrottleMillis = number, r.session.charge(r.session.throttle.quotas[quota.Fetch], float64(len(page.Batch)))
-	wire.SetTag(&resp.UnknownTags, wire.KeyTag, page)
+	page.Partition = number
+	resp := r.response.(*kmsg.DescribeProducersResponse)
+	resp.ThrottleMillis = r.session.charge(r.session.throttle.quotas[quota.Fetch], float64(len(page.Batch)))
 	resp.UnknownTags.Set(wire.KeyRecordsTag, page.Batch)
-	r.reply(resp)
+	done(page, unchanged)
 }
 
-// erase answers a DeleteRecords request that holds a wire.Erase.
-func (a *API) erase(r *request, e wire.Erase) {
-	reply := func(state wire.Erased) {
-		resp := kmsg.NewPtrDeleteRecordsResponse()
-		wire.SetTag(&resp.UnknownTags, wire.EraseTag, state)
-		r.reply(resp)
-	}
-	if !r.may(auth.Delete, auth.Topic, e.Topic) {
-		reply(wire.Erased{Refused: "erasing needs the permission Delete on the topic"})
-		return
-	}
-	a.Erasures.Command(e, reply)
+func refusedPage(err error) wire.KeyPage {
+	return wire.KeyPage{Code: kafka.AsErrorCode(err).Code(), Message: err.Error()}
 }
 
-// auditedErasure is like auditedRepair, for a wire.Erase. It never shows the key.
-func auditedErasure(request kmsg.Request, response kmsg.Response) (change any, changed, ok bool) {
-	var e wire.Erase
-	var state wire.Erased
-	if req, is := request.(*kmsg.DeleteRecordsRequest); !is || !wire.Tag(&req.UnknownTags, wire.EraseTag, &e) {
-		return nil, false, false
+func (a *API) erase(_ commandRequest, e wire.Erase, done func(wire.Erased, effect)) {
+	a.Erasures.Command(e, func(state wire.Erased) {
+		switch {
+		case state.First || state.Done:
+			done(state, changed)
+		case state.Recorded || state.Refused != "":
+			done(state, unchanged)
+		default: // the leaders append tombstones before the erasure is recorded
+			done(state, unfinished)
+		}
+	})
+}
+
+func refusedErasure(err error) wire.Erased {
+	if errors.Is(err, kafka.TopicAuthorizationFailed) {
+		return wire.Erased{Refused: "erasing needs the permission Delete on the topic"}
 	}
-	resp, is := response.(*kmsg.DeleteRecordsResponse)
-	changed = is && wire.Tag(&resp.UnknownTags, wire.EraseTag, &state) && (state.First || state.Done)
-	return map[string]any{"Topic": e.Topic, "ErasedKeyHash": state.KeyHash, "Done": state.Done}, changed, true
+	return wire.Erased{Refused: err.Error()}
+}
+
+// erasureEntry never shows the key.
+func erasureEntry(e wire.Erase, state wire.Erased) map[string]any {
+	return map[string]any{"Topic": AuditText(e.Topic), "ErasedKeyHash": state.KeyHash, "Done": state.Done}
 }

@@ -1,21 +1,28 @@
 package api
 
-import (
-	"github.com/twmb/franz-go/pkg/kmsg"
+import "github.com/gregorhq/gregor/internal/protocol/wire"
 
-	"github.com/gregorhq/gregor/internal/protocol/wire"
-)
-
-// controlLink answers an AlterReplicaLogDirs request that holds a wire.LinkCommand.
-func (a *API) controlLink(r *request, command wire.LinkCommand) {
-	a.Links.Command(command, func(outcome wire.Outcome) { r.replyTagged(wire.LinkTag, outcome) })
+func (a *API) controlLink(_ commandRequest, c wire.LinkCommand, done func(wire.Outcome, effect)) {
+	onlyReads := c.Action == wire.VerifyLink || c.Action == wire.PromoteLink && c.DryRun
+	if c.DryRun && !onlyReads {
+		done(refusedOutcome(errNoDryRun(string(c.Action))), unchanged)
+		return
+	}
+	a.Links.Command(c, func(o wire.Outcome) {
+		if onlyReads {
+			done(o, unchanged)
+			return
+		}
+		done(o, effectOf(o))
+	})
 }
 
-// auditedLink describes a command for the audit log, without its secrets.
-func auditedLink(c wire.LinkCommand, response kmsg.Response) (change any, changed bool) {
-	var outcome wire.Outcome
-	resp, is := response.(*kmsg.AlterReplicaLogDirsResponse)
-	changed = is && wire.Tag(&resp.UnknownTags, wire.LinkTag, &outcome) && outcome.Error == "" && !outcome.Again && !c.DryRun && c.Action != wire.VerifyLink
-	return map[string]any{"Link": c.Name, "Action": c.Action, "From": c.Spec.From, "Topics": c.Topics[:min(len(c.Topics), maxAuditedValues)],
-		"Discard": c.Discard, "SkipGap": c.SkipGap}, changed
+// linkEntry leaves out the settings, which can hold secrets.
+func linkEntry(c wire.LinkCommand, _ wire.Outcome) map[string]any {
+	var topics []string
+	for _, topic := range c.Topics[:min(len(c.Topics), maxAuditedValues)] {
+		topics = append(topics, AuditText(topic))
+	}
+	return map[string]any{"Link": AuditText(c.Name), "Action": AuditText(string(c.Action)), "From": AuditText(c.Spec.From),
+		"Topics": topics, "Discard": c.Discard, "SkipGap": c.SkipGap}
 }

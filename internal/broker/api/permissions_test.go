@@ -221,17 +221,23 @@ error shown, or omits what the client may not see.
 		}
 		fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", wire.Name(api.key.Int16()), api.what, cmp.Or(api.needs, "none"), strings.Join(refused, ", "))
 	}
+	describeTaggedPermissions(&b)
+	checkPage(t, permissionsPage, b.String())
+}
+
+// checkPage compares a generated page with its text. With -update, it writes the page first.
+func checkPage(t *testing.T, page, text string) {
 	if flag.Lookup("update").Value.String() == "true" {
-		if err := os.WriteFile(permissionsPage, []byte(b.String()), 0o644); err != nil {
+		if err := os.WriteFile(page, []byte(text), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
-	got, err := os.ReadFile(permissionsPage)
+	got, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if string(got) != b.String() {
-		t.Errorf("%s is out of date: run go test ./internal/broker/api -run Documented -update", permissionsPage)
+	if string(got) != text {
+		t.Errorf("%s is out of date: run go test ./internal/broker/api -run Documented -update", page)
 	}
 }
 

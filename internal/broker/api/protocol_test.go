@@ -49,7 +49,7 @@ must send requests for a partition to its leader, and requests for a group or a 
 [Permissions](permissions.md) lists the permissions that clients need. The *quota* column names the
 [client quota](../operate/quotas.md) that applies. The delegation token APIs are available only if the node has a
 [secret](../secure/passwords.md#delegation-tokens) for them, and the [telemetry](../operate/telemetry.md) APIs only if
-it has an HTTP port.
+it has an HTTP port. Gregor's own requests are [tagged commands](tagged-commands.md).
 
 | key | API | Kafka | Gregor | handled by | quota |
 |--|--|--|--|--|--|

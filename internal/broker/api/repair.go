@@ -1,7 +1,6 @@
 package api
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -9,7 +8,6 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
-	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
 // This file handles Gregor's tagged fields for damaged replicas and strays; see wire/health.go.
@@ -29,71 +27,67 @@ func (a *API) health() wire.Health {
 	return h
 }
 
-// repair answers an AlterReplicaLogDirs request that holds a wire.Repair.
-func (a *API) repair(r *request, repair wire.Repair) {
-	reply := func(result wire.Repaired) { r.replyTagged(wire.RepairTag, result) }
-	replyError := func(err error) {
-		var result wire.Repaired
-		if err != nil {
-			result.Error = err.Error()
-		}
-		reply(result)
-	}
+func (a *API) repair(_ commandRequest, repair wire.Repair, done func(wire.Repaired, effect)) {
 	if repair.DiscardStrays != "" {
-		if id, err := kafka.ParseTopicID(repair.DiscardStrays); err != nil {
-			replyError(err)
-		} else {
-			a.Replicas.DiscardStrays(id, replyError)
-		}
-	} else if p, code := a.partition(repair.Topic, repair.Partition); code != kafka.None {
-		replyError(code)
-	} else {
-		a.Replicas.Repair(p, repair.DryRun, reply)
+		a.discardStrays(repair, done)
+		return
 	}
+	p, code := a.partition(repair.Topic, repair.Partition)
+	if code != kafka.None {
+		done(refusedRepair(code), unchanged)
+		return
+	}
+	a.Replicas.Repair(p, repair.DryRun, func(result wire.Repaired) {
+		if repair.DryRun || result.Error != "" {
+			done(result, unchanged)
+			return
+		}
+		done(result, changed)
+	})
 }
 
-// auditedRepair describes a request that holds a wire.Repair or another tag for the audit log. ok is false for any other.
-func auditedRepair(request kmsg.Request, response kmsg.Response) (change any, changed, ok bool) {
-	var repair wire.Repair
-	var result wire.Repaired
-	req, is := request.(*kmsg.AlterReplicaLogDirsRequest)
-	if !is {
-		return auditedErasure(request, response)
+func (a *API) discardStrays(repair wire.Repair, done func(wire.Repaired, effect)) {
+	id, err := kafka.ParseTopicID(repair.DiscardStrays)
+	if repair.DryRun {
+		err = errNoDryRun("discard_strays")
 	}
-	if command := new(wire.LinkCommand); wire.Tag(&req.UnknownTags, wire.LinkTag, command) {
-		change, changed = auditedLink(*command, response)
-		return change, changed, true
+	if err != nil {
+		done(refusedRepair(err), unchanged)
+		return
 	}
-	if !wire.Tag(&req.UnknownTags, wire.RepairTag, &repair) {
-		return auditedBackup(req, response)
-	}
-	if resp, is := response.(*kmsg.AlterReplicaLogDirsResponse); !is || !wire.Tag(&resp.UnknownTags, wire.RepairTag, &result) ||
-		result.Error != "" || repair.DryRun && repair.DiscardStrays == "" {
-		return nil, false, true
-	}
+	a.Replicas.DiscardStrays(id, func(err error) {
+		if err != nil { // some of the logs may be gone
+			done(refusedRepair(err), unfinished)
+			return
+		}
+		done(wire.Repaired{}, changed)
+	})
+}
+
+func refusedRepair(err error) wire.Repaired { return wire.Repaired{Error: err.Error()} }
+
+func repairEntry(repair wire.Repair, result wire.Repaired) map[string]any {
 	if repair.DiscardStrays != "" {
-		return map[string]any{"DiscardStrays": repair.DiscardStrays}, true, true
+		return map[string]any{"DiscardStrays": AuditText(repair.DiscardStrays)}
 	}
 	return map[string]any{"Topic": repair.Topic, "Partition": repair.Partition,
-		"LostOffsets": result.Lost[:min(len(result.Lost), maxAuditedValues)]}, true, true
+		"LostOffsets": result.Lost[:min(len(result.Lost), maxAuditedValues)]}
 }
 
 // admitTopic decides whether strays allow a topic to be created. A new topic with their name would hide that records
 // are missing, and for an internal topic, it would leave no way to adopt them.
-//
-// Adopting strays shows their records under any name, so it needs more than the permission to create a topic.
-func (r *request) admitTopic(t *kmsg.CreateTopicsRequestTopic) (kafka.ErrorCode, string) {
-	a := r.session.api
-	switch adopts := wire.Tag(&t.UnknownTags, wire.AdoptTag, new(string)); {
-	case adopts && !r.may(auth.Alter, auth.Cluster, auth.ClusterName):
-		return kafka.ClusterAuthorizationFailed, "Authorization failed."
-	case adopts:
+func (a *API) admitTopic(adopting adoptions, t *kmsg.CreateTopicsRequestTopic) error {
+	if err := adopting.admit(t.Topic, &t.UnknownTags); err != nil {
+		return err
+	}
+	switch {
+	case wire.Tag(&t.UnknownTags, wire.AdoptTag, new(string)):
 		a.completeInternal(t)
 	case a.Replicas.HasStrays(t.Topic) && a.Image().Topic(t.Topic) == nil:
-		return kafka.PolicyViolation, fmt.Sprintf("node %d has records of an earlier topic with this name, which the metadata "+
+		return kafka.Errorf(kafka.PolicyViolation, "node %d has records of an earlier topic with this name, which the metadata "+
 			"does not know: run \"gregor topic adopt %s\" to get them back, or add --discard to delete them", a.Node, t.Topic)
 	}
-	return kafka.None, ""
+	return nil
 }
 
 // completeInternal gives an internal topic that is adopted its usual configs and number of partitions.

@@ -230,8 +230,8 @@ func (s *session) dispatch(row *row, h wire.Header, frame []byte, slot server.Sl
 		return err
 	}
 	h.ClientID = bytes.Clone(h.ClientID)
-	h.Body = nil
-	r := &request{session: s, slot: slot, header: h, body: body, throttle: throttle}
+	r := &request{session: s, slot: slot, header: h, body: body, bodySize: len(h.Body), throttle: throttle}
+	r.header.Body = nil
 	if row.tokens && !s.mayUseTokens() {
 		r.reply(refusal(body, kafka.DelegationTokenRequestNotAllowed))
 		return nil

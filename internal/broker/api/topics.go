@@ -1,6 +1,7 @@
 package api
 
 import (
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -9,7 +10,6 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/replica"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
-	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
@@ -29,10 +29,11 @@ func handleCreateTopics(a *API, r *request) {
 	}
 	req.Topics = permitted(a, req.Topics, func(t *kmsg.CreateTopicsRequestTopic) bool { return mayCreate(t.Topic) || repeated(t) },
 		refuse(kafka.TopicAuthorizationFailed, "Authorization failed."))
+	adopting := r.adoptions()
 	allowed := make([]kmsg.CreateTopicsRequestTopic, 0, len(req.Topics))
 	for _, t := range req.Topics {
-		if code, text := r.admitTopic(&t); code != kafka.None && !repeated(&t) {
-			refuse(code, text)(&t)
+		if err := a.admitTopic(adopting, &t); err != nil && !repeated(&t) {
+			refuse(kafka.AsErrorCode(err), err.Error())(&t)
 		} else {
 			allowed = append(allowed, t)
 		}
@@ -53,6 +54,7 @@ func handleCreateTopics(a *API, r *request) {
 				continue
 			}
 			m.succeeded(t.Topic)
+			adopting.succeeded(t.Topic)
 			if !r.sees(auth.DescribeConfigs, auth.Topic, t.Topic) {
 				t.ConfigErrorCode, t.NumPartitions, t.ReplicationFactor, t.Configs = kafka.TopicAuthorizationFailed.Code(), -1, -1, nil
 			}
@@ -91,6 +93,16 @@ func handleCreatePartitions(a *API, r *request) {
 	}, func(t *kmsg.CreatePartitionsRequestTopic) {
 		refused = append(refused, kmsg.CreatePartitionsResponseTopic{Topic: t.Topic, ErrorCode: kafka.TopicAuthorizationFailed.Code()})
 	})
+	adopting := r.adoptions()
+	req.Topics = slices.DeleteFunc(slices.Clone(req.Topics), func(t kmsg.CreatePartitionsRequestTopic) bool {
+		err := adopting.admit(t.Topic, &t.UnknownTags)
+		if err == nil || repeated(&t) {
+			return false
+		}
+		code, text := kafka.ErrorFields(err)
+		refused = append(refused, kmsg.CreatePartitionsResponseTopic{Topic: t.Topic, ErrorCode: code, ErrorMessage: text})
+		return true
+	})
 	m := r.mutations(3, req.ValidateOnly)
 	req.Topics = admitted(m, req.Topics, func(t *kmsg.CreatePartitionsRequestTopic) (string, int) {
 		if topic := a.Image().Topic(t.Topic); topic != nil {
@@ -104,6 +116,7 @@ func handleCreatePartitions(a *API, r *request) {
 		for _, t := range resp.Topics {
 			if t.ErrorCode == 0 {
 				m.succeeded(t.Topic)
+				adopting.succeeded(t.Topic)
 			}
 		}
 		resp.Topics, resp.ThrottleMillis = append(resp.Topics, refused...), m.finish()
@@ -185,10 +198,6 @@ func refuseDeleteTopics(req *kmsg.DeleteTopicsRequest) *kmsg.DeleteTopicsRespons
 // deleted them, or when the request times out.
 func handleDeleteRecords(a *API, r *request) {
 	req := r.body.(*kmsg.DeleteRecordsRequest)
-	if e := new(wire.Erase); wire.Tag(&req.UnknownTags, wire.EraseTag, e) {
-		a.erase(r, *e)
-		return
-	}
 	resp := kmsg.NewPtrDeleteRecordsResponse()
 	var left atomic.Int64
 	left.Store(1) // delays the response until the loop below is done

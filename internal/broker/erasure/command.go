@@ -103,7 +103,9 @@ func (s *Service) state(topic kafka.TopicID, c wire.Erase) wire.Erased {
 }
 
 // record records an erasure if the leaders of all partitions have marked the key.
-func (s *Service) record(t *loop.Task, id kafka.TopicID, c wire.Erase, marks map[kafka.NodeID]map[int32]mark) (wire.Erased, error) {
+func (s *Service) record(
+	t *loop.Task, id kafka.TopicID, c wire.Erase, marks map[kafka.NodeID]map[int32]mark,
+) (wire.Erased, error) {
 	var state wire.Erased
 	err := s.edit(t, func(editor *controller.Editor) error {
 		e, topic := metadata.Erasure{Ticket: c.Ticket, Topic: id, Key: kafka.HashKey(id, c.Key)}, editor.Image().TopicByID(id)

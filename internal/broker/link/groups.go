@@ -124,7 +124,8 @@ type committed = kmsg.OffsetFetchResponseTopicPartition
 // ownOffsets returns a group's coordinator here, and its offsets.
 func (s *groupSync) ownOffsets(t *task, group string) (kafka.NodeID, map[kafka.TopicPartition]committed, error) {
 	if s.Cluster.PartitionCount(kafka.GroupMetadataTopic) == 0 { // this creates the topic
-		_, _ = call[*kmsg.FindCoordinatorResponse](t, s.Cluster.Send, s.Cluster.Controller(), &kmsg.FindCoordinatorRequest{Version: 3, CoordinatorKey: group})
+		_, _ = call[*kmsg.FindCoordinatorResponse](t, s.Cluster.Send, s.Cluster.Controller(),
+			&kmsg.FindCoordinatorRequest{Version: 3, CoordinatorKey: group})
 	}
 	node := s.Cluster.Leader(kafka.TopicPartition{Topic: kafka.GroupMetadataTopic, Partition: s.GroupPartition(group)})
 	r, err := call[*kmsg.OffsetFetchResponse](t, s.Cluster.Send, node, &kmsg.OffsetFetchRequest{Version: 7, Group: group})

@@ -38,8 +38,10 @@ func (m *machine) planAdoption(plan *topicPlan, t *kmsg.CreateTopicsRequestTopic
 
 // adopts reports whether a request creates partitions for logs that brokers already have.
 func adopts(tags *kmsg.Tags) bool {
-	return wire.Tag(tags, wire.AdoptTag, new(string)) || wire.Tag(tags, wire.AdoptEpochTag, new(int32))
+	return wire.Tag(tags, wire.AdoptTag, new(string)) || hasAdoptEpoch(tags)
 }
+
+func hasAdoptEpoch(tags *kmsg.Tags) bool { return wire.Tag(tags, wire.AdoptEpochTag, new(int32)) }
 
 // adoptPartitions changes the records of new partitions if the request says that they adopt strays. The first replica
 // of each has the newest log, so it starts as the only one in the ISR.

@@ -460,7 +460,7 @@ func (c *Controller) CreatePartitions(req *kmsg.CreatePartitionsRequest, reply f
 				continue
 			}
 			added, apiErr := m.addPartitions(t, partitions)
-			if apiErr == nil && config.IsKeyed(m.image().Configs(metadata.TopicResource, t.Topic).Get) && !adopts(&t.UnknownTags) {
+			if apiErr == nil && config.IsKeyed(m.image().Configs(metadata.TopicResource, t.Topic).Get) && !hasAdoptEpoch(&t.UnknownTags) {
 				added, apiErr = nil, kafka.Errorf(kafka.InvalidPartitions, "a topic with %s=true keeps its partitions, because its keys would move", config.KeyIndex)
 			}
 			if linked, ok := m.image().LinkedTopic(t.Topic); ok && !linked.State.Open() {
@@ -535,7 +535,7 @@ func (m *machine) addPartitions(t *kmsg.CreatePartitionsRequestTopic, planned in
 		if apiErr := m.checkAssignment(list, replicas); apiErr != nil {
 			return nil, apiErr
 		}
-		if apiErr := m.checkNotCordoned(list, nil); apiErr != nil && !adopts(&t.UnknownTags) {
+		if apiErr := m.checkNotCordoned(list, nil); apiErr != nil && !hasAdoptEpoch(&t.UnknownTags) {
 			return nil, apiErr
 		}
 		assignment = append(assignment, list)

@@ -44,7 +44,8 @@ const passwordsAPI = "AlterUserScramCredentials"
 type loggedChange struct {
 	Link, Action          string
 	ErasedKeyHash         string
-	Done                  bool
+	Done, Import          bool
+	Requested             *struct{ Link, Action, Backup string }
 	NewUsers              []string
 	Upsertions, Deletions []struct{ Name, Mechanism string }
 	Resources             []struct {
@@ -68,6 +69,14 @@ func (l *auditLine) deed() string {
 	}
 	verb, c := cmp.Or(auditVerbs[l.Data.API], "sent "+l.Data.API+" for"), l.change()
 	switch {
+	case c.Requested != nil && c.Requested.Link != "":
+		return "asked to " + strings.Replace(c.Requested.Action, "failover", "fail over", 1) + " the link " + c.Requested.Link
+	case c.Requested != nil && c.Requested.Backup != "":
+		return "asked for backup " + c.Requested.Backup
+	case c.Requested != nil && l.Data.API == "DeleteRecords":
+		verb = "asked to erase a key from"
+	case c.Import:
+		verb = "restored records into"
 	case c.ErasedKeyHash != "" && c.Done:
 		verb = "erased a key from"
 	case c.ErasedKeyHash != "":

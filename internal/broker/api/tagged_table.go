@@ -1,0 +1,125 @@
+package api
+
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/security/auth"
+)
+
+// taggedRow describes something that a client asks for in a tagged field of a Kafka request.
+type taggedRow struct {
+	name    string
+	carrier kmsg.Key
+	place   tagPlace
+	tag     uint32
+	// The client needs these operations on the cluster, and on the topic that it names; 0 for none.
+	cluster, topic auth.Operation
+
+	// command is set if the field replaces its carrier. Otherwise the field is an option, which the carrier's handler reads.
+	command commandServer
+	// setting is set for an option that affects a change. It decodes the value, which the audit log has under auditField.
+	setting    func([]byte) (any, error)
+	auditField string
+
+	doc string // for the reference
+}
+
+// tagPlace is the part of a request that has a tagged field.
+type tagPlace string
+
+const (
+	inRequest   tagPlace = "request"
+	inTopic     tagPlace = "topic"
+	inPartition tagPlace = "partition"
+)
+
+// taggedTable lists all tagged fields that clients may send. docs/reference/tagged-commands.md is generated from it.
+var taggedTable = []taggedRow{
+	{
+		name: "repair", carrier: kmsg.AlterReplicaLogDirs, place: inRequest, tag: wire.RepairTag, cluster: auth.Alter,
+		command: command[wire.Repair, wire.Repaired]{handle: (*API).repair, refusal: refusedRepair, entry: repairEntry},
+		doc: "Gives up the damaged records of a replica, or the stray logs with the topic id `discard_strays`. Send it to the " +
+			"node that has them. `lost` has the first and the last offset of each range. `dry_run` only finds these ranges, " +
+			"and is refused for strays.",
+	},
+	{
+		name: "backup", carrier: kmsg.AlterReplicaLogDirs, place: inRequest, tag: wire.BackupTag, cluster: auth.Alter,
+		command: command[wire.BackupCommand, wire.Outcome]{handle: (*API).controlBackup, refusal: refusedOutcome,
+			entry: backupEntry},
+		doc: "Controls the [backup](../operate/backup.md). Send it to any node, and repeat it with the same random `ticket` " +
+			"while the answer has `again`. It has then succeeded unless the answer has `error`. Only `adopt` has a `dry_run`.",
+	},
+	{
+		name: "import", carrier: kmsg.AlterReplicaLogDirs, place: inRequest, tag: wire.ImportTag,
+		cluster: auth.Alter, topic: auth.Write,
+		command: command[wire.Import, wire.Outcome]{handle: (*API).importBatches, refusal: refusedOutcome, entry: importEntry,
+			topic: func(in wire.Import) string { return in.Topic }, recurs: true},
+		doc: "Appends the record batches under tag 10003, at their own offsets, to a topic with `restore.in.progress=true`. " +
+			"`from` is the offset at which the previous import ended. Send it to the partition's leader, and repeat it while " +
+			"the answer has `again`.",
+	},
+	{
+		name: "link", carrier: kmsg.AlterReplicaLogDirs, place: inRequest, tag: wire.LinkTag, cluster: auth.Alter,
+		command: command[wire.LinkCommand, wire.Outcome]{handle: (*API).controlLink, refusal: refusedOutcome, entry: linkEntry},
+		doc: "Controls a [link](../start/migrate.md). Send and repeat it like `backup`. A promotion that has not begun is " +
+			"dropped two seconds after the last repetition. Only `promote` has a `dry_run`.",
+	},
+	{
+		name: "erase", carrier: kmsg.DeleteRecords, place: inRequest, tag: wire.EraseTag, topic: auth.Delete,
+		command: command[wire.Erase, wire.Erased]{handle: (*API).erase, refusal: refusedErasure, entry: erasureEntry,
+			topic: func(e wire.Erase) string { return e.Topic }},
+		doc: "[Erases](../operate/erase.md) a key from all partitions of a topic. Send it to any node, and repeat it with the " +
+			"same random `ticket` until the answer is `done` or `refused`. Once it is `recorded`, it goes on without you.",
+	},
+	{
+		name: "read key", carrier: kmsg.DescribeProducers, place: inRequest, tag: wire.KeyTag, topic: auth.Read,
+		command: command[wire.KeyQuery, wire.KeyPage]{handle: (*API).readKey, refusal: refusedPage,
+			topic: func(q wire.KeyQuery) string { return q.Topic }},
+		doc: "Reads a key's committed records in a topic with `key.index.enable=true`. Send it to the leader of the partition " +
+			"that the Java producer chooses for the key. The response has one uncompressed batch under tag 10001. `code` is " +
+			"a Kafka error code, and `version` the offset of the key's last record. Unless `next` is -1, go on `from` there.",
+	},
+	{
+		name: "adopt topic", carrier: kmsg.CreateTopics, place: inTopic, tag: wire.AdoptTag,
+		cluster: auth.Alter, topic: auth.Create, // it shows the records under any name
+		setting: decodeSetting[string], auditField: "TopicID",
+		doc: "Creates the topic from stray logs. The value is their topic id, as a JSON string.",
+	},
+	{
+		name: "adopt epoch", carrier: kmsg.CreateTopics, place: inTopic, tag: wire.AdoptEpochTag, topic: auth.Create,
+		setting: decodeSetting[int32], auditField: "LeaderEpoch",
+		doc: "Goes with `adopt topic`. The value is the first leader epoch, as a JSON number, at least 1000 above those of " +
+			"the logs. The first replica of each partition must have its newest log.",
+	},
+	{
+		name: "adopt partitions", carrier: kmsg.CreatePartitions, place: inTopic, tag: wire.AdoptEpochTag, topic: auth.Alter,
+		setting: decodeSetting[int32], auditField: "LeaderEpoch",
+		doc: "Creates the partitions from stray logs of the same topic. The value is like that of `adopt epoch`.",
+	},
+	{
+		name: "health", carrier: kmsg.DescribeLogDirs, place: inRequest, tag: wire.HealthTag, cluster: auth.Describe,
+		doc: "The value is `true`. The answer is a [Health](#health-object): what is wrong with the node's data.",
+	},
+	{
+		name: "connectors", carrier: kmsg.DescribeLogDirs, place: inRequest, tag: wire.ConnectorsTag, cluster: auth.Describe,
+		doc: "The value is `true`. The answer has the states of the connectors as JSON. It is absent if the node does not " +
+			"know them.",
+	},
+	{
+		name: "count", carrier: kmsg.ListOffsets, place: inPartition, tag: wire.CountTag, topic: auth.Describe,
+		doc: "Counts records. The value has two unsigned varints for each range: its first offset, and the one after its " +
+			"last. The partition in the response also has two for each range: the count, and 0 unless that is only an upper " +
+			"bound. A node counts up to 5,000 ranges for a request.",
+	},
+	{
+		name: "stored batches", carrier: kmsg.Fetch, place: inRequest, tag: wire.StoredTag,
+		cluster: auth.Describe, topic: auth.Read,
+		doc: "The value is `true`. The response has the batches as they are stored, including delayed ones. Only topics that " +
+			"hide records from consumers need the permission on the cluster.",
+	},
+	{
+		name: "stored batches probe", carrier: kmsg.ListGroups, place: inRequest, tag: wire.StoredTag,
+		doc: "The value is `true`. A node that supports `stored batches` answers `true`.",
+	},
+}
