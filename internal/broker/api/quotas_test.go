@@ -235,3 +235,16 @@ func TestConnectionQuota(t *testing.T) {
 		t.Errorf("the node served %d of %d connections, want at least the first two, but not all", served, len(peers))
 	}
 }
+
+// The permissions of a name that occurs twice are not checked, because the controller refuses it.
+func TestMutationQuotaDoesNotLetOneOfTwoEqualNamesPass(t *testing.T) {
+	admin, alice := startAuthorized(t)
+	limit := quotaEntry("user=alice", "controller_mutation_rate", 0.01)
+	set := admin.call(&kmsg.AlterClientQuotasRequest{Entries: []kmsg.AlterClientQuotasRequestEntry{limit}})
+	want(t, "AlterClientQuotas", set.(*kmsg.AlterClientQuotasResponse).Entries[0].ErrorCode, kafka.None)
+	twin := kmsg.CreateTopicsRequestTopic{Topic: "t", NumPartitions: 2, ReplicationFactor: 1}
+	alice.call(&kmsg.CreateTopicsRequest{Version: 7, Topics: []kmsg.CreateTopicsRequestTopic{twin, twin}})
+	if !admin.topicID("t").IsZero() {
+		t.Error("a user without permissions has created a topic")
+	}
+}

@@ -186,12 +186,19 @@ func admitted[T any](m *mutations, all []T, cost func(*T) (topic string, partiti
 	}
 	a, kept := m.r.session.api, make([]T, 0, len(all))
 	now := a.Runtime.Now()
+	// Elements with the same name share a verdict. They have passed without permissions, because the controller refuses
+	// duplicates (see repeats), so one must not reach it alone.
+	throttled := map[string]bool{}
 	for i := range all {
-		if m.strict && a.Quotas.Delay(m.quota, now) > 0 {
+		topic, partitions := cost(&all[i])
+		if _, decided := throttled[topic]; !decided || topic == "" {
+			throttled[topic] = m.strict && a.Quotas.Delay(m.quota, now) > 0
+		}
+		if throttled[topic] {
 			refuse(&all[i])
 			continue
 		}
-		if topic, partitions := cost(&all[i]); partitions > 0 {
+		if partitions > 0 {
 			m.charged[topic] += partitions
 			a.Quotas.Charge(m.quota, float64(partitions), now)
 		}
