@@ -6,12 +6,15 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // route identifies a line. Fetches have their own, because they wait for records.
@@ -54,6 +57,9 @@ func (l *line) send(request kmsg.Request) (kmsg.Response, error) {
 	defer close(done)
 	defer time.AfterFunc(maxSilence, func() { l.watch(done) }).Stop()
 	response, err := l.broker.Request(l.ctx, request)
+	if err != nil && strings.Contains(err.Error(), "broker is too old") { // kgo does not export this error
+		return nil, kafka.Errorf(kafka.UnsupportedVersion, "%v", l.explain(err))
+	}
 	if err != nil {
 		l.fail(l.explain(err))
 		return nil, context.Cause(l.ctx)

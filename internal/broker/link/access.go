@@ -3,6 +3,7 @@ package link
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -82,17 +83,23 @@ func (r *round) syncAccess(t *task) error {
 	if err != nil {
 		return err
 	}
-	acls = r.relevant(acls)
 	stale, missing := map[string]*auth.ACL{}, []auth.ACL(nil)
 	for _, mark := range marksOf(r.Image(), r.name) {
 		stale[mark] = nil
 	}
+	all := slices.Clone(acls)
+	acls = r.relevant(acls)
 	for _, a := range acls {
 		mark := markOf(r.name, a)
 		if _, added := stale[mark]; !added && !r.Image().HasACL(&a) {
 			missing = append(missing, a)
 		}
 		delete(stale, mark)
+	}
+	if !r.groupsListed { // a grant may be for a group that the link has not seen
+		for _, a := range all {
+			delete(stale, markOf(r.name, a))
+		}
 	}
 	slices.SortStableFunc(missing, func(a, b auth.ACL) int { return cmp.Compare(a.Permission, b.Permission) }) // denials first
 	var refused []string
@@ -109,7 +116,10 @@ func (r *round) syncAccess(t *task) error {
 		r.found.Notes = append(r.found.Notes, "This cluster does not enforce the copied ACLs until it is made secure.")
 	}
 	r.findUsers(t, acls)
-	return cmp.Or(err, removeACLs(t, r.name, stale), r.checkSight(t))
+	if err != nil {
+		return err // a stale denial must stay until the one that replaces it is there
+	}
+	return cmp.Or(removeACLs(t, r.name, stale), r.checkSight(t))
 }
 
 func removeACLs(t *task, link string, stale map[string]*auth.ACL) error {
@@ -129,11 +139,10 @@ func removeACLs(t *task, link string, stale map[string]*auth.ACL) error {
 
 // findUsers notes the users who have no password here. No cluster reveals passwords (KIP-554).
 func (r *round) findUsers(t *task, acls []auth.ACL) {
-	var users []string
-	// Not every source has this API, or lets the link use it. The ACLs then name the users.
-	scram, err := call[*kmsg.DescribeUserSCRAMCredentialsResponse](t, r.source.Call, kafka.NoNode, new(kmsg.DescribeUserSCRAMCredentialsRequest))
-	for i := 0; err == nil && i < len(scram.Results); i++ {
-		users = append(users, scram.Results[i].User)
+	users, err := r.scramUsers(t)
+	ignored := r.wish != nil && r.wish.IgnoreUsers
+	if err != nil && !ignored {
+		r.block("source", "", fmt.Errorf("cannot list the source's users, which --ignore-users does not need: %w", err))
 	}
 	for _, a := range acls {
 		if name, ok := strings.CutPrefix(a.Principal, "User:"); ok && a.Permission == auth.Allow && name != "*" && name != "ANONYMOUS" && !strings.Contains(name, "=") {
@@ -144,6 +153,26 @@ func (r *round) findUsers(t *task, acls []auth.ACL) {
 	if len(users) > 0 {
 		r.block("users", "", fmt.Errorf("these users need a password here (gregor user create), unless they log in otherwise (--ignore-users): %s", list(users)))
 	}
+}
+
+// scramUsers returns the users who have a password on the source. Not every source has this API, or lets the link use it. That
+// is no error, because the ACLs then name the users.
+func (r *round) scramUsers(t *task) (users []string, err error) {
+	request := new(kmsg.DescribeUserSCRAMCredentialsRequest)
+	response, err := call[*kmsg.DescribeUserSCRAMCredentialsResponse](t, r.source.Call, kafka.NoNode, request)
+	if err == nil {
+		err = refusal(response.ErrorCode, "Describe for the cluster")
+	}
+	if errors.Is(err, kafka.UnsupportedVersion) || errors.Is(err, kafka.ClusterAuthorizationFailed) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, result := range response.Results {
+		users = append(users, result.User)
+	}
+	return users, nil
 }
 
 // checkSight says if the source may have topics that it does not show to the link.

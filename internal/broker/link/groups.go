@@ -44,6 +44,7 @@ func (r *round) syncGroups(t *task, final bool) error {
 	}
 	r.found.Groups, r.found.MovedGroups = 0, nil
 	shares, err := s.list(t)
+	r.groupsListed = err == nil
 	err = cmp.Or(err, each(t, slices.Sorted(maps.Keys(r.groups)), 16, func(t *task, group string) error {
 		if err := s.sync(t, group); err != nil {
 			return fmt.Errorf("cannot copy the offsets of group %s: %w", group, err)
@@ -65,7 +66,9 @@ func (r *round) syncGroups(t *task, final bool) error {
 func (s *groupSync) checkSight(t *task) {
 	found, err := call[*kmsg.FindCoordinatorResponse](t, s.source.Call, kafka.NoNode, &kmsg.FindCoordinatorRequest{Version: 3, CoordinatorKey: "gregor-link-permission-check"})
 	switch {
-	case err != nil || found.ErrorCode != kafka.GroupAuthorizationFailed.Code():
+	case err != nil:
+		s.block("source", "", fmt.Errorf("cannot check that the link's user sees the groups: %w", err))
+	case found.ErrorCode != kafka.GroupAuthorizationFailed.Code():
 	case len(s.groups)+len(s.link.Groups)+len(s.link.ExcludeGroups) == 0:
 		s.block("source", "", errors.New("the link's user sees no group on the source: give it the permission Describe for the groups"))
 	default:

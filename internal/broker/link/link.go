@@ -26,7 +26,8 @@ import (
 type Source interface {
 	// Call sends a request to a broker that a Metadata response has named, or to any if that is kafka.NoNode. It uses the
 	// request's version, or the highest lower one that the broker has. It calls answered once, from any goroutine, with an
-	// error that names the cause if the broker is silent for a few seconds. It need not retry.
+	// error that names the cause if the broker is silent for a few seconds. It need not retry. The error is
+	// kafka.UnsupportedVersion if the broker lacks the API.
 	Call(to kafka.NodeID, request kmsg.Request, answered func(kmsg.Response, error))
 	// User returns the name with which it logs in, if it knows it.
 	User() string

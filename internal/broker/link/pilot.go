@@ -56,6 +56,8 @@ type round struct {
 	reports map[kafka.TopicPartition]report
 	unseen  map[string]error // the topics whose ends this round lacks
 	found   wire.LinkStatus
+
+	groupsListed bool // memory.groups lacks none of the source's groups
 }
 
 func startPilot(e *env, l metadata.Link) *pilot {

@@ -3,6 +3,7 @@ package link
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -75,22 +76,31 @@ func (r *round) finishPromotion(t *task, sealed []metadata.LinkedTopic) (err err
 			return cmp.Or(t.move(wire.Copying, "", sealed...), errors.New("the source has changed during the promotion"))
 		}
 	}
-	if r.hasUnreplicated(t, sealed) {
+	hidden, err := r.hasUnreplicated(t, sealed)
+	if err != nil {
+		return fmt.Errorf("cannot check the source for records with acks=1 that are not replicated yet: %w; "+
+			"\"gregor link failover %s\" opens the topics without that check", err, r.name)
+	}
+	if hidden {
 		return cmp.Or(t.move(wire.Copying, "", sealed...), errors.New("a leader on the source has records that its followers lack"))
 	}
 	return each(t, sealed, 16, func(t *task, topic metadata.LinkedTopic) error { return open(t, topic, wire.Promoted, r.reports) })
 }
 
 // hasUnreplicated reports whether the source has records that no consumer sees yet. It may have acknowledged them with acks=1.
-func (r *round) hasUnreplicated(t *task, topics []metadata.LinkedTopic) bool {
+func (r *round) hasUnreplicated(t *task, topics []metadata.LinkedTopic) (bool, error) {
 	var places []place
 	for _, topic := range topics {
 		for n := range r.topic(topic.Name).ends {
 			places = append(places, placeOf(r.layout.topics[topic.Name], int32(n)))
 		}
 	}
-	ends, _ := listOffsets(t, r.source, places, replica.LatestTimestamp, unreplicated) // a hosted source may refuse this
-	return slices.ContainsFunc(places, func(p place) bool { return ends[p.TopicPartition] > r.topic(p.Topic).ends[p.Partition] })
+	ends, err := listOffsets(t, r.source, places, replica.LatestTimestamp, unreplicated)
+	if err != nil {
+		return false, err
+	}
+	isLonger := func(p place) bool { return ends[p.TopicPartition] > r.topic(p.Topic).ends[p.Partition] }
+	return slices.ContainsFunc(places, isLonger), nil
 }
 
 func settled(reports []report, whole bool) bool {

@@ -136,7 +136,7 @@ func listOffsets(t *task, s Source, places []place, timestamp int64, isolation i
 		last := &r.Topics[len(r.Topics)-1]
 		last.Partitions = append(last.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: p.Partition, CurrentLeaderEpoch: p.epoch, Timestamp: timestamp})
 	}
-	return offsets, each(t, slices.Sorted(maps.Keys(requests)), len(requests), func(t *task, leader kafka.NodeID) error {
+	err := each(t, slices.Sorted(maps.Keys(requests)), len(requests), func(t *task, leader kafka.NodeID) error {
 		if leader == kafka.NoNode {
 			return errNoLeader
 		}
@@ -153,6 +153,15 @@ func listOffsets(t *task, s Source, places []place, timestamp int64, isolation i
 		}
 		return err
 	})
+	if err != nil {
+		return offsets, err
+	}
+	for _, p := range places {
+		if _, given := offsets[p.TopicPartition]; !given {
+			return offsets, fmt.Errorf("the source gives no offset for %s", p.TopicPartition)
+		}
+	}
+	return offsets, nil
 }
 
 const fetchBytes = 8 << 20
