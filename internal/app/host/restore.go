@@ -1,6 +1,7 @@
 package host
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"path/filepath"
@@ -42,7 +43,11 @@ type Restored struct {
 func (r Restore) Run(s *backup.Snapshot) (Restored, error) {
 	rt, disk := loop.Real(), vfs.OS(false)
 	done := Restored{Cluster: raft.NewClusterID(rt.Rand()), Time: s.Cut.Time(), Topics: s.Image.TopicCount(), TieredObjects: s.Image.ObjectCount()}
-	if names, _ := disk.List(r.Dir); slices.ContainsFunc(names, func(name string) bool { return name != "lost+found/" }) {
+	names, err := disk.List(r.Dir)
+	if err != nil && !errors.Is(err, vfs.ErrNotExist) {
+		return done, fmt.Errorf("check that %s is empty: %w", r.Dir, err)
+	}
+	if slices.ContainsFunc(names, func(name string) bool { return name != "lost+found/" }) {
 		return done, fmt.Errorf("%s is not empty: restore into a new directory", r.Dir)
 	}
 	if s.Secure || r.Authority != "" { // first, so that the records are never served without logins
@@ -53,7 +58,7 @@ func (r Restore) Run(s *backup.Snapshot) (Restored, error) {
 			return done, err
 		}
 	}
-	err := node.Restore(node.Options{Runtime: rt, FS: disk, Dir: r.Dir, ClusterID: done.Cluster, Logger: slog.Default()}, s, r.Target)
+	err = node.Restore(node.Options{Runtime: rt, FS: disk, Dir: r.Dir, ClusterID: done.Cluster, Logger: slog.Default()}, s, r.Target)
 	if err != nil {
 		return done, fmt.Errorf("%w; empty %s before you try again", err, r.Dir)
 	}

@@ -103,6 +103,7 @@ func (s *Service) SweepTopics(topics []kafka.TopicID, done func(held []string, e
 			w.only = append(w.only, tier.TopicDirectory(id))
 		}
 		finish := func(err error) { done(w.held, err) }
-		sweeps.raiseEpoch(unlessFailed(finish, func() { sweeps.use(w.run, finish) }))
+		// Unlike use, store fails if the listing was empty because the directory is not mounted.
+		sweeps.raiseEpoch(unlessFailed(finish, func() { sweeps.store(w.run, finish) }))
 	})
 }

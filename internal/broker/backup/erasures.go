@@ -28,7 +28,13 @@ func (s *Snapshot) Erasures() (all []metadata.Erasure, err error) {
 		})
 	})
 	lists := make([][]metadata.Erasure, len(names))
-	if err = cmp.Or(err, s.source.each(len(names), func(i int) error { return readDocument(s.source.Home, names[i], &lists[i]) })); err != nil {
+	read := func(i int) error {
+		if err := readDocument(s.source.Home, names[i], &lists[i]); err != nil {
+			return fmt.Errorf("a list of erasures, without which erased records return: %w", err)
+		}
+		return nil
+	}
+	if err = cmp.Or(err, s.source.each(len(names), read)); err != nil {
 		return nil, err
 	}
 	ends, known := map[metadata.PartitionID]int64{}, map[int64]bool{}

@@ -23,6 +23,7 @@ func Expire(h bucket.Home, a metadata.Archive, horizon time.Time, remove func(na
 		return kept, err
 	}
 	first := NumberAt(horizon)
+	floor := first
 	if a.Running || a.Newest >= horizon.UnixMilli() { // the horizon itself is restored from the last cut before it
 		for _, c := range states {
 			if c.Complete && c.Number < NumberAt(horizon) {
@@ -32,10 +33,11 @@ func Expire(h bucket.Home, a metadata.Archive, horizon time.Time, remove func(na
 		for _, name := range []string{a.Head, a.LastCut} {
 			if c, ok := ParseCut(name); ok {
 				first = min(first, c.Number)
+				floor = min(floor, c.Oldest) // even if the listing lacks the state
 			}
 		}
 	}
-	floor := first
+	floor = min(floor, first)
 	if a.Running && a.Head == "" {
 		return Kept{}, nil // the first step may take longer than the retention
 	}

@@ -254,3 +254,16 @@ func TestNoTombstoneIsWrittenWhileAPartitionHasNoLeader(t *testing.T) {
 	c.expect(c.Erase("alice", 1).Waiting, "[t-1: it has no leader]")
 	c.expect(c.read(0), "[0:alice=private]")
 }
+
+func TestDirectoryThatIsNotMountedIsNamed(t *testing.T) {
+	c := cluster{nodetest.NewCluster(t, 1)}
+	c.MoreDirs = []string{"/second"}
+	h := c.Create()
+	c.CreateTopic(h, "other", 1)
+	h.Stop()
+	c.expect(h.Disk.RemoveAll("/second/logs"), "<nil>")
+	h.Start()
+	c.Await("the node serves", h.Serves)
+	c.CreateTopic(h, "t", 1)
+	c.expect(c.Erase("alice", 1).Unreached, "[the failed directory /second/logs (node 0)]")
+}

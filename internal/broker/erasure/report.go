@@ -89,6 +89,9 @@ func (s *Service) report(_ wire.Erase, answer func(report, error)) {
 			r.Unreached[""] = append(r.Unreached[""], "the failed directory "+d.Path())
 		}
 	}
+	for _, d := range s.Replicas.Directories().Unopened() {
+		r.Unreached[""] = append(r.Unreached[""], "the failed directory "+d.Path)
+	}
 	finish()
 }
 

@@ -24,7 +24,11 @@ import (
 // The metadata is written last, so no node starts on the directory of a restore that has failed.
 func Restore(o Options, s *backup.Snapshot, target bucket.Store) error {
 	for _, name := range []string{"logs", "metadata"} {
-		if names, _ := o.FS.List(path.Join(o.Dir, name)); len(names) > 0 {
+		names, err := o.FS.List(path.Join(o.Dir, name))
+		if err != nil && !errors.Is(err, vfs.ErrNotExist) {
+			return fmt.Errorf("check that %s is empty: %w", o.Dir, err)
+		}
+		if len(names) > 0 {
 			return fmt.Errorf("%s holds a node's data: restore into an empty directory", o.Dir)
 		}
 	}
