@@ -26,7 +26,7 @@ var areas = []struct {
 		"deadletter storage",
 		"delay group/member keys tier",
 		"group/consumer group/grouptest group/share group/streams",
-		"group sharestate txn",
+		"eraser group indexer sharestate txn",
 		"backup replica",
 		"archive link share",
 		"erasure",

@@ -34,7 +34,7 @@ func (s *Service) ErasedTo(p *replica.Partition, answer func(int64, error)) {
 // erase replaces the next object that has records to erase. Uploads wait meanwhile, because each would void the other.
 func (t *tiering) erase(q *tiered) {
 	e, image := &q.erasure, t.replicas.Image()
-	eraser := q.Erasure()
+	eraser := q.Eraser().Pending()
 	if eraser == nil || e.busy || q.erasedTo >= eraser.Number || image.Ledger().Number < eraser.Number {
 		return
 	}

@@ -121,7 +121,7 @@ func (t *tiering) startUploads() {
 		q := t.queue[0]
 		t.queue = t.queue[1:]
 		plan, _ := makePlan(q, t.replicas.Image(), t.now())
-		if q.uploading = len(plan.due) > 0 && !q.Erasing() && !q.erasure.busy; q.uploading {
+		if q.uploading = len(plan.due) > 0 && !q.Eraser().Erasing() && !q.erasure.busy; q.uploading {
 			object, size := plan.nextObject()
 			charge(size)
 			t.upload(q, plan, object, claim)

@@ -131,14 +131,14 @@ func (s *Service) holdDelayed(f *search) {
 	var wait func()
 	wait = func() {
 		if f.dropped.Load() || s.stopped.Load() || s.recorded(f) {
-			f.partition.HoldDelayed(-1)
+			f.partition.Eraser().HoldDelayed(-1)
 		} else {
 			s.loop.After(100*time.Millisecond, wait)
 		}
 	}
 	if !f.holding && f.partition.Settings().Limits.Timed {
 		f.holding = true
-		f.partition.HoldDelayed(1)
+		f.partition.Eraser().HoldDelayed(1)
 		wait()
 	}
 }
@@ -163,7 +163,7 @@ func (f *search) step() error {
 	f.next = f.end
 	for _, b := range batches {
 		if f.next = b.LastOffset() + 1; !b.Control() && b.Records(record.Stored, f.visit) != nil {
-			p.NoteOpaque(b.BaseOffset())
+			p.Eraser().NoteOpaque(b.BaseOffset())
 		}
 	}
 	return nil

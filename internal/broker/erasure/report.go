@@ -1,7 +1,6 @@
 package erasure
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/gregorhq/gregor/internal/broker/replica"
@@ -43,8 +42,8 @@ func (s *Service) report(_ wire.Erase, answer func(report, error)) {
 	finish := func() {
 		if left--; left == 0 {
 			s.Replicas.Partitions(func(p *replica.Partition) {
-				if p.Erasure() != nil && p.Log() != nil {
-					r.Unreached[p.Topic] = append(r.Unreached[p.Topic], outOfReach(p)...)
+				if p.Eraser().Pending() != nil && p.Log() != nil {
+					r.Unreached[p.Topic] = append(r.Unreached[p.Topic], p.Eraser().Unreached()...)
 				}
 			})
 			purged, err := s.Replicas.Purged() // last, because a deleted log resets it
@@ -55,18 +54,18 @@ func (s *Service) report(_ wire.Erase, answer func(report, error)) {
 		}
 	}
 	s.Replicas.Partitions(func(p *replica.Partition) {
-		eraser := p.Erasure()
+		eraser := p.Eraser().Pending()
 		if eraser == nil || p.Log() == nil || p.Log().Offline() {
 			return
 		}
-		i, own := len(r.Replicas), replicaReport{ID: p.ID(), Erased: p.Purged()}
+		i, own := len(r.Replicas), replicaReport{ID: p.ID(), Erased: p.Eraser().Purged()}
 		if p.Moving() != nil {
 			own.Erased, own.Obstacle = 0, "it is moving to another directory"
 		} else if slices.ContainsFunc(strays, func(old storage.Stray) bool {
 			return old.TopicPartition == p.TopicPartition && s.Replicas.IsReplaced(old)
 		}) {
 			own.Erased, own.Obstacle = 0, "it keeps its damaged log until the new copy is in sync"
-		} else if !p.HasAll(eraser) {
+		} else if !p.Eraser().HasAll(eraser) {
 			own.Obstacle = "it is behind"
 		}
 		if r.Replicas = append(r.Replicas, own); p.Settings().Storage.Tiered && p.CheckLeader(-1) == kafka.None {
@@ -93,17 +92,4 @@ func (s *Service) report(_ wire.Erase, answer func(report, error)) {
 		r.Unreached[""] = append(r.Unreached[""], "the failed directory "+d.Path)
 	}
 	finish()
-}
-
-func outOfReach(p *replica.Partition) (all []string) {
-	for _, name := range p.Log().Suspects() {
-		all = append(all, "the damaged bytes in "+name)
-	}
-	if offset, ok := p.Opaque(); ok {
-		all = append(all, fmt.Sprintf("batches that cannot be decoded, up to offset %d of %s", offset, p.TopicPartition))
-	}
-	if p.CopiedByLink() {
-		all = append(all, "the cluster whose link copies this topic")
-	}
-	return all
 }

@@ -105,6 +105,24 @@ func Open(log *storage.Log, memory *atomic.Int64) *Index {
 	return x
 }
 
+// RemoveFiles removes the index files of a log that has no open index.
+func RemoveFiles(log *storage.Log) error {
+	fs, dir := log.Place()
+	names, err := fs.List(dir)
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		if _, ok := parseName(name); !ok {
+			continue
+		}
+		if err := fs.Remove(path.Join(dir, name)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func (x *Index) remove(files ...*file) {
 	fs, dir := x.Log.Place()
 	for _, f := range files {

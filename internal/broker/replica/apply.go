@@ -13,7 +13,7 @@ import (
 // to open. The caller must not apply the next delta until then.
 func (m *Manager) Apply(delta *metadata.Delta, configs Configs, done func()) {
 	image := delta.Image()
-	m.eraser.update(delta, func() { m.image.Store(image) })
+	m.eraser.Update(m.Image(), delta, func() { m.image.Store(image) })
 	for _, topic := range delta.TopicsDeleted() {
 		m.deleteTopic(topic)
 	}
@@ -24,7 +24,7 @@ func (m *Manager) Apply(delta *metadata.Delta, configs Configs, done func()) {
 		updates = m.ownPartitions(image)
 		m.scrubber.start()
 		opened := done
-		done = func() { m.eraser.beforeServing(opened) }
+		done = func() { m.eraser.BeforeServing(opened) }
 	}
 	left := new(atomic.Int64)
 	left.Store(1)
@@ -201,6 +201,8 @@ func (m *Manager) newPartition(topic *Topic, number int32, configs Configs) *Par
 		topic.settings = &settings
 	}
 	p.settings.Store(topic.settings)
+	p.indexer = m.indexer.NewReplica(indexedPartition{p})
+	p.eraser = m.eraser.NewReplica(erasedPartition{p})
 	return p
 }
 
@@ -231,7 +233,7 @@ func (m *Manager) deleteReplica(p *Partition, witnessed bool) {
 	var done completions
 	m.reopening.Lock() // so that reopen does not open the log after its deletion
 	p.mu.Lock()
-	p.deleted, p.leading, p.lead = true, false, nil
+	p.role, p.lead = roleDeleted, nil
 	p.schedule()
 	p.failAll(kafka.UnknownTopicOrPartition, &done)
 	log := p.log.Load()

@@ -22,17 +22,15 @@ func (p *Partition) prepareKeys(s *Staged, gate *memory.Gate) bool {
 		return false
 	}
 	parsed, at, err := keys.Parse(s.Batch, record.DecompressionFor(p.Settings().Limits.MaxBytes, gate), p.TopicID, s.Number, len(topic.Partitions))
-	if errors.Is(err, keys.ErrPartitioner) { // most clients drop the message
-		if minute := p.manager.now() / 60_000; p.manager.indexer.warned.Swap(minute) != minute {
-			p.manager.logger.Warn("refusing keys that a producer sends to the wrong partition", "topic", p.Topic, "fix", keys.ErrPartitioner)
-		}
+	if errors.Is(err, keys.ErrPartitioner) {
+		p.manager.indexer.WarnOfPartitioner(p.Topic)
 	}
 	if err != nil {
 		s.refuse(kafka.InvalidRecord)
 		s.Message, s.Records = err.Error(), []record.RecordError{{Index: at, Message: err.Error()}}
 		return false
 	}
-	parsed.Index = p.index.Load()
+	parsed.Index = p.Index()
 	for i := 0; i < len(parsed.Conditions) && parsed.Index != nil; i++ {
 		parsed.Conditions[i].Hint = parsed.Index.Prepare(parsed.Conditions[i].Key)
 	}
@@ -43,7 +41,7 @@ func (p *Partition) prepareKeys(s *Staged, gate *memory.Gate) bool {
 // appendChecked appends the batches whose conditions hold, one by one, and returns them. The partition's lock is held.
 func (p *Partition) appendChecked(log *storage.Log, batches []*Staged, now int64, done *completions) []*Staged {
 	p.attachIndex()
-	x, kept := p.index.Load(), batches[:0]
+	x, kept := p.Index(), batches[:0]
 	for _, s := range batches {
 		producer := s.Batch.Producer().ID
 		if code := p.refused.check(producer, s.Batch, p.leaderEpoch, log.HasBatches(producer)); code != kafka.None || x == nil {
@@ -59,7 +57,7 @@ func (p *Partition) appendChecked(log *storage.Log, batches []*Staged, now int64
 			continue
 		}
 		parsed := cmp.Or(s.keys, new(keys.Append))
-		if kept = append(kept, s); s.Err == kafka.None && s.BaseOffset == seen.Next && !s.Duplicate && (p.manager.indexer.hasRoom() || len(parsed.Conditions) > 0) {
+		if kept = append(kept, s); s.Err == kafka.None && s.BaseOffset == seen.Next && !s.Duplicate && (p.manager.indexer.HasRoom() || len(parsed.Conditions) > 0) {
 			x.Add(seen, s.BaseOffset, parsed.Entries, s.LastOffset+1)
 		}
 		s.keys = nil
@@ -90,7 +88,7 @@ func (p *Partition) admitKeys(x *keys.Index, s *Staged, done *completions) bool 
 	}
 	switch {
 	case err != nil:
-		p.manager.indexer.wake()
+		p.manager.indexer.Wake()
 		s.Records, s.Message = nil, "the key's version is not known yet: "+err.Error()
 		p.refuse(s, kafka.NotEnoughReplicas, done) // every client retries it, and knows that nothing was written
 		return false

@@ -95,7 +95,7 @@ func (p *Partition) nextDamageStep(now time.Time) damageStep {
 	}
 	damaged := p.absent == storage.ErrLogLost || log != nil && log.Damaged()
 	offline := p.absent == storage.ErrDirectoryOffline || log != nil && log.Directory().Failed() != nil
-	if p.deleted || p.state == nil || !damaged && !offline || d.repairing {
+	if p.role == roleDeleted || p.state == nil || !damaged && !offline || d.repairing {
 		return noDamage
 	}
 	if log != nil && log.Suspended() && !p.hasOtherCopy() && !p.isExpendable() && !now.Before(d.nextRepair) {
@@ -197,7 +197,7 @@ func (m *Manager) replaceDamaged(p *Partition) {
 	defer m.reopening.Unlock()
 	p.mu.Lock()
 	log := p.log.Load()
-	allowed := !p.deleted && p.isExpendable()
+	allowed := p.role != roleDeleted && p.isExpendable()
 	if !allowed {
 		p.damage.repairing = false
 	}

@@ -22,7 +22,7 @@ func (p *Partition) checkEpoch() {
 	}
 }
 
-func (p *Partition) needsEpoch() bool { return p.leading && !p.deleted && p.leaderEpoch < p.minEpoch }
+func (p *Partition) needsEpoch() bool { return p.role == roleLeader && p.leaderEpoch < p.minEpoch }
 
 // raiseEpochs sends one request for all partitions that need a higher epoch, and repeats that until there are none.
 func (m *Manager) raiseEpochs() {

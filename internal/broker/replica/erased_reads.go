@@ -14,7 +14,7 @@ import (
 
 // eraserAt returns what a read from an offset must leave out, or nil.
 func (p *Partition) eraserAt(from int64) *record.Eraser {
-	if eraser := p.Erasure(); eraser != nil && from < eraser.End && (p.Erasing() || p.settings.Load().Storage.Tiered) {
+	if eraser := p.eraser.Pending(); eraser != nil && from < eraser.End && (p.eraser.Erasing() || p.settings.Load().Storage.Tiered) {
 		return eraser
 	}
 	return nil

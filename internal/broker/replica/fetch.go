@@ -473,7 +473,7 @@ func (p *Partition) read(r *FetchRequest, want *FetchPartition, result *wire.Fet
 		result.Error = kafka.ClusterAuthorizationFailed
 	case r.Stored:
 		p.readStored(r, log, want, result, maxBytes, limit, atLeastOne)
-	case filtered, r.OldClient && p.manager.eraser.used.Load(): // kafka-go panics at two empty batches
+	case filtered, r.OldClient && p.manager.eraser.Used(): // kafka-go panics at two empty batches
 		p.readVisible(r, log, *want, result, maxBytes, limit, atLeastOne)
 	case r.OldClient:
 		p.sendRange(r, log, want, result, maxBytes, limit, atLeastOne)

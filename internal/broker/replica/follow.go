@@ -99,7 +99,7 @@ func (p *Partition) logState(leader kafka.NodeID) (state logState, ok bool) {
 
 // follows reports whether this node follows a leader. The partition's lock is held.
 func (p *Partition) follows(leader kafka.NodeID) bool {
-	return !p.deleted && !p.leading && p.leader == leader && leader != p.manager.node && p.manager.registered.Load()
+	return p.role == roleFollower && p.leader == leader && leader != p.manager.node && p.manager.registered.Load()
 }
 
 // checkLog returns an error if the log cannot be read. The partition's lock is held.

@@ -36,19 +36,10 @@ type keyReader struct {
 
 // catchUp brings the index to the end of the log if that takes little, as after an election.
 func (r *keyReader) catchUp() error {
-	ix := &r.manager.indexer
-	if own, _ := r.index.Sizes(); r.locked && !ix.hasRoom() && own*int64(len(ix.all())) >= ix.budget {
+	if r.locked && r.manager.indexer.Exhausts(r.index) {
 		return keys.ErrBehind
 	}
-	for range 4 {
-		if lag := r.index.Log.End() - r.index.State().Next; lag <= 0 || lag > 10_000 {
-			break
-		}
-		if err := r.indexNext(r.index, math.MaxInt64); err != nil {
-			return err
-		}
-	}
-	return nil
+	return r.indexer.CatchUp(r.index)
 }
 
 // recordOf returns the record of an entry if that is cheap and needs no further checks. It is valid until the next call.
@@ -133,7 +124,7 @@ func (p *Partition) ReadKey(q wire.KeyQuery) (page wire.KeyPage, err error) {
 	p.attachIndex()
 	code, epoch := p.leads(-1), p.leaderEpoch
 	lags := code == kafka.None && p.watermark.Load() < p.lead.epochStart
-	r := keyReader{Partition: p, index: p.index.Load(), key: kafka.HashKey(p.TopicID, q.Key), writer: -1, end: p.watermark.Load()}
+	r := keyReader{Partition: p, index: p.Index(), key: kafka.HashKey(p.TopicID, q.Key), writer: -1, end: p.watermark.Load()}
 	if r.index != nil {
 		r.open = r.index.Log.Undecided(r.end)
 	}
@@ -153,7 +144,7 @@ func (p *Partition) ReadKey(q wire.KeyQuery) (page wire.KeyPage, err error) {
 	if p.CheckLeader(epoch) != kafka.None {
 		err = kafka.NotLeaderOrFollower
 	} else if err != nil && !bucket.IsPermanent(err) {
-		p.manager.indexer.wake()
+		p.manager.indexer.Wake()
 		err = kafka.Errorf(kafka.OffsetNotAvailable, "%v", err)
 	}
 	return page, err

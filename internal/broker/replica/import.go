@@ -132,7 +132,7 @@ func (p *Partition) Imported(epoch int32) (s Imported, err error) {
 
 // readStored reads the batches as they are stored, for a link.
 func (p *Partition) readStored(r *FetchRequest, log *storage.Log, want *FetchPartition, result *wire.FetchResult, maxBytes int, limit int64, atLeastOne bool) {
-	p.linkFetched.Store(true)
+	p.eraser.NoteLink()
 	if p.sendRange(r, log, want, result, maxBytes, limit, atLeastOne); result.Size() > 0 || result.Error != kafka.None {
 		return
 	}

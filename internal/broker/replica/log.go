@@ -34,7 +34,7 @@ func (p *Partition) appendOwn(epoch int32, batch []byte) (next int64, err error)
 	}()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.leading || p.leaderEpoch != epoch {
+	if p.role != roleLeader || p.leaderEpoch != epoch {
 		return 0, kafka.NotLeaderOrFollower
 	}
 	if code := p.leads(-1); code != kafka.None {

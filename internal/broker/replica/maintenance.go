@@ -43,7 +43,7 @@ func (m *Manager) retain(p *Partition, now int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	log := p.log.Load()
-	if log == nil || log.Offline() || p.deleted {
+	if log == nil || log.Offline() || p.role == roleDeleted {
 		return
 	}
 	if err := log.RollIfDue(now); err != nil {
@@ -72,7 +72,7 @@ func (m *Manager) ExpireProducers() {
 	m.Partitions(func(p *Partition) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		if log := p.log.Load(); log != nil && !log.Offline() && !p.deleted {
+		if log := p.log.Load(); log != nil && !log.Offline() && p.role != roleDeleted {
 			log.ExpireProducers(now)
 		}
 	})
@@ -171,10 +171,10 @@ func (m *Manager) Close() {
 	m.Partitions(func(p *Partition) {
 		var done completions
 		p.mu.Lock()
-		if x := p.index.Load(); x != nil {
+		if x := p.Index(); x != nil {
 			x.Close()
 		}
-		p.leading, p.lead = false, nil
+		p.role, p.lead = p.role.resigned(), nil
 		p.schedule()
 		p.failAll(kafka.NotLeaderOrFollower, &done)
 		p.mu.Unlock()

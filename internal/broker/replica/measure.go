@@ -62,7 +62,7 @@ func (m *Manager) ReplicaLag() (lag time.Duration) {
 	m.Partitions(func(p *Partition) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		if !p.leading || p.lead == nil {
+		if p.role != roleLeader || p.lead == nil {
 			return
 		}
 		for _, f := range p.lead.followers {

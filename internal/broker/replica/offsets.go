@@ -120,7 +120,7 @@ func (p *Partition) Producers() ([]storage.ActiveProducer, kafka.ErrorCode) {
 	defer p.mu.Unlock()
 	log := p.log.Load()
 	switch {
-	case p.deleted:
+	case p.role == roleDeleted:
 		return nil, kafka.UnknownTopicOrPartition
 	case log == nil || log.Offline():
 		return nil, kafka.KafkaStorageError

@@ -102,7 +102,7 @@ func (m *Manager) reopen(p *Partition) {
 func (p *Partition) reapply() {
 	var done completions
 	p.mu.Lock()
-	p.leading = false // if this node is the leader, changeState then treats it as newly elected
+	p.role = p.role.resigned() // if this node is the leader, changeState then treats it as newly elected
 	p.changeState(p.state, &done)
 	p.mu.Unlock()
 	p.manager.follow(p)
@@ -113,7 +113,7 @@ func (p *Partition) reapply() {
 func (p *Partition) exists() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return !p.deleted && p.state != nil
+	return p.role != roleDeleted && p.state != nil
 }
 
 // setState remembers the partition's state from the metadata. The partition's lock is held.

@@ -5,7 +5,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/gregorhq/gregor/internal/broker/keys"
+	"github.com/gregorhq/gregor/internal/broker/eraser"
+	"github.com/gregorhq/gregor/internal/broker/indexer"
 	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
@@ -25,22 +26,16 @@ type Partition struct {
 	// watermark is the high watermark: consumers read below it. Writers hold mu; readers need not.
 	watermark      atomic.Int64
 	compactionHold atomic.Pointer[compactionHold] // may be nil
-	index          atomic.Pointer[keys.Index]     // may be nil; writers hold mu
-	indexError     atomic.Pointer[error]
-	erased         atomic.Pointer[erased]
-	opaque         atomic.Int64 // see NoteOpaque; the offset plus 1
-	delayHolds     atomic.Int32 // see HoldDelayed
-	misplacedKeys  atomic.Bool  // the node has warned of them
-	linkFetched    atomic.Bool
+	indexer        *indexer.Replica
+	eraser         *eraser.Replica
 
 	mu          sync.Mutex
-	leading     bool
+	role        role
 	leaderEpoch int32
 	leader      kafka.NodeID
-	lead        *leadership // nil unless this node became the leader with a usable log
-	inSync      int         // the size of the ISR in the metadata
-	replicas    int         // the number of assigned replicas
-	deleted     bool
+	lead        *leadership         // nil unless this node became the leader with a usable log
+	inSync      int                 // the size of the ISR in the metadata
+	replicas    int                 // the number of assigned replicas
 	failed      string              // why the log could not be opened; empty if there was no error
 	absent      error               // the cause, if it is storage.ErrLogLost or storage.ErrDirectoryOffline; else nil
 	damage      damage              // of the current log
@@ -84,7 +79,7 @@ type State struct {
 func (p *Partition) State() State {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return State{p.leader, p.leaderEpoch, p.leading}
+	return State{p.leader, p.leaderEpoch, p.role == roleLeader}
 }
 
 // Log returns the partition's log, or nil if it is not open.
@@ -109,13 +104,13 @@ func (p *Partition) LastStableOffset() int64 {
 // that the client knows, or -1. The partition's lock is held.
 func (p *Partition) leads(clientEpoch int32) kafka.ErrorCode {
 	switch {
-	case p.deleted:
+	case p.role == roleDeleted:
 		return kafka.UnknownTopicOrPartition
 	case clientEpoch != -1 && clientEpoch < p.leaderEpoch:
 		return kafka.FencedLeaderEpoch
 	case clientEpoch > p.leaderEpoch:
 		return kafka.UnknownLeaderEpoch
-	case !p.leading:
+	case p.role != roleLeader:
 		return kafka.NotLeaderOrFollower
 	case p.lead == nil || p.log.Load() == nil || p.log.Load().Offline():
 		return kafka.KafkaStorageError
@@ -144,13 +139,14 @@ func (p *Partition) apply(state *metadata.Partition) {
 func (p *Partition) changeState(state *metadata.Partition, done *completions) {
 	p.setState(state)
 	log := p.log.Load()
-	leading := state.Leader == p.manager.node && !p.deleted && p.manager.registered.Load()
-	newEpoch := leading && (!p.leading || state.LeaderEpoch != p.leaderEpoch)
-	stepDown := p.leading && !leading
+	role := p.roleIn(state)
+	leading := role == roleLeader
+	newEpoch := leading && (p.role != roleLeader || state.LeaderEpoch != p.leaderEpoch)
+	stepDown := p.role == roleLeader && !leading
 	if state.LeaderEpoch != p.leaderEpoch {
 		p.wakeFetches(done) // waiting clients and followers have to learn about the new leader
 	}
-	p.leading, p.leaderEpoch = leading, state.LeaderEpoch
+	p.role, p.leaderEpoch = role, state.LeaderEpoch
 	switch {
 	case stepDown:
 		p.lead = nil
@@ -186,7 +182,7 @@ func (p *Partition) becomeLeader(log *storage.Log, state *metadata.Partition, do
 // advance raises the leader's high watermark to the end of the records that all in-sync replicas have. It queues
 // completions for the requests that were waiting for those records. The partition's lock is held.
 func (p *Partition) advance(log *storage.Log, done *completions) {
-	if !p.leading || p.lead == nil || p.manager.paused.Load() != nil {
+	if p.role != roleLeader || p.lead == nil || p.manager.paused.Load() != nil {
 		return
 	}
 	if p.underMinInSync() {
@@ -257,7 +253,7 @@ func (p *Partition) durable(int64) {
 		p.advance(log, done)
 		done.flushed = false
 	}
-	report := !p.leading && p.leader != kafka.NoNode && !p.deleted
+	report := p.role == roleFollower && p.leader != kafka.NoNode
 	p.mu.Unlock()
 	if report {
 		p.manager.report(p)

@@ -23,7 +23,7 @@ func TestStuckPartitionDoesNotBlockQuorumConnection(t *testing.T) {
 	s := newFixture(t, 1, []kafka.NodeID{1, 2}, nil)
 	s.apply(&metadata.RegisterBroker{Broker: metadata.Broker{ID: 2, Epoch: -1}})
 	p, calls := s.partition(0), make(manualNetwork, 1)
-	p.leading, p.leader = false, 2
+	p.role, p.leader = roleFollower, 2
 	s.manager.network = calls
 	s.manager.addressOf = func(*metadata.Broker) (peer.Address, bool) { return peer.Address{}, true }
 	r := &reporter{manager: s.manager, leader: 2, loop: loop.Real().Loop("report"), dirty: map[*Partition]bool{p: true}, queued: true}

@@ -31,7 +31,7 @@ func (m *Manager) Faults() (faults []wire.ReplicaFault) {
 func (p *Partition) fault() wire.ReplicaFault {
 	f := wire.ReplicaFault{Topic: p.Topic, Partition: p.TopicPartition.Partition}
 	switch log := p.log.Load(); {
-	case p.deleted || p.state == nil || p.absent == storage.ErrDirectoryOffline:
+	case p.role == roleDeleted || p.state == nil || p.absent == storage.ErrDirectoryOffline:
 	case p.absent == storage.ErrLogLost:
 		f.Kind, f.Reason = wire.Damaged, p.failed
 	case p.failed != "":

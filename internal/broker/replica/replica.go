@@ -29,6 +29,8 @@ import (
 	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/base/memory"
 	"github.com/gregorhq/gregor/internal/broker/delay"
+	"github.com/gregorhq/gregor/internal/broker/eraser"
+	"github.com/gregorhq/gregor/internal/broker/indexer"
 	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/cluster/liveness"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
@@ -148,8 +150,8 @@ type Manager struct {
 	// once would stall all other disk writes.
 	creator   loop.Loop
 	deadlines deadlines
-	indexer   indexer
-	eraser    eraser
+	indexer   *indexer.Indexer
+	eraser    *eraser.Eraser
 	timed     *delay.Service
 	remote    *Remote                   // may be nil
 	paused    atomic.Pointer[time.Time] // since when; see Pause
@@ -253,8 +255,9 @@ func New(o Options) *Manager {
 	m.timedReads = o.Runtime.Loop("timed reads")
 	m.deadlines.init(m.rt, m.delayed)
 	m.sessions = newFetchSessions(o.Runtime, defaultSessions, o.Pool)
-	m.indexer = indexer{m: m, loop: o.Runtime.Loop("key indexes"), merges: o.Runtime.Loop("key merges"), budget: o.KeyMemory}
-	m.eraser = eraser{m: m, loop: o.Runtime.Loop("eraser")}
+	m.indexer = indexer.New(indexer.Options{Runtime: m.rt, Logger: m.logger, Budget: o.KeyMemory,
+		Registered: m.registered.Load, Stopped: m.stopped.Load})
+	m.eraser = m.newEraser()
 	return m
 }
 

@@ -30,7 +30,9 @@ func (s *scheduler) Append(batch record.Batch) (int64, error) {
 // schedule starts or stops the scheduler after a change of the leadership, the log or the settings. The partition's
 // lock is held.
 func (p *Partition) schedule() {
-	wanted, log := p.lead != nil && p.settings.Load().Limits.Timed && p.settings.Load().Closed == nil && !p.Erasing() && p.delayHolds.Load() == 0, p.log.Load()
+	settings, log := p.settings.Load(), p.log.Load()
+	releases := settings.Limits.Timed && settings.Closed == nil
+	wanted := p.lead != nil && releases && !p.eraser.HoldsDelayed()
 	if s := p.scheduler; s != nil && (!wanted || s.lead != p.lead || s.log != log) {
 		s.running.Stop()
 		p.parkedConsumers = slices.DeleteFunc(p.parkedConsumers, func(w waiter) bool { return w == waiter(s) })

@@ -30,14 +30,14 @@ func (l *Log) Erased() int64 {
 func (l *Log) MarkErased(number int64) error { return l.writeMark(erasedMark, number) }
 
 // Suspects returns the files with damaged bytes that were set aside, which an erasure cannot read.
-func (l *Log) Suspects() (all []string) {
-	names, _ := l.dir.fs.List(l.path)
+func (l *Log) Suspects() (all []string, _ error) {
+	names, err := l.dir.fs.List(l.path)
 	for _, name := range names {
 		if strings.HasSuffix(name, suspectSuffix) {
 			all = append(all, path.Join(l.path, name))
 		}
 	}
-	return all
+	return all, err
 }
 
 // Erase rewrites the segments that have records to erase. Unlike compaction, it keeps every batch, so offsets, producers and
