@@ -45,7 +45,7 @@ var ioImports = []string{"net", "os", "os/signal", "os/exec", "syscall", "crypto
 var libraryUsers = map[string][]string{
 	"github.com/cockroachdb/pebble/v2":  {"streams/internal/disk"},
 	"go.etcd.io/raft/v3":                {"internal/cluster/raft"},
-	"golang.org/x/sys":                  {"internal/base/vfs", "internal/base/memory", "internal/protocol/server", "internal/app/daemon", "internal/app/cli"},
+	"golang.org/x/sys":                  {"internal/base/vfs", "internal/base/offheap", "internal/protocol/server", "internal/app/daemon", "internal/app/cli"},
 	"golang.org/x/term":                 {"internal/app/cli"},
 	"go.yaml.in/yaml/":                  {"internal/app/cli"},
 	"github.com/spf13/cobra":            {"internal/app/cli"},

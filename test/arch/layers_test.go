@@ -16,7 +16,7 @@ var areas = []struct {
 	dir    string
 	layers []string // each has the directories of its packages, relative to dir
 }{
-	{"internal/base", []string{"bucket bytesize decimal loop memory must pattern textfile textfile/textfiletest vfs"}},
+	{"internal/base", []string{"bucket bytesize decimal loop memory must offheap openfile pattern textfile textfile/textfiletest", "vfs"}},
 	{"internal/protocol", []string{"kafka", "config record record/recordtest wire", "peer server server/porttest"}},
 	{"test", []string{"harness sim"}},
 	{"internal/security", []string{"auth quota", "oauth oauth/oauthtest pki pki/pkitest"}},
@@ -150,9 +150,9 @@ func TestPlantedImportsAreFound(t *testing.T) {
 // unwanted lists what a package must not import, not even through others of our packages.
 var unwanted = map[string][]string{
 	"gregortest":       {"internal/service/console", "internal/service/gateway", "internal/connect", "cel.dev", "github.com/prometheus"},
-	"streams":          {"internal/broker", "internal/connect", "github.com/prometheus"},
-	"eventstore":       {"internal/broker", "internal/cluster", "internal/service/admin"},
-	"connect":          {"internal/protocol", "internal/service"},
+	"streams":          {"internal/base/vfs", "internal/base/offheap", "internal/broker", "internal/connect", "github.com/prometheus"},
+	"eventstore":       {"internal/base/vfs", "internal/base/offheap", "internal/broker", "internal/cluster", "internal/service/admin"},
+	"connect":          {"internal/base/vfs", "internal/base/offheap", "internal/protocol", "internal/service"},
 	"internal/app/cli": {"internal/connect/connector"},
 	"cmd/gregor":       {"test", "testing"},
 }

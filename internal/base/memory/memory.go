@@ -2,8 +2,7 @@
 //
 // A Budget splits a share of the machine's memory five ways: requests and responses, decompressed batches, consumer
 // groups and transactions, producer state, and log indexes. A Pool only tracks usage; the package that uses it decides
-// what happens when the pool is exhausted. A Gate blocks goroutines until enough memory is free. OffHeap allocates
-// large buffers.
+// what happens when the pool is exhausted. A Gate blocks goroutines until enough memory is free.
 package memory
 
 import (

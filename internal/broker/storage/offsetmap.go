@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"unsafe"
 
-	"github.com/gregorhq/gregor/internal/base/memory"
+	"github.com/gregorhq/gregor/internal/base/offheap"
 )
 
 // offsetMap maps keys to their latest offsets, using a fixed amount of memory. It stores 128 bits of each key's SHA-256
@@ -31,7 +31,7 @@ func newOffsetMap(keys int64, maxBytes int) (*offsetMap, error) {
 	// Lookups are fastest while at most half of the slots are in use.
 	maxSlots := int64(maxBytes / offsetSlotSize)
 	size := int(max(min(2*min(keys, maxSlots), maxSlots), 16))
-	bytes, free, err := memory.OffHeap(size * offsetSlotSize)
+	bytes, free, err := offheap.Allocate(size * offsetSlotSize)
 	if err != nil {
 		return nil, fmt.Errorf("allocate offset map for compaction: %w", err)
 	}

@@ -3,13 +3,13 @@ package wire
 import (
 	"encoding/binary"
 
-	"github.com/gregorhq/gregor/internal/base/vfs"
+	"github.com/gregorhq/gregor/internal/base/openfile"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // Range is a part of a file that is sent unchanged. The Range holds a reference to the file.
 type Range struct {
-	File     vfs.File
+	File     openfile.File
 	Position int64
 	Size     int
 }

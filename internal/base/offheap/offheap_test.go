@@ -1,9 +1,9 @@
-package memory
+package offheap
 
 import "testing"
 
 func TestOffHeap(t *testing.T) {
-	b, free, err := OffHeap(1 << 20)
+	b, free, err := Allocate(1 << 20)
 	if err != nil || len(b) != 1<<20 {
 		t.Fatal(len(b), err)
 	}
