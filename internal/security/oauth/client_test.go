@@ -30,3 +30,21 @@ func TestClientRefreshesItsToken(t *testing.T) {
 		}
 	}
 }
+
+func TestClientSendsItsSecretInEachStyle(t *testing.T) {
+	provider := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, secret, _ := r.BasicAuth()
+		fmt.Fprintf(w, `{"jwt":"header=%s form=%s"}`, secret, r.PostFormValue("client_secret"))
+	}))
+	defer provider.Close()
+	for style, want := range map[AuthStyle]string{
+		InHeader:        "header=a+b form=",
+		EscapedInHeader: "header=a%2Bb form=",
+		InForm:          "header= form=a+b",
+	} {
+		c := &Client{TokenURL: provider.URL, ID: "id", Secret: "a+b", Style: style, TokenField: "jwt"}
+		if got, err := c.Token(t.Context()); got != want {
+			t.Errorf("got %q, %v, want %q", got, err, want)
+		}
+	}
+}

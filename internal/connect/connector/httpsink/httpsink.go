@@ -177,7 +177,7 @@ func check(settingsOf func(connect.Config) settings) func(context.Context, conne
 		if s.batch > 1 && s.usesKey {
 			return map[string]string{"batch.max.size": "it must be 1, because the URL or the headers contain ${key}, and the records in a batch can have different keys"}, nil
 		}
-		if s.login != nil && s.login.url == "" {
+		if s.login != nil && s.login.provider.TokenURL == "" {
 			return map[string]string{"oauth2.client.id": "the token endpoint is missing; set oauth2.access.token.url for Aiven's connector, or oauth2.token.url for Confluent's"}, nil
 		}
 		return nil, nil
@@ -212,6 +212,9 @@ func newSink(ctx context.Context, s settings) (connect.Sink, error) {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	transport.MaxIdleConnsPerHost = maxRequests
 	client := &http.Client{Transport: transport, Timeout: s.timeout, CheckRedirect: checkRedirect}
+	if s.login != nil {
+		s.login.provider.HTTP = client
+	}
 	return &sink{settings: s, client: client, values: convert.NewPlain(), host: host.Of(ctx)}, nil
 }
 

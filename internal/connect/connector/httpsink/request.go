@@ -33,7 +33,7 @@ var general = []int{
 func (s *sink) write(ctx context.Context, q *queue, count int) (err error) {
 	var token string
 	if s.login != nil {
-		if token, err = s.login.token(ctx, s.client); err != nil {
+		if token, err = s.login.token(ctx); err != nil {
 			return err
 		}
 	}
