@@ -3,6 +3,8 @@ package metadata
 import (
 	"slices"
 	"strings"
+
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // ResourceType is the type of a configurable resource. The values match the Kafka protocol.
@@ -15,7 +17,7 @@ const (
 	GroupResource         ResourceType = 32
 	// RoleResource is for roles, which are specific to Gregor. A role has one config key for each of its members, such
 	// as User:alice, plus the key RoleExists.
-	RoleResource ResourceType = 100
+	RoleResource ResourceType = kafka.RoleResource
 	// QuotaResource is for client quotas. The resource's name identifies a quota.Entity, and each config is one of that
 	// entity's quotas. The config APIs cannot read or change these resources.
 	QuotaResource ResourceType = 101
@@ -43,7 +45,7 @@ type Resource struct {
 }
 
 // RoleExists is a config key that is set on every role, so that a role can exist without members.
-const RoleExists = "exists"
+const RoleExists = kafka.RoleExists
 
 // key returns a map key that sorts by type, then by name.
 func (r Resource) key() string { return string([]byte{byte(r.Type)}) + r.Name }

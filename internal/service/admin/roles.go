@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
@@ -23,7 +23,7 @@ type Role struct {
 }
 
 func roleResource(role string) Resource {
-	return Resource{kmsg.ConfigResourceType(metadata.RoleResource), role}
+	return Resource{kmsg.ConfigResourceType(kafka.RoleResource), role}
 }
 
 func member(user string) string {
@@ -33,7 +33,7 @@ func member(user string) string {
 // Roles returns all roles, sorted by name.
 func (c *Client) Roles(ctx context.Context) ([]Role, error) {
 	list := kmsg.NewPtrListConfigResourcesRequest()
-	list.ResourceTypes = []int8{int8(metadata.RoleResource)}
+	list.ResourceTypes = []int8{int8(kafka.RoleResource)}
 	listed, err := list.RequestWith(ctx, c.kafka)
 	if err == nil {
 		err = kerr.ErrorForCode(listed.ErrorCode)
@@ -115,7 +115,7 @@ func (c *Client) CreateRole(ctx context.Context, name string) error {
 		return fmt.Errorf("role %q already exists", role.Role)
 	}
 	yes := "true"
-	return c.AlterConfigs(ctx, roleResource(name), []ConfigChange{{metadata.RoleExists, &yes}}, false)
+	return c.AlterConfigs(ctx, roleResource(name), []ConfigChange{{kafka.RoleExists, &yes}}, false)
 }
 
 // ChangeMembers adds users to a role, or removes them.
@@ -149,7 +149,7 @@ func (c *Client) DeleteRole(ctx context.Context, name string) error {
 	if _, err := c.RevokeACLs(ctx, auth.RolePrincipal(name).String(), Grant{}); err != nil {
 		return err
 	}
-	changes := []ConfigChange{{Key: metadata.RoleExists}}
+	changes := []ConfigChange{{Key: kafka.RoleExists}}
 	for _, user := range role.Members {
 		changes = append(changes, ConfigChange{Key: member(user)})
 	}
