@@ -31,7 +31,7 @@ func within(directories []string, pkg string) bool {
 var ioPackages = []string{
 	"internal/base/bucket", "internal/base/loop", "internal/base/textfile", "internal/base/vfs",
 	"internal/protocol/peer", "internal/protocol/server",
-	"internal/security/oauth", "internal/security/pki",
+	"internal/security/awskeys", "internal/security/oauth", "internal/security/pki",
 	"internal/broker/node/nodetest", // writes the log of a test
 	"internal/service/admin", "internal/service/browse", "internal/service/console", "internal/service/gateway",
 	"internal/service/httpapi", "internal/service/keyed", "internal/service/monitor", "internal/service/registry",
@@ -67,7 +67,7 @@ var libraryUsers = map[string][]string{
 	"github.com/eclipse/paho.golang/":   {"internal/connect/connector/mqtt"},
 	"go.mongodb.org/mongo-driver/":      {"internal/connect/connector/mongodb", "internal/connect/testkit/connecttest"},
 	"modernc.org/sqlite":                {"internal/connect/connector/jdbc"},
-	"github.com/minio/minio-go/":        {"internal/app/buckets", "internal/connect/connector/s3"},
+	"github.com/minio/minio-go/":        {"internal/app/buckets", "internal/security/awskeys", "internal/connect/connector/s3"},
 	"github.com/parquet-go/":            {"internal/connect/connector/s3"},
 	"github.com/twmb/franz-go/pkg/kgo":  {"internal/service/admin", "internal/service/browse", "internal/service/keyed", "internal/service/monitor", "internal/service/gateway", "internal/app/cli", "internal/app/sources", "streams", "internal/connect", "internal/service/console", "internal/service/registry", "internal/app/apptest", "connect/plugintest", "eventstore", "gregortest", "test/harness"},
 	"github.com/twmb/franz-go/pkg/sr":   {"internal/app/cli", "internal/connect"},

@@ -19,7 +19,7 @@ var areas = []struct {
 	{"internal/base", []string{"bucket bytesize decimal loop memory must offheap openfile pattern textfile textfile/textfiletest", "vfs"}},
 	{"internal/protocol", []string{"kafka", "config record record/recordtest wire", "peer server server/porttest"}},
 	{"test", []string{"harness sim"}},
-	{"internal/security", []string{"auth quota", "oauth oauth/oauthtest pki pki/pkitest"}},
+	{"internal/security", []string{"auth awskeys quota", "oauth oauth/oauthtest pki pki/pkitest"}},
 	{"internal/cluster", []string{"placement", "metadata statemachine", "diagnose liveness", "raft", "controller"}},
 	{"internal/broker", []string{
 		"assign route telemetry",
@@ -150,7 +150,7 @@ func TestPlantedImportsAreFound(t *testing.T) {
 // unwanted lists what a package must not import, not even through others of our packages.
 var unwanted = map[string][]string{
 	"gregortest":       {"internal/service/console", "internal/service/gateway", "internal/connect", "cel.dev", "github.com/prometheus"},
-	"streams":          {"internal/base/vfs", "internal/base/offheap", "internal/broker", "internal/connect", "github.com/prometheus"},
+	"streams":          {"internal/base/vfs", "internal/base/offheap", "internal/cluster/metadata", "internal/broker", "internal/connect", "github.com/prometheus"},
 	"eventstore":       {"internal/base/vfs", "internal/base/offheap", "internal/broker", "internal/cluster", "internal/service/admin"},
 	"connect":          {"internal/base/vfs", "internal/base/offheap", "internal/protocol", "internal/service"},
 	"internal/app/cli": {"internal/connect/connector"},

@@ -12,9 +12,9 @@ import (
 	"strings"
 
 	"github.com/minio/minio-go/v7"
-	"github.com/minio/minio-go/v7/pkg/credentials"
 
 	"github.com/gregorhq/gregor/internal/base/bucket"
+	"github.com/gregorhq/gregor/internal/security/awskeys"
 )
 
 type s3 struct {
@@ -30,12 +30,8 @@ func openS3(name, prefix string, options url.Values) (bucket.Store, error) {
 	if endpoint.Path != "" {
 		return nil, errors.New("the endpoint of an S3 store has no path: put the bucket's name after s3://")
 	}
-	sources := []credentials.Provider{&credentials.EnvAWS{}, &credentials.FileAWSCredentials{}}
-	if strings.HasSuffix(strings.TrimSuffix(endpoint.Hostname(), ".cn"), ".amazonaws.com") { // a machine's role is for Amazon alone
-		sources = append(sources, &credentials.IAM{})
-	}
 	client, err := minio.NewCore(endpoint.Host, &minio.Options{Secure: endpoint.Scheme == "https", MaxRetries: 1, Transport: newTransport(),
-		Region: cmp.Or(options.Get("region"), os.Getenv("AWS_REGION")), Creds: credentials.NewChainCredentials(sources)})
+		Region: cmp.Or(options.Get("region"), os.Getenv("AWS_REGION")), Creds: awskeys.For(endpoint.Hostname())})
 	return &s3{client, name, prefix}, err
 }
 

@@ -95,7 +95,7 @@ var storeOptions = []connect.Option{
 	{Name: "s3.bucket.name", Required: true, Importance: "HIGH", Group: "S3", Doc: "The bucket for the files. It must already exist."},
 	{Name: "s3.region", Default: "us-west-2", Importance: "HIGH", Group: "S3", Doc: "The region of the bucket."},
 	{Name: "store.url", Importance: "HIGH", Group: "S3", Doc: "The address of a store other than Amazon S3, such as http://minio:9000.", Check: checkURL},
-	{Name: "aws.access.key.id", Group: "S3", Doc: "The access key. If unset, the connector looks for one in the environment, in ~/.aws/credentials, and in the machine's IAM role."},
+	{Name: "aws.access.key.id", Group: "S3", Doc: "The access key. If unset, the connector looks for one in the environment, in ~/.aws/credentials, and, for Amazon's own S3, in the machine's IAM role."},
 	{Name: "aws.secret.access.key", Type: connect.PasswordOption, Group: "S3", Doc: "The secret access key."},
 	{Name: "s3.path.style.access.enabled", Type: connect.BoolOption, Importance: "LOW", Group: "S3", Doc: "Whether the bucket name goes in the URL path instead of the host name. By default, it goes in the path unless the store is Amazon S3."},
 	{Name: "s3.part.retries", Type: connect.IntOption, Default: "3", Importance: "LOW", Group: "S3", Doc: "How many times to retry a failed request before the connector backs off."},

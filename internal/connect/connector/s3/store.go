@@ -14,6 +14,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/encrypt"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/security/awskeys"
 )
 
 // S3 limits.
@@ -44,7 +45,7 @@ func newStore(config connect.Config) (*store, error) {
 	}
 	options := &minio.Options{
 		Secure: address.Scheme == "https", Region: config["s3.region"], MaxRetries: config.Int("s3.part.retries") + 1,
-		Creds: credentials.NewChainCredentials([]credentials.Provider{&credentials.EnvAWS{}, &credentials.FileAWSCredentials{}, &credentials.IAM{}}),
+		Creds: awskeys.For(address.Hostname()),
 	}
 	if id := config["aws.access.key.id"]; id != "" {
 		options.Creds = credentials.NewStaticV4(id, config["aws.secret.access.key"], "")
