@@ -76,6 +76,9 @@ func (p erasedPartition) ForgetKeys(log *storage.Log, before map[kafka.KeyHash]i
 }
 
 func (p erasedPartition) Reschedule() {
+	if !p.Settings().Limits.Timed {
+		return
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.schedule()

@@ -41,7 +41,7 @@ func (m *Manager) RemoveStrays(image *metadata.Image) error {
 			own := named != nil && (named.ID == f.TopicID || f.TopicID.IsZero()) && assigned(named.ID, f.Partition)
 			switch {
 			case d.IsOpen(f.TopicPartition) || own && !m.isElsewhere(named.ID, f.Partition, d):
-			case own || isObsolete(image, f.TopicID, f.Partition, d.StoredEpoch(f.TopicPartition), m.node):
+			case own || m.isObsoleteOnDisk(image, d, f):
 				m.logger.Info("removing log of deleted or reassigned partition", "partition", f.TopicPartition.String(),
 					"topic_id", f.TopicID.String(), "directory", d.Path())
 				err = d.RemoveStray(f.TopicPartition)
@@ -65,6 +65,16 @@ func isObsolete(image *metadata.Image, id kafka.TopicID, number, logEpoch int32,
 	p := image.TopicByID(id).Partition(number)
 	return image.WasDeleted(id) || p != nil && !slices.Contains(p.Replicas, node) && logEpoch <= p.LeaderEpoch &&
 		(image.RecoveryOffset() == 0 || p.LeaderEpoch-logEpoch < metadata.RecoveryEpochStep/2)
+}
+
+// isObsoleteOnDisk is isObsolete for a log that is not open. A log whose epochs cannot be read may be newer than the
+// metadata.
+func (m *Manager) isObsoleteOnDisk(image *metadata.Image, d *storage.Directory, f storage.StoredPartition) bool {
+	epoch, err := d.StoredEpoch(f.TopicPartition)
+	if err != nil {
+		return image.WasDeleted(f.TopicID)
+	}
+	return isObsolete(image, f.TopicID, f.Partition, epoch, m.node)
 }
 
 // isElsewhere reports whether a partition has a working log in a directory other than d.

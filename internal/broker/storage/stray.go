@@ -203,12 +203,12 @@ func (d *Directory) offsetsOf(tp kafka.TopicPartition) lastOffsets {
 }
 
 // StoredEpoch returns the latest leader epoch in the epoch file of a log that is not open, or -1.
-func (d *Directory) StoredEpoch(tp kafka.TopicPartition) int32 {
-	epochs, _ := readEpochs(d.fs, path.Join(d.path, tp.String()))
+func (d *Directory) StoredEpoch(tp kafka.TopicPartition) (int32, error) {
+	epochs, err := readEpochs(d.fs, path.Join(d.path, tp.String()))
 	if len(epochs) == 0 {
-		return noEpoch
+		return noEpoch, err
 	}
-	return epochs[len(epochs)-1].epoch
+	return epochs[len(epochs)-1].epoch, nil
 }
 
 const strayFormat = "%s %d %s %d %d %d %d %d %d %d %d"
