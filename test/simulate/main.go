@@ -1,6 +1,8 @@
 // Command simulate runs simulated clusters under faults and reports violations of their guarantees. See package
 // simulation.
 //
+// Each seed chooses its own set of features, unless flags name them.
+//
 // It runs the first 100 seeds twice, to check that both runs are the same. For a failed seed, it prints the command
 // that repeats the run with as few faults as possible.
 package main
@@ -35,6 +37,7 @@ func main() {
 	bucket := flag.Bool("bucket", false, "add a bucket with faults, for tiered topics and the backup; with -mutants, plant only its bugs")
 	link := flag.Bool("link", false, "move the cluster to a second one with a link; with -mutants, plant only its bugs")
 	keys := flag.Bool("keys", false, "add conditional appends and erasures; with -mutants, plant only their bugs")
+	plain := flag.Bool("plain", false, "use none of the features above; by default, each seed chooses its own")
 	mutants := flag.Bool("mutants", false, "check that the simulation finds each planted bug")
 	flag.Parse()
 	debug.SetGCPercent(400) // a run allocates heavily, but its live heap is small
@@ -45,11 +48,13 @@ func main() {
 	if *seed > 0 {
 		*from, *n = *seed, 1
 	}
-	o := simulation.Options{Faults: *faults, Nodes: *nodes, Shares: *shares, Timed: *timed, Directories: *directories, Bucket: *bucket, Link: *link, Keys: *keys}
+	named := simulation.Features{Shares: *shares, Timed: *timed, Directories: *directories, Bucket: *bucket, Link: *link, Keys: *keys}
+	mixed := named == simulation.Features{} && !*plain
+	o := simulation.Options{Faults: *faults, Nodes: *nodes, Features: named}
 	if *verbose {
 		o.Log = func(line string) { fmt.Println(line) }
 	}
-	os.Exit(run(*from, *n, o))
+	os.Exit(run(*from, *n, o, mixed))
 }
 
 // runSeed runs the simulation for a seed. It also seeds crypto/rand, which etcd's raft uses for its random numbers.
@@ -67,18 +72,24 @@ func runSeed(seed uint64, o simulation.Options) simulation.Result {
 // seed, so trying new seeds is a better use of time than repeating more of them.
 const repeatedSeeds = 100
 
-// run runs n seeds and returns the exit code.
-func run(from uint64, n int, o simulation.Options) int {
+// run runs n seeds and returns the exit code. If mixed is set, each seed chooses its features.
+func run(from uint64, n int, o simulation.Options, mixed bool) int {
 	start := time.Now()
 	var events uint64
 	var simulated time.Duration
-	faults, counts := map[string]int{}, map[string]int{}
+	features, faults, counts := map[string]int{}, map[string]int{}, map[string]int{}
 	failures := 0
 	shown := start
 	for seed := from; seed < from+uint64(n); seed++ {
 		if time.Since(shown) > 10*time.Second {
 			shown = time.Now()
 			fmt.Fprintf(os.Stderr, "%d of %d seeds, %d failed\n", seed-from, n, failures)
+		}
+		if mixed {
+			o.Features = simulation.DrawFeatures(seed)
+		}
+		for _, name := range o.Names() {
+			features[name]++
 		}
 		first := runSeed(seed, o)
 		silent := o
@@ -101,6 +112,7 @@ func run(from uint64, n int, o simulation.Options) int {
 	wall := time.Since(start).Seconds()
 	fmt.Printf("%d seeds, %d of them twice: %d failed; %d events in %.1f simulated hours; %.0f events/s, %.0f times faster than real time\n",
 		n, min(n, repeatedSeeds), failures, events, simulated.Hours(), float64(events)/wall, simulated.Seconds()/wall)
+	fmt.Println("features:", format(features))
 	fmt.Println("faults:", format(faults))
 	fmt.Println("clients:", format(counts))
 	if failures > 0 {
@@ -114,24 +126,7 @@ func report(r simulation.Result, o simulation.Options) {
 	if o.Nodes > 0 {
 		flags += fmt.Sprintf(" -nodes %d", o.Nodes)
 	}
-	if o.Directories {
-		flags += " -directories"
-	}
-	if o.Bucket {
-		flags += " -bucket"
-	}
-	if o.Link {
-		flags += " -link"
-	}
-	if o.Keys {
-		flags += " -keys"
-	}
-	if o.Timed {
-		flags += " -timed"
-	}
-	if o.Shares {
-		flags += " -shares"
-	}
+	flags += " -" + strings.Join(o.Names(), " -")
 	if faults := fewestFaults(r, o); faults >= 0 {
 		flags += fmt.Sprintf(" -faults %d", faults)
 	}

@@ -25,6 +25,8 @@ type migration struct {
 	*client
 	old, new *simulation
 	skipped  [][2]int64 // the first offset and the length of each gap that the operator has given up
+	// afterTakeover has the clients of the second cluster's features.
+	afterTakeover []workload
 }
 
 // linkScenario is the scenario for Options.Link.
@@ -32,13 +34,9 @@ func (s *simulation) linkScenario() {
 	m := &migration{old: s, new: s.addCluster()}
 	defer m.new.abandonNodes()
 	m.client = newClient(m.new, "link-operator")
-	for _, c := range []*simulation{m.old, m.new} {
-		c.addHosts(cmp.Or(s.options.Nodes, []int{1, 3, 3}[s.rand.IntN(3)]))
-		static := c.drawConfig()
-		static["link.sync.interval.ms"], c.snapshotBytes = "600", 2000+s.rand.Int64N(20000)
-		c.configure(static)
-		c.startCluster()
-	}
+	m.old.startLinkedCluster(Features{Directories: s.options.Directories, Bucket: s.options.Bucket})
+	m.new.startLinkedCluster(s.options.Features)
+	m.afterTakeover, m.new.workloads = m.new.workloads, nil
 	setup := newSetup(s, map[string]int{"plain": 2, "transactions": 2, "retention": 1, "compaction": 1})
 	setup.start()
 	s.waitUntil(setup.idle, "the start", s.unfinished)
@@ -56,12 +54,25 @@ func (s *simulation) linkScenario() {
 	if m.new.multiNode() {
 		newOperator(m.new).start()
 	}
+	if s.options.Directories {
+		directoryOperator{newClient(m.new, "directory-operator of the copy")}.start()
+	}
 	if s.runFor(s.between(3*time.Second, 9*time.Second)); s.rand.IntN(3) == 0 {
 		m.failOver()
 	} else {
 		m.promote()
 	}
 	m.goOn()
+}
+
+// startLinkedCluster starts the source or the destination.
+func (s *simulation) startLinkedCluster(f Features) {
+	s.addHosts(cmp.Or(s.options.Nodes, []int{1, 3, 3}[s.rand.IntN(3)]))
+	static := s.drawConfig()
+	static["link.sync.interval.ms"], s.snapshotBytes = "600", 2000+s.rand.Int64N(20000)
+	s.configure(static)
+	s.addFeatures(f)
+	s.startCluster()
 }
 
 // addCluster returns a second cluster in the same world and network, whose links copy from this one.
@@ -93,7 +104,9 @@ func (s *simulation) startFaults() {
 
 func (s *simulation) startLoad(prefix string, more ...workload) {
 	transactions := partitionsOf("transactions", 2)
-	s.workloads = append(more, newTransactor(s, prefix+"transactor0", transactions), newTransactor(s, prefix+"transactor1", transactions))
+	s.workloads = append(s.workloads, more...)
+	s.workloads = append(s.workloads, newTransactor(s, prefix+"transactor0", transactions))
+	s.workloads = append(s.workloads, newTransactor(s, prefix+"transactor1", transactions))
 	for _, name := range []string{"plain", "retention", "compaction"} {
 		s.workloads = append(s.workloads, newProducer(s, prefix+name, true, -1, partitionsOf(name, int(s.model.topics[name].partitions))...))
 	}
@@ -238,8 +251,12 @@ func (m *migration) goOn() {
 		p.logStart, p.deletedTo = 0, 0
 	}
 	s.startFaults()
+	s.workloads = m.afterTakeover
 	s.startLoad("new-", newSetup(s, nil), newCommittedReader(s, partitionsOf("transactions", 2)))
 	s.runFor(s.between(time.Second, 3*time.Second))
+	if len(m.afterTakeover) > 0 {
+		s.runFor(s.between(time.Second, 6*time.Second))
+	}
 	s.heal()
 	s.waitUntil(s.converged, "the last fault", s.unfinished)
 	s.compareReplicas()

@@ -31,20 +31,8 @@ type Options struct {
 	Nodes int
 	// Faults limits the number of faults. A negative value sets no limit.
 	Faults int
-	// Shares adds a share group to the clients. The share group is opt-in rather than chosen at random, so that
-	// existing seeds keep producing the same runs when Shares is not set.
-	Shares bool
-	// Timed adds a client that uses a topic with timed delivery. It is opt-in for the same reason as Shares.
-	Timed bool
-	// Directories gives each node three log directories, and moves replicas between them.
-	Directories bool
-	// Bucket adds a bucket with faults, tiers most topics, runs the backup, and restores each of its cuts. It also starts
-	// older copies of the cluster against that bucket.
-	Bucket bool
-	// Keys adds conditional appends and erasures. Half of these runs have a bucket, and a quarter several directories.
-	Keys bool
-	// Link runs another scenario: a second cluster copies the first, and takes over.
-	Link bool
+	// Features are ignored if there is a Mutant, which has its own. See DrawFeatures.
+	Features
 	// Mutant is a deliberate bug to plant in the nodes, to test that the checks detect it. It is nil for none.
 	Mutant *Mutant
 	// Log receives the run's log, line by line. It may be nil.
@@ -126,8 +114,11 @@ func newSimulation(seed uint64, o Options) *simulation {
 
 // Run runs the simulation for a seed.
 func Run(seed uint64, o Options) Result {
+	if o.Mutant != nil {
+		o.Features = o.Mutant.features()
+	}
 	s := newSimulation(seed, o)
-	if o.Link || o.Mutant != nil && o.Mutant.Linked != nil {
+	if o.Link {
 		return s.run(s.linkScenario)
 	}
 	return s.run(s.randomScenario)
@@ -160,21 +151,7 @@ func (s *simulation) randomScenario() {
 	s.configure(s.drawConfig())
 	s.snapshotBytes = 200 + s.rand.Int64N(5000)
 	s.addWorkloads()
-	if m := s.options.Mutant; s.options.Shares || m != nil && m.Shares {
-		s.addQueue()
-	}
-	if m := s.options.Mutant; s.options.Timed || m != nil && m.Timed {
-		s.addTimed()
-	}
-	if m := s.options.Mutant; s.options.Directories || m != nil && m.Directories || s.options.Keys && s.rand.IntN(4) == 0 {
-		s.addDirectories()
-	}
-	if m := s.options.Mutant; s.options.Bucket || m != nil && m.Bucket || s.options.Keys && s.rand.IntN(2) == 0 {
-		s.addBucket()
-	}
-	if m := s.options.Mutant; s.options.Keys || m != nil && m.Index != nil {
-		s.addKeys()
-	}
+	s.addFeatures(s.options.Features)
 	s.startCluster()
 	for _, w := range s.workloads {
 		latest := 2 * time.Second

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	mathrand "math/rand/v2"
 	"os"
+	"reflect"
 	"strconv"
 	"testing"
 )
@@ -31,65 +32,37 @@ func runSeed(seed uint64, o Options) Result {
 }
 
 func TestClustersKeepGuaranteesUnderFaults(t *testing.T) {
-	for seed := uint64(1); seed <= 4*rounds; seed++ {
-		if r := runSeed(seed, Options{Faults: -1}); r.Failure != "" {
+	used := map[string]bool{}
+	for seed := uint64(1); seed <= 12*rounds; seed++ {
+		features := DrawFeatures(seed)
+		if r := runSeed(seed, Options{Faults: -1, Features: features}); r.Failure != "" {
 			t.Fatalf("seed %d: %s\nTo reproduce: go run ./test/simulate -seed %d -v", seed, r.Failure, seed)
 		}
+		for _, name := range features.Names() {
+			used[name] = true
+		}
 	}
-}
-
-func TestShareGroupsKeepGuaranteesUnderFaults(t *testing.T) {
-	for seed := uint64(1); seed <= 2*rounds; seed++ {
-		if r := runSeed(seed, Options{Faults: -1, Shares: true}); r.Failure != "" {
-			t.Fatalf("seed %d: %s\nTo reproduce: go run ./test/simulate -shares -seed %d -v", seed, r.Failure, seed)
+	for _, name := range (Features{true, true, true, true, true, true}).Names() {
+		if !used[name] {
+			t.Errorf("none of the seeds has the feature %s", name)
 		}
 	}
 }
 
-func TestTimedDeliveryKeepsGuaranteesUnderFaults(t *testing.T) {
-	for seed := uint64(1); seed <= 2*rounds; seed++ {
-		if r := runSeed(seed, Options{Faults: -1, Timed: true}); r.Failure != "" {
-			t.Fatalf("seed %d: %s\nTo reproduce: go run ./test/simulate -timed -seed %d -v", seed, r.Failure, seed)
-		}
+func TestSeedsReachEverySetOfFeatures(t *testing.T) {
+	sets := map[Features]bool{}
+	for seed := uint64(1); seed <= 2000; seed++ {
+		sets[DrawFeatures(seed)] = true
 	}
-}
-
-func TestSeveralDirectoriesKeepGuaranteesUnderFaults(t *testing.T) {
-	for seed := uint64(1); seed <= 2*rounds; seed++ {
-		if r := runSeed(seed, Options{Faults: -1, Directories: true}); r.Failure != "" {
-			t.Fatalf("seed %d: %s\nTo reproduce: go run ./test/simulate -directories -seed %d -v", seed, r.Failure,
-				seed)
-		}
-	}
-}
-
-func TestBucketKeepsGuaranteesUnderFaults(t *testing.T) {
-	for seed := uint64(1); seed <= 2*rounds; seed++ {
-		if r := runSeed(seed, Options{Faults: -1, Bucket: true}); r.Failure != "" {
-			t.Fatalf("seed %d: %s\nTo reproduce: go run ./test/simulate -bucket -seed %d -v", seed, r.Failure, seed)
-		}
-	}
-}
-
-func TestLinkKeepsGuaranteesUnderFaults(t *testing.T) {
-	for seed := uint64(1); seed <= 2*rounds; seed++ {
-		if r := runSeed(seed, Options{Faults: -1, Link: true}); r.Failure != "" {
-			t.Fatalf("seed %d: %s\nTo reproduce: go run ./test/simulate -link -seed %d -v", seed, r.Failure, seed)
-		}
-	}
-}
-
-func TestEventStoreKeepsGuaranteesUnderFaults(t *testing.T) {
-	for seed := uint64(1); seed <= 2*rounds; seed++ {
-		if r := runSeed(seed, Options{Faults: -1, Keys: true}); r.Failure != "" {
-			t.Fatalf("seed %d: %s\nTo reproduce: go run ./test/simulate -keys -seed %d -v", seed, r.Failure, seed)
-		}
+	if want := 1 << reflect.TypeFor[Features]().NumField(); len(sets) != want {
+		t.Errorf("the seeds have %d sets of features, want %d", len(sets), want)
 	}
 }
 
 func TestSameSeedProducesSameRun(t *testing.T) {
 	for seed := uint64(1); seed <= rounds; seed++ {
-		first, second := runSeed(seed, Options{Faults: -1}), runSeed(seed, Options{Faults: -1})
+		o := Options{Faults: -1, Features: DrawFeatures(seed)}
+		first, second := runSeed(seed, o), runSeed(seed, o)
 		if second.Trace != first.Trace || second.Events != first.Events {
 			t.Fatalf("seed %d produced two different runs, with %d and %d events", seed, first.Events, second.Events)
 		}
