@@ -123,7 +123,7 @@ func newRoot(commands ...*cobra.Command) *cobra.Command {
 	root := command.Family(&cobra.Command{
 		Use:   "gregor",
 		Short: "Run and use Kafka clusters",
-		Long: `Gregor is Apache Kafka as a single binary. "gregor start" runs a node; the other commands are clients for any Kafka cluster.
+		Long: `Gregor is Apache Kafka as a single binary. "gregor start" runs a node; most other commands are clients for any Kafka cluster.
 
 Client commands connect to the first of these that is set: -b, --context or --command-config; $GREGOR_CLIENT or
 $GREGOR_BOOTSTRAP; the current context ("gregor context"). Otherwise, they log in as the admin if a secure node runs on
