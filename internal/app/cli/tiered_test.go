@@ -63,7 +63,7 @@ func TestTieredRecordsAreReadWithEmptyCache(t *testing.T) {
 			}
 		},
 		"original of a dead letter": func(n tieredNode) {
-			records, err := admin.New(n.Kafka(), time.Minute).BatchAt(n.T.Context(), admin.TopicPartition{Topic: "old"}, 1)
+			records, _, err := admin.New(n.Kafka(), time.Minute).BatchAt(n.T.Context(), admin.TopicPartition{Topic: "old"}, 1)
 			if len(records) != 1 || err != nil {
 				n.T.Error(records, err)
 			}
@@ -100,7 +100,7 @@ func TestTieredRecordsAreNotSkippedWhileBucketIsDown(t *testing.T) {
 	if left, err := admin.New(n.Kafka(), time.Minute).Unread(t.Context(), all, true); !slices.Equal(left, all) {
 		t.Errorf("unread: %v, %v", left, err)
 	}
-	if records, err := admin.New(n.Kafka(), time.Second).BatchAt(t.Context(), all[0].TopicPartition, 0); err == nil {
+	if records, _, err := admin.New(n.Kafka(), time.Second).BatchAt(t.Context(), all[0].TopicPartition, 0); err == nil {
 		t.Errorf("read %v without an error", records)
 	}
 	n.command("consume old -e --timeout 1s", 1)

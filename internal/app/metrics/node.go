@@ -204,6 +204,11 @@ func (c *collector) services(e *emitter) {
 	searches, read := c.Searches()
 	e.count("console_searches", "Searches, downloads and replays that are running.", int64(searches))
 	e.count("console_read_bytes_total", "Bytes of keys and values that searches have read.", read)
+	for service, tally := range c.Gaps() { // any order
+		gaps, records := tally.Totals()
+		e.count("reader_gaps_total", "Gaps that this node's services have met in topics.", gaps, "service", service)
+		e.count("reader_missed_records_total", "Offsets that were deleted before a service read them.", records, "service", service)
+	}
 }
 
 // damage reports damaged replicas, strays and the scrubber's work.

@@ -26,6 +26,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/worker"
 	"github.com/gregorhq/gregor/internal/protocol/server"
 	"github.com/gregorhq/gregor/internal/security/pki"
+	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/monitor"
 	"github.com/gregorhq/gregor/internal/service/registry"
 )
@@ -46,6 +47,7 @@ type Sources struct {
 	NotReady   func() string                          // why /readyz fails, or ""
 	Connectors func() *worker.Metrics                 // returns nil if no worker is running
 	Searches   func() (running int, bytesRead int64)  // of the console
+	Gaps       func() map[string]*follow.Tally        // by service
 	Problems   func(*monitor.View) []diagnose.Problem // those that nobody has dismissed
 }
 

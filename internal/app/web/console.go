@@ -24,6 +24,7 @@ import (
 	"github.com/gregorhq/gregor/internal/security/pki"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/console"
+	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/gateway"
 	"github.com/gregorhq/gregor/internal/service/monitor"
 	"github.com/gregorhq/gregor/internal/service/registry"
@@ -110,6 +111,14 @@ func (c *webConsole) activity() (searches int, read int64) {
 		return 0, 0
 	}
 	return c.get().Activity()
+}
+
+// gaps returns the gaps that the console has met, without creating it.
+func (c *webConsole) gaps() *follow.Tally {
+	if !c.used.Load() {
+		return new(follow.Tally)
+	}
+	return &c.get().Gaps
 }
 
 // problems returns the problems that nobody has dismissed.

@@ -156,7 +156,7 @@ func (o *otherGateway) RoundTrip(r *http.Request) (*http.Response, error) {
 func headerOf(pairs []string) http.Header {
 	header := http.Header{}
 	for pair := range slices.Chunk(pairs, 2) {
-		header.Set(pair[0], pair[len(pair)-1])
+		header.Add(pair[0], pair[len(pair)-1])
 	}
 	return header
 }
@@ -179,5 +179,9 @@ func (g *webGateway) answer(path string, r *wire.RegistryRequest) *wire.Registry
 	w := &recorder{header: http.Header{}}
 	g.Serve(w, request, gateway.Session{Client: gateway.Client{Principal: principal, Host: header.Get(hostHeader)}, Valid: func() bool { return true },
 		URL: header.Get(urlHeader), Forwarded: true})
-	return &wire.RegistryResponse{Status: int16(cmp.Or(w.status, http.StatusOK)), Body: w.body.Bytes(), Header: []string{"Content-Type", w.header.Get("Content-Type")}}
+	pairs := []string{"Content-Type", w.header.Get("Content-Type")}
+	for _, notice := range w.header.Values(gateway.NoticeHeader) {
+		pairs = append(pairs, gateway.NoticeHeader, notice)
+	}
+	return &wire.RegistryResponse{Status: int16(cmp.Or(w.status, http.StatusOK)), Body: w.body.Bytes(), Header: pairs}
 }

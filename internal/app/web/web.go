@@ -20,6 +20,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/gateway"
 	"github.com/gregorhq/gregor/internal/service/monitor"
 )
@@ -179,6 +180,9 @@ func (s *Server) handleMonitoring(h *host.Host) {
 		Node: h.Node, Server: h.Server, Requests: &s.requests, Memory: h.Memory, TLS: h.TLS, Audit: h.Audit, Registry: h.Registry,
 		Monitor: s.console.monitor, Version: s.stats.version, Started: s.stats.started,
 		NotReady: checks.notReady, Connectors: s.connectors.metrics, Searches: s.console.activity, Problems: s.console.problems,
+		Gaps: func() map[string]*follow.Tally {
+			return map[string]*follow.Tally{"console": s.console.gaps(), "gateway": &s.gateway.Gaps, "registry": &h.Registry.Gaps}
+		},
 	}))
 	s.http.handle("GET /livez", 0, alive)
 	s.http.handle("GET /healthz", 0, checks.healthz)

@@ -55,6 +55,10 @@ func (p *partition) windowLimits() (soft, hard int64) {
 // candidates returns the records that a fetch could acquire now, before key ordering is taken into account.
 func (p *partition) candidates() []run {
 	if start := p.replica.LogStart(); start > p.window.start() {
+		if undelivered := p.window.end(); undelivered < start { // the protocol has no way to tell the workers
+			p.g.m.Logger.Warn("records were deleted before a share group read them", "group", p.g.id,
+				"partition", p.replica.TopicPartition, "from", undelivered, "to", start-1)
+		}
 		p.window.skip(0, start-1) // the records have been deleted
 		p.window.compact()
 	}

@@ -101,7 +101,7 @@ func (p *partition) letterPartition(name string) (deadletter.Target, error) {
 // The batch is nil while the first record is being read from the bucket.
 func (p *partition) buildLetters(spans []span, maxBytes int) (batch record.Batch, last int64) {
 	builder, now := record.NewBuilder(record.DefaultBatchOptions()), p.g.m.Runtime.Now().UnixMilli()
-	overhead, full := 300+len(p.g.id)+len(p.replica.Topic), false
+	overhead, full := 350+len(p.g.id)+len(p.replica.Topic), false
 	for _, s := range spans {
 		next := s.first
 		add := func(key, value []byte, more ...record.Header) {
@@ -141,7 +141,7 @@ func (p *partition) buildLetters(spans []span, maxBytes int) (batch record.Batch
 	return builder.Build(), last
 }
 
-// letterHeaders returns the headers of a dead letter. The names and texts are Kafka's.
+// letterHeaders returns the headers of a dead letter. The names and texts are Kafka's, apart from the topic id.
 func (p *partition) letterHeaders(offset int64, st status) []record.Header {
 	message := "Offset delivery count exceeded the threshold."
 	if st.rejected {
@@ -154,6 +154,7 @@ func (p *partition) letterHeaders(offset int64, st status) []record.Header {
 		{Key: kafka.DeadLetterGroup, Value: []byte(p.g.id)},
 		{Key: kafka.DeadLetterCount, Value: strconv.AppendInt(nil, int64(st.count), 10)},
 		{Key: kafka.DeadLetterMessage, Value: []byte(message)},
+		{Key: kafka.DeadLetterTopicID, Value: []byte(p.id.Topic.String())},
 	}
 }
 

@@ -51,6 +51,7 @@ func (s *Snapshot) Problems() []Problem {
 		add(p)
 	}
 	add(s.stuckErasure())
+	add(s.expiringSchemas())
 	if s.allUp() {
 		add(s.oneReplica())
 	}

@@ -50,4 +50,6 @@ const (
 	DeadLetterMessage   = "__dlq.errors.message"
 	// DeadLetterExpiresAt exists only in Gregor. It holds the ExpiresAt of the record that the dead letter copies.
 	DeadLetterExpiresAt = "__dlq.errors.expires.at"
+	// DeadLetterTopicID is the id of the original topic. Only Gregor writes it.
+	DeadLetterTopicID = "__dlq.errors.topic.id"
 )

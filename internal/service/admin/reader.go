@@ -12,21 +12,25 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/internal/service/follow"
 )
 
 // Reader reads topics from the beginning and then follows them. Programs that store their state in compacted topics use
-// it to maintain an in-memory copy. It skips records from open and aborted transactions.
+// it to maintain an in-memory copy. It skips records from open and aborted transactions. If a topic is created again,
+// the copy no longer belongs to it: the reader applies none of its records, and waiting for them fails.
 type Reader struct {
 	Cluster *Client // sends other requests to the same cluster
 
-	kafka *kgo.Client
-	apply func([]*kgo.Record)
+	follower *follow.Follower
+	apply    func([]*kgo.Record)
 
 	mu        sync.Mutex
 	topics    []string
 	positions map[TopicPartition]int64
 	advanced  chan struct{} // closed when a position changes, or when the reader stops
 	stopped   bool
+	recreated map[string]error // the events of the topics that the reader has given up
 }
 
 const (
@@ -42,23 +46,34 @@ var errReaderStopped = errors.New("the reader has stopped")
 // NewReader returns a reader. It calls apply with new records, from a single goroutine and in offset order within each
 // partition.
 func NewReader(connect Connect, apply func([]*kgo.Record)) (*Reader, error) {
-	client, err := connect(kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords())
+	follower, err := follow.Open(follow.Options{Dial: connect, Client: []kgo.Opt{kgo.FetchIsolationLevel(kgo.ReadCommitted())}})
 	if err != nil {
 		return nil, err
 	}
-	return &Reader{Cluster: New(client, readerTimeout), kafka: client, apply: apply, positions: map[TopicPartition]int64{}, advanced: make(chan struct{})}, nil
+	return &Reader{Cluster: New(follower.Client(), readerTimeout), follower: follower, apply: apply,
+		positions: map[TopicPartition]int64{}, advanced: make(chan struct{}), recreated: map[string]error{}}, nil
 }
 
 // Follow adds topics, which must exist. It does nothing for topics that the reader already follows.
 func (r *Reader) Follow(topics ...string) {
+	for _, t := range topics {
+		r.FollowFrom(follow.Cursor{Topic: t})
+	}
+}
+
+// FollowFrom is like Follow, but starts at a cursor.
+func (r *Reader) FollowFrom(c follow.Cursor) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, t := range topics {
-		if !slices.Contains(r.topics, t) {
-			r.topics = append(r.topics, t)
-			r.kafka.AddConsumeTopics(t)
-		}
+	if !slices.Contains(r.topics, c.Topic) {
+		r.topics = append(r.topics, c.Topic)
+		r.follower.Add(c)
 	}
+}
+
+// Verify returns a follow.Event if a topic is no longer the one that the reader has read.
+func (r *Reader) Verify(ctx context.Context, topic string) error {
+	return r.follower.Verify(ctx, topic)
 }
 
 // Following returns the topics that the reader follows.
@@ -68,14 +83,26 @@ func (r *Reader) Following() []string {
 	return slices.Clone(r.topics)
 }
 
-// Run reads until ctx is done. It calls failed after an error, and then continues.
+// Run reads until ctx is done. It calls failed after an error, and with the follow.Event of each gap, and then
+// continues.
 func (r *Reader) Run(ctx context.Context, failed func(error)) {
-	defer r.kafka.Close()
+	defer r.follower.Client().Close()
 	for {
-		fetches := r.kafka.PollFetches(ctx)
+		events, fetches := r.follower.Poll(ctx, 0)
 		if ctx.Err() != nil {
 			r.advance(func() { r.stopped = true })
 			return
+		}
+		for _, e := range events {
+			if e.IsGap() {
+				failed(e)
+			}
+			if e.Kind == follow.Recreated {
+				r.follower.Client().PauseFetchTopics(e.Topic)
+				r.advance(func() { r.recreated[e.Topic] = e })
+			} else if e.Moves() {
+				r.advance(func() { r.positions[TopicPartition{e.Topic, e.Partition}] = e.To })
+			}
 		}
 		for _, e := range fetches.Errors() {
 			failed(fmt.Errorf("read %s: %w", e.Topic, e.Err))
@@ -217,6 +244,7 @@ func (r *Reader) unread(ends map[TopicPartition]int64) (rest []Range, advanced <
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for tp, end := range ends {
+		err = cmp.Or(err, r.recreated[tp.Topic])
 		if r.positions[tp] < end {
 			rest = append(rest, Range{TopicPartition: tp, From: r.positions[tp], To: end})
 		}

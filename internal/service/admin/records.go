@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
+	"github.com/gregorhq/gregor/internal/service/follow"
 )
 
 // sortByPartition sorts a list by topic and partition.
@@ -75,6 +76,15 @@ func (c *Client) OffsetsAt(ctx context.Context, ms int64, topics ...string) (Off
 		offsets[l.Topic][l.Partition] = l
 	})
 	return listed(offsets, err)
+}
+
+// UpdateCursor compares a cursor with its topic. See follow.Cursor.Update.
+func (c *Client) UpdateCursor(ctx context.Context, cursor *follow.Cursor) (follow.State, []follow.Event, error) {
+	state, err := follow.Describe(ctx, c.kafka, *cursor)
+	if err != nil {
+		return state, nil, err
+	}
+	return state, cursor.Update(state), nil
 }
 
 // PositionKind determines how Position.N is interpreted.

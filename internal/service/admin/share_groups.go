@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/service/follow"
 )
 
 // ShareType is the Type of a share group (KIP-932).
@@ -99,10 +101,10 @@ func (c *Client) resetShareGroup(ctx context.Context, name string, plan []Offset
 }
 
 // BatchAt returns the records of the batch that contains an offset, from that offset on. The record at the offset
-// itself is missing if it has been deleted.
-func (c *Client) BatchAt(ctx context.Context, tp TopicPartition, offset int64) ([]*kgo.Record, error) {
-	fail := func(err error) ([]*kgo.Record, error) {
-		return nil, fmt.Errorf("read offset %d of %s-%d: %w", offset, tp.Topic, tp.Partition, Explain(err, ""))
+// itself is missing if it has been deleted. BatchAt also returns the id of the topic that it has read.
+func (c *Client) BatchAt(ctx context.Context, tp TopicPartition, offset int64) ([]*kgo.Record, follow.ID, error) {
+	fail := func(err error) ([]*kgo.Record, follow.ID, error) {
+		return nil, follow.ID{}, fmt.Errorf("read offset %d of %s-%d: %w", offset, tp.Topic, tp.Partition, Explain(err, ""))
 	}
 	topics, err := c.admin.ListTopics(ctx, tp.Topic)
 	t := topics[tp.Topic]
@@ -116,7 +118,7 @@ func (c *Client) BatchAt(ctx context.Context, tp TopicPartition, offset int64) (
 		Partitions: []kmsg.FetchRequestTopicPartition{partition}}}
 	answer, err := c.FetchPartition(ctx, t.Partitions[tp.Partition].Leader, *req)
 	if errors.Is(err, kerr.OffsetOutOfRange) {
-		return nil, nil
+		return nil, follow.ID(t.ID), nil
 	} else if err != nil {
 		return fail(err)
 	}
@@ -125,5 +127,5 @@ func (c *Client) BatchAt(ctx context.Context, tp TopicPartition, offset int64) (
 	if fetched.Err != nil {
 		return fail(fetched.Err)
 	}
-	return fetched.Records, nil
+	return fetched.Records, follow.ID(t.ID), nil
 }

@@ -79,10 +79,12 @@ func (c *Client) awaitsBucket(ctx context.Context, leader int32, fetch *kmsg.Fet
 	return offset < local.Offset, kerr.ErrorForCode(local.ErrorCode)
 }
 
-// ExplainRead adds the names of a partition's missing or damaged objects to the error of a read, because Fetch and
-// ListOffsets carry only a code. That needs the permission to describe the cluster. It returns other errors unchanged.
+// ExplainRead adds the names of a partition's missing or damaged objects, or its gap between the tiers, to the error of
+// a read, because Fetch and ListOffsets carry only a code. That needs the permission to describe the cluster.
+// It returns other errors unchanged.
 func (c *Client) ExplainRead(ctx context.Context, tp TopicPartition, err error) error {
-	if !errors.Is(err, kerr.UnknownServerError) {
+	mayBeGap := errors.Is(err, kerr.KafkaStorageError)
+	if !mayBeGap && !errors.Is(err, kerr.UnknownServerError) {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
@@ -97,9 +99,23 @@ func (c *Client) ExplainRead(ctx context.Context, tp TopicPartition, err error) 
 	if _, failed := c.disks(ctx, p.Leader, &leader.Health); failed != nil || leader.Health.Bucket == nil {
 		return err
 	}
+	if mayBeGap {
+		return explainGap(err, tp, leader.Health.Bucket.Gaps)
+	}
 	directory := fmt.Sprintf("/%x/%d/", topic.ID[:], tp.Partition)
 	own := slices.DeleteFunc(leader.Health.Bucket.Damaged, func(message string) bool { return !strings.Contains(message, directory) })
 	return Explain(err, strings.Join(own, "; "))
+}
+
+// explainGap explains a storage error if one of the leader's gaps between the tiers is in the partition.
+func explainGap(err error, tp TopicPartition, gaps []string) error {
+	for _, gap := range gaps {
+		if offsets, own := strings.CutPrefix(gap, fmt.Sprintf("%s-%d ", tp.Topic, tp.Partition)); own {
+			return Explain(err, "neither the bucket nor the local log has the records "+offsets+
+				`; bring them back with "gregor backup adopt", or give them up with "gregor topic trim"`)
+		}
+	}
+	return err
 }
 
 // Tiered returns what a topic has in the bucket, or nil if no broker reports that.

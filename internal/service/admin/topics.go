@@ -34,6 +34,19 @@ func (t Topic) Replication() int {
 	return n
 }
 
+// FreshTopics is like Topics for at least one name, but does not use the Kafka client's cache, which may still hold a
+// deleted topic with the same name.
+func (c *Client) FreshTopics(ctx context.Context, names ...string) ([]Topic, error) {
+	request := kmsg.NewPtrMetadataRequest()
+	for _, name := range names {
+		request.Topics = append(request.Topics, kmsg.MetadataRequestTopic{Topic: &name})
+	}
+	if _, err := request.RequestWith(ctx, c.kafka); err != nil { // the response replaces what is cached
+		return nil, err
+	}
+	return c.Topics(ctx, names...)
+}
+
 // Topics returns the named topics in the given order, or all topics sorted by name, internal ones included. It fails
 // with a NotFoundError if any named topic does not exist.
 func (c *Client) Topics(ctx context.Context, names ...string) ([]Topic, error) {
@@ -207,16 +220,17 @@ func (c *Client) Sizes(ctx context.Context, topic Topic) map[int32]int64 {
 
 // RecordRules are a topic's requirements for its records.
 type RecordRules struct {
-	MaxBytes    int  // maximum batch size; 0 if the cluster does not report it
-	KeyRequired bool // the topic is compacted
-	Timed       bool // the topic has timed delivery
-	Indexed     bool // the topic has a key index
+	MaxBytes    int   // maximum batch size; 0 if the cluster does not report it
+	KeyRequired bool  // the topic is compacted
+	Timed       bool  // the topic has timed delivery
+	Indexed     bool  // the topic has a key index
+	Unknown     error // why the rules could not be read; nil if they were
 }
 
 // RecordRules returns a topic's requirements for its records.
 func (c *Client) RecordRules(ctx context.Context, topic string) RecordRules {
-	var rules RecordRules
-	entries, _ := c.Configs(ctx, TopicResource(topic))
+	entries, err := c.Configs(ctx, TopicResource(topic))
+	rules := RecordRules{Unknown: err}
 	for _, e := range entries {
 		if e.Value == nil {
 			continue

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/follow"
 )
 
 // Query defines what to read.
@@ -23,9 +24,9 @@ type Query struct {
 	From       admin.Position
 	To         *admin.Position // where to stop reading each partition; nil to wait for more records
 	Committed  bool            // skip records from open or aborted transactions
-	// Resume contains the offsets at which to resume, by partition. If it is set, From has no effect. Partitions
-	// without an offset are new, and are read from offset 0.
-	Resume map[int32]int64
+	// Resume is where to resume in the query's only topic. If it is set, From has no effect. Partitions without an
+	// offset are new, and are read from offset 0.
+	Resume *follow.Cursor
 	// Group is the consumer group to join; "" for none. The caller commits the offsets.
 	Group   string
 	Timeout time.Duration // how long brokers may take to answer
@@ -33,10 +34,13 @@ type Query struct {
 
 // Reader reads records. It is not safe for concurrent use.
 type Reader struct {
-	Client *kgo.Client // set by Open
-	// Ranges contains, for each partition, where reading starts and, if the query has an end, where it stops.
-	Ranges []admin.Range
+	// Cursors contains where reading starts in each topic.
+	Cursors []follow.Cursor
+	// Missed contains what has happened to the topic since Query.Resume. The caller must report it before it reads.
+	Missed []follow.Event
 
+	follower   *follow.Follower // set by Open
+	unreadable map[admin.TopicPartition]error
 	query      Query
 	unread     map[admin.TopicPartition]admin.Range // what is left to read; only used if the query has an end
 	wait       time.Duration                        // how long brokers wait for more records
@@ -45,11 +49,12 @@ type Reader struct {
 
 // Plan looks up the offsets at which to start and stop reading.
 func Plan(ctx context.Context, brokers *admin.Client, q Query) (*Reader, error) {
-	r := &Reader{query: q, unread: map[admin.TopicPartition]admin.Range{}, wait: 500 * time.Millisecond}
+	r := &Reader{query: q, unread: map[admin.TopicPartition]admin.Range{}, unreadable: map[admin.TopicPartition]error{},
+		wait: 500 * time.Millisecond}
 	if q.To != nil {
 		r.wait = 100 * time.Millisecond
 	}
-	topics, err := brokers.Topics(ctx, q.Topics...)
+	topics, err := brokers.FreshTopics(ctx, q.Topics...)
 	if err != nil {
 		return nil, err
 	}
@@ -61,18 +66,28 @@ func Plan(ctx context.Context, brokers *admin.Client, q Query) (*Reader, error) 
 		}
 		partitions = append(partitions, some...)
 	}
-	if r.Ranges, err = brokers.Ranges(ctx, partitions, q.From, q.To, q.Committed); err != nil {
+	ranges, err := brokers.Ranges(ctx, partitions, q.From, q.To, q.Committed)
+	if err != nil {
 		return nil, err
 	}
-	for i := range r.Ranges {
-		one := &r.Ranges[i]
+	next := map[string]map[int32]int64{}
+	for _, t := range topics {
+		c := NewCursor(t, ranges, q.Partitions != nil || q.To != nil)
+		c.Latest = q.From.Kind == admin.Latest
 		if q.Resume != nil {
-			one.From = q.Resume[one.Partition]
+			if err := r.resume(ctx, brokers, &c); err != nil {
+				return nil, err
+			}
 		}
+		r.Cursors = append(r.Cursors, c)
+		next[t.Name] = c.Next
+	}
+	for _, one := range ranges {
+		one.From = next[one.Topic][one.Partition]
 		// A group resumes from its committed offsets, which may be lower than one.From. With a group, any non-empty
 		// partition may therefore have unread records.
 		if q.To != nil && (one.From < one.To || q.Group != "" && one.To > 0) {
-			r.unread[one.TopicPartition] = *one
+			r.unread[one.TopicPartition] = one
 		}
 	}
 	return r, nil
@@ -81,25 +96,30 @@ func Plan(ctx context.Context, brokers *admin.Client, q Query) (*Reader, error) 
 // Finished reports whether everything before the end of the query has been read.
 func (r *Reader) Finished() bool { return r.query.To != nil && len(r.unread) == 0 }
 
-// Open calls dial to create the Kafka client, and stores it in r.Client. The caller must close the client.
+// Open calls dial to create the Kafka client. The caller must close r.Client().
 func (r *Reader) Open(dial func(...kgo.Opt) (*kgo.Client, error), options ...kgo.Opt) (err error) {
-	options = append(options, kgo.KeepControlRecords(), kgo.FetchMaxWait(r.wait))
+	options = append(options, kgo.FetchMaxWait(r.wait))
 	if r.query.Committed {
 		options = append(options, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	}
-	if r.query.Group == "" {
-		from := map[string]map[int32]kgo.Offset{}
-		for _, one := range r.Ranges {
-			if from[one.Topic] == nil {
-				from[one.Topic] = map[int32]kgo.Offset{}
-			}
-			from[one.Topic][one.Partition] = kgo.NewOffset().At(one.From)
-		}
-		options = append(options, kgo.ConsumePartitions(from))
+	if r.query.Group != "" {
+		options = append(options, kgo.ConsumeTopics(r.query.Topics...))
 	}
 	r.progressed = time.Now()
-	r.Client, err = dial(options...)
+	o := follow.Options{Dial: dial, Client: options, Group: r.query.Group, Latest: r.query.From.Kind == admin.Latest}
+	r.follower, err = follow.Open(o, r.Cursors...)
 	return err
+}
+
+// Client returns the Kafka client of an open reader. Poll may replace it.
+func (r *Reader) Client() *kgo.Client { return r.follower.Client() }
+
+// TopicID returns the id of the topic that Poll returns records from.
+func (r *Reader) TopicID(topic string) follow.ID { return r.follower.ID(topic) }
+
+// Verify returns a follow.Event if a topic is no longer the one that Poll has returned records from.
+func (r *Reader) Verify(ctx context.Context, topic string) error {
+	return r.follower.Verify(ctx, topic)
 }
 
 // Batch contains records from one partition, in offset order. Some may be control records, which mark the end of
@@ -109,13 +129,19 @@ type Batch struct {
 	Records []*kgo.Record
 }
 
-// Poll returns the records that have arrived. If there are none, it waits for a while.
-func (r *Reader) Poll(ctx context.Context) ([]Batch, error) {
+// Poll returns what has happened to the topics, and the records that have arrived after that. If there is nothing, it
+// waits for a while. A query with an end fails with a follow.Event if an unfinished topic is deleted.
+func (r *Reader) Poll(ctx context.Context) ([]follow.Event, []Batch, error) {
 	poll, cancel := context.WithTimeout(ctx, 2*r.wait)
-	fetches := r.Client.PollFetches(poll)
+	events, fetches := r.follower.Poll(poll, 0)
 	cancel()
-	if err := cmp.Or(FetchError(ctx, r.Client, fetches), ctx.Err()); err != nil {
-		return nil, err
+	if err := cmp.Or(FetchError(ctx, r.Client(), fetches), ctx.Err()); err != nil {
+		return nil, nil, err
+	}
+	ExplainEvents(ctx, r.Client(), events)
+	events, err := r.withinQuery(events)
+	if err != nil {
+		return nil, nil, err
 	}
 	var batches []Batch
 	fetches.EachPartition(func(p kgo.FetchTopicPartition) {
@@ -133,7 +159,7 @@ func (r *Reader) Poll(ctx context.Context) ([]Batch, error) {
 		}
 		batches = append(batches, b)
 	})
-	return batches, nil
+	return events, batches, nil
 }
 
 // explainTimeout limits the search for the cause of an error.
@@ -162,6 +188,7 @@ func PartitionError(topic string, partition int32, err error) error {
 // advance updates unread after a partition has been read up to offset next. It stops fetching a partition that has been
 // read to its end.
 func (r *Reader) advance(tp admin.TopicPartition, next int64) {
+	delete(r.unreadable, tp)
 	left, unread := r.unread[tp]
 	if unread && next < left.To {
 		left.From = next
@@ -169,7 +196,7 @@ func (r *Reader) advance(tp admin.TopicPartition, next int64) {
 		return
 	}
 	delete(r.unread, tp)
-	r.Client.PauseFetchPartitions(map[string][]int32{tp.Topic: {tp.Partition}})
+	r.Client().PauseFetchPartitions(map[string][]int32{tp.Topic: {tp.Partition}})
 }
 
 // CheckEnd must be called after a Poll that returned nothing. It reports whether every partition has been read to the
@@ -177,7 +204,7 @@ func (r *Reader) advance(tp admin.TopicPartition, next int64) {
 // the final records, or other members of the group may have read them. It returns an error if nothing has arrived for
 // too long.
 func (r *Reader) CheckEnd(ctx context.Context) (bool, error) {
-	if r.query.To == nil || len(r.unread) == 0 {
+	if r.query.To == nil || len(r.unread) == 0 || time.Since(r.progressed) < 2*r.wait {
 		return r.Finished(), nil
 	}
 	check, cancel := context.WithDeadline(ctx, r.progressed.Add(r.query.Timeout))
@@ -189,6 +216,11 @@ func (r *Reader) CheckEnd(ctx context.Context) (bool, error) {
 		}
 	}
 	if len(r.unread) > 0 && time.Since(r.progressed) > r.query.Timeout {
+		for tp := range r.unread {
+			if err := r.unreadable[tp]; err != nil {
+				return false, err
+			}
+		}
 		partitions := "1 partition has"
 		if n := len(r.unread); n > 1 {
 			partitions = fmt.Sprintf("%d partitions have", n)
@@ -200,7 +232,7 @@ func (r *Reader) CheckEnd(ctx context.Context) (bool, error) {
 
 // left returns the ranges that still contain records.
 func (r *Reader) left(ctx context.Context) ([]admin.Range, error) {
-	brokers := admin.New(r.Client, r.query.Timeout)
+	brokers := admin.New(r.Client(), r.query.Timeout)
 	left := slices.Collect(maps.Values(r.unread))
 	if r.query.Group != "" {
 		committed, err := brokers.Committed(ctx, r.query.Group)
@@ -213,5 +245,9 @@ func (r *Reader) left(ctx context.Context) ([]admin.Range, error) {
 			}
 		}
 	}
-	return brokers.Unread(ctx, left, r.query.Committed)
+	unread, err := brokers.Unread(ctx, left, r.query.Committed)
+	if err != nil {
+		return nil, err
+	}
+	return unread, r.checkNoGap(ctx, brokers, left)
 }

@@ -8,8 +8,11 @@ import (
 	"errors"
 	"math"
 	"slices"
+	"strconv"
+	"strings"
 
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/follow"
 )
 
 // Kafka reads only forwards and one partition at a time, but people want the newest matches of a whole topic first.
@@ -199,7 +202,7 @@ func Newest[T any](ctx context.Context, source *Source, ranges []admin.Range, fi
 	return matches, nil
 }
 
-// Cursor encodes the ranges that are left to search.
+// Cursor encodes the ranges that are left to search, and the id of their topic.
 func (s *Search[T]) Cursor() string {
 	var b []byte
 	for _, p := range s.all {
@@ -215,13 +218,26 @@ func (s *Search[T]) Cursor() string {
 			}
 		}
 	}
-	return base64.RawURLEncoding.EncodeToString(b)
+	if len(b) == 0 {
+		return ""
+	}
+	return base64.RawURLEncoding.EncodeToString(b) + "." + strconv.FormatInt(s.source.id.Short(), 36)
 }
 
 var errCursor = errors.New("invalid cursor: use the cursor that an earlier search of this topic returned")
 
-// ParseCursor returns the ranges in a cursor.
+// ParseCursor returns the ranges in a cursor. It fails with a follow.Event if they belong to another topic.
 func ParseCursor(cursor string, topic admin.Topic) (ranges []admin.Range, err error) {
+	cursor, id, hasID := strings.Cut(cursor, ".") // earlier releases wrote no id
+	if hasID {
+		short, err := strconv.ParseInt(id, 36, 64)
+		if err != nil {
+			return nil, errCursor
+		}
+		if follow.FromShort(short).Differs(TopicID(topic)) {
+			return nil, follow.Event{Kind: follow.Recreated, Topic: topic.Name, Partition: follow.WholeTopic}
+		}
+	}
 	b, err := base64.RawURLEncoding.DecodeString(cursor)
 	if err != nil {
 		return nil, errCursor

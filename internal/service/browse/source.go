@@ -10,9 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	batch "github.com/gregorhq/gregor/internal/protocol/record"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/keyed"
 )
 
@@ -32,6 +32,9 @@ const (
 type Source struct {
 	// Fetched is called after the records of each response have been visited. It may be nil. An error ends the scan.
 	Fetched func() error
+	// Gap is called for offsets that have left the log before Scan reaches them. It may be nil. An error ends the scan.
+	// If the topic has been created again, Scan always fails, with a follow.Event.
+	Gap func(follow.Event) error
 	// Mask changes each record before it is visited, so filters cannot reveal what it hides. It may be nil.
 	Mask *Mask
 	// Read counts the offsets that Scan has passed, and Bytes counts the bytes of keys and values that it has visited.
@@ -41,7 +44,7 @@ type Source struct {
 	brokers   *admin.Client
 	timeout   time.Duration
 	topic     string
-	id        kafka.TopicID
+	id        follow.ID
 	leaders   map[int32]int32
 	perOffset int64         // the estimated number of bytes that one offset takes up in the log
 	keys      *keyed.Client // nil without OnlyKey
@@ -51,12 +54,13 @@ type Source struct {
 // NewSource returns a source for a topic. The timeout limits each fetch, including retries.
 func NewSource(client *kgo.Client, topic admin.Topic, timeout time.Duration) *Source {
 	s := &Source{client: client, brokers: admin.New(client, timeout), timeout: timeout, topic: topic.Name}
-	s.locate(topic)
+	s.Locate(topic)
 	return s
 }
 
-func (s *Source) locate(t admin.Topic) {
-	s.id, _ = kafka.ParseTopicID(t.ID) // brokers without topic ids use the name
+// Locate gives the source the id and the leaders of its topic.
+func (s *Source) Locate(t admin.Topic) {
+	s.id = TopicID(t) // brokers without topic ids use the name
 	s.leaders = map[int32]int32{}
 	for _, p := range t.Partitions {
 		s.leaders[p.Partition] = p.Leader
@@ -77,10 +81,8 @@ func (s *Source) Scan(ctx context.Context, partition int32, from, to int64, visi
 		p, err := s.fetch(ctx, partition, from, to, committed)
 		next := from
 		switch {
-		case errors.Is(err, kerr.OffsetOutOfRange): // retention has deleted the records
-			if next, err = s.start(ctx, partition); next <= from {
-				next = to
-			}
+		case errors.Is(err, kerr.OffsetOutOfRange):
+			next, err = s.outOfRange(ctx, partition, from, to)
 		case err != nil:
 		case !committed && p.LastStableOffset > max(stable, from): // the transaction has ended, perhaps with an abort
 			committed = true
@@ -104,14 +106,6 @@ func (s *Source) Scan(ctx context.Context, partition int32, from, to int64, visi
 		}
 	}
 	return nil
-}
-
-func (s *Source) start(ctx context.Context, partition int32) (int64, error) {
-	starts, err := s.brokers.StartOffsets(ctx, s.topic)
-	if err != nil {
-		return 0, err
-	}
-	return starts.Of(s.topic, partition)
 }
 
 type fetched = kmsg.FetchResponseTopicPartition
@@ -142,7 +136,10 @@ func (s *Source) fetch(ctx context.Context, partition int32, from, to int64, com
 		}
 		var missing *admin.NotFoundError
 		if topics, err := s.brokers.Topics(ctx, s.topic); err == nil {
-			s.locate(topics[0])
+			if s.id.Differs(TopicID(topics[0])) {
+				return nil, follow.Event{Kind: follow.Recreated, Topic: s.topic, Partition: follow.WholeTopic}
+			}
+			s.Locate(topics[0])
 		} else if errors.As(err, &missing) {
 			return nil, err
 		}

@@ -164,7 +164,9 @@ func (c *call) changeSettings(of admin.Resource, change *ConfigChange, secret fu
 
 // deletesMore reports whether a new value lowers a retention limit.
 func deletesMore(t *diagnose.Topic, key string, value *string) bool {
-	if value == nil || !strings.HasPrefix(key, "retention.") || summarize(t).Records == 0 {
+	s := summarize(t)
+	empty := s.Records == 0 && !s.RecordsUnknown
+	if value == nil || !strings.HasPrefix(key, "retention.") || empty {
 		return false
 	}
 	before, _ := strconv.ParseInt(t.Config[key], 10, 64)

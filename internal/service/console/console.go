@@ -32,6 +32,7 @@ import (
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
 	"github.com/gregorhq/gregor/internal/service/monitor"
 )
@@ -113,6 +114,9 @@ type Console struct {
 	// as the value's size.
 	encoding  sync.Mutex
 	readBytes atomic.Int64 // see Activity
+
+	// Gaps counts the gaps that searches, live streams, downloads and replays have met.
+	Gaps follow.Tally
 }
 
 // New returns a console.

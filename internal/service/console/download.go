@@ -11,12 +11,14 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/service/follow"
 )
 
 // eachMatch calls visit for the matches in a selection, partition by partition. It skips the records of open and
 // aborted transactions, because a downloaded or replayed copy of such a record would look committed.
 func (c *call) eachMatch(s *selection, visit func(*browse.Record) error) error {
 	for _, r := range s.ranges {
+		s.source.Gap = func(e follow.Event) error { return c.gapInCopy(e, r, s.onGap) }
 		err := s.source.Scan(c.ctx, r.Partition, r.From, r.To, func(r *browse.Record) error {
 			if matches, err := s.filter.Match(c.ctx, r); !matches {
 				return err

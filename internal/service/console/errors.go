@@ -15,6 +15,7 @@ import (
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/monitor"
 )
 
@@ -105,6 +106,8 @@ func explain(err error) *Error {
 		return errStopping
 	case errors.As(err, &missing):
 		e = Error{Status: http.StatusNotFound, Code: "not_found", Nearest: nearest(missing.Name, missing.Known)}
+	case errors.As(err, new(follow.Event)):
+		e = Error{Status: http.StatusGone, Code: "gap", Hint: "read the topic again"}
 	case errors.As(err, &inUse):
 		e = Error{Status: http.StatusConflict, Code: "group_in_use"}
 	case errors.As(err, &filter):

@@ -245,7 +245,7 @@ func (c *call) choosePartitions(name string, numbers []int32) (admin.Topic, []ad
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, timeout)
 	defer cancel()
-	topics, err := brokers.Topics(ctx, name)
+	topics, err := brokers.FreshTopics(ctx, name)
 	if err != nil {
 		return admin.Topic{}, nil, err
 	}

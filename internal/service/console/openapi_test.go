@@ -56,6 +56,7 @@ var parameterDocs = map[string]string{
 	"q":      "For lists, a substring of the name. For records, words that must all occur, or a CEL expression.",
 	"sort":   "The field to sort by. Prefix it with - for descending order.",
 	"limit":  "The maximum number of items, up to 1000. The default is 100.",
+	"on_gap": "What to do if records are deleted before they are read: continue or stop.",
 	"cursor": "The value of the next field in the previous response.",
 	"name": "Names of series, separated by commas. Cluster or node: bytes_in, bytes_out, records_in, ack_p50_seconds, " +
 		"ack_p99_seconds, connections, cpu, memory_used, disk_used. Topic: records_in, bytes_in. " +

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/service/follow"
 )
 
 const (
@@ -39,6 +41,7 @@ type selection struct {
 	from       admin.Position
 	until      *admin.Position
 	key        *string
+	onGap      follow.Policy
 	keyOf      string      // the PARTITION/OFFSET of a record with the key
 	topic      admin.Topic // the fields from here on are set by open
 	partitions []admin.TopicPartition
@@ -51,6 +54,9 @@ func (c *call) selectRecords(q, from, until string, partitions []int32) (s *sele
 	s = &selection{name: c.r.PathValue("topic"), numbers: partitions}
 	if err := c.need(auth.Read, auth.Topic, s.name); err != nil {
 		return nil, err
+	}
+	if s.onGap, err = follow.ParsePolicy(c.parameter("on_gap")); err != nil {
+		return nil, invalid("on_gap", "%v", err)
 	}
 	if from != "" {
 		if s.from, err = position("from", from); err != nil {
@@ -167,9 +173,11 @@ type search struct {
 	started   time.Time
 	reported  time.Time // when progress was last sent
 	progress  Progress
-	found     []Record // not sent yet
-	counted   int64    // the bytes that have been added to Console.readBytes
-	announced bool     // the first line has been sent
+	found     []Record       // not sent yet
+	events    []follow.Event // not sent yet
+	at        follow.Cursor  // where a live stream continues
+	counted   int64          // the bytes that have been added to Console.readBytes
+	announced bool           // the first line has been sent
 }
 
 func (c *call) records() (err error) {
@@ -189,7 +197,7 @@ func (c *call) records() (err error) {
 	default:
 		err = invalid("order", "invalid order %q: use newest, oldest or live", order)
 	}
-	return s.end(err, func(e *Error) any { return RecordsLine{Records: s.found, Error: e} })
+	return s.end(err, func(e *Error) any { return RecordsLine{Records: s.found, Notices: s.notices(), Error: e} })
 }
 
 // flush adds the matches that have been found to a line, and sends the line.
@@ -223,7 +231,10 @@ func (s *search) begin() (err error) {
 		err = s.open(s.selection)
 	}
 	if cursor := s.parameter("cursor"); err == nil && cursor != "" {
-		if s.ranges, err = browse.ParseCursor(cursor, s.topic); err != nil {
+		s.ranges, err = browse.ParseCursor(cursor, s.topic)
+		if errors.As(err, new(follow.Event)) {
+			return err
+		} else if err != nil {
 			return invalid("cursor", "%v", err)
 		}
 	}
@@ -235,6 +246,7 @@ func (s *search) run(newestFirst bool) error {
 	if err := s.begin(); err != nil {
 		return err
 	}
+	s.source.Gap = s.note
 	merge := browse.NewSearch(s.source, s.ranges, s.filter, newestFirst, s.limit, s.presenter.record)
 	reach := func() {
 		if ms, ok := merge.Reached(); ok {
@@ -264,7 +276,7 @@ func (s *search) run(newestFirst bool) error {
 		}
 	}
 	reach()
-	return s.flush(RecordsLine{Progress: s.report(), Done: done, Next: merge.Cursor()})
+	return s.flush(RecordsLine{Progress: s.report(), Notices: s.notices(), Done: done, Next: merge.Cursor()})
 }
 
 // follow sends a sample of the new records, until the client disconnects.
@@ -277,6 +289,9 @@ func (s *search) follow() (err error) {
 	if err := s.open(s.selection); err != nil {
 		return err
 	}
+	s.source.Gap = s.note
+	s.at = browse.NewCursor(s.topic, s.ranges, len(s.ranges) < len(s.topic.Partitions) || s.numbers != nil)
+	s.at.Latest = true
 	credit, last := liveBurst, time.Now()
 	for err = s.flush(RecordsLine{Progress: &s.progress}); err == nil; last = s.reported {
 		before := s.progress.Read
@@ -288,7 +303,7 @@ func (s *search) follow() (err error) {
 			rate := float64(s.progress.Read-before) / s.reported.Sub(last).Seconds()
 			s.progress.Rate = round(0.8*s.progress.Rate + 0.2*rate)
 			s.progress.Missing, s.progress.Failures = s.filter.Failures()
-			err = s.flush(RecordsLine{Progress: &s.progress})
+			err = s.flush(RecordsLine{Progress: &s.progress, Notices: s.notices()})
 		}
 	}
 	return err
@@ -297,24 +312,17 @@ func (s *search) follow() (err error) {
 // readNew reads the records that have arrived, and keeps the newest n matches, oldest first. If there is no filter,
 // it counts the remaining records without reading them.
 func (s *search) readNew(n int) error {
-	ctx, cancel := context.WithTimeout(s.ctx, timeout)
-	defer cancel()
-	ends, err := admin.New(s.kafka, timeout).EndOffsets(ctx, s.name)
+	fresh, err := s.newRanges()
 	if err != nil {
 		return err
-	}
-	fresh := make([]admin.Range, len(s.ranges))
-	for i := range s.ranges {
-		r := &s.ranges[i]
-		if end := ends.Known(r.Topic, r.Partition); end != nil {
-			fresh[i] = admin.Range{TopicPartition: r.TopicPartition, From: min(r.To, *end), To: *end}
-			r.To = *end
-		}
 	}
 	s.progress.Read += browse.Length(fresh)
 	matches, err := browse.Newest(s.ctx, s.source, fresh, s.filter, n, s.presenter.record, &s.found)
 	s.progress.Matches += matches
 	slices.Reverse(s.found)
+	if isTopicGone(err) {
+		return nil // the next round reports it
+	}
 	return err
 }
 

@@ -270,10 +270,22 @@ type RecordsLine struct {
 	Filter   string    `json:"filter,omitempty"` // how the q parameter was parsed: none, text or expression
 	Records  []Record  `json:"records,omitempty"`
 	Progress *Progress `json:"progress,omitempty"`
+	// Notices says what has happened to the topic. A search has them in its last line.
+	Notices []TopicNotice `json:"notices,omitempty"`
 	// Done is "end" if all records were read, "limit" if enough were found, or "time" if the search ran for too long.
 	Done  string `json:"done,omitempty"`
 	Next  string `json:"next,omitempty"` // unless done is "end", the cursor that continues the search
 	Error *Error `json:"error,omitempty"`
+}
+
+// TopicNotice is a change to a topic that is being read.
+type TopicNotice struct {
+	// Event is topic_deleted, topic_recreated, records_deleted, log_truncated or partitions_added.
+	Event     string `json:"event"`
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`         // -1 for the whole topic
+	Records   int64  `json:"records,omitempty"` // at most this many records were deleted unread
+	Message   string `json:"message"`
 }
 
 // Progress says how far a search has advanced. The counts are totals since the start of the request.

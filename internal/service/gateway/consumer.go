@@ -3,6 +3,8 @@ package gateway
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -12,6 +14,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/service/follow"
 )
 
 // consumerKey identifies a consumer. It contains the principal, so users cannot access each other's consumers.
@@ -29,11 +32,11 @@ type consumer struct {
 
 	turn    chan struct{}
 	closed  bool
-	used    time.Time   // when the last request ended
-	idle    *time.Timer // runs the expire method while no request uses the consumer
-	kafka   *kgo.Client // nil while the client has neither a subscription nor assigned partitions
-	member  bool        // whether the consumer joined its group by subscribing to topics
-	topics  []string    // the subscribed topics; nil if the subscription is a pattern
+	used    time.Time        // when the last request ended
+	idle    *time.Timer      // runs the expire method while no request uses the consumer
+	reader  *follow.Follower // nil while the client has neither a subscription nor assigned partitions
+	member  bool             // whether the consumer joined its group by subscribing to topics
+	topics  []string         // the subscribed topics; nil if the subscription is a pattern
 	decoder browse.Decoder
 	memory  decompressor
 	saved   time.Time // when offsets were last committed automatically
@@ -44,6 +47,7 @@ type consumer struct {
 type consumerOptions struct {
 	format     string // one of formats
 	reset      string // where to start without a committed offset: earliest, latest or none
+	onGap      follow.Policy
 	autoCommit bool
 	minBytes   int
 	wait       time.Duration // how long to wait for records
@@ -125,24 +129,25 @@ func closeConsumers(all []*consumer) {
 	closing.Wait()
 }
 
-// start begins reading records with a new Kafka client. The consumer must not already have a Kafka client. If member is
-// true, the Kafka client joins the consumer's group.
-func (s *consumer) start(member bool, options ...kgo.Opt) error {
+// start begins reading records with a new Kafka client. The consumer must not already have a Kafka client.
+func (s *consumer) start(o follow.Options, cursors ...follow.Cursor) error {
 	if err := s.gateway.enter(s.client); err != nil {
 		return err
 	}
-	kafka, err := s.gateway.Connect(s.client)(append(options, kgo.FetchMaxBytes(maxFetch), kgo.FetchMaxPartitionBytes(maxFetch), kgo.WithDecompressor(&s.memory))...)
+	o.Dial = s.gateway.Connect(s.client)
+	o.Client = append(o.Client, kgo.FetchMaxBytes(maxFetch), kgo.FetchMaxPartitionBytes(maxFetch), kgo.WithDecompressor(&s.memory))
+	reader, err := follow.Open(o, cursors...)
 	if err != nil {
 		s.gateway.leave(s.client)
 		return err
 	}
-	s.kafka, s.member, s.saved = kafka, member, time.Now()
+	s.reader, s.member, s.saved = reader, o.Group != "", time.Now()
 	return nil
 }
 
 // stop leaves the group. If auto-commit is enabled, it commits one last time.
 func (s *consumer) stop() {
-	if s.kafka == nil {
+	if s.reader == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
@@ -150,22 +155,20 @@ func (s *consumer) stop() {
 	if s.options.autoCommit {
 		_ = s.commit(ctx, s.at.uncommitted()) // if this fails, some records are redelivered
 	}
-	_ = s.kafka.LeaveGroupContext(ctx)
-	go s.kafka.Close() // can outlast leaveTimeout
+	_ = s.reader.Client().LeaveGroupContext(ctx)
+	go s.reader.Client().Close() // can outlast leaveTimeout
 	s.gateway.leave(s.client)
-	s.kafka, s.member, s.topics, s.at = nil, false, nil, newPositions()
+	s.reader, s.member, s.topics, s.at = nil, false, nil, newPositions()
 }
 
 // subscribe makes the consumer a member of its group.
 func (s *consumer) subscribe(topics []string, pattern bool) error {
 	s.stop()
-	at := s.at                // the old Kafka client may keep using these positions after s.at is replaced
-	var brokers *admin.Client // set by OnPartitionsAssigned, which runs before AdjustFetchOffsetsFn
-	options := []kgo.Opt{kgo.ConsumerGroup(s.key.group), kgo.ConsumeTopics(topics...), kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(),
-		kgo.OnPartitionsAssigned(func(_ context.Context, kafka *kgo.Client, _ map[string][]int32) { brokers = admin.New(kafka, timeout) }),
-		kgo.AdjustFetchOffsetsFn(func(ctx context.Context, offsets map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
-			return offsets, at.begin(ctx, brokers, offsets, s.options.reset)
-		}),
+	at := s.at // the old Kafka client may keep using these positions after s.at is replaced
+	assigned := func(ctx context.Context, kafka *kgo.Client, offsets follow.Offsets) error {
+		return at.begin(ctx, admin.New(kafka, timeout), offsets, s.options.reset)
+	}
+	options := []kgo.Opt{kgo.ConsumeTopics(topics...),
 		kgo.OnPartitionsRevoked(func(ctx context.Context, kafka *kgo.Client, revoked map[string][]int32) {
 			if s.options.autoCommit {
 				_ = commitAsMember(ctx, kafka, at.uncommitted())
@@ -176,7 +179,7 @@ func (s *consumer) subscribe(topics []string, pattern bool) error {
 	if pattern {
 		options = append(options, kgo.ConsumeRegex())
 	}
-	err := s.start(true, options...)
+	err := s.start(follow.Options{Client: options, Group: s.key.group, Assigned: assigned})
 	if err == nil && !pattern {
 		s.topics = topics
 	}
@@ -201,7 +204,7 @@ func (s *consumer) assign(ctx context.Context, brokers *admin.Client, partitions
 		}
 	}
 	if err = s.at.begin(ctx, brokers, offsets, s.options.reset); err == nil {
-		err = s.start(false, kgo.ConsumePartitions(offsets))
+		err = s.startAt(ctx, brokers, offsets)
 	}
 	if err != nil {
 		s.at = newPositions()
@@ -209,19 +212,31 @@ func (s *consumer) assign(ctx context.Context, brokers *admin.Client, partitions
 	return err
 }
 
+// startAt begins reading at exact offsets, outside the group.
+func (s *consumer) startAt(ctx context.Context, brokers *admin.Client, offsets follow.Offsets) error {
+	topics, err := brokers.FreshTopics(ctx, slices.Collect(maps.Keys(offsets))...)
+	if err != nil {
+		return err
+	}
+	var cursors []follow.Cursor
+	for _, t := range topics {
+		c := browse.NewCursor(t, nil, true)
+		for partition, offset := range offsets[t.Name] {
+			c.Next[partition] = offset.EpochOffset().Offset
+		}
+		cursors = append(cursors, c)
+	}
+	return s.start(follow.Options{}, cursors...)
+}
+
 // seek sets the offsets from which the consumer reads next.
 func (s *consumer) seek(to map[admin.TopicPartition]int64) error {
 	if err := s.at.set(to); err != nil {
 		return err
 	}
-	offsets := map[string]map[int32]kgo.EpochOffset{}
 	for p, n := range to { // any order
-		if offsets[p.Topic] == nil {
-			offsets[p.Topic] = map[int32]kgo.EpochOffset{}
-		}
-		offsets[p.Topic][p.Partition] = kgo.EpochOffset{Epoch: -1, Offset: n}
+		s.reader.Seek(p.Topic, p.Partition, n)
 	}
-	s.kafka.SetOffsets(offsets)
 	return nil
 }
 
@@ -240,14 +255,35 @@ func (s *consumer) commit(ctx context.Context, offsets map[admin.TopicPartition]
 	}
 	var err error
 	if s.member {
-		err = commitAsMember(ctx, s.kafka, offsets)
+		err = commitAsMember(ctx, s.reader.Client(), offsets)
 	} else {
-		err = admin.New(s.kafka, timeout).Commit(ctx, s.key.group, offsets)
+		err = s.commitByName(ctx, offsets)
 	}
 	if err == nil {
 		s.at.commit(offsets)
 	}
 	return err
+}
+
+// commitByName commits offsets from outside the group. The request has no topic ids, so it leaves out the topics that
+// may have been created again, and returns an error for them.
+func (s *consumer) commitByName(ctx context.Context, offsets map[admin.TopicPartition]admin.Commit) error {
+	verdicts := map[string]error{}
+	verified := map[admin.TopicPartition]admin.Commit{}
+	for p, one := range offsets { // any order
+		if _, asked := verdicts[p.Topic]; !asked {
+			verdicts[p.Topic] = s.reader.Verify(ctx, p.Topic)
+		}
+		if verdicts[p.Topic] == nil {
+			verified[p] = one
+		}
+	}
+	if len(verified) > 0 {
+		if err := admin.New(s.reader.Client(), timeout).Commit(ctx, s.key.group, verified); err != nil {
+			return err
+		}
+	}
+	return errors.Join(slices.Collect(maps.Values(verdicts))...)
 }
 
 // commitAsMember commits offsets for the group that a Kafka client belongs to.

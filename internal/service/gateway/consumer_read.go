@@ -4,10 +4,10 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 	"time"
 	"unicode/utf8"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/service/browse"
@@ -34,28 +34,36 @@ func (s *consumer) read(ctx context.Context, maxBytes int, wait time.Duration) (
 	for {
 		records, size, full := s.at.peek(maxBytes)
 		left := time.Until(deadline)
-		if len(records) > 0 && size >= s.options.minBytes {
+		hasNews := slices.ContainsFunc(records, func(r *kgo.Record) bool { return !r.Attrs.IsControl() })
+		enough := hasNews && size >= s.options.minBytes
+		if enough {
 			left = min(left, gatherTime)
 		}
 		if full || left <= 0 || len(records) >= maxRecords {
 			return records, nil
 		}
-		if len(records) == 0 {
+		if !hasNews {
 			s.memory.sent()
 		}
 		poll, cancel := context.WithTimeout(ctx, left)
-		fetches := s.kafka.PollRecords(poll, maxPolled)
+		events, fetches := s.reader.Poll(poll, maxPolled)
+		waited := poll.Err() != nil
 		cancel()
+		browse.ExplainEvents(ctx, s.reader.Client(), events)
+		for _, e := range events {
+			s.gateway.Gaps.Add(e)
+			s.at.addEvent(e)
+		}
 		fetched := fetches.Records()
 		s.at.add(fetched)
-		s.kafka.AllowRebalance()
-		err := browse.FetchError(ctx, s.kafka, fetches)
+		s.reader.Client().AllowRebalance()
+		err := browse.FetchError(ctx, s.reader.Client(), fetches)
 		switch {
 		case ctx.Err() != nil:
 			return nil, ctx.Err()
-		case err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) && len(records)+len(fetched) == 0:
+		case err != nil && len(records)+len(fetched) == 0:
 			return nil, err
-		case len(fetched) == 0 && len(records) > 0 && size >= s.options.minBytes:
+		case len(fetched) == 0 && enough && waited:
 			records, _, _ = s.at.peek(maxBytes) // a rebalance may have removed some
 			return records, nil
 		}
@@ -68,15 +76,19 @@ func (s *consumer) read(ctx context.Context, maxBytes int, wait time.Duration) (
 func (s *consumer) encode(ctx context.Context, records []*kgo.Record) ([]byte, []*kgo.Record, error) {
 	answer := []byte{'['}
 	for i, r := range records {
+		if _, isGap := gapOf(r); isGap || r.Attrs.IsControl() {
+			continue
+		}
+		first := len(answer) == 1
 		text, err := s.encodeRecord(ctx, r)
-		if err != nil || i > 0 && len(answer)+len(text) > maxAnswer {
+		if err != nil || !first && len(answer)+len(text) > maxAnswer {
 			if i == 0 {
 				return nil, nil, err
 			}
 			records = records[:i]
 			break
 		}
-		if i > 0 {
+		if !first {
 			answer = append(answer, ',')
 		}
 		answer = append(answer, text...)

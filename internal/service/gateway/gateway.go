@@ -27,6 +27,7 @@ import (
 	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
 	"github.com/gregorhq/gregor/internal/service/keyed"
 	"github.com/gregorhq/gregor/internal/service/schema"
@@ -90,6 +91,9 @@ type Session struct {
 // Gateway answers requests. It is safe for concurrent use.
 type Gateway struct {
 	Options
+	// Gaps counts the gaps that streams and consumers have met.
+	Gaps follow.Tally
+
 	routed   sync.Once // fills mux and methods
 	mux      *http.ServeMux
 	methods  map[string][]string // the methods for each path
@@ -298,6 +302,8 @@ func explain(err error) *httpapi.Error {
 	switch {
 	case errors.As(err, &e):
 		return httpapi.Errorf(e.Code, "%.1000s", err) // truncated, because the message may quote the request
+	case errors.As(err, new(follow.Event)):
+		code = codeGap
 	case errors.As(err, &missing) && missing.Kind != "topic":
 		code = http.StatusNotFound
 	case errors.As(err, &missing), errors.Is(err, kerr.UnknownTopicOrPartition):

@@ -11,6 +11,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
 )
 
@@ -22,7 +23,7 @@ type positions struct {
 	// an offset.
 	next      map[admin.TopicPartition]int64
 	committed map[admin.TopicPartition]int64
-	fetched   []*kgo.Record // fetched from Kafka, but not yet returned to the HTTP client
+	fetched   []*kgo.Record // fetched from Kafka, but not yet returned to the HTTP client; includes markers and gaps
 }
 
 func newPositions() *positions {
@@ -78,7 +79,7 @@ func (at *positions) forget(lost map[string][]int32) {
 	}
 	at.fetched = slices.DeleteFunc(at.fetched, func(r *kgo.Record) bool {
 		_, ours := at.next[partitionOf(r)]
-		return !ours
+		return !ours && r.Partition != follow.WholeTopic
 	})
 }
 
@@ -149,6 +150,24 @@ func (at *positions) add(records []*kgo.Record) {
 	at.fetched = append(at.fetched, records...)
 }
 
+// addEvent queues a gap for the HTTP client. Nothing of a recreated topic stays, so that no commit carries its offsets
+// over to the new one.
+func (at *positions) addEvent(e follow.Event) {
+	at.mu.Lock()
+	defer at.mu.Unlock()
+	if e.Kind == follow.Recreated {
+		at.fetched = slices.DeleteFunc(at.fetched, func(r *kgo.Record) bool { return r.Topic == e.Topic })
+		for p := range at.next { // any order
+			if p.Topic == e.Topic {
+				at.next[p], at.committed[p] = 0, 0
+			}
+		}
+	}
+	if e.IsGap() {
+		at.fetched = append(at.fetched, placeholder(e))
+	}
+}
+
 // peek returns the oldest fetched records and their total size, which is at most maxBytes unless the first record alone
 // is larger. full reports that no more records fit. The records stay queued until the caller passes them to advance.
 func (at *positions) peek(maxBytes int) (records []*kgo.Record, size int, full bool) {
@@ -176,7 +195,9 @@ func (at *positions) advance(sent []*kgo.Record) {
 	n := 0
 	for _, r := range sent {
 		if n < len(at.fetched) && at.fetched[n] == r { // otherwise, forget has removed the record
-			at.next[partitionOf(r)] = r.Offset + 1
+			if e, isGap := gapOf(r); !isGap || e.Moves() {
+				at.next[partitionOf(r)] = r.Offset + 1
+			}
 			n++
 		}
 	}

@@ -4,11 +4,8 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"maps"
 	"net/http"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -18,6 +15,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
 	"github.com/gregorhq/gregor/internal/service/schema"
 )
@@ -87,6 +85,10 @@ func (c *call) stream() error {
 	if err != nil {
 		return invalid(err)
 	}
+	onGap, err := c.gapPolicy()
+	if err != nil {
+		return err
+	}
 	if id := c.r.Header.Get("Last-Event-ID"); id != "" {
 		if q.Resume, err = parseID(id); err != nil {
 			return invalid(err)
@@ -110,22 +112,25 @@ func (c *call) stream() error {
 	if err != nil {
 		return err
 	}
-	if q.Resume != nil && reader.Finished() {
+	for _, e := range reader.Missed {
+		if onGap.StopsAt(e) {
+			c.gateway.Gaps.Add(e)
+			return stoppedAt(e) // the status tells browsers not to reconnect
+		}
+	}
+	if q.Resume != nil && reader.Finished() && len(reader.Missed) == 0 {
 		c.w.WriteHeader(http.StatusNoContent) // tells browsers not to reconnect
 		return nil
 	}
-	next := map[int32]int64{}
-	for _, r := range reader.Ranges {
-		next[r.Partition] = r.From
-	}
-	out, ctx, err := c.open(next)
+	at := reader.Cursors[0].Clone()
+	out, ctx, err := c.open(&at)
 	if err != nil {
 		return nil // the client has already received a response or has disconnected
 	}
 	ctx, cancel = context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(c.gateway.closing, cancel)() // the HTTP server does not close WebSocket connections
-	err = c.send(ctx, reader, filter, &decoder, limit, next, out)
+	err = c.send(ctx, reader, filter, &decoder, limit, onGap, &at, out)
 	if err != nil && c.gateway.closing.Err() != nil {
 		err = errStopping
 	}
@@ -166,26 +171,41 @@ func (g *Gateway) leave(c Client) {
 // send sends records until the end of the query. The error is nil if the client has received everything that it asked
 // for.
 func (c *call) send(ctx context.Context, reader *browse.Reader, filter *browse.Filter, decoder *browse.Decoder,
-	limit int64, next map[int32]int64, out output) error {
-	if reader.Finished() {
-		return nil
+	limit int64, onGap follow.Policy, at *follow.Cursor, out output) error {
+	for _, e := range reader.Missed {
+		if err := c.report(e, onGap, out); err != nil {
+			return err
+		}
+	}
+	if err := out.flush(); err != nil || reader.Finished() {
+		return err
 	}
 	var memory decompressor
 	err := reader.Open(c.gateway.Connect(c.Client), kgo.FetchMaxBytes(maxFetch), kgo.FetchMaxPartitionBytes(maxFetch), kgo.WithDecompressor(&memory))
 	if err != nil {
 		return err
 	}
-	defer reader.Client.Close()
+	defer reader.Client().Close()
 	var line []byte
 	alive := time.Now()
 	for {
-		batches, err := reader.Poll(ctx)
+		happened, batches, err := reader.Poll(ctx)
 		if err != nil {
 			return err
 		}
+		for _, e := range happened {
+			if err := c.report(e, onGap, out); err != nil {
+				return err
+			}
+			if e.Kind == follow.Recreated {
+				at.ID, at.Next = reader.TopicID(e.Topic), map[int32]int64{0: 0}
+			} else if e.Moves() {
+				at.Next[e.Partition] = e.To
+			}
+		}
 		for i, b := range batches {
 			for j, r := range b.Records {
-				next[b.Partition] = r.Offset + 1
+				at.Next[b.Partition] = r.Offset + 1
 				if r.Attrs.IsControl() {
 					continue
 				}
@@ -198,7 +218,7 @@ func (c *call) send(ctx context.Context, reader *browse.Reader, filter *browse.F
 					return err
 				}
 				last := i == len(batches)-1 && j == len(b.Records)-1
-				if err := out.record(line, last || len(next) <= maxIDPartitions); err != nil {
+				if err := out.record(line, last || len(at.Next) <= maxIDPartitions); err != nil {
 					return err
 				}
 				if limit--; limit == 0 {
@@ -233,15 +253,16 @@ func (c *call) send(ctx context.Context, reader *browse.Reader, filter *browse.F
 // which loses the connection after this record must be able to resume from the next one, if the format supports that.
 type output interface {
 	record(line []byte, resumable bool) error
-	alive() error // sends a keepalive to an idle client
+	notice(line []byte) error // sends a follow.Notice
+	alive() error             // sends a keepalive to an idle client
 	flush() error
 	end(err error) // ends the stream, and sends err to the client if it is not nil
 }
 
 // open starts the response in the format that the client requested. The returned context is canceled when the client
 // disconnects.
-func (c *call) open(next map[int32]int64) (output, context.Context, error) {
-	if strings.EqualFold(c.r.Header.Get("Upgrade"), "websocket") { // other upgrades, such as to HTTP/2, are ignored
+func (c *call) open(at *follow.Cursor) (output, context.Context, error) {
+	if c.wantsSocket() {
 		conn, err := websocket.Accept(c.w, c.r, nil) // rejects cross-origin requests
 		if err != nil {
 			return nil, nil, err
@@ -254,16 +275,20 @@ func (c *call) open(next map[int32]int64) (output, context.Context, error) {
 	h.Set("X-Accel-Buffering", "no") // for nginx
 	control := http.NewResponseController(c.w)
 	l := &lines{control: control, out: bufio.NewWriterSize(&deadlineWriter{c.w, control}, 32<<10)}
-	if !strings.Contains(c.r.Header.Get("Accept"), "text/event-stream") {
+	if !c.wantsEvents() {
 		h.Set("Content-Type", ndjsonType)
 		return l, c.r.Context(), l.flush()
 	}
 	h.Set("Content-Type", "text/event-stream")
-	e := &events{l, next}
-	if _, err := fmt.Fprintf(e.out, "id: %s\n\n", formatID(next)); err != nil {
-		return nil, nil, err
-	}
-	return e, c.r.Context(), e.flush()
+	return &events{lines: l, at: at}, c.r.Context(), nil // the first ID must follow the gaps that it has passed
+}
+
+// wantsSocket reports whether the client asks for a WebSocket. Other upgrades, such as to HTTP/2, are ignored.
+func (c *call) wantsSocket() bool { return strings.EqualFold(c.r.Header.Get("Upgrade"), "websocket") }
+
+// wantsEvents reports whether the client asks for server-sent events.
+func (c *call) wantsEvents() bool {
+	return !c.wantsSocket() && strings.Contains(c.r.Header.Get("Accept"), "text/event-stream")
 }
 
 // deadlineWriter sets a new deadline for each write, so that a stream can run indefinitely.
@@ -287,6 +312,8 @@ func (l *lines) record(line []byte, _ bool) error {
 	_, err := l.out.Write(line)
 	return err
 }
+
+func (l *lines) notice(line []byte) error { return l.record(line, false) }
 
 func (l *lines) alive() error { return nil }
 
@@ -314,17 +341,36 @@ func errorText(err error) []byte {
 // browser that reconnects receives the records it missed.
 type events struct {
 	*lines
-	next map[int32]int64
+	at *follow.Cursor
+	id string // the last one that was sent
 }
 
 func (e *events) record(line []byte, resumable bool) (err error) {
 	if resumable {
-		_, err = fmt.Fprintf(e.out, "id: %s\n", formatID(e.next))
+		e.id = formatID(e.at)
+		_, err = fmt.Fprintf(e.out, "id: %s\n", e.id)
 	}
 	if err == nil {
 		_, err = fmt.Fprintf(e.out, "data: %s\n", line)
 	}
 	return err
+}
+
+func (e *events) notice(line []byte) error {
+	_, err := fmt.Fprintf(e.out, "event: notice\ndata: %s\n", line)
+	return err
+}
+
+// flush also sends the ID if it has moved without a record: past a gap, a transaction marker or records that the filter
+// has left out. A client that resumed before them would otherwise hear of a gap once they are deleted.
+func (e *events) flush() error {
+	if id := formatID(e.at); id != e.id {
+		e.id = id
+		if _, err := fmt.Fprintf(e.out, "id: %s\n\n", id); err != nil {
+			return err
+		}
+	}
+	return e.lines.flush()
 }
 
 func (e *events) alive() error {
@@ -336,35 +382,7 @@ func (e *events) end(err error) {
 	if err != nil {
 		_, _ = fmt.Fprintf(e.out, "event: error\ndata: %s\n\n", errorText(err))
 	}
-	_ = e.flush()
-}
-
-func formatID(next map[int32]int64) string {
-	var b []byte
-	for i, partition := range slices.Sorted(maps.Keys(next)) {
-		if i > 0 {
-			b = append(b, ',')
-		}
-		b = strconv.AppendInt(b, int64(partition), 10)
-		b = strconv.AppendInt(append(b, ':'), next[partition], 10)
-	}
-	return string(b)
-}
-
-var errID = errors.New("invalid Last-Event-ID: use the ID of an event from this topic")
-
-func parseID(id string) (map[int32]int64, error) {
-	next := map[int32]int64{}
-	for part := range strings.SplitSeq(id, ",") {
-		partition, offset, _ := strings.Cut(part, ":")
-		p, err := strconv.ParseInt(partition, 10, 32)
-		n, err2 := strconv.ParseInt(offset, 10, 64)
-		if err != nil || err2 != nil || p < 0 || n < 0 {
-			return nil, errID
-		}
-		next[int32(p)] = n
-	}
-	return next, nil
+	_ = e.lines.flush() // without a new ID, which may be past a record that has failed
 }
 
 // socket sends each record as a WebSocket message.
@@ -378,6 +396,8 @@ func (s *socket) record(line []byte, _ bool) error {
 	defer cancel()
 	return s.conn.Write(ctx, websocket.MessageText, line[:len(line)-1])
 }
+
+func (s *socket) notice(line []byte) error { return s.record(line, false) }
 
 func (s *socket) alive() error {
 	ctx, cancel := context.WithTimeout(s.ctx, stallTimeout)

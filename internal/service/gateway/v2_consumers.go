@@ -18,6 +18,7 @@ import (
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
 	"github.com/gregorhq/gregor/internal/service/schema"
 )
@@ -68,6 +69,7 @@ func (c *call) forward(to http.RoundTripper) error {
 	}
 	defer response.Body.Close()
 	c.w.Header().Set("Content-Type", response.Header.Get("Content-Type"))
+	c.w.Header()[NoticeHeader] = response.Header[NoticeHeader]
 	c.w.WriteHeader(response.StatusCode)
 	_, _ = io.Copy(&deadlineWriter{c.w, http.NewResponseController(c.w)}, response.Body)
 	return nil
@@ -120,6 +122,7 @@ func (c *call) createConsumer() error {
 		Name       string `json:"name"`
 		Format     string `json:"format"`
 		Reset      string `json:"auto.offset.reset"`
+		OnGap      string `json:"on.gap"`
 		AutoCommit scalar `json:"auto.commit.enable"`
 		MinBytes   scalar `json:"fetch.min.bytes"`
 		Wait       scalar `json:"consumer.request.timeout.ms"`
@@ -135,6 +138,9 @@ func (c *call) createConsumer() error {
 		return httpapi.Errorf(codeInvalidConfig, "Invalid consumer configuration: auto.offset.reset is %q: use earliest, latest or none", o.reset)
 	}
 	var err error
+	if o.onGap, err = follow.ParsePolicy(request.OnGap); err != nil {
+		return httpapi.Errorf(codeInvalidConfig, "Invalid consumer configuration: on.gap: %v", err)
+	}
 	if o.autoCommit, err = strconv.ParseBool(string(cmp.Or(request.AutoCommit, "true"))); err != nil {
 		return httpapi.NewError(codeInvalidConfig, "Invalid consumer configuration: auto.commit.enable must be true or false")
 	}
@@ -213,7 +219,7 @@ func (c *call) subscribe(s *consumer) error {
 	switch {
 	case (request.Pattern == "") == (len(request.Topics) == 0):
 		return httpapi.NewError(http.StatusUnprocessableEntity, "use either topics or topic_pattern")
-	case s.kafka != nil && !s.member:
+	case s.reader != nil && !s.member:
 		return errMixed
 	}
 	topics := request.Topics
@@ -304,7 +310,7 @@ func (c *call) commitOffsets(s *consumer) error {
 	if err := c.decode(&request); err != nil {
 		return err
 	}
-	if s.kafka == nil {
+	if s.reader == nil {
 		return errNoPartitions
 	}
 	offsets := s.at.uncommitted()
@@ -358,7 +364,7 @@ func (c *call) seek(s *consumer) error {
 }
 
 func (c *call) seekTo(s *consumer, to map[admin.TopicPartition]int64) error {
-	if s.kafka == nil {
+	if s.reader == nil {
 		return errNoPartitions
 	}
 	if err := s.seek(to); err != nil {
@@ -419,7 +425,7 @@ func (c *call) readRecords(s *consumer) error {
 		maxBytes = min(maxBytes, n)
 	}
 	switch {
-	case s.kafka == nil:
+	case s.reader == nil:
 		return errNoPartitions
 	case s.at.check() != nil:
 		return s.at.check()
@@ -436,9 +442,17 @@ func (c *call) readRecords(s *consumer) error {
 	} else if err != nil {
 		return err
 	}
+	if records, err = s.limitGaps(records); err != nil {
+		return err
+	}
 	answer, records, err := s.encode(ctx, records)
 	if err != nil {
 		return err
+	}
+	for _, r := range records {
+		if e, isGap := gapOf(r); isGap {
+			c.w.Header().Add(NoticeHeader, string(noticeText(e)))
+		}
 	}
 	c.w.Header().Set("Content-Type", contentType)
 	if _, err := (&deadlineWriter{c.w, http.NewResponseController(c.w)}).Write(answer); err == nil {

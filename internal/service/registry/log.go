@@ -14,6 +14,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
 )
 
@@ -29,8 +30,11 @@ import (
 type topicLog struct {
 	Options
 
-	state atomic.Pointer[state]
-	id    atomic.Pointer[kafka.TopicID] // nil until the topic exists
+	state    atomic.Pointer[state]
+	id       atomic.Pointer[kafka.TopicID] // nil until the topic exists
+	gaps     *follow.Tally
+	replaced atomic.Bool                  // the state has records that the topic no longer has
+	missed   atomic.Pointer[follow.Event] // the state lacks records; nil if it does not
 
 	mu      sync.Mutex    // guards reader and writing; also held while the state is copied and replaced
 	reader  *admin.Reader // nil until the first request
@@ -63,8 +67,8 @@ const (
 	transactionalID               = "schema-registry"
 )
 
-func newTopicLog(o Options) *topicLog {
-	l := &topicLog{Options: o, waiting: make(chan *change)}
+func newTopicLog(o Options, gaps *follow.Tally) *topicLog {
+	l := &topicLog{Options: o, gaps: gaps, waiting: make(chan *change)}
 	l.state.Store(newState())
 	l.closed, l.close = context.WithCancel(context.Background())
 	return l
@@ -110,7 +114,7 @@ func (l *topicLog) sync(ctx context.Context) (*state, error) {
 		} else if err != nil {
 			return nil, err
 		}
-		reader.Follow(Topic)
+		reader.FollowFrom(wholeTopic())
 	}
 	if err := reader.Sync(ctx); err != nil {
 		return nil, err
@@ -134,7 +138,7 @@ func (l *topicLog) connect() (*admin.Reader, error) {
 		return nil, err
 	}
 	l.reader = reader
-	l.running.Go(func() { reader.Run(l.closed, func(err error) { l.Logger.Warn("cannot read schemas", "error", err) }) })
+	l.running.Go(func() { reader.Run(l.closed, l.failed) })
 	return reader, nil
 }
 
@@ -142,7 +146,7 @@ func (l *topicLog) connect() (*admin.Reader, error) {
 func (l *topicLog) follow() (*admin.Reader, error) {
 	reader, err := l.connect()
 	if err == nil {
-		reader.Follow(Topic)
+		reader.FollowFrom(wholeTopic())
 	}
 	return reader, err
 }
@@ -243,9 +247,10 @@ func (l *topicLog) beginWriting(ctx context.Context) (*kgo.Client, error) {
 		_, _, err = client.ProducerID(ctx)
 	}
 	if err == nil {
-		if _, err = l.follow(); err == nil {
-			_, err = l.sync(ctx)
-		}
+		err = l.verify(ctx)
+	}
+	if err == nil {
+		_, err = l.sync(ctx)
 	}
 	if err != nil {
 		client.Close()

@@ -23,6 +23,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
 	"github.com/gregorhq/gregor/internal/service/schema"
 )
@@ -44,6 +45,8 @@ type Options struct {
 	TopicID func() kafka.TopicID
 	// Link returns the name of the link that copies the topic, or "" if the topic accepts writes. It may be nil.
 	Link func() string
+	// OnGap says whether the registry still makes changes after it has missed records of its topic.
+	OnGap follow.Policy
 }
 
 // ErrNotLeader means that a write request reached a registry that is not, or is no longer, the leader.
@@ -80,6 +83,9 @@ type list iter.Seq[any]
 // Registry answers requests. It is safe for concurrent use.
 type Registry struct {
 	Options
+	// Gaps counts the gaps that the registry has met in its topic.
+	Gaps follow.Tally
+
 	logs logs
 	// work limits how many schemas are parsed and compared at the same time. Both are CPU-intensive and use much more
 	// memory than the schema text.
@@ -93,7 +99,7 @@ type Registry struct {
 func New(o Options) *Registry {
 	g := &Registry{Options: o, work: make(chan struct{}, runtime.GOMAXPROCS(0)), bodies: httpapi.NewBodies(maxBody)}
 	g.checker.registry = g
-	g.logs.current.Store(newTopicLog(o))
+	g.logs.current.Store(newTopicLog(o, &g.Gaps))
 	return g
 }
 
@@ -244,6 +250,9 @@ func (c *call) change(decide func(*state) ([]*record, error)) error {
 		if link := c.registry.Link(); link != "" {
 			return httpapi.Errorf(codeNotPermitted, "the link %s copies the schemas from another cluster: change them there, or run \"gregor link promote %[1]s\"", link)
 		}
+	}
+	if e := c.registry.log().missed.Load(); e != nil && c.registry.OnGap.StopsAt(*e) {
+		return httpapi.Errorf(codeNotPermitted, "%v, so a new schema could get the ID of a lost one: restore the topic", e)
 	}
 	c.release()
 	return c.registry.log().write(c.ctx, func(s *state) ([]*record, error) {

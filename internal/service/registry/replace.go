@@ -1,8 +1,12 @@
 package registry
 
 import (
+	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
+
+	"github.com/gregorhq/gregor/internal/service/follow"
 )
 
 // logs holds the log of the current topic. An operator may delete the topic, so that a link can copy another cluster's.
@@ -22,7 +26,8 @@ func (g *Registry) log() *topicLog {
 	}
 	g.logs.mu.Lock()
 	defer g.logs.mu.Unlock()
-	if l.closed.Err() == nil && g.logs.current.CompareAndSwap(l, newTopicLog(g.Options)) {
+	if l.closed.Err() == nil && g.logs.current.CompareAndSwap(l, newTopicLog(g.Options, &g.Gaps)) {
+		l.failed(follow.Event{Kind: follow.Deleted, Topic: Topic, Partition: follow.WholeTopic}) // unless the reader has said why
 		g.logs.stopping.Go(l.stop)
 	}
 	return g.logs.current.Load()
@@ -37,8 +42,12 @@ func (s *logs) stop() {
 	s.stopping.Wait()
 }
 
-// outdated reports whether the first topic that it has seen is gone.
+// outdated reports whether the first topic that it has seen is gone. The reader finds that out after a moment. A
+// registry inside a node knows at once, from the node's metadata.
 func (l *topicLog) outdated() bool {
+	if l.replaced.Load() {
+		return true
+	}
 	if l.TopicID == nil {
 		return false
 	}
@@ -47,5 +56,40 @@ func (l *topicLog) outdated() bool {
 	if first == nil && !now.IsZero() {
 		l.id.CompareAndSwap(nil, new(now))
 	}
-	return first != nil && *first != now
+	return first != nil && (now.IsZero() || follow.ID(*first).Differs(follow.ID(now)))
+}
+
+// wholeTopic returns a cursor at offset 0, so that a topic that has lost its start is a gap.
+func wholeTopic() follow.Cursor { return follow.Cursor{Topic: Topic, Next: map[int32]int64{0: 0}} }
+
+// failed handles an error or a gap of the reader.
+func (l *topicLog) failed(err error) {
+	e, isGap := errors.AsType[follow.Event](err)
+	switch {
+	case !isGap:
+		l.Logger.Warn("cannot read schemas", "error", err)
+	case e.Kind == follow.Unreadable:
+		l.gaps.Add(e)
+		l.Logger.Warn("cannot read schemas", "error", err)
+	case e.Kind == follow.Vanished:
+		l.gaps.Add(e)
+		l.missed.Store(&e)
+		l.Logger.Warn("schemas may be missing; restore the topic, and keep its cleanup.policy at compact", "error", err)
+	case l.replaced.CompareAndSwap(false, true):
+		l.gaps.Add(e)
+		l.Logger.Warn("forgetting the schemas that the topic no longer has", "error", err)
+	}
+}
+
+// verify follows the topic, and fails unless the state comes from it. A new writer knows the topic only by its name.
+func (l *topicLog) verify(ctx context.Context) error {
+	reader, err := l.follow()
+	if err != nil {
+		return err
+	}
+	err = reader.Verify(ctx, Topic)
+	if errors.As(err, new(follow.Event)) {
+		l.failed(err)
+	}
+	return err
 }

@@ -1,6 +1,7 @@
 package manage
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"slices"
@@ -15,10 +16,12 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/service/follow"
 )
 
 func groupRedrive(c *command.Connection) *cobra.Command {
-	dryRun := false
+	dryRun, anyTopic := false, false
+	var onGap follow.Policy
 	cmd := c.LongCommand(&cobra.Command{
 		Use:   "redrive GROUP",
 		Short: "Return the dead letters of a share group to their topics",
@@ -35,7 +38,7 @@ JSON fields: group, topic (of the dead letters), returned, skipped.`,
 		Args:              command.Exactly(1, "group name"),
 		ValidArgsFunction: c.CompleteGroups,
 	}, func(s *command.Session, args []string) error {
-		r := &redrive{session: s, Group: args[0], dryRun: dryRun}
+		r := &redrive{session: s, Group: args[0], dryRun: dryRun, anyTopic: anyTopic, onGap: onGap}
 		if err := r.run(); err != nil {
 			return err
 		}
@@ -51,6 +54,8 @@ JSON fields: group, topic (of the dead letters), returned, skipped.`,
 		})
 	})
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "count the records without returning them")
+	cmd.Flags().BoolVar(&anyTopic, "ignore-topic-id", false, "trust the offsets in a topic that is a copy of the original")
+	command.GapFlag(cmd, &onGap)
 	return command.ArgumentFlag(cmd, "group", c.CompleteGroups)
 }
 
@@ -61,12 +66,16 @@ type redrive struct {
 	Returned int    `json:"returned"`
 	Skipped  int    `json:"skipped"`
 
-	session *command.Session
-	dryRun  bool
+	session  *command.Session
+	dryRun   bool
+	onGap    follow.Policy
+	anyTopic bool // --ignore-topic-id
+	reader   *browse.Reader
 	// sources contains the partitions that the group reads. Dead letters that name other partitions are skipped.
 	// Otherwise, a client with write access to the dead letter topic could make this command write to any topic.
 	sources map[admin.TopicPartition]bool
 	batch   []*kgo.Record // the most recently read batch of original records
+	batchID follow.ID     // of the topic that batch is from
 	targets admin.Destinations
 }
 
@@ -75,7 +84,7 @@ func (r *redrive) progressGroup() string { return r.Group + "-redrive" }
 func (r *redrive) run() error {
 	s := r.session
 	reader, err := r.plan()
-	if err != nil || reader.Finished() {
+	if err != nil || reader.Finished() && len(reader.Missed) == 0 {
 		return err
 	}
 	dial := func(options ...kgo.Opt) (*kgo.Client, error) { return s.Flags.Dial(s.Ctx, options...) }
@@ -83,14 +92,20 @@ func (r *redrive) run() error {
 		kgo.RecordDeliveryTimeout(max(s.Flags.Timeout, time.Second))); err != nil {
 		return err
 	}
-	defer reader.Client.Close()
-	for finished := false; !finished && err == nil; {
+	defer reader.Client().Close()
+	r.reader = reader
+	err = r.report(reader.Missed)
+	for finished := reader.Finished(); !finished && err == nil; {
 		var batches []browse.Batch
-		if batches, err = reader.Poll(s.Ctx); err != nil {
+		var events []follow.Event
+		if events, batches, err = reader.Poll(s.Ctx); err != nil {
+			return err
+		}
+		if err := r.report(events); err != nil {
 			return err
 		}
 		for _, b := range batches {
-			if err := r.returnAll(reader.Client, b); err != nil {
+			if err := r.returnAll(reader.Client(), b); err != nil {
 				return err
 			}
 		}
@@ -99,6 +114,22 @@ func (r *redrive) run() error {
 		}
 	}
 	return err
+}
+
+// report prints the gaps among the dead letters and commits past them, or returns the gap at which the user wants to stop.
+func (r *redrive) report(events []follow.Event) error {
+	for _, e := range events {
+		if r.onGap.StopsAt(e) {
+			return fmt.Errorf("%w; stopped because of --on-gap stop", e)
+		}
+		r.session.Notice("%v", e)
+		if e.Moves() && !r.dryRun {
+			if err := r.commit(admin.TopicPartition{Topic: e.Topic, Partition: e.Partition}, e.To); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // plan finds the dead letters that earlier runs have not redriven.
@@ -139,7 +170,7 @@ func (r *redrive) plan() (*browse.Reader, error) {
 		}
 	}
 	return browse.Plan(ctx, s.Admin, browse.Query{Topics: []string{r.Topic}, To: &admin.Position{Kind: admin.Latest},
-		Resume: resume, Timeout: s.Flags.Timeout})
+		Resume: &follow.Cursor{Next: resume}, Timeout: s.Flags.Timeout})
 }
 
 // returnAll redrives a batch of dead letters: it produces each original record to its topic again, and then commits the
@@ -165,10 +196,18 @@ func (r *redrive) returnAll(producer *kgo.Client, letters browse.Batch) error {
 	if err := producer.ProduceSync(s.Ctx, records...).FirstErr(); err != nil {
 		return fmt.Errorf("return records to their topic: %w", admin.Explain(err, ""))
 	}
+	return r.commit(letters.TopicPartition, letters.Records[len(letters.Records)-1].Offset+1)
+}
+
+// commit stores the offset of the next dead letter to return.
+func (r *redrive) commit(tp admin.TopicPartition, next int64) error {
+	s := r.session
 	ctx, cancel := context.WithTimeout(s.Ctx, s.Flags.Timeout)
 	defer cancel()
-	next := admin.Commit{Offset: letters.Records[len(letters.Records)-1].Offset + 1}
-	return s.Admin.Commit(ctx, r.progressGroup(), map[admin.TopicPartition]admin.Commit{letters.TopicPartition: next})
+	if err := r.reader.Verify(ctx, tp.Topic); err != nil {
+		return err
+	}
+	return s.Admin.Commit(ctx, r.progressGroup(), map[admin.TopicPartition]admin.Commit{tp: {Offset: next}})
 }
 
 // original returns the record to produce for a dead letter, or nil if there is none.
@@ -204,13 +243,25 @@ func (r *redrive) original(letter *kgo.Record) (*kgo.Record, error) {
 	if !slices.ContainsFunc(r.batch, wanted) {
 		ctx, cancel := context.WithTimeout(s.Ctx, s.Flags.Timeout)
 		defer cancel()
-		if r.batch, err = s.Admin.BatchAt(ctx, tp, offset); err != nil {
+		if r.batch, r.batchID, err = s.Admin.BatchAt(ctx, tp, offset); err != nil {
 			return nil, err
 		}
 	}
-	if i := slices.IndexFunc(r.batch, wanted); i >= 0 {
+	// In a topic that was created again, the offset belongs to another record. The dead letters of Kafka and of earlier
+	// releases have no topic id, so only their copy can show that.
+	id, _ := kafka.ParseTopicID(headers[kafka.DeadLetterTopicID])
+	hasCopy := letter.Key != nil || letter.Value != nil
+	i := slices.IndexFunc(r.batch, wanted)
+	switch {
+	case hasCopy:
+		if i >= 0 && bytes.Equal(r.batch[i].Key, letter.Key) && bytes.Equal(r.batch[i].Value, letter.Value) {
+			from = r.batch[i]
+		}
+	case r.batchID.Differs(follow.ID(id)) && !r.anyTopic:
+		return skip(fmt.Sprintf("topic %q was deleted and created again, and the dead letter has no copy", tp.Topic))
+	case i >= 0:
 		from = r.batch[i]
-	} else if letter.Key == nil && letter.Value == nil {
+	default:
 		return skip("the original record has been deleted or has expired, and the dead letter has no copy")
 	}
 	// Copy the bytes, so that the batch can be freed while this record waits to be produced.

@@ -13,6 +13,7 @@ import (
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
@@ -26,6 +27,7 @@ type consumeOptions struct {
 	partitions                                    string
 	key                                           command.KeyFlags
 	last                                          bool
+	onGap                                         follow.Policy
 
 	print   recordPrinter
 	decoder browse.Decoder
@@ -77,6 +79,9 @@ key.index.enable=true. The offset of the last record is the key's version, for "
 With --group, the command reads as a member of a consumer group. It resumes where the group left off and commits the
 offsets of the records it prints or filters out.
 
+If records are deleted before they are read, or a topic is deleted or created again, the command says so on standard
+error and continues. With --on-gap stop, it fails instead.
+
 JSON fields, one object per line: topic, partition, offset, timestamp (ms since 1970), key, value, headers (key, value).
 Keys and values that are not valid UTF-8 appear in key_base64 and value_base64.`,
 		Example: `  gregor consume words
@@ -122,6 +127,7 @@ Keys and values that are not valid UTF-8 appear in key_base64 and value_base64.`
 	f.BoolVarP(&o.regex, "regex", "r", false,
 		"read all topics whose full names match a regular expression, except internal ones")
 	f.StringVar(&o.isolation, "isolation", "uncommitted", "isolation `LEVEL` for transactions: uncommitted or committed")
+	command.GapFlag(c, &o.onGap)
 	f.BoolVar(&o.fromBeginning, "from-beginning", false, "same as --offset beginning")
 	f.StringVar(&o.partitions, "partition", "", "same as --partitions")
 	for _, name := range []string{"from-beginning", "partition", "follow"} {

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/spf13/cobra"
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/service/admin"
@@ -27,15 +26,4 @@ func (c *consumption) plan(ctx context.Context, cmd *cobra.Command) error {
 	c.reader, err = browse.Plan(ctx, s.Admin, browse.Query{Topics: c.topics, Partitions: c.o.numbers, From: c.o.from, To: c.o.to,
 		Committed: c.o.isolation == "committed", Group: c.o.group, Timeout: c.o.Timeout})
 	return err
-}
-
-func (c *consumption) groupOptions() []kgo.Opt {
-	reset := kgo.NewOffset().AtStart()
-	if c.o.from.Kind == admin.Latest {
-		reset = kgo.NewOffset().AtEnd()
-	}
-	return []kgo.Opt{
-		kgo.ConsumerGroup(c.o.group), kgo.ConsumeTopics(c.topics...), kgo.ConsumeResetOffset(reset), kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(),
-		kgo.OnPartitionsRevoked(func(ctx context.Context, _ *kgo.Client, _ map[string][]int32) { _ = c.commit(ctx, true) }),
-	}
 }

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -12,18 +13,21 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/service/follow"
 )
 
 // consumption is a running consume command.
 type consumption struct {
 	o        *consumeOptions
 	out      *bufio.Writer
+	notices  io.Writer
 	reader   *browse.Reader
 	topics   []string
 	progress *progress
@@ -37,7 +41,7 @@ type consumption struct {
 
 func newConsumption(o *consumeOptions, cmd *cobra.Command, topics []string) *consumption {
 	return &consumption{o: o, out: bufio.NewWriterSize(cmd.OutOrStdout(), 1<<18), topics: topics, progress: newProgress(cmd.ErrOrStderr()),
-		pending: map[admin.TopicPartition]*kgo.Record{}}
+		notices: cmd.ErrOrStderr(), pending: map[admin.TopicPartition]*kgo.Record{}}
 }
 
 func (c *consumption) run(ctx context.Context, cmd *cobra.Command) error {
@@ -57,7 +61,8 @@ func (c *consumption) run(ctx context.Context, cmd *cobra.Command) error {
 	defer disconnect()
 	if c.o.group != "" {
 		options = append(options, kgo.WithContext(alive))
-		options = append(options, c.groupOptions()...)
+		revoked := func(ctx context.Context, _ *kgo.Client, _ map[string][]int32) { _ = c.commit(ctx, true) }
+		options = append(options, kgo.OnPartitionsRevoked(revoked))
 	}
 	err := c.reader.Open(func(all ...kgo.Opt) (*kgo.Client, error) { return c.o.Dial(ctx, all...) }, options...)
 	if err != nil {
@@ -100,10 +105,10 @@ func (c *consumption) reportFailures(w io.Writer) {
 func (c *consumption) close(ctx context.Context, disconnect func()) {
 	member := ""
 	if ctx.Err() != nil {
-		member, _ = c.reader.Client.GroupMetadata()
+		member, _ = c.reader.Client().GroupMetadata()
 		disconnect()
 	}
-	c.reader.Client.CloseAllowingRebalance()
+	c.reader.Client().CloseAllowingRebalance()
 	if member == "" {
 		return
 	}
@@ -125,7 +130,10 @@ func (c *consumption) close(ctx context.Context, disconnect func()) {
 // read fetches and prints records until the command is finished or ctx is canceled.
 func (c *consumption) read(ctx context.Context) error {
 	for {
-		batches, err := c.reader.Poll(ctx)
+		events, batches, err := c.reader.Poll(ctx)
+		if err == nil {
+			err = c.report(events)
+		}
 		if err != nil {
 			return err
 		}
@@ -137,7 +145,7 @@ func (c *consumption) read(ctx context.Context) error {
 		if err := command.AsOutputError(c.out.Flush()); err != nil {
 			return err
 		}
-		if err := c.commit(ctx, len(batches) == 0 && c.o.to != nil); err != nil {
+		if err := c.commit(ctx, len(events) > 0 || len(batches) == 0 && c.o.to != nil); err != nil {
 			return err
 		}
 		finished := c.reader.Finished()
@@ -149,8 +157,36 @@ func (c *consumption) read(ctx context.Context) error {
 		if finished {
 			return nil
 		}
-		c.reader.Client.AllowRebalance()
+		c.reader.Client().AllowRebalance()
 	}
+}
+
+// report prints what has happened to the topics, or returns the gap at which the user wants to stop. A group commits
+// past a gap only if the command continues.
+func (c *consumption) report(events []follow.Event) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, e := range events {
+		if e.EndsTopic() {
+			maps.DeleteFunc(c.pending, func(tp admin.TopicPartition, _ *kgo.Record) bool { return tp.Topic == e.Topic })
+		}
+		if c.o.onGap.StopsAt(e) {
+			return fmt.Errorf("%w; stopped because of --on-gap stop", e)
+		}
+		if e.Moves() && c.o.group != "" {
+			last := &kgo.Record{Topic: e.Topic, Partition: e.Partition, Offset: e.To - 1, LeaderEpoch: -1}
+			c.pending[admin.TopicPartition{Topic: e.Topic, Partition: e.Partition}] = last
+		}
+		fmt.Fprintf(c.notices, "gregor: %s%s\n", command.Cell(e.Error()), nextSteps[e.Kind])
+	}
+	return nil
+}
+
+// nextSteps says how the command continues after an event.
+var nextSteps = map[follow.Kind]string{
+	follow.Deleted:    "; waiting for a topic with this name",
+	follow.Recreated:  "; reading the new topic from its start",
+	follow.Unreadable: "; retrying",
 }
 
 // write prints the records in a batch, skipping control records. It reports whether the --count limit has been reached.
@@ -208,7 +244,9 @@ func (c *consumption) commit(ctx context.Context, now bool) error {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
 	defer cancel()
-	if err := c.reader.Client.CommitRecords(ctx, records...); err != nil {
+	err := c.reader.Client().CommitRecords(ctx, records...)
+	deleted := errors.Is(err, kerr.UnknownTopicID) || errors.Is(err, kerr.UnknownTopicOrPartition) // the reader reports that
+	if err != nil && !deleted {
 		return fmt.Errorf("commit offsets of group %q: %w", c.o.group, admin.Explain(err, ""))
 	}
 	return nil

@@ -521,6 +521,7 @@ export interface RecordsLine {
   filter?: string
   records?: Record[]
   progress?: Progress
+  notices?: TopicNotice[]
   done?: string
   next?: string
   error?: Error
@@ -687,6 +688,14 @@ export interface TopicLeaders {
   size: number
   partitions: number
   leaders: number[]
+}
+
+export interface TopicNotice {
+  event: string
+  topic: string
+  partition: number
+  records?: number
+  message: string
 }
 
 export interface TopicPartition {

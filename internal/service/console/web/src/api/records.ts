@@ -3,13 +3,15 @@
 import { useEffect, useRef, useState } from 'react'
 import { withParams } from '../lib/router'
 import { ApiError, lines, request } from './client'
-import type { Failed, Message, Progress, RecordsLine } from './types'
+import type { Failed, Message, Progress, RecordsLine, TopicNotice } from './types'
 
 export interface Stream {
   records: Message[]
   /** The number of records that have arrived, including those that a live view has since dropped. */
   received: number
   running: boolean
+  /** The latest changes to the topic while it was read. */
+  notices: TopicNotice[]
   filter?: string
   progress?: Progress
   done?: string
@@ -19,6 +21,8 @@ export interface Stream {
 
 /** A live view keeps this many records. */
 const liveRecords = 5000
+/** A stream keeps this many notices. */
+const maxNotices = 3
 /** A stream ends when its tab has been hidden for this many milliseconds. */
 const hiddenFor = 60_000
 
@@ -48,13 +52,14 @@ export async function readLines<T extends { done?: unknown; error?: Failed | nul
 function merge(s: Stream, line: RecordsLine, live: boolean, before?: Progress): Stream {
   const added = line.records ?? []
   const p = line.progress
+  const notices = line.notices ?? []
+  // After these events, the offsets of the earlier records belong to other records.
+  const replaced = live && notices.some((n) => n.event === 'topic_recreated' || n.event === 'log_truncated')
+  const kept = replaced ? [] : s.records
   return {
     ...s,
-    records: !added.length
-      ? s.records
-      : live
-        ? [...added.toReversed(), ...s.records].slice(0, liveRecords)
-        : [...s.records, ...added],
+    records: !added.length ? kept : live ? [...added.toReversed(), ...kept].slice(0, liveRecords) : [...kept, ...added],
+    notices: [...s.notices, ...notices].slice(-maxNotices),
     received: s.received + added.length,
     filter: line.filter ?? s.filter,
     progress: !p ? s.progress : before ? { ...p, read: before.read + p.read, of: before.of } : p,
@@ -63,7 +68,7 @@ function merge(s: Stream, line: RecordsLine, live: boolean, before?: Progress): 
   }
 }
 
-const fresh: Stream = { records: [], received: 0, running: true }
+const fresh: Stream = { records: [], received: 0, running: true, notices: [] }
 
 /** ahead holds the records that were read for the page that is about to open. */
 let ahead: { path: string; stream: Stream; until: number } | undefined

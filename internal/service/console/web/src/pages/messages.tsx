@@ -14,7 +14,7 @@ import { Opener } from '../parts/dialog'
 import { Select } from '../parts/form'
 import { Menu } from '../parts/menu'
 import { Meter } from '../parts/page'
-import { Empty, ErrorNote, Failure, Skeleton } from '../parts/state'
+import { Empty, ErrorNote, Failure, Note, Skeleton } from '../parts/state'
 import { Detail, isColumn, isJson, useWhole } from './message'
 import { MessageList } from './messages-list'
 import { KeyField, Query, RangeDialog, RangeField } from './messages-query'
@@ -28,11 +28,12 @@ export function Messages({ topic }: { topic: TopicDetail }) {
   return <Empty title="Messages are hidden" text="The console of this cluster is set up not to show them." />
 }
 
-const recordsPath = (topic: string, search: Partial<Search>, order: string, columns: string) =>
+const recordsPath = (topic: string, search: Partial<Search>, order: string, columns: string, onGap = '') =>
   withParams(path`/v1/topics/${topic}/records`, {
     ...search,
     order,
     columns,
+    on_gap: onGap,
     limit: order === 'live' ? '' : search.q ? 500 : 100,
   })
 
@@ -60,7 +61,7 @@ function Browser({ topic }: { topic: TopicDetail }) {
     until: live ? '' : get('until'),
   }
   const columns = useColumns(topic.name)
-  const stream = useRecords(recordsPath(topic.name, search, order, columns.columns.join()), live)
+  const stream = useRecords(recordsPath(topic.name, search, order, columns.columns.join(), get('on_gap')), live)
   const [scrolled, setScrolled] = useState(false)
   const paused = live && (scrolled || get('at') !== '')
   const { records, waiting } = usePause(stream, paused)
@@ -87,6 +88,7 @@ function Browser({ topic }: { topic: TopicDetail }) {
         <Tools topic={topic} search={search} records={records} columns={columns} live={live} />
       </div>
       {records.length > 0 && <ErrorNote error={stream.error} />}
+      <Notices stream={stream} />
       <Panes
         topic={topic}
         search={search}
@@ -100,6 +102,16 @@ function Browser({ topic }: { topic: TopicDetail }) {
       {get('do') === 'range' && <RangeDialog search={search} />}
     </>
   )
+}
+
+/** Notices shows what has happened to the topic while it was read. */
+function Notices({ stream }: { stream: Records }) {
+  const distinct = new Map(stream.notices.map((n) => [n.message, n]))
+  return [...distinct.values()].map((n) => (
+    <Note key={n.message} tone={n.event === 'partitions_added' ? '' : 'warn'}>
+      <span role="status">While you were reading: {n.message}.</span>
+    </Note>
+  ))
 }
 
 interface PanesProps {
