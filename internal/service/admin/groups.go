@@ -468,7 +468,11 @@ func (c *Client) planReset(ctx context.Context, g Group, partitions []TopicParti
 // ResetGroup commits the offsets in plan. The group must have no members. If the group does not exist, the share
 // argument determines whether it is created as a share group.
 func (c *Client) ResetGroup(ctx context.Context, name string, plan []OffsetReset, share bool) error {
-	if g, err := c.describeGroup(ctx, name); err == nil && share && g.Type != ShareType {
+	g, err := c.describeGroup(ctx, name)
+	if _, missing := errors.AsType[*NotFoundError](err); err != nil && !missing {
+		return err // the group's type is unknown
+	}
+	if err == nil && share && g.Type != ShareType {
 		return fmt.Errorf("group %q exists and is not a share group", name)
 	} else if share || g.Type == ShareType {
 		return c.resetShareGroup(ctx, name, plan)

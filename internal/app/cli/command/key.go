@@ -71,7 +71,11 @@ func (k *KeyFlags) Bytes(ctx context.Context, registry RegistryFlags, topic stri
 	if err != nil {
 		return nil, err
 	}
-	if versions, _ := client.SubjectVersions(sr.WithParams(ctx, sr.ShowDeleted), found.Subject); len(versions) > 1 {
+	versions, err := client.SubjectVersions(sr.WithParams(ctx, sr.ShowDeleted), found.Subject)
+	if err != nil {
+		return nil, fmt.Errorf("check whether keys may have other versions of %s: %w", Cell(found.Subject), err)
+	}
+	if len(versions) > 1 {
 		fmt.Fprintf(k.cmd.ErrOrStderr(), "gregor: this covers only keys written with version %d of %s, which has the versions %v; "+
 			"name another with --key-schema %[2]s:VERSION\n", found.Version, Cell(found.Subject), versions)
 	}

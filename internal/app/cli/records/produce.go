@@ -10,6 +10,7 @@ import (
 	"io"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -358,13 +359,21 @@ func (o *produceOptions) prepare(ctx context.Context, cmd *cobra.Command, topic 
 		return rules, browse.NoPartition(topics[0], o.partition)
 	}
 	rules = s.Admin.RecordRules(ctx, topic)
-	if known := rules.MaxBytes != 0; known && o.timed() && !rules.Timed {
-		return rules, errNotTimed(topic)
+	if o.timed() {
+		for errors.As(rules.Unknown, new(*admin.NotFoundError)) && ctx.Err() == nil { // a broker has yet to learn of a new topic
+			time.Sleep(100 * time.Millisecond)
+			rules = s.Admin.RecordRules(ctx, topic)
+		}
+		if err := checkTimed(s.Notice, topic, rules); err != nil {
+			return rules, err
+		}
 	}
 	if rules.MaxBytes == 0 {
 		rules.MaxBytes = defaultMaxBatch
 		if o.json || o.formatGiven { // only these can be copies
-			rules.Indexed, _ = s.Admin.HasKeyIndex(ctx, topic)
+			if rules.Indexed, err = s.Admin.HasKeyIndex(ctx, topic); err != nil {
+				return rules, o.Explain(err)
+			}
 		}
 	}
 	rules.MaxBytes = min(max(rules.MaxBytes, 1024), largestBatch)

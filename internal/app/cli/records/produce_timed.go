@@ -7,9 +7,11 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
 )
 
@@ -60,4 +62,18 @@ func (o *produceOptions) timed() bool { return o.delay.text != "" || o.expires.t
 func errNotTimed(topic string) error {
 	return fmt.Errorf("topic %q would ignore --delay and --expires: "+
 		"run 'gregor topic alter %s -c timed.delivery.enable=true'", topic, topic)
+}
+
+// checkTimed fails if a topic may deliver delayed records at once. A producer often has no permission to read the
+// topic's configs, and then only gets a warning.
+func checkTimed(notice func(string, ...any), topic string, rules admin.RecordRules) error {
+	switch {
+	case errors.Is(rules.Unknown, kerr.TopicAuthorizationFailed):
+		notice("not checked: whether %s has timed.delivery.enable, without which it ignores --delay and --expires", topic)
+	case rules.Unknown != nil:
+		return fmt.Errorf("check that topic %s has timed.delivery.enable: %w", topic, rules.Unknown)
+	case !rules.Timed:
+		return errNotTimed(topic)
+	}
+	return nil
 }
