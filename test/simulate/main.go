@@ -70,7 +70,9 @@ func runSeed(seed uint64, o simulation.Options) simulation.Result {
 
 // repeatedSeeds is how many seeds run a second time, to check for determinism. Nondeterminism shows up in almost any
 // seed, so trying new seeds is a better use of time than repeating more of them.
-const repeatedSeeds = 100
+var repeatedSeeds = flag.Int("twice", 100, "run the first `number` seeds twice, and compare the runs")
+
+var shrink = flag.Bool("shrink", true, "look for the fewest faults with which a seed fails")
 
 // run runs n seeds and returns the exit code. If mixed is set, each seed chooses its features.
 func run(from uint64, n int, o simulation.Options, mixed bool) int {
@@ -97,7 +99,7 @@ func run(from uint64, n int, o simulation.Options, mixed bool) int {
 		events, simulated = events+first.Events, simulated+first.Simulated
 		add(faults, first.Faults)
 		add(counts, first.Counts)
-		if first.Failure == "" && seed-from < repeatedSeeds {
+		if first.Failure == "" && seed-from < uint64(*repeatedSeeds) {
 			second := runSeed(seed, silent)
 			events, simulated = events+second.Events, simulated+second.Simulated
 			if first.Trace != second.Trace {
@@ -111,7 +113,7 @@ func run(from uint64, n int, o simulation.Options, mixed bool) int {
 	}
 	wall := time.Since(start).Seconds()
 	fmt.Printf("%d seeds, %d of them twice: %d failed; %d events in %.1f simulated hours; %.0f events/s, %.0f times faster than real time\n",
-		n, min(n, repeatedSeeds), failures, events, simulated.Hours(), float64(events)/wall, simulated.Seconds()/wall)
+		n, min(n, *repeatedSeeds), failures, events, simulated.Hours(), float64(events)/wall, simulated.Seconds()/wall)
 	fmt.Println("features:", format(features))
 	fmt.Println("faults:", format(faults))
 	fmt.Println("clients:", format(counts))
@@ -136,6 +138,9 @@ func report(r simulation.Result, o simulation.Options) {
 // fewestFaults returns the smallest number of faults with which a seed fails in the same way. It returns -1 if that
 // takes more than 11 faults.
 func fewestFaults(r simulation.Result, o simulation.Options) int {
+	if !*shrink {
+		return -1
+	}
 	for o.Faults = range 12 {
 		if kind(runSeed(r.Seed, o).Failure) == kind(r.Failure) {
 			return o.Faults

@@ -217,6 +217,7 @@ func (m *migration) failOver() {
 		})
 	}
 	for _, tx := range model.transactions {
+		tx.mayBeTorn = true
 		if tx.outcome == committed {
 			tx.outcome = committing
 		}
@@ -244,6 +245,9 @@ func (m *migration) goOn() {
 	s.model = m.old.model
 	s.model.sim, s.model.hasCoordinator = s, false
 	clear(s.model.producerIDs)
+	for _, tx := range s.model.transactions {
+		tx.inherited = true
+	}
 	for _, t := range m.topics() {
 		s.model.topics[t.Name].id = t.ID
 	}

@@ -142,15 +142,21 @@ func (s *simulation) readValues(p *replica.Partition, visible func(string)) map[
 func (r *restored) checkTransactions() {
 	offsets, absent := map[string]int64{}, map[string]bool{}
 	for _, tx := range r.original.model.transactions {
+		if tx.mayBeTorn {
+			continue
+		}
+		if !tx.inherited {
+			offsets[tx.name] = cmp.Or(offsets[tx.name], -1)
+		}
 		n := r.visible[tx]
-		if offsets[tx.name] = cmp.Or(offsets[tx.name], -1); n == 0 {
+		if n == 0 {
 			absent[tx.name] = absent[tx.name] || tx.outcome == committed
 			continue
 		}
 		r.expect(n == len(tx.records), "a restore has %d of the %d records of transaction %d of %s", n, len(tx.records), tx.number, tx.name)
 		r.expect(tx.outcome == committed, "a restore has the aborted transaction %d of %s", tx.number, tx.name)
 		r.expect(!absent[tx.name], "a restore has transaction %d of %s, but lacks an earlier one", tx.number, tx.name)
-		if r.original.count("transactions restored", 1); tx.offset {
+		if r.original.count("transactions restored", 1); tx.offset && !tx.inherited {
 			offsets[tx.name] = int64(tx.number)
 		}
 	}

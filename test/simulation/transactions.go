@@ -37,6 +37,9 @@ type transaction struct {
 	missing int  // the number of requests that have not succeeded yet
 	failed  bool
 	outcome outcome
+	// A link has copied an inherited transaction from another cluster, and its offset only as far as the log goes.
+	// After a failover, it may be torn: committed in one partition, and aborted or missing in another.
+	inherited, mayBeTorn bool
 }
 
 type outcome uint8
