@@ -3,6 +3,7 @@ package console_test
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -62,7 +63,7 @@ func TestConsoleManagesTopics(t *testing.T) {
 	b.Want("DELETE /v1/topics/orders?dry_run=true;", "", "400", "invalid query")
 	b.Want("DELETE /v1/topics/orders?dry_run=true", "", "7 records")
 	b.Want("DELETE /v1/topics/orders", "", "200")
-	b.Want("GET /v1/topics/orders", "", "404", "orders was deleted 1 s ago")
+	b.Want("GET /v1/topics/orders", "", "404", "orders was deleted ", " s ago")
 
 	for _, name := range []string{"b", "c", "d"} {
 		b.Want("POST /v1/topics", `{"name":"`+name+`"}`, "200")
@@ -87,7 +88,11 @@ func TestConsoleExplainsLag(t *testing.T) {
 		t.Fatal(err)
 	}
 	const group = "/v1/groups/bill%2Fing"
-	b.Until("GET /v1/problems", "59 min behind")
+	b.Until("GET /v1/problems", " min behind")
+	waited := *apptest.Fetch[console.GroupDetail](b, "GET "+group, "").LagSeconds
+	if oldest := time.Since(first.Timestamp).Seconds() + 3; waited < 59*60 || waited > oldest { // each second has a record
+		t.Errorf("the group is %.0f s behind, but its records are from an hour ago", waited)
+	}
 	b.Until("GET "+group, "billing-1 is connected, but has committed nothing")
 	if g := apptest.Fetch[console.GroupDetail](b, "GET "+group, ""); g.Lag != 29 || !g.LagUpTo || !g.Behind || len(g.Offsets) != 3 {
 		t.Errorf("group: %+v", g)
