@@ -122,8 +122,7 @@ func (q *queue) awaitEnd() {
 			return
 		}
 		partitions, letters := response.Groups[0].Topics[0].Partitions, q.deadLetters()
-		if letters == nil || slices.ContainsFunc(partitions,
-			func(p kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition) bool { return p.Lag != 0 }) {
+		if letters == nil || slices.ContainsFunc(partitions, q.lags) {
 			again()
 			return
 		}
@@ -137,6 +136,12 @@ func (q *queue) awaitEnd() {
 		s.count("dead letters", len(letters))
 		q.finished = true
 	})
+}
+
+// lags reports whether the group has records left. As in Kafka, a partition that has never had any has no known lag.
+func (q *queue) lags(p kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition) bool {
+	empty := q.sim.model.partition(kafka.TopicPartition{Topic: sharedTopic, Partition: p.Partition}).end() == 0
+	return p.Lag > 0 || p.Lag < 0 && !empty
 }
 
 // deadLetters reads the log of the dead letter topic on its leader. It returns nil if that is not possible now.
