@@ -35,7 +35,7 @@ func (r *consumeCommand) start() {
 	if r.process != nil {
 		r.earlier += r.process.Log()
 	}
-	r.process = r.launch(append([]string{"consume", r.topic}, r.flags...)...)
+	r.process = r.launch(append([]string{"consume", r.topic, "--on-gap", "continue"}, r.flags...)...)
 }
 
 func (r *consumeCommand) stop() {

@@ -3,6 +3,8 @@ package cli
 import (
 	"strings"
 	"testing"
+
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 func TestConsumeReportsGapOrStopsThere(t *testing.T) {
@@ -23,6 +25,19 @@ func TestConsumeReportsGapOrStopsThere(t *testing.T) {
 		}
 		must(t, "", "consume", topic, "-e", "-g", topic, "--on-gap", "stop") // the group has passed the gap
 		must(t, "", "consume", topic, "-e", "--on-gap", "stop")              // a new reader has missed nothing
+	}
+}
+
+func TestConsumeFailsWhenItsTopicIsDeleted(t *testing.T) {
+	start(t)
+	must(t, "", "topic", "create", "t", "-p", "1")
+	must(t, "", "produce", "t", "first")
+	p := process(t, "consume", "t")
+	harness.Eventually(t, "the record is printed", func() bool { return strings.Contains(p.Log(), "first") })
+	must(t, "", "topic", "delete", "t")
+	harness.Eventually(t, "the command exits", func() bool { return !p.Running() })
+	if p.Err() == nil || !strings.Contains(p.Log(), `topic "t" was deleted`) {
+		t.Errorf("the command ended with %v: %s", p.Err(), p.Log())
 	}
 }
 

@@ -6,10 +6,9 @@ import (
 	"github.com/gregorhq/gregor/internal/service/follow"
 )
 
-// GapFlag adds the flag --on-gap to a command that reads a topic.
+// GapFlag adds the flag --on-gap to a command that reads a topic. Without the flag, the policy stays empty.
 func GapFlag(c *cobra.Command, policy *follow.Policy) {
-	*policy = follow.Continue
-	c.Flags().Var(gapValue{policy}, "on-gap", "`ACTION` if records were deleted unread: continue or stop")
+	c.Flags().Var(gapValue{policy}, "on-gap", "`ACTION` if records were deleted unread: continue (the default) or stop")
 	CompleteValues(c, "on-gap", string(follow.Continue), string(follow.Stop))
 }
 

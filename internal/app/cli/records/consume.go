@@ -79,8 +79,8 @@ key.index.enable=true. The offset of the last record is the key's version, for "
 With --group, the command reads as a member of a consumer group. It resumes where the group left off and commits the
 offsets of the records it prints or filters out.
 
-If records are deleted before they are read, or a topic is deleted or created again, the command says so on standard
-error and continues. With --on-gap stop, it fails instead.
+If records are deleted before they are read, the command says so on standard error and continues, unless it has
+--on-gap stop. If a topic is deleted or created again, the command fails, unless it has --on-gap continue.
 
 JSON fields, one object per line: topic, partition, offset, timestamp (ms since 1970), key, value, headers (key, value).
 Keys and values that are not valid UTF-8 appear in key_base64 and value_base64.`,

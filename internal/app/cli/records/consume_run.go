@@ -173,6 +173,9 @@ func (c *consumption) report(events []follow.Event) error {
 		if c.o.onGap.StopsAt(e) {
 			return fmt.Errorf("%w; stopped because of --on-gap stop", e)
 		}
+		if e.EndsTopic() && c.o.onGap != follow.Continue {
+			return fmt.Errorf("%w; add --on-gap continue to follow a new topic with its name", e)
+		}
 		if e.Moves() && c.o.group != "" {
 			last := &kgo.Record{Topic: e.Topic, Partition: e.Partition, Offset: e.To - 1, LeaderEpoch: -1}
 			c.pending[admin.TopicPartition{Topic: e.Topic, Partition: e.Partition}] = last
