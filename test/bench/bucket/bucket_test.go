@@ -5,6 +5,7 @@ package bucket
 
 import (
 	"crypto/rand"
+	"errors"
 	"flag"
 	"fmt"
 	"io"
@@ -145,6 +146,9 @@ func (b bench) download(url string) float64 {
 	began, bytes := time.Now(), int64(0)
 	for _, name := range names {
 		body, err := store.Get(name, 0, objects.Whole)
+		if errors.Is(err, objects.ErrMissing) {
+			continue // the running node has deleted it since the listing
+		}
 		b.check(err)
 		n, err := io.CopyBuffer(struct{ io.Writer }{io.Discard}, body, make([]byte, 1<<20))
 		b.check(err)

@@ -8,13 +8,14 @@ export default defineConfig({
   testDir: 'tests',
   globalSetup: './tests/shop.ts',
   workers: 1,
-  timeout: 120_000,
-  expect: { timeout: 15_000 },
+  timeout: 180_000,
+  // On a busy machine, a node refreshes its view of the cluster only every 20 seconds, and a change can take two views.
+  expect: { timeout: 60_000 },
   reporter: 'list',
   use: {
     viewport: { width: 1440, height: 900 },
     timezoneId: 'Europe/Berlin',
-    actionTimeout: 15_000,
+    actionTimeout: 60_000,
     ignoreHTTPSErrors: true, // a secure cluster has its own certificate authority
     permissions: ['clipboard-read', 'clipboard-write'],
     screenshot: 'only-on-failure',
