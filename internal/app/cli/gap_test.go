@@ -19,6 +19,10 @@ func TestConsumeReportsGapOrStopsThere(t *testing.T) {
 		if r.status != 1 || r.stdout != "" || !strings.Contains(r.stderr, gap+topic) {
 			t.Errorf("stop: %s", r.text())
 		}
+		r = run("", "consume", topic, "-e", "--offset", "1", "--on-gap", "stop")
+		if r.status != 1 || r.stdout != "" || !strings.Contains(r.stderr, gap+topic) {
+			t.Errorf("a deleted start: %s", r.text())
+		}
 		r = run("", "consume", topic, "-e", "-g", topic)
 		if r.status != 0 || r.stdout != rest || !strings.Contains(r.stderr, gap+topic) {
 			t.Errorf("continue: %s", r.text())

@@ -31,6 +31,20 @@ func NewCursor(t admin.Topic, ranges []admin.Range, fixed bool) follow.Cursor {
 	return c
 }
 
+// checkStart notes a gap if the query starts at an offset that has been deleted. Offset 0 means the first record that
+// is left, because that is how scripts use it.
+func (r *Reader) checkStart(planned admin.Range) {
+	q := r.query
+	hasOwnPosition := q.Resume != nil || q.Group != ""
+	if hasOwnPosition || q.From.Kind != admin.AtOffset || q.From.N == 0 {
+		return
+	}
+	if end := min(planned.From, planned.To); q.From.N < end {
+		gap := follow.Event{Kind: follow.Vanished, Topic: planned.Topic, Partition: planned.Partition, From: q.From.N, To: end}
+		r.Missed = append(r.Missed, gap)
+	}
+}
+
 // resume moves a cursor to Query.Resume, and then past what has happened since.
 func (r *Reader) resume(ctx context.Context, brokers *admin.Client, c *follow.Cursor) (err error) {
 	c.ID = r.query.Resume.ID

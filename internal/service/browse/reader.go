@@ -36,7 +36,8 @@ type Query struct {
 type Reader struct {
 	// Cursors contains where reading starts in each topic.
 	Cursors []follow.Cursor
-	// Missed contains what has happened to the topic since Query.Resume. The caller must report it before it reads.
+	// Missed contains what has happened to the topic since Query.Resume, or the deleted records after an offset in
+	// Query.From. The caller must report it before it reads.
 	Missed []follow.Event
 
 	follower   *follow.Follower // set by Open
@@ -83,6 +84,7 @@ func Plan(ctx context.Context, brokers *admin.Client, q Query) (*Reader, error) 
 		next[t.Name] = c.Next
 	}
 	for _, one := range ranges {
+		r.checkStart(one)
 		one.From = next[one.Topic][one.Partition]
 		// A group resumes from its committed offsets, which may be lower than one.From. With a group, any non-empty
 		// partition may therefore have unread records.

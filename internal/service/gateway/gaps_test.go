@@ -31,10 +31,24 @@ func TestStreamStopsOrContinuesAtGap(t *testing.T) {
 	b.Want("GET /metrics", "", `reader_gaps_total{service="gateway"} 5`, `reader_missed_records_total{service="gateway"} 8`)
 }
 
+func TestStreamReportsDeletedStartOffset(t *testing.T) {
+	b := startTrimmed(t)
+	const read = "GET /rest/v1/topics/t/records?partition=0&until=end"
+	b.Want(read+"&from=1", "", "410 ", "offsets 1 to 2 of t-0")
+	b.Want(read+"&from=1&on_gap=continue", "", `"records":2`, `"offset":3`)
+	b.Want(read+"&from=3", "", "200 ", `"offset":3`)
+	b.Want(read+"&from=0", "", "200 ", `"offset":3`)
+}
+
 func TestConsumerStopsAtGapUntilItIsMoved(t *testing.T) {
+	t.Run("on.gap", func(t *testing.T) { stopsAtGap(t, `"on.gap":"stop"`) })
+	t.Run("auto.offset.reset", func(t *testing.T) { stopsAtGap(t, `"auto.offset.reset":"none"`) })
+}
+
+func stopsAtGap(t *testing.T, option string) {
 	b := startTrimmed(t)
 	const one = "/rest/consumers/g/instances/one"
-	b.Want("POST /rest/consumers/g", `{"name":"one","on.gap":"stop"}`, "200 ")
+	b.Want("POST /rest/consumers/g", `{"name":"one",`+option+`}`, "200 ")
 	b.Want("POST "+one+"/assignments", `{"partitions":[{"topic":"t","partition":0}]}`, "204 ")
 	b.Want("POST "+one+"/positions", `{"offsets":[{"topic":"t","partition":0,"offset":1}]}`, "204 ")
 	b.Until("GET "+one+"/records", "41001")

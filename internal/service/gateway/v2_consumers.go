@@ -141,6 +141,9 @@ func (c *call) createConsumer() error {
 	if o.onGap, err = follow.ParsePolicy(request.OnGap); err != nil {
 		return httpapi.Errorf(codeInvalidConfig, "Invalid consumer configuration: on.gap: %v", err)
 	}
+	if o.onGap == "" && o.reset == "none" { // as in Kafka, the client wants no reset after a gap either
+		o.onGap = follow.Stop
+	}
 	if o.autoCommit, err = strconv.ParseBool(string(cmp.Or(request.AutoCommit, "true"))); err != nil {
 		return httpapi.NewError(codeInvalidConfig, "Invalid consumer configuration: auto.commit.enable must be true or false")
 	}

@@ -48,7 +48,10 @@ func (c *consumption) run(ctx context.Context, cmd *cobra.Command) error {
 	if c.o.key.Given() {
 		return c.readKey(ctx, cmd)
 	}
-	if err := c.plan(ctx, cmd); err != nil || c.reader.Finished() {
+	if err := c.plan(ctx, cmd); err != nil {
+		return err
+	}
+	if err := c.report(c.reader.Missed); err != nil || c.reader.Finished() {
 		return err
 	}
 	timeout := time.Duration(0)
