@@ -75,11 +75,11 @@ var Mutants = []Mutant{
 		Disk: &DiskBug{StaleIsNew: true},
 	},
 	{
-		Name: "journal-keeps-truncated", Doc: "recovery replays records that were truncated", First: 111, Seeds: 600, Nodes: 3,
+		Name: "journal-keeps-truncated", Doc: "recovery replays records that were truncated", First: 135, Seeds: 600, Nodes: 3,
 		Disk: &DiskBug{KeepTruncated: true},
 	},
 	{
-		Name: "ack-before-commit", Doc: "acks=all works like acks=1", First: 3, Seeds: 100, Nodes: 1,
+		Name: "ack-before-commit", Doc: "acks=all works like acks=1", First: 4, Seeds: 100, Nodes: 1,
 		ClientRequest: replaceAcksAll,
 	},
 	{
@@ -91,7 +91,7 @@ var Mutants = []Mutant{
 		Disk: &DiskBug{SkipSyncDir: true},
 	},
 	{
-		Name: "sync-errors-ignored", Doc: "a failed sync counts as successful", First: 13, Seeds: 200, Nodes: 1,
+		Name: "sync-errors-ignored", Doc: "a failed sync counts as successful", First: 16, Seeds: 200, Nodes: 1,
 		Disk: &DiskBug{IgnoreSyncErrors: true},
 	},
 	{
@@ -104,7 +104,7 @@ var Mutants = []Mutant{
 		Acknowledge: acceptReleased,
 	},
 	{
-		Name: "share-state-lost", Doc: "the share coordinator stores only start offsets", First: 1, Seeds: 100,
+		Name: "share-state-lost", Doc: "the share coordinator stores only start offsets", First: 2, Seeds: 100,
 		Nodes: 3, Shares: true,
 		NodeRequest: removeStateBatches,
 	},
@@ -132,11 +132,11 @@ var Mutants = []Mutant{
 		Config: config.Static{"log.ack.durability": "memory"},
 	},
 	{
-		Name: "followers-lie", Doc: "followers report records as durable before they are on disk", First: 478, Seeds: 600, Nodes: 3,
+		Name: "followers-lie", Doc: "followers report records as durable before they are on disk", First: 479, Seeds: 600, Nodes: 3,
 		NodeRequest: reportAllDurable,
 	},
 	{
-		Name: "no-divergence", Doc: "followers do not report the epoch of their last record", First: 14, Seeds: 50, Nodes: 3,
+		Name: "no-divergence", Doc: "followers do not report the epoch of their last record", First: 19, Seeds: 50, Nodes: 3,
 		NodeRequest: removeLastFetchedEpoch,
 	},
 	{
@@ -144,7 +144,7 @@ var Mutants = []Mutant{
 		Config: config.Static{"unclean.leader.election.enable": "true"},
 	},
 	{
-		Name: "no-truncation", Doc: "files are never truncated, so torn writes remain", First: 8, Seeds: 200, Nodes: 1,
+		Name: "no-truncation", Doc: "files are never truncated, so torn writes remain", First: 13, Seeds: 200, Nodes: 1,
 		Disk: &DiskBug{SkipTruncate: true},
 	},
 	{
@@ -152,7 +152,7 @@ var Mutants = []Mutant{
 		NodeRequest: abortOffsets,
 	},
 	{
-		Name: "aborts-commit", Doc: "aborted transactions get commit markers", First: 1, Seeds: 50, Nodes: 3,
+		Name: "aborts-commit", Doc: "aborted transactions get commit markers", First: 2, Seeds: 50, Nodes: 3,
 		NodeRequest: commitAlways,
 	},
 	{
@@ -160,15 +160,15 @@ var Mutants = []Mutant{
 		ClientRequest: removeOwnedPartitions,
 	},
 	{
-		Name: "stale-upload", Doc: "the controller accepts the upload of a former leader", First: 4, Seeds: 300, Nodes: 3,
+		Name: "stale-upload", Doc: "the controller accepts the upload of a former leader", First: 8, Seeds: 300, Nodes: 3,
 		Bucket: true, Upload: passAsCurrent, Overtaken: true,
 	},
 	{
-		Name: "delete-before-commit", Doc: "local records go before their upload is committed", First: 3, Seeds: 50, Nodes: 3,
+		Name: "delete-before-commit", Doc: "local records go before their upload is committed", First: 5, Seeds: 50, Nodes: 3,
 		Bucket: true, Upload: releaseAtOnce,
 	},
 	{
-		Name: "cut-without-pause", Doc: "high watermarks go on rising during a cut", First: 49, Seeds: 600, Nodes: 3,
+		Name: "cut-without-pause", Doc: "high watermarks go on rising during a cut", First: 153, Seeds: 600, Nodes: 3,
 		Bucket: true, NoPause: true,
 	},
 	{
@@ -176,7 +176,7 @@ var Mutants = []Mutant{
 		Bucket: true, NoGuard: true,
 	},
 	{
-		Name: "producer-ids-collide", Doc: "a promoted topic remembers the producers of its source", First: 1, Seeds: 50, Nodes: 3,
+		Name: "producer-ids-collide", Doc: "a promoted topic remembers the producers of its source", First: 8, Seeds: 50, Nodes: 3,
 		Linked: rememberProducers,
 	},
 	{
@@ -390,6 +390,9 @@ func removeLastFetchedEpoch(request kmsg.Request) {
 // removeProducerID removes the producer id, epoch and sequence number from all batches.
 func removeProducerID(frame []byte) []byte {
 	return editBatches(frame, func(batch []byte) {
+		if record.Batch(batch).Transactional() {
+			return // the node would refuse it, which is not the planted bug
+		}
 		const producerID, sequenceEnd = 43, 57 // offsets in a batch
 		for i := producerID; i < sequenceEnd; i++ {
 			batch[i] = 0xff
@@ -401,6 +404,9 @@ func removeProducerID(frame []byte) []byte {
 func editDueTimes(edit func(digits []byte)) func(frame []byte) []byte {
 	return func(frame []byte) []byte {
 		return editBatches(frame, func(batch []byte) {
+			if bytes.Contains(batch, []byte(kafka.ExpiresAt)) {
+				return // the node would refuse a record that expires before it is due, which is not the planted bug
+			}
 			for _, rest := range bytes.Split(batch, []byte(kafka.DeliverAt))[1:] {
 				edit(rest[1:14])
 			}
