@@ -33,6 +33,7 @@ type topicLog struct {
 	state    atomic.Pointer[state]
 	id       atomic.Pointer[kafka.TopicID] // nil until the topic exists
 	gaps     *follow.Tally
+	usedIDs  map[string]int               // the highest ID of earlier topics, by context; never modified
 	replaced atomic.Bool                  // the state has records that the topic no longer has
 	missed   atomic.Pointer[follow.Event] // the state lacks records; nil if it does not
 

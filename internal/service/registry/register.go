@@ -86,7 +86,9 @@ func (c *call) create(sent *submission, v *candidate) (*version, error) {
 				return nil, httpapi.Errorf(codeInvalidSchema, "Invalid schema: there is no version %d of subject %q", r.Version, r.Subject)
 			}
 		}
-		return s.assign(&created, sent, c.registry.skippedIDs())
+		context, _ := splitSubject(c.subject)
+		used := c.registry.logs.current.Load().usedIDs[context]
+		return s.assign(&created, sent, max(used, c.registry.skippedIDs()))
 	})
 }
 

@@ -3,6 +3,7 @@ package registry
 import (
 	"context"
 	"errors"
+	"maps"
 	"sync"
 	"sync/atomic"
 
@@ -10,7 +11,7 @@ import (
 )
 
 // logs holds the log of the current topic. An operator may delete the topic, so that a link can copy another cluster's.
-// The same schema IDs and offsets then mean something else, so nothing of the old log may stay.
+// The same schema IDs and offsets then mean something else, so no schema of the old log may stay.
 type logs struct {
 	current atomic.Pointer[topicLog]
 
@@ -26,11 +27,25 @@ func (g *Registry) log() *topicLog {
 	}
 	g.logs.mu.Lock()
 	defer g.logs.mu.Unlock()
-	if l.closed.Err() == nil && g.logs.current.CompareAndSwap(l, newTopicLog(g.Options, &g.Gaps)) {
+	if l.closed.Err() == nil && g.logs.current.Load() == l {
+		next := newTopicLog(g.Options, &g.Gaps)
+		next.usedIDs = l.highestIDs()
+		g.logs.current.Store(next)
 		l.failed(follow.Event{Kind: follow.Deleted, Topic: Topic, Partition: follow.WholeTopic}) // unless the reader has said why
 		g.logs.stopping.Go(l.stop)
 	}
 	return g.logs.current.Load()
+}
+
+// highestIDs returns the highest ID that each context has had, in this topic or an earlier one. Records in other topics
+// still have those IDs, so a new schema must not get them.
+func (l *topicLog) highestIDs() map[string]int {
+	highest := map[string]int{}
+	maps.Copy(highest, l.usedIDs)
+	for context, id := range l.current().maxIDs.Scan {
+		highest[context] = max(highest[context], id)
+	}
+	return highest
 }
 
 func (s *logs) stop() {
