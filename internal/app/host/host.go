@@ -40,6 +40,7 @@ type Host struct {
 	hooks     Hooks
 	open      atomic.Bool // as in Config
 	ready     chan struct{}
+	serving   atomic.Bool // set after ready, once a new secure cluster has its admin
 	failed    chan error
 	closing   chan struct{} // closed by Close
 	closeOnce sync.Once
@@ -93,6 +94,7 @@ func Start(ctx context.Context, c Config) (*Host, error) {
 		}
 		return nil, errors.Join(err, closing)
 	}
+	h.serving.Store(true)
 	callHook(h.hooks.Started)
 	return h, nil
 }
@@ -122,14 +124,7 @@ func (h *Host) assemble(ctx context.Context, c Config, layers config.Layers) (er
 }
 
 // Ready reports whether the node has begun to serve clients.
-func (h *Host) Ready() bool {
-	select {
-	case <-h.ready:
-		return true
-	default:
-		return false
-	}
-}
+func (h *Host) Ready() bool { return h.serving.Load() }
 
 func (h *Host) fail(err error) {
 	select {

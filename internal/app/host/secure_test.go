@@ -25,6 +25,30 @@ import (
 	"github.com/gregorhq/gregor/internal/security/pki"
 )
 
+// A script logs in as soon as /readyz succeeds.
+func TestSecureNodeIsReadyOnlyWithItsAdmin(t *testing.T) {
+	t.Parallel()
+	c := apptest.Secure(t, "")
+	adminMissing := make(chan bool, 1)
+	c.Attach = func(h *host.Host) (host.Hooks, error) {
+		go func() {
+			for !h.Ready() && t.Context().Err() == nil {
+				time.Sleep(100 * time.Microsecond)
+			}
+			adminMissing <- setup.Exists(filepath.Join(c.Secrets, "admin.new"))
+		}()
+		return host.Hooks{}, nil
+	}
+	h, err := host.Start(t.Context(), c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer h.Close()
+	if <-adminMissing {
+		t.Error("the node was ready before it had created the admin")
+	}
+}
+
 func TestSecureNodeStaysSecure(t *testing.T) {
 	t.Parallel()
 	c := apptest.Secure(t, "")
