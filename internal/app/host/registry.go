@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/gregorhq/gregor/internal/cluster/controller"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/peer"
@@ -18,7 +19,8 @@ import (
 func newRegistry(l *Link) *registry.Registry {
 	return registry.New(registry.Options{
 		Client: l.ClientsAsNode().As(OwnClients + "registry"), Logger: l.logger,
-		Restores: func() int { return l.node.Image().Archive().Restores },
+		Restores:  func() int { return l.node.Image().Archive().Restores },
+		Deletions: func() int { return controller.SchemaDeletions(l.node.Image()) },
 		TopicID: func() (id kafka.TopicID) {
 			if topic := l.node.Image().Topic(registry.Topic); topic != nil {
 				id = topic.ID

@@ -18,18 +18,26 @@ import (
 
 func TestRegistrySkipsTheIDsOfADeletedTopic(t *testing.T) {
 	t.Parallel()
-	d := apptest.StartHTTP(t, host.Config{FS: vfs.NewMemory(), Dir: "/data", Static: config.Static{"listeners": "127.0.0.1:0"}})
-	client, err := kgo.NewClient(kgo.SeedBrokers(d.Addresses()[0].String()))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
-	for i, kind := range []string{"int", "string", "long"} {
-		got := apptest.Schemas(t, http.DefaultClient, d, "", "POST /subjects/s/versions", fmt.Sprintf(`{"schema":"\"%s\""}`, kind))
-		if want := fmt.Sprintf(`"id":%d`, i+1); !strings.Contains(got, want) {
-			t.Fatalf("got %s, want %s", got, want)
+	c := host.Config{FS: vfs.NewMemory(), Dir: "/data", Static: config.Static{"listeners": "127.0.0.1:0"}}
+	id := 1
+	for range 2 {
+		d := apptest.StartHTTP(t, c)
+		client, err := kgo.NewClient(kgo.SeedBrokers(d.Addresses()[0].String()))
+		if err != nil {
+			t.Fatal(err)
 		}
-		if _, err := kadm.NewClient(client).DeleteTopic(t.Context(), registry.Topic); err != nil {
+		for range 2 {
+			got := apptest.Schemas(t, http.DefaultClient, d, "", "POST /subjects/s/versions", `{"schema":"\"int\""}`)
+			if want := fmt.Sprintf(`"id":%d,`, id); !strings.Contains(got, want) {
+				t.Fatalf("got %s, want %s", got, want)
+			}
+			if _, err := kadm.NewClient(client).DeleteTopic(t.Context(), registry.Topic); err != nil {
+				t.Fatal(err)
+			}
+			id += 10_000_000
+		}
+		client.Close()
+		if err := d.Close(); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -65,6 +65,9 @@ func RestoredImage(old *metadata.Image, cluster string, node kafka.NodeID, at ti
 		delta.Replay(0, metadata.Document(metadata.ErasureResource, e.Name(), e))
 		delta.Replay(0, metadata.Document(metadata.LedgerResource, "", ledger))
 	}
+	if n := SchemaDeletions(old); n > 0 {
+		delta.Replay(0, schemaDeletionsRecord(n))
+	}
 	a := old.Archive()
 	a.RestoredAt, a.Held, a.FirstProducerID = at.UnixMilli(), true, old.NextProducerID()+lostProducerIDs
 	if a.Restores++; old.ObjectCount() == 0 {

@@ -417,6 +417,9 @@ func (c *Controller) DeleteTopics(
 					topic.Name, times[topic.ID])
 			default:
 				records = append(records, &metadata.RemoveTopic{ID: topic.ID})
+				if topic.Name == schemasTopic {
+					records = append(records, schemaDeletionsRecord(SchemaDeletions(m.image())+1))
+				}
 				answer(n, &topic.Name, topic.ID, nil)
 				continue
 			}

@@ -38,11 +38,22 @@ func (s *state) keepHighestID(subject string) []*record {
 	}
 }
 
-// skippedIDs returns the ID above which new ones start. Clients may have cached IDs that a restore has lost, and would read
-// records with the wrong schema if these were given out again.
-func (r *Registry) skippedIDs() int {
-	if r.Restores == nil {
-		return 0
+const (
+	idsPerRestore = 1_000_000
+	// idsPerDeletion is larger, because a restore can undo a deletion, and must not return to the IDs that followed it.
+	idsPerDeletion = 10_000_000
+	// deletionRanges keeps IDs within 31 bits.
+	deletionRanges = 200
+)
+
+// skippedIDs returns the ID above which new ones start. Clients may have cached IDs that a restore or the deletion of the
+// topic has lost, and would read records with the wrong schema if these were given out again.
+func (r *Registry) skippedIDs() (skipped int) {
+	if r.Restores != nil {
+		skipped += r.Restores() * idsPerRestore
 	}
-	return r.Restores() * 1_000_000
+	if r.Deletions != nil {
+		skipped += r.Deletions() % deletionRanges * idsPerDeletion
+	}
+	return skipped
 }

@@ -41,6 +41,8 @@ type Options struct {
 	ClusterID func() string
 	// Restores returns how often the cluster has been restored from a backup. It may be nil.
 	Restores func() int
+	// Deletions returns how often the topic has been deleted. It may be nil.
+	Deletions func() int
 	// TopicID returns the id of the topic, or zero if it does not exist. It must be fast, and may be nil.
 	TopicID func() kafka.TopicID
 	// Link returns the name of the link that copies the topic, or "" if the topic accepts writes. It may be nil.
