@@ -62,7 +62,8 @@ func (e Event) Error() string {
 	case Grown:
 		return fmt.Sprintf("topic %q now has %d partitions", e.Topic, e.To)
 	case CutBack:
-		return fmt.Sprintf("%s-%d was truncated before offset %d; the next offset to read is %d", e.Topic, e.Partition, e.From, e.To)
+		return fmt.Sprintf("%s-%d was truncated before offset %d, or never reached it; the next offset to read is %d",
+			e.Topic, e.Partition, e.From, e.To)
 	case Unreadable:
 		return fmt.Sprintf("%s-%d cannot be read at offset %d: %v", e.Topic, e.Partition, e.From, e.Cause)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/service/follow"
+	"github.com/gregorhq/gregor/internal/service/httpapi"
 )
 
 // consumerKey identifies a consumer. It contains the principal, so users cannot access each other's consumers.
@@ -179,7 +180,7 @@ func (s *consumer) subscribe(topics []string, pattern bool) error {
 	if pattern {
 		options = append(options, kgo.ConsumeRegex())
 	}
-	err := s.start(follow.Options{Client: options, Group: s.key.group, Assigned: assigned})
+	err := s.start(follow.Options{Client: options, Group: s.key.group, Latest: s.options.reset == "latest", Assigned: assigned})
 	if err == nil && !pattern {
 		s.topics = topics
 	}
@@ -221,6 +222,7 @@ func (s *consumer) startAt(ctx context.Context, brokers *admin.Client, offsets f
 	var cursors []follow.Cursor
 	for _, t := range topics {
 		c := browse.NewCursor(t, nil, true)
+		c.Latest = s.options.reset == "latest"
 		for partition, offset := range offsets[t.Name] {
 			c.Next[partition] = offset.EpochOffset().Offset
 		}
@@ -256,6 +258,9 @@ func (s *consumer) commit(ctx context.Context, offsets map[admin.TopicPartition]
 	var err error
 	if s.member {
 		err = commitAsMember(ctx, s.reader.Client(), offsets)
+		if errors.Is(err, kerr.UnknownTopicID) {
+			err = httpapi.NewError(codeGap, "some offsets belong to a topic that was deleted: read records, and commit again")
+		}
 	} else {
 		err = s.commitByName(ctx, offsets)
 	}

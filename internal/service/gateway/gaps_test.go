@@ -59,6 +59,19 @@ func stopsAtGap(t *testing.T, option string) {
 	b.Until("GET "+one+"/records", `"offset":3`)
 }
 
+func TestSeekPastTheEndFollowsTheResetPolicy(t *testing.T) {
+	b := startTrimmed(t)
+	for reset, next := range map[string]string{"earliest": "3", "latest": "5"} {
+		one := "/rest/consumers/g/instances/" + reset
+		b.Want("POST /rest/consumers/g", `{"name":"`+reset+`","on.gap":"stop","auto.offset.reset":"`+reset+`"}`, "200 ")
+		b.Want("POST "+one+"/assignments", `{"partitions":[{"topic":"t","partition":0}]}`, "204 ")
+		b.Want("POST "+one+"/positions", `{"offsets":[{"topic":"t","partition":0,"offset":4}]}`, "204 ")
+		b.Until("GET "+one+"/records", `"offset":4`)
+		b.Want("POST "+one+"/positions", `{"offsets":[{"topic":"t","partition":0,"offset":99}]}`, "204 ")
+		b.Until("GET "+one+"/records", "never reached it; the next offset to read is "+next)
+	}
+}
+
 func TestConsumerCommitsNothingToRecreatedTopic(t *testing.T) {
 	b := startTrimmed(t)
 	const one, partition = "/rest/consumers/g/instances/one", `{"partitions":[{"topic":"t","partition":0}]}`
