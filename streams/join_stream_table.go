@@ -199,7 +199,7 @@ func (s *graceBuffer[K, V]) put(r *rec[K, V], grace int64) bool {
 	*s.observed = max(*s.observed, r.time)
 	*s.seq = (*s.seq + 1) & math.MaxInt32
 	key := layout.TimeFirstKey(r.time, k, int32(*s.seq))
-	in := s.task.input
+	in := s.task.origin()
 	buffered := layout.Buffered{Time: r.time, Offset: in.Offset, Partition: in.Partition, Topic: in.Topic, Headers: r.headers, New: encode(s.values, r.value)}
 	value := buffered.Append(nil, 0)
 	s.rows.Put(key, value)
@@ -219,7 +219,8 @@ func (s *graceBuffer[K, V]) evict(grace int64, do func(*rec[K, V])) {
 		if err != nil {
 			must(fmt.Errorf("decode buffered record: %w", err))
 		}
-		do(&rec[K, V]{decode(s.keys, nullsOf[K](), k), decode(s.values, nullsOf[V](), buffered.New), buffered.Time, buffered.Headers})
+		r := &rec[K, V]{decode(s.keys, nullsOf[K](), k), decode(s.values, nullsOf[V](), buffered.New), buffered.Time, buffered.Headers}
+		s.task.passOn(&buffered, func() { do(r) })
 		s.rows.Put(key, nil)
 		s.log.write(key, nil, engine.NoTimestamp)
 	}

@@ -183,7 +183,7 @@ func (p *suppressor[K, V]) process(r *update[K, V]) {
 	if p.closes {
 		place = any(r.key.v).(interface{ windowEnd() int64 }).windowEnd()
 	}
-	in := p.task.input
+	in := p.task.origin()
 	p.state.rows.Put(place, key, &layout.Buffered{Time: r.time, Offset: in.Offset, Partition: in.Partition, Topic: in.Topic,
 		Headers: r.headers, Old: encode(p.state.values, r.value.v.old), New: encode(p.state.values, r.value.v.new)})
 	p.state.dirty[string(key)] = true
@@ -208,9 +208,10 @@ func (p *suppressor[K, V]) emit() {
 	w, _ := p.state.rows.First()
 	r := w.Record
 	if r.New != nil || !p.closes { // skip a deletion if it is the final result: downstream never saw the row
-		p.out.forward(&update[K, V]{decode(p.state.keys, nullsOf[K](), []byte(w.Key)), opt[change[V]]{change[V]{
+		u := &update[K, V]{decode(p.state.keys, nullsOf[K](), []byte(w.Key)), opt[change[V]]{change[V]{
 			new: decode(p.state.values, p.state.nulls, r.New), old: decode(p.state.values, p.state.nulls, r.Old), latest: true}, true},
-			r.Time, r.Headers})
+			r.Time, r.Headers}
+		p.task.passOn(r, func() { p.out.forward(u) })
 	}
 	p.state.rows.Remove([]byte(w.Key))
 	p.state.dirty[w.Key] = true

@@ -91,8 +91,9 @@ type streamTask struct {
 	now        int64 // wall clock
 	streamTime int64 // highest timestamp so far, -1 before the first record
 	input      engine.Message
-	hasInput   bool  // false in a punctuation and during a commit
-	time       int64 // timestamp of the current record, for the changelog
+	hasInput   bool             // false in a punctuation and during a commit
+	released   *layout.Buffered // the record that a buffer is passing on, or nil
+	time       int64            // timestamp of the current record, for the changelog
 	commit     bool
 	partition  map[string]int64 // partition time by topic
 	emitted    map[string]int64 // by window store: the time up to which the results of closed windows have been emitted
@@ -293,6 +294,23 @@ func (t *streamTask) Close() (err error) {
 		err = errors.Join(err, t.db.Close())
 	}
 	return err
+}
+
+// origin returns the input record that the current record comes from. As in Java, a record keeps its origin while it
+// waits in a buffer.
+func (t *streamTask) origin() RecordMetadata {
+	if r := t.released; r != nil {
+		return RecordMetadata{r.Topic, r.Partition, r.Offset}
+	}
+	return RecordMetadata{t.input.Topic, t.input.Partition, t.input.Offset}
+}
+
+// passOn calls forward, which passes on a record from a buffer.
+func (t *streamTask) passOn(r *layout.Buffered, forward func()) {
+	outer := t.released
+	defer func() { t.released = outer }()
+	t.released = r
+	forward()
 }
 
 func (t *streamTask) drop() { t.dropped++ }
