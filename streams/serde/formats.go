@@ -11,7 +11,7 @@ import (
 
 // JSON returns a serde that uses encoding/json.
 func JSON[T any]() Serde[T] {
-	return New(
+	s := New(
 		func(dst []byte, v T) ([]byte, error) {
 			b, err := json.Marshal(v)
 			if err != nil {
@@ -25,13 +25,14 @@ func JSON[T any]() Serde[T] {
 			}
 			return v, err
 		})
+	return described[T]{s, func() Format { return Format{Name: "json", Fields: jsonFields(reflect.TypeFor[T](), "", nil)} }}
 }
 
 // Proto returns a serde for Protobuf messages. T is a pointer type such as *pb.Order. The encoding is deterministic, so
 // that equal keys encode to equal bytes. No schema registry header is written.
 func Proto[T proto.Message]() Serde[T] {
 	var zero T
-	return New(
+	s := New(
 		func(dst []byte, v T) ([]byte, error) {
 			return proto.MarshalOptions{Deterministic: true}.MarshalAppend(dst, v)
 		},
@@ -39,6 +40,7 @@ func Proto[T proto.Message]() Serde[T] {
 			v := zero.ProtoReflect().New().Interface().(T)
 			return v, proto.Unmarshal(b, v)
 		})
+	return described[T]{s, protoFormatOf[T]}
 }
 
 // Binary returns a serde for a type T that implements encoding.BinaryMarshaler, where *T implements
@@ -70,14 +72,15 @@ func Default[T any]() (Serde[T], bool) {
 	}
 	t := reflect.TypeFor[T]()
 	if t.Kind() == reflect.Pointer && t.Implements(reflect.TypeFor[proto.Message]()) {
-		return New(
+		s := New(
 			func(dst []byte, v T) ([]byte, error) {
 				return proto.MarshalOptions{Deterministic: true}.MarshalAppend(dst, any(v).(proto.Message))
 			},
 			func(b []byte) (T, error) {
 				v := reflect.New(t.Elem()).Interface()
 				return v.(T), proto.Unmarshal(b, v.(proto.Message))
-			}), true
+			})
+		return described[T]{s, protoFormatOf[T]}, true
 	}
 	return nil, false
 }

@@ -90,7 +90,12 @@ func (f fixed[T]) Decode(b []byte) (v T, err error) {
 
 // Nullable returns a serde for pointers that maps nil to null. With this serde, the functions you pass to operators
 // also receive null values.
-func Nullable[T any](s Serde[T]) Serde[*T] { return nullable[T]{s} }
+func Nullable[T any](s Serde[T]) Serde[*T] {
+	if remote, ok := s.(Remote[T]); ok {
+		return nullableRemote[T]{nullable[T]{s}, remote}
+	}
+	return nullable[T]{s}
+}
 
 type nullable[T any] struct{ of Serde[T] }
 
