@@ -101,8 +101,8 @@ var sections = []struct {
 	commands []string
 }{
 	{"Run a node:", []string{"start", "health", "doctor", "support"}},
-	{"Work with records:", []string{"topic", "produce", "consume", "group", "txn", "schema", "registry", "connect",
-		"connector"}},
+	{"Work with records:", []string{"topic", "produce", "consume", "group", "streams", "txn", "schema", "registry",
+		"connect", "connector"}},
 	{"Operate a cluster:", []string{"status", "console", "cluster", "link", "backup", "restore", "partition", "config", "user", "role", "quota",
 		"bench", "dump"}},
 	{"Other commands:", []string{"context", "generate", "completion", "version"}},
@@ -113,7 +113,7 @@ func allCommands(connectors serve.Connectors) []*cobra.Command {
 		serve.Start(connectors), manage.Status(), manage.Health(), manage.Topic(), manage.Partition(), records.Produce(),
 		records.Consume(), manage.Group(), manage.Txn(), manage.Schema(), manage.Connector(), serve.Connect(connectors),
 		serve.Registry(), serve.Console(), serve.Doctor(), serve.Support(), generateCommand(), manage.Config(),
-		manage.Cluster(), manage.Link(), manage.Backup(), serve.Restore(),
+		manage.Streams(), manage.Cluster(), manage.Link(), manage.Backup(), serve.Restore(),
 		manage.User(), manage.Role(), manage.Quota(), command.Context(), records.Bench(), serve.Dump(),
 		versionCommand(),
 	}

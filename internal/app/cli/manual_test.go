@@ -23,6 +23,7 @@ var guides = map[string]string{
 	"role":      "../secure/acls.md",
 	"schema":    "schemas.md",
 	"status":    "../operate/monitoring.md",
+	"streams":   "#resetting-a-stream-application",
 	"support":   "../operate/troubleshooting.md#report-a-bug",
 	"topic":     "topics.md",
 	"user":      "../secure/acls.md",

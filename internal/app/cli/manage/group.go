@@ -3,6 +3,7 @@ package manage
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -132,11 +133,16 @@ JSON fields of each item: group, topic (empty for all), deleted, error.`,
 			outcomes = append(outcomes, o)
 		}
 		for _, name := range args {
+			warning := stateWarning(s, name)
 			if len(topics) == 0 {
 				note(name, "", s.Admin.DeleteGroup(s.Ctx, name))
 			}
 			for _, topic := range topics {
 				note(name, topic, s.Admin.DeleteGroupOffsets(s.Ctx, name, topic))
+			}
+			changed := slices.ContainsFunc(outcomes, func(o outcome) bool { return o.Group == name && o.Deleted })
+			if changed && warning != "" {
+				s.Notice("warning: %s", warning)
 			}
 		}
 		err := s.Print(outcomes, func(w *strings.Builder) error {

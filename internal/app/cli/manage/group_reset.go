@@ -22,7 +22,8 @@ func groupReset(c *command.Connection) *cobra.Command {
 		Use:   "reset GROUP --to WHERE",
 		Short: "Change the offsets from which a group resumes",
 		Long: `Without --topic, the command resets all topics for which the group has committed offsets. Stop the
-group's members first. A share group forgets which later records it has already processed.
+group's members first. A share group forgets which later records it has already processed. A stream application
+keeps its state: to make it start over, use "gregor streams reset".
 
 WHERE is one of:
 
@@ -63,22 +64,18 @@ JSON fields of each item: topic, partition, before (null if nothing was committe
 			}
 			return command.NotFound(missing, "for a new group, use --create")
 		}
-		if err == nil && !dryRun {
-			err = s.Admin.ResetGroup(s.Ctx, args[0], plan, share)
-		}
 		if err != nil {
 			return err
 		}
+		if warning := stateWarning(s, args[0]); warning != "" {
+			s.Notice("warning: %s", warning)
+		}
 		if dryRun {
 			s.Notice("dry run: nothing was changed")
+		} else if err := s.Admin.ResetGroup(s.Ctx, args[0], plan, share); err != nil {
+			return err
 		}
-		return s.Print(plan, func(w *strings.Builder) error {
-			t := command.NewTable("TOPIC", "PARTITION", "BEFORE", "AFTER", "CHANGE")
-			for _, p := range plan {
-				t.Add(p.Topic, p.Partition, p.Before, strconv.FormatInt(p.After, 10), fmt.Sprintf("%+d", p.Change))
-			}
-			return t.Write(w)
-		})
+		return s.Print(plan, func(w *strings.Builder) error { return writeOffsetResets(w, plan) })
 	})
 	f := cmd.Flags()
 	f.StringVar(&to, "to", "", "`WHERE` to resume: earliest, latest, N, +N, -N or @TIME")
@@ -89,6 +86,14 @@ JSON fields of each item: topic, partition, before (null if nothing was committe
 	_ = cmd.RegisterFlagCompletionFunc("topic", c.CompleteTopics)
 	command.CompleteValues(cmd, "to", "earliest", "latest", "@-1h", "@-1d")
 	return command.ArgumentFlag(cmd, "group", c.CompleteGroups)
+}
+
+func writeOffsetResets(w *strings.Builder, plan []admin.OffsetReset) error {
+	t := command.NewTable("TOPIC", "PARTITION", "BEFORE", "AFTER", "CHANGE")
+	for _, p := range plan {
+		t.Add(p.Topic, p.Partition, p.Before, strconv.FormatInt(p.After, 10), fmt.Sprintf("%+d", p.Change))
+	}
+	return t.Write(w)
 }
 
 // parseResetPosition is like browse.ParsePosition, but +N and -N count from the committed offset. It also accepts "offset N",

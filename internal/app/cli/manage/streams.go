@@ -1,0 +1,173 @@
+package manage
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/gregorhq/gregor/internal/app/cli/command"
+	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/streamsreset"
+)
+
+// Streams returns the command "gregor streams".
+func Streams() *cobra.Command {
+	c := &command.Connection{}
+	streams := command.Family(&cobra.Command{
+		Use:     "streams",
+		Short:   "Reset stream applications written in Go or Java",
+		Example: `  gregor streams reset wordcount --dry-run`,
+	}, streamsReset(c))
+	c.Flags(streams, streams.PersistentFlags())
+	return streams
+}
+
+// applicationReset is one run of "gregor streams reset".
+type applicationReset struct {
+	request     streamsreset.Request
+	to          string
+	dryRun, yes bool
+}
+
+func streamsReset(c *command.Connection) *cobra.Command {
+	r := &applicationReset{}
+	cmd := c.LongCommand(&cobra.Command{
+		Use:   "reset APP",
+		Short: "Make a stream application start over with empty state",
+		Long: `The command deletes the application's internal topics, and then moves its offsets in the input topics. This cannot
+be undone. Stop all instances first. If the command is interrupted, run it again before you start the application.
+
+Output topics keep their records. Java instances must clean their state directories before they start again.
+
+If the owner of a topic is in doubt, the command changes nothing until --delete-topic or --keep-topic names the topic.
+
+"gregor group reset --help" explains WHERE.
+
+JSON fields: application, offsets (topic, partition, before, after, change), topics (topic, id, kind, action, reason,
+deleted), done.`,
+		Example: `  gregor streams reset wordcount --dry-run
+  gregor streams reset wordcount --to @-1d --yes
+  gregor streams reset orders --keep-topic orders-v2-totals-changelog`,
+		Args:              command.Exactly(1, "application id"),
+		ValidArgsFunction: c.CompleteGroups,
+	}, r.run)
+	f := cmd.Flags()
+	f.StringVar(&r.to, "to", "earliest", "`WHERE` to resume: earliest, latest, N, +N, -N or @TIME")
+	f.StringSliceVar(&r.request.Inputs, "input-topic", nil, "also move the offsets in this `TOPIC`; can be repeated")
+	f.StringSliceVar(&r.request.Delete, "delete-topic", nil, "treat this `TOPIC` as internal; can be repeated")
+	f.StringSliceVar(&r.request.Keep, "keep-topic", nil, "do not delete this `TOPIC`; can be repeated")
+	f.BoolVar(&r.dryRun, "dry-run", false, "show what would be changed")
+	f.BoolVarP(&r.yes, "yes", "y", false, "do not ask for confirmation")
+	for _, flag := range []string{"input-topic", "delete-topic", "keep-topic"} {
+		_ = cmd.RegisterFlagCompletionFunc(flag, c.CompleteTopics)
+	}
+	command.CompleteValues(cmd, "to", "earliest", "latest", "@-1h", "@-1d")
+	return command.ArgumentFlag(cmd, "application-id", c.CompleteGroups)
+}
+
+func (r *applicationReset) run(s *command.Session, args []string) error {
+	position, err := parseResetPosition(r.to, time.Now())
+	if err != nil {
+		return command.UsageError{Err: err}
+	}
+	if args[0] == "" {
+		return command.WrongUsage("the application id is empty")
+	}
+	r.request.Application, r.request.To = args[0], position
+	client := streamsreset.New(s.Client, s.Flags.Timeout)
+	plan, err := client.Plan(s.Ctx, r.request)
+	if missing, ok := errors.AsType[*admin.NotFoundError](err); ok && missing.Kind == "application" {
+		return command.NotFound(missing, `it has neither a group nor internal topics; see "gregor group list"`)
+	}
+	if err != nil {
+		return err
+	}
+	failure := plan.Check()
+	if failure == nil && !r.dryRun {
+		plan, err = r.confirmed(s, client, plan)
+		if err != nil {
+			return err
+		}
+		failure = client.Apply(s.Ctx, plan)
+	}
+	err = s.Print(plan, func(w *strings.Builder) error { return writeResetPlan(w, plan) })
+	if failure != nil {
+		return failure
+	}
+	r.advise(s, plan)
+	return err
+}
+
+// confirmed asks the user, and returns the plan to apply. It plans again, because the answer can take any time.
+func (r *applicationReset) confirmed(s *command.Session, client *streamsreset.Client, shown *streamsreset.Plan) (
+	*streamsreset.Plan, error) {
+	if r.yes {
+		return shown, nil
+	}
+	var summary strings.Builder
+	if err := writeResetPlan(&summary, shown); err != nil {
+		return nil, err
+	}
+	fmt.Fprintf(&summary, "\nThis deletes %s of application %q, and moves %s. It cannot be undone.",
+		command.Plural(len(shown.Names(streamsreset.Delete)), "topic"), shown.Application,
+		command.Plural(len(shown.Offsets), "offset"))
+	if err := confirm(s.Cmd, summary.String()); err != nil {
+		return nil, err
+	}
+	current, err := client.Plan(s.Ctx, r.request)
+	if err != nil {
+		return nil, err
+	}
+	if !slices.Equal(current.Topics, shown.Topics) {
+		return nil, errors.New("nothing was changed: the topics are no longer those that you confirmed; run the command again")
+	}
+	return current, nil
+}
+
+// advise says what a reset leaves to the user.
+func (r *applicationReset) advise(s *command.Session, plan *streamsreset.Plan) {
+	if len(plan.Names(streamsreset.Delete)) == 0 {
+		s.Notice("found no internal topics to delete")
+	}
+	if len(plan.Offsets) == 0 {
+		s.Notice("found no input topics: the application starts where its offset reset policy says, unless --input-topic names them")
+	}
+	s.Notice("output topics keep their records, and the application appends its new results")
+	s.Notice("Java instances must clean their state directories before they start (KafkaStreams.cleanUp); Go instances need not")
+	if r.dryRun {
+		s.Notice("dry run: nothing was changed")
+	}
+}
+
+func writeResetPlan(w *strings.Builder, plan *streamsreset.Plan) error {
+	if len(plan.Topics) > 0 {
+		table := command.NewTable("TOPIC", "KIND", "ACTION", "REASON")
+		for _, t := range plan.Topics {
+			action := string(t.Action)
+			if t.Deleted {
+				action = "deleted"
+			}
+			table.Add(t.Name, t.Kind, action, t.Reason)
+		}
+		if err := table.Write(w); err != nil {
+			return err
+		}
+	}
+	if len(plan.Offsets) == 0 {
+		return nil
+	}
+	if len(plan.Topics) > 0 {
+		w.WriteString("\n")
+	}
+	return writeOffsetResets(w, plan.Offsets)
+}
+
+// stateWarning returns a warning if a group is a stream application with state. Callers ask before they change the
+// offsets, which are part of the evidence. The check leaves them half of the timeout.
+func stateWarning(s *command.Session, group string) string {
+	return streamsreset.New(s.Client, s.Flags.Timeout/2).Warning(s.Ctx, group)
+}
