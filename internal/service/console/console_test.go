@@ -9,6 +9,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/app/apptest"
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
+	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/console"
 )
 
@@ -111,6 +112,26 @@ func TestConsoleExplainsLag(t *testing.T) {
 	b.Want("POST "+group+"/offsets", `{"topic":"orders","to":"end","when_empty":true}`, "200", "skips 29 records")
 	b.Want("GET "+group, "", `"lag":0`, `"diagnosis":null`, "billing-1 on 127.0.0.1 left")
 	b.Want("DELETE "+group, "", "200")
+}
+
+func TestConsoleWarnsAboutStateOfStreamApplication(t *testing.T) {
+	t.Parallel()
+	b := apptest.StartConsole(t)
+	b.Fill("orders", 3)
+	brokers := admin.New(b.Kafka(), time.Minute)
+	changelog := admin.NewTopic{Name: "app-counts-changelog", Partitions: 1, Replication: 1,
+		Configs: map[string]*string{"cleanup.policy": new("compact"), "message.timestamp.type": new("CreateTime")}}
+	if _, err := brokers.CreateTopic(t.Context(), changelog); err != nil {
+		t.Fatal(err)
+	}
+	for group, want := range map[string]string{"app": "gregor streams reset app", "billing": `"warnings":[]`} {
+		if err := brokers.ResetGroup(t.Context(), group, []admin.OffsetReset{{Topic: "orders"}}, false); err != nil {
+			t.Fatal(err)
+		}
+		b.Until("GET /v1/groups/"+group, `"orders"`)
+		b.Want("POST /v1/groups/"+group+"/offsets?dry_run=true", `{"topic":"orders","to":"beginning"}`, want)
+		b.Want("DELETE /v1/groups/"+group+"?dry_run=true", "", want)
+	}
 }
 
 func TestConsoleShowsTransactions(t *testing.T) {

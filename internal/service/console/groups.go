@@ -15,6 +15,7 @@ import (
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/service/monitor"
+	"github.com/gregorhq/gregor/internal/service/streamsreset"
 )
 
 const (
@@ -108,11 +109,25 @@ func (c *call) deleteGroup() (Change, error) {
 		return Change{}, conflict("group_in_use", "stop its members first", "%s has %s", g.Name,
 			diagnose.Count(len(g.Members), "member"))
 	}
-	return c.apply(c.change(diagnose.Command("group", "delete", g.Name),
+	if _, err := c.connect(); err != nil {
+		return Change{}, err
+	}
+	result := c.change(diagnose.Command("group", "delete", g.Name),
 		"%s and its offsets in %s are deleted. A new consumer starts where its auto.offset.reset says.", g.Name,
-		diagnose.Count(len(g.Positions), "partition")),
+		diagnose.Count(len(g.Positions), "partition"))
+	result.Warnings = append(result.Warnings, c.stateWarnings(g.Name)...)
+	return c.apply(result,
 		func(brokers *admin.Client) error { return brokers.DeleteGroup(c.ctx, g.Name) },
 		func(v *monitor.View) bool { return v.Group(g.Name) == nil })
+}
+
+// stateWarnings returns a warning if a group is a stream application with state. The call must be connected.
+func (c *call) stateWarnings(group string) []string {
+	warning := streamsreset.New(c.kafka, timeout/2).Warning(c.ctx, group)
+	if warning == "" {
+		return nil
+	}
+	return []string{strings.ToUpper(warning[:1]) + warning[1:] + "."}
 }
 
 func (c *call) removeMember() (Change, error) {
@@ -173,6 +188,7 @@ func (c *call) moveOffsets(m *OffsetMove) (result MovedOffsets, err error) {
 		return result, err
 	}
 	brokers := admin.New(c.kafka, timeout)
+	warnings := c.stateWarnings(name)
 	for began := time.Now(); ; {
 		plan, members, err := brokers.PreviewReset(c.ctx, name, partitions, to)
 		if err == nil && !c.dryRun {
@@ -187,6 +203,7 @@ func (c *call) moveOffsets(m *OffsetMove) (result MovedOffsets, err error) {
 			if result = c.moved(plan, members); to.Kind != admin.FromEnd {
 				result.Command = diagnose.Command(append([]string{"group", "reset", name}, arguments...)...)
 			}
+			result.Warnings = append(result.Warnings, warnings...)
 			return result, nil
 		} else if !errors.As(err, &inUse) || !m.WhenEmpty || time.Since(began) > emptyTimeout {
 			return result, err

@@ -62,6 +62,8 @@ export function MoveOffsets({ group }: { group: GroupDetail }) {
   const body = { topic, partitions: partition ? [Number(partition)] : undefined, ...where }
   const preview = useDryRun<MovedOffsets>('POST', to, body, where !== undefined)
   const move = useMove(to, body)
+  // The first warning about a group with members says so. The dialog has its own note for that, which stays current.
+  const warnings = preview.data?.warnings.slice(preview.data.members > 0 ? 1 : 0)
 
   const label = { time: `Time, ${f.zone()}`, offset: 'Offset', back: 'Records in each partition' }[kind as string]
   const invalid =
@@ -100,6 +102,9 @@ export function MoveOffsets({ group }: { group: GroupDetail }) {
         </div>
       </fieldset>
       {preview.data && <Moves moved={preview.data} />}
+      {warnings?.map((warning) => (
+        <Note key={warning}>{warning}</Note>
+      ))}
       {group.members > 0 && (
         <Note>
           <b>{f.plural(group.members, 'member is', 'members are')} connected.</b> The offsets can move only once the
