@@ -48,6 +48,7 @@ var areas = []struct {
 	}},
 	{"connect", []string{"plugin plugintest"}},
 	{"streams", []string{"internal/engine internal/layout serde", "internal/store", "internal/disk", ".", "diskstore streamsprom streamstest"}},
+	{"streams/serde", []string{"debezium internal/gotype internal/remote", "registry", "avro jsonschema protobuf registrytest"}},
 	{"packaging", []string{"monitoring"}},
 	{"internal/app", []string{
 		"auditlog buckets buckets/buckettest setup sources",
