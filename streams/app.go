@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -13,8 +14,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sync/singleflight"
 
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/follow"
+	"github.com/gregorhq/gregor/streams/internal/disk"
 )
 
 // An App runs a topology on a Kafka cluster (Java's KafkaStreams).
@@ -26,18 +30,41 @@ import (
 // After a crash, records that were processed since the last commit are processed again, unless Config.ExactlyOnce is
 // set.
 type App struct {
-	topology *Topology
-	config   Config
-	layout   atomic.Pointer[topicLayout]
-	admin    *kadm.Client
-	client   *kgo.Client
-	globals  *globals
+	topology   *Topology
+	config     Config
+	layout     atomic.Pointer[topicLayout]
+	setup      *kgo.Client  // for all requests that neither read nor write records
+	admin      *kadm.Client // uses setup
+	client     *kgo.Client
+	globals    *globals
+	lifetime   context.Context // done stopGrace after the app has begun to stop
+	identity   stateIdentity
+	diskMemory *disk.Budget
+
+	logger      *slog.Logger
+	warnings    warnings
+	state       atomic.Pointer[State]
+	paused      atomic.Bool
+	gaps        follow.Tally
+	measuring   singleflight.Group
+	lastMetrics atomic.Pointer[Metrics]
+
+	// See firstOffset.
+	originalInputs map[string]inputTopic
+	latestStarts   sync.Map
+
+	// See app_rejection.go.
+	maxBatchBytes               func(topic string) int32
+	leadLimits, partitionCounts topicNumbers
+	rejecting                   rejectingTopics
 
 	// producer writes the records of all tasks. It is the same as a.client unless Config.ExactlyOnce is set; see
 	// app_transaction.go.
-	producer        *kgo.Client
-	transactionalID string
-	addsOffsets     bool // the brokers lack KIP-890, so AddOffsetsToTxn must precede offset commits
+	producer           *kgo.Client
+	transactionalID    string
+	transactionTimeout time.Duration
+	busyAtCommit       time.Duration // a.counts.busy when the transaction began
+	addsOffsets        bool          // the brokers lack KIP-890, so AddOffsetsToTxn must precede offset commits
 
 	member   *member // nil unless the group is a streams group
 	memberID string  // in a streams group
@@ -52,14 +79,15 @@ type App struct {
 	mu       sync.Mutex // guards the fields below except the channels; also held to set a.client and a.producer
 	tasks    map[TaskID]*runningTask
 	starting map[TaskID]context.CancelFunc
-	early    map[partition]*early // records for tasks that are still starting
-	unknown  map[partition]bool   // assigned partitions that are not in the topic layout yet
+	early    map[partition][]kgo.FetchPartition // records for tasks that are still starting
+	unknown  map[partition]bool                 // assigned partitions that are not in the topic layout yet
 	failure  error
 	aborted  bool // the current transaction cannot be committed, so the tasks have to restart
-	paused   bool
+	joined   bool // the group has assigned partitions in this session
 	counts   appCounts
 	// commitFailingSince is when commits began to fail with retriable errors. It is zero while commits succeed.
 	commitFailingSince time.Time
+	commitFailure      error                      // the last of those errors
 	restored           map[TaskID]*RestoreMetrics // progress of the tasks that are restoring their stores
 	stateDirLocks      map[TaskID]chan struct{}   // makes a task wait until its state directory is no longer in use
 	cache              *cacheBudget
@@ -80,9 +108,26 @@ func NewApp(t *Topology, c Config) (*App, error) {
 		return nil, errors.New("streams: Config needs a StateDir, because the topology keeps stores on disk")
 	}
 	c = c.withDefaults()
+	if c.DiskStoreMemory < minDiskStoreMemory {
+		return nil, fmt.Errorf("streams: Config.DiskStoreMemory must be at least %d bytes (got %d)", minDiskStoreMemory, c.DiskStoreMemory)
+	}
+	for _, key := range []string{"cleanup.policy", "retention.ms", "retention.bytes", "min.compaction.lag.ms", "message.timestamp.type"} {
+		if _, set := c.InternalTopicConfigs[key]; set {
+			return nil, fmt.Errorf("streams: Config.InternalTopicConfigs cannot set %s, because the state depends on it", key)
+		}
+	}
+	if c.ExactlyOnce && c.TransactionTimeout <= c.CommitInterval {
+		return nil, errors.New("streams: Config.TransactionTimeout must be longer than Config.CommitInterval")
+	}
 	a := &App{topology: t, config: c, stateDirLocks: map[TaskID]chan struct{}{}, cache: &cacheBudget{max: c.CacheMaxBytes}, tasks: map[TaskID]*runningTask{}, starting: map[TaskID]context.CancelFunc{},
-		early: map[partition]*early{}, unknown: map[partition]bool{}, topicCheck: make(chan struct{}, 1), restored: map[TaskID]*RestoreMetrics{}, ready: make(chan *runningTask)}
+		early: map[partition][]kgo.FetchPartition{}, unknown: map[partition]bool{}, topicCheck: make(chan struct{}, 1), restored: map[TaskID]*RestoreMetrics{}, ready: make(chan *runningTask)}
 	a.standbys = newStandbys(a)
+	a.logger = c.Logger.With("application", c.ApplicationID)
+	a.warnings.logger = a.logger
+	a.diskMemory = disk.NewBudget(c.DiskStoreMemory)
+	a.transactionTimeout = c.TransactionTimeout
+	a.rejecting = rejectingTopics{}
+	a.lastMetrics.Store(&Metrics{ApplicationID: c.ApplicationID})
 	return a, nil
 }
 
@@ -103,33 +148,47 @@ func (a *App) setClient(client *kgo.Client) {
 // occurs. When ctx is done, it commits its progress, closes its tasks and leaves the group. It then returns nil, unless
 // the commit failed or a task could not be closed. If ctx is done before the app starts to join the group, Run returns
 // a context error.
-func (a *App) Run(ctx context.Context) (err error) {
-	// By default, franz-go takes a connection that closes before its first response for wrong TLS or SASL settings, and
-	// gives up. That suits only the first client. For all later ones, it means that a broker has stopped, so they retry.
-	probe, err := a.newAdminClient()
-	if err != nil {
+//
+// Run waits for brokers that fail after it has started. It returns a [*StateError] if the topology does not fit the
+// application's state.
+func (a *App) Run(ctx context.Context) error {
+	lifetime, end := context.WithCancel(context.WithoutCancel(ctx))
+	defer end()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(stopGrace, end) })()
+	a.lifetime = lifetime
+	a.setState(StateJoining)
+	err := a.runSessions(ctx)
+	if err == nil || errors.Is(err, ctx.Err()) {
+		a.setState(StateStopped)
+	} else {
+		a.setState(StateFailed)
+	}
+	return err
+}
+
+// stopGrace is how long an app that stops still waits for the work on its current records.
+const stopGrace = 5 * time.Second
+
+func (a *App) runSessions(ctx context.Context) (err error) {
+	if err := a.probe(ctx); err != nil {
 		return err
 	}
-	a.admin = kadm.NewClient(probe)
-	err = a.waitForTopics(ctx)
-	probe.Close()
-	if err != nil {
+	if a.setup, err = a.newAdminClient(kgo.AlwaysRetryEOF()); err != nil {
 		return err
 	}
-	setup, err := a.newAdminClient(kgo.AlwaysRetryEOF())
-	if err != nil {
-		return err
-	}
-	defer setup.Close()
-	a.admin = kadm.NewClient(setup)
-	if a.globals, err = a.startGlobals(ctx); err != nil {
-		return err
-	}
-	defer a.globals.close()
+	defer a.setup.Close()
+	a.admin = kadm.NewClient(a.setup)
+	a.maxBatchBytes = a.setup.OptValue(kgo.ProducerBatchMaxBytesFn).(func(string) int32)
+	defer a.closeGlobals()
 	for first := true; ; first = false {
-		err = a.runSession(ctx, setup)
+		err = a.runSession(ctx, a.setup)
 		if !errors.Is(err, errRejoin) && (first || !errors.Is(err, ctx.Err()) || err == nil) {
 			return err
+		}
+		a.warnings.log("joining the group again", "reason", err)
+		a.setState(StateJoining)
+		if a.globals.failure() != nil {
+			a.closeGlobals()
 		}
 		select {
 		case <-ctx.Done():
@@ -139,9 +198,33 @@ func (a *App) Run(ctx context.Context) (err error) {
 	}
 }
 
+func (a *App) closeGlobals() {
+	a.globals.close()
+	a.globals = nil
+}
+
+// probe fails if the app's settings do not let it reach the cluster.
+//
+// By default, franz-go takes a connection that closes before its first response for wrong TLS or SASL settings, and
+// gives up. That suits only the first client. For all later ones, it means that a broker has stopped, so they retry.
+func (a *App) probe(ctx context.Context) error {
+	client, err := a.newAdminClient()
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	if _, err := kadm.NewClient(client).BrokerMetadata(ctx); err != nil {
+		return fmt.Errorf("streams: connect: %w", err)
+	}
+	return nil
+}
+
+// adminMetadataAge is short, because the app compares the ids of topics that may just have been created again.
+const adminMetadataAge = 100 * time.Millisecond
+
 func (a *App) newAdminClient(options ...kgo.Opt) (*kgo.Client, error) {
-	options = append(options, kgo.SeedBrokers(a.config.Brokers...))
-	options = append(options, kgo.MetadataMaxAge(a.config.MetadataMaxAge), kgo.MetadataMinAge(a.config.metadataMinAge()))
+	options = append(options, kgo.SeedBrokers(a.config.Brokers...), kgo.MetadataMaxAge(a.config.MetadataMaxAge))
+	options = append(options, kgo.MetadataMinAge(min(a.config.metadataMinAge(), adminMetadataAge)))
 	return kgo.NewClient(append(options, a.config.ClientOptions...)...)
 }
 
@@ -152,6 +235,7 @@ const rejoinDelay = 500 * time.Millisecond
 func (a *App) runSession(ctx context.Context, setup *kgo.Client) (err error) {
 	a.mu.Lock()
 	a.client, a.member, a.standbys, a.failure = nil, nil, newStandbys(a), nil // discard state from an earlier session
+	a.joined, a.aborted, a.commitFailingSince = false, false, time.Time{}
 	a.group.Store(nil)
 	clear(a.starting)
 	clear(a.restored)
@@ -159,6 +243,14 @@ func (a *App) runSession(ctx context.Context, setup *kgo.Client) (err error) {
 	clear(a.unknown)
 	a.mu.Unlock()
 	defer a.opening.Wait()
+	if err := a.waitForTopics(ctx); err != nil {
+		return err
+	}
+	if a.globals == nil {
+		if a.globals, err = a.startGlobals(ctx); err != nil {
+			return err
+		}
+	}
 	features, err := a.features(ctx, setup)
 	if err != nil {
 		return err
@@ -228,10 +320,16 @@ func (a *App) process(ctx context.Context) error {
 	for _, cancel := range a.starting {
 		cancel()
 	}
-	if err == nil {
+	if err == nil && a.failure == nil {
 		last, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 		defer cancel()
+		a.commitFailure = nil
 		err = a.commit(last)
+		if err == nil && !a.aborted {
+			err = a.commitFailure
+		}
+	} else if err == nil && !errors.Is(a.failure, ctx.Err()) {
+		err = a.failure
 	}
 	a.standbys.close()
 	if e := a.closeTasks(a.allTasks()); err == nil {
@@ -242,7 +340,8 @@ func (a *App) process(ctx context.Context) error {
 
 func (a *App) options() []kgo.Opt {
 	opts := append(a.producerOptions(),
-		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()),
+		kgo.ConsumeResetOffset(kgo.NoResetOffset().AtStart()),
+		kgo.KeepRetryableFetchErrors(),
 		a.config.isolation(),
 		kgo.KeepControlRecords(),
 		kgo.FetchMaxWait(100*time.Millisecond),
@@ -276,53 +375,6 @@ func (a *App) producerOptions() []kgo.Opt {
 		kgo.MaxBufferedRecords(100_000),
 		kgo.AlwaysRetryEOF(),
 	}
-}
-
-// startOffsets applies the [Latest] offset reset policy: a source with that policy starts at the end of the log if it
-// has no committed offset.
-func (a *App) startOffsets(_ context.Context, offsets map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
-	for topic, partitions := range offsets {
-		if !a.layout.Load().fromEnd[topic] {
-			continue
-		}
-		for p, o := range partitions {
-			if o.EpochOffset().Offset < 0 {
-				partitions[p] = kgo.NewOffset().AtEnd()
-			}
-		}
-	}
-	return offsets, nil
-}
-
-// maxPollRecords is the maximum number of new records polled in one round. A rebalance waits until the current round
-// has ended, so this also limits how long the rebalance is delayed.
-const maxPollRecords = 2000
-
-func (a *App) loop(ctx context.Context) error {
-	lastCommit := time.Now()
-	f := &follower{member: a.member, unread: map[partition]bool{}}
-	for ctx.Err() == nil {
-		if a.member != nil {
-			if err := a.follow(ctx, f); err != nil && ctx.Err() == nil {
-				return err
-			}
-		}
-		wait, cancel := context.WithTimeout(ctx, 50*time.Millisecond)
-		fetches := a.client.PollRecords(wait, maxPollRecords)
-		cancel()
-		if err := a.fatalError(fetches); err != nil && ctx.Err() == nil {
-			return err
-		}
-		err := a.round(ctx, fetches, &lastCommit)
-		a.client.AllowRebalance()
-		if err != nil {
-			if ctx.Err() != nil {
-				return nil
-			}
-			return err
-		}
-	}
-	return nil
 }
 
 // maxTakeoverWait is how long an app waits for members with a different protocol to leave its group. Java instances
@@ -370,111 +422,10 @@ func isFatal(err error) bool {
 		return false
 	}
 	switch kafkaErr {
-	case kerr.UnknownMemberID, kerr.IllegalGeneration, kerr.RebalanceInProgress, kerr.FencedLeaderEpoch:
+	case kerr.UnknownMemberID, kerr.IllegalGeneration, kerr.RebalanceInProgress, kerr.FencedLeaderEpoch, kerr.OffsetOutOfRange:
 		return false
 	}
 	return true
-}
-
-// round passes fetched records to the tasks, runs the tasks, and commits if a commit is due.
-func (a *App) round(ctx context.Context, fetches kgo.Fetches, lastCommit *time.Time) error {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.addReadyTasks()
-	if g := a.group.Load(); g != nil && a.config.Standbys > 0 && a.member == nil {
-		a.standbys.update(ctx, g.Standbys)
-	}
-	fetches.EachPartition(a.takeAll)
-	if a.aborted {
-		return a.restartTasks(ctx) // after takeAll, so that the restarted tasks do not get records from the old positions
-	}
-	if !a.paused {
-		start := time.Now()
-		err := a.runTasks(ctx)
-		a.counts.busy += time.Since(start)
-		if err != nil {
-			return a.abortOn(err)
-		}
-	}
-	if a.failure != nil {
-		return a.failure
-	}
-	wanted := time.Since(*lastCommit) >= a.config.CommitInterval
-	for _, t := range a.tasks {
-		wanted = t.CommitWanted() || wanted
-	}
-	if !wanted {
-		return nil
-	}
-	*lastCommit = time.Now()
-	return a.commit(ctx)
-}
-
-// addReadyTasks adds the tasks that have restored their state.
-func (a *App) addReadyTasks() {
-	for {
-		select {
-		case t := <-a.ready:
-			if t.ctx.Err() != nil { // the task was revoked in the meantime, and may be starting again
-				a.fail(t.close())
-				continue
-			}
-			delete(a.starting, t.id)
-			delete(a.restored, t.id)
-			a.tasks[t.id] = t
-			t.out.start(a.producer)
-			a.deliverEarly(t)
-		default:
-			return
-		}
-	}
-}
-
-// takeAll passes the records of a partition to its task.
-func (a *App) takeAll(f kgo.FetchTopicPartition) {
-	a.counts.polled += int64(len(f.Records))
-	f.EachRecord(a.take)
-	p := partition{f.Topic, f.FetchPartition.Partition}
-	id, _ := a.layout.Load().taskOf(p)
-	if t := a.tasks[id]; t != nil && t.queues[p] != nil {
-		t.queues[p].end = f.HighWatermark
-		t.queues[p].setFirst(f.Records)
-	} else if e := a.early[p]; e != nil {
-		e.end = f.HighWatermark
-	}
-}
-
-// take passes a record to its task.
-func (a *App) take(r *kgo.Record) {
-	p := partition{r.Topic, r.Partition}
-	id, ok := a.layout.Load().taskOf(p)
-	if t := a.tasks[id]; ok && t != nil && t.queues[p] != nil {
-		t.take(p, r)
-		t.pauseOrResume(a, p)
-		return
-	}
-	a.keepEarly(p, r)
-}
-
-// runTasks runs all tasks, at most Config.Workers at a time.
-func (a *App) runTasks(ctx context.Context) error {
-	var group sync.WaitGroup
-	slots := make(chan struct{}, a.config.Workers)
-	tasks := a.allTasks()
-	errs := make([]error, len(tasks))
-	for i, t := range tasks {
-		slots <- struct{}{}
-		group.Go(func() {
-			defer func() { <-slots }()
-			errs[i] = t.run(ctx, a)
-		})
-	}
-	group.Wait()
-	if err := errors.Join(errs...); err != nil {
-		return err
-	}
-	a.globals.setSeen(tasks)
-	return nil
 }
 
 func (a *App) allTasks() []*runningTask {
@@ -495,7 +446,7 @@ func (a *App) Resume() { a.setPaused(false) }
 func (a *App) setPaused(paused bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.paused = paused
+	a.paused.Store(paused)
 	switch {
 	case a.client == nil:
 	case paused:

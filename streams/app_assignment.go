@@ -68,7 +68,7 @@ func (a *App) follow(ctx context.Context, f *follower) error {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.addReadyTasks()
+	a.addReadyTasks(ctx)
 	from := map[string]map[int32]kgo.Offset{}
 	for p := range f.unread {
 		id, _ := f.layout.taskOf(p)
@@ -80,23 +80,13 @@ func (a *App) follow(ctx context.Context, f *follower) error {
 		if from[p.topic] == nil {
 			from[p.topic] = map[int32]kgo.Offset{}
 		}
-		from[p.topic][p.number] = t.queues[p].startOffset(f.layout.fromEnd[p.topic])
+		from[p.topic][p.number] = kgo.NewOffset().At(t.queues[p].fetched)
 		delete(f.unread, p)
 	}
 	if len(from) > 0 {
 		a.client.AddConsumePartitions(from)
 	}
 	return a.failure
-}
-
-func (q *inputQueue) startOffset(fromEnd bool) kgo.Offset {
-	switch {
-	case q.committed >= 0:
-		return kgo.NewOffset().At(q.committed)
-	case fromEnd:
-		return kgo.NewOffset().AtEnd()
-	}
-	return kgo.NewOffset().AtStart()
 }
 
 // apply stops and starts tasks and standbys to match an assignment.
@@ -121,6 +111,7 @@ func (a *App) apply(ctx context.Context, f *follower, assignment *taskAssignment
 	}
 	f.inputs = inputs
 	if len(lost) > 0 {
+		a.requestTopicCheck() // the broker also takes tasks away if a topic is missing
 		a.revoked(ctx, lost, true)
 		a.client.RemoveConsumePartitions(lost)
 	}

@@ -21,12 +21,16 @@ func (a *App) commit(ctx context.Context) error {
 		return nil // the tasks restart from the last commit
 	}
 	start, tasks := time.Now(), a.allTasks()
+	for _, t := range tasks {
+		t.moved = false
+	}
 	if err := a.flush(ctx, tasks); err != nil {
 		return a.abortOn(err)
 	}
 	offsets := a.offsetsToCommit(tasks)
 	dirty := slices.ContainsFunc(tasks, func(t *runningTask) bool { return t.out.dirty })
 	if len(offsets.Topics) == 0 && !dirty {
+		a.busyAtCommit = a.counts.busy
 		return save(tasks)
 	}
 	var deleted map[string]bool
@@ -37,6 +41,9 @@ func (a *App) commit(ctx context.Context) error {
 		deleted, err = a.commitOffsets(ctx, offsets)
 	}
 	if errors.Is(err, errPostponed) {
+		if !a.commitFailingSince.IsZero() {
+			a.warnings.log("cannot commit yet", "error", a.commitFailure)
+		}
 		return nil
 	} else if err != nil {
 		return a.abortOn(err)
@@ -44,12 +51,16 @@ func (a *App) commit(ctx context.Context) error {
 	for _, t := range tasks {
 		t.out.dirty = false
 		for p, q := range t.queues {
-			if !deleted[p.topic] {
-				q.committed = max(q.committed, q.next)
+			if offset, metadata, changed := t.progress(q); changed && !deleted[p.topic] {
+				q.committed, q.metadata = offset, metadata
 			}
+		}
+		if t.timesDropped {
+			a.warnings.log("a task has too many operators to commit their times: a restart can reopen windows", "task", t.id)
 		}
 	}
 	a.commitFailingSince = time.Time{}
+	a.busyAtCommit = a.counts.busy
 	a.counts.commits++
 	a.counts.committing += time.Since(start)
 	a.purge(ctx, tasks)
@@ -58,16 +69,18 @@ func (a *App) commit(ctx context.Context) error {
 
 // flush writes out the tasks' results and changelog records.
 func (a *App) flush(ctx context.Context, tasks []*runningTask) error {
+	start := time.Now()
 	for _, t := range tasks {
 		if err := t.Flush(); err != nil {
 			return err
 		}
 	}
+	a.counts.busy += time.Since(start)
 	if err := a.producer.Flush(ctx); err != nil {
 		return fmt.Errorf("streams: flush producer: %w", err)
 	}
 	for _, t := range tasks {
-		if err := t.out.failure(); err != nil {
+		if err := t.writeFailure(); err != nil {
 			return err
 		}
 	}
@@ -83,7 +96,9 @@ func (a *App) commitOffsets(ctx context.Context, req *kmsg.OffsetCommitRequest) 
 		return nil, nil
 	}
 	resp, err := req.RequestWith(ctx, a.client)
-	if err != nil {
+	if isRetriable(err) {
+		return nil, cmp.Or(a.postponeCommit(fmt.Errorf("streams: commit offsets: %w", err)), errPostponed)
+	} else if err != nil {
 		return nil, fmt.Errorf("streams: commit offsets: %w", err)
 	}
 	return a.checkCommit(resp.Topics)
@@ -126,6 +141,7 @@ const commitTimeout = 5 * time.Minute
 // postponeCommit records that a commit failed with err. It returns nil if the app may try again with the next commit,
 // and err if commits have been failing for too long.
 func (a *App) postponeCommit(err error) error {
+	a.commitFailure = err
 	if a.commitFailingSince.IsZero() {
 		a.commitFailingSince = time.Now()
 	}
@@ -162,7 +178,25 @@ func (t *runningTask) changelogOffsets() map[string]int64 {
 	return offsets
 }
 
-// offsetsToCommit returns a request with the offsets of the inputs that have advanced since the last commit.
+// progress returns what to commit for an input. The times of the operators go to all inputs, so they never disagree.
+func (t *runningTask) progress(q *inputQueue) (offset int64, metadata string, changed bool) {
+	offset, metadata = q.next, t.commitMetadata(q.topic)
+	if offset < 0 {
+		offset = q.committed
+	}
+	// Older brokers take commits by name, and must not get the offset of a deleted topic for its successor.
+	newTimes := offset >= 0 && metadata != q.metadata && !q.missing
+	return offset, metadata, offset != q.committed || newTimes
+}
+
+// commitAndFail ends the session with err, unless err is nil. The work so far is sound, so it is committed first.
+func (a *App) commitAndFail(ctx context.Context, err error) {
+	if err != nil && a.failure == nil {
+		a.fail(errors.Join(err, a.commit(ctx)))
+	}
+}
+
+// offsetsToCommit returns a request with the offsets of the inputs that have changed since the last commit.
 func (a *App) offsetsToCommit(tasks []*runningTask) *kmsg.OffsetCommitRequest {
 	req := kmsg.NewPtrOffsetCommitRequest()
 	req.Group = a.config.ApplicationID
@@ -170,12 +204,12 @@ func (a *App) offsetsToCommit(tasks []*runningTask) *kmsg.OffsetCommitRequest {
 	topics := map[string][]kmsg.OffsetCommitRequestTopicPartition{}
 	for _, t := range tasks {
 		for p, q := range t.queues {
-			if q.next <= q.committed {
+			offset, metadata, changed := t.progress(q)
+			if !changed {
 				continue
 			}
 			c := kmsg.NewOffsetCommitRequestTopicPartition()
-			c.Partition, c.Offset = p.number, q.next
-			metadata := t.commitMetadata(p.topic)
+			c.Partition, c.Offset = p.number, offset
 			c.Metadata = &metadata
 			topics[p.topic] = append(topics[p.topic], c)
 		}
@@ -188,7 +222,7 @@ func (a *App) offsetsToCommit(tasks []*runningTask) *kmsg.OffsetCommitRequest {
 	return req
 }
 
-// purge deletes processed records from repartition topics. It ignores errors, because a later purge also deletes these
+// purge deletes processed records from repartition topics. It only logs errors, because a later purge also deletes these
 // records.
 func (a *App) purge(ctx context.Context, tasks []*runningTask) {
 	if a.config.RepartitionPurgeInterval < 0 || time.Since(a.purged) < a.config.RepartitionPurgeInterval {
@@ -204,8 +238,12 @@ func (a *App) purge(ctx context.Context, tasks []*runningTask) {
 			}
 		}
 	}
-	if len(done) > 0 {
-		_, _ = a.admin.DeleteRecords(ctx, done)
+	if len(done) == 0 {
+		return
+	}
+	results, err := a.admin.DeleteRecords(ctx, done)
+	if err := errors.Join(err, results.Error()); err != nil && ctx.Err() == nil {
+		a.warnings.log("cannot delete processed records, so the repartition topics keep growing", "error", err)
 	}
 }
 
@@ -238,6 +276,10 @@ func (a *App) revoked(ctx context.Context, lost map[string][]int32, orderly bool
 	}
 	if len(stopping) == 0 {
 		return
+	}
+	a.logger.Debug("giving up tasks", "partitions", lost)
+	if !orderly {
+		a.logger.Warn("the group has removed this instance: its work since the last commit will be repeated")
 	}
 	if orderly && a.failure == nil {
 		a.fail(a.commit(ctx))

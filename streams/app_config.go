@@ -1,10 +1,18 @@
 package streams
 
 import (
+	"cmp"
+	"fmt"
+	"log/slog"
 	"runtime"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/internal/base/textfile"
+	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/streams/internal/disk"
 )
 
 // Config configures an [App]. The names in parentheses are the corresponding Kafka Streams settings.
@@ -70,6 +78,31 @@ type Config struct {
 	CacheMaxBytes int64
 	// ClientOptions are added to the options of every Kafka client, for example to configure TLS and SASL.
 	ClientOptions []kgo.Opt
+	// Logger receives warnings, such as of gaps, aborts and discarded state. Routine events have the level Debug. The
+	// default is slog.Default().
+	Logger *slog.Logger
+	// OnStateChange is called when [App.State] changes (setStateListener). Processing waits until it returns.
+	OnStateChange func(from, to State)
+	// AllowStateChanges names the stores and repartition topics for which the app starts despite a [StateError]; "*"
+	// stands for all. Rows of these stores that cannot be decoded are passed to ErrorHandlers.OnDecode.
+	AllowStateChanges []string
+	// IdleTimeout closes windows when no more records arrive. Once a task has had no input for this long, time goes on
+	// with the wall clock for its windows, suppressions and joins. A record that is delayed by more than IdleTimeout
+	// can then be late. By default, only records close windows.
+	IdleTimeout time.Duration
+	// MaxTimestampAhead is how far a timestamp may be ahead of the wall clock. A later record goes to
+	// ErrorHandlers.OnProcess with [ErrTimestampAhead], and closes no windows. By default, there is no limit.
+	MaxTimestampAhead time.Duration
+	// DiskStoreMemory is the size in bytes of all caches and write buffers of the instance's on-disk stores. The default
+	// is 128 MiB, and the minimum is 8 MiB. Each task needs at least 512 KiB.
+	DiskStoreMemory int64
+	// InternalTopicConfigs are set on the internal topics that the app creates (the prefix "topic."). They cannot
+	// change the cleanup policy or the retention.
+	InternalTopicConfigs map[string]string
+	// TransactionTimeout is how long a transaction may stay open (transaction.timeout.ms). Other instances may have to
+	// wait that long for the tasks of one that has crashed. The default is CommitInterval plus 10 seconds. The app raises
+	// it, up to 15 minutes, if processing has outlasted a transaction.
+	TransactionTimeout time.Duration
 
 	// Deprecated: Use ApplicationID.
 	AppID string
@@ -104,12 +137,35 @@ const (
 	StreamsProtocol
 )
 
+// WithClientSettings returns c with the brokers, the TLS settings and the login from a Java client's properties file,
+// such as "gregor user create" writes. It keeps c.Brokers if that is set.
+func (c Config) WithClientSettings(file string) (Config, error) {
+	settings, err := textfile.Read(file, func(text []byte) (admin.Connection, error) { return admin.ParseClientProperties(string(text)) })
+	if err != nil {
+		return c, fmt.Errorf("streams: %w", err)
+	}
+	if len(c.Brokers) == 0 {
+		c.Brokers = settings.Bootstrap
+	}
+	options, err := settings.Options()
+	if err != nil {
+		return c, fmt.Errorf("streams: %s: %w", file, err)
+	}
+	c.ClientOptions = slices.Concat(options[1:], c.ClientOptions) // the first option would override c.Brokers
+	return c, nil
+}
+
+const minDiskStoreMemory = 8 << 20
+
 func (c Config) withDefaults() Config {
 	if c.CommitInterval == 0 {
 		if c.CommitInterval = 30 * time.Second; c.ExactlyOnce {
 			c.CommitInterval = 100 * time.Millisecond
 		}
 	}
+	c.Logger = cmp.Or(c.Logger, slog.Default())
+	c.DiskStoreMemory = cmp.Or(c.DiskStoreMemory, disk.DefaultMemory)
+	c.TransactionTimeout = cmp.Or(c.TransactionTimeout, c.CommitInterval+10*time.Second)
 	if c.Workers <= 0 {
 		c.Workers = runtime.GOMAXPROCS(0)
 	}

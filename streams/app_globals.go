@@ -2,173 +2,188 @@ package streams
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"sync"
+	"sync/atomic"
+	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/gregorhq/gregor/internal/service/admin"
-	"github.com/gregorhq/gregor/streams/internal/engine"
+	"github.com/gregorhq/gregor/internal/service/follow"
 )
 
-// globals reads the topics of global tables once for the whole app. Every task processes the records in the same order.
-// Overwritten records and deleted keys are eventually discarded from memory (see compact).
+// globals fills the global stores of an instance, on a goroutine of its own. All tasks read these stores. A nil *globals
+// stands for a topology without any.
 type globals struct {
-	client *kgo.Client
-	done   chan struct{}
-
-	mu     sync.Mutex
-	log    []globalRecord
-	keys   map[string]int64 // sequence number of the latest record for each topic and key
-	number int64            // sequence number of the last record read; numbering starts at 1
-	seen   int64            // all tasks have processed the records up to this number
-	kept   int              // length of the log after it was last compacted
-	err    error
-}
-
-type globalRecord struct {
-	number int64
-	m      engine.Message
+	app     *App
+	reader  *follow.Follower
+	out     taskOutput // for dead letters
+	task    *streamTask
+	stop    context.CancelFunc
+	running sync.WaitGroup
+	err     atomic.Pointer[error]
+	counts  atomic.Pointer[TaskMetrics]
 }
 
 // startGlobals reads the global table topics up to their current end offsets, and keeps reading them in the background.
-func (a *App) startGlobals(ctx context.Context) (*globals, error) {
-	g := &globals{keys: map[string]int64{}, done: make(chan struct{})}
+func (a *App) startGlobals(ctx context.Context) (g *globals, err error) {
 	if len(a.layout.Load().globals) == 0 {
-		close(g.done)
-		return g, nil
+		return nil, nil
 	}
-	ends, err := a.listReadableOffsets(ctx, a.layout.Load().globals...)
+	cursors, left, err := a.globalRanges(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("streams: read global tables: %w", err)
 	}
-	starts, err := a.admin.ListStartOffsets(ctx, a.layout.Load().globals...)
-	if err != nil {
-		return nil, fmt.Errorf("streams: read global tables: %w", err)
-	}
-	from, left := map[string]map[int32]kgo.Offset{}, unread{}
-	for _, topic := range a.layout.Load().globals {
-		from[topic] = map[int32]kgo.Offset{}
-		for p := range a.layout.Load().partitions[topic] {
-			from[topic][p] = kgo.NewOffset().AtStart()
-			start, _ := starts.Lookup(topic, p)
-			if end, ok := ends.Lookup(topic, p); ok && end.Offset > start.Offset {
-				left[partition{topic, p}] = admin.Range{TopicPartition: admin.TopicPartition{Topic: topic, Partition: p}, From: start.Offset, To: end.Offset}
-			}
-		}
-	}
-	options := []kgo.Opt{
-		kgo.SeedBrokers(a.config.Brokers...), kgo.ConsumePartitions(from), a.config.isolation(), kgo.KeepControlRecords(),
-		kgo.AlwaysRetryEOF(), kgo.FetchMaxWait(fetchMaxWait),
-	}
-	if g.client, err = kgo.NewClient(append(options, a.config.ClientOptions...)...); err != nil {
+	g = &globals{app: a}
+	if g.task, err = a.openGlobalTask(&g.out); err != nil {
 		return nil, err
 	}
-	for len(left) > 0 {
-		if err := g.take(ctx, a.pollUnread(ctx, g.client, left), left); err != nil {
-			g.client.Close()
-			return nil, err
-		}
+	options := append(a.producerOptions(), a.config.isolation(), kgo.FetchMaxWait(fetchMaxWait))
+	g.reader, err = follow.Open(follow.Options{Dial: kgo.NewClient, Client: append(options, a.config.ClientOptions...)}, cursors...)
+	if err != nil {
+		return nil, errors.Join(err, g.task.Close())
 	}
-	go g.follow(ctx)
+	g.out.start(g.reader.Client())
+	g.counts.Store(&TaskMetrics{})
+	ctx, g.stop = context.WithCancel(ctx)
+	err = g.task.start(time.Now())
+	for err == nil && len(left) > 0 {
+		err = g.read(ctx, time.Second, left)
+	}
+	if err != nil {
+		g.close()
+		return nil, err
+	}
+	g.running.Go(func() { g.follow(ctx) })
 	return g, nil
 }
 
+// globalRanges returns the starts of the global topics, and the records that they have now.
+func (a *App) globalRanges(ctx context.Context) (cursors []follow.Cursor, left unread, err error) {
+	left = unread{}
+	layout := a.layout.Load()
+	for _, topic := range layout.globals {
+		c := follow.Cursor{Topic: topic, Next: map[int32]int64{}}
+		var partitions []partition
+		for n := range layout.partitions[topic] {
+			c.Next[n] = 0
+			partitions = append(partitions, partition{topic, n})
+		}
+		s, err := a.describe(ctx, c)
+		if err != nil {
+			return nil, nil, err
+		}
+		c.Update(s) // the table begins where the log does
+		cursors = append(cursors, c)
+		err = a.retry(ctx, func() error {
+			ends := a.listEnds(ctx, partitions)
+			if len(ends) < len(partitions) {
+				return fmt.Errorf("topic %s: %w", topic, kerr.LeaderNotAvailable)
+			}
+			for p, end := range ends {
+				left.add(p, c.Next[p.number], end)
+			}
+			return nil
+		})
+		if err != nil {
+			return nil, nil, err
+		}
+	}
+	return cursors, left, nil
+}
+
+// openGlobalTask opens empty global stores. Their processors may have changed since the last run.
+func (a *App) openGlobalTask(out *taskOutput) (*streamTask, error) {
+	config := a.taskConfig(0)
+	config.cache = &cacheBudget{}
+	if a.config.StateDir != "" {
+		config.StateDir = filepath.Join(a.config.StateDir, a.config.ApplicationID, "global-stores")
+		if err := os.RemoveAll(config.StateDir); err != nil {
+			return nil, err
+		}
+	}
+	return a.topology.openTask(config, out, a.topology.globalSubtopologies()...)
+}
+
 func (g *globals) follow(ctx context.Context) {
-	defer close(g.done)
 	for ctx.Err() == nil {
-		if err := g.take(ctx, g.client.PollFetches(ctx), nil); err != nil && ctx.Err() == nil {
-			g.mu.Lock()
-			g.err = err
-			g.mu.Unlock()
+		if g.app.paused.Load() {
+			time.Sleep(roundTime)
+		} else if err := g.read(ctx, roundTime, nil); err != nil && ctx.Err() == nil {
+			g.err.Store(&err)
 			return
 		}
 	}
 }
 
-// take adds fetched records to the log, and removes their offsets from the unread ranges.
-func (g *globals) take(ctx context.Context, fetches kgo.Fetches, left unread) error {
-	if fetches.IsClientClosed() || ctx.Err() != nil {
-		return context.Canceled
-	}
-	if err := firstFatalError(fetches); err != nil {
+// read waits for one fetch, processes its records, and removes them from the unread ranges.
+func (g *globals) read(ctx context.Context, wait time.Duration, left unread) error {
+	polling, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
+	events, fetches := g.reader.Poll(polling, 0)
+	if err := errors.Join(ctx.Err(), firstFatalError(fetches), g.handle(events), g.task.Tick(time.Now())); err != nil {
 		return err
 	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	fetches.EachRecord(func(r *kgo.Record) {
+	for r := range fetches.RecordsAll() {
 		if !r.Attrs.IsControl() {
-			g.number++
-			g.log = append(g.log, globalRecord{g.number, message(r)})
-			g.keys[globalKey(g.log[len(g.log)-1].m)] = g.number
+			if err := g.task.Process(message(r)); err != nil {
+				return err
+			}
 		}
 		left.advance(r)
-	})
-	g.compact()
+	}
+	if fetches.Empty() && polling.Err() != nil {
+		g.app.dropHollow(ctx, g.app.setup, left)
+	}
+	g.counts.Store(&TaskMetrics{Dropped: g.task.dropped, Nodes: g.task.nodeMetrics()})
+	if err := g.out.err.Load(); err != nil {
+		return fmt.Errorf("streams: global stores: %w", err)
+	}
 	return nil
 }
 
-// globalKey returns the topic and key of a record.
-func globalKey(m engine.Message) string { return m.Topic + "\x00" + string(m.Key) }
-
-// compact discards the records superseded by a later record with the same key, and the tombstones that all tasks have
-// processed. Tasks that start later do not need these tombstones, because their global tables start out empty. compact
-// does nothing until the log is 1,024 records longer than twice its length after the last compaction.
-func (g *globals) compact() {
-	if len(g.log) < 2*g.kept+1024 {
-		return
-	}
-	kept := make([]globalRecord, 0, len(g.keys))
-	for _, n := range g.log {
-		switch key := globalKey(n.m); {
-		case g.keys[key] != n.number:
-		case n.m.Value == nil && n.number <= g.seen:
-			delete(g.keys, key)
+// handle returns errRejoin if the stores no longer match their topics, and have to be filled again.
+func (g *globals) handle(events []follow.Event) error {
+	for _, e := range events {
+		switch e.Kind {
+		case follow.Grown:
+		case follow.Deleted:
+			g.app.requestTopicCheck()
+		case follow.Unreadable:
+			g.app.logger.Warn("an input cannot be read", "error", e)
 		default:
-			kept = append(kept, n)
-		}
-	}
-	g.log, g.kept = kept, len(kept)
-}
-
-// setSeen records the sequence number up to which all of the app's tasks have processed the log.
-func (g *globals) setSeen(tasks []*runningTask) {
-	if len(tasks) == 0 {
-		return
-	}
-	seen := tasks[0].globalsSeen
-	for _, t := range tasks {
-		seen = min(seen, t.globalsSeen)
-	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.seen = seen
-}
-
-// feed makes a task process the records that it has not seen yet.
-func (g *globals) feed(t *runningTask) error {
-	g.mu.Lock()
-	if g.err != nil {
-		defer g.mu.Unlock()
-		return g.err
-	}
-	var unseen []engine.Message
-	for i := len(g.log) - 1; i >= 0 && g.log[i].number > t.globalsSeen; i-- {
-		unseen = append(unseen, g.log[i].m)
-	}
-	t.globalsSeen = g.number
-	g.mu.Unlock()
-	for i := len(unseen) - 1; i >= 0; i-- {
-		if err := t.Process(unseen[i]); err != nil {
-			return err
+			if err := g.app.reportGaps(e); err != nil {
+				return err
+			}
+			if e.Kind != follow.Vanished {
+				return fmt.Errorf("%w: %w", errRejoin, e)
+			}
 		}
 	}
 	return nil
+}
+
+func (g *globals) failure() error {
+	if g == nil || g.err.Load() == nil {
+		return nil
+	}
+	return *g.err.Load()
 }
 
 func (g *globals) close() {
-	if g.client != nil {
-		g.client.Close()
+	if g == nil {
+		return
 	}
-	<-g.done
+	g.stop()
+	g.running.Wait()
+	ctx, cancel := context.WithTimeout(context.Background(), stopGrace)
+	defer cancel()
+	if err := errors.Join(g.reader.Client().Flush(ctx), g.task.Close()); err != nil {
+		g.app.logger.Warn("cannot close the global stores", "error", err)
+	}
+	g.reader.Client().Close()
 }

@@ -5,8 +5,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -30,7 +32,8 @@ type topicLayout struct {
 	repartition   map[string]bool     // whether a source topic is a repartition topic
 	fromEnd       map[string]bool     // whether to start at the end of a source topic if the group has no offset
 	matched       map[*node][]string  // topics that each pattern matches
-	ids           map[string][16]byte // IDs of all source topics; newer brokers use them in commits
+	ids           map[string][16]byte // IDs of all source topics and changelogs
+	changelogs    map[string]int32    // partition count of each internal changelog
 }
 
 // taskOf returns the task that reads a partition.
@@ -79,21 +82,12 @@ func (d *topicLayout) tasks() (all []TaskID) {
 	return all
 }
 
-// newTopicLayout lists the cluster's topics, determines the partition count of each internal topic, and creates the
-// internal topics that do not exist yet.
-func newTopicLayout(ctx context.Context, admin *kadm.Client, t *Topology, c Config) (*topicLayout, error) {
-	existing, err := admin.ListTopics(ctx)
-	if err != nil {
-		return nil, fmt.Errorf("streams: list topics: %w", err)
-	}
-	d, err := planTopics(t, c, existing)
-	if err != nil {
-		return nil, err
-	}
+// complete creates the internal topics that do not exist yet, and looks up the ids.
+func (d *topicLayout) complete(ctx context.Context, admin *kadm.Client, existing kadm.TopicDetails, t *Topology, c Config) error {
 	if err := d.createInternalTopics(ctx, admin, existing, t, c); err != nil {
-		return nil, err
+		return err
 	}
-	return d, d.lookUpIDs(ctx, admin)
+	return d.lookUpIDs(ctx, admin)
 }
 
 // planTopics determines the partition count of each topic, given the topics that already exist on the cluster.
@@ -107,25 +101,34 @@ func planTopics(t *Topology, c Config, existing kadm.TopicDetails) (*topicLayout
 		if detail, ok := existing[topic]; ok && detail.Err == nil {
 			d.partitions[topic] = int32(len(detail.Partitions))
 		} else if !d.repartition[topic] {
-			return nil, layoutError{fmt.Errorf("streams: source topic %s does not exist", topic)}
+			return nil, layoutError{fmt.Errorf("streams: source topic %s %w", topic, errNoSource)}
 		}
 	}
 	if err := d.resolvePartitions(t, c); err != nil {
 		return nil, err
 	}
+	d.changelogs = map[string]int32{}
+	for g, topics := range d.topics { // none for a subtopology whose pattern matches no topic yet
+		for changelog := range t.changelogsOf(g, c) {
+			for _, topic := range topics {
+				d.changelogs[changelog] = max(d.changelogs[changelog], d.partitions[topic])
+			}
+		}
+	}
 	return d, t.checkCopartition(d, c)
 }
 
-// lookUpIDs fetches the IDs of all source topics. It retries, because brokers may not know about new topics yet.
+// lookUpIDs fills d.ids. It retries, because brokers may not know about new topics yet.
 func (d *topicLayout) lookUpIDs(ctx context.Context, admin *kadm.Client) error {
 	if len(d.sources) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
+	topics := slices.Concat(d.sources, without(slices.Collect(maps.Keys(d.changelogs)), d.sources))
 	for {
 		d.ids = map[string][16]byte{}
-		existing, err := admin.ListTopics(ctx, d.sources...)
+		existing, err := admin.ListTopics(ctx, topics...)
 		if err != nil {
 			return fmt.Errorf("streams: list topics: %w", err)
 		}
@@ -134,12 +137,12 @@ func (d *topicLayout) lookUpIDs(ctx context.Context, admin *kadm.Client) error {
 				d.ids[topic] = detail.ID
 			}
 		}
-		if len(d.ids) == len(d.sources) {
+		if len(d.ids) == len(topics) {
 			return nil
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("streams: look up the IDs of topics %v: %w", d.sources, ctx.Err())
+			return fmt.Errorf("streams: look up the IDs of topics %v: %w", topics, ctx.Err())
 		case <-time.After(50 * time.Millisecond):
 		}
 	}
@@ -178,6 +181,9 @@ func (d *topicLayout) matchPatterns(t *Topology, existing kadm.TopicDetails) err
 			}
 			for _, topic := range existing.Names() {
 				if existing[topic].Err != nil || existing[topic].IsInternal || !n.pattern.MatchString(topic) || slices.Contains(named, topic) {
+					continue
+				}
+				if strings.HasSuffix(topic, manifestSuffix) {
 					continue
 				}
 				if other := matchedBy[topic]; other != nil {
@@ -324,18 +330,12 @@ func (d *topicLayout) createInternalTopics(ctx context.Context, admin *kadm.Clie
 	create := func(topic string, partitions int32, config map[string]*string) error {
 		if detail, ok := existing[topic]; ok && detail.Err == nil {
 			if len(detail.Partitions) != int(partitions) {
-				return layoutError{fmt.Errorf("streams: internal topic %s has %d partitions, but the topology needs %d: reset the application by deleting its internal topics and committed offsets", topic, len(detail.Partitions), partitions)}
+				return layoutError{fmt.Errorf("streams: internal topic %s has %d partitions, but the topology needs %d: "+
+					`reset the application with "gregor streams reset %s"`, topic, len(detail.Partitions), partitions, c.ApplicationID)}
 			}
 			return nil
 		}
-		r, err := admin.CreateTopic(ctx, partitions, c.ReplicationFactor, config, topic)
-		if err == nil {
-			err = r.Err
-		}
-		if err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
-			return fmt.Errorf("streams: create topic %s: %w", topic, err)
-		}
-		return nil
+		return c.createTopic(ctx, admin, topic, partitions, config)
 	}
 	for _, in := range t.repartitions {
 		topic := c.topic(in.name, true)
@@ -343,19 +343,24 @@ func (d *topicLayout) createInternalTopics(ctx context.Context, admin *kadm.Clie
 			return err
 		}
 	}
-	for g := range t.subtopologies {
-		partitions := int32(0)
-		for _, topic := range d.topics[g] {
-			partitions = max(partitions, d.partitions[topic])
-		}
-		if partitions == 0 {
-			continue // the subtopology reads only topics that match a pattern, and there are none yet
-		}
+	for g := range d.topics {
 		for topic, s := range t.changelogsOf(g, c) {
-			if err := create(topic, partitions, changelogConfig(s)); err != nil {
+			if err := create(topic, d.changelogs[topic], changelogConfig(s)); err != nil {
 				return err
 			}
 		}
+	}
+	return nil
+}
+
+// createTopic creates an internal topic, unless another instance has been faster.
+func (c Config) createTopic(ctx context.Context, admin *kadm.Client, topic string, partitions int32, config map[string]*string) error {
+	for key, value := range c.InternalTopicConfigs {
+		config[key] = &value
+	}
+	_, err := admin.CreateTopic(ctx, partitions, c.ReplicationFactor, config, topic)
+	if err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
+		return fmt.Errorf("streams: create topic %s: %w", topic, err)
 	}
 	return nil
 }
@@ -381,19 +386,21 @@ func repartitionConfig() map[string]*string {
 		"message.timestamp.type": ptr("CreateTime")}
 }
 
+// changelogSlack is how many milliseconds longer than its store a changelog keeps a row.
+const changelogSlack = 24 * 60 * 60 * 1000
+
 // changelogConfig returns the settings that Java uses for changelogs (WindowedChangelogTopicConfig,
 // VersionedChangelogTopicConfig). Brokers keep windows and old versions for a day longer than the store does.
 func changelogConfig(s *storeNode) map[string]*string {
-	const day = 24 * 60 * 60 * 1000
 	config := map[string]*string{"cleanup.policy": ptr("compact"), "message.timestamp.type": ptr("CreateTime")}
 	switch {
 	case s.windowed:
 		if config["cleanup.policy"] = ptr("compact,delete"); s.uniqueKeys {
 			config["cleanup.policy"] = ptr("delete")
 		}
-		config["retention.ms"] = ptr(strconv.FormatInt(s.retention+day, 10))
+		config["retention.ms"] = ptr(strconv.FormatInt(s.retention+changelogSlack, 10))
 	case s.versioned:
-		config["min.compaction.lag.ms"] = ptr(strconv.FormatInt(s.retention+day, 10))
+		config["min.compaction.lag.ms"] = ptr(strconv.FormatInt(s.retention+changelogSlack, 10))
 	}
 	return config
 }

@@ -28,7 +28,7 @@ import (
 // protocol, and an instance that cannot join the classic group starts over and tries both protocols again.
 
 // errRejoin means that the instance has to close its tasks without a commit, and join its group again.
-var errRejoin = errors.New("the instance is not a member of its group")
+var errRejoin = errors.New("the instance has to join its group again")
 
 // member is this instance's membership in a streams group.
 type member struct {
@@ -44,8 +44,9 @@ type member struct {
 	latest        *taskAssignment
 	// held contains the tasks that the app has or is about to start. The member reports them as its own, so the broker
 	// gives none of them to another instance.
-	held taskAssignment
-	err  error // why the membership has ended
+	held      taskAssignment
+	changedAt time.Time // when a response last had a change or a problem
+	err       error     // why the membership has ended
 }
 
 // taskAssignment is what the broker has assigned. It is immutable.
@@ -132,7 +133,7 @@ func (m *member) run(ctx context.Context) {
 		case errors.Is(err, kerr.UnknownMemberID), errors.Is(err, kerr.FencedMemberEpoch),
 			errors.Is(err, kerr.GroupIDNotFound), errors.Is(err, kerr.UnsupportedVersion),
 			time.Since(answered) > max(m.app.config.SessionTimeout, 4*m.interval):
-			m.end(errRejoin)
+			m.end(fmt.Errorf("%w: %v", errRejoin, err))
 			return
 		case isFatal(err), errors.As(err, &layoutError{}):
 			m.end(err)
@@ -167,7 +168,11 @@ func (m *member) heartbeat(ctx context.Context) (changing bool, err error) {
 		const incorrectlyPartitioned, shutdown, delayed = 2, 4, 5
 		switch s.StatusCode {
 		case incorrectlyPartitioned, shutdown:
-			return false, layoutError{fmt.Errorf("streams: group %s: %s", m.app.config.ApplicationID, s.StatusDetail)}
+			remedy := ""
+			if s.StatusCode == incorrectlyPartitioned {
+				remedy = fmt.Sprintf(` (to compute the state again, run "gregor streams reset %s")`, m.app.config.ApplicationID)
+			}
+			return false, layoutError{fmt.Errorf("streams: group %s: %s%s", m.app.config.ApplicationID, s.StatusDetail, remedy)}
 		case delayed:
 			changing = true
 		}
@@ -207,6 +212,9 @@ func (m *member) accept(resp *kmsg.StreamsGroupHeartbeatResponse) (changed bool)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	changed = m.epoch != resp.MemberEpoch || resp.ActiveTasks != nil
+	if changed || len(resp.Status) > 0 {
+		m.changedAt = time.Now()
+	}
 	m.epoch, m.endpointEpoch = resp.MemberEpoch, resp.EndpointInformationEpoch
 	m.interval = min(time.Duration(resp.HeartbeatIntervalMillis)*time.Millisecond, m.app.config.SessionTimeout/4)
 	next := *m.latest
@@ -246,6 +254,13 @@ func (m *member) applied(assignment *taskAssignment) {
 		}
 	}
 	m.held = *assignment
+}
+
+// isSettled reports whether the group has been quiet for long enough that a member without tasks need not expect any.
+func (m *member) isSettled() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return time.Since(m.changedAt) > 2*m.interval
 }
 
 func (m *member) currentEpoch() int32 {

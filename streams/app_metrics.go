@@ -20,6 +20,9 @@ type Metrics struct {
 	Rebalances    int64         // number of times that partitions were assigned or revoked
 	CacheBytes    int64         // current size of the record caches (cache-size-bytes-total)
 	CacheMaxBytes int64         // maximum size of the record caches
+	State         State
+	Gaps          int64 // see GapError
+	MissedRecords int64 // offsets that were deleted before the app read them
 	Tasks         []TaskMetrics
 	Restoring     []RestoreMetrics
 	Standbys      []StandbyMetrics
@@ -67,7 +70,7 @@ type TaskMetrics struct {
 type InputMetrics struct {
 	Topic     string
 	Partition int32
-	Offset    int64 // next offset to process; -1 before the first record
+	Offset    int64 // next offset to process; -1 while the task is at the commit that it started from
 	Committed int64 // committed offset; -1 if there is none
 	Lag       int64 // records on the broker that have not been processed yet; -1 before the first fetch
 }
@@ -106,14 +109,47 @@ type appCounts struct {
 	busy, committing                    time.Duration
 }
 
-// Metrics returns the current metrics. It waits while the app processes a batch of records or commits.
+// maxMetricsWait is how long Metrics waits for the current round or commit.
+const maxMetricsWait = 2 * time.Second
+
+// Metrics returns the current metrics. If a call or an outage holds the app up for two seconds, it repeats its last result.
 func (a *App) Metrics() Metrics {
+	measured := a.measuring.DoChan("", func() (any, error) {
+		a.lastMetrics.Store(new(a.measure()))
+		return nil, nil
+	})
+	select {
+	case <-measured:
+	case <-time.After(maxMetricsWait):
+	}
+	m := a.lastMetrics.Load().clone()
+	m.State = a.State()
+	m.Gaps, m.MissedRecords = a.gaps.Totals()
+	m.fillDeprecated()
+	return m
+}
+
+func (m Metrics) clone() Metrics {
+	m.Tasks, m.Restoring, m.Standbys = slices.Clone(m.Tasks), slices.Clone(m.Restoring), slices.Clone(m.Standbys)
+	for i, t := range m.Tasks {
+		m.Tasks[i].Inputs, m.Tasks[i].Nodes = slices.Clone(t.Inputs), slices.Clone(t.Nodes)
+	}
+	return m
+}
+
+func (a *App) measure() Metrics {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	m := Metrics{ApplicationID: a.config.ApplicationID, Paused: a.paused, PolledRecords: a.counts.polled, ProcessTime: a.counts.busy, Commits: a.counts.commits,
+	m := Metrics{ApplicationID: a.config.ApplicationID, Paused: a.paused.Load(), PolledRecords: a.counts.polled, ProcessTime: a.counts.busy, Commits: a.counts.commits,
 		CommitTime: a.counts.committing, Aborts: a.counts.aborts, Rebalances: a.counts.rebalances, CacheBytes: a.cache.used.Load(), CacheMaxBytes: a.cache.max}
 	for _, t := range a.allTasks() {
-		m.Tasks = append(m.Tasks, t.metrics())
+		own := t.metrics()
+		if a.globals != nil { // each task shows the nodes of the global stores that it reads
+			shared := a.globals.counts.Load()
+			own.Dropped += shared.Dropped
+			own.Nodes = append(own.Nodes, shared.Nodes...)
+		}
+		m.Tasks = append(m.Tasks, own)
 	}
 	for id := range a.starting {
 		r := RestoreMetrics{ID: id, Remaining: -1}
@@ -124,7 +160,6 @@ func (a *App) Metrics() Metrics {
 	}
 	m.Standbys = a.standbys.metrics()
 	slices.SortFunc(m.Restoring, func(x, y RestoreMetrics) int { return x.ID.compare(y.ID) })
-	m.fillDeprecated()
 	return m
 }
 
@@ -145,10 +180,15 @@ func (t *runningTask) metrics() TaskMetrics {
 		m.Inputs = append(m.Inputs, in)
 	}
 	slices.SortFunc(m.Inputs, func(x, y InputMetrics) int { return strings.Compare(x.Topic, y.Topic) })
-	for _, at := range t.instances {
-		m.Nodes = append(m.Nodes, NodeMetrics{Name: at.node.name, Processed: at.processed})
-	}
+	m.Nodes = t.nodeMetrics()
 	return m
+}
+
+func (t *streamTask) nodeMetrics() (nodes []NodeMetrics) {
+	for _, at := range t.instances {
+		nodes = append(nodes, NodeMetrics{Name: at.node.name, Processed: at.processed})
+	}
+	return nodes
 }
 
 // setRestoreProgress records the progress of a task that is restoring its stores.

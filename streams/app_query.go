@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// ErrStoreUnavailable is returned by queries if no task on this instance has the store, because the store's tasks are
-// on other instances or are restoring their state.
+// ErrStoreUnavailable is returned by queries if no task on this instance has the store, or if the answer may be in a
+// task that is restoring its state.
 var ErrStoreUnavailable = errors.New("streams: store is not available: its tasks are on other instances or are restoring their state")
 
 // query calls the ask callback on each local task that has the store, until ask returns true. No records are processed
@@ -15,6 +15,25 @@ var ErrStoreUnavailable = errors.New("streams: store is not available: its tasks
 func (a *App) query(store string, ask func(t *streamTask) (enough bool)) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	return a.askTasks(store, ask)
+}
+
+// queryWhole is like query, but fails if ask has not had enough and a local part of the store is missing.
+func (a *App) queryWhole(store string, ask func(t *streamTask) (enough bool)) error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	enough := false
+	err := a.askTasks(store, func(t *streamTask) bool {
+		enough = ask(t)
+		return enough
+	})
+	if err == nil && !enough && a.lacksPartOf(store) {
+		return ErrStoreUnavailable
+	}
+	return err
+}
+
+func (a *App) askTasks(store string, ask func(t *streamTask) (enough bool)) error {
 	asked := false
 	for _, t := range a.allTasks() {
 		if _, ok := t.stores[store]; !ok {
@@ -36,10 +55,14 @@ func (a *App) query(store string, ask func(t *streamTask) (enough bool)) error {
 }
 
 // isRestoring reports whether a local task is still restoring its part of a store. It returns false for a global store,
-// because every other task holds a complete copy.
+// because every other task reads all of it.
 func (a *App) isRestoring(store string) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	return a.lacksPartOf(store)
+}
+
+func (a *App) lacksPartOf(store string) bool {
 	for id := range a.starting {
 		if !a.topology.stores[store].global && a.topology.hasStore(id, store) {
 			return true
@@ -53,10 +76,10 @@ func (t *streamTask) runQuery(ask func(t *streamTask) bool) (enough bool, err er
 	return ask(t), nil
 }
 
-// Query returns the value of a key from this instance's tasks (Java's interactive queries). It waits while the app
-// processes a batch of records or commits.
+// Query returns the value of a key from this instance's tasks (Java's interactive queries). It waits for the records
+// that are being processed, or for a commit, but not for a backlog.
 func (s KVStore[K, V]) Query(a *App, key K) (value V, ok bool, err error) {
-	err = a.query(s.name, func(t *streamTask) bool {
+	err = a.queryWhole(s.name, func(t *streamTask) bool {
 		value, ok = s.Open(t).Get(key)
 		return ok
 	})
@@ -66,7 +89,7 @@ func (s KVStore[K, V]) Query(a *App, key K) (value V, ok bool, err error) {
 // QueryAll calls visit for each row in this instance's tasks, until visit returns false. No records are processed in
 // the meantime.
 func (s KVStore[K, V]) QueryAll(a *App, visit func(K, V) bool) error {
-	return a.query(s.name, func(t *streamTask) bool {
+	return a.queryWhole(s.name, func(t *streamTask) bool {
 		for k, v := range s.Open(t).All() {
 			if !visit(k, v) {
 				return true
@@ -78,12 +101,18 @@ func (s KVStore[K, V]) QueryAll(a *App, visit func(K, V) bool) error {
 
 // Query calls visit for each of a key's windows whose start time is in [from, to], until visit returns false.
 func (s WindowStore[K, V]) Query(a *App, key K, from, to time.Time, visit func(start time.Time, v V) bool) error {
-	return a.query(s.name, func(t *streamTask) bool {
+	found := false
+	err := a.queryWhole(s.name, func(t *streamTask) bool {
 		for start, v := range s.Open(t).Fetch(key, from, to) {
+			found = true
 			if !visit(start, v) {
 				return true
 			}
 		}
 		return false
 	})
+	if found && errors.Is(err, ErrStoreUnavailable) { // the key's own task has answered
+		return nil
+	}
+	return err
 }

@@ -1,18 +1,19 @@
 package streams
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"maps"
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/follow"
 )
 
 // errStale means that the rows on disk do not match the changelog, so all rows have to be restored. There are three
@@ -81,6 +82,13 @@ func (a *App) newRestoreClient(from map[string]map[int32]kgo.Offset) (*kgo.Clien
 // unread contains the part of each partition that still has to be read.
 type unread map[partition]admin.Range
 
+// add adds the offsets [from, to), if there are any.
+func (u unread) add(p partition, from, to int64) {
+	if from < to {
+		u[p] = admin.Range{TopicPartition: admin.TopicPartition{Topic: p.topic, Partition: p.number}, From: from, To: to}
+	}
+}
+
 // advance marks all offsets up to and including r.Offset as read.
 func (u unread) advance(r *kgo.Record) {
 	p := partition{r.Topic, r.Partition}
@@ -111,18 +119,25 @@ func (a *App) pollUnread(ctx context.Context, client *kgo.Client, left unread) k
 	wait, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	fetches := client.PollFetches(wait)
-	if !fetches.Empty() || ctx.Err() != nil {
-		return fetches
+	if fetches.Empty() && ctx.Err() == nil {
+		a.dropHollow(ctx, client, left)
+	}
+	return fetches
+}
+
+// dropHollow removes the ranges of which the brokers confirm that they have no records.
+func (a *App) dropHollow(ctx context.Context, client *kgo.Client, left unread) {
+	if len(left) == 0 {
+		return
 	}
 	ranges, err := admin.New(client, time.Minute).Unread(ctx, slices.Collect(maps.Values(left)), a.config.ExactlyOnce)
 	if err != nil {
-		return fetches // the next call tries again
+		return
 	}
 	clear(left)
 	for _, r := range ranges {
 		left[partition{r.Topic, r.Partition}] = r
 	}
-	return fetches
 }
 
 // restoreFetchBytes is the maximum size of a changelog fetch, before decompression. It limits the memory that restoring
@@ -150,7 +165,7 @@ func (a *App) changelogsToRestore(ctx context.Context, t *runningTask) (from map
 	from, left = map[string]map[int32]kgo.Offset{}, unread{}
 	for topic, at := range positions {
 		if at < ends[topic] {
-			left[partition{topic, t.id.Partition}] = admin.Range{TopicPartition: admin.TopicPartition{Topic: topic, Partition: t.id.Partition}, From: at, To: ends[topic]}
+			left.add(partition{topic, t.id.Partition}, at, ends[topic])
 			from[topic] = map[int32]kgo.Offset{t.id.Partition: kgo.NewOffset().At(at)}
 		}
 	}
@@ -162,6 +177,9 @@ func (a *App) changelogsToRestore(ctx context.Context, t *runningTask) (from map
 func (a *App) changelogPositions(ctx context.Context, t *runningTask) (positions, ends map[string]int64, err error) {
 	if a.config.ExactlyOnce && t.db != nil && t.db.Uncommitted() {
 		return nil, nil, errStale
+	}
+	if err := a.claimDatabase(t); err != nil {
+		return nil, nil, err
 	}
 	topics := t.Changelogs()
 	if len(topics) == 0 {
@@ -205,68 +223,56 @@ func (t *runningTask) restoredOffset(changelog string) (offset int64, ok, recent
 	return offset, ok, recent
 }
 
-// maxRetryTime is how long an app retries requests while it starts a task. Brokers may not know about a new topic yet.
-// With ExactlyOnce, the previous owner of the task may also have left an open transaction, which the broker aborts when
-// it times out.
-func (c Config) maxRetryTime() time.Duration {
-	if c.ExactlyOnce {
-		return c.transactionTimeout() + time.Minute
-	}
-	return time.Minute
-}
-
-// retry calls f until it succeeds, fails with an error that is not retriable, or has been failing for maxRetryTime.
-func (c Config) retry(ctx context.Context, f func() error) error {
-	for start := time.Now(); ; {
-		err := f()
-		if err == nil || !isRetriable(err) || time.Since(start) > c.maxRetryTime() {
-			return err
-		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(100 * time.Millisecond):
-		}
-	}
-}
-
 // changelogOffsets returns the start and end offsets of the given partition in each topic. The end offsets include the
 // records of open transactions, so restoring waits until those transactions commit or abort.
 func (a *App) changelogOffsets(ctx context.Context, topics []string, number int32) (starts, ends map[string]int64, err error) {
-	err = a.config.retry(ctx, func() error {
-		listed, err := a.admin.ListEndOffsets(ctx, topics...)
-		if err == nil {
-			ends, err = offsetsOf(listed, topics, number)
-		}
-		if err == nil {
-			listed, err = a.admin.ListStartOffsets(ctx, topics...)
-		}
-		if err == nil {
-			starts, err = offsetsOf(listed, topics, number)
-		}
-		return err
-	})
-	return starts, ends, err
-}
-
-// offsetsOf returns the listed offset of the given partition in each topic.
-func offsetsOf(listed kadm.ListedOffsets, topics []string, number int32) (map[string]int64, error) {
-	offsets := map[string]int64{}
+	starts, ends = map[string]int64{}, map[string]int64{}
 	for _, topic := range topics {
-		o, ok := listed.Lookup(topic, number)
-		if !ok {
-			o.Err = kerr.UnknownTopicOrPartition
+		s, err := a.describe(ctx, a.cursorAt(topic, map[int32]int64{number: 0}))
+		if err != nil {
+			return nil, nil, err
 		}
-		if o.Err != nil {
-			return nil, fmt.Errorf("look up offsets of %s-%d: %w", topic, number, o.Err)
-		}
-		offsets[topic] = o.Offset
+		starts[topic], ends[topic] = s.Logs[number].Start, s.Logs[number].End
 	}
-	return offsets, nil
+	return starts, ends, nil
 }
 
-// isRetriable reports whether err is a Kafka error that can be retried.
-func isRetriable(err error) bool {
-	var kafkaErr *kerr.Error
-	return errors.As(err, &kafkaErr) && kafkaErr.Retriable
+// stateIdentity is what a state directory belongs to, besides the ids of its changelogs.
+type stateIdentity struct {
+	cluster  string          // a cluster that is restored from a backup keeps its topic ids, but not all records
+	manifest follow.ID       // changes when the application is reset
+	adopted  map[string]bool // the changelogs for which a release that saved no ids may have written rows
+}
+
+// claimDatabase marks a task's database with the topics that its rows come from. It returns errStale if they have come
+// from others.
+func (a *App) claimDatabase(t *runningTask) error {
+	if t.db == nil {
+		return nil
+	}
+	foreign := false
+	claim := func(name string, id follow.ID) (wasClaimed bool) {
+		saved := t.db.Number("", "id of "+name, 0)
+		wasClaimed = *saved != 0
+		foreign = foreign || follow.FromShort(*saved).Differs(id)
+		*saved = cmp.Or(id.Short(), *saved)
+		return wasClaimed
+	}
+	for topic := range t.inDatabase {
+		id := follow.ID(a.layout.Load().ids[topic])
+		_, hasRows := t.db.Offset(topic)
+		adopted, internal := a.identity.adopted[topic]
+		if !claim(topic, id) && hasRows && internal && !adopted && id != (follow.ID{}) {
+			foreign = true
+		}
+	}
+	if len(t.inDatabase) > 0 {
+		claim("the cluster", follow.FromShort(int64(crc32.ChecksumIEEE([]byte(a.identity.cluster)))))
+	} else {
+		claim("the manifest", a.identity.manifest)
+	}
+	if foreign {
+		return errStale
+	}
+	return nil
 }

@@ -1,6 +1,7 @@
 package streams
 
 import (
+	"log/slog"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -31,7 +32,8 @@ func TestChangelogOffsetsWaitForNewTopic(t *testing.T) {
 		}
 		created <- err
 	}()
-	app := &App{admin: admin}
+	app := &App{setup: client, warnings: warnings{logger: slog.Default()}}
+	app.layout.Store(&topicLayout{})
 	starts, ends, err := app.changelogOffsets(t.Context(), []string{"changelog"}, 0)
 	if err != nil || starts["changelog"] != 0 {
 		t.Fatal(starts, ends, err)
@@ -44,10 +46,10 @@ func TestChangelogOffsetsWaitForNewTopic(t *testing.T) {
 // If an instance crashes, the next owners of its tasks have to wait until its transaction times out.
 func TestTaskStartWaitsForTransactionTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // with a fake clock
-		c := Config{ExactlyOnce: true, CommitInterval: 5 * time.Minute}
+		a := &App{warnings: warnings{logger: slog.New(slog.DiscardHandler)}}
 		crashed := time.Now()
-		err := c.retry(t.Context(), func() error {
-			if time.Since(crashed) < c.transactionTimeout() {
+		err := a.retry(t.Context(), func() error {
+			if time.Since(crashed) < maxTransactionTimeout {
 				return kerr.UnstableOffsetCommit
 			}
 			return nil

@@ -78,6 +78,9 @@ func (s *standbys) add(ctx context.Context, id TaskID) {
 	}
 	t, from, err := s.open(ctx, id)
 	if err != nil {
+		if ctx.Err() == nil {
+			s.app.logger.Warn("cannot keep a standby", "task", id, "error", err)
+		}
 		release()
 		return
 	}
@@ -96,7 +99,7 @@ func (s *standbys) add(ctx context.Context, id TaskID) {
 func (s *standbys) open(ctx context.Context, id TaskID) (t *runningTask, from map[string]map[int32]kgo.Offset, err error) {
 	t, err = s.app.openTask(id)
 	if errors.Is(err, store.ErrFormat) {
-		t, err = s.app.openFresh(id)
+		t, err = s.app.openFresh(id, err)
 	}
 	for err == nil {
 		if from, err = s.positions(ctx, t); err == nil {
@@ -108,7 +111,7 @@ func (s *standbys) open(ctx context.Context, id TaskID) (t *runningTask, from ma
 		if !errors.Is(err, errStale) {
 			break
 		}
-		t, err = s.app.openFresh(id)
+		t, err = s.app.openFresh(id, err)
 	}
 	return nil, nil, err
 }

@@ -36,12 +36,10 @@ func TestStandbyRereadsChangelogAfterFailedCopy(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	app.client, app.admin = client, admin
-	layout, err := newTopicLayout(t.Context(), admin, topology, app.config)
-	if err != nil {
+	app.client, app.setup, app.admin = client, client, admin
+	if err := app.prepare(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	app.layout.Store(layout)
 	if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: "app-latest-changelog", Key: []byte("k"), Value: []byte("v")}).FirstErr(); err != nil {
 		t.Fatal(err)
 	}

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -12,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/streams/internal/store"
 )
 
@@ -22,6 +25,7 @@ func (a *App) assigned(ctx context.Context, client *kgo.Client, partitions map[s
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.refusedSince = time.Time{}
+	a.joined = true
 	a.counts.rebalances++
 	a.startAll(ctx, partitions)
 }
@@ -101,7 +105,7 @@ func (a *App) newTask(ctx context.Context, id TaskID, t *runningTask) (*runningT
 		t, err = a.openTask(id)
 	}
 	if errors.Is(err, store.ErrFormat) {
-		t, err = a.openFresh(id)
+		t, err = a.openFresh(id, err)
 	}
 	if err != nil {
 		return nil, err
@@ -111,7 +115,7 @@ func (a *App) newTask(ctx context.Context, id TaskID, t *runningTask) (*runningT
 		if err = t.Close(); err != nil {
 			return nil, err
 		}
-		if t, err = a.openFresh(id); err != nil {
+		if t, err = a.openFresh(id, errStale); err != nil {
 			return nil, err
 		}
 		restored, err = a.restore(ctx, t)
@@ -119,11 +123,15 @@ func (a *App) newTask(ctx context.Context, id TaskID, t *runningTask) (*runningT
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("streams: task %s: restore state: %w", id, err), t.Close())
 	}
+	if err := a.place(ctx, t, slices.Collect(maps.Keys(t.queues))); err != nil {
+		return nil, errors.Join(err, t.Close())
+	}
 	if err := t.start(time.Now()); err != nil {
 		return nil, errors.Join(err, t.Close())
 	}
 	t.ctx = ctx
 	t.restoredRecords, t.restoreTook = int64(restored), time.Since(start)
+	a.logger.Debug("started a task", "task", id, "restored", restored, "took", t.restoreTook)
 	if a.config.OnRestoreEnd != nil {
 		a.config.OnRestoreEnd(id, restored, time.Since(start))
 	}
@@ -131,18 +139,32 @@ func (a *App) newTask(ctx context.Context, id TaskID, t *runningTask) (*runningT
 }
 
 // openFresh deletes a task's state directory and opens the task. The task then restores all rows from changelogs.
-func (a *App) openFresh(id TaskID) (*runningTask, error) {
+func (a *App) openFresh(id TaskID, reason error) (*runningTask, error) {
+	a.logger.Warn("discarding a state directory, and restoring it from the changelogs", "task", id, "reason", reason)
 	if err := os.RemoveAll(a.stateDir(id)); err != nil {
 		return nil, err
 	}
 	return a.openTask(id)
 }
 
+func (a *App) taskConfig(partition int32) taskConfig {
+	c := a.config.forTask(partition, time.Now())
+	c.Partitions, c.cache, c.lifetime, c.admit = a.partitionsOf, a.cache, a.lifetime, a.admit
+	c.openDatabase = func(dir string) (store.Database, error) {
+		withState := slices.DeleteFunc(a.layout.Load().tasks(), func(id TaskID) bool { return !a.hasState(id) })
+		return a.diskMemory.OpenDatabase(dir, len(withState))
+	}
+	return c
+}
+
 func (a *App) openTask(id TaskID) (*runningTask, error) {
-	out := &taskOutput{logged: map[string]*atomic.Int64{}}
-	task, err := a.topology.openTask(taskConfig{ApplicationID: a.config.ApplicationID, Partition: id.Partition, Now: time.Now(), EmitInterval: a.config.EmitInterval,
-		Errors: a.config.Errors, Partitions: a.partitionsOf, StateDir: a.stateDir(id), cache: a.cache},
-		out, append([]int{id.Subtopology}, a.topology.globalSubtopologies()...)...)
+	out := &taskOutput{logged: map[string]*atomic.Int64{}, rejecting: a.rejecting}
+	config := a.taskConfig(id.Partition)
+	config.StateDir = a.stateDir(id)
+	if a.globals != nil {
+		config.globalStores = a.globals.task.stores
+	}
+	task, err := a.topology.openTask(config, out, id.Subtopology)
 	if err != nil {
 		return nil, err
 	}
@@ -152,48 +174,50 @@ func (a *App) openTask(id TaskID) (*runningTask, error) {
 	}
 	t := &runningTask{streamTask: task, out: out, queues: map[partition]*inputQueue{}}
 	for _, p := range a.layout.Load().partitionsOf(id) {
-		t.queues[p] = newQueue()
+		t.queues[p] = newQueue(p)
 	}
 	return t, nil
 }
 
 // partitionsOf returns the number of partitions of a topic, for sinks with a partitioner.
 func (a *App) partitionsOf(topic string) int {
-	details, err := a.admin.ListTopics(context.Background(), topic)
-	must(err)
-	must(details.Error())
-	return len(details[topic].Partitions)
+	n, err := a.partitionCounts.get(a, topic, func(ctx context.Context, topic string) (int64, error) {
+		s, err := follow.Describe(ctx, a.setup, follow.Cursor{Topic: topic, Fixed: true})
+		return int64(s.Partitions), err
+	})
+	if err != nil {
+		must(notTheRecord{err})
+	}
+	if n == 0 {
+		must(fmt.Errorf("topic %s: %w", topic, kerr.UnknownTopicOrPartition))
+	}
+	return int(n)
 }
 
-// position moves a task's inputs to their committed offsets and restores the committed stream time.
+// position moves a task's inputs to their committed offsets and restores the committed times.
 func (a *App) position(ctx context.Context, t *runningTask, inputs []partition) error {
-	var topics []string
-	for _, p := range inputs {
-		topics = append(topics, p.topic)
-	}
 	var committed map[partition]kmsg.OffsetFetchResponseGroupTopicPartition
-	err := a.config.retry(ctx, func() (err error) {
+	err := a.retry(ctx, func() (err error) {
 		committed, err = a.committedOffsets(ctx, inputs)
+		if isMissing(err) {
+			a.requestTopicCheck()
+		}
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	starts, err := a.admin.ListStartOffsets(ctx, topics...)
-	if err != nil {
-		return err
-	}
+	clear(t.committedTimes) // a standby has those of an earlier commit
 	for _, p := range inputs {
 		q := t.queues[p]
 		o, ok := committed[p]
 		if !ok || o.Offset < 0 {
-			start, _ := starts.Lookup(p.topic, p.number)
-			q.fetched = max(0, start.Offset)
 			continue
 		}
 		q.committed, q.fetched = o.Offset, o.Offset
 		if o.Metadata != nil {
-			t.resumeFrom(p.topic, *o.Metadata)
+			q.metadata = *o.Metadata
+			t.resumeFrom(p.topic, q.metadata)
 		}
 	}
 	return nil

@@ -10,23 +10,30 @@ import (
 // If the broker has records for an input that the task has not fetched yet, the task waits for them, even if that input
 // has been empty for a long time.
 func TestTaskWaitsForRecordsOnIdleInput(t *testing.T) {
-	idle := newQueue()
-	task := &runningTask{lagCheckedAt: time.Now().Add(time.Hour), // so only the test sets the end offsets
-		queues: map[partition]*inputQueue{{"L", 0}: {waiting: []*kgo.Record{{}}}, {"R", 0}: idle}}
+	idle := &inputQueue{partition: partition{"R", 0}}
+	busy := &inputQueue{partition: partition{"L", 0}, waiting: []*kgo.Record{{}}, source: &source{}}
+	task := &runningTask{streamTask: &streamTask{}, inputs: []*inputQueue{busy, idle}}
 	for _, step := range []struct {
-		name  string
-		end   int64
-		ready bool
+		name        string
+		end, hollow int64
+		ready       bool
 	}{
-		{"the broker has no records", 0, true},
-		{"the broker has a record", 1, false},
-		{"the record does not arrive", 1, true},
-		{"the broker has another record", 2, false},
+		{"the broker does not answer", -1, 0, false},
+		{"the broker has no records", 0, 0, true},
+		{"the broker has a record", 1, 0, false},
+		{"the record does not arrive", 1, 0, false},
+		{"compaction has removed it", 1, 1, true},
+		{"the broker has another record", 2, 1, false},
 	} {
-		idle.setEnd(step.end)
-		if ready, err := task.ready(t.Context(), &App{}); ready != step.ready || err != nil {
-			t.Errorf("%s: ready returned %v, %v", step.name, ready, err)
+		ends := map[partition]int64{busy.partition: 1}
+		if step.end >= 0 {
+			ends[idle.partition] = step.end
 		}
-		idle.idleSince = time.Now().Add(-2 * maxLagWait)
+		idle.hollow = step.hollow
+		task.setEnds(ends)
+		if ready := task.nextInput(0) == busy; ready != step.ready {
+			t.Errorf("%s: ready is %v", step.name, ready)
+		}
+		idle.idleSince = time.Now().Add(-time.Hour)
 	}
 }

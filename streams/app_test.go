@@ -1,9 +1,11 @@
 package streams_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"strings"
 	"sync"
@@ -95,6 +97,7 @@ func (c *cluster) run(config streams.Config, build func(b *streams.Builder)) *in
 		c.t.Fatal(err)
 	}
 	config.ApplicationID, config.Brokers = "app", strings.Split(c.addr, ",")
+	config.Logger = cmp.Or(config.Logger, slog.New(slog.NewTextHandler(c.t.Output(), nil)))
 	if config.CommitInterval == 0 {
 		config.CommitInterval = 100 * time.Millisecond
 	}

@@ -1,18 +1,22 @@
 package streams
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/gregorhq/gregor/internal/service/follow"
 )
 
 // layoutError reports a problem with the topics that prevents the topology from running, such as a missing source
-// topic. At startup, this error stops the app immediately. Later, it stops the app only if two checks in a row return
-// it.
+// topic. At startup, this error stops the app immediately. Later, it stops the app only if it lasts:
+// a broker that has just started may not know every topic yet, and a deleted one may come back.
 type layoutError struct{ error }
 
 func (m layoutError) Unwrap() error { return m.error }
@@ -20,12 +24,10 @@ func (m layoutError) Unwrap() error { return m.error }
 // waitForTopics creates the topic layout. If the topology reads topics only by pattern, it waits until a topic matches.
 func (a *App) waitForTopics(ctx context.Context) error {
 	for {
-		layout, err := newTopicLayout(ctx, a.admin, a.topology, a.config)
-		if err != nil {
+		if err := a.retry(ctx, func() error { return a.prepare(ctx) }); err != nil {
 			return err
 		}
-		a.layout.Store(layout)
-		if len(layout.sources) > 0 || !a.topology.hasPattern() {
+		if len(a.layout.Load().sources) > 0 || !a.topology.hasPattern() {
 			return nil
 		}
 		select {
@@ -38,7 +40,7 @@ func (a *App) waitForTopics(ctx context.Context) error {
 
 // watchTopics periodically checks whether source topics were created, deleted or expanded.
 func (a *App) watchTopics(ctx context.Context) {
-	failures := 0
+	var failingSince time.Time
 	for {
 		select {
 		case <-ctx.Done():
@@ -47,18 +49,74 @@ func (a *App) watchTopics(ctx context.Context) {
 		case <-time.After(a.config.MetadataMaxAge):
 		}
 		err := a.checkTopics(ctx)
-		if !errors.As(err, &layoutError{}) {
-			failures = 0 // other errors are retried at the next check
-			continue
+		switch {
+		case !errors.As(err, &layoutError{}):
+			failingSince = time.Time{} // other errors are retried at the next check
+		case failingSince.IsZero():
+			failingSince = time.Now()
+			a.requestTopicCheck()
+		case time.Since(failingSince) < patienceFor(err):
+			a.warnings.log("the app will stop unless this is mended", "error", err)
+			a.requestTopicCheck()
+		default:
+			a.mu.Lock()
+			a.commitAndFail(ctx, err)
+			a.mu.Unlock()
 		}
-		if failures++; failures == 1 {
-			a.requestTopicCheck() // a broker that has just started may not know about every topic yet
-			continue
+		select {
+		case <-ctx.Done():
+		case <-time.After(min(topicCheckPause, a.config.MetadataMaxAge)):
 		}
-		a.mu.Lock()
-		a.fail(err)
-		a.mu.Unlock()
 	}
+}
+
+var errNoSource = errors.New("does not exist")
+
+// patienceFor returns how long a running app waits for a layoutError to go away.
+func patienceFor(err error) time.Duration {
+	if errors.Is(err, errNoSource) {
+		return missingTopicTime
+	}
+	return time.Second
+}
+
+// topicCheckPause is the shortest time between two checks.
+const topicCheckPause = 250 * time.Millisecond
+
+// checkIDs ends the session if a topic has been replaced, and reports whether it has done so. Clients never follow a name
+// to another topic, and the next session checks the state again.
+func (a *App) checkIDs(ctx context.Context, existing kadm.TopicDetails) (ended bool, err error) {
+	layout := a.layout.Load()
+	for topic, id := range layout.ids {
+		if !isReplaced(existing, topic, shortID(id)) {
+			continue
+		}
+		s, err := follow.Describe(ctx, a.setup, a.cursorAt(topic, nil)) // one broker may be behind
+		if err != nil {
+			return false, err
+		}
+		internal := layout.changelogs[topic] > 0 || layout.repartition[topic]
+		if s.ID.Differs(id) || !s.Exists() && internal {
+			a.abandon(ctx, topic, internal)
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+// abandon ends the session because a topic is gone.
+func (a *App) abandon(ctx context.Context, topic string, internal bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if internal {
+		a.fail(fmt.Errorf(`streams: the internal topic %s was deleted: restore it, or run "gregor streams reset %s"`,
+			topic, a.config.ApplicationID))
+		return
+	}
+	for _, t := range a.tasks {
+		delete(t.queues, partition{topic, t.id.Partition})
+	}
+	a.commitAndFail(ctx, fmt.Errorf("%w: topic %s has a new id", errRejoin, topic))
 }
 
 // requestTopicCheck triggers a check of the source topics.
@@ -71,11 +129,24 @@ func (a *App) requestTopicCheck() {
 
 // checkTopics updates the topic layout, and rejoins the group if the source topics have changed.
 func (a *App) checkTopics(ctx context.Context) error {
-	next, err := newTopicLayout(ctx, a.admin, a.topology, a.config)
+	existing, err := a.admin.ListTopics(ctx)
 	if err != nil {
 		return err
 	}
+	if ended, err := a.checkIDs(ctx, existing); ended || err != nil {
+		return err
+	}
+	next, err := planTopics(a.topology, a.config, existing)
+	if err != nil {
+		return err
+	}
+	if err := next.complete(ctx, a.admin, existing, a.topology, a.config); err != nil {
+		return err
+	}
 	before := a.layout.Load()
+	for topic := range next.ids { // only checkIDs may notice a new id
+		next.ids[topic] = cmp.Or(before.ids[topic], next.ids[topic])
+	}
 	if next.equal(before) {
 		return nil
 	}
@@ -119,6 +190,7 @@ func (a *App) removeDeletedInputs(ctx context.Context) {
 				delete(t.queues, p)
 			}
 		}
+		t.sortInputs()
 		if len(t.queues) == 0 {
 			finished = append(finished, t)
 		}
@@ -146,7 +218,7 @@ func (a *App) extend(ctx context.Context, t *runningTask, inputs ...partition) {
 	var added []partition
 	for _, p := range inputs {
 		if t.queues[p] == nil {
-			t.queues[p] = newQueue()
+			t.queues[p] = newQueue(p)
 			added = append(added, p)
 		}
 	}
@@ -157,45 +229,9 @@ func (a *App) extend(ctx context.Context, t *runningTask, inputs ...partition) {
 		a.fail(err)
 		return
 	}
-	a.deliverEarly(t)
-}
-
-// early holds the records that were fetched from an input partition while its task was still starting.
-type early struct {
-	records []*kgo.Record
-	paused  bool
-	end     int64 // see inputQueue
-}
-
-// keepEarly buffers a record for a task that is still starting, and pauses fetching if too many have accumulated.
-func (a *App) keepEarly(p partition, r *kgo.Record) {
-	e := a.early[p]
-	if e == nil {
-		e = &early{}
-		a.early[p] = e
-	}
-	e.records = append(e.records, r)
-	if !e.paused && len(e.records) > maxBufferedRecords {
-		e.paused = true
-		a.client.PauseFetchPartitions(map[string][]int32{p.topic: {p.number}})
-	}
-}
-
-// deliverEarly passes the records that keepEarly has buffered to their task, once the task is ready.
-func (a *App) deliverEarly(t *runningTask) {
-	for p, q := range t.queues {
-		e := a.early[p]
-		if e == nil {
-			continue
-		}
-		q.paused, q.end = e.paused, e.end
-		q.setFirst(e.records)
-		for _, r := range e.records {
-			t.take(p, r)
-		}
-		t.pauseOrResume(a, p)
-		delete(a.early, p)
-	}
+	a.fail(a.place(ctx, t, added))
+	t.sortInputs()
+	a.deliverEarly(ctx, t)
 }
 
 // resume resumes fetching a partition when its task stops or restarts. The client remembers paused partitions, so

@@ -38,10 +38,16 @@ func (e transactionError) Unwrap() error { return e.error }
 // main loop then aborts the transaction and restarts the tasks. Otherwise, or if commits have been failing for too
 // long, abortOn returns err.
 func (a *App) abortOn(err error) error {
+	if a.isolateRejection(err) {
+		a.aborted = true
+		return nil
+	}
 	if !a.config.ExactlyOnce || !errors.As(err, &transactionError{}) || !isTransient(err) {
 		return err
 	}
 	a.aborted = true
+	a.logger.Warn("aborting the transaction: the tasks restart from the last commit", "error", err)
+	a.fitTransactionTimeout()
 	return a.postponeCommit(err)
 }
 
@@ -92,7 +98,7 @@ func (a *App) setTransactionalID() error {
 // newProducer creates a producer and begins a transaction. This aborts the open transaction of an earlier producer with
 // the same transactional ID.
 func (a *App) newProducer(ctx context.Context) error {
-	opts := append(a.producerOptions(), kgo.TransactionalID(a.transactionalID), kgo.TransactionTimeout(a.config.transactionTimeout()))
+	opts := append(a.producerOptions(), kgo.TransactionalID(a.transactionalID), kgo.TransactionTimeout(a.transactionTimeout))
 	if a.addsOffsets {
 		versions := kversion.Stable()
 		versions.SetMaxKeyVersion(int16(kmsg.TxnOffsetCommit), 4) // later versions need transaction version 2
@@ -102,7 +108,7 @@ func (a *App) newProducer(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	a.producer = producer
+	a.producer, a.busyAtCommit = producer, a.counts.busy
 	for {
 		if _, _, err = producer.ProducerID(ctx); err == nil {
 			err = producer.BeginTransaction()
@@ -121,9 +127,18 @@ func (a *App) newProducer(ctx context.Context) error {
 	return nil
 }
 
-// transactionTimeout is how long a transaction may stay open before the broker aborts it. Other instances may have to
-// wait that long to take over the tasks of a crashed instance.
-func (c Config) transactionTimeout() time.Duration { return c.CommitInterval + 10*time.Second }
+// maxTransactionTimeout is the default of the broker's transaction.max.timeout.ms.
+const maxTransactionTimeout = 15 * time.Minute
+
+// fitTransactionTimeout raises the timeout if processing has used it up. One record can cause any amount of work, for
+// example by closing many windows, and the next attempt would fail in the same way.
+func (a *App) fitTransactionTimeout() {
+	needed := min(2*(a.counts.busy-a.busyAtCommit)-a.config.CommitInterval, maxTransactionTimeout)
+	if needed > a.transactionTimeout {
+		a.transactionTimeout = needed
+		a.logger.Warn("processing has outlasted the transaction: raising Config.TransactionTimeout", "to", needed)
+	}
+}
 
 // closeProducer aborts the current transaction, so that other instances do not have to wait for it to time out.
 func (a *App) closeProducer() {
@@ -135,10 +150,18 @@ func (a *App) closeProducer() {
 	a.producer.Close()
 }
 
+// endWrites makes sure that no record of the current tasks reaches a changelog while their successors restore it.
+func (a *App) endWrites(ctx context.Context) error {
+	if !a.config.ExactlyOnce {
+		return a.producer.Flush(ctx)
+	}
+	a.producer.Close()
+	return a.newProducer(ctx)
+}
+
 // restartTasks aborts the current transaction and restarts all tasks from the last commit.
 func (a *App) restartTasks(ctx context.Context) error {
-	a.producer.Close()
-	if err := a.newProducer(ctx); err != nil {
+	if err := a.endWrites(ctx); err != nil {
 		return err
 	}
 	inputs, positions := map[string][]int32{}, map[string]map[int32]kgo.EpochOffset{}
@@ -168,7 +191,7 @@ func (a *App) restartTasks(ctx context.Context) error {
 // and begins the next transaction. If it returns errPostponed, the transaction is still open.
 func (a *App) endTransaction(ctx context.Context, offsets *kmsg.OffsetCommitRequest) (deleted map[string]bool, err error) {
 	// Don't cancel the requests when the app stops, because that would leave their outcome unknown.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), a.config.transactionTimeout())
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), a.transactionTimeout)
 	defer cancel()
 	if len(offsets.Topics) > 0 {
 		topics, err := a.addOffsetsToTransaction(ctx, offsets)

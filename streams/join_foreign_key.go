@@ -81,7 +81,7 @@ func joinForeign[K, V, FK, FV, R any](left *Table[K, V], right *Table[FK, FV], f
 	b.requireCopartitioning(right.node, arrived)
 
 	j.store = b.nodeNameWithSuffix(o.name, "-subscription-store", foreignPrefix+"SUBSCRIPTION-STATE-STORE-")
-	addSubscriptionStore(b, j.store)
+	addSubscriptionStore(b, j.store, formatOf("subscription store", j.foreignKeys, j.keys))
 	receive := j.addReceive(b, b.nodeNameWithSuffix(o.name, "-subscription-receive", foreignPrefix+"SUBSCRIPTION-PROCESSOR-"), arrived)
 	lookUp := j.addLookUp(b, b.nodeNameWithSuffix(o.name, "-subscription-join-foreign", foreignPrefix+"SUBSCRIPTION-PROCESSOR-"), receive)
 	changed := j.addRespondToAll(b, b.nodeNameWithSuffix(o.name, "-foreign-join-subscription", foreignPrefix+"SUBSCRIPTION-PROCESSOR-"))
@@ -188,8 +188,8 @@ type subscriptionStore struct {
 	log  changelog
 }
 
-func addSubscriptionStore(b *Builder, name string) {
-	n := &storeNode{name: name, logged: true, backend: b.backend, stateType: reflect.TypeFor[*subscriptionStore]()}
+func addSubscriptionStore(b *Builder, name string, format stateFormat) {
+	n := &storeNode{name: name, format: format, logged: true, backend: b.backend, stateType: reflect.TypeFor[*subscriptionStore]()}
 	n.open = func(t *streamTask) any {
 		s := &subscriptionStore{rows: t.openKeyValue(n)}
 		s.log = t.changelogOf(n, func(m engine.Message) error {
@@ -202,6 +202,7 @@ func addSubscriptionStore(b *Builder, name string) {
 }
 
 func (s *subscriptionStore) put(key, value []byte, at int64) {
+	s.log.admit(key, value, at)
 	s.rows.Put(key, value)
 	s.log.write(key, value, at)
 }

@@ -13,6 +13,7 @@ import (
 
 // JoinStreamTable joins each record of a stream with the table row that has the same key (KStream.join with a KTable).
 // Records with a null value or without a matching row are dropped. Updates to the table do not produce results.
+// If a record and an update have the same timestamp, the update comes first.
 //
 // If the table is versioned, the join uses the row that was valid at the record's timestamp; see also [WithJoinGrace].
 func JoinStreamTable[K, V, T, R any](s *Stream[K, V], t *Table[K, T], f func(k K, v V, row T) R, opts ...Option) *Stream[K, R] {
@@ -96,6 +97,12 @@ func joinTable[K, V, T, R any](given *Stream[K, V], table *Table[K, T], left boo
 		stores = append(stores[:len(stores):len(stores)], buffer)
 	}
 	b.requireCopartitioning(s.node, table.node)
+	for _, source := range sourcesOf(table.node) {
+		source.fillsTable = true
+	}
+	for _, source := range sourcesOf(s.node) {
+		source.looksUp = true
+	}
 	n := addNode(b, name, []*node{s.node}, stores, func(t *streamTask, out *forwarder[K, R]) func(*rec[K, V]) {
 		l := lookup[K, V, K, T, R]{task: t, left: left, join: f, rows: rows.open(t), out: out, nulls: nullsOf[R]()}
 		l.key = func(r *rec[K, V]) opt[K] { return r.key }
@@ -108,6 +115,10 @@ func joinTable[K, V, T, R any](given *Stream[K, V], table *Table[K, T], left boo
 		}
 		state := stateOf[*graceBuffer[K, V]](t, buffer)
 		grace := o.grace.Milliseconds()
+		t.advances = append(t.advances, func(to int64) {
+			*state.observed = max(*state.observed, to)
+			state.evict(grace, l.do)
+		})
 		return func(r *rec[K, V]) {
 			if !l.usable(r) {
 				return
@@ -171,6 +182,7 @@ type graceBuffer[K, V any] struct {
 func addGraceBuffer[K, V any](b *Builder, name string, keys serde.Serde[K], values serde.Serde[V]) {
 	keys, values = requireSerde(b, keys, "the buffer "+name), requireSerde(b, values, "the buffer "+name)
 	n := &storeNode{name: name, logged: true, backend: b.backend, stateType: reflect.TypeFor[*graceBuffer[K, V]]()}
+	n.format = formatOf("join buffer", keys, values)
 	n.open = func(t *streamTask) any {
 		s := &graceBuffer[K, V]{task: t, keys: keys, values: values, rows: t.openKeyValue(n), observed: t.numberOf(n, "observed", -1), seq: t.numberOf(n, "seq", 0)}
 		s.log = t.changelogOf(n, s.restore)
@@ -202,6 +214,7 @@ func (s *graceBuffer[K, V]) put(r *rec[K, V], grace int64) bool {
 	in := s.task.origin()
 	buffered := layout.Buffered{Time: r.time, Offset: in.Offset, Partition: in.Partition, Topic: in.Topic, Headers: r.headers, New: encode(s.values, r.value)}
 	value := buffered.Append(nil, 0)
+	s.log.admit(key, value, engine.NoTimestamp)
 	s.rows.Put(key, value)
 	s.log.write(key, value, engine.NoTimestamp)
 	return true
@@ -219,7 +232,8 @@ func (s *graceBuffer[K, V]) evict(grace int64, do func(*rec[K, V])) {
 		if err != nil {
 			must(fmt.Errorf("decode buffered record: %w", err))
 		}
-		r := &rec[K, V]{decode(s.keys, nullsOf[K](), k), decode(s.values, nullsOf[V](), buffered.New), buffered.Time, buffered.Headers}
+		r := &rec[K, V]{decode(s.keys, nullsOf[K](), k), decodeRow(&s.log, s.values, nullsOf[V](), buffered.New),
+			buffered.Time, buffered.Headers}
 		s.task.passOn(&buffered, func() { do(r) })
 		s.rows.Put(key, nil)
 		s.log.write(key, nil, engine.NoTimestamp)

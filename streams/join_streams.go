@@ -148,6 +148,7 @@ type joinBufferStore[K, V any] struct {
 func addJoinBufferStore[K, V any](b *Builder, name string, keys serde.Serde[K], values serde.Serde[V], retention int64) {
 	expiry := store.Expiry{Retention: retention, Exactly: !b.segmentedExpiry}
 	n := &storeNode{name: name, logged: true, windowed: true, uniqueKeys: true, retention: retention, backend: b.backend, stateType: reflect.TypeFor[*joinBufferStore[K, V]]()}
+	n.format = formatOf("join store", keys, values)
 	n.open = func(t *streamTask) any {
 		s := &joinBufferStore[K, V]{keys: keys, values: values, rows: t.openWindow(n, expiry, false), nullsCount: !b.segmentedExpiry,
 			seq: t.numberOf(n, "seq", 0)}
@@ -159,7 +160,7 @@ func addJoinBufferStore[K, V any](b *Builder, name string, keys serde.Serde[K], 
 
 func (s *joinBufferStore[K, V]) restore(m engine.Message) error {
 	key, start, seq, err := layout.ParseWindowKey(m.Key)
-	if err == nil && m.Value != nil {
+	if err == nil && (m.Value != nil || s.nullsCount) {
 		s.rows.Put(key, start, seq, m.Value)
 		*s.seq = int64(seq)
 	}
@@ -172,10 +173,12 @@ func (s *joinBufferStore[K, V]) put(r *rec[K, V]) {
 	*s.seq = (*s.seq + 1) & math.MaxInt32
 	seq := int32(*s.seq)
 	key, value := encode(s.keys, r.key), encode(s.values, r.value)
+	logged := layout.WindowKey(key, r.time, seq)
+	s.log.admit(logged, value, r.time, r.headers...)
 	if value != nil || s.nullsCount {
 		s.rows.Put(key, r.time, seq, value) // a null value only advances the store's time
 	}
-	s.log.write(layout.WindowKey(key, r.time, seq), value, r.time, r.headers...)
+	s.log.write(logged, value, r.time, r.headers...)
 }
 
 // addJoinWindow adds the node that stores the records from one side, so that the other side can find them.
@@ -197,16 +200,17 @@ func addJoinWindow[K, V any](b *Builder, name string, parent *node, storeName st
 type unmatchedRecords struct {
 	rows     store.KeyValue // layout.UnmatchedKey -> layout.AppendUnmatched
 	log      changelog
-	observed int64 // stream time
-	lowest   int64
+	observed *int64 // stream time; nil until the first side starts
+	lowest   *int64
 	scanned  bool  // false after a restart, when lowest does not reflect the rows yet
 	next     int64 // wall clock time of the next check for closed windows
 }
 
 func addUnmatchedStore(b *Builder, name string) {
 	n := &storeNode{name: name, logged: true, backend: b.backend, stateType: reflect.TypeFor[*unmatchedRecords]()}
+	n.format.Kind = "store of unmatched records"
 	n.open = func(t *streamTask) any {
-		s := &unmatchedRecords{rows: t.openKeyValue(n), observed: -1, lowest: math.MaxInt64}
+		s := &unmatchedRecords{rows: t.openKeyValue(n)}
 		s.log = t.changelogOf(n, s.restore)
 		return s
 	}
@@ -221,6 +225,7 @@ func (s *unmatchedRecords) restore(m engine.Message) error {
 
 func (s *unmatchedRecords) add(key []byte, left bool, value []byte, at int64) {
 	row := layout.AppendUnmatched(s.rows.Get(key), left, value)
+	s.log.admit(key, row, at)
 	s.rows.Put(key, row)
 	s.log.write(key, row, at)
 }
@@ -255,6 +260,11 @@ func startSide[K, V, V2, R, L, M any](s *joinSide[K, V, V2, R], out *forwarder[K
 	if j.unmatchedStore != "" {
 		s.unmatched = stateOf[*unmatchedRecords](s.task, j.unmatchedStore)
 	}
+	if u := s.unmatched; u != nil && u.observed == nil {
+		u.observed, _ = s.task.operatorTime(j.unmatchedStore, -1)
+		u.lowest, _ = s.task.operatorTime(j.unmatchedStore+"/lowest", math.MaxInt64)
+		s.task.advances = append(s.task.advances, s.advance)
+	}
 	ls, rs := nullsOf[L](), nullsOf[M]()
 	s.unmatchedResult = func(left bool, key opt[K], value []byte) opt[R] {
 		if left {
@@ -267,7 +277,7 @@ func startSide[K, V, V2, R, L, M any](s *joinSide[K, V, V2, R], out *forwarder[K
 
 func (s *joinSide[K, V, V2, R]) process(r *rec[K, V]) {
 	if s.unmatched != nil {
-		s.unmatched.observed = max(s.unmatched.observed, r.time)
+		*s.unmatched.observed = max(*s.unmatched.observed, r.time)
 	}
 	if s.outer && !r.key.ok && r.value.ok {
 		s.forward(r, r.value, opt[V2]{}, r.time)
@@ -277,7 +287,7 @@ func (s *joinSide[K, V, V2, R]) process(r *rec[K, V]) {
 		s.task.drop()
 		return
 	}
-	if s.unmatched != nil && r.time == s.unmatched.observed { // only records that advance stream time can close windows
+	if s.unmatched != nil && r.time == *s.unmatched.observed { // only records that advance stream time can close windows
 		s.sendUnmatched(r)
 	}
 	key := encoded(s.keys, r.key.v)
@@ -288,16 +298,16 @@ func (s *joinSide[K, V, V2, R]) process(r *rec[K, V]) {
 				s.unmatched.remove(k, r.time)
 			}
 		}
-		s.forward(r, r.value, decode(s.other.values, s.otherNulls, p.Value), max(r.time, p.Start))
+		s.forward(r, r.value, decodeRow(&s.other.log, s.other.values, s.otherNulls, p.Value), max(r.time, p.Start))
 	}
 	if len(partners) > 0 || !s.outer {
 		return
 	}
-	if r.time+s.after < s.unmatched.observed {
+	if r.time+s.after < *s.unmatched.observed {
 		s.forward(r, r.value, opt[V2]{}, r.time) // too late for any match
 		return
 	}
-	s.unmatched.lowest = min(s.unmatched.lowest, r.time)
+	*s.unmatched.lowest = min(*s.unmatched.lowest, r.time)
 	s.unmatched.add(layout.UnmatchedKey(r.time, s.left, key), s.left, encode(s.values, r.value), r.time)
 }
 
@@ -311,18 +321,28 @@ func (s *joinSide[K, V, V2, R]) forward(r *rec[K, V], this opt[V], other opt[V2]
 func (s *joinSide[K, V, V2, R]) sendUnmatched(r *rec[K, V]) {
 	u := s.unmatched
 	switch {
-	case u.lowest < math.MaxInt64 && u.lowest+s.after+s.grace >= u.observed || s.task.now < u.next:
+	case *u.lowest < math.MaxInt64 && *u.lowest+s.after+s.grace >= *u.observed || s.task.now < u.next:
 		return
-	case u.lowest == math.MaxInt64 && (u.scanned || s.after+s.grace == 0):
+	case *u.lowest == math.MaxInt64 && (u.scanned || s.after+s.grace == 0):
 		// After a scan, u.lowest == math.MaxInt64 means that the store is empty. After a restart, it means that the
 		// store has not been scanned yet. In that case, Java scans the store only if after+grace is not 0, and this
 		// code does the same. (In Java, adding after+grace to the maximum time overflows, which makes it look as if a
 		// window had closed.)
 		return
 	}
+	s.scanUnmatched(r)
+}
+
+func (s *joinSide[K, V, V2, R]) advance(to int64) {
+	*s.unmatched.observed = max(*s.unmatched.observed, to)
+	s.scanUnmatched(&rec[K, V]{time: s.task.streamTime})
+}
+
+func (s *joinSide[K, V, V2, R]) scanUnmatched(r *rec[K, V]) {
+	u := s.unmatched
 	u.scanned = true
 	u.next = s.task.now + s.task.config.EmitInterval.Milliseconds()
-	u.lowest = math.MaxInt64
+	*u.lowest = math.MaxInt64
 	leftOpen, rightOpen := false, false
 	for key, row := range u.rows.Range(nil, nil, false) {
 		time, left, k, err := layout.ParseUnmatchedKey(key)
@@ -333,13 +353,13 @@ func (s *joinSide[K, V, V2, R]) sendUnmatched(r *rec[K, V]) {
 		if left == s.left {
 			wait = s.after
 		}
-		open := time+wait+s.grace >= u.observed
+		open := time+wait+s.grace >= *u.observed
 		typed := decode(s.keys, nulls[K]{}, k)
 		for _, v := range values {
 			// u.lowest becomes the timestamp of the record at which the scan stops. The timestamp of the first
 			// remaining record would be more precise, but then results would be emitted at different times than in
 			// Java.
-			if u.lowest = time; leftOpen && rightOpen {
+			if *u.lowest = time; leftOpen && rightOpen {
 				return // no later record can have a closed window
 			}
 			if open {

@@ -1,6 +1,7 @@
 package streams
 
 import (
+	"fmt"
 	"io"
 
 	"github.com/gregorhq/gregor/streams/internal/store"
@@ -16,15 +17,15 @@ type StoreBackend interface {
 }
 
 // WithDefaultBackend sets the [StoreBackend] of all stores that do not set one themselves, including those that joins
-// create (Java's dsl.store.suppliers.class). By default, stores are in memory. Global stores, stores that use
-// [KVStore.WithLRU] and suppression buffers are always in memory.
+// create (Java's dsl.store.suppliers.class). By default, stores are in memory. Stores that use [KVStore.WithLRU] and
+// suppression buffers are always in memory. A global store is on disk only if it sets a backend itself.
 func WithDefaultBackend(backend StoreBackend) BuilderOption {
 	return func(b *Builder) { b.backend = backend }
 }
 
 // backendOf returns the backend of a store, or nil if the store is in memory.
 func (n *storeNode) backendOf() StoreBackend {
-	if n.global {
+	if n.global && !n.ownBackend {
 		return nil
 	}
 	return n.backend
@@ -34,19 +35,44 @@ func (n *storeNode) backendOf() StoreBackend {
 // needs it.
 func (t *streamTask) databaseFor(n *storeNode) store.Database {
 	backend := n.backendOf()
-	if backend == nil {
+	if backend == nil || n.global && t.config.StateDir == "" {
 		return nil
 	}
 	if t.db == nil {
-		db, err := backend.OpenDatabase(t.config.StateDir)
+		open := backend.OpenDatabase
+		if t.config.openDatabase != nil {
+			open = t.config.openDatabase
+		}
+		db, err := open(t.config.StateDir)
 		must(err)
 		t.db = db
 	}
 	return t.db
 }
 
+// The layouts of a store's rows in a database. The numbers are stored.
+const keyValueRows, versionedRows, spanRows, indexedSpanRows = 1, 2, 3, 4
+
+func spanLayout(timeIndex bool) int64 {
+	if timeIndex {
+		return indexedSpanRows
+	}
+	return spanRows
+}
+
+// requireLayout fails with [store.ErrFormat] if the store had another layout, for example before a deploy gave it a
+// history. The app then restores the rows from the changelog, whose format is the same.
+func requireLayout(db store.Database, n *storeNode, layout int64) {
+	saved := db.Number(n.name, "layout", 0)
+	if *saved != 0 && *saved != layout {
+		must(fmt.Errorf("%w: store %s", store.ErrFormat, n.name))
+	}
+	*saved = layout
+}
+
 func (t *streamTask) openKeyValue(n *storeNode) store.KeyValue {
 	if db := t.databaseFor(n); db != nil {
+		requireLayout(db, n, keyValueRows)
 		return db.KeyValue(n.name)
 	}
 	return store.NewKeyValue()
@@ -64,6 +90,7 @@ func (t *streamTask) openSupplied(n *storeNode, open func(TaskID, string) (Bytes
 
 func (t *streamTask) openVersioned(n *storeNode, history int64) store.Versioned {
 	if db := t.databaseFor(n); db != nil {
+		requireLayout(db, n, versionedRows)
 		return db.Versioned(n.name, history)
 	}
 	return store.NewVersioned(history)
@@ -71,6 +98,7 @@ func (t *streamTask) openVersioned(n *storeNode, history int64) store.Versioned 
 
 func (t *streamTask) openWindow(n *storeNode, e store.Expiry, timeIndex bool) store.Window {
 	if db := t.databaseFor(n); db != nil {
+		requireLayout(db, n, spanLayout(timeIndex))
 		return db.Window(n.name, e, timeIndex)
 	}
 	return store.NewWindow(e, timeIndex)
@@ -78,6 +106,7 @@ func (t *streamTask) openWindow(n *storeNode, e store.Expiry, timeIndex bool) st
 
 func (t *streamTask) openSession(n *storeNode, e store.Expiry, timeIndex bool) store.Session {
 	if db := t.databaseFor(n); db != nil {
+		requireLayout(db, n, spanLayout(timeIndex))
 		return db.Session(n.name, e, timeIndex)
 	}
 	return store.NewSession(e, timeIndex)
@@ -140,7 +169,7 @@ func (t *streamTask) beginRestore() error {
 // usesStateDir reports whether any store keeps its rows in the state directory.
 func (t *Topology) usesStateDir() bool {
 	for _, s := range t.stores {
-		if s.backendOf() != nil {
+		if s.backendOf() != nil && !s.global {
 			return true
 		}
 	}

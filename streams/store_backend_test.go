@@ -103,7 +103,7 @@ func TestStateDirOfDeletedChangelogIsDiscarded(t *testing.T) {
 	if r, err := c.admin.DeleteTopic(t.Context(), "app-words-changelog"); err != nil || r.Err != nil {
 		t.Fatal(err, r.Err)
 	}
-	c.run(streams.Config{StateDir: stateDir}, wordCountOnDisk)
+	c.run(streams.Config{StateDir: stateDir, AllowStateChanges: []string{"words"}}, wordCountOnDisk)
 	c.send("lines", "k", "b", 101)
 	c.send("lines", "k", "a", 102)
 	c.flush()

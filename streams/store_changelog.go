@@ -1,12 +1,16 @@
 package streams
 
 import (
+	"fmt"
+
 	"github.com/gregorhq/gregor/streams/internal/engine"
+	"github.com/gregorhq/gregor/streams/serde"
 )
 
 // changelog writes a store's changes to its changelog topic.
 type changelog struct {
 	task  *streamTask
+	store string
 	topic string // "" if the store has no changelog
 }
 
@@ -14,7 +18,7 @@ type changelog struct {
 // the changelog topic.
 func (t *streamTask) changelogOf(n *storeNode, restore func(engine.Message) error) changelog {
 	if !n.logged {
-		return changelog{task: t}
+		return changelog{task: t, store: n.name}
 	}
 	topic := t.changelog(n)
 	t.restores[topic] = restore
@@ -22,9 +26,32 @@ func (t *streamTask) changelogOf(n *storeNode, restore func(engine.Message) erro
 		t.inDatabase[topic] = true
 	}
 	if n.changelog != "" {
-		return changelog{task: t} // the source topic already contains every change
+		return changelog{task: t, store: n.name} // the source topic already contains every change
 	}
-	return changelog{t, topic}
+	return changelog{t, n.name, topic}
+}
+
+// admit fails the current node if the changelog would reject a row. A store calls it before it changes anything.
+func (c changelog) admit(key, value []byte, time int64, headers ...Header) {
+	if c.topic != "" {
+		c.task.admit(c.topic, sizeOf(key, value, headers), time)
+	}
+}
+
+// decodeRow is like decode, for a value from the changelog's store.
+func decodeRow[T any](c *changelog, s serde.Serde[T], n nulls[T], b []byte) opt[T] {
+	if b == nil {
+		return opt[T]{}
+	}
+	v, err := s.Decode(b)
+	if err == nil {
+		return n.some(v)
+	}
+	err = fmt.Errorf(`decode a row of store %s: %w; use the serde that wrote it, or run "gregor streams reset"`, c.store, err)
+	if !allows(c.task.config.AllowStateChanges, c.store) {
+		err = notTheRecord{err}
+	}
+	panic(nodeError{err, decoding})
 }
 
 func (c changelog) write(key, value []byte, time int64, headers ...Header) {

@@ -8,7 +8,8 @@ func AddReadOnlyStore[K, V any](b *Builder, topic Topic[K, V], rows KVStore[K, V
 		b.fail("a read-only store needs a name")
 		return
 	}
-	TableFrom(b, topic, append(opts, rows)...)
+	table := TableFrom(b, topic, append(opts, rows)...)
+	table.node.parents[0].fillsTable = true
 	if s := b.stores[rows.name]; s != nil {
 		s.changelog, s.logged = topic.name, true
 	}

@@ -228,6 +228,7 @@ func (s KVStore[K, V]) addTo(b *Builder, name, where string) {
 		b.fail("store %s cannot combine WithHistory with WithLRU or WithSupplier", name)
 	}
 	n := &storeNode{name: name, logged: !s.unlogged, position: where, stateType: reflect.TypeFor[*typedKV[K, V]](), backend: s.backendOr(b)}
+	n.format, n.ownBackend = formatOf("key-value store", keys, values), s.backend != nil
 	if s.maxRows > 0 || s.supplier != nil {
 		n.backend = nil
 	}
@@ -248,6 +249,11 @@ func (s KVStore[K, V]) addTo(b *Builder, name, where string) {
 			})
 		default:
 			state.rows = t.openKeyValue(n)
+		}
+		if n.global && s.versioned {
+			state.history = store.SharedVersioned(state.history, &t.globalLock)
+		} else if n.global {
+			state.rows = store.Shared(state.rows, &t.globalLock)
 		}
 		state.log = t.changelogOf(n, state.restore)
 		state.cache = newRecordCache[K, V](t, s.cached && !s.versioned, &state.log)
@@ -304,7 +310,7 @@ func (s *typedKV[K, V]) version(v store.Version, ok bool) timestamped[V] {
 	if !ok {
 		return timestamped[V]{}
 	}
-	return timestamped[V]{decode(s.values, s.nulls, v.Value), v.Time}
+	return timestamped[V]{decodeRow(&s.log, s.values, s.nulls, v.Value), v.Time}
 }
 
 func (s *typedKV[K, V]) row(b []byte) timestamped[V] {
@@ -312,7 +318,7 @@ func (s *typedKV[K, V]) row(b []byte) timestamped[V] {
 		return timestamped[V]{}
 	}
 	time, value, _ := s.format.parse(b)
-	return timestamped[V]{decode(s.values, s.nulls, value), time}
+	return timestamped[V]{decodeRow(&s.log, s.values, s.nulls, value), time}
 }
 
 // headers returns the headers of a row.
@@ -328,6 +334,7 @@ func (s *typedKV[K, V]) headers(key K) []Header {
 // In a versioned store, kept and latest come from [store.Versioned].Put.
 func (s *typedKV[K, V]) put(key K, value opt[V], time, at int64, headers ...Header) (kept, latest bool) {
 	k, v := encoded(s.keys, key), encode(s.values, value)
+	s.log.admit(k, v, time, headers...)
 	if s.history != nil {
 		kept, latest = s.history.Put(k, v, time)
 		s.log.write(k, v, time) // including updates that are too old to be stored, as in Java

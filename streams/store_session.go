@@ -137,6 +137,7 @@ func (s SessionStore[K, V]) addTo(b *Builder, name, where string, retention, ext
 	retention = max(retention, s.retention.Milliseconds())
 	n := &storeNode{name: name, logged: !s.unlogged, windowed: true, retention: retention, position: where,
 		stateType: reflect.TypeFor[*typedSessions[K, V]](), backend: s.backendOr(b)}
+	n.format = formatOf("session store", keys, values)
 	n.open = func(t *streamTask) any {
 		state := &typedSessions[K, V]{keys: keys, values: values, nulls: nullsOf[V](), format: t.formatOf(n, s.headers), rows: t.openSession(n, expiry, timeIndex)}
 		state.log = t.changelogOf(n, state.restore)
@@ -175,6 +176,7 @@ func (s *typedSessions[K, V]) restore(m engine.Message) error {
 func (s *typedSessions[K, V]) put(key K, start, end int64, value opt[V], at int64, headers ...Header) {
 	k, v := encoded(s.keys, key), encode(s.values, value)
 	logged := layout.SessionKey(k, start, end)
+	s.log.admit(logged, v, at, headers...)
 	var was opt[V]
 	if s.cache != nil && !s.cache.has(logged) {
 		was = s.value(s.rows.Get(k, start, end))
@@ -193,7 +195,7 @@ func (s *typedSessions[K, V]) get(key K, start, end int64) opt[V] {
 
 func (s *typedSessions[K, V]) value(b []byte) opt[V] {
 	_, value := s.format.parseTimeless(b)
-	return decode(s.values, s.nulls, value)
+	return decodeRow(&s.log, s.values, s.nulls, value)
 }
 
 // headers returns the headers of a session.

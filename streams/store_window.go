@@ -145,6 +145,7 @@ func (s WindowStore[K, V]) addTo(b *Builder, name, where string, retention, extr
 	retention = max(retention, s.retention.Milliseconds())
 	n := &storeNode{name: name, logged: !s.unlogged, windowed: true, retention: retention, position: where,
 		stateType: reflect.TypeFor[*typedWindows[K, V]](), backend: s.backendOr(b)}
+	n.format = formatOf("window store", keys, values)
 	n.open = func(t *streamTask) any {
 		state := &typedWindows[K, V]{keys: keys, values: values, nulls: nullsOf[V](), format: t.formatOf(n, s.headers), rows: t.openWindow(n, expiry, timeIndex)}
 		state.log = t.changelogOf(n, state.restore)
@@ -194,7 +195,7 @@ func (s *typedWindows[K, V]) row(b []byte) timestamped[V] {
 		return timestamped[V]{}
 	}
 	time, value, _ := s.format.parse(b)
-	return timestamped[V]{decode(s.values, s.nulls, value), time}
+	return timestamped[V]{decodeRow(&s.log, s.values, s.nulls, value), time}
 }
 
 // headers returns the headers of a window.
@@ -207,6 +208,7 @@ func (s *typedWindows[K, V]) headers(key K, start int64) []Header {
 func (s *typedWindows[K, V]) put(key K, start, end int64, value timestamped[V], at int64, headers ...Header) {
 	k, v := encoded(s.keys, key), encode(s.values, value.opt)
 	logged := layout.WindowKey(k, start, 0)
+	s.log.admit(logged, v, value.time, headers...)
 	var was opt[V]
 	if s.cache != nil && !s.cache.has(logged) {
 		was = s.row(s.rows.Get(k, start)).opt

@@ -22,12 +22,16 @@ func (s *Stream[K, V]) to(topic Topic[K, V], target string, name func(Record[K, 
 		s.b.fail("topic %q has no serdes: pass them to NewTopic", topic.name)
 	}
 	n.start = func(t *streamTask, at *nodeInstance) {
+		bound := NewTopic("", topic.keys, topic.values) // the last destination, with its serdes
 		connect(s.node, at, func(r *rec[K, V]) {
-			m := engine.Message{Topic: name(r.toRecord()), Partition: -1, Key: encode(topic.keys, r.key), Value: encode(topic.values, r.value),
-				Timestamp: r.time, Headers: r.headers}
+			m := engine.Message{Topic: name(r.toRecord()), Timestamp: r.time, Headers: r.headers}
+			if m.Topic != bound.name {
+				bound = NewTopic(m.Topic, serde.ForTopic(topic.keys, m.Topic, true), serde.ForTopic(topic.values, m.Topic, false))
+			}
+			m.Key, m.Value = encodeOutput(t, bound.keys, r.key), encodeOutput(t, bound.values, r.value)
 			for _, p := range topic.partitions(t, r, m.Topic) {
 				m.Partition = int32(p)
-				t.out.Send(m)
+				t.send(m)
 			}
 		})
 	}
@@ -110,12 +114,12 @@ func addInternalTopic[K, V any](b *Builder, parents []*node, sink, source string
 			connect(p, at, func(r *rec[K, V]) {
 				m := engine.Message{Topic: name, Timestamp: r.time, Headers: r.headers}
 				m.Key, m.Value, m.Partition = write(r)
-				t.out.Send(m)
+				t.send(m)
 			})
 		}
 	}
 	b.add(n)
-	b.repartitions = append(b.repartitions, repartitionTopic{topic.name, partitions})
+	b.repartitions = append(b.repartitions, repartitionTopic{topic.name, partitions, formatOf("repartition topic", topic.keys, topic.values)})
 	s := &node{name: source, kind: sourceNode, topics: []string{topic.name}, internal: true, writer: n}
 	b.topics[topic.name] = s
 	s.start = func(t *streamTask, at *nodeInstance) { startSource(t, at, s.topics, true, topic) }

@@ -1,6 +1,7 @@
 package streams
 
 import (
+	"bytes"
 	"fmt"
 	"reflect"
 	"regexp"
@@ -78,12 +79,16 @@ func addSource[K, V any](b *Builder, name string, topics []string, topic Topic[K
 func startSource[K, V any](t *streamTask, at *nodeInstance, topics []string, internal bool, topic Topic[K, V]) {
 	out := forwarderOf[K, V](t, at.node)
 	keys, values := nullsOf[K](), nullsOf[V]()
-	s := &source{receive: func(m engine.Message) {
+	_, remoteKeys := topic.keys.(serde.Remote[K])
+	s := &source{node: at.node, ready: readiness(topic), receive: func(m engine.Message) {
 		defer at.recoverNode()
 		at.processed++
 		r := &rec[K, V]{time: m.Timestamp, headers: m.Headers}
 		r.key = decode(topic.keys, keys, m.Key)
 		r.value = decode(topic.values, values, m.Value)
+		if remoteKeys && at.node.joinsRepartitioned && !internal {
+			requireSameKey(t, m, encode(topic.keys, r.key))
+		}
 		if !setTimestamp(t, topic, r, m, at.node.global) {
 			return
 		}
@@ -108,6 +113,29 @@ func startSource[K, V any](t *streamTask, at *nodeInstance, topics []string, int
 	}
 }
 
+// readiness returns a function that reports whether a record can be decoded without waiting, or nil if all can.
+func readiness[K, V any](topic Topic[K, V]) func(key, value []byte) bool {
+	keys, _ := topic.keys.(serde.Remote[K])
+	values, _ := topic.values.(serde.Remote[V])
+	if keys == nil && values == nil {
+		return nil
+	}
+	return func(key, value []byte) bool {
+		keyReady := keys == nil || key == nil || keys.Ready(key)
+		valueReady := values == nil || value == nil || values.Ready(value)
+		return keyReady && valueReady
+	}
+}
+
+// requireSameKey stops the task if the app writes a key differently from the input's producer. The bytes choose the
+// partition, so records with equal keys would be in different tasks, and never be joined.
+func requireSameKey(t *streamTask, m engine.Message, own []byte) {
+	if !bytes.Equal(m.Key, own) && t.config.Partitions != nil && t.config.Partitions(m.Topic) > 1 {
+		must(notTheRecord{fmt.Errorf("the keys of %s have another schema than their serde writes, so a join with a "+
+			"repartitioned stream would miss rows: give the serde that schema, or select a plain key on both sides", m.Topic)})
+	}
+}
+
 // timestampOf returns a record's timestamp according to the topic's settings.
 func timestampOf[K, V any](t *streamTask, topic Topic[K, V], r *rec[K, V], name string) int64 {
 	at := r.time
@@ -128,7 +156,6 @@ func timestampOf[K, V any](t *streamTask, topic Topic[K, V], r *rec[K, V], name 
 
 // setTimestamp sets the timestamp of a record and advances stream time. It returns false if the record must be dropped.
 func setTimestamp[K, V any](t *streamTask, topic Topic[K, V], r *rec[K, V], m engine.Message, global bool) bool {
-	seen := t.partition[m.Topic]
 	if r.time = timestampOf(t, topic, r, m.Topic); r.time < 0 && topic.eventTime != nil {
 		t.drop()
 		return false
@@ -136,7 +163,12 @@ func setTimestamp[K, V any](t *streamTask, topic Topic[K, V], r *rec[K, V], m en
 	if r.time < 0 {
 		must(fmt.Errorf("invalid timestamp %d: use a timestamp extractor such as SkipOnInvalidTimestamp", r.time))
 	}
-	t.partition[m.Topic] = max(seen, r.time)
+	if !global && t.isFarAhead(r.time) {
+		must(fmt.Errorf("%w: %v, with a Config.MaxTimestampAhead of %v", ErrTimestampAhead, time.UnixMilli(r.time).UTC(), t.config.MaxTimestampAhead))
+	}
+	if seen, ok := t.partition[m.Topic]; !ok || r.time > seen {
+		t.partition[m.Topic] = r.time
+	}
 	if !global { // global tables do not advance stream time
 		t.streamTime = max(t.streamTime, r.time)
 	}

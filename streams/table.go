@@ -160,6 +160,7 @@ func (s *sourceTable[K, V]) start(parent *node) func(t *streamTask, at *nodeInst
 			kept, latest := state.put(r.key.v, r.value, r.time, r.time)
 			if !kept {
 				t.drop()
+				t.late()
 				return
 			}
 			if !state.cache.deferred(r.headers) {

@@ -57,8 +57,10 @@ func (t *Table[K, V]) Suppress(s Suppression, opts ...Option) *Table[K, V] {
 	n := &suppressedTable[K, V]{parent: t, store: storeName}
 	addBuffer(t.b, storeName, t.keys, t.values)
 	node := addNode(t.b, name, []*node{t.node}, []string{storeName}, func(task *streamTask, out *forwarder[K, change[V]]) func(*update[K, V]) {
-		p := &suppressor[K, V]{Suppression: s, wait: wait, task: task, out: out, observed: -1, name: name,
+		p := &suppressor[K, V]{Suppression: s, wait: wait, task: task, out: out, name: name,
 			state: stateOf[*suppressBuffer[K, V]](task, storeName)}
+		p.observed, _ = task.operatorTime(storeName, -1)
+		task.advances = append(task.advances, p.advance)
 		return p.process
 	})
 	return &Table[K, V]{t.b, node, t.keys, t.values, n}
@@ -130,6 +132,7 @@ type suppressBuffer[K, V any] struct {
 func addBuffer[K, V any](b *Builder, name string, keys serde.Serde[K], values serde.Serde[V]) {
 	keys, values = requireSerde(b, keys, "the buffer "+name), requireSerde(b, values, "the buffer "+name)
 	n := &storeNode{name: name, logged: true, stateType: reflect.TypeFor[*suppressBuffer[K, V]]()}
+	n.format = formatOf("suppression buffer", keys, values)
 	n.open = func(t *streamTask) any {
 		s := &suppressBuffer[K, V]{keys: keys, values: values, nulls: nullsOf[V](), rows: store.NewBuffer(), dirty: map[string]bool{}}
 		s.log = t.changelogOf(n, s.restore)
@@ -149,6 +152,19 @@ func (s *suppressBuffer[K, V]) restore(m engine.Message) error {
 		s.rows.Restore(time, m.Key, &record)
 	}
 	return err
+}
+
+// admit fails the current node if the changelog would reject a row at the next commit.
+func (s *suppressBuffer[K, V]) admit(key []byte, row *layout.Buffered) {
+	if len(row.Old)+len(row.New) <= ordinarySize {
+		return
+	}
+	logged := *row
+	logged.Prior = row.Old
+	if _, waiting := s.rows.Get(key); waiting != nil {
+		logged.Prior = waiting.Prior
+	}
+	s.log.admit(key, logged.Append(nil, 0), engine.NoTimestamp)
 }
 
 // bufferVersion is the header that gives the format version of the buffer's changelog records.
@@ -172,28 +188,35 @@ type suppressor[K, V any] struct {
 	task     *streamTask
 	out      *forwarder[K, change[V]]
 	state    *suppressBuffer[K, V]
-	observed int64
+	observed *int64
 	name     string
 }
 
 func (p *suppressor[K, V]) process(r *update[K, V]) {
-	p.observed = max(p.observed, r.time)
 	key := encoded(p.state.keys, r.key.v)
 	place := r.time
 	if p.closes {
 		place = any(r.key.v).(interface{ windowEnd() int64 }).windowEnd()
 	}
 	in := p.task.origin()
-	p.state.rows.Put(place, key, &layout.Buffered{Time: r.time, Offset: in.Offset, Partition: in.Partition, Topic: in.Topic,
-		Headers: r.headers, Old: encode(p.state.values, r.value.v.old), New: encode(p.state.values, r.value.v.new)})
+	row := &layout.Buffered{Time: r.time, Offset: in.Offset, Partition: in.Partition, Topic: in.Topic,
+		Headers: r.headers, Old: encode(p.state.values, r.value.v.old), New: encode(p.state.values, r.value.v.new)}
+	p.state.admit(key, row)
+	p.state.rows.Put(place, key, row)
 	p.state.dirty[string(key)] = true
-	for p.state.rows.FirstTime() <= p.observed-p.wait {
-		p.emit()
-	}
+	p.advance(r.time)
 	for p.full() {
 		if !p.buffer.EmitEarlyWhenFull {
 			must(fmt.Errorf("%s: suppression buffer is full: %d records, %d bytes: raise the limits in BufferConfig or set EmitEarlyWhenFull", p.name, p.state.rows.Len(), p.state.rows.Bytes()))
 		}
+		p.emit()
+	}
+}
+
+// advance moves the operator's time, and emits the rows that have waited long enough.
+func (p *suppressor[K, V]) advance(to int64) {
+	*p.observed = max(*p.observed, to)
+	for p.state.rows.FirstTime() <= *p.observed-p.wait {
 		p.emit()
 	}
 }
@@ -209,7 +232,8 @@ func (p *suppressor[K, V]) emit() {
 	r := w.Record
 	if r.New != nil || !p.closes { // skip a deletion if it is the final result: downstream never saw the row
 		u := &update[K, V]{decode(p.state.keys, nullsOf[K](), []byte(w.Key)), opt[change[V]]{change[V]{
-			new: decode(p.state.values, p.state.nulls, r.New), old: decode(p.state.values, p.state.nulls, r.Old), latest: true}, true},
+			new: decodeRow(&p.state.log, p.state.values, p.state.nulls, r.New),
+			old: decodeRow(&p.state.log, p.state.values, p.state.nulls, r.Old), latest: true}, true},
 			r.Time, r.Headers}
 		p.task.passOn(r, func() { p.out.forward(u) })
 	}

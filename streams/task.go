@@ -2,11 +2,14 @@ package streams
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"regexp"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/gregorhq/gregor/streams/internal/engine"
@@ -51,13 +54,33 @@ type taskConfig struct {
 	Errors        ErrorHandlers
 	StateDir      string // "" keeps the database in memory
 	cache         *cacheBudget
+
+	// These are as in Config.
+	ExactlyOnce       bool
+	IdleTimeout       time.Duration
+	MaxTimestampAhead time.Duration
+	AllowStateChanges []string
+
+	// Only an app sets these.
+	lifetime     context.Context // of concurrent calls
+	globalStores map[string]any
+	openDatabase func(dir string) (store.Database, error)
+	admit        func(topic string, size int, ahead time.Duration) error // see streamTask.rejection
+}
+
+// forTask returns the settings that an app and a test driver share.
+func (c Config) forTask(partition int32, now time.Time) taskConfig {
+	return taskConfig{ApplicationID: c.ApplicationID, Partition: partition, Now: now, EmitInterval: max(0, c.EmitInterval),
+		Errors: c.Errors, ExactlyOnce: c.ExactlyOnce, IdleTimeout: c.IdleTimeout, MaxTimestampAhead: c.MaxTimestampAhead,
+		AllowStateChanges: c.AllowStateChanges}
 }
 
 func init() {
 	engine.NewTask = func(topology, config any, o engine.Options, out engine.Output) (engine.Task, error) {
 		c := config.(Config).withDeprecated()
-		t, err := topology.(*Topology).newTask(taskConfig{ApplicationID: c.ApplicationID, Partition: o.Partition, Now: o.Now, Partitions: o.Partitions,
-			EmitInterval: max(0, c.EmitInterval), Errors: c.Errors, StateDir: c.StateDir, cache: &cacheBudget{max: c.CacheMaxBytes}}, out)
+		own := c.forTask(o.Partition, o.Now)
+		own.Partitions, own.StateDir, own.cache = o.Partitions, c.StateDir, &cacheBudget{max: c.CacheMaxBytes}
+		t, err := topology.(*Topology).newTask(own, out)
 		if err != nil {
 			return nil, err
 		}
@@ -88,15 +111,33 @@ type streamTask struct {
 	nodes      []*node
 	instances  []*nodeInstance // empty until the task starts
 
-	now        int64 // wall clock
+	started    bool
+	globalLock sync.RWMutex // guards the rows of the task's own global stores, which other tasks read
+	spare      []byte       // see encodeOutput
+
+	recordContext
+	commit     bool
+	calls      []*call // see task_calls.go
+	delivering bool    // the current record is the result of a call
+
+	// See task_time.go.
+	now            int64             // wall clock
+	activeAt       int64             // wall clock when the task last had input, or may have had some
+	partition      map[string]int64  // partition time by topic
+	emitted        map[string]int64  // by window store: the time up to which the results of closed windows have been emitted
+	times          map[string]*int64 // of the operators
+	committedTimes map[string]int64  // for the operators that have not started yet
+	timesDropped   bool              // there are too many operators to commit their times
+	advances       []func(to int64)  // each moves an operator's time without a record
+}
+
+// recordContext is what operators can know about the current record, besides the record itself.
+type recordContext struct {
 	streamTime int64 // highest timestamp so far, -1 before the first record
 	input      engine.Message
 	hasInput   bool             // false in a punctuation and during a commit
 	released   *layout.Buffered // the record that a buffer is passing on, or nil
 	time       int64            // timestamp of the current record, for the changelog
-	commit     bool
-	partition  map[string]int64 // partition time by topic
-	emitted    map[string]int64 // by window store: the time up to which the results of closed windows have been emitted
 }
 
 // source is a source node in a task.
@@ -104,6 +145,8 @@ type source struct {
 	receive func(m engine.Message)
 	time    func(m engine.Message) int64 // extracts a queued record's timestamp; if nil, m's timestamp is used
 	pattern *regexp.Regexp
+	ready   func(key, value []byte) bool // see serde.Remote; nil for other serdes
+	node    *node
 }
 
 // nodeInstance is one task's instance of a topology node.
@@ -127,8 +170,12 @@ func (t *Topology) newTask(config taskConfig, out engine.Output) (*streamTask, e
 // that they can be restored before the task starts.
 func (t *Topology) openTask(config taskConfig, out engine.Output, groups ...int) (task *streamTask, err error) {
 	task = &streamTask{topology: t, config: config, out: out, forwarders: make([]any, len(t.nodes)), sources: map[string]*source{},
-		stores: map[string]any{}, restores: map[string]func(engine.Message) error{}, now: config.Now.UnixMilli(), streamTime: -1,
-		time: config.Now.UnixMilli(), partition: map[string]int64{}, emitted: map[string]int64{}, inDatabase: map[string]bool{}, cache: config.cache}
+		stores: map[string]any{}, restores: map[string]func(engine.Message) error{}, now: config.Now.UnixMilli(),
+		times: map[string]*int64{}, committedTimes: map[string]int64{},
+		partition: map[string]int64{}, emitted: map[string]int64{}, inDatabase: map[string]bool{}, cache: config.cache}
+	task.streamTime, task.time = -1, task.now
+	task.config.lifetime = cmp.Or(config.lifetime, context.Background())
+	maps.Copy(task.stores, config.globalStores)
 	task.id.Partition = config.Partition
 	if len(groups) > 0 {
 		task.id.Subtopology = groups[0]
@@ -161,6 +208,7 @@ func (t *streamTask) start(now time.Time) (err error) {
 		t.instances = append(t.instances, at)
 		n.start(t, at)
 	}
+	t.started, t.activeAt = true, t.now
 	return nil
 }
 
@@ -202,13 +250,15 @@ func (t *streamTask) Sources() []string { return slices.Sorted(maps.Keys(t.sourc
 func (t *streamTask) Dropped() int64 { return t.dropped }
 
 // Process implements engine.Task. It also runs the punctuations that are due because stream time has advanced.
-func (t *streamTask) Process(m engine.Message) (err error) {
+func (t *streamTask) Process(m engine.Message) error { return t.processFrom(t.source(m.Topic), m) }
+
+func (t *streamTask) processFrom(s *source, m engine.Message) (err error) {
 	defer t.recoverError(&err)
-	s := t.source(m.Topic)
 	if s == nil {
 		return fmt.Errorf("streams: task %s does not read topic %s", t.id, m.Topic)
 	}
 	t.counts.processed++
+	t.activeAt = t.now
 	t.input, t.hasInput = m, true
 	s.receive(m)
 	t.hasInput = false
@@ -217,10 +267,17 @@ func (t *streamTask) Process(m engine.Message) (err error) {
 }
 
 // Tick implements engine.Task.
-func (t *streamTask) Tick(now time.Time) (err error) {
+func (t *streamTask) Tick(now time.Time) error { return t.tick(now, true) }
+
+// tick closes idle windows only if the caller knows that no input is waiting.
+func (t *streamTask) tick(now time.Time, caughtUp bool) (err error) {
 	defer t.recoverError(&err)
 	t.now = max(t.now, now.UnixMilli())
+	t.deliverResults(math.MaxInt)
 	t.punctuate(WallClockTime, t.now)
+	if caughtUp {
+		t.closeIdleWindows()
+	}
 	return nil
 }
 
@@ -228,37 +285,15 @@ func (t *streamTask) Tick(now time.Time) (err error) {
 // have already been flushed. Flush therefore repeats until the changes have passed through all stores.
 func (t *streamTask) Flush() (err error) {
 	defer t.recoverError(&err)
+	t.flushAll()
+	return nil
+}
+
+func (t *streamTask) flushAll() {
 	for range t.flushes {
 		for _, f := range t.flushes {
 			f()
 		}
-	}
-	return nil
-}
-
-// commitMetadata returns the metadata to commit with a topic's offset: the partition time, and the time up to which
-// results of closed windows have been emitted. It uses Java's encoding (KIP-568).
-func (t *streamTask) commitMetadata(topic string) string {
-	time, ok := t.partition[topic]
-	if !ok {
-		time = -1
-	}
-	return layout.OffsetMetadata{Time: time, Emitted: t.emitted}.Encode()
-}
-
-// resumeFrom restores the partition time, the stream time and the window stores' emit times from the metadata that was
-// committed with a topic's offset. It ignores metadata in an unrecognized format.
-func (t *streamTask) resumeFrom(topic, progress string) {
-	p, ok := layout.ParseOffsetMetadata(progress)
-	if !ok {
-		return
-	}
-	if p.Time >= 0 {
-		t.partition[topic] = max(t.partition[topic], p.Time)
-		t.streamTime = max(t.streamTime, p.Time)
-	}
-	for store, at := range p.Emitted {
-		t.emitted[store] = max(t.emitted[store], at)
 	}
 }
 
@@ -349,6 +384,13 @@ func forwarderOf[K, V any](t *streamTask, n *node) *forwarder[K, V] {
 }
 
 func connect[K, V any](parent *node, at *nodeInstance, process func(*rec[K, V])) {
+	if overtakes := at.node.meetsResults && !parent.followsCalls; overtakes {
+		inOrder := process
+		process = func(r *rec[K, V]) {
+			at.task.finishCalls()
+			inOrder(r)
+		}
+	}
 	o := forwarderOf[K, V](at.task, parent)
 	o.children = append(o.children, childNode[K, V]{at, process})
 }

@@ -1,12 +1,14 @@
 package streams
 
 import (
+	"errors"
 	"fmt"
 	"runtime"
 	"runtime/debug"
 	"strconv"
 
 	"github.com/gregorhq/gregor/streams/internal/engine"
+	"github.com/gregorhq/gregor/streams/serde"
 )
 
 // ErrorAction is what an error handler decides to do with a record.
@@ -19,15 +21,23 @@ const (
 	DeadLetter                    // drop the record and write it to the dead letter topic
 )
 
-// ErrorHandlers decide what happens to records that cannot be processed. A nil handler returns [Fail].
+// ErrorHandlers decide what happens to records that cannot be processed. A nil handler returns [Fail], unless it
+// says otherwise.
 type ErrorHandlers struct {
 	// OnDecode is called if the key or value of a record cannot be decoded (Java's DeserializationExceptionHandler).
 	OnDecode func(*RecordError) ErrorAction
 	// OnProcess is called if an application function returns an error or panics (Java's ProcessingExceptionHandler,
 	// KIP-1033). [Skip] drops only the result of the node that failed; other branches still process the record.
 	OnProcess func(*RecordError) ErrorAction
-	// OnEncode is called if a result cannot be encoded (Java's ProductionExceptionHandler).
+	// OnEncode is called if a result or a row cannot be encoded, or if its topic rejects it, for example for its size
+	// (Java's ProductionExceptionHandler).
 	OnEncode func(*RecordError) ErrorAction
+	// OnLate is called with [ErrLate] for a record whose windows have all closed, or that is older than the history of
+	// a versioned table. A nil handler returns [Skip].
+	OnLate func(*RecordError) ErrorAction
+	// OnGap is called if input has vanished before the app could read it. [Fail] stops the app; after any other result,
+	// it goes on with the records that are left. A nil handler returns [Skip]. Gaps are always logged and counted.
+	OnGap func(*GapError) ErrorAction
 	// DeadLetterTopic is the topic for records whose handler returns [DeadLetter] (errors.dead.letter.queue.topic.name,
 	// KIP-1034).
 	DeadLetterTopic string
@@ -36,6 +46,27 @@ type ErrorHandlers struct {
 	OnProduce func(*RecordError) ErrorAction
 	// Deprecated: Use DeadLetterTopic.
 	DeadLetters string
+}
+
+var (
+	// ErrLate is the cause of the errors that [ErrorHandlers].OnLate receives.
+	ErrLate = errors.New("the record is too late")
+	// ErrTimestampAhead is wrapped by the error of a record that exceeds [Config].MaxTimestampAhead.
+	ErrTimestampAhead = errors.New("the timestamp is too far ahead")
+)
+
+// notTheRecord is an error for which the current record is not to blame. It stops the task without asking a handler,
+// which would drop good records.
+type notTheRecord struct{ error }
+
+func (e notTheRecord) Unwrap() error { return e.error }
+
+// late passes the current record to the handler for late records. The caller has counted it as dropped, and has nothing
+// more to do with it.
+func (t *streamTask) late() {
+	if t.config.Errors.OnLate != nil {
+		panic(nodeError{ErrLate, lateness})
+	}
 }
 
 // AlwaysSkip is an error handler that always returns [Skip] (Java's LogAndContinue handlers, without the log).
@@ -67,6 +98,7 @@ const (
 	processing failureKind = iota
 	decoding
 	producing
+	lateness
 )
 
 // Error implements error.
@@ -122,8 +154,9 @@ func (p *nodeInstance) failed(err error, kind failureKind, stack string) {
 	if t.hasInput {
 		e.Key, e.Value = t.input.Key, t.input.Value
 	}
-	ask := [...]func(*RecordError) ErrorAction{t.config.Errors.OnProcess, t.config.Errors.OnDecode, t.config.Errors.OnEncode}[kind]
-	if ask == nil {
+	handlers := &t.config.Errors
+	ask := [...]func(*RecordError) ErrorAction{handlers.OnProcess, handlers.OnDecode, handlers.OnEncode, handlers.OnLate}[kind]
+	if ask == nil || errors.As(err, &notTheRecord{}) || errors.Is(err, serde.ErrUnavailable) {
 		panic(taskError{e})
 	}
 	switch ask(e) {
@@ -133,11 +166,26 @@ func (p *nodeInstance) failed(err error, kind failureKind, stack string) {
 			e.Err = fmt.Errorf("%w (the error handler returned DeadLetter, but ErrorHandlers.DeadLetterTopic is not set)", err)
 			panic(taskError{e})
 		}
-		t.out.Send(e.letter(t.config.Errors.DeadLetterTopic))
+		t.sendDeadLetter(e)
 	default:
 		panic(taskError{e})
 	}
-	t.drop()
+	if kind != lateness {
+		t.drop()
+	}
+}
+
+func (t *streamTask) sendDeadLetter(e *RecordError) {
+	m := e.letter(t.config.Errors.DeadLetterTopic)
+	if t.rejection(m.Topic, 0, m.Timestamp) != nil {
+		m.Headers = append(m.Headers, Header{Key: "__streams.errors.timestamp", Value: strconv.AppendInt(nil, m.Timestamp, 10)})
+		m.Timestamp = engine.NoTimestamp
+	}
+	if err := t.rejection(m.Topic, sizeOf(m.Key, m.Value, m.Headers), m.Timestamp); err != nil {
+		e.Err = fmt.Errorf("%w (no dead letter was written: %w)", e.Err, err)
+		panic(taskError{e})
+	}
+	t.out.Send(m)
 }
 
 // letter returns the record for the dead letter topic: the input record with the headers defined by KIP-1034.

@@ -13,7 +13,7 @@ type PunctuationType int
 const (
 	// StreamTime advances with the timestamps of records. The first record triggers a punctuation. After that, a
 	// punctuation is due at the end of each interval. If a record advances stream time by several intervals, the
-	// punctuation runs only once.
+	// punctuation runs only once. Unlike in Java, a restart causes no extra punctuation.
 	StreamTime PunctuationType = iota
 	// WallClockTime advances in real time. The first punctuation is due one interval after it was scheduled. Missed
 	// punctuations are skipped.
@@ -34,6 +34,8 @@ type punctuation struct {
 func (t *streamTask) schedule(clock PunctuationType, p *punctuation) (cancel func()) {
 	if clock == WallClockTime {
 		p.due = t.now + p.interval
+	} else if resumes := !t.started && t.streamTime >= 0; resumes {
+		p.due = nextDue(0, p.interval, t.streamTime)
 	}
 	t.clocks[clock] = append(t.clocks[clock], p)
 	return func() { p.canceled = true }
@@ -42,7 +44,7 @@ func (t *streamTask) schedule(clock PunctuationType, p *punctuation) (cancel fun
 // punctuate runs the punctuations that are due. As in Java, they receive the current time, not the time at which they
 // were due.
 func (t *streamTask) punctuate(clock PunctuationType, now int64) {
-	if now < 0 {
+	if now < 0 || len(t.clocks[clock]) == 0 {
 		return
 	}
 	for {
@@ -52,6 +54,10 @@ func (t *streamTask) punctuate(clock PunctuationType, now int64) {
 		slices.SortStableFunc(s, func(a, b *punctuation) int { return cmp.Compare(a.due, b.due) })
 		if len(s) == 0 || s[0].due > now {
 			return
+		}
+		if len(t.calls) > 0 {
+			t.finishCalls()
+			continue // the results may have changed the schedule
 		}
 		p := s[0]
 		p.due = nextDue(p.due, p.interval, now)

@@ -26,6 +26,7 @@ type subtopology struct {
 
 func newTopology(b *Builder) *Topology {
 	markNullKeyUsers(b.nodes)
+	markCallOrder(b.nodes)
 	return &Topology{nodes: b.nodes, stores: b.stores, repartitions: b.repartitions, subtopologies: subtopologiesOf(b), wrapper: b.wrapper, copartitions: b.copartitions}
 }
 
@@ -179,7 +180,7 @@ func byName(nodes []*node) []*node {
 	return slices.SortedFunc(slices.Values(nodes), func(x, y *node) int { return cmp.Compare(x.name, y.name) })
 }
 
-// globalSubtopologies returns the indexes of the subtopologies for global tables and stores. Every task runs them.
+// globalSubtopologies returns the indexes of the subtopologies for global tables and stores.
 func (t *Topology) globalSubtopologies() (groups []int) {
 	for i, g := range t.subtopologies {
 		if g.global {

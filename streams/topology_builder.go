@@ -42,6 +42,7 @@ type copartition struct {
 type repartitionTopic struct {
 	name       string
 	partitions int // 0: not configured; see topicLayout.resolvePartitions
+	format     stateFormat
 }
 
 // A BuilderOption configures a [Builder].
@@ -96,6 +97,15 @@ type node struct {
 	// wantsNullKeys is set if this node or a downstream node processes records without a key, as left and outer joins
 	// do.
 	wantsNullKeys bool
+
+	// A source has these properties if its records reach a join.
+	fillsTable, looksUp bool // on the table's or the stream's side of a stream-table join
+	joinsRepartitioned  bool // the join also reads a repartition topic
+
+	// See task_calls.go.
+	concurrent   bool
+	followsCalls bool // the node is concurrent, or downstream of such a node
+	meetsResults bool // it is downstream of a concurrent node, or shares a store with a node that is
 }
 
 type kind int
@@ -121,6 +131,8 @@ type storeNode struct {
 	position   string
 	open       func(t *streamTask) any
 	stateType  reflect.Type // type of the value that open returns
+	format     stateFormat
+	ownBackend bool // the backend is not just the default of the topology
 }
 
 func (b *Builder) nextName(prefix string) string {
@@ -244,4 +256,23 @@ func (b *Builder) Build() (*Topology, error) {
 // the nodes they come from.
 func (b *Builder) requireCopartitioning(nodes ...*node) {
 	b.copartitions = append(b.copartitions, copartition{callerPosition(), nodes})
+	sources := sourcesOf(nodes...)
+	if slices.ContainsFunc(sources, func(n *node) bool { return n.internal }) {
+		for _, n := range sources {
+			n.joinsRepartitioned = true
+		}
+	}
+}
+
+// sourcesOf returns the sources whose records reach the nodes within a task.
+func sourcesOf(nodes ...*node) []*node {
+	upstream := slices.Clone(nodes)
+	for i := 0; i < len(upstream); i++ {
+		for _, p := range upstream[i].parents {
+			if !slices.Contains(upstream, p) {
+				upstream = append(upstream, p)
+			}
+		}
+	}
+	return slices.DeleteFunc(upstream, func(n *node) bool { return n.kind != sourceNode })
 }

@@ -1,6 +1,7 @@
 package streams
 
 import (
+	"fmt"
 	"iter"
 	"math"
 	"time"
@@ -123,6 +124,19 @@ func (w windowSpec) check(b *Builder) {
 	if w.sliding != nil && w.sliding.difference < 0 {
 		b.fail("the time difference of sliding windows must not be negative (got %v)", w.sliding.difference)
 	}
+}
+
+// describe returns what determines the bounds of the windows. Manifests store the text.
+func (w windowSpec) describe() string {
+	switch kind := w.windows.(type) {
+	case nil:
+		return fmt.Sprintf("sliding %v", w.sliding.difference)
+	case TimeWindows:
+		return fmt.Sprintf("%v every %v", kind.size, kind.advance)
+	case unlimited:
+		return fmt.Sprintf("since %v", kind.start.UTC().Format(time.RFC3339Nano))
+	}
+	return fmt.Sprintf("up to %v", w.windows.Size())
 }
 
 // maxRetention is effectively infinite, but small enough that sums do not overflow.
@@ -248,12 +262,12 @@ type closeEmitter struct {
 	task     *streamTask
 	store    string
 	slack    int64
-	next     int64 // wall clock time, in ms, at which results are next due
-	observed int64 // stream time of this operator
+	next     int64  // wall clock time, in ms, at which results are next due
+	observed *int64 // stream time of this operator
 }
 
-func newCloseEmitter(t *streamTask, store string, on bool, slack int64) closeEmitter {
-	return closeEmitter{enabled: on, task: t, store: store, slack: slack, observed: -1}
+func newCloseEmitter(t *streamTask, store string, on bool, slack, expired int64) closeEmitter {
+	return closeEmitter{enabled: on, task: t, store: store, slack: slack, observed: t.windowTime(store, expired)}
 }
 
 // emittedUntil returns the time up to which the results of closed windows have been emitted, or -1 if none have. The

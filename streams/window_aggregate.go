@@ -88,15 +88,19 @@ type windowAggregate[K, V, A any] struct {
 	state *typedWindows[K, A]
 	nulls nulls[V]
 	out   *forwarder[Windowed[K], change[A]]
+	added bool // the current record is in a window
 }
 
 func addWindowAggregate[K, V, A any](b *Builder, name string, parent *node, s step[K, V, A], w windowSpec, table *windowTable[K, A]) *node {
 	n := addNode(b, name, []*node{parent}, []string{table.store}, func(t *streamTask, out *forwarder[Windowed[K], change[A]]) func(*rec[K, V]) {
-		a := &windowAggregate[K, V, A]{closeEmitter: newCloseEmitter(t, table.store, w.emitOnClose, w.slack()), step: s, w: w, table: table,
-			state: stateOf[*typedWindows[K, A]](t, table.store), nulls: nullsOf[V](), out: out}
+		state := stateOf[*typedWindows[K, A]](t, table.store)
+		emitter := newCloseEmitter(t, table.store, w.emitOnClose, w.slack(), max(state.rows.Oldest()+w.retention(), 0)-1)
+		a := &windowAggregate[K, V, A]{closeEmitter: emitter, step: s, w: w, table: table, state: state, nulls: nullsOf[V](), out: out}
+		t.advances = append(t.advances, a.advance)
 		a.state.cache.setForwarder(out, &table.old)
 		return a.process
 	})
+	b.stores[table.store].format.Windows = w.describe()
 	n.grace, n.hasGrace = w.grace(), true
 	return n
 }
@@ -107,14 +111,28 @@ func (a *windowAggregate[K, V, A]) process(r *rec[K, V]) {
 		a.task.drop()
 		return
 	}
-	a.observed = max(a.observed, r.time)
-	closeTime := a.observed - a.w.grace()
+	a.state.log.admit(nil, nil, r.time) // a timestamp that cannot be stored must not close windows
+	*a.observed = max(*a.observed, r.time)
+	closeTime := *a.observed - a.w.grace()
 	if !a.w.segmentedExpiry && a.due(closeTime) { // emit first: adding r may expire windows
 		a.sendClosed(r, closeTime)
 	}
+	a.added = false
+	dropped := a.task.dropped
 	a.add(r, closeTime)
+	isLate := !a.added && a.task.dropped > dropped
 	if a.w.segmentedExpiry && a.due(closeTime) {
 		a.sendClosed(r, closeTime)
+	}
+	if isLate {
+		a.task.late()
+	}
+}
+
+func (a *windowAggregate[K, V, A]) advance(to int64) {
+	*a.observed = max(*a.observed, to)
+	if closeTime := *a.observed - a.w.grace(); a.due(closeTime) {
+		a.sendClosed(&rec[K, V]{}, closeTime)
 	}
 }
 
@@ -140,6 +158,7 @@ func (a *windowAggregate[K, V, A]) update(r *rec[K, V], start, end int64, before
 		a.task.drop()
 		return
 	}
+	a.added = true
 	at := r.time
 	if before.ok {
 		at = max(at, before.time)

@@ -54,12 +54,12 @@ func windowedKeys[K any](keys serde.Serde[K], w windowSpec) serde.Serde[Windowed
 	if keys = serdeOrDefault(keys); keys == nil {
 		return nil // the store has already reported the missing serde
 	}
-	return timeWindowedKeys(keys, w.size())
+	return serde.WithFormat(timeWindowedKeys(keys, w.size()), serde.FormatOf(keys))
 }
 
 func sessionKeys[K any](keys serde.Serde[K]) serde.Serde[Windowed[K]] {
 	if keys = serdeOrDefault(keys); keys == nil {
 		return nil
 	}
-	return SessionWindowedSerde(keys)
+	return serde.WithFormat(SessionWindowedSerde(keys), serde.FormatOf(keys))
 }

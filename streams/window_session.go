@@ -1,6 +1,7 @@
 package streams
 
 import (
+	"github.com/gregorhq/gregor/streams/internal/layout"
 	"github.com/gregorhq/gregor/streams/serde"
 )
 
@@ -97,11 +98,15 @@ type sessionAggregate[K, V, A any] struct {
 func addSessionAggregate[K, V, A any](b *Builder, name string, parent *node, init func() A, s step[K, V, A], merge func(K, A, A) A,
 	w SessionWindows, onClose bool, table *sessionTable[K, A]) *node {
 	n := addNode(b, name, []*node{parent}, []string{table.store}, func(t *streamTask, out *forwarder[Windowed[K], change[A]]) func(*rec[K, V]) {
-		a := &sessionAggregate[K, V, A]{closeEmitter: newCloseEmitter(t, table.store, onClose, w.slack()), segmentedExpiry: b.segmentedExpiry, init: init, step: s, merge: merge, w: w,
-			table: table, state: stateOf[*typedSessions[K, A]](t, table.store), nulls: nullsOf[V](), aggs: nullsOf[A](), out: out}
+		state := stateOf[*typedSessions[K, A]](t, table.store)
+		emitter := newCloseEmitter(t, table.store, onClose, w.slack(), max(state.rows.Oldest()+w.retention(), 0)-1)
+		a := &sessionAggregate[K, V, A]{closeEmitter: emitter, segmentedExpiry: b.segmentedExpiry, init: init, step: s, merge: merge, w: w,
+			table: table, state: state, nulls: nullsOf[V](), aggs: nullsOf[A](), out: out}
 		a.state.cache.setForwarder(out, &table.old)
+		t.advances = append(t.advances, a.advance)
 		return a.process
 	})
+	b.stores[table.store].format.Windows = "sessions with a gap of " + w.gap.String()
 	n.grace, n.hasGrace = w.grace.Milliseconds()+w.gap.Milliseconds(), true
 	return n
 }
@@ -111,19 +116,30 @@ func (a *sessionAggregate[K, V, A]) process(r *rec[K, V]) {
 		a.task.drop()
 		return
 	}
-	a.observed = max(a.observed, r.time)
-	closeTime := a.observed - a.w.grace.Milliseconds() - a.w.gap.Milliseconds()
+	a.state.log.admit(nil, nil, r.time) // a timestamp that cannot be stored must not close sessions
+	*a.observed = max(*a.observed, r.time)
+	closeTime := *a.observed - a.w.grace.Milliseconds() - a.w.gap.Milliseconds()
 	if !a.segmentedExpiry && a.due(closeTime) { // emit before this record expires any sessions
 		a.sendClosed(r, closeTime)
 	}
-	a.add(r, closeTime)
+	added := a.add(r, closeTime)
 	if a.segmentedExpiry && a.due(closeTime) {
 		a.sendClosed(r, closeTime)
+	}
+	if !added {
+		a.task.late()
+	}
+}
+
+func (a *sessionAggregate[K, V, A]) advance(to int64) {
+	*a.observed = max(*a.observed, to)
+	if closeTime := *a.observed - a.w.retention(); a.due(closeTime) {
+		a.sendClosed(&rec[K, V]{}, closeTime)
 	}
 }
 
 // add adds the record to its session, and merges sessions if the record bridges the gap between them.
-func (a *sessionAggregate[K, V, A]) add(r *rec[K, V], closeTime int64) {
+func (a *sessionAggregate[K, V, A]) add(r *rec[K, V], closeTime int64) (added bool) {
 	start, end := r.time, r.time
 	var agg opt[A]
 	if a.init != nil {
@@ -141,17 +157,23 @@ func (a *sessionAggregate[K, V, A]) add(r *rec[K, V], closeTime int64) {
 	}
 	if end < closeTime {
 		a.task.drop()
-		return
+		return false
 	}
+	now, _ := a.step.apply(r.key.v, r.value.v, agg)
 	if start != r.time || end != r.time {
+		// The old sessions must stay if the new one cannot be stored.
+		a.state.log.admit(layout.SessionKey(encode(a.state.keys, r.key), start, end), encode(a.state.values, now), r.time)
+		if a.table.old { // the application's functions may have changed the old values in place
+			merged = a.state.find(r.key.v, r.time-gap, r.time+gap)
+		}
 		for _, s := range merged {
 			a.state.put(r.key.v, s.start, s.end, opt[A]{}, r.time)
 			a.send(r, s.start, s.end, opt[A]{}, s.value)
 		}
 	}
-	now, _ := a.step.apply(r.key.v, r.value.v, agg)
 	a.state.put(r.key.v, start, end, now, r.time)
 	a.send(r, start, end, now, opt[A]{})
+	return true
 }
 
 func (a *sessionAggregate[K, V, A]) send(r *rec[K, V], start, end int64, now, was opt[A]) {

@@ -26,6 +26,9 @@ var (
 	descriptions []*prometheus.Desc
 
 	paused        = newDesc("paused", "1 if the app is paused.")
+	state         = newDesc("state", "1 for the current state of the instance.", "state")
+	gaps          = newDesc("input_gaps_total", "Number of times that input has vanished before it was read.")
+	missed        = newDesc("input_missed_records_total", "Input records that were deleted before they were read.")
 	polled        = newDesc("poll_records_total", "Records fetched from source topics.")
 	processTime   = newDesc("process_seconds_total", "Time spent processing records.")
 	commits       = newDesc("commit_seconds", "Number and duration of offset commits.")
@@ -92,6 +95,9 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 		on = 1
 	}
 	app.gauge(paused, on)
+	app.withLabels(string(m.State)).gauge(state, 1)
+	app.counter(gaps, float64(m.Gaps))
+	app.counter(missed, float64(m.MissedRecords))
 	app.counter(polled, float64(m.PolledRecords))
 	app.counter(processTime, m.ProcessTime.Seconds())
 	out <- prometheus.MustNewConstSummary(commits, uint64(m.Commits), m.CommitTime.Seconds(), nil, m.ApplicationID)

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -30,6 +29,7 @@ import (
 // restarts.
 type database struct {
 	db      *pebble.DB
+	budget  *Budget
 	tables  map[string]*table
 	numbers map[string]*number
 	offsets map[string]int64
@@ -46,11 +46,8 @@ type database struct {
 type number struct{ value, saved int64 }
 
 const (
-	maxDirtyBytes     = 16 << 20 // limit on uncommitted rows held in memory
 	flushInterval     = time.Hour
 	restoreBatchBytes = 1 << 20 // batch size during a restore
-	memTableBytes     = 16 << 20
-	blockCacheBytes   = 64 << 20 // shared by all tasks in the process
 	blockSize         = 16 << 10
 	bloomBits         = 10
 )
@@ -66,13 +63,11 @@ const (
 
 const diskFormat = 1
 
-var sharedCache = sync.OnceValue(func() *pebble.Cache { return pebble.NewCache(blockCacheBytes) })
-
 // openDatabase opens or creates the database in a directory. If dir is empty, the database is in memory. openDatabase
 // returns store.ErrFormat if an existing database has a different format.
-func openDatabase(dir string) (*database, error) {
+func (b *Budget) openDatabase(dir string, databases int) (*database, error) {
 	options := &pebble.Options{
-		Cache: sharedCache(), DisableWAL: true, MemTableSize: memTableBytes, MemTableStopWritesThreshold: 3,
+		Cache: b.join(), DisableWAL: true, MemTableSize: b.memTableBytes(databases), MemTableStopWritesThreshold: 3,
 		Logger: silentLogger{}, L0CompactionThreshold: 8, L0StopWritesThreshold: 64, LBaseMaxBytes: 256 << 20,
 	}
 	for i := range options.Levels {
@@ -84,10 +79,13 @@ func openDatabase(dir string) (*database, error) {
 	}
 	db, err := pebble.Open(dir, options)
 	if err != nil {
+		b.leave()
 		return nil, fmt.Errorf("open state directory %q: %w", dir, err)
 	}
-	d := &database{db: db, tables: map[string]*table{}, numbers: map[string]*number{}, offsets: map[string]int64{}, names: map[string]uint16{}, flushed: time.Now()}
+	d := &database{db: db, budget: b, tables: map[string]*table{}, numbers: map[string]*number{},
+		offsets: map[string]int64{}, names: map[string]uint16{}, flushed: time.Now()}
 	if err := d.load(); err != nil {
+		b.leave()
 		return nil, errors.Join(err, db.Close())
 	}
 	return d, nil
@@ -303,15 +301,16 @@ func (d *database) commitRestored(limit int) error {
 	return nil
 }
 
-// addDirty adds to the count of uncommitted bytes, and writes the rows early if it exceeds maxDirtyBytes.
+// addDirty adds to the count of uncommitted bytes, and writes the rows early if it exceeds the database's share.
 func (d *database) addDirty(bytes int) {
-	if d.dirty += bytes; d.dirty > maxDirtyBytes {
+	if d.dirty += bytes; d.dirty > d.budget.maxDirtyBytes() {
 		check(d.write(false))
 	}
 }
 
 // Close implements store.Database.
 func (d *database) Close() error {
+	defer d.budget.leave()
 	if d.restoring != nil {
 		if err := d.restoring.Close(); err != nil {
 			return err

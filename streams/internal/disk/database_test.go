@@ -31,7 +31,7 @@ type testDatabase struct {
 
 func (o *testDatabase) open() {
 	o.t.Helper()
-	d, err := openDatabase(o.dir)
+	d, err := NewBudget(DefaultMemory).openDatabase(o.dir, 1)
 	if err != nil {
 		o.t.Fatal(err)
 	}
@@ -194,9 +194,9 @@ func TestUncommittedRowsAreWrittenEarly(t *testing.T) {
 	o := newTestDatabase(t)
 	s := o.db.KeyValue("s")
 	big := bytes.Repeat([]byte("x"), 100_000)
-	for i := range 2 * maxDirtyBytes / len(big) {
+	for i := range 2 * o.db.budget.maxDirtyBytes() / len(big) {
 		s.Put(fmt.Append(nil, i), big)
-		if o.db.dirty > maxDirtyBytes {
+		if o.db.dirty > o.db.budget.maxDirtyBytes() {
 			t.Fatalf("%d bytes in memory", o.db.dirty)
 		}
 	}

@@ -8,4 +8,6 @@ import "github.com/gregorhq/gregor/streams/internal/store"
 type Backend struct{}
 
 // OpenDatabase opens or creates the database in a directory, or in memory if dir is empty.
-func (Backend) OpenDatabase(dir string) (store.Database, error) { return openDatabase(dir) }
+func (Backend) OpenDatabase(dir string) (store.Database, error) {
+	return processBudget.OpenDatabase(dir, 1)
+}

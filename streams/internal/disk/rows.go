@@ -57,8 +57,11 @@ func (s *table) Put(key, value []byte) {
 		check(s.disk.commitRestored(restoreBatchBytes))
 		return
 	}
-	s.dirty.Set(string(key), value)
-	s.disk.addDirty(len(key) + len(value) + 64)
+	if old, replaced := s.dirty.Set(string(key), value); replaced {
+		s.disk.addDirty(len(value) - len(old))
+	} else {
+		s.disk.addDirty(len(key) + len(value) + 64)
+	}
 }
 
 // writeTo adds uncommitted rows to a batch.

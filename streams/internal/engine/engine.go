@@ -37,8 +37,8 @@ type Output interface {
 	Log(Message)
 }
 
-// Task runs a topology, or one of its subtopologies, on one partition of each source topic. It never starts a goroutine
-// or reads the clock, so the same input always gives the same output. Only one goroutine may use it at a time. After an
+// Task runs a topology, or one of its subtopologies, on one partition of each source topic. It never reads the clock,
+// so the same input always gives the same output. Only one goroutine may use it at a time. After an
 // error it must not be used again.
 type Task interface {
 	// Process processes one record of a source topic.

@@ -221,6 +221,8 @@ type Window interface {
 	Fetch(key []byte, from, to int64) []WindowRow
 	// FetchAll returns the windows of all keys that start in [from, to], ordered by start and key.
 	FetchAll(from, to int64) []WindowRow
+	// Oldest returns the earliest start that has not expired.
+	Oldest() int64
 }
 
 // NewWindow returns an in-memory store. If timeIndex is set, it keeps an index by time, which makes FetchAll fast.
@@ -234,6 +236,8 @@ func WindowOver(s SpanStore) Window { return &window{s} }
 func (w *window) Put(key []byte, start int64, seq int32, value []byte) bool {
 	return w.rows.Put(Span{Key: string(key), Time: start, Rest: int64(seq), Value: value})
 }
+
+func (w *window) Oldest() int64 { return w.rows.Oldest() }
 
 func (w *window) Get(key []byte, start int64) []byte { return w.rows.Get(key, start, 0) }
 
@@ -272,6 +276,8 @@ type Session interface {
 	Find(key []byte, earliestEnd, latestStart int64) []SessionRow
 	// FindAll returns the sessions of all keys that end in [from, to], ordered by end, start and key.
 	FindAll(from, to int64) []SessionRow
+	// Oldest returns the earliest end that has not expired.
+	Oldest() int64
 }
 
 // NewSession returns an in-memory store. If timeIndex is set, it keeps an index by time, which makes FindAll fast.
@@ -285,6 +291,8 @@ func SessionOver(s SpanStore) Session { return &session{s} }
 func (s *session) Put(key []byte, start, end int64, value []byte) {
 	s.rows.Put(Span{Key: string(key), Time: end, Rest: start, Value: value})
 }
+
+func (s *session) Oldest() int64 { return s.rows.Oldest() }
 
 func (s *session) Get(key []byte, start, end int64) []byte { return s.rows.Get(key, end, start) }
 

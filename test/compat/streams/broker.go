@@ -68,6 +68,9 @@ func (b *broker) topics(ctx context.Context, app string) (map[string]int, error)
 	}
 	mine := map[string]int{}
 	for _, t := range resp.Topics {
+		if *t.Topic == app+"-gregor-manifest-changelog" {
+			continue // only Go has it
+		}
 		if strings.HasPrefix(*t.Topic, app+".") || strings.HasPrefix(*t.Topic, app+"-") {
 			mine[*t.Topic] = len(t.Partitions)
 		}
@@ -264,8 +267,13 @@ func progress(metadata string) string {
 		if len(b) < 4+size+8 {
 			return fmt.Sprintf("invalid metadata %q", metadata)
 		}
-		stores = append(stores, string(b[4:4+size]))
+		if name := string(b[4 : 4+size]); !strings.HasPrefix(name, "~") { // only Go commits the times of operators
+			stores = append(stores, name)
+		}
 		b = b[size+8:]
+	}
+	if len(stores) == 0 {
+		return summary
 	}
 	slices.Sort(stores)
 	return summary + " windows of " + strings.Join(stores, ", ")

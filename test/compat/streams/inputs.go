@@ -26,6 +26,10 @@ func inputs(seed uint64, number int, spec Spec, base int64, records int) [parts]
 	now, taken, n := base, map[int64]bool{}, 0
 	lefts, rights := spec.foreignKeyTopics()
 	for phase := range parts {
+		oldest := base
+		if !spec.Once {
+			oldest = now // a restart reopens closed windows in Java, but not in Go
+		}
 		for range records * spec.Inputs {
 			now += int64(1 + random.IntN(7))
 			if random.IntN(15) == 0 {
@@ -33,7 +37,7 @@ func inputs(seed uint64, number int, spec Spec, base int64, records int) [parts]
 			}
 			at := now
 			if random.IntN(4) == 0 {
-				at = max(base, now-int64(random.IntN(40)))
+				at = max(oldest, now-int64(random.IntN(40)))
 			}
 			for taken[at] {
 				at++

@@ -58,9 +58,9 @@ func (n Node) storeHasTime() bool {
 // losesStateOnRestart reports whether Java's results after a restart depend on when it last committed, or on the wall
 // clock. If a row was emitted and buffered again between two commits, a restored suppression buffer puts it back in its
 // old position. In a join with a grace period, a restored buffer treats the time at which a record was logged as stream
-// time.
+// time. An outer join forgets when it has to look for unmatched records, and Go does not.
 func (n Node) losesStateOnRestart() bool {
-	return n.Op == "suppress" || n.Op == "stjoin" && n.Args[1] != "-"
+	return n.Op == "suppress" || n.Op == "stjoin" && n.Args[1] != "-" || n.Op == "sjoin" && n.Args[0] != "inner"
 }
 
 // foreignKeyTopics returns the topics of the left and right sides of foreign-key joins. If a left row or its right row

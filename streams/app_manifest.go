@@ -1,0 +1,135 @@
+package streams
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/internal/service/follow"
+)
+
+// manifestSuffix ends the name of the topic whose last record is an application's manifest. It looks like a changelog,
+// so that Kafka's reset tool deletes it with the state.
+const manifestSuffix = "gregor-manifest-changelog"
+
+// manifestTimeout limits reading or writing the manifest.
+const manifestTimeout = time.Minute
+
+func (c Config) manifestTopic() string { return c.topic(manifestSuffix, true) }
+
+func shortID(id [16]byte) int64 { return follow.ID(id).Short() }
+
+// isReplaced reports whether a name no longer belongs to the topic with the given short id.
+func isReplaced(existing kadm.TopicDetails, topic string, id int64) bool {
+	return !existing.Has(topic) || follow.FromShort(id).Differs(follow.ID(existing[topic].ID))
+}
+
+// manifestFor returns the topology's manifest, with its topics on the cluster.
+func (a *App) manifestFor(d *topicLayout) manifest {
+	m := a.topology.manifest()
+	locate := func(f stateFormat, name string) stateFormat {
+		f.Topic = a.config.topic(name, true)
+		f.TopicID, f.Partitions = shortID(d.ids[f.Topic]), int(max(d.partitions[f.Topic], d.changelogs[f.Topic]))
+		return f
+	}
+	for name, f := range m.Stores {
+		if !f.DiskOnly {
+			m.Stores[name] = locate(f, name+"-changelog")
+		}
+	}
+	for name, f := range m.Repartitions {
+		m.Repartitions[name] = locate(f, name)
+	}
+	m.Inputs = map[string]inputTopic{}
+	for _, topic := range d.sources {
+		m.Inputs[topic] = inputTopic{shortID(d.ids[topic]), d.partitions[topic]}
+	}
+	return m
+}
+
+// readManifest returns the application's manifest, or the zero value if it has none.
+func (a *App) readManifest(ctx context.Context) (manifest, error) {
+	ctx, cancel := context.WithTimeout(ctx, manifestTimeout)
+	defer cancel()
+	topic := a.config.manifestTopic()
+	s, err := a.describe(ctx, follow.Cursor{Topic: topic, Next: map[int32]int64{0: 0}, Fixed: true})
+	log := s.Logs[0]
+	if err != nil || log.Start == log.End {
+		return manifest{}, err
+	}
+	client, err := a.newRestoreClient(follow.Offsets{topic: {0: kgo.NewOffset().At(log.Start)}})
+	if err != nil {
+		return manifest{}, err
+	}
+	defer client.Close()
+	left := unread{}
+	left.add(partition{topic, 0}, log.Start, log.End)
+	var last []byte
+	for len(left) > 0 {
+		fetches := a.pollUnread(ctx, client, left)
+		if err := errors.Join(ctx.Err(), firstFatalError(fetches)); err != nil {
+			return manifest{}, err
+		}
+		for r := range fetches.RecordsAll() {
+			if !r.Attrs.IsControl() { // a mirror may have copied the topic in transactions
+				last = r.Value
+			}
+			left.advance(r)
+		}
+	}
+	if last == nil {
+		return manifest{}, nil
+	}
+	m, err := parseManifest(last)
+	if err != nil {
+		return m, layoutError{fmt.Errorf("%w; to start without a check of the state, delete the topic", err)}
+	}
+	return m, nil
+}
+
+// writeManifest replaces the manifest "before". It returns the id of the topic.
+func (a *App) writeManifest(ctx context.Context, existing kadm.TopicDetails, before, m manifest) (follow.ID, error) {
+	ctx, cancel := context.WithTimeout(ctx, manifestTimeout)
+	defer cancel()
+	topic := a.config.manifestTopic()
+	if !existing.Has(topic) {
+		if err := a.config.createTopic(ctx, a.admin, topic, 1, map[string]*string{"cleanup.policy": ptr("compact")}); err != nil {
+			return follow.ID{}, err
+		}
+	}
+	s, err := a.describe(ctx, follow.Cursor{Topic: topic, Fixed: true})
+	if err != nil || bytes.Equal(before.encode(), m.encode()) {
+		return s.ID, err
+	}
+	client, err := kgo.NewClient(append(a.producerOptions(), a.config.ClientOptions...)...)
+	if err != nil {
+		return s.ID, err
+	}
+	defer client.Close()
+	defer context.AfterFunc(ctx, client.Close)() // an idempotent producer does not give up on a record that it has sent
+	err = client.ProduceSync(ctx, &kgo.Record{Topic: topic, Key: []byte("manifest"), Value: m.encode()}).FirstErr()
+	if err != nil && ctx.Err() != nil {
+		err = ctx.Err()
+	}
+	return s.ID, err
+}
+
+// manifestError returns nil if the cluster denies the application its manifest. Such an application ran before there were
+// manifests, so it keeps running, with a warning.
+func (a *App) manifestError(err error) error {
+	denied := errors.Is(err, kerr.TopicAuthorizationFailed) || errors.Is(err, kerr.ClusterAuthorizationFailed) ||
+		errors.Is(err, kerr.PolicyViolation)
+	if denied {
+		a.warnings.log("changes to the state are not checked: the application needs Create, Read and Write on a topic",
+			"topic", a.config.manifestTopic(), "error", err)
+	} else if err != nil {
+		return fmt.Errorf("streams: topic %s: %w", a.config.manifestTopic(), err)
+	}
+	return nil
+}

@@ -1,0 +1,143 @@
+package streams
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/streams/internal/engine"
+)
+
+// A handler can only decide about a rejected record while its input is being processed. But a broker answers later, and
+// rejects a whole batch. The app has two ways around that.
+//
+// It foresees the two usual reasons, the size and the timestamp, before it writes a record or changes a store.
+//
+// After any other rejection, such as by a topic's schema validation, the tasks restart from the last commit. They then
+// write to that topic one record at a time, and wait for each answer.
+
+// batchOverhead is the least that a batch adds to the key, the value and the headers of its only record.
+const batchOverhead = 68
+
+// admit implements taskConfig.admit.
+func (a *App) admit(topic string, size int, ahead time.Duration) error {
+	if limit := int(a.maxBatchBytes(topic)); size+batchOverhead > limit {
+		return fmt.Errorf("write %d bytes to %s, with a kgo.ProducerBatchMaxBytes of %d: %w", size, topic, limit, kerr.MessageTooLarge)
+	}
+	if ahead <= ordinaryLead {
+		return nil
+	}
+	limit, err := a.leadLimits.get(a, topic, a.maxLeadOf)
+	if err == nil && ahead.Milliseconds() > limit { // after an error, the broker decides
+		return fmt.Errorf("write a timestamp that is %v ahead to %s, with a message.timestamp.after.max.ms of %d: %w",
+			ahead.Round(time.Second), topic, limit, kerr.InvalidTimestamp)
+	}
+	return nil
+}
+
+// maxLeadOf returns how many milliseconds a timestamp in a topic may be ahead, as far as the app can find out.
+func (a *App) maxLeadOf(ctx context.Context, topic string) (int64, error) {
+	configs, err := a.configsOf(ctx, topic)
+	if isRetriable(err) {
+		return 0, err
+	}
+	limit, err := strconv.ParseInt(configs["message.timestamp.after.max.ms"], 10, 64)
+	if err != nil || configs["message.timestamp.type"] != "CreateTime" {
+		return math.MaxInt64, nil
+	}
+	return limit, nil
+}
+
+func (a *App) configsOf(ctx context.Context, topic string) (map[string]string, error) {
+	described, err := a.admin.DescribeTopicConfigs(ctx, topic)
+	configs := map[string]string{}
+	for _, resource := range described {
+		err = errors.Join(err, resource.Err)
+		for _, c := range resource.Configs {
+			configs[c.Key] = c.MaybeValue()
+		}
+	}
+	return configs, err
+}
+
+// topicNumbers caches a number for each topic that tasks write to.
+type topicNumbers struct {
+	mu      sync.Mutex
+	numbers map[string]int64
+	since   time.Time
+}
+
+// get returns a topic's number. It waits while the brokers cannot be reached.
+func (c *topicNumbers) get(a *App, topic string, load func(context.Context, string) (int64, error)) (n int64, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if time.Since(c.since) > a.config.metadataMinAge() {
+		c.numbers, c.since = map[string]int64{}, time.Now()
+	}
+	if n, known := c.numbers[topic]; known {
+		return n, nil
+	}
+	err = a.retry(a.lifetime, func() (err error) {
+		n, err = load(a.lifetime, topic)
+		return err
+	})
+	if err == nil {
+		c.numbers[topic] = n
+	}
+	return n, err
+}
+
+// isRejection reports whether err is about the content of a record.
+func isRejection(err error) bool {
+	return errors.Is(err, kerr.MessageTooLarge) || errors.Is(err, kerr.RecordListTooLarge) ||
+		errors.Is(err, kerr.InvalidRecord) || errors.Is(err, kerr.InvalidTimestamp)
+}
+
+// rejectingTopics has the time of the last rejection for each topic that gets one record at a time. While there is such a
+// topic, only one task runs at a time, because the tasks share their batches.
+type rejectingTopics map[string]time.Time
+
+// rejectingTime is how long a topic gets one record at a time after a rejection.
+const rejectingTime = 10 * time.Minute
+
+func (r rejectingTopics) expire() {
+	maps.DeleteFunc(r, func(_ string, last time.Time) bool { return time.Since(last) > rejectingTime })
+}
+
+// isolateRejection reports whether err is a rejection that a handler can decide about once the tasks have restarted.
+func (a *App) isolateRejection(err error) bool {
+	failed, isWrite := errors.AsType[*writeError](err)
+	if !isWrite || !isRejection(failed) || a.config.Errors.OnEncode == nil {
+		return false
+	}
+	if failed.changelog || failed.topic == a.config.Errors.DeadLetterTopic || errors.As(err, new(*RecordError)) {
+		return false
+	}
+	a.logger.Warn("a topic has rejected a batch, and now gets one record at a time", "error", err)
+	a.rejecting[failed.topic] = time.Now()
+	return true
+}
+
+// sendAlone writes a record in a batch of its own. It fails the current node if the topic rejects it.
+func (p *taskOutput) sendAlone(m engine.Message) {
+	answer := make(chan error, 1)
+	p.produce(&m, func(r *kgo.Record, err error) {
+		if !isRejection(err) {
+			p.onSent(r, err)
+		}
+		answer <- err
+	})
+	_ = p.client.Flush(context.Background()) // fails only with its context
+	if err := <-answer; isRejection(err) {
+		p.rejecting[m.Topic] = time.Now()
+		panic(nodeError{fmt.Errorf("write to %s: %w", m.Topic, err), producing})
+	}
+}

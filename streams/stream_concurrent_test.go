@@ -1,0 +1,96 @@
+package streams_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/gregorhq/gregor/streams"
+	"github.com/gregorhq/gregor/streams/internal/engine"
+)
+
+// The calls return in random order, and some fail. A table changes and another branch merges behind them.
+func TestConcurrentCallsGiveTheSerialResults(t *testing.T) {
+	const limit = 8
+	var mu sync.Mutex
+	running, most := map[string]bool{}, 0
+	lastOf := map[string]int{}
+	service := func(_ context.Context, k, v string) (string, error) {
+		mu.Lock()
+		if running[k] || atoi(v) < lastOf[k] {
+			t.Errorf("the call for %s=%s is out of order", k, v)
+		}
+		running[k], lastOf[k] = true, atoi(v)
+		most = max(most, len(running))
+		mu.Unlock()
+		time.Sleep(ms(1 + atoi(v)*7919%50))
+		mu.Lock()
+		defer mu.Unlock()
+		delete(running, k)
+		if atoi(v)%37 == 0 {
+			return "", errors.New("refused")
+		}
+		return v + "!", nil
+	}
+	type operator = func(*streams.Stream[string, string]) *streams.Stream[string, string]
+	results := func(t *testing.T, call operator) (all []string) {
+		clear(lastOf)
+		d := run(t, streams.Config{Errors: deadLetters}, func(b *streams.Builder) {
+			merged := call(stream(b, "in")).Merge(stream(b, "direct"))
+			streams.JoinStreamTable(merged, table(b, "rows"), func(_, v, row string) string { return v + row }).To(topicOf("out"))
+		})
+		random := rand.New(rand.NewPCG(1, 1))
+		for i := range 3000 {
+			topic := []string{"rows", "direct", "in"}[min(random.IntN(30), 2)]
+			m := engine.Message{Topic: topic, Offset: int64(i), Key: fmt.Append(nil, random.IntN(20)), Value: fmt.Append(nil, i)}
+			if err := raw(d).Process(m); err != nil {
+				t.Fatal(err)
+			}
+		}
+		d.Advance(0)
+		for _, m := range slices.Concat(raw(d).Sent("out"), raw(d).Sent("dead")) {
+			all = append(all, fmt.Sprintf("%s=%s %s", m.Key, m.Value, m.Headers))
+		}
+		return all
+	}
+	synctest.Test(t, func(t *testing.T) {
+		want := results(t, func(in *streams.Stream[string, string]) *streams.Stream[string, string] {
+			return streams.TryMapValues(in, func(k, v string) (string, error) { return service(t.Context(), k, v) })
+		})
+		got := results(t, func(in *streams.Stream[string, string]) *streams.Stream[string, string] {
+			return streams.MapValuesConcurrently(in, limit, service)
+		})
+		if !slices.Equal(got, want) || len(want) < 1000 || most != limit {
+			t.Errorf("got %d results with %d calls at once, want %d; equal: %v", len(got), most, len(want), slices.Equal(got, want))
+		}
+	})
+}
+
+func TestCanceledCallIsRepeatedAndNoDeadLetter(t *testing.T) {
+	t.Parallel()
+	c := startInOut(t, "dead")
+	c.sendKeys("a")
+	var calls atomic.Int64
+	build := func(b *streams.Builder) {
+		streams.MapValuesConcurrently(stream(b, "in"), 10, func(ctx context.Context, _, v string) (string, error) {
+			if calls.Add(1) == 1 {
+				<-ctx.Done()
+			}
+			return strings.ToUpper(v), ctx.Err()
+		}).To(topicOf("out"))
+	}
+	r := c.run(streams.Config{Errors: deadLetters}, build)
+	waitUntil(t, "the call", func() bool { return calls.Load() == 1 })
+	r.stop()
+	r.wantFailure("before a concurrent call had returned")
+	c.run(streams.Config{Errors: deadLetters}, build)
+	c.waitForTable("out", map[string]string{"a": "V"})
+}

@@ -1,0 +1,68 @@
+package streams
+
+import (
+	"time"
+
+	"github.com/gregorhq/gregor/streams/internal/engine"
+	"github.com/gregorhq/gregor/streams/serde"
+)
+
+// A record within these limits is sent without a look at the limits of its topic.
+const ordinarySize, ordinaryLead = 4096, time.Minute
+
+func sizeOf(key, value []byte, headers []Header) int {
+	size := len(key) + len(value)
+	for _, h := range headers {
+		size += len(h.Key) + len(h.Value)
+	}
+	return size
+}
+
+// rejection returns why a topic is certain to reject a record, or nil.
+func (t *streamTask) rejection(topic string, size int, timestamp int64) error {
+	ordinary := size <= ordinarySize && timestamp <= t.now+ordinaryLead.Milliseconds()
+	if ordinary || t.config.admit == nil {
+		return nil
+	}
+	return t.config.admit(topic, size, time.UnixMilli(max(timestamp, 0)).Sub(time.UnixMilli(t.now)))
+}
+
+// admit fails the current node if a topic would reject a record. The broker's own answer comes too late for a handler,
+// and condemns a whole batch.
+func (t *streamTask) admit(topic string, size int, timestamp int64) {
+	if err := t.rejection(topic, size, timestamp); err != nil {
+		panic(nodeError{err, producing})
+	}
+}
+
+// send writes a record to an output or repartition topic.
+func (t *streamTask) send(m engine.Message) {
+	t.admit(m.Topic, sizeOf(m.Key, m.Value, m.Headers), m.Timestamp)
+	t.out.Send(m)
+}
+
+// spareBytes is the size of the blocks that encodeOutput fills, and minSpareBytes is the rest that it gives up.
+const spareBytes, minSpareBytes = 32 << 10, 512
+
+// encodeOutput is like encode, but many results share one allocation. A store must not keep them.
+func encodeOutput[T any](t *streamTask, s serde.Serde[T], v opt[T]) []byte {
+	if !v.ok {
+		return nil
+	}
+	if len(t.spare) < minSpareBytes {
+		t.spare = make([]byte, spareBytes)
+	}
+	b, err := s.Encode(t.spare[:0], v.v)
+	if err != nil {
+		panic(nodeError{err, producing})
+	}
+	if len(b) == 0 {
+		return []byte{}
+	}
+	// The result may be any part of the block, or a new slice.
+	if inBlock := &b[:cap(b)][cap(b)-1] == &t.spare[len(t.spare)-1]; inBlock {
+		t.spare = b[len(b):cap(b)]
+		return b[:len(b):len(b)]
+	}
+	return append([]byte{}, b...)
+}

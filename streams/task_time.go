@@ -1,0 +1,111 @@
+package streams
+
+import (
+	"fmt"
+	"hash/fnv"
+	"maps"
+	"strings"
+
+	"github.com/gregorhq/gregor/streams/internal/layout"
+)
+
+// Windows, suppressions and outer joins each have a time of their own: the highest timestamp that has reached them. It
+// decides which records are late, so it is state. It cannot be derived from the task's stream time, because a filter or
+// a buffer can keep records from an operator. Nor is it in a changelog, whose bytes are Java's.
+//
+// So it is committed with the input offsets. Java's metadata has a map for operators, and Java keeps the entries that it
+// does not know. An entry's name is a hash, because brokers limit the size of the metadata.
+
+const (
+	// operatorTimePrefix cannot begin the name of a store, which is part of a topic's name.
+	operatorTimePrefix = "~"
+	// maxCommitMetadata is the default of the broker's offset.metadata.max.bytes.
+	maxCommitMetadata = 4096
+)
+
+// operatorTime returns a time that the task commits with its offsets. The name begins with that of the operator's store,
+// which outlasts changes to the topology.
+func (t *streamTask) operatorTime(name string, initial int64) (at *int64, resumed bool) {
+	hash := fnv.New32a()
+	key := ""
+	for key == "" || t.times[key] != nil { // the operators of a cogroup share a store
+		hash.Write([]byte(name))
+		key = fmt.Sprintf("%s%08x", operatorTimePrefix, hash.Sum32())
+	}
+	committed, resumed := t.committedTimes[key]
+	if resumed {
+		initial = committed
+	}
+	t.times[key] = &initial
+	return &initial, resumed
+}
+
+// windowTime returns the time of an operator that aggregates by window. At the time "expired", all windows that the store
+// has forgotten are closed. The committed time can be lower if the changelog is ahead of the offsets, or if Java or an
+// earlier release has committed them. A record for such a window would replace its result with a partial one.
+func (t *streamTask) windowTime(store string, expired int64) *int64 {
+	at, resumed := t.operatorTime(store, -1)
+	if exact := resumed && t.config.ExactlyOnce; !exact {
+		*at = max(*at, expired)
+	}
+	return at
+}
+
+// commitMetadata returns the metadata to commit with a topic's offset: the partition time, the time up to which results
+// of closed windows have been emitted, and the times of the operators. It uses Java's encoding (KIP-568).
+func (t *streamTask) commitMetadata(topic string) string {
+	time, ok := t.partition[topic]
+	if !ok {
+		time = -1
+	}
+	entries := maps.Clone(t.emitted)
+	for key, at := range t.times {
+		entries[key] = *at
+	}
+	if text := (layout.OffsetMetadata{Time: time, Emitted: entries}).Encode(); len(text) <= maxCommitMetadata {
+		return text
+	}
+	t.timesDropped = true
+	return layout.OffsetMetadata{Time: time, Emitted: t.emitted}.Encode()
+}
+
+// resumeFrom restores the times in the result of commitMetadata. It ignores metadata in an unrecognized format.
+func (t *streamTask) resumeFrom(topic, progress string) {
+	p, ok := layout.ParseOffsetMetadata(progress)
+	if !ok {
+		return
+	}
+	if p.Time >= 0 {
+		t.partition[topic] = max(t.partition[topic], p.Time)
+		t.streamTime = max(t.streamTime, p.Time)
+	}
+	for key, at := range p.Emitted {
+		earlier, seen := t.committedTimes[key]
+		switch {
+		case !strings.HasPrefix(key, operatorTimePrefix):
+			t.emitted[key] = max(t.emitted[key], at)
+		case t.times[key] != nil:
+			*t.times[key] = max(*t.times[key], at)
+		case !seen || at > earlier:
+			t.committedTimes[key] = at
+		}
+	}
+}
+
+// closeIdleWindows lets the operators' times follow the wall clock, Config.IdleTimeout behind it. Stream time itself
+// stays at the last record, so the next pause is measured from a real timestamp again.
+func (t *streamTask) closeIdleWindows() {
+	overdue := t.now - t.activeAt - t.config.IdleTimeout.Milliseconds()
+	if t.config.IdleTimeout <= 0 || overdue <= 0 || t.streamTime < 0 {
+		return
+	}
+	for _, advance := range t.advances { // upstream first
+		t.flushAll() // a window must not close before its last update has arrived
+		advance(t.streamTime + overdue)
+	}
+}
+
+// isFarAhead reports whether a timestamp exceeds Config.MaxTimestampAhead.
+func (t *streamTask) isFarAhead(at int64) bool {
+	return t.config.MaxTimestampAhead > 0 && at-t.now > t.config.MaxTimestampAhead.Milliseconds()
+}

@@ -1,0 +1,239 @@
+package streams
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/gregorhq/gregor/streams/serde"
+)
+
+// A manifest says what an application's state is written for. An app keeps it in a topic (app_manifest.go), and a test in
+// a file.
+type manifest struct {
+	Version      int                    `json:"version"`
+	Stores       map[string]stateFormat `json:"stores"`
+	Repartitions map[string]stateFormat `json:"repartitions"`
+	Inputs       map[string]inputTopic  `json:"inputs,omitempty"`
+}
+
+const manifestVersion = 1
+
+// stateFormat describes the records of a store or a repartition topic.
+type stateFormat struct {
+	Kind       string       `json:"kind"`
+	Key        serde.Format `json:"key,omitzero"`
+	Value      serde.Format `json:"value,omitzero"`
+	Windows    string       `json:"windows,omitempty"`
+	Retention  int64        `json:"retention_ms,omitempty"`
+	Partitions int          `json:"partitions,omitempty"`
+	DiskOnly   bool         `json:"disk_only,omitempty"` // the store has no changelog
+
+	// Only an app sets the other fields.
+	Topic   string `json:"topic,omitempty"`
+	TopicID int64  `json:"topic_id,omitempty"` // see follow.ID.Short
+	Adopted bool   `json:"adopted,omitempty"`  // the topic is older than the first manifest
+}
+
+type inputTopic struct {
+	ID         int64 `json:"topic_id"`
+	Partitions int32 `json:"partitions"`
+}
+
+func formatOf[K, V any](kind string, keys serde.Serde[K], values serde.Serde[V]) stateFormat {
+	return stateFormat{Kind: kind, Key: serde.FormatOf(keys), Value: serde.FormatOf(values)}
+}
+
+// manifest describes the state that outlasts a task, and that cannot be read again from an input.
+func (t *Topology) manifest() manifest {
+	m := manifest{Version: manifestVersion, Stores: map[string]stateFormat{}, Repartitions: map[string]stateFormat{}}
+	for name, s := range t.stores {
+		lasts := s.logged || s.backend != nil
+		if lasts && !s.global && s.changelog == "" {
+			f := s.format
+			f.Retention, f.DiskOnly = s.retention, !s.logged
+			m.Stores[name] = f
+		}
+	}
+	for _, r := range t.repartitions {
+		r.format.Partitions = r.partitions
+		m.Repartitions[r.name] = r.format
+	}
+	return m
+}
+
+func (m manifest) encode() []byte {
+	text, _ := json.MarshalIndent(m, "", "  ") // it has only plain fields
+	return append(text, '\n')
+}
+
+func parseManifest(text []byte) (m manifest, err error) {
+	if err := json.Unmarshal(text, &m); err != nil {
+		return m, fmt.Errorf("invalid manifest: %w", err)
+	}
+	if m.Version != manifestVersion {
+		return m, fmt.Errorf("the manifest has version %d, but this library reads version %d", m.Version, manifestVersion)
+	}
+	return m, nil
+}
+
+// Manifest describes, in JSON, what the topology's state is written for: its stores and repartition topics, with their
+// serdes and windows.
+func (t *Topology) Manifest() []byte { return t.manifest().encode() }
+
+// CheckManifest returns a [*StateError] if the topology would orphan or misread the state of the one whose
+// [Topology.Manifest] is given. For allowed, see [Config].AllowStateChanges. In a test, use streamstest.CheckState.
+func (t *Topology) CheckManifest(earlier []byte, allowed ...string) error {
+	before, err := parseManifest(earlier)
+	if err != nil {
+		return fmt.Errorf("streams: %w", err)
+	}
+	return refuse("APP", t.manifest().changesSince(before), allowed)
+}
+
+// A StateChange is a reason why a topology does not fit an application's state.
+type StateChange struct {
+	Name       string // of the store or repartition topic
+	Difference string
+	Remedy     string // how to keep the state
+
+	before stateFormat
+}
+
+// A StateError is the refusal to start a topology that would lose, orphan or misread state.
+type StateError struct {
+	ApplicationID string
+	Changes       []StateChange
+}
+
+// Error implements error.
+func (e *StateError) Error() string {
+	var text strings.Builder
+	text.WriteString("streams: the topology does not fit the application's state:\n")
+	for _, c := range e.Changes {
+		fmt.Fprintf(&text, "  %s: %s; %s\n", c.Name, c.Difference, c.Remedy)
+	}
+	fmt.Fprintf(&text, `To compute the state again from the input, stop all instances and run "gregor streams reset %s". `, e.ApplicationID)
+	text.WriteString("To start anyway, add the names above to Config.AllowStateChanges.")
+	return text.String()
+}
+
+func allows(allowed []string, name string) bool {
+	return slices.Contains(allowed, name) || slices.Contains(allowed, "*")
+}
+
+// refuse returns an error for the changes that are not allowed.
+func refuse(applicationID string, changes []StateChange, allowed []string) error {
+	changes = slices.DeleteFunc(slices.Clone(changes), func(c StateChange) bool { return allows(allowed, c.Name) })
+	if len(changes) == 0 {
+		return nil
+	}
+	return &StateError{applicationID, changes}
+}
+
+func (m manifest) changesSince(before manifest) []StateChange {
+	return append(changesIn(before.Stores, m.Stores), changesIn(before.Repartitions, m.Repartitions)...)
+}
+
+func changesIn(before, now map[string]stateFormat) (changes []StateChange) {
+	names := slices.Sorted(maps.Keys(before))
+	for _, name := range names {
+		old := before[name]
+		next, kept := now[name]
+		if kept {
+			for _, difference := range old.differences(next) {
+				changes = append(changes, StateChange{name, difference, "undo that to keep the state", old})
+			}
+			continue
+		}
+		remedy := "keep it in the topology"
+		if added := without(slices.Sorted(maps.Keys(now)), names); len(added) > 0 {
+			remedy = fmt.Sprintf("if it has become %s, give that the old name", strings.Join(added, " or "))
+		}
+		changes = append(changes, StateChange{name, "the topology no longer has this " + old.Kind, remedy, old})
+	}
+	return changes
+}
+
+func (f stateFormat) differences(next stateFormat) (all []string) {
+	if f.Kind != next.Kind {
+		return []string{fmt.Sprintf("the %s is now a %s", f.Kind, next.Kind)}
+	}
+	if difference := keyDifference(f.Key, next.Key); difference != "" {
+		all = append(all, "in the keys, "+difference)
+	}
+	if difference := valueDifference(f.Value, next.Value); difference != "" {
+		all = append(all, "in the values, "+difference)
+	}
+	if f.Windows != next.Windows {
+		all = append(all, fmt.Sprintf("the windows have changed from %q to %q", f.Windows, next.Windows))
+	}
+	if f.Partitions > 0 && next.Partitions > 0 && f.Partitions != next.Partitions {
+		all = append(all, fmt.Sprintf("the number of partitions has changed from %d to %d", f.Partitions, next.Partitions))
+	}
+	if f.DiskOnly != next.DiskOnly {
+		all = append(all, "the changelog was turned on or off")
+	}
+	return all
+}
+
+// keyDifference is stricter than valueDifference, because a key must keep its exact bytes.
+func keyDifference(old, next serde.Format) string {
+	if old.Name == next.Name && !slices.Equal(old.Fields, next.Fields) {
+		return fmt.Sprintf("the fields have changed from %q to %q", old.Fields, next.Fields)
+	}
+	return valueDifference(old, next)
+}
+
+// valueDifference says why the next format would misread the old one, or returns "".
+func valueDifference(old, next serde.Format) string {
+	switch bothNamed := old.Name != "" && next.Name != ""; {
+	case old.Name == "string" && next.Name == "bytes":
+		return ""
+	case bothNamed && old.Name != next.Name:
+		return fmt.Sprintf("the serde has changed from %s to %s", old.Name, next.Name)
+	case bothNamed && strings.HasPrefix(old.Name, "registry-"):
+		return "" // each value names its own schema
+	case !canRead(next.Name, old.Type, next.Type):
+		return fmt.Sprintf("the type has changed from %s to %s", old.Type, next.Type)
+	case !bothNamed:
+		return ""
+	}
+	return fieldDifference(old, next)
+}
+
+// fieldDifference accepts that fields are added or removed. Both at once looks like a new name for a field, which would
+// be read as zero.
+func fieldDifference(old, next serde.Format) string {
+	before, now := fieldTypes(old), fieldTypes(next)
+	oldPaths, newPaths := slices.Sorted(maps.Keys(before)), slices.Sorted(maps.Keys(now))
+	for _, path := range oldPaths {
+		if kind, kept := now[path]; kept && !canRead(next.Name, before[path], kind) {
+			return fmt.Sprintf("the field %s has changed from %s to %s", path, before[path], kind)
+		}
+	}
+	removed, added := without(oldPaths, newPaths), without(newPaths, oldPaths)
+	if len(removed) > 0 && len(added) > 0 {
+		return fmt.Sprintf("the field %s is gone and %s is new, so it would start empty", removed[0], added[0])
+	}
+	return ""
+}
+
+// fieldTypes returns the types by path. Package json matches names without regard to case.
+func fieldTypes(f serde.Format) map[string]string {
+	types := map[string]string{}
+	for _, field := range f.Fields {
+		if space := strings.LastIndexByte(field, ' '); space >= 0 {
+			types[strings.ToLower(field[:space])] = field[space+1:]
+		}
+	}
+	return types
+}
+
+func canRead(encoding, written, read string) bool {
+	widened := encoding == "json" && written == "integer" && read == "number" ||
+		encoding == "protobuf" && strings.Replace(written, "int32", "int64", 1) == read
+	return written == read || written == "any" || read == "any" || widened
+}
