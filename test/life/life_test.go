@@ -35,6 +35,9 @@ var rows = []row{
 	{name: "delayed-records", test: delayedRecords, inNode: true, refuses: map[string]string{"compaction": "timed.delivery.enable"}},
 	{name: "key-index", test: keyIndex, inNode: true, refuses: map[string]string{"more-partitions": "key.index.enable"}},
 	{name: "tiering", test: tiering, inNode: true, refuses: map[string]string{"compaction": "compact"}},
+	{name: "streams-stateless", test: reads(statelessApp)},
+	{name: "streams-count", test: reads(countingApp)},
+	{name: "streams-global-table", test: globalTable},
 	{name: "registry", test: registries},
 	{name: "http-member", test: reads(httpMember)},
 	{name: "http-assigned", test: reads(httpAssigned),
@@ -61,6 +64,7 @@ func nodeFlags(t *testing.T) []string {
 		"log.cleaner.backoff.ms=300", "log.retention.check.interval.ms=300", "remote.log.manager.task.interval.ms=300",
 		"group.consumer.min.heartbeat.interval.ms=500", "group.consumer.heartbeat.interval.ms=500",
 		"group.share.min.heartbeat.interval.ms=500", "group.share.heartbeat.interval.ms=500",
+		"group.streams.initial.rebalance.delay.ms=0", "group.streams.min.heartbeat.interval.ms=500", "group.streams.heartbeat.interval.ms=500",
 		"offsets.topic.num.partitions=2", "share.coordinator.state.topic.num.partitions=2", "transaction.state.log.num.partitions=2",
 	} {
 		flags = append(flags, "--set", setting)
