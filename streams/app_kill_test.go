@@ -24,6 +24,7 @@ const (
 	brokerEnv      = "GREGOR_STREAMS_TEST_BROKER"
 	stateDirEnv    = "GREGOR_STREAMS_TEST_STATE_DIR"
 	exactlyOnceEnv = "GREGOR_STREAMS_TEST_EXACTLY_ONCE"
+	keepRowsEnv    = "GREGOR_STREAMS_TEST_KEEP_ROWS" // the instance keeps the last value of each key instead
 )
 
 func TestMain(m *testing.M) {
@@ -37,6 +38,9 @@ func TestMain(m *testing.M) {
 	if config.ExactlyOnce = os.Getenv(exactlyOnceEnv) != ""; config.ExactlyOnce {
 		config.Standbys = 1
 		countOnce(b)
+	} else if os.Getenv(keepRowsEnv) != "" {
+		config.CommitInterval = 5 * time.Second
+		stream(b, "in").GroupByKey().Reduce(func(_, v string) string { return v }, kv("rows").WithBackend(diskstore.Pebble))
 	} else {
 		collectSets(b)
 	}

@@ -1,0 +1,59 @@
+//go:build integration
+
+package operations
+
+import (
+	"context"
+	"log/slog"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/gregorhq/gregor/streams"
+	"github.com/gregorhq/gregor/streams/serde"
+)
+
+func TestStreamAppRunsWithTheManualsPermissions(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t)
+	c.Add()
+	startSecure(c)
+	page, err := os.ReadFile("../../docs/use/streams-operate.md")
+	c.Check(err)
+	c.Run("%s", c.Find(string(page), "(?s)```sh\n(.*?)```"))
+	c.Run("gregor topic create payments -p 1 && gregor topic create totals && gregor produce payments a b a")
+
+	var log strings.Builder
+	config := streams.Config{ApplicationID: "orders", ExactlyOnce: true, RepartitionPurgeInterval: time.Millisecond,
+		SessionTimeout: 30 * time.Second, Logger: slog.New(slog.NewTextHandler(&log, nil))}
+	config, err = config.WithClientSettings(c.Home + "/orders/java.properties")
+	c.Check(err)
+	b := streams.NewBuilder()
+	payments := streams.StreamFrom(b, streams.NewTopic("payments", serde.String, serde.String))
+	streams.GroupBy(payments, func(_, value string) string { return value }).
+		Count(streams.NewKVStore("n", serde.String, serde.Int64)).
+		ToStream().To(streams.NewTopic("totals", serde.String, serde.Int64))
+	topology, err := b.Build()
+	c.Check(err)
+	app, err := streams.NewApp(topology, config)
+	c.Check(err)
+	ctx, stop := context.WithCancel(t.Context())
+	defer stop()
+	ended := make(chan error, 1)
+	go func() { ended <- app.Run(ctx) }()
+
+	client := kadm.NewClient(c.Client())
+	defer client.Close()
+	c.Eventually("the repartition topic is purged", func() bool {
+		starts, _ := client.ListStartOffsets(ctx, "orders-n-repartition") // fails until the topic exists
+		return len(ended) > 0 || starts["orders-n-repartition"][0].Offset >= 3
+	})
+	stop()
+	c.Check(<-ended)
+	if strings.Contains(log.String(), "AUTHORIZATION") {
+		t.Error(log.String())
+	}
+}
