@@ -6,6 +6,7 @@ import (
 	"context"
 	"log/slog"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -23,7 +24,7 @@ func TestStreamAppRunsWithTheManualsPermissions(t *testing.T) {
 	startSecure(c)
 	page, err := os.ReadFile("../../docs/use/streams-operate.md")
 	c.Check(err)
-	c.Run("%s", c.Find(string(page), "(?s)```sh\n(.*?)```"))
+	c.Run("%s", regexp.MustCompile("(?s)```sh\n(.*?)```").FindSubmatch(page)[1])
 	c.Run("gregor topic create payments -p 1 && gregor topic create totals && gregor produce payments a b a")
 
 	var log strings.Builder
