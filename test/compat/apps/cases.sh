@@ -7,7 +7,7 @@ SPARK_VERSION=$(sed -n 's:.*<spark.version>\(.*\)</spark.version>.*:\1:p' "$COMP
 case_add streams-exactly-once kafka-streams $KAFKA_VERSION quick install_apps streams_exactly_once 240
 case_add streams-exactly-once-cluster kafka-streams $KAFKA_VERSION full install_apps_cluster streams_exactly_once_cluster 240
 case_nodes streams-exactly-once-cluster 3
-case_add streams-groups kafka-streams $KAFKA_VERSION quick install_apps streams_groups 600
+case_add streams-groups kafka-streams $KAFKA_VERSION full install_apps streams_groups 600
 case_add streams-groups-cluster kafka-streams $KAFKA_VERSION full install_apps_cluster streams_groups_cluster 500
 case_nodes streams-groups-cluster 3
 for name in streams-groups streams-groups-cluster; do

@@ -8,7 +8,7 @@ FRANZ_KADM=v1.19.0
 
 case_add franz-go franz-go $FRANZ_GO quick install_franz_go franz_go_program
 case_add franz-go-secure franz-go $FRANZ_GO quick install_franz_go franz_go_secure
-case_add franz-go-kgo franz-go $FRANZ_KGO quick install_franz_tests franz_kgo 900
+case_add franz-go-kgo franz-go $FRANZ_KGO full install_franz_tests franz_kgo 900
 case_add franz-go-cluster franz-go $FRANZ_GO full install_franz_go franz_go_program
 case_nodes franz-go-cluster 3
 case_add franz-go-kgo-cluster franz-go $FRANZ_KGO full install_franz_tests franz_kgo_cluster 900

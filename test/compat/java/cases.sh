@@ -1,13 +1,13 @@
 # Apache Kafka's own clients and tools, in the latest version and in 2.8.
 
-case_add java-tools kafka-tools $KAFKA_VERSION quick install_java java_tools_new 400
+case_add java-tools kafka-tools $KAFKA_VERSION full install_java java_tools_new 400
 case_add java-tools-old kafka-tools $KAFKA_OLD_VERSION full install_java_old java_tools_old 400
 case_add java-perf kafka-tools $KAFKA_VERSION full install_java java_perf_new 400
 case_add java-perf-old kafka-tools $KAFKA_OLD_VERSION full install_java_old java_perf_old 400
 case_add java java-clients $KAFKA_VERSION quick install_java_program java_program_new 120
 case_add java-old java-clients $KAFKA_OLD_VERSION full install_java_program_old java_program_old 120
 case_add java-secure kafka-tools $KAFKA_VERSION full install_java java_secure_new 600
-case_add java-users kafka-tools $KAFKA_VERSION quick install_java java_users_new 200
+case_add java-users kafka-tools $KAFKA_VERSION full install_java java_users_new 200
 case_add java-users-old kafka-tools $KAFKA_OLD_VERSION full install_java_old java_users_old 200
 case_add java-telemetry kafka-tools $KAFKA_VERSION quick install_java java_telemetry 200
 case_add java-oauth kafka-tools $KAFKA_VERSION full install_java java_oauth 300

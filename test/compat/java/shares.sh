@@ -1,6 +1,6 @@
 # Share groups (KIP-932) with Java's share consumer and Kafka's tools.
 
-case_add java-shares java-clients $KAFKA_VERSION quick install_java_program java_shares 300
+case_add java-shares java-clients $KAFKA_VERSION full install_java_program java_shares 300
 case_add java-shares-cluster java-clients $KAFKA_VERSION full install_java_program java_shares_cluster 400
 case_nodes java-shares-cluster 3
 
