@@ -24,6 +24,7 @@ import (
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/streams"
+	"github.com/gregorhq/gregor/streams/serde"
 )
 
 // A Topic is a topic that an example needs.
@@ -171,10 +172,10 @@ func (s *Demo) Flush(ctx context.Context) error {
 func Produce[K, V any](s *Demo, topic streams.Topic[K, V], key K, value V, at time.Time) error {
 	r := &kgo.Record{Topic: topic.Name(), Timestamp: at}
 	var err error
-	if r.Key, err = topic.KeySerde().Encode(nil, key); err != nil {
+	if r.Key, err = serde.ForTopic(topic.KeySerde(), topic.Name(), true).Encode(nil, key); err != nil {
 		return err
 	}
-	if r.Value, err = topic.ValueSerde().Encode(nil, value); err != nil {
+	if r.Value, err = serde.ForTopic(topic.ValueSerde(), topic.Name(), false).Encode(nil, value); err != nil {
 		return err
 	}
 	s.client.Produce(context.Background(), r, func(_ *kgo.Record, err error) {
@@ -185,9 +186,10 @@ func Produce[K, V any](s *Demo, topic streams.Topic[K, V], key K, value V, at ti
 	return nil
 }
 
-// Consume calls visit for each record in a topic, starting at the beginning, until visit returns false or ctx is done.
+// Consume calls visit for each committed record in a topic, from the beginning, until visit returns false or ctx is done.
 func Consume[K, V any](ctx context.Context, s *Demo, topic streams.Topic[K, V], visit func(key K, value V, at time.Time) (more bool)) error {
-	client, err := kgo.NewClient(kgo.SeedBrokers(s.Brokers...), kgo.ConsumeTopics(topic.Name()), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+	client, err := kgo.NewClient(kgo.SeedBrokers(s.Brokers...), kgo.ConsumeTopics(topic.Name()),
+		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	if err != nil {
 		return err
 	}
