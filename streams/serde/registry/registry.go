@@ -45,8 +45,8 @@ type Config struct {
 // A Client is the connection that serdes share. It is safe for concurrent use.
 type Client remote.Client
 
-// NewClient returns a client, without contacting the registry. When ctx ends, its serdes stop waiting for the registry,
-// but keep working with the schemas that they know. Pass the context that you pass to App.Run.
+// NewClient returns a client, without contacting the registry. When ctx ends, its serdes stop retrying, and wait at most
+// three seconds for an answer. Pass the context that you pass to App.Run.
 func NewClient(ctx context.Context, c Config) (*Client, error) {
 	if c.ApplicationID == "" {
 		return nil, errors.New("registry: Config.ApplicationID is required")

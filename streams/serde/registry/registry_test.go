@@ -143,6 +143,8 @@ func TestEndOfContextStopsOnlyTheWaiting(t *testing.T) {
 		w.WriteHeader(http.StatusBadGateway)
 	})
 	expectUnavailable(t, numbers(ctx, t, registry.Config{URL: down}), "context canceled")
+	expectWorks(t, used.ForTopic("first-written-in-the-last-commit", false))
+	g.SetDown(true)
 	expectWorks(t, used)
 }
 

@@ -30,6 +30,9 @@ const (
 	firstPause      = 50 * time.Millisecond
 	longestPause    = 2 * time.Second
 	warningInterval = 30 * time.Second
+	// stopTimeout limits a request after the client's context has ended. An application flushes its caches when it
+	// stops, and may only then need the schema of an output.
+	stopTimeout = 3 * time.Second
 	// maxResponseBytes leaves room for a schema in which JSON escapes every byte.
 	maxResponseBytes = 8 * schema.MaxBytes
 )
@@ -44,7 +47,7 @@ type Client struct {
 	logger        *slog.Logger
 }
 
-// NewClient returns a client that sends requests until ctx ends. The URLs contain the login, if there is one.
+// NewClient returns a client that retries requests until ctx ends. The URLs contain the login, if there is one.
 func NewClient(ctx context.Context, applicationID string, servers []*url.URL, secure *tls.Config, logger *slog.Logger) *Client {
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: secure, IdleConnTimeout: time.Minute}
 	context.AfterFunc(ctx, transport.CloseIdleConnections)
@@ -139,10 +142,15 @@ func (c *Client) send(address string, body []byte) (answer Entry, err error) {
 	if body != nil {
 		method = http.MethodPost
 	}
-	request, err := http.NewRequestWithContext(c.ctx, method, address, bytes.NewReader(body))
+	ctx, cancel := context.WithCancel(context.WithoutCancel(c.ctx))
+	defer cancel()
+	detach := context.AfterFunc(c.ctx, func() { time.AfterFunc(stopTimeout, cancel) })
+	defer detach()
+	request, err := http.NewRequestWithContext(ctx, method, address, bytes.NewReader(body))
 	if err != nil {
 		return answer, errNoRegistry // err would show the password
 	}
+	request.Close = c.ctx.Err() != nil
 	request.Header.Set("Content-Type", "application/vnd.schemaregistry.v1+json")
 	response, err := c.http.Do(request)
 	if err != nil {
