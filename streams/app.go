@@ -30,16 +30,17 @@ import (
 // After a crash, records that were processed since the last commit are processed again, unless Config.ExactlyOnce is
 // set.
 type App struct {
-	topology   *Topology
-	config     Config
-	layout     atomic.Pointer[topicLayout]
-	setup      *kgo.Client  // for all requests that neither read nor write records
-	admin      *kadm.Client // uses setup
-	client     *kgo.Client
-	globals    *globals
-	lifetime   context.Context // done stopGrace after the app has begun to stop
-	identity   stateIdentity
-	diskMemory *disk.Budget
+	topology    *Topology
+	config      Config
+	layout      atomic.Pointer[topicLayout]
+	setup       *kgo.Client  // for all requests that neither read nor write records
+	admin       *kadm.Client // uses setup
+	client      *kgo.Client
+	globals     *globals
+	lifetime    context.Context // done Config.StopTimeout after the app has begun to stop
+	identity    stateIdentity
+	reconnected reconnection
+	diskMemory  *disk.Budget
 
 	logger      *slog.Logger
 	warnings    warnings
@@ -108,16 +109,8 @@ func NewApp(t *Topology, c Config) (*App, error) {
 		return nil, errors.New("streams: Config needs a StateDir, because the topology keeps stores on disk")
 	}
 	c = c.withDefaults()
-	if c.DiskStoreMemory < minDiskStoreMemory {
-		return nil, fmt.Errorf("streams: Config.DiskStoreMemory must be at least %d bytes (got %d)", minDiskStoreMemory, c.DiskStoreMemory)
-	}
-	for _, key := range []string{"cleanup.policy", "retention.ms", "retention.bytes", "min.compaction.lag.ms", "message.timestamp.type"} {
-		if _, set := c.InternalTopicConfigs[key]; set {
-			return nil, fmt.Errorf("streams: Config.InternalTopicConfigs cannot set %s, because the state depends on it", key)
-		}
-	}
-	if c.ExactlyOnce && c.TransactionTimeout <= c.CommitInterval {
-		return nil, errors.New("streams: Config.TransactionTimeout must be longer than Config.CommitInterval")
+	if err := c.check(t); err != nil {
+		return nil, err
 	}
 	a := &App{topology: t, config: c, stateDirLocks: map[TaskID]chan struct{}{}, cache: &cacheBudget{max: c.CacheMaxBytes}, tasks: map[TaskID]*runningTask{}, starting: map[TaskID]context.CancelFunc{},
 		early: map[partition][]kgo.FetchPartition{}, unknown: map[partition]bool{}, topicCheck: make(chan struct{}, 1), restored: map[TaskID]*RestoreMetrics{}, ready: make(chan *runningTask)}
@@ -154,7 +147,7 @@ func (a *App) setClient(client *kgo.Client) {
 func (a *App) Run(ctx context.Context) error {
 	lifetime, end := context.WithCancel(context.WithoutCancel(ctx))
 	defer end()
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(stopGrace, end) })()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(a.config.StopTimeout, end) })()
 	a.lifetime = lifetime
 	a.setState(StateJoining)
 	err := a.runSessions(ctx)
@@ -166,8 +159,8 @@ func (a *App) Run(ctx context.Context) error {
 	return err
 }
 
-// stopGrace is how long an app that stops still waits for the work on its current records.
-const stopGrace = 5 * time.Second
+// lastWriteTimeout is how long an app that stops waits for the brokers.
+const lastWriteTimeout = 10 * time.Second
 
 func (a *App) runSessions(ctx context.Context) (err error) {
 	if err := a.probe(ctx); err != nil {
@@ -320,8 +313,13 @@ func (a *App) process(ctx context.Context) error {
 	for _, cancel := range a.starting {
 		cancel()
 	}
+	for _, t := range a.tasks {
+		if err == nil && a.failure == nil && !a.aborted {
+			err = t.Flush() // slow calls must not use up the time for the commit
+		}
+	}
 	if err == nil && a.failure == nil {
-		last, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+		last, cancel := context.WithTimeout(context.Background(), lastWriteTimeout)
 		defer cancel()
 		a.commitFailure = nil
 		err = a.commit(last)
@@ -341,6 +339,7 @@ func (a *App) process(ctx context.Context) error {
 func (a *App) options() []kgo.Opt {
 	opts := append(a.producerOptions(),
 		kgo.ConsumeResetOffset(kgo.NoResetOffset().AtStart()),
+		kgo.WithHooks(&a.reconnected),
 		kgo.KeepRetryableFetchErrors(),
 		a.config.isolation(),
 		kgo.KeepControlRecords(),

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -67,7 +68,7 @@ func (a *App) commit(ctx context.Context) error {
 	return save(tasks)
 }
 
-// flush writes out the tasks' results and changelog records.
+// flush writes out the tasks' results, and then their changelog records.
 func (a *App) flush(ctx context.Context, tasks []*runningTask) error {
 	start := time.Now()
 	for _, t := range tasks {
@@ -76,6 +77,22 @@ func (a *App) flush(ctx context.Context, tasks []*runningTask) error {
 		}
 	}
 	a.counts.busy += time.Since(start)
+	if err := a.awaitWrites(ctx, tasks); err != nil {
+		return err
+	}
+	a.verifyCommits(ctx) // the writes may have waited for a restart, and the commit would destroy the evidence
+	if a.failure != nil {
+		return a.failure
+	}
+	var sending sync.WaitGroup
+	for _, t := range tasks {
+		sending.Go(t.out.sendHeld)
+	}
+	sending.Wait()
+	return a.awaitWrites(ctx, tasks)
+}
+
+func (a *App) awaitWrites(ctx context.Context, tasks []*runningTask) error {
 	if err := a.producer.Flush(ctx); err != nil {
 		return fmt.Errorf("streams: flush producer: %w", err)
 	}
@@ -155,7 +172,7 @@ func (a *App) postponeCommit(err error) error {
 // this step, the missing rows can be restored from the changelogs.
 func save(tasks []*runningTask) error {
 	for _, t := range tasks {
-		if err := t.Save(t.changelogOffsets()); err != nil {
+		if err := t.saveAt(t.changelogOffsets()); err != nil {
 			return err
 		}
 	}
@@ -168,7 +185,7 @@ func save(tasks []*runningTask) error {
 func (t *runningTask) changelogOffsets() map[string]int64 {
 	offsets := map[string]int64{}
 	for topic, at := range t.out.logged {
-		if n := at.Load(); n >= 0 {
+		if n := at.next.Load(); n >= 0 {
 			offsets[topic] = n
 		}
 		if q := t.queues[partition{topic, t.id.Partition}]; q != nil && q.next >= 0 {

@@ -2,6 +2,7 @@ package streams
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"log/slog"
 	"runtime"
@@ -27,7 +28,7 @@ type Config struct {
 	// commit. By default, records are processed at least once.
 	ExactlyOnce bool
 	// CommitInterval is the time between commits (commit.interval.ms). The default is 30 seconds, or 100 milliseconds
-	// with ExactlyOnce.
+	// with ExactlyOnce. Without ExactlyOnce, the app commits earlier if some megabytes of changes to stores are waiting.
 	CommitInterval time.Duration
 	// MaxTaskIdle is how long a task waits for records on an empty input while other inputs have records, so that it
 	// can process them in timestamp order (max.task.idle.ms, KIP-695). If it is 0, a task waits only for records that
@@ -103,6 +104,9 @@ type Config struct {
 	// wait that long for the tasks of one that has crashed. The default is CommitInterval plus 10 seconds. The app raises
 	// it, up to 15 minutes, if processing has outlasted a transaction.
 	TransactionTimeout time.Duration
+	// StopTimeout is how long an app that stops waits for the calls of [MapValuesConcurrently], of which up to five for
+	// one key can be left. It then cancels them, and does not commit. The default is 20 seconds.
+	StopTimeout time.Duration
 
 	// Deprecated: Use ApplicationID.
 	AppID string
@@ -157,12 +161,33 @@ func (c Config) WithClientSettings(file string) (Config, error) {
 
 const minDiskStoreMemory = 8 << 20
 
+// check returns an error for settings that cannot work. They have their defaults.
+func (c Config) check(t *Topology) error {
+	if c.DiskStoreMemory < minDiskStoreMemory {
+		return fmt.Errorf("streams: Config.DiskStoreMemory must be at least %d bytes (got %d)", minDiskStoreMemory, c.DiskStoreMemory)
+	}
+	for _, key := range []string{"cleanup.policy", "retention.ms", "retention.bytes", "min.compaction.lag.ms", "message.timestamp.type"} {
+		if _, set := c.InternalTopicConfigs[key]; set {
+			return fmt.Errorf("streams: Config.InternalTopicConfigs cannot set %s, because the state depends on it", key)
+		}
+	}
+	waitsForCommits := c.ExactlyOnce && len(t.repartitions) > 0
+	if waitsForCommits && c.IdleTimeout > 0 && c.IdleTimeout <= c.CommitInterval {
+		return errors.New("streams: Config.IdleTimeout must be longer than Config.CommitInterval, which delays repartitioned records")
+	}
+	if c.ExactlyOnce && c.TransactionTimeout <= c.CommitInterval {
+		return errors.New("streams: Config.TransactionTimeout must be longer than Config.CommitInterval")
+	}
+	return nil
+}
+
 func (c Config) withDefaults() Config {
 	if c.CommitInterval == 0 {
 		if c.CommitInterval = 30 * time.Second; c.ExactlyOnce {
 			c.CommitInterval = 100 * time.Millisecond
 		}
 	}
+	c.StopTimeout = cmp.Or(c.StopTimeout, 20*time.Second)
 	c.Logger = cmp.Or(c.Logger, slog.Default())
 	c.DiskStoreMemory = cmp.Or(c.DiskStoreMemory, disk.DefaultMemory)
 	c.TransactionTimeout = cmp.Or(c.TransactionTimeout, c.CommitInterval+10*time.Second)

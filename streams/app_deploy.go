@@ -39,6 +39,9 @@ func (a *App) prepare(ctx context.Context) error {
 	if d.layout, err = planTopics(a.topology, a.config, d.existing); err != nil {
 		return err
 	}
+	if err := d.layout.checkPartitions(d.existing, a.config); err != nil {
+		return err
+	}
 	if err := d.check(ctx); err != nil {
 		return err
 	}
@@ -64,13 +67,26 @@ func (a *App) prepare(ctx context.Context) error {
 		}
 	}
 	if a.originalInputs == nil {
-		a.originalInputs = m.Inputs
-		if len(d.commits) > 0 || len(d.recreatedInputs()) > 0 {
-			maps.Copy(a.originalInputs, d.before.Inputs)
-		}
+		a.originalInputs = d.originalInputs(m.Inputs)
 	}
 	a.layout.Store(d.layout)
 	return nil
+}
+
+// originalInputs returns the inputs without the topics and partitions that have appeared while the app was stopped.
+func (d *deploy) originalInputs(current map[string]inputTopic) map[string]inputTopic {
+	resumes := d.before.Version > 0 && (len(d.commits) > 0 || len(d.recreatedInputs()) > 0)
+	if !resumes {
+		return current
+	}
+	inputs := maps.Clone(current)
+	for _, topics := range d.layout.matched {
+		for _, topic := range topics {
+			delete(inputs, topic)
+		}
+	}
+	maps.Copy(inputs, d.before.Inputs)
+	return inputs
 }
 
 func (d *deploy) check(ctx context.Context) (err error) {
@@ -146,7 +162,13 @@ func (d *deploy) harmfulChanges(ctx context.Context) (harmful []StateChange, err
 
 // missingPart returns a change if the changelog of a store or the offsets are gone, but not both.
 func (d *deploy) missingPart(ctx context.Context, store stateFormat) (*StateChange, error) {
-	lostChangelog := isReplaced(d.existing, store.Topic, store.TopicID) && d.hasProcessed()
+	lostChangelog := isReplaced(d.existing, store.Topic, store.TopicID)
+	if lostChangelog && !d.hasProcessed() {
+		var err error
+		if lostChangelog, err = d.skipsInput(ctx); err != nil {
+			return nil, err
+		}
+	}
 	lostOffsets := len(d.commits) == 0 && d.rereadsInput()
 	if !lostChangelog && !lostOffsets {
 		return nil, nil
@@ -177,6 +199,31 @@ func (d *deploy) hasProcessed() (processed bool) {
 	return processed
 }
 
+// skipsInput reports whether a committed offset is past the start of its log.
+func (d *deploy) skipsInput(ctx context.Context) (skips bool, err error) {
+	for _, topic := range d.layout.sources {
+		if !d.existing.Has(topic) || d.layout.fromEnd[topic] {
+			continue
+		}
+		s, err := d.logsOf(ctx, topic)
+		if err != nil {
+			return false, err
+		}
+		for n, log := range s.Logs {
+			skips = skips || d.commits[topic][n].At > log.Start
+		}
+	}
+	return skips, nil
+}
+
+func (d *deploy) logsOf(ctx context.Context, topic string) (follow.State, error) {
+	c := follow.Cursor{Topic: topic, Next: map[int32]int64{}, Fixed: true}
+	for n := range d.existing[topic].Partitions {
+		c.Next[n] = 0
+	}
+	return d.app.describe(ctx, c)
+}
+
 // rereadsInput reports whether the topology still reads one of the topics that the state was made from.
 func (d *deploy) rereadsInput() bool {
 	return slices.ContainsFunc(d.layout.sources, func(topic string) bool {
@@ -190,14 +237,10 @@ func (d *deploy) holdsRecords(ctx context.Context, topic string) (bool, error) {
 	if !d.existing.Has(topic) {
 		return false, nil
 	}
-	c := follow.Cursor{Topic: topic, Next: map[int32]int64{}, Fixed: true}
-	for n := range d.existing[topic].Partitions {
-		c.Next[n] = d.commits[topic][n].At
-	}
-	s, err := d.app.describe(ctx, c)
+	s, err := d.logsOf(ctx, topic)
 	left := unread{}
 	for n, log := range s.Logs {
-		left.add(partition{topic, n}, max(log.Start, c.Next[n]), log.End)
+		left.add(partition{topic, n}, max(log.Start, d.commits[topic][n].At), log.End)
 	}
 	d.app.dropHollow(ctx, d.app.setup, left)
 	return len(left) > 0, err

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+
 	"github.com/gregorhq/gregor/streams"
 	"github.com/gregorhq/gregor/streams/serde"
 )
@@ -93,6 +95,13 @@ func TestHalfOfTheStateIsRefused(t *testing.T) {
 	c.check(c.admin.DeleteTopic(t.Context(), "app-n-changelog"))
 	r.wantFailure("app-n-changelog was deleted")
 	c.run(config, countOnDisk).wantFailure("would start empty")
+	moveTo := func(offset int64) {
+		c.check(nil, c.admin.CommitAllOffsets(t.Context(), "app", kadm.Offsets{"in": {0: {Topic: "in", At: offset, LeaderEpoch: -1}}}))
+	}
+	moveTo(2)
+	c.run(config, countOnDisk).wantFailure("would start empty")
+	moveTo(0)
+	c.runToEnd(config, countOnDisk)
 }
 
 func TestChangelogFollowsALongerGracePeriod(t *testing.T) {
@@ -143,5 +152,21 @@ func TestChangesToJSONFields(t *testing.T) {
 		if err := topologyOf(t, c.after).CheckManifest(before); !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("got %v, want %s", err, c.want)
 		}
+	}
+}
+
+func TestKeyMustKeepItsJSONOptions(t *testing.T) {
+	type always struct{ Region string }
+	type unlessEmpty struct {
+		Region string `json:",omitempty"`
+	}
+	before := topologyOf(t, func(b *streams.Builder) {
+		streams.StreamFrom(b, streams.NewTopic("in", serde.JSON[always](), serde.JSON[always]())).Repartition()
+	})
+	after := topologyOf(t, func(b *streams.Builder) {
+		streams.StreamFrom(b, streams.NewTopic("in", serde.JSON[unlessEmpty](), serde.JSON[unlessEmpty]())).Repartition()
+	})
+	if got := fmt.Sprint(after.CheckManifest(before.Manifest())); !strings.Contains(got, "in the keys") || strings.Contains(got, "values") {
+		t.Error(got)
 	}
 }

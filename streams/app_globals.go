@@ -180,7 +180,7 @@ func (g *globals) close() {
 	}
 	g.stop()
 	g.running.Wait()
-	ctx, cancel := context.WithTimeout(context.Background(), stopGrace)
+	ctx, cancel := context.WithTimeout(context.Background(), lastWriteTimeout)
 	defer cancel()
 	if err := errors.Join(g.reader.Client().Flush(ctx), g.task.Close()); err != nil {
 		g.app.logger.Warn("cannot close the global stores", "error", err)

@@ -78,6 +78,7 @@ func (a *App) locate(ctx context.Context, topic string, offsets map[int32]int64)
 			c.Next[n] = a.firstOffset(partition{topic, n}, s)
 		}
 	}
+	c.Latest = len(a.layout.Load().changelogs) > 0 // after a truncation, stores must not count the whole log again
 	gaps := c.Update(s)
 	return c.Next, gaps, nil
 }
@@ -85,7 +86,7 @@ func (a *App) locate(ctx context.Context, topic string, offsets map[int32]int64)
 // firstOffset returns where an input without a commit starts. [Latest] skips only what was there before the application.
 func (a *App) firstOffset(p partition, s follow.State) int64 {
 	original, seen := a.originalInputs[p.topic]
-	isNew := seen && (follow.FromShort(original.ID).Differs(s.ID) || p.number >= original.Partitions)
+	isNew := !seen || follow.FromShort(original.ID).Differs(s.ID) || p.number >= original.Partitions
 	if !a.layout.Load().fromEnd[p.topic] || isNew {
 		return s.Logs[p.number].Start
 	}
@@ -178,7 +179,7 @@ func (a *App) deliver(ctx context.Context, t *runningTask, q *inputQueue, f kgo.
 		return
 	}
 	// The client repeats this error, so the records before the gap can be processed first.
-	if errors.Is(f.Err, kerr.OffsetOutOfRange) && len(q.waiting) == 0 {
+	if errors.Is(f.Err, kerr.OffsetOutOfRange) && len(q.waiting) == 0 && !a.reconnected.Load() {
 		asking, cancel := context.WithTimeout(ctx, locateTimeout)
 		defer cancel()
 		if next, gaps, err := a.locate(asking, q.topic, map[int32]int64{q.number: q.fetched}); err == nil {

@@ -3,6 +3,7 @@ package streams_test
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -265,5 +266,28 @@ func TestQueryDoesNotDenyAKeyDuringARestore(t *testing.T) {
 	r.close()
 	if !slices.Equal(states, []streams.State{"joining", "restoring", "running", "stopped"}) {
 		t.Errorf("got the states %v", states)
+	}
+}
+
+func TestLatestSkipsNothingInTheNewTopicsOfAPattern(t *testing.T) {
+	t.Parallel()
+	c := startInOut(t)
+	build := func(b *streams.Builder) {
+		streams.StreamFromPattern(b, regexp.MustCompile("^in"), topicOf("").WithOffsetReset(streams.Latest)).To(topicOf("out"))
+	}
+	c.sendKeys("x")
+	r := c.run(fastMetadata(), build)
+	r.waitUntilRunning()
+	c.create("in2", 1)
+	c.sendNow("in2", "a", "v")
+	c.waitForTable("out", map[string]string{"a": "v"})
+	r.close()
+	c.recreate("in2")
+	c.create("in3", 1)
+	c.sendNow("in3", "b", "v")
+	r = c.run(fastMetadata(), build)
+	c.waitForTable("out", map[string]string{"a": "v", "b": "v"})
+	if gaps := r.app.Metrics().Gaps; gaps != 1 {
+		t.Errorf("got %d gaps", gaps)
 	}
 }

@@ -324,15 +324,26 @@ func (d *topicLayout) topicsOf(n *node, c Config) (topics []string) {
 	return topics
 }
 
-// createInternalTopics creates missing internal topics. It returns an error if an existing one has the wrong number of
-// partitions.
+// checkPartitions returns an error if an existing internal topic has the wrong number of partitions.
+func (d *topicLayout) checkPartitions(existing kadm.TopicDetails, c Config) error {
+	for _, topic := range existing.Names() {
+		needed := d.changelogs[topic]
+		if d.repartition[topic] {
+			needed = d.partitions[topic]
+		}
+		if has := len(existing[topic].Partitions); needed > 0 && existing[topic].Err == nil && has != int(needed) {
+			return layoutError{fmt.Errorf("streams: internal topic %s has %d partitions, but the topology needs %d: "+
+				`reset the application with "gregor streams reset %s"; if an input has grown, one key can now be in two of `+
+				"its partitions, so first add Repartition(WithPartitions(n)) after that source", topic, has, needed, c.ApplicationID)}
+		}
+	}
+	return nil
+}
+
+// createInternalTopics creates missing internal topics.
 func (d *topicLayout) createInternalTopics(ctx context.Context, admin *kadm.Client, existing kadm.TopicDetails, t *Topology, c Config) error {
 	create := func(topic string, partitions int32, config map[string]*string) error {
 		if detail, ok := existing[topic]; ok && detail.Err == nil {
-			if len(detail.Partitions) != int(partitions) {
-				return layoutError{fmt.Errorf("streams: internal topic %s has %d partitions, but the topology needs %d: "+
-					`reset the application with "gregor streams reset %s"`, topic, len(detail.Partitions), partitions, c.ApplicationID)}
-			}
 			return nil
 		}
 		return c.createTopic(ctx, admin, topic, partitions, config)

@@ -78,7 +78,14 @@ func (a *App) round(ctx context.Context, fetches kgo.Fetches, p *pace) error {
 	if g := a.group.Load(); g != nil && a.config.Standbys > 0 && a.member == nil {
 		a.standbys.update(ctx, g.Standbys)
 	}
+	verified := a.verifyCommits(ctx)
+	if a.failure != nil {
+		return a.failure
+	}
 	fetches.EachPartition(func(f kgo.FetchTopicPartition) { a.take(ctx, f) })
+	if !verified && !a.aborted { // the offsets of an open transaction cannot be verified before its abort
+		return nil
+	}
 	a.commitAndFail(ctx, a.globals.failure())
 	if a.failure == nil && slices.ContainsFunc(a.allTasks(), func(t *runningTask) bool { return t.moved }) {
 		if err := a.commit(ctx); err != nil { // before any state is written for that position
@@ -100,8 +107,11 @@ func (a *App) round(ctx context.Context, fetches kgo.Fetches, p *pace) error {
 		}
 	}
 	wanted := time.Since(p.committed) >= a.config.CommitInterval
+	heldBytes := 0
 	for _, t := range a.tasks {
-		wanted = t.CommitWanted() || wanted
+		heldBytes += t.out.heldBytes
+		diskIsAhead := t.out.holds && t.db != nil && t.db.Uncommitted()
+		wanted = t.CommitWanted() || wanted || diskIsAhead || heldBytes > maxHeldBytes
 		p.calling = p.calling || len(t.calls) > 0
 	}
 	if !wanted {

@@ -120,6 +120,21 @@ func (a *App) writeManifest(ctx context.Context, existing kadm.TopicDetails, bef
 	return s.ID, err
 }
 
+// recordInputs updates only the inputs in the manifest. The rest may be from a later version of the application.
+func (a *App) recordInputs(ctx context.Context, existing kadm.TopicDetails, d *topicLayout) error {
+	if !existing.Has(a.config.manifestTopic()) {
+		return nil
+	}
+	before, err := a.readManifest(ctx)
+	if err != nil || before.Version == 0 {
+		return err
+	}
+	m := before
+	m.Inputs = a.manifestFor(d).Inputs
+	_, err = a.writeManifest(ctx, existing, before, m)
+	return err
+}
+
 // manifestError returns nil if the cluster denies the application its manifest. Such an application ran before there were
 // manifests, so it keeps running, with a warning.
 func (a *App) manifestError(err error) error {

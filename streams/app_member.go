@@ -170,7 +170,7 @@ func (m *member) heartbeat(ctx context.Context) (changing bool, err error) {
 		case incorrectlyPartitioned, shutdown:
 			remedy := ""
 			if s.StatusCode == incorrectlyPartitioned {
-				remedy = fmt.Sprintf(` (to compute the state again, run "gregor streams reset %s")`, m.app.config.ApplicationID)
+				remedy = " (the next start names the remedy)"
 			}
 			return false, layoutError{fmt.Errorf("streams: group %s: %s%s", m.app.config.ApplicationID, s.StatusDetail, remedy)}
 		case delayed:

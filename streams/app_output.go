@@ -2,11 +2,14 @@ package streams
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync/atomic"
 	"time"
+	"unsafe"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/service/admin"
@@ -16,14 +19,19 @@ import (
 // taskOutput produces a task's output records. The first record that cannot be written stops the app, or aborts the
 // transaction.
 type taskOutput struct {
-	client  *kgo.Client      // nil until the task runs
-	early   []engine.Message // records that processors emitted during initialization, before client was set
-	dirty   bool             // the task has written records since the last commit
-	err     atomic.Pointer[writeError]
-	targets admin.Destinations
-	// logged maps the changelog of each on-disk store to the offset after the last written record, or -1.
-	logged    map[string]*atomic.Int64
+	client    *kgo.Client      // nil until the task runs
+	early     []engine.Message // records that processors emitted during initialization, before client was set
+	dirty     bool             // the task has written records since the last commit
+	err       atomic.Pointer[writeError]
+	targets   admin.Destinations
+	logged    map[string]*changelogPosition // for each on-disk store
 	rejecting rejectingTopics
+
+	// Without transactions, changelog records are held until the brokers have the results. A changelog that is ahead
+	// would lose results: after a restart, a window or a buffered record is gone, although it was never emitted.
+	holds     bool
+	held      []engine.Message
+	heldBytes int
 
 	// These save an allocation for each record.
 	spare            []kgo.Record
@@ -37,10 +45,39 @@ type writeError struct {
 	err       error
 }
 
-func (e *writeError) Error() string { return fmt.Sprintf("write to %s: %v", e.topic, e.err) }
+func (e *writeError) Error() string {
+	text := fmt.Sprintf("write to %s: %v", e.topic, e.err)
+	if errors.Is(e.err, kerr.MessageTooLarge) {
+		text += " (kgo.ProducerBatchMaxBytes in Config.ClientOptions must not exceed the topic's max.message.bytes)"
+	}
+	return text
+}
+
 func (e *writeError) Unwrap() error { return transactionError{e.err} }
 
-func (p *taskOutput) Log(m engine.Message) { p.produce(&m, p.onLogged) }
+// maxHeldBytes is the size of an instance's held changelog records at which it commits early.
+const maxHeldBytes = 16 << 20
+
+func (p *taskOutput) Log(m engine.Message) {
+	if !p.holds {
+		p.produce(&m, p.onLogged)
+		return
+	}
+	p.held = append(p.held, m)
+	p.heldBytes += int(unsafe.Sizeof(m)) + sizeOf(m.Key, m.Value, m.Headers)
+}
+
+// sendHeld produces the changelog records that were held.
+func (p *taskOutput) sendHeld() {
+	for i := range p.held {
+		p.produce(&p.held[i], p.onLogged)
+	}
+	clear(p.held)
+	if len(p.held) < cap(p.held)/4 {
+		p.held = nil // a burst is over
+	}
+	p.held, p.heldBytes = p.held[:0], 0
+}
 
 func (p *taskOutput) Send(m engine.Message) {
 	if p.client != nil && len(p.rejecting) > 0 && !p.rejecting[m.Topic].IsZero() {
@@ -62,11 +99,12 @@ func (p *taskOutput) start(client *kgo.Client) {
 		if err != nil {
 			p.err.CompareAndSwap(nil, &writeError{topic: r.Topic, changelog: true, err: err})
 		} else if at := p.logged[r.Topic]; at != nil {
-			at.Store(r.Offset + 1) // callbacks for a partition run in record order
+			at.last.Store(r)
+			at.next.Store(r.Offset + 1) // callbacks for a partition run in record order
 		}
 	}
 	for _, m := range p.early {
-		p.Log(m)
+		p.produce(&m, p.onLogged)
 	}
 	p.early = nil
 }

@@ -24,8 +24,8 @@ import (
 // After any other rejection, such as by a topic's schema validation, the tasks restart from the last commit. They then
 // write to that topic one record at a time, and wait for each answer.
 
-// batchOverhead is the least that a batch adds to the key, the value and the headers of its only record.
-const batchOverhead = 68
+// batchOverhead is the size of a batch without records, and of its length in a request.
+const batchOverhead = 61 + 4
 
 // admit implements taskConfig.admit.
 func (a *App) admit(topic string, size int, ahead time.Duration) error {

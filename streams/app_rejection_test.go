@@ -63,3 +63,38 @@ func TestHandlerDecidesAboutARecordInARejectedBatch(t *testing.T) {
 		c.waitUntilCommitted(r)
 	}
 }
+
+func TestRejectedBatchLosesNoFinalResultWithoutTransactions(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, map[string]int32{"in": 1, "dead": 1})
+	c.check(c.admin.CreateTopic(t.Context(), 1, 1, map[string]*string{"max.message.bytes": s("1000")}, "out"))
+	c.send("in", "large", strings.Repeat("x", 2000), 1)
+	c.send("in", "a", "1", 2)
+	c.send("in", "a", "2", 100_002)
+	c.send("in", "z", "3", 900_000)
+	c.flush()
+	config := streams.Config{Errors: deadLetters, ClientOptions: []kgo.Opt{kgo.ProducerBatchCompression(kgo.NoCompression())}}
+	c.run(config, scripted["tumbling-on-close"])
+	c.waitForTable("out", map[string]string{"a 0-10": "1", "a 100000-100010": "2"})
+}
+
+func TestRowThatGrowsSlowlyReachesTheHandler(t *testing.T) {
+	t.Parallel()
+	c := startInOut(t, "dead")
+	c.sendNow("in", "a", strings.Repeat("x", 19_900))
+	c.sendKeys(strings.Repeat("a", 100))
+	c.runToEnd(streams.Config{Errors: deadLetters, ClientOptions: []kgo.Opt{kgo.ProducerBatchMaxBytes(20_000)}}, func(b *streams.Builder) {
+		stream(b, "in").GroupByKey().Reduce(func(all, v string) string { return all + v }, kv("all"))
+	})
+	c.waitForTable("dead", map[string]string{"a": "v"})
+}
+
+func TestRecreatedOutputGetsTheNextResults(t *testing.T) {
+	t.Parallel()
+	c := startInOut(t)
+	c.sendKeys("aa")
+	c.waitUntilCommitted(c.run(streams.Config{StateDir: t.TempDir(), MetadataMaxAge: ms(200)}, countOnDisk))
+	c.recreate("out")
+	c.sendKeys("a")
+	c.waitForTable("out", map[string]string{"a": "3"})
+}

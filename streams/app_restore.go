@@ -17,7 +17,7 @@ import (
 )
 
 // errStale means that the rows on disk do not match the changelog, so all rows have to be restored. There are three
-// possible reasons: the topic was deleted and recreated, the last Save was so long ago that compaction may have removed
+// possible reasons: the topic has another id or history, the last Save was so long ago that compaction may have removed
 // tombstones since then, or the rows on disk contain changes from an aborted transaction.
 var errStale = errors.New("state on disk does not match the changelog topic")
 
@@ -66,17 +66,17 @@ func (a *App) restore(ctx context.Context, t *runningTask) (records int, err err
 	}
 	for topic, end := range ends {
 		if logged := t.out.logged[topic]; logged != nil {
-			logged.Store(end)
+			logged.next.Store(end)
 		}
 	}
-	return records, t.Save(t.changelogOffsets())
+	return records, t.saveAt(t.changelogOffsets())
 }
 
 // newRestoreClient returns a client that reads changelogs.
-func (a *App) newRestoreClient(from map[string]map[int32]kgo.Offset) (*kgo.Client, error) {
-	return kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(a.config.Brokers...), kgo.ConsumePartitions(from), a.config.isolation(), kgo.KeepControlRecords(),
+func (a *App) newRestoreClient(from map[string]map[int32]kgo.Offset, options ...kgo.Opt) (*kgo.Client, error) {
+	return kgo.NewClient(slices.Concat([]kgo.Opt{kgo.SeedBrokers(a.config.Brokers...), kgo.ConsumePartitions(from), a.config.isolation(), kgo.KeepControlRecords(),
 		kgo.AlwaysRetryEOF(), kgo.FetchMaxWait(fetchMaxWait), kgo.FetchMaxBytes(restoreFetchBytes),
-		kgo.FetchMaxPartitionBytes(restoreFetchBytes)}, a.config.ClientOptions...)...)
+		kgo.FetchMaxPartitionBytes(restoreFetchBytes)}, options, a.config.ClientOptions)...)
 }
 
 // unread contains the part of each partition that still has to be read.
@@ -148,7 +148,7 @@ const restoreFetchBytes = 2 << 20
 func (t *runningTask) restoreAll(fetches kgo.Fetches, left unread) (records int, err error) {
 	fetches.EachRecord(func(r *kgo.Record) {
 		if !r.Attrs.IsControl() && r.Offset < left[partition{r.Topic, r.Partition}].To && err == nil {
-			err = t.Restore(message(r))
+			err = t.restoreRecord(r)
 			records++
 		}
 		left.advance(r)
@@ -202,9 +202,14 @@ func (a *App) changelogPositions(ctx context.Context, t *runningTask) (positions
 		if saved < positions[topic] || saved > ends[topic] || saved < ends[topic] && !recent {
 			return nil, nil, errStale
 		}
+		if t.inDatabase[topic] {
+			if err := a.verifyLastRecord(ctx, t, topic, positions[topic]); err != nil {
+				return nil, nil, err
+			}
+		}
 		positions[topic] = saved
 		if logged := t.out.logged[topic]; logged != nil {
-			logged.Store(saved)
+			logged.next.Store(saved)
 		}
 	}
 	return positions, ends, nil

@@ -176,7 +176,7 @@ func (s *standbys) apply(f kgo.FetchTopicPartition) {
 		}
 		for _, r := range f.Records {
 			if !r.Attrs.IsControl() {
-				if err := t.Restore(message(r)); err != nil {
+				if err := t.restoreRecord(r); err != nil {
 					s.drop(id)
 					return
 				}
@@ -232,7 +232,7 @@ func (t *runningTask) saveCopy() error {
 		}
 	}
 	t.now = time.Now().UnixMilli() // a copy's clock does not advance by itself, and Save records the time
-	return t.Save(offsets)
+	return t.saveAt(offsets)
 }
 
 // close closes all copies.

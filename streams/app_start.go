@@ -7,7 +7,6 @@ import (
 	"maps"
 	"os"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -158,7 +157,7 @@ func (a *App) taskConfig(partition int32) taskConfig {
 }
 
 func (a *App) openTask(id TaskID) (*runningTask, error) {
-	out := &taskOutput{logged: map[string]*atomic.Int64{}, rejecting: a.rejecting}
+	out := &taskOutput{logged: map[string]*changelogPosition{}, holds: !a.config.ExactlyOnce, rejecting: a.rejecting}
 	config := a.taskConfig(id.Partition)
 	config.StateDir = a.stateDir(id)
 	if a.globals != nil {
@@ -169,8 +168,8 @@ func (a *App) openTask(id TaskID) (*runningTask, error) {
 		return nil, err
 	}
 	for topic := range task.inDatabase {
-		out.logged[topic] = &atomic.Int64{}
-		out.logged[topic].Store(-1)
+		out.logged[topic] = &changelogPosition{}
+		out.logged[topic].next.Store(-1)
 	}
 	t := &runningTask{streamTask: task, out: out, queues: map[partition]*inputQueue{}}
 	for _, p := range a.layout.Load().partitionsOf(id) {
@@ -228,9 +227,9 @@ func (a *App) position(ctx context.Context, t *runningTask, inputs []partition) 
 func (a *App) committedOffsets(ctx context.Context, inputs []partition) (map[partition]kmsg.OffsetFetchResponseGroupTopicPartition, error) {
 	group := kmsg.NewOffsetFetchRequestGroup()
 	group.Group = a.config.ApplicationID
-	for _, p := range inputs {
+	for name, numbers := range byTopic(inputs) {
 		topic := kmsg.NewOffsetFetchRequestGroupTopic()
-		topic.Topic, topic.TopicID, topic.Partitions = p.topic, a.layout.Load().ids[p.topic], []int32{p.number}
+		topic.Topic, topic.TopicID, topic.Partitions = name, a.layout.Load().ids[name], numbers
 		group.Topics = append(group.Topics, topic)
 	}
 	req := kmsg.NewPtrOffsetFetchRequest()

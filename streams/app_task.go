@@ -48,6 +48,11 @@ func (t *runningTask) run(turn context.Context, a *App) error {
 		return err
 	}
 	t.caughtUp = false
+	if t.buffered == 0 {
+		if err := t.emitDeferred(); err != nil {
+			return err
+		}
+	}
 	for t.buffered > 0 {
 		q := t.nextInput(a.config.MaxTaskIdle)
 		if q == nil {

@@ -140,6 +140,9 @@ func (a *App) checkTopics(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := next.checkPartitions(existing, a.config); err != nil {
+		return err
+	}
 	if err := next.complete(ctx, a.admin, existing, a.topology, a.config); err != nil {
 		return err
 	}
@@ -149,6 +152,9 @@ func (a *App) checkTopics(ctx context.Context) error {
 	}
 	if next.equal(before) {
 		return nil
+	}
+	if err := a.recordInputs(ctx, existing, next); err != nil {
+		a.logger.Warn("cannot add the new inputs to the manifest", "error", err)
 	}
 	a.layout.Store(next)
 	a.mu.Lock()

@@ -38,6 +38,9 @@ func (e transactionError) Unwrap() error { return e.error }
 // main loop then aborts the transaction and restarts the tasks. Otherwise, or if commits have been failing for too
 // long, abortOn returns err.
 func (a *App) abortOn(err error) error {
+	if failed, ok := errors.AsType[*writeError](err); ok && errors.Is(failed, kerr.UnknownTopicID) && !a.config.ExactlyOnce {
+		return fmt.Errorf("%w: %v", errRejoin, err) // only a new client finds a topic that was created again
+	}
 	if a.isolateRejection(err) {
 		a.aborted = true
 		return nil
@@ -98,7 +101,8 @@ func (a *App) setTransactionalID() error {
 // newProducer creates a producer and begins a transaction. This aborts the open transaction of an earlier producer with
 // the same transactional ID.
 func (a *App) newProducer(ctx context.Context) error {
-	opts := append(a.producerOptions(), kgo.TransactionalID(a.transactionalID), kgo.TransactionTimeout(a.transactionTimeout))
+	opts := append(a.producerOptions(), kgo.WithHooks(&a.reconnected),
+		kgo.TransactionalID(a.transactionalID), kgo.TransactionTimeout(a.transactionTimeout))
 	if a.addsOffsets {
 		versions := kversion.Stable()
 		versions.SetMaxKeyVersion(int16(kmsg.TxnOffsetCommit), 4) // later versions need transaction version 2
@@ -163,6 +167,14 @@ func (a *App) endWrites(ctx context.Context) error {
 func (a *App) restartTasks(ctx context.Context) error {
 	if err := a.endWrites(ctx); err != nil {
 		return err
+	}
+	for !a.verifyCommits(ctx) && ctx.Err() == nil { // the client is about to return to the commits that the tasks remember
+		a.mu.Unlock()
+		time.Sleep(retryPause)
+		a.mu.Lock()
+	}
+	if a.failure != nil {
+		return a.failure
 	}
 	inputs, positions := map[string][]int32{}, map[string]map[int32]kgo.EpochOffset{}
 	for _, t := range a.tasks {

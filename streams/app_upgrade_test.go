@@ -22,13 +22,17 @@ func TestStateOfFormat3GoesOn(t *testing.T) {
 		c.check(c.admin.CreateTopics(t.Context(), 1, 1, forever, "in", "app-total-changelog", "app-n-changelog"))
 		var stored struct {
 			Records []*kgo.Record
-			Offsets kadm.Offsets
+			Offsets map[string]map[int32]struct {
+				At       int64
+				Metadata string
+			}
 		}
 		text, err := os.ReadFile("testdata/format-3/cluster.json")
 		c.check(nil, err)
 		c.check(nil, json.Unmarshal(text, &stored))
 		c.check(nil, c.client.ProduceSync(t.Context(), stored.Records...).FirstErr())
-		c.check(nil, c.admin.CommitAllOffsets(t.Context(), "app", stored.Offsets))
+		commit := kadm.Offset{Topic: "in", At: stored.Offsets["in"][0].At, LeaderEpoch: -1, Metadata: stored.Offsets["in"][0].Metadata}
+		c.check(nil, c.admin.CommitAllOffsets(t.Context(), "app", kadm.Offsets{"in": {0: commit}}))
 		dir := t.TempDir()
 		if keepsDirectory {
 			c.check(nil, os.CopyFS(dir, os.DirFS("testdata/format-3/state")))

@@ -263,6 +263,7 @@ func startSide[K, V, V2, R, L, M any](s *joinSide[K, V, V2, R], out *forwarder[K
 	if u := s.unmatched; u != nil && u.observed == nil {
 		u.observed, _ = s.task.operatorTime(j.unmatchedStore, -1)
 		u.lowest, _ = s.task.operatorTime(j.unmatchedStore+"/lowest", math.MaxInt64)
+		s.task.deferredEmits = append(s.task.deferredEmits, func() { s.sendUnmatched(&rec[K, V]{time: s.task.streamTime}) })
 		s.task.advances = append(s.task.advances, s.advance)
 	}
 	ls, rs := nullsOf[L](), nullsOf[M]()

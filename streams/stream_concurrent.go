@@ -15,8 +15,8 @@ import (
 // of the input. A commit waits for the calls that have begun, so with [Config].ExactlyOnce, each result takes effect
 // once. The call itself is repeated after a crash.
 //
-// f must be safe for concurrent use, and should limit its own time. ctx is canceled when the task is closed, and five
-// seconds after the app has begun to stop. Errors and panics are passed to [ErrorHandlers].OnProcess.
+// f must be safe for concurrent use, and should limit its own time. ctx is canceled when the task is closed, and
+// [Config].StopTimeout after the app has begun to stop. Errors and panics are passed to [ErrorHandlers].OnProcess.
 func MapValuesConcurrently[K, V, V2 any](
 	s *Stream[K, V], limit int, f func(ctx context.Context, k K, v V) (V2, error), opts ...Option,
 ) *Stream[K, V2] {

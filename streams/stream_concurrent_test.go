@@ -87,7 +87,7 @@ func TestCanceledCallIsRepeatedAndNoDeadLetter(t *testing.T) {
 			return strings.ToUpper(v), ctx.Err()
 		}).To(topicOf("out"))
 	}
-	r := c.run(streams.Config{Errors: deadLetters}, build)
+	r := c.run(streams.Config{Errors: deadLetters, StopTimeout: ms(100)}, build)
 	waitUntil(t, "the call", func() bool { return calls.Load() == 1 })
 	r.stop()
 	r.wantFailure("before a concurrent call had returned")

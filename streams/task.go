@@ -128,7 +128,8 @@ type streamTask struct {
 	times          map[string]*int64 // of the operators
 	committedTimes map[string]int64  // for the operators that have not started yet
 	timesDropped   bool              // there are too many operators to commit their times
-	advances       []func(to int64)  // each moves an operator's time without a record
+	deferredEmits  []func()
+	advances       []func(to int64) // each moves an operator's time without a record
 }
 
 // recordContext is what operators can know about the current record, besides the record itself.

@@ -3,6 +3,8 @@ package streams
 import (
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kbin"
+
 	"github.com/gregorhq/gregor/streams/internal/engine"
 	"github.com/gregorhq/gregor/streams/serde"
 )
@@ -10,12 +12,15 @@ import (
 // A record within these limits is sent without a look at the limits of its topic.
 const ordinarySize, ordinaryLead = 4096, time.Minute
 
+// sizeOf returns the size of a record in a batch of its own.
 func sizeOf(key, value []byte, headers []Header) int {
-	size := len(key) + len(value)
+	const attributesAndDeltas = 3
+	withLength := func(n int) int { return kbin.VarintLen(int32(n)) + n }
+	size := attributesAndDeltas + withLength(len(key)) + withLength(len(value)) + kbin.VarintLen(int32(len(headers)))
 	for _, h := range headers {
-		size += len(h.Key) + len(h.Value)
+		size += withLength(len(h.Key)) + withLength(len(h.Value))
 	}
-	return size
+	return withLength(size)
 }
 
 // rejection returns why a topic is certain to reject a record, or nil.

@@ -40,10 +40,13 @@ func (t *streamTask) operatorTime(name string, initial int64) (at *int64, resume
 	return &initial, resumed
 }
 
-// windowTime returns the time of an operator that aggregates by window. At the time "expired", all windows that the store
-// has forgotten are closed. The committed time can be lower if the changelog is ahead of the offsets, or if Java or an
-// earlier release has committed them. A record for such a window would replace its result with a partial one.
-func (t *streamTask) windowTime(store string, expired int64) *int64 {
+// closeTime returns the time of an operator that aggregates by window: its highest timestamp minus the grace period. A
+// deploy with a longer grace period therefore reopens nothing.
+//
+// At the time "expired", all windows that the store has forgotten are closed. The committed time can be lower if the
+// changelog is ahead of the offsets, or if Java or an earlier release has committed them. A record for such a window would
+// replace its result with a partial one.
+func (t *streamTask) closeTime(store string, expired int64) *int64 {
 	at, resumed := t.operatorTime(store, -1)
 	if exact := resumed && t.config.ExactlyOnce; !exact {
 		*at = max(*at, expired)
@@ -103,6 +106,17 @@ func (t *streamTask) closeIdleWindows() {
 		t.flushAll() // a window must not close before its last update has arrived
 		advance(t.streamTime + overdue)
 	}
+}
+
+// emitDeferred emits the results that Config.EmitInterval has held back. No further record may come to trigger that.
+func (t *streamTask) emitDeferred() (err error) {
+	defer t.recoverError(&err)
+	if t.config.EmitInterval > 0 {
+		for _, emit := range t.deferredEmits {
+			emit()
+		}
+	}
+	return nil
 }
 
 // isFarAhead reports whether a timestamp exceeds Config.MaxTimestampAhead.

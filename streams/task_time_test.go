@@ -81,3 +81,27 @@ func TestIdleAppEmitsItsLastWindow(t *testing.T) {
 	c.run(streams.Config{IdleTimeout: ms(100), ExactlyOnce: true}, scripted["tumbling-on-close"])
 	c.waitForTable("out", map[string]string{"k 0-10": "v"})
 }
+
+func TestWindowThatClosesInABurstIsEmitted(t *testing.T) {
+	t.Parallel()
+	c := startInOut(t)
+	for _, at := range []int64{11, 25, 35} {
+		c.send("in", "k", "v", at)
+	}
+	c.flush()
+	c.run(streams.Config{}, scripted["tumbling-on-close"])
+	c.waitForTable("out", map[string]string{"k 10-20": "v", "k 20-30": "v"})
+}
+
+func TestLongerGracePeriodReopensNoWindow(t *testing.T) {
+	t.Parallel()
+	c := startInOut(t, "dead")
+	config := streams.Config{Errors: streams.ErrorHandlers{OnLate: streams.AlwaysDeadLetter, DeadLetterTopic: "dead"}}
+	c.send("in", "a", "v", 25)
+	c.flush()
+	c.runToEnd(config, countWindows(streams.Tumbling(ms(10))))
+	c.send("in", "a", "late", 3)
+	c.flush()
+	c.run(config, countWindows(streams.Tumbling(ms(10)).WithGrace(time.Minute)))
+	c.waitForTable("dead", map[string]string{"a": "late"})
+}

@@ -226,7 +226,7 @@ func fieldTypes(f serde.Format) map[string]string {
 	types := map[string]string{}
 	for _, field := range f.Fields {
 		if space := strings.LastIndexByte(field, ' '); space >= 0 {
-			types[strings.ToLower(field[:space])] = field[space+1:]
+			types[strings.ToLower(field[:space])], _, _ = strings.Cut(field[space+1:], ",")
 		}
 	}
 	return types

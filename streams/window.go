@@ -258,16 +258,16 @@ func (g *SessionWindowedStream[K, V]) EmitOnWindowClose() *SessionWindowedStream
 
 // closeEmitter decides when the results of closed windows are emitted.
 type closeEmitter struct {
-	enabled  bool
-	task     *streamTask
-	store    string
-	slack    int64
-	next     int64  // wall clock time, in ms, at which results are next due
-	observed *int64 // stream time of this operator
+	enabled   bool
+	task      *streamTask
+	store     string
+	slack     int64
+	next      int64  // wall clock time, in ms, at which results are next due
+	closeTime *int64 // see streamTask.closeTime
 }
 
 func newCloseEmitter(t *streamTask, store string, on bool, slack, expired int64) closeEmitter {
-	return closeEmitter{enabled: on, task: t, store: store, slack: slack, observed: t.windowTime(store, expired)}
+	return closeEmitter{enabled: on, task: t, store: store, slack: slack, closeTime: t.closeTime(store, expired)}
 }
 
 // emittedUntil returns the time up to which the results of closed windows have been emitted, or -1 if none have. The

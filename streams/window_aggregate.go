@@ -94,8 +94,9 @@ type windowAggregate[K, V, A any] struct {
 func addWindowAggregate[K, V, A any](b *Builder, name string, parent *node, s step[K, V, A], w windowSpec, table *windowTable[K, A]) *node {
 	n := addNode(b, name, []*node{parent}, []string{table.store}, func(t *streamTask, out *forwarder[Windowed[K], change[A]]) func(*rec[K, V]) {
 		state := stateOf[*typedWindows[K, A]](t, table.store)
-		emitter := newCloseEmitter(t, table.store, w.emitOnClose, w.slack(), max(state.rows.Oldest()+w.retention(), 0)-1)
+		emitter := newCloseEmitter(t, table.store, w.emitOnClose, w.slack(), max(state.rows.Oldest()+w.retention()-w.grace(), 0)-1)
 		a := &windowAggregate[K, V, A]{closeEmitter: emitter, step: s, w: w, table: table, state: state, nulls: nullsOf[V](), out: out}
+		t.deferredEmits = append(t.deferredEmits, func() { a.advance(-1) })
 		t.advances = append(t.advances, a.advance)
 		a.state.cache.setForwarder(out, &table.old)
 		return a.process
@@ -112,8 +113,8 @@ func (a *windowAggregate[K, V, A]) process(r *rec[K, V]) {
 		return
 	}
 	a.state.log.admit(nil, nil, r.time) // a timestamp that cannot be stored must not close windows
-	*a.observed = max(*a.observed, r.time)
-	closeTime := *a.observed - a.w.grace()
+	closeTime := max(*a.closeTime, r.time-a.w.grace())
+	*a.closeTime = closeTime
 	if !a.w.segmentedExpiry && a.due(closeTime) { // emit first: adding r may expire windows
 		a.sendClosed(r, closeTime)
 	}
@@ -130,9 +131,9 @@ func (a *windowAggregate[K, V, A]) process(r *rec[K, V]) {
 }
 
 func (a *windowAggregate[K, V, A]) advance(to int64) {
-	*a.observed = max(*a.observed, to)
-	if closeTime := *a.observed - a.w.grace(); a.due(closeTime) {
-		a.sendClosed(&rec[K, V]{}, closeTime)
+	*a.closeTime = max(*a.closeTime, to-a.w.grace())
+	if a.due(*a.closeTime) {
+		a.sendClosed(&rec[K, V]{}, *a.closeTime)
 	}
 }
 

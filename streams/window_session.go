@@ -99,10 +99,11 @@ func addSessionAggregate[K, V, A any](b *Builder, name string, parent *node, ini
 	w SessionWindows, onClose bool, table *sessionTable[K, A]) *node {
 	n := addNode(b, name, []*node{parent}, []string{table.store}, func(t *streamTask, out *forwarder[Windowed[K], change[A]]) func(*rec[K, V]) {
 		state := stateOf[*typedSessions[K, A]](t, table.store)
-		emitter := newCloseEmitter(t, table.store, onClose, w.slack(), max(state.rows.Oldest()+w.retention(), 0)-1)
+		emitter := newCloseEmitter(t, table.store, onClose, w.slack(), max(state.rows.Oldest(), 0)-1)
 		a := &sessionAggregate[K, V, A]{closeEmitter: emitter, segmentedExpiry: b.segmentedExpiry, init: init, step: s, merge: merge, w: w,
 			table: table, state: state, nulls: nullsOf[V](), aggs: nullsOf[A](), out: out}
 		a.state.cache.setForwarder(out, &table.old)
+		t.deferredEmits = append(t.deferredEmits, func() { a.advance(-1) })
 		t.advances = append(t.advances, a.advance)
 		return a.process
 	})
@@ -117,8 +118,8 @@ func (a *sessionAggregate[K, V, A]) process(r *rec[K, V]) {
 		return
 	}
 	a.state.log.admit(nil, nil, r.time) // a timestamp that cannot be stored must not close sessions
-	*a.observed = max(*a.observed, r.time)
-	closeTime := *a.observed - a.w.grace.Milliseconds() - a.w.gap.Milliseconds()
+	closeTime := max(*a.closeTime, r.time-a.w.retention())
+	*a.closeTime = closeTime
 	if !a.segmentedExpiry && a.due(closeTime) { // emit before this record expires any sessions
 		a.sendClosed(r, closeTime)
 	}
@@ -132,9 +133,9 @@ func (a *sessionAggregate[K, V, A]) process(r *rec[K, V]) {
 }
 
 func (a *sessionAggregate[K, V, A]) advance(to int64) {
-	*a.observed = max(*a.observed, to)
-	if closeTime := *a.observed - a.w.retention(); a.due(closeTime) {
-		a.sendClosed(&rec[K, V]{}, closeTime)
+	*a.closeTime = max(*a.closeTime, to-a.w.retention())
+	if a.due(*a.closeTime) {
+		a.sendClosed(&rec[K, V]{}, *a.closeTime)
 	}
 }
 

@@ -19,7 +19,7 @@ type Format struct {
 	Name string `json:"name,omitempty"`
 	// Type is the kind of Go value, such as "integer" or "object". It is all that is known of a serde without a Name.
 	Type string `json:"type,omitempty"`
-	// Fields has the form "PATH TYPE" for each field, in the order in which they are written.
+	// Fields has the form "PATH TYPE" or "PATH TYPE,OPTIONS" for each field, in the order in which they are written.
 	Fields []string `json:"fields,omitempty"`
 }
 
@@ -91,12 +91,12 @@ func jsonFields(t reflect.Type, path string, outer []reflect.Type) (fields []str
 		return nil
 	}
 	outer = append(slices.Clip(outer), t)
-	add := func(path string, of reflect.Type) {
-		fields = append(fields, path+" "+kindOf(of))
+	add := func(path string, of reflect.Type, options string) {
+		fields = append(fields, strings.TrimSuffix(path+" "+kindOf(of)+","+options, ","))
 		fields = append(fields, jsonFields(of, path, outer)...)
 	}
 	if t.Kind() != reflect.Struct {
-		add(path+"[]", t.Elem())
+		add(path+"[]", t.Elem(), "")
 		return fields
 	}
 	for field := range t.Fields() {
@@ -108,9 +108,9 @@ func jsonFields(t reflect.Type, path string, outer []reflect.Type) (fields []str
 			fields = append(fields, jsonFields(field.Type, path, outer)...)
 		case !field.IsExported():
 		case slices.Contains(strings.Split(options, ","), "string"):
-			add(path+"."+cmp.Or(name, field.Name), reflect.TypeFor[string]())
+			add(path+"."+cmp.Or(name, field.Name), reflect.TypeFor[string](), options)
 		default:
-			add(path+"."+cmp.Or(name, field.Name), field.Type)
+			add(path+"."+cmp.Or(name, field.Name), field.Type, options)
 		}
 	}
 	return fields
