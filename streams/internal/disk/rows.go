@@ -7,16 +7,18 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/tidwall/btree"
+
+	"github.com/gregorhq/gregor/streams/internal/store"
 )
 
 // table contains the rows of one store, ordered by key. It implements store.KeyValue.
 type table struct {
 	disk          *database
 	prefix        []byte
-	dirty         btree.Map[string, []byte] // uncommitted rows; a nil value marks a deleted row
-	recent        btree.Map[string, []byte] // most recently written rows, kept to speed up reads
-	deletedRanges [][2][]byte               // ranges to delete before the dirty rows are written
-	key           []byte                    // buffer for fullKey
+	dirty         store.Rows  // uncommitted rows; a nil value marks a deleted row
+	recent        store.Rows  // most recently written rows, kept to speed up reads
+	deletedRanges [][2][]byte // ranges to delete before the dirty rows are written
+	key           []byte      // buffer for fullKey
 }
 
 // fullKey returns key with the store's prefix prepended. The result is valid until the next call.
@@ -30,10 +32,10 @@ func (s *table) Get(key []byte) []byte {
 	if s.disk.restoring != nil {
 		check(s.disk.commitRestored(0))
 	}
-	if v, ok := s.dirty.Get(string(key)); ok {
+	if v, ok := s.dirty.Get(key); ok {
 		return v
 	}
-	if v, ok := s.recent.Get(string(key)); ok || s.disk.empty {
+	if v, ok := s.recent.Get(key); ok || s.disk.empty {
 		return v
 	}
 	v, closer, err := s.disk.db.Get(s.fullKey(key))
@@ -57,7 +59,7 @@ func (s *table) Put(key, value []byte) {
 		check(s.disk.commitRestored(restoreBatchBytes))
 		return
 	}
-	if old, replaced := s.dirty.Set(string(key), value); replaced {
+	if old, replaced := s.dirty.Set(key, value); replaced {
 		s.disk.addDirty(len(value) - len(old))
 	} else {
 		s.disk.addDirty(len(key) + len(value) + 64)
@@ -70,7 +72,8 @@ func (s *table) writeTo(b *pebble.Batch) (err error) {
 		err = errors.Join(err, b.DeleteRange(d[0], d[1], nil))
 	}
 	s.deletedRanges = nil
-	s.dirty.Scan(func(key string, value []byte) bool {
+	s.dirty.Current().Scan(func(key string, row *store.Row) bool {
+		value := row.Value
 		k := append(append(s.key[:0], s.prefix...), key...)
 		if s.key = k; value == nil {
 			err = errors.Join(err, b.Delete(k, nil))
@@ -79,8 +82,8 @@ func (s *table) writeTo(b *pebble.Batch) (err error) {
 		}
 		return err == nil
 	})
-	if s.dirty.Len() > 0 {
-		s.recent, s.dirty = s.dirty, btree.Map[string, []byte]{}
+	if s.dirty.Current().Len() > 0 {
+		s.recent, s.dirty = s.dirty, store.Rows{}
 	}
 	return err
 }
@@ -93,7 +96,7 @@ func (s *table) deleteRange(from, to []byte) {
 		return
 	}
 	var gone []string
-	s.dirty.Ascend(string(from), func(key string, _ []byte) bool {
+	s.dirty.Current().Ascend(string(from), func(key string, _ *store.Row) bool {
 		if key < string(to) {
 			gone = append(gone, key)
 		}
@@ -108,7 +111,7 @@ func (s *table) deleteRange(from, to []byte) {
 // Range implements store.KeyValue.
 func (s *table) Range(from, to []byte, backwards bool) iter.Seq2[[]byte, []byte] {
 	return func(yield func([]byte, []byte) bool) {
-		w := s.iterate(s.dirty.Copy(), from, to, backwards)
+		w := s.iterate(s.dirty.Snapshot(), from, to, backwards)
 		defer w.close()
 		for ; w.ok; w.next() {
 			if !yield(bytes.Clone(w.key), bytes.Clone(w.value)) {
@@ -120,7 +123,7 @@ func (s *table) Range(from, to []byte, backwards bool) iter.Seq2[[]byte, []byte]
 
 // scan is like Range but does not copy keys or values. visit must not modify the store or retain its arguments.
 func (s *table) scan(from, to []byte, backwards bool, visit func(key, value []byte) bool) {
-	w := s.iterate(&s.dirty, from, to, backwards)
+	w := s.iterate(s.dirty.Current(), from, to, backwards)
 	defer w.close()
 	for w.ok && visit(w.key, w.value) {
 		w.next()
@@ -146,11 +149,11 @@ type iterator struct {
 	from, to  []byte
 	db        *pebble.Iterator // nil if the database has no rows
 	inDB      bool
-	dirty     btree.MapIter[string, []byte]
+	dirty     btree.MapIter[string, *store.Row]
 	inDirty   bool
 }
 
-func (s *table) iterate(dirty *btree.Map[string, []byte], from, to []byte, backwards bool) *iterator {
+func (s *table) iterate(dirty *store.Tree, from, to []byte, backwards bool) *iterator {
 	if s.disk.restoring != nil {
 		check(s.disk.commitRestored(0))
 	}
@@ -230,7 +233,7 @@ func (w *iterator) settle() {
 		if order == 0 {
 			w.nextDB() // an uncommitted row hides the one in the database
 		}
-		w.key, w.value = []byte(w.dirty.Key()), w.dirty.Value()
+		w.key, w.value = []byte(w.dirty.Key()), w.dirty.Value().Value
 		if w.value != nil {
 			return
 		}

@@ -8,11 +8,7 @@
 // interfaces.
 package store
 
-import (
-	"iter"
-
-	"github.com/tidwall/btree"
-)
+import "iter"
 
 // KeyValue is a key-value store, ordered by key.
 type KeyValue interface {
@@ -30,10 +26,10 @@ type KeyValue interface {
 // NewKeyValue returns an in-memory store.
 func NewKeyValue() KeyValue { return &memory{} }
 
-type memory struct{ rows btree.Map[string, []byte] }
+type memory struct{ rows Rows }
 
 func (m *memory) Get(key []byte) []byte {
-	v, _ := m.rows.Get(string(key))
+	v, _ := m.rows.Get(key)
 	return v
 }
 
@@ -42,26 +38,26 @@ func (m *memory) Put(key, value []byte) {
 		m.rows.Delete(string(key))
 		return
 	}
-	m.rows.Set(string(key), value)
+	m.rows.Set(key, value)
 }
 
-func (m *memory) Len() int { return m.rows.Len() }
+func (m *memory) Len() int { return m.rows.Current().Len() }
 
 func (m *memory) Range(from, to []byte, backwards bool) iter.Seq2[[]byte, []byte] {
-	rows := m.rows.Copy()
+	rows := m.rows.Snapshot()
 	return func(yield func([]byte, []byte) bool) {
 		switch {
 		case !backwards:
-			rows.Ascend(string(from), func(k string, v []byte) bool {
-				return (to == nil || k <= string(to)) && yield([]byte(k), v)
+			rows.Ascend(string(from), func(k string, row *Row) bool {
+				return (to == nil || k <= string(to)) && yield([]byte(k), row.Value)
 			})
 		case to == nil:
-			rows.Reverse(func(k string, v []byte) bool {
-				return k >= string(from) && yield([]byte(k), v)
+			rows.Reverse(func(k string, row *Row) bool {
+				return k >= string(from) && yield([]byte(k), row.Value)
 			})
 		default:
-			rows.Descend(string(to), func(k string, v []byte) bool {
-				return k >= string(from) && yield([]byte(k), v)
+			rows.Descend(string(to), func(k string, row *Row) bool {
+				return k >= string(from) && yield([]byte(k), row.Value)
 			})
 		}
 	}
