@@ -113,7 +113,8 @@ func NewApp(t *Topology, c Config) (*App, error) {
 		return nil, err
 	}
 	a := &App{topology: t, config: c, stateDirLocks: map[TaskID]chan struct{}{}, cache: &cacheBudget{max: c.CacheMaxBytes}, tasks: map[TaskID]*runningTask{}, starting: map[TaskID]context.CancelFunc{},
-		early: map[partition][]kgo.FetchPartition{}, unknown: map[partition]bool{}, topicCheck: make(chan struct{}, 1), restored: map[TaskID]*RestoreMetrics{}, ready: make(chan *runningTask)}
+		early: map[partition][]kgo.FetchPartition{}, unknown: map[partition]bool{}, topicCheck: make(chan struct{}, 1),
+		restored: map[TaskID]*RestoreMetrics{}, ready: make(chan *runningTask)}
 	a.standbys = newStandbys(a)
 	a.logger = c.Logger.With("application", c.ApplicationID)
 	a.warnings.logger = a.logger

@@ -140,7 +140,8 @@ func (m Metrics) clone() Metrics {
 func (a *App) measure() Metrics {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	m := Metrics{ApplicationID: a.config.ApplicationID, Paused: a.paused.Load(), PolledRecords: a.counts.polled, ProcessTime: a.counts.busy, Commits: a.counts.commits,
+	m := Metrics{ApplicationID: a.config.ApplicationID, Paused: a.paused.Load(), PolledRecords: a.counts.polled,
+		ProcessTime: a.counts.busy, Commits: a.counts.commits,
 		CommitTime: a.counts.committing, Aborts: a.counts.aborts, Rebalances: a.counts.rebalances, CacheBytes: a.cache.used.Load(), CacheMaxBytes: a.cache.max}
 	for _, t := range a.allTasks() {
 		own := t.metrics()

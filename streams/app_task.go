@@ -77,6 +77,6 @@ func (t *runningTask) run(turn context.Context, a *App) error {
 }
 
 func message(r *kgo.Record) engine.Message {
-	return engine.Message{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Key: r.Key, Value: r.Value, Timestamp: r.Timestamp.UnixMilli(),
-		Headers: r.Headers}
+	return engine.Message{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Key: r.Key, Value: r.Value,
+		Timestamp: r.Timestamp.UnixMilli(), Headers: r.Headers}
 }

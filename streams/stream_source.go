@@ -164,7 +164,8 @@ func setTimestamp[K, V any](t *streamTask, topic Topic[K, V], r *rec[K, V], m en
 		must(fmt.Errorf("invalid timestamp %d: use a timestamp extractor such as SkipOnInvalidTimestamp", r.time))
 	}
 	if !global && t.isFarAhead(r.time) {
-		must(fmt.Errorf("%w: %v, with a Config.MaxTimestampAhead of %v", ErrTimestampAhead, time.UnixMilli(r.time).UTC(), t.config.MaxTimestampAhead))
+		must(fmt.Errorf("%w: %v, with a Config.MaxTimestampAhead of %v",
+			ErrTimestampAhead, time.UnixMilli(r.time).UTC(), t.config.MaxTimestampAhead))
 	}
 	if seen, ok := t.partition[m.Topic]; !ok || r.time > seen {
 		t.partition[m.Topic] = r.time

@@ -1,7 +1,7 @@
 // Package serde encodes and decodes the keys and values of Kafka records.
 //
 // The built-in serdes write the same bytes as those of Java's Kafka Streams. [JSON], [Proto] and [Binary] use common
-// formats. [New] makes a serde from two functions. None of them uses a schema registry.
+// formats. [New] makes a serde from two functions. The subpackages avro, protobuf and jsonschema use a schema registry.
 //
 // Serdes are not called for nulls. To handle nulls in a topology, use [Nullable].
 package serde

@@ -61,9 +61,8 @@ type options struct {
 }
 
 // WithConfig runs the topology with a configuration. The driver uses ApplicationID ("test" if empty), Errors,
-// IdleTimeout, MaxTimestampAhead,
-// EmitInterval (0 emits after every record), CacheMaxBytes (0 disables caches) and StateDir (if empty, on-disk stores
-// are kept in memory instead). It ignores the other fields.
+// IdleTimeout, MaxTimestampAhead, EmitInterval (0 emits after every record), CacheMaxBytes (0 disables caches) and
+// StateDir (if empty, on-disk stores are kept in memory instead). It ignores the other fields.
 func WithConfig(c streams.Config) Option { return func(o *options) { o.config = c } }
 
 // WithWallClock sets the time at which the wall clock starts. The default is 1970-01-01T00:00:00Z.
