@@ -21,6 +21,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
+	"syscall"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -208,7 +209,11 @@ func (d *testRun) stop(i int) error {
 		return nil
 	}
 	d.instances[i] = nil
-	return c.Stop(harness.Patience)
+	err := c.Stop(harness.Patience)
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.Sys().(syscall.WaitStatus).Signal() == syscall.SIGTERM {
+		return nil // it had only just started, and did not handle the signal yet
+	}
+	return err
 }
 
 func (d *testRun) killAll() {
