@@ -1,12 +1,12 @@
 package streamstest
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"reflect"
 
 	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/streams"
@@ -42,7 +42,7 @@ func CheckState(t T, topology *streams.Topology, file string, allowed ...string)
 }
 
 func sameJSON(a, b []byte) bool {
-	var compactA, compactB bytes.Buffer
-	err := errors.Join(json.Compact(&compactA, a), json.Compact(&compactB, b))
-	return err == nil && bytes.Equal(compactA.Bytes(), compactB.Bytes())
+	var first, second any
+	err := errors.Join(json.Unmarshal(a, &first), json.Unmarshal(b, &second))
+	return err == nil && reflect.DeepEqual(first, second)
 }
