@@ -57,12 +57,14 @@ func TestRegistryFollowsALink(t *testing.T) {
 				}
 			}
 			until(d, "GET", "/subjects", "", "[]")
+			firstOwnID := `"id":4`
 			switch before {
 			case "an empty topic":
 				if until(d, "DELETE", "/config/none", "", "40408"); d.Node.Image().Topic(registry.Topic) == nil {
 					t.Fatal("the registry has not created its topic")
 				}
 			case "a deleted topic":
+				firstOwnID = `"id":10000001` // the deleted topic may have had more ids than the copy
 				register(d, "float", `"id":1`)
 				register(d, "double", `"id":2`)
 				if _, err := kadm.NewClient(client).DeleteTopic(t.Context(), registry.Topic); err != nil {
@@ -80,7 +82,7 @@ func TestRegistryFollowsALink(t *testing.T) {
 			until(d, "DELETE", "/subjects/int", "", "the link old")
 			register(source, "bytes", `"id":3`)
 			control(wire.PromoteLink)
-			register(d, "long", `"id":4`)
+			register(d, "long", firstOwnID)
 			control(wire.DeleteLink)
 			until(d, "GET", "/subjects", "", `["bytes","int","long","string"]`)
 		})
