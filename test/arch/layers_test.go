@@ -20,7 +20,7 @@ var areas = []struct {
 	{"internal/protocol", []string{"kafka", "config record record/recordtest wire", "peer server server/porttest"}},
 	{"test", []string{"harness sim"}},
 	{"internal/security", []string{"auth awskeys quota", "oauth oauth/oauthtest pki pki/pkitest"}},
-	{"internal/cluster", []string{"placement", "metadata statemachine", "diagnose liveness", "raft", "controller"}},
+	{"internal/cluster", []string{"placement", "metadata statemachine", "balance diagnose liveness", "raft", "controller"}},
 	{"internal/broker", []string{
 		"assign route telemetry",
 		"deadletter storage",

@@ -78,7 +78,7 @@ func TestMostVotersAreLost(t *testing.T) {
 
 	survivor.Start()
 	for id := 1; id <= 2; id++ {
-		c.Run("%s", c.Find(out, fmt.Sprintf(`gregor cluster remove %d`, id)))
+		c.Run("%s", c.Find(out, fmt.Sprintf(`gregor cluster remove %d --discard-data`, id)))
 		replace(c, id, out)
 	}
 	c.AwaitHealthy()

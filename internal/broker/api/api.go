@@ -64,6 +64,8 @@ type Options struct {
 	Transactions     *txn.Service
 	// Calls answers the requests between the nodes' services.
 	Calls route.Calls
+	// Nodes sends such requests.
+	Nodes route.Nodes
 	// Shares delivers the records of this node's partitions to share groups. ShareStates is the share coordinator.
 	Shares      *share.Manager
 	ShareStates *sharestate.Service

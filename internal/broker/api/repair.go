@@ -19,6 +19,7 @@ func (a *API) health() wire.Health {
 	if a.Ignored != nil {
 		h.Ignored = a.Ignored()
 	}
+	h.Balance = a.Controller.BalanceStatus()
 	h.OldClients = a.oldClients.list(a.Runtime.Now())
 	for _, s := range a.Replicas.Strays() {
 		h.Strays = append(h.Strays, wire.StrayLog{Topic: s.Topic, TopicID: s.TopicID.String(), Partition: s.Partition,

@@ -3,6 +3,7 @@ package api
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/cluster/placement"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/security/auth"
 )
@@ -66,6 +67,20 @@ var taggedTable = []taggedRow{
 			"dropped two seconds after the last repetition. Only `promote` has a `dry_run`.",
 	},
 	{
+		name: "placement", carrier: kmsg.AlterReplicaLogDirs, place: inRequest, tag: wire.PlacementTag, cluster: auth.Alter,
+		command: command[wire.PlacementCommand, wire.Outcome]{handle: (*API).controlPlacement, refusal: refusedOutcome,
+			entry: placementEntry},
+		doc: "Drains `nodes`, puts them into maintenance, undoes either, or releases `topics` (all if there are none) to " +
+			"[the planner](../operate/balance.md). Send it to any node, and repeat it while the answer has `again`. It does not " +
+			"wait for moves, and has no dry run.",
+	},
+	{
+		name: "layout", carrier: kmsg.AlterReplicaLogDirs, place: inRequest, tag: wire.LayoutTag, cluster: auth.Describe,
+		command: command[wire.LayoutQuery, placement.Layout]{handle: (*API).describeLayout, refusal: refusedLayout},
+		doc: "Returns what the planner knows about all nodes and partitions. Send and repeat it like `placement`. The answer " +
+			"is empty if the active controller runs an older version.",
+	},
+	{
 		name: "erase", carrier: kmsg.DeleteRecords, place: inRequest, tag: wire.EraseTag, topic: auth.Delete,
 		command: command[wire.Erase, wire.Erased]{handle: (*API).erase, refusal: refusedErasure, entry: erasureEntry,
 			topic: func(e wire.Erase) string { return e.Topic }},
@@ -96,6 +111,11 @@ var taggedTable = []taggedRow{
 		name: "adopt partitions", carrier: kmsg.CreatePartitions, place: inTopic, tag: wire.AdoptEpochTag, topic: auth.Alter,
 		setting: decodeSetting[int32], auditField: "LeaderEpoch",
 		doc: "Creates the partitions from stray logs of the same topic. The value is like that of `adopt epoch`.",
+	},
+	{
+		name: "reason", carrier: kmsg.AlterPartitionAssignments, place: inRequest, tag: wire.ReasonTag, cluster: auth.Alter,
+		doc: "The value is a JSON string, the [reason](../operate/balance.md#why-partitions-move) for which the planner has " +
+			"chosen the replicas. Without a known one, they count as a user's choice.",
 	},
 	{
 		name: "health", carrier: kmsg.DescribeLogDirs, place: inRequest, tag: wire.HealthTag, cluster: auth.Describe,

@@ -6,6 +6,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/broker/api"
 	"github.com/gregorhq/gregor/internal/broker/archive"
+	"github.com/gregorhq/gregor/internal/cluster/balance"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 )
@@ -20,10 +21,11 @@ func (n *Node) newArchive() *archive.Service {
 
 // features returns the features with which the node registers.
 func (n *Node) features() []metadata.FeatureRange {
+	features := append(api.SupportedFeatures(), metadata.FeatureRange{Name: balance.Feature})
 	if n.o.Bucket == nil {
-		return api.SupportedFeatures()
+		return features
 	}
-	return append(api.SupportedFeatures(), metadata.FeatureRange{Name: metadata.BucketFeature})
+	return append(features, metadata.FeatureRange{Name: metadata.BucketFeature})
 }
 
 // resumedAt returns when the hold after a restore has ended, or a time long ago.

@@ -158,14 +158,6 @@ func (c configs) InternalReplicas(image *metadata.Image, topic string) int {
 	return int(c.layers.of(image, "").Int(t.ReplicationFactor))
 }
 
-// replicaRebalanceDelay returns how long the controller waits before it moves replicas to a new broker; 0 for never.
-func replicaRebalanceDelay(l config.Layers) time.Duration {
-	if !l.Bool("auto.replica.rebalance.enable") {
-		return 0
-	}
-	return ms(l.Int("auto.replica.rebalance.delay.ms"))
-}
-
 // leaderRebalanceInterval returns how often preferred leaders are elected; 0 for never.
 func leaderRebalanceInterval(l config.Layers) time.Duration {
 	if !l.Bool("auto.leader.rebalance.enable") {

@@ -296,11 +296,12 @@ func (n *Node) connect(static config.Layers) {
 	rt := n.o.Runtime
 	n.publisher = newPublisher(n)
 	n.liveness = liveness.New(rt, n.publisher.Image)
+	nodes := coordinatorCluster{groupTopics{n.publisher}, n, rt.Loop("placement requests")}
 	n.Controller = controller.New(controller.Options{Runtime: rt, Node: n.id, Configs: configs{n.layers}, Log: n.logger,
 		SessionTimeout: ms(static.Int("broker.session.timeout.ms")), LeaderRebalanceInterval: leaderRebalanceInterval(static),
 		Tokens: controller.TokenOptions{MaxLifetime: ms(static.Int("delegation.token.max.lifetime.ms")), Lifetime: ms(static.Int("delegation.token.expiry.time.ms")),
 			CheckInterval: ms(static.Int("delegation.token.expiry.check.interval.ms"))},
-		ReplicaRebalanceDelay: replicaRebalanceDelay(static), Features: api.SupportedFeatures(), MaxPartitions: n.o.Memory.MaxPartitions})
+		Balance: n.balanceOptions(nodes), Features: api.SupportedFeatures(), MaxPartitions: n.o.Memory.MaxPartitions})
 	n.liveness.Subscribe(n.Controller.Suspect)
 	n.activeController = controller.NewClient(controller.ClientOptions{Runtime: rt, Node: n.id, Controller: n.Controller,
 		Leader: n.quorum.Leader, ConfirmLeader: n.quorum.ConfirmLeader, AfterOffset: n.publisher.afterOffset, Network: n.o.Peers})
@@ -344,6 +345,7 @@ func (n *Node) connect(static config.Layers) {
 		ActiveController: n.activeController, Liveness: n.liveness, Raft: n.quorum, Archive: n.Archive, Links: n.Links, Erasures: n.Erasures,
 		Producers: producers, Transactions: n.Transactions, Verifier: verifier, Shares: n.Shares,
 		Calls:       n.serviceCalls(),
+		Nodes:       nodes,
 		Letters:     n.Shares.Letters,
 		ShareStates: n.ShareStates,
 		Layers:      n.layers.of, Advertised: n.o.Advertised, AfterApplied: n.publisher.afterApplied,

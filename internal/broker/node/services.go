@@ -8,6 +8,7 @@ func (n *Node) serviceCalls() route.Calls {
 	n.Archive.Register(calls)
 	n.Links.Register(calls)
 	n.Erasures.Register(calls)
+	n.handleLoadReports(calls)
 	return calls
 }
 

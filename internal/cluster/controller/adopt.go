@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/cluster/placement"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
@@ -56,6 +57,7 @@ func adoptPartitions(records []metadata.Record, tags *kmsg.Tags) ([]metadata.Rec
 	for _, record := range records {
 		if r, ok := record.(*metadata.PartitionRecord); ok {
 			p := &r.Partition
+			p.Origin.Owner = placement.Unknown // the logs do not say who placed them
 			if p.ISR, p.LeaderEpoch = p.ISR[:1], epoch; p.Leader != p.Replicas[0] {
 				return nil, kafka.Errorf(kafka.InvalidReplicaAssignment, "broker %d is not running", p.Replicas[0])
 			}

@@ -14,6 +14,7 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -56,10 +57,7 @@ type Options struct {
 	// LeaderRebalanceInterval is how often the controller checks whether preferred replicas can become leaders again
 	// (leader.imbalance.check.interval.seconds). 0 disables the check (auto.leader.rebalance.enable=false).
 	LeaderRebalanceInterval time.Duration
-	// ReplicaRebalanceDelay is how long the controller waits before it moves replicas to new brokers
-	// (auto.replica.rebalance.delay.ms). The delay starts once the last new broker has joined and no broker is down. 0
-	// disables these moves (auto.replica.rebalance.enable=false).
-	ReplicaRebalanceDelay time.Duration
+	Balance                 BalanceOptions
 	// MaxPartitions is the number of partitions that fit in this node's memory; 0 means no limit.
 	MaxPartitions int
 	Tokens        TokenOptions
@@ -79,6 +77,8 @@ type Controller struct {
 
 	mu         sync.Mutex
 	leadership *leadership // nil while not active
+
+	balancing atomic.Pointer[balancing] // nil until the metadata is loaded
 }
 
 type leadership = statemachine.Leadership[metadata.Record, *machine]
@@ -107,7 +107,7 @@ func (c *Controller) Lead(epoch int32, log statemachine.Log) {
 		Loaded: func(s *shard, m *machine) {
 			startSessionTimer(s, m)
 			startLeaderTimers(s, m)
-			startReplicaRebalance(s, m)
+			c.startBalancing(s)
 			if d := m.options.Tokens.CheckInterval; d > 0 {
 				repeat(s, d, (*machine).removeTokens)
 			}
@@ -127,6 +127,7 @@ func (c *Controller) resign() {
 	if c.leadership != nil {
 		c.leadership.Resign()
 		c.leadership = nil
+		c.balancing.Store(nil)
 	}
 }
 

@@ -52,10 +52,15 @@ func (m *machine) storeCordon(b *metadata.Broker) []metadata.Record {
 	return []metadata.Record{change}
 }
 
-// checkNotCordoned returns an error if one of the replicas is on a cordoned broker, and is not among the existing ones.
+// checkNotCordoned returns an error if one of the replicas is on a cordoned or drained broker, and is not among the
+// existing ones.
 func (m *machine) checkNotCordoned(replicas, existing []kafka.NodeID) *kafka.Error {
-	for _, id := range replicas {
-		if b := m.image().Broker(id); b != nil && !slices.Contains(existing, id) && m.cordoned(b) {
+	for _, id := range without(replicas, existing...) {
+		if m.image().Intent(id).Drained {
+			return kafka.Errorf(kafka.InvalidReplicaAssignment,
+				"The manual partition assignment includes broker %d, but it is drained. Undo that with: gregor cluster undrain %[1]d", id)
+		}
+		if b := m.image().Broker(id); b != nil && m.cordoned(b) {
 			return kafka.Errorf(kafka.InvalidReplicaAssignment,
 				"The manual partition assignment includes broker %d, but all its log directories are cordoned.", id)
 		}

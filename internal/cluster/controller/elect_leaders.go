@@ -128,6 +128,9 @@ func (m *machine) electRequested(
 			return nil, kafka.Errorf(kafka.PreferredLeaderNotAvailable,
 				"the preferred replica, broker %d, is not running or not in sync", preferred)
 		}
+		if m.inMaintenance(preferred) {
+			return nil, kafka.Errorf(kafka.PreferredLeaderNotAvailable, "the preferred replica, broker %d, is in maintenance", preferred)
+		}
 		o.leader = preferred
 		return changeTo(t.ID, p, o), nil
 	case uncleanElection:

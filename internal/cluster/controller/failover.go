@@ -8,11 +8,24 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
-// moveLeadersOff moves leadership away from a broker whose disk is full, to in-sync replicas that can append. The
+// moveLeadersOffFullDisk moves leadership away from a broker whose disk is full, to in-sync replicas that can append. The
 // broker stays in the ISR until the new leaders remove it. Once it has free space, it regains leadership of the
 // partitions for which it is the preferred leader.
-func (m *machine) moveLeadersOff(id kafka.NodeID) (records []metadata.Record) {
-	live := func(other kafka.NodeID) bool { return other != id && m.active(other) && !m.diskFull(other) }
+func (m *machine) moveLeadersOffFullDisk(id kafka.NodeID) []metadata.Record {
+	records := m.moveLeadersOff(id, m.canAppend)
+	if len(records) > 0 {
+		m.options.Log.Warn("disk full: moved leaders to other brokers", "broker", id, "partitions", len(records))
+	}
+	return records
+}
+
+func (m *machine) canAppend(id kafka.NodeID) bool { return m.active(id) && !m.diskFull(id) }
+
+// shouldLead reports whether a broker may take over from a leader that works.
+func (m *machine) shouldLead(id kafka.NodeID) bool { return m.canAppend(id) && !m.inMaintenance(id) }
+
+// moveLeadersOff gives a broker's partitions to the in-sync replicas for which live is true, where there is one.
+func (m *machine) moveLeadersOff(id kafka.NodeID, live func(kafka.NodeID) bool) (records []metadata.Record) {
 	m.image().Topics(func(t *metadata.Topic) bool {
 		var h failover
 		for _, p := range t.Partitions {
@@ -27,9 +40,6 @@ func (m *machine) moveLeadersOff(id kafka.NodeID) (records []metadata.Record) {
 		}
 		return len(records) < maxElections
 	})
-	if len(records) > 0 {
-		m.options.Log.Warn("disk full: moved leaders to other brokers", "broker", id, "partitions", len(records))
-	}
 	return records
 }
 
@@ -56,7 +66,7 @@ func (m *machine) removeFromISRs(id kafka.NodeID) []metadata.Record {
 			}
 			o := m.electUncleanIfAllowed(t, p, removeFromISR(p, id, min, m.active), stillLive)
 			if p.Leader == id && len(o.isr) > 1 {
-				o.leader = m.chooseLeader(&h, p, o, stillLive)
+				o.leader = m.chooseLeader(&h, p, o, func(other kafka.NodeID) bool { return stillLive(other) && !m.inMaintenance(other) })
 			}
 			if c := changeTo(t.ID, p, o); c != nil {
 				records = append(records, c)

@@ -186,7 +186,7 @@ func (m *machine) checkDataLoss(id kafka.NodeID) *kafka.Error {
 		others = fmt.Sprintf(" (and %d more)", count-1)
 	}
 	return kafka.Errorf(kafka.InvalidRegistration, "node %d has an empty disk, but its previous disk held the only copy of partition %s-%d%s; "+
-		"restore the old data directory, or discard the data with: gregor cluster remove %d", id, topic, number, others, id)
+		"restore the old data directory, or discard the data with: gregor cluster remove %d --discard-data", id, topic, number, others, id)
 }
 
 // hasOnlyCopy reports whether a broker is the only one that can lead the partition without losing records.

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"slices"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
@@ -39,20 +40,32 @@ func repeat(s *shard, d time.Duration, decide func(*machine) []metadata.Record) 
 }
 
 // rebalanceLeaders returns leadership to preferred replicas that are running and in sync.
-func (m *machine) rebalanceLeaders() (records []metadata.Record) {
-	m.image().Topics(func(t *metadata.Topic) bool {
-		for _, p := range t.Partitions {
-			if p.Leader == kafka.NoNode || len(records) == maxElections || m.diskFull(p.Replicas[0]) {
-				continue
-			}
-			if record, apiErr := m.electRequested(preferredElection, t, p); apiErr == nil {
-				records = append(records, record)
-			}
-		}
-		return len(records) < maxElections
-	})
+func (m *machine) rebalanceLeaders() []metadata.Record {
+	records := m.electPreferred(m.shouldLead)
 	if len(records) > 0 {
 		m.options.Log.Info("moved leaders to preferred replicas", "partitions", len(records))
+	}
+	return records
+}
+
+// returnLeadersTo makes some brokers the leaders of the partitions for which they are the preferred replicas.
+func (m *machine) returnLeadersTo(brokers []kafka.NodeID) []metadata.Record {
+	return m.electPreferred(func(id kafka.NodeID) bool { return slices.Contains(brokers, id) && m.canAppend(id) })
+}
+
+// electPreferred elects up to maxElections preferred replicas that are in sync, on the brokers that are eligible.
+func (m *machine) electPreferred(eligible func(kafka.NodeID) bool) (records []metadata.Record) {
+	for t := range m.image().Topics {
+		for _, p := range t.Partitions {
+			preferred := p.Replicas[0]
+			if p.Leader == preferred || !slices.Contains(p.ISR, preferred) || !eligible(preferred) {
+				continue
+			}
+			records = append(records, &metadata.PartitionChange{Topic: t.ID, Partition: p.Number, Leader: new(preferred)})
+			if len(records) == maxElections {
+				return records
+			}
+		}
 	}
 	return records
 }

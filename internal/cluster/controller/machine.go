@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/cluster/placement"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
@@ -23,7 +24,9 @@ type machine struct {
 	sessions map[kafka.NodeID]*session
 	// reservations are node ids that were assigned to nodes that have not registered yet.
 	reservations map[kafka.NodeID]reservation
-	rebalance    replicaRebalance
+	// loads and disks are from the last round of the balancer. loads also counts the partitions created since.
+	loads map[int32]placement.Load
+	disks map[int32][]placement.Disk
 	// bucketToken marks the bucket epochs of this controller. It is 0 until the first one.
 	bucketToken uint64
 }
@@ -31,7 +34,7 @@ type machine struct {
 func newMachine(options *Options) *machine {
 	return &machine{
 		options: options, current: metadata.Empty(), topicByMetricName: map[string]string{},
-		sessions: map[kafka.NodeID]*session{}, reservations: map[kafka.NodeID]reservation{},
+		sessions: map[kafka.NodeID]*session{}, reservations: map[kafka.NodeID]reservation{}, loads: map[int32]placement.Load{},
 	}
 }
 

@@ -1,119 +1,89 @@
 package controller
 
 import (
-	"math/rand/v2"
 	"slices"
 
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/cluster/placement"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
-// placeReplicas assigns the replicas of new partitions to brokers. There must be at least as many brokers as
-// replicas.
-//
-// Preferred leaders are assigned round-robin, so that each broker leads the same number of partitions. The first broker
-// is chosen at random, so that small topics do not all land on the same one. A partition's replicas are placed in
-// different racks where possible.
-func placeReplicas(rng *rand.Rand, brokers []*metadata.Broker, partitions, replicas int) [][]kafka.NodeID {
-	ring := interleaveRacks(brokers)
-	start := rng.IntN(len(ring))
-	placed := make([][]kafka.NodeID, partitions)
-	for n := range placed {
-		// Shift the followers after each round, so that a failed leader's load is spread across all other brokers.
-		first, shift := (start+n)%len(ring), n/len(ring)
-		placed[n] = placePartition(ring, first, shift, replicas)
+// describeBroker returns what the planner needs to know about a broker, except for its disks.
+func (m *machine) describeBroker(b *metadata.Broker) placement.Broker {
+	return placement.Broker{
+		ID: int32(b.ID), Rack: b.Rack, Down: !b.Active(), Cordoned: m.cordoned(b), Full: b.Active() && m.diskFull(b.ID),
+		Drained: m.image().Intent(b.ID).Drained, Maintenance: m.inMaintenance(b.ID),
 	}
-	return placed
 }
 
-// interleaveRacks orders brokers so that adjacent brokers are in different racks where possible.
-func interleaveRacks(brokers []*metadata.Broker) []*metadata.Broker {
-	var racks []string
-	of := map[string][]*metadata.Broker{}
-	for _, b := range brokers {
-		if len(of[b.Rack]) == 0 {
-			racks = append(racks, b.Rack)
-		}
-		of[b.Rack] = append(of[b.Rack], b)
-	}
-	slices.Sort(racks)
-	var ring []*metadata.Broker
-	for round := 0; len(ring) < len(brokers); round++ {
-		for _, rack := range racks {
-			if round < len(of[rack]) {
-				ring = append(ring, of[rack][round])
-			}
+// openBrokers returns the registered brokers that are neither cordoned nor drained, whether they are running or not.
+func (m *machine) openBrokers() (open []placement.Broker) {
+	for registered := range m.image().Brokers {
+		b := m.describeBroker(registered)
+		b.Disks = m.disks[b.ID]
+		if !b.Cordoned && !b.Drained {
+			open = append(open, b)
 		}
 	}
-	return ring
+	return open
 }
 
-func placePartition(ring []*metadata.Broker, first, shift, replicas int) []kafka.NodeID {
-	chosen := []kafka.NodeID{ring[first].ID}
-	racks := map[string]bool{ring[first].Rack: true}
-	for _, newRack := range []bool{true, false} {
-		for n := range len(ring) - 1 {
-			if len(chosen) == replicas {
-				return chosen
-			}
-			b := ring[(first+1+(shift+n)%(len(ring)-1))%len(ring)]
-			if slices.Contains(chosen, b.ID) || newRack && racks[b.Rack] {
-				continue
-			}
-			chosen = append(chosen, b.ID)
-			racks[b.Rack] = true
-		}
-	}
-	return chosen
-}
-
-// brokers returns the active brokers, and the registered brokers that are fenced or shutting down. It leaves out
-// cordoned brokers, because they must get no new replicas.
-func (m *machine) brokers() (active, inactive []*metadata.Broker) {
-	m.image().Brokers(func(b *metadata.Broker) bool {
-		switch {
-		case m.cordoned(b):
-		case b.Active():
-			active = append(active, b)
-		default:
-			inactive = append(inactive, b)
-		}
-		return true
-	})
-	return active, inactive
-}
-
-// placeNewPartitions assigns replicas to new partitions, or returns an error if there are too few brokers.
+// placeNewPartitions assigns replicas to new partitions, or returns an error if there are too few brokers. existing has
+// the topic's other partitions.
 //
 // As in Kafka, replicas are assigned to brokers that are down only if too few brokers are running. The brokers that are
 // down come last in the replica list and join the ISR when they return. This allows topics to be created during a
 // rolling restart.
-func (m *machine) placeNewPartitions(partitions, replicas int) ([][]kafka.NodeID, *kafka.Error) {
-	active, inactive := m.brokers()
-	usable, registered := len(active)+len(inactive), 0
-	m.image().Brokers(func(*metadata.Broker) bool { registered++; return true })
-	if usable < registered && (usable < replicas || len(active) == 0) {
-		return nil, kafka.Errorf(kafka.InvalidReplicationFactor,
-			"Unable to replicate the partition %d time(s): %d of the %d registered broker(s) have all their log "+
-				"directories cordoned, and %d of the others are running.", replicas, registered-usable, registered, len(active))
+func (m *machine) placeNewPartitions(existing []*metadata.Partition, partitions, replicas int) ([][]kafka.NodeID, *kafka.Error) {
+	request := placement.NewPartitions{Brokers: m.openBrokers(), Loads: m.loads, Count: partitions, Replicas: replicas}
+	if err := m.checkEnoughBrokers(request.Brokers, replicas); err != nil {
+		return nil, err
 	}
-	if registered < replicas {
-		return nil, kafka.Errorf(kafka.InvalidReplicationFactor,
-			"Unable to replicate the partition %d time(s): The target replication factor of %d cannot be reached "+
-				"because only %d broker(s) are registered.", replicas, replicas, registered)
+	for _, p := range existing {
+		request.Existing = append(request.Existing, toInt32s(targetReplicas(p)))
 	}
-	if len(active) == 0 {
-		return nil, kafka.Errorf(kafka.InvalidReplicationFactor,
-			"Unable to replicate the partition %d time(s): All brokers are currently fenced.", replicas)
-	}
-	rng := m.options.Runtime.Rand()
-	placed := placeReplicas(rng, active, partitions, min(replicas, len(active)))
-	if missing := replicas - len(active); missing > 0 {
-		for n, more := range placeReplicas(rng, inactive, partitions, missing) {
-			placed[n] = append(placed[n], more...)
+	var placed [][]kafka.NodeID
+	for _, ids := range request.Place(m.options.Runtime.Rand()) {
+		placed = append(placed, toNodeIDs(ids))
+		for place, id := range ids {
+			load := m.loads[id]
+			load.Replicas++
+			if place == 0 {
+				load.Leaders++
+			}
+			m.loads[id] = load
 		}
 	}
 	return placed, nil
+}
+
+func (m *machine) checkEnoughBrokers(open []placement.Broker, replicas int) *kafka.Error {
+	registered, running, closed := 0, 0, "have all their log directories cordoned"
+	for b := range m.image().Brokers {
+		registered++
+		if m.image().Intent(b.ID).Drained {
+			closed = "are drained or have all their log directories cordoned"
+		}
+	}
+	for _, b := range open {
+		if !b.Down {
+			running++
+		}
+	}
+	switch {
+	case len(open) < registered && (len(open) < replicas || running == 0):
+		return kafka.Errorf(kafka.InvalidReplicationFactor,
+			"Unable to replicate the partition %d time(s): %d of the %d registered broker(s) %s, and %d of the others are running.",
+			replicas, registered-len(open), registered, closed, running)
+	case registered < replicas:
+		return kafka.Errorf(kafka.InvalidReplicationFactor,
+			"Unable to replicate the partition %d time(s): The target replication factor of %d cannot be reached "+
+				"because only %d broker(s) are registered.", replicas, replicas, registered)
+	case running == 0:
+		return kafka.Errorf(kafka.InvalidReplicationFactor,
+			"Unable to replicate the partition %d time(s): All brokers are currently fenced.", replicas)
+	}
+	return nil
 }
 
 // checkAssignment validates a client's manual replica assignment for a partition, including the replica count.
@@ -140,8 +110,12 @@ func (m *machine) checkAssignment(replicas []kafka.NodeID, number int) *kafka.Er
 }
 
 // newPartition returns a new partition, with all running replicas in the ISR and the first of them as its leader.
-func (m *machine) newPartition(number int32, replicas []kafka.NodeID) (metadata.Partition, *kafka.Error) {
+func (m *machine) newPartition(number int32, replicas []kafka.NodeID, assignedByUser bool) (metadata.Partition, *kafka.Error) {
 	p := metadata.Partition{Number: number, Replicas: replicas, Directories: m.newDirectories(replicas)}
+	p.Origin.Owner = placement.Planner
+	if assignedByUser {
+		p.Origin.Owner = placement.User
+	}
 	for _, id := range replicas {
 		if m.active(id) {
 			p.ISR = append(p.ISR, id)

@@ -6,7 +6,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/cluster/placement"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // AlterPartitionReassignments starts, replaces and cancels reassignments (KIP-455).
@@ -28,6 +30,7 @@ func (c *Controller) AlterPartitionReassignments(
 ) {
 	resp := kmsg.NewPtrAlterPartitionAssignmentsResponse()
 	resp.Version, resp.AllowReplicationFactorChange = req.Version, req.AllowReplicationFactorChange
+	reason := reasonOf(req)
 	c.decide(func(m *machine) []metadata.Record {
 		var changes changeSet
 		displaces := false
@@ -39,8 +42,11 @@ func (c *Controller) AlterPartitionReassignments(
 				r := kmsg.NewAlterPartitionAssignmentsResponseTopicPartition()
 				r.Partition = a.Partition
 				change, apiErr := m.planReassignment(t.Topic, topic, a, req)
+				if p := topic.Partition(a.Partition); apiErr == nil {
+					displaces = displaces || change != nil && !onlyAdds(p, toNodeIDs(a.Replicas))
+					change, apiErr = attribute(topic.ID, p, change, reason)
+				}
 				if change != nil {
-					displaces = displaces || !onlyAdds(topic.Partition(a.Partition), toNodeIDs(a.Replicas))
 					switch changes.add(change) {
 					case kafka.InvalidRequest:
 						apiErr = kafka.Errorf(kafka.InvalidRequest,
@@ -57,10 +63,10 @@ func (c *Controller) AlterPartitionReassignments(
 		}
 		if len(changes.records) == 0 {
 			return nil
-		} else if !displaces {
+		} else if !displaces || reason != placement.ForUser {
 			return changes.records
 		}
-		return append(changes.records, m.stopRebalance("an operator reassigned partitions")...)
+		return append(changes.records, m.stopRebalance()...)
 	}, func(err error) {
 		if err != nil {
 			resp.Topics = nil
@@ -68,6 +74,43 @@ func (c *Controller) AlterPartitionReassignments(
 		}
 		reply(resp)
 	})
+}
+
+// reasonOf returns the reason for a request's moves. Only Gregor's commands give one, for the moves that they have planned.
+func reasonOf(req *kmsg.AlterPartitionAssignmentsRequest) (reason placement.Reason) {
+	if wire.Tag(&req.UnknownTags, wire.ReasonTag, &reason) && slices.Contains(placement.PlannedReasons, reason) {
+		return reason
+	}
+	return placement.ForUser
+}
+
+// attribute adds the reason and the owner to a client's change, which is nil if the replicas stay. A user who names the
+// present replicas, or cancels a move, has chosen them too.
+func attribute(
+	topic kafka.TopicID, p *metadata.Partition, change *metadata.PartitionChange, reason placement.Reason,
+) (*metadata.PartitionChange, *kafka.Error) {
+	owner := placement.Planner
+	switch reason {
+	case placement.ForUser:
+		owner = placement.User
+	case placement.ForReplicas, placement.ForDrain:
+		owner = p.Origin.Owner
+	}
+	if change == nil {
+		if owner == p.Origin.Owner {
+			return nil, nil
+		}
+		return changeOwner(topic, p, owner), nil
+	}
+	replacesMove := p.Reassigning() && reason != placement.ForUser && reason != placement.ForReplicas
+	if replacesMove && dropsCopies(p, change, targetReplicas(p)) {
+		return nil, kafka.Errorf(kafka.ReassignmentInProgress, "replacing the partition's move would drop a replica that is in sync")
+	}
+	change.Origin.Owner = owner
+	if len(change.Adding)+len(change.Removing) > 0 {
+		change.Origin.Reason = reason
+	}
+	return change, nil
 }
 
 // onlyAdds reports whether target has all replicas that a partition has or is moving to, and more.
@@ -143,6 +186,9 @@ func originalReplicas(p *metadata.Partition) []kafka.NodeID {
 // if the reassignment cannot be completed yet: a new replica is not in sync, or the committed records would be on too
 // few replicas.
 func finalOutcome(p *metadata.Partition, target []kafka.NodeID, min int, live func(kafka.NodeID) bool) (outcome, bool) {
+	if len(target) < min && len(target) >= len(originalReplicas(p)) {
+		min = len(target) // the partition has never had more, and would never finish a move
+	}
 	o := unchanged(p)
 	for _, id := range target {
 		if !slices.Contains(p.ISR, id) && !slices.Contains(originalReplicas(p), id) {
@@ -178,6 +224,7 @@ func (m *machine) completeReassignment(
 		c = &metadata.PartitionChange{Topic: topic, Partition: p.Number}
 	}
 	c.Leader = new(o.leader)
+	c.Origin.Owner = p.Origin.Owner
 	c.Replicas, c.Directories = target, m.directoriesOf(p, target)
 	c.Adding, c.Removing = []kafka.NodeID{}, []kafka.NodeID{}
 	return c
@@ -210,6 +257,7 @@ func (m *machine) startReassignment(
 		c = &metadata.PartitionChange{Topic: t.ID, Partition: p.Number}
 	}
 	c.Replicas, c.Directories, c.Adding, c.Removing = all, m.directoriesOf(p, all), adding, removing
+	c.Origin.Owner = p.Origin.Owner
 	return c
 }
 

@@ -92,6 +92,7 @@ func (m *machine) register(r Registration) ([]metadata.Record, *kafka.Error) {
 		}
 	} else {
 		b.AwaitingReplicas = m.joinsExistingPartitions(b.ID)
+		records = m.forgetIntent(b.ID)
 	}
 	b.Epoch, b.Fenced, b.ShuttingDown = -1, true, false
 	delete(m.sessions, b.ID)
@@ -145,7 +146,7 @@ func (c *Controller) UnregisterBroker(req *kmsg.UnregisterBrokerRequest, reply f
 			apiErr = kafka.Errorf(kafka.BrokerIDNotRegistered, "broker %d is not registered", id)
 			return nil
 		}
-		records := append(m.removeReplicas(id), m.cancelReassignmentsTo(id)...)
+		records := slices.Concat(m.removeReplicas(id), m.cancelReassignmentsTo(id), m.forgetIntent(id))
 		return append(records, &metadata.UnregisterBroker{ID: id, Epoch: b.Epoch})
 	}, func(err error) {
 		if err != nil {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/cluster/placement"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
@@ -34,6 +35,9 @@ func RestoredImage(old *metadata.Image, cluster string, node kafka.NodeID, at ti
 		case *metadata.RegisterBroker, *metadata.InvitationRecord:
 			return
 		case *metadata.ConfigRecord:
+			if r.Resource.Type == metadata.IntentResource {
+				return
+			}
 			if t := r.Resource.Type; t == metadata.QuorumResource || t == metadata.ArchiveResource || t == metadata.BrokerResource && r.Resource.Name != "" {
 				return
 			}
@@ -43,7 +47,7 @@ func RestoredImage(old *metadata.Image, cluster string, node kafka.NodeID, at ti
 				delta.Replay(0, &metadata.ConfigRecord{Resource: restoredTopic(t), Key: replicasKey, Value: new(strconv.Itoa(n))})
 			}
 			r.Partition = metadata.Partition{Number: p.Number, Replicas: own, Directories: make([]metadata.DirectoryID, 1), ELR: own,
-				Leader: kafka.NoNode, LeaderEpoch: p.LeaderEpoch + lostEpochs}
+				Leader: kafka.NoNode, LeaderEpoch: p.LeaderEpoch + lostEpochs, Origin: metadata.Origin{Owner: placement.Planner}}
 		}
 		delta.Replay(0, record)
 	})

@@ -137,7 +137,7 @@ func (m *machine) changeState(b *metadata.Broker, h Heartbeat) []metadata.Record
 		unfenced := &metadata.BrokerChange{ID: b.ID, Epoch: b.Epoch, Fenced: metadata.Cleared}
 		return append([]metadata.Record{unfenced}, m.electAfterUnfencing(b.ID)...)
 	case h.DiskFull && b.Active():
-		return m.moveLeadersOff(b.ID)
+		return m.moveLeadersOffFullDisk(b.ID)
 	}
 	return nil
 }

@@ -20,6 +20,12 @@ func (c *Controller) Calls() map[wire.ServiceCall]serviceHandler {
 		wire.AdoptList: func(r *wire.ServiceRequest, reply func(kmsg.Response)) {
 			wire.Serve(r, reply, c.serveAdoptList)
 		},
+		wire.RelayPlacement: func(r *wire.ServiceRequest, reply func(kmsg.Response)) {
+			wire.Serve(r, reply, c.controlPlacement)
+		},
+		wire.DescribeLayout: func(r *wire.ServiceRequest, reply func(kmsg.Response)) {
+			wire.Serve(r, reply, c.describeLayout)
+		},
 	}
 }
 

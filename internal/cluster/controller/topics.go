@@ -201,7 +201,7 @@ func (m *machine) planTopic(plan *topicPlan, t *kmsg.CreateTopicsRequestTopic, p
 		plan.records = append(plan.records, &metadata.ConfigRecord{Resource: resource, Key: key, Value: &value})
 	}
 	for number, replicas := range assignment {
-		p, apiErr := m.newPartition(int32(number), replicas)
+		p, apiErr := m.newPartition(int32(number), replicas, len(t.ReplicaAssignment) > 0)
 		if apiErr != nil {
 			plan.err, plan.records = apiErr, nil
 			return
@@ -266,8 +266,7 @@ func (m *machine) newAssignment(t *kmsg.CreateTopicsRequestTopic) ([][]kafka.Nod
 		partitions = m.options.Configs.NumPartitions(m.image())
 	}
 	if replicas == -1 {
-		active, inactive := m.brokers()
-		replicas = m.options.Configs.ReplicationFactor(m.image(), len(active)+len(inactive))
+		replicas = m.options.Configs.ReplicationFactor(m.image(), len(m.openBrokers()))
 	}
 	switch {
 	case replicas <= 0:
@@ -279,7 +278,7 @@ func (m *machine) newAssignment(t *kmsg.CreateTopicsRequestTopic) ([][]kafka.Nod
 		return nil, kafka.Errorf(kafka.PolicyViolation, "cannot create %d partitions at once; the maximum is %d",
 			partitions, maxRecords)
 	}
-	return m.placeNewPartitions(int(partitions), int(replicas))
+	return m.placeNewPartitions(nil, int(partitions), int(replicas))
 }
 
 func (m *machine) manualAssignment(t *kmsg.CreateTopicsRequestTopic) ([][]kafka.NodeID, *kafka.Error) {
@@ -330,8 +329,7 @@ func (c *Controller) EnsureTopic(spec TopicSpec, reply func(error)) {
 		}
 		t := kmsg.NewCreateTopicsRequestTopic()
 		t.Topic, t.NumPartitions = spec.Name, spec.Partitions
-		active, inactive := m.brokers()
-		t.ReplicationFactor = max(1, min(spec.ReplicationFactor, int16(len(active)+len(inactive))))
+		t.ReplicationFactor = max(1, min(spec.ReplicationFactor, int16(len(m.openBrokers()))))
 		for _, e := range spec.Configs {
 			config := kmsg.NewCreateTopicsRequestTopicConfig()
 			config.Name, config.Value = e.Key, &e.Value
@@ -525,7 +523,7 @@ func (m *machine) addPartitions(t *kmsg.CreatePartitionsRequestTopic, planned in
 	var assignment [][]kafka.NodeID
 	if t.Assignment == nil {
 		var apiErr *kafka.Error
-		if assignment, apiErr = m.placeNewPartitions(added, replicas); apiErr != nil {
+		if assignment, apiErr = m.placeNewPartitions(topic.Partitions, added, replicas); apiErr != nil {
 			return nil, apiErr
 		}
 	} else if len(t.Assignment) != added {
@@ -545,7 +543,7 @@ func (m *machine) addPartitions(t *kmsg.CreatePartitionsRequestTopic, planned in
 	}
 	var records []metadata.Record
 	for n, list := range assignment {
-		p, apiErr := m.newPartition(int32(has+n), list)
+		p, apiErr := m.newPartition(int32(has+n), list, t.Assignment != nil)
 		if apiErr != nil {
 			return nil, apiErr
 		}

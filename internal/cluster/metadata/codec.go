@@ -143,6 +143,8 @@ func newestVersion(kind recordType) byte {
 	switch kind {
 	case typeRegisterBroker, typeBrokerChange:
 		return 3
+	case typePartition, typePartitionChange:
+		return 1
 	}
 	return 0
 }

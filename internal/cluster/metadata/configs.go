@@ -35,6 +35,8 @@ const (
 	ErasureResource ResourceType = 107
 	ErasedResource  ResourceType = 108
 	LedgerResource  ResourceType = 109
+	// IntentResource holds an Intent under the id of its node. The config APIs cannot read or change it.
+	IntentResource ResourceType = 110
 )
 
 // Resource is something that has configs: a topic, a broker, a group, a client metrics subscription, a role

@@ -50,6 +50,8 @@ func decodeDocument(r *ConfigRecord) (any, error) {
 		return decodeAs[LinkedTopic](r.Value)
 	case ErasureResource, ErasedResource:
 		return decodeAs[Erasure](r.Value)
+	case IntentResource:
+		return decodeAs[Intent](r.Value)
 	}
 	return nil, nil
 }
@@ -96,6 +98,12 @@ func (d *Delta) setDocument(r *ConfigRecord) {
 		d.next.links.setTopic(r.Resource.Name, value)
 	case *Erasure:
 		d.next.erasures.set(r.Resource, value)
+	case *Intent:
+		if value == nil {
+			d.next.intents.Delete(r.Resource.Name)
+		} else {
+			d.next.intents.Set(r.Resource.Name, *value)
+		}
 	}
 }
 

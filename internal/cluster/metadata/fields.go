@@ -1,6 +1,9 @@
 package metadata
 
-import "github.com/gregorhq/gregor/internal/security/auth"
+import (
+	"github.com/gregorhq/gregor/internal/cluster/placement"
+	"github.com/gregorhq/gregor/internal/security/auth"
+)
 
 // The fields of each record, in the order in which they are stored. The format may only change by adding fields at
 // the end, with a new version. A record that does not use the new fields is still written in the old version.
@@ -164,7 +167,10 @@ func (r *PartitionRecord) encode(e *encoder) {
 	e.int(int64(p.LeaderEpoch))
 	e.int(int64(p.PartitionEpoch))
 	e.int(int64(p.Recovery))
+	e.origin(p.Origin)
 }
+
+func (r *PartitionRecord) version() byte { return r.Partition.Origin.version() }
 
 func (r *PartitionRecord) decode(d *decoder) {
 	p := &r.Partition
@@ -181,6 +187,7 @@ func (r *PartitionRecord) decode(d *decoder) {
 	p.LeaderEpoch = int32(d.int(32))
 	p.PartitionEpoch = int32(d.int(32))
 	p.Recovery = RecoveryState(d.int(8))
+	p.Origin = d.origin()
 }
 
 func (r *PartitionChange) encode(e *encoder) {
@@ -201,7 +208,10 @@ func (r *PartitionChange) encode(e *encoder) {
 	if r.Recovery != nil {
 		e.int(int64(*r.Recovery))
 	}
+	e.origin(r.Origin)
 }
+
+func (r *PartitionChange) version() byte { return r.Origin.version() }
 
 func (r *PartitionChange) decode(d *decoder) {
 	r.Topic = d.id()
@@ -221,6 +231,29 @@ func (r *PartitionChange) decode(d *decoder) {
 		recovery := RecoveryState(d.int(8))
 		r.Recovery = &recovery
 	}
+	r.Origin = d.origin()
+}
+
+// version returns the version of a record that ends with the origin.
+func (o Origin) version() byte {
+	if o == (Origin{}) {
+		return 0
+	}
+	return 1 | skippable
+}
+
+func (e *encoder) origin(o Origin) {
+	if o.version() != 0 {
+		e.string(string(o.Owner))
+		e.string(string(o.Reason))
+	}
+}
+
+func (d *decoder) origin() Origin {
+	if d.version == 0 {
+		return Origin{}
+	}
+	return Origin{Owner: placement.Owner(d.string()), Reason: placement.Reason(d.string())}
 }
 
 func (r *ConfigRecord) encode(e *encoder) {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/tidwall/btree"
 
+	"github.com/gregorhq/gregor/internal/cluster/placement"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/security/auth"
 )
@@ -55,6 +56,7 @@ type Image struct {
 	bucketEpoch BucketEpoch
 	links       links
 	erasures    erasures
+	intents     btree.Map[string, Intent] // by node id
 
 	partitions int // in all topics
 
@@ -362,6 +364,13 @@ type Partition struct {
 	LeaderEpoch    int32
 	PartitionEpoch int32
 	Recovery       RecoveryState
+	Origin         Origin
+}
+
+// Origin says how a partition has come by its replicas. Older versions skip it, and so make it zero.
+type Origin struct {
+	Owner  placement.Owner
+	Reason placement.Reason // of the current reassignment
 }
 
 // Reassigning reports whether a reassignment is in progress.

@@ -109,6 +109,7 @@ type PartitionChange struct {
 	Removing     []kafka.NodeID
 	Leader       *kafka.NodeID  // nil keeps the leader and the leader epoch
 	Recovery     *RecoveryState // nil for no change
+	Origin       Origin         // applies if Replicas is set
 }
 
 // ConfigRecord sets or removes one of a resource's configs.

@@ -58,6 +58,8 @@ type Health struct {
 	Keys  *KeyHealth   `json:"keys,omitempty"`
 	// OldClients lists the clients that the node has recently refused for their age.
 	OldClients []OldClient `json:"old_clients,omitempty"`
+	// Balance is set only by the active controller's node.
+	Balance *BalanceStatus `json:"balance,omitempty"`
 }
 
 // OldClient is a client that has sent a request version or a message format that is too old.

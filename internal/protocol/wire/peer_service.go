@@ -36,6 +36,10 @@ const (
 	RelayErase     ServiceCall = "erase"           // to the active controller's node
 	MarkKey        ServiceCall = "mark key"        // from there to all nodes
 	ReportErasures ServiceCall = "report erasures" // likewise
+
+	RelayPlacement ServiceCall = "placement"   // to the active controller
+	DescribeLayout ServiceCall = "layout"      // likewise
+	ReportLoad     ServiceCall = "report load" // from there to all nodes
 )
 
 // ServiceRequest is a request between the nodes' background services, such as the backup. Such requests are rare, so
@@ -63,7 +67,7 @@ func (r *ServiceRequest) MaxWait() time.Duration {
 	if r.Call == CopyBatches || r.Call == FindTail {
 		return 2 * time.Minute
 	}
-	if r.Call == RelayLinkCommand {
+	if r.Call == RelayLinkCommand || r.Call == DescribeLayout {
 		return 20 * time.Second
 	}
 	return 0

@@ -254,8 +254,9 @@ func (c *Client) Quorum(ctx context.Context) *Quorum {
 const stopDetectionTimeout = 2 * time.Second
 
 // RemoveNode removes a stopped node from the cluster. It returns an error if the node is still serving, because the
-// node would simply register again.
-func (c *Client) RemoveNode(ctx context.Context, id int32) error {
+// node would simply register again. Unless discard is set, it returns an *OnlyCopyError if the node has the only copy of
+// a partition.
+func (c *Client) RemoveNode(ctx context.Context, id int32, discard bool) error {
 	for deadline := time.Now().Add(stopDetectionTimeout); ; {
 		cluster, err := c.brokers(ctx)
 		if err != nil {
@@ -272,6 +273,11 @@ func (c *Client) RemoveNode(ctx context.Context, id int32) error {
 			return fmt.Errorf("node %d is serving: stop it first", id)
 		}
 		if err := pause(ctx); err != nil {
+			return err
+		}
+	}
+	if !discard {
+		if err := c.CheckOnlyCopies(ctx, id); err != nil {
 			return err
 		}
 	}

@@ -3,9 +3,6 @@ package admin
 import (
 	"context"
 	"fmt"
-	"slices"
-	"sync"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -37,30 +34,6 @@ func (c *Client) disks(ctx context.Context, broker int32, health *wire.Health) (
 	}
 	wire.Tag(&response.UnknownTags, wire.HealthTag, health)
 	return disksOf(response)
-}
-
-// cordonTimeout is how long cordoned waits for the brokers.
-const cordonTimeout = 2 * time.Second
-
-// cordoned reports for each broker whether all its log directories are cordoned (KIP-1066). A broker that does not
-// answer counts as not cordoned; the controller still refuses to give it replicas if it is.
-func (c *Client) cordoned(ctx context.Context, brokers []Broker) []bool {
-	ctx, cancel := context.WithTimeout(ctx, min(cordonTimeout, c.timeout/2))
-	defer cancel()
-	cordoned := make([]bool, len(brokers))
-	var all sync.WaitGroup
-	for i, b := range brokers {
-		if b.Fenced {
-			continue
-		}
-		all.Go(func() {
-			response, err := disksRequest().RequestWith(ctx, c.kafka.Broker(int(b.ID)))
-			cordoned[i] = err == nil && len(response.Dirs) > 0 &&
-				!slices.ContainsFunc(response.Dirs, func(d kmsg.DescribeLogDirsResponseDir) bool { return !d.IsCordoned })
-		})
-	}
-	all.Wait()
-	return cordoned
 }
 
 // disksRequest returns a request for the log directories, but not for the partitions in them.

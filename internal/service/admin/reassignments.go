@@ -1,18 +1,18 @@
 package admin
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/cluster/placement"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // Reassignment is a partition whose replicas are being moved.
@@ -50,23 +50,43 @@ func listReassignments(ctx context.Context, broker kmsg.Requestor) ([]Reassignme
 
 // CancelReassignments stops the given reassignments. Their partitions revert to their previous replicas.
 func (c *Client) CancelReassignments(ctx context.Context, partitions []TopicPartition) error {
-	var request kadm.AlterPartitionAssignmentsReq
+	var moves []placement.Move
 	for _, p := range partitions {
-		request.CancelAssign(p.Topic, p.Partition)
+		moves = append(moves, placement.Move{Topic: p.Topic, Partition: p.Partition})
 	}
-	return c.alterAssignments(ctx, request)
+	return c.Reassign(ctx, moves)
 }
 
-// alterAssignments sends a request that starts or cancels reassignments, and returns the first error. Cancelling a
-// reassignment that is not in progress is not an error.
-func (c *Client) alterAssignments(ctx context.Context, request kadm.AlterPartitionAssignmentsReq) error {
-	answers, err := c.admin.AlterPartitionAssignments(ctx, request)
-	if err != nil {
-		return Explain(err, "")
+// alterAssignments sends one request for moves that have the same reason, and returns the first error. A move to nil
+// cancels a reassignment. It is no error if there is none.
+func (c *Client) alterAssignments(ctx context.Context, moves []placement.Move) error {
+	request := kmsg.NewPtrAlterPartitionAssignmentsRequest()
+	request.TimeoutMillis = int32(c.timeout.Milliseconds())
+	request.AllowReplicationFactorChange = slices.ContainsFunc(moves, func(m placement.Move) bool {
+		return m.To == nil || len(m.From) != len(m.To)
+	})
+	if moves[0].Reason != "" {
+		wire.SetTag(&request.UnknownTags, wire.ReasonTag, moves[0].Reason)
 	}
-	for _, one := range answers.Sorted() {
-		if one.Err != nil && !errors.Is(one.Err, kerr.NoReassignmentInProgress) {
-			return fmt.Errorf("%s-%d: %w", one.Topic, one.Partition, Explain(one.Err, one.ErrMessage))
+	for i, m := range moves {
+		if i == 0 || m.Topic != moves[i-1].Topic {
+			request.Topics = append(request.Topics, kmsg.AlterPartitionAssignmentsRequestTopic{Topic: m.Topic})
+		}
+		t := &request.Topics[len(request.Topics)-1]
+		t.Partitions = append(t.Partitions, kmsg.AlterPartitionAssignmentsRequestTopicPartition{Partition: m.Partition, Replicas: m.To})
+	}
+	response, err := request.RequestWith(ctx, c.kafka)
+	if err == nil {
+		err = codeError(response.ErrorCode, response.ErrorMessage)
+	}
+	if err != nil {
+		return err
+	}
+	for _, t := range response.Topics {
+		for _, p := range t.Partitions {
+			if err := codeError(p.ErrorCode, p.ErrorMessage); err != nil && !errors.Is(err, kerr.NoReassignmentInProgress) {
+				return fmt.Errorf("%s-%d: %w", t.Topic, p.Partition, err)
+			}
 		}
 	}
 	return nil
@@ -75,17 +95,18 @@ func (c *Client) alterAssignments(ctx context.Context, request kadm.AlterPartiti
 // Reassign starts moving partitions and returns without waiting for their replicas to be copied. If no move changes the
 // replication factor, the request asks the cluster to forbid such changes (KIP-860). The cluster then rejects a move if
 // the replication factor has changed since the move was planned.
+//
+// Moves without a reason count as a user's choice.
 func (c *Client) Reassign(ctx context.Context, moves []placement.Move) error {
-	if !slices.ContainsFunc(moves, func(m placement.Move) bool { return len(m.From) != len(m.To) }) {
-		ctx = kadm.ForbidAlterRf(ctx)
+	byReason := map[placement.Reason][]placement.Move{}
+	for _, m := range moves {
+		byReason[m.Reason] = append(byReason[m.Reason], m)
 	}
-	for part := range slices.Chunk(moves, movesPerRequest) {
-		var request kadm.AlterPartitionAssignmentsReq
-		for _, m := range part {
-			request.Assign(m.Topic, m.Partition, m.To)
-		}
-		if err := c.alterAssignments(ctx, request); err != nil {
-			return err
+	for _, reason := range slices.Sorted(maps.Keys(byReason)) {
+		for part := range slices.Chunk(byReason[reason], movesPerRequest) {
+			if err := c.alterAssignments(ctx, part); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
@@ -126,10 +147,54 @@ func (c *Client) Move(ctx context.Context, moves []placement.Move) error {
 	if err != nil {
 		return err
 	}
+	missed, err := c.notAt(ctx, moves, func(m placement.Move) []int32 { return m.To })
+	if err != nil {
+		return fmt.Errorf("the moves have ended, but their result is unknown: %w", err)
+	}
+	if missed != nil {
+		return fmt.Errorf("%s-%d: %w", missed.Topic, missed.Partition, ErrOvertaken)
+	}
 	return c.withTimeout(ctx, func(ctx context.Context) error {
 		_, err := c.ElectLeaders(ctx, partitions, false)
 		return err
 	})
+}
+
+// ErrOvertaken means that the cluster or another user has changed the replicas of a partition that a command was moving.
+var ErrOvertaken = errors.New("its move was cancelled or replaced")
+
+// CheckPlan returns ErrOvertaken unless all partitions are still where their moves begin.
+func (c *Client) CheckPlan(ctx context.Context, moves []placement.Move) error {
+	changed, err := c.notAt(ctx, moves, func(m placement.Move) []int32 { return m.From })
+	if changed != nil {
+		return fmt.Errorf("%s-%d: %w", changed.Topic, changed.Partition, ErrOvertaken)
+	}
+	return err
+}
+
+// notAt returns a move whose partition is neither on the expected brokers nor on its way there, or nil.
+func (c *Client) notAt(
+	ctx context.Context, moves []placement.Move, expected func(placement.Move) []int32,
+) (*placement.Move, error) {
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+	defer cancel()
+	var partitions []placement.Partition
+	err := c.askOneBroker(ctx, func(broker kmsg.Requestor) (err error) {
+		partitions, err = currentPartitions(ctx, broker)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	current := byName(partitions)
+	for i, m := range moves {
+		// A partition is missing if the user may move it but not see it.
+		p := current[TopicPartition{m.Topic, m.Partition}]
+		if p != nil && (len(p.Replicas) != len(expected(m)) || len(without(p.Replicas, expected(m))) > 0) {
+			return &moves[i], nil
+		}
+	}
+	return nil, nil
 }
 
 // withTimeout runs a request with the client's timeout.
@@ -139,131 +204,10 @@ func (c *Client) withTimeout(ctx context.Context, f func(context.Context) error)
 	return f(ctx)
 }
 
-// Placement returns a plan whose starting point is where the replicas will be once any ongoing reassignments have
-// finished. The plan moves no replicas to fenced brokers, whose ids are returned in down, nor to brokers whose log
-// directories are all cordoned.
-func (c *Client) Placement(ctx context.Context) (plan *placement.Plan, down []int32, err error) {
-	l, err := c.layout(ctx)
-	if err != nil {
-		return nil, nil, err
-	}
-	return l.plan, l.down, nil
-}
-
-// layout is where the replicas of a cluster are, and where they may go.
-type layout struct {
-	plan                   *placement.Plan
-	usable, down, cordoned []int32 // each broker is in one of these
-	topics                 []Topic
-	moving                 map[TopicPartition]Reassignment
-}
-
-// askOneBroker calls read with a broker for all of its requests, and again with another one if that broker fails.
-//
-// Any broker's metadata can be behind the controller's, so a plan could miss a topic or a move that the previous command
-// has just finished. A Gregor node catches up before it relays a response of the controller. Its metadata is therefore
-// current once the same node has listed the reassignments.
-func (c *Client) askOneBroker(ctx context.Context, read func(broker kmsg.Requestor) error) error {
-	for {
-		cluster, err := c.brokers(ctx)
-		if err != nil {
-			return err
-		}
-		if cluster.Controller < 0 {
-			return read(c.kafka)
-		}
-		broker := &watchedBroker{Requestor: c.kafka.Broker(int(cluster.Controller))}
-		err = read(broker)
-		tryAnother := err != nil && broker.failed || errors.Is(err, kerr.NotController)
-		if !tryAnother || pause(ctx) != nil {
-			return err
-		}
-	}
-}
-
-// watchedBroker notes whether its last request went without a response.
-type watchedBroker struct {
-	kmsg.Requestor
-	failed bool
-}
-
-func (b *watchedBroker) Request(ctx context.Context, request kmsg.Request) (kmsg.Response, error) {
-	response, err := b.Requestor.Request(ctx, request)
-	b.failed = err != nil
-	return response, err
-}
-
-func (c *Client) layout(ctx context.Context) (l *layout, err error) {
-	err = c.askOneBroker(ctx, func(broker kmsg.Requestor) (err error) {
-		l, err = c.layoutFrom(ctx, broker)
-		return err
-	})
-	return l, err
-}
-
-func (c *Client) layoutFrom(ctx context.Context, broker kmsg.Requestor) (*layout, error) {
-	if _, err := listReassignments(ctx, broker); err != nil { // makes the list of brokers current
-		return nil, err
-	}
-	cluster, err := c.brokersFrom(ctx, broker)
-	if err != nil {
-		return nil, err
-	}
-	l := &layout{moving: map[TopicPartition]Reassignment{}}
-	var brokers []placement.Broker
-	for i, cordoned := range c.cordoned(ctx, cluster.Brokers) {
-		switch b := cluster.Brokers[i]; {
-		case b.Fenced:
-			l.down = append(l.down, b.ID)
-		case cordoned:
-			l.cordoned = append(l.cordoned, b.ID)
-		default:
-			l.usable = append(l.usable, b.ID)
-			brokers = append(brokers, placement.Broker{ID: b.ID, Rack: *cmp.Or(b.Rack, new(""))})
-		}
-	}
-	// The metadata lists both the old and the new replicas of a partition that is moving. A move can start or end at any
-	// time, so the moves are listed before and after it.
-	if err := addReassignments(ctx, broker, l.moving); err != nil {
-		return nil, err
-	}
-	if l.topics, err = currentTopics(ctx, broker); err != nil {
-		return nil, err
-	}
-	if err := addReassignments(ctx, broker, l.moving); err != nil {
-		return nil, err
-	}
-	var partitions []placement.Partition
-	for _, t := range l.topics {
-		for _, p := range t.Partitions {
-			partitions = append(partitions, placement.Partition{Topic: t.Name, Number: p.Partition, Replicas: l.target(p)})
-		}
-	}
-	l.plan = placement.New(brokers, partitions)
-	return l, nil
-}
-
 func addReassignments(ctx context.Context, broker kmsg.Requestor, to map[TopicPartition]Reassignment) error {
 	current, err := listReassignments(ctx, broker)
 	for _, r := range current {
 		to[TopicPartition{r.Topic, r.Partition}] = r
 	}
 	return err
-}
-
-// target returns the replicas that a partition has once its reassignment, if any, has finished.
-func (l *layout) target(p Partition) []int32 {
-	if r, moving := l.moving[TopicPartition{p.Topic, p.Partition}]; moving {
-		return without(r.Replicas, r.Removing)
-	}
-	return p.Replicas
-}
-
-// leaving returns the brokers that reassignments only take replicas from, such as one that is being drained.
-func (l *layout) leaving() []int32 {
-	var losing, gaining []int32
-	for _, r := range l.moving { // any order
-		losing, gaining = append(losing, without(r.Removing, losing)...), append(gaining, without(r.Adding, gaining)...)
-	}
-	return without(losing, gaining)
 }

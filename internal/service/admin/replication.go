@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/base/bytesize"
 	"github.com/gregorhq/gregor/internal/cluster/placement"
 )
 
@@ -38,55 +39,53 @@ func (c *Client) PlanReplication(ctx context.Context, names []string, replicas i
 	if _, err := c.Topics(ctx, names...); err != nil {
 		return nil, err
 	}
-	l, err := c.layout(ctx)
+	l, err := c.Layout(ctx)
 	if err != nil {
 		return nil, err
 	}
-	result := &ReplicationPlan{Replicas: replicas, Down: l.down, topics: names, behind: map[TopicPartition][]int32{}}
+	result := &ReplicationPlan{Replicas: replicas, Down: l.Down(), topics: names, behind: map[TopicPartition][]int32{}}
+	plan, partitions := placement.New(l.Cluster), byName(l.Partitions)
 	for _, name := range names {
-		i := slices.IndexFunc(l.topics, func(t Topic) bool { return t.Name == name })
-		if i < 0 {
+		if partitions[TopicPartition{name, 0}] == nil {
 			return nil, c.topicNotFound(ctx, name)
 		}
-		copies := map[int32]placement.Copies{}
-		for _, p := range l.topics[i].Partitions {
-			if err := l.checkResize(p, replicas); err != nil {
-				return nil, err
-			}
-			id := TopicPartition{name, p.Partition}
-			copies[p.Partition] = placement.Copies{Leader: p.Leader, InSync: without(p.ISR, l.down)}
-			result.behind[id] = without(without(p.Replicas, p.ISR), l.moving[id].Adding)
+		if stuck := plan.Resize(name, replicas); len(stuck) > 0 {
+			return nil, l.resizeError(partitions[TopicPartition{name, stuck[0].Partition}], stuck[0].Obstacle, replicas)
 		}
 		if err := c.CheckMinInSync(ctx, name, replicas, configs); err != nil {
 			return nil, err
 		}
-		l.plan.Resize(name, replicas, copies, l.leaving())
 	}
-	result.Moves = l.plan.Moves()
+	for id, p := range partitions { // any order
+		result.behind[id] = without(without(slices.Concat(p.Replicas, p.Removing), p.InSync), p.Adding)
+	}
+	result.Moves = plan.Moves()
 	return result, nil
 }
 
-// checkResize returns an error if a partition cannot get the given number of replicas.
-func (l *layout) checkResize(p Partition, replicas int) error {
-	target := l.target(p)
+// resizeError says why a partition cannot get the given number of replicas.
+func (l *Layout) resizeError(p *placement.Partition, obstacle placement.Obstacle, replicas int) error {
 	switch {
-	case len(target) == replicas:
-	case len(target)+len(without(l.usable, target)) < replicas:
+	case obstacle == placement.TooFewNodes || replicas > len(l.Brokers):
 		return l.tooFew(p.Topic, replicas)
-	case p.Leaderless():
-		return withCode(kerr.LeaderNotAvailable, "%s-%d has no leader, so its replicas cannot change: start the nodes that have it (%s)",
-			p.Topic, p.Partition, idsText(p.Replicas))
+	case obstacle == placement.NoRoom:
+		return withCode(kerr.InvalidReplicationFactor, "no other node has room for the %s of %s-%d: add disk space or a node, "+
+			`or choose the nodes yourself with "gregor partition move"`, bytesize.Format(p.Size), p.Topic, p.Number)
 	}
-	return nil
+	return withCode(kerr.LeaderNotAvailable, "%s-%d has no leader, so its replicas cannot change: start the nodes that have it (%s)",
+		p.Topic, p.Number, idsText(p.Replicas))
 }
 
-func (l *layout) tooFew(topic string, replicas int) error {
-	cause, remedy := fmt.Sprintf("the cluster has %d", len(l.usable)+len(l.down)+len(l.cordoned)), "add nodes"
-	if len(l.down) > 0 {
-		cause, remedy = cause+" (down: "+idsText(l.down)+")", "start more nodes"
+func (l *Layout) tooFew(topic string, replicas int) error {
+	cause, remedy := fmt.Sprintf("the cluster has %d", len(l.Brokers)), "add nodes"
+	if down := l.Down(); len(down) > 0 {
+		cause, remedy = cause+" (down: "+idsText(down)+")", "start more nodes"
 	}
-	if len(l.cordoned) > 0 {
-		cause += " (cordoned: " + idsText(l.cordoned) + ")"
+	if cordoned := l.BrokersWhere(func(b placement.Broker) bool { return b.Cordoned && !b.Down }); len(cordoned) > 0 {
+		cause += " (cordoned: " + idsText(cordoned) + ")"
+	}
+	if drained := l.BrokersWhere(func(b placement.Broker) bool { return b.Drained }); len(drained) > 0 {
+		cause += " (drained: " + idsText(drained) + ")"
 	}
 	return withCode(kerr.InvalidReplicationFactor, "%d replicas of %q need %[1]d nodes, but %[3]s: %s, or ask for fewer replicas",
 		replicas, topic, cause, remedy)

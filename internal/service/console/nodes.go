@@ -132,7 +132,7 @@ func (c *call) removeNode() (Change, error) {
 		return Change{}, e
 	}
 	return c.apply(c.change(diagnose.Command("cluster", "remove", id), "Node %s is no longer part of the cluster.", id),
-		func(brokers *admin.Client) error { return brokers.RemoveNode(c.ctx, n.ID) },
+		func(brokers *admin.Client) error { return brokers.RemoveNode(c.ctx, n.ID, false) },
 		func(v *monitor.View) bool { return v.Node(n.ID) == nil })
 }
 

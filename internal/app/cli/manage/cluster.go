@@ -23,10 +23,11 @@ func Cluster() *cobra.Command {
 		Example: `  gregor cluster describe
   gregor cluster invite
   gregor cluster spread
+  gregor cluster what-if --lose 3
   gregor cluster drain 3
   gregor cluster remove 3`,
-	}, clusterDescribe(c), clusterSpread(c), clusterDrain(c), clusterRemove(c), clusterAdd(c), clusterInvite(c), clusterSecure(c),
-		clusterRecover())
+	}, clusterDescribe(c), clusterSpread(c), clusterDrain(c), clusterUndrain(c), clusterMaintenance(c), clusterWhatIf(c),
+		clusterRemove(c), clusterAdd(c), clusterInvite(c), clusterSecure(c), clusterRecover())
 	c.Flags(group, group.PersistentFlags())
 	return group
 }

@@ -1,13 +1,15 @@
 package manage
 
 import (
-	"context"
+	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/cluster/placement"
+	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
 // mover holds the flags of commands that move many replicas.
@@ -22,89 +24,112 @@ func (m *mover) flags(cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
-const movesHelp = `
+const movesHelp = ` The config replica.move.bytes.per.second limits the bandwidth of each node.
 
-After Ctrl-C, the cluster finishes the moves in progress but starts no new ones. To limit the bandwidth, set leader.replication.throttled.rate and follower.replication.throttled.rate for the brokers, and leader.replication.throttled.replicas=* and follower.replication.throttled.replicas=* for the topics.
+JSON fields of each item: topic, partition, from, to, reason, bytes.`
 
-JSON fields of each item: topic, partition, from, to.`
-
-func clusterDrain(c *command.Connection) *cobra.Command {
-	m := &mover{}
-	return m.flags(c.LongCommand(&cobra.Command{
-		Use:   "drain NODE",
-		Short: "Move all replicas off a node, so that it can be removed",
-		Long:  `The node keeps serving. Its replicas go to the nodes that have the fewest. Where possible, the replicas of a partition stay in different racks.` + movesHelp,
-		Example: `  gregor cluster drain 3 --dry-run
-  gregor cluster drain 3`,
-		Args:              command.Exactly(1, "node id"),
-		ValidArgsFunction: c.CompleteBrokers,
-	}, func(s *command.Session, args []string) error {
-		id, err := brokerID(args[0])
-		if err != nil {
-			return err
-		}
-		plan, err := readPlacement(s)
-		if err != nil {
-			return err
-		}
-		if !plan.HasBroker(id) {
-			return fmt.Errorf("node %d is not serving and has no replicas", id)
-		}
-		if stuck := plan.Drain(id); len(stuck) > 0 {
-			p := stuck[0]
-			return fmt.Errorf("cannot drain node %d: %s-%d has %s, and too few other nodes are serving; start another node, or reduce the number of replicas (%s affected)",
-				id, p.Topic, p.Number, command.Plural(len(p.Replicas), "replica"), command.Plural(len(stuck), "partition"))
-		}
-		return movePartitions(s, m, plan.Moves())
-	}))
-}
+// maxPlans is how often spread plans, if other moves keep getting in its way.
+const maxPlans = 10
 
 func clusterSpread(c *command.Connection) *cobra.Command {
-	m := &mover{}
-	return m.flags(c.LongCommand(&cobra.Command{
+	m, keepChosen := &mover{}, false
+	cmd := m.flags(c.LongCommand(&cobra.Command{
 		Use:   "spread",
 		Short: "Balance replicas and leaders across all nodes",
-		Long:  `Moves as few replicas as possible and respects racks. A Gregor node that joins a cluster gets its share automatically.` + movesHelp,
+		Long: `Spreads each partition over the racks, relieves disks that fill, and then evens out bytes, replicas, traffic and leaders. A Gregor node that joins a cluster gets its share automatically.
+
+After Ctrl-C, the cluster finishes the moves in progress but starts no new ones.` + movesHelp,
 		Example: `  gregor cluster spread --dry-run
   gregor cluster spread --at-once 5`,
 		Args: command.NoArguments,
-	}, func(s *command.Session, _ []string) error {
-		plan, err := readPlacement(s)
+	}, func(s *command.Session, _ []string) error { return m.spread(s, keepChosen) }))
+	cmd.Flags().BoolVar(&keepChosen, "keep-chosen", false, "leave the partitions whose replicas a user has chosen")
+	return cmd
+}
+
+func (m *mover) spread(s *command.Session, keepChosen bool) error {
+	var moved []placement.Move
+	for plans := 1; ; plans++ {
+		layout, err := m.readLayout(s)
 		if err != nil {
 			return err
 		}
+		if keepChosen && !layout.FromController {
+			return errors.New("this cluster does not record who has chosen replicas: upgrade all nodes, or remove --keep-chosen")
+		}
+		plan := placement.New(layout.Cluster)
+		plan.Only(func(p *placement.Partition) bool { return !keepChosen || p.Owner != placement.User })
 		plan.Spread()
-		return movePartitions(s, m, plan.Moves())
-	}))
+		moves := plan.Moves()
+		noticeChosen(s, layout, moves)
+		if m.dryRun {
+			return printDryRun(s, moves)
+		}
+		done, err := m.carryOut(s, moves)
+		moved = append(moved, done...)
+		if errors.Is(err, admin.ErrOvertaken) && plans < maxPlans {
+			s.Notice("other moves have changed the cluster; planning again")
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		// After a restart, many partitions that need no move are not led by their preferred replicas.
+		err = timedStep(s, func(s *command.Session) error {
+			_, err := s.Admin.ElectLeaders(s.Ctx, nil, false)
+			return err
+		})
+		return errors.Join(printMoves(s, moved), err)
+	}
 }
 
-func readPlacement(s *command.Session) (*placement.Plan, error) {
-	ctx, cancel := context.WithTimeout(s.Ctx, s.Flags.Timeout)
-	defer cancel()
-	plan, down, err := s.Admin.Placement(ctx)
-	for _, id := range down {
+func noticeChosen(s *command.Session, layout *admin.Layout, moves []placement.Move) {
+	isChosen := map[placement.Name]bool{}
+	for _, p := range layout.Partitions {
+		isChosen[placement.Name{Topic: p.Topic, Partition: p.Number}] = p.Owner == placement.User
+	}
+	chosen := slices.DeleteFunc(slices.Clone(moves), func(m placement.Move) bool {
+		return !isChosen[placement.Name{Topic: m.Topic, Partition: m.Partition}]
+	})
+	if len(chosen) > 0 {
+		s.Notice("the plan changes %s whose replicas a user has chosen, such as %s-%d; --keep-chosen leaves them",
+			command.Plural(len(chosen), "partition"), chosen[0].Topic, chosen[0].Partition)
+	}
+}
+
+func (m *mover) readLayout(s *command.Session) (*admin.Layout, error) {
+	if m.atOnce < 1 {
+		return nil, command.WrongUsage("--at-once must be at least 1 (got %d)", m.atOnce)
+	}
+	layout, err := s.Admin.Layout(s.Ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, id := range layout.Down() {
 		s.Notice("node %d is not serving and will receive no replicas", id)
 	}
-	return plan, err
+	return layout, nil
 }
 
-// movePartitions carries out a plan a few partitions at a time.
-func movePartitions(s *command.Session, m *mover, moves []placement.Move) error {
-	if m.atOnce < 1 {
-		return command.WrongUsage("--at-once must be at least 1 (got %d)", m.atOnce)
-	}
-	for done := 0; !m.dryRun && done < len(moves); {
-		part := moves[done:min(done+m.atOnce, len(moves))]
-		if err := s.Admin.Move(s.Ctx, part); err != nil {
-			return fmt.Errorf("stopped after moving %d of %s: %w", done, command.Plural(len(moves), "partition"), err)
+func printDryRun(s *command.Session, moves []placement.Move) error {
+	defer s.Notice("dry run: nothing was moved")
+	return printMoves(s, moves)
+}
+
+// carryOut makes moves a few at a time, and returns those that it has finished.
+func (m *mover) carryOut(s *command.Session, moves []placement.Move) (done []placement.Move, _ error) {
+	for part := range slices.Chunk(moves, m.atOnce) {
+		err := s.Admin.CheckPlan(s.Ctx, part)
+		if err == nil {
+			err = s.Admin.Move(s.Ctx, part)
 		}
-		if done += len(part); done < len(moves) {
-			s.Notice("moved %d of %s", done, command.Plural(len(moves), "partition"))
+		if err != nil {
+			return done, fmt.Errorf("stopped after moving %d of %s: %w", len(done), command.Plural(len(moves), "partition"), err)
+		}
+		done = append(done, part...)
+		if len(done) < len(moves) {
+			s.Notice("moved %d of %s", len(done), command.Plural(len(moves), "partition"))
 		}
 	}
-	err := printMoves(s, moves)
-	if m.dryRun {
-		s.Notice("dry run: nothing was moved")
-	}
-	return err
+	return done, nil
 }

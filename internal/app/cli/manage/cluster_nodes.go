@@ -21,11 +21,11 @@ func printNode(s *command.Session, id int32, done string) error {
 }
 
 func clusterRemove(c *command.Connection) *cobra.Command {
-	vote := false
+	vote, discard := false, false
 	cmd := c.Command(&cobra.Command{
 		Use:   "remove NODE",
 		Short: "Remove a stopped node from the cluster permanently",
-		Long: `First empty the node with "gregor cluster drain" and stop it. If it was a voter in the metadata quorum, another node takes its place.
+		Long: `First empty the node with "gregor cluster drain" and stop it. If it was a voter in the metadata quorum, another node takes its place. The command refuses a node that has the only copy of a partition, unless you add --discard-data.
 
 With --vote, the node keeps serving and only leaves the metadata quorum.
 
@@ -45,12 +45,13 @@ JSON fields: node, done.`,
 			}
 			return printNode(s, id, "removed from the quorum")
 		}
-		if err := s.Admin.RemoveNode(s.Ctx, id); err != nil {
+		if err := s.Admin.RemoveNode(s.Ctx, id, discard); err != nil {
 			return err
 		}
 		return printNode(s, id, "removed")
 	})
 	cmd.Flags().BoolVar(&vote, "vote", false, "only remove the node from the metadata quorum")
+	cmd.Flags().BoolVar(&discard, "discard-data", false, "also remove a node that has the only copy of a partition")
 	return cmd
 }
 

@@ -238,7 +238,8 @@ func (p *recoveryReport) addSteps(plan *controller.Recovery, self node.Member) {
 		}
 	}
 	for _, id := range plan.Needed {
-		step(fmt.Sprintf("Give up the partitions of node %d that have no surviving replica:", id), "cluster", "remove", strconv.Itoa(int(id)))
+		step(fmt.Sprintf("Give up the partitions of node %d that have no surviving replica:", id),
+			"cluster", "remove", strconv.Itoa(int(id)), "--discard-data")
 	}
 	for _, id := range p.Lost {
 		if id != p.Node {

@@ -26,7 +26,8 @@ see "gregor cluster --help".`,
 		Example: `  gregor partition list --unhealthy
   gregor partition elect orders
   gregor partition move orders:0,1 --to 1,2,3`,
-	}, partitionList(c), partitionElect(c), partitionRepair(c), partitionMove(c), partitionMoves(c), partitionCancel(c))
+	}, partitionList(c), partitionElect(c), partitionRepair(c), partitionMove(c), partitionMoves(c), partitionCancel(c),
+		partitionRelease(c))
 	c.Flags(group, group.PersistentFlags())
 	return group
 }
@@ -155,7 +156,8 @@ func partitionMove(c *command.Connection) *cobra.Command {
 		Use:   "move TOPIC[:PARTITION,…]… --to BROKER,…",
 		Short: "Move partitions to the given brokers",
 		Long: `The first broker becomes the preferred leader. To change the number of replicas, list more or fewer
-brokers, or let "gregor topic alter -r" choose them.
+brokers, or let "gregor topic alter -r" choose them. The cluster keeps your choice until a node is lost or drained,
+or until "gregor partition release".
 
 The command returns before the replicas have been copied. Follow the progress with "gregor partition moves", or use
 --wait.
@@ -178,12 +180,23 @@ JSON fields of each item: topic, partition, from, to.`,
 		if err != nil {
 			return err
 		}
-		moves := []placement.Move{}
+		var moves, staying []placement.Move
 		for _, t := range topics {
 			for _, p := range t.Partitions {
-				if slices.Contains(partitions, admin.TopicPartition{Topic: p.Topic, Partition: p.Partition}) && !slices.Equal(p.Replicas, brokers) {
-					moves = append(moves, placement.Move{Topic: p.Topic, Partition: p.Partition, From: p.Replicas, To: brokers})
+				move := placement.Move{Topic: p.Topic, Partition: p.Partition, From: p.Replicas, To: brokers}
+				switch {
+				case !slices.Contains(partitions, admin.TopicPartition{Topic: p.Topic, Partition: p.Partition}):
+				case slices.Equal(p.Replicas, brokers):
+					staying = append(staying, move)
+				default:
+					moves = append(moves, move)
 				}
+			}
+		}
+		if !dryRun {
+			// The user has chosen these replicas too.
+			if err := s.Admin.Reassign(s.Ctx, staying); err != nil {
+				return err
 			}
 		}
 		switch {
@@ -210,49 +223,13 @@ JSON fields of each item: topic, partition, from, to.`,
 	return command.ArgumentFlag(cmd, "topic", c.CompleteTopics)
 }
 
-func printMoves(s *command.Session, moves []placement.Move) error {
-	if moves == nil {
-		moves = []placement.Move{}
-	}
-	return s.PrintList("partitions to move", len(moves), moves, func() *command.Table { return movesTable(moves) })
-}
-
-func movesTable(moves []placement.Move) *command.Table {
-	t := command.NewTable("TOPIC", "PARTITION", "FROM", "TO")
-	for _, m := range moves {
-		t.Add(m.Topic, m.Partition, m.From, m.To)
-	}
-	return t
-}
-
-func partitionMoves(c *command.Connection) *cobra.Command {
-	return c.Command(&cobra.Command{
-		Use:     "moves",
-		Short:   "List the moves in progress",
-		Long:    `JSON fields of each item: topic, partition, replicas, adding, removing.`,
-		Example: `  gregor partition moves`,
-		Args:    command.NoArguments,
-	}, func(s *command.Session, _ []string) error {
-		moves, err := s.Admin.Reassignments(s.Ctx)
-		if err != nil {
-			return err
-		}
-		return s.PrintList("moves in progress", len(moves), moves, func() *command.Table {
-			t := command.NewTable("TOPIC", "PARTITION", "REPLICAS", "ADDING", "REMOVING")
-			for _, m := range moves {
-				t.Add(m.Topic, m.Partition, m.Replicas, m.Adding, m.Removing)
-			}
-			return t
-		})
-	})
-}
-
 func partitionCancel(c *command.Connection) *cobra.Command {
 	all := false
 	cmd := c.Command(&cobra.Command{
 		Use:   "cancel [TOPIC[:PARTITION,…]…]",
 		Short: "Cancel moves in progress",
-		Long: `The partitions keep the replicas that they had before the move.
+		Long: `The partitions keep the replicas that they had before the move. That counts as your choice, so the cluster
+starts the move again only for a node that is lost or drained; see "gregor partition release".
 
 JSON fields of each item: topic, partition, replicas, adding, removing.`,
 		Example: `  gregor partition cancel orders

@@ -1,0 +1,150 @@
+package placement
+
+import (
+	"cmp"
+	"slices"
+)
+
+// Evacuate moves all replicas off some brokers, first those of the partitions with the fewest copies in sync. A copy matters
+// more than a rack, so it puts replicas into one rack if it must.
+func (s *Plan) Evacuate(ids []int32, reason Reason) (stuck []Stuck) {
+	type replica struct {
+		*partition
+		from *broker
+	}
+	s.reason = reason
+	var replicas []replica
+	for _, b := range s.brokers {
+		if !slices.Contains(ids, b.ID) {
+			continue
+		}
+		b.Drained = true
+		for _, p := range b.held {
+			replicas = append(replicas, replica{p, b})
+		}
+	}
+	s.choosePool()
+	// Large replicas go first, because small ones can fill the gaps that they leave.
+	slices.SortStableFunc(replicas, func(a, b replica) int { return cmp.Or(len(a.InSync)-len(b.InSync), b.rank-a.rank) })
+	for _, r := range replicas {
+		to, obstacle := s.bestBroker(r.partition, r.from, tight)
+		switch {
+		case to == nil:
+			stuck = append(stuck, Stuck{r.Topic, r.Number, r.from.ID, obstacle})
+		case s.movable(r.partition):
+			s.move(r.partition, r.from, to)
+		}
+	}
+	return stuck
+}
+
+// bestBroker returns the best broker for a replica among those that it fills to at most the given level, or else the
+// obstacle. from is the broker that has the replica, or nil if it is an additional one.
+func (s *Plan) bestBroker(p *partition, from *broker, level fill) (best *broker, obstacle Obstacle) {
+	if p.Leader < 0 {
+		return nil, NoLeader
+	}
+	obstacle = TooFewNodes
+	var least drawbacks
+	for _, b := range s.brokers {
+		if !b.open() || slices.Contains(p.on, b) {
+			continue
+		}
+		obstacle = NoRoom
+		if !b.fits(p, level) {
+			continue
+		}
+		if d := p.drawbacksOf(from, b); best == nil || d.less(least) {
+			best, least = b, d
+		}
+	}
+	return best, obstacle
+}
+
+// drawbacks ranks a choice. Earlier entries matter more.
+type drawbacks [8]int
+
+func (d drawbacks) less(other drawbacks) bool { return slices.Compare(d[:], other[:]) < 0 }
+
+func (p *partition) drawbacksOf(from, to *broker) drawbacks {
+	return drawbacks{
+		p.neighbours(from, to),
+		oneIf(!to.fits(p, comfortable)),
+		oneIf(!p.IsOn(to.ID)), // a replica that was about to go needs no copy
+		oneIf(to.Maintenance || to.leaving),
+		oneIf(p.weight > 0) * to.bytes.steps(),
+		to.replicas,
+		oneIf(p.on[0] == from) * to.leaders,
+		p.ofTopic[to.ID].replicas,
+	}
+}
+
+// topic returns the partitions of a topic.
+func (s *Plan) topic(name string) []partition {
+	first, _ := slices.BinarySearchFunc(s.partitions, name, func(p partition, name string) int { return cmp.Compare(p.Topic, name) })
+	end := first
+	for end < len(s.partitions) && s.partitions[end].Topic == name {
+		end++
+	}
+	return s.partitions[first:end]
+}
+
+// AddReplicas adds replicas to the partitions of a topic that have fewer than the given number.
+func (s *Plan) AddReplicas(topic string, replicas int) (stuck []Stuck) {
+	s.reason = ForReplicas
+	partitions := s.topic(topic)
+	for i := range partitions {
+		p := &partitions[i]
+		if s.budget <= 0 || !s.allowed(p.Partition) {
+			continue
+		}
+		for len(p.on) < replicas {
+			to, obstacle := s.bestBroker(p, nil, tight)
+			if to == nil {
+				stuck = append(stuck, Stuck{p.Topic, p.Number, -1, obstacle})
+				break
+			}
+			s.assign(p, append(slices.Clone(p.on), to))
+		}
+	}
+	return stuck
+}
+
+// Resize gives each partition of a topic the given number of replicas. A partition that grows keeps all its replicas, in
+// their order. A partition that shrinks first drops the replicas that are not in sync, and keeps its leader.
+func (s *Plan) Resize(topic string, replicas int) []Stuck {
+	stuck := s.AddReplicas(topic, replicas)
+	partitions := s.topic(topic)
+	for i := range partitions {
+		p := &partitions[i]
+		if len(p.on) > replicas && p.Leader < 0 {
+			stuck = append(stuck, Stuck{p.Topic, p.Number, -1, NoLeader})
+		}
+		for len(p.on) > replicas && s.movable(p) {
+			worst := p.worstReplica()
+			s.assign(p, slices.Delete(slices.Clone(p.on), worst, worst+1))
+		}
+	}
+	return stuck
+}
+
+// worstReplica returns the place of the replica that a partition needs least.
+func (p *partition) worstReplica() (worst int) {
+	var most drawbacks
+	for place, b := range p.on {
+		d := drawbacks{
+			oneIf(b.Down || !slices.Contains(p.InSync, b.ID)),
+			oneIf(b.ID != p.Leader),
+			oneIf(!b.open()),
+			p.neighbours(b, b),
+			oneIf(b.leaving || !b.holds(0, filling)),
+			oneIf(place > 0),
+			oneIf(p.weight > 0) * b.bytes.steps(),
+			b.replicas,
+		}
+		if place == 0 || !d.less(most) {
+			worst, most = place, d
+		}
+	}
+	return worst
+}

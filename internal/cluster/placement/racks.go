@@ -1,0 +1,67 @@
+package placement
+
+import "slices"
+
+// neighbours returns how many of a partition's replicas are in the rack of a broker, without the replica on except.
+func (p *partition) neighbours(except, b *broker) (n int) {
+	for _, other := range p.on {
+		if other != except && other.rack == b.rack {
+			n++
+		}
+	}
+	return n
+}
+
+// keepsRacks reports whether a move leaves the replicas spread at least as well.
+func (p *partition) keepsRacks(from, to *broker) bool {
+	return p.neighbours(from, to) <= p.neighbours(from, from)
+}
+
+// MendRacks moves replicas that share a rack to racks that have fewer of them.
+func (s *Plan) MendRacks() {
+	s.reason = ForRacks
+	for i := range s.partitions {
+		p := &s.partitions[i]
+		for from := p.mostCrowded(); from != nil && s.movable(p); from = p.mostCrowded() {
+			to, _ := s.bestBroker(p, from, filling)
+			if to == nil || p.neighbours(from, to) >= p.neighbours(from, from) {
+				break
+			}
+			s.move(p, from, to)
+		}
+	}
+}
+
+// mostCrowded returns the broker whose replica should leave its rack first, or nil if no two replicas share one.
+func (p *partition) mostCrowded() (found *broker) {
+	var most drawbacks
+	for place, b := range p.on {
+		neighbours := p.neighbours(b, b)
+		if neighbours == 0 {
+			continue
+		}
+		d := drawbacks{neighbours, oneIf(!slices.Contains(p.InSync, b.ID)), oneIf(place > 0), b.bytes.steps(), b.replicas}
+		if most.less(d) {
+			found, most = b, d
+		}
+	}
+	return found
+}
+
+// PerRack returns how many of some replicas or voters the fullest rack has if they are spread as evenly as possible. racks
+// has the number of brokers in each rack. With too few brokers, the result is the number itself.
+func PerRack(number int, racks []int) int {
+	for most := 1; most < number; most++ {
+		if placesUpTo(most, racks) >= number {
+			return most
+		}
+	}
+	return number
+}
+
+func placesUpTo(perRack int, racks []int) (places int) {
+	for _, brokers := range racks {
+		places += min(brokers, perRack)
+	}
+	return places
+}

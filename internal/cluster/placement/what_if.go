@@ -1,0 +1,129 @@
+package placement
+
+import "slices"
+
+// Name identifies a partition.
+type Name struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+}
+
+// Forecast is what happens if some brokers fail now, all at once. It leaves out what is as bad already.
+type Forecast struct {
+	Nodes []int32 `json:"nodes"`
+	// Voters is 0 if they are unknown. QuorumHolds is then false, and the partitions are listed as if it were true.
+	Voters      int  `json:"voters"`
+	VotersLeft  int  `json:"voters_left"`
+	QuorumHolds bool `json:"quorum_holds"`
+	// Offline partitions can be neither read nor written. ReadOnly ones take no writes with acks=all.
+	Offline  []Name `json:"offline"`
+	ReadOnly []Name `json:"read_only"`
+	// Bytes is how much a repair copies if the brokers never return, and Stuck what it cannot replace.
+	Bytes int64   `json:"bytes"`
+	Stuck []Stuck `json:"stuck"`
+	// RoomChecked is false if the disks of a remaining broker are unknown.
+	RoomChecked bool `json:"room_checked"`
+}
+
+// Safe reports whether clients can go on as before.
+func (f Forecast) Safe() bool { return f.QuorumHolds && len(f.Offline)+len(f.ReadOnly) == 0 }
+
+// WhatIf returns the forecast for the loss of some brokers.
+func (c Cluster) WhatIf(lost []int32) Forecast {
+	f := Forecast{Nodes: lost, Voters: len(c.Voters), Offline: []Name{}, ReadOnly: []Name{}, RoomChecked: true}
+	gone := map[int32]bool{}
+	for _, b := range c.Brokers {
+		gone[b.ID] = b.Down || slices.Contains(lost, b.ID)
+		if !gone[b.ID] && len(b.Disks) == 0 {
+			f.RoomChecked = false
+		}
+	}
+	for _, id := range c.Voters {
+		// A voter of Apache Kafka need not be a broker.
+		f.VotersLeft += oneIf(!gone[id] && !slices.Contains(lost, id))
+	}
+	f.QuorumHolds = 2*f.VotersLeft > f.Voters
+	survives := func(id int32) bool {
+		isGone, registered := gone[id]
+		return registered && !isGone
+	}
+	after := c
+	after.Partitions = slices.Clone(c.Partitions)
+	for i := range after.Partitions {
+		p := &after.Partitions[i]
+		now, then := p.service(), p.serviceWith(survives, f.QuorumHolds || f.Voters == 0)
+		switch {
+		case then >= now:
+		case then == offline:
+			f.Offline = append(f.Offline, Name{p.Topic, p.Number})
+		default:
+			f.ReadOnly = append(f.ReadOnly, Name{p.Topic, p.Number})
+		}
+		if p.serviceWith(survives, true) == offline {
+			p.Leader = -1
+		}
+	}
+	repair := New(after)
+	f.Stuck = append([]Stuck{}, repair.Evacuate(lost, ForRepair)...)
+	for _, move := range repair.Moves() {
+		f.Bytes += move.Bytes
+	}
+	return f
+}
+
+// service is what a partition does for its clients, from the worst to the best.
+type service int
+
+const (
+	offline service = iota
+	readOnly
+	writable
+)
+
+func (p *Partition) service() service {
+	if p.Leader < 0 {
+		return offline
+	}
+	return p.serviceOf(len(p.InSync))
+}
+
+func (p *Partition) serviceOf(inSync int) service {
+	if inSync < min(p.MinInSync, len(p.Replicas)+len(p.Removing)) {
+		return readOnly
+	}
+	return writable
+}
+
+func (p *Partition) serviceWith(survives func(int32) bool, hasController bool) service {
+	inSync := 0
+	for _, id := range p.InSync {
+		inSync += oneIf(survives(id))
+	}
+	switch {
+	case !hasController && !survives(p.Leader):
+		return offline
+	case !hasController && inSync < len(p.InSync):
+		return readOnly // the leader waits for a follower that nothing can remove from the ISR
+	case inSync > 0:
+		return p.serviceOf(inSync)
+	case slices.ContainsFunc(p.Eligible, survives):
+		return p.serviceOf(1)
+	}
+	return offline
+}
+
+// OnlyCopies returns the partitions of which no other registered broker is known to have all committed records.
+func (c Cluster) OnlyCopies(broker int32) (names []Name) {
+	others := map[int32]bool{}
+	for _, b := range c.Brokers {
+		others[b.ID] = b.ID != broker
+	}
+	isOther := func(id int32) bool { return others[id] }
+	for i := range c.Partitions {
+		p := &c.Partitions[i]
+		if p.IsOn(broker) && !slices.ContainsFunc(p.InSync, isOther) && !slices.ContainsFunc(p.Eligible, isOther) {
+			names = append(names, Name{p.Topic, p.Number})
+		}
+	}
+	return names
+}

@@ -1,0 +1,70 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/cluster/placement"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+)
+
+// ControlPlacement carries out a command. It does not wait for the moves that follow from it.
+func (c *Client) ControlPlacement(ctx context.Context, command wire.PlacementCommand) error {
+	_, err := c.control(ctx, order{tag: wire.PlacementTag, command: command, takes: probeTimeout, patience: c.timeout,
+		watch: func(wire.Outcome) string { return "" }})
+	return err
+}
+
+// WatchLayout calls done with one layout after another, until it returns true or an error. The context needs no deadline.
+func (c *Client) WatchLayout(ctx context.Context, done func(*Layout) (bool, error)) error {
+	for {
+		began := time.Now()
+		l, err := c.Layout(ctx)
+		if err != nil {
+			return err
+		}
+		if !l.FromController {
+			return errors.New("a node with an older version has become the active controller: repeat the command")
+		}
+		if finished, err := done(l); finished || err != nil {
+			return err
+		}
+		select {
+		case <-time.After(200*time.Millisecond + 3*time.Since(began)): // a large layout is costly for the controller
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// OnlyCopyError means that a node has records that no other node has.
+type OnlyCopyError struct {
+	Node       int32
+	Partitions []placement.Name
+}
+
+func (e *OnlyCopyError) Error() string {
+	what := fmt.Sprintf("%s-%d", e.Partitions[0].Topic, e.Partitions[0].Partition)
+	if len(e.Partitions) > 1 {
+		what = fmt.Sprintf("%d partitions, such as %s", len(e.Partitions), what)
+	}
+	return fmt.Sprintf(`node %d has the only copy of %s: start it and run "gregor cluster drain %[1]d", `+
+		`or give up those records with "gregor cluster remove %[1]d --discard-data"`, e.Node, what)
+}
+
+// CheckOnlyCopies returns an *OnlyCopyError if a registered node has the only copy of a partition.
+func (c *Client) CheckOnlyCopies(ctx context.Context, id int32) error {
+	l, err := c.Layout(ctx)
+	if err != nil {
+		return fmt.Errorf("cannot check whether node %d has the only copy of a partition: %w", id, err)
+	}
+	// Before version 4.0, Apache Kafka does not list the brokers that are down.
+	isRemoved := l.FromController && !slices.ContainsFunc(l.Brokers, func(b placement.Broker) bool { return b.ID == id })
+	if only := l.OnlyCopies(id); len(only) > 0 && !isRemoved {
+		return &OnlyCopyError{id, only}
+	}
+	return nil
+}

@@ -1,0 +1,273 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/cluster/placement"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+)
+
+// Layout is where the replicas of a cluster are, and where they may go.
+type Layout struct {
+	placement.Cluster
+	// FromController is false for Apache Kafka and older versions of Gregor. The layout then has only the topics that the
+	// user may see, and no traffic, owners or eligible replicas. Such a cluster does not know drained nodes either.
+	FromController bool
+}
+
+// BrokersWhere returns the ids of the brokers for which holds is true.
+func (l *Layout) BrokersWhere(holds func(placement.Broker) bool) (ids []int32) {
+	for _, b := range l.Brokers {
+		if holds(b) {
+			ids = append(ids, b.ID)
+		}
+	}
+	return ids
+}
+
+// Down returns the brokers that are down.
+func (l *Layout) Down() []int32 {
+	return l.BrokersWhere(func(b placement.Broker) bool { return b.Down })
+}
+
+// Knows reports whether a node is registered, votes, or has replicas.
+func (l *Layout) Knows(id int32) bool {
+	return slices.Contains(l.Voters, id) ||
+		slices.ContainsFunc(l.Brokers, func(b placement.Broker) bool { return b.ID == id }) ||
+		slices.ContainsFunc(l.Partitions, func(p placement.Partition) bool { return p.IsOn(id) })
+}
+
+// Layout returns the current layout. It takes at most the client's timeout.
+func (c *Client) Layout(ctx context.Context) (l *Layout, err error) {
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+	defer cancel()
+	var answer placement.Layout
+	for {
+		waited := answer.Again
+		err = c.askOneBroker(ctx, func(broker kmsg.Requestor) (err error) {
+			if answer, err = askLayout(ctx, broker); err == nil && answer == (placement.Layout{}) {
+				l, err = c.assembleLayout(ctx, broker)
+			}
+			return err
+		})
+		if answer.Again && pause(ctx) == nil {
+			continue
+		}
+		switch {
+		case answer.Again || waited && err != nil:
+			return nil, errors.New(`the cluster has no active controller: see "gregor status"`)
+		case answer.Error != "":
+			return nil, RefusedError(answer.Error)
+		case answer.Cluster != nil:
+			return &Layout{Cluster: *answer.Cluster, FromController: true}, nil
+		}
+		return l, err
+	}
+}
+
+// askLayout returns a zero answer if the cluster does not know the question.
+func askLayout(ctx context.Context, broker kmsg.Requestor) (answer placement.Layout, _ error) {
+	request := &slowRequest{millis: int32(probeTimeout.Milliseconds())}
+	wire.SetTag(&request.UnknownTags, wire.LayoutTag, wire.LayoutQuery{})
+	response, err := broker.Request(ctx, request)
+	if err == nil {
+		wire.Tag(&response.(*kmsg.AlterReplicaLogDirsResponse).UnknownTags, wire.LayoutTag, &answer)
+	}
+	return answer, err
+}
+
+// askOneBroker calls read with a broker for all of its requests, and again with another one if that broker fails.
+//
+// Any broker's metadata can be behind the controller's, so a plan could miss a topic or a move that the previous command
+// has just finished. A Gregor node catches up before it relays a response of the controller. Its metadata is therefore
+// current once the same node has listed the reassignments.
+func (c *Client) askOneBroker(ctx context.Context, read func(broker kmsg.Requestor) error) error {
+	for {
+		cluster, err := c.brokers(ctx)
+		if err != nil {
+			return err
+		}
+		if cluster.Controller < 0 {
+			return read(c.kafka)
+		}
+		broker := &watchedBroker{Requestor: c.kafka.Broker(int(cluster.Controller))}
+		err = read(broker)
+		tryAnother := err != nil && broker.failed || errors.Is(err, kerr.NotController)
+		if !tryAnother || pause(ctx) != nil {
+			return err
+		}
+	}
+}
+
+// watchedBroker notes whether its last request went without a response.
+type watchedBroker struct {
+	kmsg.Requestor
+	failed bool
+}
+
+func (b *watchedBroker) Request(ctx context.Context, request kmsg.Request) (kmsg.Response, error) {
+	response, err := b.Requestor.Request(ctx, request)
+	b.failed = err != nil
+	return response, err
+}
+
+// assembleLayout uses only Kafka's requests.
+func (c *Client) assembleLayout(ctx context.Context, broker kmsg.Requestor) (*Layout, error) {
+	partitions, err := currentPartitions(ctx, broker)
+	if err != nil {
+		return nil, err
+	}
+	cluster, err := c.brokersFrom(ctx, broker)
+	if err != nil {
+		return nil, err
+	}
+	l := &Layout{Cluster: placement.Cluster{Partitions: partitions}}
+	for _, b := range cluster.Brokers {
+		l.Brokers = append(l.Brokers, placement.Broker{ID: b.ID, Rack: *cmp.Or(b.Rack, new("")), Down: b.Fenced})
+	}
+	if quorum := c.Quorum(ctx); quorum != nil {
+		for _, m := range quorum.Members {
+			if quorum.IsVoter(m.Node) {
+				l.Voters = append(l.Voters, m.Node)
+			}
+		}
+	}
+	c.addDisks(ctx, l)
+	return l, nil
+}
+
+// currentPartitions returns all partitions that the user may see.
+func currentPartitions(ctx context.Context, broker kmsg.Requestor) (all []placement.Partition, _ error) {
+	// The metadata lists both the old and the new replicas of a partition that is moving. A move can start or end at any
+	// time, so the moves are listed before and after it.
+	moving := map[TopicPartition]Reassignment{}
+	if err := addReassignments(ctx, broker, moving); err != nil {
+		return nil, err
+	}
+	topics, err := currentTopics(ctx, broker)
+	if err != nil {
+		return nil, err
+	}
+	if err := addReassignments(ctx, broker, moving); err != nil {
+		return nil, err
+	}
+	for _, t := range topics {
+		for _, p := range t.Partitions {
+			one := placement.Partition{Topic: t.Name, Number: p.Partition, Replicas: p.Replicas, Leader: p.Leader, InSync: p.ISR}
+			if r, moves := moving[TopicPartition{t.Name, p.Partition}]; moves {
+				one.Replicas, one.Adding, one.Removing = without(r.Replicas, r.Removing), r.Adding, r.Removing
+			}
+			all = append(all, one)
+		}
+	}
+	return all, nil
+}
+
+// logDirsTimeout is how long addDisks waits for the brokers.
+const logDirsTimeout = 2 * time.Second
+
+// addDisks adds the disks, the sizes and the cordons (KIP-1066) of the brokers that answer.
+func (c *Client) addDisks(ctx context.Context, l *Layout) {
+	ctx, cancel := context.WithTimeout(ctx, min(logDirsTimeout, c.timeout/2))
+	defer cancel()
+	responses := make([]*kmsg.DescribeLogDirsResponse, len(l.Brokers))
+	var all sync.WaitGroup
+	for i, b := range l.Brokers {
+		if !b.Down {
+			all.Go(func() {
+				responses[i], _ = kmsg.NewPtrDescribeLogDirsRequest().RequestWith(ctx, c.kafka.Broker(int(b.ID)))
+			})
+		}
+	}
+	all.Wait()
+	partitions := byName(l.Partitions)
+	for i, response := range responses {
+		if response != nil {
+			readLogDirs(&l.Brokers[i], response.Dirs, partitions)
+		}
+	}
+}
+
+func readLogDirs(b *placement.Broker, dirs []kmsg.DescribeLogDirsResponseDir, partitions map[TopicPartition]*placement.Partition) {
+	b.Cordoned = len(dirs) > 0
+	for _, dir := range dirs {
+		b.Cordoned = b.Cordoned && dir.IsCordoned
+		disk := placement.Disk{Free: dir.UsableBytes, Cordoned: dir.IsCordoned}
+		for _, t := range dir.Topics {
+			for _, log := range t.Partitions {
+				disk.Used += log.Size
+				p := partitions[TopicPartition{t.Topic, log.Partition}]
+				if p == nil {
+					continue
+				}
+				if p.Disks == nil {
+					p.Disks = map[int32]int{}
+				}
+				p.Size, p.Disks[b.ID] = max(p.Size, log.Size), len(b.Disks)
+			}
+		}
+		if dir.ErrorCode == 0 && dir.TotalBytes > 0 {
+			b.Disks = append(b.Disks, disk)
+		}
+	}
+}
+
+func byName(partitions []placement.Partition) map[TopicPartition]*placement.Partition {
+	named := make(map[TopicPartition]*placement.Partition, len(partitions))
+	for i := range partitions {
+		named[TopicPartition{partitions[i].Topic, partitions[i].Number}] = &partitions[i]
+	}
+	return named
+}
+
+// WhatIf returns what happens if some nodes of a layout fail. It returns an error if it cannot tell.
+func (c *Client) WhatIf(ctx context.Context, l *Layout, lost []int32) (placement.Forecast, error) {
+	if !l.FromController {
+		if err := c.addMinInSync(ctx, l); err != nil {
+			return placement.Forecast{}, fmt.Errorf("read min.insync.replicas: %w", err)
+		}
+	}
+	return l.WhatIf(lost), nil
+}
+
+func (c *Client) addMinInSync(ctx context.Context, l *Layout) error {
+	request := kmsg.NewPtrDescribeConfigsRequest()
+	for _, p := range l.Partitions {
+		if p.Number == 0 {
+			request.Resources = append(request.Resources, kmsg.DescribeConfigsRequestResource{
+				ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: p.Topic, ConfigNames: []string{"min.insync.replicas"}})
+		}
+	}
+	if len(request.Resources) == 0 {
+		return nil
+	}
+	response, err := request.RequestWith(ctx, c.kafka)
+	if err != nil {
+		return err
+	}
+	least := map[string]int{}
+	for _, r := range response.Resources {
+		if err := codeError(r.ErrorCode, r.ErrorMessage); err != nil {
+			return fmt.Errorf("topic %q: %w", r.ResourceName, err)
+		}
+		for _, config := range r.Configs {
+			if least[r.ResourceName], err = strconv.Atoi(*cmp.Or(config.Value, new(""))); err != nil {
+				return err
+			}
+		}
+	}
+	for i := range l.Partitions {
+		l.Partitions[i].MinInSync = least[l.Partitions[i].Topic]
+	}
+	return nil
+}
