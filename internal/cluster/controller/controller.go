@@ -57,7 +57,8 @@ type Options struct {
 	// LeaderRebalanceInterval is how often the controller checks whether preferred replicas can become leaders again
 	// (leader.imbalance.check.interval.seconds). 0 disables the check (auto.leader.rebalance.enable=false).
 	LeaderRebalanceInterval time.Duration
-	Balance                 BalanceOptions
+	// Balance is nil for a controller that plans no moves.
+	Balance *BalanceOptions
 	// MaxPartitions is the number of partitions that fit in this node's memory; 0 means no limit.
 	MaxPartitions int
 	Tokens        TokenOptions
@@ -107,7 +108,9 @@ func (c *Controller) Lead(epoch int32, log statemachine.Log) {
 		Loaded: func(s *shard, m *machine) {
 			startSessionTimer(s, m)
 			startLeaderTimers(s, m)
-			c.startBalancing(s)
+			if c.options.Balance != nil {
+				c.startBalancing(s)
+			}
 			if d := m.options.Tokens.CheckInterval; d > 0 {
 				repeat(s, d, (*machine).removeTokens)
 			}

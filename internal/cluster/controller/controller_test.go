@@ -117,6 +117,7 @@ type cluster struct {
 	log    *memoryLog
 	starts map[kafka.NodeID]uint64
 	epoch  map[kafka.NodeID]int64
+	racks  map[kafka.NodeID]string
 }
 
 // newCluster returns a cluster with the given number of brokers, numbered from 1, all registered and unfenced.
@@ -145,8 +146,8 @@ func (c *cluster) settle() { c.world.Run(time.Millisecond) }
 func (c *cluster) broker(id kafka.NodeID) metadata.Broker {
 	return metadata.Broker{
 		ID: id, BootSequence: c.starts[id], Incarnation: [16]byte{byte(id), byte(c.starts[id])},
-		Directories: []metadata.DirectoryID{{byte(id)}},
-		Features:    []metadata.FeatureRange{{Name: "group.version", Min: 0, Max: 1}},
+		Directories: []metadata.DirectoryID{{byte(id)}}, Rack: c.racks[id],
+		Features: []metadata.FeatureRange{{Name: "group.version", Min: 0, Max: 1}},
 	}
 }
 

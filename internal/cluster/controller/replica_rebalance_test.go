@@ -5,22 +5,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/cluster/balance"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
-
-// newRebalancingCluster returns a cluster that moves replicas to new brokers after ten seconds.
-func newRebalancingCluster(t *testing.T, brokers int) *cluster {
-	c := newCluster(t, brokers)
-	c.options.ReplicaRebalanceDelay = 10 * time.Second
-	c.Lead(2, c.log)
-	c.settle()
-	return c
-}
 
 // completeReassignments adds the new replicas of every reassignment to the ISR, as if they had caught up. It returns
 // the number of reassignments that this completes.
@@ -69,7 +60,7 @@ func TestNewBrokerReceivesReplicasAndLeaders(t *testing.T) {
 	for n := range placed {
 		placed[n] = [][]int32{{1, 2}, {2, 1}}[n%2]
 	}
-	c.mustCreate(assigned("t", placed...))
+	c.createPlanned(assigned("t", placed...))
 	c.start(3)
 	if !c.awaitingReplicas(3) || c.awaitingReplicas(1) {
 		t.Fatal("only broker 3 should await replicas")
@@ -77,8 +68,8 @@ func TestNewBrokerReceivesReplicasAndLeaders(t *testing.T) {
 	c.heartbeats(9, 1, 2, 3)
 	c.expect(t, c.reassignments())
 	c.heartbeats(3, 1, 2, 3)
-	if n := len(c.reassignments()); n != maxReassignments {
-		t.Errorf("%d partitions are moving at once, want %d", n, maxReassignments)
+	if n := len(c.reassignments()); n != balance.MovesAtOnce {
+		t.Errorf("%d partitions are moving at once, want %d", n, balance.MovesAtOnce)
 	}
 	c.Lead(3, c.log) // the next controller resumes the rebalance
 	c.settle()
@@ -107,7 +98,7 @@ func TestNewBrokerReceivesReplicasAndLeaders(t *testing.T) {
 
 func TestRebalanceWaitsForInactiveBrokers(t *testing.T) {
 	c := newRebalancingCluster(t, 2)
-	c.mustCreate(assigned("t", []int32{1}, []int32{1}, []int32{1}))
+	c.createPlanned(assigned("t", []int32{1}, []int32{1}, []int32{1}))
 	c.start(3)
 	c.heartbeats(8, 1, 3) // broker 2 is fenced
 	c.heartbeats(20, 1, 3)
@@ -125,17 +116,17 @@ func TestUnregisteringNewBrokerCancelsItsReassignments(t *testing.T) {
 	for n := range placed {
 		placed[n] = []int32{1}
 	}
-	c.mustCreate(assigned("t", placed...))
+	c.createPlanned(assigned("t", placed...))
 	c.start(2)
 	c.heartbeats(12, 1, 2)
-	if n := len(c.reassignments()); n != maxReassignments {
-		t.Fatalf("%d partitions are moving at once, want %d", n, maxReassignments)
+	if n := len(c.reassignments()); n != balance.MovesAtOnce {
+		t.Fatalf("%d partitions are moving at once, want %d", n, balance.MovesAtOnce)
 	}
 	c.heartbeats(10, 1) // broker 2 fails before it has copied anything
 	c.start(3)
 	c.heartbeats(15, 1, 3)
-	if n := len(c.reassignments()); n != maxReassignments {
-		t.Errorf("%d reassignments are in progress while a broker is down, want the %d from before", n, maxReassignments)
+	if n := len(c.reassignments()); n != balance.MovesAtOnce {
+		t.Errorf("%d reassignments are in progress while a broker is down, want the %d from before", n, balance.MovesAtOnce)
 	}
 	req := kmsg.NewPtrUnregisterBrokerRequest()
 	req.BrokerID = 2
@@ -158,7 +149,7 @@ func TestUnregisteringNewBrokerCancelsItsReassignments(t *testing.T) {
 
 func TestRebalanceMovesReplicasOnlyToNewBrokers(t *testing.T) {
 	c := newRebalancingCluster(t, 2)
-	c.mustCreate(assigned("t", []int32{1}, []int32{1}, []int32{2}, []int32{2}))
+	c.createPlanned(assigned("t", []int32{1}, []int32{1}, []int32{2}, []int32{2}))
 	c.expectAlter("the current ISR", c.proposal("t", 0, 1), kafka.None)
 	c.start(3)
 	c.start(1)
@@ -181,7 +172,7 @@ func TestRebalanceMovesReplicasOnlyToNewBrokers(t *testing.T) {
 
 func TestManualReassignmentStopsRebalance(t *testing.T) {
 	c := newRebalancingCluster(t, 1)
-	c.mustCreate(assigned("t", []int32{1}, []int32{1}, []int32{1}, []int32{1}))
+	c.createPlanned(assigned("t", []int32{1}, []int32{1}, []int32{1}, []int32{1}))
 	c.start(2)
 	c.heartbeats(12, 1, 2)
 	c.expect(t, c.reassignments(), "t-0 [2 1]+[2]-[1]", "t-1 [2 1]+[2]-[1]")
@@ -199,7 +190,7 @@ func TestManualReassignmentStopsRebalance(t *testing.T) {
 
 func TestBrokerRegisteredBeforeTopicsIsNotRebalanced(t *testing.T) {
 	c := newRebalancingCluster(t, 2)
-	c.mustCreate(assigned("t", []int32{1}, []int32{1}))
+	c.createPlanned(assigned("t", []int32{1}, []int32{1}))
 	if c.awaitingReplicas(2) {
 		t.Error("the broker is awaiting replicas")
 	}

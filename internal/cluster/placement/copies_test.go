@@ -1,27 +1,31 @@
 package placement
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 )
 
 func TestResizeChoosesReplicas(t *testing.T) {
-	plain, racks := []Broker{{ID: 0}, {ID: 1}, {ID: 2}, {ID: 3}}, []Broker{{0, "a"}, {1, "a"}, {2, "b"}, {3, "b"}}
+	plain, racks, cordoned := brokersOf("", "", "", ""), brokersOf("a", "a", "b", "b"), brokersOf("", "", "", "")
+	cordoned[0].Cordoned = true
 	for name, c := range map[string]struct {
 		brokers           []Broker
 		from, leaving, to []int32
-		copies            Copies
+		inSync            []int32 // the leader first
 	}{
-		"another rack":            {racks, []int32{0}, nil, []int32{0, 2}, Copies{0, []int32{0}}},
-		"not a leaving broker":    {plain, []int32{0}, []int32{1}, []int32{0, 2, 3}, Copies{0, []int32{0}}},
-		"a leaving one if needed": {plain[:2], []int32{0}, []int32{1}, []int32{0, 1}, Copies{0, []int32{0}}},
-		"the leader stays":        {plain, []int32{0, 1, 2}, nil, []int32{2}, Copies{2, []int32{0, 1, 2}}},
-		"copies in sync stay":     {plain, []int32{0, 1, 2}, nil, []int32{1, 2}, Copies{1, []int32{1, 2}}},
-		"both racks stay":         {racks, []int32{0, 1, 2}, nil, []int32{0, 2}, Copies{0, []int32{0, 1, 2}}},
-		"a cordoned broker goes":  {plain[1:], []int32{1, 0, 2}, nil, []int32{1, 2}, Copies{1, []int32{0, 1, 2}}},
+		"another rack":            {racks, []int32{0}, nil, []int32{0, 2}, []int32{0}},
+		"not a leaving broker":    {plain, []int32{0}, []int32{1}, []int32{0, 2, 3}, []int32{0}},
+		"a leaving one if needed": {plain[:2], []int32{0}, []int32{1}, []int32{0, 1}, []int32{0}},
+		"the leader stays":        {plain, []int32{0, 1, 2}, nil, []int32{2}, []int32{2, 0, 1}},
+		"copies in sync stay":     {plain, []int32{0, 1, 2}, nil, []int32{1, 2}, []int32{1, 2}},
+		"both racks stay":         {racks, []int32{0, 1, 2}, nil, []int32{0, 2}, []int32{0, 1, 2}},
+		"a cordoned broker goes":  {cordoned, []int32{1, 0, 2}, nil, []int32{1, 2}, []int32{1, 0, 2}},
 	} {
-		s := New(c.brokers, []Partition{partition("t", 0, c.from...), partition("other", 0, 0, 1, 2, 3)})
-		s.Resize("t", len(c.to), map[int32]Copies{0: c.copies}, c.leaving)
+		p, other := partitionOn("t", 0, c.from...), partitionOn("other", 0, 0, 2, 3)
+		p.Leader, p.InSync, other.Removing = c.inSync[0], c.inSync, c.leaving
+		s := planOf(c.brokers, []Partition{p, other})
+		s.Resize("t", len(c.to))
 		if moves := s.Moves(); len(moves) != 1 || !slices.Equal(moves[0].To, c.to) {
 			t.Errorf("%s: got %v, want %v", name, moves, c.to)
 		}
@@ -30,15 +34,27 @@ func TestResizeChoosesReplicas(t *testing.T) {
 
 func TestResizeSpreadsEvenly(t *testing.T) {
 	var partitions []Partition
-	copies := map[int32]Copies{}
 	for n := range int32(40) {
-		partitions, copies[n] = append(partitions, partition("t", n, n%4)), Copies{n % 4, []int32{0, 1, 2, 3}}
+		partitions = append(partitions, partitionOn("t", n, n%4))
 	}
-	s := New([]Broker{{ID: 0}, {ID: 1}, {ID: 2}, {ID: 3}}, partitions)
 	for _, n := range []int{3, 4, 2, 1} {
-		s.Resize("t", n, copies, nil)
+		s := planOf(brokersOf("", "", "", ""), partitions)
+		s.Resize("t", n)
 		if replicas, leaders := s.loads(); slices.Min(replicas) < 10*n-1 || slices.Max(replicas) > 10*n+1 || slices.Max(leaders) != 10 {
 			t.Errorf("with %d replicas, the brokers have %v replicas and %v leaders", n, replicas, leaders)
 		}
+		partitions = s.result()
+	}
+}
+
+func TestRepairBeginsWithTheFewestCopies(t *testing.T) {
+	partitions := []Partition{partitionOn("t", 0, 0, 1, 9), partitionOn("t", 1, 0, 1, 9), partitionOn("t", 2, 9)}
+	partitions[0].InSync, partitions[1].InSync = []int32{0, 1}, []int32{0}
+	partitions[0].Size, partitions[2].Leader = mib, -1
+	s := planOf(brokersOf("a", "b", "a"), partitions)
+	s.Limit(1)
+	stuck := s.Evacuate([]int32{9}, ForRepair)
+	if got := fmt.Sprint(s.Moves(), stuck); got != "[{t 1 [0 1 9] [0 1 2] repair 0}] [{t 2 9 no_leader}]" {
+		t.Error(got)
 	}
 }

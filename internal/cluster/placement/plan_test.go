@@ -9,19 +9,33 @@ import (
 
 func brokersOf(racks ...string) (all []Broker) {
 	for id, rack := range racks {
-		all = append(all, Broker{int32(id), rack})
+		all = append(all, Broker{ID: int32(id), Rack: rack})
 	}
 	return all
 }
 
-func partition(topic string, number int32, replicas ...int32) Partition {
-	return Partition{Topic: topic, Number: number, Replicas: replicas}
+func partitionOn(topic string, number int32, replicas ...int32) Partition {
+	return Partition{Topic: topic, Number: number, Replicas: replicas, InSync: replicas, Owner: Planner}
+}
+
+func planOf(brokers []Broker, partitions []Partition) *Plan {
+	return New(Cluster{Brokers: brokers, Partitions: partitions})
+}
+
+// result returns the partitions after the moves.
+func (s *Plan) result() (all []Partition) {
+	for _, p := range s.partitions {
+		moved := *p.Partition
+		moved.Replicas, moved.InSync, moved.Leader = p.planned(), p.planned(), p.on[0].ID
+		all = append(all, moved)
+	}
+	return all
 }
 
 // loads returns how many replicas and preferred leaders each broker has.
 func (s *Plan) loads() (replicas, leaders []int) {
 	for _, b := range s.brokers {
-		replicas, leaders = append(replicas, s.replicas[b.ID]), append(leaders, s.leaders[b.ID])
+		replicas, leaders = append(replicas, b.replicas), append(leaders, b.leaders)
 	}
 	return replicas, leaders
 }
@@ -30,9 +44,9 @@ func (s *Plan) loads() (replicas, leaders []int) {
 func (s *Plan) check(t *testing.T) {
 	t.Helper()
 	counted := map[int32]int{}
-	for i, p := range s.partitions {
-		if len(p.Replicas) != len(s.original[i]) {
-			t.Errorf("%v has a different number of replicas than before: %v", p, s.original[i])
+	for i, p := range s.result() {
+		if len(p.Replicas) != len(s.partitions[i].Replicas) {
+			t.Errorf("%v has a different number of replicas than before: %v", p, s.partitions[i].Replicas)
 		}
 		for n, id := range p.Replicas {
 			counted[id]++
@@ -42,8 +56,8 @@ func (s *Plan) check(t *testing.T) {
 		}
 	}
 	for id, n := range counted { // any order
-		if s.replicas[id] != n {
-			t.Errorf("broker %d has %d replicas, but the plan counts %d", id, n, s.replicas[id])
+		if s.byID[id].replicas != n {
+			t.Errorf("broker %d has %d replicas, but the plan counts %d", id, n, s.byID[id].replicas)
 		}
 	}
 }
@@ -51,9 +65,9 @@ func (s *Plan) check(t *testing.T) {
 func TestSpreadToNewBroker(t *testing.T) {
 	var partitions []Partition
 	for n := range int32(12) {
-		partitions = append(partitions, partition("t", n, n%3, (n+1)%3, (n+2)%3))
+		partitions = append(partitions, partitionOn("t", n, n%3, (n+1)%3, (n+2)%3))
 	}
-	s := New(brokersOf("", "", "", ""), partitions)
+	s := planOf(brokersOf("", "", "", ""), partitions)
 	s.Spread()
 	s.check(t)
 	if replicas, leaders := s.loads(); !slices.Equal(replicas, []int{9, 9, 9, 9}) || !slices.Equal(leaders, []int{3, 3, 3, 3}) {
@@ -73,7 +87,7 @@ func TestSpreadToNewBroker(t *testing.T) {
 	if copied != 9 {
 		t.Errorf("%d replicas are copied, want 9", copied)
 	}
-	again := New(brokersOf("", "", "", ""), s.partitions)
+	again := planOf(brokersOf("", "", "", ""), s.result())
 	if again.Spread(); len(again.Moves()) != 0 {
 		t.Errorf("a balanced cluster should not change: %v", again.Moves())
 	}
@@ -83,13 +97,13 @@ func TestSpreadKeepsReplicasInDifferentRacks(t *testing.T) {
 	// Each partition has one replica in each rack, and one of the two racks has only one broker.
 	var partitions []Partition
 	for n := range int32(6) {
-		partitions = append(partitions, partition("t", n, 0, 2))
+		partitions = append(partitions, partitionOn("t", n, 0, 2))
 	}
-	s := New(brokersOf("a", "a", "b"), partitions)
+	s := planOf(brokersOf("a", "a", "b"), partitions)
 	s.Spread()
 	s.check(t)
-	for _, p := range s.partitions {
-		if s.rack[p.Replicas[0]] == s.rack[p.Replicas[1]] {
+	for _, p := range s.result() {
+		if s.byID[p.Replicas[0]].Rack == s.byID[p.Replicas[1]].Rack {
 			t.Errorf("%v has both replicas in the same rack", p)
 		}
 	}
@@ -99,11 +113,11 @@ func TestSpreadKeepsReplicasInDifferentRacks(t *testing.T) {
 }
 
 func TestDrain(t *testing.T) {
-	partitions := []Partition{partition("t", 0, 0, 1), partition("t", 1, 1, 2), partition("t", 2, 2, 0), partition("wide", 0, 0, 1, 2)}
-	s := New(brokersOf("", "", ""), partitions)
-	stuck := s.Drain(2)
+	partitions := []Partition{partitionOn("t", 0, 0, 1), partitionOn("t", 1, 1, 2), partitionOn("t", 2, 2, 0), partitionOn("wide", 0, 0, 1, 2)}
+	s := planOf(brokersOf("", "", ""), partitions)
+	stuck := s.Evacuate([]int32{2}, ForDrain)
 	s.check(t)
-	if got := fmt.Sprint(s.Moves()); got != "[{t 1 [1 2] [1 0]} {t 2 [2 0] [1 0]}]" {
+	if got := fmt.Sprint(s.Moves()); got != "[{t 1 [1 2] [1 0] drain 0} {t 2 [2 0] [1 0] drain 0}]" {
 		t.Errorf("moves are %s", got)
 	}
 	if len(stuck) != 1 || stuck[0].Topic != "wide" {
@@ -117,20 +131,20 @@ func TestSpreadAndDrainRandomClusters(t *testing.T) {
 		brokers := 2 + chance.IntN(6)
 		var partitions []Partition
 		for n := range chance.IntN(60) {
-			partitions = append(partitions, partition("t", int32(n)))
+			partitions = append(partitions, partitionOn("t", int32(n)))
 			for _, id := range chance.Perm(brokers)[:1+chance.IntN(min(3, brokers))] {
 				partitions[n].Replicas = append(partitions[n].Replicas, int32(id))
 			}
 		}
-		s := New(brokersOf(make([]string, brokers)...), partitions)
+		s := planOf(brokersOf(make([]string, brokers)...), partitions)
 		s.Spread()
 		s.check(t)
 		if replicas, _ := s.loads(); slices.Max(replicas)-slices.Min(replicas) > 1 {
-			t.Fatalf("brokers have %v replicas: %v", replicas, s.partitions)
+			t.Fatalf("brokers have %v replicas: %v", replicas, s.result())
 		}
 		gone := int32(chance.IntN(brokers))
-		for _, p := range s.Drain(gone) {
-			if len(p.Replicas) < brokers {
+		for _, p := range s.Evacuate([]int32{gone}, ForDrain) {
+			if len(partitions[p.Partition].Replicas) < brokers {
 				t.Errorf("%v cannot leave broker %d of %d", p, gone, brokers)
 			}
 		}
@@ -147,7 +161,7 @@ func TestSpreadToMovesOnlyToRecipients(t *testing.T) {
 		}
 		var partitions []Partition
 		for n := range chance.IntN(80) {
-			p := partition("t", int32(n))
+			p := partitionOn("t", int32(n))
 			for _, id := range chance.Perm(old)[:1+chance.IntN(old)] {
 				p.Replicas = append(p.Replicas, int32(id))
 			}
@@ -156,8 +170,9 @@ func TestSpreadToMovesOnlyToRecipients(t *testing.T) {
 		brokers := brokersOf(make([]string, old+len(recipients))...)
 		// Make the changes in small steps, like the controller. Each step starts from the result of the last one.
 		for steps := 0; ; steps++ {
-			s := New(brokers, partitions)
-			s.SpreadTo(recipients, 1+chance.IntN(5))
+			s := planOf(brokers, partitions)
+			s.Limit(1 + chance.IntN(5))
+			s.SpreadTo(recipients)
 			s.check(t)
 			moves := s.Moves()
 			if len(moves) == 0 {
@@ -167,15 +182,15 @@ func TestSpreadToMovesOnlyToRecipients(t *testing.T) {
 				t.Fatalf("the plan does not converge: %v", moves)
 			}
 			for _, m := range moves {
-				for n, id := range m.To {
-					if !slices.Contains(m.From, id) && !slices.Contains(recipients, id) || n == 0 && id != m.From[0] && !slices.Contains(recipients, id) {
+				for _, id := range m.To {
+					if !slices.Contains(m.From, id) && !slices.Contains(recipients, id) {
 						t.Fatalf("%v moves something to a broker that is not a recipient", m)
 					}
 				}
 			}
-			partitions = s.partitions
+			partitions = s.result()
 		}
-		s := New(brokers, partitions)
+		s := planOf(brokers, partitions)
 		replicas, _ := s.loads()
 		for _, recipient := range recipients {
 			if slices.Max(replicas)-replicas[recipient] > 1 {
@@ -190,60 +205,51 @@ func TestSpreadToBalancesEachTopic(t *testing.T) {
 	var partitions []Partition
 	for topic := range 10 {
 		for n := range int32(12) {
-			partitions = append(partitions, partition(fmt.Sprint("t", topic), n, n%3, (n+1)%3, (n+2)%3))
+			partitions = append(partitions, partitionOn(fmt.Sprint("t", topic), n, n%3, (n+1)%3, (n+2)%3))
 		}
 	}
-	s := New(brokersOf("", "", "", ""), partitions)
-	s.SpreadTo([]int32{3}, 1000)
+	s := planOf(brokersOf("", "", "", ""), partitions)
+	s.SpreadTo([]int32{3})
 	s.check(t)
 	if replicas, leaders := s.loads(); !slices.Equal(replicas, []int{90, 90, 90, 90}) || !slices.Equal(leaders, []int{30, 30, 30, 30}) {
 		t.Errorf("brokers have %v replicas and lead %v", replicas, leaders)
 	}
-	for n, topic := range s.topics {
+	for n := range 10 {
+		topic := s.topic(fmt.Sprint("t", n))[0].ofTopic
 		for id := range int32(4) {
-			if topic.replicas[id] < 8 || topic.replicas[id] > 10 || topic.leaders[id] < 2 || topic.leaders[id] > 4 {
+			if topic[id].replicas < 8 || topic[id].replicas > 10 || topic[id].leaders < 2 || topic[id].leaders > 4 {
 				t.Errorf("topic %d: broker %d has %d of 36 replicas and %d of 12 preferred leaders",
-					n, id, topic.replicas[id], topic.leaders[id])
+					n, id, topic[id].replicas, topic[id].leaders)
 			}
 		}
 	}
 }
 
-func TestFixedPartitionsDoNotMove(t *testing.T) {
-	fixed := partition("t", 0, 0)
-	fixed.Fixed = true
-	s := New(brokersOf("", ""), []Partition{fixed, partition("t", 1, 0), partition("u", 0, 0)})
-	s.SpreadTo([]int32{1}, 10)
-	s.AddReplicas("t", 2, 10)
-	for _, m := range s.Moves() {
-		if m.Topic == "t" && m.Partition == 0 {
-			t.Errorf("a fixed partition moves: %v", m)
-		}
+func TestOnlyAllowedPartitionsMove(t *testing.T) {
+	s := planOf(brokersOf("", ""), []Partition{partitionOn("t", 0, 0), partitionOn("t", 1, 0), partitionOn("u", 0, 0)})
+	s.Only(func(p *Partition) bool { return p.Topic != "t" || p.Number != 0 })
+	s.SpreadTo([]int32{1})
+	s.AddReplicas("t", 2)
+	if stuck := s.Evacuate([]int32{0}, ForDrain); len(stuck) != 1 || s.byID[0].replicas != 2 { // t-1 is on both brokers
+		t.Errorf("%v cannot move; %d replicas remain", stuck, s.byID[0].replicas)
 	}
-	if stuck := s.Drain(0); len(stuck) != 1 || s.replicas[0] != 2 { // t-1 has replicas on both brokers
-		t.Errorf("%v cannot move; %d replicas remain", stuck, s.replicas[0])
+	if first := s.Moves()[0]; first.Partition == 0 {
+		t.Errorf("a fixed partition moves: %v", first)
 	}
 }
 
 func TestAddReplicas(t *testing.T) {
-	partitions := []Partition{partition("narrow", 0, 0), partition("narrow", 1, 0), partition("narrow", 2, 1, 2), partition("other", 0, 0)}
+	partitions := []Partition{partitionOn("narrow", 0, 0), partitionOn("narrow", 1, 0), partitionOn("narrow", 2, 1, 2), partitionOn("other", 0, 0)}
 	brokers := brokersOf("a", "a", "b")
-	s := New(brokers, partitions)
-	if n := s.AddReplicas("narrow", 2, 10); n != 2 {
-		t.Errorf("added replicas to %d partitions, want 2", n)
-	}
-	if got := fmt.Sprint(s.Moves()); got != "[{narrow 0 [0] [0 2]} {narrow 1 [0] [0 2]}]" {
+	s := planOf(brokers, partitions)
+	s.AddReplicas("narrow", 2)
+	if got := fmt.Sprint(s.Moves()); got != "[{narrow 0 [0] [0 2] replicas 0} {narrow 1 [0] [0 2] replicas 0}]" {
 		t.Errorf("moves are %s; the new replicas should be in the other rack", got)
 	}
-	s = New(brokers, partitions)
-	if n := s.AddReplicas("narrow", 5, 1); n != 1 {
-		t.Errorf("added replicas to %d partitions, want 1", n)
-	}
-	if got := fmt.Sprint(s.Moves()); got != "[{narrow 0 [0] [0 2 1]}]" {
-		t.Errorf("moves are %s", got)
-	}
-	s.AddReplicas("narrow", 5, 10)
-	if s.AddReplicas("narrow", 5, 10) != 0 {
-		t.Error("a partition with a replica on every broker has changed")
+	s = planOf(brokers, partitions)
+	s.Limit(1)
+	stuck := s.AddReplicas("narrow", 5)
+	if got := fmt.Sprint(s.Moves(), stuck); got != "[{narrow 0 [0] [0 2 1] replicas 0}] [{narrow 0 -1 too_few_nodes}]" {
+		t.Errorf("moves and obstacles are %s", got)
 	}
 }
