@@ -37,10 +37,10 @@ explains the entries.
 |--|--|--|--|--|--|--|
 `
 
-// wireConstants returns the declarations of the constants in package wire.
+// wireConstants returns the declarations of the constants in package wire, and of those that a layout has.
 func wireConstants(t *testing.T) (all []*ast.ValueSpec) {
 	names, _ := filepath.Glob("../../protocol/wire/*.go")
-	for _, name := range names {
+	for _, name := range append(names, "../../cluster/placement/cluster.go") {
 		file, err := parser.ParseFile(token.NewFileSet(), name, nil, 0)
 		check(t, err)
 		for _, declaration := range file.Decls {
@@ -51,7 +51,7 @@ func wireConstants(t *testing.T) (all []*ast.ValueSpec) {
 			}
 		}
 	}
-	if len(all) == 0 {
+	if len(names) == 0 {
 		t.Fatal("package wire has moved")
 	}
 	return all
@@ -96,6 +96,7 @@ func quoted(words []string) string {
 	if len(words) == 0 {
 		return "none"
 	}
+	words = slices.DeleteFunc(slices.Clone(words), func(word string) bool { return word == "" })
 	return "`" + strings.Join(words, "`, `") + "`"
 }
 

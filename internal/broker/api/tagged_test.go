@@ -54,7 +54,10 @@ func (n *taggedNode) cases() map[string][]taggedCase {
 			{value: batches, entry: `"Import":true`},
 			{value: wire.Import{Topic: batches.Topic, TopicID: batches.TopicID, From: 9}, failure: "has lost"},
 		},
-		"link": n.linkCases(),
+		"link":      n.linkCases(),
+		"placement": n.placementCases(),
+		"layout":    {{value: wire.LayoutQuery{}}},
+		"reason":    {{value: "spread"}},
 		"erase": {
 			{value: wire.Erase{Topic: "t", Key: []byte("private"), Ticket: 1}, entry: `"Done":true`},
 			{value: wire.Erase{Topic: "t-absent"}, failure: "does not exist"},
@@ -89,6 +92,20 @@ func (n *taggedNode) backupCases() []taggedCase {
 		{value: wire.BackupCommand{Action: wire.AdoptBucket, Ticket: 2, DryRun: true}, before: fallBehind},
 		{value: wire.BackupCommand{Action: wire.AdoptBucket, Ticket: 3}, entry: `"Backup":"adopt"`},
 	}
+}
+
+func (n *taggedNode) placementCases() (all []taggedCase) {
+	for _, action := range []wire.PlacementAction{
+		wire.DrainNodes, wire.UndrainNodes, wire.BeginMaintenance, wire.EndMaintenance, wire.ReleasePartitions,
+	} {
+		all = append(all, taggedCase{value: wire.PlacementCommand{Action: action, Nodes: []int32{9}, ForMs: 60_000},
+			entry: fmt.Sprintf(`"Placement":%q`, action)})
+	}
+	write := func(r metadata.Record) func() {
+		return func() { n.edit(func(*metadata.Image) metadata.Record { return r }) }
+	}
+	all[0].before = write(&metadata.RegisterBroker{Broker: metadata.Broker{ID: 9, Fenced: true}})
+	return append(all, taggedCase{value: all[0].value, before: write(&metadata.UnregisterBroker{ID: 9}), failure: "no node 9"})
 }
 
 func (n *taggedNode) linkCases() (all []taggedCase) {
