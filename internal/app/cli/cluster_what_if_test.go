@@ -3,6 +3,7 @@ package cli
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/gregorhq/gregor/gregortest"
 )
@@ -13,6 +14,7 @@ func TestWhatIfMaintenanceAndRelease(t *testing.T) {
 	}
 	cluster := gregortest.StartCluster(t, 3, gregortest.With("broker.rack", "1"))
 	t.Setenv("GREGOR_BOOTSTRAP", cluster.Addrs())
+	within(t, time.Minute, func(r result) bool { return r.status == 0 }, "cluster", "what-if", "--lose", "0") // once all vote
 	for _, step := range []struct {
 		command string
 		status  int

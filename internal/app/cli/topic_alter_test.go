@@ -78,7 +78,7 @@ func TestChangeOfReplicasContinuesAMoveInProgress(t *testing.T) {
 	cluster.Brokers[2].Stop()
 	t.Setenv("GREGOR_BOOTSTRAP", cluster.Brokers[0].Addr())
 	within(t, time.Minute, succeeds, "partition", "move", "t", "--to", "2") // it cannot finish
-	alter(t, "TO t 0 2 2,1", "t", "-r", "2", "--dry-run")                   // not node 0, which the partition is leaving
+	alter(t, "COPIES t 0 2 2,1", "t", "-r", "2", "--dry-run")               // not node 0, which the partition is leaving
 	alter(t, "topic t is changing to 2 replicas", "t", "-r", "2", "--no-wait")
 
 	plan, err := client.PlanReplication(t.Context(), []string{"t"}, 2, nil)

@@ -104,7 +104,7 @@ func (n *taggedNode) placementCases() (all []taggedCase) {
 	write := func(r metadata.Record) func() {
 		return func() { n.edit(func(*metadata.Image) metadata.Record { return r }) }
 	}
-	all[0].before = write(&metadata.RegisterBroker{Broker: metadata.Broker{ID: 9, Fenced: true}})
+	all[0].before = write(&metadata.RegisterBroker{Broker: metadata.Broker{ID: 9, Fenced: true, Features: api.SupportedFeatures()}})
 	return append(all, taggedCase{value: all[0].value, before: write(&metadata.UnregisterBroker{ID: 9}), failure: "no node 9"})
 }
 

@@ -70,8 +70,8 @@ func (p *partition) drawbacksOf(from, to *broker) drawbacks {
 	return drawbacks{
 		p.neighbours(from, to),
 		oneIf(!to.fits(p, comfortable)),
-		oneIf(!p.IsOn(to.ID)), // a replica that was about to go needs no copy
 		oneIf(to.Maintenance || to.leaving),
+		oneIf(!p.IsOn(to.ID)), // a replica that was about to go needs no copy
 		oneIf(p.weight > 0) * to.bytes.steps(),
 		to.replicas,
 		oneIf(p.on[0] == from) * to.leaders,
