@@ -28,7 +28,8 @@ func (c *collector) own(e *emitter) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, report := range []func(*emitter){c.health, c.connections, c.requests, c.security, c.memory, c.disk,
-		c.replication, c.damage, c.bucket, c.links, c.keys, c.topicTraffic, c.rebalances, c.shares, c.services, c.connectors} {
+		c.replication, c.damage, c.bucket, c.links, c.balance, c.keys, c.topicTraffic, c.rebalances, c.shares,
+		c.services, c.connectors} {
 		report(e)
 	}
 	c.clients(e.out)

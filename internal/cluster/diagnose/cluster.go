@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/base/bytesize"
+	"github.com/gregorhq/gregor/internal/cluster/placement"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
@@ -37,13 +38,17 @@ func (s *Snapshot) Problems() []Problem {
 	}
 	add(s.noController())
 	add(s.joiningVoters())
+	nodeRules := []func(*Node) *Problem{
+		s.rackDown, s.nodeDown, s.disk, s.outOfSync, s.stalledDrain, s.certificate, s.clock, s.keyIndex}
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
-		for _, rule := range []func(*Node) *Problem{s.nodeDown, s.disk, s.outOfSync, s.certificate, s.clock, s.keyIndex} {
+		for _, rule := range nodeRules {
 			add(rule(n))
 		}
 	}
 	add(s.offline())
+	add(s.votersInOneRack())
+	add(s.replicasInOneRack())
 	for _, p := range s.dataProblems() {
 		add(p)
 	}
@@ -128,48 +133,6 @@ func (s *Snapshot) partitionsWhere(holds func(*Topic, *Partition) bool) (a affec
 
 func (a affected) String() string { return Count(a.partitions, "partition") + " of " + Names(a.topics) }
 
-func (s *Snapshot) nodeDown(n *Node) *Problem {
-	if n.Up() {
-		return nil
-	}
-	p := s.nodeProblem("node_down", Critical, n, "is", "down", "")
-	if n.State == "fenced" {
-		p.fact("The controller has taken it out of service.")
-	} else {
-		p.fact("It does not answer at %s.", cmp.Or(n.Address, "its address"))
-	}
-	here := func(q *Partition) bool { return slices.Contains(q.Replicas, n.ID) }
-	offline := s.partitionsWhere(func(_ *Topic, q *Partition) bool { return here(q) && q.Leader < 0 })
-	refusing := s.partitionsWhere(func(t *Topic, q *Partition) bool { return here(q) && t.refusesWrites(q) })
-	all := s.partitionsWhere(func(_ *Topic, q *Partition) bool { return here(q) })
-	var effects []string
-	if offline.partitions > 0 {
-		effects = append(effects, fmt.Sprintf("%v can be neither read nor written.", offline))
-	}
-	if refusing.partitions > 0 {
-		effects = append(effects, fmt.Sprintf("%v %s writes with acks=all, because too few replicas are in sync.",
-			refusing, Verb(refusing.partitions, "refuses", "refuse")))
-	}
-	switch p.Cause = strings.Join(effects, " "); {
-	case all.partitions == 0:
-		// Brokers leave out the topics that a user may not describe, without saying that they do.
-		p.Cause = "None of the topics that you may see has a replica on it."
-	case p.Cause == "":
-		p.Cause = fmt.Sprintf("%s %s one replica fewer. Other nodes lead them, so clients can still read and write.",
-			Count(all.partitions, "partition"), Verb(all.partitions, "has", "have"))
-	}
-	if s.Partial {
-		p.Cause += " Topics that you may not see can be affected."
-	}
-	id := p.Subject.Name
-	if !s.explainAbsence(n, p) {
-		p.remedy(Remedy{Text: "Start the node again. Its log says why it stopped.", Label: "See the nodes", Link: "/nodes"})
-	}
-	p.remedy(Remedy{Text: "If it is gone for good, move its replicas to other nodes, and then remove it.",
-		Command: Command("cluster", "drain", id) + " && " + Command("cluster", "remove", id)})
-	return p
-}
-
 // offline reports the partitions without a leader that nodeDown does not explain.
 func (s *Snapshot) offline() *Problem {
 	a := s.partitionsWhere(func(_ *Topic, p *Partition) bool {
@@ -194,9 +157,7 @@ func (s *Snapshot) offline() *Problem {
 
 // outOfSync reports a running node whose replicas are behind.
 func (s *Snapshot) outOfSync(n *Node) *Problem {
-	behind := func(p *Partition) bool {
-		return p.UnderReplicated() && slices.Contains(p.Replicas, n.ID) && !slices.Contains(p.InSync, n.ID)
-	}
+	behind := func(p *Partition) bool { return p.Leader >= 0 && p.IsBehind(n.ID) }
 	a := s.partitionsWhere(func(_ *Topic, p *Partition) bool { return behind(p) })
 	if !n.Up() || a.partitions == 0 {
 		return nil
@@ -232,18 +193,17 @@ func (s *Snapshot) disk(n *Node) (p *Problem) {
 		p = s.nodeProblem("disk_low", Warning, n, "will have a",
 			"full disk in "+Duration(max(n.DiskFullAt.Sub(s.Time), 2*time.Minute)), "")
 		p.Cause = free + ", and the data keeps growing."
-	case n.DiskFree < n.DiskTotal/20:
+	case n.DiskFree < n.DiskTotal/20, len(s.stallsOf([]*Node{n}, placement.ForDisk)) > 0:
 		p = s.nodeProblem("disk_low", Warning, n, "has", "little disk space", " left")
 		p.Cause = "Only " + free + "."
 	default:
 		return nil
 	}
+	s.adviseMoreRoom(n, p)
 	if t, size := s.largestOn(n.ID); t != nil {
 		p.fact("The largest topic on this node is %s, with %s.", t.Name, bytesize.Format(size))
 		p.Remedies = append(p.Remedies, freeSpace(t)...)
 	}
-	p.remedy(Remedy{Text: "Enlarge the disk, or add a node and spread the replicas.",
-		Command: Command("cluster", "spread")})
 	return p
 }
 
@@ -333,12 +293,12 @@ func (s *Snapshot) oneReplica() *Problem {
 		}).topics...)
 	}
 	n := len(topics)
-	if n == 0 || len(s.Nodes) < 2 {
+	if n == 0 || s.StayingNodes() < 2 {
 		return nil
 	}
 	p := s.problem("one_replica", Warning, Subject{"cluster", ""}, Count(n, "topic")+Verb(n, " has ", " have "), "one replica", "")
 	p.Cause = "A node that is down takes a part of " + Names(topics) + " offline, and a lost disk loses its records."
-	replicas := strconv.Itoa(min(len(s.Nodes), 3))
+	replicas := strconv.Itoa(min(s.StayingNodes(), 3))
 	command := Command("topic", "alter", topics[0], "-r", replicas)
 	if strings.HasPrefix(topics[0], "-") {
 		command = Command("topic", "alter", "-r", replicas, "--", topics[0])
@@ -355,7 +315,7 @@ func (s *Snapshot) Advice() (all []Problem) {
 		all = append(all, s.withUsableRemedies(*p))
 	}
 	strict := s.partitionsWhere(func(t *Topic, p *Partition) bool {
-		return len(p.Replicas) > 1 && t.MinInSync >= len(p.Replicas)
+		return !p.Moving && len(p.Replicas) > 1 && t.MinInSync >= len(p.Replicas)
 	})
 	if n := len(strict.topics); n > 0 {
 		p := s.problem("all_replicas_needed", Warning, cluster, Count(n, "topic")+Verb(n, " needs ", " need "),

@@ -52,6 +52,7 @@ type Node struct {
 	State               string // serving, fenced or unreachable
 	DiskTotal, DiskFree int64
 	DiskError           string
+	Unlisted            bool // it has replicas, but the cluster does not list it
 
 	// Only Gregor's nodes report the fields below. They are zero for other brokers.
 	Version            string
@@ -82,7 +83,8 @@ type Partition struct {
 	Leader           int32 // Unknown if there is none
 	Replicas, InSync []int32
 	Moving           bool
-	Faulty           bool // a node reports its replica as offline; see Node.Health
+	Adding           []int32 // the replicas that the move adds
+	Faulty           bool    // a node reports its replica as offline; see Node.Health
 	Start, End       int64
 	Records          Amount
 	Appended         int64   // records written since the monitor began to watch
@@ -90,10 +92,14 @@ type Partition struct {
 	Rate             float64 // records per second
 }
 
-// UnderReplicated reports whether a replica is out of sync. It returns false during a reassignment, because new
-// replicas are expected to be behind.
+// UnderReplicated reports whether a partition with a leader has a replica that IsBehind.
 func (p *Partition) UnderReplicated() bool {
-	return p.Leader >= 0 && len(p.InSync) < len(p.Replicas) && !p.Moving
+	return p.Leader >= 0 && slices.ContainsFunc(p.Replicas, p.IsBehind)
+}
+
+// IsBehind reports whether a node has a replica that should be in sync, and is not. One that a move is adding does not count.
+func (p *Partition) IsBehind(node int32) bool {
+	return slices.Contains(p.Replicas, node) && !slices.Contains(p.InSync, node) && !slices.Contains(p.Adding, node)
 }
 
 // refusesWrites reports whether too few replicas are in sync for writes with acks=all.

@@ -37,6 +37,9 @@ type Broker struct {
 	Fenced bool        `json:"fenced"`
 	State  BrokerState `json:"state"`
 	Disks  []Disk      `json:"disks"` // its log directories; empty if the broker is fenced or unreachable
+	// Drained and MaintenanceUntil are what an operator intends for the node. Only Gregor's active controller reports them.
+	Drained          bool      `json:"drained,omitempty"`
+	MaintenanceUntil time.Time `json:"maintenance_until,omitzero"`
 	// Health is what is wrong with the broker's data. Only Gregor's nodes report it.
 	Health wire.Health `json:"-"`
 }
@@ -104,7 +107,27 @@ func (c *Client) Cluster(ctx context.Context) (Cluster, error) {
 	if d.Quorum = c.Quorum(ctx); d.Quorum != nil {
 		d.Controller = d.Quorum.Leader // DescribeCluster may name a broker that only forwards requests to the controller
 	}
+	d.addIntents()
 	return d, nil
+}
+
+// addIntents marks the brokers that the active controller has reported as drained or in maintenance.
+func (d *Cluster) addIntents() {
+	reported := map[int32]wire.NodeBalance{}
+	for _, b := range d.Brokers {
+		if b.ID == d.Controller && b.Health.Balance != nil {
+			for _, n := range b.Health.Balance.Nodes {
+				reported[n.Node] = n
+			}
+		}
+	}
+	for i := range d.Brokers {
+		b := &d.Brokers[i]
+		b.Drained = reported[b.ID].Drained
+		if until := reported[b.ID].MaintenanceUntilMs; until > 0 {
+			b.MaintenanceUntil = time.UnixMilli(until).UTC()
+		}
+	}
 }
 
 // Addresses returns the addresses of all brokers, as HOST:PORT.

@@ -136,12 +136,7 @@ func (c *collection) layout(ctx context.Context) error {
 		}
 	}
 	if short && c.Controller >= 0 {
-		moves, _ := c.brokers.Reassignments(ctx)
-		for _, m := range moves {
-			if p := c.Partition(m.Topic, m.Partition); p != nil {
-				p.Moving = true
-			}
-		}
+		c.markMoves(ctx)
 	}
 	return nil
 }
@@ -171,7 +166,7 @@ func (c *collection) addMissingNodes() {
 					return cmp.Compare(n.ID, id)
 				})
 				if !found {
-					c.Nodes = slices.Insert(c.Nodes, i, diagnose.Node{ID: id, State: string(admin.Fenced),
+					c.Nodes = slices.Insert(c.Nodes, i, diagnose.Node{ID: id, State: string(admin.Fenced), Unlisted: true,
 						DiskTotal: diagnose.Unknown, DiskFree: diagnose.Unknown})
 				}
 			}

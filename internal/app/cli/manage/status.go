@@ -34,8 +34,9 @@ critical problem. Warnings, such as a group that is behind or a topic with one r
 
 Exit status: 0 healthy, 1 degraded or another error, 2 usage error, 3 unreachable.
 
-JSON fields: healthy, cluster, controller, brokers (id, host, port, rack, fenced, state, disks, leaders, replicas),
-topics, internal_topics, partitions, leaderless, under_replicated, moving, groups, connectors, bucket (url, failing,
+JSON fields: healthy, cluster, controller, brokers (id, host, port, rack, fenced, state, drained, maintenance_until,
+disks, leaders, replicas),
+topics, internal_topics, partitions, leaderless, under_replicated, moving, moving_by_reason, groups, connectors, bucket (url, failing,
 bytes, objects, lag_bytes, lag_segments, lag_seconds), backup (running, age_seconds), erasures, links (name, from, state,
 topics, stopped, lag, error), problems, warnings, and
 details, which lists the problems and warnings with their causes and remedies.`,
@@ -82,6 +83,7 @@ type clusterStatus struct {
 	Leaderless      int                    `json:"leaderless"`
 	UnderReplicated int                    `json:"under_replicated"`
 	Moving          int                    `json:"moving"` // partitions whose replicas are being moved
+	MovingByReason  map[string]int         `json:"moving_by_reason,omitempty"`
 	Groups          int                    `json:"groups"`
 	Connectors      *int                   `json:"connectors"` // nil if no broker reports them
 	Bucket          *diagnose.Bucket       `json:"bucket,omitempty"`
@@ -109,7 +111,7 @@ func degrades(p diagnose.Problem) bool {
 
 func statusOf(v *monitor.View) clusterStatus {
 	s := clusterStatus{Cluster: v.ID, Controller: v.Controller, Groups: len(v.Groups), Problems: []string{},
-		Warnings: []string{}, Details: v.Found, Bucket: v.Bucket(), Backup: v.Backup()}
+		Warnings: []string{}, Details: v.Found, Bucket: v.Bucket(), Backup: v.Backup(), MovingByReason: movesByReason(v)}
 	erasures, _ := v.Erasures()
 	s.Erasures = erasures.Erasures
 	for _, l := range v.Links() {
@@ -140,7 +142,8 @@ func statusOf(v *monitor.View) clusterStatus {
 			}
 			if p.Moving {
 				s.Moving++
-			} else if p.UnderReplicated() {
+			}
+			if p.UnderReplicated() {
 				s.UnderReplicated++
 			}
 		}
@@ -164,7 +167,7 @@ func writeStatus(w *strings.Builder, s clusterStatus) error {
 	}
 	fmt.Fprintf(w, "topics      %s%s\npartitions  %s\n", command.CountText(int64(s.Topics)), internal, command.CountText(int64(s.Partitions)))
 	if s.Moving > 0 {
-		fmt.Fprintf(w, "moving      %s\n", command.Plural(s.Moving, "partition"))
+		fmt.Fprintf(w, "moving      %s\n", s.movingText())
 	}
 	fmt.Fprintf(w, "groups      %s\n", command.CountText(int64(s.Groups)))
 	if s.Connectors == nil {
@@ -182,7 +185,7 @@ func writeStatus(w *strings.Builder, s clusterStatus) error {
 	w.WriteString("\n")
 	t := command.NewTable("BROKER", "ADDRESS", "STATE", "LEADERS", "REPLICAS", "DISK")
 	for _, b := range s.Brokers {
-		t.Add(strconv.Itoa(int(b.ID)), b.Address(), string(b.State), b.Leaders, b.Replicas, disksText(b.Disks))
+		t.Add(strconv.Itoa(int(b.ID)), b.Address(), brokerStateText(b.Broker), b.Leaders, b.Replicas, disksText(b.Disks))
 	}
 	if err := t.Write(w); err != nil {
 		return err

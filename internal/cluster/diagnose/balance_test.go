@@ -1,0 +1,146 @@
+package diagnose
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+)
+
+// racked returns a cluster with a node for each letter of racks, and one partition. Node 0 is the controller.
+func racked(racks string, replicas ...int32) *Snapshot {
+	s := &Snapshot{Time: healthy().Time}
+	balance := &wire.BalanceStatus{Automatic: true}
+	for id, rack := range racks {
+		s.Nodes = append(s.Nodes, Node{ID: int32(id), State: "serving", Rack: strings.Trim(string(rack), "-")})
+		balance.Nodes = append(balance.Nodes, wire.NodeBalance{Node: int32(id)})
+	}
+	for _, id := range replicas {
+		balance.Nodes[id].Replicas++
+	}
+	s.Nodes[0].Health.Balance = balance
+	s.Topics = []Topic{{Name: "t", MinInSync: 2, Partitions: []Partition{
+		{Leader: replicas[0], Replicas: replicas, InSync: slices.Clone(replicas), Size: 1e6}}}}
+	return s
+}
+
+func (s *Snapshot) stop(ids ...int32) *Snapshot {
+	p := s.Partition("t", 0)
+	for _, id := range ids {
+		s.Node(id).State = "fenced"
+		p.InSync = slices.DeleteFunc(p.InSync, func(other int32) bool { return other == id })
+	}
+	return s
+}
+
+func (s *Snapshot) voting(ids ...int32) *Snapshot {
+	s.Voters = ids
+	return s
+}
+
+func (s *Snapshot) drain(id int32) *Snapshot {
+	s.Balance().Nodes[id].Drained = true
+	return s
+}
+
+func (s *Snapshot) stall(id int32, reason, obstacle string) *Snapshot {
+	s.Balance().Stalls = []wire.Stall{{Node: id, Reason: reason, Obstacle: obstacle, Partitions: 1, Topic: "t"}}
+	return s
+}
+
+// expectOnly checks that a snapshot has one problem of a kind, or none if kind is empty. It returns the problem's text.
+func expectOnly(t *testing.T, s *Snapshot, kind string, parts ...string) string {
+	t.Helper()
+	found := s.Problems()
+	if kind == "" && len(found) == 0 {
+		return ""
+	}
+	if len(found) != 1 || found[0].Kind != kind {
+		t.Fatalf("got %+v, want only %q", found, kind)
+	}
+	check(t, &found[0], parts)
+	return text(&found[0])
+}
+
+func TestLostRackIsOneProblem(t *testing.T) {
+	expectOnly(t, racked("abcabc", 0, 1, 2).stop(2, 5), "rack_down", "critical: Rack c is down", "Nodes 2 and 5", "drain 2 5")
+	expectOnly(t, racked("abcabc", 0, 1, 2).stop(2), "node_down")
+	expectOnly(t, racked("abca", 0, 1, 2).voting(0, 1, 3).stop(2), "node_down")
+}
+
+func TestVotersInOneRack(t *testing.T) {
+	expectOnly(t, racked("abcaa", 0, 1, 2).voting(0, 1, 2, 3, 4), "voters_in_one_rack", "Rack a has 3 of 5 voters", "by itself")
+	expectOnly(t, racked("aba", 0, 1, 2).voting(0, 1, 2), "voters_in_one_rack", "third rack")
+	for _, racks := range []string{"abcaa", "aaa", "---", "aa-"} {
+		expectOnly(t, racked(racks, 0, 1, 2).voting(0, 1, 2), "")
+	}
+}
+
+func TestReplicasInOneRack(t *testing.T) {
+	expectOnly(t, racked("aabc", 0, 1, 2), "replicas_in_one_rack", "acks=all for t-0 (rack a)", "gregor cluster spread")
+	expectOnly(t, racked("aab", 0, 1), "replicas_in_one_rack", "reads and writes for t-0")
+	expectOnly(t, racked("aabb", 0, 1, 2), "")
+	expectOnly(t, racked("aabc", 0, 1, 2).drain(3), "")
+	lenient := racked("aabc", 0, 1, 2)
+	lenient.Topics[0].MinInSync = 1
+	expectOnly(t, lenient, "")
+}
+
+func TestNodeDownFollowsTheRepair(t *testing.T) {
+	s := racked("----", 0, 1, 2).stop(2)
+	node := &s.Balance().Nodes[2]
+	expectOnly(t, s, "node_down", "off, because replica.repair.delay.ms")
+	node.RepairAtMs = s.Time.Add(10 * time.Minute).UnixMilli()
+	expectOnly(t, s, "node_down", "begins in 10 min")
+	node.MaintenanceUntilMs = node.RepairAtMs
+	expectOnly(t, s, "node_down", "critical", "maintenance holds the repair")
+	s.Time = s.Time.Add(time.Hour)
+	expectOnly(t, s, "node_down", "is running, with 1 replica left")
+	s.Balance().Automatic = false
+	expectOnly(t, s, "node_down", "off, because auto.replica.rebalance.enable")
+	expectOnly(t, s.stall(2, "repair", "no_room"), "node_down", "stalled", "(t-0)", "no other node has room")
+	expectOnly(t, racked("---", 0, 1, 2).stop(2), "node_down", "needs another node")
+
+	s = racked("----", 0, 1, 2).stop(3)
+	expectOnly(t, s, "node_down", "critical", "can be removed")
+	expectOnly(t, s.drain(3), "node_down", "warning")
+	expectOnly(t, s.voting(0, 1, 3), "node_down", "critical")
+}
+
+func TestRemovedNodeIsNotRemovedAgain(t *testing.T) {
+	s := racked("----", 0, 1, 2).stop(2)
+	s.Node(2).Unlisted = true
+	if got := expectOnly(t, s, "node_down", "was removed", "cluster drain 2"); strings.Contains(got, "cluster remove") {
+		t.Error(got)
+	}
+}
+
+func TestStalls(t *testing.T) {
+	s := racked("---", 0, 1, 2).drain(2).stall(2, "drain", "too_few_nodes")
+	expectOnly(t, s, "drain_stalled", "Add a node", "cluster undrain 2")
+	s.Topics = nil
+	expectOnly(t, s, "drain_stalled", "1 replica cannot move") // without the name of a hidden topic
+
+	s = racked("----", 0, 1, 2).stall(2, "disk", "pinned")
+	s.Node(2).DiskTotal, s.Node(2).DiskFree = 1e12, 8e10
+	got := expectOnly(t, s, "disk_low", "partition release t", "cluster drain 2", "retention.bytes")
+	if strings.Index(got, "retention.bytes") < strings.Index(got, "cluster drain") {
+		t.Errorf("advice that loses records comes first: %s", got)
+	}
+}
+
+func TestDrainedNodesDoNotCount(t *testing.T) {
+	expectOnly(t, racked("--", 0).drain(1), "")
+	expectOnly(t, racked("---", 0).drain(1), "one_replica", "-r 2")
+}
+
+func TestMoveExcusesOnlyNewReplicas(t *testing.T) {
+	s := racked("----", 0, 1, 2, 3)
+	p := s.Partition("t", 0)
+	p.Moving, p.Adding, p.InSync = true, []int32{3}, []int32{0, 1, 2}
+	expectOnly(t, s, "")
+	p.InSync = []int32{0, 2}
+	expectOnly(t, s, "out_of_sync", "Node 1")
+}

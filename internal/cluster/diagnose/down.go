@@ -1,0 +1,207 @@
+package diagnose
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/cluster/placement"
+)
+
+// This file has the rules about nodes and racks that are down, and about their repair.
+
+func (s *Snapshot) nodeDown(n *Node) *Problem {
+	if n.Up() || s.lostRack(n.Rack) != nil {
+		return nil
+	}
+	if s.IsRemoved(n) {
+		return s.removedWithReplicas(n)
+	}
+	p, nodes := s.nodeProblem("node_down", Critical, n, "is", "down", ""), []*Node{n}
+	if n.State == "fenced" {
+		p.fact("The controller has taken it out of service.")
+	} else {
+		p.fact("It does not answer at %s.", cmp.Or(n.Address, "its address"))
+	}
+	s.explainEffects(p, nodes)
+	if !s.explainAbsence(n, p) {
+		p.remedy(Remedy{Text: "Start the node again. Its log says why it stopped.", Label: "See the nodes", Link: "/nodes"})
+	}
+	s.explainRepair(p, nodes)
+	s.adviseRemoval(p, nodes)
+	return p
+}
+
+// lostRack returns the nodes of a rack if there are several, and all are down. Nodes that cannot simply be started again
+// need advice of their own, so their rack does not count as lost.
+func (s *Snapshot) lostRack(rack string) []*Node {
+	nodes := s.nodesWhere(func(n *Node) bool { return n.Rack == rack })
+	differs := func(n *Node) bool { return n.Up() || n.Displaced || n.Outdated }
+	if rack == "" || len(nodes) < 2 || slices.ContainsFunc(nodes, differs) {
+		return nil
+	}
+	return nodes
+}
+
+// rackDown reports a lost rack once, for the first of its nodes.
+func (s *Snapshot) rackDown(n *Node) *Problem {
+	nodes := s.lostRack(n.Rack)
+	if nodes == nil || nodes[0] != n {
+		return nil
+	}
+	p := s.problem("rack_down/"+n.Rack, Critical, Subject{"cluster", ""}, "Rack "+n.Rack+" is ", "down", "")
+	p.Kind = "rack_down"
+	p.Cause = "Nodes " + Names(idsOf(nodes)) + " are down."
+	s.explainEffects(p, nodes)
+	p.remedy(Remedy{Text: "Check the rack's power and network, and start its nodes again.", Label: "See the nodes", Link: "/nodes"})
+	s.explainRepair(p, nodes)
+	s.adviseRemoval(p, nodes)
+	return p
+}
+
+func (s *Snapshot) removedWithReplicas(n *Node) *Problem {
+	p, nodes := s.nodeProblem("node_down", Critical, n, "was removed, but", "still has replicas", ""), []*Node{n}
+	offline := s.explainEffects(p, nodes)
+	s.explainRepair(p, nodes)
+	drain := Command("cluster", "drain", p.Subject.Name)
+	switch {
+	case offline.partitions > 0:
+		p.remedy(Remedy{Text: "If it still has its data, start it, and move its replicas to other nodes.", Command: drain})
+		p.remedy(s.giveUpRemedy(s.Topic(offline.topics[0]), n))
+	case s.withoutSpareNode(nodes).partitions > 0:
+		p.remedy(Remedy{Text: "Add a node, and then move the replicas there.", Command: drain})
+	default:
+		p.remedy(Remedy{Text: "Replace its replicas now.", Command: drain})
+	}
+	return p
+}
+
+// giveUpRemedy returns the way to make a topic available without the records on a removed node.
+func (s *Snapshot) giveUpRemedy(t *Topic, n *Node) Remedy {
+	remedy := Remedy{Text: "Otherwise, elect a replica that is behind. This loses the newest records.",
+		Command: Command(append([]string{"partition", "elect", "--unclean"}, operands([]string{t.Name})...)...)}
+	if slices.ContainsFunc(t.Partitions, func(p Partition) bool { return slices.Equal(p.Replicas, []int32{n.ID}) }) {
+		remedy.Text = fmt.Sprintf("Otherwise, join an empty node with --node-id %d, and elect it. "+
+			"This gives up the records that only the old one had.", n.ID)
+	}
+	return remedy
+}
+
+// areEmpty reports whether the nodes are known to have no replicas, not even of topics that the user may not see.
+func (s *Snapshot) areEmpty(nodes []*Node) bool {
+	for _, n := range nodes {
+		if b, known := s.NodeBalance(n.ID); !known || b.Replicas > 0 {
+			return false
+		}
+	}
+	// The controller's report can be older than the snapshot's topics.
+	isOne := among(nodes)
+	return s.partitionsWhere(func(_ *Topic, p *Partition) bool { return slices.ContainsFunc(p.Replicas, isOne) }).partitions == 0
+}
+
+// explainEffects adds what the absence of some nodes means for clients. It returns their partitions without a leader.
+func (s *Snapshot) explainEffects(p *Problem, nodes []*Node) (offline affected) {
+	if s.areEmpty(nodes) {
+		p.addCause("It has no replicas left: any that it had were replaced, so it can be removed.")
+		return offline
+	}
+	isDown := among(nodes)
+	here := func(q *Partition) bool {
+		return slices.ContainsFunc(q.Replicas, func(id int32) bool { return isDown(id) && !slices.Contains(q.Adding, id) })
+	}
+	offline = s.partitionsWhere(func(_ *Topic, q *Partition) bool { return here(q) && q.Leader < 0 })
+	refusing := s.partitionsWhere(func(t *Topic, q *Partition) bool { return here(q) && t.refusesWrites(q) })
+	all := s.partitionsWhere(func(_ *Topic, q *Partition) bool { return here(q) })
+	if offline.partitions > 0 {
+		p.addCause(fmt.Sprintf("%v can be neither read nor written.", offline))
+	}
+	if refusing.partitions > 0 {
+		p.addCause(fmt.Sprintf("%v %s writes with acks=all, because too few replicas are in sync.",
+			refusing, Verb(refusing.partitions, "refuses", "refuse")))
+	}
+	switch {
+	case all.partitions == 0:
+		// Brokers leave out the topics that a user may not describe, without saying that they do.
+		p.addCause("None of the topics that you may see has a replica on it.")
+	case offline.partitions+refusing.partitions == 0:
+		p.addCause(fmt.Sprintf("%s %s %s. Other nodes lead them, so clients can still read and write.",
+			Count(all.partitions, "partition"), Verb(all.partitions, "has", "have"),
+			Verb(len(nodes), "one replica fewer", "fewer replicas")))
+	}
+	if s.Partial {
+		p.addCause("Topics that you may not see can be affected.")
+	}
+	return offline
+}
+
+// explainRepair adds what the controller does about the replicas of nodes that are down.
+func (s *Snapshot) explainRepair(p *Problem, nodes []*Node) {
+	if stalls := s.stallsOf(nodes, placement.ForRepair, placement.ForDrain); len(stalls) > 0 {
+		p.addCause("The repair has stalled.")
+		s.explainStalls(p, stalls)
+		return
+	}
+	var first *Node // the one whose repair begins first
+	var firstAt int64
+	replicas := 0
+	for _, n := range nodes {
+		b, _ := s.NodeBalance(n.ID)
+		replicas += b.Replicas
+		if b.Replicas > 0 && (first == nil || b.RepairAtMs < firstAt) {
+			first, firstAt = n, b.RepairAtMs
+		}
+	}
+	if first == nil {
+		return
+	}
+	p.addCause(s.repairState(first, replicas))
+	if crowded := s.withoutSpareNode(nodes); crowded.partitions > 0 {
+		p.addCause(fmt.Sprintf("A repair of %v needs another node.", crowded))
+	}
+}
+
+func (s *Snapshot) repairState(n *Node, replicas int) string {
+	b, _ := s.NodeBalance(n.ID)
+	wait := time.UnixMilli(b.RepairAtMs).Sub(s.Time)
+	switch {
+	case b.Drained:
+		return "Its drain is running, with " + Count(replicas, "replica") + " left."
+	case !s.Balance().Automatic:
+		return "The repair is off, because auto.replica.rebalance.enable is false."
+	case b.RepairAtMs == 0 && (b.Measured || n.State != "fenced"):
+		return "" // the controller still took the node for running when it made its report
+	case b.RepairAtMs == 0:
+		return "The repair is off, because replica.repair.delay.ms is negative."
+	case wait <= 0:
+		return "The repair is running, with " + Count(replicas, "replica") + " left to replace."
+	case b.MaintenanceUntilMs >= b.RepairAtMs:
+		return "Its maintenance holds the repair for another " + Duration(wait) + "."
+	}
+	return "Unless it returns, the repair begins in " + Duration(wait) + "."
+}
+
+// adviseRemoval adds the remedy for nodes that are gone for good.
+//
+// It also lowers the severity if an operator has retired them, and the cluster needs nothing of them. Any other node that
+// is down stays critical, even in maintenance, so that a rolling restart waits for it.
+func (s *Snapshot) adviseRemoval(p *Problem, nodes []*Node) {
+	ids := idsOf(nodes)
+	remove := Command("cluster", "remove", ids[0])
+	for _, id := range ids[1:] {
+		remove += " && " + Command("cluster", "remove", id)
+	}
+	if s.areEmpty(nodes) {
+		p.remedy(Remedy{Text: "If it is gone for good, remove it.", Command: remove})
+		isNeeded := func(n *Node) bool { return !s.isDrained(n) || slices.Contains(s.Voters, n.ID) }
+		if !slices.ContainsFunc(nodes, isNeeded) {
+			p.Severity = Warning
+		}
+		return
+	}
+	text := "If it is gone for good, move its replicas to other nodes, and then remove it."
+	if s.withoutSpareNode(nodes).partitions > 0 {
+		text = "If it is gone for good, add a node, move its replicas to other nodes, and then remove it."
+	}
+	p.remedy(Remedy{Text: text, Command: Command(append([]string{"cluster", "drain"}, ids...)...) + " && " + remove})
+}

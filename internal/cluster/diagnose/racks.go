@@ -1,0 +1,110 @@
+package diagnose
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/gregorhq/gregor/internal/cluster/placement"
+)
+
+// This file has the rules about what the loss of a rack would do.
+
+// racksForQuorum is the least number of racks with which a quorum survives the loss of any one.
+const racksForQuorum = 3
+
+// rackSizes counts the nodes in each rack. As for the planner, a node without a rack is a rack of its own. The result is nil
+// unless there are at least two racks with a name.
+func rackSizes(nodes []*Node) (sizes []int) {
+	named := map[string]int{}
+	for _, n := range nodes {
+		if n.Rack == "" {
+			sizes = append(sizes, 1)
+		} else {
+			named[n.Rack]++
+		}
+	}
+	if len(named) < 2 {
+		return nil
+	}
+	return append(sizes, slices.Sorted(maps.Values(named))...)
+}
+
+// fullestRack returns the rack that has the most of some nodes, and how many it has.
+func (s *Snapshot) fullestRack(ids []int32) (rack string, most int) {
+	counts := map[string]int{}
+	for _, id := range ids {
+		n := s.Node(id)
+		if n == nil || n.Rack == "" {
+			continue
+		}
+		counts[n.Rack]++
+		if counts[n.Rack] > most {
+			rack, most = n.Rack, counts[n.Rack]
+		}
+	}
+	return rack, most
+}
+
+func (s *Snapshot) votersInOneRack() *Problem {
+	racks := len(rackSizes(s.nodesWhere((*Node).Up)))
+	rack, most := s.fullestRack(s.Voters)
+	survives := most == 0 || 2*most < len(s.Voters)
+	rackIsDown := racks < len(rackSizes(s.nodesWhere(func(n *Node) bool { return !n.Unlisted })))
+	hasOtherCause := s.Controller < 0 || s.joiningVoters() != nil || rackIsDown && racks < racksForQuorum
+	if racks == 0 || survives || hasOtherCause {
+		return nil
+	}
+	p := s.problem("voters_in_one_rack", Warning, Subject{"cluster", ""}, "Rack "+rack+" has ",
+		fmt.Sprintf("%d of %s", most, Count(len(s.Voters), "voter")), "")
+	p.Cause = "If that rack fails, the metadata quorum has no majority. No partition can get a new leader then, " +
+		"and writes with acks=all stop."
+	if racks < racksForQuorum {
+		p.addCause("With two racks, no choice of voters avoids that.")
+		p.remedy(Remedy{Text: "Add a node in a third rack. A small one is enough if you drain it, because it then only votes.",
+			Label: "See the nodes", Link: "/nodes"})
+		return p
+	}
+	p.remedy(Remedy{Text: "Gregor normally chooses other voters by itself, if necessary three in place of five. " +
+		"If this lasts, check that all nodes are upgraded and keep up with the quorum.", Command: Command("cluster", "describe")})
+	return p
+}
+
+func (s *Snapshot) replicasInOneRack() *Problem {
+	racks := rackSizes(s.nodesWhere(s.takesReplicas))
+	if racks == nil {
+		return nil
+	}
+	var offline, readOnly []string
+	isDown := func(id int32) bool { return !s.Node(id).Up() }
+	for _, t := range s.Topics {
+		for number, p := range t.Partitions {
+			if p.Moving || slices.ContainsFunc(p.Replicas, isDown) {
+				continue
+			}
+			replicas := len(p.Replicas)
+			rack, most := s.fullestRack(p.Replicas)
+			left, leftAtBest := replicas-most, replicas-placement.PerRack(replicas, racks)
+			switch {
+			case left == 0 && leftAtBest > 0:
+				offline = append(offline, fmt.Sprintf("%s-%d (rack %s)", t.Name, number, rack))
+			case left < t.MinInSync && leftAtBest >= t.MinInSync:
+				readOnly = append(readOnly, fmt.Sprintf("%s-%d (rack %s)", t.Name, number, rack))
+			}
+		}
+	}
+	n := len(offline) + len(readOnly)
+	if n == 0 {
+		return nil
+	}
+	p := s.problem("replicas_in_one_rack", Warning, Subject{"cluster", ""}, Count(n, "partition")+Verb(n, " has ", " have "),
+		"too many replicas in one rack", "")
+	if len(offline) > 0 {
+		p.addCause("The loss of a rack stops reads and writes for " + Names(offline) + ".")
+	}
+	if len(readOnly) > 0 {
+		p.addCause("The loss of a rack stops writes with acks=all for " + Names(readOnly) + ".")
+	}
+	p.remedy(Remedy{Text: "Spread the replicas over the racks.", Command: Command("cluster", "spread")})
+	return p
+}
