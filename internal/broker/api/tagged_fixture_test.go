@@ -164,6 +164,8 @@ func verdict(row api.Tagged, response kmsg.Response) (failure string, again bool
 		return describe(resp.Topics[0].ErrorCode)
 	case *kmsg.CreatePartitionsResponse:
 		return describe(resp.Topics[0].ErrorCode)
+	case *kmsg.AlterPartitionAssignmentsResponse:
+		return describe(resp.ErrorCode)
 	case *kmsg.FetchResponse:
 		return describe(resp.Topics[0].Partitions[0].ErrorCode)
 	}

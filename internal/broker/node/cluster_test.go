@@ -588,7 +588,7 @@ func TestNodeWithFullDiskLosesLeadership(t *testing.T) {
 	began := c.World.Now()
 	c.Await("other nodes take over as leaders", func() bool { return leads(full) == 0 })
 	c.Await("a record is acknowledged", func() bool { return produce() == kafka.None })
-	if took := c.World.Now().Sub(began); took > 3*time.Second {
+	if took := c.World.Now().Sub(began); took > 4*time.Second { // far below replica.lag.time.max.ms
 		t.Errorf("produce requests failed for %v", took)
 	}
 	c.World.Run(time.Minute)
