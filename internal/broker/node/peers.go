@@ -163,7 +163,8 @@ func (n *Node) BrokersAt(a peer.Address) (found []*metadata.Broker) {
 func (d *peerDirectory) Brokers() (all []raft.Broker) {
 	d.node.follower.Image().Brokers(func(b *metadata.Broker) bool {
 		address, _ := d.address(b)
-		all = append(all, raft.Broker{ID: b.RaftID, Node: b.ID, Address: address, Alive: b.Active(), Excluded: b.ExcludedFromQuorum})
+		all = append(all, raft.Broker{ID: b.RaftID, Node: b.ID, Address: address, Rack: b.Rack,
+			Alive: b.Active(), Excluded: b.ExcludedFromQuorum})
 		return true
 	})
 	return all

@@ -35,8 +35,20 @@ type membership struct {
 type candidate struct {
 	id    uint64
 	node  kafka.NodeID
+	rack  string
 	alive bool // registered and serving
 	ready bool // a running member that has nearly caught up
+}
+
+func (b Broker) candidate(ready bool) candidate {
+	return candidate{id: b.ID, node: b.Node, rack: b.Rack, alive: b.Alive, ready: ready}
+}
+
+func idsOf(candidates []candidate) (ids []uint64) {
+	for _, one := range candidates {
+		ids = append(ids, one.id)
+	}
+	return ids
 }
 
 // change is one membership change, as lists of raft ids.
@@ -46,94 +58,82 @@ type change struct {
 
 func (c change) empty() bool { return len(c.learn)+len(c.promote)+len(c.demote)+len(c.remove) == 0 }
 
-// planMembers returns the next membership change. The goal is an odd number of voters, no more than maxVoters. The
+// planMembers returns the next membership change. The goal is the voters that chooseVoters returns. The
 // result depends only on the arguments. self is the raft id of the leader.
 //
 // New brokers become learners first, one at a time, and voters when they are ready. The number of voters is always odd:
 // two voters are worse than one, because losing either stops the quorum. Unregistered members are removed.
 // Registered members that are not needed as voters stay as learners, up to maxVoters members in total.
-func planMembers(m members, self uint64, all []candidate, maxVoters int) (c change) {
-	byID := map[uint64]candidate{}
-	for _, one := range all {
-		byID[one.id] = one
+func planMembers(m members, self uint64, all []candidate, maxVoters int) change {
+	if !slices.Contains(idsOf(all), self) {
+		all = append(slices.Clone(all), candidate{id: self, ready: true})
 	}
 	current := slices.Concat(m.voters, m.learners)
-	remaining := slices.DeleteFunc(slices.Clone(current), func(id uint64) bool {
-		_, registered := byID[id]
-		return !registered && id != self
-	})
-	joining := slices.DeleteFunc(slices.Clone(all), func(one candidate) bool {
-		return !one.alive || slices.Contains(current, one.id)
-	})
+	var remaining, joining []candidate
+	for _, one := range all {
+		if slices.Contains(current, one.id) {
+			remaining = append(remaining, one)
+		} else if one.alive {
+			joining = append(joining, one)
+		}
+	}
+	chosen := chooseVoters(m, self, all, maxVoters)
+	for _, one := range chosen {
+		if !slices.Contains(current, one.id) {
+			return change{learn: []uint64{one.id}}
+		}
+	}
 	if len(remaining) < maxVoters && len(joining) > 0 {
 		first := slices.MinFunc(joining, func(a, b candidate) int { return cmp.Compare(a.node, b.node) })
 		return change{learn: []uint64{first.id}}
 	}
-	voters := chooseVoters(m, self, remaining, byID, voterCount(len(remaining), maxVoters))
-	if voters == nil {
-		voters = m.voters
+	// The quorum does not shrink to one voter only because a learner is down.
+	awaitsLearner := len(chosen) == 1 && voterCount(len(remaining), maxVoters) > 1
+	voters := m.voters
+	if m.canSwitchTo(chosen) && !awaitsLearner {
+		voters = idsOf(chosen)
 	}
+	return m.changeTo(voters, idsOf(chosen), idsOf(remaining), maxVoters)
+}
+
+// canSwitchTo reports whether all new voters are ready, and a majority of all voters.
+func (m members) canSwitchTo(voters []candidate) bool {
+	ready := 0
+	for _, one := range voters {
+		if one.ready {
+			ready++
+		} else if !slices.Contains(m.voters, one.id) {
+			return false
+		}
+	}
+	return 2*ready > len(voters)
+}
+
+// changeTo returns the change after which the given members vote. The chosen members stay in any case, and other
+// registered ones while there are fewer than maxVoters.
+func (m members) changeTo(voters, chosen, registered []uint64, maxVoters int) (c change) {
 	spare := maxVoters
-	for _, id := range voters {
-		if slices.Contains(remaining, id) {
+	for _, id := range registered {
+		if slices.Contains(voters, id) || slices.Contains(chosen, id) {
 			spare--
 		}
 	}
-	for _, id := range current {
-		registered := slices.Contains(remaining, id)
+	for _, id := range slices.Concat(m.voters, m.learners) {
 		votes, voted := slices.Contains(voters, id), slices.Contains(m.voters, id)
 		switch {
 		case votes && !voted:
 			c.promote = append(c.promote, id)
-		case !votes && registered && spare > 0:
+		case votes || slices.Contains(chosen, id):
+		case slices.Contains(registered, id) && spare > 0:
 			spare--
 			if voted {
 				c.demote = append(c.demote, id)
 			}
-		case !votes:
+		default:
 			c.remove = append(c.remove, id)
 		}
 	}
 	return c
-}
-
-// chooseVoters returns count voters from the remaining members: the leader first, then current voters, then learners
-// that are ready. It returns nil if there are not enough, or if fewer than a majority of them would be ready.
-func chooseVoters(m members, self uint64, remaining []uint64, byID map[uint64]candidate, count int) []uint64 {
-	const unfit = 4
-	rank := func(id uint64) int {
-		switch votes := slices.Contains(m.voters, id); {
-		case id == self:
-			return 0
-		case votes && byID[id].ready:
-			return 1
-		case votes:
-			return 2
-		case byID[id].ready && byID[id].alive:
-			return 3
-		}
-		return unfit
-	}
-	sorted := slices.Clone(remaining)
-	slices.SortStableFunc(sorted, func(a, b uint64) int {
-		return cmp.Or(cmp.Compare(rank(a), rank(b)), cmp.Compare(byID[a].node, byID[b].node))
-	})
-	if len(sorted) < count {
-		return nil
-	}
-	voters, ready := sorted[:count], 0
-	for _, id := range voters {
-		if rank(id) == unfit {
-			return nil
-		}
-		if id == self || byID[id].ready {
-			ready++
-		}
-	}
-	if 2*ready <= count {
-		return nil
-	}
-	return slices.Sorted(slices.Values(voters))
 }
 
 // settledVoter reports whether a member votes, and its promotion is complete. Until raft has left a joint configuration,
@@ -142,26 +142,31 @@ func (m members) settledVoter(id uint64) bool {
 	return slices.Contains(m.voters, id) && (len(m.outgoing) == 0 || slices.Contains(m.outgoing, id))
 }
 
-// joiningVoters returns the running brokers that do not vote, if planMembers is going to add voters from among them.
-func joiningVoters(m members, brokers []Broker, maxVoters int) (joining []kafka.NodeID) {
+// joiningVoters returns the running brokers that planMembers is going to make voters, if the quorum has too few.
+func joiningVoters(m members, self uint64, brokers []Broker, maxVoters int) (joining []kafka.NodeID) {
+	var all []candidate
 	voters := 0
 	for _, b := range brokers {
-		switch {
-		case b.ID == 0 || b.Excluded:
-		case m.settledVoter(b.ID):
+		if b.ID == 0 || b.Excluded {
+			continue
+		}
+		all = append(all, b.candidate(b.Alive))
+		if m.settledVoter(b.ID) {
 			voters++
-		case b.Alive:
-			joining = append(joining, b.Node)
 		}
 	}
-	if voters >= voterCount(voters+len(joining), maxVoters) {
+	chosen := chooseVoters(m, self, all, maxVoters)
+	if voters >= len(chosen) {
 		return nil
 	}
+	for _, one := range chosen {
+		if one.alive && !m.settledVoter(one.id) {
+			joining = append(joining, one.node)
+		}
+	}
+	slices.Sort(joining)
 	return joining
 }
-
-// voterCount returns how many of the given number of nodes should vote.
-func voterCount(nodes, maxVoters int) int { return (min(nodes, maxVoters)+1)/2*2 - 1 }
 
 // maintain proposes the next membership change, if this node leads and no other change is in progress. A leader
 // that an operator has excluded from the quorum transfers its leadership instead.
@@ -226,7 +231,7 @@ func (m *membership) candidates(brokers []Broker, s quorumState) []candidate {
 			continue
 		}
 		if b.ID == m.core.id {
-			all = append(all, candidate{b.ID, b.Node, b.Alive, true})
+			all = append(all, b.candidate(true))
 			continue
 		}
 		p := found[b.ID]                                           // match is 0 if the broker is not a member
@@ -238,7 +243,7 @@ func (m *membership) candidates(brokers []Broker, s quorumState) []candidate {
 		// A member with no entries is not ready, however short the log is: it may be waiting for a snapshot that the
 		// leader has no space to write.
 		ready := now.Sub(p.heard) < heardTimeout && p.match > 0 && p.match+maxLearnerLag >= s.last
-		all = append(all, candidate{b.ID, b.Node, b.Alive, ready})
+		all = append(all, b.candidate(ready))
 	}
 	return all
 }

@@ -73,14 +73,14 @@ func TestPlanMembersKeepsOddNumberOfVoters(t *testing.T) {
 	for seed := range seeds(500) {
 		random := rand.New(rand.NewPCG(seed, 9))
 		m, most := members{voters: []uint64{1}}, 1+2*random.IntN(3)
-		nodes := map[uint64]candidate{1: {1, 1, true, true}}
+		nodes := map[uint64]candidate{1: {1, 1, "", true, true}}
 		for range 60 {
 			id := uint64(2 + random.IntN(6))
 			switch random.IntN(4) {
 			case 0:
 				delete(nodes, id)
 			case 1:
-				nodes[id] = candidate{id, kafka.NodeID(id), random.IntN(4) > 0, random.IntN(3) > 0}
+				nodes[id] = candidate{id, kafka.NodeID(id), "", random.IntN(4) > 0, random.IntN(3) > 0}
 			}
 			var all []candidate
 			for id := uint64(1); id < 8; id++ {

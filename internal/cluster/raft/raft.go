@@ -51,8 +51,9 @@ type Broker struct {
 	ID       uint64 // its raft id; 0 if it has none
 	Node     kafka.NodeID
 	Address  peer.Address
-	Alive    bool // neither fenced nor shutting down
-	Excluded bool // an operator has excluded it from the quorum
+	Rack     string // empty for none
+	Alive    bool   // neither fenced nor shutting down
+	Excluded bool   // an operator has excluded it from the quorum
 }
 
 // Claim describes the member that another node expects at this node's address.

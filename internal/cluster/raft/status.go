@@ -72,7 +72,7 @@ func (n *Node) Status() Status {
 		brokers := n.peers.directory.Brokers()
 		s.Displaced = n.peers.displacedNodes(brokers)
 		if q.leads {
-			s.Joining = joiningVoters(q.members, brokers, n.membership.maxVoters)
+			s.Joining = joiningVoters(q.members, n.identity.raft, brokers, n.membership.maxVoters)
 		}
 	}
 	return s
@@ -85,16 +85,18 @@ func (n *Node) AwaitsVote() bool {
 	if n.peers.directory == nil {
 		return false
 	}
-	eligible, self := 0, false
+	var eligible []candidate
 	for _, b := range n.peers.directory.Brokers() {
 		if !b.Alive {
 			return false
 		}
 		if b.ID != 0 && !b.Excluded {
-			eligible, self = eligible+1, self || b.ID == n.identity.raft
+			eligible = append(eligible, b.candidate(true))
 		}
 	}
-	return self && eligible%2 == 1 && eligible <= n.membership.maxVoters && !n.core.state().members.settledVoter(n.identity.raft)
+	self := n.identity.raft
+	allVote := len(spreadVoters(eligible, n.membership.maxVoters)) == len(eligible)
+	return allVote && slices.Contains(idsOf(eligible), self) && !n.core.state().members.settledVoter(self)
 }
 
 // SoleVoter reports whether this node is the only voter, as far as it knows.
