@@ -10,6 +10,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/base/vfs"
+	"github.com/gregorhq/gregor/internal/base/vfs/device"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
@@ -66,6 +67,7 @@ func OpenDirectories(rt loop.Runtime, fs vfs.FS, paths []string, config Director
 		return nil, err
 	}
 	for _, d := range s.all {
+		d.device = device.Of(fs, path.Join(d.path, metaFile))
 		d.flusher.maxLogs = max(d.flusher.maxLogs/len(s.all), 1)
 	}
 	return s, nil
@@ -292,7 +294,7 @@ func (s *Directories) createLogs(group []*Opening) {
 	}
 }
 
-// distribute assigns each new log to the directory with the fewest logs, preferring those that are not full. It uses a
+// distribute assigns each new log to the directory with the fewest logs, preferring those that have room. It uses a
 // cordoned directory only if no other is online: the controller has assigned the replica, so the log has to exist.
 func (s *Directories) distribute(group []*Opening) map[*Directory][]*Opening {
 	candidates := s.Online()
@@ -302,6 +304,7 @@ func (s *Directories) distribute(group []*Opening) map[*Directory][]*Opening {
 	if roomy := slices.DeleteFunc(slices.Clone(candidates), (*Directory).LowOnSpace); len(roomy) > 0 {
 		candidates = roomy
 	}
+	candidates = withMostRoom(candidates)
 	if len(candidates) == 0 { // opening the logs reports the failure
 		candidates = s.all[:1]
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/base/memory"
 	"github.com/gregorhq/gregor/internal/base/vfs"
+	"github.com/gregorhq/gregor/internal/base/vfs/device"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
@@ -68,6 +69,7 @@ type Directory struct {
 	runtime loop.Runtime
 	fs      vfs.FS
 	path    string
+	device  device.ID // set by OpenDirectories
 	logger  *slog.Logger
 	// essential is fs for the writes that lead out of a full disk. They use the reserve.
 	essential vfs.FS

@@ -1,0 +1,5 @@
+//go:build !unix
+
+package device
+
+func ofDescriptor(uintptr) ID { return Unknown }
