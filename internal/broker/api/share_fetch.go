@@ -81,7 +81,7 @@ func answerShareFetch(a *API, r *request, resp *share.Response, limit quota.Quot
 		}
 		if size > before {
 			if t := a.Replicas.TopicByID(p.Topic); t != nil {
-				t.Traffic.BytesOut.Add(int64(size - before))
+				t.CountShared(p.Number, size-before)
 			}
 		}
 		code = cmp.Or(code, p.Fetch.Code, p.Acknowledge.Code)

@@ -29,6 +29,7 @@ type FetchPartition struct {
 
 	partition   *Partition // nil if this node has no replica; unavailable then holds the error
 	unavailable kafka.ErrorCode
+	fromLeader  bool // this node led the partition at the last read
 }
 
 // FetchRequest is one fetch request (KIP-74, KIP-227, KIP-392). The exported fields describe the request; the caller
@@ -75,7 +76,8 @@ type FetchRequest struct {
 	timedOut  atomic.Bool
 	copied    int  // bytes of records that have been read into memory
 	timed     bool // a consumer reads a topic with timed delivery; set before the request is parked
-	throttled bool // records are available, but the follower must wait because of the replication quota
+	// throttled is how long a follower must wait for records that are available, because of a rate limit; else 0.
+	throttled time.Duration
 	// newWatermark is set if a follower lacks the latest high watermark, and hurried once its wait has been shortened
 	// because of that.
 	newWatermark, hurried bool
@@ -200,7 +202,7 @@ func (m *Manager) Fetch(r *FetchRequest, done func(*FetchResponse)) {
 // read reads every partition, and reports whether the response should be sent without waiting for more.
 func (r *FetchRequest) read() (complete bool) {
 	r.dropResults()
-	r.throttled, r.beyondEnd, r.copied = false, false, 0
+	r.throttled, r.beyondEnd, r.copied = 0, false, 0
 	if len(r.reading) == 0 {
 		return true
 	}
@@ -279,10 +281,20 @@ func (r *FetchRequest) count() {
 		}
 		if result.Records.Size > 0 && r.Follower == nil {
 			p.traffic.BytesOut.Add(int64(result.Size()))
+			if r.reading[i].fromLeader {
+				p.clientBytes.Add(int64(result.Size()))
+			}
 		}
 	}
 	if r.Follower != nil {
 		m.Stats.BytesToFollowers.Add(int64(bytes))
+	}
+}
+
+// throttle makes a parked request end after d at the latest.
+func (r *FetchRequest) throttle(d time.Duration) {
+	if r.throttled == 0 || d < r.throttled {
+		r.throttled = d
 	}
 }
 
@@ -294,8 +306,8 @@ func (r *FetchRequest) park() {
 		}
 	}
 	wait := r.MaxWait
-	if r.throttled {
-		wait = min(wait, throttlePause)
+	if r.throttled > 0 {
+		wait = min(wait, r.throttled)
 	}
 	r.stopTimer = r.manager.after(wait, r.Cancel)
 	r.readAgain(1) // records may have arrived between the first read and parking
@@ -420,6 +432,7 @@ func (p *Partition) read(r *FetchRequest, want *FetchPartition, result *wire.Fet
 		}
 		return
 	}
+	want.fromLeader = !follows
 	if follows && p.manager.remote != nil {
 		defer func() { // this node may not know yet that the leader has moved the records to the bucket
 			if want.Offset < p.log.Load().LogStart() && r.Follower == nil {

@@ -43,7 +43,7 @@ type fetcher struct {
 	sent    int             // the number of requests so far
 	pending []*pendingFetch // requests in flight, oldest first
 	urgent  bool            // a partition was added or its delay is over: send a request even if one is in flight
-	waking  bool            // a timer will send a request for delayed partitions
+	wakeAt  time.Time       // when a timer will send a request for delayed partitions; zero for never
 	paused  bool
 	closed  bool
 }
@@ -57,6 +57,7 @@ type fetchedPartition struct {
 	inSession bool
 	notBefore time.Time // the partition is not fetched before this time
 	watermark int64     // the high watermark that the leader last reported; -1 for none
+	pace      pace
 }
 
 // pendingFetch is a request in flight.
@@ -161,8 +162,8 @@ func (f *fetcher) request() *kmsg.FetchRequest {
 	fetched := 0
 	for _, q := range f.partitions {
 		at, ok := q.partition.logState(f.leader)
-		if ok && !now.Before(q.notBefore) && q.partition.mustThrottle(at.offset, q.watermark, now) {
-			q.notBefore = now.Add(throttlePause)
+		if ok && !now.Before(q.notBefore) {
+			q.notBefore = now.Add(q.throttle(at, now))
 		}
 		if !ok || now.Before(q.notBefore) {
 			if ok && (earliest.IsZero() || q.notBefore.Before(earliest)) {
@@ -178,7 +179,7 @@ func (f *fetcher) request() *kmsg.FetchRequest {
 		}
 	}
 	if !earliest.IsZero() {
-		f.wakeIn(earliest.Sub(now))
+		f.wake(earliest, now)
 	}
 	if fetched == 0 {
 		return nil // f.forgotten is kept for the next request
@@ -189,15 +190,25 @@ func (f *fetcher) request() *kmsg.FetchRequest {
 	return r
 }
 
-// wakeIn sends a request after d, for partitions that have to wait until then.
-func (f *fetcher) wakeIn(d time.Duration) {
-	if f.waking {
+// throttle returns how long the partition has to wait because of a rate limit.
+func (q *fetchedPartition) throttle(at logState, now time.Time) time.Duration {
+	if q.partition.mustThrottle(at.offset, q.watermark, now) {
+		return throttlePause
+	}
+	return q.pace.wait(&q.partition.manager.movesReceived, at.moveRate, at.offset, q.watermark, now)
+}
+
+// wake sends a request at the given time, for partitions that have to wait until then.
+func (f *fetcher) wake(at, now time.Time) {
+	if !f.wakeAt.IsZero() && !at.Before(f.wakeAt) {
 		return
 	}
-	f.waking = true
-	f.loop.After(d, func() {
-		f.waking, f.urgent = false, true
-		f.fetch()
+	f.wakeAt = at
+	f.loop.After(at.Sub(now), func() {
+		if f.wakeAt.Equal(at) { // otherwise, an earlier timer has replaced this one
+			f.wakeAt, f.urgent = time.Time{}, true
+			f.fetch()
+		}
 	})
 }
 
@@ -271,8 +282,12 @@ func (f *fetcher) answered(sent *pendingFetch, response kmsg.Response, err error
 				f.manager.received.charge(now, len(p.RecordBatches), q.partition.Settings().Throttle.FollowerRate)
 			}
 			q.watermark = p.HighWatermark
-			if q.partition.applyFetched(f.leader, q.requested, p) == fetchFailed {
+			outcome := q.partition.applyFetched(f.leader, q.requested, p)
+			if outcome == fetchFailed {
 				q.notBefore = now.Add(fetchRetryDelay)
+			}
+			if log := q.partition.Log(); log != nil && outcome == fetchApplied {
+				q.pace.copied(&f.manager.movesReceived, len(p.RecordBatches), log.End()-q.requested.offset, now)
 			}
 		}
 	}

@@ -23,22 +23,29 @@ func (p *Partition) readForFollower(r *FetchRequest, want *FetchPartition, resul
 	p.mu.Lock()
 	log, code := p.admit(r, want, result)
 	if code == kafka.None && result.DivergingEpoch < 0 {
-		p.lead.fetched(r.Follower.ID, r.Follower.Epoch, want.Offset, want.Durable, want.LogStart, log.End(), p.manager.rt.Now())
+		now := p.manager.rt.Now()
+		p.lead.fetched(r.Follower.ID, r.Follower.Epoch, want.Offset, want.Durable, want.LogStart, log.End(), now)
 		p.completeDeletions(done)
 		p.advance(log, done)
 		p.propose(done)
 		watermark := p.watermark.Load()
 		result.HighWatermark, result.LastStableOffset = watermark, watermark
+		pace := &p.lead.follower(r.Follower.ID).pace
+		wait := pace.wait(&p.manager.movesSent, p.moveRate(r.Follower.ID), want.Offset, watermark, now)
 		switch end := log.End(); {
 		case want.Offset >= end || maxBytes == 0 && !atLeastOne:
 		case p.throttles(r.Follower.ID):
-			r.throttled = true
+			r.throttle(throttlePause)
+		case wait > 0:
+			r.throttle(wait)
 		case p.lead.repeatsFetch(r.Follower.ID, want.Offset) && log.VerifyBatch(want.Offset) != nil:
 			// The records on this node's disk are damaged. Another replica will take over as the leader.
 			result.Error = kafka.KafkaStorageError
 		default:
+			maxBytes, atLeastOne = pace.step(maxBytes, atLeastOne)
 			next := p.sendRange(r, log, want, result, maxBytes, end, atLeastOne)
 			p.lead.sent(r.Follower.ID, next)
+			pace.copied(&p.manager.movesSent, result.Size(), next-want.Offset, now)
 		}
 	}
 	p.mu.Unlock()
@@ -82,6 +89,7 @@ type logState struct {
 	logStart  int64
 	watermark int64
 	durable   int64
+	moveRate  int64 // see Partition.moveRate; not sent
 }
 
 // logState returns the state of the log for the next fetch from a leader. ok is false if this node does not follow that
@@ -94,7 +102,7 @@ func (p *Partition) logState(leader kafka.NodeID) (state logState, ok bool) {
 		return logState{}, false
 	}
 	return logState{epoch: p.leaderEpoch, offset: log.End(), lastEpoch: log.LatestEpoch(), logStart: p.savedStart,
-		watermark: p.watermark.Load(), durable: log.Durable()}, true
+		watermark: p.watermark.Load(), durable: log.Durable(), moveRate: p.moveRate(p.manager.node)}, true
 }
 
 // follows reports whether this node follows a leader. The partition's lock is held.

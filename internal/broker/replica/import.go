@@ -54,6 +54,7 @@ func (p *Partition) appendImported(log *storage.Log, batches []record.Batch, don
 		b.SetLeaderEpoch(p.leaderEpoch)
 		p.traffic.BatchesIn.Add(1)
 		p.traffic.RecordsIn.Add(int64(b.Count()))
+		p.clientBytes.Add(int64(len(b)))
 		p.traffic.BytesIn.Add(int64(len(b)))
 	}
 	err := log.AppendAsFollower(p.manager.now(), batches)

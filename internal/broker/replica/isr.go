@@ -44,6 +44,7 @@ type follower struct {
 
 	sentFrom int64 // the first offset in the last response; -1 for none
 	repeats  int   // how many times it has refetched that offset
+	pace     pace
 
 	blocking      time.Time // when it became the only follower holding back the high watermark; else zero
 	rejoinBackoff time.Duration

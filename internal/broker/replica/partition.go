@@ -28,6 +28,8 @@ type Partition struct {
 	compactionHold atomic.Pointer[compactionHold] // may be nil
 	indexer        *indexer.Replica
 	eraser         *eraser.Replica
+	// clientBytes counts what clients have written to this replica, and read from it while it was the leader.
+	clientBytes atomic.Int64
 
 	mu          sync.Mutex
 	role        role
@@ -372,6 +374,7 @@ func (p *Partition) appended(s *Staged, log *storage.Log, logStart int64, done *
 		stats := p.traffic
 		stats.BatchesIn.Add(1)
 		stats.RecordsIn.Add(int64(s.Batch.Count()))
+		p.clientBytes.Add(int64(len(s.Batch)))
 		stats.BytesIn.Add(int64(len(s.Batch)))
 	}
 	if s.request.Acks != -1 || s.LastOffset < p.watermark.Load() {

@@ -167,6 +167,8 @@ type Manager struct {
 	lag               lag
 	fetching          Fetching
 	sent, received    *limiter // bytes of throttled replicas: sent to followers, and fetched from leaders
+	movesSent         moveBudget
+	movesReceived     moveBudget
 	proposals         *proposals
 	logStarts         *logStarts
 	mover             *mover

@@ -69,6 +69,7 @@ func SettingsFrom(l config.Layers) Settings {
 			Leader:       ParseReplicaSet(l.TopicList("leader.replication.throttled.replicas")),
 			Follower:     ParseReplicaSet(l.TopicList("follower.replication.throttled.replicas")),
 			LeaderRate:   l.Int("leader.replication.throttled.rate"),
+			MoveRate:     l.Int("replica.move.bytes.per.second"),
 			FollowerRate: l.Int("follower.replication.throttled.rate"),
 		}}
 }

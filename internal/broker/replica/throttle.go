@@ -23,6 +23,8 @@ type Throttle struct {
 	// LeaderRate and FollowerRate are leader.replication.throttled.rate and follower.replication.throttled.rate, in
 	// bytes per second.
 	LeaderRate, FollowerRate int64
+	// MoveRate is replica.move.bytes.per.second; see pace.go. Only a positive value sets a limit.
+	MoveRate int64
 }
 
 // ReplicaSet is a set of replicas, written in configs as "*" for all, or a list of PARTITION:BROKER.
