@@ -198,3 +198,21 @@ groups:
           console: >-
             http://{{ printf "gregor_build_info{job=%q}" $labels.job | query | first | label "instance"
             }}/links/{{ $labels.link }}
+      - alert: GregorMovesStalled
+        expr: max by (job, reason) (gregor_cluster_stalled_partitions) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Replicas that should leave a node cannot move ({{ $labels.reason }})."
+          console: >-
+            http://{{ printf "gregor_build_info{job=%q}" $labels.job | query | first | label "instance"
+            }}/
+      - alert: GregorRackAtRisk
+        expr: max by (job, kind) (gregor_problems{kind=~"voters_in_one_rack|replicas_in_one_rack"}) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The loss of one rack would stop clients."
+          console: >-
+            http://{{ printf "gregor_build_info{job=%q}" $labels.job | query | first | label "instance"
+            }}/

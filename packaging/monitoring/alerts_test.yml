@@ -50,3 +50,25 @@ tests:
             exp_annotations:
               summary: The link slow is behind and falling further.
               console: http://a:9464/links/slow
+  - interval: 1m
+    input_series:
+      - {series: 'gregor_build_info{job="shop",instance="a:9464"}', values: 1x70}
+      - {series: 'gregor_cluster_stalled_partitions{job="shop",reason="repair"}', values: 3x70}
+      - {series: 'gregor_cluster_stalled_partitions{job="shop",reason="drain"}', values: 0x70}
+      - {series: 'gregor_problems{job="shop",kind="voters_in_one_rack"}', values: 1x70}
+      - {series: 'gregor_problems{job="shop",kind="one_replica"}', values: 1x70}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: GregorMovesStalled
+        exp_alerts:
+          - exp_labels: {job: shop, reason: repair, severity: warning}
+            exp_annotations:
+              summary: Replicas that should leave a node cannot move (repair).
+              console: http://a:9464/
+      - eval_time: 65m
+        alertname: GregorRackAtRisk
+        exp_alerts:
+          - exp_labels: {job: shop, kind: voters_in_one_rack, severity: warning}
+            exp_annotations:
+              summary: The loss of one rack would stop clients.
+              console: http://a:9464/

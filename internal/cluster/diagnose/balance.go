@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -103,21 +104,22 @@ var obstacleTexts = map[placement.Obstacle]struct{ cause, remedy string }{
 		"Check the network. So many nodes rarely fail at once."},
 }
 
+// ObstacleText says why a replica cannot move, in words that follow "because".
+func ObstacleText(o placement.Obstacle) string {
+	return cmp.Or(obstacleTexts[o].cause, "the controller reports "+string(o))
+}
+
 // explainStalls adds the causes and the remedies of stalls to a problem.
 func (s *Snapshot) explainStalls(p *Problem, stalls []wire.Stall) {
 	for _, stall := range stalls {
 		obstacle := placement.Obstacle(stall.Obstacle)
-		texts, known := obstacleTexts[obstacle]
-		if !known {
-			texts.cause = "the controller reports " + stall.Obstacle
-		}
 		example, topic := "", "TOPIC"
 		if s.Topic(stall.Topic) != nil { // the user may not be allowed to see it
 			example = fmt.Sprintf(" (%s%s-%d)", Verb(stall.Partitions, "", "such as "), stall.Topic, stall.Partition)
 			topic = stall.Topic
 		}
-		p.addCause(fmt.Sprintf("%s%s cannot move, because %s.", Count(stall.Partitions, "replica"), example, texts.cause))
-		remedy := Remedy{Text: texts.remedy}
+		p.addCause(fmt.Sprintf("%s%s cannot move, because %s.", Count(stall.Partitions, "replica"), example, ObstacleText(obstacle)))
+		remedy := Remedy{Text: obstacleTexts[obstacle].remedy}
 		if obstacle == placement.Pinned {
 			remedy.Command = Command(append([]string{"partition", "release"}, operands([]string{topic})...)...)
 		}

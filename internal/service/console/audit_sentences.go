@@ -10,6 +10,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // auditVerbs maps requests to the phrases that describe them in an audit entry.
@@ -61,6 +62,9 @@ func (l *auditLine) change() (c loggedChange) {
 
 // deed describes a change in words, such as "created orders".
 func (l *auditLine) deed() string {
+	if deed := l.placementDeed(); deed != "" {
+		return deed
+	}
 	var change any
 	_ = json.Unmarshal(l.Data.Change, &change) // if this fails, the sentence names no resources
 	names := slices.Compact(namesIn(change, false))
@@ -97,6 +101,45 @@ func (l *auditLine) deed() string {
 		verb += " node"
 	}
 	return verb + " " + cmp.Or(diagnose.Names(names), "the cluster")
+}
+
+// loggedPlacement is a logged wire.PlacementCommand.
+type loggedPlacement struct {
+	Placement wire.PlacementAction
+	Nodes     []int32
+	Topics    []string
+	ForMs     int64
+	Requested *loggedPlacement // in place of the other fields, if the outcome is unknown
+}
+
+var placementVerbs = map[wire.PlacementAction]struct{ done, asked string }{
+	wire.DrainNodes:        {"drained", "drain"},
+	wire.UndrainNodes:      {"undid the drain of", "undo the drain of"},
+	wire.BeginMaintenance:  {"began the maintenance of", "begin the maintenance of"},
+	wire.EndMaintenance:    {"ended the maintenance of", "end the maintenance of"},
+	wire.ReleasePartitions: {"let the cluster move the replicas of", "let the cluster move the replicas of"},
+}
+
+// placementDeed describes a wire.PlacementCommand. It returns "" for any other change.
+func (l *auditLine) placementDeed() string {
+	var c loggedPlacement
+	_ = json.Unmarshal(l.Data.Change, &c) // other changes have other shapes
+	verb := placementVerbs[c.Placement].done
+	if c.Requested != nil {
+		c = *c.Requested
+		verb = "asked to " + placementVerbs[c.Placement].asked
+	}
+	if _, known := placementVerbs[c.Placement]; !known {
+		return ""
+	}
+	if c.Placement == wire.ReleasePartitions {
+		return verb + " " + cmp.Or(diagnose.Names(c.Topics), "all topics")
+	}
+	deed := verb + diagnose.Verb(len(c.Nodes), " node ", " nodes ") + diagnose.Names(idTexts(c.Nodes))
+	if c.Placement == wire.BeginMaintenance {
+		deed += " for " + diagnose.Duration(time.Duration(c.ForMs)*time.Millisecond)
+	}
+	return deed
 }
 
 func (c loggedChange) roleDeed() string {

@@ -2,10 +2,12 @@ package console
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/security/auth"
@@ -18,7 +20,7 @@ func (c *call) nodes() (Nodes, error) {
 	if err != nil {
 		return Nodes{}, err
 	}
-	all := Nodes{Items: nodesOf(v), Leaders: leadersOf(v), Summary: v.Resilience(), OneReplica: withOneReplica(v)}
+	all := Nodes{Items: nodesOf(v), Leaders: leadersOf(v), Summary: v.Resilience(), OneReplica: withOneReplica(v), Moves: movesOf(v)}
 	down, behind := 0, 0
 	for _, n := range all.Items {
 		down, behind = down+count(n.State != string(admin.Serving)), behind+count(n.OutOfSync > 0)
@@ -47,8 +49,9 @@ func (c *call) nodes() (Nodes, error) {
 
 // withOneReplica returns the value of Nodes.OneReplica. Internal topics come last.
 func withOneReplica(v *monitor.View) []string {
+	several := v.StayingNodes() > 1
 	topics := keep(v.Topics, func(t *diagnose.Topic) bool {
-		return len(v.Nodes) > 1 && slices.ContainsFunc(t.Partitions, func(p diagnose.Partition) bool { return len(p.Replicas) == 1 })
+		return several && slices.ContainsFunc(t.Partitions, func(p diagnose.Partition) bool { return len(p.Replicas) == 1 })
 	})
 	slices.SortStableFunc(topics, func(a, b diagnose.Topic) int { return count(a.Internal) - count(b.Internal) })
 	return convert(topics[:min(len(topics), 20)], func(t *diagnose.Topic) string { return t.Name })
@@ -65,9 +68,15 @@ func nodesOf(v *monitor.View) []Node {
 			for _, id := range p.Replicas {
 				if n := byID[id]; n != nil {
 					n.Replicas, n.Leaders, n.Size = n.Replicas+1, n.Leaders+count(p.Leader == id), n.Size+p.Size
-					n.OutOfSync += count(!slices.Contains(p.InSync, id))
+					n.OutOfSync += count(p.IsBehind(id))
 				}
 			}
+		}
+	}
+	for i := range nodes {
+		// The sum above counts a replica that is still being copied with its final size.
+		if reported, _ := v.NodeBalance(nodes[i].ID); reported.Measured && v.Balance().Moving > 0 && !v.Partial {
+			nodes[i].Size = reported.Bytes
 		}
 	}
 	return nodes
@@ -77,6 +86,11 @@ func nodeOf(v *monitor.View, n *diagnose.Node) Node {
 	node := Node{ID: n.ID, Name: fmt.Sprint("node ", n.ID), Address: n.Address, Rack: n.Rack, State: n.State,
 		Controller: n.ID == v.Controller, Version: n.Version, DiskFullAt: knownTime(n.DiskFullAt),
 		CertificateExpires: knownTime(n.CertificateExpires)}
+	reported, _ := v.NodeBalance(n.ID)
+	node.Drained, node.Removed = reported.Drained, v.IsRemoved(n)
+	if reported.MaintenanceUntilMs > 0 {
+		node.MaintenanceUntil = new(time.UnixMilli(reported.MaintenanceUntilMs).UTC())
+	}
 	if n.DiskTotal > 0 && n.DiskFree >= 0 {
 		node.DiskTotal, node.DiskUsed = new(n.DiskTotal), new(n.DiskTotal-n.DiskFree)
 	}
@@ -126,14 +140,33 @@ func (c *call) removeNode() (Change, error) {
 	id := strconv.Itoa(int(n.ID))
 	if n.State == string(admin.Serving) {
 		return Change{}, conflict("node_in_use", "stop it first", "node %s is serving", id)
-	} else if n.Replicas > 0 {
+	}
+	brokers, err := c.connect()
+	if err != nil {
+		return Change{}, err
+	}
+	var only *admin.OnlyCopyError
+	if err := brokers.CheckOnlyCopies(c.ctx, n.ID); err != nil && !errors.As(err, &only) {
+		return Change{}, err
+	}
+	result := c.change(nodeCommand("remove", n.ID), "Node %s is no longer part of the cluster.", id)
+	discard := only != nil && c.parameter("discard_data") == "true"
+	switch {
+	case discard:
+		result.Command = nodeCommand("remove", n.ID, "--discard-data")
+		result.warn("You give up the records that only this node has, in %s.", c.partitionsText(only.Partitions))
+	case only != nil:
+		e := conflict("node_in_use", "start it and drain it, or confirm that you give up those records",
+			"node %s has the only copy of %s", id, c.partitionsText(only.Partitions))
+		e.Command, e.Field = nodeCommand("drain", n.ID), "discard_data"
+		return Change{}, e
+	case n.Replicas > 0:
 		e := conflict("node_in_use", "move them first", "node %s still has %s", id, diagnose.Count(n.Replicas, "replica"))
-		e.Command = diagnose.Command("cluster", "drain", id)
+		e.Command = nodeCommand("drain", n.ID)
 		return Change{}, e
 	}
-	return c.apply(c.change(diagnose.Command("cluster", "remove", id), "Node %s is no longer part of the cluster.", id),
-		func(brokers *admin.Client) error { return brokers.RemoveNode(c.ctx, n.ID, false) },
-		func(v *monitor.View) bool { return v.Node(n.ID) == nil })
+	return c.apply(result, func(brokers *admin.Client) error { return brokers.RemoveNode(c.ctx, n.ID, discard) },
+		func(v *monitor.View) bool { return v.Node(n.ID) == nil || v.Node(n.ID).Unlisted })
 }
 
 // apply makes a change, unless this is a dry run. It then waits until the monitor's view shows the change; see settle.

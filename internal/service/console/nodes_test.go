@@ -48,7 +48,7 @@ func TestConsoleChangesReplicas(t *testing.T) {
 	if _, err := kadm.NewClient(b.Kafka()).AlterPartitionAssignments(t.Context(), stuck); err != nil {
 		t.Fatal(err)
 	}
-	b.Want("GET /v1/topics/t/moves", "", `{"partition":0,"adding":[1],"removing":[0],"copied":null}`)
+	b.Want("GET /v1/topics/t/moves", "", `{"partition":0,"adding":[1],"removing":[0],"copied":null`)
 	b.Want("DELETE /v1/topics/t/moves", "", "1 partition goes back", "gregor partition cancel t")
 	b.Want("GET /v1/topics/t/moves", "", `"items":[]`)
 	b.Until("GET /v1/topics/t/records/0/0", "kept")

@@ -53,6 +53,8 @@ func TestOpenAPIIsCurrent(t *testing.T) {
 }
 
 var parameterDocs = map[string]string{
+	"discard_data": "true to remove a node although it has the only copy of a partition.",
+
 	"q":      "For lists, a substring of the name. For records, words that must all occur, or a CEL expression.",
 	"sort":   "The field to sort by. Prefix it with - for descending order.",
 	"limit":  "The maximum number of items, up to 1000. The default is 100.",
@@ -63,6 +65,7 @@ var parameterDocs = map[string]string{
 		"Group: written, read, lag, lag_seconds.",
 	"for":       "How far back to go, such as 1h (the default) or 7d.",
 	"node":      "The id of a node.",
+	"rack":      "The name of a rack.",
 	"topic":     "The name of a topic.",
 	"group":     "The name of a group.",
 	"state":     "Only groups in this state, such as Stable or Empty.",

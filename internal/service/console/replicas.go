@@ -68,7 +68,7 @@ func (c *call) movePartition(change *Assignment) (Change, error) {
 			return Change{}, explainPlan("nodes", err)
 		}
 	}
-	ids := convert(change.Nodes, func(id *int32) string { return strconv.Itoa(int(*id)) })
+	ids := idTexts(change.Nodes)
 	result := c.change(commandOn(t.Name+":"+strconv.Itoa(number), "partition", "move", "--to", strings.Join(ids, ",")),
 		"Partition %d is kept on %s %s. Node %s is its preferred leader.", number, diagnose.Verb(len(ids), "node", "nodes"),
 		strings.Join(ids, ", "), ids[0])
@@ -159,13 +159,38 @@ func (c *call) moves() (List[Move], error) {
 		return whole[Move](nil), err
 	}
 	sizes := brokers.ReplicaSizes(c.ctx, partitions)
+	reasons := map[int32]string{}
+	if reported := movesOf(v); reported != nil {
+		for _, m := range reported.Items {
+			if m.Topic == t.Name {
+				reasons[m.Partition] = m.Reason
+			}
+		}
+	}
 	return whole(convert(current, func(r *admin.Reassignment) Move {
-		m := Move{Partition: r.Partition, Adding: r.Adding, Removing: r.Removing}
+		m := Move{Partition: r.Partition, Adding: r.Adding, Removing: r.Removing, Reason: reasons[r.Partition]}
 		if p := v.Partition(t.Name, r.Partition); p != nil {
 			m.Copied = copiedShare(sizes[admin.TopicPartition{Topic: t.Name, Partition: r.Partition}], p.Leader, r.Adding)
 		}
 		return m
 	})), nil
+}
+
+// movesOf returns the moves that the active controller reports, or nil if there is no report.
+func movesOf(v *monitor.View) *Moves {
+	balance := v.Balance()
+	if balance == nil {
+		return nil
+	}
+	moves := &Moves{Total: balance.Moving, Items: []ClusterMove{}}
+	for _, m := range balance.Moves {
+		if v.Topic(m.Topic) != nil {
+			moves.Items = append(moves.Items, ClusterMove{Topic: m.Topic, Partition: m.Partition, Reason: m.Reason,
+				Adding: append([]int32{}, m.Adding...), Removing: append([]int32{}, m.Removing...),
+				Bytes: m.Bytes, CopiedBytes: min(m.Copied, m.Bytes)})
+		}
+	}
+	return moves
 }
 
 // copiedShare compares the smallest new replica with the leader's. It returns nil if a size is unknown.

@@ -140,6 +140,7 @@ type Nodes struct {
 	JoinCommand string         `json:"join_command"` // how to add a node; empty for non-Gregor clusters
 	// OneReplica lists up to 20 topics that have a partition with one replica, although there are several nodes.
 	OneReplica []string `json:"one_replica"`
+	Moves      *Moves   `json:"moves"` // null unless Gregor's active controller reports them to this user
 }
 
 // Node is a broker.
@@ -156,6 +157,10 @@ type Node struct {
 	Replicas   int        `json:"replicas"`
 	OutOfSync  int        `json:"out_of_sync"` // replicas on this node that are not in sync
 	Size       int64      `json:"size"`        // bytes in this node's logs
+
+	Drained          bool       `json:"drained"`           // it gives up its replicas, and gets no new ones
+	Removed          bool       `json:"removed"`           // it is listed only because it still has replicas
+	MaintenanceUntil *time.Time `json:"maintenance_until"` // null unless it is in maintenance
 
 	DiskTotal   *int64     `json:"disk_total"`
 	DiskUsed    *int64     `json:"disk_used"`

@@ -375,4 +375,5 @@ type Move struct {
 	Removing  []int32 `json:"removing"` // the nodes that lose theirs once the new ones are in sync
 	// Copied is the size of the smallest new replica as a share of the leader's, from 0 to 1.
 	Copied *float64 `json:"copied"`
+	Reason string   `json:"reason,omitempty"` // as in ClusterMove
 }

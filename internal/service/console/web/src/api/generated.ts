@@ -84,6 +84,16 @@ export interface Cluster {
   backup: Backup | null
 }
 
+export interface ClusterMove {
+  topic: string
+  partition: number
+  adding: number[]
+  removing: number[]
+  reason: string
+  bytes: number
+  copied_bytes: number
+}
+
 export interface ConfigChange {
   config: { [key: string]: string | null }
 }
@@ -176,6 +186,16 @@ export interface Explanation {
 
 export interface FilterCheck {
   filter: string
+}
+
+export interface Forecast {
+  nodes: number[]
+  safe: boolean
+  offline: number
+  read_only: number
+  effects: string[]
+  repair: string[]
+  command: string
 }
 
 export interface Found {
@@ -309,6 +329,10 @@ export interface Login {
   password: string
 }
 
+export interface Maintenance {
+  for: string
+}
+
 export interface Member {
   id: string
   name: string
@@ -322,6 +346,7 @@ export interface Move {
   adding: number[]
   removing: number[]
   copied: number | null
+  reason?: string
 }
 
 export interface MovedOffset {
@@ -341,6 +366,11 @@ export interface MovedOffsets {
   read_again: number
   skipped: number
   partitions: MovedOffset[]
+}
+
+export interface Moves {
+  total: number
+  items: ClusterMove[]
 }
 
 export interface NewRecord {
@@ -380,6 +410,9 @@ export interface Node {
   replicas: number
   out_of_sync: number
   size: number
+  drained: boolean
+  removed: boolean
+  maintenance_until: string | null
   disk_total: number | null
   disk_used: number | null
   disk_full_at: string | null
@@ -401,6 +434,7 @@ export interface Nodes {
   leaders: TopicLeaders[]
   join_command: string
   one_replica: string[]
+  moves: Moves | null
 }
 
 export interface OffsetMove {

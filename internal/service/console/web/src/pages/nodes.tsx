@@ -1,9 +1,9 @@
-import { MoveRight, Plus, Scale, Trash2 } from 'lucide-react'
+import { MoveRight, Plus, Scale, Trash2, Undo2, Unplug, Wrench } from 'lucide-react'
 import { Fragment, useState } from 'react'
 import { useLive, useSession } from '../api/client'
 import type { Clients, Node, Nodes, Quorum } from '../api/types'
 import * as f from '../lib/format'
-import { go, Link, path, useParam } from '../lib/router'
+import { Link, path, useParam } from '../lib/router'
 import { Chart, Spark, useSeries } from '../parts/chart'
 import { Command } from '../parts/command'
 import { ChangeDialog, Dialog, Opener, openDialog } from '../parts/dialog'
@@ -11,6 +11,8 @@ import { Menu } from '../parts/menu'
 import { Figure, Head, Meter, Section, Tabs } from '../parts/page'
 import { Await, Note } from '../parts/state'
 import { More, Table } from '../parts/table'
+import { NodeDialog, WhatIf } from './node-actions'
+import { ClusterMoves } from './node-moves'
 import { Traffic } from './overview'
 import { Settings } from './topic-config'
 
@@ -37,6 +39,14 @@ function partOf(used: number | null, total: number | null) {
 const diskOf = (n: Node) => (n.state === 'serving' ? partOf(n.disk_used ?? n.size, n.disk_total) : 'unknown')
 
 const cpuOf = (n: Node) => f.known(n.cpu, (cpu) => `${f.percent(cpu)} of ${f.plural(n.cores ?? 1, 'core')}`)
+
+/** trafficOf adds up what clients write to some nodes and read from them. It is empty if no node reports that. */
+function trafficOf(nodes: Node[]) {
+  if (nodes.every((n) => n.bytes_in === null)) return ''
+  const written = f.sum(nodes, (n) => n.bytes_in ?? 0)
+  const read = f.sum(nodes, (n) => n.bytes_out ?? 0)
+  return `${f.byteRate(written)} in, ${f.byteRate(read)} out`
+}
 
 export function NodesPage() {
   const session = useSession()
@@ -65,15 +75,8 @@ export function NodesPage() {
             />
           </Head>
           <OneReplica topics={nodes.one_replica} />
-          {nodes.items.length > 12 ? (
-            <NodeRows nodes={nodes.items} />
-          ) : (
-            <div className="nodes">
-              {nodes.items.map((n) => (
-                <Card key={n.id} node={n} leaders={f.sum(nodes.items, (o) => o.leaders)} />
-              ))}
-            </div>
-          )}
+          {nodes.moves && <ClusterMoves moves={nodes.moves} />}
+          <Racks nodes={nodes.items} />
           <div className="wide">
             <Leaders nodes={nodes} />
             <div className="stack">
@@ -129,7 +132,69 @@ function OneReplica({ topics }: { topics: string[] }) {
   )
 }
 
-function Card({ node: n, leaders }: { node: Node; leaders: number }) {
+const mostCards = 12
+
+function Racks({ nodes }: { nodes: Node[] }) {
+  const racks = [...new Set(nodes.map((n) => n.rack))].sort()
+  if (!racks.some(Boolean)) return <NodeList nodes={nodes} all={nodes} />
+  return (
+    <div className={nodes.length > mostCards ? 'stack' : 'racks'}>
+      {racks.map((rack) => (
+        <Rack key={rack} name={rack} all={nodes} />
+      ))}
+    </div>
+  )
+}
+
+function Rack({ name, all }: { name: string; all: Node[] }) {
+  const mayAsk = useSession().may.includes('describe') && name !== ''
+  const dialog = `what-if:${name}`
+  const asking = useParam('do') === dialog
+  const nodes = all.filter((n) => n.rack === name)
+  const totals = [f.plural(nodes.length, 'node'), f.bytes(f.sum(nodes, (n) => n.size)), trafficOf(nodes)]
+  const ask = mayAsk && (
+    <Opener dialog={dialog} className="small">
+      What if it fails?
+    </Opener>
+  )
+  return (
+    <Section title={name ? `Rack ${name}` : 'No rack'} more={ask}>
+      <p className="muted rack-totals">{totals.filter(Boolean).join(', ')}</p>
+      <NodeList nodes={nodes} all={all} />
+      {asking && <WhatIf kind="rack" name={name} />}
+    </Section>
+  )
+}
+
+function NodeList({ nodes, all }: { nodes: Node[]; all: Node[] }) {
+  if (all.length > mostCards) return <NodeRows nodes={nodes} />
+  return (
+    <div className="nodes">
+      {nodes.map((n) => (
+        <Card key={n.id} node={n} all={all} />
+      ))}
+    </div>
+  )
+}
+
+/** Marks shows what an operator intends for a node. */
+function Marks({ node: n }: { node: Node }) {
+  return (
+    <>
+      {n.removed && <span className="tag">removed</span>}
+      {n.drained && <span className="tag">{n.replicas > 0 ? 'draining' : 'drained'}</span>}
+      {n.maintenance_until && (
+        <span className="tag" title={`until ${f.when(n.maintenance_until)}`}>
+          maintenance
+        </span>
+      )}
+    </>
+  )
+}
+
+function Card({ node: n, all }: { node: Node; all: Node[] }) {
+  const leaders = f.sum(all, (other) => other.leaders)
+  const size = f.sum(all, (other) => other.size)
   const cpu = useSeries('cpu', { node: n.id }, n.cpu !== null)
   const disk = (n.disk_used ?? 0) / (n.disk_total ?? 1)
   return (
@@ -147,6 +212,7 @@ function Card({ node: n, leaders }: { node: Node; leaders: number }) {
         ) : (
           n.out_of_sync > 0 && <span className="tag warn">{f.exact(n.out_of_sync)} out of sync</span>
         )}
+        <Marks node={n} />
         {n.controller && <span className="tag accent">active controller</span>}
       </header>
       <p className="cut" title={describe(n)}>
@@ -181,6 +247,17 @@ function Card({ node: n, leaders }: { node: Node; leaders: number }) {
           <Meter share={n.leaders / leaders} tone="quiet" />
         </dd>
         <dd>{f.plural(n.leaders, 'partition')}</dd>
+        <dt>Logs</dt>
+        <dd>
+          <Meter share={size ? n.size / size : 0} tone="quiet" />
+        </dd>
+        <dd>{f.bytes(n.size)}</dd>
+        {n.bytes_in !== null && (
+          <>
+            <dt>Traffic</dt>
+            <dd className="across">{trafficOf([n])}</dd>
+          </>
+        )}
       </dl>
     </article>
   )
@@ -189,7 +266,7 @@ function Card({ node: n, leaders }: { node: Node; leaders: number }) {
 function NodeRows({ nodes }: { nodes: Node[] }) {
   return (
     <Table
-      label="Nodes"
+      label={nodes[0].rack ? `Nodes in rack ${nodes[0].rack}` : 'Nodes'}
       className="rows"
       rows={nodes}
       id={(n) => n.id}
@@ -209,6 +286,7 @@ function NodeRows({ nodes }: { nodes: Node[] }) {
             <span className={`state ${toneOf(n)}`}>
               {toneOf(n) === 'warn' ? `${n.out_of_sync} out of sync` : n.state}
               {n.controller && ', active controller'}
+              <Marks node={n} />
             </span>
           ),
         },
@@ -216,6 +294,8 @@ function NodeRows({ nodes }: { nodes: Node[] }) {
         { title: 'Disk', className: 'num', cell: (n) => diskOf(n) },
         { title: 'CPU', className: 'num', cell: cpuOf },
         { title: 'Memory', className: 'num', cell: (n) => partOf(n.memory_used, n.memory_total) },
+        { title: 'Logs', className: 'num', cell: (n) => f.bytes(n.size) },
+        { title: 'Traffic', className: 'num', cell: (n) => trafficOf([n]) || '–' },
         { title: 'Leads', className: 'num', cell: (n) => f.exact(n.leaders) },
       ]}
     />
@@ -349,12 +429,14 @@ function ClientList() {
 
 function describeFully(n: Node) {
   const certificate = n.certificate_expires ? ` Its certificate expires ${f.ago(n.certificate_expires)}.` : ''
-  return `${describe(n)}.${n.controller ? ' It is the active controller.' : ''}${certificate}`
+  const drained = n.drained ? ' It is drained, and gets no replicas.' : ''
+  const maintenance = n.maintenance_until ? ` It is in maintenance until ${f.when(n.maintenance_until)}.` : ''
+  return `${describe(n)}.${n.controller ? ' It is the active controller.' : ''}${drained}${maintenance}${certificate}`
 }
 
 export function NodePage({ id, config }: { id: string; config?: boolean }) {
   const session = useSession()
-  const dialog = useParam('do')
+  const admin = session.can('alter')
   return (
     <Await page query={useLive<Node>(path`/v1/nodes/${id}`)}>
       {(n) => (
@@ -363,8 +445,23 @@ export function NodePage({ id, config }: { id: string; config?: boolean }) {
             <Menu
               label="More actions"
               items={[
-                session.can('alter') && { label: 'Drain the node…', icon: MoveRight, run: openDialog('drain') },
-                session.can('alter') && { label: 'Remove the node…', icon: Trash2, run: openDialog('remove') },
+                session.may.includes('describe') &&
+                  !n.removed && { label: 'What if it fails?', icon: Unplug, run: openDialog('what-if') },
+                admin &&
+                  !n.removed && {
+                    label: n.maintenance_until ? 'Extend maintenance…' : 'Begin maintenance…',
+                    icon: Wrench,
+                    run: openDialog('maintenance'),
+                  },
+                admin &&
+                  n.maintenance_until !== null && {
+                    label: 'End maintenance…',
+                    icon: Undo2,
+                    run: openDialog('end-maintenance'),
+                  },
+                admin && !n.drained && { label: 'Drain the node…', icon: MoveRight, run: openDialog('drain') },
+                admin && n.drained && { label: 'Undo the drain…', icon: Undo2, run: openDialog('undrain') },
+                admin && !n.removed && { label: 'Remove the node…', icon: Trash2, run: openDialog('remove') },
               ]}
             />
           </Head>
@@ -377,25 +474,7 @@ export function NodePage({ id, config }: { id: string; config?: boolean }) {
             />
           )}
           {config ? <Settings kind="node" name={id} may={session.may} /> : <Activity node={n} />}
-          {dialog === 'drain' && (
-            <Dialog title={`Drain ${n.name}`}>
-              <p>
-                This command moves {f.plural(n.replicas, 'replica')} with {f.bytes(n.size)} to the other nodes, while
-                clients keep running. You can then stop the node and remove it.
-              </p>
-              <Command text={`gregor cluster drain ${n.id}`} />
-            </Dialog>
-          )}
-          {dialog === 'remove' && (
-            <ChangeDialog
-              danger
-              title={`Remove ${n.name}`}
-              label={`Remove ${n.name}`}
-              method="DELETE"
-              path={`/v1/nodes/${n.id}`}
-              done={() => go('/nodes', true)}
-            />
-          )}
+          <NodeDialog node={n} />
         </>
       )}
     </Await>

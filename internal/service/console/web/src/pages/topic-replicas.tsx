@@ -73,7 +73,21 @@ export function MovePartition(p: { topic: TopicDetail; partition: Partition; clo
   )
 }
 
-const nodeList = (ids: number[]) => ids.map((id) => `node ${id}`).join(', ') || '–'
+const reasons = new Map([
+  ['user', 'a user chose the nodes'],
+  ['repair', 'a node is lost'],
+  ['drain', 'a node is drained'],
+  ['replicas', 'the number of replicas changes'],
+  ['racks', 'replicas share a rack'],
+  ['disk', 'a disk fills'],
+  ['join', 'a node has joined'],
+  ['spread', 'replicas are uneven'],
+  ['leaders', 'leaders are uneven'],
+])
+
+export const reasonText = (reason = '') => reasons.get(reason) ?? (reason || '–')
+
+export const nodeList = (ids: number[]) => ids.map((id) => `node ${id}`).join(', ') || '–'
 
 /** Moves shows the partitions of a topic that are moving, if there are any. */
 export function Moves({ topic }: { topic: TopicDetail }) {
@@ -100,6 +114,7 @@ export function Moves({ topic }: { topic: TopicDetail }) {
               { title: 'Partition', className: 'num strong', width: 80, cell: (m) => m.partition },
               { title: 'To', className: 'after', cell: (m) => nodeList(m.adding) },
               { title: 'From', className: 'muted', cell: (m) => nodeList(m.removing) },
+              { title: 'Reason', className: 'muted', cell: (m) => reasonText(m.reason) },
               { title: 'Copied', className: 'num', cell: (m) => f.known(m.copied, f.percent) },
               {
                 title: 'Progress',
