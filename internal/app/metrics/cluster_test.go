@@ -42,6 +42,7 @@ func TestDashboardAndAlertsUseMetricsThatExist(t *testing.T) {
 	if got := b.Want("GET /v1/connectors", "", `"name":"out"`, `"skipped":0`); strings.Contains(got, `"records":0,`) {
 		t.Errorf("the connector has just written records, but its rate is zero: %s", got)
 	}
+	b.Until("GET /metrics", "gregor_cluster_drained_nodes 0") // after the controller's first round
 	page := b.Want("GET /metrics?names=cluster,kafka_exporter", "", `gregor_topic_records_in_total{topic="orders"} 30`,
 		"gregor_ready 1", "gregor_active_controller 1",
 		`kafka_consumergroup_lag_sum{consumergroup="billing",topic="orders"} 26`)

@@ -102,6 +102,9 @@ func TestNodeDownFollowsTheRepair(t *testing.T) {
 	expectOnly(t, s, "node_down", "off, because auto.replica.rebalance.enable")
 	expectOnly(t, s.stall(2, "repair", "no_room"), "node_down", "stalled", "(t-0)", "no other node has room")
 	expectOnly(t, racked("---", 0, 1, 2).stop(2), "node_down", "needs another node")
+	s = racked("--", 1).stop(1)
+	s.Partition("t", 0).Leader = Unknown
+	expectOnly(t, s, "node_down", "cannot be repaired")
 
 	s = racked("----", 0, 1, 2).stop(3)
 	expectOnly(t, s, "node_down", "critical", "can be removed")

@@ -156,6 +156,11 @@ func (s *Snapshot) explainRepair(p *Problem, nodes []*Node) {
 		return
 	}
 	p.addCause(s.repairState(first, replicas))
+	isDown := among(nodes)
+	isOffline := func(_ *Topic, q *Partition) bool { return q.Leader < 0 && slices.ContainsFunc(q.Replicas, isDown) }
+	if s.partitionsWhere(isOffline).partitions > 0 {
+		p.addCause("A partition without a leader cannot be repaired.")
+	}
 	if crowded := s.withoutSpareNode(nodes); crowded.partitions > 0 {
 		p.addCause(fmt.Sprintf("A repair of %v needs another node.", crowded))
 	}

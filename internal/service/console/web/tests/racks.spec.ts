@@ -15,16 +15,16 @@ test.beforeEach(() => {
 test.afterEach(() => processes.stop())
 
 test('nodes are grouped by rack, and one is drained', async ({ page }, info) => {
-  const slow = ['--set', 'auto.replica.rebalance.enable=false', '--set', 'replica.move.bytes.per.second=1024']
+  const manual = ['--set', 'auto.replica.rebalance.enable=false']
   const join = (id: number, rack: string) =>
-    processes.node(port + 2 * id, '--join', address(port), '--set', `broker.rack=${rack}`, ...slow)
+    processes.node(port + 2 * id, '--join', address(port), '--set', `broker.rack=${rack}`, ...manual)
   const dialog = page.getByRole('dialog')
   const choose = async (id: number, action: string) => {
     await page.goto(`${url}/nodes/${id}`)
     await button(page, 'More actions').click()
     await page.getByRole('menuitem', { name: action }).click()
   }
-  await processes.node(port, '--set', 'broker.rack=a', ...slow)
+  await processes.node(port, '--set', 'broker.rack=a', ...manual)
   await join(1, 'b')
   await join(2, 'c')
   client(['topic', 'create', 'orders', '-p', '2', '-r', '3'])
@@ -37,6 +37,9 @@ test('nodes are grouped by rack, and one is drained', async ({ page }, info) => 
   await expect(dialog).toContainText('cannot get a new replica')
   await expect(button(dialog, 'Drain the node')).toBeDisabled()
   await join(3, 'c')
+  // With this throttle, the moves outlast the test.
+  client(['config', 'set', '--broker', '3', 'follower.replication.throttled.rate=1024'])
+  client(['config', 'set', '--topic', 'orders', 'follower.replication.throttled.replicas=*'])
   await choose(2, 'Drain the node…')
   await expect(dialog).toContainText('2 to node 3')
   await button(dialog, 'Drain the node').click()
