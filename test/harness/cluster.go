@@ -11,9 +11,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
+// T is the test or benchmark that owns a cluster.
+type T = testing.TB
+
 // Cluster is a set of nodes, and the records that they have acknowledged.
 type Cluster struct {
-	*testing.T
+	T
 	Binary string // the absolute path of the program, which must be called gregor
 	Home   string // the home and working directory of nodes and commands
 	Nodes  []*Node
@@ -23,7 +26,7 @@ type Cluster struct {
 }
 
 // NewCluster returns a cluster without nodes. Binary is the path of the program, which must be called gregor.
-func NewCluster(t *testing.T, binary string) *Cluster {
+func NewCluster(t testing.TB, binary string) *Cluster {
 	t.Helper()
 	path, err := filepath.Abs(binary)
 	if err != nil {
@@ -33,7 +36,7 @@ func NewCluster(t *testing.T, binary string) *Cluster {
 }
 
 // StartCluster starts nodes as the guide does: the first without --join. It returns when the cluster is healthy.
-func StartCluster(t *testing.T, binary string, size int, flags ...string) *Cluster {
+func StartCluster(t testing.TB, binary string, size int, flags ...string) *Cluster {
 	t.Helper()
 	c := NewCluster(t, binary)
 	c.Add(flags...).Start()

@@ -57,7 +57,7 @@ var rows = []row{
 const binary = "../../bin/gregor"
 
 // nodeFlags returns flags that make a node's background work prompt.
-func nodeFlags(t *testing.T) []string {
+func nodeFlags(t testing.TB) []string {
 	flags := []string{"--bucket", "file://" + t.TempDir()}
 	for _, setting := range []string{
 		"auto.create.topics.enable=false", "group.initial.rebalance.delay.ms=0",

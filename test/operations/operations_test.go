@@ -21,7 +21,7 @@ type (
 	position = harness.Position
 )
 
-func newCluster(t *testing.T) *cluster { return harness.NewCluster(t, *binary) }
+func newCluster(t testing.TB) *cluster { return harness.NewCluster(t, *binary) }
 
 func startCluster(t *testing.T, size int, flags ...string) *cluster {
 	t.Helper()
