@@ -65,7 +65,8 @@ func (c *Client) Layout(ctx context.Context) (l *Layout, err error) {
 		}
 		switch {
 		case answer.Again || waited && err != nil:
-			return nil, errors.New(`the cluster has no active controller: see "gregor status"`)
+			return nil, errors.New(`the cluster has no active controller: see "gregor status", ` +
+				`and "gregor cluster recover --help" if its voters are lost for good`)
 		case answer.Error != "":
 			return nil, RefusedError(answer.Error)
 		case answer.Cluster != nil:
