@@ -11,7 +11,7 @@ export CGO_ENABLED = 0
 # With the same flags, building, vetting and testing compile each dependency only once.
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 
-.PHONY: help build bento run test test-long race lint fuzz simulate simulate-mutants abuse chaos upgrade operations guides released streams-kills connect-kills compat differential compat-streams record-streams record-connect integration bench bench-chart bench-streams bench-connect bench-console bench-browser bench-quotas bench-timed cross clean
+.PHONY: help build bento run test test-long race lint fuzz simulate simulate-balance simulate-mutants abuse chaos upgrade operations guides released streams-kills connect-kills compat differential compat-streams record-streams record-connect integration bench bench-chart bench-streams bench-connect bench-console bench-browser bench-quotas bench-timed cross clean
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
@@ -81,6 +81,9 @@ fuzz: ## run every fuzz target for SECONDS_EACH seconds (60), or with INPUTS inp
 
 simulate: ## simulate N (1000) clusters with fault injection; each seed chooses its own features
 	$(GO) run ./test/simulate -n $(N)
+
+simulate-balance: ## simulate N (1000) clusters that place their replicas while nodes come and go
+	$(GO) run ./test/simulate -balance -twice 10 -n $(N)
 
 simulate-mutants: ## check that the simulation finds planted bugs
 	$(GO) run ./test/simulate -mutants

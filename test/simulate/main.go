@@ -38,19 +38,20 @@ func main() {
 	link := flag.Bool("link", false, "move the cluster to a second one with a link; with -mutants, plant only its bugs")
 	keys := flag.Bool("keys", false, "add conditional appends and erasures; with -mutants, plant only their bugs")
 	plain := flag.Bool("plain", false, "use none of the features above; by default, each seed chooses its own")
+	balance := flag.Bool("balance", false, "check automatic placement instead; with -mutants, plant only its bugs")
 	mutants := flag.Bool("mutants", false, "check that the simulation finds each planted bug")
 	flag.Parse()
 	debug.SetGCPercent(400) // a run allocates heavily, but its live heap is small
 	debug.SetMemoryLimit(2 << 30)
 	if *mutants {
-		os.Exit(findMutants(*bucket, *link, *keys))
+		os.Exit(findMutants(*bucket, *link, *keys, *balance))
 	}
 	if *seed > 0 {
 		*from, *n = *seed, 1
 	}
 	named := simulation.Features{Shares: *shares, Timed: *timed, Directories: *directories, Bucket: *bucket, Link: *link, Keys: *keys}
-	mixed := named == simulation.Features{} && !*plain
-	o := simulation.Options{Faults: *faults, Nodes: *nodes, Features: named}
+	mixed := named == simulation.Features{} && !*plain && !*balance
+	o := simulation.Options{Faults: *faults, Nodes: *nodes, Features: named, Balance: *balance}
 	if *verbose {
 		o.Log = func(line string) { fmt.Println(line) }
 	}
@@ -128,7 +129,11 @@ func report(r simulation.Result, o simulation.Options) {
 	if o.Nodes > 0 {
 		flags += fmt.Sprintf(" -nodes %d", o.Nodes)
 	}
-	flags += " -" + strings.Join(o.Names(), " -")
+	if o.Balance {
+		flags += " -balance"
+	} else {
+		flags += " -" + strings.Join(o.Names(), " -")
+	}
 	if faults := fewestFaults(r, o); faults >= 0 {
 		flags += fmt.Sprintf(" -faults %d", faults)
 	}
@@ -175,11 +180,11 @@ func format(counts map[string]int) string {
 }
 
 // findMutants runs seeds with each planted bug until a run fails. It returns the exit code.
-func findMutants(onlyBucket, onlyLink, onlyKeys bool) int {
+func findMutants(onlyBucket, onlyLink, onlyKeys, onlyBalance bool) int {
 	missed := 0
 	for i := range simulation.Mutants {
 		m := &simulation.Mutants[i]
-		if onlyBucket && !m.Bucket || onlyLink && m.Linked == nil || onlyKeys && m.Index == nil {
+		if onlyBucket && !m.Bucket || onlyLink && m.Linked == nil || onlyKeys && m.Index == nil || onlyBalance && !m.Balance {
 			continue
 		}
 		start, found := time.Now(), simulation.Result{}

@@ -7,6 +7,7 @@ import (
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/broker/node"
 	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/peer"
 )
 
@@ -20,6 +21,7 @@ type host struct {
 	config     config.Static
 	process    *process // nil while no process is running
 	disk       *vfs.Memory
+	capacity   int64 // the size that the disk reports; 0 for plenty
 	faults     diskFaults
 	slowdown   float64       // factor by which disk syncs are slowed; 1 is normal
 	clockSkew  time.Duration // wall clock offset
@@ -31,6 +33,8 @@ type host struct {
 func newHost(s *simulation, number int) *host {
 	return &host{sim: s, number: number, disk: vfs.NewMemory(), slowdown: 1, joins: number > 0}
 }
+
+func (h *host) id() kafka.NodeID { return kafka.NodeID(h.number) }
 
 // address returns the address at which clients and other nodes reach the host's node.
 func (h *host) address() peer.Address {

@@ -54,10 +54,24 @@ type Mutant struct {
 	Linked func(*simulation)
 	// Index makes the run one with a key index, and returns its bug.
 	Index func() indexBug
+	// Balance makes the run one of automatic placement.
+	Balance bool
 }
 
 // Mutants lists all planted bugs.
 var Mutants = []Mutant{
+	{
+		Name: "racks-ignored", Doc: "replicas and voters are placed without regard to racks",
+		First: 1, Seeds: 40, Nodes: 6, Balance: true, Config: config.Static{"broker.rack": ""},
+	},
+	{
+		Name: "no-repair", Doc: "the replicas of a lost node are not replaced",
+		First: 1, Seeds: 40, Nodes: 6, Balance: true, Config: config.Static{"replica.repair.delay.ms": "-1"},
+	},
+	{
+		Name: "traffic-ignored", Doc: "leaders do not follow the traffic",
+		First: 1, Seeds: 40, Nodes: 6, Balance: true, Config: config.Static{"auto.leader.rebalance.min.bytes.per.second": "1000000000"},
+	},
 	{
 		Name: "ack-before-sync", Doc: "neither the journal nor log files are synced", First: 1, Seeds: 20, Nodes: 1,
 		Disk: &DiskBug{SkipSync: func(name string) bool { return isJournal(name) || strings.HasSuffix(name, ".log") }},

@@ -33,6 +33,8 @@ type Options struct {
 	Faults int
 	// Features are ignored if there is a Mutant, which has its own. See DrawFeatures.
 	Features
+	// Balance runs the scenario of automatic placement, which has no Features.
+	Balance bool
 	// Mutant is a deliberate bug to plant in the nodes, to test that the checks detect it. It is nil for none.
 	Mutant *Mutant
 	// Log receives the run's log, line by line. It may be nil.
@@ -116,8 +118,12 @@ func newSimulation(seed uint64, o Options) *simulation {
 func Run(seed uint64, o Options) Result {
 	if o.Mutant != nil {
 		o.Features = o.Mutant.features()
+		o.Balance = o.Mutant.Balance
 	}
 	s := newSimulation(seed, o)
+	if o.Balance {
+		return s.run(s.balanceScenario)
+	}
 	if o.Link {
 		return s.run(s.linkScenario)
 	}
