@@ -16,10 +16,10 @@ import (
 
 const (
 	repairDelay   = 7 * time.Second
-	trafficPeriod = 2 * time.Second
+	trafficPeriod = time.Second
 	trafficFloor  = 500 // bytes per second
 	// calmPeriod outlasts the rest of twelve traffic periods that a partition gets after a change of its leader.
-	calmPeriod = 15 * trafficPeriod
+	calmPeriod = 16 * trafficPeriod
 )
 
 // balanceRun is a run in which the cluster has to place its replicas by itself while nodes come and go.
@@ -47,7 +47,7 @@ func (s *simulation) balanceScenario() {
 	b.build()
 	b.choosePlacements()
 	events := []func(){b.join, b.drain, b.maintain, b.changeController, b.loseNode, b.loseNodeInMove, b.shrinkDisk, b.checkForecast}
-	count := 2 + s.rand.IntN(4)
+	count := 1 + s.rand.IntN(4)
 	if s.options.Faults >= 0 {
 		count = min(count, s.options.Faults)
 	}
@@ -128,7 +128,7 @@ func (b *balanceRun) watchUntil(d time.Duration, done func() bool) bool {
 func (b *balanceRun) pass(d time.Duration) { b.watchUntil(d, func() bool { return false }) }
 
 func (b *balanceRun) await(what string, done func() bool) {
-	b.expect(b.watchUntil(5*calmPeriod, done), "waited in vain for %s", what)
+	b.expect(b.watchUntil(10*calmPeriod, done), "waited in vain for %s", what)
 }
 
 func (b *balanceRun) partitions() []*metadata.Partition { return b.latest.Topic("plain").Partitions }

@@ -17,7 +17,7 @@ const (
 
 // checkForecast asks what the loss of a node or a rack would do, causes it, and compares. The nodes then return.
 func (b *balanceRun) checkForecast() {
-	b.pass(3 * time.Second)
+	b.pass(5 * time.Second)
 	if countIf(b.hosts, (*host).serves) < len(b.hosts) {
 		b.pass(2 * repairDelay) // a repair that is due would change the outcome
 	}

@@ -11,7 +11,10 @@ func (fs *processFS) Usage(dir string) (total, free int64, err error) {
 	if h.capacity == 0 {
 		return fs.FS.Usage(dir)
 	}
-	return h.capacity, max(h.capacity-h.segmentBytes(), 0), nil
+	if h.measuredAt != h.faults.changes {
+		h.measured, h.measuredAt = h.segmentBytes(), h.faults.changes
+	}
+	return h.capacity, max(h.capacity-h.measured, 0), nil
 }
 
 // segmentBytes returns the size of the segments of all replicas on the host's disk.

@@ -22,6 +22,8 @@ type host struct {
 	process    *process // nil while no process is running
 	disk       *vfs.Memory
 	capacity   int64 // the size that the disk reports; 0 for plenty
+	measured   int64 // the last result of segmentBytes, which is slow
+	measuredAt int   // faults.changes at that time
 	faults     diskFaults
 	slowdown   float64       // factor by which disk syncs are slowed; 1 is normal
 	clockSkew  time.Duration // wall clock offset
