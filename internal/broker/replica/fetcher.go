@@ -195,7 +195,8 @@ func (q *fetchedPartition) throttle(at logState, now time.Time) time.Duration {
 	if q.partition.mustThrottle(at.offset, q.watermark, now) {
 		return throttlePause
 	}
-	return q.pace.wait(&q.partition.manager.movesReceived, at.moveRate, at.offset, q.watermark, now)
+	caughtUp := q.watermark >= 0 && at.offset >= q.watermark
+	return q.pace.wait(&q.partition.manager.movesReceived, at.moveRate, q.watermark, caughtUp, now)
 }
 
 // wake sends a request at the given time, for partitions that have to wait until then.

@@ -31,7 +31,7 @@ func (p *Partition) readForFollower(r *FetchRequest, want *FetchPartition, resul
 		watermark := p.watermark.Load()
 		result.HighWatermark, result.LastStableOffset = watermark, watermark
 		pace := &p.lead.follower(r.Follower.ID).pace
-		wait := pace.wait(&p.manager.movesSent, p.moveRate(r.Follower.ID), want.Offset, watermark, now)
+		wait := pace.wait(&p.manager.movesSent, p.moveRate(r.Follower.ID), log.Size(), want.Offset >= watermark, now)
 		switch end := log.End(); {
 		case want.Offset >= end || maxBytes == 0 && !atLeastOne:
 		case p.throttles(r.Follower.ID):
@@ -45,7 +45,7 @@ func (p *Partition) readForFollower(r *FetchRequest, want *FetchPartition, resul
 			maxBytes, atLeastOne = pace.step(maxBytes, atLeastOne)
 			next := p.sendRange(r, log, want, result, maxBytes, end, atLeastOne)
 			p.lead.sent(r.Follower.ID, next)
-			pace.copied(&p.manager.movesSent, result.Size(), next-want.Offset, now)
+			pace.copied(&p.manager.movesSent, result.Size(), int64(result.Size()), now)
 		}
 	}
 	p.mu.Unlock()

@@ -11,9 +11,9 @@ import (
 
 // Kafka's throttle (throttle.go) needs a person: it covers only listed replicas, and a move never ends if producers
 // write faster than its rate. The cluster also moves replicas by itself, so replica.move.bytes.per.second covers every
-// replica that a reassignment adds, and counts only the bytes that bring the replica closer to its leader. For each
-// offset by which the high watermark advances, the replica copies one offset for free. The unit is the offset, because
-// a follower does not know the size of the records that it lacks.
+// replica that a reassignment adds, and counts only the bytes that bring the replica closer to its leader. Whatever
+// the leader's log grows by, the replica copies for free. The leader measures that in bytes. A follower does not know
+// the size of the records that it lacks, and measures in offsets, so its limit is loose if old records are the larger.
 //
 // A node has one budget for sending and one for receiving. A replica copies a small step, and then waits until the debt
 // that the budget had at that moment is paid. So the moves take turns, evenly spaced, and a response that also has
@@ -42,50 +42,46 @@ func (b *moveBudget) charge(now time.Time, bytes, rate int64) time.Time {
 
 // pace is the state of one moving replica, on its leader or on its own node. The zero value sets no limit.
 type pace struct {
-	rate       int64 // 0 while no limit applies
-	nextStep   time.Time
-	watermark  int64 // the highest that is known; -1 for none
-	free       int64 // the number of offsets that the replica may copy for free
-	offsetSize int64 // bytes per offset in the last step
+	rate     int64 // 0 while no limit applies
+	nextStep time.Time
+	length   int64 // of the leader's log when last seen, in units: bytes or offsets; -1 if unknown
+	free     int64 // the number of units that the replica may copy for free
 }
 
-// wait returns how long a replica whose log ends at end has to wait before it asks again, or 0 if it may copy a step.
-// rate is the result of moveRate, and watermark is -1 if it is unknown.
-func (p *pace) wait(budget *moveBudget, rate, end, watermark int64, now time.Time) time.Duration {
-	caughtUp := watermark >= 0 && end >= watermark
+// wait returns how long a replica has to wait before it asks again, or 0 if it may copy a step. rate is the result of
+// moveRate, and length is that of the leader's log.
+func (p *pace) wait(budget *moveBudget, rate, length int64, caughtUp bool, now time.Time) time.Duration {
 	if rate == 0 || caughtUp {
 		*p = pace{}
 		return 0
 	}
 	if rate != p.rate {
-		*p = pace{rate: rate, nextStep: budget.charge(now, 0, rate), watermark: watermark}
+		*p = pace{rate: rate, nextStep: budget.charge(now, 0, rate), length: length}
 	}
-	if p.watermark >= 0 {
-		p.free += max(watermark-p.watermark, 0)
+	if p.length >= 0 {
+		p.free += max(length-p.length, 0)
 	}
-	p.watermark = max(p.watermark, watermark)
+	p.length = length
 	return min(max(p.nextStep.Sub(now), 0), throttlePause)
 }
 
-// step narrows the limits of a read to one step. A step has at least one batch, unless the response is full.
+// step narrows the limits of a leader's read to one step. A step has at least one batch, unless the response is full.
 func (p *pace) step(maxBytes int, atLeastOne bool) (int, bool) {
 	if p.rate == 0 {
 		return maxBytes, atLeastOne
 	}
-	freeBytes := min(p.free, int64(maxBytes)) * p.offsetSize
-	return int(min(int64(maxBytes), p.rate/stepsPerSecond+freeBytes)), atLeastOne || maxBytes > 0
+	return int(min(int64(maxBytes), p.rate/stepsPerSecond+p.free)), atLeastOne || maxBytes > 0
 }
 
 // copied counts a step.
-func (p *pace) copied(budget *moveBudget, bytes int, offsets int64, now time.Time) {
-	if p.rate == 0 || bytes == 0 || offsets <= 0 {
+func (p *pace) copied(budget *moveBudget, bytes int, units int64, now time.Time) {
+	if p.rate == 0 || bytes == 0 || units <= 0 {
 		return
 	}
-	free := min(p.free, offsets)
+	free := min(p.free, units)
 	p.free -= free
-	p.offsetSize = max(int64(bytes)/offsets, 1)
-	if free < offsets {
-		paidShare := float64(offsets-free) / float64(offsets)
+	if free < units {
+		paidShare := float64(units-free) / float64(units)
 		p.nextStep = budget.charge(now, int64(float64(bytes)*paidShare), p.rate)
 	}
 }

@@ -16,7 +16,7 @@ func TestMovesShareTheirBudgetEvenly(t *testing.T) {
 		for range 100 {
 			now = now.Add(time.Millisecond)
 			for i := range paces {
-				if paces[i].wait(&budget, rate, ends[i], 1e9, now) > 0 {
+				if paces[i].wait(&budget, rate, 1e9, false, now) > 0 {
 					continue
 				}
 				bytes, _ := paces[i].step(1<<20, false)
@@ -46,9 +46,9 @@ func TestLongWaitEndsWhenItsReasonDoes(t *testing.T) {
 		var budget moveBudget
 		var p pace
 		now := time.Unix(1, 0)
-		p.wait(&budget, 1024, 0, 10, now)
+		p.wait(&budget, 1024, 10, false, now)
 		p.copied(&budget, 1<<20, 1, now)
-		if wait := p.wait(&budget, c.rate, c.end, 10, now); (wait > 0) != c.waits {
+		if wait := p.wait(&budget, c.rate, 10, c.end == 10, now); (wait > 0) != c.waits {
 			t.Errorf("%s: the replica waits for %v", name, wait)
 		}
 	}

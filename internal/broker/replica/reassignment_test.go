@@ -48,6 +48,7 @@ func TestMoveGainsOnItsLeaderAtItsRate(t *testing.T) {
 		{"sender", limited, free, 0, 10},
 		{"receiver", free, limited, 0, 10},
 		{"producer faster than the limit", limited, limited, 5000, 10},
+		{"new records smaller than the old", limited, limited, 10, 10},
 		{"Kafka's throttle decides", kafkas, kafkas, 0, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
