@@ -115,7 +115,7 @@ func (b *balanceRun) restartInTurn() {
 		h.restart()
 		b.await("a restarted node", func() bool { return h.serves() && b.caughtUp() })
 	}
-	b.pass(5 * time.Second)
+	b.pass(12 * time.Second) // until leaders may change again
 }
 
 // caughtUp reports whether exactly the replicas on running nodes are in sync.

@@ -113,6 +113,8 @@ func (b *Balancer) Observe(v View) (due bool) {
 	return changed || b.busy || pause >= min(idleInterval, v.SettleDelay)
 }
 
+func (b *Balancer) isSettled(v View) bool { return v.Now.Sub(b.unsettledAt) >= v.SettleDelay }
+
 // Cluster returns what the planner needs to know.
 func (b *Balancer) Cluster(v View) placement.Cluster {
 	c := placement.Cluster{Brokers: slices.Clone(v.Brokers), TrafficFloor: v.TrafficFloor}

@@ -53,6 +53,9 @@ func (a *average) add(rate float64, interval, window time.Duration) {
 	a.rate += (rate - a.rate) * float64(interval) / float64(a.span)
 }
 
+// trafficWindow is the time over which a partition's traffic is averaged.
+func (s Settings) trafficWindow() time.Duration { return max(cmp.Or(s.TrafficPeriod/5, time.Minute), 5*Tick) }
+
 // Record takes in the answers to one question for the nodes' load.
 func (b *Balancer) Record(v View, reports []Report) {
 	l := &b.loads
@@ -65,14 +68,16 @@ func (b *Balancer) Record(v View, reports []Report) {
 	maps.DeleteFunc(l.nodes, func(id int32, n *nodeLoad) bool {
 		return !v.Image.Broker(kafka.NodeID(id)).Active() || v.Now.Sub(n.at) > reportLifetime
 	})
-	window := max(cmp.Or(v.TrafficPeriod/5, time.Minute), 5*Tick)
 	traffic := make(map[metadata.PartitionID]average, len(l.traffic))
 	for t := range v.Image.Topics {
 		for _, p := range t.Partitions {
 			id := metadata.PartitionID{Topic: t.ID, Partition: p.Number}
 			a := l.traffic[id]
 			if leader := l.nodes[int32(p.Leader)]; leader != nil && leader.at.Equal(v.Now) && leader.interval > 0 {
-				a.add(rates[id], leader.interval, window)
+				a.add(rates[id], leader.interval, v.trafficWindow())
+			}
+			if !b.isSettled(v) {
+				a.span = 0 // clients pause and catch up around a restart, so the next sample replaces this rate
 			}
 			traffic[id] = a
 		}

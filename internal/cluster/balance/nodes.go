@@ -30,14 +30,13 @@ func (r *round) surveyNodes() {
 	}
 	for i := range r.cluster.Partitions {
 		p := &r.cluster.Partitions[i]
-		for _, id := range p.Replicas {
+		for _, id := range slices.Concat(p.Replicas, p.Removing) {
 			n := r.node(id)
 			n.replicas++
-			n.staying++
 			n.needed = n.needed || p.Leader >= 0
 		}
-		for _, id := range p.Removing {
-			r.node(id).replicas++
+		for _, id := range p.Replicas {
+			r.node(id).staying++
 		}
 	}
 	slices.SortFunc(r.nodes, func(a, b *node) int { return cmp.Compare(a.ID, b.ID) })

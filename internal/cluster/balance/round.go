@@ -59,7 +59,7 @@ func (b *Balancer) Plan(v View) Decision {
 	r.surveyMoves()
 	r.repair()
 	r.drain()
-	settled := v.Now.Sub(b.unsettledAt) >= v.SettleDelay
+	settled := b.isSettled(v)
 	if v.Automatic && !r.tooManyDown() {
 		r.relieve()
 		if settled {
@@ -210,7 +210,8 @@ func (r *round) followTraffic() {
 	if r.skewedSince.Before(r.unsettledAt) {
 		r.skewedSince = r.Now
 	}
-	if r.Now.Sub(r.skewedSince) < r.TrafficPeriod {
+	isMeasured := r.Now.Sub(r.unsettledAt)-r.trafficWindow() >= r.SettleDelay
+	if !isMeasured || r.Now.Sub(r.skewedSince) < r.TrafficPeriod {
 		return
 	}
 	r.skewedSince = time.Time{}
