@@ -116,6 +116,7 @@ func (b *balanceRun) restartInTurn() {
 		b.await("a restarted node", func() bool { return h.serves() && b.caughtUp() })
 	}
 	b.pass(12 * time.Second) // until leaders may change again
+	b.noMoves = ""           // the audit that follows changes the traffic
 }
 
 // caughtUp reports whether exactly the replicas on running nodes are in sync.

@@ -85,15 +85,15 @@ var Mutants = []Mutant{
 		Disk: &DiskBug{SkipSync: isJournal},
 	},
 	{
-		Name: "journal-stale-frame", Doc: "a reused journal block is read as new", First: 9, Seeds: 100, Nodes: 1,
+		Name: "journal-stale-frame", Doc: "a reused journal block is read as new", First: 11, Seeds: 100, Nodes: 1,
 		Disk: &DiskBug{StaleIsNew: true},
 	},
 	{
-		Name: "journal-keeps-truncated", Doc: "recovery replays records that were truncated", First: 135, Seeds: 600, Nodes: 3,
+		Name: "journal-keeps-truncated", Doc: "recovery replays records that were truncated", First: 166, Seeds: 600, Nodes: 3,
 		Disk: &DiskBug{KeepTruncated: true},
 	},
 	{
-		Name: "ack-before-commit", Doc: "acks=all works like acks=1", First: 4, Seeds: 100, Nodes: 1,
+		Name: "ack-before-commit", Doc: "acks=all works like acks=1", First: 5, Seeds: 100, Nodes: 1,
 		ClientRequest: replaceAcksAll,
 	},
 	{
@@ -105,11 +105,11 @@ var Mutants = []Mutant{
 		Disk: &DiskBug{SkipSyncDir: true},
 	},
 	{
-		Name: "sync-errors-ignored", Doc: "a failed sync counts as successful", First: 16, Seeds: 200, Nodes: 1,
+		Name: "sync-errors-ignored", Doc: "a failed sync counts as successful", First: 23, Seeds: 200, Nodes: 1,
 		Disk: &DiskBug{IgnoreSyncErrors: true},
 	},
 	{
-		Name: "no-idempotence", Doc: "batches have no sequence numbers", First: 1, Seeds: 50, Nodes: 1,
+		Name: "no-idempotence", Doc: "batches have no sequence numbers", First: 2, Seeds: 50, Nodes: 1,
 		ClientRequest: removeProducerID,
 	},
 	{
@@ -118,7 +118,7 @@ var Mutants = []Mutant{
 		Acknowledge: acceptReleased,
 	},
 	{
-		Name: "share-state-lost", Doc: "the share coordinator stores only start offsets", First: 2, Seeds: 100,
+		Name: "share-state-lost", Doc: "the share coordinator stores only start offsets", First: 5, Seeds: 100,
 		Nodes: 3, Shares: true,
 		NodeRequest: removeStateBatches,
 	},
@@ -127,7 +127,7 @@ var Mutants = []Mutant{
 		ClientRequest: editDueTimes(func(digits []byte) { copy(digits[11:], "00") }),
 	},
 	{
-		Name: "delay-forgotten", Doc: "one in a hundred delayed records is not released", First: 1, Seeds: 20, Nodes: 1,
+		Name: "delay-forgotten", Doc: "one in a hundred delayed records is not released", First: 2, Seeds: 20, Nodes: 1,
 		Timed: true,
 		ClientRequest: editDueTimes(func(digits []byte) {
 			if string(digits[11:]) == "00" {
@@ -146,23 +146,23 @@ var Mutants = []Mutant{
 		Config: config.Static{"log.ack.durability": "memory"},
 	},
 	{
-		Name: "followers-lie", Doc: "followers report records as durable before they are on disk", First: 479, Seeds: 600, Nodes: 3,
+		Name: "followers-lie", Doc: "followers report records as durable before they are on disk", First: 480, Seeds: 600, Nodes: 3,
 		NodeRequest: reportAllDurable,
 	},
 	{
-		Name: "no-divergence", Doc: "followers do not report the epoch of their last record", First: 19, Seeds: 50, Nodes: 3,
+		Name: "no-divergence", Doc: "followers do not report the epoch of their last record", First: 20, Seeds: 50, Nodes: 3,
 		NodeRequest: removeLastFetchedEpoch,
 	},
 	{
-		Name: "unclean-elections", Doc: "replicas that lack records can become leaders", First: 134, Seeds: 300, Nodes: 3,
+		Name: "unclean-elections", Doc: "replicas that lack records can become leaders", First: 144, Seeds: 300, Nodes: 3,
 		Config: config.Static{"unclean.leader.election.enable": "true"},
 	},
 	{
-		Name: "no-truncation", Doc: "files are never truncated, so torn writes remain", First: 13, Seeds: 200, Nodes: 1,
+		Name: "no-truncation", Doc: "files are never truncated, so torn writes remain", First: 15, Seeds: 200, Nodes: 1,
 		Disk: &DiskBug{SkipTruncate: true},
 	},
 	{
-		Name: "offsets-aborted", Doc: "offsets of committed transactions are lost", First: 13, Seeds: 50, Nodes: 3,
+		Name: "offsets-aborted", Doc: "offsets of committed transactions are lost", First: 20, Seeds: 50, Nodes: 3,
 		NodeRequest: abortOffsets,
 	},
 	{
@@ -170,19 +170,19 @@ var Mutants = []Mutant{
 		NodeRequest: commitAlways,
 	},
 	{
-		Name: "no-revocation", Doc: "the coordinator does not wait for members to give up partitions", First: 34, Seeds: 100, Nodes: 1,
+		Name: "no-revocation", Doc: "the coordinator does not wait for members to give up partitions", First: 44, Seeds: 100, Nodes: 1,
 		ClientRequest: removeOwnedPartitions,
 	},
 	{
-		Name: "stale-upload", Doc: "the controller accepts the upload of a former leader", First: 8, Seeds: 300, Nodes: 3,
+		Name: "stale-upload", Doc: "the controller accepts the upload of a former leader", First: 10, Seeds: 300, Nodes: 3,
 		Bucket: true, Upload: passAsCurrent, Overtaken: true,
 	},
 	{
-		Name: "delete-before-commit", Doc: "local records go before their upload is committed", First: 5, Seeds: 50, Nodes: 3,
+		Name: "delete-before-commit", Doc: "local records go before their upload is committed", First: 8, Seeds: 50, Nodes: 3,
 		Bucket: true, Upload: releaseAtOnce,
 	},
 	{
-		Name: "cut-without-pause", Doc: "high watermarks go on rising during a cut", First: 153, Seeds: 600, Nodes: 3,
+		Name: "cut-without-pause", Doc: "high watermarks go on rising during a cut", First: 216, Seeds: 600, Nodes: 3,
 		Bucket: true, NoPause: true,
 	},
 	{
@@ -190,7 +190,7 @@ var Mutants = []Mutant{
 		Bucket: true, NoGuard: true,
 	},
 	{
-		Name: "producer-ids-collide", Doc: "a promoted topic remembers the producers of its source", First: 8, Seeds: 50, Nodes: 3,
+		Name: "producer-ids-collide", Doc: "a promoted topic remembers the producers of its source", First: 14, Seeds: 50, Nodes: 3,
 		Linked: rememberProducers,
 	},
 	{

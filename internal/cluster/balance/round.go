@@ -103,11 +103,14 @@ func (r *round) isPointless(p *placement.Partition) bool {
 	if p.Reason == placement.ForRepair && !slices.ContainsFunc(p.Removing, hasToLeave) {
 		return true // the node has returned, and has caught up
 	}
-	return slices.ContainsFunc(p.Adding, func(id int32) bool {
+	isFull := func(id int32) bool { return r.byID[id].Full }
+	canArrive := func(id int32) bool {
 		n := r.byID[id]
 		isOverdue := n.Down && !n.Maintenance && r.Now.Sub(r.downSince[id]) >= targetPatience
-		return n.Full || isOverdue || r.isLost(n)
-	})
+		return !isOverdue && !r.isLost(n)
+	}
+	// If one of several new replicas is lost, a repair replaces it, and the others keep what they have copied.
+	return slices.ContainsFunc(p.Adding, isFull) || len(p.Adding) > 0 && !slices.ContainsFunc(p.Adding, canArrive)
 }
 
 func (r *round) isNotCancelled(p *placement.Partition) bool { return !r.cancelled[p] }
