@@ -54,7 +54,9 @@ func (a *average) add(rate float64, interval, window time.Duration) {
 }
 
 // trafficWindow is the time over which a partition's traffic is averaged.
-func (s Settings) trafficWindow() time.Duration { return max(cmp.Or(s.TrafficPeriod/5, time.Minute), 5*Tick) }
+func (s Settings) trafficWindow() time.Duration {
+	return max(cmp.Or(s.TrafficPeriod/5, time.Minute), 5*Tick)
+}
 
 // Record takes in the answers to one question for the nodes' load.
 func (b *Balancer) Record(v View, reports []Report) {

@@ -19,8 +19,6 @@ type node struct {
 	awaitsReplicas bool
 	replicas       int
 	staying        int // the replicas that no move removes
-	// needed is set if it has a replica of a partition with a leader.
-	needed bool
 }
 
 func (r *round) surveyNodes() {
@@ -31,9 +29,7 @@ func (r *round) surveyNodes() {
 	for i := range r.cluster.Partitions {
 		p := &r.cluster.Partitions[i]
 		for _, id := range slices.Concat(p.Replicas, p.Removing) {
-			n := r.node(id)
-			n.replicas++
-			n.needed = n.needed || p.Leader >= 0
+			r.node(id).replicas++
 		}
 		for _, id := range p.Replicas {
 			r.node(id).staying++
@@ -96,12 +92,4 @@ func (r *round) repairAt(n *node) time.Time {
 func (r *round) isLost(n *node) bool {
 	at := r.repairAt(n)
 	return !at.IsZero() && !r.Now.Before(at)
-}
-
-// tooManyDown reports whether over a third of the nodes are down. That is more likely the network than the machines, and
-// copying all their replicas would overload the rest. Nodes that are retired or repaired do not count.
-func (r *round) tooManyDown() bool {
-	up := len(r.nodesWhere(func(n *node) bool { return !n.Down && !n.Drained }))
-	down := len(r.nodesWhere(func(n *node) bool { return n.Down && n.needed && !n.Drained && !n.removed }))
-	return 3*down > up+down
 }

@@ -41,10 +41,11 @@ type Decision struct {
 type round struct {
 	*Balancer
 	View
-	cluster placement.Cluster
-	plan    *placement.Plan
-	nodes   []*node // sorted by id
-	byID    map[int32]*node
+	cluster     placement.Cluster
+	plan        *placement.Plan
+	nodes       []*node // sorted by id
+	byID        map[int32]*node
+	tooManyDown bool
 	// running counts the moves that can advance, by reason.
 	running   map[placement.Reason]int
 	cancelled map[*placement.Partition]bool
@@ -55,12 +56,13 @@ type round struct {
 func (b *Balancer) Plan(v View) Decision {
 	r := &round{Balancer: b, View: v, cluster: b.Cluster(v)}
 	r.plan = placement.New(r.cluster)
+	r.tooManyDown = r.cluster.TooManyDown()
 	r.surveyNodes()
 	r.surveyMoves()
 	r.repair()
 	r.drain()
 	settled := b.isSettled(v)
-	if v.Automatic && !r.tooManyDown() {
+	if v.Automatic && !r.tooManyDown {
 		r.relieve()
 		if settled {
 			r.improve()
@@ -93,15 +95,20 @@ func (r *round) surveyMoves() {
 	}
 }
 
+// MayCancel reports whether the cluster may give up a move. It must finish one whose result a user has asked for.
+func MayCancel(reason placement.Reason) bool {
+	return slices.Contains(placement.PlannedReasons, reason) && reason != placement.ForReplicas
+}
+
 func (r *round) isPointless(p *placement.Partition) bool {
-	planned := slices.Contains(placement.PlannedReasons, p.Reason) && p.Reason != placement.ForReplicas
 	inSync := func(id int32) bool { return slices.Contains(p.InSync, id) }
-	if !planned || slices.ContainsFunc(p.Adding, inSync) {
+	if !MayCancel(p.Reason) || slices.ContainsFunc(p.Adding, inSync) {
 		return false
 	}
 	hasToLeave := func(id int32) bool { return !inSync(id) || r.byID[id].Drained }
-	if p.Reason == placement.ForRepair && !slices.ContainsFunc(p.Removing, hasToLeave) {
-		return true // the node has returned, and has caught up
+	evacuates := p.Reason == placement.ForRepair || p.Reason == placement.ForDrain
+	if evacuates && !slices.ContainsFunc(p.Removing, hasToLeave) {
+		return true // the node has returned and caught up, or is no longer drained
 	}
 	isFull := func(id int32) bool { return r.byID[id].Full }
 	canArrive := func(id int32) bool {
@@ -118,7 +125,7 @@ func (r *round) isNotCancelled(p *placement.Partition) bool { return !r.cancelle
 // repair replaces the replicas of lost nodes, whoever has chosen them. Other moves never take its slots.
 func (r *round) repair() {
 	lost := r.nodesWhere(func(n *node) bool { return n.replicas > 0 && !n.Drained && r.isLost(n) })
-	if r.tooManyDown() {
+	if r.tooManyDown {
 		r.stallAll(lost)
 		return
 	}

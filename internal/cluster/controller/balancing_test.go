@@ -98,6 +98,23 @@ func TestRepairIsCancelledWhenTheBrokerHasCaughtUp(t *testing.T) {
 	c.expect(t, c.reassignments())
 }
 
+func TestRepairFinishesAUsersMoveElsewhere(t *testing.T) {
+	c := newRebalancingCluster(t, 4)
+	c.mustCreate(assigned("t", []int32{1, 2}))
+	c.reassign("t", 0, []int32{1, 2, 3})
+	c.heartbeats(80, 1, 2, 4)
+	c.expect(t, c.reassignments(), "t-0 [1 2 4]+[4]-[]")
+}
+
+func TestUndrainCancelsTheMoves(t *testing.T) {
+	c := newRebalancingCluster(t, 2)
+	c.mustCreate(assigned("t", []int32{1}))
+	c.intend(wire.DrainNodes, 1)
+	c.expect(t, c.reassignments(), "t-0 [2 1]+[2]-[1]")
+	c.intend(wire.UndrainNodes, 1)
+	c.expect(t, c.reassignments())
+}
+
 func TestRepairIsHeldOff(t *testing.T) {
 	all := []kafka.NodeID{1, 2, 4, 5}
 	for name, hold := range map[string]func(*rebalancingCluster) (running []kafka.NodeID){

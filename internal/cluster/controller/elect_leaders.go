@@ -129,7 +129,7 @@ func (m *machine) electRequested(
 				"the preferred replica, broker %d, is not running or not in sync", preferred)
 		}
 		if m.inMaintenance(preferred) {
-			return nil, kafka.Errorf(kafka.PreferredLeaderNotAvailable, "the preferred replica, broker %d, is in maintenance", preferred)
+			return nil, kafka.Errorf(kafka.ElectionNotNeeded, "the preferred replica, broker %d, is in maintenance", preferred)
 		}
 		o.leader = preferred
 		return changeTo(t.ID, p, o), nil

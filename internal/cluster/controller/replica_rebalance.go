@@ -65,6 +65,9 @@ func (m *machine) startMove(seen *metadata.Image, move placement.Move) *metadata
 	if !done {
 		change = m.startReassignment(t, p, target)
 		change.Origin.Reason = move.Reason
+		if p.Reassigning() && !balance.MayCancel(p.Origin.Reason) {
+			change.Origin.Reason = p.Origin.Reason // only one of its targets changes
+		}
 	}
 	if change == nil || dropsCopies(p, change, target) {
 		return nil

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/cluster/placement"
@@ -202,6 +203,14 @@ func (s *Snapshot) adviseRemoval(p *Problem, nodes []*Node) {
 		if !slices.ContainsFunc(nodes, isNeeded) {
 			p.Severity = Warning
 		}
+		return
+	}
+	isStranded := func(_ *Topic, q *Partition) bool {
+		return q.Leader < 0 && slices.ContainsFunc(nodes, func(n *Node) bool { return slices.Contains(q.Replicas, n.ID) })
+	}
+	if stranded := s.partitionsWhere(isStranded); stranded.partitions > 0 { // a drain would have nothing to copy from
+		p.remedy(Remedy{Text: fmt.Sprintf("If its disk is gone for good, remove it. That gives up the records of %v.", stranded),
+			Command: strings.ReplaceAll(remove, " &&", " --discard-data &&") + " --discard-data"})
 		return
 	}
 	text := "If it is gone for good, move its replicas to other nodes, and then remove it."

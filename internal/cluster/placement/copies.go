@@ -35,7 +35,38 @@ func (s *Plan) Evacuate(ids []int32, reason Reason) (stuck []Stuck) {
 			s.move(r.partition, r.from, to)
 		}
 	}
+	return append(stuck, s.stuckOnTheirWay(ids)...)
+}
+
+// stuckOnTheirWay returns the replicas that have begun to leave some brokers, and have lost their leader since.
+func (s *Plan) stuckOnTheirWay(ids []int32) (stuck []Stuck) {
+	for i := range s.partitions {
+		p := &s.partitions[i]
+		for _, id := range p.Removing {
+			if p.Leader < 0 && slices.Contains(ids, id) {
+				stuck = append(stuck, Stuck{p.Topic, p.Number, id, NoLeader})
+			}
+		}
+	}
 	return stuck
+}
+
+// TooManyDown reports whether over a third of the brokers are down. That is more likely the network than the machines, and
+// copying all their replicas would overload the rest. Brokers that are drained, or down with nothing to copy, do not count.
+func (c Cluster) TooManyDown() bool {
+	needed := map[int32]bool{}
+	for i := range c.Partitions {
+		p := &c.Partitions[i]
+		for _, id := range slices.Concat(p.Replicas, p.Removing) {
+			needed[id] = needed[id] || p.Leader >= 0
+		}
+	}
+	up, down := 0, 0
+	for _, b := range c.Brokers {
+		up += oneIf(!b.Drained && !b.Down)
+		down += oneIf(!b.Drained && b.Down && needed[b.ID])
+	}
+	return 3*down > up+down
 }
 
 // bestBroker returns the best broker for a replica among those that it fills to at most the given level, or else the

@@ -21,6 +21,8 @@ type Forecast struct {
 	// Bytes is how much a repair copies if the brokers never return, and Stuck what it cannot replace.
 	Bytes int64   `json:"bytes"`
 	Stuck []Stuck `json:"stuck"`
+	// NeedsDrain is set if too many brokers are down for the repair to begin by itself.
+	NeedsDrain bool `json:"needs_drain"`
 	// RoomChecked is false if the disks of a remaining broker are unknown.
 	RoomChecked bool `json:"room_checked"`
 }
@@ -63,6 +65,11 @@ func (c Cluster) WhatIf(lost []int32) Forecast {
 			p.Leader = -1
 		}
 	}
+	after.Brokers = slices.Clone(c.Brokers)
+	for i, b := range after.Brokers {
+		after.Brokers[i].Down = gone[b.ID]
+	}
+	f.NeedsDrain = after.TooManyDown()
 	repair := New(after)
 	f.Stuck = append([]Stuck{}, repair.Evacuate(lost, ForRepair)...)
 	for _, move := range repair.Moves() {

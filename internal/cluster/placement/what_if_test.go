@@ -33,3 +33,14 @@ func TestWhatIf(t *testing.T) {
 		t.Error("an unknown quorum counts as safe")
 	}
 }
+
+func TestWhatIfKnowsWhatKeepsARepairFromRunning(t *testing.T) {
+	leaving := Partition{Topic: "leaving", Replicas: []int32{0}, Adding: []int32{0}, Removing: []int32{3}, Leader: -1, Eligible: []int32{3}}
+	c := Cluster{Brokers: brokersOf("", "", "", "", ""), Partitions: []Partition{leaving, partitionOn("t", 0, 0, 3, 4)}}
+	if f := c.WhatIf([]int32{3}); fmt.Sprint(f.Stuck) != "[{leaving 0 3 no_leader}]" || f.NeedsDrain {
+		t.Errorf("without one of five: %+v", f)
+	}
+	if f := c.WhatIf([]int32{3, 4}); !f.NeedsDrain {
+		t.Errorf("without two of five: %+v", f)
+	}
+}

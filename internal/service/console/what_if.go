@@ -38,6 +38,9 @@ func (c *call) whatIf() (Forecast, error) {
 	if f.Bytes > 0 || len(repair) == 0 {
 		repair = append(repair, "A repair copies "+bytesize.Format(f.Bytes)+".")
 	}
+	if f.NeedsDrain {
+		repair = append(repair, "It begins only if you drain the nodes, because over a third of all nodes would be down.")
+	}
 	if !f.RoomChecked {
 		repair = append(repair, "The free space of some nodes is unknown.")
 	}

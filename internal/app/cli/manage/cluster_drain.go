@@ -91,7 +91,11 @@ func drainError(layout *admin.Layout, stuck []placement.Stuck) error {
 	case placement.NoRoom:
 		cause = bytesize.Format(p.Size) + ", and no other node has room for it; add disk space or a node"
 	case placement.NoLeader:
-		cause = "no leader to copy it from; start " + nodesText(slices.Concat(p.Replicas, p.Removing))
+		holders := p.Eligible
+		if len(holders) == 0 {
+			holders = slices.Concat(p.Replicas, p.Removing)
+		}
+		cause = "no leader to copy it from; start " + nodesText(holders)
 	}
 	return fmt.Errorf("cannot drain node %d: %s-%d has %s (%s affected)",
 		first.Broker, p.Topic, p.Number, cause, command.Plural(len(affected), "partition"))
@@ -140,17 +144,8 @@ func awaitDrain(s *command.Session, nodes []int32, before *admin.Layout) error {
 func stuckInDrain(layout *admin.Layout, nodes []int32, left []placement.Partition) []placement.Stuck {
 	plan := placement.New(layout.Cluster)
 	stuck := plan.Evacuate(nodes, placement.ForDrain)
-	for _, p := range left {
-		if !p.Moving() {
-			continue
-		}
-		if p.Leader >= 0 {
-			return nil
-		}
-		node := nodes[slices.IndexFunc(nodes, p.IsOn)]
-		stuck = append(stuck, placement.Stuck{Topic: p.Topic, Partition: p.Number, Broker: node, Obstacle: placement.NoLeader})
-	}
-	if len(plan.Moves()) > 0 {
+	advances := func(p placement.Partition) bool { return p.Moving() && p.Leader >= 0 }
+	if len(plan.Moves()) > 0 || slices.ContainsFunc(left, advances) {
 		return nil
 	}
 	return stuck

@@ -23,7 +23,7 @@ func clusterWhatIf(c *command.Connection) *cobra.Command {
 
 Exit status: 0 if the quorum holds and no partition stops, 1 otherwise or if that could not be checked, 2 usage error.
 
-JSON fields: safe, nodes, voters, voters_left, quorum_holds, offline (topic, partition), read_only (topic, partition), bytes, stuck (topic, partition, node, obstacle), room_checked.`,
+JSON fields: safe, nodes, voters, voters_left, quorum_holds, offline (topic, partition), read_only (topic, partition), bytes, stuck (topic, partition, node, obstacle), needs_drain, room_checked.`,
 		Example: `  gregor cluster what-if --lose eu-west-1a
   gregor cluster what-if --lose 3 && systemctl restart gregor`,
 		Args: command.NoArguments,
@@ -58,7 +58,7 @@ func whatIf(s *command.Session, lose []string, forGood bool) error {
 	if !layout.FromController {
 		s.Notice("only the topics that you may see were checked")
 	}
-	isReplaceable := len(f.Stuck) == 0 && f.RoomChecked
+	isReplaceable := len(f.Stuck) == 0 && f.RoomChecked && !f.NeedsDrain
 	safe := f.Safe() && (isReplaceable || !forGood)
 	err = s.Print(struct {
 		Safe bool `json:"safe"`
@@ -160,6 +160,9 @@ func repairText(f placement.Forecast) string {
 	lack(placement.NoLeader, "no other copy of")
 	lack(placement.TooFewNodes, "too few nodes for")
 	lack(placement.NoRoom, "no room for")
+	if f.NeedsDrain {
+		lacks = append(lacks, `needs "gregor cluster drain", because over a third of the nodes would be down`)
+	}
 	switch {
 	case len(lacks) > 0:
 		return strings.Join(lacks, "; ")
