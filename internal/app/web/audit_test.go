@@ -245,6 +245,10 @@ func (w *auditWalk) nodes() {
 	w.change("PUT /v1/topics/e/replicas", `{"replicas":1}`, "moved replicas of e")
 	w.change("PUT /v1/topics/e/partitions/0/replicas", `{"nodes":[0]}`, "moved replicas of e")
 	w.Until("GET /v1/topics/e/partitions", `"replicas":[0]`)
+	w.change("PUT /v1/nodes/1/drain", "", "drained node 1")
+	w.change("DELETE /v1/nodes/1/drain", "", "undid the drain of node 1")
+	w.change("PUT /v1/nodes/1/maintenance", `{"for":"10m"}`, "began the maintenance of node 1 for 10 min")
+	w.change("DELETE /v1/nodes/1/maintenance", "", "ended the maintenance of node 1")
 	w.change("PATCH /v1/nodes/0/config", `{"config":{"log.retention.ms":"60000000"}}`, "changed the configs of node 0")
 	w.change("PATCH /v1/cluster/config", `{"config":{"log.retention.ms":"60000000"}}`, "changed the configs of the cluster")
 	if err := second.Close(); err != nil {

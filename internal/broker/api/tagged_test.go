@@ -215,6 +215,9 @@ func (n *taggedNode) expectSuccess(row api.Tagged, c taggedCase) {
 		n.t.Fatal(failure)
 	}
 	entries = append(entries, n.changes()...)
+	if row.Carrier == kmsg.AlterPartitionAssignments {
+		entries = entries[1:] // the carrier has an entry of its own
+	}
 	if c.entry == "" {
 		n.expectUnchanged(before, entries)
 		return
