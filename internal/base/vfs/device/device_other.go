@@ -1,5 +1,0 @@
-//go:build !unix
-
-package device
-
-func ofDescriptor(uintptr) ID { return Unknown }
