@@ -45,6 +45,7 @@ var commonOptions = []connect.Option{
 var sinkOptions = []connect.Option{
 	{Name: "topics", Type: connect.ListOption, Importance: "HIGH", Group: commonGroup, DisplayName: "Topics", Doc: "The topics that the sink reads."},
 	{Name: "topics.regex", Importance: "HIGH", Group: commonGroup, DisplayName: "Topics regex", Doc: "The sink reads all topics whose whole name matches this regular expression.", Check: func(s string) error { _, err := regexp.Compile(s); return err }},
+	lossOption,
 	{Name: "errors.deadletterqueue.topic.name", Group: errorGroup, DisplayName: "Dead letter queue topic name", Doc: "A topic for the records that the sink cannot process. Requires errors.tolerance=all."},
 	{Name: "errors.deadletterqueue.topic.replication.factor", Type: connect.IntOption, Default: "-1", Group: errorGroup, DisplayName: "Dead letter queue topic replication factor", Doc: "The replication factor to use if the worker creates the dead letter queue topic; -1 means the cluster default."},
 	{Name: "errors.deadletterqueue.context.headers.enable", Type: connect.BoolOption, Default: "false", Group: errorGroup, DisplayName: "Enable error context headers", Doc: "Whether to add headers that describe the error to records in the dead letter queue."},

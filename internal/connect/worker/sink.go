@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/service/follow"
 )
 
 const (
@@ -29,12 +31,14 @@ type sinkRun struct {
 	*task
 	config connect.Config
 	sink   connect.Sink
-	client *kgo.Client
+	reader *follow.Follower
 
 	mu   sync.Mutex                       // guards the fields below, which rebalance callbacks also use
 	last map[string]map[int32]*kgo.Record // each partition's last delivered record, until it is committed
 	// flushError is set when Flush has failed. The sink may then have lost records, so the task must not commit again.
 	flushError error
+	unread     map[connect.Partition]offsetRange // what the brokers have announced, and the sink has not received
+	gone       map[string]bool                   // deleted topics whose unread records have not been reported yet
 }
 
 // sink copies records from Kafka to an external system.
@@ -49,6 +53,8 @@ func (t *task) sink(ctx context.Context, config connect.Config, plugin *connect.
 		}
 	}()
 	s := &sinkRun{task: t, config: config, sink: sink, last: map[string]map[int32]*kgo.Record{}}
+	s.unread = map[connect.Partition]offsetRange{}
+	s.gone = map[string]bool{}
 	topics := kgo.ConsumeTopics(config.List("topics")...)
 	if pattern := config["topics.regex"]; pattern != "" {
 		topics = kgo.ConsumeTopics("^(?:" + pattern + ")$")
@@ -57,8 +63,7 @@ func (t *task) sink(ctx context.Context, config connect.Config, plugin *connect.
 	// predecessor in the group. Otherwise, nothing would read the partitions until the predecessor's session timed out.
 	group, instance := "connect-"+t.id.Connector, strconv.Itoa(t.id.Task)
 	options := []kgo.Opt{
-		kgo.ConsumerGroup(group), kgo.InstanceID(instance), topics, kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(),
-		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.RecordPartitioner(newPartitioner()),
+		kgo.InstanceID(instance), topics, kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.RecordPartitioner(newPartitioner()),
 		kgo.OnPartitionsRevoked(func(ctx context.Context, _ *kgo.Client, revoked map[string][]int32) {
 			if err := s.commit(ctx); err != nil {
 				t.logger.Warn("cannot commit the offsets of revoked partitions, so another task will write some records again", "error", err)
@@ -70,8 +75,12 @@ func (t *task) sink(ctx context.Context, config connect.Config, plugin *connect.
 	if config["topics.regex"] != "" {
 		options = append(options, kgo.ConsumeRegex())
 	}
-	if s.client, err = t.options.Client(options...); err != nil {
+	s.reader, err = follow.Open(follow.Options{Dial: t.options.Client, Client: options, Group: group})
+	if err != nil {
 		return err
+	}
+	if a, ok := sink.(archive); ok {
+		a.UseTopicIDs(func(topic string) [16]byte { return s.reader.ID(topic) })
 	}
 	t.running()
 	err = host.Guard(func() error { return s.copy(ctx) }) // the task must leave its group even after a panic
@@ -80,8 +89,9 @@ func (t *task) sink(ctx context.Context, config connect.Config, plugin *connect.
 	if commitErr := s.commit(last); err == nil {
 		err = commitErr
 	}
-	member, _ := s.client.GroupMetadata()
-	s.client.CloseAllowingRebalance()
+	err = cmp.Or(s.reportUnread(), err)
+	member, _ := s.reader.Client().GroupMetadata()
+	s.reader.Client().CloseAllowingRebalance()
 	t.leave(last, group, instance, member)
 	return err
 }
@@ -109,10 +119,17 @@ func (t *task) leave(ctx context.Context, group, instance, member string) {
 func (s *sinkRun) forget(partitions map[string][]int32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.forgetLocked(partitions)
+}
+
+func (s *sinkRun) forgetLocked(partitions map[string][]int32) {
 	var forgotten []connect.Partition
 	for topic, list := range partitions {
 		for _, partition := range list {
 			delete(s.last[topic], partition)
+			if !s.gone[topic] {
+				delete(s.unread, connect.Partition{Topic: topic, Number: partition})
+			}
 			forgotten = append(forgotten, connect.Partition{Topic: topic, Number: partition})
 		}
 	}
@@ -130,8 +147,11 @@ func (s *sinkRun) copy(ctx context.Context) error {
 	keeper, _ := s.sink.(connect.Keeper)
 	for ctx.Err() == nil {
 		wait, cancel := context.WithDeadline(ctx, due)
-		fetches := s.client.PollRecords(wait, sinkBatch)
+		events, fetches := s.reader.Poll(wait, sinkBatch)
 		cancel()
+		if err := s.handle(ctx, events); err != nil {
+			return err
+		}
 		for _, e := range fetches.Errors() {
 			if errors.Is(e.Err, kerr.FencedInstanceID) { // another worker has started this task
 				return &kafkaError{e.Err}
@@ -144,6 +164,12 @@ func (s *sinkRun) copy(ctx context.Context) error {
 			if err := s.put(ctx, records); err != nil {
 				return err
 			}
+			s.noteUnread(fetches)
+		}
+		if drained := fetches.NumRecords() < sinkBatch; drained { // the client buffers nothing more of a deleted topic
+			if err := s.reportUnread(); err != nil {
+				return err
+			}
 		}
 		if time.Now().After(due) || keeper != nil && keeper.Full() {
 			if err := s.commit(ctx); err != nil {
@@ -151,7 +177,7 @@ func (s *sinkRun) copy(ctx context.Context) error {
 			}
 			due = time.Now().Add(s.options.CommitInterval)
 		}
-		s.client.AllowRebalance()
+		s.reader.Client().AllowRebalance()
 		s.mu.Lock()
 		err := s.flushError
 		s.mu.Unlock()
@@ -164,10 +190,13 @@ func (s *sinkRun) copy(ctx context.Context) error {
 
 // put converts records and passes them to the sink.
 func (s *sinkRun) put(ctx context.Context, records []*kgo.Record) error {
-	s.activity.read(len(records))
+	data := slices.DeleteFunc(slices.Clone(records), func(r *kgo.Record) bool { return r.Attrs.IsControl() })
+	if len(data) > 0 {
+		s.activity.read(len(data))
+	}
 	accepted := false
 	defer func() { s.finish(records, accepted) }() // also after a panic
-	batch, originals, err := s.convert(ctx, records)
+	batch, originals, err := s.convert(ctx, data)
 	if err == nil {
 		accepted, err = s.deliver(ctx, batch, originals)
 	}
@@ -271,21 +300,35 @@ func (s *sinkRun) reject(ctx context.Context, r *kgo.Record, err error) error {
 	}
 	if !s.topics[topic] {
 		settings := newTopic{partitions: 1, replication: int16(s.config.Int("errors.deadletterqueue.topic.replication.factor"))}
-		if err := createTopic(ctx, s.client, topic, settings); err != nil {
+		if err := createTopic(ctx, s.reader.Client(), topic, settings); err != nil {
 			return err
 		}
 		s.topics[topic] = true
 	}
 	letter := deadLetter(r, topic, s.id.Connector, s.id.Task, cause, s.config.Bool("errors.deadletterqueue.context.headers.enable"))
-	if err := s.targets.Fit(ctx, s.client, letter); err != nil {
+	if err := s.targets.Fit(ctx, s.reader.Client(), letter); err != nil {
 		return &kafkaError{err}
 	}
 	s.activity.DeadLetters.Add(1)
-	if err := s.client.ProduceSync(ctx, letter).FirstErr(); err != nil {
+	if err := s.reader.Client().ProduceSync(ctx, letter).FirstErr(); err != nil {
 		s.activity.LostDeadLetters.Add(1)
 		return fmt.Errorf("write to the dead letter queue %s: %w", topic, err)
 	}
 	return nil
+}
+
+// flush makes the sink write what is due, and returns the first offsets that it still holds. The caller holds s.mu.
+func (s *sinkRun) flush(ctx context.Context) (kept map[connect.Partition]int64, err error) {
+	if f, ok := s.sink.(connect.Flusher); ok && s.flushError == nil {
+		s.flushError = host.Guard(func() error { return f.Flush(ctx) }) // the client calls commit too, on a goroutine of its own
+	}
+	if k, ok := s.sink.(connect.Keeper); ok && s.flushError == nil {
+		s.flushError = host.Guard(func() (err error) {
+			kept, err = k.Kept(ctx)
+			return err
+		})
+	}
+	return kept, s.flushError
 }
 
 // commit commits the offsets of all records that the sink has written. It stops short of the first record that the sink
@@ -302,18 +345,16 @@ func (s *sinkRun) commit(ctx context.Context) error {
 	if len(records) == 0 {
 		return nil
 	}
-	if f, ok := s.sink.(connect.Flusher); ok && s.flushError == nil {
-		s.flushError = host.Guard(func() error { return f.Flush(ctx) }) // the client calls commit too, on a goroutine of its own
+	kept, err := s.flush(ctx)
+	if err != nil {
+		return err
 	}
-	var kept map[connect.Partition]int64
-	if k, ok := s.sink.(connect.Keeper); ok && s.flushError == nil {
-		s.flushError = host.Guard(func() (err error) {
-			kept, err = k.Kept(ctx)
-			return err
-		})
+	if err := s.verifyTopics(ctx); err != nil {
+		return err
 	}
-	if s.flushError != nil {
-		return s.flushError
+	records = slices.DeleteFunc(records, func(r *kgo.Record) bool { return len(s.last[r.Topic]) == 0 })
+	if len(records) == 0 {
+		return nil
 	}
 	for i, r := range records {
 		if first, ok := kept[connect.Partition{Topic: r.Topic, Number: r.Partition}]; ok { // the next task starts here
@@ -321,7 +362,7 @@ func (s *sinkRun) commit(ctx context.Context) error {
 		}
 	}
 	started := time.Now()
-	if err := s.client.CommitRecords(ctx, records...); err != nil {
+	if err := s.reader.Client().CommitRecords(kgo.PreCommitFnContext(ctx, labelOffsets), records...); err != nil {
 		return err
 	}
 	s.activity.committed(started)
