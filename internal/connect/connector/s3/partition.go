@@ -126,6 +126,7 @@ func (p *partition) open(r *connect.Record, folder string) (*file, error) {
 	if len(f.object.name) > maxName {
 		return nil, fmt.Errorf("the file name would be %d bytes long, but the store allows at most %d", len(f.object.name), maxName)
 	}
+	f.object.origin = p.originOf(r)
 	var err error
 	f.encoder, err = p.sink.format.open(f.object, r.ValueSchema)
 	return f, err

@@ -147,6 +147,7 @@ type sink struct {
 	format     *format
 	layout     *layout
 	partitions map[connect.Partition]*partition
+	topicID    func(topic string) [16]byte // nil outside a worker
 	// These fields track the current batch. After an error, Put is called with the same batch and resumes where it
 	// stopped.
 	done     int // the number of records written to files or rejected
@@ -228,6 +229,18 @@ func (s *sink) complete(ctx context.Context) error {
 		p.clear()
 	}
 	return nil
+}
+
+// UseTopicIDs tells the sink how to find the id of the topic that the records in Put come from.
+func (s *sink) UseTopicIDs(lookup func(topic string) [16]byte) { s.topicID = lookup }
+
+// Release makes the next call of Kept complete the files of a topic, whose records cannot be read again.
+func (s *sink) Release(topic string) {
+	for id, p := range s.partitions {
+		if id.Topic == topic && p.records > 0 {
+			p.full = true
+		}
+	}
 }
 
 func (s *sink) Full() bool { return s.memory.Free() < 0 }

@@ -130,6 +130,9 @@ type object struct {
 	upload string       // the multipart upload ID, or ""
 	parts  []minio.CompletePart
 	done   bool
+
+	origin  origin
+	onlyNew bool // the store must refuse the file if its name is taken
 }
 
 func (o *object) Write(b []byte) (int, error) {
@@ -141,7 +144,7 @@ func (o *object) Write(b []byte) (int, error) {
 func (o *object) uploadPart(ctx context.Context) error {
 	s := o.store
 	if o.upload == "" {
-		id, err := s.client.NewMultipartUpload(ctx, s.bucket, o.name, s.create)
+		id, err := s.client.NewMultipartUpload(ctx, s.bucket, o.name, o.createOptions())
 		if err != nil {
 			return s.explain(err)
 		}
@@ -163,24 +166,28 @@ func (o *object) complete(ctx context.Context) error {
 	if o.done {
 		return nil
 	}
+	if err := o.checkName(ctx); err != nil {
+		return err
+	}
 	if o.upload == "" {
-		_, err := s.client.PutObject(ctx, s.bucket, o.name, bytes.NewReader(o.buffer.Bytes()), int64(o.buffer.Len()), "", "", s.create)
+		options := o.withCondition(o.createOptions())
+		_, err := s.client.PutObject(ctx, s.bucket, o.name, bytes.NewReader(o.buffer.Bytes()), int64(o.buffer.Len()), "", "", options)
 		o.done = err == nil
-		return s.explain(err)
+		return o.explain(err)
 	}
 	if o.buffer.Len() > 0 {
 		if err := o.uploadPart(ctx); err != nil {
 			return err
 		}
 	}
-	_, err := s.client.CompleteMultipartUpload(ctx, s.bucket, o.name, o.upload, o.parts, minio.PutObjectOptions{})
+	_, err := s.client.CompleteMultipartUpload(ctx, s.bucket, o.name, o.upload, o.parts, o.withCondition(minio.PutObjectOptions{}))
 	if minio.ToErrorResponse(err).Code == "NoSuchUpload" { // perhaps the response to an earlier request was lost
 		if info, statErr := s.client.StatObject(ctx, s.bucket, o.name, minio.StatObjectOptions{}); statErr == nil && info.Size == int64(o.size) {
 			err = nil
 		}
 	}
 	o.done = err == nil
-	return s.explain(err)
+	return o.explain(err)
 }
 
 // discard deletes the uploaded parts of an incomplete file.

@@ -27,6 +27,8 @@ func TestTaskOutlastsOddRecordsAndTimeouts(t *testing.T) {
 		mu.Lock()
 		defer mu.Unlock()
 		switch {
+		case r.Method == http.MethodHead:
+			w.WriteHeader(http.StatusNotFound)
 		case r.Method != http.MethodPut:
 			_, _ = io.WriteString(w, "<ListBucketResult/>")
 		case timeouts > 0:

@@ -285,6 +285,10 @@ func TestPanicDuringUploadIsAnError(t *testing.T) {
 func TestFilesAreCreatedWithEncryption(t *testing.T) {
 	headers := make(chan string, 2)
 	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodHead {
+			w.WriteHeader(http.StatusNotFound)
+			return
+		}
 		headers <- fmt.Sprint(r.Header["X-Amz-Server-Side-Encryption"], r.Header["X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id"], r.Header["X-Amz-Acl"])
 		w.WriteHeader(http.StatusForbidden)
 	}))
