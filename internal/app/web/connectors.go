@@ -40,8 +40,7 @@ const connectorsTopic = monitor.ConnectorsTopic
 
 // connectors is this node's Kafka Connect worker. It starts as soon as the cluster has a connector.
 //
-// The worker's group and topics deliberately avoid Kafka Connect's usual names. Otherwise, if a Kafka Connect
-// deployment shared the cluster, the nodes would run its connectors too.
+// A separate Connect cluster may use the same topics, so the worker runs only the connectors that nodes have stored.
 type connectors struct {
 	node    *node.Node
 	link    *host.Link
@@ -73,6 +72,7 @@ func newConnectors(h *host.Host, own Config, l config.Layers, clients *gate, sch
 		}
 		options.Children = &worker.Children{Args: own.ConnectorArgs, MemoryBytes: memory, ClientID: host.OwnClients + "connect", Dial: h.Link.DialAsNode, Broker: h.Link.Own}
 	}
+	options.OnlyOwn = true
 	options.Registry = convert.Registry{URL: "http://registry", Transport: schemas}
 	options.Client, options.URL = h.Link.ClientsAsNode().As(host.OwnClients+"connect"), "http://"+h.Link.Own
 	c := &connectors{node: h.Node, link: h.Link, gate: clients, options: options, stopped: make(chan struct{})}

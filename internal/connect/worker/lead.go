@@ -203,6 +203,10 @@ func (c *configWriter) write(ctx context.Context, decide func() ([]*kgo.Record, 
 	if records, refusal = decide(); refusal != nil || len(records) == 0 {
 		return refusal
 	}
+	refusal = w.state.claim(records)
+	if refusal != nil {
+		return refusal
+	}
 	for _, r := range records {
 		r.Topic, r.Partition = w.options.ConfigTopic, 0
 	}

@@ -48,6 +48,8 @@ type state struct {
 
 // connector is the desired state of a connector.
 type connector struct {
+	foreign bool // another Connect cluster runs it, and config is nil; see applyOwner
+
 	config map[string]string
 	target string              // started, paused or stopped
 	tasks  []map[string]string // the task configurations; nil if they are not known
@@ -100,6 +102,7 @@ func (s *state) apply(r *kgo.Record) {
 	switch r.Topic {
 	case s.config.ConfigTopic:
 		err = s.applyConfig(string(r.Key), r.Value)
+		s.applyOwner(r)
 	case s.config.StatusTopic:
 		err = s.applyStatus(string(r.Key), r.Value)
 	case s.config.OffsetTopic:

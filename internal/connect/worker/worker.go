@@ -43,6 +43,8 @@ type Options struct {
 	// when a request needs the worker to run. Both are nil if the worker always runs.
 	Idle  func() bool `json:"-"`
 	Start func()      `json:"-"`
+	// OnlyOwn makes the worker ignore the connectors that other groups have stored in its topics.
+	OnlyOwn bool
 	// Registry is the schema registry for converters that do not name one.
 	Registry convert.Registry
 	// Files is the directory in which connectors may access files. "" allows no files, and "/" allows all files.
