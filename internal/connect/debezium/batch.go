@@ -13,7 +13,9 @@ const largestBatch = 8 << 20
 // Batch collects the records that a connector returns together.
 type Batch struct {
 	Records     []connect.SourceRecord
+	Horizon     Horizon
 	most, bytes int
+	taken       int64 // the batches with records so far
 }
 
 // NewBatch returns an empty batch. The max.batch.size option limits how many records it can hold.
@@ -35,6 +37,7 @@ func (b *Batch) Full() bool {
 // Take returns the records, and empties the batch.
 func (b *Batch) Take() []connect.SourceRecord {
 	records := b.Records
+	b.taken += int64(min(len(records), 1))
 	b.Records, b.bytes = nil, 0
 	return records
 }

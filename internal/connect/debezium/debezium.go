@@ -40,6 +40,7 @@ func Options(container, table string) []connect.Option {
 		{Name: "skipped.operations", Default: "t", Group: database, Doc: "The operations to skip: c (create), u (update), d (delete), t (truncate), or none."},
 		{Name: "tombstones.on.delete", Type: connect.BoolOption, Default: "true", Group: database, Doc: "Whether a tombstone follows each deletion, so that compaction can remove the key."},
 		{Name: "max.batch.size", Type: connect.IntOption, Default: "2048", Importance: "LOW", Group: database, Doc: "The maximum number of records that the connector writes at a time."},
+		{Name: ChunkSizeOption, Type: connect.IntOption, Default: "4096", Importance: "LOW", Group: database, Doc: "The number of rows that an incremental snapshot reads and writes at a time, from 1 to 100,000."},
 		{Name: "producer.override.transaction.timeout.ms", Type: connect.IntOption, Default: "600000", Importance: "LOW", Group: database, Doc: "The transaction timeout. A snapshot is written in a single transaction if it takes less than 3/4 of this time. Must not exceed the brokers' transaction.max.timeout.ms."},
 		{Name: "heartbeat.interval.ms", Type: connect.IntOption, Default: "0", Importance: "LOW", Group: database, Doc: "How often to write a heartbeat to the topic __debezium-heartbeat.PREFIX, where PREFIX is topic.prefix. 0 disables heartbeats."},
 		{Name: "heartbeat.action.query", Importance: "LOW", Group: database, Doc: "A statement that the connector runs with each heartbeat."},

@@ -29,7 +29,7 @@ func Others() []connect.OtherOptions {
 		Other(connect.Refused, "Gregor names topics as Debezium does by default; use the RegexRouter transformation",
 			`topic.naming.strategy=io.debezium.schema.SchemaTopicNamingStrategy|io.debezium.schema.DefaultTopicNamingStrategy topic.delimiter=.
 			heartbeat.topics.prefix=__debezium-heartbeat topic.heartbeat.prefix=__debezium-heartbeat topic.heartbeat.name`),
-		Other(connect.Refused, "Gregor reads no signals, and takes no incremental snapshots", `signal.data.collection signal.enabled.channels=source signal.kafka.topic`),
+		Other(connect.Refused, "Gregor reads no signals; use gregor connector snapshot", `signal.data.collection signal.enabled.channels=source signal.kafka.topic`),
 		Other(connect.Refused, "Gregor writes no notifications, transaction records or lineage events",
 			`notification.enabled.channels=log|jmx provide.transaction.metadata=false openlineage.integration.enabled=false`),
 		Other(connect.Refused, "Gregor adds neither comments nor the database's type names to schemas",

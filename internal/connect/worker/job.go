@@ -13,6 +13,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/connect/incremental"
 )
 
 // The kinds of jobs.
@@ -121,6 +122,8 @@ const (
 	askCatchUp  = "catch up" // read the positions that the task's previous instance wrote
 	askPosition = "position" // the canonical form of a source partition
 	askCount    = "count"    // from a child; see question.Counts
+
+	askSnapshots = "snapshots" // the queue of incremental snapshots
 )
 
 // question is what a task asks of its worker.
@@ -133,6 +136,8 @@ type question struct {
 type reply struct {
 	Outdated   bool   `json:",omitempty"` // the task no longer belongs to the configuration of its connector
 	Key, Value []byte `json:",omitempty"` // of the record that stores a position
+
+	Snapshots []incremental.Snapshot `json:",omitempty"`
 }
 
 // reply answers a task's question.
@@ -162,6 +167,10 @@ func (w *Worker) reply(ctx context.Context, j job, q question) (r reply, err err
 			c := s.connectors[id.Connector]
 			r.Outdated = !c.runs(id.Task) || c.generation != j.Generation
 		}
+	case askSnapshots:
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		r.Snapshots = s.snapshots(id.Connector)
 	case askPosition:
 		s.mu.Lock()
 		defer s.mu.Unlock()

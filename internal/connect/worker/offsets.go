@@ -35,6 +35,7 @@ func (w *Worker) getOffsets(r *http.Request) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
+	entries = slices.DeleteFunc(entries, offsetEntry.isSnapshot)
 	var total *lag
 	expand := slices.Contains(r.URL.Query()["expand"], "lag")
 	if p := w.options.plugin(j.Config); p != nil && p.Lag != nil {

@@ -224,6 +224,7 @@ func (t *task) source(ctx context.Context, config connect.Config, plugin *connec
 	if err != nil {
 		return err
 	}
+	source = t.withSnapshots(ctx, source, config)
 	defer func() {
 		if err := source.Close(); err != nil {
 			t.logger.Warn("cannot close the source", "error", err)

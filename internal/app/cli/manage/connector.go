@@ -54,7 +54,7 @@ These commands also work with Kafka Connect.`,
 		connectorChange(f, "stop", "Stop a connector and all its tasks", "stopped", http.MethodPut, "stop"),
 		connectorChange(f, "restart", "Restart a connector and all its tasks", "restarting",
 			http.MethodPost, "restart?includeTasks=true"),
-		connectorOffsets(f), connectorChange(f, "delete", "Delete a connector", "deleted", http.MethodDelete, ""))
+		connectorOffsets(f), connectorSnapshot(f), connectorChange(f, "delete", "Delete a connector", "deleted", http.MethodDelete, ""))
 	f.Flags(group, group.PersistentFlags())
 	group.PersistentFlags().StringVar(&f.url, "connect", "", "`URL` of the REST API (default $"+command.ConnectVariable+",\nor "+setup.ConnectAddress+")")
 	_ = group.RegisterFlagCompletionFunc("connect", cobra.NoFileCompletions)

@@ -63,6 +63,9 @@ func (s *stream) handle(ctx context.Context, event []byte) error {
 	}
 	s.now.events++
 	s.now.rows = 0
+	if err == nil {
+		s.reach(parsed)
+	}
 	return err
 }
 
@@ -87,6 +90,7 @@ func (s *stream) begin(at int64, id mysql.BinlogGTIDEvent) (err error) {
 	if id != nil {
 		s.gtid, err = id.GTIDNext()
 	}
+	s.source.streamed.Store(&transaction{markAt(s.now.file, uint64(at)), s.gtid})
 	return err
 }
 

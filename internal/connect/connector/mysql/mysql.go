@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync/atomic"
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
@@ -63,12 +64,15 @@ type source struct {
 	logger   *slog.Logger
 	snapshot *snapshot // nil once the snapshot is complete
 	stream   *stream   // nil during the snapshot
+
+	connector string                      // mariadb or mysql
+	streamed  atomic.Pointer[transaction] // the last one that the stream has begun
 }
 
 func newSource(ctx context.Context, connector string, config connect.Config, positions func(map[string]any) map[string]any) (connect.Source, error) {
 	s := &source{config: config, changes: debezium.NewChanges(config, connector, originFields...), batch: debezium.NewBatch(config)}
 	s.logger = cmp.Or(host.Of(ctx).Logger, slog.Default())
-	s.changes.Placeholder = ""
+	s.connector, s.changes.Placeholder = connector, ""
 	if debezium.Mode(config, "include.schema.changes") == "true" { // Debezium's examples have it, so it is not refused
 		s.logger.Warn("include.schema.changes has no effect, because Gregor writes no schema change topic")
 	}

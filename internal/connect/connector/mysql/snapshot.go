@@ -128,12 +128,7 @@ func (n *snapshot) read(ctx context.Context) ([]connect.SourceRecord, error) {
 		if err := n.rows.Scan(n.into...); err != nil {
 			return nil, err
 		}
-		size := 0
-		for _, v := range n.values {
-			if b, ok := v.([]byte); ok {
-				size += len(b)
-			}
-		}
+		size := sizeOf(n.values)
 		origin := s.origin(n.table, moment{time: n.time, snapshot: n.copy.Mark(), file: n.place.file, event: n.place.begin})
 		record := s.records(n.table, "r", nil, n.values, origin)[0]
 		record.Source = nil // without a position, the snapshot starts over after a restart
@@ -143,6 +138,16 @@ func (n *snapshot) read(ctx context.Context) ([]connect.SourceRecord, error) {
 		s.batch.Add(0, n.copy.End(s.changes.Source, n.place.position())...)
 	}
 	return s.batch.Take(), nil
+}
+
+// sizeOf returns the bytes in the strings of a row.
+func sizeOf(values []any) (size int) {
+	for _, v := range values {
+		if b, ok := v.([]byte); ok {
+			size += len(b)
+		}
+	}
+	return size
 }
 
 // open starts reading the next table.

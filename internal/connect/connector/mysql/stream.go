@@ -13,6 +13,7 @@ import (
 	"github.com/go-mysql-org/go-mysql/replication"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
 
 // stream follows the binary log.
@@ -22,6 +23,8 @@ type stream struct {
 	events  *replication.BinlogStreamer
 	parser  *replication.BinlogParser
 	payload *payload // the rest of a compressed transaction, or nil
+	// payloadEnd is where it ends. Its events have no positions.
+	payloadEnd debezium.Mark
 
 	checksum int // the size of each event's checksum
 
@@ -155,6 +158,7 @@ func (s *stream) next(ctx context.Context, wait time.Duration) ([]byte, error) {
 			}
 			s.payload.close()
 			s.payload = nil
+			s.source.batch.Reach(s.payloadEnd)
 		}
 		event, err := s.receive(ctx, wait)
 		if err != nil || event == nil || event.Header.EventType != replication.TRANSACTION_PAYLOAD_EVENT {
@@ -163,6 +167,7 @@ func (s *stream) next(ctx context.Context, wait time.Duration) ([]byte, error) {
 			}
 			return event.RawData, err
 		}
+		s.payloadEnd = markAt(s.now.file, uint64(event.Header.LogPos))
 		if s.payload, err = newPayload(event.RawData, s.checksum); err != nil {
 			return nil, err
 		}

@@ -76,6 +76,7 @@ type source struct {
 	batch        *debezium.Batch
 	snapshot     *snapshot // nil once the snapshot is complete
 	stream       *stream   // nil during the snapshot
+	streamed     streamed
 	snapshotOnly bool
 	logger       *slog.Logger
 	resuming     bool          // the task continues from a stored position
@@ -156,7 +157,7 @@ func (s *source) pinSettings(ctx context.Context) error {
 	if s.catalog.unchecked = s.catalog.conn.ParameterStatus("server_encoding") == "SQL_ASCII"; s.catalog.unchecked {
 		settings += "; SET client_encoding = 'SQL_ASCII'"
 	}
-	if _, err := query(ctx, s.catalog.conn, settings); err != nil {
+	if _, err := query(ctx, s.catalog.conn, settings); err != nil || s.replication == nil {
 		return err
 	}
 	_, err = query(ctx, s.replication, settings)

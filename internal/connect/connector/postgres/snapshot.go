@@ -123,15 +123,9 @@ func (n *snapshot) read(ctx context.Context) ([]connect.SourceRecord, error) {
 		for _, v := range values {
 			size += len(v)
 		}
-		row, fault := t.row(func(i int) ([]byte, bool) { return values[i], true }, nil)
 		m := n.moment
 		m.snapshot = n.copy.Mark()
-		var record connect.SourceRecord
-		if fault != nil {
-			record = s.changes.Refuse(t.Table, "r", row, s.origin(t.table, m), fault)
-		} else {
-			record = s.changes.Records(t.Table, "r", nil, row, nil, s.origin(t.table, m))[0]
-		}
+		record := s.existingRow(t.table, values, s.origin(t.table, m))
 		record.Position = position
 		s.batch.Add(size, n.copy.Next(record)...)
 	}
@@ -139,6 +133,15 @@ func (n *snapshot) read(ctx context.Context) ([]connect.SourceRecord, error) {
 		s.batch.Add(0, n.copy.End(s.changes.Source, n.position(true))...)
 	}
 	return s.batch.Take(), nil
+}
+
+// existingRow returns the record for a row that a query has returned.
+func (s *source) existingRow(t *table, values [][]byte, origin *connect.Struct) connect.SourceRecord {
+	row, fault := t.row(func(i int) ([]byte, bool) { return values[i], true }, nil)
+	if fault != nil {
+		return s.changes.Refuse(t.Table, "r", row, origin, fault)
+	}
+	return s.changes.Records(t.Table, "r", nil, row, nil, origin)[0]
 }
 
 // open starts reading a table.

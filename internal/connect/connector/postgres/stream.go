@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
 
 // Positions in the log
@@ -82,6 +83,9 @@ const reportInterval = 5 * time.Second
 func (s *source) follow(ctx context.Context, position map[string]any) error {
 	s.stream = &stream{source: s, resume: progressOf(position), tables: map[uint32]*table{}}
 	s.stream.now, s.stream.reached = s.stream.resume, s.stream.resume
+	if err := s.streamed.addRunning(ctx, s.catalog.conn); err != nil {
+		return err
+	}
 	return pglogrepl.StartReplication(ctx, s.replication, s.config["slot.name"], 0, pglogrepl.StartReplicationOptions{PluginArgs: []string{
 		"proto_version '1'", "publication_names '" + strings.ReplaceAll(identifier(s.config["publication.name"]), "'", "''") + "'",
 	}})
@@ -182,6 +186,9 @@ func (s *stream) receive(ctx context.Context, data []byte) error {
 		if s.transaction == nil && len(s.source.batch.Records) == 0 { // the log up to here has no changes for the connector
 			s.returned = max(s.returned, m.ServerWALEnd)
 		}
+		if s.transaction == nil {
+			s.source.batch.Reach(debezium.Mark{Offset: uint64(m.ServerWALEnd)})
+		}
 		if m.ReplyRequested {
 			s.storedAt = time.Time{} // a database that shuts down waits until everything is confirmed
 			return s.report(ctx)
@@ -209,6 +216,7 @@ func (s *stream) apply(ctx context.Context, data pglogrepl.XLogData) error {
 	case *pglogrepl.BeginMessage:
 		s.transaction, s.done = m, m.FinalLSN <= s.resume.commit
 		s.now = progress{commit: s.now.commit, xid: m.Xid}
+		return s.source.streamed.add(ctx, s.source.catalog.conn, m.Xid)
 	case *pglogrepl.CommitMessage:
 		s.transaction = nil
 		s.now.commit = max(s.now.commit, m.CommitLSN)
@@ -216,6 +224,7 @@ func (s *stream) apply(ctx context.Context, data pglogrepl.XLogData) error {
 			s.reached = s.now
 		}
 		s.returned = max(s.returned, m.TransactionEndLSN)
+		s.source.batch.Reach(debezium.Mark{Offset: uint64(m.TransactionEndLSN)})
 	case *pglogrepl.RelationMessage:
 		return s.define(ctx, m)
 	case *pglogrepl.InsertMessage:

@@ -1,0 +1,221 @@
+package mysql
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/go-mysql-org/go-mysql/replication"
+
+	"github.com/gregorhq/gregor/internal/connect/debezium"
+)
+
+// markAt returns the mark for a position in a file such as binlog.000012.
+func markAt(file string, position uint64) debezium.Mark {
+	sequence, _ := strconv.ParseUint(file[strings.LastIndexByte(file, '.')+1:], 10, 64)
+	return debezium.Mark{File: sequence, Offset: position}
+}
+
+// reach moves the horizon past an event that the stream has handled, unless its changes can still be rolled back.
+func (s *stream) reach(event *replication.BinlogEvent) {
+	end := uint64(event.Header.LogPos)
+	if rotation, ok := event.Event.(*replication.RotateEvent); ok {
+		end = rotation.Position // in the new file
+	}
+	if s.changed == nil {
+		s.source.batch.Reach(markAt(s.now.file, end))
+	}
+}
+
+// transaction identifies a transaction in the log.
+type transaction struct {
+	begin debezium.Mark
+	gtid  fmt.Stringer // may be nil
+}
+
+// chunkReader implements debezium.ChunkReader. Its source shares no connection and no cache with that of the stream.
+type chunkReader struct {
+	source   *source
+	conn     *sql.Conn
+	streamed *atomic.Pointer[transaction]
+}
+
+// Horizon implements debezium.Database.
+func (s *source) Horizon() *debezium.Horizon { return &s.batch.Horizon }
+
+// OpenChunks implements debezium.Database.
+func (s *source) OpenChunks(ctx context.Context) (debezium.ChunkReader, error) {
+	own := &source{config: s.config, filter: s.filter, changes: debezium.NewChanges(s.config, s.connector, originFields...)}
+	own.changes.Placeholder = ""
+	r := &chunkReader{source: own, streamed: &s.streamed}
+	if err := r.open(ctx); err != nil {
+		r.Close()
+		return nil, explain(err)
+	}
+	return r, nil
+}
+
+func (r *chunkReader) open(ctx context.Context) (err error) {
+	if r.source.catalog, err = r.source.openCatalog(ctx); err != nil {
+		return err
+	}
+	if r.conn, err = r.source.catalog.db.Conn(ctx); err != nil {
+		return err
+	}
+	_, err = r.conn.ExecContext(ctx, "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ")
+	if err != nil || r.source.catalog.mariadb {
+		return err
+	}
+	mode, err := query(ctx, r.conn, "SELECT @@GLOBAL.gtid_mode")
+	if err == nil && mode[0][0] != "ON" {
+		err = errors.New("without GTIDs, MySQL does not tell which changes a query sees; set gtid_mode=ON")
+	}
+	return err
+}
+
+func (r *chunkReader) Close() {
+	if r.conn != nil {
+		discard(r.conn)
+	}
+	_ = r.source.Close()
+}
+
+func (r *chunkReader) Read(ctx context.Context, name string, after debezium.Cursor, limit int) (*debezium.Chunk, error) {
+	if err := r.awaitVisible(ctx); err != nil {
+		return nil, explain(err)
+	}
+	chunk, err := r.read(ctx, name, after, limit)
+	if err == nil {
+		chunk.Mark, err = r.mark(ctx)
+	}
+	return chunk, explain(err)
+}
+
+// awaitVisible waits until queries see the last transaction that the stream has begun. A commit is in the log first, and with
+// semisynchronous replication, it can stay invisible for long. Commits become visible in the order of the log.
+func (r *chunkReader) awaitVisible(ctx context.Context) error {
+	last := r.streamed.Load()
+	for pause := time.Millisecond; last != nil; pause = min(2*pause, 200*time.Millisecond) {
+		if visible, err := r.isVisible(ctx, last); visible || err != nil {
+			return err
+		}
+		time.Sleep(pause)
+	}
+	return nil
+}
+
+func (r *chunkReader) isVisible(ctx context.Context, t *transaction) (visible bool, err error) {
+	if r.source.catalog.mariadb {
+		committed, err := r.mark(ctx)
+		return t.begin.Before(committed), err
+	}
+	if t.gtid == nil { // it was committed before GTIDs were turned on, or its GTID has a tag
+		return true, nil
+	}
+	err = r.conn.QueryRowContext(ctx, "SELECT GTID_SUBSET(?, @@GLOBAL.gtid_executed)", t.gtid.String()).Scan(&visible)
+	return visible, err
+}
+
+// mark returns a place after all transactions that queries see. For MariaDB, it is also before all others.
+func (r *chunkReader) mark(ctx context.Context) (debezium.Mark, error) {
+	if !r.source.catalog.mariadb {
+		end, err := r.source.catalog.place(ctx, r.conn)
+		return markAt(end.file, uint64(end.begin)), err
+	}
+	if _, err := r.conn.ExecContext(ctx, "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY"); err != nil {
+		return debezium.Mark{}, err
+	}
+	file, fileErr := status(ctx, r.conn, "binlog_snapshot_file")
+	text, positionErr := status(ctx, r.conn, "binlog_snapshot_position")
+	position, parseErr := strconv.ParseUint(text, 10, 64)
+	_, commitErr := r.conn.ExecContext(ctx, "COMMIT")
+	return markAt(file, position), errors.Join(fileErr, positionErr, parseErr, commitErr)
+}
+
+// lock begins a transaction in which a table's definition cannot change.
+func (r *chunkReader) lock(ctx context.Context, name string) (tableName, error) {
+	all, err := r.source.catalog.tables(ctx, r.source.follows)
+	if err != nil {
+		return tableName{}, err
+	}
+	var followed []string
+	for _, t := range all {
+		followed = append(followed, t.String())
+	}
+	at := slices.Index(followed, name)
+	if at < 0 {
+		return tableName{}, debezium.UnknownTable(name, followed)
+	}
+	if _, err = r.conn.ExecContext(ctx, "START TRANSACTION READ ONLY"); err == nil {
+		_, err = query(ctx, r.conn, "SELECT 1 FROM "+all[at].quoted()+" LIMIT 0")
+	}
+	return all[at], err
+}
+
+func (r *chunkReader) read(ctx context.Context, qualified string, after debezium.Cursor, limit int) (*debezium.Chunk, error) {
+	s := r.source
+	name, err := r.lock(ctx, qualified)
+	if err != nil {
+		return nil, err
+	}
+	definitions, primary, err := s.catalog.columns(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	t, err := s.newTable(ctx, name, definitions, primary)
+	if err != nil {
+		return nil, err
+	}
+	key, err := s.orderOf(name, definitions, primary)
+	if err != nil {
+		return nil, err
+	}
+	chunk := &debezium.Chunk{Next: debezium.Cursor{Key: key.String()}}
+	if after.Key != chunk.Next.Key {
+		after.Values = nil
+	}
+	// The estimate is only for progress reports, so errors are ignored.
+	_ = r.conn.QueryRowContext(ctx, "SELECT table_rows FROM information_schema.tables WHERE table_schema = ? AND table_name = ?",
+		name.database, name.name).Scan(&chunk.Estimate)
+	columns := key.cursorColumns()
+	for i := range t.columns {
+		t.columns[i].index = len(columns)
+		columns = append(columns, identifier(t.columns[i].name))
+	}
+	// The parameter makes it a prepared statement, which does not round floating-point numbers.
+	rows, err := r.conn.QueryContext(ctx, "SELECT "+strings.Join(columns, ", ")+" FROM "+name.quoted()+key.after(after.Values)+" LIMIT ?", limit)
+	if err != nil {
+		return nil, err
+	}
+	if err := errors.Join(r.scan(rows, t, len(key), chunk), rows.Close()); err != nil {
+		return nil, err
+	}
+	_, err = r.conn.ExecContext(ctx, "COMMIT")
+	return chunk, err
+}
+
+// scan adds rows to a chunk. Each begins with the values of its cursor.
+func (r *chunkReader) scan(rows *sql.Rows, t *table, keys int, chunk *debezium.Chunk) error {
+	values, into := make([]any, keys+len(t.columns)), make([]any, keys+len(t.columns))
+	chunk.Next.Values = make([][]byte, keys)
+	for i := range into {
+		into[i] = &values[i]
+		if i < keys {
+			into[i] = &chunk.Next.Values[i]
+		}
+	}
+	m := moment{time: time.Now(), snapshot: "incremental"}
+	for !chunk.Full() && rows.Next() {
+		if err := rows.Scan(into...); err != nil {
+			return err
+		}
+		chunk.Add(sizeOf(values), r.source.records(t, "r", nil, values, r.source.origin(t, m))[0])
+	}
+	return rows.Err()
+}

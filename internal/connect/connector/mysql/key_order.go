@@ -1,0 +1,93 @@
+package mysql
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/gregorhq/gregor/internal/connect/debezium"
+)
+
+// keyOrder is the columns of a primary key, in the order of its index.
+type keyOrder []definition
+
+func (s *source) orderOf(t tableName, columns []definition, primary []string) (order keyOrder, _ error) {
+	var names []string
+	for _, d := range columns {
+		names = append(names, d.name)
+	}
+	key, err := s.filter.Key(t.database, t.name, names, primary)
+	if err != nil {
+		return nil, err
+	}
+	if err := debezium.CheckChunkKey(t.String(), key, primary); err != nil {
+		return nil, err
+	}
+	for _, name := range primary {
+		d := columns[slices.Index(names, name)]
+		if slices.Contains([]string{"float", "float8", "double", "point", "geometry"}, d.kind) {
+			return nil, fmt.Errorf("the key column %s of %s has no exact text, so a query cannot continue after one of its values", name, t)
+		}
+		order = append(order, d)
+	}
+	return order, nil
+}
+
+func (o keyOrder) String() (text string) {
+	for _, d := range o {
+		text += fmt.Sprintf("%q %s %q ", d.name, d.kind, d.labels)
+	}
+	return text
+}
+
+// sortsAsNumber includes ENUM and SET, which the server sorts by their numbers but compares with strings by their labels.
+func (d definition) sortsAsNumber() bool {
+	return strings.HasSuffix(d.kind, "int") || slices.Contains([]string{"decimal", "year", "bit", "enum", "set"}, d.kind)
+}
+
+func (d definition) isBinary() bool { return d.kind == "binary" || d.kind == "blob" }
+
+// cursorColumns returns the expressions for the values of a cursor.
+func (o keyOrder) cursorColumns() (expressions []string) {
+	for _, d := range o {
+		form := "CAST(%s AS CHAR)"
+		if d.sortsAsNumber() {
+			form = "CAST(%s + 0 AS CHAR)"
+		} else if d.isBinary() {
+			form = "%s"
+		}
+		expressions = append(expressions, fmt.Sprintf(form, identifier(d.name)))
+	}
+	return expressions
+}
+
+// literal returns a value of a cursor as SQL. A number must not be a string, which the server would round for a comparison.
+func (d definition) literal(value []byte) string {
+	switch {
+	case d.sortsAsNumber() && number().Match(value):
+		return string(value)
+	case d.isBinary():
+		return fmt.Sprintf("_binary X'%x'", value)
+	}
+	return fmt.Sprintf("_utf8mb4 X'%x'", value)
+}
+
+// after returns the clauses that select the rows after a cursor, or all rows. It spells out the comparison, because the
+// server uses no index for that of two rows.
+func (o keyOrder) after(cursor [][]byte) string {
+	var names, alternatives []string
+	equal := ""
+	for i, d := range o {
+		name := identifier(d.name)
+		names = append(names, name)
+		if len(cursor) == len(o) {
+			alternatives = append(alternatives, equal+name+" > "+d.literal(cursor[i]))
+			equal += name + " = " + d.literal(cursor[i]) + " AND "
+		}
+	}
+	order := " ORDER BY " + strings.Join(names, ", ")
+	if alternatives == nil {
+		return order
+	}
+	return " WHERE " + strings.Join(alternatives, " OR ") + order
+}

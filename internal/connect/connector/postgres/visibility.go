@@ -1,0 +1,96 @@
+package postgres
+
+// A commit is in the log before queries see it. That usually lasts microseconds, but a commit that waits for a synchronous
+// standby can stay invisible for hours. A chunk that was read meanwhile would have a row that is older than a change which
+// the connector has written. So the stream remembers its transactions, and a chunk waits until they are visible.
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+)
+
+const (
+	// maxStreamed is the number of transactions at which the stream forgets the visible ones.
+	maxStreamed = 1 << 15
+	// maxLead bounds how far a running transaction's id is beyond the finished ones. Ids wrap around, so one that seems
+	// further ahead is very old.
+	maxLead = 1 << 24
+)
+
+// streamed has the ids of the transactions that the stream has read, and that queries may not see yet. It is safe for
+// concurrent use.
+type streamed struct {
+	mu   sync.Mutex
+	xids map[uint32]bool
+}
+
+func (s *streamed) add(ctx context.Context, conn *pgconn.PgConn, xid uint32) (err error) {
+	s.mu.Lock()
+	if s.xids == nil {
+		s.xids = map[uint32]bool{}
+	}
+	s.xids[xid] = true
+	isFull := len(s.xids) >= maxStreamed
+	s.mu.Unlock()
+	if isFull {
+		_, err = s.forgetVisible(ctx, conn, s.list())
+	}
+	return err
+}
+
+// addRunning adds the transactions that an earlier task may have read, and that may still wait for a standby.
+func (s *streamed) addRunning(ctx context.Context, conn *pgconn.PgConn) error {
+	rows, err := query(ctx, conn, `SELECT transactionid FROM pg_locks
+		WHERE locktype = 'transactionid' AND granted AND current_setting('synchronous_standby_names') <> ''`)
+	for _, r := range rows {
+		if err := s.add(ctx, conn, uint32(number(r[0]))); err != nil {
+			return err
+		}
+	}
+	return err
+}
+
+func (s *streamed) list() []uint32 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Keys(s.xids))
+}
+
+// forgetVisible returns those of some transactions that queries do not see, and forgets the others.
+func (s *streamed) forgetVisible(ctx context.Context, conn *pgconn.PgConn, xids []uint32) (hidden []uint32, _ error) {
+	rows, err := query(ctx, conn, "SELECT txid_current_snapshot()")
+	if err != nil {
+		return nil, err
+	}
+	parts := strings.Split(rows[0][0], ":") // xmin:xmax:running,…
+	xmax, running := uint32(number(parts[1])), map[uint32]bool{}
+	for xid := range strings.SplitSeq(parts[2], ",") {
+		running[uint32(number(xid))] = true
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, xid := range xids {
+		if running[xid] || xid-xmax < maxLead {
+			hidden = append(hidden, xid)
+		} else {
+			delete(s.xids, xid)
+		}
+	}
+	return hidden, nil
+}
+
+// awaitVisible waits until queries see all transactions that the stream has read so far.
+func (s *streamed) awaitVisible(ctx context.Context, conn *pgconn.PgConn) (err error) {
+	hidden := s.list()
+	for pause := time.Duration(0); len(hidden) > 0 && err == nil; pause = min(2*pause+time.Millisecond, 200*time.Millisecond) {
+		time.Sleep(pause)
+		hidden, err = s.forgetVisible(ctx, conn, hidden)
+	}
+	return err
+}

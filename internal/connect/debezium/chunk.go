@@ -1,0 +1,108 @@
+package debezium
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/gregorhq/gregor/connect"
+)
+
+// ChunkSizeOption is the number of rows in a Chunk. Only connectors whose sources are a Database have it.
+const ChunkSizeOption = "incremental.snapshot.chunk.size"
+
+// Database is a source whose tables can be read while it follows the log. Its own methods may be called during Poll.
+type Database interface {
+	connect.Source
+	connect.Reporter
+	Horizon() *Horizon
+	OpenChunks(ctx context.Context) (ChunkReader, error)
+}
+
+// ChunkReader reads tables in the order of their primary keys, on a connection of its own.
+type ChunkReader interface {
+	// Read returns up to limit rows after a cursor. They have every change that Poll has returned before the call. It begins
+	// at the first row if the cursor is zero, or belongs to another key. After an error, the reader must be closed.
+	Read(ctx context.Context, table string, after Cursor, limit int) (*Chunk, error)
+	Close()
+}
+
+// Cursor is a place in the order of a primary key.
+type Cursor struct {
+	Key    string   `json:"key"` // describes the columns
+	Values [][]byte `json:"values"`
+}
+
+// Chunk is some consecutive rows of a table, as records with the operation "r".
+type Chunk struct {
+	Records []connect.SourceRecord
+	Next    Cursor
+	// Mark is a place in the log after every change that the rows have.
+	Mark     Mark
+	Estimate int64 // of the table's rows; 0 if unknown
+
+	bytes int
+}
+
+// Add adds a row that was built from the given number of bytes.
+func (c *Chunk) Add(bytes int, r connect.SourceRecord) {
+	r.Source = nil // the row does not move the position in the log
+	c.Records = append(c.Records, r)
+	c.bytes += bytes
+}
+
+// Full reports whether the chunk is too large for more rows.
+func (c *Chunk) Full() bool { return c.bytes >= largestBatch }
+
+// CheckChunkKey returns an error unless the key of a table's records is its primary key. No other key is known to be unique.
+func CheckChunkKey(table string, key, primary []string) error {
+	if len(key) == 0 || !slices.Equal(slices.Sorted(slices.Values(key)), slices.Sorted(slices.Values(primary))) {
+		return fmt.Errorf("the records of %s do not have a primary key as their key; add one, or leave the table out of message.key.columns", table)
+	}
+	return nil
+}
+
+// UnknownTable returns the error for a table that is not among those that a connector follows.
+func UnknownTable(table string, followed []string) error {
+	if len(followed) == 0 {
+		return fmt.Errorf("the connector follows neither %s nor any other table; check table.include.list", table)
+	}
+	return fmt.Errorf("the connector follows no table %s; add it to table.include.list, or use a name such as %s",
+		table, strings.Join(followed[:min(len(followed), 3)], ", "))
+}
+
+// Mark is a place in the log of one server.
+type Mark struct{ File, Offset uint64 }
+
+// Before reports whether m comes before other.
+func (m Mark) Before(other Mark) bool {
+	return cmp.Or(cmp.Compare(m.File, other.File), cmp.Compare(m.Offset, other.Offset)) < 0
+}
+
+// Horizon is how far a source has read the log. It is safe for concurrent use.
+type Horizon struct {
+	mu      sync.Mutex
+	mark    Mark
+	batches int64
+}
+
+// Get returns a mark, and how many batches with records Poll must have returned for all changes before it. The mark is zero
+// until the source follows the log.
+func (h *Horizon) Get() (mark Mark, batches int64) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.mark, h.batches
+}
+
+// Reach says that all changes before a mark are in this batch or in earlier ones.
+func (b *Batch) Reach(mark Mark) {
+	h := &b.Horizon
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.mark.Before(mark) {
+		h.mark, h.batches = mark, b.taken+int64(min(len(b.Records), 1))
+	}
+}

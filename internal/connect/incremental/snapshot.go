@@ -1,0 +1,55 @@
+package incremental
+
+import (
+	"encoding/json"
+	"fmt"
+
+	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/debezium"
+	"github.com/gregorhq/gregor/internal/connect/host"
+)
+
+// State says how far a Snapshot is.
+type State string
+
+const (
+	Waiting   State = "waiting"
+	Copying   State = "copying"
+	Done      State = "done"
+	Failed    State = "failed"
+	Cancelled State = "cancelled"
+)
+
+// Ended reports whether the state is final.
+func (s State) Ended() bool { return s != Waiting && s != Copying }
+
+// PartitionField is the only field of the source partition that stores a Snapshot. Its value is the id.
+const PartitionField = host.PrivateField + "snapshot"
+
+// Snapshot is the copy of one table. It is stored as a source position, so it is committed together with its rows.
+type Snapshot struct {
+	ID       string          `json:"id"` // later requests have greater ones
+	Table    string          `json:"table"`
+	State    State           `json:"state"`
+	Rows     int64           `json:"rows"` // read so far
+	Estimate int64           `json:"estimate,omitempty"`
+	Error    string          `json:"error,omitempty"`
+	After    debezium.Cursor `json:"after,omitzero"`
+}
+
+// Record returns the record that stores the snapshot.
+func (s Snapshot) Record() connect.SourceRecord {
+	r := connect.SourceRecord{Source: map[string]any{PartitionField: s.ID}}
+	text, _ := json.Marshal(s) // it has only plain fields
+	_ = json.Unmarshal(text, &r.Position)
+	return r
+}
+
+// Progress describes the snapshot for people.
+func (s Snapshot) Progress() string {
+	text := fmt.Sprintf("incremental snapshot of %s, %d rows", s.Table, s.Rows)
+	if s.Estimate > s.Rows {
+		text += fmt.Sprintf(" of about %d (%d%%)", s.Estimate, 100*s.Rows/s.Estimate)
+	}
+	return text
+}

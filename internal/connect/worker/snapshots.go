@@ -1,0 +1,161 @@
+package worker
+
+// The queue of incremental snapshots is among a connector's source positions. Any worker can add to it, whether or not the task
+// runs. From then on, only the task writes a snapshot's position, so a cancellation has a position of its own.
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/debezium"
+	"github.com/gregorhq/gregor/internal/connect/incremental"
+	"github.com/gregorhq/gregor/internal/service/httpapi"
+)
+
+const (
+	// cancelField is the only field of the source partition that cancels a snapshot. Its value is the id.
+	cancelField = incremental.PartitionField + ".cancel"
+	// maxSnapshots limits the queue of a connector, with the snapshots that have ended.
+	maxSnapshots = 1000
+	maxTableName = 500
+)
+
+func (e offsetEntry) isSnapshot() bool {
+	return e.Partition[incremental.PartitionField] != nil || e.Partition[cancelField] != nil
+}
+
+// snapshots returns the queue of a connector, the oldest first. The caller holds s.mu.
+func (s *state) snapshots(connector string) []incremental.Snapshot {
+	all, positions := []incremental.Snapshot{}, s.positions[connector]
+	for _, p := range positions {
+		id, isSnapshot := p.source[incremental.PartitionField].(string)
+		if !isSnapshot || p.position == nil {
+			continue
+		}
+		n := incremental.Snapshot{ID: id}
+		if err := json.Unmarshal(p.value, &n); err != nil {
+			n.State, n.Error = incremental.Failed, "its stored position is invalid: "+err.Error()
+		}
+		if !n.State.Ended() && positions[canonical(map[string]any{cancelField: id})].position != nil {
+			n.State = incremental.Cancelled
+		}
+		all = append(all, n)
+	}
+	slices.SortFunc(all, func(a, b incremental.Snapshot) int { return cmp.Compare(a.ID, b.ID) })
+	return all
+}
+
+// withSnapshots adds incremental snapshots to a source that can take them.
+func (t *task) withSnapshots(ctx context.Context, source connect.Source, config connect.Config) connect.Source {
+	db, isDatabase := source.(debezium.Database)
+	if !isDatabase {
+		return source
+	}
+	return incremental.New(ctx, db, config, func() ([]incremental.Snapshot, error) {
+		r, err := t.ask(question{Kind: askSnapshots})
+		return r.Snapshots, err
+	})
+}
+
+// readSnapshots returns the current queue of the request's connector, without the cursors: a key may be masked in records.
+func (w *Worker) readSnapshots(r *http.Request) (queue []incremental.Snapshot, err error) {
+	read := func(name string, c *connector) (answer, error) {
+		p := w.options.plugin(c.config)
+		hasChunks := p != nil && slices.ContainsFunc(p.Options, func(o connect.Option) bool { return o.Name == debezium.ChunkSizeOption })
+		if !hasChunks || c.config["snapshot.mode"] == "initial_only" {
+			return answer{}, httpapi.Errorf(http.StatusBadRequest,
+				"%s takes no incremental snapshots: only a source that follows the log of PostgreSQL, MariaDB or MySQL does", name)
+		}
+		queue = w.state.snapshots(name)
+		return answer{}, nil
+	}
+	if !w.idle() {
+		if err := w.topics.Sync(r.Context()); err != nil {
+			return nil, err
+		}
+	}
+	_, err = w.read(r, read)
+	for i := range queue {
+		queue[i].After = debezium.Cursor{}
+	}
+	return queue, err
+}
+
+func (w *Worker) getSnapshots(r *http.Request) (answer, error) {
+	queue, err := w.readSnapshots(r)
+	if err != nil {
+		return answer{}, err
+	}
+	return ok(queue)
+}
+
+func (w *Worker) postSnapshots(r *http.Request) (answer, error) {
+	var request struct {
+		Tables []string `json:"tables"`
+	}
+	if err := decodeBody(r, &request); err != nil {
+		return answer{}, err
+	}
+	queue, err := w.readSnapshots(r)
+	if err != nil {
+		return answer{}, err
+	}
+	isInvalid := func(name string) bool { return name == "" || len(name) > maxTableName }
+	if len(request.Tables) == 0 || slices.ContainsFunc(request.Tables, isInvalid) {
+		return answer{}, httpapi.Errorf(http.StatusBadRequest, `"tables" must list the names of tables, such as public.orders`)
+	}
+	entries, fits := makeRoom(queue, len(request.Tables))
+	if !fits {
+		return answer{}, httpapi.Errorf(http.StatusBadRequest, "at most %d snapshots can wait; ask for fewer tables at a time", maxSnapshots)
+	}
+	var added []incremental.Snapshot
+	prefix := fmt.Sprintf("%d-%08x", time.Now().UnixMilli(), rand.Uint32())
+	for i, table := range request.Tables {
+		n := incremental.Snapshot{ID: fmt.Sprintf("%s-%03d", prefix, i), Table: table, State: incremental.Waiting}
+		stored := n.Record()
+		added, entries = append(added, n), append(entries, offsetEntry{Partition: stored.Source, Offset: stored.Position})
+	}
+	return w.changeSnapshots(r, entries, added)
+}
+
+// makeRoom returns the entries that remove the oldest snapshots that have ended, if the queue is too long for more.
+func makeRoom(queue []incremental.Snapshot, more int) (removals []offsetEntry, fits bool) {
+	excess := len(queue) + more - maxSnapshots
+	for _, n := range queue {
+		if excess > 0 && n.State.Ended() {
+			removals = append(removals, offsetEntry{Partition: n.Record().Source}, offsetEntry{Partition: map[string]any{cancelField: n.ID}})
+			excess--
+		}
+	}
+	return removals, excess <= 0
+}
+
+func (w *Worker) deleteSnapshots(r *http.Request) (answer, error) {
+	queue, err := w.readSnapshots(r)
+	if err != nil {
+		return answer{}, err
+	}
+	queue = slices.DeleteFunc(queue, func(n incremental.Snapshot) bool { return n.State.Ended() })
+	var entries []offsetEntry
+	for i, n := range queue {
+		queue[i].State = incremental.Cancelled
+		entries = append(entries, offsetEntry{Partition: map[string]any{cancelField: n.ID}, Offset: map[string]any{"cancelled": true}})
+	}
+	return w.changeSnapshots(r, entries, queue)
+}
+
+func (w *Worker) changeSnapshots(r *http.Request, entries []offsetEntry, changed []incremental.Snapshot) (answer, error) {
+	ctx, cancel := context.WithTimeout(r.Context(), brokerTimeout)
+	defer cancel()
+	if err := w.changePositions(ctx, r.PathValue("name"), entries); err != nil {
+		return answer{}, err
+	}
+	return ok(changed)
+}
