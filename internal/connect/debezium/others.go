@@ -19,6 +19,8 @@ func Others() []connect.OtherOptions {
 
 		Other(connect.Protective, "Gregor copies whole tables; use column.exclude.list, snapshot.include.collection.list, or a row filter in a PostgreSQL publication",
 			`snapshot.select.statement.overrides snapshot.select.statement.overrides.* snapshot.query.mode=select_all`),
+		Other(connect.Protective, "these are old names; replace whitelist with include.list, and blacklist with exclude.list",
+			`column.blacklist column.whitelist table.blacklist table.whitelist schema.blacklist schema.whitelist`),
 		Other(connect.Protective, "Gregor uses no JDBC driver; use the connector's own TLS options",
 			`driver.ssl* driver.useSSL=false driver.requireSSL=false driver.verifyServerCertificate=false
 			database.ssl=false database.useSSL=false database.requireSSL=false database.verifyServerCertificate=false`),

@@ -233,6 +233,9 @@ func (s *source) newTable(ctx context.Context, name tableName, definitions []def
 		described.Columns = append(described.Columns, connect.Field{Name: d.name, Schema: c.schema})
 		described.Lengths = append(described.Lengths, d.length)
 	}
+	if err := s.changes.CheckHidden(name.database, name.name, names, nil); err != nil {
+		return nil, err
+	}
 	if described.Key, err = s.filter.Key(name.database, name.name, names, key); err != nil {
 		return nil, err
 	}

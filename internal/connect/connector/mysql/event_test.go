@@ -9,7 +9,7 @@ import (
 // TestTransactionForgetsTables checks that the stream's table map does not grow without bound. The map is keyed by
 // table ID, and the database often assigns a new ID to the same table.
 func TestTransactionForgetsTables(t *testing.T) {
-	s := &stream{tables: map[uint64]*table{}}
+	s := &stream{source: &source{}, tables: map[uint64]*table{}}
 	for id := range uint64(10) {
 		if err := s.begin(4, nil); err != nil {
 			t.Fatal(err)

@@ -9,6 +9,7 @@ import (
 func others() []connect.OtherOptions {
 	other := debezium.Other
 	return append(debezium.Others(),
+		debezium.Other(connect.Protective, "these are old names; use database.include.list or database.exclude.list", `database.whitelist database.blacklist`),
 		other(connect.Protective, "Gregor uses no JDBC driver; use database.ssl.mode", `database.sslMode=disabled|disable|preferred`),
 
 		other(connect.Refused, "Gregor uses Debezium's default representation; use column.text.list or the TimestampConverter transformation",

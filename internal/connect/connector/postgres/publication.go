@@ -105,6 +105,9 @@ func (s *source) createPublication(ctx context.Context) error {
 	if err != nil || len(found) > 0 && (mode != "filtered" || found[0][0] == "t") {
 		return err
 	}
+	if err := s.checkWritesGoOn(ctx, mode); err != nil {
+		return err
+	}
 	tables := "ALL TABLES"
 	switch mode {
 	case "disabled":
@@ -131,6 +134,27 @@ func (s *source) createPublication(ctx context.Context) error {
 	var refused *pgconn.PgError
 	if errors.As(err, &refused) && refused.Code == "42501" && mode == "all_tables" {
 		return fmt.Errorf("%w; set publication.autocreate.mode=filtered, which only requires the user to own the tables", err)
+	}
+	return err
+}
+
+// checkWritesGoOn looks for the tables without a replica identity, in which a publication makes UPDATE and DELETE fail. It logs
+// those that the user has selected, and returns an error for the others.
+func (s *source) checkWritesGoOn(ctx context.Context, mode string) error {
+	rows, err := query(ctx, s.catalog.conn, `SELECT nspname, relname FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
+		WHERE pg_relation_is_publishable(c.oid) AND relkind = 'r' AND relreplident <> 'f' AND NOT EXISTS (SELECT FROM pg_index
+			WHERE indrelid = c.oid AND (relreplident = 'd' AND indisprimary AND indimmediate OR indisreplident)) ORDER BY 1, 2`)
+	var bystanders []string
+	for _, r := range rows {
+		if s.follows(r[0], r[1]) {
+			s.logger.Warn("a published table needs a primary key or REPLICA IDENTITY FULL for UPDATE and DELETE", "table", r[0]+"."+r[1])
+		} else if mode == "all_tables" {
+			bystanders = append(bystanders, r[0]+"."+r[1])
+		}
+	}
+	if len(bystanders) > 0 {
+		return fmt.Errorf("a publication for all tables would make UPDATE and DELETE fail in those without a replica identity, such as %s; "+
+			"set publication.autocreate.mode=filtered, or create the publication yourself", strings.Join(bystanders[:min(len(bystanders), 10)], ", "))
 	}
 	return err
 }

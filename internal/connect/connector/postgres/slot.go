@@ -21,8 +21,8 @@ const confirmableField = "lsn_confirmable"
 func (s *source) prepareSlot(ctx context.Context, position map[string]any) error {
 	const copyAgain = "to copy all rows again, reset the connector's offsets"
 	name := s.config["slot.name"]
-	slots, err := query(ctx, s.catalog.conn, `SELECT database, active, confirmed_flush_lsn - '0/0', CASE WHEN NOT pg_is_in_recovery() THEN pg_current_wal_insert_lsn() - '0/0' END
-		FROM pg_replication_slots WHERE slot_name = `+literal(name))
+	slots, err := query(ctx, s.catalog.conn, `SELECT database, active, confirmed_flush_lsn - '0/0', CASE WHEN NOT pg_is_in_recovery() THEN pg_current_wal_insert_lsn() - '0/0' END,
+		to_jsonb(s) ->> 'wal_status' FROM pg_replication_slots s WHERE slot_name = `+literal(name))
 	switch {
 	case err != nil:
 		return err
@@ -36,6 +36,9 @@ func (s *source) prepareSlot(ctx context.Context, position map[string]any) error
 		return err
 	case slots[0][0] != s.database:
 		return fmt.Errorf("the replication slot %s belongs to the database %q; set slot.name to another name", name, slots[0][0])
+	case slots[0][4] == "lost":
+		return fmt.Errorf("the database has invalidated the replication slot %s, so some changes are lost; check max_slot_wal_keep_size, "+
+			"and run SELECT pg_drop_replication_slot('%[1]s'); then, %s", name, copyAgain)
 	case slots[0][1] == "t": // the previous task may still be using it
 		return &connect.RetryError{Err: fmt.Errorf("the replication slot %s is in use; each connector needs its own slot.name", name)}
 	}

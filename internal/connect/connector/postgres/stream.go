@@ -273,11 +273,10 @@ func (s *stream) define(ctx context.Context, m *pglogrepl.RelationMessage) error
 			}
 		}
 	}
-	if len(present) == 0 && m.ReplicaIdentity == 'd' { // the table has since been dropped; the message flags the key
+	if m.ReplicaIdentity == 'd' { // the message flags the primary key
+		key = loggedKey(columns, identity, present, key)
 		for i, c := range m.Columns {
-			if columns[i].notNull = c.Flags == 1; columns[i].notNull {
-				key = append(key, c.Name)
-			}
+			columns[i].notNull = columns[i].notNull || c.Flags == 1
 		}
 	}
 	if len(present) == 0 && len(ancestors) == 0 {

@@ -171,6 +171,9 @@ func (s *source) newTable(ctx context.Context, r relation, definitions []definit
 	if t.key, err = s.keyOf(r, definitions, key); err != nil {
 		return nil, err
 	}
+	if err := s.changes.CheckHidden(r.schema, r.name, namesOf(definitions), r.ancestors); err != nil {
+		return nil, err
+	}
 	described := debezium.Definition{Container: r.schema, Name: r.name, Ancestors: r.ancestors, Key: t.key}
 	for i, d := range definitions {
 		if !s.filter.Column(r.schema, r.name, d.name, r.ancestors...) {
@@ -199,12 +202,17 @@ func (s *source) newTable(ctx context.Context, r relation, definitions []definit
 	return t, err
 }
 
-// keyOf returns the columns that form the key of a table's records.
-func (s *source) keyOf(r relation, definitions []definition, primary []string) ([]string, error) {
+func namesOf(definitions []definition) []string {
 	names := make([]string, len(definitions))
 	for i, d := range definitions {
 		names[i] = d.name
 	}
+	return names
+}
+
+// keyOf returns the columns that form the key of a table's records.
+func (s *source) keyOf(r relation, definitions []definition, primary []string) ([]string, error) {
+	names := namesOf(definitions)
 	if slices.ContainsFunc(primary, func(name string) bool { return !slices.Contains(names, name) }) {
 		primary = nil
 	}
