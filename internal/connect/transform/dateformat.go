@@ -56,6 +56,8 @@ func parseDateFormat(pattern string) (*dateFormat, error) {
 			width := len(pattern[i:]) - len(strings.TrimLeft(pattern[i:], string(letter)))
 			f.parts = append(f.parts, datePart{letter: letter, width: width})
 			i += width
+		case letter == 'Y':
+			return nil, fmt.Errorf("the letter 'Y' is the year of the week, which differs in late December; use 'y', as in yyyy-MM")
 		case letter >= 'a' && letter <= 'z' || letter >= 'A' && letter <= 'Z':
 			return nil, fmt.Errorf("the letter %q is not supported", letter)
 		default:

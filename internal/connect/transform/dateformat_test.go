@@ -1,6 +1,7 @@
 package transform
 
 import (
+	"strings"
 	"testing"
 	"time"
 )
@@ -16,6 +17,13 @@ func TestDateFormatWithOtherScripts(t *testing.T) {
 	}
 	if parsed, err := f.parse("2026年12月24日"); err != nil || !parsed.Equal(day) {
 		t.Error(parsed, err)
+	}
+}
+
+func TestWeekYearNamesItsReplacement(t *testing.T) {
+	_, err := parseDateFormat("YYYY-MM")
+	if err == nil || !strings.Contains(err.Error(), "yyyy-MM") {
+		t.Errorf("got %v", err)
 	}
 }
 

@@ -16,6 +16,7 @@ const newStateClass = "io.debezium.transforms.ExtractNewRecordState"
 type newState struct {
 	deletes         string // delete.tombstone.handling.mode
 	fields, headers []eventField
+	keepTombstones  bool
 	routeBy         string
 	schemas         derived // the schemas of the resulting rows, keyed by the schema of the event
 }
@@ -33,12 +34,25 @@ func newExtractNewRecordState(o *options) function {
 		routeBy: o.get("route.by.field"), schemas: derived{},
 	}
 	o.defaults() // a null stays null here either way, and the converter decides what it becomes
-	for _, name := range []string{"drop.fields.header.name", "delete.handling.mode", "drop.tombstones"} {
-		if value := o.get(name); value != "" {
-			o.invalid(name, value, "this option is not supported; for deleted rows, use delete.tombstone.handling.mode")
-		}
+	if value := o.get("drop.fields.header.name"); value != "" {
+		o.invalid("drop.fields.header.name", value, "this option is not supported; use the ReplaceField transformation")
+	}
+	hasOldOptions := o.get("delete.handling.mode")+o.get("drop.tombstones") != ""
+	if hasOldOptions && o.get("delete.tombstone.handling.mode") == "" {
+		n.readOldOptions(o)
+	} else {
+		n.keepTombstones = n.deletes == "rewrite-with-tombstone"
 	}
 	return n.apply
+}
+
+// readOldOptions reads the two options that delete.tombstone.handling.mode has replaced in Debezium.
+func (n *newState) readOldOptions(o *options) {
+	n.deletes = o.oneOf("delete.handling.mode", "drop", "rewrite", "none")
+	if n.deletes == "none" {
+		n.deletes = "tombstone"
+	}
+	n.keepTombstones = o.oneOf("drop.tombstones", "true", "false") == "false"
 }
 
 // eventFields parses a list such as op,table,source.ts_ms:changed.
@@ -91,7 +105,7 @@ func (n *newState) rewrites() bool { return strings.HasPrefix(n.deletes, "rewrit
 func (n *newState) apply(r *connect.Record) (*connect.Record, error) {
 	event, ok := changeEvent(r)
 	switch {
-	case r.Value == nil && n.deletes != "rewrite-with-tombstone":
+	case r.Value == nil && !n.keepTombstones:
 		return nil, nil // the event before this tombstone already represents the deletion
 	case !ok:
 		return r, nil // a heartbeat, for example

@@ -30,6 +30,10 @@ func TestExtractNewRecordState(t *testing.T) {
 		mode + "rewrite-with-tombstone": "id=7 __deleted=false; id=7 __deleted=true; null;",
 		"add.fields=op,db:from,source.ts_ms,transaction.id": "id=7 __op=c __from=db1 __source_ts_ms=5 __transaction_id=<nil>; null;",
 		"add.headers=op add.headers.prefix=":                "id=7 header op=c; null header op=d;",
+		"drop.tombstones=false":                             "id=7; null;",
+		"drop.tombstones=true":                              "id=7;",
+		"drop.tombstones=false delete.handling.mode=none":   "id=7; null; null;",
+		"delete.handling.mode=rewrite":                      "id=7 __deleted=false; id=7 __deleted=true;",
 		"route.by.field=id":                                 "id=7 to 7; null to 7;",
 	} {
 		config := map[string]string{"transforms": "t", "transforms.t.type": "io.debezium.transforms.ExtractNewRecordState"}

@@ -19,6 +19,7 @@ type batch struct {
 	upsert    bool
 	update    bool
 	deleted   bool
+	truncate  bool  // deletes all rows of the table
 	mustExist bool  // an update that stands in for an upsert
 	refusal   error // why no row can be written
 	rows      [][]any
@@ -134,6 +135,7 @@ func (s *sink) target(ctx context.Context, t table) (*target, error) {
 // prepare returns the column for each of r's cells. It first makes sure that the table has all of them. It returns nil
 // for a deletion from a table that has yet to be created, because a deletion tells only the key's columns.
 func (s *sink) prepare(ctx context.Context, t table, r *row) ([]*column, error) {
+	withDefaults := true
 	for attempt := 0; ; attempt++ {
 		known, err := s.target(ctx, t)
 		if err != nil {
@@ -163,27 +165,39 @@ func (s *sink) prepare(ctx context.Context, t table, r *row) ([]*column, error) 
 		if create && r.deleted && s.config.Bool("auto.create") {
 			return nil, nil
 		}
-		statements, err := s.change(t, r, missing, create)
+		statements, err := s.change(ctx, t, r, missing, create, withDefaults)
 		if err != nil {
 			return nil, err
 		}
 		for _, statement := range statements {
 			// Another task may make the same change first. This statement then fails, but the table ends up correct, so
 			// errors are ignored on the first attempt.
-			if _, err := s.db.ExecContext(ctx, statement); err != nil && attempt > 0 {
+			_, err := s.db.ExecContext(ctx, statement)
+			if err == nil && !withDefaults {
+				s.db.warn("the database has refused a default, so new columns have none", "statement", statement)
+			}
+			if err == nil || attempt == 0 {
+				continue
+			}
+			if !withDefaults || s.db.classify(err) == temporary {
 				return nil, fmt.Errorf("%s: %w", statement, err)
 			}
+			withDefaults = false // MySQL 5.7, for example, has no defaults for text
+			break
 		}
 	}
 }
 
 // change returns the statements that create a table, or add columns to it.
-func (s *sink) change(t table, r *row, missing []cell, create bool) ([]string, error) {
+func (s *sink) change(ctx context.Context, t table, r *row, missing []cell, create, withDefaults bool) ([]string, error) {
 	names := make([]string, len(missing))
 	for i, c := range missing {
 		names[i] = c.name
 	}
 	switch {
+	case r.isBareEnvelope():
+		return nil, fmt.Errorf("the change records for the table %s have no schema; set key.converter and value.converter "+
+			"to a converter with schemas, such as JsonConverter, on both the source and the sink, and copy to new topics", t)
 	case create && !s.config.Bool("auto.create"):
 		return nil, fmt.Errorf("the table %s does not exist; create it, or set auto.create=true", t)
 	case !create && !s.config.Bool("auto.evolve"):
@@ -196,6 +210,9 @@ func (s *sink) change(t table, r *row, missing []cell, create bool) ([]string, e
 			return nil, fmt.Errorf("the type of column %s in table %s is unknown, because the records have no schema; create the column yourself, or use a converter with schemas, for example JsonConverter with value.converter.schemas.enable=true", c.name, t)
 		}
 		dataType, err := s.db.typeOf(c.schema, key)
+		if err == nil {
+			dataType, err = withoutPadding(ctx, s.db, dataType)
+		}
 		if err != nil {
 			return nil, fmt.Errorf("column %s in table %s: %w", c.name, t, err)
 		}
@@ -205,6 +222,9 @@ func (s *sink) change(t table, r *row, missing []cell, create bool) ([]string, e
 		part := s.db.quote(c.name) + " " + dataType
 		if key || create && !c.schema.Optional {
 			part += " NOT NULL"
+		}
+		if withDefaults && !key {
+			part += s.defaultClause(t, c, dataType)
 		}
 		if key {
 			keys = append(keys, s.db.quote(c.name))

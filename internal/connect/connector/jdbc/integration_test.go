@@ -56,6 +56,16 @@ func TestMariaDB(t *testing.T) {
 	t.Run("catalog", func(t *testing.T) { testCatalog(t, s) })
 }
 
+func TestMySQL(t *testing.T) {
+	t.Parallel()
+	s := mariadbOf(connecttest.StartMySQL(t))
+	t.Run("upserts", func(t *testing.T) { testUpserts(t, s) })
+	t.Run("defaults", func(t *testing.T) { testDefaults(t, s) })
+	t.Run("distinct keys", func(t *testing.T) { testDistinctKeys(t, s) })
+	t.Run("truncation", func(t *testing.T) { testTruncation(t, s) })
+	t.Run("foreign keys", func(t *testing.T) { testForeignKeys(t, s) })
+}
+
 func postgresOf(p *connecttest.Postgres) system {
 	return system{url: fmt.Sprintf("jdbc:postgresql://127.0.0.1:%d/postgres?sslmode=disable", p.Port), user: "postgres", query: p.Query}
 }

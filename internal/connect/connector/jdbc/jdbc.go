@@ -38,6 +38,8 @@ type dialect interface {
 	fold(ctx context.Context, db querier, name string) (string, error)
 	// typeOf returns the type of a new column. The key argument says whether the column is part of the primary key.
 	typeOf(schema *connect.Schema, key bool) (string, error)
+	// literal returns a result of values.convert as the default for a column whose type is a result of typeOf.
+	literal(value any, dataType string) string
 	// write writes a batch. For an update, it returns the number of rows that it has found.
 	write(context.Context, *sql.Conn, *batch) (found int64, err error)
 	// atomic reports whether write writes all rows or none, even without a transaction.
@@ -167,7 +169,7 @@ func open(ctx context.Context, config connect.Config) (*database, error) {
 	if a.zone, err = time.LoadLocation(config["db.timezone"]); err != nil {
 		return nil, err
 	}
-	a.keyed = config["pk.mode"] != "none"
+	a.keyed = !strings.EqualFold(config["pk.mode"], "none")
 	db, err := d.open(a)
 	if err != nil {
 		return nil, fmt.Errorf("invalid connection.url: %w", err)

@@ -111,6 +111,9 @@ func testDatabase(t *testing.T, s system) {
 	t.Run("selected tables", func(t *testing.T) { testSelection(t, s) })
 	t.Run("unsent values", func(t *testing.T) { testUnsent(t, s) })
 	t.Run("generated columns", func(t *testing.T) { testGenerated(t, s) })
+	t.Run("defaults", func(t *testing.T) { testDefaults(t, s) })
+	t.Run("distinct keys", func(t *testing.T) { testDistinctKeys(t, s) })
+	t.Run("truncation", func(t *testing.T) { testTruncation(t, s) })
 	t.Run("deletion first", func(t *testing.T) { testDeletionFirst(t, s) })
 }
 

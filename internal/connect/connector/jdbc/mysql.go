@@ -146,7 +146,7 @@ func (mysqlDialect) typeOf(schema *connect.Schema, key bool) (string, error) {
 	case connect.TypeString:
 		if key {
 			// A longer string cannot be a key. With the default collation, "a" and "Ä" would be the same key.
-			return "VARCHAR(256) CHARACTER SET utf8mb4 COLLATE utf8mb4_bin", nil
+			return "VARCHAR(256) CHARACTER SET utf8mb4 COLLATE " + paddedCollation, nil
 		}
 		return "LONGTEXT CHARACTER SET utf8mb4", nil
 	case connect.TypeBytes:
@@ -159,16 +159,20 @@ func (mysqlDialect) typeOf(schema *connect.Schema, key bool) (string, error) {
 }
 
 func (d mysqlDialect) write(ctx context.Context, conn *sql.Conn, b *batch) (int64, error) {
-	return writeRows(ctx, conn, d, b, func(names []string) string {
+	found, err := writeRows(ctx, conn, d, b, func(names []string) string {
 		var set []string
+		if b.keys > 0 {
+			set = append(set, sameKeyGuard(names[:b.keys]))
+		}
 		for _, name := range names[b.keys:] {
 			set = append(set, name+" = VALUES("+name+")")
 		}
-		if len(set) == 0 { // there is nothing to change
-			set = []string{names[0] + " = " + names[0]}
-		}
 		return " ON DUPLICATE KEY UPDATE " + strings.Join(set, ", ")
 	})
+	if isGuardError(err) {
+		return 0, errOtherUniqueKey
+	}
+	return found, err
 }
 
 // An INSERT statement ends after this many parameters, or bytes of strings.

@@ -32,6 +32,16 @@ func classifyConnection(err error) problem {
 	return permanent
 }
 
+// violatesForeignKey reports whether a row lacks its parent, or a deleted row still has children.
+func violatesForeignKey(err error) bool {
+	var fromPostgres *pgconn.PgError
+	if errors.As(err, &fromPostgres) {
+		return fromPostgres.Code == "23503"
+	}
+	var fromMySQL *mysql.MySQLError
+	return errors.As(err, &fromMySQL) && slices.Contains([]uint16{1216, 1217, 1451, 1452}, fromMySQL.Number)
+}
+
 // postgresProblems classifies SQLSTATE codes, and classes of them. A code takes precedence over its class.
 var postgresProblems = map[string]problem{
 	"08":    temporary, // connections
@@ -104,7 +114,7 @@ var (
 
 func (mysqlDialect) classify(err error) problem {
 	var refused *mysql.MySQLError
-	if errors.Is(err, mysql.ErrPktTooLarge) {
+	if errors.Is(err, mysql.ErrPktTooLarge) || errors.Is(err, errOtherUniqueKey) {
 		return badRecord
 	} else if !errors.As(err, &refused) {
 		return classifyConnection(err)

@@ -21,6 +21,7 @@ import (
 // testServer runs the tests that PostgreSQL and MariaDB have in common.
 func testServer(t *testing.T, s system) {
 	t.Run("repeated hour", func(t *testing.T) { testRepeatedHour(t, s) })
+	t.Run("foreign keys", func(t *testing.T) { testForeignKeys(t, s) })
 	t.Run("rounding", func(t *testing.T) { testRounding(t, s) })
 }
 
@@ -51,6 +52,15 @@ func testRepeatedHour(t *testing.T, s system) {
 			t.Errorf("%s: got %s", column, ids)
 		}
 	}
+}
+
+func testForeignKeys(t *testing.T, s system) {
+	s.run(t, "CREATE TABLE parent (id int PRIMARY KEY)")
+	s.run(t, "CREATE TABLE child (id int PRIMARY KEY, CONSTRAINT up FOREIGN KEY (id) REFERENCES parent (id))")
+	sink := openSink(t, s, upserts())
+	expectRejected(t, sink, 0, "drop the foreign key", object("child", "id", int64(1)))
+	s.run(t, "ALTER TABLE child DROP CONSTRAINT up")
+	put(t, sink, object("child", "id", int64(1)))
 }
 
 // testRounding checks precision.loss in both connectors.

@@ -20,15 +20,18 @@ func sinkPlugin(version string) *connect.Plugin {
 	return &connect.Plugin{
 		Class: "io.confluent.connect.jdbc.JdbcSinkConnector", Version: version, Sink: newSink, Others: sinkOthers,
 		Options: slices.Concat(connectionOptions, []connect.Option{
-			{Name: "insert.mode", Default: "insert", Allowed: []string{"insert", "upsert", "update"}, Importance: "HIGH", Group: writes, Doc: "Whether to insert rows, insert or replace them, or only update existing ones."},
+			{Name: "insert.mode", Default: "insert", Allowed: []string{"insert", "upsert", "update"}, AnyCase: true, Importance: "HIGH",
+				Group: writes, Doc: "Whether to insert rows, insert or replace them, or only update existing ones."},
 			{Name: "delete.enabled", Type: connect.BoolOption, Default: "false", Group: writes, Doc: "Whether a record without a value deletes the row with its key. Requires pk.mode=record_key."},
+			{Name: "truncate.enabled", Type: connect.BoolOption, Default: "false", Group: writes,
+				Doc: "Whether the change record for a TRUNCATE deletes all rows. Requires a topic with one partition."},
 			{Name: "batch.size", Type: connect.IntOption, Default: "3000", Group: writes, Doc: "The maximum number of rows in a transaction.", Check: atLeastOne},
 			{Name: "replace.null.with.default", Type: connect.BoolOption, Default: "true", Importance: "LOW", Group: writes,
 				Doc: "Whether a null field is written as the field's default, if it has one."},
 			{Name: "unavailable.value.placeholder", Default: string(debezium.DefaultPlaceholder), Importance: "LOW", Group: writes,
 				Doc: "The placeholder for a large value that a change record lacks. An upsert or update leaves such a column as it is."},
 			{Name: "table.name.format", Default: "${topic}", Group: tables, Doc: "The table for a record. ${topic} stands for the topic."},
-			{Name: "pk.mode", Default: "none", Allowed: []string{"none", "kafka", "record_key", "record_value"},
+			{Name: "pk.mode", Default: "none", Allowed: []string{"none", "kafka", "record_key", "record_value"}, AnyCase: true,
 				Importance: "HIGH", Group: tables,
 				Doc: "Where the primary key comes from: the record's topic, partition and offset (kafka), its key " +
 					"(record_key), or its value (record_value). With none, there is no primary key."},
@@ -75,9 +78,12 @@ type sink struct {
 var kafkaFields = []string{"__connect_topic", "__connect_partition", "__connect_offset"}
 
 func newSink(ctx context.Context, config connect.Config) (connect.Sink, error) {
+	insertMode := strings.ToLower(config["insert.mode"])
+	keyMode := strings.ToLower(config["pk.mode"])
 	s := &sink{
-		config: config, keys: config.List("pk.fields"), only: config.List("fields.whitelist"), keyMode: config["pk.mode"], deletes: config.Bool("delete.enabled"),
-		upsert: config["insert.mode"] == "upsert", update: config["insert.mode"] == "update", size: config.Int("batch.size"),
+		config: config, keys: config.List("pk.fields"), only: config.List("fields.whitelist"), keyMode: keyMode,
+		deletes: config.Bool("delete.enabled"),
+		upsert:  insertMode == "upsert", update: insertMode == "update", size: config.Int("batch.size"),
 		unsent: debezium.Placeholder(config["unavailable.value.placeholder"]), host: host.Of(ctx),
 		known: map[string]*target{}, tables: map[string]string{}, rejected: connect.Rejected{},
 	}
@@ -158,6 +164,10 @@ var errNoRow = errors.New("the table has no row with this key")
 
 // reject handles a record that the database has not taken.
 func (s *sink) reject(ctx context.Context, r *connect.Record, index int, failed *writeError) {
+	if violatesForeignKey(failed) {
+		s.rejected[index] = fmt.Errorf("%w; records of different topics arrive in any order, so drop the foreign key", failed)
+		return
+	}
 	if failed.err != errNoRow {
 		s.rejected[index] = failed
 		if d, ok := s.db.dialect.(*postgres); ok {
@@ -224,6 +234,13 @@ func (s *sink) transaction(ctx context.Context, records []*connect.Record, from,
 }
 
 func (s *sink) write(ctx context.Context, conn *sql.Conn, b *batch) error {
+	if b.truncate {
+		_, err := conn.ExecContext(ctx, "DELETE FROM "+b.table.quoted(s.db))
+		if err != nil {
+			return &writeError{b, err}
+		}
+		return nil
+	}
 	found, err := s.db.write(ctx, conn, b)
 	if err == nil && b.mustExist && found < int64(len(b.rows)) {
 		err = errNoRow
@@ -239,6 +256,17 @@ func (s *sink) batches(ctx context.Context, records []*connect.Record, from, to 
 	latest := map[string]*batch{} // by table
 	for i := from; i < to; i++ {
 		if s.rejected[i] != nil {
+			continue
+		}
+		if isTruncation(records[i]) {
+			b, err := s.truncation(ctx, records[i], i)
+			if err != nil {
+				return nil, err
+			}
+			if b != nil {
+				batches = append(batches, b)
+				clear(latest) // later rows must not join a batch that is written earlier
+			}
 			continue
 		}
 		r, err := s.row(records[i])
@@ -264,7 +292,7 @@ func (s *sink) batches(ctx context.Context, records []*connect.Record, from, to 
 	for _, b := range batches {
 		b.rows = slices.DeleteFunc(b.rows, func(row []any) bool { return row == nil })
 	}
-	return slices.DeleteFunc(batches, func(b *batch) bool { return len(b.rows) == 0 }), nil
+	return slices.DeleteFunc(batches, func(b *batch) bool { return len(b.rows) == 0 && !b.truncate }), nil
 }
 
 // row is a change to a row of a table. It is valid until the next call to sink.row.
@@ -276,6 +304,14 @@ type row struct {
 	unsent  []string // the columns that hold the placeholder for an unchanged value
 }
 
+// isBareEnvelope reports whether the row is a change record that has lost its schema.
+func (r *row) isBareEnvelope() bool {
+	has := func(name string) bool {
+		return slices.ContainsFunc(r.columns, func(c cell) bool { return c.name == name && c.schema == nil })
+	}
+	return has("before") && has("after") && has("op")
+}
+
 // cell is a value for a column.
 type cell struct {
 	name   string
@@ -283,12 +319,17 @@ type cell struct {
 	value  any
 }
 
-// row returns the change that a record describes.
-func (s *sink) row(r *connect.Record) (*row, error) {
+// tableOf returns the name of the table for a record.
+func (s *sink) tableOf(r *connect.Record) string {
 	if s.tables[r.Topic] == "" {
 		s.tables[r.Topic] = strings.ReplaceAll(s.config["table.name.format"], "${topic}", r.Topic)
 	}
-	result := &row{table: s.tables[r.Topic]}
+	return s.tables[r.Topic]
+}
+
+// row returns the change that a record describes.
+func (s *sink) row(r *connect.Record) (*row, error) {
+	result := &row{table: s.tableOf(r)}
 	value := debezium.Unwrap(r.Value)
 	if value == nil {
 		if !s.deletes {
