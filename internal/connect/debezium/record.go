@@ -40,6 +40,7 @@ type Changes struct {
 	headers           []connect.Header
 	origin            *connect.Schema // the schema of the "source" field
 	heartbeat         heartbeat
+	defined           map[string]*Table   // by name: the last result of Define
 	columns           map[string][]string // by table, as CheckHidden has last seen them
 }
 
@@ -52,7 +53,7 @@ func NewChanges(config connect.Config, connector string, more ...connect.Field) 
 		heartbeat: heartbeat{interval: config.Milliseconds("heartbeat.interval.ms"), last: time.Now()},
 	}
 	c.config, c.Placeholder = config, Placeholder(config["unavailable.value.placeholder"])
-	c.columns = map[string][]string{}
+	c.defined, c.columns = map[string]*Table{}, map[string][]string{}
 	c.masks, c.invalid = parseMasks(config)
 	for _, h := range [][2]string{{"connectorLogicalName", prefix}, {"taskId", "0"}, {"connectorName", connector}} {
 		c.headers = append(c.headers, connect.Header{Name: "__debezium.context." + h[0], Schema: headerSchema, Value: h[1]})

@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"fmt"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -92,7 +93,18 @@ func (c *Changes) Define(d Definition) (*Table, error) {
 			Optional("ts_ms", connect.TypeInt64), Optional("ts_us", connect.TypeInt64), Optional("ts_ns", connect.TypeInt64),
 		},
 	}
+	c.keepSchemas(t)
 	return t, nil
+}
+
+// keepSchemas gives a table its earlier schemas if they have not changed. Converters keep what they derive from a schema by
+// its address, and an incremental snapshot defines its table again for each chunk.
+func (c *Changes) keepSchemas(t *Table) {
+	earlier := c.defined[t.name]
+	if earlier != nil && reflect.DeepEqual(earlier.envelope, t.envelope) && reflect.DeepEqual(earlier.key, t.key) {
+		t.Row, t.key, t.envelope = earlier.Row, earlier.key, earlier.envelope
+	}
+	c.defined[t.name] = t
 }
 
 // binaryEncodings has the values of binary.handling.mode that turn bytes into strings.
