@@ -18,6 +18,7 @@ import (
 	"github.com/gregorhq/gregor/internal/app/host"
 	"github.com/gregorhq/gregor/internal/app/web"
 	"github.com/gregorhq/gregor/internal/connect/connector/file"
+	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/connect/worker"
 )
 
@@ -55,9 +56,9 @@ func FileConnector(kind, name, topic string) string {
 }
 
 // testConnectors returns the file connectors and Counter, a source that writes 0, 1, 2, … and shows its process id as
-// its progress. With the option "harm", it misbehaves after its first record.
+// its progress. With the option "harm", it misbehaves after its first record. Snapshots can be queued for it.
 func testConnectors(version string, _ int64) []*connect.Plugin {
-	return append(file.Plugins(version), &connect.Plugin{Class: "Counter", Options: []connect.Option{{Name: "harm"}},
+	return append(file.Plugins(version), &connect.Plugin{Class: "Counter", Options: []connect.Option{{Name: "harm"}, {Name: debezium.ChunkSizeOption}},
 		Source: func(_ context.Context, c connect.Config, positions func(map[string]any) map[string]any) (connect.Source, error) {
 			s := &counter{config: c}
 			s.next, _ = positions(map[string]any{"p": 1})["next"].(int64)

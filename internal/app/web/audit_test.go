@@ -223,8 +223,7 @@ func (w *auditWalk) connectors(dir string) {
 	w.change("DELETE"+c+"/offsets", "", "reset the offsets of the connector c")
 	w.change("PUT /connect/admin/loggers/root", `{"level":"DEBUG"}`, "set the log level of root")
 	w.change("DELETE"+c, "", "deleted the connector c")
-	w.change("POST /connect/connectors", `{"name":"d","initial_state":"STOPPED","config":{"connector.class":"PostgresConnector",
-		"topic.prefix":"d","database.hostname":"127.0.0.1","database.user":"d","database.dbname":"d"}}`, "created the connector d")
+	w.change("POST /connect/connectors", `{"name":"d","initial_state":"STOPPED","config":{"connector.class":"Counter"}}`, "created the connector d")
 	w.change("POST /connect/connectors/d/snapshots", `{"tables":["public.t"]}`, "asked for snapshots of the connector d")
 	w.change("DELETE /connect/connectors/d/snapshots", "", "cancelled the snapshots of the connector d")
 }
