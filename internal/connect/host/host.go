@@ -20,6 +20,7 @@ type Host struct {
 
 	StateTopics []string                         // see HasState
 	OnSkip      func(topic string, reason error) // see Skip; nil outside a task
+	OnMismatch  func(Mismatch)                   // see ReportMismatch; nil outside a task
 }
 
 type hostKey struct{}

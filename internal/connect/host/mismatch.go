@@ -1,0 +1,21 @@
+package host
+
+// Mismatch says that a table has changed in a way that its topic does not show, so copies of the table may be wrong.
+type Mismatch struct {
+	Table string `json:"table"` // such as public.orders
+	// Reason is a clause that says what happened, such as "the column v was renamed to w". It must not quote values.
+	Reason string `json:"reason"`
+	// Rebuild is set if records cannot mend the copies, because the columns of the key have changed.
+	Rebuild bool `json:"rebuild,omitempty"`
+	// Event tells this change from other changes of the table, for example by its place in the log. A restarted task can
+	// find a change again. If its event is the same, a mismatch that has been resolved stays resolved.
+	Event string `json:"-"`
+}
+
+// ReportMismatch raises a problem that lasts until "gregor connector verify" finds the table equal. The worker stores it no
+// later than the next records that Poll returns. It can be called concurrently. Outside a task, it does nothing.
+func (h Host) ReportMismatch(m Mismatch) {
+	if h.OnMismatch != nil {
+		h.OnMismatch(m)
+	}
+}
