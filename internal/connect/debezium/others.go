@@ -32,8 +32,8 @@ func Others() []connect.OtherOptions {
 			`topic.naming.strategy=io.debezium.schema.SchemaTopicNamingStrategy|io.debezium.schema.DefaultTopicNamingStrategy topic.delimiter=.
 			heartbeat.topics.prefix=__debezium-heartbeat topic.heartbeat.prefix=__debezium-heartbeat topic.heartbeat.name`),
 		Other(connect.Refused, "Gregor reads no signals; use gregor connector snapshot", `signal.data.collection signal.enabled.channels=source signal.kafka.topic`),
-		Other(connect.Refused, "Gregor writes no notifications, transaction records or lineage events",
-			`notification.enabled.channels=log|jmx provide.transaction.metadata=false openlineage.integration.enabled=false`),
+		Other(connect.Refused, "Gregor writes no notifications or lineage events",
+			`notification.enabled.channels=log|jmx openlineage.integration.enabled=false`),
 		Other(connect.Refused, "Gregor adds neither comments nor the database's type names to schemas",
 			`include.schema.comments=false column.propagate.source.type datatype.propagate.source.type`),
 		Other(connect.Refused, "Gregor writes every update, with Debezium's headers; use the Filter or DropHeaders transformation", `skip.messages.without.change=false extended.headers.enabled=true`),
@@ -51,6 +51,6 @@ func Others() []connect.OtherOptions {
 		Other(connect.Harmless, "Gregor has its own metrics and logs", `custom.metric.tags custom.sanitize.pattern statistics.metrics.enabled internal.advanced.metrics.enable guardrail.collections.max`),
 		Other(connect.Harmless, "they only tune features that Gregor does not have",
 			`incremental.snapshot.* signal.poll.interval.ms signal.emit.* internal.signal.* notification.sink.topic.name notification.http.* snapshot.mode.configuration.based.*
-			openlineage.integration.config.* openlineage.integration.job.* openlineage.integration.dataset.* topic.transaction`),
+			openlineage.integration.config.* openlineage.integration.job.* openlineage.integration.dataset.*`),
 	}
 }

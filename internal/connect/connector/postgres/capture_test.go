@@ -30,6 +30,7 @@ func TestCapture(t *testing.T) {
 		"row_security": rowSecurity, "publication": publishedPart, "unchanged": unchangedValues, "identity": replicaIdentity, "slot": recreatedSlot,
 		"rewrite": rewrittenTable, "masks": masks, "options": smallOptions, "corrected_values": correctedValues, "dropped_partition": droppedPartition,
 		"renamed_key": renamedKey, "widened_key": widenedKey, "renamed_mask": renamedMask, "bystander": bystander, "invalidated_slot": invalidatedSlot,
+		"transaction_metadata": transactionMetadata,
 	} {
 		t.Run(name, func(t *testing.T) {
 			encoding := map[string]string{"latin1": "LATIN1", "sql_ascii": "SQL_ASCII"}[name]

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"strconv"
 	"strings"
 	"time"
@@ -63,6 +64,7 @@ type stream struct {
 	last    lastChange
 	tables  map[uint32]*table
 
+	metadata    *debezium.Transactions
 	transaction *pglogrepl.BeginMessage // nil between two transactions
 	done        bool                    // whether the connector wrote the transaction before its last restart
 
@@ -81,7 +83,7 @@ const reportInterval = 5 * time.Second
 
 // follow starts reading the log.
 func (s *source) follow(ctx context.Context, position map[string]any) error {
-	s.stream = &stream{source: s, resume: progressOf(position), tables: map[uint32]*table{}}
+	s.stream = &stream{source: s, resume: progressOf(position), tables: map[uint32]*table{}, metadata: s.changes.Transactions(position)}
 	s.stream.now, s.stream.reached = s.stream.resume, s.stream.resume
 	if err := s.streamed.addRunning(ctx, s.catalog.conn); err != nil {
 		return err
@@ -156,6 +158,7 @@ func (s *stream) take() []connect.SourceRecord {
 	}
 	s.stored, s.storedAt = s.returned, time.Now()
 	last.Position[confirmableField] = int64(max(s.returned, s.source.confirmable))
+	s.metadata.Store(last.Position)
 	return records
 }
 
@@ -218,10 +221,15 @@ func (s *stream) apply(ctx context.Context, data pglogrepl.XLogData) error {
 		s.now = progress{commit: s.now.commit, xid: m.Xid}
 		return s.source.streamed.add(ctx, s.source.catalog.conn, m.Xid)
 	case *pglogrepl.CommitMessage:
+		end := s.metadata.End(s.transactionID(), m.CommitTime)
 		s.transaction = nil
 		s.now.commit = max(s.now.commit, m.CommitLSN)
 		if s.now.commit > s.resume.commit {
 			s.reached = s.now
+		}
+		if end != nil {
+			s.last = lastChange{s.reached, "COMMIT", m.CommitTime}
+			s.source.batch.Add(0, end...)
 		}
 		s.returned = max(s.returned, m.TransactionEndLSN)
 		s.source.batch.Reach(debezium.Mark{Offset: uint64(m.TransactionEndLSN)})
@@ -325,9 +333,17 @@ func (s *stream) change(ctx context.Context, at pglogrepl.LSN, relation uint32, 
 		return err
 	}
 	s.last = lastChange{s.now, messageType, s.transaction.CommitTime}
-	s.source.batch.Add(0, records...)
+	s.source.batch.Add(0, s.metadata.Add(s.transactionID(), s.transaction.CommitTime, t.Table, records)...)
 	s.reached = s.now
 	return nil
+}
+
+// transactionID returns the current transaction's id for its metadata: its number and the LSN of its commit.
+func (s *stream) transactionID() string {
+	if s.metadata == nil {
+		return ""
+	}
+	return fmt.Sprintf("%d:%d", s.transaction.Xid, uint64(s.transaction.FinalLSN))
 }
 
 // allowNulls returns a table definition that fits the given rows. The catalog may show a column as NOT NULL although a

@@ -11,13 +11,17 @@ import (
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
+	"github.com/gregorhq/gregor/internal/connect/host"
 )
 
 // Capture runs a change data capture source without a worker.
 type Capture struct {
 	Source   connect.Source
-	Position map[string]any // the last one that the source has returned
+	Position map[string]any // the last one that the source has returned, with those of its private partitions
 	JSON     string         // all keys, values, headers and errors so far, with their schemas
+
+	// Mismatches has what the source has reported. ExpectMismatch removes from it.
+	Mismatches chan host.Mismatch
 
 	t       testing.TB
 	ctx     context.Context
@@ -33,12 +37,66 @@ func StartCapture(t testing.TB, plugin *connect.Plugin, options connect.Config, 
 	maps.Copy(config, options)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
-	source, err := plugin.Source(ctx, config, func(map[string]any) map[string]any { return position })
+	mismatches := make(chan host.Mismatch, 1000)
+	ctx = host.With(ctx, host.Host{OnMismatch: func(m host.Mismatch) { mismatches <- m }})
+	source, err := plugin.Source(ctx, config, func(source map[string]any) map[string]any {
+		if field := privateField(source); field != "" {
+			private, _ := position[field].(map[string]any)
+			return private
+		}
+		return position
+	})
 	if err != nil {
 		return nil, err
 	}
 	t.Cleanup(func() { _ = source.Close() })
-	return &Capture{Source: source, Position: position, t: t, ctx: ctx}, nil
+	return &Capture{Source: source, Position: position, Mismatches: mismatches, t: t, ctx: ctx}, nil
+}
+
+// privatePartition begins the fields of Capture.Position that have the position of a private partition.
+const privatePartition = "partition "
+
+// privateField returns the field of Capture.Position for a source partition, or "" if that is not private.
+func privateField(source map[string]any) string {
+	for name := range source {
+		if strings.HasPrefix(name, host.PrivateField) {
+			return fmt.Sprint(privatePartition, source)
+		}
+	}
+	return ""
+}
+
+func (c *Capture) store(r connect.SourceRecord) {
+	position := map[string]any{}
+	maps.Copy(position, c.Position)
+	if field := privateField(r.Source); field != "" {
+		position[field] = r.Position
+	} else {
+		maps.DeleteFunc(position, func(name string, _ any) bool { return !strings.HasPrefix(name, privatePartition) })
+		maps.Copy(position, r.Position)
+	}
+	c.Position = position
+}
+
+// ExpectMismatch polls until the source has reported the next mismatches. One looks like "public.t: reason", followed by
+// " (rebuild)" if that is set. In want, "…" matches any text.
+func (c *Capture) ExpectMismatch(want ...string) {
+	c.t.Helper()
+	for _, pattern := range want {
+		for len(c.Mismatches) == 0 {
+			if err := c.Poll(); err != nil {
+				c.t.Fatalf("got the error %v, want the mismatch %s", err, pattern)
+			}
+		}
+		m := <-c.Mismatches
+		got := m.Table + ": " + m.Reason
+		if m.Rebuild {
+			got += " (rebuild)"
+		}
+		if !matches(got, pattern) {
+			c.t.Fatalf("\n got the mismatch %s\nwant %s", got, pattern)
+		}
+	}
 }
 
 // Poll polls the source once, and keeps the records for Expect.
@@ -46,7 +104,7 @@ func (c *Capture) Poll() error {
 	records, err := c.Source.Poll(c.ctx)
 	for _, r := range records {
 		if r.Position != nil {
-			c.Position = r.Position
+			c.store(r)
 		}
 		if r.Topic != "" {
 			c.pending = append(c.pending, r)
@@ -56,6 +114,21 @@ func (c *Capture) Poll() error {
 		err = c.ctx.Err()
 	}
 	return err
+}
+
+// Next polls until there are records that Expect has not read, and takes them all.
+func (c *Capture) Next() (records []connect.SourceRecord) {
+	c.t.Helper()
+	for len(c.pending) == 0 {
+		if err := c.Poll(); err != nil {
+			c.t.Fatal(err)
+		}
+	}
+	records, c.pending = c.pending, nil
+	for _, r := range records {
+		c.describe(r) // checks that it fits its schema
+	}
+	return records
 }
 
 // Expect reads the next records. A change looks like "orders u {id=1} {id=1 price=2.50}": the last part of its topic,

@@ -1,0 +1,100 @@
+package debezium
+
+import (
+	"encoding/json"
+	"fmt"
+	"hash/crc32"
+	"maps"
+	"slices"
+
+	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/host"
+)
+
+const (
+	// ledgerParts is the number of source partitions for a Ledger. One would be too large for thousands of tables, and one
+	// for each table could not be found again after the table is dropped.
+	ledgerParts = 32
+	// ledgerField is the field of these partitions that has their number.
+	ledgerField = host.PrivateField + "tables"
+)
+
+// Ledger has a description of each table that a source follows, which lets a task notice what has changed, even while no
+// task was running. It is stored with the positions, as JSON.
+type Ledger[T any] struct {
+	// IsNew is set if nothing was stored: at the first start, after a reset, or with the positions of an earlier release.
+	IsNew bool
+
+	prefix  string
+	parts   [ledgerParts]map[string]any // by table: JSON in a string
+	changed [ledgerParts]bool
+}
+
+// OpenLedger reads a ledger. positions is the argument of connect.Plugin.Source.
+func OpenLedger[T any](config connect.Config, positions func(source map[string]any) map[string]any) *Ledger[T] {
+	l := &Ledger[T]{IsNew: true, prefix: config["topic.prefix"]}
+	for i := range l.parts {
+		stored := positions(l.source(i))
+		l.IsNew = l.IsNew && stored == nil
+		l.parts[i] = map[string]any{}
+		maps.Copy(l.parts[i], stored)
+	}
+	l.changed[0] = l.IsNew // a ledger without tables must be stored too
+	return l
+}
+
+func (l *Ledger[T]) source(part int) map[string]any {
+	return map[string]any{"server": l.prefix, ledgerField: fmt.Sprint(part)}
+}
+
+func partOf(table string) uint32 { return crc32.ChecksumIEEE([]byte(table)) % ledgerParts }
+
+// Get returns a copy of a table's description.
+func (l *Ledger[T]) Get(table string) (description T, found bool) {
+	text, _ := l.parts[partOf(table)][table].(string)
+	err := json.Unmarshal([]byte(text), &description)
+	return description, err == nil
+}
+
+// Set replaces a table's description.
+func (l *Ledger[T]) Set(table string, description T) {
+	text, err := json.Marshal(description)
+	if err != nil {
+		panic(err) // T cannot be JSON
+	}
+	if part := partOf(table); l.parts[part][table] != string(text) {
+		l.parts[part][table], l.changed[part] = string(text), true
+	}
+}
+
+// Delete removes a table's description.
+func (l *Ledger[T]) Delete(table string) {
+	if part := partOf(table); l.parts[part][table] != nil {
+		delete(l.parts[part], table)
+		l.changed[part] = true
+	}
+}
+
+// Tables returns the names of the described tables, sorted.
+func (l *Ledger[T]) Tables() (names []string) {
+	for _, part := range l.parts {
+		names = slices.AppendSeq(names, maps.Keys(part))
+	}
+	slices.Sort(names)
+	return names
+}
+
+// Changed reports whether Records would return any.
+func (l *Ledger[T]) Changed() bool { return slices.Contains(l.changed[:], true) }
+
+// Records returns the records that store the changes since the last call. They have no topic, and must all be in one batch.
+// The source reports the mismatches that it has concluded from the earlier descriptions before it returns that batch.
+func (l *Ledger[T]) Records() (records []connect.SourceRecord) {
+	for i, part := range l.parts {
+		if l.changed[i] {
+			records = append(records, connect.SourceRecord{Source: l.source(i), Position: maps.Clone(part)})
+		}
+	}
+	clear(l.changed[:])
+	return records
+}
