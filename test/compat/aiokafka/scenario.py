@@ -93,10 +93,10 @@ async def by_time(admin):
     await create(admin, "times", 1)
     tp = TopicPartition("times", 0)
     base = int(time.time() * 1000) - 1_000_000
-    async with AIOKafkaProducer(bootstrap_servers=BOOTSTRAP, compression_type="gzip", linger_ms=50) as producer:
-        for i in range(RECORDS):
-            await producer.send("times", b"%d" % i, partition=0, timestamp_ms=base + 10 * i)
-        await producer.flush()
+    # The default, acks=1, is answered before the high watermark has passed the record, and lookups stop there.
+    async with AIOKafkaProducer(bootstrap_servers=BOOTSTRAP, compression_type="gzip", linger_ms=50, acks="all") as producer:
+        sent = [await producer.send("times", b"%d" % i, partition=0, timestamp_ms=base + 10 * i) for i in range(RECORDS)]
+        await asyncio.gather(*sent)
     consumer = AIOKafkaConsumer(bootstrap_servers=BOOTSTRAP)
     await consumer.start()
     for i in (0, 1, 499, 999):
