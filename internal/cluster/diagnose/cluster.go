@@ -65,6 +65,7 @@ func (s *Snapshot) Problems() []Problem {
 		add(s.noTasks(&s.Connectors[i]))
 		add(s.waitingTasks(&s.Connectors[i]))
 		add(s.ignoredOptions(&s.Connectors[i]))
+		add(s.mismatchedTables(&s.Connectors[i]))
 	}
 	for i := range s.Transactions {
 		add(s.longTransaction(&s.Transactions[i]))

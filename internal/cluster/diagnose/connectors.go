@@ -79,3 +79,47 @@ func (s *Snapshot) ignoredOptions(c *Connector) *Problem {
 		Label: "See the connector", Link: "/connectors/" + url.PathEscape(c.Name)})
 	return p
 }
+
+// mismatchedTables reports the tables of a source that have changed in ways that their records do not show.
+func (s *Snapshot) mismatchedTables(c *Connector) *Problem {
+	const mostNamed = 5
+	if len(c.Mismatches) == 0 {
+		return nil
+	}
+	subject := "Copies of the table " + c.Mismatches[0].Table
+	if len(c.Mismatches) > 1 {
+		subject = "Copies of " + Count(len(c.Mismatches), "table")
+	}
+	p := s.problem("connector_table_differs", Warning, Subject{"connector", c.Name}, subject+" of "+c.Name+" ", "may be wrong", "")
+	var causes []string
+	for _, m := range c.Mismatches[:min(len(c.Mismatches), mostNamed)] {
+		causes = append(causes, m.Table+": "+m.Reason+".")
+		for _, r := range m.Remedies(c.Name) {
+			p.remedy(r)
+		}
+	}
+	if len(c.Mismatches) > mostNamed {
+		causes = append(causes, "The connector's status lists the other tables.")
+	}
+	p.Cause = strings.Join(causes, " ")
+	p.remedy(Remedy{Text: "If a table is gone, has no primary key, or may differ, dismiss its warning.",
+		Command: Command("connector", "verify", c.Name, c.Mismatches[0].Table, "--dismiss"),
+		Label:   "See the connector", Link: "/connectors/" + url.PathEscape(c.Name)})
+	return p
+}
+
+// Remedies returns what makes the copies of a source's table equal again: one remedy for each sink.
+func (m Mismatch) Remedies(source string) (remedies []Remedy) {
+	text := "Compare " + m.Table + " with its copies, and repair them."
+	if m.Rebuild {
+		text = "Stop the sinks of " + m.Table + ", delete its topic, drop their tables, and resume them. Then copy it again."
+	}
+	words := []string{"connector", "verify", source, m.Table, "--repair"}
+	if len(m.Sinks) == 0 {
+		return []Remedy{{Text: text, Command: Command(words...)}}
+	}
+	for _, sink := range m.Sinks {
+		remedies = append(remedies, Remedy{Text: text, Command: Command(slices.Concat(words, []string{"--sink", sink})...)})
+	}
+	return remedies
+}

@@ -213,12 +213,20 @@ func AddKnown(a, b float64) float64 {
 type Connector struct {
 	Name, State, Trace string
 	Tasks              []Task
-	Ignored            []string // why options that would change the connector's data have no effect
-	Topics             []string // the topics that a sink reads
-	TopicsRegex        string   // or a pattern for their whole names
+	Ignored            []string   // why options that would change the connector's data have no effect
+	Mismatches         []Mismatch `json:",omitempty"`
+	Topics             []string   // the topics that a sink reads
+	TopicsRegex        string     // or a pattern for their whole names
 	// Changed is when the connector appeared, or its state or its number of tasks or of waiting tasks changed. It is zero
 	// if that was before the first snapshot.
 	Changed time.Time
+}
+
+// Mismatch is a table of a source that may differ from its topic, or from the copies that sinks keep.
+type Mismatch struct {
+	Table, Reason string
+	Rebuild       bool     // records cannot mend the copies, because the key has other columns
+	Sinks         []string // those that keep a copy in a database
 }
 
 // SinkGroupPrefix, followed by the name of a sink connector, is the name of its group.

@@ -48,6 +48,11 @@ var invalidTopic = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`[^a-zA-Z0-9._-]`)
 })
 
+// TopicOf returns the topic for a table, such as public.orders, before any transformation.
+func TopicOf(prefix, table string) string {
+	return invalidTopic().ReplaceAllString(prefix+"."+table, "_")
+}
+
 // NewTable is Define for a table that has only columns and a primary key.
 func (c *Changes) NewTable(container, name string, columns []connect.Field, key []string) (*Table, error) {
 	return c.Define(Definition{Container: container, Name: name, Columns: columns, Key: key})
@@ -58,7 +63,7 @@ func (c *Changes) Define(d Definition) (*Table, error) {
 	if c.invalid != nil {
 		return nil, c.invalid
 	}
-	t := &Table{Topic: invalidTopic().ReplaceAllString(c.prefix+"."+d.Container+"."+d.Name, "_"), name: d.Container + "." + d.Name}
+	t := &Table{Topic: TopicOf(c.prefix, d.Container+"."+d.Name), name: d.Container + "." + d.Name}
 	schemaName := func(suffix string) string {
 		return adjust(Mode(c.config, "schema.name.adjustment.mode"), t.Topic+suffix, true)
 	}

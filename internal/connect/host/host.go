@@ -4,6 +4,7 @@ package host
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"log/slog"
 	"runtime/debug"
@@ -69,3 +70,12 @@ func Guard(f func() error) (err error) {
 // PrivateField begins the name of a position's field that the REST API does not show, so that the offsets of a
 // connector look like those of the connector that it imitates.
 const PrivateField = "gregor."
+
+// Stored returns a record that only stores a value, which must be a JSON object. Its source partition has one field, whose
+// name begins with PrivateField.
+func Stored(field, id string, value any) connect.SourceRecord {
+	r := connect.SourceRecord{Source: map[string]any{field: id}}
+	text, _ := json.Marshal(value) // callers have only plain fields
+	_ = json.Unmarshal(text, &r.Position)
+	return r
+}

@@ -1,7 +1,6 @@
 package incremental
 
 import (
-	"encoding/json"
 	"fmt"
 
 	"github.com/gregorhq/gregor/connect"
@@ -38,12 +37,7 @@ type Snapshot struct {
 }
 
 // Record returns the record that stores the snapshot.
-func (s Snapshot) Record() connect.SourceRecord {
-	r := connect.SourceRecord{Source: map[string]any{PartitionField: s.ID}}
-	text, _ := json.Marshal(s) // it has only plain fields
-	_ = json.Unmarshal(text, &r.Position)
-	return r
-}
+func (s Snapshot) Record() connect.SourceRecord { return host.Stored(PartitionField, s.ID, s) }
 
 // Progress describes the snapshot for people.
 func (s Snapshot) Progress() string {

@@ -7,13 +7,14 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/plugin"
 )
 
-// withSkip makes the Host in ctx count skipped records for this task.
+// withSkip makes the Host in ctx count skipped records, and store mismatches, for this task.
 func (t *task) withSkip(ctx context.Context) context.Context {
 	h := host.Of(ctx)
 	h.OnSkip = func(topic string, reason error) {
 		t.activity.Skipped.Add(1)
 		t.skipped.add(topic, reason)
 	}
+	h.OnMismatch = t.reportMismatch
 	return host.With(ctx, h)
 }
 

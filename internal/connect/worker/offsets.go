@@ -35,7 +35,7 @@ func (w *Worker) getOffsets(r *http.Request) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	entries = slices.DeleteFunc(entries, offsetEntry.isSnapshot)
+	entries = slices.DeleteFunc(entries, offsetEntry.isPrivate)
 	var total *lag
 	expand := slices.Contains(r.URL.Query()["expand"], "lag")
 	if p := w.options.plugin(j.Config); p != nil && p.Lag != nil {
@@ -233,3 +233,6 @@ func withoutPrivate(position map[string]any) map[string]any {
 	maps.DeleteFunc(position, func(name string, _ any) bool { return strings.HasPrefix(name, host.PrivateField) })
 	return position
 }
+
+// isPrivate reports whether an entry is Gregor's own state, such as a snapshot, and no position in the other system.
+func (e offsetEntry) isPrivate() bool { return len(withoutPrivate(e.Partition)) < len(e.Partition) }

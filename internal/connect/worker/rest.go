@@ -106,6 +106,7 @@ func (w *Worker) routes() http.Handler {
 		"GET /connectors/{name}/offsets":                 w.getOffsets,
 		"PATCH /connectors/{name}/offsets":               w.patchOffsets,
 		"DELETE /connectors/{name}/offsets":              w.deleteOffsets,
+		"DELETE /connectors/{name}/mismatches/{table}":   w.deleteMismatches,
 		"GET /connectors/{name}/snapshots":               w.getSnapshots,
 		"POST /connectors/{name}/snapshots":              w.postSnapshots,
 		"DELETE /connectors/{name}/snapshots":            w.deleteSnapshots,

@@ -152,6 +152,9 @@ func (w *Worker) statusOf(name string, c *connector) map[string]any {
 	if list := w.warningsOf(c); len(list) > 0 {
 		all["warnings"] = list
 	}
+	if list := w.mismatches(name); len(list) > 0 {
+		all["mismatches"] = list
+	}
 	return all
 }
 

@@ -27,10 +27,6 @@ const (
 	maxTableName = 500
 )
 
-func (e offsetEntry) isSnapshot() bool {
-	return e.Partition[incremental.PartitionField] != nil || e.Partition[cancelField] != nil
-}
-
 // snapshots returns the queue of a connector, the oldest first. The caller holds s.mu.
 func (s *state) snapshots(connector string) []incremental.Snapshot {
 	all, positions := []incremental.Snapshot{}, s.positions[connector]
@@ -66,26 +62,23 @@ func (t *task) withSnapshots(ctx context.Context, source connect.Source, config 
 
 // readSnapshots returns the current queue of the request's connector, without the cursors: a key may be masked in records.
 func (w *Worker) readSnapshots(r *http.Request) (queue []incremental.Snapshot, err error) {
-	read := func(name string, c *connector) (answer, error) {
-		p := w.options.plugin(c.config)
-		hasChunks := p != nil && slices.ContainsFunc(p.Options, func(o connect.Option) bool { return o.Name == debezium.ChunkSizeOption })
-		if !hasChunks || c.config["snapshot.mode"] == "initial_only" {
-			return answer{}, httpapi.Errorf(http.StatusBadRequest,
-				"%s takes no incremental snapshots: only a source that follows the log of PostgreSQL, MariaDB or MySQL does", name)
-		}
+	err = w.readCurrent(r, func(name string, c *connector) error {
 		queue = w.state.snapshots(name)
-		return answer{}, nil
-	}
-	if !w.idle() {
-		if err := w.topics.Sync(r.Context()); err != nil {
-			return nil, err
-		}
-	}
-	_, err = w.read(r, read)
+		return w.checkChunks(name, c, "takes no incremental snapshots")
+	})
 	for i := range queue {
 		queue[i].After = debezium.Cursor{}
 	}
 	return queue, err
+}
+
+// checkChunks returns an error with the given words, unless a connector can read its tables while it follows their changes.
+func (w *Worker) checkChunks(name string, c *connector, refusal string) error {
+	p := w.options.plugin(c.config)
+	if p != nil && hasOption(p, debezium.ChunkSizeOption) && c.config["snapshot.mode"] != "initial_only" {
+		return nil
+	}
+	return httpapi.Errorf(http.StatusBadRequest, "%s %s: only a source that follows the log of PostgreSQL, MariaDB or MySQL does", name, refusal)
 }
 
 func (w *Worker) getSnapshots(r *http.Request) (answer, error) {
@@ -119,10 +112,9 @@ func (w *Worker) postSnapshots(r *http.Request) (answer, error) {
 	prefix := fmt.Sprintf("%d-%08x", time.Now().UnixMilli(), rand.Uint32())
 	for i, table := range request.Tables {
 		n := incremental.Snapshot{ID: fmt.Sprintf("%s-%03d", prefix, i), Table: table, State: incremental.Waiting}
-		stored := n.Record()
-		added, entries = append(added, n), append(entries, offsetEntry{Partition: stored.Source, Offset: stored.Position})
+		added, entries = append(added, n), append(entries, entryOf(n.Record()))
 	}
-	return w.changeSnapshots(r, entries, added)
+	return w.store(r, entries, added)
 }
 
 // makeRoom returns the entries that remove the oldest snapshots that have ended, if the queue is too long for more.
@@ -148,14 +140,5 @@ func (w *Worker) deleteSnapshots(r *http.Request) (answer, error) {
 		queue[i].State = incremental.Cancelled
 		entries = append(entries, offsetEntry{Partition: map[string]any{cancelField: n.ID}, Offset: map[string]any{"cancelled": true}})
 	}
-	return w.changeSnapshots(r, entries, queue)
-}
-
-func (w *Worker) changeSnapshots(r *http.Request, entries []offsetEntry, changed []incremental.Snapshot) (answer, error) {
-	ctx, cancel := context.WithTimeout(r.Context(), brokerTimeout)
-	defer cancel()
-	if err := w.changePositions(ctx, r.PathValue("name"), entries); err != nil {
-		return answer{}, err
-	}
-	return ok(changed)
+	return w.store(r, entries, queue)
 }

@@ -36,6 +36,7 @@ type task struct {
 	targets  admin.Destinations
 
 	transaction transaction
+	mismatches  mismatchLog
 	keys        map[string][]byte // by canonical source partition: the key of the record that stores its position
 	progress    string            // the last progress that the task has reported
 	progressAt  time.Time         // and when
@@ -59,6 +60,7 @@ func (t *task) run(ctx context.Context, raw map[string]string) error {
 	t.transaction.longest = timeoutOf(config) * 3 / 4
 	for {
 		t.topics, t.keys = map[string]bool{}, map[string][]byte{}
+		t.mismatches.reset()
 		if t.pipeline, err = newPipeline(config, t.options.Registry, t.logger, t.activity); err != nil {
 			return err
 		}
@@ -238,6 +240,7 @@ func (t *task) source(ctx context.Context, config connect.Config, plugin *connec
 		if err != nil {
 			return err
 		}
+		polled = t.withMismatches(polled)
 		if len(polled) == 0 || ctx.Err() != nil {
 			continue
 		}

@@ -21,10 +21,11 @@ func ParseConnectors(body []byte) (all []diagnose.Connector, err error) {
 			Config map[string]string
 		}
 		Status struct {
-			Connector struct{ State, Trace string }
-			Tasks     []diagnose.Task
-			Waiting   []int `json:"waiting_tasks"`
-			Warnings  []struct {
+			Connector  struct{ State, Trace string }
+			Tasks      []diagnose.Task
+			Waiting    []int `json:"waiting_tasks"`
+			Mismatches []diagnose.Mismatch
+			Warnings   []struct {
 				Message string
 				Refused bool
 			}
@@ -33,7 +34,7 @@ func ParseConnectors(body []byte) (all []diagnose.Connector, err error) {
 	err = json.Unmarshal(body, &byName)
 	for _, name := range slices.Sorted(maps.Keys(byName)) {
 		s := byName[name].Status
-		c := diagnose.Connector{Name: name, State: s.Connector.State, Trace: s.Connector.Trace, Tasks: s.Tasks}
+		c := diagnose.Connector{Name: name, State: s.Connector.State, Trace: s.Connector.Trace, Tasks: s.Tasks, Mismatches: s.Mismatches}
 		if info := byName[name].Info; info.Type == "sink" {
 			c.TopicsRegex = info.Config["topics.regex"]
 			c.Topics = strings.FieldsFunc(info.Config["topics"], func(r rune) bool { return r == ',' || unicode.IsSpace(r) })

@@ -1,0 +1,50 @@
+package worker
+
+import (
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/debezium"
+)
+
+// keepsCopy reports whether a connector is a sink that keeps one row for each key in a database.
+func (o *Options) keepsCopy(config map[string]string) bool {
+	p := o.plugin(config)
+	if p == nil || p.Sink == nil || !hasOption(p, "pk.mode") {
+		return false
+	}
+	hasOwnKeys := strings.HasPrefix(strings.ToLower(config["pk.mode"]), "record_")
+	return hasOwnKeys && slices.Contains([]string{"upsert", "update"}, strings.ToLower(config["insert.mode"]))
+}
+
+// readsTopic reports whether a sink is configured to read a topic.
+func readsTopic(config connect.Config, topic string) bool {
+	if pattern := config["topics.regex"]; pattern != "" {
+		matches, _ := regexp.MatchString("^(?:"+pattern+")$", topic) // a sink with an invalid pattern does not run
+		return matches
+	}
+	return slices.Contains(config.List("topics"), topic)
+}
+
+// copySinks returns the sinks that keep a copy of a source's table, sorted by name. Only the task knows what transformations
+// make of a topic's name. So the table's topic is the usual one, unless the source has written to one that ends with the
+// table's own name instead. The caller holds w.state.mu.
+func (w *Worker) copySinks(source, table string) (sinks []string) {
+	topic := debezium.TopicOf(w.state.connectors[source].config["topic.prefix"], table)
+	if used := w.state.topics[source]; !slices.Contains(used, topic) {
+		name := topic[strings.LastIndexByte(topic, '.')+1:]
+		isRouted := func(other string) bool { return other == name || strings.HasSuffix(other, "."+name) }
+		if at := slices.IndexFunc(used, isRouted); at >= 0 {
+			topic = used[at]
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(w.state.connectors)) {
+		if config := w.state.connectors[name].config; config != nil && w.options.keepsCopy(config) && readsTopic(config, topic) {
+			sinks = append(sinks, name)
+		}
+	}
+	return sinks
+}

@@ -1,0 +1,201 @@
+package worker
+
+// A source reports a mismatch when it knows that a table has changed without records for it. The mismatches of a table are a
+// source position, so the task cannot pass the change and forget it. They are numbered. A second position has the number up
+// to which a verification or a user has resolved them, so a mismatch that comes during a verification outlasts it.
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"net/http"
+	"slices"
+	"sync"
+
+	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/service/httpapi"
+)
+
+const (
+	// mismatchField and resolvedField are the only fields of their source partitions. The value is a table's name.
+	mismatchField = host.PrivateField + "mismatch"
+	resolvedField = mismatchField + ".resolved"
+	// keptMismatches is how many of a table's latest mismatches are stored.
+	keptMismatches = 32
+)
+
+type storedMismatches struct {
+	Latest []storedMismatch `json:"latest"` // the oldest first
+}
+
+type storedMismatch struct {
+	Number  int64  `json:"number"`
+	Event   string `json:"event"`
+	Reason  string `json:"reason"`
+	Rebuild bool   `json:"rebuild,omitempty"`
+}
+
+func (s storedMismatches) lastNumber() int64 {
+	if len(s.Latest) == 0 {
+		return 0
+	}
+	return s.Latest[len(s.Latest)-1].Number
+}
+
+// mismatchLog collects the mismatches that a task's source reports. It is safe for concurrent use.
+type mismatchLog struct {
+	mu       sync.Mutex
+	byTable  map[string]storedMismatches // of the tables that this instance of the source has reported
+	unstored []string                    // tables
+}
+
+// reset forgets what an earlier instance of the source has reported. Its last transaction may have been aborted.
+func (l *mismatchLog) reset() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.byTable, l.unstored = map[string]storedMismatches{}, nil
+}
+
+// mismatchesOf returns a table's mismatches. The caller holds t.mismatches.mu.
+func (t *task) mismatchesOf(table string) storedMismatches {
+	stored, known := t.mismatches.byTable[table]
+	if !known {
+		r, _ := t.ask(question{Kind: askPosition, Text: canonical(map[string]any{mismatchField: table})})
+		_ = json.Unmarshal(r.Value, &stored) // most tables have none
+	}
+	return stored
+}
+
+// lastMismatch returns the number of a table's latest mismatch, or 0.
+func (t *task) lastMismatch(table string) int64 {
+	t.mismatches.mu.Lock()
+	defer t.mismatches.mu.Unlock()
+	return t.mismatchesOf(table).lastNumber()
+}
+
+// reportMismatch implements host.Host.OnMismatch.
+func (t *task) reportMismatch(m host.Mismatch) {
+	log := &t.mismatches
+	log.mu.Lock()
+	defer log.mu.Unlock()
+	stored := t.mismatchesOf(m.Table)
+	log.byTable[m.Table] = stored
+	isRepeated := func(old storedMismatch) bool { return old.Event == m.Event && old.Reason == m.Reason }
+	if slices.ContainsFunc(stored.Latest, isRepeated) {
+		return
+	}
+	t.logger.Warn("a table may differ from its topic; run gregor connector verify", "table", m.Table, "reason", m.Reason)
+	stored.Latest = append(stored.Latest, storedMismatch{stored.lastNumber() + 1, m.Event, m.Reason, m.Rebuild})
+	stored.Latest = stored.Latest[max(len(stored.Latest)-keptMismatches, 0):]
+	log.byTable[m.Table] = stored
+	if !slices.Contains(log.unstored, m.Table) {
+		log.unstored = append(log.unstored, m.Table)
+	}
+}
+
+// withMismatches adds the records that store new mismatches to a batch.
+func (t *task) withMismatches(polled []connect.SourceRecord) []connect.SourceRecord {
+	log := &t.mismatches
+	log.mu.Lock()
+	defer log.mu.Unlock()
+	if len(log.unstored) == 0 {
+		return polled
+	}
+	var records []connect.SourceRecord
+	for _, table := range log.unstored {
+		r := host.Stored(mismatchField, table, log.byTable[table])
+		r.Provisional = t.transaction.held != nil // on their own, they must not end the transaction of a snapshot
+		records = append(records, r)
+	}
+	log.unstored = nil
+	return append(records, polled...)
+}
+
+// resolution returns the record that resolves a table's mismatches up to a number.
+func resolution(table string, number int64) connect.SourceRecord {
+	return host.Stored(resolvedField, table, map[string]int64{"number": number})
+}
+
+// openMismatch is the mismatches of a table that have not been resolved. Its reason is that of the first one, or of the first
+// one that needs a rebuild.
+type openMismatch struct {
+	host.Mismatch
+	Count int64 `json:"count"`
+	// Sinks are the connectors that keep a copy of the table, and that a verification can compare with it.
+	Sinks []string `json:"sinks,omitempty"`
+
+	number int64
+}
+
+// mismatches returns the open mismatches of a connector, sorted by table. The caller holds w.state.mu.
+func (w *Worker) mismatches(connector string) []openMismatch {
+	all, positions := []openMismatch{}, w.state.positions[connector]
+	for _, p := range positions {
+		table, isMismatch := p.source[mismatchField].(string)
+		if !isMismatch || p.position == nil {
+			continue
+		}
+		var stored storedMismatches
+		if err := json.Unmarshal(p.value, &stored); err != nil {
+			stored.Latest = []storedMismatch{{Number: 1, Reason: "its stored mismatches are invalid"}}
+		}
+		resolved, _ := positions[canonical(map[string]any{resolvedField: table})].position["number"].(int64)
+		open := slices.DeleteFunc(stored.Latest, func(m storedMismatch) bool { return m.Number <= resolved })
+		if len(open) == 0 {
+			continue
+		}
+		shown := open[max(slices.IndexFunc(open, func(m storedMismatch) bool { return m.Rebuild }), 0)]
+		number := open[len(open)-1].Number
+		all = append(all, openMismatch{
+			Mismatch: host.Mismatch{Table: table, Reason: shown.Reason, Rebuild: shown.Rebuild},
+			Count:    number - resolved, Sinks: w.copySinks(connector, table), number: number,
+		})
+	}
+	slices.SortFunc(all, func(a, b openMismatch) int { return cmp.Compare(a.Table, b.Table) })
+	return all
+}
+
+// deleteMismatches dismisses the mismatches of a table that cannot be verified, for example because it is gone.
+func (w *Worker) deleteMismatches(r *http.Request) (answer, error) {
+	var dismissed openMismatch
+	table := r.PathValue("table")
+	err := w.readCurrent(r, func(name string, _ *connector) error {
+		open := w.mismatches(name)
+		at := slices.IndexFunc(open, func(m openMismatch) bool { return m.Table == table })
+		if at < 0 {
+			return httpapi.Errorf(http.StatusNotFound, "%s has reported no change of a table %s", name, table)
+		}
+		dismissed = open[at]
+		return nil
+	})
+	if err != nil {
+		return answer{}, err
+	}
+	return w.store(r, []offsetEntry{entryOf(resolution(table, dismissed.number))}, dismissed)
+}
+
+// readCurrent calls read for the request's connector, with all that its task has committed so far.
+func (w *Worker) readCurrent(r *http.Request, read func(name string, c *connector) error) error {
+	if !w.idle() {
+		if err := w.topics.Sync(r.Context()); err != nil {
+			return err
+		}
+	}
+	_, err := w.read(r, func(name string, c *connector) (answer, error) { return answer{}, read(name, c) })
+	return err
+}
+
+// store changes positions of the request's connector, and then responds with a body.
+func (w *Worker) store(r *http.Request, entries []offsetEntry, body any) (answer, error) {
+	ctx, cancel := context.WithTimeout(r.Context(), brokerTimeout)
+	defer cancel()
+	if err := w.changePositions(ctx, r.PathValue("name"), entries); err != nil {
+		return answer{}, err
+	}
+	return ok(body)
+}
+
+func entryOf(r connect.SourceRecord) offsetEntry {
+	return offsetEntry{Partition: r.Source, Offset: r.Position}
+}
