@@ -27,6 +27,8 @@ type ChunkReader interface {
 	// Read returns up to limit rows after a cursor. They have every change that Poll has returned before the call. It begins
 	// at the first row if the cursor is zero, or belongs to another key. After an error, the reader must be closed.
 	Read(ctx context.Context, table string, after Cursor, limit int) (*Chunk, error)
+	// Tables returns the names of the tables that the connector follows.
+	Tables(ctx context.Context) ([]string, error)
 	Close()
 }
 
@@ -43,6 +45,7 @@ type Chunk struct {
 	// Mark is a place in the log after every change that the rows have.
 	Mark     Mark
 	Estimate int64 // of the table's rows; 0 if unknown
+	Template *Template
 
 	bytes int
 }

@@ -1,6 +1,8 @@
 package incremental
 
 import (
+	"context"
+	"errors"
 	"fmt"
 
 	"github.com/gregorhq/gregor/connect"
@@ -46,4 +48,45 @@ func (s Snapshot) Progress() string {
 		text += fmt.Sprintf(" of about %d (%d%%)", s.Estimate, 100*s.Rows/s.Estimate)
 	}
 	return text
+}
+
+// Job returns the job that continues the snapshot. If tolerant is set, rows that the source refuses do not fail it.
+func (s Snapshot) Job(tolerant bool) Job {
+	return Job{ID: s.ID, Run: func(ctx context.Context, stream *Stream) error {
+		stream.SetProgress(s.Progress())
+		err := stream.Scan(ctx, s.Table, s.After, func(rows Rows) ([]connect.SourceRecord, error) {
+			if err := FirstRefusal(rows.Current); err != nil && !tolerant {
+				return nil, err
+			}
+			s.advance(rows)
+			stream.SetProgress(s.Progress())
+			return append(rows.Current, s.Record()), nil
+		})
+		if _, temporary := errors.AsType[*connect.RetryError](err); err == nil || temporary || ctx.Err() != nil {
+			return err
+		}
+		s.State, s.Error, s.After = Failed, err.Error(), debezium.Cursor{}
+		return stream.Write(ctx, s.Record())
+	}}
+}
+
+func (s *Snapshot) advance(rows Rows) {
+	s.State, s.Estimate = Copying, rows.Chunk.Estimate
+	s.Rows += int64(rows.Read)
+	if rows.Read > 0 {
+		s.After = rows.Chunk.Next
+	}
+	if rows.Last {
+		s.State, s.After = Done, debezium.Cursor{}
+	}
+}
+
+// FirstRefusal returns the error of the first row that the source could not convert, or nil.
+func FirstRefusal(records []connect.SourceRecord) error {
+	for i := range records {
+		if records[i].Err != nil {
+			return records[i].Err
+		}
+	}
+	return nil
 }

@@ -11,13 +11,12 @@
 //
 // This is the watermark method of Netflix's DBLog, with places in the log for the marks, so it changes no table.
 //
-// A snapshot begins with a window without rows. A change from before the request may be just what it is meant to correct,
+// A scan begins with a window without rows. A change from before the request may be just what it is meant to correct,
 // for example after ALTER TABLE has rewritten the values, and so must not replace a row.
 package incremental
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -28,7 +27,7 @@ import (
 )
 
 const (
-	// queueInterval is how often a source looks for new and cancelled snapshots.
+	// queueInterval is how often a source looks for new and cancelled jobs.
 	queueInterval = 500 * time.Millisecond
 	// horizonInterval is how often it looks whether a quiet stream has passed a mark.
 	horizonInterval = 2 * time.Millisecond
@@ -36,11 +35,11 @@ const (
 	maxStreamPause = 2 * time.Second
 )
 
-// Source is a database's source with the rows of snapshots between its changes.
+// Source is a database's source with the records of jobs between its changes.
 type Source struct {
 	db     debezium.Database
 	config connect.Config
-	queue  func() ([]Snapshot, error)
+	queue  func() ([]Job, error)
 
 	ctx     context.Context // of the goroutines
 	cancel  context.CancelFunc
@@ -54,7 +53,14 @@ type Source struct {
 
 	checkedAt time.Time
 	ended     map[string]bool // the queue shows an end only a moment after its commit
-	copy      *tableCopy      // nil between snapshots
+	job       *runningJob     // nil between jobs
+}
+
+type runningJob struct {
+	*Stream
+	id     string
+	stop   context.CancelFunc
+	result chan error
 }
 
 // batch is a result of Poll.
@@ -64,8 +70,8 @@ type batch struct {
 	err      error
 }
 
-// New returns a source. queue returns the stored snapshots, the oldest first.
-func New(ctx context.Context, db debezium.Database, config connect.Config, queue func() ([]Snapshot, error)) *Source {
+// New returns a source. queue returns the jobs that have not ended, the next one first.
+func New(ctx context.Context, db debezium.Database, config connect.Config, queue func() ([]Job, error)) *Source {
 	s := &Source{db: db, config: config, queue: queue, ended: map[string]bool{}}
 	s.ctx, s.cancel = context.WithCancel(ctx)
 	return s
@@ -78,30 +84,47 @@ func (s *Source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 		return nil, err
 	}
 	wait, polled := queueInterval, s.polled
-	var read chan chunkResult
-	if c := s.copy; c != nil {
-		if s.hasPassed(c.window) {
-			return s.noteEnd(c.closeWindow()), nil
-		}
-		read = c.read
-		if c.window.chunk != nil {
+	var steps chan *step
+	var result chan error
+	if j := s.job; j != nil {
+		switch {
+		case j.closing != nil && s.hasPassed(j.window):
+			return j.run(j.closing), nil
+		case j.closing != nil:
 			wait = horizonInterval
-		} else if c.pausesStream() {
+		case j.window != nil && j.window.pausesStream():
 			polled = nil
 		}
+		steps, result = j.steps, j.result
 	}
 	select {
 	case b := <-polled:
 		return s.receive(b)
-	case result := <-read:
-		if _, temporary := errors.AsType[*connect.RetryError](result.err); temporary || ctx.Err() != nil {
-			return nil, result.err
+	case next := <-steps:
+		if next.chunk == nil {
+			return s.job.run(next), nil
 		}
-		return s.noteEnd(s.copy.receive(result)), nil
+		s.job.closing = next
+		s.job.window.fill(next.chunk)
+	case err := <-result:
+		s.ended[s.job.id], s.checkedAt = true, time.Time{}
+		s.stopJob()
+		if ctx.Err() == nil {
+			return nil, err
+		}
 	case <-time.After(wait):
 	case <-ctx.Done():
 	}
 	return nil, nil
+}
+
+func (j *runningJob) run(next *step) []connect.SourceRecord {
+	j.closing = nil
+	ran := false
+	defer func() { next.ran <- ran }() // also after a panic
+	records := next.run()
+	ran = true
+	return records
 }
 
 // startPoll asks the database for its next batch. That tells it that the last one is written, so only Poll may call it.
@@ -130,26 +153,26 @@ func (s *Source) receive(b batch) ([]connect.SourceRecord, error) {
 	s.batches++
 	s.provisional = b.records[len(b.records)-1].Provisional
 	if s.provisional {
-		s.stopCopy()
+		s.stopJob()
 	}
-	if s.copy != nil && !s.copy.window.spoiled {
-		s.copy.window.observe(b.records)
+	if j := s.job; j != nil && j.window != nil && !j.window.spoiled {
+		j.window.observe(b.records)
+	}
+	if j := s.job; j != nil && j.watch != nil {
+		j.watch(b.records)
 	}
 	return b.records, nil
 }
 
 // hasPassed reports whether Poll has returned all changes before the mark of a window's chunk.
 func (s *Source) hasPassed(w *window) bool {
-	if w.chunk == nil {
-		return false
-	}
 	if mark, batches := s.db.Horizon().Get(); w.closesAt < 0 && !mark.Before(w.chunk.Mark) {
 		w.closesAt = batches
 	}
 	return w.closesAt >= 0 && s.batches >= w.closesAt
 }
 
-// followQueue stops a snapshot that was cancelled, and begins the next one.
+// followQueue stops a job that was cancelled, and begins the next one.
 func (s *Source) followQueue() error {
 	mark, _ := s.db.Horizon().Get()
 	followsLog := mark != debezium.Mark{} && !s.provisional
@@ -161,43 +184,51 @@ func (s *Source) followQueue() error {
 	if err != nil {
 		return err
 	}
-	queue = slices.DeleteFunc(queue, func(n Snapshot) bool { return n.State.Ended() || s.ended[n.ID] })
-	if s.copy != nil && !slices.ContainsFunc(queue, func(n Snapshot) bool { return n.ID == s.copy.ID }) {
-		s.stopCopy()
+	queue = slices.DeleteFunc(queue, func(j Job) bool { return s.ended[j.ID] })
+	if s.job != nil && !slices.ContainsFunc(queue, func(j Job) bool { return j.ID == s.job.id }) {
+		s.stopJob()
 	}
-	if s.copy == nil && len(queue) > 0 {
-		s.copy = s.startCopy(queue[0])
+	if s.job == nil && len(queue) > 0 {
+		s.startJob(queue[0])
 	}
 	return nil
 }
 
-// noteEnd returns the records of the current snapshot, and goes on to the next one if they are its last.
-func (s *Source) noteEnd(records []connect.SourceRecord) []connect.SourceRecord {
-	if s.copy.State.Ended() {
-		s.ended[s.copy.ID] = true
-		s.checkedAt = time.Time{}
-		s.stopCopy()
+func (s *Source) startJob(job Job) {
+	stream := &Stream{
+		Database: s.db, steps: make(chan *step), chunkSize: min(max(s.config.Int(debezium.ChunkSizeOption), 1), maxChunkSize),
+		unsent: debezium.Placeholder(s.config["unavailable.value.placeholder"]),
 	}
-	return records
+	stream.SetProgress("")
+	ctx, stop := context.WithCancel(s.ctx)
+	j := &runningJob{Stream: stream, id: job.ID, stop: stop, result: make(chan error, 1)}
+	s.job = j
+	s.running.Go(func() { j.result <- host.Guard(func() error { return job.Run(ctx, stream) }) })
 }
 
-func (s *Source) stopCopy() {
-	if s.copy != nil {
-		s.copy.stop()
-		s.copy = nil
+func (s *Source) stopJob() {
+	j := s.job
+	if j == nil {
+		return
+	}
+	s.job = nil
+	j.stop()
+	if j.closing != nil {
+		j.closing.ran <- false
 	}
 }
 
 // Progress implements connect.Reporter.
 func (s *Source) Progress() string {
-	if s.copy != nil {
-		return s.copy.Progress()
+	if s.job != nil {
+		return *s.job.progress.Load()
 	}
 	return s.progress
 }
 
 // Close implements connect.Source.
 func (s *Source) Close() error {
+	s.stopJob()
 	s.cancel()
 	s.running.Wait()
 	return s.db.Close()

@@ -3,6 +3,7 @@ package incremental
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
@@ -13,10 +14,11 @@ const maxEarlyBatches = 8
 
 // window is a chunk, and the changes that the stream returns from before its query until after its mark.
 type window struct {
-	unsent debezium.Placeholder
-	chunk  *debezium.Chunk // nil while it is being read
-	early  [][]connect.Record
-	byKey  map[string]int // indexes into the chunk; nil until the first change
+	unsent   debezium.Placeholder
+	openedAt time.Time
+	chunk    *debezium.Chunk // nil while it is being read
+	early    [][]connect.Record
+	byKey    map[string]int // indexes into the chunk; nil until the first change
 	// replaced is parallel to the chunk's records.
 	replaced []bool
 	// spoiled is set if a change cannot be matched with the rows. The chunk must be read again.
@@ -34,6 +36,15 @@ func (w *window) fill(chunk *debezium.Chunk) {
 		}
 	}
 	w.early = nil
+}
+
+// pausesStream reports whether the window can keep no more changes until its chunk has arrived. A query that waits for a
+// lock must not hold up the stream, so the pause is short.
+func (w *window) pausesStream() bool {
+	if len(w.early) >= maxEarlyBatches && time.Since(w.openedAt) > maxStreamPause {
+		w.spoiled, w.early = true, nil
+	}
+	return len(w.early) >= maxEarlyBatches
 }
 
 // observe takes in a batch of the stream.
@@ -62,7 +73,7 @@ func (w *window) apply(change *connect.Record) {
 			w.byKey[string(appendKey(nil, rows[i].Key))] = i
 		}
 	}
-	if !sameShape(change, &rows[0].Record) { // the table was altered or truncated
+	if !SameShape(change, &w.chunk.Template.Row) { // the table was altered or truncated
 		w.spoiled = true
 		return
 	}
@@ -97,9 +108,9 @@ func (w *window) rows() []connect.SourceRecord {
 	return kept
 }
 
-// sameShape reports whether a change has a key, and the columns of a row.
-func sameShape(change, row *connect.Record) bool {
-	if change.Key == nil || row.Key != nil && !sameColumns(change.KeySchema, row.KeySchema) {
+// SameShape reports whether a change has a key, and the columns of a row.
+func SameShape(change, row *connect.Record) bool {
+	if change.Key == nil || !sameColumns(change.KeySchema, row.KeySchema) {
 		return false
 	}
 	after := row.ValueSchema.Field("after")

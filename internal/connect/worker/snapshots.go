@@ -54,9 +54,14 @@ func (t *task) withSnapshots(ctx context.Context, source connect.Source, config 
 	if !isDatabase {
 		return source
 	}
-	return incremental.New(ctx, db, config, func() ([]incremental.Snapshot, error) {
+	return incremental.New(ctx, db, config, func() (jobs []incremental.Job, _ error) {
 		r, err := t.ask(question{Kind: askSnapshots})
-		return r.Snapshots, err
+		for _, n := range r.Snapshots {
+			if !n.State.Ended() {
+				jobs = append(jobs, n.Job(config["errors.tolerance"] == "all"))
+			}
+		}
+		return jobs, err
 	})
 }
 

@@ -97,6 +97,14 @@ func (r *chunkReader) Read(ctx context.Context, name string, after debezium.Curs
 	return chunk, explain(err)
 }
 
+func (r *chunkReader) Tables(ctx context.Context) (names []string, _ error) {
+	all, err := r.source.catalog.tables(ctx, r.source.follows)
+	for _, t := range all {
+		names = append(names, t.String())
+	}
+	return names, explain(err)
+}
+
 // awaitVisible waits until queries see the last transaction that the stream has begun. A commit is in the log first, and with
 // semisynchronous replication, it can stay invisible for long. Commits become visible in the order of the log.
 func (r *chunkReader) awaitVisible(ctx context.Context) error {
@@ -211,6 +219,7 @@ func (r *chunkReader) scan(rows *sql.Rows, t *table, keys int, chunk *debezium.C
 		}
 	}
 	m := moment{time: time.Now(), snapshot: "incremental"}
+	chunk.Template = r.source.changes.Template(t.Table, r.source.origin(t, m))
 	for !chunk.Full() && rows.Next() {
 		if err := rows.Scan(into...); err != nil {
 			return err

@@ -53,6 +53,16 @@ func (r *chunkReader) Read(ctx context.Context, name string, after debezium.Curs
 	return chunk, explain(restart(err))
 }
 
+func (r *chunkReader) Tables(ctx context.Context) (names []string, _ error) {
+	all, err := r.source.tables(ctx)
+	for _, l := range all {
+		if l.published || !l.covered {
+			names = append(names, l.String())
+		}
+	}
+	return names, explain(err)
+}
+
 // lock begins a transaction in which a table's definition cannot change.
 func (r *chunkReader) lock(ctx context.Context, name string) (listed, error) {
 	all, err := r.source.tables(ctx)
@@ -113,6 +123,7 @@ func (r *chunkReader) read(ctx context.Context, name string, after debezium.Curs
 	}
 	rows := s.catalog.conn.ExecParams(ctx, chunkQuery(t, l, primary, after.Values != nil, limit), after.Values, nil, nil, nil)
 	m := moment{time: time.Now(), snapshot: "incremental"}
+	chunk.Template = s.changes.Template(t.Table, s.origin(t, m).Set("txId", nil).Set("lsn", nil).Set("sequence", nil))
 	for !chunk.Full() && rows.NextRow() {
 		values, size := rows.Values(), 0
 		for _, v := range values {
