@@ -53,7 +53,7 @@ var areas = []struct {
 	{"streams/serde", []string{"debezium internal/gotype internal/remote", "registry", "avro jsonschema protobuf registrytest"}},
 	{"packaging", []string{"monitoring"}},
 	{"internal/app", []string{
-		"auditlog buckets buckets/buckettest setup sources",
+		"auditlog buckets buckets/buckettest csvfile setup sources",
 		"host metrics",
 		"web",
 		"daemon",

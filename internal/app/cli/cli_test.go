@@ -65,7 +65,7 @@ func TestProduceAndConsumeKeepEveryByteWithEveryCodec(t *testing.T) {
 func TestConsumeReadsAllOrChosenPartitionsToTheEnd(t *testing.T) {
 	start(t)
 	must(t, "", "topic", "create", "many", "-p", "7")
-	must(t, lines(5000), "produce", "many", "--key-delimiter", " ")
+	must(t, lines(5000), "produce", "many", "--key-delimiter", " ", "--lenient")
 	all := must(t, "", "consume", "many", "-e", "-f", `%p %k %v\n`)
 	if n := strings.Count(all, "\n"); n != 5006 {
 		t.Fatalf("consumed %d of 5006 records", n)

@@ -37,6 +37,8 @@ type produceOptions struct {
 	expect                           string
 	conditional                      bool // --expect is given
 	expected                         int64
+	lenient                          bool
+	csv                              csvOptions
 }
 
 // Produce returns the command "gregor produce".
@@ -50,6 +52,7 @@ func Produce() *cobra.Command {
   --key-delimiter D  the text before the first D is the key
   -f FORMAT          the input has this format
   --json             records are JSON objects, as "consume -o json" writes them
+  --csv              the input is a table with a header
   --whole            the whole input, or each file, is one record
 
 A format can contain:
@@ -58,6 +61,10 @@ A format can contain:
 
 Each field ends at the text that follows it in the format, such as \t, or at the end of the line if nothing follows. If
 a key or value is preceded by its length (%K or %V), exactly that many bytes are read. %t and %o are ignored.
+
+A line that does not fit the delimiter or the format is an error, and so is a workbook. --lenient turns these checks off.
+
+` + csvHelp + `
 
 Lines may end with CRLF, a byte order mark is dropped, and UTF-16 is converted to UTF-8. --whole and formats with
 lengths keep every byte.
@@ -78,6 +85,7 @@ The command exits once all records are acknowledged. If it fails, it reports how
   gregor produce words < /usr/share/dict/words
   gregor produce people 'ann:{"age":7}' --key-delimiter :
   gregor produce people --file people.tsv -f '%k\t%h\t%v\n'
+  gregor produce people --csv --file people.csv --key-column id
   gregor produce images --file cat.png --file dog.png --whole
   gregor consume old -e -o json | gregor produce new --json
   gregor produce orders '{"id":7}' --value-schema order.avsc
@@ -112,6 +120,8 @@ The command exits once all records are acknowledged. If it fails, it reports how
 	f.StringVar(&o.keySchema, "key-schema", "", "`FILE|SUBJECT` with the key schema")
 	f.StringVar(&o.valueSchema, "value-schema", "", "`FILE|SUBJECT` with the value schema")
 	f.StringVar(&o.registry, "registry", "", command.RegistryHelp)
+	f.BoolVar(&o.lenient, "lenient", false, "accept lines that do not fit --key-delimiter or --format, and totals in CSV")
+	o.csv.flags(c)
 	command.CompleteValues(c, "compress", codecNames...)
 	command.CompleteValues(c, "acks", "all", "1", "0")
 	return command.ArgumentFlag(c, "topic", o.CompleteTopics)
@@ -153,6 +163,9 @@ func (o *produceOptions) run(ctx context.Context, cmd *cobra.Command, topic stri
 	defer client.Close()
 	p := &production{o: o, topic: topic, rules: rules, keys: keys, values: encodedValues, client: client, progress: newProgress(cmd.ErrOrStderr()), notices: cmd.ErrOrStderr(), stopReading: stopReading}
 	p.progress.shown = p.progress.shown && !in.terminal // the progress line would be mixed with the text that the user types
+	if o.csv.on {
+		return p.runCSV(ctx, in)
+	}
 	if o.conditional {
 		return p.appendAll(ctx, source)
 	}
@@ -185,7 +198,7 @@ func producerOptions(codec, acks string) ([]kgo.Opt, error) {
 // options checks the flags, and returns the client options that they require. It neither reads the input nor connects.
 func (o *produceOptions) options(cmd *cobra.Command, values []string) ([]kgo.Opt, error) {
 	options, err := producerOptions(o.codec, o.acks)
-	if err = cmp.Or(err, o.checkExpect(cmd)); err != nil {
+	if err = cmp.Or(err, o.checkExpect(cmd), o.checkCSV(cmd)); err != nil {
 		return nil, err
 	}
 	ways := 0
@@ -197,6 +210,10 @@ func (o *produceOptions) options(cmd *cobra.Command, values []string) ([]kgo.Opt
 	switch {
 	case ways > 1:
 		return nil, errors.New("use only one of --json, --format, --key-delimiter or --whole")
+	case o.csv.on && ways > 0:
+		return nil, errors.New("--csv does not work with --json, --format, --key-delimiter or --whole")
+	case o.csv.on && len(values) > 0:
+		return nil, fmt.Errorf("--csv reads files and standard input, not arguments: use --file %s", values[0])
 	case len(values) > 0 && len(o.files) > 0:
 		return nil, errors.New("give records either as arguments or with --file")
 	case len(values) > 0 && (o.formatGiven || o.whole):
@@ -233,17 +250,22 @@ func (o *produceOptions) source(in *produceInput, limit int) (recordSource, erro
 		return nil, err
 	}
 	s := &scanner{in: in, limit: limit}
+	keys := keySplitter{delimiter: delimiter, lenient: o.lenient, optional: o.keyGiven}
 	switch {
 	case o.json:
 		return newJSONSource(in, o.keySchema != "", o.valueSchema != ""), nil
 	case in.values != nil:
-		return &valueSource{in.values, delimiter}, nil
+		return &valueSource{values: in.values, keys: keys}, nil
 	case o.whole:
 		return &wholeSource{in.parts, limit}, nil
 	case o.format != "":
-		return newFormatSource(s, o.format)
+		format, err := newFormatSource(s, o.format)
+		if err == nil && !o.lenient {
+			format.checkLines()
+		}
+		return format, err
 	}
-	return &lineSource{s, delimiter}, nil
+	return &lineSource{scanner: s, keys: keys, skipBlank: o.valueSchema != "" && !o.tombstones}, nil
 }
 
 // produceInput is the source of the records: arguments, a sequence of files, or standard input.
@@ -251,6 +273,7 @@ type produceInput struct {
 	io.Reader
 	values   []string    // arguments
 	parts    []io.Reader // each file, or standard input
+	again    []io.Reader // those parts that can be read a second time
 	files    []*os.File
 	terminal bool
 }
@@ -259,6 +282,18 @@ func (in *produceInput) close() {
 	for _, f := range in.files {
 		_ = f.Close()
 	}
+}
+
+// add adds a file, or standard input.
+func (in *produceInput) add(ctx context.Context, part io.Reader) {
+	if f, ok := part.(*os.File); ok {
+		info, statErr := f.Stat()
+		start, seekErr := f.Seek(0, io.SeekCurrent)
+		if statErr == nil && seekErr == nil && info.Mode().IsRegular() {
+			in.again = append(in.again, io.NewSectionReader(f, start, info.Size()-start))
+		}
+	}
+	in.parts = append(in.parts, newInterruptibleReader(ctx, part))
 }
 
 func (o *produceOptions) open(ctx context.Context, cmd *cobra.Command, values []string) (*produceInput, error) {
@@ -279,16 +314,20 @@ func (o *produceOptions) open(ctx context.Context, cmd *cobra.Command, values []
 			in.close()
 			return nil, err
 		}
-		in.files, in.parts = append(in.files, f), append(in.parts, newInterruptibleReader(ctx, f))
+		in.files = append(in.files, f)
+		in.add(ctx, f)
 	}
 	if len(in.parts) == 0 {
-		in.parts = []io.Reader{newInterruptibleReader(ctx, cmd.InOrStdin())}
+		in.add(ctx, cmd.InOrStdin())
 		if in.terminal = command.IsTerminal(cmd.InOrStdin()); in.terminal {
 			fmt.Fprintln(cmd.ErrOrStderr(), "gregor: type one record per line; press Ctrl-D to finish")
 		}
 	}
 	if mode, isText := o.textMode(); isText {
 		for i, part := range in.parts {
+			if !o.lenient {
+				part = textfile.RefuseWorkbook(part)
+			}
 			in.parts[i] = textfile.NewReader(part, mode)
 		}
 	}
@@ -299,7 +338,7 @@ func (o *produceOptions) open(ctx context.Context, cmd *cobra.Command, values []
 // textMode returns how to read the input as text. Input whose bytes are counted is not text.
 func (o *produceOptions) textMode() (mode textfile.Mode, isText bool) {
 	switch {
-	case o.whole:
+	case o.whole, o.csv.on: // package csvfile decodes its own input
 		return 0, false
 	case o.json:
 		return textfile.Strict, true

@@ -1,7 +1,6 @@
 package records
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
+	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
@@ -62,11 +62,13 @@ func (p *production) run(ctx context.Context, source recordSource) error {
 	}
 	p.progress.end()
 	acknowledged := command.Plural(p.acknowledged.Load(), "record") + " acknowledged"
-	switch {
+	switch table, isTable := source.(*csvSource); {
 	case work.Err() != nil:
 		return p.failure(context.Cause(work), acknowledged)
 	case ctx.Err() != nil:
 		return fmt.Errorf("interrupted; %s", acknowledged)
+	case err != nil && isTable:
+		return fmt.Errorf("%w; %s", err, table.outcome())
 	case err != nil:
 		return fmt.Errorf("%w; %s", err, acknowledged)
 	}
@@ -133,35 +135,64 @@ func (p *production) each(work context.Context, source recordSource, send func(*
 		}
 		r := &records[0]
 		records = records[1:]
-		switch err := source.next(r); {
-		case err == io.EOF:
+		if err := source.next(r); err == io.EOF {
 			return nil
-		case errors.Is(err, errTooLong):
-			return fmt.Errorf("record %d is longer than the topic's max.message.bytes, %d", n, p.rules.MaxBytes)
-		case err != nil:
-			return fmt.Errorf("record %d: %w", n, err)
-		}
-		if _, lines := source.(*lineSource); lines && p.values != nil && !p.o.tombstones && r.Key == nil && len(bytes.TrimSpace(r.Value)) == 0 {
-			continue // a blank line is not JSON, so --value-schema skips it, as --json does
+		} else if err != nil {
+			return p.unreadable(n, err)
 		}
 		p.fitCopy(source, r)
 		p.complete(r, headers)
 		if err := p.encode(r); err != nil {
-			unit := "record"
-			if _, ok := source.(*lineSource); ok {
-				unit = "line"
-			}
-			return fmt.Errorf("%s %d: %w", unit, n, err)
+			return fmt.Errorf("%s: %w", place(source, n), err)
 		}
-		if r.Key == nil && p.rules.KeyRequired {
-			return fmt.Errorf("record %d has no key, and topic %q is compacted: use --key or --key-delimiter", n, p.topic)
-		}
-		if r.Key == nil && (p.rules.Indexed || p.o.conditional) {
-			return fmt.Errorf("record %d has no key, which a key index needs: use --key or --key-delimiter", n)
+		if err := p.check(source, n, r); err != nil {
+			return err
 		}
 		if err := send(r); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// place names the record that a source has just returned, which is its nth.
+func place(source recordSource, n int64) string {
+	switch s := source.(type) {
+	case *lineSource:
+		return fmt.Sprint("line ", s.line)
+	case *csvSource:
+		return s.place()
+	}
+	return fmt.Sprint("record ", n)
+}
+
+// unreadable explains why a source has not returned its nth record.
+func (p *production) unreadable(n int64, err error) error {
+	switch {
+	case p.o.csv.on, errors.As(err, new(*misfitError)): // these name their line
+		return err
+	case errors.Is(err, textfile.ErrWorkbook):
+		return fmt.Errorf("%w; save the sheet as CSV and use --csv, or send the file as one record with --whole", err)
+	case errors.Is(err, errTooLong):
+		return fmt.Errorf("record %d is longer than the topic's max.message.bytes, %d", n, p.rules.MaxBytes)
+	}
+	return fmt.Errorf("record %d: %w", n, err)
+}
+
+// check returns an error if the topic would refuse the nth record.
+func (p *production) check(source recordSource, n int64, r *kgo.Record) error {
+	table, isTable := source.(*csvSource)
+	remedy := "use --key or --key-delimiter"
+	if isTable {
+		remedy = "use --key-column"
+	}
+	switch {
+	case r.Key == nil && p.rules.KeyRequired:
+		return fmt.Errorf("record %d has no key, and topic %q is compacted: %s", n, p.topic, remedy)
+	case r.Key == nil && (p.rules.Indexed || p.o.conditional):
+		return fmt.Errorf("record %d has no key, which a key index needs: %s", n, remedy)
+	case isTable:
+		return table.checkSize(r)
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -25,17 +26,17 @@ type recordSource interface {
 
 // valueSource makes a record from each argument.
 type valueSource struct {
-	values       []string
-	keyDelimiter []byte
+	values []string
+	keys   keySplitter
+	taken  int
 }
 
 func (s *valueSource) next(r *kgo.Record) error {
-	if len(s.values) == 0 {
+	if s.taken == len(s.values) {
 		return io.EOF
 	}
-	setKeyAndValue(r, []byte(s.values[0]), s.keyDelimiter)
-	s.values = s.values[1:]
-	return nil
+	s.taken++
+	return s.keys.split(r, []byte(s.values[s.taken-1]), "record", s.taken)
 }
 
 // wholeSource makes one record from the entire contents of each file, or of standard input.
@@ -60,40 +61,61 @@ func (s *wholeSource) next(r *kgo.Record) error {
 // lineSource makes a record from each line: a value, or a key and a value.
 type lineSource struct {
 	*scanner
-	keyDelimiter []byte
+	keys      keySplitter
+	skipBlank bool // a blank line is not JSON, so --value-schema skips it, as --json does
+	line      int  // of the last record
 }
 
 var newline = []byte{'\n'}
 
 func (s *lineSource) next(r *kgo.Record) error {
-	line, found, err := s.until(newline)
-	if err != nil {
-		return err
-	}
-	if !found && len(line) == 0 {
-		return io.EOF
-	}
-	setKeyAndValue(r, line, s.keyDelimiter)
-	return nil
-}
-
-// setKeyAndValue splits text into a key and a value at the first delimiter. If there is no delimiter, the whole text is
-// the value.
-func setKeyAndValue(r *kgo.Record, text, delimiter []byte) {
-	r.Partition = -1
-	if len(delimiter) > 0 {
-		if key, value, ok := bytes.Cut(text, delimiter); ok {
-			r.Key, r.Value = key[:len(key):len(key)], value
-			return
+	for {
+		line, found, err := s.until(newline)
+		if err != nil {
+			return err
+		}
+		if !found && len(line) == 0 {
+			return io.EOF
+		}
+		s.line++
+		skipped := s.skipBlank && len(bytes.TrimSpace(line)) == 0 && !s.keys.hasKey(line)
+		if !skipped {
+			return s.keys.split(r, line, "line", s.line)
 		}
 	}
-	r.Value = text
+}
+
+// keySplitter applies --key-delimiter.
+type keySplitter struct {
+	delimiter []byte
+	optional  bool // --key gives the key of text without the delimiter
+	lenient   bool
+}
+
+func (k *keySplitter) hasKey(text []byte) bool {
+	return len(k.delimiter) > 0 && bytes.Contains(text, k.delimiter)
+}
+
+// split splits text into a key and a value at the first delimiter. The unit and the number name the text in an error.
+func (k *keySplitter) split(r *kgo.Record, text []byte, unit string, number int) error {
+	r.Partition, r.Value = -1, text
+	if len(k.delimiter) == 0 {
+		return nil
+	}
+	if what := misfit(text, k.delimiter, k.optional); what != "" && !k.lenient {
+		return &misfitError{fmt.Sprint(unit, " ", number), what}
+	}
+	if key, value, ok := bytes.Cut(text, k.delimiter); ok {
+		r.Key, r.Value = key[:len(key):len(key)], value
+	}
+	return nil
 }
 
 // formatSource reads records in the format given by --format, such as '%k\t%v\n'.
 type formatSource struct {
 	*scanner
 	steps []step
+	line  int // of the next field; 0 unless lines are checked
 }
 
 // step reads one field of a record, and the text that follows it.
@@ -145,6 +167,33 @@ func newFormatSource(s *scanner, format string) (*formatSource, error) {
 	return f, nil
 }
 
+// checkLines makes a field end within its line, if the format describes lines of text. Only a field before a line end of
+// the format can span lines. Otherwise, a line without a delimiter would become a part of the next record.
+func (f *formatSource) checkLines() {
+	counted := slices.ContainsFunc(f.steps, func(s step) bool { return s.sized || bytes.IndexByte(s.after, 0) >= 0 })
+	if !counted && bytes.HasSuffix(f.steps[len(f.steps)-1].after, newline) {
+		f.line = 1
+	}
+}
+
+// checkedField is like field, for a format whose lines are checked.
+func (f *formatSource) checkedField(s step) ([]byte, error) {
+	refuse := func(what string) error { return &misfitError{fmt.Sprint("line ", f.line), what} }
+	if s.verb != 0 && !bytes.Contains(s.after, newline) {
+		if rest, err := f.peekLine(); err != nil {
+			return nil, err
+		} else if !bytes.Contains(rest, s.after) {
+			return nil, refuse(lacks(rest, s.after))
+		}
+	}
+	field, err := f.field(s, nil)
+	if err == nil && endsInQuotedCell(field, f.steps[0].after) {
+		return nil, refuse(splitsCell)
+	}
+	f.line += bytes.Count(field, newline) + bytes.Count(s.after, newline)
+	return field, err
+}
+
 func (f *formatSource) next(r *kgo.Record) error {
 	r.Partition = -1
 	if f.finished() {
@@ -155,7 +204,13 @@ func (f *formatSource) next(r *kgo.Record) error {
 	}
 	lengths := map[byte]int{}
 	for _, s := range f.steps {
-		field, err := f.field(s, lengths)
+		var field []byte
+		var err error
+		if f.line > 0 {
+			field, err = f.checkedField(s)
+		} else {
+			field, err = f.field(s, lengths)
+		}
 		if err != nil {
 			return err
 		}
@@ -278,7 +333,7 @@ func (s *jsonSource) next(r *kgo.Record) error {
 	var in jsonInput
 	if err := s.decoder.Decode(&in); err != nil {
 		var invalid *textfile.Error
-		if err == io.EOF || errors.As(err, &invalid) {
+		if err == io.EOF || errors.As(err, &invalid) || errors.Is(err, textfile.ErrWorkbook) {
 			return err
 		}
 		if kind, ok := errors.AsType[*json.UnmarshalTypeError](err); ok && kind.Value == "array" && kind.Field == "" {

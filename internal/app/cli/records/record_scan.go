@@ -56,6 +56,15 @@ func (s *scanner) until(delimiter []byte) (field []byte, found bool, err error) 
 	}
 }
 
+// peekLine returns the rest of the current line, and leaves it unread.
+func (s *scanner) peekLine() ([]byte, error) {
+	line, found, err := s.until(newline)
+	if s.start -= len(line); found {
+		s.start--
+	}
+	return line, err
+}
+
 func (s *scanner) bounded(field []byte) error {
 	if len(field) > s.limit {
 		return errTooLong

@@ -1,0 +1,66 @@
+package cli
+
+import (
+	"archive/zip"
+	"bytes"
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestProduceChecksCSVFilesBeforeItWrites(t *testing.T) {
+	start(t)
+	must(t, "", "topic", "create", "t", "-p", "1", "-c", "max.message.bytes=2000")
+	var table strings.Builder
+	table.WriteString("id,name\n")
+	for id := range 4998 {
+		fmt.Fprintf(&table, "%d,x\n", id)
+	}
+	good := saved(t, "good.csv", []byte(table.String()))
+	produce := []string{"produce", "t", "--csv", "--no-schema", "--key-column", "id"}
+	for row, problem := range map[string]string{
+		"7,a,b":                          "line 5000 has 3 cells",
+		",a":                             `line 5000: the key column "id" has no value`,
+		"7," + strings.Repeat(`\`, 1200): "line 5000: the record is longer",
+	} {
+		bad := saved(t, "bad.csv", []byte(table.String()+row+"\n8,y\n"))
+		r := run("", append(produce, "-F", good, "-F", bad)...)
+		if r.status != 1 || !strings.Contains(r.stderr, "bad.csv: "+problem) || !strings.HasSuffix(r.stderr, "; nothing was written\n") {
+			t.Error(r.text())
+		}
+	}
+	if got := must(t, "", "consume", "t", "-e"); got != "" {
+		t.Fatalf("the topic has %.100q", got)
+	}
+	r := run(table.String()+"7,a,b\n8,y\n", produce...)
+	if r.status != 1 || !strings.Contains(r.stderr, "line 5000 has 3 cells") || !strings.Contains(r.stderr, "wrote all earlier rows (4,998 records)") {
+		t.Error(r.text())
+	}
+	must(t, "", append(produce, "-F", good, "-F", saved(t, "other.csv", []byte("name;id\nz;last\n")))...)
+	got := must(t, "", "consume", "t", "-e", "-f", `%k=%v\n`)
+	if strings.Count(got, "\n") != 2*4998+1 || !strings.HasSuffix(got, `last={"name":"z","id":"last"}`+"\n") {
+		t.Errorf("%d records, ending with %q", strings.Count(got, "\n"), got[max(0, len(got)-100):])
+	}
+}
+
+func TestProduceRecognizesAWorkbook(t *testing.T) {
+	start(t)
+	must(t, "", "topic", "create", "t", "-p", "1")
+	var workbook bytes.Buffer
+	archive := zip.NewWriter(&workbook)
+	if _, err := archive.Create("xl/workbook.xml"); err != nil || archive.Close() != nil {
+		t.Fatal(err)
+	}
+	file := saved(t, "people.xlsx", workbook.Bytes())
+	for _, flags := range [][]string{nil, {"--csv", "--no-schema"}, {"--json"}, {"--key-delimiter", ","}, {"-f", `%k,%v\n`}} {
+		r := run("", append([]string{"produce", "t", "-F", file}, flags...)...)
+		if r.status != 1 || !strings.Contains(r.stderr, "is a workbook") || !strings.Contains(r.stderr, "save the sheet as CSV") {
+			t.Errorf("%v: %s", flags, r.text())
+		}
+	}
+	must(t, "", "produce", "t", "-F", file, "--whole")
+	if got := must(t, "", "consume", "t", "-e", "-f", "%v"); got != workbook.String() {
+		t.Errorf("the topic has %q", got)
+	}
+	must(t, "", "produce", "t", "-F", file, "--lenient")
+}
