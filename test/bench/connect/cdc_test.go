@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"os/exec"
 	"strconv"
 	"strings"
 	"syscall"
@@ -27,6 +28,8 @@ type side struct {
 	*connecttest.Process
 	name    string
 	options map[string]string
+	// again means that the side also takes an incremental snapshot. Only Gregor does so without a table for signals.
+	again bool
 }
 
 // cost is a worker's throughput in rows per second, and its CPU time per row in microseconds.
@@ -35,8 +38,11 @@ type cost struct {
 	cpuPerRow float64
 }
 
-// The phases of a connector. Each reads its own table.
-var phases = [2]string{"snapshot", "stream"}
+// The phases of a connector. The incremental snapshot reads the table of the first one.
+const first, stream, incremental = 0, 1, 2
+
+// costs has the cost of each phase.
+type costs [3]cost
 
 // capture is a database whose changes the sides capture in rounds.
 type capture struct {
@@ -52,33 +58,37 @@ func (b *bench) cdc() {
 	c := &capture{bench: b, db: connecttest.StartPostgres(b), count: scaled(200_000)}
 	createTable(c.db, "snapshot", rows(c.count, 1024))
 	c.db.Run("CREATE TABLE stream (" + columns + ");\nCREATE PUBLICATION changes FOR TABLE snapshot, stream")
-	ours := &side{connecttest.StartGregorConnect(b, *gregor, b.node.Address), "gregor", nil}
-	onNode := &side{b.node, "node", nil}
+	ours := &side{connecttest.StartGregorConnect(b, *gregor, b.node.Address), "gregor", nil, true}
+	onNode := &side{b.node, "node", nil, false}
 	// By default, Debezium sends one 16 KB batch at a time, and sleeps for 500 ms whenever its queue is empty. These
 	// options give its producer the settings of Gregor's.
 	theirs := &side{connecttest.StartKafkaConnect(b, b.node.Address), "debezium", map[string]string{
 		"poll.interval.ms": "20", "producer.override.batch.size": "1000000", "producer.override.linger.ms": "10",
-		"producer.override.enable.idempotence": "true", "producer.override.max.in.flight.requests.per.connection": "5"}}
+		"producer.override.enable.idempotence": "true", "producer.override.max.in.flight.requests.per.connection": "5"}, false}
 
 	warmUp, err := steady.Rule{Min: *minWarmUp, Max: *maxWarmUp, Span: 5 * time.Second}.Warm(func() (steady.Window, error) {
 		both := c.round([]*side{theirs})[theirs]
-		return steady.Window{Seconds: both[0].Seconds + both[1].Seconds, Compiling: both[0].Compiling + both[1].Compiling,
-			Rate: 2 / (1/both[0].Rate + 1/both[1].Rate)}, nil
+		return steady.Window{Seconds: both[first].Seconds + both[stream].Seconds, Compiling: both[first].Compiling + both[stream].Compiling,
+			Rate: 2 / (1/both[first].Rate + 1/both[stream].Rate)}, nil
 	})
 	b.check(err)
-	var results []map[*side][2]cost
+	var results []map[*side]*costs
 	for round := range rounds {
 		results = append(results, c.round(steady.Order([]*side{ours, theirs, onNode}, round)))
 	}
-	for i, phase := range phases {
+	for i, phase := range []string{first: "snapshot", stream: "stream"} {
 		rate, cpu := summarize(results, ours, i)
 		theirRate, theirCPU := summarize(results, theirs, i)
 		nodeRate, _ := summarize(results, onNode, i)
 		what := "PostgreSQL CDC, " + phase
-		b.AtLeast(what+": rows/s against Debezium", 2, rate.Median/theirRate.Median, "×", pair(rate, theirRate)+" rows/s")
+		b.AtLeast(what+": rows/s against Debezium", 2.5, rate.Median/theirRate.Median, "×", pair(rate, theirRate)+" rows/s")
 		b.AtMost(what+": CPU time against Debezium", 0.3, cpu.Median/theirCPU.Median, "×", pair(cpu, theirCPU)+" µs per row")
 		b.AtLeast(what+": rows/s on a node against gregor connect", 0.9, nodeRate.Median/rate.Median, "×", pair(nodeRate, rate)+" rows/s")
 	}
+	firstRate, _ := summarize(results, ours, first)
+	againRate, _ := summarize(results, ours, incremental)
+	b.AtLeast("PostgreSQL CDC, incremental snapshot: rows/s against the first one", 0.5, againRate.Median/firstRate.Median, "×",
+		pair(againRate, firstRate)+" rows/s")
 	memory := []float64{b.peakMB(ours.PID()), b.peakMB(theirs.PID())}
 	b.AtMost("PostgreSQL CDC: peak memory against Debezium", 0.2, memory[0]/memory[1], "×",
 		fmt.Sprintf("%.0f MB and %.0f MB; the JVM may grow its heap to 2 GiB", memory[0], memory[1]))
@@ -86,7 +96,7 @@ func (b *bench) cdc() {
 }
 
 // summarize returns a side's throughput and CPU time in one phase of all rounds.
-func summarize(results []map[*side][2]cost, s *side, phase int) (rate, cpu steady.Summary) {
+func summarize(results []map[*side]*costs, s *side, phase int) (rate, cpu steady.Summary) {
 	var rates, cpus []float64
 	for _, round := range results {
 		rates, cpus = append(rates, round[s][phase].Rate), append(cpus, round[s][phase].cpuPerRow)
@@ -96,13 +106,14 @@ func summarize(results []map[*side][2]cost, s *side, phase int) (rate, cpu stead
 
 func pair(a, b steady.Summary) string { return targets.Rounds(a) + " and " + targets.Rounds(b) }
 
-// round has a new connector on each side take a snapshot. It then stops the connectors and inserts as many rows again,
-// 100 per transaction. Finally, each side streams those rows from the same log. It returns the cost of each phase.
-func (c *capture) round(sides []*side) map[*side][2]cost {
+// round has a new connector on each side take its snapshots. It then stops the connectors and inserts as many rows again,
+// 100 per transaction. Finally, each side streams those rows from the same log.
+func (c *capture) round(sides []*side) map[*side]*costs {
 	c.rounds++
 	name := func(s *side) string { return s.name + strconv.Itoa(c.rounds) }
-	costs := map[*side][2]cost{}
+	result := map[*side]*costs{}
 	for _, s := range sides {
+		result[s] = new(costs)
 		config := map[string]string{
 			"connector.class": "io.debezium.connector.postgresql.PostgresConnector", "plugin.name": "pgoutput", "topic.prefix": name(s), "slot.name": name(s),
 			"publication.name": "changes", "table.include.list": "public.snapshot,public.stream",
@@ -110,24 +121,33 @@ func (c *capture) round(sides []*side) map[*side][2]cost {
 			"key.converter": jsonConverter, "key.converter.schemas.enable": "false", "value.converter": jsonConverter, "value.converter.schemas.enable": "false",
 		}
 		maps.Copy(config, s.options)
-		costs[s] = [2]cost{c.measureSource(s, name(s)+".public.snapshot", func() { connecttest.Create(c, s.URL, name(s), config) })}
+		topic := c.createTopic(name(s) + ".public.snapshot")
+		result[s][first] = c.measureSource(s, topic, func() { connecttest.Create(c, s.URL, name(s), config) })
 		c.until("the connector did not start streaming", func() bool { return c.streaming(c.db) })
+		if s.again {
+			result[s][incremental] = c.measureSource(s, topic, func() {
+				out, err := exec.Command(*gregor, "connector", "snapshot", name(s), "public.snapshot", "--no-wait", "--connect", s.URL).CombinedOutput()
+				if err != nil {
+					c.Fatalf("%v: %s", err, out)
+				}
+			})
+		}
 		c.stop(c.db, s, name(s))
 	}
 	c.db.Run(fmt.Sprintf(`DO $$ BEGIN FOR i IN 0..%d BY 100 LOOP
 		INSERT INTO stream SELECT * FROM snapshot WHERE id BETWEEN i + 1 AND i + 100 ORDER BY id; COMMIT; END LOOP; END $$`, c.count-1))
 	c.db.Run("CHECKPOINT")
 	for _, s := range sides {
-		costs[s] = [2]cost{costs[s][0], c.measureSource(s, name(s)+".public.stream", func() {
+		result[s][stream] = c.measureSource(s, c.createTopic(name(s)+".public.stream"), func() {
 			c.check(connecttest.Call("PUT", s.URL+"/connectors/"+name(s)+"/resume", nil))
-		})}
+		})
 		c.stop(c.db, s, name(s))
 	}
 	for _, s := range sides {
 		c.remove(s, name(s))
 	}
 	c.db.Run("TRUNCATE stream")
-	return costs
+	return result
 }
 
 // remove deletes a stopped connector with its replication slot and its topics.
@@ -153,32 +173,36 @@ func (b *bench) stop(db *connecttest.Postgres, s *side, connector string) {
 	b.until("the connector did not stop", func() bool { return !b.streaming(db) })
 }
 
-// measureSource calls start, and waits until the connector has written all rows to a new topic. It measures from the
+// createTopic creates a topic before its connector does, so that no client waits for its next metadata refresh.
+func (b *bench) createTopic(name string) string {
+	_, err := b.admin.CreateTopic(b.Context(), 1, 1, nil, name)
+	b.check(err)
+	return name
+}
+
+// measureSource calls start, and waits until the connector has added all rows to a topic. It measures from the
 // first batch to the last, which excludes the connector's startup time.
 func (c *capture) measureSource(s *side, topic string, start func()) cost {
-	count := int64(c.count)
-	// The topic exists beforehand, so that no client waits for its next metadata refresh.
-	_, err := c.admin.CreateTopic(c.Context(), 1, 1, nil, topic)
-	c.check(err)
+	count, from := int64(c.count), c.endOffset(topic)
 	syscall.Sync() // so that this turn does not pay for the dirty pages of earlier ones
 	prewarm.File(c.TempDir()+"/prewarm", float64(count)*2000)
 	start()
 	var seen int64
-	c.until("the connector wrote nothing", func() bool { seen = c.endOffset(topic); return seen > 0 })
+	c.until("the connector wrote nothing", func() bool { seen = c.endOffset(topic) - from; return seen > 0 })
 	began, cpu, compiled := time.Now(), cputime.Seconds(s.PID()), steady.CompilerSeconds(s.PID())
 	if seen >= count {
 		c.Fatalf("%s received all rows at once: use a larger -scale", topic)
 	}
 	// Transaction markers also take up offsets, so the last row may be at a higher offset than count-1.
-	c.until("rows are missing", func() bool { return c.endOffset(topic) >= count })
-	c.readIDs(topic, count-1, func(id int) bool { return id == c.count })
+	c.until("rows are missing", func() bool { return c.endOffset(topic) >= from+count })
+	c.readIDs(topic, from+count-1, func(id int) bool { return id == c.count })
 	measured, seconds := float64(count-seen), time.Since(began).Seconds()
 	result := cost{steady.Window{Seconds: seconds, Rate: measured / seconds, Compiling: max(steady.CompilerSeconds(s.PID())-compiled, 0)},
 		(cputime.Seconds(s.PID()) - cpu) / measured * 1e6}
 	c.Logf("%s: %.0f rows/s, %.1f µs of CPU time per row; compiling for %.1f of %.1f s", topic, result.Rate, result.cpuPerRow, result.Compiling, seconds)
 
 	next := 1
-	c.readIDs(topic, 0, func(id int) bool {
+	c.readIDs(topic, from, func(id int) bool {
 		if id != next {
 			c.Fatalf("%s has row %d instead of %d", topic, id, next)
 		}
