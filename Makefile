@@ -104,7 +104,7 @@ operations: build ## run operators' bad days with real processes; needs root, to
 
 .PHONY: life
 life: build ## take data through combinations of features, with real processes and an S3 server; TESTS=name selects tests
-	SYSTEMS=s3 test/integration -timeout 10m ./test/life $(if $(TESTS),-run '$(TESTS)')
+	SYSTEMS=s3,postgres test/integration -timeout 10m ./test/life $(if $(TESTS),-run '$(TESTS)')
 
 .PHONY: bucket-kills bench-bucket
 bucket-kills: build ## kill nodes and cut off their bucket for DURATION (20m), then delete all disks and restore the cluster

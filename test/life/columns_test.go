@@ -3,6 +3,7 @@
 package life
 
 import (
+	"fmt"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -75,9 +76,12 @@ func compact(c *cell) {
 func expire(c *cell) {
 	c.write(4)
 	end := c.offset(latest)
-	if c.alter("-c retention.ms=3600000") && !c.pinned {
+	if c.alter(fmt.Sprint("-c retention.ms=", max(c.age.Milliseconds()/2, 1))) && !c.pinned {
 		c.Eventually("retention has deleted the records", func() bool { return c.offset(earliest) == end })
 		c.remove(deleted)
+	}
+	if c.age == 0 { // later records must stay
+		c.alter("-c retention.ms=-1")
 	}
 }
 

@@ -5,14 +5,14 @@
 // there is no warning when nothing is wrong. All cells run real processes. Run the table, or a part of it:
 //
 //	make life
-//	go test -tags integration ./test/life -run 'TestLife/consume/trimmed/stopped'    # after make build
+//	make life TESTS=TestLife/consume/trimmed/stopped
 //
 // To add a column, add a function to columns in columns_test.go. It changes the cell's topic, and sets the fate of each
 // record that it removes. The rows derive what they expect from those fates, so they need no change.
 //
 // To add a row, add an entry to rows in life_test.go. For something that reads a topic, implement the interface reader and
-// use reads. For state inside a node, set row.inNode and call cell.inNode.
-// Any other function must call cell.happen and then cell.expect.
+// use reads. For a connector that writes to a topic, use writes. For state inside a node, set row.inNode and call
+// cell.inNode. Any other function must call cell.happen and then cell.expect.
 //
 // If a cell cannot apply, give the reason in its row's field "cannot". If the cluster must refuse an event, give the words
 // of the refusal in "refuses". A cell that has neither a reason nor a verdict fails.

@@ -52,6 +52,11 @@ var rows = []row{
 		cannot: map[string]string{stopped: "a live view always starts at the end"}},
 	{name: "console-search", test: consoleSearch,
 		cannot: map[string]string{running: "between two pages, only the client's cursor exists"}},
+	{name: "sink", test: reads(fileSink)},
+	{name: "mirror", test: reads(mirror)},
+	{name: "mirror-copy", test: writes(mirrorCopy)},
+	{name: "file-source", test: writes(fileSource)},
+	{name: "postgres-source", test: writes(postgresSource)},
 }
 
 const binary = "../../bin/gregor"
@@ -80,6 +85,7 @@ const maxCells = 15
 func TestLife(t *testing.T) {
 	shared := harness.StartCluster(t, binary, 1, nodeFlags(t)...)
 	down := &outage{cluster: harness.StartCluster(t, binary, 3, nodeFlags(t)...)}
+	startPostgres(t)
 	cells := table(t)
 	for _, c := range cells {
 		if c.row.inNode && c.mode == stopped {

@@ -26,13 +26,19 @@ type Ledger[T any] struct {
 	IsNew bool
 
 	prefix  string
+	kind    string                      // distinguishes the ledgers of one connector
 	parts   [ledgerParts]map[string]any // by table: JSON in a string
 	changed [ledgerParts]bool
 }
 
 // OpenLedger reads a ledger. positions is the argument of connect.Plugin.Source.
 func OpenLedger[T any](config connect.Config, positions func(source map[string]any) map[string]any) *Ledger[T] {
-	l := &Ledger[T]{IsNew: true, prefix: config["topic.prefix"]}
+	return OpenOtherLedger[T]("", config, positions)
+}
+
+// OpenOtherLedger is like OpenLedger, for a ledger beside the source's own.
+func OpenOtherLedger[T any](kind string, config connect.Config, positions func(source map[string]any) map[string]any) *Ledger[T] {
+	l := &Ledger[T]{IsNew: true, prefix: config["topic.prefix"], kind: kind}
 	for i := range l.parts {
 		stored := positions(l.source(i))
 		l.IsNew = l.IsNew && stored == nil
@@ -44,7 +50,7 @@ func OpenLedger[T any](config connect.Config, positions func(source map[string]a
 }
 
 func (l *Ledger[T]) source(part int) map[string]any {
-	return map[string]any{"server": l.prefix, ledgerField: fmt.Sprint(part)}
+	return map[string]any{"server": l.prefix, ledgerField: l.kind + fmt.Sprint(part)}
 }
 
 func partOf(table string) uint32 { return crc32.ChecksumIEEE([]byte(table)) % ledgerParts }

@@ -84,6 +84,26 @@ func (c *Changes) Origin(at time.Time, snapshot, database string) *connect.Struc
 		Set("ts_ms", at.UnixMilli()).Set("ts_us", at.UnixMicro()).Set("ts_ns", at.UnixNano())
 }
 
+// TableOf returns the table, such as public.orders, of a change's value. It returns "" for other values.
+func TableOf(value any) string {
+	envelope, _ := value.(*connect.Struct)
+	if envelope == nil || envelope.Schema.Field("source") < 0 {
+		return ""
+	}
+	origin, _ := envelope.Get("source").(*connect.Struct)
+	if origin == nil || origin.Schema.Field("table") < 0 {
+		return ""
+	}
+	container := "db"
+	if origin.Schema.Field("schema") >= 0 {
+		container = "schema"
+	}
+	if table, _ := origin.Get("table").(string); table != "" {
+		return fmt.Sprint(origin.Get(container), ".", table)
+	}
+	return ""
+}
+
 // record returns the record for a row change. key is nil if the table has no primary key, or if the key is
 // not known.
 func (c *Changes) record(t *Table, op string, key any, before, after, origin *connect.Struct) connect.SourceRecord {

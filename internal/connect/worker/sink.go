@@ -172,7 +172,7 @@ func (s *sinkRun) copy(ctx context.Context) error {
 			}
 		}
 		if time.Now().After(due) || keeper != nil && keeper.Full() {
-			if err := s.commit(ctx); err != nil {
+			if err := s.commit(ctx); err != nil && ctx.Err() == nil { // a stopping task commits once more
 				s.logger.Warn("cannot commit offsets", "error", err)
 			}
 			due = time.Now().Add(s.options.CommitInterval)

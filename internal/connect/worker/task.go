@@ -31,12 +31,14 @@ type task struct {
 	activity *Activity
 	skipped  skipLog
 	pipeline *pipeline
-	topics   map[string]bool // topics that the task has used
-	limits   sync.Map        // by topic: max.message.bytes, as an int32
+	topics   map[string]bool  // topics that the task has used
+	highest  map[string]int32 // by topic: the highest partition that a record has named
+	limits   sync.Map         // by topic: max.message.bytes, as an int32
 	targets  admin.Destinations
 
 	transaction transaction
 	mismatches  mismatchLog
+	tableTopics *tableTopics
 	keys        map[string][]byte // by canonical source partition: the key of the record that stores its position
 	progress    string            // the last progress that the task has reported
 	progressAt  time.Time         // and when
@@ -60,6 +62,7 @@ func (t *task) run(ctx context.Context, raw map[string]string) error {
 	t.transaction.longest = timeoutOf(config) * 3 / 4
 	for {
 		t.topics, t.keys = map[string]bool{}, map[string][]byte{}
+		t.highest = map[string]int32{}
 		t.mismatches.reset()
 		if t.pipeline, err = newPipeline(config, t.options.Registry, t.logger, t.activity); err != nil {
 			return err
@@ -226,6 +229,7 @@ func (t *task) source(ctx context.Context, config connect.Config, plugin *connec
 	if err != nil {
 		return err
 	}
+	t.tableTopics = t.watchTableTopics(client, source, config)
 	source = t.withSnapshots(ctx, source, config)
 	defer func() {
 		if err := source.Close(); err != nil {
@@ -238,6 +242,9 @@ func (t *task) source(ctx context.Context, config connect.Config, plugin *connec
 		started := time.Now()
 		polled, err := source.Poll(ctx)
 		if err != nil {
+			return err
+		}
+		if err := t.tableTopics.check(ctx); err != nil {
 			return err
 		}
 		polled = t.withMismatches(polled)
@@ -300,7 +307,12 @@ func (t *task) write(ctx context.Context, client *kgo.Client, config connect.Con
 		if err := t.targets.Unconditional(ctx, client, k); err != nil {
 			return &kafkaError{err}
 		}
+		t.awaitPartition(ctx, client, k)
+		t.tableTopics.note(r, k)
 		records, converted[i] = append(records, k), k
+	}
+	if err := t.tableTopics.store(ctx, latest); err != nil {
+		return err
 	}
 	t.activity.read(read)
 	t.activity.Active.Store(int64(read))

@@ -26,9 +26,13 @@ import (
 // epochField holds the leader epoch of the last record read, or -1. Positions from the first release do not have it.
 const epochField = host.PrivateField + "epoch"
 
+// copyField holds the id of the topic on the target. Positions from earlier releases do not have it.
+const copyField = host.PrivateField + "copy_id"
+
 // position is how far a task has read a partition.
 type position struct {
 	topicID string // "" if it is unknown
+	copyID  string // of the topic on the target; "" if it is unknown
 	next    int64  // the offset after the last record or transaction marker
 	epoch   int32  // -1 if it is unknown
 	// beforeMarker means that the offset next probably holds a transaction marker. The first release did not move
@@ -52,6 +56,7 @@ func (t *task) stored(p admin.TopicPartition) *position {
 	}
 	at := &position{next: last + 1, epoch: -1}
 	at.topicID, _ = fields["topic_id"].(string)
+	at.copyID, _ = fields[copyField].(string)
 	if epoch, ok := fields[epochField].(int64); ok {
 		at.epoch = int32(epoch)
 	} else {
@@ -62,7 +67,8 @@ func (t *task) stored(p admin.TopicPartition) *position {
 
 // store returns a record that only stores a position. As in MirrorMaker, "offset" is the last offset that was read.
 func (t *task) store(p admin.TopicPartition, at *position) connect.SourceRecord {
-	return connect.SourceRecord{Source: t.place(p), Position: map[string]any{"offset": at.next - 1, "topic_id": at.topicID, epochField: int64(at.epoch)}}
+	fields := map[string]any{"offset": at.next - 1, "topic_id": at.topicID, epochField: int64(at.epoch), copyField: at.copyID}
+	return connect.SourceRecord{Source: t.place(p), Position: fields}
 }
 
 // noID is the id of every topic if the source is too old to support topic ids.
@@ -78,6 +84,7 @@ func replaced(before, now string) bool {
 type sourceLog struct {
 	admin.TopicPartition
 	topicID    string
+	copyID     string // "" if it is unknown
 	epoch      int32
 	at         *position // nil if no task has read the partition
 	start, end int64
@@ -133,9 +140,13 @@ func (t *task) examine(ctx context.Context, logs []*sourceLog) error {
 
 // resume returns the offset at which to read on. If the position is no longer valid, it also says what has happened.
 func (l *sourceLog) resume() (from int64, loss string) {
+	newCopy := l.at != nil && l.copyID != "" && replaced(l.at.copyID, l.copyID)
 	switch at := l.at; {
-	case at == nil:
+	case at == nil, newCopy && replaced(at.topicID, l.topicID):
 		return l.start, ""
+	case newCopy && at.next > 0:
+		return l.start, fmt.Sprintf("the copy of topic %s was deleted and created again on the target, so it lacks partition %d up to offset %d",
+			l.Topic, l.Partition, at.next-1)
 	case replaced(at.topicID, l.topicID):
 		return l.start, fmt.Sprintf("topic %s was deleted and created again on the source (its id was %s and is %s), so the copy holds records of the old topic",
 			l.Topic, at.topicID, l.topicID)

@@ -34,16 +34,46 @@ func (c *copier) findPartitions(ctx context.Context) ([]connect.SourceRecord, er
 	for _, t := range found {
 		ids[t.Name] = t.ID
 	}
-	for p := range maps.Clone(c.reading) {
-		if now, exists := ids[p.Topic]; c.reading[p] && (!exists || replaced(c.reached[p].topicID, now)) {
-			c.forget(p.Topic)
-		}
-	}
-	added, err := c.newPartitions(ctx, found)
+	copies, err := c.copies(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return c.begin(ctx, slices.Concat(slices.Collect(maps.Values(added))...))
+	for p := range maps.Clone(c.reading) {
+		now, exists := ids[p.Topic]
+		if c.reading[p] && (!exists || replaced(c.reached[p].topicID, now) || c.reached[p].copyID != c.copyID(copies, p.Topic)) {
+			c.forget(p.Topic)
+		}
+	}
+	added, err := c.newPartitions(ctx, found, copies)
+	if err == nil && len(added) > 0 {
+		copies, err = c.copies(ctx) // with those that newPartitions has created
+	}
+	if err != nil {
+		return nil, err
+	}
+	logs := slices.Concat(slices.Collect(maps.Values(added))...)
+	for _, l := range logs {
+		l.copyID = c.copyID(copies, l.Topic)
+	}
+	return c.begin(ctx, logs)
+}
+
+// copies returns the target's topics by name.
+func (c *copier) copies(ctx context.Context) (map[string]admin.Topic, error) {
+	listed, err := admin.New(c.target, requestTimeout).Topics(ctx)
+	topics := map[string]admin.Topic{}
+	for _, t := range listed {
+		topics[t.Name] = t
+	}
+	return topics, err
+}
+
+// copyID returns the id of a topic's copy. It returns "" if there is none, or if transformations may choose another topic.
+func (c *copier) copyID(copies map[string]admin.Topic, topic string) string {
+	if c.config["transforms"] != "" {
+		return ""
+	}
+	return copies[c.remote(topic)].ID
 }
 
 // begin starts to read partitions, and returns the positions to store. It stores a position even before it has read a
@@ -62,6 +92,10 @@ func (c *copier) begin(ctx context.Context, logs []*sourceLog) (positions []conn
 			c.host.Logger.Warn("cannot begin to copy a partition", "error", l.err)
 			continue
 		}
+		if l.copyID == "" && l.at != nil && l.at.copyID != "" && c.config["transforms"] == "" {
+			c.finding.early = examineDelay // a broker has yet to learn of the new copy
+			continue
+		}
 		from, loss := l.resume()
 		if loss != "" {
 			if err := c.lose(loss); err != nil {
@@ -73,6 +107,9 @@ func (c *copier) begin(ctx context.Context, logs []*sourceLog) (positions []conn
 		}
 		if starts[l] = l.at; l.at == nil || loss != "" || from != l.at.next || l.at.topicID != l.topicID {
 			starts[l] = &position{topicID: l.topicID, next: from, epoch: -1}
+		}
+		if starts[l] != l.at || l.at.copyID != l.copyID {
+			starts[l].copyID = l.copyID
 			positions = append(positions, c.store(l.TopicPartition, starts[l]))
 		}
 	}
@@ -91,16 +128,8 @@ func (c *copier) begin(ctx context.Context, logs []*sourceLog) (positions []conn
 // newPartitions returns the partitions that the task has to start reading, by topic. It creates
 // their topics on the target before the task copies records, so that those topics have the same number of partitions
 // and the same configs as on the source.
-func (c *copier) newPartitions(ctx context.Context, found []admin.Topic) (map[string][]*sourceLog, error) {
+func (c *copier) newPartitions(ctx context.Context, found []admin.Topic, copies map[string]admin.Topic) (map[string][]*sourceLog, error) {
 	target := admin.New(c.target, requestTimeout)
-	listed, err := target.Topics(ctx)
-	if err != nil {
-		return nil, err
-	}
-	existing := map[string]int{}
-	for _, t := range listed {
-		existing[t.Name] = len(t.Partitions)
-	}
 	added := map[string][]*sourceLog{}
 	refused, first := 0, error(nil)
 	for chunk := range slices.Chunk(found, maxDescribed) {
@@ -108,7 +137,7 @@ func (c *copier) newPartitions(ctx context.Context, found []admin.Topic) (map[st
 		for _, t := range chunk {
 			if logs := c.newPartitionsOf(t); len(logs) > 0 {
 				added[t.Name] = logs
-				if existing[c.remote(t.Name)] == 0 {
+				if len(copies[c.remote(t.Name)].Partitions) == 0 {
 					missing = append(missing, t.Name)
 				}
 			}
@@ -121,7 +150,7 @@ func (c *copier) newPartitions(ctx context.Context, found []admin.Topic) (map[st
 			if added[t.Name] == nil {
 				continue
 			}
-			err := c.prepare(ctx, target, t, existing[c.remote(t.Name)], configs[t.Name])
+			err := c.prepare(ctx, target, t, len(copies[c.remote(t.Name)].Partitions), configs[t.Name])
 			var code *kerr.Error
 			if errors.As(err, &code) && !code.Retriable { // for example, the alias prefix makes the name too long
 				delete(added, t.Name)
