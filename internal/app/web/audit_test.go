@@ -226,6 +226,8 @@ func (w *auditWalk) connectors(dir string) {
 	w.change("POST /connect/connectors", `{"name":"d","initial_state":"STOPPED","config":{"connector.class":"Counter"}}`, "created the connector d")
 	w.change("POST /connect/connectors/d/snapshots", `{"tables":["public.t"]}`, "asked for snapshots of the connector d")
 	w.change("DELETE /connect/connectors/d/snapshots", "", "cancelled the snapshots of the connector d")
+	w.change("POST /connect/connectors/d/verifications", `{"repair":true}`, "asked to verify the tables of the connector d")
+	w.change("DELETE /connect/connectors/d/verifications", "", "cancelled the verifications of the connector d")
 	w.change("PATCH /connect/connectors/d/offsets",
 		`{"offsets":[{"partition":{"gregor.mismatch":"public.t"},"offset":{"latest":[{"number":1}]}}]}`, "moved the offsets of the connector d")
 	w.change("DELETE /connect/connectors/d/mismatches/public.t", "", "dismissed a warning about a table of the connector d")

@@ -43,11 +43,15 @@ func (s Snapshot) Record() connect.SourceRecord { return host.Stored(PartitionFi
 
 // Progress describes the snapshot for people.
 func (s Snapshot) Progress() string {
-	text := fmt.Sprintf("incremental snapshot of %s, %d rows", s.Table, s.Rows)
-	if s.Estimate > s.Rows {
-		text += fmt.Sprintf(" of about %d (%d%%)", s.Estimate, 100*s.Rows/s.Estimate)
+	return "incremental snapshot of " + s.Table + ", " + RowsOf(s.Rows, s.Estimate)
+}
+
+// RowsOf says how many rows of a table have been read. The estimate of all rows may be 0, or too low.
+func RowsOf(read, estimate int64) string {
+	if estimate > read {
+		return fmt.Sprintf("%d rows of about %d (%d%%)", read, estimate, 100*read/estimate)
 	}
-	return text
+	return fmt.Sprintf("%d rows", read)
 }
 
 // Job returns the job that continues the snapshot. If tolerant is set, rows that the source refuses do not fail it.

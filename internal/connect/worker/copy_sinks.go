@@ -33,6 +33,9 @@ func readsTopic(config connect.Config, topic string) bool {
 // make of a topic's name. So the table's topic is the usual one, unless the source has written to one that ends with the
 // table's own name instead. The caller holds w.state.mu.
 func (w *Worker) copySinks(source, table string) (sinks []string) {
+	if w.state.connectors[source] == nil {
+		return nil
+	}
 	topic := debezium.TopicOf(w.state.connectors[source].config["topic.prefix"], table)
 	if used := w.state.topics[source]; !slices.Contains(used, topic) {
 		name := topic[strings.LastIndexByte(topic, '.')+1:]

@@ -14,6 +14,7 @@ import (
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/incremental"
+	"github.com/gregorhq/gregor/internal/connect/verify"
 )
 
 // The kinds of jobs.
@@ -123,7 +124,9 @@ const (
 	askPosition = "position" // the canonical form of a source partition
 	askCount    = "count"    // from a child; see question.Counts
 
-	askSnapshots = "snapshots" // the queue of incremental snapshots
+	askSnapshots = "snapshots"  // the queues of incremental snapshots and verifications
+	askSink      = "sink"       // the name of a sink to compare
+	askCopySinks = "copy sinks" // a table
 )
 
 // question is what a task asks of its worker.
@@ -137,7 +140,10 @@ type reply struct {
 	Outdated   bool   `json:",omitempty"` // the task no longer belongs to the configuration of its connector
 	Key, Value []byte `json:",omitempty"` // of the record that stores a position
 
-	Snapshots []incremental.Snapshot `json:",omitempty"`
+	Snapshots     []incremental.Snapshot `json:",omitempty"`
+	Verifications []verify.Verification  `json:",omitempty"` // those that wait
+	Sink          *sinkState             `json:",omitempty"`
+	Names         []string               `json:",omitempty"`
 }
 
 // reply answers a task's question.
@@ -170,7 +176,15 @@ func (w *Worker) reply(ctx context.Context, j job, q question) (r reply, err err
 	case askSnapshots:
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		r.Snapshots = s.snapshots(id.Connector)
+		r.Snapshots, r.Verifications = s.snapshots(id.Connector), s.verifications(id.Connector, isWaiting)
+	case askSink:
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		r.Sink, err = w.describeSink(q.Text)
+	case askCopySinks:
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		r.Names = w.copySinks(id.Connector, q.Text)
 	case askPosition:
 		s.mu.Lock()
 		defer s.mu.Unlock()

@@ -20,12 +20,38 @@ import (
 )
 
 const (
-	// cancelField is the only field of the source partition that cancels a snapshot. Its value is the id.
+	// cancelField is the only field of the source partition that cancels a snapshot or a verification. Its value is the id.
 	cancelField = incremental.PartitionField + ".cancel"
 	// maxSnapshots limits the queue of a connector, with the snapshots that have ended.
 	maxSnapshots = 1000
 	maxTableName = 500
 )
+
+var errTableNames = httpapi.Errorf(http.StatusBadRequest, `"tables" must list the names of tables, such as public.orders`)
+
+func isInvalidTable(name string) bool { return name == "" || len(name) > maxTableName }
+
+// newJobIDs returns ids that are greater than those of earlier requests.
+func newJobIDs(count int) (ids []string) {
+	prefix := fmt.Sprintf("%d-%08x", time.Now().UnixMilli(), rand.Uint32())
+	for i := range count {
+		ids = append(ids, fmt.Sprintf("%s-%03d", prefix, i))
+	}
+	return ids
+}
+
+func cancellationOf(id string) offsetEntry {
+	return offsetEntry{Partition: map[string]any{cancelField: id}, Offset: map[string]any{"cancelled": true}}
+}
+
+func isCancelled(positions map[string]sourcePosition, id string) bool {
+	return positions[canonical(cancellationOf(id).Partition)].position != nil
+}
+
+// removalOf returns the entries that remove a job's source partition, and its cancellation.
+func removalOf(partition map[string]any, id string) []offsetEntry {
+	return []offsetEntry{{Partition: partition}, {Partition: cancellationOf(id).Partition}}
+}
 
 // snapshots returns the queue of a connector, the oldest first. The caller holds s.mu.
 func (s *state) snapshots(connector string) []incremental.Snapshot {
@@ -39,7 +65,7 @@ func (s *state) snapshots(connector string) []incremental.Snapshot {
 		if err := json.Unmarshal(p.value, &n); err != nil {
 			n.State, n.Error = incremental.Failed, "its stored position is invalid: "+err.Error()
 		}
-		if !n.State.Ended() && positions[canonical(map[string]any{cancelField: id})].position != nil {
+		if !n.State.Ended() && isCancelled(positions, id) {
 			n.State = incremental.Cancelled
 		}
 		all = append(all, n)
@@ -48,12 +74,13 @@ func (s *state) snapshots(connector string) []incremental.Snapshot {
 	return all
 }
 
-// withSnapshots adds incremental snapshots to a source that can take them.
+// withSnapshots adds incremental snapshots and verifications to a source that can take them.
 func (t *task) withSnapshots(ctx context.Context, source connect.Source, config connect.Config) connect.Source {
 	db, isDatabase := source.(debezium.Database)
 	if !isDatabase {
 		return source
 	}
+	verifying := t.forVerifications(config)
 	return incremental.New(ctx, db, config, func() (jobs []incremental.Job, _ error) {
 		r, err := t.ask(question{Kind: askSnapshots})
 		for _, n := range r.Snapshots {
@@ -61,6 +88,12 @@ func (t *task) withSnapshots(ctx context.Context, source connect.Source, config 
 				jobs = append(jobs, n.Job(config["errors.tolerance"] == "all"))
 			}
 		}
+		for _, v := range r.Verifications {
+			if !v.State.Ended() {
+				jobs = append(jobs, v.Job(verifying))
+			}
+		}
+		slices.SortFunc(jobs, func(a, b incremental.Job) int { return cmp.Compare(a.ID, b.ID) })
 		return jobs, err
 	})
 }
@@ -105,18 +138,16 @@ func (w *Worker) postSnapshots(r *http.Request) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	isInvalid := func(name string) bool { return name == "" || len(name) > maxTableName }
-	if len(request.Tables) == 0 || slices.ContainsFunc(request.Tables, isInvalid) {
-		return answer{}, httpapi.Errorf(http.StatusBadRequest, `"tables" must list the names of tables, such as public.orders`)
+	if len(request.Tables) == 0 || slices.ContainsFunc(request.Tables, isInvalidTable) {
+		return answer{}, errTableNames
 	}
 	entries, fits := makeRoom(queue, len(request.Tables))
 	if !fits {
 		return answer{}, httpapi.Errorf(http.StatusBadRequest, "at most %d snapshots can wait; ask for fewer tables at a time", maxSnapshots)
 	}
 	var added []incremental.Snapshot
-	prefix := fmt.Sprintf("%d-%08x", time.Now().UnixMilli(), rand.Uint32())
-	for i, table := range request.Tables {
-		n := incremental.Snapshot{ID: fmt.Sprintf("%s-%03d", prefix, i), Table: table, State: incremental.Waiting}
+	for i, id := range newJobIDs(len(request.Tables)) {
+		n := incremental.Snapshot{ID: id, Table: request.Tables[i], State: incremental.Waiting}
 		added, entries = append(added, n), append(entries, entryOf(n.Record()))
 	}
 	return w.store(r, entries, added)
@@ -127,7 +158,7 @@ func makeRoom(queue []incremental.Snapshot, more int) (removals []offsetEntry, f
 	excess := len(queue) + more - maxSnapshots
 	for _, n := range queue {
 		if excess > 0 && n.State.Ended() {
-			removals = append(removals, offsetEntry{Partition: n.Record().Source}, offsetEntry{Partition: map[string]any{cancelField: n.ID}})
+			removals = append(removals, removalOf(n.Record().Source, n.ID)...)
 			excess--
 		}
 	}
@@ -143,7 +174,7 @@ func (w *Worker) deleteSnapshots(r *http.Request) (answer, error) {
 	var entries []offsetEntry
 	for i, n := range queue {
 		queue[i].State = incremental.Cancelled
-		entries = append(entries, offsetEntry{Partition: map[string]any{cancelField: n.ID}, Offset: map[string]any{"cancelled": true}})
+		entries = append(entries, cancellationOf(n.ID))
 	}
 	return w.store(r, entries, queue)
 }

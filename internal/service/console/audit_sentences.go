@@ -28,6 +28,8 @@ var auditVerbs = map[string]string{
 	"PUT /connectors/{name}/pause": "paused the connector", "PUT /connectors/{name}/resume": "resumed the connector",
 	"PUT /connectors/{name}/stop": "stopped the connector", "POST /connectors/{name}/restart": "restarted the connector",
 	"POST /connectors/{name}/snapshots": "asked for snapshots of the connector", "DELETE /connectors/{name}/snapshots": "cancelled the snapshots of the connector",
+	"POST /connectors/{name}/verifications":        "asked to verify the tables of the connector",
+	"DELETE /connectors/{name}/verifications":      "cancelled the verifications of the connector",
 	"DELETE /connectors/{name}/mismatches/{table}": "dismissed a warning about a table of the connector",
 	"POST /connectors/{name}/tasks/{task}/restart": "restarted a task of the connector", "PUT /admin/loggers/{name}": "set the log level of",
 	"PATCH /connectors/{name}/offsets": "moved the offsets of the connector", "DELETE /connectors/{name}/offsets": "reset the offsets of the connector",

@@ -19,6 +19,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/app/setup"
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 )
 
 // connectorFlags holds the flags that locate the Connect REST API.
@@ -54,7 +55,8 @@ These commands also work with Kafka Connect.`,
 		connectorChange(f, "stop", "Stop a connector and all its tasks", "stopped", http.MethodPut, "stop"),
 		connectorChange(f, "restart", "Restart a connector and all its tasks", "restarting",
 			http.MethodPost, "restart?includeTasks=true"),
-		connectorOffsets(f), connectorSnapshot(f), connectorChange(f, "delete", "Delete a connector", "deleted", http.MethodDelete, ""))
+		connectorOffsets(f), connectorSnapshot(f), connectorVerify(f),
+		connectorChange(f, "delete", "Delete a connector", "deleted", http.MethodDelete, ""))
 	f.Flags(group, group.PersistentFlags())
 	group.PersistentFlags().StringVar(&f.url, "connect", "", "`URL` of the REST API (default $"+command.ConnectVariable+",\nor "+setup.ConnectAddress+")")
 	_ = group.RegisterFlagCompletionFunc("connect", cobra.NoFileCompletions)
@@ -197,8 +199,9 @@ type reportedState struct {
 		State, Trace, Progress string
 		Worker                 string `json:"worker_id"`
 	}
-	Waiting  []int `json:"waiting_tasks"`
-	Warnings []struct{ Message string }
+	Waiting    []int `json:"waiting_tasks"`
+	Warnings   []struct{ Message string }
+	Mismatches []diagnose.Mismatch
 }
 
 func (r reportedState) state() connectorState {
@@ -212,6 +215,13 @@ func (r reportedState) state() connectorState {
 	slices.SortFunc(c.Tasks, func(a, b taskState) int { return a.Task - b.Task })
 	for _, w := range r.Warnings {
 		c.Warnings = append(c.Warnings, w.Message)
+	}
+	for _, m := range r.Mismatches {
+		text := "copies of " + m.Table + " may be wrong: " + m.Reason + "."
+		for _, remedy := range m.Remedies(r.Name) {
+			text += "\n  " + remedy.Text + "\n    " + remedy.Command
+		}
+		c.Warnings = append(c.Warnings, text)
 	}
 	return c
 }
@@ -310,7 +320,7 @@ func connectorStatus(f *connectorFlags) *cobra.Command {
 				fmt.Fprintf(w, "%s\n", c.Error)
 			}
 			for _, warning := range c.Warnings {
-				fmt.Fprintf(w, "warning: %s\n", warning)
+				fmt.Fprintf(w, "warning: %s\n", command.PrintableLines(warning))
 			}
 			if len(c.Tasks) == 0 {
 				return nil

@@ -1,6 +1,7 @@
 package manage
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
@@ -82,7 +83,7 @@ func (s *connectorSession) awaitSnapshot(path string, n *incremental.Snapshot) e
 		}
 		if time.Since(reported) > progressInterval {
 			reported = time.Now()
-			if err := s.checkRunning(path); err != nil {
+			if _, err := s.runningProgress(path); err != nil {
 				return fmt.Errorf("the snapshot of %s stays queued: %w", n.Table, err)
 			}
 			fmt.Fprintf(s.cmd.ErrOrStderr(), "%s: %s\n", n.State, command.PrintableLines(n.Progress()))
@@ -90,21 +91,23 @@ func (s *connectorSession) awaitSnapshot(path string, n *incremental.Snapshot) e
 	}
 }
 
-// checkRunning returns an error if a connector does no work until a user acts.
-func (s *connectorSession) checkRunning(path string) error {
+// runningProgress returns what a source's task is doing. It returns an error if the connector does no work until a user acts.
+func (s *connectorSession) runningProgress(path string) (string, error) {
 	var status struct {
-		Connector struct{ State string }
-		Tasks     []struct{ State string }
+		Connector struct{ State, Progress string }
+		Tasks     []struct{ State, Progress string }
 	}
 	if err := s.call(http.MethodGet, path+"/status", nil, &status); err != nil {
-		return err
+		return "", err
 	}
+	progress := "waiting for the connector"
 	for _, part := range append(status.Tasks, status.Connector) {
 		if slices.Contains([]string{"FAILED", "PAUSED", "STOPPED"}, part.State) {
-			return fmt.Errorf(`the connector is %s; see "gregor connector status"`, part.State)
+			return "", fmt.Errorf(`the connector is %s; see "gregor connector status"`, part.State)
 		}
+		progress = cmp.Or(part.Progress, progress)
 	}
-	return nil
+	return progress, nil
 }
 
 func (s *connectorSession) printSnapshots(snapshots []incremental.Snapshot) error {

@@ -109,6 +109,9 @@ func (d *postgres) blame(ctx context.Context, db querier, b *batch) *column {
 	return nil
 }
 
+// omitted is a value that jsonRows leaves out. It becomes NULL without a check of the column's domain.
+type omitted struct{}
+
 // jsonRows returns rows as a JSON array of objects. It leaves out the values whose name is empty.
 func jsonRows(rows [][]any, names []string, numbered bool) string {
 	text := []byte{'['}
@@ -121,7 +124,7 @@ func jsonRows(rows [][]any, names []string, numbered bool) string {
 			text = strconv.AppendInt(append(text, `"`+rowNumber+`":`...), int64(n), 10)
 		}
 		for i, value := range row {
-			if names[i] == "" {
+			if names[i] == "" || value == (omitted{}) {
 				continue
 			}
 			if text[len(text)-1] != '{' {

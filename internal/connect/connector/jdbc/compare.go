@@ -1,0 +1,209 @@
+package jdbc
+
+// To compare a table with records, both need one spelling. A record's 1.5 is 1.50 in one column and 1.5 in another, and only the
+// database knows all such rules. So the records take the sink's usual way into columns of the table's types, though not into
+// the table, and are read back like its rows.
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/debezium"
+)
+
+// comparedTable implements debezium.TargetTable.
+type comparedTable struct {
+	sink    *sink
+	table   table
+	found   []column  // all columns; none if the table does not exist
+	fields  []string  // the key first
+	columns []*column // for each field; nil if the table lacks it
+	present []*column // those that are not nil
+	keys    int
+
+	conn    *sql.Conn // for Render
+	staging table     // a temporary table of conn; PostgreSQL needs none
+}
+
+// TableOf implements debezium.Target.
+func (s *sink) TableOf(r *connect.Record) string { return s.tableOf(r) }
+
+// OpenTable implements debezium.Target.
+func (s *sink) OpenTable(ctx context.Context, sample *connect.Record) (debezium.TargetTable, error) {
+	r, err := s.row(sample)
+	if err != nil {
+		return nil, err
+	}
+	s.db.exact = true // a rounded value differs from the original
+	s.values.session = s.db.sessionZone()
+	t := &comparedTable{sink: s, table: parseTable(r.table), keys: r.keys}
+	if t.found, err = s.db.columns(ctx, s.db, t.table); err != nil {
+		return nil, fmt.Errorf("read the columns of the table %s: %w", t.table, err)
+	}
+	if err := t.matchColumns(ctx, r); err != nil {
+		return nil, err
+	}
+	if len(t.found) == 0 {
+		return t, nil
+	}
+	if t.conn, err = s.db.connect(ctx, s.values.session); err != nil {
+		return nil, err
+	}
+	if err := t.createStaging(ctx); err != nil {
+		t.Close()
+		return nil, fmt.Errorf("create a temporary table like %s; the sink's user needs that permission: %w", t.table, err)
+	}
+	return t, nil
+}
+
+func (t *comparedTable) matchColumns(ctx context.Context, r *row) error {
+	db := t.sink.db
+	byName := map[string]*column{}
+	for _, c := range t.found {
+		name, err := db.fold(ctx, db, c.name)
+		if err != nil {
+			return err
+		}
+		byName[name] = &c
+	}
+	for i, f := range r.columns {
+		name, err := db.fold(ctx, db, f.name)
+		if err != nil {
+			return err
+		}
+		c, isKey := byName[name], i < r.keys
+		switch {
+		case c == nil && isKey && len(t.found) > 0:
+			return fmt.Errorf("the table %s lacks the key column %s; rename its key, or drop the table and repair it", t.table, f.name)
+		case c != nil && c.generated && !isKey:
+			continue
+		case c != nil:
+			t.present = append(t.present, c)
+		}
+		t.fields, t.columns = append(t.fields, f.name), append(t.columns, c)
+	}
+	return nil
+}
+
+// createStaging creates a table with the types of the columns. The outer join drops NOT NULL, because a deletion has only a key.
+func (t *comparedTable) createStaging(ctx context.Context) error {
+	db := t.sink.db
+	if db.name() == postgresName {
+		return nil
+	}
+	t.staging = table{"gregor_comparison"}
+	names := []string{"0 AS " + db.quote(rowNumber)}
+	for _, c := range t.present {
+		names = append(names, "t."+db.quote(c.name))
+	}
+	for _, statement := range []string{
+		"DROP " + t.temporary() + "TABLE IF EXISTS " + t.stagingName(),
+		fmt.Sprintf("CREATE TEMPORARY TABLE %s AS SELECT %s FROM (SELECT 1) one LEFT JOIN %s t ON 1 = 0 LIMIT 0",
+			t.staging.quoted(db), strings.Join(names, ", "), t.table.quoted(db)),
+	} {
+		if _, err := t.conn.ExecContext(ctx, statement); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// temporary and stagingName keep DROP TABLE away from a user's table with the same name.
+func (t *comparedTable) temporary() string {
+	if t.sink.db.name() == mysqlName {
+		return "TEMPORARY "
+	}
+	return ""
+}
+
+func (t *comparedTable) stagingName() string {
+	if t.sink.db.name() == sqliteName {
+		return "temp." + t.staging.quoted(t.sink.db)
+	}
+	return t.staging.quoted(t.sink.db)
+}
+
+func (t *comparedTable) Fields() ([]string, int) { return t.fields, t.keys }
+
+func (t *comparedTable) Close() {
+	if t.conn != nil {
+		t.conn.Close()
+	}
+}
+
+// spelled returns an expression for a value whose text differs for all different values.
+func (t *comparedTable) spelled(value string, c *column) string {
+	switch t.sink.db.name() {
+	case postgresName:
+		if c.kind == decimalKind && c.delimiter == "" { // records do not tell 1.5 from 1.50
+			return `regexp_replace((` + value + `)::text, '(\.\d*[1-9])0+$|\.0+$', '\1')`
+		}
+		return "(" + value + ")::text"
+	case mysqlName:
+		if c.kind == singleKind { // it is shown with six digits
+			return value + " + 0e0"
+		}
+		return value
+	}
+	return "CASE typeof(" + value + ") WHEN 'real' THEN quote(" + value + ") ELSE CAST(" + value + " AS BLOB) END"
+}
+
+func (t *comparedTable) selectFrom(from table) string {
+	values := make([]string, len(t.present))
+	for i, c := range t.present {
+		values[i] = t.spelled(t.sink.db.quote(c.name), c)
+	}
+	return "SELECT " + strings.Join(values, ", ") + " FROM " + from.quoted(t.sink.db)
+}
+
+// readValues calls visit with the values of each row of a query. A column that the table lacks is null.
+func (t *comparedTable) readValues(ctx context.Context, db querier, visit func([]debezium.StoredValue) error, query string, args ...any) error {
+	rows, err := db.QueryContext(ctx, query, args...)
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+	texts, into := make([]sql.NullString, len(t.columns)), []any{}
+	for i, c := range t.columns {
+		if c != nil {
+			into = append(into, &texts[i])
+		}
+	}
+	for rows.Next() {
+		if err := rows.Scan(into...); err != nil {
+			return err
+		}
+		values := make([]debezium.StoredValue, len(texts))
+		for i, text := range texts {
+			values[i] = debezium.StoredValue{Text: text.String, Null: !text.Valid}
+		}
+		if err := visit(values); err != nil {
+			return err
+		}
+	}
+	return rows.Err()
+}
+
+func (t *comparedTable) Scan(ctx context.Context, visit func(debezium.StoredRow) error) error {
+	db := t.sink.db
+	conn, err := db.connect(ctx, t.sink.values.session)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	now, err := db.columns(ctx, conn, t.table)
+	switch {
+	case err != nil:
+		return err
+	case !slices.Equal(now, t.found):
+		return debezium.ErrAltered
+	case len(now) == 0:
+		return nil
+	}
+	visitValues := func(values []debezium.StoredValue) error { return visit(debezium.StoredRow{Values: values}) }
+	return t.readValues(ctx, conn, visitValues, t.selectFrom(t.table))
+}

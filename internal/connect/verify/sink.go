@@ -1,0 +1,199 @@
+package verify
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/debezium"
+	"github.com/gregorhq/gregor/internal/service/admin"
+)
+
+// sinkPatience is how long a sink that is behind may go without a commit.
+const sinkPatience = 5 * time.Minute
+
+// sinkCopy is a table as a sink's table has it.
+type sinkCopy struct {
+	compared
+	sink   *Sink
+	rows   debezium.TargetTable
+	fields []string // of a debezium.StoredRow
+	keys   int
+	stable []int // the indexes of the fields that are compared
+}
+
+func (r *round) openSinkTable(ctx context.Context, twins []written) (_ *sinkCopy, err error) {
+	// A sink's transformations can add a record's place in its topic.
+	twins[1].Partition, twins[1].Offset, twins[1].Timestamp = 1, 1, time.Unix(1, 0)
+	twins[0].Partition, twins[0].Offset, twins[0].Timestamp = 0, 0, time.Now()
+	sample, err := r.sink.Pipeline.Read(twins[0].Record)
+	if err != nil {
+		return nil, fmt.Errorf("sink %s: %w", r.Sink, err)
+	}
+	if sample == nil {
+		return nil, fmt.Errorf("a transformation of the sink %s drops the table's records", r.Sink)
+	}
+	c := &sinkCopy{sink: r.sink}
+	c.Kind, c.Name, c.project = "table", r.sink.TableOf(sample), c.rowsOf
+	if c.rows, err = r.sink.OpenTable(ctx, sample); err != nil {
+		return nil, fmt.Errorf("sink %s: %w", r.Sink, err)
+	}
+	c.fields, c.keys = c.rows.Fields()
+	for i := range c.fields {
+		c.stable = append(c.stable, i)
+	}
+	rows, err := c.rowsOf(ctx, twins)
+	if err == nil {
+		c.stable, err = stableColumns(rows[0], rows[1])
+	}
+	if err != nil {
+		c.rows.Close()
+		return nil, fmt.Errorf("sink %s: %w", r.Sink, err)
+	}
+	c.columns, c.doubt = pick(c.fields, c.stable), c.otherTopic(twins[0])
+	return c, nil
+}
+
+// otherTopic returns a doubt if the sink may write the records of another topic to the table.
+func (c *sinkCopy) otherTopic(sample written) string {
+	for _, topic := range c.sink.Topics {
+		if topic == sample.Topic {
+			continue
+		}
+		probe := *sample.Record
+		probe.Topic = topic
+		routed, err := c.sink.Pipeline.Read(&probe)
+		if err != nil {
+			return fmt.Sprintf("the table for the topic %s is not known", topic)
+		}
+		if routed != nil && c.sink.TableOf(routed) == c.Name {
+			return fmt.Sprintf("the table also has the records of %s", topic)
+		}
+	}
+	return ""
+}
+
+func (c *sinkCopy) rowsOf(ctx context.Context, records []written) ([]row, error) {
+	var received []*connect.Record
+	var indexes []int
+	for i, r := range records {
+		if r.Record == nil {
+			continue
+		}
+		converted, err := c.sink.Pipeline.Read(r.Record)
+		if err != nil {
+			return nil, fmt.Errorf("the sink cannot read the source's records: %w", err)
+		}
+		if converted == nil {
+			continue
+		}
+		if table := c.sink.TableOf(converted); table != c.Name {
+			return nil, fmt.Errorf("the rows go to several tables, such as %s and %s, so they cannot be compared", c.Name, table)
+		}
+		received, indexes = append(received, converted), append(indexes, i)
+	}
+	stored, err := c.rows.Render(ctx, received)
+	if err != nil {
+		return nil, fmt.Errorf("convert rows for the table %s: %w", c.Name, err)
+	}
+	rows := make([]row, len(records))
+	for i, s := range stored {
+		if s.Values == nil {
+			continue
+		}
+		if slices.ContainsFunc(s.Values[:c.keys], func(v debezium.StoredValue) bool { return v.Unwritable }) {
+			c.doubt = cmp.Or(c.doubt, "its key columns cannot hold all keys as they are")
+		}
+		rows[indexes[i]] = c.rowOf(s)
+	}
+	return rows, nil
+}
+
+func (c *sinkCopy) rowOf(s debezium.StoredRow) row {
+	parts := make([]part, c.keys)
+	for i := range parts {
+		parts[i] = part{c.fields[i], s.Values[i].Text}
+		if s.Values[i].Null {
+			parts[i].text = string(appendText(nil, nil))
+		}
+	}
+	result := row{key: keyOfParts(parts)}
+	if s.Deleted {
+		return result
+	}
+	if at := slices.Index(c.fields, deletedField); at >= 0 && slices.Contains([]string{"true", "1"}, strings.ToLower(s.Values[at].Text)) {
+		return result
+	}
+	result.cells = make(cells, len(c.stable))
+	for i, at := range c.stable {
+		switch v := s.Values[at]; {
+		case v.Unsent:
+			result.cells[i] = unsent
+		case v.Unwritable:
+			result.cells[i] = unwritable
+		case v.Null:
+			result.cells[i] = null
+		default:
+			result.cells[i] = cellOf([]byte(v.Text))
+		}
+	}
+	return result
+}
+
+// awaitSink waits until the sink has committed the given offsets of the topic.
+func (r *round) awaitSink(ctx context.Context, ends map[int32]int64) error {
+	brokers := admin.New(r.brokers, brokerTimeout)
+	least, advanced := int64(-1), time.Now()
+	for pause := pollInterval; ; pause = min(2*pause, time.Second) {
+		committed, err := brokers.Committed(ctx, r.sink.Group)
+		if err != nil {
+			return fmt.Errorf("read the offsets of the sink %s: %w", r.Sink, err)
+		}
+		behind := int64(0)
+		for partition, end := range ends {
+			behind += max(end-committed[admin.TopicPartition{Topic: r.topic.Name, Partition: partition}], 0)
+		}
+		if behind == 0 {
+			return nil
+		}
+		if behind != least {
+			least, advanced = behind, time.Now()
+		}
+		halted, err := r.sink.Halted()
+		if err != nil {
+			return err
+		}
+		if time.Since(advanced) > sinkPatience {
+			halted = cmp.Or(halted, "makes no progress")
+		}
+		if halted != "" {
+			return fmt.Errorf(`the sink %s is %d offsets behind, and %s; see "gregor connector status %[1]s"`, r.Sink, behind, halted)
+		}
+		r.report("waiting for %s, which is %d offsets behind", r.Sink, behind)
+		time.Sleep(pause)
+	}
+}
+
+func (r *round) readSink(ctx context.Context) error {
+	const reportEvery = 4096
+	c, rows := r.table, int64(0)
+	var buffer []byte
+	err := c.rows.Scan(ctx, func(s debezium.StoredRow) error {
+		if rows%reportEvery == 0 {
+			r.report("reading the sink's table, %d rows", rows)
+		}
+		rows++
+		found := c.rowOf(s)
+		e := entry{origin: fromCopy, cells: found.cells}
+		buffer = e.append(buffer[:0])
+		return c.found.add(found.key, buffer)
+	})
+	if err != nil {
+		return fmt.Errorf("read the table %s of the sink %s: %w", c.Name, r.Sink, err)
+	}
+	return nil
+}

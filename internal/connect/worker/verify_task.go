@@ -1,0 +1,112 @@
+package worker
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/convert"
+	"github.com/gregorhq/gregor/internal/connect/debezium"
+	"github.com/gregorhq/gregor/internal/connect/verify"
+)
+
+// forVerifications returns what a verification needs of a source's task.
+func (t *task) forVerifications(config connect.Config) *verify.Task {
+	return &verify.Task{
+		Config: config, Client: t.options.Client, OpenSink: t.openSink, LastMismatch: t.lastMismatch, Resolution: resolution,
+		NewPipeline: func() (verify.Pipeline, error) { return t.newDryPipeline(config) },
+		CopySinks: func(table string) ([]string, error) {
+			r, err := t.ask(question{Kind: askCopySinks, Text: table})
+			return r.Names, err
+		},
+	}
+}
+
+// sinkState is what a verification learns about a sink.
+type sinkState struct {
+	Config map[string]string // with unresolved placeholders
+	Topics []string          // those that it has read
+	Halted string            // see verify.Sink
+}
+
+// describeSink returns the state of a sink that can be compared. The caller holds w.state.mu.
+func (w *Worker) describeSink(name string) (*sinkState, error) {
+	if err := w.checkSink(name); err != nil {
+		return nil, err
+	}
+	c := w.state.connectors[name]
+	s := &sinkState{Config: c.config, Topics: slices.Clone(w.state.topics[name])}
+	for i := range c.tasks {
+		if w.state.statuses[taskID{name, i}.statusKey()].State == failed {
+			s.Halted = "has failed"
+		}
+	}
+	if c.target != started {
+		s.Halted = "is paused or stopped"
+	}
+	return s, nil
+}
+
+func (t *task) openSink(ctx context.Context, name string) (*verify.Sink, error) {
+	r, err := t.ask(question{Kind: askSink, Text: name})
+	if err != nil {
+		return nil, err
+	}
+	ctx, config, plugin, err := t.options.resolve(ctx, r.Sink.Config)
+	if err != nil {
+		return nil, err
+	}
+	pipeline, err := t.newDryPipeline(config)
+	if err != nil {
+		return nil, err
+	}
+	sink, err := plugin.Sink(ctx, config)
+	if err != nil {
+		return nil, err
+	}
+	target, isTarget := sink.(debezium.Target)
+	if !isTarget {
+		return nil, errors.Join(errors.New("it cannot read its tables"), sink.Close())
+	}
+	reads := func(topic string) bool { return readsTopic(config, topic) }
+	halted := func() (string, error) {
+		r, err := t.ask(question{Kind: askSink, Text: name})
+		if err != nil {
+			return "", err
+		}
+		return r.Sink.Halted, nil
+	}
+	return &verify.Sink{
+		Target: target, Pipeline: pipeline, Group: "connect-" + name, Reads: reads, Halted: halted,
+		Topics: slices.Concat(config.List("topics"), r.Sink.Topics),
+	}, nil
+}
+
+// dryPipeline implements verify.Pipeline. Its records count for no metric, and appear in no log.
+type dryPipeline struct{ *pipeline }
+
+func (t *task) newDryPipeline(config connect.Config) (verify.Pipeline, error) {
+	p, err := newPipeline(config, t.options.Registry, t.logger, &Activity{})
+	if err != nil {
+		return nil, err
+	}
+	p.skipped = &skipLog{logger: slog.New(slog.DiscardHandler)}
+	return dryPipeline{p}, nil
+}
+
+func (p dryPipeline) Transform(r *connect.Record) (*connect.Record, error) { return p.transform(r) }
+func (p dryPipeline) Write(r *connect.Record) (*kgo.Record, error)         { return p.toKafka(r) }
+func (p dryPipeline) Read(r *kgo.Record) (*connect.Record, error)          { return p.fromKafka(r) }
+
+func (p dryPipeline) Decode(topic string, key, value []byte) (r *connect.Record, err error) {
+	r = &connect.Record{Topic: topic}
+	if r.KeySchema, r.Key, err = convert.ForTopic(p.key, topic).Decode(key); err != nil {
+		return nil, err
+	}
+	r.ValueSchema, r.Value, err = convert.ForTopic(p.value, topic).Decode(value)
+	return r, err
+}
