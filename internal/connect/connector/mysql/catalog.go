@@ -3,6 +3,7 @@ package mysql
 import (
 	"context"
 	"database/sql"
+	"encoding/hex"
 	"fmt"
 	"regexp"
 	"slices"
@@ -18,6 +19,7 @@ import (
 type catalog struct {
 	db        *sql.DB
 	mariadb   bool
+	lowerCase bool               // the server stores the names of tables and databases in lower case
 	encrypted bool               // the connections use TLS
 	decimals  string             // decimal.handling.mode
 	bigints   string             // bigint.unsigned.handling.mode
@@ -127,6 +129,28 @@ func (c *catalog) tables(ctx context.Context, allows func(database, table string
 	return all, err
 }
 
+// isTable reports whether a name belongs to a table, and not to a view.
+func (c *catalog) isTable(ctx context.Context, t tableName) (bool, error) {
+	rows, err := query(ctx, c.db, `SELECT 1 FROM information_schema.tables
+		WHERE table_type IN ('BASE TABLE', 'SYSTEM VERSIONED') AND table_schema = ? AND table_name = ?`, t.database, t.name)
+	return len(rows) > 0, err
+}
+
+// hasRows reports whether a table has rows. If the server refuses to say, for example to this user, it may have some.
+func (c *catalog) hasRows(ctx context.Context, t tableName) (bool, error) {
+	rows, err := query(ctx, c.db, "SELECT 1 FROM "+t.quoted()+" LIMIT 1")
+	switch {
+	case hasNumber(err, noSuchTable, noSuchDatabase):
+		return false, nil
+	case hasNumber(err, tableDenied, columnDenied, tablespaceDiscarded):
+		return true, nil
+	}
+	return len(rows) > 0, err
+}
+
+// defaultOfNow is what Debezium makes of the default CURRENT_TIMESTAMP in a NOT NULL column.
+const defaultOfNow = "1970-01-01 00:00:00"
+
 // columns returns the current columns of a table, and the names of its primary key columns.
 func (c *catalog) columns(ctx context.Context, t tableName) (all []definition, key []string, err error) {
 	rows, err := query(ctx, c.db, `SELECT column_name, data_type, column_type, is_nullable, COALESCE(numeric_precision, datetime_precision, character_octet_length, 0),
@@ -142,6 +166,7 @@ func (c *catalog) columns(ctx context.Context, t tableName) (all []definition, k
 		scale, _ := strconv.Atoi(r[5])
 		d := newDefinition(r[0], strings.ToLower(r[1]), r[2], size, scale, r[6])
 		d.optional, d.endsPeriod = r[3] == "YES", r[10] == "ROW END"
+		d.counter = strings.Contains(r[9], "auto_increment")
 		if r[1] == "char" || r[1] == "varchar" || r[1] == "binary" || r[1] == "varbinary" {
 			d.length, _ = strconv.Atoi(r[12])
 		}
@@ -150,14 +175,14 @@ func (c *catalog) columns(ctx context.Context, t tableName) (all []definition, k
 		}
 		if r[7] == "1" {
 			d.ifUnset, d.hasDefault = c.constant(r[8], r[9])
-			if (d.kind == "binary" || d.kind == "blob") && strings.Contains(d.ifUnset, "?") { // the catalog shows this for bytes that are not text
-				d.hasDefault = false
+			if d.hasDefault && (d.kind == "binary" || d.kind == "blob") {
+				d.ifUnset, d.hasDefault = c.bytesOf(d.ifUnset, d.size)
 			}
 			if d.kind == "uuid" { // like Debezium
 				d.hasDefault = false
 			}
 			if !d.optional && strings.HasPrefix(strings.ToLower(r[8]), "current_timestamp") {
-				d.ifUnset, d.hasDefault = "1970-01-01 00:00:00", true // like Debezium
+				d.ifUnset, d.hasDefault = defaultOfNow, true
 			}
 		}
 		all = append(all, d)
@@ -204,12 +229,22 @@ func (c *catalog) constant(ifUnset, extra string) (text string, isConstant bool)
 	return ifUnset, number().MatchString(ifUnset) || strings.HasPrefix(ifUnset, "b'")
 }
 
+// bytesOf returns the default of a binary column, and reports whether the catalog shows it exactly. size is that of a BINARY.
+func (c *catalog) bytesOf(ifUnset string, size int) (bytes string, isExact bool) {
+	if c.mariadb {
+		return ifUnset, !strings.Contains(ifUnset, "?") // it stands for bytes that are not text
+	}
+	decoded, err := hex.DecodeString(strings.TrimPrefix(ifUnset, "0x"))
+	return string(decoded) + strings.Repeat("\x00", max(size-len(decoded), 0)), err == nil
+}
+
 // table converts the rows of a table.
 type table struct {
 	*debezium.Table
 	tableName
 	columns   []column // the columns that records contain
 	periodEnd int      // the index of the column that ends a row's period, or -1
+	isNoted   bool     // the table's history knows that it has a record with these columns
 }
 
 // newTable returns a table containing the given columns, minus any that are hidden or that the filter excludes.
@@ -298,11 +333,11 @@ func (s *source) records(t *table, op string, old, row []any, origin *connect.St
 	return slices.Insert(s.changes.Records(t.Table, op, before, after, t.Key(before), origin), 0, refusals...)
 }
 
-// complete takes column definitions that were read from the binary log, and adds what only the catalog provides:
-// defaults and some type names. It also converts ENUM and SET labels to UTF-8. The table may have been altered since
-// the log entry was written, so complete adds nothing to a column whose definition in the catalog differs from its
-// definition in the log. It takes and returns the names of the key columns.
-func (c *catalog) complete(ctx context.Context, name tableName, logged []definition, key []string) ([]string, error) {
+// complete takes column definitions that were read from the binary log, and adds what it lacks: defaults and some type names.
+// It also converts ENUM and SET labels to UTF-8. known are the columns at that place in the log, or nil. For other columns, it
+// asks the catalog. The table may have been altered since, so it adds nothing to a column whose definition there differs from
+// that in the log. It takes and returns the names of the key columns.
+func (c *catalog) complete(ctx context.Context, name tableName, logged, known []definition, key []string) ([]string, error) {
 	present, _, err := c.columns(ctx, name)
 	if err != nil {
 		return nil, err
@@ -311,14 +346,21 @@ func (c *catalog) complete(ctx context.Context, name tableName, logged []definit
 	for _, d := range present {
 		stored[d.stored()] = d
 	}
+	for _, d := range known {
+		if today := stored[d.stored()]; d.defaultUnread {
+			d.ifUnset, d.hasDefault = today.ifUnset, today.hasDefault
+		}
+		stored[d.stored()] = d
+	}
 	for i := range logged {
 		d := &logged[i]
 		if err := c.decodeAll(ctx, d.collation, d.labels); err != nil {
 			return nil, err
 		}
 		if p, ok := stored[d.stored()]; ok {
-			d.kind, d.ifUnset, d.hasDefault, d.length = p.kind, p.ifUnset, p.hasDefault, p.length
+			d.kind, d.ifUnset, d.hasDefault, d.defaultUnsent = p.kind, p.ifUnset, p.hasDefault, p.defaultUnsent
+			d.sqlType, d.length, d.digits, d.counter = p.sqlType, p.length, p.digits, p.counter
 		}
 	}
-	return markHidden(logged, present, key), nil
+	return markHidden(logged, slices.Concat(known, present), key), nil
 }

@@ -56,7 +56,7 @@ func (s *source) openCatalog(ctx context.Context) (*catalog, error) {
 	}
 	found := &catalog{db: sql.OpenDB(connector), decimals: s.config["decimal.handling.mode"], bigints: debezium.Mode(s.config, "bigint.unsigned.handling.mode"), decoders: map[string]decoder{}}
 	var version string
-	if err = found.db.QueryRowContext(ctx, "SELECT VERSION()").Scan(&version); err == nil {
+	if err = found.db.QueryRowContext(ctx, "SELECT VERSION(), @@lower_case_table_names = 1").Scan(&version, &found.lowerCase); err == nil {
 		found.mariadb = strings.Contains(version, "MariaDB")
 		err = found.check(ctx)
 	}

@@ -23,8 +23,15 @@ type definition struct {
 	ifUnset    string // the column's default value, if it is a constant rather than an expression
 	hasDefault bool
 
-	length     int  // the most characters of a string, or 0; only the catalog provides it
-	endsPeriod bool // the column says until when a row of a system-versioned table was current
+	defaultUnread bool // a statement has set a constant that only the catalog can convert
+	defaultUnsent bool // the column was added to existing rows, and no record has had it yet
+
+	// The description of a table's rows in the binary log lacks these.
+	sqlType    string // as in information_schema, such as "varchar"
+	length     int    // the most characters of a string, or 0
+	digits     int    // one more than the decimals to which a floating-point type rounds, or 0
+	counter    bool   // AUTO_INCREMENT
+	endsPeriod bool   // the column says until when a row of a system-versioned table was current
 
 	// Only the binary log provides these.
 	collation          uint64 // of the strings
@@ -44,7 +51,10 @@ func unescape(s string) string {
 // newDefinition returns the definition of a column from the values in information_schema.columns. full is the complete
 // type, including its size and other attributes.
 func newDefinition(name, kind, full string, size, scale int, charset string) definition {
-	d := definition{name: name, kind: kind}
+	d := definition{name: name, kind: kind, sqlType: kind}
+	if (kind == "float" || kind == "double") && strings.Contains(full, ",") {
+		d.digits = scale + 1
+	}
 	switch kind {
 	case "tinyint", "smallint", "mediumint", "int", "bigint":
 		d.unsigned = strings.Contains(full, "unsigned")

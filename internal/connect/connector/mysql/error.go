@@ -18,19 +18,23 @@ import (
 
 // MySQL and MariaDB error numbers.
 const (
-	tooManyConnections = 1040
-	accessDenied       = 1045
-	serverStops        = 1053
-	unknownColumn      = 1054
-	syntaxError        = 1064
-	noSuchTable        = 1146
-	unknownVariable    = 1193
-	lockTimeout        = 1205
-	deadlock           = 1213
-	missingPrivilege   = 1227
-	brokenLog          = 1236 // the server cannot send the binary log
-	tableChanged       = 1412 // the table's definition is newer than the snapshot
-	connectionKilled   = 1927 // only in MariaDB; MySQL returns serverStops
+	tooManyConnections  = 1040
+	accessDenied        = 1045
+	noSuchDatabase      = 1049
+	serverStops         = 1053
+	unknownColumn       = 1054
+	syntaxError         = 1064
+	tableDenied         = 1142
+	columnDenied        = 1143
+	noSuchTable         = 1146
+	unknownVariable     = 1193
+	lockTimeout         = 1205
+	deadlock            = 1213
+	missingPrivilege    = 1227
+	brokenLog           = 1236 // the server cannot send the binary log
+	tableChanged        = 1412 // the table's definition is newer than the snapshot
+	tablespaceDiscarded = 1814
+	connectionKilled    = 1927 // only in MariaDB; MySQL returns serverStops
 )
 
 // hasNumber reports whether err is a database error with one of the given numbers.

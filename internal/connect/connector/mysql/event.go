@@ -1,17 +1,18 @@
 package mysql
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/go-mysql-org/go-mysql/mysql"
 	"github.com/go-mysql-org/go-mysql/replication"
+
+	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
 
 // handle processes an event. It adds the resulting change records to the batch.
@@ -55,18 +56,55 @@ func (s *stream) handle(ctx context.Context, event []byte) error {
 	case *replication.RowsEvent:
 		err = s.rows(h, e)
 	case *replication.XIDEvent:
-		s.end()
+		s.commit(h)
+	case *replication.ExecuteLoadQueryEvent:
+		err = s.query(ctx, h, loadStatement(e, event[:len(event)-s.checksum]))
 	case *replication.GenericEvent:
 		if h.EventType == replication.XA_PREPARE_LOG_EVENT {
-			err = s.prepare(e.Data)
+			err = s.prepare(h, e.Data)
 		}
 	}
 	s.now.events++
 	s.now.rows = 0
-	if err == nil {
-		s.reach(parsed)
+	if err != nil {
+		return err
 	}
-	return err
+	s.reach(parsed)
+	if len(s.source.history.strangers) == 0 {
+		return nil
+	}
+	mark, _ := s.source.Horizon().Get()
+	return s.source.history.reach(ctx, mark)
+}
+
+// loadStatement returns the LOAD DATA statement in an event without its checksum. The library decodes only the fixed part.
+func loadStatement(e *replication.ExecuteLoadQueryEvent, event []byte) *replication.QueryEvent {
+	const fixedSize = 26
+	rest := bytes.NewBuffer(event[replication.EventHeaderSize+fixedSize:])
+	statement := &replication.QueryEvent{StatusVars: rest.Next(int(e.StatusVars)), Schema: rest.Next(int(e.SchemaLength))}
+	rest.Next(1)
+	statement.Query = rest.Bytes()
+	return statement
+}
+
+// mark returns where the current transaction begins.
+func (s *stream) mark() debezium.Mark { return markAt(s.now.file, uint64(s.now.begin)) }
+
+// transactionID returns the id of the current transaction, in Debezium's form.
+func (s *stream) transactionID() string {
+	if s.gtid != nil {
+		return s.gtid.String()
+	}
+	return fmt.Sprintf("file=%s,pos=%d", s.now.file, s.now.begin)
+}
+
+// isRepeated reports whether the connector had finished the current event before its restart.
+func (s *stream) isRepeated() bool { return s.now.events < s.resume.events }
+
+// pass marks the current event as written.
+func (s *stream) pass() {
+	s.reached = s.now
+	s.reached.events, s.reached.rows = s.now.events+1, 0
 }
 
 // startOf returns the position at which an event begins. Since MariaDB 11.4, most events in a transaction do not carry
@@ -100,11 +138,24 @@ func (s *stream) end() {
 	clear(s.savepoints)
 }
 
+// commit ends the current transaction, and adds its END record if it needs one.
+func (s *stream) commit(h *replication.EventHeader) {
+	s.end()
+	if s.source.transactions == nil {
+		return
+	}
+	for _, r := range s.source.transactions.End(s.transactionID(), time.Unix(int64(h.Timestamp), 0)) {
+		s.pass()
+		r.Position = s.reached.position()
+		s.source.batch.Add(0, r)
+	}
+}
+
 // rollback removes the changes made after a savepoint from the batch, or all of the transaction's changes if savepoint
 // is "". The log usually omits rolled-back changes, but it includes them in some cases, for example if the transaction
 // also created a temporary table.
 func (s *stream) rollback(savepoint string) error {
-	if s.changed == nil || s.now.events < s.resume.events { // already handled before the restart
+	if s.changed == nil || s.isRepeated() {
 		return nil
 	}
 	batch := s.source.batch
@@ -113,9 +164,9 @@ func (s *stream) rollback(savepoint string) error {
 		return fmt.Errorf("a transaction that changed %s was rolled back after the connector had written part of it; "+
 			"reset the connector's offsets to copy all rows again, and set max.batch.size to more than the number of changes in a transaction", s.changed)
 	}
+	s.source.transactions.Undo(batch.Records[count:])
 	batch.Records = batch.Records[:count]
-	s.reached = s.now
-	s.reached.events, s.reached.rows = s.now.events+1, 0
+	s.pass()
 	return nil
 }
 
@@ -123,9 +174,9 @@ func (s *stream) rollback(savepoint string) error {
 // outcome is logged only later. Until the outcome is known, the connector would have to hold the changes, even across
 // restarts, so prepare returns an error if the transaction changed a table that the connector follows. XA COMMIT ...
 // ONE PHASE, whose event starts with the byte 1, is treated like any other commit.
-func (s *stream) prepare(event []byte) error {
-	defer s.end()
+func (s *stream) prepare(h *replication.EventHeader, event []byte) error {
 	if s.changed == nil || len(event) > 0 && event[0] == 1 {
+		s.commit(h)
 		return nil
 	}
 	return fmt.Errorf("an XA transaction changed %s, but the connector does not support XA PREPARE, "+
@@ -157,7 +208,7 @@ var errNoNames = errors.New("the binary log lacks column names, because binlog_r
 
 // describe finds or creates the table whose rows are in the next events, and adds it to s.tables. The entry is nil if
 // the connector does not follow the table.
-func (s *stream) describe(ctx context.Context, e *replication.TableMapEvent, event []byte) error {
+func (s *stream) describe(ctx context.Context, e *replication.TableMapEvent, event []byte) (err error) {
 	// Keep only the description of the table. The table ID and flags that precede it, and the checksum that follows it,
 	// vary between events.
 	description := event[replication.EventHeaderSize+8 : len(event)-s.checksum]
@@ -166,15 +217,7 @@ func (s *stream) describe(ctx context.Context, e *replication.TableMapEvent, eve
 		if len(e.ColumnName) == 0 {
 			return errNoNames
 		}
-		definitions, key := loggedColumns(e)
-		for i, code := range typeCodes(event) {
-			definitions[i].compressed = isCompressed(code)
-		}
-		key, err := s.source.catalog.complete(ctx, name, definitions, key)
-		if err != nil {
-			return err
-		}
-		if t, err = s.source.newTable(ctx, name, definitions, key); err != nil {
+		if t, err = s.define(ctx, name, e, event); err != nil {
 			return err
 		}
 	}
@@ -185,15 +228,32 @@ func (s *stream) describe(ctx context.Context, e *replication.TableMapEvent, eve
 	return nil
 }
 
-// change matches a statement that modifies a table's rows, and captures the table name.
-var change = sync.OnceValue(func() *regexp.Regexp {
-	const name = "(`(?:[^`]|``)+`|[^\\s.;(`]+)"
-	return regexp.MustCompile(`(?is)^(?:\s|/\*.*?\*/)*(TRUNCATE(?:\s+TABLE)?|(?:INSERT|REPLACE|UPDATE|DELETE)(?:\s+(?:LOW_PRIORITY|HIGH_PRIORITY|DELAYED|QUICK|IGNORE|INTO|FROM))*)\s+(?:` + name + `\s*\.\s*)?` + name)
-})
+// define returns the table that an event describes.
+func (s *stream) define(ctx context.Context, name tableName, e *replication.TableMapEvent, event []byte) (*table, error) {
+	history := s.source.history
+	definitions, key := loggedColumns(e)
+	for i, code := range typeCodes(event) {
+		definitions[i].compressed = isCompressed(code)
+	}
+	known, err := history.find(ctx, name, s.transactionID())
+	if err != nil {
+		return nil, err
+	}
+	if key, err = s.source.catalog.complete(ctx, name, definitions, known.Columns, key); err != nil {
+		return nil, err
+	}
+	isCurrent := !known.isAhead(s.mark())
+	if isCurrent {
+		history.recallMasks(name, known)
+	}
+	t, err := s.source.newTable(ctx, name, definitions, key)
+	if err == nil && isCurrent {
+		history.adopt(name, known, definitions, key, s.transactionID())
+	}
+	return t, err
+}
 
-// query processes a statement. With binlog_format=ROW, the only statements in the binary log are those that change no
-// rows and those that truncate a table. If any other statement changed a table that the connector follows, query
-// returns an error.
+// query processes a statement.
 func (s *stream) query(ctx context.Context, h *replication.EventHeader, e *replication.QueryEvent) error {
 	statement := string(e.Query)
 	switch verb, object, _ := strings.Cut(statement, " "); {
@@ -209,47 +269,40 @@ func (s *stream) query(ctx context.Context, h *replication.EventHeader, e *repli
 		defer s.end()
 		return s.rollback("")
 	case verb == "COMMIT":
-		s.end()
+		s.commit(h)
 		return nil
 	case verb == "XA":
 		return nil
 	}
 	clear(s.known)
-	parts := change().FindStringSubmatch(statement)
-	if parts == nil {
+	if s.isRepeated() {
 		return nil
 	}
-	name := tableName{unquote(parts[2]), unquote(parts[3])}
-	if name.database == "" {
-		name.database = string(e.Schema)
-	}
-	if !s.source.follows(name.database, name.name) {
-		return nil
-	}
-	if !strings.HasPrefix(strings.ToUpper(parts[1]), "TRUNCATE") {
-		return fmt.Errorf("the binary log contains a statement that changes %s, but not the changed rows; set binlog_format=ROW for all sessions, and reset the connector's offsets to copy all rows again", name)
-	}
-	if s.source.changes.Skips("t") {
-		return nil
-	}
-	definitions, key, err := s.source.catalog.columns(ctx, name)
-	if err != nil || len(definitions) == 0 { // the table has since been dropped
+	q, tokens := s.readStatement(ctx, h, e)
+	if err := q.apply(ctx, tokens); err != nil {
 		return err
 	}
-	t, err := s.source.newTable(ctx, name, definitions, key)
+	if q.truncated != nil {
+		if err := s.truncate(ctx, h, *q.truncated); err != nil {
+			return err
+		}
+	}
+	s.pass() // the stored descriptions must not get the statement again
+	return nil
+}
+
+// truncate adds the record for a truncation.
+func (s *stream) truncate(ctx context.Context, h *replication.EventHeader, name tableName) error {
+	known, _ := s.source.history.get(name)
+	s.source.history.recallMasks(name, known)
+	t, err := s.source.newTable(ctx, name, known.Columns, known.Primary)
 	if err != nil {
 		return err
 	}
 	s.now.rows = 1
 	s.add(h, t, "t", nil, nil)
+	s.commit(h)
 	return nil
-}
-
-func unquote(name string) string {
-	if inner, ok := strings.CutPrefix(name, "`"); ok {
-		return strings.ReplaceAll(strings.TrimSuffix(inner, "`"), "``", "`")
-	}
-	return name
 }
 
 // rows processes changed rows.
@@ -316,6 +369,13 @@ func (s *stream) add(h *replication.EventHeader, t *table, op string, before, af
 		m.gtid = s.gtid.String()
 	}
 	records := s.source.records(t, op, before, after, s.source.origin(t, m))
+	if s.source.transactions != nil {
+		records = s.source.transactions.Add(s.transactionID(), m.time, t.Table, records)
+	}
+	if after != nil && !t.isNoted {
+		s.source.history.noteRecord(t.tableName)
+		t.isNoted = true
+	}
 	for i := range records {
 		records[i].Position = n.position()
 	}

@@ -2,7 +2,7 @@
 //
 // They accept the same configuration as Debezium's connectors and write the same records. They first copy all rows, and
 // then follow the database's binary log. The log includes column names and types (binlog_row_metadata=FULL), so the
-// connectors can decode changes made before an ALTER TABLE without keeping a schema history.
+// connectors can decode changes made before an ALTER TABLE without a schema history topic.
 package mysql
 
 import (
@@ -61,9 +61,12 @@ type source struct {
 	filter   *debezium.Filter
 	batch    *debezium.Batch
 	catalog  *catalog
+	history  *history
 	logger   *slog.Logger
 	snapshot *snapshot // nil once the snapshot is complete
 	stream   *stream   // nil during the snapshot
+
+	transactions *debezium.Transactions // nil without provide.transaction.metadata
 
 	connector string                      // mariadb or mysql
 	streamed  atomic.Pointer[transaction] // the last one that the stream has begun
@@ -80,7 +83,10 @@ func newSource(ctx context.Context, connector string, config connect.Config, pos
 	if s.filter, err = debezium.NewFilter(config, "database"); err != nil {
 		return nil, err
 	}
-	if err := s.connect(ctx, placeOf(positions(s.changes.Source))); err != nil {
+	position := positions(s.changes.Source)
+	s.transactions = s.changes.Transactions(position)
+	s.history = &history{Ledger: debezium.OpenLedger[knownTable](config, positions), source: s, host: host.Of(ctx), strangers: map[tableName]bool{}}
+	if err := s.connect(ctx, placeOf(position)); err != nil {
 		_ = s.Close()
 		return nil, explain(err)
 	}
@@ -99,14 +105,26 @@ func (s *source) connect(ctx context.Context, position place) error {
 	case position.file != "" && mode == "initial_only":
 		return nil
 	case position.file != "" && mode != "always":
-		return s.follow(position)
 	case mode == "no_data":
 		if position, err = s.catalog.place(ctx, s.catalog.db); err != nil {
 			return err
 		}
-		return s.follow(position)
+	default:
+		return s.copyAll(ctx, false)
 	}
-	return s.startSnapshot(ctx)
+	if err := s.history.resume(ctx); err != nil {
+		return err
+	}
+	return s.follow(position)
+}
+
+// copyAll starts a snapshot. afterGap is as for history.beginSnapshot.
+func (s *source) copyAll(ctx context.Context, afterGap bool) error {
+	if err := s.startSnapshot(ctx); err != nil {
+		return err
+	}
+	s.transactions = s.changes.Transactions(nil)
+	return s.history.beginSnapshot(ctx, s.snapshot.place, afterGap)
 }
 
 // check returns an error if the database lacks a setting that the connector needs. The error says how to change it.
@@ -141,7 +159,8 @@ func (s *source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 	if err != nil && s.stream != nil && s.config["snapshot.mode"] == "when_needed" && errors.Is(explain(err), errPurged) {
 		s.stream.close()
 		s.stream = nil
-		return nil, explain(s.startSnapshot(ctx))
+		s.logger.Warn("copying all rows again, because the database has purged changes that the connector had not read")
+		return nil, explain(s.copyAll(ctx, true))
 	}
 	return records, explain(err)
 }

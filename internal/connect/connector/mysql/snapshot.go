@@ -136,6 +136,7 @@ func (n *snapshot) read(ctx context.Context) ([]connect.SourceRecord, error) {
 	}
 	if !s.batch.Full() {
 		s.batch.Add(0, n.copy.End(s.changes.Source, n.place.position())...)
+		s.batch.Add(0, s.history.take()...)
 	}
 	return s.batch.Take(), nil
 }

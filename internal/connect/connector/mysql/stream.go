@@ -62,7 +62,6 @@ func (s *source) follow(from place) error {
 	n.parser.SetFlavor(flavor)
 	n.parser.SetTimestampStringLocation(time.UTC)
 	n.parser.SetRowsEventDecodeFunc(n.decodeRows)
-	n.parser.SetUseDecimal(!s.catalog.mariadb) // keeps JSON decimals numeric; MariaDB stores JSON as text
 	var err error
 	if n.syncer, err = s.newSyncer(flavor); err != nil {
 		return err
@@ -99,7 +98,7 @@ func (s *stream) read(ctx context.Context) ([]connect.SourceRecord, error) {
 				s.source.runHeartbeatQuery(ctx)
 				batch.Add(0, beat...)
 			}
-			if s.reached != s.stored && time.Since(s.storedAt) >= storeInterval {
+			if s.reached != s.stored && time.Since(s.storedAt) >= storeInterval || s.source.history.isDue() {
 				batch.Add(0, connect.SourceRecord{Source: changes.Source, Position: s.reached.position()})
 			}
 			if len(batch.Records) == 0 {
@@ -122,9 +121,20 @@ func (s *stream) read(ctx context.Context) ([]connect.SourceRecord, error) {
 			return nil, err
 		}
 	}
+	return s.take(), nil
+}
+
+// take returns the batch, with all that a restarted task needs to go on after it.
+func (s *stream) take() []connect.SourceRecord {
+	batch, history := s.source.batch, s.source.history
 	s.stored, s.storedAt = s.reached, time.Now()
 	s.returned(len(batch.Records))
-	return batch.Take(), nil
+	if history.isDue() {
+		batch.Add(0, connect.SourceRecord{Source: s.source.changes.Source, Position: s.reached.position()})
+	}
+	s.source.transactions.Store(batch.Records[len(batch.Records)-1].Position)
+	batch.Add(0, history.take()...)
+	return batch.Take()
 }
 
 // runHeartbeatQuery runs heartbeat.action.query. No change depends on it, so an error does not stop the task.
@@ -220,6 +230,9 @@ func (s *stream) decodeRows(e *replication.RowsEvent, data []byte) error {
 	at, err := e.DecodeHeader(data)
 	if err != nil || s.tables[e.TableID] == nil {
 		return err
+	}
+	if e.Type() != replication.EnumRowsEventTypeUnknown { // a partial update has its own form for JSON, and fails later
+		keepDocumentsBinary(e.Table)
 	}
 	if err := e.DecodeData(at, data); err != nil {
 		return fmt.Errorf("rows of %s: %w", s.tables[e.TableID], err)

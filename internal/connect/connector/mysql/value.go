@@ -12,8 +12,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/shopspring/decimal"
-
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
@@ -330,9 +328,6 @@ func decodePoint(value any) (any, error) {
 	return s.Set("x", coordinate(header)).Set("y", coordinate(header+8)), nil
 }
 
-// The binary log library converts JSON columns to text. Decimals in that text must be numbers, not quoted strings.
-func init() { decimal.MarshalJSONWithoutQuotes = true }
-
 // fromLog converts a value in the binary log to what a query would return.
 func (c *column) fromLog(value any) (any, error) {
 	if c.compressed {
@@ -365,13 +360,14 @@ func (c *column) fromLog(value any) (any, error) {
 		return int64(v), nil
 	case int64:
 		return c.fromNumber(v)
-	case decimal.Decimal:
-		return v.StringFixed(int32(c.scale)), nil
 	case string:
 		return c.fromBytes(v)
 	case []byte:
 		if c.kind == "text" {
 			return c.fromBytes(string(v))
+		}
+		if c.kind == "json" {
+			return printDocument(v)
 		}
 	}
 	return value, nil
