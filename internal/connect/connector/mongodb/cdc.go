@@ -129,6 +129,9 @@ func changeEvent(m *message) (mongo.WriteModel, error) {
 	if cut, _ := lookup(description, "truncatedArrays").(bson.A); len(cut) > 0 {
 		return nil, errors.New("the event truncates an array but does not contain the whole document; set change.stream.full.document=updateLookup in the source")
 	}
+	if model, err := updateByPipeline(filter, description); model != nil || err != nil {
+		return model, err
+	}
 	changes := bson.D{}
 	if updated, _ := lookup(description, "updatedFields").(bson.D); len(updated) > 0 {
 		changes = append(changes, bson.E{Key: "$set", Value: updated})

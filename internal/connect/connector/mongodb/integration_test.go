@@ -166,10 +166,10 @@ func TestRestartBeforeFirstChange(t *testing.T) {
 	insert(t, server, "orders", 1, 2)
 	first, err := source.Poll(t.Context())
 	source.Close()
-	if err != nil || len(first) != 1 || first[0].Topic != "" || first[0].Position == nil {
-		t.Fatalf("got %v, %v; want only a position", first, err)
+	if err != nil || len(first) != 2 || first[1].Topic != "" || first[1].Position == nil {
+		t.Fatalf("got %v, %v; want only the partition's name and a position", first, err)
 	}
-	if source, _, err = open(t, server, "MongoSourceConnector", config, first[0].Position); err != nil {
+	if source, _, err = open(t, server, "MongoSourceConnector", config, first[1].Position); err != nil {
 		t.Fatal(err)
 	}
 	defer source.Close()

@@ -248,6 +248,12 @@ func encodeModel(model mongo.WriteModel) error {
 		}
 	case *mongo.UpdateOneModel:
 		documents = []*any{&m.Filter, &m.Update}
+		if stages, isPipeline := m.Update.(bson.A); isPipeline {
+			documents = documents[:1]
+			for i := range stages {
+				documents = append(documents, &stages[i])
+			}
+		}
 	case *mongo.DeleteOneModel:
 		documents = []*any{&m.Filter}
 	}

@@ -12,6 +12,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/bson"
 	"go.mongodb.org/mongo-driver/v2/mongo"
 	"go.mongodb.org/mongo-driver/v2/mongo/options"
+	"go.mongodb.org/mongo-driver/v2/mongo/readpref"
 
 	"github.com/gregorhq/gregor/connect"
 )
@@ -93,6 +94,11 @@ type source struct {
 	key       *encoder
 	value     *encoder
 	partition map[string]any
+	moves     []connect.SourceRecord // of positions; they precede the first records
+	server    struct {
+		SetName        string `bson:"setName"`
+		MaxWireVersion int    `bson:"maxWireVersion"`
+	}
 
 	copy     *copier // nil if there are no documents left to copy
 	stream   *mongo.ChangeStream
@@ -107,14 +113,20 @@ func newSource(ctx context.Context, config connect.Config, positions func(map[st
 	if s.topics, err = newTopics(config); err != nil {
 		return nil, err
 	}
-	position := positions(s.partition)
-	copying := position["copy"] != nil
-	if s.resume, err = parsePosition(position); err != nil {
-		return nil, err
-	}
 	if s.client, err = open(config); err != nil {
 		return nil, err
 	}
+	hello := s.client.Database("admin").RunCommand(ctx, bson.D{{Key: "hello", Value: 1}}, options.RunCmd().SetReadPreference(readpref.Nearest()))
+	if err := hello.Decode(&s.server); err != nil {
+		_ = s.Close()
+		return nil, explain(err)
+	}
+	position := s.findPosition(ctx, positions)
+	if s.resume, err = parsePosition(position); err != nil {
+		_ = s.Close()
+		return nil, err
+	}
+	copying := position["copy"] != nil
 	// In one session, the copier reads data that is at least as new as the stream's start, even from a secondary.
 	if s.session, err = s.client.StartSession(); err == nil {
 		ctx = mongo.NewSessionContext(ctx, s.session)
@@ -185,6 +197,11 @@ func (s *source) follow(ctx context.Context) error {
 	if mode := s.config["change.stream.full.document.before.change"]; mode != "" {
 		o.SetFullDocumentBeforeChange(options.FullDocument(mode))
 	}
+	if s.needsPaths() {
+		first, _ := parsePipeline(onlyPaths)
+		pipeline = append(first, pipeline...)
+		o.SetShowExpandedEvents(true)
+	}
 	if s.resume != nil {
 		o.SetStartAfter(s.resume)
 	} else if s.config["startup.mode"] == "timestamp" {
@@ -214,6 +231,9 @@ func (s *source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 	records, err := s.read(ctx)
 	if ctx.Err() != nil {
 		return nil, nil
+	}
+	if len(records) > 0 && s.moves != nil {
+		records, s.moves = append(s.moves, records...), nil
 	}
 	return records, explain(err)
 }
