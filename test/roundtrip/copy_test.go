@@ -241,7 +241,7 @@ func (r *trip) sinkOptions(mode string) map[string]string {
 	}
 	if mode == "create" {
 		options["insert.mode"], options["auto.create"] = "upsert", "true"
-		if r.database() == tables.MariaDB { // a TIMESTAMP becomes a DATETIME in this zone
+		if r.database() != tables.PostgreSQL { // a TIMESTAMP becomes a DATETIME in this zone
 			options["db.timezone"] = "UTC"
 		}
 	}

@@ -32,14 +32,17 @@ const (
 	groupsAtOnce = 3
 )
 
-func TestPostgreSQL(t *testing.T) { t.Parallel(); run(t, startPostgres(t)) }
-func TestMariaDB(t *testing.T)    { t.Parallel(); run(t, startMariaDB(t)) }
+func TestPostgreSQL(t *testing.T) { t.Parallel(); run(t, startPostgres(t), *count) }
+func TestMariaDB(t *testing.T)    { t.Parallel(); run(t, startMariaDB(t), *count) }
 
-func run(t *testing.T, s server) {
+// TestMySQL has half as many tables, because MySQL creates them slowly. Fifty still have every type.
+func TestMySQL(t *testing.T) { t.Parallel(); run(t, startMySQL(t), *count/2) }
+
+func run(t *testing.T, s server, count int) {
 	results := map[bool]*tally{false: {}, true: {}}
 	var running sync.WaitGroup
 	slots := make(chan struct{}, groupsAtOnce)
-	for _, g := range slices.Concat(plan(s, false, *count), plan(s, true, *count/4)) {
+	for _, g := range slices.Concat(plan(s, false, count), plan(s, true, count/4)) {
 		slots <- struct{}{}
 		running.Go(func() {
 			defer func() { <-slots }()
@@ -132,7 +135,7 @@ func (g *group) strictNames() bool {
 // fitsConnectTypes leaves out the types whose ordinary values have microseconds or are longer than a day.
 func fitsConnectTypes(d tables.Database) func(tables.Type) bool {
 	unfit := []string{"time", "timestamp", "timestamptz"}
-	if d == tables.MariaDB {
+	if d != tables.PostgreSQL {
 		unfit = []string{"time", "time(2)", "time(3)", "time(6)", "datetime(6)", "timestamp(6)"}
 	}
 	return func(t tables.Type) bool { return !slices.Contains(unfit, t.SQL) }

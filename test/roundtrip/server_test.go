@@ -162,3 +162,22 @@ func (mariadbServer) equal(c tables.Column, original, copied string, _ bool) str
 	}
 	return fmt.Sprintf(form+" <=> "+form, original, copied)
 }
+
+type mysqlServer struct{ mariadbServer }
+
+func startMySQL(t *testing.T) server {
+	m := connecttest.StartMySQL(t)
+	m.Run("SET GLOBAL innodb_flush_log_at_trx_commit = 0, GLOBAL sync_binlog = 0, GLOBAL innodb_file_per_table = 0, " +
+		"GLOBAL innodb_stats_persistent = 0, GLOBAL time_zone = '-03:30', GLOBAL max_connections = 1000")
+	m.Run("SET GLOBAL sql_mode = 'STRICT_TRANS_TABLES'") // by default, the copies could have no zero dates
+	return mysqlServer{mariadbServer{m}}
+}
+
+func (mysqlServer) database() tables.Database { return tables.MySQL }
+
+func (m mysqlServer) equal(c tables.Column, original, copied string, created bool) string {
+	if c.Family == "json" { // the sink creates a text column, and records have no spaces between the values
+		copied = "CAST(" + copied + " AS JSON)"
+	}
+	return m.mariadbServer.equal(c, original, copied, created)
+}

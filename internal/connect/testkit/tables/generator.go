@@ -40,8 +40,8 @@ func (g *generator) chooseColumns(types []Type, number int) {
 		if i >= typesInTurn {
 			t = types[g.rand.IntN(len(types))]
 		}
-		if g.Database == MariaDB && g.Kind == Partitioned && slices.Contains(shapes, t.Family) {
-			g.Kind = Plain // MariaDB cannot partition a table with geometry
+		if g.Database != PostgreSQL && g.Kind == Partitioned && slices.Contains(shapes, t.Family) {
+			g.Kind = Plain // a table with geometry cannot be partitioned
 		}
 		g.addColumn(t)
 	}
@@ -50,7 +50,7 @@ func (g *generator) chooseColumns(types []Type, number int) {
 	}
 	if g.Kind == Generated {
 		g.Columns = append(g.Columns, Column{Name: "stored", Type: integer, Generated: "GENERATED ALWAYS AS (n * 2) STORED"})
-		if g.Database == MariaDB {
+		if g.Database != PostgreSQL {
 			g.Columns = append(g.Columns, Column{Name: "computed", Type: integer, Generated: "GENERATED ALWAYS AS (n + 1) VIRTUAL"})
 		}
 	}
@@ -69,11 +69,14 @@ func (g *generator) addColumn(t Type) {
 		c.Name = oddNames[i%len(oddNames)]
 	}
 	unfit := []Trait{Large}
-	if g.Database == MariaDB && (strings.HasSuffix(t.Family, "text") || t.Family == "json") {
+	if g.Database != PostgreSQL && (strings.HasSuffix(t.Family, "text") || t.Family == "json") {
 		unfit = append(unfit, Unicode) // MariaDB stores such a default in the table's character set
 	}
 	if v := t.Values[g.rand.IntN(len(t.Values))]; g.chance(4) && !overlap(v.Traits, unfit) {
 		c.Default = v.SQL
+		if g.Database == MySQL && needsExpression(t) {
+			c.Default = "(" + v.SQL + ")"
+		}
 		g.Traits = append(g.Traits, v.Traits...)
 	}
 	g.Columns = append(g.Columns, c)
@@ -93,7 +96,7 @@ func (g *generator) chooseKey() {
 func (g *generator) create() {
 	create := "CREATE TABLE " + g.Name + " (" + g.definition(g.Columns) + ")"
 	g.Parts = []string{g.Name}
-	if g.Database == MariaDB {
+	if g.Database != PostgreSQL {
 		g.Create = []string{create + map[Kind]string{Partitioned: " PARTITION BY HASH (n) PARTITIONS 2", Versioned: " WITH SYSTEM VERSIONING"}[g.Kind]}
 		return
 	}

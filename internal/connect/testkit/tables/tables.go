@@ -16,12 +16,13 @@ type Database string
 const (
 	PostgreSQL Database = "postgresql"
 	MariaDB    Database = "mariadb"
+	MySQL      Database = "mysql"
 )
 
 // Quote quotes the name of a table or column.
 func (d Database) Quote(name string) string {
 	quote := `"`
-	if d == MariaDB {
+	if d != PostgreSQL {
 		quote = "`"
 	}
 	return quote + strings.ReplaceAll(name, quote, quote+quote) + quote
@@ -29,7 +30,7 @@ func (d Database) Quote(name string) string {
 
 // Session returns the statements that a connection must run before any other generated statement.
 func (d Database) Session() []string {
-	if d == MariaDB {
+	if d != PostgreSQL {
 		return []string{"SET NAMES utf8mb4", "SET time_zone = '+00:00'", "SET sql_mode = 'STRICT_ALL_TABLES'"}
 	}
 	return []string{"SET client_encoding = 'UTF8'", "SET standard_conforming_strings = on", "SET DateStyle = 'ISO, YMD'", "SET IntervalStyle = postgres", "SET lc_monetary = 'C'"}
@@ -37,7 +38,7 @@ func (d Database) Session() []string {
 
 // Setup returns the statements that create the types that columns use. Each database needs them once.
 func (d Database) Setup() []string {
-	if d == MariaDB {
+	if d != PostgreSQL {
 		return nil
 	}
 	return slices.Clone(postgresSetup)
@@ -191,8 +192,11 @@ func (t *Table) primaryKey() string {
 
 // Types returns all column types of a database.
 func Types(d Database) []Type {
-	if d == MariaDB {
+	switch d {
+	case MariaDB:
 		return mariadbTypes()
+	case MySQL:
+		return mysqlTypes()
 	}
 	return postgresTypes()
 }
@@ -204,7 +208,7 @@ func Generate(o Options) []*Table {
 	rand.New(rand.NewPCG(o.Seed, 0)).Shuffle(len(types), func(i, j int) { types[i], types[j] = types[j], types[i] })
 	kinds := o.Kinds
 	if kinds == nil {
-		kinds = []Kind{Plain, Plain, Plain, Partitioned, Generated, map[Database]Kind{PostgreSQL: Inherited, MariaDB: Versioned}[o.Database]}
+		kinds = []Kind{Plain, Plain, Plain, Partitioned, Generated, map[Database]Kind{PostgreSQL: Inherited, MariaDB: Versioned, MySQL: Plain}[o.Database]}
 	}
 	all := make([]*Table, o.Count)
 	for i := range all {

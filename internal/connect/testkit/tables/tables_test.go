@@ -6,7 +6,7 @@ import (
 )
 
 func TestTableDependsOnlyOnSeedAndNumber(t *testing.T) {
-	for _, d := range []Database{PostgreSQL, MariaDB} {
+	for _, d := range []Database{PostgreSQL, MariaDB, MySQL} {
 		want := Generate(Options{Database: d, Seed: 1, Count: 10})[7]
 		if got := Generate(Options{Database: d, Seed: 1, First: 7, Count: 1})[0]; !reflect.DeepEqual(got, want) {
 			t.Errorf("got %v, want %v", got.Create, want.Create)
@@ -18,7 +18,7 @@ func TestTableDependsOnlyOnSeedAndNumber(t *testing.T) {
 }
 
 func TestFiftyTablesHaveEveryType(t *testing.T) {
-	for _, d := range []Database{PostgreSQL, MariaDB} {
+	for _, d := range []Database{PostgreSQL, MariaDB, MySQL} {
 		seen := map[string]bool{}
 		for _, table := range Generate(Options{Database: d, Seed: 3, First: 11, Count: 50, Without: []Trait{Large, NoKey}}) {
 			if table.Has(Large, NoKey) || len(table.Key) == 0 {
