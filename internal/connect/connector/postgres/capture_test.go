@@ -30,7 +30,9 @@ func TestCapture(t *testing.T) {
 		"row_security": rowSecurity, "publication": publishedPart, "unchanged": unchangedValues, "identity": replicaIdentity, "slot": recreatedSlot,
 		"rewrite": rewrittenTable, "masks": masks, "options": smallOptions, "corrected_values": correctedValues, "dropped_partition": droppedPartition,
 		"renamed_key": renamedKey, "widened_key": widenedKey, "renamed_mask": renamedMask, "bystander": bystander, "invalidated_slot": invalidatedSlot,
-		"transaction_metadata": transactionMetadata,
+		"transaction_metadata": transactionMetadata, "deferrable_key": deferrableKey, "joining_table": joiningTable,
+		"changes_while_stopped": changesWhileStopped, "changes_while_running": changesWhileRunning, "newly_followed": newlyFollowed,
+		"left_out": leftOutOfPublication, "late_default": lateDefault, "renamed_mask_pattern": renamedMaskPattern, "old_server": failoverOnOldServer,
 	} {
 		t.Run(name, func(t *testing.T) {
 			encoding := map[string]string{"latin1": "LATIN1", "sql_ascii": "SQL_ASCII"}[name]
@@ -51,7 +53,7 @@ func (s scene) run(statements ...string) {
 }
 
 func (s scene) released() {
-	s.server.waitFor("SELECT 1 WHERE NOT EXISTS (SELECT FROM pg_replication_slots WHERE active)")
+	s.server.waitFor("SELECT 1 WHERE NOT EXISTS (SELECT FROM pg_replication_slots WHERE active AND slot_type = 'logical')")
 }
 
 func (s scene) dropSlot() {

@@ -18,8 +18,8 @@ func others() []connect.OtherOptions {
 			`sourceinfo.struct.maker=io.debezium.connector.postgresql.PostgresSourceInfoStructMaker snapshot.locking.mode.custom.name`),
 		other(connect.Refused, "Gregor writes no logical decoding messages, and no xmin", `message.prefix.include.list xmin.fetch.interval.ms=0`),
 		other(connect.Refused, "Gregor does not alter tables; run ALTER TABLE with REPLICA IDENTITY yourself", `replica.identity.autoset.values`),
-		other(connect.Refused, "Gregor creates an ordinary slot, advances it, and never drops it; create a slot with other properties yourself",
-			`slot.drop.on.stop=false slot.failover=false slot.stream.params flush.lsn.source=true lsn.flush.mode=connector|connector_and_driver`),
+		other(connect.Refused, "Gregor creates a slot, advances it, and never drops it; create a slot with other properties yourself",
+			`slot.drop.on.stop=false slot.stream.params flush.lsn.source=true lsn.flush.mode=connector|connector_and_driver`),
 
 		other(connect.Harmless, "Gregor always includes the values of other types, as strings", `include.unknown.datatypes`),
 		other(connect.Harmless, "Gregor takes a consistent snapshot of one database, and keeps table definitions up to date",

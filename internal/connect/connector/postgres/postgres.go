@@ -52,8 +52,10 @@ func Plugin() *connect.Plugin {
 			{Name: "database.sslpassword", Type: connect.PasswordOption, Group: database, Doc: "The password of database.sslkey."},
 			option("plugin.name", "pgoutput", "The logical decoding output plug-in.", "pgoutput"),
 			option("slot.name", "debezium", "The name of the replication slot. Each connector needs its own."),
+			{Name: "slot.failover", Type: connect.BoolOption, Default: "false", Group: database,
+				Doc: "Whether standbys get the replication slot, so that the connector can continue on a promoted one. Needs PostgreSQL 17."},
 			option("publication.name", "dbz_publication", "The name of the publication."),
-			option("publication.autocreate.mode", "all_tables", "Which tables a new publication includes. \"all_tables\" requires a superuser, and \"filtered\" requires the user to own the tables. With \"filtered\", the connector also adds missing tables to an existing publication when it starts.", "all_tables", "filtered", "disabled"),
+			option("publication.autocreate.mode", "all_tables", "Which tables a new publication includes. \"all_tables\" requires a superuser, and \"filtered\" requires the user to own the tables. With \"filtered\", the connector also adds missing tables to an existing publication.", "all_tables", "filtered", "disabled"),
 			{Name: "publish.via.partition.root", Type: connect.BoolOption, Default: "false", Group: database, Doc: "Whether a new publication reports the rows of a partitioned table under that table's name, instead of the names of its partitions."},
 			{Name: "offset.mismatch.strategy", Default: "trust_offset", Group: database, Check: debezium.OneOf("trust_offset", "trust_slot", "trust_greater_lsn", "no_validation"), Doc: "Whether the task fails (trust_offset) or continues (trust_slot) if the replication slot has passed changes that the connector has not written."},
 			{Name: "snapshot.locking.mode", Default: "none", Group: database, Check: debezium.OneOf("none", "shared"), Doc: "When a snapshot locks a table against ALTER TABLE, TRUNCATE and VACUUM FULL: when it starts to read the table (none), or at its own start (shared). With \"none\", such a statement can make the snapshot start over."},
@@ -77,6 +79,8 @@ type source struct {
 	snapshot     *snapshot // nil once the snapshot is complete
 	stream       *stream   // nil during the snapshot
 	streamed     streamed
+	watch        *watch
+	timeline     int64 // 0 on a standby
 	snapshotOnly bool
 	logger       *slog.Logger
 	resuming     bool          // the task continues from a stored position
@@ -93,6 +97,7 @@ func newSource(ctx context.Context, config connect.Config, positions func(map[st
 	if s.filter, err = debezium.NewFilter(config, "schema"); err != nil {
 		return nil, err
 	}
+	s.watch = s.newWatch(ctx, positions)
 	if err := s.connect(ctx, positions(s.changes.Source)); err != nil {
 		_ = s.Close()
 		return nil, explain(err)
@@ -136,11 +141,22 @@ func (s *source) connect(ctx context.Context, position map[string]any) error {
 	if err := s.checkPublication(ctx, position == nil); err != nil {
 		return err
 	}
+	if err := s.checkFailover(ctx); err != nil {
+		return err
+	}
 	if err := s.prepareSlot(ctx, position); err != nil {
+		return err
+	}
+	if err := s.checkTimeline(ctx, position); err != nil {
 		return err
 	}
 	if s.resuming || mode == "no_data" {
 		return s.follow(ctx, position)
+	}
+	if !s.watch.ledger.IsNew { // a snapshot does not mend a changed key
+		if err := s.watch.look(ctx, ""); err != nil {
+			return err
+		}
 	}
 	return s.startSnapshot(ctx)
 }

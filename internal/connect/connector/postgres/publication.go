@@ -88,9 +88,8 @@ func markCovered(all []listed, parents map[uint32]uint32) {
 // columns. Before version 18, PostgreSQL sends no generated columns, even though it may list them as published.
 func (s *source) sentColumns(ctx context.Context, l listed) (columns []definition, key []string, err error) {
 	columns, key, err = s.catalog.columns(ctx, l.id)
-	major, _, _ := strings.Cut(s.catalog.conn.ParameterStatus("server_version"), ".")
 	return slices.DeleteFunc(columns, func(d definition) bool {
-		if d.generated && number(major) < 18 {
+		if d.generated && s.catalog.major() < 18 {
 			return !s.snapshotOnly || l.columns != nil && !slices.Contains(l.columns, d.name)
 		}
 		return l.columns != nil && !slices.Contains(l.columns, d.name)
@@ -238,7 +237,7 @@ func (s *source) checkIdentities(ctx context.Context, all []listed) (problems []
 		identities[uint32(number(r[0]))] = append(identities[uint32(number(r[0]))], r[1])
 	}
 	for _, l := range all {
-		t := &table{relation: l.relation, identity: identities[l.id]}
+		t := &table{relation: l.relation, inStream: inStream{identity: identities[l.id]}}
 		if !l.published || t.identity == nil {
 			continue
 		}

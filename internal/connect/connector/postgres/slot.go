@@ -17,22 +17,20 @@ import (
 // changes of other tables. Positions from Debezium and from earlier releases lack the field.
 const confirmableField = "lsn_confirmable"
 
+const copyAgain = "to copy all rows again, reset the connector's offsets"
+
 // prepareSlot creates the replication slot, or checks that the existing one has all changes after the stored position.
 func (s *source) prepareSlot(ctx context.Context, position map[string]any) error {
-	const copyAgain = "to copy all rows again, reset the connector's offsets"
 	name := s.config["slot.name"]
 	slots, err := query(ctx, s.catalog.conn, `SELECT database, active, confirmed_flush_lsn - '0/0', CASE WHEN NOT pg_is_in_recovery() THEN pg_current_wal_insert_lsn() - '0/0' END,
-		to_jsonb(s) ->> 'wal_status' FROM pg_replication_slots s WHERE slot_name = `+literal(name))
+		to_jsonb(s) ->> 'wal_status', to_jsonb(s) ->> 'failover' FROM pg_replication_slots s WHERE slot_name = `+literal(name))
 	switch {
 	case err != nil:
 		return err
 	case len(slots) == 0 && s.resuming:
 		return fmt.Errorf("the replication slot %s no longer exists, so some changes are lost; %s", name, copyAgain)
 	case len(slots) == 0:
-		slot, err := pglogrepl.CreateReplicationSlot(ctx, s.replication, name, "pgoutput", pglogrepl.CreateReplicationSlotOptions{SnapshotAction: "NOEXPORT_SNAPSHOT"})
-		if err == nil {
-			s.confirmable, err = pglogrepl.ParseLSN(slot.ConsistentPoint)
-		}
+		s.confirmable, err = s.createSlot(ctx)
 		return err
 	case slots[0][0] != s.database:
 		return fmt.Errorf("the replication slot %s belongs to the database %q; set slot.name to another name", name, slots[0][0])
@@ -41,6 +39,11 @@ func (s *source) prepareSlot(ctx context.Context, position map[string]any) error
 			"and run SELECT pg_drop_replication_slot('%[1]s'); then, %s", name, copyAgain)
 	case slots[0][1] == "t": // the previous task may still be using it
 		return &connect.RetryError{Err: fmt.Errorf("the replication slot %s is in use; each connector needs its own slot.name", name)}
+	}
+	if s.config.Bool("slot.failover") && slots[0][5] != "true" {
+		if err := s.enableFailover(ctx); err != nil {
+			return err
+		}
 	}
 	s.confirmable = pglogrepl.LSN(number(slots[0][2]))
 	if !s.resuming {

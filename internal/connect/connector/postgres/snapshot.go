@@ -22,6 +22,7 @@ type snapshot struct {
 
 	current int                       // the table that is being read
 	rows    *pgconn.MultiResultReader // nil between two tables
+	hasRows bool                      // in the current table
 	copy    debezium.Copy
 }
 
@@ -70,7 +71,24 @@ func (s *source) newSnapshot(ctx context.Context, name string) (*snapshot, error
 			}
 		}
 	}
-	return n, nil
+	return n, n.describe(ctx)
+}
+
+// describe fills the ledger with the tables as the snapshot sees them, and reports those whose topics are not new.
+func (n *snapshot) describe(ctx context.Context) error {
+	s := n.source
+	if !s.snapshotOnly {
+		c, err := s.describe(ctx)
+		if err != nil {
+			return err
+		}
+		s.watch.adopt(c)
+	}
+	var tables []*debezium.Table
+	for _, t := range n.tables {
+		tables = append(tables, t.Table)
+	}
+	return debezium.ReportOldTopics(ctx, tables, "snapshot at "+n.moment.lsn.String())
 }
 
 // copies reports whether the snapshot reads a table. It reads the tables under whose names the database reports changes.
@@ -114,7 +132,10 @@ func (n *snapshot) read(ctx context.Context) ([]connect.SourceRecord, error) {
 			if err := n.rows.Close(); err != nil {
 				return nil, restart(err)
 			}
-			n.rows = nil
+			if !n.hasRows {
+				s.watch.noteEmpty(t.String())
+			}
+			n.rows, n.hasRows = nil, false
 			n.current++
 			n.copy.EndTable()
 			continue
@@ -123,6 +144,7 @@ func (n *snapshot) read(ctx context.Context) ([]connect.SourceRecord, error) {
 		for _, v := range values {
 			size += len(v)
 		}
+		n.hasRows = true
 		m := n.moment
 		m.snapshot = n.copy.Mark()
 		record := s.existingRow(t.table, values, s.origin(t.table, m))
@@ -130,7 +152,9 @@ func (n *snapshot) read(ctx context.Context) ([]connect.SourceRecord, error) {
 		s.batch.Add(size, n.copy.Next(record)...)
 	}
 	if !s.batch.Full() {
-		s.batch.Add(0, n.copy.End(s.changes.Source, n.position(true))...)
+		if last := n.copy.End(s.changes.Source, n.position(true)); last != nil {
+			s.batch.Add(0, s.watch.appendNews(last)...)
+		}
 	}
 	return s.batch.Take(), nil
 }
@@ -178,7 +202,7 @@ func restart(err error) error {
 func (n *snapshot) position(last bool) map[string]any {
 	return map[string]any{
 		"snapshot": "INITIAL", "snapshot_completed": last, "last_snapshot_record": last, "lsn": int64(n.moment.lsn), "txId": int64(n.moment.xid), "ts_usec": n.moment.time.UnixMicro(),
-		confirmableField: int64(n.moment.lsn),
+		confirmableField: int64(n.moment.lsn), timelineField: n.source.timeline,
 	}
 }
 

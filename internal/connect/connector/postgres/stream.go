@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -65,6 +66,7 @@ type stream struct {
 	tables  map[uint32]*table
 
 	metadata    *debezium.Transactions
+	shared      sharedKeys
 	transaction *pglogrepl.BeginMessage // nil between two transactions
 	done        bool                    // whether the connector wrote the transaction before its last restart
 
@@ -95,7 +97,7 @@ func (s *source) follow(ctx context.Context, position map[string]any) error {
 
 // read waits for changes, and returns them.
 func (s *stream) read(ctx context.Context) ([]connect.SourceRecord, error) {
-	batch, changes := s.source.batch, s.source.changes
+	batch, changes, watch := s.source.batch, s.source.changes, s.source.watch
 	// Use read deadlines: creating a context with a timeout for each message would add about 10% overhead.
 	socket := s.source.replication.Conn()
 	defer context.AfterFunc(ctx, func() { _ = socket.SetReadDeadline(time.Now()) })()
@@ -103,11 +105,16 @@ func (s *stream) read(ctx context.Context) ([]connect.SourceRecord, error) {
 		wait := time.Until(s.reported.Add(reportInterval))
 		if len(batch.Records) > 0 {
 			wait = time.Millisecond // the batch has records, so wait only for changes that follow immediately
+		} else if !time.Now().Before(watch.due) {
+			if err := watch.look(ctx, ""); err != nil {
+				return nil, err
+			}
+			continue
 		} else if beat := changes.Heartbeat(s.reached.position("COMMIT", time.Now())); beat != nil {
 			s.source.runHeartbeatQuery(ctx)
 			batch.Add(0, beat...)
 			continue
-		} else if s.returned > s.stored && time.Since(s.storedAt) >= reportInterval { // so that the slot can advance
+		} else if watch.hasNews() || s.returned > s.stored && time.Since(s.storedAt) >= reportInterval { // so that the slot can advance
 			batch.Add(0, connect.SourceRecord{Source: changes.Source, Position: s.reached.position("COMMIT", time.Now())})
 			s.reported = time.Time{} // report as soon as the worker has stored the position
 			continue
@@ -117,7 +124,7 @@ func (s *stream) read(ctx context.Context) ([]connect.SourceRecord, error) {
 			}
 			continue
 		} else {
-			wait = changes.UntilHeartbeat(wait)
+			wait = changes.UntilHeartbeat(min(wait, time.Until(watch.due)))
 			if s.returned > s.stored {
 				wait = min(wait, time.Until(s.storedAt.Add(reportInterval)))
 			}
@@ -158,8 +165,9 @@ func (s *stream) take() []connect.SourceRecord {
 	}
 	s.stored, s.storedAt = s.returned, time.Now()
 	last.Position[confirmableField] = int64(max(s.returned, s.source.confirmable))
+	last.Position[timelineField] = s.source.timeline
 	s.metadata.Store(last.Position)
-	return records
+	return s.source.watch.appendNews(records)
 }
 
 // runHeartbeatQuery runs heartbeat.action.query. No change depends on it, so an error does not stop the task.
@@ -222,7 +230,7 @@ func (s *stream) apply(ctx context.Context, data pglogrepl.XLogData) error {
 		return s.source.streamed.add(ctx, s.source.catalog.conn, m.Xid)
 	case *pglogrepl.CommitMessage:
 		end := s.metadata.End(s.transactionID(), m.CommitTime)
-		s.transaction = nil
+		s.transaction, s.shared = nil, sharedKeys{}
 		s.now.commit = max(s.now.commit, m.CommitLSN)
 		if s.now.commit > s.resume.commit {
 			s.reached = s.now
@@ -255,8 +263,15 @@ func (s *stream) apply(ctx context.Context, data pglogrepl.XLogData) error {
 // and again when the columns have changed.
 func (s *stream) define(ctx context.Context, m *pglogrepl.RelationMessage) error {
 	delete(s.tables, m.RelationID)
+	if s.transaction != nil && !s.done {
+		s.source.watch.noteName(m, s.transaction.FinalLSN)
+	}
 	if !s.source.follows(m.Namespace, m.RelationName) {
 		return nil
+	}
+	isCurrent, err := s.catchUp(ctx, m)
+	if err != nil {
+		return err
 	}
 	ancestors, err := s.source.catalog.ancestors(ctx, m.RelationID) // first, because the table could be dropped in between
 	if err != nil {
@@ -292,9 +307,17 @@ func (s *stream) define(ctx context.Context, m *pglogrepl.RelationMessage) error
 			return err
 		}
 	}
-	t, err := s.source.newTable(ctx, relation{m.RelationID, m.Namespace, m.RelationName, ancestors}, columns, key)
+	r := relation{m.RelationID, m.Namespace, m.RelationName, ancestors}
+	s.source.watch.asAdded(r, columns)
+	t, err := s.source.newTable(ctx, r, columns, key)
 	if err != nil {
 		return err
+	}
+	t.isCurrent = isCurrent
+	if m.ReplicaIdentity == 'f' && key != nil && slices.Equal(t.key, key) {
+		if t.deferrable, err = s.source.catalog.hasDeferrableKey(ctx, m.RelationID); err != nil {
+			return err
+		}
 	}
 	if t.identity = identity; len(identity) > 0 && t.unidentified() != nil {
 		s.source.logger.Warn("changes of a table's key are not reported", "problem", t.unidentified())
@@ -313,8 +336,24 @@ func (s *stream) change(ctx context.Context, at pglogrepl.LSN, relation uint32, 
 	r := s.resume
 	written := s.done || r.xid == s.now.xid && (at < r.change || at == r.change && s.now.count <= r.count)
 	t := s.tables[relation]
-	if t == nil || written || s.source.changes.Skips(op) {
+	var stays stayer
+	if t != nil && t.deferrable && !s.done {
+		stays = s.shared.apply(t, old, row)
+	}
+	if t == nil || written {
 		return nil
+	}
+	if s.source.changes.Skips(op) {
+		if op == "t" {
+			s.source.watch.noteSkippedTruncation(t, at)
+		}
+		return nil
+	}
+	if !t.hasRecord {
+		if err := s.source.watch.noteRecord(ctx, t, s.transaction); err != nil {
+			return err
+		}
+		t.hasRecord = true
 	}
 	complete := []*pglogrepl.TupleData{row}
 	if oldType == pglogrepl.UpdateMessageTupleTypeOld {
@@ -332,6 +371,11 @@ func (s *stream) change(ctx context.Context, at pglogrepl.LSN, relation uint32, 
 	if err != nil {
 		return err
 	}
+	restored, err := s.restore(ctx, t, old, stays, m)
+	if err != nil {
+		return err
+	}
+	records = append(records, restored...)
 	s.last = lastChange{s.now, messageType, s.transaction.CommitTime}
 	s.source.batch.Add(0, s.metadata.Add(s.transactionID(), s.transaction.CommitTime, t.Table, records)...)
 	s.reached = s.now
@@ -364,7 +408,7 @@ func (s *stream) allowNulls(ctx context.Context, relation uint32, rows []*pglogr
 	}
 	wider, err := s.source.newTable(ctx, t.relation, t.definitions, t.key)
 	if err == nil {
-		wider.identity, s.tables[relation] = t.identity, wider
+		wider.inStream, s.tables[relation] = t.inStream, wider
 	}
 	return wider, err
 }

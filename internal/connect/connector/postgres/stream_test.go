@@ -37,10 +37,12 @@ func newTestSource(t *testing.T, conn *pgconn.PgConn) *source {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &source{
+	s := &source{
 		config: config, changes: debezium.NewChanges(config, "postgresql", originFields...), filter: filter, batch: debezium.NewBatch(config),
 		catalog: &catalog{conn: conn, types: map[uint32]pgType{23: {name: "int4", kind: 'b'}}},
 	}
+	s.watch = s.newWatch(t.Context(), func(map[string]any) map[string]any { return nil })
+	return s
 }
 
 // TestReportDuringFirstTransaction checks that the connector answers the database's keepalive messages even if it has

@@ -53,6 +53,11 @@ func identifier(s string) string { return `"` + strings.ReplaceAll(s, `"`, `""`)
 
 func number(s string) int64 { n, _ := strconv.ParseInt(s, 10, 64); return n }
 
+// major returns the server's major version.
+func (c *catalog) major() int64 {
+	return number(numbers(c.conn.ParameterStatus("server_version") + " 0")[0])
+}
+
 func (c *catalog) typeByID(ctx context.Context, id uint32, modifier int32) (dataType, error) {
 	t, ok := c.types[id]
 	if !ok {
@@ -110,6 +115,12 @@ func (c *catalog) columns(ctx context.Context, table uint32) (all []definition, 
 	return all, key, err
 }
 
+// hasDeferrableKey reports whether a table's primary key is DEFERRABLE.
+func (c *catalog) hasDeferrableKey(ctx context.Context, table uint32) (bool, error) {
+	rows, err := query(ctx, c.conn, fmt.Sprintf("SELECT FROM pg_index WHERE indrelid = %d AND indisprimary AND NOT indimmediate", table))
+	return len(rows) > 0, err
+}
+
 // ancestors returns the qualified names of the tables that a table is a partition or a child of, at any distance.
 func (c *catalog) ancestors(ctx context.Context, table uint32) (names []string, err error) {
 	rows, err := query(ctx, c.conn, fmt.Sprintf(`WITH RECURSIVE above AS (SELECT inhparent FROM pg_inherits WHERE inhrelid = %d
@@ -155,7 +166,15 @@ type table struct {
 
 	definitions []definition // of all columns
 	key         []string
-	identity    []string // the columns of the replica identity; not set during a snapshot
+	inStream
+}
+
+// inStream is what only the stream knows of a table.
+type inStream struct {
+	identity   []string // the columns of the replica identity
+	deferrable bool     // the key is, and the database sends whole old rows
+	isCurrent  bool     // the ledger was at least as new as this definition
+	hasRecord  bool
 }
 
 type column struct {
@@ -179,27 +198,36 @@ func (s *source) newTable(ctx context.Context, r relation, definitions []definit
 		if !s.filter.Column(r.schema, r.name, d.name, r.ancestors...) {
 			continue
 		}
-		converted := simple(connect.TypeString, asText)
-		if !s.filter.AsText(r.schema, r.name, d.name, r.ancestors...) {
-			if converted, err = s.catalog.typeByID(ctx, d.typeID, d.modifier); err != nil {
-				return nil, err
-			}
+		converted, err := s.columnType(ctx, r, d)
+		if err != nil {
+			return nil, err
 		}
-		if s.catalog.unchecked {
-			converted.decode = onlyUTF8(converted.decode)
-		}
-		own := *converted.schema
-		own.Optional = !d.notNull
-		if t := s.catalog.types[d.typeID]; t.kind == 'e' || slices.Contains(typesWithDefaults, t.name) && own.Type != connect.TypeStruct {
-			own.Default = defaultOf(d, converted)
-		}
-		converted.schema = &own
 		t.columns = append(t.columns, column{converted, d.name, i})
-		described.Columns = append(described.Columns, connect.Field{Name: d.name, Schema: &own})
+		described.Columns = append(described.Columns, connect.Field{Name: d.name, Schema: converted.schema})
 		described.Lengths = append(described.Lengths, converted.length)
 	}
 	t.Table, err = s.changes.Define(described)
 	return t, err
+}
+
+// columnType returns the type of a column, with a schema of its own.
+func (s *source) columnType(ctx context.Context, r relation, d definition) (converted dataType, err error) {
+	converted = simple(connect.TypeString, asText)
+	if !s.filter.AsText(r.schema, r.name, d.name, r.ancestors...) {
+		if converted, err = s.catalog.typeByID(ctx, d.typeID, d.modifier); err != nil {
+			return converted, err
+		}
+	}
+	if s.catalog.unchecked {
+		converted.decode = onlyUTF8(converted.decode)
+	}
+	own := *converted.schema
+	own.Optional = !d.notNull
+	if t := s.catalog.types[d.typeID]; t.kind == 'e' || slices.Contains(typesWithDefaults, t.name) && own.Type != connect.TypeStruct {
+		own.Default = defaultOf(d, converted)
+	}
+	converted.schema = &own
+	return converted, nil
 }
 
 func namesOf(definitions []definition) []string {

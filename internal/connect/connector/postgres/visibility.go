@@ -68,21 +68,27 @@ func (s *streamed) forgetVisible(ctx context.Context, conn *pgconn.PgConn, xids 
 	if err != nil {
 		return nil, err
 	}
-	parts := strings.Split(rows[0][0], ":") // xmin:xmax:running,…
-	xmax, running := uint32(number(parts[1])), map[uint32]bool{}
-	for xid := range strings.SplitSeq(parts[2], ",") {
-		running[uint32(number(xid))] = true
-	}
+	isHidden := hiddenFrom(rows[0][0])
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, xid := range xids {
-		if running[xid] || xid-xmax < maxLead {
+		if isHidden(xid) {
 			hidden = append(hidden, xid)
 		} else {
 			delete(s.xids, xid)
 		}
 	}
 	return hidden, nil
+}
+
+// hiddenFrom returns a function that reports whether a result of txid_current_snapshot does not see a transaction.
+func hiddenFrom(snapshot string) func(xid uint32) bool {
+	parts := strings.Split(snapshot, ":") // xmin:xmax:running,…
+	xmax, running := uint32(number(parts[1])), map[uint32]bool{}
+	for xid := range strings.SplitSeq(parts[2], ",") {
+		running[uint32(number(xid))] = true
+	}
+	return func(xid uint32) bool { return running[xid] || xid-xmax < maxLead }
 }
 
 // awaitVisible waits until queries see all transactions that the stream has read so far.

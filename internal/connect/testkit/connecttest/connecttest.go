@@ -144,7 +144,12 @@ func StartPostgres(t testing.TB) *Postgres {
 	if len(found) == 0 {
 		t.Fatal("PostgreSQL is not installed; use make integration")
 	}
-	p := &Postgres{newServer(t, "postgres"), found[len(found)-1]}
+	return startPostgres(t, found[len(found)-1])
+}
+
+func startPostgres(t testing.TB, bin string) *Postgres {
+	t.Helper()
+	p := &Postgres{newServer(t, "postgres"), bin}
 	if out, err := p.Command("initdb", "-D", p.dir+"/data", "-U", "postgres", "--auth=trust", "--no-sync").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}

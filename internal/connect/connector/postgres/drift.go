@@ -1,0 +1,272 @@
+package postgres
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/jackc/pgx/v5/pgtype"
+
+	"github.com/gregorhq/gregor/internal/connect/debezium"
+)
+
+const (
+	goneReason     = "the table was dropped or renamed"
+	replacedReason = "another table has taken the table's name"
+	// maxRetired limits description.Retired.
+	maxRetired = 200
+)
+
+// finding is why a table no longer matches its topic. The reason is empty if it does match.
+type finding struct {
+	reason  string
+	rebuild bool
+}
+
+func because(format string, args ...any) finding {
+	return finding{reason: fmt.Sprintf(format, args...)}
+}
+
+func keyChanged(old, now []string) finding {
+	return finding{fmt.Sprintf("the key has changed from (%s) to (%s)", strings.Join(old, ", "), strings.Join(now, ", ")), true}
+}
+
+func retyped(column string, inKey bool) finding {
+	return finding{fmt.Sprintf("the type of the column %s has changed", column), inKey}
+}
+
+// isSameType reports whether two types have the same values in records.
+func isSameType(a, b uint32) bool {
+	isText := func(id uint32) bool { return id == pgtype.TextOID || id == pgtype.VarcharOID }
+	return a == b || isText(a) && isText(b)
+}
+
+// continueFrom adds to a description from the catalog what only the earlier one knows.
+func (d *description) continueFrom(old *description) {
+	d.Flagged, d.Empty, d.Retired = old.Flagged, old.Empty, slices.Clone(old.Retired)
+	isSameTable := d.ID == old.ID
+	keepsColumns := !slices.ContainsFunc(old.Key, func(name string) bool { return d.named(name) == nil })
+	if isSameTable && d.Key == nil && keepsColumns { // the key may be back before a row changes
+		d.Key = old.Key
+	}
+	for i := range d.Columns {
+		a := &d.Columns[i]
+		switch earlier := old.column(a.Number); {
+		case !isSameTable:
+		case earlier == nil:
+			a.Pending, a.Filled = !a.Dropped && !old.Empty, a.missing != nil || a.computed && !maps.Equal(old.Files, d.Files)
+		case a.Dropped:
+			a.Name = earlier.Name
+		default:
+			a.Pending, a.Filled = earlier.Pending, earlier.Filled
+		}
+	}
+	for _, a := range old.Columns {
+		if later := d.named(a.Name); a.inRecords() && (later == nil || later.Number != a.Number && isSameTable) {
+			d.retire(a.Name)
+		}
+	}
+}
+
+func (d *description) retire(column string) {
+	if !slices.Contains(d.Retired, column) {
+		d.Retired = append(d.Retired[max(0, len(d.Retired)+1-maxRetired):], column)
+	}
+}
+
+// drift is the difference between two descriptions of a published table.
+type drift struct {
+	source     *source
+	old, now   *description
+	sample     sample
+	refiltered bool
+}
+
+// find returns the gravest consequence for the table's copies.
+func (d *drift) find(ctx context.Context) (finding, error) {
+	if f := d.key(); f.reason != "" && !d.old.Empty {
+		return f, nil
+	}
+	if d.old.ID != d.now.ID || d.old.Member != d.now.Member {
+		return d.arrival(ctx)
+	}
+	if d.old.LeftOut != "" && d.now.LeftOut == "" && !d.skipsLeftOut() {
+		return because("the publication left out %s for a while", d.old.LeftOut), nil
+	}
+	if f, err := d.files(ctx); f.reason != "" || err != nil {
+		return f, err
+	}
+	for _, a := range d.now.Columns {
+		if !a.inRecords() {
+			continue
+		}
+		f, err := d.column(ctx, a)
+		if err != nil {
+			return f, err
+		}
+		switch {
+		case f.reason == "":
+		case !d.old.Empty:
+			return d.ifAny(ctx, d.now.listed, "true", f)
+		case len(d.rewritten()) > 0: // the log shows the other changes of a table whose rows it has yet to bring
+			return d.ifAny(ctx, d.now.listed, fromRewrite(d.rewritten(), []uint32{a.Xid}), f)
+		}
+	}
+	return finding{}, nil
+}
+
+// skipsLeftOut reports whether skipped.operations now lists the operations that the publication left out.
+func (d *drift) skipsLeftOut() bool {
+	ops := map[string]string{"INSERT": "c", "UPDATE": "u", "DELETE": "d"}
+	isWanted := func(statement string) bool { return !d.source.changes.Skips(ops[statement]) }
+	return !slices.ContainsFunc(strings.Split(d.old.LeftOut, " and "), isWanted)
+}
+
+// ifAny returns f if a row meets a condition.
+func (d *drift) ifAny(ctx context.Context, l listed, condition string, f finding) (finding, error) {
+	if found, err := d.sample.any(ctx, l, condition); !found {
+		return finding{}, err
+	}
+	return f, nil
+}
+
+// key looks for a change after which the records of a row have another key, and so may go to another partition.
+func (d *drift) key() finding {
+	if !slices.Equal(d.old.Key, d.now.Key) {
+		return keyChanged(d.old.Key, d.now.Key)
+	}
+	for _, name := range d.now.Key {
+		if old := d.old.named(name); old != nil && !isSameType(old.Type, d.now.named(name).Type) {
+			return retyped(name, true)
+		}
+	}
+	return finding{}
+}
+
+// arrival judges a table whose changes the database has not always sent under its name.
+func (d *drift) arrival(ctx context.Context) (finding, error) {
+	switch old := d.old; {
+	case !old.Empty && old.ID == d.now.ID:
+		return because("the publication has not sent all of the table's changes, or has another row filter or column list"), nil
+	case !old.Empty && old.ID == 0 && d.refiltered:
+		return because("the connector did not follow the table for a while"), nil
+	case !old.Empty:
+		return finding{reason: replacedReason}, nil
+	case !d.source.filter.Copies(d.now.schema, d.now.name):
+		return finding{}, nil
+	}
+	condition := before(d.now.since...)
+	for id, file := range d.now.Files {
+		if file != id { // a table's first file has its number
+			condition += " OR " + fromRewrite(slices.Collect(maps.Keys(d.now.Files)), nil)
+			break
+		}
+	}
+	if d.refiltered {
+		condition = "true"
+	}
+	return d.ifAny(ctx, d.now.listed, condition, finding{reason: debezium.NewlyFollowed("", "").Reason})
+}
+
+// rewritten returns the table, or those of its partitions, if they have new files.
+func (d *drift) rewritten() (ids []uint32) {
+	for _, id := range slices.Sorted(maps.Keys(d.now.Files)) {
+		if file, ok := d.old.Files[id]; ok && file != d.now.Files[id] {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// files looks for rows that came or went with a partition, and for truncations that the database does not send.
+func (d *drift) files(ctx context.Context) (finding, error) {
+	for id := range d.old.Files {
+		if d.now.leaves[id] == nil && !d.old.Empty {
+			return because("a partition was detached or dropped"), nil
+		}
+	}
+	for id, leaf := range d.now.leaves {
+		if _, isKnown := d.old.Files[id]; !isKnown {
+			f, err := d.ifAny(ctx, leaf.listed, before(leaf.attachments...), because("the partition %s was attached with rows", leaf.relation))
+			if f.reason != "" || err != nil {
+				return f, err
+			}
+		}
+	}
+	rewritten := d.rewritten()
+	isWhole := len(rewritten) == len(d.now.Files) // the database sends no TRUNCATE of a single partition
+	if d.old.Empty || isWhole && !d.now.hidesTruncate {
+		return finding{}, nil
+	}
+	for _, id := range rewritten {
+		leaf := d.now.leaves[id]
+		if hasOldRows, err := d.sample.any(ctx, leaf.listed, before(leaf.written)); !hasOldRows {
+			return because("%s was truncated, and the publication does not send that", leaf.relation), err
+		}
+	}
+	return finding{}, nil
+}
+
+// column looks for a change of a column's values in the existing rows.
+func (d *drift) column(ctx context.Context, a attribute) (finding, error) {
+	old, rewritten := d.old.column(a.Number), d.rewritten()
+	switch {
+	case old == nil:
+		return d.added(ctx, a)
+	case old.Name != a.Name:
+		return because("the column %s was renamed to %s", old.Name, a.Name), nil
+	case !old.inRecords():
+		return because("the earlier records lack the column %s", a.Name), nil
+	case !isSameType(old.Type, a.Type) || len(rewritten) > 0 && (old.Type != a.Type || old.Modifier != a.Modifier):
+		return retyped(a.Name, false), nil
+	case !strings.HasPrefix(a.Labels, old.Labels):
+		return because("a label of the type of the column %s was renamed", a.Name), nil
+	case a.Pending && a.Filled && old.Default != a.Default:
+		return unsentDefault(a.Name), nil
+	case len(rewritten) > 0 && old.Xid != a.Xid:
+		f := because("ALTER TABLE has rewritten the values of the column %s", a.Name)
+		return d.ifAny(ctx, d.now.listed, fromRewrite(rewritten, []uint32{a.Xid}), f)
+	}
+	return finding{}, nil
+}
+
+func unsentDefault(column string) finding {
+	return because("the column %s was added with values that the records do not have", column)
+}
+
+func reusedName(column string) finding {
+	return because("the column %s was added, and copies may have the values of an earlier one with that name", column)
+}
+
+// added judges a new column. Copies give their rows the default in its schema.
+func (d *drift) added(ctx context.Context, a attribute) (finding, error) {
+	if slices.Contains(d.now.Retired, a.Name) && !d.old.Empty {
+		return reusedName(a.Name), nil
+	}
+	if a.missing == nil && len(d.rewritten()) > 0 {
+		if a.computed {
+			return unsentDefault(a.Name), nil
+		}
+		return d.ifAny(ctx, d.now.listed, fromRewrite(d.rewritten(), []uint32{a.Xid}), unsentDefault(a.Name))
+	}
+	if carried, err := d.source.carriesMissing(ctx, d.now, a); !carried && !d.old.Empty {
+		return unsentDefault(a.Name), err
+	}
+	return finding{}, nil
+}
+
+// carriesMissing reports whether the default in a column's schema is the value of the rows that are older than the column.
+func (s *source) carriesMissing(ctx context.Context, d *description, a attribute) (bool, error) {
+	if a.missing == nil {
+		return true, nil
+	}
+	converted, err := s.columnType(ctx, d.relation, a.definition)
+	if err != nil {
+		return false, err
+	}
+	value, err := converted.decode(*a.missing)
+	return err == nil && reflect.DeepEqual(value, converted.schema.Default), nil
+}
