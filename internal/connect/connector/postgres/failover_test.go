@@ -22,15 +22,21 @@ func TestContinuesOnPromotedStandby(t *testing.T) {
 	primary.run("ALTER SYSTEM SET hot_standby_feedback = on")
 	standby := scene{t, &database{primary.server.StartStandby("standby"), t}, "postgres"}
 	standby.server.waitFor("SELECT 1 FROM pg_stat_wal_receiver WHERE status = 'streaming'")
-	options, later := connect.Config{"slot.failover": "true"}, connect.Config{"slot.name": "later"}
+	options := connect.Config{"slot.failover": "true"}
+	primary.start(options).Source.Close()
+	primary.start(connect.Config{"slot.name": "older"}).Source.Close()
+	primary.start(connect.Config{"slot.name": "older", "slot.failover": "true"}).Source.Close()
+	primary.released()
+	connecttest.Eventually(t, func() bool { // a standby keeps a slot only once that has moved
+		primary.run("SELECT pg_log_standby_snapshot()",
+			"SELECT pg_replication_slot_advance(slot_name, pg_current_wal_lsn()) FROM pg_replication_slots WHERE failover")
+		_, _ = standby.server.Query("SELECT pg_sync_replication_slots()")
+		slots, _ := standby.server.Query("SELECT 1 FROM pg_replication_slots WHERE synced AND NOT temporary")
+		return len(slots) == 2
+	}, "the standby has not got the slots")
 	position := primary.copyAndStop(options)
-	c := primary.start(later)
-	c.Expect("t r …")
-	c.Source.Close()
-	later["slot.failover"] = "true"
-	primary.resume(later, c.Position).Source.Close()
 
-	c = primary.resume(options, position)
+	c := primary.resume(options, position)
 	primary.run("INSERT INTO t VALUES (2, 'b')")
 	c.Expect("t c {id=2} …")
 	c.Source.Close()
@@ -38,12 +44,7 @@ func TestContinuesOnPromotedStandby(t *testing.T) {
 	primary.run("INSERT INTO t VALUES (3, 'c')")
 	standby.server.waitFor("SELECT 1 FROM t WHERE id = 3")
 	standby.refused(options, position, "slot.failover needs the primary")
-	connecttest.Eventually(t, func() bool {
-		primary.run("SELECT pg_log_standby_snapshot()", "SELECT pg_replication_slot_advance('later', pg_current_wal_lsn())")
-		_, _ = standby.server.Query("SELECT pg_sync_replication_slots()")
-		slots, _ := standby.server.Query("SELECT 1 FROM pg_replication_slots WHERE synced AND NOT temporary")
-		return len(slots) == 2
-	}, "the standby has not got the slots")
+	standby.server.waitFor("SELECT pg_sync_replication_slots()")
 	standby.run("SELECT pg_promote()")
 
 	// The old primary goes on for a moment, with a change that the new one lacks.

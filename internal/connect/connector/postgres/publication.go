@@ -184,7 +184,9 @@ func (s *source) checkPublication(ctx context.Context, first bool) error {
 		return err
 	}
 	var silent, wrong []error
+	var names []string
 	for _, l := range all {
+		names = append(names, l.String())
 		switch {
 		case l.published || l.covered:
 		case l.unlogged:
@@ -196,6 +198,9 @@ func (s *source) checkPublication(ctx context.Context, first bool) error {
 			silent = append(silent, fmt.Errorf("the publication has no changes under the name of the table %s; run ALTER PUBLICATION %s ADD TABLE %s, "+
 				"or include the partitioned table if this is a partition", l.relation, name, l.quoted()))
 		}
+	}
+	for _, expression := range s.filter.IdleIncludes(names) {
+		s.logger.Warn("an expression in table.include.list matches no table; use the form schema.table", "expression", expression)
 	}
 	if wrong, err = s.checkIdentities(ctx, all); err != nil {
 		return err

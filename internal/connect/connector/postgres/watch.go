@@ -163,6 +163,9 @@ func (w *watch) look(ctx context.Context, needed string) error {
 	if w.ledger.IsNew {
 		w.adopt(c)
 	}
+	if err := w.checkRenamedTables(c); err != nil {
+		return err
+	}
 	w.lsn, w.hides, w.behind = c.lsn, hiddenFrom(c.snapshot), false
 	for _, name := range c.names() {
 		err := w.update(ctx, name, c.followed[name], w.refiltered || name == needed)
@@ -204,6 +207,20 @@ func (w *watch) update(ctx context.Context, name string, now *description, wait 
 	now.Empty = now.Empty && f.reason == "" // a repair writes records that the stream does not see
 	w.flag(name, now, f)
 	w.store(name, now)
+	return nil
+}
+
+// checkRenamedTables is like checkRenamedMasks, for the names of tables.
+func (w *watch) checkRenamedTables(c *catalogState) error {
+	for name, old := range w.tables {
+		t := c.tables[old.ID]
+		if t == nil || t.String() == name || c.followed[t.String()] == nil {
+			continue
+		}
+		if err := w.source.changes.CheckRenamed(name, t.String(), old.sentNames()); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 

@@ -228,6 +228,14 @@ func renamedMaskPattern(s scene) {
 	s.resume(connect.Config{"column.mask.with.3.chars": `.*\.(v|w)`}, position).Expect("t u {id=1} {id=1 w=***}")
 }
 
+func renamedMaskedTable(s scene) {
+	options := connect.Config{"column.mask.with.3.chars": "public.t.v"}
+	position := s.copyAndStop(options)
+	s.run("ALTER TABLE t RENAME TO u", "UPDATE u SET v = 'secret'")
+	s.refused(options, position, "match both names")
+	s.resume(connect.Config{"column.mask.with.3.chars": "public.(t|u).v"}, position).Expect("u u {id=1} {id=1 v=***}")
+}
+
 func deferrableKey(s scene) {
 	options := connect.Config{"max.batch.size": "1"}
 	s.run("CREATE TABLE t (id int PRIMARY KEY DEFERRABLE INITIALLY DEFERRED, v text)", "ALTER TABLE t REPLICA IDENTITY FULL",
