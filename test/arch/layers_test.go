@@ -43,7 +43,7 @@ var areas = []struct {
 		"child convert host testkit/tables transient",
 		"debezium plugin testkit/recorded transform",
 		"incremental",
-		"verify",
+		"signal verify",
 		"worker connector/datagen connector/file connector/httpsink connector/jdbc connector/mirror connector/mongodb " +
 			"connector/mqtt connector/mysql connector/postgres connector/redis connector/s3 connector/search",
 		"builtin testkit/workertest",

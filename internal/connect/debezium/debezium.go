@@ -22,7 +22,7 @@ func Options(container, table string) []connect.Option {
 	database, filters := "Database", "Filters"
 	expressions := func(name, doc string) connect.Option { return connect.Option{Name: name, Group: filters, Doc: doc} }
 	adjustments := OneOf("none", "avro", "avro_unicode")
-	return []connect.Option{
+	return append([]connect.Option{
 		{Name: "topic.prefix", Required: true, Importance: "HIGH", Group: database, Doc: "The prefix for topic names, which have the form prefix." + container + ".table."},
 		expressions(container+".include.list", "Regular expressions for the "+container+"s to include."),
 		expressions(container+".exclude.list", "Regular expressions for the "+container+"s to exclude."),
@@ -49,7 +49,7 @@ func Options(container, table string) []connect.Option {
 		{Name: "producer.override.transaction.timeout.ms", Type: connect.IntOption, Default: "600000", Importance: "LOW", Group: database, Doc: "The transaction timeout. A snapshot is written in a single transaction if it takes less than 3/4 of this time. Must not exceed the brokers' transaction.max.timeout.ms."},
 		{Name: "heartbeat.interval.ms", Type: connect.IntOption, Default: "0", Importance: "LOW", Group: database, Doc: "How often to write a heartbeat to the topic __debezium-heartbeat.PREFIX, where PREFIX is topic.prefix. 0 disables heartbeats."},
 		{Name: "heartbeat.action.query", Importance: "LOW", Group: database, Doc: "A statement that the connector runs with each heartbeat."},
-	}
+	}, signalOptions(container)...)
 }
 
 // OneOf returns a connect.Option.Check for an option that is either empty or has one of the given values, in
@@ -73,6 +73,7 @@ type Filter struct {
 	container string
 	lists     map[string][]*regexp.Regexp
 	keys      []customKey
+	signals   string // the signal table, or ""
 }
 
 // customKey is an entry of message.key.columns.
@@ -98,6 +99,9 @@ func Check(container string) func(context.Context, connect.Config) (map[string]s
 		if _, option, err := parseFilter(config, container); err != nil {
 			problems[option] = err.Error()
 		}
+		if err := checkSignalTable(config, container); err != nil {
+			problems["signal.data.collection"] = err.Error()
+		}
 		for option := range config {
 			if _, err := parseMask(config, option); err != nil {
 				problems[option] = err.Error()
@@ -109,7 +113,7 @@ func Check(container string) func(context.Context, connect.Config) (map[string]s
 
 // parseFilter returns a filter, or an error and the option that caused it.
 func parseFilter(config connect.Config, container string) (f *Filter, option string, err error) {
-	f = &Filter{container: container, lists: map[string][]*regexp.Regexp{}}
+	f = &Filter{container: container, lists: map[string][]*regexp.Regexp{}, signals: SignalTable(config)}
 	options := []string{"column.text.list", "snapshot.include.collection.list"}
 	for _, kind := range []string{container, "table", "column"} {
 		if config[kind+".include.list"] != "" && config[kind+".exclude.list"] != "" {
@@ -215,12 +219,15 @@ func (f *Filter) Key(container, table string, columns, primary []string) (key []
 
 // Table reports whether a table's changes are captured.
 func (f *Filter) Table(container, table string) bool {
-	return f.allows(f.container, container) && f.allows("table", container+"."+table)
+	return f.allows(f.container, container) && f.allows("table", container+"."+table) || strings.EqualFold(container+"."+table, f.signals)
 }
 
 // Column reports whether a column is captured. It is not if column.exclude.list matches it in one of the table's
 // ancestors, which are qualified names.
 func (f *Filter) Column(container, table, column string, ancestors ...string) bool {
+	if strings.EqualFold(container+"."+table, f.signals) && len(f.lists["column.include.list"]) > 0 {
+		return true
+	}
 	return f.allows("column", container+"."+table+"."+column) &&
 		!slices.ContainsFunc(ancestors, func(name string) bool { return matches(f.lists["column.exclude.list"], name+"."+column) })
 }

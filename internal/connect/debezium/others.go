@@ -31,7 +31,6 @@ func Others() []connect.OtherOptions {
 		Other(connect.Refused, "Gregor names topics as Debezium does by default; use the RegexRouter transformation",
 			`topic.naming.strategy=io.debezium.schema.SchemaTopicNamingStrategy|io.debezium.schema.DefaultTopicNamingStrategy topic.delimiter=.
 			heartbeat.topics.prefix=__debezium-heartbeat topic.heartbeat.prefix=__debezium-heartbeat topic.heartbeat.name`),
-		Other(connect.Refused, "Gregor reads no signals; use gregor connector snapshot", `signal.data.collection signal.enabled.channels=source signal.kafka.topic`),
 		Other(connect.Refused, "Gregor writes no notifications or lineage events",
 			`notification.enabled.channels=log|jmx openlineage.integration.enabled=false`),
 		Other(connect.Refused, "Gregor adds neither comments nor the database's type names to schemas",
@@ -48,9 +47,11 @@ func Others() []connect.OtherOptions {
 		Other(connect.Harmless, "Gregor starts at once, and retries temporary errors until they end",
 			`snapshot.delay.ms streaming.delay.ms snapshot.lock.timeout.ms database.query.timeout.ms retriable.restart.connector.wait.ms errors.max.retries
 			connection.validation.timeout.ms executor.shutdown.timeout.ms internal.log.position.check.enable internal.offset.activity.monitor.interval.ms`),
+		Other(connect.Harmless, "Gregor reads signals as they arrive, and only from the worker's own cluster",
+			`signal.poll.interval.ms signal.kafka.poll.timeout.ms signal.kafka.bootstrap.servers signal.consumer.*`),
 		Other(connect.Harmless, "Gregor has its own metrics and logs", `custom.metric.tags custom.sanitize.pattern statistics.metrics.enabled internal.advanced.metrics.enable guardrail.collections.max`),
 		Other(connect.Harmless, "they only tune features that Gregor does not have",
-			`incremental.snapshot.* signal.poll.interval.ms signal.emit.* internal.signal.* notification.sink.topic.name notification.http.* snapshot.mode.configuration.based.*
+			`incremental.snapshot.* signal.emit.* internal.signal.* notification.sink.topic.name notification.http.* snapshot.mode.configuration.based.*
 			openlineage.integration.config.* openlineage.integration.job.* openlineage.integration.dataset.*`),
 	}
 }

@@ -172,6 +172,9 @@ func (s *Source) hasPassed(w *window) bool {
 	return w.closesAt >= 0 && s.batches >= w.closesAt
 }
 
+// Recheck makes the next Poll read the queue before it goes on with a job.
+func (s *Source) Recheck() { s.checkedAt = time.Time{} }
+
 // followQueue stops a job that was cancelled, and begins the next one.
 func (s *Source) followQueue() error {
 	mark, _ := s.db.Horizon().Get()

@@ -16,6 +16,7 @@ import (
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/connect/incremental"
+	"github.com/gregorhq/gregor/internal/connect/signal"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
 )
 
@@ -81,10 +82,12 @@ func (t *task) withSnapshots(ctx context.Context, source connect.Source, config 
 		return source
 	}
 	verifying := t.forVerifications(config)
-	return incremental.New(ctx, db, config, func() (jobs []incremental.Job, _ error) {
+	signals := signal.New(ctx, db, config, signalQueue{t})
+	return signals.Wrap(incremental.New(ctx, db, config, func() (jobs []incremental.Job, _ error) {
 		r, err := t.ask(question{Kind: askSnapshots})
+		isPaused := signals.Pauses(r.Snapshots)
 		for _, n := range r.Snapshots {
-			if !n.State.Ended() {
+			if !n.State.Ended() && !isPaused {
 				jobs = append(jobs, n.Job(config["errors.tolerance"] == "all"))
 			}
 		}
@@ -95,7 +98,7 @@ func (t *task) withSnapshots(ctx context.Context, source connect.Source, config 
 		}
 		slices.SortFunc(jobs, func(a, b incremental.Job) int { return cmp.Compare(a.ID, b.ID) })
 		return jobs, err
-	})
+	}))
 }
 
 // readSnapshots returns the current queue of the request's connector, without the cursors: a key may be masked in records.
