@@ -15,6 +15,7 @@ type Batch struct {
 	Records     []connect.SourceRecord
 	Horizon     Horizon
 	most, bytes int
+	last        int   // the length of the previous batch
 	taken       int64 // the batches with records so far
 }
 
@@ -25,6 +26,9 @@ func NewBatch(config connect.Config) *Batch {
 
 // Add adds records. The bytes argument is the size of the row data from which the records were built.
 func (b *Batch) Add(bytes int, records ...connect.SourceRecord) {
+	if b.Records == nil && len(records) > 0 {
+		b.Records = make([]connect.SourceRecord, 0, b.last) // under load, batches have the same length
+	}
 	b.Records = append(b.Records, records...)
 	b.bytes += bytes
 }
@@ -38,7 +42,7 @@ func (b *Batch) Full() bool {
 func (b *Batch) Take() []connect.SourceRecord {
 	records := b.Records
 	b.taken += int64(min(len(records), 1))
-	b.Records, b.bytes = nil, 0
+	b.Records, b.bytes, b.last = nil, 0, len(records)
 	return records
 }
 

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -46,6 +47,7 @@ type pipeline struct {
 	logger                *slog.Logger
 	activity              *Activity
 	skipped               *skipLog
+	lastHeaders           [4]encodedHeader
 }
 
 func newPipeline(config connect.Config, registry convert.Registry, logger *slog.Logger, activity *Activity) (*pipeline, error) {
@@ -100,14 +102,38 @@ func (p *pipeline) toKafka(r *connect.Record) (*kgo.Record, error) {
 	if result.Value, err = convert.ForTopic(p.value, r.Topic).Encode(r.ValueSchema, r.Value); err != nil {
 		return nil, p.failed(convertingValue, err)
 	}
-	for _, h := range r.Headers {
-		value, err := p.header.Encode(h.Schema, h.Value)
+	result.Headers = slices.Grow(result.Headers, len(r.Headers))
+	for i, h := range r.Headers {
+		value, err := p.encodeHeader(i, h)
 		if err != nil {
 			return nil, p.failed(convertingHeader, err)
 		}
 		result.Headers = append(result.Headers, kgo.RecordHeader{Key: h.Name, Value: value})
 	}
 	return result, nil
+}
+
+// encodedHeader is a header's text, and its encoding.
+type encodedHeader struct {
+	schema *connect.Schema
+	text   string
+	bytes  []byte
+}
+
+// encodeHeader encodes a record's ith header. Sources often give all records the same headers, which then share their bytes.
+func (p *pipeline) encodeHeader(i int, h connect.Header) ([]byte, error) {
+	text, isText := h.Value.(string)
+	if !isText || i >= len(p.lastHeaders) {
+		return p.header.Encode(h.Schema, h.Value)
+	}
+	if last := &p.lastHeaders[i]; last.bytes == nil || last.schema != h.Schema || last.text != text {
+		bytes, err := p.header.Encode(h.Schema, h.Value)
+		if err != nil {
+			return nil, err
+		}
+		*last = encodedHeader{h.Schema, text, bytes}
+	}
+	return p.lastHeaders[i].bytes, nil
 }
 
 // fromKafka decodes and transforms a record. It returns nil if a transformation has dropped the record.

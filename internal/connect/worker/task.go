@@ -268,7 +268,7 @@ var errNoTopic = errors.New("the connector returned a record without a topic")
 
 // write writes a batch of records and their source positions. With transactions, both become visible together.
 func (t *task) write(ctx context.Context, client *kgo.Client, config connect.Config, polled []connect.SourceRecord) error {
-	var records []*kgo.Record
+	records := make([]*kgo.Record, 0, len(polled))
 	converted := make([]*kgo.Record, len(polled)) // nil for records that are not written
 	latest := lastOfEachSource(polled)
 	read, written := 0, 0

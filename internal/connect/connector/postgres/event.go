@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"slices"
 	"strconv"
 	"time"
 
@@ -26,12 +27,33 @@ type moment struct {
 	previous string // the LSN of the previous commit, or ""
 }
 
-// origin returns a record's "source" field.
+// lastOrigin is the "source" field that was built last. The rows of a snapshot, and the changes of a transaction, have
+// nearly the same one, and copying its values is much cheaper than allocating each of them again.
+type lastOrigin struct {
+	table  *table
+	moment moment
+	fields *connect.Struct
+}
+
+// origin returns a record's "source" field, which the caller may change.
 func (s *source) origin(t *table, m moment) *connect.Struct {
+	last := &s.lastOrigin
+	moved := last.moment.lsn != m.lsn
+	if last.moment.lsn = m.lsn; last.table != t || last.moment != m {
+		fields := s.changes.Origin(m.time, m.snapshot, s.database).Set("schema", t.schema).Set("table", t.name).Set("txId", int64(m.xid))
+		*last, moved = lastOrigin{t, m, fields}, true
+	}
+	if moved {
+		last.fields.Set("sequence", m.sequence()).Set("lsn", int64(m.lsn))
+	}
+	return &connect.Struct{Schema: last.fields.Schema, Values: slices.Clone(last.fields.Values)}
+}
+
+// sequence returns the value of source.sequence.
+func (m moment) sequence() string {
 	previous := "null"
 	if m.previous != "" {
 		previous = `"` + m.previous + `"`
 	}
-	return s.changes.Origin(m.time, m.snapshot, s.database).Set("sequence", "["+previous+`,"`+strconv.FormatUint(uint64(m.lsn), 10)+`"]`).
-		Set("schema", t.schema).Set("table", t.name).Set("txId", int64(m.xid)).Set("lsn", int64(m.lsn))
+	return "[" + previous + `,"` + strconv.FormatUint(uint64(m.lsn), 10) + `"]`
 }

@@ -86,6 +86,8 @@ type source struct {
 	resuming     bool          // the task continues from a stored position
 	confirmable  pglogrepl.LSN // the position of the slot at the start, or the stored bound on it if that is later
 	slotPosition pglogrepl.LSN // the LSN at which the snapshot was taken
+
+	lastOrigin lastOrigin
 }
 
 func newSource(ctx context.Context, config connect.Config, positions func(map[string]any) map[string]any) (connect.Source, error) {

@@ -25,6 +25,11 @@ func parseMoment(s string) (t time.Time, infinite int, err error) {
 	}
 	text, beforeChrist := strings.CutSuffix(s, " BC")
 	text = strings.TrimSuffix(text, "+00")
+	if len(text) >= len(time.DateTime) && text[4] == '-' && text[10] == ' ' && !beforeChrist {
+		if t, err = time.Parse(time.RFC3339, text[:10]+"T"+text[11:]+"Z"); err == nil { // package time has a fast path for this layout
+			return t, 0, nil
+		}
+	}
 	year, rest, _ := strings.Cut(text, "-") // years can have more than four digits, which package time does not parse
 	y, err := strconv.Atoi(year)
 	if err != nil {
