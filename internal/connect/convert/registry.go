@@ -233,6 +233,9 @@ func (t *topicConverter) newEncoder(s *connect.Schema) (e encoder, err error) {
 		if _, temporary := errors.AsType[*connect.RetryError](explainRegistry(err)); flaw != nil && !temporary {
 			return e, t.invalid(flaw)
 		}
+		if refused, ok := errors.AsType[*sr.ResponseError](err); ok && refused.StatusCode == http.StatusConflict && refused.ErrorCode != 0 {
+			return e, t.incompatible(ctx, subject, s, err)
+		}
 		return e, fmt.Errorf("subject %s: %w", subject, explainRegistry(err))
 	}
 	if t.latest {

@@ -88,6 +88,15 @@ func (o Options) plugin(config map[string]string) (found *connect.Plugin) {
 	return found
 }
 
+// namesake returns advice for an unknown class if another package has a connector with its name, or else "".
+func (o Options) namesake(class string) string {
+	p := o.plugin(map[string]string{"connector.class": class[strings.LastIndexByte(class, '.')+1:]})
+	if p == nil {
+		return ""
+	}
+	return "use " + p.Class + ", whose options may have other names"
+}
+
 // options returns all options of a plugin: the common options plus its own, which override common options of the same
 // name.
 func options(p *connect.Plugin) []connect.Option {
@@ -166,7 +175,8 @@ func (o *Options) check(raw map[string]string) (config connect.Config, plugin *c
 		for _, p := range o.Plugins {
 			classes = append(classes, p.Class)
 		}
-		invalid("connector.class", "there is no such connector; the connectors are "+strings.Join(classes, ", "))
+		remedy := cmp.Or(o.namesake(config["connector.class"]), "the connectors are "+strings.Join(classes, ", "))
+		invalid("connector.class", "there is no such connector; "+remedy)
 	}
 	for key := range o.Defaults {
 		if raw[key] == "" && plugin != nil && hasOption(plugin, key) {

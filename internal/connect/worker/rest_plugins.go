@@ -73,7 +73,9 @@ func definitions(p *connect.Plugin) (list []definition, groups []string) {
 
 func (w *Worker) pluginOf(r *http.Request) (*connect.Plugin, error) {
 	p := w.options.plugin(map[string]string{"connector.class": r.PathValue("class")})
-	if p == nil {
+	if advice := w.options.namesake(r.PathValue("class")); p == nil && advice != "" {
+		return nil, httpapi.Errorf(http.StatusNotFound, "Unknown plugin %s; %s.", r.PathValue("class"), advice)
+	} else if p == nil {
 		return nil, httpapi.Errorf(http.StatusNotFound, "Unknown plugin %s.", r.PathValue("class"))
 	}
 	return p, nil

@@ -268,3 +268,14 @@ func TestClashingSchemasFail(t *testing.T) {
 	register(m.source, "users-value", 3, "bytes")
 	m.await("/status", "FAILED", "version 1 of users-value has schema id 3 on the source, but id 9 here")
 }
+
+func TestDeletedCopyFailsTheTask(t *testing.T) {
+	t.Parallel()
+	m := migrate(t, gregortest.Start(t))
+	m.stop()
+	if _, err := kadm.NewClient(client(t, m.target)).DeleteTopic(t.Context(), "orders"); err != nil {
+		t.Fatal(err)
+	}
+	m.call("PUT", "/resume", nil)
+	m.await("/status", "FAILED", "deleted and created again on the target", "data.loss.policy=continue")
+}
