@@ -60,7 +60,7 @@ func (q *statement) movePartition(ctx context.Context, name tableName, s tokens)
 	if !s.peek().is("EXCHANGE", "CONVERT") || !s.has("PARTITION") || !s.has("TABLE") {
 		return false, nil
 	}
-	dropsOther := s.take("CONVERT TABLE")
+	createsOther, dropsOther := s.take("CONVERT PARTITION"), s.take("CONVERT TABLE")
 	if !dropsOther {
 		s.until("TABLE")
 		s.next()
@@ -68,16 +68,19 @@ func (q *statement) movePartition(ctx context.Context, name tableName, s tokens)
 	other := q.table(&s)
 	a, isKnown := q.get(name)
 	b, isOtherKnown := q.get(other)
+	if createsOther {
+		delete(q.strangers, other)
+	}
 	if dropsOther {
 		q.drop(other, fmt.Sprintf("the table became a partition of %s", name))
 	}
 	if areEmpty := isKnown && isOtherKnown && !a.hasRows(q.at) && !b.hasRows(q.at); areEmpty {
 		return true, nil
 	}
-	if err := q.fill(ctx, name, fmt.Sprintf("a partition's rows were exchanged with %s", other)); err != nil || dropsOther {
+	if err := q.fill(ctx, name, fmt.Sprintf("rows moved between a partition and %s", other)); err != nil || dropsOther {
 		return true, err
 	}
-	return true, q.fill(ctx, other, fmt.Sprintf("its rows were exchanged with a partition of %s", name))
+	return true, q.fill(ctx, other, fmt.Sprintf("rows moved between the table and a partition of %s", name))
 }
 
 func (q *statement) alterTable(ctx context.Context, name tableName, s tokens) (err error) {

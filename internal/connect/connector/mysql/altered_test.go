@@ -3,6 +3,7 @@
 package mysql_test
 
 import (
+	"flag"
 	"fmt"
 	"maps"
 	"math"
@@ -16,6 +17,12 @@ import (
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/connector/mysql"
 	"github.com/gregorhq/gregor/internal/connect/testkit/connecttest"
+	"github.com/gregorhq/gregor/internal/connect/testkit/tables"
+)
+
+var (
+	tableCount = flag.Int("tables", 30, "the number of generated tables whose statements the source reads")
+	seed       = flag.Uint64("seed", 1, "the seed for these tables")
 )
 
 // TestTablesChange runs its scenes with both servers.
@@ -25,6 +32,7 @@ func TestTablesChange(t *testing.T) {
 		for name, test := range map[string]func(scene){
 			"statements": statements, "late_records": lateRecords, "new_tables": newTables, "earlier_release": earlierRelease,
 			"lost_masks": lostMasks, "documents": documents, "transactions": transactions, "purged": purged,
+			"declarations": declarations,
 		} {
 			t.Run(name, func(t *testing.T) {
 				server.Run("CREATE DATABASE " + name + " CHARACTER SET utf8mb4")
@@ -131,13 +139,23 @@ var changes = []change{
 	{partitioned + "ALTER TABLE @ ADD PARTITION (PARTITION c VALUES LESS THAN (99))", ""},
 	{partitioned + "ALTER TABLE @ DROP PARTITION a", "@: partition was dropped"},
 	{partitioned + "ALTER TABLE @ TRUNCATE PARTITION a, b", "@: partition was truncated"},
-	{"CREATE TABLE @a LIKE @; " + partitioned + "ALTER TABLE @ EXCHANGE PARTITION a WITH TABLE @a", "@: exchanged, @a: exchanged"},
+	{"CREATE TABLE @a LIKE @; " + partitioned + "ALTER TABLE @ EXCHANGE PARTITION a WITH TABLE @a", "@: rows moved, @a: rows moved"},
 
 	{mixed + "UPDATE test.other JOIN @ USING (id) SET @.v = 'z'", "@: binlog_format"},
 	{mixed + "UPDATE test.other o, @ AS x SET v = 'z' WHERE o.id = x.id", "@: binlog_format"},
 	{mixed + "DELETE x FROM test.other LEFT JOIN (@ x) USING (id)", "@: binlog_format"},
 	{mixed + "INSERT IGNORE @ (id) VALUES (7)", "@: binlog_format"},
 	{mixed + "UPDATE @ JOIN test.other o USING (id) SET o.m = n, m = m + 1; REPLACE INTO test.other SELECT id, n FROM @", ""},
+}
+
+// mariadbChanges need MariaDB.
+var mariadbChanges = []change{
+	{"ALTER TABLE @ NOWAIT ADD COLUMN IF NOT EXISTS v int NOT NULL, DROP IF EXISTS z, CHANGE IF EXISTS y x int, ADD SYSTEM VERSIONING", ""},
+	{"CREATE OR REPLACE TABLE @ (id int PRIMARY KEY)", "@: replaced"},
+	{"SET STATEMENT lock_wait_timeout = 9 FOR ALTER IGNORE TABLE @ ADD UNIQUE (n)", "@: may have deleted rows"},
+	{partitioned + "ALTER TABLE @ CONVERT PARTITION a TO TABLE @a", "@: rows moved, @a: rows moved"},
+	{mixed + "CREATE TABLE @a SELECT 1 n", "@a: binlog_format"},
+	{"SELECT 9 INTO OUTFILE '@'; SET binlog_format = STATEMENT; LOAD DATA INFILE '@' INTO TABLE @ (id)", "@: binlog_format"},
 }
 
 const (
@@ -149,6 +167,10 @@ const (
 func statements(s scene) {
 	script := []string{"CREATE TABLE test.other (id int PRIMARY KEY, m int)", "INSERT INTO test.other VALUES (1, 0)"}
 	var later []string
+	changes := changes
+	if s.isMariaDB() {
+		changes = slices.Concat(changes, mariadbChanges)
+	}
 	for i, c := range changes {
 		name := fmt.Sprintf("t%02d", i)
 		script = append(script, "CREATE TABLE "+name+" (id int PRIMARY KEY, v varchar(9), n int)", "INSERT INTO "+name+" VALUES (1, 'a', 1), (2, 'b', 2)")
@@ -214,6 +236,53 @@ func lateRecords(s scene) {
 		for j, f := range r.ValueSchema.Fields[0].Schema.Fields {
 			if copied := want[i].Fields[0].Schema.Fields[j]; !reflect.DeepEqual(f, copied) {
 				s.Errorf("step %d, %s: got %+v, want %+v", i, f.Name, f.Schema, copied.Schema)
+			}
+		}
+	}
+}
+
+// declarations checks that generated tables get the same schemas from their statements as from the catalog.
+func declarations(s scene) {
+	database := tables.MySQL
+	if s.isMariaDB() {
+		database = tables.MariaDB
+	}
+	options := connect.Config{"bigint.unsigned.handling.mode": "precise"}
+	c := s.resume(nil, options)
+	s.drain(c)
+	c.Source.Close()
+	script := database.Session()
+	without := []tables.Trait{tables.PartialDate, tables.Unicode} // the catalog shows an emoji as "?"
+	generated := tables.Generate(tables.Options{Database: database, Seed: *seed, Count: *tableCount, Without: without})
+	for _, t := range generated {
+		script = append(script, t.Create[0], t.Rows[0])
+	}
+	s.run(script...)
+	schemas := func(c *connecttest.Capture) map[string][]connect.Field {
+		records, mismatches := s.drain(c)
+		if len(mismatches) > 0 {
+			s.Errorf("got the mismatches %q", mismatches)
+		}
+		byTable := map[string][]connect.Field{}
+		for _, r := range records {
+			byTable[r.Topic] = r.ValueSchema.Fields[0].Schema.Fields
+		}
+		return byTable
+	}
+	c = s.resume(c, options)
+	streamed := schemas(c)
+	c.Source.Close()
+	copied := schemas(s.resume(nil, options))
+	for _, t := range generated {
+		got, want := streamed[s.name+"."+s.name+"."+t.Name], copied[s.name+"."+s.name+"."+t.Name]
+		if len(got) != len(t.Columns) || len(want) != len(got) {
+			s.Fatalf("%s: got %d and %d columns", t.Create, len(got), len(want))
+		}
+		for i, column := range t.Columns {
+			// MariaDB's catalog invents a default for a compressed column, and MySQL's cuts one at a zero byte.
+			isInexact := strings.Contains(column.SQL, "COMPRESSED") || strings.HasSuffix(column.Family, "binary") && strings.Contains(column.Default, "00")
+			if !isInexact && !reflect.DeepEqual(got[i], want[i]) {
+				s.Errorf("%s DEFAULT %s: got %+v, want %+v", column.SQL, column.Default, got[i].Schema, want[i].Schema)
 			}
 		}
 	}

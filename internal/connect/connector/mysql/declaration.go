@@ -129,7 +129,8 @@ func (d *definition) setDefault(s tokens, mariadb bool) (isCarried bool) {
 		return false
 	}
 	value, isLiteral := readLiteral(s)
-	if !isLiteral || d.kind == "uuid" {
+	isExpression := mariadb && value.base == 16 && strings.HasSuffix(d.sqlType, "blob") // as the catalog shows it
+	if !isLiteral || isExpression || d.kind == "uuid" {
 		return false
 	}
 	d.ifUnset, d.hasDefault = d.normalize(value)

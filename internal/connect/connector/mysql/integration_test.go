@@ -313,6 +313,17 @@ func TestPurgedLog(t *testing.T) {
 	})
 }
 
+func TestIdleExpressionIsLogged(t *testing.T) {
+	d := connecttest.StartMariaDB(t)
+	d.Run("CREATE TABLE t (n int)")
+	url, log := connecttest.StartLogged(t, gregortest.Start(t).Addr(), mysql.Plugins()...)
+	follow(t, d, url, map[string]string{"table.include.list": "test.t,orders"})
+	waitForStream(t, d)
+	if !log.Has("matches no table.*expression=orders") || log.Has("expression=test.t") {
+		t.Error("the log does not name just the expression that matches nothing")
+	}
+}
+
 // TestUnsuitableDatabase checks the error for a database whose binary log lacks column names.
 func TestUnsuitableDatabase(t *testing.T) {
 	d := connecttest.StartMariaDB(t)

@@ -100,6 +100,9 @@ func (s *source) connect(ctx context.Context, position place) error {
 	if s.catalog, err = s.openCatalog(ctx); err != nil {
 		return err
 	}
+	if err := s.warnOfIdleIncludes(ctx); err != nil {
+		return err
+	}
 	mode := s.config["snapshot.mode"]
 	switch {
 	case position.file != "" && mode == "initial_only":
@@ -116,6 +119,21 @@ func (s *source) connect(ctx context.Context, position place) error {
 		return err
 	}
 	return s.follow(position)
+}
+
+func (s *source) warnOfIdleIncludes(ctx context.Context) error {
+	tables, err := s.catalog.tables(ctx, s.follows)
+	if err != nil {
+		return err
+	}
+	var names []string
+	for _, t := range tables {
+		names = append(names, t.String())
+	}
+	for _, expression := range s.filter.IdleIncludes(names) {
+		s.logger.Warn("an expression in table.include.list matches no table; use the form database.table", "expression", expression)
+	}
+	return nil
 }
 
 // copyAll starts a snapshot. afterGap is as for history.beginSnapshot.
