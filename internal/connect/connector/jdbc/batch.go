@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
 
 // batch contains changes of the same kind to one table.
@@ -216,7 +218,10 @@ func (s *sink) change(ctx context.Context, t table, r *row, missing []cell, crea
 		if err != nil {
 			return nil, fmt.Errorf("column %s in table %s: %w", c.name, t, err)
 		}
-		if !create && !c.schema.Optional && c.schema.Default == nil {
+		// A source of change records reports the values that existing rows lack, and a repair needs the column to send them.
+		isKey := slices.ContainsFunc(r.columns[:r.keys], func(k cell) bool { return k.name == c.name })
+		isRepairable := debezium.TableOf(r.record) != "" && !isKey
+		if !create && !c.schema.Optional && c.schema.Default == nil && !isRepairable {
 			return nil, fmt.Errorf("the table %s lacks the column %s, which cannot be added, because existing rows have no value for it; make the field optional, or give it a default", t, c.name)
 		}
 		part := s.db.quote(c.name) + " " + dataType

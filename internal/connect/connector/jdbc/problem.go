@@ -42,6 +42,24 @@ func violatesForeignKey(err error) bool {
 	return errors.As(err, &fromMySQL) && slices.Contains([]uint16{1216, 1217, 1451, 1452}, fromMySQL.Number)
 }
 
+// alterationHint returns what to do about a change record that the database has refused, if a change of the source's table can
+// explain that. It returns "" otherwise.
+func alterationHint(err error) string {
+	state, number := "", uint16(0)
+	if fromPostgres, ok := errors.AsType[*pgconn.PgError](err); ok {
+		state = fromPostgres.Code
+	} else if fromMySQL, ok := errors.AsType[*mysql.MySQLError](err); ok {
+		state, number = string(fromMySQL.SQLState[:]), fromMySQL.Number
+	}
+	switch {
+	case state == "23502" || number == 1048 || number == 1364:
+		return "; if the source has dropped or renamed the column, or allows null now, let it be null in this table too"
+	case strings.HasPrefix(state, "22") || number == 1265 || number == 1366:
+		return "; if the source has altered the column, change its type in this table too"
+	}
+	return ""
+}
+
 // postgresProblems classifies SQLSTATE codes, and classes of them. A code takes precedence over its class.
 var postgresProblems = map[string]problem{
 	"08":    temporary, // connections

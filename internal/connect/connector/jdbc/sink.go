@@ -175,6 +175,9 @@ func (s *sink) reject(ctx context.Context, r *connect.Record, index int, failed 
 				s.rejected[index] = fmt.Errorf("field %s: %w", c.name, failed)
 			}
 		}
+		if hint := alterationHint(failed); hint != "" && debezium.TableOf(r.Value) != "" {
+			s.rejected[index] = fmt.Errorf("%w%s", s.rejected[index], hint)
+		}
 		return
 	}
 	err := unsentError(failed.batch.unsent, fmt.Sprintf("the table %s has no row with this key", failed.batch.table))
@@ -301,6 +304,7 @@ type row struct {
 	columns []cell // primary key columns first
 	keys    int    // the number of primary key columns
 	deleted bool
+	record  any      // the value of the record
 	unsent  []string // the columns that hold the placeholder for an unchanged value
 }
 
@@ -329,7 +333,7 @@ func (s *sink) tableOf(r *connect.Record) string {
 
 // row returns the change that a record describes.
 func (s *sink) row(r *connect.Record) (*row, error) {
-	result := &row{table: s.tableOf(r)}
+	result := &row{table: s.tableOf(r), record: r.Value}
 	value := debezium.Unwrap(r.Value)
 	if value == nil {
 		if !s.deletes {
