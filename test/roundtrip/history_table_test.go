@@ -158,7 +158,11 @@ func (h *history) dropColumn() []string {
 	if len(h.columns) == 3 {
 		return nil
 	}
-	name := h.someColumn().name
+	dropped := *h.someColumn()
+	name := dropped.name
+	if dropped.constraints == "NOT NULL" {
+		h.made = max(h.made, repairable)
+	}
 	h.columns = slices.DeleteFunc(h.columns, func(c historyColumn) bool { return c.name == name })
 	h.retired = append(h.retired, name)
 	return h.alter("DROP COLUMN %s", name)

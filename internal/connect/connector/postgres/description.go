@@ -22,6 +22,7 @@ type description struct {
 	Key      []string          `json:"key,omitempty"`      // of the records
 	KeyIndex uint32            `json:"key_index,omitempty"`
 
+	Seen    int64    `json:"seen,omitempty"` // the oldest transaction that was running when the catalog said this
 	Flagged flagged  `json:"flagged,omitzero"`
 	Retired []string `json:"retired,omitempty"` // earlier names of columns, which copies may still have
 	Empty   bool     `json:"empty,omitempty"`   // the topic has no records
@@ -56,6 +57,7 @@ type attribute struct {
 	Filled  bool `json:"filled,omitempty"` // a pending column has a value in the rows that are older than it
 
 	definition definition
+	defaulted  stamp   // when it got its default
 	computed   bool    // a rewrite of the table may have given it values
 	missing    *string // its value in the rows that are older than it, if the catalog has that
 }
@@ -278,7 +280,7 @@ func (c *catalogState) ancestors(t *catalogTable) (names []string) {
 func (c *catalogState) newDescription(l listed) *description {
 	t := c.tables[l.id]
 	l.ancestors = c.ancestors(t)
-	d := &description{ID: l.id, listed: l}
+	d := &description{ID: l.id, listed: l, Seen: int64(uint32(number(numbers(c.snapshot)[0])))}
 	if !l.published {
 		return d
 	}
@@ -314,7 +316,8 @@ func (s *source) readColumns(ctx context.Context, c *catalogState) error {
 	}
 	rows, err := query(ctx, s.catalog.conn, fmt.Sprintf(`SELECT attrelid, attnum, attname, atttypid, atttypmod, a.xmin, attisdropped,
 		attnotnull, CASE WHEN NOT %s THEN pg_get_expr(adbin, 0) END, %[1]s, attidentity <> '', atthasmissing,
-		array_to_string(attmissingval, ''), labels FROM pg_attribute a LEFT JOIN pg_attrdef ON adrelid = attrelid AND adnum = attnum
+		array_to_string(attmissingval, ''), labels, f.xmin, f.cmin
+		FROM pg_attribute a LEFT JOIN pg_attrdef f ON adrelid = attrelid AND adnum = attnum
 		LEFT JOIN (SELECT enumtypid, string_agg(left(md5(enumlabel), 4), '' ORDER BY oid) AS labels FROM pg_enum GROUP BY 1) e
 		ON enumtypid = atttypid WHERE attnum > 0 AND (attrelid = ANY (%s) OR atthasmissing AND attrelid = ANY (%s))
 		ORDER BY attrelid <> ALL (%[2]s), attnum`, generated, oids(ids), oids(partitions)))
@@ -345,7 +348,7 @@ func (s *source) newAttribute(t *catalogTable, d *description, r []string) attri
 	a.Name, a.Type, a.Modifier, a.Labels = r[2], uint32(number(r[3])), int32(number(r[4])), r[13]
 	a.definition = definition{a.Name, a.Type, a.Modifier, r[7] == "t", r[8], r[9] == "t"}
 	a.Default, a.computed = crc32.ChecksumIEEE([]byte(r[8])), r[8] != "" || r[9] == "t" || r[10] == "t"
-	a.Unsent = a.definition.generated
+	a.defaulted, a.Unsent = stampOf(r[14:]), a.definition.generated
 	if len(t.publishedColumns) > 0 {
 		a.Unsent = !slices.Contains(t.publishedColumns, r[1])
 	}

@@ -247,15 +247,32 @@ func (d *drift) added(ctx context.Context, a attribute) (finding, error) {
 		return reusedName(a.Name), nil
 	}
 	if a.missing == nil && len(d.rewritten()) > 0 {
-		if a.computed {
-			return unsentDefault(a.Name), nil
-		}
-		return d.ifAny(ctx, d.now.listed, fromRewrite(d.rewritten(), []uint32{a.Xid}), unsentDefault(a.Name))
+		return d.addedToNewFiles(ctx, a)
 	}
 	if carried, err := d.source.carriesMissing(ctx, d.now, a); !carried && !d.old.Empty {
 		return unsentDefault(a.Name), err
 	}
 	return finding{}, nil
+}
+
+// addedToNewFiles judges a new column by the rows that are older than it, because a rewrite has moved their values from the
+// catalog into them.
+func (d *drift) addedToNewFiles(ctx context.Context, a attribute) (finding, error) {
+	differs := "value IS NOT NULL"
+	if a.computed {
+		text, isConstant := constantDefault(a.definition)
+		a.missing, differs = &text, "value IS DISTINCT FROM "+literal(text)
+		if carried, err := d.source.carriesMissing(ctx, d.now, a); !carried || !isConstant {
+			return unsentDefault(a.Name), err
+		}
+	}
+	isOlder := before(stamp{xid: d.old.Seen}, a.defaulted) + " OR " + fromRewrite(d.rewritten(), []uint32{a.Xid})
+	values := d.sample
+	values.column = a.Name
+	if found, err := values.any(ctx, d.now.listed, "("+isOlder+") AND "+differs); !found {
+		return finding{}, err
+	}
+	return unsentDefault(a.Name), nil
 }
 
 // carriesMissing reports whether the default in a column's schema is the value of the rows that are older than the column.

@@ -25,14 +25,19 @@ func isBusy(err error) bool {
 
 // sample tells harmless changes of a table from others, by the transactions that wrote its rows.
 type sample struct {
-	conn *pgconn.PgConn
-	wait bool // for locks, rather than return errBusy
+	conn   *pgconn.PgConn
+	wait   bool   // for locks, rather than return errBusy
+	column string // one that conditions can call "value", or ""
 }
 
 // any reports whether a row meets a condition on xmin and cmin. It reports true if the database refuses to tell.
 func (s sample) any(ctx context.Context, l listed, condition string) (bool, error) {
-	sql := fmt.Sprintf("SET LOCAL synchronize_seqscans = off; SELECT FROM (SELECT xmin, cmin FROM %s LIMIT %d) r WHERE %s LIMIT 1",
-		l.rows(), sampleRows, condition)
+	columns := "xmin, cmin"
+	if s.column != "" {
+		columns += ", " + identifier(s.column) + " AS value"
+	}
+	sql := fmt.Sprintf("SET LOCAL synchronize_seqscans = off; SELECT FROM (SELECT %s FROM %s LIMIT %d) r WHERE %s LIMIT 1",
+		columns, l.rows(), sampleRows, condition)
 	if !s.wait {
 		sql = briefLock + "; " + sql
 	}

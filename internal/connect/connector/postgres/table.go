@@ -270,18 +270,25 @@ var constant = sync.OnceValue(func() *regexp.Regexp {
 	return regexp.MustCompile(`^\(?(?:'((?:[^']|'')*)'|(-?[0-9.]+)|(true|false))\)?(?:::[\w .()",\[\]]+)?$`)
 })
 
+// constantDefault returns the text of a column's default, if that is a constant.
+func constantDefault(d definition) (text string, isConstant bool) {
+	parts := constant().FindStringSubmatch(d.ifUnset)
+	switch {
+	case parts == nil:
+		return "", false
+	case parts[3] != "":
+		return parts[3][:1], true
+	}
+	return strings.ReplaceAll(parts[1], "''", "'") + parts[2], true
+}
+
 // defaultOf returns a column's default if it is a constant. For any other expression, it returns a zero value if the
 // column is NOT NULL, as Debezium does, and nil otherwise.
 func defaultOf(d definition, t dataType) any {
-	parts := constant().FindStringSubmatch(d.ifUnset)
-	switch {
-	case d.ifUnset == "" || d.generated || strings.HasPrefix(d.ifUnset, "NULL"):
+	if d.ifUnset == "" || d.generated || strings.HasPrefix(d.ifUnset, "NULL") {
 		return nil
-	case parts != nil:
-		text := strings.ReplaceAll(parts[1], "''", "'") + parts[2] + parts[3]
-		if parts[3] != "" {
-			text = text[:1]
-		}
+	}
+	if text, isConstant := constantDefault(d); isConstant {
 		if value, err := t.decode(text); err == nil {
 			return value
 		}

@@ -199,7 +199,7 @@ func (w *watch) update(ctx context.Context, name string, now *description, wait 
 	if err := w.checkRenamedMasks(old, now); err != nil {
 		return err
 	}
-	d := &drift{source: w.source, old: old, now: now, sample: sample{w.source.catalog.conn, wait}, refiltered: w.refiltered}
+	d := &drift{source: w.source, old: old, now: now, sample: sample{conn: w.source.catalog.conn, wait: wait}, refiltered: w.refiltered}
 	f, err := d.find(ctx)
 	if err != nil {
 		return err
