@@ -4,6 +4,7 @@ package life
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -39,6 +40,8 @@ func (s *source) writeThroughEvent() {
 		return s.hasExactly(s.values(s.topic))
 	}
 	s.age = 0 // the connector sets the times of its records
+	// A batch must fit in a segment.
+	s.configs["max.message.bytes"] = s.configs["internal.segment.bytes"]
 	s.create()
 	s.start()
 	s.feed(before)
@@ -62,7 +65,32 @@ func (s *source) writeThroughEvent() {
 	s.expect(check)
 	s.feed(2)
 	s.expect(check)
+	if s.problems() != nil {
+		s.repair()
+	}
 	s.stop()
+}
+
+// repair follows the remedy for a table's problem. The topic must then have a value for exactly the table's keys.
+func (s *source) repair() {
+	s.Run("gregor connector verify %s --repair --yes --connect %s", s.topic, strings.TrimSuffix(s.address, "/connectors/"+s.topic))
+	want := map[string]string{}
+	for _, r := range s.fed {
+		want[r.key] = r.value
+	}
+	s.expect(func() error {
+		got := map[string]string{}
+		for line := range strings.FieldsSeq(s.Run(`gregor consume %s -e -f '%%k=%%v\n' 2>/dev/null`, s.topic)) {
+			key, value, _ := strings.Cut(line, "=")
+			if got[key] = value; value == "" {
+				delete(got, key)
+			}
+		}
+		if problems := s.problems(); problems != nil || !maps.Equal(got, want) {
+			return fmt.Errorf("after the repair, the topic has %v, want %v; the problems are %q", got, want, problems)
+		}
+		return nil
+	})
 }
 
 func (s *source) feed(n int) {
