@@ -130,7 +130,8 @@ func (r *signalRun) refusals() {
 	r.insert(with(`"type": "blocking"`), with(`"surrogate-key": "n"`), with(`"additional-conditions": [{"filter": "n > 1"}]`),
 		with(`"filter": "n > 1"`), executing(`"b", "(", "\"@\".\"b\""`), executing(""), "execute-snapshot {", "execute")
 	r.expect("b failed blocking", "b failed surrogate-key", "b failed additional-conditions", `(none) failed unknown field "filter"`,
-		"b failed no table", "( failed regexp", "b done 3", "(none) failed data-collections", "(none) failed invalid", "(none) failed unknown type")
+		"b failed no table", "( failed regexp", "b done 3",
+		"(none) failed data-collections", "(none) failed invalid", "(none) failed unknown type")
 }
 
 func (r *signalRun) pauses() {

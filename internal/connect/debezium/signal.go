@@ -16,7 +16,7 @@ func signalOptions(container string) []connect.Option {
 		{Name: "signal.enabled.channels", Default: "source", Check: checkChannels, Importance: "LOW", Group: group,
 			Doc: "Where signals come from: a table (source), a topic (kafka), or both."},
 		{Name: "signal.data.collection", Importance: "LOW", Group: group,
-			Doc: "The table whose new rows are signals, in the form " + container + ".table. The connector follows it, whatever the filters say."},
+			Doc: "The table whose new rows are signals, in the form " + container + ".table. The filters cannot exclude it."},
 		{Name: "signal.kafka.topic", Importance: "LOW", Group: group,
 			Doc: "The topic with signals, in the worker's cluster. By default, it is topic.prefix followed by -signal."},
 		{Name: "signal.kafka.groupId", Default: "kafka-signal", Importance: "LOW", Group: group,

@@ -167,14 +167,16 @@ func (a *action) add(s signal, requests ...incremental.Snapshot) {
 	}
 	removals, fits := a.queue.MakeRoom(a.snapshots, len(requests))
 	if !fits {
-		n := a.failed(s, requests[0].Table, fmt.Errorf("the queue has no room for %d snapshots; ask for fewer tables at a time", len(requests)))
+		full := fmt.Errorf("the queue has no room for %d snapshots; ask for fewer tables at a time", len(requests))
+		n := a.failed(s, requests[0].Table, full)
 		n.ID = overflowID
 		a.records = append(a.records, n.Record())
 		return
 	}
 	a.records = append(a.records, removals...)
 	for _, removal := range removals {
-		a.snapshots = slices.DeleteFunc(a.snapshots, func(n incremental.Snapshot) bool { return removal.Source[incremental.PartitionField] == n.ID })
+		id := removal.Source[incremental.PartitionField]
+		a.snapshots = slices.DeleteFunc(a.snapshots, func(n incremental.Snapshot) bool { return n.ID == id })
 	}
 	for _, n := range requests {
 		n.ID = fmt.Sprintf("%s-%07d", a.id, len(a.records))

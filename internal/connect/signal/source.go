@@ -56,7 +56,8 @@ type Source struct {
 
 // New returns the source for a configuration, or nil if that enables no signals. It is ready after Wrap.
 func New(ctx context.Context, db debezium.Database, config connect.Config, queue Queue) *Source {
-	s := &Source{db: db, config: config, queue: queue, table: debezium.SignalTable(config), logger: cmp.Or(host.Of(ctx).Logger, slog.Default())}
+	s := &Source{db: db, config: config, queue: queue, table: debezium.SignalTable(config)}
+	s.logger = cmp.Or(host.Of(ctx).Logger, slog.Default())
 	if topic := debezium.SignalTopic(config); topic != "" {
 		s.topic = startTopicReader(ctx, topic, config, queue.Position(topicPartition(topic)), s.logger)
 	} else if config["signal.kafka.topic"] != "" {

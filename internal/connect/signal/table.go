@@ -49,7 +49,8 @@ func (s *Source) insertedRow(r *connect.SourceRecord) *connect.Struct {
 	if len(inside)+1+len(table) != len(s.table) || !s.isSignalTable(inside+"."+table) {
 		return nil
 	}
-	if slices.ContainsFunc(r.Headers, func(h connect.Header) bool { return h.Name == "__debezium.oldkey" }) { // an update of the id
+	marksUpdate := func(h connect.Header) bool { return h.Name == "__debezium.oldkey" } // a new id makes it look like an insert
+	if slices.ContainsFunc(r.Headers, marksUpdate) {
 		return nil
 	}
 	row, _ := change.Get("after").(*connect.Struct)

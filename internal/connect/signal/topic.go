@@ -195,7 +195,8 @@ func (r *topicReader) seek(ctx context.Context, client *kgo.Client, shape topicS
 			offset = max(start.Offset, committed.At)
 		}
 		if offset < start.Offset {
-			lost = []signal{{invalid: fmt.Errorf("records of %s were deleted before the connector read them; send its signals again", r.topic)}}
+			gap := fmt.Errorf("records of %s were deleted before the connector read them; send its signals again", r.topic)
+			lost = []signal{{invalid: gap}}
 		}
 		next.Offsets[partition] = min(max(offset, start.Offset), end.Offset)
 		from[partition] = kgo.NewOffset().At(next.Offsets[partition])

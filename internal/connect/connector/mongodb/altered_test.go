@@ -22,7 +22,8 @@ func TestCopySurvivesChange(t *testing.T) {
 	url, _ := workertest.Start(t, broker.Addr(), mongodb.Plugins("1")...)
 	follow := func(address string) {
 		connecttest.Create(t, url, "in", map[string]string{
-			"connector.class": "MongoSourceConnector", "connection.uri": strings.Replace(server.URI(), "127.0.0.1", address, 1), "database": "shop",
+			"connector.class": "MongoSourceConnector", "connection.uri": strings.Replace(server.URI(), "127.0.0.1", address, 1),
+			"database":   "shop",
 			"collection": "orders", "startup.mode": "timestamp", "poll.await.time.ms": "100",
 		})
 	}
@@ -45,7 +46,8 @@ func TestCopySurvivesChange(t *testing.T) {
 	}
 	follow("127.0.0.1")
 	connecttest.Create(t, url, "out", map[string]string{
-		"connector.class": "MongoSinkConnector", "connection.uri": server.URI(), "database": "shop", "collection": "copy", "topics": "shop.orders",
+		"connector.class": "MongoSinkConnector", "connection.uri": server.URI(),
+		"database": "shop", "collection": "copy", "topics": "shop.orders",
 		"change.data.capture.handler": "com.mongodb.kafka.connect.sink.cdc.mongodb.ChangeStreamHandler",
 	})
 	connecttest.Eventually(t, func() bool { return len(offsets()) == 1 }, "the source stores no position")
@@ -74,7 +76,8 @@ func TestCopySurvivesChange(t *testing.T) {
 		}
 		const root = `"$$ROOT"`
 		for i, change := range []string{
-			set(root, "a.b", "2"), set(root, "a.b", `"$$REMOVE"`), set(root, "a.c", `{"$literal": "$text"}`), set(root, "$x", "2"),
+			set(root, "a.b", "2"), set(root, "a.b", `"$$REMOVE"`), set(root, "a.c", `{"$literal": "$text"}`),
+			set(root, "$x", "2"),
 			set(set(root, "a.b", "3"), "a", set(`"$a"`, "0", "4")), set(root, "a", set(`"$a"`, "b", "5")),
 			set(root, "l", `[`+set(`{"$first": "$l"}`, "c.d", "6")+`, 7, 8]`),
 		} {
@@ -95,7 +98,7 @@ func TestCopySurvivesChange(t *testing.T) {
 			t.Fatal(err)
 		}
 		insert(t, server, "orders", 999, 1000)
-		connecttest.Eventually(t, func() bool { return count(server, "copy", bson.D{{Key: "_id", Value: 999}}) == 1 }, "the sink has stopped")
+		connecttest.Eventually(t, func() bool { return count(server, "copy", bson.D{{Key: "_id", Value: 999}}) == 1 }, "the sink stops")
 		for id := 100; id < 107; id++ {
 			read := func(collection string) string {
 				document, _ := server.Database("shop").Collection(collection).FindOne(t.Context(), bson.D{{Key: "_id", Value: id}}).Raw()

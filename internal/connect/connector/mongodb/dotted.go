@@ -71,7 +71,7 @@ func updateByPipeline(filter, description bson.D) (mongo.WriteModel, error) {
 		return nil, nil
 	}
 	if slices.Sort(names); len(slices.Compact(names)) < len(changes) {
-		return nil, errors.New("the event changes two fields that have the same path; set change.stream.full.document=updateLookup in the source")
+		return nil, errors.New("two changed fields have the same path; set change.stream.full.document=updateLookup in the source")
 	}
 	var pipeline bson.A
 	for _, c := range changes {

@@ -32,7 +32,7 @@ func (s *source) findPosition(ctx context.Context, positions func(map[string]any
 	}
 	logger := cmp.Or(host.Of(ctx).Logger, slog.Default())
 	if last["set"] != current["set"] {
-		logger.Warn("starting without a position, because connection.uri names another replica set", "before", last["set"], "now", current["set"])
+		logger.Warn("starting anew, because connection.uri names another replica set", "before", last["set"], "now", current["set"])
 		return nil
 	}
 	if position = positions(old); position != nil {

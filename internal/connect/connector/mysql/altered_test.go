@@ -111,7 +111,8 @@ var changes = []change{
 	{"CREATE TABLE @a SELECT * FROM @; CREATE TABLE @b LIKE @; INSERT INTO @b SELECT * FROM @", ""},
 
 	{"ALTER TABLE @ RENAME COLUMN v TO w", "@: v was renamed to w"},
-	{"SET sql_mode = ANSI_QUOTES; /* x */ ALTER TABLE statements.\"@\" -- y\n /*!50000 CHANGE \"v\" `w``ü` varchar(9) */", "@: v was renamed to w`ü"},
+	{"SET sql_mode = ANSI_QUOTES; /* x */ ALTER TABLE statements.\"@\" -- y\n /*!50000 CHANGE \"v\" `w``ü` varchar(9) */",
+		"@: v was renamed to w`ü"},
 	{"ALTER TABLE @ MODIFY n tinyint", "@: n was redefined"},
 	{"ALTER TABLE @ MODIFY n int NOT NULL", "@: n was redefined"},
 	{"ALTER TABLE @ MODIFY v varchar(1)", "@: v was redefined"},
@@ -133,7 +134,8 @@ var changes = []change{
 	{"TRUNCATE TABLE @", "@: truncated"},
 	{"DROP TABLE IF EXISTS @a, @", "@: dropped"},
 	{"CREATE DATABASE statements_@; CREATE TABLE statements_@.@ SELECT 1 n; DROP DATABASE statements_@", "statements_@.@: database was dropped"},
-	{"CREATE TABLE test.@ LIKE @; INSERT INTO test.@ (id) VALUES (9); RENAME TABLE @ TO test.@a, test.@ TO @", "@: test.@ was renamed"},
+	{"CREATE TABLE test.@ LIKE @; INSERT INTO test.@ (id) VALUES (9); RENAME TABLE @ TO test.@a, test.@ TO @",
+		"@: test.@ was renamed"},
 	{"CREATE TABLE @a LIKE @; RENAME TABLE @ TO @b, @a TO @, @b TO @a", "@a: statements.@ was renamed, @: statements.@a was renamed"},
 	{"ALTER TABLE @ RENAME TO test.@", "@: renamed to test.@"},
 	{partitioned + "ALTER TABLE @ ADD PARTITION (PARTITION c VALUES LESS THAN (99))", ""},
@@ -173,7 +175,8 @@ func statements(s scene) {
 	}
 	for i, c := range changes {
 		name := fmt.Sprintf("t%02d", i)
-		script = append(script, "CREATE TABLE "+name+" (id int PRIMARY KEY, v varchar(9), n int)", "INSERT INTO "+name+" VALUES (1, 'a', 1), (2, 'b', 2)")
+		script = append(script, "CREATE TABLE "+name+" (id int PRIMARY KEY, v varchar(9), n int)",
+			"INSERT INTO "+name+" VALUES (1, 'a', 1), (2, 'b', 2)")
 		later = append(later, strings.ReplaceAll(c.statements, "@", name), "SET sql_mode = '', binlog_format = ROW")
 	}
 	s.run(script...)
@@ -209,9 +212,11 @@ func statements(s scene) {
 // that the source reads it.
 func lateRecords(s scene) {
 	steps := []string{
-		`CREATE TABLE t (id int PRIMARY KEY DEFAULT 0, a varchar(9) NOT NULL DEFAULT 'it''s\n', b decimal(6,2) DEFAULT -1.5, c bool DEFAULT TRUE,
+		`CREATE TABLE t (id int PRIMARY KEY DEFAULT 0, a varchar(9) NOT NULL DEFAULT 'it''s\n', b decimal(6,2) DEFAULT -1.5,
+			c bool DEFAULT TRUE,
 			d enum('x','ü') DEFAULT 'ü', e datetime(3) DEFAULT '2026-1-2 3:04:05.6', f bit(3) DEFAULT b'101', g float(7,3) DEFAULT 1.25,
-			h timestamp NOT NULL DEFAULT CURRENT_TIMESTAMP ON UPDATE CURRENT_TIMESTAMP, i point, j char(3) DEFAULT "a ", k date DEFAULT '2026-03-04',
+			h timestamp NOT NULL DEFAULT CURRENT_TIMESTAMP ON UPDATE CURRENT_TIMESTAMP, i point,
+			j char(3) DEFAULT "a ", k date DEFAULT '2026-03-04',
 			l integer unsigned DEFAULT '7', m double precision DEFAULT 1e-3, n time DEFAULT '01:02:03', o varbinary(3) DEFAULT 'ab', p json,
 			q set('a','b') DEFAULT 'b', r int DEFAULT (1 + 1), s year DEFAULT 2026, KEY (a))`,
 		"ALTER TABLE t ADD w int NOT NULL DEFAULT 0",
@@ -280,7 +285,8 @@ func declarations(s scene) {
 		}
 		for i, column := range t.Columns {
 			// MariaDB's catalog invents a default for a compressed column, and MySQL's cuts one at a zero byte.
-			isInexact := strings.Contains(column.SQL, "COMPRESSED") || strings.HasSuffix(column.Family, "binary") && strings.Contains(column.Default, "00")
+			isCut := strings.HasSuffix(column.Family, "binary") && strings.Contains(column.Default, "00")
+			isInexact := isCut || strings.Contains(column.SQL, "COMPRESSED")
 			if !isInexact && !reflect.DeepEqual(got[i], want[i]) {
 				s.Errorf("%s DEFAULT %s: got %+v, want %+v", column.SQL, column.Default, got[i].Schema, want[i].Schema)
 			}
@@ -316,6 +322,14 @@ func earlierRelease(s scene) {
 	s.expectMismatches(c, "b: the column n was renamed to m", "c: the table was dropped")
 	s.run("ALTER TABLE a MODIFY w bigint")
 	s.expectMismatches(c)
+	for _, value := range c.Position { // as after a failover to a server whose files have lower numbers
+		descriptions, _ := value.(map[string]any)
+		for table, text := range descriptions {
+			descriptions[table] = strings.Replace(text.(string), `"File":`, `"File":999`, 1)
+		}
+	}
+	s.run("ALTER TABLE a MODIFY n bigint")
+	s.expectMismatches(s.resume(c, nil))
 }
 
 func lostMasks(s scene) {
@@ -354,7 +368,7 @@ func documents(s scene) {
 		`'[null, true, false, -1, 32768, 65536, -2147483649, 9223372036854775808, {}, [], ""]'`, `'null'`, `'1.0'`,
 		`JSON_ARRAY('<ü🙂>&', '"\\/', CONCAT(CHAR(1, 8, 9, 10, 12, 13, 31, 127 USING utf8mb4), _utf8mb4 X'e280a8'))`,
 		`JSON_OBJECT('k"\n', REPEAT('x', 70000), 'n', 70000, 'm', -5, 'l', JSON_ARRAY(TRUE, 4294967295))`,
-		`JSON_ARRAY(10.50, -0.001, 0.0, 1234567890123456789012.0123456789012, CAST(5 AS DECIMAL(20,0)), CAST(-1000000000 AS DECIMAL(18,9)))`,
+		`JSON_ARRAY(10.50, -0.001, 0.0, 12345678901234567890.01234567890, CAST(5 AS DECIMAL(20,0)), CAST(-1000000000 AS DECIMAL(18,9)))`,
 		`JSON_ARRAY(DATE '2026-03-04', TIME '-838:59:58.5', TIME '00:00:00', TIMESTAMP '2026-12-31 23:59:59.000001')`,
 	}
 	if !s.isMariaDB() { // which stores text
@@ -402,7 +416,8 @@ func transactions(s scene) {
 			case value == nil:
 			case r.Topic != "transactions.transaction":
 				block := value.Get("transaction").(*connect.Struct)
-				got = append(got, fmt.Sprint(r.Topic[len(r.Topic)-1:], " ", block.Get("total_order"), " ", block.Get("data_collection_order")))
+				table := strings.TrimPrefix(r.Topic, "transactions.transactions.")
+				got = append(got, fmt.Sprint(table, " ", block.Get("total_order"), " ", block.Get("data_collection_order")))
 				if gtid := value.Get("source").(*connect.Struct).Get("gtid"); block.Get("id") != id || gtid != id {
 					s.Errorf("a change of %v has the ids %v and %v", id, block.Get("id"), gtid)
 				}

@@ -25,7 +25,8 @@ type declaration struct {
 var typeAliases = map[string]string{
 	"bool": "tinyint", "boolean": "tinyint", "int1": "tinyint", "int2": "smallint", "int3": "mediumint", "middleint": "mediumint",
 	"integer": "int", "int4": "int", "int8": "bigint", "serial": "bigint", "dec": "decimal", "numeric": "decimal", "fixed": "decimal",
-	"real": "double", "float4": "float", "float8": "double", "character": "char", "nchar": "char", "nvarchar": "varchar", "long": "mediumtext",
+	"real": "double", "float4": "float", "float8": "double", "character": "char", "nchar": "char", "nvarchar": "varchar",
+	"long": "mediumtext",
 }
 
 // declare reads the declaration of a column, from its name on.
@@ -265,7 +266,8 @@ func keepsValues(old definition, d declaration, strict bool) bool {
 	case "enum":
 		return !slices.ContainsFunc(old.labels, func(label string) bool { return !slices.Contains(d.labels, label) })
 	case "set": // a value lists its labels in the order of the declaration
-		return slices.Equal(old.labels, slices.DeleteFunc(slices.Clone(d.labels), func(l string) bool { return !slices.Contains(old.labels, l) }))
+		isNew := func(label string) bool { return !slices.Contains(old.labels, label) }
+		return slices.Equal(old.labels, slices.DeleteFunc(slices.Clone(d.labels), isNew))
 	case "text", "blob":
 		trimsSpaces := d.sqlType == "char" && old.sqlType != "char"
 		holds := func(c definition) int64 { return cmp.Or(capacities[c.sqlType], int64(c.length)) }

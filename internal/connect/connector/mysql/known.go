@@ -84,8 +84,9 @@ type storedColumn struct {
 
 func (d definition) MarshalJSON() ([]byte, error) {
 	c := storedColumn{
-		Name: d.name, Kind: d.kind, SQLType: d.sqlType, Unsigned: d.unsigned, Size: d.size, Scale: d.scale, Digits: d.digits, Length: d.length,
-		Labels: d.labels, Optional: d.optional, Unread: d.defaultUnread, Unsent: d.defaultUnsent, Counter: d.counter, EndsPeriod: d.endsPeriod,
+		Name: d.name, Kind: d.kind, SQLType: d.sqlType, Unsigned: d.unsigned, Size: d.size, Scale: d.scale,
+		Digits: d.digits, Length: d.length, Labels: d.labels, Optional: d.optional,
+		Unread: d.defaultUnread, Unsent: d.defaultUnsent, Counter: d.counter, EndsPeriod: d.endsPeriod,
 	}
 	if d.hasDefault {
 		c.Default = new([]byte(d.ifUnset))
@@ -97,8 +98,9 @@ func (d *definition) UnmarshalJSON(text []byte) error {
 	var c storedColumn
 	err := json.Unmarshal(text, &c)
 	*d = definition{
-		name: c.Name, kind: c.Kind, sqlType: c.SQLType, unsigned: c.Unsigned, size: c.Size, scale: c.Scale, digits: c.Digits, length: c.Length,
-		labels: c.Labels, optional: c.Optional, defaultUnread: c.Unread, defaultUnsent: c.Unsent, counter: c.Counter, endsPeriod: c.EndsPeriod,
+		name: c.Name, kind: c.Kind, sqlType: c.SQLType, unsigned: c.Unsigned, size: c.Size, scale: c.Scale,
+		digits: c.Digits, length: c.Length, labels: c.Labels, optional: c.Optional,
+		defaultUnread: c.Unread, defaultUnsent: c.Unsent, counter: c.Counter, endsPeriod: c.EndsPeriod,
 	}
 	if c.Default != nil {
 		d.ifUnset, d.hasDefault = string(*c.Default), true
@@ -216,8 +218,11 @@ func (h *history) resume(ctx context.Context) (err error) {
 		t, _ := h.Get(key)
 		if !h.source.follows(t.Database, strings.TrimPrefix(key, t.Database+".")) {
 			t.Unfollowed = true
-			h.Set(key, t)
 		}
+		if h.startedAt.Before(t.ReadAt) { // it is a place in the log of another server
+			t.ReadAt = debezium.Mark{}
+		}
+		h.Set(key, t)
 	}
 	names, err := h.source.catalog.tables(ctx, h.source.follows)
 	if err != nil {
@@ -267,7 +272,8 @@ func (h *history) reach(ctx context.Context, mark debezium.Mark) error {
 	if len(h.strangers) == 0 || mark.Before(h.startedAt) {
 		return nil
 	}
-	for _, name := range slices.SortedFunc(maps.Keys(h.strangers), func(a, b tableName) int { return strings.Compare(a.String(), b.String()) }) {
+	byName := func(a, b tableName) int { return strings.Compare(a.String(), b.String()) }
+	for _, name := range slices.SortedFunc(maps.Keys(h.strangers), byName) {
 		if _, err := h.find(ctx, name, eventAt(h.startedAt)); err != nil {
 			return err
 		}
@@ -321,7 +327,8 @@ func (h *history) beginSnapshot(ctx context.Context, at place, afterGap bool) er
 	isExact := afterGap && !h.IsNew // unlike a look at the topics, the descriptions also cover dropped tables and renamed topics
 	for _, name := range h.Tables() {
 		if t, _ := h.Get(name); isExact && t.Filled && !t.Unfollowed {
-			h.report(host.Mismatch{Table: name, Reason: "the binary log was purged, and the new snapshot does not remove deleted rows", Event: event})
+			const reason = "the binary log was purged, and the new snapshot does not remove deleted rows"
+			h.report(host.Mismatch{Table: name, Reason: reason, Event: event})
 		}
 	}
 	if err := h.readAll(ctx); err != nil || isExact {

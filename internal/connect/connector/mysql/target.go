@@ -51,7 +51,8 @@ func (q *statement) references(s tokens) (all []reference) {
 			}
 			r.alias = r.name
 			s.take("AS")
-			continues := s.peek().is("JOIN", "STRAIGHT_JOIN", "INNER", "CROSS", "LEFT", "RIGHT", "NATURAL", "ON", "USING", "USE", "IGNORE", "FORCE")
+			continues := s.peek().is("JOIN", "STRAIGHT_JOIN", "INNER", "CROSS", "LEFT", "RIGHT", "NATURAL",
+				"ON", "USING", "USE", "IGNORE", "FORCE")
 			if s.peek().isName() && !continues {
 				r.alias = s.next().text
 			}
