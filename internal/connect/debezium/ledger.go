@@ -17,6 +17,10 @@ const (
 	ledgerParts = 32
 	// ledgerField is the field of these partitions that has their number.
 	ledgerField = host.PrivateField + "tables"
+	// pieceBytes is the size at which a part continues in a further partition, so that each fits into a record.
+	pieceBytes = 256 << 10
+	// piecesField is the field of a part's first piece that has the number of further ones. No table has such a name.
+	piecesField = "further pieces"
 )
 
 // Ledger has a description of each table that a source follows, which lets a task notice what has changed, even while no
@@ -40,17 +44,26 @@ func OpenLedger[T any](config connect.Config, positions func(source map[string]a
 func OpenOtherLedger[T any](kind string, config connect.Config, positions func(source map[string]any) map[string]any) *Ledger[T] {
 	l := &Ledger[T]{IsNew: true, prefix: config["topic.prefix"], kind: kind}
 	for i := range l.parts {
-		stored := positions(l.source(i))
+		stored := positions(l.source(i, 0))
 		l.IsNew = l.IsNew && stored == nil
 		l.parts[i] = map[string]any{}
 		maps.Copy(l.parts[i], stored)
+		further, _ := stored[piecesField].(int64)
+		for piece := range int(further) {
+			maps.Copy(l.parts[i], positions(l.source(i, piece+1)))
+		}
+		delete(l.parts[i], piecesField)
 	}
 	l.changed[0] = l.IsNew // a ledger without tables must be stored too
 	return l
 }
 
-func (l *Ledger[T]) source(part int) map[string]any {
-	return map[string]any{"server": l.prefix, ledgerField: l.kind + fmt.Sprint(part)}
+func (l *Ledger[T]) source(part, piece int) map[string]any {
+	name := l.kind + fmt.Sprint(part)
+	if piece > 0 {
+		name += fmt.Sprint(".", piece)
+	}
+	return map[string]any{"server": l.prefix, ledgerField: name}
 }
 
 func partOf(table string) uint32 { return crc32.ChecksumIEEE([]byte(table)) % ledgerParts }
@@ -97,10 +110,30 @@ func (l *Ledger[T]) Changed() bool { return slices.Contains(l.changed[:], true) 
 // The source reports the mismatches that it has concluded from the earlier descriptions before it returns that batch.
 func (l *Ledger[T]) Records() (records []connect.SourceRecord) {
 	for i, part := range l.parts {
-		if l.changed[i] {
-			records = append(records, connect.SourceRecord{Source: l.source(i), Position: maps.Clone(part)})
+		if !l.changed[i] {
+			continue
+		}
+		for number, piece := range split(part) {
+			records = append(records, connect.SourceRecord{Source: l.source(i, number), Position: piece})
 		}
 	}
 	clear(l.changed[:])
 	return records
+}
+
+// split returns copies of a part's pieces.
+func split(part map[string]any) []map[string]any {
+	pieces, size := []map[string]any{{}}, 0
+	for _, table := range slices.Sorted(maps.Keys(part)) {
+		if size >= pieceBytes {
+			pieces, size = append(pieces, map[string]any{}), 0
+		}
+		text, _ := part[table].(string)
+		pieces[len(pieces)-1][table] = text
+		size += len(table) + len(text)
+	}
+	if len(pieces) > 1 {
+		pieces[0][piecesField] = int64(len(pieces) - 1)
+	}
+	return pieces
 }

@@ -58,7 +58,7 @@ func ReportOldTopics(ctx context.Context, tables []*Table, event string) error {
 }
 
 // filledTopics returns the topics that have committed records. Offsets do not tell, because an interrupted snapshot leaves
-// an aborted transaction. A topic that the connector may not read counts as empty.
+// an aborted transaction. A topic that the connector may not read counts as empty, and one that takes too long as filled.
 func filledTopics(ctx context.Context, h host.Host, topics []string) (map[string]bool, error) {
 	client, err := h.Client(kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(), kgo.FetchMaxWait(100*time.Millisecond))
 	if err != nil {
@@ -77,6 +77,12 @@ func filledTopics(ctx context.Context, h host.Host, topics []string) (map[string
 	filled := map[string]bool{}
 	for len(unread) > 0 {
 		fetches := client.PollFetches(ctx)
+		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			for topic := range unread {
+				filled[topic] = true
+			}
+			break
+		}
 		for _, failed := range fetches.Errors() {
 			if !errors.Is(failed.Err, kerr.TopicAuthorizationFailed) {
 				return nil, failed.Err

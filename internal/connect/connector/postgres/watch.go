@@ -117,6 +117,9 @@ func (w *watch) read(ctx context.Context) (*catalogState, error) {
 		return nil, err
 	}
 	c, err := w.source.describe(ctx)
+	if refused, ok := errors.AsType[*pgconn.PgError](err); ok && refused.Code == "XX000" { // a default's type was dropped meanwhile
+		return nil, &connect.RetryError{Err: err}
+	}
 	if err != nil {
 		return nil, fmt.Errorf("read the definitions of the tables: %w", err)
 	}
