@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -20,6 +21,18 @@ import (
 
 // topicCheckTimeout limits how long ReportOldTopics reads.
 const topicCheckTimeout = 2 * time.Minute
+
+// ExemptSignals returns a context whose host ignores mismatches of the signal table, which has no copies.
+func ExemptSignals(ctx context.Context, config connect.Config) context.Context {
+	inner, signals := host.Of(ctx), SignalTable(config)
+	outer := inner
+	outer.OnMismatch = func(m host.Mismatch) {
+		if !strings.EqualFold(m.Table, signals) {
+			inner.ReportMismatch(m)
+		}
+	}
+	return host.With(ctx, outer)
+}
 
 // NewlyFollowed returns the mismatch for a table that is not in the Ledger, and has rows that the log will not bring.
 func NewlyFollowed(table, event string) host.Mismatch {

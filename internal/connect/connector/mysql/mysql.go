@@ -73,6 +73,7 @@ type source struct {
 }
 
 func newSource(ctx context.Context, connector string, config connect.Config, positions func(map[string]any) map[string]any) (connect.Source, error) {
+	ctx = debezium.ExemptSignals(ctx, config)
 	s := &source{config: config, changes: debezium.NewChanges(config, connector, originFields...), batch: debezium.NewBatch(config)}
 	s.logger = cmp.Or(host.Of(ctx).Logger, slog.Default())
 	s.connector, s.changes.Placeholder = connector, ""

@@ -33,7 +33,7 @@ func TestCapture(t *testing.T) {
 		"transaction_metadata": transactionMetadata, "deferrable_key": deferrableKey, "joining_table": joiningTable,
 		"changes_while_stopped": changesWhileStopped, "changes_while_running": changesWhileRunning, "newly_followed": newlyFollowed,
 		"left_out": leftOutOfPublication, "late_default": lateDefault, "renamed_mask_pattern": renamedMaskPattern, "old_server": failoverOnOldServer,
-		"renamed_masked_table": renamedMaskedTable,
+		"renamed_masked_table": renamedMaskedTable, "large_deferred_update": largeDeferredUpdate,
 	} {
 		t.Run(name, func(t *testing.T) {
 			encoding := map[string]string{"latin1": "LATIN1", "sql_ascii": "SQL_ASCII"}[name]

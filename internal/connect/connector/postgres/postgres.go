@@ -91,6 +91,7 @@ type source struct {
 }
 
 func newSource(ctx context.Context, config connect.Config, positions func(map[string]any) map[string]any) (connect.Source, error) {
+	ctx = debezium.ExemptSignals(ctx, config)
 	s := &source{
 		config: config, database: config["database.dbname"], changes: debezium.NewChanges(config, "postgresql", originFields...),
 		batch: debezium.NewBatch(config), snapshotOnly: config["snapshot.mode"] == "initial_only", logger: cmp.Or(host.Of(ctx).Logger, slog.Default()),

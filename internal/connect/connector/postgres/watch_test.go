@@ -266,6 +266,15 @@ func deferrableKey(s scene) {
 	}
 }
 
+// largeDeferredUpdate writes more to a table with a deferrable key than the source remembers.
+func largeDeferredUpdate(s scene) {
+	s.run("CREATE TABLE t (id int PRIMARY KEY DEFERRABLE, v text)", "ALTER TABLE t REPLICA IDENTITY FULL", "INSERT INTO t VALUES (1, 'a'), (2, 'b')")
+	c := s.start(connect.Config{"tombstones.on.delete": "false", "column.truncate.to.1.chars": "public.t.v"})
+	s.run("BEGIN", "INSERT INTO t VALUES (9, repeat('x', 33 << 20))", "UPDATE t SET id = id + 1 WHERE id < 9", "COMMIT")
+	c.Expect("t r …", "t r …", "t c {id=9} …", "t d {id=1} null", "t c {id=2} {id=2 v=a}",
+		"t d {id=2} null", "t c {id=3} {id=3 v=b}", "t c {id=2} {id=2 v=a}")
+}
+
 func TestNewSnapshotOverOldTopicIsReported(t *testing.T) {
 	d := startDatabase(t)
 	d.Run("CREATE TABLE t (n int PRIMARY KEY);\nINSERT INTO t VALUES (0), (1);\nCREATE TABLE u (n int PRIMARY KEY)")
