@@ -241,7 +241,8 @@ func (h *history) swap() []string {
 	}
 	h.constraint = fresh + "_pkey"
 	return []string{
-		"CREATE TABLE " + fresh + " (LIKE " + h.name + " INCLUDING ALL)", fill, "DROP TABLE " + h.name, "ALTER TABLE " + fresh + " RENAME TO " + h.name,
+		"CREATE TABLE " + fresh + " (LIKE " + h.name + " INCLUDING ALL)", fill,
+		"DROP TABLE " + h.name, "ALTER TABLE " + fresh + " RENAME TO " + h.name,
 	}
 }
 

@@ -84,7 +84,8 @@ func startEra(t *testing.T, s server, number, count int) *era {
 	g := &group{server: s, name: fmt.Sprint("era", number), zone: "UTC", converter: converters[(number+number/2)%2]}
 	e := &era{
 		trip:   &trip{group: g, T: t, db: s.create(t, g), broker: gregortest.Start(t).Addr(), log: &errorLog{}},
-		random: rand.New(rand.NewPCG(*seed, uint64(number))), histories: map[string]*history{}, routed: number%2 == 1, failed: map[string]bool{},
+		random: rand.New(rand.NewPCG(*seed, uint64(number))), histories: map[string]*history{},
+		routed: number%2 == 1, failed: map[string]bool{},
 	}
 	e.start()
 	e.check(connecttest.Call("PUT", e.registry+"/config", map[string]string{"compatibility": "NONE"}))
@@ -107,7 +108,8 @@ func (e *era) startConnectors() {
 		"transforms.bare.regex": `.*\.(.*)`, "transforms.bare.replacement": "$1",
 	}
 	source := map[string]string{
-		"topic.prefix": "db", "errors.tolerance": "none", "table.exclude.list": `.*\.off_.*`, "max.batch.size": fmt.Sprint(5 + e.random.IntN(50)),
+		"topic.prefix": "db", "errors.tolerance": "none", "table.exclude.list": `.*\.off_.*`,
+		"max.batch.size":                    fmt.Sprint(5 + e.random.IntN(50)),
 		"topic.creation.default.partitions": "3", "topic.creation.default.replication.factor": "1",
 		"publication.autocreate.mode": []string{"filtered", "all_tables"}[e.random.IntN(2)],
 	}
@@ -286,7 +288,8 @@ func (e *era) expectEqual(table, when string) {
 	}
 	var differing int
 	err := e.db.QueryRow(fmt.Sprintf(`SELECT count(*) FROM (SELECT 1 FROM (SELECT %s FROM %s UNION ALL SELECT %[1]s FROM %[3]s.%[2]s) pair
-		GROUP BY %[4]s HAVING count(*) <> 2) odd`, strings.Join(values, ", "), table, e.copies(), strings.Join(names, ", "))).Scan(&differing)
+		GROUP BY %[4]s HAVING count(*) <> 2) odd`,
+		strings.Join(values, ", "), table, e.copies(), strings.Join(names, ", "))).Scan(&differing)
 	if differing > 0 || err != nil {
 		e.blame(table, "%s, but %d rows are only in the table or only in its copy (%v)", when, differing, err)
 	}

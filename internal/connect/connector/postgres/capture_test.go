@@ -32,8 +32,8 @@ func TestCapture(t *testing.T) {
 		"renamed_key": renamedKey, "widened_key": widenedKey, "renamed_mask": renamedMask, "bystander": bystander, "invalidated_slot": invalidatedSlot,
 		"transaction_metadata": transactionMetadata, "deferrable_key": deferrableKey, "joining_table": joiningTable,
 		"changes_while_stopped": changesWhileStopped, "changes_while_running": changesWhileRunning, "newly_followed": newlyFollowed,
-		"left_out": leftOutOfPublication, "late_default": lateDefault, "renamed_mask_pattern": renamedMaskPattern, "old_server": failoverOnOldServer,
-		"renamed_masked_table": renamedMaskedTable, "large_deferred_update": largeDeferredUpdate,
+		"left_out": leftOutOfPublication, "late_default": lateDefault, "renamed_mask_pattern": renamedMaskPattern,
+		"old_server": failoverOnOldServer, "renamed_masked_table": renamedMaskedTable, "large_deferred_update": largeDeferredUpdate,
 	} {
 		t.Run(name, func(t *testing.T) {
 			encoding := map[string]string{"latin1": "LATIN1", "sql_ascii": "SQL_ASCII"}[name]

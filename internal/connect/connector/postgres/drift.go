@@ -190,7 +190,8 @@ func (d *drift) files(ctx context.Context) (finding, error) {
 	}
 	for id, leaf := range d.now.leaves {
 		if _, isKnown := d.old.Files[id]; !isKnown {
-			f, err := d.ifAny(ctx, leaf.listed, before(leaf.attachments...), because("the partition %s was attached with rows", leaf.relation))
+			attached := because("the partition %s was attached with rows", leaf.relation)
+			f, err := d.ifAny(ctx, leaf.listed, before(leaf.attachments...), attached)
 			if f.reason != "" || err != nil {
 				return f, err
 			}

@@ -53,7 +53,7 @@ func Plugin() *connect.Plugin {
 			option("plugin.name", "pgoutput", "The logical decoding output plug-in.", "pgoutput"),
 			option("slot.name", "debezium", "The name of the replication slot. Each connector needs its own."),
 			{Name: "slot.failover", Type: connect.BoolOption, Default: "false", Group: database,
-				Doc: "Whether standbys get the replication slot, so that the connector can continue on a promoted one. Needs PostgreSQL 17."},
+				Doc: "Whether standbys get the slot, so that the connector can continue on a promoted one. Needs PostgreSQL 17."},
 			option("publication.name", "dbz_publication", "The name of the publication."),
 			option("publication.autocreate.mode", "all_tables", "Which tables a new publication includes. \"all_tables\" requires a superuser, and \"filtered\" requires the user to own the tables. With \"filtered\", the connector also adds missing tables to an existing publication.", "all_tables", "filtered", "disabled"),
 			{Name: "publish.via.partition.root", Type: connect.BoolOption, Default: "false", Group: database, Doc: "Whether a new publication reports the rows of a partitioned table under that table's name, instead of the names of its partitions."},

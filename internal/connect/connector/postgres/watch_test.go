@@ -214,7 +214,8 @@ func leftOutOfPublication(s scene) {
 // lateDefault checks that the first record with a new column does not promise the older rows what was declared later.
 func lateDefault(s scene) {
 	position := s.copyAndStop(nil)
-	s.run("ALTER TABLE t ADD x int, ADD y int", "ALTER TABLE t ALTER x SET DEFAULT 77", "UPDATE t SET y = 1", "ALTER TABLE t ALTER y SET NOT NULL")
+	s.run("ALTER TABLE t ADD x int, ADD y int", "ALTER TABLE t ALTER x SET DEFAULT 77",
+		"UPDATE t SET y = 1", "ALTER TABLE t ALTER y SET NOT NULL")
 	c := s.resume(nil, position)
 	c.Expect("t u {id=1} {id=1 v=a x=null y=1}")
 	if strings.Contains(c.JSON, `"default":77`) || strings.Contains(c.JSON, `"optional":false,"field":"y"`) {
@@ -268,7 +269,8 @@ func deferrableKey(s scene) {
 
 // largeDeferredUpdate writes more to a table with a deferrable key than the source remembers.
 func largeDeferredUpdate(s scene) {
-	s.run("CREATE TABLE t (id int PRIMARY KEY DEFERRABLE, v text)", "ALTER TABLE t REPLICA IDENTITY FULL", "INSERT INTO t VALUES (1, 'a'), (2, 'b')")
+	s.run("CREATE TABLE t (id int PRIMARY KEY DEFERRABLE, v text)", "ALTER TABLE t REPLICA IDENTITY FULL",
+		"INSERT INTO t VALUES (1, 'a'), (2, 'b')")
 	c := s.start(connect.Config{"tombstones.on.delete": "false", "column.truncate.to.1.chars": "public.t.v"})
 	s.run("BEGIN", "INSERT INTO t VALUES (9, repeat('x', 33 << 20))", "UPDATE t SET id = id + 1 WHERE id < 9", "COMMIT")
 	c.Expect("t r …", "t r …", "t c {id=9} …", "t d {id=1} null", "t c {id=2} {id=2 v=a}",
