@@ -91,6 +91,15 @@ groups:
           console: >-
             http://{{ printf "gregor_build_info{job=%q}" $labels.job | query | first | label "instance"
             }}/connectors/{{ $labels.connector | urlquery | reReplaceAll "[+]" "%20" }}
+      - alert: GregorCopyMayBeWrong
+        expr: max by (job, connector) (gregor_connector_mismatched_tables) > 0
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "Tables of {{ $labels.connector }} may differ from their copies. Run gregor connector verify."
+          console: >-
+            http://{{ printf "gregor_build_info{job=%q}" $labels.job | query | first | label "instance"
+            }}/connectors/{{ $labels.connector | urlquery | reReplaceAll "[+]" "%20" }}
       - alert: GregorSlowDisk
         expr: >-
           histogram_quantile(0.99, sum by (job, instance, le) (rate(gregor_flush_seconds_bucket[5m]))) > 0.5

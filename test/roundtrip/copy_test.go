@@ -10,6 +10,7 @@ import (
 	"maps"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"regexp"
 	"slices"
 	"strconv"
@@ -61,11 +62,13 @@ func (g *group) run(t *testing.T, results *tally) {
 	} else {
 		r.follow()
 	}
-	r.check(connecttest.Call("DELETE", r.url+"/connectors/source", nil))
 	r.write()
 	refusals := append(r.log.refusals(), r.deadLetters()...)
 	for _, table := range g.tables {
 		r.judge(table, refusals, results)
+	}
+	if !t.Failed() {
+		r.verifyCopies(refusals)
 	}
 }
 
@@ -95,6 +98,7 @@ func (r *trip) start() {
 	r.url, _ = workertest.StartWith(r.T, r.broker, func(o *worker.Options) {
 		o.Plugins = append(slices.Concat(jdbc.Plugins("1"), mysql.Plugins()), postgres.Plugin())
 		o.Logger = slog.New(slog.NewJSONHandler(r.log, &slog.HandlerOptions{Level: slog.LevelWarn}))
+		o.Files = os.TempDir()
 		o.ExactlyOnce, o.CommitInterval = true, 50*time.Millisecond
 	})
 }

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -15,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/gregortest"
+	"github.com/gregorhq/gregor/internal/app/cli"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/connect/incremental"
 	"github.com/gregorhq/gregor/internal/connect/testkit/connecttest"
@@ -92,7 +95,7 @@ func (r *copyRun) awaitCopy(rows int) {
 }
 
 // unlogged runs statements whose changes the source does not get.
-func (r *copyRun) unlogged(statements ...string) {
+func (r *trip) unlogged(statements ...string) {
 	if r.database() == tables.PostgreSQL {
 		r.execute("ALTER PUBLICATION dbz_publication SET (publish = '')")
 		r.execute(statements...)
@@ -223,6 +226,79 @@ func TestVerifyAfterEvents(t *testing.T) {
 			}
 			r.expectSame()
 		},
+		"warnings": func(t *testing.T, start func(converter, map[string]string, map[string]string) *copyRun) {
+			r := start(converters[0], nil, nil)
+			r.connector("second", r.login(r.group), map[string]string{
+				"connector.class": "JdbcSinkConnector", "topics": r.topic, "table.name.format": r.copy + "2",
+				"insert.mode": "upsert", "pk.mode": "record_key", "auto.create": "true",
+			})
+			r.await("second", func() bool { _, err := r.db.Exec("SELECT FROM " + r.copy + "2"); return err == nil })
+			r.execute("DELETE FROM " + r.copy + " WHERE id = 1")
+			for _, step := range []struct {
+				sink   string
+				repair bool
+				want   string
+			}{
+				{"second", false, "[]"}, {"sink", false, "[{public.t [second sink]}]"}, {"", true, "[{public.t [second sink]}]"},
+				{"sink", true, "[{public.t [second]}]"}, {"second", false, "[]"},
+			} {
+				r.verifyTable("t", step.sink, step.repair)
+				var status struct {
+					Mismatches []struct {
+						Table string
+						Sinks []string
+					}
+				}
+				r.check(workertest.Call("GET", r.url+"/connectors/source/status", nil, &status))
+				if got := fmt.Sprint(status.Mismatches); got != step.want {
+					t.Fatalf("after %+v, the mismatches are %s", step, got)
+				}
+			}
+		},
+		"command": func(t *testing.T, start func(converter, map[string]string, map[string]string) *copyRun) {
+			r := start(converters[0], nil, nil)
+			r.execute("UPDATE " + r.copy + " SET version = 9 WHERE id = 4")
+			for _, step := range []struct {
+				args, answer string
+				status       int
+				want         string
+			}{
+				{"verify source --last", "", 1, "there is no result"},
+				{"verify source", "", 0, `public.t +topic db.public.t +10 +0 +0 +0 +0 +equal`},
+				{"verify source --sink source", "", 1, "cannot be compared"},
+				{"verify source public.absent", "", 1, "(?s)not checked.*follows no table public.absent"},
+				{"verify source --sink sink", "", 1, "id=4 +different +version"},
+				{"status source", "", 0, "gregor connector verify source public.t --repair --sink sink"},
+				{"verify source public.t --dismiss", "", 0, "dismissed"},
+				{"verify source public.t --dismiss", "", 1, "has reported no change"},
+				{"verify source --sink sink --repair", "no", 1, "nothing was changed"},
+				{"verify source public.t --sink sink --last", "", 1, "differs"},
+				{"verify source --sink sink --repair", "yes", 0, "(?s)repaired.*written 1 row again"},
+				{"verify source --sink sink -o json", "", 0, `"equal": true`},
+			} {
+				var out strings.Builder
+				args := append([]string{"connector", "--connect", r.url}, strings.Fields(step.args)...)
+				status := cli.Main(nil, args, strings.NewReader(step.answer+"\n"), &out, &out)
+				if status != step.status || !regexp.MustCompile(step.want).MatchString(out.String()) {
+					t.Fatalf("%+v exits with %d, and prints:\n%s", step, status, &out)
+				}
+			}
+			r.expectSame()
+		},
+		"sqlite": func(t *testing.T, start func(converter, map[string]string, map[string]string) *copyRun) {
+			r, file := start(converters[0], nil, nil), filepath.Join(t.TempDir(), "copy.db")
+			r.execute("ALTER TABLE t ADD ratio float8, ADD raw bytea", `UPDATE t SET ratio = 0.1, raw = '', large = '' WHERE id < 5`)
+			r.connector("lite", map[string]string{
+				"connector.class": "JdbcSinkConnector", "topics": r.topic, "table.name.format": "t", "connection.url": "jdbc:sqlite:" + file,
+				"insert.mode": "upsert", "pk.mode": "record_key", "delete.enabled": "true", "auto.create": "true", "auto.evolve": "true",
+			})
+			r.expectEqual(r.verifyTable("t", "lite", false))
+			execute(t, open(t, "sqlite", "file:"+file+"?_pragma=busy_timeout(10000)"), "UPDATE t SET large = NULL WHERE id = 0",
+				"UPDATE t SET raw = NULL WHERE id = 1", "UPDATE t SET ratio = 0.10000000000000002 WHERE id = 2", "INSERT INTO t (id) VALUES (99)")
+			if v := r.verifyTable("t", "lite", true); !v.Equal || v.Resent != 3 || v.Deleted != 1 {
+				t.Fatalf("the result is %+v", v)
+			}
+		},
 		"trimmed": func(t *testing.T, start func(converter, map[string]string, map[string]string) *copyRun) {
 			r := start(converters[1], nil, nil)
 			r.expectEqual(r.verifyTable("t", "sink", false)) // the sink has committed all records
@@ -230,7 +306,7 @@ func TestVerifyAfterEvents(t *testing.T) {
 			r.check(err)
 			_, err = r.cluster.DeleteRecords(t.Context(), ends.Offsets())
 			r.check(err)
-			if v := r.verifyTable("t", "", false); v.Equal || v.Copies[0].Undecided != 10 || !slices.Equal(v.LeavesOut, []string{"sink"}) {
+			if v := r.verifyTable("t", "", false); v.Equal || v.Copies[0].Undecided != 10 {
 				t.Fatalf("without the sink, the result is %+v", v)
 			}
 			if v := r.verifyTable("t", "sink", false); !v.Equal || v.Copies[0].Expired != 10 {

@@ -87,6 +87,8 @@ func (c *collector) cluster(e *emitter, v *monitor.View) {
 		for state, n := range states { // any order
 			e.emit("gregor_connector_tasks", "Tasks of a connector.", n, "connector", connector.Name, "state", state)
 		}
+		e.emit("gregor_connector_mismatched_tables", "Tables of a database source whose copies may be wrong.",
+			float64(len(connector.Mismatches)), "connector", connector.Name)
 		if g := v.SinkGroup(connector.Name); g != nil {
 			p := g.Progress()
 			if !p.LagUnknown {

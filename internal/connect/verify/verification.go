@@ -24,7 +24,7 @@ type Verification struct {
 	Repair bool   `json:"repair,omitempty"`
 	// SinkOptional is set if the user has not named the table, so it is no error if the sink does not read it.
 	SinkOptional bool `json:"sink_optional,omitempty"`
-	// LeavesOut names the sinks with a copy of the table, if none of them is compared. The table's mismatches then stay.
+	// LeavesOut names the other sinks that must be compared too, before the table's mismatches are resolved.
 	LeavesOut []string `json:"leaves_out,omitempty"`
 
 	State incremental.State `json:"state"` // waiting, done, failed or cancelled

@@ -27,6 +27,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
+	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/incremental"
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
@@ -44,12 +45,13 @@ type Task struct {
 	Client      admin.Connect
 	NewPipeline func() (Pipeline, error)
 	OpenSink    func(ctx context.Context, name string) (*Sink, error)
-	// CopySinks returns the names of the sinks that keep a copy of a table.
-	CopySinks func(table string) ([]string, error)
-	// LastMismatch returns the number of a table's latest mismatch, or 0. Resolution returns the record that resolves them up
-	// to a number.
+
+	ReportMismatch func(host.Mismatch)
+	// LastMismatch returns the number of a table's latest mismatch, or 0.
 	LastMismatch func(table string) int64
-	Resolution   func(table string, number int64) connect.SourceRecord
+	// Resolve returns the records that resolve a table's mismatches up to a number, once its topic and a sink, if one is named,
+	// are equal. It also returns the other sinks that must be compared for that.
+	Resolve func(table, sink string, number int64) (records []connect.SourceRecord, waiting []string, err error)
 }
 
 // Pipeline is the transformations and converters of a connector. It is not safe for concurrent use.
@@ -138,7 +140,7 @@ func (j *job) listTables(ctx context.Context) (records []connect.SourceRecord, _
 }
 
 // verify returns the records to store with the result.
-func (j *job) verify(ctx context.Context) (_ []connect.SourceRecord, err error) {
+func (j *job) verify(ctx context.Context) (records []connect.SourceRecord, err error) {
 	if j.brokers, err = j.task.Client(); err != nil {
 		return nil, err
 	}
@@ -155,15 +157,16 @@ func (j *job) verify(ctx context.Context) (_ []connect.SourceRecord, err error) 
 	if err != nil {
 		return nil, err
 	}
-	if j.Sink == "" {
-		if j.LeavesOut, err = j.task.CopySinks(j.Table); err != nil {
-			return nil, err
+	for _, c := range j.Copies {
+		if wrong := c.Unequal() - c.Undecided; wrong > 0 {
+			reason := fmt.Sprintf("a verification has found wrong keys in the %s %s (%d)", c.Kind, c.Name, wrong)
+			j.task.ReportMismatch(host.Mismatch{Table: j.Table, Reason: reason, Event: j.ID})
 		}
 	}
-	if j.Equal && mismatch > 0 && len(j.LeavesOut) == 0 {
-		return []connect.SourceRecord{j.task.Resolution(j.Table, mismatch)}, nil
+	if j.Equal {
+		records, j.LeavesOut, err = j.task.Resolve(j.Table, j.Sink, mismatch)
 	}
-	return nil, nil
+	return records, err
 }
 
 // compareAndRepair runs rounds, and returns the number of the last mismatch that the final one has covered.

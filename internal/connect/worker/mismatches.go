@@ -3,6 +3,7 @@ package worker
 // A source reports a mismatch when it knows that a table has changed without records for it. The mismatches of a table are a
 // source position, so the task cannot pass the change and forget it. They are numbered. A second position has the number up
 // to which a verification or a user has resolved them, so a mismatch that comes during a verification outlasts it.
+// Each sink's copy can be wrong in its own way, so that number moves only when all of them have reached it.
 
 import (
 	"cmp"
@@ -18,9 +19,11 @@ import (
 )
 
 const (
-	// mismatchField and resolvedField are the only fields of their source partitions. The value is a table's name.
+	// mismatchField and resolvedField have a table's name in their source partitions. Beside resolvedField, sinkField has that
+	// of a sink.
 	mismatchField = host.PrivateField + "mismatch"
 	resolvedField = mismatchField + ".resolved"
+	sinkField     = mismatchField + ".sink"
 	// keptMismatches is how many of a table's latest mismatches are stored.
 	keptMismatches = 32
 )
@@ -112,9 +115,36 @@ func (t *task) withMismatches(polled []connect.SourceRecord) []connect.SourceRec
 	return append(records, polled...)
 }
 
-// resolution returns the record that resolves a table's mismatches up to a number.
-func resolution(table string, number int64) connect.SourceRecord {
-	return host.Stored(resolvedField, table, map[string]int64{"number": number})
+// resolution returns the record that resolves a table's mismatches up to a number, for one sink or, with "", for good.
+func resolution(table, sink string, number int64) connect.SourceRecord {
+	r := host.Stored(resolvedField, table, map[string]int64{"number": number})
+	if sink != "" {
+		r.Source[sinkField] = sink
+	}
+	return r
+}
+
+func resolvedNumber(position map[string]any) int64 {
+	number, _ := position["number"].(int64)
+	return number
+}
+
+// resolve implements verify.Task.Resolve.
+func (t *task) resolve(table, sink string, number int64) (records []connect.SourceRecord, waiting []string, _ error) {
+	r, err := t.ask(question{Kind: askCopySinks, Text: table})
+	if err != nil || number <= resolvedNumber(t.position(resolution(table, "", 0).Source)) {
+		return nil, nil, err
+	}
+	waiting = slices.DeleteFunc(r.Names, func(other string) bool {
+		return other == sink || resolvedNumber(t.position(resolution(table, other, 0).Source)) >= number
+	})
+	switch {
+	case len(waiting) == 0:
+		records = append(records, resolution(table, "", number))
+	case sink != "":
+		records = append(records, resolution(table, sink, number))
+	}
+	return records, waiting, nil
 }
 
 // openMismatch is the mismatches of a table that have not been resolved. Its reason is that of the first one, or of the first
@@ -122,7 +152,7 @@ func resolution(table string, number int64) connect.SourceRecord {
 type openMismatch struct {
 	host.Mismatch
 	Count int64 `json:"count"`
-	// Sinks are the connectors that keep a copy of the table, and that a verification can compare with it.
+	// Sinks are the connectors that keep a copy of the table, and that a verification has yet to compare with it.
 	Sinks []string `json:"sinks,omitempty"`
 
 	number int64
@@ -140,16 +170,20 @@ func (w *Worker) mismatches(connector string) []openMismatch {
 		if err := json.Unmarshal(p.value, &stored); err != nil {
 			stored.Latest = []storedMismatch{{Number: 1, Reason: "its stored mismatches are invalid"}}
 		}
-		resolved, _ := positions[canonical(map[string]any{resolvedField: table})].position["number"].(int64)
+		resolvedFor := func(sink string) int64 {
+			return resolvedNumber(positions[canonical(resolution(table, sink, 0).Source)].position)
+		}
+		resolved := resolvedFor("")
 		open := slices.DeleteFunc(stored.Latest, func(m storedMismatch) bool { return m.Number <= resolved })
 		if len(open) == 0 {
 			continue
 		}
 		shown := open[max(slices.IndexFunc(open, func(m storedMismatch) bool { return m.Rebuild }), 0)]
 		number := open[len(open)-1].Number
+		sinks := slices.DeleteFunc(w.copySinks(connector, table), func(sink string) bool { return resolvedFor(sink) >= number })
 		all = append(all, openMismatch{
 			Mismatch: host.Mismatch{Table: table, Reason: shown.Reason, Rebuild: shown.Rebuild},
-			Count:    number - resolved, Sinks: w.copySinks(connector, table), number: number,
+			Count:    number - resolved, Sinks: sinks, number: number,
 		})
 	}
 	slices.SortFunc(all, func(a, b openMismatch) int { return cmp.Compare(a.Table, b.Table) })
@@ -172,7 +206,7 @@ func (w *Worker) deleteMismatches(r *http.Request) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
-	return w.store(r, []offsetEntry{entryOf(resolution(table, dismissed.number))}, dismissed)
+	return w.store(r, []offsetEntry{entryOf(resolution(table, "", dismissed.number))}, dismissed)
 }
 
 // readCurrent calls read for the request's connector, with all that its task has committed so far.

@@ -55,6 +55,9 @@ func (w *Worker) getVerifications(r *http.Request) (answer, error) {
 	if err != nil {
 		return answer{}, err
 	}
+	if r.URL.Query().Get("latest") == "true" {
+		all = verify.Latest(all)
+	}
 	return ok(all)
 }
 

@@ -17,12 +17,9 @@ import (
 // forVerifications returns what a verification needs of a source's task.
 func (t *task) forVerifications(config connect.Config) *verify.Task {
 	return &verify.Task{
-		Config: config, Client: t.options.Client, OpenSink: t.openSink, LastMismatch: t.lastMismatch, Resolution: resolution,
+		Config: config, Client: t.options.Client, OpenSink: t.openSink,
+		ReportMismatch: t.reportMismatch, LastMismatch: t.lastMismatch, Resolve: t.resolve,
 		NewPipeline: func() (verify.Pipeline, error) { return t.newDryPipeline(config) },
-		CopySinks: func(table string) ([]string, error) {
-			r, err := t.ask(question{Kind: askCopySinks, Text: table})
-			return r.Names, err
-		},
 	}
 }
 

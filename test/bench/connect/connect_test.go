@@ -36,7 +36,9 @@ var (
 // rounds is the number of times that each copy is measured. The report shows the median.
 const rounds = 3
 
-var loads = map[string]func(*bench){"cdc": (*bench).cdc, "jdbc": (*bench).jdbc, "s3": (*bench).s3, "registry": (*bench).registry}
+var loads = map[string]func(*bench){
+	"cdc": (*bench).cdc, "jdbc": (*bench).jdbc, "s3": (*bench).s3, "registry": (*bench).registry, "memory": (*bench).memory,
+}
 
 // bench holds the servers for one load.
 type bench struct {
@@ -55,7 +57,7 @@ func TestTargets(t *testing.T) {
 	}
 	for name := range strings.SplitSeq(*only, ",") {
 		if loads[name] == nil {
-			t.Fatalf("unknown load %q: use cdc, jdbc, s3 or registry", name)
+			t.Fatalf("unknown load %q: use cdc, jdbc, s3, registry or memory", name)
 		}
 		t.Run(name, func(t *testing.T) {
 			node := connecttest.StartNode(t, *gregor, "--set", "group.initial.rebalance.delay.ms=0")

@@ -153,10 +153,10 @@ func (s *connectorSession) repairIfConfirmed(path string, results []verify.Verif
 // lastVerifications returns the newest verification of each table, with each sink.
 func (s *connectorSession) lastVerifications(path string, tables []string, sink string) ([]verify.Verification, error) {
 	var all []verify.Verification
-	if err := s.call(http.MethodGet, path+"/verifications", nil, &all); err != nil {
+	if err := s.call(http.MethodGet, path+"/verifications?latest=true", nil, &all); err != nil {
 		return nil, err
 	}
-	last := slices.DeleteFunc(verify.Latest(all), func(v verify.Verification) bool {
+	last := slices.DeleteFunc(all, func(v verify.Verification) bool {
 		return len(tables) > 0 && !slices.Contains(tables, v.Table) || sink != "" && v.Sink != sink
 	})
 	for _, table := range tables {

@@ -79,7 +79,7 @@ func writeDetails(w *strings.Builder, v verify.Verification) error {
 		say("%s", strings.TrimSuffix(string(v.State)+": "+v.Error, ": "))
 	}
 	if len(v.LeavesOut) > 0 {
-		say("the copy of %s was not compared, so any warning about the table stays; add --sink %s.",
+		say("the warning about the table stays until the copy of %s is compared; run this again with --sink %s.",
 			strings.Join(v.LeavesOut, " and "), v.LeavesOut[0])
 	}
 	for _, c := range v.Copies {

@@ -20,6 +20,33 @@ export interface Status {
   /** The numbers of the tasks that have no status yet, if others have one. */
   waiting_tasks?: number[]
   warnings?: { option: string; message: string; refused?: boolean }[]
+  /** The tables of a database source whose copies may be wrong. */
+  mismatches?: { table: string; reason: string; rebuild?: boolean; sinks?: string[] }[]
+}
+
+/** Verification is the comparison of a source's table with its copies. */
+export interface Verification {
+  id: string
+  /** Empty in a request for all tables. */
+  table: string
+  sink?: string
+  state: 'waiting' | 'done' | 'failed' | 'cancelled'
+  error?: string
+  ended?: string
+  copies?: Copy[]
+  /** The copies before a repair. */
+  found?: Copy[]
+}
+
+export interface Copy {
+  kind: 'topic' | 'table'
+  name: string
+  missing: number
+  extra: number
+  different: number
+  undecided: number
+  keys?: { kind: string; key: string; columns?: string[] }[]
+  notes?: string[]
 }
 
 export type Config = Record<string, string>

@@ -9,6 +9,7 @@ import { Menu } from '../parts/menu'
 import { Head, Section } from '../parts/page'
 import { Await } from '../parts/state'
 import { Table } from '../parts/table'
+import { Mismatches, Verifications } from './connector-copies'
 import { ConnectorForm } from './connector-form'
 import { Figures, Offsets, useOffsets } from './connector-progress'
 import { Flow, Trouble, useControl } from './connectors'
@@ -42,7 +43,9 @@ function Loaded({ status }: { status: Status }) {
       </Head>
       <Figures status={status} lag={offsets?.lag} />
       {failures(status).length > 0 && <Trouble status={status} />}
+      <Mismatches status={status} />
       <Warnings status={status} />
+      <Verifications status={status} config={config} />
       <div className="two">
         <div className="stack">
           <Tasks status={status} />
