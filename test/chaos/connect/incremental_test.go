@@ -61,6 +61,7 @@ func TestKillsDuringIncrementalSnapshot(t *testing.T) {
 		if kill%4 == 3 {
 			node.Kill()
 			node.Start()
+			connecttest.Eventually(t, func() bool { return connecttest.Call("GET", node.URL+"/health", nil) == nil }, "the node does not return")
 		}
 		worker.Start()
 	}
