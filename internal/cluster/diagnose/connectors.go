@@ -102,10 +102,16 @@ func (s *Snapshot) mismatchedTables(c *Connector) *Problem {
 		causes = append(causes, "The connector's status lists the other tables.")
 	}
 	p.Cause = strings.Join(causes, " ")
-	p.remedy(Remedy{Text: "If a table is gone, has no primary key, or may differ, dismiss its warning.",
-		Command: Command("connector", "verify", c.Name, c.Mismatches[0].Table, "--dismiss"),
-		Label:   "See the connector", Link: "/connectors/" + url.PathEscape(c.Name)})
+	dismissal := Dismissal(c.Name, c.Mismatches[0].Table)
+	dismissal.Label, dismissal.Link = "See the connector", "/connectors/"+url.PathEscape(c.Name)
+	p.remedy(dismissal)
 	return p
+}
+
+// Dismissal returns the remedy for a source's table that cannot be compared.
+func Dismissal(source, table string) Remedy {
+	return Remedy{Text: "If a table is gone, has no primary key, or need not be equal, dismiss its warning.",
+		Command: Command("connector", "verify", source, table, "--dismiss")}
 }
 
 // Remedies returns what makes the copies of a source's table equal again: one remedy for each sink.

@@ -33,7 +33,7 @@ type task struct {
 	pipeline *pipeline
 	topics   map[string]bool  // topics that the task has used
 	highest  map[string]int32 // by topic: the highest partition that a record has named
-	limits   sync.Map         // by topic: max.message.bytes, as an int32
+	limits   sync.Map         // by topic: the size of the largest batch, as an int32
 	targets  admin.Destinations
 
 	transaction transaction
@@ -178,18 +178,26 @@ func (t *task) readLimit(ctx context.Context, client *kgo.Client, topic string) 
 	} else if err != nil {
 		return false, &kafkaError{err}
 	}
+	limit, isKnown := largestBatch, false
 	for _, c := range configs {
-		if c.Key == "max.message.bytes" && c.Value != nil {
+		if limitsBatch := c.Key == "max.message.bytes" || c.Key == "segment.bytes"; limitsBatch && c.Value != nil {
 			n, err := strconv.Atoi(*c.Value)
 			if err != nil {
 				return false, err
 			}
-			limit := int32(min(n, largestBatch))
-			old, _ := t.limits.Swap(topic, limit)
-			return old != limit, nil
+			limit, isKnown = min(limit, n), true
 		}
 	}
-	return false, nil
+	if !isKnown {
+		return false, nil
+	}
+	old, _ := t.limits.Swap(topic, int32(limit))
+	return old != int32(limit), nil
+}
+
+// isTooLarge reports whether a broker has refused a batch because of max.message.bytes or segment.bytes.
+func isTooLarge(err error) bool {
+	return errors.Is(err, kerr.MessageTooLarge) || errors.Is(err, kerr.RecordListTooLarge)
 }
 
 func (t *task) limit(topic string) int32 {
@@ -398,7 +406,7 @@ func (t *task) withoutRejected(ctx context.Context, client *kgo.Client, records 
 			}
 			continue
 		}
-		if _, checked := changed[r.Topic]; errors.Is(cause, kerr.MessageTooLarge) && !checked {
+		if _, checked := changed[r.Topic]; isTooLarge(cause) && !checked {
 			if changed[r.Topic], err = t.readLimit(ctx, client, r.Topic); err != nil {
 				return nil, err
 			}
@@ -437,7 +445,7 @@ func produce(ctx context.Context, client *kgo.Client, records []*kgo.Record) (re
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			if errors.Is(failure, kerr.MessageTooLarge) || errors.Is(failure, kerr.InvalidRecord) || errors.Is(failure, kerr.InvalidTimestamp) {
+			if isTooLarge(failure) || errors.Is(failure, kerr.InvalidRecord) || errors.Is(failure, kerr.InvalidTimestamp) {
 				rejected[r] = &recordError{producing, "org.apache.kafka.clients.producer.KafkaProducer", failure}
 			} else {
 				err = failure

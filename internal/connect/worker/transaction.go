@@ -111,8 +111,10 @@ func (t *task) writePositions(ctx context.Context, client *kgo.Client, latest ma
 		if p.Key, err = t.positionKey(id, r.Source); err != nil {
 			return err
 		}
-		if p.Value, err = marshal(r.Position); err != nil {
-			return err
+		if r.Position != nil { // otherwise, a tombstone removes the position
+			if p.Value, err = marshal(r.Position); err != nil {
+				return err
+			}
 		}
 		positions = append(positions, p)
 	}

@@ -574,6 +574,16 @@ func TestLargeRecords(t *testing.T) {
 	}
 }
 
+func TestRecordLargerThanASegmentFailsTheTask(t *testing.T) {
+	t.Parallel()
+	w := startWorkerWith(t, func(*worker.Options) {}, gregortest.Start(t).Addr())
+	in := filepath.Join(t.TempDir(), "in")
+	appendTo(t, in, []byte(strings.Repeat("x", 1_200_000)+"\n"))
+	w.until("POST", "/connectors", connector("in", "FileStreamSource", "file", in, "topic", "t",
+		"topic.creation.default.max.message.bytes", "2000000", "topic.creation.default.segment.bytes", "1048576"), "201")
+	w.until("GET", "/connectors/in/status", "", "FAILED")
+}
+
 // aimlessSource returns a record without a topic.
 type aimlessSource struct{}
 

@@ -18,14 +18,14 @@ import (
 // TestKillsDuringIncrementalSnapshot kills a worker ten times while it copies a table that is being written. No row may go back in
 // time, and the copy must end equal.
 func TestKillsDuringIncrementalSnapshot(t *testing.T) {
-	const count, kills = 100_000, 10
+	const count, kills = 20_000, 10
 	database := connecttest.StartPostgres(t)
 	database.Run(fmt.Sprintf("CREATE TABLE t (n int PRIMARY KEY, version int);\nINSERT INTO t SELECT n, 0 FROM generate_series(1, %d) n", count))
 	node := connecttest.StartNode(t, *gregor, "--set", "group.initial.rebalance.delay.ms=0", "--set", "group.min.session.timeout.ms=1000")
 	worker := connecttest.StartGregorConnect(t, *gregor, node.Address, "key.converter=JsonConverter", "value.converter=JsonConverter",
 		"session.timeout.ms=2000", "heartbeat.interval.ms=300", "scheduled.rebalance.max.delay.ms=0", "offset.flush.interval.ms=500")
 	connecttest.Create(t, worker.URL, "source", map[string]string{
-		"connector.class": "PostgresConnector", "topic.prefix": "shop", "snapshot.mode": "no_data", "incremental.snapshot.chunk.size": "100",
+		"connector.class": "PostgresConnector", "topic.prefix": "shop", "snapshot.mode": "no_data", "incremental.snapshot.chunk.size": "20",
 		"database.hostname": "127.0.0.1", "database.port": fmt.Sprint(database.Port), "database.user": "postgres", "database.dbname": "postgres",
 	})
 	connecttest.Create(t, worker.URL, "copy", map[string]string{
@@ -54,7 +54,7 @@ func TestKillsDuringIncrementalSnapshot(t *testing.T) {
 		}, "the snapshot does not advance")
 	}
 	for kill := range kills {
-		if await(progress.Rows + 1000); progress.State != incremental.Copying {
+		if await(progress.Rows + 200); progress.State != incremental.Copying {
 			t.Fatalf("the kill comes too late: the snapshot is %+v", progress)
 		}
 		worker.Kill()

@@ -221,7 +221,8 @@ func (r reportedState) state() connectorState {
 		for _, remedy := range m.Remedies(r.Name) {
 			text += "\n  " + remedy.Text + "\n    " + remedy.Command
 		}
-		c.Warnings = append(c.Warnings, text)
+		dismissal := diagnose.Dismissal(r.Name, m.Table)
+		c.Warnings = append(c.Warnings, text+"\n  "+dismissal.Text+"\n    "+dismissal.Command)
 	}
 	return c
 }

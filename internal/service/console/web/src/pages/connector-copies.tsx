@@ -28,6 +28,8 @@ export function Mismatches({ status: { name, mismatches } }: { status: Status })
               {(m.sinks ?? [undefined]).map((sink) => (
                 <Command key={sink ?? ''} text={repair(m.table, sink)} />
               ))}
+              <span className="muted">If the table is gone, has no primary key, or need not be equal:</span>
+              <Command text={f.shell('gregor', 'connector', 'verify', name, m.table, '--dismiss')} />
             </div>
           </div>
         ))}
@@ -104,7 +106,8 @@ export function Verifications({ status: { name }, config }: { status: Status; co
             count('Undecided', (c) => c.undecided),
             { title: 'Checked', className: 'muted num', cell: (r) => r.of.ended && f.when(r.of.ended) },
             {
-              title: '',
+              title: 'Actions',
+              untitled: true,
               className: 'num',
               cell: (r) =>
                 (r.of.error || (r.copy && unequal(r.copy) > 0)) && (
