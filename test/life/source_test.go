@@ -73,6 +73,9 @@ func (s *source) writeThroughEvent() {
 
 // repair follows the remedy for a table's problem. The topic must then have a value for exactly the table's keys.
 func (s *source) repair() {
+	if s.partitions > 1 { // some keys are in their old partition
+		s.Run("gregor topic delete %s", s.topic)
+	}
 	s.Run("gregor connector verify %s --repair --yes --connect %s", s.topic, strings.TrimSuffix(s.address, "/connectors/"+s.topic))
 	want := map[string]string{}
 	for _, r := range s.fed {

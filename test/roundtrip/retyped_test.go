@@ -39,8 +39,15 @@ func TestMySQLTypesChangeWhileStopped(t *testing.T) {
 		r.execute("UPDATE t SET version = 1", "ALTER TABLE t MODIFY id bigint", "UPDATE t SET version = 2")
 		r.await("source", func() bool { return len(status("source").Mismatches) == 1 })
 	})
-	r.verifyTable("t", "sink", true)
-	r.expectEqual(r.verifyTable("t", "sink", false))
+	if got := status("source").Mismatches[0]; !got.Rebuild {
+		t.Errorf("the mismatch is %+v", got)
+	}
+	if v := r.verifyTable("t", "sink", true); v.Equal || v.Copies[0].Undecided == 0 || v.Copies[1].Unequal() > 0 {
+		t.Errorf("before the topic is deleted, the result of a repair is %+v", v)
+	}
+	_, err := r.cluster.DeleteTopic(t.Context(), r.topic)
+	r.check(err)
+	r.expectEqual(r.verifyTable("t", "sink", true))
 	r.expectSame()
 	r.await("source", func() bool { return len(status("source").Mismatches) == 0 })
 }

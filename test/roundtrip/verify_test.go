@@ -18,6 +18,7 @@ import (
 
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/internal/app/cli"
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/connect/incremental"
 	"github.com/gregorhq/gregor/internal/connect/testkit/connecttest"
@@ -239,19 +240,16 @@ func TestVerifyAfterEvents(t *testing.T) {
 				repair bool
 				want   string
 			}{
-				{"second", false, "[]"}, {"sink", false, "[{public.t [second sink]}]"}, {"", true, "[{public.t [second sink]}]"},
-				{"sink", true, "[{public.t [second]}]"}, {"second", false, "[]"},
+				{"second", false, ""}, {"sink", false, "second sink"}, {"", true, "second sink"},
+				{"sink", true, "second"}, {"second", false, ""},
 			} {
 				r.verifyTable("t", step.sink, step.repair)
-				var status struct {
-					Mismatches []struct {
-						Table string
-						Sinks []string
-					}
+				var waiting []string
+				for _, m := range r.mismatches() {
+					waiting = append(waiting, m.Sinks...)
 				}
-				r.check(workertest.Call("GET", r.url+"/connectors/source/status", nil, &status))
-				if got := fmt.Sprint(status.Mismatches); got != step.want {
-					t.Fatalf("after %+v, the mismatches are %s", step, got)
+				if got := strings.Join(waiting, " "); got != step.want {
+					t.Fatalf("after %+v, the warning waits for %q", step, got)
 				}
 			}
 		},
@@ -344,6 +342,51 @@ func TestVerifyAfterEvents(t *testing.T) {
 				t.Fatalf("the result is %+v", v)
 			}
 		},
+		"shards": func(t *testing.T, start func(converter, map[string]string, map[string]string) *copyRun) {
+			r := start(converters[0], nil, nil)
+			r.execute("CREATE TABLE u (LIKE t INCLUDING ALL)", "ALTER PUBLICATION dbz_publication SET TABLE t, u", "INSERT INTO u VALUES (100, 0)")
+			otherAddress := strings.Replace(r.login(r.group)["connection.url"], "127.0.0.1", "localhost", 1)
+			r.connector("other", r.login(r.group), map[string]string{
+				"connector.class": "JdbcSinkConnector", "topics": "db.public.u", "table.name.format": r.copy, "connection.url": otherAddress,
+			})
+			r.awaitCopy(11)
+			if v := r.verifyTable("t", "sink", true); v.Deleted > 0 || v.Copies[1].Undecided != 1 {
+				t.Fatalf("with a second sink for the table, the result is %+v", v)
+			}
+			twin := &group{server: s, name: "twin", zone: "UTC"}
+			execute(t, s.create(t, twin), "CREATE TABLE t (id int PRIMARY KEY)", "INSERT INTO t VALUES (200)")
+			r.connector("twin", r.capture(twin), map[string]string{"topic.prefix": "db"})
+			r.awaitCopy(12)
+			for range 2 {
+				if v := r.verifyTable("t", "", true); v.Deleted > 0 || v.Copies[0].Undecided != 1 {
+					t.Fatalf("with a second source for the topic, the result is %+v", v)
+				}
+				_ = connecttest.Call("DELETE", r.url+"/connectors/twin", nil) // its records stay
+			}
+		},
+		"lasting": func(t *testing.T, start func(converter, map[string]string, map[string]string) *copyRun) {
+			r := start(converters[0], nil, nil)
+			r.execute("ALTER PUBLICATION dbz_publication SET (publish = 'insert, update')", "DELETE FROM t WHERE id = 1")
+			r.await("source", func() bool { return len(r.mismatches()) > 0 })
+			r.expectEqual(r.verifyTable("t", "sink", true))
+			if got := r.mismatches(); len(got) != 1 || !strings.Contains(got[0].Reason, "leaves out DELETE") {
+				t.Fatalf("the mismatches are %+v", got)
+			}
+		},
+		"reencoded": func(t *testing.T, start func(converter, map[string]string, map[string]string) *copyRun) {
+			r := start(converters[0], nil, nil)
+			r.execute("ALTER TABLE t ALTER id SET DEFAULT 5", "UPDATE t SET version = 1")
+			r.await("source", func() bool { return len(r.mismatches()) > 0 && r.mismatches()[0].Rebuild })
+			if v := r.verifyTable("t", "sink", true); v.Equal || v.Copies[0].Undecided == 0 {
+				t.Fatalf("the result is %+v", v)
+			}
+			_, err := r.cluster.DeleteTopic(t.Context(), r.topic)
+			r.check(err)
+			r.expectEqual(r.verifyTable("t", "sink", true))
+			if got := r.mismatches(); len(got) > 0 {
+				t.Fatalf("after the remedy, the mismatches are %+v", got)
+			}
+		},
 		"nulls": func(t *testing.T, start func(converter, map[string]string, map[string]string) *copyRun) {
 			r := start(converters[0], nil, nil) // the sink replaces nulls
 			r.execute("ALTER TABLE t ADD state text DEFAULT 'open'", "UPDATE t SET state = NULL WHERE id = 3")
@@ -383,6 +426,12 @@ func TestVerifyAfterEvents(t *testing.T) {
 			})
 		})
 	}
+}
+
+func (r *copyRun) mismatches() []diagnose.Mismatch {
+	var status struct{ Mismatches []diagnose.Mismatch }
+	r.check(workertest.Call("GET", r.url+"/connectors/source/status", nil, &status))
+	return status.Mismatches
 }
 
 func (r *copyRun) sinkMembers() int {

@@ -225,7 +225,7 @@ type Connector struct {
 // Mismatch is a table of a source that may differ from its topic, or from the copies that sinks keep.
 type Mismatch struct {
 	Table, Reason string
-	Rebuild       bool     // records cannot mend the copies, because the key has other columns
+	Rebuild       bool     // records cannot mend the copies, because keys have other columns, bytes or partitions
 	Sinks         []string // those that keep a copy in a database
 }
 

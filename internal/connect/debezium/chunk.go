@@ -29,6 +29,8 @@ type ChunkReader interface {
 	Read(ctx context.Context, table string, after Cursor, limit int) (*Chunk, error)
 	// Tables returns the names of the tables that the connector follows.
 	Tables(ctx context.Context) ([]string, error)
+	// Omission returns a clause that says why the database does not send some changes that the connector wants, or "".
+	Omission(ctx context.Context) (string, error)
 	Close()
 }
 

@@ -12,6 +12,8 @@ type Target interface {
 	connect.Sink
 	// TableOf returns the name of the table for a record.
 	TableOf(r *connect.Record) string
+	// Locate returns a text that is the same for a table, whichever address and name a sink uses for it.
+	Locate(ctx context.Context, table string) (string, error)
 	// OpenTable opens the table for a record that is no deletion. The table need not exist. Nothing changes it.
 	OpenTable(ctx context.Context, sample *connect.Record) (TargetTable, error)
 }

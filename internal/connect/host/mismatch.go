@@ -5,7 +5,7 @@ type Mismatch struct {
 	Table string `json:"table"` // such as public.orders
 	// Reason is a clause that says what happened, such as "the column v was renamed to w". It must not quote values.
 	Reason string `json:"reason"`
-	// Rebuild is set if records cannot mend the copies, because the columns of the key have changed.
+	// Rebuild is set if records cannot mend the copies, because keys have other columns, bytes or partitions.
 	Rebuild bool `json:"rebuild,omitempty"`
 	// Event tells this change from other changes of the table, for example by its place in the log. A restarted task can
 	// find a change again. If its event is the same, a mismatch that has been resolved stays resolved.

@@ -9,11 +9,12 @@ import (
 
 // history is all that a round knows about one key. The entries of the copy come first.
 type history struct {
-	parts []entry // a topic's last row in each partition, or the rows of a table
+	parts []entry // a topic's last row in each partition and spelling, or the rows of a table
 	have  cells   // the copy's row, once all of its entries are in
 	want  cells   // the table's row
 	begun bool    // an entry that is not the copy's has come
 
+	spelling   uint32 // that the key has now
 	source     uint64 // see sourceHash
 	rows       int    // of the table; a scan reads each once
 	hasMatched bool   // the copy has an earlier row, but one from after the scan
@@ -21,7 +22,7 @@ type history struct {
 
 // addFromTopic takes in a record. A key is in several partitions if their number, or the key's schema, has changed.
 func (h *history) addFromTopic(e entry) {
-	at := slices.IndexFunc(h.parts, func(p entry) bool { return p.partition == e.partition })
+	at := slices.IndexFunc(h.parts, func(p entry) bool { return p.partition == e.partition && p.spelling == e.spelling })
 	if at < 0 {
 		h.parts = append(h.parts, e)
 		return
@@ -35,22 +36,45 @@ func (h *history) begin() {
 		return
 	}
 	h.begun = true
-	slices.SortStableFunc(h.parts, func(a, b entry) int { return cmp.Compare(a.time, b.time) })
+	slices.SortStableFunc(h.parts, func(a, b entry) int {
+		if a.partition == b.partition {
+			return cmp.Compare(a.offset, b.offset)
+		}
+		return cmp.Compare(a.time, b.time)
+	})
 	for _, p := range h.parts {
 		h.have = h.have.apply(p.cells)
 	}
 }
 
 func (h *history) addExpected(e entry) {
-	h.want, h.source = h.want.apply(e.cells), e.source
+	h.want, h.source, h.spelling = h.want.apply(e.cells), e.source, e.spelling
 	if e.origin == fromTable {
 		h.rows++
 	}
 }
 
+// isScattered reports whether a key's records are, or soon will be, in an order that readers cannot rely on. A reader takes
+// partitions in any order, and compaction keeps the last record of each spelling. No further record can mend that.
+func (h *history) isScattered(c *topicCopy) bool {
+	if len(h.parts) == 0 {
+		return false
+	}
+	home := h.parts[len(h.parts)-1]
+	if h.want != nil {
+		home = entry{partition: int32(h.spelling % c.partitions), spelling: h.spelling}
+	}
+	return slices.ContainsFunc(h.parts, func(p entry) bool {
+		isElsewhere := p.partition != home.partition || c.compacted && p.spelling != home.spelling
+		return isElsewhere && (h.want != nil || p.cells != nil)
+	})
+}
+
+const scatteredReason = "the topic's partitions or the bytes of its keys have changed, so a new reader can end with a row's old version"
+
 // verdict returns how the copy's row differs from the table's, and in which columns. The kind is empty if they are equal. If
 // the copy lacks only values that it may once have had, incomplete is set.
-func (h *history) verdict(names []string) (kind Kind, columns []string, incomplete bool) {
+func (h *history) verdict(c *compared) (kind Kind, columns []string, incomplete bool) {
 	switch {
 	case h.want == nil && h.have == nil:
 		return "", nil, false
@@ -62,11 +86,13 @@ func (h *history) verdict(names []string) (kind Kind, columns []string, incomple
 	var unknown []string
 	incomplete = true
 	for i, want := range h.want {
-		if want == unsent {
-			unknown = append(unknown, names[i])
-		} else if want != h.have[i] {
-			columns = append(columns, names[i])
-			incomplete = incomplete && h.have[i] == unsent
+		switch have := h.have[i]; {
+		case want == unsent:
+			unknown = append(unknown, c.columns[i])
+		case have == want, have == absent && (want == null || want == c.defaults[i]):
+		default:
+			columns = append(columns, c.columns[i])
+			incomplete = incomplete && have == unsent
 		}
 	}
 	switch {
@@ -80,13 +106,16 @@ func (h *history) verdict(names []string) (kind Kind, columns []string, incomple
 
 // compare fills in the results, and notes what a repair has to write.
 func (r *round) compare(ctx context.Context) error {
+	r.isScattered = false
 	if err := r.compareCopy(ctx, &r.topic.compared, r.addToTopicHistory, r.judgeTopic); err != nil {
 		return err
 	}
 	if r.table == nil {
 		return nil
 	}
+	// Other sinks are asked only if that matters, because their databases may be slow or down.
 	r.table.doubt = cmp.Or(r.table.doubt, r.topic.doubt)
+	r.table.findDoubt = func() string { return r.doubtSinkTable(ctx, r.encoded) }
 	return r.compareCopy(ctx, &r.table.compared, r.addToSinkHistory, r.judgeSink)
 }
 
@@ -100,6 +129,9 @@ func (r *round) compareCopy(ctx context.Context, c *compared, add func(*history,
 		}
 		h.begin()
 		kind, columns := judge(&h)
+		if kind == Extra && c.doubt == "" && c.findDoubt != nil {
+			c.doubt, c.findDoubt = c.findDoubt(), nil
+		}
 		if kind == Extra && c.doubt != "" {
 			kind = Undecided
 			c.note("keys that the table lacks are undecided, because " + c.doubt)
@@ -147,8 +179,16 @@ func (r *round) addToTopicHistory(h *history, e entry) {
 
 func (r *round) judgeTopic(h *history) (Kind, []string) {
 	c := r.topic
-	kind, columns, incomplete := h.verdict(c.columns)
+	kind, columns, incomplete := h.verdict(&c.compared)
+	isScattered := h.isScattered(c)
+	if isScattered {
+		r.isScattered = true
+		c.note(scatteredReason + "; delete the topic, and repair it")
+	}
 	switch {
+	case kind == "" && isScattered:
+		h.want = nil // sending the row again would not help
+		return Undecided, nil
 	case kind == Undecided:
 		c.note(unsentNote)
 	case !incomplete || !c.trimmed:
@@ -173,7 +213,7 @@ func (r *round) addToSinkHistory(h *history, e entry) {
 	}
 	h.begin()
 	if e.origin == fromLater && !h.hasMatched {
-		kind, _, _ := h.verdict(r.table.columns)
+		kind, _, _ := h.verdict(&r.table.compared)
 		h.hasMatched = kind == ""
 	}
 	h.addExpected(e)
@@ -181,7 +221,7 @@ func (r *round) addToSinkHistory(h *history, e entry) {
 
 func (r *round) judgeSink(h *history) (Kind, []string) {
 	c := r.table
-	kind, columns, _ := h.verdict(c.columns)
+	kind, columns, _ := h.verdict(&c.compared)
 	switch {
 	case len(h.parts) > 1 && h.want != nil:
 		c.note("the table has several rows for some keys; remove them, and give it a primary key")

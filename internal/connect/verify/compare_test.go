@@ -25,11 +25,14 @@ func TestVerdictsOnHistories(t *testing.T) {
 		"inserted after the scan": {[]entry{in(fromLater, a, a)}, "", ""},
 		"wrong and partly healed": {[]entry{record(0, 1, a, c), in(fromTable, a, a), in(fromLater, b, unsent)}, Different, Different},
 		"never sent in full":      {[]entry{record(0, 1, a, b), in(fromChange, a, unsent)}, Undecided, Undecided},
+		"older than a column":     {[]entry{record(0, 1, a, absent), in(fromTable, a, null)}, "", ""},
+		"lacks a new value":       {[]entry{record(0, 1, a, absent), in(fromTable, a, b)}, Different, Different},
+		"in its old partition":    {[]entry{record(1, 1, a, a), in(fromTable, a, a)}, Undecided, ""},
 		"only in the table":       {[]entry{in(fromTable, a, null)}, Missing, Missing},
-		"twice in the copy":       {[]entry{record(0, 2, b, b), record(1, 1, a, a), in(fromTable, b, b)}, "", Different},
+		"twice in the copy":       {[]entry{record(0, 2, b, b), record(1, 1, a, a), in(fromTable, b, b)}, Undecided, Different},
 	} {
-		columns := compared{columns: []string{"x", "y"}}
-		r := &round{topic: &topicCopy{compared: columns}, table: &sinkCopy{compared: columns}}
+		columns := compared{columns: []string{"x", "y"}, defaults: cells{null, c}}
+		r := &round{job: &job{}, topic: &topicCopy{compared: columns, partitions: 2}, table: &sinkCopy{compared: columns}}
 		var inTopic, inSink history
 		for _, e := range test.entries {
 			r.addToTopicHistory(&inTopic, parseEntry(e.append(nil)))

@@ -132,7 +132,7 @@ func (rec *recorder) record(p piece) error {
 				continue
 			}
 			c.restoreNulls(r.cells, records[i].nulls)
-			e := entry{origin: p.origin, source: records[i].source, cells: r.cells}
+			e := entry{origin: p.origin, source: records[i].source, spelling: records[i].spelling, cells: r.cells}
 			buffer = e.append(buffer[:0])
 			if err := c.expected.add(r.key, buffer); err != nil {
 				return err
@@ -156,6 +156,7 @@ func (c *compared) restoreNulls(row cells, names []string) {
 type written struct {
 	*kgo.Record          // nil if a transformation drops it
 	source      uint64   // see sourceHash
+	spelling    uint32   // see spellingOf
 	nulls       []string // the columns that are null although they have a default
 }
 
@@ -168,6 +169,9 @@ func write(p Pipeline, records []connect.Record) ([]written, error) {
 			return nil, fmt.Errorf("the row with %s: %w", keyOf(records[i].Key), err)
 		}
 		all[i] = written{Record: encoded, source: sourceHash(records[i].Key)}
+		if encoded != nil && encoded.Key != nil {
+			all[i].spelling = spellingOf(encoded.Key)
+		}
 		if row, isRow := debezium.Unwrap(records[i].Value).(*connect.Struct); isRow {
 			for column, f := range row.Schema.Fields {
 				if row.Values[column] == nil && f.Schema.Default != nil {

@@ -17,6 +17,7 @@ type round struct {
 
 	shape    *debezium.Chunk // the table's first row, if it has one
 	sample   connect.Record  // that row, or else one with zeros
+	encoded  written         // that record, as the source writes it
 	pipeline Pipeline        // the recorder's, while that runs
 	topic    *topicCopy
 	table    *sinkCopy // nil if no sink is compared
@@ -28,11 +29,13 @@ type round struct {
 type compared struct {
 	Copy
 	columns  []string
+	defaults cells  // of the columns; only a topic has them
 	expected sorter // the table's history
 	found    sorter
 	// doubt is set if a key that the table lacks may still belong in the copy. It says why.
 	doubt         string
-	replacesNulls bool // see restoreNulls
+	findDoubt     func() string // looks for one at the first such key; may be nil
+	replacesNulls bool          // see restoreNulls
 	// project returns what each record means for the copy. The key is empty if it means nothing.
 	project func(ctx context.Context, records []written) ([]row, error)
 }
@@ -98,6 +101,9 @@ func (r *round) open(ctx context.Context) error {
 	defer reader.Close()
 	tables, err := reader.Tables(ctx)
 	if err == nil {
+		r.omission, err = reader.Omission(ctx)
+	}
+	if err == nil {
 		r.shape, err = reader.Read(ctx, r.Table, debezium.Cursor{}, 1)
 	}
 	if err != nil {
@@ -117,6 +123,7 @@ func (r *round) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	r.encoded = twins[0]
 	if r.topic, err = r.openTopic(twins, tables); err != nil {
 		return err
 	}

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"hash/maphash"
 	"slices"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // cell is the hash of a column's value, or one of the constants.
@@ -14,6 +16,7 @@ const (
 	null                   // NULL
 	unwritable             // the copy cannot hold the table's value
 	unreadable             // the copy has something that is no value
+	absent                 // the record is older than the column; a reader takes NULL or the default
 	firstHash
 )
 
@@ -56,7 +59,9 @@ const (
 // entry is a version of a row, as a sorter keeps it.
 type entry struct {
 	origin origin
-	source uint64 // unless it is from a copy: the hash of the source's own key
+	// spelling is the hash that chooses a record's partition. It changes with the bytes of the key.
+	spelling uint32
+	source   uint64 // unless it is from a copy: the hash of the source's own key
 	// If it is from a topic, these are the record's.
 	partition    int32
 	offset, time int64
@@ -64,7 +69,7 @@ type entry struct {
 }
 
 func (e *entry) append(to []byte) []byte {
-	to = append(to, byte(e.origin))
+	to = binary.LittleEndian.AppendUint32(append(to, byte(e.origin)), e.spelling)
 	if e.origin == fromCopy {
 		to = binary.AppendVarint(binary.AppendVarint(binary.AppendVarint(to, int64(e.partition)), e.offset), e.time)
 	} else {
@@ -77,7 +82,7 @@ func (e *entry) append(to []byte) []byte {
 }
 
 func parseEntry(data []byte) entry {
-	e, data := entry{origin: origin(data[0])}, data[1:]
+	e, data := entry{origin: origin(data[0]), spelling: binary.LittleEndian.Uint32(data[1:])}, data[5:]
 	number := func() int64 {
 		value, size := binary.Varint(data)
 		data = data[size:]
@@ -95,6 +100,11 @@ func parseEntry(data []byte) entry {
 		e.cells[i] = cell(binary.LittleEndian.Uint64(data[8*i:]))
 	}
 	return e
+}
+
+// spellingOf returns the hash by which Kafka's clients choose the partition for a key.
+func spellingOf(recordKey []byte) uint32 {
+	return uint32(kgo.StickyKeyPartitioner(nil).ForTopic("").Partition(&kgo.Record{Key: recordKey}, 1<<31))
 }
 
 // sourceHash returns the hash of the key of a source's record, before any transformation.

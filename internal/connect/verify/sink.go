@@ -54,27 +54,78 @@ func (r *round) openSinkTable(ctx context.Context, twins []written) (_ *sinkCopy
 		c.rows.Close()
 		return nil, fmt.Errorf("sink %s: %w", r.Sink, err)
 	}
-	c.columns, c.doubt = pick(c.fields, c.stable), c.otherTopic(twins[0])
+	c.columns = pick(c.fields, c.stable)
 	return c, nil
 }
 
-// otherTopic returns a doubt if the sink may write the records of another topic to the table.
-func (c *sinkCopy) otherTopic(sample written) string {
-	for _, topic := range c.sink.Topics {
+// doubtSinkTable looks for other rows that belong in the sink's table. If that check fails, there is a doubt too.
+func (r *round) doubtSinkTable(ctx context.Context, sample written) string {
+	place, err := r.sink.Locate(ctx, r.table.Name)
+	if err != nil {
+		return "the table's database is not known: " + err.Error()
+	}
+	if doubt := r.table.otherTopic(ctx, r.sink, sample, place); doubt != "" {
+		return doubt
+	}
+	others, err := r.task.OtherSinks(r.Sink)
+	if err != nil {
+		return "the other sinks are not known: " + err.Error()
+	}
+	for _, name := range others {
+		other, err := r.task.OpenSink(ctx, name)
+		if err != nil {
+			return fmt.Sprintf("the tables of the sink %s are not known: %v", name, err)
+		}
+		doubt := r.table.otherTopic(ctx, other, sample, place)
+		other.Close()
+		if doubt != "" {
+			return doubt
+		}
+	}
+	return ""
+}
+
+// otherTopic returns a doubt if a sink may write the records of another topic to the table, which is at the given place.
+func (c *sinkCopy) otherTopic(ctx context.Context, sink *Sink, sample written, place string) string {
+	unqualified := func(table string) string { return strings.ToLower(table[strings.LastIndexByte(table, '.')+1:]) }
+	for _, topic := range sink.Topics {
 		if topic == sample.Topic {
 			continue
 		}
-		probe := *sample.Record
-		probe.Topic = topic
-		routed, err := c.sink.Pipeline.Read(&probe)
-		if err != nil {
-			return fmt.Sprintf("the table for the topic %s is not known", topic)
+		table, err := sink.tableFor(topic, sample)
+		if err == nil && unqualified(table) != unqualified(c.Name) {
+			continue
 		}
-		if routed != nil && c.sink.TableOf(routed) == c.Name {
+		other := ""
+		if err == nil {
+			other, err = sink.Locate(ctx, table)
+		}
+		if err != nil {
+			return fmt.Sprintf("the table for the topic %s is not known: %v", topic, err)
+		}
+		if other == place {
 			return fmt.Sprintf("the table also has the records of %s", topic)
 		}
 	}
 	return ""
+}
+
+// tableFor returns the table to which a sink writes a topic. The sample is a record of another topic, so the sink's
+// converters or transformations may refuse it. Routing by the topic's name also works without a value.
+func (s *Sink) tableFor(topic string, sample written) (string, error) {
+	probe := *sample.Record
+	probe.Topic = topic
+	routed, err := s.Pipeline.Read(&probe)
+	if err != nil || routed == nil {
+		routed, err = s.Pipeline.Transform(&connect.Record{Topic: topic, Origin: topic, Partition: &probe.Partition, Offset: &probe.Offset})
+	}
+	if err != nil {
+		return "", err
+	}
+	if routed == nil {
+		routed = &connect.Record{Topic: topic}
+	}
+	return s.TableOf(routed), nil
 }
 
 func (c *sinkCopy) rowsOf(ctx context.Context, records []written) ([]row, error) {
@@ -171,9 +222,9 @@ func (r *round) awaitSink(ctx context.Context, ends map[int32]int64) error {
 			halted = cmp.Or(halted, "makes no progress")
 		}
 		if halted != "" {
-			return fmt.Errorf(`the sink %s is %d offsets behind, and %s; see "gregor connector status %[1]s"`, r.Sink, behind, halted)
+			return fmt.Errorf(`the sink %s is behind, and %s; see "gregor connector status %[1]s"`, r.Sink, halted)
 		}
-		r.report("waiting for %s, which is %d offsets behind", r.Sink, behind)
+		r.report("waiting for %s, whose lag is %d", r.Sink, behind)
 		time.Sleep(pause)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -32,10 +33,12 @@ const (
 // topicCopy is a table as its topic has it: the last row of each key.
 type topicCopy struct {
 	compared
-	defaults cells // for a record from before a column was added
 	unsent   debezium.Placeholder
 	writer   []byte // the value of writerHeader in the source's own records
+	database any    // their source.db, if they have one
 
+	partitions  uint32
+	compacted   bool
 	trimmed     bool            // the topic's first records are gone
 	truncations map[int32]entry // the last one in each partition
 }
@@ -74,8 +77,16 @@ func (r *round) openTopic(twins []written, tables []string) (*topicCopy, error) 
 		return nil, err
 	}
 	c.columns, c.defaults = pick(c.columns, stable), pick(c.defaults, stable)
+	c.database = databaseOf(decoded.Value)
 	c.doubt = r.otherTableIn(c.Name, tables)
-	return c, nil
+	if skipped := r.task.Config["skipped.operations"]; strings.Contains(skipped, "d") {
+		c.doubt = "skipped.operations leaves out deletions"
+	}
+	writers, err := r.task.OtherWriters(c.Name)
+	if len(writers) > 0 {
+		c.doubt = "the topic also has the records of the connector " + writers[0]
+	}
+	return c, err
 }
 
 // otherTableIn returns a doubt if the records of another table may go to a topic.
@@ -125,6 +136,24 @@ func stateOf(value any) (fields []field, operation any) {
 	return fields, nil
 }
 
+// databaseOf returns source.db of a change record, or nil.
+func databaseOf(value any) any {
+	for _, name := range []string{"source", "db"} {
+		switch v := value.(type) {
+		case *connect.Struct:
+			value = v.Get(name)
+		case map[string]any:
+			value = v[name]
+		default:
+			return nil
+		}
+	}
+	if _, isText := value.(string); !isText {
+		return nil
+	}
+	return value
+}
+
 func (c *topicCopy) cellOf(value any) cell {
 	switch {
 	case value == nil:
@@ -140,7 +169,7 @@ func (c *topicCopy) cellsOf(fields []field) cells {
 	if fields == nil {
 		return nil
 	}
-	row := slices.Clone(c.defaults)
+	row := slices.Repeat(cells{absent}, len(c.columns))
 	for i, f := range fields {
 		if i >= len(c.columns) || c.columns[i] != f.name {
 			i = slices.Index(c.columns, f.name)
@@ -201,6 +230,14 @@ func (r *round) readTopic(ctx context.Context) (ends map[int32]int64, err error)
 	if err != nil {
 		return nil, err
 	}
+	configs, err := brokers.Configs(ctx, admin.TopicResource(r.topic.Name))
+	if err != nil {
+		return nil, err
+	}
+	for _, c := range configs {
+		r.topic.compacted = r.topic.compacted || c.Key == "cleanup.policy" && c.Value != nil && strings.Contains(*c.Value, "compact")
+	}
+	r.topic.partitions = uint32(len(partitions))
 	reader := &topicReader{topicCopy: r.topic, source: browse.NewSource(r.brokers, topics[0], brokerTimeout), ends: map[int32]int64{}}
 	if reader.pipeline, err = r.task.NewPipeline(); err != nil {
 		return nil, err
@@ -229,7 +266,7 @@ func (t *topicReader) addFindings() {
 		t.note("some records have no key that key.converter can read; delete the topic, and repair it")
 	}
 	if t.foreign {
-		t.doubt = cmp.Or(t.doubt, "the topic also has the records of a connector with another topic.prefix")
+		t.doubt = cmp.Or(t.doubt, "the topic also has records from another database, or with another topic.prefix")
 	}
 }
 
@@ -284,6 +321,9 @@ func (t *topicReader) add(stored *browse.Record) error {
 		return nil
 	}
 	fields, operation := stateOf(decoded.Value)
+	if operation != nil && databaseOf(decoded.Value) != t.database {
+		t.foreign = true
+	}
 	switch {
 	case operation == "t":
 		t.truncations[r.Partition] = e
@@ -294,6 +334,7 @@ func (t *topicReader) add(stored *browse.Record) error {
 	case e.cells == nil:
 		e.cells = t.cellsOf(fields)
 	}
+	e.spelling = spellingOf(r.Key)
 	t.buffer = e.append(t.buffer[:0])
 	return t.found.add(keyOf(decoded.Key), t.buffer)
 }

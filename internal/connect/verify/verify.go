@@ -46,6 +46,11 @@ type Task struct {
 	NewPipeline func() (Pipeline, error)
 	OpenSink    func(ctx context.Context, name string) (*Sink, error)
 
+	// OtherWriters returns the other source connectors that have written to a topic.
+	OtherWriters func(topic string) ([]string, error)
+	// OtherSinks returns the names of the sinks that write to tables, except for one.
+	OtherSinks func(except string) ([]string, error)
+
 	ReportMismatch func(host.Mismatch)
 	// LastMismatch returns the number of a table's latest mismatch, or 0.
 	LastMismatch func(table string) int64
@@ -111,6 +116,10 @@ type job struct {
 	stream  *incremental.Stream
 	brokers *kgo.Client
 	sink    *Sink // nil if none is compared
+
+	// The last round has found these causes, which outlast a repair.
+	omission    string // see debezium.ChunkReader
+	isScattered bool   // see history.isScattered
 }
 
 func (j *job) report(format string, args ...any) {
@@ -157,16 +166,27 @@ func (j *job) verify(ctx context.Context) (records []connect.SourceRecord, err e
 	if err != nil {
 		return nil, err
 	}
+	j.reportMismatches()
+	if j.Equal {
+		records, j.LeavesOut, err = j.task.Resolve(j.Table, j.Sink, mismatch)
+	}
+	return records, err
+}
+
+func (j *job) reportMismatches() {
 	for _, c := range j.Copies {
 		if wrong := c.Unequal() - c.Undecided; wrong > 0 {
 			reason := fmt.Sprintf("a verification has found wrong keys in the %s %s (%d)", c.Kind, c.Name, wrong)
 			j.task.ReportMismatch(host.Mismatch{Table: j.Table, Reason: reason, Event: j.ID})
 		}
 	}
-	if j.Equal {
-		records, j.LeavesOut, err = j.task.Resolve(j.Table, j.Sink, mismatch)
+	if j.isScattered {
+		j.task.ReportMismatch(host.Mismatch{Table: j.Table, Reason: scatteredReason, Rebuild: true, Event: j.ID})
 	}
-	return records, err
+	if j.omission != "" {
+		j.Copies[0].note("new changes will be missing, because " + j.omission)
+		j.task.ReportMismatch(host.Mismatch{Table: j.Table, Reason: j.omission, Event: j.ID})
+	}
 }
 
 // compareAndRepair runs rounds, and returns the number of the last mismatch that the final one has covered.

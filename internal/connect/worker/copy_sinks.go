@@ -10,10 +10,25 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
 
+// writesTables reports whether a connector is a JDBC sink.
+func (o *Options) writesTables(config map[string]string) bool {
+	p := o.plugin(config)
+	return p != nil && p.Sink != nil && hasOption(p, "pk.mode")
+}
+
+// otherConnectors returns the names of the connectors that meet a condition, except for one. The caller holds w.state.mu.
+func (w *Worker) otherConnectors(except string, meets func(name string, config map[string]string) bool) (names []string) {
+	for _, name := range slices.Sorted(maps.Keys(w.state.connectors)) {
+		if config := w.state.connectors[name].config; config != nil && name != except && meets(name, config) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
 // keepsCopy reports whether a connector is a sink that keeps one row for each key in a database.
 func (o *Options) keepsCopy(config map[string]string) bool {
-	p := o.plugin(config)
-	if p == nil || p.Sink == nil || !hasOption(p, "pk.mode") {
+	if !o.writesTables(config) {
 		return false
 	}
 	hasOwnKeys := strings.HasPrefix(strings.ToLower(config["pk.mode"]), "record_")
@@ -32,7 +47,7 @@ func readsTopic(config connect.Config, topic string) bool {
 // copySinks returns the sinks that keep a copy of a source's table, sorted by name. Only the task knows what transformations
 // make of a topic's name. So the table's topic is the usual one, unless the source has written to one that ends with the
 // table's own name instead. The caller holds w.state.mu.
-func (w *Worker) copySinks(source, table string) (sinks []string) {
+func (w *Worker) copySinks(source, table string) []string {
 	if w.state.connectors[source] == nil {
 		return nil
 	}
@@ -44,10 +59,7 @@ func (w *Worker) copySinks(source, table string) (sinks []string) {
 			topic = used[at]
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(w.state.connectors)) {
-		if config := w.state.connectors[name].config; config != nil && w.options.keepsCopy(config) && readsTopic(config, topic) {
-			sinks = append(sinks, name)
-		}
-	}
-	return sinks
+	return w.otherConnectors(source, func(_ string, config map[string]string) bool {
+		return w.options.keepsCopy(config) && readsTopic(config, topic)
+	})
 }

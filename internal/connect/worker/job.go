@@ -124,9 +124,11 @@ const (
 	askPosition = "position" // the canonical form of a source partition
 	askCount    = "count"    // from a child; see question.Counts
 
-	askSnapshots = "snapshots"  // the queues of incremental snapshots and verifications
-	askSink      = "sink"       // the name of a sink to compare
-	askCopySinks = "copy sinks" // a table
+	askSnapshots  = "snapshots"   // the queues of incremental snapshots and verifications
+	askSink       = "sink"        // the name of a sink to compare
+	askCopySinks  = "copy sinks"  // a table
+	askTableSinks = "table sinks" // the name of a sink to leave out
+	askWriters    = "writers"     // a topic
 )
 
 // question is what a task asks of its worker.
@@ -181,6 +183,16 @@ func (w *Worker) reply(ctx context.Context, j job, q question) (r reply, err err
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		r.Sink, err = w.describeSink(q.Text)
+	case askTableSinks:
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		r.Names = w.otherConnectors(q.Text, func(_ string, config map[string]string) bool { return w.options.writesTables(config) })
+	case askWriters:
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		r.Names = w.otherConnectors(id.Connector, func(name string, config map[string]string) bool {
+			return w.kind(config) != "sink" && slices.Contains(s.topics[name], q.Text)
+		})
 	case askCopySinks:
 		s.mu.Lock()
 		defer s.mu.Unlock()

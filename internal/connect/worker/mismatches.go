@@ -11,6 +11,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/gregorhq/gregor/connect"
@@ -147,8 +148,7 @@ func (t *task) resolve(table, sink string, number int64) (records []connect.Sour
 	return records, waiting, nil
 }
 
-// openMismatch is the mismatches of a table that have not been resolved. Its reason is that of the first one, or of the first
-// one that needs a rebuild.
+// openMismatch is the mismatches of a table that have not been resolved. Its reason has some of theirs.
 type openMismatch struct {
 	host.Mismatch
 	Count int64 `json:"count"`
@@ -178,16 +178,27 @@ func (w *Worker) mismatches(connector string) []openMismatch {
 		if len(open) == 0 {
 			continue
 		}
-		shown := open[max(slices.IndexFunc(open, func(m storedMismatch) bool { return m.Rebuild }), 0)]
 		number := open[len(open)-1].Number
 		sinks := slices.DeleteFunc(w.copySinks(connector, table), func(sink string) bool { return resolvedFor(sink) >= number })
 		all = append(all, openMismatch{
-			Mismatch: host.Mismatch{Table: table, Reason: shown.Reason, Rebuild: shown.Rebuild},
+			Mismatch: summarize(table, open),
 			Count:    number - resolved, Sinks: sinks, number: number,
 		})
 	}
 	slices.SortFunc(all, func(a, b openMismatch) int { return cmp.Compare(a.Table, b.Table) })
 	return all
+}
+
+// summarize returns one mismatch with the reasons of the first one, the first that needs a rebuild, and the last one.
+func summarize(table string, open []storedMismatch) host.Mismatch {
+	rebuild := slices.IndexFunc(open, func(m storedMismatch) bool { return m.Rebuild })
+	var reasons []string
+	for _, at := range []int{0, max(rebuild, 0), len(open) - 1} {
+		if !slices.Contains(reasons, open[at].Reason) {
+			reasons = append(reasons, open[at].Reason)
+		}
+	}
+	return host.Mismatch{Table: table, Reason: strings.Join(reasons, "; and "), Rebuild: rebuild >= 0}
 }
 
 // deleteMismatches dismisses the mismatches of a table that cannot be verified, for example because it is gone.

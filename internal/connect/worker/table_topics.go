@@ -2,24 +2,29 @@ package worker
 
 // A database's source writes each row once, and then only its changes. If the table's topic is deleted and created again,
 // the rows that do not change are missing for good. If the topic gets more partitions, a key's next change can go to another
-// partition than its last one, and a reader can apply the two in the wrong order. Only the task knows which topic the
-// transformations choose, so it notes the topic of each table, and reports a mismatch in both cases.
+// partition than its last one, and a reader can apply the two in the wrong order. So it can if the key gets other
+// bytes, as it does with a new default in its schema. Only the task knows what the transformations and converters make of a
+// record, so it notes the topic and the key's encoding for each table, and reports a mismatch in all three cases.
 //
 // A topic that is only deleted is no mismatch yet: the user may have dropped its table too.
 
 import (
 	"context"
 	"fmt"
+	"hash/crc32"
 	"maps"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
 // tableTopicsInterval is how often a task compares the topics of its tables with the brokers' metadata.
@@ -31,15 +36,17 @@ type tableTopic struct {
 	ID         string `json:"id"` // empty until a broker has described the topic
 	Partitions int    `json:"partitions"`
 	Keyed      bool   `json:"keyed"`
+	Encoding   uint32 `json:"encoding,omitempty"` // a checksum of the key with zeros; 0 if it is not known
 }
 
 // tableTopics watches the topics of a source's tables. A nil *tableTopics, which other sources have, does nothing.
 type tableTopics struct {
-	task   *task
-	client *kgo.Client
-	ledger *debezium.Ledger[tableTopic]
-	seen   map[[2]string]bool // topics before and after the transformations
-	due    time.Time
+	task      *task
+	client    *kgo.Client
+	ledger    *debezium.Ledger[tableTopic]
+	seen      map[[2]string]*connect.Schema // the last key schema, by the topic before and after the transformations
+	due       time.Time
+	reencoded map[string]bool // the tables whose keys have got other bytes since the last check
 }
 
 func (t *task) watchTableTopics(client *kgo.Client, source connect.Source, config connect.Config) *tableTopics {
@@ -47,23 +54,48 @@ func (t *task) watchTableTopics(client *kgo.Client, source connect.Source, confi
 		return nil
 	}
 	ledger := debezium.OpenOtherLedger[tableTopic]("topics", config, t.position)
-	return &tableTopics{task: t, client: client, ledger: ledger, seen: map[[2]string]bool{}}
+	return &tableTopics{task: t, client: client, ledger: ledger, seen: map[[2]string]*connect.Schema{}, reencoded: map[string]bool{}}
 }
 
 // note takes a record that is about to be written, before and after its conversion.
 func (w *tableTopics) note(r *connect.SourceRecord, converted *kgo.Record) {
 	route := [2]string{r.Topic, converted.Topic}
-	if w == nil || w.seen[route] {
+	if w == nil {
+		return
+	}
+	if last, isKnown := w.seen[route]; isKnown && (last == r.KeySchema || r.KeySchema == nil) {
 		return
 	}
 	table := debezium.TableOf(r.Value)
 	if table == "" {
 		return
 	}
-	w.seen[route], w.due = true, time.Time{} // the task may just have created the topic again
-	if known, _ := w.ledger.Get(table); known.Name != converted.Topic {
-		w.ledger.Set(table, tableTopic{Name: converted.Topic, Keyed: r.Key != nil})
+	w.seen[route], w.due = r.KeySchema, time.Time{} // the task may just have created the topic again
+	known, _ := w.ledger.Get(table)
+	if known.Name != converted.Topic {
+		known = tableTopic{Name: converted.Topic, Keyed: r.Key != nil}
 	}
+	if encoding := w.keyEncoding(r.Record); encoding != 0 {
+		if known.Encoding != 0 && known.Encoding != encoding {
+			w.reencoded[table] = true
+		}
+		known.Encoding = encoding
+	}
+	w.ledger.Set(table, known)
+}
+
+// keyEncoding returns tableTopic.Encoding for a record that has been converted once.
+func (w *tableTopics) keyEncoding(r connect.Record) uint32 {
+	p := w.task.pipeline
+	routed, err := p.transform(&r)
+	if err != nil || routed == nil || routed.KeySchema == nil {
+		return 0
+	}
+	zeros, err := convert.ForTopic(p.key, routed.Topic).Encode(routed.KeySchema, debezium.Zero(routed.KeySchema))
+	if err != nil {
+		return 0 // a verification still finds such keys
+	}
+	return crc32.ChecksumIEEE(zeros)
 }
 
 // check reports the topics that have changed, if that is due.
@@ -85,28 +117,44 @@ func (w *tableTopics) check(ctx context.Context) error {
 	}
 	for table, before := range known {
 		if now, exists := current[before.Name]; exists {
-			now.Keyed = before.Keyed
-			w.compare(table, before, now)
+			now.Keyed, now.Encoding = before.Keyed, before.Encoding
+			w.compare(ctx, table, before, now)
 		}
 	}
+	clear(w.reencoded)
 	return nil
 }
 
-func (w *tableTopics) compare(table string, before, now tableTopic) {
-	m := host.Mismatch{Table: table, Event: fmt.Sprint(now.ID, " ", now.Partitions)}
+func (w *tableTopics) compare(ctx context.Context, table string, before, now tableTopic) {
+	m := host.Mismatch{Table: table, Event: fmt.Sprint(now.ID, " ", now.Partitions, " ", now.Encoding)}
 	switch {
 	case before.ID == "":
 	case before.ID != now.ID:
 		m.Reason = fmt.Sprintf("its topic %s was deleted and created again, and lacks the earlier records", now.Name)
+	case w.reencoded[table] && (now.Partitions > 1 || w.mayCompact(ctx, now.Name)):
+		m.Reason = fmt.Sprintf("its keys have got other bytes in %s, so readers can end with a row's old version", now.Name)
+		m.Rebuild = true
 	case now.Partitions < before.Partitions:
 		return // this broker is behind
 	case now.Partitions > before.Partitions && now.Keyed:
 		m.Reason = fmt.Sprintf("its topic %s has got more partitions, so readers can get a row's changes out of order", now.Name)
+		m.Rebuild = true
 	}
 	if m.Reason != "" {
 		w.task.reportMismatch(m)
 	}
 	w.ledger.Set(table, now)
+}
+
+// mayCompact reports false only if a topic is known not to be compacted.
+func (w *tableTopics) mayCompact(ctx context.Context, topic string) bool {
+	configs, _ := admin.New(w.client, brokerTimeout).Configs(ctx, admin.TopicResource(topic))
+	for _, c := range configs {
+		if c.Key == "cleanup.policy" && c.Value != nil {
+			return strings.Contains(*c.Value, "compact")
+		}
+	}
+	return true
 }
 
 // describe returns the topics that exist. It bypasses the client's cache.

@@ -3,6 +3,7 @@ package worker
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
 
@@ -19,8 +20,15 @@ func (t *task) forVerifications(config connect.Config) *verify.Task {
 	return &verify.Task{
 		Config: config, Client: t.options.Client, OpenSink: t.openSink,
 		ReportMismatch: t.reportMismatch, LastMismatch: t.lastMismatch, Resolve: t.resolve,
-		NewPipeline: func() (verify.Pipeline, error) { return t.newDryPipeline(config) },
+		OtherWriters: func(topic string) ([]string, error) { return t.askNames(askWriters, topic) },
+		OtherSinks:   func(except string) ([]string, error) { return t.askNames(askTableSinks, except) },
+		NewPipeline:  func() (verify.Pipeline, error) { return t.newDryPipeline(config) },
 	}
+}
+
+func (t *task) askNames(kind, text string) ([]string, error) {
+	r, err := t.ask(question{Kind: kind, Text: text})
+	return r.Names, err
 }
 
 // sinkState is what a verification learns about a sink.
@@ -30,12 +38,12 @@ type sinkState struct {
 	Halted string            // see verify.Sink
 }
 
-// describeSink returns the state of a sink that can be compared. The caller holds w.state.mu.
+// describeSink returns the state of a sink. The caller holds w.state.mu.
 func (w *Worker) describeSink(name string) (*sinkState, error) {
-	if err := w.checkSink(name); err != nil {
-		return nil, err
-	}
 	c := w.state.connectors[name]
+	if c == nil || c.config == nil || !w.options.writesTables(c.config) {
+		return nil, fmt.Errorf("the JDBC sink %s is gone", name)
+	}
 	s := &sinkState{Config: c.config, Topics: slices.Clone(w.state.topics[name])}
 	for i := range c.tasks {
 		if w.state.statuses[taskID{name, i}.statusKey()].State == failed {

@@ -24,7 +24,7 @@ func (s *connectorSession) printVerifications(results []verify.Verification) err
 	}
 	var verdicts []string
 	if unequal > 0 {
-		verdicts = append(verdicts, fmt.Sprintf("%d not equal", unequal))
+		verdicts = append(verdicts, fmt.Sprintf("%d not proven equal", unequal))
 	}
 	if unchecked > 0 {
 		verdicts = append(verdicts, fmt.Sprintf("%d not checked", unchecked))
@@ -84,7 +84,7 @@ func writeDetails(w *strings.Builder, v verify.Verification) error {
 	}
 	for _, c := range v.Copies {
 		if c.Expired > 0 {
-			say("%s are no longer in the topic, whose first records have been deleted.", command.Plural(c.Expired, "row"))
+			say("the topic lacks %s, because its first records have been deleted.", command.Plural(c.Expired, "row"))
 		}
 		for _, note := range c.Notes {
 			say("in the %s %s, %s.", c.Kind, c.Name, note)

@@ -32,6 +32,22 @@ type comparedTable struct {
 // TableOf implements debezium.Target.
 func (s *sink) TableOf(r *connect.Record) string { return s.tableOf(r) }
 
+// Locate implements debezium.Target.
+func (s *sink) Locate(ctx context.Context, name string) (place string, _ error) {
+	t := parseTable(name)
+	query, args := "SELECT file || ' ' || lower(?) FROM pragma_database_list WHERE name = 'main'", []any{t.name()}
+	switch s.db.name() {
+	case postgresName:
+		query = `SELECT concat_ws(' ', extract(epoch FROM pg_postmaster_start_time()), current_database(), to_regclass($1)::oid)`
+		args = []any{t.quoted(s.db)}
+	case mysqlName:
+		query = `SELECT CONCAT_WS(' ', @@hostname, @@port, @@datadir, LOWER(COALESCE(NULLIF(?, ''), DATABASE())), LOWER(?))`
+		args = []any{t.schema(), t.name()}
+	}
+	err := s.db.QueryRowContext(ctx, query, args...).Scan(&place)
+	return place, err
+}
+
 // OpenTable implements debezium.Target.
 func (s *sink) OpenTable(ctx context.Context, sample *connect.Record) (debezium.TargetTable, error) {
 	r, err := s.row(sample)

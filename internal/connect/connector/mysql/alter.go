@@ -309,7 +309,7 @@ func (a *alteration) finish(ctx context.Context) (err error) {
 		}
 	} else {
 		a.compareDefaults()
-		a.compareKeyTypes(ctx, next)
+		rebuild = a.compareKeyTypes(ctx, next)
 	}
 	hasRows := a.old.hasRows(a.at)
 	if hasNewKey := hasRows && !a.ahead && a.compareKeys(a.name, a.old, next, a.event); hasRows && !hasNewKey && len(a.reasons) > 0 {
@@ -332,7 +332,7 @@ func (a *alteration) compareDefaults() {
 }
 
 // compareKeyTypes looks for a change that gives the same key other bytes, and so another partition.
-func (a *alteration) compareKeyTypes(ctx context.Context, next knownTable) {
+func (a *alteration) compareKeyTypes(ctx context.Context, next knownTable) (changed bool) {
 	for _, name := range a.old.Key {
 		from, to := a.old.column(name), next.column(name)
 		if from < 0 || to < 0 {
@@ -344,8 +344,10 @@ func (a *alteration) compareKeyTypes(ctx context.Context, next knownTable) {
 		isSameValue := old.scale == d.scale && old.schema.Name == d.schema.Name
 		if !reflect.DeepEqual(old.schema, d.schema) && (!isSameValue || keysHaveSchemas(a.source.config)) {
 			a.because("the type of the key's column %s changed, so the records of a row can be in two partitions", name)
+			changed = true
 		}
 	}
+	return changed
 }
 
 // keysHaveSchemas reports whether the bytes of a key can depend on its type.

@@ -125,7 +125,7 @@ var changes = []change{
 	{"ALTER TABLE @ ADD w int NOT NULL DEFAULT 1; UPDATE @ SET n = 5; ALTER TABLE @ ALTER w DROP DEFAULT", ""},
 	{"ALTER TABLE @ DROP v; ALTER TABLE @ ADD v text", "@: v was dropped and added"},
 
-	{"ALTER TABLE @ MODIFY id bigint", "@: two partitions"},
+	{"ALTER TABLE @ MODIFY id bigint", "@: two partitions (rebuild)"},
 	{"ALTER TABLE @ RENAME COLUMN id TO nr; UPDATE @ SET n = 5", "@: from (id) to (nr) (rebuild)"},
 	{"ALTER TABLE @ DROP PRIMARY KEY, ADD PRIMARY KEY (id, v); UPDATE @ SET n = 5", "@: from (id) to (id, v) (rebuild)"},
 	{"DROP INDEX `PRIMARY` ON @; CREATE UNIQUE INDEX u ON @ (id); UPDATE @ SET n = 5", "@: to () (rebuild), @: to (id) (rebuild)"},

@@ -105,6 +105,8 @@ func (r *chunkReader) Tables(ctx context.Context) (names []string, _ error) {
 	return names, explain(err)
 }
 
+func (*chunkReader) Omission(context.Context) (string, error) { return "", nil }
+
 // awaitVisible waits until queries see the last transaction that the stream has begun. A commit is in the log first, and with
 // semisynchronous replication, it can stay invisible for long. Commits become visible in the order of the log.
 func (r *chunkReader) awaitVisible(ctx context.Context) error {

@@ -63,6 +63,14 @@ func (r *chunkReader) Tables(ctx context.Context) (names []string, _ error) {
 	return names, explain(err)
 }
 
+func (r *chunkReader) Omission(ctx context.Context) (string, error) {
+	var c catalogState
+	if _, err := r.source.readOperations(ctx, &c); err != nil || c.leftOut == "" {
+		return "", explain(err)
+	}
+	return r.source.leavesOut(c.leftOut), nil
+}
+
 // lock begins a transaction in which a table's definition cannot change.
 func (r *chunkReader) lock(ctx context.Context, name string) (listed, error) {
 	all, err := r.source.tables(ctx)

@@ -213,11 +213,12 @@ func numbers(array string) []string {
 	return strings.FieldsFunc(array, func(r rune) bool { return r < '0' || r > '9' })
 }
 
-func (s *source) readPublication(ctx context.Context, c *catalogState) error {
+// readOperations reads which changes the publication sends. It returns the publication's row, or nil if there is none.
+func (s *source) readOperations(ctx context.Context, c *catalogState) ([]string, error) {
 	found, err := query(ctx, s.catalog.conn, `SELECT oid, puballtables, to_jsonb(p) ->> 'pubviaroot', pubtruncate,
 		pubinsert, pubupdate, pubdelete FROM pg_publication p WHERE pubname = `+literal(s.config["publication.name"]))
 	if err != nil || len(found) == 0 {
-		return err
+		return nil, err
 	}
 	p := found[0]
 	c.hasPublication, c.viaRoot, c.hidesTruncate = true, p[2] == "true", p[3] != "t"
@@ -228,6 +229,20 @@ func (s *source) readPublication(ctx context.Context, c *catalogState) error {
 		}
 	}
 	c.leftOut = strings.Join(leftOut, " and ")
+	return p, nil
+}
+
+// leavesOut returns the reason for the mismatches of a publication that leaves out operations.
+func (s *source) leavesOut(operations string) string {
+	return fmt.Sprintf("the publication %s leaves out %s; change its option publish, or list that in skipped.operations",
+		s.config["publication.name"], operations)
+}
+
+func (s *source) readPublication(ctx context.Context, c *catalogState) error {
+	p, err := s.readOperations(ctx, c)
+	if p == nil {
+		return err
+	}
 	if p[1] == "t" {
 		for _, t := range c.tables {
 			t.member = "all " + p[0]

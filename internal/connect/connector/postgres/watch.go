@@ -301,8 +301,7 @@ func (w *watch) remind(c *catalogState) {
 		return
 	}
 	w.remindAt = time.Now().Add(remindInterval)
-	reason := fmt.Sprintf("the publication %s leaves out %s; change its option publish, or list that in skipped.operations",
-		w.source.config["publication.name"], c.leftOut)
+	reason := w.source.leavesOut(c.leftOut)
 	for _, name := range c.names() {
 		if c.followed[name].published {
 			w.report(host.Mismatch{Table: name, Reason: reason, Event: "left out at " + c.lsn.String()})
