@@ -177,7 +177,9 @@ func (t *comparedTable) selectFrom(from table) string {
 }
 
 // readValues calls visit with the values of each row of a query. A column that the table lacks is null.
-func (t *comparedTable) readValues(ctx context.Context, db querier, visit func([]debezium.StoredValue) error, query string, args ...any) error {
+func (t *comparedTable) readValues(
+	ctx context.Context, db querier, visit func([]debezium.StoredValue) error, query string, args ...any,
+) error {
 	rows, err := db.QueryContext(ctx, query, args...)
 	if err != nil {
 		return err
