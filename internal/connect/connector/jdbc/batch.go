@@ -18,6 +18,8 @@ type batch struct {
 	columns   []*column // the columns to write
 	cells     []int     // for each column, the index of its cell
 	keys      int       // how many columns belong to the primary key; they come first
+	spelled   []int     // the key columns whose spelling a write stores, and a deletion compares
+	change    bool      // see sink.isChange
 	upsert    bool
 	update    bool
 	deleted   bool
@@ -29,7 +31,7 @@ type batch struct {
 }
 
 func (b *batch) takes(r *row) bool {
-	return b.deleted == r.deleted && slices.Equal(b.unsent, r.unsent) &&
+	return b.deleted == r.deleted && b.change == r.change && slices.Equal(b.unsent, r.unsent) &&
 		slices.EqualFunc(b.fields, r.columns, func(name string, c cell) bool { return name == c.name })
 }
 
@@ -85,6 +87,7 @@ func (s *sink) newBatch(ctx context.Context, r *row) (*batch, error) {
 	if columns == nil {
 		return nil, err
 	}
+	b.change, b.spelled = r.change, spelledKeys(r, columns)
 	for i, c := range r.columns {
 		b.fields = append(b.fields, c.name)
 		if j := slices.Index(columns[:i], columns[i]); j >= 0 {
@@ -96,7 +99,7 @@ func (s *sink) newBatch(ctx context.Context, r *row) (*batch, error) {
 		}
 		// In a new row of a history table, the placeholder overwrites nothing, but only text can show what it is.
 		if _, text := c.value.(string); unsent && (!text || columns[i].kind != otherKind && columns[i].kind != textKind) {
-			b.refusal = unsentError([]string{c.name}, "insert.mode=insert has no earlier row to take it from")
+			b.refusal = unsentError([]string{c.name}, "insert.mode=insert has no earlier row to take it from", skipRemedy)
 		} else if unsent {
 			s.db.warn("inserting the placeholder for an unchanged value; set REPLICA IDENTITY FULL on the source table", "table", r.table, "column", c.name)
 		}
@@ -122,6 +125,12 @@ func (s *sink) target(ctx context.Context, t table) (*target, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the columns of the table %s: %w", t, err)
 	}
+	if len(found) == 0 && s.seen[t.String()] != nil {
+		return nil, s.droppedError(t)
+	}
+	if len(found) > 0 && s.seen[t.String()] == nil {
+		s.seen[t.String()] = map[string]bool{}
+	}
 	known := &target{map[string]*column{}, map[string]*column{}}
 	for i, c := range found {
 		name, err := s.db.fold(ctx, s.db, c.name)
@@ -129,9 +138,20 @@ func (s *sink) target(ctx context.Context, t table) (*target, error) {
 			return nil, err
 		}
 		known.folded[name], known.byField[c.name] = &found[i], &found[i]
+		s.seen[t.String()][name] = true
 	}
 	s.known[t.String()] = known
 	return known, nil
+}
+
+// droppedError is for a table that has vanished under the task. A new table would lack all earlier rows.
+func (s *sink) droppedError(t table) error {
+	remedy := "create it again and restart the task"
+	if s.config.Bool("auto.create") {
+		remedy = "restart the task to create it again"
+	}
+	return fmt.Errorf("the table %s was dropped or renamed while the task ran; %s; to get the earlier rows back, "+
+		"then %s, or reset the sink's offsets", t, remedy, repairRemedy)
 }
 
 // prepare returns the column for each of r's cells. It first makes sure that the table has all of them. It returns nil
@@ -145,6 +165,7 @@ func (s *sink) prepare(ctx context.Context, t table, r *row) ([]*column, error) 
 		}
 		columns := make([]*column, len(r.columns))
 		var missing []cell
+		var dropped []string
 		for i, c := range r.columns {
 			if columns[i] = known.byField[c.name]; columns[i] != nil {
 				continue
@@ -155,6 +176,9 @@ func (s *sink) prepare(ctx context.Context, t table, r *row) ([]*column, error) 
 			}
 			if columns[i] = known.folded[name]; columns[i] == nil {
 				missing = append(missing, c)
+				if s.seen[t.String()][name] {
+					dropped = append(dropped, c.name)
+				}
 			} else {
 				known.byField[c.name] = columns[i]
 			}
@@ -170,6 +194,9 @@ func (s *sink) prepare(ctx context.Context, t table, r *row) ([]*column, error) 
 		statements, err := s.change(ctx, t, r, missing, create, withDefaults)
 		if err != nil {
 			return nil, err
+		}
+		if len(dropped) > 0 {
+			s.db.warn("adding dropped columns again, without the values of earlier rows; "+repairRemedy, "table", r.table, "columns", dropped)
 		}
 		for _, statement := range statements {
 			// Another task may make the same change first. This statement then fails, but the table ends up correct, so

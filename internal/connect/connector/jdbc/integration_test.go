@@ -62,6 +62,8 @@ func TestMySQL(t *testing.T) {
 	t.Run("upserts", func(t *testing.T) { testUpserts(t, s) })
 	t.Run("defaults", func(t *testing.T) { testDefaults(t, s) })
 	t.Run("distinct keys", func(t *testing.T) { testDistinctKeys(t, s) })
+	t.Run("spelling", func(t *testing.T) { testSpelling(t, s) })
+	t.Run("drops", func(t *testing.T) { testDrops(t, s) })
 	t.Run("truncation", func(t *testing.T) { testTruncation(t, s) })
 	t.Run("foreign keys", func(t *testing.T) { testForeignKeys(t, s) })
 }

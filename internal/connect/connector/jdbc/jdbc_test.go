@@ -115,6 +115,8 @@ func testDatabase(t *testing.T, s system) {
 	t.Run("distinct keys", func(t *testing.T) { testDistinctKeys(t, s) })
 	t.Run("truncation", func(t *testing.T) { testTruncation(t, s) })
 	t.Run("deletion first", func(t *testing.T) { testDeletionFirst(t, s) })
+	t.Run("spelling", func(t *testing.T) { testSpelling(t, s) })
+	t.Run("drops", func(t *testing.T) { testDrops(t, s) })
 }
 
 // complete returns a configuration with all defaults, as a worker does.

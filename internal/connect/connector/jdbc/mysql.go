@@ -81,9 +81,10 @@ func (d mysqlDialect) columns(ctx context.Context, db querier, t table) ([]colum
 	if t.schema() != "" {
 		schema, args = "?", append(args, t.schema())
 	}
-	more := func(c *column) []any { return []any{&c.precision} }
+	more := func(c *column) []any { return []any{&c.precision, &c.length, &c.loose} }
 	return readColumns(ctx, db, d, t, more, `SELECT column_name, data_type, COALESCE(numeric_scale, datetime_precision), is_nullable = 'NO', column_key = 'PRI',
-		COALESCE(generation_expression, '') <> '', IF(data_type = 'decimal', numeric_precision, 0)
+		COALESCE(generation_expression, '') <> '', IF(data_type = 'decimal', numeric_precision, 0), COALESCE(character_maximum_length, 0),
+		collation_name IS NOT NULL AND data_type NOT IN ('enum', 'set') AND collation_name NOT IN ('utf8mb4_nopad_bin', 'utf8mb4_0900_bin')
 		FROM information_schema.columns WHERE table_name = ? AND table_schema = `+schema+` ORDER BY ordinal_position`, args...)
 }
 
@@ -162,7 +163,12 @@ func (d mysqlDialect) write(ctx context.Context, conn *sql.Conn, b *batch) (int6
 	found, err := writeRows(ctx, conn, d, b, func(names []string) string {
 		var set []string
 		if b.keys > 0 {
-			set = append(set, sameKeyGuard(names[:b.keys]))
+			set = append(set, sameKeyGuard(names[:b.keys], slices.Contains(b.spelled, 0)))
+		}
+		for _, i := range b.spelled {
+			if i > 0 { // the guard assigns the first column
+				set = append(set, names[i]+" = VALUES("+names[i]+")")
+			}
 		}
 		for _, name := range names[b.keys:] {
 			set = append(set, name+" = VALUES("+name+")")
@@ -236,6 +242,13 @@ func changeRows(ctx context.Context, conn *sql.Conn, d dialect, b *batch, names 
 			equal = append(equal, names[i]+" = ?")
 		}
 	}
+	for _, i := range b.spelled {
+		if b.deleted {
+			equal = append(equal, sameSpelling(d, b.columns[i]))
+		} else {
+			set = append(set, names[i]+" = ?")
+		}
+	}
 	if len(set) == 0 { // there is nothing to change
 		set = []string{names[0] + " = " + names[0]}
 	}
@@ -244,7 +257,15 @@ func changeRows(ctx context.Context, conn *sql.Conn, d dialect, b *batch, names 
 		statement = fmt.Sprintf("UPDATE %s SET %s WHERE %s", b.table.quoted(d), strings.Join(set, ", "), strings.Join(equal, " AND "))
 	}
 	for _, row := range b.rows {
-		result, err := conn.ExecContext(ctx, statement, slices.Concat(row[b.keys:], row[:b.keys])...)
+		var spellings []any
+		for _, i := range b.spelled {
+			spellings = append(spellings, row[i])
+		}
+		args := slices.Concat(row[b.keys:], spellings, row[:b.keys])
+		if b.deleted {
+			args = slices.Concat(row, spellings)
+		}
+		result, err := conn.ExecContext(ctx, statement, args...)
 		if err != nil {
 			return 0, err
 		}

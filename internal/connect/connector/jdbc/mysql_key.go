@@ -35,14 +35,19 @@ const largestUnsigned = "18446744073709551615"
 
 var errOtherUniqueKey = errors.New("a row with another key has the same value in a unique index; change that row, or drop the index")
 
-// sameKeyGuard returns an assignment that changes nothing, and fails if the existing row has another key than the new one.
+// sameKeyGuard returns an assignment to the first key column that fails if the existing row has another key than the new one.
 // ON DUPLICATE KEY UPDATE takes the row from any unique index. An expression cannot signal an error, but it can overflow.
-func sameKeyGuard(keys []string) string {
+// The assignment changes nothing, except that with respell, the column takes the new row's spelling.
+func sameKeyGuard(keys []string, respell bool) string {
 	var equal []string
 	for _, name := range keys {
 		equal = append(equal, name+" <=> VALUES("+name+")")
 	}
-	return fmt.Sprintf("%s = IF(%s + IF(%s, 0, 1), %[1]s, NULL)", keys[0], largestUnsigned, strings.Join(equal, " AND "))
+	value := keys[0]
+	if respell {
+		value = "VALUES(" + value + ")"
+	}
+	return fmt.Sprintf("%s = IF(%s + IF(%s, 0, 1), %s, NULL)", keys[0], largestUnsigned, strings.Join(equal, " AND "), value)
 }
 
 // isGuardError reports whether an error comes from sameKeyGuard.

@@ -39,6 +39,16 @@ func (d *postgres) write(ctx context.Context, conn *sql.Conn, b *batch) (int64, 
 			set = append(set, name+" = "+values[i])
 		}
 	}
+	for _, i := range b.spelled {
+		switch {
+		case b.deleted:
+			equal = append(equal, "t."+names[i]+`::text COLLATE "C" = `+values[i]+"::text")
+		case b.upsert:
+			set = append(set, names[i]+" = EXCLUDED."+names[i])
+		default:
+			set = append(set, names[i]+" = "+values[i])
+		}
+	}
 	statement := "INSERT INTO " + target + " (" + list + ")"
 	if slices.ContainsFunc(b.columns, func(c *column) bool { return c.identity || c.noCopy }) {
 		statement += " OVERRIDING SYSTEM VALUE"

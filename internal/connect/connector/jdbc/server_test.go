@@ -245,7 +245,7 @@ func expectRetry(t *testing.T, sink connect.Sink, r *connect.Record, remedy func
 }
 
 func testPostgresErrors(t *testing.T, s system) {
-	s.run(t, `CREATE EXTENSION citext; CREATE TABLE errors (id citext PRIMARY KEY, n int, q tsquery);
+	s.run(t, `CREATE EXTENSION IF NOT EXISTS citext; CREATE TABLE errors (id citext PRIMARY KEY, n int, q tsquery);
 		CREATE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE ''unlucky''; END';
 		CREATE TRIGGER refuse BEFORE INSERT ON errors FOR EACH ROW WHEN (NEW.n = 13) EXECUTE FUNCTION refuse();
 		CREATE ROLE standby LOGIN SUPERUSER; ALTER ROLE standby SET default_transaction_read_only = on`)

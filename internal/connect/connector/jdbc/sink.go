@@ -69,6 +69,9 @@ type sink struct {
 	columns []cell             // reused by sink.row
 	fields  []cell             // reused by sink.row
 
+	changeTopics map[string]bool            // the topics that have had change records
+	seen         map[string]map[string]bool // by table: the folded names of all columns that it has had while the task ran
+
 	// After an error, Put receives the same records again, so the sink remembers which of them it has already handled.
 	done     int              // how many records have been written or rejected
 	rejected connect.Rejected // the records that the database does not accept
@@ -86,6 +89,7 @@ func newSink(ctx context.Context, config connect.Config) (connect.Sink, error) {
 		upsert:  insertMode == "upsert", update: insertMode == "update", size: config.Int("batch.size"),
 		unsent: debezium.Placeholder(config["unavailable.value.placeholder"]), host: host.Of(ctx),
 		known: map[string]*target{}, tables: map[string]string{}, rejected: connect.Rejected{},
+		changeTopics: map[string]bool{}, seen: map[string]map[string]bool{},
 	}
 	if s.keyMode == "kafka" && len(s.keys) == 0 {
 		s.keys = kafkaFields
@@ -110,7 +114,13 @@ func (s *sink) Close() error { return s.db.Close() }
 
 func (s *sink) Put(ctx context.Context, records []*connect.Record) error {
 	for from := 0; from < len(records); from += s.size {
-		if err := s.put(ctx, records, from, min(from+s.size, len(records))); err != nil {
+		to := min(from+s.size, len(records))
+		err := s.put(ctx, records, from, to)
+		if _, inWrite := errors.AsType[*writeError](err); inWrite && s.db.classify(err) == permanent {
+			clear(s.known) // the statement may name a column that has been dropped
+			err = s.put(ctx, records, from, to)
+		}
+		if err != nil {
 			clear(s.known) // perhaps the tables have changed
 			return s.db.explain(err)
 		}
@@ -180,20 +190,27 @@ func (s *sink) reject(ctx context.Context, r *connect.Record, index int, failed 
 		}
 		return
 	}
-	err := unsentError(failed.batch.unsent, fmt.Sprintf("the table %s has no row with this key", failed.batch.table))
+	obstacle := fmt.Sprintf("the table %s has no row with this key", failed.batch.table)
 	if hasHeader(r, "__debezium.oldkey") { // the row has a new key, and the sink has deleted the old one
-		s.rejected[index] = err
+		s.rejected[index] = unsentError(failed.batch.unsent, obstacle, skipRemedy+", and then "+repairRemedy)
 		return
 	}
 	// This must not stop the task. After a crash, the sink receives updates again whose rows it has since deleted.
+	err := unsentError(failed.batch.unsent, obstacle, "if the source still has the row, "+repairRemedy)
 	if r.Offset != nil && r.Partition != nil {
 		err = fmt.Errorf("record at offset %d, partition %d: %w", *r.Offset, *r.Partition, err)
 	}
 	s.host.Skip(cmp.Or(r.Origin, r.Topic), err)
 }
 
-func unsentError(fields []string, obstacle string) error {
-	return fmt.Errorf("field %s: the source did not send the unchanged value, and %s; set REPLICA IDENTITY FULL on the source table", strings.Join(fields, ", field "), obstacle)
+const (
+	skipRemedy   = "skip the record with errors.tolerance=all"
+	repairRemedy = "run \"gregor connector verify SOURCE --sink SINK --repair\""
+)
+
+func unsentError(fields []string, obstacle, remedy string) error {
+	return fmt.Errorf("field %s: the source did not send the unchanged value, and %s; %s; "+
+		"to prevent this in later changes, set REPLICA IDENTITY FULL on the source table", strings.Join(fields, ", field "), obstacle, remedy)
 }
 
 // hasHeader reports whether a record has a header whose name begins with prefix.
@@ -304,6 +321,7 @@ type row struct {
 	columns []cell // primary key columns first
 	keys    int    // the number of primary key columns
 	deleted bool
+	change  bool     // see sink.isChange
 	record  any      // the value of the record
 	unsent  []string // the columns that hold the placeholder for an unchanged value
 }
@@ -333,7 +351,7 @@ func (s *sink) tableOf(r *connect.Record) string {
 
 // row returns the change that a record describes.
 func (s *sink) row(r *connect.Record) (*row, error) {
-	result := &row{table: s.tableOf(r), record: r.Value}
+	result := &row{table: s.tableOf(r), record: r.Value, change: s.isChange(r)}
 	value := debezium.Unwrap(r.Value)
 	if value == nil {
 		if !s.deletes {

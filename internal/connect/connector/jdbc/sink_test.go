@@ -50,7 +50,7 @@ func testUnsent(t *testing.T, s system) {
 	put(t, openSink(t, s, upserts("insert.mode", "update")), row(2, 5, unsent))
 	moved := row(4, 1, unsent)
 	moved.Headers = []connect.Header{{Name: "__debezium.oldkey"}}
-	expectRejected(t, sink, 0, "field doc: the source did not send", moved, row(1, 4, unsent))
+	expectRejected(t, sink, 0, `errors.tolerance=all, and then run "gregor connector verify`, moved, row(1, 4, unsent))
 	expectRejected(t, openSink(t, s, nil), 0, "field doc: the source did not send", object("unsent", "id", int64(5), "doc", []byte(unsent)))
 	s.expect(t, "SELECT * FROM unsent ORDER BY id", "1|4|[1] 2|5|[2]")
 }
@@ -68,6 +68,65 @@ func testDeletionFirst(t *testing.T, s system) {
 	sink := openSink(t, s, upserts("pk.mode", "record_key", "delete.enabled", "true", "auto.create", "true"))
 	put(t, sink, record("late", 0, int32(1), nil), record("late", 1, int32(2), connect.NewStruct(schema).Set("n", int32(5))))
 	s.expect(t, "SELECT * FROM late", "2|5")
+}
+
+// testSpelling changes keys in ways that the key's column ignores. The deletion of the old key arrives last.
+func testSpelling(t *testing.T, s system) {
+	types := []string{"varchar(4)", "char(4)", "varchar(4) CHARACTER SET latin1"}
+	if s.is("sqlite") {
+		types = []string{"text COLLATE NOCASE"}
+	} else if s.is("postgresql") {
+		s.run(t, "CREATE EXTENSION IF NOT EXISTS citext")
+		types = []string{"citext"}
+	}
+	id := connect.Field{Name: "id", Schema: of(connect.TypeString)}
+	n := connect.Field{Name: "n", Schema: of(connect.TypeInt32)}
+	value := structOf(connect.Field{Name: "v", Schema: of(connect.TypeInt32)})
+	for i, dataType := range types {
+		for j, key := range []*connect.Schema{structOf(id, n), structOf(n, id)} {
+			table := fmt.Sprintf("spelled%d%d", i, j)
+			s.run(t, fmt.Sprintf("CREATE TABLE %s (id %s, n int, v int, PRIMARY KEY (id, n))", table, dataType))
+			keyOf := func(id string) any { return connect.NewStruct(key).Set("id", id).Set("n", int32(0)) }
+			deletion := func(id string) *connect.Record { return record(table, 0, keyOf(id), nil) }
+			row := func(id string, v int32) *connect.Record {
+				return record(table, 0, keyOf(id), connect.NewStruct(value).Set("v", v))
+			}
+			open := func(mode string) connect.Sink {
+				return openSink(t, s, map[string]string{"insert.mode": mode, "pk.mode": "record_key", "delete.enabled": "true"})
+			}
+			put(t, open("upsert"), row("X", 1), deletion("x")) // these are no change records
+			key.Name = table + ".Key"
+			put(t, open("upsert"), row("Ké", 1), row("ké", 2), row("L", 1), row("Mé    ", 1))
+			put(t, open("update"), row("l", 3))
+			put(t, open("upsert"), deletion("Ké"), deletion("L"), deletion("Mé    "))
+			s.expect(t, "SELECT v FROM "+table+" ORDER BY v", "2 3")
+			put(t, open("upsert"), deletion("ké"), deletion("l"))
+			s.expect(t, "SELECT count(*) FROM "+table, "0")
+		}
+	}
+}
+
+// testDrops drops a column, and then the table, under a running sink.
+func testDrops(t *testing.T, s system) {
+	schema := structOf(connect.Field{Name: "id", Schema: of(connect.TypeInt32)},
+		connect.Field{Name: "v", Schema: optional(of(connect.TypeInt32))})
+	row := func(id int32) *connect.Record {
+		return record("drops", 0, nil, connect.NewStruct(schema).Set("id", id).Set("v", id))
+	}
+	options := upserts("auto.create", "true", "auto.evolve", "true")
+	sink := openSink(t, s, options)
+	put(t, sink, row(1))
+	s.run(t, "ALTER TABLE drops DROP COLUMN v")
+	put(t, sink, row(2))
+	s.expect(t, "SELECT id, COALESCE(v, 0) FROM drops ORDER BY id", "1|0 2|2")
+	s.run(t, "DROP TABLE drops")
+	for range 2 {
+		if err := sink.Put(t.Context(), []*connect.Record{row(3)}); !strings.Contains(fmt.Sprint(err), "--repair") {
+			t.Errorf("got %v", err)
+		}
+	}
+	put(t, openSink(t, s, options), row(3))
+	s.expect(t, "SELECT * FROM drops", "3|3")
 }
 
 func TestSQLiteKeepsNumbers(t *testing.T) {

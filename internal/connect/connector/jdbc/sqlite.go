@@ -64,8 +64,11 @@ func (sqlite) now() string              { return "strftime('%Y-%m-%d %H:%M:%fZ',
 func (sqlite) atomic() bool             { return false }
 
 func (d sqlite) columns(ctx context.Context, db querier, t table) ([]column, error) {
-	return readColumns(ctx, db, d, t, nil, `SELECT name, type, NULL, "notnull" OR pk AND type = 'INTEGER', pk > 0, hidden > 1
-		FROM pragma_table_xinfo(?) WHERE hidden <> 1`, t.name())
+	more := func(c *column) []any { return []any{&c.loose} }
+	return readColumns(ctx, db, d, t, more, `SELECT name, type, NULL, "notnull" OR pk AND type = 'INTEGER', pk > 0, hidden > 1,
+		name IN (SELECT x.name FROM pragma_index_list(?1) l, pragma_index_xinfo(l.name) x
+			WHERE l."unique" AND x.name IS NOT NULL AND upper(x.coll) <> 'BINARY')
+		FROM pragma_table_xinfo(?1) WHERE hidden <> 1`, t.name())
 }
 
 func (sqlite) tables(ctx context.Context, db querier, _ string) ([]listed, error) {
@@ -125,6 +128,9 @@ func (d sqlite) write(ctx context.Context, conn *sql.Conn, b *batch) (int64, err
 		var set []string
 		for _, name := range names[b.keys:] {
 			set = append(set, name+" = excluded."+name)
+		}
+		for _, i := range b.spelled {
+			set = append(set, names[i]+" = excluded."+names[i])
 		}
 		action := "NOTHING"
 		if len(set) > 0 {
