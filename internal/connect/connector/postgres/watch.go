@@ -255,11 +255,11 @@ func (w *watch) noteUnpublished(name string, old, now *description) {
 	}
 	old.ID, old.Member = now.ID, ""
 	if isExpected || !old.Empty {
-		remedy := "add it to the publication " + w.source.config["publication.name"]
+		cause, remedy := "unpublished", "add it to the publication "+w.source.config["publication.name"]
 		if now.unlogged {
-			remedy = "make it a logged table"
+			cause, remedy = "unlogged", "make it a logged table"
 		}
-		w.flag(name, old, finding{reason: "the database does not send the table's changes until you " + remedy})
+		w.flag(name, old, because("the database sent no changes while the table was %s; if it still is, first %s", cause, remedy))
 	}
 	w.store(name, old)
 }
