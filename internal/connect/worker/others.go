@@ -56,6 +56,7 @@ var commonOthers = []connect.OtherOptions{
 	{Treatment: connect.Harmless, Reason: "a worker has one version of each plugin", Names: []string{"*.plugin.version"}},
 	{Treatment: connect.Implemented, Names: []string{
 		"topic.creation.*", "producer.override.compression.type", "producer.override.transaction.timeout.ms", "task.class", host.TaskOption,
+		metadataAgeOption,
 	}},
 	{Treatment: connect.Harmless, Reason: "a task retries temporary errors for as long as they last", Names: []string{
 		"errors.retry.timeout", "errors.retry.delay.max.ms",

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -24,6 +25,11 @@ const (
 	sinkBatch = 3000
 	// minRetryPause and maxRetryPause bound the exponential backoff between retries of Put.
 	minRetryPause, maxRetryPause = 100 * time.Millisecond, 10 * time.Second
+	// patternInterval is how often a sink with topics.regex lists the topics. Nothing else reveals a new one.
+	patternInterval = 5 * time.Second
+	// minMetadataAge and maxMetadataAge bound metadataAgeOption. The client refuses more than an hour.
+	minMetadataAge, maxMetadataAge = 100 * time.Millisecond, time.Hour
+	metadataAgeOption              = "consumer.override.metadata.max.age.ms"
 )
 
 // sinkRun is the state of a running sink task.
@@ -75,6 +81,7 @@ func (t *task) sink(ctx context.Context, config connect.Config, plugin *connect.
 	if config["topics.regex"] != "" {
 		options = append(options, kgo.ConsumeRegex())
 	}
+	options = append(options, metadataOptions(config)...)
 	s.reader, err = follow.Open(follow.Options{Dial: t.options.Client, Client: options, Group: group})
 	if err != nil {
 		return err
@@ -94,6 +101,17 @@ func (t *task) sink(ctx context.Context, config connect.Config, plugin *connect.
 	s.reader.Client().CloseAllowingRebalance()
 	t.leave(last, group, instance, member)
 	return err
+}
+
+// metadataOptions returns the client options that say how often a sink refreshes its metadata.
+func metadataOptions(config connect.Config) []kgo.Opt {
+	age := patternInterval
+	if ms, err := strconv.ParseInt(strings.TrimSpace(config[metadataAgeOption]), 10, 64); err == nil && ms >= 0 {
+		age = max(time.Duration(min(ms, maxMetadataAge.Milliseconds()))*time.Millisecond, minMetadataAge)
+	} else if config["topics.regex"] == "" {
+		return nil
+	}
+	return []kgo.Opt{kgo.MetadataMaxAge(age), kgo.MetadataMinAge(minMetadataAge)}
 }
 
 // leave makes the task leave its consumer group. This has to be done explicitly, because a client with an instance ID

@@ -99,6 +99,22 @@ func TestSinkFollowsRecreatedTopic(t *testing.T) {
 	}
 }
 
+func TestSinkNoticesNewTopic(t *testing.T) {
+	for name, option := range map[string]string{"default": "", "own age": `,"consumer.override.metadata.max.age.ms":"0"`} {
+		t.Run(name, func(t *testing.T) {
+			g := newGapTest(t)
+			g.must(g.cluster.CreateTopic(t.Context(), 1, 1, nil, "t1"))
+			g.must(g.client().ProduceSync(t.Context(), &kgo.Record{Topic: "t1", Value: []byte("line 0")}).First())
+			g.must(g.cluster.DeleteTopic(t.Context(), "t"))
+			g.configure(`"topics.regex":"t1?"` + option)
+			waitForFile(t, g.out, lines(0, 1))
+			g.must(g.cluster.CreateTopic(t.Context(), 1, 1, nil, "t"))
+			g.produce(g.client(), 1, 2)
+			waitForFile(t, g.out, lines(0, 2))
+		})
+	}
+}
+
 func TestSinkReportsTrimmedRecords(t *testing.T) {
 	g := newGapTest(t)
 	g.produce(g.client(), 0, 3)
