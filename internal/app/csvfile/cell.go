@@ -68,6 +68,9 @@ func (p *cellParser) appendValue(out []byte, cell string, shape *schema.Shape, l
 	var failure error
 	if accepts(schema.KindInteger | schema.KindNumber) {
 		number, err := p.number(trimmed, shape, line)
+		if err == nil {
+			err = checkFloat(number, trimmed, shape.Widths)
+		}
 		if failure = err; err == nil {
 			return append(out, number...), nil
 		}

@@ -200,6 +200,16 @@ func TestTypedCells(t *testing.T) {
 		{double, "1.234", none, `error: "1.234" can be 1.234 or 1234`},
 		{double, "1.234", Notation{DecimalMark: ','}, "1234"},
 		{double, "1.5", Notation{DecimalMark: ','}, `error: "1.5" is not a number with a decimal comma`},
+		{double, "9007199254740993", none, `error: "9007199254740993" would become 9007199254740992 in a double`},
+		{double, "1e999", none, `error: "1e999" is too large for a double`},
+		{double, "-0,0", none, "-0"},
+		{`"float"`, "0,1", none, "0.1"},
+		{`"float"`, "16777217e0", none, "1.6777216e+07"},
+		{`"float"`, "-16777217.0", none, `error: "-16777217.0" would become -16777216 in a float`},
+		{`"float"`, "1e39", none, `error: "1e39" is too large for a float`},
+		{`["null","float"]`, "1e-60", none, `error: "1e-60" would become 0 in a float`},
+		{`["double","long"]`, "9007199254740993", none, "9007199254740993"},
+		{`["double","int"]`, "9007199254740993", none, `error: "9007199254740993" would become`},
 		{double, "NaN", none, `"NaN"`},
 		{double, "12%", none, `error: "12%" is not a number`},
 		{decimal, "12.345.678.901.234.567.890,10", none, "12345678901234567890.10"},
@@ -227,6 +237,13 @@ func TestTypedCells(t *testing.T) {
 			want = `error: column "v": ` + problem
 		}
 		expect(t, c.cell, convert("k;v\nx;"+c.cell, Options{}, s, c.notation), want)
+	}
+}
+
+func TestProtobufFloatsKeepWholeNumbers(t *testing.T) {
+	for _, kind := range []string{"float", "double", "google.protobuf.FloatValue"} {
+		s := parse(t, schema.Protobuf, `syntax = "proto3"; import "google/protobuf/wrappers.proto"; message R { `+kind+` v = 1; }`)
+		expect(t, kind, convert("v\n9007199254740993", Options{}, s, Notation{}), `error: column "v": "9007199254740993" would become`)
 	}
 }
 

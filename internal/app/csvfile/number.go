@@ -3,6 +3,7 @@ package csvfile
 import (
 	"cmp"
 	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/service/schema"
@@ -70,6 +71,33 @@ func wholeNumber(number, cell string) (string, error) {
 		return "", fmt.Errorf("%.40q is not a whole number", cell)
 	}
 	return integer, nil
+}
+
+// checkFloat fails for a JSON number that a float or a double would turn into zero, infinity or another whole number. Other
+// numbers may round, because most fractions have no exact binary form, and an exponent marks an approximation.
+func checkFloat(number, cell string, w schema.Widths) error {
+	if w.Float == 0 || w.Decimal || number[0] == '"' {
+		return nil
+	}
+	if _, err := strconv.ParseInt(number, 10, w.Integer); w.Integer > 0 && err == nil {
+		return nil
+	}
+	name, remedy := "double", "give the field a decimal or string type"
+	if w.Float == 32 {
+		name, remedy = "float", "give the field a wider type"
+	}
+	f, err := strconv.ParseFloat(number, w.Float)
+	mantissa, _, scientific := strings.Cut(number, "e")
+	integer, fraction, _ := strings.Cut(mantissa, ".")
+	switch isWhole := !scientific && strings.Trim(fraction, "0") == ""; {
+	case err != nil:
+		return fmt.Errorf("%.40q is too large for a %s; %s", cell, name, remedy)
+	case f == 0 && strings.ContainsAny(mantissa, "123456789"):
+		return fmt.Errorf("%.40q would become 0 in a %s; %s", cell, name, remedy)
+	case isWhole && strconv.FormatFloat(f, 'f', 0, 64) != integer:
+		return fmt.Errorf("%.40q would become %.0f in a %s; %s, or allow rounding with an exponent such as e0", cell, f, name, remedy)
+	}
+	return nil
 }
 
 // readNumber returns text as a JSON number, if it is one with this decimal mark and this mark between thousands.

@@ -29,10 +29,18 @@ const (
 type Shape struct {
 	Name     string // of a field
 	Kinds    Kinds
+	Widths   Widths
 	Optional bool    // the field can be left out
 	Zero     bool    // if it is left out, readers see a zero, not a default or a null
 	Fields   []Shape // only at the top level
 	Open     bool    // the value can have other fields too
+}
+
+// Widths says what limits the digits of a number that can become a float or a double.
+type Widths struct {
+	Float   int  // the bits of the widest floating-point type; 0 for none
+	Integer int  // the bits of the widest integer type in the same union; 0 for none
+	Decimal bool // the union has a decimal type
 }
 
 // Shape returns the shape of the schema's values, and of their fields.
@@ -54,11 +62,30 @@ func (t *avroType) shape() Shape {
 	if i := t.only(); t.kind == "union" && i >= 0 {
 		t = t.types[i]
 	}
-	shape := Shape{Kinds: t.kinds()}
+	shape := Shape{Kinds: t.kinds(), Widths: t.widths()}
 	for _, f := range t.fields {
-		shape.Fields = append(shape.Fields, Shape{Name: f.name, Kinds: f.typ.kinds(), Optional: f.other.get("default") != nil})
+		optional := f.other.get("default") != nil
+		shape.Fields = append(shape.Fields, Shape{Name: f.name, Kinds: f.typ.kinds(), Widths: f.typ.widths(), Optional: optional})
 	}
 	return shape
+}
+
+func (t *avroType) widths() (w Widths) {
+	branches := []*avroType{t}
+	if t.kind == "union" {
+		branches = t.types
+	}
+	for _, branch := range branches {
+		switch kinds := branch.kinds(); {
+		case kinds == KindInteger:
+			w.Integer = max(w.Integer, branch.bits())
+		case branch.kind == "float" || branch.kind == "double":
+			w.Float = max(w.Float, branch.bits())
+		case kinds == KindNumber:
+			w.Decimal = true
+		}
+	}
+	return w
 }
 
 func (t *avroType) kinds() (kinds Kinds) {
@@ -196,9 +223,28 @@ func (f *protobufFile) shape() Shape {
 		if optional && (field.HasPresence() || field.Cardinality() == protoreflect.Repeated) {
 			kinds |= KindNull
 		}
-		shape.Fields = append(shape.Fields, Shape{Name: string(field.Name()), Kinds: kinds, Optional: optional, Zero: kinds&KindNull == 0})
+		shape.Fields = append(shape.Fields, Shape{
+			Name: string(field.Name()), Kinds: kinds, Widths: protobufWidths(field), Optional: optional, Zero: kinds&KindNull == 0,
+		})
 	}
 	return shape
+}
+
+func protobufWidths(field protoreflect.FieldDescriptor) Widths {
+	if m := field.Message(); m != nil && isWrapperMessage(m) {
+		field = m.Fields().Get(0)
+	}
+	switch field.Kind() {
+	case protoreflect.FloatKind:
+		return Widths{Float: 32}
+	case protoreflect.DoubleKind:
+		return Widths{Float: 64}
+	}
+	return Widths{}
+}
+
+func isWrapperMessage(m protoreflect.MessageDescriptor) bool {
+	return m.ParentFile().Path() == "google/protobuf/wrappers.proto" && m.Fields().Len() == 1 && m.Fields().Get(0).Message() == nil
 }
 
 func protobufKinds(field protoreflect.FieldDescriptor) Kinds {
@@ -231,8 +277,7 @@ func messageKinds(m protoreflect.MessageDescriptor) Kinds {
 	case "google.protobuf.Duration":
 		return KindText
 	}
-	isWrapper := m.ParentFile().Path() == "google/protobuf/wrappers.proto" && m.Fields().Len() == 1 && m.Fields().Get(0).Message() == nil
-	if isWrapper {
+	if isWrapperMessage(m) {
 		return protobufKinds(m.Fields().Get(0))
 	}
 	return KindNested

@@ -188,7 +188,17 @@ func (s *csvSource) open() (err error) {
 		}
 	}
 	s.value, err = s.table.ValueEncoder(s.keyColumns, s.values.shape(), o.notation)
+	if err == nil && s.headerIsGuess() {
+		fmt.Fprintf(s.notices, "gregor: %staking the columns %.40q from line %d; if that line is data, name them with --columns\n",
+			s.file(), s.table.Columns, s.table.HeaderLine)
+	}
 	return err
+}
+
+// headerIsGuess reports whether neither a flag nor a schema confirms that the header is no row of data.
+func (s *csvSource) headerIsGuess() bool {
+	o, shape := s.o.csv, s.values.shape()
+	return o.file.HeaderLine == 0 && o.file.Columns == nil && len(o.keyColumns) == 0 && (shape == nil || shape.Open)
 }
 
 func (e *schemaEncoder) shape() *schema.Shape {
