@@ -106,6 +106,43 @@ func TestRepairFinishesAUsersMoveElsewhere(t *testing.T) {
 	c.expect(t, c.reassignments(), "t-0 [1 2 4]+[4]-[]")
 }
 
+func (c *cluster) remove(id int32) {
+	c.UnregisterBroker(&kmsg.UnregisterBrokerRequest{BrokerID: id}, func(*kmsg.UnregisterBrokerResponse) {})
+	c.settle()
+}
+
+func TestRemovalOfATargetKeepsAUsersMove(t *testing.T) {
+	c := newRebalancingCluster(t, 4)
+	c.mustCreate(assigned("t", []int32{1}))
+	c.reassign("t", 0, []int32{1, 2, 3})
+	c.remove(3)
+	c.heartbeats(15, 1, 2, 4)
+	c.expect(t, c.reassignments(), "t-0 [1 2 4]+[2 4]-[]")
+
+	c.remove(4)
+	c.heartbeats(15, 1, 2)
+	if stalls := c.BalanceStatus().Stalls; len(stalls) != 1 || stalls[0].Node != 4 || stalls[0].Obstacle != "too_few_nodes" {
+		t.Errorf("without a spare broker, the stalls are %+v", stalls)
+	}
+	c.settings.Automatic = false
+	c.start(5)
+	c.intend(wire.DrainNodes, 4)
+	c.expect(t, c.reassignments(), "t-0 [1 2 5]+[2 5]-[]")
+}
+
+func TestRemovalOfATargetLeavesAnInternalTopicWhatFits(t *testing.T) {
+	c := newRebalancingCluster(t, 1)
+	c.createPlanned(assigned("__consumer_offsets", []int32{1}))
+	c.start(2)
+	c.start(3)
+	c.heartbeats(15, 1, 2, 3)
+	c.expect(t, c.reassignments(), "__consumer_offsets-0 [1 2 3]+[2 3]-[]")
+	c.remove(3)
+	c.expect(t, c.reassignments(), "__consumer_offsets-0 [1 2]+[2]-[]")
+	c.remove(2)
+	c.expect(t, c.reassignments())
+}
+
 func TestUndrainCancelsTheMoves(t *testing.T) {
 	c := newRebalancingCluster(t, 2)
 	c.mustCreate(assigned("t", []int32{1}))

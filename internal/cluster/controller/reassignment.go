@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/cluster/balance"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/cluster/placement"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
@@ -328,19 +329,40 @@ func toInt32s(ids []kafka.NodeID) []int32 {
 	return list
 }
 
-// cancelReassignmentsTo is called when a broker is unregistered. It cancels the reassignments that are waiting for that
+// cancelReassignmentsTo is called when a broker is unregistered. It cancels the cluster's own moves that are waiting for that
 // broker to catch up, because they would never complete.
+//
+// A move whose result a user has asked for stays. The removed broker then has a replica like any other: the repair or a
+// drain chooses another target, and the cluster's status reports it until then.
 func (m *machine) cancelReassignmentsTo(gone kafka.NodeID) (records []metadata.Record) {
-	m.image().Topics(func(t *metadata.Topic) bool {
+	others := len(slices.DeleteFunc(m.openBrokers(), func(b placement.Broker) bool { return b.ID == int32(gone) }))
+	for t := range m.image().Topics {
 		for _, p := range t.Partitions {
 			if !slices.Contains(p.Adding, gone) || slices.Contains(p.ISR, gone) || slices.Contains(p.ELR, gone) {
 				continue
 			}
-			if c, done := m.tryReassignment(t, p, originalReplicas(p)); done {
-				records = append(records, c)
+			target := targetReplicas(p)
+			growsWithCluster := p.Origin.Reason == placement.ForReplicas && len(target) <= m.options.wantedReplicas(m.image(), t)
+			switch {
+			case balance.MayCancel(p.Origin.Reason):
+				if c, done := m.tryReassignment(t, p, originalReplicas(p)); done {
+					records = append(records, c)
+				}
+			case growsWithCluster && len(target) > max(others, len(originalReplicas(p))):
+				records = append(records, m.dropTarget(t, p, gone)) // the next broker that joins gets the replica
 			}
 		}
-		return true
-	})
+	}
 	return records
+}
+
+// dropTarget returns the change that continues a reassignment without one of its new replicas, which is not in sync.
+func (m *machine) dropTarget(t *metadata.Topic, p *metadata.Partition, id kafka.NodeID) *metadata.PartitionChange {
+	target := without(targetReplicas(p), id)
+	change, done := m.tryReassignment(t, p, target)
+	if !done {
+		change = m.startReassignment(t, p, target)
+		change.Origin.Reason = p.Origin.Reason
+	}
+	return change
 }
