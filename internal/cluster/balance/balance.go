@@ -46,7 +46,18 @@ type Settings struct {
 	TrafficFloor  int64 // auto.leader.rebalance.min.bytes.per.second
 }
 
-func (s Settings) repairs() bool { return s.Automatic && s.RepairDelay >= 0 }
+func (s Settings) repairs() bool { return s.repairOff() == "" }
+
+// repairOff returns the setting that turns the repair off, if there is one.
+func (s Settings) repairOff() string {
+	switch {
+	case !s.Automatic:
+		return "auto.replica.rebalance.enable=false"
+	case s.RepairDelay < 0:
+		return "replica.repair.delay.ms=-1"
+	}
+	return ""
+}
 
 // View is the controller's state at one moment. Nothing in it changes, so another loop can use it.
 type View struct {
@@ -117,7 +128,7 @@ func (b *Balancer) isSettled(v View) bool { return v.Now.Sub(b.unsettledAt) >= v
 
 // Cluster returns what the planner needs to know.
 func (b *Balancer) Cluster(v View) placement.Cluster {
-	c := placement.Cluster{Brokers: slices.Clone(v.Brokers), TrafficFloor: v.TrafficFloor}
+	c := placement.Cluster{Brokers: slices.Clone(v.Brokers), TrafficFloor: v.TrafficFloor, RepairOff: v.repairOff()}
 	for i := range c.Brokers {
 		if node := b.loads.nodes[c.Brokers[i].ID]; node != nil {
 			c.Brokers[i].Disks = node.disks

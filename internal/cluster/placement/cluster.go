@@ -23,6 +23,8 @@ type Cluster struct {
 	Voters []int32 `json:"voters,omitempty"`
 	// TrafficFloor is the difference between brokers, in bytes per second, below which leaders stay.
 	TrafficFloor int64 `json:"traffic_floor,omitempty"`
+	// RepairOff is the setting that turns the repair off, as KEY=VALUE, if there is one.
+	RepairOff string `json:"repair_off,omitempty"`
 }
 
 // Layout is a node's answer to a client that asks for the Cluster.

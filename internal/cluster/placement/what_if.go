@@ -21,8 +21,10 @@ type Forecast struct {
 	// Bytes is how much a repair copies if the brokers never return, and Stuck what it cannot replace.
 	Bytes int64   `json:"bytes"`
 	Stuck []Stuck `json:"stuck"`
-	// NeedsDrain is set if too many brokers are down for the repair to begin by itself.
-	NeedsDrain bool `json:"needs_drain"`
+	// NeedsDrain is set if the repair does not begin by itself: because of the setting in RepairOff, or else because too many
+	// brokers are down.
+	NeedsDrain bool   `json:"needs_drain"`
+	RepairOff  string `json:"repair_off,omitempty"`
 	// RoomChecked is false if the disks of a remaining broker are unknown.
 	RoomChecked bool `json:"room_checked"`
 }
@@ -69,13 +71,30 @@ func (c Cluster) WhatIf(lost []int32) Forecast {
 	for i, b := range after.Brokers {
 		after.Brokers[i].Down = gone[b.ID]
 	}
-	f.NeedsDrain = after.TooManyDown()
+	if slices.ContainsFunc(lost, c.needsRepair) {
+		f.RepairOff = c.RepairOff
+	}
+	f.NeedsDrain = f.RepairOff != "" || after.TooManyDown()
 	repair := New(after)
 	f.Stuck = append([]Stuck{}, repair.Evacuate(lost, ForRepair)...)
 	for _, move := range repair.Moves() {
 		f.Bytes += move.Bytes
 	}
 	return f
+}
+
+// needsRepair reports whether a broker has replicas that no move or drain is going to take from it.
+func (c Cluster) needsRepair(id int32) bool {
+	isDrained := slices.ContainsFunc(c.Brokers, func(b Broker) bool { return b.ID == id && b.Drained })
+	return !isDrained && slices.ContainsFunc(c.Partitions, func(p Partition) bool { return slices.Contains(p.Replicas, id) })
+}
+
+// DrainCause says why NeedsDrain is set, in words that follow "because".
+func (f Forecast) DrainCause() string {
+	if f.RepairOff != "" {
+		return f.RepairOff + " turns the automatic repair off"
+	}
+	return "over a third of the nodes would be down"
 }
 
 // service is what a partition does for its clients, from the worst to the best.

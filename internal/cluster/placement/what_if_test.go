@@ -43,4 +43,11 @@ func TestWhatIfKnowsWhatKeepsARepairFromRunning(t *testing.T) {
 	if f := c.WhatIf([]int32{3, 4}); !f.NeedsDrain {
 		t.Errorf("without two of five: %+v", f)
 	}
+	c.RepairOff = "replica.repair.delay.ms=-1"
+	if f := c.WhatIf([]int32{4}); !f.NeedsDrain || f.RepairOff != c.RepairOff {
+		t.Errorf("without a repair: %+v", f)
+	}
+	if f := c.WhatIf([]int32{1}); f.NeedsDrain {
+		t.Errorf("without an empty broker: %+v", f)
+	}
 }

@@ -39,7 +39,7 @@ func (c *call) whatIf() (Forecast, error) {
 		repair = append(repair, "A repair copies "+bytesize.Format(f.Bytes)+".")
 	}
 	if f.NeedsDrain {
-		repair = append(repair, "It begins only if you drain the nodes, because over a third of all nodes would be down.")
+		repair = append(repair, "It begins only if you drain the nodes, because "+f.DrainCause()+".")
 	}
 	if !f.RoomChecked {
 		repair = append(repair, "The free space of some nodes is unknown.")

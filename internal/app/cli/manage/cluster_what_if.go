@@ -23,7 +23,7 @@ func clusterWhatIf(c *command.Connection) *cobra.Command {
 
 Exit status: 0 if the quorum holds and no partition stops, 1 otherwise or if that could not be checked, 2 usage error.
 
-JSON fields: safe, nodes, voters, voters_left, quorum_holds, offline (topic, partition), read_only (topic, partition), bytes, stuck (topic, partition, node, obstacle), needs_drain, room_checked.`,
+JSON fields: safe, nodes, voters, voters_left, quorum_holds, offline (topic, partition), read_only (topic, partition), bytes, stuck (topic, partition, node, obstacle), needs_drain, repair_off, room_checked.`,
 		Example: `  gregor cluster what-if --lose eu-west-1a
   gregor cluster what-if --lose 3 && systemctl restart gregor`,
 		Args: command.NoArguments,
@@ -161,7 +161,7 @@ func repairText(f placement.Forecast) string {
 	lack(placement.TooFewNodes, "too few nodes for")
 	lack(placement.NoRoom, "no room for")
 	if f.NeedsDrain {
-		lacks = append(lacks, `needs "gregor cluster drain", because over a third of the nodes would be down`)
+		lacks = append(lacks, `needs "gregor cluster drain", because `+f.DrainCause())
 	}
 	switch {
 	case len(lacks) > 0:
