@@ -5,6 +5,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/cluster/placement"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
@@ -61,6 +62,7 @@ func (r *round) describe() {
 
 func (r *round) describeNode(n *node) wire.NodeBalance {
 	d := wire.NodeBalance{Node: n.ID, Drained: n.Drained, Removed: n.removed, Cordoned: n.Cordoned, Replicas: n.replicas}
+	d.NoVote = !n.removed && r.Image.Broker(kafka.NodeID(n.ID)).ExcludedFromQuorum
 	if n.Maintenance {
 		d.MaintenanceUntilMs = n.intent.MaintenanceUntil
 	}

@@ -143,6 +143,17 @@ func TestRemovalOfATargetLeavesAnInternalTopicWhatFits(t *testing.T) {
 	c.expect(t, c.reassignments())
 }
 
+func TestBalanceStatusNamesTheNodesThatMayNotVote(t *testing.T) {
+	c := newRebalancingCluster(t, 2)
+	c.decide(func(m *machine) []metadata.Record {
+		return []metadata.Record{&metadata.BrokerChange{ID: 2, Epoch: m.image().Broker(2).Epoch, ExcludedFromQuorum: metadata.Set}}
+	}, func(error) {})
+	c.heartbeats(2, 1, 2)
+	if nodes := c.BalanceStatus().Nodes; nodes[0].NoVote || !nodes[1].NoVote {
+		t.Errorf("nodes: %+v", nodes)
+	}
+}
+
 func TestUndrainCancelsTheMoves(t *testing.T) {
 	c := newRebalancingCluster(t, 2)
 	c.mustCreate(assigned("t", []int32{1}))

@@ -73,6 +73,9 @@ func TestLostRackIsOneProblem(t *testing.T) {
 func TestVotersInOneRack(t *testing.T) {
 	expectOnly(t, racked("abcaa", 0, 1, 2).voting(0, 1, 2, 3, 4), "voters_in_one_rack", "Rack a has 3 of 5 voters", "by itself")
 	expectOnly(t, racked("aba", 0, 1, 2).voting(0, 1, 2), "voters_in_one_rack", "third rack")
+	s := racked("abcab", 0, 1, 2).voting(0, 1, 3)
+	s.Balance().Nodes[2].NoVote, s.Balance().Nodes[4].NoVote = true, true
+	expectOnly(t, s, "voters_in_one_rack", "Let node 2 vote again", "gregor cluster add 2")
 	for _, racks := range []string{"abcaa", "aaa", "---", "aa-"} {
 		expectOnly(t, racked(racks, 0, 1, 2).voting(0, 1, 2), "")
 	}

@@ -1,9 +1,11 @@
 package diagnose
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/gregorhq/gregor/internal/cluster/placement"
 )
@@ -65,9 +67,39 @@ func (s *Snapshot) votersInOneRack() *Problem {
 			Label: "See the nodes", Link: "/nodes"})
 		return p
 	}
+	if ids := idsOf(s.missingVoters()); len(ids) > 0 {
+		var commands []string
+		for _, id := range ids {
+			commands = append(commands, Command("cluster", "add", id))
+		}
+		p.addCause("Fewer than three racks have a node that may vote, because nodes were removed from the quorum.")
+		p.remedy(Remedy{Text: "Let " + Verb(len(ids), "node ", "nodes ") + Names(ids) + " vote again.",
+			Command: strings.Join(commands, " && ")})
+		return p
+	}
 	p.remedy(Remedy{Text: "Gregor normally chooses other voters by itself, if necessary three in place of five. " +
 		"If this lasts, check that all nodes are upgraded and keep up with the quorum.", Command: Command("cluster", "describe")})
 	return p
+}
+
+// missingVoters returns nodes that an operator has removed from the quorum, and that would give it enough racks.
+func (s *Snapshot) missingVoters() (missing []*Node) {
+	mayVote := func(n *Node) bool {
+		b, _ := s.NodeBalance(n.ID)
+		return !b.NoVote
+	}
+	racks := map[string]bool{}
+	rackOf := func(n *Node) string { return cmp.Or(n.Rack, fmt.Sprint("node ", n.ID)) }
+	for _, n := range s.nodesWhere(func(n *Node) bool { return n.Up() && mayVote(n) }) {
+		racks[rackOf(n)] = true
+	}
+	for _, n := range s.nodesWhere((*Node).Up) {
+		if len(racks) < racksForQuorum && !racks[rackOf(n)] {
+			racks[rackOf(n)] = true
+			missing = append(missing, n)
+		}
+	}
+	return missing
 }
 
 func (s *Snapshot) replicasInOneRack() *Problem {

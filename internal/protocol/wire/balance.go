@@ -86,6 +86,8 @@ type NodeBalance struct {
 	Removed            bool  `json:"removed,omitempty"`
 	Cordoned           bool  `json:"cordoned,omitempty"`
 	MaintenanceUntilMs int64 `json:"maintenance_until_ms,omitempty"`
+	// NoVote is set if an operator has removed the node from the metadata quorum.
+	NoVote bool `json:"no_vote,omitempty"`
 	// RepairAtMs is when the repair of a node that is down begins, or began. It is 0 if there is going to be none.
 	RepairAtMs int64 `json:"repair_at_ms,omitempty"`
 	Replicas   int   `json:"replicas"`
