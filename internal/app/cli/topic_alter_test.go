@@ -1,7 +1,9 @@
 package cli
 
 import (
+	"context"
 	"encoding/json"
+	"errors"
 	"slices"
 	"strings"
 	"testing"
@@ -81,6 +83,10 @@ func TestChangeOfReplicasContinuesAMoveInProgress(t *testing.T) {
 	alter(t, "COPIES t 0 2 2,1", "t", "-r", "2", "--dry-run")               // not node 0, which the partition is leaving
 	alter(t, "topic t is changing to 2 replicas", "t", "-r", "2", "--no-wait")
 
+	within(t, time.Minute, func(r result) bool {
+		return strings.Contains(r.stdout, "2,1,0") && strings.Contains(r.stdout, "replication  2")
+	}, "topic", "describe", "t")
+
 	plan, err := client.PlanReplication(t.Context(), []string{"t"}, 2, nil)
 	if err != nil || len(plan.Moves) > 0 {
 		t.Fatalf("a second plan has moves: %+v, %v", plan, err)
@@ -97,4 +103,40 @@ func TestChangeOfReplicasContinuesAMoveInProgress(t *testing.T) {
 	}
 	untilReplicas(t, "t", 2)
 	within(t, time.Minute, func(r result) bool { return r.stdout == "a\n" }, "consume", "t", "-e")
+}
+
+func TestChangeOfReplicasEndsWithItsMove(t *testing.T) {
+	if ranInOwnProcess(t) {
+		return
+	}
+	cluster := gregortest.StartCluster(t, 3)
+	t.Setenv("GREGOR_BOOTSTRAP", cluster.Addrs())
+	client := admin.New(lagClient(t, cluster.Brokers[0].Addr()), time.Hour) // the wait must not depend on the timeout
+	succeeds := func(r result) bool { return r.status == 0 }
+	must(t, "", "config", "set", "--broker-defaults", "replica.move.bytes.per.second=1024")
+	for topic, commands := range map[string][]string{
+		"cancelled": {"partition cancel cancelled"},
+		"recreated": {"topic delete recreated", "topic create recreated -p 1 -r 1"},
+	} {
+		must(t, "", "topic", "create", topic, "-p", "1", "-r", "1")
+		for range 8 {
+			must(t, strings.Repeat(strings.Repeat("x", 999)+"\n", 1000), "produce", topic)
+		}
+		within(t, time.Minute, succeeds, "topic", "alter", topic, "-r", "3", "--no-wait")
+		plan, err := client.PlanReplication(t.Context(), []string{topic}, 3, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		err = client.AwaitReplication(ctx, plan, func(admin.ReplicationProgress) {
+			for _, command := range commands {
+				must(t, "", strings.Fields(command)...)
+			}
+			commands = nil
+		})
+		cancel()
+		if !errors.Is(err, admin.ErrOvertaken) {
+			t.Errorf("%s: %v", topic, err)
+		}
+	}
 }

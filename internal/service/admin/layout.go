@@ -147,15 +147,15 @@ func (c *Client) assembleLayout(ctx context.Context, broker kmsg.Requestor) (*La
 	return l, nil
 }
 
-// currentPartitions returns all partitions that the user may see.
-func currentPartitions(ctx context.Context, broker kmsg.Requestor) (all []placement.Partition, _ error) {
+// currentPartitions returns the partitions of some topics, or all that the user may see.
+func currentPartitions(ctx context.Context, broker kmsg.Requestor, names ...string) (all []placement.Partition, _ error) {
 	// The metadata lists both the old and the new replicas of a partition that is moving. A move can start or end at any
 	// time, so the moves are listed before and after it.
 	moving := map[TopicPartition]Reassignment{}
 	if err := addReassignments(ctx, broker, moving); err != nil {
 		return nil, err
 	}
-	topics, err := currentTopics(ctx, broker)
+	topics, err := currentTopics(ctx, broker, names...)
 	if err != nil {
 		return nil, err
 	}

@@ -48,6 +48,30 @@ func listReassignments(ctx context.Context, broker kmsg.Requestor) ([]Reassignme
 	return moves, nil
 }
 
+// noteMovesTimeout is short, because a cluster without a controller does not list its moves.
+const noteMovesTimeout = time.Second
+
+// NoteMoves tells the topics which of their replicas are about to go. It does nothing if the cluster does not say.
+func (c *Client) NoteMoves(ctx context.Context, topics []Topic) {
+	isBehind := func(p Partition) bool { return len(p.ISR) < len(p.Replicas) }
+	if !slices.ContainsFunc(topics, func(t Topic) bool { return slices.ContainsFunc(t.Partitions, isBehind) }) {
+		return // a move ends when all its replicas are in sync
+	}
+	ctx, cancel := context.WithTimeout(ctx, noteMovesTimeout)
+	defer cancel()
+	moves, _ := c.Reassignments(ctx)
+	removing := map[string]map[int32][]int32{}
+	for _, m := range moves {
+		if removing[m.Topic] == nil {
+			removing[m.Topic] = map[int32][]int32{}
+		}
+		removing[m.Topic][m.Partition] = m.Removing
+	}
+	for i := range topics {
+		topics[i].removing = removing[topics[i].Name]
+	}
+}
+
 // CancelReassignments stops the given reassignments. Their partitions revert to their previous replicas.
 func (c *Client) CancelReassignments(ctx context.Context, partitions []TopicPartition) error {
 	var moves []placement.Move

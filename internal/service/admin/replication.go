@@ -130,19 +130,27 @@ type ReplicationProgress struct {
 	Waiting          []int32 // the brokers whose replicas are not in sync yet
 }
 
+// metadataLag is how far a broker of Apache Kafka may be behind its controller. For Gregor's nodes, see askOneBroker.
+const metadataLag = 2 * time.Second
+
 // AwaitReplication waits until all partitions of a plan that has been started have their replicas, and the new ones are
 // in sync. It calls report after each look. The context needs no deadline.
 func (c *Client) AwaitReplication(ctx context.Context, plan *ReplicationPlan, report func(ReplicationProgress)) error {
 	for onCourse := time.Now(); ; {
 		var progress ReplicationProgress
-		var stray *Partition
-		err := c.withTimeout(ctx, func(ctx context.Context) (err error) {
-			progress, stray, err = c.replicationProgress(ctx, plan)
-			return err
+		var stray *placement.Partition
+		err := c.withTimeout(ctx, func(ctx context.Context) error {
+			return c.askOneBroker(ctx, func(broker kmsg.Requestor) error {
+				partitions, err := currentPartitions(ctx, broker, plan.topics...)
+				progress, stray = plan.progress(partitions)
+				return err
+			})
 		})
 		switch {
 		case ctx.Err() != nil:
 			return ErrMovesContinue
+		case errors.Is(err, kerr.UnknownTopicOrPartition):
+			return fmt.Errorf("a topic was deleted while its replicas changed: %w", err)
 		case err != nil:
 			return fmt.Errorf("the moves have started, but their progress is unknown: %w", err)
 		case progress.Done == progress.Partitions:
@@ -150,9 +158,9 @@ func (c *Client) AwaitReplication(ctx context.Context, plan *ReplicationPlan, re
 			return nil
 		case stray == nil:
 			onCourse = time.Now()
-		case time.Since(onCourse) > c.timeout: // until then, the broker may only be behind the controller
-			return fmt.Errorf("the move of %s-%d was cancelled or replaced, and its replicas are on nodes %s: try again",
-				stray.Topic, stray.Partition, idsText(stray.Replicas))
+		case time.Since(onCourse) > min(c.timeout, metadataLag):
+			return fmt.Errorf("%s-%d: %w, and its replicas are on nodes %s: try again",
+				stray.Topic, stray.Number, ErrOvertaken, idsText(stray.Replicas))
 		}
 		report(progress)
 		select {
@@ -174,29 +182,20 @@ func (c *Client) awaitVoters(ctx context.Context) {
 	}
 }
 
-// replicationProgress also returns a partition that has the wrong number of replicas and is not moving, if there is one.
-func (c *Client) replicationProgress(ctx context.Context, plan *ReplicationPlan) (progress ReplicationProgress, stray *Partition, _ error) {
-	moving := map[TopicPartition]Reassignment{}
-	if err := addReassignments(ctx, c.kafka, moving); err != nil {
-		return progress, nil, err
-	}
-	topics, err := currentTopics(ctx, c.kafka, plan.topics...)
-	for _, t := range topics {
-		for _, p := range t.Partitions {
-			id := TopicPartition{t.Name, p.Partition}
-			_, moves := moving[id]
-			late := without(without(p.Replicas, p.ISR), plan.behind[id])
-			progress.Partitions++
-			progress.Waiting = append(progress.Waiting, without(late, progress.Waiting)...)
-			if !moves && len(p.Replicas) != plan.Replicas {
-				stray = &p
-			} else if !moves && len(late) == 0 {
-				progress.Done++
-			}
+// progress also returns a partition that neither has the right number of replicas nor is getting it, if there is one.
+func (p *ReplicationPlan) progress(partitions []placement.Partition) (progress ReplicationProgress, stray *placement.Partition) {
+	progress.Partitions = len(partitions)
+	for _, one := range partitions {
+		late := without(without(one.Replicas, one.InSync), p.behind[TopicPartition{one.Topic, one.Number}])
+		progress.Waiting = append(progress.Waiting, without(late, progress.Waiting)...)
+		if len(one.Replicas) != p.Replicas {
+			stray = &one
+		} else if !one.Moving() && len(late) == 0 {
+			progress.Done++
 		}
 	}
 	slices.Sort(progress.Waiting)
-	return progress, stray, err
+	return progress, stray
 }
 
 // currentTopics is like Topics, but does not use the client's cache. It sets only the names, leaders and replicas.

@@ -23,13 +23,16 @@ type Topic struct {
 	ID         string
 	Internal   bool // the brokers keep their own state in the topic, as they do in __consumer_offsets
 	Partitions []Partition
+
+	removing map[int32][]int32 // by partition, the replicas that its move removes; see NoteMoves
 }
 
-// Replication returns the largest replica count among the topic's partitions.
+// Replication returns the largest replica count among the topic's partitions. After NoteMoves, a partition that is moving
+// counts as it is going to be.
 func (t Topic) Replication() int {
 	n := 0
 	for _, p := range t.Partitions {
-		n = max(n, len(p.Replicas))
+		n = max(n, len(without(p.Replicas, t.removing[p.Partition])))
 	}
 	return n
 }

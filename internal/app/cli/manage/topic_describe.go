@@ -67,6 +67,7 @@ JSON fields of each item: topic, id, internal, partitions, replication, size, ti
 		if err != nil {
 			return err
 		}
+		s.Admin.NoteMoves(s.Ctx, topics)
 		list := []describedTopic{}
 		for _, t := range topics {
 			list = append(list, describeTopic(s, t))
