@@ -1,11 +1,15 @@
 package cli
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/gregorhq/gregor/gregortest"
+	"github.com/gregorhq/gregor/internal/cluster/placement"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
 func TestWhatIfMaintenanceAndRelease(t *testing.T) {
@@ -40,5 +44,27 @@ func TestWhatIfMaintenanceAndRelease(t *testing.T) {
 		if r.status != step.status || !strings.Contains(r.stdout+r.stderr, step.output) {
 			t.Errorf("%s: status %d\n%s%s", step.command, r.status, r.stdout, r.stderr)
 		}
+	}
+}
+
+func TestDrainFinishesWithoutItsCommandAndWithoutAutomaticMoves(t *testing.T) {
+	if ranInOwnProcess(t) {
+		return
+	}
+	cluster := gregortest.StartCluster(t, 2, gregortest.With("auto.replica.rebalance.enable", "false"))
+	t.Setenv("GREGOR_BOOTSTRAP", cluster.Addrs())
+	client := admin.New(lagClient(t, cluster.Brokers[0].Addr()), time.Minute)
+	must(t, "", "topic", "create", "small", "-p", "6", "-r", "1")
+	must(t, "", "topic", "create", "everywhere", "-p", "1", "-r", "2")
+	if err := client.ControlPlacement(t.Context(), wire.PlacementCommand{Action: wire.DrainNodes, Nodes: []int32{1}, AtOnce: 1}); err != nil {
+		t.Fatal(err)
+	}
+	within(t, time.Minute, func(r result) bool {
+		return strings.Contains(r.stderr, "cannot drain node 1: everywhere-0")
+	}, "partition", "moves")
+	must(t, "", "topic", "delete", "everywhere")
+	layout, err := client.Layout(t.Context())
+	if err != nil || slices.ContainsFunc(layout.Partitions, func(p placement.Partition) bool { return p.IsOn(1) }) {
+		t.Errorf("layout: %+v, %v", layout, err)
 	}
 }

@@ -132,12 +132,30 @@ func awaitDrain(s *command.Session, nodes []int32, before *admin.Layout) error {
 		return len(left) == 0, nil
 	})
 	if s.Ctx.Err() != nil {
-		return errors.New(`interrupted; the cluster goes on with the drain unless you run "gregor cluster undrain"`)
+		return errors.New(`interrupted; the cluster goes on with the drain unless you run "gregor cluster undrain": ` +
+			`see "gregor partition moves"`)
 	}
 	if err != nil {
 		return err
 	}
 	return printMoves(s, movesBetween(held, after))
+}
+
+// noteDrains tells of drains that have not finished. Small partitions move faster than the controller starts their moves, so
+// such a drain has no move in progress for most of its time.
+func noteDrains(s *command.Session) {
+	layout, err := s.Admin.Layout(s.Ctx)
+	if err != nil {
+		s.Notice("drains were not checked: %v", err)
+		return
+	}
+	drained := layout.BrokersWhere(func(b placement.Broker) bool { return b.Drained && len(partitionsOn(layout, []int32{b.ID})) > 0 })
+	left := partitionsOn(layout, drained)
+	if stuck := stuckInDrain(layout, drained, left); len(stuck) > 0 {
+		s.Notice("%v", drainError(layout, stuck))
+	} else if len(left) > 0 {
+		s.Notice("the drain of %s goes on, with %s left", nodesText(drained), command.Plural(len(left), "partition"))
+	}
 }
 
 // stuckInDrain returns the replicas that are left, if none of them can move.

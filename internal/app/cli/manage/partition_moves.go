@@ -96,6 +96,9 @@ JSON fields of each item: topic, partition, replicas, adding, removing, reason, 
 		if err != nil {
 			return err
 		}
+		if len(moves) == 0 {
+			defer noteDrains(s)
+		}
 		return s.PrintList("moves in progress", len(moves), moves, func() *command.Table {
 			t := command.NewTable("TOPIC", "PARTITION", "REPLICAS", "ADDING", "REMOVING", "REASON", "COPIED")
 			for _, m := range moves {
