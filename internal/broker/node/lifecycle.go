@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/base/loop"
+	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/cluster/controller"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
@@ -34,6 +35,10 @@ type lifecycle struct {
 	refusedSince time.Time // when the controller began rejecting this node; zero if it has not
 	shuttingDown func()    // called when the controlled shutdown is over; nil if none is in progress
 	cancel       func()    // cancels the next heartbeat or registration
+
+	stored        storage.Registration // what the log directory has
+	attemptStored bool
+	logCheckWait  time.Duration // how long registration has waited in awaitsLogCheck
 }
 
 const (
@@ -61,6 +66,7 @@ func newLifecycle(n *Node) *lifecycle {
 	for i := range l.incarnation {
 		l.incarnation[i] = byte(n.o.Runtime.Rand().Uint32())
 	}
+	l.loadRegistration()
 	return l
 }
 
@@ -76,11 +82,20 @@ func (l *lifecycle) start() {
 }
 
 func (l *lifecycle) register() {
+	if l.awaitsLogCheck() {
+		l.after(startupDelay, l.register)
+		return
+	}
+	if err := l.storeAttempt(); err != nil {
+		l.registered(notRegistered, err)
+		return
+	}
 	meta := l.node.Directory().Meta()
 	broker := metadata.Broker{ID: l.node.id, BootSequence: uint64(meta.BootSeq), Incarnation: l.incarnation, Endpoints: l.node.o.Endpoints,
 		Rack: l.node.layers.of(metadata.Empty(), "").String("broker.rack"), Directories: []metadata.DirectoryID{metadata.DirectoryID(meta.DirectoryID)},
 		Features: l.node.features(), RaftID: l.node.quorum.ID()}
-	request := controller.RegistrationRequest(controller.Registration{Broker: broker, Cluster: l.node.ClusterID()})
+	request := controller.RegistrationRequest(controller.Registration{Broker: broker, Cluster: l.node.ClusterID(),
+		PreviousEpoch: l.stored.Epoch, ShutDown: l.stored.ShutDown})
 	l.node.activeController.Call(request, func(response kmsg.Response, err error) {
 		l.loop.Do(func() {
 			if err != nil {
@@ -101,8 +116,11 @@ func (l *lifecycle) registered(epoch int64, err error) {
 		l.node.peers.saveAddress()
 		// The broker epoch is the metadata offset of the registration. This node may not have applied that offset yet,
 		// so the first heartbeat waits until it has.
-		l.node.publisher.afterOffset(epoch, func() { l.loop.Do(l.heartbeat) })
+		l.node.publisher.afterOffset(epoch, func() { l.loop.Do(l.firstHeartbeat) })
 		return
+	}
+	if errors.Is(err, kafka.InvalidRegistration) {
+		l.storeIncomplete()
 	}
 	now := l.node.o.Runtime.Now()
 	refused := errors.Is(err, kafka.DuplicateBrokerRegistration) || errors.Is(err, kafka.InvalidRegistration) || errors.Is(err, kafka.InconsistentClusterID) || errors.Is(err, kafka.UnsupportedVersion)
@@ -131,6 +149,13 @@ func (l *lifecycle) after(d time.Duration, f func()) {
 			f()
 		}
 	})
+}
+
+func (l *lifecycle) firstHeartbeat() {
+	if !l.stopped {
+		l.storeEpoch()
+		l.heartbeat()
+	}
 }
 
 func (l *lifecycle) heartbeat() {
@@ -216,6 +241,11 @@ func (l *lifecycle) controlledShutdown(done func()) {
 			done()
 			return
 		}
+		if err := l.storeShutdown(); err != nil {
+			l.node.logger.Warn("stopping without a controlled shutdown", "error", err)
+			done()
+			return
+		}
 		l.shuttingDown = done
 		if l.cancel != nil {
 			l.cancel()
@@ -259,3 +289,7 @@ func (l *lifecycle) allocateProducerIDs(reply func(first int64, count int32, err
 		})
 	})
 }
+
+// isOwn reports whether a registration is that of this process. The boot sequence number does not tell, because a copy of
+// the directory, or an earlier disk, may have had the same.
+func (l *lifecycle) isOwn(b *metadata.Broker) bool { return b.Incarnation == l.incarnation }

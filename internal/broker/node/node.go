@@ -308,6 +308,7 @@ func (n *Node) connect(static config.Layers) {
 	n.Archive = n.newArchive()
 	n.Replicas = replica.New(replica.Options{Remote: n.Archive.Remote, Runtime: rt, Node: n.id, Directories: n.directories, Logger: n.logger,
 		Pool:        n.o.Memory.Connections,
+		IsOwn:       func(b *metadata.Broker) bool { return n.lifecycle.isOwn(b) },
 		Openers:     int(static.Int("num.recovery.threads.per.data.dir")),
 		KeyMemory:   static.Int("key.index.memory.bytes"),
 		TimedMemory: static.Int("timed.delivery.memory.bytes"),

@@ -150,7 +150,7 @@ func (p *publisher) applied(delta *metadata.Delta, image *metadata.Image) {
 // and removeStrays would delete their logs.
 func (p *publisher) removeStrays(image *metadata.Image) {
 	broker := image.Broker(p.node.id)
-	if p.strayRemoved || broker == nil || broker.BootSequence != uint64(p.node.Directory().Meta().BootSeq) {
+	if p.strayRemoved || broker == nil || !p.node.lifecycle.isOwn(broker) {
 		return
 	}
 	p.strayRemoved = true

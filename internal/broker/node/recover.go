@@ -173,6 +173,10 @@ func recoverCommand(dir string, flags ...string) string {
 
 // quorumFailed stops the node after a fatal error in the metadata quorum.
 func (n *Node) quorumFailed(err error) {
+	if old, ok := errors.AsType[*raft.OldCopyError](err); ok {
+		n.lifecycle.failAsOldCopy(old)
+		return
+	}
 	if errors.As(err, new(*raft.OutdatedError)) {
 		err = fmt.Errorf("%w; to return with its logs, and lose the records that only this node has, run this and start it again: %s",
 			err, recoverCommand(n.o.Dir, "--rejoin"))

@@ -83,6 +83,9 @@ func (m *Manager) register(image *metadata.Image) (first bool) {
 	if b == nil || b.BootSequence != uint64(m.Directory().Meta().BootSeq) {
 		return false
 	}
+	if m.isOwn != nil && !m.isOwn(b) {
+		return false
+	}
 	m.registered.Store(true)
 	return true
 }

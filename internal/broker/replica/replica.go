@@ -72,6 +72,8 @@ type Options struct {
 	Node        kafka.NodeID
 	Directories *storage.Directories
 	Logger      *slog.Logger
+	// IsOwn tells this process's registration from others with the same boot sequence number. It may be nil.
+	IsOwn func(*metadata.Broker) bool
 	// Pool is the memory for connections and their fetch sessions; nil for no limit.
 	Pool *memory.Pool
 	// Openers is how many logs are opened at the same time (num.recovery.threads.per.data.dir). Values below minOpeners
@@ -141,6 +143,7 @@ type Manager struct {
 
 	rt          loop.Runtime
 	node        kafka.NodeID
+	isOwn       func(*metadata.Broker) bool
 	directories *storage.Directories
 	logger      *slog.Logger
 	delayed     loop.Loop
@@ -235,7 +238,7 @@ const minOpeners = 16
 
 // New returns a manager without replicas.
 func New(o Options) *Manager {
-	m := &Manager{rt: o.Runtime, node: o.Node, directories: o.Directories, logger: o.Logger, remote: o.Remote,
+	m := &Manager{rt: o.Runtime, node: o.Node, directories: o.Directories, logger: o.Logger, remote: o.Remote, isOwn: o.IsOwn,
 		delayed: o.Runtime.Loop("delayed"), byName: map[string]*Topic{}, byID: map[kafka.TopicID]*Topic{},
 		network: o.Network, addressOf: o.Address, alterPartition: o.AlterPartition, assignDirectories: o.AssignDirectories, lag: lag{o.MaxLag, o.MaxHold},
 		fetching: o.Fetching, sent: newLimiter(o.Quota), received: newLimiter(o.Quota), links: map[kafka.NodeID]*link{}}

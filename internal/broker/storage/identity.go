@@ -27,6 +27,26 @@ type Meta struct {
 	DirectoryID kafka.TopicID // Kafka's directory.id, a UUID
 	BootSeq     int64         // number of starts; incremented and synced before OpenDirectory returns
 	Journal     bool          // the directory was last used by a version of Gregor that has a journal
+	// Registration is as of the time when the directory was opened. Older versions of Gregor drop it.
+	Registration Registration
+}
+
+// Registration is what a directory remembers of its node's registration with the controller.
+type Registration struct {
+	Epoch    int64  // of the last registration; 0 if it is unknown, and -1 if the directory is new or an old copy
+	ShutDown bool   // the process with that epoch began a controlled shutdown
+	Pending  uint64 // identifies a later attempt to register, whose outcome is unknown; 0 for none
+}
+
+// SaveRegistration stores a registration durably. Calls must not overlap.
+func (d *Directory) SaveRegistration(r Registration) error {
+	return d.identity.saveRegistration(r)
+}
+
+func (i *identity) saveRegistration(r Registration) error {
+	meta := i.meta
+	meta.Registration = r
+	return vfs.WriteFile(i.metaFS, i.metaPath, meta.encode())
 }
 
 // identity identifies the cluster and node that a log directory belongs to, and holds the lock that keeps other
@@ -35,6 +55,8 @@ type identity struct {
 	meta       Meta
 	cleanStart bool // the last process shut the directory down cleanly
 	lock       io.Closer
+	metaFS     vfs.FS
+	metaPath   string
 }
 
 // open locks the directory, reads or creates meta.properties, increments the boot count in it, and removes the clean
@@ -78,7 +100,7 @@ func (i *identity) loadMeta(fs vfs.FS, dir string, config DirectoryConfig, rando
 		if err := createCheckpointFiles(fs, dir); err != nil {
 			return err
 		}
-		meta = Meta{ClusterID: config.ClusterID, NodeID: config.NodeID, DirectoryID: newUUID(random)}
+		meta = Meta{ClusterID: config.ClusterID, NodeID: config.NodeID, DirectoryID: newUUID(random), Registration: Registration{Epoch: -1}}
 	}
 	if config.ClusterID != "" && meta.ClusterID != "" && config.ClusterID != meta.ClusterID {
 		return fmt.Errorf("it belongs to cluster %q, not %q: %w", meta.ClusterID, config.ClusterID, kafka.InconsistentClusterID)
@@ -98,8 +120,8 @@ func (i *identity) loadMeta(fs vfs.FS, dir string, config DirectoryConfig, rando
 	}
 	meta.BootSeq++
 	meta.Journal = true
-	i.meta = meta
-	return vfs.WriteFile(fs, path.Join(dir, metaFile), meta.encode())
+	i.meta, i.metaFS, i.metaPath = meta, fs, path.Join(dir, metaFile)
+	return vfs.WriteFile(fs, i.metaPath, meta.encode())
 }
 
 // refuseForeignData returns an error if a directory without meta.properties has subdirectories. Such a directory is not
@@ -154,6 +176,9 @@ func (m Meta) encode() []byte {
 	if m.Journal {
 		text = append(text, "journal=1\n"...)
 	}
+	if r := m.Registration; r != (Registration{}) {
+		text = fmt.Appendf(text, "registration=%d %t %d\n", r.Epoch, r.ShutDown, r.Pending)
+	}
 	return text
 }
 
@@ -181,6 +206,8 @@ func parseMeta(data []byte) (Meta, error) {
 			m.DirectoryID, err = kafka.ParseTopicID(value)
 		case "boot.seq":
 			m.BootSeq, err = strconv.ParseInt(value, 10, 64)
+		case "registration":
+			_, err = fmt.Sscan(value, &m.Registration.Epoch, &m.Registration.ShutDown, &m.Registration.Pending)
 		case "journal":
 			if m.Journal = true; value != "1" {
 				err = fmt.Errorf("unsupported journal version %q", value)

@@ -153,7 +153,7 @@ func (c *cluster) broker(id kafka.NodeID) metadata.Broker {
 
 func (c *cluster) register(b metadata.Broker) (epoch int64, err error) {
 	epoch, err = -2, errors.New("not answered")
-	c.RegisterBroker(Registration{b, "c"}, func(e int64, failed error) { epoch, err = e, failed })
+	c.RegisterBroker(Registration{Broker: b, Cluster: "c"}, func(e int64, failed error) { epoch, err = e, failed })
 	c.settle()
 	return epoch, err
 }

@@ -77,11 +77,11 @@ func elect(p *metadata.Partition, o outcome, min int, live func(kafka.NodeID) bo
 	return o
 }
 
-// electUnclean elects any running replica, even if it lacks committed records. It returns false if no replica is
-// running.
+// electUnclean elects any running replica, even if it lacks committed records. It prefers those in LastKnownELR,
+// because the others may be empty. It returns false if no replica is running.
 func electUnclean(p *metadata.Partition, live func(kafka.NodeID) bool) (outcome, bool) {
-	for _, id := range p.Replicas {
-		if live(id) {
+	for _, id := range slices.Concat(p.LastKnownELR, p.Replicas) {
+		if live(id) && slices.Contains(p.Replicas, id) {
 			return outcome{isr: []kafka.NodeID{id}, leader: id, recovery: metadata.Recovering}, true
 		}
 	}
@@ -120,6 +120,9 @@ func changeTo(topic kafka.TopicID, p *metadata.Partition, o outcome) *metadata.P
 	list(&c.ISR, p.ISR, o.isr)
 	list(&c.ELR, p.ELR, o.elr)
 	if o.leader != p.Leader {
+		if o.leader != kafka.NoNode {
+			list(&c.LastKnownELR, p.LastKnownELR, nil)
+		}
 		c.Leader = new(o.leader)
 		changed = true
 	}

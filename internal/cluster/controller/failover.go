@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -155,22 +156,32 @@ func (m *machine) electAfterUnfencing(id kafka.NodeID) []metadata.Record {
 
 // removeReplicas removes a broker from all ISRs and ELRs because its data is lost. (A broker that is merely fenced can
 // move from the ISR to the ELR instead.) As an exception, if a partition has no other eligible replica, the broker
-// stays in its ELR: only an operator can decide to accept the data loss.
+// stays in its ELR: only an operator can decide to accept the data loss. LastKnownELR then lists the other replicas that
+// still have their disks.
 func (m *machine) removeReplicas(id kafka.NodeID) []metadata.Record {
 	var records []metadata.Record
 	image := m.image()
 	image.Topics(func(t *metadata.Topic) bool {
 		min := m.elrThreshold(m.options.Configs.MinISR(image, t.Name))
 		for _, p := range t.Partitions {
-			if p.Leader != id && !slices.Contains(p.ISR, id) && !slices.Contains(p.ELR, id) {
+			if p.Leader != id && !slices.Contains(p.ISR, id) && !slices.Contains(p.ELR, id) && !slices.Contains(p.LastKnownELR, id) {
 				continue
+			}
+			survivors := without(p.LastKnownELR, id)
+			if m.hasOnlyCopy(p, id) {
+				survivors = m.survivors(p, id)
 			}
 			o := removeFromISR(p, id, min, m.active)
 			if !m.hasOnlyCopy(p, id) {
 				o = outcome{isr: without(p.ISR, id), elr: without(p.ELR, id), leader: p.Leader, recovery: p.Recovery}
 				o = elect(p, o, effectiveMinISR(p, min), func(other kafka.NodeID) bool { return other != id && m.active(other) })
 			}
-			if c := changeTo(t.ID, p, o); c != nil {
+			c := changeTo(t.ID, p, o)
+			if o.leader == kafka.NoNode && !slices.Equal(survivors, p.LastKnownELR) {
+				c = cmp.Or(c, &metadata.PartitionChange{Topic: t.ID, Partition: p.Number})
+				c.LastKnownELR = append([]kafka.NodeID{}, survivors...) // never nil, because nil would mean no change
+			}
+			if c != nil {
 				records = append(records, c)
 			}
 		}

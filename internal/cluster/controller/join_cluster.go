@@ -1,7 +1,6 @@
 package controller
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
@@ -167,26 +166,12 @@ func (m *machine) freeNodeID(raft uint64) kafka.NodeID {
 // checkDataLoss is called for a broker that has come back with an empty disk. It returns an error if the broker's
 // previous disk held the only copy of a partition.
 func (m *machine) checkDataLoss(id kafka.NodeID) *kafka.Error {
-	topic, number, count := "", int32(0), 0
-	m.image().Topics(func(t *metadata.Topic) bool {
-		for _, p := range t.Partitions {
-			if m.hasOnlyCopy(p, id) {
-				if count++; count == 1 {
-					topic, number = t.Name, p.Number
-				}
-			}
-		}
-		return true
-	})
-	if count == 0 {
+	names, advice := m.onlyCopies(id)
+	if names == "" {
 		return nil
 	}
-	others := ""
-	if count > 1 {
-		others = fmt.Sprintf(" (and %d more)", count-1)
-	}
-	return kafka.Errorf(kafka.InvalidRegistration, "node %d has an empty disk, but its previous disk held the only copy of partition %s-%d%s; "+
-		"restore the old data directory, or discard the data with: gregor cluster remove %d --discard-data", id, topic, number, others, id)
+	return kafka.Errorf(kafka.InvalidRegistration, "node %d has an empty disk, but its previous disk held the only copy of %s; "+
+		"restore the old data directory, or %s", id, names, advice)
 }
 
 // hasOnlyCopy reports whether a broker is the only one that can lead the partition without losing records.

@@ -217,7 +217,7 @@ func TestServeBrokerRequests(t *testing.T) {
 		c.settle()
 		return response
 	}
-	epoch, err := RegistrationReply(serve(RegistrationRequest(Registration{b, "c"})).(*kmsg.BrokerRegistrationResponse))
+	epoch, err := RegistrationReply(serve(RegistrationRequest(Registration{Broker: b, Cluster: "c"})).(*kmsg.BrokerRegistrationResponse))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -226,7 +226,7 @@ func TestServeBrokerRequests(t *testing.T) {
 	if got := c.image().Broker(5); got == nil || !equalBrokers(*got, want) {
 		t.Errorf("registered as %+v, want %+v", got, want)
 	}
-	if _, err := RegistrationReply(serve(RegistrationRequest(Registration{b, "another"})).(*kmsg.BrokerRegistrationResponse)); !errors.Is(err, kafka.InconsistentClusterID) || !strings.Contains(err.Error(), "cluster") {
+	if _, err := RegistrationReply(serve(RegistrationRequest(Registration{Broker: b, Cluster: "another"})).(*kmsg.BrokerRegistrationResponse)); !errors.Is(err, kafka.InconsistentClusterID) || !strings.Contains(err.Error(), "cluster") {
 		t.Errorf("unexpected error: %v", err)
 	}
 	beat := kmsg.NewPtrBrokerHeartbeatRequest()

@@ -24,6 +24,8 @@ type machine struct {
 	sessions map[kafka.NodeID]*session
 	// reservations are node ids that were assigned to nodes that have not registered yet.
 	reservations map[kafka.NodeID]reservation
+	// lastServed has the previous registration of each broker that has registered again, until its first heartbeat.
+	lastServed map[kafka.NodeID]*metadata.Broker
 	// loads and disks are from the last round of the balancer. loads also counts the partitions created since.
 	loads map[int32]placement.Load
 	disks map[int32][]placement.Disk
@@ -34,7 +36,8 @@ type machine struct {
 func newMachine(options *Options) *machine {
 	return &machine{
 		options: options, current: metadata.Empty(), topicByMetricName: map[string]string{},
-		sessions: map[kafka.NodeID]*session{}, reservations: map[kafka.NodeID]reservation{}, loads: map[int32]placement.Load{},
+		lastServed: map[kafka.NodeID]*metadata.Broker{},
+		sessions:   map[kafka.NodeID]*session{}, reservations: map[kafka.NodeID]reservation{}, loads: map[int32]placement.Load{},
 	}
 }
 

@@ -15,14 +15,17 @@ import (
 type Registration struct {
 	Broker  metadata.Broker
 	Cluster string // the cluster id that the broker has stored
+	// PreviousEpoch is the epoch of the last registration that the broker's directory has seen. It is 0 if that is
+	// unknown, and may be Incomplete. ShutDown is set if that process began a controlled shutdown.
+	PreviousEpoch int64
+	ShutDown      bool
 }
 
 // RegisterBroker registers a new broker process and replies with its epoch. The broker is fenced until a heartbeat
 // shows that it has applied its own registration.
 //
-// A process may retry the request with the same boot sequence number and incarnation. A request with the same boot
-// sequence number but a different incarnation is rejected, because it indicates a second process that uses a copy of
-// the data directory. Any error passed to reply wraps a kafka.ErrorCode.
+// A process may retry the request with the same boot sequence number and incarnation. A process that uses an old
+// copy of the data directory is rejected. Any error passed to reply wraps a kafka.ErrorCode.
 func (c *Controller) RegisterBroker(r Registration, reply func(epoch int64, err error)) {
 	var apiErr *kafka.Error
 	var state *machine
@@ -65,21 +68,16 @@ func (m *machine) register(r Registration) ([]metadata.Record, *kafka.Error) {
 		case b.BootSequence == old.BootSequence && b.Incarnation == old.Incarnation:
 			m.session(old)
 			return nil, nil // a retry
-		case b.BootSequence == old.BootSequence && sameDirectories(&b, old):
-			return nil, kafka.Errorf(kafka.DuplicateBrokerRegistration,
-				"broker %d is already running from a copy of this data directory; "+
-					"start one of the two with an empty data directory",
-				b.ID)
 		case m.alive(old) && !sameDirectories(&b, old) && (b.RaftID != old.RaftID || b.RaftID == 0):
 			// A process with the same raft id has the same metadata directory: it is the same node, without its logs.
 			return nil, kafka.Errorf(kafka.DuplicateBrokerRegistration,
 				"another process is running as broker %d; use a different node.id, "+
 					"or retry %v after that process has stopped",
 				b.ID, m.options.SessionTimeout)
-		case b.BootSequence < old.BootSequence && sameDirectories(&b, old):
-			return nil, kafka.Errorf(kafka.DuplicateBrokerRegistration,
-				"a newer process has registered as broker %d (its boot sequence number is %d; this process has %d)",
-				b.ID, old.BootSequence, b.BootSequence)
+		case sameDirectories(&b, old):
+			if apiErr := m.checkCopy(&r, old); apiErr != nil {
+				return nil, apiErr
+			}
 		}
 		records = m.removeFromISRs(b.ID)
 		b.ExcludedFromQuorum, b.AwaitingReplicas, b.Cordoned = old.ExcludedFromQuorum, old.AwaitingReplicas, old.Cordoned
@@ -89,10 +87,17 @@ func (m *machine) register(r Registration) ([]metadata.Record, *kafka.Error) {
 				return nil, apiErr
 			}
 			records = m.removeReplicas(b.ID)
+			delete(m.lastServed, b.ID)
+		} else if m.lastServed[b.ID] == nil {
+			m.lastServed[b.ID] = old
 		}
 	} else {
 		b.AwaitingReplicas = m.joinsExistingPartitions(b.ID)
 		records = m.forgetIntent(b.ID)
+		if r.PreviousEpoch == Incomplete {
+			records = append(records, m.yieldToSurvivors(b.ID)...)
+		}
+		delete(m.lastServed, b.ID)
 	}
 	b.Epoch, b.Fenced, b.ShuttingDown = -1, true, false
 	delete(m.sessions, b.ID)

@@ -14,9 +14,11 @@ import (
 
 // Gregor's own tagged fields in the Kafka requests and responses exchanged between brokers and the controller.
 const (
-	tagBootSequence = 10_000 // in a registration request: uint64
-	tagRaftID       = 10_001 // in a registration request: uint64
-	tagMessage      = 10_000 // in a registration response: the error message
+	tagBootSequence  = 10_000 // in a registration request: uint64
+	tagRaftID        = 10_001 // in a registration request: uint64
+	tagShutDown      = 10_002 // in a registration request: uint64, 1 for Registration.ShutDown
+	tagPreviousEpoch = 10_003 // in a registration request: int64
+	tagMessage       = 10_000 // in a registration response: the error message
 	// LogDirsTag is the field of a heartbeat request that holds LogDirs; see wire.SetTag.
 	LogDirsTag = 10_000
 )
@@ -72,6 +74,10 @@ func RegistrationRequest(r Registration) *kmsg.BrokerRegistrationRequest {
 	}
 	req.UnknownTags.Set(tagBootSequence, binary.BigEndian.AppendUint64(nil, b.BootSequence))
 	req.UnknownTags.Set(tagRaftID, binary.BigEndian.AppendUint64(nil, b.RaftID))
+	if r.ShutDown {
+		req.UnknownTags.Set(tagShutDown, binary.BigEndian.AppendUint64(nil, 1))
+	}
+	req.UnknownTags.Set(tagPreviousEpoch, binary.BigEndian.AppendUint64(nil, uint64(r.PreviousEpoch)))
 	return req
 }
 
@@ -89,6 +95,7 @@ func parseRegistration(req *kmsg.BrokerRegistrationRequest) Registration {
 	for _, d := range req.LogDirs {
 		b.Directories = append(b.Directories, d)
 	}
+	r := Registration{Cluster: req.ClusterID}
 	req.UnknownTags.Each(func(tag uint32, value []byte) {
 		if len(value) != 8 {
 			return
@@ -98,9 +105,14 @@ func parseRegistration(req *kmsg.BrokerRegistrationRequest) Registration {
 			b.BootSequence = number
 		case tagRaftID:
 			b.RaftID = number
+		case tagShutDown:
+			r.ShutDown = number == 1
+		case tagPreviousEpoch:
+			r.PreviousEpoch = int64(number)
 		}
 	})
-	return Registration{Broker: b, Cluster: req.ClusterID}
+	r.Broker = b
+	return r
 }
 
 func (c *Controller) serveRegistration(req *kmsg.BrokerRegistrationRequest, reply func(kmsg.Response)) {

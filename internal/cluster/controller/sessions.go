@@ -115,6 +115,7 @@ func (m *machine) heartbeat(h Heartbeat) ([]metadata.Record, *kafka.Error) {
 		return nil, kafka.Errorf(kafka.StaleBrokerEpoch, "broker %d is registered with epoch %d, not %d",
 			h.Broker, b.Epoch, h.Epoch)
 	}
+	delete(m.lastServed, b.ID)
 	s := m.session(b)
 	now := m.options.Runtime.Now()
 	s.interval += (now.Sub(s.lastHeartbeat) - s.interval) / 8

@@ -58,7 +58,7 @@ func TestRegisterBrokerErrors(t *testing.T) {
 		}
 	}
 	err := errors.New("no response")
-	c.RegisterBroker(Registration{foreign, "other cluster"}, func(_ int64, e error) { err = e })
+	c.RegisterBroker(Registration{Broker: foreign, Cluster: "other cluster"}, func(_ int64, e error) { err = e })
 	c.settle()
 	if !errors.Is(err, kafka.InconsistentClusterID) {
 		t.Errorf("broker from another cluster: %v", err)

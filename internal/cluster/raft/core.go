@@ -59,6 +59,8 @@ type core struct {
 	lastLedTerm uint64               // the last term in which this member knew a leader
 	heard       map[uint64]time.Time // when this node last heard from each member
 
+	logChecked bool // a heartbeat has passed checkLog
+
 	closed bool // raft accepts no more input, but queued work still completes
 	failed bool // all work has stopped
 }
@@ -146,6 +148,7 @@ func (c *core) step(m *raftpb.Message) (err error) {
 	c.update(func(raw *etcd.RawNode, s state) {
 		c.heard[m.GetFrom()] = c.runtime.Now()
 		if err = c.checkLog(m); err == nil {
+			c.logChecked = c.logChecked || m.GetType() == raftpb.MsgHeartbeat
 			_ = raw.Step(m) // raft ignores stale messages
 		}
 	})
@@ -156,12 +159,34 @@ func (c *core) step(m *raftpb.Message) (err error) {
 // entries that the receiver has acknowledged, so they must be in its log. Raft itself panics if they are not.
 func (c *core) checkLog(m *raftpb.Message) error {
 	if m.GetType() == raftpb.MsgHeartbeat && m.GetTerm() >= c.term && m.GetCommit() > c.store.last() {
-		return fmt.Errorf("the metadata log in %s ends at entry %d, but this node has acknowledged entry %d: "+
-			"the directory was restored from an old backup, or is an old copy; "+
-			"remove it and start the node with --join HOST:PORT of another node",
-			c.dir, c.store.last(), m.GetCommit())
+		return &OldCopyError{Dir: c.dir, Last: c.store.last(), Acknowledged: m.GetCommit()}
 	}
 	return nil
+}
+
+// AwaitsLogCheck reports whether this node is a voter that follows a leader, but has had no heartbeat yet. The first
+// heartbeat may stop the node with an OldCopyError.
+func (n *Node) AwaitsLogCheck() bool {
+	c := n.core
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return !c.logChecked && !c.leads && c.store.members.settledVoter(c.id)
+}
+
+// OldCopyError means that a member's log lacks entries that the member has acknowledged.
+type OldCopyError struct {
+	Dir                string
+	Last, Acknowledged uint64
+}
+
+// Cause describes the error without a remedy.
+func (e *OldCopyError) Cause() string {
+	return fmt.Sprintf("the metadata log in %s ends at entry %d, but this node has acknowledged entry %d: "+
+		"the directory was restored from an old backup, or is an old copy", e.Dir, e.Last, e.Acknowledged)
+}
+
+func (e *OldCopyError) Error() string {
+	return e.Cause() + "; remove it and start the node with --join HOST:PORT of another node"
 }
 
 // propose appends a batch and returns the offset after the batch. It fails unless this node leads in the given epoch.
