@@ -150,3 +150,21 @@ func TestMoveExcusesOnlyNewReplicas(t *testing.T) {
 	p.InSync = []int32{0, 2}
 	expectOnly(t, s, "out_of_sync", "Node 1")
 }
+
+func TestNodeDownOffersSurvivorsBeforeDiscarding(t *testing.T) {
+	s := racked("abcd", 1, 2).stop(1, 2)
+	s.Topics = nil
+	for _, name := range []string{"f", "p"} {
+		s.Topics = append(s.Topics, Topic{Name: name, Partitions: []Partition{{Leader: Unknown, Replicas: []int32{1, 2}, Eligible: []int32{1}}}})
+	}
+	last := text(s.nodeDown(s.Node(1)))
+	elect, discard := strings.Index(last, "gregor partition elect --unclean f p"), strings.Index(last, "--discard-data")
+	if elect < 0 || discard < elect || !strings.Contains(last, "on node 2") {
+		t.Errorf("the last leader: %s", last)
+	}
+	if behind := text(s.nodeDown(s.Node(2))); strings.Contains(behind, "gives up") || strings.Contains(behind, "--discard-data") {
+		t.Errorf("the replica that is behind: %s", behind)
+	}
+	s.Node(1).Unlisted = true
+	check(t, s.nodeDown(s.Node(1)), []string{"gregor partition elect --unclean f p"})
+}

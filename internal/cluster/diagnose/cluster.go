@@ -152,7 +152,7 @@ func (s *Snapshot) offline() *Problem {
 		Command: Command("partition", "list", "--unhealthy"), Label: "See the partitions",
 		Link: "/topics/" + a.topics[0] + "/partitions"})
 	p.remedy(Remedy{Text: "If those replicas are lost, elect one that is behind. This loses the newest records.",
-		Command: Command("partition", "elect", a.topics[0], "--unclean")})
+		Command: electUnclean(a.topics)})
 	return p
 }
 

@@ -69,7 +69,7 @@ func (s *Snapshot) removedWithReplicas(n *Node) *Problem {
 	switch {
 	case offline.partitions > 0:
 		p.remedy(Remedy{Text: "If it still has its data, start it, and move its replicas to other nodes.", Command: drain})
-		p.remedy(s.giveUpRemedy(s.Topic(offline.topics[0]), n))
+		s.adviseGivingUp(p, offline, n)
 	case s.withoutSpareNode(nodes).partitions > 0:
 		p.remedy(Remedy{Text: "Add a node, and then move the replicas there.", Command: drain})
 	default:
@@ -78,15 +78,56 @@ func (s *Snapshot) removedWithReplicas(n *Node) *Problem {
 	return p
 }
 
-// giveUpRemedy returns the way to make a topic available without the records on a removed node.
-func (s *Snapshot) giveUpRemedy(t *Topic, n *Node) Remedy {
-	remedy := Remedy{Text: "Otherwise, elect a replica that is behind. This loses the newest records.",
-		Command: Command(append([]string{"partition", "elect", "--unclean"}, operands([]string{t.Name})...)...)}
-	if slices.ContainsFunc(t.Partitions, func(p Partition) bool { return slices.Equal(p.Replicas, []int32{n.ID}) }) {
-		remedy.Text = fmt.Sprintf("Otherwise, join an empty node with --node-id %d, and elect it. "+
-			"This gives up the records that only the old one had.", n.ID)
+// adviseGivingUp adds the ways to make the offline partitions available without the records on a removed node.
+func (s *Snapshot) adviseGivingUp(p *Problem, offline affected, n *Node) {
+	isAlone := func(_ *Topic, q *Partition) bool { return q.Leader < 0 && slices.Equal(q.Replicas, []int32{n.ID}) }
+	alone := s.partitionsWhere(isAlone)
+	if alone.partitions < offline.partitions {
+		shared := s.partitionsWhere(func(t *Topic, q *Partition) bool {
+			return q.Leader < 0 && slices.Contains(q.Replicas, n.ID) && !isAlone(t, q)
+		})
+		p.remedy(Remedy{Text: "Otherwise, elect a replica that is behind. This loses the newest records.", Command: electUnclean(shared.topics)})
 	}
-	return remedy
+	if alone.partitions > 0 {
+		p.remedy(Remedy{Command: electUnclean(alone.topics), Text: fmt.Sprintf(
+			"Otherwise, join an empty node with --node-id %d, and elect it. This gives up the records that only the old one had.", n.ID)})
+	}
+}
+
+func electUnclean(topics []string) string {
+	return Command(append([]string{"partition", "elect", "--unclean"}, operands(topics)...)...)
+}
+
+// adviseElection adds the election of other nodes' replicas, for the partitions that need one of the given nodes.
+func (s *Snapshot) adviseElection(p *Problem, nodes []*Node, needsThem func(*Topic, *Partition) bool) {
+	isDown := among(nodes)
+	var others []*Node
+	electable := s.partitionsWhere(func(t *Topic, q *Partition) (found bool) {
+		if !needsThem(t, q) {
+			return false
+		}
+		for _, id := range q.Replicas {
+			n := s.Node(id)
+			if n == nil || isDown(id) || s.IsRemoved(n) {
+				continue
+			}
+			found = true
+			if !slices.Contains(others, n) {
+				others = append(others, n)
+			}
+		}
+		return found
+	})
+	if electable.partitions == 0 {
+		return
+	}
+	where := Verb(len(others), "node ", "nodes ") + Names(idsOf(others))
+	if slices.ContainsFunc(others, func(n *Node) bool { return !n.Up() }) {
+		where += ", which you have to start first"
+	}
+	p.remedy(Remedy{Command: electUnclean(electable.topics), Text: fmt.Sprintf(
+		"If its disk is gone for good, first elect the replicas on %s. For %v, that loses only records that they had not copied.",
+		where, electable)})
 }
 
 // areEmpty reports whether the nodes are known to have no replicas, not even of topics that the user may not see.
@@ -205,12 +246,21 @@ func (s *Snapshot) adviseRemoval(p *Problem, nodes []*Node) {
 		}
 		return
 	}
-	isStranded := func(_ *Topic, q *Partition) bool {
-		return q.Leader < 0 && slices.ContainsFunc(nodes, func(n *Node) bool { return slices.Contains(q.Replicas, n.ID) })
+	isDown := among(nodes)
+	isStranded := func(_ *Topic, q *Partition) bool { return q.Leader < 0 && slices.ContainsFunc(q.Replicas, isDown) }
+	needsThem := func(t *Topic, q *Partition) bool {
+		hasOtherCopy := slices.ContainsFunc(q.Eligible, func(id int32) bool { return !isDown(id) })
+		return isStranded(t, q) && !hasOtherCopy
 	}
-	if stranded := s.partitionsWhere(isStranded); stranded.partitions > 0 { // a drain would have nothing to copy from
-		p.remedy(Remedy{Text: fmt.Sprintf("If its disk is gone for good, remove it. That gives up the records of %v.", stranded),
+	if needed := s.partitionsWhere(needsThem); needed.partitions > 0 { // a drain would have nothing to copy from
+		s.adviseElection(p, nodes, needsThem)
+		p.remedy(Remedy{Text: fmt.Sprintf("If its disk is gone for good, remove it. That gives up the records that only it has, of %v.", needed),
 			Command: strings.ReplaceAll(remove, " &&", " --discard-data &&") + " --discard-data"})
+		return
+	}
+	if stranded := s.partitionsWhere(isStranded); stranded.partitions > 0 {
+		p.remedy(Remedy{Command: remove, Text: fmt.Sprintf(
+			"If it is gone for good, remove it. Other nodes that are down have all records of %v: start them first.", stranded)})
 		return
 	}
 	text := "If it is gone for good, move its replicas to other nodes, and then remove it."

@@ -84,6 +84,7 @@ type Partition struct {
 	Replicas, InSync []int32
 	Moving           bool
 	Adding           []int32 // the replicas that the move adds
+	Eligible         []int32 // without a leader: the replicas that have all records; nil if that is unknown
 	Faulty           bool    // a node reports its replica as offline; see Node.Health
 	Start, End       int64
 	Records          Amount

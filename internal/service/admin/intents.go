@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/cluster/placement"
@@ -44,12 +45,22 @@ func (c *Client) WatchLayout(ctx context.Context, done func(*Layout) (bool, erro
 type OnlyCopyError struct {
 	Node       int32
 	Partitions []placement.Name
+	// Survivors are the other nodes with replicas of those partitions, which may lack the newest records. Electable
+	// lists the topics of those replicas.
+	Survivors []int32
+	Electable []string
 }
 
 func (e *OnlyCopyError) Error() string {
 	what := fmt.Sprintf("%s-%d", e.Partitions[0].Topic, e.Partitions[0].Partition)
 	if len(e.Partitions) > 1 {
 		what = fmt.Sprintf("%d partitions, such as %s", len(e.Partitions), what)
+	}
+	if len(e.Survivors) > 0 {
+		return fmt.Sprintf(`node %d has the only copy of %s that is known to be complete: start it and run "gregor cluster drain %[1]d"; `+
+			`if its disk is lost, elect the replicas on nodes %[3]v with "gregor partition elect --unclean -- %[4]s", `+
+			`which loses only what they had not copied, and repeat this command; `+
+			`"gregor cluster remove %[1]d --discard-data" gives up whatever is left`, e.Node, what, e.Survivors, strings.Join(e.Electable, " "))
 	}
 	return fmt.Sprintf(`node %d has the only copy of %s: start it and run "gregor cluster drain %[1]d", `+
 		`or give up those records with "gregor cluster remove %[1]d --discard-data"`, e.Node, what)
@@ -64,7 +75,29 @@ func (c *Client) CheckOnlyCopies(ctx context.Context, id int32) error {
 	// Before version 4.0, Apache Kafka does not list the brokers that are down.
 	isRemoved := l.FromController && !slices.ContainsFunc(l.Brokers, func(b placement.Broker) bool { return b.ID == id })
 	if only := l.OnlyCopies(id); len(only) > 0 && !isRemoved {
-		return &OnlyCopyError{id, only}
+		e := &OnlyCopyError{Node: id, Partitions: only}
+		e.findSurvivors(l.Cluster)
+		return e
 	}
 	return nil
+}
+
+func (e *OnlyCopyError) findSurvivors(c placement.Cluster) {
+	affected := map[placement.Name]bool{}
+	for _, name := range e.Partitions {
+		affected[name] = true
+	}
+	for _, p := range c.Partitions {
+		if !affected[placement.Name{Topic: p.Topic, Partition: p.Number}] {
+			continue
+		}
+		for _, b := range c.Brokers {
+			if b.ID != e.Node && p.IsOn(b.ID) && !slices.Contains(p.Adding, b.ID) {
+				e.Survivors, e.Electable = append(e.Survivors, b.ID), append(e.Electable, p.Topic)
+			}
+		}
+	}
+	slices.Sort(e.Survivors)
+	slices.Sort(e.Electable)
+	e.Survivors, e.Electable = slices.Compact(e.Survivors), slices.Compact(e.Electable)
 }

@@ -138,7 +138,36 @@ func (c *collection) layout(ctx context.Context) error {
 	if short && c.Controller >= 0 {
 		c.markMoves(ctx)
 	}
+	c.markEligible(ctx)
 	return nil
+}
+
+// markEligible finds the replicas that have all records of the partitions without a leader. Those that do not fit into
+// one response stay unknown.
+func (c *collection) markEligible(ctx context.Context) {
+	request := kmsg.NewPtrDescribeTopicPartitionsRequest()
+	for _, t := range c.Topics {
+		if slices.ContainsFunc(t.Partitions, func(p diagnose.Partition) bool { return p.Leader < 0 }) {
+			request.Topics = append(request.Topics, kmsg.DescribeTopicPartitionsRequestTopic{Topic: t.Name})
+		}
+	}
+	if len(request.Topics) == 0 || !c.Node(c.Controller).Up() {
+		return
+	}
+	response := ask[*kmsg.DescribeTopicPartitionsResponse](ctx, c.client, c.Controller, request)
+	if response == nil {
+		return
+	}
+	for _, t := range response.Topics {
+		if t.Topic == nil {
+			continue
+		}
+		for _, described := range t.Partitions {
+			if p := c.Partition(*t.Topic, described.Partition); p != nil && p.Leader < 0 {
+				p.Eligible = slices.Concat(described.ISR, described.EligibleLeaderReplicas)
+			}
+		}
+	}
 }
 
 func nodeOf(b admin.Broker) diagnose.Node {
