@@ -85,18 +85,20 @@ func (l *lifecycle) storeIncomplete() {
 	}
 }
 
-// failAsOldCopy stops a node whose metadata log lacks entries that the node has acknowledged. Unless the logs have seen
-// later metadata, they are as old, and must not lead after the operator has removed the metadata.
+// failAsOldCopy stops a node whose metadata log lacks entries that the node has acknowledged. The newest directory meets
+// this too, if a copy has acknowledged entries in its place. The controller can tell the two apart if the directory is
+// that of a stopped node. Other logs count as old, unless they have seen later metadata.
 func (l *lifecycle) failAsOldCopy(old *raft.OldCopyError) {
 	l.loop.Do(func() {
 		n := l.node
 		l.stopped = true
-		effect := "it keeps its logs, which are newer"
-		if max(n.Directory().Progress().Offset, l.stored.Epoch) <= int64(old.Last) {
+		wasStopped := l.stored.ShutDown || n.Directory().CleanStart() && l.stored.Epoch > 0
+		logsAreNewer := max(n.Directory().Progress().Offset, l.stored.Epoch) > int64(old.Last)
+		if !wasStopped && !logsAreNewer {
 			l.storeIncomplete()
-			effect = "its logs seem to be as old, so the cluster then names the partitions that would lose records, and asks you to confirm"
 		}
-		n.fail(fmt.Errorf("%s; start the node with its newest data directory; if that is lost, remove only %s and start the node with "+
-			"--join HOST:PORT of another node: %s", old.Cause(), path.Join(n.o.Dir, "metadata"), effect))
+		n.fail(fmt.Errorf("%s, or a copy has run in its place; if the node has a newer data directory, use that; otherwise remove only %s "+
+			"and start the node with --join HOST:PORT of another node: it keeps its logs, and if they are old too, the cluster refuses it "+
+			"and names the partitions that would lose records", old.Cause(), path.Join(n.o.Dir, "metadata")))
 	})
 }

@@ -129,12 +129,18 @@ func TestOldCopyIsRefusedAtEveryStart(t *testing.T) {
 		c, newest := startFromOldCopy(t, copyWhileRunning)
 		h := c.Hosts[3]
 		for range 3 {
-			wantRefusal(h, "old copy", "newest")
+			wantRefusal(h, "old copy")
 			h.Start()
 		}
 		h.Kill()
 		h.Disk = newest
 		h.Start()
+		c.World.Run(5 * time.Second)
+		if h.Process.Failure != nil { // the copy has acknowledged metadata in this disk's place
+			wantRefusal(h, "remove only /gregor/metadata")
+			removeMetadata(h)
+			h.Join(nil, c.Hosts[0])
+		}
 		c.Await("the newest disk is accepted", h.Serves)
 		wantRecords(c, 20)
 	}
