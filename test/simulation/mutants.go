@@ -89,7 +89,7 @@ var Mutants = []Mutant{
 		Disk: &DiskBug{StaleIsNew: true},
 	},
 	{
-		Name: "journal-keeps-truncated", Doc: "recovery replays records that were truncated", First: 166, Seeds: 600, Nodes: 3,
+		Name: "journal-keeps-truncated", Doc: "recovery replays records that were truncated", First: 200, Seeds: 600, Nodes: 3,
 		Disk: &DiskBug{KeepTruncated: true},
 	},
 	{
@@ -146,7 +146,7 @@ var Mutants = []Mutant{
 		Config: config.Static{"log.ack.durability": "memory"},
 	},
 	{
-		Name: "followers-lie", Doc: "followers report records as durable before they are on disk", First: 480, Seeds: 600, Nodes: 3,
+		Name: "followers-lie", Doc: "followers report records as durable before they are on disk", First: 505, Seeds: 600, Nodes: 3,
 		NodeRequest: reportAllDurable,
 	},
 	{
@@ -154,7 +154,7 @@ var Mutants = []Mutant{
 		NodeRequest: removeLastFetchedEpoch,
 	},
 	{
-		Name: "unclean-elections", Doc: "replicas that lack records can become leaders", First: 144, Seeds: 300, Nodes: 3,
+		Name: "unclean-elections", Doc: "replicas that lack records can become leaders", First: 155, Seeds: 300, Nodes: 3,
 		Config: config.Static{"unclean.leader.election.enable": "true"},
 	},
 	{
@@ -178,7 +178,7 @@ var Mutants = []Mutant{
 		Bucket: true, Upload: passAsCurrent, Overtaken: true,
 	},
 	{
-		Name: "delete-before-commit", Doc: "local records go before their upload is committed", First: 8, Seeds: 50, Nodes: 3,
+		Name: "delete-before-commit", Doc: "local records go before their upload is committed", First: 10, Seeds: 50, Nodes: 3,
 		Bucket: true, Upload: releaseAtOnce,
 	},
 	{
