@@ -38,9 +38,14 @@ type Registration struct {
 	Pending  uint64 // identifies a later attempt to register, whose outcome is unknown; 0 for none
 }
 
-// SaveRegistration stores a registration durably. Calls must not overlap.
+// SaveRegistration stores a registration durably. Calls must not overlap. As for any other file, an error of the disk fails
+// the directory.
 func (d *Directory) SaveRegistration(r Registration) error {
-	return d.identity.saveRegistration(r)
+	err := d.identity.saveRegistration(r)
+	if err != nil && !errors.Is(err, vfs.ErrNoSpace) && !vfs.IsTooManyFiles(err) {
+		d.health.fail(err)
+	}
+	return err
 }
 
 func (i *identity) saveRegistration(r Registration) error {
