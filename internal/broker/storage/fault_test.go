@@ -26,6 +26,14 @@ func newFaultyLog(t *testing.T) (rt *manualRuntime, disk *vfs.Faulty, d *Directo
 	return rt, disk, d, l, failures
 }
 
+func TestFailedSyncOfTheRegistrationTakesDirectoryOffline(t *testing.T) {
+	_, disk, d, _, _ := newFaultyLog(t)
+	disk.Add(vfs.Rule{Op: "sync", Times: 1, Err: syscall.EIO})
+	if err := d.SaveRegistration(Registration{Epoch: 1}); err == nil || d.Failed() == nil {
+		t.Fatalf("the error is %v, and the directory's %v", err, d.Failed())
+	}
+}
+
 func TestFailedSyncTakesDirectoryOffline(t *testing.T) {
 	rt, disk, d, l, failures := newFaultyLog(t)
 	mustAppend(t, l, 0, batch(1, kv{"a", "1"}))
