@@ -36,6 +36,9 @@ type Store interface {
 	Delete(name string) error
 	// Copy is like Put, with the content of another object.
 	Copy(from, to string) error
+	// Keeps asks whether the store keeps objects after they are deleted or overwritten, and writes nothing. It returns the
+	// setting that does so, such as "versioning", or "" if there is none. An error means that it could not be checked.
+	Keeps() (setting string, err error)
 }
 
 // Runner lets code that must not block use a store. It calls work and then done, on any goroutine, but not before it

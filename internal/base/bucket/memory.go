@@ -11,6 +11,9 @@ import (
 
 // Memory is a Store for tests. Its pages are short, so that few objects fill several.
 type Memory struct {
+	// Keeping is what Keeps returns. It must be set before the store is used.
+	Keeping string
+
 	mu      sync.Mutex
 	objects map[string][]byte
 }
@@ -24,7 +27,7 @@ func NewMemory() *Memory { return &Memory{objects: map[string][]byte{}} }
 func (m *Memory) Clone() *Memory {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return &Memory{objects: maps.Clone(m.objects)}
+	return &Memory{Keeping: m.Keeping, objects: maps.Clone(m.objects)}
 }
 
 // Names returns the names that start with a prefix, sorted.
@@ -87,3 +90,5 @@ func (m *Memory) Copy(from, to string) error {
 	}
 	return m.Put(to, int64(len(data)), bytes.NewReader(data))
 }
+
+func (m *Memory) Keeps() (string, error) { return m.Keeping, nil }

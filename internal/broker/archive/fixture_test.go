@@ -40,6 +40,7 @@ func (downStore) Put(string, int64, io.Reader) error              { return errDo
 func (downStore) Get(string, int64, int64) (io.ReadCloser, error) { return nil, errDown }
 func (downStore) List(_, _ string) ([]string, string, error)      { return nil, "", errDown }
 func (downStore) Delete(string) error                             { return errDown }
+func (downStore) Keeps() (string, error)                          { return "", errDown }
 func (downStore) Copy(_, _ string) error                          { return errDown }
 
 func newCluster(t *testing.T, store *bucket.Memory, key *bucket.Key, nodes int) *cluster {
