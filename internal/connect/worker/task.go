@@ -244,6 +244,8 @@ func (t *task) source(ctx context.Context, config connect.Config, plugin *connec
 			t.logger.Warn("cannot close the source", "error", err)
 		}
 	}()
+	writing, done := t.writeContext(ctx)
+	defer done()
 	t.running()
 	for ctx.Err() == nil {
 		t.reportProgress(source)
@@ -260,7 +262,7 @@ func (t *task) source(ctx context.Context, config connect.Config, plugin *connec
 			continue
 		}
 		t.activity.Transfers.since(started)
-		if err := t.write(ctx, client, config, polled); err != nil {
+		if err := t.write(writing, client, config, polled); err != nil {
 			return err
 		}
 		if c, ok := source.(connect.Committer); ok && t.transaction.held == nil {

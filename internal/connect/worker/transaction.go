@@ -26,6 +26,8 @@ const (
 	transactionTimeout = time.Minute
 	// abortTimeout limits how long a stopping task spends aborting its transaction.
 	abortTimeout = 2 * time.Second
+	// finishTimeout limits how long a stopping task without transactions spends finishing its batch.
+	finishTimeout = 5 * time.Second
 )
 
 // transaction is the state of a source task's transactions.
@@ -43,6 +45,20 @@ func timeoutOf(config connect.Config) time.Duration {
 		return timeout
 	}
 	return transactionTimeout
+}
+
+// writeContext returns the context in which a source task writes its batches. Without transactions, it outlasts the task's
+// own: a batch that was cut off between its records and its positions would be written again by the next task.
+func (t *task) writeContext(ctx context.Context) (_ context.Context, done func()) {
+	if t.options.ExactlyOnce {
+		return ctx, func() {}
+	}
+	writing, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	stopWatching := context.AfterFunc(ctx, func() { time.AfterFunc(finishTimeout, cancel) })
+	return writing, func() {
+		stopWatching()
+		cancel()
+	}
 }
 
 var errRejectedInSnapshot = errors.New("a snapshot record was rejected; restarting the snapshot with one transaction per batch")
