@@ -16,7 +16,7 @@ var areas = []struct {
 	dir    string
 	layers []string // each has the directories of its packages, relative to dir
 }{
-	{"internal/base", []string{"bucket bytesize decimal loop memory must offheap openfile pattern textfile textfile/textfiletest", "vfs",
+	{"internal/base", []string{"bucket bytesize decimal loop memory must offheap openfile pattern textfile textfile/textfiletest timetext", "vfs",
 		"vfs/device"}},
 	{"internal/protocol", []string{"kafka", "config record record/recordtest wire", "peer server server/porttest"}},
 	{"test", []string{"harness sim"}},

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/base/timetext"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
@@ -23,9 +24,9 @@ func ParsePosition(text string, now time.Time) (admin.Position, error) {
 	case "latest", "end":
 		return admin.Position{Kind: admin.Latest}, nil
 	}
-	if at, ok := strings.CutPrefix(text, "@"); ok {
-		ms, err := parseTime(at, now)
-		return admin.Position{Kind: admin.AtTime, N: ms}, err
+	if strings.HasPrefix(text, "@") {
+		at, err := timetext.ParseMoment(text[1:], now.Local())
+		return admin.Position{Kind: admin.AtTime, N: at.UnixMilli()}, err
 	}
 	n, err := strconv.ParseInt(text, 10, 64)
 	if err != nil || text[0] == '+' {
@@ -76,32 +77,6 @@ func NoPartition(t admin.Topic, number int32) error {
 		has = fmt.Sprintf("%d partitions", n)
 	}
 	return fmt.Errorf("topic %q has no partition %d; it has %s", t.Name, number, has)
-}
-
-// parseTime converts a time to milliseconds since 1970. It accepts a number of milliseconds, a date, an RFC 3339
-// timestamp, or a duration, which counts back from now.
-func parseTime(text string, now time.Time) (ms int64, err error) {
-	if ms, err := strconv.ParseInt(text, 10, 64); err == nil && ms >= 0 {
-		return ms, nil
-	}
-	if d, err := ParseDuration(text); err == nil {
-		return now.Add(-d.Abs()).UnixMilli(), nil
-	}
-	for _, layout := range []string{time.RFC3339Nano, "2006-01-02T15:04:05", "2006-01-02 15:04:05", "2006-01-02T15:04", "2006-01-02"} {
-		if t, err := time.ParseInLocation(layout, text, time.Local); err == nil {
-			return t.UnixMilli(), nil
-		}
-	}
-	return 0, fmt.Errorf("invalid time %q: use -1h (an hour ago), -7d, 2006-01-31, 2006-01-31T15:04:05Z, or milliseconds since 1970", text)
-}
-
-// ParseDuration parses a Go duration or a number of days.
-func ParseDuration(text string) (time.Duration, error) {
-	if days, ok := strings.CutSuffix(text, "d"); ok {
-		n, err := strconv.ParseFloat(days, 64)
-		return time.Duration(n * 24 * float64(time.Hour)), err
-	}
-	return time.ParseDuration(text)
 }
 
 // TimeText formats a record's timestamp in UTC. It returns "" if there is no timestamp.

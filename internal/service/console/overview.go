@@ -13,11 +13,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/base/timetext"
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/admin"
-	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/service/monitor"
 )
 
@@ -191,7 +191,7 @@ func (c *Change) warn(format string, args ...any) {
 
 // duration parses a duration such as 90s, 1h or 7d.
 func duration(field, text string) (time.Duration, error) {
-	d, err := browse.ParseDuration(text)
+	d, err := timetext.ParseDuration(text)
 	if err != nil || d < 0 {
 		return 0, invalid(field, "invalid duration %q: use a value such as 10m, 1h or 7d", text)
 	}

@@ -50,21 +50,6 @@ func (c *Connection) Flags(cmd *cobra.Command, f *pflag.FlagSet) {
 	_ = cmd.RegisterFlagCompletionFunc("bootstrap", cobra.NoFileCompletions)
 }
 
-// PositiveDuration is a duration flag that must be greater than 0.
-type PositiveDuration time.Duration
-
-func (d *PositiveDuration) String() string { return time.Duration(*d).String() }
-func (*PositiveDuration) Type() string     { return "duration" }
-
-func (d *PositiveDuration) Set(text string) error {
-	v, err := time.ParseDuration(text)
-	if err == nil && v <= 0 {
-		err = errors.New("must be greater than 0")
-	}
-	*d = PositiveDuration(v)
-	return err
-}
-
 // ClientVariable is the environment variable that commands read if --command-config is not set.
 const ClientVariable = "GREGOR_CLIENT"
 

@@ -20,8 +20,8 @@ func Backup() *cobra.Command {
 	start := backupAction(c, "start", "Start the backup, or change its settings", func() wire.BackupCommand {
 		return wire.BackupCommand{Action: wire.StartBackup, RetentionMs: retention.Milliseconds(), IntervalMs: interval.Milliseconds()}
 	})
-	start.Flags().DurationVar(&retention, "retention", 0, "how far back a restore can go (at first 168h)")
-	start.Flags().DurationVar(&interval, "interval", 0, "time between two restorable moments (at first 5s)")
+	start.Flags().Var((*command.Duration)(&retention), "retention", "how far back a restore can go (at first 7d)")
+	start.Flags().Var((*command.Duration)(&interval), "interval", "time between two restorable moments (at first 5s)")
 	plain := func(action wire.BackupAction, short string) *cobra.Command {
 		return backupAction(c, string(action), short, func() wire.BackupCommand { return wire.BackupCommand{Action: action} })
 	}

@@ -184,7 +184,7 @@ JSON fields of each item: topic, partition, producer, epoch, coordinator_epoch, 
 		s.Notice("aborted %s", command.Plural(len(list)-len(failures), "transaction"))
 		return errors.Join(failures...)
 	})
-	cmd.Flags().DurationVar(&quiet, "quiet", quiet, "ignore transactions whose last write was less than `TIME` ago")
+	cmd.Flags().Var((*command.Duration)(&quiet), "quiet", "ignore transactions whose last write was less than `TIME` ago")
 	cmd.Flags().BoolVar(&abort, "abort", false, "abort the hanging transactions")
 	return cmd
 }

@@ -27,7 +27,7 @@ func benchLatency(c *command.Connection) *cobra.Command {
 		return b.latency(s, topic, rate, duration)
 	})
 	cmd.Flags().IntVar(&rate, "rate", rate, "`RECORDS` per second")
-	cmd.Flags().DurationVar(&duration, "duration", duration, "how much `TIME` to spend measuring")
+	cmd.Flags().Var((*command.Duration)(&duration), "duration", "how much `TIME` to spend measuring")
 	return cmd
 }
 

@@ -10,9 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/gregorhq/gregor/internal/base/timetext"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/service/admin"
-	"github.com/gregorhq/gregor/internal/service/browse"
 )
 
 // deadline is the value of --delay or --expires: either an absolute time, or a duration that starts when each record is
@@ -28,10 +28,10 @@ func (d *deadline) Type() string   { return "time" }
 
 func (d *deadline) Set(text string) (err error) {
 	*d = deadline{text: text}
-	if d.at, err = time.Parse(time.RFC3339, text); err == nil {
+	if d.at, err = timetext.ParseDate(text, time.Local); err == nil {
 		return nil
 	}
-	if d.after, err = browse.ParseDuration(text); err != nil || d.after < 0 {
+	if d.after, err = timetext.ParseDuration(text); err != nil || d.after < 0 {
 		return errors.New("use a duration such as 90s or 2d, or a time such as 2030-01-02T15:04:05Z")
 	}
 	return nil

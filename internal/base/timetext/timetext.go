@@ -1,0 +1,116 @@
+// Package timetext reads the times and durations that people give to commands. It accepts all that Gregor prints, so that the
+// output of one command can be the input of the next.
+package timetext
+
+import (
+	"fmt"
+	"math"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Format returns a moment with its milliseconds, which is as exact as the times of records and backups.
+func Format(t time.Time) string { return t.Format("2006-01-02T15:04:05.000Z07:00") }
+
+const day = 24 * time.Hour
+
+// units has the singular of each word. A month and a year have no fixed length.
+var units = map[string]time.Duration{
+	"ms": time.Millisecond, "millisecond": time.Millisecond,
+	"s": time.Second, "sec": time.Second, "second": time.Second,
+	"m": time.Minute, "min": time.Minute, "minute": time.Minute,
+	"h": time.Hour, "hour": time.Hour,
+	"d": day, "day": day,
+	"w": 7 * day, "week": 7 * day,
+}
+
+// amount is a number with a unit, at the start of a text. Commas separate only thousands.
+var amount = regexp.MustCompile(`^(\d{1,3}(?:,\d{3})+|\d*\.?\d+) ?([a-z]+) ?`)
+
+// ParseDuration parses a Go duration, or a sum of amounts such as "7d", "1d12h" or "90 min".
+func ParseDuration(text string) (time.Duration, error) {
+	if d, err := time.ParseDuration(text); err == nil {
+		return d, nil
+	}
+	rest, isNegative := strings.CutPrefix(strings.TrimSpace(text), "-")
+	if !isNegative {
+		rest = strings.TrimPrefix(rest, "+")
+	}
+	var sum float64
+	for isFirst := true; isFirst || rest != ""; isFirst = false {
+		match := amount.FindStringSubmatch(rest)
+		if match == nil || unitOf(match[2]) == 0 {
+			return 0, fmt.Errorf("invalid duration %q: use a number with a unit, such as 90s, 10m, 1h or 7d", text)
+		}
+		n, _ := strconv.ParseFloat(strings.ReplaceAll(match[1], ",", ""), 64) // infinite if it is too large
+		sum += n * float64(unitOf(match[2]))
+		rest = rest[len(match[0]):]
+	}
+	if sum >= math.MaxInt64 {
+		return 0, fmt.Errorf("invalid duration %q: it is longer than 292 years", text)
+	}
+	if isNegative {
+		sum = -sum
+	}
+	return time.Duration(sum), nil
+}
+
+// unitOf returns 0 for an unknown word.
+func unitOf(word string) time.Duration {
+	if singular := strings.TrimSuffix(word, "s"); len(singular) > 2 {
+		word = singular
+	}
+	return units[word]
+}
+
+// layouts has the forms of a date. A fraction of a second is accepted wherever there are seconds.
+var layouts = func() []string {
+	all := []string{time.DateOnly}
+	for _, date := range []string{"2006-01-02T", "2006-01-02 ", "2 Jan 2006, "} {
+		for _, clock := range []string{"15:04:05", "15:04"} {
+			for _, zone := range []string{"", "Z07:00", "Z0700", "Z07", " Z07:00", " Z0700"} {
+				all = append(all, date+clock+zone)
+			}
+		}
+	}
+	return all
+}()
+
+// ParseDate parses a date, with or without a time of day and an offset. Without an offset, it is in the given location.
+func ParseDate(text string, location *time.Location) (time.Time, error) {
+	plain := strings.TrimSpace(text)
+	if inUTC, ok := strings.CutSuffix(plain, " UTC"); ok { // other names of zones are ambiguous
+		plain, location = inUTC, time.UTC
+	}
+	for _, layout := range layouts {
+		if t, err := time.ParseInLocation(layout, plain, location); err == nil {
+			return t, nil
+		}
+	}
+	return time.Time{}, fmt.Errorf("invalid time %q: use a date such as 2006-01-31 or 2006-01-31T15:04:05Z", text)
+}
+
+// ParseMoment parses a date, a number of milliseconds since 1970, a duration that counts back from now, or a time of day,
+// which is the last one before now. The text may begin with "@", as in a position. The location is that of now.
+func ParseMoment(text string, now time.Time) (time.Time, error) {
+	plain := strings.TrimPrefix(strings.TrimSpace(text), "@")
+	if ms, err := strconv.ParseInt(plain, 10, 64); err == nil && ms >= 0 {
+		return time.UnixMilli(ms), nil
+	}
+	if d, err := ParseDuration(strings.TrimSuffix(plain, " ago")); err == nil {
+		return now.Add(-d.Abs()), nil
+	}
+	if t, err := ParseDate(plain, now.Location()); err == nil {
+		return t, nil
+	}
+	if t, err := ParseDate(now.Format(time.DateOnly)+"T"+plain, now.Location()); err == nil {
+		if t.After(now) {
+			t = t.AddDate(0, 0, -1)
+		}
+		return t, nil
+	}
+	return time.Time{}, fmt.Errorf("invalid time %q: use -1h (an hour ago), -7d, 2006-01-31, 2006-01-31T15:04:05Z, or milliseconds since 1970",
+		text)
+}

@@ -1,0 +1,52 @@
+package timetext
+
+import (
+	"testing"
+	"time"
+)
+
+func TestParseDuration(t *testing.T) {
+	for text, want := range map[string]time.Duration{
+		"0": 0, "1h30m": 90 * time.Minute, "1.5µs": 1500, "7d": 7 * day, "-1.5d": -36 * time.Hour, "1d12h": 36 * time.Hour, "2w": 14 * day,
+		"250 ms": 250 * time.Millisecond, "90 s": 90 * time.Second, "5 min": 5 * time.Minute, "36 hours": 36 * time.Hour,
+		"1 day": day, "3,650 days": 3650 * day, "1 hour 5 minutes": 65 * time.Minute, "+2d": 2 * day,
+	} {
+		if got, err := ParseDuration(text); got != want || err != nil {
+			t.Errorf("%q: got %v and %v, want %v", text, got, err, want)
+		}
+	}
+	for _, text := range []string{"", "-", "7", "d", "NaNd", "Infd", "1e3d", "1,5d", "1 month", "1y", "7d3", "110000d", "1mss", "1d-1h"} {
+		if got, err := ParseDuration(text); err == nil {
+			t.Errorf("%q gives %v", text, got)
+		}
+	}
+}
+
+func TestParseMoment(t *testing.T) {
+	now := time.Date(2026, 12, 28, 12, 0, 0, 7e6, time.FixedZone("", 3600))
+	for text, want := range map[string]string{
+		Format(now):                     "2026-12-28T11:00:00.007Z",
+		"2026-12-28 03:25:29+00:00":     "2026-12-28T03:25:29.000Z",
+		"2026-12-28T03:25Z":             "2026-12-28T03:25:00.000Z",
+		"2026-12-28T03:25:29+0200":      "2026-12-28T01:25:29.000Z",
+		"2026-12-28 03:25:29.5-05":      "2026-12-28T08:25:29.500Z",
+		"2026-12-28 03:25:29 +0200 UTC": "2026-12-28T01:25:29.000Z",
+		"28 Dec 2026, 03:25 UTC":        "2026-12-28T03:25:00.000Z",
+		"2026-12-28T03:25":              "2026-12-28T02:25:00.000Z",
+		"@2026-12-28":                   "2026-12-27T23:00:00.000Z",
+		"@1706702400000":                "2024-01-31T12:00:00.000Z",
+		"@-1h":                          "2026-12-28T10:00:00.007Z",
+		"5 min ago":                     "2026-12-28T10:55:00.007Z",
+		"11:30":                         "2026-12-28T10:30:00.000Z",
+		"12:30:01":                      "2026-12-27T11:30:01.000Z",
+	} {
+		if got, err := ParseMoment(text, now); Format(got.UTC()) != want || err != nil {
+			t.Errorf("%q: got %v and %v, want %s", text, got, err, want)
+		}
+	}
+	for _, text := range []string{"", "@", "yesterday", "-5", "2026-02-30", "2026-12-28 03:25 CST", "12/28/2026", "25:00"} {
+		if got, err := ParseMoment(text, now); err == nil {
+			t.Errorf("%q gives %v", text, got)
+		}
+	}
+}
