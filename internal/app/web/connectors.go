@@ -106,11 +106,9 @@ func (c *connectors) start() {
 
 func (c *connectors) run(w *worker.Worker) {
 	defer close(c.stopped)
-	for c.ctx.Err() == nil && c.node.Image().Archive().Held { // the cluster that was backed up may still run them
-		select {
-		case <-c.ctx.Done():
-		case <-time.After(connectorsInterval):
-		}
+	if c.node.Image().Archive().Held { // the cluster that was backed up may still run the connectors
+		w.Suspend()
+		go c.resumeAfterHold(w)
 	}
 	for c.ctx.Err() == nil {
 		if err := w.Run(c.ctx); err != nil && c.ctx.Err() == nil {
@@ -119,6 +117,16 @@ func (c *connectors) run(w *worker.Worker) {
 			case <-c.ctx.Done():
 			case <-time.After(connectorsRetry):
 			}
+		}
+	}
+}
+
+func (c *connectors) resumeAfterHold(w *worker.Worker) {
+	for c.node.Image().Archive().Held || w.Resume(c.ctx) != nil {
+		select {
+		case <-c.ctx.Done():
+			return
+		case <-time.After(connectorsInterval):
 		}
 	}
 }

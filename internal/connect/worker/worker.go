@@ -113,6 +113,7 @@ type Worker struct {
 	mu        sync.Mutex
 	held      []taskID // the tasks that the group has assigned to this worker
 	ending    bool     // the worker is stopping, so a late assignment must not start tasks
+	suspended bool     // see Suspend
 	leading   bool
 	leaderURL string
 	running   map[taskID]*run
@@ -367,9 +368,9 @@ func (w *Worker) reconcile() {
 		c := w.state.connectors[id.Connector]
 		switch {
 		case w.running[id] != nil || c == nil || id.Task >= len(c.tasks):
-		case c.runs(id.Task):
+		case c.runs(id.Task) && !w.suspended:
 			w.start(id, c)
-		case c.target == paused:
+		case c.runs(id.Task) || c.target == paused:
 			w.report(id.statusKey(), paused, nil)
 		}
 		w.correctStatus(id.statusKey())
