@@ -3,6 +3,7 @@ package buckets
 import (
 	"cmp"
 	"crypto/hmac"
+	"crypto/md5"
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/xml"
@@ -25,17 +26,13 @@ type azure struct {
 	client          http.Client
 	container       *url.URL
 	account, prefix string
-	key             []byte     // empty with a token
-	token           url.Values // a shared access signature
+	keys            azureKeys
 }
 
-func openAzure(container, prefix string, options url.Values) (bucket.Store, error) {
+func openAzure(container, prefix string, options url.Values) (_ bucket.Store, err error) {
 	a := &azure{client: http.Client{Transport: newTransport()}, account: os.Getenv("AZURE_STORAGE_ACCOUNT"), prefix: prefix}
-	var badKey, badToken error
-	a.key, badKey = base64.StdEncoding.DecodeString(strings.TrimSpace(os.Getenv("AZURE_STORAGE_KEY")))
-	a.token, badToken = url.ParseQuery(strings.TrimPrefix(strings.TrimSpace(os.Getenv("AZURE_STORAGE_SAS_TOKEN")), "?"))
-	if a.account == "" || badKey != nil || badToken != nil || (len(a.key) == 0) == (len(a.token) == 0) {
-		return nil, errors.New("azblob:// needs AZURE_STORAGE_ACCOUNT, and either AZURE_STORAGE_KEY in Base64 or AZURE_STORAGE_SAS_TOKEN")
+	if a.keys, err = findAzureKeys(options); err != nil || a.account == "" {
+		return nil, cmp.Or(err, errAzureKeys)
 	}
 	endpoint, err := parseEndpoint(cmp.Or(options.Get("endpoint"), "https://"+a.account+".blob.core.windows.net"))
 	if err != nil {
@@ -48,22 +45,26 @@ func openAzure(container, prefix string, options url.Values) (bucket.Store, erro
 
 // request returns a request for an object, or for the container if the name is empty.
 func (a *azure) request(method, name string, query url.Values) *http.Request {
-	u, all := *a.container, maps.Clone(a.token)
+	u := *a.container
 	if name != "" {
 		u.Path += "/" + a.prefix + name
 	}
-	maps.Copy(all, query)
-	u.RawQuery = strings.ReplaceAll(all.Encode(), "+", "%20")
+	u.RawQuery = encodeQuery(query)
 	return &http.Request{Method: method, URL: &u,
 		Header: http.Header{"X-Ms-Version": {"2021-12-02"}, "X-Ms-Date": {time.Now().UTC().Format(http.TimeFormat)}}}
 }
 
-// sign authorizes a request with the shared key. All its headers must be Azure's own.
+func encodeQuery(query url.Values) string { return strings.ReplaceAll(query.Encode(), "+", "%20") }
+
+// sign authorizes a request with the shared key. All its headers but Content-MD5 must be Azure's own.
 func (a *azure) sign(r *http.Request) {
-	mac, query := hmac.New(sha256.New, a.key), r.URL.Query()
-	fmt.Fprintf(mac, "%s\n\n\n%.0d%s", r.Method, r.ContentLength, strings.Repeat("\n", 9)) // a length of 0 is left out
+	mac, query := hmac.New(sha256.New, a.keys.key), r.URL.Query()
+	// A length of 0 is left out.
+	fmt.Fprintf(mac, "%s\n\n\n%.0d\n%s%s", r.Method, r.ContentLength, r.Header.Get("Content-MD5"), strings.Repeat("\n", 8))
 	for _, name := range slices.Sorted(maps.Keys(r.Header)) {
-		fmt.Fprintf(mac, "%s:%s\n", strings.ToLower(name), r.Header.Get(name))
+		if strings.HasPrefix(name, "X-Ms-") {
+			fmt.Fprintf(mac, "%s:%s\n", strings.ToLower(name), r.Header.Get(name))
+		}
 	}
 	fmt.Fprintf(mac, "/%s%s", a.account, r.URL.EscapedPath())
 	for _, name := range slices.Sorted(maps.Keys(query)) {
@@ -72,13 +73,30 @@ func (a *azure) sign(r *http.Request) {
 	r.Header.Set("Authorization", "SharedKey "+a.account+":"+base64.StdEncoding.EncodeToString(mac.Sum(nil)))
 }
 
-func (a *azure) send(r *http.Request) (*http.Response, error) {
-	if len(a.key) > 0 {
+func (a *azure) authorize(r *http.Request) error {
+	switch {
+	case len(a.keys.key) > 0:
 		a.sign(r)
+		return nil
+	case a.keys.identity != nil:
+		token, err := a.keys.identity.bearer()
+		r.Header.Set("Authorization", "Bearer "+token)
+		return err
+	}
+	signature, err := a.keys.signature()
+	query := r.URL.Query()
+	maps.Copy(query, signature)
+	r.URL.RawQuery = encodeQuery(query)
+	return err
+}
+
+func (a *azure) send(r *http.Request) (*http.Response, error) {
+	if err := a.authorize(r); err != nil {
+		return nil, err
 	}
 	response, err := a.client.Do(r)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", r.URL.Host, errors.Unwrap(err)) // without the URL, which may hold the token
+		return nil, markNetwork(fmt.Errorf("%s: %w", r.URL.Host, errors.Unwrap(err))) // without the URL, which may hold the token
 	}
 	if response.StatusCode < http.StatusMultipleChoices {
 		return response, nil
@@ -91,15 +109,25 @@ func (a *azure) send(r *http.Request) (*http.Response, error) {
 		return nil, bucket.ErrMissing
 	case code == "ContainerNotFound":
 		return nil, fmt.Errorf("the container %s does not exist: create it", path.Base(a.container.Path))
-	case response.StatusCode == http.StatusForbidden:
-		return nil, fmt.Errorf("%s (check AZURE_STORAGE_ACCOUNT, its key or token, and this machine's clock)", code)
+	case code == "Md5Mismatch":
+		return nil, passing{errChecksum}
+	case response.StatusCode == http.StatusForbidden || response.StatusCode == http.StatusUnauthorized:
+		return nil, fmt.Errorf("%s (check AZURE_STORAGE_ACCOUNT, its key, token or role, and this machine's clock)", code)
 	default:
-		return nil, fmt.Errorf("status %d %s", response.StatusCode, code)
+		return nil, markStatus(response.StatusCode, fmt.Errorf("status %d %s", response.StatusCode, code))
 	}
 }
 
-func (a *azure) call(r *http.Request) error {
-	response, err := a.send(r)
+// sendPatiently repeats a request that has no body.
+func (a *azure) sendPatiently(r *http.Request) (response *http.Response, err error) {
+	err = repeat(func() (err error) {
+		response, err = a.send(r.Clone(r.Context()))
+		return err
+	})
+	return response, err
+}
+
+func discard(response *http.Response, err error) error {
 	if err == nil {
 		response.Body.Close()
 	}
@@ -107,11 +135,13 @@ func (a *azure) call(r *http.Request) error {
 }
 
 func (a *azure) Put(name string, size int64, body io.Reader) error {
-	r, guarded := a.request(http.MethodPut, name, nil), &requestBody{r: body}
-	defer guarded.end()
-	r.Header.Set("X-Ms-Blob-Type", "BlockBlob")
-	r.Body, r.ContentLength = io.NopCloser(guarded), size
-	return a.call(r)
+	return upload(size, body, md5.New(), func(body io.Reader, sum []byte) error {
+		r := a.request(http.MethodPut, name, nil)
+		r.Header.Set("X-Ms-Blob-Type", "BlockBlob")
+		r.Header.Set("Content-MD5", base64.StdEncoding.EncodeToString(sum))
+		r.Body, r.ContentLength = io.NopCloser(body), size
+		return discard(a.send(r))
+	})
 }
 
 func (a *azure) Get(name string, offset, length int64) (io.ReadCloser, error) {
@@ -119,7 +149,7 @@ func (a *azure) Get(name string, offset, length int64) (io.ReadCloser, error) {
 	if length != bucket.Whole {
 		r.Header.Set("X-Ms-Range", byteRange(offset, length))
 	}
-	response, err := a.send(r)
+	response, err := a.sendPatiently(r)
 	if err != nil {
 		return nil, err
 	}
@@ -131,17 +161,12 @@ func (a *azure) List(dir, page string) (names []string, next string, err error) 
 	if page != "" {
 		query.Set("marker", page)
 	}
-	response, err := a.send(a.request(http.MethodGet, "", query))
-	if err != nil {
-		return nil, "", err
-	}
-	defer response.Body.Close()
 	var result struct {
 		XMLName    xml.Name `xml:"EnumerationResults"`
 		Names      []string `xml:"Blobs>Blob>Name"`
 		NextMarker string
 	}
-	err = xml.NewDecoder(response.Body).Decode(&result)
+	err = a.decode(a.request(http.MethodGet, "", query), &result)
 	for _, name := range result.Names {
 		names = append(names, strings.TrimPrefix(name, a.prefix))
 	}
@@ -149,15 +174,14 @@ func (a *azure) List(dir, page string) (names []string, next string, err error) 
 }
 
 func (a *azure) Delete(name string) error {
-	return unlessMissing(a.call(a.request(http.MethodDelete, name, nil)))
+	return unlessMissing(discard(a.sendPatiently(a.request(http.MethodDelete, name, nil))))
 }
 
 // Copy passes the bytes through this machine, because Azure's own copy shows an object before it is whole.
 func (a *azure) Copy(from, to string) error {
-	response, err := a.send(a.request(http.MethodGet, from, nil))
-	if err != nil {
+	response, err := a.sendPatiently(a.request(http.MethodHead, from, nil))
+	if err = discard(response, err); err != nil {
 		return err
 	}
-	defer response.Body.Close()
-	return a.Put(to, response.ContentLength, response.Body)
+	return bucket.Transfer(a, from, a, to, response.ContentLength)
 }

@@ -17,13 +17,15 @@ import (
 	"github.com/gregorhq/gregor/internal/base/textfile"
 )
 
+var knownOptions = map[string][]string{"s3": {"endpoint", "region", "sse", "sse-kms-key"}, "azblob": {"endpoint", "auth"}}
+
 // Open returns the store for a URL. It sends no request.
 func Open(text string) (bucket.Store, error) {
 	u, err := url.Parse(strings.TrimSpace(text))
 	if err != nil || u.User != nil || u.Fragment != "" {
 		return nil, errors.New("invalid bucket URL: use s3://BUCKET/PREFIX, azblob://CONTAINER/PREFIX or file:///DIRECTORY, with keys in the environment")
 	}
-	options, known := u.Query(), map[string][]string{"s3": {"endpoint", "region"}, "azblob": {"endpoint"}}[u.Scheme]
+	options, known := u.Query(), knownOptions[u.Scheme]
 	for name := range options {
 		if !slices.Contains(known, name) {
 			return nil, fmt.Errorf("the bucket URL has the unknown option %q; known options: %s", name, cmp.Or(strings.Join(known, ", "), "none"))
@@ -32,9 +34,9 @@ func Open(text string) (bucket.Store, error) {
 	prefix := strings.TrimPrefix(strings.Trim(u.Path, "/")+"/", "/")
 	switch {
 	case u.Scheme == "file" && u.Host == "" && path.IsAbs(u.Path):
-		return directory(path.Clean(u.Path)), nil
+		return &mount{dir: directory(path.Clean(u.Path)), timeout: stallTimeout}, nil
 	case u.Scheme == "s3" && u.Host != "":
-		return openS3(u.Host, prefix, options)
+		return openS3(u.Host, prefix, options, newTransport())
 	case u.Scheme == "azblob" && u.Host != "":
 		return openAzure(u.Host, prefix, options)
 	}

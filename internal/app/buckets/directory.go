@@ -17,7 +17,7 @@ import (
 	"github.com/gregorhq/gregor/internal/base/vfs"
 )
 
-// directory is a store in a directory that exists. It is never created, because it may be a disk that is not mounted.
+// directory has the blocking calls of a mount. It must exist. It is never created, because it may be a disk that is not mounted.
 type directory string
 
 const (
@@ -42,7 +42,7 @@ func (d directory) explain(err error) error {
 	return err
 }
 
-func (d directory) Put(name string, size int64, body io.Reader) error {
+func (d directory) put(name string, size int64, body io.Reader) error {
 	parent, disk := filepath.Dir(d.file(name)), vfs.OS(false)
 	if err := d.check(); err != nil {
 		return err
@@ -62,7 +62,7 @@ func (d directory) Put(name string, size int64, body io.Reader) error {
 	return cmp.Or(os.Rename(f.Name(), d.file(name)), disk.SyncDir(parent))
 }
 
-func (d directory) Get(name string, offset, length int64) (io.ReadCloser, error) {
+func (d directory) get(name string, offset, length int64) (io.ReadCloser, error) {
 	f, err := os.Open(d.file(name))
 	if err != nil || length == bucket.Whole {
 		return f, d.explain(err)
@@ -73,9 +73,9 @@ func (d directory) Get(name string, offset, length int64) (io.ReadCloser, error)
 	}{io.NewSectionReader(f, offset, length), f}, nil
 }
 
-// List returns a single page, because each further one would have to read the directories again.
-func (d directory) List(dir, _ string) (names []string, _ string, err error) {
+func (d directory) list(dir string, progress func()) (names []string, err error) {
 	err = fs.WalkDir(os.DirFS(string(d)), path.Clean(dir), func(name string, entry fs.DirEntry, err error) error {
+		progress()
 		switch {
 		case err != nil || entry.IsDir():
 		case !strings.HasPrefix(entry.Name(), unfinishedPrefix):
@@ -88,22 +88,17 @@ func (d directory) List(dir, _ string) (names []string, _ string, err error) {
 		return unlessMissing(d.explain(err))
 	})
 	slices.Sort(names)
-	return names, "", err
+	return names, err
 }
 
-func (d directory) Delete(name string) error {
+func (d directory) remove(name string) error {
 	return unlessMissing(d.explain(os.Remove(d.file(name))))
 }
 
-func (d directory) Copy(from, to string) error {
-	f, err := os.Open(d.file(from))
+func (d directory) size(name string) (int64, error) {
+	info, err := os.Stat(d.file(name))
 	if err != nil {
-		return d.explain(err)
+		return 0, d.explain(err)
 	}
-	defer f.Close()
-	info, err := f.Stat()
-	if err != nil {
-		return err
-	}
-	return d.Put(to, info.Size(), f)
+	return info.Size(), nil
 }

@@ -86,6 +86,8 @@ func (b *requestBody) end() {
 	b.r = nil
 }
 
+var errChecksum = errors.New("the upload has arrived with other bytes than were sent")
+
 func byteRange(offset, length int64) string {
 	return fmt.Sprintf("bytes=%d-%d", offset, offset+length-1)
 }

@@ -15,18 +15,24 @@ import (
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 )
 
-func (d directory) Keeps() (string, error) { return "", d.check() }
+func (m *mount) Keeps() (string, error) {
+	return "", m.run(m.timeout, func(func()) error { return m.dir.check() })
+}
 
 var errGoogleSoftDelete = errors.New("its S3 API does not show soft delete, with which Google Cloud Storage keeps deleted objects " +
 	"for 7 days by default (see \"gcloud storage buckets describe\")")
 
 func (s *s3) Keeps() (string, error) {
-	versioning, err := s.client.GetBucketVersioning(context.Background(), s.bucket)
+	var versioning minio.BucketVersioningConfiguration
+	err := repeat(func() (err error) {
+		versioning, err = s.client.GetBucketVersioning(context.Background(), s.bucket)
+		return s.explain(err)
+	})
 	switch {
 	case minio.ToErrorResponse(err).StatusCode == http.StatusNotImplemented:
 		return "", nil
 	case err != nil:
-		return "", fmt.Errorf("s3:GetBucketVersioning: %w", s.explain(err))
+		return "", fmt.Errorf("s3:GetBucketVersioning: %w", err)
 	case versioning.Suspended():
 		return "versions from before versioning was suspended", nil
 	case !versioning.Enabled() && s3utils.IsGoogleEndpoint(*s.client.EndpointURL()):
@@ -70,7 +76,7 @@ func (a *azure) Keeps() (string, error) {
 }
 
 func (a *azure) decode(r *http.Request, into any) error {
-	response, err := a.send(r)
+	response, err := a.sendPatiently(r)
 	if err != nil {
 		return err
 	}

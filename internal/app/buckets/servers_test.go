@@ -18,6 +18,11 @@ func TestServers(t *testing.T) {
 			}
 			server := buckettest.Start(t, scheme)
 			checkStore(t, server.URL, 1010)
+			for _, f := range examine(t, server.URL) {
+				if f.Result != "ok" {
+					t.Error(f)
+				}
+			}
 			missing, _ := Open(strings.Replace(server.URL, "kafka", "missing", 1))
 			_, err := missing.Get("name", 0, 1)
 			expectError(t, err, "missing does not exist")

@@ -1,7 +1,7 @@
 // Package bucket provides access to object storage.
 //
-// A Store has the few calls that all object stores share. Nothing relies on conditional writes or on a store's own
-// checksums: objects get unique names, and a Key seals their contents. Package app/buckets has the real stores.
+// A Store has the few calls that all object stores share. Nothing relies on conditional writes: objects get unique
+// names, and a Key seals their contents. Package app/buckets has the real stores.
 package bucket
 
 import (
@@ -21,10 +21,11 @@ var (
 const Whole = -1
 
 // Store is a bucket, or a part of one. Names use slashes. All methods block, and are safe for concurrent use. They fail
-// if the store makes no progress for some time, and leave retries to the caller.
+// if the store makes no progress for some time. They repeat a request for up to a second, and leave outages to the caller.
 type Store interface {
-	// Put stores size bytes from body, which it reads once, and not after it has returned. The object appears whole or
-	// not at all, and is durable when Put returns nil. After an error, it may still appear.
+	// Put stores size bytes from body, which it does not read after it has returned. It may Rewind a body that is an
+	// io.Seeker, and may hold any other in memory. The object appears whole or not at all, and is durable when Put returns
+	// nil. After an error, it may still appear.
 	Put(name string, size int64, body io.Reader) error
 	// Get reads a range of an object. The reader returns io.EOF early only if the object ends there. If the transfer
 	// breaks off, it returns an error that is neither io.EOF nor io.ErrUnexpectedEOF.

@@ -23,7 +23,9 @@ const (
 )
 
 // MaxOverhead is the most that sealing adds: a nonce, a tag and the last byte.
-const MaxOverhead = 12 + 16 + 1
+const MaxOverhead = nonceSize + 16 + 1
+
+const nonceSize = 12
 
 // Overhead returns how many bytes sealing adds.
 func (k *Key) Overhead() int {
@@ -60,9 +62,13 @@ func (k *Key) derive(purpose string) []byte {
 	return mac.Sum(nil)
 }
 
-func (k *Key) cipher(place string) cipher.AEAD {
+func (k *Key) block(place string) cipher.Block {
 	block, _ := aes.NewCipher(k.derive(place)) // the key has a valid length
-	aead, _ := cipher.NewGCMWithRandomNonce(block)
+	return block
+}
+
+func (k *Key) cipher(place string) cipher.AEAD {
+	aead, _ := cipher.NewGCMWithRandomNonce(k.block(place))
 	return aead
 }
 

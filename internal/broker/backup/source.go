@@ -245,12 +245,7 @@ func (s *Snapshot) CopyTiers(target bucket.Store, cluster, claim string) error {
 		if target == nil {
 			return to.Store.Copy(from.Path(o.name), to.Path(o.name))
 		}
-		body, err := from.Store.Get(from.Path(o.name), 0, bucket.Whole)
-		if err != nil {
-			return err
-		}
-		defer body.Close()
-		return to.Store.Put(to.Path(o.name), o.size, body)
+		return bucket.Transfer(from.Store, from.Path(o.name), to.Store, to.Path(o.name), o.size)
 	}
 	for some := range slices.Chunk(all, windowObjects) {
 		if err := s.source.each(len(some), func(i int) error { return from.Explain(some[i].name, copyOne(some[i])) }); err != nil {

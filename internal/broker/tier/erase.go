@@ -10,8 +10,8 @@ import (
 )
 
 // Erase stores a copy of an object without some records, under the Version and ID of fresh, and returns its description. If
-// the object has none of them, it returns false. It blocks, and downloads the object twice, because a store needs the size
-// first.
+// the object has none of them, it returns false. It blocks, and downloads the object up to three times, because a store needs the size
+// and the checksum first.
 func Erase(h bucket.Home, p metadata.PartitionID, old, fresh metadata.Object, e *record.Eraser) (_ metadata.Object, changed bool, _ error) {
 	index, err := h.ReadAt(Name(p, old), old.Size-old.IndexSize, make([]byte, old.IndexSize))
 	if err != nil {
@@ -27,7 +27,7 @@ func Erase(h bucket.Home, p metadata.PartitionID, old, fresh metadata.Object, e 
 		return append(batches, data[c.Batches:]...), h.Explain(Name(p, old), err)
 	}
 	var before []chunk
-	u := &upload{key: h.Key, name: Name(p, fresh), object: fresh}
+	u := &upload{sealer: bucket.Sealer{Key: h.Key, Name: Name(p, fresh)}, object: fresh}
 	u.object.Size = 0
 	for c, ok := chunkAt(index, -1); ok; c, ok = chunkAt(index, c.End) {
 		data, err := read(c)
@@ -48,6 +48,6 @@ func Erase(h bucket.Home, p metadata.PartitionID, old, fresh metadata.Object, e 
 		}
 		return data, err
 	}
-	err = h.Store.Put(h.Path(u.name), u.object.Size, u)
-	return u.object, true, cmp.Or(u.failed, h.Explain(u.name, err))
+	err = h.Store.Put(h.Path(u.sealer.Name), u.object.Size, u)
+	return u.object, true, cmp.Or(u.failed, h.Explain(u.sealer.Name, err))
 }

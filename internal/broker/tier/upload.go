@@ -24,7 +24,7 @@ var ErrLog = errors.New("cannot read the log")
 // object. That may end earlier. Upload blocks, and holds one chunk in memory at a time.
 func Upload(h bucket.Home, log *storage.Log, o metadata.Object) (metadata.Object, error) {
 	name := Name(metadata.PartitionID{Topic: log.TopicID(), Partition: log.Partition().Partition}, o)
-	u := &upload{key: h.Key, log: log, name: name, object: o}
+	u := &upload{sealer: bucket.Sealer{Key: h.Key, Name: name}, log: log, object: o}
 	u.load = u.readChunk
 	var err error
 	if u.failed = u.plan(); u.failed == nil {
@@ -38,9 +38,8 @@ func Upload(h bucket.Home, log *storage.Log, o metadata.Object) (metadata.Object
 
 // upload is the body of an object.
 type upload struct {
-	key     *bucket.Key
+	sealer  bucket.Sealer
 	log     *storage.Log
-	name    string
 	object  metadata.Object
 	chunks  []chunk
 	aborted [][]storage.AbortedTransaction // for each chunk
@@ -53,7 +52,7 @@ type upload struct {
 
 // plan finds the chunks without reading their batches, because a store needs the size first.
 func (u *upload) plan() error {
-	o, overhead := &u.object, int64(u.key.Overhead())
+	o, overhead := &u.object, int64(u.sealer.Key.Overhead())
 	at := o.Base
 	for at < o.End && o.Size < MaxObjectBytes {
 		r, aborted, err := u.log.ReadCommitted(at, chunkBytes, o.End, true)
@@ -78,18 +77,25 @@ func (u *upload) Read(p []byte) (int, error) {
 	case len(u.rest) > 0 || u.failed != nil:
 	case u.next < len(u.chunks):
 		if u.buffer, u.failed = u.load(); u.failed == nil {
-			u.buffer = u.key.Seal(u.name, u.chunks[u.next].Position, u.buffer)
+			u.buffer, u.failed = u.sealer.Seal(u.chunks[u.next].Position, u.buffer)
 			u.rest, u.next = u.buffer, u.next+1
 		}
 	case u.next == len(u.chunks):
 		index, _ := binary.Append(nil, binary.BigEndian, u.chunks) // its fields have fixed sizes
-		u.rest, u.next = u.key.Seal(u.name, u.object.Size-u.object.IndexSize, index), u.next+1
+		u.rest, u.failed = u.sealer.Seal(u.object.Size-u.object.IndexSize, index)
+		u.next++
 	default:
 		return 0, io.EOF
 	}
 	n := copy(p, u.rest)
 	u.rest = u.rest[n:]
 	return n, u.failed
+}
+
+// Seek goes to the start, whatever its arguments are.
+func (u *upload) Seek(int64, int) (int64, error) {
+	u.next, u.rest = 0, nil
+	return 0, u.failed
 }
 
 func (u *upload) readChunk() ([]byte, error) {
@@ -99,7 +105,7 @@ func (u *upload) readChunk() ([]byte, error) {
 	}
 	data, _, err := u.log.AppendChecked(slices.Grow(u.buffer[:0], int(c.Size)), from, chunkBytes, c.End)
 	if err != nil || int64(len(data)) != c.Batches {
-		return nil, cmp.Or(err, errors.New("it has changed during the upload"))
+		return nil, cmp.Or(err, bucket.ErrChanged)
 	}
 	_ = record.Split(data, func(b record.Batch) error { // AppendChecked has split them before
 		largest := b.MaxTimestamp()

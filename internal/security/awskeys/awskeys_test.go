@@ -20,8 +20,8 @@ func TestOnlyAmazonAndListedHostsGetTheRole(t *testing.T) {
 		"localhost":                      false,
 		"":                               false,
 	} {
-		got := slices.ContainsFunc(providers(host), func(p credentials.Provider) bool {
-			_, isRole := p.(*credentials.IAM)
+		got := slices.ContainsFunc(new(Keys).providers(host), func(p credentials.Provider) bool {
+			_, isRole := p.(*role)
 			return isRole
 		})
 		if got != want {

@@ -21,7 +21,6 @@ import (
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/app/host"
 	"github.com/gregorhq/gregor/internal/app/setup"
-	"github.com/gregorhq/gregor/internal/base/bucket"
 	"github.com/gregorhq/gregor/internal/base/bytesize"
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
@@ -152,14 +151,13 @@ func (d *doctor) examine(ctx context.Context) (err error) {
 
 func (d *doctor) checkBucket(url string) {
 	store, err := buckets.Open(url)
-	if err == nil {
-		err = bucket.Try(store, "probes/", fmt.Sprint(time.Now().UnixNano()))
-	}
 	if err != nil {
 		d.add("bucket", "error", "%v", err)
 		return
 	}
-	d.add("bucket", "ok", "%s can be written, read, listed and deleted from", url)
+	for _, f := range buckets.Examine(store, url) {
+		d.add("bucket", f.Result, "%s", f.Text)
+	}
 }
 
 func (d *doctor) checkSettings() {
