@@ -114,9 +114,12 @@ func (b changingBody) Seek(int64, int) (int64, error) {
 	return 0, nil
 }
 
+// checksums does not rely on the error's code, in which stores differ.
 func (e *examination) checksums() {
-	switch err := e.Put(e.name("flipped"), int64(len(probeText)), changingBody{bytes.NewReader([]byte(probeText))}); {
-	case errors.Is(err, errChecksum):
+	name, text := e.name("flipped"), []byte(probeText)
+	flipped := e.Put(name, int64(len(text)), changingBody{bytes.NewReader(text)})
+	switch err := e.Put(name, int64(len(text)), bytes.NewReader(text)); {
+	case flipped != nil && err == nil:
 		e.add("ok", "the store refuses an upload whose checksum is wrong")
 	case err != nil:
 		e.add("warning", "could not check whether the store verifies checksums: %v", err)

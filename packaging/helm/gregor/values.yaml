@@ -20,6 +20,14 @@ config: {} # Kafka's settings, such as {min.insync.replicas: 2}
 env: [] # further variables, such as GREGOR_NOTIFY_WEBHOOK_URL from a Secret
 topics: [] # created if they are missing, such as {name: orders, partitions: 6, config: {retention.ms: 86400000}}
 
+# The nodes' account, which a cloud can map to a role for the bucket. With create, the chart makes it, with the annotations.
+serviceAccount: {name: "", create: false, annotations: {}}
+podLabels: {} # such as {azure.workload.identity/use: "true"}
+bucket:
+  url: "" # such as s3://BUCKET/PREFIX?region=eu-west-1
+  keySecret: "" # a Secret whose key "key" encrypts the bucket
+  azureTokenSecret: "" # a Secret whose key "token" is a shared access signature; it can change while the nodes run
+
 security:
   enabled: false # TLS, logins and ACLs; choose before you install
   createSecret: true # the Secret NAME-keys, with the cluster's certificate authority and the admin's password

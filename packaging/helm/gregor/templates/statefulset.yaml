@@ -4,6 +4,16 @@
 {{- $hosts := list $name (print $name "." .Release.Namespace) $service (print $service "." .Values.clusterDomain) }}
 {{- $hosts = append $hosts .Values.console.ingress.host | compact }}
 {{- $scheme := ternary "HTTPS" "HTTP" .Values.security.enabled }}
+{{- $account := .Values.serviceAccount.name | default (ternary $name "" .Values.serviceAccount.create) }}
+{{- if .Values.serviceAccount.create }}
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: {{ $account | quote }}
+  labels: {{- include "gregor.labels" . | nindent 4 }}
+  annotations: {{ toJson .Values.serviceAccount.annotations }}
+---
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -20,12 +30,18 @@ spec:
     metadata:
       labels:
         {{- include "gregor.labels" . | nindent 8 }}
+        {{- with .Values.podLabels }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
         {{- if has "strimzi" .Values.metrics.names }}
         strimzi.io/cluster: {{ $name }}
         strimzi.io/name: {{ $name }}-kafka
         {{- end }}
     spec:
       {{- include "gregor.pod" . | nindent 6 }}
+      {{- with $account }}
+      serviceAccountName: {{ . | quote }}
+      {{- end }}
       terminationGracePeriodSeconds: 180
       affinity:
         podAntiAffinity:
@@ -54,6 +70,12 @@ spec:
             - --create-cluster={{ .Values.createCluster }}
             - --set=console.name={{ $name }}
             - --set=console.hosts={{ join "," $hosts }}
+            {{- with .Values.bucket.url }}
+            - {{ print "--bucket=" . | quote }}
+            {{- end }}
+            {{- if .Values.bucket.keySecret }}
+            - --bucket-key=/bucket-key/key
+            {{- end }}
             {{- range $key, $value := .Values.config }}
             - {{ printf "--set=%s=%s" $key (include "gregor.value" $value) | quote }}
             {{- end }}
@@ -62,6 +84,9 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: POD_INDEX
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
+            {{- if .Values.bucket.azureTokenSecret }}
+            - {name: AZURE_STORAGE_SAS_TOKEN_FILE, value: /azure-token/token}
+            {{- end }}
             {{- with .Values.env }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -85,10 +110,22 @@ spec:
             {{- if .Values.security.enabled }}
             - {name: keys, mountPath: /keys, readOnly: true}
             {{- end }}
+            {{- if .Values.bucket.keySecret }}
+            - {name: bucket-key, mountPath: /bucket-key, readOnly: true}
+            {{- end }}
+            {{- if .Values.bucket.azureTokenSecret }}
+            - {name: azure-token, mountPath: /azure-token, readOnly: true}
+            {{- end }}
       volumes:
         - {name: tmp, emptyDir: {}}
         {{- if .Values.security.enabled }}
         - {name: keys, secret: {secretName: {{ $name }}-keys, defaultMode: 0440}}
+        {{- end }}
+        {{- with .Values.bucket.keySecret }}
+        - {name: bucket-key, secret: {secretName: {{ . | quote }}, defaultMode: 0440}}
+        {{- end }}
+        {{- with .Values.bucket.azureTokenSecret }}
+        - {name: azure-token, secret: {secretName: {{ . | quote }}, defaultMode: 0440}}
         {{- end }}
   volumeClaimTemplates:
     - metadata:
