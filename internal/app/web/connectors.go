@@ -81,8 +81,12 @@ func newConnectors(h *host.Host, own Config, l config.Layers, clients *gate, sch
 	return c
 }
 
-// idle reports whether the cluster has never had connectors.
-func (c *connectors) idle() bool { return c.node.Image().Topic(connectorsTopic) == nil }
+// idle reports whether the cluster has never had connectors. Those that a link still copies belong to its source.
+func (c *connectors) idle() bool {
+	image := c.node.Image()
+	linked, ok := image.LinkedTopic(connectorsTopic)
+	return image.Topic(connectorsTopic) == nil || ok && !linked.State.Open()
+}
 
 // get returns the worker, which may not be running yet.
 func (c *connectors) get() (_ *worker.Worker, err error) {

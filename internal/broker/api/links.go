@@ -24,5 +24,5 @@ func linkEntry(c wire.LinkCommand, _ wire.Outcome) map[string]any {
 		topics = append(topics, AuditText(topic))
 	}
 	return map[string]any{"Link": AuditText(c.Name), "Action": AuditText(string(c.Action)), "From": AuditText(c.Spec.From),
-		"Topics": topics, "Discard": c.Discard, "SkipGap": c.SkipGap}
+		"Topics": topics, "Discard": c.Discard, "SkipGap": c.SkipGap, "IgnoreDifferences": c.IgnoreDifferences}
 }

@@ -89,9 +89,11 @@ func (r *round) syncAccess(t *task) error {
 	}
 	all := slices.Clone(acls)
 	acls = r.relevant(acls)
+	open := r.openTopics()
 	for _, a := range acls {
 		mark := markOf(r.name, a)
-		if _, added := stale[mark]; !added && !r.Image().HasACL(&a) {
+		frozen := open.coveredBy(a) || len(open) > 0 && a.Type != auth.Topic && a.Permission == auth.Deny
+		if _, added := stale[mark]; !added && !r.Image().HasACL(&a) && !frozen {
 			missing = append(missing, a)
 		}
 		delete(stale, mark)
@@ -101,6 +103,9 @@ func (r *round) syncAccess(t *task) error {
 			delete(stale, markOf(r.name, a))
 		}
 	}
+	r.keepForOpenTopics(open, stale)
+	r.facts.acls = slices.DeleteFunc(slices.Clone(acls), open.namedBy)
+	r.facts.aclsKnown = true
 	slices.SortStableFunc(missing, func(a, b auth.ACL) int { return cmp.Compare(a.Permission, b.Permission) }) // denials first
 	var refused []string
 	err = editAll(t, missing, func(e *controller.Editor, a auth.ACL) error {
@@ -120,6 +125,48 @@ func (r *round) syncAccess(t *task) error {
 		return err // a stale denial must stay until the one that replaces it is there
 	}
 	return cmp.Or(removeACLs(t, r.name, stale), r.checkSight(t))
+}
+
+// sortedNames are the names of topics.
+type sortedNames []string
+
+func (r *round) openTopics() (names sortedNames) {
+	for _, topic := range inState(r.topics(), wire.Promoted, wire.FailingOver, wire.FailedOver) {
+		names = append(names, topic.Name)
+	}
+	return names
+}
+
+// namedBy reports whether an ACL is about just one of the topics.
+func (n sortedNames) namedBy(a auth.ACL) bool {
+	_, found := slices.BinarySearch(n, a.Name)
+	return found && a.Type == auth.Topic && a.Pattern == auth.Literal
+}
+
+// coveredBy reports whether an ACL applies to any of the topics.
+func (n sortedNames) coveredBy(a auth.ACL) bool {
+	i, _ := slices.BinarySearch(n, a.Name)
+	prefixed := a.Pattern == auth.Prefixed && i < len(n) && strings.HasPrefix(n[i], a.Name)
+	return n.namedBy(a) || a.Type == auth.Topic && (prefixed || a.Name == "*" && len(n) > 0)
+}
+
+// keepForOpenTopics keeps the ACLs that the source has dropped, if the clients of an open topic may depend on them.
+func (r *round) keepForOpenTopics(open sortedNames, stale map[string]*auth.ACL) {
+	var kept []string
+	r.Image().ACLs(func(a *auth.ACL) bool {
+		if len(open) == 0 || len(stale) == 0 {
+			return false
+		}
+		mark := markOf(r.name, *a)
+		if _, dropped := stale[mark]; dropped && (open.coveredBy(*a) || a.Type != auth.Topic) {
+			delete(stale, mark)
+			if !open.namedBy(*a) {
+				kept = append(kept, a.Principal+" on "+a.Name)
+			}
+		}
+		return true
+	})
+	r.note("These ACLs are gone from the source, but stay here, because the clients of open topics may need them", kept)
 }
 
 func removeACLs(t *task, link string, stale map[string]*auth.ACL) error {

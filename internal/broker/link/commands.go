@@ -67,6 +67,7 @@ func (s *Service) execute(t *task, c wire.LinkCommand) (wire.Outcome, error) {
 	if err = o.run(); c.Action != wire.DeleteLink {
 		o.outcome.Link = new(o.pilot.status())
 		o.outcome.Link.Obstacles = obstaclesFor(c, o.outcome.Link.Obstacles)
+		o.addDifferences()
 	}
 	if c.Action != wire.VerifyLink {
 		o.pilot.hurry.Store(true)
@@ -87,6 +88,9 @@ func (o *order) run() error {
 	switch o.Action {
 	case wire.CreateLink, wire.UpdateLink:
 		o.outcome.Again = o.pilot.last.Load() == nil
+		if sentence := trimNote(o.link); sentence != "" {
+			o.say("%s", sentence)
+		}
 		return nil
 	case wire.PauseLink, wire.ResumeLink:
 		if o.link.State.Open() {
@@ -172,14 +176,15 @@ func (o *order) promote() error {
 	if len(closed) == 0 && (o.link.State.Open() || len(o.Topics) > 0) {
 		return nil
 	}
-	if o.outcome.Again = true; last == nil || last.wish == nil || last.wish.Ticket != o.Ticket {
+	if o.outcome.Again = true; !o.isFresh(last) || last.wish == nil || last.wish.Ticket != o.Ticket {
 		return nil
 	}
 	obstacles := obstaclesFor(o.LinkCommand, last.Obstacles)
+	onlyDiffers := len(obstacles) > 0 && !slices.ContainsFunc(obstacles, func(o wire.Obstacle) bool { return o.Kind != wire.DifferenceObstacle })
 	switch {
 	case o.DryRun:
 		o.outcome.Again = !last.watched
-	case slices.ContainsFunc(obstacles, func(o wire.Obstacle) bool { return o.Kind == "state" || o.Kind == "users" }):
+	case onlyDiffers || slices.ContainsFunc(obstacles, func(o wire.Obstacle) bool { return o.Kind == "state" || o.Kind == "users" }):
 		o.pilot.wish.Store(new(wish))
 		o.outcome = wire.Outcome{Error: "the link cannot be promoted yet"}
 	case len(closed) == 0 && len(obstacles) == 0:
@@ -190,6 +195,9 @@ func (o *order) promote() error {
 }
 
 func (o *order) failOver() error {
+	if h := o.pilot.handover.Load(); len(o.closed()) > 0 && (h == nil || h.ticket != o.Ticket) {
+		o.pilot.handover.Store(&handover{o.Ticket, o.lastDifferences()})
+	}
 	err := cmp.Or(o.setState(wire.FailedOver), o.move(wire.FailingOver, "", inState(o.current(), wire.Copying, wire.Paused, wire.Failed, wire.Promoting)...))
 	finishFailover(o.task, o.Name, gather(o.task, o.Name))
 	if err == nil && len(o.closed()) > 0 {
@@ -209,7 +217,7 @@ func (o *order) remove() error {
 	if err := o.discard(o.closed()); err != nil {
 		return err
 	}
-	var records []metadata.Record
+	records := groupMarkRemovals(o.Image(), o.Name, func(string) bool { return true })
 	for _, mark := range marksOf(o.Image(), o.Name) {
 		records = append(records, metadata.Document(metadata.LinkedACLResource, mark, nil))
 	}

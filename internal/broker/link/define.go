@@ -36,7 +36,7 @@ func define(t *task, c wire.LinkCommand) error {
 	case exists && cmp.Or(c.Spec.From, old.From) != old.From && c.Spec.Settings == nil && old.Settings["sasl.mechanism"] != "":
 		return refuse("the stored login is not sent to a new address: give --source-config again")
 	case exists:
-		link.LinkSpec, link.State = old.LinkSpec, old.State
+		link.LinkSpec, link.State, link.WithSchemas = old.LinkSpec, old.State, old.WithSchemas
 		if link.From = cmp.Or(c.Spec.From, old.From); c.Spec.Settings != nil {
 			link.Settings = c.Spec.Settings
 		}
@@ -44,8 +44,12 @@ func define(t *task, c wire.LinkCommand) error {
 		return refuse("the cluster has %d links, which is the limit", maxLinks)
 	}
 	err := checkSpec(link)
+	var found layout
 	if err == nil {
-		link.Cluster, err = try(t, link.LinkSpec)
+		found, err = try(t, link.LinkSpec)
+	}
+	if link.Cluster = found.cluster; err == nil && !exists {
+		link.WithSchemas = followsSchemas(link.LinkSpec, found)
 	}
 	if err == nil && exists && link.Cluster != old.Cluster {
 		err = fmt.Errorf("%s belongs to cluster %s, but the link copies %s", link.From, link.Cluster, old.Cluster)
@@ -81,42 +85,50 @@ func checkSpec(l metadata.Link) error {
 	return cmp.Or(topics, groups)
 }
 
-// try checks the address, the login and the permissions, and returns the source's cluster id.
-func try(t *task, spec wire.LinkSpec) (cluster string, err error) {
+func permits(topic *kmsg.MetadataResponseTopic, need auth.Operation) bool {
+	return topic.AuthorizedOperations == math.MinInt32 || topic.AuthorizedOperations&(1<<need) != 0
+}
+
+// followsSchemas reports whether a new link copies the schemas although its filters may not select them.
+func followsSchemas(spec wire.LinkSpec, l layout) bool {
+	f, _ := newFilter(nil, spec.ExcludeTopics)
+	topic := l.topics[schemasTopic]
+	return f.has(schemasTopic) && (topic == nil || permits(topic, auth.Read) && permits(topic, auth.DescribeConfigs))
+}
+
+// try checks the address, the login and the permissions, and returns the source's metadata.
+func try(t *task, spec wire.LinkSpec) (layout, error) {
 	source := t.Dial(spec)
 	defer source.Close()
 	l, err := describe(t, source, true)
 	if err != nil {
-		return "", err
+		return l, err
 	}
-	names := selectTopics(spec, l)
+	names, _ := selectTopics(spec, l, true)
 	if l.cluster == t.Image().ClusterID() {
-		return "", errors.New("the source has this cluster's own id")
+		return l, errors.New("the source has this cluster's own id")
 	}
 	for _, name := range spec.Topics {
 		if kafka.CheckTopicName(name) == nil && l.topics[name] == nil {
-			return "", fmt.Errorf("the source has no topic %s, or the link's user lacks the permission Describe for it", name)
+			return l, fmt.Errorf("the source has no topic %s, or the link's user lacks the permission Describe for it", name)
 		}
 	}
 	if len(names) == 0 {
-		return "", errors.New("the source has no topic that the filters select, or the link's user lacks the permission Describe")
+		return l, errors.New("the source has no topic that the filters select, or the link's user lacks the permission Describe")
 	}
 	for _, need := range []auth.Operation{auth.Read, auth.DescribeConfigs} {
-		lacking := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
-			rights := l.topics[name].AuthorizedOperations
-			return rights == math.MinInt32 || rights&(1<<need) != 0
-		})
+		lacking := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return permits(l.topics[name], need) })
 		if len(lacking) > 0 {
-			return "", fmt.Errorf("the link's user lacks the permission %v on the source, for the topics %s", need, list(lacking))
+			return l, fmt.Errorf("the link's user lacks the permission %v on the source, for the topics %s", need, list(lacking))
 		}
 	}
 	if first := l.topics[names[0]]; first.ErrorCode == 0 && kafka.TopicID(first.TopicID).IsZero() {
-		return "", errNoIDs
+		return l, errNoIDs
 	}
 	if _, err = sourceACLs(t, source, spec); err != nil {
-		return "", err
+		return l, err
 	}
-	return l.cluster, each(t, l.brokers, 16, func(t *task, broker kafka.NodeID) error { // it may advertise an address that is of no use here
+	return l, each(t, l.brokers, 16, func(t *task, broker kafka.NodeID) error { // it may advertise an address that is of no use here
 		_, err := call[*kmsg.ListGroupsResponse](t, source.Call, broker, &kmsg.ListGroupsRequest{Version: 4})
 		return err
 	})

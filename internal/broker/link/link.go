@@ -140,7 +140,7 @@ func (s *Service) running(name string) *running {
 func (s *Service) Status() (all []wire.LinkStatus) {
 	for _, l := range s.commands.Image().Links() {
 		if r := s.running(l.Name); r != nil && s.commands.Controller.Active() {
-			all = append(all, r.pilot.status())
+			all = append(all, shorten(r.pilot.status(), maxShown))
 		}
 	}
 	return all

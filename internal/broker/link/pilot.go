@@ -25,6 +25,11 @@ type pilot struct {
 	wish  atomic.Pointer[wish]
 	hurry atomic.Bool
 	last  atomic.Pointer[summary]
+
+	// requests counts the commands that have asked for a thorough round. tickets has the last of them, for the commands' loop.
+	requests atomic.Uint64
+	tickets  []uint64
+	handover atomic.Pointer[handover]
 }
 
 // memory is what a pilot knows from earlier rounds. It is lost when the controller changes.
@@ -35,6 +40,10 @@ type memory struct {
 	configuredAt            time.Time
 	seen                    map[string]*seenTopic
 	groups                  map[string]*seenGroup
+	groupsKnown             bool   // a pass has read all groups
+	answered                uint64 // the requests that a thorough round has followed
+	gregor                  *bool  // whether the source runs Gregor; nil until that is known
+	facts                   facts
 }
 
 // seenTopic is what the source has last shown of a topic.
@@ -43,7 +52,8 @@ type seenTopic struct {
 	stillSince   time.Time
 	written      bool // the ends were seen to move
 	differsSince time.Time
-	unsynced     error // why the topic or its configs cannot be copied
+	configs      map[string]string // effective values; nil until they were read
+	unsynced     error             // why the topic or its configs cannot be copied
 }
 
 // round is one pass over a link.
@@ -57,7 +67,9 @@ type round struct {
 	unseen  map[string]error // the topics whose ends this round lacks
 	found   wire.LinkStatus
 
-	groupsListed bool // memory.groups lacks none of the source's groups
+	thorough        bool // it also reads the source's configs and quotas
+	groupsListed    bool // memory.groups lacks none of the source's groups
+	unreadPositions error
 }
 
 func startPilot(e *env, l metadata.Link) *pilot {
@@ -87,12 +99,19 @@ func (p *pilot) steer(t *task) {
 	if p.seen == nil {
 		p.memory = memory{since: r.began, seen: map[string]*seenTopic{}, groups: map[string]*seenGroup{}}
 	}
+	requests := p.requests.Load()
+	if r.thorough = requests != p.answered || r.began.Sub(p.configuredAt).Abs() > p.interval*3/2; r.thorough {
+		p.configuredAt, p.answered = r.began, requests
+	}
 	err := r.look(t)
 	r.reports = gather(t, r.name)
 	finishFailover(t, r.name, r.reports)
 	if r.heed(t); r.layout.cluster == link.Cluster && link.State != wire.Paused {
 		r.block("source", "", r.syncGroups(t, false))
 		r.block("source", "", r.syncAccess(t))
+		r.block("source", "", r.readFacts(t))
+	} else {
+		r.readOwnPositions(t)
 	}
 	if err == nil {
 		p.failingSince = 0
@@ -104,8 +123,9 @@ func (p *pilot) steer(t *task) {
 		r.block("source", "", err)
 	}
 	r.sumUp()
+	r.judge()
 	r.promote(t)
-	p.last.Store(&summary{r.found, r.wish, r.began.Sub(p.since) > p.quiet()})
+	p.last.Store(&summary{r.found, r.wish, r.began.Sub(p.since) > p.quiet(), p.answered})
 }
 
 func (r *round) topics() []metadata.LinkedTopic { return r.Image().LinkedTopics(r.name) }
@@ -122,8 +142,9 @@ func (r *round) look(t *task) (err error) {
 	if r.layout, err = describe(t, r.source, false); err != nil {
 		return err
 	}
+	r.block("source", "", r.identify(t))
 	if r.layout.cluster == r.link.Cluster && r.link.State == wire.Copying {
-		r.block("source", "", r.syncTopics(t))
+		r.block("source", "", r.syncTopics(t, r.outdatedTopics()))
 	}
 	return r.readEnds(t)
 }

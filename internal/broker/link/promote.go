@@ -29,7 +29,9 @@ func concerns(c wire.LinkCommand, topic string) bool {
 }
 
 func obstaclesFor(c wire.LinkCommand, all []wire.Obstacle) []wire.Obstacle {
-	return slices.DeleteFunc(slices.Clone(all), func(o wire.Obstacle) bool { return !concerns(c, o.Topic) || o.Kind == "users" && c.IgnoreUsers })
+	return slices.DeleteFunc(slices.Clone(all), func(o wire.Obstacle) bool {
+		return !concerns(c, o.Topic) || o.Kind == "users" && c.IgnoreUsers || o.Kind == wire.DifferenceObstacle && c.IgnoreDifferences
+	})
 }
 
 func inState(topics []metadata.LinkedTopic, states ...wire.LinkState) []metadata.LinkedTopic {
@@ -40,8 +42,12 @@ func inState(topics []metadata.LinkedTopic, states ...wire.LinkState) []metadata
 func (r *round) promote(t *task) {
 	w := r.pilot.wish.Load()
 	if r.wish != nil && w.Ticket == r.wish.Ticket && !w.DryRun && r.Runtime.Now().Sub(w.at) < wishTime && len(obstaclesFor(w.LinkCommand, r.found.Obstacles)) == 0 {
-		wanted := slices.DeleteFunc(inState(r.topics(), wire.Copying), func(t metadata.LinkedTopic) bool { return !concerns(w.LinkCommand, t.Name) })
-		r.block("source", "", t.move(wire.Promoting, "", wanted...))
+		wanted := inState(r.wantedBy(w), wire.Copying)
+		r.block("source", "", t.change(wanted, func(_ *controller.Editor, topic *metadata.LinkedTopic) error {
+			topic.Move(wire.Promoting, "")
+			topic.IgnoreDifferences = w.IgnoreDifferences
+			return nil
+		}))
 	}
 	if sealed := inState(r.topics(), wire.Promoting); len(sealed) > 0 {
 		r.hurry.Store(true)
@@ -59,7 +65,7 @@ func (r *round) finishPromotion(t *task, sealed []metadata.LinkedTopic) (err err
 		}
 	}
 	if r.layout, err = describe(t, r.source, false); err == nil {
-		err = r.syncGroups(t, true)
+		err = r.syncLast(t, sealed)
 	}
 	if err != nil {
 		return err
@@ -84,7 +90,39 @@ func (r *round) finishPromotion(t *task, sealed []metadata.LinkedTopic) (err err
 	if hidden {
 		return cmp.Or(t.move(wire.Copying, "", sealed...), errors.New("a leader on the source has records that its followers lack"))
 	}
+	r.judge()
+	for _, topic := range sealed {
+		differs := func(o wire.Obstacle) bool {
+			return o.Kind == wire.DifferenceObstacle && (o.Topic == "" || o.Topic == topic.Name)
+		}
+		if !topic.IgnoreDifferences && slices.ContainsFunc(r.found.Obstacles, differs) {
+			return t.move(wire.Copying, "", sealed...)
+		}
+	}
+	if w, h := r.pilot.wish.Load(), r.handover.Load(); w != nil && (h == nil || h.ticket != w.Ticket || len(sealed) == len(r.wantedBy(w))) {
+		r.handover.Store(&handover{w.Ticket, slices.DeleteFunc(slices.Clone(r.found.Differences), isLag)})
+	}
 	return each(t, sealed, 16, func(t *task, topic metadata.LinkedTopic) error { return open(t, topic, wire.Promoted, r.reports) })
+}
+
+func (r *round) wantedBy(w *wish) []metadata.LinkedTopic {
+	return slices.DeleteFunc(r.topics(), func(t metadata.LinkedTopic) bool { return !concerns(w.LinkCommand, t.Name) })
+}
+
+// syncLast copies what belongs to sealed topics once more.
+func (r *round) syncLast(t *task, sealed []metadata.LinkedTopic) error {
+	var names []string
+	for _, topic := range sealed {
+		if _, err := r.layout.find(r.link, &topic); err == nil { // the caller handles the others
+			names = append(names, topic.Name)
+		}
+	}
+	err := r.syncTopics(t, names)
+	for _, name := range names {
+		err = cmp.Or(err, r.topic(name).unsynced)
+	}
+	r.thorough = true
+	return cmp.Or(err, r.syncGroups(t, true), r.readFacts(t))
 }
 
 // hasUnreplicated reports whether the source has records that no consumer sees yet. It may have acknowledged them with acks=1.

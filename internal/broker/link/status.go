@@ -17,8 +17,9 @@ import (
 // summary is the result of a round.
 type summary struct {
 	wire.LinkStatus
-	wish    *wish // that the round has begun with
-	watched bool  // for long enough to tell whether the source is quiet
+	wish     *wish  // that the round has begun with
+	watched  bool   // for long enough to tell whether the source is quiet
+	answered uint64 // see pilot.requests
 }
 
 // quiet is how long the source must stand still before a promotion.
@@ -85,16 +86,29 @@ func (r *round) sumUp() {
 		r.found.Topics = append(r.found.Topics, s)
 	}
 	for _, name := range r.selected() {
-		if !linked[name] {
+		// An earlier release may have promoted the link, and that copied no such topics.
+		excused := r.link.State.Open() && strings.HasPrefix(name, "_connect-")
+		if !linked[name] && !excused {
 			err := cmp.Or(r.topic(name).unsynced, fmt.Errorf("it is new on the source, and the link is %s", r.link.State))
 			r.block("state", name, err)
 			r.found.Topics = append(r.found.Topics, wire.LinkedTopic{Topic: name, State: wire.Unlinked, Lag: -1, Reason: err.Error(),
 				Partitions: len(r.layout.topics[name].Partitions)})
 		}
 	}
+	if sentence := trimNote(r.link); sentence != "" {
+		r.found.Notes = append(r.found.Notes, sentence)
+	}
 	if r.link.State == wire.Paused {
 		r.block("state", "", errors.New("the link is paused"))
 	}
+}
+
+// trimNote returns a sentence if a link sets a retention, which its user may expect to keep records.
+func trimNote(l metadata.Link) string {
+	if l.State.Open() || l.Configs["retention.ms"]+l.Configs["retention.bytes"] == "" {
+		return ""
+	}
+	return "The link's retention applies only once a topic is open. Until then, a copy is trimmed with its source."
 }
 
 // examine finds the lag of a topic that is not open, and what is in the way of its promotion.
@@ -131,7 +145,8 @@ func (r *round) examine(topic metadata.LinkedTopic, s *wire.LinkedTopic) {
 		block("lag", "not every partition has been compared with the source yet")
 	}
 	if len(open) > 0 {
-		block("transactions", "transactions are open; producer ids: %s", list(open))
+		block("transactions", "transactions are open; producer ids: %s; if one hangs, run \"gregor txn hanging --abort\" on the source",
+			list(open))
 	}
 	switch moving := r.began.Sub(seen.stillSince) < r.quiet(); {
 	case moving && seen.written || whole && lag(endsOf(reports), seen.ends) > 0:
@@ -167,6 +182,9 @@ func (p *pilot) status() wire.LinkStatus {
 			t.Reason = "" // it was about the copying
 		}
 		t.State, t.Reason, t.Aborted, t.LeftOut = topic.State, cmp.Or(topic.Reason, t.Reason), topic.Aborted, topic.LeftOut
+		if topic.State.Open() {
+			t.Opened = &wire.Opening{ID: topic.ID.String(), SourceID: topic.SourceID.String(), Ends: topic.Ends}
+		}
 		rest[topic.Name] = t
 	}
 	s.Topics = []wire.LinkedTopic{}
@@ -176,6 +194,9 @@ func (p *pilot) status() wire.LinkStatus {
 		}
 	}
 	s.Obstacles = slices.DeleteFunc(append([]wire.Obstacle{}, s.Obstacles...), func(o wire.Obstacle) bool { return link.State.Open() || rest[o.Topic].State.Open() })
+	s.Differences = slices.DeleteFunc(append([]wire.Difference{}, s.Differences...), func(d wire.Difference) bool {
+		return link.State.Open() || rest[d.Topic].State.Open() || isLag(d)
+	})
 	s.MovedGroups, s.Notes = append([]string{}, s.MovedGroups...), append([]string{}, s.Notes...)
 	return s
 }

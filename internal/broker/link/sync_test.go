@@ -32,16 +32,18 @@ func TestMovedGroupsAreLeftAlone(t *testing.T) {
 	p.old.produce("a=1", "b=1", "c=1", "d=1")
 	p.old.commit("joined", 1)
 	p.old.commit("committed", 1)
+	p.old.commit("rewound", 2)
 	p.do(wire.CreateLink)
 	p.new.commit("committed", 3)
-	joined := p.new.toGroup("joined", &kmsg.JoinGroupRequest{Version: 3, Group: "joined", SessionTimeoutMillis: 6000, RebalanceTimeoutMillis: 1000,
-		ProtocolType: "consumer", Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "range"}}})
-	equal(t, "JoinGroup", joined.(*kmsg.JoinGroupResponse).ErrorCode, 0)
-	p.old.commit("joined", 2)
-	p.old.commit("committed", 2)
+	p.new.commit("rewound", 0)
+	p.new.join("joined", 600_000)
+	for _, group := range []string{"joined", "committed", "rewound"} {
+		p.old.commit(group, 2)
+	}
 	for range 2 {
-		equal(t, "offsets", []int64{p.new.committed("joined").Offset, p.new.committed("committed").Offset}, []int64{1, 3})
-		equal(t, "moved", p.status().MovedGroups, []string{"committed", "joined"})
+		equal(t, "offsets", []int64{p.new.committed("joined").Offset, p.new.committed("committed").Offset, p.new.committed("rewound").Offset},
+			[]int64{1, 3, 0})
+		equal(t, "moved", p.status().MovedGroups, []string{"committed", "joined", "rewound"})
 		p.new.restart(p.new.Hosts[0])
 	}
 }

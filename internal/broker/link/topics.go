@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/broker/inventory"
 	"github.com/gregorhq/gregor/internal/broker/replica"
 	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/cluster/controller"
@@ -55,34 +56,75 @@ func (f filter) has(name string) bool {
 	return (f.include == nil || f.include.MatchString(name)) && (f.exclude == nil || !f.exclude.MatchString(name))
 }
 
-// selectTopics returns the topics that a link copies. It leaves out those of the brokers and of Gregor's connectors, which
-// would start here, unless the link names them.
-func selectTopics(spec wire.LinkSpec, l layout) []string {
+// selectTopics returns the topics that a link's filters select. It sets those apart that belong to the source's nodes, unless
+// the link names them. gregor says whether that includes the topics of connectors, which would run on both clusters.
+func selectTopics(spec wire.LinkSpec, l layout, gregor bool) (copied, leftOut []string) {
 	f, _ := newFilter(spec.Topics, spec.ExcludeTopics) // it was checked when the link was created
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(l.topics)), func(name string) bool {
-		own := l.topics[name].IsInternal || strings.HasPrefix(name, "__amazon_msk") || strings.HasPrefix(name, "_connect-")
-		return kafka.IsInternal(name) || !f.has(name) || own && !slices.Contains(spec.Topics, name)
-	})
+	for _, name := range slices.Sorted(maps.Keys(l.topics)) {
+		own := l.topics[name].IsInternal || strings.HasPrefix(name, "__amazon_msk") || gregor && holdsConnectors(name)
+		switch {
+		case kafka.IsInternal(name) || !f.has(name):
+		case own && !slices.Contains(spec.Topics, name):
+			leftOut = append(leftOut, name)
+		default:
+			copied = append(copied, name)
+		}
+	}
+	return copied, leftOut
+}
+
+func holdsConnectors(topic string) bool { return kafka.IsServiceTopic(topic) && topic != schemasTopic }
+
+// identify finds out whether the source runs Gregor, once that matters.
+func (r *round) identify(t *task) error {
+	if r.gregor != nil || r.layout.cluster != r.link.Cluster || !slices.ContainsFunc(slices.Sorted(maps.Keys(r.layout.topics)), holdsConnectors) {
+		return nil
+	}
+	gregor, err := r.givesStoredBatches(t)
+	if err == nil {
+		r.gregor = &gregor
+	}
+	return err
+}
+
+func (r *round) givesStoredBatches(t *task) (bool, error) {
+	request := &kmsg.ListGroupsRequest{Version: 4}
+	wire.SetTag(&request.UnknownTags, wire.StoredTag, true)
+	answer, err := call[*kmsg.ListGroupsResponse](t, r.source.Call, kafka.NoNode, request)
+	return err == nil && wire.Tag(&answer.UnknownTags, wire.StoredTag, new(bool)), err
+}
+
+func (r *round) selection() (copied, leftOut []string) {
+	if r.layout.cluster != r.link.Cluster {
+		return nil, nil
+	}
+	return selectTopics(r.link.LinkSpec, r.layout, r.gregor == nil || *r.gregor)
 }
 
 func (r *round) selected() []string {
-	if r.layout.cluster != r.link.Cluster {
-		return nil
-	}
-	return selectTopics(r.link.LinkSpec, r.layout)
+	copied, _ := r.selection()
+	return copied
 }
 
-// syncTopics copies new topics and partitions, and in every other round the configs.
-func (r *round) syncTopics(t *task) error {
-	all := r.began.Sub(r.configuredAt) > r.interval*3/2
-	names := slices.DeleteFunc(r.selected(), func(name string) bool {
+// outdatedTopics returns the new topics and those with new partitions, and in a thorough round all that are being copied.
+func (r *round) outdatedTopics() []string {
+	names := r.selected()
+	if r.link.WithSchemas && r.layout.topics[schemasTopic] != nil && !slices.Contains(names, schemasTopic) {
+		names = append(names, schemasTopic)
+	}
+	return slices.DeleteFunc(names, func(name string) bool {
 		topic, linked := r.Image().LinkedTopic(name)
 		if !linked || topic.Link != r.name {
 			return false
 		}
 		found, err := r.layout.find(r.link, &topic)
-		return err != nil || topic.State != wire.Copying || !all && len(found.Partitions) <= int(r.Cluster.PartitionCount(name))
+		current := err == nil && r.topic(name).configs != nil && len(found.Partitions) <= int(r.Cluster.PartitionCount(name))
+		return err != nil || topic.State != wire.Copying || current && !r.thorough
 	})
+}
+
+// syncTopics copies topics, with their partitions and configs.
+func (r *round) syncTopics(t *task, names []string) error {
 	for some := range slices.Chunk(names, 200) {
 		request := &kmsg.DescribeConfigsRequest{Version: 4}
 		for _, name := range some {
@@ -100,21 +142,18 @@ func (r *round) syncTopics(t *task) error {
 			return nil
 		})
 	}
-	if all {
-		r.configuredAt = r.began
-	}
 	return nil
 }
 
 // localOnly are the configs that describe a cluster's own replicas and storage.
 var localOnly = regexp.MustCompile(`^(remote|local|restore|unclean)\.|replicas$|^ack\.durability$`)
 
-// wanted returns the configs of a copy. They include what the source's brokers set, and its defaults for retention, because
-// this cluster's might delete more.
+// wanted returns the configs of a copy. They include what the source's brokers set, and those of its defaults that clients
+// notice, because this cluster's may differ.
 func (r *round) wanted(d kmsg.DescribeConfigsResponseResource) metadata.LinkedTopic {
 	want, values, defaults := metadata.LinkedTopic{Synced: map[string]string{}, TombstoneMs: -1}, map[string]string{}, r.Configs()
 	for _, c := range d.Configs {
-		if c.Value == nil || c.Source == kmsg.ConfigSourceDefaultConfig && !strings.Contains(c.Name, "retention.") && c.Name != "cleanup.policy" {
+		if c.Value == nil || c.Source == kmsg.ConfigSourceDefaultConfig && !inventory.Noticed(c.Name) {
 			continue
 		}
 		key, set := config.TopicKey(c.Name), c.Source == kmsg.ConfigSourceDynamicTopicConfig
@@ -123,7 +162,7 @@ func (r *round) wanted(d kmsg.DescribeConfigsResponseResource) metadata.LinkedTo
 			if set {
 				want.LeftOut = append(want.LeftOut, c.Name+"="+*c.Value)
 			}
-		case set || *c.Value != defaults.TopicString(c.Name):
+		case set || !inventory.Same(key, *c.Value, defaults.TopicString(c.Name)):
 			want.Synced[c.Name] = *c.Value
 		}
 	}
@@ -141,6 +180,7 @@ func (r *round) syncTopic(t *task, d kmsg.DescribeConfigsResponseResource) error
 		return err
 	}
 	want := r.wanted(d)
+	r.topic(name).configs = valuesOf(d)
 	topic, linked := r.Image().LinkedTopic(name)
 	if old := topic.TombstoneMs; linked && old >= 0 && r.now()-topic.CaughtUp > max(old, 3*r.interval.Milliseconds()) && (want.TombstoneMs < 0 || want.TombstoneMs > old) {
 		want.TombstoneMs = old // a longer time brings no tombstone back, so it counts only once the copy has caught up
@@ -152,7 +192,7 @@ func (r *round) syncTopic(t *task, d kmsg.DescribeConfigsResponseResource) error
 	case topic.Link != r.name:
 		return fmt.Errorf("the link %s has a topic with this name", topic.Link)
 	case maps.Equal(want.Synced, topic.Synced) && slices.Equal(want.LeftOut, topic.LeftOut) && want.TombstoneMs == topic.TombstoneMs &&
-		len(source.Partitions) <= int(r.Cluster.PartitionCount(name)) || topic.State != wire.Copying:
+		len(source.Partitions) <= int(r.Cluster.PartitionCount(name)) || topic.State != wire.Copying && topic.State != wire.Promoting:
 		return nil
 	}
 	return t.change([]metadata.LinkedTopic{topic}, func(e *controller.Editor, now *metadata.LinkedTopic) error {
@@ -187,9 +227,7 @@ func (r *round) create(t *task, topic metadata.LinkedTopic, partitions int) erro
 	case local != nil:
 		topic.ID, topic.Synced = local.ID, nil
 	case replica.SettingsFrom(config.Layers{Topic: config.Static(topic.Synced).Layer()}).Hides():
-		request := &kmsg.ListGroupsRequest{Version: 4}
-		wire.SetTag(&request.UnknownTags, wire.StoredTag, true)
-		if answer, err := call[*kmsg.ListGroupsResponse](t, r.source.Call, kafka.NoNode, request); err != nil || !wire.Tag(&answer.UnknownTags, wire.StoredTag, new(bool)) {
+		if gives, err := r.givesStoredBatches(t); !gives {
 			return cmp.Or(err, errors.New("the topic hides records from consumers, and the source is too old to give them to a link: upgrade it"))
 		}
 	}

@@ -60,7 +60,7 @@ func (o *order) verify() {
 			}
 		}
 	}
-	o.outcome.Verification, o.outcome.Again = v, v.Done < v.Partitions || o.pilot.last.Load() == nil
+	o.outcome.Verification, o.outcome.Again = v, !o.isFresh(o.pilot.last.Load()) || v.Done < v.Partitions
 }
 
 // check is a leader's part in a verification.

@@ -80,7 +80,15 @@ func (e *Editor) Grow(t *metadata.Topic, partitions int) error {
 
 // Configure sets a topic's configs, and removes those whose value is nil.
 func (e *Editor) Configure(topic string, changes map[string]*string) error {
-	r := resourceEdit{kind: kmsg.ConfigResourceTypeTopic, name: topic}
+	return e.configure(resourceEdit{kind: kmsg.ConfigResourceTypeTopic, name: topic}, changes)
+}
+
+// ConfigureGroup is like Configure, for a group.
+func (e *Editor) ConfigureGroup(group string, changes map[string]*string) error {
+	return e.configure(resourceEdit{kind: kmsg.ConfigResourceTypeGroupConfig, name: group}, changes)
+}
+
+func (e *Editor) configure(r resourceEdit, changes map[string]*string) error {
 	for _, key := range slices.Sorted(maps.Keys(changes)) {
 		edit := configEdit{key, kmsg.IncrementalAlterConfigOpSet, changes[key]}
 		if edit.value == nil {

@@ -26,8 +26,8 @@ const (
 	QuorumResource ResourceType = 102
 	// ArchiveResource holds Image.Archive under the empty name. The config APIs cannot read or change it.
 	ArchiveResource ResourceType = 103
-	// These hold each Link, each LinkedTopic, and a mark for each ACL that a link has added. The config APIs cannot read or
-	// change them.
+	// These hold each Link, each LinkedTopic, and marks for the ACLs, offsets and group configs that a link has written. The
+	// config APIs cannot read or change them.
 	LinkResource        ResourceType = 104
 	LinkedTopicResource ResourceType = 105
 	LinkedACLResource   ResourceType = 106

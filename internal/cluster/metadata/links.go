@@ -19,6 +19,8 @@ type Link struct {
 	Ticket  uint64         `json:"ticket"` // of the command that has last set the spec
 	Cluster string         `json:"cluster"`
 	State   wire.LinkState `json:"state"`
+	// WithSchemas makes the link copy the registry's topic, even if its filters do not select that.
+	WithSchemas bool `json:"with_schemas,omitempty"`
 }
 
 // LinkedTopic is a topic of a link. It outlives the local topic. Like a Link, it shares its slices and maps with the image.
@@ -32,6 +34,8 @@ type LinkedTopic struct {
 	// Run counts the changes of State. A leader starts afresh in each run.
 	Run     int  `json:"run"`
 	SkipGap bool `json:"skip_gap,omitempty"`
+	// IgnoreDifferences is the flag of the promotion that has last sealed the topic.
+	IgnoreDifferences bool `json:"ignore_differences,omitempty"`
 	// Begun counts the partitions that have matched the source. They may skip nothing, even if they are empty.
 	Begun int32 `json:"begun,omitempty"`
 	// CaughtUp is a time at which the copy lacked nothing, or at which it began. TombstoneMs is the source's

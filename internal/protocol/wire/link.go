@@ -37,6 +37,8 @@ type LinkCommand struct {
 	IgnoreUsers bool `json:"ignore_users,omitempty"` // promote: although users have no password here
 	SkipGap     bool `json:"skip_gap,omitempty"`     // resume: go on without what the source has deleted
 	Discard     bool `json:"discard,omitempty"`      // resume and delete: delete the copies that are not open
+
+	IgnoreDifferences bool `json:"ignore_differences,omitempty"` // promote: although records would be skipped, misread or deleted
 }
 
 // LinkSpec says what a link copies, and from where.
@@ -93,6 +95,9 @@ type LinkStatus struct {
 	// Obstacles are in the way of a promotion. Notes are sentences about what else is left to do.
 	Obstacles []Obstacle `json:"obstacles"`
 	Notes     []string   `json:"notes"`
+	// Differences concern the topics that are not open. In the outcome of a promotion or a failover, they are those with
+	// which the topics were opened.
+	Differences []Difference `json:"differences"`
 }
 
 // LinkedTopic is the state of one topic of a link.
@@ -109,11 +114,22 @@ type LinkedTopic struct {
 	AtRisk  bool     `json:"at_risk,omitempty"`
 	Aborted int64    `json:"aborted,omitempty"`          // the abort markers that a failover has added
 	LeftOut []string `json:"configs_left_out,omitempty"` // as KEY=VALUE
+	Opened  *Opening `json:"opened,omitempty"`
 }
+
+// Opening says up to where an open topic is a copy of its source.
+type Opening struct {
+	ID       string  `json:"id"`
+	SourceID string  `json:"source_id"`
+	Ends     []int64 `json:"ends"` // by partition
+}
+
+// DifferenceObstacle is the kind of obstacle that LinkCommand.IgnoreDifferences overrides.
+const DifferenceObstacle = "differences"
 
 // Obstacle is in the way of a promotion.
 type Obstacle struct {
-	// Kind is lag, transactions, producers or source, which may pass; or state or users, which need the operator.
+	// Kind is lag, transactions, producers or source, which may pass; or state, users or differences, which need the operator.
 	Kind  string `json:"kind"`
 	Topic string `json:"topic,omitempty"` // empty if it concerns all topics
 	Text  string `json:"text"`            // a phrase without the topic's name
@@ -128,4 +144,6 @@ type Verification struct {
 	Behind     int64 `json:"behind"` // offsets that are not copied yet, and so were not compared
 	// Differences has a sentence for each topic or partition that differs, or could not be compared.
 	Differences []string `json:"differences"`
+	// Others are the differences in what belongs to the topics besides their records.
+	Others []Difference `json:"other_differences"`
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/base/bytesize"
+	"github.com/gregorhq/gregor/internal/broker/inventory"
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
@@ -107,24 +108,29 @@ func comparedText(v *wire.Verification) string {
 func linkVerify(c *command.Connection) *cobra.Command {
 	return linkAction(c, &wire.LinkCommand{Action: wire.VerifyLink}, &cobra.Command{Use: "verify NAME", Short: "Compare both clusters, batch by batch",
 		Long: `Compare both clusters, batch by batch. For compacted topics, compare the offsets that both hold, and each key's
-last value. The exit status is 1 if they differ.
+last value. For topics that are not open, also compare configs, schemas, groups, ACLs and quotas. The exit status is 1
+if records differ, or if another difference would skip, misread or delete records.
 
-JSON fields: partitions, done, batches, bytes, behind, differences.`,
+JSON fields: partitions, done, batches, bytes, behind, differences, other_differences (kind, topic, group, name, there,
+here, effect, remedy).`,
 		Example: "  gregor link verify old"}, func(s *command.Session, request wire.LinkCommand) error {
 		outcome, err := controlLink(s, request)
 		if err != nil {
 			return err
 		}
 		v := outcome.Verification
-		return failIf(len(v.Differences) > 0, s.Print(v, func(w *strings.Builder) error {
+		return failIf(len(v.Differences)+len(inventory.Obstacles(v.Others)) > 0, s.Print(v, func(w *strings.Builder) error {
 			fmt.Fprintln(w, comparedText(v))
 			if v.Behind > 0 {
 				fmt.Fprintln(w, "not compared, because not copied yet or behind an open transaction:", command.Plural(v.Behind, "offset"))
 			}
-			if len(v.Differences) == 0 {
+			if len(v.Differences)+len(v.Others) == 0 {
 				w.WriteString("no differences\n")
+			} else if len(v.Differences) == 0 {
+				w.WriteString("the copied records are the same\n")
 			}
 			writeItems(w, "Differences", v.Differences)
+			command.WriteDifferences(w, onSource, v.Others)
 			return nil
 		}))
 	})
@@ -142,10 +148,14 @@ func linkPromote(c *command.Connection) *cobra.Command {
 	request := &wire.LinkCommand{Action: wire.PromoteLink}
 	cmd := linkAction(c, request, &cobra.Command{Use: "promote NAME", Short: "Open the topics to producers, without loss",
 		Long: `Open the topics to producers, once the source is quiet and the copy is complete. This cannot be undone. The
-command waits for up to --timeout. It then names what is in the way, and its exit status is 1.`,
+command waits for up to --timeout. It then names what is in the way, and its exit status is 1.
+
+It prints what differs besides the records, with both values and the command that mends it. A difference that would
+skip, misread or delete records is in the way.`,
 		Example: "  gregor link promote old --dry-run\n  gregor link promote old --timeout 5m"}, promoteLink)
 	cmd.Flags().BoolVar(&request.DryRun, "dry-run", false, "only name what is in the way")
 	cmd.Flags().BoolVar(&request.IgnoreUsers, "ignore-users", false, "go on although users have no password here")
+	cmd.Flags().BoolVar(&request.IgnoreDifferences, command.IgnoreDifferences, false, "go on although differences affect records")
 	return cmd
 }
 
@@ -166,6 +176,7 @@ func promoteLink(s *command.Session, request wire.LinkCommand) error {
 		default:
 			fmt.Fprintf(w, "link %s is %s; start the clients with this cluster's address\n", l.Name, linkStateText(l.State))
 		}
+		command.WriteDifferences(w, onSource, l.Differences)
 		writeItems(w, "Notes", l.Notes)
 		return nil
 	})
@@ -178,6 +189,7 @@ func promoteLink(s *command.Session, request wire.LinkCommand) error {
 func linkFailover(c *command.Connection) *cobra.Command {
 	return linkAction(c, &wire.LinkCommand{Action: wire.FailOverLink}, &cobra.Command{Use: "failover NAME", Short: "Open the topics at once, without the source",
 		Long: `Open the topics at once, and abort their open transactions. What was not copied is lost. This cannot be undone.
+The command prints what differed at the last contact, and never waits for it.
 If the source still works, use "gregor link promote".`,
 		Example: "  gregor link failover old"}, func(s *command.Session, request wire.LinkCommand) error {
 		outcome, err := controlLink(s, request)
@@ -187,6 +199,8 @@ If the source still works, use "gregor link promote".`,
 		return s.Print(outcome.Link, func(w *strings.Builder) error {
 			err := writeLink(w, *outcome.Link)
 			writeItems(w, "What may be lost", diagnose.FailoverLosses(*outcome.Link, request.Topics, time.Now()))
+			command.WriteDifferences(w, onSource, outcome.Link.Differences)
+			writeItems(w, "Notes", outcome.Link.Notes)
 			return err
 		})
 	})

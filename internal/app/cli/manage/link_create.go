@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/base/textfile"
+	"github.com/gregorhq/gregor/internal/broker/inventory"
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
@@ -21,7 +23,7 @@ func linkCreate(c *command.Connection) *cobra.Command {
 	request := &wire.LinkCommand{Action: wire.CreateLink}
 	var configs []string
 	cmd := linkAction(c, request, &cobra.Command{Use: "create NAME", Short: "Start copying another cluster",
-		Long: `Start copying the topics, configs, group offsets and ACLs of another cluster, which the link only reads.
+		Long: `Start copying the topics, configs, schemas, groups and ACLs of another cluster, which the link only reads.
 Filters are regular expressions that match whole names, separated by commas.`,
 		Example: `  gregor link create old --from old:9092 --topics 'orders,shop-.*'
   gregor link create old --from old:9093 --source-config old.properties`}, func(s *command.Session, request wire.LinkCommand) error {
@@ -96,6 +98,9 @@ func defineLink(s *command.Session, request wire.LinkCommand) error {
 	}
 	return s.Print(outcome.Link, func(w *strings.Builder) error {
 		_, err := fmt.Fprintf(w, "%sd link %s with %s; see \"gregor link status %[2]s\"\n", request.Action, l.Name, command.Plural(l.Topics, "topic"))
+		command.WriteDifferences(w, onSource, slices.DeleteFunc(outcome.Link.Differences, func(d wire.Difference) bool {
+			return d.Kind != inventory.Records && d.Kind != inventory.Schemas // the others may yet be copied
+		}))
 		return err
 	})
 }

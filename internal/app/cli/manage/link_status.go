@@ -14,7 +14,7 @@ import (
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
-const obstaclesTitle = "In the way of a promotion"
+const obstaclesTitle, onSource = "In the way of a promotion", "on the source"
 
 func linkStatus(c *command.Connection) *cobra.Command {
 	return c.Command(&cobra.Command{Use: "status [NAME]", Short: "Show the lag, and what is left to do",
@@ -22,7 +22,8 @@ func linkStatus(c *command.Connection) *cobra.Command {
 the source. The exit status is 1 if a topic is failed or unlinked, or if a link cannot reach a source that it still needs.
 
 JSON fields: name, from, source_cluster, state, contact_ms, error, failing_since_ms, topics (topic, state, partitions, lag,
-reason, at_risk, aborted, configs_left_out), groups, moved_groups, acls, obstacles (kind, topic, text), notes.`,
+reason, at_risk, aborted, configs_left_out, opened), groups, moved_groups, acls, obstacles (kind, topic, text), notes,
+differences (kind, topic, group, name, there, here, effect, remedy).`,
 		Example: "  gregor link status\n  gregor link status old -o json", Args: command.AtMost(1), ValidArgsFunction: completeLinks(c),
 	}, func(s *command.Session, args []string) error {
 		links, err := s.Admin.Links(s.Ctx)
@@ -37,6 +38,7 @@ reason, at_risk, aborted, configs_left_out), groups, moved_groups, acls, obstacl
 				return failIf(linkFails(l), s.Print(l, func(w *strings.Builder) error {
 					err := writeLink(w, l)
 					writeItems(w, obstaclesTitle, diagnose.ObstacleTexts(l.Obstacles))
+					command.WriteDifferences(w, onSource, l.Differences)
 					writeItems(w, "Notes", l.Notes)
 					return err
 				}))

@@ -1,0 +1,123 @@
+package link
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+)
+
+// offset is a group's position in a partition: its committed offset, or the start offset of a share group.
+type offset struct {
+	at       int64
+	metadata *string
+	code     kafka.ErrorCode // why it is unknown
+}
+
+type offsets map[kafka.TopicPartition]offset
+
+func (o offsets) partitions() []kafka.TopicPartition {
+	return slices.SortedFunc(maps.Keys(o), kafka.TopicPartition.Compare)
+}
+
+func (o offsets) add(topic string, partition int32, one offset) {
+	if one.at >= 0 || one.code != kafka.None {
+		o[kafka.TopicPartition{Topic: topic, Partition: partition}] = one
+	}
+}
+
+// groupAt is a group of any kind, on either cluster.
+type groupAt struct {
+	send        sender
+	coordinator kafka.NodeID
+	name        string
+	share       bool
+}
+
+// read returns the positions, and the coordinator's error code. With stable, a pending transaction is an error of its partitions.
+func (g groupAt) read(t *task, stable bool) (offsets, kafka.ErrorCode, error) {
+	if g.share {
+		return g.readShare(t)
+	}
+	r, err := call[*kmsg.OffsetFetchResponse](t, g.send, g.coordinator, &kmsg.OffsetFetchRequest{Version: 7, Group: g.name, RequireStable: stable})
+	if err != nil {
+		return nil, kafka.None, err
+	}
+	all := offsets{}
+	for _, topic := range r.Topics {
+		for _, p := range topic.Partitions {
+			all.add(topic.Topic, p.Partition, offset{p.Offset, p.Metadata, kafka.ErrorCode(p.ErrorCode)})
+		}
+	}
+	return all, kafka.ErrorCode(r.ErrorCode), nil
+}
+
+func (g groupAt) readShare(t *task) (offsets, kafka.ErrorCode, error) {
+	request := &kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: g.name}}}
+	r, err := call[*kmsg.DescribeShareGroupOffsetsResponse](t, g.send, g.coordinator, request)
+	if err != nil || len(r.Groups) != 1 {
+		return nil, kafka.UnknownServerError, err
+	}
+	all := offsets{}
+	for _, topic := range r.Groups[0].Topics {
+		for _, p := range topic.Partitions {
+			all.add(topic.Topic, p.Partition, offset{at: p.StartOffset, code: kafka.ErrorCode(p.ErrorCode)})
+		}
+	}
+	return all, kafka.ErrorCode(r.Groups[0].ErrorCode), nil
+}
+
+// write sets positions. A refusal is a bare kafka.ErrorCode.
+func (g groupAt) write(t *task, all offsets) error {
+	if g.share {
+		return g.writeShare(t, all)
+	}
+	request := &kmsg.OffsetCommitRequest{Version: 8, Group: g.name, Generation: -1}
+	for _, tp := range all.partitions() {
+		if n := len(request.Topics); n == 0 || request.Topics[n-1].Topic != tp.Topic {
+			request.Topics = append(request.Topics, kmsg.OffsetCommitRequestTopic{Topic: tp.Topic})
+		}
+		last := &request.Topics[len(request.Topics)-1]
+		last.Partitions = append(last.Partitions,
+			kmsg.OffsetCommitRequestTopicPartition{Partition: tp.Partition, Offset: all[tp].at, LeaderEpoch: -1, Metadata: all[tp].metadata})
+	}
+	r, err := call[*kmsg.OffsetCommitResponse](t, g.send, g.coordinator, request)
+	for i := 0; err == nil && i < len(r.Topics); i++ {
+		for _, p := range r.Topics[i].Partitions {
+			err = cmp.Or(err, codeError(p.ErrorCode))
+		}
+	}
+	return err
+}
+
+func (g groupAt) writeShare(t *task, all offsets) error {
+	request := &kmsg.AlterShareGroupOffsetsRequest{GroupID: g.name}
+	for _, tp := range all.partitions() {
+		if n := len(request.Topics); n == 0 || request.Topics[n-1].Topic != tp.Topic {
+			request.Topics = append(request.Topics, kmsg.AlterShareGroupOffsetsRequestTopic{Topic: tp.Topic})
+		}
+		last := &request.Topics[len(request.Topics)-1]
+		last.Partitions = append(last.Partitions, kmsg.AlterShareGroupOffsetsRequestTopicPartition{Partition: tp.Partition, StartOffset: all[tp].at})
+	}
+	r, err := call[*kmsg.AlterShareGroupOffsetsResponse](t, g.send, g.coordinator, request)
+	if err != nil {
+		return err
+	}
+	err = codeError(r.ErrorCode)
+	for _, topic := range r.Topics {
+		for _, p := range topic.Partitions {
+			err = cmp.Or(err, codeError(p.ErrorCode))
+		}
+	}
+	return err
+}
+
+func codeError(code int16) error {
+	if code == 0 {
+		return nil
+	}
+	return kafka.ErrorCode(code)
+}
