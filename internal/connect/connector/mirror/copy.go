@@ -161,7 +161,7 @@ func (c *copier) copyPartition(topic, id string, f kgo.FetchPartition) error {
 		c.records, c.originals = append(c.records, connect.SourceRecord{Record: copied}), append(c.originals, r)
 	}
 	last := f.Records[len(f.Records)-1]
-	*at = position{topicID: at.topicID, copyID: at.copyID, next: last.Offset + 1, epoch: last.LeaderEpoch}
+	*at = position{topicID: at.topicID, copyID: at.copyID, next: last.Offset + 1, epoch: last.LeaderEpoch, shared: at.shared}
 	c.records, c.originals = append(c.records, c.store(p, at)), append(c.originals, nil)
 	return nil
 }

@@ -123,7 +123,7 @@ func (g *groups) translateAll(ctx context.Context) ([]connect.SourceRecord, erro
 			if o.Err != nil || o.At < 0 || !g.mirrors(o.Topic) {
 				continue
 			}
-			at, ok := g.syncs.translate(admin.TopicPartition{Topic: o.Topic, Partition: o.Partition}, o.At)
+			at, ok := g.translate(admin.TopicPartition{Topic: o.Topic, Partition: o.Partition}, o.At)
 			if !ok {
 				continue
 			}

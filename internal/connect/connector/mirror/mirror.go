@@ -159,6 +159,12 @@ func check(ctx context.Context, config connect.Config) (map[string]string, error
 	if newNaming(config).identity && source.Cluster == target.Cluster && source.Cluster != "" {
 		return invalid("this is the worker's own cluster, whose topics cannot be mirrored under the same names")
 	}
+	if config[startOption] == atPromotion && config["consumer.auto.offset.reset"] == "latest" {
+		return map[string]string{startOption: "it cannot be combined with consumer.auto.offset.reset=latest"}, nil
+	}
+	if config[startOption] == atPromotion && !newNaming(config).identity {
+		return map[string]string{startOption: "the topics must keep their names: use IdentityReplicationPolicy"}, nil
+	}
 	return nil, nil
 }
 

@@ -83,6 +83,9 @@ var topicOptions = []connect.Option{
 	{Name: "sync.topic.acls.enabled", Type: connect.BoolOption, Default: "true", Importance: "LOW", Group: topicGroup, Doc: "Whether topic ACLs are copied. Write permissions are never copied."},
 	{Name: "sync.topic.acls.interval.seconds", Type: connect.LongOption, Default: "600", Importance: "LOW", Group: topicGroup, Doc: "How often the connector syncs ACLs.", Check: atLeastOne},
 	{Name: "consumer.auto.offset.reset", Default: "earliest", Allowed: []string{"earliest", "latest"}, Importance: "LOW", Group: topicGroup, Doc: "With \"latest\", records that exist before the connector starts are not copied."},
+	{Name: startOption, Default: "earliest", Allowed: []string{"earliest", atPromotion}, Group: topicGroup,
+		Doc: "With \"promotion\", the source is a Gregor cluster that a link has filled from the target, and only the records " +
+			"that were written after the link's promotion are copied."},
 	{Name: lossOption, Default: "fail", Allowed: []string{"fail", "continue"}, Importance: "LOW", Group: topicGroup,
 		Doc: "What a task does if a source topic was recreated or truncated, or if its records were deleted before they were copied. " +
 			"With \"continue\", it logs a warning and copies what the source has now."},

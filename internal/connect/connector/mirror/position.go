@@ -29,12 +29,16 @@ const epochField = host.PrivateField + "epoch"
 // copyField holds the id of the topic on the target. Positions from earlier releases do not have it.
 const copyField = host.PrivateField + "copy_id"
 
+// sharedField holds position.shared, unless that is 0.
+const sharedField = host.PrivateField + "shared"
+
 // position is how far a task has read a partition.
 type position struct {
 	topicID string // "" if it is unknown
 	copyID  string // of the topic on the target; "" if it is unknown
 	next    int64  // the offset after the last record or transaction marker
 	epoch   int32  // -1 if it is unknown
+	shared  int64  // both clusters have the same records before this offset; see promotion.go
 	// beforeMarker means that the offset next probably holds a transaction marker. The first release did not move
 	// positions past markers.
 	beforeMarker bool
@@ -57,6 +61,7 @@ func (t *task) stored(p admin.TopicPartition) *position {
 	at := &position{next: last + 1, epoch: -1}
 	at.topicID, _ = fields["topic_id"].(string)
 	at.copyID, _ = fields[copyField].(string)
+	at.shared, _ = fields[sharedField].(int64)
 	if epoch, ok := fields[epochField].(int64); ok {
 		at.epoch = int32(epoch)
 	} else {
@@ -68,6 +73,9 @@ func (t *task) stored(p admin.TopicPartition) *position {
 // store returns a record that only stores a position. As in MirrorMaker, "offset" is the last offset that was read.
 func (t *task) store(p admin.TopicPartition, at *position) connect.SourceRecord {
 	fields := map[string]any{"offset": at.next - 1, "topic_id": at.topicID, epochField: int64(at.epoch), copyField: at.copyID}
+	if at.shared > 0 {
+		fields[sharedField] = at.shared
+	}
 	return connect.SourceRecord{Source: t.place(p), Position: fields}
 }
 
@@ -87,6 +95,7 @@ type sourceLog struct {
 	copyID     string // "" if it is unknown
 	epoch      int32
 	at         *position // nil if no task has read the partition
+	unstored   bool      // at comes from a promotion
 	start, end int64
 	diverges   int64 // where the log stops being the one that the position was taken from; -1 if it does not
 	err        error // why start and end are unknown

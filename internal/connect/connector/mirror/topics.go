@@ -55,6 +55,9 @@ func (c *copier) findPartitions(ctx context.Context) ([]connect.SourceRecord, er
 	for _, l := range logs {
 		l.copyID = c.copyID(copies, l.Topic)
 	}
+	if logs, err = c.skipShared(ctx, logs, copies); err != nil {
+		return nil, err
+	}
 	return c.begin(ctx, logs)
 }
 
@@ -108,7 +111,7 @@ func (c *copier) begin(ctx context.Context, logs []*sourceLog) (positions []conn
 		if starts[l] = l.at; l.at == nil || loss != "" || from != l.at.next || l.at.topicID != l.topicID {
 			starts[l] = &position{topicID: l.topicID, next: from, epoch: -1}
 		}
-		if starts[l] != l.at || l.at.copyID != l.copyID {
+		if starts[l] != l.at || l.at.copyID != l.copyID || l.unstored {
 			starts[l].copyID = l.copyID
 			positions = append(positions, c.store(l.TopicPartition, starts[l]))
 		}
