@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
+	"math/rand/v2"
 	"path/filepath"
 	"slices"
 	"time"
@@ -14,9 +16,12 @@ import (
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/broker/backup"
 	"github.com/gregorhq/gregor/internal/broker/node"
+	"github.com/gregorhq/gregor/internal/cluster/controller"
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/cluster/raft"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/security/pki"
+	"github.com/gregorhq/gregor/internal/service/registry"
 )
 
 // Restore describes the restore of a cluster into the data directory of its first node.
@@ -37,6 +42,9 @@ type Restored struct {
 	TieredObjects int       `json:"tiered_objects"`
 	NewAuthority  bool      `json:"new_authority"`
 	AdminSettings string    `json:"admin_settings,omitempty"` // the file with the admin's new password
+	// NodeSettings are the broker configs that the old nodes had, and that each new node needs, too.
+	NodeSettings map[string]string `json:"node_settings,omitempty"`
+	Warnings     []string          `json:"warnings,omitempty"`
 }
 
 // Run restores a cut. The directory must be empty or missing.
@@ -49,6 +57,10 @@ func (r Restore) Run(s *backup.Snapshot) (Restored, error) {
 	}
 	if slices.ContainsFunc(names, func(name string) bool { return name != "lost+found/" }) {
 		return done, fmt.Errorf("%s is not empty: restore into a new directory", r.Dir)
+	}
+	done.noteSettings(s.Image)
+	if err := done.chooseSchemaIDs(s, rt.Rand()); err != nil {
+		return done, err
 	}
 	if s.Secure || r.Authority != "" { // first, so that the records are never served without logins
 		if err := r.writeSecrets(s, &done); err != nil {
@@ -63,6 +75,39 @@ func (r Restore) Run(s *backup.Snapshot) (Restored, error) {
 		return done, fmt.Errorf("%w; empty %s before you try again", err, r.Dir)
 	}
 	return done, nil
+}
+
+// noteSettings leaves out the defaults for all brokers, which are restored with the metadata.
+func (r *Restored) noteSettings(image *metadata.Image) {
+	var known bool
+	if r.NodeSettings, known = image.BackedUpSettings(); !known {
+		r.Warnings = append(r.Warnings, "An earlier version has made the backup, so it lacks the nodes' settings. "+
+			"Give the new nodes the old ones, above all those for retention.")
+	}
+	maps.DeleteFunc(r.NodeSettings, func(key, value string) bool {
+		forAll, isSet := image.Config(metadata.BrokerResource, "", key)
+		return isSet && forAll == value
+	})
+}
+
+// chooseSchemaIDs gives the restore its number, which stands for a range of schema ids that no client can have seen.
+func (r *Restored) chooseSchemaIDs(s *backup.Snapshot, random *rand.Rand) error {
+	var schemas registry.Contents
+	if err := s.ReadRecords(registry.Topic, schemas.Add); err != nil {
+		return err
+	}
+	restores, deletions, highest := s.Image.Archive().Restores, controller.SchemaDeletions(s.Image), schemas.HighestID()
+	suitable := func(n int) bool { return registry.SuitsRestore(n, restores, deletions, highest) }
+	err := s.TakeRestoreNumber(suitable)
+	if err == nil {
+		return nil
+	}
+	const spread = 500
+	for s.RestoreNumber = spread + random.IntN(spread); !suitable(s.RestoreNumber); {
+		s.RestoreNumber++
+	}
+	r.Warnings = append(r.Warnings, fmt.Sprintf("New schema ids start at a random million, because the bucket cannot note the restore: %v", err))
+	return nil
 }
 
 func (r Restore) writeSecrets(s *backup.Snapshot, done *Restored) (err error) {

@@ -66,6 +66,7 @@ type Service struct {
 	steps   *steps
 	adopter *adopter
 	lists   *listAdopter
+	resumer worker
 }
 
 // env is what the parts of a service share.
@@ -89,6 +90,7 @@ type worker struct {
 func New(o Options) *Service {
 	s := new(Service)
 	s.env = &env{Options: o, stats: &s.Stats, health: health{rt: o.Runtime, logger: o.Logger}}
+	s.resumer = s.env.worker("resume")
 	if o.Bucket == nil {
 		return s
 	}
@@ -136,6 +138,7 @@ var errNoBucket = kafka.Errorf(kafka.InvalidConfig, "it has no bucket: start eve
 // Register adds the calls that the service answers.
 func (s *Service) Register(calls route.Calls) {
 	route.Handle(calls, wire.RelayCommand, s.execute)
+	route.Handle(calls, wire.ReportSettings, s.reportSettings)
 	route.Handle(calls, wire.FindTail, s.env.replicas.FindTail)
 	route.Handle(calls, wire.CheckBucket, withBucket(s, s.leader.check))
 	route.Handle(calls, wire.PauseWatermarks, withBucket(s, s.leader.pause))

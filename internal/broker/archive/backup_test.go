@@ -164,7 +164,10 @@ func TestEveryCutHasWholeTransactions(t *testing.T) {
 		r.deleteTopic()
 		r.create("restore.in.progress=true")
 		snapshot, _ := s.Open(cut)
-		_, err := snapshot.ReadTopic("t", r.importBatches)
+		state, err := snapshot.ReadTopicState("t")
+		if err == nil {
+			err = snapshot.ReadTopic(state, r.importBatches)
+		}
 		equal(t, "ReadTopic", err, nil)
 		for partition := range int32(3) {
 			equal(t, "records of the topic alone", r.consume(partition, 9000), first)

@@ -37,6 +37,10 @@ func (s *Service) Command(c wire.BackupCommand, done func(wire.Outcome)) {
 
 func (s *Service) execute(c wire.BackupCommand, answer func(wire.Outcome, error)) {
 	e := s.env
+	if c.Action == wire.ResumeCluster && e.Active() {
+		s.resumer.do(func() { s.resume(c, answer) })
+		return
+	}
 	next, err := applyCommand(e.Image(), c, e.now())
 	if next.Running && err == nil && c.Action == wire.StartBackup {
 		if err = e.health.writable(next.Claim); err != nil && err != errUnchecked {
@@ -80,14 +84,6 @@ func applyCommand(image *metadata.Image, c wire.BackupCommand, now int64) (metad
 			return refuse("the backup is not running: start it with \"gregor backup start\"")
 		}
 		return a, nil
-	case wire.ResumeCluster:
-		held := a.Held
-		if held {
-			a.ResumedAt = now
-		}
-		if a.Held = false; !held || lacking != kafka.NoNode || a.Claim == "" {
-			return a, nil
-		}
 	case wire.StartBackup:
 		if lacking != kafka.NoNode {
 			return refuse("node %d: %v", lacking, errNoBucket)

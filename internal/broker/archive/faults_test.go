@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/base/bucket"
+	"github.com/gregorhq/gregor/internal/broker/backup"
 	"github.com/gregorhq/gregor/internal/broker/node/nodetest"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
@@ -142,7 +143,7 @@ func TestBackupOutlivesALostPack(t *testing.T) {
 	equal(t, "Delete", c.store.Delete(pack), nil)
 	s, cuts := c.source()
 	snapshot, _ := s.Open(cuts[len(cuts)-1])
-	_, lost := snapshot.ReadTopic("t", nil)
+	lost := snapshot.ReadTopic(&backup.TopicState{Name: "t"}, nil)
 	equal(t, "the pack is named", strings.Contains(fmt.Sprint(lost), pack), true)
 	s.Lost = func(err error) { lost = err }
 	equal(t, "the rest", c.restore(s, snapshot.Cut).consume(0, 9000), c.values[0][3:])

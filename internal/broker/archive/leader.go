@@ -9,6 +9,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/bucket"
 	"github.com/gregorhq/gregor/internal/broker/backup"
+	"github.com/gregorhq/gregor/internal/broker/inventory"
 	"github.com/gregorhq/gregor/internal/broker/replica"
 	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
@@ -51,6 +52,8 @@ type pauseRequest struct {
 type report struct {
 	Early bool // the node has released itself
 	Marks []mark
+	// Settings is the result of inventory.Chosen. Earlier versions leave it out.
+	Settings map[string]string
 }
 
 // mark is a replica.Watermark.
@@ -108,7 +111,7 @@ func (l *leader) release(step backup.Number, answer func(report, error)) {
 			}
 			r.Marks = append(r.Marks, mark{id, m.Epoch, m.Start, m.End, m.Written, m.Log.Size()})
 		}
-		l.stamps = stamps
+		l.stamps, r.Settings = stamps, inventory.Chosen(l.Configs())
 		answer(r, nil)
 	})
 }

@@ -139,10 +139,11 @@ func (t *step) check() {
 // compare keeps the watermarks that come from the current leaders.
 func (t *step) compare(reports map[kafka.NodeID]report) {
 	t.confirm(func(image *metadata.Image) {
-		if t.Step.Image = image; image == nil {
+		if image == nil {
 			t.end(kafka.NotController)
 			return
 		}
+		t.Step.Image = withSettings(image, t.nodes, reports)
 		limit := t.pause
 		t.pause = max(limit-limit/8, minPause)
 		for _, id := range t.nodes {

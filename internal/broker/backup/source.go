@@ -71,6 +71,8 @@ type Snapshot struct {
 	State
 	Image   *metadata.Image
 	Secrets []byte // nil unless the backup is encrypted
+	// RestoreNumber is what a restored cluster gets as metadata.Archive.Restores. With 0, it gets the next number.
+	RestoreNumber int
 
 	source      Source
 	erasers     map[metadata.PartitionID]*record.Eraser // nil until Erasures is called

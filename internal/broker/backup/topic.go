@@ -6,8 +6,6 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/gregorhq/gregor/internal/broker/tier"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
@@ -34,16 +32,9 @@ const (
 	importBytes      = 4 << 20
 )
 
-// RestoredTopic is what is left to do after ReadTopic.
-type RestoredTopic struct {
-	Starts  map[int32]int64                             // by partition
-	Offsets map[string]map[int32]kmsg.OffsetCommitValue // by group and partition
-}
-
 // topicReader turns the batches of a topic into imports.
 type topicReader struct {
 	*Snapshot
-	RestoredTopic
 	send     func(wire.Import) error
 	imports  []partitionImport
 	buffered int
@@ -57,31 +48,33 @@ type partitionImport struct {
 
 // ReadTopic sends the imports that restore a topic from both tiers, in order for each partition. It ends open transactions
 // as the cut's transaction log says.
-func (s *Snapshot) ReadTopic(name string, send func(wire.Import) error) (RestoredTopic, error) {
-	own, c := s.partitionsOf(name), newCoordinators(name)
-	all := slices.Concat(own, s.partitionsOf(kafka.TransactionStateTopic), s.partitionsOf(kafka.GroupMetadataTopic))
-	r := topicReader{Snapshot: s, RestoredTopic: RestoredTopic{map[int32]int64{}, c.offsets}, send: send, imports: make([]partitionImport, len(own))}
-	s.expect(all)
+func (s *Snapshot) ReadTopic(t *TopicState, send func(wire.Import) error) error {
+	own := s.partitionsOf(t.Name)
+	r := topicReader{Snapshot: s, send: send, imports: make([]partitionImport, len(own))}
+	s.expect(own)
 	for i, p := range own {
 		if err := r.readTier(&r.imports[i], p); err != nil {
-			return r.RestoredTopic, err
+			return err
 		}
 	}
-	err := s.ReadLogs(all, func(i int, batches []record.Batch) (err error) {
+	err := s.ReadLogs(own, func(i int, batches []record.Batch) (err error) {
 		for j := 0; j < len(batches) && err == nil; j++ {
-			if i < len(own) {
-				err = r.add(&r.imports[i], batches[j])
-			} else {
-				err = c.replay(s.Image.TopicByID(all[i].ID.Topic).Name, all[i].ID.Partition, batches[j])
-			}
+			err = r.add(&r.imports[i], batches[j])
 		}
 		return err
 	})
-	committed := c.finish()
 	for i := 0; i < len(own) && err == nil; i++ {
-		err = r.finish(&r.imports[i], own[i].End, committed)
+		err = r.finish(&r.imports[i], own[i].End, t.committed)
 	}
-	return r.RestoredTopic, err
+	return err
+}
+
+// start returns the first offset of a partition in either tier.
+func (s *Snapshot) start(p Partition) int64 {
+	if list := s.Image.Tier(p.ID); list.Objects > 0 {
+		return min(p.Start, list.Start)
+	}
+	return p.Start
 }
 
 func (s *Snapshot) partitionsOf(name string) []Partition {
@@ -91,12 +84,8 @@ func (s *Snapshot) partitionsOf(name string) []Partition {
 
 // readTier begins a partition with the records that only its tiered objects have.
 func (r *topicReader) readTier(to *partitionImport, p Partition) (err error) {
-	start := p.Start
-	if list := r.Image.Tier(p.ID); list.Objects > 0 {
-		start = min(start, list.Start)
-	}
+	start := r.start(p)
 	*to = partitionImport{wire.Import{Partition: p.ID.Partition}, 0, map[int64]kafka.Producer{}}
-	r.Starts[p.ID.Partition] = start
 	r.Image.Objects(p.ID, start, func(o metadata.Object) bool {
 		if end := min(o.End, p.Start); o.Base < end {
 			err = tier.ReadAll(r.source.Home, p.ID, o, r.source.try, func(batches []byte) error {

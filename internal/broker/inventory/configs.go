@@ -133,14 +133,16 @@ func (c *comparison) topicConfigs() {
 
 func (c *comparison) settings() {
 	for _, key := range changed(c.there.Settings, c.here.Settings, config.BrokerKey) {
-		setting := key.Name + "=" + c.there.Settings[key.Name]
-		remedy := command("config", "set", "--broker-defaults", setting)
-		if key.Scope == config.AtStart {
-			remedy = "restart each node with --set " + shellWord(setting)
-		}
 		c.add(wire.Difference{Name: key.Name, There: c.there.Settings[key.Name], Here: c.here.Settings[key.Name], Effect: wire.Differs,
-			Remedy: remedy})
+			Remedy: settingRemedy(key, c.there.Settings[key.Name])})
 	}
+}
+
+func settingRemedy(key *config.Key, value string) string {
+	if key.Scope == config.AtStart {
+		return "restart each node with --set " + shellWord(key.Name+"="+value)
+	}
+	return command("config", "set", "--broker-defaults", key.Name+"="+value)
 }
 
 func (c *comparison) groupConfigs() {

@@ -161,7 +161,7 @@ func TestRetentionPassesAnEmptyCopy(t *testing.T) {
 func TestRestoredLinkIsPaused(t *testing.T) {
 	p := newPair(t, 1)
 	p.do(wire.CreateLink)
-	image := controller.RestoredImage(p.new.image(), "restored", 0, p.new.World.Now(), nil)
+	image := controller.RestoredImage(p.new.image(), "restored", 0, p.new.World.Now(), nil, 0)
 	topic, _ := image.LinkedTopic("t")
 	equal(t, "states", []wire.LinkState{image.Links()[0].State, topic.State}, []wire.LinkState{wire.Paused, wire.Paused})
 }

@@ -38,7 +38,7 @@ func Restore(o Options, s *backup.Snapshot, target bucket.Store) error {
 	if err != nil {
 		return err
 	}
-	image := controller.RestoredImage(s.Image, o.ClusterID, configs.node, s.Cut.Time(), erasures)
+	image := controller.RestoredImage(s.Image, o.ClusterID, configs.node, s.Cut.Time(), erasures, s.RestoreNumber)
 	if err := vfs.MkdirAllSync(o.FS, o.Dir); err != nil {
 		return err
 	}

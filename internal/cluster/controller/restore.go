@@ -28,7 +28,8 @@ func restoredReplicas(image *metadata.Image, t *metadata.Topic) int {
 
 // RestoredImage returns the first metadata of a cluster of one node that has all logs of a backup from the given time. As
 // in a recovery, leader epochs and producer ids skip what clients may have seen since.
-func RestoredImage(old *metadata.Image, cluster string, node kafka.NodeID, at time.Time, erasures []metadata.Erasure) *metadata.Image {
+func RestoredImage(old *metadata.Image, cluster string, node kafka.NodeID, at time.Time, erasures []metadata.Erasure, number int,
+) *metadata.Image {
 	delta, own := metadata.Empty().Delta(), []kafka.NodeID{node}
 	old.Records(func(record metadata.Record) {
 		switch r := record.(type) {
@@ -72,9 +73,12 @@ func RestoredImage(old *metadata.Image, cluster string, node kafka.NodeID, at ti
 	if n := SchemaDeletions(old); n > 0 {
 		delta.Replay(0, schemaDeletionsRecord(n))
 	}
+	if settings, known := old.BackedUpSettings(); known {
+		delta.Replay(0, metadata.BackedUpSettingsRecord(settings))
+	}
 	a := old.Archive()
 	a.RestoredAt, a.Held, a.FirstProducerID = at.UnixMilli(), true, old.NextProducerID()+lostProducerIDs
-	if a.Restores++; old.ObjectCount() == 0 {
+	if a.Restores = max(a.Restores+1, number); old.ObjectCount() == 0 {
 		a.Claim = ""
 	}
 	delta.Replay(0, a.Record())

@@ -23,7 +23,7 @@ type Archive struct {
 	RestoredAt int64 `json:"restored_ms,omitempty"`
 	Held       bool  `json:"held,omitempty"`
 	ResumedAt  int64 `json:"resumed_ms,omitempty"`
-	// Restores counts the restores that have led to this cluster.
+	// Restores is the number of the restore that has made this cluster. It is higher than those of the restores before it.
 	Restores int `json:"restores,omitempty"`
 	// FirstProducerID is the lowest producer id that was not given out before the restore.
 	FirstProducerID int64 `json:"first_producer_id,omitempty"`

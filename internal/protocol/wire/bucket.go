@@ -19,7 +19,7 @@ const (
 	StopBackup  BackupAction = "stop"
 	// BackUpNow is done once everything can be restored that was acknowledged before the first command with its ticket.
 	BackUpNow BackupAction = "now"
-	// ResumeCluster ends the hold on a restored cluster. It also starts the backup, if all nodes have a bucket.
+	// ResumeCluster ends the hold on a restored cluster. It also starts the backup, or else it fails.
 	ResumeCluster BackupAction = "resume"
 	// AdoptBucket makes a cluster that is behind its bucket the bucket's owner. Outcome.Messages say what that changes.
 	AdoptBucket BackupAction = "adopt"
@@ -34,6 +34,10 @@ type BackupCommand struct {
 	// With DryRun, AdoptBucket changes nothing. With Discard, it gives up the objects that conflict with the logs.
 	DryRun  bool `json:"dry_run,omitempty"`
 	Discard bool `json:"discard,omitempty"`
+	// With NoBackup, ResumeCluster does not start the backup. With IgnoreDifferences, it accepts nodes that keep fewer records
+	// than those that were backed up.
+	NoBackup          bool `json:"no_backup,omitempty"`
+	IgnoreDifferences bool `json:"ignore_differences,omitempty"`
 }
 
 // Outcome is the result of a command or an Import. It is a success if Error is empty and Again is not set.
@@ -46,6 +50,8 @@ type Outcome struct {
 	Link         *LinkStatus   `json:"link,omitempty"`
 	Verification *Verification `json:"verification,omitempty"`
 	Messages     []string      `json:"messages,omitempty"`
+	// Differences are those between a restored cluster and its backup, after ResumeCluster.
+	Differences []Difference `json:"differences,omitempty"`
 }
 
 // Import adds batches from a backup, at their offsets, to a topic with restore.in.progress=true. It is safe to repeat.

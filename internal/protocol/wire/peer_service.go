@@ -25,6 +25,8 @@ const (
 	ReleaseWatermarks ServiceCall = "release"
 	CopyBatches       ServiceCall = "copy"
 
+	ReportSettings ServiceCall = "report settings" // from the active controller's node to all nodes, before a resume
+
 	ChangeBucketEpoch ServiceCall = "change bucket epoch" // to the active controller
 	AdoptObjects      ServiceCall = "adopt objects"       // from its node to a leader
 	AdoptList         ServiceCall = "adopt list"          // from that leader to the active controller

@@ -12,14 +12,29 @@ import (
 // ControlBackup carries out a command, and returns the state after it. It calls progress while it waits, and gives up if
 // the cluster has reported an error for the duration of patience.
 func (c *Client) ControlBackup(ctx context.Context, command wire.BackupCommand, patience time.Duration, progress func(wire.BackupStatus)) (wire.BackupStatus, error) {
-	command.Ticket = rand.Uint64()
-	status := func(o wire.Outcome) wire.BackupStatus { return *cmp.Or(o.Backup, new(wire.BackupStatus)) }
-	outcome, err := c.control(ctx, order{tag: wire.BackupTag, command: command, patience: patience, watch: func(o wire.Outcome) string {
-		progress(status(o))
-		return status(o).Error
-	}})
-	return status(outcome), err
+	outcome, err := c.controlBackup(ctx, command, patience, progress)
+	return backupStatus(outcome), err
 }
+
+// ResumeCluster carries out a wire.ResumeCluster command. It also returns the differences when they make it fail.
+func (c *Client) ResumeCluster(ctx context.Context, command wire.BackupCommand, patience time.Duration) (
+	wire.BackupStatus, []wire.Difference, error,
+) {
+	outcome, err := c.controlBackup(ctx, command, patience, func(wire.BackupStatus) {})
+	return backupStatus(outcome), outcome.Differences, err
+}
+
+func (c *Client) controlBackup(ctx context.Context, command wire.BackupCommand, patience time.Duration, progress func(wire.BackupStatus)) (
+	wire.Outcome, error,
+) {
+	command.Ticket = rand.Uint64()
+	return c.control(ctx, order{tag: wire.BackupTag, command: command, patience: patience, watch: func(o wire.Outcome) string {
+		progress(backupStatus(o))
+		return backupStatus(o).Error
+	}})
+}
+
+func backupStatus(o wire.Outcome) wire.BackupStatus { return *cmp.Or(o.Backup, new(wire.BackupStatus)) }
 
 // Backup returns the state of the cluster's backup.
 func (c *Client) Backup(ctx context.Context) (status wire.BackupStatus, err error) {

@@ -44,6 +44,8 @@ const (
 	idsPerDeletion = 10_000_000
 	// deletionRanges keeps IDs within 31 bits.
 	deletionRanges = 200
+	// idMargin is how many IDs a cluster may have given out after the moment to which it is restored.
+	idMargin = 100_000
 )
 
 // skippedIDs returns the ID above which new ones start. Clients may have cached IDs that a restore or the deletion of the
@@ -55,5 +57,14 @@ func (r *Registry) skippedIDs() (skipped int) {
 	if r.Deletions != nil {
 		skipped += r.Deletions() % deletionRanges * idsPerDeletion
 	}
-	return skipped
+	return skipped % (deletionRanges * idsPerDeletion)
+}
+
+// SuitsRestore reports whether a restored cluster may count as restore number n, which decides where its IDs start. The
+// other arguments describe the cluster that was backed up. They rule out the IDs that it may have given out later, also after
+// a deletion.
+func SuitsRestore(n, restores, deletions, highestID int) bool {
+	first := n*idsPerRestore + deletions%deletionRanges*idsPerDeletion
+	followsDeletion := (n-restores)%(idsPerDeletion/idsPerRestore) == 0
+	return n > restores && first >= highestID+idMargin && !followsDeletion
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/base/bytesize"
+	"github.com/gregorhq/gregor/internal/base/timetext"
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
@@ -29,7 +30,7 @@ func Backup() *cobra.Command {
 		Example: "  gregor backup start\n  gregor backup status"}, start, backupStatus(c), backupAdopt(c),
 		plain(wire.BackUpNow, "Wait until everything acknowledged so far can be restored"),
 		plain(wire.StopBackup, "Stop the backup; what it holds expires with its retention"),
-		plain(wire.ResumeCluster, "Start retention, connectors and the backup after a restore"))
+		backupResume(c))
 	c.Flags(cmd, cmd.PersistentFlags())
 	return cmd
 }
@@ -63,23 +64,27 @@ func backupAction(c *command.Connection, name, short string, request func() wire
 
 func printBackup(s *command.Session, b wire.BackupStatus) error {
 	return s.Print(b, func(w *strings.Builder) error {
-		line := func(name, text string) { fmt.Fprintf(w, "%-12s%s\n", name, text) }
-		at := func(ms int64) string { return time.UnixMilli(ms).Format("2006-01-02T15:04:05.000Z07:00") }
-		line("running", command.Cell(b.Running))
-		if b.Newest == 0 {
-			line("restorable", "nothing")
-		} else {
-			line("restorable", at(b.Oldest)+" to "+at(b.Newest))
-		}
-		if b.RetentionMs > 0 {
-			line("retention", diagnose.Duration(time.Duration(b.RetentionMs)*time.Millisecond))
-		}
-		if b.PendingBytes > 0 {
-			line("to copy", "about "+bytesize.Format(b.PendingBytes))
-		}
-		if b.Error != "" {
-			line("error", command.Cell(b.Error))
-		}
+		writeBackup(w, b)
 		return nil
 	})
+}
+
+func writeBackup(w *strings.Builder, b wire.BackupStatus) {
+	line := func(name, text string) { fmt.Fprintf(w, "%-12s%s\n", name, text) }
+	at := func(ms int64) string { return timetext.Format(time.UnixMilli(ms)) }
+	line("running", command.Cell(b.Running))
+	if b.Newest == 0 {
+		line("restorable", "nothing")
+	} else {
+		line("restorable", at(b.Oldest)+" to "+at(b.Newest))
+	}
+	if b.RetentionMs > 0 {
+		line("retention", diagnose.Duration(time.Duration(b.RetentionMs)*time.Millisecond))
+	}
+	if b.PendingBytes > 0 {
+		line("to copy", "about "+bytesize.Format(b.PendingBytes))
+	}
+	if b.Error != "" {
+		line("error", command.Cell(b.Error))
+	}
 }

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"maps"
+	"slices"
 	"sort"
 	"strings"
 	"time"
@@ -17,6 +19,7 @@ import (
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/app/host"
 	"github.com/gregorhq/gregor/internal/base/bucket"
+	"github.com/gregorhq/gregor/internal/base/timetext"
 	"github.com/gregorhq/gregor/internal/broker/backup"
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
@@ -27,9 +30,12 @@ type restore struct {
 	command.Connection
 	host.Restore
 	from, cluster, keyFile, time, bucket string
-	acceptLoss                           bool
+	acceptLoss, ignoreDifferences        bool
 	topic, as                            string
 	set                                  []string
+
+	source backup.Source // set by open
+	cuts   []backup.Cut  // likewise
 }
 
 // Restore returns the command "gregor restore".
@@ -41,8 +47,11 @@ func Restore() *cobra.Command {
 		Long: `With --data-dir, the command makes the first node of a new cluster. With --topic, it adds a topic to a running
 cluster. Offsets stay the same, and every transaction is whole or absent. The backup is not changed.
 
-JSON fields: cluster, time, topics, tiered_objects, new_authority, admin_settings; or topic, time, groups,
-skipped_groups.`,
+Before it adds a topic, the command compares its configs, schemas, groups, ACLs and quotas with those in the backup.
+It stops at a difference that would skip, misread or delete records.
+
+JSON fields: cluster, time, topics, tiered_objects, new_authority, admin_settings, node_settings, warnings; or topic,
+time, groups, skipped_groups, differences, earlier_topic_time.`,
 		Example: `  gregor restore --from s3://backups/kafka --data-dir ./data
   gregor restore --from s3://backups/kafka --topic orders --as orders-before`,
 		Args: command.NoArguments,
@@ -54,6 +63,8 @@ skipped_groups.`,
 			return err
 		case r.from == "" || (r.Dir == "") == (r.topic == ""):
 			return command.WrongUsage("give the bucket with --from, and either a new --data-dir or a --topic")
+		case r.time == "" && cmd.Flags().Changed("time"):
+			return command.WrongUsage("--time is empty: give a time, or leave the flag out for the newest moment")
 		case r.topic == "" && (r.as != "" || r.set != nil):
 			return command.WrongUsage("--as and --set need --topic")
 		case r.topic == "":
@@ -68,7 +79,7 @@ skipped_groups.`,
 	f := cmd.Flags()
 	f.StringVar(&r.from, "from", "", "the `URL` that the cluster had as its --bucket")
 	f.StringVar(&r.Dir, "data-dir", "", "the new data `DIR`")
-	f.StringVar(&r.time, "time", "", "restore the last moment before `TIME`, in RFC 3339")
+	f.StringVar(&r.time, "time", "", "restore the last moment up to `TIME`, such as 2026-01-31T09:30Z or -1h")
 	f.StringVar(&r.cluster, "cluster", "", "the cluster's `ID`, if several have used the bucket")
 	f.StringVar(&r.keyFile, "bucket-key", "", "the `FILE` with the key of an encrypted bucket")
 	f.StringVar(&r.bucket, "bucket", "", "the new cluster's bucket `URL` (default: --from)")
@@ -78,6 +89,7 @@ skipped_groups.`,
 	f.StringVar(&r.as, "as", "", "give the topic another `NAME`")
 	f.StringArrayVar(&r.set, "set", nil, "change a config of the topic, as `KEY=VALUE`")
 	f.BoolVar(&r.acceptLoss, "accept-loss", false, "leave out missing and damaged objects")
+	f.BoolVar(&r.ignoreDifferences, command.IgnoreDifferences, false, "restore a topic although records would be skipped, misread or deleted")
 	r.Flags(cmd, f)
 	return cmd
 }
@@ -100,7 +112,13 @@ func (r *restore) run(cmd *cobra.Command) error {
 		if r.keyFile != "" {
 			start = append(start, "--bucket-key", r.keyFile)
 		}
-		fmt.Fprintf(w, "restored %s as of %s into the new cluster %s\n", command.Plural(done.Topics, "topic"), done.Time.Format(time.RFC3339), done.Cluster)
+		for _, key := range slices.Sorted(maps.Keys(done.NodeSettings)) {
+			start = append(start, "--set", key+"="+done.NodeSettings[key])
+		}
+		fmt.Fprintf(w, "restored %s as of %s into the new cluster %s\n", command.Plural(done.Topics, "topic"), timetext.Format(done.Time), done.Cluster)
+		for _, warning := range done.Warnings {
+			fmt.Fprintln(w, command.Cell(warning))
+		}
 		if done.NewAuthority {
 			fmt.Fprintln(w, "The cluster has a new certificate authority, which its clients must trust.")
 		}
@@ -112,15 +130,18 @@ func (r *restore) run(cmd *cobra.Command) error {
 	})
 }
 
+// clockSkew is how far --time may lie in the future.
+const clockSkew = 5 * time.Minute
+
 // open opens the cut that the flags choose.
 func (r *restore) open(bar *command.Bar, messages io.Writer) (_ *backup.Snapshot, err error) {
 	source := backup.Source{Parallel: inParallel, Progress: bar.Show}
 	if lost := log.New(messages, "left out: ", 0); r.acceptLoss {
 		source.Lost = func(err error) { lost.Print(err) }
 	}
-	until, err := time.Parse(time.RFC3339, r.time)
+	until, err := timetext.ParseMoment(r.time, time.Now())
 	if err != nil && r.time != "" {
-		return nil, command.WrongUsage("invalid --time %q: use a time such as 2030-01-31T09:30:00Z", r.time)
+		return nil, command.WrongUsage("--time: %v", err)
 	}
 	if source.Store, err = buckets.Open(r.from); err == nil {
 		source.Key, err = buckets.ReadKey(r.keyFile)
@@ -134,9 +155,14 @@ func (r *restore) open(bar *command.Bar, messages io.Writer) (_ *backup.Snapshot
 	}
 	n := sort.Search(len(cuts), func(i int) bool { return r.time != "" && cuts[i].Time().After(until) })
 	if n == 0 {
-		return nil, fmt.Errorf("the backup goes back only to %s", cuts[0].Time().Format(time.RFC3339Nano))
+		return nil, fmt.Errorf("the backup goes back only to %s", timetext.Format(cuts[0].Time()))
+	}
+	if newest := cuts[len(cuts)-1].Time(); time.Until(until) > clockSkew && until.After(newest) { // as with a wrong time zone
+		return nil, command.WrongUsage("--time %s is in the future: give an earlier one, or leave the flag out for the newest moment, %s",
+			timetext.Format(until), timetext.Format(newest))
 	}
 	source.Retry = patiently // only now, so that a wrong address or password fails at once
+	r.source, r.cuts = source, cuts
 	if r.topic != "" {
 		return source.OpenLastWith(cuts[:n], r.topic)
 	}
@@ -153,7 +179,7 @@ func (r *restore) findCuts(source *backup.Source) (cuts []backup.Cut, err error)
 		var own []backup.Cut
 		if own, err = (backup.Source{Home: bucket.Home{Store: source.Store, Cluster: ids[i]}}).Cuts(); len(own) > 0 {
 			source.Cluster, cuts = ids[i], own
-			found = append(found, fmt.Sprintf("%s (last changed %s)", ids[i], own[len(own)-1].Time().Format(time.RFC3339)))
+			found = append(found, fmt.Sprintf("%s (last changed %s)", ids[i], timetext.Format(own[len(own)-1].Time())))
 		}
 	}
 	switch {

@@ -12,7 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
+	"github.com/gregorhq/gregor/internal/base/timetext"
 	"github.com/gregorhq/gregor/internal/broker/backup"
+	"github.com/gregorhq/gregor/internal/broker/inventory"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
@@ -25,6 +27,9 @@ type restoredTopic struct {
 	Time          time.Time         `json:"time"`
 	Groups        []string          `json:"groups"`
 	SkippedGroups map[string]string `json:"skipped_groups"` // with the reason
+	Differences   []wire.Difference `json:"differences"`
+	// EarlierTopicTime is the last moment of an earlier topic with the same name, if the backup has one.
+	EarlierTopicTime time.Time `json:"earlier_topic_time,omitzero"`
 }
 
 func (r *restore) runTopic(s *command.Session, _ []string) error {
@@ -33,33 +38,92 @@ func (r *restore) runTopic(s *command.Session, _ []string) error {
 	if err != nil {
 		return err
 	}
-	done := restoredTopic{cmp.Or(r.as, r.topic), snapshot.Cut.Time(), []string{}, map[string]string{}}
-	created, err := r.createTopic(s, snapshot.Image, done.Topic)
+	done := restoredTopic{Topic: cmp.Or(r.as, r.topic), Time: snapshot.Cut.Time(), Groups: []string{}, SkippedGroups: map[string]string{}}
+	done.EarlierTopicTime = r.noticeNamesake(s, snapshot)
+	planned, err := r.planTopic(s, snapshot.Image, done.Topic)
+	if err != nil {
+		return err
+	}
+	planned.DryRun = true
+	tried, err := s.Admin.CreateTopic(s.Ctx, planned)
 	if errors.Is(err, kerr.TopicAlreadyExists) {
 		return fmt.Errorf("%w: choose another name with --as, and with --time a moment before the accident", err)
 	} else if err != nil {
 		return err
 	}
-	rest, err := snapshot.ReadTopic(r.topic, func(batches wire.Import) error {
+	state, err := snapshot.ReadTopicState(r.topic)
+	if err != nil {
+		bar.End()
+		return explainLoss(err)
+	}
+	comparison := topicComparison{Session: s, snapshot: snapshot, state: state, planned: planned}
+	done.Differences = comparison.differences(tried.Configs)
+	if len(inventory.Obstacles(done.Differences)) > 0 && !r.ignoreDifferences {
+		bar.End()
+		return done.refuse(s)
+	}
+
+	planned.DryRun = false
+	created, err := s.Admin.CreateTopic(s.Ctx, planned)
+	if err != nil {
+		return err
+	}
+	err = snapshot.ReadTopic(state, func(batches wire.Import) error {
 		batches.Topic, batches.TopicID = done.Topic, created.ID
 		return s.Admin.Import(s.Ctx, batches)
 	})
 	if bar.End(); err == nil {
-		err = done.finish(s, rest, done.Topic == r.topic)
+		err = done.finish(s, state)
 	}
 	if err != nil {
 		return explainLoss(fmt.Errorf("%w; delete the incomplete topic %s before you try again", err, done.Topic))
 	}
 	return s.Print(done, func(w *strings.Builder) error {
-		fmt.Fprintf(w, "restored topic %s as of %s, with the offsets of %s\n", done.Topic, done.Time.Format(time.RFC3339), command.Plural(len(done.Groups), "group"))
+		fmt.Fprintf(w, "restored topic %s as of %s, with the offsets of %s\n", done.Topic, timetext.Format(done.Time),
+			command.Plural(len(done.Groups), "group"))
 		for _, group := range slices.Sorted(maps.Keys(done.SkippedGroups)) {
 			fmt.Fprintf(w, "The offsets of group %s are not restored: %s\n", command.Cell(group), command.Cell(done.SkippedGroups[group]))
 		}
+		command.WriteDifferences(w, inTheBackup, done.Differences)
 		return nil
 	})
 }
 
-func (r *restore) createTopic(s *command.Session, image *metadata.Image, name string) (admin.CreatedTopic, error) {
+// noticeNamesake tells the user if the topic was created again, because the earlier one may be the one that is wanted.
+func (r *restore) noticeNamesake(s *command.Session, snapshot *backup.Snapshot) time.Time {
+	cuts := r.cuts[:slices.Index(r.cuts, snapshot.Cut)+1]
+	last, found, err := r.source.EarlierNamesake(cuts, r.topic, snapshot.Image.Topic(r.topic).ID)
+	if err != nil {
+		fmt.Fprintf(s.Cmd.ErrOrStderr(), "Not checked: whether the backup also has an earlier topic %s: %v\n", r.topic, err)
+	}
+	if !found {
+		return time.Time{}
+	}
+	fmt.Fprintf(s.Cmd.ErrOrStderr(), "The backup also has an earlier topic %s, which was deleted. To restore that one, add --time %s\n",
+		r.topic, timetext.Format(last.Time()))
+	return last.Time()
+}
+
+// refuse prints the differences, with remedies that work before the topic exists.
+func (t *restoredTopic) refuse(s *command.Session) error {
+	for i, d := range t.Differences {
+		switch {
+		case d.Kind == inventory.TopicConfig && d.Remedy != "":
+			t.Differences[i].Remedy = "add --set " + d.Name + "=" + d.There
+		case d.Kind == inventory.TopicConfig && d.Obstacle():
+			t.Differences[i].Remedy = "add --set retention.ms=-1"
+		case d.Kind == inventory.Position && d.Obstacle():
+			t.Differences[i].Remedy = "stop the group's members; you also need the permission to read the group"
+		}
+	}
+	err := s.Print(t, func(w *strings.Builder) error {
+		command.WriteDifferences(w, inTheBackup, t.Differences)
+		return nil
+	})
+	return cmp.Or(err, fmt.Errorf("not restored: mend the differences that affect records, or add --%s", command.IgnoreDifferences))
+}
+
+func (r *restore) planTopic(s *command.Session, image *metadata.Image, name string) (admin.NewTopic, error) {
 	old, configs := image.Topic(r.topic).Partitions, map[string]*string{}
 	image.Configs(metadata.TopicResource, r.topic).All(func(key, value string) bool {
 		configs[key] = &value
@@ -68,26 +132,26 @@ func (r *restore) createTopic(s *command.Session, image *metadata.Image, name st
 	for _, pair := range r.set {
 		key, value, ok := strings.Cut(pair, "=")
 		if configs[key] = &value; !ok {
-			return admin.CreatedTopic{}, command.WrongUsage("invalid --set %q: use KEY=VALUE", pair)
+			return admin.NewTopic{}, command.WrongUsage("invalid --set %q: use KEY=VALUE", pair)
 		}
 	}
 	configs[config.Restoring] = new("true")
 	nodes, err := s.Admin.Addresses(s.Ctx)
 	if err != nil {
-		return admin.CreatedTopic{}, err
+		return admin.NewTopic{}, err
 	}
 	replicas := len(old[0].Replicas) - len(old[0].Removing)
 	if len(nodes) < replicas {
 		fmt.Fprintf(s.Cmd.ErrOrStderr(), "The topic had %d replicas, but gets only one for each running node.\n", replicas)
 	}
-	return s.Admin.CreateTopic(s.Ctx, admin.NewTopic{Name: name, Partitions: int32(len(old)), Replication: int16(min(replicas, len(nodes))), Configs: configs})
+	return admin.NewTopic{Name: name, Partitions: int32(len(old)), Replication: int16(min(replicas, len(nodes))), Configs: configs}, nil
 }
 
 // finish sets the log starts and the groups' offsets, and opens the topic.
-func (t *restoredTopic) finish(s *command.Session, rest backup.RestoredTopic, withGroups bool) error {
+func (t *restoredTopic) finish(s *command.Session, state *backup.TopicState) error {
 	var plan []admin.Trim
-	for partition, start := range rest.Starts {
-		plan = append(plan, admin.Trim{Topic: t.Topic, Partition: partition, After: start})
+	for partition, offsets := range state.Ranges {
+		plan = append(plan, admin.Trim{Topic: t.Topic, Partition: int32(partition), After: offsets.Start})
 	}
 	plan, err := s.Admin.Trim(s.Ctx, plan)
 	if err != nil {
@@ -98,21 +162,8 @@ func (t *restoredTopic) finish(s *command.Session, rest backup.RestoredTopic, wi
 			fmt.Fprintf(s.Cmd.ErrOrStderr(), "Partition %d may keep a few deleted records before offset %d: %s\n", p.Partition, p.After, p.Error)
 		}
 	}
-	for _, group := range slices.Sorted(maps.Keys(rest.Offsets)) {
-		commits, positions := map[admin.TopicPartition]admin.Commit{}, []byte(nil)
-		for _, partition := range slices.Sorted(maps.Keys(rest.Offsets[group])) {
-			o := rest.Offsets[group][partition]
-			positions = fmt.Appendf(positions, " %s:%d=%d", t.Topic, partition, o.Offset)
-			commits[admin.TopicPartition{Topic: t.Topic, Partition: partition}] = admin.Commit{Offset: o.Offset, Metadata: &o.Metadata}
-		}
-		if !withGroups || len(commits) == 0 {
-			continue
-		}
-		if err := s.Admin.Commit(s.Ctx, group, commits); err != nil {
-			t.SkippedGroups[group] = fmt.Sprintf("%v; its members may skip records, so stop them and reset it to%s", err, positions)
-		} else {
-			t.Groups = append(t.Groups, group)
-		}
+	if t.Topic == state.Name {
+		t.restoreGroups(s, state)
 	}
 	return s.Admin.AlterConfigs(s.Ctx, admin.TopicResource(t.Topic), []admin.ConfigChange{{Key: config.Restoring}}, false)
 }
