@@ -47,16 +47,7 @@ func TestUntidyPromotion(t *testing.T) {
 	original := takeSurvey(source)
 	expectKinds(c, expectPrinted(c, original, takeSurvey(c), out), "ACL", "group config", "node setting", "position", "quota", "topic config")
 
-	var flags []string
-	for line := range strings.Lines(out) {
-		if setting, ok := strings.CutPrefix(strings.TrimSpace(line), "restart each node with --set "); ok {
-			flags = append(flags, settings(setting)...)
-		} else if strings.HasPrefix(line, "    gregor ") {
-			c.Run("%s", line)
-		}
-	}
-	c.Nodes[0].Stop()
-	c.Nodes[0].Start(flags...)
+	followRemedies(c, out)
 	c.AwaitHealthy()
 	if rest := original.differences(takeSurvey(c)); len(rest) > 0 {
 		t.Errorf("the printed remedies have not mended %v", rest)
