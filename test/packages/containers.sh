@@ -218,6 +218,10 @@ check_chart() {
 	has kubernetes_pod_name render --set metrics.podMonitor=true -f test/packages/values.yaml
 	start_kubernetes
 	render | apply >/dev/null
+	local bucket=(--set bucket.url=s3://kafka,bucket.keySecret=key,bucket.azureTokenSecret=token,serviceAccount.create=true,podLabels.a=b)
+	render "${bucket[@]}" | apply >/dev/null
+	has 'serviceAccountName: "gregor"' render "${bucket[@]}"
+	has "mountPath: /bucket-key" render "${bucket[@]}"
 	render -f test/packages/values.yaml | apply >"$work/objects.json"
 	disown $kubernetes && kill -9 $kubernetes
 	jq -j '.items[].data["gregor.json"] // empty' "$work/objects.json" | cmp - packaging/monitoring/dashboard.json

@@ -109,11 +109,13 @@ var sections = []struct {
 }
 
 func allCommands(connectors serve.Connectors) []*cobra.Command {
+	backup := manage.Backup()
+	backup.AddCommand(serve.BackupVerify())
 	return []*cobra.Command{
 		serve.Start(connectors), manage.Status(), manage.Health(), manage.Topic(), manage.Partition(), records.Produce(),
 		records.Consume(), manage.Group(), manage.Txn(), manage.Schema(), manage.Connector(), serve.Connect(connectors),
 		serve.Registry(), serve.Console(), serve.Doctor(), serve.Support(), generateCommand(), manage.Config(),
-		manage.Streams(), manage.Cluster(), manage.Link(), manage.Backup(), serve.Restore(),
+		manage.Streams(), manage.Cluster(), manage.Link(), backup, serve.Restore(),
 		manage.User(), manage.Role(), manage.Quota(), command.Context(), records.Bench(), serve.Dump(),
 		versionCommand(),
 	}

@@ -25,6 +25,7 @@ func (c *collector) bucket(e *emitter) {
 	}
 	e.emit("gregor_bucket_failing", "1 if this node cannot use its bucket, 0 otherwise.", bit(health.Error != ""))
 	e.count("bucket_damaged_objects", "Objects that this node reports as missing or damaged.", int64(len(health.Damaged)))
+	e.count("bucket_mended_objects_total", "Lost objects that this node has uploaded again.", a.Stats.Mended.Load())
 	e.count("bucket_cache_bytes", "Memory that caches records from the bucket.", a.Remote.Cache.Bytes())
 	c.tieredTopics(e, health.Topics)
 	c.backup(e)

@@ -72,13 +72,29 @@ func (h Home) Explain(name string, err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("object %s: %w", h.Path(name), err)
+	return &ObjectError{h.Cluster, name, err}
 }
+
+// ObjectError is an error that concerns one object.
+type ObjectError struct {
+	Cluster, Name string
+	Err           error
+}
+
+func (e *ObjectError) Error() string {
+	return fmt.Sprintf("object %s/%s: %v", e.Cluster, e.Name, e.Err)
+}
+
+func (e *ObjectError) Unwrap() error { return e.Err }
 
 // Write seals data, which it may overwrite, and stores it as an object.
 func (h Home) Write(name string, data []byte) error {
-	data = h.Key.Seal(name, 0, data)
-	return h.Explain(name, h.Store.Put(h.Path(name), int64(len(data)), bytes.NewReader(data)))
+	return h.WriteSealed(name, h.Key.Seal(name, 0, data))
+}
+
+// WriteSealed stores data that the caller has sealed, and leaves it as it is.
+func (h Home) WriteSealed(name string, sealed []byte) error {
+	return h.Explain(name, h.Store.Put(h.Path(name), int64(len(sealed)), bytes.NewReader(sealed)))
 }
 
 // maxRead limits the size of an object that is read into memory.

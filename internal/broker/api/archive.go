@@ -13,13 +13,14 @@ func refusedOutcome(err error) wire.Outcome { return wire.Outcome{Error: err.Err
 
 func (a *API) controlBackup(_ commandRequest, c wire.BackupCommand, done func(wire.Outcome, effect)) {
 	onlyWaits := c.Action == wire.BackUpNow
-	if c.DryRun && c.Action != wire.AdoptBucket && !onlyWaits {
+	previews := c.Action == wire.AdoptBucket || c.Action == wire.ForgetBucket
+	if c.DryRun && !previews && !onlyWaits {
 		done(refusedOutcome(errNoDryRun(string(c.Action))), unchanged)
 		return
 	}
 	a.Archive.Command(c, func(o wire.Outcome) {
-		nothingToAdopt := c.Action == wire.AdoptBucket && !o.Again && len(o.Messages) == 0
-		if c.DryRun || onlyWaits || nothingToAdopt {
+		nothingToDo := previews && !o.Again && len(o.Messages) == 0
+		if c.DryRun || onlyWaits || nothingToDo {
 			done(o, unchanged)
 			return
 		}

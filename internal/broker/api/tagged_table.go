@@ -49,7 +49,8 @@ var taggedTable = []taggedRow{
 		command: command[wire.BackupCommand, wire.Outcome]{handle: (*API).controlBackup, refusal: refusedOutcome,
 			entry: backupEntry},
 		doc: "Controls the [backup](../operate/backup.md). Send it to any node, and repeat it with the same random `ticket` " +
-			"while the answer has `again`. It has then succeeded unless the answer has `error`. Only `adopt` has a `dry_run`.",
+			"while the answer has `again`. It has then succeeded unless the answer has `error`. Only `adopt` and `forget` " +
+			"have a `dry_run`.",
 	},
 	{
 		name: "import", carrier: kmsg.AlterReplicaLogDirs, place: inRequest, tag: wire.ImportTag,

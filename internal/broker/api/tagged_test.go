@@ -82,6 +82,13 @@ func (n *taggedNode) backupCases() []taggedCase {
 			return epoch.Record()
 		})
 	}
+	loseBucket := func() {
+		n.edit(func(image *metadata.Image) metadata.Record {
+			a := image.Archive()
+			a.Revision, a.Claim, a.Running = a.Revision+1, "lost", true
+			return a.Record()
+		})
+	}
 	return []taggedCase{
 		{value: wire.BackupCommand{Action: wire.StartBackup}, entry: `"Backup":"start"`},
 		{value: wire.BackupCommand{Action: wire.StartBackup, RetentionMs: 1}, failure: "retention"},
@@ -91,6 +98,8 @@ func (n *taggedNode) backupCases() []taggedCase {
 		{value: wire.BackupCommand{Action: wire.ResumeCluster}, entry: `"Backup":"resume"`},
 		{value: wire.BackupCommand{Action: wire.AdoptBucket, Ticket: 2, DryRun: true}, before: fallBehind},
 		{value: wire.BackupCommand{Action: wire.AdoptBucket, Ticket: 3}, entry: `"Backup":"adopt"`},
+		{value: wire.BackupCommand{Action: wire.ForgetBucket, DryRun: true}, before: loseBucket},
+		{value: wire.BackupCommand{Action: wire.ForgetBucket}, entry: `"Backup":"forget"`},
 	}
 }
 

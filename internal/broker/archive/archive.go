@@ -5,6 +5,7 @@
 package archive
 
 import (
+	"errors"
 	"log/slog"
 	"sync/atomic"
 	"time"
@@ -51,7 +52,7 @@ type Options struct {
 // Stats counts a node's use of the bucket.
 type Stats struct {
 	Copies, Fetches, Deletes, Backups tier.Traffic
-	Cuts, PausedMicros                atomic.Int64
+	Cuts, PausedMicros, Mended        atomic.Int64
 }
 
 // Service is a node's part in tiered storage and the backup. Its exported methods may be called from any goroutine.
@@ -92,9 +93,11 @@ func New(o Options) *Service {
 	s.env = &env{Options: o, stats: &s.Stats, health: health{rt: o.Runtime, logger: o.Logger}}
 	s.resumer = s.env.worker("resume")
 	if o.Bucket == nil {
+		s.env.health.failures[checking].err = errWithoutBucket
 		return s
 	}
 	s.tiering = &tiering{worker: s.env.worker("tiering"), partitions: map[*replica.Partition]*tiered{}}
+	s.tiering.checks.pending = map[uint64]bool{}
 	s.leader = &leader{worker: s.env.worker("pause"), packing: s.env.worker("packs")}
 	s.steps = &steps{worker: s.env.worker("backup"), pause: minPause, cancel: func() {}}
 	s.adopter = &adopter{worker: s.env.worker("adoption")}
@@ -102,14 +105,14 @@ func New(o Options) *Service {
 	s.Remote = &replica.Remote{
 		PausedMicros: &s.Stats.PausedMicros,
 		Change:       func(c metadata.TierChange, done func(error)) { s.env.change(wire.ChangeTier, c, done) },
-		Cache: tier.NewCache(tier.CacheOptions{Runtime: o.Runtime, Run: o.Bucket.Run, Home: s.env.home,
+		Cache: tier.NewCache(tier.CacheOptions{Runtime: o.Runtime, Run: o.Bucket.Run, Home: s.env.home, Surely: s.env.surely,
 			Bytes: o.Configs().Int("bucket.cache.bytes"),
 			Confirm: func(id metadata.PartitionID, object metadata.Object, done func(bool)) {
 				s.env.Controller.Barrier(func(upToDate bool) { done(upToDate && isListed(s.env.Image(), id, object)) })
 			},
 			Downloaded: func(name string, position, bytes int64, err error) {
 				s.Stats.Fetches.Count(bytes, err)
-				s.env.health.downloaded(name, position, err)
+				s.env.health.downloaded(name, span{position, bytes}, err)
 			}}),
 	}
 	return s
@@ -135,6 +138,8 @@ func (s *Service) Stop() { s.env.stopped.Store(true) }
 
 var errNoBucket = kafka.Errorf(kafka.InvalidConfig, "it has no bucket: start every node with --bucket URL")
 
+var errWithoutBucket = errors.New("the node has no bucket: start it with its --bucket URL; " + forgetAdvice)
+
 // Register adds the calls that the service answers.
 func (s *Service) Register(calls route.Calls) {
 	route.Handle(calls, wire.RelayCommand, s.execute)
@@ -144,6 +149,7 @@ func (s *Service) Register(calls route.Calls) {
 	route.Handle(calls, wire.PauseWatermarks, withBucket(s, s.leader.pause))
 	route.Handle(calls, wire.ReleaseWatermarks, withBucket(s, s.leader.release))
 	route.Handle(calls, wire.CopyBatches, withBucket(s, s.leader.copy))
+	route.Handle(calls, wire.CheckObjects, withBucket(s, s.tiering.serveCheck))
 	route.Handle(calls, wire.AdoptObjects, withBucket(s, s.lists.serve))
 }
 

@@ -26,7 +26,8 @@ type claimer struct {
 	passed   bool                                            // the last check has found the claim
 }
 
-var errOtherBucket = errors.New("this is not the bucket that the cluster uses: give all nodes the same --bucket, and check that it is mounted")
+var errOtherBucket = errors.New("this is not the bucket that the cluster uses: give all nodes the same --bucket, " +
+	"and check that it is mounted; " + forgetAdvice)
 
 // check makes sure that the cluster is not behind the bucket, before it tries or claims it.
 func (c *claimer) check() {

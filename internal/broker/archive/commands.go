@@ -54,10 +54,16 @@ func (s *Service) execute(c wire.BackupCommand, answer func(wire.Outcome, error)
 		answer(wire.Outcome{}, err)
 	case (c.Action == wire.BackUpNow || c.Action == wire.AdoptBucket) && s.Remote == nil:
 		answer(wire.Outcome{}, errNoBucket)
+	case c.Action == wire.ForgetBucket:
+		s.forget(c, answer)
 	case c.Action == wire.AdoptBucket:
 		s.adopter.loop.Do(func() { answer(s.adopter.execute(c), nil) })
 	case c.Action == wire.BackUpNow:
-		s.steps.loop.Do(func() { answer(wire.Outcome{Again: !s.steps.reached(c.Ticket), Backup: s.Backup()}, nil) })
+		s.steps.loop.Do(func() {
+			outcome := s.steps.pursue(c.Ticket)
+			outcome.Backup = s.Backup()
+			answer(outcome, nil)
+		})
 	default:
 		e.changeArchive(next, func(err error) { answer(wire.Outcome{Backup: s.Backup()}, err) })
 	}
@@ -74,7 +80,7 @@ func applyCommand(image *metadata.Image, c wire.BackupCommand, now int64) (metad
 		return refuse("%v", behindError(reason))
 	}
 	switch c.Action {
-	case wire.AdoptBucket:
+	case wire.AdoptBucket, wire.ForgetBucket:
 		return a, nil
 	case wire.StopBackup:
 		a.Running, a.Head = false, ""
@@ -111,6 +117,7 @@ type goal struct {
 	askedAt time.Time
 	written map[metadata.PartitionID]mark
 	done    bool
+	damage  string // that of the last cut
 }
 
 func (g *goal) reach(marks map[metadata.PartitionID]mark) {
@@ -123,18 +130,25 @@ func (g *goal) reach(marks map[metadata.PartitionID]mark) {
 	g.done = len(g.written) == 0
 }
 
-// reached reports whether the goal with a ticket is done. It adds the goal if it is new.
-func (s *steps) reached(ticket uint64) bool {
+func (g *goal) outcome() wire.Outcome {
+	if g.done && g.damage != "" {
+		return wire.Outcome{Error: "the new records are backed up, but a restore would lack older ones: " + g.damage + "; see \"gregor status\""}
+	}
+	return wire.Outcome{Again: !g.done}
+}
+
+// pursue reports on the goal with a ticket. It adds the goal if it is new.
+func (s *steps) pursue(ticket uint64) wire.Outcome {
 	now := s.Runtime.Now()
 	s.goals = slices.DeleteFunc(s.goals, func(g *goal) bool { return now.Sub(g.askedAt) > goalTime })
 	if i := slices.IndexFunc(s.goals, func(g *goal) bool { return g.ticket == ticket }); i >= 0 {
 		s.goals[i].askedAt = now
-		return s.goals[i].done
+		return s.goals[i].outcome()
 	}
 	if len(s.goals) < maxGoals {
 		if s.goals = append(s.goals, &goal{ticket: ticket, askedAt: now}); !s.busy {
 			s.begin()
 		}
 	}
-	return false
+	return wire.Outcome{Again: true}
 }

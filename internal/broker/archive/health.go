@@ -14,6 +14,7 @@ import (
 	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/broker/replica"
 	"github.com/gregorhq/gregor/internal/broker/tier"
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
@@ -52,9 +53,12 @@ type health struct {
 
 // damage counts until the same part of the object has been read.
 type damage struct {
-	position int64
-	text     string
+	span
+	name, text string
 }
+
+// span is a part of an object.
+type span struct{ position, size int64 }
 
 type failure struct {
 	err         error
@@ -82,10 +86,10 @@ func (h *health) note(a activity, err error) {
 	})
 }
 
-func (h *health) downloaded(name string, position int64, err error) {
+func (h *health) downloaded(name string, part span, err error) {
 	if !bucket.IsPermanent(err) {
 		h.change(func() {
-			if err == nil && h.damaged[name].position == position {
+			if err == nil && h.damaged[name].span == part {
 				delete(h.damaged, name)
 			}
 		})
@@ -97,10 +101,24 @@ func (h *health) downloaded(name string, position int64, err error) {
 			h.damaged = map[string]damage{}
 		}
 		if h.damaged[name].text == "" && len(h.damaged) < maxDamaged {
-			h.damaged[name] = damage{position, err.Error()}
+			h.damaged[name] = damage{part, name, err.Error()}
 			h.logger.Error("cannot read records from the bucket", "error", err)
 		}
 	})
+}
+
+// listedDamage returns the damage, sorted by name, and forgets that of the objects which an image does not list.
+func (h *health) listedDamage(image *metadata.Image) (all []damage) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, name := range slices.Sorted(maps.Keys(h.damaged)) {
+		if p, o, _ := tier.ParseName(name); isListed(image, p, o) {
+			all = append(all, h.damaged[name])
+		} else {
+			delete(h.damaged, name)
+		}
+	}
+	return all
 }
 
 // findGaps notes the gaps in the partitions that this node leads.
@@ -135,6 +153,7 @@ func (s *Service) Health() *wire.BucketHealth {
 		return nil
 	}
 	h, image := &s.env.health, s.env.Image()
+	damaged := h.listedDamage(image)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	report := &wire.BucketHealth{URL: s.env.Bucket.URL, Encrypted: s.env.Bucket.Key != nil, Topics: h.topics,
@@ -148,12 +167,8 @@ func (s *Service) Health() *wire.BucketHealth {
 			report.Error, report.FailingSince = f.err.Error(), f.since.UnixMilli()
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(h.damaged)) {
-		if p, o, _ := tier.ParseName(name); isListed(image, p, o) {
-			report.Damaged = append(report.Damaged, h.damaged[name].text)
-		} else {
-			delete(h.damaged, name)
-		}
+	for _, d := range damaged {
+		report.Damaged = append(report.Damaged, d.text)
 	}
 	return report
 }
@@ -170,5 +185,8 @@ func (s *Service) Backup() *wire.BackupStatus {
 	}
 	status.Running, status.RetentionMs, status.IntervalMs, status.StartedAt = a.Running, a.RetentionMs, a.IntervalMs, a.StartedAt
 	status.Oldest, status.Newest, status.RestoredAt, status.Held = a.Oldest, a.Newest, a.RestoredAt, a.Held
+	if a.Newest != 0 {
+		status.LastState = a.LastCut
+	}
 	return status
 }

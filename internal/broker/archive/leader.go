@@ -54,6 +54,7 @@ type report struct {
 	Marks []mark
 	// Settings is the result of inventory.Chosen. Earlier versions leave it out.
 	Settings map[string]string
+	Damage   string `json:",omitempty"` // about a tiered object that the node cannot read
 }
 
 // mark is a replica.Watermark.
@@ -103,7 +104,7 @@ func (l *leader) release(step backup.Number, answer func(report, error)) {
 			answer(report{}, errOtherStep)
 			return
 		}
-		r, stamps := report{Early: !l.replicas.Resume()}, map[metadata.PartitionID]stamp{}
+		r, stamps := report{Early: !l.replicas.Resume(), Damage: l.firstDamage()}, map[metadata.PartitionID]stamp{}
 		for _, m := range l.marks {
 			id := m.Partition.ID()
 			if stamps[id] = l.stamps[id]; stamps[id].log != m.Log || stamps[id].generation != m.Generation {
@@ -193,7 +194,7 @@ func (c *copier) fill() {
 			continue
 		}
 		c.uploads++
-		c.store(func(h bucket.Home) error { return h.Write(name, data) }, func(err error) {
+		c.storePack(name, data, func(err error) {
 			c.stats.Backups.Count(int64(len(data)), err)
 			c.health.note(writing, err)
 			c.uploads, c.spare, c.err = c.uploads-1, data, cmp.Or(c.err, err)
@@ -203,4 +204,16 @@ func (c *copier) fill() {
 	if c.uploads == 0 {
 		c.done(c.err)
 	}
+}
+
+func (c *copier) storePack(name string, data []byte, done func(error)) {
+	var sealed []byte
+	write := func(h bucket.Home) error {
+		if sealed == nil {
+			sealed = h.Key.Seal(name, 0, data)
+		}
+		return h.WriteSealed(name, sealed)
+	}
+	wanted := func() bool { return c.err == nil && c.Image().Archive().Running }
+	c.persist(wanted, func(done func(error)) { c.store(write, done) }, done)
 }

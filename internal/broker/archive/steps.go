@@ -44,7 +44,8 @@ type step struct {
 	goals   []*goal // that were there when it began
 	nodes   []kafka.NodeID
 	marks   map[metadata.PartitionID]mark
-	flaw    error // why it is no cut
+	flaw    error  // why it is no cut
+	damage  string // about a tiered object that its restore would lack
 }
 
 func (s *steps) begin() {
@@ -75,9 +76,11 @@ func (s *steps) begin() {
 
 func (t *step) load(head backup.Cut) {
 	var state backup.State
-	t.use(func(h bucket.Home) (err error) {
-		state, err = backup.ReadState(h, head)
-		return err
+	t.use(func(h bucket.Home) error {
+		return t.surely(h, func() (err error) {
+			state, err = backup.ReadState(h, head)
+			return err
+		})
 	}, func(err error) {
 		if bucket.IsPermanent(err) {
 			t.Logger.Error("cannot go on with the backup, copying everything again", "error", err)
@@ -147,6 +150,7 @@ func (t *step) compare(reports map[kafka.NodeID]report) {
 		limit := t.pause
 		t.pause = max(limit-limit/8, minPause)
 		for _, id := range t.nodes {
+			t.damage = cmp.Or(t.damage, reports[id].Damage)
 			if reports[id].Early {
 				t.pause, t.flaw = min(2*limit, maxPause), cmp.Or(t.flaw, fmt.Errorf("the nodes took longer than %v to pause", limit))
 			}
@@ -176,7 +180,7 @@ func (t *step) copy() {
 		}
 		switch {
 		case t.Prepare(t.Bucket.Key, t.state):
-			t.raiseEpoch(unlessFailed(t.fail, t.write))
+			t.persist(t.isWanted, t.raiseEpoch, unlessFailed(t.fail, t.write))
 		case len(t.goals) > 0: // another copy of the cluster may have written a later state
 			t.checkMarkers(unlessFailed(t.fail, func() { t.commit(t.state) }))
 		default:
@@ -185,13 +189,22 @@ func (t *step) copy() {
 	})
 }
 
+// isWanted reports whether the step could still be committed.
+func (t *step) isWanted() bool {
+	a := t.steps.Image().Archive()
+	return t.Active() && a.Running && a.Head == t.archive.Head && a.StartedAt == t.archive.StartedAt
+}
+
 func (t *step) write() {
-	state := t.state
-	t.store(func(h bucket.Home) (err error) {
-		state, err = t.Write(h, state)
+	var state backup.State
+	previous := t.state
+	write := func(h bucket.Home) (err error) {
+		state, err = t.Write(h, previous)
 		return err
-	}, func(err error) {
+	}
+	t.persist(t.isWanted, func(done func(error)) { t.store(write, done) }, func(err error) {
 		t.stats.Backups.Requests.Add(t.Requests)
+		t.stats.Backups.Bytes.Add(t.Bytes)
 		if err != nil {
 			t.fail(err)
 			return
@@ -234,6 +247,7 @@ func (t *step) end(err error) {
 		t.stats.Cuts.Add(1)
 		for _, g := range t.goals {
 			g.reach(t.marks)
+			g.damage = t.damage
 		}
 		wait = interval - t.Runtime.Now().Sub(t.began).Abs()
 		if slices.ContainsFunc(t.steps.goals, func(g *goal) bool { return !g.done && t.began.Sub(g.askedAt) < goalTime }) {

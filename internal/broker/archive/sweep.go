@@ -15,6 +15,9 @@ import (
 // namesPerInterval paces sweeps, so that they list about one page for each interval, however large the bucket is.
 const namesPerInterval = 1000
 
+// maxFailedDeletes ends a sweep, because the store is then unlikely to take the next request.
+const maxFailedDeletes = 10
+
 // sweeper deletes the objects that nothing needs. It works only on the active controller's node.
 type sweeper struct {
 	worker
@@ -35,6 +38,8 @@ type sweep struct {
 	held        []string // their objects that only the backup needs
 	fences      []metadata.TierChange
 	census      census
+	unseen      []unseen
+	failed      []error // deletions that the sweep has gone on after
 }
 
 func (s *sweeper) newSweep(image *metadata.Image) *sweep {
@@ -77,6 +82,7 @@ func (s *sweeper) begin(image *metadata.Image) {
 // commit changes the metadata after a sweep that has ended with the given error.
 func (w *sweep) commit(err error) {
 	w.suspects = w.uncommitted
+	w.reportUnseen()
 	for _, fence := range w.fences {
 		w.change(wire.ChangeTier, fence, func(error) {}) // the next sweep tries again
 	}
@@ -97,11 +103,20 @@ func (w *sweep) run(h bucket.Home) (err error) {
 		}
 		err := h.Explain(name, h.Store.Delete(h.Path(name)))
 		w.stats.Deletes.Count(0, err)
-		return err
+		_, isState := backup.ParseCut(name) // a state that stays needs its other objects
+		if err == nil || isState || len(w.failed) == maxFailedDeletes {
+			return err
+		}
+		w.failed = append(w.failed, err)
+		return nil
 	}
 	a := w.image.Archive()
 	if head, ok := backup.ParseCut(a.Head); ok && a.Running && w.only == nil {
-		if w.listed, err = backup.Audit(h, head); bucket.IsPermanent(err) {
+		err = w.surely(h, func() (err error) {
+			w.listed, err = backup.Audit(h, head)
+			return err
+		})
+		if bucket.IsPermanent(err) {
 			w.broken = err
 		}
 		if err != nil {
@@ -150,7 +165,10 @@ func (w *sweep) run(h bucket.Home) (err error) {
 			return cmp.Or(err, listing)
 		}
 	}
-	return nil
+	if w.only == nil && !w.stopped.Load() {
+		err = w.findUnseen(h)
+	}
+	return cmp.Or(err, cmp.Or(w.failed...))
 }
 
 // noteOldest commits the oldest moment that can still be restored.

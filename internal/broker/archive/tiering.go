@@ -25,6 +25,8 @@ type tiering struct {
 	quota         quota.Bucket
 	throttled     bool
 	releases      releases
+	checks        checks
+	rereading     int  // damaged parts
 	bucketChecked bool // this process has once found that the cluster is not behind its bucket
 }
 
@@ -35,7 +37,9 @@ type tiered struct {
 	waiting             []backlog // oldest first
 	age                 objectAge
 	erasure             objectErasure
-	bucketChecked       bool // as of the last pass
+	bucketChecked       bool  // as of the last pass
+	checkedTo           int64 // the objects before it were in the bucket when their release was due
+	mending             int   // lost objects
 	erasedTo            int64
 	awaitsEpoch         bool // it is in releases.waiting
 }
@@ -68,6 +72,8 @@ func (t *tiering) pass() {
 	})
 	t.health.change(func() { t.health.topics = topics })
 	t.findGaps()
+	t.repeatChecks()
+	t.rereadDamage()
 	t.coverUploads()
 	t.startUploads()
 	t.after(t.interval(), t.pass)
@@ -92,7 +98,7 @@ func (t *tiering) advance(q *tiered) plan {
 			}
 		}))
 	}
-	if err := q.Release(plan.change.Epoch, t.releasable(q, plan), plan.roll); err != nil {
+	if err := q.Release(plan.change.Epoch, t.checkedRelease(q, plan, t.releasable(q, plan)), plan.roll); err != nil {
 		t.Logger.Warn("cannot apply the local retention", "partition", q.TopicPartition.String(), "error", err)
 	}
 	if plan.doubtful != nil {
@@ -121,7 +127,7 @@ func (t *tiering) startUploads() {
 		q := t.queue[0]
 		t.queue = t.queue[1:]
 		plan, _ := makePlan(q, t.replicas.Image(), t.now())
-		if q.uploading = len(plan.due) > 0 && !q.Eraser().Erasing() && !q.erasure.busy; q.uploading {
+		if q.uploading = len(plan.due) > 0 && !q.Eraser().Erasing() && !q.erasure.busy && q.mending == 0; q.uploading {
 			object, size := plan.nextObject()
 			charge(size)
 			t.upload(q, plan, object, claim)

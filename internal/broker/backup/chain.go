@@ -15,21 +15,29 @@ type chained struct {
 	packs            int
 }
 
-// chain returns the steps that lead to a state, oldest first. The bucket may have others, which no controller has gone on
-// from. After a missing step, it goes on with the one before it, unless missing returns an error.
-func chain(h bucket.Home, to Cut, missing func(error) error) (steps []chained, err error) {
-	var all []chained
+func listSteps(h bucket.Home, upTo Number) (all []chained, err error) {
 	err = h.Walk(stepsDir, func(name string) bool {
 		s := chained{name: name}
 		if _, err := fmt.Sscanf(name, stepFormat, &s.number, &s.previous, &s.packs); err == nil {
 			all = append(all, s)
 		}
-		return s.number <= to.Number
+		return s.number <= upTo
 	})
+	return all, err
+}
+
+func missingStep(h bucket.Home, n Number) error {
+	return h.Explain(fmt.Sprintf(stepsDir+"%016x-*", n), bucket.ErrMissing)
+}
+
+// chain returns the steps that lead to a state, oldest first. The bucket may have others, which no controller has gone on
+// from. After a missing step, it goes on with the one before it, unless missing returns an error.
+func chain(h bucket.Home, to Cut, missing func(error) error) (steps []chained, err error) {
+	all, err := listSteps(h, to.Number)
 	next := to.Number
 	for _, s := range slices.Backward(append([]chained{{}}, all...)) {
 		if err == nil && next >= to.Oldest && s.number < next {
-			next, err = s.number, missing(h.Explain(fmt.Sprintf(stepsDir+"%016x-*", next), bucket.ErrMissing))
+			next, err = s.number, missing(missingStep(h, next))
 		}
 		if next >= to.Oldest && s.number == next {
 			steps, next = append(steps, s), s.previous
@@ -44,7 +52,7 @@ func chain(h bucket.Home, to Cut, missing func(error) error) (steps []chained, e
 func Audit(h bucket.Home, head Cut) (listed int, err error) {
 	state, err := ReadState(h, head)
 	if err == nil {
-		_, err = h.Read(metadataName(state.Metadata))
+		_, err = readStoredMetadata(h, state)
 	}
 	steps, broken := chain(h, head, func(err error) error { return err })
 	packs := map[Number]int{}

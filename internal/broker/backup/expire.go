@@ -50,7 +50,7 @@ func Expire(h bucket.Home, a metadata.Archive, horizon time.Time, remove func(na
 			kept.Oldest = c
 		}
 	}
-	for _, dir := range []string{stepsDir, packsDir, metadataDir, erasuresDir} {
+	for _, dir := range []string{stepsDir, summariesDir, packsDir, metadataDir, erasuresDir} {
 		limit := fmt.Sprintf("%s%016x", dir, floor)
 		if dir == erasuresDir && !a.Running && kept.Oldest.Number == 0 && a.Newest == 0 {
 			limit = dir + "g" // all of them

@@ -94,6 +94,11 @@ type State struct {
 	MetadataHash []byte      `json:"metadata_hash"`
 	Secure       bool        `json:"secure,omitempty"` // the cluster has a certificate authority of its own
 	Partitions   []Partition `json:"partitions"`
+	// MetadataBase is the step that has stored the base, if the metadata is a patch.
+	MetadataBase Number `json:"metadata_base,omitempty"`
+
+	stateBase, metadataBase base
+	unsummarized            []summarized
 }
 
 // Pack is an object with the batches of its extents, one after the other.
@@ -124,7 +129,7 @@ type storedMetadata struct {
 	Secrets []byte   `json:"secrets,omitempty"`
 }
 
-// documentFormat is the first byte of the objects other than packs. JSON follows, compressed with gzip.
+// documentFormat is the first byte of the objects other than packs and patches. JSON follows, compressed with gzip.
 const documentFormat = 1
 
 var compressors = sync.Pool{New: func() any {
@@ -132,42 +137,58 @@ var compressors = sync.Pool{New: func() any {
 	return w
 }}
 
-func writeDocument(h bucket.Home, name string, value any) error {
-	out, w := bytes.NewBuffer([]byte{documentFormat}), compressors.Get().(*gzip.Writer)
+func writeObject(h bucket.Home, name string, format byte, content []byte) (size int, err error) {
+	out, w := bytes.NewBuffer([]byte{format}), compressors.Get().(*gzip.Writer)
 	w.Reset(out)
-	err := errors.Join(json.NewEncoder(w).Encode(value), w.Close())
+	_, err = w.Write(content)
+	err = errors.Join(err, w.Close())
 	if compressors.Put(w); err != nil {
-		return err
+		return 0, err
 	}
-	return h.Write(name, out.Bytes())
+	return out.Len(), h.Write(name, out.Bytes())
+}
+
+func writeDocument(h bucket.Home, name string, value any) error {
+	return new(Step).writeJSON(h, name, value)
 }
 
 func readDocument(h bucket.Home, name string, into any) error {
-	data, err := h.Read(name)
+	_, content, err := readObject(h, name)
 	if err != nil {
 		return err
 	}
-	if len(data) == 0 || data[0] != documentFormat {
-		return h.Explain(name, metadata.ErrNewer)
-	}
-	r, err := gzip.NewReader(bytes.NewReader(data[1:]))
-	if err == nil {
-		err = json.NewDecoder(r).Decode(into)
-	}
-	return h.Explain(name, err)
+	return h.Explain(name, json.Unmarshal(content, into))
 }
 
 // ReadState reads the state after a step.
 func ReadState(h bucket.Home, c Cut) (State, error) {
 	s := State{Cut: c}
-	err := readDocument(h, c.Name(), &s)
+	document, step, err := readPatched(h, c.Name(), stateKind)
+	if err == nil {
+		err = h.Explain(c.Name(), json.Unmarshal(document, &s))
+	}
+	s.stateBase.step = step
 	return s, err
+}
+
+func readStoredMetadata(h bucket.Home, s State) (stored storedMetadata, err error) {
+	name := metadataName(s.Metadata)
+	document, step, err := readPatched(h, name, metadataKind)
+	switch {
+	case err != nil:
+		return stored, err
+	case step == 0:
+		err = json.Unmarshal(document, &stored)
+	default:
+		stored, err = unflatten(document)
+	}
+	return stored, h.Explain(name, err)
 }
 
 // readMetadata returns the metadata and the secrets that belong to a state.
 func readMetadata(h bucket.Home, s State) (*metadata.Image, []byte, error) {
-	var stored storedMetadata
-	err, follower := readDocument(h, metadataName(s.Metadata), &stored), metadata.NewFollower()
+	stored, err := readStoredMetadata(h, s)
+	follower := metadata.NewFollower()
 	for _, batch := range stored.Batches {
 		err = cmp.Or(err, h.Explain(metadataName(s.Metadata), follower.Apply(0, batch)))
 	}
@@ -184,10 +205,12 @@ type Step struct {
 	Image      *metadata.Image
 	Secrets    []byte // stored only in an encrypted backup
 	Horizon    Number // objects of earlier steps are due for renewal
-	Requests   int64  // that Write has sent
+	// Requests and Bytes count what Write has sent.
+	Requests, Bytes int64
 
-	stored storedMetadata
-	next   State
+	patches bool // all nodes can read them
+	stored  storedMetadata
+	next    State
 }
 
 // Prepare reports whether the step changes anything after a state. Only then may the caller call Write.
@@ -206,33 +229,78 @@ func (s *Step) Prepare(key *bucket.Key, previous State) bool {
 		hash.Write(batch)
 		return nil
 	})
-	s.next = State{Cut{s.Number, 0, s.Complete}, previous.Metadata, hash.Sum(nil), s.Secrets != nil, s.Partitions}
-	if !bytes.Equal(s.next.MetadataHash, previous.MetadataHash) || previous.Metadata < s.Horizon {
+	s.next = previous
+	s.next.Cut, s.next.Partitions = Cut{s.Number, 0, s.Complete}, s.Partitions
+	s.next.MetadataHash, s.next.Secure = hash.Sum(nil), s.Secrets != nil
+	s.patches = true
+	for b := range s.Image.Brokers {
+		s.patches = s.patches && slices.Contains(b.Features, metadata.FeatureRange{Name: PatchFeature})
+	}
+	isOutdated := func(base Number) bool { return base != 0 && (base < s.Horizon || !s.patches) }
+	renews := previous.Metadata < s.Horizon || isOutdated(previous.MetadataBase) || isOutdated(previous.stateBase.step)
+	if !bytes.Equal(s.next.MetadataHash, previous.MetadataHash) || renews {
 		s.next.Metadata = s.Number
 		return true
 	}
 	return !slices.Equal(s.Partitions, previous.Partitions) || s.Complete && !previous.Cut.Complete
 }
 
-// Write stores a step that follows a state, and returns the next state.
-func (s *Step) Write(h bucket.Home, previous State) (State, error) {
+// Write stores a step that follows a state, and returns the next state. After an error, it can be repeated.
+func (s *Step) Write(h bucket.Home, previous State) (_ State, err error) {
 	next := s.next
 	if next.Metadata == s.Number {
-		if err := s.write(h, metadataName(s.Number), s.stored); err != nil {
+		if next.metadataBase, err = s.writeMetadata(h, next.metadataBase); err != nil {
+			return previous, err
+		}
+		next.MetadataBase = next.metadataBase.step
+	}
+	format := byte(documentFormat)
+	content, _ := json.Marshal(next) // it has no field that could fail
+	if !s.patches || len(content) < minPatched {
+		next.stateBase = base{}
+	} else {
+		format = patchFormat
+		if content, next.stateBase, err = s.patch(h, stateKind, next.stateBase, content); err != nil {
 			return previous, err
 		}
 	}
-	next.Cut.Oldest = next.Metadata
+	next.Cut.Oldest = min(next.Metadata, cmp.Or(next.MetadataBase, s.Number), cmp.Or(next.stateBase.step, s.Number))
 	for _, p := range s.Partitions {
 		next.Cut.Oldest = min(next.Cut.Oldest, cmp.Or(p.Run.ID, s.Number), cmp.Or(p.Renewal.ID, s.Number))
 	}
-	if err := s.write(h, fmt.Sprintf(stepFormat, s.Number, previous.Cut.Number, len(s.Packs)), s.Packs); err != nil {
+	if next.unsummarized, err = s.summarize(h, next.unsummarized); err != nil {
 		return previous, err
 	}
-	return next, s.write(h, next.Cut.Name(), next)
+	if err := s.writeJSON(h, fmt.Sprintf(stepFormat, s.Number, previous.Cut.Number, len(s.Packs)), s.Packs); err != nil {
+		return previous, err
+	}
+	return next, s.write(h, next.Cut.Name(), format, content)
 }
 
-func (s *Step) write(h bucket.Home, name string, value any) error {
-	s.Requests++
-	return writeDocument(h, name, value)
+func (s *Step) writeMetadata(h bucket.Home, b base) (base, error) {
+	name, flat := metadataName(s.Number), s.stored.flatten()
+	if !s.patches || len(flat) < minPatched {
+		return base{}, s.writeJSON(h, name, s.stored)
+	}
+	patch, b, err := s.patch(h, metadataKind, b, flat)
+	if err != nil {
+		return b, err
+	}
+	return b, s.write(h, name, patchFormat, patch)
+}
+
+func (s *Step) writeJSON(h bucket.Home, name string, value any) error {
+	content, err := json.Marshal(value)
+	if err != nil {
+		return err
+	}
+	return s.write(h, name, documentFormat, content)
+}
+
+func (s *Step) write(h bucket.Home, name string, format byte, content []byte) error {
+	size, err := writeObject(h, name, format, content)
+	if s.Requests++; err == nil {
+		s.Bytes += int64(size)
+	}
+	return err
 }

@@ -136,15 +136,15 @@ func (s *Snapshot) ReadLogs(partitions []Partition, visit func(partition int, ba
 	if err != nil {
 		return err
 	}
-	for some := range slices.Chunk(steps, windowObjects) {
-		packs := make([][]Pack, len(some))
-		err := s.source.each(len(some), func(i int) error { return readDocument(s.source.Home, some[i].name, &packs[i]) })
-		if err == nil {
-			err = r.read(slices.DeleteFunc(slices.Concat(packs...), func(p Pack) bool { return !slices.ContainsFunc(p.Extents, r.needs) }))
-		}
-		if err != nil {
-			return err
-		}
+	first := s.Cut.Number // the step in which the oldest of these runs began
+	for _, p := range partitions {
+		first = min(first, cmp.Or(p.Run.ID, first))
+	}
+	err = s.source.readSteps(slices.DeleteFunc(steps, func(c chained) bool { return c.number < first }), func(packs []Pack) error {
+		return r.read(slices.DeleteFunc(packs, func(p Pack) bool { return !slices.ContainsFunc(p.Extents, r.needs) }))
+	})
+	if err != nil {
+		return err
 	}
 	for i, p := range partitions {
 		if err := r.gap(i, p.End); err != nil {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/broker/api"
 	"github.com/gregorhq/gregor/internal/broker/archive"
+	"github.com/gregorhq/gregor/internal/broker/backup"
 	"github.com/gregorhq/gregor/internal/cluster/balance"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/config"
@@ -25,7 +26,7 @@ func (n *Node) features() []metadata.FeatureRange {
 	if n.o.Bucket == nil {
 		return features
 	}
-	return append(features, metadata.FeatureRange{Name: metadata.BucketFeature})
+	return append(features, metadata.FeatureRange{Name: metadata.BucketFeature}, metadata.FeatureRange{Name: backup.PatchFeature})
 }
 
 // resumedAt returns when the hold after a restore has ended, or a time long ago.

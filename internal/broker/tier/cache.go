@@ -39,6 +39,8 @@ type CacheOptions struct {
 	Run     bucket.Runner
 	Home    func(bucket.Store) bucket.Home
 	Bytes   int64
+	// Surely runs a download, and returns a permanent error only if the bucket and the key are right. It blocks.
+	Surely func(h bucket.Home, read func() error) error
 	// Confirm finds out whether the newest metadata lists an object. A node that lags may ask for one that has expired.
 	Confirm func(id metadata.PartitionID, o metadata.Object, done func(listed bool))
 	// Downloaded is called after each download, from any goroutine.
@@ -205,7 +207,11 @@ func (c *Cache) download(p *part, id metadata.PartitionID, o metadata.Object) {
 		})
 	}
 	c.o.Run(func(s bucket.Store) {
-		data, err = c.o.Home(s).ReadAt(name, p.key.position, make([]byte, p.size-partOverhead))
+		h := c.o.Home(s)
+		err = c.o.Surely(h, func() (err error) {
+			data, err = h.ReadAt(name, p.key.position, make([]byte, p.size-partOverhead))
+			return err
+		})
 	}, func() {
 		if bucket.IsPermanent(err) {
 			c.o.Confirm(id, o, finish)

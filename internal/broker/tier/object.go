@@ -24,6 +24,11 @@ const nameFormat = Directory + "%x/%d/%020d-%d-%016x"
 // TopicDirectory holds the objects of a topic.
 func TopicDirectory(id kafka.TopicID) string { return fmt.Sprintf(Directory+"%x/", id[:]) }
 
+// PartitionDirectory holds the objects of a partition.
+func PartitionDirectory(p metadata.PartitionID) string {
+	return fmt.Sprintf("%s%d/", TopicDirectory(p.Topic), p.Partition)
+}
+
 // Name returns the name of an object.
 func Name(p metadata.PartitionID, o metadata.Object) string {
 	return fmt.Sprintf(nameFormat, p.Topic[:], p.Partition, o.Base, o.Version, o.ID)

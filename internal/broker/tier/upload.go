@@ -23,15 +23,30 @@ var ErrLog = errors.New("cannot read the log")
 // Upload stores a log's batches from o.Base to o.End, which must be stable, and returns the complete description of the
 // object. That may end earlier. Upload blocks, and holds one chunk in memory at a time.
 func Upload(h bucket.Home, log *storage.Log, o metadata.Object) (metadata.Object, error) {
-	name := Name(metadata.PartitionID{Topic: log.TopicID(), Partition: log.Partition().Partition}, o)
-	u := &upload{sealer: bucket.Sealer{Key: h.Key, Name: name}, log: log, object: o}
-	u.load = u.readChunk
-	var err error
-	if u.failed = u.plan(); u.failed == nil {
+	u := &upload{sealer: bucket.Sealer{Key: h.Key}, log: log, object: o}
+	u.failed = u.plan(MaxObjectBytes)
+	return u.send(h)
+}
+
+// Rebuild uploads the offsets of a lost object again. If the result has the same sizes, it takes the lost object's name, and
+// otherwise the Version and the ID of fresh. It blocks.
+func Rebuild(h bucket.Home, log *storage.Log, lost, fresh metadata.Object) (metadata.Object, error) {
+	u := &upload{sealer: bucket.Sealer{Key: h.Key}, log: log, object: fresh}
+	u.failed = u.plan(sizeLimit)
+	if o := &u.object; o.Base == lost.Base && o.Size == lost.Size && o.IndexSize == lost.IndexSize {
+		o.Version, o.ID = lost.Version, lost.ID
+	}
+	return u.send(h)
+}
+
+func (u *upload) send(h bucket.Home) (_ metadata.Object, err error) {
+	name := Name(metadata.PartitionID{Topic: u.log.TopicID(), Partition: u.log.Partition().Partition}, u.object)
+	u.sealer.Name, u.load = name, u.readChunk
+	if u.failed == nil {
 		err = h.Store.Put(h.Path(name), u.object.Size, u)
 	}
 	if u.failed != nil {
-		return o, fmt.Errorf("%w: %w", ErrLog, u.failed)
+		return u.object, fmt.Errorf("%w: %w", ErrLog, u.failed)
 	}
 	return u.object, h.Explain(name, err)
 }
@@ -51,10 +66,10 @@ type upload struct {
 }
 
 // plan finds the chunks without reading their batches, because a store needs the size first.
-func (u *upload) plan() error {
+func (u *upload) plan(maxBytes int64) error {
 	o, overhead := &u.object, int64(u.sealer.Key.Overhead())
 	at := o.Base
-	for at < o.End && o.Size < MaxObjectBytes {
+	for at < o.End && o.Size < maxBytes {
 		r, aborted, err := u.log.ReadCommitted(at, chunkBytes, o.End, true)
 		if err != nil {
 			return err

@@ -110,7 +110,8 @@ func sameDirectories(a, b *metadata.Broker) bool { return slices.Equal(a.Directo
 // checkFeatures returns an error if the broker does not support a feature level that the cluster uses.
 func (m *machine) checkFeatures(b *metadata.Broker) (apiErr *kafka.Error) {
 	if m.image().ObjectCount() > 0 && !supports(b.Features, metadata.BucketFeature, 0) {
-		return kafka.Errorf(kafka.UnsupportedVersion, "the cluster keeps records in a bucket: start node %d with its --bucket URL", b.ID)
+		return kafka.Errorf(kafka.UnsupportedVersion, "the cluster keeps records in a bucket: start node %d with its --bucket URL; "+
+			"if that is lost for good, give all nodes a new bucket, and run \"gregor backup forget\"", b.ID)
 	}
 	if !supports(b.Features, metadata.KeysFeature, 0) {
 		pending, finished := m.image().ErasureCounts()

@@ -17,6 +17,11 @@ func (c *Controller) Calls() map[wire.ServiceCall]serviceHandler {
 		wire.ChangeTier:        serveChange(c, (*machine).changeTier),
 		wire.ChangeArchive:     serveChange(c, (*machine).changeArchive),
 		wire.ChangeBucketEpoch: serveChange(c, (*machine).changeBucketEpoch),
+		wire.DropBucket: func(r *wire.ServiceRequest, reply func(kmsg.Response)) {
+			wire.Serve(r, reply, func(loss metadata.BucketLoss, answer func(int64, error)) {
+				c.Edit(func(e *Editor) error { return e.dropBucket(loss) }, answer)
+			})
+		},
 		wire.AdoptList: func(r *wire.ServiceRequest, reply func(kmsg.Response)) {
 			wire.Serve(r, reply, c.serveAdoptList)
 		},
@@ -94,6 +99,28 @@ func (m *machine) changeArchive(next metadata.Archive) (metadata.Record, error) 
 		return nil, lacking
 	}
 	return next.Record(), nil
+}
+
+// dropBucket empties all lists, and ends the backup and the claim. The controller's node then claims whichever bucket it has.
+func (e *Editor) dropBucket(loss metadata.BucketLoss) error {
+	image := e.Image()
+	a := image.Archive()
+	if a.Claim != loss.Claim {
+		return errOutdated
+	}
+	for t := range image.Topics {
+		for _, p := range t.Partitions {
+			id := metadata.PartitionID{Topic: t.ID, Partition: p.Number}
+			if list := image.Tier(id); list.Objects > 0 {
+				e.Add(&metadata.TierRecord{Partition: id, Start: list.Start, Version: list.Version + 1, Epoch: list.Epoch, Cut: 0})
+			}
+		}
+	}
+	a.Revision++
+	a.Claim, a.ForgottenAt = "", loss.At
+	a.Running, a.Head, a.LastCut, a.Oldest, a.Newest = false, "", "", 0, 0
+	e.Add(a.Record())
+	return nil
 }
 
 // checkBuckets returns an error unless all nodes have a bucket.

@@ -48,7 +48,7 @@ func (s *Snapshot) bucketProblems() (problems []*Problem) {
 		}
 		if len(b.Damaged) > 0 {
 			add(s.problem("object_damaged", Critical, NodeSubject(n.ID), name, "cannot read "+Count(len(b.Damaged), "object"), ""),
-				"Consumers stop there: "+strings.Join(b.Damaged, "; ")+".",
+				"Consumers stop there, and a restore fails: "+strings.Join(b.Damaged, "; ")+".",
 				Remedy{Text: "Put the object back, or give up the partition's records up to its end with \"gregor topic trim\"."})
 		}
 	}

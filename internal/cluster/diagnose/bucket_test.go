@@ -31,7 +31,7 @@ func TestBucketProblems(t *testing.T) {
 		{func(h wire.Health) { h.Bucket.Error, h.Bucket.Topics[1].LagSince = "denied", hourAgo }, "bucket_failing", "denied"},
 		{func(h wire.Health) { h.Bucket.Topics[1].LagSince = hourAgo }, "upload_behind", "warning: Node 1 is behind"},
 		{func(h wire.Health) { h.Bucket.Damaged = []string{"tiered/x: it is missing"} }, "object_damaged",
-			"critical: Node 1 cannot read 1 object. Consumers stop there: tiered/x"},
+			"critical: Node 1 cannot read 1 object. Consumers stop there, and a restore fails: tiered/x"},
 		{func(h wire.Health) { h.Backup.Newest, h.Backup.Error = hourAgo, "no leader" }, "backup_behind", "no leader"},
 		{func(h wire.Health) { h.Backup.Newest, h.Backup.StartedAt = 0, hourAgo }, "backup_behind", "60 min behind"},
 		{func(h wire.Health) { h.Backup.Newest, h.Backup.StartedAt = 0, now.UnixMilli() }, "", ""},

@@ -7,6 +7,8 @@ type Archive struct {
 	Revision int64 `json:"revision"`
 	// Claim is the token in the bucket's marker.
 	Claim string `json:"claim,omitempty"`
+	// ForgottenAt is when a bucket was last declared lost.
+	ForgottenAt int64 `json:"forgotten_ms,omitempty"`
 
 	Running     bool  `json:"running,omitempty"`
 	RetentionMs int64 `json:"retention_ms,omitempty"`
@@ -27,6 +29,12 @@ type Archive struct {
 	Restores int `json:"restores,omitempty"`
 	// FirstProducerID is the lowest producer id that was not given out before the restore.
 	FirstProducerID int64 `json:"first_producer_id,omitempty"`
+}
+
+// BucketLoss asks the controller to give up the bucket with a claim.
+type BucketLoss struct {
+	Claim string
+	At    int64 // in Unix milliseconds
 }
 
 // Archive returns the state of the bucket and the backup.

@@ -23,6 +23,8 @@ const (
 	ResumeCluster BackupAction = "resume"
 	// AdoptBucket makes a cluster that is behind its bucket the bucket's owner. Outcome.Messages say what that changes.
 	AdoptBucket BackupAction = "adopt"
+	// ForgetBucket gives up the tiered objects and the backup of a bucket that is lost. Outcome.Messages say what that changes.
+	ForgetBucket BackupAction = "forget"
 )
 
 // BackupCommand controls the cluster's backup. It is safe to repeat.
@@ -31,7 +33,7 @@ type BackupCommand struct {
 	RetentionMs int64        `json:"retention_ms,omitempty"` // 0 keeps the setting
 	IntervalMs  int64        `json:"interval_ms,omitempty"`  // 0 keeps the setting
 	Ticket      uint64       `json:"ticket,omitempty"`       // a random number
-	// With DryRun, AdoptBucket changes nothing. With Discard, it gives up the objects that conflict with the logs.
+	// With DryRun, AdoptBucket and ForgetBucket change nothing. With Discard, AdoptBucket gives up the objects that conflict with the logs.
 	DryRun  bool `json:"dry_run,omitempty"`
 	Discard bool `json:"discard,omitempty"`
 	// With NoBackup, ResumeCluster does not start the backup. With IgnoreDifferences, it accepts nodes that keep fewer records
@@ -101,6 +103,8 @@ type BackupStatus struct {
 	// Oldest and Newest are the first and the last moment that can be restored.
 	Oldest int64 `json:"oldest_ms,omitempty"`
 	Newest int64 `json:"newest_ms,omitempty"`
+	// LastState names the object from which the last moment is restored.
+	LastState string `json:"last_state,omitempty"`
 	// RestoredAt is the moment to which this cluster was restored. While it is Held, retention and connectors pause.
 	RestoredAt int64 `json:"restored_ms,omitempty"`
 	Held       bool  `json:"held,omitempty"`

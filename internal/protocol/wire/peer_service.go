@@ -30,6 +30,8 @@ const (
 	ChangeBucketEpoch ServiceCall = "change bucket epoch" // to the active controller
 	AdoptObjects      ServiceCall = "adopt objects"       // from its node to a leader
 	AdoptList         ServiceCall = "adopt list"          // from that leader to the active controller
+	CheckObjects      ServiceCall = "check objects"       // from the active controller's node to a leader
+	DropBucket        ServiceCall = "drop bucket"         // to the active controller
 
 	RelayLinkCommand ServiceCall = "link command" // to the active controller's node
 	ReportLink       ServiceCall = "report link"  // from there to the leaders

@@ -47,8 +47,16 @@ func (c *Client) Backup(ctx context.Context) (status wire.BackupStatus, err erro
 	return status, err
 }
 
-// AdoptBucket carries out a wire.AdoptBucket command, and returns what it changes. That is nothing unless the cluster is
-// behind its bucket.
+// Bucket returns the bucket of the first node that reports one, or nil.
+func (c *Client) Bucket(ctx context.Context) (found *wire.BucketHealth, err error) {
+	brokers, err := c.probed(ctx)
+	for _, b := range brokers {
+		found = cmp.Or(found, b.Health.Bucket)
+	}
+	return found, err
+}
+
+// AdoptBucket carries out a wire.AdoptBucket or wire.ForgetBucket command, and returns what it changes, which may be nothing.
 func (c *Client) AdoptBucket(ctx context.Context, command wire.BackupCommand, patience time.Duration) ([]string, error) {
 	command.Ticket = rand.Uint64()
 	outcome, err := c.control(ctx, order{tag: wire.BackupTag, command: command, patience: patience, watch: func(wire.Outcome) string { return "" }})

@@ -27,7 +27,7 @@ func Backup() *cobra.Command {
 		return backupAction(c, string(action), short, func() wire.BackupCommand { return wire.BackupCommand{Action: action} })
 	}
 	cmd := command.Family(&cobra.Command{Use: "backup", Short: "Back up the cluster to its bucket, continuously",
-		Example: "  gregor backup start\n  gregor backup status"}, start, backupStatus(c), backupAdopt(c),
+		Example: "  gregor backup start\n  gregor backup status"}, start, backupStatus(c), backupAdopt(c), backupForget(c),
 		plain(wire.BackUpNow, "Wait until everything acknowledged so far can be restored"),
 		plain(wire.StopBackup, "Stop the backup; what it holds expires with its retention"),
 		backupResume(c))

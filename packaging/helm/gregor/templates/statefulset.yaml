@@ -4,14 +4,17 @@
 {{- $hosts := list $name (print $name "." .Release.Namespace) $service (print $service "." .Values.clusterDomain) }}
 {{- $hosts = append $hosts .Values.console.ingress.host | compact }}
 {{- $scheme := ternary "HTTPS" "HTTP" .Values.security.enabled }}
-{{- $account := .Values.serviceAccount.name | default (ternary $name "" .Values.serviceAccount.create) }}
-{{- if .Values.serviceAccount.create }}
+{{- /* An upgrade with --reuse-values lacks the values that the earlier chart did not have. */}}
+{{- $bucket := .Values.bucket | default dict }}
+{{- $serviceAccount := .Values.serviceAccount | default dict }}
+{{- $account := $serviceAccount.name | default (ternary $name "" ($serviceAccount.create | default false)) }}
+{{- if $serviceAccount.create }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: {{ $account | quote }}
   labels: {{- include "gregor.labels" . | nindent 4 }}
-  annotations: {{ toJson .Values.serviceAccount.annotations }}
+  annotations: {{ toJson $serviceAccount.annotations }}
 ---
 {{- end }}
 apiVersion: apps/v1
@@ -70,10 +73,10 @@ spec:
             - --create-cluster={{ .Values.createCluster }}
             - --set=console.name={{ $name }}
             - --set=console.hosts={{ join "," $hosts }}
-            {{- with .Values.bucket.url }}
+            {{- with $bucket.url }}
             - {{ print "--bucket=" . | quote }}
             {{- end }}
-            {{- if .Values.bucket.keySecret }}
+            {{- if $bucket.keySecret }}
             - --bucket-key=/bucket-key/key
             {{- end }}
             {{- range $key, $value := .Values.config }}
@@ -84,7 +87,7 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: POD_INDEX
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
-            {{- if .Values.bucket.azureTokenSecret }}
+            {{- if $bucket.azureTokenSecret }}
             - {name: AZURE_STORAGE_SAS_TOKEN_FILE, value: /azure-token/token}
             {{- end }}
             {{- with .Values.env }}
@@ -110,10 +113,10 @@ spec:
             {{- if .Values.security.enabled }}
             - {name: keys, mountPath: /keys, readOnly: true}
             {{- end }}
-            {{- if .Values.bucket.keySecret }}
+            {{- if $bucket.keySecret }}
             - {name: bucket-key, mountPath: /bucket-key, readOnly: true}
             {{- end }}
-            {{- if .Values.bucket.azureTokenSecret }}
+            {{- if $bucket.azureTokenSecret }}
             - {name: azure-token, mountPath: /azure-token, readOnly: true}
             {{- end }}
       volumes:
@@ -121,10 +124,10 @@ spec:
         {{- if .Values.security.enabled }}
         - {name: keys, secret: {secretName: {{ $name }}-keys, defaultMode: 0440}}
         {{- end }}
-        {{- with .Values.bucket.keySecret }}
+        {{- with $bucket.keySecret }}
         - {name: bucket-key, secret: {secretName: {{ . | quote }}, defaultMode: 0440}}
         {{- end }}
-        {{- with .Values.bucket.azureTokenSecret }}
+        {{- with $bucket.azureTokenSecret }}
         - {name: azure-token, secret: {secretName: {{ . | quote }}, defaultMode: 0440}}
         {{- end }}
   volumeClaimTemplates:
