@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
@@ -38,10 +40,11 @@ JSON fields: group, topic (of the dead letters), returned, skipped.`,
 		Args:              command.Exactly(1, "group name"),
 		ValidArgsFunction: c.CompleteGroups,
 	}, func(s *command.Session, args []string) error {
-		r := &redrive{session: s, Group: args[0], dryRun: dryRun, anyTopic: anyTopic, onGap: onGap}
+		r := &redrive{session: s, Group: args[0], dryRun: dryRun, anyTopic: anyTopic, onGap: onGap, otherTopic: map[int32]int64{}}
 		if err := r.run(); err != nil {
 			return err
 		}
+		r.noticeCopy()
 		if dryRun {
 			s.Notice("dry run: nothing was changed")
 		}
@@ -77,6 +80,24 @@ type redrive struct {
 	batch   []*kgo.Record // the most recently read batch of original records
 	batchID follow.ID     // of the topic that batch is from
 	targets admin.Destinations
+	// otherTopic has the first dead letter of each partition that was skipped because its topic has another id.
+	otherTopic map[int32]int64
+}
+
+// noticeCopy says how to return the dead letters that were skipped, if their topic has only been restored or moved.
+func (r *redrive) noticeCopy() {
+	if len(r.otherTopic) == 0 {
+		return
+	}
+	var steps []string
+	for _, partition := range slices.Sorted(maps.Keys(r.otherTopic)) {
+		if !r.dryRun {
+			steps = append(steps, diagnose.Command("group", "reset", r.progressGroup(), "--topic", fmt.Sprint(r.Topic, ":", partition),
+				"--to", fmt.Sprint(r.otherTopic[partition])))
+		}
+	}
+	steps = append(steps, diagnose.Command("group", "redrive", r.Group, "--ignore-topic-id"))
+	r.session.Notice("if the topic was restored, or is another copy with the same offsets, run: %s", strings.Join(steps, " && "))
 }
 
 func (r *redrive) progressGroup() string { return r.Group + "-redrive" }
@@ -258,6 +279,9 @@ func (r *redrive) original(letter *kgo.Record) (*kgo.Record, error) {
 			from = r.batch[i]
 		}
 	case r.batchID.Differs(follow.ID(id)) && !r.anyTopic:
+		if _, has := r.otherTopic[letter.Partition]; !has {
+			r.otherTopic[letter.Partition] = letter.Offset
+		}
 		return skip(fmt.Sprintf("topic %q was deleted and created again, and the dead letter has no copy", tp.Topic))
 	case i >= 0:
 		from = r.batch[i]
