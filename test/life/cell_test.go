@@ -41,6 +41,9 @@ type cell struct {
 	age        time.Duration // of the records that are written next
 	recreated  bool
 
+	restored    bool // the recreated topic has the records of the deleted one
+	groupWarned bool // the restore could not set the position of the cell's group, and has said so
+
 	happened, judged bool
 }
 

@@ -119,8 +119,11 @@ func (r *eventSource) hold() func() {
 	r.Cleanup(producer.Close)
 	r.Check(producer.BeginTransaction())
 	r.writeWith(producer, 0, []string{""})
+	open := r.records[len(r.records)-1]
 	return func() {
-		if !r.recreated {
+		if r.restored { // which aborts the transaction
+			open.fate = dropped
+		} else if !r.recreated {
 			r.Check(producer.EndTransaction(r.Context(), kgo.TryCommit))
 		}
 	}

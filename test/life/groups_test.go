@@ -111,6 +111,10 @@ func deadLetters(c *cell) {
 
 	end := c.offset(latest)
 	told := c.Run("gregor group redrive %s", c.topic)
+	if _, remedy, has := strings.Cut(told, "with the same offsets, run: "); has && c.restored {
+		remedy, _, _ = strings.Cut(remedy, "\n")
+		told = c.Run("%s", remedy)
+	}
 	returned := strings.Fields(c.Run("gregor consume %s -e -p 0 --offset %d 2>/dev/null", c.topic, end))
 	var want []string
 	for _, r := range c.records[:before] {

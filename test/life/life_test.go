@@ -35,6 +35,7 @@ var rows = []row{
 	{name: "delayed-records", test: delayedRecords, inNode: true, refuses: map[string]string{"compaction": "timed.delivery.enable"}},
 	{name: "key-index", test: keyIndex, inNode: true, refuses: map[string]string{"more-partitions": "key.index.enable"}},
 	{name: "tiering", test: tiering, inNode: true, refuses: map[string]string{"compaction": "compact"}},
+	{name: "backup", test: backedUp, inNode: true},
 	{name: "streams-stateless", test: reads(statelessApp)},
 	{name: "streams-count", test: reads(countingApp)},
 	{name: "streams-global-table", test: globalTable},

@@ -32,6 +32,9 @@ func (c *cell) inNode(prepare func(), check func() error) {
 		})
 		c.Eventually("the node leads again", func() bool {
 			brokers := kadm.NewClient(c.kafka)
+			if c.restored { // on the nodes that were running
+				_, _ = brokers.AlterPartitionAssignments(c.Context(), kadm.AlterPartitionAssignmentsReq{c.topic: {0: c.replicas}})
+			}
 			_, _ = brokers.ElectLeaders(c.Context(), kadm.ElectPreferredReplica, kadm.TopicsSet{c.topic: {0: {}}})
 			topics, err := brokers.ListTopics(c.Context(), c.topic)
 			return err == nil && topics[c.topic].Partitions[0].Leader == c.replicas[0]

@@ -61,10 +61,12 @@ func (c *cell) readThroughEvent(r reader) {
 // judge compares a reader's output with the model.
 func (c *cell) judge(got output) error {
 	var lost []int // indexes in the model, which are also offsets
+	mayRepeat := c.restored && (got.knowsTopic || c.groupWarned)
+	repeats := len(slices.Compact(slices.Sorted(slices.Values(got.values)))) < len(got.values)
 	for i, r := range c.records {
 		first := slices.Index(got.values, r.value)
 		switch {
-		case first >= 0 && slices.Contains(got.values[first+1:], r.value):
+		case first >= 0 && slices.Contains(got.values[first+1:], r.value) && !mayRepeat:
 			return wrong("%s was read twice: %+v", r.value, got)
 		case first < 0 && r.fate == kept:
 			return fmt.Errorf("%s has not been read: %+v", r.value, got)
@@ -74,6 +76,7 @@ func (c *cell) judge(got output) error {
 	}
 	told := strings.Join(got.warnings, "\n")
 	switch {
+	case c.restored && !repeats && told == "": // it has gone on at its restored position
 	case c.recreated && got.knowsTopic && strings.Count(told, "created again") != 1:
 		return wrong("want one report of the new topic: %+v", got)
 	case c.recreated && got.knowsTopic:

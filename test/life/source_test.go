@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -37,7 +38,11 @@ func (s *source) writeThroughEvent() {
 		if err := s.told(); err != nil {
 			return err
 		}
-		return s.hasExactly(s.values(s.topic))
+		values := s.values(s.topic)
+		if s.refills && s.restored { // it has reported that it copies everything again
+			values = slices.Compact(slices.Sorted(slices.Values(values)))
+		}
+		return s.hasExactly(values)
 	}
 	s.age = 0 // the connector sets the times of its records
 	// A batch must fit in a segment.
