@@ -15,6 +15,11 @@ var (
 	// Repeating Append with the same version cannot write twice, but repeating Update can: give events an id, and look
 	// for it in the history. The error also matches its cause, such as context.DeadlineExceeded.
 	ErrUnknownOutcome = keyed.ErrUnknownOutcome
+	// ErrIncomplete means that the key may have had more events, which retention, a trim or compaction has removed.
+	ErrIncomplete = errors.New("the key's history may be incomplete")
+	// ErrStaleSnapshot means that the key has no event with a snapshot's version: the key was erased, the topic was created
+	// again, or the event was lost in a failover or a restore. Delete the snapshot, and start from None.
+	ErrStaleSnapshot = errors.New("the snapshot does not belong to the key's history")
 	// ErrNoIndex means that the topic lacks key.index.enable=true.
 	ErrNoIndex = keyed.ErrNoIndex
 	// ErrUnsupported means that the broker is Apache Kafka, or a release of Gregor without key indexes.

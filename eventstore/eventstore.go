@@ -1,7 +1,7 @@
 // Package eventstore uses a topic with key.index.enable=true as an event store. Each key is an entity, such as an
 // account. A writer loads its events, decides, and appends new ones on the condition that no other writer came first:
 //
-//	store := eventstore.New(client, "accounts")
+//	store := eventstore.New(client, "accounts").Strict()
 //	_, err := store.Update(ctx, "ann", func(history []eventstore.Event) ([]eventstore.Event, error) {
 //		if balance(history) < 30 {
 //			return nil, errTooLittle
@@ -18,7 +18,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -43,50 +42,35 @@ type Event struct {
 	Version Version   // the event's offset; Append ignores it
 }
 
+// Erased reports whether the event has neither a value nor headers. That is the tombstone of an erasure, and not an event of
+// the program: forget all that is known of the key. It still is the key's version.
+func (e Event) Erased() bool { return e.Value == nil && len(e.Headers) == 0 }
+
 // A Store is one topic. It is safe for concurrent use. Share it between goroutines, whose appends then share requests.
 type Store struct {
 	client *keyed.Client
 	topic  string
+	strict bool
 }
 
-// New returns the store in an existing topic. The client must keep its default of acks=all; its other producer options
+// New returns the store in a topic; see Create. The client must keep its default of acks=all; its other producer options
 // do not apply. The store needs no closing, and works until the client is closed.
-func New(client *kgo.Client, topic string) *Store { return &Store{keyed.New(client), topic} }
-
-// Load returns a key's committed events, oldest first, and its version.
-func (s *Store) Load(ctx context.Context, key string) ([]Event, Version, error) {
-	return s.LoadAfter(ctx, key, None)
+func New(client *kgo.Client, topic string) *Store {
+	return &Store{client: keyed.New(client), topic: topic}
 }
 
-// LoadAfter is like Load, but returns only the events after a version, such as that of a snapshot.
-func (s *Store) LoadAfter(ctx context.Context, key string, after Version) ([]Event, Version, error) {
-	return s.read(ctx, key, keyed.Query{From: int64(min(after, 1<<60)) + 1})
-}
+// Strict returns the same store, whose Load, LoadAfter and Update fail with ErrIncomplete or ErrStaleSnapshot rather than use
+// a part of a history. Use it unless the topic is meant to drop old events.
+func (s *Store) Strict() *Store { return &Store{s.client, s.topic, true} }
 
-// Last returns a key's last event. If there is none, the result has a nil Value and the Version None.
-func (s *Store) Last(ctx context.Context, key string) (Event, error) {
-	events, version, err := s.read(ctx, key, keyed.Query{Last: true})
-	if len(events) == 0 {
-		return Event{Version: version}, err
+// Create creates the topic with a key index, unless it exists. It keeps its events for ever, unless configs, which may be nil,
+// says otherwise. The number of partitions cannot change later; -1 is the cluster's default. If the topic exists, Create
+// changes nothing, and returns ErrNoIndex if it has no index.
+func (s *Store) Create(ctx context.Context, partitions int32, configs map[string]string) error {
+	if err := s.client.Create(ctx, s.topic, partitions, configs); err != nil {
+		return fmt.Errorf("create %s: %w", s.topic, err)
 	}
-	return events[len(events)-1], nil
-}
-
-func (s *Store) read(ctx context.Context, key string, q keyed.Query) ([]Event, Version, error) {
-	var events []Event
-	q.Topic, q.Key = s.topic, []byte(key)
-	version, err := s.client.Pages(ctx, q, func(page keyed.Page) error {
-		events = slices.Grow(events, len(page.Records))
-		for _, r := range page.Records {
-			headers := slices.DeleteFunc(r.Headers, func(h kgo.RecordHeader) bool { return keyed.IsCondition(h.Key) })
-			events = append(events, Event{r.Value, headers, r.Timestamp, Version(r.Offset)})
-		}
-		return nil
-	})
-	if err != nil {
-		return nil, None, fmt.Errorf("load from %s: %w", s.topic, err)
-	}
-	return events, Version(version), nil
+	return nil
 }
 
 // Append writes all of the events if the key is at the expected version, and returns its new version. Otherwise it
@@ -114,8 +98,18 @@ const maxPause = 100 * time.Millisecond
 // starts again, until ctx ends, so decide must have no side effects. If decide returns an error or no events, Update
 // writes nothing. It returns that error as it is.
 func (s *Store) Update(ctx context.Context, key string, decide func(history []Event) ([]Event, error)) (Version, error) {
+	return s.update(ctx, key, None, decide)
+}
+
+// UpdateAfter is like Update, but decide gets only the events after the version of a snapshot, and must not change that
+// snapshot. It always checks the history, like a Strict store.
+func (s *Store) UpdateAfter(ctx context.Context, key string, snapshot Version, decide func(later []Event) ([]Event, error)) (Version, error) {
+	return s.Strict().update(ctx, key, snapshot, decide)
+}
+
+func (s *Store) update(ctx context.Context, key string, after Version, decide func([]Event) ([]Event, error)) (Version, error) {
 	for pause := time.Millisecond; ; pause = min(2*pause, maxPause) {
-		history, version, err := s.Load(ctx, key) // all of it, because an erasure may have been the rival
+		history, version, err := s.LoadAfter(ctx, key, after) // from the same start, because an erasure may have been the rival
 		if err != nil {
 			return None, err
 		}

@@ -13,7 +13,7 @@ import (
 
 // Each seat is sold once, however many copies of this program run. Create the topic first:
 //
-//	gregor topic create seats -c key.index.enable=true -c retention.ms=-1
+//	gregor topic create seats -c key.index.enable=true
 func Example() {
 	client, err := kgo.NewClient(kgo.SeedBrokers("127.0.0.1:9092"))
 	if err != nil {

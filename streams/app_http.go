@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"net/http"
+	"net/url"
 	"reflect"
 	"slices"
 	"strconv"
@@ -126,7 +127,12 @@ func (a *App) overview() httpOverview {
 }
 
 func (a *App) handleQuery(w http.ResponseWriter, r *http.Request, key *string) {
-	name, form := r.PathValue("store"), r.URL.Query()
+	name := r.PathValue("store")
+	form, err := url.ParseQuery(r.URL.RawQuery)
+	if err != nil { // without a bound that does not parse, the answer would have other rows
+		replyError(w, http.StatusBadRequest, fmt.Errorf("invalid query: %w", err))
+		return
+	}
 	limit, err := parseLimit(form.Get("limit"))
 	if err != nil {
 		replyError(w, http.StatusBadRequest, err)

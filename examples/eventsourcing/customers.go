@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -108,14 +109,18 @@ func readAll[V any](ctx context.Context, s *demo.Demo, topic streams.Topic[strin
 		}
 		for it := fetches.RecordIter(); !it.Done(); {
 			r := it.Next()
+			if r.Offset+1 >= left[r.Partition] {
+				delete(left, r.Partition)
+			}
+			if r.Value == nil { // the key was erased
+				rows = slices.DeleteFunc(rows, func(old row[V]) bool { return old.key == string(r.Key) })
+				continue
+			}
 			value, err := topic.ValueSerde().Decode(r.Value)
 			if err != nil {
 				return nil, err
 			}
 			rows = append(rows, row[V]{string(r.Key), value})
-			if r.Offset+1 >= left[r.Partition] {
-				delete(left, r.Partition)
-			}
 		}
 	}
 	return rows, nil

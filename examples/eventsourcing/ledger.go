@@ -81,7 +81,7 @@ var (
 	accounts = streams.NewKVStore("accounts", serde.String, serde.JSON[Account]()) // the reader's state
 
 	topics = []demo.Topic{
-		{Name: "events", Partitions: 3, Configs: map[string]string{"key.index.enable": "true", "retention.ms": "-1"}},
+		{Name: "events", Partitions: 3, Configs: map[string]string{"key.index.enable": "true"}},
 		{Name: "balances", Partitions: 3, Compacted: true},
 	}
 )
@@ -91,13 +91,32 @@ var (
 // first event.
 func readerTopology() (*streams.Topology, error) {
 	b := streams.NewBuilder()
-	streams.Aggregate(streams.StreamFrom(b, events).GroupByKey(),
-		func() Account { return Account{} },
-		func(_ string, e Event, agg Account) Account {
-			if e.Number <= agg.Events {
-				return agg // this event was already applied; after a crash, the reader can see it again
-			}
-			return agg.apply(e)
-		}, accounts).ToStream().To(balances)
+	newProjection := func() streams.Processor[string, Event, string, Account] { return new(projection) }
+	streams.ProcessValues(streams.StreamFrom(b, events), newProjection, streams.WithStores(accounts)).To(balances)
 	return b.Build()
+}
+
+// projection applies events to accounts. Unlike streams.Aggregate, it sees tombstones, and so forgets an erased account.
+type projection struct {
+	context  *streams.ProcessorContext[string, Account]
+	accounts *streams.KVState[string, Account]
+}
+
+func (p *projection) Init(c *streams.ProcessorContext[string, Account]) error {
+	p.context, p.accounts = c, accounts.Open(c)
+	return nil
+}
+
+func (p *projection) Process(r streams.Record[string, Event]) error {
+	result := streams.Record[string, Account]{Key: r.Key, Timestamp: r.Timestamp, NullValue: r.NullValue}
+	if r.NullValue {
+		p.accounts.Delete(r.Key)
+		return p.context.Forward(result)
+	}
+	result.Value, _ = p.accounts.Get(r.Key)
+	if r.Value.Number > result.Value.Events { // after a crash, the reader can see an event again
+		result.Value = result.Value.apply(r.Value)
+		p.accounts.Put(r.Key, result.Value)
+	}
+	return p.context.Forward(result)
 }

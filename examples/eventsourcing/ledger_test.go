@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gregorhq/gregor/eventstore"
 	"github.com/gregorhq/gregor/examples/internal/demo"
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/streams"
@@ -55,6 +56,23 @@ func TestReaderAppliesEachEventOnce(t *testing.T) {
 	}
 	if last != (Account{20, 4, true}) {
 		t.Errorf("got %+v from the balances topic", last)
+	}
+}
+
+func TestHandlerAndReaderForgetAnErasedAccount(t *testing.T) {
+	opened, err := handle(Command{ID: "2", Kind: "open"}, []eventstore.Event{{Value: []byte(`{"kind":"opened"}`)}, {Version: 1}})
+	if err != nil || string(opened[0].Value) != `{"number":1,"command":"2","kind":"opened"}` {
+		t.Errorf("got %v and %v", opened, err)
+	}
+	d := driver(t, readerTopology)
+	in := streamstest.NewInput(d, events)
+	in.Send("ann", Event{Number: 1, Kind: "opened"}, time.Now())
+	in.SendRecord(streams.Record[string, Event]{Key: "ann", NullValue: true, Timestamp: time.Now()})
+	if got, has := accounts.Open(d).Get("ann"); has {
+		t.Errorf("the reader still has %+v", got)
+	}
+	if out := streamstest.NewOutput(d, balances).Read(); len(out) != 2 || !out[1].NullValue {
+		t.Errorf("got %+v from the balances topic", out)
 	}
 }
 

@@ -32,7 +32,7 @@ func (w *writers) runOne(ctx context.Context) error {
 		return err
 	}
 	defer client.Close()
-	store := eventstore.New(client, events.Name())
+	store := eventstore.New(client, events.Name()).Strict()
 	for {
 		select {
 		case <-ctx.Done():
@@ -57,6 +57,10 @@ func (w *writers) runOne(ctx context.Context) error {
 func handle(command Command, history []eventstore.Event) ([]eventstore.Event, error) {
 	var account Account
 	for _, stored := range history {
+		if stored.Erased() {
+			account = Account{}
+			continue
+		}
 		var e Event
 		if err := json.Unmarshal(stored.Value, &e); err != nil || e.Command == command.ID {
 			return nil, err

@@ -30,7 +30,7 @@ var areas = []struct {
 		"eraser group indexer sharestate txn",
 		"backup replica",
 		"archive link share",
-		"erasure",
+		"erasure keycheck",
 		"api link/linktest",
 		"node",
 		"node/nodetest",

@@ -75,3 +75,20 @@ func TestLogsHoldOnlyTheHashOfAKey(t *testing.T) {
 		}
 	}
 }
+
+func TestEachRouteRefusesAQueryThatDoesNotParse(t *testing.T) {
+	t.Parallel()
+	d := apptest.StartHTTP(t, apptest.Secure(t, ""))
+	login := base64.StdEncoding.EncodeToString([]byte(host.AdminUser + ":" + apptest.AdminLogin(t, d).SASL.Password))
+	b := (&apptest.Browser{T: t, Daemon: d, Client: apptest.WebClient(t, d)}).With("Authorization", "Basic "+login)
+	b.Want("POST /v1/topics", `{"name":"plain","partitions":1}`, "200 ")
+	for _, route := range []string{
+		"POST /rest/v1/topics/plain/records", "GET /rest/v1/topics/plain/records", "GET /rest/topics", "GET /v1/topics",
+		"GET /connect/connectors", "GET /metrics",
+	} {
+		for _, query := range []string{"?key=a;b", "?key=50%"} {
+			b.Want(route+query, "", "400 ", "invalid query")
+		}
+	}
+	b.Want("POST /rest/v1/topics/plain/records?key=a%3Bb", "1", "200 ", `"offset":0`)
+}

@@ -94,7 +94,8 @@ var taggedTable = []taggedRow{
 			topic: func(q wire.KeyQuery) string { return q.Topic }},
 		doc: "Reads a key's committed records in a topic with `key.index.enable=true`. Send it to the leader of the partition " +
 			"that the Java producer chooses for the key. The response has one uncompressed batch under tag 10001. `code` is " +
-			"a Kafka error code, and `version` the offset of the key's last record. Unless `next` is -1, go on `from` there.",
+			"a Kafka error code, and `version` the offset of the key's last record. Unless `next` is -1, go on `from` there. " +
+			"From `whole_from` on, the partition has lost no record.",
 	},
 	{
 		name: "adopt topic", carrier: kmsg.CreateTopics, place: inTopic, tag: wire.AdoptTag,

@@ -76,7 +76,8 @@ func (s *Service) Health() *wire.KeyHealth {
 	for _, e := range s.Image().Erasures() {
 		h.Erasures, h.ErasingSince = h.Erasures+1, min(cmp.Or(h.ErasingSince, e.Number), e.Number)
 	}
-	if _, h.Indexing = s.Replicas.KeyIndexes(); h.Erasures == 0 && h.Indexing == nil {
+	h.Misplaced = s.Replicas.MisplacedKeys()
+	if _, h.Indexing = s.Replicas.KeyIndexes(); h.Erasures == 0 && h.Indexing == nil && h.Misplaced == nil {
 		return nil
 	}
 	h.Waiting = cmp.Or(s.progress.Load(), new(wire.Erased)).Waiting

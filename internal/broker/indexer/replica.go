@@ -45,7 +45,6 @@ type Replica struct {
 	index     atomic.Pointer[keys.Index] // may be nil; writers hold the partition's lock
 	// Each error stays until the same kind of work succeeds.
 	updateError, mergeError atomic.Pointer[error]
-	warnedOfPlace           atomic.Bool
 }
 
 // NewReplica returns the state for a partition, which has no index until Attach.
@@ -163,23 +162,46 @@ func (r *Replica) indexNext(x *keys.Index, limit int64) error {
 // appendEntries appends an entry for each of a batch's records that has a key, from an offset on.
 func (r *Replica) appendEntries(entries []keys.Entry, topic kafka.TopicID, b record.Batch, from int64) []keys.Entry {
 	number, count := r.partition.Place()
+	misplaced := false
 	err := b.Placed(record.Stored, func(one record.Record, place record.Place) error {
 		if one.Key == nil || one.Offset < from {
 			return nil
 		}
 		entries = append(entries, keys.EntryOf(topic, b, one, place))
-		misplaced := count > 0 && kafka.PartitionOf(one.Key, count) != number
-		if misplaced && !r.warnedOfPlace.Swap(true) {
-			r.indexer.node.Logger.Warn(
-				"records from before the key index are in the wrong partition, so conditions and reads by key miss them",
-				"partition", r.partition.String(), "offset", one.Offset)
-		}
+		misplaced = misplaced || count > 0 && kafka.PartitionOf(one.Key, count) != number
 		return nil
 	})
 	if err != nil {
 		r.partition.NoteOpaque(b.BaseOffset())
 	}
+	if misplaced {
+		entries = append(entries, keys.MisplacedAt(b.LastOffset()))
+	}
 	return entries
+}
+
+// LastMisplaced returns where the last batch ends that has a key of another partition, or -1 if there is none. It returns
+// keys.ErrBehind instead of -1 unless the index has the whole log.
+func (r *Replica) LastMisplaced() (int64, error) {
+	x := r.Index()
+	if x == nil {
+		return -1, keys.ErrBehind
+	}
+	end := x.Log.End()
+	if err := r.CatchUp(x); err != nil {
+		return -1, err
+	}
+	start, indexed := r.partition.LogStart(), x.State().Next
+	e, found, err := x.Last(keys.Misplaced, start, indexed, keys.Hint{})
+	switch {
+	case err != nil:
+		return -1, err
+	case found:
+		return e.Offset(), nil
+	case max(start, indexed) < end:
+		return -1, keys.ErrBehind
+	}
+	return -1, nil
 }
 
 // note stores the outcome of one kind of work, and logs the first of a series of failures.

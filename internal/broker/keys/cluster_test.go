@@ -177,3 +177,19 @@ func TestSettingsThatWouldBreakConditionsAreRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestNewTopicKeepsItsRecordsUnlessItsOwnConfigSaysOtherwise(t *testing.T) {
+	for own, want := range map[string]int{"segment.ms=1000": 3, "retention.ms=1000": 0} {
+		c := nodetest.NewCluster(t, 1)
+		c.Config["log.retention.ms"], c.Config["log.retention.bytes"], c.Config["log.cleanup.policy"] = "1000", "1", "compact,delete"
+		c.Config["log.retention.check.interval.ms"], c.Config["log.cleaner.backoff.ms"] = "200", "200"
+		c.CreateTopic(c.Create(), "t", 1, "key.index.enable=true", own)
+		for range 3 {
+			expect(c, plain("a"), "offset")
+			c.World.Run(time.Minute)
+		}
+		if values, _ := c.Load("a"); len(values) != want {
+			t.Errorf("with %s, %d records are left, want %d", own, len(values), want)
+		}
+	}
+}

@@ -48,8 +48,15 @@ func EntryOf(topic kafka.TopicID, b record.Batch, r record.Record, place record.
 	return e
 }
 
+// Misplaced is the key of an additional entry, which marks a batch with a record that belongs to another partition. So the
+// mark survives a restart, and goes when the batch is truncated or trimmed.
+var Misplaced kafka.KeyHash = [...]byte{15: 1}
+
+// MisplacedAt returns that entry for a batch's last record.
+func MisplacedAt(offset int64) Entry { return Entry{Key: Misplaced, value: uint64(offset) << flagBits} }
+
 // EntryBytes estimates the memory of an entry in a table.
-const EntryBytes = 120
+const EntryBytes = 128
 
 // ErrBehind means that the index does not cover the offsets in question yet.
 var ErrBehind = errors.New("the key index is catching up")
@@ -68,17 +75,13 @@ type Index struct {
 	closed  bool
 	frozen  bool // see Freeze
 	wasRead bool
+	visited int // counts the rows that lookups have looked at
 }
 
 // State is the range of offsets that an index covers.
 type State struct {
 	First, Next int64
 	cuts        int // counts the times that entries were dropped
-}
-
-type row struct {
-	Entry
-	previous int32 // the position of the key's earlier row, plus 1
 }
 
 // Open returns an index with the files that fit a log, and removes the others.
@@ -162,11 +165,6 @@ func (x *Index) Add(seen State, base int64, entries []Entry, next int64) {
 	}
 	x.memory.Add(int64(len(entries)) * EntryBytes)
 	x.state.Next = next
-}
-
-func (x *Index) addRow(e Entry) {
-	x.table = append(x.table, row{e, x.newest[e.Key]})
-	x.newest[e.Key] = int32(len(x.table))
 }
 
 func (x *Index) setTable(rows []row) {

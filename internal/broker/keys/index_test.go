@@ -186,3 +186,28 @@ func TestMergeDropsWhatCompactionHasReplaced(t *testing.T) {
 		}
 	}
 }
+
+func TestReadOfAHistoryVisitsEachRowAboutOnce(t *testing.T) {
+	visits := func(events int) int {
+		m, key := newModel(t, 1), kafka.KeyHash{1}
+		end := int64(2 * events)
+		for at := int64(0); at < end; at += 2 {
+			m.Add(m.State(), at, []Entry{{Key: key}, {Key: m.key(), value: 1 << flagBits}}, at+2)
+		}
+		read := 0
+		for from := int64(0); from < end; from += 2000 { // as after a compressed batch, the row before is another key's
+			page, err := m.List(key, from, end, 1000)
+			m.check(err)
+			_, _, err = m.Last(key, 0, from, Hint{})
+			m.check(err)
+			read += len(page)
+		}
+		if read != events {
+			t.Fatalf("read %d of %d events", read, events)
+		}
+		return m.visited
+	}
+	if few, many := visits(10_000), visits(100_000); few < 10_000 || many > 11*few {
+		t.Errorf("%d rows for 10,000 events, and %d for 100,000", few, many)
+	}
+}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"path"
-	"slices"
 	"sync"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
@@ -67,17 +66,7 @@ func (x *Index) Last(key kafka.KeyHash, from, to int64, hint Hint) (e Entry, fou
 		return e, false, nil
 	}
 	x.mu.Lock()
-	at := x.newest[key]
-	if to <= x.filed {
-		at = 0
-	} else if to < x.state.Next {
-		if i := x.rowsBefore(to); i < len(x.table) && x.table[i].Key == key { // the caller walks back through the key's entries
-			at = x.table[i].previous
-		}
-	}
-	for at > 0 && x.table[at-1].Offset() >= to {
-		at = x.table[at-1].previous
-	}
+	at, _ := x.around(key, to)
 	readers := make([]reader, 0, 8)
 	switch {
 	case x.state.First > from || x.state.Next < to:
@@ -112,10 +101,9 @@ func (x *Index) List(key kafka.KeyHash, from, to int64, most int) (all []Entry, 
 	var recent []Entry
 	var readers []reader
 	x.mu.Lock()
-	for at := x.newest[key]; at > 0 && x.table[at-1].Offset() >= from; at = x.table[at-1].previous {
-		if e := x.table[at-1].Entry; e.Offset() < to {
-			recent = append(recent, e)
-		}
+	for _, at := x.around(key, from); at > 0 && len(recent) < most && x.table[at-1].Offset() < to; at = x.table[at-1].next {
+		recent = append(recent, x.table[at-1].Entry)
+		x.visited++
 	}
 	if x.state.First > from || x.state.Next < to {
 		err = ErrBehind
@@ -133,7 +121,6 @@ func (x *Index) List(key kafka.KeyHash, from, to int64, most int) (all []Entry, 
 			}
 		}
 	}
-	slices.Reverse(recent)
 	all = append(all, recent...)
 	return all[:min(len(all), most)], cmp.Or(err, x.release(readers))
 }

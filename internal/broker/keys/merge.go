@@ -24,8 +24,8 @@ func (x *Index) Flush(to int64) error {
 		return nil
 	}
 	entries := make([]Entry, len(rows))
-	for i, r := range rows {
-		entries[i] = r.Entry
+	for i := range rows {
+		entries[i] = rows[i].Entry // only the links change without mu
 	}
 	slices.SortFunc(entries, compare)
 	f.epoch, f.slots = x.Log.EpochAt(f.to-1), len(entries)/slotEntries+1

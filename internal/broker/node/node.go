@@ -32,6 +32,7 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/archive"
 	"github.com/gregorhq/gregor/internal/broker/erasure"
 	"github.com/gregorhq/gregor/internal/broker/group"
+	"github.com/gregorhq/gregor/internal/broker/keycheck"
 	"github.com/gregorhq/gregor/internal/broker/link"
 	"github.com/gregorhq/gregor/internal/broker/replica"
 	"github.com/gregorhq/gregor/internal/broker/share"
@@ -126,6 +127,7 @@ type Node struct {
 	Archive      *archive.Service
 	Links        *link.Service
 	Erasures     *erasure.Service
+	keyChecks    *keycheck.Service
 
 	o      Options
 	id     kafka.NodeID
@@ -341,6 +343,8 @@ func (n *Node) connect(static config.Layers) {
 	n.Erasures = erasure.New(erasure.Options{Runtime: rt, Replicas: n.Replicas, Archive: n.Archive, Controller: n.Controller,
 		Cluster: coordinatorCluster{groupTopics{n.publisher}, n, rt.Loop("erasure requests")}, Image: n.Image,
 		Configs: func(topic string) config.Layers { return n.layers.of(n.Image(), topic) }, AfterOffset: n.publisher.afterOffset})
+	n.keyChecks = keycheck.New(keycheck.Options{Runtime: rt, Replicas: n.Replicas, Controller: n.Controller,
+		Cluster: n.Erasures.Cluster, Image: n.Image, AfterOffset: n.publisher.afterOffset})
 	n.API = api.New(api.Options{
 		Runtime: rt, Node: n.id, Image: n.publisher.Image, Replicas: n.Replicas, Groups: n.Groups, Controller: n.Controller,
 		ActiveController: n.activeController, Liveness: n.liveness, Raft: n.quorum, Archive: n.Archive, Links: n.Links, Erasures: n.Erasures,
@@ -435,6 +439,7 @@ func (n *Node) stop(done func(error)) {
 	n.Archive.Stop()
 	n.Links.Stop()
 	n.Erasures.Stop()
+	n.keyChecks.Stop()
 	n.lifecycle.stop()
 	n.directories.StopRecovery()
 	n.publisher.stop(func() {

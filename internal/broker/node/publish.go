@@ -112,6 +112,7 @@ func (p *publisher) applied(delta *metadata.Delta, image *metadata.Image) {
 	p.image.Store(image)
 	p.node.Links.Update()
 	p.node.Erasures.Update()
+	p.node.keyChecks.Update()
 	created := func(u metadata.PartitionUpdate) bool { return u.Old == nil }
 	if len(delta.TopicsDeleted()) > 0 || slices.ContainsFunc(delta.PartitionsChanged(), created) {
 		p.topicsVersion.Store(max(image.Offset(), 1))

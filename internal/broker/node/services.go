@@ -8,6 +8,7 @@ func (n *Node) serviceCalls() route.Calls {
 	n.Archive.Register(calls)
 	n.Links.Register(calls)
 	n.Erasures.Register(calls)
+	n.keyChecks.Register(calls)
 	n.handleLoadReports(calls)
 	return calls
 }
@@ -16,4 +17,5 @@ func (n *Node) serviceCalls() route.Calls {
 func (n *Node) Abandon() {
 	n.Links.Abandon()
 	n.Erasures.Abandon()
+	n.keyChecks.Abandon()
 }

@@ -70,7 +70,7 @@ func classOf(request kmsg.Request) peer.Class {
 			return peer.Copies
 		case wire.RelayLinkCommand, wire.RelayErase, wire.RelayPlacement, wire.DescribeLayout:
 			return peer.LinkCommands
-		case wire.ReportLink, wire.VerifyPartitions, wire.MarkKey, wire.ReportErasures, wire.ReportLoad:
+		case wire.ReportLink, wire.VerifyPartitions, wire.MarkKey, wire.ReportErasures, wire.CheckKeys, wire.ReportLoad:
 			return peer.Links
 		case wire.RelayCommand:
 			return peer.Forwarded

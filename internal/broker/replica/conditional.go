@@ -87,6 +87,12 @@ func (p *Partition) admitKeys(x *keys.Index, s *Staged, done *completions) bool 
 		}
 	}
 	switch {
+	case err == errMisplaced:
+		s.refuse(kafka.InvalidRecord)
+		s.Message = errMisplaced.Message
+		s.Records = []record.RecordError{{Index: s.keys.Conditions[0].Record, Message: s.Message}}
+		done.addBatch(s)
+		return false
 	case err != nil:
 		p.manager.indexer.Wake()
 		s.Records, s.Message = nil, "the key's version is not known yet: "+err.Error()

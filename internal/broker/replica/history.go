@@ -34,8 +34,12 @@ type keyReader struct {
 	outlines outlines
 }
 
-// catchUp brings the index to the end of the log if that takes little, as after an election.
+// catchUp brings the index to the end of the log if that takes little, as after an election. It fails if another
+// partition may have the key.
 func (r *keyReader) catchUp() error {
+	if err := r.checkPlaces(); err != nil {
+		return err
+	}
 	if r.locked && r.manager.indexer.Exhausts(r.index) {
 		return keys.ErrBehind
 	}
@@ -141,9 +145,10 @@ func (p *Partition) ReadKey(q wire.KeyQuery) (page wire.KeyPage, err error) {
 	if page, err = r.page(q); err == nil && r.overtaken() {
 		err = errors.New("the key has changed during the read")
 	}
+	page.WholeFrom = new(max(p.LogStart(), r.index.Log.Compacting())) // after the read, because both rise
 	if p.CheckLeader(epoch) != kafka.None {
 		err = kafka.NotLeaderOrFollower
-	} else if err != nil && !bucket.IsPermanent(err) {
+	} else if err != nil && err != errMisplaced && !bucket.IsPermanent(err) {
 		p.manager.indexer.Wake()
 		err = kafka.Errorf(kafka.OffsetNotAvailable, "%v", err)
 	}

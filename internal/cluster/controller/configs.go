@@ -197,8 +197,13 @@ func (m *machine) editConfigs(r *resourceEdit) ([]metadata.Record, *kafka.Error)
 	if resource.Type == metadata.TopicResource && !isRestoring(set.Get) && isRestoring(changedBy(set, records)) {
 		return nil, kafka.Errorf(kafka.InvalidConfig, "%s can be set only when a topic is created", config.Restoring)
 	}
+	changes := len(records)
 	if resource.Type == metadata.TopicResource && isTiered(set.Get) && !isTiered(changedBy(set, records)) {
 		records = append(records, m.emptyTiers(m.image().Topic(resource.Name))...)
+	}
+	if resource.Type == metadata.TopicResource && !config.IsKeyed(set.Get) && config.IsKeyed(changedBy(set, records[:changes])) {
+		t := m.image().Topic(resource.Name)
+		records = append(records, m.beginKeyCheck(t.ID, len(t.Partitions))...)
 	}
 	return records, nil
 }

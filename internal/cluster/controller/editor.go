@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/security/auth"
 )
@@ -60,13 +61,16 @@ func (e *Editor) Need(feature string) error {
 	return nil
 }
 
-// CreateTopic creates a topic with the default number of replicas.
+// CreateTopic creates a topic with the default number of replicas, for a copy of records.
 func (e *Editor) CreateTopic(name string, partitions int, configs map[string]string) (kafka.TopicID, error) {
 	t := kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: int32(min(partitions, maxRecords/2)), ReplicationFactor: -1}
 	for _, key := range slices.Sorted(maps.Keys(configs)) {
 		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: new(configs[key])})
 	}
 	plan := e.m.planTopics([16]byte{}, &kmsg.CreateTopicsRequest{Topics: []kmsg.CreateTopicsRequestTopic{t}})[0]
+	if config.IsKeyed(func(key string) (string, bool) { value, ok := configs[key]; return value, ok }) {
+		plan.records = append(plan.records, e.m.beginKeyCheck(plan.id, partitions)...)
+	}
 	return plan.id, e.addUnless(plan.records, plan.err)
 }
 
@@ -74,6 +78,9 @@ func (e *Editor) CreateTopic(name string, partitions int, configs map[string]str
 func (e *Editor) Grow(t *metadata.Topic, partitions int) error {
 	if len(t.Partitions) >= partitions {
 		return nil
+	}
+	if config.IsKeyed(e.Image().Configs(metadata.TopicResource, t.Name).Get) {
+		e.Add(e.m.beginKeyCheck(t.ID, partitions)...)
 	}
 	return e.addUnless(e.m.addPartitions(&kmsg.CreatePartitionsRequestTopic{Topic: t.Name, Count: int32(min(partitions, len(t.Partitions)+maxRecords/2))}, 0))
 }

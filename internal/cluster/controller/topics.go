@@ -208,6 +208,9 @@ func (m *machine) planTopic(plan *topicPlan, t *kmsg.CreateTopicsRequestTopic, p
 		}
 		plan.records = append(plan.records, &metadata.PartitionRecord{Topic: plan.id, Partition: p})
 	}
+	if config.IsKeyed(set.Get) && (isRestoring(set.Get) || adopts(&t.UnknownTags)) {
+		plan.records = append(plan.records, m.beginKeyCheck(plan.id, len(assignment))...)
+	}
 	plan.partitions, plan.replicas = len(assignment), len(assignment[0])
 	plan.configs = m.options.Configs.TopicConfigs(m.image(), set)
 }
@@ -249,7 +252,7 @@ func (m *machine) checkNewConfigs(t *kmsg.CreateTopicsRequestTopic) (*metadata.C
 		}
 		entries = append(entries, metadata.ConfigEntry{Key: c.Name, Value: *c.Value})
 	}
-	set := metadata.NewConfigs(entries)
+	set := metadata.NewConfigs(m.keepHistory(t.Topic, entries))
 	if apiErr := m.checkTogether(nil, set.Get); apiErr != nil {
 		return nil, apiErr
 	}

@@ -56,6 +56,10 @@ func (s *Snapshot) Problems() []Problem {
 		add(p)
 	}
 	add(s.stuckErasure())
+	for i := range s.Topics {
+		add(s.misplacedKeys(&s.Topics[i]))
+		add(s.historyAtRisk(&s.Topics[i]))
+	}
 	add(s.expiringSchemas())
 	if s.allUp() {
 		add(s.oneReplica())

@@ -2,8 +2,11 @@ package diagnose
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
@@ -21,6 +24,59 @@ func (s *Snapshot) keyIndex(n *Node) *Problem {
 		p.fact("%s", sentence(phrase))
 	}
 	p.remedy(Remedy{Text: "The node builds the index from the log by itself. If it reports an error of a disk or the bucket, remove the cause."})
+	return p
+}
+
+// misplacedKeys reports a topic whose index refuses to answer.
+func (s *Snapshot) misplacedKeys(t *Topic) *Problem {
+	reports := func(n Node) bool { return n.Health.Keys != nil && slices.Contains(n.Health.Keys.Misplaced, t.Name) }
+	if !slices.ContainsFunc(s.Nodes, reports) {
+		return nil
+	}
+	p := s.problem("keys_misplaced", Critical, Subject{"topic", t.Name}, t.Name+" ", "refuses reads by key and conditional appends", "")
+	p.Cause = "Some of its records are not in the partition that Java's partitioner chooses for their key, so the index would miss them. " +
+		"Their producer had another partitioner, or the topic had fewer partitions."
+	p.remedy(Remedy{Text: "Create another topic with " + config.KeyIndex + "=true, copy the records into it, and use that topic.",
+		Command: Command("consume", t.Name, "-e", "--json") + " | " + Command("produce", t.Name+"-by-key", "--json")})
+	p.remedy(Remedy{Text: "Or turn the index off.", Command: Command("config", "unset", "--topic", t.Name, config.KeyIndex)})
+	p.remedy(Remedy{Text: "Or accept that keys lack those records, and that some of them pass for new.",
+		Command: Command("topic", "alter", t.Name, "-c", config.IgnoreMisplaced+"=true")})
+	return p
+}
+
+// historyAtRisk reports a topic with a key index that drops old records, although its own configs do not clearly ask for that.
+func (s *Snapshot) historyAtRisk(t *Topic) *Problem {
+	if !strings.EqualFold(strings.TrimSpace(t.Config[config.KeyIndex]), "true") {
+		return nil
+	}
+	policy := t.Config["cleanup.policy"]
+	deletes, compacts := strings.Contains(policy, "delete"), strings.Contains(policy, "compact")
+	var causes []string
+	keep, expires := []string{"topic", "alter", t.Name}, false
+	for _, key := range []string{"retention.ms", "retention.bytes"} {
+		value, known := t.Config[key]
+		if !deletes || !known || strings.HasPrefix(value, "-") {
+			continue
+		}
+		if slices.Contains(t.OwnConfigs, key) {
+			expires = true
+		} else {
+			causes = append(causes, "It has the nodes' default of "+key+"="+value+", which deletes the oldest records of its keys.")
+			keep = append(keep, "-c", key+"=-1")
+		}
+	}
+	isTable := slices.Contains(t.OwnConfigs, "cleanup.policy") && (!deletes || expires)
+	if compacts && !isTable {
+		causes = append(causes, "With cleanup.policy="+policy+", it keeps only the last record of each key.")
+		keep = append(keep, "-c", "cleanup.policy=delete")
+	}
+	if causes == nil {
+		return nil
+	}
+	p := s.problem("key_history_at_risk", Warning, Subject{"topic", t.Name}, "The keys of "+t.Name+" ", "can lose their history", "")
+	p.Cause = strings.Join(causes, " ")
+	p.remedy(Remedy{Text: "Keep all records.", Command: Command(keep...)})
+	p.remedy(Remedy{Text: "If the loss is intended, set the retention, or cleanup.policy=compact, on the topic itself."})
 	return p
 }
 

@@ -74,6 +74,7 @@ type Topic struct {
 	Internal    bool
 	MinInSync   int               // min.insync.replicas; 0 if unknown
 	Config      map[string]string // a few important configs; nil if unknown
+	OwnConfigs  []string          // those of Config that are set on the topic itself
 	RemoteBytes int64             // in the bucket
 	Partitions  []Partition       // by number
 }

@@ -37,6 +37,8 @@ const (
 	LedgerResource  ResourceType = 109
 	// IntentResource holds an Intent under the id of its node. The config APIs cannot read or change it.
 	IntentResource ResourceType = 110
+	// KeyCheckResource holds a KeyCheck under the id of its topic. The config APIs cannot read or change it.
+	KeyCheckResource ResourceType = 112
 )
 
 // Resource is something that has configs: a topic, a broker, a group, a client metrics subscription, a role

@@ -52,6 +52,8 @@ func decodeDocument(r *ConfigRecord) (any, error) {
 		return decodeAs[Erasure](r.Value)
 	case IntentResource:
 		return decodeAs[Intent](r.Value)
+	case KeyCheckResource:
+		return decodeAs[KeyCheck](r.Value)
 	}
 	return nil, nil
 }
@@ -98,6 +100,8 @@ func (d *Delta) setDocument(r *ConfigRecord) {
 		d.next.links.setTopic(r.Resource.Name, value)
 	case *Erasure:
 		d.next.erasures.set(r.Resource, value)
+	case *KeyCheck:
+		d.setKeyCheck(r.Resource.Name, value)
 	case *Intent:
 		if value == nil {
 			d.next.intents.Delete(r.Resource.Name)

@@ -56,7 +56,8 @@ type Image struct {
 	bucketEpoch BucketEpoch
 	links       links
 	erasures    erasures
-	intents     btree.Map[string, Intent] // by node id
+	keyChecks   btree.Map[string, KeyCheck] // by the 16 bytes of the topic id
+	intents     btree.Map[string, Intent]   // by node id
 
 	partitions int // in all topics
 

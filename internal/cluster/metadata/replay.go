@@ -25,7 +25,7 @@ func (i *Image) Delta() *Delta {
 			acls: copyTree(&i.acls), aclVersion: i.aclVersion, aclChange: i.aclChange, invitations: copyTree(&i.invitations),
 			tokens: copyTree(&i.tokens), quotaVersion: i.quotaVersion, quotaEntities: i.quotaEntities, deleted: i.deleted.copy(),
 			tiers: i.tiers.copy(), archive: i.archive, bucketEpoch: i.bucketEpoch,
-			links: i.links.copy(), erasures: i.erasures.copy(), intents: copyTree(&i.intents),
+			links: i.links.copy(), erasures: i.erasures.copy(), intents: copyTree(&i.intents), keyChecks: copyTree(&i.keyChecks),
 		},
 		ownTopics: map[kafka.TopicID]*Topic{}, ownPartitions: map[*Partition]bool{},
 		topics: map[kafka.TopicID]bool{}, partitions: map[PartitionID]bool{}, configs: map[Resource]bool{},

@@ -146,5 +146,8 @@ func CheckTopicConfigs(before, after Layer) error {
 // KeyIndex is the topic config for conditional appends and reads by key.
 const KeyIndex = "key.index.enable"
 
+// IgnoreMisplaced is the topic config that lets a key index answer although it misses records in other partitions.
+const IgnoreMisplaced = "key.index.ignore.misplaced"
+
 // IsKeyed reports whether a topic's own configs, which may be nil, turn on KeyIndex.
 func IsKeyed(topic Layer) bool { return Layers{Topic: topic}.TopicBool(KeyIndex) }

@@ -27,9 +27,12 @@ type KeyPage struct {
 	Partition int32  `json:"partition"`
 	// Version is the offset of the key's last record, or -1 for none. If Next is not -1, more records follow from there, and
 	// only the last page's version fits all of them.
-	Version int64  `json:"version"`
-	Next    int64  `json:"next"`
-	Batch   []byte `json:"-"`
+	Version int64 `json:"version"`
+	Next    int64 `json:"next"`
+	// WholeFrom is the offset from which the partition has lost no record to retention, a trim or compaction. Older nodes
+	// leave it out.
+	WholeFrom *int64 `json:"whole_from,omitempty"`
+	Batch     []byte `json:"-"`
 }
 
 // Erase removes a key's records from all partitions of a topic. It needs Delete on the topic. The client repeats it, with
@@ -62,6 +65,8 @@ type Erased struct {
 type KeyHealth struct {
 	// Indexing lists some of the partitions that this node leads whose index is not ready, with the reason.
 	Indexing []string `json:"indexing,omitempty"`
+	// Misplaced lists the topics whose index refuses to answer, because they have records in the wrong partitions.
+	Misplaced []string `json:"misplaced,omitempty"`
 	// Erasures counts those that are pending in the cluster. The oldest was recorded at ErasingSince.
 	Erasures     int   `json:"erasures,omitempty"`
 	ErasingSince int64 `json:"erasing_since_ms,omitempty"`

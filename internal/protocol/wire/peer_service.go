@@ -41,6 +41,8 @@ const (
 	MarkKey        ServiceCall = "mark key"        // from there to all nodes
 	ReportErasures ServiceCall = "report erasures" // likewise
 
+	CheckKeys ServiceCall = "check keys" // from the active controller's node to all nodes
+
 	RelayPlacement ServiceCall = "placement"   // to the active controller
 	DescribeLayout ServiceCall = "layout"      // likewise
 	ReportLoad     ServiceCall = "report load" // from there to all nodes

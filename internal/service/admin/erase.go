@@ -2,68 +2,12 @@ package admin
 
 import (
 	"context"
-	"errors"
-	"math/rand/v2"
-	"time"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/service/keyed"
 )
 
-// eraseInterval is how often Erase asks for the state of its erasure.
-const eraseInterval = 100 * time.Millisecond
-
-// Erase removes a key's records from a topic, and passes each state on the way to progress. It returns when the erasure
-// is done, or when nothing has made progress for the client's timeout: the caller must check Done. An erasure that is
-// Recorded goes on without the caller, even after an error.
-func (c *Client) Erase(ctx context.Context, topic string, key []byte, progress func(wire.Erased)) (state wire.Erased, err error) {
-	erase := wire.Erase{Topic: topic, Key: key, Ticket: rand.Uint64()}
-	for progressed := time.Now(); ; {
-		answer := c.askErase(ctx, erase)
-		if answer.Recorded && !state.Recorded || answer.Working {
-			progressed = time.Now()
-		}
-		if answer.First = answer.First || state.First; answer.Recorded || !state.Recorded {
-			state = answer
-		} else { // the controller is out of reach, which does not undo the erasure
-			state.Refused, state.Waiting, state.Working = answer.Refused, answer.Waiting, answer.Working
-		}
-		if state.Refused != "" {
-			return state, errors.New(state.Refused)
-		} else if state.Done || time.Since(progressed) > c.timeout {
-			return state, nil
-		}
-		progress(state)
-		select {
-		case <-ctx.Done():
-			return state, ctx.Err()
-		case <-time.After(eraseInterval):
-		}
-	}
-}
-
-// askErase sends one request to any node. If that fails, the erasure is waiting for the cluster.
-func (c *Client) askErase(ctx context.Context, erase wire.Erase) (state wire.Erased) {
-	ctx, cancel := context.WithTimeout(ctx, c.timeout)
-	defer cancel()
-	cluster, err := c.admin.BrokerMetadata(ctx)
-	if err == nil && len(cluster.Brokers) == 0 {
-		err = errors.New("it lists no brokers")
-	}
-	for _, i := range rand.Perm(len(cluster.Brokers)) {
-		request := kmsg.NewPtrDeleteRecordsRequest()
-		request.TimeoutMillis = int32(c.timeout.Milliseconds())
-		wire.SetTag(&request.UnknownTags, wire.EraseTag, erase)
-		var response *kmsg.DeleteRecordsResponse
-		// The Kafka client's own routing would split the request by partition, and drop the tag.
-		if response, err = request.RequestWith(ctx, c.kafka.Broker(int(cluster.Brokers[i].NodeID))); err != nil {
-			continue
-		}
-		if !wire.Tag(&response.UnknownTags, wire.EraseTag, &state) {
-			state.Refused = "the cluster cannot erase keys: all its nodes must run a version of Gregor that can"
-		}
-		return state
-	}
-	return wire.Erased{Waiting: []string{"the cluster: " + err.Error()}}
+// Erase is keyed.Client.Erase with the client's timeout.
+func (c *Client) Erase(ctx context.Context, topic string, key []byte, progress func(wire.Erased)) (wire.Erased, error) {
+	return keyed.New(c.kafka).Erase(ctx, topic, key, c.timeout, progress)
 }

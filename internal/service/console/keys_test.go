@@ -12,7 +12,8 @@ import (
 
 // fillIndexed creates a topic with a key index, in which ann has two records, bob 1,500, and then ann one more.
 func fillIndexed(b *apptest.Browser, topic string) {
-	b.Want("POST /v1/topics", `{"name":"`+topic+`","config":{"key.index.enable":"true"}}`, "200 ", "keys lose their oldest records")
+	b.Want("POST /v1/topics", `{"name":"`+topic+`","config":{"key.index.enable":"true","retention.ms":"604800000"}}`, "200 ",
+		"keys lose their oldest records")
 	add := func(key string, version int64, n int) {
 		records := make([]*kgo.Record, n)
 		for i := range records {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
 	"strconv"
 	"strings"
 
@@ -25,10 +24,8 @@ func entityTag(version int64) string { return `"` + keyed.FormatVersion(version)
 
 // keyQuery returns the key that a request reads, or nil if it reads a whole topic.
 func (c *call) keyQuery(q browse.Query) (*keyed.Query, error) {
-	values, err := url.ParseQuery(c.r.URL.RawQuery)
-	if err != nil && strings.Contains("&"+c.r.URL.RawQuery, "&key=") { // the key may be the part that was dropped
-		return nil, fmt.Errorf("invalid query: %w", err)
-	} else if !values.Has("key") {
+	values := c.r.URL.Query()
+	if !values.Has("key") {
 		return nil, nil
 	}
 	last := values.Get("last")
@@ -67,6 +64,9 @@ func (c *call) history(q keyed.Query, limit int64, decoder *browse.Decoder) erro
 		}
 	}
 	h := c.w.Header()
+	if !q.Last && page.MayLack(q.From-1) {
+		h.Set("Gregor-History", "incomplete")
+	}
 	if h.Set("Cache-Control", "no-store"); page.Next >= 0 {
 		next := c.r.URL.Query()
 		next.Set("from", strconv.FormatInt(page.Next, 10))

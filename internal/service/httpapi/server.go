@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/url"
 	"time"
 )
 
@@ -26,8 +27,8 @@ const (
 // data, because any web page in a user's browser can send requests to the user's own machine.
 func NewServer(h http.Handler) *http.Server {
 	places := make(chan struct{}, maxHTTPConnections)
-	s := &http.Server{Handler: http.NewCrossOriginProtection().Handler(h), ReadHeaderTimeout: 10 * time.Second, WriteTimeout: httpTimeout,
-		IdleTimeout: httpTimeout, MaxHeaderBytes: 64 << 10}
+	s := &http.Server{Handler: http.NewCrossOriginProtection().Handler(checkQuery(h)), ReadHeaderTimeout: 10 * time.Second,
+		WriteTimeout: httpTimeout, IdleTimeout: httpTimeout, MaxHeaderBytes: 64 << 10}
 	s.ConnState = func(_ net.Conn, state http.ConnState) {
 		switch state {
 		case http.StateNew: // the server accepts no other connection until this function returns
@@ -43,6 +44,17 @@ func NewServer(h http.Handler) *http.Server {
 		}
 	}
 	return s
+}
+
+// checkQuery refuses a query that does not parse. URL.Query would drop the parameter, which may be a record's key or a dry run.
+func checkQuery(h http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if _, err := url.ParseQuery(r.URL.RawQuery); err != nil {
+			Errorf(http.StatusBadRequest, "invalid query: %v; write ; as %%3B, and %% as %%25", err).Write(w)
+			return
+		}
+		h.ServeHTTP(w, r)
+	})
 }
 
 // Bodies reads the bodies of HTTP requests. It limits their size, and how many large ones are in memory.

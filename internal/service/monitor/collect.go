@@ -314,7 +314,7 @@ func (c *collection) configs(ctx context.Context) {
 	for i := range c.Topics {
 		t := &c.Topics[i]
 		if before := c.previous.Topic(t.Name); before != nil && before.ID == t.ID {
-			t.Config, t.MinInSync = before.Config, before.MinInSync
+			t.Config, t.OwnConfigs, t.MinInSync = before.Config, before.OwnConfigs, before.MinInSync
 		}
 		request.Resources = append(request.Resources, kmsg.DescribeConfigsRequestResource{
 			ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: t.Name, ConfigNames: watchedConfigs})
@@ -332,10 +332,13 @@ func (c *collection) configs(ctx context.Context) {
 	defer c.mu.Unlock()
 	for _, r := range response.Resources {
 		if t := c.Topic(r.ResourceName); t != nil && r.ErrorCode == 0 {
-			t.Config = map[string]string{}
+			t.Config, t.OwnConfigs = map[string]string{}, nil
 			for _, entry := range r.Configs {
 				if entry.Value != nil {
 					t.Config[entry.Name] = *entry.Value
+				}
+				if entry.Source == kmsg.ConfigSourceDynamicTopicConfig {
+					t.OwnConfigs = append(t.OwnConfigs, entry.Name)
 				}
 			}
 			t.MinInSync, _ = strconv.Atoi(t.Config["min.insync.replicas"])

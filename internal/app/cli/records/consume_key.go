@@ -61,6 +61,10 @@ func (c *consumption) readKey(ctx context.Context, cmd *cobra.Command) (err erro
 		} else if err != nil {
 			return err
 		}
+		if !q.Last && page.MayLack(q.From-1) {
+			fmt.Fprintf(cmd.ErrOrStderr(), "gregor: warning: the key may have had more records before offset %d of partition %d, "+
+				"which retention, a trim or compaction has removed\n", page.WholeFrom, page.Partition)
+		}
 		finished, err = c.write(ctx, browse.Batch{Records: page.Records})
 		if err = cmp.Or(err, command.AsOutputError(c.out.Flush())); err != nil {
 			return err
