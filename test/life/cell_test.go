@@ -60,6 +60,7 @@ const (
 	superseded      // compaction has removed it, which is no loss
 	deleted         // a trim or retention has removed it
 	dropped         // it was in a topic that was deleted
+	erased          // its key was erased, which is no loss
 )
 
 func (c *cell) run(t *testing.T, cluster *harness.Cluster) {

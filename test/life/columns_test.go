@@ -29,6 +29,7 @@ var columns = []column{
 	{name: "more-partitions", happen: addPartition},
 	{name: "compaction", happen: compact},
 	{name: "retention", happen: expire, overtakes: true},
+	{name: "erasure", happen: erase},
 }
 
 func recreate(c *cell, records int) {
@@ -84,6 +85,14 @@ func expire(c *cell) {
 	if c.age == 0 { // later records must stay
 		c.alter("-c retention.ms=-1")
 	}
+}
+
+// erase leaves an empty batch and a tombstone after a reader's position.
+func erase(c *cell) {
+	c.write(2)
+	last := c.records[len(c.records)-1]
+	c.Run("gregor topic erase %s --key %s --yes --timeout 2m", c.topic, last.key)
+	last.fate = erased
 }
 
 // alter changes the topic, or checks that the cluster refuses as the row says. It reports whether the topic has changed.

@@ -34,6 +34,7 @@ var rows = []row{
 		cannot: map[string]string{running: "the command reads the dead letter topic to its end, and exits"}},
 	{name: "delayed-records", test: delayedRecords, inNode: true, refuses: map[string]string{"compaction": "timed.delivery.enable"}},
 	{name: "key-index", test: keyIndex, inNode: true, refuses: map[string]string{"more-partitions": "key.index.enable"}},
+	{name: "event-store", test: eventStore, refuses: map[string]string{"more-partitions": "key.index.enable"}},
 	{name: "tiering", test: tiering, inNode: true, refuses: map[string]string{"compaction": "compact"}},
 	{name: "backup", test: backedUp, inNode: true},
 	{name: "streams-stateless", test: reads(statelessApp)},

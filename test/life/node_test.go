@@ -123,7 +123,7 @@ func keyIndex(c *cell) {
 			for line := range strings.Lines(string(out)) {
 				var one struct{ Value string }
 				c.Check(json.Unmarshal([]byte(line), &one))
-				values = append(values, one.Value)
+				values = append(values, strings.Fields(one.Value)...) // a tombstone has none
 			}
 			if response.StatusCode != http.StatusOK || !slices.Equal(values, histories[r.key]) {
 				return fmt.Errorf("%s: got %q, want %v", r.key, out, histories[r.key])

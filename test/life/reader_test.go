@@ -68,6 +68,8 @@ func (c *cell) judge(got output) error {
 		switch {
 		case first >= 0 && slices.Contains(got.values[first+1:], r.value) && !mayRepeat:
 			return wrong("%s was read twice: %+v", r.value, got)
+		case first >= 0 && r.fate == erased && c.mode == stopped:
+			return wrong("%s was read after its erasure: %+v", r.value, got)
 		case first < 0 && r.fate == kept:
 			return fmt.Errorf("%s has not been read: %+v", r.value, got)
 		case first < 0 && r.fate == deleted:

@@ -2,11 +2,15 @@ package api
 
 import (
 	"errors"
+	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/security/quota"
 )
 
@@ -35,7 +39,27 @@ func refusedPage(err error) wire.KeyPage {
 }
 
 func (a *API) erase(_ commandRequest, e wire.Erase, done func(wire.Erased, effect)) {
-	a.Erasures.Command(e, func(state wire.Erased) {
+	a.Erasures.Command(e, withErasureEffect(done))
+}
+
+func (a *API) eraseBefore(_ commandRequest, e wire.EraseBefore, done func(wire.Erased, effect)) {
+	a.Erasures.CommandBefore(e, withErasureEffect(done))
+}
+
+func (a *API) listErasures(r commandRequest, q wire.ErasureQuery, done func(wire.ErasureList, effect)) {
+	for _, topic := range slices.Sorted(maps.Keys(q.After)) {
+		if !r.may(auth.Read, auth.Topic, topic) {
+			done(refusedList(fmt.Errorf("it needs the permission Read on the topic %.250s", topic)), unchanged)
+			return
+		}
+	}
+	done(a.Erasures.List(q), unchanged)
+}
+
+func refusedList(err error) wire.ErasureList { return wire.ErasureList{Error: err.Error()} }
+
+func withErasureEffect(done func(wire.Erased, effect)) func(wire.Erased) {
+	return func(state wire.Erased) {
 		switch {
 		case state.First || state.Done:
 			done(state, changed)
@@ -44,7 +68,7 @@ func (a *API) erase(_ commandRequest, e wire.Erase, done func(wire.Erased, effec
 		default: // the leaders append tombstones before the erasure is recorded
 			done(state, unfinished)
 		}
-	})
+	}
 }
 
 func refusedErasure(err error) wire.Erased {
@@ -57,4 +81,8 @@ func refusedErasure(err error) wire.Erased {
 // erasureEntry never shows the key.
 func erasureEntry(e wire.Erase, state wire.Erased) map[string]any {
 	return map[string]any{"Topic": AuditText(e.Topic), "ErasedKeyHash": state.KeyHash, "Done": state.Done}
+}
+
+func erasureBeforeEntry(e wire.EraseBefore, state wire.Erased) map[string]any {
+	return map[string]any{"Topic": AuditText(e.Topic), "ErasedKeyHash": "as in the original topic", "Done": state.Done}
 }

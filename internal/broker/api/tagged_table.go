@@ -89,6 +89,19 @@ var taggedTable = []taggedRow{
 			"same random `ticket` until the answer is `done` or `refused`. Once it is `recorded`, it goes on without you.",
 	},
 	{
+		name: "erase before", carrier: kmsg.DeleteRecords, place: inRequest, tag: wire.EraseBeforeTag, topic: auth.Delete,
+		command: command[wire.EraseBefore, wire.Erased]{handle: (*API).eraseBefore, refusal: refusedErasure, entry: erasureBeforeEntry,
+			topic: func(e wire.EraseBefore) string { return e.Topic }},
+		doc: "Repeats an erasure in a copy of its topic. `tombstones` has the offset of the key's tombstone by partition. The " +
+			"key's earlier records go at once, and the tombstones at `until_ms`. Send and repeat it like `erase`.",
+	},
+	{
+		name: "list erasures", carrier: kmsg.DescribeProducers, place: inRequest, tag: wire.ErasuresTag,
+		command: command[wire.ErasureQuery, wire.ErasureList]{handle: (*API).listErasures, refusal: refusedList},
+		doc: "Lists up to 1,000 erasures whose tombstones are left, in the form of `erase before`. `after` has each topic, with " +
+			"the last `ticket` that you have, or 0. Send it to any node. It needs Read on each topic.",
+	},
+	{
 		name: "read key", carrier: kmsg.DescribeProducers, place: inRequest, tag: wire.KeyTag, topic: auth.Read,
 		command: command[wire.KeyQuery, wire.KeyPage]{handle: (*API).readKey, refusal: refusedPage,
 			topic: func(q wire.KeyQuery) string { return q.Topic }},

@@ -62,6 +62,11 @@ func (n *taggedNode) cases() map[string][]taggedCase {
 			{value: wire.Erase{Topic: "t", Key: []byte("private"), Ticket: 1}, entry: `"Done":true`},
 			{value: wire.Erase{Topic: "t-absent"}, failure: "does not exist"},
 		},
+		"erase before": {
+			{value: wire.EraseBefore{Topic: "t", Ticket: 2}, entry: `"Done":true`},
+			{value: wire.EraseBefore{Topic: "t", Ticket: 3, Tombstones: map[int32]int64{-1: 0}}, failure: "no offset"},
+		},
+		"list erasures":        {{value: wire.ErasureQuery{}}},
 		"read key":             {{value: wire.KeyQuery{Topic: "t", Key: []byte("private")}}},
 		"adopt topic":          {{value: stray, carrier: create("t-adopted"), entry: `"TopicID":"` + stray}},
 		"adopt epoch":          {{value: 1000, carrier: create("t-epoch"), entry: `"LeaderEpoch":1000`}},

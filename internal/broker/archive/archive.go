@@ -68,6 +68,8 @@ type Service struct {
 	adopter *adopter
 	lists   *listAdopter
 	resumer worker
+
+	catalogs catalogs
 }
 
 // env is what the parts of a service share.

@@ -75,10 +75,10 @@ func (t *tiering) erase(q *tiered) {
 	})
 }
 
-// NoteErasures stores erasures beside the backup, if there is one.
-func (s *Service) NoteErasures(all []metadata.Erasure, done func(error)) {
+// NoteErasures stores erasures beside the backup, if the metadata has one or Copies has an unlisted one.
+func (s *Service) NoteErasures(all []metadata.Erasure, unlisted bool, done func(error)) {
 	a := s.env.Image().Archive()
-	if err := s.env.health.writable(a.Claim); !a.Running && a.Newest == 0 {
+	if err := s.env.health.writable(a.Claim); !a.Running && a.Newest == 0 && !unlisted {
 		done(nil)
 	} else if err != nil {
 		done(err)

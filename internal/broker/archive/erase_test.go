@@ -1,12 +1,17 @@
 package archive_test
 
 import (
+	"log/slog"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/gregorhq/gregor/internal/base/bucket"
+	"github.com/gregorhq/gregor/internal/broker/node"
+	"github.com/gregorhq/gregor/internal/cluster/raft"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 func TestKeyIndexIsBuiltFromTieredObjects(t *testing.T) {
@@ -74,4 +79,90 @@ func TestAdoptionTakesTheObjectsThatAnErasureHasRewritten(t *testing.T) {
 		c.adopt()
 		equal(t, "the records", c.consume(0, 1<<20), append(c.values[0], ""))
 	}
+}
+
+func (c *cluster) writeAlice() {
+	c.send(0, record.DefaultBatchOptions(), c.World.Now().UnixMilli(), []byte("alice"), []byte("private"))
+}
+
+// expectUnreached erases alice, and compares the copies that the erasure names with a part of each phrase.
+func (c *cluster) expectUnreached(parts ...string) {
+	c.T.Helper()
+	state := c.Erase("alice", c.Rand.Uint64())
+	isHeld := func(phrase string) bool { return strings.HasSuffix(phrase, "which the backup holds") }
+	state.Unreached = slices.DeleteFunc(state.Unreached, isHeld)
+	matches := slices.EqualFunc(state.Unreached, parts, strings.Contains)
+	if !state.Done || !matches {
+		c.T.Fatalf("got %+v, want %q", state, parts)
+	}
+}
+
+func TestErasureReachesABackupThatTheMetadataHasForgotten(t *testing.T) {
+	c := newCluster(t, bucket.NewMemory(), nil, 1)
+	c.create()
+	c.writeAlice()
+	c.backUp()
+	c.command(wire.BackupCommand{Action: wire.StopBackup})
+	unmounted := bucket.NewMemory()
+	c.wrap = func(bucket.Store) bucket.Store { return unmounted }
+	c.settle()
+	c.wrap = nil
+	c.settle()
+	c.expectUnreached("a restore leaves the records out")
+	c.settle()
+	s, cuts := c.source()
+	equal(t, "the restored records", c.restore(s, cuts[len(cuts)-1]).consume(0, 9000), nil)
+}
+
+func TestErasureNamesTheOtherClustersOfARestore(t *testing.T) {
+	c := newTiered(t, 1)
+	c.writeAlice()
+	c.tier(12)
+	c.backUp()
+	stranger := newSeededCluster(t, 2, c.store, nil, 1)
+	stranger.create()
+	stranger.backUp()
+	c.expectUnreached("the backup")
+	c.writeAlice()
+	c.command(wire.BackupCommand{Action: wire.BackUpNow})
+
+	s, cuts := c.source()
+	snapshot, err := s.Open(cuts[len(cuts)-1])
+	equal(t, "Open", err, nil)
+	rehearsal, id := newSeededCluster(t, 3, c.store, nil, 0), raft.NewClusterID(c.Rand)
+	h := rehearsal.AddHost()
+	options := node.Options{Runtime: rehearsal.World, FS: h.Disk, Dir: "/gregor", ClusterID: id, Logger: slog.New(slog.DiscardHandler)}
+	equal(t, "Restore", node.Restore(options, snapshot, c.store), nil)
+	c.expectUnreached("the backup", "the cluster "+id)
+
+	h.Start()
+	rehearsal.Await("the restored node serves", h.Serves)
+	rehearsal.settle()
+	rehearsal.expectUnreached("the cluster " + s.Cluster)
+}
+
+func TestErasureNamesAnEarlierTopicInTheBackup(t *testing.T) {
+	c := newCluster(t, bucket.NewMemory(), nil, 1)
+	c.create()
+	c.writeAlice()
+	c.backUp()
+	c.deleteTopic()
+	c.create()
+	c.expectUnreached("the backup", "an earlier topic")
+}
+
+func TestErasureNamesWhatTheStoreKeepsAndWhatItCannotCheck(t *testing.T) {
+	store := bucket.NewMemory()
+	store.Keeping = "versioning"
+	c := newCluster(t, store, nil, 1)
+	c.create()
+	c.writeAlice()
+	c.expectUnreached() // the topic has never been in the bucket
+	c.down = true
+	c.expectUnreached("could not be checked")
+	c.down = false
+	c.set("remote.storage.enable=true")
+	c.writeAlice()
+	c.tier(12)
+	c.expectUnreached("because of versioning")
 }

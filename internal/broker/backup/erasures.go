@@ -7,6 +7,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/bucket"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // erasuresDir holds lists of erasures. Each is numbered like a step, and is needed while the backup has earlier objects.
@@ -54,6 +55,19 @@ func (s *Snapshot) Erasures() (all []metadata.Erasure, err error) {
 	}
 	s.erasers = metadata.Erasers(all)
 	return all, nil
+}
+
+// ErasuresOf returns the commands that remove the tombstones of a topic's erasures from its restored copy, each at its time.
+func (s *Snapshot) ErasuresOf(topic, restoredAs string) (commands []wire.EraseBefore, err error) {
+	all, err := s.Erasures()
+	all = slices.AppendSeq(all, s.Image.FinishedErasures) // from before the backup began
+	seen, id := map[int64]bool{}, s.Image.Topic(topic).ID
+	for _, e := range all {
+		if c, ok := e.ForCopy(restoredAs); ok && e.Topic == id && !seen[e.Number] {
+			commands, seen[e.Number] = append(commands, c), true
+		}
+	}
+	return commands, err
 }
 
 // erase returns some batches of a partition without the erased records.

@@ -127,7 +127,8 @@ func (r *Replica) Unreached() (all []string) {
 		all = append(all, fmt.Sprintf("batches that cannot be decoded, up to offset %d of %s", r.opaqueEnd.Load()-1, r.partition))
 	}
 	if r.linkFetched.Load() {
-		all = append(all, "the cluster whose link copies this topic")
+		all = append(all, "the cluster whose link copies this topic: it repeats the erasure once it has the tombstone, "+
+			`which "gregor link verify" there confirms`)
 	}
 	return all
 }

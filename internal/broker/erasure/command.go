@@ -28,7 +28,11 @@ func (s *Service) Command(e wire.Erase, done func(wire.Erased)) {
 		done(wire.Erased{Refused: fmt.Sprintf("the key exceeds %d bytes", maxKeyBytes)})
 		return
 	}
-	route.Relay(s.Cluster, wire.RelayErase, e, func(state wire.Erased, err error) {
+	s.relay(wire.RelayErase, e, done)
+}
+
+func (s *Service) relay(call wire.ServiceCall, command any, done func(wire.Erased)) {
+	route.Relay(s.Cluster, call, command, func(state wire.Erased, err error) {
 		if errors.Is(err, kafka.InvalidRequest) {
 			state.Refused = err.Error()
 		} else if err != nil {
@@ -41,6 +45,13 @@ func (s *Service) Command(e wire.Erase, done func(wire.Erased)) {
 func isRecorded(image *metadata.Image, topic kafka.TopicID, c wire.Erase) bool {
 	_, state := image.FindErasure(kafka.HashKey(topic, c.Key), c.Ticket)
 	return state != metadata.ErasureAbsent
+}
+
+func checkTopic(topic *metadata.Topic, name string) error {
+	if topic == nil || kafka.IsInternal(name) || kafka.IsServiceTopic(name) {
+		return kafka.Errorf(kafka.InvalidRequest, "the topic %q does not exist, or is internal", name)
+	}
+	return nil
 }
 
 // admit returns an error unless the cluster can take another erasure.
@@ -60,8 +71,8 @@ func (s *Service) execute(t *loop.Task, c wire.Erase) (wire.Erased, error) {
 	var topic *metadata.Topic
 	err := s.edit(t, func(e *controller.Editor) error {
 		topic = e.Image().Topic(c.Topic)
-		if topic == nil || kafka.IsInternal(c.Topic) || kafka.IsServiceTopic(c.Topic) {
-			return kafka.Errorf(kafka.InvalidRequest, "the topic %q does not exist, or is internal", c.Topic)
+		if err := checkTopic(topic, c.Topic); err != nil {
+			return err
 		}
 		if isRecorded(e.Image(), topic.ID, c) {
 			return nil
@@ -79,7 +90,7 @@ func (s *Service) execute(t *loop.Task, c wire.Erase) (wire.Erased, error) {
 			return wire.Erased{Waiting: []string{fmt.Sprintf("%s-%d: it has no leader", c.Topic, p.Number)}}, nil
 		}
 	}
-	marks := askNodes[map[int32]mark](s, t, s.Image(), wire.MarkKey, c)
+	marks := askNodes[map[int32]mark](s, t, s.Image(), wire.MarkKey, question{Erase: c})
 	return s.record(t, topic.ID, c, marks)
 }
 

@@ -88,6 +88,7 @@ func (s *Service) Health() *wire.KeyHealth {
 type question struct {
 	Offset int64
 	wire.Erase
+	Tombstones map[int32]int64 `json:",omitempty"` // see wire.EraseBefore
 }
 
 // Register adds the calls that the service answers.
@@ -95,13 +96,17 @@ func (s *Service) Register(calls route.Calls) {
 	route.Handle(calls, wire.RelayErase, func(c wire.Erase, answer func(wire.Erased, error)) {
 		s.tasks.Start(func(t *loop.Task) { answer(s.execute(t, c)) })
 	})
+	route.Handle(calls, wire.RelayEraseBefore, func(c wire.EraseBefore, answer func(wire.Erased, error)) {
+		s.tasks.Start(func(t *loop.Task) { answer(s.executeBefore(t, c)) })
+	})
+	route.Handle(calls, wire.ReadTombstones, whenCurrent(s, s.readTombstones))
 	route.Handle(calls, wire.MarkKey, whenCurrent(s, s.mark))
 	route.Handle(calls, wire.ReportErasures, whenCurrent(s, s.report))
 }
 
-func whenCurrent[A any](s *Service, handle func(wire.Erase, func(A, error))) func(question, func(A, error)) {
+func whenCurrent[A any](s *Service, handle func(question, func(A, error))) func(question, func(A, error)) {
 	return func(q question, answer func(A, error)) {
-		s.AfterOffset(q.Offset, func() { s.loop.Do(func() { handle(q.Erase, answer) }) })
+		s.AfterOffset(q.Offset, func() { s.loop.Do(func() { handle(q, answer) }) })
 	}
 }
 
@@ -109,8 +114,9 @@ func whenCurrent[A any](s *Service, handle func(wire.Erase, func(A, error))) fun
 const answerTime = 3 * time.Second
 
 // askNodes returns the answers of the nodes that give one. The caller must check which nodes are missing.
-func askNodes[A any](s *Service, t *loop.Task, image *metadata.Image, call wire.ServiceCall, e wire.Erase) map[kafka.NodeID]A {
-	q := route.Question{To: route.Running(image), Call: call, Body: question{image.Offset(), e}, Timeout: answerTime}
+func askNodes[A any](s *Service, t *loop.Task, image *metadata.Image, call wire.ServiceCall, body question) map[kafka.NodeID]A {
+	body.Offset = image.Offset()
+	q := route.Question{To: route.Running(image), Call: call, Body: body, Timeout: answerTime}
 	values := map[kafka.NodeID]A{}
 	for _, a := range route.AwaitAll[A](t, s.Cluster, q) {
 		if a.Err == nil {

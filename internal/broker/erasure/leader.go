@@ -10,7 +10,6 @@ import (
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
-	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // searchTime is how long a leader keeps a search after the last question about it.
@@ -44,7 +43,7 @@ type search struct {
 	result                  atomic.Pointer[mark]
 }
 
-func (s *Service) mark(c wire.Erase, answer func(map[int32]mark, error)) {
+func (s *Service) mark(c question, answer func(map[int32]mark, error)) {
 	marks := map[int32]mark{}
 	for n := range s.Cluster.PartitionCount(c.Topic) {
 		p := s.Replicas.TopicNamed(c.Topic).Partition(n)

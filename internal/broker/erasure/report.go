@@ -7,7 +7,6 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
-	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // report is how far a node has got.
@@ -36,7 +35,7 @@ type replicaReport struct {
 	Obstacle string
 }
 
-func (s *Service) report(_ wire.Erase, answer func(report, error)) {
+func (s *Service) report(_ question, answer func(report, error)) {
 	r, left := report{Unreached: map[string][]string{}}, 1
 	strays := s.Replicas.Strays()
 	finish := func() {

@@ -11,7 +11,8 @@ package erasure
 // and tiered objects have had. A node without an answer holds up every erasure, even if it has no replica of the topic. For
 // the erasures that are carried out everywhere, the round then takes three steps, each of which is safe to repeat:
 //
-//  1. It stores them beside the backup, so that no restore brings the records back.
+//  1. It stores them beside the backup, so that no restore brings the records back. It asks the bucket which copies there
+//     are, because the metadata knows neither those of other cluster ids nor a backup that it has given up.
 //  2. It deletes the tiered objects that the leaders have replaced.
 //  3. It marks them as finished. That decision compares the reports with the newest metadata, and fails if a replica was
 //     added since. A replica that is added later can only copy logs without the records.
@@ -28,6 +29,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/base/loop"
+	"github.com/gregorhq/gregor/internal/broker/archive"
 	"github.com/gregorhq/gregor/internal/broker/tier"
 	"github.com/gregorhq/gregor/internal/cluster/controller"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
@@ -89,7 +91,7 @@ func (s *Service) round(t *loop.Task) error {
 
 // gather returns the reports of the nodes, and a phrase for each node that gives none.
 func (s *Service) gather(t *loop.Task, image *metadata.Image) (reports map[kafka.NodeID]report, silent []string) {
-	reports = askNodes[report](s, t, image, wire.ReportErasures, wire.Erase{})
+	reports = askNodes[report](s, t, image, wire.ReportErasures, question{})
 	for b := range image.Brokers {
 		if r, answered := reports[b.ID]; answered {
 			reports[b.ID] = r.indexed()
@@ -104,7 +106,8 @@ func (s *Service) gather(t *loop.Task, image *metadata.Image) (reports map[kafka
 func (s *Service) note(image *metadata.Image) {
 	if number := image.Ledger().Number; !s.noting && s.noted < number {
 		s.noting = true
-		s.Archive.NoteErasures(slices.DeleteFunc(image.Erasures(), func(e metadata.Erasure) bool { return e.Number <= s.noted }), func(err error) {
+		fresh := slices.DeleteFunc(image.Erasures(), func(e metadata.Erasure) bool { return e.Number <= s.noted })
+		s.Archive.NoteErasures(fresh, false, func(err error) {
 			s.loop.Do(func() {
 				if s.noting = false; err == nil {
 					s.noted = number
@@ -149,7 +152,14 @@ func carriedOut(image *metadata.Image, e metadata.Erasure, reports map[kafka.Nod
 
 // finish removes the old objects, and marks erasures as finished.
 func (s *Service) finish(t *loop.Task, ready []metadata.Erasure, reports map[kafka.NodeID]report) error {
-	held, err := s.cleanBucket(t, ready)
+	var topics []kafka.TopicID
+	for _, e := range ready {
+		topics = append(topics, e.Topic)
+	}
+	copies, _ := loop.Await(t, func(done func(archive.Copies, error)) {
+		s.Archive.FindCopies(topics, func(c archive.Copies) { done(c, nil) })
+	})
+	held, err := s.cleanBucket(t, ready, copies.UnlistedBackup)
 	if err != nil {
 		return fmt.Errorf("the bucket: %w", err)
 	}
@@ -162,7 +172,7 @@ func (s *Service) finish(t *loop.Task, ready []metadata.Erasure, reports map[kaf
 			if len(e.Tombstones) == 0 {
 				e.Due = s.now() + lingerMs
 			}
-			e.Unreached = s.unreached(e, reports, held)
+			e.Unreached = append(s.unreached(e, reports, held), copies.Unreached[e.Topic]...)
 			e.Spans = nil
 			editor.Add(metadata.Document(metadata.ErasedResource, e.Name(), e))
 		}
@@ -171,7 +181,7 @@ func (s *Service) finish(t *loop.Task, ready []metadata.Erasure, reports map[kaf
 }
 
 // cleanBucket stores erasures beside the backup, and deletes the old objects. It returns those that the backup holds.
-func (s *Service) cleanBucket(t *loop.Task, ready []metadata.Erasure) (held []string, err error) {
+func (s *Service) cleanBucket(t *loop.Task, ready []metadata.Erasure, unlistedBackup bool) (held []string, err error) {
 	var tiered []kafka.TopicID
 	for _, e := range ready {
 		for n := range e.Ends {
@@ -181,7 +191,7 @@ func (s *Service) cleanBucket(t *loop.Task, ready []metadata.Erasure) (held []st
 			}
 		}
 	}
-	err = t.Try(func(done func(error)) { s.Archive.NoteErasures(ready, done) })
+	err = t.Try(func(done func(error)) { s.Archive.NoteErasures(ready, unlistedBackup, done) })
 	if err != nil || len(tiered) == 0 {
 		return nil, err
 	}

@@ -166,19 +166,6 @@ func TestRestoredLinkIsPaused(t *testing.T) {
 	equal(t, "states", []wire.LinkState{image.Links()[0].State, topic.State}, []wire.LinkState{wire.Paused, wire.Paused})
 }
 
-func TestCopyIsTheSameAfterAnErasureOnBothClusters(t *testing.T) {
-	p := newPair(t, 1)
-	p.old.produce("a=1", "b=2", "a=3")
-	p.do(wire.CreateLink)
-	p.settle()
-	p.says(p.old.Erase("a", 1).Unreached, "link")
-	p.old.produce("b=4")
-	p.settle()
-	p.says(p.differences(), "offset 0")
-	p.says(p.new.Erase("a", 1).Unreached, "link")
-	p.expectSame()
-}
-
 func TestErasureOnACopyHidesTheEmptyBatchesOfItsSourceFromOldClients(t *testing.T) {
 	p := newPair(t, 1)
 	p.old.produce("a=1")

@@ -44,6 +44,7 @@ type memory struct {
 	answered                uint64 // the requests that a thorough round has followed
 	gregor                  *bool  // whether the source runs Gregor; nil until that is known
 	facts                   facts
+	erasures                sourceErasures
 }
 
 // seenTopic is what the source has last shown of a topic.
@@ -104,6 +105,7 @@ func (p *pilot) steer(t *task) {
 		p.configuredAt, p.answered = r.began, requests
 	}
 	err := r.look(t)
+	r.block("source", "", r.followErasures(t))
 	r.reports = gather(t, r.name)
 	finishFailover(t, r.name, r.reports)
 	if r.heed(t); r.layout.cluster == link.Cluster && link.State != wire.Paused {

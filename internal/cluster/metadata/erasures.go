@@ -9,6 +9,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // KeysFeature is advertised by the brokers that check conditional appends and carry out erasures. It has only level 0.
@@ -120,6 +121,22 @@ func (i *Image) Erasures() (all []Erasure) {
 // FinishedErasures calls visit for each finished erasure in the order of Due, until visit returns false.
 func (i *Image) FinishedErasures(visit func(Erasure) bool) {
 	i.erasures.finished.Scan(func(_ string, e *Erasure) bool { return visit(*e) })
+}
+
+// AllErasures calls visit for each erasure, pending or finished, until visit returns false.
+func (i *Image) AllErasures(visit func(*Erasure) bool) {
+	i.erasures.byCommand.Scan(func(_ string, e *Erasure) bool { return visit(e) })
+}
+
+// ForCopy returns the command that repeats the erasure in a copy of its topic. An erasure without tombstones has none.
+func (e *Erasure) ForCopy(topic string) (c wire.EraseBefore, ok bool) {
+	c = wire.EraseBefore{Topic: topic, Ticket: uint64(e.Number), Tombstones: map[int32]int64{}, Until: e.Due}
+	for _, n := range e.Tombstones {
+		if int(n) < len(e.Ends) { // a restored topic may have fewer partitions
+			c.Tombstones[n] = e.Ends[n]
+		}
+	}
+	return c, len(c.Tombstones) > 0
 }
 
 // Erasers returns what some erasures mean for each partition.

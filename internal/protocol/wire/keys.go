@@ -8,6 +8,10 @@ const (
 	KeyRecordsTag = 10_001
 	// EraseTag in a DeleteRecords request holds an Erase. Any node answers with an Erased under the same tag.
 	EraseTag = 10_000
+	// EraseBeforeTag is like EraseTag, for an EraseBefore.
+	EraseBeforeTag = 10_001
+	// ErasuresTag in a DescribeProducers request holds an ErasureQuery. Any node answers with an ErasureList under the same tag.
+	ErasuresTag = 10_002
 )
 
 // KeyQuery asks for a key's committed records, in a topic with key.index.enable. It needs Read on the topic.
@@ -41,6 +45,36 @@ type Erase struct {
 	Topic  string `json:"topic"`
 	Key    []byte `json:"key"`
 	Ticket uint64 `json:"ticket"` // a random number
+}
+
+// EraseBefore repeats an erasure in a copy of its topic, which has the same offsets. The copy's own tombstones give the key.
+// Only the key's records before them go, and the tombstones follow at Until, in Unix milliseconds. It is sent like an Erase.
+type EraseBefore struct {
+	Topic      string          `json:"topic"`
+	Ticket     uint64          `json:"ticket"`
+	Tombstones map[int32]int64 `json:"tombstones"` // their offsets, by partition
+	Until      int64           `json:"until_ms"`
+}
+
+// NoTombstone is the refusal of an EraseBefore whose tombstones the topic no longer has.
+const NoTombstone = "the topic has no tombstone at that offset"
+
+// ErasureQuery asks for the erasures whose tombstones are left. It needs Read on the topics.
+type ErasureQuery struct {
+	After map[string]uint64 `json:"after"` // for each topic, the last ticket that the client has, or 0
+}
+
+// ErasureList has up to 1,000 erasures, whose tickets rise. It tells nothing that a consumer could not see.
+type ErasureList struct {
+	Error    string          `json:"error,omitempty"`
+	Erasures []ListedErasure `json:"erasures,omitempty"`
+	More     bool            `json:"more,omitempty"`
+}
+
+// ListedErasure is an erasure as a copy of its topic needs it. The ticket is also the erasure's time in Unix milliseconds.
+type ListedErasure struct {
+	EraseBefore
+	TopicID string `json:"topic_id"`
 }
 
 // Erased is the state of an erasure. Times are in Unix milliseconds.

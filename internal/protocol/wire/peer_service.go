@@ -41,6 +41,9 @@ const (
 	MarkKey        ServiceCall = "mark key"        // from there to all nodes
 	ReportErasures ServiceCall = "report erasures" // likewise
 
+	RelayEraseBefore ServiceCall = "erase before"    // to the active controller's node
+	ReadTombstones   ServiceCall = "read tombstones" // from there to all nodes
+
 	CheckKeys ServiceCall = "check keys" // from the active controller's node to all nodes
 
 	RelayPlacement ServiceCall = "placement"   // to the active controller

@@ -19,10 +19,20 @@ const eraseInterval = 100 * time.Millisecond
 // Recorded goes on without the caller, even after an error.
 func (c *Client) Erase(
 	ctx context.Context, topic string, key []byte, timeout time.Duration, progress func(wire.Erased),
+) (wire.Erased, error) {
+	return c.erase(ctx, wire.EraseTag, wire.Erase{Topic: topic, Key: key, Ticket: rand.Uint64()}, timeout, progress)
+}
+
+// EraseBefore is like Erase, for a copy of a topic.
+func (c *Client) EraseBefore(ctx context.Context, e wire.EraseBefore, timeout time.Duration, progress func(wire.Erased)) (wire.Erased, error) {
+	return c.erase(ctx, wire.EraseBeforeTag, e, timeout, progress)
+}
+
+func (c *Client) erase(
+	ctx context.Context, tag uint32, erase any, timeout time.Duration, progress func(wire.Erased),
 ) (state wire.Erased, err error) {
-	erase := wire.Erase{Topic: topic, Key: key, Ticket: rand.Uint64()}
 	for progressed := time.Now(); ; {
-		answer := c.askErase(ctx, erase, timeout)
+		answer := c.askErase(ctx, tag, erase, timeout)
 		if answer.Recorded && !state.Recorded || answer.Working {
 			progressed = time.Now()
 		}
@@ -46,7 +56,7 @@ func (c *Client) Erase(
 }
 
 // askErase sends one request to any node. If that fails, the erasure is waiting for the cluster.
-func (c *Client) askErase(ctx context.Context, erase wire.Erase, timeout time.Duration) (state wire.Erased) {
+func (c *Client) askErase(ctx context.Context, tag uint32, erase any, timeout time.Duration) (state wire.Erased) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	cluster, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, c.kafka)
@@ -57,13 +67,13 @@ func (c *Client) askErase(ctx context.Context, erase wire.Erase, timeout time.Du
 	for _, i := range rand.Perm(len(cluster.Brokers)) {
 		request := kmsg.NewPtrDeleteRecordsRequest()
 		request.TimeoutMillis = int32(timeout.Milliseconds())
-		wire.SetTag(&request.UnknownTags, wire.EraseTag, erase)
+		wire.SetTag(&request.UnknownTags, tag, erase)
 		var response *kmsg.DeleteRecordsResponse
 		// The Kafka client's own routing would split the request by partition, and drop the tag.
 		if response, err = request.RequestWith(ctx, c.kafka.Broker(int(cluster.Brokers[i].NodeID))); err != nil {
 			continue
 		}
-		if !wire.Tag(&response.UnknownTags, wire.EraseTag, &state) {
+		if !wire.Tag(&response.UnknownTags, tag, &state) {
 			state.Refused = "the cluster cannot erase keys: all its nodes must run a version of Gregor that can"
 		}
 		return state

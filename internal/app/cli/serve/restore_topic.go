@@ -78,6 +78,10 @@ func (r *restore) runTopic(s *command.Session, _ []string) error {
 	if err != nil {
 		return explainLoss(fmt.Errorf("%w; delete the incomplete topic %s before you try again", err, done.Topic))
 	}
+	erasures, err := snapshot.ErasuresOf(r.topic, done.Topic)
+	if err = cmp.Or(err, s.Admin.EraseBefore(s.Ctx, erasures)); err != nil {
+		return fmt.Errorf("the topic %s is restored, but keeps the tombstones of erased keys: %w; erase those keys again", done.Topic, err)
+	}
 	return s.Print(done, func(w *strings.Builder) error {
 		fmt.Fprintf(w, "restored topic %s as of %s, with the offsets of %s\n", done.Topic, timetext.Format(done.Time),
 			command.Plural(len(done.Groups), "group"))

@@ -1,0 +1,64 @@
+package link_test
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/broker/inventory"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+)
+
+func (c cluster) filesWith(text string) (all []string) {
+	for _, h := range c.Hosts {
+		all = append(all, h.FilesWith(text)...)
+	}
+	return all
+}
+
+func erasuresAmong(all []wire.Difference) []wire.Difference {
+	return slices.DeleteFunc(all, func(d wire.Difference) bool { return d.Kind != inventory.Erasure })
+}
+
+func linkedWithAlice(t *testing.T, nodes int) pair {
+	p := newPair(t, nodes, "delete.retention.ms=60000")
+	p.old.produce("alice=private", "b=2")
+	p.do(wire.CreateLink)
+	p.settle()
+	equal(t, "the copy has the value", len(p.new.filesWith("private")) > 0, true)
+	return p
+}
+
+func TestErasureFollowsALinkAndSparesLaterRecords(t *testing.T) {
+	p := linkedWithAlice(t, 3)
+	p.says(p.old.Erase("alice", 1).Unreached, "link")
+	p.old.produce("alice=again")
+	p.settle()
+	p.expectSame()
+	equal(t, "files with the value", p.new.filesWith("private"), nil)
+	equal(t, "differences", len(erasuresAmong(p.status().Differences)), 0)
+	p.new.restart(p.new.Controller())
+	p.new.World.Run(time.Minute)
+	p.expectSame()
+	equal(t, "records without the tombstone", len(p.new.records()), 2)
+}
+
+func TestErasureThatHasNotArrivedIsShownByAFailover(t *testing.T) {
+	p := linkedWithAlice(t, 1)
+	p.do(wire.PauseLink)
+	p.old.Erase("alice", 1)
+	p.settle()
+	p.says(erasuresAmong(p.status().Differences), "has not arrived")
+	for _, h := range p.old.Hosts {
+		h.Kill()
+	}
+	p.says(erasuresAmong(p.do(wire.FailOverLink).Link.Differences), "offset 2 of partition 0")
+}
+
+func TestErasureOnTheSourceLeavesAPromotedTopicAlone(t *testing.T) {
+	p := linkedWithAlice(t, 1)
+	p.do(wire.PromoteLink)
+	p.old.Erase("alice", 1)
+	p.settle()
+	equal(t, "records", len(p.new.records()), 2)
+}
