@@ -91,7 +91,10 @@ func expire(c *cell) {
 func erase(c *cell) {
 	c.write(2)
 	last := c.records[len(c.records)-1]
-	c.Run("gregor topic erase %s --key %s --yes --timeout 2m", c.topic, last.key)
+	c.Eventually("the erasure is recorded", func() bool { // it does not finish while a node is down
+		out, err := c.Try(fmt.Sprintf("gregor topic erase %s --key %s --yes --timeout 2s", c.topic, last.key))
+		return err == nil || strings.Contains(out, "goes on by itself")
+	})
 	last.fate = erased
 }
 
