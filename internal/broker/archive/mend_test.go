@@ -2,9 +2,9 @@ package archive_test
 
 import (
 	"bytes"
+	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/gregorhq/gregor/internal/base/bucket"
 	"github.com/gregorhq/gregor/internal/broker/archive"
@@ -173,16 +173,9 @@ func TestBackupCanBeForgottenWithoutABucket(t *testing.T) {
 	c.command(wire.BackupCommand{Action: wire.StopBackup})
 	c.Bucket = func(*nodetest.Process) *archive.Bucket { return nil }
 	c.restart(c.Hosts[0])
-	note := func() (failure string) {
-		c.Hosts[0].Node().Archive.NoteErasures(nil, func(err error) {
-			if err != nil {
-				failure = err.Error()
-			}
-		})
-		c.World.Run(time.Second)
-		return failure
-	}
-	equal(t, "an erasure names the way out", strings.Contains(note(), "gregor backup forget"), true)
+	c.produce(0, 1)
+	equal(t, "an erasure names the way out", strings.Contains(fmt.Sprint(c.Erase("k", 1).Waiting), "gregor backup forget"), true)
 	c.command(wire.BackupCommand{Action: wire.ForgetBucket})
-	equal(t, "an erasure", note(), "")
+	state := c.Erase("k", 1)
+	equal(t, "the erasure ends, and names the bucket", state.Done && strings.Contains(fmt.Sprint(state.Unreached), "declared lost"), true)
 }

@@ -206,6 +206,9 @@ func (s *Service) unreached(e metadata.Erasure, reports map[kafka.NodeID]report,
 		until := time.UnixMilli(s.now() + 2*a.RetentionMs).UTC().Format(time.RFC3339)
 		all = append(all, fmt.Sprintf("the backup, in %s/backup/packs/, until about %s; a restore leaves the records out", image.ClusterID(), until))
 	}
+	if at := image.Archive().ForgottenAt; at != 0 {
+		all = append(all, "the bucket that was declared lost at "+time.UnixMilli(at).UTC().Format(time.RFC3339)+", if it still exists")
+	}
 	if linked, ok := image.LinkedTopic(topic); ok {
 		all = append(all, "the source of the link "+linked.Link)
 	}

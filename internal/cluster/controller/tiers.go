@@ -117,7 +117,9 @@ func (e *Editor) dropBucket(loss metadata.BucketLoss) error {
 		}
 	}
 	a.Revision++
-	a.Claim, a.ForgottenAt = "", loss.At
+	if a.Claim = ""; a.StartedAt != 0 || image.ObjectCount() > 0 {
+		a.ForgottenAt = loss.At
+	}
 	a.Running, a.Head, a.LastCut, a.Oldest, a.Newest = false, "", "", 0, 0
 	e.Add(a.Record())
 	return nil

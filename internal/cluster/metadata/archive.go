@@ -7,7 +7,7 @@ type Archive struct {
 	Revision int64 `json:"revision"`
 	// Claim is the token in the bucket's marker.
 	Claim string `json:"claim,omitempty"`
-	// ForgottenAt is when a bucket was last declared lost.
+	// ForgottenAt is when a bucket that may have records was last declared lost.
 	ForgottenAt int64 `json:"forgotten_ms,omitempty"`
 
 	Running     bool  `json:"running,omitempty"`
