@@ -98,6 +98,22 @@ func TestLinkMovesCluster(t *testing.T) {
 	target.want("status", 0)
 }
 
+func TestLinkShowsDifferencesEverywhere(t *testing.T) {
+	source, target := startLink(t)
+	source.want("group reset billing --topic orders --to 1 --create", 0)
+	target.until("link status old", 0, "1 group")
+	target.until("group describe billing", 0, "orders")
+	target.want("group reset billing --topic orders --to 2", 0)
+	const text, remedy = "group billing in orders-0: 1 on the source, 2 here", "gregor group reset billing --topic orders:0 --to 1"
+	target.want("link verify old", 1, "the copied records are the same", text, remedy)
+	target.want("link status old -o json", 0, `"effect": "skips"`)
+	target.want("link promote old", 1, "--ignore-differences", text, remedy)
+	target.Until("GET /metrics", `gregor_link_harmful_differences{link="old"} 1`)
+	target.Until("GET /v1/links/old", remedy)
+	target.Want("POST /v1/links/old/promote", "{}", "409", "--ignore-differences")
+	target.Want("POST /v1/links/old/promote", `{"ignore_differences":true}`, "200", text)
+}
+
 func TestLinkFailsOverWithoutSource(t *testing.T) {
 	source, target := startLink(t)
 	_ = source.Daemon.Close()

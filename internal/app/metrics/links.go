@@ -3,6 +3,7 @@ package metrics
 import (
 	"time"
 
+	"github.com/gregorhq/gregor/internal/broker/inventory"
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
@@ -39,6 +40,8 @@ func reportLink(e *emitter, l wire.LinkStatus) {
 	e.emit("gregor_link_failing", "1 if the link cannot reach a source that it still needs, 0 otherwise.", bit(sum.Error != ""), "link", l.Name)
 	e.emit("gregor_link_topics_at_risk", "Compacted topics that have been behind for half of delete.retention.ms.", atRisk, "link", l.Name)
 	e.emit("gregor_link_topics_left_behind", "Topics whose writes to the old cluster will never be copied.", leftBehind, "link", l.Name)
+	e.emit("gregor_link_harmful_differences", "Differences from the source that would skip, misread or delete records, up to 100.",
+		float64(len(inventory.Obstacles(l.Differences))), "link", l.Name)
 	if sum.Lag != nil {
 		e.count("link_lag_offsets", "Offsets of the source that the copies lacked at the last contact.", *sum.Lag, "link", l.Name)
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/broker/inventory"
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/security/auth"
@@ -49,10 +50,27 @@ func (c *call) link() (LinkDetail, error) {
 	d := LinkDetail{LinkSummary: diagnose.SumUpLink(l), Groups: l.Groups, MovedGroups: len(l.MovedGroups), ACLs: l.ACLs,
 		Obstacles: diagnose.ObstacleTexts(l.Obstacles), LacksUsers: slices.ContainsFunc(l.Obstacles, isAboutUsers), Notes: l.Notes,
 		Problems: keep(v.Found, func(p *diagnose.Problem) bool { return p.Subject == diagnose.Subject{Kind: "link", Name: l.Name} })}
+	d.Differences = convert(l.Differences, func(d *wire.Difference) LinkDifference {
+		return LinkDifference{inventory.Text(*d, onSource), d.Remedy, d.Obstacle()}
+	})
 	if l.ContactAt > 0 {
 		d.Contact = knownTime(time.UnixMilli(l.ContactAt))
 	}
 	return d, nil
+}
+
+const onSource = "on the source"
+
+// warnOf adds a warning for each of the first differences. It begins with those that affect records.
+func warnOf(result *Change, all []wire.Difference) {
+	const most = 20
+	ordered := append(inventory.Obstacles(all), slices.DeleteFunc(slices.Clone(all), wire.Difference.Obstacle)...)
+	for _, d := range ordered[:min(len(ordered), most)] {
+		result.warn("%s.", strings.TrimSuffix(inventory.Text(d, onSource)+". Remedy: "+d.Remedy, ". Remedy: "))
+	}
+	if len(ordered) > most {
+		result.warn("The command line also lists %s.", diagnose.Count(len(ordered)-most, "more difference"))
+	}
 }
 
 func isAboutUsers(o wire.Obstacle) bool { return o.Kind == "users" }
@@ -80,16 +98,21 @@ func (c *call) resumeLink() (Change, error) {
 }
 
 func (c *call) promoteLink(p *Promotion) (Change, error) {
-	result, l, err := c.controlLink(wire.LinkCommand{Action: wire.PromoteLink, IgnoreUsers: p.IgnoreUsers},
+	result, l, err := c.controlLink(wire.LinkCommand{Action: wire.PromoteLink, IgnoreUsers: p.IgnoreUsers, IgnoreDifferences: p.IgnoreDifferences},
 		"If the source is quiet and the copy is complete, the topics open to producers, and copying ends. This cannot be undone.")
 	if p.IgnoreUsers {
 		result.Command += " --ignore-users"
 		l.Obstacles = slices.DeleteFunc(slices.Clone(l.Obstacles), isAboutUsers)
 	}
+	if p.IgnoreDifferences {
+		result.Command += " --ignore-differences"
+		l.Obstacles = slices.DeleteFunc(slices.Clone(l.Obstacles), func(o wire.Obstacle) bool { return o.Kind == wire.DifferenceObstacle })
+	}
 	if len(l.Obstacles) > 0 {
 		result.warn("In the way: %s.", obstaclesText(l))
 	}
 	result.Warnings = append(result.Warnings, l.Notes...)
+	warnOf(&result, l.Differences)
 	return result, err
 }
 
@@ -101,6 +124,7 @@ func (c *call) failOverLink() (Change, error) {
 	result, l, err := c.controlLink(wire.LinkCommand{Action: wire.FailOverLink},
 		"The topics open to producers at once, open transactions are aborted, and copying ends. This cannot be undone.")
 	result.Warnings = append(result.Warnings, diagnose.FailoverLosses(l, nil, time.Now())...)
+	warnOf(&result, l.Differences)
 	return result, err
 }
 

@@ -17,6 +17,14 @@ type LinkDetail struct {
 	LacksUsers  bool               `json:"lacks_users"` // some of the source's users have no password here
 	Notes       []string           `json:"notes"`       // what else is left to do
 	Problems    []diagnose.Problem `json:"problems"`
+	Differences []LinkDifference   `json:"differences"`
+}
+
+// LinkDifference is something that belongs to a linked topic, and is not the same here as on the source.
+type LinkDifference struct {
+	Text     string `json:"text"` // with both values
+	Remedy   string `json:"remedy"`
+	Obstacle bool   `json:"obstacle"` // it would skip, misread or delete records
 }
 
 // LinkedTopic is a topic of a link.
@@ -30,5 +38,6 @@ type LinkedTopic struct {
 
 // Promotion asks to open a link's topics without loss.
 type Promotion struct {
-	IgnoreUsers bool `json:"ignore_users,omitempty"` // go on although users have no password here
+	IgnoreUsers       bool `json:"ignore_users,omitempty"`       // go on although users have no password here
+	IgnoreDifferences bool `json:"ignore_differences,omitempty"` // go on although differences affect records
 }

@@ -297,6 +297,13 @@ export interface LinkDetail {
   lacks_users: boolean
   notes: string[]
   problems: Problem[]
+  differences: LinkDifference[]
+}
+
+export interface LinkDifference {
+  text: string
+  remedy: string
+  obstacle: boolean
 }
 
 export interface LinkSummary {
@@ -501,6 +508,7 @@ export interface Progress {
 
 export interface Promotion {
   ignore_users?: boolean
+  ignore_differences?: boolean
 }
 
 export interface Quorum {

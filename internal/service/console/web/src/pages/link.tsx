@@ -41,6 +41,11 @@ export function LinkPage({ name }: { name: string }) {
           <Section title="Left to do">
             <LeftToDo link={l} />
           </Section>
+          {l.differences.length > 0 && (
+            <Section title="Differences">
+              <Differences link={l} />
+            </Section>
+          )}
           <Section title="Topics">
             <Await query={topics}>
               {({ items, total }) => (
@@ -108,6 +113,20 @@ function LeftToDo({ link: l }: { link: LinkDetail }) {
   )
 }
 
+function Differences({ link: l }: { link: LinkDetail }) {
+  const ordered = [...l.differences.filter((d) => d.obstacle), ...l.differences.filter((d) => !d.obstacle)]
+  return (
+    <div className="form">
+      {ordered.map((d) => (
+        <div key={d.text}>
+          {d.obstacle ? <Note>{d.text}</Note> : <p>{d.text}</p>}
+          {d.remedy.startsWith('gregor ') ? <Command text={d.remedy} /> : <p className="muted">{d.remedy}</p>}
+        </div>
+      ))}
+    </div>
+  )
+}
+
 const labels = new Map([
   ['pause', 'Pause'],
   ['resume', 'Resume'],
@@ -120,6 +139,7 @@ function Actions({ link: l }: { link: LinkDetail }) {
   const label = labels.get(action)
   const final = action === 'promote' || action === 'failover'
   const [ignoreUsers, setIgnoreUsers] = useState(false)
+  const [ignoreDifferences, setIgnoreDifferences] = useState(false)
   const offered = isOpen(l) ? [] : [l.state === 'paused' ? 'resume' : 'pause', 'failover', 'promote']
   return (
     <>
@@ -137,12 +157,17 @@ function Actions({ link: l }: { link: LinkDetail }) {
           name={final ? l.name : undefined}
           method="POST"
           path={path`/v1/links/${l.name}/${action}`}
-          body={action === 'promote' ? { ignore_users: ignoreUsers } : undefined}
+          body={action === 'promote' ? { ignore_users: ignoreUsers, ignore_differences: ignoreDifferences } : undefined}
           report={final ? 'The topics are open to producers.' : undefined}
         >
           {action === 'promote' && l.lacks_users && (
             <Checkbox checked={ignoreUsers} set={setIgnoreUsers}>
               Go on although users have no password here
+            </Checkbox>
+          )}
+          {action === 'promote' && l.differences.some((d) => d.obstacle) && (
+            <Checkbox checked={ignoreDifferences} set={setIgnoreDifferences}>
+              Go on although records would be skipped, misread or deleted
             </Checkbox>
           )}
         </ChangeDialog>
