@@ -93,7 +93,7 @@ func isolate(t *testing.T, prepare func(home string)) *reader {
 	}
 	r := &reader{T: t, home: home, dir: home, terminals: map[string]*harness.Process{}, env: []string{"HOME=" + home, "PATH=" + os.Getenv("PATH")}}
 	r.check(unix.Mount("proc", "/proc", "proc", 0, ""))
-	r.write("hosts", "127.0.0.1 localhost\n127.0.0.2 old\n")
+	r.write("hosts", "127.0.0.1 localhost new\n127.0.0.2 old\n")
 	r.check(unix.Mount(filepath.Join(home, "hosts"), "/etc/hosts", "", unix.MS_BIND, ""))
 	socket, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM, 0)
 	r.check(err)

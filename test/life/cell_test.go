@@ -36,7 +36,8 @@ type cell struct {
 	pinned   bool              // the holder keeps retention from deleting records
 
 	kafka      *kgo.Client
-	records    []*record // all that were ever written
+	old        *harness.Cluster // takes the records while a link copies the topic
+	records    []*record        // all that were ever written
 	partitions int32
 	age        time.Duration // of the records that are written next
 	recreated  bool
@@ -108,6 +109,10 @@ func wrong(format string, arguments ...any) error {
 
 // create creates the topic, with one partition.
 func (c *cell) create() {
+	if c.column.create != nil {
+		c.column.create(c)
+		return
+	}
 	topic := kmsg.CreateTopicsRequestTopic{Topic: c.topic, NumPartitions: 1, ReplicationFactor: -1}
 	if c.replicas != nil {
 		topic.NumPartitions = -1
@@ -152,10 +157,11 @@ func (c *cell) writeTo(partition int32, keys ...string) {
 	producer := c.producer()
 	defer producer.Close()
 	c.writeWith(producer, partition, keys)
+	c.awaitCopy()
 }
 
 func (c *cell) producer(options ...kgo.Opt) *kgo.Client {
-	return c.Client(append(options, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
+	return c.writable().Client(append(options, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
 		kgo.ProducerBatchCompression(kgo.NoCompression()))...)
 }
 

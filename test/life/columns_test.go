@@ -14,6 +14,7 @@ import (
 type column struct {
 	name   string
 	happen func(*cell)
+	create func(*cell) // replaces the creation of the topic; may be nil
 	// overtakes means that the event matters to a reader that is behind. A running reader is held up while it happens.
 	overtakes bool
 }
@@ -30,6 +31,7 @@ var columns = []column{
 	{name: "compaction", happen: compact},
 	{name: "retention", happen: expire, overtakes: true},
 	{name: "erasure", happen: erase},
+	{name: "promoted", happen: promote, create: createByLink},
 }
 
 func recreate(c *cell, records int) {

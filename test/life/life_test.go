@@ -57,10 +57,14 @@ var rows = []row{
 		cannot: map[string]string{running: "between two pages, only the client's cursor exists"}},
 	{name: "sink", test: reads(fileSink)},
 	{name: "mirror", test: reads(mirror)},
-	{name: "mirror-copy", test: writes(mirrorCopy)},
-	{name: "file-source", test: writes(fileSource)},
-	{name: "postgres-source", test: writes(postgresSource)},
+	{name: "mirror-copy", test: writes(mirrorCopy), cannot: writers},
+	{name: "file-source", test: writes(fileSource), cannot: writers},
+	{name: "postgres-source", test: writes(postgresSource), cannot: writers},
+	{name: "link", test: reads(linkedCopy)},
 }
+
+// writers are the exceptions of what writes to its topic from the start.
+var writers = map[string]string{"promoted": "a copy refuses writes until it is promoted"}
 
 const binary = "../../bin/gregor"
 
@@ -68,7 +72,7 @@ const binary = "../../bin/gregor"
 func nodeFlags(t testing.TB) []string {
 	flags := []string{"--bucket", "file://" + t.TempDir()}
 	for _, setting := range []string{
-		"auto.create.topics.enable=false", "group.initial.rebalance.delay.ms=0",
+		"auto.create.topics.enable=false", "group.initial.rebalance.delay.ms=0", "link.sync.interval.ms=200",
 		"log.cleaner.backoff.ms=300", "log.retention.check.interval.ms=300", "remote.log.manager.task.interval.ms=300",
 		"group.consumer.min.heartbeat.interval.ms=500", "group.consumer.heartbeat.interval.ms=500",
 		"group.share.min.heartbeat.interval.ms=500", "group.share.heartbeat.interval.ms=500",
@@ -88,6 +92,7 @@ const maxCells = 15
 func TestLife(t *testing.T) {
 	shared := harness.StartCluster(t, binary, 1, nodeFlags(t)...)
 	down := &outage{cluster: harness.StartCluster(t, binary, 3, nodeFlags(t)...)}
+	oldCluster = harness.StartCluster(t, binary, 1, nodeFlags(t)...)
 	startPostgres(t)
 	cells := table(t)
 	for _, c := range cells {

@@ -95,7 +95,7 @@ func delayedRecords(c *cell) {
 	}
 	prepare := func() {
 		const line = `{"value":"early","timestamp":%d}`
-		c.Run("echo '"+line+"' | gregor produce %s --json --delay 24h", time.Now().Add(-c.age).UnixMilli(), c.topic)
+		c.writable().Run("echo '"+line+"' | gregor produce %s --json --delay 24h", time.Now().Add(-c.age).UnixMilli(), c.topic)
 		c.write(before)
 	}
 	c.inNode(prepare, func() error {
