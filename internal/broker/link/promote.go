@@ -99,6 +99,7 @@ func (r *round) finishPromotion(t *task, sealed []metadata.LinkedTopic) (err err
 			return t.move(wire.Copying, "", sealed...)
 		}
 	}
+	// If an earlier round has opened only some of the topics, its differences are the complete ones.
 	if w, h := r.pilot.wish.Load(), r.handover.Load(); w != nil && (h == nil || h.ticket != w.Ticket || len(sealed) == len(r.wantedBy(w))) {
 		r.handover.Store(&handover{w.Ticket, slices.DeleteFunc(slices.Clone(r.found.Differences), isLag)})
 	}
