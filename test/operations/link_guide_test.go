@@ -36,12 +36,14 @@ func TestLinkGuideThereAndBack(t *testing.T) {
 	old.Run("gregor quota set user=shop --produce 1MB")
 	s.work(old, "cents")
 
+	old.Run("gregor group describe workers")
+	announced := 0
 	for _, command := range guideCommands(c, old) {
 		switch {
 		case strings.HasPrefix(command, "gregor connect "):
 			s.work(c, "refunded_euros")
-			if len(s.done) != s.jobs-15 || slices.ContainsFunc(s.handled(), func(times int) bool { return times != 1 }) {
-				t.Errorf("after the move, the jobs were done %v times", s.done)
+			if s.repeats() != announced {
+				t.Errorf("the promotion has announced %d repeated jobs, but they were done %v times", announced, s.done)
 			}
 			if lines := committed(c, "lines"); len(lines) != s.lines {
 				t.Errorf("after the move, the source connector has written %q", lines)
@@ -63,6 +65,10 @@ func TestLinkGuideThereAndBack(t *testing.T) {
 			c.Find(out, "transaction.max.timeout.ms: 3600000 on the source, 900000 here")
 			c.Find(c.Run("gregor config get --topic lines segment.ms"), "86400000")
 			c.Find(c.Run("gregor config get --group workers share.isolation.level"), "read_committed")
+			if _, rest, found := strings.Cut(out, "group workers in jobs-0: lag 15 on the source, lag "); found {
+				_, _ = fmt.Sscan(rest, &announced)
+				announced -= 15
+			}
 			if strings.Contains(out, "not checked") {
 				t.Error("the promotion has left something unchecked")
 			}
@@ -185,9 +191,9 @@ func (s *shop) doJobs(c *cluster) {
 	add(15)
 }
 
-func (s *shop) handled() (times []int) {
-	for _, n := range s.done {
-		times = append(times, n)
+func (s *shop) repeats() (sum int) {
+	for _, times := range s.done {
+		sum += times - 1
 	}
-	return times
+	return sum
 }

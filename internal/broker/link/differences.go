@@ -168,6 +168,25 @@ func (s *sides) addGroups() {
 			}
 		}
 	}
+	for _, name := range slices.Sorted(maps.Keys(s.groups)) {
+		if g := s.groups[name]; g.share {
+			s.addFinished(name, g)
+		}
+	}
+}
+
+// addFinished reports the records after a share group's start offset that it has finished. No source says which they are.
+func (s *sides) addFinished(name string, g *seenGroup) {
+	for _, tp := range g.theirs.partitions() {
+		theirs := g.theirs[tp]
+		own, has := g.own[tp]
+		end, known := s.sourceEnd(tp)
+		if s.has(tp.Topic) && has && known && own.at == theirs.at && theirs.waiting != nil && *theirs.waiting < end-own.at {
+			s.extra = append(s.extra, wire.Difference{Kind: inventory.Position, Topic: tp.Topic, Group: name, Name: tp.String(),
+				There: fmt.Sprint("lag ", *theirs.waiting), Here: fmt.Sprint("lag ", end-own.at), Effect: wire.Repeats,
+				Remedy: "stop the producers first, and let the group finish all its records on the source"})
+		}
+	}
 }
 
 func (s *sides) has(topic string) bool {

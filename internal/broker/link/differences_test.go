@@ -150,6 +150,25 @@ func TestShareGroupKeepsItsStartAndConfigs(t *testing.T) {
 	equal(t, "the config of a group that does not exist yet", reset, "earliest")
 }
 
+func TestFinishedRecordsOfAShareGroupAreSkippedOrNamed(t *testing.T) {
+	p, current := newFaultyPair(t, wire.LinkSpec{})
+	p.old.produce("b=1", "c=1")
+	lag := int64(1)
+	*current = func(_ kmsg.Request, response kmsg.Response) error {
+		if r, ok := response.(*kmsg.DescribeShareGroupOffsetsResponse); ok && len(r.Groups[0].Topics) > 0 {
+			r.Groups[0].Topics[0].Partitions[0].Lag = lag
+		}
+		return nil
+	}
+	p.old.toGroup("jobs", &kmsg.AlterShareGroupOffsetsRequest{GroupID: "jobs", Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{{Topic: "t",
+		Partitions: []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{StartOffset: 0}}}}})
+	p.says(texts(p.status().Differences), "group jobs in t-0: lag 1 there, lag 3 here; records would be read again")
+	lag = 0
+	equal(t, "differences", texts(p.do(wire.PromoteLink).Link.Differences), "")
+	request := &kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: "jobs"}}}
+	equal(t, "start", p.new.toGroup("jobs", request).(*kmsg.DescribeShareGroupOffsetsResponse).Groups[0].Topics[0].Partitions[0].StartOffset, 3)
+}
+
 func TestSchemasFollowAFilterOrAreInTheWay(t *testing.T) {
 	const lacking = "schemas, the topic _schemas: 1 offset there, no copy here; records would be misread | "
 	for name, c := range map[string]struct {

@@ -172,8 +172,22 @@ func (s *groupSync) readTheirs(t *task, group string) (*seenGroup, error) {
 	case code != kafka.None:
 		return nil, refusal(code.Code(), "Describe")
 	}
+	for tp, one := range theirs { // any order
+		// Kafka's start offset can stay before records that are finished. The ends were read earlier, so none of them is skipped.
+		if end, known := s.sourceEnd(tp); known && one.waiting != nil && *one.waiting == 0 {
+			one.at = max(one.at, end)
+			theirs[tp] = one
+		}
+	}
 	g.theirs = theirs
 	return g, nil
+}
+
+func (r *round) sourceEnd(tp kafka.TopicPartition) (end int64, known bool) {
+	if seen := r.seen[tp.Topic]; seen != nil && uint(tp.Partition) < uint(len(seen.ends)) {
+		return seen.ends[tp.Partition], true
+	}
+	return 0, false
 }
 
 // readOwn reads a group's positions here, and returns its coordinator.

@@ -15,6 +15,7 @@ type offset struct {
 	at       int64
 	metadata *string
 	code     kafka.ErrorCode // why it is unknown
+	waiting  *int64          // how many records a share group has yet to finish; nil if that is unknown
 }
 
 type offsets map[kafka.TopicPartition]offset
@@ -49,14 +50,14 @@ func (g groupAt) read(t *task, stable bool) (offsets, kafka.ErrorCode, error) {
 	all := offsets{}
 	for _, topic := range r.Topics {
 		for _, p := range topic.Partitions {
-			all.add(topic.Topic, p.Partition, offset{p.Offset, p.Metadata, kafka.ErrorCode(p.ErrorCode)})
+			all.add(topic.Topic, p.Partition, offset{at: p.Offset, metadata: p.Metadata, code: kafka.ErrorCode(p.ErrorCode)})
 		}
 	}
 	return all, kafka.ErrorCode(r.ErrorCode), nil
 }
 
 func (g groupAt) readShare(t *task) (offsets, kafka.ErrorCode, error) {
-	request := &kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: g.name}}}
+	request := &kmsg.DescribeShareGroupOffsetsRequest{Version: 1, Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: g.name}}}
 	r, err := call[*kmsg.DescribeShareGroupOffsetsResponse](t, g.send, g.coordinator, request)
 	if err != nil || len(r.Groups) != 1 {
 		return nil, kafka.UnknownServerError, err
@@ -64,7 +65,11 @@ func (g groupAt) readShare(t *task) (offsets, kafka.ErrorCode, error) {
 	all := offsets{}
 	for _, topic := range r.Groups[0].Topics {
 		for _, p := range topic.Partitions {
-			all.add(topic.Topic, p.Partition, offset{at: p.StartOffset, code: kafka.ErrorCode(p.ErrorCode)})
+			one := offset{at: p.StartOffset, code: kafka.ErrorCode(p.ErrorCode)}
+			if r.Version >= 1 && p.Lag >= 0 {
+				one.waiting = &p.Lag
+			}
+			all.add(topic.Topic, p.Partition, one)
 		}
 	}
 	return all, kafka.ErrorCode(r.Groups[0].ErrorCode), nil
