@@ -150,6 +150,84 @@ func TestRestoreIntoAnotherClusterComparesWhatBelongsToTheTopic(t *testing.T) {
 	}
 }
 
+func TestRestoreComparesTheSchemasThatRecordsCarry(t *testing.T) {
+	n := startBackedUp(t)
+	id := n.register("price", 0)
+	n.command("topic create orders", 0)
+	n.command("topic create plain", 0)
+	n.produce("plain", 1)
+	if err := n.Kafka().ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: []byte{0, 0, 0, 0, byte(id), 14}}).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	n.command("backup now", 0)
+	other := startWithBucket(t, "", "", "")
+	other.register("discount", 0)
+	other.command("restore --topic orders --from file://"+n.bucket, 1, "schemas, id 1: GUID", "records would be misread")
+	other.command("restore --topic plain --from file://"+n.bucket, 0)
+}
+
+func TestAnInterruptedRestoreIsReportedAndNeverRestored(t *testing.T) {
+	n := startBackedUp(t)
+	n.produce("jobs", 7)
+	n.command("backup now", 0)
+	n.command("topic delete jobs", 0)
+	n.command("topic create jobs -p 1 -c restore.in.progress=true", 0) // as a restore leaves it when it is killed
+	n.command("backup now", 0)
+	n.command("status", 0, "The restore of jobs has not ended", "gregor topic delete jobs")
+	n.restoreTopic("", 1, "its restore has not ended")
+	n.command("topic delete jobs", 0)
+	n.restoreTopic("", 0)
+	n.command("topic describe jobs", 0, "records 7 ")
+}
+
+// The first hole has room for the marker of only one of the two open transactions.
+func TestAcceptedLossCommitsNoAbortedRecord(t *testing.T) {
+	n := startBackedUp(t)
+	producers := []*kgo.Client{n.Kafka(kgo.TransactionalID("a")), n.Kafka(kgo.TransactionalID("b"))}
+	check := func(err error) {
+		if t.Helper(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	begin := func(producer *kgo.Client, value string) {
+		check(producer.BeginTransaction())
+		check(producer.ProduceSync(t.Context(), &kgo.Record{Topic: "jobs", Value: []byte(value)}).FirstErr())
+	}
+	end := func(producer *kgo.Client, how kgo.TransactionEndTry, offsets int) {
+		check(producer.EndTransaction(t.Context(), how))
+		untilOutput(t, fmt.Sprint("0 0 0 0 0 ", offsets, " "), "topic", "describe", "jobs", "-b", n.Daemon.Addresses()[0].String())
+		n.command("backup now", 0)
+	}
+	packs := func() []string {
+		names, err := filepath.Glob(n.bucket + "/*/backup/packs/*")
+		check(err)
+		return names
+	}
+	begin(producers[0], "open")
+	begin(producers[1], "aborted")
+	n.command("backup now", 0)
+	before := packs()
+	end(producers[1], kgo.TryAbort, 3)
+	lost := packs()[len(before):]
+	begin(producers[1], "next")
+	end(producers[1], kgo.TryCommit, 5)
+	begin(producers[1], "good")
+	end(producers[1], kgo.TryCommit, 7)
+	n.command("backup stop", 0)
+	for _, name := range lost {
+		check(os.Remove(name))
+	}
+
+	n.restoreTopic("--as copy --accept-loss", 0, "that is open at offset 2 of jobs-0")
+	dir := filepath.Join(t.TempDir(), "data")
+	n.command("restore --accept-loss --from file://"+n.bucket+" --data-dir "+dir, 0, "that is open at offset 2 of jobs-0")
+	for topic, node := range map[string]tieredNode{"copy": n, "jobs": startWithBucket(t, "", dir, "")} {
+		if got := node.output("consume -e --isolation committed " + topic); got != "good\n" {
+			t.Errorf("%s has %q", topic, got)
+		}
+	}
+}
+
 func TestRestoreStopsIfRetentionWouldDeleteEverything(t *testing.T) {
 	n := startBackedUp(t)
 	n.produce("jobs", 3)

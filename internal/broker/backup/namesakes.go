@@ -21,7 +21,7 @@ func (s Source) EarlierNamesake(cuts []Cut, name string, id kafka.TopicID) (last
 		if snapshot, err = s.Open(cuts[i]); err != nil {
 			return id
 		}
-		if stored = snapshot.Metadata; snapshot.Image.Topic(name) != nil {
+		if stored = snapshot.Metadata; snapshot.wholeTopic(name) != nil {
 			id = snapshot.Image.Topic(name).ID
 		}
 		return id

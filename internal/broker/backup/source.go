@@ -77,11 +77,13 @@ type Snapshot struct {
 	source      Source
 	erasers     map[metadata.PartitionID]*record.Eraser // nil until Erasures is called
 	done, total int64
+
+	transactions map[metadata.PartitionID]*transactions // only if losses are accepted
 }
 
 // Open reads the metadata of a cut.
 func (s Source) Open(c Cut) (*Snapshot, error) {
-	snapshot := &Snapshot{source: s}
+	snapshot := &Snapshot{source: s, transactions: map[metadata.PartitionID]*transactions{}}
 	err := s.try(func() (err error) {
 		if snapshot.State, err = ReadState(s.Home, c); err == nil {
 			snapshot.Image, snapshot.Secrets, err = readMetadata(s.Home, snapshot.State)
@@ -174,7 +176,15 @@ func (r *logReader) gap(i int, to int64) error {
 	if r.ends[i] >= to {
 		return nil
 	}
-	return r.source.accept(fmt.Errorf("the part of %s-%d from offset %d to %d: %w", r.Image.TopicByID(id.Topic).Name, id.Partition, r.ends[i], to-1, bucket.ErrMissing))
+	name := r.Image.TopicByID(id.Topic).Name
+	missing := fmt.Errorf("the part of %s-%d from offset %d to %d: %w", name, id.Partition, r.ends[i], to-1, bucket.ErrMissing)
+	if err := r.source.accept(missing); err != nil {
+		return err
+	}
+	if markers := r.fillHole(id, r.ends[i], to); markers != nil {
+		return r.visit(i, markers)
+	}
+	return nil
 }
 
 func (r *logReader) read(packs []Pack) (err error) {
@@ -215,7 +225,7 @@ func (r *logReader) unpack(pack Pack, data []byte) error {
 		var batches []record.Batch
 		err = r.source.Explain(pack.Name, record.Split(own, func(b record.Batch) error {
 			if b.LastOffset() >= r.ends[i] {
-				batches = append(batches, b)
+				batches = append(batches, r.track(e.Partition, b))
 			}
 			return nil
 		}))

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -8,16 +9,25 @@ import (
 
 	"github.com/gregorhq/gregor/internal/broker/tier"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
-// OpenLastWith opens the last of the cuts that has a topic.
+// wholeTopic returns nil for a topic that is missing, or that has only the first records of a restore.
+func (s *Snapshot) wholeTopic(name string) *metadata.Topic {
+	if (config.Layers{Topic: s.Image.Configs(metadata.TopicResource, name).Get}).TopicBool(config.Restoring) {
+		return nil
+	}
+	return s.Image.Topic(name)
+}
+
+// OpenLastWith opens the last of the cuts that has the whole of a topic.
 func (s Source) OpenLastWith(cuts []Cut, topic string) (*Snapshot, error) {
 	for len(cuts) > 0 {
 		snapshot, err := s.Open(cuts[len(cuts)-1])
-		if err != nil || snapshot.Image.Topic(topic) != nil {
+		if err != nil || snapshot.wholeTopic(topic) != nil {
 			return snapshot, err
 		}
 		cuts = cuts[:sort.Search(len(cuts)-1, func(i int) bool { return cuts[i].Number >= snapshot.Metadata })]
@@ -50,6 +60,7 @@ type partitionImport struct {
 // as the cut's transaction log says.
 func (s *Snapshot) ReadTopic(t *TopicState, send func(wire.Import) error) error {
 	own := s.partitionsOf(t.Name)
+	clear(s.transactions) // of an earlier call
 	r := topicReader{Snapshot: s, send: send, imports: make([]partitionImport, len(own))}
 	s.expect(own)
 	for i, p := range own {
@@ -64,7 +75,7 @@ func (s *Snapshot) ReadTopic(t *TopicState, send func(wire.Import) error) error 
 		return err
 	})
 	for i := 0; i < len(own) && err == nil; i++ {
-		err = r.finish(&r.imports[i], own[i].End, t.committed)
+		err = r.finish(&r.imports[i], own[i], t.committed)
 	}
 	return err
 }
@@ -97,12 +108,17 @@ func (r *topicReader) readTier(to *partitionImport, p Partition) (err error) {
 					if b.BaseOffset() >= end || b.LastOffset() < start {
 						return nil
 					}
-					return r.add(to, b)
+					return r.add(to, r.track(p.ID, b))
 				})
 			})
 		}
 		r.advance(o.Size)
-		err = r.source.accept(err)
+		if isLost := err != nil && r.source.accept(err) == nil; isLost {
+			err = nil
+			for _, marker := range r.fillHole(p.ID, max(to.next, o.Base), min(o.End, p.Start)) {
+				err = cmp.Or(err, r.add(to, marker))
+			}
+		}
 		return err == nil
 	})
 	return err
@@ -138,16 +154,13 @@ func (r *topicReader) flush(to *partitionImport) error {
 	return err
 }
 
-func (r *topicReader) finish(to *partitionImport, end int64, committed map[int64]bool) (err error) {
-	if to.next < end { // the last batches have been deleted
-		err = r.add(to, record.EmptyBatch(end-1))
+func (r *topicReader) finish(to *partitionImport, p Partition, committed map[int64]bool) (err error) {
+	if to.next < p.End { // the last batches have been deleted
+		err = r.add(to, record.EmptyBatch(p.End-1))
 	}
 	for _, id := range slices.Sorted(maps.Keys(to.open)) {
-		options := record.DefaultBatchOptions()
-		options.Producer = to.open[id]
-		marker := record.NewMarkerBatch(options, record.Marker{Commit: committed[id]}, r.Cut.Time().UnixMilli())
-		if marker.SetBaseOffset(to.next); err == nil {
-			err = r.add(to, marker)
+		if err == nil {
+			err = r.add(to, r.marker(to.open[id], committed[id] && !r.isDoomed(p.ID, id), to.next))
 		}
 	}
 	if err != nil {

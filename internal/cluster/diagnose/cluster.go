@@ -59,6 +59,7 @@ func (s *Snapshot) Problems() []Problem {
 	for i := range s.Topics {
 		add(s.misplacedKeys(&s.Topics[i]))
 		add(s.historyAtRisk(&s.Topics[i]))
+		add(s.unfinishedRestore(&s.Topics[i]))
 	}
 	add(s.expiringSchemas())
 	if s.allUp() {

@@ -31,18 +31,21 @@ func (c *Contents) HighestID() (highest int) {
 
 // ByID returns a short text for each schema, under a name such as "id 7". Equal schemas have equal texts.
 func (c *Contents) ByID() map[string]string {
-	return c.describe(func(string) bool { return true })
+	return c.describe(func(*version) bool { return true })
 }
 
-// OfTopic is like ByID, for the subjects that are named after a topic, and for the schemas to which these refer.
-func (c *Contents) OfTopic(topic string) map[string]string {
-	return c.describe(func(subject string) bool {
+// OfTopic is like ByID, for the subjects that are named after a topic, for some IDs that its records carry, and for the schemas
+// to which these refer.
+func (c *Contents) OfTopic(topic string, carried map[int]bool) map[string]string {
+	return c.describe(func(v *version) bool {
+		context, subject := splitSubject(v.Subject)
 		rest, ok := strings.CutPrefix(subject, topic+"-")
-		return ok && !strings.Contains(rest, "-") // "key", "value", or the name of a record
+		isNamedAfter := ok && !strings.Contains(rest, "-") // "key", "value", or the name of a record
+		return isNamedAfter || context == defaultContext && carried[v.ID]
 	})
 }
 
-func (c *Contents) describe(wanted func(subject string) bool) map[string]string {
+func (c *Contents) describe(wanted func(*version) bool) map[string]string {
 	texts := map[string]string{}
 	if c.state == nil {
 		return texts
@@ -64,7 +67,7 @@ func (c *Contents) describe(wanted func(subject string) bool) map[string]string 
 		}
 	}
 	c.state.subjects.Scan(func(v *version) bool {
-		if _, subject := splitSubject(v.Subject); wanted(subject) {
+		if wanted(v) {
 			add(v)
 		}
 		return true

@@ -23,9 +23,9 @@ const (
 	stateWait = 3 * time.Second
 )
 
-const damageAdvice = `While the cluster runs, delete the damaged objects. It then uploads tiered ones again if it still has their
-records, and copies everything again if the last moment lacks another object. To restore without them, use an
-earlier --time or --accept-loss.
+const damageAdvice = `While the cluster runs, delete the damaged objects. At its next sweep, it uploads tiered ones again if it still
+has their records, and copies everything again if the last moment lacks another object. To restore without them, use
+an earlier --time or --accept-loss.
 `
 
 type verify struct {

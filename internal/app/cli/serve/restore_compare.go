@@ -5,6 +5,7 @@ package serve
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"maps"
 	"slices"
@@ -21,6 +22,7 @@ import (
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/protocol/record"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/security/quota"
@@ -116,7 +118,8 @@ func (c *topicComparison) readSchemas() error {
 	if err := c.snapshot.ReadRecords(registry.Topic, there.Add); err != nil {
 		return err
 	}
-	if c.there.Schemas = there.OfTopic(c.state.Name); len(c.there.Schemas) == 0 {
+	all := there.ByID()
+	if len(all) == 0 {
 		return nil
 	}
 	err := c.readTopic(registry.Topic, func(records []*kgo.Record) {
@@ -125,7 +128,34 @@ func (c *topicComparison) readSchemas() error {
 		}
 	})
 	c.here.Schemas = here.ByID()
+	maps.DeleteFunc(all, func(id, text string) bool { return c.here.Schemas[id] == text })
+	if err != nil || len(all) == 0 {
+		return err
+	}
+	carried, err := c.carriedIDs(there.HighestID())
+	c.there.Schemas = there.OfTopic(c.state.Name, carried)
 	return err
+}
+
+// carriedIDs reads the whole topic for the schema ids in its keys and values, because a subject may have any name.
+func (c *topicComparison) carriedIDs(highest int) (map[int]bool, error) {
+	ids := map[int]bool{}
+	note := func(r record.Record) error {
+		for _, data := range [][]byte{r.Key, r.Value} {
+			if len(data) >= 5 && data[0] == 0 && int(binary.BigEndian.Uint32(data[1:])) <= highest {
+				ids[int(binary.BigEndian.Uint32(data[1:]))] = true
+			}
+		}
+		return nil
+	}
+	return ids, c.snapshot.ReadTopic(c.state, func(some wire.Import) error {
+		return record.Split(some.Batches, func(b record.Batch) error {
+			if b.Control() {
+				return nil
+			}
+			return b.Records(record.Decompression{MaxBytes: 1 << 30}, note)
+		})
+	})
 }
 
 // readTopic reads a topic of the cluster to its end, if it exists.

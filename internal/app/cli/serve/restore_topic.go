@@ -46,7 +46,9 @@ func (r *restore) runTopic(s *command.Session, _ []string) error {
 	}
 	planned.DryRun = true
 	tried, err := s.Admin.CreateTopic(s.Ctx, planned)
-	if errors.Is(err, kerr.TopicAlreadyExists) {
+	if errors.Is(err, kerr.TopicAlreadyExists) && isBeingRestored(s, done.Topic) {
+		return fmt.Errorf("%w, and its restore has not ended: unless that is still running, delete the topic and try again", err)
+	} else if errors.Is(err, kerr.TopicAlreadyExists) {
 		return fmt.Errorf("%w: choose another name with --as, and with --time a moment before the accident", err)
 	} else if err != nil {
 		return err
@@ -91,6 +93,11 @@ func (r *restore) runTopic(s *command.Session, _ []string) error {
 		command.WriteDifferences(w, inTheBackup, done.Differences)
 		return nil
 	})
+}
+
+func isBeingRestored(s *command.Session, topic string) bool {
+	configs, _ := s.Admin.Configs(s.Ctx, admin.TopicResource(topic)) // it only chooses between two errors
+	return slices.ContainsFunc(configs, func(c admin.Config) bool { return c.Key == config.Restoring && c.Value != nil && *c.Value == "true" })
 }
 
 // noticeNamesake tells the user if the topic was created again, because the earlier one may be the one that is wanted.
