@@ -41,6 +41,7 @@ type Plugin struct {
 type Lag struct {
 	Source  map[string]any // as in SourceRecord
 	Records int64
+	Delayed int64  // how many of Records cannot be copied until they are due
 	UpTo    bool   // Records is an upper bound
 	Unknown string // if it is not empty, the number is unknown for this reason
 }

@@ -183,7 +183,7 @@ func (p *pilot) status() wire.LinkStatus {
 		}
 		t.State, t.Reason, t.Aborted, t.LeftOut = topic.State, cmp.Or(topic.Reason, t.Reason), topic.Aborted, topic.LeftOut
 		if topic.State.Open() {
-			t.Opened = &wire.Opening{ID: topic.ID.String(), SourceID: topic.SourceID.String(), Ends: topic.Ends}
+			t.Opened = &wire.Opening{ID: topic.ID.String(), SourceID: topic.SourceID.String(), Ends: topic.Ends, CaughtUp: topic.CaughtUp}
 		}
 		rest[topic.Name] = t
 	}

@@ -18,7 +18,8 @@ const lagTimeout = 8 * time.Second
 type lag struct {
 	Records *int64 `json:"records"` // nil if it is unknown
 	UpTo    bool   `json:"up_to"`
-	Error   string `json:"error,omitempty"` // why it is unknown
+	Delayed int64  `json:"delayed,omitempty"` // how many of Records are not due yet
+	Error   string `json:"error,omitempty"`   // why it is unknown
 }
 
 func lagOf(a diagnose.Amount, reason string) *lag {
@@ -63,6 +64,7 @@ func (w *Worker) sourceLag(ctx context.Context, j job, stored []offsetEntry, all
 	}
 	result, err := w.do(ctx, j, nil)
 	total, reason := diagnose.Amount{Unknown: err != nil}, errorText(err)
+	var delayed int64
 	for _, one := range result.Lags {
 		amount := diagnose.Amount{N: one.Records, UpTo: one.UpTo, Unknown: one.Unknown != ""}
 		e, ok := entries[canonical(one.Source)]
@@ -70,6 +72,7 @@ func (w *Worker) sourceLag(ctx context.Context, j job, stored []offsetEntry, all
 			e = offsetEntry{Partition: one.Source, Offset: map[string]any{}}
 		}
 		e.Lag = lagOf(amount, one.Unknown)
+		e.Lag.Delayed, delayed = one.Delayed, delayed+one.Delayed
 		if e.Offset["lag"] = e.Lag.Records; ok || all {
 			entries[canonical(one.Source)] = e
 		}
@@ -81,7 +84,9 @@ func (w *Worker) sourceLag(ctx context.Context, j job, stored []offsetEntry, all
 	for _, key := range slices.Sorted(maps.Keys(entries)) {
 		list = append(list, entries[key])
 	}
-	return list, lagOf(total, reason)
+	sum := lagOf(total, reason)
+	sum.Delayed = delayed
+	return list, sum
 }
 
 // measure runs a job of lagJob.

@@ -122,6 +122,8 @@ type Opening struct {
 	ID       string  `json:"id"`
 	SourceID string  `json:"source_id"`
 	Ends     []int64 `json:"ends"` // by partition
+	// CaughtUp is a time in Unix milliseconds before the topic was opened. For a compacted topic, it is shortly before.
+	CaughtUp int64 `json:"caught_up_ms,omitempty"`
 }
 
 // DifferenceObstacle is the kind of obstacle that LinkCommand.IgnoreDifferences overrides.

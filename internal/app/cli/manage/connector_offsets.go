@@ -19,6 +19,7 @@ import (
 type connectorLag struct {
 	Records *int64 `json:"records"` // nil if it is unknown
 	UpTo    bool   `json:"up_to"`
+	Delayed int64  `json:"delayed,omitempty"`
 	Error   string `json:"error,omitempty"`
 }
 
@@ -49,7 +50,7 @@ func connectorOffsets(f *connectorFlags) *cobra.Command {
 For a sink and for a mirror, the command also shows the lag: the number of records that remain to be copied.
 For a mirror, the exit status is 1 if a task has failed or the lag is unknown.
 
-JSON fields of each item: partition, offset, lag (records, up_to, error).`,
+JSON fields of each item: partition, offset, lag (records, up_to, delayed, error).`,
 		Example: `  gregor connector offsets orders
   gregor connector stop orders
   gregor connector offsets orders --reset
@@ -115,6 +116,10 @@ func (r reportedOffsets) write(w *strings.Builder, sink bool) error {
 	}
 	total := r.Lag.amount()
 	fmt.Fprintf(w, "\n%s %s to be copied\n", total.Records(), diagnose.Verb(total.N, "remains", "remain"))
+	if n := r.Lag.Delayed; n > 0 {
+		fmt.Fprintf(w, "%d of them %s delayed, and will be copied when due: the clients can move, but keep the connector and its source until then\n",
+			n, diagnose.Verb(n, "is", "are"))
+	}
 	return nil
 }
 

@@ -42,6 +42,8 @@ type copier struct {
 	reading            map[admin.TopicPartition]bool      // the partitions that the consumer reads
 	reached            map[admin.TopicPartition]*position // also has the partitions that it no longer reads
 	finding            *job                               // runs findPartitions
+	marking            *job                               // runs markEnds
+	retentions         map[string]int64                   // delete.retention.ms of the compacted topics
 	schemas            *targetSchemas                     // nil until the task copies schemas
 	latest             bool                               // skip existing records, unless an earlier task stored positions
 	unwanted           *regexp.Regexp                     // configs that are not copied
@@ -56,7 +58,7 @@ type copier struct {
 // copyTopics is the part of a connector that copies topics. See start in mirror.go.
 func (t *task) copyTopics(ctx context.Context) error {
 	c := &copier{task: t, reading: map[admin.TopicPartition]bool{}, reached: map[admin.TopicPartition]*position{},
-		latest: t.config["consumer.auto.offset.reset"] == "latest"}
+		retentions: map[string]int64{}, latest: t.config["consumer.auto.offset.reset"] == "latest"}
 	var err error
 	if c.unwanted, err = anyOf(t.config.List("config.properties.exclude")); err != nil {
 		return err
@@ -90,6 +92,7 @@ func (t *task) copyTopics(ctx context.Context) error {
 	t.closers = append(t.closers, c.consumer.Close)
 	t.copier = c
 	c.finding = t.repeat("find topics", t.seconds("refresh.topics.interval.seconds"), c.findPartitions)
+	c.marking = t.repeat("find the ends of compacted topics", markInterval, c.markEnds)
 	if t.config.Bool("sync.topic.configs.enabled") {
 		t.repeat("copy configs", t.seconds("sync.topic.configs.interval.seconds"), c.copyConfigs)
 	}
@@ -146,6 +149,9 @@ func (c *copier) copyPartition(topic, id string, f kgo.FetchPartition) error {
 			return err
 		}
 	}
+	if err := c.checkGaps(p, f.Records); err != nil {
+		return err
+	}
 	name := c.remote(topic)
 	for _, r := range f.Records {
 		if r.Attrs.IsControl() || hasOrigin(r, c.targetID) {
@@ -161,7 +167,7 @@ func (c *copier) copyPartition(topic, id string, f kgo.FetchPartition) error {
 		c.records, c.originals = append(c.records, connect.SourceRecord{Record: copied}), append(c.originals, r)
 	}
 	last := f.Records[len(f.Records)-1]
-	*at = position{topicID: at.topicID, copyID: at.copyID, next: last.Offset + 1, epoch: last.LeaderEpoch, shared: at.shared}
+	at.next, at.epoch, at.beforeMarker, at.outOfRange = last.Offset+1, last.LeaderEpoch, false, false
 	c.records, c.originals = append(c.records, c.store(p, at)), append(c.originals, nil)
 	return nil
 }

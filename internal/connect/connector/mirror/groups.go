@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -25,7 +26,8 @@ type groups struct {
 	syncs  *syncReader
 	commit bool // whether to commit the translated offsets on the target
 	// written contains the latest checkpoints that this task has written.
-	written map[groupPartition]checkpoint
+	written  map[groupPartition]checkpoint
+	followed map[groupPartition]followed // see rewinds.go
 }
 
 type groupPartition struct {
@@ -40,6 +42,7 @@ func (t *task) copyGroups(ctx context.Context) error {
 		return nil
 	}
 	g := &groups{task: t, commit: t.config.Bool("sync.group.offsets.enabled"), written: map[groupPartition]checkpoint{}}
+	g.followed = map[groupPartition]followed{}
 	var err error
 	if g.names, err = newFilter(t.config.List("groups"), t.config.List("groups.exclude")); err != nil {
 		return err
@@ -111,30 +114,34 @@ func (g *groups) translateAll(ctx context.Context) ([]connect.SourceRecord, erro
 		return nil, err
 	}
 	maps.DeleteFunc(g.written, func(p groupPartition, _ checkpoint) bool { _, exists := fetched[p.group]; return !exists })
+	maps.DeleteFunc(g.followed, func(p groupPartition, _ followed) bool { _, exists := fetched[p.group]; return !exists })
 	var records []connect.SourceRecord
-	translated := map[string]kadm.Offsets{}
+	moves := map[string][]move{}
 	for group, answer := range fetched {
 		if answer.Err != nil {
 			g.host.Logger.Warn("cannot read consumer group offsets", "group", group, "error", answer.Err)
 			continue
 		}
-		offsets := kadm.Offsets{}
 		for _, o := range answer.Fetched.Sorted() {
 			if o.Err != nil || o.At < 0 || !g.mirrors(o.Topic) {
 				continue
 			}
-			at, ok := g.translate(admin.TopicPartition{Topic: o.Topic, Partition: o.Partition}, o.At)
+			from := admin.TopicPartition{Topic: o.Topic, Partition: o.Partition}
+			p := groupPartition{group, admin.TopicPartition{Topic: g.remote(o.Topic), Partition: o.Partition}}
+			at, ok := g.translate(from, o.At)
+			if !ok && g.commit {
+				at, ok = g.rewindToStart(ctx, p, o.At)
+			}
 			if !ok {
 				continue
 			}
-			p := admin.TopicPartition{Topic: g.remote(o.Topic), Partition: o.Partition}
-			offsets.Add(kadm.Offset{Topic: p.Topic, Partition: p.Partition, At: at, LeaderEpoch: -1, Metadata: o.Metadata})
-			records = g.add(records, groupPartition{group, p}, checkpoint{offsetSync{o.At, at}, o.Metadata})
+			c := checkpoint{offsetSync{o.At, at}, o.Metadata}
+			moves[group] = append(moves[group], move{p, c, g.isShared(from, o.At)})
+			records = g.add(records, p, c)
 		}
-		translated[group] = offsets
 	}
 	if g.commit {
-		g.commitAll(ctx, translated)
+		records = append(records, g.commitAll(ctx, moves)...)
 	}
 	return records, nil
 }
@@ -150,43 +157,56 @@ func (g *groups) add(records []connect.SourceRecord, p groupPartition, c checkpo
 	return append(records, connect.SourceRecord{Record: connect.Record{Topic: g.checkpointsTopic(), Partition: new(int32), Key: key, Value: value}})
 }
 
-// commitAll commits offsets on the target. It never rewinds a group, because the group may already have read further on
-// the target.
-func (g *groups) commitAll(ctx context.Context, translated map[string]kadm.Offsets) {
+// commitAll commits offsets on the target, and returns the records that store what it has seen. See rewinds.go.
+func (g *groups) commitAll(ctx context.Context, moves map[string][]move) (records []connect.SourceRecord) {
 	target := kadm.NewClient(g.target)
-	var names []string
-	for group, offsets := range translated {
-		if len(offsets) > 0 {
-			names = append(names, group)
-		}
-	}
+	names := slices.Collect(maps.Keys(moves))
 	committed := target.FetchManyOffsets(ctx, names...)
 	var running sync.WaitGroup
 	free := make(chan struct{}, maxCommits)
-	for _, group := range names {
+	made := make([][]move, len(names))
+	seen := map[groupPartition]followed{}
+	for i, group := range names {
 		answer := committed[group]
 		if answer.Err != nil && !errors.Is(answer.Err, kerr.GroupIDNotFound) {
 			g.host.Logger.Warn("cannot read consumer group offsets on the target", "group", group, "error", answer.Err)
 			continue
 		}
-		offsets := translated[group]
-		offsets.KeepFunc(func(o kadm.Offset) bool {
-			last, ok := answer.Fetched.Lookup(o.Topic, o.Partition)
-			return !ok || last.At < o.At
-		})
-		if len(offsets) == 0 {
+		var needed []move
+		offsets := kadm.Offsets{}
+		for _, m := range moves[group] {
+			have := int64(-1)
+			if last, ok := answer.Fetched.Lookup(m.Topic, m.Partition); ok {
+				have = last.At
+			}
+			var commit bool
+			if commit, seen[m.groupPartition] = g.decide(m, have); commit {
+				needed = append(needed, m)
+				offsets.Add(kadm.Offset{Topic: m.Topic, Partition: m.Partition, At: m.target, LeaderEpoch: -1, Metadata: m.metadata})
+			}
+		}
+		if len(needed) == 0 {
 			continue
 		}
 		free <- struct{}{}
 		running.Go(func() {
 			defer func() { <-free }()
 			err := host.Guard(func() error { return target.CommitAllOffsets(ctx, group, offsets) })
-			if err != nil && !inUse(err) {
+			if err == nil {
+				made[i] = needed
+			} else if !inUse(err) {
 				g.host.Logger.Warn("cannot commit consumer group offsets on the target", "group", group, "error", admin.Explain(err, ""))
 			}
 		})
 	}
 	running.Wait()
+	for _, m := range slices.Concat(made...) {
+		seen[m.groupPartition] = followed{m.source, m.target}
+	}
+	for p, f := range seen {
+		records = g.follow(records, p, f)
+	}
+	return records
 }
 
 // inUse reports whether a broker rejected a commit because the group has active members, which commit their own

@@ -32,6 +32,9 @@ const copyField = host.PrivateField + "copy_id"
 // sharedField holds position.shared, unless that is 0.
 const sharedField = host.PrivateField + "shared"
 
+// These fields hold position.whole. Positions from earlier releases do not have them.
+const wholeEndField, wholeTimeField = host.PrivateField + "whole_end", host.PrivateField + "whole_ms"
+
 // position is how far a task has read a partition.
 type position struct {
 	topicID string // "" if it is unknown
@@ -39,6 +42,8 @@ type position struct {
 	next    int64  // the offset after the last record or transaction marker
 	epoch   int32  // -1 if it is unknown
 	shared  int64  // both clusters have the same records before this offset; see promotion.go
+	whole   mark   // the copy has all that the source had then; see tombstones.go
+	watch   watch
 	// beforeMarker means that the offset next probably holds a transaction marker. The first release did not move
 	// positions past markers.
 	beforeMarker bool
@@ -62,6 +67,8 @@ func (t *task) stored(p admin.TopicPartition) *position {
 	at.topicID, _ = fields["topic_id"].(string)
 	at.copyID, _ = fields[copyField].(string)
 	at.shared, _ = fields[sharedField].(int64)
+	at.whole.end, _ = fields[wholeEndField].(int64)
+	at.whole.ms, _ = fields[wholeTimeField].(int64)
 	if epoch, ok := fields[epochField].(int64); ok {
 		at.epoch = int32(epoch)
 	} else {
@@ -73,6 +80,7 @@ func (t *task) stored(p admin.TopicPartition) *position {
 // store returns a record that only stores a position. As in MirrorMaker, "offset" is the last offset that was read.
 func (t *task) store(p admin.TopicPartition, at *position) connect.SourceRecord {
 	fields := map[string]any{"offset": at.next - 1, "topic_id": at.topicID, epochField: int64(at.epoch), copyField: at.copyID}
+	fields[wholeEndField], fields[wholeTimeField] = at.whole.end, at.whole.ms
 	if at.shared > 0 {
 		fields[sharedField] = at.shared
 	}
@@ -209,12 +217,18 @@ func lag(ctx context.Context, config connect.Config, positions func(map[string]a
 	source := admin.New(t.source, requestTimeout)
 	topics, err := source.Topics(ctx)
 	var logs []*sourceLog
+	mirrored := map[string]admin.Topic{}
 	for _, topic := range topics {
 		if !topic.Internal && t.mirrors(topic.Name) {
+			mirrored[topic.Name] = topic
 			for _, p := range topic.Partitions {
 				logs = append(logs, t.logOf(topic, p))
 			}
 		}
+	}
+	var delayed map[string]map[int32]admin.Delayed
+	if err == nil { // before the ends, so that a record that becomes due in between is counted
+		delayed, err = t.delayedOn(ctx, mirrored)
 	}
 	if err == nil {
 		err = t.examine(ctx, logs)
@@ -240,6 +254,13 @@ func lag(ctx context.Context, config connect.Config, positions func(map[string]a
 	}
 	for i, amount := range source.LagsAt(ctx, cursors) {
 		lags[i].Records, lags[i].UpTo = amount.N, amount.UpTo
+		l := logs[i]
+		partitions, timed := delayed[l.Topic]
+		if d, known := partitions[l.Partition]; known {
+			lags[i].Records, lags[i].Delayed = amount.N+d.Pending, d.Pending
+		} else if timed && lags[i].Unknown == "" {
+			lags[i].Unknown = fmt.Sprintf("the source has not yet counted the delayed records in partition %d of topic %s; try again", l.Partition, l.Topic)
+		}
 	}
 	hidden, err := t.hiddenTopics(ctx, topics)
 	for _, name := range hidden {

@@ -82,9 +82,12 @@ func (c *copier) skipShared(ctx context.Context, logs []*sourceLog, copies map[s
 			c.finding.early = examineDelay
 			continue
 		case t.Opened.ID == l.topicID && t.Opened.SourceID == copies[l.Topic].ID:
-			l.at = &position{topicID: l.topicID, epoch: -1}
+			l.at = &position{topicID: l.topicID, epoch: -1, whole: mark{ms: t.Opened.CaughtUp}}
 			if int(l.Partition) < len(t.Opened.Ends) {
 				l.at.next, l.at.shared = t.Opened.Ends[l.Partition], t.Opened.Ends[l.Partition]
+			}
+			if l.at.shared == 0 { // the target has no key whose deletion it could miss
+				l.at.whole = mark{}
 			}
 			l.unstored = true
 		}
@@ -104,6 +107,15 @@ func (c *copier) targetEnds(ctx context.Context, logs []*sourceLog) (func(*sourc
 		return nil, admin.Explain(err, "")
 	}
 	return func(l *sourceLog) (int64, error) { return ends.Of(l.Topic, l.Partition) }, nil
+}
+
+// isShared reports whether both clusters have the same records before an offset of the source.
+func (g *groups) isShared(p admin.TopicPartition, offset int64) bool {
+	if g.config[startOption] != atPromotion {
+		return false
+	}
+	at := g.stored(p)
+	return at != nil && at.shared > 0 && offset <= at.shared
 }
 
 // translate returns the offset on the target from which a group skips no records.

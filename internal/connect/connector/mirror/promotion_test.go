@@ -2,12 +2,15 @@ package mirror_test
 
 import (
 	"encoding/json"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/internal/app/apptest"
 	"github.com/gregorhq/gregor/internal/connect/connector/mirror"
 	"github.com/gregorhq/gregor/internal/connect/testkit/connecttest"
@@ -72,4 +75,152 @@ func TestWayBackCopiesOnlyWhatIsNew(t *testing.T) {
 		var status json.RawMessage
 		return workertest.Call("GET", url+"/connectors/late/status", nil, &status) == nil && strings.Contains(string(status), "no link says")
 	}, "a connector without the link has not failed")
+}
+
+// promoted returns the way back, whose connector is not created yet, after a link has copied what fill has written.
+func promoted(t *testing.T, fill func(old broker)) (m *migration, old broker) {
+	old = linkable{apptest.StartConsole(t)}
+	moved := linkable{apptest.StartConsole(t, "link.sync.interval.ms=200", "log.cleaner.backoff.ms=100")}
+	fill(old)
+	create := wire.LinkCommand{Name: "old", Action: wire.CreateLink, Spec: wire.LinkSpec{From: old.Addr()}}
+	for _, command := range []wire.LinkCommand{create, {Name: "old", Action: wire.PromoteLink}} {
+		if _, err := admin.New(client(t, moved), time.Minute).ControlLink(t.Context(), command, time.Minute, nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	m = &migration{t: t, source: moved}
+	m.url, _ = workertest.Start(t, old.Addr(), mirror.Plugins("1")...)
+	return m, old
+}
+
+func (m *migration) goBack() {
+	connecttest.Create(m.t, m.url, "old", fast(m.source, "Mirror", map[string]string{"start.at": "promotion"}))
+}
+
+func write(t *testing.T, b broker, key string, value []byte, headers ...kgo.RecordHeader) {
+	t.Helper()
+	r := &kgo.Record{Topic: "orders", Key: []byte(key), Value: value, Headers: headers}
+	if err := client(t, b).ProduceSync(t.Context(), r).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func commitAt(t *testing.T, b broker, group string, offset int64) {
+	t.Helper()
+	offsets := kadm.OffsetsList{{Topic: "orders", At: offset, LeaderEpoch: -1}}.Offsets()
+	if err := kadm.NewClient(client(t, b)).CommitAllOffsets(t.Context(), group, offsets); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func awaitGroup(t *testing.T, b broker, group string, want int64) {
+	t.Helper()
+	c := kadm.NewClient(client(t, b))
+	connecttest.Eventually(t, func() bool {
+		offsets, err := c.FetchOffsets(t.Context(), group)
+		o, ok := offsets.Lookup("orders", 0)
+		return err == nil && ok && o.At == want
+	}, fmt.Sprintf("group %s does not get to %d", group, want))
+}
+
+func TestWayBackKeepsARewind(t *testing.T) {
+	t.Parallel()
+	m, old := promoted(t, func(old broker) {
+		createTopic(t, old, "orders", 1)
+		produce(t, old, "orders", 1, 0, 6)
+		commitAt(t, old, "replay", 5)
+	})
+	commitAt(t, m.source, "replay", 1)
+	m.goBack()
+	awaitGroup(t, old, "replay", 1)
+}
+
+func TestRewindIsCopiedUnlessTheGroupHasMoved(t *testing.T) {
+	t.Parallel()
+	m := migrate(t, gregortest.Start(t))
+	for _, group := range []string{"stays", "moves"} {
+		commitAt(t, m.source, group, 1)
+		awaitGroup(t, m.target, group, 1)
+	}
+	commitAt(t, m.source, "clock", 1) // once it arrives, the round before has been stored
+	awaitGroup(t, m.target, "clock", 1)
+	m.stop()
+	commitAt(t, m.target, "moves", 7)
+	commitAt(t, m.source, "moves", 0)
+	commitAt(t, m.source, "stays", 0)
+	m.call("PUT", "/resume", nil)
+	awaitGroup(t, m.target, "stays", 0)
+	commitAt(t, m.source, "clock", 0)
+	awaitGroup(t, m.target, "clock", 0)
+	awaitGroup(t, m.target, "moves", 7)
+}
+
+var quickCompaction = []string{"cleanup.policy", "compact", "segment.ms", "100", "min.cleanable.dirty.ratio", "0.01", "delete.retention.ms", "500"}
+
+// firstKey returns the key of the first record of orders.
+func firstKey(t *testing.T, b broker) string {
+	c := client(t, b, fromStart("orders")...)
+	defer c.Close()
+	for t.Context().Err() == nil {
+		if records := c.PollFetches(t.Context()).Records(); len(records) > 0 {
+			return string(records[0].Key)
+		}
+	}
+	return ""
+}
+
+// missDeletion deletes the key ann on the source, and waits until the tombstone is gone. Once start has started the connector, it
+// must fail, and its remedy must remove the key.
+func (m *migration) missDeletion(target broker, start func()) {
+	t := m.t
+	write(t, m.source, "ann", nil)
+	connecttest.Eventually(t, func() bool {
+		write(t, m.source, "bob", []byte("1"))
+		return firstKey(t, m.source) == "bob"
+	}, "the tombstone stays")
+	start()
+	m.await("/status", "FAILED", "topic orders was behind for longer than delete.retention.ms", "delete orders on the target")
+	if _, err := kadm.NewClient(client(t, target)).DeleteTopic(t.Context(), "orders"); err != nil {
+		t.Fatal(err)
+	}
+	m.call("PATCH", "/config", map[string]string{"data.loss.policy": "continue"})
+	if key := firstKey(t, target); key != "bob" {
+		t.Errorf("the target begins with the key %s", key)
+	}
+}
+
+func TestWayBackNoticesAMissedDeletion(t *testing.T) {
+	t.Parallel()
+	m, old := promoted(t, func(old broker) {
+		createTopic(t, old, "orders", 1, quickCompaction...)
+		write(t, old, "ann", []byte("secret"))
+	})
+	m.missDeletion(old, m.goBack)
+}
+
+func TestStoppedMirrorNoticesAMissedDeletion(t *testing.T) {
+	t.Parallel()
+	m := &migration{t: t, source: linkable{apptest.StartConsole(t, "log.cleaner.backoff.ms=100")}, target: gregortest.Start(t)}
+	createTopic(t, m.source, "orders", 1, quickCompaction...)
+	write(t, m.source, "ann", []byte("secret"))
+	m.url, _ = workertest.Start(t, m.target.Addr(), mirror.Plugins("1")...)
+	connecttest.Create(t, m.url, "old", fast(m.source, "Mirror", nil))
+	m.await("/offsets", `"lag":0,"offset":0`)
+	m.stop()
+	m.missDeletion(m.target, func() { m.call("PUT", "/resume", nil) })
+}
+
+func deliverAt(due time.Time) kgo.RecordHeader {
+	return kgo.RecordHeader{Key: "deliver-at", Value: fmt.Append(nil, due.UnixMilli())}
+}
+
+func TestDelayedRecordsRemainToBeCopied(t *testing.T) {
+	t.Parallel()
+	m := &migration{t: t, source: gregortest.Start(t), target: gregortest.Start(t)}
+	createTopic(t, m.source, "orders", 1, "timed.delivery.enable", "true")
+	write(t, m.source, "later", []byte("1"), deliverAt(time.Now().Add(time.Hour)))
+	write(t, m.source, "now", []byte("1"))
+	m.url, _ = workertest.Start(t, m.target.Addr(), mirror.Plugins("1")...)
+	connecttest.Create(t, m.url, "old", fast(m.source, "Mirror", nil))
+	m.await("/offsets?expand=lag", `"lag":1,"offset":1,`, `"records":1,"up_to":false,"delayed":1`)
 }

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -86,6 +87,10 @@ func (c *copier) begin(ctx context.Context, logs []*sourceLog) (positions []conn
 		c.finding.early = examineDelay
 		return nil, err
 	}
+	if err := c.learnRetentions(ctx, logs); err != nil {
+		c.finding.early = examineDelay
+		return nil, err
+	}
 	starts := map[*sourceLog]*position{}
 	for _, l := range logs {
 		if l.err != nil && c.latest {
@@ -111,6 +116,14 @@ func (c *copier) begin(ctx context.Context, logs []*sourceLog) (positions []conn
 		if starts[l] = l.at; l.at == nil || loss != "" || from != l.at.next || l.at.topicID != l.topicID {
 			starts[l] = &position{topicID: l.topicID, next: from, epoch: -1}
 		}
+		unmarked := starts[l].whole.ms == 0
+		if unmarked { // the copy is new, or an earlier release has stored the position
+			starts[l].whole = mark{from, time.Now().UnixMilli()}
+		}
+		starts[l].watch = watch{backlog: l.end, goal: mark{l.end, time.Now().UnixMilli()}, previous: -1, storedMs: starts[l].whole.ms}
+		if unmarked {
+			starts[l].watch.backlog = 0
+		}
 		if starts[l] != l.at || l.at.copyID != l.copyID || l.unstored {
 			starts[l].copyID = l.copyID
 			positions = append(positions, c.store(l.TopicPartition, starts[l]))
@@ -124,6 +137,9 @@ func (c *copier) begin(ctx context.Context, logs []*sourceLog) (positions []conn
 		c.reading[l.TopicPartition], c.reached[l.TopicPartition], offsets[l.Topic][l.Partition] = true, at, kgo.NewOffset().At(at.next)
 	}
 	c.latest = false
+	if len(starts) > 0 {
+		c.marking.due = time.Time{}
+	}
 	c.consumer.AddConsumePartitions(offsets)
 	return positions, nil
 }
@@ -242,6 +258,7 @@ func (c *copier) copyConfigs(ctx context.Context) ([]connect.SourceRecord, error
 			return nil, err
 		}
 		for i, topic := range chunk {
+			c.setRetention(topic, slices.Collect(maps.Values(want[topic])))
 			var changes []admin.ConfigChange
 			for _, change := range configChanges(want[topic], have[names[i]]) {
 				if !c.unwanted.MatchString(change.Key) {
