@@ -121,7 +121,7 @@ func (c *copier) copy(ctx context.Context, fetches kgo.Fetches) ([]connect.Sourc
 		for _, topic := range fetch.Topics {
 			for _, f := range topic.Partitions {
 				first := len(c.originals)
-				if err := c.copyPartition(topic.Topic, kafka.TopicID(topic.TopicID).String(), f); err != nil {
+				if err := c.copyPartition(ctx, topic.Topic, kafka.TopicID(topic.TopicID).String(), f); err != nil {
 					return nil, err
 				} else if c.remote(topic.Topic) == schemasTopic && len(c.originals) > first {
 					schemas = append(schemas, c.originals[first:len(c.originals)-1]...) // the last one is the position
@@ -136,7 +136,7 @@ func (c *copier) copy(ctx context.Context, fetches kgo.Fetches) ([]connect.Sourc
 }
 
 // copyPartition adds the copies of one partition's records to c.records, followed by the new position.
-func (c *copier) copyPartition(topic, id string, f kgo.FetchPartition) error {
+func (c *copier) copyPartition(ctx context.Context, topic, id string, f kgo.FetchPartition) error {
 	p := admin.TopicPartition{Topic: topic, Partition: f.Partition}
 	at := c.reached[p]
 	if len(f.Records) == 0 || !c.reading[p] {
@@ -152,9 +152,12 @@ func (c *copier) copyPartition(topic, id string, f kgo.FetchPartition) error {
 	if err := c.checkGaps(p, f.Records); err != nil {
 		return err
 	}
-	name := c.remote(topic)
+	if err := c.findReleases(ctx, p, f.Records); err != nil {
+		return err
+	}
+	name, first := c.remote(topic), len(c.records)
 	for _, r := range f.Records {
-		if r.Attrs.IsControl() || hasOrigin(r, c.targetID) {
+		if r.Attrs.IsControl() || hasOrigin(r, c.targetID) || at.skipRelease(r, len(c.records) > first) {
 			continue
 		}
 		copied := connect.Record{Topic: name, Partition: &p.Partition, Key: r.Key, Value: r.Value, Timestamp: r.Timestamp}

@@ -136,7 +136,8 @@ func (g *groups) translateAll(ctx context.Context) ([]connect.SourceRecord, erro
 				continue
 			}
 			c := checkpoint{offsetSync{o.At, at}, o.Metadata}
-			moves[group] = append(moves[group], move{p, c, g.isShared(from, o.At)})
+			shared, held := g.locate(from, o.At)
+			moves[group] = append(moves[group], move{p, c, shared, held})
 			records = g.add(records, p, c)
 		}
 	}

@@ -35,6 +35,9 @@ const sharedField = host.PrivateField + "shared"
 // These fields hold position.whole. Positions from earlier releases do not have them.
 const wholeEndField, wholeTimeField = host.PrivateField + "whole_end", host.PrivateField + "whole_ms"
 
+// These fields hold position.hold, if there is one.
+const holdSourceField, holdTargetField = host.PrivateField + "hold_source", host.PrivateField + "hold_target"
+
 // position is how far a task has read a partition.
 type position struct {
 	topicID string // "" if it is unknown
@@ -44,6 +47,9 @@ type position struct {
 	shared  int64  // both clusters have the same records before this offset; see promotion.go
 	whole   mark   // the copy has all that the source had then; see tombstones.go
 	watch   watch
+	// hold means that a group at or before its source offset must not be after its target offset. See delayed.go.
+	hold     offsetSync
+	releases ownReleases
 	// beforeMarker means that the offset next probably holds a transaction marker. The first release did not move
 	// positions past markers.
 	beforeMarker bool
@@ -69,6 +75,8 @@ func (t *task) stored(p admin.TopicPartition) *position {
 	at.shared, _ = fields[sharedField].(int64)
 	at.whole.end, _ = fields[wholeEndField].(int64)
 	at.whole.ms, _ = fields[wholeTimeField].(int64)
+	at.hold.source, _ = fields[holdSourceField].(int64)
+	at.hold.target, _ = fields[holdTargetField].(int64)
 	if epoch, ok := fields[epochField].(int64); ok {
 		at.epoch = int32(epoch)
 	} else {
@@ -81,6 +89,9 @@ func (t *task) stored(p admin.TopicPartition) *position {
 func (t *task) store(p admin.TopicPartition, at *position) connect.SourceRecord {
 	fields := map[string]any{"offset": at.next - 1, "topic_id": at.topicID, epochField: int64(at.epoch), copyField: at.copyID}
 	fields[wholeEndField], fields[wholeTimeField] = at.whole.end, at.whole.ms
+	if at.hold.source > 0 {
+		fields[holdSourceField], fields[holdTargetField] = at.hold.source, at.hold.target
+	}
 	if at.shared > 0 {
 		fields[sharedField] = at.shared
 	}

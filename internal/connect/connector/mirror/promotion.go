@@ -109,13 +109,16 @@ func (c *copier) targetEnds(ctx context.Context, logs []*sourceLog) (func(*sourc
 	return func(l *sourceLog) (int64, error) { return ends.Of(l.Topic, l.Partition) }, nil
 }
 
-// isShared reports whether both clusters have the same records before an offset of the source.
-func (g *groups) isShared(p admin.TopicPartition, offset int64) bool {
+// locate reports whether both clusters have the same records before an offset of the source, and whether a hold applies to it.
+func (g *groups) locate(p admin.TopicPartition, offset int64) (shared, held bool) {
 	if g.config[startOption] != atPromotion {
-		return false
+		return false, false
 	}
 	at := g.stored(p)
-	return at != nil && at.shared > 0 && offset <= at.shared
+	if at == nil || at.shared == 0 {
+		return false, false
+	}
+	return offset <= at.shared, offset <= at.hold.source
 }
 
 // translate returns the offset on the target from which a group skips no records.
@@ -124,8 +127,12 @@ func (g *groups) translate(p admin.TopicPartition, offset int64) (int64, bool) {
 	if g.config[startOption] != atPromotion {
 		return translated, ok
 	}
-	if at := g.stored(p); at != nil && at.shared > 0 && (offset <= at.shared || !ok) {
+	switch at := g.stored(p); {
+	case at == nil || at.shared == 0:
+	case offset <= at.shared || !ok:
 		return min(offset, at.shared), true
+	case offset <= at.hold.source:
+		return min(translated, at.hold.target), true
 	}
 	return translated, ok
 }

@@ -1,8 +1,10 @@
 package mirror_test
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -157,18 +159,6 @@ func TestRewindIsCopiedUnlessTheGroupHasMoved(t *testing.T) {
 
 var quickCompaction = []string{"cleanup.policy", "compact", "segment.ms", "100", "min.cleanable.dirty.ratio", "0.01", "delete.retention.ms", "500"}
 
-// firstKey returns the key of the first record of orders.
-func firstKey(t *testing.T, b broker) string {
-	c := client(t, b, fromStart("orders")...)
-	defer c.Close()
-	for t.Context().Err() == nil {
-		if records := c.PollFetches(t.Context()).Records(); len(records) > 0 {
-			return string(records[0].Key)
-		}
-	}
-	return ""
-}
-
 // missDeletion deletes the key ann on the source, and waits until the tombstone is gone. Once start has started the connector, it
 // must fail, and its remedy must remove the key.
 func (m *migration) missDeletion(target broker, start func()) {
@@ -176,7 +166,7 @@ func (m *migration) missDeletion(target broker, start func()) {
 	write(t, m.source, "ann", nil)
 	connecttest.Eventually(t, func() bool {
 		write(t, m.source, "bob", []byte("1"))
-		return firstKey(t, m.source) == "bob"
+		return keyAt(t, m.source, 0) == "bob"
 	}, "the tombstone stays")
 	start()
 	m.await("/status", "FAILED", "topic orders was behind for longer than delete.retention.ms", "delete orders on the target")
@@ -184,7 +174,7 @@ func (m *migration) missDeletion(target broker, start func()) {
 		t.Fatal(err)
 	}
 	m.call("PATCH", "/config", map[string]string{"data.loss.policy": "continue"})
-	if key := firstKey(t, target); key != "bob" {
+	if key := keyAt(t, target, 0); key != "bob" {
 		t.Errorf("the target begins with the key %s", key)
 	}
 }
@@ -223,4 +213,51 @@ func TestDelayedRecordsRemainToBeCopied(t *testing.T) {
 	m.url, _ = workertest.Start(t, m.target.Addr(), mirror.Plugins("1")...)
 	connecttest.Create(t, m.url, "old", fast(m.source, "Mirror", nil))
 	m.await("/offsets?expand=lag", `"lag":1,"offset":1,`, `"records":1,"up_to":false,"delayed":1`)
+}
+
+// TestWayBackDoesNotRepeatARelease starts the mirror after both clusters have released a record that was pending at the promotion.
+func TestWayBackDoesNotRepeatARelease(t *testing.T) {
+	t.Parallel()
+	m, old := promoted(t, func(old broker) {
+		createTopic(t, old, "orders", 1, "timed.delivery.enable", "true")
+		write(t, old, "first", []byte("1"))
+		write(t, old, "pending", []byte("1"), deliverAt(time.Now().Add(7*time.Second)))
+	})
+	write(t, m.source, "new", []byte("1"))
+	commitAt(t, m.source, "reader", 3) // it has read new, but not pending
+	for b, count := range map[broker]int{m.source: 3, old: 2} {
+		consume(t, client(t, b, fromStart("orders")...), count)
+	}
+	write(t, m.source, "last", []byte("1"), deliverAt(time.Now())) // its release follows that of any copy of pending
+	m.goBack()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	var keys []string
+	for c := client(t, old, fromStart("orders")...); !slices.Contains(keys, "last") && ctx.Err() == nil; {
+		c.PollFetches(ctx).EachRecord(func(r *kgo.Record) { keys = append(keys, string(r.Key)) })
+	}
+	if want := []string{"first", "pending", "new", "last"}; !slices.Equal(keys, want) {
+		t.Errorf("the old cluster has %v, want %v", keys, want)
+	}
+	commitAt(t, m.source, "clock", 1)
+	awaitGroup(t, old, "clock", 1)
+	commitAt(t, m.source, "clock", 2) // a whole round has now seen all that was copied
+	awaitGroup(t, old, "clock", 2)
+	if keyAt(t, m.source, 2) == "new" { // unless the record was due before that was written
+		awaitGroup(t, old, "reader", 3) // the old cluster's own release, after its progress record
+	}
+}
+
+// keyAt returns the key of the first record of orders at or after an offset.
+func keyAt(t *testing.T, b broker, offset int64) string {
+	c := client(t, b, kgo.ConsumeTopics("orders"), kgo.ConsumeResetOffset(kgo.NewOffset().At(offset)), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	defer c.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	for ctx.Err() == nil {
+		if records := c.PollFetches(ctx).Records(); len(records) > 0 {
+			return string(records[0].Key)
+		}
+	}
+	return ""
 }

@@ -33,6 +33,7 @@ type move struct {
 	groupPartition
 	checkpoint
 	shared bool // source is not after the promotion
+	held   bool // see position.hold
 }
 
 func (p groupPartition) id() string { return fmt.Sprintf("%s:%d:%s", p.Topic, p.Partition, p.group) }
@@ -72,7 +73,7 @@ func (g *groups) decide(m move, have int64) (commit bool, otherwise followed) {
 		return true, followed{m.source, -1}
 	case !known && m.shared:
 		return true, followed{rewound, have}
-	case known && have == last.Target && m.source < last.Source:
+	case known && have == last.Target && (m.source < last.Source || m.held):
 		return true, last
 	case known && have == last.Target:
 		return false, followed{m.source, have}
