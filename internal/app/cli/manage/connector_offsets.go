@@ -117,7 +117,8 @@ func (r reportedOffsets) write(w *strings.Builder, sink bool) error {
 	total := r.Lag.amount()
 	fmt.Fprintf(w, "\n%s %s to be copied\n", total.Records(), diagnose.Verb(total.N, "remains", "remain"))
 	if n := r.Lag.Delayed; n > 0 {
-		fmt.Fprintf(w, "%d of them %s delayed, and will be copied when due: the clients can move, but keep the connector and its source until then\n",
+		fmt.Fprintf(w, "%d of them %s delayed, and will be copied when due: "+
+			"the clients can move, but keep the connector and its source until then\n",
 			n, diagnose.Verb(n, "is", "are"))
 	}
 	return nil

@@ -270,7 +270,8 @@ func lag(ctx context.Context, config connect.Config, positions func(map[string]a
 		if d, known := partitions[l.Partition]; known {
 			lags[i].Records, lags[i].Delayed = amount.N+d.Pending, d.Pending
 		} else if timed && lags[i].Unknown == "" {
-			lags[i].Unknown = fmt.Sprintf("the source has not yet counted the delayed records in partition %d of topic %s; try again", l.Partition, l.Topic)
+			lags[i].Unknown = fmt.Sprintf("the source has not yet counted the delayed records in partition %d of topic %s; try again",
+				l.Partition, l.Topic)
 		}
 	}
 	hidden, err := t.hiddenTopics(ctx, topics)

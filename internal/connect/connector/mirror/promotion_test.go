@@ -157,7 +157,8 @@ func TestRewindIsCopiedUnlessTheGroupHasMoved(t *testing.T) {
 	awaitGroup(t, m.target, "moves", 7)
 }
 
-var quickCompaction = []string{"cleanup.policy", "compact", "segment.ms", "100", "min.cleanable.dirty.ratio", "0.01", "delete.retention.ms", "500"}
+var quickCompaction = []string{"cleanup.policy", "compact", "segment.ms", "100",
+	"min.cleanable.dirty.ratio", "0.01", "delete.retention.ms", "500"}
 
 // missDeletion deletes the key ann on the source, and waits until the tombstone is gone. Once start has started the connector, it
 // must fail, and its remedy must remove the key.
@@ -250,7 +251,8 @@ func TestWayBackDoesNotRepeatARelease(t *testing.T) {
 
 // keyAt returns the key of the first record of orders at or after an offset.
 func keyAt(t *testing.T, b broker, offset int64) string {
-	c := client(t, b, kgo.ConsumeTopics("orders"), kgo.ConsumeResetOffset(kgo.NewOffset().At(offset)), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	c := client(t, b, kgo.ConsumeTopics("orders"), kgo.ConsumeResetOffset(kgo.NewOffset().At(offset)),
+		kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	defer c.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

@@ -115,6 +115,11 @@ func (c *copier) missDeletions(p admin.TopicPartition, offset int64) error {
 
 // markEnds advances position.whole in compacted partitions, and finds the gaps that no record follows.
 func (c *copier) markEnds(ctx context.Context) (positions []connect.SourceRecord, err error) {
+	read := map[string]bool{}
+	for p := range c.reading {
+		read[p.Topic] = true
+	}
+	maps.DeleteFunc(c.retentions, func(topic string, _ int64) bool { return !read[topic] })
 	if len(c.retentions) == 0 {
 		return nil, nil
 	}
