@@ -5,6 +5,8 @@ package operations
 import (
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/gregorhq/gregor/test/harness"
 )
 
@@ -24,6 +26,11 @@ func TestStatusMendsAnIndexOverMisplacedKeys(t *testing.T) {
 	t.Parallel()
 	c := harness.StartCluster(t, *binary, 1)
 	c.Run("gregor topic create t -p 3 && gregor produce t --key a --partition 0 first")
+	producer := c.Client(kgo.TransactionalID("x"))
+	defer producer.Close()
+	c.Check(producer.BeginTransaction())
+	c.Check(producer.ProduceSync(t.Context(), &kgo.Record{Topic: "t", Key: []byte("a"), Value: []byte("aborted")}).FirstErr())
+	c.Check(producer.EndTransaction(t.Context(), kgo.TryAbort))
 	c.Run("gregor topic alter t -c key.index.enable=true")
 	c.Eventually("the key does not pass for new", c.Succeeds("gregor consume t --key a 2>&1 | grep 'other partitions'"))
 	c.Run("! gregor produce t --key a again --expect none 2>error && grep 'other partitions' error")
@@ -31,7 +38,7 @@ func TestStatusMendsAnIndexOverMisplacedKeys(t *testing.T) {
 		"gregor status -o json >status; grep keys_misplaced/t status && grep key_history_at_risk/t status"))
 
 	c.Run("gregor topic create t-by-key -p 3 -c key.index.enable=true")
-	c.Run("gregor consume t -e --json | gregor produce t-by-key --json && gregor topic delete t")
+	c.Run("gregor status | grep -o 'gregor consume t .*' >remedy; test -s remedy && sh remedy && gregor topic delete t")
 	c.Run(`test "$(gregor consume t-by-key --key a 2>&1)" = first`)
 	c.Eventually("the cluster is healthy", c.Succeeds("gregor status -o json >status && ! grep -E 'keys_misplaced|key_history' status"))
 

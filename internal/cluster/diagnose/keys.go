@@ -36,8 +36,10 @@ func (s *Snapshot) misplacedKeys(t *Topic) *Problem {
 	p := s.problem("keys_misplaced", Critical, Subject{"topic", t.Name}, t.Name+" ", "refuses reads by key and conditional appends", "")
 	p.Cause = "Some of its records are not in the partition that Java's partitioner chooses for their key, so the index would miss them. " +
 		"Their producer had another partitioner, or the topic had fewer partitions."
-	p.remedy(Remedy{Text: "Create another topic with " + config.KeyIndex + "=true, copy the records into it, and use that topic.",
-		Command: Command("consume", t.Name, "-e", "--json") + " | " + Command("produce", t.Name+"-by-key", "--json")})
+	p.remedy(Remedy{Text: "Create another topic with " + config.KeyIndex + "=true, stop the producers, copy the committed records, " +
+		"and use that topic.",
+		Command: Command("consume", t.Name, "-e", "--isolation", "committed", "--json") + " | " +
+			Command("produce", t.Name+"-by-key", "--json")})
 	p.remedy(Remedy{Text: "Or turn the index off.", Command: Command("config", "unset", "--topic", t.Name, config.KeyIndex)})
 	p.remedy(Remedy{Text: "Or accept that keys lack those records, and that some of them pass for new.",
 		Command: Command("topic", "alter", t.Name, "-c", config.IgnoreMisplaced+"=true")})
