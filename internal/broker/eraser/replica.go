@@ -10,6 +10,7 @@ import (
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // Partition is what the eraser needs of a partition. The eraser calls the methods without the partition's lock.
@@ -127,8 +128,7 @@ func (r *Replica) Unreached() (all []string) {
 		all = append(all, fmt.Sprintf("batches that cannot be decoded, up to offset %d of %s", r.opaqueEnd.Load()-1, r.partition))
 	}
 	if r.linkFetched.Load() {
-		all = append(all, "the cluster whose link copies this topic: it repeats the erasure once it has the tombstone, "+
-			`which "gregor link verify" there confirms`)
+		all = append(all, wire.LinkedCopy)
 	}
 	return all
 }

@@ -212,10 +212,18 @@ func (s *Service) unreached(e metadata.Erasure, reports map[kafka.NodeID]report,
 	if linked, ok := image.LinkedTopic(topic); ok {
 		all = append(all, "the source of the link "+linked.Link)
 	}
+	copied := false
 	for _, node := range slices.Sorted(maps.Keys(reports)) {
 		for _, phrase := range slices.Compact(slices.Concat(reports[node].Unreached[topic], reports[node].Unreached[""])) {
-			all = append(all, fmt.Sprintf("%s (node %d)", phrase, node))
+			if strings.HasPrefix(phrase, wire.LinkedCopy) { // older nodes add their own advice
+				copied = true
+			} else {
+				all = append(all, fmt.Sprintf("%s (node %d)", phrase, node))
+			}
 		}
+	}
+	if copied {
+		all = append(all, wire.LinkedCopy+": "+adviceForLink(e))
 	}
 	held = slices.DeleteFunc(slices.Clone(held), func(name string) bool { return !strings.Contains(name, tier.TopicDirectory(e.Topic)) })
 	for _, name := range held[:min(len(held), maxPhrases)] {
@@ -225,6 +233,15 @@ func (s *Service) unreached(e metadata.Erasure, reports map[kafka.NodeID]report,
 		all = append(all, fmt.Sprintf("%d more such objects in %s/%s", len(held)-maxPhrases, image.ClusterID(), tier.TopicDirectory(e.Topic)))
 	}
 	return all
+}
+
+// adviceForLink says how an erasure reaches a link's copy. This cluster does not know whether that copy still follows it.
+func adviceForLink(e metadata.Erasure) string {
+	if len(e.Tombstones) == 0 {
+		return "erase the key there too; it may have records that are gone here, and a link repeats only an erasure that has a tombstone"
+	}
+	return "if the topic is promoted or has failed over, erase the key there too; otherwise the link repeats the erasure " +
+		`once it has the tombstone. "gregor link verify" there tells which`
 }
 
 // due returns some of the finished erasures whose time has come.

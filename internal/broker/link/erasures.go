@@ -3,7 +3,8 @@ package link
 // A Gregor source lists the erasures whose tombstones it still has. The copy has the same offsets, so it can repeat each one as
 // soon as it has the tombstone; see package erasure. The pilot asks only for erasures that are newer than those it knows, and
 // keeps those that have not arrived, so it can finish them and report them after the source is gone. A new controller asks
-// for all of them again, and finds most in the metadata.
+// for all of them again, and finds most in the metadata. An open topic gets no more tombstones, so there the pilot only reports
+// the erasures that it has missed.
 
 import (
 	"cmp"
@@ -33,6 +34,7 @@ const (
 type sourceErasures struct {
 	after   map[kafka.TopicID]uint64 // the last ticket, by the id of the copy
 	missing []missingErasure         // the next to try comes first
+	missed  map[kafka.TopicID]string // the name of the last one whose tombstone an open topic has not copied
 	listed  bool                     // the source has listed all of them at least once
 	isKafka bool                     // it cannot erase
 }
@@ -49,7 +51,7 @@ type missingErasure struct {
 func (r *round) followErasures(t *task) error {
 	copies := map[string]metadata.LinkedTopic{}
 	for _, topic := range r.topics() {
-		if !topic.State.Open() && !kafka.IsServiceTopic(topic.Name) {
+		if !kafka.IsServiceTopic(topic.Name) {
 			copies[topic.Name] = topic
 		}
 	}
@@ -57,6 +59,7 @@ func (r *round) followErasures(t *task) error {
 	if r.layout.cluster == r.link.Cluster && !r.erasures.isKafka && len(copies) > 0 {
 		err = r.listErasures(t, copies)
 	}
+	r.noteMissedErasures(copies)
 	r.dropErasures(copies)
 	r.repeatErasures(t)
 	return err
@@ -102,6 +105,32 @@ func (r *round) listErasures(t *task, copies map[string]metadata.LinkedTopic) er
 	return nil
 }
 
+// noteMissedErasures remembers the erasures that came too late for a topic.
+func (r *round) noteMissedErasures(copies map[string]metadata.LinkedTopic) {
+	missed := map[kafka.TopicID]string{}
+	for _, topic := range copies { // any order
+		if name, has := r.erasures.missed[topic.ID]; has {
+			missed[topic.ID] = name
+		}
+	}
+	for _, e := range r.erasures.missing {
+		if topic := copies[e.Topic]; topic.ID == e.copy && topic.State.Open() && e.isBeyond(topic.Ends) {
+			missed[topic.ID] = e.name()
+		}
+	}
+	r.erasures.missed = missed
+}
+
+// isBeyond reports whether a copy with these ends lacks one of the erasure's tombstones.
+func (e missingErasure) isBeyond(ends []int64) bool {
+	for n, offset := range e.Tombstones { // any order
+		if n >= 0 && int(n) < len(ends) && offset >= ends[n] {
+			return true
+		}
+	}
+	return false
+}
+
 // dropErasures forgets those that this cluster has recorded, and those of topics that are open or gone.
 func (r *round) dropErasures(copies map[string]metadata.LinkedTopic) {
 	type id struct {
@@ -116,7 +145,7 @@ func (r *round) dropErasures(copies map[string]metadata.LinkedTopic) {
 		recorded[id{e.Topic, e.Ticket}] = true
 	}
 	r.erasures.missing = slices.DeleteFunc(r.erasures.missing, func(e missingErasure) bool {
-		return copies[e.Topic].ID != e.copy || recorded[id{e.copy, e.Ticket}]
+		return copies[e.Topic].ID != e.copy || copies[e.Topic].State.Open() || recorded[id{e.copy, e.Ticket}]
 	})
 }
 

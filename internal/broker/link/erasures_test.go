@@ -55,10 +55,34 @@ func TestErasureThatHasNotArrivedIsShownByAFailover(t *testing.T) {
 	p.says(erasuresAmong(p.do(wire.FailOverLink).Link.Differences), "offset 2 of partition 0")
 }
 
-func TestErasureOnTheSourceLeavesAPromotedTopicAlone(t *testing.T) {
+func TestBothClustersAskToEraseInAPromotedTopic(t *testing.T) {
 	p := linkedWithAlice(t, 1)
-	p.do(wire.PromoteLink)
-	p.old.Erase("alice", 1)
+	p.old.Erase("b", 1)
 	p.settle()
-	equal(t, "records", len(p.new.records()), 2)
+	p.do(wire.PromoteLink)
+	p.new.restart(p.new.Controller())
+	equal(t, "reason after an erasure that was repeated", p.status().Topics[0].Reason, "")
+
+	p.says(p.old.Erase("alice", 2).Unreached, "if the topic is promoted or has failed over, erase the key there too")
+	p.says(p.status().Topics[0].Reason, "tombstone at offset 3 of partition 0")
+	p.says(p.differences(), "erase the key here too")
+	equal(t, "records", p.new.records(), []string{"0:alice=private", "2:b="})
+	p.new.Erase("alice", 3)
+	equal(t, "files with the value", p.new.filesWith("private"), nil)
+}
+
+func TestErasureWithoutATombstoneAsksToEraseOnTheCopy(t *testing.T) {
+	p := newPair(t, 1, "cleanup.policy=compact", "delete.retention.ms=3000", "min.cleanable.dirty.ratio=0")
+	p.old.produce("alice=private")
+	p.do(wire.CreateLink)
+	p.do(wire.PauseLink)
+	p.old.produce("alice")
+	p.old.churn()
+	p.old.churn()
+	state := p.old.Erase("alice", 1)
+	equal(t, "partitions with the key", len(state.Found), 0)
+	p.says(state.Unreached, wire.LinkedCopy+": erase the key there too")
+	equal(t, "the copy has the value", len(p.new.filesWith("private")) > 0, true)
+	p.new.Erase("alice", 2)
+	equal(t, "files with the value", p.new.filesWith("private"), nil)
 }

@@ -80,6 +80,8 @@ func (r *round) sumUp() {
 		s := wire.LinkedTopic{Topic: topic.Name, State: topic.State, Lag: lag(r.topic(topic.Name).ends, topic.Ends)}
 		if linked[topic.Name] = true; !topic.State.Open() {
 			r.examine(topic, &s)
+		} else if name, missed := r.erasures.missed[topic.ID]; missed {
+			s.Reason = wire.MissedErasure + name
 		} else if err := r.unseen[topic.Name]; isDifference(err) {
 			s.Reason = err.Error()
 		}

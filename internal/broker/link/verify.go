@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -46,6 +47,9 @@ func (o *order) verify() {
 		case t.State == wire.Unlinked || t.Partitions == 0:
 			v.Differences = append(v.Differences, fmt.Sprintf("%s has no copy: %s", t.Topic, cmp.Or(t.Reason, "it was deleted here")))
 		default:
+			if strings.HasPrefix(t.Reason, wire.MissedErasure) {
+				v.Differences = append(v.Differences, t.Topic+": "+t.Reason)
+			}
 			for n := range int32(t.Partitions) {
 				tp := kafka.TopicPartition{Topic: t.Topic, Partition: n}
 				one, ok := verdicts[tp]

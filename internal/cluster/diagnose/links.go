@@ -68,11 +68,20 @@ func (r *linkReport) leftBehind() {
 	if r.State == wire.FailedOver || topics[0].State == wire.FailedOver {
 		cause = "Records were lost in the failover, or written to the old cluster afterwards."
 	}
-	r.add("link_source_written", Critical, "has not copied the old cluster's writes to", topics, cause+" "+reasonOf(topics[0]),
+	var remedies []Remedy
+	if erased := r.where(missesErasure); len(erased) > 0 {
+		topics = append(erased, slices.DeleteFunc(topics, missesErasure)...)
+		remedies = append(remedies, Remedy{Text: "Erase each key here that was erased on the old cluster. Its tombstone there has the key.",
+			Command: Command("topic", "erase", erased[0].Topic, "--key", "KEY")})
+	}
+	remedies = append(remedies,
 		Remedy{Text: "Move the clients that still use the old cluster. Then find the missing offsets, and produce their records here.",
 			Command: Command("link", "verify", r.Name, "--topic", topics[0].Topic)},
 		Remedy{Text: "Delete the link once the old cluster no longer matters.", Command: Command("link", "delete", r.Name)})
+	r.add("link_source_written", Critical, "has not copied the old cluster's writes to", topics, cause+" "+reasonOf(topics[0]), remedies...)
 }
+
+func missesErasure(t wire.LinkedTopic) bool { return strings.HasPrefix(t.Reason, wire.MissedErasure) }
 
 func (r *linkReport) unreachable(now time.Time) {
 	if silence := now.Sub(time.UnixMilli(r.FailingSince)); r.Error != "" && r.FailingSince > 0 && silence > maxSourceSilence {

@@ -59,6 +59,12 @@ type EraseBefore struct {
 // NoTombstone is the refusal of an EraseBefore whose tombstones the topic no longer has.
 const NoTombstone = "the topic has no tombstone at that offset"
 
+// LinkedCopy begins the phrase in Erased.Unreached for a cluster that has fetched the topic through a link.
+const LinkedCopy = "the cluster whose link copies this topic"
+
+// MissedErasure begins the reason of an open linked topic whose source has erased a key since.
+const MissedErasure = "erase the key here too, unless you have: an open topic does not repeat its source's erasure of "
+
 // ErasureQuery asks for the erasures whose tombstones are left. It needs Read on the topics.
 type ErasureQuery struct {
 	After map[string]uint64 `json:"after"` // for each topic, the last ticket that the client has, or 0
