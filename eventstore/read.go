@@ -103,15 +103,22 @@ func (w *witness) check(page *keyed.Page) error {
 	case page.WholeFrom < 0:
 		return fmt.Errorf("%w: upgrade the broker, which cannot tell whether it is whole", ErrIncomplete)
 	case w.unconfirmed && hasRecords && page.Records[0].Offset == w.seen:
+		if page.MayLack(w.seen - 1) {
+			return incomplete(page)
+		}
 		page.Records = page.Records[1:]
 	case w.unconfirmed && (w.seen >= page.WholeFrom || hasRecords && forgets(page.Records[0])):
 		return fmt.Errorf("%w: the key has no event with the version %d", ErrStaleSnapshot, w.seen)
 	case page.MayLack(w.seen), w.unconfirmed && page.Version == keyed.None:
-		return fmt.Errorf("%w: retention, a trim or compaction has removed records before offset %d of partition %d",
-			ErrIncomplete, page.WholeFrom, page.Partition)
+		return incomplete(page)
 	}
 	w.seen, w.unconfirmed = page.Next-1, false
 	return nil
+}
+
+func incomplete(page *keyed.Page) error {
+	return fmt.Errorf("%w: retention, a trim, compaction or a loss has removed records before offset %d of partition %d",
+		ErrIncomplete, page.WholeFrom, page.Partition)
 }
 
 // forgets reports whether a record shows that the key's history has begun anew.

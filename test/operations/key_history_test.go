@@ -3,10 +3,12 @@
 package operations
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/gregorhq/gregor/eventstore"
 	"github.com/gregorhq/gregor/test/harness"
 )
 
@@ -45,4 +47,27 @@ func TestStatusMendsAnIndexOverMisplacedKeys(t *testing.T) {
 	c.Run("gregor topic trim t-by-key --before latest")
 	c.Run("gregor consume t-by-key --key a 2>&1 | grep 'may have had more records'")
 	c.Run("curl -si 'http://%s/rest/v1/topics/t-by-key/records?key=a' | grep 'Gregor-History: incomplete'", c.Nodes[0].HTTP)
+}
+
+func TestHistoryWithAHoleFromARestoreIsIncomplete(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	c := harness.StartCluster(t, *binary, 1, "--bucket", "file://"+dir)
+	c.Run("gregor topic create t -p 1 -c key.index.enable=true")
+	c.Eventually("the backup runs", c.Succeeds("gregor backup start"))
+	c.Run("gregor produce t -k ann 100 --expect none && gregor produce t -k bob 1 --expect none && gregor backup now --timeout 2m")
+	c.Run("gregor produce t -k ann MIDDLE --expect 0 && gregor backup now --timeout 2m")
+	c.Run("gregor produce t -k ann 5 --expect 2 && gregor produce t -k bob 2 --expect 1 && gregor backup now --timeout 2m")
+	c.Run("gregor backup stop && grep -rla MIDDLE %s | xargs rm", dir)
+	c.Run("gregor restore --from file://%s --topic t --as copy --accept-loss", dir)
+	c.Run("gregor consume copy --key ann 2>&1 | grep 'may have had more records'")
+	c.Run(`test "$(gregor consume copy --key bob -f '%%v;' 2>&1)" = '%s'`, "1;2;")
+
+	client := c.Client()
+	defer client.Close()
+	for _, snapshot := range []eventstore.Version{eventstore.None, 0} {
+		if _, _, err := eventstore.New(client, "copy").Strict().LoadAfter(t.Context(), "ann", snapshot); !errors.Is(err, eventstore.ErrIncomplete) {
+			t.Errorf("after version %v: got %v", snapshot, err)
+		}
+	}
 }

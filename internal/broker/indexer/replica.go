@@ -148,12 +148,18 @@ func (r *Replica) indexNext(x *keys.Index, limit int64) error {
 		return err
 	}
 	var entries []keys.Entry
-	next := limit
+	next := seen.Next
 	for _, b := range batches {
-		next = b.LastOffset() + 1
+		if b.BaseOffset() > next {
+			entries = append(entries, keys.HoleBefore(b.BaseOffset()))
+		}
 		if !b.Control() {
 			entries = r.appendEntries(entries, x.Log.TopicID(), b, seen.Next)
 		}
+		entries, next = keys.AppendHoles(entries, b), b.LastOffset()+1
+	}
+	if len(batches) == 0 {
+		entries, next = append(entries, keys.HoleBefore(limit)), limit
 	}
 	x.Add(seen, 0, entries, next)
 	return nil

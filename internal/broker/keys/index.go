@@ -66,6 +66,8 @@ type Index struct {
 	Log    *storage.Log
 	memory *atomic.Int64 // of all tables
 
+	lastHole, lastLoss atomic.Pointer[Hint] // see Holes
+
 	mu      sync.Mutex
 	state   State
 	files   []*file // replaced, never modified

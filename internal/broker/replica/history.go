@@ -145,7 +145,9 @@ func (p *Partition) ReadKey(q wire.KeyQuery) (page wire.KeyPage, err error) {
 	if page, err = r.page(q); err == nil && r.overtaken() {
 		err = errors.New("the key has changed during the read")
 	}
-	page.WholeFrom = new(max(p.LogStart(), r.index.Log.Compacting())) // after the read, because both rise
+	if err == nil {
+		err = r.addHoles(&page) // after the read, because their ends rise
+	}
 	if p.CheckLeader(epoch) != kafka.None {
 		err = kafka.NotLeaderOrFollower
 	} else if err != nil && err != errMisplaced && !bucket.IsPermanent(err) {
@@ -153,6 +155,13 @@ func (p *Partition) ReadKey(q wire.KeyQuery) (page wire.KeyPage, err error) {
 		err = kafka.Errorf(kafka.OffsetNotAvailable, "%v", err)
 	}
 	return page, err
+}
+
+// addHoles says from where the partition is whole. The log knows of the compaction that came after its index.
+func (r *keyReader) addHoles(page *wire.KeyPage) error {
+	holeEnd, lossEnd, err := r.index.Holes()
+	page.WholeFrom, page.LossEnd = new(max(r.LogStart(), r.index.Log.Compacting(), holeEnd)), lossEnd
+	return err
 }
 
 func (r *keyReader) page(q wire.KeyQuery) (page wire.KeyPage, err error) {

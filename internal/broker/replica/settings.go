@@ -28,6 +28,7 @@ func SettingsFrom(l config.Layers) Settings {
 		MinCompactionLagMs:     l.TopicInt("min.compaction.lag.ms"),
 		MaxCompactionLagMs:     l.TopicInt("max.compaction.lag.ms"),
 		MinCleanableDirtyRatio: l.TopicFloat("min.cleanable.dirty.ratio"),
+		StampThinned:           l.TopicBool(config.KeyIndex),
 		MaxMessageBytes:        l.TopicInt("max.message.bytes"),
 		LogAppendTime:          l.TopicString("message.timestamp.type") == "LogAppendTime",
 		TimestampBeforeMax:     l.TopicInt("message.timestamp.before.max.ms"),

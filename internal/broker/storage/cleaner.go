@@ -393,7 +393,7 @@ func (c *compaction) writeRetained(file vfs.File, b record.Batch) error {
 	} else if err != nil {
 		return err
 	}
-	stamp := tombstones && !hasHorizon
+	stamp := !hasHorizon && (tombstones || dropped > 0 && c.options.StampThinned)
 	switch {
 	case kept == 0:
 		return c.writeEmptied(file, b)

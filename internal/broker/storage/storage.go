@@ -33,6 +33,8 @@ type Options struct {
 	MinCompactionLagMs     int64
 	MaxCompactionLagMs     int64
 	MinCleanableDirtyRatio float64
+	// StampThinned gives a delete horizon to each batch that loses some records, which tells compaction from an erasure.
+	StampThinned bool
 
 	MaxMessageBytes    int64
 	LogAppendTime      bool  // message.timestamp.type

@@ -33,10 +33,12 @@ type KeyPage struct {
 	// only the last page's version fits all of them.
 	Version int64 `json:"version"`
 	Next    int64 `json:"next"`
-	// WholeFrom is the offset from which the partition has lost no record to retention, a trim or compaction. Older nodes
-	// leave it out.
+	// WholeFrom is the offset from which the partition lacks no records but erased ones. Older nodes leave it out.
 	WholeFrom *int64 `json:"whole_from,omitempty"`
-	Batch     []byte `json:"-"`
+	// LossEnd is the end of the last offsets that the log declares to be lost. Unlike retention and compaction, a loss can
+	// take a key's later records and leave earlier ones.
+	LossEnd int64  `json:"loss_end,omitempty"`
+	Batch   []byte `json:"-"`
 }
 
 // Erase removes a key's records from all partitions of a topic. It needs Delete on the topic. The client repeats it, with

@@ -2,7 +2,8 @@ package keyed
 
 // Versions do not rise one by one, so they cannot show that a record is missing. But a conditional append stores the version
 // that it has expected, which links it to the key's previous record. Retention, trims and compaction all remove a key's oldest
-// records first. So if the first record that is left links to what the reader already has, the history is whole.
+// records first. So if the first record that is left links to what the reader already has, the history has its beginning.
+// A restore or a repair can also leave a hole in the middle, which shows in a later record that links to a missing one.
 
 import (
 	"strconv"
@@ -13,8 +14,29 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
-// MayLack reports whether the key may have had records after an offset and before the page's first one, which are gone.
-func (p Page) MayLack(after int64) bool {
+// MayLack reports whether the key may have had records after an offset and within the page, which are gone.
+func (p Page) MayLack(after int64) bool { return p.mayLackFirst(after) || p.mayLackLater() }
+
+// mayLackLater looks at the offsets after each of the page's records.
+func (p Page) mayLackLater() bool {
+	for i, r := range p.Records {
+		if r.Offset+1 >= p.WholeFrom {
+			return false
+		}
+		beforeLoss := r.Offset+1 < p.LossEnd
+		if i == len(p.Records)-1 {
+			return beforeLoss && p.Next < 0
+		}
+		next := p.Records[i+1]
+		expected, conditional := Expected(next)
+		if next.Offset > r.Offset+1 && (conditional && expected > r.Offset || !conditional && beforeLoss) {
+			return true
+		}
+	}
+	return false
+}
+
+func (p Page) mayLackFirst(after int64) bool {
 	if after+1 >= p.WholeFrom {
 		return false
 	}

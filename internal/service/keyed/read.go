@@ -24,6 +24,7 @@ type Page struct {
 	Version   int64 // or None; only the last page's version fits all records
 	Next      int64 // the Query.From of the next page, or -1 on the last one
 	WholeFrom int64 // as in wire.KeyPage, or -1 if the broker is too old to say
+	LossEnd   int64 // as in wire.KeyPage
 }
 
 // Read returns one page. It retries until ctx ends, or for 30 seconds if ctx has no deadline.
@@ -83,7 +84,7 @@ func (c *Client) readOnce(ctx context.Context, r *route, q Query) (Page, error) 
 	fetched, _ := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Topic: q.Topic, Partition: page.Partition},
 		&kmsg.FetchResponseTopicPartition{Partition: page.Partition, RecordBatches: page.Batch}, decompressor, nil)
 	wholeFrom := *cmp.Or(page.WholeFrom, new(int64(-1)))
-	return Page{fetched.Records, page.Partition, page.Version, page.Next, wholeFrom}, fetched.Err
+	return Page{fetched.Records, page.Partition, page.Version, page.Next, wholeFrom, page.LossEnd}, fetched.Err
 }
 
 var decompressor = kgo.DefaultDecompressor()

@@ -63,7 +63,7 @@ func (c *consumption) readKey(ctx context.Context, cmd *cobra.Command) (err erro
 		}
 		if !q.Last && page.MayLack(q.From-1) {
 			fmt.Fprintf(cmd.ErrOrStderr(), "gregor: warning: the key may have had more records before offset %d of partition %d, "+
-				"which retention, a trim or compaction has removed\n", page.WholeFrom, page.Partition)
+				"which retention, a trim, compaction or a loss has removed\n", page.WholeFrom, page.Partition)
 		}
 		finished, err = c.write(ctx, browse.Batch{Records: page.Records})
 		if err = cmp.Or(err, command.AsOutputError(c.out.Flush())); err != nil {
