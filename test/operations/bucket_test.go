@@ -152,7 +152,7 @@ func TestRestoreWithoutTheAuthority(t *testing.T) {
 	startSecure(c)
 	c.ExpectAll("orders")
 	c.Find(c.Run("gregor quota list"), "shop")
-	c.Find(register("long"), "1000001")
+	c.Find(register("long"), "2000001") // the first restore has taken the first million
 }
 
 func TestRepairKeepsTheBucketsRecords(t *testing.T) {

@@ -89,7 +89,7 @@ var Mutants = []Mutant{
 		Disk: &DiskBug{StaleIsNew: true},
 	},
 	{
-		Name: "journal-keeps-truncated", Doc: "recovery replays records that were truncated", First: 200, Seeds: 600, Nodes: 3,
+		Name: "journal-keeps-truncated", Doc: "recovery replays records that were truncated", First: 228, Seeds: 600, Nodes: 3,
 		Disk: &DiskBug{KeepTruncated: true},
 	},
 	{
@@ -158,7 +158,7 @@ var Mutants = []Mutant{
 		Config: config.Static{"unclean.leader.election.enable": "true"},
 	},
 	{
-		Name: "no-truncation", Doc: "files are never truncated, so torn writes remain", First: 15, Seeds: 200, Nodes: 1,
+		Name: "no-truncation", Doc: "files are never truncated, so torn writes remain", First: 67, Seeds: 200, Nodes: 1,
 		Disk: &DiskBug{SkipTruncate: true},
 	},
 	{
@@ -182,7 +182,7 @@ var Mutants = []Mutant{
 		Bucket: true, Upload: releaseAtOnce,
 	},
 	{
-		Name: "cut-without-pause", Doc: "high watermarks go on rising during a cut", First: 216, Seeds: 600, Nodes: 3,
+		Name: "cut-without-pause", Doc: "high watermarks go on rising during a cut", First: 324, Seeds: 600, Nodes: 3,
 		Bucket: true, NoPause: true,
 	},
 	{

@@ -228,6 +228,27 @@ func TestAcceptedLossCommitsNoAbortedRecord(t *testing.T) {
 	}
 }
 
+func TestAcceptedLossOfAKeysLastRecordIsReported(t *testing.T) {
+	n := startBackedUp(t)
+	n.command("topic create accounts -p 1 -c key.index.enable=true", 0)
+	var packs [3][]string
+	for i, key := range []string{"ann", "ann", "bob"} {
+		n.command(fmt.Sprint("produce accounts -k ", key, " v", i), 0)
+		n.command("backup now", 0)
+		packs[i], _ = filepath.Glob(n.bucket + "/*/backup/packs/*")
+	}
+	n.command("backup stop", 0)
+	if err := os.Remove(packs[1][len(packs[0])]); err != nil {
+		t.Fatal(err)
+	}
+	n.command("restore --topic accounts --as copy --accept-loss --from file://"+n.bucket, 0, "accounts-0 from offset 1 to 1")
+	dir := filepath.Join(t.TempDir(), "data")
+	n.command("restore --accept-loss --from file://"+n.bucket+" --data-dir "+dir, 0)
+	for topic, node := range map[string]tieredNode{"copy": n, "accounts": startWithBucket(t, "", dir, "")} {
+		node.command("consume --key ann "+topic, 0, "v0", "may have had more records")
+	}
+}
+
 func TestRestoreStopsIfRetentionWouldDeleteEverything(t *testing.T) {
 	n := startBackedUp(t)
 	n.produce("jobs", 3)

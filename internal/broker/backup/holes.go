@@ -21,15 +21,19 @@ type transactions struct {
 	epoch  int32                    // the leader epoch of the last batch
 }
 
-// track notes the next batch of a partition, and returns the batch to restore in its place.
-func (s *Snapshot) track(id metadata.PartitionID, b record.Batch) record.Batch {
-	if s.source.Lost == nil || !b.Transactional() && s.transactions[id] == nil {
-		return b
-	}
+func (s *Snapshot) transactionsOf(id metadata.PartitionID) *transactions {
 	if s.transactions[id] == nil {
 		s.transactions[id] = &transactions{open: map[int64]kafka.Producer{}, doomed: map[int64]bool{}}
 	}
-	t, producer := s.transactions[id], b.Producer()
+	return s.transactions[id]
+}
+
+// track notes the next batch of a partition, and returns the batch to restore in its place.
+func (s *Snapshot) track(id metadata.PartitionID, b record.Batch) record.Batch {
+	if s.source.Lost == nil {
+		return b
+	}
+	t, producer := s.transactionsOf(id), b.Producer()
 	t.epoch = b.LeaderEpoch()
 	switch {
 	case b.Control() && t.doomed[producer.ID]:
@@ -58,12 +62,9 @@ func (s *Snapshot) marker(producer kafka.Producer, commit bool, offset int64) re
 	return marker
 }
 
-// fillHole returns the markers for a hole at the offsets [from, to).
+// fillHole returns the batches for a hole at the offsets [from, to). If there is room, the last one tells a key index of the loss.
 func (s *Snapshot) fillHole(id metadata.PartitionID, from, to int64) (markers []record.Batch) {
-	t := s.transactions[id]
-	if t == nil {
-		return nil
-	}
+	t := s.transactionsOf(id)
 	for _, producer := range slices.Sorted(maps.Keys(t.open)) {
 		s.source.Lost(fmt.Errorf("the transaction of producer %d that is open at offset %d of %s-%d, because its end may be lost",
 			producer, from, s.Image.TopicByID(id.Topic).Name, id.Partition))
@@ -71,6 +72,11 @@ func (s *Snapshot) fillHole(id metadata.PartitionID, from, to int64) (markers []
 		if t.doomed[producer] = offset >= to; offset < to {
 			markers = append(markers, s.abort(t, t.open[producer], offset))
 		}
+	}
+	if from+int64(len(markers)) < to {
+		skip := record.SkipBatch(to - 1)
+		skip.SetLeaderEpoch(t.epoch)
+		markers = append(markers, skip)
 	}
 	return markers
 }

@@ -271,7 +271,8 @@ func (c *topicComparison) readQuotas() error {
 
 func entityOf(q admin.Quota) string {
 	var entity quota.Entity
-	for _, part := range []quota.Component{{Type: quota.User, Name: q.User}, {Type: quota.ClientID, Name: q.ClientID}, {Type: quota.IP, Name: q.IP}} {
+	parts := []quota.Component{{Type: quota.User, Name: q.User}, {Type: quota.ClientID, Name: q.ClientID}, {Type: quota.IP, Name: q.IP}}
+	for _, part := range parts {
 		if part.Name != nil && *part.Name == "" {
 			entity = append(entity, quota.Component{Type: part.Type})
 		} else if part.Name != nil {
