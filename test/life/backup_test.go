@@ -7,9 +7,10 @@ import (
 	"strings"
 )
 
-// backUp starts the backup unless another cell has, and waits until it has all records so far.
+// backUp starts the backup unless another cell has, and waits until it has all records so far. The interval is short,
+// because the compaction of other cells waits for the next step.
 func (c *cell) backUp() {
-	c.Eventually("the backup runs", c.Succeeds("gregor backup start --interval 10m"))
+	c.Eventually("the backup runs", c.Succeeds("gregor backup start --interval 2s"))
 	c.Run("gregor backup now --timeout 2m")
 }
 
