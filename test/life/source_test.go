@@ -38,7 +38,8 @@ func (s *source) writeThroughEvent() {
 		if err := s.told(); err != nil {
 			return err
 		}
-		values := s.values(s.topic)
+		// A task that is stopped before its commit aborts its records, and the next one writes them again.
+		values := strings.Fields(s.Run("gregor consume %s -e --isolation committed --timeout 2m 2>/dev/null", s.topic))
 		if s.refills && s.restored { // it has reported that it copies everything again
 			values = slices.Compact(slices.Sorted(slices.Values(values)))
 		}
@@ -88,7 +89,7 @@ func (s *source) repair() {
 	}
 	s.expect(func() error {
 		got := map[string]string{}
-		for line := range strings.FieldsSeq(s.Run(`gregor consume %s -e -f '%%k=%%v\n' 2>/dev/null`, s.topic)) {
+		for line := range strings.FieldsSeq(s.Run(`gregor consume %s -e --isolation committed -f '%%k=%%v\n' 2>/dev/null`, s.topic)) {
 			key, value, _ := strings.Cut(line, "=")
 			if got[key] = value; value == "" {
 				delete(got, key)
