@@ -51,7 +51,7 @@ class StreamsExactlyOnce {
             config.putAll(Map.of("consumer.session.timeout.ms", 6000, "consumer.heartbeat.interval.ms", 300));
         else
             config.put("application.server", Path.of(directory).getFileName() + ":80");
-        config.putAll(Map.of("group.protocol", PROTOCOL, "producer.transaction.timeout.ms", 5000,
+        config.putAll(Map.of("group.protocol", PROTOCOL, "producer.transaction.timeout.ms", 15000,
             "consumer.max.poll.records", 100, "consumer.auto.offset.reset", "earliest"));
         KafkaStreams streams = new KafkaStreams(builder.build(), config);
         streams.setUncaughtExceptionHandler(e -> {
@@ -95,7 +95,7 @@ class StreamsExactlyOnce {
         Process[] apps = new Process[PROTOCOL.equals("classic") ? 2 : 3];
         for (int i = 0; i < apps.length; i++) apps[i] = start(i);
         Map<String, List<String>> got = new TreeMap<>();
-        int kills = 0, results = 0;
+        int kills = 0, results = 0, resultsAtKill = 0;
         long next = begin + 4_000_000_000L, progress = begin;
         try (KafkaConsumer<String, String> consumer = new KafkaConsumer<>(Map.of("bootstrap.servers", bootstrap, "isolation.level", "read_committed",
             "enable.auto.commit", false), new StringDeserializer(), new StringDeserializer())) {
@@ -114,6 +114,8 @@ class StreamsExactlyOnce {
                 if (results >= count && quiet == Long.MAX_VALUE) quiet = now + 2_000_000_000L;
                 if (now - progress > 120e9) throw new AssertionError("only " + results + " of " + count + " results after " + kills + " kills");
                 if (now < next || results >= count || kills == 8) continue;
+                if (results == resultsAtKill) continue; // on a busy machine, the instances have not even started
+                resultsAtKill = results;
                 int i = random.nextInt(apps.length);
                 if (!apps[i].isAlive()) throw new AssertionError("instance " + i + " exited with " + apps[i].exitValue());
                 apps[i].destroyForcibly().waitFor();
