@@ -54,7 +54,7 @@ var areas = []struct {
 	{"streams/serde", []string{"debezium internal/gotype internal/remote", "registry", "avro jsonschema protobuf registrytest"}},
 	{"packaging", []string{"monitoring"}},
 	{"internal/app", []string{
-		"auditlog buckets buckets/buckettest csvfile setup sources",
+		"auditlog buckets buckets/buckettest csvfile rotation setup sources",
 		"host metrics",
 		"web",
 		"daemon",

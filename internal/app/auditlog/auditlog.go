@@ -143,7 +143,8 @@ func (l *Log) run() {
 // handle writes an event. If an identical denial or failed login was already written in the last auditInterval, handle
 // only counts the event, and writeRepeated writes the count later. The same holds for a change that keeps recurring.
 func (l *Log) handle(e queued) {
-	if most := 1; e.Type == api.AuditAuthorization || e.Type == api.AuditAuthentication || e.Recurs != "" {
+	refusal := e.Type == api.AuditAuthorization || e.Type == api.AuditAuthentication || e.Type == api.AuditSecurity && !e.Granted
+	if most := 1; refusal || e.Recurs != "" {
 		key, seen, room := e.AuditEvent, l.refused, maxAuditRefusals
 		if key.Change = nil; e.Recurs != "" {
 			most, seen = maxRecurring, l.recurring

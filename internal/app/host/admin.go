@@ -6,10 +6,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"crypto/sha512"
-	"errors"
 	"fmt"
-	"io/fs"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -22,12 +19,11 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/security/auth"
-	"github.com/gregorhq/gregor/internal/security/pki"
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
 // AdminUser is the first user of a secure cluster.
-const AdminUser = "admin"
+const AdminUser = auth.AdminUser
 
 // The admin's files in the secrets directory.
 const (
@@ -74,48 +70,6 @@ func newAdminPassword(file string) (string, error) {
 	return password, nil
 }
 
-// adminConnection returns the settings that the admin uses to connect to this node from the same machine.
-func (k *Keys) adminConnection(password string) admin.Connection {
-	address := k.address
-	if address.IP.IsUnspecified() {
-		address.IP = net.IPv4(127, 0, 0, 1)
-	}
-	return admin.Connection{Bootstrap: []string{address.String()}, TLS: &admin.TLS{CA: filepath.Join(k.Secrets.Dir, pki.AuthorityFile)},
-		SASL: &admin.SASL{Mechanism: auth.ScramSHA512.String(), User: AdminUser, Password: password}}
-}
-
-// adminPassword returns the password from the admin settings file, or "" if the operator has removed the file.
-func adminPassword(s *pki.Secrets) (string, error) {
-	file := filepath.Join(s.Dir, adminFile)
-	text, err := os.ReadFile(file)
-	if errors.Is(err, fs.ErrNotExist) {
-		return "", nil
-	} else if err != nil {
-		return "", err
-	}
-	saved, err := admin.ParseClientProperties(string(text))
-	if err == nil && (saved.SASL == nil || saved.SASL.Password == "") {
-		err = errors.New("there is no password")
-	}
-	if err != nil {
-		return "", fmt.Errorf("%s: %w", file, err)
-	}
-	return saved.SASL.Password, nil
-}
-
-// updateAdmin updates the admin settings file if the node has moved to another address or directory.
-func (k *Keys) updateAdmin() error {
-	password, err := adminPassword(k.Secrets)
-	if err != nil || password == "" {
-		return err
-	}
-	file, text := filepath.Join(k.Secrets.Dir, adminFile), k.adminConnection(password).JavaProperties()
-	if old, err := os.ReadFile(file); err != nil || string(old) == text {
-		return err
-	}
-	return pki.WriteSecret(file, []byte(text))
-}
-
 // createAdmin creates a new cluster's admin user before any client can connect. If the node is killed partway through,
 // the next start tries again.
 func (h *Host) createAdmin(ctx context.Context) error {
@@ -129,6 +83,9 @@ func (h *Host) createAdmin(ctx context.Context) error {
 	password, err := adminPassword(h.Keys.Secrets)
 	if err != nil {
 		return err
+	}
+	if password == "" { // the operator has removed the file
+		password = rand.Text()
 	}
 	request := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
 	for _, m := range []auth.Mechanism{auth.ScramSHA256, auth.ScramSHA512} {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"time"
 
 	"github.com/gregorhq/gregor/internal/app/setup"
 	"github.com/gregorhq/gregor/internal/base/loop"
@@ -25,7 +24,7 @@ import (
 // directory named by the keys argument. Such nodes need no invitation from the operator, so they can all have the same
 // settings, as the pods of a StatefulSet do. If a new node is going to create the cluster, WithAuthority writes that
 // node's secrets. Any other new node uses the authority's key to create its own invitation. A node that already belongs
-// to a cluster does not read the directory.
+// to a cluster needs the directory only after it has missed a rotation.
 func WithAuthority(ctx context.Context, o setup.Options, keys string) (setup.Options, error) {
 	static, _, err := o.Resolve()
 	if err != nil {
@@ -34,17 +33,22 @@ func WithAuthority(ctx context.Context, o setup.Options, keys string) (setup.Opt
 	l := config.Layers{Static: static.Layer()}
 	if o.Secure = true; o.Insecure {
 		return o, errors.New("the cluster is secure: remove --insecure")
-	} else if slices.ContainsFunc(l.List("join"), auth.IsInvitation) {
-		return o, errors.New("a node with --authority needs no invitation: pass only addresses to --join")
 	}
 	dir, err := setup.DataDir(l)
 	if err != nil {
 		return o, err
 	}
-	if formatted, err := node.Formatted(vfs.OS(false), dir); formatted || err != nil {
+	secrets := filepath.Join(dir, setup.SecretsName)
+	formatted, err := node.Formatted(vfs.OS(false), dir)
+	switch invited := slices.ContainsFunc(l.List("join"), auth.IsInvitation); {
+	case err != nil, formatted && invited:
 		return o, err
+	case formatted:
+		return withReplacedAuthority(o, keys, secrets, l.List("join")), nil
+	case invited:
+		return o, errors.New("a node with --authority needs no invitation: pass only addresses to --join")
 	}
-	s, err := pki.ReadAuthority(keys, filepath.Join(dir, setup.SecretsName))
+	authority, err := pki.ReadAuthority(keys)
 	if err != nil {
 		return o, fmt.Errorf("certificate authority in %s: %w", keys, err)
 	}
@@ -54,14 +58,27 @@ func WithAuthority(ctx context.Context, o setup.Options, keys string) (setup.Opt
 	}
 	join := ""
 	if first {
-		err = createFirst(s, auth.NodeIdentity{Cluster: raft.NewClusterID(loop.Real().Rand()), Node: kafka.NodeID(l.Int("node.id"))}, o.AdminPasswordFile)
+		id := auth.NodeIdentity{Cluster: raft.NewClusterID(loop.Real().Rand()), Node: kafka.NodeID(l.Int("node.id"))}
+		err = createFirst(pki.NewSecrets(secrets, pki.Trust{Issuer: authority}), id, o.AdminPasswordFile)
 	} else {
-		expires := time.Now().Add(invitationLifetime)
-		invitation := auth.NewInvitation(raft.NewID(loop.Real().Rand()), expires, s.Authority, s.KeyBytes)
-		join = invitation.String() + "@" + static["join"]
+		join = invite(authority, l.List("join"))
 	}
 	o.Set = append(slices.Clip(o.Set), "join="+join)
 	return o, err
+}
+
+// withReplacedAuthority adds an invitation if the directory keys has another authority than the node's secrets. The
+// cluster decides which of them is out of date.
+func withReplacedAuthority(o setup.Options, keys, secrets string, seeds []string) setup.Options {
+	mounted, err := pki.ReadAuthority(keys)
+	if err != nil || len(seeds) == 0 {
+		return o
+	}
+	own, err := pki.OpenSecrets(secrets)
+	if err == nil && own.Trust().Issuer.Fingerprint() != mounted.Fingerprint() {
+		o.Set = append(slices.Clip(o.Set), "join="+invite(mounted, seeds))
+	}
+	return o
 }
 
 // isFirstNode reports whether a node with an empty data directory has to create the cluster.
@@ -88,7 +105,7 @@ func createFirst(s *pki.Secrets, id auth.NodeIdentity, passwordFile string) erro
 	if err != nil {
 		return err
 	}
-	pair, err := s.NewNode(id, nil)
+	pair, err := s.Trust().Issuer.NewPair(auth.Holder{NodeIdentity: id}, nil)
 	if err != nil {
 		return err
 	}

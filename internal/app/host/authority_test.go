@@ -20,7 +20,8 @@ import (
 // newKeys returns a directory with a certificate authority and a file with the admin's password.
 func newKeys(t *testing.T) string {
 	t.Helper()
-	s, err := pki.NewSecrets(filepath.Join(t.TempDir(), "keys"), "test")
+	a, err := pki.NewAuthority("test")
+	s := pki.NewSecrets(filepath.Join(t.TempDir(), "keys"), pki.Trust{Issuer: a})
 	if err == nil {
 		err = s.Create(map[string][]byte{"password": []byte("correct horse\n")})
 	}
@@ -94,9 +95,10 @@ func TestAuthorityMustFit(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.Authority.KeyUsage = x509.KeyUsageDigitalSignature
-	key, _ := x509.ParsePKCS8PrivateKey(s.KeyBytes) // CreateCertificate fails without it
-	der, err := x509.CreateCertificate(rand.Reader, s.Authority, s.Authority, s.Authority.PublicKey, key)
+	a := s.Trust().Issuer
+	a.Certificate.KeyUsage = x509.KeyUsageDigitalSignature
+	key, _ := x509.ParsePKCS8PrivateKey(a.KeyBytes) // CreateCertificate fails without it
+	der, err := x509.CreateCertificate(rand.Reader, a.Certificate, a.Certificate, a.Certificate.PublicKey, key)
 	if err == nil {
 		err = pki.WriteSecret(filepath.Join(s.Dir, pki.AuthorityFile), pki.CertificatePEM(der))
 	}

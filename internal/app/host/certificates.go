@@ -2,17 +2,15 @@ package host
 
 import (
 	"crypto/tls"
+	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"strconv"
-	"time"
 
 	"github.com/gregorhq/gregor/internal/app/auditlog"
 	"github.com/gregorhq/gregor/internal/app/setup"
 	"github.com/gregorhq/gregor/internal/broker/api"
 	"github.com/gregorhq/gregor/internal/protocol/config"
-	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/security/pki"
 )
 
@@ -40,15 +38,19 @@ func loadTLS(static config.Static, listens []setup.Listener) (Certificates, erro
 
 // identify tells all listeners which node they belong to. It returns an error if a certificate belongs to a different
 // node.
-func (c Certificates) identify(own auth.NodeIdentity, s *pki.Secrets, log *auditlog.Log) error {
+func (c Certificates) identify(o pki.Owner, log *auditlog.Log) error {
 	for name, i := range c { // any order
-		o := pki.Owner{Node: own, Secrets: s}
 		if log != nil {
 			o.Changed = func(subject, reason string) {
 				log.Add(api.AuditEvent{Type: api.AuditSecurity, Subject: subject, Listener: name, Granted: true, Reason: reason})
 			}
 			o.Refused = func(address string, err error) {
-				log.Add(api.AuditEvent{Type: api.AuditAuthentication, Subject: "TLS", Address: address, Listener: name, Reason: api.AuditText(err.Error())})
+				e := api.AuditEvent{Type: api.AuditAuthentication, Subject: "TLS", Address: address, Listener: name,
+					Reason: api.AuditText(err.Error())}
+				if removed, ok := errors.AsType[pki.RemovedError](err); ok {
+					e.Type, e.Subject = api.AuditSecurity, "Node/"+removed.Holder.Name()
+				}
+				log.Add(e)
 			}
 		}
 		if err := i.SetOwner(o); err != nil {
@@ -56,27 +58,6 @@ func (c Certificates) identify(own auth.NodeIdentity, s *pki.Secrets, log *audit
 		}
 	}
 	return nil
-}
-
-// watch reloads changed certificates until the closing channel is closed.
-func (c Certificates) watch(closing <-chan struct{}, k *Keys, logger *slog.Logger) {
-	ticker := time.NewTicker(pki.CheckInterval)
-	defer ticker.Stop()
-	for now := time.Now(); ; {
-		if k.Secrets != nil {
-			if err := k.Secrets.Renew(k.Hosts, now); err != nil {
-				logger.Error("cannot renew this node's certificate", "error", err)
-			}
-		}
-		for _, i := range c { // any order
-			i.Check(now, logger)
-		}
-		select {
-		case <-closing:
-			return
-		case now = <-ticker.C:
-		}
-	}
 }
 
 // OpenListeners returns the listeners that other machines can reach and that require neither a login nor a client

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/app/auditlog"
+	"github.com/gregorhq/gregor/internal/app/rotation"
 	"github.com/gregorhq/gregor/internal/app/setup"
 	"github.com/gregorhq/gregor/internal/base/memory"
 	"github.com/gregorhq/gregor/internal/base/vfs"
@@ -35,6 +36,11 @@ type Host struct {
 	TLS      Certificates
 	Keys     Keys
 	*ports
+
+	keeper     *rotation.Keeper // nil unless the node is secure
+	admin      adminState
+	secretsDue chan struct{}  // wakes watchCertificates
+	watchers   sync.WaitGroup // the goroutines that write secrets
 
 	logins    *loginState
 	hooks     Hooks
@@ -68,6 +74,7 @@ func Start(ctx context.Context, c Config) (*Host, error) {
 	}
 	layers := config.Layers{Static: c.Static.Layer()}
 	h := &Host{Config: c, Memory: memoryBudget(layers), ready: make(chan struct{}), closing: make(chan struct{}), failed: make(chan error, 1)}
+	h.secretsDue = make(chan struct{}, 1)
 	h.open.Store(c.open)
 	// Bind the ports first, so that a second node with the same settings does not touch the first node's files.
 	if h.ports, err = bindPorts(c, layers, secure); err != nil {
@@ -95,6 +102,10 @@ func Start(ctx context.Context, c Config) (*Host, error) {
 		return nil, errors.Join(err, closing)
 	}
 	h.serving.Store(true)
+	if h.keeper != nil {
+		h.checkPasswordFile()
+		h.wakeSecrets()
+	}
 	callHook(h.hooks.Started)
 	return h, nil
 }
@@ -152,6 +163,7 @@ func (h *Host) Close() error {
 		callHook(h.hooks.Left)
 		h.Server.AwaitFirstResponses(firstResponseTimeout)
 		h.Server.Close()
+		h.watchers.Wait()
 		h.Audit.Close()
 		h.closeErr = h.stopNode()
 		h.Link.close()

@@ -2,10 +2,7 @@ package host
 
 import (
 	"context"
-	"crypto/ecdsa"
 	"crypto/tls"
-	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"net"
@@ -18,7 +15,6 @@ import (
 
 	"github.com/gregorhq/gregor/internal/app/setup"
 	"github.com/gregorhq/gregor/internal/base/loop"
-	"github.com/gregorhq/gregor/internal/broker/node"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/cluster/raft"
 	"github.com/gregorhq/gregor/internal/protocol/config"
@@ -38,8 +34,15 @@ func Invite(secrets string, addresses []string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	i := auth.NewInvitation(raft.NewID(loop.Real().Rand()), time.Now().Add(invitationLifetime), s.Authority, s.KeyBytes)
-	return i.String() + "@" + strings.Join(addresses, ","), nil
+	if s.Trust().Leaked {
+		return "", pki.ErrLeaked
+	}
+	return invite(s.Trust().Issuer, addresses), nil
+}
+
+func invite(a *pki.Authority, addresses []string) string {
+	i := a.Invite(raft.NewID(loop.Real().Rand()), time.Now().Add(invitationLifetime))
+	return i.String() + "@" + strings.Join(addresses, ",")
 }
 
 // takeInvitation removes the invitation from the join setting, leaving only addresses, and returns the invitation. It
@@ -67,50 +70,19 @@ var errInvitationExpired = errors.New("the invitation has expired: create a new 
 // leaves this machine: the cluster only receives a certificate request. self lists this node's addresses, and the marks
 // argument lists the names of empty marker files to create in the secrets directory.
 func (k *Keys) redeem(ctx context.Context, c Config, self []metadata.Endpoint, marks ...string) error {
-	i := *c.invitation
-	key, request, err := pki.JoiningKey(joiningFile(c), k.Hosts)
+	seeds, err := setup.Seeds(config.Layers{Static: c.Static.Layer()}, self)
 	if err != nil {
 		return err
 	}
-	ctx, peers, err := invitedPeers(ctx, i)
+	g, err := k.requestGrant(ctx, c, seeds)
 	if err != nil {
 		return err
 	}
-	defer peers.Close()
-	addresses, err := setup.Seeds(config.Layers{Static: c.Static.Layer()}, self)
-	if err != nil {
-		return err
-	}
-	a, err := joinCluster(ctx, c, node.JoinOptions{Peers: peers, Seeds: addresses, RaftID: i.RaftID, CertificateRequest: request})
-	if err != nil {
-		return err
-	}
-	issued, err := auth.Store{Data: a.Secrets}.KeyPair()
-	if err != nil {
-		return fmt.Errorf("secrets from the cluster: %w", err)
-	}
-	authorityKey, ok := issued.PrivateKey.(*ecdsa.PrivateKey)
-	if !ok || len(issued.Certificate) != 2 {
-		return errors.New("secrets from the cluster: unknown format")
-	}
-	if k.Secrets, err = pki.WithAuthority(c.Secrets, issued.Leaf, authorityKey); err != nil {
-		return err
-	}
-	pair, err := k.Secrets.Pair(key, issued.Certificate[1])
-	if err != nil {
-		return err
-	}
-	k.admission = a
-	files := map[string][]byte{pki.NodeFile: pair}
 	for _, name := range marks {
-		files[name] = nil
+		g.files[name] = nil
 	}
-	for block, rest := pem.Decode(a.Secrets); block != nil; block, rest = pem.Decode(rest) {
-		if block.Type == passwordBlock {
-			files[adminFile] = []byte(k.adminConnection(string(block.Bytes)).JavaProperties())
-		}
-	}
-	return k.Secrets.Create(files)
+	k.admission, k.Secrets = g.admission, pki.NewSecrets(c.Secrets, g.trust)
+	return k.Secrets.Create(g.files)
 }
 
 // joiningFile returns the path of the file that holds a node's private key until the node has joined. The file is
@@ -138,7 +110,8 @@ func invitedPeers(ctx context.Context, i auth.Invitation) (context.Context, *pee
 			VerifyConnection: func(state tls.ConnectionState) error {
 				err := pki.CheckAuthority(state, i.Authority)
 				if err != nil {
-					refuse(fmt.Errorf("the node at %s does not belong to the cluster that issued the invitation: %w",
+					refuse(fmt.Errorf("the node at %s does not belong to the cluster that issued the invitation, "+
+						"or the cluster has replaced its authority since: %w",
 						to, err))
 				}
 				return err
@@ -186,32 +159,4 @@ func Revoke(ctx context.Context, invitation string) error {
 		}
 	}
 	return err
-}
-
-// passwordBlock is the type of the PEM block that carries the admin password in the secrets sent to a new node.
-const passwordBlock = "GREGOR ADMIN PASSWORD"
-
-// admit issues the secrets for a new node that presents an invitation.
-func (k *Keys) admit(n auth.NodeIdentity, r *wire.JoinClusterRequest) ([]byte, error) {
-	request, err := x509.ParseCertificateRequest(r.CertificateRequest)
-	if err == nil {
-		err = request.CheckSignature()
-	}
-	if err != nil {
-		return nil, fmt.Errorf("certificate request: %w", err)
-	}
-	hosts := request.DNSNames
-	for _, ip := range request.IPAddresses {
-		hosts = append(hosts, ip.String())
-	}
-	der, err := k.Secrets.Issue(n, request.PublicKey, hosts)
-	if err != nil {
-		return nil, err
-	}
-	all := slices.Concat(pki.CertificatePEM(k.Secrets.Authority.Raw), pki.PrivateKeyPEM(k.Secrets.KeyBytes), pki.CertificatePEM(der))
-	password, err := adminPassword(k.Secrets)
-	if password != "" {
-		all = append(all, pem.EncodeToMemory(&pem.Block{Type: passwordBlock, Bytes: []byte(password)})...)
-	}
-	return all, err
 }

@@ -52,11 +52,18 @@ func (k *Keys) prepareSecrets(ctx context.Context, c Config, p *ports) (err erro
 	if !formatted && c.invitation != nil {
 		return k.redeem(ctx, c, p.Endpoints)
 	}
+	if hasNewInvitation(c) {
+		if err := k.rejoin(ctx, c, p.Endpoints); err != nil {
+			return err
+		}
+	}
 	missing := !setup.Exists(c.Secrets)
 	if !missing {
 		k.Secrets, err = pki.OpenSecrets(c.Secrets)
 	}
 	switch {
+	case missing && formatted && markedSecure(c):
+		return errNoSecrets(c)
 	case missing && formatted:
 		return fmt.Errorf("the data directory %s belongs to an open cluster: to make that cluster secure, start this node without --secure and run \"gregor cluster secure\"", c.Dir)
 	case missing && c.Static["join"] != "":
@@ -68,6 +75,9 @@ func (k *Keys) prepareSecrets(ctx context.Context, c Config, p *ports) (err erro
 	case err == nil && !formatted && !setup.Exists(filepath.Join(c.Secrets, newAdminFile)):
 		return errors.New("this node has not finished joining its cluster: start it with --join INVITATION again")
 	case err == nil:
+		err = k.Secrets.Recover()
+	}
+	if err == nil {
 		err = k.Secrets.Renew(k.Hosts, time.Now())
 	}
 	if err != nil {
@@ -80,15 +90,19 @@ func (k *Keys) prepareSecrets(ctx context.Context, c Config, p *ports) (err erro
 // file, a node that has lost its secrets directory would start with neither TLS nor authentication.
 const secureFile = "secure"
 
+func markedSecure(c Config) bool {
+	_, err := vfs.ReadFile(c.FS, path.Join(c.Dir, secureFile), 1)
+	return err == nil
+}
+
 func markSecure(c Config) error {
-	name := path.Join(c.Dir, secureFile)
-	if _, err := vfs.ReadFile(c.FS, name, 1); err == nil {
+	if markedSecure(c) {
 		return nil
 	}
 	if err := vfs.MkdirAllSync(c.FS, c.Dir); err != nil {
 		return err
 	}
-	return vfs.WriteFile(c.FS, name, nil)
+	return vfs.WriteFile(c.FS, path.Join(c.Dir, secureFile), nil)
 }
 
 // createSecrets creates the secrets for a cluster's first node, including the admin settings. It also creates an empty
@@ -98,24 +112,27 @@ func (k *Keys) createSecrets(c Config, first auth.NodeIdentity, mark string) err
 	if err != nil {
 		return err
 	}
-	if k.Secrets, err = pki.NewSecrets(c.Secrets, first.Cluster); err != nil {
-		return err
-	}
-	pair, err := k.Secrets.NewNode(first, k.Hosts)
+	authority, err := pki.NewAuthority(first.Cluster)
 	if err != nil {
 		return err
 	}
-	settings := k.adminConnection(password).JavaProperties()
-	return k.Secrets.Create(map[string][]byte{pki.NodeFile: pair, mark: nil, adminFile: []byte(settings)})
+	pair, err := authority.NewPair(auth.Holder{NodeIdentity: first}, k.Hosts)
+	if err != nil {
+		return err
+	}
+	k.Secrets = pki.NewSecrets(c.Secrets, pki.Trust{Issuer: authority})
+	return k.Secrets.Create(map[string][]byte{pki.NodeFile: pair, mark: nil, adminFile: k.adminSettings(c.Secrets, password)})
 }
 
+const tokenSecretKey = "delegation.token.secret.key"
+
 // tokenSecret returns the secret for delegation tokens: the configured one, or else one that all nodes of a secure
-// cluster derive from the cluster's keys. It is empty if there is none.
+// cluster derive from the cluster's keys. That one changes when a rotation finishes. It is empty if there is none.
 func (k *Keys) tokenSecret(l config.Layers) auth.TokenSecret {
-	if secret := l.String("delegation.token.secret.key"); secret != "" || k.Secrets == nil {
+	if secret := l.String(tokenSecretKey); secret != "" || k.Secrets == nil {
 		return auth.TokenSecret(secret)
 	}
-	code := hmac.New(sha256.New, k.Secrets.KeyBytes)
+	code := hmac.New(sha256.New, k.Secrets.Trust().Oldest().KeyBytes)
 	code.Write([]byte("delegation tokens"))
 	return code.Sum(nil)
 }

@@ -16,17 +16,22 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/node"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/security/auth"
+	"github.com/gregorhq/gregor/internal/security/pki"
 )
 
 func (h *Host) openNode(ctx context.Context, c Config, layers config.Layers) (err error) {
 	o := node.Options{
 		Runtime: loop.Real(), FS: c.FS, Dir: c.Dir, Config: c.Static, Logger: c.Logger, Peers: h.Link.peers,
-		Endpoints: h.Endpoints, OwnAddress: h.ownAddress, Advertised: h.advertise, Failed: h.fail, UsersChanged: h.logins.usersChanged,
-		Observe: h.hooks.Observe, Telemetry: h.hooks.Telemetry, Memory: h.Memory, Admit: h.Keys.admit,
+		Endpoints: h.Endpoints, OwnAddress: h.ownAddress, Advertised: h.advertise, Failed: h.fail, CredentialsChanged: h.credentialsChanged,
+		Observe: h.hooks.Observe, Telemetry: h.hooks.Telemetry, Memory: h.Memory, Admit: h.admit,
 		TokenSecret: h.Keys.tokenSecret(layers), LogLevel: c.LogLevel, DialSource: sources.Dialer(layers),
 	}
 	if o.Bucket = c.Bucket; o.Bucket != nil && h.Keys.Secrets != nil {
-		o.Bucket.Secrets = h.Keys.Secrets.AuthorityPEM
+		o.Bucket.Secrets = func() []byte { return h.Keys.Secrets.Trust().Issuer.PEM() }
+	}
+	if h.Keys.Secrets != nil {
+		h.keeper = h.newKeeper(layers)
+		o.Register = h.keeper.Register
 	}
 	if c.open {
 		o.Endpoints = append(openEndpoints(h.Endpoints), h.Endpoints...) // older versions of Gregor use the first endpoint's protocol
@@ -81,7 +86,7 @@ func (h *Host) openNode(ctx context.Context, c Config, layers config.Layers) (er
 		if o.Admission, err = joinCluster(ctx, c, node.JoinOptions{Peers: peers, Seeds: o.Seeds}); err != nil {
 			return err
 		}
-		if err := h.TLS.identify(auth.NodeIdentity{Cluster: o.Admission.Cluster, Node: o.Admission.Node}, h.Keys.Secrets, h.Audit); err != nil {
+		if err := h.identify(auth.NodeIdentity{Cluster: o.Admission.Cluster, Node: o.Admission.Node}); err != nil {
 			return err
 		}
 	default:
@@ -106,15 +111,20 @@ func (h *Host) openNode(ctx context.Context, c Config, layers config.Layers) (er
 		return explainLock(err, c.Dir)
 	}
 	h.Link.node = h.Node
-	if err := h.TLS.identify(auth.NodeIdentity{Cluster: h.Node.ClusterID(), Node: h.Node.ID()}, h.Keys.Secrets, h.Audit); err != nil {
+	if err := h.identify(auth.NodeIdentity{Cluster: h.Node.ClusterID(), Node: h.Node.ID()}); err != nil {
 		return errors.Join(err, h.stopNode())
 	}
 	if h.Keys.Secrets != nil {
+		h.keeper.Node = h.Node
 		if err := os.Remove(joiningFile(c)); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return errors.Join(err, h.stopNode())
 		}
 	}
 	return nil
+}
+
+func (h *Host) identify(own auth.NodeIdentity) error {
+	return h.TLS.identify(pki.Owner{Node: own, Secrets: h.Keys.Secrets, Removals: h.removals}, h.Audit)
 }
 
 // explainLock turns a data directory lock error into one that tells the operator what to do.

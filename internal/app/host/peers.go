@@ -144,7 +144,7 @@ func (l *Link) secure(own *node.Node, to peer.Address, conn net.Conn) (net.Conn,
 	if own != nil {
 		cluster = own.ClusterID()
 	}
-	secured, err := pki.Handshake(conn, l.identity.Dialing(to, cluster, wanted))
+	secured, err := l.identity.Connect(conn, to, cluster, wanted)
 	if err == nil {
 		return secured, nil
 	}

@@ -6,11 +6,9 @@ import (
 	"log/slog"
 	"maps"
 	"math/rand/v2"
-	"path/filepath"
 	"slices"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/app/setup"
 	"github.com/gregorhq/gregor/internal/base/bucket"
 	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/base/vfs"
@@ -19,8 +17,6 @@ import (
 	"github.com/gregorhq/gregor/internal/cluster/controller"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/cluster/raft"
-	"github.com/gregorhq/gregor/internal/security/auth"
-	"github.com/gregorhq/gregor/internal/security/pki"
 	"github.com/gregorhq/gregor/internal/service/registry"
 )
 
@@ -108,30 +104,4 @@ func (r *Restored) chooseSchemaIDs(s *backup.Snapshot, random *rand.Rand) error 
 	}
 	r.Warnings = append(r.Warnings, fmt.Sprintf("New schema ids start at a random million, because the bucket cannot note the restore: %v", err))
 	return nil
-}
-
-func (r Restore) writeSecrets(s *backup.Snapshot, done *Restored) (err error) {
-	var secrets *pki.Secrets
-	dir, first := filepath.Join(r.Dir, setup.SecretsName), auth.NodeIdentity{Cluster: done.Cluster}
-	switch {
-	case r.Authority != "":
-		secrets, err = pki.ReadAuthority(r.Authority, dir)
-	case s.Secrets != nil:
-		secrets, err = pki.ParseAuthority(s.Secrets, dir)
-	default:
-		secrets, err = pki.NewSecrets(dir, done.Cluster)
-		done.NewAuthority = true
-	}
-	if err != nil {
-		return fmt.Errorf("certificate authority: %w", err)
-	}
-	if done.NewAuthority || r.AdminPasswordFile != "" || s.Image.Credentials(AdminUser) == nil {
-		done.AdminSettings = filepath.Join(dir, adminFile)
-		return createFirst(secrets, first, r.AdminPasswordFile)
-	}
-	pair, err := secrets.NewNode(first, nil)
-	if err != nil {
-		return err
-	}
-	return secrets.Create(map[string][]byte{pki.NodeFile: pair})
 }

@@ -4,13 +4,11 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"path"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/app/setup"
-	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/broker/node"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/security/auth"
@@ -84,8 +82,8 @@ func (c *Config) useSecrets() (secure bool, err error) {
 		secureAddresses(c.Static)
 	}
 	if !setup.Exists(c.Secrets) && c.invitation == nil {
-		if _, err := vfs.ReadFile(c.FS, path.Join(c.Dir, secureFile), 1); err == nil {
-			return false, fmt.Errorf("this node belongs to a secure cluster, but it cannot read its keys in %s: restore that directory from a backup", c.Secrets)
+		if markedSecure(*c) {
+			return false, errNoSecrets(*c)
 		}
 		if !c.Secure {
 			return false, nil
@@ -109,4 +107,9 @@ func checkSecure(listens []setup.Listener, insecure bool) error {
 		}
 	}
 	return nil
+}
+
+func errNoSecrets(c Config) error {
+	return fmt.Errorf("this node belongs to a secure cluster, but it cannot read its keys in %s: restore that directory from a backup, "+
+		"or start the node with --join INVITATION from \"gregor cluster invite\"", c.Secrets)
 }

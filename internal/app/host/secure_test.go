@@ -153,7 +153,7 @@ func TestInvitations(t *testing.T) {
 		return text
 	}
 	s, valid := first.Keys.Secrets, invite(first)
-	expired := auth.NewInvitation(7, time.Now().Add(-time.Second), s.Authority, s.KeyBytes)
+	expired := s.Trust().Issuer.Invite(7, time.Now().Add(-time.Second))
 	for _, c := range []struct{ name, join, want string }{
 		{"valid", valid, ""}, {"used", valid, "has been used"}, {"another one", invite(first), ""},
 		{"from another cluster", invite(other), "does not belong to the cluster that issued the invitation"},
@@ -213,7 +213,7 @@ func TestNewNodesMayOnlyJoin(t *testing.T) {
 	t.Parallel()
 	d := apptest.Start(t, apptest.Secure(t, ""))
 	invitation := func(lifetime time.Duration) auth.Invitation {
-		return auth.NewInvitation(7, time.Now().Add(lifetime), d.Keys.Secrets.Authority, d.Keys.Secrets.KeyBytes)
+		return d.Keys.Secrets.Trust().Issuer.Invite(7, time.Now().Add(lifetime))
 	}
 	valid, expired := invitation(time.Hour), invitation(-time.Second)
 	for _, c := range []struct {

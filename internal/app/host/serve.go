@@ -48,8 +48,12 @@ func (p protocol) AdmitConnection(peer server.Peer) (time.Duration, bool) {
 
 func (h *Host) serve(ctx context.Context) error {
 	callHook(h.hooks.Opened)
+	if h.keeper != nil {
+		_ = h.Keys.Secrets.RenewAdmin(time.Now()) // a full disk must not stop the node; watchCertificates reports the error
+		go h.watchRemoval()
+	}
 	if len(h.TLS) > 0 {
-		go h.TLS.watch(h.closing, &h.Keys, h.Config.Logger)
+		h.watchers.Go(h.watchCertificates)
 	}
 	if len(h.logins.sasl) > 0 {
 		go h.logins.watchUsers(h.closing, h.Server.CloseRevoked)

@@ -22,7 +22,6 @@ import (
 	"github.com/gregorhq/gregor/internal/app/setup"
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/protocol/config"
-	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/security/pki"
 	"github.com/gregorhq/gregor/internal/security/pki/pkitest"
 )
@@ -108,7 +107,7 @@ func TestNewCertificatesAreLoaded(t *testing.T) {
 	}
 	fs := vfs.NewMemory()
 	trail, err := auditlog.Open(fs, "", config.Layers{Static: config.Static{"audit.log.max.bytes": "1048576"}.Layer()}, slog.New(slog.DiscardHandler), "", nil)
-	if err := errors.Join(err, host.Identify(all, auth.NodeIdentity{}, nil, trail)); err != nil {
+	if err := errors.Join(err, host.Identify(all, pki.Owner{}, trail)); err != nil {
 		t.Fatal(err)
 	}
 	socket, err := net.Listen("tcp", "127.0.0.1:0")

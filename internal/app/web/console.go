@@ -45,14 +45,14 @@ type webConsole struct {
 	stats      *nodeStats
 	logger     *slog.Logger
 
-	name      string            // the cluster's name
-	names     []string          // the host names that browsers may use if the HTTP port requires no login
-	clients   metadata.Endpoint // the listener that the console recommends to Kafka clients
-	tls       bool              // whether that listener uses TLS
-	authority string            // the certificate of a secure cluster's authority, as PEM
-	super     []auth.Principal  // super.users
-	connect   admin.Connect     // creates clients that authenticate as this node
-	monitor   *monitor.Monitor
+	name    string            // the cluster's name
+	names   []string          // the host names that browsers may use if the HTTP port requires no login
+	clients metadata.Endpoint // the listener that the console recommends to Kafka clients
+	tls     bool              // whether that listener uses TLS
+	secrets *pki.Secrets      // nil unless the cluster is secure
+	super   []auth.Principal  // super.users
+	connect admin.Connect     // creates clients that authenticate as this node
+	monitor *monitor.Monitor
 
 	ctx      context.Context // cancelled by close
 	cancel   context.CancelFunc
@@ -69,9 +69,7 @@ func (s *Server) newConsole(h *host.Host, l config.Layers, schemas *webRegistry)
 		logger: h.Config.Logger, name: cmp.Or(l.String("console.name"), "gregor"), connect: h.Link.ClientsAsNode(),
 		names: slices.Concat(s.gate.hosts, h.Keys.Hosts), clients: h.Endpoints[min(1, len(h.Endpoints)-1)]}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
-	if c.tls = h.TLS[c.clients.Listener] != nil; h.Keys.Secrets != nil {
-		c.authority = string(pki.CertificatePEM(h.Keys.Secrets.Authority.Raw))
-	}
+	c.tls, c.secrets = h.TLS[c.clients.Listener] != nil, h.Keys.Secrets
 	c.super, _ = auth.ParseSuperUsers(l.String("super.users")) // the node itself reports an invalid value
 	for _, e := range h.Endpoints {
 		c.names = append(c.names, e.Host)
@@ -228,7 +226,12 @@ func (c *webConsole) Schema(ctx context.Context, client console.Client, id int) 
 }
 
 // TLS implements console.Host.
-func (c *webConsole) TLS() (used bool, authority string) { return c.tls, c.authority }
+func (c *webConsole) TLS() (used bool, authority string) {
+	if c.secrets != nil {
+		authority = string(c.secrets.Trust().Bundle())
+	}
+	return c.tls, authority
+}
 
 func (c *webConsole) subjects(ctx context.Context) (subjects []string, err error) {
 	if c.node.Image().Topic(registry.Topic) == nil {

@@ -102,6 +102,18 @@ func (s Source) Open(c Cut) (*Snapshot, error) {
 	return snapshot, nil
 }
 
+// Newest opens the last cut of the same backup.
+func (s *Snapshot) Newest() (*Snapshot, error) {
+	cuts, err := s.source.Cuts()
+	if err != nil {
+		return nil, err
+	}
+	if len(cuts) == 0 || cuts[len(cuts)-1] == s.Cut {
+		return s, nil
+	}
+	return s.source.Open(cuts[len(cuts)-1])
+}
+
 // expect sets the total for the progress.
 func (s *Snapshot) expect(partitions []Partition) {
 	s.done, s.total = 0, 0

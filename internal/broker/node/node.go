@@ -35,6 +35,7 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/keycheck"
 	"github.com/gregorhq/gregor/internal/broker/link"
 	"github.com/gregorhq/gregor/internal/broker/replica"
+	"github.com/gregorhq/gregor/internal/broker/route"
 	"github.com/gregorhq/gregor/internal/broker/share"
 	"github.com/gregorhq/gregor/internal/broker/sharestate"
 	"github.com/gregorhq/gregor/internal/broker/storage"
@@ -106,9 +107,11 @@ type Options struct {
 	DialSource link.Dial
 	// Failed is called once, after a fatal error. The process must then exit.
 	Failed func(error)
-	// UsersChanged is called after a change that may have deleted users or changed their passwords. It must not block.
-	// It may be nil.
-	UsersChanged func()
+	// CredentialsChanged is called after a change that may have withdrawn passwords, tokens or certificates. It must not
+	// block. It may be nil.
+	CredentialsChanged func()
+	// Register adds calls to those that the node answers for other nodes. It may be nil.
+	Register func(route.Calls)
 	// Telemetry stores the metrics that clients push; it may be nil.
 	Telemetry *telemetry.Store
 	// Observe counts requests; it may be nil.

@@ -192,6 +192,9 @@ func (d *peerDirectory) Addresses() (all []peer.Address) {
 	return all
 }
 
+// OtherAddresses returns addresses of other nodes. Some may be out of date.
+func (n *Node) OtherAddresses() []peer.Address { return n.peers.Addresses() }
+
 // knowsOthers reports whether the cluster had other brokers when this node last saw its metadata.
 func (d *peerDirectory) knowsOthers() bool {
 	d.mu.Lock()

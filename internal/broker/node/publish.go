@@ -117,8 +117,9 @@ func (p *publisher) applied(delta *metadata.Delta, image *metadata.Image) {
 	if len(delta.TopicsDeleted()) > 0 || slices.ContainsFunc(delta.PartitionsChanged(), created) {
 		p.topicsVersion.Store(max(image.Offset(), 1))
 	}
-	if delta.UsersChanged() && p.node.o.UsersChanged != nil {
-		p.node.o.UsersChanged()
+	withdraws := delta.UsersChanged() || slices.ContainsFunc(delta.ConfigsChanged(), metadata.Resource.IsWithdrawal)
+	if withdraws && p.node.o.CredentialsChanged != nil {
+		p.node.o.CredentialsChanged()
 	}
 	p.elect(delta)
 	var names []string

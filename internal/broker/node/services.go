@@ -10,8 +10,14 @@ func (n *Node) serviceCalls() route.Calls {
 	n.Erasures.Register(calls)
 	n.keyChecks.Register(calls)
 	n.handleLoadReports(calls)
+	if n.o.Register != nil {
+		n.o.Register(calls)
+	}
 	return calls
 }
+
+// Nodes sends calls to the nodes of the cluster.
+func (n *Node) Nodes() route.Nodes { return n.API.Nodes }
 
 // Abandon frees the tasks of a simulated process that has died.
 func (n *Node) Abandon() {

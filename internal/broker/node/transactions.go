@@ -68,7 +68,7 @@ func classOf(request kmsg.Request) peer.Class {
 		switch request.(*wire.ServiceRequest).Call {
 		case wire.CopyBatches:
 			return peer.Copies
-		case wire.RelayLinkCommand, wire.RelayErase, wire.RelayEraseBefore, wire.RelayPlacement, wire.DescribeLayout:
+		case wire.RelayLinkCommand, wire.RelayErase, wire.RelayEraseBefore, wire.RelayPlacement, wire.DescribeLayout, wire.RelayRotation:
 			return peer.LinkCommands
 		case wire.ReportLink, wire.VerifyPartitions, wire.MarkKey, wire.ReportErasures, wire.ReadTombstones, wire.CheckKeys, wire.ReportLoad:
 			return peer.Links

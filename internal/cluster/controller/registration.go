@@ -142,7 +142,7 @@ func (m *machine) checkFeatures(b *metadata.Broker) (apiErr *kafka.Error) {
 }
 
 // UnregisterBroker removes a broker from the cluster. The operator has to stop the broker first, because a running
-// broker registers again.
+// broker registers again. A secure cluster refuses the certificates of a stopped one from then on (see auth.Holder).
 func (c *Controller) UnregisterBroker(req *kmsg.UnregisterBrokerRequest, reply func(*kmsg.UnregisterBrokerResponse)) {
 	id := kafka.NodeID(req.BrokerID)
 	var apiErr *kafka.Error
@@ -153,6 +153,9 @@ func (c *Controller) UnregisterBroker(req *kmsg.UnregisterBrokerRequest, reply f
 			return nil
 		}
 		records := slices.Concat(m.removeReplicas(id), m.cancelReassignmentsTo(id), m.forgetIntent(id))
+		if b.UsesTLS() && !m.alive(b) {
+			records = append(records, metadata.Removal{Count: m.image().Removals(id) + 1}.Record(id))
+		}
 		return append(records, &metadata.UnregisterBroker{ID: id, Epoch: b.Epoch})
 	}, func(err error) {
 		if err != nil {

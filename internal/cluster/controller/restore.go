@@ -36,7 +36,7 @@ func RestoredImage(old *metadata.Image, cluster string, node kafka.NodeID, at ti
 		case *metadata.RegisterBroker, *metadata.InvitationRecord:
 			return
 		case *metadata.ConfigRecord:
-			if r.Resource.Type == metadata.IntentResource {
+			if r.Resource.Type == metadata.IntentResource || r.Resource.IsWithdrawal() {
 				return
 			}
 			if t := r.Resource.Type; t == metadata.QuorumResource || t == metadata.ArchiveResource || t == metadata.BrokerResource && r.Resource.Name != "" {

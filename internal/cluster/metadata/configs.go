@@ -39,6 +39,9 @@ const (
 	IntentResource ResourceType = 110
 	// KeyCheckResource holds a KeyCheck under the id of its topic. The config APIs cannot read or change it.
 	KeyCheckResource ResourceType = 112
+	// Likewise, these hold the Rotation, and a Removal under the id of its node.
+	RotationResource ResourceType = 113
+	RemovalResource  ResourceType = 114
 )
 
 // Resource is something that has configs: a topic, a broker, a group, a client metrics subscription, a role

@@ -54,6 +54,10 @@ func decodeDocument(r *ConfigRecord) (any, error) {
 		return decodeAs[Intent](r.Value)
 	case KeyCheckResource:
 		return decodeAs[KeyCheck](r.Value)
+	case RotationResource:
+		return decodeAs[Rotation](r.Value)
+	case RemovalResource:
+		return decodeAs[Removal](r.Value)
 	}
 	return nil, nil
 }
@@ -102,6 +106,10 @@ func (d *Delta) setDocument(r *ConfigRecord) {
 		d.next.erasures.set(r.Resource, value)
 	case *KeyCheck:
 		d.setKeyCheck(r.Resource.Name, value)
+	case *Rotation:
+		d.next.rotation = orZero(value)
+	case *Removal:
+		d.next.removals.Set(r.Resource.Name, orZero(value))
 	case *Intent:
 		if value == nil {
 			d.next.intents.Delete(r.Resource.Name)

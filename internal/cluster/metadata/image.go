@@ -57,7 +57,9 @@ type Image struct {
 	links       links
 	erasures    erasures
 	keyChecks   btree.Map[string, KeyCheck] // by the 16 bytes of the topic id
-	intents     btree.Map[string, Intent]   // by node id
+	rotation    Rotation
+	removals    btree.Map[string, Removal] // by node id
+	intents     btree.Map[string, Intent]  // by node id
 
 	partitions int // in all topics
 

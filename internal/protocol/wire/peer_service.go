@@ -44,6 +44,11 @@ const (
 	RelayEraseBefore ServiceCall = "erase before"    // to the active controller's node
 	ReadTombstones   ServiceCall = "read tombstones" // from there to all nodes
 
+	RotateAuthority ServiceCall = "rotate authority" // from a command to the node on its machine
+	RelayRotation   ServiceCall = "rotation"         // from there to the active controller's node
+	ReportAuthority ServiceCall = "report authority" // from there to all nodes
+	SendAuthority   ServiceCall = "send authority"   // from a node that lacks the new key to the others
+
 	CheckKeys ServiceCall = "check keys" // from the active controller's node to all nodes
 
 	RelayPlacement ServiceCall = "placement"   // to the active controller

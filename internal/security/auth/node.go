@@ -4,7 +4,6 @@ import (
 	"crypto/x509"
 	"net/url"
 	"strconv"
-	"strings"
 
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
@@ -31,12 +30,9 @@ func (n NodeIdentity) Name() string { return strconv.Itoa(int(n.Node)) }
 // CertifiedNode returns the identity in a node's certificate. ok is false if the certificate does not name a node. The
 // caller must check the certificate's signature.
 func CertifiedNode(c *x509.Certificate) (n NodeIdentity, ok bool) {
-	for _, u := range c.URIs {
-		name, isNode := strings.CutPrefix(u.Path, nodePath)
-		id, err := strconv.ParseInt(name, 10, 32)
-		if u.Scheme == nodeScheme && isNode && err == nil && id >= 0 {
-			return NodeIdentity{Cluster: u.Host, Node: kafka.NodeID(id)}, true
-		}
+	h, ok := CertifiedHolder(c)
+	if !ok || h.Admin {
+		return NodeIdentity{}, false
 	}
-	return NodeIdentity{}, false
+	return h.NodeIdentity, true
 }

@@ -3,6 +3,7 @@ package pki
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -12,9 +13,48 @@ import (
 	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
-// Dialing returns the TLS configuration for a connection to another node. cluster is the expected cluster id, or "" to
-// accept any cluster. wanted lists the nodes expected at the address, or is nil to accept any node.
-func (i *Identity) Dialing(to peer.Address, cluster string, wanted []kafka.NodeID) *tls.Config {
+// Connect secures a connection to another node. cluster is the expected cluster id, or "" to accept any cluster. wanted
+// lists the nodes expected at the address, or is nil to accept any node.
+func (i *Identity) Connect(conn net.Conn, to peer.Address, cluster string, wanted []kafka.NodeID) (net.Conn, error) {
+	secured := tls.Client(conn, i.dialing(to, cluster, wanted))
+	if err := secured.Handshake(); err != nil {
+		return nil, err
+	}
+	if err := i.addMember(secured); err != nil {
+		return nil, err
+	}
+	return quickConn{secured, &i.members}, nil
+}
+
+// ConnectToOwner secures a connection to the node that owns a secrets directory, with that node's own certificate.
+func ConnectToOwner(conn net.Conn, dir string) (net.Conn, error) {
+	s, err := OpenSecrets(dir)
+	if err != nil {
+		return nil, err
+	}
+	pair, err := s.pair(NodeFile)
+	if err != nil {
+		return nil, err
+	}
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(s.Trust().Bundle())
+	return Handshake(conn, &tls.Config{
+		Certificates:       []tls.Certificate{pair},
+		InsecureSkipVerify: true, // VerifyConnection does the check
+		VerifyConnection: func(state tls.ConnectionState) error {
+			if !state.PeerCertificates[0].Equal(pair.Leaf) {
+				return fmt.Errorf("the node does not use the certificate in %s", dir)
+			}
+			return verifyChain(state, x509.VerifyOptions{Roots: roots})
+		},
+	})
+}
+
+// ErrOtherAuthority means that two nodes of a secure cluster have no authority in common.
+var ErrOtherAuthority = errors.New("one of the two nodes has missed a replacement of the certificate authority: " +
+	"start the one that is left out with --join INVITATION from \"gregor cluster invite\"")
+
+func (i *Identity) dialing(to peer.Address, cluster string, wanted []kafka.NodeID) *tls.Config {
 	current := i.Current.Load()
 	return &tls.Config{
 		MinVersion: current.MinVersion, MaxVersion: current.MaxVersion, CipherSuites: current.CipherSuites, DynamicRecordSizingDisabled: true,
@@ -31,6 +71,8 @@ func (i *Identity) Dialing(to peer.Address, cluster string, wanted []kafka.NodeI
 				return otherCluster{n.Cluster, cluster}
 			case wanted != nil && !slices.Contains(wanted, n.Node):
 				return fmt.Errorf("reached node %d instead of node %d", n.Node, wanted[0])
+			case i.owner.Secrets != nil && !i.owner.Secrets.Trust().Issued(state.PeerCertificates[0]):
+				return ErrOtherAuthority
 			}
 			return verifyChain(state, options)
 		},
@@ -59,5 +101,5 @@ func verifyChain(state tls.ConnectionState, options x509.VerifyOptions) error {
 // Handshake secures a connection as its client.
 func Handshake(conn net.Conn, c *tls.Config) (net.Conn, error) {
 	secured := tls.Client(conn, c)
-	return quickConn{secured}, secured.Handshake()
+	return quickConn{Conn: secured}, secured.Handshake()
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
@@ -23,6 +24,7 @@ type Identity struct {
 
 	settings tlsSettings
 	owner    Owner
+	members  members
 	work     ProcessorShare // limits handshakes; see tlsSocket
 
 	checking    sync.Mutex        // guards the fields below; held by Check
@@ -34,6 +36,8 @@ type Identity struct {
 type Owner struct {
 	Node    auth.NodeIdentity
 	Secrets *Secrets // nil if the node is not secure
+	// Removals returns metadata.Image.Removals. It is needed with Secrets.
+	Removals func(kafka.NodeID) int
 	// Changed reports new certificates, and Refused a client that failed to authenticate. Both may be nil. Any goroutine
 	// may call them.
 	Changed func(subject, reason string)
@@ -61,6 +65,14 @@ func (i *Identity) SetOwner(o Owner) error {
 
 // Expiry returns when the listener's certificate chain expires.
 func (i *Identity) Expiry() time.Time { return expiry(i.Current.Load()) }
+
+// Uses reports whether the listener has loaded a certificate of the issuer, and trusts all the authorities.
+func (i *Identity) Uses(t Trust) bool {
+	current := i.Current.Load()
+	withAll := current.ClientCAs.Clone()
+	withAll.AppendCertsFromPEM(t.Bundle())
+	return withAll.Equal(current.ClientCAs) && t.Issuer.Issued(current.Certificates[0].Leaf)
+}
 
 // checkNode returns an error if the listener's certificate belongs to another node.
 func (i *Identity) checkNode(c *tls.Config) error {

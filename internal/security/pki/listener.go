@@ -2,6 +2,7 @@ package pki
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -23,7 +24,8 @@ func (l *tlsListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Conn{quickConn{tls.Server(&tlsSocket{Conn: nc, work: l.identity.work}, l.identity.Current.Load())}, l.identity}, nil
+	secured := tls.Server(&tlsSocket{Conn: nc, work: l.identity.work}, l.identity.Current.Load())
+	return &Conn{quickConn{secured, &l.identity.members}, l.identity}, nil
 }
 
 // tlsSocket is the socket underneath a client's TLS connection. Each handshake message from the client triggers key and
@@ -105,16 +107,8 @@ func (c *Conn) authenticate() (kind, name string, err error) {
 	if len(state.PeerCertificates) == 0 {
 		return "", "", nil
 	}
-	if n, ok := auth.CertifiedNode(state.PeerCertificates[0]); ok && n.Cluster == c.identity.owner.Node.Cluster {
-		return auth.NodeType, n.Name(), nil
-	}
-	if s := c.identity.owner.Secrets; s != nil {
-		if i, ok := auth.Invited(state.PeerCertificates[0], s.Authority, s.KeyBytes); ok {
-			if time.Now().After(i.Expires) {
-				return "", "", errors.New("the joining node's invitation has expired")
-			}
-			return auth.InvitationType, i.Name(), nil
-		}
+	if kind, name, err = c.authenticateMember(state); kind != "" || err != nil {
+		return kind, name, err
 	}
 	if len(state.VerifiedChains) == 0 { // ssl.client.auth=none
 		return "", "", nil
@@ -132,11 +126,57 @@ func (c *Conn) authenticate() (kind, name string, err error) {
 	return "", name, nil
 }
 
+// authenticateMember returns the principal of a node, of the admin on a node's machine, or of an invited node. For any
+// other certificate, kind is empty.
+func (c *Conn) authenticateMember(state tls.ConnectionState) (kind, name string, err error) {
+	kind, name, err = c.identity.nameMember(state)
+	if kind == "" || err != nil {
+		return "", "", err
+	}
+	if err := c.identity.addMember(c.Conn); err != nil {
+		if kind == auth.NodeType && errors.As(err, new(RemovedError)) {
+			_, _ = c.Write(removalNotice)
+		}
+		return "", "", err
+	}
+	return kind, name, nil
+}
+
+func (i *Identity) nameMember(state tls.ConnectionState) (kind, name string, err error) {
+	certificate := state.PeerCertificates[0]
+	h, named := auth.CertifiedHolder(certificate)
+	ours := named && h.Cluster == i.owner.Node.Cluster
+	switch {
+	case ours && !h.Admin: // the handshake has verified it
+		return auth.NodeType, h.Name(), nil
+	case i.owner.Secrets == nil:
+		return "", "", nil
+	case ours:
+		options := x509.VerifyOptions{Roots: i.Current.Load().ClientCAs, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}
+		return auth.Anonymous.Type, auth.AdminUser, verifyChain(state, options)
+	}
+	issuer := i.owner.Secrets.Trust().Issuer
+	invitation, invited := auth.Invited(certificate, issuer.Certificate, issuer.KeyBytes)
+	if !invited {
+		return "", "", nil
+	}
+	if time.Now().After(invitation.Expires) {
+		return "", "", errors.New("the joining node's invitation has expired")
+	}
+	return auth.InvitationType, invitation.Name(), nil
+}
+
 // quickConn is a TLS connection that closes in the background, so that Close returns immediately. Sending the
 // close_notify alert can take seconds.
-type quickConn struct{ *tls.Conn }
+type quickConn struct {
+	*tls.Conn
+	members *members // may be nil
+}
 
 func (c quickConn) Close() error {
+	if c.members != nil {
+		c.members.forget(c.Conn)
+	}
 	go func() { _ = c.Conn.Close() }()
 	return nil
 }

@@ -3,21 +3,17 @@
 package pki
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
-	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
+	"bytes"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io/fs"
-	"math/big"
-	"net"
-	"net/url"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
@@ -29,225 +25,192 @@ import (
 // The cluster has its own certificate authority. Every node holds the authority's key, so any node can renew its own
 // certificate and admit new nodes, even if all the others are down.
 type Secrets struct {
-	Dir       string
-	Authority *x509.Certificate
-	key       *ecdsa.PrivateKey // the authority's private key
-	KeyBytes  []byte            // the same key in PKCS #8 form
+	Dir   string
+	trust atomic.Pointer[Trust]
 }
 
 // The files in the directory.
 const (
-	AuthorityFile    = "ca.pem"
-	AuthorityKeyFile = "ca.key"
-	NodeFile         = "node.pem" // the node's private key and certificate chain
+	AuthorityFile    = "ca.pem"    // the certificates of all trusted authorities, beginning with the issuer
+	AuthorityKeyFile = "ca.key"    // the issuer's key
+	NodeFile         = "node.pem"  // the node's private key and certificate chain
+	AdminFile        = "admin.pem" // the same for the admin on this machine
+	// trustFile has a Trust, and overrides the first two files. It exists while there are two authorities, and while Save
+	// replaces those files, which it cannot do in one step.
+	trustFile = "ca.rotation"
 )
 
-const (
-	authorityLifetime = 10 * 365 * 24 * time.Hour
-	NodeLifetime      = 90 * 24 * time.Hour
-	// RenewBefore determines when a certificate is replaced: this long before it expires.
-	RenewBefore = 30 * 24 * time.Hour
-	// clockDifference is the clock skew tolerated between nodes and clients.
-	clockDifference = time.Hour
-)
+// RenewBefore determines when a certificate is replaced: this long before it expires.
+const RenewBefore = 30 * 24 * time.Hour
 
-// OpenSecrets reads the directory.
+// NewSecrets returns the secrets for a directory. It does not write them to disk.
+func NewSecrets(dir string, t Trust) *Secrets {
+	s := &Secrets{Dir: dir}
+	s.trust.Store(&t)
+	return s
+}
+
+// OpenSecrets reads the directory. Its node may be running.
 func OpenSecrets(dir string) (*Secrets, error) {
+	if err := checkPrivate(dir); err != nil {
+		return nil, err
+	}
+	t, err := readTrust(dir)
+	if err != nil {
+		return nil, fmt.Errorf("read the cluster's certificate authority in %s: %w", dir, err)
+	}
+	return NewSecrets(dir, t), nil
+}
+
+func checkPrivate(dir string) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
-		return nil, err
-	}
-	for _, name := range append([]string{"."}, names(entries)...) {
-		file := filepath.Join(dir, name)
-		if info, err := os.Stat(file); err != nil {
-			return nil, err
-		} else if info.Mode().Perm()&0o077 != 0 {
-			return nil, fmt.Errorf("other users can read %s: run chmod -R go= %s", file, dir)
-		}
-	}
-	text, err := os.ReadFile(filepath.Join(dir, AuthorityFile))
-	if err == nil {
-		var key []byte
-		key, err = os.ReadFile(filepath.Join(dir, AuthorityKeyFile))
-		text = append(text, key...)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("read the cluster's certificate authority: %w", err)
-	}
-	pair, err := auth.Store{Data: text}.KeyPair()
-	key, ok := pair.PrivateKey.(*ecdsa.PrivateKey)
-	if err == nil && !ok {
-		err = errors.New("the key is not an ECDSA key")
-	}
-	if err != nil {
-		return nil, fmt.Errorf("certificate authority in %s: %w", dir, err)
-	}
-	return WithAuthority(dir, pair.Leaf, key)
-}
-
-// WithAuthority returns secrets that use an existing authority. It does not write them to disk.
-func WithAuthority(dir string, authority *x509.Certificate, key *ecdsa.PrivateKey) (*Secrets, error) {
-	keyBytes, err := x509.MarshalPKCS8PrivateKey(key)
-	return &Secrets{dir, authority, key, keyBytes}, err
-}
-
-// ReadAuthority reads the certificate authority from the directory named by keys. It returns secrets that use this
-// authority and are stored in dir. Unlike OpenSecrets, it accepts group-readable files, because that is how
-// Kubernetes mounts them.
-func ReadAuthority(keys, dir string) (*Secrets, error) {
-	var text []byte
-	for _, name := range []string{AuthorityFile, AuthorityKeyFile} {
-		part, err := os.ReadFile(filepath.Join(keys, name))
-		if err != nil {
-			return nil, err
-		}
-		text = auth.JoinPEM(text, part)
-	}
-	return ParseAuthority(text, dir)
-}
-
-// AuthorityPEM returns the authority's certificate and key.
-func (s *Secrets) AuthorityPEM() []byte {
-	return append(CertificatePEM(s.Authority.Raw), PrivateKeyPEM(s.KeyBytes)...)
-}
-
-// ParseAuthority is like ReadAuthority, for the result of AuthorityPEM.
-func ParseAuthority(text []byte, dir string) (*Secrets, error) {
-	pair, err := auth.Store{Data: text}.KeyPair()
-	if err != nil {
-		return nil, err
-	}
-	key, ok := pair.PrivateKey.(*ecdsa.PrivateKey)
-	switch {
-	case !ok:
-		return nil, fmt.Errorf("%s is not an ECDSA key: create one for the curve P-256", AuthorityKeyFile)
-	case !pair.Leaf.IsCA || pair.Leaf.KeyUsage != 0 && pair.Leaf.KeyUsage&x509.KeyUsageCertSign == 0:
-		return nil, fmt.Errorf("%s may not sign certificates: create one with CA:TRUE and keyCertSign", AuthorityFile)
-	case time.Now().After(pair.Leaf.NotAfter):
-		return nil, fmt.Errorf("%s expired on %s", AuthorityFile, pair.Leaf.NotAfter.Format(time.DateOnly))
-	}
-	return WithAuthority(dir, pair.Leaf, key)
-}
-
-func names(entries []fs.DirEntry) (all []string) {
-	for _, e := range entries {
-		all = append(all, e.Name())
-	}
-	return all
-}
-
-// NewSecrets generates the keys for a new cluster. It does not write them to disk.
-func NewSecrets(dir, cluster string) (*Secrets, error) {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		return nil, err
-	}
-	template := newTemplate("Gregor cluster "+cluster, authorityLifetime)
-	template.IsCA, template.BasicConstraintsValid, template.MaxPathLenZero = true, true, true
-	template.KeyUsage = x509.KeyUsageCertSign | x509.KeyUsageCRLSign
-	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
-	if err != nil {
-		return nil, err
-	}
-	authority, err := x509.ParseCertificate(der)
-	if err != nil {
-		return nil, err
-	}
-	return WithAuthority(dir, authority, key)
-}
-
-func newTemplate(name string, lifetime time.Duration) *x509.Certificate {
-	now := time.Now()
-	serial, _ := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 127)) // never fails
-	return &x509.Certificate{SerialNumber: serial, Subject: pkix.Name{CommonName: name}, NotBefore: now.Add(-clockDifference), NotAfter: now.Add(lifetime)}
-}
-
-// CertificatePEM encodes a certificate.
-func CertificatePEM(der []byte) []byte {
-	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
-}
-
-// PrivateKeyPEM encodes a key in PKCS #8 form.
-func PrivateKeyPEM(der []byte) []byte {
-	return pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})
-}
-
-// Issue issues a certificate for a node. hosts are the names and IP addresses at which clients may connect to it.
-func (s *Secrets) Issue(n auth.NodeIdentity, public any, hosts []string) (der []byte, err error) {
-	template := newTemplate("node "+n.Name(), NodeLifetime)
-	template.URIs = []*url.URL{n.URI()}
-	template.DNSNames, template.IPAddresses = splitHosts(hosts)
-	template.KeyUsage = x509.KeyUsageDigitalSignature
-	template.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
-	return x509.CreateCertificate(rand.Reader, template, s.Authority, public, s.key)
-}
-
-func splitHosts(hosts []string) (names []string, addresses []net.IP) {
-	for _, host := range hosts {
-		if ip := net.ParseIP(host); ip != nil {
-			addresses = append(addresses, ip)
-		} else {
-			names = append(names, host)
-		}
-	}
-	return names, addresses
-}
-
-// NewNode returns a new private key for a node, with its certificate chain.
-func (s *Secrets) NewNode(n auth.NodeIdentity, hosts []string) ([]byte, error) {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		return nil, err
-	}
-	der, err := s.Issue(n, key.Public(), hosts)
-	if err != nil {
-		return nil, err
-	}
-	return s.Pair(key, der)
-}
-
-// Pair returns a private key and its certificate chain as PEM, in the form that NodeFile stores.
-func (s *Secrets) Pair(key *ecdsa.PrivateKey, certificate []byte) ([]byte, error) {
-	private, err := x509.MarshalPKCS8PrivateKey(key)
-	return slices.Concat(PrivateKeyPEM(private), CertificatePEM(certificate), CertificatePEM(s.Authority.Raw)), err
-}
-
-// Renew replaces this node's certificate if it expires soon or does not cover all of the given hosts.
-func (s *Secrets) Renew(hosts []string, now time.Time) error {
-	leaf, err := s.certificate()
-	if err != nil {
 		return err
 	}
-	lacks := func(host string) bool { return leaf.VerifyHostname(host) != nil }
-	if now.Add(RenewBefore).Before(leaf.NotAfter) && !slices.ContainsFunc(hosts, lacks) {
+	files := []string{dir}
+	for _, e := range entries {
+		files = append(files, filepath.Join(dir, e.Name()))
+	}
+	for _, file := range files {
+		switch info, err := os.Stat(file); {
+		case errors.Is(err, fs.ErrNotExist): // the node has renamed it
+		case err != nil:
+			return err
+		case info.Mode().Perm()&0o077 != 0:
+			return fmt.Errorf("other users can read %s: run chmod -R go= %s", file, dir)
+		}
+	}
+	return nil
+}
+
+func readTrust(dir string) (Trust, error) {
+	text, err := os.ReadFile(filepath.Join(dir, trustFile))
+	if err == nil {
+		return ParseTrust(text)
+	}
+	if !errors.Is(err, fs.ErrNotExist) {
+		return Trust{}, err
+	}
+	if text, err = readAuthorityFiles(dir); err != nil {
+		return Trust{}, err
+	}
+	t := Trust{Issuer: new(Authority)}
+	return t, t.Issuer.UnmarshalText(text)
+}
+
+// Trust returns the node's authorities. Any goroutine may call it.
+func (s *Secrets) Trust() Trust { return *s.trust.Load() }
+
+// Save replaces the node's authorities. After a crash, the directory has either the old or the new ones.
+func (s *Secrets) Save(t Trust) error {
+	if err := WriteSecret(filepath.Join(s.Dir, trustFile), t.JSON()); err != nil {
+		return err
+	}
+	if err := s.unpack(t); err != nil {
+		return err
+	}
+	s.trust.Store(&t)
+	return nil
+}
+
+// Recover completes a call of Save that a crash has interrupted.
+func (s *Secrets) Recover() error {
+	if _, err := os.Stat(filepath.Join(s.Dir, trustFile)); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	n, _ := auth.CertifiedNode(leaf)
-	pair, err := s.NewNode(n, hosts)
+	return s.unpack(s.Trust())
+}
+
+// unpack writes the files that follow from trustFile. It skips those that are right, so that a node starts on a full disk.
+func (s *Secrets) unpack(t Trust) error {
+	for name, data := range t.files() { // any order
+		if err := UpdateSecret(filepath.Join(s.Dir, name), data); err != nil {
+			return err
+		}
+	}
+	if t.Rotating() {
+		return nil
+	}
+	if err := os.Remove(filepath.Join(s.Dir, trustFile)); err != nil {
+		return err
+	}
+	return vfs.OS(false).SyncDir(s.Dir)
+}
+
+func (t Trust) files() map[string][]byte {
+	files := map[string][]byte{AuthorityFile: t.Bundle(), AuthorityKeyFile: PrivateKeyPEM(t.Issuer.KeyBytes)}
+	if t.Rotating() {
+		files[trustFile] = t.JSON()
+	}
+	return files
+}
+
+// Holder returns the node to which the directory belongs.
+func (s *Secrets) Holder() (auth.Holder, error) {
+	pair, err := s.pair(NodeFile)
+	if err != nil {
+		return auth.Holder{}, err
+	}
+	h, ok := auth.CertifiedHolder(pair.Leaf)
+	if !ok {
+		return h, fmt.Errorf("%s does not name a node", filepath.Join(s.Dir, NodeFile))
+	}
+	return h, nil
+}
+
+// Renew replaces this node's certificate if it expires soon, is not from the issuer, or does not cover all of the given hosts.
+func (s *Secrets) Renew(hosts []string, now time.Time) error {
+	h, err := s.Holder()
 	if err != nil {
 		return err
 	}
-	return WriteSecret(filepath.Join(s.Dir, NodeFile), pair)
+	return s.renew(NodeFile, h, hosts, now)
 }
 
-// certificate returns this node's certificate.
-func (s *Secrets) certificate() (*x509.Certificate, error) {
-	file := filepath.Join(s.Dir, NodeFile)
+// RenewAdmin is like Renew, for AdminFile. It also creates that file.
+func (s *Secrets) RenewAdmin(now time.Time) error {
+	h, err := s.Holder()
+	if err != nil {
+		return err
+	}
+	h.Admin = true
+	return s.renew(AdminFile, h, nil, now)
+}
+
+func (s *Secrets) renew(name string, h auth.Holder, hosts []string, now time.Time) error {
+	issuer := s.Trust().Issuer
+	if old, err := s.pair(name); err == nil {
+		named, _ := auth.CertifiedHolder(old.Leaf)
+		lacksHost := slices.ContainsFunc(hosts, func(host string) bool { return old.Leaf.VerifyHostname(host) != nil })
+		lasts := now.Add(RenewBefore).Before(old.Leaf.NotAfter)
+		if named == h && lasts && !lacksHost && issuer.Issued(old.Leaf) {
+			return nil
+		}
+	}
+	pair, err := issuer.NewPair(h, hosts)
+	if err != nil {
+		return err
+	}
+	return WriteSecret(filepath.Join(s.Dir, name), pair)
+}
+
+func (s *Secrets) pair(name string) (tls.Certificate, error) {
+	file := filepath.Join(s.Dir, name)
 	text, err := os.ReadFile(file)
 	if err != nil {
-		return nil, err
+		return tls.Certificate{}, err
 	}
 	pair, err := auth.Store{Data: text}.KeyPair()
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", file, err)
+		return pair, fmt.Errorf("%s: %w", file, err)
 	}
-	return pair.Leaf, nil
+	return pair, nil
 }
 
 // Create replaces the directory with a new one that contains the given files plus the authority's certificate and key.
 // After a crash, the directory either has all of these files or does not exist.
 func (s *Secrets) Create(files map[string][]byte) error {
-	files[AuthorityFile], files[AuthorityKeyFile] = CertificatePEM(s.Authority.Raw), PrivateKeyPEM(s.KeyBytes)
+	maps.Copy(files, s.Trust().files())
 	unfinished := s.Dir + ".tmp"
 	if err := errors.Join(os.RemoveAll(unfinished), os.RemoveAll(s.Dir)); err != nil {
 		return err
@@ -258,15 +221,19 @@ func (s *Secrets) Create(files map[string][]byte) error {
 	if err := os.Mkdir(unfinished, 0o700); err != nil {
 		return err
 	}
+	return fillAndRename(unfinished, s.Dir, files)
+}
+
+func fillAndRename(unfinished, dir string, files map[string][]byte) error {
 	for name, data := range files { // any order
 		if err := WriteSecret(filepath.Join(unfinished, name), data); err != nil {
 			return err
 		}
 	}
-	if err := os.Rename(unfinished, s.Dir); err != nil {
+	if err := os.Rename(unfinished, dir); err != nil {
 		return err
 	}
-	return vfs.OS(false).SyncDir(filepath.Dir(s.Dir))
+	return vfs.OS(false).SyncDir(filepath.Dir(dir))
 }
 
 // WriteSecret atomically and durably replaces a file, making it readable only by its owner.
@@ -275,7 +242,10 @@ func WriteSecret(name string, data []byte) error {
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(data)
+	err = giveToDirectoryOwner(f)
+	if err == nil {
+		_, err = f.Write(data)
+	}
 	if err == nil {
 		err = f.Sync()
 	}
@@ -286,4 +256,27 @@ func WriteSecret(name string, data []byte) error {
 		return err
 	}
 	return vfs.OS(false).SyncDir(filepath.Dir(name))
+}
+
+// UpdateSecret calls WriteSecret unless the file already has that content.
+func UpdateSecret(name string, data []byte) error {
+	if old, err := os.ReadFile(name); err == nil && bytes.Equal(old, data) {
+		return nil
+	}
+	return WriteSecret(name, data)
+}
+
+// giveToDirectoryOwner lets a node read a file that a command has written under sudo.
+func giveToDirectoryOwner(f *os.File) error {
+	if os.Geteuid() != 0 {
+		return nil
+	}
+	info, err := os.Stat(filepath.Dir(f.Name()))
+	if err != nil {
+		return err
+	}
+	if owner := info.Sys().(*syscall.Stat_t); owner.Uid != 0 {
+		return f.Chown(int(owner.Uid), int(owner.Gid))
+	}
+	return nil
 }

@@ -36,6 +36,8 @@ type Connection struct {
 	Address string // where the command connects, for messages
 	tls     bool   // whether it connects with TLS
 	implied string // the settings file that it uses although the user has named none, or ""
+	file    string // the settings file that it uses, or ""
+	stale   bool   // the admin's password in that file has been refused
 }
 
 // Flags adds the flags to a command.
@@ -81,6 +83,10 @@ func (c *Connection) Resolve() (admin.Connection, error) {
 			return found, err
 		}
 	}
+	c.file = file
+	if c.stale {
+		found, _ = host.WithAdminCertificate(found, file)
+	}
 	switch {
 	case c.Bootstrap != "":
 		found.Bootstrap = admin.SplitAddresses(c.Bootstrap)
@@ -113,6 +119,9 @@ func (c *Connection) Service(flag, variable, usual string) (s Service, err error
 	conn, err := c.Resolve()
 	if err != nil {
 		return s, err
+	}
+	if ownNode := cmp.Or(flag, os.Getenv(variable)) == ""; ownNode {
+		conn, _ = host.WithAdminCertificate(conn, c.file) // it works whatever the password is
 	}
 	s.URL = "http://" + usual
 	if conn.TLS != nil {
@@ -173,6 +182,11 @@ func (c *Connection) Dial(ctx context.Context, options ...kgo.Opt) (*kgo.Client,
 	}
 	if err != nil {
 		go client.Close()
+		// The node rewrites its admin settings after a change of the password, but may not have got to it yet.
+		if _, isLocal := host.WithAdminCertificate(found, c.file); isLocal && errors.Is(err, kerr.SaslAuthenticationFailed) {
+			c.stale = true
+			return c.Dial(ctx, options...)
+		}
 		return nil, c.unreachable(err)
 	}
 	return client, nil
@@ -196,7 +210,8 @@ func (c *Connection) unreachable(err error) error {
 	case errors.Is(err, context.DeadlineExceeded), isTimeout(err):
 		reason.error = fmt.Errorf("cannot connect to %s: no answer within %v; check the address and the network", c.Address, c.Timeout)
 	case isClosed(err) && c.tls:
-		reason.error = fmt.Errorf("cannot connect to %s: the connection was closed; perhaps the port does not use TLS", c.Address)
+		reason.error = fmt.Errorf("cannot connect to %s: the connection was closed; perhaps the port does not use TLS, "+
+			"or refuses this client's certificate", c.Address)
 	case isClosed(err), strings.Contains(err.Error(), "plaintext connection speaking to a tls endpoint"):
 		reason.error = fmt.Errorf("cannot connect to %s: the connection was closed; perhaps the port needs TLS or SASL (see \"gregor context create --help\")%s", c.Address, packageHint())
 	case errors.Is(err, kerr.SaslAuthenticationFailed):

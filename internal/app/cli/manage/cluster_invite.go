@@ -3,9 +3,7 @@ package manage
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"net"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -16,11 +14,11 @@ import (
 )
 
 func clusterInvite(c *command.Connection) *cobra.Command {
-	revoke := ""
+	revoke, dataDir := "", ""
 	cmd := c.Command(&cobra.Command{
 		Use:   "invite",
 		Short: "Let a new node join a secure cluster",
-		Long: `Print the command that starts the new node. The command is valid for one node and expires after an hour.
+		Long: `Print the command that starts the new node. The command is valid for one node and expires after an hour. A node that was removed, or has missed a replacement of the authority, comes back in the same way, and keeps its data.
 
 Run this on a node's machine, as the user who runs the node, because it reads the node's keys.
 
@@ -51,10 +49,12 @@ JSON fields: invitation. With --revoke, the only field is "revoked".`,
 		if err != nil {
 			return err
 		}
-		invitation, err := host.Invite(filepath.Dir(connection.TLS.CA), addresses)
-		if errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("%w; run this command on a node's machine, with that node's admin settings", err)
-		} else if err != nil {
+		secrets, err := secretsOfCluster(s, dataDir)
+		if err != nil {
+			return err
+		}
+		invitation, err := host.Invite(secrets.Dir, addresses)
+		if err != nil {
 			return err
 		}
 		if !slices.ContainsFunc(addresses, func(a string) bool { return !isLoopback(a) }) {
@@ -69,6 +69,7 @@ JSON fields: invitation. With --revoke, the only field is "revoked".`,
 		})
 	})
 	cmd.Flags().StringVar(&revoke, "revoke", "", "cancel `INVITATION`, if no node has used it yet")
+	dataDirFlag(cmd, &dataDir)
 	return cmd
 }
 

@@ -25,7 +25,7 @@ func clusterRemove(c *command.Connection) *cobra.Command {
 	cmd := c.Command(&cobra.Command{
 		Use:   "remove NODE",
 		Short: "Remove a stopped node from the cluster permanently",
-		Long: `First empty the node with "gregor cluster drain" and stop it. If it was a voter in the metadata quorum, another node takes its place. The command refuses a node that has the only copy of a partition, unless you add --discard-data.
+		Long: `First empty the node with "gregor cluster drain" and stop it. If it was a voter in the metadata quorum, another node takes its place. The command refuses a node that has the only copy of a partition, unless you add --discard-data. A secure cluster refuses the node until you invite it again.
 
 With --vote, the node keeps serving and only leaves the metadata quorum.
 
@@ -47,6 +47,9 @@ JSON fields: node, done.`,
 		}
 		if err := s.Admin.RemoveNode(s.Ctx, id, discard); err != nil {
 			return err
+		}
+		if connection, err := c.Resolve(); err == nil && connection.TLS != nil {
+			s.Notice("the node's disk still has its keys: wipe it, or see \"gregor cluster rotate-authority --help\"")
 		}
 		return printNode(s, id, "removed")
 	})

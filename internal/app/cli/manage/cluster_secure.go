@@ -74,6 +74,8 @@ clients than the nodes can track).`,
 			}
 		}
 		switch {
+		case host.UsesAdminCertificate(result.conn): // nodes write such settings only once logins are required
+			result.State = "secure"
 		case invitation != "" || result.conn.SASL == nil && !finish:
 			err = prepareNode(s, &result, invitation)
 		case result.conn.SASL == nil:

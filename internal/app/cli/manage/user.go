@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
+	"github.com/gregorhq/gregor/internal/app/host"
 	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
@@ -36,7 +37,7 @@ func User() *cobra.Command {
 var plainName = regexp.MustCompile(`^[\w@-][\w.@-]*$`)
 
 func userCreate(c *command.Connection) *cobra.Command {
-	file, dir, replace := "", "", false
+	file, dir, replace, ifNotExists := "", "", false, false
 	cmd := c.Command(&cobra.Command{
 		Use:   "create USER",
 		Short: "Create a user and print the generated password",
@@ -45,7 +46,7 @@ func userCreate(c *command.Connection) *cobra.Command {
 If the command connects with a login of its own and generates the password, it also writes connection settings for the
 user's applications: for Java, for librdkafka and kcat, and as environment variables.
 
-JSON fields: user, password (unless read from a file), settings (the directory, if it was written).`,
+JSON fields: user, password (unless read from a file), settings (the directory, if it was written), existed.`,
 		Example: `  gregor user create alice
   gregor user create alice --password-file alice.txt
   gregor user create alice --replace`,
@@ -55,7 +56,21 @@ JSON fields: user, password (unless read from a file), settings (the directory, 
 			User     string `json:"user"`
 			Password string `json:"password,omitempty"`
 			Settings string `json:"settings,omitempty"`
+			Existed  bool   `json:"existed,omitempty"`
 		}{User: args[0]}
+		if ifNotExists {
+			users, err := s.Admin.Users(s.Ctx)
+			if err != nil {
+				return err
+			}
+			created.Existed = slices.ContainsFunc(users, func(u admin.User) bool { return u.User == created.User })
+		}
+		if created.Existed {
+			return s.Print(created, func(w *strings.Builder) error {
+				_, err := fmt.Fprintf(w, "user %s already exists, and keeps its password\n", command.Cell(created.User))
+				return err
+			})
+		}
 		password := ""
 		if file == "" {
 			created.Password = rand.Text()
@@ -72,7 +87,7 @@ JSON fields: user, password (unless read from a file), settings (the directory, 
 		if err != nil {
 			return err
 		}
-		if connection.SASL != nil && created.Password != "" {
+		if logsIn := connection.SASL != nil || host.UsesAdminCertificate(connection); logsIn && created.Password != "" {
 			if created.Settings = cmp.Or(dir, args[0]); !plainName.MatchString(args[0]) {
 				return command.WrongUsage("invalid user name %q: use letters, digits, '.', '_', '@' and '-', or set the password with --password-file", args[0])
 			}
@@ -103,7 +118,9 @@ JSON fields: user, password (unless read from a file), settings (the directory, 
 			if created.Password != "" {
 				fmt.Fprintf(w, "password  %s\n", created.Password)
 			}
-			if d := created.Settings; d != "" {
+			if d := created.Settings; d != "" && created.User == host.AdminUser {
+				fmt.Fprintf(w, "settings  %s\n", d)
+			} else if d != "" {
 				fmt.Fprintf(w, "settings  %s\n\nGrant the user permissions: "+
 					"gregor user allow %s --produce TOPIC --consume TOPIC --group GROUP\n", d, command.Cell(created.User))
 				fmt.Fprintf(w, "Then try the settings:      kcat -F %s -L\n", filepath.Join(d, "librdkafka.conf"))
@@ -114,6 +131,8 @@ JSON fields: user, password (unless read from a file), settings (the directory, 
 	cmd.Flags().StringVar(&file, "password-file", "", "use the password in `FILE` instead of a generated one")
 	cmd.Flags().StringVar(&dir, "dir", "", "write the settings to the new directory `DIR` (default: the user name)")
 	cmd.Flags().BoolVar(&replace, "replace", false, "change the password if the user exists")
+	cmd.Flags().BoolVar(&ifNotExists, "if-not-exists", false, "change nothing if the user exists")
+	cmd.MarkFlagsMutuallyExclusive("replace", "if-not-exists")
 	return cmd
 }
 

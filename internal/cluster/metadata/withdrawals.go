@@ -1,0 +1,59 @@
+package metadata
+
+import (
+	"strconv"
+
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+)
+
+// RotationPhase is how far the replacement of a certificate authority is.
+type RotationPhase string
+
+const (
+	RotationTrusting  RotationPhase = "trusting" // nodes trust both authorities, and use certificates of the old one
+	RotationSwitched  RotationPhase = "switched" // nodes trust both, and use certificates of the new one
+	RotationFinished  RotationPhase = "finished"
+	RotationCancelled RotationPhase = "cancelled"
+)
+
+// Rotation is the latest replacement of a secure cluster's certificate authority. It names authorities by their
+// fingerprints, and never holds a key.
+type Rotation struct {
+	Number int           `json:"number"` // counts rotations; 0 if there has been none
+	Phase  RotationPhase `json:"phase"`
+	Old    string        `json:"old"`
+	New    string        `json:"new"`
+	// Leaked is set if the old key proves nothing. The new key then travels only in files.
+	Leaked  bool     `json:"leaked,omitempty"`
+	Retired []string `json:"retired,omitempty"` // all authorities that have been replaced
+}
+
+// InProgress reports whether nodes trust two authorities.
+func (r Rotation) InProgress() bool {
+	return r.Phase == RotationTrusting || r.Phase == RotationSwitched
+}
+
+// Record returns the record that stores the rotation.
+func (r Rotation) Record() Record { return Document(RotationResource, "", r) }
+
+// Rotation returns the latest rotation.
+func (i *Image) Rotation() Rotation { return i.rotation }
+
+// Removal says that nodes with one id have been removed. It stays when the id is used again.
+type Removal struct {
+	Count int `json:"count"`
+}
+
+// Record returns the record that stores the removal for a node id.
+func (r Removal) Record(id kafka.NodeID) Record {
+	return Document(RemovalResource, strconv.Itoa(int(id)), r)
+}
+
+// Removals returns how often a node with this id has been removed from a cluster with TLS.
+func (i *Image) Removals(id kafka.NodeID) int {
+	r, _ := i.removals.Get(strconv.Itoa(int(id)))
+	return r.Count
+}
+
+// IsWithdrawal reports whether the resource holds a Rotation or a Removal.
+func (r Resource) IsWithdrawal() bool { return r.Type == RotationResource || r.Type == RemovalResource }

@@ -1,0 +1,106 @@
+package pki
+
+// A handshake proves only that a certificate was good when the connection began, and connections between nodes last for
+// months. So a secure node keeps a list of the connections that rest on the cluster's own certificates or on invitations,
+// in both directions, and checks them again after a removal or a change of its authorities.
+
+import (
+	"bytes"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/security/auth"
+)
+
+// members holds the certificate of the other end of each such connection.
+type members struct {
+	mu    sync.Mutex
+	conns map[*tls.Conn]*x509.Certificate
+}
+
+func (m *members) forget(c *tls.Conn) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	delete(m.conns, c)
+}
+
+// ErrLeaked refuses an invitation, which the holder of a leaked key could have made.
+var ErrLeaked = errors.New("no node can join while a leaked authority is being replaced: finish the rotation first")
+
+// RemovedError refuses a certificate that a node got before it was removed from the cluster.
+type RemovedError struct{ Holder auth.Holder }
+
+func (e RemovedError) Error() string {
+	return fmt.Sprintf("node %d has been removed from the cluster, and needs a new invitation", e.Holder.Node)
+}
+
+// addMember returns an error if the certificate of the other end has been withdrawn. Otherwise, it leaves the connection
+// to CloseWithdrawn. It checks under the lock, so that no connection slips between a change and that call.
+func (i *Identity) addMember(c *tls.Conn) error {
+	if i.owner.Secrets == nil {
+		return nil
+	}
+	certificate := c.ConnectionState().PeerCertificates[0]
+	i.members.mu.Lock()
+	defer i.members.mu.Unlock()
+	if err := i.checkMember(certificate); err != nil {
+		return err
+	}
+	if i.members.conns == nil {
+		i.members.conns = map[*tls.Conn]*x509.Certificate{}
+	}
+	i.members.conns[c] = certificate
+	return nil
+}
+
+func (i *Identity) checkMember(c *x509.Certificate) error {
+	trust := i.owner.Secrets.Trust()
+	if _, invited := auth.Invited(c, trust.Issuer.Certificate, trust.Issuer.KeyBytes); invited {
+		if trust.Leaked {
+			return ErrLeaked
+		}
+		return nil
+	}
+	if !trust.Issued(c) {
+		return errors.New("the certificate is not from the cluster's authority")
+	}
+	if h, ok := auth.CertifiedHolder(c); ok && h.Removals < i.owner.Removals(h.Node) {
+		return RemovedError{h}
+	}
+	return nil
+}
+
+// CloseWithdrawn closes the connections with removed nodes, and those that rest on a replaced authority.
+func (i *Identity) CloseWithdrawn() {
+	i.members.mu.Lock()
+	defer i.members.mu.Unlock()
+	withdrawn := map[string]bool{}                   // by certificate, because a node has many connections
+	for conn, certificate := range i.members.conns { // any order
+		key := string(certificate.Raw)
+		if _, checked := withdrawn[key]; !checked {
+			withdrawn[key] = i.checkMember(certificate) != nil
+		}
+		if withdrawn[key] {
+			_ = conn.NetConn().Close()
+			delete(i.members.conns, conn)
+		}
+	}
+}
+
+// removalNotice tells a removed node why its connection is closed, which a TLS alert cannot. It has the form of a
+// response with the correlation id -1.
+var removalNotice = []byte("\x00\x00\x00\x0b\xff\xff\xff\xffremoved")
+
+// SaysRemoved waits on a new connection with another node, and reports whether that node refuses this one as removed.
+func SaysRemoved(c net.Conn, wait time.Duration) bool {
+	_ = c.SetReadDeadline(time.Now().Add(wait))
+	received := make([]byte, len(removalNotice))
+	_, err := io.ReadFull(c, received)
+	return err == nil && bytes.Equal(received, removalNotice)
+}
