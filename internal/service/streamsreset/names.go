@@ -67,3 +67,6 @@ func possibleOwners(topic string) []string {
 	}
 	return ids
 }
+
+// LooksInternal reports whether a stream application can have an internal topic with this name.
+func LooksInternal(topic string) bool { return len(possibleOwners(topic)) > 0 }

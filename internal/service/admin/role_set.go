@@ -1,0 +1,24 @@
+package admin
+
+import (
+	"context"
+
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/security/auth"
+)
+
+// SetRole adds and removes members atomically, whatever the role has now. If exists is set, it creates the role if
+// necessary. Otherwise, the role ends with its last member. The role's ACLs stay.
+func (c *Client) SetRole(ctx context.Context, name string, exists bool, add, remove []string) error {
+	changes := []ConfigChange{{Key: kafka.RoleExists}}
+	if exists && auth.BuiltInRoles[name] == nil {
+		changes[0].Value = new("true")
+	}
+	for _, user := range add {
+		changes = append(changes, ConfigChange{member(user), new("")})
+	}
+	for _, user := range remove {
+		changes = append(changes, ConfigChange{Key: member(user)})
+	}
+	return c.AlterConfigs(ctx, roleResource(name), changes, false)
+}

@@ -1,0 +1,98 @@
+package apply
+
+import (
+	"context"
+	"slices"
+
+	"github.com/gregorhq/gregor/internal/security/auth"
+)
+
+var allMechanisms = []string{"SCRAM-SHA-256", "SCRAM-SHA-512"}
+
+// adminUser is the user that a secure cluster starts with.
+const adminUser = "admin"
+
+func (e *exporter) exportUsers() error {
+	users, err := e.Admin.Users(e.ctx)
+	if err != nil {
+		return err
+	}
+	e.spec.Users = section[user]{}
+	for _, u := range users {
+		one := user{Name: u.User, Password: secretReference("user", u.User, "password")}
+		if len(u.Mechanisms) < len(allMechanisms) {
+			one.Mechanisms = u.Mechanisms
+		}
+		e.spec.Users = append(e.spec.Users, one)
+	}
+	return nil
+}
+
+func (p *planner) isOperator(name string) bool { return name == adminUser || name == p.User }
+
+func (p *planner) planUsers() error {
+	users, err := p.Admin.Users(p.ctx)
+	if err != nil {
+		return err
+	}
+	have := map[string][]string{}
+	for _, u := range users {
+		have[u.User] = u.Mechanisms
+	}
+	for _, want := range p.spec.Users {
+		p.planUser(want, have[want.Name])
+	}
+	extra, named := unnamed(have, p.spec.Users, func(u user) string { return u.Name })
+	deleted := 0
+	for _, name := range extra {
+		reason := ""
+		if p.isOperator(name) {
+			reason = "the admin, or this command's login"
+		}
+		if p.prunes("user "+name, reason) {
+			deleted++
+			c := deletion(removeAccess, "user", name, func(ctx context.Context) error { return p.Admin.DeleteUser(ctx, name) })
+			p.addNeeding(auth.Alter, position{}, c)
+		}
+	}
+	return p.checkOverlap(named, deleted)
+}
+
+func (p *planner) planUser(want user, mechanisms []string) {
+	exists := len(mechanisms) > 0
+	c := change(want.position, addAccess, "user", want.Name, exists)
+	complete := len(without(want.Mechanisms, mechanisms)) == 0
+	switch {
+	case exists && p.isOperator(want.Name):
+		if p.SetSecrets || !complete {
+			p.note(`kept (change it with "gregor user create --replace")`, "password of "+c.thing())
+		}
+		return
+	case complete && !p.SetSecrets:
+		p.note(notRevealed, "password of "+c.thing())
+		return
+	}
+	password, err := want.Password.resolve()
+	if err != nil {
+		p.missingSecret(want.Password, err)
+	}
+	c.detail("password: from %s", want.Password.source())
+	all := slices.Concat(want.Mechanisms, mechanisms) // no mechanism keeps the old password
+	c.then(func(ctx context.Context) error { return p.Admin.SetSCRAMPassword(ctx, want.Name, password, all) })
+	p.addNeeding(auth.Alter, want.position, c)
+}
+
+// without returns the distinct items that are not among the others.
+func without[T comparable](items, others []T) (rest []T) {
+	seen := map[T]bool{}
+	for _, other := range others {
+		seen[other] = true
+	}
+	for _, item := range items {
+		if !seen[item] {
+			seen[item] = true
+			rest = append(rest, item)
+		}
+	}
+	return rest
+}

@@ -1,0 +1,68 @@
+package apply
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/gregorhq/gregor/internal/base/textfile"
+)
+
+// value is a text, or a reference to the environment variable or the file that holds it.
+type value struct {
+	position
+	text, env, path string
+}
+
+// settings are values by key.
+type settings map[string]value
+
+func (v value) isReference() bool { return v.env != "" || v.path != "" }
+
+// resolve returns the text. A path is relative to the file that names it.
+func (v value) resolve() (text string, err error) {
+	switch {
+	case !v.isReference():
+		return v.text, nil
+	case v.env != "":
+		text = os.Getenv(v.env)
+	case filepath.IsAbs(v.path):
+		text, err = textfile.Read(v.path, textfile.Password)
+	default:
+		text, err = textfile.Read(filepath.Join(filepath.Dir(v.file), v.path), textfile.Password)
+	}
+	if err == nil && text == "" {
+		err = fmt.Errorf("%s has no value", v.source())
+	} else if err == nil && !utf8.ValidString(text) {
+		err = fmt.Errorf("%s is not UTF-8", v.source())
+	}
+	return text, err
+}
+
+func (v value) source() string {
+	if v.env != "" {
+		return "the variable " + v.env
+	}
+	return "the file " + v.path
+}
+
+// blame returns the position of the key that an error names, or otherwise the given one.
+func (s settings) blame(err error, otherwise position) position {
+	if err == nil {
+		return otherwise
+	}
+	longest := ""
+	for _, key := range sortedKeys(s) {
+		if len(key) > len(longest) && strings.Contains(err.Error(), key) {
+			longest, otherwise = key, s[key].position
+		}
+	}
+	return otherwise
+}
+
+func sortedKeys[K cmp.Ordered, V any](m map[K]V) []K { return slices.Sorted(maps.Keys(m)) }
