@@ -136,7 +136,8 @@ Contexts are saved in gregor/contexts.json in your configuration directory. Only
 		Example: `  gregor context create staging -b kafka.example.org:9093 --tls
   gregor context list
   gregor context use staging`,
-	}, contextCreate(), contextList(), contextUse(), contextDelete())
+	}, contextCreate(), contextList(), contextUse(),
+		Repeatable(contextDelete(), IfExists, "succeed if the context does not exist"))
 }
 
 // contextFlags are the flags of "context create".
@@ -379,7 +380,7 @@ func contextDelete() *cobra.Command {
 				return err
 			}
 			if _, err := saved.find(args[0]); err != nil {
-				return err
+				return UsageError{Err: AlreadyDone(err)}
 			}
 			delete(saved.Contexts, args[0])
 			if saved.Current == args[0] {

@@ -1,10 +1,12 @@
 package manage
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 )
@@ -41,12 +43,12 @@ JSON fields: node, done.`,
 		}
 		if vote {
 			if err := s.Admin.RemoveVoter(s.Ctx, id); err != nil {
-				return err
+				return doneIf(errors.Is(err, kerr.VoterNotFound), err)
 			}
 			return printNode(s, id, "removed from the quorum")
 		}
 		if err := s.Admin.RemoveNode(s.Ctx, id, discard); err != nil {
-			return err
+			return doneIf(errors.Is(err, kerr.BrokerIDNotRegistered), err)
 		}
 		if connection, err := c.Resolve(); err == nil && connection.TLS != nil {
 			s.Notice("the node's disk still has its keys: wipe it, or see \"gregor cluster rotate-authority --help\"")
@@ -55,11 +57,11 @@ JSON fields: node, done.`,
 	})
 	cmd.Flags().BoolVar(&vote, "vote", false, "only remove the node from the metadata quorum")
 	cmd.Flags().BoolVar(&discard, "discard-data", false, "also remove a node that has the only copy of a partition")
-	return cmd
+	return ifExists("node or its vote", cmd)
 }
 
 func clusterAdd(c *command.Connection) *cobra.Command {
-	return c.Command(&cobra.Command{
+	cmd := c.Command(&cobra.Command{
 		Use:   "add NODE",
 		Short: "Allow a node to vote again after \"remove --vote\"",
 		Long: `The cluster decides how many voters the metadata quorum has, so the node may remain an observer.
@@ -76,8 +78,9 @@ JSON fields: node, done.`,
 			return err
 		}
 		if err := s.Admin.AddVoter(s.Ctx, id); err != nil {
-			return err
+			return doneIf(errors.Is(err, kerr.DuplicateVoter), err)
 		}
 		return printNode(s, id, "allowed to vote again")
 	})
+	return command.Repeatable(cmd, command.IfNotExists, "succeed if the node is a voter")
 }

@@ -56,7 +56,7 @@ These commands also work with Kafka Connect.`,
 		connectorChange(f, "restart", "Restart a connector and all its tasks", "restarting",
 			http.MethodPost, "restart?includeTasks=true"),
 		connectorOffsets(f), connectorSnapshot(f), connectorVerify(f),
-		connectorChange(f, "delete", "Delete a connector", "deleted", http.MethodDelete, ""))
+		ifExists("connector", connectorChange(f, "delete", "Delete a connector", "deleted", http.MethodDelete, "")))
 	f.Flags(group, group.PersistentFlags())
 	group.PersistentFlags().StringVar(&f.url, "connect", "", "`URL` of the REST API (default $"+command.ConnectVariable+",\nor "+setup.ConnectAddress+")")
 	_ = group.RegisterFlagCompletionFunc("connect", cobra.NoFileCompletions)
@@ -380,7 +380,7 @@ JSON fields: name, config.`,
 			err = s.call(http.MethodPost, "", map[string]any{"name": sent["name"], "config": sent}, &created)
 		}
 		if err != nil {
-			return err
+			return doneIf(says(err, "Connector "+sent["name"]+" already exists"), err)
 		}
 		var reported reportedState
 		_ = s.call(http.MethodGet, "/"+url.PathEscape(created.Name)+"/status", nil, &reported) // Kafka Connect may have none yet
@@ -397,6 +397,7 @@ JSON fields: name, config.`,
 		})
 	})
 	c.Flags().BoolVar(&replace, "replace", false, "update the configuration if the connector exists")
+	ifNotExists("connector", c).MarkFlagsMutuallyExclusive("replace", command.IfNotExists)
 	return c
 }
 
@@ -428,7 +429,7 @@ func connectorChange(f *connectorFlags, verb, short, done, method, path string) 
 		Args:    command.Exactly(1, "connector"),
 	}, func(s *connectorSession, args []string) error {
 		if err := s.call(method, strings.TrimSuffix("/"+url.PathEscape(args[0])+"/"+path, "/"), nil, nil); err != nil {
-			return err
+			return doneIf(says(err, "Connector "+args[0]+" not found"), err)
 		}
 		return command.PrintResult(s.cmd, s.flags.Output, map[string]string{"name": args[0], "result": done}, func(w *strings.Builder) error {
 			fmt.Fprintf(w, "%s: %s\n", args[0], done)

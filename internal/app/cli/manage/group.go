@@ -105,6 +105,7 @@ func listLags(s *command.Session, matches func(string) bool) error {
 
 func groupDelete(c *command.Connection) *cobra.Command {
 	var topics []string
+	missingOK := false
 	cmd := c.Command(&cobra.Command{
 		Use:     "delete GROUP…",
 		Aliases: []string{"rm"},
@@ -126,7 +127,9 @@ JSON fields of each item: group, topic (empty for all), deleted, error.`,
 		outcomes, failures := []outcome{}, []error(nil)
 		note := func(group, topic string, err error) {
 			o := outcome{Group: group, Topic: topic, Deleted: err == nil}
-			if err = c.Explain(err); err != nil {
+			if missingOK && (isMissing(err) || says(err, "has no offsets in topic")) {
+				s.Notice("%v", err)
+			} else if err = c.Explain(err); err != nil {
 				o.Error = err.Error()
 				failures = append(failures, err)
 			}
@@ -159,6 +162,7 @@ JSON fields of each item: group, topic (empty for all), deleted, error.`,
 		})
 		return errors.Join(append(failures, err)...)
 	})
+	cmd.Flags().BoolVar(&missingOK, command.IfExists, false, "succeed if a group or its offsets do not exist")
 	cmd.Flags().StringSliceVar(&topics, "topic", nil, "delete only the offsets for this `TOPIC`; can be repeated")
 	_ = cmd.RegisterFlagCompletionFunc("topic", c.CompleteTopics)
 	return command.ArgumentFlag(cmd, "group", c.CompleteGroups)

@@ -35,7 +35,8 @@ Filters are regular expressions that match whole names, separated by commas.`,
 		for _, key := range keys {
 			request.Spec.Configs[key] = *values[key]
 		}
-		return defineLink(s, request)
+		err = defineLink(s, request)
+		return doneIf(says(err, "the link "+request.Name+" already exists"), err)
 	})
 	f, spec := cmd.Flags(), &request.Spec
 	f.Var((*filters)(&spec.Topics), "topics", "copy only the topics that match `FILTERS`")
@@ -46,7 +47,7 @@ Filters are regular expressions that match whole names, separated by commas.`,
 	f.BoolVar(&spec.NoACLs, "no-acls", false, "do not copy ACLs")
 	_ = cmd.RegisterFlagCompletionFunc("config", command.CompleteTopicConfigs)
 	cmd.ValidArgsFunction = cobra.NoFileCompletions
-	return sourceFlags(cmd, request)
+	return ifNotExists("link", sourceFlags(cmd, request))
 }
 
 func linkUpdate(c *command.Connection) *cobra.Command {

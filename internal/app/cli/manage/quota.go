@@ -21,7 +21,7 @@ func Quota() *cobra.Command {
 		Example: `  gregor quota set user=alice --produce 10MB --consume 20MB
   gregor quota set 'client-id=*' --cpu 50
   gregor quota list`,
-	}, quotaSet(c), quotaDelete(c), quotaList(c))
+	}, quotaSet(c), ifExists("quota", quotaDelete(c)), quotaList(c))
 	c.Flags(family, family.PersistentFlags())
 	return family
 }
@@ -121,7 +121,7 @@ func quotaDelete(c *command.Connection) *cobra.Command {
 		}
 		quotas = slices.DeleteFunc(quotas, func(q admin.Quota) bool { return entityText(q) != entityText(entity) })
 		if len(quotas) == 0 {
-			return fmt.Errorf("%s has no quotas; see \"gregor quota list\"", entityText(entity))
+			return command.AlreadyDone(fmt.Errorf("%s has no quotas; see \"gregor quota list\"", entityText(entity)))
 		}
 		for i := range quotas {
 			quotas[i].Value = 0

@@ -2,6 +2,7 @@ package manage
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -20,7 +21,8 @@ func Role() *cobra.Command {
 		Example: `  gregor role create billing
   gregor role allow billing --consume 'orders*' --group billing
   gregor role add billing alice bob`,
-	}, roleCreate(c), roleAllow(c), roleRevoke(c), roleAdd(c), roleRemove(c), roleShow(c), roleList(c), roleDelete(c))
+	}, ifNotExists("role", roleCreate(c)), roleAllow(c), roleRevoke(c), roleAdd(c), ifExists("member", roleRemove(c)),
+		roleShow(c), roleList(c), ifExists("role", roleDelete(c)))
 	c.Flags(role, role.PersistentFlags())
 	return role
 }
@@ -42,7 +44,7 @@ func roleCreate(c *command.Connection) *cobra.Command {
 		Args:    command.Exactly(1, "role name"),
 	}, func(s *command.Session, args []string) error {
 		if err := s.Admin.CreateRole(s.Ctx, args[0]); err != nil {
-			return err
+			return doneIf(says(err, fmt.Sprintf("role %q already exists", args[0])), err)
 		}
 		return changedRole(s, args[0], "created role %s", command.Cell(args[0]))
 	})
@@ -86,15 +88,35 @@ func roleMembers(c *command.Connection, add bool, use *cobra.Command) *cobra.Com
 		return c.CompleteUsers(cmd, args[1:], text)
 	}
 	return c.Command(use, func(s *command.Session, args []string) error {
-		if err := s.Admin.ChangeMembers(s.Ctx, args[0], args[1:], add); err != nil {
+		users, err := membersToChange(s, args[0], args[1:])
+		if err != nil {
+			return err
+		}
+		if err := s.Admin.ChangeMembers(s.Ctx, args[0], users, add); err != nil {
 			return err
 		}
 		change := "removed %s from role %s"
 		if add {
 			change = "added %s to role %s"
 		}
-		return changedRole(s, args[0], change, command.Cell(strings.Join(args[1:], ", ")), command.Cell(args[0]))
+		return changedRole(s, args[0], change, command.Cell(strings.Join(users, ", ")), command.Cell(args[0]))
 	})
+}
+
+// membersToChange returns the users, but with --if-exists only those that are members.
+func membersToChange(s *command.Session, name string, users []string) ([]string, error) {
+	if lenient, _ := s.Cmd.Flags().GetBool(command.IfExists); !lenient {
+		return users, nil
+	}
+	role, err := s.Admin.Role(s.Ctx, name)
+	if err != nil {
+		return nil, doneIf(isMissing(err), err)
+	}
+	users = slices.DeleteFunc(users, func(user string) bool { return !slices.Contains(role.Members, user) })
+	if len(users) == 0 {
+		return nil, command.AlreadyDone(fmt.Errorf("role %q has none of these members", name))
+	}
+	return users, nil
 }
 
 func roleShow(c *command.Connection) *cobra.Command {
@@ -162,7 +184,7 @@ func roleDelete(c *command.Connection) *cobra.Command {
 		ValidArgsFunction: c.CompleteRoles,
 	}, func(s *command.Session, args []string) error {
 		if err := s.Admin.DeleteRole(s.Ctx, args[0]); err != nil {
-			return err
+			return doneIf(isMissing(err), c.Explain(err))
 		}
 		return changedRole(s, args[0], "deleted role %s", command.Cell(args[0]))
 	})

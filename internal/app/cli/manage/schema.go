@@ -48,7 +48,7 @@ These commands work with any registry that implements the Confluent Schema Regis
 		Example: `  gregor schema register orders-value order.avsc
   gregor schema list
   gregor schema show orders-value`,
-	}, schemaList(r), schemaShow(r), schemaRegister(r), schemaCheck(r), schemaDelete(r), schemaLevel(r))
+	}, schemaList(r), schemaShow(r), schemaRegister(r), schemaCheck(r), ifExists("schema", schemaDelete(r)), schemaLevel(r))
 	r.Flags(group, group.PersistentFlags())
 	r.Flag(group)
 	return group

@@ -239,7 +239,7 @@ JSON: the numbers of the deleted versions.`,
 			gone, err = remove(sr.HardDelete)
 		}
 		if err != nil {
-			return err
+			return doneIf(isDeleted(err) || isUnknownSchema(err), command.ExplainRegistry(err))
 		}
 		return command.PrintResult(s.cmd, s.flags.Output, gone, func(w *strings.Builder) error {
 			fmt.Fprintf(w, "deleted %s of %s\n", command.Plural(int64(len(gone)), "version"), args[0])
@@ -249,6 +249,12 @@ JSON: the numbers of the deleted versions.`,
 	c.Flags().IntVar(&version, "version", 0, "delete only this version `NUMBER`")
 	c.Flags().BoolVar(&permanent, "permanent", false, "delete permanently")
 	return c
+}
+
+// isUnknownSchema reports whether err means that a subject or version does not exist.
+func isUnknownSchema(err error) bool {
+	var e *sr.ResponseError
+	return errors.As(err, &e) && (e.ErrorCode == 40401 || e.ErrorCode == 40402)
 }
 
 // isDeleted reports whether err means that a subject or version has already been soft-deleted.

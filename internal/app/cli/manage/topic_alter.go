@@ -90,7 +90,7 @@ func alterTopics(s *command.Session, names []string, a alteration) error {
 		return err
 	})
 	if err == nil && !a.dryRun {
-		err = applyAlteration(s, names, a, plan)
+		err = applyAlteration(s, topics, a, plan)
 	}
 	if err != nil {
 		return err
@@ -105,7 +105,7 @@ func alterTopics(s *command.Session, names []string, a alteration) error {
 func checkAlteration(s *command.Session, names []string, a alteration) ([]admin.Topic, error) {
 	topics, err := s.Admin.Topics(s.Ctx, names...)
 	for _, t := range topics {
-		if now := len(t.Partitions); a.partitions > 0 && a.partitions <= now {
+		if now := len(t.Partitions); a.partitions > 0 && a.partitions < now {
 			return nil, fmt.Errorf("topic %q already has %s, and partitions cannot be removed", t.Name, command.Plural(now, "partition"))
 		}
 		if !a.dryRun && a.replicas == 0 && len(topics) == 1 {
@@ -120,18 +120,18 @@ func checkAlteration(s *command.Session, names []string, a alteration) ([]admin.
 
 // applyAlteration changes the configs before it removes replicas, but after it adds them, so that min.insync.replicas
 // is never above the number of replicas. It adds partitions last, because they get as many replicas as the others have.
-func applyAlteration(s *command.Session, names []string, a alteration, plan *admin.ReplicationPlan) error {
-	each := func(change func(s *command.Session, topic string) error) func() error {
+func applyAlteration(s *command.Session, topics []admin.Topic, a alteration, plan *admin.ReplicationPlan) error {
+	each := func(change func(s *command.Session, t admin.Topic) error) func() error {
 		return func() (err error) {
-			for i := 0; i < len(names) && err == nil; i++ {
-				err = timedStep(s, func(s *command.Session) error { return change(s, names[i]) })
+			for i := 0; i < len(topics) && err == nil; i++ {
+				err = timedStep(s, func(s *command.Session) error { return change(s, topics[i]) })
 			}
 			return err
 		}
 	}
 	steps := []func() error{
-		each(func(s *command.Session, topic string) error {
-			return alterConfigs(s, admin.TopicResource(topic), a.configs, false)
+		each(func(s *command.Session, t admin.Topic) error {
+			return alterConfigs(s, admin.TopicResource(t.Name), a.configs, false)
 		}),
 	}
 	if a.replicas > 0 {
@@ -140,7 +140,12 @@ func applyAlteration(s *command.Session, names []string, a alteration, plan *adm
 		}
 	}
 	if a.partitions > 0 {
-		steps = append(steps, each(func(s *command.Session, topic string) error { return s.Admin.AddPartitions(s.Ctx, topic, a.partitions) }))
+		steps = append(steps, each(func(s *command.Session, t admin.Topic) error {
+			if len(t.Partitions) == a.partitions {
+				return nil
+			}
+			return s.Admin.AddPartitions(s.Ctx, t.Name, a.partitions)
+		}))
 	}
 	for _, step := range steps {
 		if err := step(); err != nil {

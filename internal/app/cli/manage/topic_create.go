@@ -71,6 +71,40 @@ JSON fields of each item: topic, created, partitions, replication, id, error.`,
 	return command.ArgumentFlag(cmd, "topic", cobra.NoFileCompletions)
 }
 
+// noticeOtherSettings warns of each setting in which an existing topic differs from the wanted one.
+func noticeOtherSettings(s *command.Session, want admin.NewTopic, keys []string, have topicSummary) {
+	compare := func(what, has, wanted string) {
+		if has != wanted {
+			s.Notice(`warning: topic %s has %s=%s, not %s; see "gregor topic alter"`, have.Topic, what, has, wanted)
+		}
+	}
+	if want.Partitions > 0 {
+		compare("partitions", fmt.Sprint(have.Partitions), fmt.Sprint(want.Partitions))
+	}
+	if want.Replication > 0 {
+		compare("replication", fmt.Sprint(have.Replication), fmt.Sprint(want.Replication))
+	}
+	if len(keys) == 0 {
+		return
+	}
+	configs, err := s.Admin.Configs(s.Ctx, admin.TopicResource(have.Topic))
+	if err != nil {
+		s.Notice("warning: the configs were not compared: %v", err)
+		return
+	}
+	values := map[string]string{}
+	for _, c := range configs {
+		values[c.Key] = configText(c)
+	}
+	for _, key := range keys {
+		wanted := *want.Configs[key]
+		if known := config.TopicKey(key); known != nil {
+			wanted = known.Canonical(wanted)
+		}
+		compare(key, values[key], wanted)
+	}
+}
+
 // createTopic creates a topic. With ifNotExists, it returns the existing topic if there is one. keys lists the config
 // keys that the user typed. If a key is misspelt, the error suggests the correct spelling.
 func createTopic(s *command.Session, t admin.NewTopic, keys []string, ifNotExists bool) (admin.CreatedTopic, error) {
@@ -85,7 +119,9 @@ func createTopic(s *command.Session, t admin.NewTopic, keys []string, ifNotExist
 		if err != nil {
 			return created, err
 		}
+		s.Admin.NoteMoves(s.Ctx, topics)
 		existing := summarize(topics[0])
+		noticeOtherSettings(s, t, keys, existing)
 		return admin.CreatedTopic{Topic: t.Name, Partitions: int32(existing.Partitions), Replication: int16(existing.Replication), ID: existing.ID}, nil
 	case errors.Is(err, kerr.TopicAlreadyExists):
 		return created, fmt.Errorf("%w; use --if-not-exists to ignore that", err)
