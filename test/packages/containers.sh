@@ -198,6 +198,8 @@ start_pods() {
 run_jobs() {
 	local containers spec
 	new_host 3 job
+	mkdir -p "$work/image/rootfs/apply"
+	jq -j '.items[].data["cluster.yaml"] // empty' "$work/objects.json" >"$work/image/rootfs/apply/cluster.yaml"
 	mapfile -t containers < <(jq -c '.items[] | select(.kind == "Job").spec.template.spec.containers[] |
 		{args, env: [.env[] | .name + "=" + .value]}' "$work/objects.json")
 	for spec in "${containers[@]}"; do
@@ -229,6 +231,7 @@ check_chart() {
 	start_pods
 	run_jobs
 	eventually has 86400000 inside 3 topic describe orders -o json
+	eventually has backfill inside 3 quota list
 	survives_restarts gregor:9092
 	eventually has '"orders"' curl -fsS --noproxy '*' -H 'Host: kafka.example.org' http://10.0.0.11:9464/v1/topics
 }

@@ -19,6 +19,8 @@ clusterDomain: cluster.local
 config: {} # Kafka's settings, such as {min.insync.replicas: 2}
 env: [] # further variables, such as GREGOR_NOTIFY_WEBHOOK_URL from a Secret
 topics: [] # created if they are missing, such as {name: orders, partitions: 6, config: {retention.ms: 86400000}}
+alterTopics: false # also change existing topics to match; a shorter retention then deletes records
+apply: {} # configs, roles, acls and quotas for "gregor apply", such as {quotas: [{user: "*", limits: {produce: 10MB}}]}
 
 # The nodes' account, which a cloud can map to a role for the bucket. With create, the chart makes it, with the annotations.
 serviceAccount: {name: "", create: false, annotations: {}}

@@ -71,14 +71,13 @@ annotations:
   helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 {{- end }}
 
-{{/* A container that runs a command as the admin. In a secure cluster, it needs a volume with gregor.adminFiles. */}}
+{{/* A container that runs a command as the admin. In a secure cluster, it needs gregor.adminFiles in /keys. */}}
 {{- define "gregor.client" -}}
 {{ include "gregor.container" . }}
 env:
   - {name: GREGOR_BOOTSTRAP, value: {{ include "gregor.bootstrap" . | quote }}}
 {{- if .Values.security.enabled }}
   - {name: GREGOR_CLIENT, value: /keys/admin.properties}
-volumeMounts: [{name: keys, mountPath: /keys, readOnly: true}]
 {{- end }}
 {{- end }}
 
