@@ -120,7 +120,8 @@ func (s site) generateKafka(r *rand.Rand) {
 	}
 	var acls []auth.ACL
 	for range 60 {
-		acls = append(acls, auth.ACL{Type: pickOne(r, auth.Topic, auth.Group, auth.TransactionalID, auth.User, auth.DelegationToken),
+		acls = append(acls, auth.ACL{
+			Type:    pickOne(r, auth.Topic, auth.Group, auth.TransactionalID, auth.User, auth.DelegationToken),
 			Pattern: pickOne(r, auth.Literal, auth.Prefixed), Name: pickOne(r, "*", "a*", "cluster", "User:a", "a=b: #", "no"),
 			Principal: pickOne(r, "User:CN=a, O=b", "User:no", "Role:yes"), Host: pickOne(r, "*", "192.0.2.1"),
 			Operation: auth.AllOperations + auth.Operation(r.IntN(13)), Permission: pickOne(r, auth.Allow, auth.Deny)})

@@ -225,7 +225,8 @@ acls: [{principal: "User:ann", consume: ["op*"], rights: [describeconfigs=open]}
 
 	ci.apply("roles: []", "--prune --yes", 1, "lock out User:ci")
 	ci.apply(`acls: [{principal: "User:*", permission: deny, host: 127.0.0.1, admin: true}]`, "--yes", 1, "lock out User:ci")
-	ci.apply("roles: []\nacls: [{principal: 'User:ci', admin: true}, {principal: 'User:ann', consume: [op*]}]", "--prune --yes", 0)
+	ci.apply("roles: []\nacls: [{principal: 'User:ci', admin: true}, {principal: 'User:ann', consume: [op*]}]",
+		"--prune --yes", 0)
 	s.file("other", "caf\xe9")
 	s.apply("users: [{name: bob, password: {file: other}}]", "--yes", 1, "not UTF-8")
 	s.file("other", "another password")

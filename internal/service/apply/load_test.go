@@ -122,7 +122,8 @@ func TestDirectoryIsReadOnceWithoutHiddenFiles(t *testing.T) {
 }
 
 func TestAnyTextSurvivesAnExport(t *testing.T) {
-	pieces := []string{" ", "\n", "\t", "\r", "a", "#", ": ", "- ", "null", "~", "0", "<<", "'", `"`, "*", "\x1b", "\u2028", "é", "---"}
+	pieces := []string{" ", "\n", "\t", "\r", "a", "#", ": ", "- ", "null", "~", "0", "<<", "'", `"`, "*",
+		"\x1b", "\u2028", "é", "---"}
 	random := rand.New(rand.NewPCG(1, 2))
 	for range 3000 {
 		text := ""
@@ -143,7 +144,8 @@ func TestAnyTextSurvivesAnExport(t *testing.T) {
 func TestSecretsAreRecognizedAndRedacted(t *testing.T) {
 	for _, c := range [][2]string{
 		{"database.password", "hunter2"}, {"aws.secret.access.key", "hunter2"}, {"producer.override.sasl.jaas.config", "hunter2"},
-		{"value.converter.basic.auth.user.info", "hunter2"}, {"uri", "mongodb://ann:hunter2@a,b/db"}, {"uri", "redis://:hunter2@a"},
+		{"value.converter.basic.auth.user.info", "hunter2"}, {"uri", "mongodb://ann:hunter2@a,b/db"},
+		{"uri", "redis://:hunter2@a"},
 		{"url", "jdbc:postgresql://a/db?user=ann&password=hunter2"}, {"url", "jdbc:oracle:thin:ann/hunter2@a"},
 		{"url", "https://a.example/?sig=hunter2"}, {"extra", "Authorization: Bearer hunter2"},
 	} {

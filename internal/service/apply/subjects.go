@@ -44,7 +44,8 @@ func (p *planner) planSchemas() error {
 	if err != nil {
 		return err
 	}
-	s := &schemaPlanner{planner: p, versions: maps.Clone(have), byID: map[string]*liveVersion{}, wanted: map[string]*subjectPlan{}}
+	s := &schemaPlanner{planner: p, versions: maps.Clone(have), byID: map[string]*liveVersion{},
+		wanted: map[string]*subjectPlan{}}
 	for _, name := range sortedKeys(have) {
 		for _, v := range have[name] {
 			s.byID[v.qualifiedID()] = v

@@ -166,7 +166,8 @@ func (s *schemaPlanner) checkNumbers(w *subjectPlan, v *liveVersion) error {
 		next = max(next, old.Version+1)
 		restores := old.deleted && old.ID == v.ID
 		if old.Version == v.Version && !restores {
-			return fmt.Errorf("version %d exists and cannot change: add the schema as a new item, without version and id", v.Version)
+			return fmt.Errorf("version %d exists and cannot change: add the schema as a new item, without version and id",
+				v.Version)
 		}
 	}
 	v.Version = cmp.Or(v.Version, next)

@@ -101,7 +101,8 @@ func printDrift(s *command.Session, plan *apply.Plan) error {
 // approve shows the plan, and asks unless the command has --yes.
 func (f *applyFlags) approve(s *command.Session, plan *apply.Plan) error {
 	if !f.yes {
-		question := fmt.Sprintf("%sThis changes the cluster %s at %s.", applyPlanText(plan), command.Cell(plan.Cluster), f.Address)
+		question := fmt.Sprintf("%sThis changes the cluster %s at %s.",
+			applyPlanText(plan), command.Cell(plan.Cluster), f.Address)
 		if err := confirm(s.Cmd, question); err != nil {
 			return err
 		}

@@ -30,7 +30,9 @@ If something cannot be read, the file says so, the exit status is 1, and "gregor
   gregor export --only topics,acls -b kafka:9092`,
 		Args: command.NoArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return f.withCluster(cmd, func(s *command.Session, cluster *apply.Cluster) error { return export(s, cluster, f.only) })
+			return f.withCluster(cmd, func(s *command.Session, cluster *apply.Cluster) error {
+				return export(s, cluster, f.only)
+			})
 		},
 	}
 	f.flags(cmd)
