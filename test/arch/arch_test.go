@@ -35,7 +35,7 @@ var ioPackages = []string{
 	"internal/broker/node/nodetest", // writes the log of a test
 	"internal/service/admin", "internal/service/browse", "internal/service/console", "internal/service/gateway",
 	"internal/service/follow", "internal/service/httpapi", "internal/service/keyed", "internal/service/monitor",
-	"internal/service/registry", "internal/service/streamsreset",
+	"internal/service/apply", "internal/service/registry", "internal/service/streamsreset",
 	"internal/connect", "internal/app", "cmd", "connect", "eventstore", "gregortest", "streams", "test/harness",
 }
 
@@ -48,7 +48,7 @@ var libraryUsers = map[string][]string{
 	"go.etcd.io/raft/v3":                {"internal/cluster/raft"},
 	"golang.org/x/sys":                  {"internal/base/vfs", "internal/base/offheap", "internal/protocol/server", "internal/app/daemon", "internal/app/cli"},
 	"golang.org/x/term":                 {"internal/app/cli"},
-	"go.yaml.in/yaml/":                  {"internal/app/cli"},
+	"go.yaml.in/yaml/":                  {"internal/app/cli", "internal/service/apply"},
 	"github.com/spf13/cobra":            {"internal/app/cli"},
 	"github.com/prometheus/":            {"internal/app/metrics", "streams/streamsprom"},
 	"github.com/klauspost/compress":     {"internal/protocol/record", "internal/service/console", "internal/connect/connector/s3", "internal/connect/connector/mysql"},
@@ -71,7 +71,7 @@ var libraryUsers = map[string][]string{
 	"github.com/minio/minio-go/":        {"internal/app/buckets", "internal/security/awskeys", "internal/connect/connector/s3"},
 	"github.com/parquet-go/":            {"internal/connect/connector/s3"},
 	"github.com/twmb/franz-go/pkg/kgo":  {"internal/service/admin", "internal/service/browse", "internal/service/follow", "internal/service/keyed", "internal/service/monitor", "internal/service/gateway", "internal/service/streamsreset", "internal/app/cli", "internal/app/sources", "streams", "internal/connect", "internal/service/console", "internal/service/registry", "internal/app/apptest", "connect/plugintest", "eventstore", "gregortest", "test/harness"},
-	"github.com/twmb/franz-go/pkg/sr":   {"internal/app/cli", "internal/connect"},
+	"github.com/twmb/franz-go/pkg/sr":   {"internal/app/cli", "internal/service/apply", "internal/connect"},
 	"github.com/twmb/franz-go/pkg/kadm": {"internal/service/admin", "streams", "internal/connect", "internal/service/console", "internal/service/registry", "internal/app/apptest", "connect/plugintest", "gregortest", "test/harness"},
 }
 

@@ -36,7 +36,7 @@ var areas = []struct {
 		"node/nodetest",
 	}},
 	{"test/simulation", []string{"."}},
-	{"internal/service", []string{"follow httpapi keyed schema", "admin", "browse streamsreset", "monitor", "console gateway registry"}},
+	{"internal/service", []string{"follow httpapi keyed schema", "admin", "browse streamsreset", "apply monitor", "console gateway registry"}},
 	{"eventstore", []string{"."}},
 	{"connect", []string{"."}},
 	{"internal/connect", []string{

@@ -104,7 +104,7 @@ var sections = []struct {
 	{"Work with records:", []string{"topic", "produce", "consume", "group", "streams", "txn", "schema", "registry",
 		"connect", "connector"}},
 	{"Operate a cluster:", []string{"status", "console", "cluster", "link", "backup", "restore", "partition", "config", "user", "role", "quota",
-		"bench", "dump"}},
+		"acl", "export", "apply", "bench", "dump"}},
 	{"Other commands:", []string{"context", "generate", "completion", "version"}},
 }
 
@@ -117,7 +117,7 @@ func allCommands(connectors serve.Connectors) []*cobra.Command {
 		serve.Registry(), serve.Console(), serve.Doctor(), serve.Support(), generateCommand(), manage.Config(),
 		manage.Streams(), manage.Cluster(), manage.Link(), backup, serve.Restore(),
 		manage.User(), manage.Role(), manage.Quota(), command.Context(), records.Bench(), serve.Dump(),
-		versionCommand(),
+		manage.ACL(), manage.Export(), manage.Apply(), versionCommand(),
 	}
 }
 

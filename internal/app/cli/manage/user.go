@@ -164,7 +164,8 @@ func userList(c *command.Connection) *cobra.Command {
 }
 
 func userDelete(c *command.Connection) *cobra.Command {
-	return c.Command(&cobra.Command{
+	missingOK := false
+	cmd := c.Command(&cobra.Command{
 		Use:               "delete USER…",
 		Aliases:           []string{"rm"},
 		Short:             "Delete users",
@@ -181,7 +182,10 @@ func userDelete(c *command.Connection) *cobra.Command {
 		outcomes, failures := []outcome{}, []error(nil)
 		for _, name := range args {
 			o := outcome{User: name, Deleted: true}
-			if err := c.Explain(s.Admin.DeleteUser(s.Ctx, name)); err != nil {
+			if err := s.Admin.DeleteUser(s.Ctx, name); missingOK && isMissing(err) {
+				o.Deleted = false
+				s.Notice("%v", err)
+			} else if err = c.Explain(err); err != nil {
 				o = outcome{User: name, Error: err.Error()}
 				failures = append(failures, err)
 			}
@@ -197,4 +201,6 @@ func userDelete(c *command.Connection) *cobra.Command {
 		})
 		return errors.Join(append(failures, err)...)
 	})
+	cmd.Flags().BoolVar(&missingOK, command.IfExists, false, "succeed if a user does not exist")
+	return cmd
 }
