@@ -13,7 +13,6 @@ package api
 
 import (
 	"log/slog"
-	"reflect"
 	"sync"
 	"sync/atomic"
 
@@ -33,6 +32,7 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/sharestate"
 	"github.com/gregorhq/gregor/internal/broker/telemetry"
 	"github.com/gregorhq/gregor/internal/broker/txn"
+	"github.com/gregorhq/gregor/internal/broker/usage"
 	"github.com/gregorhq/gregor/internal/cluster/controller"
 	"github.com/gregorhq/gregor/internal/cluster/liveness"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
@@ -132,6 +132,10 @@ type API struct {
 	Stats     Stats
 	// Connectors is set by the process that runs the node's connectors.
 	Connectors atomic.Pointer[ConnectorStates]
+	// Diagnostics is set by the process that has the node's log and metrics.
+	Diagnostics atomic.Pointer[DiagnosticsSource]
+	// Usage counts the traffic of each client.
+	Usage *usage.Ledger
 
 	rows       map[int16]*row
 	advertised []*row
@@ -150,6 +154,7 @@ type API struct {
 	clients       clientCounts
 	oldClients    oldClients
 	unfinished    unfinishedCommands
+	logging       logging
 	// letterWarnings holds the topics and reasons that keepRefused has logged.
 	letterWarnings nameSet
 }
@@ -161,6 +166,10 @@ func New(o Options) *API {
 	}
 	a := &API{Options: o, rows: map[int16]*row{}, timers: o.Runtime.Loop("api"), large: o.Runtime.Loop("large responses"),
 		local: o.Runtime.Loop("local requests"), refusals: refusals{max: maxRefusals}, withoutLogin: refusals{max: maxWithoutLogin}}
+	a.Usage = usage.NewLedger()
+	if o.LogLevel != nil {
+		a.logging.atStart = o.LogLevel.Level()
+	}
 	for i := range table {
 		row := &table[i]
 		if row.tokens && len(o.TokenSecret) == 0 || row.telemetry && o.Telemetry == nil {
@@ -178,14 +187,15 @@ func New(o Options) *API {
 type request struct {
 	session  *session
 	slot     server.Slot
+	receipt  receipt
 	header   wire.Header
 	body     kmsg.Request
 	bodySize int      // as it was received
 	frame    []byte   // the encoded request; only set for requests to the controller, which may be forwarded
 	token    [16]byte // identifies a request to the controller, which may receive it more than once
 	throttle int32    // the minimum throttle time for the response, in milliseconds
-	// adopted describes the topics that have adopted logs, for the audit log.
-	adopted []map[string]any
+	// adopted and restored describe the topics that have adopted logs or come from a backup, for the audit log.
+	adopted, restored []map[string]any
 	// If intercept is not nil, reply passes the response to it instead of sending it.
 	intercept func(kmsg.Response)
 }
@@ -200,12 +210,11 @@ func (r *request) reply(response kmsg.Response) {
 	if r.throttle > 0 {
 		raiseThrottle(response, r.throttle)
 	}
-	depth := 2 // topics and their partitions
-	if r.header.Key == int16(kmsg.Metadata) {
-		depth = 1 // an error on a partition does not mean that the Metadata request failed
-	}
-	r.session.api.Stats.count(r.header.Key, firstError(reflect.ValueOf(response).Elem(), depth), r.throttle)
-	r.slot.Send(wire.AppendResponse(r.slot.Buffer(), r.header.Correlation, response), nil)
+	code := errorOf(response)
+	frame := wire.AppendResponse(r.slot.Buffer(), r.header.Correlation, response)
+	r.session.api.Stats.count(r.header.Key, code, r.throttle)
+	r.receipt.answered(len(frame), code, throttleOf(response))
+	r.slot.Send(frame, nil)
 }
 
 // replyApplied sends a response once this node has applied the change that the response reports. The client's next

@@ -84,11 +84,13 @@ func (a *API) features(resp *kmsg.ApiVersionsResponse, version int16) {
 
 // unsupportedAPIVersions answers an ApiVersions request whose version is not supported. The response uses version 0,
 // which every client understands, and lists the versions that the client can use instead.
-func unsupportedAPIVersions(a *API, h wire.Header, slot server.Slot) {
+func unsupportedAPIVersions(a *API, h wire.Header, slot server.Slot, receipt receipt) {
 	resp := kmsg.NewPtrApiVersionsResponse()
 	resp.ErrorCode = kafka.UnsupportedVersion.Code()
 	resp.ApiKeys = append(resp.ApiKeys, apiKey(a.rows[wire.KeyAPIVersions]))
-	slot.Send(wire.AppendResponse(slot.Buffer(), h.Correlation, resp), nil)
+	frame := wire.AppendResponse(slot.Buffer(), h.Correlation, resp)
+	receipt.answered(len(frame), kafka.None, 0) // a normal step of the negotiation
+	slot.Send(frame, nil)
 }
 
 // SupportedFeatures returns the feature levels that this release supports. At level 2 of transaction.version, clients

@@ -71,6 +71,9 @@ func (r *request) auditChange(before *metadata.Image, resp kmsg.Response) {
 	if r.adopted != nil {
 		change.(map[string]any)["Adopted"] = r.adopted // a request with topics has fields
 	}
+	if r.restored != nil {
+		change.(map[string]any)["Restored"] = r.restored
+	}
 	r.recordChange(change, auditSource(r.body))
 }
 

@@ -162,6 +162,7 @@ func (a *API) describeResource(req *kmsg.DescribeConfigsRequest, want *kmsg.Desc
 		resource.Configs, code, why = d.topic()
 	case int8(metadata.BrokerResource):
 		resource.Configs, code, why = d.broker()
+		a.markFixedLogLevel(resource.Configs)
 	case brokerLoggerResource:
 		resource.Configs, code, why = d.loggers()
 	case int8(metadata.GroupResource), int8(metadata.ClientMetricsResource):

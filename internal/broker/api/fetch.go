@@ -168,6 +168,10 @@ func answerFetch(a *API, r *request, version int16, resp *replica.FetchResponse,
 	throttle := max(r.throttle, r.session.charge(limit, float64(size)))
 	w.SetThrottle(b, throttle)
 	a.Stats.count(r.header.Key, code, throttle)
+	if r.receipt.wantsTopics() {
+		r.receipt.countFetchedTopics(resp, throttle)
+	}
+	r.receipt.answered(sizePrefix+int(size), code, throttle)
 	r.slot.Send(b, w.Splices)
 }
 

@@ -58,6 +58,7 @@ func (a *API) passToController(r *request, row *row) {
 			a.refuseForController(r, row, kafka.ErrorCode(remote.ErrorCode), "the active controller is running an older version that does not support this request")
 			return
 		case ok:
+			r.countRelayed(remote.Frame)
 			r.slot.Send(append(r.slot.Buffer(), remote.Frame...), nil)
 			return
 		}

@@ -43,7 +43,7 @@ func (s *session) produceLocally(body kmsg.Request, answered func(kmsg.Response,
 			return
 		}
 		answered(resp, nil)
-	}}, 0)
+	}}, receipt{}, 0)
 	if err != nil {
 		answered(nil, err)
 	}

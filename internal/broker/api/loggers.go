@@ -75,7 +75,7 @@ func (a *API) alterLogger(c *kmsg.IncrementalAlterConfigsRequestResource, valida
 		}
 	}
 	if level >= 0 && !validateOnly {
-		a.LogLevel.Set(levelTrace + slog.Level(4*level))
+		a.setLogLevel(levelTrace + slog.Level(4*level))
 	}
 	return kafka.None, ""
 }

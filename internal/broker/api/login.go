@@ -209,8 +209,12 @@ func (l *Login) Password(user, password string) error {
 func (l *Login) apiVersions(frame []byte) (response []byte, err error) {
 	s := l.api.Open(l.peer)
 	defer s.Closed()
+	own, isClient := s.(*session)
+	if isClient {
+		own.metering.off = true
+	}
 	err = s.Request(frame, &forwardedSlot{answered: func(frame []byte) { response = frame }})
-	if own, ok := s.(*session); ok {
+	if isClient {
 		l.software, l.softwareVersion = own.telemetry.software, own.telemetry.softwareVersion
 	}
 	return response, err

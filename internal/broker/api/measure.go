@@ -4,6 +4,8 @@ import (
 	"reflect"
 	"sync/atomic"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/security/auth"
@@ -34,6 +36,15 @@ func (s *Stats) count(key int16, code kafka.ErrorCode, throttle int32) {
 	default:
 		results.Failed.Add(1)
 	}
+}
+
+// errorOf returns the error that a response counts as.
+func errorOf(response kmsg.Response) kafka.ErrorCode {
+	depth := 2 // topics and their partitions
+	if response.Key() == int16(kmsg.Metadata) {
+		depth = 1 // an error on a partition does not mean that the Metadata request failed
+	}
+	return firstError(reflect.ValueOf(response).Elem(), depth)
 }
 
 // firstError returns the first error code in a response, searching nested lists down to the given depth. It uses

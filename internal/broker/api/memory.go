@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
@@ -69,6 +70,7 @@ func (s *session) CheckSize(start []byte, size int) error {
 // while memory is low. If that takes too long, it closes the connection and returns false.
 func (r *request) reserve(size int64) bool {
 	if size >= largeResponse && !r.slot.Reserve(size) {
+		r.receipt.answered(0, kafka.NetworkException, 0)
 		r.slot.Abort()
 		return false
 	}

@@ -23,6 +23,7 @@ type produceRequest struct {
 	api         *API
 	session     *session
 	slot        server.Slot
+	receipt     receipt
 	version     int16
 	correlation int32
 	throttle    int32 // the throttle time for the response, in milliseconds
@@ -40,6 +41,8 @@ type produceRequest struct {
 type producedTopic struct {
 	replica.TopicRef // Name is a copy, in a buffer that later requests reuse
 	partitions       int
+	bytes            int    // of its batches
+	found            string // its name, or "" if this node does not have it
 }
 
 var produceRequests sync.Pool
@@ -55,7 +58,7 @@ func newProduceRequest() *produceRequest {
 
 // produce stages the batches of a produce request. They are appended once all requests received so far on the
 // connection have been staged.
-func (s *session) produce(h wire.Header, slot server.Slot, throttle int32) error {
+func (s *session) produce(h wire.Header, slot server.Slot, receipt receipt, throttle int32) error {
 	parsed, err := wire.ParseProduce(h.Version, h.Body)
 	if err != nil {
 		return err
@@ -63,6 +66,7 @@ func (s *session) produce(h wire.Header, slot server.Slot, throttle int32) error
 	// A partition keeps a copy of the batches until the transaction coordinator has confirmed the transaction, so
 	// reserve memory for that copy.
 	if parsed.TransactionalID != nil && !slot.Reserve(int64(len(h.Body))) {
+		receipt.answered(0, kafka.NetworkException, 0)
 		slot.Abort()
 		return nil
 	}
@@ -71,6 +75,7 @@ func (s *session) produce(h wire.Header, slot server.Slot, throttle int32) error
 	r.api, r.session, r.slot, r.version, r.correlation = s.api, s, slot, h.Version, h.Correlation
 	r.topics, r.endpoints, r.confirmed = r.topics[:0], r.endpoints[:0], false
 	r.transactional, r.throttle, r.letterBytes = false, throttle, 0
+	r.receipt = receipt
 	r.Begin(parsed.Acks, parsed.TimeoutMs, parsed.Partitions)
 	if parsed.TransactionalID != nil {
 		r.Transaction = replica.Transaction{ID: s.intern(parsed.TransactionalID), Add: h.Version >= 12, Abortable: h.Version >= 11}
@@ -109,15 +114,19 @@ func (s *session) intern(transactionalID []byte) string {
 func (r *produceRequest) stageTopic(parsed *wire.Produce, named wire.ProduceTopic, clientID []byte, now int64) {
 	place := r.addTopic(named)
 	topic, code := r.find(named)
+	if topic != nil {
+		r.topics[place].found = topic.Name
+	}
 	readOnly := topic != nil && kafka.IsInternal(topic.Name) && string(clientID) != adminClient
 	mayWrite := r.mayWrite(topic, named)
-	count := 0
+	count, size := 0, 0
 	for {
 		number, records, ok := parsed.NextPartition()
 		if !ok {
 			break
 		}
 		count++
+		size += len(records)
 		if !mayWrite {
 			r.transactional = r.transactional || len(records) >= record.HeaderSize && record.Batch(records).Transactional()
 			r.Refuse(place, number, kafka.TopicAuthorizationFailed, "")
@@ -130,7 +139,7 @@ func (r *produceRequest) stageTopic(parsed *wire.Produce, named wire.ProduceTopi
 		r.session.noteOldFormat(clientID, records)
 		r.stagePartition(place, topic, number, record.TrimPadding(records), readOnly, now)
 	}
-	r.topics[place].partitions = count
+	r.topics[place].partitions, r.topics[place].bytes = count, size
 }
 
 // mayWrite reports whether the client may write to topic, which is nil if the topic does not exist. It also returns
@@ -159,7 +168,7 @@ func (r *produceRequest) addTopic(named wire.ProduceTopic) int {
 	}
 	t := &r.topics[len(r.topics)-1]
 	t.Name = append(t.Name[:0], named.Name...)
-	t.ID = named.ID
+	t.ID, t.found = named.ID, ""
 	return len(r.topics) - 1
 }
 
@@ -289,7 +298,7 @@ func (r *produceRequest) answer() {
 	}
 	b = w.End(b, r.throttle, r.endpoints)
 	slot := r.slot
-	r.release()
+	r.release(len(b))
 	slot.Send(b, nil)
 }
 
@@ -301,7 +310,7 @@ func (r *produceRequest) answerNothing() {
 		failed = failed || r.Batches[i].Err != kafka.None
 	}
 	slot := r.slot
-	r.release()
+	r.release(0)
 	if failed {
 		slot.Abort()
 	} else {
@@ -322,7 +331,7 @@ func (r *produceRequest) countError(s *replica.Staged) {
 }
 
 // release records the request's result in the metrics, and returns the object to the pool.
-func (r *produceRequest) release() {
+func (r *produceRequest) release(responseSize int) {
 	code := kafka.None
 	for i := range r.Batches {
 		if s := &r.Batches[i]; s.Err != kafka.None {
@@ -333,7 +342,11 @@ func (r *produceRequest) release() {
 		}
 	}
 	r.api.Stats.count(wire.KeyProduce, code, r.throttle)
-	r.session, r.slot = nil, nil
+	if r.receipt.wantsTopics() {
+		r.countTopics()
+	}
+	r.receipt.answered(responseSize, code, r.throttle)
+	r.session, r.slot, r.receipt = nil, nil, receipt{}
 	produceRequests.Put(r)
 }
 

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/netip"
+	"reflect"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -35,6 +36,7 @@ type session struct {
 	counted   time.Time // see countWithoutLogin
 	throttle  throttle
 	telemetry telemetryState
+	metering  metering
 
 	client Client
 	listed bool // session.list has been called
@@ -78,6 +80,7 @@ func (a *API) open(peer server.Peer) *session {
 // identify sets the client's principal and address.
 func (s *session) identify(peer server.Peer) {
 	s.peer, s.principal, s.throttle.resolved = peer, auth.Anonymous, false
+	s.metering.resolved = false
 	if peer.User != "" {
 		s.principal = auth.Principal{Type: cmp.Or(peer.Type, auth.Anonymous.Type), Name: peer.User}
 	}
@@ -112,6 +115,7 @@ func (s *session) Closed() {
 		s.api.clients.add(s.client, -1)
 	}
 	s.shares.Close()
+	s.metering.meter.Close()
 	s.chargeTime()
 	if s.broker != kafka.NoNode {
 		s.api.Liveness.Suspect(s.broker)
@@ -147,10 +151,19 @@ func (s *session) Request(frame []byte, slot server.Slot) error {
 	if err := s.admit(row, h, fromClient); err != nil {
 		return err
 	}
+	receipt := s.receive(h, len(frame), fromClient)
+	if err = s.handle(row, h, frame, slot, receipt, fromClient); err != nil {
+		receipt.answered(0, kafka.InvalidRequest, 0)
+	}
+	return err
+}
+
+// handle applies the limits to a request that has been admitted, and passes it on.
+func (s *session) handle(row *row, h wire.Header, frame []byte, slot server.Slot, receipt receipt, fromClient bool) error {
 	if h.Version < row.oldest() || h.Version > row.max {
 		if h.Key == wire.KeyAPIVersions {
 			s.records.Flush()
-			unsupportedAPIVersions(s.api, h, slot)
+			unsupportedAPIVersions(s.api, h, slot, receipt)
 			return nil
 		}
 		return s.refuseVersion(row, h)
@@ -162,12 +175,13 @@ func (s *session) Request(frame []byte, slot server.Slot) error {
 		defer s.addTime(s.api.Runtime.Now())
 	}
 	if h.Key == wire.KeyProduce {
-		return s.produce(h, slot, max(throttle, s.charge(s.throttle.quotas[quota.Produce], float64(len(frame)))))
+		return s.produce(h, slot, receipt, max(throttle, s.charge(s.throttle.quotas[quota.Produce], float64(len(frame)))))
 	}
 	// This request must see the records produced by earlier requests on this connection.
 	s.records.Flush()
 	large, ok := s.limit(row, h, frame, slot, fromClient)
 	if !ok {
+		receipt.answered(0, kafka.NetworkException, 0)
 		slot.Abort()
 		return nil
 	}
@@ -178,7 +192,7 @@ func (s *session) Request(frame []byte, slot server.Slot) error {
 		s.api.decoding.Lock()
 		defer s.api.decoding.Unlock()
 	}
-	return s.dispatch(row, h, frame, slot, throttle)
+	return s.dispatch(row, h, frame, slot, receipt, throttle)
 }
 
 // admit returns an error if the caller may not use an API now. Otherwise, it counts the request and its client.
@@ -222,7 +236,7 @@ func (s *session) limit(row *row, h wire.Header, frame []byte, slot server.Slot,
 }
 
 // dispatch decodes a request, and passes it to its handler or to the active controller.
-func (s *session) dispatch(row *row, h wire.Header, frame []byte, slot server.Slot, throttle int32) error {
+func (s *session) dispatch(row *row, h wire.Header, frame []byte, slot server.Slot, receipt receipt, throttle int32) error {
 	// Decode a copy, because the frame is valid only during this call. The decoded request may live longer, and its
 	// byte slices point into the buffer that it was decoded from.
 	body, err := wire.Decode(h.Key, h.Version, bytes.Clone(h.Body))
@@ -230,8 +244,11 @@ func (s *session) dispatch(row *row, h wire.Header, frame []byte, slot server.Sl
 		return err
 	}
 	h.ClientID = bytes.Clone(h.ClientID)
-	r := &request{session: s, slot: slot, header: h, body: body, bodySize: len(h.Body), throttle: throttle}
+	r := &request{session: s, slot: slot, receipt: receipt, header: h, body: body, bodySize: len(h.Body), throttle: throttle}
 	r.header.Body = nil
+	if receipt.line != nil {
+		receipt.line.addNames("", reflect.ValueOf(body))
+	}
 	if row.tokens && !s.mayUseTokens() {
 		r.reply(refusal(body, kafka.DelegationTokenRequestNotAllowed))
 		return nil

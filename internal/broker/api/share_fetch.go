@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"encoding/binary"
 	"math"
 	"time"
 
@@ -89,8 +90,12 @@ func answerShareFetch(a *API, r *request, resp *share.Response, limit quota.Quot
 	throttle := max(r.throttle, r.session.charge(limit, float64(size)))
 	a.Stats.count(r.header.Key, code, throttle)
 	lock := int32(resp.LockDuration.Milliseconds())
-	b := r.slot.Buffer()
-	r.slot.Send(wire.AppendShareFetchResponse(b, r.header.Correlation, throttle, lock, results, endpoints))
+	frame, splices := wire.AppendShareFetchResponse(r.slot.Buffer(), r.header.Correlation, throttle, lock, results, endpoints)
+	if r.receipt.wantsTopics() {
+		a.countSharedTopics(r.receipt, results, throttle)
+	}
+	r.receipt.answered(sizePrefix+int(binary.BigEndian.Uint32(frame)), code, throttle)
+	r.slot.Send(frame, splices)
 }
 
 // shareRequest builds the request for the share manager.

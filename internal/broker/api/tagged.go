@@ -125,6 +125,10 @@ func commandTags(message any) *kmsg.Tags {
 		return &m.UnknownTags
 	case *kmsg.DeleteRecordsResponse:
 		return &m.UnknownTags
+	case *kmsg.DescribeLogDirsRequest:
+		return &m.UnknownTags
+	case *kmsg.DescribeLogDirsResponse:
+		return &m.UnknownTags
 	case *kmsg.DescribeProducersRequest:
 		return &m.UnknownTags
 	case *kmsg.DescribeProducersResponse:

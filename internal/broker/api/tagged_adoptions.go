@@ -4,13 +4,16 @@ import (
 	"encoding/json"
 	"errors"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
-// adoptions checks the tagged fields with which the topics of a request adopt stray logs, and has them audited.
+// adoptions checks the tagged fields with which the topics of a request adopt stray logs or name a backup, and has
+// them audited.
 type adoptions struct {
 	r          *request
 	repeatsTag func() bool
@@ -45,9 +48,29 @@ func (d adoptions) admit(topic string, tags *kmsg.Tags) error {
 
 // succeeded adds a topic's fields, if it has any, to the request's audit entry.
 func (d adoptions) succeeded(topic string) {
-	if entry := d.entries[topic]; entry != nil && len(d.r.adopted) < maxAuditedValues {
+	entry := d.entries[topic]
+	if source := entry[restoredFrom]; source != nil && len(d.r.restored) < maxAuditedValues {
+		d.r.restored = append(d.r.restored, map[string]any{"Topic": topic, restoredFrom: source})
+	}
+	delete(entry, restoredFrom)
+	adopts := len(entry) > 1 // it has more than the topic's name
+	if adopts && len(d.r.adopted) < maxAuditedValues {
 		d.r.adopted = append(d.r.adopted, entry)
 	}
+}
+
+// restoredFrom is the audit log's field for a wire.RestoreSource.
+const restoredFrom = "From"
+
+func decodeRestoreSource(text []byte) (any, error) {
+	var source wire.RestoreSource
+	if err := json.Unmarshal(text, &source); err != nil {
+		return nil, err
+	}
+	if source.Topic == "" || source.Time.IsZero() {
+		return nil, errors.New("it needs a topic and a time")
+	}
+	return map[string]any{"Topic": AuditText(source.Topic), "Time": source.Time.UTC().Format(time.RFC3339Nano)}, nil
 }
 
 func decodeSetting[T any](text []byte) (any, error) {

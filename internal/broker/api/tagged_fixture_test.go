@@ -62,6 +62,8 @@ func startTaggedNode(t *testing.T) *taggedNode {
 	n.ids["t-restored"] = n.admin.createTopic("t-restored", 1, config.Restoring, "true")
 	n.alice = dial(t, n.Addresses()[1])
 	logIn(t, n.admin, n.alice, "alice")
+	diagnostics := func(_ wire.DiagnosticsQuery, done func(wire.Diagnostics)) { done(wire.Diagnostics{}) }
+	n.Node.API.Diagnostics.Store(new(api.DiagnosticsSource(diagnostics)))
 	n.Node.API.Connectors.Store(new(api.ConnectorStates(func(done func(json.RawMessage)) { done([]byte("[]")) })))
 	return n
 }

@@ -111,6 +111,25 @@ var taggedTable = []taggedRow{
 			"From `whole_from` on, the partition has lost no record.",
 	},
 	{
+		name: "usage", carrier: kmsg.DescribeLogDirs, place: inRequest, tag: wire.UsageTag, cluster: auth.Describe,
+		command: command[wire.UsageQuery, wire.UsageReport]{handle: (*API).measureUsage, refusal: refusedUsage},
+		doc: "Measures [the traffic of the node's clients](../operate/top.md), and answers after `for_ms`. Send it to each " +
+			"node. `rest` is the traffic that is in no row, and `slack` the most that one key has in it, in the measure " +
+			"`sort`. Topics that you may not describe are named `(hidden)`. A denial sets the carrier's error code.",
+	},
+	{
+		name: "diagnostics", carrier: kmsg.DescribeLogDirs, place: inRequest, tag: wire.DiagnosticsTag, cluster: auth.Alter,
+		command: command[wire.DiagnosticsQuery, wire.Diagnostics]{handle: (*API).collectDiagnostics, refusal: refusedDiagnostics},
+		doc: "Returns one of the node's files for [a bug report](../operate/troubleshooting.md#report-a-bug). `cpu` takes " +
+			"1 to 60 `seconds`. Profiles need a login or a loopback address. A denial sets the carrier's error code.",
+	},
+	{
+		name: "restored from", carrier: kmsg.CreateTopics, place: inTopic, tag: wire.RestoredFromTag, topic: auth.Create,
+		setting: decodeRestoreSource, auditField: restoredFrom,
+		doc: "Tells the audit log what the topic is restored from. The value is a JSON object with the `topic` in the backup, " +
+			"and its `time` in RFC 3339.",
+	},
+	{
 		name: "adopt topic", carrier: kmsg.CreateTopics, place: inTopic, tag: wire.AdoptTag,
 		cluster: auth.Alter, topic: auth.Create, // it shows the records under any name
 		setting: decodeSetting[string], auditField: "TopicID",

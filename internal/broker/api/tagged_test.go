@@ -66,6 +66,18 @@ func (n *taggedNode) cases() map[string][]taggedCase {
 			{value: wire.EraseBefore{Topic: "t", Ticket: 2}, entry: `"Done":true`},
 			{value: wire.EraseBefore{Topic: "t", Ticket: 3, Tombstones: map[int32]int64{-1: 0}}, failure: "no offset"},
 		},
+		"usage": {
+			{value: wire.UsageQuery{ForMs: 100, By: wire.Dimensions, Sort: wire.MeasureBytes}},
+			{value: wire.UsageQuery{ForMs: 1 << 62, By: wire.Dimensions, Sort: wire.MeasureBytes}, failure: "cannot measure"},
+		},
+		"diagnostics": {
+			{value: wire.DiagnosticsQuery{Part: wire.RecentLog}},
+		},
+		"restored from": {
+			{value: wire.RestoreSource{Topic: "a", Time: time.Unix(60, 0)}, carrier: create("t-b"),
+				entry: `"Restored":[{"From":{"Time":"1970-01-01T00:01:00Z","Topic":"a"},"Topic":"t-b"}]`},
+			{value: wire.RestoreSource{Topic: "a"}, carrier: create("t-c"), failure: "INVALID_REQUEST"},
+		},
 		"list erasures":        {{value: wire.ErasureQuery{}}},
 		"read key":             {{value: wire.KeyQuery{Topic: "t", Key: []byte("private")}}},
 		"adopt topic":          {{value: stray, carrier: create("t-adopted"), entry: `"TopicID":"` + stray}},
