@@ -35,6 +35,7 @@ func Start(ctx context.Context, c host.Config, w web.Config) (*Daemon, error) {
 	if c.Bucket != nil {
 		c.Bucket.Run = counting(c.Bucket.Run, bucketWork)
 	}
+	c.Logger = s.Log.Wrap(c.Logger)
 	c.Attach, c.AttachedAddress = s.Attach, w.Address
 	h, err := host.Start(ctx, c)
 	if err != nil {

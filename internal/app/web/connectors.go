@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/app/host"
+	"github.com/gregorhq/gregor/internal/app/logtail"
 	"github.com/gregorhq/gregor/internal/base/must"
 	"github.com/gregorhq/gregor/internal/broker/node"
 	"github.com/gregorhq/gregor/internal/connect/convert"
@@ -63,7 +64,8 @@ func newConnectors(h *host.Host, own Config, l config.Layers, clients *gate, sch
 		"config.providers": "file", "config.providers.file.class": "FileConfigProvider", "plugin.path": l.String("plugin.path"),
 	})
 	must.NoError(err, "connector settings")
-	options.Logger, options.Plugins, options.Version, options.Files = h.Config.Logger, own.Connectors, kafka.Level+".0", l.String(worker.FilesSetting)
+	options.Logger = logtail.ForConnectors(h.Config.Logger)
+	options.Plugins, options.Version, options.Files = own.Connectors, kafka.Level+".0", l.String(worker.FilesSetting)
 	if own.ConnectorArgs != nil {
 		memory := l.Int(worker.MemorySetting)
 		if memory < 0 {

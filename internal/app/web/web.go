@@ -12,6 +12,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/app/host"
+	"github.com/gregorhq/gregor/internal/app/logtail"
 	"github.com/gregorhq/gregor/internal/app/metrics"
 	"github.com/gregorhq/gregor/internal/app/setup"
 	"github.com/gregorhq/gregor/internal/broker/api"
@@ -42,6 +43,9 @@ type Config struct {
 // Server creates the services of the HTTP port, and starts and stops them with their host. If the port is off, they
 // still answer other nodes.
 type Server struct {
+	// Log holds the recent lines of the loggers that it has wrapped, for "gregor support".
+	Log logtail.Tail
+
 	config     Config
 	masks      []browse.MaskRule // console.mask
 	hasConsole bool
@@ -176,14 +180,17 @@ func (s *Server) mount(path string, handler http.HandlerFunc) {
 // handleMonitoring registers the pages for metrics, health and profiles.
 func (s *Server) handleMonitoring(h *host.Host) {
 	checks := &healthChecks{node: h.Node, ready: h.Ready, started: s.stats.started}
-	s.http.handle("GET /metrics", auth.Describe, metrics.Handler(metrics.Sources{
+	scrape := metrics.Handler(metrics.Sources{
 		Node: h.Node, Server: h.Server, Requests: &s.requests, Memory: h.Memory, TLS: h.TLS, Audit: h.Audit, Registry: h.Registry,
 		Monitor: s.console.monitor, Version: s.stats.version, Started: s.stats.started,
 		NotReady: checks.notReady, Connectors: s.connectors.metrics, Searches: s.console.activity, Problems: s.console.problems,
 		Gaps: func() map[string]*follow.Tally {
 			return map[string]*follow.Tally{"console": s.console.gaps(), "gateway": &s.gateway.Gaps, "registry": &h.Registry.Gaps}
 		},
-	}))
+	})
+	s.http.handle("GET /metrics", auth.Describe, scrape)
+	files := &diagnostics{ctx: s.console.ctx, log: &s.Log, metrics: scrape, running: make(chan struct{}, maxDiagnostics)}
+	h.Node.API.Diagnostics.Store(new(api.DiagnosticsSource(files.collect)))
 	s.http.handle("GET /livez", 0, alive)
 	s.http.handle("GET /healthz", 0, checks.healthz)
 	s.http.handle("GET /readyz", 0, checks.readyz)

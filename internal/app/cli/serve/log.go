@@ -79,7 +79,7 @@ func (h *terminalHandler) Handle(_ context.Context, r slog.Record) error {
 
 func (h *terminalHandler) format(a slog.Attr) string {
 	value := a.Value.Resolve().String()
-	if strings.ContainsAny(value, " \t\n\"") {
+	if strings.ContainsAny(value, ` "`) || strings.Map(command.Printable, value) != value {
 		value = fmt.Sprintf("%q", value)
 	}
 	return fmt.Sprintf("  %s%s=%s", h.group, a.Key, value)

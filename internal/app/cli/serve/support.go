@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -17,7 +18,6 @@ import (
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/base/bytesize"
-	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/monitor"
 )
 
@@ -40,12 +40,11 @@ func Support() *cobra.Command {
 		Use:   "support [FILE]",
 		Short: "Collect facts about a cluster in a zip file, for a bug report",
 		Long: `The file contains the report of "gregor doctor", the brokers' settings, the state of all topics and groups,
-and the names and sizes of the files in the data directory. From the node whose HTTP port answers, it also has metrics,
-samples, goroutines, and profiles of the heap and the processor.
+and the names and sizes of the files in the data directory. From each node, it has the recent log, metrics, goroutines,
+and profiles of the heap and the processor. These need the Alter permission on the cluster.
 
-It contains the names of topics, groups and hosts, but no records, keys or passwords. It does not contain the node's
-log, which goes to standard error. A part that cannot be collected is left out, so the command also works on a cluster
-that is down.`,
+It contains the names of topics, groups, users and hosts, but no records, keys or passwords. A part that cannot be
+collected is listed in missing.txt with the reason, so the command also works on a cluster that is down.`,
 		Example: `  gregor support
   gregor support incident.zip -b node-2:9092 --console https://node-2:9464`,
 		Args: command.AtMost(1),
@@ -58,7 +57,7 @@ that is down.`,
 		},
 	}
 	d.flags(cmd)
-	cmd.Flags().IntVar(&seconds, "seconds", seconds, "profile the node for this `NUMBER` of seconds")
+	cmd.Flags().IntVar(&seconds, "seconds", seconds, "profile the nodes for this `NUMBER` of seconds")
 	return cmd
 }
 
@@ -71,18 +70,24 @@ func (d *doctor) support(ctx context.Context, cmd *cobra.Command, name string, s
 	if err != nil {
 		return err
 	}
-	parts := append(d.localParts(), d.nodeParts(time.Duration(seconds)*time.Second)...)
-	ctx, cancel := context.WithTimeout(ctx, partTimeout+time.Duration(seconds)*time.Second)
-	defer cancel()
-	var all sync.WaitGroup
-	for _, p := range parts {
-		all.Go(func() { p.data, p.err = p.get(ctx) })
+	if command.IsTerminal(cmd.ErrOrStderr()) {
+		fmt.Fprintf(cmd.ErrOrStderr(), "gregor: profiling the nodes for %s\n", command.Plural(seconds, "second"))
 	}
-	all.Wait()
+	parts := d.collect(ctx, seconds)
+	var missing []byte
+	for _, p := range parts {
+		if p.err != nil {
+			line := command.Cell(fmt.Sprintf("left out %s: %v", p.name, p.err))
+			fmt.Fprintln(cmd.ErrOrStderr(), "gregor:", line)
+			missing = fmt.Appendln(missing, line)
+		}
+	}
+	if missing != nil {
+		parts = append(parts, &part{name: "missing.txt", data: missing})
+	}
 	archive, contents := zip.NewWriter(f), command.NewTable("FILE", "SIZE")
 	for _, p := range parts {
 		if p.err != nil {
-			fmt.Fprintf(cmd.ErrOrStderr(), "gregor: left out %s: %v\n", p.name, p.err)
 			continue
 		}
 		w, failed := archive.CreateHeader(&zip.FileHeader{Name: p.name, Method: zip.Deflate, Modified: time.Now()})
@@ -99,6 +104,35 @@ func (d *doctor) support(ctx context.Context, cmd *cobra.Command, name string, s
 	return command.AsOutputError(contents.Write(cmd.OutOrStdout()))
 }
 
+// collect returns all parts, each with its data or an error.
+func (d *doctor) collect(ctx context.Context, seconds int) []*part {
+	measure := time.Duration(seconds) * time.Second
+	fetch := func(p *part) {
+		ctx, cancel := context.WithTimeout(ctx, partTimeout+measure)
+		defer cancel()
+		p.data, p.err = p.get(ctx)
+	}
+	parts := append(d.localParts(), d.nodeParts(measure)...)
+	var all sync.WaitGroup
+	for _, p := range parts {
+		all.Go(func() { fetch(p) })
+	}
+	ofNodes := d.collectNodes(ctx, seconds)
+	// A process takes one profile at a time. So the HTTP port is asked afterwards, and only if its node may have given none.
+	if d.mayUseHTTP() && slices.ContainsFunc(ofNodes, func(p *part) bool { return p.err != nil }) {
+		profile := &part{name: cpuProfileFile, get: func(ctx context.Context) ([]byte, error) {
+			return d.get(ctx, fmt.Sprint("/debug/pprof/profile?seconds=", seconds))
+		}}
+		fetch(profile)
+		parts = append(parts, profile)
+	}
+	all.Wait()
+	return append(parts, ofNodes...)
+}
+
+// mayUseHTTP reports whether the HTTP port has answered, or has not been tried.
+func (d *doctor) mayUseHTTP() bool { return d.view == nil || d.http == nil }
+
 // localParts returns the parts that are collected on this machine or fetched over the Kafka protocol.
 func (d *doctor) localParts() []*part {
 	parts := []*part{
@@ -113,35 +147,16 @@ func (d *doctor) localParts() []*part {
 	if d.view == nil {
 		return parts
 	}
-	parts = append(parts, &part{name: "cluster.json", get: func(context.Context) ([]byte, error) {
+	return append(parts, &part{name: "cluster.json", get: func(context.Context) ([]byte, error) {
 		return json.MarshalIndent(d.view, "", " ") // contains no record keys: a single snapshot samples none
 	}})
-	for _, n := range d.view.Nodes {
-		if n.Up() {
-			parts = append(parts, &part{name: fmt.Sprintf("settings-%d.json", n.ID),
-				get: func(ctx context.Context) ([]byte, error) {
-					configs, err := admin.New(d.client, partTimeout).Configs(ctx, admin.BrokerResource(n.ID))
-					if err != nil {
-						return nil, err
-					}
-					values := map[string]*string{} // brokers do not return secrets
-					for _, c := range configs {
-						if values[c.Key] = c.Value; c.Sensitive && c.Source != "default" {
-							values[c.Key] = new("•••")
-						}
-					}
-					return json.MarshalIndent(values, "", " ")
-				}})
-		}
-	}
-	return parts
 }
 
 // nodeParts returns the parts that come from a node's HTTP port. They are tried even if no broker answers, because a
 // node that hangs may still show why it hangs.
 func (d *doctor) nodeParts(measure time.Duration) (parts []*part) {
-	if d.view != nil && d.http != nil {
-		return []*part{{name: "metrics and profiles", get: func(context.Context) ([]byte, error) { return nil, d.http }}}
+	if !d.mayUseHTTP() {
+		return []*part{{name: "samples and recent changes", get: func(context.Context) ([]byte, error) { return nil, d.http }}}
 	}
 	add := func(name, path string, after time.Duration) {
 		parts = append(parts, &part{name: name, get: func(ctx context.Context) ([]byte, error) {
@@ -159,7 +174,6 @@ func (d *doctor) nodeParts(measure time.Duration) (parts []*part) {
 	add("samples.json", "/v1/series?for=1d&name="+strings.Join(monitor.NodeSeries, ","), 0)
 	add("goroutines.txt", "/debug/pprof/goroutine?debug=1", 0)
 	add("heap.pprof", "/debug/pprof/heap", 0)
-	add("cpu.pprof", fmt.Sprint("/debug/pprof/profile?seconds=", int(measure.Seconds())), 0)
 	return parts
 }
 
