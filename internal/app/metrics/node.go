@@ -29,7 +29,7 @@ func (c *collector) own(e *emitter) {
 	defer c.mu.Unlock()
 	for _, report := range []func(*emitter){c.health, c.connections, c.requests, c.security, c.memory, c.disk,
 		c.replication, c.damage, c.bucket, c.links, c.balance, c.keys, c.topicTraffic, c.rebalances, c.shares,
-		c.services, c.connectors} {
+		c.services, c.connectors, c.usage} {
 		report(e)
 	}
 	c.clients(e.out)

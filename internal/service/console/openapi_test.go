@@ -55,6 +55,11 @@ func TestOpenAPIIsCurrent(t *testing.T) {
 var parameterDocs = map[string]string{
 	"discard_data": "true to remove a node although it has the only copy of a partition.",
 
+	"group_by":  "One or more of user, client-id, address and topic, separated by commas. The default is user,client-id.",
+	"measure":   "What to rank by: bytes (the default), in, out, requests, errors, throttled or connections.",
+	"client_id": "A client id.",
+	"address":   "The IP address of a client.",
+
 	"q":      "For lists, a substring of the name. For records, words that must all occur, or a CEL expression.",
 	"sort":   "The field to sort by. Prefix it with - for descending order.",
 	"limit":  "The maximum number of items, up to 1000. The default is 100.",
@@ -195,7 +200,7 @@ func comments(t *testing.T) map[string]string {
 		return strings.Join(strings.Fields(groups[0].Text()+groups[len(groups)-1].Text()), " ")
 	}
 	files, _ := filepath.Glob("types*.go")
-	for _, name := range append(files, "../../cluster/diagnose/problem.go") {
+	for _, name := range append(files, "../../cluster/diagnose/problem.go", "../admin/top.go") {
 		file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.ParseComments)
 		if err != nil {
 			t.Fatal(err)

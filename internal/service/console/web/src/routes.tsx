@@ -22,6 +22,7 @@ import { Overview, overviewPaths } from './pages/overview'
 import { QuotasPage } from './pages/quotas'
 import { SchemaPage, versionsPath } from './pages/schema'
 import { Schemas } from './pages/schemas'
+import { TopPage } from './pages/top'
 import { TopicPage } from './pages/topic'
 import { Topics, topicsQuery } from './pages/topics'
 import { Transactions } from './pages/transactions'
@@ -105,6 +106,7 @@ const routes: Route[] = [
     load: (_, n) => fetched(path`/v1/nodes/${n}`),
   },
   { path: '/nodes/:id/config', page: (n) => <NodePage id={n} config />, crumbs: (n) => [`node ${n}`] },
+  { path: '/top', page: () => <TopPage /> },
   { path: '/transactions', page: () => <Transactions />, load: () => listed('/v1/transactions') },
   { path: '/access', page: () => <Access /> },
   { path: '/access/:user', page: (u) => <UserPage name={u} />, load: (_, u) => fetched(path`/v1/users/${u}`) },

@@ -3,6 +3,7 @@ import {
   ArrowLeftRight,
   Braces,
   Cable,
+  Gauge,
   Layers,
   Link2,
   type LucideIcon,
@@ -88,6 +89,7 @@ export const sections: Section[] = [
     startsGroup: true,
     count: (c) => (c.nodes_up < c.nodes ? [`${c.nodes - c.nodes_up} down`, 'bad'] : plain(c.nodes)),
   },
+  { to: '/top', label: 'Top clients', icon: Gauge, key: 'p', feature: 'stats' },
   { to: '/links', label: 'Links', icon: Link2, key: 'm', kind: 'link', feature: 'links' },
   {
     to: '/access',
