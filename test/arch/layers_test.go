@@ -23,7 +23,7 @@ var areas = []struct {
 	{"internal/security", []string{"auth awskeys quota", "oauth oauth/oauthtest pki pki/pkitest"}},
 	{"internal/cluster", []string{"placement", "metadata statemachine", "balance diagnose liveness", "raft", "controller"}},
 	{"internal/broker", []string{
-		"assign inventory route telemetry",
+		"assign inventory route telemetry usage",
 		"deadletter storage",
 		"delay group/member keys tier",
 		"group/consumer group/grouptest group/share group/streams",
@@ -54,7 +54,7 @@ var areas = []struct {
 	{"streams/serde", []string{"debezium internal/gotype internal/remote", "registry", "avro jsonschema protobuf registrytest"}},
 	{"packaging", []string{"monitoring"}},
 	{"internal/app", []string{
-		"auditlog buckets buckets/buckettest csvfile rotation setup sources",
+		"auditlog buckets buckets/buckettest csvfile logtail rotation setup sources",
 		"host metrics",
 		"web",
 		"daemon",

@@ -103,8 +103,8 @@ var sections = []struct {
 	{"Run a node:", []string{"start", "health", "doctor", "support"}},
 	{"Work with records:", []string{"topic", "produce", "consume", "group", "streams", "txn", "schema", "registry",
 		"connect", "connector"}},
-	{"Operate a cluster:", []string{"status", "console", "cluster", "link", "backup", "restore", "partition", "config", "user", "role", "quota",
-		"acl", "export", "apply", "bench", "dump"}},
+	{"Operate a cluster:", []string{"status", "top", "console", "cluster", "link", "backup", "restore", "partition", "config",
+		"user", "role", "quota", "acl", "export", "apply", "bench", "dump"}},
 	{"Other commands:", []string{"context", "generate", "completion", "version"}},
 }
 
@@ -112,7 +112,7 @@ func allCommands(connectors serve.Connectors) []*cobra.Command {
 	backup := manage.Backup()
 	backup.AddCommand(serve.BackupVerify())
 	return []*cobra.Command{
-		serve.Start(connectors), manage.Status(), manage.Health(), manage.Topic(), manage.Partition(), records.Produce(),
+		serve.Start(connectors), manage.Status(), manage.Top(), manage.Health(), manage.Topic(), manage.Partition(), records.Produce(),
 		records.Consume(), manage.Group(), manage.Txn(), manage.Schema(), manage.Connector(), serve.Connect(connectors),
 		serve.Registry(), serve.Console(), serve.Doctor(), serve.Support(), generateCommand(), manage.Config(),
 		manage.Streams(), manage.Cluster(), manage.Link(), backup, serve.Restore(),

@@ -25,6 +25,7 @@ var guides = map[string]string{
 	"status":    "../operate/monitoring.md",
 	"streams":   "#resetting-a-stream-application",
 	"support":   "../operate/troubleshooting.md#report-a-bug",
+	"top":       "../operate/top.md",
 	"topic":     "topics.md",
 	"user":      "../secure/acls.md",
 }

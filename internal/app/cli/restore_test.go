@@ -381,3 +381,10 @@ func TestConnectorsOfARestoredClusterCanBeStoppedBeforeTheyWrite(t *testing.T) {
 		t.Errorf("after the resume, tasks have opened %s", names)
 	}
 }
+
+func TestRestoreOfAnEmptyTopicIsAuditedWithItsSource(t *testing.T) {
+	n := startBackedUp(t, "audit.log.max.bytes=10000000")
+	n.command("backup now", 0)
+	n.restoreTopic("--as copy", 0)
+	n.Until("GET /v1/audit?on=copy", "began to restore copy from the backup of jobs as of 20")
+}

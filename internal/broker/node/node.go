@@ -365,6 +365,7 @@ func (n *Node) connect(static config.Layers) {
 		Quotas: quota.NewLedger(time.Duration(static.Int("quota.window.size.seconds"))*time.Second,
 			time.Duration(min(static.Int("controller.quota.window.num")*static.Int("controller.quota.window.size.seconds"), math.MaxInt32))*time.Second),
 	})
+	n.API.ApplyLogConfigs(n.Image())
 	n.background = newBackgroundTasks(n, static)
 }
 

@@ -109,6 +109,9 @@ func (p *publisher) applied(delta *metadata.Delta, image *metadata.Image) {
 		p.changes.count(p.node.id, delta)
 	}
 	p.removeStrays(image)
+	if p.strayRemoved {
+		p.node.API.ApplyLogConfigs(image)
+	}
 	p.image.Store(image)
 	p.node.Links.Update()
 	p.node.Erasures.Update()

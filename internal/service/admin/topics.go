@@ -112,6 +112,9 @@ type NewTopic struct {
 	Assignment map[int32][]int32
 	DryRun     bool // only check whether the topic could be created
 
+	// RestoredFrom tells the audit log where the records come from. It may be nil.
+	RestoredFrom *wire.RestoreSource
+
 	adopts *StrayTopic // the strays that become the topic's logs, or nil
 }
 
@@ -161,6 +164,9 @@ func (c *Client) createTopic(ctx context.Context, t NewTopic) (answer kmsg.Creat
 		replicas := kmsg.NewCreateTopicsRequestTopicReplicaAssignment()
 		replicas.Partition, replicas.Replicas = partition, t.Assignment[partition]
 		topic.ReplicaAssignment = append(topic.ReplicaAssignment, replicas)
+	}
+	if t.RestoredFrom != nil {
+		wire.SetTag(&topic.UnknownTags, wire.RestoredFromTag, t.RestoredFrom)
 	}
 	if t.adopts != nil {
 		wire.SetTag(&topic.UnknownTags, wire.AdoptTag, t.adopts.ID)

@@ -47,10 +47,15 @@ const passwordsAPI = "AlterUserScramCredentials"
 
 // loggedChange has the fields of the logged requests that need more than a verb and a list of names.
 type loggedChange struct {
-	Link, Action          string
-	ErasedKeyHash         string
-	Done, Import          bool
-	Requested             *struct{ Link, Action, Backup string }
+	Link, Action  string
+	ErasedKeyHash string
+	Done, Import  bool
+	Requested     *struct{ Link, Action, Backup string }
+	Restored      []struct {
+		Topic string
+		From  struct{ Topic, Time string }
+	}
+	Topics                []json.RawMessage
 	NewUsers              []string
 	Upsertions, Deletions []struct{ Name, Mechanism string }
 	Resources             []struct {
@@ -83,6 +88,9 @@ func (l *auditLine) deed() string {
 		return "asked for backup " + c.Requested.Backup
 	case c.Requested != nil && l.Data.API == "DeleteRecords":
 		verb = "asked to erase a key from"
+	case len(c.Restored) == 1 && len(c.Topics) == 1:
+		r := c.Restored[0]
+		return "began to restore " + r.Topic + " from the backup of " + r.From.Topic + " as of " + r.From.Time
 	case c.Import:
 		verb = "restored records into"
 	case c.ErasedKeyHash != "" && c.Done:

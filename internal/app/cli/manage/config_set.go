@@ -15,11 +15,13 @@ func configSet(c *command.Connection) *cobra.Command {
 	cmd := c.Command(&cobra.Command{
 		Use:   "set KEY=VALUE…",
 		Short: "Change the configs of a topic, a broker, all brokers or a group",
-		Long: `The changes are applied atomically and take effect immediately.
+		Long: `The changes are applied atomically and take effect immediately. A key that a broker ignores or does not
+know is reported as "stored", with the reason.
 
-JSON fields of each item: key, value.`,
+JSON fields of each item: key, value, and caveat for such a key.`,
 		Example: `  gregor config set --topic orders retention.ms=3600000
   gregor config set --broker-defaults log.retention.ms=86400000
+  gregor config set --broker 0 log.level=debug
   gregor config set --topic orders segment.bytes=1000000 --dry-run`,
 		Args:              command.AtLeast(1, "KEY=VALUE"),
 		ValidArgsFunction: of.completeKeys(c, "="),
@@ -70,8 +72,9 @@ func changeConfigs(s *command.Session, of *resourceFlags, changes []admin.Config
 	if dryRun {
 		s.Notice("dry run: the changes are valid; nothing was changed")
 	}
-	return s.Print(changes, func(w *strings.Builder) error {
-		writeChanges(w, resource, changes)
+	checked := checkEffects(s, resource, changes, dryRun)
+	return s.Print(checked, func(w *strings.Builder) error {
+		writeEffects(w, resource, checked)
 		return nil
 	})
 }

@@ -66,6 +66,7 @@ func (r *restore) runTopic(s *command.Session, _ []string) error {
 	}
 
 	planned.DryRun = false
+	planned.RestoredFrom = &wire.RestoreSource{Topic: r.topic, Time: done.Time}
 	created, err := s.Admin.CreateTopic(s.Ctx, planned)
 	if err != nil {
 		return err

@@ -671,6 +671,33 @@ export interface Tiered {
   lag_seconds: number
 }
 
+export interface Top {
+  rows: TopRow[]
+  total: TopRates
+  more: boolean
+  slack: number
+  nodes: number[]
+  missing: UncountedNode[]
+}
+
+export interface TopRates {
+  bytes_in: number
+  bytes_out: number
+  requests: number
+  errors: number
+  throttled: number
+  connections: number
+}
+
+export interface TopRow {
+  user: string
+  client_id: string
+  address: string
+  topic: string
+  rates: TopRates
+  quota_command: string
+}
+
 export interface Topic {
   name: string
   internal: boolean
@@ -753,6 +780,11 @@ export interface Transaction {
   started: string
   timeout_seconds: number
   partitions: TopicPartition[]
+}
+
+export interface UncountedNode {
+  node: number
+  reason: string
 }
 
 export interface User {
