@@ -53,7 +53,11 @@ func TestAppStartsIfLastRecordOfGlobalTableIsCompacted(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return brokers.Sizes(t.Context(), topics[0])[0]
+		sizes, err := brokers.Sizes(t.Context(), topics[0])
+		if err != nil {
+			t.Fatal(err)
+		}
+		return sizes[0]
 	}
 	c.sendNow("all", "k", "v")
 	if err := c.client.ProduceSync(t.Context(), &kgo.Record{Topic: "all", Value: []byte("compaction deletes records without a key")}).FirstErr(); err != nil {

@@ -41,7 +41,7 @@ func (b *Browser) FillTiered(topic string) {
 	const sealedBytes = 9 * 600 // each record has its own segment
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
 		starts, err := kadm.NewClient(client).ListOffsetsAfterMilli(b.T.Context(), replica.EarliestLocalTimestamp, topic)
-		tiered := admin.New(client, time.Minute).Tiered(b.T.Context(), topic)
+		tiered, _ := admin.New(client, time.Minute).Tiered(b.T.Context(), topic)
 		if starts[topic][0].Offset >= 5 && tiered != nil && tiered.Bytes > sealedBytes && tiered.LagSegments == 0 {
 			return
 		} else if time.Now().After(deadline) {

@@ -381,7 +381,11 @@ func TestConsumeAndBenchEndWithoutLastRecords(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return admin.New(c, time.Second).Sizes(t.Context(), topics[0])[0]
+		sizes, err := admin.New(c, time.Second).Sizes(t.Context(), topics[0])
+		if err != nil {
+			t.Fatal(err)
+		}
+		return sizes[0]
 	}
 	produce := func(r *kgo.Record) {
 		if err := c.ProduceSync(t.Context(), r).FirstErr(); err != nil {

@@ -14,7 +14,6 @@ import (
 )
 
 const (
-	certificateWarning = 7 * 24 * time.Hour
 	diskWarning        = 2 * 24 * time.Hour // warn if a disk will be full within this time
 	maxClockDifference = 2 * time.Second
 	taskStartTime      = 30 * time.Second // how long a connector may take to start its first task
@@ -46,6 +45,7 @@ func (s *Snapshot) Problems() []Problem {
 			add(rule(n))
 		}
 	}
+	add(s.authority())
 	add(s.offline())
 	add(s.votersInOneRack())
 	add(s.replicasInOneRack())
@@ -228,20 +228,6 @@ func (s *Snapshot) largestOn(node int32) (largest *Topic, size int64) {
 	return largest, size
 }
 
-func (s *Snapshot) certificate(n *Node) *Problem {
-	left := n.CertificateExpires.Sub(s.Time)
-	if n.CertificateExpires.IsZero() || left > certificateWarning {
-		return nil
-	}
-	p := s.nodeProblem("certificate_expires", Warning, n, "has a certificate that", "expires in "+Duration(left), "")
-	if left <= 0 {
-		p = s.nodeProblem("certificate_expires", Critical, n, "has an", "expired certificate", "")
-	}
-	p.Cause = "Clients cannot connect with TLS after " + n.CertificateExpires.UTC().Format("2 Jan 2006, 15:04 UTC") + "."
-	p.remedy(Remedy{Text: "Replace the file in ssl.keystore.location. The node loads it without a restart."})
-	return p
-}
-
 // clock compares a node's clock with the median of all clocks.
 func (s *Snapshot) clock(n *Node) *Problem {
 	var all []time.Duration
@@ -378,6 +364,9 @@ func (s *Snapshot) Resilience() string {
 		return fmt.Sprintf("No other replica can take over %v if a node fails now.", alone)
 	case strict.partitions > 0:
 		return fmt.Sprintf("If a node fails now, writes with acks=all can stop for %v.", strict)
+	}
+	if s.Partial || s.NotChecked.Has(PartQuorum, PartConfigs) {
+		return "Every partition that you may see has another replica. Whether a node may fail was not checked in full."
 	}
 	return "Any one of them may fail: every partition has another replica that takes over."
 }

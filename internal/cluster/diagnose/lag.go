@@ -112,7 +112,7 @@ func (l *lag) noMembers() bool {
 	l.Cause = fmt.Sprintf("No consumer is running, and %s %s waiting.",
 		l.total.Amount().Records(), Verb(l.total.Lag, "is", "are"))
 	if l.total.Written > 0 {
-		l.Cause += fmt.Sprintf(" %s more arrive each second.", Rate(max(l.total.Written, 0.1)))
+		l.Cause += " " + l.arrivals()
 	} else {
 		l.Severity = Info
 	}
@@ -120,6 +120,26 @@ func (l *lag) noMembers() bool {
 	l.remedy(Remedy{Text: "If the group is no longer needed, delete it.",
 		Command: Command("group", "delete", l.group.Name)})
 	return true
+}
+
+// arrivals says how fast the group's topics grow. It uses the rates that the list of topics shows. The group's own rate
+// covers a longer time, or is estimated from timestamps.
+func (l *lag) arrivals() string {
+	rate, topics := 0.0, map[string]bool{}
+	for _, position := range l.group.Positions {
+		if p := l.s.Partition(position.Topic, position.Partition); p != nil && p.Rate > 0 {
+			rate += p.Rate
+			topics[position.Topic] = true
+		}
+	}
+	if rate == 0 {
+		return "The newest arrived recently."
+	}
+	text := Rate(max(rate, 0.1)) + " more arrive each second"
+	if len(topics) > 1 {
+		text += ", in " + Count(len(topics), "topic") + " together"
+	}
+	return text + "."
 }
 
 func (l *lag) noLeader() bool {

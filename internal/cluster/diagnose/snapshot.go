@@ -32,6 +32,7 @@ type Snapshot struct {
 	Controller int32         // Unknown if there is none
 	Voters     []int32       // of the metadata quorum; empty if the cluster does not report them
 	Partial    bool          // there are topics that the user may not see
+	NotChecked NotChecked    // what the snapshot lacks; the reasons name no topic or group
 	LagLimit   time.Duration // how far a group may be behind before that is a problem
 
 	Nodes  []Node  // by id
@@ -53,6 +54,7 @@ type Node struct {
 	DiskTotal, DiskFree int64
 	DiskError           string
 	Unlisted            bool // it has replicas, but the cluster does not list it
+	Unexamined          bool // it has not reported its disks and its health
 
 	// Only Gregor's nodes report the fields below. They are zero for other brokers.
 	Version            string

@@ -60,6 +60,16 @@ type Health struct {
 	OldClients []OldClient `json:"old_clients,omitempty"`
 	// Balance is set only by the active controller's node.
 	Balance *BalanceStatus `json:"balance,omitempty"`
+	// Certificates is nil if the node is too old to report them.
+	Certificates *CertificateHealth `json:"certificates,omitempty"`
+}
+
+// CertificateHealth says when a node's certificates expire, in Unix milliseconds. A time is 0 if there is no such certificate.
+type CertificateHealth struct {
+	// ExpiresMs is the earliest end among the listeners' certificates, without the cluster's own authority.
+	ExpiresMs int64 `json:"expires_ms,omitempty"`
+	// AuthorityExpiresMs is the end of the cluster's own authority that has issued the node's certificate.
+	AuthorityExpiresMs int64 `json:"authority_expires_ms,omitempty"`
 }
 
 // OldClient is a client that has sent a request version or a message format that is too old.

@@ -40,7 +40,7 @@ func (c *Client) StrayTopics(ctx context.Context) (topics []StrayTopic, down []i
 	var all []replica
 	brokers, err := c.probed(ctx)
 	for _, b := range brokers {
-		if b.State != Serving {
+		if !b.Examined() {
 			down = append(down, b.ID)
 		}
 		for _, s := range b.Health.Strays {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/protocol/wire"
@@ -44,7 +45,16 @@ func (c *Client) Backup(ctx context.Context) (status wire.BackupStatus, err erro
 			status = *own
 		}
 	}
+	if err == nil && !status.Controller && status.StartedAt != 0 && status.Error == "" && !c.controllerAmong(ctx, brokers) {
+		status.Error = "the active controller has not answered, so the newest moments were not checked"
+	}
 	return status, err
+}
+
+// controllerAmong reports whether the active controller is one of the examined brokers.
+func (c *Client) controllerAmong(ctx context.Context, brokers []Broker) bool {
+	q := c.Quorum(ctx)
+	return q != nil && slices.ContainsFunc(brokers, func(b Broker) bool { return b.ID == q.Leader && b.Examined() })
 }
 
 // Bucket returns the bucket of the first node that reports one, or nil.

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
@@ -26,6 +27,8 @@ type Cluster struct {
 	Brokers    []Broker  `json:"brokers"`
 	Features   []Feature `json:"features"`
 	Quorum     *Quorum   `json:"quorum"` // nil if the cluster does not report it
+	// NotChecked is set only by Client.Cluster. If it has the quorum, Controller may be any broker.
+	NotChecked diagnose.NotChecked `json:"not_checked,omitempty"`
 }
 
 // Broker is a broker that is registered with the cluster.
@@ -42,6 +45,10 @@ type Broker struct {
 	MaintenanceUntil time.Time `json:"maintenance_until,omitzero"`
 	// Health is what is wrong with the broker's data. Only Gregor's nodes report it.
 	Health wire.Health `json:"-"`
+	// HasHealth is set if the broker has reported Health.
+	HasHealth bool `json:"-"`
+
+	refusal error // its answer to the request for Disks and Health, if that was an error
 }
 
 // Address returns the address that clients use, as HOST:PORT.
@@ -103,9 +110,14 @@ func (c *Client) Cluster(ctx context.Context) (Cluster, error) {
 		return d, err
 	}
 	c.probe(ctx, d.Brokers)
-	d.Features = c.features(ctx)
-	if d.Quorum = c.Quorum(ctx); d.Quorum != nil {
+	d.NotChecked = unexamined(diagnose.PartHealth, d.Brokers)
+	if d.Features, err = c.features(ctx); err != nil {
+		d.NotChecked.Add(diagnose.PartFeatures, Reason(err))
+	}
+	if d.Quorum, err = c.describeQuorum(ctx); err == nil {
 		d.Controller = d.Quorum.Leader // DescribeCluster may name a broker that only forwards requests to the controller
+	} else if c.supports(ctx, kmsg.DescribeQuorum) {
+		d.NotChecked.Add(diagnose.PartQuorum, Reason(err))
 	}
 	d.addIntents()
 	return d, nil
@@ -192,26 +204,36 @@ func (c *Client) probe(ctx context.Context, brokers []Broker) {
 			continue
 		}
 		all.Go(func() {
-			disks, err := c.disks(ctx, b.ID, &b.Health)
+			disks, err := c.disks(ctx, b)
 			var code *kerr.Error
 			switch {
 			case err == nil:
 				b.Disks = disks
 			case !errors.As(err, &code):
 				b.State = Unreachable
+			default:
+				b.refusal = err
 			}
 		})
 	}
 	all.Wait()
 }
 
-func (c *Client) features(ctx context.Context) []Feature {
-	features := []Feature{}
+func (c *Client) apiVersions(ctx context.Context) (*kmsg.ApiVersionsResponse, error) {
 	request := kmsg.NewPtrApiVersionsRequest()
 	request.ClientSoftwareName, request.ClientSoftwareVersion = "gregor", "unknown"
 	response, err := request.RequestWith(ctx, c.kafka)
-	if err != nil || response.ErrorCode != 0 {
-		return features
+	if err != nil {
+		return nil, err
+	}
+	return response, codeError(response.ErrorCode, nil)
+}
+
+func (c *Client) features(ctx context.Context) ([]Feature, error) {
+	features := []Feature{}
+	response, err := c.apiVersions(ctx)
+	if err != nil {
+		return features, err
 	}
 	for _, s := range response.SupportedFeatures {
 		f := Feature{Feature: s.Name, Supported: fmt.Sprintf("%d-%d", s.MinVersion, s.MaxVersion)}
@@ -223,23 +245,33 @@ func (c *Client) features(ctx context.Context) []Feature {
 		features = append(features, f)
 	}
 	slices.SortFunc(features, func(a, b Feature) int { return cmp.Compare(a.Feature, b.Feature) })
-	return features
+	return features, nil
 }
 
 // Quorum describes the metadata quorum, or returns nil if the cluster does not report it.
 func (c *Client) Quorum(ctx context.Context) *Quorum {
+	q, _ := c.describeQuorum(ctx)
+	return q
+}
+
+func (c *Client) describeQuorum(ctx context.Context) (*Quorum, error) {
 	request := kmsg.NewPtrDescribeQuorumRequest()
 	topic, partition := kmsg.NewDescribeQuorumRequestTopic(), kmsg.NewDescribeQuorumRequestTopicPartition()
 	topic.Topic = kafka.ClusterMetadataTopic
 	topic.Partitions = append(topic.Partitions, partition)
 	request.Topics = append(request.Topics, topic)
 	response, err := request.RequestWith(ctx, c.kafka)
-	if err != nil || response.ErrorCode != 0 || len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1 {
-		return nil
+	switch {
+	case err != nil:
+		return nil, err
+	case response.ErrorCode != 0:
+		return nil, codeError(response.ErrorCode, nil)
+	case len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1:
+		return nil, errors.New("the broker's response does not contain the quorum")
 	}
 	p := response.Topics[0].Partitions[0]
 	if p.ErrorCode != 0 {
-		return nil
+		return nil, codeError(p.ErrorCode, nil)
 	}
 	d := &Quorum{Leader: p.LeaderID, Epoch: p.LeaderEpoch, HighWatermark: p.HighWatermark, Members: []QuorumMember{}}
 	lists := map[uint32]*[]int32{wire.JoiningVotersTag: &d.Joining, wire.DisplacedNodesTag: &d.Displaced, wire.OutdatedNodesTag: &d.Outdated}
@@ -270,7 +302,7 @@ func (c *Client) Quorum(ctx context.Context) *Quorum {
 	for _, m := range p.Observers {
 		d.Members = append(d.Members, QuorumMember{m.ReplicaID, "observer", m.LogEndOffset, lag(m.LogEndOffset)})
 	}
-	return d
+	return d, nil
 }
 
 // stopDetectionTimeout is how long the cluster may take to notice that a node has stopped.

@@ -33,6 +33,8 @@ func (c *Client) Groups(ctx context.Context) ([]ListedGroup, error) {
 	}
 	if err != nil {
 		err = ErrIncomplete
+	} else {
+		err = c.checkCoordinators(ctx, diagnose.PartGroups)
 	}
 	list := []ListedGroup{}
 	for _, g := range groups.Sorted() {
@@ -112,7 +114,8 @@ func (c *Client) describeGroup(ctx context.Context, name string) (Group, error) 
 		switch {
 		case err == nil:
 			return group, nil
-		case ctx.Err() != nil, kerr.IsRetriable(err), errors.Is(err, kerr.GroupAuthorizationFailed):
+		case ctx.Err() != nil, kerr.IsRetriable(err), errors.Is(err, kerr.GroupAuthorizationFailed),
+			errors.Is(err, kerr.TopicAuthorizationFailed):
 			return Group{}, fmt.Errorf("group %q: %w", name, Explain(err, ""))
 		}
 	}
@@ -182,7 +185,7 @@ func (c *Client) Lags(ctx context.Context) ([]Group, error) {
 		if err == nil {
 			groups = append(groups, group)
 		} else {
-			incomplete = ErrIncomplete
+			incomplete = withCode(ErrIncomplete, "group %q: %v", g.Group, Explain(err, ""))
 		}
 	}
 	c.addSinks(ctx, groups)

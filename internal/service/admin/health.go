@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
@@ -24,15 +25,15 @@ func (d Disk) Full() bool { return kafka.DiskFull(d.Total, d.Free) }
 // Low reports whether less than 5% of the disk is free.
 func (d Disk) Low() bool { return d.Total > 0 && d.Free >= 0 && d.Free < d.Total/20 }
 
-// disks asks a broker for its log directories (KIP-827), and for the health of its data.
-func (c *Client) disks(ctx context.Context, broker int32, health *wire.Health) ([]Disk, error) {
+// disks asks a broker for its log directories (KIP-827), and sets its Health.
+func (c *Client) disks(ctx context.Context, b *Broker) ([]Disk, error) {
 	request := disksRequest()
 	wire.SetTag(&request.UnknownTags, wire.HealthTag, true)
-	response, err := request.RequestWith(ctx, c.kafka.Broker(int(broker)))
+	response, err := request.RequestWith(ctx, c.kafka.Broker(int(b.ID)))
 	if err != nil {
 		return nil, err
 	}
-	wire.Tag(&response.UnknownTags, wire.HealthTag, health)
+	b.HasHealth = wire.Tag(&response.UnknownTags, wire.HealthTag, &b.Health)
 	return disksOf(response)
 }
 
@@ -46,6 +47,9 @@ func disksRequest() *kmsg.DescribeLogDirsRequest {
 func disksOf(response *kmsg.DescribeLogDirsResponse) ([]Disk, error) {
 	if err := codeError(response.ErrorCode, nil); err != nil {
 		return nil, err
+	}
+	if response.Version < 3 && len(response.Dirs) == 0 { // these versions have no error code (KIP-784)
+		return nil, kerr.ClusterAuthorizationFailed
 	}
 	disks := []Disk{}
 	for _, d := range response.Dirs {
@@ -77,7 +81,8 @@ func (c *Client) DiskProblems(ctx context.Context) []string {
 }
 
 // CheckNode returns an error unless the client's first seed broker responds and its disks are healthy and have free
-// space. It does not look at the rest of the cluster.
+// space. It does not look at the rest of the cluster. The error matches kerr.ClusterAuthorizationFailed if the broker
+// responds, but the user may not see its disks.
 func (c *Client) CheckNode(ctx context.Context) error {
 	seeds := c.kafka.SeedBrokers()
 	if len(seeds) == 0 {
@@ -89,7 +94,7 @@ func (c *Client) CheckNode(ctx context.Context) error {
 	}
 	disks, err := disksOf(response.(*kmsg.DescribeLogDirsResponse))
 	if err != nil {
-		return nil // the broker responded, but this client is not allowed to see its disks
+		return err
 	}
 	for _, d := range disks {
 		if problem := d.problem(); problem != "" {

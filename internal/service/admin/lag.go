@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -64,13 +65,15 @@ func (c *Client) addSinks(ctx context.Context, groups []Group) {
 	if !slices.ContainsFunc(groups, func(g Group) bool { return strings.HasPrefix(g.Group, diagnose.SinkGroupPrefix) }) {
 		return
 	}
-	connectors, _ := c.Connectors(ctx) // without them, the groups are like any other
+	connectors, err := c.Connectors(ctx) // without them, the groups are like any other
 	sinks := map[string]func(string) bool{}
 	for _, one := range connectors {
 		sinks[diagnose.SinkGroupPrefix+one.Name] = one.Reads()
 	}
 	for i := range groups {
-		groups[i].reads = sinks[groups[i].Group]
+		g := &groups[i]
+		g.reads = sinks[g.Group]
+		g.LagUnknown = err != nil && len(g.Offsets) == 0 && strings.HasPrefix(g.Group, diagnose.SinkGroupPrefix)
 	}
 }
 
@@ -108,7 +111,7 @@ func (c *Client) addLags(ctx context.Context, groups []Group) error {
 	}
 	lags := c.LagsAt(ctx, cursors)
 	for i := range groups {
-		g, total := &groups[i], diagnose.Amount{}
+		g, total := &groups[i], diagnose.Amount{Unknown: groups[i].LagUnknown}
 		for j := range g.Offsets {
 			if lag := lags[j]; !lag.Unknown {
 				g.Offsets[j].Lag, g.Offsets[j].LagUpTo = &lag.N, lag.UpTo
@@ -186,7 +189,7 @@ func (c *Client) Connectors(ctx context.Context) ([]diagnose.Connector, error) {
 		if err == nil && wire.Tag(&response.UnknownTags, wire.ConnectorsTag, &connectors) {
 			return connectors, nil
 		} else if err == nil && response.ErrorCode != 0 {
-			break
+			return nil, fmt.Errorf("%w: %w", ErrConnectorsUnknown, codeError(response.ErrorCode, nil))
 		}
 	}
 	return nil, ErrConnectorsUnknown

@@ -55,13 +55,16 @@ func (c *Client) Links(ctx context.Context) ([]wire.LinkStatus, error) {
 			return b.Health.Links, nil
 		}
 	}
+	if !slices.ContainsFunc(brokers, func(b Broker) bool { return b.HasHealth }) {
+		return []wire.LinkStatus{}, nil // only Gregor has links
+	}
 	quorum := c.Quorum(ctx)
 	if quorum == nil || quorum.Leader < 0 {
 		return nil, errors.New("cannot read the links: that needs an active controller, and the permission to describe the cluster")
 	}
-	var health wire.Health // only the controller's answer shows that there are none
-	_, err = c.disks(ctx, quorum.Leader, &health)
-	return append([]wire.LinkStatus{}, health.Links...), Explain(err, "")
+	controller := Broker{ID: quorum.Leader} // only the controller's answer shows that there are none
+	_, err = c.disks(ctx, &controller)
+	return append([]wire.LinkStatus{}, controller.Health.Links...), Explain(err, "")
 }
 
 // TopicLink is the link that a topic belongs to, and the topic's state in it.
@@ -70,18 +73,16 @@ type TopicLink struct {
 	State wire.LinkState `json:"state"`
 }
 
-// TopicLinks returns the links of topics, as far as the running nodes tell them.
-func (c *Client) TopicLinks(ctx context.Context) map[string]*TopicLink {
+// TopicLinks returns the links of topics.
+func (c *Client) TopicLinks(ctx context.Context) (map[string]*TopicLink, error) {
 	all := map[string]*TopicLink{}
-	brokers, _ := c.probed(ctx)
-	for _, b := range brokers {
-		for _, l := range b.Health.Links {
-			for _, t := range l.Topics {
-				if t.State != wire.Unlinked {
-					all[t.Topic] = &TopicLink{l.Name, t.State}
-				}
+	links, err := c.Links(ctx)
+	for _, l := range links {
+		for _, t := range l.Topics {
+			if t.State != wire.Unlinked {
+				all[t.Topic] = &TopicLink{l.Name, t.State}
 			}
 		}
 	}
-	return all
+	return all, err
 }

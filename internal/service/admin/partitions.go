@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 )
 
 // Partition describes a partition and its replicas.
@@ -31,14 +33,14 @@ func (p Partition) UnderReplicated() bool { return len(p.ISR) < len(p.Replicas) 
 
 // Partitions returns the partitions of the named topics, or of all topics. Unlike Topics, it checks whether the brokers
 // are reachable, because while a cluster has no controller, the cluster's metadata still names leaders that are down.
-func (c *Client) Partitions(ctx context.Context, names ...string) ([]Partition, error) {
+func (c *Client) Partitions(ctx context.Context, names ...string) ([]Partition, diagnose.NotChecked, error) {
 	topics, err := c.Topics(ctx, names...)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	cluster, err := c.brokers(ctx)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	c.probe(ctx, cluster.Brokers)
 	removeDownBrokers(topics, cluster.Brokers)
@@ -47,7 +49,7 @@ func (c *Client) Partitions(ctx context.Context, names ...string) ([]Partition, 
 	for _, t := range topics {
 		partitions = append(partitions, t.Partitions...)
 	}
-	return partitions, nil
+	return partitions, refused(diagnose.PartDamage, cluster.Brokers), nil
 }
 
 // removeDownBrokers removes all brokers that are down or unreachable from the partitions' leaders and in-sync replicas.

@@ -96,7 +96,7 @@ func (c *Client) Role(ctx context.Context, name string) (Role, error) {
 func (c *Client) rolesOf(ctx context.Context, user string) (names []string, err error) {
 	roles, err := c.Roles(ctx)
 	var refused *kerr.Error
-	if errors.As(err, &refused) && refused != kerr.ClusterAuthorizationFailed {
+	if errors.As(err, &refused) && refused != kerr.ClusterAuthorizationFailed && !refused.Retriable {
 		return nil, nil
 	} else if err != nil {
 		return nil, fmt.Errorf("find the roles of %s: %w", user, err)

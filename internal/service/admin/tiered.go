@@ -95,8 +95,8 @@ func (c *Client) ExplainRead(ctx context.Context, tp TopicPartition, err error) 
 	if !ok || p.Leader < 0 {
 		return err
 	}
-	var leader Broker
-	if _, failed := c.disks(ctx, p.Leader, &leader.Health); failed != nil || leader.Health.Bucket == nil {
+	leader := Broker{ID: p.Leader}
+	if _, failed := c.disks(ctx, &leader); failed != nil || leader.Health.Bucket == nil {
 		return err
 	}
 	if mayBeGap {
@@ -119,11 +119,11 @@ func explainGap(err error, tp TopicPartition, gaps []string) error {
 }
 
 // Tiered returns what a topic has in the bucket, or nil if no broker reports that.
-func (c *Client) Tiered(ctx context.Context, topic string) *diagnose.Tiered {
-	brokers, _ := c.probed(ctx)
+func (c *Client) Tiered(ctx context.Context, topic string) (*diagnose.Tiered, error) {
+	brokers, err := c.probed(ctx)
 	s := diagnose.Snapshot{Time: time.Now()}
 	for _, b := range brokers {
 		s.Nodes = append(s.Nodes, diagnose.Node{Health: b.Health})
 	}
-	return s.Tiered(topic)
+	return s.Tiered(topic), err
 }

@@ -209,14 +209,14 @@ func (c *Client) DeleteTopic(ctx context.Context, topic string) error {
 }
 
 // Sizes returns how many bytes each partition of a topic uses on disk, including all replicas. It does not count
-// replicas on brokers that do not respond.
-func (c *Client) Sizes(ctx context.Context, topic Topic) map[int32]int64 {
+// replicas on brokers that do not respond, and then also returns an error.
+func (c *Client) Sizes(ctx context.Context, topic Topic) (map[int32]int64, error) {
 	set := kadm.TopicsSet{}
 	for _, p := range topic.Partitions {
 		set.Add(topic.Name, p.Partition)
 	}
 	sizes := map[int32]int64{}
-	described, _ := c.admin.DescribeAllLogDirs(ctx, set)
+	described, err := c.admin.DescribeAllLogDirs(ctx, set)
 	described.Each(func(dir kadm.DescribedLogDir) {
 		dir.Topics.Each(func(p kadm.DescribedLogDirPartition) {
 			if !p.IsFuture {
@@ -224,7 +224,14 @@ func (c *Client) Sizes(ctx context.Context, topic Topic) map[int32]int64 {
 			}
 		})
 	})
-	return sizes
+	for _, p := range topic.Partitions {
+		for _, id := range p.Replicas {
+			if len(described[id]) == 0 && !errors.Is(err, kerr.ClusterAuthorizationFailed) {
+				return sizes, fmt.Errorf("node %d has not reported its replicas", id)
+			}
+		}
+	}
+	return sizes, err
 }
 
 // RecordRules are a topic's requirements for its records.

@@ -10,6 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 )
 
 // Transaction is the latest transaction of a transactional id.
@@ -40,6 +42,8 @@ func (c *Client) Transactions(ctx context.Context) ([]Transaction, error) {
 	}
 	if err != nil {
 		err = ErrIncomplete
+	} else {
+		err = c.checkCoordinators(ctx, diagnose.PartTransactions)
 	}
 	list := []Transaction{}
 	for _, t := range listed.Sorted() {
@@ -119,7 +123,8 @@ type HangingTransaction struct {
 }
 
 // HangingTransactions returns the hanging transactions in the given topics. If no topics are given, it searches all of
-// them. It returns only transactions that have not written anything for at least the duration quiet.
+// them. It returns only transactions that have not written anything for at least the duration quiet. It may
+// return them together with ErrMayBeOpen.
 func (c *Client) HangingTransactions(ctx context.Context, quiet time.Duration, topics ...string) ([]HangingTransaction, error) {
 	found, err := c.admin.ListTopicsWithInternal(ctx, topics...)
 	if err != nil {
@@ -131,6 +136,9 @@ func (c *Client) HangingTransactions(ctx context.Context, quiet time.Duration, t
 		} else if err != nil {
 			return nil, fmt.Errorf("topic %q: %w", topic, Explain(err, ""))
 		}
+	}
+	if len(found) == 0 {
+		return []HangingTransaction{}, nil
 	}
 	// Query the coordinators first, then the partition leaders. In the opposite order, an idle transaction that ends
 	// between the two queries would seem to hang.
@@ -158,7 +166,27 @@ func (c *Client) HangingTransactions(ctx context.Context, quiet time.Duration, t
 			hanging = append(hanging, HangingTransaction{PartitionID{p.Topic, p.Partition}, p.ProducerID, p.ProducerEpoch, p.CoordinatorEpoch, p.CurrentTxnStartOffset, last})
 		}
 	}
+	if len(hanging) > 0 {
+		return hanging, c.checkAllTransactionsListed(ctx)
+	}
 	return hanging, nil
+}
+
+// ErrMayBeOpen means that transactions seem to hang, but that a coordinator may know them without telling the user.
+var ErrMayBeOpen = errors.New("cannot tell hanging transactions from open ones")
+
+// checkAllTransactionsListed returns ErrMayBeOpen if the coordinators' lists may lack some transactions.
+func (c *Client) checkAllTransactionsListed(ctx context.Context) error {
+	if missing, _ := c.MissingCoordinators(ctx, diagnose.PartTransactions); len(missing) > 0 {
+		return fmt.Errorf("%w: %s", ErrMayBeOpen, missing[0].Why)
+	}
+	// Only a permission for all ids matches this name.
+	if _, err := c.Transaction(ctx, "*"); errors.Is(err, kerr.TransactionalIDAuthorizationFailed) {
+		return fmt.Errorf("%w: that needs the permission to describe all transactional ids", ErrMayBeOpen)
+	} else if err != nil && !errors.As(err, new(*NotFoundError)) {
+		return fmt.Errorf("%w: %s", ErrMayBeOpen, Reason(err))
+	}
+	return nil
 }
 
 // openPartitions returns the partitions of the open transactions known to the coordinators, keyed by producer id.

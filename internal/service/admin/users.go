@@ -31,6 +31,9 @@ func (c *Client) Users(ctx context.Context) ([]User, error) {
 	}
 	users := []User{}
 	for _, d := range described.Sorted() {
+		if d.Err != nil && !errors.Is(d.Err, kerr.ResourceNotFound) {
+			return nil, fmt.Errorf("user %q: %w", d.User, Explain(d.Err, d.ErrMessage))
+		}
 		users = append(users, userOf(d))
 	}
 	return users, nil

@@ -198,17 +198,31 @@ func (c *call) users() (List[User], error) {
 		ordering[User]{func(u *User) string { return u.Name }, "name", map[string]func(*User) float64{"name": nil}})
 }
 
+// denials returns what the cluster has denied a user in the last day. The call must be connected.
+func (c *call) denials(user string) ([]admin.Need, error) {
+	if !c.offers("acls") {
+		return nil, nil
+	}
+	if !c.may(auth.DescribeConfigs, auth.Cluster, auth.ClusterName) {
+		c.notChecked.Add(diagnose.PartDenials, "that needs the permission DescribeConfigs on the cluster")
+		return nil, nil
+	}
+	needs, silent, err := admin.New(c.kafka, timeout).Needs(c.ctx, user, time.Now().Add(-24*time.Hour))
+	if len(silent) > 0 {
+		c.notChecked.Add(diagnose.PartDenials, diagnose.NodesAreDown(silent))
+	}
+	return needs, err
+}
+
 func (c *call) user() (UserDetail, error) {
 	name := c.r.PathValue("user")
 	users, err := c.allUsers()
 	if err != nil {
 		return UserDetail{}, err
 	}
-	var needs []admin.Need
-	if c.offers("acls") && c.may(auth.DescribeConfigs, auth.Cluster, auth.ClusterName) {
-		if needs, _, err = admin.New(c.kafka, timeout).Needs(c.ctx, name, time.Now().Add(-24*time.Hour)); err != nil {
-			return UserDetail{}, err
-		}
+	needs, err := c.denials(name)
+	if err != nil {
+		return UserDetail{}, err
 	}
 	if users[name] == nil && len(needs) == 0 { // users with a certificate or token may appear only in denied requests
 		return UserDetail{}, &admin.NotFoundError{Kind: "user", Name: name, Known: slices.Collect(maps.Keys(users))}
@@ -216,8 +230,8 @@ func (c *call) user() (UserDetail, error) {
 	// The resource names come from the client whose requests were denied, so they cannot be trusted. Leave out names
 	// that end in *, which a grant would treat as prefixes.
 	needs = slices.DeleteFunc(needs, func(n admin.Need) bool { return strings.HasSuffix(n.Name, "*") })
-	return UserDetail{*cmp.Or(users[name], &User{Name: name, Roles: []string{}, Rules: []Rule{}}),
-		convert(needs, func(n *admin.Need) Denial {
+	return UserDetail{User: *cmp.Or(users[name], &User{Name: name, Roles: []string{}, Rules: []Rule{}}),
+		Denials: convert(needs, func(n *admin.Need) Denial {
 			return Denial{n.Right().String(), rightText(n.Right()), n.Times, n.Last.UTC()}
 		})}, nil
 }

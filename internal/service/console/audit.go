@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
@@ -34,7 +35,8 @@ func (c *call) audit() (List[AuditEntry], error) {
 	}
 	var entries []AuditEntry
 	by, on := c.parameter("by"), c.parameter("on")
-	logs, nodes := fromNodes(c, v, c.Host.Audit)
+	c.dependsOnAllNodes(v, diagnose.PartAudit)
+	logs, nodes := fromNodes(c, v, diagnose.PartAudit, c.Host.Audit)
 	for i, log := range logs {
 		var password *auditLine // the last change of a password, unless it is complete
 		for text := range bytes.Lines(log) {

@@ -17,7 +17,8 @@ func (c *call) connectors() (List[ConnectorActivity], error) {
 		return List[ConnectorActivity]{}, err
 	}
 	sums := map[string]ConnectorActivity{}
-	nodes, _ := fromNodes(c, v, c.Host.Tasks)
+	c.dependsOn(v, diagnose.PartConnectors, diagnose.PartGroups)
+	nodes, _ := fromNodes(c, v, diagnose.PartConnectors, c.Host.Tasks)
 	for _, tasks := range nodes {
 		for _, task := range tasks {
 			sum := sums[task.Name]

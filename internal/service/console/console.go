@@ -29,6 +29,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
@@ -181,6 +182,8 @@ type call struct {
 	r      *http.Request
 	ctx    context.Context // has a deadline, unless the route streams
 	dryRun bool
+
+	notChecked diagnose.NotChecked // what the answer leaves out
 
 	cleanUp []func()
 	kafka   *kgo.Client // nil until it is needed

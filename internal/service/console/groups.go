@@ -39,6 +39,7 @@ func (c *call) groups() (List[Group], error) {
 	if err != nil {
 		return List[Group]{}, err
 	}
+	c.dependsOn(v, diagnose.PartGroups)
 	behind, state := c.behind(v), c.parameter("state")
 	all := convert(v.Groups, func(g *diagnose.Group) Group { return groupOf(g, behind[g.Name]) })
 	all = slices.DeleteFunc(all, func(g Group) bool { return state != "" && !strings.EqualFold(g.State, state) })
@@ -65,11 +66,12 @@ func (c *call) viewGroup(o auth.Operation) (*monitor.View, *diagnose.Group, erro
 	if err != nil {
 		return nil, nil, err
 	}
+	c.dependsOn(v, diagnose.PartGroups)
 	if g := v.Group(name); g != nil {
 		return v, g, nil
 	}
-	return nil, nil, &admin.NotFoundError{Kind: "group", Name: name,
-		Known: convert(v.Groups, func(g *diagnose.Group) string { return g.Name })}
+	return nil, nil, c.notFound(&admin.NotFoundError{Kind: "group", Name: name,
+		Known: convert(v.Groups, func(g *diagnose.Group) string { return g.Name })})
 }
 
 func (c *call) group() (GroupDetail, error) {

@@ -22,6 +22,7 @@ func (c *call) links() (list List[diagnose.LinkSummary], err error) {
 	if err != nil {
 		return list, err
 	}
+	c.dependsOnController(v, diagnose.PartLinks)
 	return whole(convert(v.Links(), func(l *wire.LinkStatus) diagnose.LinkSummary { return diagnose.SumUpLink(*l) })), nil
 }
 
@@ -39,7 +40,9 @@ func (c *call) viewLink(o auth.Operation) (v *monitor.View, l wire.LinkStatus, e
 	} else if i := index(v); i >= 0 {
 		return v, v.Links()[i], nil
 	}
-	return nil, l, &admin.NotFoundError{Kind: "link", Name: name, Known: convert(v.Links(), func(l *wire.LinkStatus) string { return l.Name })}
+	c.dependsOnController(v, diagnose.PartLinks)
+	names := convert(v.Links(), func(l *wire.LinkStatus) string { return l.Name })
+	return nil, l, c.notFound(&admin.NotFoundError{Kind: "link", Name: name, Known: names})
 }
 
 func (c *call) link() (LinkDetail, error) {
@@ -149,4 +152,17 @@ func (c *call) controlLink(command wire.LinkCommand, effect string) (Change, wir
 	}
 	c.settle(nil)
 	return result, l, err
+}
+
+// copyingLinks returns the names of the links that are still copying topics, by topic.
+func copyingLinks(v *monitor.View) map[string]string {
+	names := map[string]string{}
+	for _, l := range v.Links() {
+		for _, t := range l.Topics {
+			if t.State != wire.Unlinked && !t.State.Open() {
+				names[t.Topic] = l.Name
+			}
+		}
+	}
+	return names
 }

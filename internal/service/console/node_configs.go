@@ -67,7 +67,7 @@ func (c *call) changeClusterConfig(change *ConfigChange) (Change, error) {
 	return result, nil
 }
 
-// warnOfOverrides names the nodes that a change for all nodes does not affect. It skips nodes that do not answer.
+// warnOfOverrides names the nodes that a change for all nodes does not affect. It also names those that do not answer.
 func (c *call) warnOfOverrides(result *Change, change *ConfigChange) {
 	v, err := c.Monitor.View(c.ctx)
 	if err != nil {
@@ -79,10 +79,13 @@ func (c *call) warnOfOverrides(result *Change, change *ConfigChange) {
 	}
 	own := map[string][]string{}
 	for _, n := range v.Nodes {
-		if !n.Up() {
-			continue
+		var entries []admin.Config
+		if n.Up() {
+			entries, err = brokers.Configs(c.ctx, admin.BrokerResource(n.ID))
 		}
-		entries, _ := brokers.Configs(c.ctx, admin.BrokerResource(n.ID))
+		if !n.Up() || err != nil {
+			result.warn("Node %d was not checked for values of its own, which would take precedence.", n.ID)
+		}
 		for _, e := range entries {
 			if _, changed := change.Config[e.Key]; changed && e.Source == "broker" {
 				own[e.Key] = append(own[e.Key], "node "+strconv.Itoa(int(n.ID)))

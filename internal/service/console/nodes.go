@@ -20,6 +20,7 @@ func (c *call) nodes() (Nodes, error) {
 	if err != nil {
 		return Nodes{}, err
 	}
+	c.dependsOn(v, diagnose.PartHealth, diagnose.PartQuorum, diagnose.PartStats, diagnose.PartSizes, diagnose.PartTopics)
 	all := Nodes{Items: nodesOf(v), Leaders: leadersOf(v), Summary: v.Resilience(), OneReplica: withOneReplica(v), Moves: movesOf(v)}
 	down, behind := 0, 0
 	for _, n := range all.Items {
@@ -30,7 +31,7 @@ func (c *call) nodes() (Nodes, error) {
 		all.Headline += fmt.Sprintf(", %d down", down)
 	case behind > 0:
 		all.Headline += fmt.Sprintf(", %d catching up", behind)
-	case len(v.Nodes) > 1:
+	case len(v.Nodes) > 1 && !v.Partial && v.Failure == "":
 		all.Headline += ", all in sync"
 	}
 	if q := v.Quorum; q != nil {
@@ -84,8 +85,9 @@ func nodesOf(v *monitor.View) []Node {
 
 func nodeOf(v *monitor.View, n *diagnose.Node) Node {
 	node := Node{ID: n.ID, Name: fmt.Sprint("node ", n.ID), Address: n.Address, Rack: n.Rack, State: n.State,
-		Controller: n.ID == v.Controller, Version: n.Version, DiskFullAt: knownTime(n.DiskFullAt),
+		Version: n.Version, DiskFullAt: knownTime(n.DiskFullAt),
 		CertificateExpires: knownTime(n.CertificateExpires)}
+	node.Controller = n.ID == v.Controller && !v.NotChecked.Has(diagnose.PartQuorum)
 	reported, _ := v.NodeBalance(n.ID)
 	node.Drained, node.Removed = reported.Drained, v.IsRemoved(n)
 	if reported.MaintenanceUntilMs > 0 {
@@ -230,6 +232,7 @@ func (c *call) clients() (Clients, error) {
 	if err != nil {
 		return Clients{}, err
 	}
+	c.dependsOn(v, diagnose.PartStats)
 	all, hosts, bySoftware := Clients{}, map[string]bool{}, map[string]ClientSoftware{}
 	for _, u := range v.Usage {
 		all.Connections += u.Connections
@@ -259,6 +262,7 @@ func (c *call) transactions() (List[Transaction], error) {
 	if err != nil {
 		return List[Transaction]{}, err
 	}
+	c.dependsOn(v, diagnose.PartTransactions)
 	return page(c, convert(v.Transactions, func(t *diagnose.Transaction) Transaction {
 		return Transaction{t.ID, t.State, t.Coordinator, t.Producer, t.Started, t.Timeout.Seconds(),
 			convert(t.Partitions, func(p *diagnose.PartitionID) TopicPartition { return TopicPartition(*p) })}

@@ -60,7 +60,12 @@ func (c *call) cluster() (Cluster, error) {
 	}
 	s.addTopics(v)
 	s.addNodes(v)
-	s.Headline, s.Summary = diagnose.Headline(len(problems)), s.summary(len(problems) > 0, v.Partial)
+	c.notChecked.Merge(v.NotChecked)
+	isComplete := len(v.NotChecked) == 0
+	s.Headline, s.Summary = diagnose.Headline(len(problems)), s.summary(len(problems) > 0 && isComplete, v.Partial)
+	if len(problems) == 0 && !isComplete {
+		s.Headline = "Not everything was checked"
+	}
 	if v.Failure != "" {
 		s.Summary = "This page shows the last known values."
 	}
@@ -108,7 +113,7 @@ func (s *Cluster) addNodes(v *monitor.View) {
 	}
 }
 
-func (s *Cluster) summary(hasProblems, partial bool) string {
+func (s *Cluster) summary(restIsFine, partial bool) string {
 	nodes := fmt.Sprintf("all %d nodes are up", s.Nodes)
 	if s.Nodes == 1 {
 		nodes = "the node is up"
@@ -132,7 +137,7 @@ func (s *Cluster) summary(hasProblems, partial bool) string {
 			text += "."
 		}
 		return text
-	case hasProblems:
+	case restIsFine:
 		return "Everything else is fine: " + fine
 	default:
 		return strings.ToUpper(fine[:1]) + fine[1:]
@@ -177,7 +182,8 @@ func (c *call) problems() (Problems, error) {
 		return Problems{}, err
 	}
 	shown, hidden := c.split(v.Found)
-	return Problems{shown[:min(len(shown), limit)], len(shown), hidden}, nil
+	c.notChecked.Merge(v.NotChecked)
+	return Problems{Items: shown[:min(len(shown), limit)], Total: len(shown), Dismissed: hidden}, nil
 }
 
 // change returns the result of a request that changes something.
@@ -271,6 +277,7 @@ func (c *call) find() (List[Found], error) {
 	if err != nil {
 		return List[Found]{}, err
 	}
+	c.dependsOn(v, diagnose.PartGroups, diagnose.PartSchemas, diagnose.PartConnectors)
 	type match struct {
 		kind, path, name string
 		rank             int

@@ -145,7 +145,13 @@ func raw(pattern, summary, mediaType string, serve func(*call) error) route {
 // plain returns a route that answers with one JSON value.
 func plain[Result any](pattern, summary string, serve func(*call) (Result, error)) route {
 	r := raw(pattern, summary, "", nil)
-	r.result, r.serve = reflect.TypeFor[Result](), func(c *call) (any, error) { return serve(c) }
+	r.result, r.serve = reflect.TypeFor[Result](), func(c *call) (any, error) {
+		result, err := serve(c)
+		if partial, ok := any(&result).(covered); ok {
+			partial.leaveOut(c.notChecked)
+		}
+		return result, err
+	}
 	return r
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/security/auth"
+	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/monitor"
 )
 
@@ -69,7 +70,10 @@ func (c *call) samples(v *monitor.View, of diagnose.Subject, names []string, spa
 			}
 		}
 	case c.Host != nil:
-		parts, _ = fromNodes(c, v, func(ctx context.Context, id int32) (map[string]monitor.Samples, error) {
+		if of.Name == "" {
+			c.dependsOnAllNodes(v, diagnose.PartStats)
+		}
+		parts, _ = fromNodes(c, v, diagnose.PartStats, func(ctx context.Context, id int32) (map[string]monitor.Samples, error) {
 			if of.Name != "" && of.Name != strconv.Itoa(int(id)) {
 				return nil, nil
 			}
@@ -80,8 +84,8 @@ func (c *call) samples(v *monitor.View, of diagnose.Subject, names []string, spa
 }
 
 // fromNodes calls ask for all running nodes concurrently. It returns the answers and the ids of the nodes that gave
-// them.
-func fromNodes[T any](c *call, v *monitor.View, ask func(context.Context, int32) (T, error)) (
+// them. If a node fails, it notes the part as not checked.
+func fromNodes[T any](c *call, v *monitor.View, part diagnose.Part, ask func(context.Context, int32) (T, error)) (
 	answers []T, ids []int32) {
 	ctx, cancel := context.WithTimeout(c.ctx, nodeTimeout)
 	defer cancel()
@@ -90,9 +94,12 @@ func fromNodes[T any](c *call, v *monitor.View, ask func(context.Context, int32)
 	for _, n := range v.Nodes {
 		if n.Up() {
 			all.Go(func() {
-				if answer, err := ask(ctx, n.ID); err == nil {
-					mu.Lock()
-					defer mu.Unlock()
+				answer, err := ask(ctx, n.ID)
+				mu.Lock()
+				defer mu.Unlock()
+				if err != nil {
+					c.notChecked.Add(part, admin.NodeReason(n.ID, err))
+				} else {
 					answers, ids = append(answers, answer), append(ids, n.ID)
 				}
 			})

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"github.com/gregorhq/gregor/internal/base/bytesize"
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
@@ -22,6 +24,8 @@ func summarize(t *diagnose.Topic) Topic {
 	s := Topic{Name: t.Name, Internal: t.Internal, Partitions: len(t.Partitions), RecordsIn: known(records),
 		BytesIn: known(bytes), Compacted: strings.Contains(t.Config["cleanup.policy"], "compact")}
 	if t.Config != nil {
+		s.KeyIndex = strings.EqualFold(t.Config["key.index.enable"], "true")
+		s.RemoteStorage = strings.EqualFold(t.Config["remote.storage.enable"], "true")
 		ms, err := strconv.ParseInt(t.Config["retention.ms"], 10, 64)
 		if s.RetentionMs = &ms; err != nil || !strings.Contains(t.Config["cleanup.policy"], "delete") {
 			ms = -1
@@ -93,7 +97,8 @@ func (c *call) topics() (List[Topic], error) {
 	if err != nil {
 		return List[Topic]{}, err
 	}
-	readers := c.readersByTopic(v)
+	c.dependsOn(v, diagnose.PartSizes, diagnose.PartConfigs, diagnose.PartGroups)
+	readers, links := c.readersByTopic(v), copyingLinks(v)
 	all := convert(v.Topics, func(t *diagnose.Topic) Topic { return topicOf(v, t, readers[t.Name]) })
 	list, err := page(c, slices.DeleteFunc(all, func(t Topic) bool { return t.Internal && !internal }), ordering[Topic]{
 		func(t *Topic) string { return t.Name }, "name", map[string]func(*Topic) float64{
@@ -112,6 +117,10 @@ func (c *call) topics() (List[Topic], error) {
 			},
 		}})
 	for i := range list.Items {
+		if !c.may(auth.DescribeConfigs, auth.Topic, list.Items[i].Name) {
+			c.notChecked.Add(diagnose.PartConfigs, admin.ConfigsReason(kerr.TopicAuthorizationFailed))
+		}
+		list.Items[i].Link = links[list.Items[i].Name]
 		list.Items[i].Trend = c.trend(v, "topic", list.Items[i].Name, "records_in")
 	}
 	return list, err
@@ -128,9 +137,11 @@ func (c *call) topic() (TopicDetail, error) {
 			nodes[id] = true
 		}
 	}
-	d := TopicDetail{topicOf(v, t, c.readersByTopic(v)[t.Name]), t.ID, len(nodes), subject(v, t.Name+"-key"),
-		c.operations(auth.Topic, t.Name, auth.Read, auth.Write, auth.Alter, auth.Delete, auth.DescribeConfigs,
-			auth.AlterConfigs), v.Tiered(t.Name), strings.EqualFold(t.Config["key.index.enable"], "true")}
+	c.dependsOn(v, diagnose.PartSizes, diagnose.PartConfigs)
+	d := TopicDetail{Topic: topicOf(v, t, c.readersByTopic(v)[t.Name]), ID: t.ID, Nodes: len(nodes),
+		KeySchema: subject(v, t.Name+"-key"), Tiered: v.Tiered(t.Name),
+		May: c.operations(auth.Topic, t.Name, auth.Read, auth.Write, auth.Alter, auth.Delete, auth.DescribeConfigs, auth.AlterConfigs)}
+	d.Link = copyingLinks(v)[t.Name]
 	d.Trend = c.trend(v, "topic", t.Name, "records_in")
 	return d, nil
 }
@@ -159,6 +170,7 @@ func (c *call) readers() (List[Reader], error) {
 	if err != nil {
 		return List[Reader]{}, err
 	}
+	c.dependsOn(v, diagnose.PartGroups)
 	return page(c, c.readersByTopic(v)[t.Name], ordering[Reader]{func(r *Reader) string { return r.Group }, "-lag_seconds",
 		map[string]func(*Reader) float64{"group": nil,
 			"lag_seconds": func(r *Reader) float64 { return orUnknown(r.LagSeconds) }}})

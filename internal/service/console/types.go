@@ -24,12 +24,19 @@ type Error struct {
 	Position int `json:"position,omitempty"`
 }
 
+// Coverage says what an answer leaves out.
+type Coverage struct {
+	// NotChecked lists what was denied or did not answer. It is absent if the answer is complete.
+	NotChecked diagnose.NotChecked `json:"not_checked,omitempty"`
+}
+
 // List is one page of a list.
 type List[T any] struct {
 	Items   []T    `json:"items"`
 	Total   int    `json:"total"`             // the number of matching items on all pages
 	Next    string `json:"next,omitempty"`    // the cursor of the next page
 	Nearest string `json:"nearest,omitempty"` // if nothing matches q, the most similar name
+	Coverage
 }
 
 // Change is the result of a request that changes something.
@@ -98,6 +105,7 @@ type Cluster struct {
 
 	Bucket *diagnose.Bucket `json:"bucket"` // null without a bucket, or without the permission to describe the cluster
 	Backup *diagnose.Backup `json:"backup"` // null if it was never started, or without that permission
+	Coverage
 }
 
 // Problems lists what needs attention, worst first.
@@ -105,6 +113,7 @@ type Problems struct {
 	Items     []diagnose.Problem `json:"items"` // at most limit
 	Total     int                `json:"total"`
 	Dismissed []diagnose.Problem `json:"dismissed"` // problems that a user has hidden
+	Coverage
 }
 
 // Dismissal hides a problem from all users, or shows it again.
@@ -127,6 +136,7 @@ type Series struct {
 	Step  int     `json:"step"`  // seconds between samples
 	// Values maps the name of each series to its values, one for each time. Null means that a sample is missing.
 	Values map[string][]*float64 `json:"values"`
+	Coverage
 }
 
 // Nodes describes all nodes.
@@ -141,6 +151,7 @@ type Nodes struct {
 	// OneReplica lists up to 20 topics that have a partition with one replica, although there are several nodes.
 	OneReplica []string `json:"one_replica"`
 	Moves      *Moves   `json:"moves"` // null unless Gregor's active controller reports them to this user
+	Coverage
 }
 
 // Node is a broker.
@@ -204,6 +215,7 @@ type Clients struct {
 	Connections int              `json:"connections"`
 	Hosts       int              `json:"hosts"`
 	Items       []ClientSoftware `json:"items"` // most connections first
+	Coverage
 }
 
 // ClientSoftware describes the connections of one client library.

@@ -15,6 +15,7 @@ type User struct {
 type UserDetail struct {
 	User
 	Denials []Denial `json:"denials"` // from the last 24 hours
+	Coverage
 }
 
 // Rule is an ACL.

@@ -26,6 +26,11 @@ type Topic struct {
 	Groups      int       `json:"groups"`  // the number of groups that read it
 	Slowest     *Reader   `json:"slowest"` // the group that is furthest behind
 	Schema      string    `json:"schema"`  // the schema registry subject for its values; empty if there is none
+	// KeyIndex is set if the records can be read by key. Like RemoteStorage, it needs DescribeConfigs on the topic.
+	KeyIndex      bool `json:"key_index"`
+	RemoteStorage bool `json:"remote_storage"` // the topic is tiered
+	// Link is the link that is copying the topic. It is empty if there is none, or without Describe on the cluster.
+	Link string `json:"link"`
 }
 
 // RecordsAccuracy says how accurate the field "records" is.
@@ -51,8 +56,7 @@ type TopicDetail struct {
 	May []string `json:"may"`
 	// Tiered is null unless the topic is tiered and the user may describe the cluster.
 	Tiered *diagnose.Tiered `json:"tiered"`
-	// KeyIndex is set if the records can be read by key.
-	KeyIndex bool `json:"key_index"`
+	Coverage
 }
 
 // Reader is a group that reads a topic.
@@ -162,6 +166,7 @@ type GroupDetail struct {
 	// May lists the operations that the user may perform on the group, out of read (needed to move offsets), delete,
 	// describe_configs and alter_configs.
 	May []string `json:"may"`
+	Coverage
 }
 
 // Member is a member of a group.

@@ -36,6 +36,7 @@ func (c *call) viewWith(has func(*monitor.View) bool) (*monitor.View, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.dependsOn(v, diagnose.PartCluster)
 	return c.visible(v), nil
 }
 
@@ -81,7 +82,10 @@ func (c *call) visible(all *monitor.View) *monitor.View {
 		}
 		return c.may(auth.Describe, auth.Topic, t.Name)
 	})
-	v.Partial = len(v.Topics) < len(all.Topics)
+	v.Partial = len(v.Topics) < len(all.Topics) || all.Partial
+	if v.Partial {
+		v.NotChecked.Add(diagnose.PartTopics, monitor.HiddenTopics)
+	}
 	seesGroup := func(g *diagnose.Group) bool {
 		if !c.may(auth.Describe, auth.Group, g.Name) {
 			return false
@@ -101,9 +105,10 @@ func (c *call) visible(all *monitor.View) *monitor.View {
 	})
 	v.Events = keep(all.Events, c.seesEvent)
 	if !c.may(auth.Describe, auth.Cluster, auth.ClusterName) {
+		v.NotChecked = withoutDescribe(v.NotChecked)
 		v.Usage, v.Brokers, v.Quorum, v.Connectors = nil, nil, nil, nil
 		v.Nodes = keep(all.Nodes, func(n *diagnose.Node) bool {
-			*n = diagnose.Node{ID: n.ID, Address: n.Address, Rack: n.Rack, State: n.State,
+			*n = diagnose.Node{ID: n.ID, Address: n.Address, Rack: n.Rack, State: n.State, Unexamined: true,
 				DiskTotal: diagnose.Unknown, DiskFree: diagnose.Unknown}
 			return true
 		})
@@ -112,6 +117,8 @@ func (c *call) visible(all *monitor.View) *monitor.View {
 		if status, body := c.Host.Registry(c.ctx, c.Client, "/subjects"); status == http.StatusOK {
 			_ = json.Unmarshal(body, &v.Subjects)
 			slices.Sort(v.Subjects)
+		} else {
+			v.NotChecked.Add(diagnose.PartSchemas, "the registry answered with status "+strconv.Itoa(status))
 		}
 	}
 	v.Found = v.Problems()
@@ -143,8 +150,8 @@ func (c *call) viewTopic() (*monitor.View, *diagnose.Topic, error) {
 	if t := v.Topic(name); t != nil {
 		return v, t, nil
 	}
-	e := explain(&admin.NotFoundError{Kind: "topic", Name: name,
-		Known: convert(v.Topics, func(t *diagnose.Topic) string { return t.Name })})
+	e := explain(c.notFound(&admin.NotFoundError{Kind: "topic", Name: name,
+		Known: convert(v.Topics, func(t *diagnose.Topic) string { return t.Name })}))
 	for _, event := range v.Events {
 		if event.Kind == "topic_deleted" && event.Subject.Name == name {
 			e.Message = name + " was deleted " + diagnose.Duration(max(time.Since(event.Time), time.Second)) + " ago"
@@ -245,7 +252,8 @@ func page[T any](c *call, items []T, o ordering[T]) (List[T], error) {
 	if list.Total == 0 && q != "" {
 		list.Nearest = nearest(q, convert(items, o.name))
 	}
-	return List[T]{convert(shown, func(p *place) T { return items[p.index] }), list.Total, list.Next, list.Nearest}, err
+	chosen := convert(shown, func(p *place) T { return items[p.index] })
+	return List[T]{Items: chosen, Total: list.Total, Next: list.Next, Nearest: list.Nearest}, err
 }
 
 // choose sorts places, and returns those on the page that the request asks for.

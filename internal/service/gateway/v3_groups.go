@@ -135,9 +135,18 @@ func instance(g admin.Group, member string) *string {
 	return nil
 }
 
-// lags returns the group that the URL path names, with only those offsets whose lag is known.
+// lags returns the group that the URL path names, with only its committed offsets. It fails if the lag of one that
+// the request covers is unknown, because the API has no way to mark a result as incomplete.
 func (c *call) lags() (admin.Group, error) {
 	g, err := c.group()
+	topic, partition := c.r.PathValue("topic"), c.r.PathValue("partition")
+	for _, o := range g.Offsets {
+		isWanted := topic == "" || o.Topic == topic && strconv.Itoa(int(o.Partition)) == partition
+		if err == nil && isWanted && o.Committed != nil && o.Lag == nil {
+			return g, httpapi.Errorf(http.StatusServiceUnavailable,
+				"Consumer lag of partition %d of topic %s is unknown, because its leader has not answered.", o.Partition, o.Topic)
+		}
+	}
 	g.Offsets = slices.DeleteFunc(g.Offsets, func(o admin.GroupOffset) bool { return o.Committed == nil || o.Lag == nil })
 	return g, err
 }

@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
@@ -26,8 +26,10 @@ type collection struct {
 	names    map[[16]byte]string    // of topics, by id
 	assigned atomic.Int64           // see maxAssigned
 	parts    map[string]*groupParts // the groups that the coordinators have described; guarded by mu
+	unlisted string                 // a topic that has logs, but is not in the metadata; guarded by mu
 
-	mu sync.Mutex // guards the parts of View that are filled in from the brokers' responses
+	mu      sync.Mutex // guards the parts of View that are filled in from the brokers' responses
+	missing sync.Mutex // guards View.NotChecked; may be taken under mu
 }
 
 // collect asks the cluster for its state.
@@ -39,6 +41,8 @@ func (t *tracker) collect(ctx context.Context) (*View, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
+	c.checkCoordinators(ctx, diagnose.PartGroups, kafka.GroupMetadataTopic)
+	c.checkCoordinators(ctx, diagnose.PartTransactions, kafka.TransactionStateTopic)
 	var all sync.WaitGroup
 	for i := range c.Nodes {
 		if n := &c.Nodes[i]; n.Up() {
@@ -50,8 +54,13 @@ func (t *tracker) collect(ctx context.Context) (*View, error) {
 	all.Go(func() { c.configs(ctx) })
 	var connectors []diagnose.Connector
 	all.Go(func() { connectors = c.connectors(ctx) })
-	all.Go(func() { c.Subjects = orPrevious(ctx, t.options.Subjects, t.previous.Subjects) })
+	all.Go(func() { c.Subjects = orPrevious(ctx, c, diagnose.PartSchemas, t.options.Subjects, t.previous.Subjects) })
 	all.Wait()
+	c.checkCertificates()
+	c.checkUnlisted(ctx)
+	if c.Partial && connectors == nil { // their topic may be among the hidden ones
+		connectors = c.connectors(ctx)
+	}
 	c.assembleGroups(connectors)
 	slices.SortStableFunc(c.Transactions, func(a, b diagnose.Transaction) int {
 		return cmp.Or(a.Started.Compare(b.Started), cmp.Compare(a.ID, b.ID))
@@ -63,31 +72,25 @@ func (t *tracker) collect(ctx context.Context) (*View, error) {
 // show them.
 func (c *collection) connectors(ctx context.Context) []diagnose.Connector {
 	if c.options.Connectors != nil {
-		c.Connectors = orPrevious(ctx, c.options.Connectors, c.previous.Connectors)
+		c.Connectors = orPrevious(ctx, c, diagnose.PartConnectors, c.options.Connectors, c.previous.Connectors)
 		return c.Connectors
-	} else if c.Topic(ConnectorsTopic) == nil {
+	}
+	mayBeHidden := c.showConnectors && (c.Partial || !slices.ContainsFunc(c.Brokers, admin.Broker.Examined))
+	if c.Topic(ConnectorsTopic) == nil && !mayBeHidden {
 		return nil
 	}
 	reported, err := c.brokers.Connectors(ctx)
 	if c.showConnectors {
 		c.Connectors, c.ConnectorsUnknown = reported, err != nil
+		if err != nil {
+			c.miss(diagnose.PartConnectors, admin.Reason(err))
+		}
 	}
 	return reported
 }
 
 // ConnectorsTopic holds the configurations of the connectors that Gregor's nodes run. It exists if there has ever been one.
 const ConnectorsTopic = "_connect-configs"
-
-// orPrevious returns the result of calling ask. If ask fails, it returns previous instead.
-func orPrevious[T any](ctx context.Context, ask func(context.Context) ([]T, error), previous []T) []T {
-	if ask == nil {
-		return nil
-	}
-	if answer, err := ask(ctx); err == nil {
-		return answer
-	}
-	return previous
-}
 
 // layout finds the nodes and the partitions.
 func (c *collection) layout(ctx context.Context) error {
@@ -98,6 +101,7 @@ func (c *collection) layout(ctx context.Context) error {
 		return err
 	}
 	c.ID, c.Controller, c.Brokers, c.Quorum = cluster.ID, cluster.Controller, cluster.Brokers, cluster.Quorum
+	c.NotChecked = cluster.NotChecked.Of(diagnose.PartHealth, diagnose.PartQuorum)
 	for _, b := range cluster.Brokers {
 		n := nodeOf(b)
 		if q := cluster.Quorum; q != nil {
@@ -125,6 +129,8 @@ func (c *collection) layout(ctx context.Context) error {
 			short = short || slices.ContainsFunc(topic.Partitions, func(p diagnose.Partition) bool {
 				return p.UnderReplicated()
 			})
+		} else if t.ErrorCode != 0 {
+			c.miss(diagnose.PartTopics, admin.Reason(kerr.ErrorForCode(t.ErrorCode)))
 		}
 	}
 	slices.SortFunc(c.Topics, func(a, b diagnose.Topic) int { return cmp.Compare(a.Name, b.Name) })
@@ -154,9 +160,9 @@ func (c *collection) markEligible(ctx context.Context) {
 	if len(request.Topics) == 0 || !c.Node(c.Controller).Up() {
 		return
 	}
-	response := ask[*kmsg.DescribeTopicPartitionsResponse](ctx, c.client, c.Controller, request)
-	if response == nil {
-		return
+	response, err := request.RequestWith(ctx, c.client.Broker(int(c.Controller)))
+	if err != nil {
+		return // Partition.Eligible stays nil, which means unknown
 	}
 	for _, t := range response.Topics {
 		if t.Topic == nil {
@@ -171,8 +177,11 @@ func (c *collection) markEligible(ctx context.Context) {
 }
 
 func nodeOf(b admin.Broker) diagnose.Node {
-	n := diagnose.Node{ID: b.ID, Address: b.Address(), State: string(b.State), Health: b.Health,
+	n := diagnose.Node{ID: b.ID, Address: b.Address(), State: string(b.State), Health: b.Health, Unexamined: !b.Examined(),
 		DiskTotal: diagnose.Unknown, DiskFree: diagnose.Unknown}
+	if c := b.Health.Certificates; c != nil && c.ExpiresMs != 0 {
+		n.CertificateExpires = time.UnixMilli(c.ExpiresMs)
+	}
 	if b.Rack != nil {
 		n.Rack = *b.Rack
 	}
@@ -241,28 +250,22 @@ func (c *collection) topicOf(t kmsg.MetadataResponseTopic) diagnose.Topic {
 	return topic
 }
 
-// ask sends a request to one broker, and returns nil if it fails.
-func ask[Response kmsg.Response](ctx context.Context, client *kgo.Client, node int32,
-	r kmsg.Request) (response Response) {
-	if answer, err := client.Broker(int(node)).RetriableRequest(ctx, r); err == nil {
-		return answer.(Response)
-	}
-	return response
-}
-
 // logs finds the offsets of the partitions that a node leads, and the sizes of its replicas.
 func (c *collection) logs(ctx context.Context, n *diagnose.Node) {
 	const earliest, latest = -2, -1
 	c.offsets(ctx, n.ID, earliest, func(p *diagnose.Partition, offset int64) { p.Start = offset })
 	c.offsets(ctx, n.ID, latest, func(p *diagnose.Partition, offset int64) { p.End = offset })
-	response := ask[*kmsg.DescribeLogDirsResponse](ctx, c.client, n.ID, kmsg.NewPtrDescribeLogDirsRequest())
-	if response == nil {
+	response := ask[*kmsg.DescribeLogDirsResponse](ctx, c, diagnose.PartSizes, n.ID, kmsg.NewPtrDescribeLogDirsRequest())
+	if response == nil || !c.accepts(diagnose.PartSizes, n.ID, response.ErrorCode) {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, dir := range response.Dirs {
 		for _, t := range dir.Topics {
+			if c.Topic(t.Topic) == nil {
+				c.unlisted = max(c.unlisted, t.Topic)
+			}
 			for _, replica := range t.Partitions {
 				if p := c.Partition(t.Topic, replica.Partition); p != nil && !replica.IsFuture {
 					p.Size, p.TotalSize = max(p.Size, replica.Size), p.TotalSize+replica.Size
@@ -290,7 +293,10 @@ func (c *collection) offsets(ctx context.Context, node int32, timestamp int64, s
 		}
 	}
 	c.mu.Unlock()
-	response := ask[*kmsg.ListOffsetsResponse](ctx, c.client, node, request)
+	if len(request.Topics) == 0 {
+		return
+	}
+	response := ask[*kmsg.ListOffsetsResponse](ctx, c, diagnose.PartOffsets, node, request)
 	if response == nil {
 		return
 	}
@@ -298,7 +304,7 @@ func (c *collection) offsets(ctx context.Context, node int32, timestamp int64, s
 	defer c.mu.Unlock()
 	for _, t := range response.Topics {
 		for _, found := range t.Partitions {
-			if p := c.Partition(t.Topic, found.Partition); p != nil && found.ErrorCode == 0 {
+			if p := c.Partition(t.Topic, found.Partition); p != nil && c.accepts(diagnose.PartOffsets, node, found.ErrorCode) {
 				set(p, found.Offset)
 			}
 		}
@@ -307,7 +313,7 @@ func (c *collection) offsets(ctx context.Context, node int32, timestamp int64, s
 
 // watchedConfigs are the topic configs that a snapshot includes.
 var watchedConfigs = []string{"cleanup.policy", "key.index.enable", "min.insync.replicas", "restore.in.progress", "retention.bytes",
-	"retention.ms", "timed.delivery.enable"}
+	"retention.ms", "remote.storage.enable", "timed.delivery.enable"}
 
 func (c *collection) configs(ctx context.Context) {
 	request := kmsg.NewPtrDescribeConfigsRequest()
@@ -325,14 +331,14 @@ func (c *collection) configs(ctx context.Context) {
 	if up < 0 || len(request.Resources) == 0 {
 		return
 	}
-	response := ask[*kmsg.DescribeConfigsResponse](ctx, c.client, c.Nodes[up].ID, request)
+	response := ask[*kmsg.DescribeConfigsResponse](ctx, c, diagnose.PartConfigs, c.Nodes[up].ID, request)
 	if response == nil {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, r := range response.Resources {
-		if t := c.Topic(r.ResourceName); t != nil && r.ErrorCode == 0 {
+		if t := c.Topic(r.ResourceName); t != nil && c.accepts(diagnose.PartConfigs, c.Nodes[up].ID, r.ErrorCode) {
 			t.Config, t.OwnConfigs = map[string]string{}, nil
 			for _, entry := range r.Configs {
 				if entry.Value != nil {
@@ -350,21 +356,22 @@ func (c *collection) configs(ctx context.Context) {
 func (c *collection) transactions(ctx context.Context, n *diagnose.Node) {
 	list, describe := kmsg.NewPtrListTransactionsRequest(), kmsg.NewPtrDescribeTransactionsRequest()
 	list.StateFilters = []string{"Ongoing", "PrepareCommit", "PrepareAbort"}
-	listed := ask[*kmsg.ListTransactionsResponse](ctx, c.client, n.ID, list)
-	if listed == nil || len(listed.TransactionStates) == 0 {
+	listed := ask[*kmsg.ListTransactionsResponse](ctx, c, diagnose.PartTransactions, n.ID, list)
+	if listed == nil || !c.accepts(diagnose.PartTransactions, n.ID, listed.ErrorCode) || len(listed.TransactionStates) == 0 {
 		return
 	}
 	for _, t := range listed.TransactionStates {
 		describe.TransactionalIDs = append(describe.TransactionalIDs, t.TransactionalID)
 	}
-	described := ask[*kmsg.DescribeTransactionsResponse](ctx, c.client, n.ID, describe)
+	described := ask[*kmsg.DescribeTransactionsResponse](ctx, c, diagnose.PartTransactions, n.ID, describe)
 	if described == nil {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, t := range described.TransactionStates {
-		if t.ErrorCode != 0 || t.StartTimestamp < 0 || !slices.Contains(list.StateFilters, t.State) {
+		isOpen := t.StartTimestamp >= 0 && slices.Contains(list.StateFilters, t.State)
+		if !c.accepts(diagnose.PartTransactions, n.ID, t.ErrorCode) || !isOpen {
 			continue
 		}
 		one := diagnose.Transaction{ID: t.TransactionalID, State: t.State, Coordinator: n.ID, Producer: t.ProducerID,
@@ -385,6 +392,7 @@ func (c *collection) stats(ctx context.Context, n *diagnose.Node) {
 	asked := time.Now()
 	s, err := c.options.Stats(ctx, n.ID)
 	if err != nil {
+		c.miss(diagnose.PartStats, admin.NodeReason(n.ID, err))
 		return
 	}
 	u := &Usage{*s, diagnose.Unknown, diagnose.Unknown, diagnose.Unknown}
@@ -399,7 +407,10 @@ func (c *collection) stats(ctx context.Context, n *diagnose.Node) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.Usage[n.ID] = u
-	n.Version, n.DiskFullAt, n.CertificateExpires = s.Version, s.DiskFullAt, s.CertificateExpires
+	n.Version, n.DiskFullAt = s.Version, s.DiskFullAt
+	if n.Health.Certificates == nil { // an older node
+		n.CertificateExpires = s.CertificateExpires
+	}
 	// The node read its clock at some time between the request and the response.
 	n.ClockAhead = max(time.Until(s.Time), 0) + min(s.Time.Sub(asked), 0)
 }

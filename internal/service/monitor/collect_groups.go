@@ -28,10 +28,11 @@ type groupParts struct {
 
 // groups finds the groups that a node coordinates.
 func (c *collection) groups(ctx context.Context, n *diagnose.Node) {
-	listed := ask[*kmsg.ListGroupsResponse](ctx, c.client, n.ID, kmsg.NewPtrListGroupsRequest())
+	listed := ask[*kmsg.ListGroupsResponse](ctx, c, diagnose.PartGroups, n.ID, kmsg.NewPtrListGroupsRequest())
 	if listed == nil {
 		return
 	}
+	c.accepts(diagnose.PartGroups, n.ID, listed.ErrorCode) // a coordinator that is loading still lists some groups
 	for chunk := range slices.Chunk(listed.Groups, groupsPerRequest) {
 		parts := map[string]*groupParts{}
 		var classic, consumer, streams, share []string
@@ -118,12 +119,12 @@ func (c *collection) classicMembers(ctx context.Context, node int32, names []str
 	if len(names) == 0 {
 		return true
 	}
-	response := ask[*kmsg.DescribeGroupsResponse](ctx, c.client, node, &kmsg.DescribeGroupsRequest{Groups: names})
+	response := ask[*kmsg.DescribeGroupsResponse](ctx, c, diagnose.PartGroups, node, &kmsg.DescribeGroupsRequest{Groups: names})
 	if response == nil {
 		return false
 	}
 	for _, d := range response.Groups {
-		if g := parts[d.Group]; g != nil && d.ErrorCode == 0 {
+		if g := parts[d.Group]; g != nil && c.accepts(diagnose.PartGroups, node, d.ErrorCode) {
 			g.State, g.Assignor = d.State, d.Protocol
 			for _, m := range d.Members {
 				g.addMember(m.MemberID, m.InstanceID, m.ClientID, m.ClientHost)
@@ -149,12 +150,12 @@ func (c *collection) consumerMembers(ctx context.Context, node int32, names []st
 		return true
 	}
 	request := &kmsg.ConsumerGroupDescribeRequest{Groups: names}
-	response := ask[*kmsg.ConsumerGroupDescribeResponse](ctx, c.client, node, request)
+	response := ask[*kmsg.ConsumerGroupDescribeResponse](ctx, c, diagnose.PartGroups, node, request)
 	if response == nil {
 		return false
 	}
 	for _, d := range response.Groups {
-		if g := parts[d.Group]; g != nil && d.ErrorCode == 0 {
+		if g := parts[d.Group]; g != nil && c.accepts(diagnose.PartGroups, node, d.ErrorCode) {
 			g.State, g.Assignor = d.State, d.AssignorName
 			for _, m := range d.Members {
 				g.addMember(m.MemberID, m.InstanceID, m.ClientID, m.ClientHost)
@@ -175,13 +176,13 @@ func (c *collection) streamsMembers(ctx context.Context, node int32, names []str
 		return true
 	}
 	request := &kmsg.StreamsGroupDescribeRequest{Groups: names}
-	response := ask[*kmsg.StreamsGroupDescribeResponse](ctx, c.client, node, request)
+	response := ask[*kmsg.StreamsGroupDescribeResponse](ctx, c, diagnose.PartGroups, node, request)
 	if response == nil {
 		return false
 	}
 	for _, d := range response.Groups {
 		g, sources := parts[d.Group], map[string][]string{}
-		if g == nil || d.ErrorCode != 0 {
+		if g == nil || !c.accepts(diagnose.PartGroups, node, d.ErrorCode) {
 			continue
 		}
 		for _, s := range cmp.Or(d.Topology, &kmsg.StreamsGroupDescribeResponseGroupTopology{}).Subtopologies {
@@ -209,12 +210,13 @@ func (c *collection) shareMembers(ctx context.Context, node int32, names []strin
 	if len(names) == 0 {
 		return true
 	}
-	response := ask[*kmsg.ShareGroupDescribeResponse](ctx, c.client, node, &kmsg.ShareGroupDescribeRequest{GroupIDs: names})
+	request := &kmsg.ShareGroupDescribeRequest{GroupIDs: names}
+	response := ask[*kmsg.ShareGroupDescribeResponse](ctx, c, diagnose.PartGroups, node, request)
 	if response == nil {
 		return false
 	}
 	for _, d := range response.Groups {
-		if g := parts[d.GroupID]; g != nil && d.ErrorCode == 0 {
+		if g := parts[d.GroupID]; g != nil && c.accepts(diagnose.PartGroups, node, d.ErrorCode) {
 			g.State = d.GroupState
 			for i, m := range d.Members {
 				g.addMember(m.MemberID, nil, m.ClientID, m.ClientHost)
@@ -236,20 +238,21 @@ func (c *collection) shareOffsets(ctx context.Context, node int32, names []strin
 	for _, name := range names {
 		request.Groups = append(request.Groups, kmsg.DescribeShareGroupOffsetsRequestGroup{GroupID: name})
 	}
-	response := ask[*kmsg.DescribeShareGroupOffsetsResponse](ctx, c.client, node, request)
+	response := ask[*kmsg.DescribeShareGroupOffsetsResponse](ctx, c, diagnose.PartGroups, node, request)
 	if response == nil {
 		return
 	}
 	for _, answer := range response.Groups {
 		g := parts[answer.GroupID]
-		if g == nil || answer.ErrorCode != 0 {
+		if g == nil || !c.accepts(diagnose.PartGroups, node, answer.ErrorCode) {
 			continue
 		}
 		g.committed, g.unfinished = map[diagnose.PartitionID]int64{}, map[diagnose.PartitionID]int64{}
 		for _, t := range answer.Topics {
 			c.subscribe(g, t.Topic)
 			for _, p := range t.Partitions {
-				if id := (diagnose.PartitionID{Topic: t.Topic, Partition: p.Partition}); p.ErrorCode == 0 && p.StartOffset >= 0 {
+				id := diagnose.PartitionID{Topic: t.Topic, Partition: p.Partition}
+				if c.accepts(diagnose.PartGroups, node, p.ErrorCode) && p.StartOffset >= 0 {
 					g.committed[id], g.unfinished[id] = p.StartOffset, p.Lag
 				}
 			}
@@ -270,19 +273,19 @@ func (c *collection) commits(ctx context.Context, node int32, parts map[string]*
 	if len(request.Groups) == 0 {
 		return
 	}
-	response := ask[*kmsg.OffsetFetchResponse](ctx, c.client, node, request)
+	response := ask[*kmsg.OffsetFetchResponse](ctx, c, diagnose.PartGroups, node, request)
 	if response == nil {
 		return
 	}
 	for _, answer := range response.Groups {
 		g := parts[answer.Group]
-		if g == nil || answer.ErrorCode != 0 {
+		if g == nil || !c.accepts(diagnose.PartGroups, node, answer.ErrorCode) {
 			continue
 		}
 		g.committed = map[diagnose.PartitionID]int64{}
 		for _, t := range answer.Topics {
 			for _, p := range t.Partitions {
-				if p.ErrorCode == 0 && p.Offset >= 0 {
+				if c.accepts(diagnose.PartGroups, node, p.ErrorCode) && p.Offset >= 0 {
 					g.committed[diagnose.PartitionID{Topic: cmp.Or(t.Topic, c.names[t.TopicID]), Partition: p.Partition}] = p.Offset
 				}
 			}

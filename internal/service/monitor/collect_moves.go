@@ -7,11 +7,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
+	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
 // markMoves finds out which of the replicas that are out of sync are only being added.
 func (c *collection) markMoves(ctx context.Context) {
-	moves, _ := c.brokers.Reassignments(ctx)
+	moves, err := c.brokers.Reassignments(ctx)
+	if err != nil {
+		c.miss(diagnose.PartMoves, admin.Reason(err))
+	}
 	for _, m := range moves {
 		if p := c.Partition(m.Topic, m.Partition); p != nil {
 			p.Moving, p.Adding = true, m.Adding
@@ -36,7 +40,7 @@ func (c *collection) catchUpWithEndedMoves(ctx context.Context) {
 	if len(request.Topics) == 0 || !c.Node(c.Controller).Up() {
 		return
 	}
-	response := ask[*kmsg.MetadataResponse](ctx, c.client, c.Controller, request)
+	response := ask[*kmsg.MetadataResponse](ctx, c, diagnose.PartMoves, c.Controller, request)
 	if response == nil {
 		return
 	}

@@ -60,8 +60,8 @@ func (n *Notifier) Pause(ctx context.Context) error {
 	return n.save(ctx)
 }
 
-// Observe reports the problems that have started or ended. If the cluster could not be examined (s.Failure is set),
-// Observe does not treat any problem as ended. If Observe returns an error, the next call tries again.
+// Observe reports the problems that have started or ended. A problem has not ended if the snapshot lacks the
+// answers that would show it. If Observe returns an error, the next call tries again.
 func (n *Notifier) Observe(ctx context.Context, s *diagnose.Snapshot, problems []diagnose.Problem) error {
 	if text := n.Load(); n.reported == nil || text != n.loaded && !n.unsaved {
 		n.reported, n.loaded = map[string]diagnose.Problem{}, text
@@ -72,8 +72,10 @@ func (n *Notifier) Observe(ctx context.Context, s *diagnose.Snapshot, problems [
 		}
 	}
 	changed := map[string]diagnose.Problem{}
-	if s.Failure == "" {
-		maps.Copy(changed, n.reported)
+	for id, p := range n.reported {
+		if !s.CouldMiss(p) {
+			changed[id] = p
+		}
 	}
 	for _, p := range problems {
 		if _, known := n.reported[p.ID]; p.Severity == diagnose.Critical && known {

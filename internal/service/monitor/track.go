@@ -42,6 +42,7 @@ type tracker struct {
 	watched  map[string]*groupTrack
 	// showConnectors makes the connectors that the brokers report part of the snapshots.
 	showConnectors bool
+	hiddenTopic    string // see checkUnlisted
 }
 
 type groupTrack struct {
@@ -63,6 +64,7 @@ func (t *tracker) snapshot(ctx context.Context) *View {
 		stale := *t.previous
 		v = &stale
 		v.Failure = admin.Explain(err, "").Error()
+		v.NotChecked.Add(diagnose.PartCluster, "the cluster does not answer")
 	}
 	v.Time, v.LagLimit, v.FirstSeen = time.Now().UTC(), t.options.LagLimit, t.previous.FirstSeen
 	if err == nil {

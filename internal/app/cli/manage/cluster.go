@@ -38,7 +38,7 @@ func clusterDescribe(c *command.Connection) *cobra.Command {
 		Short: "Show a cluster's brokers, disks, metadata quorum and features",
 		Long: `A fenced broker is registered but does not serve clients, usually because it is down. An unreachable broker does not respond to this client. Old versions of Kafka do not report all of these details.
 
-JSON fields: id, controller, brokers (id, host, port, rack, fenced, state, drained, maintenance_until, disks (directory, total, free, error)), features (feature, level, supported), quorum (leader, epoch, high_watermark, members (node, role, log_end_offset, lag)).`,
+JSON fields: id, controller, brokers (id, host, port, rack, fenced, state, drained, maintenance_until, disks (directory, total, free, error)), features (feature, level, supported), quorum (leader, epoch, high_watermark, members (node, role, log_end_offset, lag)), not_checked (part, what, why).`,
 		Example: `  gregor cluster describe
   gregor cluster describe -o json | jq -r .id`,
 		Args: command.NoArguments,
@@ -47,12 +47,20 @@ JSON fields: id, controller, brokers (id, host, port, rack, fenced, state, drain
 		if err != nil {
 			return err
 		}
-		return s.Print(d, func(w *strings.Builder) error { return writeCluster(w, d) })
+		described := struct {
+			admin.Cluster
+			Controller *int32 `json:"controller"`
+		}{d, knownController(d.Controller, d.NotChecked)}
+		return s.Print(described, func(w *strings.Builder) error {
+			err := writeCluster(w, d)
+			writeUnchecked(w, d.NotChecked)
+			return err
+		})
 	})
 }
 
 func writeCluster(w *strings.Builder, d admin.Cluster) error {
-	fmt.Fprintf(w, "cluster     %s\ncontroller  %s\n\n", d.ID, idOrNone(d.Controller))
+	fmt.Fprintf(w, "cluster     %s\ncontroller  %s\n\n", d.ID, controllerText(knownController(d.Controller, d.NotChecked)))
 	t := command.NewTable("BROKER", "ADDRESS", "RACK", "STATE", "DISK")
 	for _, b := range d.Brokers {
 		t.Add(strconv.Itoa(int(b.ID)), b.Address(), b.Rack, brokerStateText(b), disksText(b.Disks))

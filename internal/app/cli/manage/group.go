@@ -45,7 +45,8 @@ JSON fields of each item: group, state, type, coordinator; --lag adds members, l
 			return listLags(s, matches)
 		}
 		groups, err := s.Admin.Groups(s.Ctx)
-		if err = incomplete(s, err); err != nil {
+		missing, err := coordinated(s, diagnose.PartGroups, err)
+		if err != nil {
 			return err
 		}
 		list := []admin.ListedGroup{}
@@ -54,7 +55,10 @@ JSON fields of each item: group, state, type, coordinator; --lag adds members, l
 				list = append(list, g)
 			}
 		}
-		return s.PrintList("groups", len(list), list, func() *command.Table {
+		if err := noteUnchecked(s, len(list), missing); err != nil {
+			return err
+		}
+		return s.PrintList(visible(s, "groups", len(list)), len(list), list, func() *command.Table {
 			t := command.NewTable("GROUP", "STATE", "TYPE", "COORDINATOR")
 			for _, g := range list {
 				t.Add(g.Group, g.State, g.Type, g.Coordinator)
@@ -63,17 +67,7 @@ JSON fields of each item: group, state, type, coordinator; --lag adds members, l
 		})
 	})
 	cmd.Flags().BoolVarP(&lag, "lag", "l", false, "show the members and the lag of each group")
-	return cmd
-}
-
-// incomplete prints a notice and returns nil if err means that some brokers did not answer. It returns other errors
-// unchanged.
-func incomplete(s *command.Session, err error) error {
-	if errors.Is(err, admin.ErrIncomplete) {
-		s.Notice("%v", err)
-		return nil
-	}
-	return err
+	return withAllowUnchecked(cmd)
 }
 
 func listLags(s *command.Session, matches func(string) bool) error {
@@ -85,7 +79,8 @@ func listLags(s *command.Session, matches func(string) bool) error {
 		Unknown bool  `json:"lag_unknown,omitempty"`
 	}
 	groups, err := s.Admin.Lags(s.Ctx)
-	if err = incomplete(s, err); err != nil {
+	missing, err := coordinated(s, diagnose.PartGroups, err)
+	if err != nil {
 		return err
 	}
 	list := []listed{}
@@ -94,7 +89,10 @@ func listLags(s *command.Session, matches func(string) bool) error {
 			list = append(list, listed{admin.ListedGroup{Group: g.Group, State: g.State, Type: g.Type, Coordinator: g.Coordinator}, len(g.Members), g.Lag, g.LagUpTo, g.LagUnknown})
 		}
 	}
-	return s.PrintList("groups", len(list), list, func() *command.Table {
+	if err := noteUnchecked(s, len(list), missing); err != nil {
+		return err
+	}
+	return s.PrintList(visible(s, "groups", len(list)), len(list), list, func() *command.Table {
 		t := command.NewTable("GROUP", "STATE", "TYPE", "COORDINATOR", "MEMBERS", "LAG")
 		for _, g := range list {
 			t.Add(g.Group, g.State, g.Type, g.Coordinator, g.Members, amountText(diagnose.Amount{N: g.Lag, UpTo: g.UpTo, Unknown: g.Unknown}))

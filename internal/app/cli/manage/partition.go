@@ -47,7 +47,7 @@ JSON fields of each item: topic, partition, leader, leader_epoch, replicas, isr,
 		Args:              cobra.ArbitraryArgs,
 		ValidArgsFunction: c.CompleteTopics,
 	}, func(s *command.Session, args []string) error {
-		partitions, err := s.Admin.Partitions(s.Ctx, args...)
+		partitions, missing, err := s.Admin.Partitions(s.Ctx, args...)
 		if err != nil {
 			return err
 		}
@@ -70,7 +70,10 @@ JSON fields of each item: topic, partition, leader, leader_epoch, replicas, isr,
 		if slices.ContainsFunc(list, func(p admin.Partition) bool { return p.Damage != "" }) {
 			defer s.Notice("some replicas are damaged or offline; see \"gregor partition repair\"")
 		}
-		return s.PrintList(what, len(list), list, func() *command.Table {
+		if err := noteUnchecked(s, len(list), missing); err != nil {
+			return err
+		}
+		return s.PrintList(visible(s, what, len(list)), len(list), list, func() *command.Table {
 			t := command.NewTable("TOPIC", "PARTITION", "LEADER", "REPLICAS", "ISR")
 			for _, p := range list {
 				t.Add(p.Topic, p.Partition, leaderText(p), p.Replicas, p.ISR)
@@ -82,7 +85,7 @@ JSON fields of each item: topic, partition, leader, leader_epoch, replicas, isr,
 	f.BoolVarP(&unhealthy, "unhealthy", "u", false, "only partitions that are under-replicated, leaderless or damaged")
 	f.BoolVar(&underReplicated, "under-replicated", false, "only partitions with replicas that are not in sync")
 	f.BoolVar(&leaderless, "leaderless", false, "only partitions without a leader")
-	return command.ArgumentFlag(cmd, "topic", c.CompleteTopics)
+	return command.ArgumentFlag(withAllowUnchecked(cmd), "topic", c.CompleteTopics)
 }
 
 func partitionElect(c *command.Connection) *cobra.Command {
@@ -126,7 +129,7 @@ JSON fields of each item: topic, partition, elected, error.`,
 			}
 		}
 		if unclean && elected == 0 {
-			if damaged, _ := s.Admin.Repairs(s.Ctx, partitions); len(damaged) > 0 {
+			if damaged, _, _ := s.Admin.Repairs(s.Ctx, partitions); len(damaged) > 0 {
 				d := damaged[0]
 				return fmt.Errorf("%s-%d is damaged on node %d, which an election does not change: see \"gregor partition repair %[1]s:%[2]d\"",
 					d.Topic, d.Partition, d.Node)

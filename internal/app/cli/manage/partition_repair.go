@@ -38,8 +38,11 @@ JSON fields of each item: topic, partition, node, damage, repaired, lost (pairs 
 				return err
 			}
 		}
-		repairs, err := s.Admin.Repairs(s.Ctx, partitions)
+		repairs, missing, err := s.Admin.Repairs(s.Ctx, partitions)
 		if err != nil {
+			return err
+		}
+		if err := noteUnchecked(s, len(repairs), missing); err != nil {
 			return err
 		}
 		var failures []error
@@ -57,7 +60,7 @@ JSON fields of each item: topic, partition, node, damage, repaired, lost (pairs 
 		return errors.Join(append(failures, err)...)
 	})
 	cmd.Flags().BoolVar(&acceptLoss, "accept-loss", false, "repair the partitions; cannot be undone")
-	return command.ArgumentFlag(cmd, "topic", c.CompleteTopics)
+	return command.ArgumentFlag(withAllowUnchecked(cmd), "topic", c.CompleteTopics)
 }
 
 func writeRepairs(w *strings.Builder, repairs []admin.Repair) {

@@ -52,7 +52,7 @@ func schemaList(r *command.RegistryFlags) *cobra.Command {
 			}
 		}
 		if len(list) == 0 && s.flags.Output != "json" {
-			s.notice("no subjects")
+			s.notice("no subjects that you may see")
 			return nil
 		}
 		return command.PrintResult(s.cmd, s.flags.Output, list, func(w *strings.Builder) error {

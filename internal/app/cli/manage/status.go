@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/app/host"
@@ -32,9 +33,13 @@ func Status() *cobra.Command {
 critical problems, all replicas are in sync, and no node is waiting to become a voter. A failed connector is a
 critical problem. Warnings, such as a group that is behind or a topic with one replica, do not change the exit status.
 
-Exit status: 0 healthy, 1 degraded or another error, 2 usage error, 3 unreachable.
+The command also lists what it could not check. If that includes the controller or a running node, the status is
+unknown. The role "monitor" has the permissions for all checks.
 
-JSON fields: healthy, cluster, controller, brokers (id, host, port, rack, fenced, state, drained, maintenance_until,
+Exit status: 0 healthy, 1 degraded or another error, 2 usage error, 3 unreachable, 4 unknown.
+
+JSON fields: status (healthy, degraded or unknown), healthy, not_checked (part, what, why),
+cluster, controller, brokers (id, host, port, rack, fenced, state, drained, maintenance_until,
 disks, leaders, replicas),
 topics, internal_topics, partitions, leaderless, under_replicated, moving, moving_by_reason, groups, connectors, bucket (url, failing,
 bytes, objects, lag_bytes, lag_segments, lag_seconds), backup (running, age_seconds), erasures, links (name, from, state,
@@ -53,8 +58,11 @@ details, which lists the problems and warnings with their causes and remedies.`,
 		if err := s.Print(status, func(w *strings.Builder) error { return writeStatus(w, status) }); err != nil {
 			return err
 		}
-		if !status.Healthy {
+		switch {
+		case status.Status == degraded:
 			return command.ExitError{Status: command.StatusFailed}
+		case status.Status == inconclusive && !allowsUnchecked(s):
+			return command.ExitError{Status: statusUnchecked}
 		}
 		return nil
 	})
@@ -68,14 +76,22 @@ details, which lists the problems and warnings with their causes and remedies.`,
 		return err
 	}
 	c.Flags(cmd, cmd.Flags())
-	return cmd
+	return withAllowUnchecked(cmd)
 }
+
+// The values of clusterStatus.Status.
+const (
+	healthy      = "healthy"
+	degraded     = "degraded"
+	inconclusive = "unknown"
+)
 
 // clusterStatus summarizes the health of a cluster.
 type clusterStatus struct {
+	Status          string                 `json:"status"`
 	Healthy         bool                   `json:"healthy"`
 	Cluster         string                 `json:"cluster"`
-	Controller      int32                  `json:"controller"` // -1: none
+	Controller      *int32                 `json:"controller"` // -1: none; nil: not checked
 	Brokers         []brokerStatus         `json:"brokers"`
 	Topics          int                    `json:"topics"`          // excluding internal topics
 	InternalTopics  int                    `json:"internal_topics"` // such as __consumer_offsets
@@ -93,6 +109,9 @@ type clusterStatus struct {
 	Problems        []string               `json:"problems"`           // why the cluster is not healthy
 	Warnings        []string               `json:"warnings"`           // what else needs attention
 	Details         []diagnose.Problem     `json:"details"`
+	NotChecked      diagnose.NotChecked    `json:"not_checked,omitempty"`
+
+	scope string // follows the counts of topics and groups if the user may not see all
 }
 
 // brokerStatus is a broker with the number of partitions it leads and the number of replicas it hosts.
@@ -110,8 +129,13 @@ func degrades(p diagnose.Problem) bool {
 }
 
 func statusOf(v *monitor.View) clusterStatus {
-	s := clusterStatus{Cluster: v.ID, Controller: v.Controller, Groups: len(v.Groups), Problems: []string{},
+	s := clusterStatus{Cluster: v.ID, NotChecked: v.NotChecked, Groups: len(v.Groups), Problems: []string{},
 		Warnings: []string{}, Details: v.Found, Bucket: v.Bucket(), Backup: v.Backup(), MovingByReason: movesByReason(v)}
+	s.Controller = knownController(v.Controller, v.NotChecked)
+	isDenial := func(u diagnose.Unchecked) bool { return u.Why == diagnose.NeedsDescribe }
+	if v.Partial || slices.ContainsFunc(v.NotChecked, isDenial) {
+		s.scope = " that you may see"
+	}
 	erasures, _ := v.Erasures()
 	s.Erasures = erasures.Erasures
 	for _, l := range v.Links() {
@@ -151,25 +175,48 @@ func statusOf(v *monitor.View) clusterStatus {
 	for _, b := range v.Brokers {
 		s.Brokers = append(s.Brokers, brokerStatus{b, leaders[b.ID], replicas[b.ID]})
 	}
-	s.Healthy, s.Leaderless = len(s.Problems) == 0, leaders[diagnose.Unknown]
+	s.Status = healthOf(v)
+	s.Healthy, s.Leaderless = s.Status == healthy, leaders[diagnose.Unknown]
 	return s
 }
 
-func writeStatus(w *strings.Builder, s clusterStatus) error {
-	state := "healthy"
-	if !s.Healthy {
-		state = "degraded"
+func healthOf(v *monitor.View) string {
+	switch {
+	case slices.ContainsFunc(v.Found, degrades):
+		return degraded
+	case v.Inconclusive():
+		return inconclusive
 	}
-	fmt.Fprintf(w, "status      %s\ncluster     %s\ncontroller  %s\n", state, s.Cluster, idOrNone(s.Controller))
+	return healthy
+}
+
+func (s clusterStatus) groupsText() string {
+	text := command.CountText(int64(s.Groups))
+	switch {
+	case !s.NotChecked.Has(diagnose.PartGroups):
+		return text + s.scope
+	case s.Groups == 0:
+		return "unknown"
+	}
+	return "at least " + text
+}
+
+func writeStatus(w *strings.Builder, s clusterStatus) error {
+	state := s.Status
+	if s.Healthy && len(s.NotChecked) > 0 {
+		state += ", as far as checked"
+	}
+	fmt.Fprintf(w, "status      %s\ncluster     %s\ncontroller  %s\n", state, s.Cluster, controllerText(s.Controller))
 	internal := ""
 	if s.InternalTopics > 0 {
 		internal = fmt.Sprintf(" and %d internal", s.InternalTopics)
 	}
-	fmt.Fprintf(w, "topics      %s%s\npartitions  %s\n", command.CountText(int64(s.Topics)), internal, command.CountText(int64(s.Partitions)))
+	fmt.Fprintf(w, "topics      %s%s\npartitions  %s\n", command.CountText(int64(s.Topics)), internal+s.scope,
+		command.CountText(int64(s.Partitions)))
 	if s.Moving > 0 {
 		fmt.Fprintf(w, "moving      %s\n", s.movingText())
 	}
-	fmt.Fprintf(w, "groups      %s\n", command.CountText(int64(s.Groups)))
+	fmt.Fprintf(w, "groups      %s\n", s.groupsText())
 	if s.Connectors == nil {
 		w.WriteString("connectors  unknown; see \"gregor connector list\"\n")
 	} else if *s.Connectors > 0 {
@@ -193,6 +240,7 @@ func writeStatus(w *strings.Builder, s clusterStatus) error {
 	writeProblems(w, "problems:", slices.DeleteFunc(slices.Clone(s.Details),
 		func(p diagnose.Problem) bool { return !degrades(p) }))
 	writeProblems(w, "warnings:", slices.DeleteFunc(slices.Clone(s.Details), degrades))
+	writeUnchecked(w, s.NotChecked)
 	return nil
 }
 
@@ -251,10 +299,13 @@ Exit status: 0 healthy, 1 not healthy, 2 usage error.`,
 				defer client.Close()
 				ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 				defer cancel()
-				if err := admin.New(client, c.Timeout).CheckNode(ctx); err != nil {
+				state := "is healthy"
+				if err := admin.New(client, c.Timeout).CheckNode(ctx); errors.Is(err, kerr.ClusterAuthorizationFailed) {
+					state = "answers; its disks were not checked: " + admin.Reason(err)
+				} else if err != nil {
 					return fmt.Errorf("%s is not healthy: %w", c.Address, c.Explain(err))
 				}
-				_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s is healthy\n", c.Address)
+				_, err = fmt.Fprintf(cmd.OutOrStdout(), "%s %s\n", c.Address, state)
 				return err
 			})
 		},

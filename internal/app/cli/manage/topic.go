@@ -78,7 +78,7 @@ func topicList(c *command.Connection) *cobra.Command {
 				list = append(list, summarize(t))
 			}
 		}
-		return s.PrintList("topics", len(list), list, func() *command.Table {
+		return s.PrintList(visible(s, "topics", len(list)), len(list), list, func() *command.Table {
 			t := command.NewTable("TOPIC", "PARTITIONS", "REPLICATION")
 			for _, s := range list {
 				t.Add(s.Topic, s.Partitions, s.Replication)

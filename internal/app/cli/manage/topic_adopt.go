@@ -63,6 +63,13 @@ JSON fields of each item: topic, id, partitions, offsets, size, nodes, replaced,
 			return err
 		}
 		if len(args) == 0 && !all {
+			var missing diagnose.NotChecked
+			if len(down) > 0 {
+				missing.Add(diagnose.PartStrays, diagnose.NodesAreDown(down))
+			}
+			if err := noteUnchecked(s, len(strays), missing); err != nil {
+				return err
+			}
 			return printStrays(s, strays)
 		}
 		if all {
@@ -99,7 +106,7 @@ JSON fields of each item: topic, id, partitions, offsets, size, nodes, replaced,
 	f.BoolVar(&discard, "discard", false, "delete the logs instead; cannot be undone")
 	f.BoolVar(&force, "force", false, "adopt logs although a node is down")
 	_ = cmd.RegisterFlagCompletionFunc("config", command.CompleteTopicConfigs)
-	return cmd
+	return withAllowUnchecked(cmd)
 }
 
 // chooseStrays returns the topics with the given names or ids.

@@ -1,6 +1,8 @@
 package manage
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -22,6 +24,7 @@ type describedTopic struct {
 	recordCount
 	Configs    []admin.Config       `json:"configs"`
 	Partitions []describedPartition `json:"partition_list"`
+	NotChecked diagnose.NotChecked  `json:"not_checked,omitempty"`
 	timed      bool
 }
 
@@ -57,7 +60,7 @@ func topicDescribe(c *command.Connection) *cobra.Command {
 transaction markers and aborted records. SIZE is the total disk space used by all replicas.
 For a topic with timed delivery, DELAYED is the number of records that are not due yet.
 
-JSON fields of each item: topic, id, internal, partitions, replication, size, tiered (bytes, objects, lag_bytes, lag_segments, lag_seconds), link (name, state), records, records_up_to, configs (the fields of "gregor config get"), partition_list (topic, partition, leader, leader_epoch, replicas, isr, offline, start, end, size, records, records_up_to, delayed, error).`,
+JSON fields of each item: topic, id, internal, partitions, replication, size, tiered (bytes, objects, lag_bytes, lag_segments, lag_seconds), link (name, state), records, records_up_to, configs (the fields of "gregor config get"), partition_list (topic, partition, leader, leader_epoch, replicas, isr, offline, start, end, size, records, records_up_to, delayed, error), not_checked (part, what, why).`,
 		Example: `  gregor topic describe orders
   gregor topic describe orders -o json | jq '.[0].partition_list[].end'`,
 		Args:              command.AtLeast(1, "topic name"),
@@ -72,9 +75,10 @@ JSON fields of each item: topic, id, internal, partitions, replication, size, ti
 		for _, t := range topics {
 			list = append(list, describeTopic(s, t))
 		}
-		links := s.Admin.TopicLinks(s.Ctx)
+		links, err := s.Admin.TopicLinks(s.Ctx)
 		for i, t := range topics {
 			list[i].Link = links[t.Name]
+			list[i].note(diagnose.PartLinks, err)
 		}
 		return s.Print(list, func(w *strings.Builder) error {
 			for i, t := range list {
@@ -84,20 +88,32 @@ JSON fields of each item: topic, id, internal, partitions, replication, size, ti
 				if err := t.write(w); err != nil {
 					return err
 				}
+				writeUnchecked(w, t.NotChecked)
 			}
 			return nil
 		})
 	}), "topic", c.CompleteTopics)
 }
 
-// describeTopic omits values that it cannot fetch, so that a topic can be described while some brokers are down.
+// note records a part as not checked, unless err is nil.
+func (d *describedTopic) note(part diagnose.Part, err error) {
+	if err != nil {
+		d.NotChecked.Add(part, admin.Reason(err))
+	}
+}
+
+// describeTopic notes the values that it cannot fetch, so that a topic can be described while some brokers are down.
 func describeTopic(s *command.Session, topic admin.Topic) describedTopic {
 	d := describedTopic{topicSummary: summarize(topic), Configs: []admin.Config{}, Partitions: []describedPartition{}}
-	starts, _ := s.Admin.StartOffsets(s.Ctx, topic.Name)
-	ends, _ := s.Admin.EndOffsets(s.Ctx, topic.Name)
-	sizes := s.Admin.Sizes(s.Ctx, topic)
+	starts, startsErr := s.Admin.StartOffsets(s.Ctx, topic.Name)
+	ends, endsErr := s.Admin.EndOffsets(s.Ctx, topic.Name)
+	sizes, err := s.Admin.Sizes(s.Ctx, topic)
+	d.note(diagnose.PartSizes, err)
 	for _, p := range topic.Partitions {
 		one := describedPartition{Partition: p, Start: starts.Known(p.Topic, p.Partition), End: ends.Known(p.Topic, p.Partition)}
+		if one.Start == nil || one.End == nil {
+			d.note(diagnose.PartOffsets, cmp.Or(startsErr, endsErr, errors.New("a partition has no leader that answers")))
+		}
 		if size, ok := sizes[p.Partition]; ok {
 			one.Size = &size
 			total := size
@@ -109,13 +125,17 @@ func describeTopic(s *command.Session, topic admin.Topic) describedTopic {
 		d.Partitions = append(d.Partitions, one)
 	}
 	d.countRecords(s)
-	entries, _ := s.Admin.Configs(s.Ctx, admin.TopicResource(topic.Name))
+	entries, err := s.Admin.Configs(s.Ctx, admin.TopicResource(topic.Name))
+	if err != nil {
+		d.NotChecked.Add(diagnose.PartConfigs, admin.ConfigsReason(err))
+	}
 	for _, e := range entries {
 		if e.Source == "topic" {
 			d.Configs = append(d.Configs, e)
 		}
 		if e.Key == "remote.storage.enable" && strings.EqualFold(configText(e), "true") {
-			d.Tiered = s.Admin.Tiered(s.Ctx, topic.Name)
+			d.Tiered, err = s.Admin.Tiered(s.Ctx, topic.Name)
+			d.note(diagnose.PartTiered, err)
 		}
 		if e.Key == config.TimedDelivery && strings.EqualFold(configText(e), "true") {
 			d.addDelayed(s.Admin.Delayed(s.Ctx, topic))
@@ -142,6 +162,8 @@ func (d *describedTopic) addDelayed(delayed map[int32]admin.Delayed) {
 	for i, p := range d.Partitions {
 		if one, ok := delayed[p.Partition.Partition]; ok {
 			d.Partitions[i].Delayed = &one
+		} else {
+			d.NotChecked.Add(diagnose.PartDelayed, "a leader is down or still counts them")
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
@@ -21,7 +22,7 @@ func Txn() *cobra.Command {
 		Example: `  gregor txn list
   gregor txn describe billing-1
   gregor txn hanging --abort`,
-	}, txnList(c), txnDescribe(c), txnAbort(c), txnHanging(c))
+	}, withAllowUnchecked(txnList(c)), txnDescribe(c), txnAbort(c), withAllowUnchecked(txnHanging(c)))
 	c.Flags(txn, txn.PersistentFlags())
 	return txn
 }
@@ -39,7 +40,8 @@ JSON fields of each item: id, state, coordinator, producer.`,
 		Args: command.AtMost(1),
 	}, func(s *command.Session, args []string) error {
 		transactions, err := s.Admin.Transactions(s.Ctx)
-		if err = incomplete(s, err); err != nil {
+		missing, err := coordinated(s, diagnose.PartTransactions, err)
+		if err != nil {
 			return err
 		}
 		list := []admin.Transaction{}
@@ -48,7 +50,10 @@ JSON fields of each item: id, state, coordinator, producer.`,
 				list = append(list, t)
 			}
 		}
-		return s.PrintList("transactions", len(list), list, func() *command.Table {
+		if err := noteUnchecked(s, len(list), missing); err != nil {
+			return err
+		}
+		return s.PrintList(visible(s, "transactions", len(list)), len(list), list, func() *command.Table {
 			rows := command.NewTable("ID", "STATE", "PRODUCER", "COORDINATOR")
 			for _, t := range list {
 				rows.Add(t.ID, t.State, t.Producer, t.Coordinator)
@@ -96,7 +101,7 @@ func writeTransaction(w *strings.Builder, t admin.Transaction) error {
 		started = t.Started.Format(time.RFC3339)
 	}
 	fmt.Fprintf(w, "id           %s\nstate        %s\nstarted      %s\ntimeout      %s\nproducer     %d, epoch %d\ncoordinator  %d\n",
-		command.Cell(t.ID), t.State, started, time.Duration(t.TimeoutMs)*time.Millisecond, t.Producer, t.Epoch, t.Coordinator)
+		command.Cell(t.ID), t.State, started, time.Duration(t.TimeoutMs)*time.Millisecond, t.Producer, *t.Epoch, t.Coordinator)
 	if len(t.Partitions) == 0 {
 		return nil
 	}
@@ -161,7 +166,12 @@ JSON fields of each item: topic, partition, producer, epoch, coordinator_epoch, 
 		ValidArgsFunction: c.CompleteTopics,
 	}, func(s *command.Session, args []string) error {
 		list, err := s.Admin.HangingTransactions(s.Ctx, quiet, args...)
-		if err != nil {
+		if errors.Is(err, admin.ErrMayBeOpen) {
+			if !allowsUnchecked(s) {
+				return command.ExitError{Status: statusUnchecked, Err: fmt.Errorf("%w; --%s accepts that", err, allowUncheckedFlag)}
+			}
+			s.Notice("%v", err)
+		} else if err != nil {
 			return err
 		}
 		var failures []error
@@ -172,7 +182,7 @@ JSON fields of each item: topic, partition, producer, epoch, coordinator_epoch, 
 				}
 			}
 		}
-		if err := s.PrintList("hanging transactions", len(list), list, func() *command.Table {
+		if err := s.PrintList(visible(s, "hanging transactions", len(list)), len(list), list, func() *command.Table {
 			rows := command.NewTable("TOPIC", "PARTITION", "OFFSET", "PRODUCER", "LAST WRITE")
 			for _, t := range list {
 				rows.Add(t.Topic, t.Partition, t.Offset, t.Producer, t.LastWrite.Format(time.RFC3339))

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
@@ -32,8 +33,12 @@ JSON fields of each item: operation, resource, name, times, last.`,
 		if err != nil {
 			return err
 		}
+		var missing diagnose.NotChecked
 		for _, id := range silent {
-			s.Notice("broker %d did not respond; it may have denied other requests", id)
+			missing.Add(diagnose.PartDenials, fmt.Sprintf("broker %d did not respond", id))
+		}
+		if err := noteUnchecked(s, len(needs), missing); err != nil {
+			return err
 		}
 		if needs == nil {
 			needs = []admin.Need{}
@@ -68,7 +73,7 @@ JSON fields of each item: operation, resource, name, times, last.`,
 		})
 	})
 	cmd.Flags().Var((*command.PositiveDuration)(&last), "last", "include denials from the last `TIME`")
-	return cmd
+	return withAllowUnchecked(cmd)
 }
 
 // listItem quotes a name for a flag that takes a comma-separated list. The names come from clients, so a comma inside a

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/app/buckets"
@@ -37,6 +38,8 @@ type finding struct {
 	Check  string `json:"check"`
 	Result string `json:"result"` // ok, warning or error
 	Text   string `json:"text"`
+	// NotChecked marks a check that could not be made.
+	NotChecked bool `json:"not_checked,omitempty"`
 }
 
 // doctor examines this machine and a cluster.
@@ -67,11 +70,11 @@ func Doctor() *cobra.Command {
 		Short: "Check this machine and a cluster, and say what to do",
 		Long: `The command checks the data directory, the limits and the settings of a node on this machine, even if that
 node does not start. It then looks for all problems that the console shows, and for risks such as nodes with
-different versions. Clocks and certificates are checked only if a node's HTTP port answers.
+different versions. Clocks and versions are checked only if a node's HTTP port answers. "?" marks what was not checked.
 
 Exit status: 0 if there is no error, 1 if there is one, 2 for a usage error.
 
-JSON fields of each item: check, result (ok, warning or error), text.`,
+JSON fields of each item: check, result (ok, warning or error), text, not_checked.`,
 		Example: `  gregor doctor
   gregor doctor --data-dir /var/lib/gregor --config server.properties
   gregor doctor -b kafka.example.org:9092 -o json`,
@@ -99,7 +102,13 @@ JSON fields of each item: check, result (ok, warning or error), text.`,
 }
 
 func (d *doctor) add(check, result, format string, args ...any) {
-	d.findings = append(d.findings, finding{check, result, fmt.Sprintf(format, args...)})
+	d.findings = append(d.findings, finding{Check: check, Result: result, Text: fmt.Sprintf(format, args...)})
+}
+
+// skip records a check that could not be made.
+func (d *doctor) skip(check, what, why string) {
+	text := "not checked: " + what + ": " + why
+	d.findings = append(d.findings, finding{Check: check, Result: "warning", Text: text, NotChecked: true})
 }
 
 func (d *doctor) count(result string) (n int) {
@@ -113,10 +122,20 @@ func (d *doctor) count(result string) (n int) {
 
 func (d *doctor) write(w *strings.Builder) {
 	marks := map[string]string{"ok": "✓", "warning": "▲", "error": "✗"}
+	skipped := 0
 	for _, f := range d.findings {
-		fmt.Fprintf(w, "%s %-12s %s\n", marks[f.Result], f.Check, strings.Map(command.Printable, f.Text))
+		mark := marks[f.Result]
+		if f.NotChecked {
+			mark = "?"
+			skipped++
+		}
+		fmt.Fprintf(w, "%s %-12s %s\n", mark, f.Check, strings.Map(command.Printable, f.Text))
 	}
-	fmt.Fprintf(w, "%s, %s\n", command.Plural(d.count("warning"), "warning"), command.Plural(d.count("error"), "error"))
+	fmt.Fprintf(w, "%s, %s", command.Plural(d.count("warning")-skipped, "warning"), command.Plural(d.count("error"), "error"))
+	if skipped > 0 {
+		fmt.Fprintf(w, ", %d not checked", skipped)
+	}
+	w.WriteString("\n")
 }
 
 func (d *doctor) close() {
@@ -199,6 +218,8 @@ func (d *doctor) checkDisk() {
 		default:
 			d.add("space", "ok", "%s", text)
 		}
+	} else {
+		d.skip("space", "the free space in "+dir, err.Error())
 	}
 	switch median, worst, err := timeFlushes(dir); {
 	case err != nil:
@@ -255,8 +276,9 @@ const hangingAfter = 15 * time.Minute
 func (d *doctor) checkCluster(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, d.Timeout)
 	defer cancel()
+	watched := d.askConsole(ctx)
 	problems := slices.Concat(d.view.Found, d.view.Advice())
-	for _, p := range d.askConsole(ctx) {
+	for _, p := range watched {
 		if i := slices.IndexFunc(problems, func(other diagnose.Problem) bool { return other.ID == p.ID }); i >= 0 {
 			problems[i] = p // prefer the node's version: the node has watched the cluster for longer
 		} else {
@@ -269,7 +291,10 @@ func (d *doctor) checkCluster(ctx context.Context) {
 				"If the node is running, set --advertise", n.ID, n.Address)
 		}
 	}
-	if len(problems) == 0 {
+	for _, u := range d.view.NotChecked {
+		d.skip("cluster", u.What, u.Why)
+	}
+	if len(problems) == 0 && len(d.view.NotChecked) == 0 {
 		d.add("cluster", "ok", "%s, %s and %s, without problems", command.Plural(len(d.view.Nodes), "node"),
 			command.Plural(len(d.view.Topics), "topic"), command.Plural(len(d.view.Groups), "group"))
 	}
@@ -291,25 +316,44 @@ func (d *doctor) checkCluster(ctx context.Context) {
 		}
 		d.add(p.Subject.Kind, result, "%s", text)
 	}
-	if hanging, _ := admin.New(d.client, d.Timeout).HangingTransactions(ctx, hangingAfter); len(hanging) > 0 {
+	d.checkTransactions(ctx)
+}
+
+func (d *doctor) checkTransactions(ctx context.Context) {
+	hanging, err := admin.New(d.client, d.Timeout).HangingTransactions(ctx, hangingAfter)
+	if errors.Is(err, kerr.TopicAuthorizationFailed) {
+		d.skip("transaction", "hanging transactions", "that needs the permission to read each topic")
+	} else if err != nil {
+		d.skip("transaction", "hanging transactions", admin.Reason(err))
+	} else if len(hanging) > 0 {
 		d.add("transaction", "error", "%s will block read_committed consumers until aborted. See \"gregor txn hanging\"",
 			command.Plural(len(hanging), "transaction"))
 	}
 }
 
-// askConsole returns the problems that a node's console shows, if that node belongs to the cluster.
+// askConsole returns the problems that a node's console shows, if that node belongs to the cluster. It also adds the
+// nodes' versions to the view.
 func (d *doctor) askConsole(ctx context.Context) []diagnose.Problem {
 	var cluster console.Cluster
 	var problems console.Problems
+	var nodes console.Nodes
 	if d.http = d.getJSON(ctx, "/v1/cluster", &cluster); d.http == nil && cluster.ID != d.view.ID {
 		d.http = errors.New("that node belongs to another cluster")
 	} else if d.http == nil {
-		d.http = d.getJSON(ctx, "/v1/problems", &problems)
+		d.http = cmp.Or(d.getJSON(ctx, "/v1/problems", &problems), d.getJSON(ctx, "/v1/nodes", &nodes))
 	}
 	if d.http != nil && (d.url != "" || os.Getenv(consoleVariable) != "") {
-		d.add("console", "warning", "clocks and certificates were not checked: %v", d.http)
+		d.skip("console", "clocks and versions", d.http.Error())
 	} else if d.http != nil {
-		d.add("console", "ok", "not found; give --console URL to check clocks and certificates, too")
+		d.skip("console", "clocks and versions", "no console was found; give --console URL")
+	}
+	for _, u := range problems.NotChecked.Of(diagnose.PartStats) {
+		d.skip("console", "clocks and versions", u.Why)
+	}
+	for _, reported := range nodes.Items {
+		if n := d.view.Node(reported.ID); n != nil {
+			n.Version = reported.Version
+		}
 	}
 	return problems.Items
 }
