@@ -123,7 +123,8 @@ function NoPage() {
 function useTitle(page: string, cluster?: Cluster) {
   const { cluster: name } = useSession()
   const problems = cluster ? cluster.critical + cluster.warnings : undefined
-  const state = problems === undefined ? name : problems ? `${problems} ▲ ${name}` : `✓ ${name}`
+  const mark = cluster?.not_checked ? '?' : '✓'
+  const state = problems === undefined ? name : problems ? `${problems} ▲ ${name}` : `${mark} ${name}`
   const tone = cluster?.critical ? 'bad' : cluster?.warnings ? 'warn' : ''
   useEffect(() => {
     document.title = `${page === 'Overview' ? '' : `${page} · `}${state} · Gregor`

@@ -145,7 +145,8 @@ test('a dead node is reported as a single problem, which can be hidden', async (
   expect((await badge.boundingBox())!.width).toBeGreaterThan(5)
   await page.screenshot({ path: info.outputPath('phone.png') })
   await page.getByRole('link', { name: 'Overview' }).click()
-  const problems = page.locator('.note', { hasNotText: /full disk|disk space/ }) // the host's disk may be nearly full
+  // The host's disk may be nearly full.
+  const problems = page.getByLabel('Needs attention').locator('.note', { hasNotText: /full disk|disk space/ })
   await expect(problems).toHaveText([/node 2/i])
   await page.screenshot({ path: info.outputPath('overview.png') })
   await problems.getByRole('button', { name: 'Hide for all users' }).click()

@@ -35,6 +35,8 @@ export function useSession() {
   const session = use(SessionContext)
   return {
     ...session,
+    /** restricted is set if lists may leave out what the user is not allowed to see. */
+    restricted: session.features.includes('acls') && !session.may.includes('alter'),
     /** has reports whether the cluster offers a feature, and the user may see it. */
     has: (feature: string) =>
       feature === 'access'

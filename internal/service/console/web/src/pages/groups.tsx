@@ -6,7 +6,7 @@ import { useStore } from '../lib/store'
 import { Spark } from '../parts/chart'
 import { Filter, Select } from '../parts/form'
 import { Head } from '../parts/page'
-import { Await, Empty, NothingFound } from '../parts/state'
+import { Await, NoneVisible, NothingFound } from '../parts/state'
 import { type Column, Table } from '../parts/table'
 
 export const groupsQuery = (search: URLSearchParams) => ({
@@ -99,7 +99,8 @@ export function Groups() {
             )
           if (params.q || params.state) return <NothingFound what="group" filter={params.q} nearest={nearest} />
           return (
-            <Empty
+            <NoneVisible
+              what="consumer groups"
               title="No consumer groups yet"
               text="A group appears when its first consumer connects. This command starts one:"
               command="gregor consume orders -g readers --from-beginning"

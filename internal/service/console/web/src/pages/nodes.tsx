@@ -36,7 +36,8 @@ function partOf(used: number | null, total: number | null) {
     : `${f.round(used / size)} of ${f.round(total / size)} ${unit}`
 }
 
-const diskOf = (n: Node) => (n.state === 'serving' ? partOf(n.disk_used ?? n.size, n.disk_total) : 'unknown')
+const diskOf = (n: Node) =>
+  n.state === 'serving' && n.disk_used !== null ? partOf(n.disk_used, n.disk_total) : 'unknown'
 
 const cpuOf = (n: Node) => f.known(n.cpu, (cpu) => `${f.percent(cpu)} of ${f.plural(n.cores ?? 1, 'core')}`)
 
@@ -331,7 +332,7 @@ function Leaders({ nodes }: { nodes: Nodes }) {
   )
   return (
     <Section title="Partition leaders" beside={legend} more="each square is a partition">
-      {nodes.leaders.length === 0 && <p className="faint">There are no topics yet.</p>}
+      {nodes.leaders.length === 0 && <p className="faint">No topics are visible to you.</p>}
       <div className="map">
         {topics.slice(0, all ? undefined : firstTopics).map((t) => (
           <Fragment key={t.topic}>

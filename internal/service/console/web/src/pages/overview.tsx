@@ -28,7 +28,7 @@ export function Overview() {
   const cluster = useLive<Cluster>('/v1/cluster')
   const seesAll = useSession().may.includes('describe')
   const isNew = (c: Cluster) =>
-    seesAll && c.topics + c.groups + c.connectors + c.critical === 0 && c.nodes_up === c.nodes
+    seesAll && !c.not_checked && c.topics + c.groups + c.connectors + c.critical === 0 && c.nodes_up === c.nodes
   return (
     <Await page query={cluster}>
       {(c) =>
@@ -228,12 +228,15 @@ function Busiest({ total }: { total: number }) {
 }
 
 function Furthest({ total }: { total: number }) {
+  const none = useSession().restricted
+    ? 'No consumer groups are visible to you.'
+    : 'No consumer group reads from this cluster yet.'
   return (
     <Section title="Furthest behind" more={total > 1 && <Link to="/consumers">All {f.plural(total, 'group')}</Link>}>
       <Await query={useLive<List<Group>>(overviewPaths.groups)}>
         {({ items }) =>
           items.length === 0 ? (
-            <p className="faint">No consumer group reads from this cluster yet.</p>
+            <p className="faint">{none}</p>
           ) : (
             <Table
               label="Groups furthest behind"

@@ -9,7 +9,7 @@ import { Link, path, useParam } from '../lib/router'
 import { Opener } from '../parts/dialog'
 import { Filter, matches } from '../parts/form'
 import { Head } from '../parts/page'
-import { Await, Empty, NothingFound } from '../parts/state'
+import { Await, NoneVisible, NothingFound } from '../parts/state'
 import { type Column, Table } from '../parts/table'
 import { NewVersion } from './schema-new'
 
@@ -68,7 +68,8 @@ export function Schemas() {
             .map((subject) => ({ subject, v: latest.get(subject), topic: topics.get(topicOf(subject)) }))
           if (all.length === 0)
             return (
-              <Empty
+              <NoneVisible
+                what="schemas"
                 title="No schemas yet"
                 text="A schema says which fields the records of a topic have. Producers usually register it themselves."
                 command="gregor schema register orders-value order.avsc"

@@ -10,7 +10,7 @@ import { ChangeDialog, Opener, openDialog } from '../parts/dialog'
 import { Input, Labelled } from '../parts/form'
 import { Menu } from '../parts/menu'
 import { Head, Meter, Section, Tabs } from '../parts/page'
-import { Await, Empty } from '../parts/state'
+import { Await, Empty, NoneVisible } from '../parts/state'
 import { type Column, RowButton, Table } from '../parts/table'
 import { Rules } from './access-rules'
 import { GroupState } from './groups'
@@ -296,7 +296,8 @@ function Readers({ topic }: { topic: TopicDetail }) {
     <Await query={readers}>
       {({ items, total }) =>
         total === 0 ? (
-          <Empty
+          <NoneVisible
+            what="readers of this topic"
             title="No consumer group reads this topic"
             text="A group remembers how far it has read. This command starts one:"
             command={f.shell('gregor', 'consume', topic.name, '-g', 'readers', '--from-beginning')}

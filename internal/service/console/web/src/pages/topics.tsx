@@ -10,7 +10,7 @@ import { Spark } from '../parts/chart'
 import { ChangeDialog } from '../parts/dialog'
 import { Checkbox, Choice, Filter, Input, Labelled, matches } from '../parts/form'
 import { Head } from '../parts/page'
-import { Await, Empty, NothingFound } from '../parts/state'
+import { Await, NoneVisible, NothingFound } from '../parts/state'
 import { type Column, Table } from '../parts/table'
 import { Selection } from './topics-many'
 
@@ -19,6 +19,24 @@ export const topicsQuery = (search: URLSearchParams) => ({
   sort: search.get('sort') ?? 'name',
   internal: search.get('internal') ?? '',
 })
+
+/** Marks shows what makes a topic behave differently from others. */
+function Marks({ topic: t }: { topic: Topic }) {
+  const mark = (label: string, title: string) => (
+    <>
+      <span className="tag" title={title}>
+        {label}
+      </span>{' '}
+    </>
+  )
+  return (
+    <>
+      {t.link && mark('linked', `The link ${t.link} copies it from another cluster`)}
+      {t.remote_storage && mark('tiered', 'Its older records are in the bucket')}
+      {t.key_index && mark('indexed', 'Its records can be read by key')}
+    </>
+  )
+}
 
 export const topicColumns = {
   name: {
@@ -29,6 +47,7 @@ export const topicColumns = {
         <Link to={path`/topics/${t.name}`} data-row>
           {t.name}
         </Link>{' '}
+        <Marks topic={t} />
         {t.offline > 0 ? (
           <span className="tag bad">{t.offline} offline</span>
         ) : (
@@ -168,7 +187,8 @@ export function Topics({ creating }: { creating?: boolean }) {
             )
           if (params.q) return <NothingFound what="topic" filter={params.q} nearest={nearest} />
           return (
-            <Empty
+            <NoneVisible
+              what="topics"
               title="No topics yet"
               text="A topic is a named log. Producers append records to it, and consumers read them."
               command="gregor topic create orders"

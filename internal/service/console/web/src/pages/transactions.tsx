@@ -5,7 +5,7 @@ import * as f from '../lib/format'
 import { path } from '../lib/router'
 import { ChangeDialog } from '../parts/dialog'
 import { Head } from '../parts/page'
-import { Await, Empty } from '../parts/state'
+import { Await, NoneVisible } from '../parts/state'
 import { type Column, RowButton, Table } from '../parts/table'
 
 const age = (t: Transaction) => Math.max(0, Date.now() - f.millis(t.started))
@@ -44,7 +44,8 @@ export function Transactions() {
       <Await query={transactions}>
         {({ items }) =>
           items.length === 0 ? (
-            <Empty
+            <NoneVisible
+              what="open transactions"
               title="No transaction is open"
               text="This command looks for transactions that their coordinator has lost track of:"
               command="gregor txn hanging"

@@ -4,17 +4,21 @@ import type { ReactNode } from 'react'
 import { useKeys } from '../lib/keys'
 import { address, go, Link } from '../lib/router'
 import { useStore } from '../lib/store'
+import { NotChecked } from './state'
 
-/** Head shows the page's title, one sentence below it, and the page's actions. */
+/** Head shows the page's title, one sentence below it, the page's actions, and what the page leaves out. */
 export function Head({ title, text, children }: { title: string; text?: ReactNode; children?: ReactNode }) {
   return (
-    <div className="head">
-      <div>
-        <h1>{title}</h1>
-        {text && <p>{text}</p>}
+    <>
+      <div className="head">
+        <div>
+          <h1>{title}</h1>
+          {text && <p>{text}</p>}
+        </div>
+        <div className="actions">{children}</div>
       </div>
-      <div className="actions">{children}</div>
-    </div>
+      <NotChecked />
+    </>
   )
 }
 

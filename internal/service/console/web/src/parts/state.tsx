@@ -2,9 +2,10 @@
 
 import type { UseQueryResult } from '@tanstack/react-query'
 import type { ReactNode } from 'react'
-import { detailsOf, statusOf } from '../api/client'
+import { detailsOf, statusOf, useSession } from '../api/client'
 import type { Change } from '../api/types'
-import { clockSeconds, sentence } from '../lib/format'
+import { shownErrors, uncheckedIn, useUnchecked } from '../api/unchecked'
+import { capital, clockSeconds, sentence } from '../lib/format'
 import { address, here, Link, setParams } from '../lib/router'
 import { Command } from './command'
 
@@ -40,6 +41,12 @@ export function Empty(p: EmptyProps) {
   )
 }
 
+/** NoneVisible is like Empty, for a list that leaves out what the user may not see. */
+export function NoneVisible({ what, ...empty }: EmptyProps & { what: string }) {
+  if (!useSession().restricted) return <Empty {...empty} />
+  return <Empty title={`No ${what} are visible to you`} text="There may be some that you are not allowed to see." />
+}
+
 export function NothingFound({ what, filter, nearest }: { what: string; filter: string; nearest?: string }) {
   return (
     <Empty title={filter ? `No ${what} matches “${filter}”` : `No ${what} matches the filter`}>
@@ -69,10 +76,27 @@ export function Note(p: { tone?: '' | 'warn' | 'bad'; action?: ReactNode; childr
   )
 }
 
+/** NotChecked says what the page leaves out, and why. */
+export function NotChecked() {
+  const lines = useUnchecked(address.get().path === '/')
+  if (lines.length === 0) return null
+  return (
+    <Note>
+      <b>Not checked</b>
+      {lines.map((line) => (
+        <div key={line} className="wrap">
+          {capital(sentence(line))}
+        </div>
+      ))}
+    </Note>
+  )
+}
+
 const hintOf = (error: Error) => sentence(detailsOf(error).hint ?? '')
 
 export function ErrorNote({ error }: { error?: Error | null }) {
   if (!error) return null
+  shownErrors.add(error)
   return (
     <Note tone="bad">
       <b>{sentence(error.message)}</b> {hintOf(error)} <code>{detailsOf(error).command}</code>
@@ -118,10 +142,14 @@ export function Await<T>({
 }) {
   const { data, error } = query
   const status = statusOf(error)
+  if (error) shownErrors.add(error)
   if (error && (data === undefined || status === 403 || status === 404)) {
     return <Failure page={page} error={error} retry={() => query.refetch()} />
   }
   if (data === undefined) return <Skeleton />
+  if (uncheckedIn(data).length > 0 && (data as { total?: number }).total === 0) {
+    return <p className="faint">Nothing was found, but the answer is incomplete.</p>
+  }
   return (
     <>
       {error && status !== 0 && (
