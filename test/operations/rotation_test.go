@@ -107,6 +107,7 @@ func TestLeakedAuthorityIsReplacedFromFiles(t *testing.T) {
 	c.Run("cp -a data-2/secrets leaked && mkdir old && cp -a leaked old/secrets")
 	c.Find(c.Run("! %s --leaked --from leaked", rotate), "has used the key")
 	c.Find(c.Run("%s --leaked --from keys", rotate), "Copy keys to the machine of each node")
+	c.AwaitProblem("still accept the leaked key")
 	c.Find(c.Run("! gregor cluster invite"), "no node can join")
 	c.Find(c.Run("! %s --leaked --from typo --data-dir data-1", rotate), "typo does not exist")
 	c.Run("%s --leaked --from keys --data-dir data-1", rotate)

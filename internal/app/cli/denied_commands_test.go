@@ -10,6 +10,7 @@ import (
 // readings lists, for each command that reads from a cluster, the arguments with which
 // TestReadingCommandsSayWhatTheyCouldNotCheck runs it. startGuarded creates what they name.
 var readings = map[string][]string{
+	"acl list":          {""},
 	"backup status":     {""},
 	"backup verify":     {""},
 	"cluster describe":  {""},
@@ -21,6 +22,7 @@ var readings = map[string][]string{
 	"connector status":  {"copy"},
 	"consume":           {"u --exit-at-end"},
 	"doctor":            {""},
+	"export":            {""},
 	"group describe":    {"readers"},
 	"group list":        {"", "--lag"},
 	"health":            {""},
@@ -50,6 +52,7 @@ var readings = map[string][]string{
 // otherCommands lists all other commands, under the reason for which they are not among the readings.
 var otherCommands = map[string][]string{
 	"changes the cluster": {
+		"apply", "cluster rotate-authority",
 		"backup adopt", "backup forget", "backup now", "backup resume", "backup start", "backup stop",
 		"bench consume", "bench latency", "bench produce",
 		"cluster add", "cluster drain", "cluster invite", "cluster maintenance", "cluster remove", "cluster secure", "cluster undrain",
@@ -65,8 +68,9 @@ var otherCommands = map[string][]string{
 		"topic alter", "topic create", "topic delete", "topic erase", "topic trim", "txn abort",
 		"user allow", "user create", "user delete", "user deny", "user limit", "user revoke",
 	},
-	"starts a job on a node, which refuses it as a whole": {"connector verify", "link verify"},
-	"writes an archive with the findings of doctor":       {"support"},
+	"starts a job on a node, which refuses it as a whole":           {"connector verify", "link verify"},
+	"writes an archive with the findings of doctor":                 {"support"},
+	"measures, so that no two answers agree; its own tests deny it": {"top"},
 	"runs a server": {"connect", "console", "registry", "start"},
 	"needs no cluster": {
 		"cluster recover", "completion bash", "completion fish", "completion powershell", "completion zsh",

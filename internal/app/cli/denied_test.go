@@ -167,7 +167,7 @@ var filtered = map[string]string{
 
 var (
 	saysDenied    = regexp.MustCompile(`(?i)permission|authoriz|not allowed|may not|denied|forbidden`)
-	saysUnchecked = regexp.MustCompile(`not[ _]checked`)
+	saysUnchecked = regexp.MustCompile(`not[ _]checked|incomplete`)
 	// measured matches what differs between two runs of a command.
 	measured = regexp.MustCompile(`"(free|age_seconds|since|bytes)": .*|[\d.]+ ?\w*B( free \(\d+%\))?|\d+ (ms|s|min)\b`)
 )

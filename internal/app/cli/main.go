@@ -131,7 +131,7 @@ Client commands connect to the first of these that is set: -b, --context or --co
 $GREGOR_BOOTSTRAP; the current context ("gregor context"). Otherwise, they log in as the admin if a secure node runs on
 this machine. The default is 127.0.0.1:9092.
 
-Exit status: 0 on success, 1 on failure, 2 for a usage error.`,
+Exit status: 0 on success, 1 on failure, 2 for a usage error, 4 if nothing was found but not everything was checked.`,
 		Example: `  gregor start
   gregor topic create words
   gregor produce words < /usr/share/dict/words

@@ -126,13 +126,18 @@ func (k *Keys) createSecrets(c Config, first auth.NodeIdentity, mark string) err
 
 const tokenSecretKey = "delegation.token.secret.key"
 
-// tokenSecret returns the secret for delegation tokens: the configured one, or else one that all nodes of a secure
-// cluster derive from the cluster's keys. That one changes when a rotation finishes. It is empty if there is none.
-func (k *Keys) tokenSecret(l config.Layers) auth.TokenSecret {
-	if secret := l.String(tokenSecretKey); secret != "" || k.Secrets == nil {
-		return auth.TokenSecret(secret)
+// tokenSecret returns api.Options.TokenSecret. The secret is the configured one, or else one that all nodes of a secure
+// cluster derive from the authority's key. That one changes when a rotation finishes.
+func (k *Keys) tokenSecret(l config.Layers) func() auth.TokenSecret {
+	if secret := auth.TokenSecret(l.String(tokenSecretKey)); len(secret) > 0 {
+		return func() auth.TokenSecret { return secret }
 	}
-	code := hmac.New(sha256.New, k.Secrets.Trust().Oldest().KeyBytes)
-	code.Write([]byte("delegation tokens"))
-	return code.Sum(nil)
+	if k.Secrets == nil {
+		return nil
+	}
+	return func() auth.TokenSecret {
+		code := hmac.New(sha256.New, k.Secrets.Trust().Oldest().KeyBytes)
+		code.Write([]byte("delegation tokens"))
+		return code.Sum(nil)
+	}
 }

@@ -111,6 +111,7 @@ func (h *Host) openNode(ctx context.Context, c Config, layers config.Layers) (er
 		return explainLock(err, c.Dir)
 	}
 	h.Link.node = h.Node
+	h.Node.API.Certificates.Store(new(h.certificateHealth))
 	if err := h.identify(auth.NodeIdentity{Cluster: h.Node.ClusterID(), Node: h.Node.ID()}); err != nil {
 		return errors.Join(err, h.stopNode())
 	}

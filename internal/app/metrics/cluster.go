@@ -78,6 +78,8 @@ func (c *collector) cluster(e *emitter, v *monitor.View) {
 	for key, n := range counts { // any order
 		e.emit("gregor_problems", "Problems that the console shows.", n, "kind", key[0], "severity", key[1])
 	}
+	e.emit("gregor_checks_missing", "Checks without an answer. Unless it is 0, problems and groups may be missing.",
+		float64(len(v.NotChecked)))
 	c.groupProgress(e, v)
 	for _, connector := range v.Connectors[:min(len(v.Connectors), MaxConnectors)] {
 		states := map[string]float64{"running": 0, "failed": 0}
@@ -99,6 +101,9 @@ func (c *collector) cluster(e *emitter, v *monitor.View) {
 					p.Waiting.Seconds(), "connector", connector.Name)
 			}
 		}
+	}
+	if len(v.Transactions) == 0 && v.NotChecked.Has(diagnose.PartCluster, diagnose.PartTransactions) {
+		return
 	}
 	states, oldest := map[string]float64{"Ongoing": 0, "PrepareCommit": 0, "PrepareAbort": 0}, 0.0
 	for _, t := range v.Transactions {

@@ -52,7 +52,11 @@ func (a *httpAccess) sign(user string, end int64, o origin) string {
 	}
 	// In a secure cluster, the key includes the token secret, so a copy of the metadata is not enough to forge a
 	// cookie.
-	code := hmac.New(sha256.New, append([]byte(image.LoginSecret()), a.node.API.TokenSecret...))
+	key := []byte(image.LoginSecret())
+	if secret := a.node.API.TokenSecret; secret != nil {
+		key = append(key, secret()...)
+	}
+	code := hmac.New(sha256.New, key)
 	claim := base64.RawURLEncoding.EncodeToString([]byte(user)) + "." + strconv.FormatInt(end, 10)
 	code.Write([]byte("console session " + claim))
 	code.Write([]byte(strings.Join(secrets, "")))

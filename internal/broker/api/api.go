@@ -98,8 +98,8 @@ type Options struct {
 	Admit func(auth.NodeIdentity, *wire.JoinClusterRequest) ([]byte, error)
 	// Registry handles a schema registry request forwarded by another node. It is nil if this node has no registry.
 	Registry func(*wire.RegistryRequest, func(*wire.RegistryResponse))
-	// TokenSecret is the secret for delegation tokens; empty if the node does not support them.
-	TokenSecret auth.TokenSecret
+	// TokenSecret returns the current secret for delegation tokens. It is nil if the node does not support them.
+	TokenSecret func() auth.TokenSecret
 	// Audit adds an event to the audit log, without blocking. It is nil if auditing is disabled.
 	Audit func(AuditEvent)
 	// Memory is the pool from which requests and responses reserve memory; nil for no limit.
@@ -130,6 +130,8 @@ type API struct {
 	Options
 	Throttled [quota.Kinds]ThrottleStats
 	Stats     Stats
+	// Certificates is set by the process that holds the node's certificates.
+	Certificates atomic.Pointer[func() wire.CertificateHealth]
 	// Connectors is set by the process that runs the node's connectors.
 	Connectors atomic.Pointer[ConnectorStates]
 	// Diagnostics is set by the process that has the node's log and metrics.
@@ -172,7 +174,7 @@ func New(o Options) *API {
 	}
 	for i := range table {
 		row := &table[i]
-		if row.tokens && len(o.TokenSecret) == 0 || row.telemetry && o.Telemetry == nil {
+		if row.tokens && o.TokenSecret == nil || row.telemetry && o.Telemetry == nil {
 			continue
 		}
 		a.rows[row.key.Int16()] = row

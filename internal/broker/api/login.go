@@ -348,10 +348,10 @@ func (l *Login) bearer(message []byte) (response []byte, err error) {
 // password. If the token does not exist or has expired, no password matches.
 func (l *Login) delegated(text string, m auth.Mechanism) (c claim, credential auth.Credential) {
 	t := l.api.Image().Token(auth.ParseTokenID(text))
-	if t == nil || t.End <= l.api.Runtime.Now().UnixMilli() || len(l.api.TokenSecret) == 0 {
+	if t == nil || t.End <= l.api.Runtime.Now().UnixMilli() || l.api.TokenSecret == nil {
 		return c, l.credential(nil, text, m)
 	}
-	l.options.CheckPassword(func() { credential = l.api.TokenSecret.Credential(m, t.ID) })
+	l.options.CheckPassword(func() { credential = l.api.TokenSecret().Credential(m, t.ID) })
 	return claim{user: t.Owner.Name, token: t.ID, end: time.UnixMilli(t.End)}, credential
 }
 

@@ -22,7 +22,8 @@ import (
 // the input is prefixed with a two-byte length.
 func FuzzLogin(f *testing.F) {
 	world := sim.New(1)
-	a := api.New(api.Options{Runtime: world, Node: 1, Image: metadata.Empty, Replicas: replica.New(replica.Options{Runtime: world, Node: 1}), TokenSecret: auth.TokenSecret("secret")})
+	a := api.New(api.Options{Runtime: world, Node: 1, Image: metadata.Empty, Replicas: replica.New(replica.Options{Runtime: world, Node: 1}),
+		TokenSecret: func() auth.TokenSecret { return auth.TokenSecret("secret") }})
 	options := &api.LoginOptions{
 		Mechanisms:    []string{"PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"},
 		CheckPassword: func(func()) {}, // no password matches, and a check would take too long

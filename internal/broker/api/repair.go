@@ -19,6 +19,9 @@ func (a *API) health() wire.Health {
 	if a.Ignored != nil {
 		h.Ignored = a.Ignored()
 	}
+	if report := a.Certificates.Load(); report != nil {
+		h.Certificates = new((*report)())
+	}
 	h.Balance = a.Controller.BalanceStatus()
 	h.OldClients = a.oldClients.list(a.Runtime.Now())
 	for _, s := range a.Replicas.Strays() {

@@ -31,7 +31,7 @@ func handleCreateDelegationToken(a *API, r *request) {
 		resp.TokenRequesterPrincipalType, resp.TokenRequesterPrincipalName = t.Requester.Type, t.Requester.Name
 		if code == kafka.None {
 			resp.IssueTimestamp, resp.ExpiryTimestamp, resp.MaxTimestamp = t.Issued, t.End, t.MaxEnd
-			resp.TokenID, resp.HMAC = auth.FormatTokenID(t.ID), a.TokenSecret.Password(t.ID)
+			resp.TokenID, resp.HMAC = auth.FormatTokenID(t.ID), a.TokenSecret().Password(t.ID)
 		}
 		r.replyApplied(resp)
 	}
@@ -62,7 +62,7 @@ func handleRenewDelegationToken(a *API, r *request) {
 		resp.ExpiryTimestamp, resp.ErrorCode = end, code.Code()
 		r.replyApplied(resp)
 	}
-	if id, ok := a.TokenSecret.Verify(req.HMAC); ok {
+	if id, ok := a.TokenSecret().Verify(req.HMAC); ok {
 		a.Controller.RenewToken(id, r.session.principal, period(req.RenewTimeMillis), answer)
 	} else {
 		answer(0, kafka.DelegationTokenNotFound)
@@ -76,7 +76,7 @@ func handleExpireDelegationToken(a *API, r *request) {
 		resp.ExpiryTimestamp, resp.ErrorCode = end, code.Code()
 		r.replyApplied(resp)
 	}
-	if id, ok := a.TokenSecret.Verify(req.HMAC); ok {
+	if id, ok := a.TokenSecret().Verify(req.HMAC); ok {
 		a.Controller.ExpireToken(id, r.session.principal, period(req.ExpiryPeriodMillis), answer)
 	} else {
 		answer(0, kafka.DelegationTokenNotFound)
@@ -121,7 +121,7 @@ func (a *API) describeTokens(tokens []*metadata.DelegationToken) *kmsg.DescribeD
 		d.PrincipalType, d.PrincipalName = t.Owner.Type, t.Owner.Name
 		d.TokenRequesterPrincipalType, d.TokenRequesterPrincipalName = t.Requester.Type, t.Requester.Name
 		d.IssueTimestamp, d.ExpiryTimestamp, d.MaxTimestamp = t.Issued, t.End, t.MaxEnd
-		d.TokenID, d.HMAC = auth.FormatTokenID(t.ID), a.TokenSecret.Password(t.ID)
+		d.TokenID, d.HMAC = auth.FormatTokenID(t.ID), a.TokenSecret().Password(t.ID)
 		for _, p := range t.Renewers {
 			d.Renewers = append(d.Renewers, kmsg.DescribeDelegationTokenResponseTokenDetailRenewer{PrincipalType: p.Type, PrincipalName: p.Name})
 		}

@@ -85,7 +85,7 @@ type Options struct {
 	// ClusterID is the id of the new cluster that Open creates; "" for a random one.
 	ClusterID string
 	// TokenSecret is passed to api.Options.
-	TokenSecret auth.TokenSecret
+	TokenSecret func() auth.TokenSecret
 	// Admit is passed to api.Options.
 	Admit func(auth.NodeIdentity, *wire.JoinClusterRequest) ([]byte, error)
 	// Audit and Registry are passed to api.Options.

@@ -41,6 +41,27 @@ func (s *Snapshot) authority() *Problem {
 	return p
 }
 
+// rotation reports a replacement of the authority until it is finished, because it withdraws nothing before that.
+func (s *Snapshot) rotation() *Problem {
+	rotating, leaked := false, false
+	for _, n := range s.Nodes {
+		if c := n.Health.Certificates; c != nil {
+			rotating, leaked = rotating || c.Rotating, leaked || c.Leaked
+		}
+	}
+	if !rotating {
+		return nil
+	}
+	severity, cause := Warning, "Nodes still accept the old key."
+	if leaked {
+		severity, cause = Critical, "Nodes still accept the leaked key."
+	}
+	p := s.problem("authority_rotation", severity, Subject{"cluster", ""}, "The replacement of the certificate authority is ", "not finished", "")
+	p.Cause = cause
+	p.remedy(Remedy{Text: "Ask for the next step, on a node's machine.", Command: Command("cluster", "rotate-authority", "--status")})
+	return p
+}
+
 func (s *Snapshot) certificate(n *Node) *Problem {
 	left := n.CertificateExpires.Sub(s.Time)
 	if n.CertificateExpires.IsZero() || left > certificateWarning {

@@ -46,6 +46,7 @@ func (s *Snapshot) Problems() []Problem {
 		}
 	}
 	add(s.authority())
+	add(s.rotation())
 	add(s.offline())
 	add(s.votersInOneRack())
 	add(s.replicasInOneRack())

@@ -70,6 +70,9 @@ type CertificateHealth struct {
 	ExpiresMs int64 `json:"expires_ms,omitempty"`
 	// AuthorityExpiresMs is the end of the cluster's own authority that has issued the node's certificate.
 	AuthorityExpiresMs int64 `json:"authority_expires_ms,omitempty"`
+	// Rotating is set while the node trusts an old and a new authority, and Leaked if strangers have the old one's key.
+	Rotating bool `json:"rotating,omitempty"`
+	Leaked   bool `json:"leaked,omitempty"`
 }
 
 // OldClient is a client that has sent a request version or a message format that is too old.

@@ -42,7 +42,7 @@ func (p *planner) checkLockout() error {
 	}
 	open, isSet := broker["allow.everyone.if.no.acl.found"]
 	mayBeOpen := isSet && (open.Value == nil || *open.Value == "true") // Apache Kafka does not reveal the value
-	rules := auth.Config{AllowIfNoACL: mayBeOpen && p.User != adminUser}
+	rules := auth.Config{AllowIfNoACL: mayBeOpen && p.User != auth.AdminUser}
 
 	members := map[string][]string{}
 	for name, r := range roles {
@@ -86,7 +86,7 @@ func (p *planner) operators(acls []auth.ACL, members map[string][]string) (clien
 	if p.User != "" {
 		others = []string{p.User}
 	}
-	for _, name := range without(append(others, adminUser), nil) {
+	for _, name := range without(append(others, auth.AdminUser), nil) {
 		for _, address := range without(addresses, nil) {
 			clients = append(clients, auth.Client{Principal: principalOf(name), Address: address})
 		}

@@ -9,9 +9,6 @@ import (
 
 var allMechanisms = []string{"SCRAM-SHA-256", "SCRAM-SHA-512"}
 
-// adminUser is the user that a secure cluster starts with.
-const adminUser = "admin"
-
 func (e *exporter) exportUsers() error {
 	users, err := e.Admin.Users(e.ctx)
 	if err != nil {
@@ -28,7 +25,7 @@ func (e *exporter) exportUsers() error {
 	return nil
 }
 
-func (p *planner) isOperator(name string) bool { return name == adminUser || name == p.User }
+func (p *planner) isOperator(name string) bool { return name == auth.AdminUser || name == p.User }
 
 func (p *planner) planUsers() error {
 	users, err := p.Admin.Users(p.ctx)

@@ -75,10 +75,7 @@ func (m *mover) spread(s *command.Session, keepChosen bool) error {
 			return err
 		}
 		// After a restart, many partitions that need no move are not led by their preferred replicas.
-		err = timedStep(s, func(s *command.Session) error {
-			_, err := s.Admin.ElectLeaders(s.Ctx, nil, false)
-			return err
-		})
+		err = restoreLeaders(s)
 		return errors.Join(printMoves(s, moved), err)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
+	"github.com/gregorhq/gregor/internal/app/host"
 	"github.com/gregorhq/gregor/internal/app/setup"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/admin"
@@ -108,6 +109,8 @@ func (f *sectionFlags) cluster(brokers *admin.Client, workers *connectorSession)
 		return nil, err
 	case login.SASL != nil:
 		c.User = login.SASL.User
+	case host.UsesAdminCertificate(login):
+		c.User = host.AdminUser
 	case login.TLS == nil:
 		c.User = auth.Anonymous.Name
 	}

@@ -37,7 +37,7 @@ func User() *cobra.Command {
 var plainName = regexp.MustCompile(`^[\w@-][\w.@-]*$`)
 
 func userCreate(c *command.Connection) *cobra.Command {
-	file, dir, replace, ifNotExists := "", "", false, false
+	file, dir, replace := "", "", false
 	cmd := c.Command(&cobra.Command{
 		Use:   "create USER",
 		Short: "Create a user and print the generated password",
@@ -46,7 +46,7 @@ func userCreate(c *command.Connection) *cobra.Command {
 If the command connects with a login of its own and generates the password, it also writes connection settings for the
 user's applications: for Java, for librdkafka and kcat, and as environment variables.
 
-JSON fields: user, password (unless read from a file), settings (the directory, if it was written), existed.`,
+JSON fields: user, password (unless read from a file), settings (the directory, if it was written).`,
 		Example: `  gregor user create alice
   gregor user create alice --password-file alice.txt
   gregor user create alice --replace`,
@@ -56,20 +56,11 @@ JSON fields: user, password (unless read from a file), settings (the directory, 
 			User     string `json:"user"`
 			Password string `json:"password,omitempty"`
 			Settings string `json:"settings,omitempty"`
-			Existed  bool   `json:"existed,omitempty"`
 		}{User: args[0]}
-		if ifNotExists {
-			users, err := s.Admin.Users(s.Ctx)
-			if err != nil {
+		if !replace { // before the settings are written, whose directory may be left from the first run
+			if err := checkNoUser(s, args[0]); err != nil {
 				return err
 			}
-			created.Existed = slices.ContainsFunc(users, func(u admin.User) bool { return u.User == created.User })
-		}
-		if created.Existed {
-			return s.Print(created, func(w *strings.Builder) error {
-				_, err := fmt.Fprintf(w, "user %s already exists, and keeps its password\n", command.Cell(created.User))
-				return err
-			})
 		}
 		password := ""
 		if file == "" {
@@ -131,9 +122,15 @@ JSON fields: user, password (unless read from a file), settings (the directory, 
 	cmd.Flags().StringVar(&file, "password-file", "", "use the password in `FILE` instead of a generated one")
 	cmd.Flags().StringVar(&dir, "dir", "", "write the settings to the new directory `DIR` (default: the user name)")
 	cmd.Flags().BoolVar(&replace, "replace", false, "change the password if the user exists")
-	cmd.Flags().BoolVar(&ifNotExists, "if-not-exists", false, "change nothing if the user exists")
-	cmd.MarkFlagsMutuallyExclusive("replace", "if-not-exists")
-	return cmd
+	return ifNotExists("user", cmd)
+}
+
+func checkNoUser(s *command.Session, name string) error {
+	users, err := s.Admin.Users(s.Ctx)
+	if slices.ContainsFunc(users, func(u admin.User) bool { return u.User == name }) {
+		return command.AlreadyDone(fmt.Errorf("user %q already exists", name))
+	}
+	return err
 }
 
 func userList(c *command.Connection) *cobra.Command {

@@ -50,6 +50,7 @@ export interface Clients {
   connections: number
   hosts: number
   items: ClientSoftware[]
+  not_checked?: Unchecked[]
 }
 
 export interface Cluster {
@@ -82,6 +83,7 @@ export interface Cluster {
   ack_p99_seconds: number | null
   bucket: Bucket | null
   backup: Backup | null
+  not_checked?: Unchecked[]
 }
 
 export interface ClusterMove {
@@ -252,6 +254,7 @@ export interface GroupDetail {
   partitions: number
   events: Event[]
   may: string[]
+  not_checked?: Unchecked[]
 }
 
 export interface GroupOffset {
@@ -329,6 +332,7 @@ export interface List<T> {
   total: number
   next?: string
   nearest?: string
+  not_checked?: Unchecked[]
 }
 
 export interface Login {
@@ -442,6 +446,7 @@ export interface Nodes {
   join_command: string
   one_replica: string[]
   moves: Moves | null
+  not_checked?: Unchecked[]
 }
 
 export interface OffsetMove {
@@ -483,6 +488,7 @@ export interface Problems {
   items: Problem[]
   total: number
   dismissed: Problem[]
+  not_checked?: Unchecked[]
 }
 
 export interface Produced {
@@ -628,6 +634,7 @@ export interface Series {
   times: number[]
   step: number
   values: { [key: string]: (number | null)[] }
+  not_checked?: Unchecked[]
 }
 
 export interface Session {
@@ -718,6 +725,9 @@ export interface Topic {
   groups: number
   slowest: Reader | null
   schema: string
+  key_index: boolean
+  remote_storage: boolean
+  link: string
 }
 
 export interface TopicChange {
@@ -744,12 +754,15 @@ export interface TopicDetail {
   groups: number
   slowest: Reader | null
   schema: string
+  key_index: boolean
+  remote_storage: boolean
+  link: string
   id: string
   nodes: number
   key_schema: string
   may: string[]
   tiered: Tiered | null
-  key_index: boolean
+  not_checked?: Unchecked[]
 }
 
 export interface TopicLeaders {
@@ -782,6 +795,12 @@ export interface Transaction {
   partitions: TopicPartition[]
 }
 
+export interface Unchecked {
+  part: string
+  what: string
+  why: string
+}
+
 export interface UncountedNode {
   node: number
   reason: string
@@ -802,4 +821,5 @@ export interface UserDetail {
   roles: string[]
   rules: Rule[]
   denials: Denial[]
+  not_checked?: Unchecked[]
 }
