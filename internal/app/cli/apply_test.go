@@ -133,6 +133,21 @@ func checkLossMarks(s site) {
 	s.want("topic list", 0, "!new")
 }
 
+func TestApplyMarksLossesOnAnyBroker(t *testing.T) {
+	t.Parallel()
+	s := plainSite(t, gregortest.StartCluster(t, 2).Seeds()...)
+	s.do("config set --broker-defaults log.retention.ms=-1")
+	s.do("topic create kept -c retention.ms=-1")
+	s.file("limit", "4321")
+	for id := range 2 {
+		s.do("config set --broker %d log.retention.ms=3000", id)
+		s.apply("topics: [{name: kept}]", "--prune --dry-run", 3, fmt.Sprintf("retention.ms=3000 removes records that are kept now (on broker %d)", id))
+		s.apply("topics: [{name: kept}]\nconfigs: [{resource: broker-defaults, config: {log.retention.ms: -1}}]", "--prune --dry-run", 3, "!LOSE")
+		s.do("config unset --broker %d log.retention.ms", id)
+	}
+	s.apply("topics: [{name: kept, config: {retention.ms: {file: limit}}}]", "--dry-run", 3, "retention.ms=(secret) removes", "!4321")
+}
+
 func TestApplyKeepsTheGuardsOfOtherCommands(t *testing.T) {
 	t.Parallel()
 	s := plainSite(t, gregortest.StartCluster(t, 2).Seeds()...)
@@ -198,6 +213,26 @@ func TestApplyLeavesTheTopicsOfALink(t *testing.T) {
 	}
 }
 
+func TestApplyDoesNotLetALinkKeepARevokedPermission(t *testing.T) {
+	t.Parallel()
+	source, s := plainSite(t, gregortest.Start(t).Addr()), startSite(t)
+	source.do("topic create copied")
+	s.do("user allow ann --right read=open --right read=secret")
+	s.do("schema register old-value %s", s.file("s.avsc", `"long"`))
+	const files = "acls: [{principal: 'User:ann', rights: [read=open]}]"
+	link := func(flags string) {
+		s.do("link delete old --discard --if-exists")
+		s.do("link create old --topics copied --from %s %s", source.login.Bootstrap[0], flags)
+		harness.Eventually(t, "the copy exists", func() bool { return strings.Contains(s.do("link status old"), "copied") })
+	}
+	link("--no-acls")
+	s.apply(files, "--prune --dry-run", 3, "read=secret")
+	s.apply("schemas: []", "--prune --force --dry-run", 3, "delete subject old-value")
+	link("")
+	s.apply(files, "--prune --dry-run", 1, "the link old may have copied these: allow read=secret")
+	s.apply(files, "--prune --force --yes", 0, "applied 1 change")
+}
+
 func TestApplyAndExportWithFewPermissions(t *testing.T) {
 	t.Parallel()
 	s := startSecureSite(t)
@@ -258,6 +293,8 @@ func TestApplyChecksSchemasAndConnectorsFirst(t *testing.T) {
 	} {
 		s.apply(fmt.Sprintf(subject, "a", c[0]), "--yes", 1, c[1], "!+ create")
 	}
+	const rollBack = "schema: '\"long\"'}\n  - {type: avro, schema: '\"int\"'"
+	s.apply(fmt.Sprintf(subject, "a", rollBack), "--yes", 1, "c.yaml:6: ", "version 2 would stay the latest")
 	s.apply("schemas: [{subject: a, mode: readonly, config: {normalize: true}}]", "--yes --prune", 0)
 	s.apply(fmt.Sprintf(subject, "a", `schema: '"double"', id: 9`), "--yes", 1, "read-only")
 

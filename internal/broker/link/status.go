@@ -172,6 +172,7 @@ func (p *pilot) status() wire.LinkStatus {
 		rest[t.Topic] = t
 	}
 	s.Name, s.From, s.Cluster, s.State = link.Name, link.From, link.Cluster, link.State
+	s.NoACLs = link.NoACLs
 	for _, topic := range image.LinkedTopics(p.name) {
 		t, ok := rest[topic.Name]
 		if !ok || t.State == wire.Unlinked {

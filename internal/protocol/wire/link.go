@@ -92,6 +92,7 @@ type LinkStatus struct {
 	Groups      int           `json:"groups"`       // whose offsets are copied
 	MovedGroups []string      `json:"moved_groups"` // which are used here, and left alone
 	ACLs        int           `json:"acls"`
+	NoACLs      bool          `json:"no_acls,omitempty"`
 	// Obstacles are in the way of a promotion. Notes are sentences about what else is left to do.
 	Obstacles []Obstacle `json:"obstacles"`
 	Notes     []string   `json:"notes"`

@@ -83,21 +83,17 @@ func (p *planner) createACLs(at position, batch []auth.ACL) {
 }
 
 func (p *planner) pruneACLs(extra []auth.ACL, named int) error {
-	if len(extra) == 0 {
-		return nil
-	}
-	linked, err := p.linkReason()
-	if err != nil {
-		return err
-	}
 	slices.SortFunc(extra, admin.CompareACLs)
 	extra = slices.DeleteFunc(extra, func(a auth.ACL) bool {
-		reason := linked
+		reason := ""
 		if a.Type == auth.Cluster && a.Operation == auth.ClusterAction && a.Permission == auth.Allow {
 			reason = "brokers may need it"
 		}
 		return !p.prunes(describeACL(a)+" for "+a.Principal, reason)
 	})
+	if err := p.checkLinkedACLs(extra); err != nil {
+		return err
+	}
 	p.deleteACLs(extra)
 	return p.checkOverlap(named, len(extra))
 }

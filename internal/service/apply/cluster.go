@@ -40,8 +40,9 @@ type state struct {
 	seesAll       func() error
 	topics        func() (map[string]*liveTopic, error)
 	brokerConfigs func() (map[string]admin.Config, error)
+	inheritances  func() ([]*inheritance, error)
 	isGregor      func() (bool, error)
-	links         func() (map[string]string, error)
+	links         func() (map[string]*wire.LinkStatus, error)
 	acls          func() ([]auth.ACL, error)
 	roles         func() (map[string]admin.Role, error)
 	subjects      func() (map[string][]*liveVersion, error)
@@ -55,6 +56,7 @@ func (c *Cluster) state(ctx context.Context) *state {
 	s.seesAll = sync.OnceValue(func() error { return c.Admin.CheckSeesAllTopics(ctx) })
 	s.topics = sync.OnceValues(s.readTopics)
 	s.brokerConfigs = sync.OnceValues(s.readBrokerConfigs)
+	s.inheritances = sync.OnceValues(s.readInheritances)
 	s.isGregor = sync.OnceValues(func() (bool, error) { return c.Admin.SupportsRoles(ctx) })
 	s.links = sync.OnceValues(s.readLinks)
 	s.acls = sync.OnceValues(func() ([]auth.ACL, error) { return c.Admin.ACLs(ctx, auth.AnyResource) })
@@ -64,17 +66,17 @@ func (c *Cluster) state(ctx context.Context) *state {
 	return s
 }
 
-// readLinks returns the name of the link for each topic that a link still copies.
-func (s *state) readLinks() (map[string]string, error) {
+// readLinks returns the link of each topic that a link still copies.
+func (s *state) readLinks() (map[string]*wire.LinkStatus, error) {
 	if gregor, err := s.isGregor(); !gregor {
 		return nil, err
 	}
 	links, err := s.Admin.Links(s.ctx)
-	copied := map[string]string{}
+	copied := map[string]*wire.LinkStatus{}
 	for _, l := range links {
 		for _, t := range l.Topics {
 			if t.State != wire.Unlinked && !t.State.Open() {
-				copied[t.Topic] = l.Name
+				copied[t.Topic] = &l
 			}
 		}
 	}
@@ -96,7 +98,7 @@ func (s *state) usesService(named bool, isItsTopic func(string) bool) bool {
 }
 
 func (s *state) usesRegistry() bool {
-	return s.usesService(s.RegistryNamed, func(topic string) bool { return topic == "_schemas" })
+	return s.usesService(s.RegistryNamed, func(topic string) bool { return topic == schemasTopic })
 }
 
 func (s *state) usesConnect() bool { return s.usesService(s.ConnectNamed, connectTopic.MatchString) }

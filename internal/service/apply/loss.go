@@ -1,8 +1,8 @@
 package apply
 
 // Whether a change loses records depends on effective values: a topic that drops its retention.ms inherits one, and a
-// change for all brokers reaches the topics that have none. The planner therefore follows each topic's effective values
-// through the plan, in the order in which the changes run.
+// change for all brokers reaches the topics that have none. Brokers can differ, and a replica can move to any of them. The
+// planner therefore follows each topic's effective values on each broker through the plan, in the order of the changes.
 
 import (
 	"fmt"
@@ -56,61 +56,62 @@ func losses(before, after stored) (found []string) {
 	return found
 }
 
-// inheritance is the configs of a broker, with the planned changes for it and for all brokers. A nil value resets a key.
-type inheritance struct {
-	broker        map[string]admin.Config
-	own, defaults map[string]*string
+// brokerLosses collects on which brokers a topic loses records, by the kind of loss.
+type brokerLosses map[string][]string
+
+func (l brokerLosses) add(broker string, before, after stored) {
+	for _, loss := range losses(before, after) {
+		l[loss] = append(l[loss], broker)
+	}
 }
 
-// value returns what a topic inherits for a key.
-func (h inheritance) value(key string) *string {
-	k := config.TopicKey(key)
-	for _, synonym := range k.Synonyms {
-		if text := h.brokerValue(synonym.Name); text != nil {
-			return new(k.Canonical(config.Convert(key, synonym.Name, *text)))
+// lines names the brokers of a loss unless it occurs on all of them.
+func (l brokerLosses) lines(brokers int) (lines []string) {
+	for _, loss := range sortedKeys(l) {
+		if len(l[loss]) < brokers {
+			loss += " (on " + someOf(l[loss]) + ")"
 		}
+		lines = append(lines, loss)
 	}
-	return new(k.Default)
-}
-
-func (h inheritance) brokerValue(key string) *string {
-	const own, defaults = "DYNAMIC_BROKER_CONFIG", "DYNAMIC_DEFAULT_BROKER_CONFIG"
-	planned := map[string]map[string]*string{own: h.own, defaults: h.defaults}
-	for _, source := range []string{own, defaults, "STATIC_BROKER_CONFIG", "DEFAULT_CONFIG"} {
-		text, changes := planned[source][key]
-		for _, s := range h.broker[key].Synonyms {
-			if !changes && s.Key == key && s.Source == source {
-				text = s.Value
-			}
-		}
-		if text != nil {
-			return text
-		}
-	}
-	return nil
+	return lines
 }
 
 // markTopicLosses marks what the changes to a topic lose, and advances the topic past them.
 func (p *planner) markTopicLosses(c *Change, t *liveTopic, changes []admin.ConfigChange) {
-	after := maps.Clone(t.effective)
-	for _, one := range changes {
-		switch {
-		case !slices.Contains(lossKeys, one.Key):
-		case one.Value != nil:
-			after[one.Key] = new(brokerDialect.canonical(one.Key, *one.Value))
-		default:
-			broker, err := p.brokerConfigs()
-			if err != nil {
-				c.Losses = append(c.Losses, fmt.Sprintf("possibly: the default of %s is unknown: %v", one.Key, err))
-			}
-			after[one.Key] = inheritance{broker: broker, defaults: p.defaults}.value(one.Key)
+	relevant := slices.DeleteFunc(slices.Clone(changes), func(one admin.ConfigChange) bool { return !slices.Contains(lossKeys, one.Key) })
+	own, effective := t.own.with(changes), override(t.effective, stored{}.with(relevant))
+	if len(relevant) > 0 {
+		brokers, unread := p.inheritances()
+		found := brokerLosses{}
+		for _, b := range brokers {
+			effective = override(b.inherited, own)
+			found.add(b.of.String(), override(b.inherited, t.own), effective)
+		}
+		if len(brokers) == 0 {
+			found.add("", t.effective, effective)
+		}
+		c.Losses = found.lines(len(brokers))
+		if unread != nil && slices.ContainsFunc(relevant, isReset) {
+			c.Losses = append(c.Losses, fmt.Sprintf("possibly, because a default is unknown: %v", unread))
 		}
 	}
-	c.Losses = append(c.Losses, losses(t.effective, after)...)
-	t.effective, t.own = after, t.own.with(changes)
+	t.effective, t.own = effective, own
 	if slices.ContainsFunc(changes, func(one admin.ConfigChange) bool { return one.Key == config.KeyIndex }) {
-		warnOfHistoryLoss(c, after.with(changes))
+		warnOfHistoryLoss(c, effective.with(changes))
 	}
+}
+
+func isReset(c admin.ConfigChange) bool { return c.Value == nil }
+
+// override returns the effective lossKeys of a topic with its own configs.
+func override(inherited, own stored) stored {
+	effective := maps.Clone(inherited)
+	for _, key := range lossKeys {
+		if text := own[key]; text != nil {
+			effective[key] = new(brokerDialect.canonical(key, *text))
+		}
+	}
+	return effective
 }
 
 func warnOfHistoryLoss(c *Change, configs stored) {
@@ -121,59 +122,45 @@ func warnOfHistoryLoss(c *Change, configs stored) {
 
 // markBrokerLosses marks what the changes to one or all brokers lose in the topics that inherit them.
 func (p *planner) markBrokerLosses(c *Change, of admin.Resource, changes []admin.ConfigChange) {
-	inherited, err := p.changedDefaults(of, changes)
-	if len(inherited) == 0 {
+	if !slices.ContainsFunc(changes, changesLossKey) {
 		return
 	}
-	topics, unread := p.topics()
-	unknown := err != nil || unread != nil || p.seesAll() != nil
+	brokers, unreadBrokers := p.inheritances()
+	before := make([]stored, len(brokers))
+	for i, b := range brokers {
+		before[i] = b.inherited
+		b.change(of, changes)
+	}
+	topics, unreadTopics := p.topics()
+	unknown := unreadTopics != nil || p.seesAll() != nil
 	affected := notes{}
 	for _, name := range sortedKeys(topics) {
-		t := topics[name]
+		t, found := topics[name], brokerLosses{}
 		unknown = unknown || t.unread != nil
-		after := maps.Clone(t.effective)
-		for key, text := range inherited {
-			if t.own[key] == nil {
-				after[key] = text
-			}
+		for i, b := range brokers {
+			found.add(b.of.String(), override(before[i], t.own), override(b.inherited, t.own))
 		}
-		for _, loss := range losses(t.effective, after) {
+		for _, loss := range found.lines(len(brokers)) {
 			affected.note(loss, name)
-		}
-		if of == admin.AllBrokers {
-			t.effective = after
 		}
 	}
 	c.Losses = affected.lines()
 	if unknown {
 		c.Losses = append(c.Losses, "possibly, in topics whose configs could not be read")
 	}
+	if unreadBrokers != nil {
+		c.Losses = append(c.Losses, fmt.Sprintf("possibly, because a default is unknown: %v", unreadBrokers))
+	}
 }
 
-// changedDefaults returns what topics inherit after the changes, for the lossKeys that these touch.
-func (p *planner) changedDefaults(of admin.Resource, changes []admin.ConfigChange) (inherited stored, err error) {
-	planned := map[string]*string{}
-	for _, one := range changes {
-		planned[one.Key] = one.Value
-	}
-	h := inheritance{own: planned, defaults: p.defaults}
-	if of == admin.AllBrokers {
-		p.defaults = planned
-		h = inheritance{own: map[string]*string{}, defaults: planned}
-		for key := range planned {
-			h.own[key] = nil // the broker that answers may override a key, while the others do not
-		}
-		h.broker, err = p.brokerConfigs()
-	} else {
-		h.broker, err = p.configsByKey(of)
-	}
-	inherited = stored{}
+// changesLossKey reports whether a change to a broker is to the default of one of the lossKeys.
+func changesLossKey(c admin.ConfigChange) bool {
 	for _, key := range lossKeys {
 		for _, synonym := range config.TopicKey(key).Synonyms {
-			if _, touched := planned[synonym.Name]; touched {
-				inherited[key] = h.value(key)
+			if synonym.Name == c.Key {
+				return true
 			}
 		}
 	}
-	return inherited, err
+	return false
 }

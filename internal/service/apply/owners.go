@@ -11,10 +11,14 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/streamsreset"
 )
 
-const internal = "internal"
+const (
+	internal     = "internal"
+	schemasTopic = "_schemas"
+)
 
 var (
 	internalTopic = regexp.MustCompile(`^(__|_schemas$|_connect-|_confluent)`)
@@ -36,8 +40,8 @@ func (s *state) topicCreators() (map[string]string, error) {
 		switch {
 		case t.isInternal(), audit != nil && name == *audit:
 			creators[name] = internal
-		case links[name] != "":
-			creators[name] = "the link " + links[name] + " copies it"
+		case links[name] != nil:
+			creators[name] = "the link " + links[name].Name + " copies it"
 		case t.own.text(config.Restoring) == "true":
 			creators[name] = "being restored"
 		case connectTopic.MatchString(name), mirrorTopic.MatchString(name):
@@ -135,14 +139,35 @@ func topicsIn(key, text string, topics map[string]*liveTopic) (names []string) {
 	return names
 }
 
-// linkReason returns why a prune keeps ACLs and schemas, which links copy too, or "".
-func (p *planner) linkReason() (string, error) {
+// checkLinkedACLs refuses to prune ACLs while a link may have copied them. To keep them instead would leave a permission
+// that was revoked in the files.
+func (p *planner) checkLinkedACLs(extra []auth.ACL) error {
+	if len(extra) == 0 || p.Force {
+		return nil
+	}
+	links, err := p.links()
+	for _, topic := range sortedKeys(links) {
+		if links[topic].NoACLs {
+			continue
+		}
+		var texts []string
+		for _, a := range extra {
+			texts = append(texts, describeACL(a)+" for "+a.Principal)
+		}
+		return fmt.Errorf("the link %s may have copied these: %s; add them to the files, or add --force to delete them",
+			links[topic].Name, someOf(texts))
+	}
+	return err
+}
+
+// linkedSchemas returns why a prune keeps all subjects, or "".
+func (p *planner) linkedSchemas() (string, error) {
 	if !p.Prune {
 		return "", nil
 	}
-	copied, err := p.links()
-	if len(copied) > 0 {
-		return "a link may have copied it", err
+	links, err := p.links()
+	if link := links[schemasTopic]; link != nil {
+		return "the link " + link.Name + " copies it", err
 	}
 	return "", err
 }

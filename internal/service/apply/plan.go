@@ -106,10 +106,9 @@ type planner struct {
 	spec *Spec
 	plan *Plan
 
-	defaults map[string]*string // the planned changes to the configs of all brokers
-	resets   []func()           // these mark the losses in resetTopics, once the defaults are planned
-	access   accessChanges
-	allowed  map[auth.Operation]error
+	resets  []func() // these mark the losses in resetTopics, once the defaults are planned
+	access  accessChanges
+	allowed map[auth.Operation]error
 }
 
 // Plan compares the cluster with a Spec, and has the cluster check the changes. It changes nothing.
@@ -135,6 +134,9 @@ func (c *Cluster) Plan(ctx context.Context, spec *Spec, o Options) (*Plan, error
 		return nil, err
 	}
 	slices.SortStableFunc(p.plan.Changes, func(a, b *Change) int { return int(a.phase - b.phase) })
+	for _, change := range p.plan.Changes {
+		change.secrets.redactLimits(change.Losses)
+	}
 	p.plan.Notes = p.lines()
 	return p.plan, nil
 }

@@ -17,7 +17,7 @@ const secretWords = `passw(or)?d|passphrase|pwd|secret|token|credentials?|author
 
 var (
 	secretKey = regexp.MustCompile(`(?i)password|secret|\.salt\.|(` + secretWords +
-		`|jaas\.config|user\.info|keystore\.key|sslkey|keyfile|credentials\.json|\.pass|headers)$`)
+		`|jaas\.config|user\.info|keystore\.key|sslkey|keyfile|credentials\.json|\.pass|headers|headers\.additional)$`)
 	// secretPart captures a secret inside a value: in a URL, a connection string, a header or a private key.
 	secretPart = regexp.MustCompile(`(?i)://[^/:@\s]*:(\S+)@|://([^/@\s]+)@|thin:\w+/(\S+)@|^\w+:(\S+)@\w+\(` +
 		`|(?:` + secretWords + `|[?&](?:sig|signature|key|code))\w*["']?\s*[=:]\s*["']?(?:bearer |basic )?([^\s&;"']+)` +
@@ -73,4 +73,13 @@ func (s secrets) redact(err error) error {
 		return err
 	}
 	return errors.New(strings.NewReplacer(pairs...).Replace(err.Error()))
+}
+
+// redactLimits removes the secrets from texts that quote a config as KEY=VALUE.
+func (s secrets) redactLimits(texts []string) {
+	for i := range texts {
+		for _, secret := range s {
+			texts[i] = strings.ReplaceAll(texts[i], "="+secret+" ", "="+hiddenText+" ")
+		}
+	}
 }

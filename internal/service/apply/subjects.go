@@ -11,7 +11,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sr"
 
-	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
@@ -31,6 +30,7 @@ type subjectPlan struct {
 	mode      string // its own mode now
 	isCopy    bool   // it is new, or an import into it has begun
 	next      int    // the index of the first version that is not planned
+	latest    int    // the highest version number among the planned items
 	busy      bool   // one of its versions waits for its references to be planned
 	imports   bool
 	registers bool
@@ -115,7 +115,7 @@ func (s *schemaPlanner) planSubjectConfig(want subject, have stored) stored {
 	c := change(want.position, openSubjects, "subject", want.Subject, true)
 	changes, _ := s.diff(c, registryDialect, have, want.Config)
 	after, path := have.with(changes), subjectPath("/config", want.Subject)
-	if slices.ContainsFunc(changes, func(one admin.ConfigChange) bool { return one.Value == nil }) {
+	if slices.ContainsFunc(changes, isReset) {
 		c.then(s.registryStep(http.MethodDelete, path, nil)) // the API cannot reset a single config
 	}
 	if len(changes) > 0 && len(after) > 0 {
@@ -195,7 +195,7 @@ func (s *schemaPlanner) pruneSubjects(have map[string][]*liveVersion) error {
 
 // subjectOwners returns, for each subject, the reason to keep it or "".
 func (s *schemaPlanner) subjectOwners(subjects []string) (map[string]string, error) {
-	linked, err := s.linkReason()
+	linked, err := s.linkedSchemas()
 	if err != nil {
 		return nil, err
 	}

@@ -136,7 +136,7 @@ func (p *planner) alterTopic(want topic, t *liveTopic) {
 	}
 	p.planReplicas(c, want, t, changes)
 	p.planPartitions(c, want, t)
-	if slices.ContainsFunc(changes, func(one admin.ConfigChange) bool { return one.Value == nil }) {
+	if slices.ContainsFunc(changes, isReset) {
 		c.phase = resetTopics
 		p.resets = append(p.resets, func() { p.markTopicLosses(c, t, changes) })
 	} else {

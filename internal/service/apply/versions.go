@@ -94,6 +94,7 @@ func (s *schemaPlanner) planVersion(w *subjectPlan, want version) error {
 		c.phase, body.Version = registerSchemas, 0
 	}
 	s.versions[w.Subject] = append(s.versions[w.Subject], v)
+	w.latest = max(w.latest, v.Version)
 	c.then(s.registryStep(http.MethodPost, subjectPath("/subjects", w.Subject)+"/versions", body))
 	s.add(c)
 	return nil
@@ -134,12 +135,22 @@ func (s *schemaPlanner) match(w *subjectPlan, v *liveVersion) (found bool, err e
 		}
 		if cmp.Or(v.ID, old.ID) == old.ID && cmp.Or(v.Version, old.Version) == old.Version {
 			old.named = true
-			return true, nil
+			return true, w.checkOrder(old, v)
 		}
 		err = fmt.Errorf("this registry has the schema as version %d with id %d: correct or remove version and id",
 			old.Version, old.ID)
 	}
 	return err != nil, err
+}
+
+// checkOrder refuses an item that returns to an earlier version. A registry would accept it, and change nothing.
+func (w *subjectPlan) checkOrder(old, wanted *liveVersion) error {
+	if wanted.Version == 0 && old.Version < w.latest {
+		return fmt.Errorf("the schema is already version %d, so version %d would stay the latest: remove the item, "+
+			"or delete the later versions with \"gregor schema delete\"", old.Version, w.latest)
+	}
+	w.latest = max(w.latest, old.Version)
+	return nil
 }
 
 func (s *schemaPlanner) same(a, b *liveVersion, normalize bool) bool {
