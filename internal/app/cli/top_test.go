@@ -176,6 +176,18 @@ func TestTopSuggestsAQuotaThatThrottles(t *testing.T) {
 	}
 }
 
+func TestQuotaSetNamesTheQuotasThatTakePrecedence(t *testing.T) {
+	t.Parallel()
+	s := startSite(t)
+	s.want("quota set user=shop --produce 1MB", 0, "!precedence")
+	s.want("quota set client-id=heavy --produce 60kB", 0, "no effect on the clients of user=shop,")
+	s.want("quota set client-id=heavy --consume 60kB", 0, "!precedence")
+	s.want("quota set user=shop client-id=heavy --produce 60kB", 0, "!precedence")
+	s.want("quota set user=shop --produce 2MB", 0, "clients of user=shop client-id=heavy,")
+	s.want("quota set user=other --produce 2MB", 0, "!precedence")
+	s.want("quota set user=* --produce 2MB", 0, "!precedence")
+}
+
 func TestTopDoesNotShowADeniedNodeAsIdle(t *testing.T) {
 	t.Parallel()
 	node := apptest.Start(t, host.Config{FS: vfs.NewMemory(), Dir: "/data",

@@ -181,3 +181,28 @@ func (c *Client) SetQuotas(ctx context.Context, quotas []Quota) error {
 	}
 	return err
 }
+
+// precedence orders the entities of users and client ids. The lowest one that matches a client applies.
+func (q *Quota) precedence() int {
+	rank := func(name *string) int {
+		switch {
+		case name == nil:
+			return 2
+		case *name == "":
+			return 1
+		}
+		return 0
+	}
+	return 3*rank(q.User) + rank(q.ClientID)
+}
+
+// OutrankedBy reports whether another quota applies in place of q to some of the clients that q names. Defaults are meant
+// to have exceptions, so it returns false if q is one.
+func (q *Quota) OutrankedBy(other Quota) bool {
+	isDefault := func(name *string) bool { return name != nil && *name == "" }
+	overlap := func(own, theirs *string) bool { return own == nil || theirs == nil || *theirs == "" || *own == *theirs }
+	if q.Key != other.Key || q.IP != nil || q.Value == 0 || isDefault(q.User) || isDefault(q.ClientID) {
+		return false
+	}
+	return other.precedence() < q.precedence() && overlap(q.User, other.User) && overlap(q.ClientID, other.ClientID)
+}

@@ -87,12 +87,40 @@ func setQuotas(c *command.Connection, entity func(args []string) (admin.Quota, e
 		if len(changes) == 0 {
 			return command.WrongUsage("missing quota: use a flag such as --produce 10MB")
 		}
-		return changeQuotas(s, changes)
+		if err := changeQuotas(s, changes); err != nil {
+			return err
+		}
+		noteOutranked(s, changes)
+		return nil
 	})
 	for kind, usage := range quotaUsage {
 		cmd.Flags().StringVar(&values[kind], admin.QuotaNames[kind], "", usage)
 	}
 	return cmd
+}
+
+// noteOutranked names the quotas that keep new ones from having an effect.
+func noteOutranked(s *command.Session, changes []admin.Quota) {
+	const shown = 3
+	existing, err := s.Admin.Quotas(s.Ctx)
+	if err != nil {
+		s.Notice("not checked whether other quotas take precedence: %v", err)
+	}
+	for _, q := range changes {
+		var winners []string
+		for _, other := range existing {
+			if q.OutrankedBy(other) {
+				winners = append(winners, strings.Join(other.Entity(), " "))
+			}
+		}
+		if len(winners) > shown {
+			winners = append(winners[:shown], "others")
+		}
+		if len(winners) > 0 {
+			s.Notice("this %s quota has no effect on the clients of %s, whose quotas take precedence; "+
+				"to limit one of those, give both user=NAME and client-id=NAME", q.Name(), strings.Join(winners, ", "))
+		}
+	}
 }
 
 func changeQuotas(s *command.Session, changes []admin.Quota) error {
