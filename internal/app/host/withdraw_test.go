@@ -10,7 +10,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/gregorhq/gregor/internal/app/apptest"
 	"github.com/gregorhq/gregor/internal/app/daemon"
@@ -21,6 +20,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/security/pki"
+	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
 func succeed(t *testing.T, err error) {
@@ -102,8 +102,13 @@ func TestTokensEndWithTheAuthority(t *testing.T) {
 		return token
 	}
 	logIn := func(id string, password []byte) error {
-		login := scram.Auth{User: id, Pass: base64.StdEncoding.EncodeToString(password), IsToken: true}.AsSha256Mechanism()
-		return apptest.Ping(t, d.Addresses()[0].String(), kgo.SASL(login), kgo.DialTLSConfig(&tls.Config{InsecureSkipVerify: true}))
+		login := apptest.AdminLogin(t, d)
+		login.SASL = &admin.SASL{Mechanism: "SCRAM-SHA-256", User: id, Password: base64.StdEncoding.EncodeToString(password), Token: true}
+		login, err := admin.ParseClientProperties(login.JavaProperties()) // as commands read it
+		succeed(t, err)
+		options, err := login.Options()
+		succeed(t, err)
+		return apptest.Ping(t, d.Addresses()[0].String(), options...)
 	}
 	oldToken, oldSecret := create(), d.Node.API.TokenSecret()
 	reach := rotate(t, d)

@@ -48,6 +48,7 @@ type SASL struct {
 	Password     string `json:"password,omitempty"`
 	PasswordFile string `json:"password_file,omitempty"`
 	PasswordEnv  string `json:"password_env,omitempty"`
+	Token        bool   `json:"token,omitempty"` // User and the password are those of a delegation token
 
 	login sasl.Mechanism // replaces the user and the password; only LinkProperties sets it
 }
@@ -176,9 +177,9 @@ func (s *SASL) mechanism() (sasl.Mechanism, error) {
 	case "PLAIN":
 		return plain.Auth{User: s.User, Pass: password}.AsMechanism(), nil
 	case "SCRAM-SHA-256":
-		return scram.Auth{User: s.User, Pass: password}.AsSha256Mechanism(), nil
+		return scram.Auth{User: s.User, Pass: password, IsToken: s.Token}.AsSha256Mechanism(), nil
 	case "SCRAM-SHA-512":
-		return scram.Auth{User: s.User, Pass: password}.AsSha512Mechanism(), nil
+		return scram.Auth{User: s.User, Pass: password, IsToken: s.Token}.AsSha512Mechanism(), nil
 	}
 	return nil, fmt.Errorf("unsupported SASL mechanism %q: use %s", s.Mechanism, strings.Join(Mechanisms, ", "))
 }

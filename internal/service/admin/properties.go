@@ -109,9 +109,13 @@ func (c Connection) JavaProperties() string {
 	}
 	if c.SASL != nil {
 		quote := strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace
+		token := ""
+		if c.SASL.Token {
+			token = ` tokenauth="true"`
+		}
 		set("sasl.mechanism", c.SASL.Mechanism)
-		set("sasl.jaas.config", fmt.Sprintf(`org.apache.kafka.common.security.%s required username="%s" password="%s";`,
-			loginModules[c.SASL.Mechanism == "PLAIN"], quote(c.SASL.User), quote(c.SASL.Password)))
+		set("sasl.jaas.config", fmt.Sprintf(`org.apache.kafka.common.security.%s required username="%s" password="%s"%s;`,
+			loginModules[c.SASL.Mechanism == "PLAIN"], quote(c.SASL.User), quote(c.SASL.Password), token))
 	}
 	return b.String()
 }
@@ -147,6 +151,7 @@ func loginModule(keys map[string]string) (module config.LoginModule, err error) 
 func saslProperties(keys map[string]string) (*SASL, error) {
 	module, err := loginModule(keys)
 	s := &SASL{Mechanism: strings.TrimSpace(keys["sasl.mechanism"]), User: module.Options["username"], Password: module.Options["password"]}
+	s.Token = strings.EqualFold(module.Options["tokenauth"], "true")
 	switch {
 	case err != nil:
 		return nil, err
