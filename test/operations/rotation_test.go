@@ -128,6 +128,37 @@ func TestLeakedAuthorityIsReplacedFromFiles(t *testing.T) {
 	}
 }
 
+func TestLeakOutlastsACancelAndARestore(t *testing.T) {
+	t.Parallel()
+	bucket := "file://" + t.TempDir()
+	c := newSecureCluster(t, 1, "--bucket", bucket, "--bucket-key", "key")
+	c.Eventually("the backup runs", c.Succeeds("gregor backup start && gregor backup now"))
+	c.Run("%s --leaked --from keys", rotate)
+	c.Find(c.Run("%s --cancel", rotate), "still accept the leaked key")
+	c.AwaitProblem("authority has leaked")
+	c.Find(c.Run("! %s", rotate), "add --leaked")
+	c.Run("%s --leaked --from other-keys && gregor backup now", rotate)
+	c.Nodes[0].Kill()
+
+	restored := c.Add(c.Nodes[0].Flags...)
+	c.Find(c.Run("gregor restore --from %s --bucket-key key --data-dir %s", bucket, restored.Dir), "has leaked")
+	c.Env = append(c.Env, "GREGOR_CLIENT="+restored.Dir+"/secrets/admin.properties")
+	restored.Start()
+	c.Run("%s", c.Find(c.AwaitProblem("authority has leaked"), `gregor cluster rotate-authority --leaked --from \S+`))
+	c.Run("%s --switch && %[1]s --finish && gregor backup resume", rotate)
+	c.AwaitHealthy()
+}
+
+func TestConsumerIsToldThatItsCertificateIsWithdrawn(t *testing.T) {
+	t.Parallel()
+	c := newSecureCluster(t, 1)
+	c.Run("gregor topic create live && gregor produce live first-record && cp data-0/secrets/admin.pem old.pem && %s", rotate)
+	consumer := launchShell(c, "exec gregor consume live --from-beginning %s", withCertificate(c, "old.pem"))
+	c.Eventually("the consumer reads", func() bool { return strings.Contains(consumer.Log(), "first-record") })
+	c.Run("%s --switch && %[1]s --finish", rotate)
+	c.Eventually("the consumer says why it waits", func() bool { return strings.Contains(consumer.Log(), "certificate") })
+}
+
 // Pods keep their flags, and see the Secret change before or after their restart.
 func TestMountedAuthorityIsReplaced(t *testing.T) {
 	t.Parallel()

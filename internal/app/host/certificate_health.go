@@ -22,5 +22,8 @@ func (h *Host) certificateHealth() (health wire.CertificateHealth) {
 	trust := h.Keys.Secrets.Trust()
 	health.AuthorityExpiresMs = trust.Issuer.Certificate.NotAfter.UnixMilli()
 	health.Rotating, health.Leaked = trust.Rotating(), trust.Leaked
+	if h.Node != nil && h.Node.Image().Rotation().HasLeaked(trust.Issuer.Fingerprint()) {
+		health.Leaked = true
+	}
 	return health
 }

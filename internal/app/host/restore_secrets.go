@@ -26,6 +26,9 @@ func (r Restore) writeSecrets(s *backup.Snapshot, done *Restored) error {
 	if err != nil {
 		return fmt.Errorf("certificate authority: %w", err)
 	}
+	if newest.Image.Rotation().HasLeaked(authority.Fingerprint()) {
+		s.LeakedAuthority = authority.Fingerprint()
+	}
 	secrets := pki.NewSecrets(filepath.Join(r.Dir, setup.SecretsName), pki.Trust{Issuer: authority})
 	first := auth.NodeIdentity{Cluster: done.Cluster}
 	revived := revivedUsers(s.Image, newest.Image)
@@ -53,7 +56,10 @@ func (r Restore) chooseAuthority(newest *backup.Snapshot, done *Restored) (a *pk
 		done.NewAuthority = true
 	}
 	last := newest.Image.Rotation()
-	if slices.Contains(last.Retired, a.Fingerprint()) || last.InProgress() && last.Old == a.Fingerprint() {
+	if last.HasLeaked(a.Fingerprint()) {
+		done.Warnings = append(done.Warnings, "This certificate authority has leaked. "+
+			"Replace it with \"gregor cluster rotate-authority --leaked --from new-keys\".")
+	} else if slices.Contains(last.Retired, a.Fingerprint()) || last.InProgress() && last.Old == a.Fingerprint() {
 		done.Warnings = append(done.Warnings, "The old cluster had replaced this certificate authority, or begun to. "+
 			"Replace it again with \"gregor cluster rotate-authority\".")
 	}

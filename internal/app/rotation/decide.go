@@ -115,6 +115,8 @@ func begin(r metadata.Rotation, issuer string, c Command, reports []Report) (met
 			"finish or --cancel it, and begin another with a new directory")
 	case r.InProgress(), r.Phase == metadata.RotationFinished && c.New == r.New && !c.Leaked:
 		return r, nil
+	case r.HasLeaked(issuer) && !c.Leaked:
+		return r, refuse("the current key has leaked, and would give access to the new one: add --leaked --from DIR")
 	case c.New == issuer || slices.Contains(r.Retired, c.New):
 		return r, refuse("the cluster has used the key %s before, and old disks have it: use an authority with a new key", Short(c.New))
 	}

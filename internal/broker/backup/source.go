@@ -73,6 +73,8 @@ type Snapshot struct {
 	Secrets []byte // nil unless the backup is encrypted
 	// RestoreNumber is what a restored cluster gets as metadata.Archive.Restores. With 0, it gets the next number.
 	RestoreNumber int
+	// LeakedAuthority is the fingerprint of the restored cluster's certificate authority, if that has leaked.
+	LeakedAuthority string
 
 	source      Source
 	erasers     map[metadata.PartitionID]*record.Eraser // nil until Erasures is called

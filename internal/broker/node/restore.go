@@ -39,6 +39,11 @@ func Restore(o Options, s *backup.Snapshot, target bucket.Store) error {
 		return err
 	}
 	image := controller.RestoredImage(s.Image, o.ClusterID, configs.node, s.Cut.Time(), erasures, s.RestoreNumber)
+	if s.LeakedAuthority != "" {
+		delta := image.Delta()
+		delta.Replay(0, metadata.Rotation{Number: 1, Phase: metadata.RotationCancelled, Old: s.LeakedAuthority, Leaked: true}.Record())
+		image = delta.Image()
+	}
 	if err := vfs.MkdirAllSync(o.FS, o.Dir); err != nil {
 		return err
 	}

@@ -49,6 +49,9 @@ func (s *Snapshot) rotation() *Problem {
 			rotating, leaked = rotating || c.Rotating, leaked || c.Leaked
 		}
 	}
+	if leaked && !rotating {
+		return s.leakedAuthority()
+	}
 	if !rotating {
 		return nil
 	}
@@ -59,6 +62,14 @@ func (s *Snapshot) rotation() *Problem {
 	p := s.problem("authority_rotation", severity, Subject{"cluster", ""}, "The replacement of the certificate authority is ", "not finished", "")
 	p.Cause = cause
 	p.remedy(Remedy{Text: "Ask for the next step, on a node's machine.", Command: Command("cluster", "rotate-authority", "--status")})
+	return p
+}
+
+func (s *Snapshot) leakedAuthority() *Problem {
+	p := s.problem("authority_leaked", Critical, Subject{"cluster", ""}, "The cluster's certificate authority ", "has leaked", "")
+	p.Cause = "Its replacement was cancelled, or undone by a restore. Nodes still accept the leaked key."
+	p.remedy(Remedy{Text: "Replace the authority, as docs/secure/withdraw.md describes.",
+		Command: Command("cluster", "rotate-authority", "--leaked", "--from", "new-keys")})
 	return p
 }
 

@@ -33,6 +33,10 @@ func (r Rotation) InProgress() bool {
 	return r.Phase == RotationTrusting || r.Phase == RotationSwitched
 }
 
+// HasLeaked reports whether an operator has declared the authority with this fingerprint leaked. Cancelling its
+// replacement does not undo that.
+func (r Rotation) HasLeaked(fingerprint string) bool { return r.Leaked && r.Old == fingerprint }
+
 // Record returns the record that stores the rotation.
 func (r Rotation) Record() Record { return Document(RotationResource, "", r) }
 

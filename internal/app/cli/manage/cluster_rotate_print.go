@@ -44,6 +44,9 @@ func (r *rotateAuthority) write(w *strings.Builder, result rotationResult) error
 		fmt.Fprintf(w, "\nThe old key works until you run:\n  %s\n", r.nextCommand("--finish"))
 	case result.Phase == metadata.RotationFinished:
 		result.writeRest(w)
+	case result.Leaked:
+		fmt.Fprintf(w, "\nNodes still accept the leaked key. Begin again, with a new directory:\n  %s\n",
+			diagnose.Command("cluster", "rotate-authority", "--leaked", "--from", "DIR"))
 	}
 	return nil
 }
