@@ -17,6 +17,7 @@ import (
 // of them. Except for Close, only the goroutine that reads from the connection may call the exported methods.
 type Connection struct {
 	manager  *Manager
+	list     uint32 // index into Manager.deadlines
 	requests []*Produce
 	staged   []*Staged
 	appends  []*storage.Append
@@ -51,7 +52,8 @@ type partitionProducer struct {
 
 // NewConnection returns the state of a new connection.
 func (m *Manager) NewConnection() *Connection {
-	return &Connection{manager: m, refused: refusedBatches[partitionProducer]{rt: m.rt, limit: maxRefusedOnConnection}}
+	list := m.connections.Add(1) % deadlineLists
+	return &Connection{manager: m, list: list, refused: refusedBatches[partitionProducer]{rt: m.rt, limit: maxRefusedOnConnection}}
 }
 
 // Produce adds a request whose batches have all been staged or refused. The next Flush appends the staged ones.
@@ -102,7 +104,7 @@ func (c *Connection) flush(alone bool) {
 		// with it.
 		r.left.Store(int32(len(r.Batches)) + 1)
 		if r.Acks == -1 {
-			c.manager.deadlines.watch(r)
+			c.manager.deadlines[c.list].watch(r)
 		}
 		for i := range r.Batches {
 			s := &r.Batches[i]

@@ -159,6 +159,10 @@ func (q *produceQueue) remove(s *Staged, serial uint64) bool {
 // coarse timer for all requests is enough.
 const deadlineTick = 100 * time.Millisecond
 
+// deadlineLists is the number of lists over which connections are spread. Each request locks its list twice, so all cores
+// would compete for a single one.
+const deadlineLists = 16
+
 // deadlines tracks the pending produce requests with acks=all, and fails those whose timeout has passed.
 type deadlines struct {
 	rt   loop.Runtime

@@ -9,17 +9,22 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
-// timingInterval is the minimum time between two produce requests that are timed. Timing all of them would cost each
-// request an extra clock read.
+// timingInterval is the minimum time between two timed produce requests in a list of deadlines. Timing all of them would
+// cost each request an extra clock read.
 const timingInterval = 5 * time.Millisecond
 
 // Acknowledgements returns how long produce requests with acks=all waited to be acknowledged, based on a sample of the
 // requests. A request counts as waiting for replicas if a follower was the last to store one of its batches, and
 // otherwise as waiting for the disk.
 func (m *Manager) Acknowledgements() (disk, replicas loop.Latencies) {
-	m.deadlines.mu.Lock()
-	defer m.deadlines.mu.Unlock()
-	return m.deadlines.disk, m.deadlines.replicas
+	for i := range m.deadlines {
+		list := &m.deadlines[i]
+		list.mu.Lock()
+		disk.Merge(&list.disk)
+		replicas.Merge(&list.replicas)
+		list.mu.Unlock()
+	}
+	return disk, replicas
 }
 
 // Traffic counts what clients have written to a topic and read from it on this node. There are no separate counters for

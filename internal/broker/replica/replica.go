@@ -151,13 +151,14 @@ type Manager struct {
 	openers     []loop.Loop
 	// creator creates the logs of new partitions, one group at a time. Each log needs several syncs, so creating all at
 	// once would stall all other disk writes.
-	creator   loop.Loop
-	deadlines deadlines
-	indexer   *indexer.Indexer
-	eraser    *eraser.Eraser
-	timed     *delay.Service
-	remote    *Remote                   // may be nil
-	paused    atomic.Pointer[time.Time] // since when; see Pause
+	creator     loop.Loop
+	deadlines   [deadlineLists]deadlines
+	connections atomic.Uint32 // counts the calls of NewConnection
+	indexer     *indexer.Indexer
+	eraser      *eraser.Eraser
+	timed       *delay.Service
+	remote      *Remote                   // may be nil
+	paused      atomic.Pointer[time.Time] // since when; see Pause
 	// timedReads runs the reads of waiting fetch requests that have to filter records. Manager.visible holds the
 	// copying mutex while it filters a large range of records.
 	timedReads loop.Loop
@@ -258,7 +259,9 @@ func New(o Options) *Manager {
 	}
 	m.timed = delay.NewService(m.rt, o.TimedMemory, m.logger)
 	m.timedReads = o.Runtime.Loop("timed reads")
-	m.deadlines.init(m.rt, m.delayed)
+	for i := range m.deadlines {
+		m.deadlines[i].init(m.rt, m.delayed)
+	}
 	m.sessions = newFetchSessions(o.Runtime, defaultSessions, o.Pool)
 	m.indexer = indexer.New(indexer.Options{Runtime: m.rt, Logger: m.logger, Budget: o.KeyMemory,
 		Registered: m.registered.Load, Stopped: m.stopped.Load})
