@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/base/loop"
+	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/peer"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
@@ -29,9 +30,10 @@ const (
 //
 // Everything runs on the fetcher's loop.
 type fetcher struct {
-	manager *Manager
-	leader  kafka.NodeID
-	loop    loop.Loop
+	manager  *Manager
+	leader   kafka.NodeID
+	loop     loop.Loop
+	reporter *reporter
 
 	partitions []*fetchedPartition // ordered by topic and partition
 	index      map[sessionKey]*fetchedPartition
@@ -45,6 +47,7 @@ type fetcher struct {
 	urgent  bool            // a partition was added or its delay is over: send a request even if one is in flight
 	wakeAt  time.Time       // when a timer will send a request for delayed partitions; zero for never
 	paused  bool
+	held    bool // the next request waits for a sync; see hold.go
 	closed  bool
 }
 
@@ -66,8 +69,8 @@ type pendingFetch struct {
 	session int32
 }
 
-func newFetcher(m *Manager, leader kafka.NodeID) *fetcher {
-	return &fetcher{manager: m, leader: leader, loop: m.rt.Loop("fetch"), index: map[sessionKey]*fetchedPartition{}}
+func newFetcher(m *Manager, leader kafka.NodeID, r *reporter) *fetcher {
+	return &fetcher{manager: m, leader: leader, reporter: r, loop: m.rt.Loop("fetch"), index: map[sessionKey]*fetchedPartition{}}
 }
 
 // add starts fetching a partition. If the fetcher already has the partition, its next fetch is no longer delayed.
@@ -115,7 +118,7 @@ func (f *fetcher) leaveSession(q *fetchedPartition) {
 // fetch sends the next request, if it is time for one.
 func (f *fetcher) fetch() {
 	interrupt := f.urgent && len(f.pending) == 1 && f.session != 0 && f.pending[0].session == f.session
-	if f.closed || f.paused || len(f.pending) > 0 && !interrupt {
+	if f.closed || f.paused || f.held || len(f.pending) > 0 && !interrupt {
 		return
 	}
 	if len(f.partitions) == 0 {
@@ -269,7 +272,20 @@ func (f *fetcher) answered(sent *pendingFetch, response kmsg.Response, err error
 	if sent.session == f.session {
 		f.setSession(r.SessionID)
 	}
-	now, records := f.manager.rt.Now(), 0
+	now := f.manager.rt.Now()
+	records, written := f.apply(sent, r, now)
+	if f.session == 0 && records == 0 {
+		f.pause() // without a session, the leader answers immediately, even if there is nothing new
+		return
+	}
+	if records <= maxHeldBytes && len(f.pending) == 0 {
+		f.held = f.reporter.holdFetch(written, now, f.resume)
+	}
+	f.fetch()
+}
+
+// apply applies a response to its partitions. It returns the size of the records, and the logs that now wait for a sync.
+func (f *fetcher) apply(sent *pendingFetch, r *kmsg.FetchResponse, now time.Time) (records int, written []*storage.Log) {
 	for i := range r.Topics {
 		t := &r.Topics[i]
 		for j := range t.Partitions {
@@ -287,16 +303,25 @@ func (f *fetcher) answered(sent *pendingFetch, response kmsg.Response, err error
 			if outcome == fetchFailed {
 				q.notBefore = now.Add(fetchRetryDelay)
 			}
-			if log := q.partition.Log(); log != nil && outcome == fetchApplied {
-				q.pace.copied(&f.manager.movesReceived, len(p.RecordBatches), log.End()-q.requested.offset, now)
+			log := q.partition.Log()
+			if log == nil || outcome != fetchApplied {
+				continue
+			}
+			q.pace.copied(&f.manager.movesReceived, len(p.RecordBatches), log.End()-q.requested.offset, now)
+			if len(p.RecordBatches) > 0 && !q.partition.Settings().Memory {
+				written = append(written, log)
 			}
 		}
 	}
-	if f.session == 0 && records == 0 {
-		f.pause() // without a session, the leader answers immediately, even if there is nothing new
-		return
-	}
-	f.fetch()
+	return records, written
+}
+
+// resume sends the request that was held. Any goroutine may call it.
+func (f *fetcher) resume() {
+	f.loop.Do(func() {
+		f.held = false
+		f.fetch()
+	})
 }
 
 // setSession sets the session id from a response; 0 means that the leader has no session for this node.

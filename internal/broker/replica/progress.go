@@ -48,6 +48,7 @@ type reporter struct {
 	mu     sync.Mutex
 	dirty  map[*Partition]bool
 	queued bool // a message will be sent, or is in flight
+	hold   fetchHold
 }
 
 // report tells the leader of a partition that more of this follower's log has become durable.
@@ -63,11 +64,20 @@ func (m *Manager) report(p *Partition) {
 
 func (r *reporter) add(p *Partition) {
 	r.mu.Lock()
+	defer r.mu.Unlock()
 	r.dirty[p] = true
-	queue := !r.queued
-	r.queued = true
-	r.mu.Unlock()
-	if queue {
+	switch {
+	case r.hold.resume == nil:
+		r.queue()
+	case r.hold.isDurable():
+		r.endHold()
+	}
+}
+
+// queue makes sure that a message is sent. The caller holds r.mu.
+func (r *reporter) queue() {
+	if !r.queued {
+		r.queued = true
 		r.loop.Do(r.send)
 	}
 }
@@ -120,10 +130,8 @@ func (m *Manager) link(leader kafka.NodeID) *link {
 	defer m.linking.Unlock()
 	l := m.links[leader]
 	if l == nil {
-		l = &link{
-			fetcher:  newFetcher(m, leader),
-			reporter: &reporter{manager: m, leader: leader, loop: m.rt.Loop("report"), dirty: map[*Partition]bool{}},
-		}
+		reporter := &reporter{manager: m, leader: leader, loop: m.rt.Loop("report"), dirty: map[*Partition]bool{}}
+		l = &link{fetcher: newFetcher(m, leader, reporter), reporter: reporter}
 		m.links[leader] = l
 	}
 	return l

@@ -1,0 +1,73 @@
+package replica
+
+import (
+	"slices"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/broker/storage"
+)
+
+// A follower that fetches again at once, and reports each sync in a message of its own, exchanges four messages with the
+// leader for each response. That keeps the network and the disk busy at the same time, which suits large responses. For
+// small ones, the messages and their wake-ups cost more than the records, and an early fetch gains little: what it brings
+// has to wait for the next sync anyway.
+//
+// So after a small response, the follower holds its next fetch until the records are durable. That fetch carries the
+// durable offsets, no report is needed, and the leader has meanwhile collected a larger response. The hold has a time
+// limit, so that a slow disk does not stop the partitions on other disks.
+
+const (
+	// maxHeldBytes is the size of the largest response after which a follower holds its next fetch.
+	maxHeldBytes = 256 << 10
+	maxHold      = 10 * time.Millisecond
+)
+
+// fetchHold is the part of a reporter that holds a fetch. reporter.mu guards it.
+type fetchHold struct {
+	resume func() // nil unless a fetch is held; must not block
+	logs   []*storage.Log
+	since  time.Time
+	timed  bool // a call of limitHold is scheduled; one timer serves many holds
+}
+
+func (h *fetchHold) isDurable() bool {
+	return !slices.ContainsFunc(h.logs, func(l *storage.Log) bool { return l.Durable() < l.End() })
+}
+
+// holdFetch calls resume when the logs are durable, or after maxHold. The caller must then fetch. If the logs are durable
+// already, it returns false instead.
+func (r *reporter) holdFetch(logs []*storage.Log, now time.Time, resume func()) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	h := &r.hold
+	if h.logs = logs; h.isDurable() {
+		h.logs = nil
+		return false
+	}
+	h.resume, h.since = resume, now
+	if !h.timed {
+		h.timed = true
+		r.loop.After(maxHold, r.limitHold)
+	}
+	return true
+}
+
+// endHold lets the fetch go, which reports all progress so far. The caller holds r.mu.
+func (r *reporter) endHold() {
+	clear(r.dirty)
+	r.hold.resume()
+	r.hold.resume, r.hold.logs = nil, nil
+}
+
+func (r *reporter) limitHold() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	h := &r.hold
+	left := maxHold - r.manager.rt.Now().Sub(h.since)
+	h.timed = h.resume != nil && left > 0 && left <= maxHold // the clock can jump back
+	if h.timed {
+		r.loop.After(left, r.limitHold)
+	} else if h.resume != nil {
+		r.endHold()
+	}
+}
