@@ -76,6 +76,7 @@ type conn struct {
 	free        *slot      // slots for later requests
 	spare       int        // bytes in the buffers of free slots
 	outstanding int
+	answers     int64 // how many slots have been filled
 	retained    int64 // bytes that requests use until their responses are sent
 	queued      int   // bytes of responses that are ready but not sent
 	paused      bool  // the reading goroutine is waiting for memory
@@ -440,7 +441,7 @@ func (c *conn) read() error {
 func (c *conn) readOnce(fd uintptr) bool {
 	c.takeBuffer()
 	for {
-		n, err := syscall.Read(int(fd), c.buffer[c.to:])
+		n, err := readSocket(fd, c.buffer[c.to:])
 		switch err {
 		case nil:
 			c.readN = n

@@ -45,36 +45,46 @@ func (s *sender) init(c *conn) {
 
 // write sends responses until the queue is empty or the response at its head is not ready.
 func (c *conn) write() {
-	for {
-		c.mu.Lock()
-		if c.closed {
-			c.discardReady()
+	for first := c.nextResponses(); first != nil; first = c.nextResponses() {
+		c.finish(first, c.frameAll(first))
+	}
+}
+
+// nextResponses takes the responses that are ready. If there are none, the caller stops being the writer.
+func (c *conn) nextResponses() (first *slot) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.closed {
+		c.discardReady()
+	}
+	first = c.takeReady(maxWriteSlots)
+	c.writing = first != nil
+	return first
+}
+
+// frameAll passes responses to the sender. It stops at one that aborts the connection.
+func (c *conn) frameAll(first *slot) (abort bool) {
+	c.touch() // reset the connection's idle time
+	for s := first; s != nil; s = s.next {
+		switch s.state {
+		case slotReady:
+			c.out.frame(s.frame, s.splices)
+		case slotAbort:
+			return true
 		}
-		first := c.takeReady()
-		if first == nil {
-			c.writing = false
-			c.mu.Unlock()
-			return
-		}
-		c.mu.Unlock()
-		c.touch() // reset the connection's idle time
-		abort := false
-		for s := first; s != nil && !abort; s = s.next {
-			switch s.state {
-			case slotReady:
-				c.out.frame(s.frame, s.splices)
-			case slotAbort:
-				abort = true
-			}
-		}
-		err := c.out.flush(false)
-		c.responded.Store(true)
-		c.mu.Lock()
-		c.recycle(first)
-		c.mu.Unlock()
-		if abort || err != nil {
-			c.close()
-		}
+	}
+	return false
+}
+
+// finish sends the rest of the framed responses, and releases their slots.
+func (c *conn) finish(first *slot, abort bool) {
+	err := c.out.flush(false)
+	c.responded.Store(true)
+	c.mu.Lock()
+	c.recycle(first)
+	c.mu.Unlock()
+	if abort || err != nil {
+		c.close()
 	}
 }
 

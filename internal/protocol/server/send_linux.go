@@ -18,6 +18,7 @@ type transfer struct {
 	n     int
 	err   error
 	send  func(fd uintptr) bool
+	once  func(fd uintptr) bool // like send, but does not wait
 
 	moved  func(bytes int) // called whenever bytes were sent
 	from   int             // the file descriptor for sendfile
@@ -29,12 +30,18 @@ type transfer struct {
 func (t *transfer) init(moved func(bytes int)) {
 	t.moved = moved
 	t.send = t.trySend
+	t.once = t.sendOnce
 	t.file = t.tryFile
+}
+
+func (t *transfer) sendOnce(fd uintptr) bool {
+	t.trySend(fd)
+	return true
 }
 
 func (t *transfer) trySend(fd uintptr) bool {
 	for t.n < len(t.p) {
-		n, err := unix.SendmsgN(int(fd), t.p[t.n:], nil, nil, t.flags)
+		n, err := sendSocket(fd, t.p[t.n:], t.flags)
 		switch err {
 		case nil:
 			t.n += n
@@ -90,6 +97,20 @@ func (s *sender) send(p []byte, more bool) {
 	if err != nil {
 		s.fail(err)
 	}
+}
+
+// tryFlush sends as much of the buffer as the socket takes at once, and reports whether that was all. An error shows again
+// in the next flush.
+func (s *sender) tryFlush() bool {
+	if s.buffer == nil || s.err != nil {
+		return false
+	}
+	t := &s.transfer
+	t.p, t.n, t.err, t.flags = *s.buffer, 0, nil, unix.MSG_NOSIGNAL
+	_ = s.c.raw.Write(t.once)
+	s.sent(t.n)
+	*s.buffer, t.p = t.p[:copy(t.p, t.p[t.n:])], nil
+	return len(*s.buffer) == 0
 }
 
 // sendRange sends a file range from the page cache with sendfile, after the bytes in the buffer. If sendfile is not

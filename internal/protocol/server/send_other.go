@@ -12,3 +12,5 @@ func (t *transfer) init(func(int)) {}
 func (s *sender) send(p []byte, more bool) { s.plainSend(p) }
 
 func (s *sender) sendRange(r wire.Range) { s.copyThrough(r) }
+
+func (s *sender) tryFlush() bool { return false }

@@ -148,6 +148,7 @@ type Server struct {
 	short    chan struct{}        // tells watch that the pool is over its limit
 	favored  atomic.Pointer[conn] // the connection that may continue although memory is short; see memory.go
 	logLimit logLimit
+	sendsNow sendAllowance
 	done     chan struct{}  // closed by Close
 	running  sync.WaitGroup // listener and connection goroutines
 

@@ -10,6 +10,10 @@ import (
 // maxSlotBuffer is the largest buffer that a slot keeps for its next response.
 const maxSlotBuffer = 8 << 10
 
+// firstAnswers is how many responses of a connection leave no buffer behind. They are usually those to ApiVersions and
+// Metadata, which are large, and many connections then stay idle.
+const firstAnswers = 2
+
 // maxSpare limits the total size of the buffers that a connection's free slots keep.
 const maxSpare = 64 << 10
 
@@ -54,7 +58,7 @@ func (s *slot) fill(state slotState, frame []byte, splices []wire.Splice) {
 	s.state, s.frame, s.splices = state, frame, splices
 	c.queued += s.size()
 	c.holdPending()
-	if cap(frame) > cap(s.own) && cap(frame) <= maxSlotBuffer {
+	if c.answers++; c.answers > firstAnswers && cap(frame) > cap(s.own) && cap(frame) <= maxSlotBuffer {
 		s.own = frame[:0]
 	}
 	if c.closed && !c.writing {
@@ -63,8 +67,13 @@ func (s *slot) fill(state slotState, frame []byte, splices []wire.Splice) {
 		return
 	}
 	write := !c.readerSends() && c.claimWriter()
+	alone := c.outstanding == 1
 	c.mu.Unlock()
-	if write {
+	switch {
+	case !write:
+	case alone && c.maySendNow(s):
+		c.sendNow()
+	default:
 		go c.write()
 	}
 }
@@ -122,11 +131,11 @@ func (c *conn) claimWriter() bool {
 	return true
 }
 
-// takeReady removes completed slots from the head of the queue, up to maxWriteSlots, and returns them as a list. The
+// takeReady removes completed slots from the head of the queue, up to a limit, and returns them as a list. The
 // caller holds mu.
-func (c *conn) takeReady() (first *slot) {
+func (c *conn) takeReady(limit int) (first *slot) {
 	var last *slot
-	for n := 0; c.head != nil && c.head.state != slotPending && n < maxWriteSlots; n++ {
+	for n := 0; c.head != nil && c.head.state != slotPending && n < limit; n++ {
 		s := c.head
 		c.head = s.next
 		s.next = nil
@@ -168,7 +177,7 @@ func (c *conn) recycle(first *slot) {
 // discardReady drops responses that can no longer be sent. The caller holds mu.
 func (c *conn) discardReady() {
 	for {
-		first := c.takeReady()
+		first := c.takeReady(maxWriteSlots)
 		if first == nil {
 			return
 		}

@@ -1,0 +1,65 @@
+package server
+
+import (
+	"sync/atomic"
+	"time"
+)
+
+// A response that becomes ready later, such as after a sync, normally gets a goroutine that sends it. On a node that is not
+// busy, that goroutine has to wake a thread, which costs more than the send. The goroutine that has completed the response
+// therefore sends it itself, if that cannot block. It has other work, so it does this only for a few small responses per
+// millisecond. Beyond that rate, threads are awake anyway, and goroutines send on all cores.
+
+const (
+	maxSendNowBytes = copyLimit
+	maxSendsNow     = 8 // per sendNowWindow, for the whole server
+	sendNowWindow   = time.Millisecond
+)
+
+// sendAllowance counts the sends of the current window. A race can lose a count, which does no harm.
+type sendAllowance struct {
+	window atomic.Int64
+	used   atomic.Int32
+}
+
+func (a *sendAllowance) take(now time.Time) bool {
+	if window := now.UnixNano() / int64(sendNowWindow); a.window.Load() != window {
+		a.window.Store(window)
+		a.used.Store(0)
+	}
+	return a.used.Load() < maxSendsNow && a.used.Add(1) <= maxSendsNow
+}
+
+// maySendNow reports whether the writer may call sendNow for the only response of a connection. With several requests in
+// flight, it is better to wait a moment for the other responses, and send them together.
+func (c *conn) maySendNow(s *slot) bool {
+	size := len(s.frame)
+	for i := range s.splices {
+		size += s.splices[i].Size
+	}
+	return c.raw != nil && s.state == slotReady && size <= maxSendNowBytes && c.server.sendsNow.take(time.Now())
+}
+
+// sendNow sends the response at the head of the queue without waiting for the socket. It leaves the rest, errors and
+// later responses to a goroutine.
+func (c *conn) sendNow() {
+	c.mu.Lock()
+	only := c.takeReady(1)
+	c.mu.Unlock()
+	c.frameAll(only) // it fits into the buffer
+	if !c.out.tryFlush() {
+		go func() {
+			c.finish(only, false)
+			c.write()
+		}()
+		return
+	}
+	c.finish(only, false)
+	c.mu.Lock()
+	c.writing = false
+	more := c.claimWriter()
+	c.mu.Unlock()
+	if more {
+		go c.write()
+	}
+}
