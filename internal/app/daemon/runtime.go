@@ -17,12 +17,16 @@ func tune() {
 		runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + 2) // the default respects the CPU limit of a container
 	}
 	TuneHeap()
+	if os.Getenv("GOGC") == "" {
+		pacer := &collectionPacer{setPercent: debug.SetGCPercent}
+		pacer.watch()
+	}
 }
 
 // TuneHeap makes garbage collection less frequent, except when the heap approaches the available memory.
 func TuneHeap() {
 	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(200)
+		debug.SetGCPercent(busyGCPercent)
 	}
 	limitHeap()
 }
