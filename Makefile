@@ -106,6 +106,10 @@ operations: build ## run operators' bad days with real processes; needs root, to
 life: build ## take data through combinations of features, with real processes and an S3 server; TESTS=name selects tests
 	SYSTEMS=s3,postgres test/integration -timeout 10m ./test/life $(if $(TESTS),-run '$(TESTS)')
 
+.PHONY: soak
+soak: build ## check that memory, goroutines and open files level off under a steady load of DURATION (1h); GROWTH=15 is the percentage allowed
+	SYSTEMS=s3 test/integration -timeout 0 -v ./test/soak -duration $(if $(filter file,$(origin DURATION)),1h,$(DURATION)) -growth $(or $(GROWTH),15)
+
 .PHONY: bucket-kills bench-bucket
 bucket-kills: build ## kill nodes and cut off their bucket for DURATION (20m), then delete all disks and restore the cluster
 	SYSTEMS=s3,azure,kafka test/integration -timeout 3h -v ./test/operations -run TestAllDisksAreLost -faults $(DURATION)

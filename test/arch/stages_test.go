@@ -187,11 +187,11 @@ func TestPlantedSuitesAreFound(t *testing.T) {
 		appended tree
 		want     string
 	}{
-		{tree{"Makefile": "soak: build\n\ttest/soak\n"}, "make soak"},
-		{tree{"Makefile": "soak:\n", nightly: "# 4a soak make soak\n"}, "make soak"},
-		{tree{"Makefile": "soak:\n", nightly: "4a soak make soak\n"}, ""},
+		{tree{"Makefile": "planted: build\n\ttest/planted\n"}, "make planted"},
+		{tree{"Makefile": "planted:\n", nightly: "# 4a planted make planted\n"}, "make planted"},
+		{tree{"Makefile": "planted:\n", nightly: "4a planted make planted\n"}, ""},
 		{tree{"test/compat/new/go.mod": "module new"}, "the module test/compat/new"},
-		{tree{"test/tour/new_test.go": "//go:build soak"}, "test/tour with -tags soak"},
+		{tree{"test/tour/new_test.go": "//go:build planted"}, "test/tour with -tags planted"},
 		{tree{"test/tour/new_test.go": "//go:build integration && links"}, "test/tour with -tags integration,links"},
 		{tree{"test/tour/new_test.go": "//go:build integration && linux"}, ""},
 		{tree{"test/new/new_test.go": "//go:build integration"}, "test/new with -tags integration"},

@@ -1,0 +1,95 @@
+//go:build integration
+
+package soak
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/gregorhq/gregor/test/bench/steady"
+	"github.com/gregorhq/gregor/test/harness"
+)
+
+// samples holds the readings of each resource, by name.
+type samples map[string][]float64
+
+func (s samples) add(owner, resource string, value float64) {
+	name := owner + ": " + resource
+	s[name] = append(s[name], value)
+}
+
+func sampleQuarter(ctx context.Context, c *harness.Cluster) samples {
+	s := samples{}
+	for i := 0; i < samplesPerQuarter && ctx.Err() == nil; i++ {
+		time.Sleep(*duration / 4 / samplesPerQuarter)
+		var children []string
+		for id, n := range c.Nodes {
+			owner, pid := fmt.Sprint("node ", id), strconv.Itoa(n.Process.PID())
+			_, metrics := n.Get("/metrics")
+			s.add(owner, "goroutines", number(c, metrics, `go_goroutines (\d+)`))
+			s.addProcesses(c, owner, pid)
+			children = append(children, childrenOf(c, pid)...)
+		}
+		s.addProcesses(c, "connectors", children...)
+		s.add("application and clients", "goroutines", float64(runtime.NumGoroutine()))
+		s.addProcesses(c, "application and clients", "self")
+	}
+	return s
+}
+
+// addProcesses adds the sums over some processes.
+func (s samples) addProcesses(c *harness.Cluster, owner string, pids ...string) {
+	var files, kB float64
+	for _, pid := range pids {
+		open, err := os.ReadDir("/proc/" + pid + "/fd")
+		c.Check(err)
+		status, err := os.ReadFile("/proc/" + pid + "/status")
+		c.Check(err)
+		files += float64(len(open))
+		kB += number(c, string(status), `RssAnon: (\d+)`)
+	}
+	s.add(owner, "open files", files)
+	s.add(owner, "memory in MB", kB/1000)
+}
+
+func childrenOf(c *harness.Cluster, pid string) (children []string) {
+	lists, err := filepath.Glob("/proc/" + pid + "/task/*/children")
+	c.Check(err)
+	for _, list := range lists {
+		text, _ := os.ReadFile(list) // the thread may have ended
+		children = append(children, strings.Fields(string(text))...)
+	}
+	return children
+}
+
+func number(c *harness.Cluster, text, expression string) float64 {
+	value, err := strconv.ParseFloat(c.Find(text, expression+" "), 64)
+	c.Check(err)
+	return value
+}
+
+// slack is what any resource may gain, because a few more files or goroutines are a large share of a small number.
+const slack = 5
+
+// judge prints the median of each resource in each quarter, and fails if one has not levelled off.
+func judge(t *testing.T, quarters [4]samples) {
+	for _, name := range slices.Sorted(maps.Keys(quarters[0])) {
+		var medians [4]float64
+		for i, quarter := range quarters {
+			medians[i] = steady.Summarize(quarter[name]).Median
+		}
+		t.Logf("%-40s %6.0f", name, medians)
+		if second, last := medians[1], medians[3]; last == 0 || last > second*(1+*growth/100)+slack {
+			t.Errorf("%s went from %.0f to %.0f", name, second, last)
+		}
+	}
+}
