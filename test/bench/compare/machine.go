@@ -78,15 +78,15 @@ func diskCounters(dir string) []string {
 	return nil
 }
 
-const sectorsWrittenField, inFlightField = 6, 8
+const sectorsReadField, sectorsWrittenField, inFlightField = 2, 6, 8
 
-// diskWritten returns how many bytes were written to the disk that holds dir.
-func diskWritten(dir string) (bytes float64, known bool) {
+// diskBytes returns how many bytes the disk that holds dir has read or written, depending on the field.
+func diskBytes(dir string, field int) (bytes float64, known bool) {
 	counters := diskCounters(dir)
 	if counters == nil {
 		return 0, false
 	}
-	sectors, err := strconv.ParseFloat(counters[sectorsWrittenField], 64)
+	sectors, err := strconv.ParseFloat(counters[field], 64)
 	return sectors * 512, err == nil
 }
 

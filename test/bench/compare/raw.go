@@ -1,10 +1,13 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // rawWorkloads returns the workloads of the raw client, test/bench/wire.
@@ -89,6 +92,23 @@ func (b builder) rawFetch(name string, conns int) workload {
 		}}
 }
 
+// smallRecords measures how many small records a node can both store and deliver.
+func smallRecords() workload {
+	s := shape{kib: 256, conns: 4, inFlight: 5, partitions: 4}
+	return workload{name: "small-records", columns: throughputs, output: topicSpec{partitions: int32(s.partitions)},
+		title: "Records of 100 bytes, written and read",
+		what:  fmt.Sprintf("%v writes records of 100 bytes, and a second raw client reads them. The figures are the reader's.", s),
+		run: func(c *cluster, d time.Duration) (f figures, err error) {
+			var writer errgroup.Group
+			writer.Go(func() error {
+				_, err := s.produce(c, d)
+				return err
+			})
+			f, err = c.wire(c.output, d, "-mode", "follow", "-conns", s.conns, "-partitions", s.partitions)
+			return f, errors.Join(err, writer.Wait())
+		}}
+}
+
 // maxRetained limits the size of the topic in the retention workload.
 const maxRetained = 6e9
 
@@ -115,10 +135,10 @@ func (b builder) retention() workload {
 				}
 				written += f["mb_per_s"] * 1e6 * f["seconds"] * 1.2 // wire runs a fifth longer than it measures
 			}
-			before, _ := diskWritten(c.dir)
+			before, _ := diskBytes(c.dir, sectorsWrittenField)
 			began := time.Now()
 			f, err := s.produce(c, turns*d)
-			if after, known := diskWritten(c.dir); known && err == nil {
+			if after, known := diskBytes(c.dir, sectorsWrittenField); known && err == nil {
 				f["disk_mb_per_s"] = (after - before) / 1e6 / time.Since(began).Seconds()
 			}
 			return f, err

@@ -47,7 +47,7 @@ func workloads(c config) []workload {
 		clients = append(clients, b.javaProduce(size, 1), b.javaConsume(size, 1), b.rdkafkaProduce(size), b.rdkafkaConsume(size),
 			b.franzProduce(size), b.franzConsume(size))
 	}
-	clients = append(clients, b.pacedLatency(5000))
+	clients = append(clients, b.pacedLatency(5000), b.chattyFleet(), b.heavyFleet(), b.fleetLimit())
 	if c.cluster > 0 {
 		for i := range clients {
 			clients[i].name = "cluster-" + clients[i].name
@@ -64,7 +64,7 @@ func workloads(c config) []workload {
 		b.withTLS(b.rdkafkaProduce(1024)), b.withTLS(b.rdkafkaConsume(1024)),
 		b.javaTransactions(), b.smallTransactions(), b.afterProducing(b.groupLeave()), b.cleaner(),
 		b.shareGroup("share-group", 300_000, false), b.shareGroup("share-group-confirmed", 40_000, true),
-		b.retention(), b.partitions(), b.trickle(),
+		smallRecords(), b.backlog(), b.retention(), b.partitions(), b.trickle(),
 		b.idle(), b.connections(), b.idlePartitions(), b.restart(), b.acls("produce"), b.acls("fetch"),
 	})
 }

@@ -76,7 +76,7 @@ func main() {
 	flag.IntVar(&o.acks, "acks", -1, "acks setting for produce requests: 1, or -1 for all")
 	flag.Float64Var(&o.seconds, "seconds", 5, "measure for `n` seconds, after a warm-up one fifth as long")
 	flag.IntVar(&o.pid, "pid", 0, "measure the CPU time of the process with this `id`")
-	flag.StringVar(&o.mode, "mode", "produce", "produce or fetch")
+	flag.StringVar(&o.mode, "mode", "produce", "produce; fetch, which reads each partition again and again; or follow, which waits at its end")
 	flag.IntVar(&o.fetch, "fetch", 1<<20, "bytes per fetch")
 	flag.StringVar(&o.codec, "codec", "", "send JSON that is compressed with this `codec`, and count its bytes before compression")
 	flag.Parse()
@@ -92,7 +92,7 @@ func run(o options) (result, error) {
 	if err := createTopic(o); err != nil {
 		return result{}, err
 	}
-	var count, bytes atomic.Int64
+	var count, bytes, fetched atomic.Int64
 	var measuring, over atomic.Bool
 	latencies := make([][]int64, o.conns)
 	errs := make([]error, o.conns)
@@ -101,7 +101,7 @@ func run(o options) (result, error) {
 	if err != nil {
 		return result{}, err
 	}
-	if o.mode != "fetch" {
+	if o.mode == "produce" {
 		if err := waitForLeaders(o, payload); err != nil {
 			return result{}, err
 		}
@@ -117,20 +117,22 @@ func run(o options) (result, error) {
 	}
 	for i, c := range conns {
 		wg.Go(func() {
-			w := &worker{o: o, n: i, batch: payload, size: size, count: &count, bytes: &bytes, measuring: &measuring, over: &over}
-			if o.mode == "fetch" {
-				errs[i] = w.fetch(c)
-			} else {
+			w := &worker{o: o, n: i, batch: payload, size: size, count: &count, bytes: &bytes, fetched: &fetched, measuring: &measuring, over: &over}
+			if o.mode == "produce" {
 				errs[i] = w.produce(c)
+			} else {
+				errs[i] = w.fetch(c)
 			}
 			latencies[i] = w.latencies
 		})
 	}
 	time.Sleep(time.Duration(o.seconds / 5 * float64(time.Second)))
 	cpu0, own0, count0, bytes0, begin := cputime.Seconds(o.pid), cputime.Seconds(os.Getpid()), count.Load(), bytes.Load(), time.Now()
+	fetched0 := fetched.Load()
 	measuring.Store(true)
 	time.Sleep(time.Duration(o.seconds * float64(time.Second)))
 	measuring.Store(false)
+	fetched1 := fetched.Load()
 	cpu1, own1, count1, bytes1, elapsed := cputime.Seconds(o.pid), cputime.Seconds(os.Getpid()), count.Load(), bytes.Load(), time.Since(begin).Seconds()
 	over.Store(true)
 	wg.Wait()
@@ -148,11 +150,11 @@ func run(o options) (result, error) {
 	r := result{Mode: o.mode, Conns: o.conns, Seconds: elapsed, Requests: int64(n / elapsed), MBs: gb * 1000 / elapsed,
 		P50: percentile(all, .5), P99: percentile(all, .99), P999: percentile(all, .999), CPUPerGB: (cpu1 - cpu0) / gb,
 		CPUMicrosReq: (cpu1 - cpu0) * 1e6 / n, ClientCPU: (own1 - own0) / gb}
-	if o.mode == "fetch" {
-		r.FetchBytes = o.fetch
-	} else {
+	if o.mode == "produce" {
 		r.InFlight, r.BatchBytes, r.RecordBytes, r.Acks = o.inFlight, len(payload), o.record, o.acks
 		r.Records = int64(n * float64(record.Batch(payload).Count()) / elapsed)
+	} else {
+		r.FetchBytes, r.Records = o.fetch, int64(float64(fetched1-fetched0)/elapsed)
 	}
 	return r, nil
 }
@@ -308,6 +310,7 @@ type worker struct {
 	batch           []byte
 	size            int // of the batch before compression
 	count, bytes    *atomic.Int64
+	fetched         *atomic.Int64 // records
 	measuring, over *atomic.Bool
 	latencies       []int64
 }
@@ -366,7 +369,7 @@ func (w *worker) readResponses(c net.Conn, began *[4096]atomic.Int64, window cha
 	}
 }
 
-// fetch reads a partition from start to end in a loop.
+// fetch reads a partition from start to end. Unless it follows the partition, it then starts again.
 func (w *worker) fetch(c net.Conn) error {
 	r := bufio.NewReaderSize(c, 256<<10)
 	req := kmsg.NewPtrFetchRequest()
@@ -395,13 +398,17 @@ func (w *worker) fetch(c net.Conn) error {
 		if err != nil {
 			return err
 		}
-		if next < 0 {
-			offset = 0
-			continue
+		if next >= 0 {
+			w.fetched.Add(next - offset)
+			offset = next
 		}
 		// The high watermark precedes the last stable offset and two lengths. A fetch from there would wait.
-		if offset = next; offset >= int64(binary.BigEndian.Uint64(head[len(head)-4-4-8-8:])) {
+		atEnd := next < 0 || offset >= int64(binary.BigEndian.Uint64(head[len(head)-4-4-8-8:]))
+		if atEnd && w.o.mode != "follow" {
 			offset = 0
+		}
+		if next < 0 {
+			continue
 		}
 		w.count.Add(1)
 		w.bytes.Add(int64(records))
