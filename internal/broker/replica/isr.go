@@ -34,7 +34,8 @@ type follower struct {
 	id          kafka.NodeID
 	brokerEpoch int64 // the broker epoch of the process that last fetched; -1 for none
 	fetched     bool  // it has fetched in this leader epoch, so its log matches the leader's up to validated
-	validated   int64 // the offset up to which its log is known to match the leader's
+	validated   int64 // its log matches the leader's up to here, once it has appended the last response
+	end         int64 // the end of its log at its last fetch
 	durable     int64 // the offset up to which its log is on its disk
 	logStart    int64 // the durable start of its log; -1 if unknown
 
@@ -118,7 +119,7 @@ func (l *leadership) fetched(id kafka.NodeID, brokerEpoch, offset, durable, logS
 	if brokerEpoch > f.brokerEpoch || !f.fetched {
 		*f = follower{id: id, brokerEpoch: brokerEpoch, fetched: true, logStart: -1, sentFrom: -1, caughtUp: f.caughtUp, rejoinBackoff: f.rejoinBackoff, rejoinAfter: f.rejoinAfter}
 	}
-	f.validated, f.logStart = offset, logStart
+	f.validated, f.end, f.logStart = offset, offset, logStart
 	f.durable = min(max(f.durable, durable), offset)
 	switch {
 	case offset >= end:
@@ -164,13 +165,14 @@ func (l *leadership) progress(id kafka.NodeID, brokerEpoch, durable int64) bool 
 }
 
 // held returns the offset up to which records count as replicated to a follower. Normally, only the records on the
-// follower's disk count. If the topic has ack.durability=memory, the records in its memory count too.
+// follower's disk count. If the topic has ack.durability=memory, the records in its memory count too. Records that
+// were only sent never count: the follower discards a response that arrives after a change of leader.
 func (f *follower) held(memory bool) int64 {
 	switch {
 	case !f.fetched:
 		return 0
 	case memory:
-		return f.validated
+		return f.end
 	}
 	return f.durable
 }

@@ -206,6 +206,24 @@ func TestMinInsyncIsCappedAtReplicationFactor(t *testing.T) {
 	s.expect(all, 1, kafka.None)
 }
 
+func TestMemoryDurabilityWaitsUntilTheFollowerHasTheRecords(t *testing.T) {
+	s := newFixture(t, 1, []kafka.NodeID{1, 2}, func(s *Settings) { s.Memory = true })
+	s.apply(&metadata.PartitionChange{Topic: topicT, Partition: 0, ISR: []kafka.NodeID{1, 2}})
+	r := s.produce(-1, 30_000, 1, 0)
+	s.send(r)
+	fetch := func(offset int64) {
+		f := &FetchRequest{Follower: &Follower{ID: 2, Epoch: 7}, SessionEpoch: FinalEpoch, ByTopicID: true, MaxBytes: 1 << 20}
+		f.Partitions = []FetchPartition{{ID: topicT, Epoch: -1, Offset: offset, LastEpoch: -1, MaxBytes: 1 << 20}}
+		s.manager.Fetch(f, func(resp *FetchResponse) { resp.Results[0].Release() })
+	}
+	fetch(0)                         // the response may never arrive
+	s.send(s.produce(1, 1000, 1, 0)) // makes the leader look at its followers again
+	s.world.Run(100 * time.Millisecond)
+	s.expect(r, 0)
+	fetch(1)
+	s.expect(r, 1, kafka.None)
+}
+
 func TestProduceTimesOut(t *testing.T) {
 	s := newFixture(t, 1, []kafka.NodeID{1, 2}, nil)
 	s.settings.MinInsync = 2
