@@ -79,6 +79,7 @@ type env struct {
 	stats    *Stats
 	health   health
 	stopped  atomic.Bool
+	stepping atomic.Bool // a step of the backup is in progress
 	// published is the last bucket epoch whose marker this process has written unopposed, or nil.
 	published atomic.Pointer[metadata.BucketEpochID]
 }

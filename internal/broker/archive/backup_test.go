@@ -213,3 +213,36 @@ func TestBackupKeepsObjectsForItsRetentionOnly(t *testing.T) {
 	c.World.Run(15 * time.Second)
 	equal(t, "objects", c.objects(""), nil)
 }
+
+func TestStoppedBackupKeepsWhatItsLastStepNeeds(t *testing.T) {
+	for requests := range 6 { // one of the requests after the copy writes the step
+		c := newCluster(t, bucket.NewMemory(), nil, 1)
+		c.create()
+		c.command(wire.BackupCommand{Action: wire.StartBackup, IntervalMs: 500, RetentionMs: 1000})
+		c.settle()
+		for turn := range 2 {
+			packs := len(c.objects("backup/packs/"))
+			c.produce(0, 1)
+			for len(c.objects("backup/packs/")) == packs {
+				c.World.Run(time.Millisecond)
+			}
+			c.World.Run(time.Duration(1-turn) * 100 * time.Millisecond)
+		}
+		usual := c.latency
+		c.World.Run(time.Duration(requests) * usual)
+		c.latency = 5 * time.Second
+		c.World.Run(usual)
+		c.latency = usual
+		c.command(wire.BackupCommand{Action: wire.StopBackup})
+		for range 100 {
+			c.World.Run(100 * time.Millisecond)
+			for _, name := range c.objects("backup/states/") {
+				_, state, _ := strings.Cut(name, "/")
+				cut, _ := backup.ParseCut(state)
+				_, err := backup.Audit(bucket.Home{Store: c.store, Cluster: strings.TrimSuffix(name, "/"+state)}, cut)
+				equal(t, "the audit of "+state, err, nil)
+			}
+		}
+		equal(t, "objects", c.objects("backup/"), nil)
+	}
+}

@@ -146,7 +146,7 @@ func (s *steps) pursue(ticket uint64) wire.Outcome {
 		return s.goals[i].outcome()
 	}
 	if len(s.goals) < maxGoals {
-		if s.goals = append(s.goals, &goal{ticket: ticket, askedAt: now}); !s.busy {
+		if s.goals = append(s.goals, &goal{ticket: ticket, askedAt: now}); !s.stepping.Load() {
 			s.begin()
 		}
 	}

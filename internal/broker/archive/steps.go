@@ -30,7 +30,6 @@ type steps struct {
 	worker
 	state  backup.State
 	pause  time.Duration
-	busy   bool
 	cancel func() // stops the timer for the next step
 	goals  []*goal
 }
@@ -49,7 +48,7 @@ type step struct {
 }
 
 func (s *steps) begin() {
-	if s.busy {
+	if s.stepping.Load() {
 		return
 	}
 	s.cancel()
@@ -58,7 +57,7 @@ func (s *steps) begin() {
 		s.state, s.goals, s.cancel = backup.State{}, nil, s.after(idlePoll, s.begin)
 		return
 	}
-	s.busy = true
+	s.stepping.Store(true)
 	t := &step{steps: s, archive: a, began: s.Runtime.Now(), goals: slices.Clone(s.goals), marks: map[metadata.PartitionID]mark{}}
 	head, ok := backup.ParseCut(a.Head)
 	switch err := s.health.writable(a.Claim); {
@@ -261,5 +260,6 @@ func (t *step) end(err error) {
 			t.health.steps.Error = err.Error()
 		}
 	})
-	t.busy, t.cancel = false, t.after(max(wait, minPause), t.begin)
+	t.stepping.Store(false)
+	t.cancel = t.after(max(wait, minPause), t.begin)
 }

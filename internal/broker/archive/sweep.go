@@ -58,6 +58,10 @@ func (s *sweeper) begin(image *metadata.Image) {
 		s.rest(0)
 		return
 	}
+	if !image.Archive().Running && s.stepping.Load() { // its state may still arrive, and needs the earlier steps
+		s.rest(0)
+		return
+	}
 	s.raiseEpoch(func(err error) {
 		// The first round deletes nothing, so that another running copy has time to contest the epoch.
 		if err != nil || !s.announced {
