@@ -58,14 +58,7 @@ func startCluster(t *testing.T) *harness.Cluster {
 	c := harness.NewCluster(t, *binary)
 	c.Env = slices.Clone(buckettest.Environment)
 	expiry := max(*duration/10, 10*time.Second)
-	flags := []string{"--bucket", buckettest.Start(t, "s3").URL, "--set", "offsets.retention.minutes=" + fmt.Sprint(max(int(expiry.Minutes()), 1))}
-	for _, key := range []string{"log.retention.ms", "producer.id.expiration.ms", "transactional.id.expiration.ms"} {
-		flags = append(flags, "--set", fmt.Sprintf("%s=%d", key, expiry.Milliseconds()))
-	}
-	for _, key := range []string{"log.roll.ms", "log.retention.check.interval.ms", "log.local.retention.ms", "log.segment.delete.delay.ms",
-		"remote.log.manager.task.interval.ms", "offsets.retention.check.interval.ms", "producer.id.expiration.check.interval.ms"} {
-		flags = append(flags, "--set", fmt.Sprintf("%s=%d", key, expiry.Milliseconds()/5))
-	}
+	flags := append(nodeSettings(expiry), "--bucket", buckettest.Start(t, "s3").URL)
 	c.Add(flags...).Start()
 	for range 2 {
 		c.Add(flags...).Start("--join", c.Nodes[0].Address)
@@ -77,6 +70,30 @@ func startCluster(t *testing.T) *harness.Cluster {
 	c.Eventually("the backup runs", c.Succeeds(fmt.Sprintf("gregor backup start --retention %s", max(expiry, time.Minute))))
 	c.Run("gregor connector create name=orders connector.class=DatagenConnector kafka.topic=%s max.interval=50", generated)
 	return c
+}
+
+// expiries are the configs that say how long a node keeps something, and intervals those that say how often it looks.
+var (
+	expiries  = []string{"log.retention.ms", "log.cleaner.delete.retention.ms", "producer.id.expiration.ms", "transactional.id.expiration.ms"}
+	intervals = []string{
+		"log.roll.ms", "log.retention.check.interval.ms", "log.local.retention.ms", "log.segment.delete.delay.ms",
+		"remote.log.manager.task.interval.ms", "offsets.retention.check.interval.ms", "producer.id.expiration.check.interval.ms",
+		"transaction.remove.expired.transaction.cleanup.interval.ms",
+	}
+)
+
+// nodeSettings returns flags with which all that a node keeps on purpose reaches its limit early in the run.
+func nodeSettings(expiry time.Duration) (flags []string) {
+	set := func(key string, value int64) { flags = append(flags, "--set", fmt.Sprintf("%s=%d", key, value)) }
+	for _, key := range expiries {
+		set(key, expiry.Milliseconds())
+	}
+	for _, key := range intervals {
+		set(key, expiry.Milliseconds()/5)
+	}
+	set("offsets.retention.minutes", max(int64(expiry.Minutes()), 1))
+	set("bucket.cache.bytes", 2<<20)
+	return flags
 }
 
 func countRecords(c *harness.Cluster, admin *kadm.Client) map[string]int64 {
