@@ -4,56 +4,60 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 )
 
+// reclaimTurns is for how many turns a hypervisor may stall the disk after a gigabyte of memory was freed. Without a pause
+// after the eviction, a system that syncs would measure those stalls instead of the consumer's effect.
+const reclaimTurns = 7
+
 // backlog measures a consumer that reads old records from the disk, and its effect on other clients.
 func (b builder) backlog() workload {
-	const size, turns = 1024, 2
+	const size = 1024
 	n, live := max(b.scaled(1e6), 10_000), b.pacedLatency(5000)
-	return workload{name: "backlog", title: "A backlog from the disk, beside live traffic", output: live.output, leading: 2,
-		columns: []string{"mb_per_s", "p99_ms", "p50_ms", "disk_mb_per_s", "cpu_s_per_gb", "peak_mb"},
-		what: fmt.Sprintf("librdkafka reads %d records of %d bytes, which are evicted from the page cache before each pass. "+
-			"disk_mb_per_s is what the disk read. The latencies are those of %s, which runs at the same time.", n, size, live.name),
-		prepare: func(c *cluster) error { return c.fill(n, size) },
-		run: withCPU(func(c *cluster, d time.Duration) (figures, error) {
-			var latencies figures
-			var over atomic.Bool
-			var traffic errgroup.Group
-			traffic.Go(func() (err error) {
-				defer over.Store(true)
-				latencies, err = live.run(c, turns*d)
-				return err
-			})
-			f, err := c.readFromDisk(n, &over)
-			if err := errors.Join(err, traffic.Wait()); err != nil {
+	both := withCPU(func(c *cluster, d time.Duration) (figures, error) {
+		var latencies figures
+		var traffic errgroup.Group
+		traffic.Go(func() (err error) {
+			latencies, err = live.run(c, d)
+			return err
+		})
+		f, err := c.readFromDisk(n)
+		if err := errors.Join(err, traffic.Wait()); err != nil {
+			return nil, err
+		}
+		f["p50_ms"], f["p99_ms"] = latencies["p50_ms"], latencies["p99_ms"]
+		return f, nil
+	})
+	afterEviction := func(pause time.Duration) load {
+		return func(c *cluster, d time.Duration) (figures, error) {
+			if err := c.evict(c.input); err != nil {
 				return nil, err
 			}
-			f["p50_ms"], f["p99_ms"] = latencies["p50_ms"], latencies["p99_ms"]
-			return f, nil
-		})}
+			time.Sleep(pause)
+			return both(c, d)
+		}
+	}
+	return workload{name: "backlog", title: "A backlog from the disk, beside live traffic", output: live.output, leading: 2,
+		columns: []string{"mb_per_s", "p99_ms", "p50_ms", "disk_mb_per_s", "cpu_s_per_gb", "peak_mb"},
+		what: fmt.Sprintf("librdkafka reads %d records of %d bytes, which were evicted from the page cache. "+
+			"disk_mb_per_s is what the disk read. The latencies are those of %s, which runs at the same time.", n, size, live.name),
+		prepare: func(c *cluster) error { return c.fill(n, size) },
+		warm:    afterEviction(0),
+		run:     afterEviction(reclaimTurns * b.turnLength())}
 }
 
-// readFromDisk reads the n records of c.input at least once, and again until over is set.
-func (c *cluster) readFromDisk(n int, over *atomic.Bool) (figures, error) {
-	var mb, seconds float64
+// readFromDisk reads the n records of c.input.
+func (c *cluster) readFromDisk(n int) (figures, error) {
 	before, _ := diskBytes(c.dir, sectorsReadField)
-	for seconds == 0 || !over.Load() {
-		if err := c.evict(c.input); err != nil {
-			return nil, err
-		}
-		f, err := c.rdkafka("consume", c.input, n)
-		if err != nil {
-			return nil, err
-		}
-		mb, seconds = mb+f["mb_per_s"]*f["seconds"], seconds+f["seconds"]
+	f, err := c.rdkafka("consume", c.input, n)
+	if err != nil {
+		return nil, err
 	}
-	f := figures{"mb_per_s": mb / seconds, "seconds": seconds}
 	if after, known := diskBytes(c.dir, sectorsReadField); known {
-		f["disk_mb_per_s"] = (after - before) / 1e6 / seconds
+		f["disk_mb_per_s"] = (after - before) / 1e6 / f["seconds"]
 	}
 	return f, nil
 }
