@@ -11,30 +11,36 @@ const headline = "headline"
 
 // headlineWorkload is a member of the headline selection.
 type headlineWorkload struct {
-	memory bool // also measure Gregor with Kafka's guarantee
-	check  bool // include it in the check of the warm-up
+	variants []string // the systems to measure besides Gregor and Kafka with their defaults
+	check    bool     // include it in the check of the warm-up
 }
 
 var headlineWorkloads = map[string]headlineWorkload{
-	"raw-produce-1k-16-partitions":  {check: true},
-	"raw-produce-1k-128-partitions": {check: true},
-	"raw-produce-16k-16-partitions": {check: true, memory: true},
-	"raw-produce-64k-2-partitions":  {check: true, memory: true},
-	"raw-produce-1k-one-at-a-time":  {check: true, memory: true},
-	"java-produce-1024":             {check: true, memory: true},
+	"raw-produce-1k-16-partitions":  {check: true, variants: []string{kafkaSynced}},
+	"raw-produce-16k-16-partitions": {check: true, variants: []string{kafkaSynced}},
+	"raw-produce-64k-2-partitions":  {check: true},
+	"raw-produce-1k-one-at-a-time":  {check: true, variants: []string{kafkaSynced, gregorMemory}},
+	"raw-produce-gzip":              {check: true},
+	"java-produce-1024":             {check: true, variants: []string{kafkaSynced, gregorMemory}},
+	"java-produce-100":              {check: true},
 	"java-consume-1024":             {check: true},
 	"librdkafka-produce-1024":       {check: true},
+	"librdkafka-produce-100":        {check: true},
 	"librdkafka-consume-1024":       {check: true},
-	"end-to-end-5k":                 {memory: true},
+	"end-to-end-5k":                 {},
+	"fleet-chatty":                  {},
+	"fleet-heavy":                   {},
+	"fleet-limit":                   {},
+	"small-records":                 {check: true},
+	"backlog":                       {},
 	"retention":                     {},
-	"partitions":                    {check: true},
 	"idle":                          {},
 
-	"cluster-java-produce-1024":       {check: true, memory: true},
+	"cluster-java-produce-1024":       {check: true},
 	"cluster-java-consume-1024":       {},
 	"cluster-librdkafka-produce-1024": {},
 	"cluster-librdkafka-consume-1024": {},
-	"cluster-end-to-end-5k":           {memory: true},
+	"cluster-end-to-end-5k":           {},
 }
 
 // selectWorkloads returns the workloads that the options select, with their systems.
@@ -49,7 +55,7 @@ func selectWorkloads(c config) (selected []workload) {
 		for _, s := range systems(c) {
 			wanted := slices.Contains(c.systems, s.name)
 			if len(c.systems) == 0 {
-				wanted = named || !isVariant(s.name) || h.memory && s.name == gregorMemory
+				wanted = named || !isVariant(s.name) || slices.Contains(h.variants, s.name)
 			}
 			if wanted && (w.skip == nil || !w.skip(s.name)) {
 				w.systems = append(w.systems, s)

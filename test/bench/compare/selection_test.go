@@ -41,10 +41,7 @@ func TestHeadlineComparesEachWorkloadWithKafka(t *testing.T) {
 	found := 0
 	for _, nodes := range []int{0, 3} {
 		for _, w := range selectWorkloads(options(func(c *config) { c.workloads, c.cluster = []string{headline}, nodes })) {
-			want := []string{"gregor", "kafka"}
-			if headlineWorkloads[w.name].memory {
-				want = append(want, gregorMemory)
-			}
+			want := append([]string{"gregor", "kafka"}, headlineWorkloads[w.name].variants...)
 			if !slices.EqualFunc(w.systems, want, func(s system, name string) bool { return s.name == name }) || w.title == "" {
 				t.Errorf("%s has the title %q and the systems %v", w.name, w.title, w.systems)
 			}

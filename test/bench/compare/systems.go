@@ -19,7 +19,11 @@ type system struct {
 	settings []string // key=value
 }
 
-const gregorMemory = "gregor, ack.durability=memory"
+// Each of these gives the other system's guarantee.
+const (
+	gregorMemory = "gregor, ack.durability=memory"
+	kafkaSynced  = "kafka, flush.messages=1"
+)
 
 // isVariant reports whether the named system has other settings than the defaults.
 func isVariant(system string) bool { return strings.Contains(system, ",") }
@@ -41,7 +45,7 @@ func systems(c config) []system {
 	}
 	all := []system{gregor, {name: "kafka", port: 22092}}
 	if c.cluster == 0 {
-		all = append(all, system{name: "kafka, flush.messages=1", port: 23092, settings: []string{"log.flush.interval.messages=1"}})
+		all = append(all, system{name: kafkaSynced, port: 23092, settings: []string{"log.flush.interval.messages=1"}})
 	}
 	return append(all, system{name: gregorMemory, port: 24092, binary: c.gregor, settings: []string{"log.ack.durability=memory"}})
 }
