@@ -133,7 +133,8 @@ func run(o options) (result, error) {
 	time.Sleep(time.Duration(o.seconds * float64(time.Second)))
 	measuring.Store(false)
 	fetched1 := fetched.Load()
-	cpu1, own1, count1, bytes1, elapsed := cputime.Seconds(o.pid), cputime.Seconds(os.Getpid()), count.Load(), bytes.Load(), time.Since(begin).Seconds()
+	cpu1, own1 := cputime.Seconds(o.pid), cputime.Seconds(os.Getpid())
+	count1, bytes1, elapsed := count.Load(), bytes.Load(), time.Since(begin).Seconds()
 	over.Store(true)
 	wg.Wait()
 	for _, err := range errs {
