@@ -5,6 +5,8 @@ import (
 	"net"
 	"syscall"
 	"time"
+
+	"github.com/gregorhq/gregor/internal/base/vfs"
 )
 
 func (b builder) idle() workload {
@@ -21,7 +23,7 @@ func (b builder) idle() workload {
 }
 
 func (b builder) connections() workload {
-	n := b.scaled(10_000)
+	n := min(b.scaled(10_000), int(vfs.MaxOpenFiles()/3)) // a node gives clients less than half of its descriptors
 	return workload{name: "idle-connections", columns: []string{"idle_mb", "kb_per_connection"}, fresh: true, skip: isVariant,
 		what: fmt.Sprintf("A new node with %d connections that have sent no request.", n),
 		run: func(c *cluster, d time.Duration) (figures, error) {
