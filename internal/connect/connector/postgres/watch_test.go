@@ -287,7 +287,8 @@ func TestNewSnapshotOverOldTopicIsReported(t *testing.T) {
 		connecttest.Eventually(t, func() bool { return workertest.Call(method, url+"/connectors/p"+path, nil, result) == nil }, path)
 	}
 	d.follow(url, nil)
-	connecttest.AwaitRecords(t, broker.Addr(), "p.public.t", 2)
+	// The snapshot must be committed. An earlier stop aborts it, and then the topic has no rows to keep.
+	connecttest.ReadChanges(t, broker.Addr(), "p.public.t", func(c connecttest.Change) bool { return c.Source["snapshot"] == "last" })
 	call("PUT", "/stop", nil)
 	if call("GET", "/status", &status); len(status.Mismatches) > 0 {
 		t.Fatalf("the first snapshot has the mismatches %v", status.Mismatches)
