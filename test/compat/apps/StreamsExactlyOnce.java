@@ -8,6 +8,7 @@
 // lost, processed twice or processed out of order therefore changes the results. The SEED environment variable sets the
 // random seed. With PROTOCOL=streams, three instances form a streams group (KIP-1071) with one standby for each task.
 
+import java.io.File;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.*;
@@ -16,6 +17,7 @@ import org.apache.kafka.clients.consumer.*;
 import org.apache.kafka.clients.producer.*;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.serialization.*;
+import org.apache.kafka.common.utils.Utils;
 import org.apache.kafka.streams.*;
 import org.apache.kafka.streams.errors.StreamsUncaughtExceptionHandler.StreamThreadExceptionResponse;
 import org.apache.kafka.streams.kstream.*;
@@ -75,6 +77,14 @@ class StreamsExactlyOnce {
             "-cp", System.getProperty("java.class.path"), "StreamsExactlyOnce", "app", bootstrap, Path.of("state-" + i).toAbsolutePath().toString()).inheritIO().start();
     }
 
+    // Kafka Streams deletes the stores that a kill has left. If the next kill interrupts that, RocksDB cannot open the rest.
+    // So the test deletes the tasks' directories itself. The file beside them, with the ID of the process, stays.
+    static void deleteTasks(int i) throws Exception {
+        File[] tasks = new File("state-" + i, "sums").listFiles(File::isDirectory);
+        if (tasks == null) return; // the instance had not started
+        for (File task : tasks) Utils.delete(task);
+    }
+
     static void run(int count) throws Exception {
         Random random = new Random(Long.parseLong(System.getenv().getOrDefault("SEED", "1")));
         try (Admin admin = Admin.create(Map.of("bootstrap.servers", bootstrap))) {
@@ -119,6 +129,7 @@ class StreamsExactlyOnce {
                 int i = random.nextInt(apps.length);
                 if (!apps[i].isAlive()) throw new AssertionError("instance " + i + " exited with " + apps[i].exitValue());
                 apps[i].destroyForcibly().waitFor();
+                deleteTasks(i);
                 apps[i] = start(i);
                 kills++;
                 next = System.nanoTime() + 1_000_000_000L * (2 + random.nextInt(6));
