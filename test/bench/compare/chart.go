@@ -15,8 +15,8 @@ import (
 // The chart has a line per main figure and two panels: the figure itself, and the work per second of CPU time. Bars
 // start at the base system's value. The scale is logarithmic, so that a loss looks as large as the same gain.
 const (
-	chartWidth, lineHeight = 940, 24
-	figurePanel, cpuPanel  = 350, 650 // left edges
+	chartWidth, lineHeight = 980, 24
+	figurePanel, cpuPanel  = 390, 690 // left edges
 	panelWidth             = 210
 	lowest, highest        = 0.25, 8.0 // bars end here; their labels give the true value
 )
@@ -58,7 +58,7 @@ func writeChart(path string, files []string) error {
 		chartWidth, c.y+lineHeight, chartStyle, c.String()), 0o644)
 }
 
-var figureNames = map[string]string{"start_s": "start time", "idle_mb": "idle memory"}
+var figureNames = map[string]string{"start_s": "start time", "idle_mb": "idle memory", "mb_per_s": "MB/s", "p99_ms": "p99"}
 
 // report draws a report, and returns the number of its lines.
 func (c *chart) report(r *report) (lines int) {
