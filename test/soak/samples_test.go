@@ -4,6 +4,7 @@ package soak
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -12,6 +13,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -46,14 +48,18 @@ func sampleQuarter(ctx context.Context, c *harness.Cluster) samples {
 	return s
 }
 
-// addProcesses adds the sums over some processes.
+// addProcesses adds the sums over some processes. It leaves out one that has just ended, as an idle child of a node does.
 func (s samples) addProcesses(c *harness.Cluster, owner string, pids ...string) {
 	var files, kB float64
 	for _, pid := range pids {
-		open, err := os.ReadDir("/proc/" + pid + "/fd")
-		c.Check(err)
+		open, filesErr := os.ReadDir("/proc/" + pid + "/fd")
 		status, err := os.ReadFile("/proc/" + pid + "/status")
-		c.Check(err)
+		isGone := errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ESRCH)
+		isExiting := err == nil && !strings.Contains(string(status), "RssAnon")
+		if isGone || isExiting {
+			continue
+		}
+		c.Check(errors.Join(filesErr, err))
 		files += float64(len(open))
 		kB += number(c, string(status), `RssAnon: (\d+)`)
 	}

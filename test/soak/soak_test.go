@@ -68,7 +68,8 @@ func startCluster(t *testing.T) *harness.Cluster {
 		c.Run("gregor topic create %s -p 6 -r 3 -c remote.storage.enable=true", topic)
 	}
 	c.Eventually("the backup runs", c.Succeeds(fmt.Sprintf("gregor backup start --retention %s", max(expiry, time.Minute))))
-	c.Run("gregor connector create name=orders connector.class=DatagenConnector kafka.topic=%s max.interval=50", generated)
+	c.Run("gregor connector create name=orders connector.class=DatagenConnector kafka.topic=%s max.interval=50 "+
+		"--connect http://%s/connect", generated, c.Nodes[0].HTTP)
 	return c
 }
 
