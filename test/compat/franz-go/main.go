@@ -93,8 +93,13 @@ func topics(adm *kadm.Client) {
 	is(errors.Is(err, kerr.TopicAlreadyExists), true, "creating a topic twice")
 	_, err = adm.CreateTopic(ctx, 3, 99, nil, "wide")
 	is(errors.Is(err, kerr.InvalidReplicationFactor), true, "creating a topic with too many replicas")
-	listed, err := adm.ListTopics(ctx)
-	must(err)
+	var listed kadm.TopicDetails
+	// Kafka responds before a change has reached all nodes.
+	until("the topic is listed", func() bool {
+		listed, err = adm.ListTopics(ctx)
+		must(err)
+		return listed.Has("topics")
+	})
 	is(listed["topics"].ID, made.ID, "topic id")
 	is(len(listed["topics"].Partitions), 3, "partitions")
 	is(listed["topics"].Partitions[1].Leader, listed["topics"].Partitions[1].Replicas[0], "leader")
@@ -104,7 +109,6 @@ func topics(adm *kadm.Client) {
 	altered, err := adm.AlterTopicConfigs(ctx, []kadm.AlterConfig{{Op: kadm.SetConfig, Name: "max.message.bytes", Value: &large}, {Op: kadm.DeleteConfig, Name: "retention.ms"}}, "topics")
 	must(err)
 	must(altered[0].Err)
-	// Kafka responds before the change has reached all nodes.
 	until("the new configuration is visible", func() bool {
 		described, err := adm.DescribeTopicConfigs(ctx, "topics")
 		must(err)
