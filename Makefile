@@ -19,6 +19,10 @@ help: ## list the targets
 build: ## build bin/gregor, a static binary
 	$(GO) build $(FLAGS) -o bin/gregor ./cmd/gregor
 
+.PHONY: skewed
+skewed: ## build bin/skewed/gregor, whose clock tests can shift (Linux on amd64)
+	$(GO) build $(FLAGS) -o bin/skewed/gregor ./test/skewed
+
 # -mod=mod updates the plugin's go.mod when Gregor needs newer versions of libraries that both use.
 bento: ## build bin/gregor-connector-bento, the Bento plugin; the first build can take half an hour
 	cd connect/bento && $(GO) build -mod=mod $(FLAGS) -o ../../bin/gregor-connector-bento ./cmd/gregor-connector-bento
@@ -99,7 +103,7 @@ chaos: build ## test a real cluster with fault injection for DURATION (20m); SEE
 upgrade: build ## upgrade a running cluster from each release to this commit, under load; FROM=commit selects one
 	test/upgrade/run
 
-operations: build ## run operators' bad days with real processes; needs root, to mount small file systems
+operations: build skewed ## run operators' bad days with real processes; needs root, to mount small file systems
 	SYSTEMS=s3,azure,kafka,clients test/integration -timeout 20m ./test/operations $(if $(TESTS),-run '$(TESTS)')
 
 .PHONY: life

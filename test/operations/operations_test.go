@@ -15,6 +15,8 @@ import (
 
 var binary = flag.String("gregor", "../../bin/gregor", "path of the gregor binary, which must be called gregor")
 
+var skewedBinary = flag.String("skewed", "../../bin/skewed/gregor", "path of the binary for tests that shift a clock")
+
 type (
 	cluster  = harness.Cluster
 	node     = harness.Node
