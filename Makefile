@@ -104,7 +104,7 @@ upgrade: build ## upgrade a running cluster from each release to this commit, un
 	test/upgrade/run
 
 operations: build skewed ## run operators' bad days with real processes; needs root, to mount small file systems
-	SYSTEMS=s3,azure,kafka,clients test/integration -timeout 20m ./test/operations $(if $(TESTS),-run '$(TESTS)')
+	SYSTEMS=s3,azure,kafka,clients,helm test/integration -timeout 20m ./test/operations $(if $(TESTS),-run '$(TESTS)')
 
 .PHONY: life
 life: build ## take data through combinations of features, with real processes and an S3 server; TESTS=name selects tests

@@ -19,7 +19,7 @@ var areas = []struct {
 	{"internal/base", []string{"bucket bytesize decimal loop memory must offheap openfile pattern textfile textfile/textfiletest timetext", "vfs",
 		"vfs/device"}},
 	{"internal/protocol", []string{"kafka", "config record record/recordtest wire", "peer server server/porttest"}},
-	{"test", []string{"harness sim"}},
+	{"test", []string{"harness harness/network sim", "harness/pods"}},
 	{"internal/security", []string{"auth awskeys quota", "oauth oauth/oauthtest pki pki/pkitest"}},
 	{"internal/cluster", []string{"placement", "metadata statemachine", "balance diagnose liveness", "raft", "controller"}},
 	{"internal/broker", []string{

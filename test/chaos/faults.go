@@ -8,24 +8,9 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/gregorhq/gregor/test/harness/network"
 )
-
-// links is a fault-injecting network. It has one endpoint per node, indexed by node id, and one for all clients.
-type links interface {
-	// set sets the faults that apply to packets from one endpoint to another.
-	set(from, to int, l link)
-	// heal removes all faults.
-	heal()
-	// clients returns the clients' endpoint.
-	clients() int
-}
-
-// link describes the faults in one direction between two endpoints.
-type link struct {
-	cut             bool
-	delay, jitter   time.Duration
-	loss, duplicate float64 // probabilities
-}
 
 // fault describes a fault that has ended.
 type fault struct {
@@ -37,7 +22,7 @@ type fault struct {
 // on timing, so a seed does not reproduce a run exactly.
 type injector struct {
 	cluster *cluster
-	links   links // nil without network faults
+	links   *links // nil without network faults
 	rand    *rand.Rand
 	now     func() time.Duration
 	out     io.Writer
@@ -53,9 +38,9 @@ var (
 
 // faultKinds splits a comma-separated list of faults. For an empty list, it returns all faults that the network and the
 // disks support.
-func faultKinds(list string, network bool, d disks) ([]string, error) {
+func faultKinds(list string, hasLinks bool, d disks) ([]string, error) {
 	supported := slices.Clone(processFaults)
-	if network {
+	if hasLinks {
 		supported = append(supported, networkFaults...)
 	}
 	if d != nil {
@@ -84,7 +69,7 @@ func (i *injector) run(ctx context.Context) error {
 		}
 	}
 	if i.links != nil {
-		i.links.heal()
+		i.links.Heal()
 	}
 	return i.cluster.startAll()
 }
@@ -196,7 +181,7 @@ func (i *injector) replace(ctx context.Context) error {
 
 // injectNetworkFault injects a network fault for a few seconds. One time in three, it adds a process fault.
 func (i *injector) injectNetworkFault(ctx context.Context, kind string) error {
-	defer i.links.heal()
+	defer i.links.Heal()
 	switch kind {
 	case "isolate":
 		i.isolate()
@@ -231,8 +216,8 @@ func (i *injector) isolate() {
 	}
 	i.logf("cut node %d off from %s", id, names)
 	for _, other := range others {
-		i.links.set(id, other, link{cut: true})
-		i.links.set(other, id, link{cut: true})
+		i.links.set(id, other, network.Link{Cut: true})
+		i.links.set(other, id, network.Link{Cut: true})
 	}
 }
 
@@ -251,25 +236,25 @@ func (i *injector) cutOneWay() {
 	if i.rand.IntN(2) == 0 {
 		i.logf("drop all packets from node %d to %s", id, names)
 		for _, other := range others {
-			i.links.set(id, other, link{cut: true})
+			i.links.set(id, other, network.Link{Cut: true})
 		}
 		return
 	}
 	i.logf("drop all packets from %s to node %d", names, id)
 	for _, other := range others {
-		i.links.set(other, id, link{cut: true})
+		i.links.set(other, id, network.Link{Cut: true})
 	}
 }
 
 // slowNetwork delays, drops and duplicates packets between all endpoints.
 func (i *injector) slowNetwork() {
-	l := link{
-		delay:     time.Duration(1+i.rand.IntN(100)) * time.Millisecond,
-		loss:      float64(i.rand.IntN(60)) / 1000,
-		duplicate: 0.01,
+	l := network.Link{
+		Delay:     time.Duration(1+i.rand.IntN(100)) * time.Millisecond,
+		Loss:      float64(i.rand.IntN(60)) / 1000,
+		Duplicate: 0.01,
 	}
-	l.jitter = l.delay / 2
-	i.logf("slow network: delay %v to %v, %.1f%% lost, 1%% duplicated", l.delay, l.delay+l.jitter, l.loss*100)
+	l.Jitter = l.Delay / 2
+	i.logf("slow network: delay %v to %v, %.1f%% lost, 1%% duplicated", l.Delay, l.Delay+l.Jitter, l.Loss*100)
 	for from := range i.links.clients() + 1 {
 		for to := range i.links.clients() + 1 {
 			i.links.set(from, to, l)

@@ -159,7 +159,7 @@ func run(ctx context.Context, o options) (count int, err error) {
 	violations := append(check(w.history), c.takeViolations()...)
 	report(os.Stdout, w, i.faults, violations, until)
 	if links != nil {
-		fmt.Println(links)
+		fmt.Println("packets       ", links)
 	}
 	if len(violations) > 0 || o.keep {
 		if err := w.history.write(filepath.Join(dir, "history.jsonl")); err != nil {

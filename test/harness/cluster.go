@@ -23,6 +23,10 @@ type Cluster struct {
 	Acked  map[Position]string
 	Env    []string  // for nodes and commands
 	Login  []kgo.Opt // for clients
+
+	// These are for nodes that run elsewhere, such as pods.
+	Seeds   []string // replaces the addresses of Nodes
+	Wrapper []string // a command that runs the shell of Try
 }
 
 // NewCluster returns a cluster without nodes. Binary is the path of the program, which must be called gregor.
@@ -66,6 +70,9 @@ func (c *Cluster) Environment() []string {
 
 // Addresses returns the addresses of the running nodes, or of all nodes if none is running.
 func (c *Cluster) Addresses() (addresses []string) {
+	if c.Seeds != nil {
+		return c.Seeds
+	}
 	anyRunning := slices.ContainsFunc(c.Nodes, (*Node).Running)
 	for _, n := range c.Nodes {
 		if n.Running() || !anyRunning {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os/exec"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 )
@@ -14,7 +15,8 @@ func (c *Cluster) Try(command string) (string, error) {
 	c.Helper()
 	ctx, cancel := context.WithTimeout(c.Context(), Patience)
 	defer cancel()
-	process := exec.CommandContext(ctx, "sh", "-c", command)
+	line := slices.Concat(c.Wrapper, []string{"sh", "-c", command})
+	process := exec.CommandContext(ctx, line[0], line[1:]...)
 	process.Env, process.Dir, process.WaitDelay = c.Environment(), c.Home, time.Second
 	out, err := process.CombinedOutput()
 	c.Logf("$ %s\n%s", command, out)
