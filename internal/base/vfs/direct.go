@@ -17,7 +17,10 @@ func Aligned(b []byte) []byte {
 // for data that is synced at once and not read again. The data still needs a Sync. To bypass the cache, p must be
 // Aligned, and its length and the offset must be multiples of DirectBlock.
 func WriteDirect(file File, p []byte, offset int64) error {
-	if f, ok := file.(*osFile); ok {
+	if f, ok := file.(*watchedFile); ok {
+		defer f.disk.quick.begin().end()
+	}
+	if f, ok := unwatched(file).(*osFile); ok {
 		if done, err := f.writeDirect(p, offset); done {
 			return err
 		}

@@ -15,7 +15,7 @@ func Lend(file File) (lent File, ok bool) {
 	if hasTail {
 		inner = tail.File
 	}
-	f, limited := inner.(*osFile)
+	f, limited := unwatched(inner).(*osFile)
 	if !limited {
 		return file, true
 	}
@@ -31,7 +31,7 @@ func Lend(file File) (lent File, ok bool) {
 
 // CanLend reports whether Lend would probably succeed for a file that no response refers to yet.
 func CanLend(fs FS) bool {
-	o, limited := fs.(*osFS)
+	o, limited := osFSOf(fs)
 	return !limited || o.files.lent.Load() < o.files.total/lentShare
 }
 
@@ -60,5 +60,5 @@ func (f lentFile) Release() error {
 // lentTail is lentFile for a file with a tail.
 type lentTail struct{ *Tail }
 
-func (t lentTail) Retain() bool   { return lentFile{t.File.(*osFile)}.Retain() }
-func (t lentTail) Release() error { return lentFile{t.File.(*osFile)}.Release() }
+func (t lentTail) Retain() bool   { return lentFile{unwatched(t.File).(*osFile)}.Retain() }
+func (t lentTail) Release() error { return lentFile{unwatched(t.File).(*osFile)}.Release() }

@@ -15,6 +15,7 @@ type openFiles struct {
 	total     int64        // how many file descriptors the process can use
 	count     atomic.Int64 // files and connections
 	lent      atomic.Int64 // files that responses keep open; see Lend
+	waiting   atomic.Int32 // calls that wait for a descriptor
 	closeIdle atomic.Pointer[func(enough func() bool)]
 	closing   atomic.Bool
 }
@@ -41,7 +42,7 @@ const (
 // callers must limit how many files they use at once. OnManyFiles returns that limit. Only the operating system's file
 // system has such a limit; for any other FS, the result is math.MaxInt. OnManyFiles must not be called concurrently.
 func OnManyFiles(fs FS, closeIdle func(enough func() bool)) (inUse int) {
-	o, ok := fs.(*osFS)
+	o, ok := osFSOf(fs)
 	if !ok {
 		return math.MaxInt
 	}
@@ -58,7 +59,7 @@ func OnManyFiles(fs FS, closeIdle func(enough func() bool)) (inUse int) {
 
 // FilesForLogs returns how many files can stay open even if the process has as many connections as it accepts.
 func FilesForLogs(fs FS) int64 {
-	if o, ok := fs.(*osFS); ok {
+	if o, ok := osFSOf(fs); ok {
 		return o.files.total / 2
 	}
 	return math.MaxInt64
@@ -67,7 +68,7 @@ func FilesForLogs(fs FS) int64 {
 // CountConnections tells the file system that the process has opened n connections. A negative n counts closed
 // connections. The more descriptors connections use, the fewer are left for files.
 func CountConnections(fs FS, n int64) {
-	if o, ok := fs.(*osFS); ok {
+	if o, ok := osFSOf(fs); ok {
 		o.files.opened(n)
 	}
 }
@@ -92,7 +93,9 @@ func (o *openFiles) open(name string, flags int, mode os.FileMode) (*os.File, er
 			return f, err
 		}
 		o.close()
+		o.waiting.Add(1)
 		time.Sleep(pause)
+		o.waiting.Add(-1)
 		waited += pause
 	}
 }

@@ -3,6 +3,7 @@
 package vfs
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -114,7 +115,23 @@ func usage(dir string) (total, free int64, err error) {
 	if err := retryOnInterrupt(func() error { return unix.Statfs(dir, &s) }); err != nil {
 		return 0, 0, fmt.Errorf("get disk usage of %s: %w", dir, err)
 	}
-	return int64(s.Blocks) * int64(s.Bsize), int64(s.Bavail) * int64(s.Bsize), nil
+	total, free = sizesOf(&s)
+	return total, free, nil
+}
+
+// sizesOf returns a file system's sizes in bytes. Linux counts blocks in Frsize. Bsize is only the preferred size of a
+// transfer, which is 256 times as large on virtiofs.
+func sizesOf(s *unix.Statfs_t) (total, free int64) {
+	block := int64(cmp.Or(s.Frsize, s.Bsize))
+	return int64(s.Blocks) * block, int64(s.Bavail) * block
+}
+
+// isSparse reports whether the file system has allocated less than half of the file's size.
+func isSparse(file File) bool {
+	const statBlock = 512
+	var info unix.Stat_t
+	fd, ok := file.Descriptor()
+	return ok && unix.Fstat(int(fd), &info) == nil && info.Blocks*statBlock < info.Size/2
 }
 
 // onlyDescriptor reports whether the file has no links left and f is its only open descriptor.

@@ -17,6 +17,9 @@ func syncData(f *osFile) error { return f.f.Sync() }
 // onlyDescriptor returns false, because it cannot tell whether another descriptor is open.
 func onlyDescriptor(*os.File) bool { return false }
 
+// isSparse returns false, because files are never extended without a write here.
+func isSparse(File) bool { return false }
+
 func preallocate(*osFile, int64, int64) error { return errors.ErrUnsupported }
 func startWriteback(*osFile, int64, int64)    {}
 

@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"crypto/rand"
 	"errors"
 	"path"
 	"sync"
@@ -29,15 +30,17 @@ type Reserve struct {
 	fs    FS
 	name  string
 	short atomic.Bool // the file is smaller than it should be
+	quota atomic.Bool // a quota has kept the last Refill from making it whole
 
-	mu     sync.Mutex // held while the file's size changes; guards the field below
+	mu     sync.Mutex // held while the file's size changes; guards the fields below
 	target int64      // 0 until the first Refill
+	fills  bool       // the file system allocates only what is written
 }
 
 // NewReserve returns the reserve that is kept in the named file. It does not touch the file: Refill creates it.
 // Only the operating system's file system needs a reserve; for any other FS, the result is nil.
 func NewReserve(fs FS, name string) *Reserve {
-	if _, ok := fs.(*osFS); !ok {
+	if _, ok := osFSOf(fs); !ok {
 		return nil
 	}
 	return &Reserve{fs: fs, name: name}
@@ -46,11 +49,14 @@ func NewReserve(fs FS, name string) *Reserve {
 // Short reports whether a part of the reserve has been used and not yet refilled.
 func (r *Reserve) Short() bool { return r != nil && r.short.Load() }
 
-// Use calls write. While that fails with ErrNoSpace, Use frees a piece of the reserve and calls write again, so write
+// OverQuota reports whether the reserve is short because a quota is used up.
+func (r *Reserve) OverQuota() bool { return r != nil && r.quota.Load() }
+
+// Use calls write. While that fails for lack of space, Use frees a piece of the reserve and calls write again, so write
 // must be safe to repeat.
 func (r *Reserve) Use(write func() error) error {
 	for {
-		if err := write(); !errors.Is(err, ErrNoSpace) || !r.release() {
+		if err := write(); !IsNoSpace(err) || !r.release() {
 			return err
 		}
 	}
@@ -99,7 +105,9 @@ func (r *Reserve) Refill() (whole bool) {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	whole = !errors.Is(r.refill(), ErrNoSpace)
+	err := r.refill()
+	whole = !IsNoSpace(err)
+	r.quota.Store(errors.Is(err, ErrQuota))
 	r.short.Store(!whole)
 	return whole
 }
@@ -109,7 +117,8 @@ func (r *Reserve) refill() error {
 	if err != nil {
 		return err
 	}
-	if r.target == 0 {
+	first := r.target == 0
+	if first {
 		r.target = min(total/reserveShare, maxReserve)
 	}
 	free -= 2 * reservePiece // what Use has just freed must stay free
@@ -124,6 +133,11 @@ func (r *Reserve) refill() error {
 		return err
 	}
 	defer file.Release()
+	if first && isSparse(file) { // an earlier process has trusted Preallocate
+		if err := file.Truncate(0); err != nil {
+			return err
+		}
+	}
 	size, err := file.Size()
 	if err != nil || size >= r.target {
 		return err
@@ -141,16 +155,36 @@ func (r *Reserve) refill() error {
 
 // grow allocates more bytes at the end of the file, and returns the new size.
 func (r *Reserve) grow(file File, size, more int64) (int64, error) {
-	err := file.Preallocate(size, more)
-	switch {
-	case errors.Is(err, ErrNoSpace):
-		return size, err
-	case err == nil:
-		return size + more, file.Truncate(size + more)
+	if !r.fills {
+		switch done, err := allocate(file, size, more); {
+		case err != nil:
+			return size, err
+		case done:
+			return size + more, nil
+		}
+		r.fills, r.target = true, min(r.target, maxFilledReserve)
 	}
-	r.target = min(r.target, maxFilledReserve)
-	n, err := file.WriteAt(make([]byte, max(min(more, r.target-size), 0)), size)
+	filling := make([]byte, max(min(more, r.target-size), 0))
+	_, _ = rand.Read(filling) // it never fails; zeros would take no space where the file system compresses
+	n, err := file.WriteAt(filling, size)
 	return size + int64(n), err
+}
+
+// allocate extends a file without writing to it. If the file system cannot allocate space in that way, it leaves the size
+// as it is, and returns false. ZFS accepts the request, but only checks that the space is free.
+func allocate(file File, size, more int64) (done bool, _ error) {
+	if err := file.Preallocate(size, more); IsNoSpace(err) {
+		return false, err
+	} else if err != nil {
+		return false, nil
+	}
+	if err := file.Truncate(size + more); err != nil {
+		return false, err
+	}
+	if isSparse(file) {
+		return false, file.Truncate(size)
+	}
+	return true, nil
 }
 
 // FS returns a view of fs in which every call that needs space uses the reserve.

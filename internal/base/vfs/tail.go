@@ -1,7 +1,6 @@
 package vfs
 
 import (
-	"errors"
 	"io"
 	"math"
 	"sync"
@@ -91,7 +90,7 @@ func (t *Tail) flush() error {
 	}
 	if err := t.write(); err != nil {
 		retry := t.write
-		if !errors.Is(err, ErrNoSpace) {
+		if !IsNoSpace(err) {
 			retry = func() error { return err }
 		}
 		if err := t.owner.WriteHeld(retry); err != nil {

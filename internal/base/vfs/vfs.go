@@ -4,6 +4,7 @@
 // There are three implementations. OS is the real file system, with vectored writes, preallocation, writeback hints and
 // group syncs. Memory keeps files in memory and can simulate a power cut, which loses some or all data that was not
 // synced. Faulty wraps another file system, and delays calls or makes them fail.
+// Watched wraps one too, and tells how long its calls have been running.
 //
 // Durability follows POSIX semantics. A file's data is durable after Sync or SyncFiles has returned nil. Its name is
 // durable after a later SyncDir of its directory has returned nil. If a sync fails, the data may be lost even if a
@@ -20,13 +21,20 @@ import (
 	"github.com/gregorhq/gregor/internal/base/openfile"
 )
 
-// Errors that all implementations return. Compare them with errors.Is.
+// Errors that all implementations return. Compare them with errors.Is, but use IsNoSpace for ErrNoSpace.
 var (
 	ErrNotExist = fs.ErrNotExist
 	ErrExist    = fs.ErrExist
 	ErrNoSpace  = error(syscall.ENOSPC)
 	ErrLocked   = errors.New("locked by another process")
 )
+
+// ErrQuota means that a user, a project or a ZFS dataset has used up its quota. The file system may still report free
+// space.
+var ErrQuota = error(syscall.EDQUOT)
+
+// IsNoSpace reports whether a call failed because the disk is full or a quota is used up.
+func IsNoSpace(err error) bool { return errors.Is(err, ErrNoSpace) || errors.Is(err, ErrQuota) }
 
 // FS is a file system. Paths use slashes. All methods are safe for concurrent use.
 type FS interface {

@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -322,7 +321,7 @@ func (w *appender) store(file vfs.File) error {
 		return nil
 	}
 	n, err := file.WritevAt(l.buffers, w.position)
-	for err != nil && errors.Is(err, vfs.ErrNoSpace) && kafka.IsInternal(l.tp.Topic) && l.dir.reserve.ReleaseSpare() {
+	for err != nil && vfs.IsNoSpace(err) && kafka.IsInternal(l.tp.Topic) && l.dir.reserve.ReleaseSpare() {
 		for i, b := range l.batches { // WritevAt has changed the list
 			l.buffers[i] = b
 		}
@@ -337,7 +336,7 @@ func (w *appender) store(file vfs.File) error {
 // writeFailed handles the error of a failed write. If the disk is merely full, it truncates the file to its size before
 // the write, and the log stays usable.
 func (l *Log) writeFailed(file vfs.File, size int64, err error) error {
-	if !errors.Is(err, vfs.ErrNoSpace) {
+	if !vfs.IsNoSpace(err) {
 		return l.dir.health.diskError(fmt.Errorf("write to %s: %w", file.Name(), err))
 	}
 	// Without the sync, a crash could mix bytes of this write with those of the next one, which would look like damage.

@@ -235,6 +235,7 @@ func (d *Directory) RemoveDeleted(nowMs int64) error {
 	if d.Failed() != nil {
 		return kafka.KafkaStorageError
 	}
+	defer d.checkQuota()
 	if d.reserve.Short() {
 		defer d.reserve.Refill()
 	}

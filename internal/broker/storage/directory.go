@@ -81,6 +81,7 @@ type Directory struct {
 	checkpoints checkpoints  // recovery points, log start offsets, high watermarks, cleaner offsets
 	deletions   deletions    // files and directories that will be removed
 	health      health       // whether the disk is full or has failed
+	prober      prober       // writes that only test the disk
 	flusher     flusher      // group commit
 	journal     *journal     // uses a single sync to make small appends to many logs durable
 	tails       tails        // the memory for records that are not yet in their segments' files
@@ -198,8 +199,17 @@ func (d *Directory) Meta() Meta { return d.identity.meta }
 // CleanStart reports whether the previous process shut the directory down cleanly.
 func (d *Directory) CleanStart() bool { return d.identity.cleanStart }
 
-// Usage returns the capacity of the directory's file system and the free space on it, in bytes.
-func (d *Directory) Usage() (total, free int64, err error) { return d.fs.Usage(d.path) }
+// Usage returns the capacity of the directory's file system and the free space on it, in bytes. Nothing is free while
+// a quota is used up. Usage fails at once if the directory is stuck.
+func (d *Directory) Usage() (total, free int64, err error) {
+	if d.Stuck() {
+		return 0, 0, errStuck
+	}
+	if total, free, err = d.fs.Usage(d.path); d.health.overQuota.Load() || d.reserve.OverQuota() {
+		free = 0
+	}
+	return total, free, err
+}
 
 // Full reports whether the last write ran out of space. Appends are still attempted, and Full returns false again after
 // an append has succeeded.
@@ -378,6 +388,7 @@ func (d *Directory) Close() error {
 	}
 	// Background tasks may still be running. They must not change files that the next process uses.
 	d.checkpoints.close()
+	d.prober.close()
 	d.deletions.close()
 	clean := err == nil && d.allRecovered()
 	if closed := d.journal.close(clean); err == nil {

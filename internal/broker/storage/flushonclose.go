@@ -66,7 +66,7 @@ func (d *Directory) flushGroupOnClose(logs []*Log) error {
 		if err == nil {
 			err = l.writeSnapshot(l.end.Load())
 		}
-		if err != nil && !errors.Is(err, vfs.ErrNoSpace) {
+		if err != nil && !vfs.IsNoSpace(err) {
 			return err
 		}
 	}

@@ -36,6 +36,8 @@ type health struct {
 
 	failure      atomic.Pointer[failure] // set once; nothing is written, synced or read after that
 	full         atomic.Bool             // the last write failed for lack of space
+	overQuota    atomic.Bool             // a write has exceeded a quota, and checkQuota has found no room since
+	stuck        atomic.Bool             // see Directory.SetStuck
 	fullLoggedMs atomic.Int64            // when setFull last logged a full disk; 0 for never
 
 	mu         sync.Mutex       // guards the fields below
@@ -56,7 +58,7 @@ func (h *health) err() error {
 // directory offline unless the error is temporary. Kafka error codes are passed through: they have been handled
 // already.
 func (h *health) diskError(err error) error {
-	if errors.Is(err, vfs.ErrNoSpace) {
+	if vfs.IsNoSpace(err) {
 		h.setFull(err)
 		return kafka.KafkaStorageError
 	}
@@ -72,6 +74,9 @@ func (h *health) diskError(err error) error {
 }
 
 func (h *health) setFull(err error) {
+	if errors.Is(err, vfs.ErrQuota) {
+		h.overQuota.Store(true)
+	}
 	now, logged := h.runtime.Now().UnixMilli(), h.fullLoggedMs.Load()
 	due := logged == 0 || now-logged >= fullLogInterval.Milliseconds()
 	if !h.full.Swap(true) && due && h.fullLoggedMs.CompareAndSwap(logged, now) {

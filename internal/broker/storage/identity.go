@@ -42,7 +42,7 @@ type Registration struct {
 // the directory.
 func (d *Directory) SaveRegistration(r Registration) error {
 	err := d.identity.saveRegistration(r)
-	if err != nil && !errors.Is(err, vfs.ErrNoSpace) && !vfs.IsTooManyFiles(err) {
+	if err != nil && !vfs.IsNoSpace(err) && !vfs.IsTooManyFiles(err) {
 		d.health.fail(err)
 	}
 	return err

@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -128,7 +127,7 @@ func (j *journal) commit(jobs []flushJob) (ok bool, err error) {
 			count++
 		}
 		ok, err := j.append(bytes+journalHeaderSize+count*(journalEntrySize+maxTopicName), func() error { return j.writeJobs(jobs[:count]) })
-		if errors.Is(err, vfs.ErrNoSpace) {
+		if vfs.IsNoSpace(err) {
 			return false, nil // some file systems need free space even to overwrite a file
 		}
 		if !ok || err != nil {

@@ -57,7 +57,7 @@ func (j *journal) fillSlowly(file *journalFile, at int64) {
 }
 
 func (j *journal) endGrowth(err error) {
-	if err != nil && !errors.Is(err, errClosed) && !errors.Is(err, vfs.ErrNoSpace) && !vfs.IsTooManyFiles(err) {
+	if err != nil && !errors.Is(err, errClosed) && !vfs.IsNoSpace(err) && !vfs.IsTooManyFiles(err) {
 		j.directory.health.fail(fmt.Errorf("create journal file: %w", err))
 	}
 	j.mu.Lock()
@@ -101,7 +101,7 @@ func (j *journal) createFile(now bool) (*journalFile, error) {
 		return nil, err
 	}
 	f := &journalFile{file: file, size: size}
-	if err := file.Preallocate(0, size); errors.Is(err, vfs.ErrNoSpace) {
+	if err := file.Preallocate(0, size); vfs.IsNoSpace(err) {
 		j.discard(f)
 		return nil, err
 	}

@@ -53,7 +53,7 @@ type RecoveryReport struct {
 // shutdown. Different logs may be opened concurrently. If durable data is lost, OpenLog still returns the log, but the
 // log is offline.
 func (d *Directory) OpenLog(tp kafka.TopicPartition, id kafka.TopicID, options Options) (l *Log, report RecoveryReport, err error) {
-	if l, report, err = d.openLog(tp, id, options); errors.Is(err, vfs.ErrNoSpace) {
+	if l, report, err = d.openLog(tp, id, options); vfs.IsNoSpace(err) {
 		if exists, _ := d.has(tp); exists { // it may have to be opened before its records can be deleted
 			err = d.reserve.Use(func() error { l, report, err = d.openLog(tp, id, options); return err })
 		}
@@ -88,7 +88,7 @@ func (d *Directory) openLog(tp kafka.TopicPartition, id kafka.TopicID, options O
 
 // failToOpen takes the directory offline after an error from opening logs, unless the disk is not to blame.
 func (d *Directory) failToOpen(err error) {
-	if !errors.Is(err, ErrTopicIDMismatch) && !errors.Is(err, vfs.ErrNoSpace) && !vfs.IsTooManyFiles(err) {
+	if !errors.Is(err, ErrTopicIDMismatch) && !vfs.IsNoSpace(err) && !vfs.IsTooManyFiles(err) {
 		d.health.fail(err)
 	}
 }

@@ -85,7 +85,7 @@ func (l *Log) DeleteExpired(nowMs, highWatermark int64) (segments int, err error
 // keepProducers prepares a tiered log for the loss of its first segments. On a full disk, deleting matters more.
 func (l *Log) keepProducers(dropped int) error {
 	if l.Options().Tiered && dropped > 0 {
-		if err := l.keepSnapshot(l.list()[dropped].base); err != nil && !errors.Is(err, vfs.ErrNoSpace) {
+		if err := l.keepSnapshot(l.list()[dropped].base); err != nil && !vfs.IsNoSpace(err) {
 			return l.dir.health.diskError(err)
 		}
 	}

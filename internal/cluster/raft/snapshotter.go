@@ -1,7 +1,6 @@
 package raft
 
 import (
-	"errors"
 	"fmt"
 	"time"
 
@@ -60,7 +59,7 @@ func (s *snapshotter) write(id snapshotID, m members, dump dumpFunc) {
 	}
 	err := writeSnapshot(s.disk.fs, s.disk.dir, id, m, dump)
 	switch {
-	case errors.Is(err, vfs.ErrNoSpace), vfs.IsTooManyFiles(err):
+	case vfs.IsNoSpace(err), vfs.IsTooManyFiles(err):
 		// Until an attempt succeeds, the log keeps growing, and a new member may have to wait.
 		s.log.Warn("cannot write a metadata snapshot, retrying", "error", err)
 		s.raftLoop.After(noSpaceRetry, func() {

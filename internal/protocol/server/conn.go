@@ -76,6 +76,7 @@ type conn struct {
 	free        *slot      // slots for later requests
 	spare       int        // bytes in the buffers of free slots
 	outstanding int
+	requests    int64 // how many have been dispatched
 	answers     int64 // how many slots have been filled
 	retained    int64 // bytes that requests use until their responses are sent
 	queued      int   // bytes of responses that are ready but not sent

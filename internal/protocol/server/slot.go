@@ -108,6 +108,7 @@ func (c *conn) newSlot() *slot {
 	}
 	c.tail = s
 	c.outstanding++
+	c.requests++
 	return s
 }
 

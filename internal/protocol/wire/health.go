@@ -62,6 +62,19 @@ type Health struct {
 	Balance *BalanceStatus `json:"balance,omitempty"`
 	// Certificates is nil if the node is too old to report them.
 	Certificates *CertificateHealth `json:"certificates,omitempty"`
+	// Hung lists the node's hung disks. The active controller's node adds those of the others. While a call on the node is
+	// overdue, it leaves out what it cannot tell without its disks, such as Faults.
+	Hung []HungDisk `json:"hung,omitempty"`
+}
+
+// HungDisk is a log directory in which a call has exceeded log.dir.hang.timeout.ms.
+type HungDisk struct {
+	Node      int32  `json:"node"`
+	Directory string `json:"directory"`
+	// WaitedMs is how long the call has been running. It is 0 once the disk answers again, and has to show that this lasts.
+	WaitedMs int64 `json:"waited_ms,omitempty"`
+	// Fenced is set if the controller has taken the node out of service.
+	Fenced bool `json:"fenced,omitempty"`
 }
 
 // CertificateHealth says when a node's certificates expire, in Unix milliseconds. A time is 0 if there is no such certificate.

@@ -1,0 +1,51 @@
+package vfs
+
+import (
+	"os"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+func TestSizesAreCountedInFragments(t *testing.T) {
+	virtiofs := unix.Statfs_t{Bsize: 1 << 20, Frsize: 4096, Blocks: 1000, Bavail: 10}
+	if total, free := sizesOf(&virtiofs); total != 1000*4096 || free != 10*4096 {
+		t.Errorf("%d of %d bytes are free", free, total)
+	}
+}
+
+// copyOnWrite accepts Preallocate without allocating anything, as ZFS does.
+type copyOnWrite struct{ FS }
+
+type unallocated struct{ File }
+
+func (unallocated) Preallocate(int64, int64) error { return nil }
+
+func (c copyOnWrite) Open(name string) (File, error) {
+	file, err := c.FS.Open(name)
+	return unallocated{file}, err
+}
+
+func TestReserveTakesSpaceWherePreallocationDoesNot(t *testing.T) {
+	for _, oldSize := range []int64{0, maxReserve} {
+		name := t.TempDir() + "/reserve"
+		if err := os.WriteFile(name, nil, 0o644); err != nil || os.Truncate(name, oldSize) != nil {
+			t.Fatal("cannot create the file", err)
+		}
+		r := &Reserve{fs: copyOnWrite{OS(false)}, name: name}
+		var info unix.Stat_t
+		if !r.Refill() || unix.Stat(name, &info) != nil || info.Blocks*512 < maxFilledReserve {
+			t.Errorf("a reserve that had %d bytes now has %d, in %d blocks", oldSize, info.Size, info.Blocks)
+		}
+	}
+}
+
+func TestReserveServesAWriteThatExceedsAQuota(t *testing.T) {
+	dir, disk := t.TempDir(), NewFaulty(OS(false))
+	r := NewReserve(OS(false), dir+"/reserve")
+	r.Refill()
+	disk.Add(Rule{Op: "write", Times: 1, Err: unix.EDQUOT})
+	if err := WriteFile(r.FS(disk), dir+"/checkpoint", []byte("1")); err != nil || !r.Short() {
+		t.Errorf("the write returns %v, and has used the reserve: %t", err, r.Short())
+	}
+}

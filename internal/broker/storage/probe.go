@@ -1,0 +1,95 @@
+package storage
+
+import (
+	"errors"
+	"path"
+	"sync"
+
+	"github.com/gregorhq/gregor/internal/base/vfs"
+)
+
+// This file has the writes that only test a disk: whether it answers, and whether its quota has room again.
+
+const (
+	probeFile      = ".probe"
+	quotaProbeFile = ".quota-probe"
+	// quotaProbeBytes is the room that a quota must have before the directory stops counting as full.
+	quotaProbeBytes = 1 << 20
+)
+
+var errStuck = errors.New("the disk hangs")
+
+// prober keeps the test writes from changing a directory that has been closed.
+type prober struct {
+	mu     sync.Mutex // held while a file is written, but not while it is synced
+	closed bool
+}
+
+func (p *prober) close() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.closed = true
+}
+
+// write writes to the start of a file, which it creates if necessary. The caller releases the file.
+func (p *prober) write(fs vfs.FS, name string, data []byte) (vfs.File, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.closed {
+		return nil, errClosed
+	}
+	file, err := fs.Open(name)
+	if errors.Is(err, vfs.ErrNotExist) {
+		file, err = fs.Create(name)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if _, err := file.WriteAt(data, 0); err != nil {
+		return nil, errors.Join(err, file.Release())
+	}
+	return file, nil
+}
+
+// SetStuck records whether a call in the directory is overdue. While it is, any lock of its logs may be held for ever.
+func (d *Directory) SetStuck(stuck bool) { d.health.stuck.Store(stuck) }
+
+// Stuck returns what SetStuck has recorded.
+func (d *Directory) Stuck() bool { return d.health.stuck.Load() }
+
+// Touch writes and syncs a byte, so that a disk without other work has a call that can hang. A failed sync takes the
+// directory offline, as any other does. Other errors are left to the writes that matter.
+func (d *Directory) Touch() {
+	if d.Failed() != nil {
+		return
+	}
+	file, err := d.prober.write(d.fs, path.Join(d.path, probeFile), []byte{'\n'})
+	if err != nil {
+		return
+	}
+	defer file.Release()
+	if err := file.Sync(); err != nil && !vfs.IsNoSpace(err) {
+		d.health.fail(err)
+	}
+}
+
+// checkQuota finds out whether a quota that was used up has room again. The file system does not tell.
+func (d *Directory) checkQuota() {
+	if !d.health.overQuota.Load() {
+		return
+	}
+	data := make([]byte, quotaProbeBytes)
+	for i := range data {
+		data[i] = byte(d.runtime.Rand().Uint32()) // zeros would take no space where the file system compresses
+	}
+	name := path.Join(d.path, quotaProbeFile)
+	file, err := d.prober.write(d.fs, name, data)
+	if err == nil {
+		err = file.Release()
+	}
+	_ = d.fs.Remove(name) // after an error, the next check overwrites it
+	if err == nil && !d.reserve.Short() {
+		d.health.overQuota.Store(false)
+		d.health.full.Store(false)
+	}
+}

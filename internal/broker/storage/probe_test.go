@@ -1,0 +1,54 @@
+package storage
+
+import (
+	"syscall"
+	"testing"
+
+	"github.com/gregorhq/gregor/internal/base/vfs"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+)
+
+func TestUsedUpQuotaCountsAsAFullDisk(t *testing.T) {
+	_, disk, d, l, _ := newFaultyLog(t)
+	mustAppend(t, l, 0, batch(1, kv{"a", "1"}))
+	isFull := func() bool {
+		if err := d.RemoveDeleted(0); err != nil {
+			t.Fatal(err)
+		}
+		total, free, err := d.Usage()
+		return err == nil && kafka.DiskFull(total, free) && d.Full()
+	}
+	disk.Add(vfs.Rule{Op: "write", Err: syscall.EDQUOT, Partial: true})
+	appendRefused(t, l, batch(1, kv{"a", "2"}))
+	d.Touch()
+	if d.Failed() != nil || !isFull() {
+		t.Fatalf("the directory has failed with %v; full: %t", d.Failed(), isFull())
+	}
+	disk.Clear()
+	if isFull() {
+		t.Error("the directory is still full after its quota was raised")
+	}
+	mustAppend(t, l, 0, batch(1, kv{"a", "3"}))
+	if records := readAll(t, l, 1000); len(records) != 2 {
+		t.Errorf("the log has %v", records)
+	}
+}
+
+func TestTouchLeavesAClosedDirectoryAlone(t *testing.T) {
+	_, disk, d, _, _ := newFaultyLog(t)
+	if err := d.Close(); err != nil {
+		t.Fatal(err)
+	}
+	d.Touch()
+	if _, err := disk.Size("/data/" + probeFile); err == nil {
+		t.Error("the closed directory has a new file")
+	}
+}
+
+func TestFailedTouchTakesDirectoryOffline(t *testing.T) {
+	_, disk, d, _, _ := newFaultyLog(t)
+	disk.Add(vfs.Rule{Op: "sync", Name: probeFile, Err: syscall.EIO})
+	if d.Touch(); d.Failed() == nil {
+		t.Error("the directory is online after a failed sync")
+	}
+}
