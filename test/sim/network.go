@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -29,6 +30,7 @@ type Network struct {
 	fail      func(format string, args ...any)
 	processes map[peer.Address]*Process
 	cuts      map[route]bool
+	stale     map[peer.Address]peer.Address // where calls to a name end up instead
 }
 
 type route struct{ from, to string } // hosts
@@ -39,7 +41,8 @@ const retransmit = 20 * time.Millisecond
 // NewNetwork returns a network in the world w. If a process violates the protocol, the network reports that by calling
 // the fail function.
 func NewNetwork(w *World, fail func(format string, args ...any)) *Network {
-	return &Network{world: w, fail: fail, processes: map[peer.Address]*Process{}, cuts: map[route]bool{}}
+	return &Network{world: w, fail: fail, processes: map[peer.Address]*Process{}, cuts: map[route]bool{},
+		stale: map[peer.Address]peer.Address{}}
 }
 
 // Cut cuts the route from one host to another, or restores it. The other direction is not affected.
@@ -48,6 +51,14 @@ func (n *Network) Cut(from, to string, cut bool) {
 		n.cuts[route{from, to}] = true
 	} else {
 		delete(n.cuts, route{from, to})
+	}
+}
+
+// Point makes a name resolve to the process at another address, as a stale name does. If both are the same, the name is
+// right again. Only new connections of Process.Call are affected.
+func (n *Network) Point(name, at peer.Address) {
+	if n.stale[name] = at; name == at {
+		delete(n.stale, name)
 	}
 }
 
@@ -83,6 +94,7 @@ type Process struct {
 	protocol server.Protocol
 	conns    []*Conn
 	calls    map[callsKey]*callConn
+	verifier peer.Verifier // nil if any node may answer calls
 	dead     bool
 	paused   bool
 	backlog  []func() // functions that run when a paused process resumes
@@ -468,6 +480,8 @@ type callsKey struct {
 // callConn is a connection for calls between nodes.
 type callConn struct {
 	conn    *Conn
+	found   peer.Introduction // the node at the other end
+	once    bool              // the connection ends after its first response
 	pending []*call
 	next    int32
 }
@@ -485,16 +499,19 @@ func (p *Process) Call(to peer.Address, class peer.Class, request kmsg.Request, 
 	n := p.network
 	key := callsKey{to, class}
 	c := p.calls[key]
+	if c != nil && !c.conn.broken && !c.once && p.judge(key, c.found) != peer.Keep {
+		c.conn.Close()
+	}
 	if c == nil || c.conn.broken {
-		c = &callConn{}
-		if c.conn = p.Dial(to, c); c.conn == nil {
+		var err error
+		if c, err = p.connect(key); err != nil {
 			delay := n.between(time.Millisecond, 200*time.Millisecond)
 			if !n.connects(p.Address.Host, to.Host) {
 				delay = peer.DialTimeout
 			}
 			n.world.Schedule(delay, func() {
 				if !p.dead {
-					answered(nil, fmt.Errorf("%w: %w: no listener at %s, or the route is cut", peer.ErrUnreachable, peer.ErrNoConnection, to))
+					answered(nil, fmt.Errorf("%w: %w: %w", peer.ErrUnreachable, peer.ErrNoConnection, err))
 				}
 			})
 			return
@@ -520,12 +537,49 @@ func (p *Process) Call(to peer.Address, class peer.Class, request kmsg.Request, 
 	n.world.Schedule(peer.Timeout(class, request), check)
 }
 
+// VerifyWith implements peer.Verifiable. In the simulation, a greeting takes no time.
+func (p *Process) VerifyWith(v peer.Verifier) { p.verifier = v }
+
+func (p *Process) judge(key callsKey, found peer.Introduction) peer.Verdict {
+	if p.verifier == nil || found == (peer.Introduction{}) {
+		return peer.Keep
+	}
+	return p.verifier.Expect(key.to).Judge(key.class, found)
+}
+
+// connect resolves a name, and opens a connection unless the wrong node answers.
+func (p *Process) connect(key callsKey) (*callConn, error) {
+	c := &callConn{}
+	if c.conn = p.Dial(cmp.Or(p.network.stale[key.to], key.to), c); c.conn == nil {
+		return nil, fmt.Errorf("no listener at %s, or the route is cut", key.to)
+	}
+	other := c.conn.server.verifier
+	if p.verifier == nil || other == nil {
+		return c, nil
+	}
+	c.found = other.Introduce(key.to)
+	verdict := p.judge(key, c.found)
+	var wrong error
+	if verdict != peer.Keep {
+		wrong = &peer.WrongNodeError{Expected: p.verifier.Expect(key.to), Found: c.found}
+	}
+	p.verifier.Dialled(key.to, wrong)
+	if c.once = verdict == peer.UseOnce; verdict == peer.Drop {
+		c.conn.Close()
+		return nil, wrong
+	}
+	return c, nil
+}
+
 func (c *callConn) Received(_ *Conn, frame []byte) {
 	one := c.pending[0]
 	c.pending = c.pending[1:]
 	response := one.request.ResponseKind()
 	if err := wire.ReadResponse(frame[4:], one.correlation, response); err != nil {
 		c.conn.network.fail("cannot read the response to %T: %v", one.request, err)
+	}
+	if c.once {
+		c.conn.Close()
 	}
 	one.answered(response, nil)
 }

@@ -20,8 +20,10 @@ import (
 // Options are the settings of a process.
 type Options struct {
 	setup.Options
-	Web      web.Config
-	LogLevel *slog.LevelVar // as in host.Config
+	// Authority is the directory for host.WithAuthority; "" for none.
+	Authority string
+	Web       web.Config
+	LogLevel  *slog.LevelVar // as in host.Config
 }
 
 // Run runs a node until ctx is done or the process receives SIGINT or SIGTERM, even during startup, and then shuts the
@@ -59,6 +61,15 @@ const minInterruptDelay = 300 * time.Millisecond
 // run runs a node until ctx is done or the node fails.
 func run(ctx context.Context, o Options, logger *slog.Logger, started func(d *Daemon, dir string)) error {
 	began := time.Now()
+	if o.Authority != "" {
+		var err error
+		if o.Options, err = host.WithAuthority(ctx, o.Options, o.Authority, logger); err != nil && err == ctx.Err() {
+			logger.Info("stopped before the node was ready")
+			return nil
+		} else if err != nil {
+			return err
+		}
+	}
 	static, notices, err := o.Resolve()
 	if err != nil {
 		return err
@@ -73,7 +84,8 @@ func run(ctx context.Context, o Options, logger *slog.Logger, started func(d *Da
 	}
 	o.Web.Guarded = o.ImageAsksForSecurity()
 	d, err := Start(ctx, host.Config{Static: static, Dir: dir, Logger: logger, LogLevel: o.LogLevel, Secure: o.Secure,
-		Insecure: o.Insecure, Create: o.Create, AdminPasswordFile: o.AdminPasswordFile, KafkaEnv: o.KafkaEnv}, o.Web)
+		Insecure: o.Insecure, Create: o.Create, ClusterSize: o.ClusterSize, ClusterName: o.ClusterName,
+		AdminPasswordFile: o.AdminPasswordFile, KafkaEnv: o.KafkaEnv}, o.Web)
 	if err != nil {
 		if err == ctx.Err() {
 			logger.Info("stopped before the node was ready")

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"net"
 	"path/filepath"
 	"slices"
 
@@ -15,6 +17,7 @@ import (
 	"github.com/gregorhq/gregor/internal/cluster/raft"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/peer"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/security/pki"
 	"github.com/gregorhq/gregor/internal/service/admin"
@@ -25,7 +28,7 @@ import (
 // settings, as the pods of a StatefulSet do. If a new node is going to create the cluster, WithAuthority writes that
 // node's secrets. Any other new node uses the authority's key to create its own invitation. A node that already belongs
 // to a cluster needs the directory only after it has missed a rotation.
-func WithAuthority(ctx context.Context, o setup.Options, keys string) (setup.Options, error) {
+func WithAuthority(ctx context.Context, o setup.Options, keys string, logger *slog.Logger) (setup.Options, error) {
 	static, _, err := o.Resolve()
 	if err != nil {
 		return o, err
@@ -52,7 +55,10 @@ func WithAuthority(ctx context.Context, o setup.Options, keys string) (setup.Opt
 	if err != nil {
 		return o, fmt.Errorf("certificate authority in %s: %w", keys, err)
 	}
-	first, err := isFirstNode(ctx, l, o.Create)
+	f := founder{name: o.ClusterName, size: o.ClusterSize, logger: logger, overTLS: func(seed peer.Address, conn net.Conn) error {
+		return authority.CheckMember(conn, seedHost(seed, o.ClusterName))
+	}}
+	first, err := isFirstNode(ctx, l, o.Create, f)
 	if err != nil {
 		return o, err
 	}
@@ -82,7 +88,7 @@ func withReplacedAuthority(o setup.Options, keys, secrets string, seeds []string
 }
 
 // isFirstNode reports whether a node with an empty data directory has to create the cluster.
-func isFirstNode(ctx context.Context, l config.Layers, create bool) (bool, error) {
+func isFirstNode(ctx context.Context, l config.Layers, create bool, f founder) (bool, error) {
 	if alone := len(l.List("join")) == 0; alone || !create {
 		return alone, nil
 	}
@@ -94,8 +100,10 @@ func isFirstNode(ctx context.Context, l config.Layers, create bool) (bool, error
 		}
 		self = append(self, metadata.Endpoint{Host: own.Host, Port: uint16(own.Port)})
 	}
-	others, err := setup.Seeds(l, self)
-	return err == nil && createsCluster(ctx, l, self, others), err
+	if _, err := setup.Seeds(l, self); err != nil {
+		return false, err
+	}
+	return f.creates(ctx, l, self)
 }
 
 // createFirst writes the secrets for the first node of a cluster. When the node starts, it adds its addresses to the

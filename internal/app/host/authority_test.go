@@ -3,6 +3,7 @@ package host_test
 import (
 	"crypto/rand"
 	"crypto/x509"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -36,7 +37,7 @@ func TestNodesWithOneAuthorityFormASecureCluster(t *testing.T) {
 	keys := newKeys(t)
 	run := func(o setup.Options) *daemon.Daemon {
 		t.Helper()
-		o, err := host.WithAuthority(t.Context(), o, keys)
+		o, err := host.WithAuthority(t.Context(), o, keys, slog.New(slog.DiscardHandler))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -72,7 +73,7 @@ func TestNodesWithOneAuthorityFormASecureCluster(t *testing.T) {
 	if err := os.RemoveAll(keys); err != nil {
 		t.Fatal(err)
 	}
-	if again, err := host.WithAuthority(t.Context(), one, keys); err != nil || len(again.Set) > 0 {
+	if again, err := host.WithAuthority(t.Context(), one, keys, slog.New(slog.DiscardHandler)); err != nil || len(again.Set) > 0 {
 		t.Errorf("a node that belongs to a cluster got the settings %q: %v", again.Set, err)
 	}
 }
@@ -82,7 +83,7 @@ func TestAuthorityMustFit(t *testing.T) {
 	refused := func(o setup.Options, keys, want string) {
 		t.Helper()
 		o.DataDir = t.TempDir()
-		if _, err := host.WithAuthority(t.Context(), o, keys); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := host.WithAuthority(t.Context(), o, keys, slog.New(slog.DiscardHandler)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got the error %v, want %q", err, want)
 		}
 	}

@@ -25,20 +25,12 @@ func (l *Link) ClientsAsNode() admin.Connect {
 
 // DialAsNode connects one of this node's internal Kafka clients to a broker. The connection identifies the client as a
 // node.
-func (l *Link) DialAsNode(ctx context.Context, network, host string) (net.Conn, error) {
+func (l *Link) DialAsNode(ctx context.Context, _, host string) (net.Conn, error) {
 	to, err := node.ParseAddress(host)
 	if err != nil {
 		return nil, err
 	}
-	conn, err := (&net.Dialer{Timeout: peer.DialTimeout}).DialContext(ctx, network, host)
-	if err != nil {
-		return nil, err
-	}
-	secured, err := l.secure(l.node, to, conn)
-	if err != nil {
-		_ = conn.Close()
-	}
-	return secured, err
+	return l.peers.Dial(ctx, to)
 }
 
 // DialAs connects to a broker with the permissions of a client that this node has authenticated.

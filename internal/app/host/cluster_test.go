@@ -18,10 +18,7 @@ import (
 	"github.com/gregorhq/gregor/internal/app/daemon"
 	"github.com/gregorhq/gregor/internal/app/host"
 	"github.com/gregorhq/gregor/internal/base/vfs"
-	"github.com/gregorhq/gregor/internal/broker/node"
-	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/config"
-	"github.com/gregorhq/gregor/internal/protocol/peer"
 )
 
 // TestRollingRestart restarts the nodes of a cluster one at a time while a client produces. The restarted nodes must
@@ -250,31 +247,5 @@ func TestClientsStayOnTheirListener(t *testing.T) {
 				t.Errorf("DescribeCluster: the node that is down has port %d, want the port of %s", b.Port, second.Addresses()[0])
 			}
 		}
-	}
-}
-
-func TestOnlyFirstNodeCreatesClusterAndOnlyIfNoneAnswers(t *testing.T) {
-	t.Parallel()
-	joining, err := net.Listen("tcp", "127.0.0.1:0") // like a node that waits to join, it does not accept connections
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer joining.Close()
-	silent, err1 := node.ParseAddress(joining.Addr().String())
-	running, err2 := node.ParseAddress(apptest.StartConsole(t).Daemon.Addresses()[0].String())
-	if err := errors.Join(err1, err2); err != nil {
-		t.Fatal(err)
-	}
-	creates := func(ctx context.Context, name string, others ...peer.Address) bool {
-		l := config.Layers{Static: config.Static{"join": "a:1,b:1"}.Layer()}
-		return host.CreatesCluster(ctx, l, []metadata.Endpoint{{Host: name, Port: 1}}, others)
-	}
-	stopped, stop := context.WithCancel(t.Context())
-	stop()
-	if creates(t.Context(), "b") || creates(t.Context(), "a", silent, running) || creates(stopped, "a", silent) {
-		t.Error("a node would create a second cluster")
-	}
-	if !creates(t.Context(), "a", silent) {
-		t.Error("the first node did not create the cluster")
 	}
 }

@@ -29,6 +29,10 @@ type Config struct {
 	// Create lets the first node listed in the join setting create the cluster, so that all nodes can have the same
 	// settings.
 	Create bool
+	// ClusterSize is how many of the nodes in the join setting, from its start, make up a new cluster; 0 for all.
+	ClusterSize int
+	// ClusterName is as in node.Options.
+	ClusterName string
 	// KafkaEnv is set if the settings may come from the environment of a Kafka container.
 	KafkaEnv bool
 	// AdminPasswordFile holds the admin's password for a new secure cluster. If it is empty, the password is random.

@@ -5,18 +5,20 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/broker/node"
 	"github.com/gregorhq/gregor/internal/protocol/peer"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 const PreparedSuffix = preparedSuffix
 
-var LoadTLS, Identify, CreatesCluster = loadTLS, Certificates.identify, createsCluster
+var LoadTLS, Identify = loadTLS, Certificates.identify
 
 func (h *Host) RequireLogins() { h.open.Store(false) }
 
 func (h *Host) NewSockets() *peer.Sockets {
-	return h.Link.newSockets(func() *node.Node { return h.Node })
+	s := peer.New(wire.NodeClientID)
+	s.Secure = h.Link.peers.Secure
+	return s
 }
 
 func (c Config) WithProgressInterval(d time.Duration) Config {

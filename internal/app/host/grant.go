@@ -66,7 +66,7 @@ func (k *Keys) requestGrant(ctx context.Context, c Config, seeds []peer.Address)
 	if err != nil {
 		return grant{}, err
 	}
-	ctx, peers, err := invitedPeers(ctx, *c.invitation)
+	ctx, peers, err := invitedPeers(ctx, *c.invitation, c.ClusterName)
 	if err != nil {
 		return grant{}, err
 	}

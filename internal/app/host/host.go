@@ -42,15 +42,16 @@ type Host struct {
 	secretsDue chan struct{}  // wakes watchCertificates
 	watchers   sync.WaitGroup // the goroutines that write secrets
 
-	logins    *loginState
-	hooks     Hooks
-	open      atomic.Bool // as in Config
-	ready     chan struct{}
-	serving   atomic.Bool // set after ready, once a new secure cluster has its admin
-	failed    chan error
-	closing   chan struct{} // closed by Close
-	closeOnce sync.Once
-	closeErr  error
+	logins     *loginState
+	hooks      Hooks
+	endLobbies func()
+	open       atomic.Bool // as in Config
+	ready      chan struct{}
+	serving    atomic.Bool // set after ready, once a new secure cluster has its admin
+	failed     chan error
+	closing    chan struct{} // closed by Close
+	closeOnce  sync.Once
+	closeErr   error
 }
 
 // Start starts a node and waits until it is serving clients. If ctx is done first, Start shuts the node down cleanly
@@ -112,6 +113,8 @@ func Start(ctx context.Context, c Config) (*Host, error) {
 
 // assemble creates the host's parts, and opens the node.
 func (h *Host) assemble(ctx context.Context, c Config, layers config.Layers) (err error) {
+	h.endLobbies = h.ports.openLobbies(c, layers)
+	defer h.endLobbies()
 	if h.ports.secure {
 		if err := h.Keys.prepareSecrets(ctx, c, h.ports); err != nil {
 			return err

@@ -90,8 +90,8 @@ func (k *Keys) redeem(ctx context.Context, c Config, self []metadata.Endpoint, m
 func joiningFile(c Config) string { return filepath.Join(filepath.Dir(c.Secrets), "joining.key") }
 
 // invitedPeers returns a peer.Network that authenticates with an invitation. The returned context is cancelled if the
-// invitation cannot be used.
-func invitedPeers(ctx context.Context, i auth.Invitation) (context.Context, *peer.Sockets, error) {
+// invitation cannot be used. name is as Config.ClusterName.
+func invitedPeers(ctx context.Context, i auth.Invitation, name string) (context.Context, *peer.Sockets, error) {
 	own, err := i.Certificate()
 	if err != nil {
 		return nil, nil, err
@@ -108,7 +108,13 @@ func invitedPeers(ctx context.Context, i auth.Invitation) (context.Context, *pee
 			GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &own, nil },
 			InsecureSkipVerify:   true, // VerifyConnection checks the certificate instead
 			VerifyConnection: func(state tls.ConnectionState) error {
+				if err := pki.CheckHost(state, seedHost(to, name)); err != nil {
+					return err // the name may resolve to the right node next time
+				}
 				err := pki.CheckAuthority(state, i.Authority)
+				if errors.Is(err, pki.ErrClock) {
+					return err
+				}
 				if err != nil {
 					refuse(fmt.Errorf("the node at %s does not belong to the cluster that issued the invitation, "+
 						"or the cluster has replaced its authority since: %w",
@@ -119,6 +125,15 @@ func invitedPeers(ctx context.Context, i auth.Invitation) (context.Context, *pee
 		})
 	}
 	return ctx, peers, nil
+}
+
+// seedHost returns the name that a seed's certificate must have, or "" if any will do. Nodes that are not members yet
+// cannot greet a secure node, so the certificate stands in for the answer (see checkSeed).
+func seedHost(seed peer.Address, clusterName string) string {
+	if clusterName == "" {
+		return ""
+	}
+	return seed.Host
 }
 
 // Revoke revokes an invitation returned by Invite.
@@ -135,7 +150,7 @@ func Revoke(ctx context.Context, invitation string) error {
 	if err != nil {
 		return err
 	}
-	ctx, peers, err := invitedPeers(ctx, *i)
+	ctx, peers, err := invitedPeers(ctx, *i, "")
 	if err != nil {
 		return err
 	}

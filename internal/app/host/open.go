@@ -24,7 +24,7 @@ func (h *Host) openNode(ctx context.Context, c Config, layers config.Layers) (er
 		Runtime: loop.Real(), FS: c.FS, Dir: c.Dir, Config: c.Static, Logger: c.Logger, Peers: h.Link.peers,
 		Endpoints: h.Endpoints, OwnAddress: h.ownAddress, Advertised: h.advertise, Failed: h.fail, CredentialsChanged: h.credentialsChanged,
 		Observe: h.hooks.Observe, Telemetry: h.hooks.Telemetry, Memory: h.Memory, Admit: h.admit,
-		TokenSecret: h.Keys.tokenSecret(layers), LogLevel: c.LogLevel, DialSource: sources.Dialer(layers),
+		TokenSecret: h.Keys.tokenSecret(layers), LogLevel: c.LogLevel, DialSource: sources.Dialer(layers), ClusterName: c.ClusterName,
 	}
 	if o.Bucket = c.Bucket; o.Bucket != nil && h.Keys.Secrets != nil {
 		o.Bucket.Secrets = func() []byte { return h.Keys.Secrets.Trust().Issuer.PEM() }
@@ -70,6 +70,14 @@ func (h *Host) openNode(ctx context.Context, c Config, layers config.Layers) (er
 	if !c.Insecure {
 		open = append(h.TLS.OpenListeners(h.Listeners), h.hooks.Exposed...)
 	}
+	joins := !formatted && h.Keys.admission == nil && len(layers.List("join")) > 0
+	if joins && c.Create {
+		creates, err := h.Link.founder(c).creates(ctx, layers, o.Endpoints)
+		if err != nil {
+			return err
+		}
+		joins = !creates
+	}
 	switch {
 	case formatted:
 		// The node already belongs to a cluster. That cluster may have been created before the Insecure option existed,
@@ -80,8 +88,8 @@ func (h *Host) openNode(ctx context.Context, c Config, layers config.Layers) (er
 		}
 	case h.Keys.admission != nil:
 		o.Admission = h.Keys.admission
-	case len(layers.List("join")) > 0 && !(c.Create && createsCluster(ctx, layers, o.Endpoints, o.Seeds)):
-		peers := h.Link.newSockets(func() *node.Node { return nil })
+	case joins:
+		peers := h.Link.joiningSockets(c.ClusterName)
 		defer peers.Close()
 		if o.Admission, err = joinCluster(ctx, c, node.JoinOptions{Peers: peers, Seeds: o.Seeds}); err != nil {
 			return err
@@ -106,6 +114,7 @@ func (h *Host) openNode(ctx context.Context, c Config, layers config.Layers) (er
 			return err
 		}
 	}
+	h.endLobbies()
 	h.Node, err = node.Open(o)
 	if err != nil {
 		return explainLock(err, c.Dir)

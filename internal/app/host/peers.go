@@ -48,7 +48,8 @@ func newPeerLink(c Config, l config.Layers, p *ports, all Certificates) (*Link, 
 	internal := p.Listeners[setup.ForNodes(l, p.Listeners)]
 	link := &Link{protocol: internal.Protocol, identity: all[internal.Name], settings: l, logger: c.Logger,
 		Own: peer.Address{Host: p.Endpoints[0].Host, Port: p.Endpoints[0].Port}.String()}
-	link.peers = link.newSockets(func() *node.Node { return link.node })
+	link.peers = peer.New(wire.NodeClientID)
+	link.peers.Secure = func(to peer.Address, conn net.Conn) (net.Conn, error) { return link.secure(link.node, to, conn) }
 	for _, one := range p.Listeners {
 		if link.identity == nil { // other nodes may already use TLS
 			link.identity = all[one.Name]
@@ -155,8 +156,10 @@ func (l *Link) secure(own *node.Node, to peer.Address, conn net.Conn) (net.Conn,
 	if errors.As(err, new(x509.UnknownAuthorityError)) {
 		err = fmt.Errorf("%w, or its certificate is not trusted: %w", peer.ErrOtherCluster, err)
 	}
-	err = fmt.Errorf("TLS handshake: %w", err)
-	if stopped || own == nil {
+	if err = fmt.Errorf("TLS handshake: %w", err); stopped {
+		return nil, err
+	}
+	if err = fmt.Errorf("%w: %w", peer.ErrRefused, err); own == nil {
 		return nil, err
 	}
 	if now, last := time.Now().UnixNano(), l.lastNotice.Load(); now-last > int64(noticeInterval) && l.lastNotice.CompareAndSwap(last, now) {
@@ -165,12 +168,31 @@ func (l *Link) secure(own *node.Node, to peer.Address, conn net.Conn) (net.Conn,
 	return nil, err
 }
 
-// newSockets returns a peer.Network whose connections l secures. The callback returns this node, or nil while the node
-// is joining a cluster.
-func (l *Link) newSockets(own func() *node.Node) *peer.Sockets {
+// joiningSockets returns the network of a node that has no cluster yet. name is as Config.ClusterName.
+func (l *Link) joiningSockets(name string) *peer.Sockets {
 	s := peer.New(wire.NodeClientID)
-	s.Secure = func(to peer.Address, conn net.Conn) (net.Conn, error) { return l.secure(own(), to, conn) }
+	s.Secure = func(seed peer.Address, conn net.Conn) (net.Conn, error) { return l.secureSeed(seed, conn, name) }
 	return s
+}
+
+// secureSeed secures a connection, and returns an error unless checkSeed accepts the node.
+func (l *Link) secureSeed(seed peer.Address, conn net.Conn, name string) (net.Conn, error) {
+	secured, err := l.secure(nil, seed, conn)
+	if err == nil {
+		err = checkSeed(secured, seed, name)
+	}
+	return secured, err
+}
+
+func (l *Link) founder(c Config) founder {
+	f := founder{name: c.ClusterName, size: c.ClusterSize, logger: c.Logger}
+	if setup.UsesTLS(l.protocol) {
+		f.overTLS = func(seed peer.Address, conn net.Conn) error {
+			_, err := l.secureSeed(seed, conn, c.ClusterName)
+			return err
+		}
+	}
+	return f
 }
 
 func (l *Link) close() {

@@ -4,12 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"sync"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/broker/node"
+	"github.com/gregorhq/gregor/internal/protocol/peer"
 )
 
 // OpenStopped opens the data directories of a node that is not running.
@@ -41,4 +45,14 @@ func Running(ctx context.Context, nodes []node.Member) []node.Member {
 		}
 	}
 	return running
+}
+
+// answers reports whether a server reacts to an ApiVersions request in any way. Closing the connection counts too,
+// because that is how a TLS listener reacts.
+func answers(ctx context.Context, address peer.Address) bool {
+	err := withConnection(ctx, address, func(conn net.Conn) error {
+		_, _ = peer.Exchange(conn, kmsg.NewPtrApiVersionsRequest())
+		return ctx.Err()
+	})
+	return err == nil
 }

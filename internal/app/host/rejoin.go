@@ -92,14 +92,18 @@ func (g grant) replaceSecrets(dir string) error {
 	return nil
 }
 
-// removalCheckInterval is how often a node without a controller asks whether it has been removed.
-const removalCheckInterval = 2 * time.Second
+// refusalCheckInterval is how often a node without a controller asks whether it has been shut out.
+const refusalCheckInterval = 2 * time.Second
 
-// watchRemoval stops the node when another one says that it has been removed. It would otherwise wait for good.
-func (h *Host) watchRemoval() {
-	ticker := time.NewTicker(removalCheckInterval)
+// watchRefusals stops the node when the others have shut it out. It would otherwise wait for good.
+//
+// One node's word proves a removal. But a node with another authority may be the odd one out itself, so most of the
+// others must have one.
+func (h *Host) watchRefusals() {
+	ticker := time.NewTicker(refusalCheckInterval)
 	defer ticker.Stop()
-	for turn := 0; ; turn++ {
+	const remedy = `to bring it back, start it with --join INVITATION from "gregor cluster invite"`
+	for {
 		select {
 		case <-h.closing:
 			return
@@ -108,26 +112,38 @@ func (h *Host) watchRemoval() {
 		if h.Ready() && h.Node.Quorum().LeaderNode != kafka.NoNode {
 			continue
 		}
-		others := h.Node.OtherAddresses()
-		if len(others) > 0 && h.isRemovedAt(others[turn%len(others)]) {
-			h.fail(fmt.Errorf("node %d has been removed from the cluster: to bring it back, start it with "+
-				"--join INVITATION from \"gregor cluster invite\"", h.Node.ID()))
+		refusals := h.askRefusals(h.Node.OtherAddresses())
+		others := h.Node.OtherNodes()
+		switch {
+		case refusals[pki.Removed] > 0:
+			h.fail(fmt.Errorf("node %d has been removed from the cluster: %s", h.Node.ID(), remedy))
+			return
+		case refusals[pki.LeftOut] > others/2 && h.Node.Quorum().LeaderNode == kafka.NoNode:
+			h.fail(fmt.Errorf("node %d has missed a replacement of the certificate authority: %s", h.Node.ID(), remedy))
 			return
 		}
 	}
 }
 
-func (h *Host) isRemovedAt(other peer.Address) bool {
+// askRefusals counts the addresses that give each answer.
+func (h *Host) askRefusals(addresses []peer.Address) map[pki.Refusal]int {
+	answers := make(chan pki.Refusal)
+	for _, a := range addresses {
+		go func() { answers <- h.askRefusal(a) }()
+	}
+	counts := map[pki.Refusal]int{}
+	for range addresses {
+		counts[<-answers]++
+	}
+	return counts
+}
+
+func (h *Host) askRefusal(other peer.Address) pki.Refusal {
 	socket, err := net.DialTimeout("tcp", other.String(), peer.DialTimeout)
 	if err != nil {
-		return false
+		return pki.NotRefused
 	}
 	defer socket.Close()
-	_ = socket.SetDeadline(time.Now().Add(removalCheckInterval))
-	conn, err := h.Link.identity.Connect(socket, other, h.Node.ClusterID(), nil)
-	if err != nil {
-		return false
-	}
-	defer conn.Close()
-	return pki.SaysRemoved(conn, removalCheckInterval)
+	_ = socket.SetDeadline(time.Now().Add(refusalCheckInterval))
+	return h.Link.identity.AskRefusal(socket, other, h.Node.ClusterID())
 }

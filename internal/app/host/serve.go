@@ -50,7 +50,7 @@ func (h *Host) serve(ctx context.Context) error {
 	callHook(h.hooks.Opened)
 	if h.keeper != nil {
 		_ = h.Keys.Secrets.RenewAdmin(time.Now()) // a full disk must not stop the node; watchCertificates reports the error
-		go h.watchRemoval()
+		go h.watchRefusals()
 	}
 	if len(h.TLS) > 0 {
 		h.watchers.Go(h.watchCertificates)

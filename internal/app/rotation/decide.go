@@ -64,6 +64,9 @@ func (k *Keeper) edit(e *controller.Editor, c Command, status *Status) (err erro
 	if status.Phase == before.Phase {
 		return nil
 	}
+	if status.Phase == metadata.RotationSwitched {
+		status.Missed = missedSwitch(e.Image(), status.Nodes)
+	}
 	e.Add(status.Record())
 	if endsTokens && status.Phase == metadata.RotationFinished {
 		for t := range e.Image().Tokens {
@@ -71,6 +74,17 @@ func (k *Keeper) edit(e *controller.Editor, c Command, status *Status) (err erro
 		}
 	}
 	return nil
+}
+
+// missedSwitch returns metadata.Rotation.Missed.
+func missedSwitch(image *metadata.Image, reports []Report) map[kafka.NodeID]int64 {
+	missed := map[kafka.NodeID]int64{}
+	for _, n := range reports {
+		if b := image.Broker(n.Node); b != nil && n.Down {
+			missed[n.Node] = b.Epoch
+		}
+	}
+	return missed
 }
 
 func refuse(format string, values ...any) error {
@@ -126,7 +140,7 @@ func begin(r metadata.Rotation, issuer string, c Command, reports []Report) (met
 		}
 	}
 	return metadata.Rotation{Number: r.Number + 1, Phase: metadata.RotationTrusting, Old: issuer, New: c.New,
-		Leaked: c.Leaked, Retired: r.Retired}, nil
+		Leaked: c.Leaked, Retired: r.Retired, Missed: r.Missed}, nil
 }
 
 // checkStep returns an error if a rotation in progress cannot go on to the command's phase.

@@ -34,6 +34,8 @@ type Options struct {
 
 	KafkaEnv          bool   // KAFKA_ variables in Environ set keys too, and take precedence over GREGOR_ variables
 	Create            bool   // as in host.Config
+	ClusterSize       int    // as in host.Config
+	ClusterName       string // as in host.Config
 	AdminPasswordFile string // as in host.Config
 
 	root string // for tests: the directory in which KafkaEnv looks for the files of Kafka's images; "" for /

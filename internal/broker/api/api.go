@@ -39,6 +39,7 @@ import (
 	"github.com/gregorhq/gregor/internal/cluster/raft"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/peer"
 	"github.com/gregorhq/gregor/internal/protocol/server"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/security/auth"
@@ -53,6 +54,8 @@ type Options struct {
 	Replicas   *replica.Manager
 	Groups     *group.Service
 	Controller *controller.Controller // of this node
+	// Introduce answers the greeting of another node. It may be nil.
+	Introduce func(dialled peer.Address) peer.Introduction
 	// ActiveController sends requests to the active controller, on this node or another.
 	ActiveController *controller.Client
 	Liveness         *liveness.Detector

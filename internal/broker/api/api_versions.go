@@ -8,6 +8,7 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/group"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/peer"
 	"github.com/gregorhq/gregor/internal/protocol/server"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
@@ -19,6 +20,10 @@ var clientSoftware = regexp.MustCompile(`^[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-
 // node it expects at this address. If it has reached a different node, the client must rebootstrap (KIP-1242).
 func handleAPIVersions(a *API, r *request) {
 	req := r.body.(*kmsg.ApiVersionsRequest)
+	if dialled, ok := peer.Greeted(req); ok && a.Introduce != nil {
+		r.reply(a.Introduce(dialled).Response())
+		return
+	}
 	resp := kmsg.NewPtrApiVersionsResponse()
 	if code := a.checkAPIVersions(req); code != kafka.None {
 		resp.ErrorCode = code.Code()

@@ -89,7 +89,7 @@ func Join(o JoinOptions, done func(Admission, error)) (cancel func()) {
 	if id, ok := configuredID(o.Config); ok {
 		j.nodeID = id
 	}
-	j.began = o.Runtime.Now()
+	j.began, j.logged = o.Runtime.Now(), map[peer.Address]loggedError{}
 	j.loop.Do(j.ask)
 	return func() { j.loop.Do(func() { j.cancelled = true }) }
 }
@@ -114,10 +114,15 @@ type joiner struct {
 	nodeID kafka.NodeID // the id to request; NoNode for any
 	logs   storage.Meta // from the existing logs; zero if there are none
 
-	next      int       // index of the next seed to ask
-	logged    time.Time // when logError was last logged
-	logError  string
+	next      int // index of the next seed to ask
+	logged    map[peer.Address]loggedError
 	cancelled bool
+}
+
+// loggedError is the last error that was logged for a seed.
+type loggedError struct {
+	text string
+	at   time.Time
 }
 
 func (j *joiner) ask() {
@@ -154,8 +159,8 @@ func (j *joiner) answered(seed peer.Address, r kmsg.Response, err error) {
 			return
 		}
 	}
-	if text := fmt.Sprint(err); text != j.logError || now.Sub(j.logged) >= joinLogInterval {
-		j.logged, j.logError = now, text
+	if text := fmt.Sprint(err); text != j.logged[seed].text || now.Sub(j.logged[seed].at) >= joinLogInterval {
+		j.logged[seed] = loggedError{text, now}
 		j.o.Logger.Warn("cannot join a cluster yet, retrying", "seeds", fmt.Sprint(j.o.Seeds), "seed", seed.String(), "error", err)
 	}
 	j.loop.After(joinRetryDelay, j.ask)

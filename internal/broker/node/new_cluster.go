@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -98,6 +99,10 @@ func watchNewCluster(n *Node) (*newCluster, error) {
 // claimed implements raft.Options.Claimed.
 func (c *newCluster) claimed(by raft.Claim) bool {
 	n, now := c.node, c.node.o.Runtime.Now()
+	// Older nodes make claims without checking that this node has the name that they have dialled.
+	if n.o.ClusterName != "" && len(n.o.Seeds) > 0 && !slices.Contains(n.o.Seeds, by.From) {
+		return false
+	}
 	found := claim{Claim: by, created: n.ClusterID()}
 	found.at, _ = n.peers.endpoint(n.o.Endpoints)
 	if c.created.IsZero() || n.Clustered() || now.Sub(c.created) > newClusterTime && n.follower.Image().TopicCount() > 0 {

@@ -82,6 +82,9 @@ type Options struct {
 	// ChosenAddress is set if the operator has chosen the port at which other nodes reach this one. Only such a node
 	// can be in the place of another cluster's member (see newCluster).
 	ChosenAddress bool
+	// ClusterName is the same on all nodes of a cluster, and differs between clusters that can reach each other. It may
+	// be empty.
+	ClusterName string
 	// ClusterID is the id of the new cluster that Open creates; "" for a random one.
 	ClusterID string
 	// TokenSecret is passed to api.Options.
@@ -143,6 +146,7 @@ type Node struct {
 
 	follower         *metadata.Follower
 	peers            *peerDirectory
+	contacts         *contacts
 	quorum           *raft.Node
 	directories      *storage.Directories
 	liveness         *liveness.Detector
@@ -196,6 +200,7 @@ func Open(o Options) (*Node, error) {
 		n.quorum.Close(func(error) {})
 		return nil, err
 	}
+	n.contacts = newContacts(n)
 	n.connect(static)
 	return n, nil
 }
@@ -353,6 +358,7 @@ func (n *Node) connect(static config.Layers) {
 		ActiveController: n.activeController, Liveness: n.liveness, Raft: n.quorum, Archive: n.Archive, Links: n.Links, Erasures: n.Erasures,
 		Producers: producers, Transactions: n.Transactions, Verifier: verifier, Shares: n.Shares,
 		Calls:       n.serviceCalls(),
+		Introduce:   n.contacts.Introduce,
 		Nodes:       nodes,
 		Letters:     n.Shares.Letters,
 		ShareStates: n.ShareStates,
@@ -408,8 +414,7 @@ func (n *Node) StartingStep() string {
 		return "the process running this node at " + previous + " to exit"
 	}
 	if leader, _ := n.quorum.Leader(); leader == kafka.NoNode {
-		return fmt.Sprintf("a metadata quorum leader: start more of the cluster's nodes %v; if they have moved, give their addresses "+
-			"with --join; if most of them are lost for good, stop this node and run: %s", n.peers.Addresses(), recoverCommand(n.o.Dir))
+		return n.contacts.awaitedLeader()
 	}
 	if n.follower.Image().Offset() > n.Image().Offset() {
 		return "log recovery"
@@ -511,7 +516,7 @@ func (n *Node) describeQuorum() api.QuorumState {
 		return r
 	}
 	state := api.QuorumState{Leader: s.LeaderNode, Epoch: s.Epoch, HighWatermark: s.Committed,
-		Joining: s.Joining, Displaced: s.Displaced, Outdated: outdatedNodes(image)}
+		Joining: s.Joining, Displaced: s.Displaced, Outdated: outdatedNodes(image), LeftOut: image.LeftOut()}
 	for _, m := range s.Members {
 		if r := replicaOf(m.Node, m.End, m.Heard); m.Voter {
 			state.Voters = append(state.Voters, r)

@@ -195,6 +195,13 @@ func (d *peerDirectory) Addresses() (all []peer.Address) {
 // OtherAddresses returns addresses of other nodes. Some may be out of date.
 func (n *Node) OtherAddresses() []peer.Address { return n.peers.Addresses() }
 
+// OtherNodes returns how many other brokers the cluster had when this node last saw its metadata.
+func (n *Node) OtherNodes() int {
+	n.peers.mu.Lock()
+	defer n.peers.mu.Unlock()
+	return len(n.peers.known)
+}
+
 // knowsOthers reports whether the cluster had other brokers when this node last saw its metadata.
 func (d *peerDirectory) knowsOthers() bool {
 	d.mu.Lock()
@@ -361,10 +368,22 @@ func (d *peerDirectory) checkSeeds() {
 		}
 		request := &wire.FetchMetadataRequest{Cluster: n.ClusterID(), Node: int32(kafka.NoNode), Offset: math.MaxInt64}
 		n.o.Peers.Call(seed, peer.Metadata, request, func(response kmsg.Response, err error) {
-			if resp, ok := response.(*wire.FetchMetadataResponse); err == nil && ok && resp.ErrorCode == kafka.InconsistentClusterID.Code() {
+			if n.isOtherCluster(response, err) {
 				n.fail(fmt.Errorf("the data directory %s belongs to cluster %s, but the node at %s belongs to a different cluster: "+
 					"use an empty --data-dir to join that one, or leave out --join", n.o.Dir, n.ClusterID(), seed))
 			}
 		})
 	}
+}
+
+// isOtherCluster reports whether the outcome of a request to a seed shows that the seed stands for a node of another
+// cluster. A cluster with a name has seeds that its nodes advertise, so any other node has only got a stale name's address.
+func (n *Node) isOtherCluster(response kmsg.Response, err error) bool {
+	unnamed := n.o.ClusterName == ""
+	if wrong, ok := errors.AsType[*peer.WrongNodeError](err); ok {
+		found := wrong.Found
+		return !found.Empty && !found.Older && found.Cluster != n.ClusterID() && (unnamed || found.HasAddress)
+	}
+	r, ok := response.(*wire.FetchMetadataResponse)
+	return ok && unnamed && r.ErrorCode == kafka.InconsistentClusterID.Code()
 }

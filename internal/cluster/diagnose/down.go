@@ -38,7 +38,7 @@ func (s *Snapshot) nodeDown(n *Node) *Problem {
 // need advice of their own, so their rack does not count as lost.
 func (s *Snapshot) lostRack(rack string) []*Node {
 	nodes := s.nodesWhere(func(n *Node) bool { return n.Rack == rack })
-	differs := func(n *Node) bool { return n.Up() || n.Displaced || n.Outdated }
+	differs := func(n *Node) bool { return n.Up() || n.Displaced || n.Outdated || n.LeftOut }
 	if rack == "" || len(nodes) < 2 || slices.ContainsFunc(nodes, differs) {
 		return nil
 	}

@@ -68,6 +68,12 @@ func (s *Snapshot) joiningVoters() *Problem {
 // explainAbsence adds the cause and the remedy to the problem of a node that cannot simply be started again. It reports
 // whether n is such a node.
 func (s *Snapshot) explainAbsence(n *Node, p *Problem) bool {
+	if n.LeftOut && !n.Outdated {
+		p.Cause = "The cluster replaced its certificate authority while it was down, so the other nodes refuse it. " + p.Cause
+		p.remedy(Remedy{Text: "Create an invitation, and start the node with --join INVITATION added to its usual flags. It keeps its data.",
+			Command: Command("cluster", "invite")})
+		return true
+	}
 	controller := s.Node(s.Controller)
 	if controller == nil || !n.Displaced && !n.Outdated {
 		return false

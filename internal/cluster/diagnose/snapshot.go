@@ -65,6 +65,7 @@ type Node struct {
 	AwaitsVote         bool          // the metadata quorum is about to make it a voter
 	Displaced          bool          // a node of another cluster has answered at its address
 	Outdated           bool          // it has not returned since the metadata quorum was recovered
+	LeftOut            bool          // it has missed a replacement of the certificate authority
 }
 
 // Up reports whether clients can use the node.

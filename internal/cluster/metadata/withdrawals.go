@@ -26,6 +26,8 @@ type Rotation struct {
 	// Leaked is set if the old key proves nothing. The new key then travels only in files.
 	Leaked  bool     `json:"leaked,omitempty"`
 	Retired []string `json:"retired,omitempty"` // all authorities that have been replaced
+	// Missed has the nodes that were down at a switch, with their broker epochs at that time.
+	Missed map[kafka.NodeID]int64 `json:"missed,omitempty"`
 }
 
 // InProgress reports whether nodes trust two authorities.
@@ -42,6 +44,17 @@ func (r Rotation) Record() Record { return Document(RotationResource, "", r) }
 
 // Rotation returns the latest rotation.
 func (i *Image) Rotation() Rotation { return i.rotation }
+
+// LeftOut returns the nodes that need an invitation to come back, because they have missed a whole rotation.
+func (i *Image) LeftOut() (nodes []kafka.NodeID) {
+	i.Brokers(func(b *Broker) bool {
+		if epoch, missed := i.rotation.Missed[b.ID]; missed && epoch == b.Epoch && !i.rotation.InProgress() {
+			nodes = append(nodes, b.ID)
+		}
+		return true
+	})
+	return nodes
+}
 
 // Removal says that nodes with one id have been removed. It stays when the id is used again.
 type Removal struct {

@@ -4,7 +4,8 @@
 // It guarantees that
 //   - each call gets one response or one error;
 //   - the other node receives the requests of one class in call order, as long as the connection stays open;
-//   - a call to an unreachable node fails quickly.
+//   - a call to an unreachable node fails quickly;
+//   - no connection stays open to another node than the one that a Verifier expects.
 //
 // It never retries a request, because only the caller knows whether that is safe.
 //

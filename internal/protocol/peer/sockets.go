@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -25,7 +26,7 @@ const (
 	quorumTimeout = 3 * time.Second
 	// DialTimeout is how long a connection attempt waits for an unresponsive host.
 	DialTimeout = 2 * time.Second
-	// handshakeTimeout is the timeout for Secure.
+	// handshakeTimeout is the timeout for Secure and the greeting.
 	handshakeTimeout = 5 * time.Second
 	// After a failure, calls fail immediately for minBackoff. Each further failure doubles this time, up to maxBackoff.
 	minBackoff = 50 * time.Millisecond
@@ -43,6 +44,7 @@ type Sockets struct {
 	Secure func(to Address, conn net.Conn) (net.Conn, error)
 
 	clientID string
+	verifier Verifier // nil if any node may answer
 
 	mu          sync.Mutex // guards connections and closed
 	connections map[target]*connection
@@ -81,19 +83,83 @@ func (s *Sockets) Call(to Address, class Class, request kmsg.Request, answered f
 	c.call(request, answered)
 }
 
-// connect opens a connection.
-func (s *Sockets) connect(to Address) (net.Conn, error) {
-	conn, err := s.dial(to.String(), DialTimeout)
-	if err != nil || s.Secure == nil {
-		return conn, err
-	}
-	_ = conn.SetDeadline(time.Now().Add(handshakeTimeout))
-	secured, err := s.Secure(to, conn)
+// VerifyWith implements Verifiable.
+func (s *Sockets) VerifyWith(v Verifier) { s.verifier = v }
+
+// greeted is a new connection, and the node at its other end.
+type greeted struct {
+	net.Conn
+	found Introduction
+	wrong error // set if the verdict is UseOnce
+}
+
+// Dial opens a connection that the caller uses for its own requests, with the same checks as for Call. It must reach
+// the very node that is registered with the address.
+func (s *Sockets) Dial(ctx context.Context, to Address) (net.Conn, error) {
+	conn, err := (&net.Dialer{Timeout: DialTimeout}).DialContext(ctx, "tcp", to.String())
 	if err != nil {
-		_ = conn.Close()
 		return nil, err
 	}
-	return secured, secured.SetDeadline(time.Time{})
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	g, err := s.prepare(target{to, Records}, conn)
+	return g.Conn, err
+}
+
+// connect opens a connection.
+func (s *Sockets) connect(t target) (greeted, error) {
+	conn, err := s.dial(t.address.String(), DialTimeout)
+	if err != nil {
+		s.report(t.address, err)
+		return greeted{}, fmt.Errorf("%w: %w", ErrNoConnection, err)
+	}
+	return s.prepare(t, conn)
+}
+
+// prepare secures a new connection, and checks who has answered. It closes the connection if it returns an error.
+func (s *Sockets) prepare(t target, conn net.Conn) (g greeted, err error) {
+	_ = conn.SetDeadline(time.Now().Add(handshakeTimeout))
+	secured := conn
+	if s.Secure != nil {
+		if secured, err = s.Secure(t.address, conn); err != nil {
+			_ = conn.Close()
+			s.report(t.address, err)
+			return greeted{}, fmt.Errorf("%w: %w", ErrNoConnection, err)
+		}
+	}
+	if g, err = s.greet(t, secured); err != nil {
+		_ = secured.Close()
+		return greeted{}, err
+	}
+	_ = secured.SetDeadline(time.Time{}) // if the connection is broken, its first use says so
+	return g, nil
+}
+
+// greet does not return ErrNoConnection for silence, which may come from the right node while it starts.
+func (s *Sockets) greet(t target, conn net.Conn) (g greeted, err error) {
+	g.Conn = conn
+	if s.verifier == nil {
+		return g, nil
+	}
+	expected := s.verifier.Expect(t.address)
+	if g.found, err = Greet(conn, t.address, expected); err != nil {
+		s.report(t.address, err)
+		return g, err
+	}
+	verdict := expected.Judge(t.class, g.found)
+	if verdict != Keep {
+		g.wrong = &WrongNodeError{expected, g.found}
+	}
+	s.report(t.address, g.wrong)
+	if verdict == Drop {
+		return g, fmt.Errorf("%w: %w", ErrNoConnection, g.wrong)
+	}
+	return g, nil
+}
+
+func (s *Sockets) report(to Address, err error) {
+	if s.verifier != nil {
+		s.verifier.Dialled(to, err)
+	}
 }
 
 var errClosed = errors.New("this node has closed its connections")
@@ -141,6 +207,8 @@ type connection struct {
 	mu       sync.Mutex      // guards the fields below
 	conn     net.Conn        // nil if not connected
 	raw      syscall.RawConn // of conn; nil unless that is a plain socket
+	found    Introduction    // the node at the other end of conn
+	once     bool            // conn ends after its first response
 	next     int32           // the correlation id of the next request
 	out      []byte          // frames to send
 	spare    []byte          // an unused buffer that becomes the next out
@@ -168,6 +236,7 @@ type call struct {
 func (c *connection) call(request kmsg.Request, answered func(kmsg.Response, error)) {
 	now := time.Now()
 	c.mu.Lock()
+	c.verify()
 	if c.closed || c.conn == nil && now.Before(c.retryAt) {
 		err := c.lastErr
 		c.mu.Unlock()
@@ -184,6 +253,16 @@ func (c *connection) call(request kmsg.Request, answered func(kmsg.Response, err
 	c.mu.Unlock()
 	if startWriting {
 		go c.write()
+	}
+}
+
+// verify closes the connection if another node belongs at its address by now. c.mu must be held.
+func (c *connection) verify() {
+	if c.conn == nil || c.once || c.sockets.verifier == nil {
+		return
+	}
+	if expected := c.sockets.verifier.Expect(c.target.address); expected.Judge(c.target.class, c.found) != Keep {
+		c.fail(&WrongNodeError{expected, c.found})
 	}
 }
 
@@ -262,21 +341,22 @@ func (c *connection) write() {
 		conn := c.conn
 		if conn == nil {
 			c.mu.Unlock()
-			dialed, err := c.sockets.connect(c.target.address)
+			dialed, err := c.sockets.connect(c.target)
 			c.mu.Lock()
 			if err != nil {
-				c.fail(fmt.Errorf("%w: %w", ErrNoConnection, err))
+				c.fail(err)
 				break
 			}
 			if c.closed {
 				_ = dialed.Close()
 				break
 			}
-			conn, c.conn, c.backoff = dialed, dialed, 0
+			conn, c.conn, c.backoff = dialed.Conn, dialed.Conn, 0
+			c.found, c.once = dialed.found, dialed.wrong != nil
 			if plain, ok := conn.(*net.TCPConn); ok {
 				c.raw, _ = plain.SyscallConn()
 			}
-			go c.read(conn)
+			go c.read(conn, dialed.wrong)
 		}
 		frames := c.out
 		c.out, c.spare = c.spare[:0], nil
@@ -358,8 +438,9 @@ func (c *connection) fail(err error) {
 	}()
 }
 
-// read reads responses until the connection closes, and passes them to the callers.
-func (c *connection) read(conn net.Conn) {
+// read reads responses until the connection closes, and passes them to the callers. If wrong is not nil, it
+// ends the connection with that error after the first response.
+func (c *connection) read(conn net.Conn, wrong error) {
 	in := wire.NewFrameReader(timedConn{conn, &c.progress})
 	var pooled *[]byte
 	buffer := func(size int) []byte {
@@ -393,6 +474,9 @@ func (c *connection) read(conn net.Conn) {
 		response := p.request.ResponseKind()
 		if c.lent = (lentFrame{}); pooled != nil {
 			c.lent = lentFrame{response, pooled}
+		}
+		if wrong != nil {
+			c.fail(wrong)
 		}
 		c.mu.Unlock()
 		if err := wire.ReadResponse(frame, p.correlation, response); err != nil {

@@ -16,6 +16,8 @@ const (
 	DisplacedNodesTag
 	// OutdatedNodesTag lists the nodes that cannot return with their metadata, because the quorum was recovered.
 	OutdatedNodesTag
+	// LeftOutNodesTag lists the nodes that cannot return without an invitation, because the authority was replaced.
+	LeftOutNodesTag
 )
 
 // RaftRequest carries messages between two members of the metadata quorum. It includes the sender's address, because

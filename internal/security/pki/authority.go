@@ -33,6 +33,9 @@ const (
 	NodeLifetime      = 90 * 24 * time.Hour
 	// clockDifference is the clock skew tolerated between nodes and clients.
 	clockDifference = time.Hour
+	// authorityBackdating is the same for an authority. Clients have copies of it, so a node cannot replace one that a
+	// clock has issued while it was ahead.
+	authorityBackdating = 366 * 24 * time.Hour
 )
 
 // NewAuthority generates an authority for a cluster.
@@ -43,6 +46,7 @@ func NewAuthority(cluster string) (*Authority, error) {
 	}
 	template := newTemplate("Gregor cluster "+cluster, authorityLifetime)
 	template.Subject.SerialNumber = rand.Text()[:8] // clients look up authorities by name, and may trust two of one cluster
+	template.NotBefore = time.Now().Add(-authorityBackdating)
 	template.IsCA, template.BasicConstraintsValid, template.MaxPathLenZero = true, true, true
 	template.KeyUsage = x509.KeyUsageCertSign | x509.KeyUsageCRLSign
 	der, err := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)

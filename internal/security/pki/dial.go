@@ -54,6 +54,17 @@ func ConnectToOwner(conn net.Conn, dir string) (net.Conn, error) {
 var ErrOtherAuthority = errors.New("one of the two nodes has missed a replacement of the certificate authority: " +
 	"start the one that is left out with --join INVITATION from \"gregor cluster invite\"")
 
+// errNewerAuthority is an ErrOtherAuthority in which the other node shows an authority that is no older than this node's.
+var errNewerAuthority = fmt.Errorf("%w; the other node's authority is newer", ErrOtherAuthority)
+
+func (t Trust) otherAuthority(state tls.ConnectionState) error {
+	// Authorities are backdated by different amounts, but those of Gregor and of its chart last equally long.
+	if chain := state.PeerCertificates; !chain[len(chain)-1].NotAfter.Before(t.Issuer.Certificate.NotAfter) {
+		return errNewerAuthority
+	}
+	return ErrOtherAuthority
+}
+
 func (i *Identity) dialing(to peer.Address, cluster string, wanted []kafka.NodeID) *tls.Config {
 	current := i.Current.Load()
 	return &tls.Config{
@@ -72,7 +83,7 @@ func (i *Identity) dialing(to peer.Address, cluster string, wanted []kafka.NodeI
 			case wanted != nil && !slices.Contains(wanted, n.Node):
 				return fmt.Errorf("reached node %d instead of node %d", n.Node, wanted[0])
 			case i.owner.Secrets != nil && !i.owner.Secrets.Trust().Issued(state.PeerCertificates[0]):
-				return ErrOtherAuthority
+				return i.owner.Secrets.Trust().otherAuthority(state)
 			}
 			return verifyChain(state, options)
 		},
@@ -95,6 +106,38 @@ func verifyChain(state tls.ConnectionState, options x509.VerifyOptions) error {
 		options.Intermediates.AddCert(one)
 	}
 	_, err := state.PeerCertificates[0].Verify(options)
+	if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok && invalid.Reason == x509.Expired {
+		return fmt.Errorf("%w; %w", err, ErrClock)
+	}
+	return err
+}
+
+// ErrClock is returned, wrapped, for a certificate that has expired or is not valid yet.
+var ErrClock = errors.New("compare the clocks of both machines")
+
+// CheckHost returns an error unless the peer's certificate is for the host, or host is "".
+func CheckHost(state tls.ConnectionState, host string) error {
+	if host == "" || state.PeerCertificates[0].VerifyHostname(host) == nil {
+		return nil
+	}
+	return fmt.Errorf("reached a node whose certificate is not for %s", host)
+}
+
+// CheckMember returns nil if the node at the other end of a new connection has a certificate of the authority, for the
+// given host unless that is "".
+func (a *Authority) CheckMember(conn net.Conn, host string) error {
+	_, err := Handshake(conn, &tls.Config{
+		InsecureSkipVerify: true, // VerifyConnection does the check
+		VerifyConnection: func(state tls.ConnectionState) error {
+			if err := CheckHost(state, host); err != nil {
+				return err
+			}
+			if !a.Issued(state.PeerCertificates[0]) {
+				return errors.New("the node has another certificate authority: it belongs to another cluster, or the cluster has replaced its authority")
+			}
+			return nil
+		},
+	})
 	return err
 }
 

@@ -12,9 +12,10 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"strings"
 	"sync"
-	"time"
 
+	"github.com/gregorhq/gregor/internal/protocol/peer"
 	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
@@ -97,10 +98,39 @@ func (i *Identity) CloseWithdrawn() {
 // response with the correlation id -1.
 var removalNotice = []byte("\x00\x00\x00\x0b\xff\xff\xff\xffremoved")
 
-// SaysRemoved waits on a new connection with another node, and reports whether that node refuses this one as removed.
-func SaysRemoved(c net.Conn, wait time.Duration) bool {
-	_ = c.SetReadDeadline(time.Now().Add(wait))
+// Refusal is the reason why another node shuts this one out.
+type Refusal uint8
+
+const (
+	NotRefused Refusal = iota // or not known to be
+	Removed
+	// LeftOut means that the other node has finished a replacement of the authority that this one has missed. Unlike
+	// Removed, it can rest on a certificate that this node cannot verify.
+	LeftOut
+)
+
+// AskRefusal uses a new connection to find out whether a node of the cluster shuts this one out. A node that does not
+// says nothing, so the connection needs a deadline.
+func (i *Identity) AskRefusal(socket net.Conn, to peer.Address, cluster string) Refusal {
+	conn, err := i.Connect(socket, to, cluster, nil)
+	if errors.Is(err, errNewerAuthority) {
+		return LeftOut
+	}
+	if err != nil {
+		return NotRefused
+	}
+	defer conn.Close()
 	received := make([]byte, len(removalNotice))
-	_, err := io.ReadFull(c, received)
-	return err == nil && bytes.Equal(received, removalNotice)
+	_, err = io.ReadFull(conn, received)
+	if err == nil && bytes.Equal(received, removalNotice) {
+		return Removed
+	}
+	// A node that was stopped during the replacement trusts the new authority, but has a certificate of the old one.
+	next := i.owner.Secrets.Trust().Next
+	alert, isAlert := errors.AsType[*net.OpError](err)
+	distrusted := isAlert && alert.Op == "remote error" && strings.Contains(alert.Error(), "unknown certificate authority")
+	if distrusted && next != nil && next.Issued(conn.(quickConn).ConnectionState().PeerCertificates[0]) {
+		return LeftOut
+	}
+	return NotRefused
 }

@@ -158,7 +158,8 @@ func (s *Secrets) Holder() (auth.Holder, error) {
 	return h, nil
 }
 
-// Renew replaces this node's certificate if it expires soon, is not from the issuer, or does not cover all of the given hosts.
+// Renew replaces this node's certificate if it expires soon, is not from the issuer, or does not cover all of the given
+// hosts. It also replaces one that is not valid yet, because a clock that was ahead has issued it.
 func (s *Secrets) Renew(hosts []string, now time.Time) error {
 	h, err := s.Holder()
 	if err != nil {
@@ -183,7 +184,8 @@ func (s *Secrets) renew(name string, h auth.Holder, hosts []string, now time.Tim
 		named, _ := auth.CertifiedHolder(old.Leaf)
 		lacksHost := slices.ContainsFunc(hosts, func(host string) bool { return old.Leaf.VerifyHostname(host) != nil })
 		lasts := now.Add(RenewBefore).Before(old.Leaf.NotAfter)
-		if named == h && lasts && !lacksHost && issuer.Issued(old.Leaf) {
+		hasBegun := !now.Before(old.Leaf.NotBefore)
+		if named == h && hasBegun && lasts && !lacksHost && issuer.Issued(old.Leaf) {
 			return nil
 		}
 	}

@@ -81,6 +81,7 @@ type Quorum struct {
 	Joining   []int32 `json:"-"`
 	Displaced []int32 `json:"-"`
 	Outdated  []int32 `json:"-"`
+	LeftOut   []int32 `json:"-"`
 }
 
 // QuorumMember is a voter or an observer of the metadata quorum.
@@ -274,7 +275,8 @@ func (c *Client) describeQuorum(ctx context.Context) (*Quorum, error) {
 		return nil, codeError(p.ErrorCode, nil)
 	}
 	d := &Quorum{Leader: p.LeaderID, Epoch: p.LeaderEpoch, HighWatermark: p.HighWatermark, Members: []QuorumMember{}}
-	lists := map[uint32]*[]int32{wire.JoiningVotersTag: &d.Joining, wire.DisplacedNodesTag: &d.Displaced, wire.OutdatedNodesTag: &d.Outdated}
+	lists := map[uint32]*[]int32{wire.JoiningVotersTag: &d.Joining, wire.DisplacedNodesTag: &d.Displaced, wire.OutdatedNodesTag: &d.Outdated,
+		wire.LeftOutNodesTag: &d.LeftOut}
 	response.UnknownTags.Each(func(tag uint32, field []byte) {
 		for list := lists[tag]; list != nil && len(field) >= 4; field = field[4:] {
 			*list = append(*list, int32(binary.BigEndian.Uint32(field)))

@@ -106,7 +106,7 @@ func (c *collection) layout(ctx context.Context) error {
 		n := nodeOf(b)
 		if q := cluster.Quorum; q != nil {
 			n.AwaitsVote, n.Displaced = slices.Contains(q.Joining, b.ID), slices.Contains(q.Displaced, b.ID)
-			n.Outdated = slices.Contains(q.Outdated, b.ID)
+			n.Outdated, n.LeftOut = slices.Contains(q.Outdated, b.ID), slices.Contains(q.LeftOut, b.ID)
 		}
 		c.Nodes = append(c.Nodes, n)
 		if cluster.Quorum != nil && cluster.Quorum.IsVoter(b.ID) {

@@ -1,6 +1,6 @@
 nodes: 3
-# While this is true, the first pod creates a cluster if its volume is empty and no other pod answers. Set it to false
-# after the installation, so that a lost volume can never lead to a second cluster.
+# While this is true, the first pod creates a cluster if all pods answer that their volumes are empty, and a change of
+# nodes restarts the pods. Set it to false after the installation.
 createCluster: true
 image:
   repository: gregor

@@ -16,13 +16,13 @@ import (
 	"github.com/gregorhq/gregor/internal/app/daemon"
 	"github.com/gregorhq/gregor/internal/app/host"
 	"github.com/gregorhq/gregor/internal/app/setup"
+	"github.com/gregorhq/gregor/internal/protocol/config"
 )
 
 // Start returns the command "gregor start".
 func Start(connectors Connectors) *cobra.Command {
 	var o daemon.Options
 	var log logOptions
-	var authority string
 	c := &cobra.Command{
 		Use:   "start",
 		Short: "Start a node",
@@ -58,13 +58,12 @@ Settings use the same names as in Kafka. In order of precedence, they come from:
 			if o.NodeID < 0 && cmd.Flags().Changed("node-id") {
 				return command.WrongUsage("--node-id must be at least 0 (got %d)", o.NodeID)
 			}
-			if _, _, err := o.Resolve(); err != nil {
+			static, _, err := o.Resolve()
+			if err != nil {
 				return command.UsageError{Err: err}
 			}
-			if authority != "" {
-				if o.Options, err = host.WithAuthority(cmd.Context(), o.Options, authority); err != nil {
-					return err
-				}
+			if seeds := len(config.SplitList(static["join"])); cmd.Flags().Changed("cluster-size") && (o.ClusterSize < 1 || o.ClusterSize > max(seeds, 1)) {
+				return command.WrongUsage("--cluster-size must be from 1 to the number of addresses in --join, which is %d (got %d)", seeds, o.ClusterSize)
 			}
 			o.Web.Connectors, o.Web.ConnectorArgs, o.Web.Version = connectors.plugins(), []string{ChildCommand}, command.SoftwareVersion()
 			o.LogLevel = &log.current
@@ -90,8 +89,12 @@ Settings use the same names as in Kafka. In order of precedence, they come from:
 	f.BoolVar(&o.Secure, "secure", false, "secure a new cluster with TLS and passwords")
 	f.BoolVar(&o.Insecure, "insecure", false, "let clients on other machines use a new cluster\nwithout logging in")
 	f.BoolVar(&o.Create, "create-cluster", false,
-		"create the cluster if this node is first in the --join list and no other node answers")
-	f.StringVar(&authority, "authority", "",
+		"create the cluster if this node is first in the --join list and the others answer that they are empty too")
+	f.IntVar(&o.ClusterSize, "cluster-size", 0,
+		"with --create-cluster, wait only for the first `N` nodes in the --join list (default: all)")
+	f.StringVar(&o.ClusterName, "cluster-name", "",
+		"join only nodes that have the same `NAME`, in case an address leads to another cluster")
+	f.StringVar(&o.Authority, "authority", "",
 		"create or join a secure cluster with the files ca.pem and ca.key in `DIR`, without an invitation")
 	f.StringVar(&o.AdminPasswordFile, "admin-password-file", "",
 		"read the admin's password for a new secure cluster from `FILE` (default: a random password)")

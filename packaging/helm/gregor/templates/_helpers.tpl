@@ -48,9 +48,12 @@ securityContext:
   capabilities: {drop: [ALL]}
 {{- end }}
 
-{{/* The first nodes. The list does not depend on the number of nodes, so adding one does not restart the others. */}}
+{{/*
+The first nodes. While a pod may create a cluster, it has to ask all others. Afterwards, the list does not depend on the
+number of nodes, so adding one does not restart the others.
+*/}}
 {{- define "gregor.seeds" -}}
-{{- range $i := until 3 }}
+{{- range $i := until (ternary (max 3 .Values.nodes) 3 .Values.createCluster | int) }}
 {{- if $i }},{{ end }}{{ include "gregor.name" $ }}-{{ $i }}.{{ include "gregor.domain" $ }}:9092
 {{- end }}
 {{- end }}

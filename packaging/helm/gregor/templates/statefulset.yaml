@@ -71,6 +71,10 @@ spec:
             - --advertise=$(POD_NAME).{{ $domain }}:9092
             - --join={{ include "gregor.seeds" . }}
             - --create-cluster={{ .Values.createCluster }}
+            {{- if and .Values.createCluster (lt (int .Values.nodes) 3) }}
+            - --cluster-size={{ max 1 .Values.nodes }}
+            {{- end }}
+            - --cluster-name={{ $name }}.{{ .Release.Namespace }}
             - --set=console.name={{ $name }}
             - --set=console.hosts={{ join "," $hosts }}
             {{- with $bucket.url }}
