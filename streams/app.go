@@ -126,7 +126,7 @@ func NewApp(t *Topology, c Config) (*App, error) {
 }
 
 // setClient stores the client that is a member of the group. Run calls it, and so does the callback for assigned
-// partitions, because the group may assign partitions before kgo.NewClient has returned to Run.
+// partitions, because the group may assign partitions before admin.NewClient has returned to Run.
 func (a *App) setClient(client *kgo.Client) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -219,7 +219,7 @@ const adminMetadataAge = 100 * time.Millisecond
 func (a *App) newAdminClient(options ...kgo.Opt) (*kgo.Client, error) {
 	options = append(options, kgo.SeedBrokers(a.config.Brokers...), kgo.MetadataMaxAge(a.config.MetadataMaxAge))
 	options = append(options, kgo.MetadataMinAge(min(a.config.metadataMinAge(), adminMetadataAge)))
-	return kgo.NewClient(append(options, a.config.ClientOptions...)...)
+	return admin.NewClient(append(options, a.config.ClientOptions...)...)
 }
 
 // rejoinDelay is the time between attempts to join a group that has refused or removed this instance.
@@ -270,7 +270,7 @@ func (a *App) runSession(ctx context.Context, setup *kgo.Client) (err error) {
 			m.leave()
 		}()
 	}
-	client, err := kgo.NewClient(a.options()...)
+	client, err := admin.NewClient(a.options()...)
 	if err != nil {
 		return err
 	}

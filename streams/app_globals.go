@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/follow"
 )
 
@@ -43,7 +44,7 @@ func (a *App) startGlobals(ctx context.Context) (g *globals, err error) {
 		return nil, err
 	}
 	options := append(a.producerOptions(), a.config.isolation(), kgo.FetchMaxWait(fetchMaxWait))
-	g.reader, err = follow.Open(follow.Options{Dial: kgo.NewClient, Client: append(options, a.config.ClientOptions...)}, cursors...)
+	g.reader, err = follow.Open(follow.Options{Dial: admin.NewClient, Client: append(options, a.config.ClientOptions...)}, cursors...)
 	if err != nil {
 		return nil, errors.Join(err, g.task.Close())
 	}

@@ -74,7 +74,7 @@ func (a *App) restore(ctx context.Context, t *runningTask) (records int, err err
 
 // newRestoreClient returns a client that reads changelogs.
 func (a *App) newRestoreClient(from map[string]map[int32]kgo.Offset, options ...kgo.Opt) (*kgo.Client, error) {
-	return kgo.NewClient(slices.Concat([]kgo.Opt{kgo.SeedBrokers(a.config.Brokers...), kgo.ConsumePartitions(from),
+	return admin.NewClient(slices.Concat([]kgo.Opt{kgo.SeedBrokers(a.config.Brokers...), kgo.ConsumePartitions(from),
 		a.config.isolation(), kgo.KeepControlRecords(),
 		kgo.AlwaysRetryEOF(), kgo.FetchMaxWait(fetchMaxWait), kgo.FetchMaxBytes(restoreFetchBytes),
 		kgo.FetchMaxPartitionBytes(restoreFetchBytes)}, options, a.config.ClientOptions)...)

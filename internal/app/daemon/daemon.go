@@ -24,6 +24,11 @@ type Daemon struct {
 
 // Start is like host.Start, but attaches the HTTP port.
 func Start(ctx context.Context, c host.Config, w web.Config) (*Daemon, error) {
+	return start(ctx, c, w, func() {})
+}
+
+// start calls freePort before it opens the HTTP port.
+func start(ctx context.Context, c host.Config, w web.Config, freePort func()) (*Daemon, error) {
 	s, err := web.New(w, c.Static)
 	if err != nil {
 		return nil, err
@@ -36,7 +41,11 @@ func Start(ctx context.Context, c host.Config, w web.Config) (*Daemon, error) {
 		c.Bucket.Run = counting(c.Bucket.Run, bucketWork)
 	}
 	c.Logger = s.Log.Wrap(c.Logger)
-	c.Attach, c.AttachedAddress = s.Attach, w.Address
+	c.AttachedAddress = w.Address
+	c.Attach = func(h *host.Host) (host.Hooks, error) {
+		freePort()
+		return s.Attach(h)
+	}
 	h, err := host.Start(ctx, c)
 	if err != nil {
 		return nil, err

@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"syscall"
 	"time"
 
@@ -61,12 +62,16 @@ const minInterruptDelay = 300 * time.Millisecond
 // run runs a node until ctx is done or the node fails.
 func run(ctx context.Context, o Options, logger *slog.Logger, started func(d *Daemon, dir string)) error {
 	began := time.Now()
+	stopProbes := answerProbes(o)
+	defer stopProbes()
 	if o.Authority != "" {
 		var err error
-		if o.Options, err = host.WithAuthority(ctx, o.Options, o.Authority, logger); err != nil && err == ctx.Err() {
+		o.Options, err = host.WithAuthority(ctx, o.Options, o.Authority, logger)
+		if err != nil && err == ctx.Err() {
 			logger.Info("stopped before the node was ready")
 			return nil
-		} else if err != nil {
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -83,9 +88,9 @@ func run(ctx context.Context, o Options, logger *slog.Logger, started func(d *Da
 		return err
 	}
 	o.Web.Guarded = o.ImageAsksForSecurity()
-	d, err := Start(ctx, host.Config{Static: static, Dir: dir, Logger: logger, LogLevel: o.LogLevel, Secure: o.Secure,
+	d, err := start(ctx, host.Config{Static: static, Dir: dir, Logger: logger, LogLevel: o.LogLevel, Secure: o.Secure,
 		Insecure: o.Insecure, Create: o.Create, ClusterSize: o.ClusterSize, ClusterName: o.ClusterName,
-		AdminPasswordFile: o.AdminPasswordFile, KafkaEnv: o.KafkaEnv}, o.Web)
+		AdminPasswordFile: o.AdminPasswordFile, KafkaEnv: o.KafkaEnv}, o.Web, stopProbes)
 	if err != nil {
 		if err == ctx.Err() {
 			logger.Info("stopped before the node was ready")
@@ -114,6 +119,24 @@ func run(ctx context.Context, o Options, logger *slog.Logger, started func(d *Da
 	}
 	logger.Info("stopped")
 	return nil
+}
+
+// answerProbes calls web.AnswerProbes for a node with --authority that has no secrets yet. It leaves errors to the start
+// of the node, which needs the same settings and the same port.
+func answerProbes(o Options) (stop func()) {
+	none := func() {}
+	static, _, err := o.Resolve()
+	if err != nil || o.Authority == "" || o.Web.Address == "" || o.Web.Address == "off" {
+		return none
+	}
+	dir, err := setup.DataDir(config.Layers{Static: static.Layer()})
+	if err != nil || setup.Exists(filepath.Join(dir, setup.SecretsName)) {
+		return none
+	}
+	if stop, err = web.AnswerProbes(o.Web.Address); err != nil {
+		return none
+	}
+	return stop
 }
 
 // notifySystemd sends a state notification to systemd, if systemd started this process. See sd_notify(3).

@@ -161,18 +161,18 @@ func (c *Connection) Dial(ctx context.Context, options ...kgo.Opt) (*kgo.Client,
 	if err != nil {
 		return nil, UsageError{Err: err}
 	}
-	// Brokers are tried in turn, so the timeout is divided among them.
+	// If no seed answers at once, they are tried in turn, so the timeout is divided among them.
 	each := min(max(c.Timeout/time.Duration(len(found.Bootstrap)), 200*time.Millisecond), 10*time.Second)
 	base = append(base, kgo.ClientID("gregor"), kgo.SoftwareNameAndVersion("gregor", SoftwareVersion()),
 		kgo.DialTimeout(each), kgo.RequestTimeoutOverhead(each), kgo.RetryTimeout(c.Timeout), kgo.MetadataMinAge(100*time.Millisecond))
 	// Ping reports wrong TLS or SASL settings. After it, a connection that closes at once means that a broker has stopped.
 	base = append(base, kgo.AlwaysRetryEOF())
-	client, err := kgo.NewClient(append(base, options...)...)
+	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	defer cancel()
+	client, err := admin.NewClientContext(ctx, append(base, options...)...)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", c.Address, err)
 	}
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
-	defer cancel()
 	answered := make(chan error, 1)
 	go func() { answered <- client.Ping(ctx) }()
 	select {

@@ -45,7 +45,7 @@ Run this on a node's machine, as the user who runs the node, because it reads th
 With --leaked, the new key does not travel over the network. The command creates the directory of --from. ` +
 			`Copy that to each node's machine, and run the same command there.
 
-JSON fields: number, phase, old, new, leaked, retired, tokens, bundle, ` +
+JSON fields: number, phase, old, new, leaked, retired, missed, tokens, bundle, ` +
 			`nodes (node, serves, trusts, expires, stores_password, down, error).`,
 		Example: `  gregor cluster rotate-authority
   gregor cluster rotate-authority --switch

@@ -245,7 +245,7 @@ func openCluster(s *command.Session, bootstrap []string) ([]admin.Broker, error)
 	if open, err := openAddresses(s.Ctx, bootstrap); len(open) == 0 {
 		return nil, err
 	}
-	client, err := kgo.NewClient(kgo.SeedBrokers(bootstrap...), kgo.ClientID(ownClientID))
+	client, err := admin.NewClientContext(s.Ctx, kgo.SeedBrokers(bootstrap...), kgo.ClientID(ownClientID))
 	if err != nil {
 		return nil, err
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/app/host"
@@ -292,7 +293,11 @@ Exit status: 0 healthy, 1 not healthy, 2 usage error.`,
 						c.Bootstrap, c.OwnKey = localAddress()
 					}
 				}
-				client, err := c.Dial(ctx)
+				found, err := c.Resolve()
+				if err != nil {
+					return err
+				}
+				client, err := c.Dial(ctx, kgo.SeedBrokers(found.Bootstrap[0])) // no other node may answer for it
 				if err != nil {
 					return err
 				}

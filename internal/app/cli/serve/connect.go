@@ -24,6 +24,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/worker"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
 )
 
@@ -135,7 +136,7 @@ func runWorker(c *command.Connection, cmd *cobra.Command, options worker.Options
 	}
 	base = append(base, kgo.AlwaysRetryEOF()) // Dial has checked the TLS and SASL settings
 	options.Client = func(more ...kgo.Opt) (*kgo.Client, error) {
-		return kgo.NewClient(append(append(base[:len(base):len(base)], kgo.ClientID("gregor-connect"), kgo.SoftwareNameAndVersion("gregor", command.SoftwareVersion())), more...)...)
+		return admin.NewClient(append(append(base[:len(base):len(base)], kgo.ClientID("gregor-connect"), kgo.SoftwareNameAndVersion("gregor", command.SoftwareVersion())), more...)...)
 	}
 	listener, err := net.Listen("tcp", address)
 	if err != nil {

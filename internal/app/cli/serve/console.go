@@ -97,8 +97,12 @@ func clientFactory(ctx context.Context, c *command.Connection) (admin.Connect, e
 		return nil, err
 	}
 	defer client.Close()
-	base := client.Opts()
+	found, err := c.Resolve()
+	if err != nil {
+		return nil, err
+	}
+	base := append(client.Opts(), kgo.SeedBrokers(found.Bootstrap...)) // that client has only the seed that has answered
 	return func(options ...kgo.Opt) (*kgo.Client, error) {
-		return kgo.NewClient(append(base[:len(base):len(base)], options...)...)
+		return admin.NewClient(append(base[:len(base):len(base)], options...)...)
 	}, nil
 }

@@ -128,7 +128,7 @@ func connectSource(config connect.Config, options ...kgo.Opt) (*kgo.Client, erro
 	if err != nil {
 		return nil, err
 	}
-	return kgo.NewClient(append(append(own, kgo.ClientID("gregor-mirror"), kgo.MetadataMinAge(100*time.Millisecond)), options...)...)
+	return admin.NewClient(append(append(own, kgo.ClientID("gregor-mirror"), kgo.MetadataMinAge(100*time.Millisecond)), options...)...)
 }
 
 // check makes sure that the source can be reached, so that users see mistakes immediately.
