@@ -537,6 +537,9 @@ func (p *Process) Call(to peer.Address, class peer.Class, request kmsg.Request, 
 	n.world.Schedule(peer.Timeout(class, request), check)
 }
 
+// ClientClass and the classes above it are for calls that stand for those of a Kafka client, which may reach any cluster.
+const ClientClass peer.Class = 100
+
 // VerifyWith implements peer.Verifiable. In the simulation, a greeting takes no time.
 func (p *Process) VerifyWith(v peer.Verifier) { p.verifier = v }
 
@@ -554,7 +557,7 @@ func (p *Process) connect(key callsKey) (*callConn, error) {
 		return nil, fmt.Errorf("no listener at %s, or the route is cut", key.to)
 	}
 	other := c.conn.server.verifier
-	if p.verifier == nil || other == nil {
+	if p.verifier == nil || other == nil || key.class >= ClientClass {
 		return c, nil
 	}
 	c.found = other.Introduce(key.to)

@@ -8,6 +8,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/peer"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/test/sim"
 )
 
 // Dial returns the sources of one simulated process. locate finds a broker of the other cluster, or any for kafka.NoNode.
@@ -15,7 +16,7 @@ func Dial(network peer.Network, locate func(kafka.NodeID) peer.Address) link.Dia
 	count := 0
 	return func(wire.LinkSpec) link.Source {
 		count++
-		return source{network, locate, peer.Class(100 + count%70*2)}
+		return source{network, locate, sim.ClientClass + peer.Class(count%70*2)}
 	}
 }
 
