@@ -17,7 +17,8 @@ func archiveFile(format int) string { return fmt.Sprintf("testdata/data/format-%
 func surveyFile(format int) string  { return fmt.Sprintf("testdata/data/format-%d.txt", format) }
 
 // pack archives the data directories in dir. It leaves out what ties them to this machine: the node's last address,
-// which a node contacts when it starts, and the location of dir, which placement files mention.
+// which a node contacts when it starts, and the location of dir, which placement files and the admin's
+// settings mention.
 func pack(t *testing.T, dir string) []byte {
 	var archive bytes.Buffer
 	zipped := must(gzip.NewWriterLevel(&archive, gzip.BestCompression))(t)
@@ -30,7 +31,7 @@ func pack(t *testing.T, dir string) []byte {
 			return w.WriteHeader(&tar.Header{Name: name + "/", Typeflag: tar.TypeDir, Mode: 0o755})
 		}
 		data := must(os.ReadFile(filepath.Join(dir, name)))(t)
-		if strings.Contains(name, "/placement/") {
+		if strings.Contains(name, "/placement/") || strings.HasSuffix(name, "/admin.properties") {
 			data = bytes.ReplaceAll(data, []byte(dir), nil)
 		}
 		if bytes.Contains(data, []byte(dir)) {
@@ -56,9 +57,9 @@ func unpack(t *testing.T, format int) string {
 		}
 		check(t, err)
 		if name := filepath.Join(dir, header.Name); header.Typeflag == tar.TypeDir {
-			check(t, os.Mkdir(name, 0o755))
+			check(t, os.Mkdir(name, 0o700))
 		} else {
-			file := must(os.Create(name))(t)
+			file := must(os.OpenFile(name, os.O_WRONLY|os.O_CREATE, 0o600))(t) // a node refuses keys that others can read
 			must(io.Copy(file, r))(t)
 			check(t, file.Close())
 		}

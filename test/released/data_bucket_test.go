@@ -1,6 +1,7 @@
 package released
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -23,20 +24,22 @@ var (
 func bucketURL(dir string) string     { return "file://" + filepath.Join(dir, "bucket") }
 func bucketKeyFile(dir string) string { return filepath.Join(dir, "bucket.key") }
 
-func TestStoredBackupRestores(t *testing.T) {
-	t.Parallel()
-	restored := restore(t, 3, unpack(t, 3))
-	restored.checkRestored(readLines(t, surveyFile(3)))
+func TestStoredBackupRestores(t *testing.T) { forFormatsFrom(t, 3, testBackupRestores) }
+
+func testBackupRestores(t *testing.T, format int) {
+	restored := restore(t, format, unpack(t, format))
+	restored.checkRestored(readLines(t, surveyFile(format)))
 	restored.checkLogins()
 	restored.checkKeyVersions()
 }
 
-func TestStoredTieringAndBackupGoOn(t *testing.T) {
-	t.Parallel()
-	dir := unpack(t, 3)
+func TestStoredTieringAndBackupGoOn(t *testing.T) { forFormatsFrom(t, 3, testTieringAndBackupGoOn) }
+
+func testTieringAndBackupGoOn(t *testing.T, format int) {
+	dir := unpack(t, format)
 	var facts []string
 	extended := t.Run("extend", func(t *testing.T) {
-		n := startToday(t, 3, dir, promptRetention...)
+		n := startToday(t, format, dir, promptRetention...)
 		stored := n.read("history", 0, kgo.ReadUncommitted())
 		n.extendHistory(dir)
 		n.write("plain", 0, 3)
@@ -49,7 +52,7 @@ func TestStoredTieringAndBackupGoOn(t *testing.T) {
 		facts = n.restorableFacts()
 	})
 	if extended {
-		restore(t, 3, dir).checkRestored(facts)
+		restore(t, format, dir).checkRestored(facts)
 	}
 }
 
@@ -129,6 +132,27 @@ func (r release) fillBucket() {
 	check(r, client.ProduceSync(r.ctx(), &kgo.Record{Topic: "history", Value: []byte("aborted"), Timestamp: firstTime}).FirstErr())
 	check(r, client.EndTransaction(r.ctx(), kgo.TryAbort))
 	r.extendHistory(r.dir)
+}
+
+// fillPatches makes the backup's state and its metadata large enough to be stored as patches, and then changes both.
+func (r release) fillPatches() {
+	hasBases := func() bool {
+		return len(r.files("bucket/*/backup/metadata/*-state-base")) > 0 && len(r.files("bucket/*/backup/metadata/*-metadata-base")) > 0
+	}
+	for i := 0; !hasBases(); i++ {
+		if i == 20 {
+			r.Fatal("the backup has no patches")
+		}
+		topic := fmt.Sprint("wide-", i)
+		r.run("topic create -p 16 " + topic)
+		for partition := range int32(16) {
+			r.write(topic, partition, 1, zstd)
+		}
+		r.run("backup now")
+	}
+	r.run("config set --topic wide-0 max.message.bytes=400000")
+	r.write("wide-0", 0, 1, zstd)
+	r.run("backup now")
 }
 
 const historyStep = 50

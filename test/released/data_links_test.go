@@ -23,11 +23,12 @@ const (
 	passwordFile = "password.properties"
 )
 
-func TestStoredLinksGoOn(t *testing.T) {
-	t.Parallel()
-	dir := unpack(t, 3)
+func TestStoredLinksGoOn(t *testing.T) { forFormatsFrom(t, 3, testLinksGoOn) }
+
+func testLinksGoOn(t *testing.T, format int) {
+	dir := unpack(t, format)
 	source := startToday(t, sourceFormat, filepath.Join(dir, sourceDir))
-	n := startToday(t, 3, dir)
+	n := startToday(t, format, dir)
 	n.command("link", "update", "standby", "--from", source.addresses[1], "--source-config", loginFile(t, alice.Pass))
 	source.write("copied", 0, 5)
 	n.awaitCopy(source, "copied")

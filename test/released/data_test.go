@@ -17,9 +17,20 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 )
 
-// formats lists the data formats. Commit 5c35139 wrote the data of format 1, c7d0e203 that of format 2, and 8712d73b
-// that of format 3.
-var formats = []int{1, 2, 3}
+// formats lists the data formats. Commit 5c35139 wrote the data of format 1, c7d0e203 that of format 2, 8712d73b
+// that of format 3, and b6bf960f that of format 4.
+var formats = []int{1, 2, 3, 4}
+
+// forFormatsFrom runs a test for the given format and each later one, in parallel with other tests.
+func forFormatsFrom(t *testing.T, first int, test func(t *testing.T, format int)) {
+	t.Parallel()
+	for _, format := range formats[slices.Index(formats, first):] {
+		t.Run(fmt.Sprint("format=", format), func(t *testing.T) {
+			t.Parallel()
+			test(t, format)
+		})
+	}
+}
 
 // tokenFormat is the format whose data has a delegation token. An unchanged release cannot make one that outlasts a year.
 const tokenFormat = 2

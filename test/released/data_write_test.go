@@ -90,6 +90,11 @@ func writeArchive(t *testing.T, format int, binary string) {
 		r.writeMisdated(longAgo.Add(time.Hour))
 		r.erase(erasedKeys[1])
 	}
+	if format > 3 {
+		r.fillStreams()
+		r.fillPatches()
+		writeSecureCluster(t, binary, filepath.Join(dir, secureDir))
+	}
 	end := os.Signal(syscall.SIGTERM)
 	if format > 1 {
 		r.fillTransactions()

@@ -74,8 +74,14 @@ var promptRetention = []string{"--set", "log.retention.check.interval.ms=200", "
 
 // startToday runs today's code on the data in dir, until the test ends.
 func startToday(t *testing.T, format int, dir string, flags ...string) *node {
+	log, exited := runToday(t, slices.Concat(startArguments(format, dir), []string{"--set", "log.cleaner.enable=false"}, flags))
+	return awaitNode(t, format, log, exited)
+}
+
+// runToday runs "gregor start" of today's code with any arguments, until the test ends.
+func runToday(t *testing.T, arguments []string) (*nodeLog, <-chan struct{}) {
 	log, root := new(nodeLog), cli.Root(builtin.Plugins)
-	root.SetArgs(slices.Concat(startArguments(format, dir), []string{"--set", "log.cleaner.enable=false"}, flags))
+	root.SetArgs(arguments)
 	root.SetErr(log)
 	ctx, stop := context.WithCancel(context.Background())
 	exited := make(chan struct{})
@@ -86,12 +92,20 @@ func startToday(t *testing.T, format int, dir string, flags ...string) *node {
 		}
 	}()
 	t.Cleanup(func() { stop(); <-exited })
-	return awaitNode(t, format, log, exited)
+	return log, exited
 }
 
-// awaitNode waits until the node logs its addresses.
+// awaitNode waits until the node serves, and connects to it.
 func awaitNode(t *testing.T, format int, log *nodeLog, exited <-chan struct{}) *node {
-	n := &node{T: t, format: format, log: log}
+	n := awaitServing(t, log, exited)
+	n.format, n.client = format, n.connect()
+	n.admin = kadm.NewClient(n.client)
+	return n
+}
+
+// awaitServing waits until the node logs its addresses.
+func awaitServing(t *testing.T, log *nodeLog, exited <-chan struct{}) *node {
+	n := &node{T: t, log: log}
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Logf("the node's warnings and errors:\n%s", strings.Join(log.problems(), ""))
@@ -111,8 +125,6 @@ func awaitNode(t *testing.T, format int, log *nodeLog, exited <-chan struct{}) *
 		}
 		return n.url != ""
 	})
-	n.client = n.connect()
-	n.admin = kadm.NewClient(n.client)
 	return n
 }
 
