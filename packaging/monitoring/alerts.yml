@@ -44,9 +44,12 @@ groups:
           console: >-
             http://{{ printf "gregor_build_info{job=%q}" $labels.job | query | first | label "instance"
             }}/nodes
+      # This alert keeps itself firing while the job has targets. Without targets, it fires for a week.
       - alert: GregorClusterDown
         expr: >-
-          count by (job) (max_over_time(gregor_build_info[1h])) unless count by (job) (gregor_build_info)
+          (count by (job) (last_over_time(gregor_build_info[7d]))
+          or count by (job) (last_over_time(ALERTS{alertname="GregorClusterDown"}[7d])) and count by (job) (up))
+          unless count by (job) (gregor_build_info)
         for: 1m
         labels: {severity: critical}
         annotations:

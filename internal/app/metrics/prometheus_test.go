@@ -32,7 +32,7 @@ import (
 // TestPrometheus has Prometheus scrape a three-node cluster under load, and then stops one of the nodes.
 func TestPrometheus(t *testing.T) {
 	const dir = "../../../packaging/monitoring/"
-	for _, args := range [][]string{{"check", "rules", dir + "alerts.yml"}, {"test", "rules", dir + "alerts_test.yml"}} {
+	for _, args := range [][]string{{"check", "rules", dir + "alerts.yml"}, {"test", "rules", dir + "alerts_test.yml", dir + "outage_test.yml"}} {
 		if out, err := exec.Command("promtool", args...).CombinedOutput(); err != nil {
 			t.Fatalf("promtool %v: %v\n%s", args, err, out)
 		}
