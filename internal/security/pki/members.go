@@ -12,7 +12,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"strings"
 	"sync"
 
 	"github.com/gregorhq/gregor/internal/protocol/peer"
@@ -112,25 +111,29 @@ const (
 // AskRefusal uses a new connection to find out whether a node of the cluster shuts this one out. A node that does not
 // says nothing, so the connection needs a deadline.
 func (i *Identity) AskRefusal(socket net.Conn, to peer.Address, cluster string) Refusal {
-	conn, err := i.Connect(socket, to, cluster, nil)
-	if errors.Is(err, errNewerAuthority) {
-		return LeftOut
+	config, trusted := i.dialing(to, cluster, nil), 0
+	own := config.GetClientCertificate
+	config.GetClientCertificate = func(request *tls.CertificateRequestInfo) (*tls.Certificate, error) {
+		trusted = len(request.AcceptableCAs)
+		return own(request)
 	}
-	if err != nil {
+	conn := tls.Client(socket, config)
+	if err := conn.Handshake(); errors.Is(err, errNewerAuthority) {
+		return LeftOut
+	} else if err != nil {
 		return NotRefused
 	}
-	defer conn.Close()
-	received := make([]byte, len(removalNotice))
-	_, err = io.ReadFull(conn, received)
-	if err == nil && bytes.Equal(received, removalNotice) {
-		return Removed
+	other := conn.ConnectionState().PeerCertificates[0]
+	if i.checkMember(other) != nil { // the word of a removed node does not count
+		return NotRefused
 	}
-	// A node that was stopped during the replacement trusts the new authority, but has a certificate of the old one.
-	next := i.owner.Secrets.Trust().Next
-	alert, isAlert := errors.AsType[*net.OpError](err)
-	distrusted := isAlert && alert.Op == "remote error" && strings.Contains(alert.Error(), "unknown certificate authority")
-	if distrusted && next != nil && next.Issued(conn.(quickConn).ConnectionState().PeerCertificates[0]) {
+	// A node that was stopped during the replacement knows the new authority, but has a certificate of the old one.
+	if next := i.owner.Secrets.Trust().Next; next != nil && next.Issued(other) && trusted == 1 {
 		return LeftOut
+	}
+	received := make([]byte, len(removalNotice))
+	if _, err := io.ReadFull(conn, received); err == nil && bytes.Equal(received, removalNotice) {
+		return Removed
 	}
 	return NotRefused
 }

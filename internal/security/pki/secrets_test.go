@@ -65,3 +65,19 @@ func TestOnlyTheOldKeyUnsealsItsSuccessor(t *testing.T) {
 		t.Error("another key has unsealed the authority")
 	}
 }
+
+func TestCertificateThatIsNotValidYetIsReplaced(t *testing.T) {
+	a := newTestAuthority(t)
+	pair, err := a.NewPair(auth.Holder{NodeIdentity: auth.NodeIdentity{Cluster: "test"}}, nil)
+	check(t, err)
+	s := NewSecrets(filepath.Join(t.TempDir(), "secrets"), Trust{Issuer: a})
+	check(t, s.Create(map[string][]byte{NodeFile: pair}))
+	for _, behind := range []time.Duration{0, 48 * time.Hour} {
+		check(t, s.Renew(nil, time.Now().Add(-behind)))
+		after, err := os.ReadFile(filepath.Join(s.Dir, NodeFile))
+		check(t, err)
+		if replaced := !bytes.Equal(after, pair); replaced != (behind > 0) {
+			t.Errorf("issued %v ahead: replaced is %t", behind, replaced)
+		}
+	}
+}
