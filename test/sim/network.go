@@ -62,8 +62,11 @@ func (n *Network) Point(name, at peer.Address) {
 	}
 }
 
-// RestoreAll restores all routes.
-func (n *Network) RestoreAll() { clear(n.cuts) }
+// RestoreAll restores all routes and names.
+func (n *Network) RestoreAll() {
+	clear(n.cuts)
+	clear(n.stale)
+}
 
 // Cuts returns how many routes are cut.
 func (n *Network) Cuts() int { return len(n.cuts) }
@@ -89,6 +92,8 @@ func (n *Network) latency(from, to *Process) time.Duration {
 // peer.Network through which that node calls other nodes.
 type Process struct {
 	Address peer.Address
+	// CheckSeed decides who may answer the calls of a process that has no node yet. It may be nil.
+	CheckSeed func(peer.Introduction) error
 
 	network  *Network
 	protocol server.Protocol
@@ -557,6 +562,12 @@ func (p *Process) connect(key callsKey) (*callConn, error) {
 		return nil, fmt.Errorf("no listener at %s, or the route is cut", key.to)
 	}
 	other := c.conn.server.verifier
+	if p.verifier == nil && other != nil && p.CheckSeed != nil {
+		if err := p.CheckSeed(other.Introduce(key.to)); err != nil {
+			c.conn.Close()
+			return nil, err
+		}
+	}
 	if p.verifier == nil || other == nil || key.class >= ClientClass {
 		return c, nil
 	}

@@ -46,9 +46,6 @@ type founder struct {
 	overTLS func(peer.Address, net.Conn) error
 }
 
-// errEmpty is the answer of a node that has no data.
-var errEmpty = errors.New("the node is waiting for a cluster too")
-
 // creates waits until it knows the answer, or ctx is done. The join setting must be valid.
 func (f founder) creates(ctx context.Context, l config.Layers, self []metadata.Endpoint) (bool, error) {
 	var others []peer.Address
@@ -72,7 +69,7 @@ func (f founder) creates(ctx context.Context, l config.Layers, self []metadata.E
 			if err == nil {
 				return false, nil
 			}
-			if errors.Is(err, errEmpty) {
+			if errors.Is(err, node.ErrEmptySeed) {
 				continue
 			}
 			if allEmpty = false; i < intended {
@@ -113,8 +110,8 @@ func (f founder) askAll(ctx context.Context, seeds []peer.Address) []error {
 	return answers
 }
 
-// ask returns nil if a member of the cluster is at the address, errEmpty if an empty node is, and otherwise why it
-// cannot tell. It begins without TLS, because an empty node has no certificate.
+// ask returns nil if a member of the cluster is at the address, node.ErrEmptySeed if an empty node is, and otherwise
+// why it cannot tell. It begins without TLS, because an empty node has no certificate.
 func (f founder) ask(ctx context.Context, seed peer.Address) error {
 	closed := false
 	err := withConnection(ctx, seed, func(conn net.Conn) error {
@@ -140,11 +137,7 @@ func withConnection(ctx context.Context, to peer.Address, use func(net.Conn) err
 
 var errNoIntroduction = errors.New("the node does not say who it is")
 
-// checkSeed returns nil if the node at the other end belongs to a cluster that a new node may join, and errEmpty if it is
-// the new node that the seed stands for. name is as Config.ClusterName.
-//
-// Without a name, any cluster will do, because the operator may have named a node by any of its addresses. A node that
-// was started without a name, or is too old to have one, has to advertise the seed instead.
+// checkSeed greets the node at the other end, and calls node.CheckSeed.
 func checkSeed(conn net.Conn, seed peer.Address, name string) error {
 	found, err := peer.Greet(conn, seed, peer.Expectation{Node: kafka.NoNode})
 	if err == nil && found.Older && name != "" {
@@ -155,14 +148,8 @@ func checkSeed(conn net.Conn, seed peer.Address, name string) error {
 		return err
 	case err != nil:
 		return fmt.Errorf("%w: %w", errNoIntroduction, err)
-	case name != "" && found.ClusterName != "" && found.ClusterName != name:
-		return fmt.Errorf("reached a node of the cluster named %s instead of %s", found.ClusterName, name)
-	case found.Empty && found.HasAddress:
-		return errEmpty
-	case found.Empty, name != "" && found.ClusterName == "" && !found.HasAddress:
-		return fmt.Errorf("reached %v, which does not advertise this address", found)
 	}
-	return nil
+	return node.CheckSeed(found, name)
 }
 
 // describeOlder makes up the introduction of a node that does not know greetings.

@@ -94,6 +94,26 @@ func Join(o JoinOptions, done func(Admission, error)) (cancel func()) {
 	return func() { j.loop.Do(func() { j.cancelled = true }) }
 }
 
+// ErrEmptySeed means that the node that a seed stands for has no data either.
+var ErrEmptySeed = errors.New("the node is waiting for a cluster too")
+
+// CheckSeed returns nil if the node that has answered at a seed belongs to a cluster that a new node may join. name is
+// as Options.ClusterName.
+//
+// Without a name, any cluster will do, because the operator may have named a node by any of its addresses. With one, a
+// node that has no name yet, as during an upgrade, must advertise the seed instead.
+func CheckSeed(found peer.Introduction, name string) error {
+	switch {
+	case name != "" && found.ClusterName != "" && found.ClusterName != name:
+		return fmt.Errorf("reached a node of the cluster named %s instead of %s", found.ClusterName, name)
+	case found.Empty && found.HasAddress:
+		return ErrEmptySeed
+	case found.Empty, name != "" && found.ClusterName == "" && !found.HasAddress:
+		return fmt.Errorf("reached %v, which does not advertise this address", found)
+	}
+	return nil
+}
+
 // configuredID returns the node id from the configuration.
 func configuredID(static config.Static) (kafka.NodeID, bool) {
 	for _, key := range []string{"node.id", "broker.id"} {
