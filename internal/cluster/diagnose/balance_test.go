@@ -76,8 +76,25 @@ func TestVotersInOneRack(t *testing.T) {
 	s := racked("abcab", 0, 1, 2).voting(0, 1, 3)
 	s.Balance().Nodes[2].NoVote, s.Balance().Nodes[4].NoVote = true, true
 	expectOnly(t, s, "voters_in_one_rack", "Let node 2 vote again", "gregor cluster add 2")
-	for _, racks := range []string{"abcaa", "aaa", "---", "aa-"} {
+	for _, racks := range []string{"abcaa", "aaa", "---"} {
 		expectOnly(t, racked(racks, 0, 1, 2).voting(0, 1, 2), "")
+	}
+}
+
+func TestNodeWithoutARack(t *testing.T) {
+	expectOnly(t, racked("aa-", 0, 1, 2).voting(0, 1, 2), "rack_missing", "warning: Node 2 has no rack", "broker.rack")
+	expectOnly(t, racked("aab-", 0, 1, 2), "rack_missing") // no spread would help
+}
+
+func TestHungDiskExplainsItsEffects(t *testing.T) {
+	hung := []wire.HungDisk{{Node: 2, Directory: "/data/logs", WaitedMs: 7000}}
+	s := racked("---", 0, 1, 2).stop(2)
+	s.Nodes[0].Health.Hung = hung
+	expectOnly(t, s, "disk_hung", "critical: Node 2 has a hung disk", "/data/logs has not returned for 7 s", "out of service")
+	s = racked("---", 2)
+	s.Nodes[0].Health.Hung, s.Nodes[2].Health.Hung, s.Topics = hung, hung, nil
+	if shown := expectOnly(t, s, "disk_hung", "at least half"); strings.Count(shown, "/data/logs") != 1 {
+		t.Errorf("the disk is not named once: %s", shown)
 	}
 }
 

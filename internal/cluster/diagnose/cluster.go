@@ -41,6 +41,11 @@ func (s *Snapshot) Problems() []Problem {
 		s.rackDown, s.nodeDown, s.disk, s.outOfSync, s.stalledDrain, s.certificate, s.clock, s.keyIndex}
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
+		if p := s.hungDisk(n); p != nil {
+			add(s.rackDown(n))
+			add(p)
+			continue
+		}
 		for _, rule := range nodeRules {
 			add(rule(n))
 		}
@@ -48,6 +53,7 @@ func (s *Snapshot) Problems() []Problem {
 	add(s.authority())
 	add(s.rotation())
 	add(s.offline())
+	add(s.missingRacks())
 	add(s.votersInOneRack())
 	add(s.replicasInOneRack())
 	for _, p := range s.dataProblems() {

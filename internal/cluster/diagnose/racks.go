@@ -15,8 +15,8 @@ import (
 // racksForQuorum is the least number of racks with which a quorum survives the loss of any one.
 const racksForQuorum = 3
 
-// rackSizes counts the nodes in each rack. As for the planner, a node without a rack is a rack of its own. The result is nil
-// unless there are at least two racks with a name.
+// rackSizes counts the nodes in each rack. As in the choice of voters, a node without a rack is a rack of its own. The result
+// is nil unless there are at least two racks with a name.
 func rackSizes(nodes []*Node) (sizes []int) {
 	named := map[string]int{}
 	for _, n := range nodes {
@@ -46,6 +46,20 @@ func (s *Snapshot) fullestRack(ids []int32) (rack string, most int) {
 		}
 	}
 	return rack, most
+}
+
+// missingRacks reports the nodes without a rack, if others have one.
+func (s *Snapshot) missingRacks() *Problem {
+	ids := idsOf(s.nodesWhere(func(n *Node) bool { return n.Rack == "" && !n.Unlisted }))
+	if len(ids) == 0 || !slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.Rack != "" }) {
+		return nil
+	}
+	p := s.problem("rack_missing", Warning, Subject{"cluster", ""},
+		Verb(len(ids), "Node ", "Nodes ")+Names(ids)+Verb(len(ids), " has ", " have "), "no rack", "")
+	p.Cause = "Other nodes have one. A node without a rack may be in any of theirs, so the loss of a rack may stop more than it seems."
+	p.remedy(Remedy{Text: "Restart " + Verb(len(ids), "it", "each of them") + " with --set broker.rack=NAME, and then spread the replicas.",
+		Command: Command("cluster", "spread")})
+	return p
 }
 
 func (s *Snapshot) votersInOneRack() *Problem {
@@ -103,7 +117,8 @@ func (s *Snapshot) missingVoters() (missing []*Node) {
 }
 
 func (s *Snapshot) replicasInOneRack() *Problem {
-	racks := rackSizes(s.nodesWhere(s.takesReplicas))
+	// No spread moves a replica to an unknown rack.
+	racks := rackSizes(s.nodesWhere(func(n *Node) bool { return n.Rack != "" && s.takesReplicas(n) }))
 	if racks == nil {
 		return nil
 	}

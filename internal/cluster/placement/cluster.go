@@ -25,6 +25,8 @@ type Cluster struct {
 	TrafficFloor int64 `json:"traffic_floor,omitempty"`
 	// RepairOff is the setting that turns the repair off, as KEY=VALUE, if there is one.
 	RepairOff string `json:"repair_off,omitempty"`
+	// Impaired is only for forecasts. The client that makes one finds it out.
+	Impaired []Impairment `json:"-"`
 }
 
 // Layout is a node's answer to a client that asks for the Cluster.
@@ -38,7 +40,7 @@ type Layout struct {
 // Broker is a broker. One that has replicas and is not in Cluster.Brokers counts as down.
 type Broker struct {
 	ID   int32  `json:"id"`
-	Rack string `json:"rack,omitempty"` // without one, a broker is a rack of its own
+	Rack string `json:"rack,omitempty"` // without one, a broker is a rack of its own; but see broker.rackUnknown
 	// These brokers get no replicas.
 	Down     bool `json:"down,omitempty"`
 	Cordoned bool `json:"cordoned,omitempty"`

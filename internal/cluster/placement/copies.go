@@ -99,7 +99,7 @@ func (d drawbacks) less(other drawbacks) bool { return slices.Compare(d[:], othe
 
 func (p *partition) drawbacksOf(from, to *broker) drawbacks {
 	return drawbacks{
-		p.neighbours(from, to),
+		p.crowding(from, to),
 		oneIf(!to.fits(p, comfortable)),
 		oneIf(to.Maintenance || to.leaving),
 		oneIf(!p.IsOn(to.ID)), // a replica that was about to go needs no copy

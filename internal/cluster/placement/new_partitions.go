@@ -96,7 +96,7 @@ func (n NewPartitions) choose(p *partition, candidates []*broker, place int, isR
 		d := drawbacks{
 			oneIf(b.Down),
 			oneIf(!b.holds(0, tight)),
-			p.neighbours(nil, b),
+			p.crowding(nil, b),
 			oneIf(b.Maintenance),
 			oneIf(!b.holds(0, comfortable)),
 			ofTopic,

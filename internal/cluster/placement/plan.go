@@ -23,6 +23,9 @@ type Plan struct {
 type broker struct {
 	Broker
 	rack int // equal for the brokers of one rack
+	// rackUnknown is set if the broker has no rack although the cluster has several. It may be in any of them, so it gets
+	// replicas only where no other rack can take them.
+	rackUnknown bool
 	counts
 	held   []*partition // sorted by rank
 	cursor int          // where the next sample of held begins
@@ -57,6 +60,7 @@ func New(c Cluster) *Plan {
 	}
 	s.addPartitions(c.Partitions)
 	slices.SortFunc(s.brokers, func(a, b *broker) int { return cmp.Compare(a.ID, b.ID) })
+	s.markUnknownRacks()
 	s.choosePool()
 	s.markLeaving()
 	s.shareBytes()

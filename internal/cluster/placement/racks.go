@@ -12,9 +12,28 @@ func (p *partition) neighbours(except, b *broker) (n int) {
 	return n
 }
 
-// keepsRacks reports whether a move leaves the replicas spread at least as well.
+func (s *Plan) markUnknownRacks() {
+	named := map[string]bool{}
+	for _, b := range s.brokers {
+		if b.Rack != "" {
+			named[b.Rack] = true
+		}
+	}
+	for _, b := range s.brokers {
+		b.rackUnknown = b.Rack == "" && len(named) > 1
+	}
+}
+
+// crowding ranks a broker for a replica by its rack. An unknown rack is worse than one without a replica, and better than one
+// that is known to have some.
+func (p *partition) crowding(except, b *broker) int {
+	return 2*p.neighbours(except, b) + oneIf(b.rackUnknown)
+}
+
+// keepsRacks reports whether a move is known to leave the replicas spread at least as well.
 func (p *partition) keepsRacks(from, to *broker) bool {
-	return p.neighbours(from, to) <= p.neighbours(from, from)
+	givesUpKnownRack := to.rackUnknown && !from.rackUnknown
+	return !givesUpKnownRack && p.neighbours(from, to) <= p.neighbours(from, from)
 }
 
 // MendRacks moves replicas that share a rack to racks that have fewer of them.
@@ -24,7 +43,7 @@ func (s *Plan) MendRacks() {
 		p := &s.partitions[i]
 		for from := p.mostCrowded(); from != nil && s.movable(p); from = p.mostCrowded() {
 			to, _ := s.bestBroker(p, from, filling)
-			if to == nil || p.neighbours(from, to) >= p.neighbours(from, from) {
+			if to == nil || to.rackUnknown || p.neighbours(from, to) >= p.neighbours(from, from) {
 				break
 			}
 			s.move(p, from, to)

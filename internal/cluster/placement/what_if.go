@@ -27,14 +27,22 @@ type Forecast struct {
 	RepairOff  string `json:"repair_off,omitempty"`
 	// RoomChecked is false if the disks of a remaining broker are unknown.
 	RoomChecked bool `json:"room_checked"`
+	// Impaired lists the remaining brokers that count only in part, or not at all.
+	Impaired []Impairment `json:"impaired,omitempty"`
+	// Doubtful is set if all is well only with the brokers in NotChecked.
+	NotChecked []Unchecked `json:"not_checked,omitempty"`
+	Doubtful   bool        `json:"doubtful,omitempty"`
 }
 
 // Safe reports whether clients can go on as before.
-func (f Forecast) Safe() bool { return f.QuorumHolds && len(f.Offline)+len(f.ReadOnly) == 0 }
+func (f Forecast) Safe() bool {
+	return f.QuorumHolds && len(f.Offline)+len(f.ReadOnly) == 0 && !f.Doubtful
+}
 
 // WhatIf returns the forecast for the loss of some brokers.
 func (c Cluster) WhatIf(lost []int32) Forecast {
 	f := Forecast{Nodes: lost, Voters: len(c.Voters), Offline: []Name{}, ReadOnly: []Name{}, RoomChecked: true}
+	f.Impaired = c.impairments(lost)
 	gone := map[int32]bool{}
 	for _, b := range c.Brokers {
 		gone[b.ID] = b.Down || slices.Contains(lost, b.ID)
@@ -44,7 +52,8 @@ func (c Cluster) WhatIf(lost []int32) Forecast {
 	}
 	for _, id := range c.Voters {
 		// A voter of Apache Kafka need not be a broker.
-		f.VotersLeft += oneIf(!gone[id] && !slices.Contains(lost, id))
+		voteless := slices.ContainsFunc(f.Impaired, func(i Impairment) bool { return i.Node == id && i.Voteless })
+		f.VotersLeft += oneIf(!gone[id] && !slices.Contains(lost, id) && !voteless)
 	}
 	f.QuorumHolds = 2*f.VotersLeft > f.Voters
 	survives := func(id int32) bool {
@@ -55,7 +64,8 @@ func (c Cluster) WhatIf(lost []int32) Forecast {
 	after.Partitions = slices.Clone(c.Partitions)
 	for i := range after.Partitions {
 		p := &after.Partitions[i]
-		now, then := p.service(), p.serviceWith(survives, f.QuorumHolds || f.Voters == 0)
+		now := min(p.service(), p.serviceWith(func(int32) bool { return true }, f.Impaired, true))
+		then := p.serviceWith(survives, f.Impaired, f.QuorumHolds || f.Voters == 0)
 		switch {
 		case then >= now:
 		case then == offline:
@@ -63,7 +73,7 @@ func (c Cluster) WhatIf(lost []int32) Forecast {
 		default:
 			f.ReadOnly = append(f.ReadOnly, Name{p.Topic, p.Number})
 		}
-		if p.serviceWith(survives, true) == offline {
+		if p.serviceWith(survives, f.Impaired, true) == offline {
 			p.Leader = -1
 		}
 	}
@@ -120,20 +130,26 @@ func (p *Partition) serviceOf(inSync int) service {
 	return writable
 }
 
-func (p *Partition) serviceWith(survives func(int32) bool, hasController bool) service {
+func (p *Partition) serviceWith(survives func(int32) bool, impaired []Impairment, hasController bool) service {
+	reads := func(id int32) bool { return survives(id) && p.replicaService(id, impaired) >= readOnly }
+	writes := func(id int32) bool { return survives(id) && p.replicaService(id, impaired) == writable }
 	inSync := 0
 	for _, id := range p.InSync {
-		inSync += oneIf(survives(id))
+		inSync += oneIf(writes(id))
 	}
 	switch {
-	case !hasController && !survives(p.Leader):
+	case !hasController && !reads(p.Leader):
 		return offline
 	case !hasController && inSync < len(p.InSync):
 		return readOnly // the leader waits for a follower that nothing can remove from the ISR
 	case inSync > 0:
 		return p.serviceOf(inSync)
-	case slices.ContainsFunc(p.Eligible, survives):
+	case slices.ContainsFunc(p.InSync, reads):
+		return readOnly
+	case slices.ContainsFunc(p.Eligible, writes):
 		return p.serviceOf(1)
+	case slices.ContainsFunc(p.Eligible, reads):
+		return readOnly
 	}
 	return offline
 }

@@ -3,6 +3,7 @@ package admin
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -34,6 +35,9 @@ func (c *Client) disks(ctx context.Context, b *Broker) ([]Disk, error) {
 		return nil, err
 	}
 	b.HasHealth = wire.Tag(&response.UnknownTags, wire.HealthTag, &b.Health)
+	if slices.ContainsFunc(b.Health.Hung, func(d wire.HungDisk) bool { return d.Node == b.ID && d.Fenced }) {
+		b.Fenced, b.State = true, Fenced // a node never lists itself as fenced
+	}
 	return disksOf(response)
 }
 
@@ -62,7 +66,7 @@ func disksOf(response *kmsg.DescribeLogDirsResponse) ([]Disk, error) {
 	return disks, nil
 }
 
-// DiskProblems returns a message for each disk that is full or has failed.
+// DiskProblems returns a message for each disk that is full, hangs or has failed.
 func (c *Client) DiskProblems(ctx context.Context) []string {
 	cluster, err := c.brokers(ctx)
 	if err != nil {
@@ -70,6 +74,9 @@ func (c *Client) DiskProblems(ctx context.Context) []string {
 	}
 	c.probe(ctx, cluster.Brokers)
 	var problems []string
+	for _, d := range hungDisks(cluster.Brokers) {
+		problems = append(problems, fmt.Sprintf("broker %d: log directory %s hangs", d.Node, d.Directory))
+	}
 	for _, b := range cluster.Brokers {
 		for _, d := range b.Disks {
 			if problem := d.problem(); problem != "" {
@@ -80,6 +87,18 @@ func (c *Client) DiskProblems(ctx context.Context) []string {
 	return problems
 }
 
+// hungDisks returns the hung disks that probed brokers have reported, of themselves or of others.
+func hungDisks(brokers []Broker) (all []wire.HungDisk) {
+	for _, b := range brokers {
+		for _, d := range b.Health.Hung {
+			if !slices.ContainsFunc(all, func(other wire.HungDisk) bool { return other.Node == d.Node && other.Directory == d.Directory }) {
+				all = append(all, d)
+			}
+		}
+	}
+	return all
+}
+
 // CheckNode returns an error unless the client's first seed broker responds and its disks are healthy and have free
 // space. It does not look at the rest of the cluster. The error matches kerr.ClusterAuthorizationFailed if the broker
 // responds, but the user may not see its disks.
@@ -88,17 +107,41 @@ func (c *Client) CheckNode(ctx context.Context) error {
 	if len(seeds) == 0 {
 		return fmt.Errorf("no broker to check")
 	}
-	response, err := seeds[0].Request(ctx, disksRequest())
+	request := disksRequest()
+	wire.SetTag(&request.UnknownTags, wire.HealthTag, true)
+	response, err := request.RequestWith(ctx, seeds[0])
 	if err != nil {
 		return err
 	}
-	disks, err := disksOf(response.(*kmsg.DescribeLogDirsResponse))
+	disks, err := disksOf(response)
 	if err != nil {
+		return err
+	}
+	var health wire.Health
+	wire.Tag(&response.UnknownTags, wire.HealthTag, &health)
+	if err := c.checkHung(ctx, seeds[0], health.Hung); err != nil {
 		return err
 	}
 	for _, d := range disks {
 		if problem := d.problem(); problem != "" {
 			return fmt.Errorf("%s", problem)
+		}
+	}
+	return nil
+}
+
+// checkHung returns an error if one of the hung disks that a node has reported is its own.
+func (c *Client) checkHung(ctx context.Context, node kmsg.Requestor, hung []wire.HungDisk) error {
+	if len(hung) == 0 {
+		return nil
+	}
+	cluster, err := c.brokersFrom(ctx, node)
+	if err != nil {
+		return err
+	}
+	for _, d := range hung {
+		if d.Node == cluster.Controller { // each node names itself as the controller
+			return fmt.Errorf("log directory %s hangs", d.Directory)
 		}
 	}
 	return nil

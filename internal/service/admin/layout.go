@@ -231,16 +231,6 @@ func byName(partitions []placement.Partition) map[TopicPartition]*placement.Part
 	return named
 }
 
-// WhatIf returns what happens if some nodes of a layout fail. It returns an error if it cannot tell.
-func (c *Client) WhatIf(ctx context.Context, l *Layout, lost []int32) (placement.Forecast, error) {
-	if !l.FromController {
-		if err := c.addMinInSync(ctx, l); err != nil {
-			return placement.Forecast{}, fmt.Errorf("read min.insync.replicas: %w", err)
-		}
-	}
-	return l.WhatIf(lost), nil
-}
-
 func (c *Client) addMinInSync(ctx context.Context, l *Layout) error {
 	request := kmsg.NewPtrDescribeConfigsRequest()
 	for _, p := range l.Partitions {

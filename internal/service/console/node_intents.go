@@ -126,7 +126,13 @@ func (c *call) beginMaintenance(m *Maintenance) (Change, error) {
 	result := c.change(nodeCommand("maintenance", id, "--for", span.String()),
 		"For %s, node %d leads only where no other replica can, and its replicas are not replaced while it is down.",
 		diagnose.Duration(span), id)
-	if forecast := layout.WhatIf([]int32{id}); !forecast.Safe() {
+	brokers, err := c.connect()
+	if err != nil {
+		return Change{}, err
+	}
+	if forecast, err := brokers.WhatIf(c.ctx, layout, []int32{id}, false); err != nil {
+		result.warn("Whether it is safe to stop node %d was not checked: %v.", id, err)
+	} else if !forecast.Safe() {
 		result.warn("It is not safe to stop node %d now. %s", id, strings.Join(c.effectSentences(forecast), " "))
 	}
 	return c.mark(result, wire.PlacementCommand{Action: wire.BeginMaintenance, Nodes: []int32{id}, ForMs: span.Milliseconds()},

@@ -30,7 +30,7 @@ func (c *call) whatIf() (Forecast, error) {
 	if err != nil {
 		return Forecast{}, err
 	}
-	f, err := brokers.WhatIf(c.ctx, layout, lost)
+	f, err := brokers.WhatIf(c.ctx, layout, lost, c.parameter("rack") != "")
 	if err != nil {
 		return Forecast{}, err
 	}
@@ -81,6 +81,12 @@ func (c *call) effectSentences(f placement.Forecast) []string {
 	}
 	if len(f.ReadOnly) > 0 {
 		sentences = append(sentences, "Writes with acks=all stop for "+c.partitionsText(f.ReadOnly)+".")
+	}
+	if len(f.Impaired) > 0 {
+		sentences = append(sentences, "Some replicas do not count: "+strings.Join(f.ImpairedTexts(), ", ")+".")
+	}
+	if len(f.NotChecked) > 0 {
+		sentences = append(sentences, "This was not checked in full: "+strings.Join(f.UncheckedTexts(), ", ")+".")
 	}
 	return sentences
 }

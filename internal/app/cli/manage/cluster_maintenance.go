@@ -51,15 +51,17 @@ func beginMaintenance(s *command.Session, nodes []int32, duration time.Duration)
 	if err := s.Admin.ControlPlacement(s.Ctx, begin); err != nil {
 		return err
 	}
-	var forecast placement.Forecast
+	var latest *admin.Layout
 	err := s.Admin.WatchLayout(s.Ctx, func(layout *admin.Layout) (bool, error) {
-		forecast = layout.WhatIf(nodes)
+		latest = layout
 		return !hasLeadersToGive(layout), nil
 	})
 	if err != nil {
 		return err
 	}
-	if !forecast.Safe() {
+	if forecast, err := s.Admin.WhatIf(s.Ctx, latest, nodes, false); err != nil {
+		s.Notice("warning: whether it is safe to stop %s was not checked: %v", nodesText(nodes), err)
+	} else if !forecast.Safe() {
 		s.Notice("warning: it is not safe to stop %s now: %s", nodesText(nodes), harmText(forecast))
 	}
 	return printNodes(s, nodes, "in maintenance for "+diagnose.Duration(duration))

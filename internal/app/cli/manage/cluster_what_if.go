@@ -19,11 +19,11 @@ func clusterWhatIf(c *command.Connection) *cobra.Command {
 	cmd := c.Command(&cobra.Command{
 		Use:   "what-if --lose NODE|RACK",
 		Short: "Show what would stop if nodes or racks failed now",
-		Long: `Changes nothing. It says whether the metadata quorum would hold, which partitions would stop, and whether the other nodes could take the lost replicas. If a rack is named like a node, write rack:1 or node:1.
+		Long: `Changes nothing. It says whether the metadata quorum would hold, which partitions would stop, and whether the other nodes could take the lost replicas. A replica on a full, failed or hung disk does not count, and a node without a rack may be in any. If a rack is named like a node, write rack:1 or node:1.
 
 Exit status: 0 if the quorum holds and no partition stops, 1 otherwise or if that could not be checked, 2 usage error.
 
-JSON fields: safe, nodes, voters, voters_left, quorum_holds, offline (topic, partition), read_only (topic, partition), bytes, stuck (topic, partition, node, obstacle), needs_drain, repair_off, room_checked.`,
+JSON fields: safe, nodes, voters, voters_left, quorum_holds, offline (topic, partition), read_only (topic, partition), bytes, stuck (topic, partition, node, obstacle), needs_drain, repair_off, room_checked, impaired (node, cause), not_checked (node, reason), doubtful.`,
 		Example: `  gregor cluster what-if --lose eu-west-1a
   gregor cluster what-if --lose 3 && systemctl restart gregor`,
 		Args: command.NoArguments,
@@ -43,15 +43,16 @@ func whatIf(s *command.Session, lose []string, forGood bool) error {
 		return err
 	}
 	var lost []int32
+	wholeRacks := false
 	for _, name := range lose {
-		nodes, err := nodesNamed(layout, name)
+		nodes, isRack, err := nodesNamed(layout, name)
 		if err != nil {
 			return err
 		}
-		lost = append(lost, nodes...)
+		lost, wholeRacks = append(lost, nodes...), wholeRacks || isRack
 	}
 	slices.Sort(lost)
-	f, err := s.Admin.WhatIf(s.Ctx, layout, slices.Compact(lost))
+	f, err := s.Admin.WhatIf(s.Ctx, layout, slices.Compact(lost), wholeRacks)
 	if err != nil {
 		return err
 	}
@@ -71,20 +72,20 @@ func whatIf(s *command.Session, lose []string, forGood bool) error {
 }
 
 // nodesNamed returns the node with an id, or the nodes of a rack.
-func nodesNamed(layout *admin.Layout, name string) ([]int32, error) {
+func nodesNamed(layout *admin.Layout, name string) (nodes []int32, isRack bool, _ error) {
 	rack := strings.TrimPrefix(name, "rack:")
 	inRack := layout.BrokersWhere(func(b placement.Broker) bool { return b.Rack == rack && rack != "" })
 	id, err := brokerID(strings.TrimPrefix(name, "node:"))
 	isNode := err == nil && layout.Knows(id)
 	switch {
 	case isNode && len(inRack) > 0:
-		return nil, command.WrongUsage("%q is both a node and a rack: write node:%[1]s or rack:%[1]s", name)
+		return nil, false, command.WrongUsage("%q is both a node and a rack: write node:%[1]s or rack:%[1]s", name)
 	case isNode:
-		return []int32{id}, nil
+		return []int32{id}, false, nil
 	case len(inRack) == 0:
-		return nil, fmt.Errorf(`the cluster has no node or rack %q: see "gregor cluster describe"`, name)
+		return nil, false, fmt.Errorf(`the cluster has no node or rack %q: see "gregor cluster describe"`, name)
 	}
-	return inRack, nil
+	return inRack, true, nil
 }
 
 // harmText says why a forecast is not safe.
@@ -101,8 +102,13 @@ func harmText(f placement.Forecast) string {
 	if len(f.ReadOnly) > 0 {
 		harms = append(harms, command.Plural(len(f.ReadOnly), "partition")+" would take no writes with acks=all")
 	}
-	if len(harms) == 0 {
+	switch {
+	case f.Doubtful:
+		return "it depends on what was not checked: " + strings.Join(f.UncheckedTexts(), ", ")
+	case len(harms) == 0:
 		return "some replicas might never be replaced"
+	case len(f.Impaired) > 0:
+		return strings.Join(harms, ", and ") + "; " + strings.Join(f.ImpairedTexts(), ", ")
 	}
 	return strings.Join(harms, ", and ")
 }
@@ -125,6 +131,12 @@ func writeForecast(w *strings.Builder, f placement.Forecast, safe bool) error {
 	}
 	fmt.Fprintf(w, "%s\n\nwithout     %s\nquorum      %s\npartitions  %s\nrepair      %s\n",
 		verdict, nodesText(f.Nodes), quorum, partitions, repairText(f))
+	if len(f.Impaired) > 0 {
+		fmt.Fprintf(w, "impaired    %s\n", strings.Join(f.ImpairedTexts(), ", "))
+	}
+	if len(f.NotChecked) > 0 {
+		fmt.Fprintf(w, "not checked %s\n", strings.Join(f.UncheckedTexts(), ", "))
+	}
 	if stopping == 0 {
 		return nil
 	}
