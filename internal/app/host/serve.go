@@ -46,6 +46,9 @@ func (p protocol) AdmitConnection(peer server.Peer) (time.Duration, bool) {
 	return p.Node.API.AdmitConnection(peer)
 }
 
+// hungRequestGrace is how long the requests that wait for a hung disk have to get an error, before their connections close.
+const hungRequestGrace = time.Second
+
 func (h *Host) serve(ctx context.Context) error {
 	callHook(h.hooks.Opened)
 	if h.keeper != nil {
@@ -63,6 +66,7 @@ func (h *Host) serve(ctx context.Context) error {
 			go s.issuer.Watch(h.closing, h.Config.Logger)
 		}
 	}
+	h.Node.OnHungRequests(func(nodes bool) { h.Server.CloseOverdue(hungRequestGrace, nodes) })
 	h.Node.Start(func() { close(h.ready) })
 	// In a cluster, other nodes must be able to reach this one before it is ready.
 	early := h.Node.Clustered()

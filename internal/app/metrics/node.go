@@ -1,6 +1,7 @@
 package metrics
 
 import (
+	"slices"
 	"strings"
 	"sync/atomic"
 
@@ -25,6 +26,13 @@ func (c *RequestCounts) Request(key int16) {
 
 // own reports the metrics that describe this node. docs/reference/metrics.md lists them.
 func (c *collector) own(e *emitter) {
+	if c.Node.Replicas.Hang().Stuck { // the other reports take locks that may be held for ever, and so may an earlier scrape
+		c.health(e)
+		c.connections(e)
+		c.memory(e)
+		c.disk(e)
+		return
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, report := range []func(*emitter){c.health, c.connections, c.requests, c.security, c.memory, c.disk,
@@ -140,6 +148,9 @@ func (c *collector) disk(e *emitter) {
 		times, bytes := d.Flushes()
 		flushes.Merge(&times)
 		flushed += bytes
+		hung := slices.ContainsFunc(c.Node.HungDisks(), func(h wire.HungDisk) bool { return h.Directory == d.Path() })
+		e.emit("gregor_log_dir_hung", "1 if a log directory's disk hangs, or has done so until recently, 0 otherwise.",
+			bit(hung), "directory", d.Path())
 		failed := d.Failed() != nil
 		if e.emit("gregor_log_dir_offline", offline, bit(failed), "directory", d.Path()); !failed {
 			logDirectory(e, d)

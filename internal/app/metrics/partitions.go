@@ -52,7 +52,10 @@ func (c *collector) partitions(limit int) (families []*dto.MetricFamily, total, 
 			replicas = append(replicas, row{"", p.TopicPartition, [4]int64{log.Size(), log.LogStart(), log.End(), p.HighWatermark()}})
 		}
 	})
-	offsets := c.groupRows()
+	var offsets []row
+	if !c.Node.Replicas.Hang().Stuck { // the coordinators and the count of a lag may wait for the disk
+		offsets = c.groupRows()
+	}
 	families = append(tabulate(replicaColumns, highest(replicas, limit), false), tabulate(offsetColumns, highest(offsets, limit), true)...)
 	return families, len(replicas) + len(offsets), max(len(replicas)-limit, 0) + max(len(offsets)-limit, 0)
 }

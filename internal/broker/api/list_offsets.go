@@ -139,8 +139,12 @@ func (a *API) partition(topic string, number int32) (*replica.Partition, kafka.E
 	if t == nil || number < 0 || int(number) >= t.Count() {
 		return nil, kafka.UnknownTopicOrPartition
 	}
-	if p := t.Partition(number); p != nil {
-		return p, kafka.None
+	p := t.Partition(number)
+	if p == nil {
+		return nil, kafka.NotLeaderOrFollower
 	}
-	return nil, kafka.NotLeaderOrFollower
+	if code := p.Hung(); code != kafka.None {
+		return nil, code
+	}
+	return p, kafka.None
 }

@@ -154,7 +154,7 @@ func (r *produceRequest) mayWrite(topic *replica.Topic, named wire.ProduceTopic)
 	return r.session.may(auth.Write, auth.Topic, string(named.Name))
 }
 
-// refuseMissing refuses a batch for a partition that this node does not host.
+// refuseMissing refuses a batch for a partition that this node does not host, or whose disk hangs.
 func (r *produceRequest) refuseMissing(place int, number int32, records []byte, code kafka.ErrorCode) {
 	r.session.records.RefuseMissing(&r.Produce, place, r.topics[place].TopicRef, number, records, code)
 }
@@ -189,11 +189,14 @@ func (r *produceRequest) find(named wire.ProduceTopic) (*replica.Topic, kafka.Er
 // Kafka would return.
 func (r *produceRequest) stagePartition(place int, topic *replica.Topic, number int32, records []byte, readOnly bool, now int64) {
 	p := topic.Partition(number)
+	hung := p.Hung()
 	switch {
 	case p == nil && number >= 0 && int(number) < topic.Count():
 		r.refuseMissing(place, number, records, kafka.NotLeaderOrFollower)
 	case p == nil:
 		r.refuseMissing(place, number, records, kafka.UnknownTopicOrPartition)
+	case hung != kafka.None:
+		r.refuseMissing(place, number, records, hung)
 	case len(records) < record.HeaderSize:
 		r.Refuse(place, number, kafka.InvalidRecord, "a produce request must contain exactly one record batch for each partition")
 	case record.Batch(records).Magic() < 0 || record.Batch(records).Magic() > record.Magic:
@@ -371,6 +374,9 @@ func (r *produceRequest) fill(s *replica.Staged) {
 // leader. A client that is redirected back to the old leader would back off for a quarter of a second.
 func (r *produceRequest) pointToLeader(s *replica.Staged) {
 	image := r.api.Replicas.Image()
+	if r.api.Replicas.Hang().Withdrawn {
+		image = r.api.Image() // the replicas may be unable to apply it
+	}
 	t := &r.topics[s.Topic]
 	var topic *metadata.Topic
 	if r.version >= 13 {

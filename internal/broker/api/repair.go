@@ -14,8 +14,11 @@ import (
 
 // health returns what is wrong with this node's data.
 func (a *API) health() wire.Health {
-	h := wire.Health{Faults: a.Replicas.Faults(), MetadataLost: a.MetadataLost != nil && a.MetadataLost(),
-		Bucket: a.Archive.Health(), Backup: a.Archive.Backup(), Links: a.Links.Status(), Keys: a.Erasures.Health()}
+	h := wire.Health{Hung: a.hungDisks(), MetadataLost: a.MetadataLost != nil && a.MetadataLost(),
+		Bucket: a.Archive.Health(), Backup: a.Archive.Backup()}
+	if !a.Replicas.Hang().Stuck { // these wait for the locks of partitions and key indexes
+		h.Faults, h.Links, h.Keys = a.Replicas.Faults(), a.Links.Status(), a.Erasures.Health()
+	}
 	if a.Ignored != nil {
 		h.Ignored = a.Ignored()
 	}

@@ -168,6 +168,11 @@ func (s *session) handle(row *row, h wire.Header, frame []byte, slot server.Slot
 		}
 		return s.refuseVersion(row, h)
 	}
+	if s.api.turnsAway(row) {
+		receipt.answered(0, kafka.NetworkException, 0)
+		slot.Abort()
+		return nil
+	}
 	s.acceptVersion(h)
 	var throttle int32
 	if s.timed() {

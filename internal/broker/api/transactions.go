@@ -255,6 +255,10 @@ func (a *API) writeMarker(m *kmsg.WriteTxnMarkersRequestMarker, topic string, nu
 		done(kafka.UnknownTopicOrPartition)
 		return
 	}
+	if code := p.Hung(); code != kafka.None {
+		done(code)
+		return
+	}
 	p.AppendMarker(producer, marker, m.TransactionVersion, done)
 }
 

@@ -167,6 +167,7 @@ func (l *lifecycle) heartbeat() {
 	request.CurrentMetadataOffset = l.node.publisher.Image().Offset()
 	request.WantShutdown = l.shuttingDown != nil
 	wire.SetTag(&request.UnknownTags, controller.LogDirsTag, l.node.logDirs)
+	l.node.disks.addReport(request)
 	for _, d := range l.node.directories.All() {
 		if !d.Full() || d.Failed() != nil {
 			continue
@@ -187,6 +188,9 @@ func (l *lifecycle) heartbeatAnswered(response kmsg.Response, err error) {
 	reply, _ := response.(*kmsg.BrokerHeartbeatResponse)
 	if err == nil && reply.ErrorCode != 0 {
 		err = kafka.ErrorCode(reply.ErrorCode)
+	}
+	if err == nil {
+		l.node.disks.fenced.Store(reply.IsFenced)
 	}
 	switch {
 	case l.shuttingDown != nil && (err != nil || reply.ShouldShutdown):
@@ -226,8 +230,8 @@ func (l *lifecycle) serve() {
 }
 
 // controlledShutdown makes the controller choose other leaders for the partitions that this node leads. It calls done
-// afterwards, or after an error or a timeout. If this node is not serving yet, or no other broker is active, it calls
-// done immediately.
+// afterwards, or after an error or a timeout. If this node is not serving yet or has withdrawn, or no other broker is
+// active, it calls done immediately.
 func (l *lifecycle) controlledShutdown(done func()) {
 	l.loop.Do(func() {
 		others := 0
@@ -237,7 +241,7 @@ func (l *lifecycle) controlledShutdown(done func()) {
 			}
 			return true
 		})
-		if l.stopped || !l.serving || others == 0 || l.shuttingDown != nil {
+		if l.stopped || !l.serving || others == 0 || l.shuttingDown != nil || l.node.withdrawn() {
 			done()
 			return
 		}

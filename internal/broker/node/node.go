@@ -155,6 +155,7 @@ type Node struct {
 	lifecycle        *lifecycle
 	newCluster       *newCluster
 	background       *backgroundTasks
+	disks            *diskWatch
 	loss             metadataLoss
 	ignored          ignoredSettings
 	logDirs          controller.LogDirs
@@ -176,7 +177,8 @@ func Open(o Options) (*Node, error) {
 	static := config.Layers{Static: o.Config.Layer()}
 	n := &Node{o: o, id: kafka.NodeID(static.Int("node.id")), logger: o.Logger}
 	n.layers = layers{node: n.id, static: o.Config, bucket: o.Bucket != nil}
-	n.loss.node, n.reserve = n, storage.NewReserve(o.FS, o.logDirs()[0])
+	n.disks = watchDisks(n, static)
+	n.loss.node, n.reserve = n, storage.NewReserve(n.o.FS, o.logDirs()[0])
 	n.ignored.node, n.logDirs = n, o.describeLogDirs()
 	n.follower = metadata.NewFollower()
 	var err error
@@ -272,6 +274,7 @@ func (n *Node) openQuorum(static config.Layers) (err error) {
 		Peers: n.o.Peers, MaxVoters: int(static.Int("controller.quorum.voters.max")), Unreachable: func(id kafka.NodeID) { n.liveness.Suspect(id) },
 		Generation: func() int64 { return n.follower.Image().Generation() }, Claimed: n.newCluster.claimed,
 	}
+	options.DiskHangs = n.stuck
 	if n.o.Peers != nil {
 		options.PeerDirectory = n.peers
 	}
@@ -314,7 +317,8 @@ func (n *Node) connect(static config.Layers) {
 		Balance: n.balanceOptions(nodes), Features: api.SupportedFeatures(), MaxPartitions: n.o.Memory.MaxPartitions})
 	n.liveness.Subscribe(n.Controller.Suspect)
 	n.activeController = controller.NewClient(controller.ClientOptions{Runtime: rt, Node: n.id, Controller: n.Controller,
-		Leader: n.quorum.Leader, ConfirmLeader: n.quorum.ConfirmLeader, AfterOffset: n.publisher.afterOffset, Network: n.o.Peers})
+		Leader: n.quorum.Leader, ConfirmLeader: n.quorum.ConfirmLeader, AfterOffset: n.publisher.afterOffset, Network: n.o.Peers,
+		Withdrawn: n.withdrawn})
 	n.Archive = n.newArchive()
 	n.Replicas = replica.New(replica.Options{Remote: n.Archive.Remote, Runtime: rt, Node: n.id, Directories: n.directories, Logger: n.logger,
 		Pool:        n.o.Memory.Connections,
@@ -354,7 +358,7 @@ func (n *Node) connect(static config.Layers) {
 	n.keyChecks = keycheck.New(keycheck.Options{Runtime: rt, Replicas: n.Replicas, Controller: n.Controller,
 		Cluster: n.Erasures.Cluster, Image: n.Image, AfterOffset: n.publisher.afterOffset})
 	n.API = api.New(api.Options{
-		Runtime: rt, Node: n.id, Image: n.publisher.Image, Replicas: n.Replicas, Groups: n.Groups, Controller: n.Controller,
+		Runtime: rt, Node: n.id, Image: n.imageForClients, Replicas: n.Replicas, Groups: n.Groups, Controller: n.Controller,
 		ActiveController: n.activeController, Liveness: n.liveness, Raft: n.quorum, Archive: n.Archive, Links: n.Links, Erasures: n.Erasures,
 		Producers: producers, Transactions: n.Transactions, Verifier: verifier, Shares: n.Shares,
 		Calls:       n.serviceCalls(),
@@ -425,6 +429,7 @@ func (n *Node) StartingStep() string {
 func (n *Node) run() {
 	n.quorum.Start()
 	n.background.start()
+	n.disks.start()
 	n.peers.checkSeeds()
 }
 
@@ -445,6 +450,7 @@ func (n *Node) Stop(done func(error)) { n.Leave(func() { n.peers.stop(func() { n
 
 func (n *Node) stop(done func(error)) {
 	n.background.stop()
+	n.disks.stop()
 	n.Archive.Stop()
 	n.Links.Stop()
 	n.Erasures.Stop()

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/cluster/statemachine"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
@@ -16,6 +17,7 @@ import (
 // only after this node's replicas have applied it, so that clients can use every topic that they can see.
 type publisher struct {
 	node  *Node
+	loop  loop.Loop // begins to apply deltas, which can wait for a disk
 	image atomic.Pointer[metadata.Image]
 	// topicsVersion is the metadata offset at which topics or partitions were last created or deleted. It is never less
 	// than 1.
@@ -53,7 +55,7 @@ type offsetWaiter struct {
 }
 
 func newPublisher(n *Node) *publisher {
-	p := &publisher{node: n, led: map[kafka.TopicPartition]bool{}}
+	p := &publisher{node: n, loop: n.o.Runtime.Loop("publisher"), led: map[kafka.TopicPartition]bool{}}
 	p.image.Store(metadata.Empty())
 	p.topicsVersion.Store(1)
 	return p
@@ -72,7 +74,7 @@ func (p *publisher) publish(delta *metadata.Delta) {
 	}
 	p.mu.Unlock()
 	if start {
-		p.next()
+		p.loop.Do(p.next)
 	}
 }
 

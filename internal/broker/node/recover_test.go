@@ -173,7 +173,7 @@ func TestThirdNodeIsJoiningUntilItVotes(t *testing.T) {
 		t.Fatal("a cluster of two nodes waits for a second voter")
 	}
 	third := c.Join(first)
-	c.Await("the third node is serving", third.Serves)
+	c.Await("the third node knows that it serves", func() bool { return third.Serves() && third.Node().Image().Broker(third.ID()).Active() })
 	if !third.Node().AwaitsVote() || !slices.Contains(first.Node().Quorum().Joining, third.ID()) {
 		t.Fatal("the third node is not reported as joining")
 	}

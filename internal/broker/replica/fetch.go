@@ -110,8 +110,8 @@ type Follower struct {
 	Epoch int64
 }
 
-// resolve finds this node's replica of the partition and stores it in p.partition. If this node has no replica, resolve
-// stores the error in p.unavailable.
+// resolve finds this node's replica of the partition and stores it in p.partition. If this node has no replica, or its
+// disk hangs, resolve stores the error in p.unavailable.
 func (m *Manager) resolve(p *FetchPartition, byID bool) {
 	var topic *Topic
 	p.partition, p.unavailable = nil, kafka.UnknownTopicOrPartition
@@ -129,6 +129,8 @@ func (m *Manager) resolve(p *FetchPartition, byID bool) {
 		if int(p.Number) < topic.Count() && p.Number >= 0 {
 			p.unavailable = kafka.NotLeaderOrFollower
 		}
+	} else if code := p.partition.Hung(); code != kafka.None {
+		p.partition, p.unavailable = nil, code
 	}
 }
 

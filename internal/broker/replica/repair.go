@@ -63,9 +63,14 @@ func (p *Partition) hasOtherCopy() bool {
 }
 
 // LeadsOffline reports whether this node is the partition's leader although its replica is offline. p may be nil.
+// While a disk hangs, it takes no lock, and trusts the caller that this node leads.
 func (p *Partition) LeadsOffline() bool {
 	if p == nil {
 		return false
+	}
+	if p.manager.Hang().Stuck {
+		log := p.log.Load()
+		return log == nil || log.Directory().Stuck()
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -159,6 +159,7 @@ type Manager struct {
 	timed       *delay.Service
 	remote      *Remote                   // may be nil
 	paused      atomic.Pointer[time.Time] // since when; see Pause
+	hang        atomic.Pointer[Hang]      // nil unless a disk hangs
 	// timedReads runs the reads of waiting fetch requests that have to filter records. Manager.visible holds the
 	// copying mutex while it filters a large range of records.
 	timedReads loop.Loop

@@ -35,6 +35,8 @@ const (
 type Client struct {
 	o    ClientOptions
 	loop loop.Loop
+	// confirmed runs the callbacks of Barrier. They may wait for a partition, and so for its disk, which heartbeats must not.
+	confirmed loop.Loop
 
 	// The fields below are used on the loop only.
 
@@ -58,13 +60,16 @@ type ClientOptions struct {
 	ConfirmLeader func(answer func(leads bool))
 	// AfterOffset runs f when this node has applied the metadata up to an offset.
 	AfterOffset func(offset int64, f func())
+	// Withdrawn reports whether this node shows its clients metadata that it cannot apply, because its disk hangs. Forward
+	// does not wait for AfterOffset then. It may be nil.
+	Withdrawn func() bool
 	// Network reaches other nodes; it is nil if this node cannot have peers.
 	Network peer.Network
 }
 
 // NewClient returns a client.
 func NewClient(o ClientOptions) *Client {
-	return &Client{o: o, loop: o.Runtime.Loop("controller client")}
+	return &Client{o: o, loop: o.Runtime.Loop("controller client"), confirmed: o.Runtime.Loop("barriers")}
 }
 
 // attempt holds the state of a request to the active controller, across all of its retries.
@@ -126,7 +131,8 @@ func (c *Client) forward(class peer.Class, f Forward, answered func(kmsg.Respons
 		},
 		answered: func(response kmsg.Response, err error) {
 			r, remote := response.(*wire.ForwardResponse)
-			if err != nil || !remote {
+			cannotApply := class == peer.Forwarded && c.o.Withdrawn != nil && c.o.Withdrawn()
+			if err != nil || !remote || cannotApply {
 				answered(response, err)
 				return
 			}
@@ -153,7 +159,7 @@ func (c *Client) Barrier(f func(upToDate bool)) {
 		f(true)
 		return
 	}
-	w := c.wait(func(_ kmsg.Response, err error) { f(err == nil) })
+	w := c.wait(func(_ kmsg.Response, err error) { c.confirmed.Do(func() { f(err == nil) }) })
 	c.loop.Do(func() {
 		c.barriers = append(c.barriers, w)
 		if !c.barrierPending {

@@ -23,6 +23,7 @@ import (
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/cluster/statemachine"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // Configs provides the definitions and defaults of configuration keys.
@@ -79,7 +80,8 @@ type Controller struct {
 	mu         sync.Mutex
 	leadership *leadership // nil while not active
 
-	balancing atomic.Pointer[balancing] // nil until the metadata is loaded
+	balancing atomic.Pointer[balancing]       // nil until the metadata is loaded
+	hung      atomic.Pointer[[]wire.HungDisk] // nil for none
 }
 
 type leadership = statemachine.Leadership[metadata.Record, *machine]
@@ -131,6 +133,7 @@ func (c *Controller) resign() {
 		c.leadership.Resign()
 		c.leadership = nil
 		c.balancing.Store(nil)
+		c.hung.Store(nil)
 	}
 }
 

@@ -21,6 +21,8 @@ const (
 	tagMessage       = 10_000 // in a registration response: the error message
 	// LogDirsTag is the field of a heartbeat request that holds LogDirs; see wire.SetTag.
 	LogDirsTag = 10_000
+	// DisksTag is the field of a heartbeat request that holds a DiskReport.
+	DisksTag = 10_005
 )
 
 // Serve handles the requests that nodes send to the active controller. It returns false for any other request.
@@ -153,6 +155,7 @@ func (c *Controller) serveHeartbeat(req *kmsg.BrokerHeartbeatRequest, reply func
 	h := Heartbeat{Broker: kafka.NodeID(req.BrokerID), Epoch: req.BrokerEpoch, Applied: req.CurrentMetadataOffset,
 		WantFence: req.WantFence, WantShutdown: req.WantShutdown, DiskFull: len(req.OfflineLogDirs) > 0}
 	wire.Tag(&req.UnknownTags, LogDirsTag, &h.LogDirs)
+	wire.Tag(&req.UnknownTags, DisksTag, &h.Disks)
 	c.Heartbeat(h, func(r HeartbeatReply, err error) {
 		if err != nil {
 			resp.ErrorCode = kafka.AsErrorCode(err).Code()

@@ -38,6 +38,9 @@ type session struct {
 	appliedOffset  int64         // the metadata offset that the broker has applied
 	shutdownOffset int64         // metadata offset at which the stopping broker no longer led any partition, or -1
 	suspected      bool          // a connection to the broker broke, and the suspect timer is running
+	disks          DiskReport    // as of the last heartbeat
+	unanswered     int           // heartbeats whose responses wait for a commit
+	answered       time.Time     // when the last response was sent
 	diskFull       bool          // as of the last heartbeat
 	reported       bool          // the broker has sent this controller a heartbeat
 	logDirs        LogDirs       // as of the last heartbeat
@@ -55,17 +58,29 @@ func (m *machine) session(b *metadata.Broker) *session {
 }
 
 // alive reports whether a broker is not fenced and its session has not expired.
-func (m *machine) alive(b *metadata.Broker) bool {
-	return !b.Fenced && m.options.Runtime.Now().Sub(m.session(b).lastHeartbeat) < m.options.SessionTimeout
+func (m *machine) alive(b *metadata.Broker) bool { return !b.Fenced && m.untilExpiry(m.session(b)) > 0 }
+
+// untilExpiry returns how long a session still lasts. A broker sends no heartbeat while it waits for a response, so that time
+// does not count. Otherwise, all sessions would expire together when the voters' disks stall.
+func (m *machine) untilExpiry(s *session) time.Duration {
+	if s.unanswered > 0 {
+		return m.options.SessionTimeout
+	}
+	renewed := s.lastHeartbeat
+	if s.answered.After(renewed) {
+		renewed = s.answered
+	}
+	return renewed.Add(m.options.SessionTimeout).Sub(m.options.Runtime.Now())
 }
 
 // Heartbeat is a broker's heartbeat.
 type Heartbeat struct {
 	Broker       kafka.NodeID
-	Epoch        int64   // the broker's registration epoch
-	Applied      int64   // the metadata offset that the broker has applied
-	WantFence    bool    // the broker cannot serve clients yet
-	WantShutdown bool    // the broker has started a controlled shutdown
+	Epoch        int64 // the broker's registration epoch
+	Applied      int64 // the metadata offset that the broker has applied
+	WantFence    bool  // the broker cannot serve clients yet
+	WantShutdown bool  // the broker has started a controlled shutdown
+	Disks        DiskReport
 	DiskFull     bool    // the broker can read and delete, but not append
 	LogDirs      LogDirs // zero if the broker runs an older release
 }
@@ -78,16 +93,26 @@ type HeartbeatReply struct {
 }
 
 // Heartbeat renews a broker's session and unfences the broker when it is ready. If the broker is shutting down or its
-// disk is full, Heartbeat elects new leaders for its partitions. The error is a kafka.ErrorCode.
+// disk is full, Heartbeat elects new leaders for its partitions. It fences a broker whose disk hangs. The error is a
+// kafka.ErrorCode.
 func (c *Controller) Heartbeat(h Heartbeat, reply func(HeartbeatReply, error)) {
 	var apiErr *kafka.Error
 	var state *machine
+	var renewed *session
 	c.decide(func(m *machine) []metadata.Record {
 		state = m
 		var records []metadata.Record
-		records, apiErr = m.heartbeat(h)
+		if records, apiErr = m.heartbeat(h); apiErr == nil {
+			renewed = m.sessions[h.Broker]
+			renewed.unanswered++
+			c.noteHungDisks(m, h.Disks)
+		}
 		return records
 	}, func(err error) {
+		if renewed != nil {
+			renewed.unanswered--
+			renewed.answered = c.options.Runtime.Now()
+		}
 		if err == nil && apiErr != nil {
 			err = apiErr.Code
 		}
@@ -121,6 +146,7 @@ func (m *machine) heartbeat(h Heartbeat) ([]metadata.Record, *kafka.Error) {
 	s.interval += (now.Sub(s.lastHeartbeat) - s.interval) / 8
 	s.lastHeartbeat, s.appliedOffset, s.diskFull = now, h.Applied, h.DiskFull
 	s.reported, s.logDirs = true, h.LogDirs
+	s.disks = h.Disks
 	return append(m.storeCordon(b), m.changeState(b, h)...), nil
 }
 
@@ -134,7 +160,9 @@ func (m *machine) changeState(b *metadata.Broker, h Heartbeat) []metadata.Record
 		return nil
 	case h.WantFence && !b.Fenced:
 		return m.fence(b)
-	case !h.WantFence && b.Fenced && h.Applied >= b.Epoch:
+	case !b.Fenced && m.mustLeave(h.Disks):
+		return m.fenceForDisk(b, h.Disks)
+	case !h.WantFence && b.Fenced && h.Applied >= b.Epoch && !m.mustStayOut(h.Disks):
 		unfenced := &metadata.BrokerChange{ID: b.ID, Epoch: b.Epoch, Fenced: metadata.Cleared}
 		return append([]metadata.Record{unfenced}, m.electAfterUnfencing(b.ID)...)
 	case h.DiskFull && b.Active():
@@ -191,7 +219,7 @@ func (m *machine) untilNextExpiry() time.Duration {
 	least, most := 10*time.Millisecond, max(m.options.SessionTimeout/8, 10*time.Millisecond)
 	m.image().Brokers(func(b *metadata.Broker) bool {
 		if !b.Fenced {
-			most = min(most, m.session(b).lastHeartbeat.Add(m.options.SessionTimeout).Sub(m.options.Runtime.Now()))
+			most = min(most, m.untilExpiry(m.session(b)))
 		}
 		return true
 	})
@@ -238,20 +266,28 @@ func (c *Controller) Suspect(id kafka.NodeID) {
 		if b == nil || b.Fenced || m.session(b).suspected {
 			return nil
 		}
-		suspect := m.session(b)
-		suspect.suspected = true
-		at := m.options.Runtime.Now()
-		s.After(min(max(suspectTimeout, 2*suspect.interval), maxSuspectTimeout), func(m *machine) []metadata.Record {
-			suspect.suspected = false
-			b := m.image().Broker(id)
-			if b == nil || b.Fenced || m.session(b) != suspect || suspect.lastHeartbeat.After(at) {
-				return nil
-			}
-			if !b.ShuttingDown {
-				m.options.Log.Warn("broker fenced: connection lost and no heartbeat", "broker", b.ID, "epoch", b.Epoch)
-			}
-			return m.fence(b)
-		})
+		m.session(b).suspected = true
+		m.awaitHeartbeat(s, id, m.session(b), m.options.Runtime.Now())
 		return nil
 	}, func(error) {})
+}
+
+// awaitHeartbeat fences a broker that has been suspected since a time, unless it sends a heartbeat soon.
+func (m *machine) awaitHeartbeat(s *shard, id kafka.NodeID, suspect *session, since time.Time) {
+	s.After(min(max(suspectTimeout, 2*suspect.interval), maxSuspectTimeout), func(m *machine) []metadata.Record {
+		b := m.image().Broker(id)
+		silent := b != nil && !b.Fenced && m.session(b) == suspect && !suspect.lastHeartbeat.After(since)
+		if silent && suspect.unanswered > 0 { // the broker may be waiting for the response
+			m.awaitHeartbeat(s, id, suspect, since)
+			return nil
+		}
+		suspect.suspected = false
+		if !silent {
+			return nil
+		}
+		if !b.ShuttingDown {
+			m.options.Log.Warn("broker fenced: connection lost and no heartbeat", "broker", b.ID, "epoch", b.Epoch)
+		}
+		return m.fence(b)
+	})
 }

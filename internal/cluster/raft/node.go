@@ -80,6 +80,9 @@ func Open(o Options) (*Node, error) {
 	if o.Generation == nil {
 		o.Generation = func() int64 { return 0 }
 	}
+	if o.DiskHangs == nil {
+		o.DiskHangs = func() bool { return false }
+	}
 	if o.Claimed == nil {
 		o.Claimed = func(Claim) bool { return false }
 	}
@@ -152,7 +155,7 @@ func (n *Node) connect(o *Options, r *recovered) (err error) {
 	n.snapshots = &snapshotter{env: n.env, core: n.core, applier: n.applier, disk: n.disk,
 		minLog: o.SnapshotBytes, tail: o.tail, members: r.snapshot.members}
 	n.pulls = &pullServer{env: n.env, core: n.core, applier: n.applier, peers: n.peers, observers: map[kafka.NodeID]Observer{}}
-	n.puller = &puller{env: n.env, core: n.core, applier: n.applier, peers: n.peers, network: o.Peers}
+	n.puller = &puller{env: n.env, core: n.core, applier: n.applier, peers: n.peers, network: o.Peers, diskHangs: o.DiskHangs}
 	n.finder = &finder{env: n.env, core: n.core, peers: n.peers, puller: n.puller, network: o.Peers, asking: map[peer.Address]bool{}}
 	return nil
 }

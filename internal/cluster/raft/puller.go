@@ -37,6 +37,8 @@ type puller struct {
 	applier *applier
 	peers   *peers
 	network peer.Network // nil if the node has no peers
+	// diskHangs is Options.DiskHangs.
+	diskHangs func() bool
 
 	pending    bool // the latest request is in flight and has not timed out
 	requests   int  // the number of requests so far
@@ -52,7 +54,7 @@ func (p *puller) delivered() { p.progressed = p.runtime.Now() }
 // pull sends a request, if one is needed and none is pending.
 func (p *puller) pull() {
 	s, now := p.core.state(), p.runtime.Now()
-	stalled := !s.leads && now.Sub(p.progressed) >= stalledTimeout
+	stalled := !s.leads && (now.Sub(p.progressed) >= stalledTimeout || p.diskHangs())
 	if p.pending || p.unanswered >= maxPulls || !s.running || s.hearsLeader(now) && !stalled || p.network == nil {
 		return
 	}

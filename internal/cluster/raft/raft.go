@@ -90,6 +90,9 @@ type Options struct {
 	// quorum (see Stopped.Recover) begins a higher generation, and nodes of different generations never work together. It may be
 	// nil, and is called from any goroutine.
 	Generation func() int64
+	// DiskHangs reports whether a disk of this node hangs. Raft delivers only entries that are on disk, so the node then pulls
+	// them from others. It may be nil.
+	DiskHangs func() bool
 	// Claimed is called, from any goroutine, when another node addresses this one as a member that it is not. It
 	// reports whether this node has wrongly created a cluster in that member's place. It may be nil.
 	Claimed func(Claim) bool
