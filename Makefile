@@ -96,7 +96,8 @@ abuse: build ## attack a node that has limited memory; ATTACKS=name,… selects 
 	$(GO) build -o bin/abuse ./test/abuse
 	bin/abuse -attacks '$(ATTACKS)'
 
-chaos: build ## test a real cluster with fault injection for DURATION (20m); SEED=n chooses the faults
+chaos: build ## test a real cluster with fault injection for DURATION (20m); SEED=n chooses the faults, CHAOS_FLAGS=-pods runs the Helm chart
+	$(if $(findstring -pods,$(CHAOS_FLAGS)),SYSTEMS=helm INSTALL_ONLY=1 test/integration)
 	$(GO) build -o bin/chaos ./test/chaos
 	bin/chaos -duration $(DURATION) -seed $(or $(SEED),0) $(CHAOS_FLAGS)
 

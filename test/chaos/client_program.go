@@ -146,13 +146,11 @@ func newClientProgram(name string, h *history, errors *errorCounts, onRead func(
 // startProgram starts a client program. log is the path of the file that receives the program's standard error.
 func (w *workload) startProgram(env environment, name string, command []string, producer int32, perSecond float64, seed uint64, log string) error {
 	p := newClientProgram(name, w.history, &w.errors, func() { w.reads.Add(1) })
-	args := append(slices.Clone(command[1:]),
+	line := append(slices.Clone(command),
 		strings.Join(w.seeds, ","), topic, strconv.Itoa(int(w.partitions)), strconv.FormatInt(w.history.startNanos, 10),
 		strconv.Itoa(int(producer)), strconv.FormatFloat(perSecond, 'f', 3, 64), strconv.FormatUint(seed%1_000_000, 10))
-	err := env.startClient(func() (err error) {
-		p.process, err = harness.StartPiped(harness.Detached(exec.Command(command[0], args...)), log)
-		return err
-	})
+	var err error
+	p.process, err = harness.StartPiped(harness.Detached(env.clientCommand(name, line)), log)
 	if err != nil {
 		return fmt.Errorf("start client %s: %w", name, err)
 	}

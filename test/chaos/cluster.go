@@ -4,10 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -108,27 +107,14 @@ func (c *cluster) create(ctx context.Context, partitions int) error {
 // start starts a node. join is false only when the first node starts for the first time, because that start creates the
 // cluster.
 func (c *cluster) start(n *node, join bool) error {
-	args := []string{
-		"start", "--node-id", strconv.Itoa(n.id), "--data-dir", n.dataDir, "--listen", c.env.address(n.id), "--http", "off",
+	s := nodeStart{binary: c.binary, log: c.logFile(n), settings: []string{
 		"--set", "auto.create.topics.enable=false", "--set", "group.initial.rebalance.delay.ms=500",
 		"--set", "offsets.topic.replication.factor=3",
-	}
+	}}
 	if join {
-		var others []string
-		for _, other := range c.nodes {
-			if other != n {
-				others = append(others, c.env.address(other.id))
-			}
-		}
-		args = append(args, "--join", strings.Join(others, ","))
-	} else {
-		args = append(args, "--insecure")
+		s.join = slices.Delete(c.addresses(), n.id, n.id+1)
 	}
-	var process *harness.Process
-	err := c.env.startNode(n.id, func() (err error) {
-		process, err = harness.Start(harness.Detached(exec.Command(c.binary, args...)), c.logFile(n))
-		return err
-	})
+	process, err := c.env.startNode(n, s)
 	if err != nil {
 		return fmt.Errorf("start node %d: %w", n.id, err)
 	}

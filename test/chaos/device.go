@@ -33,6 +33,7 @@ type device struct {
 type deviceFaults struct {
 	failReads, failWrites, failFlushes bool
 	flushDelay                         time.Duration
+	flushesWait                        <-chan struct{} // until it is closed, unless it is nil
 }
 
 func newDevice(store interface {
@@ -94,8 +95,11 @@ func (d *device) write(p []byte, at int64) error {
 // flush makes all previous writes durable.
 func (d *device) flush() error {
 	d.mu.Lock()
-	delay := d.flushDelay
+	delay, resumed := d.flushDelay, d.flushesWait
 	d.mu.Unlock()
+	if resumed != nil {
+		<-resumed
+	}
 	if delay > 0 {
 		time.Sleep(delay)
 	}

@@ -22,7 +22,8 @@ type fault struct {
 // on timing, so a seed does not reproduce a run exactly.
 type injector struct {
 	cluster *cluster
-	links   *links // nil without network faults
+	links   *links         // nil without network faults
+	pods    podEnvironment // zero unless the nodes are pods
 	rand    *rand.Rand
 	now     func() time.Duration
 	out     io.Writer
@@ -38,7 +39,7 @@ var (
 
 // faultKinds splits a comma-separated list of faults. For an empty list, it returns all faults that the network and the
 // disks support.
-func faultKinds(list string, hasLinks bool, d disks) ([]string, error) {
+func faultKinds(list string, hasLinks, hasPods bool, d disks) ([]string, error) {
 	supported := slices.Clone(processFaults)
 	if hasLinks {
 		supported = append(supported, networkFaults...)
@@ -49,13 +50,17 @@ func faultKinds(list string, hasLinks bool, d disks) ([]string, error) {
 			supported = append(supported, deviceFaultKinds...)
 		}
 	}
+	if hasPods {
+		supported = slices.DeleteFunc(supported, func(kind string) bool { return slices.Contains(unmountingFaults, kind) })
+		supported = append(supported, podFaults...)
+	}
 	if list == "" {
 		return supported, nil
 	}
 	kinds := strings.Split(list, ",")
 	for _, kind := range kinds {
 		if !slices.Contains(supported, kind) {
-			return nil, fmt.Errorf("fault %q is unknown or not supported by this network or these disks (see -loopback and -disks); use %s", kind, strings.Join(supported, ", "))
+			return nil, fmt.Errorf("fault %q is unknown or not supported by this network or these disks (see -loopback, -pods and -disks); use %s", kind, strings.Join(supported, ", "))
 		}
 	}
 	return kinds, nil
@@ -139,9 +144,11 @@ func (i *injector) injectKind(ctx context.Context, kind string) error {
 		return i.replace(ctx)
 	case "isolate", "one-way", "slow":
 		return i.injectNetworkFault(ctx, kind)
-	default:
-		return i.injectDiskFault(ctx, kind)
 	}
+	if slices.Contains(podFaults, kind) {
+		return i.injectPodFault(ctx, kind)
+	}
+	return i.injectDiskFault(ctx, kind)
 }
 
 // rollingRestart restarts the nodes one at a time, as in an upgrade. After each restart, it waits until all replicas

@@ -11,7 +11,7 @@ import (
 
 var (
 	diskFaults       = []string{"full"} // faults that all disks support
-	deviceFaultKinds = []string{"power", "power-all", "eio", "slow-disk", "flip"}
+	deviceFaultKinds = []string{"power", "power-all", "eio", "slow-disk", "hang", "flip"}
 )
 
 func (i *injector) injectDiskFault(ctx context.Context, kind string) error {
@@ -27,6 +27,9 @@ func (i *injector) injectDiskFault(ctx context.Context, kind string) error {
 		return i.cutPower(ctx, i.cluster.nodes, 2*time.Second)
 	case "eio":
 		return i.failDisk(ctx, n)
+	case "hang":
+		i.hangDisk(ctx, n)
+		return nil
 	case "flip":
 		return i.flipBits(ctx, n)
 	default:
@@ -56,6 +59,17 @@ func (i *injector) slowDisk(ctx context.Context, n *node) error {
 	}
 	i.wait(ctx, time.Second, 15*time.Second)
 	return nil
+}
+
+// hangDisk makes a disk's flushes wait for a while. The other nodes must take over.
+func (i *injector) hangDisk(ctx context.Context, n *node) {
+	i.logf("node %d's disk hangs", n.id)
+	resumed := make(chan struct{})
+	device := i.cluster.disks.device(n.id)
+	device.set(deviceFaults{flushesWait: resumed})
+	i.wait(ctx, 3*time.Second, 25*time.Second)
+	device.set(deviceFaults{})
+	close(resumed)
 }
 
 // cutPower kills nodes, drops some or all writes that their disks had not flushed, and restarts the nodes.
@@ -158,8 +172,13 @@ func (i *injector) startWithEmptyDisk(ctx context.Context, n *node) error {
 	if err := i.cluster.start(n, true); err != nil {
 		return err
 	}
+	i.expectReplaced(ctx, n)
+	return nil
+}
+
+// expectReplaced waits until a node that has started with an empty disk has all its replicas again.
+func (i *injector) expectReplaced(ctx context.Context, n *node) {
 	if err := i.waitInSync(ctx, time.Minute); err != nil && ctx.Err() == nil {
 		i.cluster.violation("not-replaced", "node %d, a minute after starting with an empty disk: %v", n.id, err)
 	}
-	return nil
 }

@@ -28,6 +28,8 @@ type options struct {
 	duration   time.Duration
 	seed       uint64
 	loopback   bool
+	pods       bool
+	secure     bool
 	binary     string
 	nodes      int
 	partitions int
@@ -46,6 +48,8 @@ func main() {
 	flag.Uint64Var(&o.seed, "seed", 0, "use this `number` as the random seed; 0 picks one at random")
 	flag.BoolVar(&o.loopback, "loopback", false, "run the nodes on 127.0.0.1, without network faults; does not need\n"+
 		"root and, with -clients none, also works on systems other than Linux")
+	flag.BoolVar(&o.pods, "pods", false, "run the nodes as pods of the Helm chart, which also move and lose their volumes")
+	flag.BoolVar(&o.secure, "secure", false, "with -pods, use TLS and logins")
 	flag.StringVar(&o.binary, "bin", "bin/gregor", "run the nodes with this `program`")
 	flag.IntVar(&o.nodes, "nodes", 3, "start this `number` of nodes")
 	flag.IntVar(&o.partitions, "partitions", 6, "create the topic with this `number` of partitions")
@@ -61,6 +65,10 @@ func main() {
 	flag.Parse()
 	if flag.NArg() > 0 || o.nodes < 3 || o.nodes > 9 || o.partitions < 1 || o.rate <= 0 || o.rate > 100_000 || o.duration <= 0 {
 		fmt.Fprintln(os.Stderr, "chaos: invalid arguments: use only flags, with 3 to 9 nodes, at least 1 partition, a positive rate of at most 100000, and a positive duration")
+		os.Exit(2)
+	}
+	if o.pods && o.loopback || o.secure && !o.pods {
+		fmt.Fprintln(os.Stderr, "chaos: invalid arguments: -secure needs -pods, which does not work with -loopback")
 		os.Exit(2)
 	}
 	err := enterMountNamespace()
@@ -95,11 +103,6 @@ func run(ctx context.Context, o options) (count int, err error) {
 	if err != nil {
 		return 0, err
 	}
-	env, links, err := newEnvironment(o)
-	if err != nil {
-		return 0, err
-	}
-	defer env.close()
 	commands, err := buildClients(o.clients, o.sources, o.cache, os.Stdout)
 	if err != nil {
 		return 0, err
@@ -115,6 +118,11 @@ func run(ctx context.Context, o options) (count int, err error) {
 			_ = os.RemoveAll(dir)
 		}
 	}()
+	env, links, err := newEnvironment(o, dir)
+	if err != nil {
+		return 0, err
+	}
+	defer env.close()
 	disks, err := openDisks(o.disks, dir, o.nodes)
 	if err != nil {
 		return 0, err
@@ -122,7 +130,7 @@ func run(ctx context.Context, o options) (count int, err error) {
 	if disks != nil {
 		defer func() { err = errors.Join(err, disks.close()) }()
 	}
-	kinds, err := faultKinds(o.faults, links != nil, disks)
+	kinds, err := faultKinds(o.faults, links != nil, o.pods, disks)
 	if err != nil {
 		return 0, err
 	}
@@ -131,7 +139,12 @@ func run(ctx context.Context, o options) (count int, err error) {
 
 	c := newCluster(env, disks, binary, dir, o.nodes)
 	defer c.killAll()
-	w := &workload{history: newHistory(), partitions: int32(o.partitions), seeds: c.addresses(), dial: env.dial}
+	stopWatching := func() {}
+	if o.pods {
+		stopWatching = c.watchClusterIDs()
+	}
+	defer stopWatching()
+	w := &workload{history: newHistory(), partitions: int32(o.partitions), seeds: c.addresses(), access: env.clientOptions()}
 	w.errors.now = w.history.now
 	client, err := w.newClient("admin")
 	if err != nil {
@@ -151,11 +164,13 @@ func run(ctx context.Context, o options) (count int, err error) {
 		out:     os.Stdout,
 		kinds:   kinds,
 	}
+	i.pods, _ = env.(podEnvironment)
 	defer w.stopPrograms()
 	until, err := runWorkload(ctx, o, w, i, commands)
 	if err != nil {
 		return 0, err
 	}
+	stopWatching()
 	violations := append(check(w.history), c.takeViolations()...)
 	report(os.Stdout, w, i.faults, violations, until)
 	if links != nil {
@@ -230,6 +245,9 @@ func runWorkload(ctx context.Context, o options, w *workload, i *injector, comma
 	}
 	i.logf("all faults have ended")
 	i.expectWithin(ctx, 90*time.Second, "no-recovery", i.cluster.waitInSync)
+	if o.pods {
+		i.expectWithin(ctx, time.Minute, "not-ready", i.pods.awaitReady)
+	}
 	until = w.history.now()
 	stopProducing()
 	i.expectWithin(ctx, time.Minute, "stuck-producer", func(ctx context.Context) error {

@@ -1,19 +1,17 @@
 package main
 
 import (
-	"context"
 	"fmt"
-	"net"
 	"net/netip"
+	"os/exec"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/test/harness"
 	"github.com/gregorhq/gregor/test/harness/network"
 )
 
-// newEnvironment returns the environment, and its links if they can fail.
-func newEnvironment(o options) (environment, *links, error) {
-	if o.loopback {
-		return newLoopback(o.nodes), nil, nil
-	}
+func newNamespaces(o options) (environment, *links, error) {
 	l := &links{Network: network.New(o.seed)}
 	for range o.nodes + 1 {
 		host, err := l.Add()
@@ -47,10 +45,16 @@ func (n namespaces) address(node int) string {
 	return netip.AddrPortFrom(n.hosts[node].Address(), port).String()
 }
 
-func (n namespaces) startNode(node int, start func() error) error { return n.hosts[node].Run(start) }
-func (n namespaces) startClient(start func() error) error         { return n.hosts[n.clients()].Run(start) }
-func (n namespaces) close()                                       { n.Close() }
-
-func (n namespaces) dial(ctx context.Context, protocol, address string) (net.Conn, error) {
-	return n.hosts[n.clients()].Dial(ctx, protocol, address)
+func (n namespaces) startNode(started *node, s nodeStart) (*harness.Process, error) {
+	return s.launch(n.hosts[started.id].Enter(), started, n.address(started.id))
 }
+
+func (n namespaces) clientCommand(_ string, line []string) *exec.Cmd {
+	line = append(n.hosts[n.clients()].Enter(), line...)
+	return exec.Command(line[0], line[1:]...)
+}
+
+func (n namespaces) clientOptions() []kgo.Opt {
+	return []kgo.Opt{kgo.Dialer(n.hosts[n.clients()].Dial)}
+}
+func (n namespaces) close() { n.Close() }

@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -31,7 +31,7 @@ type workload struct {
 	history    *history
 	partitions int32
 	seeds      []string
-	dial       func(ctx context.Context, network, address string) (net.Conn, error)
+	access     []kgo.Opt // how a client reaches the nodes
 	errors     errorCounts
 	programs   []*clientProgram
 
@@ -78,10 +78,14 @@ func (e *errorCounts) report(out io.Writer) {
 	}
 }
 
+func (w *workload) newDefaultClient(id string, options ...kgo.Opt) (*kgo.Client, error) {
+	return kgo.NewClient(slices.Concat(w.access, []kgo.Opt{kgo.ClientID(id), kgo.SeedBrokers(w.seeds...)}, options)...)
+}
+
 // newClient creates a client with shorter timeouts than the defaults, because faults last only seconds.
 func (w *workload) newClient(id string, options ...kgo.Opt) (*kgo.Client, error) {
-	return kgo.NewClient(append([]kgo.Opt{
-		kgo.ClientID(id), kgo.SeedBrokers(w.seeds...), kgo.Dialer(w.dial), kgo.DialTimeout(3 * time.Second),
+	return w.newDefaultClient(id, append([]kgo.Opt{
+		kgo.DialTimeout(3 * time.Second),
 		kgo.RequestTimeoutOverhead(5 * time.Second), kgo.MetadataMinAge(250 * time.Millisecond), kgo.DisableClientMetrics(),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }),
 	}, options...)...)
@@ -101,7 +105,7 @@ func (w *workload) newProducer(id int32) (*kgo.Client, error) {
 	case 1:
 		options = append(options, kgo.RecordDeliveryTimeout(8*time.Second), kgo.ProduceRequestTimeout(5*time.Second))
 	case 2:
-		return kgo.NewClient(append(options, kgo.ClientID(name), kgo.SeedBrokers(w.seeds...), kgo.Dialer(w.dial))...)
+		return w.newDefaultClient(name, options...)
 	}
 	return w.newClient(name, options...)
 }

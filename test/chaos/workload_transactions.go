@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -105,8 +106,8 @@ func (w *workload) writeTransactions(ctx context.Context, writer int32, n int64,
 // copyTransactions copies records as a member of a group, until ctx is done or an error occurs.
 func (w *workload) copyTransactions(ctx context.Context, copier int, random *rand.Rand) error {
 	name := fmt.Sprint("copier-", copier)
-	session, err := kgo.NewGroupTransactSession(append(w.transactionOptions(name),
-		kgo.ClientID(name), kgo.SeedBrokers(w.seeds...), kgo.Dialer(w.dial), kgo.DialTimeout(3*time.Second), kgo.DisableClientMetrics(),
+	session, err := kgo.NewGroupTransactSession(append(slices.Concat(w.access, w.transactionOptions(name)),
+		kgo.ClientID(name), kgo.SeedBrokers(w.seeds...), kgo.DialTimeout(3*time.Second), kgo.DisableClientMetrics(),
 		kgo.MetadataMinAge(250*time.Millisecond), kgo.RequestTimeoutOverhead(5*time.Second),
 		kgo.ConsumerGroup(copierGroup), kgo.ConsumeTopics(transactionTopic), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchMaxWait(500*time.Millisecond),

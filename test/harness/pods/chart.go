@@ -25,8 +25,7 @@ type object struct {
 
 		PublishNotReadyAddresses bool `yaml:"publishNotReadyAddresses"`
 
-		MaxUnavailable             int    `yaml:"maxUnavailable"`
-		UnhealthyPodEvictionPolicy string `yaml:"unhealthyPodEvictionPolicy"`
+		MaxUnavailable int `yaml:"maxUnavailable"`
 	}
 }
 

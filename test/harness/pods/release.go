@@ -196,8 +196,7 @@ func (r *Release) MayEvict(evicted *Pod) bool {
 			unavailable++
 		}
 	}
-	exempt := budget.UnhealthyPodEvictionPolicy == "AlwaysAllow" && evicted.Ready() != nil
-	return exempt || unavailable <= budget.MaxUnavailable
+	return unavailable <= budget.MaxUnavailable
 }
 
 func (r *Release) newPod(index int) (*Pod, error) {

@@ -26,7 +26,7 @@ import org.apache.kafka.common.TopicPartition;
  * partitions, and two group members, which periodically leave and are replaced. test/chaos/README.md describes what the
  * program prints.
  *
- * <pre>Client BROKERS TOPIC PARTITIONS START PRODUCER RATE SEED</pre>
+ * <pre>Client BROKERS TOPIC PARTITIONS START PRODUCER RATE SEED [NAME=VALUE...]</pre>
  *
  * The comment in rdkafka/client.c describes the arguments and the commands read from standard input.
  */
@@ -36,6 +36,7 @@ public class Client {
     static final PrintStream OUT = new PrintStream(new java.io.FileOutputStream(java.io.FileDescriptor.out), true, StandardCharsets.UTF_8);
 
     final String brokers, topic;
+    final Properties settings = new Properties(); // for each client
     final int partitions, producer;
     final long start;
     final double rate;
@@ -48,6 +49,10 @@ public class Client {
         start = Long.parseLong(arguments[3]);
         producer = Integer.parseInt(arguments[4]);
         rate = Double.parseDouble(arguments[5]);
+        for (int i = 7; i < arguments.length; i++) {
+            String[] setting = arguments[i].split("=", 2);
+            settings.put(setting[0], setting[1]);
+        }
     }
 
     public static void main(String[] arguments) throws Exception {
@@ -94,6 +99,7 @@ public class Client {
 
     Properties properties(String client) {
         Properties p = new Properties();
+        p.putAll(settings);
         p.put("bootstrap.servers", brokers);
         p.put("client.id", client);
         p.put("enable.metrics.push", "false");

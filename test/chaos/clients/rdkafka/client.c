@@ -1,7 +1,7 @@
 // A chaos test client built on librdkafka. It runs an idempotent producer, a consumer that reads all partitions, and
 // two group members, which periodically leave and are replaced. test/chaos/README.md describes what the program prints.
 //
-//   client BROKERS TOPIC PARTITIONS START PRODUCER RATE SEED
+//   client BROKERS TOPIC PARTITIONS START PRODUCER RATE SEED [NAME=VALUE...]
 //
 // START is the start of the test, in nanoseconds on the monotonic clock. PRODUCER is a number that identifies the
 // producer in its records, and RATE is how many records it sends per second. SEED determines how long members stay in
@@ -23,6 +23,7 @@
 #define GROUP "chaos-rdkafka"
 
 static const char *brokers, *topic;
+static char **settings; // NAME=VALUE for each client, and then NULL
 static int partitions, producer;
 static int64_t start;
 static double rate;
@@ -74,6 +75,12 @@ static rd_kafka_conf_t *new_conf(const char *name) {
 	set(conf, "bootstrap.servers", brokers);
 	set(conf, "client.id", name);
 	set(conf, "log_level", "0");
+	for (char **setting = settings; *setting; setting++) {
+		char key[128];
+		size_t length = strcspn(*setting, "=");
+		snprintf(key, sizeof key, "%.*s", (int)length, *setting);
+		set(conf, key, (*setting)[length] ? *setting + length + 1 : "");
+	}
 	return conf;
 }
 
@@ -331,10 +338,11 @@ static void *run_members(void *p) {
 }
 
 int main(int argc, char **argv) {
-	if (argc != 8 || (partitions = atoi(argv[3])) < 1 || partitions > MAX_PARTITIONS) {
-		fprintf(stderr, "usage: client BROKERS TOPIC PARTITIONS START PRODUCER RATE SEED\n");
+	if (argc < 8 || (partitions = atoi(argv[3])) < 1 || partitions > MAX_PARTITIONS) {
+		fprintf(stderr, "usage: client BROKERS TOPIC PARTITIONS START PRODUCER RATE SEED [NAME=VALUE...]\n");
 		return 2;
 	}
+	settings = argv + 8;
 	brokers = argv[1], topic = argv[2], start = atoll(argv[4]), producer = atoi(argv[5]), rate = atof(argv[6]);
 	snprintf(producer_name, sizeof producer_name, "producer-%d", producer);
 	pthread_t threads[4];
