@@ -3,6 +3,7 @@ package node
 import (
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -25,6 +26,8 @@ type lifecycle struct {
 	// have accepted an attempt whose response was lost.
 	incarnation [16]byte
 	ready       func() // called once, when the node can serve clients
+	// confirmed is when a heartbeat was last answered, or nil if that answer said that the node is fenced.
+	confirmed atomic.Pointer[time.Time]
 
 	// The fields below are used on the loop only.
 
@@ -51,6 +54,8 @@ const (
 	// short: the controller completes a shutdown only when the heartbeats of all other brokers show that they have the
 	// latest metadata.
 	maxHeartbeatInterval = 100 * time.Millisecond
+	// confirmationLifetime is how long an answered heartbeat counts for InService. It outlasts most elections.
+	confirmationLifetime = 3 * time.Second
 	// refusalTimeout is how long a starting node keeps retrying a rejected registration before it stops. The rejection
 	// may be temporary: an earlier process with the same id may still be shutting down.
 	refusalTimeout = 20 * time.Second
@@ -191,6 +196,7 @@ func (l *lifecycle) heartbeatAnswered(response kmsg.Response, err error) {
 	}
 	if err == nil {
 		l.node.disks.fenced.Store(reply.IsFenced)
+		l.confirm(!reply.IsFenced)
 	}
 	switch {
 	case l.shuttingDown != nil && (err != nil || reply.ShouldShutdown):
@@ -206,6 +212,21 @@ func (l *lifecycle) heartbeatAnswered(response kmsg.Response, err error) {
 		l.node.publisher.afterApplied(l.serve)
 	}
 	l.after(l.heartbeatDelay(), l.heartbeat)
+}
+
+func (l *lifecycle) confirm(inService bool) {
+	if inService {
+		l.confirmed.Store(new(l.node.o.Runtime.Now()))
+	} else {
+		l.confirmed.Store(nil)
+	}
+}
+
+// InService reports whether the controller has recently confirmed that this node is not fenced. Unlike the metadata, it
+// also tells a node that it is cut off. Only a node that is Clustered sends heartbeats often enough.
+func (n *Node) InService() bool {
+	confirmed := n.lifecycle.confirmed.Load()
+	return confirmed != nil && n.o.Runtime.Now().Sub(*confirmed) < confirmationLifetime
 }
 
 // heartbeatDelay returns the time until the next heartbeat.
