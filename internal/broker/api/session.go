@@ -38,6 +38,9 @@ type session struct {
 	telemetry telemetryState
 	metering  metering
 
+	misdirection       misdirection
+	misdirectionLogged bool
+
 	client Client
 	listed bool // session.list has been called
 	counts bool // the connection is included in the count for s.client
@@ -73,6 +76,7 @@ func (a *API) Open(peer server.Peer) server.Session {
 
 func (a *API) open(peer server.Peer) *session {
 	s := &session{api: a, records: a.Replicas.NewConnection(), broker: kafka.NoNode}
+	s.misdirection.clock = a.Runtime
 	s.identify(peer)
 	return s
 }
@@ -135,7 +139,8 @@ func (s *session) fromClient(row *row, h wire.Header) bool {
 
 // Request dispatches one request.
 func (s *session) Request(frame []byte, slot server.Slot) error {
-	if !s.end.IsZero() && !s.api.Runtime.Now().Before(s.end) {
+	loginExpired := !s.end.IsZero() && !s.api.Runtime.Now().Before(s.end)
+	if loginExpired || s.isMisdirected() {
 		slot.Abort()
 		return nil
 	}

@@ -30,6 +30,9 @@ type metering struct {
 type receipt struct {
 	meter *usage.Meter
 	line  *requestLine // nil unless the request is logged
+
+	misdirection *misdirection // nil unless the request is from a client
+	key          int16
 }
 
 // receive counts a request. A forwarded request counts on the node that the client is connected to.
@@ -49,10 +52,11 @@ func (s *session) receive(h wire.Header, size int, fromClient bool) receipt {
 		m.connected, u.Connections = true, 1
 	}
 	m.meter.Add(u)
-	if !s.api.logsRequestsOf(m.meter) {
-		return receipt{meter: m.meter}
+	c := receipt{meter: m.meter, misdirection: &s.misdirection, key: h.Key}
+	if s.api.logsRequestsOf(m.meter) {
+		c.line = s.newRequestLine(h, u.BytesIn)
 	}
-	return receipt{m.meter, s.newRequestLine(h, u.BytesIn)}
+	return c
 }
 
 func (s *session) openMeter(clientID []byte) {
@@ -86,6 +90,9 @@ func (c receipt) answered(size int, code kafka.ErrorCode, throttle int32) {
 	u := resultUsage(code, throttle)
 	u.BytesOut = int64(size)
 	c.meter.Add(u)
+	if c.misdirection != nil {
+		c.misdirection.answered(c.key, code)
+	}
 	if c.line != nil {
 		c.line.write(size, code, throttle)
 	}
