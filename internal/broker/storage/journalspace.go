@@ -163,7 +163,8 @@ func (j *journal) planFile() (name string, size int64, err error) {
 		}
 	}
 	size = min(size, maxJournalSize-j.size.Load())
-	total, free, err := j.directory.Usage()
+	// Directory.Usage would fail while the directory is stuck, and an error here takes the directory offline.
+	total, free, err := j.directory.fs.Usage(j.directory.path)
 	if j.size.Load()+size > total/diskShare || size > free/2 {
 		size = 0
 	}

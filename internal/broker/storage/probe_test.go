@@ -52,3 +52,13 @@ func TestFailedTouchTakesDirectoryOffline(t *testing.T) {
 		t.Error("the directory is online after a failed sync")
 	}
 }
+
+func TestStuckDirectoryDoesNotFailWhenItsJournalGrows(t *testing.T) {
+	rt, _, d, _, _ := newFaultyLog(t)
+	d.SetStuck(true)
+	d.journal.start()
+	rt.run()
+	if size, _ := d.Journal(); d.Failed() != nil || size == 0 {
+		t.Errorf("the journal has %d bytes, and the directory has failed with %v", size, d.Failed())
+	}
+}
