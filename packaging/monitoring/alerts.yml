@@ -111,6 +111,13 @@ groups:
         annotations:
           summary: "Flushes on {{ $labels.instance }} take {{ $value | humanizeDuration }}. Check its disk."
           console: "http://{{ $labels.instance }}/nodes"
+      - alert: GregorDiskHung
+        expr: gregor_log_dir_hung > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The disk for {{ $labels.directory }} on {{ $labels.instance }} hangs."
+          console: "http://{{ $labels.instance }}/nodes"
       - alert: GregorCertificateExpires
         expr: >-
           min by (job, instance) (gregor_certificate_expiry_timestamp_seconds) - time() < 7 * 86400
