@@ -2,6 +2,7 @@ package controller
 
 import (
 	"slices"
+	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -94,6 +95,9 @@ func (m *machine) register(r Registration) ([]metadata.Record, *kafka.Error) {
 	} else {
 		b.AwaitingReplicas = m.joinsExistingPartitions(b.ID)
 		records = m.forgetIntent(b.ID)
+		if isNew := r.PreviousEpoch <= 0; isNew {
+			records = append(records, m.forgetConfigs(b.ID)...)
+		}
 		if r.PreviousEpoch == Incomplete {
 			records = append(records, m.yieldToSurvivors(b.ID)...)
 		}
@@ -103,6 +107,16 @@ func (m *machine) register(r Registration) ([]metadata.Record, *kafka.Error) {
 	delete(m.sessions, b.ID)
 	delete(m.reservations, b.ID)
 	return append(records, &metadata.RegisterBroker{Broker: b}), nil
+}
+
+// forgetConfigs returns the records that remove the dynamic configs of a broker. They were meant for an earlier node with
+// its id, and a short retention among them would delete records.
+func (m *machine) forgetConfigs(id kafka.NodeID) (records []metadata.Record) {
+	broker := metadata.Resource{Type: metadata.BrokerResource, Name: strconv.Itoa(int(id))}
+	for key := range m.image().Configs(broker.Type, broker.Name).All {
+		records = append(records, &metadata.ConfigRecord{Resource: broker, Key: key})
+	}
+	return records
 }
 
 func sameDirectories(a, b *metadata.Broker) bool { return slices.Equal(a.Directories, b.Directories) }
