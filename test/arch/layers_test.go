@@ -21,10 +21,10 @@ var areas = []struct {
 	{"internal/protocol", []string{"kafka", "config record record/recordtest wire", "peer server server/porttest"}},
 	{"test", []string{"harness harness/network sim", "harness/pods"}},
 	{"internal/security", []string{"auth awskeys quota", "oauth oauth/oauthtest pki pki/pkitest"}},
-	{"internal/cluster", []string{"placement", "metadata statemachine", "balance diagnose liveness", "raft", "controller"}},
+	{"internal/cluster", []string{"clock placement", "metadata statemachine", "balance diagnose liveness", "raft", "controller"}},
 	{"internal/broker", []string{
 		"assign inventory route telemetry usage",
-		"deadletter storage",
+		"agreement deadletter storage",
 		"delay group/member keys tier",
 		"group/consumer group/grouptest group/share group/streams",
 		"eraser group indexer sharestate txn",

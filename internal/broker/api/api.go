@@ -119,6 +119,8 @@ type Options struct {
 	MetadataLost func() bool
 	// Ignored returns the settings that have no effect although a user would expect one; it may be nil.
 	Ignored func() []wire.IgnoredSetting
+	// Agreement returns how the node differs from the others. It may be nil.
+	Agreement func() *wire.Agreement
 	// Observe counts requests; it may be nil.
 	Observe Observer
 }

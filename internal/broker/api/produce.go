@@ -83,7 +83,7 @@ func (s *session) produce(h wire.Header, slot server.Slot, receipt receipt, thro
 			r.Transaction.ID = "" // CheckTransaction refuses transactions without an id
 		}
 	}
-	now := s.api.Runtime.Now().UnixMilli()
+	now := s.api.Replicas.Stamp()
 	for {
 		topic, ok := parsed.NextTopic()
 		if !ok {

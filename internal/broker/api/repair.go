@@ -25,6 +25,9 @@ func (a *API) health() wire.Health {
 	if report := a.Certificates.Load(); report != nil {
 		h.Certificates = new((*report)())
 	}
+	if a.Agreement != nil {
+		h.Agreement = a.Agreement()
+	}
 	h.Balance = a.Controller.BalanceStatus()
 	h.OldClients = a.oldClients.list(a.Runtime.Now())
 	for _, s := range a.Replicas.Strays() {

@@ -68,7 +68,7 @@ func (l *listAdopter) start(r listRequest) {
 	}
 	epoch, log := p.State().LeaderEpoch, p.Log()
 	m := &merge{id: r.Partition, claim: r.Claim, log: log, logStart: log.LogStart(), logEnd: log.End(), image: l.replicas.Image(),
-		now: l.now(), described: l.described}
+		now: l.stamp(), described: l.described}
 	end := func(err error) { l.busy, l.err = false, err }
 	l.busy = true
 	l.use(m.run, unlessFailed(end, func() {

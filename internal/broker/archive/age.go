@@ -47,7 +47,7 @@ func (t *tiering) date(q *tiered) {
 func (t *tiering) dateNext() {
 	for len(t.undated) > 0 {
 		q := t.undated[0]
-		if plan, _ := makePlan(q, t.replicas.Image(), t.now()); plan.doubtful != nil {
+		if plan, _ := makePlan(q, t.replicas.Image(), t.confirmedTime()); plan.doubtful != nil {
 			t.readAge(q, plan)
 			return
 		}

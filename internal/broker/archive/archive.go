@@ -15,6 +15,7 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/replica"
 	"github.com/gregorhq/gregor/internal/broker/route"
 	"github.com/gregorhq/gregor/internal/broker/tier"
+	"github.com/gregorhq/gregor/internal/cluster/clock"
 	"github.com/gregorhq/gregor/internal/cluster/controller"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/config"
@@ -34,6 +35,7 @@ type Bucket struct {
 // Options configures a Service. Its functions may be called from any goroutine.
 type Options struct {
 	Runtime loop.Runtime
+	Clock   *clock.Majority // nil for the node's own clock
 	Logger  *slog.Logger
 	Cluster string
 	Bucket  *Bucket // nil if the node has none
@@ -171,6 +173,10 @@ func (e *env) home(s bucket.Store) bucket.Home {
 }
 
 func (e *env) now() int64 { return e.Runtime.Now().UnixMilli() }
+
+// stamp returns the time for what expires later, and confirmedTime the one that decides what has expired. See package clock.
+func (e *env) stamp() int64         { return e.Clock.Stamp(e.Runtime.Now()) }
+func (e *env) confirmedTime() int64 { return e.Clock.Confirmed(e.Runtime.Now()) }
 
 // interval paces uploads, checks and sweeps.
 func (e *env) interval() time.Duration {

@@ -41,7 +41,7 @@ func (s *Service) execute(c wire.BackupCommand, answer func(wire.Outcome, error)
 		s.resumer.do(func() { s.resume(c, answer) })
 		return
 	}
-	next, err := applyCommand(e.Image(), c, e.now())
+	next, err := applyCommand(e.Image(), c, e.stamp())
 	if next.Running && err == nil && c.Action == wire.StartBackup {
 		if err = e.health.writable(next.Claim); err != nil && err != errUnchecked {
 			err = kafka.Errorf(kafka.InvalidConfig, "cannot use the bucket: %v", err)

@@ -84,7 +84,7 @@ func (s *Service) NoteErasures(all []metadata.Erasure, unlisted bool, done func(
 		done(err)
 	} else {
 		head, _ := backup.ParseCut(a.Head)
-		n := head.Next(s.env.Runtime.Now().Add(time.Hour), s.env.Runtime.Rand()) // the next controller's clock may be ahead
+		n := head.Next(time.UnixMilli(s.env.stamp()).Add(time.Hour), s.env.Runtime.Rand()) // the next controller's clock may be ahead
 		write := func() { s.steps.store(func(h bucket.Home) error { return backup.WriteErasures(h, n, all) }, done) }
 		s.steps.do(func() { s.steps.raiseEpoch(unlessFailed(done, write)) })
 	}

@@ -87,7 +87,13 @@ func makePlan(p *tiered, image *metadata.Image, now int64) (plan, bool) {
 		n.total = limits{settings.Storage.RetentionMs, settings.Storage.RetentionBytes}
 	}
 	pending := after(segments, max(n.list.Start, n.list.End, n.log.LogStart()))
-	n.change.Start = n.total.expired(n.bothTiers(image, p, pending, now), n.list.Bytes+sizeOf(pending), keep, now)
+	expired := func(total limits) int64 {
+		return total.expired(n.bothTiers(image, p, pending, total, now), n.list.Bytes+sizeOf(pending), keep, now)
+	}
+	n.change.Start = expired(n.total)
+	for _, other := range settings.Storage.OtherRetentions {
+		n.change.Start = min(n.change.Start, expired(limits{other.Ms, other.Bytes}))
+	}
 	n.changes, n.release = n.change.Start > n.list.Start, n.list.Start
 	if settings.Tiering.CopyDisabled {
 		return n, true
@@ -110,11 +116,11 @@ func makePlan(p *tiered, image *metadata.Image, now int64) (plan, bool) {
 
 // bothTiers lists a partition's objects, and then the segments that are not uploaded. A part has an expired time only
 // if that is confirmed.
-func (n *plan) bothTiers(image *metadata.Image, q *tiered, pending []storage.Segment, now int64) iter.Seq[storage.Segment] {
+func (n *plan) bothTiers(image *metadata.Image, q *tiered, pending []storage.Segment, total limits, now int64) iter.Seq[storage.Segment] {
 	return func(yield func(storage.Segment) bool) {
 		more := true
 		image.Objects(q.ID(), 0, func(o metadata.Object) bool {
-			largest, worthReading := q.age.timeOf(o, n.total, now)
+			largest, worthReading := q.age.timeOf(o, total, now)
 			more = yield(storage.Segment{Base: o.Base, End: o.End, Size: o.Size, MaxTime: largest})
 			if !more && worthReading {
 				n.doubtful = &o
@@ -124,7 +130,7 @@ func (n *plan) bothTiers(image *metadata.Image, q *tiered, pending []storage.Seg
 		for i := 0; more && i < len(pending); i++ {
 			s := pending[i]
 			s.MaxTime = max(s.MaxTime, 0)
-			if s.Size > 0 && n.total.isOld(s.MaxTime, now) && !n.log.OlderThan(s.Base, now-n.total.ms) {
+			if s.Size > 0 && total.isOld(s.MaxTime, now) && !n.log.OlderThan(s.Base, now-total.ms) {
 				s.MaxTime = now
 			}
 			more = yield(s)

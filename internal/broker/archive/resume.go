@@ -48,7 +48,7 @@ func (s *Service) resume(c wire.BackupCommand, answer func(wire.Outcome, error))
 			answer(wire.Outcome{Differences: differences, Error: "not resumed: " + inventory.Text(obstacles[0], "in the backup")}, nil)
 			return
 		}
-		next, err := resumed(image, c, e.now(), e.health.writable)
+		next, err := resumed(image, c, e.stamp(), e.health.writable)
 		if err != nil {
 			answer(wire.Outcome{}, err)
 			return

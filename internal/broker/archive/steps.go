@@ -130,8 +130,9 @@ func (t *step) check() {
 			return
 		}
 		adopted := backup.Number(t.steps.Image().BucketEpoch().Adopted.Step)
-		t.Number = max(t.state.Cut.Number, adopted, slices.Max(slices.Collect(maps.Values(seen)))).Next(t.Runtime.Now(), t.Runtime.Rand())
-		t.Horizon = backup.NumberAt(t.Runtime.Now().Add(-milliseconds(t.archive.RetentionMs)))
+		now := time.UnixMilli(t.stamp())
+		t.Number = max(t.state.Cut.Number, adopted, slices.Max(slices.Collect(maps.Values(seen)))).Next(now, t.Runtime.Rand())
+		t.Horizon = backup.NumberAt(now.Add(-milliseconds(t.archive.RetentionMs)))
 		askQuickly(t, wire.PauseWatermarks, pauseRequest{t.Number, t.pause}, func(map[kafka.NodeID]struct{}) {
 			askQuickly(t, wire.ReleaseWatermarks, t.Number, t.compare)
 		})

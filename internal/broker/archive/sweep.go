@@ -43,7 +43,8 @@ type sweep struct {
 }
 
 func (s *sweeper) newSweep(image *metadata.Image) *sweep {
-	return &sweep{sweeper: s, image: image, uncommitted: map[string]bool{}, horizon: s.Runtime.Now().Add(-milliseconds(image.Archive().RetentionMs))}
+	horizon := time.UnixMilli(max(s.confirmedTime()-image.Archive().RetentionMs, 0))
+	return &sweep{sweeper: s, image: image, uncommitted: map[string]bool{}, horizon: horizon}
 }
 
 // start waits longer than rest. If this is a copy of an idle cluster, the original therefore raises the bucket epoch first.

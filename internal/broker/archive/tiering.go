@@ -81,7 +81,7 @@ func (t *tiering) pass() {
 
 // advance does what is due for a partition, and queues its next upload.
 func (t *tiering) advance(q *tiered) plan {
-	plan, ok := makePlan(q, t.replicas.Image(), t.now())
+	plan, ok := makePlan(q, t.replicas.Image(), t.confirmedTime())
 	q.waiting = slices.DeleteFunc(q.waiting, func(b backlog) bool { return len(plan.due) == 0 || b.end <= plan.due[0].Base })
 	if due, n := plan.due, len(q.waiting); len(due) > 0 && (n == 0 || q.waiting[n-1].end < due[len(due)-1].End) {
 		q.waiting = append(q.waiting, backlog{due[len(due)-1].End, t.now()})
@@ -126,7 +126,7 @@ func (t *tiering) startUploads() {
 		}
 		q := t.queue[0]
 		t.queue = t.queue[1:]
-		plan, _ := makePlan(q, t.replicas.Image(), t.now())
+		plan, _ := makePlan(q, t.replicas.Image(), t.confirmedTime())
 		if q.uploading = len(plan.due) > 0 && !q.Eraser().Erasing() && !q.erasure.busy && q.mending == 0; q.uploading {
 			object, size := plan.nextObject()
 			charge(size)
@@ -137,7 +137,7 @@ func (t *tiering) startUploads() {
 
 func (t *tiering) upload(q *tiered, plan plan, o metadata.Object, claim string) {
 	t.uploads++
-	o.ID, o.Uploaded = t.newObjectID(), t.now()
+	o.ID, o.Uploaded = t.newObjectID(), t.stamp()
 	finish := func(err error) {
 		if t.uploads, q.uploading = t.uploads-1, false; err == nil { // otherwise, the next pass tries again
 			t.releases.wanted = true

@@ -136,7 +136,8 @@ func (s *Service) record(
 				e.Spans[p.Number] = m.Spans
 			}
 			if m.Tombstone {
-				e.Tombstones, e.Due = append(e.Tombstones, p.Number), s.now()+min(s.Configs(c.Topic).TopicInt("delete.retention.ms"), 1<<50)
+				e.Tombstones = append(e.Tombstones, p.Number)
+				e.Due = s.Replicas.Stamp() + min(s.TombstoneMs(c.Topic), 1<<50)
 			}
 		}
 		if state.First = state.Waiting == nil; state.First {

@@ -13,7 +13,6 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/route"
 	"github.com/gregorhq/gregor/internal/cluster/controller"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
-	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
@@ -25,7 +24,7 @@ type Options struct {
 	Archive     *archive.Service
 	Controller  *controller.Controller
 	Cluster     route.Nodes
-	Configs     func(topic string) config.Layers
+	TombstoneMs func(topic string) int64 // delete.retention.ms
 	Image       func() *metadata.Image
 	AfterOffset func(offset int64, f func())
 }

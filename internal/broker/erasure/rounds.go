@@ -170,7 +170,7 @@ func (s *Service) finish(t *loop.Task, ready []metadata.Erasure, reports map[kaf
 			}
 			editor.Add(metadata.Document(metadata.ErasureResource, e.Name(), nil))
 			if len(e.Tombstones) == 0 {
-				e.Due = s.now() + lingerMs
+				e.Due = s.Replicas.Stamp() + lingerMs
 			}
 			e.Unreached = append(s.unreached(e, reports, held), copies.Unreached[e.Topic]...)
 			e.Spans = nil
@@ -203,7 +203,7 @@ func (s *Service) unreached(e metadata.Erasure, reports map[kafka.NodeID]report,
 	image := s.Image()
 	topic := cmp.Or(image.TopicByID(e.Topic), new(metadata.Topic)).Name
 	if a := image.Archive(); a.Running || a.Newest != 0 {
-		until := time.UnixMilli(s.now() + 2*a.RetentionMs).UTC().Format(time.RFC3339)
+		until := time.UnixMilli(s.Replicas.Stamp() + 2*a.RetentionMs).UTC().Format(time.RFC3339)
 		all = append(all, fmt.Sprintf("the backup, in %s/backup/packs/, until about %s; a restore leaves the records out", image.ClusterID(), until))
 	}
 	if at := image.Archive().ForgottenAt; at != 0 {
@@ -247,7 +247,7 @@ func adviceForLink(e metadata.Erasure) string {
 // due returns some of the finished erasures whose time has come.
 func (s *Service) due(image *metadata.Image) (all []metadata.Erasure) {
 	for e := range image.FinishedErasures {
-		if e.Due > s.now() || len(all) == maxPerRound {
+		if e.Due > s.Replicas.Reached() || len(all) == maxPerRound {
 			break
 		}
 		all = append(all, e)

@@ -3,6 +3,7 @@ package group
 import (
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/gregorhq/gregor/internal/broker/group/member"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
@@ -15,6 +16,10 @@ const maxTombstones = 500
 func (m *Machine) scheduleExpiry() {
 	m.Host.After(m.config.OffsetsRetentionCheck, func(*decision) {
 		m.scheduleExpiry()
+		m.retentionMs = m.config.OffsetsRetention.Milliseconds()
+		if longest := m.config.LongestRetention; longest != nil {
+			m.retentionMs = longest() * time.Minute.Milliseconds()
+		}
 		for _, id := range m.GroupIDs() {
 			// One decision for each group keeps batches small, and lets other requests run in between.
 			m.Host.After(0, func(d *decision) { m.expireOffsets(d, id) })
@@ -26,10 +31,11 @@ func (m *Machine) scheduleExpiry() {
 // members nor offsets left.
 func (m *Machine) expireOffsets(d *decision, id string) {
 	g := m.Group(id)
-	if g == nil || m.config.RetainFrom != nil && m.NowMs()-m.config.RetainFrom() < m.config.OffsetsRetention.Milliseconds() {
+	now := m.Clock.Confirmed(m.Host.Now())
+	if g == nil || m.config.RetainFrom != nil && now-m.config.RetainFrom() < m.retentionMs {
 		return
 	}
-	expired, kept := m.expiredOffsets(g, id)
+	expired, kept := m.expiredOffsets(g, id, now)
 	if len(expired) > maxTombstones {
 		expired, kept = expired[:maxTombstones], kept+1
 		m.Host.After(0, func(d *decision) { m.expireOffsets(d, id) })
@@ -42,8 +48,7 @@ func (m *Machine) expireOffsets(d *decision, id string) {
 	}
 }
 
-func (m *Machine) expiredOffsets(g member.Group, id string) (expired []kafka.TopicPartition, kept int) {
-	now, retention := m.NowMs(), m.config.OffsetsRetention.Milliseconds()
+func (m *Machine) expiredOffsets(g member.Group, id string, now int64) (expired []kafka.TopicPartition, kept int) {
 	for topic, partitions := range m.offsets[id] { // any order
 		for number, stored := range partitions { // any order
 			o := stored.committed
@@ -52,7 +57,7 @@ func (m *Machine) expiredOffsets(g member.Group, id string) (expired []kafka.Top
 				continue
 			}
 			from, counts := g.ExpiresFrom(topic, o.committed)
-			over := counts && now-from >= retention
+			over := counts && now-from >= m.retentionMs
 			if counts && o.expires >= 0 {
 				over = now >= o.expires
 			}

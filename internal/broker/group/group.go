@@ -24,6 +24,7 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/group/member"
 	"github.com/gregorhq/gregor/internal/broker/group/share"
 	"github.com/gregorhq/gregor/internal/broker/group/streams"
+	"github.com/gregorhq/gregor/internal/cluster/clock"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 )
 
@@ -36,10 +37,13 @@ type Config struct {
 	OffsetsRetentionCheck  time.Duration // offsets.retention.check.interval.ms
 	// RetainFrom returns the earliest time from which the retention of offsets counts. It may be nil.
 	RetainFrom func() int64
-	Memory     *memory.Pool // for groups, members and offsets; nil for no limit
-	Consumer   consumer.Config
-	Share      share.Config
-	Streams    streams.Config
+	// LongestRetention returns the largest offsets.retention.minutes of all nodes. It may be nil.
+	LongestRetention func() int64
+	Clock            *clock.Majority // nil for the node's own clock
+	Memory           *memory.Pool    // for groups, members and offsets; nil for no limit
+	Consumer         consumer.Config
+	Share            share.Config
+	Streams          streams.Config
 }
 
 // GroupVersion is the feature that enables the consumer protocol (KIP-848) at level 1 and above.

@@ -22,8 +22,9 @@ type Machine struct {
 	shares    *share.Machine
 	streams   *streams.Machine
 
-	config   Config
-	replayed int64 // the offset of the last record that was replayed
+	config      Config
+	retentionMs int64 // of offsets, as of the last check for expired ones
+	replayed    int64 // the offset of the last record that was replayed
 
 	transactions map[int64]*transaction // those with offsets in this partition, by producer id
 	// unconfirmed holds each producer's latest TxnOffsetCommit request while that request waits for the transaction
@@ -41,7 +42,7 @@ type decision = member.Decision
 func newMachine(config Config, topics member.Topics, pacer *pattern.Pacer, h member.Host) *Machine {
 	m := &Machine{config: config, offsets: map[string]topicOffsets{},
 		transactions: map[int64]*transaction{}, unconfirmed: map[int64]*kmsg.TxnOffsetCommitRequest{}}
-	m.Table = member.NewTable(member.Owner{Host: h, Topics: topics, Memory: config.Memory,
+	m.Table = member.NewTable(member.Owner{Host: h, Topics: topics, Clock: config.Clock, Memory: config.Memory,
 		HasOffsets: func(id string) bool { return m.offsets[id] != nil },
 		AddSimple:  func(id string) { m.consumers.AddSimple(id) },
 	})

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 
+	"github.com/gregorhq/gregor/internal/broker/agreement"
 	"github.com/gregorhq/gregor/internal/broker/api"
 	"github.com/gregorhq/gregor/internal/broker/archive"
 	"github.com/gregorhq/gregor/internal/broker/backup"
@@ -14,7 +15,7 @@ import (
 
 func (n *Node) newArchive() *archive.Service {
 	cluster := coordinatorCluster{groupTopics{n.publisher}, n, n.o.Runtime.Loop("archive requests")}
-	return archive.New(archive.Options{Runtime: n.o.Runtime, Logger: n.logger, Cluster: n.ClusterID(), Bucket: n.o.Bucket,
+	return archive.New(archive.Options{Runtime: n.o.Runtime, Clock: &n.clock, Logger: n.logger, Cluster: n.ClusterID(), Bucket: n.o.Bucket,
 		Configs: func() config.Layers { return n.layers.of(n.Image(), "") }, Image: n.Image,
 		AfterOffset: n.publisher.afterOffset, AfterApplied: n.publisher.afterApplied,
 		Controller: n.activeController, Active: n.Controller.Active, Nodes: cluster})
@@ -22,7 +23,7 @@ func (n *Node) newArchive() *archive.Service {
 
 // features returns the features with which the node registers.
 func (n *Node) features() []metadata.FeatureRange {
-	features := append(api.SupportedFeatures(), metadata.FeatureRange{Name: balance.Feature})
+	features := append(api.SupportedFeatures(), metadata.FeatureRange{Name: balance.Feature}, metadata.FeatureRange{Name: agreement.Feature})
 	if n.o.Bucket == nil {
 		return features
 	}
@@ -34,5 +35,5 @@ func (n *Node) resumedAt() int64 {
 	if a := n.Image().Archive(); !a.Held {
 		return cmp.Or(a.ResumedAt, math.MinInt64/2)
 	}
-	return n.o.Runtime.Now().UnixMilli()
+	return n.stamp()
 }

@@ -82,6 +82,7 @@ func (b *backgroundTasks) add(name string, every time.Duration, run func()) {
 }
 
 func (b *backgroundTasks) start() {
+	b.node.Agreement.Start()
 	for _, t := range b.tasks {
 		t.loop.Do(t.schedule)
 	}
@@ -100,6 +101,7 @@ func (t *task) schedule() {
 }
 
 func (b *backgroundTasks) stop() {
+	b.node.Agreement.Stop()
 	for _, t := range b.tasks {
 		t.loop.Do(func() {
 			t.stopped = true

@@ -43,6 +43,7 @@ func (l layers) of(image *metadata.Image, topic string) config.Layers {
 type topicSettings struct {
 	layers layers
 	image  *metadata.Image
+	others func() []config.Layers                                           // see agreement.Service.Others; may be nil
 	check  func(topic string, configs config.Layers) (record.Check, func()) // see Options.CheckRecords
 }
 
@@ -51,6 +52,12 @@ func (t topicSettings) TopicSettings(topic string) replica.Settings {
 	settings := replica.SettingsFrom(configs)
 	settings.Storage.Tiered = t.layers.bucket && configs.TopicBool(config.Tiered) && !kafka.IsInternal(topic)
 	settings.Limits.Keyed = settings.Limits.Keyed && !kafka.IsInternal(topic)
+	if t.others != nil {
+		for _, other := range t.others() {
+			other.Topic = configs.Topic
+			settings.Respect(other)
+		}
+	}
 	closeIfLinked(&settings, t.image, topic)
 	if t.check != nil && !kafka.IsInternal(topic) {
 		settings.Limits.Check, settings.Limits.Refused = t.check(topic, configs)

@@ -121,7 +121,9 @@ func (l *lifecycle) registered(epoch int64, err error) {
 		l.node.peers.saveAddress()
 		// The broker epoch is the metadata offset of the registration. This node may not have applied that offset yet,
 		// so the first heartbeat waits until it has.
-		l.node.publisher.afterOffset(epoch, func() { l.loop.Do(l.firstHeartbeat) })
+		l.node.publisher.afterOffset(epoch, func() {
+			l.node.Agreement.Check(func() { l.loop.Do(l.firstHeartbeat) })
+		})
 		return
 	}
 	if errors.Is(err, kafka.InvalidRegistration) {

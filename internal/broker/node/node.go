@@ -28,6 +28,7 @@ import (
 	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/base/memory"
 	"github.com/gregorhq/gregor/internal/base/vfs"
+	"github.com/gregorhq/gregor/internal/broker/agreement"
 	"github.com/gregorhq/gregor/internal/broker/api"
 	"github.com/gregorhq/gregor/internal/broker/archive"
 	"github.com/gregorhq/gregor/internal/broker/erasure"
@@ -41,6 +42,7 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/broker/telemetry"
 	"github.com/gregorhq/gregor/internal/broker/txn"
+	"github.com/gregorhq/gregor/internal/cluster/clock"
 	"github.com/gregorhq/gregor/internal/cluster/controller"
 	"github.com/gregorhq/gregor/internal/cluster/liveness"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
@@ -133,12 +135,14 @@ type Node struct {
 	Archive      *archive.Service
 	Links        *link.Service
 	Erasures     *erasure.Service
+	Agreement    *agreement.Service
 	keyChecks    *keycheck.Service
 
 	o      Options
 	id     kafka.NodeID
 	logger *slog.Logger
 	layers layers
+	clock  clock.Majority
 	// authorizer is nil if authorization is disabled.
 	authorizer func() *auth.Authorizer
 	serving    atomic.Bool
@@ -299,7 +303,7 @@ func (n *Node) openDirectory(static config.Layers) (err error) {
 	n.directories, err = storage.OpenDirectories(n.o.Runtime, n.o.FS, n.o.logDirs(), storage.DirectoryConfig{
 		ClusterID: n.quorum.ClusterID(), NodeID: n.id, Logger: n.logger, OnFailed: n.directoryFailed, Reserve: n.reserve,
 		Decompression: n.o.Memory.Decompression, Indexes: n.o.Memory.Indexes, Producers: n.o.Memory.Producers,
-		Tails: n.o.Memory.Connections,
+		Tails: n.o.Memory.Connections, Stamp: n.stamp,
 	})
 	return err
 }
@@ -310,10 +314,11 @@ func (n *Node) connect(static config.Layers) {
 	n.publisher = newPublisher(n)
 	n.liveness = liveness.New(rt, n.publisher.Image)
 	nodes := coordinatorCluster{groupTopics{n.publisher}, n, rt.Loop("placement requests")}
+	n.Agreement = n.newAgreement(static, nodes)
 	n.Controller = controller.New(controller.Options{Runtime: rt, Node: n.id, Configs: configs{n.layers}, Log: n.logger,
 		SessionTimeout: ms(static.Int("broker.session.timeout.ms")), LeaderRebalanceInterval: leaderRebalanceInterval(static),
 		Tokens: controller.TokenOptions{MaxLifetime: ms(static.Int("delegation.token.max.lifetime.ms")), Lifetime: ms(static.Int("delegation.token.expiry.time.ms")),
-			CheckInterval: ms(static.Int("delegation.token.expiry.check.interval.ms"))},
+			CheckInterval: ms(static.Int("delegation.token.expiry.check.interval.ms")), Clock: &n.clock},
 		Balance: n.balanceOptions(nodes), Features: api.SupportedFeatures(), MaxPartitions: n.o.Memory.MaxPartitions})
 	n.liveness.Subscribe(n.Controller.Suspect)
 	n.activeController = controller.NewClient(controller.ClientOptions{Runtime: rt, Node: n.id, Controller: n.Controller,
@@ -321,6 +326,7 @@ func (n *Node) connect(static config.Layers) {
 		Withdrawn: n.withdrawn})
 	n.Archive = n.newArchive()
 	n.Replicas = replica.New(replica.Options{Remote: n.Archive.Remote, Runtime: rt, Node: n.id, Directories: n.directories, Logger: n.logger,
+		Clock:       &n.clock,
 		Pool:        n.o.Memory.Connections,
 		IsOwn:       func(b *metadata.Broker) bool { return n.lifecycle.isOwn(b) },
 		Openers:     int(static.Int("num.recovery.threads.per.data.dir")),
@@ -343,7 +349,8 @@ func (n *Node) connect(static config.Layers) {
 	n.Replicas.SetFetchSessionSlots(int(static.Int("max.incremental.fetch.session.cache.slots")))
 	groups := group.ConfigFrom(static, groupTopics{n.publisher})
 	groups.Memory, groups.Share.States = n.o.Memory.Groups, n.connectShares(static)
-	groups.RetainFrom = n.resumedAt
+	groups.RetainFrom, groups.Clock = n.resumedAt, &n.clock
+	groups.LongestRetention = func() int64 { return n.Agreement.Longest("offsets.retention.minutes") }
 	n.Groups = group.NewService(rt, groups, groupTopics{n.publisher}, n.logger)
 	n.lifecycle = newLifecycle(n)
 	producers := txn.NewProducerIDs(n.loss.allocateProducerIDs)
@@ -354,7 +361,7 @@ func (n *Node) connect(static config.Layers) {
 	n.Links = n.newLinks()
 	n.Erasures = erasure.New(erasure.Options{Runtime: rt, Replicas: n.Replicas, Archive: n.Archive, Controller: n.Controller,
 		Cluster: coordinatorCluster{groupTopics{n.publisher}, n, rt.Loop("erasure requests")}, Image: n.Image,
-		Configs: func(topic string) config.Layers { return n.layers.of(n.Image(), topic) }, AfterOffset: n.publisher.afterOffset})
+		TombstoneMs: n.tombstoneMs, AfterOffset: n.publisher.afterOffset})
 	n.keyChecks = keycheck.New(keycheck.Options{Runtime: rt, Replicas: n.Replicas, Controller: n.Controller,
 		Cluster: n.Erasures.Cluster, Image: n.Image, AfterOffset: n.publisher.afterOffset})
 	n.API = api.New(api.Options{
@@ -372,6 +379,7 @@ func (n *Node) connect(static config.Layers) {
 		Authorizer: n.authorizer, Admit: n.o.Admit, Audit: n.o.Audit, Registry: n.o.Registry, TokenSecret: n.o.TokenSecret,
 		RackAware: static.String("replica.selector.class") == rackAwareSelector, Telemetry: n.o.Telemetry,
 		Logger: n.logger, LogLevel: n.o.LogLevel, MetadataLost: n.loss.found.Load, Ignored: n.ignored.list,
+		Agreement: n.Agreement.Health,
 		Quotas: quota.NewLedger(time.Duration(static.Int("quota.window.size.seconds"))*time.Second,
 			time.Duration(min(static.Int("controller.quota.window.num")*static.Int("controller.quota.window.size.seconds"), math.MaxInt32))*time.Second),
 	})

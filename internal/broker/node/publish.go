@@ -23,9 +23,11 @@ type publisher struct {
 	// than 1.
 	topicsVersion atomic.Int64
 	changes       Changes
+	// reconsiderations takes the partitions' locks in the place of reconsider's caller, which must not wait.
+	reconsiderations loop.Loop
 
 	mu        sync.Mutex
-	queue     []*metadata.Delta
+	queue     []*metadata.Delta // nil stands for a call of reconsider
 	busy      bool
 	busySince time.Time
 	stopped   bool
@@ -56,6 +58,7 @@ type offsetWaiter struct {
 
 func newPublisher(n *Node) *publisher {
 	p := &publisher{node: n, loop: n.o.Runtime.Loop("publisher"), led: map[kafka.TopicPartition]bool{}}
+	p.reconsiderations = n.o.Runtime.Loop("settings")
 	p.image.Store(metadata.Empty())
 	p.topicsVersion.Store(1)
 	return p
@@ -78,6 +81,9 @@ func (p *publisher) publish(delta *metadata.Delta) {
 	}
 }
 
+// reconsider queues an update of the topics' settings, which also depend on the other nodes.
+func (p *publisher) reconsider() { p.publish(nil) }
+
 // next applies the first delta in the queue.
 func (p *publisher) next() {
 	p.mu.Lock()
@@ -93,9 +99,16 @@ func (p *publisher) next() {
 	delta := p.queue[0]
 	p.queue = p.queue[1:]
 	p.mu.Unlock()
+	if delta == nil {
+		p.reconsiderations.Do(func() {
+			p.node.Replicas.Reconsider(p.node.topicSettings(p.Image()))
+			p.next()
+		})
+		return
+	}
 	image := delta.Image()
 	p.node.applyCordon(image)
-	p.node.Replicas.Apply(delta, topicSettings{p.node.layers, image, p.node.o.CheckRecords}, func() { p.applied(delta, image) })
+	p.node.Replicas.Apply(delta, p.node.topicSettings(image), func() { p.applied(delta, image) })
 }
 
 // applied is called when the replicas have applied a delta.
@@ -115,6 +128,7 @@ func (p *publisher) applied(delta *metadata.Delta, image *metadata.Image) {
 		p.node.API.ApplyLogConfigs(image)
 	}
 	p.image.Store(image)
+	p.node.Agreement.Update(image)
 	p.node.Links.Update()
 	p.node.Erasures.Update()
 	p.node.keyChecks.Update()

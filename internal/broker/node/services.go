@@ -9,6 +9,7 @@ func (n *Node) serviceCalls() route.Calls {
 	n.Links.Register(calls)
 	n.Erasures.Register(calls)
 	n.keyChecks.Register(calls)
+	n.Agreement.Register(calls)
 	n.handleLoadReports(calls)
 	if n.o.Register != nil {
 		n.o.Register(calls)

@@ -50,7 +50,7 @@ func (n *Node) shareSettings(image *metadata.Image, id string) share.Settings {
 func (n *Node) newLetterWriter(cluster route.Cluster) *deadletter.Writer {
 	return &deadletter.Writer{Cluster: cluster, Layers: n.layers.of, Decompression: n.Replicas.Directory().Decompression(),
 		Limits: func(image *metadata.Image, topic string) record.Limits {
-			return topicSettings{n.layers, image, n.o.CheckRecords}.TopicSettings(topic).Limits
+			return topicSettings{layers: n.layers, image: image, check: n.o.CheckRecords}.TopicSettings(topic).Limits
 		},
 		AutoCreate: func(name string, configs ...kmsg.CreateTopicsRequestTopicConfig) { n.API.AutoCreate(name, configs...) },
 	}

@@ -19,6 +19,8 @@ func (n *Node) connectTransactions(static config.Layers, producers *txn.Producer
 	transactions := txn.ConfigFrom(static)
 	transactions.Memory = n.o.Memory.Groups
 	transactions.FirstProducerID = func() int64 { return n.Image().Archive().FirstProducerID }
+	transactions.Clock = &n.clock
+	transactions.LongestExpiration = func() int64 { return n.Agreement.Longest("transactional.id.expiration.ms") }
 	n.Transactions = txn.NewService(rt, transactions, cluster, producers, n.logger)
 	return txn.NewVerifier(rt, cluster, n.Transactions, func() bool {
 		return n.layers.of(n.Image(), "").Bool("transaction.partition.verification.enable")

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"reflect"
 	"slices"
 	"sync/atomic"
 
@@ -273,6 +274,20 @@ func (m *Manager) applyConfigs(delta *metadata.Delta, configs Configs) {
 	}
 	for _, t := range changed {
 		t.configure(configs)
+	}
+}
+
+// Reconsider applies settings that have changed without the metadata, because other nodes have. It must not be called during
+// an Apply.
+func (m *Manager) Reconsider(configs Configs) {
+	for _, t := range m.topics() {
+		if t.settings == nil {
+			continue // the node has had no replica of it
+		}
+		settings := configs.TopicSettings(t.Name)
+		if settings.CompactionWaits != t.settings.CompactionWaits || !reflect.DeepEqual(settings.Storage, t.settings.Storage) {
+			t.configure(configs)
+		}
 	}
 }
 

@@ -40,10 +40,10 @@ func (p *Partition) Eraser() *eraser.Replica { return p.eraser }
 func (p *Partition) AppendTombstone(epoch int32, key []byte) (int64, error) {
 	options := record.DefaultBatchOptions()
 	if p.Settings().Limits.LogAppendTime {
-		options.LogAppendTime = p.manager.now()
+		options.LogAppendTime = p.manager.Stamp()
 	}
 	b := record.NewBuilder(options)
-	b.Add(p.manager.now(), append([]byte{}, key...), nil)
+	b.Add(p.manager.Stamp(), append([]byte{}, key...), nil)
 	next, err := p.appendOwn(epoch, b.Build())
 	return next - 1, err
 }

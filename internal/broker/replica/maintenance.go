@@ -2,8 +2,10 @@ package replica
 
 import (
 	"slices"
+	"time"
 
 	"github.com/gregorhq/gregor/internal/broker/storage"
+	"github.com/gregorhq/gregor/internal/cluster/clock"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
@@ -13,40 +15,40 @@ func (m *Manager) Retain() {
 	if !m.registered.Load() {
 		return // the node is still replaying old metadata, whose retention settings may be outdated
 	}
-	now := m.now()
-	m.Partitions(func(p *Partition) { m.retain(p, now) })
-	m.Partitions(func(p *Partition) { m.readAndRetain(p, now) })
+	began := m.rt.Now()
+	m.Partitions(m.retain)
+	m.Partitions(func(p *Partition) { m.readAndRetain(p, began) })
 }
 
-// maxReadingMs is how long one pass of retention goes on to read further segments. They must not hold up the next pass.
-const maxReadingMs = 60_000
+// maxReading is how long one pass of retention goes on to read further segments. They must not hold up the next pass.
+const maxReading = time.Minute
 
 // readAndRetain reads the segments whose age is in doubt, and deletes those that have expired.
-func (m *Manager) readAndRetain(p *Partition, now int64) {
+func (m *Manager) readAndRetain(p *Partition, began time.Time) {
 	for more := true; more && !m.stopped.Load(); {
 		log := p.log.Load()
 		if log == nil || p.Held() {
 			return
 		}
-		expired, err := log.ReadExpiring(now)
+		expired, err := log.ReadExpiring(m.confirmedTime())
 		if err != nil {
 			m.logger.Warn("cannot read old segments", "partition", p.TopicPartition.String(), "error", err)
 		}
 		if expired {
-			m.retain(p, now)
+			m.retain(p)
 		}
-		more = expired && m.now()-now < maxReadingMs
+		more = expired && m.rt.Now().Sub(began) < maxReading
 	}
 }
 
-func (m *Manager) retain(p *Partition, now int64) {
+func (m *Manager) retain(p *Partition) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	log := p.log.Load()
 	if log == nil || log.Offline() || p.role == roleDeleted {
 		return
 	}
-	if err := log.RollIfDue(now); err != nil {
+	if err := log.RollIfDue(m.now()); err != nil {
 		// Continue: on a full disk, deleting expired segments frees space.
 		m.logger.Warn("cannot roll segment", "partition", p.TopicPartition.String(), "error", err)
 	}
@@ -54,13 +56,20 @@ func (m *Manager) retain(p *Partition, now int64) {
 	if _, tiered := p.Tier(); tiered || p.Held() {
 		limit = log.LogStart() // only the segments whose records have been deleted in other ways
 	}
-	n, err := log.DeleteExpired(now, limit)
+	n, err := log.DeleteExpired(m.confirmedTime(), limit)
 	if err != nil {
 		m.logger.Warn("cannot delete old segments", "partition", p.TopicPartition.String(), "error", err)
 	} else if n > 0 {
 		m.logger.Info("deleted old segments", "partition", p.TopicPartition.String(), "segments", n, "log_start", log.LogStart())
 	}
-	log.ExpireProducers(now)
+	m.expireProducers(log)
+}
+
+// expireProducers needs the lock of the log's partition.
+func (m *Manager) expireProducers(log *storage.Log) {
+	if now := m.confirmedTime(); now != clock.Unconfirmed {
+		log.ExpireProducers(now)
+	}
 }
 
 // ExpireProducers drops the state of the producers that have not written for producer.id.expiration.ms.
@@ -68,12 +77,11 @@ func (m *Manager) ExpireProducers() {
 	if !m.registered.Load() {
 		return // as in Retain
 	}
-	now := m.now()
 	m.Partitions(func(p *Partition) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		if log := p.log.Load(); log != nil && !log.Offline() && p.role != roleDeleted {
-			log.ExpireProducers(now)
+			m.expireProducers(log)
 		}
 	})
 }
@@ -82,9 +90,9 @@ func (m *Manager) ExpireProducers() {
 // full, it first applies retention, which otherwise runs only every few minutes.
 func (m *Manager) RemoveDeleted() {
 	if m.registered.Load() && slices.ContainsFunc(m.directories.Online(), (*storage.Directory).LowOnSpace) {
-		now := m.now()
-		m.Partitions(func(p *Partition) { m.retain(p, now) })
-		defer m.Partitions(func(p *Partition) { m.readAndRetain(p, now) }) // after the removal, because it can take long
+		began := m.rt.Now()
+		m.Partitions(m.retain)
+		defer m.Partitions(func(p *Partition) { m.readAndRetain(p, began) }) // after the removal, because it can take long
 	}
 	for _, d := range m.directories.Online() {
 		if err := d.RemoveDeleted(m.now()); err != nil {
@@ -98,13 +106,12 @@ func (m *Manager) Clean() {
 	if !m.registered.Load() {
 		return // as in Retain
 	}
-	now := m.now()
 	m.Partitions(func(p *Partition) {
 		log := p.log.Load()
 		if log == nil || log.Offline() || !log.Options().Compact {
 			return
 		}
-		upTo := p.compactionLimit()
+		now, upTo := m.confirmedTime(), p.compactionLimit()
 		if _, due := log.CleanableRatio(now, upTo); !due {
 			return
 		}

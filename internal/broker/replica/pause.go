@@ -80,7 +80,7 @@ func (p *Partition) compactionLimit() int64 {
 	if _, tiered := p.Tier(); tiered {
 		return 0 // older values in the bucket would come back to life
 	}
-	if s := p.settings.Load(); s.Closed != nil && s.Link == "" {
+	if s := p.settings.Load(); s.CompactionWaits || s.Closed != nil && s.Link == "" {
 		return 0
 	}
 	if hold := p.compactionHold.Load(); hold != nil && p.manager.rt.Now().Before(hold.until) {

@@ -32,6 +32,7 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/eraser"
 	"github.com/gregorhq/gregor/internal/broker/indexer"
 	"github.com/gregorhq/gregor/internal/broker/storage"
+	"github.com/gregorhq/gregor/internal/cluster/clock"
 	"github.com/gregorhq/gregor/internal/cluster/liveness"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
@@ -59,6 +60,8 @@ type Settings struct {
 	Closed *kafka.Error
 	// Link is the topic's state if a link has closed it, or empty.
 	Link wire.LinkState
+	// CompactionWaits is set while another node would not compact the topic. See Respect.
+	CompactionWaits bool
 }
 
 // Configs provides each topic's settings.
@@ -88,6 +91,8 @@ type Options struct {
 
 	// The fields below are for clusters.
 
+	// Clock has the time of most nodes; nil for the node's own.
+	Clock *clock.Majority
 	// Network sends requests to other nodes, at the addresses that Address returns.
 	Network peer.Network
 	Address func(*metadata.Broker) (peer.Address, bool)
@@ -142,6 +147,7 @@ type Manager struct {
 	deletedTraffic Totals // the total traffic of deleted topics; guarded by mu
 
 	rt          loop.Runtime
+	clock       *clock.Majority
 	node        kafka.NodeID
 	isOwn       func(*metadata.Broker) bool
 	directories *storage.Directories
@@ -245,6 +251,7 @@ func New(o Options) *Manager {
 		network: o.Network, addressOf: o.Address, alterPartition: o.AlterPartition, assignDirectories: o.AssignDirectories, lag: lag{o.MaxLag, o.MaxHold},
 		fetching: o.Fetching, sent: newLimiter(o.Quota), received: newLimiter(o.Quota), links: map[kafka.NodeID]*link{}}
 	m.liveness, m.confirmMetadata, m.confirmTransaction = o.Liveness, o.ConfirmMetadata, o.ConfirmTransaction
+	m.clock = o.Clock
 	m.image.Store(metadata.Empty())
 	m.logStarts = &logStarts{manager: m, loop: o.Runtime.Loop("log starts"), moved: map[*Partition]bool{}}
 	m.mover = &mover{manager: m, loop: o.Runtime.Loop("move")}
@@ -258,7 +265,7 @@ func New(o Options) *Manager {
 	for range max(o.Openers, minOpeners) {
 		m.openers = append(m.openers, o.Runtime.Loop("open"))
 	}
-	m.timed = delay.NewService(m.rt, o.TimedMemory, m.logger)
+	m.timed = delay.NewService(deliveryRuntime{m.rt, m.clock}, o.TimedMemory, m.logger)
 	m.timedReads = o.Runtime.Loop("timed reads")
 	for i := range m.deadlines {
 		m.deadlines[i].init(m.rt, m.delayed)

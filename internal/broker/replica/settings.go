@@ -75,6 +75,19 @@ func SettingsFrom(l config.Layers) Settings {
 		}}
 }
 
+// Respect makes the replicas keep all that a node with other configs would keep.
+func (s *Settings) Respect(l config.Layers) {
+	own, other := &s.Storage, SettingsFrom(l).Storage
+	if r := other.Retention(); r != own.Retention() && !slices.Contains(own.OtherRetentions, r) {
+		own.OtherRetentions = append(own.OtherRetentions, r)
+	}
+	own.DeleteRetentionMs = max(own.DeleteRetentionMs, other.DeleteRetentionMs)
+	own.MinCompactionLagMs = max(own.MinCompactionLagMs, other.MinCompactionLagMs)
+	own.ProducerExpirationMs = max(own.ProducerExpirationMs, other.ProducerExpirationMs)
+	otherCompacts := other.Compact && l.Bool("log.cleaner.enable") && l.Int("log.cleaner.threads") > 0
+	s.CompactionWaits = s.CompactionWaits || own.Compact && !otherCompacts
+}
+
 // unlimitedRecordBytes is the default value of max.decompressed.message.bytes. It means no limit: no record is that
 // large.
 const unlimitedRecordBytes = math.MaxInt32 - 8

@@ -126,7 +126,7 @@ func (m *Manager) visible(parts []storage.Range, log *storage.Log, r wire.Range,
 		defer m.copying.Unlock()
 	}
 	found := storage.Range{File: r.File, Position: r.Position, Size: r.Size, FirstOffset: offset}
-	return delay.VisibleParts(parts, log, found, m.now())
+	return delay.VisibleParts(parts, log, found, m.Reached())
 }
 
 // hiddenFrom is a consumer's fetch offset, together with the log's latest leader epoch at the time of the fetch.

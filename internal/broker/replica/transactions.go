@@ -210,7 +210,7 @@ func (p *Partition) AppendMarker(producer kafka.Producer, m record.Marker, versi
 	options := record.DefaultBatchOptions()
 	options.Producer = producer
 	s := r.add(0, p.TopicPartition.Partition)
-	s.Batch, s.partition, s.TransactionVersion = record.NewMarkerBatch(options, m, p.manager.now()), p, version
+	s.Batch, s.partition, s.TransactionVersion = record.NewMarkerBatch(options, m, p.manager.Stamp()), p, version
 	c := Connection{manager: p.manager}
 	c.Produce(r)
 	c.Flush()

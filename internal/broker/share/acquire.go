@@ -158,7 +158,7 @@ func (a *acquisition) read() (err error) {
 	}
 	found, aborted, err = a.p.replica.Read(from, maxBytes, a.p.readLimit(), a.budget.empty, a.settings.ReadCommitted)
 	if err == nil && timed {
-		found, err = delay.Visible(log, found, a.p.g.m.Runtime.Now().UnixMilli())
+		found, err = delay.Visible(log, found, a.p.g.m.Replicas.Reached())
 	}
 	if err == nil {
 		var copied bool

@@ -100,7 +100,7 @@ func (p *partition) letterPartition(name string) (deadletter.Target, error) {
 // these records. If a record has been deleted from the log, or is too large, its dead letter has no key and no value.
 // The batch is nil while the first record is being read from the bucket.
 func (p *partition) buildLetters(spans []span, maxBytes int) (batch record.Batch, last int64) {
-	builder, now := record.NewBuilder(record.DefaultBatchOptions()), p.g.m.Runtime.Now().UnixMilli()
+	builder, now := record.NewBuilder(record.DefaultBatchOptions()), p.g.m.Replicas.Stamp()
 	overhead, full := 350+len(p.g.id)+len(p.replica.Topic), false
 	for _, s := range spans {
 		next := s.first

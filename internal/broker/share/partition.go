@@ -133,7 +133,7 @@ func (p *partition) firstOffset() (int64, kafka.ErrorCode) {
 	}
 	found, code := p.replica.OffsetFor(timestamp, -1, s.ReadCommitted)
 	if code == kafka.None && s.Reset.ByDuration {
-		timestamp = max(p.g.m.Runtime.Now().Add(-s.Reset.Age).UnixMilli(), 0)
+		timestamp = max(p.g.m.Replicas.Reached()-s.Reset.Age.Milliseconds(), 0)
 		if recent, code := p.replica.OffsetFor(timestamp, -1, s.ReadCommitted); code != kafka.None ||
 			recent.Offset >= 0 {
 			return recent.Offset, code

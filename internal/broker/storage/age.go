@@ -124,10 +124,18 @@ func (l *Log) extendTime(read *recordTime, file vfs.File, size, written int64, e
 // partition's mutex.
 func (l *Log) ReadExpiring(nowMs int64) (expired bool, err error) {
 	o := l.Options()
-	if l.usable() != nil || !o.Delete || o.RetentionMs < 0 {
-		return false, nil
+	for _, r := range append([]Retention{o.Retention()}, o.OtherRetentions...) {
+		if l.usable() != nil || r.Ms < 0 {
+			continue
+		}
+		if expired, err = l.readFirstInDoubt(nowMs - r.Ms); expired || err != nil {
+			break
+		}
 	}
-	cutoff := nowMs - o.RetentionMs
+	return expired, err
+}
+
+func (l *Log) readFirstInDoubt(cutoff int64) (expired bool, err error) {
 	for _, s := range l.list() {
 		if s.size.Load() == 0 {
 			continue

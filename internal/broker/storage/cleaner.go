@@ -402,7 +402,7 @@ func (c *compaction) writeRetained(file vfs.File, b record.Batch) error {
 	}
 	options := record.BatchOptionsOf(b)
 	if stamp {
-		options.DeleteHorizon = c.nowMs + c.options.DeleteRetentionMs
+		options.DeleteHorizon = c.newHorizon()
 	}
 	builder := record.NewBuilder(options)
 	if err := b.Records(c.log.decompression(), func(r record.Record) error {
@@ -415,6 +415,15 @@ func (c *compaction) writeRetained(file vfs.File, b record.Batch) error {
 	}
 	builder.ExtendTo(b.LastOffset())
 	return c.write(file, builder.Build())
+}
+
+// newHorizon returns the time at which the tombstones and markers that this compaction meets first may go.
+func (c *compaction) newHorizon() int64 {
+	from := c.nowMs
+	if stamp := c.log.dir.stamp; stamp != nil {
+		from = max(from, stamp())
+	}
+	return from + min(c.options.DeleteRetentionMs, math.MaxInt64-from)
 }
 
 // writeEmptied handles a batch that has no records left. If the batch is its producer's last batch, writeEmptied writes

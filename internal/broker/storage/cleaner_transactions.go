@@ -53,7 +53,7 @@ func (c *compaction) writeMarker(file vfs.File, b record.Batch) error {
 		return nil
 	}
 	options := record.BatchOptionsOf(b)
-	options.DeleteHorizon = c.nowMs + c.options.DeleteRetentionMs
+	options.DeleteHorizon = c.newHorizon()
 	builder := record.NewBuilder(options)
 	if err := b.Records(c.log.decompression(), func(r record.Record) error {
 		builder.AddRecord(r)

@@ -41,6 +41,8 @@ type DirectoryConfig struct {
 	Tails *memory.Pool
 	// Reserve is the result of NewReserve, if the caller uses the directory's reserve too; otherwise nil.
 	Reserve *vfs.Reserve
+	// Stamp returns the time from which a delete horizon counts, if that is later than the time that Clean gets. It may be nil.
+	Stamp func() int64
 }
 
 // NewReserve returns the reserve of a log directory.
@@ -76,6 +78,7 @@ type Directory struct {
 	reserve   *vfs.Reserve
 	// decompression limits the memory for decompressing batches.
 	decompression *memory.Gate
+	stamp         func() int64 // see DirectoryConfig
 
 	identity    identity     // who owns the directory, and the lock that keeps other processes out
 	checkpoints checkpoints  // recovery points, log start offsets, high watermarks, cleaner offsets
@@ -121,7 +124,7 @@ func OpenDirectory(rt loop.Runtime, fs vfs.FS, dir string, config DirectoryConfi
 	essential := config.Reserve.FS(fs)
 	events := rt.Loop("flush " + dir)
 	d := &Directory{
-		runtime: rt, fs: fs, path: dir, logger: logger, decompression: config.Decompression,
+		runtime: rt, fs: fs, path: dir, logger: logger, decompression: config.Decompression, stamp: config.Stamp,
 		essential: essential, reserve: config.Reserve,
 		checkpoints: checkpoints{fs: essential, path: dir},
 		deletions:   deletions{fs: fs},

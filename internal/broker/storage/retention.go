@@ -33,18 +33,47 @@ func (l *Log) DeleteRecordsBefore(offset int64) error {
 // DeleteExpired drops the oldest segments if they lie below the log start offset or, with cleanup.policy "delete",
 // exceed retention.bytes or retention.ms. It keeps all segments that extend past the high watermark. If the active
 // segment has expired too, an empty segment replaces it. A segment whose age is in doubt stays until ReadExpiring has
-// read it. The caller must hold the partition's mutex.
+// read it. nowMs decides only about ages, and may come from another clock. The caller must hold the partition's mutex.
 func (l *Log) DeleteExpired(nowMs, highWatermark int64) (segments int, err error) {
 	if err := l.usable(); err != nil {
 		return 0, err
 	}
-	o := l.Options()
+	o, list := l.Options(), l.list()
+	count, err := l.countExpired(o.Retention(), nowMs, highWatermark)
+	if err != nil {
+		return 0, err
+	}
+	for _, other := range o.OtherRetentions {
+		allowed, err := l.countExpired(other, nowMs, highWatermark)
+		if err != nil {
+			return 0, err
+		}
+		count = min(count, allowed)
+	}
+	if count == 0 {
+		return 0, nil
+	}
+	ownMs := l.dir.runtime.Now().UnixMilli()
+	if count == len(list) {
+		if err := l.dir.reserve.Use(func() error { return l.tryRoll(l.end.Load(), ownMs) }); err != nil {
+			return 0, l.dir.health.diskError(err)
+		}
+	}
+	if err := l.keepProducers(count); err != nil {
+		return 0, err
+	}
+	l.dropSegments(count, ownMs)
+	l.advanceEpochs(l.logStart.Load())
+	return count, nil
+}
+
+// countExpired returns how many of the oldest segments one retention would drop.
+func (l *Log) countExpired(r Retention, nowMs, highWatermark int64) (count int, err error) {
 	list := l.list()
 	excess := int64(-1)
-	if o.Delete && o.RetentionBytes >= 0 {
-		excess = l.size.Load() - o.RetentionBytes
+	if r.Bytes >= 0 {
+		excess = l.size.Load() - r.Bytes
 	}
-	count := 0
 	for i, s := range list {
 		next := l.end.Load()
 		if i+1 < len(list) {
@@ -55,8 +84,8 @@ func (l *Log) DeleteExpired(nowMs, highWatermark int64) (segments int, err error
 			break
 		}
 		expired := next <= l.logStart.Load() || excess >= size
-		if !expired && o.Delete && o.RetentionMs >= 0 {
-			if expired, err = l.olderThan(s, nowMs-o.RetentionMs, quickly); err != nil {
+		if !expired && r.Ms >= 0 {
+			if expired, err = l.olderThan(s, nowMs-r.Ms, quickly); err != nil {
 				return 0, err
 			}
 		}
@@ -66,19 +95,6 @@ func (l *Log) DeleteExpired(nowMs, highWatermark int64) (segments int, err error
 		excess -= size
 		count++
 	}
-	if count == 0 {
-		return 0, nil
-	}
-	if count == len(list) {
-		if err := l.dir.reserve.Use(func() error { return l.tryRoll(l.end.Load(), nowMs) }); err != nil {
-			return 0, l.dir.health.diskError(err)
-		}
-	}
-	if err := l.keepProducers(count); err != nil {
-		return 0, err
-	}
-	l.dropSegments(count, nowMs)
-	l.advanceEpochs(l.logStart.Load())
 	return count, nil
 }
 

@@ -284,3 +284,27 @@ func TestEndedTransactionStaysEndedWhenItsMarkerIsDropped(t *testing.T) {
 		}
 	}
 }
+
+// One node limits only the age, and another only the size. Taking the larger of each limit would delete nothing.
+func TestRetentionDeletesWhatAllNodesWould(t *testing.T) {
+	byAge, bySize, never := Retention{30_000, -1}, Retention{-1, 1000}, Retention{-1, -1}
+	logStart := func(own Retention, others ...Retention) int64 {
+		o := smallSegments()
+		o.RetentionMs, o.RetentionBytes, o.OtherRetentions = own.Ms, own.Bytes, others
+		_, _, _, l := newFilledLog(t, o, 60)
+		if _, err := l.DeleteExpired(60_000, 60); err != nil {
+			t.Fatal(err)
+		}
+		return l.LogStart()
+	}
+	want := logStart(byAge)
+	if want == 0 || want >= logStart(bySize) {
+		t.Fatalf("by age, the log starts at %d, and by size at %d", want, logStart(bySize))
+	}
+	if one, other := logStart(byAge, bySize), logStart(bySize, byAge); one != want || other != want {
+		t.Errorf("the logs start at %d and %d, want %d", one, other, want)
+	}
+	if got := logStart(bySize, byAge, never); got != 0 {
+		t.Errorf("the log starts at %d, although one node keeps everything", got)
+	}
+}

@@ -27,6 +27,8 @@ type Options struct {
 	Delete         bool  // cleanup.policy includes "delete"
 	RetentionMs    int64 // -1 means no limit
 	RetentionBytes int64 // -1 means no limit
+	// OtherRetentions are those of the nodes that differ from this one. A segment expires only if it has in all of them, too.
+	OtherRetentions []Retention
 
 	Compact                bool // cleanup.policy includes "compact"
 	DeleteRetentionMs      int64
@@ -55,6 +57,17 @@ type Options struct {
 	AckAfterSync bool
 	// Tiered means that records before the log start offset may still exist in a bucket.
 	Tiered bool
+}
+
+// Retention limits the age and the size of a log. A negative value means no limit.
+type Retention struct{ Ms, Bytes int64 }
+
+// Retention returns this node's own limits.
+func (o *Options) Retention() Retention {
+	if !o.Delete {
+		return Retention{-1, -1}
+	}
+	return Retention{o.RetentionMs, o.RetentionBytes}
 }
 
 // maxSegmentMs returns the age at which a log starts a new segment. Compaction needs sealed segments, so a compacted

@@ -12,7 +12,7 @@ func (m *Machine) abortTimedOut() {
 	due := func(t *transaction, now int64) bool {
 		return t.timedOut(now) || t.state == ongoing && m.predatesRestore(t)
 	}
-	m.periodically(m.config.TimeoutCheck, due, func(d *decision, id string) {
+	m.periodically(m.config.TimeoutCheck, m.now, due, func(d *decision, id string) {
 		if !exhausted(m.ids[id].producer.Epoch) {
 			m.change(d, id, m.ids[id].fence(-1, m.now()))
 			return
@@ -33,8 +33,17 @@ func (m *Machine) abortTimedOut() {
 // removeUnused runs every Config.ExpirationCheck and removes transactional ids that have not been used for
 // Config.Expiration.
 func (m *Machine) removeUnused() {
-	unused := func(t *transaction, now int64) bool { return t.unusedSince(now - m.config.Expiration.Milliseconds()) }
-	m.periodically(m.config.ExpirationCheck, unused, func(d *decision, id string) { d.Append(Record{id: id}) })
+	remove := func(d *decision, id string) { d.Append(Record{id: id}) }
+	m.periodically(m.config.ExpirationCheck, m.expiryCutoff, (*transaction).unusedSince, remove)
+}
+
+// expiryCutoff returns the time up to which a last use is too long ago.
+func (m *Machine) expiryCutoff() int64 {
+	expiration := m.config.Expiration.Milliseconds()
+	if longest := m.config.LongestExpiration; longest != nil {
+		expiration = longest()
+	}
+	return m.config.Clock.Confirmed(m.host.Now()) - expiration
 }
 
 // maxPerDecision limits how many transactional ids a periodic check changes in one decision (one step of the state
@@ -42,13 +51,16 @@ func (m *Machine) removeUnused() {
 const maxPerDecision = 500
 
 // periodically calls change, once per interval, on each transactional id that the due predicate selects. The predicate
-// receives the current time in Unix milliseconds.
-func (m *Machine) periodically(interval time.Duration, due func(t *transaction, now int64) bool, change func(d *decision, id string)) {
+// receives the time that moment returns, in Unix milliseconds.
+func (m *Machine) periodically(
+	interval time.Duration, moment func() int64, due func(t *transaction, ms int64) bool, change func(d *decision, id string),
+) {
 	m.host.After(interval, func(*decision) {
-		m.periodically(interval, due, change)
+		m.periodically(interval, moment, due, change)
+		ms := moment()
 		var ids []string
 		for id, t := range m.ids { // any order
-			if due(t, m.now()) {
+			if due(t, ms) {
 				ids = append(ids, id)
 			}
 		}
@@ -56,7 +68,7 @@ func (m *Machine) periodically(interval time.Duration, due func(t *transaction, 
 		for some := range slices.Chunk(ids, maxPerDecision) {
 			m.host.After(0, func(d *decision) {
 				for _, id := range some {
-					if t := m.ids[id]; t != nil && due(t, m.now()) {
+					if t := m.ids[id]; t != nil && due(t, ms) {
 						change(d, id)
 						d.EndBatch() // one batch per id, because a single record may be as large as a batch can be
 					}

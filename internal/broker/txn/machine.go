@@ -76,7 +76,7 @@ func (m *Machine) predatesRestore(t *transaction) bool {
 	return m.config.FirstProducerID != nil && t.producer.ID < m.config.FirstProducerID()
 }
 
-func (m *Machine) now() int64 { return m.host.Now().UnixMilli() }
+func (m *Machine) now() int64 { return m.config.Clock.Stamp(m.host.Now()) }
 
 // change writes the next state of a transactional id. If that state decides the outcome of a transaction, change also
 // calls finish. It does nothing if next is nil.

@@ -19,6 +19,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/memory"
 	"github.com/gregorhq/gregor/internal/broker/route"
+	"github.com/gregorhq/gregor/internal/cluster/clock"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
@@ -34,6 +35,9 @@ type Config struct {
 	Memory          *memory.Pool // for transactional ids and their partitions; nil for no limit
 	// FirstProducerID returns the lowest producer id that was not given out before the cluster was restored. It may be nil.
 	FirstProducerID func() int64
+	// LongestExpiration returns the largest transactional.id.expiration.ms of all nodes. It may be nil.
+	LongestExpiration func() int64
+	Clock             *clock.Majority // nil for the node's own clock
 }
 
 // Backoff controls how long requests that begin a transaction wait for the producer's previous transaction to complete.

@@ -3,6 +3,7 @@ package controller
 import (
 	"time"
 
+	"github.com/gregorhq/gregor/internal/cluster/clock"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/security/auth"
@@ -10,9 +11,10 @@ import (
 
 // TokenOptions are the limits for delegation tokens.
 type TokenOptions struct {
-	MaxLifetime   time.Duration // how long a token can be renewed for (delegation.token.max.lifetime.ms)
-	Lifetime      time.Duration // how long a token lasts unless it is renewed (delegation.token.expiry.time.ms)
-	CheckInterval time.Duration // how often to remove expired tokens (delegation.token.expiry.check.interval.ms)
+	MaxLifetime   time.Duration   // how long a token can be renewed for (delegation.token.max.lifetime.ms)
+	Lifetime      time.Duration   // how long a token lasts unless it is renewed (delegation.token.expiry.time.ms)
+	CheckInterval time.Duration   // how often to remove expired tokens (delegation.token.expiry.check.interval.ms)
+	Clock         *clock.Majority // nil for the node's own clock
 }
 
 // maxTokens limits the number of delegation tokens, because every node keeps all of them in memory. A user can request
@@ -40,7 +42,7 @@ func (c *Controller) CreateToken(t metadata.DelegationToken, lifetime time.Durat
 		if lifetime <= 0 || lifetime > options.MaxLifetime {
 			lifetime = options.MaxLifetime
 		}
-		now := m.options.Runtime.Now()
+		now := time.UnixMilli(options.Clock.Stamp(m.options.Runtime.Now()))
 		t.ID, t.Issued, t.MaxEnd = string(id[:]), now.UnixMilli(), now.Add(lifetime).UnixMilli()
 		t.End = min(t.MaxEnd, now.Add(options.Lifetime).UnixMilli())
 		return []metadata.Record{&t}
@@ -100,7 +102,7 @@ func (c *Controller) RenewToken(id string, by auth.Principal, period time.Durati
 func (c *Controller) ExpireToken(id string, by auth.Principal, period time.Duration, reply func(end int64, code kafka.ErrorCode)) {
 	end, code := int64(0), kafka.None
 	c.decide(func(m *machine) []metadata.Record {
-		old, now := m.image().Token(id), m.options.Runtime.Now()
+		old, now := m.image().Token(id), time.UnixMilli(m.options.Tokens.Clock.Stamp(m.options.Runtime.Now()))
 		switch {
 		case old == nil:
 			code = kafka.DelegationTokenNotFound
@@ -127,7 +129,7 @@ func (c *Controller) ExpireToken(id string, by auth.Principal, period time.Durat
 
 // removeTokens removes the expired delegation tokens.
 func (m *machine) removeTokens() []metadata.Record {
-	now := m.options.Runtime.Now().UnixMilli()
+	now := m.options.Tokens.Clock.Confirmed(m.options.Runtime.Now())
 	return m.tokenRemovals(func(t *metadata.DelegationToken) bool { return t.End <= now })
 }
 

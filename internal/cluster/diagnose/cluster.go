@@ -14,9 +14,8 @@ import (
 )
 
 const (
-	diskWarning        = 2 * 24 * time.Hour // warn if a disk will be full within this time
-	maxClockDifference = 2 * time.Second
-	taskStartTime      = 30 * time.Second // how long a connector may take to start its first task
+	diskWarning   = 2 * 24 * time.Hour // warn if a disk will be full within this time
+	taskStartTime = 30 * time.Second   // how long a connector may take to start its first task
 )
 
 // Problems returns what needs attention: critical problems first, and otherwise in the order of the rules. A failure
@@ -38,7 +37,7 @@ func (s *Snapshot) Problems() []Problem {
 	add(s.noController())
 	add(s.joiningVoters())
 	nodeRules := []func(*Node) *Problem{
-		s.rackDown, s.nodeDown, s.disk, s.outOfSync, s.stalledDrain, s.certificate, s.clock, s.keyIndex}
+		s.rackDown, s.nodeDown, s.disk, s.outOfSync, s.stalledDrain, s.certificate, s.clock, s.deletionWaits, s.keyIndex}
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
 		if p := s.hungDisk(n); p != nil {
@@ -59,7 +58,7 @@ func (s *Snapshot) Problems() []Problem {
 	for _, p := range s.dataProblems() {
 		add(p)
 	}
-	for _, p := range slices.Concat(s.ignoredSettings(), s.bucketProblems(), s.linkProblems(), s.oldClients()) {
+	for _, p := range slices.Concat(s.differingSettings(), s.ignoredSettings(), s.bucketProblems(), s.linkProblems(), s.oldClients()) {
 		add(p)
 	}
 	add(s.stuckErasure())
@@ -233,30 +232,6 @@ func (s *Snapshot) largestOn(node int32) (largest *Topic, size int64) {
 		}
 	}
 	return largest, size
-}
-
-// clock compares a node's clock with the median of all clocks.
-func (s *Snapshot) clock(n *Node) *Problem {
-	var all []time.Duration
-	for _, other := range s.Nodes {
-		if other.Version != "" {
-			all = append(all, other.ClockAhead)
-		}
-	}
-	if n.Version == "" {
-		return nil
-	}
-	slices.Sort(all)
-	ahead, direction := n.ClockAhead-all[len(all)/2], " ahead"
-	if ahead.Abs() < maxClockDifference {
-		return nil
-	} else if ahead < 0 {
-		direction = " behind"
-	}
-	p := s.nodeProblem("clock_differs", Warning, n, "has a clock that is", Duration(ahead.Abs())+direction, "")
-	p.Cause = "Timestamps, retention and the expiry of tokens depend on which node leads."
-	p.remedy(Remedy{Text: "Synchronize the clocks of all nodes, for example with chrony."})
-	return p
 }
 
 func (s *Snapshot) longTransaction(t *Transaction) *Problem {

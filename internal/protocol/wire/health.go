@@ -62,6 +62,8 @@ type Health struct {
 	Balance *BalanceStatus `json:"balance,omitempty"`
 	// Certificates is nil if the node is too old to report them.
 	Certificates *CertificateHealth `json:"certificates,omitempty"`
+	// Agreement is nil if the node is too old to report it.
+	Agreement *Agreement `json:"agreement,omitempty"`
 	// Hung lists the node's hung disks. The active controller's node adds those of the others. While a call on the node is
 	// overdue, it leaves out what it cannot tell without its disks, such as Faults.
 	Hung []HungDisk `json:"hung,omitempty"`

@@ -51,6 +51,8 @@ const (
 
 	CheckKeys ServiceCall = "check keys" // from the active controller's node to all nodes
 
+	ReportOpinion ServiceCall = "report opinion" // from each node to all others: its time, and its settings about deletions
+
 	RelayPlacement ServiceCall = "placement"   // to the active controller
 	DescribeLayout ServiceCall = "layout"      // likewise
 	ReportLoad     ServiceCall = "report load" // from there to all nodes

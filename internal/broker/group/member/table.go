@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/gregorhq/gregor/internal/base/memory"
+	"github.com/gregorhq/gregor/internal/cluster/clock"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
@@ -27,7 +28,8 @@ type Table struct {
 type Owner struct {
 	Host   Host
 	Topics Topics
-	Memory *memory.Pool // for groups, members and offsets; nil for no limit
+	Clock  *clock.Majority // nil for the node's own clock
+	Memory *memory.Pool    // for groups, members and offsets; nil for no limit
 	// HasOffsets reports whether a group has committed or pending offsets.
 	HasOffsets func(group string) bool
 	// AddSimple adds a simple group, which has offsets but no members.
@@ -121,8 +123,8 @@ func SetEpoch[T any](t *Table, epoch *T, to T) {
 // ListSize estimates the size of the groups in a ListGroups response. It may be called from any goroutine.
 func (t *Table) ListSize() int64 { return t.listed.Load() }
 
-// NowMs returns the time in Unix milliseconds.
-func (t *Table) NowMs() int64 { return t.Host.Now().UnixMilli() }
+// NowMs returns the time for timestamps in the log, in Unix milliseconds.
+func (t *Table) NowMs() int64 { return t.Clock.Stamp(t.Host.Now()) }
 
 // IsRecent reports whether a timestamp from the log is less than limitMs old. A timestamp in the future is not recent:
 // the clock was set back, or the previous coordinator's clock was fast. Waiting for the clock to reach such a timestamp

@@ -1,0 +1,256 @@
+package agreement
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/broker/route"
+	"github.com/gregorhq/gregor/internal/cluster/balance"
+	"github.com/gregorhq/gregor/internal/cluster/clock"
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+)
+
+// round is one question to all other nodes. Its durations say how far a clock is ahead of this node's at began.
+type round struct {
+	began    time.Time
+	pending  int
+	clocks   map[kafka.NodeID]time.Duration // of the nodes that have answered, and this one
+	stamps   []time.Duration                // see report.StampMs
+	offset   int64                          // the newest metadata among the answers
+	waiting  []func()                       // see Check
+	stopTime func()
+}
+
+// verdict is what the last round has found out about the clocks.
+type verdict struct {
+	confirmed bool // most nodes have answered
+	split     bool // but no majority has the same time
+	settled   bool // in this round or an earlier one, a majority had the same time, and the stamps continue it
+	// ahead has the clocks that have answered, compared with the time for stamps.
+	ahead map[kafka.NodeID]time.Duration
+}
+
+func hasFeature(b *metadata.Broker, name string) bool {
+	return slices.ContainsFunc(b.Features, func(f metadata.FeatureRange) bool { return f.Name == name })
+}
+
+func tellsTime(b *metadata.Broker) bool { return hasFeature(b, Feature) }
+
+// tellsSettings also holds for nodes of format 4, which answer wire.ReportSettings. They are the first with balance.Feature.
+func tellsSettings(b *metadata.Broker) bool { return tellsTime(b) || hasFeature(b, balance.Feature) }
+
+// beginRound asks all other nodes, unless a round is in progress.
+func (s *Service) beginRound() {
+	if s.round != nil || s.stopped {
+		return
+	}
+	image := s.Image()
+	if image.Broker(s.Node) == nil { // the node does not know its cluster yet
+		s.waiting = release(s.waiting)
+		return
+	}
+	s.track(image)
+	r := &round{began: s.Runtime.Now(), clocks: map[kafka.NodeID]time.Duration{s.Node: 0}, waiting: s.waiting}
+	s.round, s.waiting, s.next = r, nil, r.began.Add(roundInterval)
+	r.stopTime = s.loop.After(answerTime, func() { s.endRound(r) })
+	for b := range image.Brokers {
+		if b.ID != s.Node && tellsSettings(b) {
+			s.ask(r, b)
+		}
+	}
+	if r.pending == 0 {
+		s.endRound(r)
+	}
+}
+
+func (s *Service) ask(r *round, b *metadata.Broker) {
+	r.pending++
+	answered := func(answer report, err error) {
+		elapsed := s.Runtime.Now().Sub(r.began)
+		s.loop.Do(func() {
+			if s.round != r {
+				return
+			}
+			if p := s.peers[b.ID]; err == nil && answer.Node == b.ID && p != nil {
+				s.note(r, p, answer, elapsed)
+			}
+			r.pending--
+			if r.pending == 0 {
+				s.endRound(r)
+			} else if len(r.waiting) > 0 && s.judgeEarly(r) {
+				r.waiting = release(r.waiting)
+			}
+		})
+	}
+	if tellsTime(b) {
+		route.Ask(s.Cluster, b.ID, wire.ReportOpinion, struct{}{}, answered)
+		return
+	}
+	route.Ask(s.Cluster, b.ID, wire.ReportSettings, struct{}{}, func(chosen map[string]string, err error) {
+		answered(report{Node: b.ID, Settings: settingsOfOlderNode(chosen, s.own)}, err)
+	})
+}
+
+// note takes an answer that has arrived some time after the round began.
+func (s *Service) note(r *round, p *peer, answer report, elapsed time.Duration) {
+	p.heard, p.answered, p.absent = s.Runtime.Now(), true, false
+	p.opinion = opinion{settings: answer.Settings}
+	r.offset = max(r.offset, answer.Offset)
+	if answer.TimeMs != 0 {
+		r.clocks[answer.Node] = r.difference(answer.TimeMs, elapsed)
+	}
+	if answer.StampMs != 0 {
+		r.stamps = append(r.stamps, r.difference(answer.StampMs, elapsed))
+	}
+	for _, id := range answer.Absent {
+		// A restart of this node must not give a dead one its say back.
+		if other := s.peers[id]; other != nil && !other.answered {
+			other.heard = r.began.Add(-s.Patience)
+		}
+	}
+}
+
+// difference returns how far another clock is ahead. It was read at some moment between the question and the answer, so
+// difference returns the smallest one that explains the reading.
+func (r *round) difference(readingMs int64, elapsed time.Duration) time.Duration {
+	most := time.UnixMilli(readingMs).Sub(r.began)
+	return min(max(0, most-elapsed), most)
+}
+
+// judgeEarly sets the clock before the round is over, if the missing answers cannot change the result.
+func (s *Service) judgeEarly(r *round) bool {
+	earliest, latest, ok := s.bounds(r)
+	if !ok || latest-earliest >= clock.Tolerance {
+		return false
+	}
+	s.judge(r)
+	s.publish()
+	return true
+}
+
+func (s *Service) endRound(r *round) {
+	r.stopTime()
+	s.round = nil
+	s.excuseSilentNodes(r)
+	s.judge(r)
+	s.newestOffset = max(s.newestOffset, r.offset)
+	s.publish()
+	s.logChanges()
+	if retry := r.began.Add(retryInterval); s.hasOpenQuestions() && retry.Before(s.next) {
+		s.next = retry
+	}
+	if len(r.waiting) > 0 && s.shouldHaveAnswer(r) && s.checks < maxChecks {
+		s.checks++
+		s.waiting = append(s.waiting, r.waiting...)
+	} else {
+		release(r.waiting)
+	}
+	if len(s.waiting) > 0 {
+		s.beginRound()
+	}
+}
+
+// shouldHaveAnswer reports whether a round has no other clock, although the node knows a controller that has one.
+func (s *Service) shouldHaveAnswer(r *round) bool {
+	controller := s.Image().Broker(s.Cluster.Controller())
+	return len(r.clocks) == 1 && controller != nil && controller.ID != s.Node && tellsTime(controller)
+}
+
+func release(waiting []func()) []func() {
+	for _, done := range waiting {
+		done()
+	}
+	return nil
+}
+
+// excuseSilentNodes ends the say of the nodes that have been silent for too long. A node that is cut off hears nobody, so
+// it needs a witness: a controller that has fenced the silent node, or the answers of most nodes.
+func (s *Service) excuseSilentNodes(r *round) {
+	image, hasController := s.Image(), s.Cluster.Controller() != kafka.NoNode
+	_, _, mostAnswer := s.bounds(r)
+	for _, id := range slices.Sorted(maps.Keys(s.peers)) {
+		p, b := s.peers[id], image.Broker(id)
+		if b == nil || r.began.Sub(p.heard) < s.Patience {
+			continue
+		}
+		p.absent = b.Fenced && (p.absent || hasController)
+		if p.absent || mostAnswer {
+			p.opinion.ignored = true
+		}
+	}
+}
+
+func (s *Service) bounds(r *round) (earliest, latest time.Duration, ok bool) {
+	nodes := 1
+	for b := range s.Image().Brokers {
+		if p := s.peers[b.ID]; b.ID != s.Node && tellsTime(b) && (p == nil || !p.absent) {
+			nodes++
+		}
+	}
+	return clock.Bounds(slices.Collect(maps.Values(r.clocks)), max(nodes, len(r.clocks)))
+}
+
+// judge sets the clock from the answers of a round.
+func (s *Service) judge(r *round) {
+	earliest, latest, ok := s.bounds(r)
+	if !ok {
+		s.judgeWithoutMajority(r)
+		return
+	}
+	estimate := &clock.Estimate{At: r.began, Reached: earliest, Stamp: latest}
+	v := verdict{confirmed: true, split: latest-earliest >= clock.Tolerance, settled: true, ahead: map[kafka.NodeID]time.Duration{}}
+	if v.split {
+		estimate.Stamp, v.settled = s.continuedStamp(r, earliest, latest)
+	}
+	// A node that is behind with the metadata may not know that a retention has been lifted.
+	if s.Image().Offset() >= s.newestOffset {
+		estimate.ValidFor = validFor
+	}
+	for id, ahead := range r.clocks { // any order
+		v.ahead[id] = ahead - estimate.Stamp
+	}
+	if len(s.peers) == 0 {
+		estimate = nil
+	}
+	s.verdict = v
+	s.Clock.Set(estimate)
+}
+
+// judgeWithoutMajority lets the last estimate run on if that came from a majority. Otherwise, the few clocks that have
+// answered are better than the node's own alone.
+func (s *Service) judgeWithoutMajority(r *round) {
+	s.verdict = verdict{settled: s.verdict.settled}
+	if s.verdict.settled {
+		return
+	}
+	clocks := slices.Collect(maps.Values(r.clocks))
+	estimate := &clock.Estimate{At: r.began, Reached: slices.Min(clocks)}
+	estimate.Stamp, _ = s.continuedStamp(r, estimate.Reached, slices.Max(clocks))
+	s.Clock.Set(estimate)
+}
+
+// continuedStamp chooses the time for stamps while no majority has the same. It continues the one that a majority last had,
+// so that the restart of one node does not hand the stamps to a wrong clock. Without that, the latest time is the safest.
+func (s *Service) continuedStamp(r *round, earliest, latest time.Duration) (stamp time.Duration, settled bool) {
+	switch {
+	case s.verdict.settled:
+		stamp = time.UnixMilli(s.Clock.Stamp(r.began)).Sub(r.began)
+	case len(r.stamps) > 0:
+		stamp = slices.Max(r.stamps)
+	default:
+		return latest, false
+	}
+	return min(max(stamp, earliest), latest), true
+}
+
+func (s *Service) hasOpenQuestions() bool {
+	if s.Clock.Confirmed(s.Runtime.Now()) == clock.Unconfirmed {
+		return true
+	}
+	return slices.ContainsFunc(slices.Collect(maps.Values(s.peers)), func(p *peer) bool { return p.opinion.unknown() })
+}
+
+func (o opinion) unknown() bool { return o.settings == nil && !o.ignored }
