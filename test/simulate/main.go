@@ -37,6 +37,7 @@ func main() {
 	bucket := flag.Bool("bucket", false, "add a bucket with faults, for tiered topics and the backup; with -mutants, plant only its bugs")
 	link := flag.Bool("link", false, "move the cluster to a second one with a link; with -mutants, plant only its bugs")
 	keys := flag.Bool("keys", false, "add conditional appends and erasures; with -mutants, plant only their bugs")
+	expiry := flag.Bool("expiry", false, "add a short retention, a host with another one, and a clock that is a month off")
 	plain := flag.Bool("plain", false, "use none of the features above; by default, each seed chooses its own")
 	balance := flag.Bool("balance", false, "check automatic placement instead; with -mutants, plant only its bugs")
 	mutants := flag.Bool("mutants", false, "check that the simulation finds each planted bug")
@@ -49,7 +50,8 @@ func main() {
 	if *seed > 0 {
 		*from, *n = *seed, 1
 	}
-	named := simulation.Features{Shares: *shares, Timed: *timed, Directories: *directories, Bucket: *bucket, Link: *link, Keys: *keys}
+	named := simulation.Features{Shares: *shares, Timed: *timed, Directories: *directories, Bucket: *bucket, Link: *link, Keys: *keys,
+		Expiry: *expiry}
 	mixed := named == simulation.Features{} && !*plain && !*balance
 	o := simulation.Options{Faults: *faults, Nodes: *nodes, Features: named, Balance: *balance}
 	if *verbose {

@@ -44,6 +44,9 @@ func newInjector(s *simulation) *injector {
 			i.kinds = append(i.kinds, kind)
 		}
 	}
+	if s.expiry != nil && s.expiry.wrong != nil {
+		i.kinds = append(i.kinds, (*injector).wrongClock, (*injector).wrongClock)
+	}
 	if len(i.kinds) == 0 {
 		i.kinds = []func(*injector){(*injector).powerCut}
 	}
@@ -168,7 +171,10 @@ func (i *injector) slowDisk() {
 func (i *injector) clockJump() {
 	h := i.randomHost()
 	h.clockSkew += i.sim.between(-i.sim.maxJump, i.sim.maxJump)
-	i.sim.maxAhead = max(i.sim.maxAhead, h.clockSkew)
+	if h.clockSkew.Abs() < wrongBy/2 {
+		i.sim.maxAhead = max(i.sim.maxAhead, h.clockSkew)
+		i.sim.maxBehind = max(i.sim.maxBehind, -h.clockSkew)
+	}
 	i.sim.fault("clock jump", "host %d, now off by %v", h.number, h.clockSkew)
 }
 

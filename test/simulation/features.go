@@ -18,6 +18,9 @@ type Features struct {
 	// Link adds a second cluster, which copies the first and takes over. Directories and Bucket apply to both. The
 	// clients of the other features run on the second one, once it has taken over.
 	Link bool
+	// Expiry adds a topic with a short retention, a host with another retention, and a clock that is a month off. It has no
+	// effect together with Link.
+	Expiry bool
 }
 
 // DrawFeatures returns a seed's own set of features. It uses none of the run's random numbers, so the same seed gives
@@ -32,6 +35,7 @@ func DrawFeatures(seed uint64) Features {
 		Bucket:      chance(40),
 		Keys:        chance(40),
 		Link:        chance(25),
+		Expiry:      chance(50),
 	}
 }
 
@@ -39,6 +43,7 @@ func DrawFeatures(seed uint64) Features {
 func (f Features) Names() (names []string) {
 	all := map[string]bool{
 		"shares": f.Shares, "timed": f.Timed, "directories": f.Directories, "bucket": f.Bucket, "keys": f.Keys, "link": f.Link,
+		"expiry": f.Expiry,
 	}
 	for _, name := range sortedKeys(all) {
 		if all[name] {
@@ -55,6 +60,7 @@ func (f Features) Names() (names []string) {
 func (m *Mutant) features() Features {
 	return Features{
 		Shares: m.Shares, Timed: m.Timed, Directories: m.Directories, Bucket: m.Bucket, Keys: m.Index != nil, Link: m.Linked != nil,
+		Expiry: m.Opinion != nil,
 	}
 }
 
@@ -74,5 +80,8 @@ func (s *simulation) addFeatures(f Features) {
 	}
 	if f.Keys {
 		s.addKeys()
+	}
+	if f.Expiry && !f.Link {
+		s.addExpiry()
 	}
 }

@@ -54,12 +54,30 @@ type Mutant struct {
 	Linked func(*simulation)
 	// Index makes the run one with a key index, and returns its bug.
 	Index func() indexBug
+	// Opinion makes the run one with Features.Expiry, and changes what nodes hear of each other's clocks and settings.
+	Opinion opinionBug
 	// Balance makes the run one of automatic placement.
 	Balance bool
 }
 
 // Mutants lists all planted bugs.
 var Mutants = []Mutant{
+	{
+		Name: "fast-clock-trusted", Doc: "a node deletes by its own clock", First: 1, Seeds: 40, Nodes: 3,
+		Opinion: trustOwnClock(+1),
+	},
+	{
+		Name: "slow-clock-trusted", Doc: "a leader stamps records with its own clock", First: 1, Seeds: 40, Nodes: 3,
+		Opinion: trustOwnClock(-1),
+	},
+	{
+		Name: "own-settings-trusted", Doc: "a node deletes by its own retention", First: 1, Seeds: 40, Nodes: 3,
+		Opinion: trustOwnSettings,
+	},
+	{
+		Name: "dead-node-vetoes", Doc: "a dead node's retention holds for ever", First: 1, Seeds: 40, Nodes: 3,
+		Opinion: hearTheDead,
+	},
 	{
 		Name: "racks-ignored", Doc: "replicas and voters are placed without regard to racks",
 		First: 1, Seeds: 40, Nodes: 6, Balance: true, Config: config.Static{"broker.rack": ""},

@@ -177,6 +177,9 @@ func (p *process) send(to peer.Address, class peer.Class, request kmsg.Request, 
 	if m := p.sim.options.Mutant; m != nil && m.Upload != nil {
 		p.editUpload(request, m.Upload)
 	}
+	if m := p.sim.options.Mutant; m != nil && m.Opinion != nil {
+		answered = p.forgeOpinion(m.Opinion, to, request, answered)
+	}
 	if m := p.sim.options.Mutant; m != nil && m.NoPause {
 		answered = skipPause(request, answered)
 	}

@@ -68,10 +68,12 @@ type simulation struct {
 	moreDirs      []string        // see node.Options
 	maxJump       time.Duration   // the largest jump that a clock may make
 	maxAhead      time.Duration   // the most that any clock has been ahead
+	maxBehind     time.Duration   // likewise; neither counts the wrong clock of Options.Expiry
 	latest        *metadata.Image // the newest committed metadata that any node has applied
 
 	store     *objectStore // nil without a bucket
 	archivist *archivist
+	expiry    *expiry     // nil without Options.Expiry
 	events    *eventStore // nil without Options.Keys
 
 	prefix string       // of the hosts' names and of the log's lines
@@ -173,6 +175,9 @@ func (s *simulation) randomScenario() {
 	s.runFor(length)
 	s.heal()
 	s.waitUntil(s.converged, "the last fault", s.unfinished)
+	if s.expiry != nil {
+		s.expiry.finish()
+	}
 	if s.multiNode() {
 		s.compareReplicas()
 		s.checkLaterHosts()

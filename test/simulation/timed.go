@@ -145,7 +145,7 @@ func (c *timedClient) fetch() {
 		}
 		switch p := response.Topics[0].Partitions[0]; kafka.ErrorCode(p.ErrorCode) {
 		case kafka.None:
-			c.read(p.RecordBatches, sent.Add(c.reader.from.process.clockSkew).UnixMilli())
+			c.read(p.RecordBatches, sent.Add(-c.sim.maxBehind).UnixMilli())
 			c.sim.after(c.sim.between(0, 20*ms), c.fetch)
 		case kafka.OffsetOutOfRange:
 			c.sim.expect(c.retention, "%s: offset %d is out of range", c.reader.name, c.next)
@@ -175,7 +175,7 @@ func (c *timedClient) skipDeleted() {
 	})
 }
 
-// read checks the records in the response to a request that was sent at the given time on the node's clock.
+// read checks the records in the response to a request that was sent at the given time on the slowest clock.
 func (c *timedClient) read(batches []byte, sent int64) {
 	err := record.Split(batches, func(b record.Batch) error {
 		if b.CRC() != b.ComputeCRC() {

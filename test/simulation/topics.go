@@ -62,6 +62,7 @@ func (s *setup) findCoordinator() {
 
 // createTopic creates a topic, and retries until it exists.
 func (c *client) createTopic(name string, partitions int, configs map[string]string, done func(id kafka.TopicID)) {
+	configs = c.sim.expiry.ownRetention(name, configs)
 	// A node that forwards the request to the controller may send it twice, as in Kafka. Even the first response that
 	// the client receives can therefore be TOPIC_ALREADY_EXISTS.
 	c.tryCreateTopic(name, partitions, configs, c.sim.multiNode(), done)
