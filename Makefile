@@ -107,6 +107,10 @@ upgrade: build ## upgrade a running cluster from each release to this commit, un
 operations: build skewed ## run operators' bad days with real processes; needs root, to mount small file systems
 	SYSTEMS=s3,azure,kafka,clients,helm test/integration -timeout 20m ./test/operations $(if $(TESTS),-run '$(TESTS)')
 
+.PHONY: hung-disks
+hung-disks: build ## measure how long a hung disk pauses producers in Java and librdkafka; fails at 15 s
+	SYSTEMS=clients test/integration -tags integration,pauses -v ./test/operations -run TestHungDiskPausesProducersBriefly
+
 .PHONY: life
 life: build ## take data through combinations of features, with real processes and an S3 server; TESTS=name selects tests
 	SYSTEMS=s3,postgres test/integration -timeout 10m ./test/life $(if $(TESTS),-run '$(TESTS)')

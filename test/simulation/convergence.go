@@ -40,6 +40,7 @@ func (s *simulation) heal() {
 	clear(s.delayed)
 	for _, h := range s.hosts {
 		h.slowdown = 1
+		h.endHang()
 		if h.process != nil && h.process.Paused() {
 			h.process.resume()
 		}

@@ -79,7 +79,7 @@ func (i *injector) allowFaultsWhenInSync(h *host) {
 // healthy reports whether no fault is active and all replicas are in sync.
 func (s *simulation) healthy() bool {
 	for _, h := range s.hosts {
-		if !h.serves() || h.process.Paused() || h.process.stopping || h.slowdown != 1 ||
+		if !h.serves() || h.process.Paused() || h.process.stopping || h.slowdown != 1 || h.hung != nil ||
 			h.faults.fullDir != "" || h.faults.powerCutAt > 0 || len(h.faults.errors) > 0 {
 			return false
 		}

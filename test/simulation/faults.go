@@ -13,6 +13,7 @@ type injector struct {
 	left        int // number of faults that may still occur
 	slowReaders int // each connection reads slowly with probability 1/slowReaders; 0 for never
 	stopped     bool
+	inTrial     bool // see alone
 }
 
 // A seed selects faults by their position in these lists, so a change to the lists also changes the runs of existing
@@ -21,12 +22,12 @@ var (
 	hostFaults = []func(*injector){
 		(*injector).kill, (*injector).powerCut, (*injector).powerCutSoon, (*injector).restart, (*injector).failSync,
 		(*injector).failWrite, (*injector).fullDisk, (*injector).slowDisk, (*injector).clockJump, (*injector).breakConnections,
-		(*injector).powerCutInRecovery, (*injector).failRead, (*injector).killDuringSync,
+		(*injector).powerCutInRecovery, (*injector).failRead, (*injector).killDuringSync, (*injector).hangDisk,
 	}
 	clusterFaults = []func(*injector){
 		(*injector).isolate, (*injector).cutOneWay, (*injector).split, (*injector).slowNetwork, (*injector).pause, (*injector).powerCutAll,
 		(*injector).isolate, (*injector).cutOneWay, (*injector).pause, (*injector).replace, (*injector).corrupt,
-		(*injector).limitBandwidth,
+		(*injector).limitBandwidth, (*injector).hangOneDiskAlone, (*injector).hangAllDisksAlone,
 	}
 )
 
@@ -66,7 +67,7 @@ func (i *injector) start() {
 			return
 		}
 		i.left--
-		if inject := i.kinds[i.sim.rand.IntN(len(i.kinds))]; i.sim.corrupted == nil {
+		if inject := i.kinds[i.sim.rand.IntN(len(i.kinds))]; i.sim.corrupted == nil && !i.inTrial {
 			inject(i)
 		}
 		i.start()

@@ -25,6 +25,7 @@ type host struct {
 	measured   int64 // the last result of segmentBytes, which is slow
 	measuredAt int   // faults.changes at that time
 	faults     diskFaults
+	hung       *hungDisk     // nil unless a disk hangs
 	slowdown   float64       // factor by which disk syncs are slowed; 1 is normal
 	clockSkew  time.Duration // wall clock offset
 	joins      bool          // with an empty disk, the node joins the cluster instead of forming a new one

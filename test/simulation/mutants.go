@@ -168,6 +168,14 @@ var Mutants = []Mutant{
 		NodeRequest: reportAllDurable,
 	},
 	{
+		Name: "hang-unreported", Doc: "heartbeats do not name hung disks", First: 1, Seeds: 100, Nodes: 3,
+		NodeRequest: hideHungDisks,
+	},
+	{
+		Name: "slowness-unreported", Doc: "the controller takes slow disks for fast ones", First: 1, Seeds: 200, Nodes: 3,
+		NodeRequest: hideSlowDisks,
+	},
+	{
 		Name: "no-divergence", Doc: "followers do not report the epoch of their last record", First: 26, Seeds: 50, Nodes: 3,
 		NodeRequest: removeLastFetchedEpoch,
 	},

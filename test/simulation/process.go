@@ -216,6 +216,7 @@ type processLoop struct {
 	queue     []func()
 	scheduled bool
 	running   bool
+	suspend   func() // set while the loop runs as a coroutine; see runSuspendable
 }
 
 func (l *processLoop) Do(f func()) {
@@ -258,6 +259,10 @@ func (l *processLoop) runNext() {
 	}
 	f := l.queue[0]
 	l.queue = l.queue[1:]
+	if l.hangs() {
+		l.runSuspendable(f)
+		return
+	}
 	previous := l.process.current
 	l.running, l.process.current = true, l
 	f()
@@ -269,6 +274,10 @@ func (l *processLoop) runNext() {
 // dedicated sync loops wait; the other loops rarely sync.
 func (p *process) waitForDisk() {
 	s := p.sim
+	if l := p.current; l != nil && l.suspend != nil && !p.Dead() && l.hangs() {
+		l.suspend()
+		return
+	}
 	if p.Dead() || p.current == nil || !p.current.syncs {
 		return
 	}

@@ -209,6 +209,7 @@ func (s *simulation) drawConfig() config.Static {
 		"offsets.topic.replication.factor":        "1",
 		"group.initial.rebalance.delay.ms":        draw(0, 500),
 		"log.retention.check.interval.ms":         draw(500, 5000),
+		"log.dir.hang.timeout.ms":                 fmt.Sprint(hangTimeout.Milliseconds()),
 		"log.cleaner.backoff.ms":                  draw(500, 5000),
 		"log.flush.offset.checkpoint.interval.ms": draw(500, 10000),
 		"group.min.session.timeout.ms":            "500",
