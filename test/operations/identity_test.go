@@ -32,13 +32,18 @@ func awaitLog(c *pods.Cluster, pod *pods.Pod, words string) {
 	c.Check(pod.Process.Await(c.Context(), harness.Patience, harness.Until(fmt.Sprintf("%s logs %q", pod.Name, words), logged)))
 }
 
+func clusterOf(c *pods.Cluster, pod *pods.Pod) string {
+	c.Helper()
+	return c.Find(c.Run("cat %s/metadata/identity", pod.Volume), `cluster (\S+)`)
+}
+
 // expectOneCluster fails the test unless all pods run, and belong to the same cluster.
 func expectOneCluster(c *pods.Cluster) {
 	c.Helper()
 	ids := map[string]bool{}
 	for _, pod := range c.Pods {
 		c.Check(pod.Alive())
-		ids[c.Find(c.Run("cat %s/metadata/identity", pod.Volume), `cluster (\S+)`)] = true
+		ids[clusterOf(c, pod)] = true
 	}
 	if len(ids) != 1 {
 		c.Fatalf("the pods belong to the clusters %v", ids)
@@ -116,24 +121,28 @@ func TestPodsSwapAddressesWhileNamesAreStale(t *testing.T) {
 }
 
 func TestNewReleaseGetsAnAddressThatAnotherStillDials(t *testing.T) {
-	t.Parallel()
-	a := pods.StartCluster(t, *binary)
-	b := a.NewNeighbour("gregor-b", "nodes=1")
-	a.DNS.Freeze()
-	address := a.Pods[2].Host.Address()
-	a.Pods[2].Delete()
-	b.Check(b.Pods[0].Move(address))
-	b.DNS.Pin(b.Pods[0].DNSName, address)
-	b.Check(b.StartAll())
-	b.AwaitReady(b.Pods...)
-	awaitLog(a, a.Pods[0], wrongNodeWarning)
-	if status := a.AwaitProblem("Node 2 is down"); strings.Contains(status, "second cluster") {
-		t.Errorf("the status blames the neighbour:\n%s", status)
-	}
-	a.Heal()
-	a.Start()
-	b.Check(b.Pods[0].Ready())
-	b.AwaitHealthy()
+	openAndSecure(t, func(t *testing.T, security string) {
+		a := pods.StartCluster(t, *binary, security)
+		b := a.NewNeighbour("gregor-b", security, "nodes=1")
+		a.DNS.Freeze()
+		address := a.Pods[2].Host.Address()
+		a.Pods[2].Delete()
+		b.Check(b.Pods[0].Move(address))
+		b.DNS.Pin(b.Pods[0].DNSName, address)
+		b.Check(b.StartAll())
+		b.AwaitReady(b.Pods...)
+		neighbour := "node 0 of cluster " + clusterOf(b, b.Pods[0])
+		a.Eventually("a pod has reached the neighbour", func() bool {
+			return strings.Contains(a.Pods[0].Process.Log()+a.Pods[1].Process.Log(), neighbour)
+		})
+		if status := a.AwaitProblem("Node 2 is down"); strings.Contains(status, "second cluster") {
+			t.Errorf("the status blames the neighbour:\n%s", status)
+		}
+		a.Heal()
+		a.Start()
+		b.Check(b.Pods[0].Ready())
+		b.AwaitHealthy()
+	})
 }
 
 func TestNewPodDoesNotJoinTheReleaseAtAStaleName(t *testing.T) {
@@ -196,7 +205,7 @@ func TestCommandsPassOverASilentBootstrapAddress(t *testing.T) {
 	c.Pods[0].Isolate()
 	c.Eventually("node 0 is fenced", c.Succeeds("gregor cluster describe -o json -b "+c.Pods[1].KafkaAddress()+
 		" | jq -e '[.brokers[] | select(.fenced)] | length == 1'"))
-	// With this timeout, a client that dials the first address waits for ten seconds, and status fails.
+	// A client that keeps coming back to the first address uses up the timeout of this command.
 	status, _ := c.Try("gregor status")
 	c.Find(status, "Node 0 is down")
 	c.Find(c.Run("echo hello | gregor produce t && gregor topic list && gregor consume t -e"), "hello")

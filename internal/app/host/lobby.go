@@ -2,7 +2,8 @@ package host
 
 // A node without data has to tell the first node so, or that one could never be sure that there is no cluster (see
 // founding.go). But such a node has no server yet, and a secure one has no certificate. A lobby accepts connections in
-// the meantime. It answers greetings, without TLS, and keeps all other connections, unread, for the server.
+// the meantime. It answers greetings, without TLS. It closes connections that begin with TLS, so that joining nodes go
+// on to their next seed, and keeps all others, unread, for the server.
 
 import (
 	"encoding/binary"
@@ -112,21 +113,27 @@ func (l *lobby) keep(conn *net.TCPConn) {
 	l.waiting = append(l.waiting, conn)
 }
 
-// answer answers a greeting, and closes its connection. It leaves any other connection as it is.
+// tlsHandshake is the first byte of a TLS connection.
+const tlsHandshake = 22
+
+// answer handles the first bytes of a connection.
 func (l *lobby) answer(conn *net.TCPConn) {
 	received := peek(conn)
-	correlation, dialled, ok := parseGreeting(received)
-	if !ok {
+	correlation, dialled, greets := parseGreeting(received)
+	if usesTLS := len(received) > 0 && received[0] == tlsHandshake; !greets && !usesTLS {
 		_ = conn.SetDeadline(time.Time{})
 		return
 	}
 	l.mu.Lock()
 	l.waiting = slices.DeleteFunc(l.waiting, func(other *net.TCPConn) bool { return other == conn })
 	l.mu.Unlock()
+	defer conn.Close()
+	if !greets {
+		return
+	}
 	_ = conn.SetDeadline(time.Now().Add(greetingWait))
 	_, _ = conn.Read(received) // closing a socket with unread bytes would discard the response
 	_, _ = conn.Write(wire.AppendResponse(nil, correlation, l.introduce(dialled).Response()))
-	_ = conn.Close()
 }
 
 // peek waits for the first bytes, and returns them without taking them from the socket. It returns none after an error.

@@ -78,6 +78,9 @@ func (i *Identity) dialing(to peer.Address, cluster string, wanted []kafka.NodeI
 			case !isNode && i.settings.String("ssl.endpoint.identification.algorithm") != "":
 				options.DNSName = to.Host
 			case !isNode:
+			case cluster != "" && n.Cluster != cluster && i.owner.Secrets != nil && CheckHost(state, to.Host) != nil:
+				// The name is stale. That node has not taken the place of a member, so this is no peer.ErrOtherCluster.
+				return fmt.Errorf("reached node %d of cluster %s, which does not advertise this address", n.Node, n.Cluster)
 			case cluster != "" && n.Cluster != cluster:
 				return otherCluster{n.Cluster, cluster}
 			case wanted != nil && !slices.Contains(wanted, n.Node):
