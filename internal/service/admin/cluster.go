@@ -106,18 +106,19 @@ func (c *Client) Describe(ctx context.Context) (Cluster, error) {
 // Cluster describes the cluster. It also contacts every broker that is not fenced. While the quorum has no leader, the
 // cluster fences no brokers, so a missing response is the only sign that a broker is down.
 func (c *Client) Cluster(ctx context.Context) (Cluster, error) {
-	d, err := c.brokers(ctx)
+	d, err := c.brokersFromAny(ctx)
 	if err != nil {
 		return d, err
 	}
 	c.probe(ctx, d.Brokers)
+	informant := c.informant(d.Brokers)
 	d.NotChecked = unexamined(diagnose.PartHealth, d.Brokers)
-	if d.Features, err = c.features(ctx); err != nil {
+	if d.Features, err = features(ctx, informant); err != nil {
 		d.NotChecked.Add(diagnose.PartFeatures, Reason(err))
 	}
-	if d.Quorum, err = c.describeQuorum(ctx); err == nil {
+	if d.Quorum, err = describeQuorum(ctx, informant); err == nil {
 		d.Controller = d.Quorum.Leader // DescribeCluster may name a broker that only forwards requests to the controller
-	} else if c.supports(ctx, kmsg.DescribeQuorum) {
+	} else if supports(ctx, informant, kmsg.DescribeQuorum) {
 		d.NotChecked.Add(diagnose.PartQuorum, Reason(err))
 	}
 	d.addIntents()
@@ -220,19 +221,19 @@ func (c *Client) probe(ctx context.Context, brokers []Broker) {
 	all.Wait()
 }
 
-func (c *Client) apiVersions(ctx context.Context) (*kmsg.ApiVersionsResponse, error) {
+func apiVersions(ctx context.Context, broker kmsg.Requestor) (*kmsg.ApiVersionsResponse, error) {
 	request := kmsg.NewPtrApiVersionsRequest()
 	request.ClientSoftwareName, request.ClientSoftwareVersion = "gregor", "unknown"
-	response, err := request.RequestWith(ctx, c.kafka)
+	response, err := request.RequestWith(ctx, broker)
 	if err != nil {
 		return nil, err
 	}
 	return response, codeError(response.ErrorCode, nil)
 }
 
-func (c *Client) features(ctx context.Context) ([]Feature, error) {
+func features(ctx context.Context, broker kmsg.Requestor) ([]Feature, error) {
 	features := []Feature{}
-	response, err := c.apiVersions(ctx)
+	response, err := apiVersions(ctx, broker)
 	if err != nil {
 		return features, err
 	}
@@ -251,17 +252,17 @@ func (c *Client) features(ctx context.Context) ([]Feature, error) {
 
 // Quorum describes the metadata quorum, or returns nil if the cluster does not report it.
 func (c *Client) Quorum(ctx context.Context) *Quorum {
-	q, _ := c.describeQuorum(ctx)
+	q, _ := describeQuorum(ctx, c.kafka)
 	return q
 }
 
-func (c *Client) describeQuorum(ctx context.Context) (*Quorum, error) {
+func describeQuorum(ctx context.Context, broker kmsg.Requestor) (*Quorum, error) {
 	request := kmsg.NewPtrDescribeQuorumRequest()
 	topic, partition := kmsg.NewDescribeQuorumRequestTopic(), kmsg.NewDescribeQuorumRequestTopicPartition()
 	topic.Topic = kafka.ClusterMetadataTopic
 	topic.Partitions = append(topic.Partitions, partition)
 	request.Topics = append(request.Topics, topic)
-	response, err := request.RequestWith(ctx, c.kafka)
+	response, err := request.RequestWith(ctx, broker)
 	switch {
 	case err != nil:
 		return nil, err

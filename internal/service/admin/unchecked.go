@@ -80,8 +80,8 @@ func downIDs(brokers []Broker) (ids []int32) {
 }
 
 // supports reports whether the brokers know a request. In doubt, it returns true.
-func (c *Client) supports(ctx context.Context, key kmsg.Key) bool {
-	response, err := c.apiVersions(ctx)
+func supports(ctx context.Context, broker kmsg.Requestor, key kmsg.Key) bool {
+	response, err := apiVersions(ctx, broker)
 	isKey := func(k kmsg.ApiVersionsResponseApiKey) bool { return k.ApiKey == key.Int16() }
 	return err != nil || slices.ContainsFunc(response.ApiKeys, isKey)
 }

@@ -165,6 +165,9 @@ func (c *Connection) Dial(ctx context.Context, options ...kgo.Opt) (*kgo.Client,
 	each := min(max(c.Timeout/time.Duration(len(found.Bootstrap)), 200*time.Millisecond), 10*time.Second)
 	base = append(base, kgo.ClientID("gregor"), kgo.SoftwareNameAndVersion("gregor", SoftwareVersion()),
 		kgo.DialTimeout(each), kgo.RequestTimeoutOverhead(each), kgo.RetryTimeout(c.Timeout), kgo.MetadataMinAge(100*time.Millisecond))
+	if found.TLS == nil { // certificates name single nodes
+		base = append(base, kgo.Dialer(dialRepeatedly(each)))
+	}
 	// Ping reports wrong TLS or SASL settings. After it, a connection that closes at once means that a broker has stopped.
 	base = append(base, kgo.AlwaysRetryEOF())
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
