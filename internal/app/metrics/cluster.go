@@ -15,8 +15,8 @@ import (
 
 // partitionCounts is what a node's metadata says about partitions.
 type partitionCounts struct {
-	leaders, replicas, underReplicated, behind int // on this node
-	offline, refusing                          int // in the cluster
+	leaders, replicas, underReplicated int // on this node
+	offline, refusing                  int // in the cluster
 }
 
 func countPartitions(own *node.Node) (n partitionCounts) {
@@ -34,16 +34,12 @@ func countPartitions(own *node.Node) (n partitionCounts) {
 				n.replicas++
 				n.leaders += int(bit(p.Leader == self))
 				n.underReplicated += int(bit(p.Leader == self && short))
-				n.behind += int(bit(p.Leader != kafka.NoNode && !slices.Contains(p.ISR, self) && !slices.Contains(p.Adding, self)))
 			}
 		}
 		return true
 	})
 	return n
 }
-
-// ReplicasBehind returns how many of a node's replicas still have to catch up with their leaders.
-func ReplicasBehind(n *node.Node) int { return countPartitions(n).behind }
 
 // health reports the state of the node, and that of the cluster as far as the metadata shows it.
 func (c *collector) health(e *emitter) {

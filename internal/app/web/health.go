@@ -6,7 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/app/metrics"
+	"golang.org/x/sync/singleflight"
+
 	"github.com/gregorhq/gregor/internal/broker/node"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
@@ -16,7 +17,8 @@ type healthChecks struct {
 	node     *node.Node
 	ready    func() bool // whether the node has begun to serve clients
 	started  time.Time
-	caughtUp atomic.Bool // see notReady
+	wasReady atomic.Bool
+	dials    singleflight.Group // lets concurrent probes share the connections of quorumIsDown
 }
 
 // healthz fails if the data directory's disk has failed. A full disk is reported but does not fail the check: an
@@ -44,25 +46,4 @@ func (h *healthChecks) readyz(w http.ResponseWriter, _ *http.Request) {
 		return
 	}
 	_, _ = fmt.Fprintln(w, "ready")
-}
-
-// maxVoteWait limits how long after its start a node is not ready because it does not vote. The controller decides which
-// nodes vote, and it may have a lower controller.quorum.voters.max than this node.
-const maxVoteWait = time.Minute
-
-// notReady returns the reason why the node is not ready. It returns "" if the node serves clients, votes if the quorum
-// needs it, and all its replicas have caught up since it started. If an orchestrator waits until a node is ready before
-// it restarts the next node, it never makes two replicas of a partition unavailable at once.
-func (h *healthChecks) notReady() string {
-	if !h.ready() {
-		return "starting"
-	}
-	if !h.caughtUp.Load() && metrics.ReplicasBehind(h.node) > 0 {
-		return "catching up"
-	}
-	if !h.caughtUp.Load() && time.Since(h.started) < maxVoteWait && h.node.AwaitsVote() {
-		return "joining the metadata quorum"
-	}
-	h.caughtUp.Store(true)
-	return ""
 }

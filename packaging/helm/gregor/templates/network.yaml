@@ -1,16 +1,20 @@
 {{- $name := include "gregor.name" . }}
-# Clients bootstrap from this service.
+# Clients bootstrap from the first service. It also has the pods that are not ready, because no pod may be ready when
+# "gregor status" and the console are needed most. The second is for HTTP clients that do not try again.
+{{- range $service := list $name (print $name "-ready") }}
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ $name }}
-  labels: {{- include "gregor.labels" . | nindent 4 }}
+  name: {{ $service }}
+  labels: {{- include "gregor.labels" $ | nindent 4 }}
 spec:
-  selector: {{- include "gregor.selector" . | nindent 4 }}
+  publishNotReadyAddresses: {{ eq $service $name }}
+  selector: {{- include "gregor.selector" $ | nindent 4 }}
   ports:
     - {name: kafka, port: 9092, targetPort: kafka}
-    - {name: http, port: 9464, targetPort: http, appProtocol: {{ ternary "https" "http" .Values.security.enabled }}}
+    - {name: http, port: 9464, targetPort: http, appProtocol: {{ ternary "https" "http" $.Values.security.enabled }}}
 ---
+{{- end }}
 # This service gives each pod a host name. Nodes must find each other before they are ready.
 apiVersion: v1
 kind: Service

@@ -1,7 +1,10 @@
 {{- $name := include "gregor.name" . }}
 {{- $domain := include "gregor.domain" . }}
-{{- $service := printf "%s.%s.svc" $name .Release.Namespace }}
-{{- $hosts := list $name (print $name "." .Release.Namespace) $service (print $service "." .Values.clusterDomain) }}
+{{- $hosts := list }}
+{{- range $service := list $name (print $name "-ready") }}
+{{- $long := printf "%s.%s.svc" $service $.Release.Namespace }}
+{{- $hosts = concat $hosts (list $service (print $service "." $.Release.Namespace) $long (print $long "." $.Values.clusterDomain)) }}
+{{- end }}
 {{- $hosts = append $hosts .Values.console.ingress.host | compact }}
 {{- $scheme := ternary "HTTPS" "HTTP" .Values.security.enabled }}
 {{- /* An upgrade with --reuse-values lacks the values that the earlier chart did not have. */}}
@@ -106,10 +109,12 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
+          # The disruption budget and updates count the pods that are ready, so a pod that fails must soon stop counting.
           readinessProbe:
             httpGet: {path: /readyz, port: http, scheme: {{ $scheme }}}
-            periodSeconds: 5
-            timeoutSeconds: 5
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 3
           resources: {{ toJson .Values.resources }}
           volumeMounts:
             - {name: data, mountPath: /data}
