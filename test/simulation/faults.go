@@ -48,6 +48,7 @@ func newInjector(s *simulation) *injector {
 	if s.expiry != nil && s.expiry.wrong != nil {
 		i.kinds = append(i.kinds, (*injector).wrongClock, (*injector).wrongClock)
 	}
+	i.kinds = append(i.kinds, s.addressFaults()...)
 	if len(i.kinds) == 0 {
 		i.kinds = []func(*injector){(*injector).powerCut}
 	}

@@ -56,12 +56,16 @@ type Mutant struct {
 	Index func() indexBug
 	// Opinion makes the run one with Features.Expiry, and changes what nodes hear of each other's clocks and settings.
 	Opinion opinionBug
+	// Address adds a fault of addresses to the run, and breaks a check of who answers at them.
+	Address *AddressBug
 	// Balance makes the run one of automatic placement.
 	Balance bool
 }
 
 // Mutants lists all planted bugs.
-var Mutants = []Mutant{
+var Mutants = slices.Concat(addressMutants, otherMutants)
+
+var otherMutants = []Mutant{
 	{
 		Name: "fast-clock-trusted", Doc: "a node deletes by its own clock", First: 1, Seeds: 40, Nodes: 3,
 		Opinion: trustOwnClock(+1),

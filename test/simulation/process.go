@@ -41,6 +41,7 @@ type process struct {
 // join asks the cluster to accept the node, which has no data yet.
 func (p *process) join() {
 	p.sim.logf("process %d asks to join", p.number)
+	p.prepareJoin()
 	o := node.JoinOptions{Runtime: p, FS: p.fs, Dir: dataDir, Peers: p, Seeds: p.host.seeds(), Config: p.host.config, Logger: p.logger()}
 	node.Join(o, func(a node.Admission, err error) {
 		if p.Dead() {
@@ -69,6 +70,7 @@ func (p *process) open(admission *node.Admission) {
 		SnapshotBytes: s.snapshotBytes,
 		Advertised:    func(server.Peer) (string, int32) { return address.Host, int32(address.Port) },
 		Admission:     admission,
+		ClusterName:   s.clusterName(),
 		Bucket:        s.store.attach(p),
 		DialSource:    p.dialSource(),
 	}
