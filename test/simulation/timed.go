@@ -26,6 +26,8 @@ type timedClient struct {
 	records   []*timedRecord // a record's value is its index
 	next      int64          // the reader's position
 	produced  bool           // the last batch has been acknowledged
+
+	sawSlowClock bool
 }
 
 type timedRecord struct {
@@ -132,7 +134,16 @@ func (c *timedClient) sendBatch(batch []byte, records []*timedRecord) {
 	})
 }
 
+// noteSlowClock sets sawSlowClock once a clock is far behind. While another node is silent, too, the right clocks may be no
+// majority. Every node then keeps records longer, and so delivers some that have expired.
+func (c *timedClient) noteSlowClock() {
+	if e := c.sim.expiry; e != nil && e.wrong != nil && e.wrong.clockSkew < -wrongBy/2 {
+		c.sawSlowClock = true
+	}
+}
+
 func (c *timedClient) fetch() {
+	c.noteSlowClock()
 	want, request, sent := kmsg.NewFetchRequestTopicPartition(), kmsg.NewPtrFetchRequest(), c.sim.world.Now()
 	want.FetchOffset, want.PartitionMaxBytes = c.next, int32(1+c.sim.rand.IntN(3000))
 	request.MaxWaitMillis, request.MinBytes, request.SessionEpoch = 300, 1, -1
@@ -177,6 +188,7 @@ func (c *timedClient) skipDeleted() {
 
 // read checks the records in the response to a request that was sent at the given time on the slowest clock.
 func (c *timedClient) read(batches []byte, sent int64) {
+	c.noteSlowClock()
 	err := record.Split(batches, func(b record.Batch) error {
 		if b.CRC() != b.ComputeCRC() {
 			return record.ErrCorrupt
@@ -191,7 +203,7 @@ func (c *timedClient) read(batches []byte, sent int64) {
 			c.sim.expect(err == nil, "%s: the record at offset %d was not produced", c.reader.name, got.Offset)
 			if r := c.records[i]; got.Offset >= from {
 				c.sim.expect(r.DeliverAt <= c.latest(), "timed record %d is %d ms early", i, r.DeliverAt-c.now())
-				c.sim.expect(!r.Expired(sent), "timed record %d is delivered after it has expired", i)
+				c.sim.expect(!r.Expired(sent) || c.sawSlowClock, "timed record %d is delivered after it has expired", i)
 				// A log cannot recognize a resent batch once retention has deleted the first copy.
 				c.sim.expect(!r.delivered || r.resent && c.retention, "timed record %d is delivered twice", i)
 				r.delivered = true
