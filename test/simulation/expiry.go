@@ -12,6 +12,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/broker/replica"
 	"github.com/gregorhq/gregor/internal/broker/storage"
+	"github.com/gregorhq/gregor/internal/cluster/clock"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
 )
@@ -56,6 +57,7 @@ func (s *simulation) addExpiry() {
 		return
 	}
 	e.wrong = s.hosts[s.rand.IntN(len(s.hosts))]
+	s.maxBehind = clock.Tolerance                      // that host lags by the time that the others' answers take
 	e.deviant = s.hosts[1+s.rand.IntN(len(s.hosts)-1)] // later hosts copy the first one's settings
 	e.deviant.config["log.retention.ms"] = []string{"1", "500", "-1"}[s.rand.IntN(3)]
 	s.fault("other settings", "host %d has log.retention.ms=%s", e.deviant.number, e.deviant.config["log.retention.ms"])

@@ -72,7 +72,9 @@ type Service struct {
 	round   *round    // in progress, or nil
 	next    time.Time // when the next round is due
 	waiting []func()  // for a round that has not begun; see Check
-	checks  int       // rounds that Check has repeated
+	// registered is set by the first Check. Until then, the metadata may be old, and lack most nodes.
+	registered bool
+	checks     int // rounds that Check has repeated
 	// newestOffset is the newest metadata that a node has reported in an earlier round.
 	newestOffset int64
 	verdict      verdict
@@ -118,10 +120,15 @@ func (s *Service) Start() { s.loop.Do(s.tick) }
 // Stop ends the rounds.
 func (s *Service) Stop() { s.loop.Do(func() { s.stopped = true }) }
 
-// Check begins a round, and calls done when most nodes have answered, or the time is up. A node calls it before it leads
-// anything, so that no timestamp comes from a clock that it has not compared.
+// Check begins a round, and calls done when most nodes have answered, or the time is up. A node calls it when it has
+// registered and before it leads anything, so that no timestamp comes from a clock that it has not compared.
 func (s *Service) Check(done func()) {
 	s.loop.Do(func() {
+		if r := s.round; r != nil && !r.current {
+			r.stopTime()
+			s.round = nil
+		}
+		s.registered = true
 		s.waiting = append(s.waiting, done)
 		s.beginRound()
 	})
@@ -130,9 +137,13 @@ func (s *Service) Check(done func()) {
 // Update must be called with each image that the node has applied.
 func (s *Service) Update(image *metadata.Image) {
 	s.loop.Do(func() {
-		if s.track(image) {
-			s.next = time.Time{}
-			s.publish()
+		if !s.track(image) {
+			return
+		}
+		s.next = time.Time{}
+		s.publish()
+		if !s.verdict.settled {
+			s.beginRound() // the node may become the controller before it has registered
 		}
 	})
 }

@@ -16,6 +16,7 @@ import (
 // round is one question to all other nodes. Its durations say how far a clock is ahead of this node's at began.
 type round struct {
 	began    time.Time
+	current  bool // the node had registered by then, so it knew all others
 	pending  int
 	clocks   map[kafka.NodeID]time.Duration // of the nodes that have answered, and this one
 	stamps   []time.Duration                // see report.StampMs
@@ -53,7 +54,7 @@ func (s *Service) beginRound() {
 		return
 	}
 	s.track(image)
-	r := &round{began: s.Runtime.Now(), clocks: map[kafka.NodeID]time.Duration{s.Node: 0}, waiting: s.waiting}
+	r := &round{began: s.Runtime.Now(), current: s.registered, clocks: map[kafka.NodeID]time.Duration{s.Node: 0}, waiting: s.waiting}
 	s.round, s.waiting, s.next = r, nil, r.began.Add(roundInterval)
 	r.stopTime = s.loop.After(answerTime, func() { s.endRound(r) })
 	for b := range image.Brokers {
@@ -80,8 +81,8 @@ func (s *Service) ask(r *round, b *metadata.Broker) {
 			r.pending--
 			if r.pending == 0 {
 				s.endRound(r)
-			} else if len(r.waiting) > 0 && s.judgeEarly(r) {
-				r.waiting = release(r.waiting)
+			} else {
+				s.judgeEarly(r)
 			}
 		})
 	}
@@ -113,22 +114,28 @@ func (s *Service) note(r *round, p *peer, answer report, elapsed time.Duration) 
 	}
 }
 
-// difference returns how far another clock is ahead. It was read at some moment between the question and the answer, so
-// difference returns the smallest one that explains the reading.
+// difference returns how far another clock is ahead. It was read at some moment between the question and the answer. A slow
+// answer must not make a good clock look wrong. If the clocks do differ, the result is a time that the other has reached.
 func (r *round) difference(readingMs int64, elapsed time.Duration) time.Duration {
 	most := time.UnixMilli(readingMs).Sub(r.began)
-	return min(max(0, most-elapsed), most)
+	least := most - elapsed
+	if smallest := min(max(0, least), most); smallest.Abs() < clock.Tolerance {
+		return smallest
+	}
+	return least
 }
 
-// judgeEarly sets the clock before the round is over, if the missing answers cannot change the result.
-func (s *Service) judgeEarly(r *round) bool {
+// judgeEarly spares a starting node the wait for silent ones. It lets the node go on once they cannot change the result.
+func (s *Service) judgeEarly(r *round) {
 	earliest, latest, ok := s.bounds(r)
-	if !ok || latest-earliest >= clock.Tolerance {
-		return false
+	switch decided := ok && latest-earliest < clock.Tolerance; {
+	case decided && len(r.waiting) > 0:
+		s.judge(r)
+		s.publish()
+		r.waiting = release(r.waiting)
+	case !s.verdict.settled && !s.verdict.confirmed:
+		s.judgeWithoutMajority(r)
 	}
-	s.judge(r)
-	s.publish()
-	return true
 }
 
 func (s *Service) endRound(r *round) {
@@ -196,7 +203,7 @@ func (s *Service) bounds(r *round) (earliest, latest time.Duration, ok bool) {
 // judge sets the clock from the answers of a round.
 func (s *Service) judge(r *round) {
 	earliest, latest, ok := s.bounds(r)
-	if !ok {
+	if !ok || !r.current {
 		s.judgeWithoutMajority(r)
 		return
 	}
@@ -213,7 +220,7 @@ func (s *Service) judge(r *round) {
 		v.ahead[id] = ahead - estimate.Stamp
 	}
 	if len(s.peers) == 0 {
-		estimate = nil
+		estimate, v.settled = nil, false
 	}
 	s.verdict = v
 	s.Clock.Set(estimate)
