@@ -108,8 +108,8 @@ operations: build skewed ## run operators' bad days with real processes; needs r
 	SYSTEMS=s3,azure,kafka,clients,helm test/integration -timeout 20m ./test/operations $(if $(TESTS),-run '$(TESTS)')
 
 .PHONY: hung-disks
-hung-disks: build ## measure how long a hung disk pauses producers in Java and librdkafka; fails at 15 s
-	SYSTEMS=clients test/integration -tags integration,pauses -v ./test/operations -run TestHungDiskPausesProducersBriefly
+hung-disks: build ## measure how long a hung disk pauses producers; fails at 15 s, and needs root and strace
+	SYSTEMS=clients test/integration -tags integration,pauses -v ./test/operations -run TestHungDisk
 
 .PHONY: life
 life: build ## take data through combinations of features, with real processes and an S3 server; TESTS=name selects tests
