@@ -37,7 +37,7 @@ func main() {
 	bucket := flag.Bool("bucket", false, "add a bucket with faults, for tiered topics and the backup; with -mutants, plant only its bugs")
 	link := flag.Bool("link", false, "move the cluster to a second one with a link; with -mutants, plant only its bugs")
 	keys := flag.Bool("keys", false, "add conditional appends and erasures; with -mutants, plant only their bugs")
-	expiry := flag.Bool("expiry", false, "add a short retention, a host with another one, and a clock that is a month off")
+	expiry := flag.Bool("expiry", false, "add a short retention, a host with another one, and a wrong clock; with -mutants, plant only their bugs")
 	plain := flag.Bool("plain", false, "use none of the features above; by default, each seed chooses its own")
 	balance := flag.Bool("balance", false, "check automatic placement instead; with -mutants, plant only its bugs")
 	mutants := flag.Bool("mutants", false, "check that the simulation finds each planted bug")
@@ -45,7 +45,7 @@ func main() {
 	debug.SetGCPercent(400) // a run allocates heavily, but its live heap is small
 	debug.SetMemoryLimit(2 << 30)
 	if *mutants {
-		os.Exit(findMutants(*bucket, *link, *keys, *balance))
+		os.Exit(findMutants(*bucket, *link, *keys, *balance, *expiry))
 	}
 	if *seed > 0 {
 		*from, *n = *seed, 1
@@ -182,11 +182,12 @@ func format(counts map[string]int) string {
 }
 
 // findMutants runs seeds with each planted bug until a run fails. It returns the exit code.
-func findMutants(onlyBucket, onlyLink, onlyKeys, onlyBalance bool) int {
+func findMutants(onlyBucket, onlyLink, onlyKeys, onlyBalance, onlyExpiry bool) int {
 	missed := 0
 	for i := range simulation.Mutants {
 		m := &simulation.Mutants[i]
-		if onlyBucket && !m.Bucket || onlyLink && m.Linked == nil || onlyKeys && m.Index == nil || onlyBalance && !m.Balance {
+		if onlyBucket && !m.Bucket || onlyLink && m.Linked == nil || onlyKeys && m.Index == nil || onlyBalance && !m.Balance ||
+			onlyExpiry && m.Opinion == nil {
 			continue
 		}
 		start, found := time.Now(), simulation.Result{}

@@ -71,7 +71,7 @@ var otherMutants = []Mutant{
 		Opinion: trustOwnClock(+1),
 	},
 	{
-		Name: "slow-clock-trusted", Doc: "a leader stamps records with its own clock", First: 1, Seeds: 40, Nodes: 3,
+		Name: "slow-clock-trusted", Doc: "a leader stamps records with its own clock", First: 4, Seeds: 40, Nodes: 3,
 		Opinion: trustOwnClock(-1),
 	},
 	{
