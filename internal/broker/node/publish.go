@@ -23,8 +23,6 @@ type publisher struct {
 	// than 1.
 	topicsVersion atomic.Int64
 	changes       Changes
-	// reconsiderations takes the partitions' locks in the place of reconsider's caller, which must not wait.
-	reconsiderations loop.Loop
 
 	mu        sync.Mutex
 	queue     []*metadata.Delta // nil stands for a call of reconsider
@@ -58,7 +56,6 @@ type offsetWaiter struct {
 
 func newPublisher(n *Node) *publisher {
 	p := &publisher{node: n, loop: n.o.Runtime.Loop("publisher"), led: map[kafka.TopicPartition]bool{}}
-	p.reconsiderations = n.o.Runtime.Loop("settings")
 	p.image.Store(metadata.Empty())
 	p.topicsVersion.Store(1)
 	return p
@@ -100,10 +97,8 @@ func (p *publisher) next() {
 	p.queue = p.queue[1:]
 	p.mu.Unlock()
 	if delta == nil {
-		p.reconsiderations.Do(func() {
-			p.node.Replicas.Reconsider(p.node.topicSettings(p.Image()))
-			p.next()
-		})
+		p.node.Replicas.Reconsider(p.node.topicSettings(p.Image()))
+		p.loop.Do(p.next)
 		return
 	}
 	image := delta.Image()
