@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/gregorhq/gregor/test/harness"
@@ -119,6 +120,7 @@ type clientProgram struct {
 	errors  *errorCounts
 	onRead  func() // called for each record that the program has read
 	process *harness.Process
+	wrote   atomic.Bool   // a record has been acknowledged
 	flushed chan struct{} // closed when every record has a response or the program has exited
 	exited  chan struct{} // closed when all output has been added to the history
 
@@ -255,6 +257,9 @@ func (p *clientProgram) handleSend(data json.RawMessage) error {
 		return errors.New("a send must be reported once as pending, then once with its outcome")
 	default:
 		*started = s
+		if s.Outcome == acked {
+			p.wrote.Store(true)
+		}
 		delete(p.sends, s.Value)
 	}
 	return nil
@@ -290,6 +295,17 @@ func (p *clientProgram) handleRead(client string, data json.RawMessage) error {
 	}
 	c.addRead(r, p.assigned[client])
 	p.onRead()
+	return nil
+}
+
+// awaitPrograms waits until each client program has written a record. Java's producer never gets a producer id if its first
+// request for one fails in the TLS handshake, as it does when a stale name leads to another node (KAFKA-20237).
+func (w *workload) awaitPrograms(ctx context.Context) error {
+	for _, p := range w.programs {
+		if err := p.process.Await(ctx, harness.Patience, harness.Until(p.name+" has written a record", p.wrote.Load)); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 

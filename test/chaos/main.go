@@ -221,6 +221,9 @@ func runWorkload(ctx context.Context, o options, w *workload, i *injector, comma
 			return 0, err
 		}
 	}
+	if err := w.awaitPrograms(ctx); err != nil {
+		return 0, err
+	}
 	for _, name := range []string{"consumer-0", "consumer-1"} {
 		if err := w.consume(consuming, name); err != nil {
 			return 0, err
