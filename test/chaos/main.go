@@ -256,6 +256,9 @@ func runWorkload(ctx context.Context, o options, w *workload, i *injector, comma
 	i.expectWithin(ctx, time.Minute, "stuck-producer", func(ctx context.Context) error {
 		context.AfterFunc(ctx, stopFlushing)
 		err := w.flushPrograms(ctx)
+		if err != nil {
+			w.stopPrograms() // a record that is acknowledged after the log has been read would count as lost
+		}
 		w.producing.Wait()
 		return errors.Join(err, ctx.Err())
 	})

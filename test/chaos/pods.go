@@ -56,6 +56,10 @@ func (e podEnvironment) startNode(n *node, s nodeStart) (*harness.Process, error
 
 func (e podEnvironment) clientCommand(name string, line []string) *exec.Cmd {
 	line = slices.Concat(e.ClientWrapper(), line, e.login(name))
+	if name == "rdkafka" {
+		// With its defaults, each address that vanishes costs librdkafka up to a minute, and the next fault comes sooner.
+		line = append(line, "socket.timeout.ms=10000", "socket.connection.setup.timeout.ms=3000")
+	}
 	return exec.Command(line[0], line[1:]...)
 }
 
