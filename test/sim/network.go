@@ -55,7 +55,7 @@ func (n *Network) Cut(from, to string, cut bool) {
 }
 
 // Point makes a name resolve to the process at another address, as a stale name does. If both are the same, the name is
-// right again. Only new connections of Process.Call are affected.
+// right again. Only new connections between nodes are affected.
 func (n *Network) Point(name, at peer.Address) {
 	if n.stale[name] = at; name == at {
 		delete(n.stale, name)
@@ -557,8 +557,11 @@ func (p *Process) judge(key callsKey, found peer.Introduction) peer.Verdict {
 
 // connect resolves a name, and opens a connection unless the wrong node answers.
 func (p *Process) connect(key callsKey) (*callConn, error) {
-	c := &callConn{}
-	if c.conn = p.Dial(cmp.Or(p.network.stale[key.to], key.to), c); c.conn == nil {
+	c, to := &callConn{}, key.to
+	if key.class < ClientClass {
+		to = cmp.Or(p.network.stale[to], to)
+	}
+	if c.conn = p.Dial(to, c); c.conn == nil {
 		return nil, fmt.Errorf("no listener at %s, or the route is cut", key.to)
 	}
 	other := c.conn.server.verifier
