@@ -79,10 +79,8 @@ func expectDiskIsUseless(c *cluster, old *harness.Node) {
 	c.Check(err)
 	c.Find(c.Add().Refuses("--join", forged), "has replaced its authority")
 
-	old.Launch()
-	c.Eventually("the old disk's node is told", func() bool { return strings.Contains(old.Process.Log(), "has missed a replacement") })
+	c.Find(old.Refuses(), "has missed a replacement")
 	c.Run("gregor cluster describe -o json | jq -e '[.brokers[] | select(.fenced | not)] | length == 2'")
-	old.Kill()
 }
 
 // expectRestoreWithNewSecrets restores a moment before the rotation, which must not bring back what was withdrawn.
