@@ -171,11 +171,11 @@ func kafkaConfigs(c *cluster) string {
 	return javaTool("ConfigCommand") + " --bootstrap-server " + c.Nodes[0].Address
 }
 
-// startWithClocks starts three nodes, each with a clock that the test can shift.
-func startWithClocks(t *testing.T, flags ...string) (*cluster, []*harness.Clock) {
+// startWithClocks starts nodes, each with a clock that the test can shift.
+func startWithClocks(t *testing.T, size int, flags ...string) (*cluster, []*harness.Clock) {
 	c := harness.NewCluster(t, *skewedBinary)
 	var clocks []*harness.Clock
-	for i := range 3 {
+	for i := range size {
 		n := c.Add(slices.Concat(frequentChecks, flags)...)
 		if i > 0 {
 			n.Flags = append(n.Flags, "--join", c.Nodes[0].Address)
@@ -190,7 +190,7 @@ func startWithClocks(t *testing.T, flags ...string) (*cluster, []*harness.Clock)
 func TestFastClockDeletesNothing(t *testing.T) {
 	t.Parallel()
 	bucket := "file://" + t.TempDir()
-	c, clocks := startWithClocks(t, "--bucket", bucket, "--set", "offsets.retention.minutes=1440")
+	c, clocks := startWithClocks(t, 3, "--bucket", bucket, "--set", "offsets.retention.minutes=1440")
 	c.Run("gregor topic create plain -p 3 -r 3 -c retention.ms=86400000")
 	c.Run("gregor topic create tiered -p 3 -r 3 -c retention.ms=86400000 " + tiered)
 	c.Run("gregor topic create table -p 3 -r 3 -c cleanup.policy=compact -c segment.ms=100 -c min.cleanable.dirty.ratio=0")
@@ -254,14 +254,47 @@ func TestFastClockDeletesNothing(t *testing.T) {
 	c.Run("gregor restore --from %s --data-dir restored --time %s", bucket, backedUp.UTC().Format(time.RFC3339Nano))
 }
 
+func TestFastClockDoesNotWinWhenTheOtherNodeDies(t *testing.T) {
+	t.Parallel()
+	c, clocks := startWithClocks(t, 2)
+	c.Run("gregor topic create week -p 2 -r 2")
+	c.Produce("week", 20, 100)
+	clocks[0].Shift(30*day + time.Hour)
+	awaitWarning(c, "Node 0 has a clock that is 30 days ahead")
+	c.Nodes[1].Stop()
+	awaitChecks(c) // the dead node has no veto
+	c.ExpectAll("week")
+	awaitWarning(c, "Node 0 has a clock that is 30 days ahead")
+}
+
+func TestForecastKnowsEachNodesMinInSync(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 2, frequentChecks...)
+	c.Add(slices.Concat(frequentChecks, settings("min.insync.replicas=3"), []string{"--join", c.Nodes[0].Address})...).Start()
+	c.AwaitHealthy()
+	c.Run("gregor topic create own -p 3 -r 3 -c min.insync.replicas=1")
+	awaitWarning(c, "3 on node 2")
+	c.Eventually("the loss of node 0 is safe", c.Succeeds("gregor cluster what-if --lose 0"))
+	c.Run("gregor topic create inherits -p 3 -r 3")
+	if out, err := c.Try("gregor cluster what-if --lose 0"); err == nil || !strings.Contains(out, "inherits") {
+		t.Errorf("node 2 would refuse writes, but the forecast is %q", out)
+	}
+	c.Nodes[0].Stop()
+	if out := c.AwaitProblem("Node 0"); strings.Contains(out, "can still read and write") {
+		t.Errorf("node 2 refuses writes, but the status is %q", out)
+	}
+}
+
 func TestSlowLeaderStampsTheMajoritysTime(t *testing.T) {
 	t.Parallel()
-	c, clocks := startWithClocks(t)
+	c, clocks := startWithClocks(t, 3)
 	c.Run("gregor topic create stamped -p 3 -r 3 -c retention.ms=86400000 -c message.timestamp.type=LogAppendTime")
-	c.Run("gregor topic create plain -p 3 -r 3")
+	c.Run("gregor topic create plain -p 3 -r 3 && gregor topic create posted -r 3 -c retention.ms=86400000")
 	clocks[0].Shift(-2*day - time.Hour)
 	c.Produce("stamped", 30, 100)
 	c.Produce("plain", 30, 100) // by the leader's own clock, their timestamps are too far ahead
+	awaitWarning(c, "Node 0 has a clock")
+	c.Run("curl -sf --data-binary posted http://%s/rest/v1/topics/posted/records", c.Nodes[0].HTTP)
 	c.Nodes[0].Stop()
 	c.Nodes[0].Start()
 	awaitLeading(c, 0, "stamped")
@@ -269,6 +302,9 @@ func TestSlowLeaderStampsTheMajoritysTime(t *testing.T) {
 	awaitWarning(c, "Node 0 has a clock that is 2 days behind")
 	awaitChecks(c) // and it has no veto
 	c.ExpectAll("stamped", "plain")
+	if posted := c.Read("posted"); len(posted) != 1 {
+		t.Errorf("of the record that the slow node's gateway has taken, %v is left", posted)
+	}
 
 	// Of two clocks, neither is a majority. The records stay, and the timestamps stay right.
 	c.Nodes[2].Stop()

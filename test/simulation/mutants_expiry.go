@@ -34,7 +34,7 @@ func (p *process) forgeOpinion(bug opinionBug, to peer.Address, request kmsg.Req
 func trustOwnClock(direction int) opinionBug {
 	return func(p *process, _ peer.Address, answer map[string]any) map[string]any {
 		if answer != nil && int(p.clockSkew/(wrongBy/2))*direction > 0 {
-			answer["TimeMs"], answer["StampMs"] = p.Now().UnixMilli(), 0
+			answer["TimeMs"], answer["AgreedMs"] = p.Now().UnixMilli(), 0
 		}
 		return answer
 	}

@@ -142,7 +142,7 @@ func (s *Service) Update(image *metadata.Image) {
 		}
 		s.next = time.Time{}
 		s.publish()
-		if !s.verdict.settled {
+		if !s.verdict.agreed.known() {
 			s.beginRound() // the node may become the controller before it has registered
 		}
 	})
@@ -204,8 +204,8 @@ func (s *Service) Register(calls route.Calls) {
 	route.Handle(calls, wire.ReportOpinion, func(_ struct{}, answer func(report, error)) {
 		known, now := s.known.Load(), s.Runtime.Now()
 		r := report{Node: s.Node, TimeMs: now.UnixMilli(), Settings: s.own, Offset: s.Image().Offset(), Absent: known.absent}
-		if known.settled {
-			r.StampMs = s.Clock.Stamp(now)
+		if known.agreed.known() {
+			r.AgreedMs = now.Add(known.agreed.aheadOf(now)).UnixMilli()
 		}
 		answer(r, nil)
 	})
@@ -215,8 +215,8 @@ func (s *Service) Register(calls route.Calls) {
 type report struct {
 	Node   kafka.NodeID
 	TimeMs int64 // by the node's own clock
-	// StampMs is the time that the node puts into timestamps, or 0 if no majority has ever agreed on it.
-	StampMs  int64 `json:",omitempty"`
+	// AgreedMs continues the time on which a majority last agreed. It is 0 if the node knows none.
+	AgreedMs int64 `json:",omitempty"`
 	Settings settings
 	Offset   int64          // of the metadata that the node has applied
 	Absent   []kafka.NodeID `json:",omitempty"`

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/cluster/clock"
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
@@ -28,16 +29,28 @@ func (s *Service) holdsUp(id kafka.NodeID, p *peer) bool {
 // Health returns how this node differs from the others.
 func (s *Service) Health() *wire.Agreement {
 	known, image := s.known.Load(), s.Image()
-	h := &wire.Agreement{ClockAheadMs: known.ahead[s.Node].Milliseconds(), ClocksSplit: known.split, Unanswered: known.unanswered}
+	h := &wire.Agreement{ClockAheadMs: known.ahead.Milliseconds(), ClocksSplit: known.split, Unanswered: known.unanswered}
 	h.Unconfirmed = s.Clock.Confirmed(s.Runtime.Now()) == clock.Unconfirmed
 	for _, r := range rules {
 		own, others := s.votes(r, image, known)
 		others = slices.DeleteFunc(others, func(v vote) bool { return v.unknown })
 		if slices.ContainsFunc(others, func(v vote) bool { return v.value != own }) {
-			h.Settings = append(h.Settings, r.disagreement(append(others, vote{node: s.Node, value: own})))
+			d := r.disagreement(append(others, vote{node: s.Node, value: own}))
+			d.OlderNodes = olderNodes(image, others)
+			h.Settings = append(h.Settings, d)
 		}
 	}
 	return h
+}
+
+// olderNodes returns the voters that run a release which deletes on its own word.
+func olderNodes(image *metadata.Image, votes []vote) (older []int32) {
+	for _, v := range votes {
+		if b := image.Broker(v.node); b != nil && !tellsTime(b) {
+			older = append(older, int32(v.node))
+		}
+	}
+	return older
 }
 
 // disagreement groups the nodes by their values. The value that keeps the most comes first, or else the most common one.

@@ -19,19 +19,10 @@ type round struct {
 	current  bool // the node had registered by then, so it knew all others
 	pending  int
 	clocks   map[kafka.NodeID]time.Duration // of the nodes that have answered, and this one
-	stamps   []time.Duration                // see report.StampMs
+	agreed   []time.Duration                // see report.AgreedMs
 	offset   int64                          // the newest metadata among the answers
 	waiting  []func()                       // see Check
 	stopTime func()
-}
-
-// verdict is what the last round has found out about the clocks.
-type verdict struct {
-	confirmed bool // most nodes have answered
-	split     bool // but no majority has the same time
-	settled   bool // in this round or an earlier one, a majority had the same time, and the stamps continue it
-	// ahead has the clocks that have answered, compared with the time for stamps.
-	ahead map[kafka.NodeID]time.Duration
 }
 
 func hasFeature(b *metadata.Broker, name string) bool {
@@ -103,8 +94,8 @@ func (s *Service) note(r *round, p *peer, answer report, elapsed time.Duration) 
 	if answer.TimeMs != 0 {
 		r.clocks[answer.Node] = r.difference(answer.TimeMs, elapsed)
 	}
-	if answer.StampMs != 0 {
-		r.stamps = append(r.stamps, r.difference(answer.StampMs, elapsed))
+	if answer.AgreedMs != 0 {
+		r.agreed = append(r.agreed, r.difference(answer.AgreedMs, elapsed))
 	}
 	for _, id := range answer.Absent {
 		// A restart of this node must not give a dead one its say back.
@@ -127,13 +118,12 @@ func (r *round) difference(readingMs int64, elapsed time.Duration) time.Duration
 
 // judgeEarly spares a starting node the wait for silent ones. It lets the node go on once they cannot change the result.
 func (s *Service) judgeEarly(r *round) {
-	earliest, latest, ok := s.bounds(r)
-	switch decided := ok && latest-earliest < clock.Tolerance; {
-	case decided && len(r.waiting) > 0:
+	switch {
+	case len(r.waiting) > 0 && s.amongAll(r).agrees():
 		s.judge(r)
 		s.publish()
 		r.waiting = release(r.waiting)
-	case !s.verdict.settled && !s.verdict.confirmed:
+	case !s.verdict.agreed.known() && !s.verdict.confirmed:
 		s.judgeWithoutMajority(r)
 	}
 }
@@ -177,7 +167,7 @@ func release(waiting []func()) []func() {
 // it needs a witness: a controller that has fenced the silent node, or the answers of most nodes.
 func (s *Service) excuseSilentNodes(r *round) {
 	image, hasController := s.Image(), s.Cluster.Controller() != kafka.NoNode
-	_, _, mostAnswer := s.bounds(r)
+	mostAnswer := s.amongPresent(r).ok
 	for _, id := range slices.Sorted(maps.Keys(s.peers)) {
 		p, b := s.peers[id], image.Broker(id)
 		if b == nil || r.began.Sub(p.heard) < s.Patience {
@@ -188,69 +178,6 @@ func (s *Service) excuseSilentNodes(r *round) {
 			p.opinion.ignored = true
 		}
 	}
-}
-
-func (s *Service) bounds(r *round) (earliest, latest time.Duration, ok bool) {
-	nodes := 1
-	for b := range s.Image().Brokers {
-		if p := s.peers[b.ID]; b.ID != s.Node && tellsTime(b) && (p == nil || !p.absent) {
-			nodes++
-		}
-	}
-	return clock.Bounds(slices.Collect(maps.Values(r.clocks)), max(nodes, len(r.clocks)))
-}
-
-// judge sets the clock from the answers of a round.
-func (s *Service) judge(r *round) {
-	earliest, latest, ok := s.bounds(r)
-	if !ok || !r.current {
-		s.judgeWithoutMajority(r)
-		return
-	}
-	estimate := &clock.Estimate{At: r.began, Reached: earliest, Stamp: latest}
-	v := verdict{confirmed: true, split: latest-earliest >= clock.Tolerance, settled: true, ahead: map[kafka.NodeID]time.Duration{}}
-	if v.split {
-		estimate.Stamp, v.settled = s.continuedStamp(r, earliest, latest)
-	}
-	// A node that is behind with the metadata may not know that a retention has been lifted.
-	if s.Image().Offset() >= s.newestOffset {
-		estimate.ValidFor = validFor
-	}
-	for id, ahead := range r.clocks { // any order
-		v.ahead[id] = ahead - estimate.Stamp
-	}
-	if len(s.peers) == 0 {
-		estimate, v.settled = nil, false
-	}
-	s.verdict = v
-	s.Clock.Set(estimate)
-}
-
-// judgeWithoutMajority lets the last estimate run on if that came from a majority. Otherwise, the few clocks that have
-// answered are better than the node's own alone.
-func (s *Service) judgeWithoutMajority(r *round) {
-	s.verdict = verdict{settled: s.verdict.settled}
-	if s.verdict.settled {
-		return
-	}
-	clocks := slices.Collect(maps.Values(r.clocks))
-	estimate := &clock.Estimate{At: r.began, Reached: slices.Min(clocks)}
-	estimate.Stamp, _ = s.continuedStamp(r, estimate.Reached, slices.Max(clocks))
-	s.Clock.Set(estimate)
-}
-
-// continuedStamp chooses the time for stamps while no majority has the same. It continues the one that a majority last had,
-// so that the restart of one node does not hand the stamps to a wrong clock. Without that, the latest time is the safest.
-func (s *Service) continuedStamp(r *round, earliest, latest time.Duration) (stamp time.Duration, settled bool) {
-	switch {
-	case s.verdict.settled:
-		stamp = time.UnixMilli(s.Clock.Stamp(r.began)).Sub(r.began)
-	case len(r.stamps) > 0:
-		stamp = slices.Max(r.stamps)
-	default:
-		return latest, false
-	}
-	return min(max(stamp, earliest), latest), true
 }
 
 func (s *Service) hasOpenQuestions() bool {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/broker/agreement"
 	"github.com/gregorhq/gregor/internal/broker/route"
+	"github.com/gregorhq/gregor/internal/cluster/clock"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 )
@@ -23,6 +24,9 @@ func (n *Node) newAgreement(static config.Layers, nodes route.Nodes) *agreement.
 	return agreement.New(agreement.Options{Runtime: n.o.Runtime, Logger: n.logger, Node: n.id, Static: n.o.Config, Cluster: nodes,
 		Clock: &n.clock, Image: n.Image, Patience: max(checks, sessions), Changed: n.publisher.reconsider})
 }
+
+// Clock returns the time of most nodes.
+func (n *Node) Clock() *clock.Majority { return &n.clock }
 
 // stamp returns the majority's time for timestamps, in Unix milliseconds.
 func (n *Node) stamp() int64 { return n.clock.Stamp(n.o.Runtime.Now()) }

@@ -3,6 +3,7 @@ package diagnose
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -26,8 +27,8 @@ func (s *Snapshot) clock(n *Node) *Problem {
 	case a == nil:
 		p.Cause = "Timestamps, retention and the expiry of tokens depend on which node leads."
 	case a.ClocksSplit:
-		p.Cause = "No majority of the nodes has the same time, so the others may be the wrong ones. Records, offsets and " +
-			"backups stay until they have expired by the earlier time."
+		p.Cause = "No majority of the nodes has the same time, so this clock may be the right one. Records, offsets and backups may " +
+			"stay too long, and delayed records may be late. That ends when most nodes run with the same time; remove those that are gone."
 	default:
 		p.Cause = "It uses the other nodes' time for timestamps and for what expires, but checks certificates and tokens with its own."
 	}
@@ -52,6 +53,14 @@ func (s *Snapshot) clockAhead(n *Node) time.Duration {
 	}
 	slices.Sort(all)
 	return n.ClockAhead - all[len(all)/2]
+}
+
+// controllerTime returns the time of the snapshot by the active controller's clock, if that is known to be wrong.
+func (s *Snapshot) controllerTime() time.Time {
+	if n := s.Node(s.Controller); n != nil && n.Health.Agreement != nil {
+		return s.Time.Add(time.Duration(n.Health.Agreement.ClockAheadMs) * time.Millisecond)
+	}
+	return s.Time
 }
 
 // deletionWaits reports a node that keeps expired records, because running nodes do not answer it.
@@ -104,13 +113,31 @@ func (s *Snapshot) differingSetting(d wire.Disagreement) *Problem {
 	p.Kind = "settings_differ"
 	p.Cause = "A topic without a config of its own behaves differently, depending on which node leads it."
 	if d.HoldsDeletions {
-		p.Cause = "Until they agree, every node keeps what any of these values would keep."
+		p.Cause = "Until they agree, every node keeps what any of these values would keep. The value of a dead node stops counting."
+	}
+	if d.HoldsDeletions && len(d.OlderNodes) > 0 {
+		p.Cause = "An earlier release deletes by its own value, and runs on " + nodeList(d.OlderNodes) +
+			". The other nodes keep what any of these values would keep."
 	}
 	p.remedy(Remedy{Text: "Start all nodes with the same value. If you are changing it node by node, go on."})
 	if setting := d.Key + "=" + d.Values[0].Value; config.CheckBrokerChange(d.Key, d.Values[0].Value, false) == nil {
 		p.remedy(Remedy{Text: "Or set one value for all nodes, present and future.", Command: Command("config", "set", "--broker-defaults", setting)})
 	}
 	return p
+}
+
+// ApplyDifferences notes in the topics what depends on their leaders, because the nodes' settings differ.
+func (s *Snapshot) ApplyDifferences() {
+	const key = "min.insync.replicas"
+	byNode := map[int32]int{}
+	for _, n := range s.Nodes {
+		maps.Copy(byNode, n.Health.Agreement.Numbers(key))
+	}
+	for i := range s.Topics {
+		if t := &s.Topics[i]; len(byNode) > 0 && t.MinInSync > 0 && !slices.Contains(t.OwnConfigs, key) {
+			t.minInSyncOn = byNode
+		}
+	}
 }
 
 // nodeList returns "node 1" or "nodes 1, 2 and 3".

@@ -210,7 +210,7 @@ func (s *Snapshot) explainRepair(p *Problem, nodes []*Node) {
 
 func (s *Snapshot) repairState(n *Node, replicas int) string {
 	b, _ := s.NodeBalance(n.ID)
-	wait := time.UnixMilli(b.RepairAtMs).Sub(s.Time)
+	wait := time.UnixMilli(b.RepairAtMs).Sub(s.controllerTime())
 	switch {
 	case b.Drained:
 		return "Its drain is running, with " + Count(replicas, "replica") + " left."

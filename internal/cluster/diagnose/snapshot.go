@@ -76,6 +76,7 @@ type Topic struct {
 	Name, ID    string
 	Internal    bool
 	MinInSync   int               // min.insync.replicas; 0 if unknown
+	minInSyncOn map[int32]int     // by leader, while the nodes differ in it
 	Config      map[string]string // a few important configs; nil if unknown
 	OwnConfigs  []string          // those of Config that are set on the topic itself
 	RemoteBytes int64             // in the bucket
@@ -109,7 +110,8 @@ func (p *Partition) IsBehind(node int32) bool {
 
 // refusesWrites reports whether too few replicas are in sync for writes with acks=all.
 func (t *Topic) refusesWrites(p *Partition) bool {
-	return p.Leader >= 0 && len(p.InSync) < min(t.MinInSync, len(p.Replicas))
+	needed := cmp.Or(t.minInSyncOn[p.Leader], t.MinInSync)
+	return p.Leader >= 0 && len(p.InSync) < min(needed, len(p.Replicas))
 }
 
 // Group is a consumer group.

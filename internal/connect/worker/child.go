@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/cluster/clock"
 	"github.com/gregorhq/gregor/internal/connect/child"
 	"github.com/gregorhq/gregor/internal/connect/plugin"
 	"github.com/gregorhq/gregor/internal/service/admin"
@@ -22,7 +23,14 @@ import (
 // setup is what a child learns first.
 type setup struct {
 	Options Options
-	Level   int // a slog.Level
+	State   workerState
+}
+
+// workerState is what a child learns again every stateInterval.
+type workerState struct {
+	Level int // a slog.Level
+	// Correction is how far the time for timestamps is ahead of the machine's clock.
+	Correction time.Duration
 }
 
 // ServeChild runs the jobs of the worker that has started this process, until that worker has gone. plugins returns the
@@ -45,10 +53,16 @@ func ServeChild(plugins func(version string, memory int64) []*connect.Plugin, ba
 	}
 	o := &s.Options
 	child.LimitMemory(o.Children.MemoryBytes, ballast)
-	level.Set(slog.Level(s.Level))
+	majority := new(clock.Majority)
+	admin.UseClock(majority)
+	follow := func(state workerState) {
+		level.Set(slog.Level(state.Level))
+		majority.Set(&clock.Estimate{At: time.Now(), Stamp: state.Correction})
+	}
+	follow(s.State)
 	go func() {
-		for changed := 0; home.receive(&changed) == nil; {
-			level.Set(slog.Level(changed))
+		for state := (workerState{}); home.receive(&state) == nil; {
+			follow(state)
 		}
 	}()
 	o.Logger = slog.New(logSender{to: home, level: level})

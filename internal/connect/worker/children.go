@@ -174,14 +174,14 @@ func (w *Worker) accept(ctx context.Context, kind byte, conn *net.UnixConn) {
 	}
 }
 
-// levelInterval is how often the worker checks whether a child has to change its log level.
-const levelInterval = time.Second
+// stateInterval is how often the worker sends a child its workerState.
+const stateInterval = time.Second
 
 func (w *Worker) serveHome(ctx context.Context, l *lines) {
-	level := w.lowestLevel(ctx)
+	state := func() workerState { return workerState{int(w.lowestLevel(ctx)), time.Until(admin.Now())} }
 	options := w.options
 	options.Registry.Transport = nil
-	if l.send(setup{options, int(level)}) != nil {
+	if l.send(setup{options, state()}) != nil {
 		return
 	}
 	go func() {
@@ -189,12 +189,9 @@ func (w *Worker) serveHome(ctx context.Context, l *lines) {
 			select {
 			case <-ctx.Done():
 				return
-			case <-time.After(levelInterval):
+			case <-time.After(stateInterval):
 			}
-			if now := w.lowestLevel(ctx); now != level {
-				level = now
-				_ = l.send(int(level))
-			}
+			_ = l.send(state())
 		}
 	}()
 	for {

@@ -171,7 +171,7 @@ func (w *Worker) changePositions(ctx context.Context, name string, entries []off
 		}
 		changed = append(changed, record)
 	}
-	if err := w.client.ProduceSync(ctx, changed...).FirstErr(); err != nil {
+	if err := w.client.ProduceSync(ctx, admin.StampAll(changed)...).FirstErr(); err != nil {
 		return err
 	}
 	return w.topics.AwaitRecords(ctx, changed)

@@ -440,7 +440,7 @@ func produce(ctx context.Context, client *kgo.Client, records []*kgo.Record) (re
 	rejected = map[*kgo.Record]error{}
 	sent.Add(len(records))
 	for _, r := range records {
-		client.Produce(ctx, r, func(r *kgo.Record, failure error) {
+		client.Produce(ctx, admin.Stamp(r), func(r *kgo.Record, failure error) {
 			defer sent.Done()
 			if failure == nil {
 				return

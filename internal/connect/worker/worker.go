@@ -474,7 +474,7 @@ func (w *Worker) deleteStatus(key string) {
 }
 
 func (w *Worker) produceStatus(key string, value []byte) {
-	w.client.Produce(context.Background(), &kgo.Record{Topic: w.options.StatusTopic, Key: []byte(key), Value: value}, func(r *kgo.Record, err error) {
+	w.client.Produce(context.Background(), admin.Stamp(&kgo.Record{Topic: w.options.StatusTopic, Key: []byte(key), Value: value}), func(r *kgo.Record, err error) {
 		if err != nil {
 			w.logger.Warn("cannot write connector status", "key", key, "error", err)
 			return

@@ -1,8 +1,10 @@
 package wire
 
+import "strconv"
+
 // Agreement says how a node's clock and settings compare with those of the other nodes.
 type Agreement struct {
-	// ClockAheadMs is how far the node's clock is ahead of the time that it uses for timestamps, which is the majority's.
+	// ClockAheadMs is how far the node's clock is ahead of the majority's, or without one, of the most credible time.
 	ClockAheadMs int64 `json:"clock_ahead_ms,omitempty"`
 	// ClocksSplit is set if most nodes have answered, but no majority has the same time.
 	ClocksSplit bool `json:"clocks_split,omitempty"`
@@ -20,6 +22,27 @@ type Disagreement struct {
 	// and otherwise the most common one.
 	HoldsDeletions bool         `json:"holds_deletions,omitempty"`
 	Values         []NodesValue `json:"values"`
+	// OlderNodes run a release that deletes by its own value.
+	OlderNodes []int32 `json:"older_nodes,omitempty"`
+}
+
+// Numbers returns the nodes' values of a numeric config. It is nil unless they differ, and for a nil Agreement.
+func (a *Agreement) Numbers(key string) (byNode map[int32]int) {
+	if a == nil {
+		return nil
+	}
+	for _, d := range a.Settings {
+		if d.Key != key {
+			continue
+		}
+		byNode = map[int32]int{}
+		for _, v := range d.Values {
+			for _, node := range v.Nodes {
+				byNode[node], _ = strconv.Atoi(v.Value)
+			}
+		}
+	}
+	return byNode
 }
 
 // NodesValue is a value of a config, and the nodes that have it.

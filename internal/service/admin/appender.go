@@ -71,7 +71,7 @@ func NewAppender(address, topic string, dial Dial) *Appender {
 
 // Append writes a record without blocking. It calls failed if the write fails.
 func (a *Appender) Append(value []byte, failed func(error)) {
-	a.client.TryProduce(context.Background(), &kgo.Record{Value: value}, func(_ *kgo.Record, err error) {
+	a.client.TryProduce(context.Background(), StampForTimeout(&kgo.Record{Value: value}), func(_ *kgo.Record, err error) {
 		if err != nil {
 			failed(err)
 		}

@@ -231,7 +231,8 @@ func byName(partitions []placement.Partition) map[TopicPartition]*placement.Part
 	return named
 }
 
-func (c *Client) addMinInSync(ctx context.Context, l *Layout) error {
+// addMinInSync reads min.insync.replicas for all partitions. A topic without its own value gets at least largestDefault.
+func (c *Client) addMinInSync(ctx context.Context, l *Layout, largestDefault int) error {
 	request := kmsg.NewPtrDescribeConfigsRequest()
 	for _, p := range l.Partitions {
 		if p.Number == 0 {
@@ -254,6 +255,9 @@ func (c *Client) addMinInSync(ctx context.Context, l *Layout) error {
 		for _, config := range r.Configs {
 			if least[r.ResourceName], err = strconv.Atoi(*cmp.Or(config.Value, new(""))); err != nil {
 				return err
+			}
+			if config.Source != kmsg.ConfigSourceDynamicTopicConfig {
+				least[r.ResourceName] = max(least[r.ResourceName], largestDefault)
 			}
 		}
 	}

@@ -14,16 +14,16 @@ import (
 // a replica that is in sync may still be unable to work. If wholeRacks is set, the lost nodes stand for their racks, to which
 // any node without a rack may belong. WhatIf returns an error if it cannot tell.
 func (c *Client) WhatIf(ctx context.Context, l *Layout, lost []int32, wholeRacks bool) (placement.Forecast, error) {
-	if !l.FromController {
-		if err := c.addMinInSync(ctx, l); err != nil {
-			return placement.Forecast{}, fmt.Errorf("read min.insync.replicas: %w", err)
-		}
-	}
 	described, err := c.brokers(ctx)
 	if err != nil {
 		return placement.Forecast{}, err
 	}
 	c.probe(ctx, described.Brokers)
+	if largest := largestMinInSync(described.Brokers, lost); !l.FromController || largest > 0 {
+		if err := c.addMinInSync(ctx, l, largest); err != nil {
+			return placement.Forecast{}, fmt.Errorf("read min.insync.replicas: %w", err)
+		}
+	}
 	cluster := l.Cluster
 	cluster.Brokers = slices.Clone(l.Brokers)
 	for _, d := range hungDisks(described.Brokers) {
@@ -47,6 +47,17 @@ func (c *Client) WhatIf(ctx context.Context, l *Layout, lost []int32, wholeRacks
 		}
 	}
 	return cluster.WhatIfUnsure(lost, unchecked), nil
+}
+
+// largestMinInSync returns the largest default for min.insync.replicas among the brokers that would be left, because any of
+// them may lead. It returns 0 unless the brokers differ in it.
+func largestMinInSync(brokers []Broker, lost []int32) (largest int) {
+	for _, b := range brokers {
+		if b.Examined() && !slices.Contains(lost, b.ID) {
+			largest = max(largest, b.Health.Agreement.Numbers("min.insync.replicas")[b.ID])
+		}
+	}
+	return largest
 }
 
 // impairments returns what keeps the replicas of a probed broker from working. refused says that its last write has failed

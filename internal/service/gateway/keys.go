@@ -112,7 +112,7 @@ func (c *call) appendIf(record *kgo.Record) error {
 	}
 	ctx, cancel := context.WithTimeout(c.r.Context(), timeout)
 	defer cancel()
-	version, err := c.own.keys.Append(ctx, record.Topic, record.Key, expected, record)
+	version, err := c.own.keys.Append(ctx, record.Topic, record.Key, expected, admin.Stamp(record))
 	if err != nil {
 		return explainKeyed(err)
 	}

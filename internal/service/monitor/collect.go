@@ -56,6 +56,7 @@ func (t *tracker) collect(ctx context.Context) (*View, error) {
 	all.Go(func() { connectors = c.connectors(ctx) })
 	all.Go(func() { c.Subjects = orPrevious(ctx, c, diagnose.PartSchemas, t.options.Subjects, t.previous.Subjects) })
 	all.Wait()
+	c.ApplyDifferences()
 	c.checkCertificates()
 	c.checkUnlisted(ctx)
 	if c.Partial && connectors == nil { // their topic may be among the hidden ones

@@ -192,6 +192,7 @@ func (p *recoveryReport) summarize(self node.Member, others int) {
 			w.WriteString("  This node was not a voter, so its metadata may be old. Prefer a node that was one.\n")
 		}
 		w.WriteString("  The newest records of a replica that fell out of sync after that offset, or that were written with acks=1.\n")
+		w.WriteString("  Records that only the lost nodes' settings have kept. Start the survivors with the retention that the cluster should have.\n")
 	}
 	if len(p.Gone) > 0 {
 		fmt.Fprintf(&w, "  All records of %s without a surviving replica: %s\n", command.Plural(len(p.Gone), "partition"), partitionNames(p.Gone))
