@@ -113,6 +113,30 @@ func TestNodeWithoutTheOthersRetentionDeletesNothing(t *testing.T) {
 	c.ExpectAll("old")
 }
 
+func TestCopiesGetTheRetentionInForce(t *testing.T) {
+	t.Parallel()
+	bucket := "file://" + t.TempDir()
+	flags := append(slices.Clone(frequentChecks), "--bucket", bucket)
+	c := startCluster(t, 1, slices.Concat(flags, settings("log.retention.hours=1"))...)
+	c.Add(slices.Concat(flags, settings("log.retention.ms=-1"), []string{"--join", c.Nodes[0].Address})...).Start()
+	awaitWarning(c, "-1 on node 1; 3600000 on node 0")
+	c.Run("gregor topic create old -p 2 -r 2")
+	produceOld(c, "old", 10, day)
+
+	standby := startCluster(t, 1, slices.Concat(frequentChecks, settings("log.retention.ms=-1"))...)
+	standby.Acked = c.Acked
+	standby.Run("gregor link create move --from %s", c.Nodes[0].Address)
+	standby.Eventually("the link is promoted", standby.Succeeds("gregor link promote move"))
+	awaitChecks(standby)
+	standby.ExpectAll("old")
+
+	c.Eventually("the backup runs", c.Succeeds("gregor backup start"))
+	c.Run("gregor backup now")
+	if steps := c.Run("gregor restore --from %s --data-dir restored", bucket); !strings.Contains(steps, "log.retention.ms=-1") {
+		t.Errorf("the restored cluster is to start without the retention that was in force:\n%s", steps)
+	}
+}
+
 func TestRetentionChangesNodeByNode(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, slices.Concat(frequentChecks, settings("log.retention.hours=240"))...)

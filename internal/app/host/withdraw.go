@@ -10,6 +10,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/security/pki"
+	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
 // This file keeps a running node's certificates in step with its files and with what the cluster has withdrawn.
@@ -57,7 +58,8 @@ func (h *Host) watchCertificates() {
 
 func (h *Host) checkCertificates() error {
 	if h.keeper != nil {
-		return errors.Join(h.keeper.Follow(time.Now()), h.refreshAdmin())
+		// By a fast clock, the node would replace a good certificate with one that others do not accept yet.
+		return errors.Join(h.keeper.Follow(admin.Now()), h.refreshAdmin())
 	}
 	for _, i := range h.TLS { // any order
 		i.Check(time.Now(), h.Config.Logger)

@@ -62,9 +62,10 @@ type Options struct {
 // Service is a node's part in the agreement. Its exported methods may be called from any goroutine.
 type Service struct {
 	Options
-	loop  loop.Loop
-	own   settings
-	known atomic.Pointer[knowledge]
+	loop    loop.Loop
+	own     settings
+	known   atomic.Pointer[knowledge]
+	inForce atomic.Pointer[inForce] // a cache
 
 	// The fields below are used on the loop only.
 

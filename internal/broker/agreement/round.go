@@ -41,6 +41,7 @@ func (s *Service) beginRound() {
 	}
 	image := s.Image()
 	if image.Broker(s.Node) == nil { // the node does not know its cluster yet
+		s.Clock.Set(&clock.Estimate{At: s.Runtime.Now()})
 		s.waiting = release(s.waiting)
 		return
 	}

@@ -37,6 +37,21 @@ func (n *Node) topicSettings(image *metadata.Image) topicSettings {
 	return topicSettings{layers: n.layers, image: image, others: others, check: n.o.CheckRecords}
 }
 
+// configsInForce is like layers.of, but with the defaults that hold while the nodes differ.
+func (n *Node) configsInForce(image *metadata.Image, topic string) config.Layers {
+	l := n.layers.of(image, topic)
+	l.Static = n.Agreement.InForce(image)
+	return l
+}
+
+// describedConfigs returns the configs for requests. Those of the broker are its own.
+func (n *Node) describedConfigs(image *metadata.Image, topic string) config.Layers {
+	if topic == "" {
+		return n.layers.of(image, "")
+	}
+	return n.configsInForce(image, topic)
+}
+
 // tombstoneMs returns the longest delete.retention.ms that a topic has on any node.
 func (n *Node) tombstoneMs(topic string) int64 {
 	const key = "delete.retention.ms"

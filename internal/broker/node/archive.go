@@ -16,7 +16,7 @@ import (
 func (n *Node) newArchive() *archive.Service {
 	cluster := coordinatorCluster{groupTopics{n.publisher}, n, n.o.Runtime.Loop("archive requests")}
 	return archive.New(archive.Options{Runtime: n.o.Runtime, Clock: &n.clock, Logger: n.logger, Cluster: n.ClusterID(), Bucket: n.o.Bucket,
-		Configs: func() config.Layers { return n.layers.of(n.Image(), "") }, Image: n.Image,
+		Configs: func() config.Layers { return n.configsInForce(n.Image(), "") }, Image: n.Image,
 		AfterOffset: n.publisher.afterOffset, AfterApplied: n.publisher.afterApplied,
 		Controller: n.activeController, Active: n.Controller.Active, Nodes: cluster})
 }

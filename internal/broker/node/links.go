@@ -11,7 +11,7 @@ import (
 func (n *Node) newLinks() *link.Service {
 	return link.New(link.Options{Runtime: n.o.Runtime, Logger: n.logger, Dial: n.o.DialSource, Replicas: n.Replicas, Controller: n.Controller,
 		Cluster: coordinatorCluster{groupTopics{n.publisher}, n, n.o.Runtime.Loop("link requests")},
-		Configs: func() config.Layers { return n.layers.of(n.Image(), "") }, Image: n.Image, AfterOffset: n.publisher.afterOffset,
+		Configs: func() config.Layers { return n.configsInForce(n.Image(), "") }, Image: n.Image, AfterOffset: n.publisher.afterOffset,
 		GroupPartition: n.Groups.PartitionFor})
 }
 
