@@ -91,7 +91,7 @@ func (w *sweep) commit(err error) {
 	for _, fence := range w.fences {
 		w.change(wire.ChangeTier, fence, func(error) {}) // the next sweep tries again
 	}
-	if a := w.Image().Archive(); w.broken != nil && w.Active() {
+	if a := w.Image().Archive(); w.broken != nil && a.Running && w.Active() {
 		w.Logger.Error("the backup has lost an object, copying everything again", "error", w.broken)
 		a.Head, a.Oldest, a.Newest = "", 0, 0
 		w.changeArchive(a, func(error) {})
