@@ -572,6 +572,7 @@ func (p *Process) connect(key callsKey) (*callConn, error) {
 		}
 	}
 	if p.verifier == nil || other == nil || key.class >= ClientClass {
+		c.once = p.verifier == nil && to != key.to // a real node does not keep the connections with which it has joined
 		return c, nil
 	}
 	c.found = other.Introduce(key.to)

@@ -101,7 +101,7 @@ func (s *simulation) hasQuorumWithout(down *host) bool {
 					}
 				}
 			}
-			return others > voters/2
+			return others > voters/2 && len(q.Joining) == 0 // a promotion still needs the earlier voters
 		}
 	}
 	return false

@@ -104,7 +104,7 @@ func (i *injector) hangOneDiskAlone() {
 	i.alone(h, func(undisturbed func() bool) time.Duration {
 		h.hang(i.randomDisk(), hangTimeout+handoverTime+time.Millisecond)
 		s.after(hangTimeout+handoverTime, func() {
-			if undisturbed() {
+			if undisturbed() && h.hung != nil { // a run with a link ends its faults, and then goes on
 				s.expect(s.isFenced(h), "host %d is in service although its disk has hung for %v", h.number, hangTimeout+handoverTime)
 				s.count("hung disks handed over", 1)
 			}
