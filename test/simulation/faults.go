@@ -49,6 +49,9 @@ func newInjector(s *simulation) *injector {
 		i.kinds = append(i.kinds, (*injector).wrongClock, (*injector).wrongClock)
 	}
 	i.kinds = append(i.kinds, s.addressFaults()...)
+	if m := s.options.Mutant; m != nil && m.Fault != nil {
+		i.kinds = []func(*injector){m.Fault}
+	}
 	if len(i.kinds) == 0 {
 		i.kinds = []func(*injector){(*injector).powerCut}
 	}

@@ -25,15 +25,17 @@ const (
 
 // hungDisk is a host's disk whose syncs do not return.
 type hungDisk struct {
-	dirs    []string // the entries of log.dirs
-	resumes []func() // of the suspended loops
+	dirs           []string // the entries of log.dirs
+	sparesMetadata bool
+	resumes        []func() // of the suspended loops
 }
 
 // hangs reports whether the loop syncs files on a disk that hangs.
 func (l *processLoop) hangs() bool {
 	hung := l.process.host.hung
 	return hung != nil && slices.ContainsFunc(hung.dirs, func(dir string) bool {
-		return l.name == "raft disk" && dir == dataDir || l.name == "flush "+dir+"/logs" || l.name == "touch "+dir+"/logs"
+		return l.name == "raft disk" && dir == dataDir && !hung.sparesMetadata ||
+			l.name == "flush "+dir+"/logs" || l.name == "touch "+dir+"/logs"
 	})
 }
 
@@ -96,6 +98,25 @@ func (i *injector) randomDisk() []string {
 // hangDisk hangs a disk in the midst of other faults.
 func (i *injector) hangDisk() {
 	i.randomHost().hang(i.randomDisk(), i.sim.between(hangTimeout/2, 4*hangTimeout))
+}
+
+// failOverToUnsyncedLogs kills a host while the others cannot sync their logs, and cuts their power once they have taken over.
+func (i *injector) failOverToUnsyncedLogs() {
+	s, first := i.sim, i.randomHost()
+	i.alone(first, func(func() bool) time.Duration {
+		others := slices.DeleteFunc(slices.Clone(s.hosts), func(h *host) bool { return h == first })
+		for _, h := range others {
+			h.hang(s.allDirs(), 1500*ms)
+			h.hung.sparesMetadata = true
+		}
+		s.after(300*ms, func() { first.kill("while the others do not sync") })
+		s.after(s.between(700*ms, 1400*ms), func() {
+			for _, h := range others {
+				h.powerCut("before its sync")
+			}
+		})
+		return 1500 * ms
+	})
 }
 
 // hangOneDiskAlone hangs a disk of a healthy cluster, and checks that other nodes take over.

@@ -27,6 +27,8 @@ type Mutant struct {
 	// this seed does. The test therefore tries up to Seeds seeds, beginning with First, until one finds the bug.
 	First, Seeds uint64
 	Nodes        int
+	// Fault is the only kind of fault in the run, for a bug that random faults rarely reveal. It may be nil.
+	Fault func(*injector)
 	// Disk changes what the disks of all hosts do.
 	Disk *DiskBug
 	// Config overrides the configuration of all nodes.
@@ -67,7 +69,7 @@ var Mutants = slices.Concat(addressMutants, otherMutants)
 
 var otherMutants = []Mutant{
 	{
-		Name: "fast-clock-trusted", Doc: "a node deletes by its own clock", First: 1, Seeds: 40, Nodes: 3,
+		Name: "fast-clock-trusted", Doc: "a node deletes by its own clock", First: 5, Seeds: 40, Nodes: 3,
 		Opinion: trustOwnClock(+1),
 	},
 	{
@@ -88,7 +90,7 @@ var otherMutants = []Mutant{
 	},
 	{
 		Name: "no-repair", Doc: "the replicas of a lost node are not replaced",
-		First: 1, Seeds: 40, Nodes: 6, Balance: true, Config: config.Static{"replica.repair.delay.ms": "-1"},
+		First: 6, Seeds: 40, Nodes: 6, Balance: true, Config: config.Static{"replica.repair.delay.ms": "-1"},
 	},
 	{
 		Name: "traffic-ignored", Doc: "leaders do not follow the traffic",
@@ -99,7 +101,7 @@ var otherMutants = []Mutant{
 		Disk: &DiskBug{SkipSync: func(name string) bool { return isJournal(name) || strings.HasSuffix(name, ".log") }},
 	},
 	{
-		Name: "journal-reused-before-sync", Doc: "the journal is synced, but log files are not", First: 1, Seeds: 50, Nodes: 1,
+		Name: "journal-reused-before-sync", Doc: "the journal is synced, but log files are not", First: 2, Seeds: 50, Nodes: 1,
 		Disk: &DiskBug{SkipSync: func(name string) bool { return strings.HasSuffix(name, ".log") }},
 	},
 	{
@@ -111,11 +113,11 @@ var otherMutants = []Mutant{
 		Disk: &DiskBug{StaleIsNew: true},
 	},
 	{
-		Name: "journal-keeps-truncated", Doc: "recovery replays records that were truncated", First: 288, Seeds: 600, Nodes: 3,
+		Name: "journal-keeps-truncated", Doc: "recovery replays records that were truncated", First: 296, Seeds: 600, Nodes: 3,
 		Disk: &DiskBug{KeepTruncated: true},
 	},
 	{
-		Name: "ack-before-commit", Doc: "acks=all works like acks=1", First: 5, Seeds: 100, Nodes: 1,
+		Name: "ack-before-commit", Doc: "acks=all works like acks=1", First: 7, Seeds: 100, Nodes: 1,
 		ClientRequest: replaceAcksAll,
 	},
 	{
@@ -127,7 +129,7 @@ var otherMutants = []Mutant{
 		Disk: &DiskBug{SkipSyncDir: true},
 	},
 	{
-		Name: "sync-errors-ignored", Doc: "a failed sync counts as successful", First: 23, Seeds: 200, Nodes: 1,
+		Name: "sync-errors-ignored", Doc: "a failed sync counts as successful", First: 29, Seeds: 200, Nodes: 1,
 		Disk: &DiskBug{IgnoreSyncErrors: true},
 	},
 	{
@@ -135,7 +137,7 @@ var otherMutants = []Mutant{
 		ClientRequest: removeProducerID,
 	},
 	{
-		Name: "release-accepts", Doc: "a share group treats released records as accepted", First: 1, Seeds: 20,
+		Name: "release-accepts", Doc: "a share group treats released records as accepted", First: 2, Seeds: 20,
 		Nodes: 1, Shares: true,
 		Acknowledge: acceptReleased,
 	},
@@ -149,7 +151,7 @@ var otherMutants = []Mutant{
 		ClientRequest: editDueTimes(func(digits []byte) { copy(digits[11:], "00") }),
 	},
 	{
-		Name: "delay-forgotten", Doc: "one in a hundred delayed records is not released", First: 2, Seeds: 20, Nodes: 1,
+		Name: "delay-forgotten", Doc: "one in a hundred delayed records is not released", First: 3, Seeds: 20, Nodes: 1,
 		Timed: true,
 		ClientRequest: editDueTimes(func(digits []byte) {
 			if string(digits[11:]) == "00" {
@@ -168,19 +170,19 @@ var otherMutants = []Mutant{
 		Config: config.Static{"log.ack.durability": "memory"},
 	},
 	{
-		Name: "followers-lie", Doc: "followers report records as durable before they are on disk", First: 535, Seeds: 600, Nodes: 3,
-		NodeRequest: reportAllDurable,
+		Name: "followers-lie", Doc: "followers report records as durable before they are on disk", First: 2, Seeds: 30, Nodes: 3,
+		NodeRequest: reportAllDurable, Fault: (*injector).failOverToUnsyncedLogs,
 	},
 	{
-		Name: "hang-unreported", Doc: "heartbeats do not name hung disks", First: 1, Seeds: 100, Nodes: 3,
+		Name: "hang-unreported", Doc: "heartbeats do not name hung disks", First: 22, Seeds: 100, Nodes: 3,
 		NodeRequest: hideHungDisks,
 	},
 	{
-		Name: "slowness-unreported", Doc: "the controller takes slow disks for fast ones", First: 1, Seeds: 200, Nodes: 3,
+		Name: "slowness-unreported", Doc: "the controller takes slow disks for fast ones", First: 16, Seeds: 200, Nodes: 3,
 		NodeRequest: hideSlowDisks,
 	},
 	{
-		Name: "no-divergence", Doc: "followers do not report the epoch of their last record", First: 26, Seeds: 50, Nodes: 3,
+		Name: "no-divergence", Doc: "followers do not report the epoch of their last record", First: 28, Seeds: 50, Nodes: 3,
 		NodeRequest: removeLastFetchedEpoch,
 	},
 	{
@@ -188,11 +190,11 @@ var otherMutants = []Mutant{
 		Config: config.Static{"unclean.leader.election.enable": "true"},
 	},
 	{
-		Name: "no-truncation", Doc: "files are never truncated, so torn writes remain", First: 67, Seeds: 200, Nodes: 1,
+		Name: "no-truncation", Doc: "files are never truncated, so torn writes remain", First: 76, Seeds: 200, Nodes: 1,
 		Disk: &DiskBug{SkipTruncate: true},
 	},
 	{
-		Name: "offsets-aborted", Doc: "offsets of committed transactions are lost", First: 20, Seeds: 50, Nodes: 3,
+		Name: "offsets-aborted", Doc: "offsets of committed transactions are lost", First: 37, Seeds: 50, Nodes: 3,
 		NodeRequest: abortOffsets,
 	},
 	{
@@ -200,11 +202,11 @@ var otherMutants = []Mutant{
 		NodeRequest: commitAlways,
 	},
 	{
-		Name: "no-revocation", Doc: "the coordinator does not wait for members to give up partitions", First: 44, Seeds: 100, Nodes: 1,
+		Name: "no-revocation", Doc: "the coordinator does not wait for members to give up partitions", First: 74, Seeds: 100, Nodes: 1,
 		ClientRequest: removeOwnedPartitions,
 	},
 	{
-		Name: "stale-upload", Doc: "the controller accepts the upload of a former leader", First: 40, Seeds: 300, Nodes: 3,
+		Name: "stale-upload", Doc: "the controller accepts the upload of a former leader", First: 42, Seeds: 300, Nodes: 3,
 		Bucket: true, Upload: passAsCurrent, Overtaken: true,
 	},
 	{
@@ -212,7 +214,7 @@ var otherMutants = []Mutant{
 		Bucket: true, Upload: releaseAtOnce,
 	},
 	{
-		Name: "cut-without-pause", Doc: "high watermarks go on rising during a cut", First: 386, Seeds: 600, Nodes: 3,
+		Name: "cut-without-pause", Doc: "high watermarks go on rising during a cut", First: 437, Seeds: 600, Nodes: 3,
 		Bucket: true, NoPause: true,
 	},
 	{
