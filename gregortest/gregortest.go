@@ -34,7 +34,7 @@ import (
 	"github.com/gregorhq/gregor/internal/app/host"
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/protocol/config"
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // A Broker is a running broker.
@@ -133,13 +133,13 @@ func (b *Broker) Login() (user, password string) {
 	return login.User, login.Password
 }
 
-func (b *Broker) connection() admin.Connection {
+func (b *Broker) connection() kit.Connection {
 	b.t.Helper()
 	text, err := os.ReadFile(b.admin)
 	if err != nil {
 		b.t.Fatalf("gregortest: the broker was started without the Secure option: %v", err)
 	}
-	c, err := admin.ParseClientProperties(string(text))
+	c, err := kit.ParseClientProperties(string(text))
 	if err != nil {
 		b.t.Fatalf("gregortest: %v", err)
 	}

@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/singleflight"
 
-	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/follow"
+	"github.com/gregorhq/gregor/internal/service/kit"
 	"github.com/gregorhq/gregor/streams/internal/disk"
 )
 
@@ -126,7 +126,7 @@ func NewApp(t *Topology, c Config) (*App, error) {
 }
 
 // setClient stores the client that is a member of the group. Run calls it, and so does the callback for assigned
-// partitions, because the group may assign partitions before admin.NewClient has returned to Run.
+// partitions, because the group may assign partitions before kit.NewClient has returned to Run.
 func (a *App) setClient(client *kgo.Client) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -219,7 +219,7 @@ const adminMetadataAge = 100 * time.Millisecond
 func (a *App) newAdminClient(options ...kgo.Opt) (*kgo.Client, error) {
 	options = append(options, kgo.SeedBrokers(a.config.Brokers...), kgo.MetadataMaxAge(a.config.MetadataMaxAge))
 	options = append(options, kgo.MetadataMinAge(min(a.config.metadataMinAge(), adminMetadataAge)))
-	return admin.NewClient(append(options, a.config.ClientOptions...)...)
+	return kit.NewClient(append(options, a.config.ClientOptions...)...)
 }
 
 // rejoinDelay is the time between attempts to join a group that has refused or removed this instance.
@@ -270,7 +270,7 @@ func (a *App) runSession(ctx context.Context, setup *kgo.Client) (err error) {
 			m.leave()
 		}()
 	}
-	client, err := admin.NewClient(a.options()...)
+	client, err := kit.NewClient(a.options()...)
 	if err != nil {
 		return err
 	}
@@ -370,7 +370,7 @@ func (a *App) producerOptions() []kgo.Opt {
 		kgo.SeedBrokers(a.config.Brokers...),
 		kgo.MetadataMaxAge(a.config.MetadataMaxAge),
 		kgo.MetadataMinAge(a.config.metadataMinAge()),
-		kgo.RecordPartitioner(admin.ExplicitPartitioner{Partitioner: kgo.StickyKeyPartitioner(nil)}),
+		kgo.RecordPartitioner(kit.ExplicitPartitioner{Partitioner: kgo.StickyKeyPartitioner(nil)}),
 		kgo.ProducerLinger(5 * time.Millisecond),
 		kgo.MaxBufferedRecords(100_000),
 		kgo.AlwaysRetryEOF(),

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/base/textfile"
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 	"github.com/gregorhq/gregor/streams/internal/disk"
 )
 
@@ -144,7 +144,7 @@ const (
 // WithClientSettings returns c with the brokers, the TLS settings and the login from a Java client's properties file,
 // such as "gregor user create" writes. It keeps c.Brokers if that is set.
 func (c Config) WithClientSettings(file string) (Config, error) {
-	settings, err := textfile.Read(file, func(text []byte) (admin.Connection, error) { return admin.ParseClientProperties(string(text)) })
+	settings, err := textfile.Read(file, func(text []byte) (kit.Connection, error) { return kit.ParseClientProperties(string(text)) })
 	if err != nil {
 		return c, fmt.Errorf("streams: %w", err)
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/follow"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // globals fills the global stores of an instance, on a goroutine of its own. All tasks read these stores. A nil *globals
@@ -44,7 +44,7 @@ func (a *App) startGlobals(ctx context.Context) (g *globals, err error) {
 		return nil, err
 	}
 	options := append(a.producerOptions(), a.config.isolation(), kgo.FetchMaxWait(fetchMaxWait))
-	g.reader, err = follow.Open(follow.Options{Dial: admin.NewClient, Client: append(options, a.config.ClientOptions...)}, cursors...)
+	g.reader, err = follow.Open(follow.Options{Dial: kit.NewClient, Client: append(options, a.config.ClientOptions...)}, cursors...)
 	if err != nil {
 		return nil, errors.Join(err, g.task.Close())
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/follow"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // manifestSuffix ends the name of the topic whose last record is an application's manifest. It looks like a changelog,
@@ -108,7 +108,7 @@ func (a *App) writeManifest(ctx context.Context, existing kadm.TopicDetails, bef
 	if err != nil || bytes.Equal(before.encode(), m.encode()) {
 		return s.ID, err
 	}
-	client, err := admin.NewClient(append(a.producerOptions(), a.config.ClientOptions...)...)
+	client, err := kit.NewClient(append(a.producerOptions(), a.config.ClientOptions...)...)
 	if err != nil {
 		return s.ID, err
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // In a streams group (KIP-1071), the broker assigns the tasks. franz-go does not implement that protocol, so a member
@@ -33,7 +33,7 @@ var errRejoin = errors.New("the instance has to join its group again")
 // member is this instance's membership in a streams group.
 type member struct {
 	app         *App
-	coordinator *admin.Coordinator
+	coordinator *kit.Coordinator
 	topology    *kmsg.StreamsGroupHeartbeatRequestTopology
 	wake        chan struct{} // requests a heartbeat
 
@@ -92,7 +92,7 @@ func (a *App) joinStreamsGroup(ctx context.Context, client *kgo.Client) (*member
 	if a.memberID == "" { // an instance that joins again replaces its old membership
 		a.memberID = rand.Text()
 	}
-	m := &member{app: a, coordinator: admin.NewCoordinator(client, a.config.ApplicationID), topology: a.groupTopology(),
+	m := &member{app: a, coordinator: kit.NewCoordinator(client, a.config.ApplicationID), topology: a.groupTopology(),
 		wake: make(chan struct{}, 1), endpointEpoch: -1, latest: new(taskAssignment)}
 	for {
 		_, err := m.heartbeat(ctx)

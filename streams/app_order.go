@@ -10,7 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // A task with several inputs processes their records in the order of their timestamps (KIP-695). If one queue is empty,
@@ -135,7 +135,7 @@ func (a *App) checkEnds(ctx context.Context) {
 	a.mu.Lock()
 	for _, t := range tasks {
 		for _, q := range t.inputs {
-			if withRecords[q.partition] == (admin.Range{}) {
+			if withRecords[q.partition] == (kit.Range{}) {
 				q.hollow = max(q.hollow, overdue[q.partition].To)
 			}
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 	"github.com/gregorhq/gregor/streams/internal/engine"
 )
 
@@ -23,7 +23,7 @@ type taskOutput struct {
 	early     []engine.Message // records that processors emitted during initialization, before client was set
 	dirty     bool             // the task has written records since the last commit
 	err       atomic.Pointer[writeError]
-	targets   admin.Destinations
+	targets   kit.Destinations
 	logged    map[string]*changelogPosition // for each on-disk store
 	rejecting rejectingTopics
 

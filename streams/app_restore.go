@@ -12,8 +12,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/follow"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // errStale means that the rows on disk do not match the changelog, so all rows have to be restored. There are three
@@ -74,19 +74,19 @@ func (a *App) restore(ctx context.Context, t *runningTask) (records int, err err
 
 // newRestoreClient returns a client that reads changelogs.
 func (a *App) newRestoreClient(from map[string]map[int32]kgo.Offset, options ...kgo.Opt) (*kgo.Client, error) {
-	return admin.NewClient(slices.Concat([]kgo.Opt{kgo.SeedBrokers(a.config.Brokers...), kgo.ConsumePartitions(from),
+	return kit.NewClient(slices.Concat([]kgo.Opt{kgo.SeedBrokers(a.config.Brokers...), kgo.ConsumePartitions(from),
 		a.config.isolation(), kgo.KeepControlRecords(),
 		kgo.AlwaysRetryEOF(), kgo.FetchMaxWait(fetchMaxWait), kgo.FetchMaxBytes(restoreFetchBytes),
 		kgo.FetchMaxPartitionBytes(restoreFetchBytes)}, options, a.config.ClientOptions)...)
 }
 
 // unread contains the part of each partition that still has to be read.
-type unread map[partition]admin.Range
+type unread map[partition]kit.Range
 
 // add adds the offsets [from, to), if there are any.
 func (u unread) add(p partition, from, to int64) {
 	if from < to {
-		u[p] = admin.Range{TopicPartition: admin.TopicPartition{Topic: p.topic, Partition: p.number}, From: from, To: to}
+		u[p] = kit.Range{TopicPartition: kit.TopicPartition{Topic: p.topic, Partition: p.number}, From: from, To: to}
 	}
 }
 
@@ -131,7 +131,7 @@ func (a *App) dropHollow(ctx context.Context, client *kgo.Client, left unread) {
 	if len(left) == 0 {
 		return
 	}
-	ranges, err := admin.New(client, time.Minute).Unread(ctx, slices.Collect(maps.Values(left)), a.config.ExactlyOnce)
+	ranges, err := kit.Unread(ctx, client, slices.Collect(maps.Values(left)), a.config.ExactlyOnce)
 	if err != nil {
 		return
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // With Config.ExactlyOnce, an instance has one transactional producer for all its tasks. One transaction is always
@@ -110,7 +110,7 @@ func (a *App) newProducer(ctx context.Context) error {
 		versions.SetMaxKeyVersion(int16(kmsg.TxnOffsetCommit), 4) // later versions need transaction version 2
 		opts = append(opts, kgo.MaxVersions(versions))
 	}
-	producer, err := admin.NewClient(append(opts, a.config.ClientOptions...)...)
+	producer, err := kit.NewClient(append(opts, a.config.ClientOptions...)...)
 	if err != nil {
 		return err
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/shopspring/decimal"
 
 	"github.com/gregorhq/gregor/examples/internal/demo"
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 	server "github.com/gregorhq/gregor/internal/service/registry"
 	"github.com/gregorhq/gregor/streams"
 	"github.com/gregorhq/gregor/streams/serde/debezium"
@@ -68,7 +68,7 @@ func run(ctx context.Context, d *demo.Demo) error {
 
 // embeddedRegistry returns a registry for the embedded broker, which has no HTTP port.
 func embeddedRegistry(broker string) (handler http.HandlerFunc, stop func()) {
-	g := server.New(server.Options{Client: admin.Clients(broker, nil), Logger: slog.New(slog.DiscardHandler)})
+	g := server.New(server.Options{Client: kit.Clients(broker, nil), Logger: slog.New(slog.DiscardHandler)})
 	return func(w http.ResponseWriter, r *http.Request) { g.Serve(w, r, r.URL.EscapedPath(), nil) }, g.Close
 }
 

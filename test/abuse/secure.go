@@ -20,7 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/gregorhq/gregor/internal/protocol/wire"
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // The attacks in this file target a secure node. The well-behaved client is logged in as the admin.
@@ -31,7 +31,7 @@ func asAdmin(settings string) ([]kgo.Opt, error) {
 	if err != nil {
 		return nil, err
 	}
-	connection, err := admin.ParseClientProperties(string(text))
+	connection, err := kit.ParseClientProperties(string(text))
 	if err != nil {
 		return nil, err
 	}

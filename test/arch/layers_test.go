@@ -36,7 +36,7 @@ var areas = []struct {
 		"node/nodetest",
 	}},
 	{"test/simulation", []string{"."}},
-	{"internal/service", []string{"follow httpapi keyed schema", "admin", "browse streamsreset", "apply monitor", "console gateway registry"}},
+	{"internal/service", []string{"follow httpapi keyed schema", "kit", "admin", "browse streamsreset", "apply monitor", "console gateway registry"}},
 	{"eventstore", []string{"."}},
 	{"connect", []string{"."}},
 	{"internal/connect", []string{
@@ -154,8 +154,8 @@ func TestPlantedImportsAreFound(t *testing.T) {
 // unwanted lists what a package must not import, not even through others of our packages.
 var unwanted = map[string][]string{
 	"gregortest":       {"internal/service/console", "internal/service/gateway", "internal/connect", "cel.dev", "github.com/prometheus"},
-	"streams":          {"internal/base/vfs", "internal/base/offheap", "internal/cluster/metadata", "internal/broker", "internal/connect", "github.com/prometheus"},
-	"eventstore":       {"internal/base/vfs", "internal/base/offheap", "internal/broker", "internal/cluster", "internal/service/admin"},
+	"streams":          {"internal/base/vfs", "internal/base/offheap", "github.com/prometheus"},
+	"eventstore":       {"internal/base/vfs", "internal/base/offheap"},
 	"connect":          {"internal/base/vfs", "internal/base/offheap", "internal/protocol", "internal/service"},
 	"internal/app/cli": {"internal/connect/connector"},
 	"cmd/gregor":       {"test", "testing"},
@@ -164,22 +164,82 @@ var unwanted = map[string][]string{
 // inventory holds values that the admin client shares with the broker. What it imports is checked like the rest.
 const inventory = "internal/broker/inventory"
 
-func TestUsersCompileOnlyWhatTheyImport(t *testing.T) {
-	direct := map[string][]string{}
-	for _, s := range sources(t) {
-		if !s.test {
-			direct[s.pkg] = append(direct[s.pkg], s.imports()...)
+// importGraph has what each package imports outside its tests. Our own packages lack the module's prefix.
+type importGraph map[string][]string
+
+func importsOf(all []source) importGraph {
+	g := importGraph{}
+	for _, s := range all {
+		if s.test {
+			continue
+		}
+		for _, imported := range s.imports() {
+			g[s.pkg] = append(g[s.pkg], strings.TrimPrefix(imported, module))
 		}
 	}
-	for root, directories := range unwanted {
-		for reached, i := []string{root}, 0; i < len(reached); i++ {
-			for _, imported := range direct[reached[i]] {
-				if imported = strings.TrimPrefix(imported, module); within(directories, imported) && imported != inventory {
-					t.Errorf("%s compiles %s, because %s imports it", root, imported, reached[i])
-				} else if !slices.Contains(reached, imported) {
-					reached = append(reached, imported)
-				}
+	return g
+}
+
+// reaches describes the unwanted packages that root imports, directly or through others of our packages.
+func (g importGraph) reaches(root string, isUnwanted func(pkg string) bool) (found []string) {
+	for reached, i := []string{root}, 0; i < len(reached); i++ {
+		for _, imported := range g[reached[i]] {
+			if isUnwanted(imported) {
+				found = append(found, fmt.Sprintf("%s compiles %s, because %s imports it", root, imported, reached[i]))
+			} else if !slices.Contains(reached, imported) {
+				reached = append(reached, imported)
 			}
+		}
+	}
+	return found
+}
+
+func TestUsersCompileOnlyWhatTheyImport(t *testing.T) {
+	g := importsOf(sources(t))
+	for root, directories := range unwanted {
+		for _, wrong := range g.reaches(root, func(pkg string) bool { return within(directories, pkg) && pkg != inventory }) {
+			t.Error(wrong)
+		}
+	}
+}
+
+var (
+	// libraries are the directories of the packages that users compile into their own clients.
+	libraries = []string{"streams", "eventstore"}
+	// forLibraries is all that they may reach of internal/. That excludes the broker, the cluster and the operators' tools.
+	forLibraries = []string{"internal/base", "internal/protocol", "internal/security",
+		"internal/service/follow", "internal/service/keyed", "internal/service/kit", "internal/service/schema"}
+)
+
+// beyondClients describes what the libraries reach, but must not.
+func (g importGraph) beyondClients() (found []string) {
+	isUnwanted := func(pkg string) bool { return strings.HasPrefix(pkg, "internal/") && !within(forLibraries, pkg) }
+	for pkg := range g {
+		if within(libraries, pkg) {
+			found = append(found, g.reaches(pkg, isUnwanted)...)
+		}
+	}
+	return found
+}
+
+func TestLibrariesReachOnlyTheClientKit(t *testing.T) {
+	for _, wrong := range importsOf(sources(t)).beyondClients() {
+		t.Error(wrong)
+	}
+}
+
+func TestPlantedReachIsFound(t *testing.T) {
+	for _, c := range []struct{ from, to string }{
+		{"streams", "internal/service/admin"},
+		{"streams/serde/avro", "internal/service/registry"},
+		{"streams/streamstest", inventory},
+		{"eventstore", "internal/cluster/clock"},
+		{"internal/service/kit", "internal/cluster/placement"},
+	} {
+		g := importsOf(sources(t))
+		g[c.from] = append(g[c.from], c.to)
+		if len(g.beyondClients()) == 0 {
+			t.Errorf("%s may import %s", c.from, c.to)
 		}
 	}
 }

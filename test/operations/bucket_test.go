@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/app/buckets/buckettest"
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 const tiered = "-c remote.storage.enable=true -c local.retention.bytes=1 -c internal.segment.bytes=20000"
@@ -25,7 +25,7 @@ var quickUploads = []string{"--set", "remote.log.manager.task.interval.ms=1000"}
 func startSecure(c *cluster) {
 	first := c.Nodes[0].Start("--secure")
 	c.Run("test -e admin.properties || cp %s/secrets/admin.properties .", first.Dir)
-	login, err := admin.ParseClientProperties(output(c, "cat admin.properties"))
+	login, err := kit.ParseClientProperties(output(c, "cat admin.properties"))
 	c.Check(err)
 	c.Login, err = login.Options()
 	c.Check(err)

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 	"github.com/gregorhq/gregor/test/harness"
 )
 
@@ -29,7 +29,7 @@ func newSecureCluster(t *testing.T, size int, flags ...string) *cluster {
 func invitation(c *cluster) string { return c.Find(c.Run("gregor cluster invite"), `--join (\S+)`) }
 
 func logInWith(c *cluster, file string) {
-	login, err := admin.ParseClientProperties(output(c, "cat %s", file))
+	login, err := kit.ParseClientProperties(output(c, "cat %s", file))
 	c.Check(err)
 	c.Login, err = login.Options()
 	c.Check(err)

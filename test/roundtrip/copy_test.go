@@ -29,7 +29,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/testkit/tables"
 	"github.com/gregorhq/gregor/internal/connect/testkit/workertest"
 	"github.com/gregorhq/gregor/internal/connect/worker"
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 	"github.com/gregorhq/gregor/internal/service/registry"
 	"github.com/gregorhq/gregor/test/harness"
 )
@@ -83,7 +83,7 @@ func (r *trip) execute(statements ...string) { r.Helper(); execute(r.T, r.db, st
 
 // start starts a schema registry and a worker.
 func (r *trip) start() {
-	schemas := registry.New(registry.Options{Client: admin.Clients(r.broker, nil), Logger: slog.New(slog.DiscardHandler)})
+	schemas := registry.New(registry.Options{Client: kit.Clients(r.broker, nil), Logger: slog.New(slog.DiscardHandler)})
 	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, request *http.Request) {
 		schemas.Serve(w, request, request.URL.EscapedPath(), nil)
 	}))

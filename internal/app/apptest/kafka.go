@@ -11,17 +11,17 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/app/daemon"
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // AdminLogin returns the admin's settings of a secure node.
-func AdminLogin(t *testing.T, d *daemon.Daemon) admin.Connection {
+func AdminLogin(t *testing.T, d *daemon.Daemon) kit.Connection {
 	t.Helper()
 	text, err := os.ReadFile(d.AdminSettings())
 	if err != nil {
 		t.Fatal(err)
 	}
-	connection, err := admin.ParseClientProperties(string(text))
+	connection, err := kit.ParseClientProperties(string(text))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/broker/api"
 	"github.com/gregorhq/gregor/internal/protocol/config"
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // Log writes events to files in the data directory, and to a topic. Requests never wait for it: if it cannot keep
@@ -22,7 +22,7 @@ type Log struct {
 	fs       vfs.FS
 	name     string // the name of the current file; older files have the suffixes .1, .2 and so on
 	maxBytes int64
-	topic    *admin.Appender // nil for none
+	topic    *kit.Appender // nil for none
 	logger   *slog.Logger
 
 	queue     chan queued
@@ -69,7 +69,7 @@ const (
 
 // Open starts the audit log, or returns nil if it is disabled. own is the address at which this node reaches
 // itself.
-func Open(fs vfs.FS, dir string, l config.Layers, logger *slog.Logger, own string, dial admin.Dial) (*Log, error) {
+func Open(fs vfs.FS, dir string, l config.Layers, logger *slog.Logger, own string, dial kit.Dial) (*Log, error) {
 	maxBytes, topic := l.Int("audit.log.max.bytes"), l.String("audit.topic")
 	if maxBytes == 0 {
 		if topic != "" {
@@ -79,7 +79,7 @@ func Open(fs vfs.FS, dir string, l config.Layers, logger *slog.Logger, own strin
 	}
 	log := newAuditLog(fs, dir, maxBytes, logger)
 	if topic != "" {
-		log.topic = admin.NewAppender(own, topic, dial)
+		log.topic = kit.NewAppender(own, topic, dial)
 	}
 	go log.run()
 	return log, nil

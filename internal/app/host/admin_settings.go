@@ -21,7 +21,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/peer"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/security/pki"
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // adminState is the result of the last comparison of the stored password with the metadata.
@@ -42,22 +42,22 @@ func (k *Keys) adminSettings(dir, password string) []byte {
 	if address.IP.IsUnspecified() {
 		address.IP = net.IPv4(127, 0, 0, 1)
 	}
-	c := admin.Connection{Bootstrap: []string{address.String()}, TLS: &admin.TLS{CA: filepath.Join(dir, pki.AuthorityFile)}}
+	c := kit.Connection{Bootstrap: []string{address.String()}, TLS: &kit.TLS{CA: filepath.Join(dir, pki.AuthorityFile)}}
 	if password != "" {
-		c.SASL = &admin.SASL{Mechanism: auth.ScramSHA512.String(), User: AdminUser, Password: password}
+		c.SASL = &kit.SASL{Mechanism: auth.ScramSHA512.String(), User: AdminUser, Password: password}
 		return []byte(c.JavaProperties())
 	}
 	keyStore := "ssl.keystore.type=PEM\nssl.keystore.location=" + config.EscapeProperty(filepath.Join(dir, pki.AdminFile)) + "\n"
 	return []byte(certificateNote + c.JavaProperties() + keyStore)
 }
 
-func readAdminSettings(dir string) (admin.Connection, error) {
+func readAdminSettings(dir string) (kit.Connection, error) {
 	file := filepath.Join(dir, adminFile)
 	text, err := os.ReadFile(file)
 	if err != nil {
-		return admin.Connection{}, err
+		return kit.Connection{}, err
 	}
-	saved, err := admin.ParseClientProperties(string(text))
+	saved, err := kit.ParseClientProperties(string(text))
 	if err != nil {
 		return saved, fmt.Errorf("%s: %w", file, err)
 	}
@@ -134,18 +134,18 @@ func (h *Host) checkPasswordFile() {
 
 // WithAdminCertificate returns a connection that uses the admin's certificate instead of the password. ok is false
 // unless file, from which the connection was read, is a node's own admin settings.
-func WithAdminCertificate(c admin.Connection, file string) (_ admin.Connection, ok bool) {
+func WithAdminCertificate(c kit.Connection, file string) (_ kit.Connection, ok bool) {
 	certificate := filepath.Join(filepath.Dir(file), pki.AdminFile)
 	usesPassword := c.TLS != nil && c.SASL != nil && c.SASL.User == AdminUser
 	if !usesPassword || filepath.Base(file) != adminFile || !setup.Exists(certificate) {
 		return c, false
 	}
-	c.TLS, c.SASL = &admin.TLS{CA: c.TLS.CA, Cert: certificate, Key: certificate}, nil
+	c.TLS, c.SASL = &kit.TLS{CA: c.TLS.CA, Cert: certificate, Key: certificate}, nil
 	return c, true
 }
 
 // UsesAdminCertificate reports whether a connection uses the admin's certificate in a node's secrets.
-func UsesAdminCertificate(c admin.Connection) bool {
+func UsesAdminCertificate(c kit.Connection) bool {
 	if c.TLS == nil {
 		return false
 	}

@@ -20,7 +20,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/peer"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/security/pki"
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // WithAuthority returns the options for a node of a secure cluster whose certificate authority is stored in the
@@ -117,7 +117,7 @@ func createFirst(s *pki.Secrets, id auth.NodeIdentity, passwordFile string) erro
 	if err != nil {
 		return err
 	}
-	login := admin.Connection{
-		SASL: &admin.SASL{Mechanism: auth.ScramSHA512.String(), User: AdminUser, Password: password}}
+	login := kit.Connection{
+		SASL: &kit.SASL{Mechanism: auth.ScramSHA512.String(), User: AdminUser, Password: password}}
 	return s.Create(map[string][]byte{pki.NodeFile: pair, newAdminFile: nil, adminFile: []byte(login.JavaProperties())})
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/gregorhq/gregor/internal/app/setup"
 	"github.com/gregorhq/gregor/internal/protocol/server/porttest"
 	"github.com/gregorhq/gregor/internal/security/pki"
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // newKeys returns a directory with a certificate authority and a file with the admin's password.
@@ -58,8 +58,8 @@ func TestNodesWithOneAuthorityFormASecureCluster(t *testing.T) {
 	}
 
 	// The operator's own files are enough to connect.
-	login, err := admin.Connection{TLS: &admin.TLS{CA: filepath.Join(keys, pki.AuthorityFile)}, Bootstrap: []string{address},
-		SASL: &admin.SASL{Mechanism: "SCRAM-SHA-512", User: host.AdminUser, Password: "correct horse"}}.Options()
+	login, err := kit.Connection{TLS: &kit.TLS{CA: filepath.Join(keys, pki.AuthorityFile)}, Bootstrap: []string{address},
+		SASL: &kit.SASL{Mechanism: "SCRAM-SHA-512", User: host.AdminUser, Password: "correct horse"}}.Options()
 	if err != nil {
 		t.Fatal(err)
 	}

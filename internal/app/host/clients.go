@@ -12,15 +12,12 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/peer"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/security/auth"
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
-// OwnClients is the prefix of the client ids that nodes use. The console does not count them as clients.
-const OwnClients = "gregor-"
-
 // ClientsAsNode returns a function that creates Kafka clients for this cluster. The clients authenticate as this node.
-func (l *Link) ClientsAsNode() admin.Connect {
-	return admin.Clients(l.Own, l.DialAsNode)
+func (l *Link) ClientsAsNode() kit.Connect {
+	return kit.Clients(l.Own, l.DialAsNode)
 }
 
 // DialAsNode connects one of this node's internal Kafka clients to a broker. The connection identifies the client as a
@@ -34,7 +31,7 @@ func (l *Link) DialAsNode(ctx context.Context, _, host string) (net.Conn, error)
 }
 
 // DialAs connects to a broker with the permissions of a client that this node has authenticated.
-func (l *Link) DialAs(client auth.Principal, address string) admin.Dial {
+func (l *Link) DialAs(client auth.Principal, address string) kit.Dial {
 	return func(ctx context.Context, network, host string) (net.Conn, error) {
 		conn, err := l.DialAsNode(ctx, network, host)
 		if err != nil {

@@ -17,7 +17,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/security/pki"
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 func (h *Host) openNode(ctx context.Context, c Config, layers config.Layers) (err error) {
@@ -121,7 +121,7 @@ func (h *Host) openNode(ctx context.Context, c Config, layers config.Layers) (er
 		return explainLock(err, c.Dir)
 	}
 	h.Link.node = h.Node
-	admin.UseClock(h.Node.Clock())
+	kit.UseClock(h.Node.Clock())
 	h.Node.API.Certificates.Store(new(h.certificateHealth))
 	if err := h.identify(auth.NodeIdentity{Cluster: h.Node.ClusterID(), Node: h.Node.ID()}); err != nil {
 		return errors.Join(err, h.stopNode())

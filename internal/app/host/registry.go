@@ -11,6 +11,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/record"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
+	"github.com/gregorhq/gregor/internal/service/kit"
 	"github.com/gregorhq/gregor/internal/service/registry"
 	"github.com/gregorhq/gregor/internal/service/schema"
 )
@@ -18,7 +19,7 @@ import (
 // newRegistry returns this node's schema registry, which connects on its first request.
 func newRegistry(l *Link) *registry.Registry {
 	return registry.New(registry.Options{
-		Client: l.ClientsAsNode().As(OwnClients + "registry"), Logger: l.logger,
+		Client: l.ClientsAsNode().As(kit.OwnClients + "registry"), Logger: l.logger,
 		Restores:  func() int { return l.node.Image().Archive().Restores },
 		Deletions: func() int { return controller.SchemaDeletions(l.node.Image()) },
 		TopicID: func() (id kafka.TopicID) {

@@ -10,7 +10,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/security/pki"
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // This file keeps a running node's certificates in step with its files and with what the cluster has withdrawn.
@@ -59,7 +59,7 @@ func (h *Host) watchCertificates() {
 func (h *Host) checkCertificates() error {
 	if h.keeper != nil {
 		// By a fast clock, the node would replace a good certificate with one that others do not accept yet.
-		return errors.Join(h.keeper.Follow(admin.Now()), h.refreshAdmin())
+		return errors.Join(h.keeper.Follow(kit.Now()), h.refreshAdmin())
 	}
 	for _, i := range h.TLS { // any order
 		i.Check(time.Now(), h.Config.Logger)

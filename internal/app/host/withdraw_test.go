@@ -20,7 +20,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/security/pki"
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 func succeed(t *testing.T, err error) {
@@ -103,8 +103,8 @@ func TestTokensEndWithTheAuthority(t *testing.T) {
 	}
 	logIn := func(id string, password []byte) error {
 		login := apptest.AdminLogin(t, d)
-		login.SASL = &admin.SASL{Mechanism: "SCRAM-SHA-256", User: id, Password: base64.StdEncoding.EncodeToString(password), Token: true}
-		login, err := admin.ParseClientProperties(login.JavaProperties()) // as commands read it
+		login.SASL = &kit.SASL{Mechanism: "SCRAM-SHA-256", User: id, Password: base64.StdEncoding.EncodeToString(password), Token: true}
+		login, err := kit.ParseClientProperties(login.JavaProperties()) // as commands read it
 		succeed(t, err)
 		options, err := login.Options()
 		succeed(t, err)

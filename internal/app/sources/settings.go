@@ -9,7 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // settings are a link's settings, with the content of their files.
@@ -21,7 +21,7 @@ type settings struct {
 }
 
 func (s *source) load() (*settings, error) {
-	c, secrets, err := admin.LinkProperties(s.spec.Settings, s.files)
+	c, secrets, err := kit.LinkProperties(s.spec.Settings, s.files)
 	if err != nil {
 		return nil, err
 	}
@@ -34,12 +34,12 @@ func (s *source) load() (*settings, error) {
 	if c.SASL != nil {
 		loaded.mechanism, loaded.user = c.SASL.Mechanism, c.SASL.User
 	}
-	loaded.options, err = admin.Connection{SASL: c.SASL}.Options()
+	loaded.options, err = kit.Connection{SASL: c.SASL}.Options()
 	return loaded, err
 }
 
 func seeds(list string) ([]string, error) {
-	addresses := admin.SplitAddresses(list)
+	addresses := kit.SplitAddresses(list)
 	if len(addresses) == 0 || len(addresses) > 100 {
 		return nil, errors.New("the source needs from 1 to 100 addresses: use HOST:PORT, separated by commas")
 	}

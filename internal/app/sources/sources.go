@@ -22,7 +22,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 const (
@@ -35,8 +35,8 @@ const (
 
 // Dialer returns the dialer of a node with the given configs.
 func Dialer(node config.Layers) link.Dial {
-	files := admin.Files{Users: "links", Dir: node.String(admin.FilesSetting), PluginPath: config.SplitList(node.String("plugin.path")),
-		Providers: map[string]func(path, key string) (string, error){"file": admin.FromProperties}}
+	files := kit.Files{Users: "links", Dir: node.String(kit.FilesSetting), PluginPath: config.SplitList(node.String("plugin.path")),
+		Providers: map[string]func(path, key string) (string, error){"file": kit.FromProperties}}
 	return func(spec wire.LinkSpec) link.Source {
 		s := &source{spec: spec, files: files, lines: map[route]*line{}}
 		s.ctx, s.cancel = context.WithCancel(context.Background())
@@ -47,7 +47,7 @@ func Dialer(node config.Layers) link.Dial {
 
 type source struct {
 	spec   wire.LinkSpec
-	files  admin.Files
+	files  kit.Files
 	ctx    context.Context
 	cancel context.CancelFunc
 

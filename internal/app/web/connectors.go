@@ -21,6 +21,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/peer"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/security/auth"
+	"github.com/gregorhq/gregor/internal/service/kit"
 	"github.com/gregorhq/gregor/internal/service/monitor"
 )
 
@@ -72,11 +73,11 @@ func newConnectors(h *host.Host, own Config, l config.Layers, clients *gate, sch
 			available, _ := host.AvailableMemory()
 			memory = available / 2
 		}
-		options.Children = &worker.Children{Args: own.ConnectorArgs, MemoryBytes: memory, ClientID: host.OwnClients + "connect", Dial: h.Link.DialAsNode, Broker: h.Link.Own}
+		options.Children = &worker.Children{Args: own.ConnectorArgs, MemoryBytes: memory, ClientID: kit.OwnClients + "connect", Dial: h.Link.DialAsNode, Broker: h.Link.Own}
 	}
 	options.OnlyOwn = true
 	options.Registry = convert.Registry{URL: "http://registry", Transport: schemas}
-	options.Client, options.URL = h.Link.ClientsAsNode().As(host.OwnClients+"connect"), "http://"+h.Link.Own
+	options.Client, options.URL = h.Link.ClientsAsNode().As(kit.OwnClients+"connect"), "http://"+h.Link.Own
 	c := &connectors{node: h.Node, link: h.Link, gate: clients, options: options, stopped: make(chan struct{})}
 	c.options.Idle, c.options.Start, c.options.Transport = c.idle, c.start, c
 	c.ctx, c.cancel = context.WithCancel(context.Background())

@@ -22,10 +22,10 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/security/pki"
-	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/console"
 	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/gateway"
+	"github.com/gregorhq/gregor/internal/service/kit"
 	"github.com/gregorhq/gregor/internal/service/monitor"
 	"github.com/gregorhq/gregor/internal/service/registry"
 	"github.com/gregorhq/gregor/internal/service/schema"
@@ -51,7 +51,7 @@ type webConsole struct {
 	tls     bool              // whether that listener uses TLS
 	secrets *pki.Secrets      // nil unless the cluster is secure
 	super   []auth.Principal  // super.users
-	connect admin.Connect     // creates clients that authenticate as this node
+	connect kit.Connect       // creates clients that authenticate as this node
 	monitor *monitor.Monitor
 
 	ctx      context.Context // cancelled by close
@@ -78,8 +78,8 @@ func (s *Server) newConsole(h *host.Host, l config.Layers, schemas *webRegistry)
 		Subjects: c.subjects, LagLimit: time.Duration(l.Int("console.lag.warning.ms")) * time.Millisecond})
 	c.options = console.Options{Monitor: c.monitor, Host: c, Name: c.name, Version: s.stats.version,
 		ReadOnly: l.String("console") == "read-only", HideMessages: l.String("console.messages") == "off", Masks: s.masks,
-		Connect: func(client console.Client) admin.Connect {
-			return admin.Clients(c.link.Own, c.link.DialAs(client.Principal, client.Address))
+		Connect: func(client console.Client) kit.Connect {
+			return kit.Clients(c.link.Own, c.link.DialAs(client.Principal, client.Address))
 		}}
 	return c
 }

@@ -19,9 +19,9 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/server"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/security/auth"
-	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/console"
 	"github.com/gregorhq/gregor/internal/service/gateway"
+	"github.com/gregorhq/gregor/internal/service/kit"
 	"github.com/gregorhq/gregor/internal/service/registry"
 	"github.com/gregorhq/gregor/internal/service/schema"
 )
@@ -46,7 +46,7 @@ type webGateway struct {
 
 func newGateway(n *node.Node, link *host.Link, clients *gate, schemas *webRegistry, budget *memory.Budget) *webGateway {
 	return &webGateway{gate: clients, Gateway: gateway.New(gateway.Options{
-		Connect: func(c gateway.Client) admin.Connect { return admin.Clients(link.Own, link.DialAs(c.Principal, c.Host)) },
+		Connect: func(c gateway.Client) kit.Connect { return kit.Clients(link.Own, link.DialAs(c.Principal, c.Host)) },
 		MayRead: func(c gateway.Client, topic string) bool {
 			return n.API.MayUse(peerOf(c), auth.Read, auth.Topic, topic, false)
 		},
@@ -103,7 +103,7 @@ func (g *webGateway) serve(w http.ResponseWriter, r *http.Request) {
 // because nodes answer the requests on a connection in order, and a request that waits for records would hold up the
 // others.
 type otherGateway struct {
-	dial    admin.Dial
+	dial    kit.Dial
 	to      peer.Address
 	session gateway.Session
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/monitor"
 )
 
@@ -35,9 +36,7 @@ func (c *webConsole) notify(ctx context.Context, l config.Layers) {
 	n := &monitor.Notifier{URL: l.String("notify.webhook.url"), Cluster: c.name,
 		Delay: time.Duration(l.Int("notify.delay.ms")) * time.Millisecond,
 		Load:  func() string { return c.Config(reportedKey) },
-		Store: func(ctx context.Context, text string) error {
-			return c.connect.As(monitor.ClientID).SetClusterConfig(ctx, reportedKey, text)
-		}}
+		Store: c.storeReported}
 	for wait := notifyInterval; ; {
 		select {
 		case <-ctx.Done():
@@ -50,6 +49,17 @@ func (c *webConsole) notify(ctx context.Context, l config.Layers) {
 			c.logger.Warn("notifications are delayed; retrying", "error", err)
 		}
 	}
+}
+
+// storeReported sets reportedKey for all brokers.
+func (c *webConsole) storeReported(ctx context.Context, text string) error {
+	client, err := c.connect.As(monitor.ClientID)()
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	changes := []admin.ConfigChange{{Key: reportedKey, Value: &text}}
+	return admin.New(client, 30*time.Second).AlterConfigs(ctx, admin.AllBrokers, changes, false)
 }
 
 // notifyOnce reports problems if this node is the active controller. If there is no controller, the running node with

@@ -17,6 +17,7 @@ import (
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/broker/node"
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
+	"github.com/gregorhq/gregor/internal/service/kit"
 	"github.com/gregorhq/gregor/internal/service/monitor"
 )
 
@@ -121,7 +122,7 @@ func (s *nodeStats) measure() *monitor.Stats {
 		}
 	}
 	for client, n := range s.node.API.Clients() { // any order
-		if strings.HasPrefix(client.ID, host.OwnClients) {
+		if strings.HasPrefix(client.ID, kit.OwnClients) {
 			continue
 		}
 		if m.Connections += n; len(m.Clients) < maxClients {

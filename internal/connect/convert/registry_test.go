@@ -16,14 +16,14 @@ import (
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/connect/testkit/recorded"
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 	"github.com/gregorhq/gregor/internal/service/registry"
 )
 
 // startRegistry returns the address of a new schema registry.
 func startRegistry(t *testing.T) string {
 	t.Helper()
-	g := registry.New(registry.Options{Client: admin.Clients(gregortest.Start(t).Addr(), nil), Logger: slog.New(slog.NewTextHandler(t.Output(), nil))})
+	g := registry.New(registry.Options{Client: kit.Clients(gregortest.Start(t).Addr(), nil), Logger: slog.New(slog.NewTextHandler(t.Output(), nil))})
 	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { g.Serve(w, r, r.URL.EscapedPath(), nil) }))
 	t.Cleanup(func() {
 		web.Close()

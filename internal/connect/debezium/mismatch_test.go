@@ -11,7 +11,7 @@ import (
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/connect/host"
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 func TestOnlyCommittedRecordsMakeATopicOld(t *testing.T) {
@@ -21,7 +21,7 @@ func TestOnlyCommittedRecordsMakeATopicOld(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	clients := admin.Clients(gregortest.Start(t).Addr(), nil)
+	clients := kit.Clients(gregortest.Start(t).Addr(), nil)
 	producer, err := clients(kgo.TransactionalID("p"))
 	check(err)
 	defer producer.Close()

@@ -11,12 +11,12 @@ import (
 	"slices"
 
 	"github.com/gregorhq/gregor/connect"
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // Host gives a connector access to its worker's cluster, for example to create topics.
 type Host struct {
-	Client admin.Connect
+	Client kit.Connect
 	Logger *slog.Logger
 
 	StateTopics []string                         // see HasState

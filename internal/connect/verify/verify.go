@@ -29,7 +29,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/incremental"
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 const (
@@ -42,7 +42,7 @@ const (
 // Task is what a verification needs of the source's task. Its functions can be called on any goroutine.
 type Task struct {
 	Config      connect.Config
-	Client      admin.Connect
+	Client      kit.Connect
 	NewPipeline func() (Pipeline, error)
 	OpenSink    func(ctx context.Context, name string) (*Sink, error)
 

@@ -17,7 +17,7 @@ import (
 	"github.com/gregorhq/gregor/internal/cluster/clock"
 	"github.com/gregorhq/gregor/internal/connect/child"
 	"github.com/gregorhq/gregor/internal/connect/plugin"
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // setup is what a child learns first.
@@ -54,7 +54,7 @@ func ServeChild(plugins func(version string, memory int64) []*connect.Plugin, ba
 	o := &s.Options
 	child.LimitMemory(o.Children.MemoryBytes, ballast)
 	majority := new(clock.Majority)
-	admin.UseClock(majority)
+	kit.UseClock(majority)
 	follow := func(state workerState) {
 		level.Set(slog.Level(state.Level))
 		majority.Set(&clock.Estimate{At: time.Now(), Stamp: state.Correction})
@@ -69,7 +69,7 @@ func ServeChild(plugins func(version string, memory int64) []*connect.Plugin, ba
 	if o.Providers, err = Providers(o.ProviderSettings); err != nil {
 		return err
 	}
-	o.Client = admin.Clients(o.Children.Broker, dialThrough(link)).As(o.Children.ClientID)
+	o.Client = kit.Clients(o.Children.Broker, dialThrough(link)).As(o.Children.ClientID)
 	if o.Registry.URL != "" {
 		o.Registry.Transport = &http.Transport{IdleConnTimeout: time.Minute, DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return link.Open(ctx, registryKind)
@@ -139,7 +139,7 @@ func (o *Options) serveJob(ctx context.Context, l *lines) {
 const dialTimeout = 30 * time.Second
 
 // dialThrough returns a function that connects to brokers with the help of the worker.
-func dialThrough(link *child.Link) admin.Dial {
+func dialThrough(link *child.Link) kit.Dial {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 		defer cancel()

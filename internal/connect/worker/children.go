@@ -16,7 +16,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/connect/child"
 	"github.com/gregorhq/gregor/internal/connect/host"
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // MemorySetting is the node setting that supplies Children.MemoryBytes.
@@ -30,7 +30,7 @@ type Children struct {
 	// A child creates its clients from these fields, instead of calling Options.Client. It leaves connecting to Dial,
 	// so it never sees the keys with which the worker's process authenticates.
 	Broker, ClientID string
-	Dial             admin.Dial `json:"-"`
+	Dial             kit.Dial `json:"-"`
 }
 
 // The kinds of connections that a child opens.
@@ -178,7 +178,7 @@ func (w *Worker) accept(ctx context.Context, kind byte, conn *net.UnixConn) {
 const stateInterval = time.Second
 
 func (w *Worker) serveHome(ctx context.Context, l *lines) {
-	state := func() workerState { return workerState{int(w.lowestLevel(ctx)), time.Until(admin.Now())} }
+	state := func() workerState { return workerState{int(w.lowestLevel(ctx)), time.Until(kit.Now())} }
 	options := w.options
 	options.Registry.Transport = nil
 	if l.send(setup{options, state()}) != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/transform"
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // Option group names, as shown in user interfaces.
@@ -289,8 +289,8 @@ func checkOption(option connect.Option, value string) string {
 	return ""
 }
 
-func (o *Options) files() admin.Files {
-	return admin.Files{Users: "connectors", Dir: o.Files, PluginPath: o.PluginPath, Providers: o.Providers}
+func (o *Options) files() kit.Files {
+	return kit.Files{Users: "connectors", Dir: o.Files, PluginPath: o.PluginPath, Providers: o.Providers}
 }
 
 // resolve returns the complete configuration of a connector, or an error if it is not valid. Callers must pass the
@@ -311,7 +311,7 @@ func Providers(worker map[string]string) (map[string]func(path, key string) (str
 		class := worker["config.providers."+name+".class"]
 		switch class[strings.LastIndexByte(class, '.')+1:] {
 		case "FileConfigProvider":
-			providers[name] = admin.FromProperties
+			providers[name] = kit.FromProperties
 		case "DirectoryConfigProvider":
 			providers[name] = func(path, key string) (string, error) {
 				if key != filepath.Base(key) {

@@ -17,6 +17,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // offsetEntry is one offset of a connector. For a source connector, it holds a source partition and its source offset.
@@ -171,7 +172,7 @@ func (w *Worker) changePositions(ctx context.Context, name string, entries []off
 		}
 		changed = append(changed, record)
 	}
-	if err := w.client.ProduceSync(ctx, admin.StampAll(changed)...).FirstErr(); err != nil {
+	if err := w.client.ProduceSync(ctx, kit.StampAll(changed)...).FirstErr(); err != nil {
 		return err
 	}
 	return w.topics.AwaitRecords(ctx, changed)

@@ -14,7 +14,7 @@ import (
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/connect/transform"
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // The stages at which processing a record can fail. They use Kafka Connect's names, which tools recognize.
@@ -214,7 +214,7 @@ const anyPartition = -1
 // newPartitioner returns a partitioner that respects a partition that is already set on a record. For all other
 // records, it chooses a partition the way Java clients do.
 func newPartitioner() kgo.Partitioner {
-	return admin.ExplicitPartitioner{Partitioner: kgo.StickyKeyPartitioner(nil)}
+	return kit.ExplicitPartitioner{Partitioner: kgo.StickyKeyPartitioner(nil)}
 }
 
 // deadLetter returns the record for the dead letter queue: a copy of the original. If withContext is set, deadLetter

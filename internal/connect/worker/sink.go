@@ -17,8 +17,8 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/host"
-	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/follow"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 const (
@@ -329,7 +329,7 @@ func (s *sinkRun) reject(ctx context.Context, r *kgo.Record, err error) error {
 		return &kafkaError{err}
 	}
 	s.activity.DeadLetters.Add(1)
-	if err := s.reader.Client().ProduceSync(ctx, admin.Stamp(letter)).FirstErr(); err != nil {
+	if err := s.reader.Client().ProduceSync(ctx, kit.Stamp(letter)).FirstErr(); err != nil {
 		s.activity.LostDeadLetters.Add(1)
 		return fmt.Errorf("write to the dead letter queue %s: %w", topic, err)
 	}

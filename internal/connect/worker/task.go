@@ -19,6 +19,7 @@ import (
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // task runs one task of a connector.
@@ -34,7 +35,7 @@ type task struct {
 	topics   map[string]bool  // topics that the task has used
 	highest  map[string]int32 // by topic: the highest partition that a record has named
 	limits   sync.Map         // by topic: the size of the largest batch, as an int32
-	targets  admin.Destinations
+	targets  kit.Destinations
 
 	transaction transaction
 	mismatches  mismatchLog
@@ -164,10 +165,6 @@ func createTopic(ctx context.Context, client *kgo.Client, name string, settings 
 	return explained
 }
 
-// defaultBatch is the maximum batch size when the topic's limit is unknown. largestBatch caps the batch size even if
-// the topic allows more.
-const defaultBatch, largestBatch = 1_000_012, 64 << 20
-
 // readLimit reads a topic's maximum batch size, and reports whether it has changed. A producer that does not know this
 // limit can put small records into a batch that is too large for the broker.
 func (t *task) readLimit(ctx context.Context, client *kgo.Client, topic string) (changed bool, err error) {
@@ -178,7 +175,7 @@ func (t *task) readLimit(ctx context.Context, client *kgo.Client, topic string) 
 	} else if err != nil {
 		return false, &kafkaError{err}
 	}
-	limit, isKnown := largestBatch, false
+	limit, isKnown := kit.LargestBatch, false
 	for _, c := range configs {
 		if limitsBatch := c.Key == "max.message.bytes" || c.Key == "segment.bytes"; limitsBatch && c.Value != nil {
 			n, err := strconv.Atoi(*c.Value)
@@ -204,7 +201,7 @@ func (t *task) limit(topic string) int32 {
 	if limit, ok := t.limits.Load(topic); ok {
 		return limit.(int32)
 	}
-	return defaultBatch
+	return kit.DefaultBatch
 }
 
 // source copies records from an external system to Kafka.
@@ -398,8 +395,8 @@ func (t *task) prepareTopic(ctx context.Context, client *kgo.Client, config conn
 // withoutRejected is called after brokers have rejected some of the records. It returns the records that have to be
 // written again.
 func (t *task) withoutRejected(ctx context.Context, client *kgo.Client, records []*kgo.Record, rejected map[*kgo.Record]error) (again []*kgo.Record, err error) {
-	changed := map[string]bool{}   // topics whose limit changed; smaller batches may now succeed
-	var current admin.Destinations // a topic may have got its key index a moment ago
+	changed := map[string]bool{} // topics whose limit changed; smaller batches may now succeed
+	var current kit.Destinations // a topic may have got its key index a moment ago
 	for _, r := range records {
 		cause := rejected[r]
 		if cause == nil {
@@ -416,7 +413,7 @@ func (t *task) withoutRejected(ctx context.Context, client *kgo.Client, records 
 		if errors.Is(cause, kerr.InvalidRecord) {
 			if indexed, err := current.Indexed(ctx, client, r.Topic); err != nil {
 				return nil, &kafkaError{err}
-			} else if indexed && admin.RemoveConditions(r) {
+			} else if indexed && kit.RemoveConditions(r) {
 				again = append(again, r)
 				continue
 			} else if indexed {
@@ -440,7 +437,7 @@ func produce(ctx context.Context, client *kgo.Client, records []*kgo.Record) (re
 	rejected = map[*kgo.Record]error{}
 	sent.Add(len(records))
 	for _, r := range records {
-		client.Produce(ctx, admin.Stamp(r), func(r *kgo.Record, failure error) {
+		client.Produce(ctx, kit.Stamp(r), func(r *kgo.Record, failure error) {
 			defer sent.Done()
 			if failure == nil {
 				return

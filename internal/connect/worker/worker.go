@@ -26,6 +26,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/plugin"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // Options configure a worker. A child process gets them as JSON, and makes its own for the fields that are left out.
@@ -35,7 +36,7 @@ type Options struct {
 	// Children is nil if connectors run in the worker's own process.
 	Children *Children
 	// Client returns a client for the cluster.
-	Client admin.Connect `json:"-"`
+	Client kit.Connect `json:"-"`
 	// URL is where the other workers of the group reach this one. Transport sends requests to them; nil for plain HTTP.
 	URL       string
 	Transport http.RoundTripper `json:"-"`
@@ -138,7 +139,7 @@ type run struct {
 }
 
 // FilesSetting is the node setting that supplies Options.Files.
-const FilesSetting = admin.FilesSetting
+const FilesSetting = kit.FilesSetting
 
 // New returns a worker, which does nothing until it receives a request or Run is called. The caller must call Close
 // after Run. The context bounds the time spent loading plugins.
@@ -474,7 +475,7 @@ func (w *Worker) deleteStatus(key string) {
 }
 
 func (w *Worker) produceStatus(key string, value []byte) {
-	w.client.Produce(context.Background(), admin.Stamp(&kgo.Record{Topic: w.options.StatusTopic, Key: []byte(key), Value: value}), func(r *kgo.Record, err error) {
+	w.client.Produce(context.Background(), kit.Stamp(&kgo.Record{Topic: w.options.StatusTopic, Key: []byte(key), Value: value}), func(r *kgo.Record, err error) {
 		if err != nil {
 			w.logger.Warn("cannot write connector status", "key", key, "error", err)
 			return

@@ -27,7 +27,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/convert"
 	"github.com/gregorhq/gregor/internal/connect/testkit/workertest"
 	"github.com/gregorhq/gregor/internal/connect/worker"
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 	"github.com/gregorhq/gregor/internal/service/registry"
 )
 
@@ -282,7 +282,7 @@ func TestBadRecords(t *testing.T) {
 func TestRecordsWaitForSchemaRegistry(t *testing.T) {
 	t.Parallel()
 	broker := gregortest.Start(t)
-	schemas := registry.New(registry.Options{Client: admin.Clients(broker.Addr(), nil), Logger: slog.New(slog.NewTextHandler(t.Output(), nil))})
+	schemas := registry.New(registry.Options{Client: kit.Clients(broker.Addr(), nil), Logger: slog.New(slog.NewTextHandler(t.Output(), nil))})
 	t.Cleanup(schemas.Close)
 	var down atomic.Bool
 	var refused atomic.Int32

@@ -6,7 +6,8 @@
 // that depend on it are nil, empty or -1. The struct tags on the result types define the JSON that "gregor -o json"
 // prints.
 //
-// The command line, the HTTP gateway, the schema registry and connectors use this package.
+// The command line, the HTTP gateway, the schema registry and connectors use this package. What every client needs, such
+// as connection settings, is in package kit.
 package admin
 
 import (
@@ -14,6 +15,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // Client inspects and manages one cluster. It is safe for concurrent use.
@@ -31,11 +34,11 @@ func New(c *kgo.Client, timeout time.Duration) *Client {
 	return &Client{kafka: c, admin: admin, timeout: timeout}
 }
 
-// TopicPartition identifies a partition.
-type TopicPartition struct {
-	Topic     string
-	Partition int32
-}
+// TopicPartition and Range are the kit's types, which most methods take or return.
+type (
+	TopicPartition = kit.TopicPartition
+	Range          = kit.Range
+)
 
 func partitionSet(partitions []TopicPartition) kadm.TopicsSet {
 	set := kadm.TopicsSet{}

@@ -32,7 +32,7 @@ func (c *Client) withOffsets(ctx context.Context, described kadm.DescribedConsum
 	for i, m := range described.Members {
 		members[i] = kadm.DescribedGroupMember{MemberID: m.MemberID, InstanceID: m.InstanceID, ClientID: m.ClientID, ClientHost: m.ClientHost}
 		m.Assignment.Each(func(topic string, number int32) {
-			owners[TopicPartition{topic, number}] = &members[i]
+			owners[TopicPartition{Topic: topic, Partition: number}] = &members[i]
 			counts[m.MemberID]++
 			if _, ok := offsets.Lookup(topic, number); !ok {
 				offsets.Add(kadm.OffsetResponse{Offset: kadm.Offset{Topic: topic, Partition: number, At: -1}})
@@ -45,7 +45,7 @@ func (c *Client) withOffsets(ctx context.Context, described kadm.DescribedConsum
 	}
 	for topic, partitions := range lag {
 		for number, l := range partitions {
-			l.Member = owners[TopicPartition{topic, number}]
+			l.Member = owners[TopicPartition{Topic: topic, Partition: number}]
 			partitions[number] = l
 		}
 	}

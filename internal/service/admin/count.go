@@ -89,7 +89,7 @@ func askCounts(ctx context.Context, leader *kgo.Broker, all []*Tally) bool {
 	}
 	for _, topic := range response.Topics {
 		for _, p := range topic.Partitions {
-			own := asked[TopicPartition{topic.Topic, p.Partition}]
+			own := asked[TopicPartition{Topic: topic.Topic, Partition: p.Partition}]
 			for i, pair := range wire.Counts(&p.UnknownTags, len(own)) {
 				own[i].Records = diagnose.Amount{N: pair[0], UpTo: pair[1] != wire.CountExact && pair[0] > 0}
 				own[i].answer = pair[1]
@@ -160,7 +160,7 @@ func fetchOnce(ctx context.Context, leader *kgo.Broker, open []*fetching) (advan
 	for _, topic := range response.Topics {
 		name := cmp.Or(topic.Topic, names[topic.TopicID])
 		for i, p := range topic.Partitions {
-			f := asked[TopicPartition{name, p.Partition}]
+			f := asked[TopicPartition{Topic: name, Partition: p.Partition}]
 			if f == nil {
 				continue
 			}

@@ -234,7 +234,7 @@ func groupOffsetOf(l kadm.GroupMemberLag) GroupOffset {
 func (g Group) partitions() []TopicPartition {
 	var partitions []TopicPartition
 	for _, o := range g.Offsets {
-		partitions = append(partitions, TopicPartition{o.Topic, o.Partition})
+		partitions = append(partitions, TopicPartition{Topic: o.Topic, Partition: o.Partition})
 	}
 	return partitions
 }
@@ -346,7 +346,7 @@ func (c *Client) Commits(ctx context.Context, group string) (map[TopicPartition]
 	commits := map[TopicPartition]Commit{}
 	answers.Each(func(o kadm.OffsetResponse) {
 		if o.At >= 0 {
-			commits[TopicPartition{o.Topic, o.Partition}] = Commit{o.At, &o.Metadata}
+			commits[TopicPartition{Topic: o.Topic, Partition: o.Partition}] = Commit{o.At, &o.Metadata}
 		}
 	})
 	return commits, nil
@@ -425,7 +425,7 @@ func (c *Client) planReset(ctx context.Context, g Group, partitions []TopicParti
 	[]OffsetReset, error) {
 	committed := map[TopicPartition]*int64{}
 	for _, o := range g.Offsets {
-		committed[TopicPartition{o.Topic, o.Partition}] = o.Committed
+		committed[TopicPartition{Topic: o.Topic, Partition: o.Partition}] = o.Committed
 	}
 	if len(partitions) == 0 {
 		partitions = g.partitions()
@@ -457,7 +457,7 @@ func (c *Client) planReset(ctx context.Context, g Group, partitions []TopicParti
 		}
 		one.After = min(max(offset, start), end)
 		one.Change = one.After - before
-		plan, passed = append(plan, one), append(passed, Range{p, max(min(before, one.After), start), min(max(before, one.After), end)})
+		plan, passed = append(plan, one), append(passed, Range{TopicPartition: p, From: max(min(before, one.After), start), To: min(max(before, one.After), end)})
 	}
 	if to.Kind == AtOffset && beyond == len(partitions) {
 		return nil, beyondEnd(to.N, partitions, s)
@@ -482,7 +482,7 @@ func (c *Client) ResetGroup(ctx context.Context, name string, plan []OffsetReset
 	}
 	offsets := map[TopicPartition]Commit{}
 	for _, p := range plan {
-		offsets[TopicPartition{p.Topic, p.Partition}] = Commit{Offset: p.After}
+		offsets[TopicPartition{Topic: p.Topic, Partition: p.Partition}] = Commit{Offset: p.After}
 	}
 	return c.Commit(ctx, name, offsets)
 }

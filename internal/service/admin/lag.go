@@ -24,7 +24,7 @@ func (c *Client) LagsAt(ctx context.Context, cursors []Cursor) []diagnose.Amount
 	ranges := make([]Range, len(cursors))
 	for i, one := range cursors {
 		from, to := one.Unread()
-		ranges[i] = Range{one.TopicPartition, from, to}
+		ranges[i] = Range{TopicPartition: one.TopicPartition, From: from, To: to}
 	}
 	lags := c.CountRanges(ctx, ranges, true)
 	for i, one := range cursors {
@@ -86,7 +86,7 @@ func (c *Client) addLags(ctx context.Context, groups []Group) error {
 	for _, g := range groups {
 		for _, o := range g.Offsets {
 			if o.End == nil && o.Error == "" {
-				unlisted = append(unlisted, TopicPartition{o.Topic, o.Partition})
+				unlisted = append(unlisted, TopicPartition{Topic: o.Topic, Partition: o.Partition})
 			}
 		}
 	}
@@ -105,7 +105,7 @@ func (c *Client) addLags(ctx context.Context, groups []Group) error {
 					o.start, o.End = listed.starts.Known(o.Topic, o.Partition), &end
 				}
 			}
-			cursors = append(cursors, Cursor{TopicPartition{o.Topic, o.Partition}, diagnose.Cursor{Committed: OrUnknown(o.Committed),
+			cursors = append(cursors, Cursor{TopicPartition{Topic: o.Topic, Partition: o.Partition}, diagnose.Cursor{Committed: OrUnknown(o.Committed),
 				Start: OrUnknown(o.start), End: OrUnknown(o.End), Share: g.Type == ShareType, Unfinished: o.unfinished}})
 		}
 	}
@@ -144,7 +144,7 @@ func (c *Client) addPartitions(ctx context.Context, groups []Group) error {
 		g, has := &groups[i], map[TopicPartition]bool{}
 		g.Offsets = slices.DeleteFunc(g.Offsets, func(o GroupOffset) bool {
 			t, listed := topics[o.Topic]
-			has[TopicPartition{o.Topic, o.Partition}] = true
+			has[TopicPartition{Topic: o.Topic, Partition: o.Partition}] = true
 			return !listed || errors.Is(t.Err, kerr.UnknownTopicOrPartition)
 		})
 		own := topicsOf(g.partitions())
@@ -153,12 +153,12 @@ func (c *Client) addPartitions(ctx context.Context, groups []Group) error {
 		}
 		for _, name := range own {
 			for number := range topics[name].Partitions { // any order
-				if p := (TopicPartition{name, number}); !has[p] {
+				if p := (TopicPartition{Topic: name, Partition: number}); !has[p] {
 					g.Offsets, has[p] = append(g.Offsets, GroupOffset{Topic: name, Partition: number}), true
 				}
 			}
 		}
-		sortByPartition(g.Offsets, func(o GroupOffset) TopicPartition { return TopicPartition{o.Topic, o.Partition} })
+		sortByPartition(g.Offsets, func(o GroupOffset) TopicPartition { return TopicPartition{Topic: o.Topic, Partition: o.Partition} })
 	}
 	return nil
 }

@@ -103,6 +103,6 @@ func (c *Client) ElectLeaders(ctx context.Context, partitions []TopicPartition, 
 			elections = append(elections, e)
 		}
 	}
-	sortByPartition(elections, func(e Election) TopicPartition { return TopicPartition{e.Topic, e.Partition} })
+	sortByPartition(elections, func(e Election) TopicPartition { return TopicPartition{Topic: e.Topic, Partition: e.Partition} })
 	return elections, nil
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/service/follow"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // Reader reads topics from the beginning and then follows them. Programs that store their state in compacted topics use
@@ -45,7 +46,7 @@ var errReaderStopped = errors.New("the reader has stopped")
 
 // NewReader returns a reader. It calls apply with new records, from a single goroutine and in offset order within each
 // partition.
-func NewReader(connect Connect, apply func([]*kgo.Record)) (*Reader, error) {
+func NewReader(connect kit.Connect, apply func([]*kgo.Record)) (*Reader, error) {
 	follower, err := follow.Open(follow.Options{Dial: connect, Client: []kgo.Opt{kgo.FetchIsolationLevel(kgo.ReadCommitted())}})
 	if err != nil {
 		return nil, err
@@ -101,7 +102,7 @@ func (r *Reader) Run(ctx context.Context, failed func(error)) {
 				r.follower.Client().PauseFetchTopics(e.Topic)
 				r.advance(func() { r.recreated[e.Topic] = e })
 			} else if e.Moves() {
-				r.advance(func() { r.positions[TopicPartition{e.Topic, e.Partition}] = e.To })
+				r.advance(func() { r.positions[TopicPartition{Topic: e.Topic, Partition: e.Partition}] = e.To })
 			}
 		}
 		for _, e := range fetches.Errors() {
@@ -121,7 +122,9 @@ func (r *Reader) Run(ctx context.Context, failed func(error)) {
 			r.apply(records)
 		}
 		r.advance(func() {
-			fetches.EachRecord(func(one *kgo.Record) { r.positions[TopicPartition{one.Topic, one.Partition}] = one.Offset + 1 })
+			fetches.EachRecord(func(one *kgo.Record) {
+				r.positions[TopicPartition{Topic: one.Topic, Partition: one.Partition}] = one.Offset + 1
+			})
 		})
 	}
 }
@@ -149,7 +152,7 @@ func (r *Reader) Sync(ctx context.Context) error {
 			ends := map[TopicPartition]int64{}
 			for topic, partitions := range listed {
 				for id, l := range partitions {
-					ends[TopicPartition{topic, id}] = l.Offset
+					ends[TopicPartition{Topic: topic, Partition: id}] = l.Offset
 				}
 			}
 			return r.await(ctx, ends)
@@ -208,7 +211,7 @@ func (r *Reader) AwaitRecords(ctx context.Context, records []*kgo.Record) error 
 	defer cancel()
 	ends := map[TopicPartition]int64{}
 	for _, one := range records {
-		tp := TopicPartition{one.Topic, one.Partition}
+		tp := TopicPartition{Topic: one.Topic, Partition: one.Partition}
 		ends[tp] = max(ends[tp], one.Offset+1)
 	}
 	return r.await(ctx, ends)

@@ -44,7 +44,7 @@ func listReassignments(ctx context.Context, broker kmsg.Requestor) ([]Reassignme
 			moves = append(moves, Reassignment{t.Topic, p.Partition, append([]int32{}, p.Replicas...), append([]int32{}, p.AddingReplicas...), append([]int32{}, p.RemovingReplicas...)})
 		}
 	}
-	sortByPartition(moves, func(m Reassignment) TopicPartition { return TopicPartition{m.Topic, m.Partition} })
+	sortByPartition(moves, func(m Reassignment) TopicPartition { return TopicPartition{Topic: m.Topic, Partition: m.Partition} })
 	return moves, nil
 }
 
@@ -147,14 +147,14 @@ var ErrMovesContinue = errors.New("interrupted; the cluster will finish the move
 func (c *Client) Move(ctx context.Context, moves []placement.Move) error {
 	var partitions []TopicPartition
 	for _, m := range moves {
-		partitions = append(partitions, TopicPartition{m.Topic, m.Partition})
+		partitions = append(partitions, TopicPartition{Topic: m.Topic, Partition: m.Partition})
 	}
 	err := c.withTimeout(ctx, func(ctx context.Context) error { return c.Reassign(ctx, moves) })
 	for pending := true; pending && err == nil; {
 		err = c.withTimeout(ctx, func(ctx context.Context) error {
 			current, err := c.Reassignments(ctx)
 			pending = slices.ContainsFunc(current, func(r Reassignment) bool {
-				return slices.Contains(partitions, TopicPartition{r.Topic, r.Partition})
+				return slices.Contains(partitions, TopicPartition{Topic: r.Topic, Partition: r.Partition})
 			})
 			return err
 		})
@@ -213,7 +213,7 @@ func (c *Client) notAt(
 	current := byName(partitions)
 	for i, m := range moves {
 		// A partition is missing if the user may move it but not see it.
-		p := current[TopicPartition{m.Topic, m.Partition}]
+		p := current[TopicPartition{Topic: m.Topic, Partition: m.Partition}]
 		if p != nil && (len(p.Replicas) != len(expected(m)) || len(without(p.Replicas, expected(m))) > 0) {
 			return &moves[i], nil
 		}
@@ -231,7 +231,7 @@ func (c *Client) withTimeout(ctx context.Context, f func(context.Context) error)
 func addReassignments(ctx context.Context, broker kmsg.Requestor, to map[TopicPartition]Reassignment) error {
 	current, err := listReassignments(ctx, broker)
 	for _, r := range current {
-		to[TopicPartition{r.Topic, r.Partition}] = r
+		to[TopicPartition{Topic: r.Topic, Partition: r.Partition}] = r
 	}
 	return err
 }

@@ -9,11 +9,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/service/follow"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // sortByPartition sorts a list by topic and partition.
@@ -72,7 +71,7 @@ func (c *Client) StableOffsets(ctx context.Context, topics ...string) (Offsets, 
 func (c *Client) OffsetsAt(ctx context.Context, ms int64, topics ...string) (Offsets, error) {
 	offsets, err := c.admin.ListOffsetsAfterMilli(ctx, ms, topics...)
 	offsets.Each(func(l kadm.ListedOffset) {
-		l.Err = c.ExplainRead(ctx, TopicPartition{l.Topic, l.Partition}, l.Err)
+		l.Err = c.ExplainRead(ctx, TopicPartition{Topic: l.Topic, Partition: l.Partition}, l.Err)
 		offsets[l.Topic][l.Partition] = l
 	})
 	return listed(offsets, err)
@@ -181,7 +180,7 @@ func (c *Client) PlanTrim(ctx context.Context, partitions []TopicPartition, befo
 	}
 	deleted := make([]Range, len(plan))
 	for i, t := range plan {
-		deleted[i] = Range{partitions[i], t.Before, t.After}
+		deleted[i] = Range{TopicPartition: partitions[i], From: t.Before, To: t.After}
 	}
 	for i, records := range c.CountRanges(ctx, deleted, true) {
 		plan[i].Records = records
@@ -237,12 +236,6 @@ func topicsOf(partitions []TopicPartition) []string {
 	return slices.Compact(topics)
 }
 
-// Range is the part of a partition to read. From is inclusive, To is exclusive.
-type Range struct {
-	TopicPartition
-	From, To int64
-}
-
 // Ranges returns the offsets at which to start and stop reading partitions. If the to argument is nil, Range.To is the
 // current end. If committed is true, the current end is the last stable offset, because consumers that read only
 // committed records cannot read further.
@@ -279,7 +272,7 @@ func (c *Client) Ranges(ctx context.Context, partitions []TopicPartition, from P
 		if err != nil {
 			return nil, err
 		}
-		ranges = append(ranges, Range{p, min(max(offset, start), end), min(last, limit)})
+		ranges = append(ranges, Range{TopicPartition: p, From: min(max(offset, start), end), To: min(last, limit)})
 	}
 	if from.Kind == AtOffset && beyond > 0 && beyond == len(partitions) {
 		return nil, beyondEnd(from.N, partitions, begin)
@@ -287,73 +280,7 @@ func (c *Client) Ranges(ctx context.Context, partitions []TopicPartition, from P
 	return ranges, nil
 }
 
-// Unread returns the ranges that still contain records, and moves the start of each one to its first record. Offsets
-// alone do not show whether a range contains records: compaction can remove the last records of a range, and the
-// markers that end transactions have offsets but are not records. Unread therefore fetches batches from each range
-// until it finds a record. A range whose leader does not respond, or waits for the bucket, counts as unread.
+// Unread returns the ranges that still contain records. See kit.Unread.
 func (c *Client) Unread(ctx context.Context, ranges []Range, committed bool) ([]Range, error) {
-	var partitions []TopicPartition
-	for _, r := range ranges {
-		partitions = append(partitions, r.TopicPartition)
-	}
-	topics, err := c.admin.ListTopicsWithInternal(ctx, topicsOf(partitions)...)
-	if err != nil {
-		return nil, err
-	}
-	var unread []Range
-	for _, r := range ranges {
-		t := topics[r.Topic]
-		for r.From < r.To {
-			next, found := c.nextRecord(ctx, r, t.ID, t.Partitions[r.Partition].Leader, committed)
-			stuck := next == r.From
-			if r.From = next; found || stuck {
-				break
-			}
-		}
-		if r.From < r.To {
-			unread = append(unread, r)
-		}
-	}
-	return unread, nil
-}
-
-// nextRecord fetches a batch from the start of a range, and returns the offset of the first record in it. If there is
-// none, found is false, and next is the offset at which to continue the search. After an error, next is the start of
-// the range.
-func (c *Client) nextRecord(ctx context.Context, r Range, id kadm.TopicID, leader int32, committed bool) (next int64, found bool) {
-	o := kgo.ProcessFetchPartitionOpts{Topic: r.Topic, Partition: r.Partition, Offset: r.From}
-	req, topic, partition := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopic(), kmsg.NewFetchRequestTopicPartition()
-	if committed {
-		o.IsolationLevel, req.IsolationLevel = kgo.ReadCommitted(), 1
-	}
-	partition.Partition, partition.FetchOffset, partition.PartitionMaxBytes = r.Partition, r.From, 1 // a broker returns at least one whole batch, however large
-	topic.Topic, topic.TopicID, topic.Partitions = r.Topic, id, append(topic.Partitions, partition)
-	req.MaxBytes, req.Topics = 1, append(req.Topics, topic)
-	answer, err := c.sendFetch(ctx, leader, req)
-	if errors.Is(err, kerr.OffsetOutOfRange) { // the oldest records have been deleted
-		if starts, err := c.StartOffsets(ctx, r.Topic); err == nil {
-			if start := starts.Known(r.Topic, r.Partition); start != nil {
-				return max(r.From, *start), false
-			}
-		}
-	}
-	if err != nil {
-		return r.From, false
-	}
-	if pending, err := c.awaitsBucket(ctx, leader, req, answer); pending || err != nil {
-		return r.From, false
-	}
-	fetched, next := kgo.ProcessFetchPartition(o, answer, kgo.DefaultDecompressor(), nil)
-	switch {
-	case fetched.Err != nil:
-		return r.From, false
-	case len(fetched.Records) > 0:
-		return fetched.Records[0].Offset, true
-	case len(answer.RecordBatches) == 0: // the end of what consumers can read
-		if committed {
-			return max(r.From, answer.LastStableOffset), false
-		}
-		return max(r.From, answer.HighWatermark), false
-	}
-	return next, false
+	return kit.Unread(ctx, c.kafka, ranges, committed)
 }

@@ -50,17 +50,17 @@ func (c *Client) shareGroup(ctx context.Context, name string) (Group, error) {
 	for _, m := range described.Members {
 		one := Member{Member: m.MemberID, Client: m.ClientID, Host: strings.TrimPrefix(m.ClientHost, "/")}
 		m.Assignment.Each(func(topic string, number int32) {
-			readers[TopicPartition{topic, number}] = append(readers[TopicPartition{topic, number}], one)
+			readers[TopicPartition{Topic: topic, Partition: number}] = append(readers[TopicPartition{Topic: topic, Partition: number}], one)
 			one.Partitions++
 		})
 		g.Members = append(g.Members, one)
 	}
 	for topic, partitions := range offsets[name].Offsets { // any order: sorted below
 		for number, o := range partitions { // any order
-			g.Offsets = append(g.Offsets, shareOffsetOf(o, readers[TopicPartition{topic, number}]))
+			g.Offsets = append(g.Offsets, shareOffsetOf(o, readers[TopicPartition{Topic: topic, Partition: number}]))
 		}
 	}
-	sortByPartition(g.Offsets, func(o GroupOffset) TopicPartition { return TopicPartition{o.Topic, o.Partition} })
+	sortByPartition(g.Offsets, func(o GroupOffset) TopicPartition { return TopicPartition{Topic: o.Topic, Partition: o.Partition} })
 	return g, nil
 }
 

@@ -8,6 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // StreamsType is the Type of streams groups (KIP-1071).
@@ -16,7 +18,7 @@ const StreamsType = "streams"
 // streamsGroup describes a streams group. It reports the input partitions of each member's active tasks as that
 // member's assigned partitions.
 func (c *Client) streamsGroup(ctx context.Context, name string) (Group, error) {
-	coordinator := NewCoordinator(c.kafka, name)
+	coordinator := kit.NewCoordinator(c.kafka, name)
 	resp, err := coordinator.Request(ctx, &kmsg.StreamsGroupDescribeRequest{Groups: []string{name}})
 	if err != nil {
 		return Group{}, err

@@ -12,11 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
-
-// A fetch below the high watermark can return neither records nor an error for two reasons. Compaction may have removed
-// the rest of the log, or the leader may still be waiting for the bucket. The responses look the same, so the client
-// asks where the local log starts (KIP-405).
 
 // bucketWaitMs is how long a leader holds a fetch that waits for the bucket.
 const bucketWaitMs = 500
@@ -27,12 +24,12 @@ func (c *Client) FetchPartition(ctx context.Context, leader int32, request kmsg.
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	want := request.Topics[0].Partitions[0]
-	tp := TopicPartition{request.Topics[0].Topic, want.Partition}
+	tp := TopicPartition{Topic: request.Topics[0].Topic, Partition: want.Partition}
 	for pending := false; ; request.MinBytes, request.MaxWaitMillis = 1, bucketWaitMs {
 		waited := pending
-		p, err := c.sendFetch(ctx, leader, &request)
+		p, err := kit.SendFetch(ctx, c.kafka, leader, &request)
 		if err == nil {
-			pending, err = c.awaitsBucket(ctx, leader, &request, p)
+			pending, err = kit.AwaitsBucket(ctx, c.kafka, leader, &request, p)
 		}
 		if waited && errors.Is(err, context.DeadlineExceeded) {
 			return nil, Explain(kerr.RequestTimedOut, fmt.Sprintf("offset %d is in the bucket, which is slow or down", want.FetchOffset))
@@ -40,43 +37,6 @@ func (c *Client) FetchPartition(ctx context.Context, leader int32, request kmsg.
 			return p, c.ExplainRead(ctx, tp, err)
 		}
 	}
-}
-
-// sendFetch sends a request for one partition.
-func (c *Client) sendFetch(ctx context.Context, leader int32, request *kmsg.FetchRequest) (*kmsg.FetchResponseTopicPartition, error) {
-	if leader < 0 {
-		return nil, kerr.LeaderNotAvailable
-	}
-	response, err := request.RequestWith(ctx, c.kafka.Broker(int(leader)))
-	switch {
-	case err != nil:
-		return nil, err
-	case len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1:
-		return nil, fmt.Errorf("the broker's response does not contain the partition (error code %d)", response.ErrorCode)
-	}
-	p := &response.Topics[0].Partitions[0]
-	return p, kerr.ErrorForCode(p.ErrorCode)
-}
-
-// awaitsBucket reports whether the answer to a fetch of one partition is empty because the records are in the bucket.
-func (c *Client) awaitsBucket(ctx context.Context, leader int32, fetch *kmsg.FetchRequest, answer *kmsg.FetchResponseTopicPartition) (bool, error) {
-	const earliestLocal, sinceVersion = -4, 8
-	offset := fetch.Topics[0].Partitions[0].FetchOffset
-	if len(answer.RecordBatches) > 0 || offset >= answer.HighWatermark {
-		return false, nil
-	}
-	request, want := kmsg.NewPtrListOffsetsRequest(), kmsg.NewListOffsetsRequestTopicPartition()
-	want.Partition, want.Timestamp = answer.Partition, earliestLocal
-	request.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: fetch.Topics[0].Topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{want}}}
-	response, err := request.RequestWith(ctx, c.kafka.Broker(int(leader)))
-	switch {
-	case err != nil || response.Version < sinceVersion:
-		return false, err
-	case len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1:
-		return false, errors.New("the broker's response does not contain the partition")
-	}
-	local := response.Topics[0].Partitions[0]
-	return offset < local.Offset, kerr.ErrorForCode(local.ErrorCode)
 }
 
 // ExplainRead adds the names of a partition's missing or damaged objects, or its gap between the tiers, to the error of

@@ -17,6 +17,7 @@ import (
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 const userPrefix, rolePrefix = "User:", auth.RoleType + ":"
@@ -261,13 +262,13 @@ func (c *call) createUser(u *NewUser) (result CreatedUser, err error) {
 	}
 	result.Password = cmp.Or(u.Password, rand.Text())
 	if c.Host != nil {
-		settings := admin.Connection{Bootstrap: []string{c.Bootstrap},
-			SASL: &admin.SASL{Mechanism: "SCRAM-SHA-512", User: u.Name, Password: result.Password}}
+		settings := kit.Connection{Bootstrap: []string{c.Bootstrap},
+			SASL: &kit.SASL{Mechanism: "SCRAM-SHA-512", User: u.Name, Password: result.Password}}
 		used, authority := c.Host.TLS()
 		if authority != "" {
-			settings.TLS, result.Files["ca.pem"] = &admin.TLS{CA: "ca.pem"}, authority
+			settings.TLS, result.Files["ca.pem"] = &kit.TLS{CA: "ca.pem"}, authority
 		} else if used {
-			settings.TLS = &admin.TLS{}
+			settings.TLS = &kit.TLS{}
 		}
 		maps.Copy(result.Files, settings.SettingsFiles())
 	}

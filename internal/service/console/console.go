@@ -35,6 +35,7 @@ import (
 	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
+	"github.com/gregorhq/gregor/internal/service/kit"
 	"github.com/gregorhq/gregor/internal/service/monitor"
 )
 
@@ -88,7 +89,7 @@ type Host interface {
 type Options struct {
 	Monitor *monitor.Monitor
 	// Connect returns a function that creates Kafka clients with the given client's permissions.
-	Connect func(Client) admin.Connect
+	Connect func(Client) kit.Connect
 	// Host is nil if the console does not run in a node. The console then shows everything that the monitor sees.
 	Host Host
 	// Registry is the schema registry of a console that has no Host. It may be nil.
@@ -259,7 +260,7 @@ func (c *call) connect() (*admin.Client, error) {
 func (c *call) connectEntered() (*admin.Client, error) {
 	if c.kafka == nil {
 		client, err := c.Connect(c.Client)(kgo.ClientID(monitor.ClientID), kgo.ProducerLinger(0),
-			kgo.RecordPartitioner(admin.ExplicitPartitioner{Partitioner: kgo.StickyKeyPartitioner(nil)}),
+			kgo.RecordPartitioner(kit.ExplicitPartitioner{Partitioner: kgo.StickyKeyPartitioner(nil)}),
 			kgo.UnknownTopicRetries(1), kgo.RecordDeliveryTimeout(timeout), kgo.MaxBufferedBytes(4*maxBody))
 		if err != nil {
 			return nil, err

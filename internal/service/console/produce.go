@@ -18,6 +18,7 @@ import (
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 func (c *call) produce(n *NewRecord) (result Produced, err error) {
@@ -49,7 +50,7 @@ func (c *call) produce(n *NewRecord) (result Produced, err error) {
 		result.warn("A record without a value deletes its key from a compacted topic.")
 	}
 	if !c.dryRun {
-		err = admin.New(c.kafka, timeout).ExplainRefusal(c.ctx, c.kafka.ProduceSync(c.ctx, admin.StampForTimeout(r)).FirstErr(), name)
+		err = admin.New(c.kafka, timeout).ExplainRefusal(c.ctx, c.kafka.ProduceSync(c.ctx, kit.StampForTimeout(r)).FirstErr(), name)
 		result.Partition, result.Offset = &r.Partition, &r.Offset
 	} else if r.Key != nil && n.Partition == nil {
 		result.Partition = new(int32(kgo.StickyKeyPartitioner(nil).ForTopic(name).Partition(r, len(topic.Partitions))))
@@ -146,7 +147,7 @@ type replaying struct {
 	Replay
 	*selection
 	started, reported time.Time
-	targets           admin.Destinations
+	targets           kit.Destinations
 
 	mu     sync.Mutex // guards the fields below, which the Kafka client's callbacks also use
 	line   ReplayLine
@@ -257,7 +258,7 @@ func (r *replaying) copy(original *browse.Record) error {
 	} else if err := r.targets.Fit(r.ctx, r.kafka, copied); err != nil {
 		return err
 	}
-	r.kafka.Produce(r.ctx, admin.StampForTimeout(copied), func(_ *kgo.Record, err error) {
+	r.kafka.Produce(r.ctx, kit.StampForTimeout(copied), func(_ *kgo.Record, err error) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		r.line.Sent, r.failed = r.line.Sent+int64(count(err == nil)), cmp.Or(r.failed, err)

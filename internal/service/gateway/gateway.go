@@ -30,6 +30,7 @@ import (
 	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
 	"github.com/gregorhq/gregor/internal/service/keyed"
+	"github.com/gregorhq/gregor/internal/service/kit"
 	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
@@ -61,7 +62,7 @@ type Client struct {
 // Options configures a gateway.
 type Options struct {
 	// Connect returns a function that creates Kafka clients with the given client's permissions.
-	Connect func(Client) admin.Connect
+	Connect func(Client) kit.Connect
 	// MayRead reports whether a client may read a topic. Brokers check this, too, but only after a stream has begun.
 	MayRead func(c Client, topic string) bool
 	// Schema returns the schema with the given ID, or nil if it does not exist or the client may not see it.
@@ -220,7 +221,7 @@ func (g *Gateway) acquire(c Client) (*connected, error) {
 		if len(g.clients) >= maxClients {
 			return nil, httpapi.NewError(42901, "too many clients are using this node")
 		}
-		kafka, err := g.Connect(c)(kgo.RecordPartitioner(admin.ExplicitPartitioner{Partitioner: kgo.StickyKeyPartitioner(nil)}),
+		kafka, err := g.Connect(c)(kgo.RecordPartitioner(kit.ExplicitPartitioner{Partitioner: kgo.StickyKeyPartitioner(nil)}),
 			kgo.ProducerLinger(0), kgo.UnknownTopicRetries(1), kgo.MaxBufferedBytes(4*maxBody))
 		if err != nil {
 			return nil, err

@@ -15,12 +15,13 @@ import (
 
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // newTestGateway returns a gateway that cannot reach its cluster.
 func newTestGateway(t *testing.T) *Gateway {
 	g := New(Options{
-		Connect: func(Client) admin.Connect {
+		Connect: func(Client) kit.Connect {
 			return func(options ...kgo.Opt) (*kgo.Client, error) {
 				return kgo.NewClient(append(options, kgo.SeedBrokers("127.0.0.1:1"))...)
 			}

@@ -15,6 +15,7 @@ import (
 	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
 	"github.com/gregorhq/gregor/internal/service/keyed"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // maxPage is the size at which a page of a key's history ends. Records can be much larger as JSON than in the log.
@@ -112,7 +113,7 @@ func (c *call) appendIf(record *kgo.Record) error {
 	}
 	ctx, cancel := context.WithTimeout(c.r.Context(), timeout)
 	defer cancel()
-	version, err := c.own.keys.Append(ctx, record.Topic, record.Key, expected, admin.Stamp(record))
+	version, err := c.own.keys.Append(ctx, record.Topic, record.Key, expected, kit.Stamp(record))
 	if err != nil {
 		return explainKeyed(err)
 	}

@@ -25,8 +25,8 @@ import (
 	"github.com/gregorhq/gregor/internal/app/apptest"
 	"github.com/gregorhq/gregor/internal/app/daemon"
 	"github.com/gregorhq/gregor/internal/app/host"
-	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/gateway"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 func TestGatewayWritesAndReadsRecords(t *testing.T) {
@@ -221,7 +221,7 @@ func TestGatewayEndsStreamsWhenNodeStops(t *testing.T) {
 
 // lostConnection closes all connections after a record has been sent, and refuses new ones.
 type lostConnection struct {
-	dial admin.Dial
+	dial kit.Dial
 	mu   sync.Mutex
 	open []net.Conn
 	lost bool
@@ -258,7 +258,7 @@ func TestGatewayWriteEndsWithoutBroker(t *testing.T) {
 	t.Parallel()
 	d, _ := apptest.StartGateway(t, "orders")
 	connect := d.Web.Gateway().Connect
-	d.Web.Gateway().Connect = func(c gateway.Client) admin.Connect {
+	d.Web.Gateway().Connect = func(c gateway.Client) kit.Connect {
 		l := &lostConnection{dial: d.Link.DialAs(c.Principal, c.Host)}
 		return func(options ...kgo.Opt) (*kgo.Client, error) {
 			return connect(c)(append(options, kgo.Dialer(l.connect), kgo.WithHooks(l))...)
@@ -290,7 +290,7 @@ func TestGatewayForgetsUnknownTopics(t *testing.T) {
 	d, url := apptest.StartGateway(t)
 	var requests metadataRequests
 	connect := d.Web.Gateway().Connect
-	d.Web.Gateway().Connect = func(c gateway.Client) admin.Connect {
+	d.Web.Gateway().Connect = func(c gateway.Client) kit.Connect {
 		return func(options ...kgo.Opt) (*kgo.Client, error) {
 			return connect(c)(append(options, kgo.WithHooks(&requests))...)
 		}
@@ -363,7 +363,7 @@ func TestGatewayLimitsDecompression(t *testing.T) {
 	}
 	var read decompressed
 	connect := d.Web.Gateway().Connect
-	d.Web.Gateway().Connect = func(c gateway.Client) admin.Connect {
+	d.Web.Gateway().Connect = func(c gateway.Client) kit.Connect {
 		return func(options ...kgo.Opt) (*kgo.Client, error) {
 			return connect(c)(append(options, kgo.WithHooks(&read))...)
 		}

@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/gregortest"
-	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/gateway"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // brokenConnection drops a response. Its Write method calls c.meanwhile with the response, then returns an error.
@@ -54,7 +54,7 @@ func TestRevocationDuringReadSkipsNoRecords(t *testing.T) {
 		t.Fatal(err)
 	}
 	g := gateway.New(gateway.Options{
-		Connect:    func(gateway.Client) admin.Connect { return connect },
+		Connect:    func(gateway.Client) kit.Connect { return connect },
 		Elsewhere:  func(string, gateway.Session) http.RoundTripper { return nil },
 		MaxStreams: 2,
 	})

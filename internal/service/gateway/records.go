@@ -16,6 +16,7 @@ import (
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // headerPrefix marks the HTTP headers that become record headers.
@@ -112,7 +113,7 @@ func (w *writer) write(record *kgo.Record) (wait func() error) {
 	}
 	written := make(chan error, 1)
 	ctx, cancel := context.WithTimeout(w.r.Context(), timeout) // kgo's own timeout counts from the record's timestamp
-	w.own.kafka.Produce(ctx, admin.Stamp(record), func(_ *kgo.Record, err error) {
+	w.own.kafka.Produce(ctx, kit.Stamp(record), func(_ *kgo.Record, err error) {
 		cancel()
 		record.Key, record.Value, record.Headers = nil, nil, nil // frees memory, because the client may read the response much later
 		written <- err

@@ -17,6 +17,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 const (
@@ -38,7 +39,7 @@ const ClientID = "gregor-console"
 // Options configures a monitor. Only Connect is required.
 type Options struct {
 	// Connect creates a client that may describe everything.
-	Connect  admin.Connect
+	Connect  kit.Connect
 	LagLimit time.Duration // as in diagnose.Snapshot; 0 for the default
 	// Stats asks a node for its statistics.
 	Stats func(ctx context.Context, node int32) (*Stats, error)

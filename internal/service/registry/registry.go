@@ -22,16 +22,16 @@ import (
 
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/security/auth"
-	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
+	"github.com/gregorhq/gregor/internal/service/kit"
 	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
 // Options configures a registry.
 type Options struct {
 	// Client returns a client for the cluster. The client must see new topics immediately.
-	Client admin.Connect
+	Client kit.Connect
 	Logger *slog.Logger
 	// Local reports whether this registry is the leader. It is nil if there is only one registry.
 	Local func() bool

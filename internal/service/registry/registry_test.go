@@ -14,7 +14,7 @@ import (
 
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/internal/security/auth"
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 	"github.com/gregorhq/gregor/internal/service/registry"
 )
 
@@ -22,7 +22,7 @@ import (
 func start(t testing.TB, broker *gregortest.Broker, may func(auth.Operation, string, bool) bool) string {
 	t.Helper()
 	g := registry.New(registry.Options{
-		Client: admin.Clients(broker.Addr(), nil), Logger: slog.New(slog.NewTextHandler(t.Output(), nil)), ClusterID: func() string { return "c" },
+		Client: kit.Clients(broker.Addr(), nil), Logger: slog.New(slog.NewTextHandler(t.Output(), nil)), ClusterID: func() string { return "c" },
 	})
 	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { g.Serve(w, r, r.URL.EscapedPath(), may) }))
 	t.Cleanup(func() {

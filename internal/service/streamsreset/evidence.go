@@ -13,6 +13,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // survey is what a cluster knows about an application, and about those with similar ids.
@@ -161,7 +162,7 @@ func (s *survey) describe(ctx context.Context, id string) (*application, error) 
 
 // addTopology adds the topics that the members of a streams group have reported (KIP-1071).
 func (c *Client) addTopology(ctx context.Context, a *application) error {
-	coordinator := admin.NewCoordinator(c.kafka, a.id)
+	coordinator := kit.NewCoordinator(c.kafka, a.id)
 	response, err := coordinator.Request(ctx, &kmsg.StreamsGroupDescribeRequest{Groups: []string{a.id}})
 	if err != nil {
 		return err

@@ -20,7 +20,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/internal/protocol/config"
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 	"github.com/gregorhq/gregor/streams/serde/internal/remote"
 )
 
@@ -88,7 +88,7 @@ func (c *Config) readClientFile() error {
 	if err != nil {
 		return err
 	}
-	connection, err := admin.ClientProperties(keys)
+	connection, err := kit.ClientProperties(keys)
 	if err != nil {
 		return err
 	}

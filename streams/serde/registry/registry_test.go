@@ -20,7 +20,7 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 	"github.com/gregorhq/gregor/streams/serde"
 	"github.com/gregorhq/gregor/streams/serde/avro"
 	"github.com/gregorhq/gregor/streams/serde/jsonschema"
@@ -221,8 +221,8 @@ func TestClientFileSuppliesTLSAndLogin(t *testing.T) {
 	defer server.Close()
 	ca, file := filepath.Join(t.TempDir(), "ca.pem"), filepath.Join(t.TempDir(), "java.properties")
 	check(t, os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600))
-	login := &admin.SASL{Mechanism: "SCRAM-SHA-256", User: "ann", Password: password}
-	check(t, os.WriteFile(file, []byte(admin.Connection{TLS: &admin.TLS{CA: ca}, SASL: login}.JavaProperties()), 0o600))
+	login := &kit.SASL{Mechanism: "SCRAM-SHA-256", User: "ann", Password: password}
+	check(t, os.WriteFile(file, []byte(kit.Connection{TLS: &kit.TLS{CA: ca}, SASL: login}.JavaProperties()), 0o600))
 
 	expectWorks(t, numbers(t.Context(), t, registry.Config{URL: server.URL, ClientFile: file}))
 	expectUnavailable(t, numbers(t.Context(), t, registry.Config{URL: server.URL, ClientFile: file, User: "bob"}), "401")

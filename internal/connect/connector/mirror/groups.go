@@ -14,6 +14,7 @@ import (
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // maxCommits is the number of groups whose offsets a task commits concurrently.
@@ -81,7 +82,7 @@ func (t *task) copyGroups(ctx context.Context) error {
 
 // openSyncs creates the offset syncs topic. It returns the topic's name and a function that connects to the cluster
 // that hosts the topic.
-func (t *task) openSyncs(ctx context.Context) (topic string, connectTo admin.Connect, err error) {
+func (t *task) openSyncs(ctx context.Context) (topic string, connectTo kit.Connect, err error) {
 	onSource := t.config[syncsLocation] == "source"
 	topic = t.syncsTopic(onSource)
 	client, connectTo := t.target, t.host.Client

@@ -27,6 +27,7 @@ import (
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // requestTimeout limits how long a task waits for a response from either cluster.
@@ -108,7 +109,7 @@ func (t *task) openSource(context.Context) (err error) {
 	return nil
 }
 
-// connectSource returns a client for the source. The method can be used as an admin.Connect function.
+// connectSource returns a client for the source. The method can be used as a kit.Connect function.
 func (t *task) connectSource(options ...kgo.Opt) (*kgo.Client, error) {
 	return connectSource(t.config, options...)
 }
@@ -120,7 +121,7 @@ func connectSource(config connect.Config, options ...kgo.Opt) (*kgo.Client, erro
 			properties[key] = value
 		}
 	}
-	connection, err := admin.ClientProperties(properties)
+	connection, err := kit.ClientProperties(properties)
 	if err != nil {
 		return nil, err
 	}
@@ -128,7 +129,7 @@ func connectSource(config connect.Config, options ...kgo.Opt) (*kgo.Client, erro
 	if err != nil {
 		return nil, err
 	}
-	return admin.NewClient(append(append(own, kgo.ClientID("gregor-mirror"), kgo.MetadataMinAge(100*time.Millisecond)), options...)...)
+	return kit.NewClient(append(append(own, kgo.ClientID("gregor-mirror"), kgo.MetadataMinAge(100*time.Millisecond)), options...)...)
 }
 
 // check makes sure that the source can be reached, so that users see mistakes immediately.

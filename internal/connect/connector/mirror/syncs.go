@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // Translating offsets
@@ -121,7 +122,7 @@ type syncReader struct {
 	partitions map[admin.TopicPartition][]offsetSync // sorted by their offsets
 }
 
-func newSyncReader(connect admin.Connect, topic string, logger *slog.Logger) (*syncReader, error) {
+func newSyncReader(connect kit.Connect, topic string, logger *slog.Logger) (*syncReader, error) {
 	r := &syncReader{logger: logger, partitions: map[admin.TopicPartition][]offsetSync{}}
 	var err error
 	if r.Reader, err = admin.NewReader(connect, r.apply); err != nil {

@@ -22,7 +22,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/writeconcern"
 
 	"github.com/gregorhq/gregor/connect"
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // Plugins returns the source and the sink.
@@ -84,7 +84,7 @@ func open(config connect.Config) (*mongo.Client, error) {
 	if !o.WriteConcern.Acknowledged() { // with w=0, the sink would not learn of errors
 		o.SetWriteConcern(writeconcern.W1())
 	}
-	stores := admin.TLS{CA: config["connection.ssl.truststore"], CAPassword: config["connection.ssl.truststorePassword"],
+	stores := kit.TLS{CA: config["connection.ssl.truststore"], CAPassword: config["connection.ssl.truststorePassword"],
 		Cert: config["connection.ssl.keystore"], StorePassword: config["connection.ssl.keystorePassword"]}
 	if stores.CA+stores.Cert != "" {
 		secure, err := stores.Config()

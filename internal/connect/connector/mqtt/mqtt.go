@@ -24,7 +24,7 @@ import (
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/transient"
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // Plugins returns the source and the sink.
@@ -180,7 +180,7 @@ type client struct {
 // login connects to the first server that works. It sets the user, the password and the keep-alive interval in request.
 // The inbox is nil for a sink. If a later attempt can succeed, login returns a *connect.RetryError.
 func login(ctx context.Context, config connect.Config, inbox *inbox, options paho.ClientConfig, request *paho.Connect) (*client, error) {
-	stores := admin.TLS{CA: config["mqtt.ssl.trust.store.path"], CAPassword: config["mqtt.ssl.trust.store.password"],
+	stores := kit.TLS{CA: config["mqtt.ssl.trust.store.path"], CAPassword: config["mqtt.ssl.trust.store.password"],
 		Cert: config["mqtt.ssl.key.store.path"], StorePassword: config["mqtt.ssl.key.store.password"], KeyPassword: config["mqtt.ssl.key.password"]}
 	secure, err := stores.Config()
 	if err != nil {

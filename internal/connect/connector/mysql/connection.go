@@ -14,7 +14,7 @@ import (
 	driver "github.com/go-sql-driver/mysql"
 
 	"github.com/gregorhq/gregor/internal/connect/debezium"
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // tls returns the TLS configuration, or nil if TLS is disabled.
@@ -23,7 +23,7 @@ func (s *source) tls() (*tls.Config, error) {
 	if mode == "disabled" || mode == "disable" {
 		return nil, nil
 	}
-	settings := admin.TLS{CA: s.config["database.ssl.truststore"], Cert: keys, Key: keys, SkipVerify: mode == "preferred" || mode == "required" || mode == "trust", SkipHostname: mode == "verify_ca" || mode == "verify-ca"}
+	settings := kit.TLS{CA: s.config["database.ssl.truststore"], Cert: keys, Key: keys, SkipVerify: mode == "preferred" || mode == "required" || mode == "trust", SkipHostname: mode == "verify_ca" || mode == "verify-ca"}
 	settings.CAPassword, settings.StorePassword = s.config["database.ssl.truststore.password"], s.config["database.ssl.keystore.password"]
 	config, err := settings.Config()
 	if err != nil {

@@ -16,7 +16,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/host"
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // Plugins returns the Elasticsearch and OpenSearch connectors. They differ only in their class names, and in the
@@ -104,7 +104,7 @@ type sink struct {
 func newSink(ctx context.Context, config connect.Config) (connect.Sink, error) {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	var err error
-	authorities := admin.TLS{CA: config["elastic.https.ssl.truststore.location"], CAPassword: config["elastic.https.ssl.truststore.password"]}
+	authorities := kit.TLS{CA: config["elastic.https.ssl.truststore.location"], CAPassword: config["elastic.https.ssl.truststore.password"]}
 	if transport.TLSClientConfig, err = authorities.Config(); err != nil {
 		return nil, err
 	}

@@ -1,22 +1,30 @@
-package admin
+package kit
 
 import (
 	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/gregorhq/gregor/internal/cluster/clock"
 )
 
-// processClock corrects the wall clock, which belongs to the whole process. It is nil outside of nodes and their children.
-var processClock atomic.Pointer[clock.Majority]
+// Clock corrects the machine's time. Stamp returns the time for a timestamp, in Unix milliseconds.
+type Clock interface {
+	Stamp(own time.Time) int64
+}
 
-// UseClock makes Now and Stamp follow the majority of a cluster's nodes.
-func UseClock(m *clock.Majority) { processClock.Store(m) }
+// processClock corrects the wall clock, which belongs to the whole process. It is nil outside of nodes and their children.
+var processClock atomic.Pointer[Clock]
+
+// UseClock makes Now and Stamp follow a clock, such as the majority of a cluster's nodes.
+func UseClock(c Clock) { processClock.Store(&c) }
 
 // Now returns the time for the timestamps of the records that this process writes.
-func Now() time.Time { return time.UnixMilli(processClock.Load().Stamp(time.Now())) }
+func Now() time.Time {
+	if c := processClock.Load(); c != nil {
+		return time.UnixMilli((*c).Stamp(time.Now()))
+	}
+	return time.Now().Truncate(time.Millisecond)
+}
 
 // Stamp sets the timestamp of a record that has none, and returns the record. A client would take the machine's clock, and
 // if that is slow, retention deletes the record early.

@@ -1,4 +1,4 @@
-package admin_test
+package kit_test
 
 import (
 	"context"
@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/gregortest"
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // unanswered is a connection to a broker that stops before its first response.
@@ -21,7 +21,7 @@ func (unanswered) Read([]byte) (int, error) { return 0, io.EOF }
 func TestClientsRetryIfABrokerStopsBeforeItsFirstResponse(t *testing.T) {
 	t.Parallel()
 	var dials atomic.Int32
-	connect := admin.Clients(gregortest.Start(t).Addr(), func(ctx context.Context, network, host string) (net.Conn, error) {
+	connect := kit.Clients(gregortest.Start(t).Addr(), func(ctx context.Context, network, host string) (net.Conn, error) {
 		conn, err := new(net.Dialer).DialContext(ctx, network, host)
 		if err == nil && dials.Add(1) <= 3 {
 			return unanswered{conn}, nil

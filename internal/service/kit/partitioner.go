@@ -1,4 +1,4 @@
-package admin
+package kit
 
 import "github.com/twmb/franz-go/pkg/kgo"
 

@@ -1,4 +1,4 @@
-package admin_test
+package kit_test
 
 import (
 	"context"
@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/gregortest"
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // A client that waits for the silent seed never gets on, because its dial has no timeout.
@@ -26,7 +26,7 @@ func TestClientPassesOverASilentSeed(t *testing.T) {
 		}
 		return new(net.Dialer).DialContext(ctx, network, address)
 	}
-	client, err := admin.NewClient(kgo.SeedBrokers(silent, broker.Addr()), kgo.Dialer(dial),
+	client, err := kit.NewClient(kgo.SeedBrokers(silent, broker.Addr()), kgo.Dialer(dial),
 		kgo.DefaultProduceTopic("t"), kgo.AllowAutoTopicCreation(), kgo.ConsumerGroup("g"), kgo.ConsumeTopics("t"))
 	if err != nil {
 		t.Fatal(err)
@@ -50,7 +50,7 @@ func TestClientFindsAnotherSeedWhenItsOwnFails(t *testing.T) {
 		}
 		return new(net.Dialer).DialContext(ctx, network, broker.Addr())
 	}
-	client, err := admin.NewClient(kgo.SeedBrokers("a.invalid:9092", "b.invalid:9092"), kgo.Dialer(dial))
+	client, err := kit.NewClient(kgo.SeedBrokers("a.invalid:9092", "b.invalid:9092"), kgo.Dialer(dial))
 	if err != nil {
 		t.Fatal(err)
 	}

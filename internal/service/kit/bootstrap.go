@@ -1,4 +1,4 @@
-package admin
+package kit
 
 // franz-go asks its seeds one at a time, in turn, and comes back to them between the brokers that it has discovered. A
 // seed that drops packets therefore costs a dial timeout again and again. NewClient finds a seed that answers, gives the
