@@ -1,7 +1,7 @@
 package metadata
 
 import (
-	"github.com/tidwall/btree"
+	"encoding/binary"
 
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
@@ -17,30 +17,34 @@ const maxDeletedTopics = 20_000
 // A snapshot holds a RemoveTopic record for each id. Older versions ignore these records, because the topics do not
 // exist.
 type deletedTopics struct {
-	numbers btree.Map[string, int64]        // by the 16 bytes of the id
-	ids     btree.Map[int64, kafka.TopicID] // in the order of deletion
+	places tree[string]        // the keys of ids, by the 16 bytes of the id
+	ids    tree[kafka.TopicID] // in the order of deletion
+	added  uint64
 }
 
 // WasDeleted reports whether the image shows that a topic has been deleted. It returns false for a deletion long ago.
 func (i *Image) WasDeleted(id kafka.TopicID) bool {
-	_, ok := i.deleted.numbers.Get(string(id[:]))
+	_, ok := i.deleted.places.Get(string(id[:]))
 	return ok
 }
 
-func (d *deletedTopics) copy() deletedTopics { return deletedTopics{*d.numbers.Copy(), *d.ids.Copy()} }
+func (d *deletedTopics) copy() deletedTopics {
+	return deletedTopics{copyTree(&d.places), copyTree(&d.ids), d.added}
+}
 
 func (d *deletedTopics) add(id kafka.TopicID) {
 	d.remove(id)
-	last, _, _ := d.ids.Max()
-	d.numbers.Set(string(id[:]), last+1)
-	d.ids.Set(last+1, id)
-	if _, oldest, _ := d.ids.Min(); d.ids.Len() > maxDeletedTopics {
-		d.remove(oldest)
+	d.added++
+	place := string(binary.BigEndian.AppendUint64(nil, d.added))
+	d.places.Set(string(id[:]), place)
+	d.ids.Set(place, id)
+	if d.ids.Len() > maxDeletedTopics {
+		d.remove(valueAt(&d.ids, 0))
 	}
 }
 
 func (d *deletedTopics) remove(id kafka.TopicID) {
-	if number, ok := d.numbers.Delete(string(id[:])); ok {
-		d.ids.Delete(number)
+	if place, ok := d.places.Delete(string(id[:])); ok {
+		d.ids.Delete(place)
 	}
 }

@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/tidwall/btree"
-
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
@@ -42,10 +40,10 @@ func (e Erasure) Name() string { return fmt.Sprintf("%020d-%d-%x", e.Due, e.Numb
 
 // erasures holds the erasures and their ledger.
 type erasures struct {
-	pending, finished btree.Map[string, *Erasure] // by name
+	pending, finished tree[*Erasure] // by name
 	// byCommand has an entry for each of these, under commandKey and then Resource.key. A restore can make an erasure pending
 	// that is also finished. The pending one then comes first.
-	byCommand btree.Map[string, *Erasure]
+	byCommand tree[*Erasure]
 	ledger    Ledger
 }
 

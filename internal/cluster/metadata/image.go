@@ -11,11 +11,10 @@
 package metadata
 
 import (
+	"encoding/binary"
 	"slices"
 	"strconv"
 	"sync"
-
-	"github.com/tidwall/btree"
 
 	"github.com/gregorhq/gregor/internal/cluster/placement"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
@@ -31,14 +30,14 @@ type Image struct {
 	producerIDs int64 // the first producer id that has not been allocated
 	loginSecret Secret
 
-	topics   btree.Map[string, *Topic]
-	ids      btree.Map[string, *Topic] // by the 16 bytes of the id
-	brokers  btree.Map[kafka.NodeID, *Broker]
-	configs  btree.Map[string, *Configs] // by Resource.key
-	features btree.Map[string, int16]
-	users    btree.Map[string, []*UserCredential] // by user name; the credentials are sorted by mechanism
-	acls     btree.Map[string, *auth.ACL]         // by aclKey
-	tokens   btree.Map[string, *DelegationToken]  // by id
+	topics   tree[*Topic]
+	ids      tree[*Topic]   // by the 16 bytes of the id
+	brokers  tree[*Broker]  // by brokerKey
+	configs  tree[*Configs] // by Resource.key
+	features tree[int16]
+	users    tree[[]*UserCredential] // by user name; the credentials are sorted by mechanism
+	acls     tree[*auth.ACL]         // by aclKey
+	tokens   tree[*DelegationToken]  // by id
 
 	aclVersion int64      // see ACLVersion
 	aclChange  *aclChange // the newest change to the ACLs
@@ -46,7 +45,7 @@ type Image struct {
 	quotaVersion  int64 // see QuotaVersion
 	quotaEntities int
 
-	invitations btree.Map[string, *InvitationRecord] // used or revoked invitations, by raft id
+	invitations tree[*InvitationRecord] // used or revoked invitations, by raft id
 
 	deleted deletedTopics
 	tiers   tiers
@@ -56,10 +55,10 @@ type Image struct {
 	bucketEpoch BucketEpoch
 	links       links
 	erasures    erasures
-	keyChecks   btree.Map[string, KeyCheck] // by the 16 bytes of the topic id
+	keyChecks   tree[KeyCheck] // by the 16 bytes of the topic id
 	rotation    Rotation
-	removals    btree.Map[string, Removal] // by node id
-	intents     btree.Map[string, Intent]  // by node id
+	removals    tree[Removal] // by node id
+	intents     tree[Intent]  // by node id
 
 	partitions int // in all topics
 
@@ -113,13 +112,20 @@ func (i *Image) PartitionCount() int { return i.partitions }
 
 // Broker returns a registered broker, fenced or not, or nil.
 func (i *Image) Broker(id kafka.NodeID) *Broker {
-	b, _ := i.brokers.Get(id)
+	key := brokerKey(id)
+	b, _ := i.brokers.Get(string(key[:]))
 	return b
+}
+
+// brokerKey returns bytes that sort as the ids do.
+func brokerKey(id kafka.NodeID) (key [4]byte) {
+	binary.BigEndian.PutUint32(key[:], uint32(id)^1<<31)
+	return key
 }
 
 // Brokers calls visit for each registered broker, fenced or not, in id order, until visit returns false.
 func (i *Image) Brokers(visit func(*Broker) bool) {
-	i.brokers.Scan(func(_ kafka.NodeID, b *Broker) bool { return visit(b) })
+	i.brokers.Scan(func(_ string, b *Broker) bool { return visit(b) })
 }
 
 // Configs returns the configs that are set for a resource. The result is never nil.
@@ -175,8 +181,7 @@ func (i *Image) UserCount() int { return i.users.Len() }
 // CredentialsAt returns the credentials of the user at the given index, in name order. The index must be less than
 // UserCount.
 func (i *Image) CredentialsAt(index int) []*UserCredential {
-	_, c, _ := i.users.GetAt(index)
-	return c
+	return valueAt(&i.users, index)
 }
 
 // LoginSecret returns the secret from which nodes derive salts for users that do not exist. It is empty if there has

@@ -3,8 +3,6 @@ package metadata
 import (
 	"slices"
 
-	"github.com/tidwall/btree"
-
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
@@ -63,9 +61,9 @@ func (t LinkedTopic) Record() Record { return Document(LinkedTopicResource, t.Na
 
 // links holds the links and their topics.
 type links struct {
-	byName       btree.Map[string, *Link]
-	topics       btree.Map[string, *LinkedTopic] // by name
-	topicsByLink btree.Map[string, *LinkedTopic] // the same topics, by linkedTopicKey
+	byName       tree[*Link]
+	topics       tree[*LinkedTopic] // by name
+	topicsByLink tree[*LinkedTopic] // the same topics, by linkedTopicKey
 }
 
 func linkedTopicKey(link, topic string) string { return link + "\x00" + topic }

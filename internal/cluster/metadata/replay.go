@@ -5,8 +5,6 @@ import (
 	"slices"
 	"strconv"
 
-	"github.com/tidwall/btree"
-
 	"github.com/gregorhq/gregor/internal/base/must"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/security/auth"
@@ -34,12 +32,6 @@ func (i *Image) Delta() *Delta {
 	}
 }
 
-// copyTree returns a copy that shares its nodes with the original. Either tree copies a shared node before modifying it
-// (copy-on-write).
-func copyTree[K int32 | string | kafka.NodeID, V any](tree *btree.Map[K, V]) btree.Map[K, V] {
-	return *tree.Copy()
-}
-
 // Replay applies a record. The offset argument is the offset of the batch that contains the record.
 func (d *Delta) Replay(offset int64, record Record) {
 	must.Be(!d.finished, "Replay was called after Image")
@@ -52,7 +44,8 @@ func (d *Delta) Replay(offset int64, record Record) {
 		d.registerBroker(offset, r)
 	case *UnregisterBroker:
 		if b := d.next.Broker(r.ID); b != nil && b.Epoch == r.Epoch {
-			d.next.brokers.Delete(r.ID)
+			key := brokerKey(r.ID)
+			d.next.brokers.Delete(string(key[:]))
 			d.brokers[r.ID] = true
 		}
 	case *BrokerChange:
@@ -87,7 +80,7 @@ func (d *Delta) Replay(offset int64, record Record) {
 		if r.Removed {
 			_, changed = d.next.acls.Delete(aclKey(&r.ACL))
 		} else {
-			_, had := d.next.acls.Set(aclKey(&r.ACL), &r.ACL)
+			had := d.next.acls.Set(aclKey(&r.ACL), &r.ACL)
 			changed = !had
 		}
 		if changed {
@@ -114,7 +107,8 @@ func (d *Delta) registerBroker(offset int64, r *RegisterBroker) {
 	if b.Epoch < 0 {
 		b.Epoch = offset
 	}
-	d.next.brokers.Set(b.ID, &b)
+	key := brokerKey(b.ID)
+	d.next.brokers.Set(string(key[:]), &b)
 	d.brokers[b.ID] = true
 }
 
@@ -132,7 +126,8 @@ func (d *Delta) changeBroker(r *BrokerChange) {
 	if r.Directories != nil {
 		b.Directories = r.Directories
 	}
-	d.next.brokers.Set(b.ID, &b)
+	key := brokerKey(b.ID)
+	d.next.brokers.Set(string(key[:]), &b)
 	d.brokers[b.ID] = true
 }
 

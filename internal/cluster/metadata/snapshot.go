@@ -32,7 +32,7 @@ func (i *Image) Records(visit func(Record)) {
 		}
 		return true
 	})
-	i.deleted.ids.Scan(func(_ int64, id kafka.TopicID) bool {
+	i.deleted.ids.Scan(func(_ string, id kafka.TopicID) bool {
 		visit(&RemoveTopic{ID: id})
 		return true
 	})

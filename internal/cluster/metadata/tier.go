@@ -4,8 +4,6 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"github.com/tidwall/btree"
-
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
@@ -69,8 +67,8 @@ func (i *Image) WithoutBucket() kafka.NodeID {
 const NoCut = -1
 
 type tiers struct {
-	lists   btree.Map[string, Tier]   // by tierKey with the offset 0
-	objects btree.Map[string, Object] // by tierKey with the object's end
+	lists   tree[Tier]   // by tierKey with the offset 0
+	objects tree[Object] // by tierKey with the object's end
 }
 
 func (t *tiers) copy() tiers { return tiers{copyTree(&t.lists), copyTree(&t.objects)} }
@@ -151,10 +149,7 @@ func (d *Delta) changeTier(r *TierRecord) {
 		remove(o)
 	}
 	if t.Start, t.End, t.Version, t.Epoch = r.Start, 0, r.Version, r.Epoch; t.Objects > 0 {
-		objects.Descend(tierName(p, -1), func(_ string, o Object) bool { // -1 is the highest key
-			t.End = o.End
-			return false
-		})
+		t.End = lastValue(objects, tierName(p, -1)).End // -1 is the highest key
 	}
 	image.tiers.lists.Set(tierName(p, 0), t)
 }
