@@ -7,8 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"sync"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -23,6 +21,21 @@ type Layout struct {
 	// FromController is false for Apache Kafka and older versions of Gregor. The layout then has only the topics that the
 	// user may see, and no traffic, owners or eligible replicas. Such a cluster does not know drained nodes either.
 	FromController bool
+	// Unmeasured lists the running brokers of such a cluster that have not reported their disks.
+	Unmeasured []placement.Unchecked
+}
+
+// Plan returns a plan without moves. It gives no replicas to the brokers in Unmeasured, whose disks may be full.
+func (l *Layout) Plan() *placement.Plan {
+	cluster := l.Cluster
+	cluster.Brokers = slices.Clone(l.Brokers)
+	for i := range cluster.Brokers {
+		b := &cluster.Brokers[i]
+		if slices.ContainsFunc(l.Unmeasured, func(u placement.Unchecked) bool { return u.Node == b.ID }) {
+			b.Cordoned = true
+		}
+	}
+	return placement.New(cluster)
 }
 
 // BrokersWhere returns the ids of the brokers for which holds is true.
@@ -172,55 +185,6 @@ func currentPartitions(ctx context.Context, broker kmsg.Requestor, names ...stri
 		}
 	}
 	return all, nil
-}
-
-// logDirsTimeout is how long addDisks waits for the brokers.
-const logDirsTimeout = 2 * time.Second
-
-// addDisks adds the disks, the sizes and the cordons (KIP-1066) of the brokers that answer.
-func (c *Client) addDisks(ctx context.Context, l *Layout) {
-	ctx, cancel := context.WithTimeout(ctx, min(logDirsTimeout, c.timeout/2))
-	defer cancel()
-	responses := make([]*kmsg.DescribeLogDirsResponse, len(l.Brokers))
-	var all sync.WaitGroup
-	for i, b := range l.Brokers {
-		if !b.Down {
-			all.Go(func() {
-				responses[i], _ = kmsg.NewPtrDescribeLogDirsRequest().RequestWith(ctx, c.kafka.Broker(int(b.ID)))
-			})
-		}
-	}
-	all.Wait()
-	partitions := byName(l.Partitions)
-	for i, response := range responses {
-		if response != nil {
-			readLogDirs(&l.Brokers[i], response.Dirs, partitions)
-		}
-	}
-}
-
-func readLogDirs(b *placement.Broker, dirs []kmsg.DescribeLogDirsResponseDir, partitions map[TopicPartition]*placement.Partition) {
-	b.Cordoned = len(dirs) > 0
-	for _, dir := range dirs {
-		b.Cordoned = b.Cordoned && dir.IsCordoned
-		disk := placement.Disk{Free: dir.UsableBytes, Cordoned: dir.IsCordoned}
-		for _, t := range dir.Topics {
-			for _, log := range t.Partitions {
-				disk.Used += log.Size
-				p := partitions[TopicPartition{t.Topic, log.Partition}]
-				if p == nil {
-					continue
-				}
-				if p.Disks == nil {
-					p.Disks = map[int32]int{}
-				}
-				p.Size, p.Disks[b.ID] = max(p.Size, log.Size), len(b.Disks)
-			}
-		}
-		if dir.ErrorCode == 0 && dir.TotalBytes > 0 {
-			b.Disks = append(b.Disks, disk)
-		}
-	}
 }
 
 func byName(partitions []placement.Partition) map[TopicPartition]*placement.Partition {

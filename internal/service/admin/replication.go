@@ -44,7 +44,7 @@ func (c *Client) PlanReplication(ctx context.Context, names []string, replicas i
 		return nil, err
 	}
 	result := &ReplicationPlan{Replicas: replicas, Down: l.Down(), topics: names, behind: map[TopicPartition][]int32{}}
-	plan, partitions := placement.New(l.Cluster), byName(l.Partitions)
+	plan, partitions := l.Plan(), byName(l.Partitions)
 	for _, name := range names {
 		if partitions[TopicPartition{name, 0}] == nil {
 			return nil, c.topicNotFound(ctx, name)
@@ -86,6 +86,9 @@ func (l *Layout) tooFew(topic string, replicas int) error {
 	}
 	if drained := l.BrokersWhere(func(b placement.Broker) bool { return b.Drained }); len(drained) > 0 {
 		cause += " (drained: " + idsText(drained) + ")"
+	}
+	for _, u := range l.Unmeasured {
+		cause += fmt.Sprintf(", and node %d %s", u.Node, u.Reason)
 	}
 	return withCode(kerr.InvalidReplicationFactor, "%d replicas of %q need %[1]d nodes, but %[3]s: %s, or ask for fewer replicas",
 		replicas, topic, cause, remedy)

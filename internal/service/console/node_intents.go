@@ -62,7 +62,7 @@ func (c *call) drainNode() (Change, error) {
 	if err != nil {
 		return Change{}, err
 	}
-	nodes, plan := []int32{id}, placement.New(layout.Cluster)
+	nodes, plan := []int32{id}, layout.Plan()
 	stuck := plan.Evacuate(nodes, placement.ForDrain)
 	// Offline partitions must not keep the others from getting their copies back.
 	homeless := keep(stuck, func(s *placement.Stuck) bool { return s.Obstacle != placement.NoLeader })

@@ -57,7 +57,7 @@ func (m *mover) spread(s *command.Session, keepChosen bool) error {
 		if keepChosen && !layout.FromController {
 			return errors.New("this cluster does not record who has chosen replicas: upgrade all nodes, or remove --keep-chosen")
 		}
-		plan := placement.New(layout.Cluster)
+		plan := layout.Plan()
 		plan.Only(func(p *placement.Partition) bool { return !keepChosen || p.Owner != placement.User })
 		plan.Spread()
 		moves := plan.Moves()
@@ -104,6 +104,9 @@ func (m *mover) readLayout(s *command.Session) (*admin.Layout, error) {
 	}
 	for _, id := range layout.Down() {
 		s.Notice("node %d is not serving and will receive no replicas", id)
+	}
+	for _, u := range layout.Unmeasured {
+		s.Notice("node %d %s and will receive no replicas", u.Node, u.Reason)
 	}
 	return layout, nil
 }
