@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/app/cli"
+	"github.com/gregorhq/gregor/internal/app/cli/command"
 )
 
 func main() {
@@ -37,7 +38,7 @@ func main() {
 			}
 		}
 	}()
-	os.Exit(cli.Main(builtin.Plugins, os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
+	os.Exit(cli.Main(builtin.Plugins, command.ProcessEnvironment(), os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 }
 `
 

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/app/cli"
+	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/connect/builtin"
 )
 
@@ -61,7 +62,7 @@ func (n *node) awaitCopy(source *node, topic string) {
 func (s *survey) links() {
 	for _, name := range []string{"standby", "move"} {
 		var out strings.Builder // the command prints the link, but fails while it cannot reach the source
-		cli.Main(builtin.Plugins, []string{"link", "status", name, "-o", "json", "-b", s.addresses[0]}, strings.NewReader(""), &out, s.Output())
+		cli.Main(builtin.Plugins, command.ProcessEnvironment(), []string{"link", "status", name, "-o", "json", "-b", s.addresses[0]}, strings.NewReader(""), &out, s.Output())
 		link := decode[struct {
 			From, State string
 			Cluster     string `json:"source_cluster"`

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/gregorhq/gregor/internal/app/cli"
+	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/app/cli/serve"
 	"github.com/gregorhq/gregor/internal/connect/builtin"
 )
@@ -12,7 +13,7 @@ import (
 // TestMain lets the nodes in this process start the test binary again, to run their connectors.
 func TestMain(m *testing.M) {
 	if len(os.Args) == 2 && os.Args[1] == serve.ChildCommand {
-		os.Exit(cli.Main(builtin.Plugins, os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
+		os.Exit(cli.Main(builtin.Plugins, command.ProcessEnvironment(), os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 	}
 	os.Exit(m.Run())
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/app/cli"
+	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/connect/builtin"
 	"github.com/gregorhq/gregor/test/harness"
 )
@@ -234,7 +235,7 @@ func (n *node) call(request, body string) string {
 func gregor(t *testing.T, args ...string) string {
 	t.Helper()
 	var out, errors strings.Builder
-	if status := cli.Main(builtin.Plugins, args, strings.NewReader(""), &out, &errors); status != 0 {
+	if status := cli.Main(builtin.Plugins, command.ProcessEnvironment(), args, strings.NewReader(""), &out, &errors); status != 0 {
 		t.Fatalf("gregor %s: status %d\n%s", strings.Join(args, " "), status, &errors)
 	}
 	return out.String()

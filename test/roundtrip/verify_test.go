@@ -18,6 +18,7 @@ import (
 
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/internal/app/cli"
+	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/connect/incremental"
@@ -276,7 +277,7 @@ func TestVerifyAfterEvents(t *testing.T) {
 			} {
 				var out strings.Builder
 				args := append([]string{"connector", "--connect", r.url}, strings.Fields(step.args)...)
-				status := cli.Main(nil, args, strings.NewReader(step.answer+"\n"), &out, &out)
+				status := cli.Main(nil, command.ProcessEnvironment(), args, strings.NewReader(step.answer+"\n"), &out, &out)
 				if status != step.status || !regexp.MustCompile(step.want).MatchString(out.String()) {
 					t.Fatalf("%+v exits with %d, and prints:\n%s", step, status, &out)
 				}

@@ -17,6 +17,7 @@ import (
 	"unsafe"
 
 	"github.com/gregorhq/gregor/internal/app/cli"
+	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/connect/builtin"
 )
 
@@ -27,7 +28,7 @@ func main() {
 			os.Exit(1)
 		}
 	}
-	os.Exit(cli.Main(builtin.Plugins, os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
+	os.Exit(cli.Main(builtin.Plugins, command.ProcessEnvironment(), os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
 }
 
 func shiftClock(name string) error {

@@ -31,6 +31,7 @@ func startKafkaSite(t *testing.T) site {
 }
 
 func TestApplyToApacheKafka(t *testing.T) {
+	t.Parallel()
 	s := startKafkaSite(t)
 	empty := s.do("export")
 	checkLossMarks(s)

@@ -26,6 +26,7 @@ const siteSecret = "hunter2-hunter2"
 // site is a cluster with one of its logins.
 type site struct {
 	*testing.T
+	sh       *shell
 	login    admin.Connection
 	settings string // the file with the login
 	web, dir string
@@ -41,11 +42,13 @@ func startSite(t *testing.T) site {
 
 func startSecureSite(t *testing.T) site {
 	d := apptest.StartConnectors(t, apptest.Secure(t, ""), "")
-	return newSite(t, apptest.AdminLogin(t, d), d.Web.URL())
+	login := apptest.AdminLogin(t, d)
+	login.SASL.Mechanism = "SCRAM-SHA-256" // it costs less
+	return newSite(t, login, d.Web.URL())
 }
 
 func newSite(t *testing.T, login admin.Connection, web string) site {
-	s := site{T: t, login: login, web: web, dir: t.TempDir()}
+	s := site{T: t, sh: newShell(t), login: login, web: web, dir: t.TempDir()}
 	s.settings = s.file("login.properties", login.JavaProperties())
 	s.file("secret", siteSecret)
 	return s
@@ -76,7 +79,7 @@ func (s site) args(line string) []string {
 // want runs a command, and checks its status and its output, which must lack the parts that start with "!".
 func (s site) want(line string, status int, parts ...string) string {
 	s.Helper()
-	r := run("", s.args(line)...)
+	r := s.sh.run("", s.args(line)...)
 	for _, part := range append(parts, "!"+siteSecret) {
 		text, absent := strings.CutPrefix(part, "!")
 		if r.status != status || strings.Contains(r.stdout+r.stderr, text) == absent {

@@ -56,6 +56,7 @@ func TestApplyOfAnExportCopiesTheCluster(t *testing.T) {
 // A proxy kills the command after each write to the registry or to Connect, before the response arrives.
 func TestApplyThatWasKilledIsFinishedByTheNext(t *testing.T) {
 	t.Parallel()
+	sh := newShell(t)
 	from, to := startSite(t), startSite(t)
 	from.generate(rand.New(rand.NewPCG(2, 0)))
 	export := from.do("export")
@@ -68,11 +69,11 @@ func TestApplyThatWasKilledIsFinishedByTheNext(t *testing.T) {
 			(<-victims).Kill()
 		}
 	})
-	early := process(t, to.args(line+" --only topics,configs,users,roles,acls,quotas")...)
+	early := sh.process(to.args(line + " --only topics,configs,users,roles,acls,quotas")...)
 	harness.Eventually(t, "the first topic exists", func() bool { return strings.Contains(to.do("topic list"), "010") })
 	early.Kill()
 	for runs := int32(0); runs == kills.Load() && runs < 50; runs++ {
-		p := process(t, proxied.args(line)...)
+		p := sh.process(proxied.args(line)...)
 		victims <- p
 		<-p.Exited()
 	}
@@ -174,6 +175,7 @@ func (a slowAnswer) Read(p []byte) (int, error) {
 
 func TestApplyPrunesOnlyWhatWasConfirmedAndHasNoOwner(t *testing.T) {
 	t.Parallel()
+	sh := newShell(t)
 	s := startSite(t)
 	s.do("topic create mine old counted app-counts-changelog connect-offsets")
 	s.do("topic create letters -c errors.deadletterqueue.group.enable=true")
@@ -182,17 +184,17 @@ func TestApplyPrunesOnlyWhatWasConfirmedAndHasNoOwner(t *testing.T) {
 	s.do("connector create name=counted connector.class=Counter")
 	line := "apply --prune -f " + s.file("c.yaml", "topics: [{name: mine}]\nschemas: []")
 	harness.Eventually(t, "the connector has used its topic", func() bool {
-		return strings.Contains(run("", s.args(line+" --dry-run")...).stdout, "uses it): topic counted, subject counted-value")
+		return strings.Contains(sh.run("", s.args(line+" --dry-run")...).stdout, "uses it): topic counted, subject counted-value")
 	})
 	var out strings.Builder
 	recreate := slowAnswer(func() {
-		run("", s.args("topic delete old")...)
-		run("", s.args("topic create old")...)
+		sh.run("", s.args("topic delete old")...)
+		sh.run("", s.args("topic create old")...)
 	})
-	if Main(testConnectors, s.args(line), recreate, &out, &out) != 1 || !strings.Contains(out.String(), "has changed since") {
+	if Main(testConnectors, sh.env, s.args(line), recreate, &out, &out) != 1 || !strings.Contains(out.String(), "has changed since") {
 		t.Fatal(out.String())
 	}
-	if r := run("yes\n", s.args(line)...); r.stdout != "applied 1 change\n" {
+	if r := sh.run("yes\n", s.args(line)...); r.stdout != "applied 1 change\n" {
 		t.Fatal(r.text())
 	}
 	s.want("topic list", 0, "!old", "letters", "changelog", "connect-offsets", "_schemas")
@@ -305,11 +307,24 @@ func TestApplyChecksSchemasAndConnectorsFirst(t *testing.T) {
 }
 
 func TestApplyRefusesTheServicesOfAnotherCluster(t *testing.T) {
+	t.Parallel()
 	c := host.Config{FS: vfs.NewMemory(), Dir: "/data", Static: config.Static{"listeners": "127.0.0.1:0"}}
 	d := apptest.StartConnectors(t, c, "")
-	t.Setenv(command.RegistryVariable, d.Web.URL()+"/registry")
-	t.Setenv(command.ConnectVariable, d.Web.URL()+"/connect")
+	own, other := plainSite(t, d.Addresses()[0].String()), plainSite(t, gregortest.Start(t).Addr())
+	for _, s := range []site{own, other} {
+		s.sh.set(command.RegistryVariable, d.Web.URL()+"/registry")
+		s.sh.set(command.ConnectVariable, d.Web.URL()+"/connect")
+	}
 	const text = "schemas: [{subject: a, mode: readonly}]\nconnectors: [{name: c, config: {connector.class: Counter}}]"
-	plainSite(t, d.Addresses()[0].String()).apply(text, "--dry-run", 3)
-	plainSite(t, gregortest.Start(t).Addr()).apply(text, "--yes", 1, "belongs to the cluster", "--registry", "--connect")
+	own.apply(text, "--dry-run", 3)
+	other.apply(text, "--yes", 1, "belongs to the cluster", "--registry", "--connect")
+}
+
+func TestApplyReadsSecretsFromTheCommandsEnvironment(t *testing.T) {
+	t.Parallel()
+	s := plainSite(t, gregortest.Start(t).Addr())
+	const text = "users: [{name: ann, password: {env: ANN}}]"
+	s.apply(text, "--yes", 1, "the variable ANN has no value")
+	s.sh.set("ANN", siteSecret)
+	s.apply(text, "--yes", 0, "applied 1 change")
 }

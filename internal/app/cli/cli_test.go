@@ -19,24 +19,6 @@ import (
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
-// start starts a broker that commands connect to by default.
-func start(t *testing.T, options ...gregortest.Option) *gregortest.Broker {
-	t.Helper()
-	b := gregortest.Start(t, options...)
-	t.Setenv("GREGOR_BOOTSTRAP", b.Addr())
-	return b
-}
-
-// must runs a command and returns its output. The command must succeed and print nothing to stderr.
-func must(t *testing.T, stdin string, args ...string) string {
-	t.Helper()
-	r := run(stdin, args...)
-	if r.status != 0 || r.stderr != "" {
-		t.Fatalf("gregor %s: status %d\n%s", strings.Join(args, " "), r.status, r.stderr)
-	}
-	return r.stdout
-}
-
 // lines returns lines of many lengths, including empty and very long ones.
 func lines(n int) string {
 	var b strings.Builder
@@ -51,26 +33,30 @@ func lines(n int) string {
 }
 
 func TestProduceAndConsumeKeepEveryByteWithEveryCodec(t *testing.T) {
-	start(t)
+	t.Parallel()
+	sh := newShell(t)
+	sh.start()
 	text := lines(20_000)
 	for _, codec := range []string{"none", "gzip", "snappy", "lz4", "zstd"} {
-		must(t, "", "topic", "create", codec, "-p", "1")
-		must(t, text, "produce", codec, "-z", codec)
-		if got := must(t, "", "consume", codec, "-e"); got != text {
+		sh.must("", "topic", "create", codec, "-p", "1")
+		sh.must(text, "produce", codec, "-z", codec)
+		if got := sh.must("", "consume", codec, "-e"); got != text {
 			t.Errorf("%s: %d bytes became %d", codec, len(text), len(got))
 		}
 	}
 }
 
 func TestConsumeReadsAllOrChosenPartitionsToTheEnd(t *testing.T) {
-	start(t)
-	must(t, "", "topic", "create", "many", "-p", "7")
-	must(t, lines(5000), "produce", "many", "--key-delimiter", " ", "--lenient")
-	all := must(t, "", "consume", "many", "-e", "-f", `%p %k %v\n`)
+	t.Parallel()
+	sh := newShell(t)
+	sh.start()
+	sh.must("", "topic", "create", "many", "-p", "7")
+	sh.must(lines(5000), "produce", "many", "--key-delimiter", " ", "--lenient")
+	all := sh.must("", "consume", "many", "-e", "-f", `%p %k %v\n`)
 	if n := strings.Count(all, "\n"); n != 5006 {
 		t.Fatalf("consumed %d of 5006 records", n)
 	}
-	some := must(t, "", "consume", "many", "-e", "-p", "2,5", "-f", `%p\n`)
+	some := sh.must("", "consume", "many", "-e", "-p", "2,5", "-f", `%p\n`)
 	for p := range 7 {
 		want := 0
 		if p == 2 || p == 5 {
@@ -83,30 +69,36 @@ func TestConsumeReadsAllOrChosenPartitionsToTheEnd(t *testing.T) {
 }
 
 func TestJSONRecordsCanBeCopiedToAnotherTopic(t *testing.T) {
-	start(t)
-	must(t, "", "topic", "create", "a", "b", "-p", "3")
-	must(t, "k\x00\xff:\xfe<v>\n:\nx:y\n", "produce", "a", "--key-delimiter", ":", "-H", "h=1", "-H", "h=\xff", "-p", "2")
-	copied := must(t, "", "consume", "a", "-e", "-o", "json")
-	must(t, copied, "produce", "b", "--json")
-	if got := must(t, "", "consume", "b", "-e", "-o", "json"); got != strings.ReplaceAll(copied, `"topic":"a"`, `"topic":"b"`) {
+	t.Parallel()
+	sh := newShell(t)
+	sh.start()
+	sh.must("", "topic", "create", "a", "b", "-p", "3")
+	sh.must("k\x00\xff:\xfe<v>\n:\nx:y\n", "produce", "a", "--key-delimiter", ":", "-H", "h=1", "-H", "h=\xff", "-p", "2")
+	copied := sh.must("", "consume", "a", "-e", "-o", "json")
+	sh.must(copied, "produce", "b", "--json")
+	if got := sh.must("", "consume", "b", "-e", "-o", "json"); got != strings.ReplaceAll(copied, `"topic":"a"`, `"topic":"b"`) {
 		t.Errorf("copied\n%sgot\n%s", copied, got)
 	}
 }
 
 // Brokers preserve a timestamp of -1, which means that the record has no timestamp.
 func TestRecordsWithoutTimestampCanBeCopied(t *testing.T) {
-	start(t)
-	must(t, "", "topic", "create", "a", "b", "-p", "1")
-	must(t, "-1 x\n", "produce", "a", "-f", `%T %v\n`)
-	copied := must(t, "", "consume", "a", "-e", "-f", `%d %v\n`)
-	must(t, copied, "produce", "b", "-f", `%d %v\n`)
-	if got := must(t, "", "consume", "b", "-e", "-f", `%T %v\n`); copied != " x\n" || got != "-1 x\n" {
+	t.Parallel()
+	sh := newShell(t)
+	sh.start()
+	sh.must("", "topic", "create", "a", "b", "-p", "1")
+	sh.must("-1 x\n", "produce", "a", "-f", `%T %v\n`)
+	copied := sh.must("", "consume", "a", "-e", "-f", `%d %v\n`)
+	sh.must(copied, "produce", "b", "-f", `%d %v\n`)
+	if got := sh.must("", "consume", "b", "-e", "-f", `%T %v\n`); copied != " x\n" || got != "-1 x\n" {
 		t.Errorf("copied %q, got %q", copied, got)
 	}
 }
 
 func TestEveryCommandPrintsJSON(t *testing.T) {
-	start(t)
+	t.Parallel()
+	sh := newShell(t)
+	sh.start()
 	for _, args := range []string{
 		"version", "topic create t", "topic list", "topic describe t", "topic alter t -p 2", "config set --topic t retention.ms=5",
 		"config get --topic t", "config get --broker 0", "config unset --topic t retention.ms", "cluster describe", "cluster spread",
@@ -114,7 +106,7 @@ func TestEveryCommandPrintsJSON(t *testing.T) {
 		"group reset g --topic t --to earliest --create", "group list", "group list --lag", "group describe g", "group delete g", "topic delete t",
 		"bench produce --records 1000 --partitions 1", "bench consume --records 1000", "bench latency --rate 100 --duration 100ms",
 	} {
-		out := must(t, "", append(strings.Fields(args), "-o", "json")...)
+		out := sh.must("", append(strings.Fields(args), "-o", "json")...)
 		d := json.NewDecoder(strings.NewReader(out))
 		var v any
 		if err := d.Decode(&v); err != nil || d.More() {
@@ -124,8 +116,10 @@ func TestEveryCommandPrintsJSON(t *testing.T) {
 }
 
 func TestClusterDescribe(t *testing.T) {
-	b := start(t)
-	out := must(t, "", "cluster", "describe")
+	t.Parallel()
+	sh := newShell(t)
+	b := sh.start()
+	out := sh.must("", "cluster", "describe")
 	for _, want := range []string{"controller  0", b.Addr(), "quorum leader 0", "metadata.version"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("no %q in\n%s", want, out)
@@ -134,22 +128,26 @@ func TestClusterDescribe(t *testing.T) {
 }
 
 func TestBenchDeletesItsTopic(t *testing.T) {
-	start(t)
-	out := must(t, "", "bench", "produce", "--records", "5000", "--random", "-z", "lz4")
+	t.Parallel()
+	sh := newShell(t)
+	sh.start()
+	out := sh.must("", "bench", "produce", "--records", "5000", "--random", "-z", "lz4")
 	for _, want := range []string{"records     5,000", "records/s", "p99.9"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("no %q in\n%s", want, out)
 		}
 	}
-	if got := must(t, "", "topic", "list", "-o", "json"); got != "[]\n" {
+	if got := sh.must("", "topic", "list", "-o", "json"); got != "[]\n" {
 		t.Errorf("left behind:\n%s", got)
 	}
 }
 
 func TestGroupWithMembersIsNeitherResetNorDeleted(t *testing.T) {
-	b := start(t)
-	must(t, "", "topic", "create", "t")
-	must(t, "a\nb\n", "produce", "t")
+	t.Parallel()
+	sh := newShell(t)
+	b := sh.start()
+	sh.must("", "topic", "create", "t")
+	sh.must("a\nb\n", "produce", "t")
 	c, err := kgo.NewClient(kgo.SeedBrokers(b.Addr()), kgo.ConsumerGroup("g"), kgo.ConsumeTopics("t"), kgo.ClientID("worker"), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 	if err != nil {
 		t.Fatal(err)
@@ -159,12 +157,12 @@ func TestGroupWithMembersIsNeitherResetNorDeleted(t *testing.T) {
 		t.Fatal(fetches.Err())
 	}
 	for _, args := range []string{"group reset g --to earliest", "group reset g --to earliest --dry-run", "group delete g"} {
-		r := run("", strings.Fields(args)...)
+		r := sh.run("", strings.Fields(args)...)
 		if r.status != 1 || !strings.Contains(r.stderr, `group "g" is in use: 1 member (worker at 127.0.0.1)`) {
 			t.Errorf("%s: %d %s", args, r.status, r.stderr)
 		}
 	}
-	out := must(t, "", "group", "describe", "g")
+	out := sh.must("", "group", "describe", "g")
 	if !strings.Contains(out, "Stable") || !strings.Contains(out, "worker") {
 		t.Error(out)
 	}
@@ -184,15 +182,17 @@ func (w *signalingWriter) Write(p []byte) (int, error) {
 	return w.Buffer.Write(p)
 }
 
+// A signal reaches every command in the process, so the tests that send one do not run in parallel.
 func TestConsumeEndsWithStatusZeroOnCtrlC(t *testing.T) {
-	start(t)
-	must(t, "", "topic", "create", "t")
-	must(t, "a\nb\n", "produce", "t")
+	sh := newShell(t)
+	sh.start()
+	sh.must("", "topic", "create", "t")
+	sh.must("a\nb\n", "produce", "t")
 	for _, group := range [][]string{nil, {"-g", "g"}} {
 		out, stderr := &signalingWriter{wrote: make(chan struct{}, 1)}, &bytes.Buffer{}
 		status := make(chan int)
 		go func() {
-			status <- Main(testConnectors, append([]string{"consume", "t"}, group...), strings.NewReader(""), out, stderr)
+			status <- Main(testConnectors, sh.env, append([]string{"consume", "t"}, group...), strings.NewReader(""), out, stderr)
 		}()
 		<-out.wrote
 		if err := syscall.Kill(syscall.Getpid(), syscall.SIGINT); err != nil {
@@ -202,7 +202,7 @@ func TestConsumeEndsWithStatusZeroOnCtrlC(t *testing.T) {
 			t.Errorf("status %d, out %q, stderr %q", s, out.String(), stderr)
 		}
 	}
-	if out := must(t, "", "consume", "t", "-e", "-g", "g"); out != "" {
+	if out := sh.must("", "consume", "t", "-e", "-g", "g"); out != "" {
 		t.Errorf("the printed records were not committed: %q", out)
 	}
 }
@@ -210,44 +210,42 @@ func TestConsumeEndsWithStatusZeroOnCtrlC(t *testing.T) {
 // A client that is joining a group cannot leave until the rebalance ends, so the command has to remove the member
 // through a second client.
 func TestConsumeLeavesGroupOnCtrlCDuringRebalance(t *testing.T) {
-	start(t, gregortest.With("group.initial.rebalance.delay.ms", "60000"))
-	must(t, "", "topic", "create", "t")
+	sh := newShell(t)
+	sh.start(gregortest.With("group.initial.rebalance.delay.ms", "60000"))
+	sh.must("", "topic", "create", "t")
 	var stderr bytes.Buffer
 	status := make(chan int)
 	go func() {
-		status <- Main(testConnectors, []string{"consume", "t", "-g", "g"}, strings.NewReader(""), &bytes.Buffer{}, &stderr)
+		status <- Main(testConnectors, sh.env, []string{"consume", "t", "-g", "g"}, strings.NewReader(""), &bytes.Buffer{}, &stderr)
 	}()
-	for !strings.Contains(run("", "group", "describe", "g").stdout, "members      1") {
-		time.Sleep(time.Millisecond)
-	}
+	sh.eventually("members      1", "group", "describe", "g")
 	if err := syscall.Kill(syscall.Getpid(), syscall.SIGINT); err != nil {
 		t.Fatal(err)
 	}
 	if s := <-status; s != 0 || stderr.Len() > 0 {
 		t.Errorf("status %d, stderr %q", s, &stderr)
 	}
-	if out := run("", "group", "describe", "g").stdout; strings.Contains(out, "members      1") {
+	if out := sh.run("", "group", "describe", "g").stdout; strings.Contains(out, "members      1") {
 		t.Errorf("the member has not left: %s", out)
 	}
 }
 
 func TestProduceReportsABrokerThatStops(t *testing.T) {
-	if ranInOwnProcess(t) {
-		return
-	}
-	b := start(t)
+	t.Parallel()
+	sh := newShell(t)
+	b := sh.start()
 	addr := b.Addr()
-	must(t, "", "topic", "create", "t")
+	sh.must("", "topic", "create", "t")
 	in, feed := io.Pipe()
 	var stdout, stderr bytes.Buffer
 	status := make(chan int)
 	go func() {
-		status <- Main(testConnectors, []string{"produce", "t", "--timeout", "1s"}, in, &stdout, &stderr)
+		status <- Main(testConnectors, sh.env, []string{"produce", "t", "--timeout", "1s"}, in, &stdout, &stderr)
 	}()
 	if _, err := io.WriteString(feed, "first\n"); err != nil {
 		t.Fatal(err)
 	}
-	for must(t, "", "consume", "t", "-e") == "" {
+	for sh.must("", "consume", "t", "-e") == "" {
 		time.Sleep(10 * time.Millisecond)
 	}
 	b.Stop()
@@ -265,15 +263,14 @@ func TestProduceReportsABrokerThatStops(t *testing.T) {
 }
 
 func TestClusterSpreadAndDrain(t *testing.T) {
-	if ranInOwnProcess(t) {
-		return
-	}
+	t.Parallel()
+	sh := newShell(t)
 	manual := gregortest.With("auto.replica.rebalance.enable", "false") // only the commands move replicas
 	cluster := gregortest.StartCluster(t, 3, manual, gregortest.With("offsets.topic.num.partitions", "3"))
-	t.Setenv("GREGOR_BOOTSTRAP", cluster.Addrs())
-	must(t, "", "topic", "create", "orders", "-p", "6", "-r", "2")
-	must(t, strings.Repeat("a line\n", 1000), "produce", "orders")
-	must(t, "", "topic", "create", "wide", "-p", "1", "-r", "3")
+	sh.set("GREGOR_BOOTSTRAP", cluster.Addrs())
+	sh.must("", "topic", "create", "orders", "-p", "6", "-r", "2")
+	sh.must(strings.Repeat("a line\n", 1000), "produce", "orders")
+	sh.must("", "topic", "create", "wide", "-p", "1", "-r", "3")
 	load := func() map[int32]int {
 		apptest.CatchUp(t, nil, cluster.Seeds()...)
 		var topics []struct {
@@ -281,7 +278,7 @@ func TestClusterSpreadAndDrain(t *testing.T) {
 				Replicas, ISR []int32
 			} `json:"partition_list"`
 		}
-		if err := json.Unmarshal([]byte(must(t, "", "topic", "describe", "orders", "wide", "-o", "json")), &topics); err != nil {
+		if err := json.Unmarshal([]byte(sh.must("", "topic", "describe", "orders", "wide", "-o", "json")), &topics); err != nil {
 			t.Fatal(err)
 		}
 		replicas := map[int32]int{}
@@ -294,13 +291,13 @@ func TestClusterSpreadAndDrain(t *testing.T) {
 		}
 		return replicas
 	}
-	r := run("", "cluster", "drain", "1", "--dry-run")
+	r := sh.run("", "cluster", "drain", "1", "--dry-run")
 	if r.status != 1 || !strings.Contains(r.stderr, "cannot drain node 1: wide-0 has 3 replicas") {
 		t.Errorf("draining a node that a topic needs: status %d, stderr %q", r.status, r.stderr)
 	}
 	joined := gregortest.Start(t, manual, gregortest.With("join", cluster.Brokers[0].Addr()))
 	cluster.Brokers = append(cluster.Brokers, joined)
-	r = run("", "cluster", "spread", "--at-once", "100")
+	r = sh.run("", "cluster", "spread", "--at-once", "100")
 	if r.status != 0 || r.stderr != "" {
 		t.Fatalf("cluster spread: status %d, stderr %q", r.status, r.stderr)
 	}
@@ -309,30 +306,29 @@ func TestClusterSpreadAndDrain(t *testing.T) {
 			t.Errorf("node %d has %d of 15 replicas", id, n)
 		}
 	}
-	must(t, "", "cluster", "drain", "1")
+	sh.must("", "cluster", "drain", "1")
 	if n := load()[1]; n != 0 {
 		t.Errorf("node 1 has %d replicas after it was drained", n)
 	}
-	if r := run("", "cluster", "remove", "3"); r.status != 1 || !strings.Contains(r.stderr, "node 3 is serving: stop it first") {
+	if r := sh.run("", "cluster", "remove", "3"); r.status != 1 || !strings.Contains(r.stderr, "node 3 is serving: stop it first") {
 		t.Errorf("removing a serving node: status %d, stderr %q", r.status, r.stderr)
 	}
 	joined.Stop()
-	must(t, "", "cluster", "remove", "3") // the command waits until the cluster notices that the node has stopped
+	sh.must("", "cluster", "remove", "3") // the command waits until the cluster notices that the node has stopped
 	apptest.CatchUp(t, nil, cluster.Seeds()...)
-	if lines := must(t, "", "consume", "orders", "-e"); strings.Count(lines, "a line\n") != 1000 {
+	if lines := sh.must("", "consume", "orders", "-e"); strings.Count(lines, "a line\n") != 1000 {
 		t.Errorf("%d of 1000 lines are left", strings.Count(lines, "a line\n"))
 	}
 }
 
 func TestClusterRemovesAndAddsAVoter(t *testing.T) {
-	if ranInOwnProcess(t) {
-		return
-	}
+	t.Parallel()
+	sh := newShell(t)
 	cluster := gregortest.StartCluster(t, 4)
-	t.Setenv("GREGOR_BOOTSTRAP", cluster.Addrs())
+	sh.set("GREGOR_BOOTSTRAP", cluster.Addrs())
 	roles := func() (voters, observers []int32) {
 		var d admin.Cluster
-		if err := json.Unmarshal([]byte(must(t, "", "cluster", "describe", "-o", "json")), &d); err != nil {
+		if err := json.Unmarshal([]byte(sh.must("", "cluster", "describe", "-o", "json")), &d); err != nil {
 			t.Fatal(err)
 		}
 		for _, m := range d.Quorum.Members {
@@ -352,12 +348,12 @@ func TestClusterRemovesAndAddsAVoter(t *testing.T) {
 		t.Fatalf("voters %v, observers %v", voters, observers)
 	}
 	removed := strconv.Itoa(int(voters[2]))
-	must(t, "", "cluster", "remove", "--vote", removed)
+	sh.must("", "cluster", "remove", "--vote", removed)
 	if after, observers := roles(); slices.Contains(after, voters[2]) {
 		t.Errorf("after node %s was removed: voters %v, observers %v", removed, after, observers)
 	}
-	must(t, "", "cluster", "add", removed)
-	if r := run("", "cluster", "remove", "--vote", "17"); r.status != 1 || !strings.Contains(r.stderr, "node 17 is not a voter") {
+	sh.must("", "cluster", "add", removed)
+	if r := sh.run("", "cluster", "remove", "--vote", "17"); r.status != 1 || !strings.Contains(r.stderr, "node 17 is not a voter") {
 		t.Errorf("removing an unknown voter: status %d, stderr %q", r.status, r.stderr)
 	}
 }
@@ -365,12 +361,11 @@ func TestClusterRemovesAndAddsAVoter(t *testing.T) {
 // Compaction can remove the last records of a partition. The consumer then never fetches a record that shows it has
 // reached the end.
 func TestConsumeAndBenchEndWithoutLastRecords(t *testing.T) {
-	if ranInOwnProcess(t) {
-		return
-	}
-	b := start(t, gregortest.With("log.cleaner.backoff.ms", "10"), gregortest.With("log.retention.check.interval.ms", "10"))
-	must(t, "", "topic", "create", "t", "-p", "1", "-c", "segment.ms=1", "-c", "min.cleanable.dirty.ratio=0")
-	must(t, "", "topic", "create", "empty", "-p", "3")
+	t.Parallel()
+	sh := newShell(t)
+	b := sh.start(gregortest.With("log.cleaner.backoff.ms", "10"), gregortest.With("log.retention.check.interval.ms", "10"))
+	sh.must("", "topic", "create", "t", "-p", "1", "-c", "segment.ms=1", "-c", "min.cleanable.dirty.ratio=0")
+	sh.must("", "topic", "create", "empty", "-p", "3")
 	c, err := kgo.NewClient(kgo.SeedBrokers(b.Addr()), kgo.DisableIdempotentWrite(), kgo.DefaultProduceTopic("t"))
 	if err != nil {
 		t.Fatal(err)
@@ -395,18 +390,18 @@ func TestConsumeAndBenchEndWithoutLastRecords(t *testing.T) {
 	produce(kgo.KeyStringRecord("key", "kept"))
 	kept := size()
 	produce(kgo.StringRecord("compaction deletes records without a key"))
-	must(t, "", "config", "set", "--topic", "t", "cleanup.policy=compact")
+	sh.must("", "config", "set", "--topic", "t", "cleanup.policy=compact")
 	for size() != kept {
 		time.Sleep(5 * time.Millisecond)
 	}
 	for _, c := range []struct{ flags, want string }{
 		{"", "kept\n"}, {"--offset 1", ""}, {"--isolation committed", "kept\n"}, {"-g g", "kept\n"}, {"-g g", ""},
 	} {
-		if got := must(t, "", append([]string{"consume", "t", "empty", "-e"}, strings.Fields(c.flags)...)...); got != c.want {
+		if got := sh.must("", append([]string{"consume", "t", "empty", "-e"}, strings.Fields(c.flags)...)...); got != c.want {
 			t.Errorf("%s: %q, want %q", c.flags, got, c.want)
 		}
 	}
-	if got := must(t, "", "bench", "consume", "--topic", "t", "-o", "json"); !strings.Contains(got, `"records": 1,`) {
+	if got := sh.must("", "bench", "consume", "--topic", "t", "-o", "json"); !strings.Contains(got, `"records": 1,`) {
 		t.Errorf("the benchmark printed %s", got)
 	}
 }

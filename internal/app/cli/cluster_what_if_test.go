@@ -13,12 +13,11 @@ import (
 )
 
 func TestWhatIfMaintenanceAndRelease(t *testing.T) {
-	if ranInOwnProcess(t) {
-		return
-	}
+	t.Parallel()
+	sh := newShell(t)
 	cluster := gregortest.StartCluster(t, 3, gregortest.With("broker.rack", "1"))
-	t.Setenv("GREGOR_BOOTSTRAP", cluster.Addrs())
-	within(t, time.Minute, func(r result) bool { return r.status == 0 }, "cluster", "what-if", "--lose", "0") // once all vote
+	sh.set("GREGOR_BOOTSTRAP", cluster.Addrs())
+	sh.within(time.Minute, func(r result) bool { return r.status == 0 }, "cluster", "what-if", "--lose", "0") // once all vote
 	for _, step := range []struct {
 		command string
 		status  int
@@ -40,7 +39,7 @@ func TestWhatIfMaintenanceAndRelease(t *testing.T) {
 		{"partition release t", 0, "released 1 partition"},
 		{"partition release t", 0, "released 0 partitions"},
 	} {
-		r := run("", strings.Fields(step.command)...)
+		r := sh.run("", strings.Fields(step.command)...)
 		if r.status != step.status || !strings.Contains(r.stdout+r.stderr, step.output) {
 			t.Errorf("%s: status %d\n%s%s", step.command, r.status, r.stdout, r.stderr)
 		}
@@ -48,21 +47,20 @@ func TestWhatIfMaintenanceAndRelease(t *testing.T) {
 }
 
 func TestDrainFinishesWithoutItsCommandAndWithoutAutomaticMoves(t *testing.T) {
-	if ranInOwnProcess(t) {
-		return
-	}
+	t.Parallel()
+	sh := newShell(t)
 	cluster := gregortest.StartCluster(t, 2, gregortest.With("auto.replica.rebalance.enable", "false"))
-	t.Setenv("GREGOR_BOOTSTRAP", cluster.Addrs())
+	sh.set("GREGOR_BOOTSTRAP", cluster.Addrs())
 	client := admin.New(lagClient(t, cluster.Brokers[0].Addr()), time.Minute)
-	must(t, "", "topic", "create", "small", "-p", "6", "-r", "1")
-	must(t, "", "topic", "create", "everywhere", "-p", "1", "-r", "2")
+	sh.must("", "topic", "create", "small", "-p", "6", "-r", "1")
+	sh.must("", "topic", "create", "everywhere", "-p", "1", "-r", "2")
 	if err := client.ControlPlacement(t.Context(), wire.PlacementCommand{Action: wire.DrainNodes, Nodes: []int32{1}, AtOnce: 1}); err != nil {
 		t.Fatal(err)
 	}
-	within(t, time.Minute, func(r result) bool {
+	sh.within(time.Minute, func(r result) bool {
 		return strings.Contains(r.stderr, "cannot drain node 1: everywhere-0")
 	}, "partition", "moves")
-	must(t, "", "topic", "delete", "everywhere")
+	sh.must("", "topic", "delete", "everywhere")
 	layout, err := client.Layout(t.Context())
 	if err != nil || slices.ContainsFunc(layout.Partitions, func(p placement.Partition) bool { return p.IsOn(1) }) {
 		t.Errorf("layout: %+v, %v", layout, err)

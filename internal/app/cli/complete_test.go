@@ -8,10 +8,12 @@ import (
 )
 
 func TestCompletion(t *testing.T) {
-	start(t, gregortest.With("node.id", "3")) // completion must not rely on a broker 0
-	must(t, "", "topic", "create", "orders", "payments")
-	must(t, "", "produce", "orders", "a")
-	must(t, "", "consume", "orders", "-g", "billing", "-e")
+	t.Parallel()
+	sh := newShell(t)
+	sh.start(gregortest.With("node.id", "3")) // completion must not rely on a broker 0
+	sh.must("", "topic", "create", "orders", "payments")
+	sh.must("", "produce", "orders", "a")
+	sh.must("", "consume", "orders", "-g", "billing", "-e")
 	for line, want := range map[string]string{
 		"topic describe ":                    "orders payments",
 		"topic describe orders ":             "payments",
@@ -30,7 +32,7 @@ func TestCompletion(t *testing.T) {
 		"start --log-level ":                 "debug info warn error",
 		"start --set log.retention.h":        "log.retention.hours=",
 	} {
-		r := run("", append([]string{"__complete"}, strings.Split(line, " ")...)...)
+		r := sh.run("", append([]string{"__complete"}, strings.Split(line, " ")...)...)
 		var got []string
 		for word := range strings.Lines(r.stdout) {
 			name, _, _ := strings.Cut(strings.TrimSpace(word), "\t")
@@ -43,6 +45,7 @@ func TestCompletion(t *testing.T) {
 }
 
 func TestCompletedFlagsHavePlainDescriptions(t *testing.T) {
+	t.Parallel()
 	r := run("", "__complete", "start", "--log-l")
 	if want := "--log-level\tlog LEVEL: debug, info, warn or error (default info, warn on a terminal)\n"; !strings.HasPrefix(r.stdout, want) {
 		t.Errorf("got %q, want %q", r.stdout, want)

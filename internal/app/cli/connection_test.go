@@ -13,8 +13,6 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/gregorhq/gregor/internal/app/cli/command"
 )
 
 // silentListener returns the address of a listener that accepts connections and never answers.
@@ -67,6 +65,7 @@ func fullListener(t *testing.T) string {
 }
 
 func TestTimeoutAppliesToSilentAddresses(t *testing.T) {
+	t.Parallel()
 	var all sync.WaitGroup
 	defer all.Wait()
 	for name, address := range map[string]string{"silent": silentListener(t), "full": fullListener(t)} { // any order
@@ -107,9 +106,11 @@ func TestCtrlCInterruptsCommandWaitingForBroker(t *testing.T) {
 }
 
 func TestConsumeEndsWhenItsReaderExits(t *testing.T) {
-	start(t)
-	must(t, "", "topic", "create", "t")
-	must(t, "", "produce", "t", "first", "second")
+	t.Parallel()
+	sh := newShell(t)
+	sh.start()
+	sh.must("", "topic", "create", "t")
+	sh.must("", "produce", "t", "first", "second")
 	reader, writer, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
@@ -117,7 +118,7 @@ func TestConsumeEndsWhenItsReaderExits(t *testing.T) {
 	status := make(chan int)
 	var stderr strings.Builder
 	go func() {
-		status <- Main(testConnectors, []string{"consume", "t"}, strings.NewReader(""), writer, &stderr)
+		status <- Main(testConnectors, sh.env, []string{"consume", "t"}, strings.NewReader(""), writer, &stderr)
 	}()
 	if _, err := io.ReadFull(reader, make([]byte, 6)); err != nil {
 		t.Fatal(err)
@@ -131,26 +132,27 @@ func TestConsumeEndsWhenItsReaderExits(t *testing.T) {
 }
 
 func TestContexts(t *testing.T) {
-	b := start(t)
-	t.Setenv("GREGOR_BOOTSTRAP", "")
-	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
-	t.Setenv("HOME", os.Getenv("XDG_CONFIG_HOME"))
-	must(t, "", "context", "create", "here", "-b", b.Addr())
-	must(t, "", "topic", "create", "t")
-	must(t, "secret\n", "context", "create", "prod", "-b", "127.0.0.1:1", "--user", "ann", "--password-stdin", "--tls")
-	if r := run("", "topic", "list"); r.status != 1 || !strings.Contains(r.stderr, "127.0.0.1:1") {
+	t.Parallel()
+	sh := newShell(t)
+	b := sh.start()
+	sh.set("GREGOR_BOOTSTRAP", "")
+	sh.set("XDG_CONFIG_HOME", t.TempDir())
+	sh.must("", "context", "create", "here", "-b", b.Addr())
+	sh.must("", "topic", "create", "t")
+	sh.must("secret\n", "context", "create", "prod", "-b", "127.0.0.1:1", "--user", "ann", "--password-stdin", "--tls")
+	if r := sh.run("", "topic", "list"); r.status != 1 || !strings.Contains(r.stderr, "127.0.0.1:1") {
 		t.Errorf("the new context is not the current one: status %d, stderr %s", r.status, r.stderr)
 	}
 	for _, choose := range [][]string{{"--context", "here"}, {"-b", b.Addr()}} {
-		if out := must(t, "", append([]string{"topic", "list"}, choose...)...); !strings.Contains(out, "t ") {
+		if out := sh.must("", append([]string{"topic", "list"}, choose...)...); !strings.Contains(out, "t ") {
 			t.Errorf("%v: %s", choose, out)
 		}
 	}
-	out := must(t, "", "context", "list")
+	out := sh.must("", "context", "list")
 	if !strings.Contains(out, "prod     yes      127.0.0.1:1") || strings.Contains(out, "secret") {
 		t.Error(out)
 	}
-	name, err := command.ContextsFile()
+	name, err := sh.env.ContextsFile()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -158,30 +160,32 @@ func TestContexts(t *testing.T) {
 		t.Errorf("mode %v, error %v", info.Mode(), err)
 	}
 	later := []string{"context", "create", "later", "-b", "127.0.0.1:1", "--user", "ann", "--password-env", "NOT_SET"}
-	must(t, "", later...)
-	if r := run("", append(later, "--replace", "--ca", "missing.pem")...); r.status != 2 || !strings.Contains(r.stderr, "missing.pem") {
+	sh.must("", later...)
+	if r := sh.run("", append(later, "--replace", "--ca", "missing.pem")...); r.status != 2 || !strings.Contains(r.stderr, "missing.pem") {
 		t.Errorf("missing CA file: status %d, stderr %s", r.status, r.stderr)
 	}
-	if r := run("", "context", "use", "her"); r.status != 2 || !strings.Contains(r.stderr, `did you mean "here"?`) {
+	if r := sh.run("", "context", "use", "her"); r.status != 2 || !strings.Contains(r.stderr, `did you mean "here"?`) {
 		t.Errorf("status %d, stderr %s", r.status, r.stderr)
 	}
-	must(t, "", "context", "use", "here")
-	must(t, "", "topic", "list")
-	must(t, "", "context", "delete", "here")
+	sh.must("", "context", "use", "here")
+	sh.must("", "topic", "list")
+	sh.must("", "context", "delete", "here")
 }
 
 func TestCommandConfigConnectsWithAJavaPropertiesFile(t *testing.T) {
-	b := start(t)
-	t.Setenv("GREGOR_BOOTSTRAP", "127.0.0.1:1")
+	t.Parallel()
+	sh := newShell(t)
+	b := sh.start()
+	sh.set("GREGOR_BOOTSTRAP", "127.0.0.1:1")
 	name := filepath.Join(t.TempDir(), "client.properties")
 	if err := os.WriteFile(name, []byte("bootstrap.servers="+b.Addr()+"\nclient.id=x\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	must(t, "", "topic", "create", "t", "--command-config", name)
+	sh.must("", "topic", "create", "t", "--command-config", name)
 	if err := os.WriteFile(name, []byte("security.protocol=SASL_SSL\nsasl.mechanism=GSSAPI\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if r := run("", "topic", "list", "--command-config", name); r.status != 2 || !strings.Contains(r.stderr, "sasl.mechanism") {
+	if r := sh.run("", "topic", "list", "--command-config", name); r.status != 2 || !strings.Contains(r.stderr, "sasl.mechanism") {
 		t.Errorf("status %d, stderr %s", r.status, r.stderr)
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/app/daemon"
@@ -17,24 +16,9 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/config"
 )
 
-// untilOutput repeats a command until its output contains want, ignoring column widths.
-func untilOutput(t *testing.T, want string, args ...string) {
-	t.Helper()
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
-		text := run("", args...).text()
-		if strings.Contains(strings.Join(strings.Fields(text), " "), want) {
-			return
-		}
-		if time.Now().After(deadline) {
-			t.Fatalf("gregor %s: want %q, got %s", strings.Join(args, " "), want, text)
-		}
-	}
-}
-
 func TestConnectorCommands(t *testing.T) {
-	if ranInOwnProcess(t) {
-		return
-	}
+	t.Parallel()
+	sh := newShell(t)
 	dir := t.TempDir()
 	d, err := daemon.Start(t.Context(), host.Config{Static: config.Static{"listeners": "PLAINTEXT://127.0.0.1:0", worker.FilesSetting: dir,
 		"group.initial.rebalance.delay.ms": "0"}, FS: vfs.NewMemory(), Dir: "/data"},
@@ -43,8 +27,8 @@ func TestConnectorCommands(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = d.Close() })
-	t.Setenv("GREGOR_BOOTSTRAP", d.Addresses()[0].String())
-	t.Setenv(command.ConnectVariable, d.Web.URL()+"/connect")
+	sh.set("GREGOR_BOOTSTRAP", d.Addresses()[0].String())
+	sh.set(command.ConnectVariable, d.Web.URL()+"/connect")
 	write := func(name, text string) string {
 		name = filepath.Join(dir, name)
 		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
@@ -81,34 +65,34 @@ func TestConnectorCommands(t *testing.T) {
 		{"", "offsets read --reset", "must be in the STOPPED state", 1},
 		{"", "status", "missing connector", 2},
 	} {
-		if r := run(c.stdin, append([]string{"connector"}, strings.Fields(c.command)...)...); r.status != c.status || !strings.Contains(r.text(), c.want) {
+		if r := sh.run(c.stdin, append([]string{"connector"}, strings.Fields(c.command)...)...); r.status != c.status || !strings.Contains(r.text(), c.want) {
 			t.Errorf("%s: want %d %q, got %s", c.command, c.status, c.want, r.text())
 		}
 	}
-	untilOutput(t, "task 0: open "+dir, "connector", "status", "broken")
-	untilOutput(t, "read source running 1/1 running -", "connector", "list")
-	untilOutput(t, "broken sink running 0/1 running open "+dir+": is a directory", "connector", "list")
-	untilOutput(t, "position=8", "connector", "offsets", "read")
+	sh.untilOutput("task 0: open "+dir, "connector", "status", "broken")
+	sh.untilOutput("read source running 1/1 running -", "connector", "list")
+	sh.untilOutput("broken sink running 0/1 running open "+dir+": is a directory", "connector", "list")
+	sh.untilOutput("position=8", "connector", "offsets", "read")
 	for _, c := range [][2]string{{"pause", "paused"}, {"resume", "running"}, {"restart", "running"}, {"stop", "stopped"}} {
-		if r := run("", "connector", c[0], "read"); r.status != 0 {
+		if r := sh.run("", "connector", c[0], "read"); r.status != 0 {
 			t.Errorf("%s: %s", c[0], r.text())
 		}
-		untilOutput(t, "read is a source and is "+c[1], "connector", "status", "read")
+		sh.untilOutput("read is a source and is "+c[1], "connector", "status", "read")
 	}
-	if r := run("", "connector", "offsets", "read", "--reset"); !strings.Contains(r.stdout, "starts from the beginning") {
+	if r := sh.run("", "connector", "offsets", "read", "--reset"); !strings.Contains(r.stdout, "starts from the beginning") {
 		t.Error(r.text())
 	}
-	if r := run("", "__complete", "connector", "delete", ""); !slices.Contains(strings.Split(r.stdout, "\n"), "write") {
+	if r := sh.run("", "__complete", "connector", "delete", ""); !slices.Contains(strings.Split(r.stdout, "\n"), "write") {
 		t.Error(r.text())
 	}
 	for _, name := range []string{"read", "write", "broken", "short", "copy", "asked"} {
-		if r := run("", "connector", "delete", name); r.status != 0 {
+		if r := sh.run("", "connector", "delete", name); r.status != 0 {
 			t.Error(r.text())
 		}
 	}
-	untilOutput(t, "no connectors", "connector", "list")
-	t.Setenv(command.ConnectVariable, "http://127.0.0.1:1")
-	if r := run("", "connector", "list"); r.status != 1 || !strings.Contains(r.stderr, "connection refused; start a node") {
+	sh.untilOutput("no connectors", "connector", "list")
+	sh.set(command.ConnectVariable, "http://127.0.0.1:1")
+	if r := sh.run("", "connector", "list"); r.status != 1 || !strings.Contains(r.stderr, "connection refused; start a node") {
 		t.Error(r.text())
 	}
 }

@@ -13,52 +13,53 @@ import (
 	"testing"
 
 	"github.com/gregorhq/gregor/gregortest"
-	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/app/cli/serve"
 )
 
 // startConsoleCommand runs "gregor console", and returns a function that sends a request to it.
-func startConsoleCommand(t *testing.T, args ...string) func(request, body string) string {
-	ctx, stop := context.WithCancel(t.Context())
+func (sh *shell) startConsoleCommand(args ...string) func(request, body string) string {
+	ctx, stop := context.WithCancel(sh.t.Context())
 	messages, stderr := io.Pipe()
 	cmd := serve.Console()
 	cmd.SetArgs(append(args, "--http", "127.0.0.1:0"))
 	cmd.SetErr(stderr)
+	ctx = sh.env.Context(ctx)
 	go func() { stderr.CloseWithError(cmd.ExecuteContext(ctx)) }()
 	lines := bufio.NewReader(messages)
-	t.Cleanup(func() {
+	sh.t.Cleanup(func() {
 		stop()
 		_, _ = io.Copy(io.Discard, lines)
 	})
 	line, _ := lines.ReadString('\n')
 	_, address, found := strings.Cut(strings.TrimSpace(line), " is at ")
 	if !found {
-		t.Fatal(line)
+		sh.t.Fatal(line)
 	}
 	return func(request, body string) string {
 		method, path, _ := strings.Cut(request, " ")
-		r, err := http.NewRequestWithContext(t.Context(), method, address+path, strings.NewReader(body))
+		r, err := http.NewRequestWithContext(sh.t.Context(), method, address+path, strings.NewReader(body))
 		if err != nil {
-			t.Fatal(err)
+			sh.t.Fatal(err)
 		}
 		r.Header.Set("Content-Type", "application/json")
 		response, err := http.DefaultClient.Do(r)
 		if err != nil {
-			t.Fatal(err)
+			sh.t.Fatal(err)
 		}
 		defer response.Body.Close()
 		text, err := io.ReadAll(response.Body)
 		if err != nil {
-			t.Fatal(err)
+			sh.t.Fatal(err)
 		}
 		return fmt.Sprint(response.StatusCode, " ", string(text))
 	}
 }
 
 func TestConsoleForAnotherClusterUsesItsRegistry(t *testing.T) {
+	t.Parallel()
+	sh := newShell(t)
 	broker := gregortest.Start(t)
-	t.Setenv("GREGOR_BOOTSTRAP", broker.Addr())
-	t.Setenv(command.RegistryVariable, "")
+	sh.set("GREGOR_BOOTSTRAP", broker.Addr())
 	open, err := url.Parse(startRegistry(t, broker))
 	if err != nil {
 		t.Fatal(err)
@@ -73,15 +74,15 @@ func TestConsoleForAnotherClusterUsesItsRegistry(t *testing.T) {
 	t.Cleanup(guarded.Close)
 	registry := strings.Replace(guarded.URL, "//", "//ann:se%3Acret@", 1)
 	file := writeSchema(t, "fee.avsc", []byte(`{"type":"bytes","logicalType":"decimal","precision":4,"scale":2}`))
-	if r := run("2.5", "produce", "fees", "--create", "--value-schema", file, "--registry", registry); r.status != 0 {
+	if r := sh.run("2.5", "produce", "fees", "--create", "--value-schema", file, "--registry", registry); r.status != 0 {
 		t.Fatal(r.text())
 	}
-	if r := run("", "console", "--registry", guarded.URL); r.status != 1 || !strings.Contains(r.stderr, "log in") {
+	if r := sh.run("", "console", "--registry", guarded.URL); r.status != 1 || !strings.Contains(r.stderr, "log in") {
 		t.Error(r.text())
 	}
 
-	without, reading := startConsoleCommand(t), startConsoleCommand(t, "--registry", registry)
-	changing := startConsoleCommand(t, "--registry", registry, "--allow-changes")
+	without, reading := sh.startConsoleCommand(), sh.startConsoleCommand("--registry", registry)
+	changing := sh.startConsoleCommand("--registry", registry, "--allow-changes")
 	const text = `{"schema":"\"string\""}`
 	for _, c := range []struct {
 		send                func(request, body string) string

@@ -11,17 +11,16 @@ import (
 )
 
 func TestDrainAvoidsCordonedNodes(t *testing.T) {
-	if ranInOwnProcess(t) {
-		return
-	}
-	first := start(t, gregortest.With("auto.replica.rebalance.enable", "false"))
-	must(t, "", "topic", "create", "orders", "-p", "4")
+	t.Parallel()
+	sh := newShell(t)
+	first := sh.start(gregortest.With("auto.replica.rebalance.enable", "false"))
+	sh.must("", "topic", "create", "orders", "-p", "4")
 	gregortest.Start(t, gregortest.With("join", first.Addr()), gregortest.With("cordoned.log.dirs", "*"))
 	gregortest.Start(t, gregortest.With("join", first.Addr()))
 	// Retry, because the responding node may not know yet that the new nodes are serving.
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
+	for deadline, pause := time.Now().Add(time.Minute), pauses(); ; pause() {
 		var moves []placement.Move
-		r := run("", "cluster", "drain", "0", "--dry-run", "-o", "json")
+		r := sh.run("", "cluster", "drain", "0", "--dry-run", "-o", "json")
 		if json.Unmarshal([]byte(r.stdout), &moves) == nil && len(moves) > 0 &&
 			!slices.ContainsFunc(moves, func(m placement.Move) bool { return !slices.Equal(m.To, []int32{2}) }) {
 			return

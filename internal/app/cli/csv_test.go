@@ -9,8 +9,10 @@ import (
 )
 
 func TestProduceChecksCSVFilesBeforeItWrites(t *testing.T) {
-	start(t)
-	must(t, "", "topic", "create", "t", "-p", "1", "-c", "max.message.bytes=2000")
+	t.Parallel()
+	sh := newShell(t)
+	sh.start()
+	sh.must("", "topic", "create", "t", "-p", "1", "-c", "max.message.bytes=2000")
 	var table strings.Builder
 	table.WriteString("id,name\n")
 	for id := range 4998 {
@@ -24,28 +26,30 @@ func TestProduceChecksCSVFilesBeforeItWrites(t *testing.T) {
 		"7," + strings.Repeat(`\`, 1200): "line 5000: the record is longer",
 	} {
 		bad := saved(t, "bad.csv", []byte(table.String()+row+"\n8,y\n"))
-		r := run("", append(produce, "-F", good, "-F", bad)...)
+		r := sh.run("", append(produce, "-F", good, "-F", bad)...)
 		if r.status != 1 || !strings.Contains(r.stderr, "bad.csv: "+problem) || !strings.HasSuffix(r.stderr, "; nothing was written\n") {
 			t.Error(r.text())
 		}
 	}
-	if got := must(t, "", "consume", "t", "-e"); got != "" {
+	if got := sh.must("", "consume", "t", "-e"); got != "" {
 		t.Fatalf("the topic has %.100q", got)
 	}
-	r := run(table.String()+"7,a,b\n8,y\n", produce...)
+	r := sh.run(table.String()+"7,a,b\n8,y\n", produce...)
 	if r.status != 1 || !strings.Contains(r.stderr, "line 5000 has 3 cells") || !strings.Contains(r.stderr, "wrote all earlier rows (4,998 records)") {
 		t.Error(r.text())
 	}
-	must(t, "", append(produce, "-F", good, "-F", saved(t, "other.csv", []byte("name;id\nz;last\n")))...)
-	got := must(t, "", "consume", "t", "-e", "-f", `%k=%v\n`)
+	sh.must("", append(produce, "-F", good, "-F", saved(t, "other.csv", []byte("name;id\nz;last\n")))...)
+	got := sh.must("", "consume", "t", "-e", "-f", `%k=%v\n`)
 	if strings.Count(got, "\n") != 2*4998+1 || !strings.HasSuffix(got, `last={"name":"z","id":"last"}`+"\n") {
 		t.Errorf("%d records, ending with %q", strings.Count(got, "\n"), got[max(0, len(got)-100):])
 	}
 }
 
 func TestProduceRecognizesAWorkbook(t *testing.T) {
-	start(t)
-	must(t, "", "topic", "create", "t", "-p", "1")
+	t.Parallel()
+	sh := newShell(t)
+	sh.start()
+	sh.must("", "topic", "create", "t", "-p", "1")
 	var workbook bytes.Buffer
 	archive := zip.NewWriter(&workbook)
 	if _, err := archive.Create("xl/workbook.xml"); err != nil || archive.Close() != nil {
@@ -53,14 +57,14 @@ func TestProduceRecognizesAWorkbook(t *testing.T) {
 	}
 	file := saved(t, "people.xlsx", workbook.Bytes())
 	for _, flags := range [][]string{nil, {"--csv", "--no-schema"}, {"--json"}, {"--key-delimiter", ","}, {"-f", `%k,%v\n`}} {
-		r := run("", append([]string{"produce", "t", "-F", file}, flags...)...)
+		r := sh.run("", append([]string{"produce", "t", "-F", file}, flags...)...)
 		if r.status != 1 || !strings.Contains(r.stderr, "is a workbook") || !strings.Contains(r.stderr, "save the sheet as CSV") {
 			t.Errorf("%v: %s", flags, r.text())
 		}
 	}
-	must(t, "", "produce", "t", "-F", file, "--whole")
-	if got := must(t, "", "consume", "t", "-e", "-f", "%v"); got != workbook.String() {
+	sh.must("", "produce", "t", "-F", file, "--whole")
+	if got := sh.must("", "consume", "t", "-e", "-f", "%v"); got != workbook.String() {
 		t.Errorf("the topic has %q", got)
 	}
-	must(t, "", "produce", "t", "-F", file, "--lenient")
+	sh.must("", "produce", "t", "-F", file, "--lenient")
 }

@@ -6,14 +6,16 @@ import (
 )
 
 func TestSettingsCreateTheirDeadLetterTopics(t *testing.T) {
-	start(t)
+	t.Parallel()
+	sh := newShell(t)
+	sh.start()
 	const onError, accepts = "schema.validation.on.error=dead-letter", "errors.deadletterqueue.group.enable"
-	must(t, "", "topic", "create", "orders", "payments", "taken", "taken.dlq", "dlq.taken")
-	must(t, "", "topic", "create", "new", "-c", onError)
-	must(t, "", "topic", "alter", "orders", "-c", onError)
-	must(t, "", "config", "set", "--group", "workers", "errors.deadletterqueue.topic.name=dlq.jobs")
+	sh.must("", "topic", "create", "orders", "payments", "taken", "taken.dlq", "dlq.taken")
+	sh.must("", "topic", "create", "new", "-c", onError)
+	sh.must("", "topic", "alter", "orders", "-c", onError)
+	sh.must("", "config", "set", "--group", "workers", "errors.deadletterqueue.topic.name=dlq.jobs")
 	for _, topic := range []string{"new.dlq", "orders.dlq", "dlq.jobs"} {
-		if got := must(t, "", "topic", "describe", topic); !strings.Contains(got, accepts) {
+		if got := sh.must("", "topic", "describe", topic); !strings.Contains(got, accepts) {
 			t.Errorf("%s does not accept dead letters:\n%s", topic, got)
 		}
 	}
@@ -23,11 +25,11 @@ func TestSettingsCreateTheirDeadLetterTopics(t *testing.T) {
 		"config set --group workers errors.deadletterqueue.topic.name=dlq.taken": "gregor topic alter dlq.taken -c " + accepts + "=true",
 		"config set --group workers errors.deadletterqueue.topic.name=failed":    `must start with "dlq."`,
 	} {
-		if r := run("", strings.Fields(command)...); r.status != 0 || !strings.Contains(r.stderr, want) {
+		if r := sh.run("", strings.Fields(command)...); r.status != 0 || !strings.Contains(r.stderr, want) {
 			t.Errorf("%s: status %d: %s", command, r.status, r.stderr)
 		}
 	}
-	if got := must(t, "", "topic", "list"); strings.Contains(got, "payments.dlq") || strings.Contains(got, "failed") {
+	if got := sh.must("", "topic", "list"); strings.Contains(got, "payments.dlq") || strings.Contains(got, "failed") {
 		t.Errorf("a topic was created in vain:\n%s", got)
 	}
 }

@@ -80,6 +80,7 @@ var otherCommands = map[string][]string{
 }
 
 func TestEveryCommandIsClassified(t *testing.T) {
+	t.Parallel()
 	listed := map[string]bool{}
 	for name := range readings {
 		listed[name] = true

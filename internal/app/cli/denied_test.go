@@ -32,11 +32,12 @@ type guarded struct {
 	t      *testing.T
 	config host.Config
 	node   *daemon.Daemon
+	root   *cobra.Command
 	dir    string // has a directory with the settings of each user
 }
 
 func newGuarded(t *testing.T) *guarded {
-	g := &guarded{t: t, config: apptest.Secure(t, ""), dir: t.TempDir()}
+	g := &guarded{t: t, config: apptest.Secure(t, ""), root: Root(testConnectors), dir: t.TempDir()}
 	g.config.Static["offsets.topic.num.partitions"] = "1"
 	g.config.Static["transaction.state.log.num.partitions"] = "1"
 	return g
@@ -64,7 +65,7 @@ func (g *guarded) flags(user string, cmd *cobra.Command) (args []string) {
 }
 
 func (g *guarded) find(line string) *cobra.Command {
-	cmd, _, err := Root(testConnectors).Find(strings.Fields(line))
+	cmd, _, err := g.root.Find(strings.Fields(line))
 	if err != nil {
 		g.t.Fatal(err)
 	}
@@ -98,7 +99,7 @@ func (g *guarded) do(lines ...string) {
 func (g *guarded) until(line, part string) {
 	g.t.Helper()
 	args := append(strings.Fields(line), g.flags(host.AdminUser, g.find(line))...)
-	within(g.t, time.Minute, func(r result) bool { return strings.Contains(r.stdout, part) }, args...)
+	newShell(g.t).within(time.Minute, func(r result) bool { return strings.Contains(r.stdout, part) }, args...)
 }
 
 func (g *guarded) addUser(name string) {
@@ -281,9 +282,10 @@ func TestStatusAndDoctorWarnOfTheAuthoritysEnd(t *testing.T) {
 
 func TestStatusWarnsOfAListenersCertificate(t *testing.T) {
 	t.Parallel()
+	sh := newShell(t)
 	file, address := filepath.Join(t.TempDir(), "node.pem"), freeAddress(t)
 	apptest.WriteFile(t, file, pkitest.NewAuthority(t).Issue(t, pkitest.CertificateFor("node", time.Now().Add(time.Hour))))
 	apptest.Start(t, host.Config{FS: vfs.NewMemory(), Dir: "/data", Static: map[string]string{
 		"listeners": "PLAINTEXT://" + address + ",SSL://" + freeAddress(t), "ssl.keystore.location": file}})
-	contains(t, must(t, "", "status", "-b", address), "Node 0 has a certificate that expires in", "ssl.keystore.location")
+	contains(t, sh.must("", "status", "-b", address), "Node 0 has a certificate that expires in", "ssl.keystore.location")
 }

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -27,6 +28,7 @@ func contains(t *testing.T, text string, parts ...string) {
 }
 
 func TestDoctorWorksWithoutANode(t *testing.T) {
+	t.Parallel()
 	file := filepath.Join(t.TempDir(), "server.properties")
 	if err := os.WriteFile(file, []byte("log.retention.hours=soon\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -38,22 +40,32 @@ func TestDoctorWorksWithoutANode(t *testing.T) {
 	}
 }
 
+// profiler is held by the test that profiles this process, which takes one profile at a time.
+var profiler sync.Mutex
+
+// support runs "gregor support" for a node in this process.
+func (sh *shell) support(file, console, dataDir string) {
+	sh.t.Helper()
+	profiler.Lock()
+	defer profiler.Unlock()
+	sh.must("", "support", file, "--console", console, "--data-dir", dataDir, "--seconds", "1")
+}
+
 func TestSupportArchiveHasNoRecordsOrSecrets(t *testing.T) {
-	if ranInOwnProcess(t) {
-		return
-	}
+	t.Parallel()
+	sh := newShell(t)
 	d, err := daemon.Start(t.Context(), host.Config{FS: vfs.NewMemory(), Dir: "/data",
 		Static: config.Static{"listeners": "127.0.0.1:0", "delegation.token.secret.key": "hunter2"}}, web.Config{Address: "127.0.0.1:0"})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer d.Close()
-	t.Setenv("GREGOR_BOOTSTRAP", d.Addresses()[0].String())
-	must(t, "", "topic", "create", "orders")
-	must(t, "", "produce", "orders", "-k", "hunter2", "hunter2")
+	sh.set("GREGOR_BOOTSTRAP", d.Addresses()[0].String())
+	sh.must("", "topic", "create", "orders")
+	sh.must("", "produce", "orders", "-k", "hunter2", "hunter2")
 	dir := t.TempDir()
 	name := filepath.Join(dir, "support.zip")
-	must(t, "", "support", name, "--console", d.Web.URL(), "--data-dir", dir, "--seconds", "1")
+	sh.support(name, d.Web.URL(), dir)
 	archive, err := zip.OpenReader(name)
 	if err != nil {
 		t.Fatal(err)
@@ -73,15 +85,17 @@ func TestSupportArchiveHasNoRecordsOrSecrets(t *testing.T) {
 }
 
 func TestConsoleForAnyCluster(t *testing.T) {
-	b, address := start(t), freeAddress(t)
-	must(t, "", "topic", "create", "orders")
-	must(t, "{\"n\":1}\n{\"n\":2}\n{}\n", "produce", "orders")
-	r := run("", "consume", "orders", "-e", "--where", "value.n > 1")
+	t.Parallel()
+	sh := newShell(t)
+	b, address := sh.start(), freeAddress(t)
+	sh.must("", "topic", "create", "orders")
+	sh.must("{\"n\":1}\n{\"n\":2}\n{}\n", "produce", "orders")
+	r := sh.run("", "consume", "orders", "-e", "--where", "value.n > 1")
 	if contains(t, r.stderr, "no value.n in 1 record"); r.stdout != "{\"n\":2}\n" {
 		t.Errorf("consume --where printed %q", r.stdout)
 	}
-	contains(t, run("", "console", "--http", "0.0.0.0:0").stderr, "loopback")
-	process(t, "console", "-b", b.Addr(), "--http", address)
+	contains(t, sh.run("", "console", "--http", "0.0.0.0:0").stderr, "loopback")
+	sh.process("console", "-b", b.Addr(), "--http", address)
 	send := func(method, path, host string) string {
 		request, _ := http.NewRequestWithContext(t.Context(), method, "http://"+address+path, nil)
 		request.Host = host

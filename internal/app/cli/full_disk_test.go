@@ -29,9 +29,8 @@ func (d *limitedDisk) fill() {
 }
 
 func TestFullDiskIsReported(t *testing.T) {
-	if ranInOwnProcess(t) {
-		return
-	}
+	t.Parallel()
+	sh := newShell(t)
 	disk := &limitedDisk{Faulty: vfs.NewFaulty(vfs.NewMemory())}
 	node, err := host.Start(t.Context(), host.Config{Static: config.Static{"listeners": "PLAINTEXT://127.0.0.1:0"}, FS: disk, Dir: "/data"})
 	if err != nil {
@@ -43,20 +42,20 @@ func TestFullDiskIsReported(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	t.Setenv("GREGOR_BOOTSTRAP", node.Addresses()[0].String())
-	must(t, "", "topic", "create", "t")
-	if out := must(t, "", "status"); !strings.Contains(out, "54 GB free (50%)") {
+	sh.set("GREGOR_BOOTSTRAP", node.Addresses()[0].String())
+	sh.must("", "topic", "create", "t")
+	if out := sh.must("", "status"); !strings.Contains(out, "54 GB free (50%)") {
 		t.Error(out)
 	}
 	disk.fill()
 	for command, status := range map[string]int{"produce t x --timeout 1s": 1, "status": 1, "health": 1, "cluster describe": 0} { // any order
-		r := run("", strings.Fields(command)...)
+		r := sh.run("", strings.Fields(command)...)
 		if r.status != status || !strings.Contains(r.stdout+r.stderr, "full") {
 			t.Errorf("%s: status %d\n%s%s", command, r.status, r.stdout, r.stderr)
 		}
 	}
 	disk.Clear()
 	disk.full.Store(false)
-	must(t, "", "produce", "t", "y")
-	must(t, "", "health")
+	sh.must("", "produce", "t", "y")
+	sh.must("", "health")
 }

@@ -8,9 +8,11 @@ import (
 )
 
 func TestGenerateWritesManPages(t *testing.T) {
+	t.Parallel()
+	sh := newShell(t)
 	dir := filepath.Join(t.TempDir(), "man1")
 	var out strings.Builder
-	if status := Main(testConnectors, []string{"generate", "man", dir}, nil, &out, &out); status != 0 {
+	if status := Main(testConnectors, sh.env, []string{"generate", "man", dir}, nil, &out, &out); status != 0 {
 		t.Fatalf("exit status %d: %s", status, &out)
 	}
 	for name, want := range map[string]string{

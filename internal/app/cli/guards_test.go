@@ -16,8 +16,10 @@ import (
 )
 
 func TestChangesFailWithTheirChecks(t *testing.T) {
-	b := start(t)
-	must(t, "", "topic", "create", "t", "-p", "1")
+	t.Parallel()
+	sh := newShell(t)
+	b := sh.start()
+	sh.must("", "topic", "create", "t", "-p", "1")
 	versions := kversion.Stable() // a client that cannot make the checks
 	versions.SetMaxKeyVersion(kmsg.DescribeGroups.Int16(), -1)
 	versions.SetMaxKeyVersion(kmsg.DescribeConfigs.Int16(), -1)
@@ -36,8 +38,10 @@ func TestChangesFailWithTheirChecks(t *testing.T) {
 }
 
 func TestEraseFailsIfVersionsOfKeySchemaAreUnknown(t *testing.T) {
-	start(t)
-	must(t, "", "topic", "create", "t", "-p", "1")
+	t.Parallel()
+	sh := newShell(t)
+	sh.start()
+	sh.must("", "topic", "create", "t", "-p", "1")
 	registry := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasSuffix(r.URL.Path, "/versions") {
 			w.WriteHeader(http.StatusServiceUnavailable)
@@ -46,7 +50,7 @@ func TestEraseFailsIfVersionsOfKeySchemaAreUnknown(t *testing.T) {
 		fmt.Fprint(w, `{"subject":"t-key","version":2,"id":1,"schema":"\"int\""}`)
 	}))
 	defer registry.Close()
-	r := run("", "topic", "erase", "t", "--key", "1", "--key-schema", "t-key", "--registry", registry.URL, "--yes")
+	r := sh.run("", "topic", "erase", "t", "--key", "1", "--key-schema", "t-key", "--registry", registry.URL, "--yes")
 	if r.status != 1 || !strings.Contains(r.stderr, "other versions") {
 		t.Error(r.text())
 	}

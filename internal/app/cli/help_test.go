@@ -16,6 +16,7 @@ func eachCommand(c *cobra.Command, f func(*cobra.Command)) {
 }
 
 func TestHelpFitsATerminalAndStartsWithAVerb(t *testing.T) {
+	t.Parallel()
 	eachCommand(newRoot(allCommands(nil)...), func(c *cobra.Command) {
 		if c.Parent() != nil && c.Parent().Name() == "completion" {
 			return // cobra's own text
@@ -43,9 +44,20 @@ func TestHelpFitsATerminalAndStartsWithAVerb(t *testing.T) {
 }
 
 func TestWrapTextKeepsIndentedLines(t *testing.T) {
+	t.Parallel()
 	text := "one two three four\nfive\n\n  a b c d e f g h\nsix"
 	want := "one two\nthree four\nfive\n\n  a b c d e f g h\nsix\n"
 	if got := wrapText(text, 10); got != want {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestACommandLineBuildsOnlyItsCommand(t *testing.T) {
+	t.Parallel()
+	for _, c := range allCommands(nil) {
+		built := commandsFor(nil, []string{c.Name()})
+		if c.Name() != "generate" && (len(built) != 1 || built[0].Name() != c.Name()) {
+			t.Errorf("%s builds %d commands, and first %s", c.Name(), len(built), built[0].Name())
+		}
 	}
 }

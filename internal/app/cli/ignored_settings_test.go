@@ -11,12 +11,14 @@ import (
 )
 
 func TestStatusShowsIgnoredSettings(t *testing.T) {
-	b := start(t, gregortest.With("max.connections.per.ip.overrides", "10.0.0.1:0"), gregortest.With("num.io.threads", "3"),
+	t.Parallel()
+	sh := newShell(t)
+	b := sh.start(gregortest.With("max.connections.per.ip.overrides", "10.0.0.1:0"), gregortest.With("num.io.threads", "3"),
 		gregortest.With("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
 		gregortest.With("super.users", "User:ANONYMOUS"))
-	must(t, "", "topic", "create", "cold", "-c", "remote.storage.enable=true")
-	must(t, "", "topic", "create", "plain", "-c", "remote.storage.enable=false")
-	must(t, "", "config", "set", "--broker-defaults", "max.connections=500")
+	sh.must("", "topic", "create", "cold", "-c", "remote.storage.enable=true")
+	sh.must("", "topic", "create", "plain", "-c", "remote.storage.enable=false")
+	sh.must("", "config", "set", "--broker-defaults", "max.connections=500")
 	client, err := kgo.NewClient(kgo.SeedBrokers(b.Addr()))
 	if err != nil {
 		t.Fatal(err)
@@ -28,7 +30,7 @@ func TestStatusShowsIgnoredSettings(t *testing.T) {
 		t.Fatal(results, err)
 	}
 	remedies := []string{"config unset --topic cold remote.storage.enable", "config unset --broker-defaults max.connections"}
-	status := must(t, "", "status")
+	status := sh.must("", "status")
 	for _, want := range append([]string{"ignores max.connections.per.ip.overrides", "remote.storage.enable has no effect",
 		"for topic cold, but", "1 ACL never matches", "host1"}, remedies...) {
 		if !strings.Contains(strings.Join(strings.Fields(status), " "), want) {
@@ -36,9 +38,9 @@ func TestStatusShowsIgnoredSettings(t *testing.T) {
 		}
 	}
 	for _, remedy := range remedies {
-		must(t, "", strings.Fields(remedy)...)
+		sh.must("", strings.Fields(remedy)...)
 	}
-	if status := must(t, "", "status"); strings.Contains(status, "has no effect") || strings.Contains(status, "num.io.threads") {
+	if status := sh.must("", "status"); strings.Contains(status, "has no effect") || strings.Contains(status, "num.io.threads") {
 		t.Errorf("the status reports settings that are removed or harmless:\n%s", status)
 	}
 }

@@ -21,22 +21,24 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
-func createIndexed(t *testing.T, topic string) {
-	t.Helper()
-	must(t, "", "topic", "create", topic, "-p", "1", "-c", "key.index.enable=true", "-c", "retention.ms=-1")
+func (sh *shell) createIndexed(topic string) {
+	sh.t.Helper()
+	sh.must("", "topic", "create", topic, "-p", "1", "-c", "key.index.enable=true", "-c", "retention.ms=-1")
 }
 
 func TestEraseFindsBinaryAndEncodedKeys(t *testing.T) {
-	t.Setenv(command.RegistryVariable, startRegistry(t, start(t)))
+	t.Parallel()
+	sh := newShell(t)
+	sh.set(command.RegistryVariable, startRegistry(t, sh.start()))
 	file := filepath.Join(t.TempDir(), "key.avsc")
 	apptest.WriteFile(t, file, `"int"`)
-	must(t, "", "topic", "create", "t", "-p", "1")
-	must(t, "", "produce", "t", "7:old", "8:file", "--key-delimiter", ":", "--key-schema", file)
-	must(t, `"long"`, "schema", "register", "t-key", "-", "--type", "avro")
-	must(t, "", "produce", "t", "7:new", "9:kept", "--key-delimiter", ":", "--key-schema", "t-key")
-	must(t, `{"key_base64":"AP8=","value":"binary"} {"key":"","value":"empty"} {"value":"keyless"}`, "produce", "t", "--json")
+	sh.must("", "topic", "create", "t", "-p", "1")
+	sh.must("", "produce", "t", "7:old", "8:file", "--key-delimiter", ":", "--key-schema", file)
+	sh.must(`"long"`, "schema", "register", "t-key", "-", "--type", "avro")
+	sh.must("", "produce", "t", "7:new", "9:kept", "--key-delimiter", ":", "--key-schema", "t-key")
+	sh.must(`{"key_base64":"AP8=","value":"binary"} {"key":"","value":"empty"} {"value":"keyless"}`, "produce", "t", "--json")
 	erase := func(flags ...string) string {
-		return run("yes\n", append([]string{"topic", "erase", "t"}, flags...)...).text()
+		return sh.run("yes\n", append([]string{"topic", "erase", "t"}, flags...)...).text()
 	}
 	const erased = "erased the key from topic t, partition 0"
 	contains(t, erase("-k", "7"), "the key was not found")
@@ -45,29 +47,22 @@ func TestEraseFindsBinaryAndEncodedKeys(t *testing.T) {
 	contains(t, erase("-k", "8", "--key-schema", file), erased)
 	contains(t, erase("--key-base64", "AP8="), erased)
 	contains(t, erase("-k", ""), erased)
-	if got := must(t, "", "consume", "t", "-e", "-f", "%o=%v "); got != "3=kept 6=keyless 7= 8= 9= 10= 11= " {
+	if got := sh.must("", "consume", "t", "-e", "-f", "%o=%v "); got != "3=kept 6=keyless 7= 8= 9= 10= 11= " {
 		t.Errorf("the topic has %q", got)
 	}
 }
 
 func TestEraseNamesTheNodeThatItWaitsFor(t *testing.T) {
-	if ranInOwnProcess(t) {
-		return
-	}
+	t.Parallel()
+	sh := newShell(t)
 	cluster := gregortest.StartCluster(t, 3)
-	t.Setenv("GREGOR_BOOTSTRAP", cluster.Brokers[0].Addr())
-	must(t, "", "topic", "create", "t", "-p", "1", "-r", "3")
-	must(t, "", "produce", "t", "-k", "ann", "private")
+	sh.set("GREGOR_BOOTSTRAP", cluster.Brokers[0].Addr())
+	sh.must("", "topic", "create", "t", "-p", "1", "-r", "3")
+	sh.must("", "produce", "t", "-k", "ann", "private")
 	cluster.Brokers[2].Stop()
 	until := func(done func(result string) bool, args ...string) {
 		t.Helper()
-		for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
-			if got := run("", args...).text(); done(got) {
-				return
-			} else if time.Now().After(deadline) {
-				t.Fatal(got)
-			}
-		}
+		sh.within(time.Minute, func(r result) bool { return done(r.text()) }, args...)
 	}
 	until(func(got string) bool {
 		return strings.Contains(got, "goes on by itself") && strings.Contains(got, "is down") && strings.Contains(got, "= 1\n")
@@ -80,22 +75,24 @@ func TestEraseNamesTheNodeThatItWaitsFor(t *testing.T) {
 }
 
 func TestToolsCopeWithErasedLogsAndHideTheSecret(t *testing.T) {
+	t.Parallel()
+	sh := newShell(t)
 	dir := t.TempDir()
 	d := apptest.StartHTTP(t, host.Config{Dir: dir, Static: config.Static{"listeners": "127.0.0.1:0", "key.index.memory.bytes": "16384"}})
-	t.Setenv("GREGOR_BOOTSTRAP", d.Addresses()[0].String())
-	createIndexed(t, "t")
-	must(t, "", "produce", "t", "-k", "hunter2", strings.Repeat("private", 50), "-z", "zstd")
+	sh.set("GREGOR_BOOTSTRAP", d.Addresses()[0].String())
+	sh.createIndexed("t")
+	sh.must("", "produce", "t", "-k", "hunter2", strings.Repeat("private", 50), "-z", "zstd")
 	history := strings.Repeat("kept\n", 2500)
-	must(t, history, "produce", "t", "-k", "bob", "--expect", "none")
+	sh.must(history, "produce", "t", "-k", "bob", "--expect", "none")
 	var state wire.Erased
-	if err := json.Unmarshal([]byte(must(t, "", "topic", "erase", "t", "-k", "hunter2", "-y", "-o", "json")), &state); err != nil || !state.Done {
+	if err := json.Unmarshal([]byte(sh.must("", "topic", "erase", "t", "-k", "hunter2", "-y", "-o", "json")), &state); err != nil || !state.Done {
 		t.Fatal(state, err)
 	}
-	if got := must(t, "", "consume", "t", "--key", "bob"); got != history {
+	if got := sh.must("", "consume", "t", "--key", "bob"); got != history {
 		t.Errorf("the history has %d bytes, want %d", len(got), len(history))
 	}
 	bundle := filepath.Join(t.TempDir(), "support.zip")
-	must(t, "", "support", bundle, "--console", d.Web.URL(), "--data-dir", dir, "--seconds", "1")
+	sh.support(bundle, d.Web.URL(), dir)
 	archive, err := zip.OpenReader(bundle)
 	if err != nil {
 		t.Fatal(err)
@@ -118,7 +115,7 @@ func TestToolsCopeWithErasedLogsAndHideTheSecret(t *testing.T) {
 	if err := d.Close(); err != nil {
 		t.Fatal(err)
 	}
-	dump := must(t, "", "dump", dir, "--records") + must(t, "", "dump", dir, "-o", "json")
+	dump := sh.must("", "dump", dir, "--records") + sh.must("", "dump", dir, "-o", "json")
 	contains(t, dump, "first=0 last=0 records=0", "•••")
 	if strings.Contains(dump+all.String(), secret) || strings.Contains(dump, "privateprivate") || strings.Contains(all.String(), "hunter2") {
 		t.Error("the dump or the bundle has the secret, or erased data")
@@ -126,18 +123,20 @@ func TestToolsCopeWithErasedLogsAndHideTheSecret(t *testing.T) {
 }
 
 func TestRedriveRemovesConditions(t *testing.T) {
-	b := start(t)
-	createIndexed(t, "jobs")
-	must(t, "", "config", "set", "--group", "workers", "errors.deadletterqueue.topic.name=dlq.jobs")
-	must(t, "", "produce", "jobs", "-k", "ann", "job", "-H", "h=1", "--expect", "none")
-	must(t, "", "group", "reset", "workers", "--topic", "jobs", "--to", "earliest", "--create", "--share")
+	t.Parallel()
+	sh := newShell(t)
+	b := sh.start()
+	sh.createIndexed("jobs")
+	sh.must("", "config", "set", "--group", "workers", "errors.deadletterqueue.topic.name=dlq.jobs")
+	sh.must("", "produce", "jobs", "-k", "ann", "job", "-H", "h=1", "--expect", "none")
+	sh.must("", "group", "reset", "workers", "--topic", "jobs", "--to", "earliest", "--create", "--share")
 	worker, err := kgo.NewClient(kgo.SeedBrokers(b.Addr()), kgo.ShareGroup("workers"), kgo.ConsumeTopics("jobs"), kgo.FetchMaxWait(20*time.Millisecond))
 	if err != nil {
 		t.Fatal(err)
 	}
 	worker.PollFetches(t.Context()).EachRecord(func(r *kgo.Record) { r.Ack(kgo.AckReject) })
 	worker.Close()
-	eventually(t, "workers", "consume", "dlq.jobs", "-e", "-f", `%h\n`)
-	must(t, "", "group", "redrive", "workers")
-	contains(t, must(t, "", "consume", "jobs", "--key", "ann", "--last", "-f", `%o %v %h\n`), "1 job h=1\n")
+	sh.eventually("workers", "consume", "dlq.jobs", "-e", "-f", `%h\n`)
+	sh.must("", "group", "redrive", "workers")
+	contains(t, sh.must("", "consume", "jobs", "--key", "ann", "--last", "-f", `%o %v %h\n`), "1 job h=1\n")
 }

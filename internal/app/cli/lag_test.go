@@ -32,10 +32,12 @@ import (
 type lagNode struct {
 	*daemon.Daemon
 	t     *testing.T
+	sh    *shell
 	files string
 }
 
 func startLagNode(t *testing.T) lagNode {
+	sh := newShell(t)
 	files := t.TempDir()
 	d, err := daemon.Start(t.Context(), host.Config{FS: vfs.NewMemory(), Dir: "/data",
 		Static: config.Static{"listeners": "PLAINTEXT://127.0.0.1:0", worker.FilesSetting: files, "group.initial.rebalance.delay.ms": "0",
@@ -44,9 +46,9 @@ func startLagNode(t *testing.T) lagNode {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = d.Close() })
-	t.Setenv("GREGOR_BOOTSTRAP", d.Addresses()[0].String())
-	t.Setenv(command.ConnectVariable, d.Web.URL()+"/connect")
-	return lagNode{d, t, files}
+	sh.set("GREGOR_BOOTSTRAP", d.Addresses()[0].String())
+	sh.set(command.ConnectVariable, d.Web.URL()+"/connect")
+	return lagNode{d, t, sh, files}
 }
 
 func lagClient(t *testing.T, address string, options ...kgo.Opt) *kgo.Client {
@@ -97,7 +99,7 @@ func randomLogs(n lagNode, random *rand.Rand) map[admin.TopicPartition][]int64 {
 	t, address := n.t, n.Addresses()[0].String()
 	plain, transactional := lagClient(t, address), lagClient(t, address, kgo.TransactionalID("tx"))
 	for i := range lagTopics {
-		must(t, "", "topic", "create", fmt.Sprint("t", i), "-p", fmt.Sprint(lagPartitions))
+		n.sh.must("", "topic", "create", fmt.Sprint("t", i), "-p", fmt.Sprint(lagPartitions))
 	}
 	offsets := map[admin.TopicPartition][]int64{}
 	for range 30 {
@@ -125,7 +127,7 @@ func randomLogs(n lagNode, random *rand.Rand) map[admin.TopicPartition][]int64 {
 		p := admin.TopicPartition{Topic: fmt.Sprint("t", i), Partition: random.Int32N(lagPartitions)}
 		if own := offsets[p]; len(own) > 0 {
 			offsets[p] = own[random.IntN(len(own)):]
-			must(t, "", "topic", "trim", fmt.Sprint(p.Topic, ":", p.Partition), "--before", fmt.Sprint(offsets[p][0]))
+			n.sh.must("", "topic", "trim", fmt.Sprint(p.Topic, ":", p.Partition), "--before", fmt.Sprint(offsets[p][0]))
 		}
 	}
 	return offsets
@@ -168,12 +170,12 @@ func commitRandomly(n lagNode, random *rand.Rand, offsets map[admin.TopicPartiti
 // TestAllPlacesReportTheSameLag compares the commands, the console, the metrics and the connectors with the offsets that
 // the producers were given.
 func TestAllPlacesReportTheSameLag(t *testing.T) {
-	if ranInOwnProcess(t) {
-		return
-	}
+	t.Parallel()
 	for seed := range uint64(2) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			t.Parallel()
 			n, random := startLagNode(t), rand.New(rand.NewPCG(seed, 35))
+			sh := n.sh
 			offsets := randomLogs(n, random)
 			var groups []randomGroup
 			for i := range 8 {
@@ -183,7 +185,7 @@ func TestAllPlacesReportTheSameLag(t *testing.T) {
 				g := commitRandomly(n, random, offsets, fmt.Sprint("reading", i), share)
 				lagClient(t, n.Addresses()[0].String(), kgo.ConsumerGroup(g.name), kgo.ConsumeTopics(g.topic), kgo.DisableAutoCommit())
 				sink := commitRandomly(n, random, offsets, fmt.Sprint("connect-sink", i), share)
-				must(t, "", "connector", "create", fmt.Sprint("name=sink", i), "connector.class=FileStreamSink", "topics="+sink.topic, "file="+n.files)
+				sh.must("", "connector", "create", fmt.Sprint("name=sink", i), "connector.class=FileStreamSink", "topics="+sink.topic, "file="+n.files)
 				groups = append(groups, g, sink)
 			}
 			for deadline := time.Now().Add(time.Minute); ; time.Sleep(200 * time.Millisecond) { // snapshots are periodic
@@ -193,9 +195,9 @@ func TestAllPlacesReportTheSameLag(t *testing.T) {
 					t.Fatal(strings.Join(wrong, "\n"))
 				}
 			}
-			untilOutput(t, "no commit yet", "group", "describe", "reading0")
-			untilOutput(t, "sink0 is a sink and has failed.", "connector", "status", "sink0")
-			untilOutput(t, fmt.Sprintf("up to %d records remain to be copied", groups[9].total), "connector", "offsets", "sink0")
+			sh.untilOutput("no commit yet", "group", "describe", "reading0")
+			sh.untilOutput("sink0 is a sink and has failed.", "connector", "status", "sink0")
+			sh.untilOutput(fmt.Sprintf("up to %d records remain to be copied", groups[9].total), "connector", "offsets", "sink0")
 		})
 	}
 }
@@ -214,7 +216,7 @@ func (n lagNode) wrongLags(groups []randomGroup, offsets map[admin.TopicPartitio
 		same(fmt.Sprintf(format, args...), got, want)
 	}
 	listed := map[string]admin.Group{}
-	for _, g := range decoded[[]admin.Group](run("", "group", "list", "--lag", "-o", "json").stdout) {
+	for _, g := range decoded[[]admin.Group](n.sh.run("", "group", "list", "--lag", "-o", "json").stdout) {
 		listed[g.Group] = g
 	}
 	activities := decoded[console.List[console.ConnectorActivity]](n.get("/v1/connectors")).Items
@@ -222,7 +224,7 @@ func (n lagNode) wrongLags(groups []randomGroup, offsets map[admin.TopicPartitio
 		total := []any{g.total, g.upTo}
 		if sink, ok := strings.CutPrefix(g.name, "connect-"); ok {
 			lags := []int64{}
-			for _, o := range decoded[[]struct{ Lag struct{ Records int64 } }](run("", "connector", "offsets", sink, "-o", "json").stdout) {
+			for _, o := range decoded[[]struct{ Lag struct{ Records int64 } }](n.sh.run("", "connector", "offsets", sink, "-o", "json").stdout) {
 				lags = append(lags, o.Lag.Records)
 			}
 			same("connector offsets "+sink, lags, g.lags)
@@ -236,7 +238,7 @@ func (n lagNode) wrongLags(groups []randomGroup, offsets map[admin.TopicPartitio
 			}
 		}
 		var described, shown [lagPartitions]int64
-		for _, d := range decoded[[]admin.Group](run("", "group", "describe", g.name, "-o", "json").stdout) {
+		for _, d := range decoded[[]admin.Group](n.sh.run("", "group", "describe", g.name, "-o", "json").stdout) {
 			for _, o := range d.Offsets {
 				described[o.Partition] = admin.OrUnknown(o.Lag)
 			}
@@ -263,42 +265,46 @@ func (n lagNode) wrongLags(groups []randomGroup, offsets map[admin.TopicPartitio
 			want += len(offsets[admin.TopicPartition{Topic: topic, Partition: number}])
 		}
 		same("/v1/topics/"+topic, decoded[console.Topic](n.get("/v1/topics/"+topic)).Records, want)
-		same("topic describe "+topic, decoded[[]struct{ Records int }](run("", "topic", "describe", topic, "-o", "json").stdout), []struct{ n int }{{want}})
+		same("topic describe "+topic, decoded[[]struct{ Records int }](n.sh.run("", "topic", "describe", topic, "-o", "json").stdout), []struct{ n int }{{want}})
 	}
 	return wrong
 }
 
 func TestDelayedRecordsAreNotLagYet(t *testing.T) {
-	start(t)
-	must(t, "", "topic", "create", "t", "-p", "1", "-c", "timed.delivery.enable=true")
-	must(t, "", "produce", "t", "later", "--delay", "3h")
-	must(t, "", "produce", "t", "now")
-	must(t, "", "produce", "t", "later", "--delay", "3h")
-	must(t, "", "group", "reset", "g", "--create", "--topic", "t", "--to", "earliest")
-	contains(t, must(t, "", "group", "describe", "g"), "lag          1\n")
+	t.Parallel()
+	sh := newShell(t)
+	sh.start()
+	sh.must("", "topic", "create", "t", "-p", "1", "-c", "timed.delivery.enable=true")
+	sh.must("", "produce", "t", "later", "--delay", "3h")
+	sh.must("", "produce", "t", "now")
+	sh.must("", "produce", "t", "later", "--delay", "3h")
+	sh.must("", "group", "reset", "g", "--create", "--topic", "t", "--to", "earliest")
+	contains(t, sh.must("", "group", "describe", "g"), "lag          1\n")
 }
 
 // TestFailedMirrorShowsWhatRemains stops a migration with a record that is too large without compression.
 func TestFailedMirrorShowsWhatRemains(t *testing.T) {
+	t.Parallel()
 	old, n := gregortest.Start(t), startLagNode(t)
-	must(t, "", "topic", "create", "orders", "-p", "1", "-b", old.Addr())
+	sh := n.sh
+	sh.must("", "topic", "create", "orders", "-p", "1", "-b", old.Addr())
 	inTransaction(t, lagClient(t, old.Addr(), kgo.TransactionalID("tx")), true, &kgo.Record{Topic: "orders"})
-	must(t, "", "connector", "create", "name=old", "connector.class=Mirror", "source.cluster.bootstrap.servers="+old.Addr())
-	untilOutput(t, "topic=orders lag=0 offset=1 ", "connector", "offsets", "old")
+	sh.must("", "connector", "create", "name=old", "connector.class=Mirror", "source.cluster.bootstrap.servers="+old.Addr())
+	sh.untilOutput("topic=orders lag=0 offset=1 ", "connector", "offsets", "old")
 	large := lagClient(t, old.Addr(), kgo.ProducerBatchCompression(kgo.GzipCompression()), kgo.ProducerBatchMaxBytes(4<<20))
 	if err := large.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: make([]byte, 2<<20)}).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
-	must(t, strings.Repeat("small\n", 5000), "produce", "orders", "-b", old.Addr())
-	untilOutput(t, "old is a source and has failed.", "connector", "status", "old")
+	sh.must(strings.Repeat("small\n", 5000), "produce", "orders", "-b", old.Addr())
+	sh.untilOutput("old is a source and has failed.", "connector", "status", "old")
 
-	r := run("", "connector", "offsets", "old")
+	r := sh.run("", "connector", "offsets", "old")
 	contains(t, r.text(), "lag=5001 ", "5,001 records remain to be copied", "old has failed: ", "MESSAGE_TOO_LARGE")
 	contains(t, n.get("/connect/connectors/old/offsets"), `"lag":5001`)
-	status := run("", "status")
+	status := sh.run("", "status")
 	contains(t, status.stdout, "degraded", "old has a failed task", "MESSAGE_TOO_LARGE")
 	old.Stop()
-	unreachable := run("", "connector", "offsets", "old")
+	unreachable := sh.run("", "connector", "offsets", "old")
 	contains(t, unreachable.text(), "lag=unknown ", "the lag is unknown: cannot reach the source at ")
 	if r.status != 1 || status.status != 1 || unreachable.status != 1 {
 		t.Errorf("the exit statuses are %d, %d and %d", r.status, status.status, unreachable.status)
@@ -307,9 +313,8 @@ func TestFailedMirrorShowsWhatRemains(t *testing.T) {
 
 // TestLostNodeMakesLagUnknown stops the node that has the only replica of a partition.
 func TestLostNodeMakesLagUnknown(t *testing.T) {
-	if ranInOwnProcess(t) {
-		return
-	}
+	t.Parallel()
+	sh := newShell(t)
 	var nodes []*harness.Process
 	first, web := freeAddress(t), freeAddress(t)
 	for i := range 3 {
@@ -317,19 +322,19 @@ func TestLostNodeMakesLagUnknown(t *testing.T) {
 		if i > 0 {
 			args = append(args[:len(args)-3], "off", "--listen", freeAddress(t), "--join", first)
 		}
-		nodes = append(nodes, process(t, args...))
-		within(t, time.Minute, func(r result) bool { return strings.Count(r.stdout, "serving") == i+1 }, "cluster", "describe", "-b", first)
+		nodes = append(nodes, sh.process(args...))
+		sh.within(time.Minute, func(r result) bool { return strings.Count(r.stdout, "serving") == i+1 }, "cluster", "describe", "-b", first)
 	}
-	t.Setenv("GREGOR_BOOTSTRAP", first)
-	within(t, time.Minute, func(r result) bool { return strings.Count(r.stdout, "follower") == 2 }, "cluster", "describe")
+	sh.set("GREGOR_BOOTSTRAP", first)
+	sh.within(time.Minute, func(r result) bool { return strings.Count(r.stdout, "follower") == 2 }, "cluster", "describe")
 	if _, err := admin.New(lagClient(t, first), time.Minute).CreateTopic(t.Context(),
 		admin.NewTopic{Name: "words", Partitions: -1, Replication: -1, Assignment: map[int32][]int32{0: {2}}}); err != nil {
 		t.Fatal(err)
 	}
 	succeeds := func(r result) bool { return r.status == 0 }
-	within(t, time.Minute, succeeds, "produce", "words", "a")
-	within(t, time.Minute, succeeds, "group", "reset", "g", "--create", "--topic", "words", "--to", "earliest")
-	within(t, time.Minute, func(r result) bool {
+	sh.within(time.Minute, succeeds, "produce", "words", "a")
+	sh.within(time.Minute, succeeds, "group", "reset", "g", "--create", "--topic", "words", "--to", "earliest")
+	sh.within(time.Minute, func(r result) bool {
 		return r.status == 0 && strings.Contains(r.stdout, "1 topic has one replica") && strings.Contains(r.stdout, "gregor topic alter words -r 3")
 	}, "status")
 	shows := func(path, want string) {
@@ -348,6 +353,6 @@ func TestLostNodeMakesLagUnknown(t *testing.T) {
 	shows("/v1/groups/g", `"lag_unknown":true`)
 	shows("/v1/topics/words", `"records_unknown":true`)
 	shows("/v1/cluster", "2 partitions lack a replica, including 2 of internal topics")
-	untilOutput(t, "lag unknown", "group", "describe", "g")
-	untilOutput(t, "records unknown", "topic", "describe", "words")
+	sh.untilOutput("lag unknown", "group", "describe", "g")
+	sh.untilOutput("records unknown", "topic", "describe", "words")
 }

@@ -43,7 +43,7 @@ func (s linkSide) want(line string, status int, parts ...string) string {
 
 func (s linkSide) until(line string, status int, parts ...string) {
 	s.T.Helper()
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(20 * time.Millisecond) {
+	for deadline, pause := time.Now().Add(time.Minute), pauses(); ; pause() {
 		if _, err := s.try(line, status, parts...); err == nil {
 			return
 		} else if time.Now().After(deadline) {

@@ -14,16 +14,15 @@ import (
 )
 
 func TestLogsOfAllNodesReachTheSupportFile(t *testing.T) {
-	if ranInOwnProcess(t) {
-		return
-	}
+	t.Parallel()
+	sh := newShell(t)
 	first, second, console := freeAddress(t), freeAddress(t), freeAddress(t)
-	t.Setenv("GREGOR_BOOTSTRAP", first)
-	process(t, "start", "--listen", first, "--http", console, "--data-dir", t.TempDir(), "--log-level", "warn")
-	eventually(t, "serving", "cluster", "describe")
-	must(t, "", "topic", "create", "orders", "-p", "1")
-	other := process(t, "start", "--listen", second, "--http", "off", "--data-dir", t.TempDir(), "--join", first)
-	eventually(t, "Measured 2 nodes", "top", "--for", "100ms")
+	sh.set("GREGOR_BOOTSTRAP", first)
+	sh.process("start", "--listen", first, "--http", console, "--data-dir", t.TempDir(), "--log-level", "warn")
+	sh.eventually("serving", "cluster", "describe")
+	sh.must("", "topic", "create", "orders", "-p", "1")
+	other := sh.process("start", "--listen", second, "--http", "off", "--data-dir", t.TempDir(), "--join", first)
+	sh.eventually("Measured 2 nodes", "top", "--for", "100ms")
 	produce := func(clientID string) {
 		apptest.CatchUp(t, nil, first, second)
 		client, err := kgo.NewClient(kgo.SeedBrokers(first), kgo.ClientID(clientID))
@@ -37,18 +36,18 @@ func TestLogsOfAllNodesReachTheSupportFile(t *testing.T) {
 		}
 	}
 	produce("unlogged-before")
-	contains(t, must(t, "", "config", "set", "--broker", "0", "log.level=debug"), "broker 0: set log.level=debug")
+	contains(t, sh.must("", "config", "set", "--broker", "0", "log.level=debug"), "broker 0: set log.level=debug")
 	produce("any\nclient")
-	must(t, "", "config", "set", "--broker", "0", "my.plugin=hunter2")
-	contains(t, must(t, "", "config", "set", "--broker-defaults", "log.level=warn"), "but on broker 0 it has no effect")
-	must(t, "", "config", "unset", "--broker-defaults", "log.level")
-	must(t, "", "config", "unset", "--broker", "0", "log.level")
+	sh.must("", "config", "set", "--broker", "0", "my.plugin=hunter2")
+	contains(t, sh.must("", "config", "set", "--broker-defaults", "log.level=warn"), "but on broker 0 it has no effect")
+	sh.must("", "config", "unset", "--broker-defaults", "log.level")
+	sh.must("", "config", "unset", "--broker", "0", "log.level")
 	produce("unlogged-after")
-	contains(t, must(t, "", "config", "set", "--broker-defaults", "log.requests.client.id=chosen"), "all brokers: set ")
+	contains(t, sh.must("", "config", "set", "--broker-defaults", "log.requests.client.id=chosen"), "all brokers: set ")
 	produce("chosen")
 	produce("unlogged-other")
 
-	file := supportFile(t, console)
+	file := sh.supportFile(console)
 	log := file("node-0/log.txt")
 	contains(t, log, "to=DEBUG", "to=WARN", `client_id="any\nclient"`, "client_id=chosen address=127", "api=Produce", "topics=orders")
 	if strings.Contains(log, "unlogged") || strings.Contains(log, "hunter2") {
@@ -61,9 +60,9 @@ func TestLogsOfAllNodesReachTheSupportFile(t *testing.T) {
 	}
 
 	other.Kill()
-	eventually(t, "fenced", "cluster", "describe")
-	contains(t, supportFile(t, console)("missing.txt"), "the log, metrics and profiles of node 1: it is down")
-	r := run("", "top", "--for", "100ms")
+	sh.eventually("fenced", "cluster", "describe")
+	contains(t, sh.supportFile(console)("missing.txt"), "the log, metrics and profiles of node 1: it is down")
+	r := sh.run("", "top", "--for", "100ms")
 	contains(t, r.stdout+r.stderr, "only 1 of 2 nodes", "node 1 is not counted: it is down")
 	if r.status != 1 {
 		t.Errorf("top has the exit status %d", r.status)
@@ -71,15 +70,15 @@ func TestLogsOfAllNodesReachTheSupportFile(t *testing.T) {
 }
 
 // supportFile runs "gregor support", and returns a function that reads a part. An absent part is empty.
-func supportFile(t *testing.T, console string) func(name string) string {
-	dir := t.TempDir()
+func (sh *shell) supportFile(console string) func(name string) string {
+	dir := sh.t.TempDir()
 	name := filepath.Join(dir, "support.zip")
-	r := run("", "support", name, "--console", "http://"+console, "--data-dir", dir, "--seconds", "1")
+	r := sh.run("", "support", name, "--console", "http://"+console, "--data-dir", dir, "--seconds", "1")
 	archive, err := zip.OpenReader(name)
 	if err != nil {
-		t.Fatal(err, r.stderr)
+		sh.t.Fatal(err, r.stderr)
 	}
-	t.Cleanup(func() { _ = archive.Close() })
+	sh.t.Cleanup(func() { _ = archive.Close() })
 	return func(name string) string {
 		data, _ := fs.ReadFile(archive, name)
 		return string(data)

@@ -27,16 +27,11 @@ import (
 )
 
 // Main runs a command line and returns the exit status.
-func Main(connectors serve.Connectors, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
+func Main(connectors serve.Connectors, env command.Environment, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	if len(args) == 1 && args[0] == serve.ChildCommand {
 		return report(serve.Child(connectors), stderr)
 	}
-	var root *cobra.Command
-	if len(args) > 0 && args[0] == "start" {
-		root = newRoot(serve.Start(connectors)) // building the other commands would delay the start by a few milliseconds
-	} else {
-		root = newRoot(allCommands(connectors)...)
-	}
+	root := newRoot(commandsFor(connectors, args)...)
 	root.SetArgs(args)
 	root.SetIn(stdin)
 	root.SetOut(stdout)
@@ -44,7 +39,7 @@ func Main(connectors serve.Connectors, args []string, stdin io.Reader, stdout, s
 	if len(args) > 0 && args[0] == cobra.ShellCompRequestCmd {
 		command.PlainUsages(root)
 	}
-	return report(root.ExecuteContext(context.Background()), stderr)
+	return report(root.ExecuteContext(env.Context(context.Background())), stderr)
 }
 
 // Root returns the tree of all commands. Tests use it to list the commands and flags, and to run a node that a context
@@ -108,17 +103,47 @@ var sections = []struct {
 	{"Other commands:", []string{"context", "generate", "completion", "version"}},
 }
 
-func allCommands(connectors serve.Connectors) []*cobra.Command {
+// builders returns the function that builds each top-level command.
+func builders(connectors serve.Connectors) map[string]func() *cobra.Command {
+	return map[string]func() *cobra.Command{
+		"start":   func() *cobra.Command { return serve.Start(connectors) },
+		"connect": func() *cobra.Command { return serve.Connect(connectors) },
+
+		"registry": serve.Registry, "console": serve.Console, "doctor": serve.Doctor, "support": serve.Support,
+		"restore": serve.Restore, "dump": serve.Dump, "backup": backupCommand,
+		"produce": records.Produce, "consume": records.Consume, "bench": records.Bench,
+		"status": manage.Status, "top": manage.Top, "health": manage.Health, "cluster": manage.Cluster, "link": manage.Link,
+		"topic": manage.Topic, "partition": manage.Partition, "config": manage.Config, "group": manage.Group,
+		"txn": manage.Txn, "streams": manage.Streams, "schema": manage.Schema, "connector": manage.Connector,
+		"user": manage.User, "role": manage.Role, "quota": manage.Quota, "acl": manage.ACL,
+		"export": manage.Export, "apply": manage.Apply,
+		"context": command.Context, "generate": generateCommand, "version": versionCommand,
+	}
+}
+
+func backupCommand() *cobra.Command {
 	backup := manage.Backup()
 	backup.AddCommand(serve.BackupVerify())
-	return []*cobra.Command{
-		serve.Start(connectors), manage.Status(), manage.Top(), manage.Health(), manage.Topic(), manage.Partition(), records.Produce(),
-		records.Consume(), manage.Group(), manage.Txn(), manage.Schema(), manage.Connector(), serve.Connect(connectors),
-		serve.Registry(), serve.Console(), serve.Doctor(), serve.Support(), generateCommand(), manage.Config(),
-		manage.Streams(), manage.Cluster(), manage.Link(), backup, serve.Restore(),
-		manage.User(), manage.Role(), manage.Quota(), command.Context(), records.Bench(), serve.Dump(),
-		manage.ACL(), manage.Export(), manage.Apply(), versionCommand(),
+	return backup
+}
+
+func allCommands(connectors serve.Connectors) (all []*cobra.Command) {
+	byName := builders(connectors)
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		all = append(all, byName[name]())
 	}
+	return all
+}
+
+// commandsFor returns the commands that a command line needs. Building all takes milliseconds, and cobra never frees
+// a command whose flags have completions.
+func commandsFor(connectors serve.Connectors, args []string) []*cobra.Command {
+	if len(args) > 0 && args[0] != "generate" { // "generate man" describes all commands
+		if build := builders(connectors)[args[0]]; build != nil {
+			return []*cobra.Command{build()}
+		}
+	}
+	return allCommands(connectors)
 }
 
 func newRoot(commands ...*cobra.Command) *cobra.Command {

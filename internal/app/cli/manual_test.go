@@ -56,6 +56,7 @@ func commandRows() string {
 }
 
 func TestManualListsAllCommands(t *testing.T) {
+	t.Parallel()
 	const page, header = "../../../docs/use/cli.md", "| command | what it does | subcommands |\n|--|--|--|\n"
 	text, err := os.ReadFile(page)
 	if err != nil {

@@ -16,6 +16,7 @@ import (
 
 func TestWhatAStoppedNodeHoldsIsNotReportedAsAbsent(t *testing.T) {
 	t.Parallel()
+	sh := newShell(t)
 	var nodes []*daemon.Daemon
 	for i := range 3 {
 		c := host.Config{FS: vfs.NewMemory(), Dir: "/data",
@@ -28,7 +29,7 @@ func TestWhatAStoppedNodeHoldsIsNotReportedAsAbsent(t *testing.T) {
 	until := func(line string, status int, part string) {
 		t.Helper()
 		args := append(strings.Fields(line), "-b", nodes[0].Addresses()[0].String())
-		within(t, time.Minute, func(r result) bool { return r.status == status && strings.Contains(r.text(), part) }, args...)
+		sh.within(time.Minute, func(r result) bool { return r.status == status && strings.Contains(r.text(), part) }, args...)
 	}
 	b := &apptest.Browser{T: t, Daemon: nodes[0], Client: new(http.Client)}
 	until("status", 0, "healthy")
@@ -59,16 +60,17 @@ func TestWhatAStoppedNodeHoldsIsNotReportedAsAbsent(t *testing.T) {
 
 func TestSpreadRestoresTheLeadersOfARestartedNode(t *testing.T) {
 	t.Parallel()
+	sh := newShell(t)
 	cluster := gregortest.StartCluster(t, 3, gregortest.With("auto.leader.rebalance.enable", "false"))
 	address := cluster.Brokers[0].Addr()
-	must(t, "", "topic", "create", "orders", "-p", "9", "-r", "3", "-b", address)
-	within(t, time.Minute, func(r result) bool { return r.status == 0 }, "status", "-b", address)
+	sh.must("", "topic", "create", "orders", "-p", "9", "-r", "3", "-b", address)
+	sh.within(time.Minute, func(r result) bool { return r.status == 0 }, "status", "-b", address)
 	cluster.Brokers[2].Stop()
-	within(t, time.Minute, func(r result) bool { return strings.Contains(r.stdout, "fenced") }, "status", "-b", address)
+	sh.within(time.Minute, func(r result) bool { return strings.Contains(r.stdout, "fenced") }, "status", "-b", address)
 	cluster.Brokers[2].Restart()
-	if r := run("", "cluster", "spread", "-b", address); r.status != 0 {
+	if r := sh.run("", "cluster", "spread", "-b", address); r.status != 0 {
 		t.Fatal(r.text())
 	}
-	within(t, time.Minute, func(r result) bool { return strings.Count(r.stdout, `"leaders": 3,`) == 3 },
+	sh.within(time.Minute, func(r result) bool { return strings.Count(r.stdout, `"leaders": 3,`) == 3 },
 		"status", "-o", "json", "-b", address)
 }

@@ -55,7 +55,7 @@ func (n tieredNode) output(line string) string {
 
 func (n tieredNode) produce(topic string, records int) {
 	n.T.Helper()
-	must(n.T, strings.Repeat("job\n", records), "produce", topic, "-b", n.Daemon.Addresses()[0].String())
+	newShell(n.T).must(strings.Repeat("job\n", records), "produce", topic, "-b", n.Daemon.Addresses()[0].String())
 }
 
 func (n tieredNode) restoreTopic(flags string, status int, parts ...string) {
@@ -182,6 +182,7 @@ func TestAnInterruptedRestoreIsReportedAndNeverRestored(t *testing.T) {
 
 // The first hole has room for the marker of only one of the two open transactions.
 func TestAcceptedLossCommitsNoAbortedRecord(t *testing.T) {
+	sh := newShell(t)
 	n := startBackedUp(t)
 	producers := []*kgo.Client{n.Kafka(kgo.TransactionalID("a")), n.Kafka(kgo.TransactionalID("b"))}
 	check := func(err error) {
@@ -195,7 +196,7 @@ func TestAcceptedLossCommitsNoAbortedRecord(t *testing.T) {
 	}
 	end := func(producer *kgo.Client, how kgo.TransactionEndTry, offsets int) {
 		check(producer.EndTransaction(t.Context(), how))
-		untilOutput(t, fmt.Sprint("0 0 0 0 0 ", offsets, " "), "topic", "describe", "jobs", "-b", n.Daemon.Addresses()[0].String())
+		sh.untilOutput(fmt.Sprint("0 0 0 0 0 ", offsets, " "), "topic", "describe", "jobs", "-b", n.Daemon.Addresses()[0].String())
 		n.command("backup now", 0)
 	}
 	packs := func() []string {

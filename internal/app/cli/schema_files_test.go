@@ -21,19 +21,21 @@ func writeSchema(t *testing.T, name string, content []byte) string {
 }
 
 func TestSchemaFilesFromAnyEditor(t *testing.T) {
-	t.Setenv(command.RegistryVariable, startRegistry(t, gregortest.Start(t)))
+	t.Parallel()
+	sh := newShell(t)
+	sh.set(command.RegistryVariable, startRegistry(t, gregortest.Start(t)))
 	for name, text := range map[string]string{
 		"rate.AVSC":  "// Written by the shop team.\n{\"type\":\"record\",\"name\":\"Rate\",\"doc\":\"é\",\n\"fields\":[{\"name\":\"r\",\"type\":\"double\",\"default\":\"NaN\"}]}\n",
 		"rate.PROTO": "syntax = \"proto3\";\n// é\nmessage Rate { double r = 1; }\n",
 		"rate.Json":  "{\"title\": \"é\",\n\"type\": \"object\"}\n",
 	} {
 		for variant, content := range textfiletest.Variants(text) {
-			if r := run("", "schema", "register", name, writeSchema(t, name, content)); !strings.Contains(r.stdout, "version 1,") {
+			if r := sh.run("", "schema", "register", name, writeSchema(t, name, content)); !strings.Contains(r.stdout, "version 1,") {
 				t.Errorf("%s, %s: %s", name, variant, r.text())
 			}
 		}
 		for content, want := range map[string]string{"": "the schema is empty", "\ufeff\r\n": "the schema is empty", "\n\"caf\xe9\"": "line 2"} {
-			if r := run("", "schema", "register", name, writeSchema(t, name, []byte(content))); r.status != 1 || !strings.Contains(r.stderr, want) {
+			if r := sh.run("", "schema", "register", name, writeSchema(t, name, []byte(content))); r.status != 1 || !strings.Contains(r.stderr, want) {
 				t.Errorf("%s with %q: %s", name, content, r.text())
 			}
 		}
@@ -41,9 +43,11 @@ func TestSchemaFilesFromAnyEditor(t *testing.T) {
 }
 
 func TestSchemaFromOlderRegistry(t *testing.T) {
+	t.Parallel()
+	sh := newShell(t)
 	broker := gregortest.Start(t)
-	t.Setenv("GREGOR_BOOTSTRAP", broker.Addr())
-	t.Setenv(command.RegistryVariable, startRegistry(t, broker))
+	sh.set("GREGOR_BOOTSTRAP", broker.Addr())
+	sh.set(command.RegistryVariable, startRegistry(t, broker))
 	const stored = `{"key":"{\"keytype\":\"SCHEMA\",\"subject\":\"old-value\",\"version\":1,\"magic\":1}","value":"{\"subject\":\"old-value\",\"version\":1,\"id\":1,` +
 		`\"schema\":\"{\\\"type\\\":\\\"record\\\",\\\"name\\\":\\\"R\\\",\\\"namespace\\\":\\\"my-shop\\\",\\\"fields\\\":[{\\\"name\\\":\\\"a\\\",\\\"type\\\":\\\"int\\\"}]}\",\"deleted\":false}"}`
 	file := writeSchema(t, "old.avsc", []byte(`{"type":"record","name":"R","namespace":"my-shop","fields":[{"name":"a","type":"int"}]}`+"\n"))
@@ -59,7 +63,7 @@ func TestSchemaFromOlderRegistry(t *testing.T) {
 		for i := range args {
 			args[i] = strings.ReplaceAll(args[i], "FILE", file)
 		}
-		if r := run(step.input, args...); r.status != 0 || !strings.Contains(r.stdout, step.want) {
+		if r := sh.run(step.input, args...); r.status != 0 || !strings.Contains(r.stdout, step.want) {
 			t.Fatalf("%s: %s", step.command, r.text())
 		}
 	}

@@ -27,22 +27,26 @@ func startRegistry(t *testing.T, broker *gregortest.Broker) string {
 }
 
 func TestSubjectCompletion(t *testing.T) {
+	t.Parallel()
+	sh := newShell(t)
 	broker := gregortest.Start(t)
-	t.Setenv("GREGOR_BOOTSTRAP", broker.Addr())
-	t.Setenv(command.RegistryVariable, startRegistry(t, broker))
-	if r := run(`"int"`, "schema", "register", "orders-value", "-", "--type", "avro"); r.status != 0 {
+	sh.set("GREGOR_BOOTSTRAP", broker.Addr())
+	sh.set(command.RegistryVariable, startRegistry(t, broker))
+	if r := sh.run(`"int"`, "schema", "register", "orders-value", "-", "--type", "avro"); r.status != 0 {
 		t.Fatal(r.text())
 	}
 	for _, command := range []string{"show", "delete", "check", "register"} {
-		if r := run("", "__complete", "schema", command, ""); !slices.Contains(strings.Split(r.stdout, "\n"), "orders-value") {
+		if r := sh.run("", "__complete", "schema", command, ""); !slices.Contains(strings.Split(r.stdout, "\n"), "orders-value") {
 			t.Errorf("%s: %s", command, r.text())
 		}
 	}
 }
 
 func TestNoRegistry(t *testing.T) {
-	t.Setenv(command.RegistryVariable, "http://127.0.0.1:1")
-	if r := run("", "schema", "list"); r.status != 1 || !strings.Contains(r.stderr, "connection refused; start a node") {
+	t.Parallel()
+	sh := newShell(t)
+	sh.set(command.RegistryVariable, "http://127.0.0.1:1")
+	if r := sh.run("", "schema", "list"); r.status != 1 || !strings.Contains(r.stderr, "connection refused; start a node") {
 		t.Errorf("without a registry: %+v", r)
 	}
 }

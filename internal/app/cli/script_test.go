@@ -28,16 +28,21 @@ var rewrite = flag.Bool("rewrite", false, "write the output of commands to testd
 // "# on disk", DIR is the broker's data directory. A script that begins with "# with a schema registry" also runs a
 // registry.
 func TestScripts(t *testing.T) {
+	t.Parallel()
 	scripts, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(scripts) == 0 {
 		t.Fatal(err, "no scripts")
 	}
 	for _, name := range scripts {
-		t.Run(strings.TrimSuffix(filepath.Base(name), ".txt"), func(t *testing.T) { runScript(t, name) })
+		t.Run(strings.TrimSuffix(filepath.Base(name), ".txt"), func(t *testing.T) {
+			t.Parallel()
+			runScript(t, name)
+		})
 	}
 }
 
 func runScript(t *testing.T, name string) {
+	sh := newShell(t)
 	text, err := os.ReadFile(name)
 	if err != nil {
 		t.Fatal(err)
@@ -49,9 +54,9 @@ func runScript(t *testing.T, name string) {
 		options = append(options, gregortest.OnDisk(dir))
 	}
 	broker := gregortest.Start(t, options...)
-	t.Setenv("GREGOR_BOOTSTRAP", broker.Addr())
+	sh.set("GREGOR_BOOTSTRAP", broker.Addr())
 	if bytes.HasPrefix(text, []byte("# with a schema registry")) {
-		t.Setenv(command.RegistryVariable, startRegistry(t, broker))
+		sh.set(command.RegistryVariable, startRegistry(t, broker))
 	}
 	var out strings.Builder
 	for _, block := range blocks(string(text)) {
@@ -63,7 +68,7 @@ func runScript(t *testing.T, name string) {
 		for _, line := range block.input {
 			out.WriteString(strings.TrimSuffix("< "+line, "< ") + map[bool]string{true: "<"}[line == ""] + "\n")
 		}
-		got := run(strings.Join(block.input, "\n"), words(t, strings.ReplaceAll(block.command, "DIR", dir))...)
+		got := sh.run(strings.Join(block.input, "\n"), words(t, strings.ReplaceAll(block.command, "DIR", dir))...)
 		out.WriteString(normalize(got.text(), broker.Addr(), dir))
 	}
 	if out.String() == string(text) {
@@ -147,33 +152,6 @@ func words(t *testing.T, line string) (all []string) {
 		t.Fatalf("%s: unterminated quote", line)
 	}
 	return all
-}
-
-type result struct {
-	status         int
-	stdout, stderr string
-}
-
-func run(stdin string, args ...string) result {
-	var stdout, stderr bytes.Buffer
-	status := Main(testConnectors, args, strings.NewReader(stdin), &stdout, &stderr)
-	return result{status, stdout.String(), stderr.String()}
-}
-
-func (r result) text() string {
-	var b strings.Builder
-	b.WriteString(r.stdout)
-	if r.stdout != "" && !strings.HasSuffix(r.stdout, "\n") {
-		b.WriteString("<no newline>\n")
-	}
-	for line := range strings.Lines(r.stderr) {
-		b.WriteString("! " + line)
-	}
-	if r.status != 0 {
-		fmt.Fprintf(&b, "= %d\n", r.status)
-	}
-	b.WriteString("\n")
-	return b.String()
 }
 
 var variable = []struct {

@@ -45,7 +45,7 @@ func TestSecretsStaySecret(t *testing.T) {
 	const secrets = ".local/share/gregor/secrets/"
 	messages := []string{
 		h.gregor("user", "create", "alice", "--password-file", write("password", "planted-password")),
-		h.gregor("user", "create", "bob", "--dir", "bob", "-o", "json"),
+		h.gregor("user", "create", "bob", "--dir", inHome("bob"), "-o", "json"),
 		h.gregor("topic", "create", "words"),
 		h.gregor("user", "list"), h.gregor("cluster", "describe"),
 	}
@@ -63,12 +63,11 @@ func TestSecretsStaySecret(t *testing.T) {
 		{"config", "set", "--broker-defaults", "ssl.keystore.password=planted-config"},
 		{"config", "set", "--broker-defaults", "listener.name.x.plain.sasl.jaas.config=planted-jaas"},
 	} {
-		c := h.command(arguments...)
-		out, err := c.CombinedOutput()
-		if err == nil {
+		r := h.run(arguments...)
+		if r.status == 0 {
 			t.Errorf("stored a secret: %v", arguments)
 		}
-		messages = append(messages, string(out))
+		messages = append(messages, r.text())
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
 	defer cancel()

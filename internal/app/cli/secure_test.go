@@ -42,17 +42,28 @@ func (h machine) command(arguments ...string) *exec.Cmd {
 	return c
 }
 
+// run runs a command in the test's process, whose working directory is not the machine's.
+func (h machine) run(arguments ...string) result {
+	return runIn(environmentIn(h.home), "", arguments...)
+}
+
 // gregor runs a command that must succeed, and returns its output.
 func (h machine) gregor(arguments ...string) string {
 	h.t.Helper()
-	c := h.command(arguments...)
-	var errors strings.Builder
-	c.Stderr = &errors
-	out, err := c.Output()
-	if err != nil {
-		h.t.Fatalf("gregor %s: %v\n%s", strings.Join(arguments, " "), err, errors.String())
+	r := h.run(arguments...)
+	if r.status != 0 {
+		h.t.Fatalf("gregor %s: %s", strings.Join(arguments, " "), r.text())
 	}
-	return string(out)
+	return r.stdout
+}
+
+// createUser creates a user, whose settings the command writes below its working directory. It returns the file for Java.
+func (h machine) createUser(name string) string {
+	h.t.Helper()
+	if out, err := h.command("user", "create", name).CombinedOutput(); err != nil {
+		h.t.Fatalf("%v: %s", err, out)
+	}
+	return filepath.Join(h.home, name, "java.properties")
 }
 
 // start starts a node and waits until it serves clients. If kill is not 0, it kills the node after that duration
@@ -118,7 +129,7 @@ func TestSecureCluster(t *testing.T) {
 	}
 	hosts[2].gregor("health")
 	first.gregor("topic", "create", "t", "--replication", "3", "-c", "min.insync.replicas=3")
-	first.gregor("user", "create", "orders")
+	first.createUser("orders")
 	first.gregor("user", "allow", "orders", "--produce", "t*")
 	client, err := kgo.NewClient(append(first.options("orders/java.properties"), kgo.DefaultProduceTopic("t"))...)
 	if err != nil {
@@ -295,7 +306,7 @@ func TestOpenClusterBecomesSecure(t *testing.T) {
 		}
 		restart(i + 1)
 	}
-	for listed := false; !listed; { // until the load client has connected to a restarted node
+	for listed, pause := false, pauses(); !listed; pause() { // until the load client has connected to a restarted node
 		state := secure(0)
 		if state.State != "ready" || slices.ContainsFunc(state.Clients, func(c admin.AnonymousClient) bool {
 			return c.Address != "127.0.0.1" || c.ClientID == wire.NodeClientID
@@ -368,9 +379,8 @@ func TestNamedListenersCannotBecomeSecure(t *testing.T) {
 	address := porttest.Address()
 	h := machine{t, t.TempDir()}
 	h.start(0, "--listen", "CLIENTS://"+address, "--set", "listener.security.protocol.map=CLIENTS:PLAINTEXT", "--set", "inter.broker.listener.name=CLIENTS")
-	text, err := h.command("cluster", "secure", "-b", address).CombinedOutput()
-	if err == nil || !strings.Contains(string(text), "node 0 has a listener named CLIENTS") {
-		t.Errorf("%v: %s", err, text)
+	if r := h.run("cluster", "secure", "-b", address); r.status == 0 || !strings.Contains(r.stderr, "node 0 has a listener named CLIENTS") {
+		t.Error(r.text())
 	}
 	if keys, _ := filepath.Glob(filepath.Join(h.home, ".local/share/gregor*/secrets*")); len(keys) > 0 {
 		t.Errorf("the command created %v", keys)

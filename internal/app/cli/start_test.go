@@ -10,6 +10,7 @@ import (
 )
 
 func TestTimeoutMustBePositive(t *testing.T) {
+	t.Parallel()
 	for _, value := range []string{"0s", "-1s"} {
 		if r := run("", "topic", "list", "--timeout", value); r.status != command.StatusUsage ||
 			!strings.Contains(r.stderr, "greater than 0") {

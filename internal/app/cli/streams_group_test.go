@@ -12,12 +12,11 @@ import (
 )
 
 func TestGroupCommandsShowStreamsGroups(t *testing.T) {
-	if ranInOwnProcess(t) {
-		return
-	}
-	b := start(t)
-	must(t, "", "topic", "create", "lines", "--partitions", "2")
-	must(t, "one\n", "produce", "lines")
+	t.Parallel()
+	sh := newShell(t)
+	b := sh.start()
+	sh.must("", "topic", "create", "lines", "--partitions", "2")
+	sh.must("one\n", "produce", "lines")
 	client, err := kgo.NewClient(kgo.SeedBrokers(b.Addr()), kgo.ClientID("counter"))
 	if err != nil {
 		t.Fatal(err)
@@ -39,7 +38,7 @@ func TestGroupCommandsShowStreamsGroups(t *testing.T) {
 	}
 	want := func(text string, args ...string) {
 		t.Helper()
-		if r := run("", args...); !strings.Contains(strings.Join(strings.Fields(r.text()), " "), text) {
+		if r := sh.run("", args...); !strings.Contains(strings.Join(strings.Fields(r.text()), " "), text) {
 			t.Fatalf("%v: %q is missing from:\n%s", args, text, r.text())
 		}
 	}

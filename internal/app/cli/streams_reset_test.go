@@ -28,16 +28,18 @@ const streamTime = "AgAAAYvP5WgA"
 // resetNode is a node whose topic "in" has three equal records.
 type resetNode struct {
 	*testing.T
+	sh    *shell
 	addr  string
 	admin *admin.Client
 }
 
 func startResetNode(t *testing.T) resetNode {
-	b := start(t, gregortest.With("group.initial.rebalance.delay.ms", "0"))
-	n := resetNode{T: t, addr: b.Addr()}
+	sh := newShell(t)
+	b := sh.start(gregortest.With("group.initial.rebalance.delay.ms", "0"))
+	n := resetNode{T: t, sh: sh, addr: b.Addr()}
 	n.admin = admin.New(n.client(), time.Minute)
-	must(t, "", "topic", "create", "in", "-p", "1")
-	must(t, "a\na\na\n", "produce", "in")
+	sh.must("", "topic", "create", "in", "-p", "1")
+	sh.must("a\na\na\n", "produce", "in")
 	return n
 }
 
@@ -53,7 +55,7 @@ func (n resetNode) client(options ...kgo.Opt) *kgo.Client {
 // want runs a command line, and checks its exit status and its output, in which any white space counts as one space.
 func (n resetNode) want(status int, line string, parts ...string) {
 	n.Helper()
-	r := run("", strings.Fields(line)...)
+	r := n.sh.run("", strings.Fields(line)...)
 	if r.status != status {
 		n.Fatalf("%s: want status %d:\n%s", line, status, r.text())
 	}
@@ -76,7 +78,7 @@ func (n resetNode) createInternal(topics ...string) {
 }
 
 func (n resetNode) writeManifest(app, value string) {
-	must(n.T, "manifest="+value+"\n", "produce", app+"-gregor-manifest-changelog", "--key-delimiter", "=")
+	n.sh.must("manifest="+value+"\n", "produce", app+"-gregor-manifest-changelog", "--key-delimiter", "=")
 }
 
 // commit commits offset 3 in each topic.
@@ -146,9 +148,7 @@ func (n resetNode) count(id string, protocol streams.GroupProtocol) (last int64)
 }
 
 func TestStreamsResetCountsEachRecordOnce(t *testing.T) {
-	if ranInOwnProcess(t) {
-		return
-	}
+	t.Parallel()
 	n := startResetNode(t)
 	for id, protocol := range map[string]streams.GroupProtocol{"old": streams.ClassicProtocol, "new": streams.StreamsProtocol} {
 		n.count(id, protocol)
@@ -172,6 +172,7 @@ func TestStreamsResetCountsEachRecordOnce(t *testing.T) {
 }
 
 func TestStreamsResetDeletesOnlyOwnTopics(t *testing.T) {
+	t.Parallel()
 	n := startResetNode(t)
 	actions := map[string]streamsreset.Action{
 		"orders-totals-changelog":                                          "delete",
@@ -200,7 +201,7 @@ func TestStreamsResetDeletesOnlyOwnTopics(t *testing.T) {
 	n.commit("orders", streamTime, "in", "orders-by-user-repartition", "orders-price-changelog", "orders-users-repartition")
 	n.commit("orders-v2", streamTime, "in", "orders-v2-sums-repartition")
 
-	r := run("", "streams", "reset", "orders", "--yes", "-o", "json")
+	r := n.sh.run("", "streams", "reset", "orders", "--yes", "-o", "json")
 	var plan streamsreset.Plan
 	if err := json.Unmarshal([]byte(r.stdout), &plan); err != nil || r.status != 1 || len(plan.Topics) != len(actions) {
 		t.Fatalf("%v\n%s", err, r.text())
@@ -218,7 +219,7 @@ func TestStreamsResetDeletesOnlyOwnTopics(t *testing.T) {
 
 	n.want(0, "streams reset orders -y --to 1 --keep-topic "+strings.Join(plan.Names(streamsreset.Undecided), ","),
 		"orders-price-changelog 0 3 0", "orders-users-repartition 0 3 0")
-	left := must(t, "", "topic", "list")
+	left := n.sh.must("", "topic", "list")
 	for topic, action := range actions {
 		if strings.Contains(left, topic) == (action == "delete") {
 			t.Errorf("the action for %s is %s, but the topics are:\n%s", topic, action, left)
@@ -229,6 +230,7 @@ func TestStreamsResetDeletesOnlyOwnTopics(t *testing.T) {
 }
 
 func TestStreamsResetWithoutGroup(t *testing.T) {
+	t.Parallel()
 	n := startResetNode(t)
 	n.want(1, "streams reset java -y", `application "java" does not exist`)
 	n.want(1, "streams reset java -y --input-topic in", `application "java" does not exist`)
@@ -249,6 +251,7 @@ func TestStreamsResetWithoutGroup(t *testing.T) {
 }
 
 func TestStreamsResetStopsAtFailedRequest(t *testing.T) {
+	t.Parallel()
 	n := startResetNode(t)
 	n.createInternal("app-gregor-manifest-changelog", "app-by-user-changelog", "app-orphan-changelog")
 	n.writeManifest("app", `{"version":1,"stores":{"by-user":{"topic":"app-by-user-changelog"}},"inputs":{"in":{}}}`)
@@ -277,20 +280,21 @@ func TestStreamsResetStopsAtFailedRequest(t *testing.T) {
 }
 
 func TestStreamsResetDeletesOnlyWhatWasConfirmed(t *testing.T) {
+	t.Parallel()
 	n := startResetNode(t)
 	n.createInternal("app-totals-changelog")
 	var messages strings.Builder
 	stderr := apptest.WriterFunc(func(line string) {
 		messages.WriteString(line)
 		if strings.Contains(line, "Type yes") {
-			run("", "topic", "create", "app-gregor-manifest-changelog", "-p", "1")
+			n.sh.run("", "topic", "create", "app-gregor-manifest-changelog", "-p", "1")
 		}
 	})
-	status := Main(nil, []string{"streams", "reset", "app"}, strings.NewReader("yes\n"), io.Discard, stderr)
+	status := Main(nil, n.sh.env, []string{"streams", "reset", "app"}, strings.NewReader("yes\n"), io.Discard, stderr)
 	if status != 1 || !strings.Contains(messages.String(), "no longer those that you confirmed") {
 		t.Fatalf("status %d:\n%s", status, &messages)
 	}
-	if r := run("yes\n", "streams", "reset", "app"); r.status != 0 || strings.Count(r.stdout, "deleted") != 2 {
+	if r := n.sh.run("yes\n", "streams", "reset", "app"); r.status != 0 || strings.Count(r.stdout, "deleted") != 2 {
 		t.Fatal(r.text())
 	}
 }
@@ -301,22 +305,23 @@ func TestStreamsResetFailsIfTopicsAreHidden(t *testing.T) {
 	h.start(0, "--secure")
 	h.gregor("topic", "create", "in", "app-totals-changelog")
 	h.gregor("group", "reset", "app", "--topic", "in", "--to", "latest", "--create")
-	h.gregor("user", "create", "app")
+	settings := h.createUser("app")
 	h.gregor("user", "allow", "app", "--consume", "in", "--group", "app")
-	out, err := h.command("streams", "reset", "app", "-y", "--command-config", "app/java.properties").CombinedOutput()
-	if err == nil || !strings.Contains(string(out), "TOPIC_AUTHORIZATION_FAILED") {
-		t.Errorf("%v: %s", err, out)
+	r := h.run("streams", "reset", "app", "-y", "--command-config", settings)
+	if r.status == 0 || !strings.Contains(r.text(), "TOPIC_AUTHORIZATION_FAILED") {
+		t.Error(r.text())
 	}
 }
 
 func TestGroupsWithoutStateGetNoWarning(t *testing.T) {
+	t.Parallel()
 	n := startResetNode(t)
 	n.createInternal("orders-v2-totals-changelog", "stateless-words-repartition")
 	n.want(0, "topic create orders-price-changelog")
 	n.commit("orders", "", "in")
 	n.commit("stateless", streamTime, "in", "stateless-words-repartition")
 	for _, group := range []string{"orders", "stateless"} {
-		must(t, "", "group", "reset", group, "--to", "earliest")
-		must(t, "", "group", "delete", group)
+		n.sh.must("", "group", "reset", group, "--to", "earliest")
+		n.sh.must("", "group", "delete", group)
 	}
 }

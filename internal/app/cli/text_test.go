@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/gregortest"
@@ -25,14 +26,16 @@ func saved(t *testing.T, name string, data []byte) string {
 }
 
 func TestProduceReadsTextInEveryEncoding(t *testing.T) {
-	start(t)
+	t.Parallel()
+	sh := newShell(t)
+	sh.start()
 	topics := 0
 	produced := func(stdin string, args ...string) string {
 		topics++
 		topic := fmt.Sprint("t", topics)
-		must(t, "", "topic", "create", topic, "-p", "1")
-		must(t, stdin, append([]string{"produce", topic}, args...)...)
-		return must(t, "", "consume", topic, "-e", "-f", `%k=%v;`, "--null-value", "~")
+		sh.must("", "topic", "create", topic, "-p", "1")
+		sh.must(stdin, append([]string{"produce", topic}, args...)...)
+		return sh.must("", "consume", topic, "-e", "-f", `%k=%v;`, "--null-value", "~")
 	}
 	const want = "a=café;b=~;"
 	for text, args := range map[string][]string{
@@ -60,17 +63,19 @@ func TestProduceReadsTextInEveryEncoding(t *testing.T) {
 		}
 	}
 	for stdin, want := range map[string]string{"{}\n{\"value\": \"caf\xe9\"}": "line 2: the byte 0xE9 is not UTF-8", `{"value": "\ud83d"}`: "half of a character", "[{}]": "a JSON array"} {
-		if r := run(stdin, "produce", "t1", "--json"); r.status != 1 || !strings.Contains(r.stderr, want) {
+		if r := sh.run(stdin, "produce", "t1", "--json"); r.status != 1 || !strings.Contains(r.stderr, want) {
 			t.Errorf("%q: %s", stdin, r.text())
 		}
 	}
 }
 
 func TestSettingsAndPasswordsInEveryEncoding(t *testing.T) {
+	t.Parallel()
+	sh := newShell(t)
 	b := gregortest.Start(t)
-	t.Setenv("GREGOR_BOOTSTRAP", freeAddress(t)) // where a command goes that loses the file's first key
+	sh.set("GREGOR_BOOTSTRAP", freeAddress(t)) // where a command goes that loses the file's first key
 	for name, data := range textfiletest.Variants("bootstrap.servers=PLAINTEXT://" + b.Addr() + "\nflag\n") {
-		if r := run("", "topic", "list", "--command-config", saved(t, "client.properties", data)); r.status != 0 {
+		if r := sh.run("", "topic", "list", "--command-config", saved(t, "client.properties", data)); r.status != 0 {
 			t.Errorf("%s: %s", name, r.text())
 		}
 	}
@@ -79,15 +84,17 @@ func TestSettingsAndPasswordsInEveryEncoding(t *testing.T) {
 			t.Errorf("%s: got %q, %v", name, got, err)
 		}
 	}
-	if r := run("", "user", "create", "u", "-b", b.Addr(), "--password-file", saved(t, "p", []byte("caf\xe9"))); !strings.Contains(r.stderr, "not UTF-8") {
+	if r := sh.run("", "user", "create", "u", "-b", b.Addr(), "--password-file", saved(t, "p", []byte("caf\xe9"))); !strings.Contains(r.stderr, "not UTF-8") {
 		t.Error(r.text())
 	}
 }
 
 func TestNamesFromClientsCannotControlTheTerminal(t *testing.T) {
-	b := start(t)
-	must(t, "", "topic", "create", "t", "-p", "1")
-	must(t, "", "produce", "t", "x")
+	t.Parallel()
+	sh := newShell(t)
+	b := sh.start()
+	sh.must("", "topic", "create", "t", "-p", "1")
+	sh.must("", "produce", "t", "x")
 	const group = "g\x1b[2J\nforged"
 	member, err := kgo.NewClient(kgo.SeedBrokers(b.Addr()), kgo.ClientID("c\x1b[2J\nforged"), kgo.ConsumerGroup(group), kgo.ConsumeTopics("t"))
 	if err != nil {
@@ -98,7 +105,7 @@ func TestNamesFromClientsCannotControlTheTerminal(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, args := range [][]string{{"reset", group, "--topic", "t", "--to", "earliest"}, {"describe", group}, {"list"}, {"delete", group}} {
-		got := run("", append([]string{"group"}, args...)...)
+		got := sh.run("", append([]string{"group"}, args...)...)
 		if text := got.stdout + got.stderr; !strings.Contains(text, "forged") || strings.Contains(text, "\x1b") || strings.Contains(text, "\nforged") {
 			t.Errorf("%s: %q", args[0], text)
 		}
@@ -106,22 +113,23 @@ func TestNamesFromClientsCannotControlTheTerminal(t *testing.T) {
 }
 
 func TestSettingsOfAStoppedSecureNodeAreNotUsed(t *testing.T) {
-	h := machine{t, t.TempDir()}
-	for _, name := range []string{"XDG_DATA_HOME", "XDG_CONFIG_HOME", "GREGOR_BOOTSTRAP", "GREGOR_DATA_DIR"} {
-		t.Setenv(name, "")
-	}
-	t.Setenv("HOME", h.home)
+	t.Parallel()
+	h, cmd := machine{t, t.TempDir()}, new(cobra.Command)
+	cmd.SetContext(environmentIn(h.home).Context(t.Context()))
+	var c command.Connection
+	c.Flags(cmd, cmd.Flags())
 	secure := h.start(0, "--secure")
-	if found, err := new(command.Connection).Resolve(); err != nil || found.TLS == nil {
+	if found, err := c.Resolve(); err != nil || found.TLS == nil {
 		t.Errorf("while the node runs: %+v, %v", found, err)
 	}
 	secure.Kill()
-	if found, err := new(command.Connection).Resolve(); err != nil || found.TLS != nil || found.Bootstrap[0] != command.DefaultBootstrap {
+	if found, err := c.Resolve(); err != nil || found.TLS != nil || found.Bootstrap[0] != nowhere.Bootstrap {
 		t.Errorf("after it has stopped: %+v, %v", found, err)
 	}
 }
 
 func TestVersionOfAnInstalledModule(t *testing.T) {
+	t.Parallel()
 	for version, want := range map[string]string{"v1.2.3": "v1.2.3", "v1.2.3+dirty": "v1.2.3-dirty", "(devel)": "unknown"} {
 		if got := command.ModuleVersion(&debug.BuildInfo{Main: debug.Module{Version: version}}); got != want {
 			t.Errorf("%s: got %s", version, got)

@@ -11,29 +11,31 @@ import (
 )
 
 func TestDelayedAndExpiredRecordsAreHidden(t *testing.T) {
-	b := start(t)
+	t.Parallel()
+	sh := newShell(t)
+	b := sh.start()
 	fails := func(text string, args ...string) {
 		t.Helper()
-		if r := run("", args...); r.status == 0 || !strings.Contains(r.text(), text) {
+		if r := sh.run("", args...); r.status == 0 || !strings.Contains(r.text(), text) {
 			t.Fatalf("%v: %q is missing from:\n%s", args, text, r.text())
 		}
 	}
-	must(t, "", "topic", "create", "jobs", "--partitions", "1")
+	sh.must("", "topic", "create", "jobs", "--partitions", "1")
 	fails("timed.delivery.enable=true", "produce", "jobs", "x", "--delay", "1h")
-	must(t, "", "produce", "jobs", "before", "-H", "deliver-at=2999-01-01T00:00:00Z")
-	must(t, "", "topic", "alter", "jobs", "-c", "timed.delivery.enable=true")
+	sh.must("", "produce", "jobs", "before", "-H", "deliver-at=2999-01-01T00:00:00Z")
+	sh.must("", "topic", "alter", "jobs", "-c", "timed.delivery.enable=true")
 	fails("cannot be turned off", "topic", "alter", "jobs", "-c", "timed.delivery.enable=false")
 	fails("cannot be compacted", "topic", "alter", "jobs", "-c", "cleanup.policy=compact")
 	fails("use a duration", "produce", "jobs", "x", "--delay", "soon")
 	fails("Unix milliseconds", "produce", "jobs", "x", "-H", "deliver-at=soon")
 
 	due := time.Now().Add(time.Hour).UTC().Format(time.RFC3339)
-	must(t, "", "produce", "jobs", "later", "later", "--delay", due, "-z", "zstd")
-	must(t, "", "produce", "jobs", "expired", "--expires", "0s")
-	must(t, `{"value":"hidden","headers":[{"key":"expires-at","value":"2020-01-01T00:00:00Z"}]}`+"\n"+
+	sh.must("", "produce", "jobs", "later", "later", "--delay", due, "-z", "zstd")
+	sh.must("", "produce", "jobs", "expired", "--expires", "0s")
+	sh.must(`{"value":"hidden","headers":[{"key":"expires-at","value":"2020-01-01T00:00:00Z"}]}`+"\n"+
 		`{"value":"now"}`, "produce", "jobs", "--json")
-	must(t, "", "produce", "jobs", "soon", "--delay", "30ms", "--expires", "1h")
-	must(t, "", "config", "set", "--group", "workers", "share.auto.offset.reset=earliest")
+	sh.must("", "produce", "jobs", "soon", "--delay", "30ms", "--expires", "1h")
+	sh.must("", "config", "set", "--group", "workers", "share.auto.offset.reset=earliest")
 
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -51,12 +53,12 @@ func TestDelayedAndExpiredRecordsAreHidden(t *testing.T) {
 			t.Fatalf("the client got %q", got)
 		}
 	}
-	if out := strings.Join(strings.Fields(must(t, "", "topic", "describe", "jobs")), " "); !strings.Contains(out,
+	if out := strings.Join(strings.Fields(sh.must("", "topic", "describe", "jobs")), " "); !strings.Contains(out,
 		"DELAYED NEXT DUE") || !strings.HasSuffix(out, " 2 "+due) {
 		t.Fatalf("the pending records are missing from: %s", out)
 	}
-	must(t, "", "produce", "jobs", "last", "--delay", "1h")
-	if out := must(t, "", "consume", "jobs", "--from-beginning", "--until", "end"); out != "before\nnow\nsoon\n" {
+	sh.must("", "produce", "jobs", "last", "--delay", "1h")
+	if out := sh.must("", "consume", "jobs", "--from-beginning", "--until", "end"); out != "before\nnow\nsoon\n" {
 		t.Fatalf("consume printed %q", out)
 	}
 }

@@ -94,6 +94,7 @@ func keepSending(t *testing.T, send func(round int)) (stop func()) {
 
 func TestTopNamesTheHeaviestOf2000Clients(t *testing.T) {
 	t.Parallel()
+	sh := newShell(t)
 	first := apptest.StartHTTP(t, host.Config{FS: vfs.NewMemory(), Dir: "/data"})
 	address := first.Addresses()[0].String()
 	apptest.CreateTopics(t, first, nil, 1, 1, "orders")
@@ -118,7 +119,7 @@ func TestTopNamesTheHeaviestOf2000Clients(t *testing.T) {
 		}
 	})
 	from := time.Now()
-	out := must(t, "", "top", "-b", address, "--for", "3s", "-o", "json")
+	out := sh.must("", "top", "-b", address, "--for", "3s", "-o", "json")
 	to := time.Now()
 	stop()
 	var top admin.Top
@@ -134,7 +135,7 @@ func TestTopNamesTheHeaviestOf2000Clients(t *testing.T) {
 			t.Errorf("row %d is %+v", i, row)
 		}
 	}
-	ofNodes := must(t, "", "top", "-b", address, "--for", "200ms", "--client-id", wire.NodeClientID)
+	ofNodes := sh.must("", "top", "-b", address, "--for", "200ms", "--client-id", wire.NodeClientID)
 	if !strings.Contains(ofNodes, "no traffic") {
 		t.Error("the traffic between the nodes is counted")
 	}
@@ -148,6 +149,7 @@ func TestTopNamesTheHeaviestOf2000Clients(t *testing.T) {
 
 func TestTopSuggestsAQuotaThatThrottles(t *testing.T) {
 	t.Parallel()
+	sh := newShell(t)
 	node := apptest.Start(t, host.Config{FS: vfs.NewMemory(), Dir: "/data"})
 	address := node.Addresses()[0].String()
 	apptest.CreateTopics(t, node, nil, 1, 1, "orders")
@@ -156,7 +158,7 @@ func TestTopSuggestsAQuotaThatThrottles(t *testing.T) {
 	await := func(matches func(admin.TopRow) bool) admin.TopRow {
 		for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); {
 			var top admin.Top
-			out := must(t, "", "top", "-b", address, "--for", "200ms", "--topic", "orders", "-o", "json")
+			out := sh.must("", "top", "-b", address, "--for", "200ms", "--topic", "orders", "-o", "json")
 			if json.Unmarshal([]byte(out), &top) == nil && len(top.Rows) == 1 && matches(top.Rows[0]) {
 				return top.Rows[0]
 			}
@@ -166,13 +168,13 @@ func TestTopSuggestsAQuotaThatThrottles(t *testing.T) {
 	}
 	row := await(func(row admin.TopRow) bool { return row.Rates.Throttled == 0 })
 	quota := append(strings.Fields(row.QuotaCommand)[1:], "-b", address)
-	must(t, "", quota...)
-	must(t, "", append(quota, "--produce", "50kB")...) // a busy machine may slow the client to below half by itself
+	sh.must("", quota...)
+	sh.must("", append(quota, "--produce", "50kB")...) // a busy machine may slow the client to below half by itself
 	await(func(row admin.TopRow) bool { return row.Rates.Throttled > 0 })
 
 	for flag, want := range map[string]string{"--by=host": "cannot group", "--sort=cpu": "cannot sort", "--for=2m": "cannot measure",
 		"--address=a:1": "invalid address", "--limit=0": "at least 1", "--topic=order": `did you mean "orders"`} { // any order
-		contains(t, run("", "top", "-b", address, flag).stderr, want)
+		contains(t, sh.run("", "top", "-b", address, flag).stderr, want)
 	}
 }
 

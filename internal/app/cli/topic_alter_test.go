@@ -14,9 +14,9 @@ import (
 )
 
 // untilReplicas waits until the topic has partitions, and each has n replicas that are all in sync.
-func untilReplicas(t *testing.T, topic string, n int) {
-	t.Helper()
-	within(t, time.Minute, func(r result) bool {
+func (sh *shell) untilReplicas(topic string, n int) {
+	sh.t.Helper()
+	sh.within(time.Minute, func(r result) bool {
 		var partitions []admin.Partition
 		return json.Unmarshal([]byte(r.stdout), &partitions) == nil && len(partitions) > 0 &&
 			!slices.ContainsFunc(partitions, func(p admin.Partition) bool { return len(p.Replicas) != n || len(p.ISR) != n })
@@ -24,66 +24,64 @@ func untilReplicas(t *testing.T, topic string, n int) {
 }
 
 // alter runs "topic alter" until it prints want. The node that answers may not know the latest change yet.
-func alter(t *testing.T, want string, args ...string) {
-	t.Helper()
-	within(t, time.Minute, func(r result) bool {
+func (sh *shell) alter(want string, args ...string) {
+	sh.t.Helper()
+	sh.within(time.Minute, func(r result) bool {
 		return strings.Contains(strings.Join(strings.Fields(r.stdout+r.stderr), " "), want)
 	}, append([]string{"topic", "alter"}, args...)...)
 }
 
 func TestTopicGetsReplicasWhileTheClusterGrows(t *testing.T) {
-	if ranInOwnProcess(t) {
-		return
-	}
+	t.Parallel()
+	sh := newShell(t)
 	options := []gregortest.Option{gregortest.With("auto.replica.rebalance.enable", "true"),
 		gregortest.With("auto.replica.rebalance.delay.ms", "1000"), gregortest.With("offsets.topic.num.partitions", "2")}
-	first := start(t, options...)
-	must(t, "", "topic", "create", "words", "more", "-p", "4")
-	must(t, strings.Repeat("a line\n", 1000), "produce", "words")
-	must(t, "", "group", "reset", "g", "--create", "--topic", "words", "--to", "earliest")
-	alter(t, `3 replicas of "words" need 3 nodes, but the cluster has 1: add nodes`, "words", "-r", "3")
+	first := sh.start(options...)
+	sh.must("", "topic", "create", "words", "more", "-p", "4")
+	sh.must(strings.Repeat("a line\n", 1000), "produce", "words")
+	sh.must("", "group", "reset", "g", "--create", "--topic", "words", "--to", "earliest")
+	sh.alter(`3 replicas of "words" need 3 nodes, but the cluster has 1: add nodes`, "words", "-r", "3")
 	options = append(options, gregortest.With("join", first.Addr()))
 	second, third := gregortest.Start(t, options...), gregortest.Start(t, options...)
 
-	alter(t, "topic more has 3 replicas topic words has 3 replicas", "words", "more", "-r", "3")
-	untilReplicas(t, "__consumer_offsets", 3) // the command has not stopped the cluster's own moves
-	within(t, time.Minute, func(r result) bool { return strings.Count(r.stdout, "follower") == 2 }, "cluster", "describe")
+	sh.alter("topic more has 3 replicas topic words has 3 replicas", "words", "more", "-r", "3")
+	sh.untilReplicas("__consumer_offsets", 3) // the command has not stopped the cluster's own moves
+	sh.within(time.Minute, func(r result) bool { return strings.Count(r.stdout, "follower") == 2 }, "cluster", "describe")
 	first.Stop()
-	t.Setenv("GREGOR_BOOTSTRAP", second.Addr()+","+third.Addr())
-	within(t, time.Minute, func(r result) bool { return strings.Count(r.stdout, "a line\n") == 1000 }, "consume", "words", "-e")
+	sh.set("GREGOR_BOOTSTRAP", second.Addr()+","+third.Addr())
+	sh.within(time.Minute, func(r result) bool { return strings.Count(r.stdout, "a line\n") == 1000 }, "consume", "words", "-e")
 
-	within(t, time.Minute, func(r result) bool { return strings.Contains(r.stdout, "fenced") }, "cluster", "describe")
-	alter(t, "topic words has 2 replicas", "words", "-r", "2", "-c", "min.insync.replicas=2")
-	untilReplicas(t, "words", 2) // so the replicas of the stopped node have gone
-	alter(t, "the cluster has 3 (down: 0): start more nodes", "words", "-r", "3")
-	alter(t, "has min.insync.replicas=2, so it needs at least 2 replicas", "words", "-r", "1", "--dry-run")
-	alter(t, "topic words would have 1 replica", "words", "-r", "1", "--unset", "min.insync.replicas", "--dry-run")
-	untilReplicas(t, "words", 2)
-	alter(t, `"replication": 1, "moves": [`, "words", "-r", "1", "-c", "min.insync.replicas=1", "-p", "5", "-o", "json")
-	untilReplicas(t, "words", 1)
-	within(t, time.Minute, func(r result) bool { return strings.Count(r.stdout, "a line\n") == 1000 }, "consume", "words", "-e")
+	sh.within(time.Minute, func(r result) bool { return strings.Contains(r.stdout, "fenced") }, "cluster", "describe")
+	sh.alter("topic words has 2 replicas", "words", "-r", "2", "-c", "min.insync.replicas=2")
+	sh.untilReplicas("words", 2) // so the replicas of the stopped node have gone
+	sh.alter("the cluster has 3 (down: 0): start more nodes", "words", "-r", "3")
+	sh.alter("has min.insync.replicas=2, so it needs at least 2 replicas", "words", "-r", "1", "--dry-run")
+	sh.alter("topic words would have 1 replica", "words", "-r", "1", "--unset", "min.insync.replicas", "--dry-run")
+	sh.untilReplicas("words", 2)
+	sh.alter(`"replication": 1, "moves": [`, "words", "-r", "1", "-c", "min.insync.replicas=1", "-p", "5", "-o", "json")
+	sh.untilReplicas("words", 1)
+	sh.within(time.Minute, func(r result) bool { return strings.Count(r.stdout, "a line\n") == 1000 }, "consume", "words", "-e")
 }
 
 func TestChangeOfReplicasContinuesAMoveInProgress(t *testing.T) {
-	if ranInOwnProcess(t) {
-		return
-	}
+	t.Parallel()
+	sh := newShell(t)
 	cluster := gregortest.StartCluster(t, 3)
-	t.Setenv("GREGOR_BOOTSTRAP", cluster.Addrs())
+	sh.set("GREGOR_BOOTSTRAP", cluster.Addrs())
 	client := admin.New(lagClient(t, cluster.Brokers[0].Addr()), time.Minute)
 	if _, err := client.CreateTopic(t.Context(), admin.NewTopic{Name: "t", Partitions: -1, Replication: -1, Assignment: map[int32][]int32{0: {0}}}); err != nil {
 		t.Fatal(err)
 	}
 	succeeds := func(r result) bool { return r.status == 0 }
-	within(t, time.Minute, succeeds, "produce", "t", "a")
-	within(t, time.Minute, func(r result) bool { return strings.Count(r.stdout, "follower") == 2 }, "cluster", "describe")
+	sh.within(time.Minute, succeeds, "produce", "t", "a")
+	sh.within(time.Minute, func(r result) bool { return strings.Count(r.stdout, "follower") == 2 }, "cluster", "describe")
 	cluster.Brokers[2].Stop()
-	t.Setenv("GREGOR_BOOTSTRAP", cluster.Brokers[0].Addr())
-	within(t, time.Minute, succeeds, "partition", "move", "t", "--to", "2") // it cannot finish
-	alter(t, "COPIES t 0 2 2,1", "t", "-r", "2", "--dry-run")               // not node 0, which the partition is leaving
-	alter(t, "topic t is changing to 2 replicas", "t", "-r", "2", "--no-wait")
+	sh.set("GREGOR_BOOTSTRAP", cluster.Brokers[0].Addr())
+	sh.within(time.Minute, succeeds, "partition", "move", "t", "--to", "2") // it cannot finish
+	sh.alter("COPIES t 0 2 2,1", "t", "-r", "2", "--dry-run")               // not node 0, which the partition is leaving
+	sh.alter("topic t is changing to 2 replicas", "t", "-r", "2", "--no-wait")
 
-	within(t, time.Minute, func(r result) bool {
+	sh.within(time.Minute, func(r result) bool {
 		return strings.Contains(r.stdout, "2,1,0") && strings.Contains(r.stdout, "replication  2")
 	}, "topic", "describe", "t")
 
@@ -101,28 +99,27 @@ func TestChangeOfReplicasContinuesAMoveInProgress(t *testing.T) {
 	if err != nil || !restarted {
 		t.Fatalf("the wait has ended before node 2 had a copy: %v", err)
 	}
-	untilReplicas(t, "t", 2)
-	within(t, time.Minute, func(r result) bool { return r.stdout == "a\n" }, "consume", "t", "-e")
+	sh.untilReplicas("t", 2)
+	sh.within(time.Minute, func(r result) bool { return r.stdout == "a\n" }, "consume", "t", "-e")
 }
 
 func TestChangeOfReplicasEndsWithItsMove(t *testing.T) {
-	if ranInOwnProcess(t) {
-		return
-	}
+	t.Parallel()
+	sh := newShell(t)
 	cluster := gregortest.StartCluster(t, 3)
-	t.Setenv("GREGOR_BOOTSTRAP", cluster.Addrs())
+	sh.set("GREGOR_BOOTSTRAP", cluster.Addrs())
 	client := admin.New(lagClient(t, cluster.Brokers[0].Addr()), time.Hour) // the wait must not depend on the timeout
 	succeeds := func(r result) bool { return r.status == 0 }
-	must(t, "", "config", "set", "--broker-defaults", "replica.move.bytes.per.second=1024")
+	sh.must("", "config", "set", "--broker-defaults", "replica.move.bytes.per.second=1024")
 	for topic, commands := range map[string][]string{
 		"cancelled": {"partition cancel cancelled"},
 		"recreated": {"topic delete recreated", "topic create recreated -p 1 -r 1"},
 	} {
-		must(t, "", "topic", "create", topic, "-p", "1", "-r", "1")
+		sh.must("", "topic", "create", topic, "-p", "1", "-r", "1")
 		for range 8 {
-			must(t, strings.Repeat(strings.Repeat("x", 999)+"\n", 1000), "produce", topic)
+			sh.must(strings.Repeat(strings.Repeat("x", 999)+"\n", 1000), "produce", topic)
 		}
-		within(t, time.Minute, succeeds, "topic", "alter", topic, "-r", "3", "--no-wait")
+		sh.within(time.Minute, succeeds, "topic", "alter", topic, "-r", "3", "--no-wait")
 		plan, err := client.PlanReplication(t.Context(), []string{topic}, 3, nil)
 		if err != nil {
 			t.Fatal(err)
@@ -130,7 +127,7 @@ func TestChangeOfReplicasEndsWithItsMove(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		err = client.AwaitReplication(ctx, plan, func(admin.ReplicationProgress) {
 			for _, command := range commands {
-				must(t, "", strings.Fields(command)...)
+				sh.must("", strings.Fields(command)...)
 			}
 			commands = nil
 		})

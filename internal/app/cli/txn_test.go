@@ -15,8 +15,10 @@ import (
 )
 
 func TestTransactionCommands(t *testing.T) {
-	b := start(t)
-	must(t, "", "topic", "create", "orders")
+	t.Parallel()
+	sh := newShell(t)
+	b := sh.start()
+	sh.must("", "topic", "create", "orders")
 	producer, err := kgo.NewClient(kgo.SeedBrokers(b.Addr()), kgo.TransactionalID("billing-1"), kgo.DefaultProduceTopic("orders"))
 	if err != nil {
 		t.Fatal(err)
@@ -28,28 +30,28 @@ func TestTransactionCommands(t *testing.T) {
 	if err := producer.ProduceSync(t.Context(), kgo.StringRecord("one")).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
-	if list := must(t, "", "txn", "list"); !strings.Contains(list, "billing-1  Ongoing") {
+	if list := sh.must("", "txn", "list"); !strings.Contains(list, "billing-1  Ongoing") {
 		t.Errorf("list: %s", list)
 	}
-	if one := must(t, "", "txn", "describe", "billing-1"); !strings.Contains(one, "state        Ongoing") || !strings.Contains(one, "orders          0") {
+	if one := sh.must("", "txn", "describe", "billing-1"); !strings.Contains(one, "state        Ongoing") || !strings.Contains(one, "orders          0") {
 		t.Errorf("describe: %s", one)
 	}
-	if hanging := must(t, "", "txn", "hanging", "--quiet", "0s", "-o", "json"); hanging != "[]\n" {
+	if hanging := sh.must("", "txn", "hanging", "--quiet", "0s", "-o", "json"); hanging != "[]\n" {
 		t.Errorf("a transaction with a coordinator counts as hanging: %s", hanging)
 	}
-	must(t, "two\nthree\n", "produce", "orders")
+	sh.must("two\nthree\n", "produce", "orders")
 	committed := []string{"consume", "orders", "--offset", "2", "--isolation", "committed", "-e"}
-	if got := must(t, "", committed...); got != "" {
+	if got := sh.must("", committed...); got != "" {
 		t.Errorf("printed before the transaction ended: %q", got)
 	}
-	must(t, "", "txn", "abort", "billing-1")
-	if got := must(t, "", committed...); got != "three\n" {
+	sh.must("", "txn", "abort", "billing-1")
+	if got := sh.must("", committed...); got != "three\n" {
 		t.Errorf("after the transaction: %q", got)
 	}
 	if err := producer.ProduceSync(t.Context(), kgo.StringRecord("two")).FirstErr(); err == nil {
 		t.Error("the producer can still write after its transaction was aborted")
 	}
-	if r := run("", "txn", "abort", "billing-2"); r.status != 1 || !strings.Contains(r.stderr, `did you mean "billing-1"?`) {
+	if r := sh.run("", "txn", "abort", "billing-2"); r.status != 1 || !strings.Contains(r.stderr, `did you mean "billing-1"?`) {
 		t.Errorf("abort of an unknown id: %+v", r)
 	}
 }
@@ -57,8 +59,10 @@ func TestTransactionCommands(t *testing.T) {
 // The test writes a batch for a transaction that no coordinator knows about, so the transaction hangs. Brokers that
 // verify transactions reject such a batch, so the test turns verification off.
 func TestHangingTransactionIsAborted(t *testing.T) {
-	b := start(t, gregortest.With("transaction.partition.verification.enable", "false"))
-	must(t, "", "topic", "create", "orders")
+	t.Parallel()
+	sh := newShell(t)
+	b := sh.start(gregortest.With("transaction.partition.verification.enable", "false"))
+	sh.must("", "topic", "create", "orders")
 	versions := kversion.Stable()
 	versions.SetMaxKeyVersion(kmsg.Produce.Int16(), 9)
 	client, err := kgo.NewClient(kgo.SeedBrokers(b.Addr()), kgo.MaxVersions(versions))
@@ -80,10 +84,10 @@ func TestHangingTransactionIsAborted(t *testing.T) {
 		t.Fatalf("%v: %+v", err, response)
 	}
 	var hanging []admin.HangingTransaction
-	if err := json.Unmarshal([]byte(run("", "txn", "hanging", "--abort", "-o", "json").stdout), &hanging); err != nil || len(hanging) != 1 || hanging[0].Producer != 4711 {
+	if err := json.Unmarshal([]byte(sh.run("", "txn", "hanging", "--abort", "-o", "json").stdout), &hanging); err != nil || len(hanging) != 1 || hanging[0].Producer != 4711 {
 		t.Fatalf("%v: %+v", err, hanging)
 	}
-	if left := must(t, "", "txn", "hanging", "-o", "json"); left != "[]\n" {
+	if left := sh.must("", "txn", "hanging", "-o", "json"); left != "[]\n" {
 		t.Errorf("still hanging: %s", left)
 	}
 }

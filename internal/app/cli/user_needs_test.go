@@ -10,11 +10,11 @@ func TestNeedsSuggestsTheNextPermission(t *testing.T) {
 	t.Parallel()
 	h := machine{t, t.TempDir()}
 	h.start(0, "--secure")
-	h.gregor("user", "create", "app")
-	if err := h.command("produce", "orders", "x", "--command-config", "app/java.properties").Run(); err == nil {
+	settings := h.createUser("app")
+	if h.run("produce", "orders", "x", "--command-config", settings).status == 0 {
 		t.Fatal("the user needs no permission")
 	}
-	if out, _ := h.command("user", "needs", "app").CombinedOutput(); !strings.Contains(string(out), "add --produce orders or --consume orders") {
+	if out := h.run("user", "needs", "app").text(); !strings.Contains(out, "add --produce orders or --consume orders") {
 		t.Errorf("got %s", out)
 	}
 }

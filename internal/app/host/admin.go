@@ -34,8 +34,8 @@ const (
 // AdminSettings returns the path of the file with the client settings that the admin user needs to connect to the
 // secure node that is running on this machine. It returns "" if there is no such node. It looks in the data directory
 // that a node uses when started without flags, and then in PackageDir.
-func AdminSettings() string {
-	own, _ := setup.DefaultDataDir()
+func AdminSettings(variables setup.Variables) string {
+	own, _ := variables.DefaultDataDir()
 	for _, dir := range []string{own, setup.PackageDir} {
 		if file := filepath.Join(dir, setup.SecretsName, adminFile); setup.Exists(file) && storage.InUse(filepath.Join(dir, "logs")) {
 			return file

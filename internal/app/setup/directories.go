@@ -17,11 +17,11 @@ const SecretsName = "secrets"
 const PackageDir = "/var/lib/gregor"
 
 // DefaultDataDir returns the data directory that a node uses when started without flags.
-func DefaultDataDir() (string, error) {
-	if own := os.Getenv("GREGOR_DATA_DIR"); own != "" {
+func (v Variables) DefaultDataDir() (string, error) {
+	if own := v.Get("GREGOR_DATA_DIR"); own != "" {
 		return own, nil
 	}
-	return DataDir(config.Layers{})
+	return v.userDataDir()
 }
 
 // addLogDirs adds entries to log.dirs, after the data directory.
@@ -58,10 +58,14 @@ func DataDir(l config.Layers) (string, error) {
 	if dirs := l.List("log.dirs"); len(dirs) > 0 {
 		return filepath.Abs(dirs[0])
 	}
-	if base := os.Getenv("XDG_DATA_HOME"); base != "" {
+	return Variables(os.Environ()).userDataDir()
+}
+
+func (v Variables) userDataDir() (string, error) {
+	if base := v.Get("XDG_DATA_HOME"); base != "" {
 		return filepath.Join(base, "gregor"), nil
 	}
-	if home, err := os.UserHomeDir(); err == nil {
+	if home := v.Get("HOME"); home != "" {
 		return filepath.Join(home, ".local", "share", "gregor"), nil
 	}
 	return filepath.Abs("gregor-data")

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"net"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -90,11 +89,11 @@ func readImageBlock(environ []string, root, ownListeners string, r reading) (*im
 	return b, b.readBitnamiStores()
 }
 
-// ImageSettings returns the settings that --kafka-env reads for a node with this process's environment, or nil if it
-// would refuse them.
-func ImageSettings() config.Static {
-	o := Options{Environ: os.Environ(), DataDir: os.Getenv("GREGOR_DATA_DIR")}
-	b, err := o.imageBlock(config.Static{"listeners": os.Getenv("GREGOR_LISTENERS")})
+// ImageSettings returns the settings that --kafka-env reads for a node with these variables, or nil if it would
+// refuse them.
+func (v Variables) ImageSettings() config.Static {
+	o := Options{Environ: v, DataDir: v.Get("GREGOR_DATA_DIR")}
+	b, err := o.imageBlock(config.Static{"listeners": v.Get("GREGOR_LISTENERS")})
 	if err != nil {
 		return nil
 	}

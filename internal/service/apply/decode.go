@@ -18,7 +18,8 @@ import (
 // decoder fills a Spec from the nodes of one file.
 type decoder struct {
 	*problems
-	file string
+	file   string
+	getenv func(name string) string
 }
 
 func (d decoder) at(n *yaml.Node) position { return position{file: d.file, line: n.Line} }
@@ -99,6 +100,9 @@ func (d decoder) value(name string, n *yaml.Node) value {
 			break
 		}
 		d.decode(name, n.Content[1], reflect.ValueOf(fields[n.Content[0].Value]).Elem())
+		if v.env != "" {
+			v.envText = d.getenv(v.env)
+		}
 	case d.isScalar(name, n):
 		v.text = n.Value
 	}

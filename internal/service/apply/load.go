@@ -27,8 +27,8 @@ const (
 
 // Load reads files, and the YAML files in directories and their subdirectories. The path "-" stands for stdin. The
 // error has all the mistakes that can be found without a cluster.
-func Load(paths []string, stdin io.Reader) (*Spec, error) {
-	l := &loader{seen: map[string]bool{}}
+func Load(paths []string, stdin io.Reader, getenv func(name string) string) (*Spec, error) {
+	l := &loader{getenv: getenv, seen: map[string]bool{}}
 	for _, path := range paths {
 		if err := l.argument(path, stdin); err != nil {
 			return nil, err
@@ -45,6 +45,7 @@ func Load(paths []string, stdin io.Reader) (*Spec, error) {
 
 type loader struct {
 	problems
+	getenv     func(name string) string
 	spec       Spec
 	seen       map[string]bool // real paths, because links can lead to a file twice
 	found      int
@@ -117,7 +118,7 @@ func (l *loader) read(name string, in io.Reader) error {
 	if strings.TrimSpace(text) == "" { // as after a command that failed, with its output redirected
 		l.spec.Incomplete = append(l.spec.Incomplete, name+" is empty")
 	}
-	l.parse(decoder{&l.problems, name}, text)
+	l.parse(decoder{&l.problems, name, l.getenv}, text)
 	return nil
 }
 

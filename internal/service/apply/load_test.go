@@ -11,7 +11,7 @@ import (
 	"github.com/gregorhq/gregor/internal/base/textfile/textfiletest"
 )
 
-func load(text string) (*Spec, error) { return Load([]string{"-"}, strings.NewReader(text)) }
+func load(text string) (*Spec, error) { return Load([]string{"-"}, strings.NewReader(text), os.Getenv) }
 
 func normalized(t *testing.T, text string) string {
 	t.Helper()
@@ -101,7 +101,7 @@ func TestMistakesNameTheirLineButNoSecret(t *testing.T) {
 
 func TestDirectoryIsReadOnceWithoutHiddenFiles(t *testing.T) {
 	dir := t.TempDir()
-	if _, err := Load([]string{dir}, nil); err == nil || !strings.Contains(err.Error(), "no .yaml") {
+	if _, err := Load([]string{dir}, nil, os.Getenv); err == nil || !strings.Contains(err.Error(), "no .yaml") {
 		t.Errorf("an empty directory: %v", err)
 	}
 	for name, text := range map[string]string{"a.yaml": "topics: [{name: a}]", "team/b.YML": "topics: [{name: b}]",
@@ -115,7 +115,7 @@ func TestDirectoryIsReadOnceWithoutHiddenFiles(t *testing.T) {
 	if err := os.Symlink(dir, filepath.Join(dir, "loop")); err != nil {
 		t.Fatal(err)
 	}
-	spec, err := Load([]string{dir, filepath.Join(dir, "a.yaml")}, nil)
+	spec, err := Load([]string{dir, filepath.Join(dir, "a.yaml")}, nil, os.Getenv)
 	if err != nil || len(spec.Topics) != 2 || len(spec.Incomplete) != 1 {
 		t.Errorf("got %+v, %v", spec, err)
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -17,6 +16,7 @@ import (
 type value struct {
 	position
 	text, env, path string
+	envText         string // the value of the variable
 }
 
 // settings are values by key.
@@ -30,7 +30,7 @@ func (v value) resolve() (text string, err error) {
 	case !v.isReference():
 		return v.text, nil
 	case v.env != "":
-		text = os.Getenv(v.env)
+		text = v.envText
 	case filepath.IsAbs(v.path):
 		text, err = textfile.Read(v.path, textfile.Password)
 	default:

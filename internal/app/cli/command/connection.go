@@ -22,9 +22,6 @@ import (
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
-// DefaultBootstrap is where commands connect if nothing else is set.
-const DefaultBootstrap = "127.0.0.1:9092"
-
 // Connection holds the flags for connecting to a cluster, plus -o.
 type Connection struct {
 	Bootstrap, Context, CommandConfig string
@@ -32,6 +29,8 @@ type Connection struct {
 	Output                            string
 
 	OwnKey *admin.TLS // for "gregor health": the TLS settings for the node on this machine
+
+	cmd *cobra.Command // the one that has the flags
 
 	Address string // where the command connects, for messages
 	tls     bool   // whether it connects with TLS
@@ -42,6 +41,7 @@ type Connection struct {
 
 // Flags adds the flags to a command.
 func (c *Connection) Flags(cmd *cobra.Command, f *pflag.FlagSet) {
+	c.cmd = cmd
 	f.StringVarP(&c.Bootstrap, "bootstrap", "b", "", "`HOST:PORT` of brokers, separated by commas")
 	f.StringVar(&c.Context, "context", "", "use the saved connection `NAME`")
 	f.StringVar(&c.CommandConfig, "command-config", "", "use a Java client's properties `FILE`")
@@ -51,6 +51,9 @@ func (c *Connection) Flags(cmd *cobra.Command, f *pflag.FlagSet) {
 	_ = cmd.RegisterFlagCompletionFunc("timeout", cobra.NoFileCompletions)
 	_ = cmd.RegisterFlagCompletionFunc("bootstrap", cobra.NoFileCompletions)
 }
+
+// Environment returns the environment of the running command.
+func (c *Connection) Environment() Environment { return EnvironmentOf(c.cmd) }
 
 // ClientVariable is the environment variable that commands read if --command-config is not set.
 const ClientVariable = "GREGOR_CLIENT"
@@ -62,16 +65,17 @@ const ClientVariable = "GREGOR_CLIENT"
 func (c *Connection) Resolve() (admin.Connection, error) {
 	var found admin.Connection
 	var err error
-	environment, file := os.Getenv("GREGOR_BOOTSTRAP"), c.CommandConfig
+	env := c.Environment()
+	bootstrap, file := env.Get("GREGOR_BOOTSTRAP"), c.CommandConfig
 	if file == "" && c.Context == "" {
-		file = os.Getenv(ClientVariable)
+		file = env.Get(ClientVariable)
 	}
 	switch {
 	case c.Context != "":
-		found, err = savedContext(c.Context)
-	case c.Bootstrap == "" && file == "" && environment == "":
-		if found, err = currentContext(); err == nil && len(found.Bootstrap) == 0 {
-			file = host.AdminSettings()
+		found, err = env.savedContext(c.Context)
+	case c.Bootstrap == "" && file == "" && bootstrap == "":
+		if found, err = env.currentContext(); err == nil && len(found.Bootstrap) == 0 {
+			file = host.AdminSettings(env.Variables)
 			c.implied = file
 		}
 	}
@@ -91,14 +95,19 @@ func (c *Connection) Resolve() (admin.Connection, error) {
 	case c.Bootstrap != "":
 		found.Bootstrap = admin.SplitAddresses(c.Bootstrap)
 	case len(found.Bootstrap) > 0:
-	case environment != "":
-		found.Bootstrap = admin.SplitAddresses(environment)
+	case bootstrap != "":
+		found.Bootstrap = admin.SplitAddresses(bootstrap)
 	default:
-		found.Bootstrap = []string{DefaultBootstrap}
+		found.Bootstrap = []string{env.Defaults.Bootstrap}
 	}
 	for _, address := range found.Bootstrap {
 		if address == "" {
 			return found, WrongUsage("invalid address %q: use HOST:PORT", strings.Join(found.Bootstrap, ","))
+		}
+	}
+	if login := found.SASL; login != nil && login.PasswordEnv != "" {
+		if password, isSet := env.Lookup(login.PasswordEnv); isSet {
+			login.Password, login.PasswordEnv = password, ""
 		}
 	}
 	found.TLS = cmp.Or(found.TLS, c.OwnKey)
@@ -120,7 +129,7 @@ func (c *Connection) Service(flag, variable, usual string) (s Service, err error
 	if err != nil {
 		return s, err
 	}
-	if ownNode := cmp.Or(flag, os.Getenv(variable)) == ""; ownNode {
+	if ownNode := cmp.Or(flag, c.Environment().Get(variable)) == ""; ownNode {
 		conn, _ = host.WithAdminCertificate(conn, c.file) // it works whatever the password is
 	}
 	s.URL = "http://" + usual
@@ -136,7 +145,7 @@ func (c *Connection) Service(flag, variable, usual string) (s Service, err error
 			return s, err
 		}
 	}
-	s.URL = strings.TrimSuffix(cmp.Or(flag, os.Getenv(variable), s.URL), "/")
+	s.URL = strings.TrimSuffix(cmp.Or(flag, c.Environment().Get(variable), s.URL), "/")
 	return s, nil
 }
 

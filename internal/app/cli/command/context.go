@@ -25,15 +25,15 @@ type contexts struct {
 }
 
 // ContextsFile returns the path of the file with the saved connections.
-func ContextsFile() (string, error) {
-	dir, err := os.UserConfigDir()
+func (e Environment) ContextsFile() (string, error) {
+	dir, err := e.configDir()
 	return filepath.Join(dir, "gregor", "contexts.json"), err
 }
 
 // loadContexts reads the saved connections. If there is no file or no home directory, the result is empty.
-func loadContexts() (contexts, error) {
+func (e Environment) loadContexts() (contexts, error) {
 	saved := contexts{Contexts: map[string]admin.Connection{}}
-	name, err := ContextsFile()
+	name, err := e.ContextsFile()
 	if err != nil {
 		return saved, nil
 	}
@@ -54,8 +54,8 @@ func loadContexts() (contexts, error) {
 }
 
 // save writes all connections to contexts.json. The file may contain passwords, so only its owner can read it.
-func (c contexts) save() error {
-	name, err := ContextsFile()
+func (c contexts) save(env Environment) error {
+	name, err := env.ContextsFile()
 	if err != nil {
 		return fmt.Errorf("save connections: %w", err)
 	}
@@ -96,8 +96,8 @@ func (c contexts) find(name string) (admin.Connection, error) {
 	return found, WrongUsage("context %q does not exist; see \"gregor context list\"", name)
 }
 
-func savedContext(name string) (admin.Connection, error) {
-	saved, err := loadContexts()
+func (e Environment) savedContext(name string) (admin.Connection, error) {
+	saved, err := e.loadContexts()
 	if err != nil {
 		return admin.Connection{}, err
 	}
@@ -106,12 +106,12 @@ func savedContext(name string) (admin.Connection, error) {
 
 // currentContext returns the saved connection that $GREGOR_CONTEXT names, or else the current one. The result is empty
 // if neither is set.
-func currentContext() (admin.Connection, error) {
-	saved, err := loadContexts()
+func (e Environment) currentContext() (admin.Connection, error) {
+	saved, err := e.loadContexts()
 	if err != nil {
 		return admin.Connection{}, err
 	}
-	if name := os.Getenv("GREGOR_CONTEXT"); name != "" {
+	if name := e.Get("GREGOR_CONTEXT"); name != "" {
 		return saved.find(name)
 	}
 	if saved.Current == "" {
@@ -120,8 +120,8 @@ func currentContext() (admin.Connection, error) {
 	return saved.find(saved.Current)
 }
 
-func completeContexts(*cobra.Command, []string, string) ([]string, cobra.ShellCompDirective) {
-	saved, _ := loadContexts()
+func completeContexts(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
+	saved, _ := EnvironmentOf(cmd).loadContexts()
 	return saved.names(), cobra.ShellCompDirectiveNoFileComp
 }
 
@@ -186,7 +186,7 @@ func contextCreate() *cobra.Command {
 }
 
 func (o *contextFlags) run(cmd *cobra.Command, name string) error {
-	saved, err := loadContexts()
+	saved, err := EnvironmentOf(cmd).loadContexts()
 	if err != nil {
 		return err
 	}
@@ -198,7 +198,7 @@ func (o *contextFlags) run(cmd *cobra.Command, name string) error {
 		return err
 	}
 	saved.Contexts[name], saved.Current = conn, name
-	if err := saved.save(); err != nil {
+	if err := saved.save(EnvironmentOf(cmd)); err != nil {
 		return err
 	}
 	_, err = fmt.Fprintf(cmd.OutOrStdout(), "created context %s for %s; it is the current one\n", name, strings.Join(conn.Bootstrap, ","))
@@ -308,17 +308,17 @@ func contextList() *cobra.Command {
 		Example: `  gregor context list`,
 		Args:    NoArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			saved, err := loadContexts()
+			saved, err := EnvironmentOf(cmd).loadContexts()
 			if err == nil {
 				err = o.CheckOutput()
 			}
 			if err != nil {
 				return err
 			}
-			list := []listedContext{}
+			list, current := []listedContext{}, cmp.Or(EnvironmentOf(cmd).Get("GREGOR_CONTEXT"), saved.Current)
 			for _, name := range saved.names() {
 				c := saved.Contexts[name]
-				one := listedContext{Context: name, Current: name == cmp.Or(os.Getenv("GREGOR_CONTEXT"), saved.Current), Bootstrap: c.Bootstrap, TLS: c.TLS != nil}
+				one := listedContext{Context: name, Current: name == current, Bootstrap: c.Bootstrap, TLS: c.TLS != nil}
 				if c.SASL != nil {
 					one.User, one.Mechanism = c.SASL.User, c.SASL.Mechanism
 				}
@@ -345,7 +345,7 @@ func contextUse() *cobra.Command {
 		Args:              Exactly(1, "context name"),
 		ValidArgsFunction: completeContexts,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			saved, err := loadContexts()
+			saved, err := EnvironmentOf(cmd).loadContexts()
 			if err != nil {
 				return err
 			}
@@ -354,11 +354,11 @@ func contextUse() *cobra.Command {
 				return err
 			}
 			saved.Current = args[0]
-			if err := saved.save(); err != nil {
+			if err := saved.save(EnvironmentOf(cmd)); err != nil {
 				return err
 			}
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), "using context %s (%s)\n", args[0], strings.Join(found.Bootstrap, ","))
-			if name := os.Getenv("GREGOR_CONTEXT"); err == nil && name != "" && name != args[0] {
+			if name := EnvironmentOf(cmd).Get("GREGOR_CONTEXT"); err == nil && name != "" && name != args[0] {
 				_, err = fmt.Fprintf(cmd.ErrOrStderr(), "in this shell, $GREGOR_CONTEXT still selects %s\n", name)
 			}
 			return err
@@ -375,7 +375,7 @@ func contextDelete() *cobra.Command {
 		Args:              Exactly(1, "context name"),
 		ValidArgsFunction: completeContexts,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			saved, err := loadContexts()
+			saved, err := EnvironmentOf(cmd).loadContexts()
 			if err != nil {
 				return err
 			}
@@ -386,7 +386,7 @@ func contextDelete() *cobra.Command {
 			if saved.Current == args[0] {
 				saved.Current = ""
 			}
-			if err := saved.save(); err != nil {
+			if err := saved.save(EnvironmentOf(cmd)); err != nil {
 				return err
 			}
 			_, err = fmt.Fprintf(cmd.OutOrStdout(), "deleted context %s\n", args[0])

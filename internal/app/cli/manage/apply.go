@@ -64,7 +64,7 @@ func (f *applyFlags) run(cmd *cobra.Command) error {
 	case slices.Contains(f.files, "-") && !f.yes && !f.options.DryRun:
 		return command.WrongUsage("with -f -, the command cannot ask: add --yes or --dry-run")
 	}
-	spec, err := apply.Load(f.files, cmd.InOrStdin())
+	spec, err := apply.Load(f.files, cmd.InOrStdin(), f.Environment().Get)
 	if err != nil {
 		return err
 	}

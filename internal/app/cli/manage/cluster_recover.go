@@ -11,7 +11,6 @@ import (
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/app/host"
-	"github.com/gregorhq/gregor/internal/app/setup"
 	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/internal/broker/node"
 	"github.com/gregorhq/gregor/internal/cluster/controller"
@@ -101,7 +100,7 @@ func (r *recovery) run() (err error) {
 		return command.WrongUsage("use only one of --inventory, --survivor and --rejoin")
 	}
 	if r.dir == "" {
-		if r.dir, err = setup.DefaultDataDir(); err != nil {
+		if r.dir, err = command.EnvironmentOf(r.cmd).DefaultDataDir(); err != nil {
 			return err
 		}
 	}

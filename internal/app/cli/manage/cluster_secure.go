@@ -17,7 +17,6 @@ import (
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/app/host"
-	"github.com/gregorhq/gregor/internal/app/setup"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
@@ -69,7 +68,7 @@ clients than the nodes can track).`,
 			return err
 		}
 		if result.dir == "" {
-			if result.dir, err = setup.DefaultDataDir(); err != nil {
+			if result.dir, err = c.Environment().DefaultDataDir(); err != nil {
 				return err
 			}
 		}

@@ -64,7 +64,7 @@ These commands also work with Kafka Connect.`,
 }
 
 func (f *connectorFlags) session(ctx context.Context, cmd *cobra.Command) (*connectorSession, error) {
-	to, err := f.Service(f.url, command.ConnectVariable, setup.ConnectAddress)
+	to, err := f.Service(f.url, command.ConnectVariable, f.Environment().Defaults.Connect)
 	if err != nil {
 		return nil, err
 	}

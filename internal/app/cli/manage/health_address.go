@@ -3,30 +3,28 @@ package manage
 import (
 	"cmp"
 	"net"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
-	"github.com/gregorhq/gregor/internal/app/setup"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
-// localAddress returns the address on which a node would listen if it were started with this process's environment
+// localAddress returns the address on which a node would listen if it were started with the command's environment
 // variables. If there are several, it prefers one that uses neither TLS nor SASL. For a TLS listener of a Kafka image,
 // it also returns settings that present the node's own certificate.
-func localAddress() (string, *admin.TLS) {
+func localAddress(env command.Environment) (string, *admin.TLS) {
 	var image config.Static
-	if kafkaEnv, _ := strconv.ParseBool(os.Getenv("GREGOR_KAFKA_ENV")); kafkaEnv {
-		image = setup.ImageSettings()
+	if kafkaEnv, _ := strconv.ParseBool(env.Get("GREGOR_KAFKA_ENV")); kafkaEnv {
+		image = env.ImageSettings()
 	}
-	protocols := config.ListenerProtocols(cmp.Or(image["listener.security.protocol.map"], os.Getenv("GREGOR_LISTENER_SECURITY_PROTOCOL_MAP")))
+	protocols := config.ListenerProtocols(cmp.Or(image["listener.security.protocol.map"], env.Get("GREGOR_LISTENER_SECURITY_PROTOCOL_MAP")))
 	controllers := config.SplitList(strings.ToUpper("CONTROLLER," + image["controller.listener.names"])) // a node does not open these
 	var secure string
 	var ownKey *admin.TLS
-	for _, listener := range config.SplitList(cmp.Or(os.Getenv("GREGOR_LISTEN"), image["listeners"], os.Getenv("GREGOR_LISTENERS"))) {
+	for _, listener := range config.SplitList(cmp.Or(env.Get("GREGOR_LISTEN"), image["listeners"], env.Get("GREGOR_LISTENERS"))) {
 		name, address, named := strings.Cut(listener, "://")
 		if name = strings.ToUpper(name); !named {
 			name, address = "", listener
@@ -52,5 +50,5 @@ func localAddress() (string, *admin.TLS) {
 			return address, nil
 		}
 	}
-	return cmp.Or(secure, os.Getenv("GREGOR_BOOTSTRAP"), command.DefaultBootstrap), ownKey
+	return cmp.Or(secure, env.Get("GREGOR_BOOTSTRAP"), env.Defaults.Bootstrap), ownKey
 }

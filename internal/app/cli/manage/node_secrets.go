@@ -48,7 +48,7 @@ func secretsOfCluster(s *command.Session, dataDir string) (*pki.Secrets, error) 
 	if usedToConnect := dir != "" && dataDir == ""; usedToConnect {
 		return pki.OpenSecrets(dir)
 	}
-	if settings := host.AdminSettings(); dir == "" && settings != "" {
+	if settings := host.AdminSettings(s.Flags.Environment().Variables); dir == "" && settings != "" {
 		dir = filepath.Dir(settings)
 	}
 	secrets, own, err := openNodeSecrets(dir)

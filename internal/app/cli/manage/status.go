@@ -289,8 +289,8 @@ Exit status: 0 healthy, 1 not healthy, 2 usage error.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return command.Interruptible(cmd, func(ctx context.Context) error {
 				if c.Bootstrap == "" && c.Context == "" && c.CommandConfig == "" {
-					if c.CommandConfig = host.AdminSettings(); c.CommandConfig == "" {
-						c.Bootstrap, c.OwnKey = localAddress()
+					if c.CommandConfig = host.AdminSettings(c.Environment().Variables); c.CommandConfig == "" {
+						c.Bootstrap, c.OwnKey = localAddress(c.Environment())
 					}
 				}
 				found, err := c.Resolve()

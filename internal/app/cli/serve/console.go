@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -65,7 +64,7 @@ func serveConsole(ctx context.Context, c *command.RegistryFlags, cmd *cobra.Comm
 	watching := monitor.Options{Connect: connect}
 	options := console.Options{Name: name, Version: command.SoftwareVersion(), ReadOnly: !allowChanges,
 		Connect: func(console.Client) admin.Connect { return connect }}
-	if c.URL != "" || os.Getenv(command.RegistryVariable) != "" { // a registry at the usual address may belong to another cluster
+	if c.URL != "" || c.Environment().Get(command.RegistryVariable) != "" { // a registry at the usual address may belong to another cluster
 		registry, err := openRegistry(ctx, c)
 		if err != nil {
 			return err

@@ -180,8 +180,9 @@ func (d *doctor) checkBucket(url string) {
 }
 
 func (d *doctor) checkSettings() {
-	environ, _ := flagsFromEnvironment(Start(nil).Flags(), os.Environ()) // only the settings matter here
-	static, notices, err := setup.Options{File: d.file, Bucket: cmp.Or(d.bucket, os.Getenv("GREGOR_BUCKET")), Environ: environ, NodeID: -1}.Resolve()
+	env := d.Environment()
+	environ, _ := flagsFromEnvironment(Start(nil).Flags(), env.Variables) // only the settings matter here
+	static, notices, err := setup.Options{File: d.file, Bucket: cmp.Or(d.bucket, env.Get("GREGOR_BUCKET")), Environ: environ, NodeID: -1}.Resolve()
 	if err != nil {
 		d.add("settings", "error", "%v", err)
 		return
@@ -203,7 +204,7 @@ const slowFlush = 20 * time.Millisecond
 
 func (d *doctor) checkDisk() {
 	if d.dataDir == "" {
-		d.dataDir, _ = setup.DefaultDataDir() // after an error, use the current directory
+		d.dataDir, _ = d.Environment().DefaultDataDir() // after an error, use the current directory
 	}
 	dir := d.dataDir
 	for _, err := os.Stat(dir); errors.Is(err, os.ErrNotExist) && dir != filepath.Dir(dir); _, err = os.Stat(dir) {
@@ -342,7 +343,7 @@ func (d *doctor) askConsole(ctx context.Context) []diagnose.Problem {
 	} else if d.http == nil {
 		d.http = cmp.Or(d.getJSON(ctx, "/v1/problems", &problems), d.getJSON(ctx, "/v1/nodes", &nodes))
 	}
-	if d.http != nil && (d.url != "" || os.Getenv(consoleVariable) != "") {
+	if d.http != nil && (d.url != "" || d.Environment().Get(consoleVariable) != "") {
 		d.skip("console", "clocks and versions", d.http.Error())
 	} else if d.http != nil {
 		d.skip("console", "clocks and versions", "no console was found; give --console URL")
@@ -369,7 +370,7 @@ func (d *doctor) getJSON(ctx context.Context, path string, into any) error {
 // get requests a path from the node's HTTP port, and returns the response body.
 func (d *doctor) get(ctx context.Context, path string) ([]byte, error) {
 	own := d.Connection // a copy, because the service method modifies it and requests may run concurrently
-	s, err := own.Service(d.url, consoleVariable, setup.DefaultHTTP)
+	s, err := own.Service(d.url, consoleVariable, d.Environment().Defaults.HTTP)
 	if err != nil {
 		return nil, err
 	}

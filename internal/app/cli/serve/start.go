@@ -5,7 +5,6 @@ package serve
 import (
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 
@@ -47,7 +46,8 @@ Settings use the same names as in Kafka. In order of precedence, they come from:
 		Args: command.NoArguments,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var err error
-			if o.Environ, err = flagsFromEnvironment(cmd.Flags(), os.Environ()); err != nil {
+			env := command.EnvironmentOf(cmd)
+			if o.Environ, err = flagsFromEnvironment(cmd.Flags(), env.Variables); err != nil {
 				return command.UsageError{Err: err}
 			}
 			cmd.Flags().VisitAll(func(f *pflag.Flag) { o.Flags = append(o.Flags, f.Name) })
@@ -69,7 +69,7 @@ Settings use the same names as in Kafka. In order of precedence, they come from:
 			o.LogLevel = &log.current
 			var started func(*daemon.Daemon, string)
 			if log.forPeople(cmd.ErrOrStderr()) {
-				started = func(d *daemon.Daemon, dir string) { welcome(cmd.ErrOrStderr(), d, dir) }
+				started = func(d *daemon.Daemon, dir string) { welcome(cmd.ErrOrStderr(), env, d, dir) }
 			}
 			return daemon.Run(cmd.Context(), o, logger, started)
 		},
@@ -151,9 +151,9 @@ var clientVariables = map[string]bool{"GREGOR_BOOTSTRAP": true, "GREGOR_CONTEXT"
 	command.RegistryVariable: true, command.ConnectVariable: true, consoleVariable: true}
 
 // welcome prints the node's addresses, its data directory, and a command to try next.
-func welcome(out io.Writer, d *daemon.Daemon, dir string) {
+func welcome(out io.Writer, env command.Environment, d *daemon.Daemon, dir string) {
 	if file := d.AdminSettings(); file != "" {
-		welcomeAdmin(out, d, file)
+		welcomeAdmin(out, env, d, file)
 		return
 	}
 	var addresses []string
@@ -181,14 +181,14 @@ func firstCommand(addresses []string) string {
 }
 
 // welcomeAdmin explains how to use a secure cluster. settings is the file that holds the admin's connection settings.
-func welcomeAdmin(out io.Writer, d *daemon.Daemon, settings string) {
+func welcomeAdmin(out io.Writer, env command.Environment, d *daemon.Daemon, settings string) {
 	if d.Open() {
 		fmt.Fprintf(out, "Gregor is ready (node %d). The cluster is not secure yet: run \"gregor cluster secure\" for the next step.\n\n", d.Node.ID())
 	} else {
 		fmt.Fprintf(out, "Gregor is ready, and the cluster is secure: clients use TLS and log in (node %d).\n\n", d.Node.ID())
 	}
 	fmt.Fprintf(out, "  address for clients       %s\n", d.Addresses()[0])
-	if settings != host.AdminSettings() {
+	if settings != host.AdminSettings(env.Variables) {
 		fmt.Fprintf(out, "  first, in a new terminal  export %s=%s\n", command.ClientVariable, settings)
 	}
 	fmt.Fprint(out, "  create a topic            gregor topic create hello\n")

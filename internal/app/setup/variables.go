@@ -1,0 +1,25 @@
+package setup
+
+import (
+	"slices"
+	"strings"
+)
+
+// Variables are environment variables in the form of os.Environ.
+type Variables []string
+
+// Lookup returns the value of a variable, and whether it is set.
+func (v Variables) Lookup(name string) (string, bool) {
+	for _, variable := range slices.Backward(v) {
+		if key, value, _ := strings.Cut(variable, "="); key == name {
+			return value, true
+		}
+	}
+	return "", false
+}
+
+// Get returns the value of a variable, or "" if it is not set.
+func (v Variables) Get(name string) string {
+	value, _ := v.Lookup(name)
+	return value
+}
