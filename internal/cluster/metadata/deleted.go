@@ -24,7 +24,7 @@ type deletedTopics struct {
 
 // WasDeleted reports whether the image shows that a topic has been deleted. It returns false for a deletion long ago.
 func (i *Image) WasDeleted(id kafka.TopicID) bool {
-	_, ok := i.deleted.places.Get(string(id[:]))
+	_, ok := lookUp(&i.deleted.places, string(id[:]))
 	return ok
 }
 
@@ -36,15 +36,15 @@ func (d *deletedTopics) add(id kafka.TopicID) {
 	d.remove(id)
 	d.added++
 	place := string(binary.BigEndian.AppendUint64(nil, d.added))
-	d.places.Set(string(id[:]), place)
-	d.ids.Set(place, id)
-	if d.ids.Len() > maxDeletedTopics {
+	put(&d.places, string(id[:]), place)
+	put(&d.ids, place, id)
+	if length(&d.ids) > maxDeletedTopics {
 		d.remove(valueAt(&d.ids, 0))
 	}
 }
 
 func (d *deletedTopics) remove(id kafka.TopicID) {
-	if place, ok := d.places.Delete(string(id[:])); ok {
-		d.ids.Delete(place)
+	if place, ok := drop(&d.places, string(id[:])); ok {
+		drop(&d.ids, place)
 	}
 }

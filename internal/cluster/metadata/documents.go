@@ -109,12 +109,12 @@ func (d *Delta) setDocument(r *ConfigRecord) {
 	case *Rotation:
 		d.next.rotation = orZero(value)
 	case *Removal:
-		d.next.removals.Set(r.Resource.Name, orZero(value))
+		put(&d.next.removals, r.Resource.Name, orZero(value))
 	case *Intent:
 		if value == nil {
-			d.next.intents.Delete(r.Resource.Name)
+			drop(&d.next.intents, r.Resource.Name)
 		} else {
-			d.next.intents.Set(r.Resource.Name, *value)
+			put(&d.next.intents, r.Resource.Name, *value)
 		}
 	}
 }

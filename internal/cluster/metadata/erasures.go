@@ -61,14 +61,14 @@ func (s *erasures) set(r Resource, e *Erasure) {
 	if r.Type == ErasedResource {
 		byName = &s.finished
 	}
-	if old, had := byName.Delete(r.Name); had {
-		s.byCommand.Delete(commandKey(old.Key, old.Ticket) + r.key())
+	if old, had := drop(byName, r.Name); had {
+		drop(&s.byCommand, commandKey(old.Key, old.Ticket)+r.key())
 	}
 	if e == nil {
 		return
 	}
-	byName.Set(r.Name, e)
-	s.byCommand.Set(commandKey(e.Key, e.Ticket)+r.key(), e)
+	put(byName, r.Name, e)
+	put(&s.byCommand, commandKey(e.Key, e.Ticket)+r.key(), e)
 }
 
 // ErasureState says how far an erasure is.
@@ -83,7 +83,7 @@ const (
 // FindErasure returns the erasure of a key that the command with a ticket has recorded.
 func (i *Image) FindErasure(key kafka.KeyHash, ticket uint64) (found Erasure, state ErasureState) {
 	prefix := commandKey(key, ticket)
-	i.erasures.byCommand.Ascend(prefix, func(entry string, e *Erasure) bool {
+	ascend(&i.erasures.byCommand, prefix, func(entry string, e *Erasure) bool {
 		resource, matches := strings.CutPrefix(entry, prefix)
 		switch {
 		case !matches:
@@ -99,31 +99,32 @@ func (i *Image) FindErasure(key kafka.KeyHash, ticket uint64) (found Erasure, st
 
 // IsPending reports whether an erasure is among the pending ones.
 func (i *Image) IsPending(e Erasure) bool {
-	_, ok := i.erasures.pending.Get(e.Name())
+	_, ok := lookUp(&i.erasures.pending, e.Name())
 	return ok
 }
 
 // ErasureCounts returns the numbers of erasures.
 func (i *Image) ErasureCounts() (pending, finished int) {
-	return i.erasures.pending.Len(), i.erasures.finished.Len()
+	return length(&i.erasures.pending), length(&i.erasures.finished)
 }
 
 // Erasures returns the pending erasures.
 func (i *Image) Erasures() (all []Erasure) {
-	for _, e := range i.erasures.pending.Scan {
+	scan(&i.erasures.pending, func(_ string, e *Erasure) bool {
 		all = append(all, *e)
-	}
+		return true
+	})
 	return all
 }
 
 // FinishedErasures calls visit for each finished erasure in the order of Due, until visit returns false.
 func (i *Image) FinishedErasures(visit func(Erasure) bool) {
-	i.erasures.finished.Scan(func(_ string, e *Erasure) bool { return visit(*e) })
+	scan(&i.erasures.finished, func(_ string, e *Erasure) bool { return visit(*e) })
 }
 
 // AllErasures calls visit for each erasure, pending or finished, until visit returns false.
 func (i *Image) AllErasures(visit func(*Erasure) bool) {
-	i.erasures.byCommand.Scan(func(_ string, e *Erasure) bool { return visit(e) })
+	scan(&i.erasures.byCommand, func(_ string, e *Erasure) bool { return visit(e) })
 }
 
 // ForCopy returns the command that repeats the erasure in a copy of its topic. An erasure without tombstones has none.

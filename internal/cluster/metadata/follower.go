@@ -110,7 +110,7 @@ func (d *Delta) markAll(i *Image) {
 		d.features[name] = true
 		return true
 	})
-	i.configs.Scan(func(key string, _ *Configs) bool {
+	scan(&i.configs, func(key string, _ *Configs) bool {
 		d.configs[resourceOfKey(key)] = true
 		return true
 	})

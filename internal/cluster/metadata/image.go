@@ -79,13 +79,13 @@ func (i *Image) NextProducerID() int64 { return i.producerIDs }
 
 // Topic returns a topic by name, or nil.
 func (i *Image) Topic(name string) *Topic {
-	t, _ := i.topics.Get(name)
+	t, _ := lookUp(&i.topics, name)
 	return t
 }
 
 // TopicByID returns a topic by id, or nil.
 func (i *Image) TopicByID(id kafka.TopicID) *Topic {
-	t, _ := i.ids.Get(string(id[:]))
+	t, _ := lookUp(&i.ids, string(id[:]))
 	return t
 }
 
@@ -96,16 +96,16 @@ func (i *Image) Partition(topic string, partition int32) *Partition {
 
 // Topics calls visit for each topic in name order, until visit returns false.
 func (i *Image) Topics(visit func(*Topic) bool) {
-	i.topics.Scan(func(_ string, t *Topic) bool { return visit(t) })
+	scan(&i.topics, func(_ string, t *Topic) bool { return visit(t) })
 }
 
 // TopicsFrom is like Topics but starts at the first topic whose name is not less than name.
 func (i *Image) TopicsFrom(name string, visit func(*Topic) bool) {
-	i.topics.Ascend(name, func(_ string, t *Topic) bool { return visit(t) })
+	ascend(&i.topics, name, func(_ string, t *Topic) bool { return visit(t) })
 }
 
 // TopicCount returns the number of topics in the cluster.
-func (i *Image) TopicCount() int { return i.topics.Len() }
+func (i *Image) TopicCount() int { return length(&i.topics) }
 
 // PartitionCount returns the number of partitions in the cluster.
 func (i *Image) PartitionCount() int { return i.partitions }
@@ -113,7 +113,7 @@ func (i *Image) PartitionCount() int { return i.partitions }
 // Broker returns a registered broker, fenced or not, or nil.
 func (i *Image) Broker(id kafka.NodeID) *Broker {
 	key := brokerKey(id)
-	b, _ := i.brokers.Get(string(key[:]))
+	b, _ := lookUp(&i.brokers, string(key[:]))
 	return b
 }
 
@@ -125,12 +125,12 @@ func brokerKey(id kafka.NodeID) (key [4]byte) {
 
 // Brokers calls visit for each registered broker, fenced or not, in id order, until visit returns false.
 func (i *Image) Brokers(visit func(*Broker) bool) {
-	i.brokers.Scan(func(_ string, b *Broker) bool { return visit(b) })
+	scan(&i.brokers, func(_ string, b *Broker) bool { return visit(b) })
 }
 
 // Configs returns the configs that are set for a resource. The result is never nil.
 func (i *Image) Configs(kind ResourceType, name string) *Configs {
-	if c, ok := i.configs.Get((Resource{kind, name}).key()); ok {
+	if c, ok := lookUp(&i.configs, (Resource{kind, name}).key()); ok {
 		return c
 	}
 	return &noConfigs
@@ -144,7 +144,7 @@ func (i *Image) Config(kind ResourceType, name, key string) (value string, ok bo
 // ConfiguredResources calls visit for each resource of the given type that has configs, in name order, until
 // visit returns false.
 func (i *Image) ConfiguredResources(kind ResourceType, visit func(name string, c *Configs) bool) {
-	i.configs.Ascend((Resource{kind, ""}).key(), func(key string, c *Configs) bool {
+	ascend(&i.configs, (Resource{kind, ""}).key(), func(key string, c *Configs) bool {
 		r := resourceOfKey(key)
 		return r.Type == kind && visit(r.Name, c)
 	})
@@ -152,12 +152,12 @@ func (i *Image) ConfiguredResources(kind ResourceType, visit func(name string, c
 
 // Feature returns the finalized level of a feature, or 0.
 func (i *Image) Feature(name string) int16 {
-	level, _ := i.features.Get(name)
+	level, _ := lookUp(&i.features, name)
 	return level
 }
 
 // Features calls visit for each finalized feature in name order, until visit returns false.
-func (i *Image) Features(visit func(name string, level int16) bool) { i.features.Scan(visit) }
+func (i *Image) Features(visit func(name string, level int16) bool) { scan(&i.features, visit) }
 
 // UserCredentials is the feature that a broker advertises if it can read UserCredential and LoginSecret records. The
 // feature has only level 0, and it need not be finalized: the controller writes these records as soon as all brokers
@@ -166,17 +166,17 @@ const UserCredentials = "user.credentials"
 
 // Credentials returns the credentials of a user, sorted by mechanism. It returns nil if the user does not exist.
 func (i *Image) Credentials(user string) []*UserCredential {
-	c, _ := i.users.Get(user)
+	c, _ := lookUp(&i.users, user)
 	return c
 }
 
 // Users calls visit for each user with credentials, in name order, until visit returns false.
 func (i *Image) Users(visit func(name string, credentials []*UserCredential) bool) {
-	i.users.Scan(visit)
+	scan(&i.users, visit)
 }
 
 // UserCount returns the number of users.
-func (i *Image) UserCount() int { return i.users.Len() }
+func (i *Image) UserCount() int { return length(&i.users) }
 
 // CredentialsAt returns the credentials of the user at the given index, in name order. The index must be less than
 // UserCount.
@@ -194,17 +194,17 @@ const ACLFeature = "acls"
 
 // ACLs calls visit for each ACL, until visit returns false. ACLs with the same resource pattern are adjacent.
 func (i *Image) ACLs(visit func(*auth.ACL) bool) {
-	i.acls.Scan(func(_ string, a *auth.ACL) bool { return visit(a) })
+	scan(&i.acls, func(_ string, a *auth.ACL) bool { return visit(a) })
 }
 
 // HasACL reports whether an ACL exists.
 func (i *Image) HasACL(a *auth.ACL) bool {
-	_, ok := i.acls.Get(aclKey(a))
+	_, ok := lookUp(&i.acls, aclKey(a))
 	return ok
 }
 
 // ACLCount returns the number of ACLs.
-func (i *Image) ACLCount() int { return i.acls.Len() }
+func (i *Image) ACLCount() int { return length(&i.acls) }
 
 // ACLVersion returns a number that changes whenever ACLs or role memberships change. Two images of a cluster with the
 // same number have the same ACLs and role memberships.
@@ -216,13 +216,13 @@ const InvitationFeature = "invitations"
 
 // Invitation returns the record for an invitation, or nil if the invitation has been neither used nor revoked.
 func (i *Image) Invitation(raftID uint64) *InvitationRecord {
-	r, _ := i.invitations.Get(strconv.FormatUint(raftID, 10))
+	r, _ := lookUp(&i.invitations, strconv.FormatUint(raftID, 10))
 	return r
 }
 
 // Invitations calls visit for each invitation that was used or revoked, until visit returns false.
 func (i *Image) Invitations(visit func(*InvitationRecord) bool) {
-	i.invitations.Scan(func(_ string, r *InvitationRecord) bool { return visit(r) })
+	scan(&i.invitations, func(_ string, r *InvitationRecord) bool { return visit(r) })
 }
 
 // aclChange is a change to the ACLs or to the members of a role.
@@ -305,17 +305,17 @@ const DelegationTokens = "delegation.tokens"
 
 // Token returns a delegation token by id, or nil.
 func (i *Image) Token(id string) *DelegationToken {
-	t, _ := i.tokens.Get(id)
+	t, _ := lookUp(&i.tokens, id)
 	return t
 }
 
 // Tokens calls visit for each delegation token in id order, until visit returns false.
 func (i *Image) Tokens(visit func(*DelegationToken) bool) {
-	i.tokens.Scan(func(_ string, t *DelegationToken) bool { return visit(t) })
+	scan(&i.tokens, func(_ string, t *DelegationToken) bool { return visit(t) })
 }
 
 // TokenCount returns the number of delegation tokens.
-func (i *Image) TokenCount() int { return i.tokens.Len() }
+func (i *Image) TokenCount() int { return length(&i.tokens) }
 
 func aclKey(a *auth.ACL) string {
 	var e encoder

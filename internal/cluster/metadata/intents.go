@@ -30,6 +30,6 @@ func (n Intent) Record(id kafka.NodeID) Record {
 
 // Intent returns the intent for a node, which is zero for most.
 func (i *Image) Intent(id kafka.NodeID) Intent {
-	n, _ := i.intents.Get(strconv.Itoa(int(id)))
+	n, _ := lookUp(&i.intents, strconv.Itoa(int(id)))
 	return n
 }

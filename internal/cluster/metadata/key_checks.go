@@ -23,12 +23,12 @@ func KeyCheckRecord(topic kafka.TopicID, c *KeyCheck) Record {
 
 // KeyCheck returns a topic's check, if it has one.
 func (i *Image) KeyCheck(topic kafka.TopicID) (KeyCheck, bool) {
-	return i.keyChecks.Get(string(topic[:]))
+	return lookUp(&i.keyChecks, string(topic[:]))
 }
 
 // KeyChecks calls visit for each check, including those of deleted topics, until visit returns false.
 func (i *Image) KeyChecks(visit func(kafka.TopicID, KeyCheck) bool) {
-	i.keyChecks.Scan(func(id string, c KeyCheck) bool { return visit(kafka.TopicID([]byte(id)), c) })
+	scan(&i.keyChecks, func(id string, c KeyCheck) bool { return visit(kafka.TopicID([]byte(id)), c) })
 }
 
 func (d *Delta) setKeyCheck(name string, c *KeyCheck) {
@@ -36,8 +36,8 @@ func (d *Delta) setKeyCheck(name string, c *KeyCheck) {
 	switch {
 	case err != nil: // it is about no topic
 	case c == nil:
-		d.next.keyChecks.Delete(string(id[:]))
+		drop(&d.next.keyChecks, string(id[:]))
 	default:
-		d.next.keyChecks.Set(string(id[:]), *c)
+		put(&d.next.keyChecks, string(id[:]), *c)
 	}
 }

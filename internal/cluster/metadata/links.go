@@ -75,29 +75,29 @@ func (l *links) copy() links {
 // setLink stores a link, or removes it if it is nil.
 func (l *links) setLink(name string, link *Link) {
 	if link == nil {
-		l.byName.Delete(name)
+		drop(&l.byName, name)
 		return
 	}
 	link.Name = name
-	l.byName.Set(name, link)
+	put(&l.byName, name, link)
 }
 
 // setTopic stores a topic, or removes it if it is nil.
 func (l *links) setTopic(name string, t *LinkedTopic) {
-	if old, had := l.topics.Delete(name); had {
-		l.topicsByLink.Delete(linkedTopicKey(old.Link, name))
+	if old, had := drop(&l.topics, name); had {
+		drop(&l.topicsByLink, linkedTopicKey(old.Link, name))
 	}
 	if t == nil {
 		return
 	}
 	t.Name = name
-	l.topics.Set(name, t)
-	l.topicsByLink.Set(linkedTopicKey(t.Link, name), t)
+	put(&l.topics, name, t)
+	put(&l.topicsByLink, linkedTopicKey(t.Link, name), t)
 }
 
 // Link returns a link.
 func (i *Image) Link(name string) (Link, bool) {
-	l, ok := i.links.byName.Get(name)
+	l, ok := lookUp(&i.links.byName, name)
 	if !ok {
 		return Link{Name: name}, false
 	}
@@ -106,16 +106,17 @@ func (i *Image) Link(name string) (Link, bool) {
 
 // Links returns all links, sorted by name.
 func (i *Image) Links() (all []Link) {
-	for _, l := range i.links.byName.Scan {
+	scan(&i.links.byName, func(_ string, l *Link) bool {
 		all = append(all, *l)
-	}
+		return true
+	})
 	return all
 }
 
 // LinkedTopic returns the state of a topic in its link. ok is false if there is none, or if the copy was deleted before it
 // opened.
 func (i *Image) LinkedTopic(name string) (_ LinkedTopic, ok bool) {
-	t, stored := i.links.topics.Get(name)
+	t, stored := lookUp(&i.links.topics, name)
 	if !stored {
 		return LinkedTopic{Name: name}, false
 	}
@@ -131,7 +132,7 @@ func (i *Image) LinkedTopics(link string) []LinkedTopic {
 
 // StoredLinkedTopics is like LinkedTopics, but includes the copies that were deleted before they opened.
 func (i *Image) StoredLinkedTopics(link string) (all []LinkedTopic) {
-	i.links.topicsByLink.Ascend(linkedTopicKey(link, ""), func(_ string, t *LinkedTopic) bool {
+	ascend(&i.links.topicsByLink, linkedTopicKey(link, ""), func(_ string, t *LinkedTopic) bool {
 		if t.Link != link {
 			return false
 		}

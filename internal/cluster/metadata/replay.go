@@ -45,7 +45,7 @@ func (d *Delta) Replay(offset int64, record Record) {
 	case *UnregisterBroker:
 		if b := d.next.Broker(r.ID); b != nil && b.Epoch == r.Epoch {
 			key := brokerKey(r.ID)
-			d.next.brokers.Delete(string(key[:]))
+			drop(&d.next.brokers, string(key[:]))
 			d.brokers[r.ID] = true
 		}
 	case *BrokerChange:
@@ -67,9 +67,9 @@ func (d *Delta) Replay(offset int64, record Record) {
 	case *FeatureLevel:
 		d.features[r.Name] = true
 		if r.Level == 0 {
-			d.next.features.Delete(r.Name)
+			drop(&d.next.features, r.Name)
 		} else {
-			d.next.features.Set(r.Name, r.Level)
+			put(&d.next.features, r.Name, r.Level)
 		}
 	case *UserCredential:
 		d.setCredential(r)
@@ -78,9 +78,9 @@ func (d *Delta) Replay(offset int64, record Record) {
 	case *ACLRecord:
 		changed := false
 		if r.Removed {
-			_, changed = d.next.acls.Delete(aclKey(&r.ACL))
+			_, changed = drop(&d.next.acls, aclKey(&r.ACL))
 		} else {
-			had := d.next.acls.Set(aclKey(&r.ACL), &r.ACL)
+			had := put(&d.next.acls, aclKey(&r.ACL), &r.ACL)
 			changed = !had
 		}
 		if changed {
@@ -88,16 +88,16 @@ func (d *Delta) Replay(offset int64, record Record) {
 		}
 	case *InvitationRecord:
 		if key := strconv.FormatUint(r.RaftID, 10); r.Removed {
-			d.next.invitations.Delete(key)
+			drop(&d.next.invitations, key)
 		} else {
-			d.next.invitations.Set(key, r)
+			put(&d.next.invitations, key, r)
 		}
 	case *DelegationToken:
 		if r.End == 0 {
-			d.next.tokens.Delete(r.ID)
+			drop(&d.next.tokens, r.ID)
 			d.users = true
 		} else {
-			d.next.tokens.Set(r.ID, r)
+			put(&d.next.tokens, r.ID, r)
 		}
 	}
 }
@@ -108,7 +108,7 @@ func (d *Delta) registerBroker(offset int64, r *RegisterBroker) {
 		b.Epoch = offset
 	}
 	key := brokerKey(b.ID)
-	d.next.brokers.Set(string(key[:]), &b)
+	put(&d.next.brokers, string(key[:]), &b)
 	d.brokers[b.ID] = true
 }
 
@@ -127,7 +127,7 @@ func (d *Delta) changeBroker(r *BrokerChange) {
 		b.Directories = r.Directories
 	}
 	key := brokerKey(b.ID)
-	d.next.brokers.Set(string(key[:]), &b)
+	put(&d.next.brokers, string(key[:]), &b)
 	d.brokers[b.ID] = true
 }
 
@@ -163,23 +163,23 @@ func (d *Delta) removeTopic(r *RemoveTopic) {
 	}
 	d.deleteTopic(t)
 	resource := Resource{TopicResource, t.Name}
-	if _, had := d.next.configs.Delete(resource.key()); had {
+	if _, had := drop(&d.next.configs, resource.key()); had {
 		d.configs[resource] = true
 	}
 }
 
 func (d *Delta) deleteTopic(t *Topic) {
 	d.deleteTiers(t)
-	d.next.topics.Delete(t.Name)
-	d.next.ids.Delete(string(t.ID[:]))
+	drop(&d.next.topics, t.Name)
+	drop(&d.next.ids, string(t.ID[:]))
 	d.next.partitions -= len(t.Partitions)
 	d.topics[t.ID] = true
 	delete(d.ownTopics, t.ID)
 }
 
 func (d *Delta) putTopic(t *Topic) {
-	d.next.topics.Set(t.Name, t)
-	d.next.ids.Set(string(t.ID[:]), t)
+	put(&d.next.topics, t.Name, t)
+	put(&d.next.ids, string(t.ID[:]), t)
 }
 
 // mutableTopic returns a topic that this delta may modify, or nil if there is no such topic.
@@ -262,7 +262,7 @@ func (r *PartitionChange) apply(p *Partition) {
 
 func (d *Delta) setConfig(r *ConfigRecord) {
 	key := r.Resource.key()
-	old, _ := d.next.configs.Get(key)
+	old, _ := lookUp(&d.next.configs, key)
 	if old == nil {
 		old = &noConfigs
 	}
@@ -280,9 +280,9 @@ func (d *Delta) setConfig(r *ConfigRecord) {
 		d.next.quotaEntities += min(c.Len(), 1) - min(old.Len(), 1)
 	}
 	if c.Len() == 0 {
-		d.next.configs.Delete(key)
+		drop(&d.next.configs, key)
 	} else {
-		d.next.configs.Set(key, c)
+		put(&d.next.configs, key, c)
 	}
 	d.configs[r.Resource] = true
 }
@@ -300,8 +300,8 @@ func (d *Delta) setCredential(r *UserCredential) {
 		slices.SortFunc(credentials, func(a, b *UserCredential) int { return cmp.Compare(a.Mechanism, b.Mechanism) })
 	}
 	if len(credentials) == 0 {
-		d.next.users.Delete(r.User)
+		drop(&d.next.users, r.User)
 	} else {
-		d.next.users.Set(r.User, credentials)
+		put(&d.next.users, r.User, credentials)
 	}
 }

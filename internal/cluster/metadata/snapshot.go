@@ -32,11 +32,11 @@ func (i *Image) Records(visit func(Record)) {
 		}
 		return true
 	})
-	i.deleted.ids.Scan(func(_ string, id kafka.TopicID) bool {
+	scan(&i.deleted.ids, func(_ string, id kafka.TopicID) bool {
 		visit(&RemoveTopic{ID: id})
 		return true
 	})
-	i.configs.Scan(func(key string, c *Configs) bool {
+	scan(&i.configs, func(key string, c *Configs) bool {
 		for k, v := range c.All {
 			visit(&ConfigRecord{resourceOfKey(key), k, &v})
 		}

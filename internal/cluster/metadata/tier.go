@@ -90,14 +90,14 @@ func tierName(p PartitionID, offset int64) string {
 // Tier returns the summary of a partition's list. It is zero if the partition has never had one.
 func (i *Image) Tier(p PartitionID) Tier {
 	key := tierKey(p, 0)
-	t, _ := i.tiers.lists.Get(string(key[:]))
+	t, _ := lookUp(&i.tiers.lists, string(key[:]))
 	return t
 }
 
 // Objects calls visit for each of a partition's objects that end after an offset, in order, until visit returns false.
 func (i *Image) Objects(p PartitionID, from int64, visit func(Object) bool) {
 	first := tierName(p, max(from, 0)+1)
-	i.tiers.objects.Ascend(first, func(key string, o Object) bool {
+	ascend(&i.tiers.objects, first, func(key string, o Object) bool {
 		return key[:partitionKeySize] == first[:partitionKeySize] && visit(o)
 	})
 }
@@ -117,7 +117,7 @@ func (i *Image) IsTiered(t *Topic) bool {
 }
 
 // ObjectCount returns the number of objects in all lists.
-func (i *Image) ObjectCount() int { return i.tiers.objects.Len() }
+func (i *Image) ObjectCount() int { return length(&i.tiers.objects) }
 
 func (d *Delta) changeTier(r *TierRecord) {
 	image, p := d.next, r.Partition
@@ -126,11 +126,11 @@ func (d *Delta) changeTier(r *TierRecord) {
 	}
 	t, objects := image.Tier(p), &image.tiers.objects
 	add := func(o Object) {
-		objects.Set(tierName(p, o.End), o)
+		put(objects, tierName(p, o.End), o)
 		t.Bytes, t.Objects = t.Bytes+o.Size, t.Objects+1
 	}
 	remove := func(o Object) {
-		objects.Delete(tierName(p, o.End))
+		drop(objects, tierName(p, o.End))
 		t.Bytes, t.Objects = t.Bytes-o.Size, t.Objects-1
 	}
 	for o, ok := image.ObjectAt(p, r.Cut); ok && r.Cut >= 0; o, ok = image.ObjectAt(p, r.Cut) {
@@ -140,7 +140,7 @@ func (d *Delta) changeTier(r *TierRecord) {
 		}
 	}
 	if r.Add != nil && r.Add.End > 0 {
-		if old, ok := objects.Get(tierName(p, r.Add.End)); ok {
+		if old, ok := lookUp(objects, tierName(p, r.Add.End)); ok {
 			remove(old)
 		}
 		add(*r.Add)
@@ -151,14 +151,14 @@ func (d *Delta) changeTier(r *TierRecord) {
 	if t.Start, t.End, t.Version, t.Epoch = r.Start, 0, r.Version, r.Epoch; t.Objects > 0 {
 		t.End = lastValue(objects, tierName(p, -1)).End // -1 is the highest key
 	}
-	image.tiers.lists.Set(tierName(p, 0), t)
+	put(&image.tiers.lists, tierName(p, 0), t)
 }
 
 func (d *Delta) deleteTiers(t *Topic) {
-	for n := 0; n < len(t.Partitions) && d.next.tiers.lists.Len() > 0; n++ {
+	for n := 0; n < len(t.Partitions) && length(&d.next.tiers.lists) > 0; n++ {
 		p := PartitionID{t.ID, int32(n)}
 		d.changeTier(&TierRecord{Partition: p, Cut: 0})
-		d.next.tiers.lists.Delete(tierName(p, 0))
+		drop(&d.next.tiers.lists, tierName(p, 0))
 	}
 }
 

@@ -6,33 +6,33 @@ import "github.com/tidwall/btree"
 //
 // Why not btree.Map[string, V]? Go compiles every method of a generic type again in each package that can reach it,
 // also through pointers and unexported fields. Most packages reach an Image, which has 16 kinds of trees, and each
-// spent seconds on that. So the B-tree sits behind an interface value, where importers cannot see its type, and only
-// the short methods below are generic. Keep them few and short.
+// would spend seconds on that. So the B-tree sits behind an interface value, where importers cannot see its type, and
+// tree has functions instead of methods.
 type tree[V any] struct{ untyped untypedTree }
 
-func (t *tree[V]) Get(key string) (V, bool) {
+func lookUp[V any](t *tree[V], key string) (V, bool) {
 	value, ok := t.untyped.get(key).(V)
 	return value, ok
 }
 
-// Set returns whether the tree had the key before.
-func (t *tree[V]) Set(key string, value V) (had bool) { return t.untyped.set(key, value) }
+// put returns whether the tree had the key before.
+func put[V any](t *tree[V], key string, value V) (had bool) { return t.untyped.set(key, value) }
 
-// Delete returns the value that the key had.
-func (t *tree[V]) Delete(key string) (V, bool) {
+// drop returns the value that the key had.
+func drop[V any](t *tree[V], key string) (V, bool) {
 	value, ok := t.untyped.delete(key).(V)
 	return value, ok
 }
 
-// Ascend visits the entries in order, from a key on, until visit returns false.
-func (t *tree[V]) Ascend(from string, visit func(key string, value V) bool) {
+// ascend visits the entries in order, from a key on, until visit returns false.
+func ascend[V any](t *tree[V], from string, visit func(key string, value V) bool) {
 	t.untyped.ascend(from, func(key string, value any) bool { return visit(key, value.(V)) })
 }
 
-// Scan is Ascend from the first key.
-func (t *tree[V]) Scan(visit func(key string, value V) bool) { t.Ascend("", visit) }
+// scan is ascend from the first key.
+func scan[V any](t *tree[V], visit func(key string, value V) bool) { ascend(t, "", visit) }
 
-func (t *tree[V]) Len() int { return t.untyped.len() }
+func length[V any](t *tree[V]) int { return t.untyped.len() }
 
 // copyTree also modifies the original, so calls for one tree must not overlap. Readers may go on.
 func copyTree[V any](t *tree[V]) tree[V] { return tree[V]{t.untyped.copy()} }

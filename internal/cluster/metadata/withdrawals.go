@@ -68,7 +68,7 @@ func (r Removal) Record(id kafka.NodeID) Record {
 
 // Removals returns how often a node with this id has been removed from a cluster with TLS.
 func (i *Image) Removals(id kafka.NodeID) int {
-	r, _ := i.removals.Get(strconv.Itoa(int(id)))
+	r, _ := lookUp(&i.removals, strconv.Itoa(int(id)))
 	return r.Count
 }
 
