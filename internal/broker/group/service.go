@@ -18,7 +18,7 @@ import (
 type Service struct {
 	// Coordinator runs a state machine (a Machine) for each partition that this node leads, and finds the state machine
 	// for a group.
-	*statemachine.Coordinator[member.Record, *Machine]
+	statemachine.Coordinator[member.Record, *Machine]
 	config Config
 	topics member.Topics
 

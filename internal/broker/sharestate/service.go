@@ -11,7 +11,7 @@ import (
 
 // Service is the share coordinator of one node. It manages the partitions of __share_group_state that the node leads.
 type Service struct {
-	*statemachine.Coordinator[Record, *Machine]
+	statemachine.Coordinator[Record, *Machine]
 	config Config
 	topics Topics
 }

@@ -17,7 +17,7 @@ import (
 // transaction APIs.
 type Service struct {
 	// Coordinator runs a machine for each partition that this node leads, and finds the machine for a transactional id.
-	*statemachine.Coordinator[Record, *Machine]
+	statemachine.Coordinator[Record, *Machine]
 	config    Config
 	cluster   route.Cluster
 	producers *ProducerIDs

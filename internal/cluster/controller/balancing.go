@@ -28,7 +28,7 @@ type BalanceOptions struct {
 // balancing runs the rounds of one active controller.
 type balancing struct {
 	options *Options
-	shard   *shard
+	shard   shard
 	loop    loop.Loop
 	status  atomic.Pointer[wire.BalanceStatus]
 
@@ -47,7 +47,7 @@ type roundResult struct {
 	reports []balance.Report
 }
 
-func (c *Controller) startBalancing(s *shard) {
+func (c *Controller) startBalancing(s shard) {
 	b := &balancing{options: &c.options, shard: s, loop: c.options.Runtime.Loop("balancer"), balancer: balance.New(),
 		started: map[string]int64{}}
 	c.balancing.Store(b)

@@ -78,7 +78,7 @@ type Controller struct {
 	options Options
 
 	mu         sync.Mutex
-	leadership *leadership // nil while not active
+	leadership leadership // nil while not active
 
 	balancing atomic.Pointer[balancing]       // nil until the metadata is loaded
 	hung      atomic.Pointer[[]wire.HungDisk] // nil for none
@@ -107,7 +107,7 @@ func (c *Controller) Lead(epoch int32, log statemachine.Log) {
 			m := newMachine(&c.options)
 			return m, m.codec()
 		},
-		Loaded: func(s *shard, m *machine) {
+		Loaded: func(s shard, m *machine) {
 			startSessionTimer(s, m)
 			startLeaderTimers(s, m)
 			if c.options.Balance != nil {
@@ -138,7 +138,7 @@ func (c *Controller) resign() {
 }
 
 // shard returns the shard with the metadata, or nil while the controller is not active.
-func (c *Controller) shard() *shard {
+func (c *Controller) shard() shard {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.leadership == nil {

@@ -20,7 +20,7 @@ const (
 
 // startLeaderTimers starts the active controller's timers, which periodically elect leaders for leaderless partitions
 // and return leadership to preferred replicas.
-func startLeaderTimers(s *shard, m *machine) {
+func startLeaderTimers(s shard, m *machine) {
 	repeat(s, leaderlessInterval, (*machine).electLeaderless)
 	if d := m.options.LeaderRebalanceInterval; d > 0 {
 		repeat(s, d, (*machine).rebalanceLeaders)
@@ -28,7 +28,7 @@ func startLeaderTimers(s *shard, m *machine) {
 }
 
 // repeat runs decide every d for as long as the controller is active.
-func repeat(s *shard, d time.Duration, decide func(*machine) []metadata.Record) {
+func repeat(s shard, d time.Duration, decide func(*machine) []metadata.Record) {
 	var watch func()
 	watch = func() {
 		s.After(d, func(m *machine) []metadata.Record {

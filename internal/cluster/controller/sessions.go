@@ -196,7 +196,7 @@ func (m *machine) canShutDown(b *metadata.Broker) bool {
 }
 
 // startSessionTimer starts the initial sessions, and fences brokers when their sessions expire.
-func startSessionTimer(s *shard, m *machine) {
+func startSessionTimer(s shard, m *machine) {
 	m.image().Brokers(func(b *metadata.Broker) bool {
 		// No heartbeat could arrive during the election, so treat part of the session as already elapsed.
 		session := m.session(b)
@@ -273,7 +273,7 @@ func (c *Controller) Suspect(id kafka.NodeID) {
 }
 
 // awaitHeartbeat fences a broker that has been suspected since a time, unless it sends a heartbeat soon.
-func (m *machine) awaitHeartbeat(s *shard, id kafka.NodeID, suspect *session, since time.Time) {
+func (m *machine) awaitHeartbeat(s shard, id kafka.NodeID, suspect *session, since time.Time) {
 	s.After(min(max(suspectTimeout, 2*suspect.interval), maxSuspectTimeout), func(m *machine) []metadata.Record {
 		b := m.image().Broker(id)
 		silent := b != nil && !b.Fenced && m.session(b) == suspect && !suspect.lastHeartbeat.After(since)

@@ -17,11 +17,33 @@ import (
 // It finds the machine for a key, starts and ends machines as partition leaders change, reloads a log after an error,
 // runs timers, and completes requests once their records are committed. The machines make the decisions. The methods of
 // a Coordinator may be called from any goroutine.
-type Coordinator[R any, M Coordinated[R]] struct {
+type Coordinator[R any, M Coordinated[R]] interface {
+	// PartitionFor returns the partition that a key belongs to. The partition is derived from the key's Java hash code.
+	// This must match Kafka, because some tools compute the partition themselves.
+	PartitionFor(key string) int32
+	// Elect must be called when this node has become the leader of a partition. It starts a machine for the leader epoch,
+	// and ends the machine of an older epoch. If a machine is already running in this epoch or a newer one, Elect does
+	// nothing. Until the log has been replayed, decisions fail with COORDINATOR_LOAD_IN_PROGRESS.
+	Elect(number int32, epoch int32, log Log)
+	// Resign must be called when this node no longer leads a partition. It ends the partition's machine. Pending requests
+	// fail with NOT_COORDINATOR.
+	Resign(number int32)
+	// Decide calls decide with the machine that is responsible for a key. If that is not possible, for example because this
+	// node does not lead the key's partition, it calls the "failed" callback instead.
+	Decide(key string, decide func(M, *Decision[R]), failed func(kafka.ErrorCode))
+	// Partition returns the partition for a key, or nil if this node does not lead it.
+	Partition(key string) CoordinatorPartition[R, M]
+	// PartitionNumber returns the partition with the given number, or nil if this node does not lead it.
+	PartitionNumber(number int32) CoordinatorPartition[R, M]
+	// Led returns the partitions that this node leads, in order.
+	Led() []CoordinatorPartition[R, M]
+}
+
+type coordinator[R any, M Coordinated[R]] struct {
 	o CoordinatorOptions[R, M]
 
 	mu         sync.RWMutex
-	partitions map[int32]*CoordinatorPartition[R, M]
+	partitions map[int32]*coordinatorPartition[R, M]
 }
 
 // Coordinated is a machine that a Coordinator runs.
@@ -91,13 +113,11 @@ func (d *Decision[R]) EndBatch() {
 func (d *Decision[R]) Answer(f func(error)) { d.answers = append(d.answers, f) }
 
 // NewCoordinator returns a coordinator that does not lead any partition.
-func NewCoordinator[R any, M Coordinated[R]](o CoordinatorOptions[R, M]) *Coordinator[R, M] {
-	return &Coordinator[R, M]{o: o, partitions: map[int32]*CoordinatorPartition[R, M]{}}
+func NewCoordinator[R any, M Coordinated[R]](o CoordinatorOptions[R, M]) Coordinator[R, M] {
+	return &coordinator[R, M]{o: o, partitions: map[int32]*coordinatorPartition[R, M]{}}
 }
 
-// PartitionFor returns the partition that a key belongs to. The partition is derived from the key's Java hash code.
-// This must match Kafka, because some tools compute the partition themselves.
-func (c *Coordinator[R, M]) PartitionFor(key string) int32 {
+func (c *coordinator[R, M]) PartitionFor(key string) int32 {
 	hash := int32(0)
 	for _, unit := range utf16.Encode([]rune(key)) {
 		hash = 31*hash + int32(unit)
@@ -108,10 +128,7 @@ func (c *Coordinator[R, M]) PartitionFor(key string) int32 {
 	return max(hash, -hash) % c.o.Partitions()
 }
 
-// Elect must be called when this node has become the leader of a partition. It starts a machine for the leader epoch,
-// and ends the machine of an older epoch. If a machine is already running in this epoch or a newer one, Elect does
-// nothing. Until the log has been replayed, decisions fail with COORDINATOR_LOAD_IN_PROGRESS.
-func (c *Coordinator[R, M]) Elect(number int32, epoch int32, log Log) {
+func (c *coordinator[R, M]) Elect(number int32, epoch int32, log Log) {
 	c.mu.Lock()
 	old := c.partitions[number]
 	if old != nil && old.epoch >= epoch {
@@ -127,9 +144,7 @@ func (c *Coordinator[R, M]) Elect(number int32, epoch int32, log Log) {
 	p.leadership.Start()
 }
 
-// Resign must be called when this node no longer leads a partition. It ends the partition's machine. Pending requests
-// fail with NOT_COORDINATOR.
-func (c *Coordinator[R, M]) Resign(number int32) {
+func (c *coordinator[R, M]) Resign(number int32) {
 	c.mu.Lock()
 	p := c.partitions[number]
 	delete(c.partitions, number)
@@ -139,9 +154,7 @@ func (c *Coordinator[R, M]) Resign(number int32) {
 	}
 }
 
-// Decide calls decide with the machine that is responsible for a key. If that is not possible, for example because this
-// node does not lead the key's partition, it calls the "failed" callback instead.
-func (c *Coordinator[R, M]) Decide(key string, decide func(M, *Decision[R]), failed func(kafka.ErrorCode)) {
+func (c *coordinator[R, M]) Decide(key string, decide func(M, *Decision[R]), failed func(kafka.ErrorCode)) {
 	p := c.Partition(key)
 	if p == nil {
 		failed(kafka.NotCoordinator)
@@ -150,23 +163,23 @@ func (c *Coordinator[R, M]) Decide(key string, decide func(M, *Decision[R]), fai
 	p.Decide(decide, failed)
 }
 
-// Partition returns the partition for a key, or nil if this node does not lead it.
-func (c *Coordinator[R, M]) Partition(key string) *CoordinatorPartition[R, M] {
+func (c *coordinator[R, M]) Partition(key string) CoordinatorPartition[R, M] {
 	return c.PartitionNumber(c.PartitionFor(key))
 }
 
-// PartitionNumber returns the partition with the given number, or nil if this node does not lead it.
-func (c *Coordinator[R, M]) PartitionNumber(number int32) *CoordinatorPartition[R, M] {
+func (c *coordinator[R, M]) PartitionNumber(number int32) CoordinatorPartition[R, M] {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	return c.partitions[number]
+	if p := c.partitions[number]; p != nil {
+		return p
+	}
+	return nil
 }
 
-// Led returns the partitions that this node leads, in order.
-func (c *Coordinator[R, M]) Led() []*CoordinatorPartition[R, M] {
+func (c *coordinator[R, M]) Led() []CoordinatorPartition[R, M] {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
-	led := make([]*CoordinatorPartition[R, M], 0, len(c.partitions))
+	led := make([]CoordinatorPartition[R, M], 0, len(c.partitions))
 	for number := int32(0); len(led) < len(c.partitions); number++ {
 		if p := c.partitions[number]; p != nil {
 			led = append(led, p)
@@ -176,48 +189,54 @@ func (c *Coordinator[R, M]) Led() []*CoordinatorPartition[R, M] {
 }
 
 // CoordinatorPartition is one partition that this node leads, in one leader epoch.
-type CoordinatorPartition[R any, M Coordinated[R]] struct {
-	epoch      int32
-	leadership *Leadership[R, M]
+type CoordinatorPartition[R any, M Coordinated[R]] interface {
+	// Machine returns the machine. Its state changes on the shard's loop, so callers may use only those parts that are safe
+	// for concurrent use.
+	Machine() M
+	// Decide calls decide with the partition's machine. If that is not possible, for example because the log is still
+	// loading, it calls the "failed" callback instead.
+	Decide(decide func(M, *Decision[R]), failed func(kafka.ErrorCode))
+	// DecideLoaded runs a decision as soon as the log has been replayed. It does nothing if the leadership ends before
+	// that, or if the log is waiting to be reloaded after an error.
+	DecideLoaded(decide func(M, *Decision[R]))
 }
 
-func newCoordinatorPartition[R any, M Coordinated[R]](o *CoordinatorOptions[R, M], number, epoch int32, log Log) *CoordinatorPartition[R, M] {
+type coordinatorPartition[R any, M Coordinated[R]] struct {
+	epoch      int32
+	leadership Leadership[R, M]
+}
+
+func newCoordinatorPartition[R any, M Coordinated[R]](o *CoordinatorOptions[R, M], number, epoch int32, log Log) *coordinatorPartition[R, M] {
 	var host *coordinatorHost[R, M]
-	return &CoordinatorPartition[R, M]{epoch, NewLeadership(LeadershipOptions[R, M]{
+	return &coordinatorPartition[R, M]{epoch, NewLeadership(LeadershipOptions[R, M]{
 		Runtime: o.Runtime, Name: o.Topic + "-" + strconv.Itoa(int(number)), Epoch: epoch, Log: log,
 		CommitTimeout: o.CommitTimeout, Logger: o.Logger,
 		New: func() (M, Codec[R]) {
 			host = &coordinatorHost[R, M]{rt: o.Runtime}
 			return o.New(host), o.Codec
 		},
-		Loaded: func(shard *Shard[R, M], m M) {
-			host.shard = shard
+		Loaded: func(s Shard[R, M], m M) {
+			host.shard = s.(*shard[R, M])
 			m.Lead()
 		},
 		Ended: M.Close,
 	})}
 }
 
-// Machine returns the machine. Its state changes on the shard's loop, so callers may use only those parts that are safe
-// for concurrent use.
-func (p *CoordinatorPartition[R, M]) Machine() M { return p.leadership.Machine() }
+func (p *coordinatorPartition[R, M]) Machine() M { return p.leadership.Machine() }
 
-// Decide calls decide with the partition's machine. If that is not possible, for example because the log is still
-// loading, it calls the "failed" callback instead.
-func (p *CoordinatorPartition[R, M]) Decide(decide func(M, *Decision[R]), failed func(kafka.ErrorCode)) {
-	shard := p.leadership.Shard()
-	if shard == nil {
+func (p *coordinatorPartition[R, M]) Decide(decide func(M, *Decision[R]), failed func(kafka.ErrorCode)) {
+	s, ok := p.leadership.Shard().(*shard[R, M])
+	if !ok {
 		failed(kafka.CoordinatorLoadInProgress)
 		return
 	}
-	shard.decideBatches(shardDecision(decide, failed))
+	s.decideBatches(shardDecision(decide, failed))
 }
 
-// DecideLoaded runs a decision as soon as the log has been replayed. It does nothing if the leadership ends before
-// that, or if the log is waiting to be reloaded after an error.
-func (p *CoordinatorPartition[R, M]) DecideLoaded(decide func(M, *Decision[R])) {
-	if shard := p.leadership.Shard(); shard != nil {
-		shard.OnLoaded(func(M) { shard.decideBatches(shardDecision(decide, func(kafka.ErrorCode) {})) })
+func (p *coordinatorPartition[R, M]) DecideLoaded(decide func(M, *Decision[R])) {
+	if s, ok := p.leadership.Shard().(*shard[R, M]); ok {
+		s.OnLoaded(func(M) { s.decideBatches(shardDecision(decide, func(kafka.ErrorCode) {})) })
 	}
 }
 
@@ -244,7 +263,7 @@ func shardDecision[R any, M Machine[R]](decide func(M, *Decision[R]), failed fun
 // coordinatorHost is the Host of a machine on a shard.
 type coordinatorHost[R any, M Coordinated[R]] struct {
 	rt    loop.Runtime
-	shard *Shard[R, M]
+	shard *shard[R, M]
 }
 
 func (h *coordinatorHost[R, M]) Now() time.Time { return h.rt.Now() }

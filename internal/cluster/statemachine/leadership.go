@@ -13,14 +13,26 @@ import (
 
 // Leadership runs a machine in a [Shard] for as long as this node leads the machine's log. If the shard ends with an
 // error, the log is reloaded into a new machine. The reload is delayed, because the cause of the error may persist.
-type Leadership[R any, M Machine[R]] struct {
+type Leadership[R any, M Machine[R]] interface {
+	// Start starts loading the log. No other shard may use the log at the same time.
+	Start()
+	// Resign ends the leadership. When it returns, another shard can use the log.
+	Resign()
+	// Machine returns the current machine. Its state changes on the shard's loop, so callers may use only those parts that
+	// are safe for concurrent use.
+	Machine() M
+	// Shard returns the current shard, or nil while the log is waiting to be reloaded.
+	Shard() Shard[R, M]
+}
+
+type leadership[R any, M Machine[R]] struct {
 	o LeadershipOptions[R, M]
 
 	mu       sync.Mutex
 	resigned bool
 	machine  M
 	codec    Codec[R]
-	shard    *Shard[R, M]
+	shard    *shard[R, M]
 }
 
 // LeadershipOptions configures a [Leadership].
@@ -35,7 +47,7 @@ type LeadershipOptions[R any, M Machine[R]] struct {
 	// New returns an empty machine and the codec for its log.
 	New func() (M, Codec[R])
 	// Loaded is called on the shard's loop when a machine has replayed the log, before its first decision.
-	Loaded func(*Shard[R, M], M)
+	Loaded func(Shard[R, M], M)
 	// Ended is called on the shard's loop when a machine is no longer used. It may be nil.
 	Ended  func(M)
 	Logger *slog.Logger
@@ -45,21 +57,20 @@ type LeadershipOptions[R any, M Machine[R]] struct {
 const reloadDelay = time.Second
 
 // NewLeadership returns a Leadership that does nothing until Start is called.
-func NewLeadership[R any, M Machine[R]](o LeadershipOptions[R, M]) *Leadership[R, M] {
-	l := &Leadership[R, M]{o: o}
+func NewLeadership[R any, M Machine[R]](o LeadershipOptions[R, M]) Leadership[R, M] {
+	l := &leadership[R, M]{o: o}
 	l.machine, l.codec = o.New()
 	return l
 }
 
-// Start starts loading the log. No other shard may use the log at the same time.
-func (l *Leadership[R, M]) Start() {
+func (l *leadership[R, M]) Start() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.resigned {
 		return
 	}
 	m := l.machine
-	l.shard = Lead(l.o.Runtime, l.o.Name, l.o.Epoch, l.o.Log, l.codec, m, func(err error) { l.ended(m, err) })
+	l.shard = lead(l.o.Runtime, l.o.Name, l.o.Epoch, l.o.Log, l.codec, m, func(err error) { l.ended(m, err) })
 	shard := l.shard
 	shard.OnLoaded(func(m M) {
 		shard.commitTimeout = l.o.CommitTimeout
@@ -67,8 +78,7 @@ func (l *Leadership[R, M]) Start() {
 	})
 }
 
-// Resign ends the leadership. When it returns, another shard can use the log.
-func (l *Leadership[R, M]) Resign() {
+func (l *leadership[R, M]) Resign() {
 	l.mu.Lock()
 	l.resigned = true
 	shard := l.shard
@@ -78,7 +88,7 @@ func (l *Leadership[R, M]) Resign() {
 	}
 }
 
-func (l *Leadership[R, M]) ended(m M, err error) {
+func (l *leadership[R, M]) ended(m M, err error) {
 	if l.o.Ended != nil {
 		l.o.Ended(m)
 	}
@@ -97,17 +107,17 @@ func (l *Leadership[R, M]) ended(m M, err error) {
 	l.o.Runtime.Loop("reload "+l.o.Name).After(reloadDelay, l.Start)
 }
 
-// Machine returns the current machine. Its state changes on the shard's loop, so callers may use only those parts that
-// are safe for concurrent use.
-func (l *Leadership[R, M]) Machine() M {
+func (l *leadership[R, M]) Machine() M {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.machine
 }
 
-// Shard returns the current shard, or nil while the log is waiting to be reloaded.
-func (l *Leadership[R, M]) Shard() *Shard[R, M] {
+func (l *leadership[R, M]) Shard() Shard[R, M] {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.shard == nil {
+		return nil
+	}
 	return l.shard
 }

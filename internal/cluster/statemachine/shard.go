@@ -23,7 +23,36 @@ const (
 
 // Shard runs one state machine on one log, in one leader epoch. Its methods may be called from any goroutine. The
 // functions that are passed to them run on the shard's loop, one at a time.
-type Shard[R any, M Machine[R]] struct {
+type Shard[R any, M Machine[R]] interface {
+	// Epoch returns the leader epoch.
+	Epoch() int32
+	// Loading reports whether the shard is still replaying the log. Decisions fail until the replay is complete.
+	Loading() bool
+	// Ended reports whether the shard has ended. A shard never restarts.
+	Ended() bool
+	// OnLoaded runs f on the loop when the log has been replayed, for example to start timers. f does not run if the
+	// shard ends before that.
+	OnLoaded(f func(m M))
+	// Decide runs a decision, that is, a function that inspects the machine's state and returns the records to write. The
+	// shard appends these records to the log as one atomic batch and replays them on the machine. It calls answered(nil)
+	// once they are committed. If there are no records, it calls answered(nil) once all earlier records are committed.
+	//
+	// The shard calls answered exactly once, on its loop. Successful decisions are answered in order. The error is
+	//
+	//   - RequestTimedOut if the commit took too long; decide may not have run, or its records may still be committed.
+	//   - CoordinatorLoadInProgress while the log is being loaded; decide has not run.
+	//   - NotCoordinator when the shard has ended; decide may have run, and its records may still be committed.
+	//   - the error of the codec or the log if the batch was rejected, for example because of its size; nothing has changed.
+	Decide(decide func(m M) []R, answered func(error))
+	// After runs a decision after d, unless the shard ends before that. stop cancels the timer. Once the timer has fired,
+	// calling stop has no effect, even if the decision is still waiting because too many bytes are uncommitted.
+	After(d time.Duration, decide func(m M) []R) (stop func())
+	// Resign ends the shard because this node no longer leads the log. All unanswered decisions, and all later ones, fail
+	// with NotCoordinator. When Resign returns, another shard can use the same log.
+	Resign()
+}
+
+type shard[R any, M Machine[R]] struct {
 	rt      loop.Runtime
 	loop    loop.Loop
 	name    string
@@ -79,8 +108,12 @@ type parkedAnswer struct {
 // and an error otherwise. After an error, the owner may start another shard with a new machine.
 func Lead[R any, M Machine[R]](
 	rt loop.Runtime, name string, epoch int32, log Log, codec Codec[R], m M, ended func(error),
-) *Shard[R, M] {
-	s := &Shard[R, M]{
+) Shard[R, M] {
+	return lead(rt, name, epoch, log, codec, m, ended)
+}
+
+func lead[R any, M Machine[R]](rt loop.Runtime, name string, epoch int32, log Log, codec Codec[R], m M, ended func(error)) *shard[R, M] {
+	s := &shard[R, M]{
 		rt: rt, loop: rt.Loop(name), name: name, epoch: epoch,
 		log: log, codec: codec, machine: m, ended: ended,
 	}
@@ -89,18 +122,13 @@ func Lead[R any, M Machine[R]](
 	return s
 }
 
-// Epoch returns the leader epoch.
-func (s *Shard[R, M]) Epoch() int32 { return s.epoch }
+func (s *shard[R, M]) Epoch() int32 { return s.epoch }
 
-// Loading reports whether the shard is still replaying the log. Decisions fail until the replay is complete.
-func (s *Shard[R, M]) Loading() bool { return s.phase.Load() == loading }
+func (s *shard[R, M]) Loading() bool { return s.phase.Load() == loading }
 
-// Ended reports whether the shard has ended. A shard never restarts.
-func (s *Shard[R, M]) Ended() bool { return s.phase.Load() == stopped }
+func (s *shard[R, M]) Ended() bool { return s.phase.Load() == stopped }
 
-// OnLoaded runs f on the loop when the log has been replayed, for example to start timers. f does not run if the
-// shard ends before that.
-func (s *Shard[R, M]) OnLoaded(f func(m M)) {
+func (s *shard[R, M]) OnLoaded(f func(m M)) {
 	s.loop.Do(func() {
 		switch s.phase.Load() {
 		case loading:
@@ -111,23 +139,13 @@ func (s *Shard[R, M]) OnLoaded(f func(m M)) {
 	})
 }
 
-// Decide runs a decision, that is, a function that inspects the machine's state and returns the records to write. The
-// shard appends these records to the log as one atomic batch and replays them on the machine. It calls answered(nil)
-// once they are committed. If there are no records, it calls answered(nil) once all earlier records are committed.
-//
-// The shard calls answered exactly once, on its loop. Successful decisions are answered in order. The error is
-//
-//   - RequestTimedOut if the commit took too long; decide may not have run, or its records may still be committed.
-//   - CoordinatorLoadInProgress while the log is being loaded; decide has not run.
-//   - NotCoordinator when the shard has ended; decide may have run, and its records may still be committed.
-//   - the error of the codec or the log if the batch was rejected, for example because of its size; nothing has changed.
-func (s *Shard[R, M]) Decide(decide func(m M) []R, answered func(error)) {
+func (s *shard[R, M]) Decide(decide func(m M) []R, answered func(error)) {
 	s.decideBatches(oneBatch(decide), answered)
 }
 
 // decideBatches is like Decide, but for a decision that returns several batches. The batches are appended before any
 // other decision runs. If a batch cannot be appended, the batches before it remain in the log.
-func (s *Shard[R, M]) decideBatches(decide func(m M) [][]R, answered func(error)) {
+func (s *shard[R, M]) decideBatches(decide func(m M) [][]R, answered func(error)) {
 	s.loop.Do(func() { s.submit(decide, answered, false) })
 }
 
@@ -141,28 +159,24 @@ func oneBatch[R any, M Machine[R]](decide func(m M) []R) func(m M) [][]R {
 	}
 }
 
-// After runs a decision after d, unless the shard ends before that. stop cancels the timer. Once the timer has fired,
-// calling stop has no effect, even if the decision is still waiting because too many bytes are uncommitted.
-func (s *Shard[R, M]) After(d time.Duration, decide func(m M) []R) (stop func()) {
+func (s *shard[R, M]) After(d time.Duration, decide func(m M) []R) (stop func()) {
 	return s.loop.After(d, func() { s.submit(oneBatch(decide), func(error) {}, true) })
 }
 
-// Resign ends the shard because this node no longer leads the log. All unanswered decisions, and all later ones, fail
-// with NotCoordinator. When Resign returns, another shard can use the same log.
-func (s *Shard[R, M]) Resign() {
+func (s *shard[R, M]) Resign() {
 	s.stopListening()
 	s.loop.Do(func() { s.finish(nil) })
 }
 
 // stopListening unsubscribes the shard from the log. When it returns, the shard is unsubscribed, even if another
 // goroutine made the first call. Later calls do nothing, so they cannot unsubscribe the next shard on the same log.
-func (s *Shard[R, M]) stopListening() { s.unsubscribe.Do(func() { s.log.OnCommitted(nil) }) }
+func (s *shard[R, M]) stopListening() { s.unsubscribe.Do(func() { s.log.OnCommitted(nil) }) }
 
 // errStepDone stops reading the log at the end of a loading step.
 var errStepDone = errors.New("end of a loading step")
 
 // load replays one part of the log and queues the next, so that the loop can answer decisions in between.
-func (s *Shard[R, M]) load() {
+func (s *shard[R, M]) load() {
 	if s.phase.Load() != loading {
 		return
 	}
@@ -186,7 +200,7 @@ func (s *Shard[R, M]) load() {
 	}
 }
 
-func (s *Shard[R, M]) replay(offset int64, batch []byte) error {
+func (s *shard[R, M]) replay(offset int64, batch []byte) error {
 	err := s.codec.Decode(offset, batch, func(offset int64, record R) {
 		s.end = max(s.end, offset+1)
 		s.machine.Replay(offset, record)
@@ -197,7 +211,7 @@ func (s *Shard[R, M]) replay(offset int64, batch []byte) error {
 	return nil
 }
 
-func (s *Shard[R, M]) lead() {
+func (s *shard[R, M]) lead() {
 	s.phase.Store(leading)
 	for _, f := range s.onLoaded {
 		f(s.machine)
@@ -207,7 +221,7 @@ func (s *Shard[R, M]) lead() {
 
 // submit runs a decision, or defers it while too many bytes are uncommitted. A decision triggered by a timer never
 // times out, because nothing would retry it.
-func (s *Shard[R, M]) submit(decide func(m M) [][]R, answered func(error), timer bool) {
+func (s *shard[R, M]) submit(decide func(m M) [][]R, answered func(error), timer bool) {
 	switch s.phase.Load() {
 	case loading:
 		answered(kafka.CoordinatorLoadInProgress)
@@ -228,7 +242,7 @@ func (s *Shard[R, M]) submit(decide func(m M) [][]R, answered func(error), timer
 }
 
 // execute runs a decision, appends and replays its records, and parks the answer.
-func (s *Shard[R, M]) execute(decide func(m M) [][]R, answered func(error), since time.Time) {
+func (s *shard[R, M]) execute(decide func(m M) [][]R, answered func(error), since time.Time) {
 	size := int64(0)
 	for _, records := range decide(s.machine) {
 		batch, err := s.codec.Encode(records, s.rt.Now().UnixMilli())
@@ -269,7 +283,7 @@ func rejected(err error) bool {
 }
 
 // span returns the number of offsets that the records occupy as one batch.
-func (s *Shard[R, M]) span(records []R) int64 {
+func (s *shard[R, M]) span(records []R) int64 {
 	if _, ok := s.codec.(BatchNumbered); ok {
 		return 1
 	}
@@ -287,14 +301,14 @@ func failWhenCommitted(answered func(error), err error) func(error) {
 	}
 }
 
-func (s *Shard[R, M]) park(size int64, answered func(error), since time.Time) {
+func (s *shard[R, M]) park(size int64, answered func(error), since time.Time) {
 	s.uncommitted += size
 	s.parked = append(s.parked, parkedAnswer{end: s.end, size: size, answered: answered, since: since})
 }
 
 // startTimeout returns the current time, and makes sure that a timer will call expire. If decisions do not time out, it
 // returns the zero time.
-func (s *Shard[R, M]) startTimeout() time.Time {
+func (s *shard[R, M]) startTimeout() time.Time {
 	if s.commitTimeout == 0 {
 		return time.Time{}
 	}
@@ -307,7 +321,7 @@ func (s *Shard[R, M]) startTimeout() time.Time {
 
 // expire fails the decisions that have timed out. If a decision has already appended records, they may still be
 // committed, so its entry stays in s.parked with a nil callback.
-func (s *Shard[R, M]) expire() {
+func (s *shard[R, M]) expire() {
 	s.expiring = false
 	if s.phase.Load() != leading {
 		return
@@ -350,7 +364,7 @@ func (s *Shard[R, M]) expire() {
 
 // committedTo stores the offset up to which the log is committed. The log calls it often and from any goroutine, so it
 // queues at most one turn of the loop at a time.
-func (s *Shard[R, M]) committedTo(end int64) {
+func (s *shard[R, M]) committedTo(end int64) {
 	for {
 		known := s.committed.Load()
 		if end <= known {
@@ -370,7 +384,7 @@ func (s *Shard[R, M]) committedTo(end int64) {
 
 // answerCommitted answers the decisions whose records are committed, and runs deferred decisions while the uncommitted
 // bytes stay below maxUncommitted.
-func (s *Shard[R, M]) answerCommitted() {
+func (s *shard[R, M]) answerCommitted() {
 	for s.phase.Load() == leading {
 		committed, done := s.committed.Load(), 0
 		for done < len(s.parked) && s.parked[done].end <= committed {
@@ -394,7 +408,7 @@ func (s *Shard[R, M]) answerCommitted() {
 }
 
 // finish ends the shard and fails all unanswered decisions.
-func (s *Shard[R, M]) finish(err error) {
+func (s *shard[R, M]) finish(err error) {
 	if s.phase.Load() == stopped {
 		return
 	}

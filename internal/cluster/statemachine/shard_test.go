@@ -152,7 +152,7 @@ type shardTest struct {
 	*manualRuntime
 	log     *memoryLog
 	machine *recorder
-	shard   *shard
+	shard   shard
 	answers []string
 	ended   []error
 }
@@ -386,7 +386,7 @@ func TestDeferredDecisionTimesOut(t *testing.T) {
 	l := statemachine.NewLeadership(statemachine.LeadershipOptions[string, *recorder]{
 		Runtime: f.manualRuntime, Name: "test", Epoch: 1, Log: f.log, CommitTimeout: timeout,
 		New:    func() (*recorder, statemachine.Codec[string]) { return &recorder{}, lineCodec{} },
-		Loaded: func(*shard, *recorder) {},
+		Loaded: func(shard, *recorder) {},
 	})
 	l.Start()
 	f.run()

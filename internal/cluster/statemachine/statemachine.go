@@ -15,6 +15,9 @@
 //
 // A Coordinator belongs to one internal topic. It runs a shard for each of that topic's partitions that this node
 // leads.
+//
+// Shard, Leadership and Coordinator are interfaces with one implementation each, because Go compiles the methods of a
+// generic struct again in every package that can reach it.
 package statemachine
 
 // Machine is state that can be rebuilt by replaying records. Replay cannot fail, whatever the record contains. offset
