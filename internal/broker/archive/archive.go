@@ -82,6 +82,8 @@ type env struct {
 	health   health
 	stopped  atomic.Bool
 	stepping atomic.Bool // a step of the backup is in progress
+	// otherStepsAt is the last time at which another process may have been in a step, or nil.
+	otherStepsAt atomic.Pointer[time.Time]
 	// published is the last bucket epoch whose marker this process has written unopposed, or nil.
 	published atomic.Pointer[metadata.BucketEpochID]
 }
@@ -132,6 +134,7 @@ func (s *Service) Start() {
 		return
 	}
 	claims, sweeps := &claimer{unlisted: &s.Remote.Unlisted, worker: s.env.worker("claim")}, &sweeper{worker: s.env.worker("sweep")}
+	s.steps.noteOtherSteps() // the node's previous process
 	claims.do(claims.check)
 	sweeps.do(sweeps.start)
 	s.tiering.do(s.tiering.pass)

@@ -236,12 +236,7 @@ func TestStoppedBackupKeepsWhatItsLastStepNeeds(t *testing.T) {
 		c.command(wire.BackupCommand{Action: wire.StopBackup})
 		for range 100 {
 			c.World.Run(100 * time.Millisecond)
-			for _, name := range c.objects("backup/states/") {
-				_, state, _ := strings.Cut(name, "/")
-				cut, _ := backup.ParseCut(state)
-				_, err := backup.Audit(bucket.Home{Store: c.store, Cluster: strings.TrimSuffix(name, "/"+state)}, cut)
-				equal(t, "the audit of "+state, err, nil)
-			}
+			c.auditStates()
 		}
 		equal(t, "objects", c.objects("backup/"), nil)
 	}

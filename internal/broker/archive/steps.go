@@ -52,8 +52,11 @@ func (s *steps) begin() {
 		return
 	}
 	s.cancel()
-	a := s.Image().Archive()
-	if !s.Active() || !a.Running {
+	a, active := s.Image().Archive(), s.Active()
+	if !active {
+		s.noteOtherSteps()
+	}
+	if !active || !a.Running {
 		s.state, s.goals, s.cancel = backup.State{}, nil, s.after(idlePoll, s.begin)
 		return
 	}
@@ -224,7 +227,7 @@ func (t *step) commit(state backup.State) {
 	t.health.note(writing, nil)
 	a := t.steps.Image().Archive()
 	if !a.Running || a.Head != t.archive.Head || a.StartedAt != t.archive.StartedAt {
-		t.end(errors.New("the backup was stopped, or another controller has taken over"))
+		t.abandon(state, errors.New("the backup was stopped, or another controller has taken over"))
 		return
 	}
 	if a.Head = state.Cut.Name(); t.Complete {
@@ -232,10 +235,12 @@ func (t *step) commit(state backup.State) {
 		a.Oldest = cmp.Or(a.Oldest, a.Newest)
 	}
 	t.changeArchive(a, t.then(func(err error) {
-		if err == nil {
-			t.state = state
+		if err != nil {
+			t.abandon(state, err)
+			return
 		}
-		t.end(err)
+		t.state = state
+		t.end(nil)
 	}))
 }
 

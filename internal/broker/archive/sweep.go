@@ -30,6 +30,7 @@ type sweep struct {
 	*sweeper
 	image       *metadata.Image
 	horizon     time.Time
+	late        bool // a state may still arrive; see late.go
 	kept        backup.Kept
 	listed      int
 	broken      error // what the backup lacks
@@ -44,7 +45,11 @@ type sweep struct {
 
 func (s *sweeper) newSweep(image *metadata.Image) *sweep {
 	horizon := time.UnixMilli(max(s.confirmedTime()-image.Archive().RetentionMs, 0))
-	return &sweep{sweeper: s, image: image, uncommitted: map[string]bool{}, horizon: horizon}
+	late := s.stateMayArrive(image.Archive())
+	if late {
+		horizon = time.UnixMilli(0)
+	}
+	return &sweep{sweeper: s, image: image, uncommitted: map[string]bool{}, horizon: horizon, late: late}
 }
 
 // start waits longer than rest. If this is a copy of an idle cluster, the original therefore raises the bucket epoch first.
@@ -56,10 +61,6 @@ func (s *sweeper) rest(listed int) {
 
 func (s *sweeper) begin(image *metadata.Image) {
 	if image == nil || s.health.writable(image.Archive().Claim) != nil {
-		s.rest(0)
-		return
-	}
-	if !image.Archive().Running && s.stepping.Load() { // its state may still arrive, and needs the earlier steps
 		s.rest(0)
 		return
 	}
@@ -128,6 +129,7 @@ func (w *sweep) run(h bucket.Home) (err error) {
 			return err
 		}
 	}
+	a.Running = a.Running || w.late
 	if a.StartedAt != 0 {
 		if w.kept, err = backup.Expire(h, a, w.horizon, remove); err != nil {
 			return err
