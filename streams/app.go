@@ -10,10 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/singleflight"
 
 	"github.com/gregorhq/gregor/internal/service/follow"
@@ -33,14 +31,18 @@ type App struct {
 	topology    *Topology
 	config      Config
 	layout      atomic.Pointer[topicLayout]
-	setup       *kgo.Client  // for all requests that neither read nor write records
-	admin       *kadm.Client // uses setup
 	client      *kgo.Client
 	globals     *globals
 	lifetime    context.Context // done Config.StopTimeout after the app has begun to stop
-	identity    stateIdentity
 	reconnected reconnection
 	diskMemory  *disk.Budget
+
+	brokers   *brokers
+	deployer  *deployer
+	restorer  *restorer
+	locator   *locator
+	stateDirs *stateDirs
+	outputs   *outputTopics // nil before Run
 
 	logger      *slog.Logger
 	warnings    warnings
@@ -50,14 +52,7 @@ type App struct {
 	measuring   singleflight.Group
 	lastMetrics atomic.Pointer[Metrics]
 
-	// See firstOffset.
-	originalInputs map[string]inputTopic
-	latestStarts   sync.Map
-
-	// See app_rejection.go.
-	maxBatchBytes               func(topic string) int32
-	leadLimits, partitionCounts topicNumbers
-	rejecting                   rejectingTopics
+	rejecting rejectingTopics // see app_rejection.go
 
 	// producer writes the records of all tasks. It is the same as a.client unless Config.ExactlyOnce is set; see
 	// app_transaction.go.
@@ -77,7 +72,7 @@ type App struct {
 	standbys *standbys
 	opening  sync.WaitGroup // the goroutines that open tasks and standbys
 
-	mu       sync.Mutex // guards the fields below except the channels; also held to set a.client and a.producer
+	mu       sync.Mutex // guards the fields below except the channel; also held to set a.client and a.producer
 	tasks    map[TaskID]*runningTask
 	starting map[TaskID]context.CancelFunc
 	early    map[partition][]kgo.FetchPartition // records for tasks that are still starting
@@ -88,15 +83,12 @@ type App struct {
 	counts   appCounts
 	// commitFailingSince is when commits began to fail with retriable errors. It is zero while commits succeed.
 	commitFailingSince time.Time
-	commitFailure      error                      // the last of those errors
-	restored           map[TaskID]*RestoreMetrics // progress of the tasks that are restoring their stores
-	stateDirLocks      map[TaskID]chan struct{}   // makes a task wait until its state directory is no longer in use
+	commitFailure      error // the last of those errors
 	cache              *cacheBudget
 	purged             time.Time // when processed records were last deleted from repartition topics
 	refusedSince       time.Time // when the group began rejecting this member over a protocol mismatch, or zero
 
-	ready      chan *runningTask
-	topicCheck chan struct{} // requests a check of the source topics
+	ready chan *runningTask
 }
 
 // NewApp returns an App that runs a topology. It does not connect to the cluster yet; see [App.Run].
@@ -112,12 +104,17 @@ func NewApp(t *Topology, c Config) (*App, error) {
 	if err := c.check(t); err != nil {
 		return nil, err
 	}
-	a := &App{topology: t, config: c, stateDirLocks: map[TaskID]chan struct{}{}, cache: &cacheBudget{max: c.CacheMaxBytes}, tasks: map[TaskID]*runningTask{}, starting: map[TaskID]context.CancelFunc{},
-		early: map[partition][]kgo.FetchPartition{}, unknown: map[partition]bool{}, topicCheck: make(chan struct{}, 1),
-		restored: map[TaskID]*RestoreMetrics{}, ready: make(chan *runningTask)}
+	a := &App{topology: t, config: c, cache: &cacheBudget{max: c.CacheMaxBytes}, tasks: map[TaskID]*runningTask{}, starting: map[TaskID]context.CancelFunc{},
+		early: map[partition][]kgo.FetchPartition{}, unknown: map[partition]bool{}, ready: make(chan *runningTask)}
 	a.standbys = newStandbys(a)
 	a.logger = c.Logger.With("application", c.ApplicationID)
 	a.warnings.logger = a.logger
+	a.brokers = &brokers{config: &a.config, warnings: &a.warnings, topicCheck: make(chan struct{}, 1)}
+	a.deployer = &deployer{topology: t, config: &a.config, brokers: a.brokers, logger: a.logger, warnings: &a.warnings,
+		reportGaps: a.reportGaps}
+	a.restorer = &restorer{config: &a.config, brokers: a.brokers, layout: a.layout.Load, progress: map[TaskID]RestoreMetrics{}}
+	a.locator = &locator{group: c.ApplicationID, brokers: a.brokers, layout: a.layout.Load}
+	a.stateDirs = newStateDirs(c)
 	a.diskMemory = disk.NewBudget(c.DiskStoreMemory)
 	a.transactionTimeout = c.TransactionTimeout
 	a.rejecting = rejectingTopics{}
@@ -164,18 +161,14 @@ func (a *App) Run(ctx context.Context) error {
 const lastWriteTimeout = 10 * time.Second
 
 func (a *App) runSessions(ctx context.Context) (err error) {
-	if err := a.probe(ctx); err != nil {
+	if err := a.brokers.open(ctx); err != nil {
 		return err
 	}
-	if a.setup, err = a.newAdminClient(kgo.AlwaysRetryEOF()); err != nil {
-		return err
-	}
-	defer a.setup.Close()
-	a.admin = kadm.NewClient(a.setup)
-	a.maxBatchBytes = a.setup.OptValue(kgo.ProducerBatchMaxBytesFn).(func(string) int32)
+	defer a.brokers.close()
+	a.outputs = newOutputTopics(a.lifetime, a.brokers, a.config.metadataMinAge())
 	defer a.closeGlobals()
 	for first := true; ; first = false {
-		err = a.runSession(ctx, a.setup)
+		err = a.runSession(ctx, a.brokers.client)
 		if !errors.Is(err, errRejoin) && (first || !errors.Is(err, ctx.Err()) || err == nil) {
 			return err
 		}
@@ -197,31 +190,6 @@ func (a *App) closeGlobals() {
 	a.globals = nil
 }
 
-// probe fails if the app's settings do not let it reach the cluster.
-//
-// By default, franz-go takes a connection that closes before its first response for wrong TLS or SASL settings, and
-// gives up. That suits only the first client. For all later ones, it means that a broker has stopped, so they retry.
-func (a *App) probe(ctx context.Context) error {
-	client, err := a.newAdminClient()
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	if _, err := kadm.NewClient(client).BrokerMetadata(ctx); err != nil {
-		return fmt.Errorf("streams: connect: %w", err)
-	}
-	return nil
-}
-
-// adminMetadataAge is short, because the app compares the ids of topics that may just have been created again.
-const adminMetadataAge = 100 * time.Millisecond
-
-func (a *App) newAdminClient(options ...kgo.Opt) (*kgo.Client, error) {
-	options = append(options, kgo.SeedBrokers(a.config.Brokers...), kgo.MetadataMaxAge(a.config.MetadataMaxAge))
-	options = append(options, kgo.MetadataMinAge(min(a.config.metadataMinAge(), adminMetadataAge)))
-	return kit.NewClient(append(options, a.config.ClientOptions...)...)
-}
-
 // rejoinDelay is the time between attempts to join a group that has refused or removed this instance.
 const rejoinDelay = 500 * time.Millisecond
 
@@ -232,7 +200,7 @@ func (a *App) runSession(ctx context.Context, setup *kgo.Client) (err error) {
 	a.joined, a.aborted, a.commitFailingSince = false, false, time.Time{}
 	a.group.Store(nil)
 	clear(a.starting)
-	clear(a.restored)
+	a.restorer.beginSession()
 	clear(a.early)
 	clear(a.unknown)
 	a.mu.Unlock()
@@ -245,7 +213,7 @@ func (a *App) runSession(ctx context.Context, setup *kgo.Client) (err error) {
 			return err
 		}
 	}
-	features, err := a.features(ctx, setup)
+	features, err := a.brokers.features(ctx)
 	if err != nil {
 		return err
 	}
@@ -279,33 +247,13 @@ func (a *App) runSession(ctx context.Context, setup *kgo.Client) (err error) {
 	return a.process(ctx)
 }
 
-// features returns the features of the cluster. It waits until the brokers respond, because the previous session may
-// have ended after losing contact with them.
-func (a *App) features(ctx context.Context, client *kgo.Client) (*kmsg.ApiVersionsResponse, error) {
-	req := kmsg.NewPtrApiVersionsRequest()
-	req.ClientSoftwareName, req.ClientSoftwareVersion = "gregor-streams", "1"
-	for {
-		resp, err := req.RequestWith(ctx, client)
-		if err == nil {
-			return resp, nil
-		} else if isFatal(err) {
-			return nil, fmt.Errorf("streams: get cluster features: %w", err)
-		}
-		select {
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		case <-time.After(rejoinDelay):
-		}
-	}
-}
-
 // process runs the main loop. Afterward, it commits unless the loop has failed, and closes all tasks.
 func (a *App) process(ctx context.Context) error {
 	running, stop := context.WithCancel(ctx)
 	defer stop()
 	var watching sync.WaitGroup
 	watching.Go(func() { a.watchTopics(running) })
-	watching.Go(func() { a.cleanStateDirs(running) })
+	watching.Go(func() { a.stateDirs.cleanPeriodically(running, a.isStarting) })
 	err := a.loop(running)
 	stop()
 	watching.Wait()
@@ -338,7 +286,7 @@ func (a *App) process(ctx context.Context) error {
 }
 
 func (a *App) options() []kgo.Opt {
-	opts := append(a.producerOptions(),
+	opts := append(a.config.producerOptions(),
 		kgo.ConsumeResetOffset(kgo.NoResetOffset().AtStart()),
 		kgo.WithHooks(&a.reconnected),
 		kgo.KeepRetryableFetchErrors(),
@@ -363,18 +311,6 @@ func (a *App) options() []kgo.Opt {
 		kgo.AdjustFetchOffsetsFn(a.startOffsets),
 	)
 	return append(opts, a.config.ClientOptions...)
-}
-
-func (a *App) producerOptions() []kgo.Opt {
-	return []kgo.Opt{
-		kgo.SeedBrokers(a.config.Brokers...),
-		kgo.MetadataMaxAge(a.config.MetadataMaxAge),
-		kgo.MetadataMinAge(a.config.metadataMinAge()),
-		kgo.RecordPartitioner(kit.ExplicitPartitioner{Partitioner: kgo.StickyKeyPartitioner(nil)}),
-		kgo.ProducerLinger(5 * time.Millisecond),
-		kgo.MaxBufferedRecords(100_000),
-		kgo.AlwaysRetryEOF(),
-	}
 }
 
 // maxTakeoverWait is how long an app waits for members with a different protocol to leave its group. Java instances

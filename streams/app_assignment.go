@@ -95,7 +95,7 @@ func (a *App) apply(ctx context.Context, f *follower, assignment *taskAssignment
 	for _, id := range assignment.active {
 		partitions := layout.partitionsOf(id)
 		if len(partitions) == 0 { // the broker has newer metadata than this instance
-			a.requestTopicCheck()
+			a.brokers.requestTopicCheck()
 		}
 		for _, p := range partitions {
 			if inputs[p] = true; !f.inputs[p] {
@@ -111,7 +111,7 @@ func (a *App) apply(ctx context.Context, f *follower, assignment *taskAssignment
 	}
 	f.inputs = inputs
 	if len(lost) > 0 {
-		a.requestTopicCheck() // the broker also takes tasks away if a topic is missing
+		a.brokers.requestTopicCheck() // the broker also takes tasks away if a topic is missing
 		a.revoked(ctx, lost, true)
 		a.client.RemoveConsumePartitions(lost)
 	}

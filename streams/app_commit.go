@@ -134,7 +134,7 @@ func (a *App) checkCommit(topics []kmsg.OffsetCommitResponseTopic) (deleted map[
 				return nil, errPostponed // either the next commit succeeds, or the new owner reprocesses the records
 			case errors.Is(err, kerr.UnknownTopicID), errors.Is(err, kerr.UnknownTopicOrPartition):
 				deleted[name] = true
-				a.requestTopicCheck() // the topic was deleted: the check decides whether the app can continue
+				a.brokers.requestTopicCheck() // the topic was deleted: the check decides whether the app can continue
 			case kerr.IsRetriable(err):
 				return nil, cmp.Or(a.postponeCommit(fmt.Errorf("streams: commit offset of %s-%d: %w", name, p.Partition, err)), errPostponed)
 			default:
@@ -258,7 +258,7 @@ func (a *App) purge(ctx context.Context, tasks []*runningTask) {
 	if len(done) == 0 {
 		return
 	}
-	results, err := a.admin.DeleteRecords(ctx, done)
+	results, err := a.brokers.admin.DeleteRecords(ctx, done)
 	if err := errors.Join(err, results.Error()); err != nil && ctx.Err() == nil {
 		a.warnings.log("cannot delete processed records, so the repartition topics keep growing", "error", err)
 	}
@@ -284,7 +284,7 @@ func (a *App) revoked(ctx context.Context, lost map[string][]int32, orderly bool
 			if cancel := a.starting[id]; cancel != nil {
 				cancel()
 				delete(a.starting, id)
-				delete(a.restored, id)
+				a.restorer.forget(id)
 			}
 			if t := a.tasks[id]; t != nil {
 				stopping[id] = t

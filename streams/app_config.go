@@ -242,3 +242,15 @@ func (c Config) topic(name string, internal bool) string {
 	}
 	return name
 }
+
+func (c Config) producerOptions() []kgo.Opt {
+	return []kgo.Opt{
+		kgo.SeedBrokers(c.Brokers...),
+		kgo.MetadataMaxAge(c.MetadataMaxAge),
+		kgo.MetadataMinAge(c.metadataMinAge()),
+		kgo.RecordPartitioner(kit.ExplicitPartitioner{Partitioner: kgo.StickyKeyPartitioner(nil)}),
+		kgo.ProducerLinger(5 * time.Millisecond),
+		kgo.MaxBufferedRecords(100_000),
+		kgo.AlwaysRetryEOF(),
+	}
+}

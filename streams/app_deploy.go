@@ -2,15 +2,14 @@ package streams
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/streams/internal/layout"
@@ -20,57 +19,72 @@ import (
 // program that reads them. Before an instance joins its group, it compares all three with the manifest. A refused start
 // changes nothing on the cluster. State without a manifest is adopted as it is.
 
-// deploy is one such check.
+// deployer makes these checks, and keeps the manifest up to date. Only one goroutine at a time uses it.
+type deployer struct {
+	topology   *Topology
+	config     *Config
+	brokers    *brokers
+	logger     *slog.Logger
+	warnings   *warnings
+	reportGaps func(...follow.Event) error
+}
+
+// deployment is what a session starts from.
+type deployment struct {
+	layout   *topicLayout
+	identity stateIdentity
+	inputs   map[string]inputTopic // see deploy.originalInputs
+}
+
+// deploy is one check.
 type deploy struct {
-	app      *App
+	*deployer
 	existing kadm.TopicDetails // before the app has created any topic
+	last     *topicLayout      // of the previous session, or nil
 	layout   *topicLayout
 	commits  kadm.OffsetResponses
 	before   manifest
 }
 
-// prepare checks the state, creates the missing internal topics, and stores the layout and the manifest.
-func (a *App) prepare(ctx context.Context) error {
-	cluster, err := a.admin.Metadata(ctx)
+// prepare checks the state, creates the missing internal topics, and stores the manifest. last is the layout of the
+// previous session, or nil.
+func (p *deployer) prepare(ctx context.Context, last *topicLayout) (*deployment, error) {
+	cluster, err := p.brokers.admin.Metadata(ctx)
 	if err != nil {
-		return fmt.Errorf("streams: list topics: %w", err)
+		return nil, fmt.Errorf("streams: list topics: %w", err)
 	}
-	d := &deploy{app: a, existing: cluster.Topics}
-	if d.layout, err = planTopics(a.topology, a.config, d.existing); err != nil {
-		return err
+	d := &deploy{deployer: p, last: last, existing: cluster.Topics}
+	if d.layout, err = planTopics(p.topology, *p.config, d.existing); err != nil {
+		return nil, err
 	}
-	if err := d.layout.checkPartitions(d.existing, a.config); err != nil {
-		return err
+	if err := d.layout.checkPartitions(d.existing, *p.config); err != nil {
+		return nil, err
 	}
 	if err := d.check(ctx); err != nil {
-		return err
+		return nil, err
 	}
-	if err := d.layout.complete(ctx, a.admin, d.existing, a.topology, a.config); err != nil {
-		return err
+	if err := d.layout.complete(ctx, p.brokers.admin, d.existing, p.topology, *p.config); err != nil {
+		return nil, err
 	}
-	m := a.manifestFor(d.layout)
-	a.identity = stateIdentity{cluster: cluster.Cluster, adopted: map[string]bool{}}
+	m := p.manifestFor(d.layout)
+	identity := stateIdentity{cluster: cluster.Cluster, adopted: map[string]bool{}}
 	for name, f := range m.Stores {
 		old := d.before.Stores[name]
 		f.Adopted = d.existing.Has(f.Topic) && (d.before.Version == 0 || old.Adopted && old.TopicID == f.TopicID)
-		m.Stores[name], a.identity.adopted[f.Topic] = f, f.Adopted
+		m.Stores[name], identity.adopted[f.Topic] = f, f.Adopted
 		if err := d.checkRetention(ctx, name, f); err != nil {
-			return err
+			return nil, err
 		}
 	}
 	hasState := len(m.Stores)+len(m.Repartitions) > 0
 	startsAtEnd := slices.Contains(slices.Collect(maps.Values(d.layout.fromEnd)), true) // see firstOffset
 	if hasState || startsAtEnd || d.before.Version > 0 {
-		a.identity.manifest, err = a.writeManifest(ctx, d.existing, d.before, m)
-		if err := a.manifestError(err); err != nil {
-			return err
+		identity.manifest, err = p.writeManifest(ctx, d.existing, d.before, m)
+		if err := p.manifestError(err); err != nil {
+			return nil, err
 		}
 	}
-	if a.originalInputs == nil {
-		a.originalInputs = d.originalInputs(m.Inputs)
-	}
-	a.layout.Store(d.layout)
-	return nil
+	return &deployment{d.layout, identity, d.originalInputs(m.Inputs)}, nil
 }
 
 // originalInputs returns the inputs without the topics and partitions that have appeared while the app was stopped.
@@ -90,14 +104,13 @@ func (d *deploy) originalInputs(current map[string]inputTopic) map[string]inputT
 }
 
 func (d *deploy) check(ctx context.Context) (err error) {
-	a := d.app
-	if d.existing.Has(a.config.manifestTopic()) {
+	if d.existing.Has(d.config.manifestTopic()) {
 		// The offsets come first. Another instance that is starting writes the manifest before it commits.
-		if d.commits, err = a.allCommits(ctx); err != nil {
+		if d.commits, err = d.brokers.allCommits(ctx); err != nil {
 			return err
 		}
-		d.before, err = a.readManifest(ctx)
-		if err := a.manifestError(err); err != nil {
+		d.before, err = d.readManifest(ctx)
+		if err := d.manifestError(err); err != nil {
 			return err
 		}
 	}
@@ -105,32 +118,21 @@ func (d *deploy) check(ctx context.Context) (err error) {
 	if err != nil {
 		return fmt.Errorf("streams: check the state: %w", err)
 	}
-	if err := refuse(a.config.ApplicationID, changes, a.config.AllowStateChanges); err != nil {
+	if err := refuse(d.config.ApplicationID, changes, d.config.AllowStateChanges); err != nil {
 		return layoutError{err}
 	}
 	for _, c := range changes {
-		a.logger.Warn("Config.AllowStateChanges allows a change", "name", c.Name, "difference", c.Difference)
+		d.logger.Warn("Config.AllowStateChanges allows a change", "name", c.Name, "difference", c.Difference)
 	}
-	if err := a.reportGaps(d.recreatedInputs()...); err != nil {
+	if err := d.reportGaps(d.recreatedInputs()...); err != nil {
 		return layoutError{err}
 	}
 	return nil
 }
 
-func (a *App) allCommits(ctx context.Context) (commits kadm.OffsetResponses, err error) {
-	err = a.retry(ctx, func() error {
-		commits, err = a.admin.FetchOffsets(ctx, a.config.ApplicationID)
-		return errors.Join(err, commits.Error())
-	})
-	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
-		return nil, fmt.Errorf("streams: read committed offsets: %w", err)
-	}
-	return commits, nil
-}
-
 // harmfulChanges returns the changes that affect existing records.
 func (d *deploy) harmfulChanges(ctx context.Context) (harmful []StateChange, err error) {
-	now := d.app.manifestFor(d.layout)
+	now := d.manifestFor(d.layout)
 	for _, c := range now.changesSince(d.before) {
 		holds, err := d.holdsRecords(ctx, c.before.Topic)
 		if err != nil {
@@ -143,7 +145,7 @@ func (d *deploy) harmfulChanges(ctx context.Context) (harmful []StateChange, err
 	for _, name := range slices.Sorted(maps.Keys(now.Stores)) {
 		old, known := d.before.Stores[name]
 		if !known && d.before.Version > 0 && d.hasProcessed() && len(harmful) == 0 {
-			d.app.logger.Warn("a store is new, and lacks the input that has already been processed", "store", name)
+			d.logger.Warn("a store is new, and lacks the input that has already been processed", "store", name)
 		}
 		if old.Topic == "" {
 			continue
@@ -175,7 +177,7 @@ func (d *deploy) missingPart(ctx context.Context, store stateFormat) (*StateChan
 	}
 	holds, err := d.holdsRecords(ctx, store.Topic) // a copy on another cluster has another id, but all records
 	if err == nil && lostOffsets && holds {
-		d.commits, err = d.app.allCommits(ctx) // another instance may just have started
+		d.commits, err = d.brokers.allCommits(ctx) // another instance may just have started
 	}
 	switch {
 	case err != nil:
@@ -221,7 +223,7 @@ func (d *deploy) logsOf(ctx context.Context, topic string) (follow.State, error)
 	for n := range d.existing[topic].Partitions {
 		c.Next[n] = 0
 	}
-	return d.app.describe(ctx, c)
+	return d.brokers.describe(ctx, c)
 }
 
 // rereadsInput reports whether the topology still reads one of the topics that the state was made from.
@@ -242,17 +244,16 @@ func (d *deploy) holdsRecords(ctx context.Context, topic string) (bool, error) {
 	for n, log := range s.Logs {
 		left.add(partition{topic, n}, max(log.Start, d.commits[topic][n].At), log.End)
 	}
-	d.app.dropHollow(ctx, d.app.setup, left)
+	d.brokers.dropHollow(ctx, d.brokers.client, left)
 	return len(left) > 0, err
 }
 
 // recreatedInputs compares the inputs with those of the last session, or else with the manifest.
 func (d *deploy) recreatedInputs() (gaps []follow.Event) {
-	last := d.app.layout.Load()
 	for _, topic := range d.layout.sources {
 		id := d.before.Inputs[topic].ID
-		if last != nil {
-			id = shortID(last.ids[topic])
+		if d.last != nil {
+			id = shortID(d.last.ids[topic])
 		} else if len(d.commits[topic]) > 0 {
 			continue // offsets are deleted with their topic, so both were copied from another cluster
 		}
@@ -265,19 +266,19 @@ func (d *deploy) recreatedInputs() (gaps []follow.Event) {
 
 // checkRetention makes an existing changelog keep its records for as long as the store needs them.
 func (d *deploy) checkRetention(ctx context.Context, name string, f stateFormat) error {
-	a, s := d.app, d.app.topology.stores[name]
+	s := d.topology.stores[name]
 	if !d.existing.Has(f.Topic) {
 		return nil
 	}
 	old, known := d.before.Stores[name]
 	grown := known && f.Retention > old.Retention
-	configs, err := a.configsOf(ctx, f.Topic)
+	configs, err := d.brokers.configsOf(ctx, f.Topic)
 	if err != nil && !grown {
-		a.logger.Debug("the retention of a changelog was not checked", "topic", f.Topic, "error", err)
+		d.logger.Debug("the retention of a changelog was not checked", "topic", f.Topic, "error", err)
 		return nil
 	}
 	if !s.windowed && strings.Contains(configs["cleanup.policy"], "delete") && configs["retention.ms"] != "-1" {
-		a.logger.Warn("retention can delete the rows of a store: set the topic's cleanup.policy to compact", "topic", f.Topic)
+		d.logger.Warn("retention can delete the rows of a store: set the topic's cleanup.policy to compact", "topic", f.Topic)
 	}
 	key := "retention.ms"
 	if s.versioned {
@@ -293,10 +294,10 @@ func (d *deploy) checkRetention(ctx context.Context, name string, f stateFormat)
 	}
 	value := changelogConfig(s)[key]
 	if err == nil {
-		err = a.setTopicConfig(ctx, f.Topic, key, value)
+		err = d.brokers.setTopicConfig(ctx, f.Topic, key, value)
 	}
 	if err == nil {
-		a.logger.Info("raised the retention of a changelog", "topic", f.Topic, key, *value)
+		d.logger.Info("raised the retention of a changelog", "topic", f.Topic, key, *value)
 		return nil
 	}
 	if isRetriable(err) {
@@ -304,20 +305,12 @@ func (d *deploy) checkRetention(ctx context.Context, name string, f stateFormat)
 	}
 	remedy := fmt.Sprintf(`allow DescribeConfigs on the topic, and run "gregor topic alter %s -c %s=%s"`, f.Topic, key, *value)
 	if enough := max(current, old.Retention+changelogSlack) >= f.Retention; enough {
-		a.logger.Warn("cannot raise the retention of a changelog: "+remedy, "error", err)
+		d.logger.Warn("cannot raise the retention of a changelog: "+remedy, "error", err)
 		return nil
 	}
 	change := StateChange{Name: name, Difference: "the changelog would drop rows that the store needs", Remedy: remedy}
-	if err := refuse(a.config.ApplicationID, []StateChange{change}, a.config.AllowStateChanges); err != nil {
+	if err := refuse(d.config.ApplicationID, []StateChange{change}, d.config.AllowStateChanges); err != nil {
 		return layoutError{err}
 	}
 	return nil
-}
-
-func (a *App) setTopicConfig(ctx context.Context, topic, key string, value *string) error {
-	results, err := a.admin.AlterTopicConfigs(ctx, []kadm.AlterConfig{{Name: key, Value: value}}, topic)
-	for _, r := range results {
-		err = errors.Join(err, r.Err)
-	}
-	return err
 }

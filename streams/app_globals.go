@@ -35,7 +35,7 @@ func (a *App) startGlobals(ctx context.Context) (g *globals, err error) {
 	if len(a.layout.Load().globals) == 0 {
 		return nil, nil
 	}
-	cursors, left, err := a.globalRanges(ctx)
+	cursors, left, err := globalRanges(ctx, a.brokers, a.layout.Load())
 	if err != nil {
 		return nil, fmt.Errorf("streams: read global tables: %w", err)
 	}
@@ -43,7 +43,7 @@ func (a *App) startGlobals(ctx context.Context) (g *globals, err error) {
 	if g.task, err = a.openGlobalTask(&g.out); err != nil {
 		return nil, err
 	}
-	options := append(a.producerOptions(), a.config.isolation(), kgo.FetchMaxWait(fetchMaxWait))
+	options := append(a.config.producerOptions(), a.config.isolation(), kgo.FetchMaxWait(fetchMaxWait))
 	g.reader, err = follow.Open(follow.Options{Dial: kit.NewClient, Client: append(options, a.config.ClientOptions...)}, cursors...)
 	if err != nil {
 		return nil, errors.Join(err, g.task.Close())
@@ -64,9 +64,8 @@ func (a *App) startGlobals(ctx context.Context) (g *globals, err error) {
 }
 
 // globalRanges returns the starts of the global topics, and the records that they have now.
-func (a *App) globalRanges(ctx context.Context) (cursors []follow.Cursor, left unread, err error) {
+func globalRanges(ctx context.Context, b *brokers, layout *topicLayout) (cursors []follow.Cursor, left unread, err error) {
 	left = unread{}
-	layout := a.layout.Load()
 	for _, topic := range layout.globals {
 		c := follow.Cursor{Topic: topic, Next: map[int32]int64{}}
 		var partitions []partition
@@ -74,14 +73,14 @@ func (a *App) globalRanges(ctx context.Context) (cursors []follow.Cursor, left u
 			c.Next[n] = 0
 			partitions = append(partitions, partition{topic, n})
 		}
-		s, err := a.describe(ctx, c)
+		s, err := b.describe(ctx, c)
 		if err != nil {
 			return nil, nil, err
 		}
 		c.Update(s) // the table begins where the log does
 		cursors = append(cursors, c)
-		err = a.retry(ctx, func() error {
-			ends := a.listEnds(ctx, partitions)
+		err = b.retry(ctx, func() error {
+			ends := b.listEnds(ctx, partitions)
 			if len(ends) < len(partitions) {
 				return fmt.Errorf("topic %s: %w", topic, kerr.LeaderNotAvailable)
 			}
@@ -138,7 +137,7 @@ func (g *globals) read(ctx context.Context, wait time.Duration, left unread) err
 		left.advance(r)
 	}
 	if fetches.Empty() && polling.Err() != nil {
-		g.app.dropHollow(ctx, g.app.setup, left)
+		g.app.brokers.dropHollow(ctx, g.app.brokers.client, left)
 	}
 	g.counts.Store(&TaskMetrics{Dropped: g.task.dropped, Nodes: g.task.nodeMetrics()})
 	if err := g.out.err.Load(); err != nil {
@@ -153,7 +152,7 @@ func (g *globals) handle(events []follow.Event) error {
 		switch e.Kind {
 		case follow.Grown:
 		case follow.Deleted:
-			g.app.requestTopicCheck()
+			g.app.brokers.requestTopicCheck()
 		case follow.Unreadable:
 			g.app.logger.Warn("an input cannot be read", "error", e)
 		default:

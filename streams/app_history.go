@@ -42,7 +42,7 @@ func (a *App) verifyCommits(ctx context.Context) (checked bool) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, locateTimeout)
 	defer cancel()
-	committed, err := a.committedOffsets(ctx, slices.Collect(maps.Keys(queues)))
+	committed, err := a.locator.committedOffsets(ctx, a.client, slices.Collect(maps.Keys(queues)))
 	if isRetriable(err) && !isMissing(err) {
 		a.reconnected.Store(true)
 		return false
@@ -96,13 +96,13 @@ func (t *runningTask) saveAt(offsets map[string]int64) error {
 
 // verifyLastRecord returns errStale if the changelog, which begins at start, has another record in place of the one that
 // the task has saved last. If compaction has removed that record, nothing can be compared.
-func (a *App) verifyLastRecord(ctx context.Context, t *runningTask, changelog string, start int64) error {
+func (r *restorer) verifyLastRecord(ctx context.Context, t *runningTask, changelog string, start int64) error {
 	offset, checksum := t.lastRecordOf(changelog)
 	if *offset < start {
 		return nil
 	}
 	from := follow.Offsets{changelog: {t.id.Partition: kgo.NewOffset().At(*offset)}}
-	client, err := a.newRestoreClient(from, kgo.FetchIsolationLevel(kgo.ReadUncommitted()), kgo.FetchMaxPartitionBytes(1))
+	client, err := r.brokers.newRestoreClient(from, kgo.FetchIsolationLevel(kgo.ReadUncommitted()), kgo.FetchMaxPartitionBytes(1))
 	if err != nil {
 		return err
 	}
@@ -110,15 +110,15 @@ func (a *App) verifyLastRecord(ctx context.Context, t *runningTask, changelog st
 	left := unread{}
 	left.add(partition{changelog, t.id.Partition}, *offset, *offset+1)
 	for len(left) > 0 {
-		fetches := a.pollUnread(ctx, client, left)
+		fetches := r.brokers.pollUnread(ctx, client, left)
 		if err := errors.Join(ctx.Err(), firstFatalError(fetches)); err != nil {
 			return err
 		}
-		for r := range fetches.RecordsAll() {
-			if r.Offset == *offset && checksumOf(r) != *checksum {
+		for record := range fetches.RecordsAll() {
+			if record.Offset == *offset && checksumOf(record) != *checksum {
 				return errStale
 			}
-			left.advance(r)
+			left.advance(record)
 		}
 	}
 	return nil

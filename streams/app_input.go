@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -43,64 +42,9 @@ func (a *App) reportGaps(events ...follow.Event) error {
 	return nil
 }
 
-// describe returns the logs of a cursor's partitions. It waits for their leaders. If the name belongs to another topic
-// now, it waits for the check of the topics to end the session.
-func (a *App) describe(ctx context.Context, c follow.Cursor) (s follow.State, err error) {
-	err = a.retry(ctx, func() error {
-		s, err = follow.Describe(ctx, a.setup, c)
-		switch {
-		case err != nil:
-			return err
-		case !s.Exists() || c.ID.Differs(s.ID):
-			a.requestTopicCheck()
-			return fmt.Errorf("topic %s: %w", c.Topic, kerr.UnknownTopicID)
-		case len(s.Logs) < len(c.Next):
-			return fmt.Errorf("topic %s: %w", c.Topic, kerr.LeaderNotAvailable)
-		}
-		return nil
-	})
-	return s, err
-}
-
-func (a *App) cursorAt(topic string, offsets map[int32]int64) follow.Cursor {
-	return follow.Cursor{Topic: topic, ID: a.layout.Load().ids[topic], Next: maps.Clone(offsets), Fixed: true}
-}
-
-// locate returns where reading continues after the given offsets, which are negative if there is no commit.
-func (a *App) locate(ctx context.Context, topic string, offsets map[int32]int64) (map[int32]int64, []follow.Event, error) {
-	c := a.cursorAt(topic, offsets)
-	s, err := a.describe(ctx, c)
-	if err != nil {
-		return nil, nil, err
-	}
-	for n, offset := range offsets {
-		if offset < 0 {
-			c.Next[n] = a.firstOffset(partition{topic, n}, s)
-		}
-	}
-	c.Latest = len(a.layout.Load().changelogs) > 0 // after a truncation, stores must not count the whole log again
-	gaps := c.Update(s)
-	return c.Next, gaps, nil
-}
-
-// firstOffset returns where an input without a commit starts. [Latest] skips only what was there before the application.
-func (a *App) firstOffset(p partition, s follow.State) int64 {
-	original, seen := a.originalInputs[p.topic]
-	isNew := !seen || follow.FromShort(original.ID).Differs(s.ID) || p.number >= original.Partitions
-	if !a.layout.Load().fromEnd[p.topic] || isNew {
-		return s.Logs[p.number].Start
-	}
-	type key struct {
-		partition
-		id follow.ID
-	}
-	end, _ := a.latestStarts.LoadOrStore(key{p, s.ID}, s.Logs[p.number].End) // the task and the client must agree
-	return end.(int64)
-}
-
 // clientChooses reports whether Config.ClientOptions says where a topic without a commit starts.
 func (a *App) clientChooses(topic string) bool {
-	chosen := a.setup.OptValue(kgo.ConsumeStartOffset) != kgo.NewOffset().AtStart()
+	chosen := a.brokers.client.OptValue(kgo.ConsumeStartOffset) != kgo.NewOffset().AtStart()
 	return chosen && a.member == nil && !a.layout.Load().fromEnd[topic]
 }
 
@@ -111,7 +55,7 @@ func (a *App) place(ctx context.Context, t *runningTask, inputs []partition) err
 		if q.committed < 0 && a.clientChooses(p.topic) {
 			continue
 		}
-		next, gaps, err := a.locate(ctx, p.topic, map[int32]int64{p.number: q.committed})
+		next, gaps, err := a.locator.locate(ctx, p.topic, map[int32]int64{p.number: q.committed})
 		if err != nil {
 			return err
 		}
@@ -143,7 +87,7 @@ func (a *App) startOffsets(ctx context.Context, offsets follow.Offsets) (follow.
 		for n, o := range partitions {
 			committed[n] = o.EpochOffset().Offset
 		}
-		next, _, _ := a.locate(ctx, topic, committed)
+		next, _, _ := a.locator.locate(ctx, topic, committed)
 		for n, offset := range next {
 			partitions[n] = kgo.NewOffset().At(offset)
 		}
@@ -155,7 +99,7 @@ func (a *App) startOffsets(ctx context.Context, offsets follow.Offsets) (follow.
 func (a *App) take(ctx context.Context, f kgo.FetchTopicPartition) {
 	a.counts.polled += int64(len(f.Records))
 	if isMissing(f.Err) {
-		a.requestTopicCheck()
+		a.brokers.requestTopicCheck()
 	}
 	p := partition{f.Topic, f.Partition}
 	id, ok := a.layout.Load().taskOf(p)
@@ -182,7 +126,7 @@ func (a *App) deliver(ctx context.Context, t *runningTask, q *inputQueue, f kgo.
 	if errors.Is(f.Err, kerr.OffsetOutOfRange) && len(q.waiting) == 0 && !a.reconnected.Load() {
 		asking, cancel := context.WithTimeout(ctx, locateTimeout)
 		defer cancel()
-		if next, gaps, err := a.locate(asking, q.topic, map[int32]int64{q.number: q.fetched}); err == nil {
+		if next, gaps, err := a.locator.locate(asking, q.topic, map[int32]int64{q.number: q.fetched}); err == nil {
 			a.seek(ctx, t, q, next[q.number], gaps...)
 		}
 		return

@@ -134,7 +134,7 @@ func (a *App) addReadyTasks(ctx context.Context) {
 				continue
 			}
 			delete(a.starting, t.id)
-			delete(a.restored, t.id)
+			a.restorer.forget(t.id)
 			a.tasks[t.id] = t
 			t.out.start(a.producer)
 			t.sortInputs()

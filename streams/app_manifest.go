@@ -32,10 +32,10 @@ func isReplaced(existing kadm.TopicDetails, topic string, id int64) bool {
 }
 
 // manifestFor returns the topology's manifest, with its topics on the cluster.
-func (a *App) manifestFor(d *topicLayout) manifest {
-	m := a.topology.manifest()
+func (p *deployer) manifestFor(d *topicLayout) manifest {
+	m := p.topology.manifest()
 	locate := func(f stateFormat, name string) stateFormat {
-		f.Topic = a.config.topic(name, true)
+		f.Topic = p.config.topic(name, true)
 		f.TopicID, f.Partitions = shortID(d.ids[f.Topic]), int(max(d.partitions[f.Topic], d.changelogs[f.Topic]))
 		return f
 	}
@@ -55,16 +55,16 @@ func (a *App) manifestFor(d *topicLayout) manifest {
 }
 
 // readManifest returns the application's manifest, or the zero value if it has none.
-func (a *App) readManifest(ctx context.Context) (manifest, error) {
+func (p *deployer) readManifest(ctx context.Context) (manifest, error) {
 	ctx, cancel := context.WithTimeout(ctx, manifestTimeout)
 	defer cancel()
-	topic := a.config.manifestTopic()
-	s, err := a.describe(ctx, follow.Cursor{Topic: topic, Next: map[int32]int64{0: 0}, Fixed: true})
+	topic := p.config.manifestTopic()
+	s, err := p.brokers.describe(ctx, follow.Cursor{Topic: topic, Next: map[int32]int64{0: 0}, Fixed: true})
 	log := s.Logs[0]
 	if err != nil || log.Start == log.End {
 		return manifest{}, err
 	}
-	client, err := a.newRestoreClient(follow.Offsets{topic: {0: kgo.NewOffset().At(log.Start)}})
+	client, err := p.brokers.newRestoreClient(follow.Offsets{topic: {0: kgo.NewOffset().At(log.Start)}})
 	if err != nil {
 		return manifest{}, err
 	}
@@ -73,7 +73,7 @@ func (a *App) readManifest(ctx context.Context) (manifest, error) {
 	left.add(partition{topic, 0}, log.Start, log.End)
 	var last []byte
 	for len(left) > 0 {
-		fetches := a.pollUnread(ctx, client, left)
+		fetches := p.brokers.pollUnread(ctx, client, left)
 		if err := errors.Join(ctx.Err(), firstFatalError(fetches)); err != nil {
 			return manifest{}, err
 		}
@@ -95,20 +95,20 @@ func (a *App) readManifest(ctx context.Context) (manifest, error) {
 }
 
 // writeManifest replaces the manifest "before". It returns the id of the topic.
-func (a *App) writeManifest(ctx context.Context, existing kadm.TopicDetails, before, m manifest) (follow.ID, error) {
+func (p *deployer) writeManifest(ctx context.Context, existing kadm.TopicDetails, before, m manifest) (follow.ID, error) {
 	ctx, cancel := context.WithTimeout(ctx, manifestTimeout)
 	defer cancel()
-	topic := a.config.manifestTopic()
+	topic := p.config.manifestTopic()
 	if !existing.Has(topic) {
-		if err := a.config.createTopic(ctx, a.admin, topic, 1, map[string]*string{"cleanup.policy": ptr("compact")}); err != nil {
+		if err := p.config.createTopic(ctx, p.brokers.admin, topic, 1, map[string]*string{"cleanup.policy": ptr("compact")}); err != nil {
 			return follow.ID{}, err
 		}
 	}
-	s, err := a.describe(ctx, follow.Cursor{Topic: topic, Fixed: true})
+	s, err := p.brokers.describe(ctx, follow.Cursor{Topic: topic, Fixed: true})
 	if err != nil || bytes.Equal(before.encode(), m.encode()) {
 		return s.ID, err
 	}
-	client, err := kit.NewClient(append(a.producerOptions(), a.config.ClientOptions...)...)
+	client, err := kit.NewClient(append(p.config.producerOptions(), p.config.ClientOptions...)...)
 	if err != nil {
 		return s.ID, err
 	}
@@ -122,30 +122,30 @@ func (a *App) writeManifest(ctx context.Context, existing kadm.TopicDetails, bef
 }
 
 // recordInputs updates only the inputs in the manifest. The rest may be from a later version of the application.
-func (a *App) recordInputs(ctx context.Context, existing kadm.TopicDetails, d *topicLayout) error {
-	if !existing.Has(a.config.manifestTopic()) {
+func (p *deployer) recordInputs(ctx context.Context, existing kadm.TopicDetails, d *topicLayout) error {
+	if !existing.Has(p.config.manifestTopic()) {
 		return nil
 	}
-	before, err := a.readManifest(ctx)
+	before, err := p.readManifest(ctx)
 	if err != nil || before.Version == 0 {
 		return err
 	}
 	m := before
-	m.Inputs = a.manifestFor(d).Inputs
-	_, err = a.writeManifest(ctx, existing, before, m)
+	m.Inputs = p.manifestFor(d).Inputs
+	_, err = p.writeManifest(ctx, existing, before, m)
 	return err
 }
 
 // manifestError returns nil if the cluster denies the application its manifest. Such an application ran before there were
 // manifests, so it keeps running, with a warning.
-func (a *App) manifestError(err error) error {
+func (p *deployer) manifestError(err error) error {
 	denied := errors.Is(err, kerr.TopicAuthorizationFailed) || errors.Is(err, kerr.ClusterAuthorizationFailed) ||
 		errors.Is(err, kerr.PolicyViolation)
 	if denied {
-		a.warnings.log("changes to the state are not checked: the application needs Create, Read and Write on a topic",
-			"topic", a.config.manifestTopic(), "error", err)
+		p.warnings.log("changes to the state are not checked: the application needs Create, Read and Write on a topic",
+			"topic", p.config.manifestTopic(), "error", err)
 	} else if err != nil {
-		return fmt.Errorf("streams: topic %s: %w", a.config.manifestTopic(), err)
+		return fmt.Errorf("streams: topic %s: %w", p.config.manifestTopic(), err)
 	}
 	return nil
 }

@@ -153,11 +153,7 @@ func (a *App) measure() Metrics {
 		m.Tasks = append(m.Tasks, own)
 	}
 	for id := range a.starting {
-		r := RestoreMetrics{ID: id, Remaining: -1}
-		if now := a.restored[id]; now != nil {
-			r = *now
-		}
-		m.Restoring = append(m.Restoring, r)
+		m.Restoring = append(m.Restoring, a.restorer.progressOf(id))
 	}
 	m.Standbys = a.standbys.metrics()
 	slices.SortFunc(m.Restoring, func(x, y RestoreMetrics) int { return x.ID.compare(y.ID) })
@@ -190,11 +186,4 @@ func (t *streamTask) nodeMetrics() (nodes []NodeMetrics) {
 		nodes = append(nodes, NodeMetrics{Name: at.node.name, Processed: at.processed})
 	}
 	return nodes
-}
-
-// setRestoreProgress records the progress of a task that is restoring its stores.
-func (a *App) setRestoreProgress(id TaskID, restored, remaining int64) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.restored[id] = &RestoreMetrics{ID: id, Restored: restored, Remaining: remaining}
 }

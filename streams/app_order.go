@@ -8,8 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
@@ -129,9 +127,9 @@ func (a *App) checkEnds(ctx context.Context) {
 	a.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, endsTimeout)
 	defer cancel()
-	ends := a.listEnds(ctx, inputs)
+	ends := a.brokers.listEnds(ctx, inputs)
 	withRecords := maps.Clone(overdue)
-	a.dropHollow(ctx, a.setup, withRecords)
+	a.brokers.dropHollow(ctx, a.brokers.client, withRecords)
 	a.mu.Lock()
 	for _, t := range tasks {
 		for _, q := range t.inputs {
@@ -157,40 +155,6 @@ func (t *runningTask) setEnds(ends map[partition]int64) {
 	if !t.endsKnown { // producers may be waiting for the same broker
 		t.activeAt = time.Now().UnixMilli()
 	}
-}
-
-// listEnds returns the offsets up to which partitions can be read, as far as their leaders answer. With
-// Config.ExactlyOnce, these are the last stable offsets.
-func (a *App) listEnds(ctx context.Context, inputs []partition) map[partition]int64 {
-	const latest, readCommitted = -1, 1
-	req := kmsg.NewPtrListOffsetsRequest()
-	if a.config.ExactlyOnce {
-		req.IsolationLevel = readCommitted
-	}
-	for topic, numbers := range byTopic(inputs) {
-		asked := kmsg.ListOffsetsRequestTopic{Topic: topic}
-		for _, n := range numbers {
-			p := kmsg.NewListOffsetsRequestTopicPartition()
-			p.Partition, p.Timestamp = n, latest
-			asked.Partitions = append(asked.Partitions, p)
-		}
-		req.Topics = append(req.Topics, asked)
-	}
-	ends := map[partition]int64{}
-	for _, shard := range a.setup.RequestSharded(ctx, req) {
-		if shard.Err != nil {
-			a.warnings.log("waiting for the brokers", "error", shard.Err)
-			continue
-		}
-		for _, topic := range shard.Resp.(*kmsg.ListOffsetsResponse).Topics {
-			for _, p := range topic.Partitions {
-				if p.ErrorCode == 0 {
-					ends[partition{topic.Topic, p.Partition}] = p.Offset
-				}
-			}
-		}
-	}
-	return ends
 }
 
 func byTopic(partitions []partition) map[string][]int32 {

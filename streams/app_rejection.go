@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/streams/internal/engine"
 )
 
@@ -27,15 +28,31 @@ import (
 // batchOverhead is the size of a batch without records, and of its length in a request.
 const batchOverhead = 61 + 4
 
+// outputTopics knows the limits and the partitions of the topics that tasks write to. It is safe for concurrent use.
+type outputTopics struct {
+	brokers       *brokers
+	lifetime      context.Context // ends the wait for the brokers
+	maxAge        time.Duration   // of the cached numbers
+	maxBatchBytes func(topic string) int32
+
+	leadLimits, partitionCounts topicNumbers
+}
+
+// newOutputTopics needs brokers that are open.
+func newOutputTopics(lifetime context.Context, b *brokers, maxAge time.Duration) *outputTopics {
+	maxBatchBytes := b.client.OptValue(kgo.ProducerBatchMaxBytesFn).(func(string) int32)
+	return &outputTopics{brokers: b, lifetime: lifetime, maxAge: maxAge, maxBatchBytes: maxBatchBytes}
+}
+
 // admit implements taskConfig.admit.
-func (a *App) admit(topic string, size int, ahead time.Duration) error {
-	if limit := int(a.maxBatchBytes(topic)); size+batchOverhead > limit {
+func (o *outputTopics) admit(topic string, size int, ahead time.Duration) error {
+	if limit := int(o.maxBatchBytes(topic)); size+batchOverhead > limit {
 		return fmt.Errorf("write %d bytes to %s, with a kgo.ProducerBatchMaxBytes of %d: %w", size, topic, limit, kerr.MessageTooLarge)
 	}
 	if ahead <= ordinaryLead {
 		return nil
 	}
-	limit, err := a.leadLimits.get(a, topic, a.maxLeadOf)
+	limit, err := o.leadLimits.get(o, topic, o.maxLeadOf)
 	if err == nil && ahead.Milliseconds() > limit { // after an error, the broker decides
 		return fmt.Errorf("write a timestamp that is %v ahead to %s, with a message.timestamp.after.max.ms of %d: %w",
 			ahead.Round(time.Second), topic, limit, kerr.InvalidTimestamp)
@@ -44,8 +61,8 @@ func (a *App) admit(topic string, size int, ahead time.Duration) error {
 }
 
 // maxLeadOf returns how many milliseconds a timestamp in a topic may be ahead, as far as the app can find out.
-func (a *App) maxLeadOf(ctx context.Context, topic string) (int64, error) {
-	configs, err := a.configsOf(ctx, topic)
+func (o *outputTopics) maxLeadOf(ctx context.Context, topic string) (int64, error) {
+	configs, err := o.brokers.configsOf(ctx, topic)
 	if isRetriable(err) {
 		return 0, err
 	}
@@ -56,16 +73,19 @@ func (a *App) maxLeadOf(ctx context.Context, topic string) (int64, error) {
 	return limit, nil
 }
 
-func (a *App) configsOf(ctx context.Context, topic string) (map[string]string, error) {
-	described, err := a.admin.DescribeTopicConfigs(ctx, topic)
-	configs := map[string]string{}
-	for _, resource := range described {
-		err = errors.Join(err, resource.Err)
-		for _, c := range resource.Configs {
-			configs[c.Key] = c.MaybeValue()
-		}
+// partitionsOf returns the number of partitions of a topic, for sinks with a partitioner.
+func (o *outputTopics) partitionsOf(topic string) int {
+	n, err := o.partitionCounts.get(o, topic, func(ctx context.Context, topic string) (int64, error) {
+		s, err := follow.Describe(ctx, o.brokers.client, follow.Cursor{Topic: topic, Fixed: true})
+		return int64(s.Partitions), err
+	})
+	if err != nil {
+		must(notTheRecord{err})
 	}
-	return configs, err
+	if n == 0 {
+		must(fmt.Errorf("topic %s: %w", topic, kerr.UnknownTopicOrPartition))
+	}
+	return int(n)
 }
 
 // topicNumbers caches a number for each topic that tasks write to.
@@ -76,17 +96,17 @@ type topicNumbers struct {
 }
 
 // get returns a topic's number. It waits while the brokers cannot be reached.
-func (c *topicNumbers) get(a *App, topic string, load func(context.Context, string) (int64, error)) (n int64, err error) {
+func (c *topicNumbers) get(o *outputTopics, topic string, load func(context.Context, string) (int64, error)) (n int64, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if time.Since(c.since) > a.config.metadataMinAge() {
+	if time.Since(c.since) > o.maxAge {
 		c.numbers, c.since = map[string]int64{}, time.Now()
 	}
 	if n, known := c.numbers[topic]; known {
 		return n, nil
 	}
-	err = a.retry(a.lifetime, func() (err error) {
-		n, err = load(a.lifetime, topic)
+	err = o.brokers.retry(o.lifetime, func() (err error) {
+		n, err = load(o.lifetime, topic)
 		return err
 	})
 	if err == nil {

@@ -4,16 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"hash/crc32"
-	"maps"
-	"slices"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/service/follow"
-	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // errStale means that the rows on disk do not match the changelog, so all rows have to be restored. There are three
@@ -25,17 +22,56 @@ var errStale = errors.New("state on disk does not match the changelog topic")
 // can remove them, and a task with older rows on disk would not learn that a row was deleted.
 const deleteRetention = 24 * time.Hour
 
-// restore positions a task's inputs at their committed offsets, and reads its changelogs to the end. If the task has
-// state on disk, it reads only the records that have not been applied to that state yet.
-func (a *App) restore(ctx context.Context, t *runningTask) (records int, err error) {
-	if err := a.position(ctx, t, slices.Collect(maps.Keys(t.queues))); err != nil {
-		return 0, fmt.Errorf("read committed offsets: %w", err)
+// restorer fills the stores of tasks from their changelogs, and decides whether their rows on disk can be used. Several
+// tasks can restore at once.
+type restorer struct {
+	config   *Config
+	brokers  *brokers
+	layout   func() *topicLayout
+	identity stateIdentity // changes only between sessions, when no task is restoring
+
+	mu       sync.Mutex // may be taken under App.mu
+	progress map[TaskID]RestoreMetrics
+}
+
+// beginSession forgets the tasks of the last session.
+func (r *restorer) beginSession() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.progress = map[TaskID]RestoreMetrics{}
+}
+
+func (r *restorer) setProgress(p RestoreMetrics) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.progress[p.ID] = p
+}
+
+// progressOf returns how far a starting task has got.
+func (r *restorer) progressOf(id TaskID) RestoreMetrics {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if p, begun := r.progress[id]; begun {
+		return p
 	}
-	from, left, err := a.changelogsToRestore(ctx, t)
+	return RestoreMetrics{ID: id, Remaining: -1}
+}
+
+// forget drops the progress of a task that is no longer starting.
+func (r *restorer) forget(id TaskID) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	delete(r.progress, id)
+}
+
+// restore reads a task's changelogs to the end. If the task has state on disk, it reads only the records that have not
+// been applied to that state yet. The task's inputs must be at their committed offsets.
+func (r *restorer) restore(ctx context.Context, t *runningTask) (records int, err error) {
+	from, left, err := r.changelogsToRestore(ctx, t)
 	if err != nil || len(left) == 0 {
 		return 0, err
 	}
-	client, err := a.newRestoreClient(from)
+	client, err := r.brokers.newRestoreClient(from)
 	if err != nil {
 		return 0, err
 	}
@@ -44,11 +80,11 @@ func (a *App) restore(ctx context.Context, t *runningTask) (records int, err err
 		return 0, err
 	}
 	ends := map[string]int64{}
-	for p, r := range left {
-		ends[p.topic] = r.To
+	for p, rest := range left {
+		ends[p.topic] = rest.To
 	}
 	for len(left) > 0 {
-		fetches := a.pollUnread(ctx, client, left)
+		fetches := r.brokers.pollUnread(ctx, client, left)
 		if ctx.Err() != nil {
 			return records, ctx.Err()
 		}
@@ -59,9 +95,9 @@ func (a *App) restore(ctx context.Context, t *runningTask) (records int, err err
 		if records += n; err != nil {
 			return records, err
 		}
-		a.setRestoreProgress(t.id, int64(records), left.offsets())
-		if a.config.OnRestoreProgress != nil {
-			a.config.OnRestoreProgress(t.id, records)
+		r.setProgress(RestoreMetrics{ID: t.id, Restored: int64(records), Remaining: left.offsets()})
+		if r.config.OnRestoreProgress != nil {
+			r.config.OnRestoreProgress(t.id, records)
 		}
 	}
 	for topic, end := range ends {
@@ -71,79 +107,6 @@ func (a *App) restore(ctx context.Context, t *runningTask) (records int, err err
 	}
 	return records, t.saveAt(t.changelogOffsets())
 }
-
-// newRestoreClient returns a client that reads changelogs.
-func (a *App) newRestoreClient(from map[string]map[int32]kgo.Offset, options ...kgo.Opt) (*kgo.Client, error) {
-	return kit.NewClient(slices.Concat([]kgo.Opt{kgo.SeedBrokers(a.config.Brokers...), kgo.ConsumePartitions(from),
-		a.config.isolation(), kgo.KeepControlRecords(),
-		kgo.AlwaysRetryEOF(), kgo.FetchMaxWait(fetchMaxWait), kgo.FetchMaxBytes(restoreFetchBytes),
-		kgo.FetchMaxPartitionBytes(restoreFetchBytes)}, options, a.config.ClientOptions)...)
-}
-
-// unread contains the part of each partition that still has to be read.
-type unread map[partition]kit.Range
-
-// add adds the offsets [from, to), if there are any.
-func (u unread) add(p partition, from, to int64) {
-	if from < to {
-		u[p] = kit.Range{TopicPartition: kit.TopicPartition{Topic: p.topic, Partition: p.number}, From: from, To: to}
-	}
-}
-
-// advance marks all offsets up to and including r.Offset as read.
-func (u unread) advance(r *kgo.Record) {
-	p := partition{r.Topic, r.Partition}
-	left := u[p]
-	if left.From = r.Offset + 1; left.From < left.To {
-		u[p] = left
-	} else {
-		delete(u, p)
-	}
-}
-
-// offsets returns the number of offsets that still have to be read.
-func (u unread) offsets() (n int64) {
-	for _, r := range u {
-		n += r.To - r.From
-	}
-	return n
-}
-
-// fetchMaxWait is how long brokers may wait for new records before they answer a fetch. It also delays pollUnread: when
-// pollUnread asks a broker whether there are more records, the broker first answers the pending fetch.
-const fetchMaxWait = 500 * time.Millisecond
-
-// pollUnread fetches records. If none arrive for a second, it checks which partitions have no more records, and removes
-// those partitions from the unread set. This is necessary because retention or compaction may have deleted the last
-// records of a partition, in which case no fetched record would show that the end has been reached.
-func (a *App) pollUnread(ctx context.Context, client *kgo.Client, left unread) kgo.Fetches {
-	wait, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	fetches := client.PollFetches(wait)
-	if fetches.Empty() && ctx.Err() == nil {
-		a.dropHollow(ctx, client, left)
-	}
-	return fetches
-}
-
-// dropHollow removes the ranges of which the brokers confirm that they have no records.
-func (a *App) dropHollow(ctx context.Context, client *kgo.Client, left unread) {
-	if len(left) == 0 {
-		return
-	}
-	ranges, err := kit.Unread(ctx, client, slices.Collect(maps.Values(left)), a.config.ExactlyOnce)
-	if err != nil {
-		return
-	}
-	clear(left)
-	for _, r := range ranges {
-		left[partition{r.Topic, r.Partition}] = r
-	}
-}
-
-// restoreFetchBytes is the maximum size of a changelog fetch, before decompression. It limits the memory that restoring
-// needs in addition to the state itself.
-const restoreFetchBytes = 2 << 20
 
 // restoreAll applies fetched changelog records to the stores, and removes them from the unread ranges.
 func (t *runningTask) restoreAll(fetches kgo.Fetches, left unread) (records int, err error) {
@@ -158,8 +121,8 @@ func (t *runningTask) restoreAll(fetches kgo.Fetches, left unread) (records int,
 }
 
 // changelogsToRestore returns the changelogs that a task has to read, and the offsets to start at.
-func (a *App) changelogsToRestore(ctx context.Context, t *runningTask) (from map[string]map[int32]kgo.Offset, left unread, err error) {
-	positions, ends, err := a.changelogPositions(ctx, t)
+func (r *restorer) changelogsToRestore(ctx context.Context, t *runningTask) (from map[string]map[int32]kgo.Offset, left unread, err error) {
+	positions, ends, err := r.changelogPositions(ctx, t)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -175,18 +138,18 @@ func (a *App) changelogsToRestore(ctx context.Context, t *runningTask) (from map
 
 // changelogPositions returns, for each changelog, the offset of the first record that has not been applied to the
 // task's store yet, and the changelog's end offset. It returns errStale if the rows on disk cannot be used.
-func (a *App) changelogPositions(ctx context.Context, t *runningTask) (positions, ends map[string]int64, err error) {
-	if a.config.ExactlyOnce && t.db != nil && t.db.Uncommitted() {
+func (r *restorer) changelogPositions(ctx context.Context, t *runningTask) (positions, ends map[string]int64, err error) {
+	if r.config.ExactlyOnce && t.db != nil && t.db.Uncommitted() {
 		return nil, nil, errStale
 	}
-	if err := a.claimDatabase(t); err != nil {
+	if err := r.claimDatabase(t); err != nil {
 		return nil, nil, err
 	}
 	topics := t.Changelogs()
 	if len(topics) == 0 {
 		return nil, nil, nil
 	}
-	positions, ends, err = a.changelogOffsets(ctx, topics, t.id.Partition)
+	positions, ends, err = r.changelogOffsets(ctx, topics, t.id.Partition)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -204,7 +167,7 @@ func (a *App) changelogPositions(ctx context.Context, t *runningTask) (positions
 			return nil, nil, errStale
 		}
 		if t.inDatabase[topic] {
-			if err := a.verifyLastRecord(ctx, t, topic, positions[topic]); err != nil {
+			if err := r.verifyLastRecord(ctx, t, topic, positions[topic]); err != nil {
 				return nil, nil, err
 			}
 		}
@@ -231,10 +194,10 @@ func (t *runningTask) restoredOffset(changelog string) (offset int64, ok, recent
 
 // changelogOffsets returns the start and end offsets of the given partition in each topic. The end offsets include the
 // records of open transactions, so restoring waits until those transactions commit or abort.
-func (a *App) changelogOffsets(ctx context.Context, topics []string, number int32) (starts, ends map[string]int64, err error) {
+func (r *restorer) changelogOffsets(ctx context.Context, topics []string, number int32) (starts, ends map[string]int64, err error) {
 	starts, ends = map[string]int64{}, map[string]int64{}
 	for _, topic := range topics {
-		s, err := a.describe(ctx, a.cursorAt(topic, map[int32]int64{number: 0}))
+		s, err := r.brokers.describe(ctx, r.layout().cursorAt(topic, map[int32]int64{number: 0}))
 		if err != nil {
 			return nil, nil, err
 		}
@@ -252,7 +215,7 @@ type stateIdentity struct {
 
 // claimDatabase marks a task's database with the topics that its rows come from. It returns errStale if they have come
 // from others.
-func (a *App) claimDatabase(t *runningTask) error {
+func (r *restorer) claimDatabase(t *runningTask) error {
 	if t.db == nil {
 		return nil
 	}
@@ -265,17 +228,17 @@ func (a *App) claimDatabase(t *runningTask) error {
 		return wasClaimed
 	}
 	for topic := range t.inDatabase {
-		id := follow.ID(a.layout.Load().ids[topic])
+		id := follow.ID(r.layout().ids[topic])
 		_, hasRows := t.db.Offset(topic)
-		adopted, internal := a.identity.adopted[topic]
+		adopted, internal := r.identity.adopted[topic]
 		if !claim(topic, id) && hasRows && internal && !adopted && id != (follow.ID{}) {
 			foreign = true
 		}
 	}
 	if len(t.inDatabase) > 0 {
-		claim("the cluster", follow.FromShort(int64(crc32.ChecksumIEEE([]byte(a.identity.cluster)))))
+		claim("the cluster", follow.FromShort(int64(crc32.ChecksumIEEE([]byte(r.identity.cluster)))))
 	} else {
-		claim("the manifest", a.identity.manifest)
+		claim("the manifest", r.identity.manifest)
 	}
 	if foreign {
 		return errStale

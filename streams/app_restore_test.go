@@ -32,9 +32,9 @@ func TestChangelogOffsetsWaitForNewTopic(t *testing.T) {
 		}
 		created <- err
 	}()
-	app := &App{setup: client, warnings: warnings{logger: slog.Default()}}
-	app.layout.Store(&topicLayout{})
-	starts, ends, err := app.changelogOffsets(t.Context(), []string{"changelog"}, 0)
+	r := &restorer{brokers: &brokers{client: client, warnings: &warnings{logger: slog.Default()}},
+		layout: func() *topicLayout { return &topicLayout{} }}
+	starts, ends, err := r.changelogOffsets(t.Context(), []string{"changelog"}, 0)
 	if err != nil || starts["changelog"] != 0 {
 		t.Fatal(starts, ends, err)
 	}
@@ -46,9 +46,9 @@ func TestChangelogOffsetsWaitForNewTopic(t *testing.T) {
 // If an instance crashes, the next owners of its tasks have to wait until its transaction times out.
 func TestTaskStartWaitsForTransactionTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // with a fake clock
-		a := &App{warnings: warnings{logger: slog.New(slog.DiscardHandler)}}
+		b := &brokers{warnings: &warnings{logger: slog.New(slog.DiscardHandler)}}
 		crashed := time.Now()
-		err := a.retry(t.Context(), func() error {
+		err := b.retry(t.Context(), func() error {
 			if time.Since(crashed) < maxTransactionTimeout {
 				return kerr.UnstableOffsetCommit
 			}

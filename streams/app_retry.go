@@ -20,7 +20,7 @@ const (
 
 // retry calls f until it succeeds, or fails with an error that is not retriable. It outlasts an outage of any length, and
 // the open transaction of a task's previous owner.
-func (a *App) retry(ctx context.Context, f func() error) error {
+func (b *brokers) retry(ctx context.Context, f func() error) error {
 	start := time.Now()
 	missingSince := start
 	for {
@@ -32,7 +32,7 @@ func (a *App) retry(ctx context.Context, f func() error) error {
 			return err
 		}
 		if time.Since(start) > quietRetryTime {
-			a.warnings.log("waiting for the brokers", "error", err)
+			b.warnings.log("waiting for the brokers", "error", err)
 		}
 		select {
 		case <-ctx.Done():

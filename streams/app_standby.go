@@ -72,7 +72,7 @@ func (s *standbys) metrics() (all []StandbyMetrics) {
 // add opens a copy and starts reading its changelogs. If that fails, the instance goes without the copy, and the task
 // has to restore its stores from the changelogs if it moves here.
 func (s *standbys) add(ctx context.Context, id TaskID) {
-	release, err := s.app.lockStateDir(ctx, id) // waits until the task itself has closed, if it was running here
+	release, err := s.app.stateDirs.lock(ctx, id) // waits until the task itself has closed, if it was running here
 	if err != nil {
 		return
 	}
@@ -119,10 +119,10 @@ func (s *standbys) open(ctx context.Context, id TaskID) (t *runningTask, from ma
 // positions returns the offsets at which to start reading a copy's changelogs. It omits source topics that serve as
 // changelogs, because a store must not contain records that the task has yet to process.
 func (s *standbys) positions(ctx context.Context, t *runningTask) (map[string]map[int32]kgo.Offset, error) {
-	if err := s.app.position(ctx, t, slices.Collect(maps.Keys(t.queues))); err != nil {
+	if err := s.app.locator.position(ctx, s.app.client, t, slices.Collect(maps.Keys(t.queues))); err != nil {
 		return nil, err
 	}
-	at, _, err := s.app.changelogPositions(ctx, t)
+	at, _, err := s.app.restorer.changelogPositions(ctx, t)
 	from := map[string]map[int32]kgo.Offset{}
 	t.copied = map[string]int64{}
 	for topic, offset := range at {
@@ -139,7 +139,7 @@ func (s *standbys) consume(from map[string]map[int32]kgo.Offset) {
 		s.client.AddConsumePartitions(from)
 		return
 	}
-	client, err := s.app.newRestoreClient(from)
+	client, err := s.app.brokers.newRestoreClient(from)
 	if err != nil {
 		return // cannot happen, because the app has created other clients with these options
 	}

@@ -36,7 +36,7 @@ func TestStandbyRereadsChangelogAfterFailedCopy(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	app.client, app.setup, app.admin = client, client, admin
+	app.client, app.brokers.client, app.brokers.admin = client, client, admin
 	if err := app.prepare(t.Context()); err != nil {
 		t.Fatal(err)
 	}

@@ -9,11 +9,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/streams/internal/store"
 )
 
@@ -38,7 +35,7 @@ func (a *App) startAll(ctx context.Context, partitions map[string][]int32) {
 			id, ok := a.layout.Load().taskOf(p)
 			if !ok || n >= a.layout.Load().partitions[topic] { // the group leader has newer metadata than this instance
 				a.unknown[p] = true
-				a.requestTopicCheck()
+				a.brokers.requestTopicCheck()
 				continue
 			}
 			if t := a.tasks[id]; t != nil {
@@ -62,7 +59,7 @@ func (a *App) start(ctx context.Context, id TaskID, standby *runningTask) {
 	var release func()
 	if standby != nil {
 		release = standby.release
-	} else if locked, err := a.lockStateDir(ctx, id); err == nil {
+	} else if locked, err := a.stateDirs.lock(ctx, id); err == nil {
 		release = locked
 	} else {
 		return
@@ -86,6 +83,13 @@ func (a *App) start(ctx context.Context, id TaskID, standby *runningTask) {
 		defer a.mu.Unlock()
 		a.fail(err)
 	}
+}
+
+func (a *App) isStarting(id TaskID) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	_, starting := a.starting[id]
+	return starting
 }
 
 // fail stops the app with err, unless err is nil or the app has already failed. The caller holds mu.
@@ -137,10 +141,18 @@ func (a *App) newTask(ctx context.Context, id TaskID, t *runningTask) (*runningT
 	return t, nil
 }
 
+// restore positions a task's inputs at their committed offsets, and restores its stores.
+func (a *App) restore(ctx context.Context, t *runningTask) (records int, err error) {
+	if err := a.locator.position(ctx, a.client, t, slices.Collect(maps.Keys(t.queues))); err != nil {
+		return 0, fmt.Errorf("read committed offsets: %w", err)
+	}
+	return a.restorer.restore(ctx, t)
+}
+
 // openFresh deletes a task's state directory and opens the task. The task then restores all rows from changelogs.
 func (a *App) openFresh(id TaskID, reason error) (*runningTask, error) {
 	a.logger.Warn("discarding a state directory, and restoring it from the changelogs", "task", id, "reason", reason)
-	if err := os.RemoveAll(a.stateDir(id)); err != nil {
+	if err := os.RemoveAll(a.stateDirs.of(id)); err != nil {
 		return nil, err
 	}
 	return a.openTask(id)
@@ -148,7 +160,7 @@ func (a *App) openFresh(id TaskID, reason error) (*runningTask, error) {
 
 func (a *App) taskConfig(partition int32) taskConfig {
 	c := a.config.forTask(partition, time.Now())
-	c.Partitions, c.cache, c.lifetime, c.admit = a.partitionsOf, a.cache, a.lifetime, a.admit
+	c.Partitions, c.cache, c.lifetime, c.admit = a.outputs.partitionsOf, a.cache, a.lifetime, a.outputs.admit
 	c.openDatabase = func(dir string) (store.Database, error) {
 		withState := slices.DeleteFunc(a.layout.Load().tasks(), func(id TaskID) bool { return !a.hasState(id) })
 		return a.diskMemory.OpenDatabase(dir, len(withState))
@@ -159,7 +171,7 @@ func (a *App) taskConfig(partition int32) taskConfig {
 func (a *App) openTask(id TaskID) (*runningTask, error) {
 	out := &taskOutput{logged: map[string]*changelogPosition{}, holds: !a.config.ExactlyOnce, rejecting: a.rejecting}
 	config := a.taskConfig(id.Partition)
-	config.StateDir = a.stateDir(id)
+	config.StateDir = a.stateDirs.of(id)
 	if a.globals != nil {
 		config.globalStores = a.globals.task.stores
 	}
@@ -176,81 +188,4 @@ func (a *App) openTask(id TaskID) (*runningTask, error) {
 		t.queues[p] = newQueue(p)
 	}
 	return t, nil
-}
-
-// partitionsOf returns the number of partitions of a topic, for sinks with a partitioner.
-func (a *App) partitionsOf(topic string) int {
-	n, err := a.partitionCounts.get(a, topic, func(ctx context.Context, topic string) (int64, error) {
-		s, err := follow.Describe(ctx, a.setup, follow.Cursor{Topic: topic, Fixed: true})
-		return int64(s.Partitions), err
-	})
-	if err != nil {
-		must(notTheRecord{err})
-	}
-	if n == 0 {
-		must(fmt.Errorf("topic %s: %w", topic, kerr.UnknownTopicOrPartition))
-	}
-	return int(n)
-}
-
-// position moves a task's inputs to their committed offsets and restores the committed times.
-func (a *App) position(ctx context.Context, t *runningTask, inputs []partition) error {
-	var committed map[partition]kmsg.OffsetFetchResponseGroupTopicPartition
-	err := a.retry(ctx, func() (err error) {
-		committed, err = a.committedOffsets(ctx, inputs)
-		if isMissing(err) {
-			a.requestTopicCheck()
-		}
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	clear(t.committedTimes) // a standby has those of an earlier commit
-	for _, p := range inputs {
-		q := t.queues[p]
-		o, ok := committed[p]
-		if !ok || o.Offset < 0 {
-			continue
-		}
-		q.committed, q.fetched = o.Offset, o.Offset
-		if o.Metadata != nil {
-			q.metadata = *o.Metadata
-			t.resumeFrom(p.topic, q.metadata)
-		}
-	}
-	return nil
-}
-
-// committedOffsets returns the committed offsets of the inputs. While the previous owner of an input has an open
-// transaction, the broker returns a retriable error.
-func (a *App) committedOffsets(ctx context.Context, inputs []partition) (map[partition]kmsg.OffsetFetchResponseGroupTopicPartition, error) {
-	group := kmsg.NewOffsetFetchRequestGroup()
-	group.Group = a.config.ApplicationID
-	for name, numbers := range byTopic(inputs) {
-		topic := kmsg.NewOffsetFetchRequestGroupTopic()
-		topic.Topic, topic.TopicID, topic.Partitions = name, a.layout.Load().ids[name], numbers
-		group.Topics = append(group.Topics, topic)
-	}
-	req := kmsg.NewPtrOffsetFetchRequest()
-	req.RequireStable, req.Groups = true, []kmsg.OffsetFetchRequestGroup{group}
-	resp, err := req.RequestWith(ctx, a.client)
-	if err != nil {
-		return nil, err
-	}
-	committed := map[partition]kmsg.OffsetFetchResponseGroupTopicPartition{}
-	for _, g := range resp.Groups {
-		if err := kerr.ErrorForCode(g.ErrorCode); err != nil {
-			return nil, err
-		}
-		for _, topic := range g.Topics {
-			for _, p := range topic.Partitions {
-				if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
-					return nil, err
-				}
-				committed[partition{topic.Topic, p.Partition}] = p
-			}
-		}
-	}
-	return committed, nil
 }

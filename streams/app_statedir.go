@@ -5,51 +5,68 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"sync"
 	"time"
 )
 
-// cleanStateDirs periodically deletes the state directories of tasks that moved to other instances, once the
+// stateDirs has the state directories of an instance's tasks. It lets only one task or cleanup use each at a time.
+type stateDirs struct {
+	root         string        // empty without Config.StateDir
+	cleanupDelay time.Duration // see Config.StateCleanupDelay
+
+	mu    sync.Mutex
+	locks map[TaskID]chan struct{} // has an element while the directory is in use
+}
+
+func newStateDirs(c Config) *stateDirs {
+	s := &stateDirs{cleanupDelay: c.StateCleanupDelay, locks: map[TaskID]chan struct{}{}}
+	if c.StateDir != "" {
+		s.root = filepath.Join(c.StateDir, c.ApplicationID)
+	}
+	return s
+}
+
+func (s *stateDirs) lockOf(id TaskID) chan struct{} {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.locks[id] == nil {
+		s.locks[id] = make(chan struct{}, 1)
+	}
+	return s.locks[id]
+}
+
+// cleanPeriodically deletes the state directories of tasks that moved to other instances, once the
 // directories have not changed for Config.StateCleanupDelay. Old directories take up space and are of little use: if a
 // task moves back to this instance after so long, it has to restore much of its state from the changelogs anyway.
-func (a *App) cleanStateDirs(ctx context.Context) {
-	if a.config.StateDir == "" || a.config.StateCleanupDelay < 0 {
+func (s *stateDirs) cleanPeriodically(ctx context.Context, isStarting func(TaskID) bool) {
+	if s.root == "" || s.cleanupDelay < 0 {
 		return
 	}
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(min(a.config.StateCleanupDelay, time.Minute)):
+		case <-time.After(min(s.cleanupDelay, time.Minute)):
 		}
-		dirs, err := os.ReadDir(filepath.Join(a.config.StateDir, a.config.ApplicationID))
+		dirs, err := os.ReadDir(s.root)
 		if err != nil {
 			continue // no task has created the directory yet
 		}
 		for _, f := range dirs {
 			if id, ok := parseTaskID(f.Name()); ok && f.IsDir() {
-				a.cleanStateDir(id)
+				s.clean(id, isStarting)
 			}
 		}
 	}
 }
 
-func (a *App) cleanStateDir(id TaskID) {
-	dir := a.stateDir(id)
+func (s *stateDirs) clean(id TaskID, isStarting func(TaskID) bool) {
+	dir := s.of(id)
 	changed, err := lastChange(dir)
-	if err != nil || time.Since(changed) < a.config.StateCleanupDelay {
+	if err != nil || time.Since(changed) < s.cleanupDelay || isStarting(id) {
 		return
 	}
-	a.mu.Lock()
-	_, starting := a.starting[id]
-	free := a.stateDirLocks[id]
-	if free == nil {
-		free = make(chan struct{}, 1)
-		a.stateDirLocks[id] = free
-	}
-	a.mu.Unlock()
-	if starting {
-		return
-	}
+	free := s.lockOf(id)
 	select {
 	case free <- struct{}{}: // no task uses the directory, and the lock keeps tasks out during the deletion
 		defer func() { <-free }()
@@ -82,16 +99,10 @@ func parseTaskID(name string) (id TaskID, ok bool) {
 	return id, err == nil && n == 2 && id.String() == name
 }
 
-// lockStateDir waits until a task's state directory is free, and reserves it until release is called. If a task was
+// lock waits until a task's state directory is free, and reserves it until release is called. If a task was
 // revoked and is assigned to this instance again, the old task may still be closing.
-func (a *App) lockStateDir(ctx context.Context, id TaskID) (release func(), err error) {
-	a.mu.Lock()
-	free := a.stateDirLocks[id]
-	if free == nil {
-		free = make(chan struct{}, 1)
-		a.stateDirLocks[id] = free
-	}
-	a.mu.Unlock()
+func (s *stateDirs) lock(ctx context.Context, id TaskID) (release func(), err error) {
+	free := s.lockOf(id)
 	select {
 	case free <- struct{}{}:
 		return func() { <-free }, nil
@@ -100,12 +111,12 @@ func (a *App) lockStateDir(ctx context.Context, id TaskID) (release func(), err 
 	}
 }
 
-// stateDir returns a task's state directory, which has the same name as in Java's Kafka Streams.
-func (a *App) stateDir(id TaskID) string {
-	if a.config.StateDir == "" {
+// of returns a task's state directory, which has the same name as in Java's Kafka Streams.
+func (s *stateDirs) of(id TaskID) string {
+	if s.root == "" {
 		return ""
 	}
-	return filepath.Join(a.config.StateDir, a.config.ApplicationID, id.String())
+	return filepath.Join(s.root, id.String())
 }
 
 // CleanUp deletes this instance's state directories, so that its tasks restore their stores from the beginning of the

@@ -24,7 +24,7 @@ func (m layoutError) Unwrap() error { return m.error }
 // waitForTopics creates the topic layout. If the topology reads topics only by pattern, it waits until a topic matches.
 func (a *App) waitForTopics(ctx context.Context) error {
 	for {
-		if err := a.retry(ctx, func() error { return a.prepare(ctx) }); err != nil {
+		if err := a.brokers.retry(ctx, func() error { return a.prepare(ctx) }); err != nil {
 			return err
 		}
 		if len(a.layout.Load().sources) > 0 || !a.topology.hasPattern() {
@@ -38,6 +38,18 @@ func (a *App) waitForTopics(ctx context.Context) error {
 	}
 }
 
+// prepare checks the application's state, and sets the topic layout.
+func (a *App) prepare(ctx context.Context) error {
+	d, err := a.deployer.prepare(ctx, a.layout.Load())
+	if err != nil {
+		return err
+	}
+	a.restorer.identity = d.identity
+	a.locator.setOriginalInputs(d.inputs)
+	a.layout.Store(d.layout)
+	return nil
+}
+
 // watchTopics periodically checks whether source topics were created, deleted or expanded.
 func (a *App) watchTopics(ctx context.Context) {
 	var failingSince time.Time
@@ -45,7 +57,7 @@ func (a *App) watchTopics(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-a.topicCheck:
+		case <-a.brokers.topicCheck:
 		case <-time.After(a.config.MetadataMaxAge):
 		}
 		err := a.checkTopics(ctx)
@@ -54,10 +66,10 @@ func (a *App) watchTopics(ctx context.Context) {
 			failingSince = time.Time{} // other errors are retried at the next check
 		case failingSince.IsZero():
 			failingSince = time.Now()
-			a.requestTopicCheck()
+			a.brokers.requestTopicCheck()
 		case time.Since(failingSince) < patienceFor(err):
 			a.warnings.log("the app will stop unless this is mended", "error", err)
-			a.requestTopicCheck()
+			a.brokers.requestTopicCheck()
 		default:
 			a.mu.Lock()
 			a.commitAndFail(ctx, err)
@@ -91,7 +103,7 @@ func (a *App) checkIDs(ctx context.Context, existing kadm.TopicDetails) (ended b
 		if !isReplaced(existing, topic, shortID(id)) {
 			continue
 		}
-		s, err := follow.Describe(ctx, a.setup, a.cursorAt(topic, nil)) // one broker may be behind
+		s, err := follow.Describe(ctx, a.brokers.client, a.layout.Load().cursorAt(topic, nil)) // one broker may be behind
 		if err != nil {
 			return false, err
 		}
@@ -119,17 +131,9 @@ func (a *App) abandon(ctx context.Context, topic string, internal bool) {
 	a.commitAndFail(ctx, fmt.Errorf("%w: topic %s has a new id", errRejoin, topic))
 }
 
-// requestTopicCheck triggers a check of the source topics.
-func (a *App) requestTopicCheck() {
-	select {
-	case a.topicCheck <- struct{}{}:
-	default:
-	}
-}
-
 // checkTopics updates the topic layout, and rejoins the group if the source topics have changed.
 func (a *App) checkTopics(ctx context.Context) error {
-	existing, err := a.admin.ListTopics(ctx)
+	existing, err := a.brokers.admin.ListTopics(ctx)
 	if err != nil {
 		return err
 	}
@@ -143,7 +147,7 @@ func (a *App) checkTopics(ctx context.Context) error {
 	if err := next.checkPartitions(existing, a.config); err != nil {
 		return err
 	}
-	if err := next.complete(ctx, a.admin, existing, a.topology, a.config); err != nil {
+	if err := next.complete(ctx, a.brokers.admin, existing, a.topology, a.config); err != nil {
 		return err
 	}
 	before := a.layout.Load()
@@ -153,7 +157,7 @@ func (a *App) checkTopics(ctx context.Context) error {
 	if next.equal(before) {
 		return nil
 	}
-	if err := a.recordInputs(ctx, existing, next); err != nil {
+	if err := a.deployer.recordInputs(ctx, existing, next); err != nil {
 		a.logger.Warn("cannot add the new inputs to the manifest", "error", err)
 	}
 	a.layout.Store(next)
@@ -231,7 +235,7 @@ func (a *App) extend(ctx context.Context, t *runningTask, inputs ...partition) {
 	if len(added) == 0 {
 		return
 	}
-	if err := a.position(ctx, t, added); err != nil {
+	if err := a.locator.position(ctx, a.client, t, added); err != nil {
 		a.fail(err)
 		return
 	}

@@ -103,7 +103,7 @@ func (a *App) setTransactionalID() error {
 // newProducer creates a producer and begins a transaction. This aborts the open transaction of an earlier producer with
 // the same transactional ID.
 func (a *App) newProducer(ctx context.Context) error {
-	opts := append(a.producerOptions(), kgo.WithHooks(&a.reconnected),
+	opts := append(a.config.producerOptions(), kgo.WithHooks(&a.reconnected),
 		kgo.TransactionalID(a.transactionalID), kgo.TransactionTimeout(a.transactionTimeout))
 	if a.addsOffsets {
 		versions := kversion.Stable()

@@ -1,0 +1,129 @@
+package streams
+
+import (
+	"context"
+	"maps"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/service/follow"
+)
+
+// locator decides where the reading of an input continues.
+type locator struct {
+	group   string
+	brokers *brokers
+	layout  func() *topicLayout
+
+	// See firstOffset.
+	originalInputs map[string]inputTopic
+	latestStarts   sync.Map
+}
+
+// setOriginalInputs notes the inputs that are not new. Only the call before the first session counts.
+func (l *locator) setOriginalInputs(inputs map[string]inputTopic) {
+	if l.originalInputs == nil {
+		l.originalInputs = inputs
+	}
+}
+
+func (d *topicLayout) cursorAt(topic string, offsets map[int32]int64) follow.Cursor {
+	return follow.Cursor{Topic: topic, ID: d.ids[topic], Next: maps.Clone(offsets), Fixed: true}
+}
+
+// locate returns where reading continues after the given offsets, which are negative if there is no commit.
+func (l *locator) locate(ctx context.Context, topic string, offsets map[int32]int64) (map[int32]int64, []follow.Event, error) {
+	c := l.layout().cursorAt(topic, offsets)
+	s, err := l.brokers.describe(ctx, c)
+	if err != nil {
+		return nil, nil, err
+	}
+	for n, offset := range offsets {
+		if offset < 0 {
+			c.Next[n] = l.firstOffset(partition{topic, n}, s)
+		}
+	}
+	c.Latest = len(l.layout().changelogs) > 0 // after a truncation, stores must not count the whole log again
+	gaps := c.Update(s)
+	return c.Next, gaps, nil
+}
+
+// firstOffset returns where an input without a commit starts. [Latest] skips only what was there before the application.
+func (l *locator) firstOffset(p partition, s follow.State) int64 {
+	original, seen := l.originalInputs[p.topic]
+	isNew := !seen || follow.FromShort(original.ID).Differs(s.ID) || p.number >= original.Partitions
+	if !l.layout().fromEnd[p.topic] || isNew {
+		return s.Logs[p.number].Start
+	}
+	type key struct {
+		partition
+		id follow.ID
+	}
+	end, _ := l.latestStarts.LoadOrStore(key{p, s.ID}, s.Logs[p.number].End) // the task and the client must agree
+	return end.(int64)
+}
+
+// position moves a task's inputs to their committed offsets and restores the committed times.
+func (l *locator) position(ctx context.Context, client *kgo.Client, t *runningTask, inputs []partition) error {
+	var committed map[partition]kmsg.OffsetFetchResponseGroupTopicPartition
+	err := l.brokers.retry(ctx, func() (err error) {
+		committed, err = l.committedOffsets(ctx, client, inputs)
+		if isMissing(err) {
+			l.brokers.requestTopicCheck()
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	clear(t.committedTimes) // a standby has those of an earlier commit
+	for _, p := range inputs {
+		q := t.queues[p]
+		o, ok := committed[p]
+		if !ok || o.Offset < 0 {
+			continue
+		}
+		q.committed, q.fetched = o.Offset, o.Offset
+		if o.Metadata != nil {
+			q.metadata = *o.Metadata
+			t.resumeFrom(p.topic, q.metadata)
+		}
+	}
+	return nil
+}
+
+// committedOffsets returns the committed offsets of the inputs. While the previous owner of an input has an open
+// transaction, the broker returns a retriable error.
+func (l *locator) committedOffsets(ctx context.Context, client *kgo.Client, inputs []partition) (map[partition]kmsg.OffsetFetchResponseGroupTopicPartition, error) {
+	group := kmsg.NewOffsetFetchRequestGroup()
+	group.Group = l.group
+	for name, numbers := range byTopic(inputs) {
+		topic := kmsg.NewOffsetFetchRequestGroupTopic()
+		topic.Topic, topic.TopicID, topic.Partitions = name, l.layout().ids[name], numbers
+		group.Topics = append(group.Topics, topic)
+	}
+	req := kmsg.NewPtrOffsetFetchRequest()
+	req.RequireStable, req.Groups = true, []kmsg.OffsetFetchRequestGroup{group}
+	resp, err := req.RequestWith(ctx, client)
+	if err != nil {
+		return nil, err
+	}
+	committed := map[partition]kmsg.OffsetFetchResponseGroupTopicPartition{}
+	for _, g := range resp.Groups {
+		if err := kerr.ErrorForCode(g.ErrorCode); err != nil {
+			return nil, err
+		}
+		for _, topic := range g.Topics {
+			for _, p := range topic.Partitions {
+				if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
+					return nil, err
+				}
+				committed[partition{topic.Topic, p.Partition}] = p
+			}
+		}
+	}
+	return committed, nil
+}
