@@ -56,7 +56,7 @@ type caller[K, V, V2 any] struct {
 	f       func(context.Context, K, V) (V2, error)
 	keys    serde.Serde[K]
 	slots   chan struct{}      // has an element for each unfinished call
-	byKey   map[string][]*call // the calls whose results have not been passed on, oldest first
+	byKey   map[string][]*call // the calls whose results have not been passed on, oldest first; none with a null key
 	inputs  nulls[V]
 	results nulls[V2]
 	out     *forwarder[K, V2]
@@ -80,7 +80,9 @@ func (c *caller[K, V, V2]) process(r *rec[K, V]) {
 	}
 	var result callResult[V2]
 	own := t.addCall(func() { c.deliver(key, r, result) })
-	c.byKey[key] = append(c.byKey[key], own)
+	if r.key.ok {
+		c.byKey[key] = append(c.byKey[key], own)
+	}
 	go func() {
 		defer func() { <-c.slots }()
 		defer close(own.done)
@@ -114,9 +116,11 @@ func (c *caller[K, V, V2]) invoke(r *rec[K, V], result *callResult[V2]) {
 }
 
 func (c *caller[K, V, V2]) deliver(key string, r *rec[K, V], result callResult[V2]) {
-	c.byKey[key] = c.byKey[key][1:]
-	if len(c.byKey[key]) == 0 {
-		delete(c.byKey, key)
+	if r.key.ok {
+		c.byKey[key] = c.byKey[key][1:]
+		if len(c.byKey[key]) == 0 {
+			delete(c.byKey, key)
+		}
 	}
 	if result.err != nil {
 		c.at.failed(result.err, processing, result.stack)

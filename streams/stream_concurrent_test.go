@@ -74,6 +74,34 @@ func TestConcurrentCallsGiveTheSerialResults(t *testing.T) {
 	})
 }
 
+// A null key is no key, so its calls wait for no others. They must not come between the calls for the empty key.
+func TestNullKeysDoNotReorderCallsForTheEmptyKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var mu sync.Mutex
+		var returned []string
+		delays := map[string]int{"first": 30, "null": 10, "other null": 5, "second": 1}
+		d := run(t, streams.Config{}, func(b *streams.Builder) {
+			streams.MapValuesConcurrently(stream(b, "in"), 8, func(_ context.Context, _, v string) (string, error) {
+				time.Sleep(ms(delays[v]))
+				mu.Lock()
+				defer mu.Unlock()
+				returned = append(returned, v)
+				return v, nil
+			}).To(topicOf("out"))
+		})
+		keys := map[string][]byte{"first": {}, "second": {}}
+		for i, v := range []string{"first", "null", "other null", "second"} {
+			if err := raw(d).Process(engine.Message{Topic: "in", Offset: int64(i), Key: keys[v], Value: []byte(v)}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		d.Advance(0)
+		if want := []string{"other null", "null", "first", "second"}; !slices.Equal(returned, want) {
+			t.Errorf("the calls returned in the order %q, want %q", returned, want)
+		}
+	})
+}
+
 func TestCanceledCallIsRepeatedAndNoDeadLetter(t *testing.T) {
 	t.Parallel()
 	c := startInOut(t, "dead")
