@@ -38,6 +38,10 @@ const (
 )
 
 // Client sends requests to a registry. It is safe for concurrent use.
+//
+// franz-go's sr.Client cannot replace it. That one does not repeat a request, tries the next server only if it gets no
+// answer at all, and begins with the first server each time. It also reads a response of any size, and takes any JSON
+// with a status below 300 for a registry's answer.
 type Client struct {
 	ctx           context.Context
 	applicationID string
