@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/gregorhq/gregor/internal/service/follow"
+	"github.com/gregorhq/gregor/internal/service/manifest"
 	"github.com/gregorhq/gregor/streams/internal/layout"
 )
 
@@ -33,7 +34,7 @@ type deployer struct {
 type deployment struct {
 	layout   *topicLayout
 	identity stateIdentity
-	inputs   map[string]inputTopic // see deploy.originalInputs
+	inputs   map[string]manifest.Input // see deploy.originalInputs
 }
 
 // deploy is one check.
@@ -43,7 +44,7 @@ type deploy struct {
 	last     *topicLayout      // of the previous session, or nil
 	layout   *topicLayout
 	commits  kadm.OffsetResponses
-	before   manifest
+	before   manifest.Manifest
 }
 
 // prepare checks the state, creates the missing internal topics, and stores the manifest. last is the layout of the
@@ -88,7 +89,7 @@ func (p *deployer) prepare(ctx context.Context, last *topicLayout) (*deployment,
 }
 
 // originalInputs returns the inputs without the topics and partitions that have appeared while the app was stopped.
-func (d *deploy) originalInputs(current map[string]inputTopic) map[string]inputTopic {
+func (d *deploy) originalInputs(current map[string]manifest.Input) map[string]manifest.Input {
 	resumes := d.before.Version > 0 && (len(d.commits) > 0 || len(d.recreatedInputs()) > 0)
 	if !resumes {
 		return current
@@ -133,7 +134,7 @@ func (d *deploy) check(ctx context.Context) (err error) {
 // harmfulChanges returns the changes that affect existing records.
 func (d *deploy) harmfulChanges(ctx context.Context) (harmful []StateChange, err error) {
 	now := d.manifestFor(d.layout)
-	for _, c := range now.changesSince(d.before) {
+	for _, c := range changesBetween(d.before, now) {
 		holds, err := d.holdsRecords(ctx, c.before.Topic)
 		if err != nil {
 			return nil, err

@@ -14,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/service/manifest"
 )
 
 // partition is a partition of a topic in Kafka.
@@ -183,7 +185,7 @@ func (d *topicLayout) matchPatterns(t *Topology, existing kadm.TopicDetails) err
 				if existing[topic].Err != nil || existing[topic].IsInternal || !n.pattern.MatchString(topic) || slices.Contains(named, topic) {
 					continue
 				}
-				if strings.HasSuffix(topic, manifestSuffix) {
+				if strings.HasSuffix(topic, manifest.TopicName) {
 					continue
 				}
 				if other := matchedBy[topic]; other != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/service/follow"
+	"github.com/gregorhq/gregor/internal/service/manifest"
 )
 
 // locator decides where the reading of an input continues.
@@ -19,12 +20,12 @@ type locator struct {
 	layout  func() *topicLayout
 
 	// See firstOffset.
-	originalInputs map[string]inputTopic
+	originalInputs map[string]manifest.Input
 	latestStarts   sync.Map
 }
 
 // setOriginalInputs notes the inputs that are not new. Only the call before the first session counts.
-func (l *locator) setOriginalInputs(inputs map[string]inputTopic) {
+func (l *locator) setOriginalInputs(inputs map[string]manifest.Input) {
 	if l.originalInputs == nil {
 		l.originalInputs = inputs
 	}

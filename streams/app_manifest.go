@@ -13,16 +13,13 @@ import (
 
 	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/kit"
+	"github.com/gregorhq/gregor/internal/service/manifest"
 )
-
-// manifestSuffix ends the name of the topic whose last record is an application's manifest. It looks like a changelog,
-// so that Kafka's reset tool deletes it with the state.
-const manifestSuffix = "gregor-manifest-changelog"
 
 // manifestTimeout limits reading or writing the manifest.
 const manifestTimeout = time.Minute
 
-func (c Config) manifestTopic() string { return c.topic(manifestSuffix, true) }
+func (c Config) manifestTopic() string { return c.ApplicationID + manifest.TopicSuffix }
 
 func shortID(id [16]byte) int64 { return follow.ID(id).Short() }
 
@@ -32,7 +29,7 @@ func isReplaced(existing kadm.TopicDetails, topic string, id int64) bool {
 }
 
 // manifestFor returns the topology's manifest, with its topics on the cluster.
-func (p *deployer) manifestFor(d *topicLayout) manifest {
+func (p *deployer) manifestFor(d *topicLayout) manifest.Manifest {
 	m := p.topology.manifest()
 	locate := func(f stateFormat, name string) stateFormat {
 		f.Topic = p.config.topic(name, true)
@@ -47,26 +44,26 @@ func (p *deployer) manifestFor(d *topicLayout) manifest {
 	for name, f := range m.Repartitions {
 		m.Repartitions[name] = locate(f, name)
 	}
-	m.Inputs = map[string]inputTopic{}
+	m.Inputs = map[string]manifest.Input{}
 	for _, topic := range d.sources {
-		m.Inputs[topic] = inputTopic{shortID(d.ids[topic]), d.partitions[topic]}
+		m.Inputs[topic] = manifest.Input{ID: shortID(d.ids[topic]), Partitions: d.partitions[topic]}
 	}
 	return m
 }
 
 // readManifest returns the application's manifest, or the zero value if it has none.
-func (p *deployer) readManifest(ctx context.Context) (manifest, error) {
+func (p *deployer) readManifest(ctx context.Context) (manifest.Manifest, error) {
 	ctx, cancel := context.WithTimeout(ctx, manifestTimeout)
 	defer cancel()
 	topic := p.config.manifestTopic()
 	s, err := p.brokers.describe(ctx, follow.Cursor{Topic: topic, Next: map[int32]int64{0: 0}, Fixed: true})
 	log := s.Logs[0]
 	if err != nil || log.Start == log.End {
-		return manifest{}, err
+		return manifest.Manifest{}, err
 	}
 	client, err := p.brokers.newRestoreClient(follow.Offsets{topic: {0: kgo.NewOffset().At(log.Start)}})
 	if err != nil {
-		return manifest{}, err
+		return manifest.Manifest{}, err
 	}
 	defer client.Close()
 	left := unread{}
@@ -75,7 +72,7 @@ func (p *deployer) readManifest(ctx context.Context) (manifest, error) {
 	for len(left) > 0 {
 		fetches := p.brokers.pollUnread(ctx, client, left)
 		if err := errors.Join(ctx.Err(), firstFatalError(fetches)); err != nil {
-			return manifest{}, err
+			return manifest.Manifest{}, err
 		}
 		for r := range fetches.RecordsAll() {
 			if !r.Attrs.IsControl() { // a mirror may have copied the topic in transactions
@@ -85,7 +82,7 @@ func (p *deployer) readManifest(ctx context.Context) (manifest, error) {
 		}
 	}
 	if last == nil {
-		return manifest{}, nil
+		return manifest.Manifest{}, nil
 	}
 	m, err := parseManifest(last)
 	if err != nil {
@@ -95,7 +92,7 @@ func (p *deployer) readManifest(ctx context.Context) (manifest, error) {
 }
 
 // writeManifest replaces the manifest "before". It returns the id of the topic.
-func (p *deployer) writeManifest(ctx context.Context, existing kadm.TopicDetails, before, m manifest) (follow.ID, error) {
+func (p *deployer) writeManifest(ctx context.Context, existing kadm.TopicDetails, before, m manifest.Manifest) (follow.ID, error) {
 	ctx, cancel := context.WithTimeout(ctx, manifestTimeout)
 	defer cancel()
 	topic := p.config.manifestTopic()
@@ -105,7 +102,7 @@ func (p *deployer) writeManifest(ctx context.Context, existing kadm.TopicDetails
 		}
 	}
 	s, err := p.brokers.describe(ctx, follow.Cursor{Topic: topic, Fixed: true})
-	if err != nil || bytes.Equal(before.encode(), m.encode()) {
+	if err != nil || bytes.Equal(before.Encode(), m.Encode()) {
 		return s.ID, err
 	}
 	client, err := kit.NewClient(append(p.config.producerOptions(), p.config.ClientOptions...)...)
@@ -114,7 +111,7 @@ func (p *deployer) writeManifest(ctx context.Context, existing kadm.TopicDetails
 	}
 	defer client.Close()
 	defer context.AfterFunc(ctx, client.Close)() // an idempotent producer does not give up on a record that it has sent
-	err = client.ProduceSync(ctx, &kgo.Record{Topic: topic, Key: []byte("manifest"), Value: m.encode()}).FirstErr()
+	err = client.ProduceSync(ctx, &kgo.Record{Topic: topic, Key: []byte(manifest.Key), Value: m.Encode()}).FirstErr()
 	if err != nil && ctx.Err() != nil {
 		err = ctx.Err()
 	}

@@ -1,54 +1,28 @@
 package streams
 
 import (
-	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
+	"github.com/gregorhq/gregor/internal/service/manifest"
 	"github.com/gregorhq/gregor/streams/serde"
 )
 
-// A manifest says what an application's state is written for. An app keeps it in a topic (app_manifest.go), and a test in
-// a file.
-type manifest struct {
-	Version      int                    `json:"version"`
-	Stores       map[string]stateFormat `json:"stores"`
-	Repartitions map[string]stateFormat `json:"repartitions"`
-	Inputs       map[string]inputTopic  `json:"inputs,omitempty"`
-}
-
-const manifestVersion = 1
+// An app keeps its manifest in a topic (app_manifest.go), and a test in a file.
 
 // stateFormat describes the records of a store or a repartition topic.
-type stateFormat struct {
-	Kind       string       `json:"kind"`
-	Key        serde.Format `json:"key,omitzero"`
-	Value      serde.Format `json:"value,omitzero"`
-	Windows    string       `json:"windows,omitempty"`
-	Retention  int64        `json:"retention_ms,omitempty"`
-	Partitions int          `json:"partitions,omitempty"`
-	DiskOnly   bool         `json:"disk_only,omitempty"` // the store has no changelog
-
-	// Only an app sets the other fields.
-	Topic   string `json:"topic,omitempty"`
-	TopicID int64  `json:"topic_id,omitempty"` // see follow.ID.Short
-	Adopted bool   `json:"adopted,omitempty"`  // the topic is older than the first manifest
-}
-
-type inputTopic struct {
-	ID         int64 `json:"topic_id"`
-	Partitions int32 `json:"partitions"`
-}
+type stateFormat = manifest.State
 
 func formatOf[K, V any](kind string, keys serde.Serde[K], values serde.Serde[V]) stateFormat {
-	return stateFormat{Kind: kind, Key: serde.FormatOf(keys), Value: serde.FormatOf(values)}
+	return stateFormat{Kind: kind, Key: manifest.Format(serde.FormatOf(keys)), Value: manifest.Format(serde.FormatOf(values))}
 }
 
 // manifest describes the state that outlasts a task, and that cannot be read again from an input.
-func (t *Topology) manifest() manifest {
-	m := manifest{Version: manifestVersion, Stores: map[string]stateFormat{}, Repartitions: map[string]stateFormat{}}
+func (t *Topology) manifest() manifest.Manifest {
+	m := manifest.Manifest{Version: manifest.Version, Stores: map[string]stateFormat{}, Repartitions: map[string]stateFormat{}}
 	for name, s := range t.stores {
 		lasts := s.logged || s.backend != nil
 		if lasts && !s.global && s.changelog == "" {
@@ -64,24 +38,19 @@ func (t *Topology) manifest() manifest {
 	return m
 }
 
-func (m manifest) encode() []byte {
-	text, _ := json.MarshalIndent(m, "", "  ") // it has only plain fields
-	return append(text, '\n')
-}
-
-func parseManifest(text []byte) (m manifest, err error) {
-	if err := json.Unmarshal(text, &m); err != nil {
+func parseManifest(text []byte) (manifest.Manifest, error) {
+	m, err := manifest.Parse(text)
+	if version, ok := errors.AsType[manifest.VersionError](err); ok {
+		return m, fmt.Errorf("the manifest has version %d, but this library reads version %d", int(version), manifest.Version)
+	} else if err != nil {
 		return m, fmt.Errorf("invalid manifest: %w", err)
-	}
-	if m.Version != manifestVersion {
-		return m, fmt.Errorf("the manifest has version %d, but this library reads version %d", m.Version, manifestVersion)
 	}
 	return m, nil
 }
 
 // Manifest describes, in JSON, what the topology's state is written for: its stores and repartition topics, with their
 // serdes and windows.
-func (t *Topology) Manifest() []byte { return t.manifest().encode() }
+func (t *Topology) Manifest() []byte { return t.manifest().Encode() }
 
 // CheckManifest returns a [*StateError] if the topology would orphan or misread the state of the one whose
 // [Topology.Manifest] is given. For allowed, see [Config].AllowStateChanges. In a test, use streamstest.CheckState.
@@ -90,7 +59,7 @@ func (t *Topology) CheckManifest(earlier []byte, allowed ...string) error {
 	if err != nil {
 		return fmt.Errorf("streams: %w", err)
 	}
-	return refuse("APP", t.manifest().changesSince(before), allowed)
+	return refuse("APP", changesBetween(before, t.manifest()), allowed)
 }
 
 // A StateChange is a reason why a topology does not fit an application's state.
@@ -133,8 +102,8 @@ func refuse(applicationID string, changes []StateChange, allowed []string) error
 	return &StateError{applicationID, changes}
 }
 
-func (m manifest) changesSince(before manifest) []StateChange {
-	return append(changesIn(before.Stores, m.Stores), changesIn(before.Repartitions, m.Repartitions)...)
+func changesBetween(before, now manifest.Manifest) []StateChange {
+	return append(changesIn(before.Stores, now.Stores), changesIn(before.Repartitions, now.Repartitions)...)
 }
 
 func changesIn(before, now map[string]stateFormat) (changes []StateChange) {
@@ -143,7 +112,7 @@ func changesIn(before, now map[string]stateFormat) (changes []StateChange) {
 		old := before[name]
 		next, kept := now[name]
 		if kept {
-			for _, difference := range old.differences(next) {
+			for _, difference := range stateDifferences(old, next) {
 				changes = append(changes, StateChange{name, difference, "undo that to keep the state", old})
 			}
 			continue
@@ -157,7 +126,7 @@ func changesIn(before, now map[string]stateFormat) (changes []StateChange) {
 	return changes
 }
 
-func (f stateFormat) differences(next stateFormat) (all []string) {
+func stateDifferences(f, next stateFormat) (all []string) {
 	if f.Kind != next.Kind {
 		return []string{fmt.Sprintf("the %s is now a %s", f.Kind, next.Kind)}
 	}
@@ -180,7 +149,7 @@ func (f stateFormat) differences(next stateFormat) (all []string) {
 }
 
 // keyDifference is stricter than valueDifference, because a key must keep its exact bytes.
-func keyDifference(old, next serde.Format) string {
+func keyDifference(old, next manifest.Format) string {
 	if old.Name == next.Name && !slices.Equal(old.Fields, next.Fields) {
 		return fmt.Sprintf("the fields have changed from %q to %q", old.Fields, next.Fields)
 	}
@@ -188,7 +157,7 @@ func keyDifference(old, next serde.Format) string {
 }
 
 // valueDifference says why the next format would misread the old one, or returns "".
-func valueDifference(old, next serde.Format) string {
+func valueDifference(old, next manifest.Format) string {
 	switch bothNamed := old.Name != "" && next.Name != ""; {
 	case old.Name == "string" && next.Name == "bytes":
 		return ""
@@ -206,7 +175,7 @@ func valueDifference(old, next serde.Format) string {
 
 // fieldDifference accepts that fields are added or removed. Both at once looks like a new name for a field, which would
 // be read as zero.
-func fieldDifference(old, next serde.Format) string {
+func fieldDifference(old, next manifest.Format) string {
 	before, now := fieldTypes(old), fieldTypes(next)
 	oldPaths, newPaths := slices.Sorted(maps.Keys(before)), slices.Sorted(maps.Keys(now))
 	for _, path := range oldPaths {
@@ -222,7 +191,7 @@ func fieldDifference(old, next serde.Format) string {
 }
 
 // fieldTypes returns the types by path. Package json matches names without regard to case.
-func fieldTypes(f serde.Format) map[string]string {
+func fieldTypes(f manifest.Format) map[string]string {
 	types := map[string]string{}
 	for _, field := range f.Fields {
 		if space := strings.LastIndexByte(field, ' '); space >= 0 {

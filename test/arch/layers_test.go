@@ -36,7 +36,7 @@ var areas = []struct {
 		"node/nodetest",
 	}},
 	{"test/simulation", []string{"."}},
-	{"internal/service", []string{"follow httpapi keyed schema", "kit", "admin", "browse streamsreset", "apply monitor", "console gateway registry"}},
+	{"internal/service", []string{"follow httpapi keyed manifest schema", "kit", "admin", "browse streamsreset", "apply monitor", "console gateway registry"}},
 	{"eventstore", []string{"."}},
 	{"connect", []string{"."}},
 	{"internal/connect", []string{
@@ -208,7 +208,8 @@ var (
 	libraries = []string{"streams", "eventstore"}
 	// forLibraries is all that they may reach of internal/. That excludes the broker, the cluster and the operators' tools.
 	forLibraries = []string{"internal/base", "internal/protocol", "internal/security",
-		"internal/service/follow", "internal/service/keyed", "internal/service/kit", "internal/service/schema"}
+		"internal/service/follow", "internal/service/keyed", "internal/service/kit", "internal/service/manifest",
+		"internal/service/schema"}
 )
 
 // beyondClients describes what the libraries reach, but must not.

@@ -2,24 +2,12 @@ package streamsreset
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/manifest"
 )
-
-// manifest is the part of a Go application's manifest that names its topics. Package streams writes it.
-type manifest struct {
-	Version      int                        `json:"version"`
-	Stores       map[string]manifestEntry   `json:"stores"`
-	Repartitions map[string]manifestEntry   `json:"repartitions"`
-	Inputs       map[string]json.RawMessage `json:"inputs"`
-}
-
-type manifestEntry struct {
-	Topic string `json:"topic"` // empty for a store without its own changelog
-}
 
 // addManifest adds the topics that an application's manifest lists. After an error, it has added nothing.
 func (c *Client) addManifest(ctx context.Context, a *application) error {
@@ -27,12 +15,9 @@ func (c *Client) addManifest(ctx context.Context, a *application) error {
 	if err != nil || value == nil {
 		return err
 	}
-	var m manifest
-	if err := json.Unmarshal(value, &m); err != nil {
+	m, err := manifest.Parse(value)
+	if err != nil {
 		return err
-	}
-	if m.Version != 1 {
-		return fmt.Errorf("unknown version %d", m.Version)
 	}
 	a.declared = true
 	for _, repartition := range m.Repartitions {
@@ -71,7 +56,7 @@ func (c *Client) lastManifest(ctx context.Context, topic string) ([]byte, error)
 			return nil, err
 		}
 		for _, r := range slices.Backward(records) {
-			if string(r.Key) == "manifest" {
+			if string(r.Key) == manifest.Key {
 				return r.Value, nil
 			}
 		}

@@ -3,6 +3,8 @@ package streamsreset
 import (
 	"regexp"
 	"strings"
+
+	"github.com/gregorhq/gregor/internal/service/manifest"
 )
 
 // Kind is the purpose of an internal topic, according to its name.
@@ -18,7 +20,7 @@ const (
 
 var deletionOrder = []Kind{Changelog, Repartition, Subscription, Manifest}
 
-const manifestSuffix = "-gregor-manifest-changelog"
+const manifestSuffix = manifest.TopicSuffix
 
 // nameFormats match what follows "APP-" in the name of an internal topic. They capture the store's or operator's name.
 var nameFormats = []struct {

@@ -1,0 +1,83 @@
+// Package manifest defines the record in which a Go stream application says what its state is written for. Package
+// streams writes it and checks each deploy against it. "gregor streams reset" reads it to find the application's topics.
+package manifest
+
+import (
+	"encoding/json"
+	"fmt"
+)
+
+const (
+	// TopicName ends the name of the topic whose last record is an application's manifest. It looks like a changelog,
+	// so that Kafka's reset tool deletes it with the state.
+	TopicName = "gregor-manifest-changelog"
+	// TopicSuffix follows the application's id in that name.
+	TopicSuffix = "-" + TopicName
+	// Key is the key of the record.
+	Key = "manifest"
+	// Version is the only version of the format.
+	Version = 1
+)
+
+// Manifest describes an application's state. The zero value, whose Version is 0, stands for no manifest.
+type Manifest struct {
+	Version      int              `json:"version"`
+	Stores       map[string]State `json:"stores"`
+	Repartitions map[string]State `json:"repartitions"`
+	Inputs       map[string]Input `json:"inputs,omitempty"`
+}
+
+// State describes the records of a store or a repartition topic.
+type State struct {
+	Kind       string `json:"kind"`
+	Key        Format `json:"key,omitzero"`
+	Value      Format `json:"value,omitzero"`
+	Windows    string `json:"windows,omitempty"`
+	Retention  int64  `json:"retention_ms,omitempty"`
+	Partitions int    `json:"partitions,omitempty"`
+	DiskOnly   bool   `json:"disk_only,omitempty"` // the store has no changelog
+
+	// Only a running application sets the other fields.
+	Topic   string `json:"topic,omitempty"`    // empty for a store without its own changelog
+	TopicID int64  `json:"topic_id,omitempty"` // see follow.ID.Short
+	Adopted bool   `json:"adopted,omitempty"`  // the topic is older than the first manifest
+}
+
+// Format is the stored form of a serde.Format, which converts to it.
+type Format struct {
+	Name   string   `json:"name,omitempty"`
+	Type   string   `json:"type,omitempty"`
+	Fields []string `json:"fields,omitempty"`
+}
+
+// Input describes a source topic.
+type Input struct {
+	ID         int64 `json:"topic_id"`
+	Partitions int32 `json:"partitions"`
+}
+
+// Encode returns the manifest as JSON. Equal manifests have equal bytes.
+func (m Manifest) Encode() []byte {
+	text, _ := json.MarshalIndent(m, "", "  ") // it has only plain fields
+	return append(text, '\n')
+}
+
+// VersionError is the version of a manifest that Parse cannot read.
+type VersionError int
+
+func (e VersionError) Error() string { return fmt.Sprintf("unknown version %d", int(e)) }
+
+// Parse reads the result of Encode.
+func Parse(text []byte) (m Manifest, err error) {
+	var head struct {
+		Version int `json:"version"`
+	}
+	if err := json.Unmarshal(text, &head); err != nil {
+		return m, err
+	}
+	if head.Version != Version { // the other fields of another version may have other types
+		return m, VersionError(head.Version)
+	}
+	err = json.Unmarshal(text, &m)
+	return m, err
+}
