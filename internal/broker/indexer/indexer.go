@@ -21,7 +21,7 @@ const (
 	tick = 100 * time.Millisecond
 	// restTicks is how often all tables are written, so that a restart has little to scan, and idle files are closed.
 	restTicks = 300
-	// mergeBackoff is the pause after a merge that has failed.
+	// mergeBackoff is how long an index is not merged after a failure.
 	mergeBackoff = 10 * time.Second
 	// maxLag is the number of offsets that an index may be behind before that is a problem.
 	maxLag      = 1_000_000
@@ -176,10 +176,13 @@ func (ix *Indexer) merge() {
 		if x == nil || ix.node.Stopped() || x.Log.Directory().Full() {
 			continue
 		}
+		if ix.node.Runtime.Now().Before(r.nextMerge) {
+			continue
+		}
 		err := x.Merge(r.partition.LogStart(), x.Log.CleanedTo())
 		r.note(&r.mergeError, err)
 		if err != nil {
-			ix.node.Runtime.Sleep(mergeBackoff)
+			r.nextMerge = ix.node.Runtime.Now().Add(mergeBackoff)
 		}
 	}
 }

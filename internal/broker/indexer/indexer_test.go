@@ -3,6 +3,7 @@ package indexer
 import (
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -71,8 +72,60 @@ func TestFailedMergeIsReportedUntilOneSucceeds(t *testing.T) {
 	}
 
 	disk.Clear()
-	world.Run(time.Second)
+	world.Run(mergeBackoff + time.Second)
 	if _, problems := ix.Status(); problems != nil {
 		t.Errorf("after a merge: %q", problems)
+	}
+}
+
+// sleepCounter adds up the time for which the loops of a world would be asleep.
+type sleepCounter struct {
+	*sim.World
+	slept time.Duration
+}
+
+func (c *sleepCounter) Sleep(d time.Duration) { c.slept += d }
+
+func TestFailedMergeDelaysOnlyItsOwnIndex(t *testing.T) {
+	world, disk := &sleepCounter{World: sim.New(1)}, vfs.NewFaulty(vfs.NewMemory())
+	directory, err := storage.OpenDirectory(world, disk, "/logs", storage.DirectoryConfig{NodeID: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ix := New(Options{Runtime: world, Logger: slog.New(slog.DiscardHandler), Budget: 200,
+		Registered: func() bool { return true }, Stopped: func() bool { return false }})
+	var partitions []*soleReplica
+	for i, topic := range []string{"failing", "working"} {
+		log, _, err := directory.OpenLog(kafka.TopicPartition{Topic: topic}, kafka.TopicID{byte(i + 1)}, storage.DefaultOptions())
+		if err != nil {
+			t.Fatal(err)
+		}
+		partitions = append(partitions, &soleReplica{Log: log})
+		ix.NewReplica(partitions[i]).Attach(log, true)
+	}
+	files := func(dir string) int {
+		names, _ := disk.List(dir)
+		return len(slices.DeleteFunc(names, func(name string) bool { return !strings.Contains(name, "keys") }))
+	}
+
+	disk.Add(vfs.Rule{Op: "create", Name: "/logs/failing-0/keys-merge.tmp", Err: syscall.EACCES, Times: 1})
+	for i := range 8 {
+		for _, p := range partitions {
+			if err := p.append(fmt.Sprint(i)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		world.Run(time.Second)
+	}
+	if world.slept > 0 {
+		t.Errorf("all merges have waited for %v", world.slept)
+	}
+	unmerged := files("/logs/failing-0")
+	if merged := files("/logs/working-0"); merged >= unmerged {
+		t.Errorf("the working index has %d files, and the one that pauses %d", merged, unmerged)
+	}
+	world.Run(mergeBackoff)
+	if now := files("/logs/failing-0"); now >= unmerged {
+		t.Errorf("after its pause, the index has %d of %d files", now, unmerged)
 	}
 }

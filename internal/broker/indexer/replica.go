@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"sync/atomic"
+	"time"
 
 	"github.com/gregorhq/gregor/internal/broker/keys"
 	"github.com/gregorhq/gregor/internal/broker/storage"
@@ -45,6 +46,7 @@ type Replica struct {
 	index     atomic.Pointer[keys.Index] // may be nil; writers hold the partition's lock
 	// Each error stays until the same kind of work succeeds.
 	updateError, mergeError atomic.Pointer[error]
+	nextMerge               time.Time // the end of the pause after a failed merge; belongs to Indexer.merges
 }
 
 // NewReplica returns the state for a partition, which has no index until Attach.
