@@ -139,12 +139,7 @@ func (t *Tail) ReadAt(p []byte, offset int64) (int, error) {
 		return t.File.ReadAt(p, offset)
 	}
 	t.mu.Lock()
-	from := t.from.Load()
-	written := int(min(max(from-offset, 0), int64(len(p)))) // how much of p is in the file
-	n := written
-	if at := max(offset-from, 0); at < int64(len(t.held)) {
-		n += copy(p[written:], t.held[at:])
-	}
+	written, n := t.readHeld(p, offset)
 	t.mu.Unlock()
 	if written > 0 {
 		if read, err := t.File.ReadAt(p[:written], offset); read < written {
@@ -155,6 +150,17 @@ func (t *Tail) ReadAt(p []byte, offset int64) (int, error) {
 		return n, io.EOF
 	}
 	return n, nil
+}
+
+// readHeld fills p[written:n] with held bytes. The part before that is in the file. The caller holds mu.
+func (t *Tail) readHeld(p []byte, offset int64) (written, n int) {
+	from := t.from.Load()
+	written = int(min(max(from-offset, 0), int64(len(p))))
+	n = written
+	if at := max(offset-from, 0); at < int64(len(t.held)) {
+		n += copy(p[written:], t.held[at:])
+	}
+	return written, n
 }
 
 func (t *Tail) WriteAt(p []byte, offset int64) (int, error) {

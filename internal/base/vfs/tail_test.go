@@ -51,6 +51,10 @@ func TestTailLooksLikeAFile(t *testing.T) {
 		if !bytes.Equal(got[:n], rest[:min(len(rest), len(got))]) || (err == io.EOF) != (n < len(got)) {
 			t.Fatalf("step %d: reading %d bytes at %d of %d returned %v, %v", step, len(got), at, len(want), got[:n], err)
 		}
+		cached := make([]byte, len(got))
+		if ok := ReadCached(tail, cached, int64(at)); ok != (n == len(got)) || ok && !bytes.Equal(cached, got) {
+			t.Fatalf("step %d: ReadCached returned %v, %v instead of %v", step, cached, ok, got[:n])
+		}
 	}
 	if held < 1000 {
 		t.Errorf("only %d appends were held", held)

@@ -2,8 +2,14 @@ package server
 
 import (
 	"bytes"
+	"encoding/binary"
+	"net"
+	"runtime"
 	"testing"
 	"time"
+
+	"github.com/gregorhq/gregor/internal/base/vfs"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // deferring hands each request's slot to the test.
@@ -51,5 +57,52 @@ func TestSendAllowanceIsRenewedInEachWindow(t *testing.T) {
 		if taken != maxSendsNow {
 			t.Errorf("window %d allowed %d sends", window, taken)
 		}
+	}
+}
+
+// coldFile is a file on a disk that answers only once spunUp is closed.
+type coldFile struct {
+	vfs.File
+	spunUp chan struct{}
+}
+
+func (f coldFile) ReadAt(p []byte, offset int64) (int, error) {
+	<-f.spunUp
+	return f.File.ReadAt(p, offset)
+}
+
+// sendRecords answers a request with records between two words, from the goroutine of the test, which stands for a flusher.
+func sendRecords(t *testing.T, slots deferring, c net.Conn, records vfs.File) {
+	t.Helper()
+	if _, err := c.Write(frame([]byte("?"))); err != nil {
+		t.Fatal(err)
+	}
+	s := (<-slots).(*slot)
+	for draining := true; draining; runtime.Gosched() { // the reading goroutine would otherwise send the response
+		s.conn.mu.Lock()
+		draining = s.conn.draining
+		s.conn.mu.Unlock()
+	}
+	response := append(binary.BigEndian.AppendUint32(s.Buffer(), 15), "headtail"...)
+	s.Send(response, []wire.Splice{{At: 8, Range: wire.Range{File: records, Position: 2, Size: 7}}})
+}
+
+func TestLateResponsesNeverWaitForADisk(t *testing.T) {
+	slots := make(deferring, 1)
+	_, c := startWith(t, Config{}, slots)
+	records := vfs.NewBuffer([]byte("..records.."))
+	cold := coldFile{records, make(chan struct{})}
+	watchdog := time.AfterFunc(time.Minute, func() { close(cold.spunUp) })
+	sendRecords(t, slots, c, cold)
+	if !watchdog.Stop() {
+		t.Fatal("Send has waited for the disk")
+	}
+	close(cold.spunUp)
+	if got := readFrame(t, c); string(got) != "headrecordstail" {
+		t.Errorf("from the disk: got %q", got)
+	}
+	sendRecords(t, slots, c, records)
+	if got := readFrame(t, c); string(got) != "headrecordstail" {
+		t.Errorf("from memory: got %q", got)
 	}
 }

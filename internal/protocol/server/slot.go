@@ -72,7 +72,7 @@ func (s *slot) fill(state slotState, frame []byte, splices []wire.Splice) {
 	switch {
 	case !write:
 	case alone && c.maySendNow(s):
-		c.sendNow()
+		c.sendNow(s)
 	default:
 		go c.write()
 	}
