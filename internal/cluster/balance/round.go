@@ -129,9 +129,8 @@ func (r *round) repair() {
 		r.stallAll(lost)
 		return
 	}
-	r.plan.Only(r.isNotCancelled)
-	r.plan.Limit(r.atOnce() - r.running[placement.ForRepair])
-	r.stall(placement.ForRepair, r.plan.Evacuate(lost, placement.ForRepair))
+	scope := placement.Scope{Only: r.isNotCancelled, Budget: placement.NewBudget(r.atOnce() - r.running[placement.ForRepair])}
+	r.stall(placement.ForRepair, r.plan.Evacuate(lost, placement.ForRepair, scope))
 	planned := r.plan.Loads()
 	r.decision.Refill = slices.DeleteFunc(lost, func(id int32) bool { return planned[id].Replicas == r.byID[id].staying })
 }
@@ -143,16 +142,17 @@ func (r *round) drain() {
 	for _, id := range drained {
 		atOnce = min(atOnce, cmp.Or(r.byID[id].intent.AtOnce, r.atOnce()))
 	}
-	r.plan.Only(r.isNotCancelled)
-	r.plan.Limit(atOnce - r.running[placement.ForDrain])
-	r.stall(placement.ForDrain, r.plan.Evacuate(drained, placement.ForDrain))
+	scope := placement.Scope{Only: r.isNotCancelled, Budget: placement.NewBudget(atOnce - r.running[placement.ForDrain])}
+	r.stall(placement.ForDrain, r.plan.Evacuate(drained, placement.ForDrain, scope))
 }
 
 // relieve does not wait until replicas are in sync, because one on a full disk never is.
 func (r *round) relieve() {
-	r.plan.Only(func(p *placement.Partition) bool { return p.Owner == placement.Planner && !p.Moving() })
-	r.plan.Limit(r.atOnce() - r.running[placement.ForDisk])
-	r.stall(placement.ForDisk, r.plan.Relieve())
+	scope := placement.Scope{
+		Only:   func(p *placement.Partition) bool { return p.Owner == placement.Planner && !p.Moving() },
+		Budget: placement.NewBudget(r.atOnce() - r.running[placement.ForDisk]),
+	}
+	r.stall(placement.ForDisk, r.plan.Relieve(scope))
 }
 
 // isHealthy reports whether a partition is at rest, with all replicas in sync.
@@ -170,12 +170,12 @@ func (r *round) improve() {
 	for _, count := range r.running { // any order
 		inProgress += count
 	}
-	r.plan.Limit(r.atOnce() - inProgress)
-	r.plan.Only(func(p *placement.Partition) bool { return p.Owner == placement.Planner && movesUnnoticed(p) })
-	r.plan.MendRacks()
+	budget := placement.NewBudget(r.atOnce() - inProgress)
+	mayMend := func(p *placement.Partition) bool { return p.Owner == placement.Planner && movesUnnoticed(p) }
+	r.plan.MendRacks(placement.Scope{Only: mayMend, Budget: budget})
 	recipients := r.nodesWhere(func(n *node) bool { return n.awaitsReplicas && !n.Down && !n.Maintenance })
 	if len(recipients) > 0 {
-		r.fill(recipients)
+		r.fill(recipients, budget)
 	}
 	switch {
 	case inProgress+len(r.plan.Moves()) > 0:
@@ -189,15 +189,15 @@ func (r *round) improve() {
 }
 
 // fill gives new nodes their share. Internal and restored topics also get the replicas for which there were too few nodes.
-func (r *round) fill(recipients []int32) {
-	r.plan.Only(func(p *placement.Partition) bool { return p.Owner != placement.User && isHealthy(p) })
+func (r *round) fill(recipients []int32, budget *placement.Budget) {
+	mayGrow := func(p *placement.Partition) bool { return p.Owner != placement.User && isHealthy(p) }
 	for t := range r.Image.Topics {
 		if wanted := r.WantedReplicas(t); wanted > 0 {
-			r.plan.AddReplicas(t.Name, wanted)
+			r.plan.AddReplicas(t.Name, wanted, placement.Scope{Only: mayGrow, Budget: budget})
 		}
 	}
-	r.plan.Only(func(p *placement.Partition) bool { return p.Owner != placement.User && movesUnnoticed(p) })
-	r.plan.SpreadTo(recipients)
+	mayMove := func(p *placement.Partition) bool { return p.Owner != placement.User && movesUnnoticed(p) }
+	r.plan.SpreadTo(recipients, placement.Scope{Only: mayMove, Budget: budget})
 }
 
 // awaitsPartitions reports whether new nodes should wait for partitions that may be able to move soon.
@@ -226,12 +226,11 @@ func (r *round) followTraffic() {
 	}
 	r.skewedSince = time.Time{}
 	maps.DeleteFunc(r.ledAt, func(_ placement.Name, at time.Time) bool { return r.Now.Sub(at)/restPeriods > r.TrafficPeriod })
-	r.plan.Limit(MaxMovesAtOnce)
-	r.plan.Only(func(p *placement.Partition) bool {
+	mayChange := func(p *placement.Partition) bool {
 		_, rests := r.ledAt[placement.Name{Topic: p.Topic, Partition: p.Number}]
 		return p.Owner == placement.Planner && isHealthy(p) && !rests
-	})
-	r.plan.FollowTraffic()
+	}
+	r.plan.FollowTraffic(placement.Scope{Only: mayChange, Budget: placement.NewBudget(MaxMovesAtOnce)})
 	for _, m := range r.plan.Moves() {
 		r.ledAt[placement.Name{Topic: m.Topic, Partition: m.Partition}] = r.Now
 	}

@@ -6,33 +6,33 @@ import (
 )
 
 // Evacuate moves all replicas off some brokers, first those of the partitions with the fewest copies in sync. A copy matters
-// more than a rack, so it puts replicas into one rack if it must.
-func (s *Plan) Evacuate(ids []int32, reason Reason) (stuck []Stuck) {
+// more than a rack, so it puts replicas into one rack if it must. Later steps may bring replicas back, unless the
+// brokers are down or drained.
+func (s *Plan) Evacuate(ids []int32, reason Reason, scope Scope) (stuck []Stuck) {
 	type replica struct {
 		*partition
 		from *broker
 	}
-	s.reason = reason
+	step := s.step(reason, scope)
+	step.avoided = ids
 	var replicas []replica
 	for _, b := range s.brokers {
 		if !slices.Contains(ids, b.ID) {
 			continue
 		}
-		b.Drained = true
 		for _, p := range b.held {
 			replicas = append(replicas, replica{p, b})
 		}
 	}
-	s.choosePool()
 	// Large replicas go first, because small ones can fill the gaps that they leave.
 	slices.SortStableFunc(replicas, func(a, b replica) int { return cmp.Or(len(a.InSync)-len(b.InSync), b.rank-a.rank) })
 	for _, r := range replicas {
-		to, obstacle := s.bestBroker(r.partition, r.from, tight)
+		to, obstacle := step.bestBroker(r.partition, r.from, Tight)
 		switch {
 		case to == nil:
 			stuck = append(stuck, Stuck{r.Topic, r.Number, r.from.ID, obstacle})
-		case s.movable(r.partition):
-			s.move(r.partition, r.from, to)
+		case step.movable(r.partition):
+			step.move(r.partition, r.from, to)
 		}
 	}
 	return append(stuck, s.stuckOnTheirWay(ids)...)
@@ -71,42 +71,37 @@ func (c Cluster) TooManyDown() bool {
 
 // bestBroker returns the best broker for a replica among those that it fills to at most the given level, or else the
 // obstacle. from is the broker that has the replica, or nil if it is an additional one.
-func (s *Plan) bestBroker(p *partition, from *broker, level fill) (best *broker, obstacle Obstacle) {
+func (s *step) bestBroker(p *partition, from *broker, level Fill) (best *broker, obstacle Obstacle) {
 	if p.Leader < 0 {
 		return nil, NoLeader
 	}
 	obstacle = TooFewNodes
-	var least drawbacks
+	var least targetRank
 	for _, b := range s.brokers {
-		if !b.open() || slices.Contains(p.on, b) {
+		if !b.open() || slices.Contains(p.on, b) || slices.Contains(s.avoided, b.ID) {
 			continue
 		}
 		obstacle = NoRoom
 		if !b.fits(p, level) {
 			continue
 		}
-		if d := p.drawbacksOf(from, b); best == nil || d.less(least) {
-			best, least = b, d
+		if rank := p.targetRank(from, b); best == nil || rank.compare(least) < 0 {
+			best, least = b, rank
 		}
 	}
 	return best, obstacle
 }
 
-// drawbacks ranks a choice. Earlier entries matter more.
-type drawbacks [8]int
-
-func (d drawbacks) less(other drawbacks) bool { return slices.Compare(d[:], other[:]) < 0 }
-
-func (p *partition) drawbacksOf(from, to *broker) drawbacks {
-	return drawbacks{
-		p.crowding(from, to),
-		oneIf(!to.fits(p, comfortable)),
-		oneIf(to.Maintenance || to.leaving),
-		oneIf(!p.IsOn(to.ID)), // a replica that was about to go needs no copy
-		oneIf(p.weight > 0) * to.bytes.steps(),
-		to.replicas,
-		oneIf(p.on[0] == from) * to.leaders,
-		p.ofTopic[to.ID].replicas,
+func (p *partition) targetRank(from, to *broker) targetRank {
+	return targetRank{
+		crowding:  p.crowding(from, to),
+		fillsDisk: oneIf(!to.fits(p, Comfortable)),
+		goesAway:  oneIf(to.Maintenance || to.leaving),
+		needsCopy: oneIf(!p.IsOn(to.ID)),
+		bytes:     oneIf(p.weight > 0) * to.bytes.steps(),
+		replicas:  to.replicas,
+		leaders:   oneIf(p.on[0] == from) * to.leaders,
+		ofTopic:   p.ofTopic[to.ID].replicas,
 	}
 }
 
@@ -121,21 +116,21 @@ func (s *Plan) topic(name string) []partition {
 }
 
 // AddReplicas adds replicas to the partitions of a topic that have fewer than the given number.
-func (s *Plan) AddReplicas(topic string, replicas int) (stuck []Stuck) {
-	s.reason = ForReplicas
+func (s *Plan) AddReplicas(topic string, replicas int, scope Scope) (stuck []Stuck) {
+	step := s.step(ForReplicas, scope)
 	partitions := s.topic(topic)
 	for i := range partitions {
 		p := &partitions[i]
-		if s.budget <= 0 || !s.allowed(p.Partition) {
+		if step.Budget.exhausted() || !step.allows(p.Partition) {
 			continue
 		}
 		for len(p.on) < replicas {
-			to, obstacle := s.bestBroker(p, nil, tight)
+			to, obstacle := step.bestBroker(p, nil, Tight)
 			if to == nil {
 				stuck = append(stuck, Stuck{p.Topic, p.Number, -1, obstacle})
 				break
 			}
-			s.assign(p, append(slices.Clone(p.on), to))
+			step.assign(p, append(slices.Clone(p.on), to))
 		}
 	}
 	return stuck
@@ -143,17 +138,18 @@ func (s *Plan) AddReplicas(topic string, replicas int) (stuck []Stuck) {
 
 // Resize gives each partition of a topic the given number of replicas. A partition that grows keeps all its replicas, in
 // their order. A partition that shrinks first drops the replicas that are not in sync, and keeps its leader.
-func (s *Plan) Resize(topic string, replicas int) []Stuck {
-	stuck := s.AddReplicas(topic, replicas)
+func (s *Plan) Resize(topic string, replicas int, scope Scope) []Stuck {
+	stuck := s.AddReplicas(topic, replicas, scope)
+	step := s.step(ForReplicas, scope)
 	partitions := s.topic(topic)
 	for i := range partitions {
 		p := &partitions[i]
 		if len(p.on) > replicas && p.Leader < 0 {
 			stuck = append(stuck, Stuck{p.Topic, p.Number, -1, NoLeader})
 		}
-		for len(p.on) > replicas && s.movable(p) {
+		for len(p.on) > replicas && step.movable(p) {
 			worst := p.worstReplica()
-			s.assign(p, slices.Delete(slices.Clone(p.on), worst, worst+1))
+			step.assign(p, slices.Delete(slices.Clone(p.on), worst, worst+1))
 		}
 	}
 	return stuck
@@ -161,20 +157,20 @@ func (s *Plan) Resize(topic string, replicas int) []Stuck {
 
 // worstReplica returns the place of the replica that a partition needs least.
 func (p *partition) worstReplica() (worst int) {
-	var most drawbacks
+	var most replicaRank
 	for place, b := range p.on {
-		d := drawbacks{
-			oneIf(b.Down || !slices.Contains(p.InSync, b.ID)),
-			oneIf(b.ID != p.Leader),
-			oneIf(!b.open()),
-			p.neighbours(b, b),
-			oneIf(b.leaving || !b.holds(0, filling)),
-			oneIf(place > 0),
-			oneIf(p.weight > 0) * b.bytes.steps(),
-			b.replicas,
+		rank := replicaRank{
+			outOfSync:    oneIf(b.Down || !slices.Contains(p.InSync, b.ID)),
+			follows:      oneIf(b.ID != p.Leader),
+			closed:       oneIf(!b.open()),
+			neighbours:   p.neighbours(b, b),
+			unwanted:     oneIf(b.leaving || !b.holds(0, Filling)),
+			notPreferred: oneIf(place > 0),
+			bytes:        oneIf(p.weight > 0) * b.bytes.steps(),
+			replicas:     b.replicas,
 		}
-		if place == 0 || !d.less(most) {
-			worst, most = place, d
+		if place == 0 || rank.compare(most) >= 0 {
+			worst, most = place, rank
 		}
 	}
 	return worst

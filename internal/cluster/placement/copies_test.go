@@ -25,7 +25,7 @@ func TestResizeChoosesReplicas(t *testing.T) {
 		p, other := partitionOn("t", 0, c.from...), partitionOn("other", 0, 0, 2, 3)
 		p.Leader, p.InSync, other.Removing = c.inSync[0], c.inSync, c.leaving
 		s := planOf(c.brokers, []Partition{p, other})
-		s.Resize("t", len(c.to))
+		s.Resize("t", len(c.to), Scope{})
 		if moves := s.Moves(); len(moves) != 1 || !slices.Equal(moves[0].To, c.to) {
 			t.Errorf("%s: got %v, want %v", name, moves, c.to)
 		}
@@ -39,7 +39,7 @@ func TestResizeSpreadsEvenly(t *testing.T) {
 	}
 	for _, n := range []int{3, 4, 2, 1} {
 		s := planOf(brokersOf("", "", "", ""), partitions)
-		s.Resize("t", n)
+		s.Resize("t", n, Scope{})
 		if replicas, leaders := s.loads(); slices.Min(replicas) < 10*n-1 || slices.Max(replicas) > 10*n+1 || slices.Max(leaders) != 10 {
 			t.Errorf("with %d replicas, the brokers have %v replicas and %v leaders", n, replicas, leaders)
 		}
@@ -52,8 +52,7 @@ func TestRepairBeginsWithTheFewestCopies(t *testing.T) {
 	partitions[0].InSync, partitions[1].InSync = []int32{0, 1}, []int32{0}
 	partitions[0].Size, partitions[2].Leader = mib, -1
 	s := planOf(brokersOf("a", "b", "a"), partitions)
-	s.Limit(1)
-	stuck := s.Evacuate([]int32{9}, ForRepair)
+	stuck := s.Evacuate([]int32{9}, ForRepair, Scope{Budget: NewBudget(1)})
 	if got := fmt.Sprint(s.Moves(), stuck); got != "[{t 1 [0 1 9] [0 1 2] repair 0}] [{t 2 9 no_leader}]" {
 		t.Error(got)
 	}

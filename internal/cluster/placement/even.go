@@ -22,8 +22,7 @@ const (
 )
 
 // evenReplicas evens out bytes and counts. With recipients, replicas move only to those.
-func (s *Plan) evenReplicas(reason Reason, recipients []int32) {
-	s.reason = reason
+func (s *step) evenReplicas(recipients []int32) {
 	s.shareBytes()
 	receives := func(_, to *broker) bool { return recipients == nil || slices.Contains(recipients, to.ID) }
 	byCount := func(b *broker) int64 { return int64(b.replicas) }
@@ -39,7 +38,7 @@ func (s *Plan) evenReplicas(reason Reason, recipients []int32) {
 
 // level makes steps from brokers with much load to brokers with little, the most unequal ones first, until a step has failed
 // for each pair. It reports whether any has succeeded.
-func (s *Plan) level(load func(*broker) int64, permitted, step func(from, to *broker) bool) (changed bool) {
+func (s *step) level(load func(*broker) int64, permitted, step func(from, to *broker) bool) (changed bool) {
 	n := len(s.pool)
 	order := make([]int, n) // indexes into the pool
 	for i := range order {
@@ -61,7 +60,7 @@ func (s *Plan) level(load func(*broker) int64, permitted, step func(from, to *br
 		}
 		return false
 	}
-	for s.budget > 0 && next() {
+	for !s.Budget.exhausted() && next() {
 		changed = true
 	}
 	return changed
@@ -69,46 +68,46 @@ func (s *Plan) level(load func(*broker) int64, permitted, step func(from, to *br
 
 // sample returns the best of some of a broker's partitions that rate accepts, or nil if it accepts none at all. The next
 // call looks at other partitions.
-func (b *broker) sample(rate func(*partition) (drawbacks, bool)) (best *partition) {
-	var least drawbacks
+func (b *broker) sample(rate func(*partition) (evenRank, bool)) (best *partition) {
+	var least evenRank
 	for seen := range len(b.held) {
 		if best != nil && seen >= sampleSize {
 			b.cursor += seen
 			break
 		}
 		p := b.held[(b.cursor+seen)%len(b.held)]
-		if d, ok := rate(p); ok && (best == nil || d.less(least)) {
-			best, least = p, d
+		if rank, ok := rate(p); ok && (best == nil || rank.compare(least) < 0) {
+			best, least = p, rank
 		}
 	}
 	return best
 }
 
 // canEven reports whether a replica may move only to even out the load.
-func (s *Plan) canEven(p *partition, from, to *broker) bool {
-	return p.keepsRacks(from, to) && !slices.Contains(p.on, to) && to.fits(p, comfortable) && s.movable(p)
+func (s *step) canEven(p *partition, from, to *broker) bool {
+	return p.keepsRacks(from, to) && !slices.Contains(p.on, to) && to.fits(p, Comfortable) && s.movable(p)
 }
 
 // unevenness prefers a leader if the receiving broker has too few, and otherwise a follower. Among those, it prefers the
 // topic that is spread most unevenly over the two brokers. Without that, a new broker could get all replicas of one topic.
-func (p *partition) unevenness(from, to *broker) drawbacks {
+func (p *partition) unevenness(from, to *broker) evenRank {
 	wantsLeader := from.leaders-to.leaders >= 2
 	there, here := p.ofTopic[from.ID], p.ofTopic[to.ID]
 	excess := there.replicas - here.replicas
 	if wantsLeader {
 		excess = there.leaders - here.leaders
 	}
-	return drawbacks{oneIf((p.on[0] == from) != wantsLeader), -excess}
+	return evenRank{wrongRole: oneIf((p.on[0] == from) != wantsLeader), topicEven: -excess}
 }
 
-func (s *Plan) moveForCount(from, to *broker) bool {
+func (s *step) moveForCount(from, to *broker) bool {
 	if from.replicas-to.replicas < 2 {
 		return false
 	}
 	bytes := pair{from.bytes, to.bytes}
-	best := from.sample(func(p *partition) (drawbacks, bool) {
+	best := from.sample(func(p *partition) (evenRank, bool) {
 		if bytes.harmedBy(p.weight) || !s.canEven(p, from, to) {
-			return drawbacks{}, false
+			return evenRank{}, false
 		}
 		return p.unevenness(from, to), true
 	})
@@ -139,7 +138,7 @@ func (b *broker) nearest(weight int64) func(yield func(*partition) bool) {
 	}
 }
 
-func (s *Plan) moveForBytes(from, to *broker) bool {
+func (s *step) moveForBytes(from, to *broker) bool {
 	bytes := pair{from.bytes, to.bytes}
 	if !bytes.uneven() {
 		return false
@@ -159,7 +158,7 @@ func (s *Plan) moveForBytes(from, to *broker) bool {
 	}
 	best := similar[0]
 	for _, p := range similar {
-		if p.unevenness(from, to).less(best.unevenness(from, to)) {
+		if p.unevenness(from, to).compare(best.unevenness(from, to)) < 0 {
 			best = p
 		}
 	}
@@ -168,7 +167,7 @@ func (s *Plan) moveForBytes(from, to *broker) bool {
 }
 
 // swapForBytes trades a large replica for a smaller one, where each alone is too large to help.
-func (s *Plan) swapForBytes(from, to *broker) bool {
+func (s *step) swapForBytes(from, to *broker) bool {
 	bytes := pair{from.bytes, to.bytes}
 	if !bytes.uneven() {
 		return false

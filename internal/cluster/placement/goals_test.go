@@ -64,7 +64,7 @@ func TestSpreadGivesEachBrokerItsShareOfBytes(t *testing.T) {
 		brokers, racks := 4+chance.IntN(27), []int{1, 3}[seed%2]
 		c := skewedCluster(chance, brokers, racks, brokers*(4+chance.IntN(20)))
 		s := New(c)
-		s.Spread()
+		s.Spread(Scope{})
 		s.check(t)
 		c.Partitions = s.result()
 		var total, largest int64
@@ -86,7 +86,7 @@ func TestSpreadGivesEachBrokerItsShareOfBytes(t *testing.T) {
 			t.Fatalf("seed %d: a broker is %.0f%% from its share: %v", seed, 100*worst, bytes)
 		}
 		again := New(c)
-		again.Spread()
+		again.Spread(Scope{})
 		if moves := again.Moves(); len(moves) > 0 {
 			t.Fatalf("seed %d: a second plan has the moves %v", seed, moves)
 		}
@@ -100,7 +100,7 @@ func TestSpreadOfFewLargePartitions(t *testing.T) {
 		c.Partitions[i].Size = int64(100 + oneIf(i < 8)*20*mib)
 	}
 	s := New(c)
-	s.Spread()
+	s.Spread(Scope{})
 	for id, bytes := range bytesByBroker(s.result()) {
 		if bytes/mib != 40 || s.byID[id].replicas != 25 {
 			t.Errorf("broker %d has %d MiB in %d replicas, want 40 in 25", id, bytes/mib, s.byID[id].replicas)
@@ -111,10 +111,10 @@ func TestSpreadOfFewLargePartitions(t *testing.T) {
 func TestNoReplicaGoesWhereItDoesNotFit(t *testing.T) {
 	c := withDisks(Cluster{Brokers: brokersOf("", "", "", ""), Partitions: sizedTopic(8, 20, 1, 2, 3)}, 64)
 	for name, goal := range map[string]func(*Plan){
-		"join":   func(s *Plan) { s.SpreadTo([]int32{0}) },
-		"spread": (*Plan).Spread,
-		"drain":  func(s *Plan) { s.Evacuate([]int32{1}, ForDrain) },
-		"resize": func(s *Plan) { s.Resize("big", 4) },
+		"join":   func(s *Plan) { s.SpreadTo([]int32{0}, Scope{}) },
+		"spread": func(s *Plan) { s.Spread(Scope{}) },
+		"drain":  func(s *Plan) { s.Evacuate([]int32{1}, ForDrain, Scope{}) },
+		"resize": func(s *Plan) { s.Resize("big", 4, Scope{}) },
 	} {
 		s := New(c)
 		goal(s)
@@ -125,8 +125,8 @@ func TestNoReplicaGoesWhereItDoesNotFit(t *testing.T) {
 	// Replicas that are leaving still take their space.
 	c.Partitions[0].Removing, c.Partitions[1].Removing = []int32{0}, []int32{0}
 	s := New(c)
-	s.Only(func(p *Partition) bool { return !p.Moving() })
-	if stuck := s.Resize("big", 4); len(stuck) != 6 || stuck[0].Obstacle != NoRoom {
+	atRest := Scope{Only: func(p *Partition) bool { return !p.Moving() }}
+	if stuck := s.Resize("big", 4, atRest); len(stuck) != 6 || stuck[0].Obstacle != NoRoom {
 		t.Errorf("obstacles: %v", stuck)
 	}
 }
@@ -144,14 +144,14 @@ func TestRelief(t *testing.T) {
 	} {
 		cluster := Cluster{Brokers: brokersOf(c.racks...), Partitions: sizedTopic(c.held, 1, 0, 1)}
 		s := New(withDisks(cluster, 100))
-		stuck := s.Relieve()
+		stuck := s.Relieve(Scope{})
 		if got := int32(s.byID[0].replicas); got != c.want || (len(stuck) > 0) != (got > 90) {
 			t.Errorf("%s: %d MiB stay, want %d; %d replicas are stuck", name, got, c.want, len(stuck))
 		}
 		cluster.Partitions = s.result()
 		again := New(withDisks(cluster, 100))
-		again.MendRacks()
-		again.Relieve()
+		again.MendRacks(Scope{})
+		again.Relieve(Scope{})
 		if len(again.Moves()) > 0 {
 			t.Errorf("%s: the next plan has the moves %v", name, again.Moves())
 		}
@@ -165,7 +165,7 @@ func TestReliefOfOneOfTwoDisks(t *testing.T) {
 		c.Partitions[n].Disks = map[int32]int{0: 1}
 	}
 	s := New(c)
-	s.Relieve()
+	s.Relieve(Scope{})
 	if moves := s.Moves(); len(moves) != 3 || moves[2].Partition >= 10 {
 		t.Errorf("moves: %v", moves)
 	}
@@ -180,7 +180,7 @@ func TestLeadersFollowTraffic(t *testing.T) {
 	}
 	s := New(c)
 	skewed := s.TrafficIsSkewed()
-	s.FollowTraffic()
+	s.FollowTraffic(Scope{})
 	if !skewed || s.TrafficIsSkewed() || len(s.Moves()) != 4 || s.byID[1].traffic.value != 2*mib {
 		t.Errorf("skewed before: %v; moves: %v", skewed, s.Moves())
 	}
@@ -198,7 +198,7 @@ func BenchmarkSpread(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
 				s := New(c)
-				s.Spread()
+				s.Spread(Scope{})
 				b.ReportMetric(float64(len(s.Moves())), "moves")
 			}
 		})

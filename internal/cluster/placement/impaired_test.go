@@ -41,11 +41,10 @@ func TestNoMoveTradesAKnownRackForAnUnknownOne(t *testing.T) {
 	}
 	c.Partitions = append(c.Partitions, partitionOn("crowded", 0, 0, 1, 2, 4))
 	for name, step := range map[string]func(*Plan){
-		"join":   func(s *Plan) { s.SpreadTo([]int32{3}) },
-		"spread": (*Plan).Spread,
+		"join":   func(s *Plan) { s.SpreadTo([]int32{3}, Scope{}) },
+		"spread": func(s *Plan) { s.Spread(Scope{}) },
 		"repair": func(s *Plan) {
-			s.Only(func(p *Partition) bool { return p.Topic == "t" })
-			s.Evacuate([]int32{2}, ForRepair)
+			s.Evacuate([]int32{2}, ForRepair, Scope{Only: func(p *Partition) bool { return p.Topic == "t" }})
 		},
 	} {
 		s := New(c)
@@ -54,7 +53,7 @@ func TestNoMoveTradesAKnownRackForAnUnknownOne(t *testing.T) {
 		}
 	}
 	s := New(Cluster{Brokers: brokersOf("a", "b", "c", ""), Partitions: c.Partitions[:1]})
-	if stuck := s.Evacuate([]int32{2}, ForRepair); len(stuck) > 0 {
+	if stuck := s.Evacuate([]int32{2}, ForRepair, Scope{}); len(stuck) > 0 {
 		t.Errorf("a copy matters more than a rack, but the repair leaves %v", stuck)
 	}
 }

@@ -4,8 +4,7 @@ import "slices"
 
 // evenLeaders evens out the traffic and the counts of preferred leaders, as evenReplicas does for bytes and replicas. With
 // recipients, each change involves one of them.
-func (s *Plan) evenLeaders(recipients []int32) {
-	s.reason = ForLeaders
+func (s *step) evenLeaders(recipients []int32) {
 	involved := func(from, to *broker) bool {
 		return recipients == nil || slices.Contains(recipients, to.ID) || slices.Contains(recipients, from.ID)
 	}
@@ -27,18 +26,18 @@ func (s *Plan) TrafficIsSkewed() bool {
 }
 
 // FollowTraffic changes preferred leaders until their traffic is even.
-func (s *Plan) FollowTraffic() {
-	s.reason = ForLeaders
-	for s.level(byTraffic, anyPair, s.leadForTraffic) {
+func (s *Plan) FollowTraffic(scope Scope) {
+	step := s.step(ForLeaders, scope)
+	for step.level(byTraffic, anyPair, step.leadForTraffic) {
 	}
 }
 
-func (s *Plan) canLead(p *partition, from, to *broker) bool {
+func (s *step) canLead(p *partition, from, to *broker) bool {
 	return p.on[0] == from && slices.Contains(p.on, to) && s.movable(p)
 }
 
 // lead makes a replica the preferred leader. It does nothing, and returns false, if p is nil.
-func (s *Plan) lead(p *partition, b *broker) bool {
+func (s *step) lead(p *partition, b *broker) bool {
 	if p == nil {
 		return false
 	}
@@ -48,29 +47,29 @@ func (s *Plan) lead(p *partition, b *broker) bool {
 	return true
 }
 
-func (s *Plan) leadForCount(from, to *broker) bool {
+func (s *step) leadForCount(from, to *broker) bool {
 	if from.leaders-to.leaders < 2 {
 		return false
 	}
 	traffic := pair{from.traffic, to.traffic}
-	return s.lead(from.sample(func(p *partition) (drawbacks, bool) {
+	return s.lead(from.sample(func(p *partition) (evenRank, bool) {
 		if !s.canLead(p, from, to) || traffic.harmedBy(p.heat) {
-			return drawbacks{}, false
+			return evenRank{}, false
 		}
 		return p.unevenness(from, to), true
 	}), to)
 }
 
-func (s *Plan) leadForTraffic(from, to *broker) bool {
+func (s *step) leadForTraffic(from, to *broker) bool {
 	traffic := pair{from.traffic, to.traffic}
 	if !traffic.uneven() {
 		return false
 	}
-	return s.lead(from.sample(func(p *partition) (drawbacks, bool) {
+	return s.lead(from.sample(func(p *partition) (evenRank, bool) {
 		if !s.canLead(p, from, to) || !traffic.helpedBy(p.heat) {
-			return drawbacks{}, false
+			return evenRank{}, false
 		}
 		miss := int(p.heat - traffic.ideal())
-		return drawbacks{max(miss, -miss)}, true
+		return evenRank{miss: max(miss, -miss)}, true
 	}), to)
 }

@@ -47,9 +47,8 @@ func (n NewPartitions) Place(chance *rand.Rand) [][]int32 {
 			c.Partitions[i].Replicas = n.Existing[i]
 		}
 	}
-	s := New(c)
-	s.reason = ForReplicas
-	s.Only(func(p *Partition) bool { return len(p.Replicas) == 0 })
+	onlyNew := Scope{Only: func(p *Partition) bool { return len(p.Replicas) == 0 }}
+	s := New(c).step(ForReplicas, onlyNew)
 	var candidates []*broker
 	for _, given := range n.Brokers {
 		b := s.broker(given.ID)
@@ -66,10 +65,10 @@ func (n NewPartitions) Place(chance *rand.Rand) [][]int32 {
 	}
 	// The last partitions have had little choice.
 	for _, b := range s.pool {
-		b.Full = !b.holds(0, comfortable)
+		b.Full = !b.holds(0, Comfortable)
 	}
 	s.choosePool()
-	s.evenReplicas(ForSpread, nil)
+	s.evenReplicas(nil)
 	s.evenLeaders(nil)
 	placed := make([][]int32, len(added))
 	for i := range added {
@@ -79,7 +78,7 @@ func (n NewPartitions) Place(chance *rand.Rand) [][]int32 {
 }
 
 func (n NewPartitions) choose(p *partition, candidates []*broker, place int, isRemainder bool, chance *rand.Rand) (best *broker) {
-	var least drawbacks
+	var least newRank
 	ties := 0
 	for _, b := range candidates {
 		if slices.Contains(p.on, b) {
@@ -93,20 +92,20 @@ func (n NewPartitions) choose(p *partition, candidates []*broker, place int, isR
 		if place == 0 {
 			ofTopic, ofAll = b.leaders, load.Leaders
 		}
-		d := drawbacks{
-			oneIf(b.Down),
-			oneIf(!b.holds(0, tight)),
-			p.crowding(nil, b),
-			oneIf(b.Maintenance),
-			oneIf(!b.holds(0, comfortable)),
-			ofTopic,
-			oneIf(load.Heavy),
-			ofAll,
+		rank := newRank{
+			down:        oneIf(b.Down),
+			tight:       oneIf(!b.holds(0, Tight)),
+			crowding:    p.crowding(nil, b),
+			maintenance: oneIf(b.Maintenance),
+			fillsDisk:   oneIf(!b.holds(0, Comfortable)),
+			ofTopic:     ofTopic,
+			heavy:       oneIf(load.Heavy),
+			ofAll:       ofAll,
 		}
-		if best == nil || d.less(least) {
-			least, ties = d, 0
+		if best == nil || rank.compare(least) < 0 {
+			least, ties = rank, 0
 		}
-		if d == least {
+		if rank == least {
 			ties++
 			if ties == 1 || chance.IntN(ties) == 0 {
 				best = b

@@ -2,21 +2,16 @@ package placement
 
 import (
 	"cmp"
-	"math"
 	"slices"
 )
 
-// Plan is a cluster as it is going to be. Its methods pursue goals, and Moves returns the difference.
+// Plan is a cluster as it is going to be. Its steps pursue goals, each within a Scope, and Moves returns the difference.
 type Plan struct {
 	brokers []*broker // sorted by id
 	byID    map[int32]*broker
 	// pool has the brokers between which the load is evened out.
 	pool       []*broker
 	partitions []partition // sorted by topic and number
-
-	allowed func(*Partition) bool // see Only
-	budget  int                   // how many more partitions may change
-	reason  Reason                // of the goal that is being pursued
 }
 
 // broker is a Broker with its planned load.
@@ -53,8 +48,7 @@ type partition struct {
 
 // New returns a plan without moves.
 func New(c Cluster) *Plan {
-	s := &Plan{byID: map[int32]*broker{}, budget: math.MaxInt}
-	s.Only(func(*Partition) bool { return true })
+	s := &Plan{byID: map[int32]*broker{}}
 	for _, b := range c.Brokers {
 		s.addBroker(b)
 	}
@@ -172,25 +166,19 @@ func (s *Plan) markLeaving() {
 	}
 }
 
-// Only restricts the following steps to some partitions. The others still count towards the load of their brokers.
-func (s *Plan) Only(allowed func(*Partition) bool) { s.allowed = allowed }
-
-// Limit makes the following steps change at most the given number of further partitions.
-func (s *Plan) Limit(partitions int) { s.budget = max(partitions, 0) }
-
 // Spread pursues all goals but the first.
-func (s *Plan) Spread() {
-	s.MendRacks()
-	s.Relieve()
-	s.evenReplicas(ForSpread, nil)
-	s.evenLeaders(nil)
+func (s *Plan) Spread(scope Scope) {
+	s.MendRacks(scope)
+	s.Relieve(scope)
+	s.step(ForSpread, scope).evenReplicas(nil)
+	s.step(ForLeaders, scope).evenLeaders(nil)
 }
 
 // SpreadTo gives some brokers their share of the replicas and leaders. Nothing moves between the other brokers.
-func (s *Plan) SpreadTo(recipients []int32) {
+func (s *Plan) SpreadTo(recipients []int32, scope Scope) {
 	if len(recipients) > 0 {
-		s.evenReplicas(ForJoin, recipients)
-		s.evenLeaders(recipients)
+		s.step(ForJoin, scope).evenReplicas(recipients)
+		s.step(ForLeaders, scope).evenLeaders(recipients)
 	}
 }
 
@@ -231,11 +219,6 @@ func (b *broker) open() bool { return !b.Down && !b.Cordoned && !b.Drained }
 // pooled reports whether a broker belongs to Plan.pool.
 func (b *broker) pooled() bool { return b.open() && !b.Full && !b.Maintenance }
 
-// movable reports whether the current step may change a partition.
-func (s *Plan) movable(p *partition) bool {
-	return s.budget > 0 && p.Leader >= 0 && s.allowed(p.Partition)
-}
-
 // count adds a replica to the load of its broker, or subtracts it if sign is -1. A place is an index into p.on.
 func (p *partition) count(place, sign int) {
 	b := p.on[place]
@@ -249,35 +232,6 @@ func (p *partition) count(place, sign int) {
 		b.traffic.value += int64(sign) * p.heat
 	}
 	p.ofTopic[b.ID] = ofTopic
-}
-
-// assign gives a partition a new list of brokers. Every change goes through it.
-func (s *Plan) assign(p *partition, on []*broker) {
-	if p.changedFor == "" {
-		p.changedFor = s.reason
-		s.budget--
-	}
-	for place, b := range p.on {
-		p.count(place, -1)
-		if !slices.Contains(on, b) {
-			b.release(p)
-		}
-	}
-	old := p.on
-	p.on = on
-	for place, b := range p.on {
-		p.count(place, 1)
-		if !slices.Contains(old, b) {
-			b.hold(p)
-		}
-	}
-}
-
-// move gives one broker's replica to another, in the same place.
-func (s *Plan) move(p *partition, from, to *broker) {
-	on := slices.Clone(p.on)
-	on[slices.Index(on, from)] = to
-	s.assign(p, on)
 }
 
 func (b *broker) hold(p *partition) {

@@ -68,7 +68,7 @@ func TestSpreadToNewBroker(t *testing.T) {
 		partitions = append(partitions, partitionOn("t", n, n%3, (n+1)%3, (n+2)%3))
 	}
 	s := planOf(brokersOf("", "", "", ""), partitions)
-	s.Spread()
+	s.Spread(Scope{})
 	s.check(t)
 	if replicas, leaders := s.loads(); !slices.Equal(replicas, []int{9, 9, 9, 9}) || !slices.Equal(leaders, []int{3, 3, 3, 3}) {
 		t.Errorf("brokers have %v replicas and lead %v", replicas, leaders)
@@ -88,7 +88,7 @@ func TestSpreadToNewBroker(t *testing.T) {
 		t.Errorf("%d replicas are copied, want 9", copied)
 	}
 	again := planOf(brokersOf("", "", "", ""), s.result())
-	if again.Spread(); len(again.Moves()) != 0 {
+	if again.Spread(Scope{}); len(again.Moves()) != 0 {
 		t.Errorf("a balanced cluster should not change: %v", again.Moves())
 	}
 }
@@ -100,7 +100,7 @@ func TestSpreadKeepsReplicasInDifferentRacks(t *testing.T) {
 		partitions = append(partitions, partitionOn("t", n, 0, 2))
 	}
 	s := planOf(brokersOf("a", "a", "b"), partitions)
-	s.Spread()
+	s.Spread(Scope{})
 	s.check(t)
 	for _, p := range s.result() {
 		if s.byID[p.Replicas[0]].Rack == s.byID[p.Replicas[1]].Rack {
@@ -115,7 +115,7 @@ func TestSpreadKeepsReplicasInDifferentRacks(t *testing.T) {
 func TestDrain(t *testing.T) {
 	partitions := []Partition{partitionOn("t", 0, 0, 1), partitionOn("t", 1, 1, 2), partitionOn("t", 2, 2, 0), partitionOn("wide", 0, 0, 1, 2)}
 	s := planOf(brokersOf("", "", ""), partitions)
-	stuck := s.Evacuate([]int32{2}, ForDrain)
+	stuck := s.Evacuate([]int32{2}, ForDrain, Scope{})
 	s.check(t)
 	if got := fmt.Sprint(s.Moves()); got != "[{t 1 [1 2] [1 0] drain 0} {t 2 [2 0] [1 0] drain 0}]" {
 		t.Errorf("moves are %s", got)
@@ -137,13 +137,13 @@ func TestSpreadAndDrainRandomClusters(t *testing.T) {
 			}
 		}
 		s := planOf(brokersOf(make([]string, brokers)...), partitions)
-		s.Spread()
+		s.Spread(Scope{})
 		s.check(t)
 		if replicas, _ := s.loads(); slices.Max(replicas)-slices.Min(replicas) > 1 {
 			t.Fatalf("brokers have %v replicas: %v", replicas, s.result())
 		}
 		gone := int32(chance.IntN(brokers))
-		for _, p := range s.Evacuate([]int32{gone}, ForDrain) {
+		for _, p := range s.Evacuate([]int32{gone}, ForDrain, Scope{}) {
 			if len(partitions[p.Partition].Replicas) < brokers {
 				t.Errorf("%v cannot leave broker %d of %d", p, gone, brokers)
 			}
@@ -171,8 +171,7 @@ func TestSpreadToMovesOnlyToRecipients(t *testing.T) {
 		// Make the changes in small steps, like the controller. Each step starts from the result of the last one.
 		for steps := 0; ; steps++ {
 			s := planOf(brokers, partitions)
-			s.Limit(1 + chance.IntN(5))
-			s.SpreadTo(recipients)
+			s.SpreadTo(recipients, Scope{Budget: NewBudget(1 + chance.IntN(5))})
 			s.check(t)
 			moves := s.Moves()
 			if len(moves) == 0 {
@@ -209,7 +208,7 @@ func TestSpreadToBalancesEachTopic(t *testing.T) {
 		}
 	}
 	s := planOf(brokersOf("", "", "", ""), partitions)
-	s.SpreadTo([]int32{3})
+	s.SpreadTo([]int32{3}, Scope{})
 	s.check(t)
 	if replicas, leaders := s.loads(); !slices.Equal(replicas, []int{90, 90, 90, 90}) || !slices.Equal(leaders, []int{30, 30, 30, 30}) {
 		t.Errorf("brokers have %v replicas and lead %v", replicas, leaders)
@@ -227,10 +226,10 @@ func TestSpreadToBalancesEachTopic(t *testing.T) {
 
 func TestOnlyAllowedPartitionsMove(t *testing.T) {
 	s := planOf(brokersOf("", ""), []Partition{partitionOn("t", 0, 0), partitionOn("t", 1, 0), partitionOn("u", 0, 0)})
-	s.Only(func(p *Partition) bool { return p.Topic != "t" || p.Number != 0 })
-	s.SpreadTo([]int32{1})
-	s.AddReplicas("t", 2)
-	if stuck := s.Evacuate([]int32{0}, ForDrain); len(stuck) != 1 || s.byID[0].replicas != 2 { // t-1 is on both brokers
+	scope := Scope{Only: func(p *Partition) bool { return p.Topic != "t" || p.Number != 0 }}
+	s.SpreadTo([]int32{1}, scope)
+	s.AddReplicas("t", 2, scope)
+	if stuck := s.Evacuate([]int32{0}, ForDrain, scope); len(stuck) != 1 || s.byID[0].replicas != 2 { // t-1 is on both brokers
 		t.Errorf("%v cannot move; %d replicas remain", stuck, s.byID[0].replicas)
 	}
 	if first := s.Moves()[0]; first.Partition == 0 {
@@ -238,17 +237,27 @@ func TestOnlyAllowedPartitionsMove(t *testing.T) {
 	}
 }
 
+func TestStepsShareOnlyTheBudgetThatTheyGet(t *testing.T) {
+	s := planOf(brokersOf("", ""), []Partition{partitionOn("a", 0, 0), partitionOn("b", 0, 0), partitionOn("c", 0, 0)})
+	shared := Scope{Budget: NewBudget(1)}
+	s.AddReplicas("a", 2, shared)
+	s.AddReplicas("b", 2, shared)
+	s.AddReplicas("c", 2, Scope{})
+	if moves := s.Moves(); len(moves) != 2 || moves[0].Topic != "a" || moves[1].Topic != "c" {
+		t.Errorf("moves are %v", moves)
+	}
+}
+
 func TestAddReplicas(t *testing.T) {
 	partitions := []Partition{partitionOn("narrow", 0, 0), partitionOn("narrow", 1, 0), partitionOn("narrow", 2, 1, 2), partitionOn("other", 0, 0)}
 	brokers := brokersOf("a", "a", "b")
 	s := planOf(brokers, partitions)
-	s.AddReplicas("narrow", 2)
+	s.AddReplicas("narrow", 2, Scope{})
 	if got := fmt.Sprint(s.Moves()); got != "[{narrow 0 [0] [0 2] replicas 0} {narrow 1 [0] [0 2] replicas 0}]" {
 		t.Errorf("moves are %s; the new replicas should be in the other rack", got)
 	}
 	s = planOf(brokers, partitions)
-	s.Limit(1)
-	stuck := s.AddReplicas("narrow", 5)
+	stuck := s.AddReplicas("narrow", 5, Scope{Budget: NewBudget(1)})
 	if got := fmt.Sprint(s.Moves(), stuck); got != "[{narrow 0 [0] [0 2 1] replicas 0}] [{narrow 0 -1 too_few_nodes}]" {
 		t.Errorf("moves and obstacles are %s", got)
 	}

@@ -37,31 +37,37 @@ func (p *partition) keepsRacks(from, to *broker) bool {
 }
 
 // MendRacks moves replicas that share a rack to racks that have fewer of them.
-func (s *Plan) MendRacks() {
-	s.reason = ForRacks
+func (s *Plan) MendRacks(scope Scope) {
+	step := s.step(ForRacks, scope)
 	for i := range s.partitions {
 		p := &s.partitions[i]
-		for from := p.mostCrowded(); from != nil && s.movable(p); from = p.mostCrowded() {
-			to, _ := s.bestBroker(p, from, filling)
+		for from := p.mostCrowded(); from != nil && step.movable(p); from = p.mostCrowded() {
+			to, _ := step.bestBroker(p, from, Filling)
 			if to == nil || to.rackUnknown || p.neighbours(from, to) >= p.neighbours(from, from) {
 				break
 			}
-			s.move(p, from, to)
+			step.move(p, from, to)
 		}
 	}
 }
 
 // mostCrowded returns the broker whose replica should leave its rack first, or nil if no two replicas share one.
 func (p *partition) mostCrowded() (found *broker) {
-	var most drawbacks
+	var most crowdedRank
 	for place, b := range p.on {
 		neighbours := p.neighbours(b, b)
 		if neighbours == 0 {
 			continue
 		}
-		d := drawbacks{neighbours, oneIf(!slices.Contains(p.InSync, b.ID)), oneIf(place > 0), b.bytes.steps(), b.replicas}
-		if most.less(d) {
-			found, most = b, d
+		rank := crowdedRank{
+			neighbours:   neighbours,
+			outOfSync:    oneIf(!slices.Contains(p.InSync, b.ID)),
+			notPreferred: oneIf(place > 0),
+			bytes:        b.bytes.steps(),
+			replicas:     b.replicas,
+		}
+		if rank.compare(most) > 0 {
+			found, most = b, rank
 		}
 	}
 	return found

@@ -2,22 +2,25 @@ package placement
 
 import "slices"
 
-// fill is the part of a disk's capacity that replicas take, in percent.
+// Fill is the part of a disk's capacity that replicas take, in percent.
 //
 // With a single limit, a disk would give up a replica, fall below the limit, and get one back. So each goal brings replicas
 // only up to a level at which no other goal takes them away again.
-type fill int64
+type Fill int64
 
 const (
-	comfortable fill = 70 // evening and relief bring replicas up to here, and relief ends here
-	filling     fill = 80 // relief begins above this; racks bring replicas up to here
-	tight       fill = 90 // only missing copies go up to here; above it, relief matters more than racks
+	Comfortable Fill = 70 // evening and relief bring replicas up to here, and relief ends here
+	Filling     Fill = 80 // relief begins above this; racks bring replicas up to here
+	Tight       Fill = 90 // only missing copies go up to here; above it, relief matters more than racks
 )
 
-func (f fill) of(capacity int64) int64 { return int64(float64(capacity) * float64(f) / 100) }
+// FreePercent returns the part of a disk that is free at a level.
+func (f Fill) FreePercent() int64 { return int64(100 - f) }
+
+func (f Fill) of(capacity int64) int64 { return int64(float64(capacity) * float64(f) / 100) }
 
 // holds reports whether a broker stays within a level if it gets more bytes.
-func (b *broker) holds(more int64, level fill) bool {
+func (b *broker) holds(more int64, level Fill) bool {
 	if b.Full {
 		return false
 	}
@@ -29,7 +32,7 @@ func (b *broker) holds(more int64, level fill) bool {
 }
 
 // fits reports whether a broker stays within a level with a replica of the partition.
-func (b *broker) fits(p *partition, level fill) bool {
+func (b *broker) fits(p *partition, level Fill) bool {
 	if p.IsOn(b.ID) {
 		return b.holds(0, level)
 	}
@@ -37,12 +40,12 @@ func (b *broker) fits(p *partition, level fill) bool {
 }
 
 // Relieve moves replicas off the disks that fill. It returns the replicas of those disks that stay nearly full.
-func (s *Plan) Relieve() (stuck []Stuck) {
-	s.reason = ForDisk
+func (s *Plan) Relieve(scope Scope) (stuck []Stuck) {
+	step := s.step(ForDisk, scope)
 	for _, b := range s.brokers {
 		for disk := range b.Disks {
 			if !b.Down && !b.Drained {
-				stuck = append(stuck, s.relieveDisk(b, disk)...)
+				stuck = append(stuck, step.relieveDisk(b, disk)...)
 			}
 		}
 	}
@@ -60,9 +63,9 @@ type relief struct {
 // space returns what a replica takes. Even an empty one cannot stay on a disk without any capacity.
 func (p *partition) space() int64 { return max(p.Size, 1) }
 
-func (r *relief) excess(level fill) int64 { return r.used - level.of(r.capacity) }
+func (r *relief) excess(level Fill) int64 { return r.used - level.of(r.capacity) }
 
-func (s *Plan) relieveDisk(b *broker, disk int) (stuck []Stuck) {
+func (s *step) relieveDisk(b *broker, disk int) (stuck []Stuck) {
 	r := &relief{from: b, capacity: b.Disks[disk].Capacity()}
 	for _, p := range b.held {
 		// A broker with several disks chooses one only when a replica arrives.
@@ -71,31 +74,31 @@ func (s *Plan) relieveDisk(b *broker, disk int) (stuck []Stuck) {
 			r.used += p.space()
 		}
 	}
-	if r.excess(filling) <= 0 {
+	if r.excess(Filling) <= 0 {
 		return nil
 	}
-	s.shed(r, comfortable, func(p *partition) *broker {
-		to, _ := s.bestBroker(p, b, comfortable)
+	s.shed(r, Comfortable, func(p *partition) *broker {
+		to, _ := s.bestBroker(p, b, Comfortable)
 		if to == nil || !p.keepsRacks(b, to) {
 			return nil
 		}
 		return to
 	})
 	// A replica on a full disk falls out of sync, so a crowded rack is the lesser evil.
-	s.shed(r, tight, func(p *partition) *broker {
-		to, _ := s.bestBroker(p, b, filling)
+	s.shed(r, Tight, func(p *partition) *broker {
+		to, _ := s.bestBroker(p, b, Filling)
 		return to
 	})
-	if r.excess(tight) <= 0 {
+	if r.excess(Tight) <= 0 {
 		return nil
 	}
 	for _, p := range slices.Backward(r.replicas) {
-		to, obstacle := s.bestBroker(p, b, filling)
+		to, obstacle := s.bestBroker(p, b, Filling)
 		switch {
 		case !slices.Contains(p.on, b):
 		case to == nil:
 			stuck = append(stuck, Stuck{p.Topic, p.Number, b.ID, obstacle})
-		case p.Owner != Planner && !s.allowed(p.Partition):
+		case p.Owner != Planner && !s.allows(p.Partition):
 			stuck = append(stuck, Stuck{p.Topic, p.Number, b.ID, Pinned})
 		}
 	}
@@ -104,9 +107,9 @@ func (s *Plan) relieveDisk(b *broker, disk int) (stuck []Stuck) {
 
 // shed moves replicas until a disk is at a level. To copy little, it takes the largest that do not overshoot, and then the
 // smallest that does. target returns where a replica can go, or nil.
-func (s *Plan) shed(r *relief, level fill, target func(*partition) *broker) {
+func (s *step) shed(r *relief, level Fill, target func(*partition) *broker) {
 	try := func(p *partition) {
-		worthMoving := p.weight > 0 || r.excess(tight) > 0
+		worthMoving := p.weight > 0 || r.excess(Tight) > 0
 		if r.excess(level) <= 0 || !worthMoving || !slices.Contains(p.on, r.from) || !s.movable(p) {
 			return
 		}

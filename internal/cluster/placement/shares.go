@@ -73,7 +73,7 @@ func (s *Plan) shareBytes() {
 	racks, total, oneCopy := s.rackShares()
 	shareAt := func(b *broker, level int64) int64 {
 		if len(b.Disks) > 0 {
-			level = min(level, comfortable.of(b.capacity))
+			level = min(level, Comfortable.of(b.capacity))
 		}
 		return min(level, oneCopy)
 	}

@@ -86,7 +86,7 @@ func (c Cluster) WhatIf(lost []int32) Forecast {
 	}
 	f.NeedsDrain = f.RepairOff != "" || after.TooManyDown()
 	repair := New(after)
-	f.Stuck = append([]Stuck{}, repair.Evacuate(lost, ForRepair)...)
+	f.Stuck = append([]Stuck{}, repair.Evacuate(lost, ForRepair, Scope{})...)
 	for _, move := range repair.Moves() {
 		f.Bytes += move.Bytes
 	}

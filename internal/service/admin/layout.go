@@ -178,7 +178,7 @@ func currentPartitions(ctx context.Context, broker kmsg.Requestor, names ...stri
 	for _, t := range topics {
 		for _, p := range t.Partitions {
 			one := placement.Partition{Topic: t.Name, Number: p.Partition, Replicas: p.Replicas, Leader: p.Leader, InSync: p.ISR}
-			if r, moves := moving[TopicPartition{t.Name, p.Partition}]; moves {
+			if r, moves := moving[TopicPartition{Topic: t.Name, Partition: p.Partition}]; moves {
 				one.Replicas, one.Adding, one.Removing = without(r.Replicas, r.Removing), r.Adding, r.Removing
 			}
 			all = append(all, one)
@@ -190,7 +190,7 @@ func currentPartitions(ctx context.Context, broker kmsg.Requestor, names ...stri
 func byName(partitions []placement.Partition) map[TopicPartition]*placement.Partition {
 	named := make(map[TopicPartition]*placement.Partition, len(partitions))
 	for i := range partitions {
-		named[TopicPartition{partitions[i].Topic, partitions[i].Number}] = &partitions[i]
+		named[TopicPartition{Topic: partitions[i].Topic, Partition: partitions[i].Number}] = &partitions[i]
 	}
 	return named
 }

@@ -93,7 +93,7 @@ func readLogDirs(b *placement.Broker, dirs []kmsg.DescribeLogDirsResponseDir, pa
 func placeLogs(dir kmsg.DescribeLogDirsResponseDir, broker int32, disk int, partitions map[TopicPartition]*placement.Partition) {
 	for _, t := range dir.Topics {
 		for _, log := range t.Partitions {
-			p := partitions[TopicPartition{t.Topic, log.Partition}]
+			p := partitions[TopicPartition{Topic: t.Topic, Partition: log.Partition}]
 			if p == nil {
 				continue
 			}

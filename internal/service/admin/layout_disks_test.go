@@ -55,7 +55,7 @@ func TestBrokerWithUnknownDisksGetsNoReplicas(t *testing.T) {
 			Partitions: []placement.Partition{{Topic: "t", Replicas: []int32{0}, InSync: []int32{0}}}}}
 		dirs, err := logDirs(t.Context(), broker)
 		l.addLogDirs([][]kmsg.DescribeLogDirsResponseDir{{logDir(0, 1000, 900_000)}, dirs}, []error{nil, err})
-		stuck := l.Plan().Resize("t", 2)
+		stuck := l.Plan().Resize("t", 2, placement.Scope{})
 		if len(stuck) != 1 {
 			t.Fatalf("%s: the plan uses node 1", want)
 		}

@@ -46,11 +46,11 @@ func (c *Client) PlanReplication(ctx context.Context, names []string, replicas i
 	result := &ReplicationPlan{Replicas: replicas, Down: l.Down(), topics: names, behind: map[TopicPartition][]int32{}}
 	plan, partitions := l.Plan(), byName(l.Partitions)
 	for _, name := range names {
-		if partitions[TopicPartition{name, 0}] == nil {
+		if partitions[TopicPartition{Topic: name, Partition: 0}] == nil {
 			return nil, c.topicNotFound(ctx, name)
 		}
-		if stuck := plan.Resize(name, replicas); len(stuck) > 0 {
-			return nil, l.resizeError(partitions[TopicPartition{name, stuck[0].Partition}], stuck[0].Obstacle, replicas)
+		if stuck := plan.Resize(name, replicas, placement.Scope{}); len(stuck) > 0 {
+			return nil, l.resizeError(partitions[TopicPartition{Topic: name, Partition: stuck[0].Partition}], stuck[0].Obstacle, replicas)
 		}
 		if err := c.CheckMinInSync(ctx, name, replicas, configs); err != nil {
 			return nil, err
@@ -189,7 +189,7 @@ func (c *Client) awaitVoters(ctx context.Context) {
 func (p *ReplicationPlan) progress(partitions []placement.Partition) (progress ReplicationProgress, stray *placement.Partition) {
 	progress.Partitions = len(partitions)
 	for _, one := range partitions {
-		late := without(without(one.Replicas, one.InSync), p.behind[TopicPartition{one.Topic, one.Number}])
+		late := without(without(one.Replicas, one.InSync), p.behind[TopicPartition{Topic: one.Topic, Partition: one.Number}])
 		progress.Waiting = append(progress.Waiting, without(late, progress.Waiting)...)
 		if len(one.Replicas) != p.Replicas {
 			stray = &one
@@ -240,7 +240,7 @@ func (c *Client) ReplicaSizes(ctx context.Context, partitions []TopicPartition) 
 	described, _ := c.admin.DescribeAllLogDirs(ctx, partitionSet(partitions))
 	described.Each(func(dir kadm.DescribedLogDir) {
 		dir.Topics.Each(func(p kadm.DescribedLogDirPartition) {
-			if of := sizes[TopicPartition{p.Topic, p.Partition}]; of != nil && !p.IsFuture {
+			if of := sizes[TopicPartition{Topic: p.Topic, Partition: p.Partition}]; of != nil && !p.IsFuture {
 				of[dir.Broker] = p.Size
 			}
 		})

@@ -63,7 +63,7 @@ func (c *call) drainNode() (Change, error) {
 		return Change{}, err
 	}
 	nodes, plan := []int32{id}, layout.Plan()
-	stuck := plan.Evacuate(nodes, placement.ForDrain)
+	stuck := plan.Evacuate(nodes, placement.ForDrain, placement.Scope{})
 	// Offline partitions must not keep the others from getting their copies back.
 	homeless := keep(stuck, func(s *placement.Stuck) bool { return s.Obstacle != placement.NoLeader })
 	if len(homeless) > 0 {

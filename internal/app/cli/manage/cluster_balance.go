@@ -58,8 +58,8 @@ func (m *mover) spread(s *command.Session, keepChosen bool) error {
 			return errors.New("this cluster does not record who has chosen replicas: upgrade all nodes, or remove --keep-chosen")
 		}
 		plan := layout.Plan()
-		plan.Only(func(p *placement.Partition) bool { return !keepChosen || p.Owner != placement.User })
-		plan.Spread()
+		mayMove := func(p *placement.Partition) bool { return !keepChosen || p.Owner != placement.User }
+		plan.Spread(placement.Scope{Only: mayMove})
 		moves := plan.Moves()
 		noticeChosen(s, layout, moves)
 		if m.dryRun {

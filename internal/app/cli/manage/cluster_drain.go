@@ -48,7 +48,7 @@ func (m *mover) drain(s *command.Session, nodes []int32) error {
 		}
 	}
 	plan := layout.Plan()
-	stuck := plan.Evacuate(nodes, placement.ForDrain)
+	stuck := plan.Evacuate(nodes, placement.ForDrain, placement.Scope{})
 	// Offline partitions must not keep the others from getting their copies back.
 	homeless := slices.DeleteFunc(slices.Clone(stuck), func(s placement.Stuck) bool { return s.Obstacle == placement.NoLeader })
 	switch {
@@ -161,7 +161,7 @@ func noteDrains(s *command.Session) {
 // stuckInDrain returns the replicas that are left, if none of them can move.
 func stuckInDrain(layout *admin.Layout, nodes []int32, left []placement.Partition) []placement.Stuck {
 	plan := layout.Plan()
-	stuck := plan.Evacuate(nodes, placement.ForDrain)
+	stuck := plan.Evacuate(nodes, placement.ForDrain, placement.Scope{})
 	advances := func(p placement.Partition) bool { return p.Moving() && p.Leader >= 0 }
 	if len(plan.Moves()) > 0 || slices.ContainsFunc(left, advances) {
 		return nil
