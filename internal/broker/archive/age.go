@@ -62,7 +62,7 @@ func (t *tiering) readAge(q *tiered, plan plan) {
 	t.use(func(h bucket.Home) error {
 		return tier.ReadAll(h, q.ID(), o, once, func(batches []byte) error {
 			return record.Split(batches, func(b record.Batch) error {
-				largest = max(largest, plan.log.LargestTime(b, o.Uploaded))
+				largest = max(largest, plan.log.Timestamps().LargestTime(b, o.Uploaded))
 				return nil
 			})
 		})

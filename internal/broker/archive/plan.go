@@ -130,7 +130,7 @@ func (n *plan) bothTiers(image *metadata.Image, q *tiered, pending []storage.Seg
 		for i := 0; more && i < len(pending); i++ {
 			s := pending[i]
 			s.MaxTime = max(s.MaxTime, 0)
-			if s.Size > 0 && total.isOld(s.MaxTime, now) && !n.log.OlderThan(s.Base, now-total.ms) {
+			if s.Size > 0 && total.isOld(s.MaxTime, now) && !n.log.Timestamps().OlderThan(s.Base, now-total.ms) {
 				s.MaxTime = now
 			}
 			more = yield(s)

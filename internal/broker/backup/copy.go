@@ -101,7 +101,7 @@ func (t *Task) extend(data []byte) ([]byte, error) {
 		return nil
 	})
 	// Batches that schema validation has thinned have gaps too, but they never change.
-	if gaps = at < next || gaps && t.Log.MayBeCompacted(r.End); gaps && (r.Stamp != t.Stamp || t.Log.Generation() != t.Generation) {
+	if gaps = at < next || gaps && t.Log.Rewriter().MayBeCompacted(r.End); gaps && (r.Stamp != t.Stamp || t.Log.Generation() != t.Generation) {
 		*r = Run{}
 		return nil, errCompacted
 	}

@@ -138,7 +138,7 @@ func (l *leader) consume() {
 			return b.Records(record.DecompressionFor(1<<20, nil), l.deliver)
 		}))
 	}
-	_, err := l.log.DeleteExpired(l.now(), min(l.scheduler.Hold(), l.next))
+	_, err := l.log.Retainer().DeleteExpired(l.now(), min(l.scheduler.Hold(), l.next))
 	l.check(err)
 }
 

@@ -1,8 +1,8 @@
 package eraser
 
 import (
+	"errors"
 	"fmt"
-	"sync"
 	"sync/atomic"
 
 	"github.com/gregorhq/gregor/internal/broker/keys"
@@ -16,8 +16,8 @@ import (
 // Partition is what the eraser needs of a partition. The eraser calls the methods without the partition's lock.
 type Partition interface {
 	fmt.Stringer
-	// The lock keeps appends and truncations out while a segment is replaced.
-	sync.Locker
+	// AsWriter runs a step while nothing else appends to the log or truncates it.
+	AsWriter(step func() error) error
 	ID() metadata.PartitionID
 	Log() *storage.Log // may be nil
 	LogStart() int64
@@ -116,7 +116,7 @@ func (r *Replica) NoteLink() { r.linkFetched.Store(true) }
 // Unreached names the copies of the partition's records that an erasure cannot change. The log must be open.
 func (r *Replica) Unreached() (all []string) {
 	log := r.partition.Log()
-	suspects, err := log.Suspects()
+	suspects, err := log.Rewriter().Suspects()
 	if err != nil {
 		_, dir := log.Place()
 		all = append(all, fmt.Sprintf("any damaged bytes, which were not checked for (%v), in %s", err, dir))
@@ -142,19 +142,19 @@ func (r *Replica) erasedTo(log *storage.Log) int64 {
 
 // erase rewrites a log. Unless the log is complete, it must be rewritten again when the other records have arrived.
 func (r *Replica) erase(log *storage.Log, pending *record.Eraser, complete bool) error {
-	if log.Erased() < pending.Number {
+	if log.Rewriter().Erased() < pending.Number {
 		if err := r.forgetExpired(log, pending); err != nil {
 			return err
 		}
 		r.partition.Reschedule() // the scheduler knows delayed records by their positions
-		if err := log.Erase(pending, r.mayHave(pending), r.partition); err != nil {
+		if err := r.eraseSegments(log.Rewriter(), pending); err != nil {
 			return err
 		}
 		if !complete {
 			return nil
 		}
 		if !r.hasOpaque() { // otherwise, the next process must find that batch again
-			if err := log.MarkErased(pending.Number); err != nil {
+			if err := log.Rewriter().MarkErased(pending.Number); err != nil {
 				return err
 			}
 		}
@@ -162,6 +162,43 @@ func (r *Replica) erase(log *storage.Log, pending *record.Eraser, complete bool)
 	r.rewritten.Store(&rewritten{log, pending.Number})
 	r.partition.Reschedule()
 	return nil
+}
+
+// eraseSegments rewrites the segments that have records to erase.
+func (r *Replica) eraseSegments(rewriter *storage.Rewriter, pending *record.Eraser) error {
+	mayHave := r.mayHave(pending)
+	for at := int64(0); at < pending.End; {
+		var x *storage.Erasure
+		err := r.partition.AsWriter(func() (err error) {
+			x, err = rewriter.NewErasure(pending, at)
+			return err
+		})
+		if err == nil && x.From < pending.End && mayHave(x.From, min(x.To, pending.End)) {
+			err = r.eraseSegment(x)
+		}
+		switch {
+		case errors.Is(err, storage.ErrSegmentChanged): // look again
+		case err != nil || x.Last:
+			return err
+		default:
+			at = x.To
+		}
+	}
+	return nil
+}
+
+func (r *Replica) eraseSegment(x *storage.Erasure) error {
+	defer x.Close()
+	if needed, err := x.Needed(); !needed {
+		return err
+	}
+	if err := r.partition.AsWriter(x.Seal); err != nil {
+		return err
+	}
+	if err := x.Copy(); err != nil {
+		return err
+	}
+	return r.partition.AsWriter(x.Commit)
 }
 
 // forgetExpired removes the keys whose tombstones go from the index. An index that has missed a tombstone would
@@ -192,7 +229,7 @@ func (r *Replica) mayHave(pending *record.Eraser) func(from, to int64) bool {
 			return false
 		}
 		x := r.partition.Index()
-		indexed := x != nil && from >= max(x.Log.CleanedTo(), x.Log.LogStart())
+		indexed := x != nil && from >= max(x.Log.Rewriter().CleanedTo(), x.Log.LogStart())
 		if !indexed {
 			return true
 		}

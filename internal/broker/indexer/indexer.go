@@ -179,7 +179,7 @@ func (ix *Indexer) merge() {
 		if ix.node.Runtime.Now().Before(r.nextMerge) {
 			continue
 		}
-		err := x.Merge(r.partition.LogStart(), x.Log.CleanedTo())
+		err := x.Merge(r.partition.LogStart(), x.Log.Rewriter().CleanedTo())
 		r.note(&r.mergeError, err)
 		if err != nil {
 			r.nextMerge = ix.node.Runtime.Now().Add(mergeBackoff)

@@ -205,6 +205,7 @@ func (m *Manager) newPartition(topic *Topic, number int32, configs Configs) *Par
 		topic.settings = &settings
 	}
 	p.settings.Store(topic.settings)
+	p.tiers = tiers{partition: p, node: m, clock: m.rt, remote: m.remote}
 	p.indexer = m.indexer.NewReplica(indexedPartition{p})
 	p.eraser = m.eraser.NewReplica(erasedPartition{p})
 	return p

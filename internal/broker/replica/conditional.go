@@ -44,11 +44,11 @@ func (p *Partition) appendChecked(log *storage.Log, batches []*Staged, now int64
 	x, kept := p.Index(), batches[:0]
 	for _, s := range batches {
 		producer := s.Batch.Producer().ID
-		if code := p.refused.check(producer, s.Batch, p.leaderEpoch, log.HasBatches(producer)); code != kafka.None || x == nil {
+		if code := p.refused.check(producer, s.Batch, p.leaderEpoch, log.ProducerTable().HasBatches(producer)); code != kafka.None || x == nil {
 			p.refuse(s, cmp.Or(code, kafka.KafkaStorageError), done)
 			continue
 		}
-		if !s.Batch.Control() && log.WouldWrite(s.Batch) && !p.admitKeys(x, s, done) {
+		if !s.Batch.Control() && log.ProducerTable().WouldWrite(s.Batch) && !p.admitKeys(x, s, done) {
 			continue
 		}
 		seen := x.State()

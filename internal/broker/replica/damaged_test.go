@@ -75,7 +75,7 @@ func (b *broker) truncateSegment() {
 // detectDamage makes a broker read its damaged records.
 func (b *broker) detectDamage() {
 	log := b.process.partition().Log()
-	if _, _, err := log.OffsetForTimestamp(0, log.End()); err == nil || !log.Damaged() {
+	if _, _, err := log.Timestamps().OffsetForTimestamp(0, log.End()); err == nil || !log.Damaged() {
 		b.cluster.t.Fatalf("the damage is not detected: %v", err)
 	}
 }

@@ -34,6 +34,12 @@ type Deletion struct {
 	stop     func() // stops the timer; may be nil
 }
 
+// deletions has the waiting deletions of a partition, whose lock guards it.
+type deletions struct {
+	forCommit    []*Deletion // some of their records are not committed yet
+	forFollowers []*Deletion // they are complete on this node
+}
+
 // DeleteRecords starts several deletions.
 func (m *Manager) DeleteRecords(deletions []*Deletion, timeout time.Duration) {
 	deadline := m.rt.Now().Add(timeout)
@@ -57,7 +63,7 @@ func (d *Deletion) awaitCommit(timeout time.Duration) bool {
 	if p.leads(-1) != kafka.None || d.Offset <= p.watermark.Load() || d.Offset > p.log.Load().End() {
 		return false
 	}
-	p.uncommittedDeletions = append(p.uncommittedDeletions, d)
+	p.deletions.forCommit = append(p.deletions.forCommit, d)
 	d.stop = p.manager.after(timeout, d.commitTimeout)
 	return true
 }
@@ -65,7 +71,7 @@ func (d *Deletion) awaitCommit(timeout time.Duration) bool {
 // commitTimeout fails a deletion whose records were not committed in time, with OFFSET_OUT_OF_RANGE. Kafka returns the
 // same error, but without waiting.
 func (d *Deletion) commitTimeout() {
-	d.timeout(&d.Partition.uncommittedDeletions, kafka.OffsetOutOfRange)
+	d.timeout(&d.Partition.deletions.forCommit, kafka.OffsetOutOfRange)
 }
 
 // timeout removes a deletion from the given list of its partition and fails the deletion. It does nothing if the
@@ -83,12 +89,12 @@ func (d *Deletion) timeout(list *[]*Deletion, code kafka.ErrorCode) {
 	}
 }
 
-// releaseCommitted collects the deletions whose records are committed now. The partition's lock is held.
-func (p *Partition) releaseCommitted(watermark int64, done *completions) {
-	if len(p.uncommittedDeletions) == 0 {
+// releaseCommitted collects the deletions whose records are committed now.
+func (w *deletions) releaseCommitted(watermark int64, done *completions) {
+	if len(w.forCommit) == 0 {
 		return
 	}
-	p.uncommittedDeletions = slices.DeleteFunc(p.uncommittedDeletions, func(d *Deletion) bool {
+	w.forCommit = slices.DeleteFunc(w.forCommit, func(d *Deletion) bool {
 		if d.Offset <= watermark {
 			done.committed = append(done.committed, d)
 		}
@@ -154,13 +160,13 @@ func (d *Deletion) awaitFollowers(timeout time.Duration) {
 	var done completions
 	p := d.Partition
 	p.mu.Lock()
-	p.deletions = append(p.deletions, d)
+	p.deletions.forFollowers = append(p.deletions.forFollowers, d)
 	if code := p.leads(-1); code != kafka.None {
-		p.failDeletions(code, &done)
+		p.deletions.fail(code, &done)
 	} else {
 		p.completeDeletions(&done)
 	}
-	if slices.Contains(p.deletions, d) {
+	if slices.Contains(p.deletions.forFollowers, d) {
 		d.stop = p.manager.after(timeout, d.expire)
 	}
 	p.mu.Unlock()
@@ -195,7 +201,7 @@ func (p *Partition) deleteTo(offset *int64) (logStart int64, code kafka.ErrorCod
 // completeDeletions completes the deletions that every live or electable replica has carried out.
 // The partition's lock is held.
 func (p *Partition) completeDeletions(done *completions) {
-	if len(p.deletions) == 0 {
+	if len(p.deletions.forFollowers) == 0 {
 		return
 	}
 	low := int64(math.MaxInt64)
@@ -206,7 +212,7 @@ func (p *Partition) completeDeletions(done *completions) {
 			low = min(low, f.logStart)
 		}
 	}
-	p.deletions = slices.DeleteFunc(p.deletions, func(d *Deletion) bool {
+	p.deletions.forFollowers = slices.DeleteFunc(p.deletions.forFollowers, func(d *Deletion) bool {
 		if low < d.Offset {
 			return false
 		}
@@ -217,18 +223,18 @@ func (p *Partition) completeDeletions(done *completions) {
 	})
 }
 
-// failDeletions fails all pending deletions. The partition's lock is held.
-func (p *Partition) failDeletions(code kafka.ErrorCode, done *completions) {
-	for _, list := range [][]*Deletion{p.deletions, p.uncommittedDeletions} {
+// fail fails all pending deletions.
+func (w *deletions) fail(code kafka.ErrorCode, done *completions) {
+	for _, list := range [][]*Deletion{w.forFollowers, w.forCommit} {
 		for _, d := range list {
 			d.low, d.code = -1, code
 			done.deletions = append(done.deletions, d)
 		}
 	}
-	p.deletions, p.uncommittedDeletions = nil, nil
+	w.forFollowers, w.forCommit = nil, nil
 }
 
-func (d *Deletion) expire() { d.timeout(&d.Partition.deletions, kafka.RequestTimedOut) }
+func (d *Deletion) expire() { d.timeout(&d.Partition.deletions.forFollowers, kafka.RequestTimedOut) }
 
 func (d *Deletion) complete() {
 	if d.stop != nil {

@@ -25,5 +25,5 @@ func (p *Partition) Holds(batch record.Batch) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	log := p.log.Load()
-	return log != nil && len(batch) >= record.HeaderSize && log.Holds(batch)
+	return log != nil && len(batch) >= record.HeaderSize && log.ProducerTable().Holds(batch)
 }

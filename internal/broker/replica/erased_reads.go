@@ -25,9 +25,9 @@ func (p *Partition) eraserAt(from int64) *record.Eraser {
 func (p *Partition) Read(from int64, maxBytes int, limit int64, atLeastOne, committed bool) (storage.Range, []storage.AbortedTransaction, error) {
 	eraser := p.eraserAt(from)
 	if eraser == nil {
-		return p.readTiers(from, maxBytes, limit, atLeastOne, committed)
+		return p.tiers.read(from, maxBytes, limit, atLeastOne, committed)
 	}
-	r, aborted, err := p.readTiers(from, min(maxBytes, readChunk), limit, atLeastOne, committed)
+	r, aborted, err := p.tiers.read(from, min(maxBytes, readChunk), limit, atLeastOne, committed)
 	if err != nil || r.File == nil {
 		return r, nil, err
 	}

@@ -51,8 +51,11 @@ func (p *Partition) AppendTombstone(epoch int32, key []byte) (int64, error) {
 // erasedPartition adapts a partition to eraser.Partition.
 type erasedPartition struct{ *Partition }
 
-func (p erasedPartition) Lock()   { p.mu.Lock() }
-func (p erasedPartition) Unlock() { p.mu.Unlock() }
+func (p erasedPartition) AsWriter(step func() error) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return step()
+}
 
 func (p erasedPartition) Progress() eraser.Progress {
 	p.mu.Lock()

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -272,10 +271,10 @@ func (r *FetchRequest) count() {
 	for i := range r.response.Results {
 		result := &r.response.Results[i]
 		bytes += result.Size()
-		if r.Follower != nil && result.Records.Size > 0 && r.reading[i].partition.throttledAsLeader() {
-			m.sent.charge(m.rt.Now(), result.Records.Size, r.reading[i].partition.Settings().Throttle.LeaderRate)
-		}
 		p := r.reading[i].partition
+		if r.Follower != nil && result.Records.Size > 0 {
+			m.throttles.countSent(&p.Settings().Throttle, p.Partition, result.Records.Size)
+		}
 		if result.Error != kafka.None {
 			if m.Stats.FailedFetch.Add(1); p != nil && r.Follower == nil {
 				p.traffic.FetchErrors.Add(result.Error)
@@ -369,35 +368,14 @@ func (r *FetchRequest) Cancel() {
 
 func (p *Partition) park(r *FetchRequest) {
 	p.mu.Lock()
-	list := p.parkedList(r)
-	*list = append(*list, r)
+	p.parked.like(r).add(r)
 	p.mu.Unlock()
 }
 
 func (p *Partition) unpark(r *FetchRequest) {
-	p.removeWaiter(p.parkedList(r), r)
-}
-
-// waiter is a fetch request or a watcher that a partition wakes when there may be something new to read.
-type waiter interface{ wake() }
-
-func (p *Partition) removeWaiter(list *[]waiter, w waiter) {
 	p.mu.Lock()
-	if i := slices.Index(*list, w); i >= 0 {
-		last := len(*list) - 1
-		(*list)[i], (*list)[last] = (*list)[last], nil
-		*list = (*list)[:last]
-	}
+	p.parked.like(r).remove(r)
 	p.mu.Unlock()
-}
-
-// parkedList returns the list in which a request waits: consumers wait for the high watermark to advance, and followers
-// also wait for the log to grow. The partition's lock guards the list.
-func (p *Partition) parkedList(r *FetchRequest) *[]waiter {
-	if r.Follower != nil {
-		return &p.parkedFollowers
-	}
-	return &p.parkedConsumers
 }
 
 // watcher is a function that is woken like a consumer's fetch request.
@@ -410,9 +388,13 @@ func (w *watcher) wake() { w.notify() }
 func (p *Partition) Watch(notify func()) (stop func()) {
 	w := &watcher{notify}
 	p.mu.Lock()
-	p.parkedConsumers = append(p.parkedConsumers, w)
+	p.parked.consumers.add(w)
 	p.mu.Unlock()
-	return func() { p.removeWaiter(&p.parkedConsumers, w) }
+	return func() {
+		p.mu.Lock()
+		p.parked.consumers.remove(w)
+		p.mu.Unlock()
+	}
 }
 
 // read reads one partition for a request, and stores the records or an error in the result.
@@ -474,7 +456,7 @@ func (p *Partition) read(r *FetchRequest, want *FetchPartition, result *wire.Fet
 	case want.Offset > log.End():
 		result.Error = r.beyondLogEnd()
 	case want.Offset < result.LogStart:
-		result.Error = p.beforeLogStart(want.Offset)
+		result.Error = p.tiers.beforeLogStart(want.Offset)
 	}
 	if result.Error != kafka.None {
 		clearBounds(result)

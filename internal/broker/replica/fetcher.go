@@ -195,11 +195,12 @@ func (f *fetcher) request() *kmsg.FetchRequest {
 
 // throttle returns how long the partition has to wait because of a rate limit.
 func (q *fetchedPartition) throttle(at logState, now time.Time) time.Duration {
-	if q.partition.mustThrottle(at.offset, q.watermark, now) {
+	p := q.partition
+	if p.manager.throttles.delaysFetching(&p.Settings().Throttle, p.Partition, at.offset, q.watermark, now) {
 		return throttlePause
 	}
 	caughtUp := q.watermark >= 0 && at.offset >= q.watermark
-	return q.pace.wait(&q.partition.manager.movesReceived, at.moveRate, q.watermark, caughtUp, now)
+	return q.pace.wait(&p.manager.movesReceived, at.moveRate, q.watermark, caughtUp, now)
 }
 
 // wake sends a request at the given time, for partitions that have to wait until then.
@@ -295,9 +296,7 @@ func (f *fetcher) apply(sent *pendingFetch, r *kmsg.FetchResponse, now time.Time
 				continue
 			}
 			records += len(p.RecordBatches)
-			if q.partition.throttledAsFollower() {
-				f.manager.received.charge(now, len(p.RecordBatches), q.partition.Settings().Throttle.FollowerRate)
-			}
+			f.manager.throttles.countReceived(&q.partition.Settings().Throttle, q.partition.Partition, len(p.RecordBatches), now)
 			q.watermark = p.HighWatermark
 			outcome := q.partition.applyFetched(f.leader, q.requested, p)
 			if outcome == fetchFailed {

@@ -34,7 +34,7 @@ func (p *Partition) readForFollower(r *FetchRequest, want *FetchPartition, resul
 		wait := pace.wait(&p.manager.movesSent, p.moveRate(r.Follower.ID), log.Size(), want.Offset >= watermark, now)
 		switch end := log.End(); {
 		case want.Offset >= end || maxBytes == 0 && !atLeastOne:
-		case p.throttles(r.Follower.ID):
+		case p.manager.throttles.delaysSending(&p.Settings().Throttle, p.Partition, r.Follower.ID, p.lead.isr):
 			r.throttle(throttlePause)
 		case wait > 0:
 			r.throttle(wait)

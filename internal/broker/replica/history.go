@@ -73,7 +73,7 @@ func (r *keyReader) batchOf(e keys.Entry) (_ record.Batch, next int64, _ error) 
 func (r *keyReader) undecided(b record.Batch) bool {
 	first, open := r.open[b.Producer().ID]
 	if r.locked {
-		first, open = r.index.Log.OpenTransaction(b.Producer().ID)
+		first, open = r.index.Log.ProducerTable().OpenTransaction(b.Producer().ID)
 	}
 	return open && first <= b.BaseOffset() && b.Producer().ID != r.writer
 }
@@ -85,7 +85,7 @@ func (r *keyReader) version(below int64, hint keys.Hint) (_ int64, open bool, _ 
 		if err != nil || !ok {
 			return -1, false, err
 		}
-		if below = e.Offset(); !doubtful && !e.Transactional() && !e.Tombstone() && below >= r.index.Log.Compacting() {
+		if below = e.Offset(); !doubtful && !e.Transactional() && !e.Tombstone() && below >= r.index.Log.Rewriter().Compacting() {
 			return below, false, nil
 		}
 		switch header, err := r.outlines.headerOf(r.Partition, e); {
@@ -160,7 +160,7 @@ func (p *Partition) ReadKey(q wire.KeyQuery) (page wire.KeyPage, err error) {
 // addHoles says from where the partition is whole. The log knows of the compaction that came after its index.
 func (r *keyReader) addHoles(page *wire.KeyPage) error {
 	holeEnd, lossEnd, err := r.index.Holes()
-	page.WholeFrom, page.LossEnd = new(max(r.LogStart(), r.index.Log.Compacting(), holeEnd)), lossEnd
+	page.WholeFrom, page.LossEnd = new(max(r.LogStart(), r.index.Log.Rewriter().Compacting(), holeEnd)), lossEnd
 	return err
 }
 
@@ -223,6 +223,6 @@ func (r *keyReader) page(q wire.KeyQuery) (page wire.KeyPage, err error) {
 
 // overtaken reports whether compaction may have replaced the key's records with some that the reader does not see.
 func (r *keyReader) overtaken() bool {
-	later, err := r.index.List(r.key, r.end, r.index.Log.Compacting(), 1)
+	later, err := r.index.List(r.key, r.end, r.index.Log.Rewriter().Compacting(), 1)
 	return len(later) > 0 || err != nil
 }

@@ -59,7 +59,7 @@ func (p *Partition) appendImported(log *storage.Log, batches []record.Batch, don
 	}
 	err := log.AppendAsFollower(p.manager.now(), batches)
 	log.Directory().Flush(log)
-	done.fetches = append(done.fetches, p.parkedFollowers...)
+	p.parked.wakeFollowers(done)
 	p.advance(log, done)
 	return err
 }
@@ -91,8 +91,8 @@ type Imported struct {
 
 // failoverEpoch is the coordinator epoch of the markers that a failover writes. The copy of a topic that has failed over
 // has such markers too, so it depends on the topic's id.
-func (p *Partition) failoverEpoch() int32 {
-	return math.MaxInt32 - int32(crc32.ChecksumIEEE(p.TopicID[:])>>2)
+func failoverEpoch(topic kafka.TopicID) int32 {
+	return math.MaxInt32 - int32(crc32.ChecksumIEEE(topic[:])>>2)
 }
 
 // Imported returns the state of a linked partition. During a failover, it first aborts the open transactions.
@@ -112,10 +112,10 @@ func (p *Partition) Imported(epoch int32) (s Imported, err error) {
 		case open && settings.Link == wire.FailingOver:
 			options := record.DefaultBatchOptions()
 			options.Producer, options.BaseOffset = producer.Producer, log.End()+int64(len(markers))
-			markers = append(markers, record.NewMarkerBatch(options, record.Marker{CoordinatorEpoch: p.failoverEpoch()}, now))
+			markers = append(markers, record.NewMarkerBatch(options, record.Marker{CoordinatorEpoch: failoverEpoch(p.TopicID)}, now))
 		case open && len(s.Open) < most:
 			s.Open = append(s.Open, producer.ID)
-		case producer.CoordinatorEpoch == p.failoverEpoch() && settings.Link == wire.FailingOver:
+		case producer.CoordinatorEpoch == failoverEpoch(p.TopicID) && settings.Link == wire.FailingOver:
 			s.Aborted++
 		}
 		if now-producer.LastTimestamp < 60_000 && len(s.Producers) < most {

@@ -83,7 +83,7 @@ func (p indexedPartition) TierEnd() int64 {
 }
 
 func (p indexedPartition) ReadStored(from int64, maxBytes int, limit int64) ([]record.Batch, error) {
-	batches, _, err := p.readBatches(p.readTiers, from, maxBytes, limit, false)
+	batches, _, err := p.readBatches(p.tiers.read, from, maxBytes, limit, false)
 	return batches, err
 }
 

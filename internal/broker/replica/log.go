@@ -49,7 +49,7 @@ func (p *Partition) appendOwn(epoch int32, batch []byte) (next int64, err error)
 		return 0, one.Err
 	}
 	log.Directory().Flush(log)
-	done.fetches = append(done.fetches, p.parkedFollowers...)
+	p.parked.wakeFollowers(done)
 	if p.settings.Load().Memory {
 		p.advance(log, done)
 	}

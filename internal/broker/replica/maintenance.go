@@ -30,7 +30,7 @@ func (m *Manager) readAndRetain(p *Partition, began time.Time) {
 		if log == nil || p.Held() {
 			return
 		}
-		expired, err := log.ReadExpiring(m.confirmedTime())
+		expired, err := log.Retainer().ReadExpiring(m.confirmedTime())
 		if err != nil {
 			m.logger.Warn("cannot read old segments", "partition", p.TopicPartition.String(), "error", err)
 		}
@@ -56,7 +56,7 @@ func (m *Manager) retain(p *Partition) {
 	if _, tiered := p.Tier(); tiered || p.Held() {
 		limit = log.LogStart() // only the segments whose records have been deleted in other ways
 	}
-	n, err := log.DeleteExpired(m.confirmedTime(), limit)
+	n, err := log.Retainer().DeleteExpired(m.confirmedTime(), limit)
 	if err != nil {
 		m.logger.Warn("cannot delete old segments", "partition", p.TopicPartition.String(), "error", err)
 	} else if n > 0 {
@@ -112,10 +112,10 @@ func (m *Manager) Clean() {
 			return
 		}
 		now, upTo := m.confirmedTime(), p.compactionLimit()
-		if _, due := log.CleanableRatio(now, upTo); !due {
+		if _, due := log.Rewriter().CleanableRatio(now, upTo); !due {
 			return
 		}
-		cleaned, err := log.Clean(now, upTo)
+		cleaned, err := log.Rewriter().Clean(now, upTo)
 		if err != nil {
 			m.logger.Warn("cannot compact log", "partition", p.TopicPartition.String(), "error", err)
 			return

@@ -52,25 +52,25 @@ func (p *Partition) OffsetFor(timestamp int64, clientEpoch int32, committed bool
 		return FoundOffset{end, -1, epoch}, kafka.None
 	case EarliestTimestamp, EarliestLocalTimestamp:
 		start := log.LogStart()
-		if v, ok := p.view(log); ok && timestamp == EarliestTimestamp {
+		if v, ok := p.tiers.view(log); ok && timestamp == EarliestTimestamp {
 			first, _ := v.Image.ObjectAt(v.Partition, v.Start)
 			return FoundOffset{v.Start, -1, first.Epoch}, kafka.None
 		}
-		if earlier, ok := p.unlistedStart(); ok && earlier < start && timestamp == EarliestTimestamp {
+		if earlier, ok := p.tiers.unlistedStart(); ok && earlier < start && timestamp == EarliestTimestamp {
 			return FoundOffset{earlier, -1, -1}, kafka.None // a new consumer waits there
 		}
 		return FoundOffset{start, -1, log.EpochAt(start)}, kafka.None
 	case LatestTieredTimestamp, EarliestPendingTimestamp:
-		return p.tieredOffset(log, timestamp), kafka.None
+		return p.tiers.offset(log, timestamp), kafka.None
 	case kafka.PendingTimestamp:
 		return p.pending()
 	case MaxTimestamp:
 		if lags {
 			return nothingFound, kafka.OffsetNotAvailable
 		}
-		return offsetResult(p.searchTime(log, timestamp, end))
+		return offsetResult(p.tiers.searchTime(log, timestamp, end))
 	}
-	found, ok, err := p.searchTime(log, timestamp, end)
+	found, ok, err := p.tiers.searchTime(log, timestamp, end)
 	if !ok && err == nil && lags {
 		return nothingFound, kafka.OffsetNotAvailable
 	}
@@ -110,7 +110,7 @@ func (p *Partition) hasBatches(id int64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	log := p.log.Load()
-	return log != nil && log.HasBatches(id)
+	return log != nil && log.ProducerTable().HasBatches(id)
 }
 
 // Producers returns the idempotent producers that the log remembers. As in Kafka, the replica does not have to be the

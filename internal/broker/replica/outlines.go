@@ -54,7 +54,7 @@ func (o *outlines) find(p *Partition, e keys.Entry) (outline, error) {
 	}
 	remote := e.Offset() < p.log.Load().LogStart()
 	free := func(int) bool { return false } // a check that the quota interrupts would begin again, and might never end
-	r, aborted, err := p.readCharging(free, e.Offset(), 1, math.MaxInt64, true, e.Transactional())
+	r, aborted, err := p.tiers.readCharging(free, e.Offset(), 1, math.MaxInt64, true, e.Transactional())
 	if err != nil || r.File == nil {
 		return outline{}, err
 	}

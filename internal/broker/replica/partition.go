@@ -26,6 +26,7 @@ type Partition struct {
 	// watermark is the high watermark: consumers read below it. Writers hold mu; readers need not.
 	watermark      atomic.Int64
 	compactionHold atomic.Pointer[compactionHold] // may be nil
+	tiers          tiers
 	indexer        *indexer.Replica
 	eraser         *eraser.Replica
 	// clientBytes counts what clients have written to this replica, and read from it while it was the leader.
@@ -45,15 +46,11 @@ type Partition struct {
 	fetchedFrom kafka.NodeID        // the leader that this node is fetching from; NoNode for none
 	state       *metadata.Partition // from the most recently applied metadata
 
-	refused         refusedBatches[int64]  // by producer id
-	held            map[int64]*heldBatches // by producer id; see transactions.go
-	waiting         produceQueue
-	parkedConsumers []waiter
-	parkedFollowers []waiter
-	// deletions are DeleteRecords operations that are complete on this node and are waiting for the followers.
-	deletions []*Deletion
-	// uncommittedDeletions are DeleteRecords operations that are waiting for the records they delete to be committed.
-	uncommittedDeletions []*Deletion
+	refused   refusedBatches[int64]  // by producer id
+	held      map[int64]*heldBatches // by producer id; see transactions.go
+	waiting   produceQueue
+	parked    parked
+	deletions deletions
 	// savedStart is the durable start of the log, which a follower reports to its leader.
 	savedStart int64
 	// appendError is why the last records from the leader could not be appended; empty if there was no error.
@@ -146,7 +143,7 @@ func (p *Partition) changeState(state *metadata.Partition, done *completions) {
 	newEpoch := leading && (p.role != roleLeader || state.LeaderEpoch != p.leaderEpoch)
 	stepDown := p.role == roleLeader && !leading
 	if state.LeaderEpoch != p.leaderEpoch {
-		p.wakeFetches(done) // waiting clients and followers have to learn about the new leader
+		p.parked.wakeAll(done) // waiting clients and followers have to learn about the new leader
 	}
 	p.role, p.leaderEpoch = role, state.LeaderEpoch
 	switch {
@@ -216,13 +213,8 @@ func (p *Partition) advance(log *storage.Log, done *completions) {
 func (p *Partition) raiseWatermark(log *storage.Log, end int64, done *completions) {
 	p.watermark.Store(end)
 	log.SetHighWatermark(end)
-	p.wakeFetches(done)
-	p.releaseCommitted(end, done)
-}
-
-// wakeFetches queues a wakeup for all waiting fetch requests, so that they read again. The partition's lock is held.
-func (p *Partition) wakeFetches(done *completions) {
-	done.fetches = append(append(done.fetches, p.parkedConsumers...), p.parkedFollowers...)
+	p.parked.wakeAll(done)
+	p.deletions.releaseCommitted(end, done)
 }
 
 // propose proposes a new ISR to the controller if necessary. The partition's lock is held.
@@ -270,8 +262,8 @@ func (p *Partition) durable(int64) {
 func (p *Partition) failAll(code kafka.ErrorCode, done *completions) {
 	p.waiting.fail(code, done)
 	p.failHeld(code, done)
-	p.failDeletions(code, done)
-	p.wakeFetches(done)
+	p.deletions.fail(code, done)
+	p.parked.wakeAll(done)
 }
 
 // failIfOffline fails all pending requests if the log's directory has failed.
@@ -337,7 +329,7 @@ func (p *Partition) appendLocked(batches []*Staged, appends []*storage.Append, n
 	case !settings.Memory || log.End()-log.Durable() >= settings.Storage.FlushMessages:
 		directory.FlushAppends(log, wrote)
 	}
-	done.fetches = append(done.fetches, p.parkedFollowers...)
+	p.parked.wakeFollowers(done)
 	if settings.Memory {
 		p.advance(log, done)
 	}

@@ -121,12 +121,12 @@ func (p *Partition) refuseSome(log *storage.Log, batches []*Staged, appends []*s
 	kept, keptAppends := batches[:0], appends[:0]
 	for _, s := range batches {
 		producer := s.Batch.Producer().ID
-		if _, refused := p.refused.byKey[producer]; refused && !s.Batch.Control() && log.InSequence(s.Batch) {
+		if _, refused := p.refused.byKey[producer]; refused && !s.Batch.Control() && log.ProducerTable().InSequence(s.Batch) {
 			// The refused batch may have been a copy of one in the log. Once an earlier attempt is acknowledged, the
 			// producer does not send it again.
 			delete(p.refused.byKey, producer)
 		}
-		if code := p.refused.check(producer, s.Batch, p.leaderEpoch, log.HasBatches(producer)); code != kafka.None {
+		if code := p.refused.check(producer, s.Batch, p.leaderEpoch, log.ProducerTable().HasBatches(producer)); code != kafka.None {
 			s.refuse(code)
 			done.addBatch(s)
 			continue

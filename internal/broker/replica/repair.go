@@ -41,8 +41,8 @@ func (p *Partition) fault() wire.ReplicaFault {
 		f.Kind, f.Reason = wire.Damaged, log.Damage()
 	case log.Flaw() != nil:
 		f.Kind, f.Reason = wire.Flawed, describeFlaw(log.Flaw())
-	case log.Cut() != nil && len(p.state.Replicas) == 1: // other replicas still have the acknowledged records
-		f.Kind, f.Reason = wire.Cut, fmt.Sprintf("the log was cut off at offset %d: %s", log.Cut().From, log.Cut().Reason)
+	case log.Rewriter().Cut() != nil && len(p.state.Replicas) == 1: // other replicas still have the acknowledged records
+		f.Kind, f.Reason = wire.Cut, fmt.Sprintf("the log was cut off at offset %d: %s", log.Rewriter().Cut().From, log.Rewriter().Cut().Reason)
 	}
 	f.OnlyCopy = f.Kind != "" && !p.hasOtherCopy()
 	return f
@@ -113,11 +113,11 @@ func (m *Manager) repair(p *Partition, dryRun bool) (result wire.Repaired, err e
 		result.Note = fmt.Sprintf("the records that are not in the bucket are lost, and offsets start again at %d", list.End)
 	case gone:
 		result.Note = "all records are lost, and offsets start again at 0"
-	case fault.Kind == wire.Cut && log.End() != log.Cut().From:
+	case fault.Kind == wire.Cut && log.End() != log.Rewriter().Cut().From:
 		result.Note = fmt.Sprintf("new records have taken the offsets from %d on; the old ones are in the .suspect files "+
-			"in the partition's directory, which \"gregor dump\" reads", log.Cut().From)
+			"in the partition's directory, which \"gregor dump\" reads", log.Rewriter().Cut().From)
 		if !dryRun {
-			log.ForgetCut()
+			log.Rewriter().ForgetCut()
 		}
 		return result, nil
 	}
@@ -126,7 +126,7 @@ func (m *Manager) repair(p *Partition, dryRun bool) (result wire.Repaired, err e
 	case !dryRun:
 		lost, err = m.salvage(p, log, gone, fault.Reason)
 	case !gone:
-		lost, err = log.Loss(epoch)
+		lost, err = log.Directory().Loss(log, epoch)
 	}
 	for _, r := range lost {
 		if from := max(r.From, list.End); from < r.To {

@@ -177,7 +177,7 @@ type Manager struct {
 	assignDirectories func(*kmsg.AssignReplicasToDirsRequest, func(*kmsg.AssignReplicasToDirsResponse, error))
 	lag               lag
 	fetching          Fetching
-	sent, received    *limiter // bytes of throttled replicas: sent to followers, and fetched from leaders
+	throttles         throttles
 	movesSent         moveBudget
 	movesReceived     moveBudget
 	proposals         *proposals
@@ -249,7 +249,8 @@ func New(o Options) *Manager {
 	m := &Manager{rt: o.Runtime, node: o.Node, directories: o.Directories, logger: o.Logger, remote: o.Remote, isOwn: o.IsOwn,
 		delayed: o.Runtime.Loop("delayed"), byName: map[string]*Topic{}, byID: map[kafka.TopicID]*Topic{},
 		network: o.Network, addressOf: o.Address, alterPartition: o.AlterPartition, assignDirectories: o.AssignDirectories, lag: lag{o.MaxLag, o.MaxHold},
-		fetching: o.Fetching, sent: newLimiter(o.Quota), received: newLimiter(o.Quota), links: map[kafka.NodeID]*link{}}
+		fetching: o.Fetching, links: map[kafka.NodeID]*link{},
+		throttles: throttles{node: o.Node, clock: o.Runtime, sent: newLimiter(o.Quota), received: newLimiter(o.Quota)}}
 	m.liveness, m.confirmMetadata, m.confirmTransaction = o.Liveness, o.ConfirmMetadata, o.ConfirmTransaction
 	m.clock = o.Clock
 	m.image.Store(metadata.Empty())

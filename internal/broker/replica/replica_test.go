@@ -275,7 +275,7 @@ func TestParkedFetchWakesForNewRecords(t *testing.T) {
 		t.Fatalf("got %d responses: %+v", *answers, f.response.Results)
 	}
 	f.response.Results[0].Records.Release()
-	if n := len(s.partition(0).parkedConsumers); n != 0 {
+	if n := len(s.partition(0).parked.consumers); n != 0 {
 		t.Errorf("%d fetches are still parked", n)
 	}
 }
@@ -287,8 +287,8 @@ func TestCancelledFetchIsAnsweredOnce(t *testing.T) {
 	f.Cancel()
 	s.send(s.produce(1, 1000, 1, 0))
 	s.world.Run(2 * time.Minute)
-	if *answers != 1 || len(s.partition(0).parkedConsumers) != 0 {
-		t.Errorf("got %d responses; %d fetches are parked", *answers, len(s.partition(0).parkedConsumers))
+	if *answers != 1 || len(s.partition(0).parked.consumers) != 0 {
+		t.Errorf("got %d responses; %d fetches are parked", *answers, len(s.partition(0).parked.consumers))
 	}
 	_, answers = s.fetch(1, time.Minute)
 	s.world.Run(2 * time.Minute)

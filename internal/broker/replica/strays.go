@@ -106,7 +106,7 @@ func (m *Manager) prepareStray(strays []storage.Stray, log *storage.Log) ([]stor
 	if image.TopicByID(id).Partition(log.Partition().Partition) != nil {
 		id = derivedID(id[:])
 	}
-	m.strayProducer.Store(max(m.strayProducer.Load(), log.HighestProducerID(image.NextProducerID()+maxProducerGap)))
+	m.strayProducer.Store(max(m.strayProducer.Load(), log.ProducerTable().HighestID(image.NextProducerID()+maxProducerGap)))
 	stray, err := log.Directory().PrepareStray(log, id)
 	if err != nil {
 		return strays, err
@@ -227,7 +227,7 @@ func (m *Manager) HighestProducerID() int64 {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		if log := p.log.Load(); log != nil {
-			highest = max(highest, log.HighestProducerID(limit))
+			highest = max(highest, log.ProducerTable().HighestID(limit))
 		}
 	})
 	return highest

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/security/quota"
 )
@@ -99,26 +100,37 @@ func (l *limiter) charge(now time.Time, bytes int, rate int64) (exceeded bool) {
 
 func (l *limiter) exceeded(now time.Time, rate int64) bool { return l.charge(now, 0, rate) }
 
-// throttledAsLeader reports whether the bytes that followers fetch from this replica count against the leader's rate.
-func (p *Partition) throttledAsLeader() bool {
-	return p.settings.Load().Throttle.Leader.has(p.TopicPartition.Partition, p.manager.node)
+// throttles counts the bytes of a node's throttled replicas. Its methods take a topic's settings and the number of a
+// partition, and may be called with any lock held.
+type throttles struct {
+	node           kafka.NodeID
+	clock          loop.Runtime
+	sent, received *limiter // to followers, and from leaders
 }
 
-// throttledAsFollower reports whether the bytes that this replica fetches count against the follower's rate.
-func (p *Partition) throttledAsFollower() bool {
-	return p.settings.Load().Throttle.Follower.has(p.TopicPartition.Partition, p.manager.node)
+// countSent counts bytes that a follower has fetched from this node.
+func (n *throttles) countSent(t *Throttle, partition int32, bytes int) {
+	if t.Leader.has(partition, n.node) {
+		n.sent.charge(n.clock.Now(), bytes, t.LeaderRate)
+	}
 }
 
-// throttles reports whether a follower has to wait for its records. The caller must hold the partition's lock.
-func (p *Partition) throttles(follower kafka.NodeID) bool {
-	return p.throttledAsLeader() && !slices.Contains(p.lead.isr, follower) &&
-		p.manager.sent.exceeded(p.manager.rt.Now(), p.settings.Load().Throttle.LeaderRate)
+// countReceived counts bytes that this node has fetched.
+func (n *throttles) countReceived(t *Throttle, partition int32, bytes int, now time.Time) {
+	if t.Follower.has(partition, n.node) {
+		n.received.charge(now, bytes, t.FollowerRate)
+	}
 }
 
-// mustThrottle reports whether this replica has to wait before it fetches more. The arguments are its log end offset
-// and the leader's last known high watermark (or -1). A replica that has reached the high watermark is practically in
-// sync, and does not wait.
-func (p *Partition) mustThrottle(end, watermark int64, now time.Time) bool {
-	return p.throttledAsFollower() && (watermark < 0 || end < watermark) &&
-		p.manager.received.exceeded(now, p.settings.Load().Throttle.FollowerRate)
+// delaysSending reports whether a follower has to wait for its records.
+func (n *throttles) delaysSending(t *Throttle, partition int32, follower kafka.NodeID, isr []kafka.NodeID) bool {
+	return t.Leader.has(partition, n.node) && !slices.Contains(isr, follower) && n.sent.exceeded(n.clock.Now(), t.LeaderRate)
+}
+
+// delaysFetching reports whether this node's replica has to wait before it fetches more. end is its log end offset, and
+// watermark is the leader's last known high watermark, or -1. A replica that has reached the high watermark is
+// practically in sync, and does not wait.
+func (n *throttles) delaysFetching(t *Throttle, partition int32, end, watermark int64, now time.Time) bool {
+	behind := watermark < 0 || end < watermark
+	return t.Follower.has(partition, n.node) && behind && n.received.exceeded(now, t.FollowerRate)
 }

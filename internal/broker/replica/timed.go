@@ -35,13 +35,13 @@ func (p *Partition) schedule() {
 	wanted := p.lead != nil && releases && !p.eraser.HoldsDelayed()
 	if s := p.scheduler; s != nil && (!wanted || s.lead != p.lead || s.log != log) {
 		s.running.Stop()
-		p.parkedConsumers = slices.DeleteFunc(p.parkedConsumers, func(w waiter) bool { return w == waiter(s) })
+		p.parked.consumers = slices.DeleteFunc(p.parked.consumers, func(w waiter) bool { return w == waiter(s) })
 		p.scheduler = nil
 	}
 	if wanted && p.scheduler == nil {
 		s := &scheduler{Partition: p, lead: p.lead, log: log}
 		s.running = p.manager.timed.Start(s, log)
-		p.scheduler, p.parkedConsumers = s, append(p.parkedConsumers, s)
+		p.scheduler, p.parked.consumers = s, append(p.parked.consumers, s)
 	}
 }
 

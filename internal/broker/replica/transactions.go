@@ -104,8 +104,8 @@ func (p *Partition) holdUnconfirmed(log *storage.Log, batches []*Staged, appends
 		case held != nil:
 			held.add(s)
 			continue
-		case !s.Batch.Transactional() || s.confirmed || log.InTransaction(s.Batch):
-		case transaction.Add && s.Batch.BaseSequence() != 0 && !log.HasBatches(producer.ID):
+		case !s.Batch.Transactional() || s.confirmed || log.ProducerTable().InTransaction(s.Batch):
+		case transaction.Add && s.Batch.BaseSequence() != 0 && !log.ProducerTable().HasBatches(producer.ID):
 			p.reject(s, kafka.OutOfOrderSequenceNumber, done)
 			continue
 		default:

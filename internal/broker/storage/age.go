@@ -37,12 +37,12 @@ const (
 )
 
 // olderThan reports whether all records of a segment are known to be from before cutoff.
-func (l *Log) olderThan(s *segment, cutoff int64, e effort) (bool, error) {
-	stated, err := l.largestTimeOf(s)
+func (t *Timestamps) olderThan(s *segment, cutoff int64, e effort) (bool, error) {
+	stated, err := t.largestOf(s)
 	if err != nil || stated >= cutoff {
 		return false, err
 	}
-	written, known := l.writtenAt(s)
+	written, known := t.writtenAt(s)
 	agrees := known && max(written-stated, stated-written) <= agreementMs
 	switch {
 	case agrees && written < cutoff:
@@ -50,26 +50,26 @@ func (l *Log) olderThan(s *segment, cutoff int64, e effort) (bool, error) {
 	case known && stated < 0 && written >= cutoff:
 		return false, nil
 	}
-	largest, complete, err := l.readTime(s, written, e)
+	largest, complete, err := t.readTime(s, written, e)
 	if err != nil {
-		return false, l.unreadable(s, err)
+		return false, t.log.unreadable(s, err)
 	}
 	return complete && largest < cutoff, nil
 }
 
 // writtenAt returns the time of the last write to a segment, or the current time if that is not known.
-func (l *Log) writtenAt(s *segment) (ms int64, known bool) {
+func (t *Timestamps) writtenAt(s *segment) (ms int64, known bool) {
 	if s.flushTail() == nil {
 		if modified, err := s.fs.ModTime(s.path + logSuffix); err == nil && modified.Unix() > 0 {
 			return modified.UnixMilli(), true
 		}
 	}
-	return l.dir.runtime.Now().UnixMilli(), false
+	return t.dir.runtime.Now().UnixMilli(), false
 }
 
 // readTime returns the largest timestamp of a segment's records. It reads only what earlier calls have not read.
 // complete is false if that takes more effort.
-func (l *Log) readTime(s *segment, written int64, e effort) (largest int64, complete bool, err error) {
+func (t *Timestamps) readTime(s *segment, written int64, e effort) (largest int64, complete bool, err error) {
 	read := recordTime{largest: record.NoTimestamp}
 	if earlier := s.recordTime.Load(); earlier != nil {
 		read = *earlier
@@ -83,7 +83,7 @@ func (l *Log) readTime(s *segment, written int64, e effort) (largest int64, comp
 		return 0, false, err
 	}
 	defer file.Release()
-	err = l.extendTime(&read, file, size, written, e)
+	err = t.extendTime(&read, file, size, written, e)
 	if errors.Is(err, errCorruptLog) { // the scrubber reports damage, which must not stop retention
 		read = recordTime{size, max(read.largest, written)}
 	} else if err != nil {
@@ -94,10 +94,10 @@ func (l *Log) readTime(s *segment, written int64, e effort) (largest int64, comp
 }
 
 // extendTime adds the batches up to a position to read.
-func (l *Log) extendTime(read *recordTime, file vfs.File, size, written int64, e effort) error {
+func (t *Timestamps) extendTime(read *recordTime, file vfs.File, size, written int64, e effort) error {
 	w := newScanner(file, read.size, size)
 	defer w.close()
-	for l.usable() == nil {
+	for t.log.usable() == nil {
 		b, err := w.peek()
 		if err == io.EOF {
 			return nil
@@ -114,63 +114,27 @@ func (l *Log) extendTime(read *recordTime, file vfs.File, size, written int64, e
 			}
 		}
 		w.skip(b)
-		*read = recordTime{w.position, max(read.largest, b.LargestTime(l.decompression(), written))}
+		*read = recordTime{w.position, max(read.largest, b.LargestTime(t.decompression(), written))}
 	}
 	return nil
 }
 
-// ReadExpiring reads the first segment that retention.ms would delete if its headers could be trusted, so that
-// DeleteExpired and OlderThan can judge it. It reports whether there was one, and it has expired. The caller must not hold the
-// partition's mutex.
-func (l *Log) ReadExpiring(nowMs int64) (expired bool, err error) {
-	o := l.Options()
-	for _, r := range append([]Retention{o.Retention()}, o.OtherRetentions...) {
-		if l.usable() != nil || r.Ms < 0 {
-			continue
-		}
-		if expired, err = l.readFirstInDoubt(nowMs - r.Ms); expired || err != nil {
-			break
-		}
-	}
-	return expired, err
-}
-
-func (l *Log) readFirstInDoubt(cutoff int64) (expired bool, err error) {
-	for _, s := range l.list() {
-		if s.size.Load() == 0 {
-			continue
-		}
-		old, err := l.olderThan(s, cutoff, quickly)
-		if old {
-			continue
-		}
-		if err == nil {
-			old, err = l.olderThan(s, cutoff, thoroughly)
-		}
-		if s.isRetired() {
-			return false, nil
-		}
-		return old, err
-	}
-	return false, nil
-}
-
 // OlderThan reports whether all records of the segment that holds an offset are known to be from before cutoff.
-func (l *Log) OlderThan(offset, cutoff int64) bool {
-	list := l.list()
-	old, err := l.olderThan(list[max(findSegment(list, offset), 0)], cutoff, quickly)
+func (t *Timestamps) OlderThan(offset, cutoff int64) bool {
+	list := t.log.list()
+	old, err := t.olderThan(list[max(findSegment(list, offset), 0)], cutoff, quickly)
 	return old && err == nil
 }
 
 // hidesTime reports whether a segment has a record from ms on, although its headers state an earlier time. A lookup
 // cannot afford to read every segment. It reads those that state no time at all, and the newest one if that was written
 // long after the time it states. Of the others, it knows what retention has found.
-func (l *Log) hidesTime(s *segment, stated, ms int64) (bool, error) {
-	wouldFindNothing := stated < ms && l.endOf(s) == l.End()
+func (t *Timestamps) hidesTime(s *segment, stated, ms int64) (bool, error) {
+	wouldFindNothing := stated < ms && t.log.endOf(s) == t.log.End()
 	if s.size.Load() > 0 && (stated < 0 || wouldFindNothing) {
-		written, _ := l.writtenAt(s)
+		written, _ := t.writtenAt(s)
 		if written-stated > agreementMs && written >= ms-agreementMs {
-			if _, _, err := l.readTime(s, written, thoroughly); err != nil {
+			if _, _, err := t.readTime(s, written, thoroughly); err != nil {
 				return false, err
 			}
 		}
@@ -180,6 +144,6 @@ func (l *Log) hidesTime(s *segment, stated, ms int64) (bool, error) {
 }
 
 // LargestTime is record.Batch.LargestTime with the log's limits for decompression.
-func (l *Log) LargestTime(b record.Batch, fallback int64) int64 {
-	return b.LargestTime(l.decompression(), fallback)
+func (t *Timestamps) LargestTime(b record.Batch, fallback int64) int64 {
+	return b.LargestTime(t.decompression(), fallback)
 }

@@ -66,15 +66,15 @@ func TestRetentionDoesNotTrustHeaders(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			l := writtenLog(t, test.written, test.batches...)
 			retain := func(now int64) int64 {
-				if _, err := l.ReadExpiring(now); err != nil {
+				if _, err := l.Retainer().ReadExpiring(now); err != nil {
 					t.Fatal(err)
 				}
-				if _, err := l.DeleteExpired(now, l.End()); err != nil {
+				if _, err := l.Retainer().DeleteExpired(now, l.End()); err != nil {
 					t.Fatal(err)
 				}
 				return l.LogStart()
 			}
-			if n, err := l.DeleteExpired(today, l.End()); n != 0 || err != nil {
+			if n, err := l.Retainer().DeleteExpired(today, l.End()); n != 0 || err != nil {
 				t.Fatalf("%d segments were deleted unread: %v", n, err)
 			}
 			if start := retain(test.age + 7*dayMs); start != 0 {
@@ -89,7 +89,7 @@ func TestRetentionDoesNotTrustHeaders(t *testing.T) {
 
 func TestOrdinarySegmentExpiresUnread(t *testing.T) {
 	l := writtenLog(t, today+20, misstated(today, today))
-	if n, err := l.DeleteExpired(today+8*dayMs, l.End()); n != 1 || err != nil {
+	if n, err := l.Retainer().DeleteExpired(today+8*dayMs, l.End()); n != 1 || err != nil {
 		t.Fatalf("%d segments were deleted: %v", n, err)
 	}
 }
@@ -99,7 +99,7 @@ func TestCompactionLagDoesNotTrustHeaders(t *testing.T) {
 	o.Compact, o.MinCompactionLagMs = true, dayMs
 	l.SetOptions(o)
 	for now, want := range map[int64]int{today + 1: 0, today + dayMs: 1} {
-		if got, err := l.cleanable(l.list(), now, l.End()); got != want || err != nil {
+		if got, err := l.rewriter.cleanable(l.list(), now, l.End()); got != want || err != nil {
 			t.Errorf("after %d ms, %d segments can be compacted: %v", now-today, got, err)
 		}
 	}
@@ -107,7 +107,7 @@ func TestCompactionLagDoesNotTrustHeaders(t *testing.T) {
 
 func TestLookupReadsBatchesThatStateNoTime(t *testing.T) {
 	l := writtenLog(t, today, misstated(-1, today-9, today-8), misstated(-1, today-7, today-1))
-	if found, ok, err := l.OffsetForTimestamp(today-5, l.End()); !ok || found.Offset != 3 {
+	if found, ok, err := l.Timestamps().OffsetForTimestamp(today-5, l.End()); !ok || found.Offset != 3 {
 		t.Fatalf("found %+v, %t: %v", found, ok, err)
 	}
 }
@@ -115,7 +115,7 @@ func TestLookupReadsBatchesThatStateNoTime(t *testing.T) {
 func TestLookupReadsTheNewestSegmentIfItLooksTooOld(t *testing.T) {
 	const old = today - 6*dayMs
 	l := writtenLog(t, today, misstated(old, old, today))
-	if found, ok, err := l.OffsetForTimestamp(today-5, l.End()); !ok || found.Offset != 1 {
+	if found, ok, err := l.Timestamps().OffsetForTimestamp(today-5, l.End()); !ok || found.Offset != 1 {
 		t.Fatalf("found %+v, %t: %v", found, ok, err)
 	}
 }

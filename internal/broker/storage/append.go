@@ -104,7 +104,7 @@ func (l *Log) AppendAsLeader(epoch int32, nowMs int64, appends []*Append) error 
 		return err
 	}
 	l.limitProducers()
-	l.snapshotIfDue()
+	l.snapshots.writeIfDue(l.producers)
 	return nil
 }
 
@@ -173,7 +173,7 @@ func (l *Log) AppendAsFollower(nowMs int64, batches []record.Batch) error {
 		return err
 	}
 	l.limitProducers()
-	l.snapshotIfDue()
+	l.snapshots.writeIfDue(l.producers)
 	return nil
 }
 
@@ -209,7 +209,7 @@ func (w *appender) prepare(b record.Batch, last int64) (written bool, err error)
 		written = true
 	}
 	if far {
-		if err := l.markCompacted(b.BaseOffset()); err != nil {
+		if err := l.rewriter.markCompacted(b.BaseOffset()); err != nil {
 			return written, l.dir.health.diskError(err)
 		}
 		if err := l.roll(w.next, w.nowMs); err != nil {
@@ -278,12 +278,12 @@ func (w *appender) write() error {
 		return l.dir.health.diskError(err)
 	}
 	if err := w.store(file); err != nil {
-		l.undoAborted(s, aborted)
+		s.undoAborted(aborted, &l.dir.health)
 		return l.writeFailed(file, w.position, err)
 	}
 	for _, b := range l.batches {
 		if epoch := b.LeaderEpoch(); epoch > l.LatestEpoch() {
-			l.startEpoch(epoch, b.BaseOffset())
+			l.epochs.begin(epoch, b.BaseOffset())
 		}
 		s.indexBatch(b, w.position, int64(len(b)), w.options.IndexIntervalBytes)
 		s.counts.appended(b)
@@ -293,7 +293,7 @@ func (w *appender) write() error {
 		l.dir.health.full.Store(false)
 	}
 	l.producers.clearUndo() // written batches are never undone
-	l.sinceSnapshot += w.bytes
+	l.snapshots.appended += w.bytes
 	l.producers.ended = append(l.producers.ended, w.ended...)
 	l.updateUnstable()
 	l.publish(s, w.position, w.next)

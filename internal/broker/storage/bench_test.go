@@ -42,7 +42,7 @@ func BenchmarkAppend(b *testing.B) {
 					b.Fatal(err)
 				}
 				if n%1000 == 0 {
-					l.DeleteExpired(1, l.End())
+					l.Retainer().DeleteExpired(1, l.End())
 					d.RemoveDeleted(1 << 50)
 				}
 			}

@@ -225,7 +225,7 @@ func (d *Directory) checkpoint() error {
 		// A follower can learn a high watermark that its own disk has not reached. If the checkpoint contained that
 		// offset, the log would seem to have lost data after a crash.
 		written.highWatermarks[l.tp] = min(l.highWatermark.Load(), synced[i])
-		if to := l.cleanedTo.Load(); to > 0 {
+		if to := l.rewriter.cleanedTo.Load(); to > 0 {
 			written.cleanerOffsets[l.tp] = to
 		} else {
 			delete(written.cleanerOffsets, l.tp)

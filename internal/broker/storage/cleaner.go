@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
-	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
 )
 
@@ -66,13 +65,13 @@ type CleanerStats struct {
 // CleanableRatio returns the fraction of dirty bytes among the bytes below upTo (the high watermark or last stable
 // offset). due reports whether the log should be compacted now: because the ratio has reached
 // min.cleanable.dirty.ratio, or because the first batch of a dirty segment is older than max.compaction.lag.ms.
-func (l *Log) CleanableRatio(nowMs, upTo int64) (ratio float64, due bool) {
-	o := l.Options()
-	if !o.Compact || l.usable() != nil || l.Flaw() != nil {
+func (r *Rewriter) CleanableRatio(nowMs, upTo int64) (ratio float64, due bool) {
+	o := r.log.Options()
+	if !o.Compact || r.log.usable() != nil || r.flaws.first(r.log) != nil {
 		return 0, false
 	}
-	list := l.list()
-	cleanable, err := l.cleanable(list, nowMs, min(upTo, l.synced.Load()))
+	list := r.log.list()
+	cleanable, err := r.cleanable(list, nowMs, min(upTo, r.log.syncedEnd()))
 	if err != nil {
 		return 0, false
 	}
@@ -80,13 +79,13 @@ func (l *Log) CleanableRatio(nowMs, upTo int64) (ratio float64, due bool) {
 	overdue := false
 	for i := range cleanable {
 		s := list[i]
-		if s.base < l.cleanedTo.Load() {
+		if s.base < r.cleanedTo.Load() {
 			clean += s.size.Load()
 			continue
 		}
 		dirty += s.size.Load()
 		if !overdue && o.MaxCompactionLagMs < math.MaxInt64 {
-			ms, err := l.firstTimeOf(s)
+			ms, err := r.timestamps.firstOf(s)
 			overdue = err == nil && ms >= 0 && nowMs-ms > o.MaxCompactionLagMs
 		}
 	}
@@ -99,8 +98,8 @@ func (l *Log) CleanableRatio(nowMs, upTo int64) (ratio float64, due bool) {
 
 // cleanable returns the number of segments at the start of the list that may be compacted: they are sealed, below upTo
 // and old enough.
-func (l *Log) cleanable(list []*segment, nowMs, upTo int64) (int, error) {
-	lag := l.Options().MinCompactionLagMs
+func (r *Rewriter) cleanable(list []*segment, nowMs, upTo int64) (int, error) {
+	lag := r.log.Options().MinCompactionLagMs
 	for i, s := range list {
 		if i == len(list)-1 || list[i+1].base > upTo {
 			return i, nil
@@ -108,17 +107,17 @@ func (l *Log) cleanable(list []*segment, nowMs, upTo int64) (int, error) {
 		if lag <= 0 {
 			continue
 		}
-		ms, err := l.largestTimeOf(s)
+		ms, err := r.timestamps.largestOf(s)
 		if err != nil {
 			return 0, err
 		}
 		if ms > nowMs-lag {
 			return i, nil
 		}
-		if s.base < l.cleanedTo.Load() {
+		if s.base < r.cleanedTo.Load() {
 			continue
 		}
-		if old, err := l.olderThan(s, nowMs-lag+1, thoroughly); err != nil || !old {
+		if old, err := r.timestamps.olderThan(s, nowMs-lag+1, thoroughly); err != nil || !old {
 			return i, err
 		}
 	}
@@ -128,50 +127,51 @@ func (l *Log) cleanable(list []*segment, nowMs, upTo int64) (int, error) {
 // Clean compacts the log below upTo. The caller need not hold the partition's mutex. If another compaction of the same
 // log is running, Clean waits for it to finish. If the log is truncated or deleted during the compaction, Clean stops
 // without an error.
-func (l *Log) Clean(nowMs, upTo int64) (CleanerStats, error) {
-	l.cleaning.Lock()
-	defer l.cleaning.Unlock()
-	if err := l.usable(); err != nil {
+func (r *Rewriter) Clean(nowMs, upTo int64) (CleanerStats, error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if err := r.log.usable(); err != nil {
 		return CleanerStats{}, err
 	}
-	list := l.list()
-	count, err := l.cleanable(list, nowMs, min(upTo, l.synced.Load()))
+	list := r.log.list()
+	count, err := r.cleanable(list, nowMs, min(upTo, r.log.syncedEnd()))
 	if err != nil || count == 0 {
-		return CleanerStats{FirstDirtyOffset: l.cleanedTo.Load()}, err
+		return CleanerStats{FirstDirtyOffset: r.cleanedTo.Load()}, err
 	}
 	end := list[count].base
-	keys, err := newOffsetMap(end-l.cleanedTo.Load(), keyMapBytes)
+	keys, err := newOffsetMap(end-r.cleanedTo.Load(), keyMapBytes)
 	if err != nil {
-		return CleanerStats{FirstDirtyOffset: l.cleanedTo.Load()}, err
+		return CleanerStats{FirstDirtyOffset: r.cleanedTo.Load()}, err
 	}
 	defer keys.free()
 	c := compaction{
-		log: l, nowMs: nowMs, options: l.Options(), keys: keys,
+		rewriter: r, log: r.log, nowMs: nowMs, options: r.log.Options(), keys: keys,
 		last: map[int64]int64{}, lastMarker: map[int64]int64{}, kept: map[int64]bool{},
 		list: list[:count], listEnd: end, end: end,
 	}
 	err = c.run()
 	switch {
-	case errors.Is(err, errRetired) || err != nil && l.isClosed():
+	case errors.Is(err, errRetired) || err != nil && r.log.isClosed():
 		err = nil
 	case errors.Is(err, errTooManyKeys):
 		err = fmt.Errorf("batch at offset %d: %w", c.end, err)
 	case errors.Is(err, errCorruptLog):
-		err = l.unreadable(c.at, err)
+		err = r.log.unreadable(c.at, err)
 	case err != nil:
-		err = l.dir.health.diskError(err)
+		err = r.dir.health.diskError(err)
 	}
-	c.stats.FirstDirtyOffset = l.cleanedTo.Load()
+	c.stats.FirstDirtyOffset = r.cleanedTo.Load()
 	return c.stats, err
 }
 
 // compaction is the state of one run.
 type compaction struct {
-	log     *Log
-	nowMs   int64
-	options *Options
-	keys    *offsetMap
-	last    map[int64]int64 // by producer ID: the last offset of the producer's last batch with records
+	rewriter *Rewriter
+	log      rewrittenLog
+	nowMs    int64
+	options  *Options
+	keys     *offsetMap
+	last     map[int64]int64 // by producer ID: the last offset of the producer's last batch with records
 	// Transaction state, by producer ID: the offset of the last marker, the aborted transactions in marker order, and
 	// whether the output contains a batch from the producer's current transaction.
 	lastMarker map[int64]int64
@@ -198,10 +198,10 @@ func (c *compaction) run() error {
 	if err := c.log.leaveJournal(); err != nil {
 		return err
 	}
-	if err := c.ensureRecoveryPoint(); err != nil {
+	if err := c.log.ensureRecoveryPoint(c.listEnd); err != nil {
 		return err
 	}
-	if err := c.log.markCompacted(c.listEnd); err != nil {
+	if err := c.rewriter.markCompacted(c.listEnd); err != nil {
 		return err
 	}
 	for len(c.list) > 0 && c.list[0].base < c.end {
@@ -211,28 +211,15 @@ func (c *compaction) run() error {
 		}
 		c.list = c.list[len(group):]
 	}
-	if c.end > c.log.cleanedTo.Load() {
-		c.log.cleanedTo.Store(c.end)
+	if c.end > c.rewriter.cleanedTo.Load() {
+		c.rewriter.cleanedTo.Store(c.end)
 	}
 	return nil
 }
 
-// ensureRecoveryPoint makes sure that the recovery point on disk is at or above the end of the segments that this run
-// can rewrite. Above the recovery point, recovery interprets a gap between segments as data that never reached the
-// disk, and truncates the log there.
-func (c *compaction) ensureRecoveryPoint() error {
-	d := c.log.dir
-	d.checkpoints.writing.Lock() // wait for a checkpoint that is in progress
-	defer d.checkpoints.writing.Unlock()
-	if c.log.recoverable.Load() >= c.listEnd {
-		return nil
-	}
-	return d.checkpoint()
-}
-
 // readKeys fills the map from the dirty part, and finds each producer's last batch.
 func (c *compaction) readKeys() error {
-	from := c.log.cleanedTo.Load()
+	from := c.rewriter.cleanedTo.Load()
 	full := false
 	for _, s := range c.list {
 		if err := c.eachBatch(s, func(b record.Batch) error {
@@ -246,7 +233,7 @@ func (c *compaction) readKeys() error {
 			if full || b.LastOffset() < from || b.Control() || c.isAborted(b) {
 				return nil
 			}
-			err := b.Records(c.log.decompression(), func(r record.Record) error {
+			err := b.Records(c.rewriter.timestamps.decompression(), func(r record.Record) error {
 				if r.Key != nil && !full && !c.keys.put(r.Key, r.Offset) {
 					full, c.end = true, b.BaseOffset()
 				}
@@ -277,7 +264,7 @@ func (c *compaction) eachBatch(s *segment, visit func(record.Batch) error) error
 	defer file.Release()
 	w := newScanner(file, 0, s.size.Load())
 	defer w.close()
-	now := c.log.dir.runtime.Now
+	now := c.rewriter.dir.runtime.Now
 	// Each pause is proportional to the time that the preceding piece took. GOMAXPROCS alone does not give the number
 	// of cores, because a node sets GOMAXPROCS higher than that number.
 	pauses := max(float64(compactionShare)/float64(min(runtime.NumCPU(), runtime.GOMAXPROCS(0)))-1, 0)
@@ -285,11 +272,11 @@ func (c *compaction) eachBatch(s *segment, visit func(record.Batch) error) error
 	return w.each(func(position int64, b record.Batch) error {
 		if b.CRC() != b.ComputeCRC() { // rewriting the batch would give the wrong bytes a valid checksum
 			reason := fmt.Sprintf("%s at position %d: checksum mismatch", file.Name(), position)
-			c.log.setFlaw(s, flawFrom(max(b.BaseOffset(), s.base), min(b.LastOffset()+1, c.log.endOf(s)), position, reason))
+			c.rewriter.flaws.set(s, flawFrom(max(b.BaseOffset(), s.base), min(b.LastOffset()+1, c.log.endOf(s)), position, reason))
 			return errCorruptLog
 		}
 		if bytes += len(b); bytes >= compactionPiece {
-			c.log.dir.runtime.Sleep(min(time.Duration(pauses*float64(now().Sub(began))), maxCompactionPause))
+			c.rewriter.dir.runtime.Sleep(min(time.Duration(pauses*float64(now().Sub(began))), maxCompactionPause))
 			began, bytes = now(), 0
 		}
 		return visit(b)
@@ -315,7 +302,7 @@ func (c *compaction) group() []*segment {
 
 // rewrite copies a group of segments to <first>.log.cleaned and replaces them with the copy.
 func (c *compaction) rewrite(group []*segment) error {
-	l, fs := c.log, c.log.dir.fs
+	r, fs := c.rewriter, c.rewriter.dir.fs
 	name := group[0].path + logSuffix + cleanedSuffix
 	if err := fs.Remove(name); err != nil && !errors.Is(err, vfs.ErrNotExist) {
 		return err
@@ -325,7 +312,7 @@ func (c *compaction) rewrite(group []*segment) error {
 		return err
 	}
 	c.out, c.written = c.out[:0], 0
-	c.scratch = newSegment(fs, l.dir.indexes, l.path, group[0].base)
+	c.scratch = newSegment(fs, r.dir.indexes, r.path, group[0].base)
 	c.scratch.index.Store(&index{})
 	var before int64
 	for _, s := range group {
@@ -341,11 +328,11 @@ func (c *compaction) rewrite(group []*segment) error {
 		c.scratch.file.Store(&openFile{file})
 		c.scratch.size.Store(c.written)
 		c.scratch.timesKnown.Store(true)
-		err = l.swap(group, c.scratch)
+		err = c.log.swap(group, c.scratch)
 	}
 	if err != nil {
 		file.Release()
-		if l.usable() == nil {
+		if c.log.usable() == nil {
 			_ = fs.Remove(name) // if the log is unusable, the next start removes the file
 		}
 		return err
@@ -380,7 +367,7 @@ func (c *compaction) writeRetained(file vfs.File, b record.Batch) error {
 			return true
 		}
 	}
-	if err := b.Records(c.log.decompression(), func(r record.Record) error {
+	if err := b.Records(c.rewriter.timestamps.decompression(), func(r record.Record) error {
 		if !retained(r) {
 			dropped++
 			return nil
@@ -405,7 +392,7 @@ func (c *compaction) writeRetained(file vfs.File, b record.Batch) error {
 		options.DeleteHorizon = c.newHorizon()
 	}
 	builder := record.NewBuilder(options)
-	if err := b.Records(c.log.decompression(), func(r record.Record) error {
+	if err := b.Records(c.rewriter.timestamps.decompression(), func(r record.Record) error {
 		if retained(r) {
 			builder.AddRecord(r)
 		}
@@ -420,7 +407,7 @@ func (c *compaction) writeRetained(file vfs.File, b record.Batch) error {
 // newHorizon returns the time at which the tombstones and markers that this compaction meets first may go.
 func (c *compaction) newHorizon() int64 {
 	from := c.nowMs
-	if stamp := c.log.dir.stamp; stamp != nil {
+	if stamp := c.rewriter.dir.stamp; stamp != nil {
 		from = max(from, stamp())
 	}
 	return from + min(c.options.DeleteRetentionMs, math.MaxInt64-from)
@@ -474,60 +461,6 @@ func (c *compaction) flush(file vfs.File) error {
 	return nil
 }
 
-// swap replaces a group of segments with the fresh segment, which has been synced as <base>.log.cleaned. The rename to
-// <base>.log.swap commits the replacement; finishSwaps completes it after a crash.
-func (l *Log) swap(group []*segment, fresh *segment) error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	list := l.list()
-	at := findSegment(list, group[0].base)
-	if l.closed || at+len(group) >= len(list) {
-		return errRetired
-	}
-	for i, s := range group {
-		if list[at+i] != s {
-			return errRetired
-		}
-	}
-	name := fresh.path + logSuffix
-	if err := l.dir.fs.Rename(name+cleanedSuffix, name+swapSuffix); err != nil {
-		return err
-	}
-	if err := l.dir.fs.SyncDir(l.path); err != nil {
-		// The log keeps the old segments. The next start must not replace them with this copy.
-		if removed := l.dir.fs.Remove(name + swapSuffix); removed != nil {
-			l.dir.health.fail(fmt.Errorf("remove a copy of %s: %w", l.tp, removed))
-		}
-		return err
-	}
-	swapped := append(append(append([]*segment(nil), list[:at]...), fresh), list[at+len(group):]...)
-	l.segments.Store(&swapped)
-	for _, s := range group {
-		l.size.Add(-s.size.Load())
-		s.retire()
-	}
-	l.size.Add(fresh.size.Load())
-	if err := l.finishSwap(group, fresh.base); err != nil {
-		l.dir.health.fail(fmt.Errorf("compaction of %s: %w", l.tp, err))
-		return kafka.KafkaStorageError
-	}
-	l.generation.Add(1)
-	// The old segments no longer need a sync, because the copy has been synced.
-	unsynced := l.unsynced[:0:0]
-	for _, u := range l.unsynced {
-		if !u.isRetired() {
-			unsynced = append(unsynced, u)
-		}
-	}
-	l.unsynced = unsynced
-	fresh.fs = l.dir.fs
-	if err := fresh.seal(); err != nil {
-		l.dir.health.diskError(err)
-	}
-	l.dir.indexes.add(fresh, fresh.index.Load())
-	return nil
-}
-
 func (s *segment) isRetired() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -536,8 +469,8 @@ func (s *segment) isRetired() bool {
 
 // finishSwap removes the files of the old segments and gives the new one its final name. The removals must be durable
 // before the rename: a crash could otherwise bring back an old segment whose offsets lie within the new one.
-func (l *Log) finishSwap(group []*segment, base int64) error {
-	fs := l.dir.fs
+func (r *Rewriter) finishSwap(group []*segment, base int64) error {
+	fs := r.dir.fs
 	for _, s := range group {
 		names := s.files()
 		if s.base == base {
@@ -549,25 +482,25 @@ func (l *Log) finishSwap(group []*segment, base int64) error {
 			}
 		}
 	}
-	if err := fs.SyncDir(l.path); err != nil {
+	if err := fs.SyncDir(r.path); err != nil {
 		return err
 	}
-	name := segmentPath(l.path, base) + logSuffix
+	name := segmentPath(r.path, base) + logSuffix
 	if err := fs.Rename(name+swapSuffix, name); err != nil {
 		return err
 	}
-	return fs.SyncDir(l.path)
+	return fs.SyncDir(r.path)
 }
 
 // finishSwaps completes compactions that a crash interrupted. It returns the updated list of names in the log's
 // directory.
-func (l *Log) finishSwaps(names []string) ([]string, error) {
-	fs := l.dir.fs
+func (r *Rewriter) finishSwaps(names []string) ([]string, error) {
+	fs := r.dir.fs
 	changed := false
 	for _, name := range names {
 		if base, ok := parseCopyName(name, cleanedSuffix); ok {
 			changed = true
-			if err := fs.Remove(segmentPath(l.path, base) + logSuffix + cleanedSuffix); err != nil {
+			if err := fs.Remove(segmentPath(r.path, base) + logSuffix + cleanedSuffix); err != nil {
 				return nil, err
 			}
 		}
@@ -578,24 +511,24 @@ func (l *Log) finishSwaps(names []string) ([]string, error) {
 			continue
 		}
 		changed = true
-		end, err := l.swapEnd(base)
+		end, err := r.swapEnd(base)
 		if err != nil {
 			return nil, err
 		}
 		var group []*segment
 		for _, other := range names {
 			if at, ok := parseSegmentName(other); ok && at >= base && (at == base || at < end) {
-				group = append(group, newSegment(fs, l.dir.indexes, l.path, at))
+				group = append(group, newSegment(fs, r.dir.indexes, r.path, at))
 			}
 		}
-		if err := l.finishSwap(group, base); err != nil {
+		if err := r.finishSwap(group, base); err != nil {
 			return nil, err
 		}
 	}
 	if !changed {
 		return names, nil
 	}
-	return fs.List(l.path)
+	return fs.List(r.path)
 }
 
 // parseCopyName returns the base offset of a .log.cleaned or .log.swap file.
@@ -608,8 +541,8 @@ func parseCopyName(name, suffix string) (base int64, ok bool) {
 }
 
 // swapEnd returns the offset after the last batch of a .swap file.
-func (l *Log) swapEnd(base int64) (int64, error) {
-	file, err := l.dir.fs.Open(segmentPath(l.path, base) + logSuffix + swapSuffix)
+func (r *Rewriter) swapEnd(base int64) (int64, error) {
+	file, err := r.dir.fs.Open(segmentPath(r.path, base) + logSuffix + swapSuffix)
 	if err != nil {
 		return 0, err
 	}

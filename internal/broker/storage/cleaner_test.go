@@ -27,11 +27,11 @@ func TestCompactionKeepsLastRecordOfEachKey(t *testing.T) {
 		t.Fatal(err)
 	}
 	rt.run()
-	if ratio, due := l.CleanableRatio(100, l.End()); ratio != 1 || !due {
+	if ratio, due := l.Rewriter().CleanableRatio(100, l.End()); ratio != 1 || !due {
 		t.Fatal(ratio, due)
 	}
 	end := l.End()
-	cleaned, err := l.Clean(100, end)
+	cleaned, err := l.Rewriter().Clean(100, end)
 	if err != nil || cleaned.FirstDirtyOffset != end {
 		t.Fatalf("%+v %v", cleaned, err)
 	}
@@ -49,7 +49,7 @@ func TestCompactionKeepsLastRecordOfEachKey(t *testing.T) {
 	if got := values(readAll(t, l, 100)); fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Fatalf("got %v\nwant %v", got, want)
 	}
-	if ratio, due := l.CleanableRatio(100, l.End()); ratio != 0 || due {
+	if ratio, due := l.Rewriter().CleanableRatio(100, l.End()); ratio != 0 || due {
 		t.Fatal(ratio, due)
 	}
 	// The tombstone is removed after delete.retention.ms, but not before.
@@ -59,7 +59,7 @@ func TestCompactionKeepsLastRecordOfEachKey(t *testing.T) {
 			t.Fatal(err)
 		}
 		rt.run()
-		if _, err := l.Clean(now, l.End()); err != nil {
+		if _, err := l.Rewriter().Clean(now, l.End()); err != nil {
 			t.Fatal(err)
 		}
 		if _, there := values(readAll(t, l, 100))["gone"]; there != (now < 1100) {
@@ -131,7 +131,7 @@ func TestCompactionReportsBatchWithTooManyKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 	rt.run()
-	if cleaned, err := l.Clean(100, l.End()); !errors.Is(err, errTooManyKeys) || cleaned.Segments > 0 || l.Offline() {
+	if cleaned, err := l.Rewriter().Clean(100, l.End()); !errors.Is(err, errTooManyKeys) || cleaned.Segments > 0 || l.Offline() {
 		t.Errorf("%d segments were rewritten, error %v; the log is offline: %v", cleaned.Segments, err, l.Offline())
 	}
 }
@@ -152,7 +152,7 @@ func TestCompactionLag(t *testing.T) {
 	}
 	rt.run()
 	for age, want := range map[int64]bool{1000: false, 1001: true} {
-		if _, due := l.CleanableRatio(created+age, l.End()); due != want {
+		if _, due := l.Rewriter().CleanableRatio(created+age, l.End()); due != want {
 			t.Errorf("after %d ms, the log is due for compaction: %v", age, due)
 		}
 	}

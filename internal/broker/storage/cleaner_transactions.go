@@ -55,7 +55,7 @@ func (c *compaction) writeMarker(file vfs.File, b record.Batch) error {
 	options := record.BatchOptionsOf(b)
 	options.DeleteHorizon = c.newHorizon()
 	builder := record.NewBuilder(options)
-	if err := b.Records(c.log.decompression(), func(r record.Record) error {
+	if err := b.Records(c.rewriter.timestamps.decompression(), func(r record.Record) error {
 		builder.AddRecord(r)
 		return nil
 	}); err != nil {

@@ -73,7 +73,7 @@ func runEverything(t *testing.T, compact bool) {
 				}
 				r.Release()
 				from = r.NextOffset
-				if _, _, err := l.OffsetForTimestamp(from*10, limit); err != nil {
+				if _, _, err := l.Timestamps().OffsetForTimestamp(from*10, limit); err != nil {
 					t.Error(err)
 				}
 			}
@@ -82,12 +82,12 @@ func runEverything(t *testing.T, compact bool) {
 	readers.Go(func() {
 		for !stop.Load() {
 			if compact {
-				if _, err := l.Clean(1, l.Durable()); err != nil {
+				if _, err := l.Rewriter().Clean(1, l.Durable()); err != nil {
 					t.Error(err)
 				}
 			}
 			partition.Lock()
-			if _, err := l.DeleteExpired(1, l.Durable()); err != nil {
+			if _, err := l.Retainer().DeleteExpired(1, l.Durable()); err != nil {
 				t.Error(err)
 			}
 			partition.Unlock()
@@ -148,7 +148,7 @@ func TestDeletingLogsDoesNotFailDirectory(t *testing.T) {
 	others.Go(func() {
 		for !stop.Load() {
 			for _, l := range d.Logs() {
-				l.Clean(1, l.End())
+				l.Rewriter().Clean(1, l.End())
 			}
 		}
 	})

@@ -276,7 +276,7 @@ func (c *counter) inBatch(batches Range, position int64, header record.Batch, fr
 	if got, _ := batches.File.ReadAt(whole, position); got < len(whole) {
 		return 0, false
 	}
-	err := whole.Records(c.log.decompression(), func(r record.Record) error {
+	err := whole.Records(c.log.timestamps.decompression(), func(r record.Record) error {
 		if from <= r.Offset && r.Offset < to {
 			n++
 		}

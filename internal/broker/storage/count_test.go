@@ -103,7 +103,7 @@ func TestCountLeavesOutCompactedRecords(t *testing.T) {
 		t.Fatal(err)
 	}
 	rt.run()
-	if _, err := l.Clean(100, l.End()); err != nil {
+	if _, err := l.Rewriter().Clean(100, l.End()); err != nil {
 		t.Fatal(err)
 	}
 	kept := readAll(t, l, 1<<20)

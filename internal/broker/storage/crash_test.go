@@ -175,7 +175,7 @@ func TestPowerCutDuringCompaction(t *testing.T) {
 		}
 		var crashes []powerCut
 		fs.BeforeChange(func(c vfs.Change) { crashes = append(crashes, powerCut{at: c.Op + " " + c.Name, fs: fs.Crash(random)}) })
-		cleaned, err := l.Clean(100, l.End())
+		cleaned, err := l.Rewriter().Clean(100, l.End())
 		if err != nil || cleaned.BytesAfter >= cleaned.BytesBefore || len(crashes) < 5 {
 			t.Fatalf("%+v %v, %d crashes", cleaned, err, len(crashes))
 		}
@@ -210,7 +210,7 @@ func TestKillAfterCompactionLosesNothing(t *testing.T) {
 	o := smallSegments()
 	o.Compact = true
 	_, fs, d, l := newFilledLog(t, o, 60)
-	if cleaned, err := l.Clean(100, l.End()); err != nil || cleaned.Segments == 0 {
+	if cleaned, err := l.Rewriter().Clean(100, l.End()); err != nil || cleaned.Segments == 0 {
 		t.Fatal(cleaned, err)
 	}
 	before := readAll(t, l, 500)
@@ -316,11 +316,11 @@ func TestCompactionNeedsDurableRecoveryPoint(t *testing.T) {
 	if err := d.Checkpoint(); err == nil {
 		t.Fatal("the checkpoint succeeded on a full disk")
 	}
-	if cleaned, err := l.Clean(100, l.End()); err == nil || cleaned.Segments > 0 {
+	if cleaned, err := l.Rewriter().Clean(100, l.End()); err == nil || cleaned.Segments > 0 {
 		t.Fatal(cleaned, err)
 	}
 	fs.Clear()
-	if cleaned, err := l.Clean(100, l.End()); err != nil || cleaned.Segments == 0 {
+	if cleaned, err := l.Rewriter().Clean(100, l.End()); err != nil || cleaned.Segments == 0 {
 		t.Fatal(cleaned, err)
 	}
 }
@@ -332,7 +332,7 @@ func TestCheckpointKeepsLogsOpenedDuringWrite(t *testing.T) {
 	o := smallSegments()
 	o.Compact = true
 	_, fs, d, l := newFilledLog(t, o, 60)
-	if stats, err := l.Clean(100, l.End()); err != nil || stats.Segments == 0 {
+	if stats, err := l.Rewriter().Clean(100, l.End()); err != nil || stats.Segments == 0 {
 		t.Fatal(stats, err)
 	}
 	if err := d.Checkpoint(); err != nil {

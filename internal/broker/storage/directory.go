@@ -63,7 +63,7 @@ type StoredPartition struct {
 //
 // Locks are taken in this order, and any of them may be skipped:
 //
-//	Log.cleaning, checkpoints.writing, Log.epochsFile, Log.mu,
+//	Rewriter.mu, checkpoints.writing, epochs.file, Log.mu,
 //	then journal.mu,
 //	then at most one of Directory.mu, checkpoints.mu, deletions.mu, health.mu, flusher.mu and segment.mu,
 //	then indexCache.mu, or the lock of a vfs.Tail and then tails.mu

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/gregorhq/gregor/internal/base/vfs/device"
+	planner "github.com/gregorhq/gregor/internal/cluster/placement"
 )
 
 // Disk is a file system with at least one working log directory.
@@ -80,10 +81,10 @@ func (d *deletions) fileSize(name string) int64 {
 // withMostRoom leaves out the directories whose disks are nearly full, as long as another has more room. The levels are
 // those at which the controller begins to move replicas off a disk, and stops bringing any.
 func withMostRoom(candidates []*Directory) []*Directory {
-	for _, freePercent := range []int64{20, 10} {
+	for _, level := range []planner.Fill{planner.Filling, planner.Tight} {
 		roomy := slices.DeleteFunc(slices.Clone(candidates), func(d *Directory) bool {
 			total, free, err := d.Usage()
-			return err != nil || free < total/100*freePercent
+			return err != nil || free < total/100*level.FreePercent()
 		})
 		if len(roomy) > 0 {
 			return roomy

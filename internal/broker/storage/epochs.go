@@ -8,6 +8,8 @@ import (
 	"sort"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
 )
@@ -28,27 +30,36 @@ const (
 	noOffset = -1
 )
 
-func (l *Log) epochList() []epochStart { return *l.epochs.Load() }
-
-func (l *Log) setEpochs(list []epochStart) {
-	l.epochs.Store(&list)
-	l.epochsDirty.Store(true)
+// epochs is a log's list of leader epochs. The log's writer changes it, and readers need no lock.
+type epochs struct {
+	starts atomic.Pointer[[]epochStart] // replaced, never modified
+	file   sync.Mutex                   // held while leader-epoch-checkpoint is written
+	dirty  atomic.Bool                  // some epochs have not been written to that file yet
 }
 
-// startEpoch records where an epoch starts. It drops any existing epochs that start at or after that offset, because
+func (e *epochs) list() []epochStart { return *e.starts.Load() }
+
+func (e *epochs) set(list []epochStart) {
+	e.starts.Store(&list)
+	e.dirty.Store(true)
+}
+
+// begin records where an epoch starts. It drops any existing epochs that start at or after that offset, because
 // they hold no records.
-func (l *Log) startEpoch(epoch int32, start int64) {
-	list := l.epochList()
+func (e *epochs) begin(epoch int32, start int64) {
+	list := e.list()
 	keep := len(list)
 	for keep > 0 && (list[keep-1].epoch >= epoch || list[keep-1].start >= start) {
 		keep--
 	}
-	l.setEpochs(append(list[:keep:keep], epochStart{epoch, start}))
+	e.set(append(list[:keep:keep], epochStart{epoch, start}))
 }
 
 // LatestEpoch returns the latest leader epoch of the log, or -1.
-func (l *Log) LatestEpoch() int32 {
-	list := l.epochList()
+func (l *Log) LatestEpoch() int32 { return l.epochs.latest() }
+
+func (e *epochs) latest() int32 {
+	list := e.list()
 	if len(list) == 0 {
 		return noEpoch
 	}
@@ -56,8 +67,10 @@ func (l *Log) LatestEpoch() int32 {
 }
 
 // EpochAt returns the leader epoch that an offset belongs to, or -1.
-func (l *Log) EpochAt(offset int64) int32 {
-	list := l.epochList()
+func (l *Log) EpochAt(offset int64) int32 { return l.epochs.at(offset) }
+
+func (e *epochs) at(offset int64) int32 {
+	list := e.list()
 	i := sort.Search(len(list), func(i int) bool { return list[i].start > offset })
 	if i == 0 {
 		return noEpoch
@@ -70,7 +83,7 @@ func (l *Log) EpochAt(offset int64) int32 {
 // epoch is newer than all of them. If the requested epoch is older than all of them, it returns the requested epoch and
 // the start offset of the first known epoch.
 func (l *Log) EndOffsetForEpoch(epoch int32) (found int32, end int64) {
-	list := l.epochList()
+	list := l.epochs.list()
 	if epoch < 0 || len(list) == 0 || epoch > list[len(list)-1].epoch {
 		return noEpoch, noOffset
 	}
@@ -91,37 +104,37 @@ func (l *Log) AssignEpochStart(epoch int32) error {
 		return err
 	}
 	if l.producers.enter(epoch); epoch > l.LatestEpoch() {
-		l.startEpoch(epoch, l.end.Load())
+		l.epochs.begin(epoch, l.end.Load())
 	}
 	return nil
 }
 
-// truncateEpochs drops the epochs that start at or after end.
-func (l *Log) truncateEpochs(end int64) {
-	list := l.epochList()
+// truncate drops the epochs that start at or after end.
+func (e *epochs) truncate(end int64) {
+	list := e.list()
 	keep := sort.Search(len(list), func(i int) bool { return list[i].start >= end })
 	if keep < len(list) {
-		l.setEpochs(list[:keep:keep])
+		e.set(list[:keep:keep])
 	}
 }
 
-// advanceEpochs adjusts the list for a new log start offset. It drops the epochs that end before that offset, and moves
+// advance adjusts the list for a new log start offset. It drops the epochs that end before that offset, and moves
 // the start of the first remaining epoch up to the offset.
-func (l *Log) advanceEpochs(start int64) {
-	list := l.epochList()
+func (e *epochs) advance(start int64) {
+	list := e.list()
 	first := sort.Search(len(list), func(i int) bool { return list[i].start > start }) - 1
 	if first < 0 || first == 0 && list[0].start == start {
 		return
 	}
 	moved := append([]epochStart{{list[first].epoch, start}}, list[first+1:]...)
-	l.setEpochs(moved)
+	e.set(moved)
 }
 
-// encodeEpochs returns the content of leader-epoch-checkpoint.
-func (l *Log) encodeEpochs() []byte {
+// encode returns the content of leader-epoch-checkpoint.
+func (e *epochs) encode() []byte {
 	var lines []string
-	for _, e := range l.epochList() {
-		lines = append(lines, fmt.Sprintf("%d %d", e.epoch, e.start))
+	for _, one := range e.list() {
+		lines = append(lines, fmt.Sprintf("%d %d", one.epoch, one.start))
 	}
 	return encodeCheckpoint(lines)
 }
@@ -129,7 +142,7 @@ func (l *Log) encodeEpochs() []byte {
 // writeEpochs writes the leader-epoch-checkpoint file of every log that has new epochs. The caller need not hold the
 // partitions' mutexes.
 func (d *Directory) writeEpochs(logs []*Log) error {
-	dirty := slices.DeleteFunc(slices.Clone(logs), func(l *Log) bool { return !l.epochsDirty.Load() })
+	dirty := slices.DeleteFunc(slices.Clone(logs), func(l *Log) bool { return !l.epochs.dirty.Load() })
 	for group := range slices.Chunk(dirty, d.groupSize()) {
 		if err := d.writeEpochsOf(group); err != nil {
 			return err
@@ -138,24 +151,24 @@ func (d *Directory) writeEpochs(logs []*Log) error {
 	return nil
 }
 
-// writeEpochsOf writes the leader-epoch-checkpoint files of a group of logs. It holds all of their epochsFile locks
+// writeEpochsOf writes the leader-epoch-checkpoint files of a group of logs. It holds all of their epochs.file locks
 // while it does so. Only one checkpoint runs at a time, so this cannot deadlock.
 func (d *Directory) writeEpochsOf(logs []*Log) error {
 	var files []vfs.FileContent
 	var written []*Log
 	for _, l := range logs {
-		l.epochsFile.Lock()
-		defer l.epochsFile.Unlock()
+		l.epochs.file.Lock()
+		defer l.epochs.file.Unlock()
 		// If the log was deleted, its path may already belong to a new log.
-		if !l.isClosed() && l.epochsDirty.Swap(false) {
-			files = append(files, vfs.FileContent{Name: path.Join(l.path, leaderEpochFile), Data: l.encodeEpochs()})
+		if !l.isClosed() && l.epochs.dirty.Swap(false) {
+			files = append(files, vfs.FileContent{Name: path.Join(l.path, leaderEpochFile), Data: l.epochs.encode()})
 			written = append(written, l)
 		}
 	}
 	err := vfs.WriteFiles(d.essential, files)
 	if err != nil {
 		for _, l := range written {
-			l.epochsDirty.Store(true)
+			l.epochs.dirty.Store(true)
 		}
 	}
 	return err

@@ -3,17 +3,14 @@ package storage
 import (
 	"bufio"
 	"cmp"
-	"errors"
 	"fmt"
 	"io"
 	"math"
 	"path"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
-	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
 )
 
@@ -21,65 +18,82 @@ import (
 const erasedMark = "erased.number"
 
 // Erased returns what MarkErased has stored, or 0.
-func (l *Log) Erased() int64 {
-	number, _ := l.readMark([]string{erasedMark}, erasedMark)
+func (r *Rewriter) Erased() int64 {
+	number, _ := readMark(r.dir.fs, r.path, []string{erasedMark}, erasedMark)
 	return number
 }
 
 // MarkErased stores the number of an erasure.
-func (l *Log) MarkErased(number int64) error { return l.writeMark(erasedMark, number) }
+func (r *Rewriter) MarkErased(number int64) error {
+	return writeMark(r.dir.essential, r.path, erasedMark, number)
+}
 
 // Suspects returns the files with damaged bytes that were set aside, which an erasure cannot read.
-func (l *Log) Suspects() (all []string, _ error) {
-	names, err := l.dir.fs.List(l.path)
+func (r *Rewriter) Suspects() (all []string, _ error) {
+	names, err := r.dir.fs.List(r.path)
 	for _, name := range names {
 		if strings.HasSuffix(name, suspectSuffix) {
-			all = append(all, path.Join(l.path, name))
+			all = append(all, path.Join(r.path, name))
 		}
 	}
 	return all, err
 }
 
-// Erase rewrites the segments that have records to erase. Unlike compaction, it keeps every batch, so offsets, producers and
-// aborted transactions stay as they are. It skips the offsets for which may returns false. partition is the partition's
-// mutex, which the caller does not hold.
-func (l *Log) Erase(e *record.Eraser, may func(from, to int64) bool, partition sync.Locker) error {
-	for at := int64(0); at < e.End; {
-		partition.Lock() // during a truncation, the last segment looks empty
-		end, list := l.End(), l.list()
-		partition.Unlock()
-		i, err := findSegment(list, at), l.usable()
-		if i < len(list)-1 {
-			end = list[i+1].base
-		}
-		if err == nil && list[i].base < e.End && may(list[i].base, min(end, e.End)) {
-			err = eachBatchOf(list[i], func(b record.Batch) error {
-				rest, err := l.without(b, e)
-				if rest != nil {
-					return errFound
-				}
-				return cmp.Or(err, l.usable())
-			})
-		}
-		if err == errFound {
-			err = l.rewriteWithout(list[i], e, partition)
-		}
-		switch {
-		case errors.Is(err, errRetired): // look again
-		case err != nil || i == len(list)-1:
-			return err
-		default:
-			at = end
-		}
+// ErrSegmentChanged means that the segment of an Erasure was truncated, compacted or deleted. The caller begins again at
+// the same offset.
+var ErrSegmentChanged = errRetired
+
+// Erasure rewrites one segment without the records to erase. Unlike compaction, it keeps every batch, so offsets, producers
+// and aborted transactions stay as they are.
+//
+// Reading and copying a segment takes too long to hold the partition's mutex. But the segment may be active, and may have
+// records that are not committed, so appends and truncations must wait at some points. The caller therefore takes the
+// steps one by one: Needed, Seal, Copy and Commit, and in any case Close. Only Seal and Commit need the mutex.
+type Erasure struct {
+	OffsetRange      // of the segment
+	Last        bool // no segment followed it
+
+	*home
+	log    rewrittenLog
+	eraser *record.Eraser
+	old    *segment
+	name   string   // of the copy's file; empty before Copy
+	fresh  *segment // the copy, or nil
+}
+
+// NewErasure returns the erasure for the segment that holds an offset. The caller must hold the partition's mutex,
+// because the last segment looks empty during a truncation.
+func (r *Rewriter) NewErasure(e *record.Eraser, offset int64) (*Erasure, error) {
+	list := r.log.list()
+	i := findSegment(list, offset)
+	x := &Erasure{home: r.home, log: r.log, eraser: e, old: list[i]}
+	x.From, x.To, x.Last = list[i].base, r.log.End(), i == len(list)-1
+	if !x.Last {
+		x.To = list[i+1].base
 	}
-	return nil
+	return x, r.log.usable()
+}
+
+// Needed reads the segment, and reports whether it has records to erase.
+func (x *Erasure) Needed() (bool, error) {
+	err := eachBatchOf(x.old, func(b record.Batch) error {
+		rest, err := x.without(b)
+		if rest != nil {
+			return errFound
+		}
+		return cmp.Or(err, x.log.usable())
+	})
+	if err == errFound {
+		return true, nil
+	}
+	return false, err
 }
 
 // without is Eraser.Erase. It reports damage to the log, so that the replica is replaced.
-func (l *Log) without(b record.Batch, e *record.Eraser) (record.Batch, error) {
-	rest, err := e.Erase(b)
+func (x *Erasure) without(b record.Batch) (record.Batch, error) {
+	rest, err := x.eraser.Erase(b)
 	if err != nil {
-		err = fmt.Errorf("the batch at offset %d: %w", b.BaseOffset(), cmp.Or(l.VerifyBatch(b.BaseOffset()), err))
+		err = fmt.Errorf("the batch at offset %d: %w", b.BaseOffset(), cmp.Or(x.log.VerifyBatch(b.BaseOffset()), err))
 	}
 	return rest, err
 }
@@ -95,75 +109,59 @@ func eachBatchOf(s *segment, visit func(record.Batch) error) error {
 	return w.each(func(_ int64, b record.Batch) error { return visit(b) })
 }
 
-func (l *Log) rewriteWithout(old *segment, e *record.Eraser, partition sync.Locker) (err error) {
-	partition.Lock()
-	if l.active() == old {
-		err = l.Roll(l.dir.runtime.Now().UnixMilli())
+// Seal ends the appends to the segment. The caller must hold the partition's mutex.
+func (x *Erasure) Seal() error {
+	if list := x.log.list(); list[len(list)-1] != x.old {
+		return nil
 	}
-	partition.Unlock()
-	if err = cmp.Or(err, l.syncFiles(), l.leaveJournal()); err != nil {
+	return x.log.Roll(x.dir.runtime.Now().UnixMilli())
+}
+
+// Copy writes and syncs the copy.
+func (x *Erasure) Copy() error {
+	if err := cmp.Or(x.log.syncFiles(), x.log.leaveJournal()); err != nil {
 		return err
 	}
-	fs, name := l.dir.fs, old.path+".erased.tmp"
-	defer fs.Remove(name)
-	file, err := fs.Create(name)
+	x.name = x.old.path + ".erased.tmp"
+	file, err := x.dir.fs.Create(x.name)
 	if err != nil {
 		return err
 	}
-	fresh, out := newSegment(fs, l.dir.indexes, l.path, old.base), bufio.NewWriterSize(io.NewOffsetWriter(file, 0), int(min(old.size.Load(), maxWriteBytes)))
-	fresh.index.Store(&index{})
-	fresh.file.Store(&openFile{file})
-	fresh.timesKnown.Store(true)
-	err = eachBatchOf(old, func(b record.Batch) error {
-		rest, err := l.without(b, e)
+	x.fresh = newSegment(x.dir.fs, x.dir.indexes, x.path, x.old.base)
+	x.fresh.index.Store(&index{})
+	x.fresh.file.Store(&openFile{file})
+	x.fresh.timesKnown.Store(true)
+	out := bufio.NewWriterSize(io.NewOffsetWriter(file, 0), int(min(x.old.size.Load(), maxWriteBytes)))
+	err = eachBatchOf(x.old, func(b record.Batch) error {
+		rest, err := x.without(b)
 		if rest != nil {
 			b = rest
 		}
-		fresh.indexBatch(b, fresh.size.Add(int64(len(b)))-int64(len(b)), int64(len(b)), l.Options().IndexIntervalBytes)
+		size := int64(len(b))
+		x.fresh.indexBatch(b, x.fresh.size.Add(size)-size, size, x.log.Options().IndexIntervalBytes)
 		_, unwritten := out.Write(b)
-		return cmp.Or(err, unwritten, l.usable())
+		return cmp.Or(err, unwritten, x.log.usable())
 	})
-	if err = cmp.Or(err, out.Flush(), file.Sync()); err == nil {
-		partition.Lock() // the segment may have records that are not committed, so a truncation must wait
-		err = l.replaceSegment(old, fresh, name)
-		partition.Unlock()
-	}
-	if err != nil && !slices.Contains(l.list(), fresh) {
-		fresh.retire()
+	return cmp.Or(err, out.Flush(), file.Sync())
+}
+
+// Commit puts the copy in the place of the segment. The caller must hold the partition's mutex.
+func (x *Erasure) Commit() error {
+	err := x.log.replaceSegment(x.old, x.fresh, x.name)
+	if err == nil || slices.Contains(x.log.list(), x.fresh) {
+		x.fresh = nil // it belongs to the log
 	}
 	return err
 }
 
-// replaceSegment puts a synced copy in the place of a sealed segment.
-func (l *Log) replaceSegment(old, fresh *segment, name string) error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	list, fs := slices.Clone(l.list()), l.dir.fs
-	i := slices.Index(list, old)
-	if l.closed || i < 0 || i == len(list)-1 {
-		return errRetired
+// Close removes a copy that the log has not taken.
+func (x *Erasure) Close() {
+	if x.fresh != nil {
+		x.fresh.retire()
 	}
-	list[i] = fresh
-	fresh.abortedSize.Store(old.abortedSize.Load())
-	l.segments.Store(&list)
-	l.size.Add(fresh.size.Load() - old.size.Load())
-	old.retire()
-	l.generation.Add(1)
-	l.unsynced = slices.DeleteFunc(l.unsynced, func(s *segment) bool { return s == old })
-	// The old indexes must be gone before the new file appears.
-	err := cmp.Or(fs.RemoveAll(indexName(old.path)), fs.RemoveAll(timeIndexName(old.path)), fs.SyncDir(l.path))
-	if err == nil {
-		err = cmp.Or(fs.Rename(name, old.path+logSuffix), fs.SyncDir(l.path))
+	if x.name != "" {
+		_ = x.dir.fs.Remove(x.name) // after a commit, it is gone
 	}
-	if err != nil {
-		l.dir.health.fail(fmt.Errorf("erasure in %s: %w", l.tp, err))
-		return kafka.KafkaStorageError
-	}
-	if err := fresh.seal(); err != nil {
-		l.dir.health.diskError(err)
-	}
-	l.dir.indexes.add(fresh, fresh.index.Load())
-	return nil
 }
 
 // DeletedLogs counts the logs that were deleted since the start. Their files stay for a while.
@@ -187,9 +185,9 @@ func (d *Directory) BeginPurge(logs []*Log) error {
 	err := cmp.Or(d.Checkpoint(), d.RemoveDeleted(math.MaxInt64))
 	for _, l := range logs {
 		if l.dir == d {
-			l.cleaning.Lock() // a compaction in progress has a copy
+			l.rewriter.mu.Lock() // a compaction in progress has a copy
 			err = cmp.Or(err, d.fs.SyncDir(l.path))
-			l.cleaning.Unlock()
+			l.rewriter.mu.Unlock()
 		}
 	}
 	return err

@@ -22,7 +22,7 @@ func (l *Log) Segments() ([]Segment, error) {
 	all := make([]Segment, len(list))
 	for i, s := range slices.Backward(list) {
 		if !s.timesKnown.Load() {
-			if _, err := l.largestTimeOf(s); err != nil {
+			if _, err := l.timestamps.largestOf(s); err != nil {
 				return nil, err
 			}
 		}
@@ -38,13 +38,10 @@ func (l *Log) Generation() uint64 {
 	return l.generation.Load()
 }
 
-// MayBeCompacted reports whether compaction may have removed records from an offset on.
-func (l *Log) MayBeCompacted(from int64) bool { return !l.neverCompacted(from) }
-
 // AcceptGaps tells a log that was copied from a compacted one that its gaps are no damage, and moves its end to an offset
 // if the last batches are missing. The caller must hold the partition's mutex.
 func (l *Log) AcceptGaps(end, nowMs int64) error {
-	err := l.markCompacted(end)
+	err := l.rewriter.markCompacted(end)
 	if err == nil && l.End() < end {
 		if err = l.roll(end, nowMs); err == nil {
 			l.publish(l.active(), 0, end)
@@ -80,31 +77,4 @@ func (l *Log) AppendChecked(to []byte, from int64, maxBytes int, limit int64) (_
 
 // ProducersAt returns a function that encodes the producers' state at a committed offset, for StartAt. The caller must
 // hold the partition's mutex, but not while it calls the function, which may read a whole segment.
-func (l *Log) ProducersAt(offset int64) func() ([]byte, error) {
-	p, from, err := l.loadSnapshot(offset)
-	list := l.list()
-	return func() ([]byte, error) {
-		if err != nil {
-			return nil, err
-		}
-		err := walkHeaders(list, from, func(b record.Batch) bool {
-			if b.LastOffset() < offset {
-				p.replay(b)
-			}
-			return b.LastOffset() < offset
-		})
-		return p.encode(), err
-	}
-}
-
-// FindRecord returns the first record in some batches for which match returns true. It may ignore batches whose timestamps
-// are all below ms, and offsets from limit on.
-func (l *Log) FindRecord(batches []byte, ms, limit int64, match func(record.Record) bool) (found TimestampOffset, ok bool, err error) {
-	err = record.Split(batches, func(b record.Batch) (err error) {
-		if !ok && (b.MaxTimestamp() >= ms || b.MayMisstateTime()) {
-			found, ok, err = l.firstRecord(b, limit, match)
-		}
-		return err
-	})
-	return found, ok, err
-}
+func (l *Log) ProducersAt(offset int64) func() ([]byte, error) { return l.snapshots.stateAt(offset) }

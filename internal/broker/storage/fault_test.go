@@ -285,7 +285,7 @@ func TestDamagedIndexesAndSnapshotsAreRebuilt(t *testing.T) {
 				t.Fatalf("%s %s: got %v", name, how, got)
 			}
 			if l.LatestEpoch() != 2 || l.EpochAt(25) != 1 {
-				t.Fatalf("%s %s: epochs %v", name, how, l.epochList())
+				t.Fatalf("%s %s: epochs %v", name, how, l.epochs.list())
 			}
 			for _, from := range []int64{0, 13, 31, 59} {
 				r, err := l.Read(from, 1, 60, true)
@@ -335,7 +335,7 @@ func TestDamagedCheckpointsLoseNoRecords(t *testing.T) {
 		mustAppend(t, l, 0, batch(1, kv{"key", "the same for all of them"}))
 	}
 	rt.run()
-	if _, err := l.Clean(1, l.End()); err != nil {
+	if _, err := l.Rewriter().Clean(1, l.End()); err != nil {
 		t.Fatal(err)
 	}
 	want := readAll(t, l, 100)
@@ -367,11 +367,11 @@ func TestUndecodableBatchDoesNotAffectOthers(t *testing.T) {
 	}
 	rt.run()
 	for ms, want := range []int64{0, 0, 1, 1, 1, 1, 2} {
-		if found, ok, err := l.OffsetForTimestamp(int64(ms), 3); err != nil || !ok || found.Offset != want {
+		if found, ok, err := l.Timestamps().OffsetForTimestamp(int64(ms), 3); err != nil || !ok || found.Offset != want {
 			t.Errorf("time %d: %+v %v %v", ms, found, ok, err)
 		}
 	}
-	if cleaned, err := l.Clean(1, 3); err != nil || l.Offline() {
+	if cleaned, err := l.Rewriter().Clean(1, 3); err != nil || l.Offline() {
 		t.Fatalf("%+v %v", cleaned, err)
 	}
 	r, err := l.Read(0, 1000, 3, true)

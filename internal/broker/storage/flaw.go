@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
 )
@@ -27,13 +28,21 @@ type Flaw struct {
 	position int64 // where the valid batches before From end in the segment's file
 }
 
+// flaws records the flaws of a log's segments. Each segment's mu guards its own.
+type flaws struct {
+	*home
+	seen atomic.Bool // some segment has or had a flaw
+}
+
 // Flaw returns the first flaw that affects readable offsets, or nil.
-func (l *Log) Flaw() *Flaw {
-	if !l.flawed.Load() {
+func (l *Log) Flaw() *Flaw { return l.flaws.first(l) }
+
+func (all *flaws) first(log segmentSource) *Flaw {
+	if !all.seen.Load() {
 		return nil
 	}
-	for _, s := range l.list() {
-		if f := s.flaw.Load(); f != nil && f.To > l.logStart.Load() {
+	for _, s := range log.list() {
+		if f := s.flaw.Load(); f != nil && f.To > log.LogStart() {
 			return f
 		}
 	}
@@ -63,26 +72,26 @@ func (l *Log) Suspended() bool {
 	return errors.Is(err, errCorruptLog) || errors.As(err, new(suspension))
 }
 
-// setFlaw records a flaw, unless the segment no longer belongs to the log.
-func (l *Log) setFlaw(s *segment, f Flaw) {
-	if !l.recordFlaw(s, f) {
+// set records a flaw, unless the segment no longer belongs to the log.
+func (all *flaws) set(s *segment, f Flaw) {
+	if !all.record(s, f) {
 		return
 	}
-	l.dir.logger.Error("records are damaged and cannot be read; see \"gregor status\"", "partition", l.tp.String(),
+	all.dir.logger.Error("records are damaged and cannot be read; see \"gregor status\"", "partition", all.tp.String(),
 		"first_offset", f.From, "last_offset", f.To-1, "reason", f.Reason)
 }
 
-// recordFlaw is like setFlaw, but logs nothing. It reports whether the flaw is new.
-func (l *Log) recordFlaw(s *segment, f Flaw) bool {
+// record is like set, but logs nothing. It reports whether the flaw is new.
+func (all *flaws) record(s *segment, f Flaw) bool {
 	s.mu.Lock() // a retired segment's name may belong to another segment
 	defer s.mu.Unlock()
 	if known := s.flaw.Load(); s.retired || known != nil && *known == f {
 		return false
 	}
 	s.flaw.Store(&f)
-	l.flawed.Store(true)
+	all.seen.Store(true)
 	line := fmt.Sprintf("%d %d %d %q", f.From, f.To, f.position, f.Reason)
-	_ = vfs.WriteFile(l.dir.essential, s.path+flawSuffix, encodeCheckpoint([]string{line})) // a scrub finds it again
+	_ = vfs.WriteFile(all.dir.essential, s.path+flawSuffix, encodeCheckpoint([]string{line})) // a scrub finds it again
 	return true
 }
 
@@ -91,19 +100,19 @@ func flawFrom(from, to, position int64, reason string) Flaw {
 	return Flaw{From: from, To: max(to, from+1), Reason: reason, position: position}
 }
 
-// clearFlaw forgets a segment's flaw after a scrub has found the segment intact.
-func (l *Log) clearFlaw(s *segment) {
+// clear forgets a segment's flaw after a scrub has found the segment intact.
+func (all *flaws) clear(s *segment) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.retired && s.flaw.Swap(nil) != nil {
-		_ = l.dir.fs.Remove(s.path + flawSuffix) // otherwise, the next process checks the segment again
-		l.dir.logger.Info("damaged segment is intact again", "partition", l.tp.String(), "segment", s.path+logSuffix)
+		_ = all.dir.fs.Remove(s.path + flawSuffix) // otherwise, the next process checks the segment again
+		all.dir.logger.Info("damaged segment is intact again", "partition", all.tp.String(), "segment", s.path+logSuffix)
 	}
 }
 
-// loadFlaw reads the flaw that an earlier process recorded for a segment. It ignores an unreadable record.
-func (l *Log) loadFlaw(s *segment) {
-	data, _ := vfs.ReadFile(l.dir.fs, s.path+flawSuffix, 1<<20)
+// load reads the flaw that an earlier process recorded for a segment. It ignores an unreadable record.
+func (all *flaws) load(s *segment) {
+	data, _ := vfs.ReadFile(all.dir.fs, s.path+flawSuffix, 1<<20)
 	lines, err := decodeCheckpoint(data)
 	if err != nil || len(lines) != 1 {
 		return
@@ -115,13 +124,7 @@ func (l *Log) loadFlaw(s *segment) {
 	f.Reason, _ = strconv.Unquote(lines[0][max(strings.IndexByte(lines[0], '"'), 0):])
 	f.position = min(f.position, s.size.Load())
 	s.flaw.Store(&f)
-	l.flawed.Store(true)
-}
-
-// neverCompacted reports whether a sealed segment must end where the next one starts. A follower of a compacted log has
-// gaps too, but only inside its segments, because it names each segment after the end of the previous one.
-func (l *Log) neverCompacted(base int64) bool {
-	return !l.Options().Compact && base >= max(l.cleanedTo.Load(), l.rewrittenTo.Load())
+	all.seen.Store(true)
 }
 
 func gapReason(s *segment, from, to int64) string {

@@ -64,7 +64,7 @@ func (d *Directory) flushGroupOnClose(logs []*Log) error {
 	for _, l := range logs {
 		err := l.active().seal()
 		if err == nil {
-			err = l.writeSnapshot(l.end.Load())
+			err = l.snapshots.write(l.producers, l.end.Load())
 		}
 		if err != nil && !vfs.IsNoSpace(err) {
 			return err

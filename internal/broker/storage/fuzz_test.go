@@ -71,7 +71,7 @@ func FuzzRecovery(f *testing.F) {
 			}
 			from = r.NextOffset
 		}
-		if _, _, err := l.OffsetForTimestamp(5, l.End()); err != nil {
+		if _, _, err := l.Timestamps().OffsetForTimestamp(5, l.End()); err != nil {
 			return
 		}
 		epoch := max(l.LatestEpoch(), 0)

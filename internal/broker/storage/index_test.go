@@ -105,15 +105,15 @@ func TestStaleIndexIsNotTrusted(t *testing.T) {
 		t.Fatalf("%+v", report)
 	}
 	newest := want[len(want)-1]
-	if found, ok, err := l.MaxTimestamp(l.End()); err != nil || !ok || found.Offset != newest.offset {
+	if found, ok, err := l.Timestamps().MaxTimestamp(l.End()); err != nil || !ok || found.Offset != newest.offset {
 		t.Errorf("newest record: %+v, %v, %v", found, ok, err)
 	}
 	for _, w := range want {
-		if found, ok, err := l.OffsetForTimestamp(w.ms, l.End()); err != nil || !ok || found.Offset != w.offset {
+		if found, ok, err := l.Timestamps().OffsetForTimestamp(w.ms, l.End()); err != nil || !ok || found.Offset != w.offset {
 			t.Errorf("lookup of %+v: %+v, %v, %v", w, found, ok, err)
 		}
 	}
-	if _, err := l.DeleteExpired(newest.ms, l.End()); err != nil || l.Offline() || !strings.HasPrefix(want[0].value, "one") {
+	if _, err := l.Retainer().DeleteExpired(newest.ms, l.End()); err != nil || l.Offline() || !strings.HasPrefix(want[0].value, "one") {
 		t.Errorf("retention: %v, offline %v", err, l.Offline())
 	}
 	if got := readAll(t, l, 300); !slices.Equal(got, want) {

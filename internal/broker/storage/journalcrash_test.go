@@ -163,7 +163,7 @@ func (j *journaledLogs) step(random *rand.Rand, sizes []int) (err error) {
 		err = j.d.RemoveDeleted(1 << 60)
 	case n < 59 && l.Options().Compact:
 		x.cleaned = l.Durable()
-		_, err = l.Clean(1, x.cleaned)
+		_, err = l.Rewriter().Clean(1, x.cleaned)
 	default:
 		_, err = j.d.syncLogs([]*Log{l}, 1)
 	}

@@ -13,19 +13,15 @@ import (
 // Place returns the log's directory.
 func (l *Log) Place() (vfs.FS, string) { return l.dir.fs, l.path }
 
-// CleanedTo returns the first offset that has not been compacted.
-func (l *Log) CleanedTo() int64 { return l.cleanedTo.Load() }
-
-// WouldWrite reports whether a client's batch is neither a duplicate nor out of order. The caller must hold the partition's
-// mutex.
-func (l *Log) WouldWrite(b record.Batch) bool {
-	repeated, code := l.producers.check(b)
+// WouldWrite reports whether a client's batch is neither a duplicate nor out of order.
+func (p *ProducerTable) WouldWrite(b record.Batch) bool {
+	repeated, code := p.check(b)
 	return repeated == nil && code == kafka.None
 }
 
-// OpenTransaction returns where a producer's open transaction begins. The caller must hold the partition's mutex.
-func (l *Log) OpenTransaction(producer int64) (first int64, open bool) {
-	if s := l.producers.byID[producer]; s != nil {
+// OpenTransaction returns where a producer's open transaction begins.
+func (p *ProducerTable) OpenTransaction(producer int64) (first int64, open bool) {
+	if s := p.byID[producer]; s != nil {
 		return s.txnFirstOffset, s.txnFirstOffset >= 0
 	}
 	return -1, false
@@ -50,9 +46,6 @@ func (l *Log) Undecided(watermark int64) map[int64]int64 {
 	}
 	return all
 }
-
-// Compacting returns the offset up to which compaction may have been at work.
-func (l *Log) Compacting() int64 { return l.rewrittenTo.Load() }
 
 // RecordAt reads one record into a buffer, with one or two small reads. It fails in all unusual cases, for which there is Read.
 func (l *Log) RecordAt(offset int64, place record.Place, buffer *[]byte) (r record.Record, ok bool) {

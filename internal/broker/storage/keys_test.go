@@ -3,8 +3,8 @@ package storage
 import (
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
@@ -30,7 +30,16 @@ func TestRecordAtReadsEveryRecordUnlessItsBatchHasChanged(t *testing.T) {
 	rt.run()
 	eraser := &record.Eraser{Topic: l.TopicID()}
 	eraser.Add(kafka.HashKey(l.TopicID(), []byte("7 1")), record.Limit{Before: l.End()})
-	check(t, l.Erase(eraser, func(_, _ int64) bool { return true }, new(sync.Mutex)))
+	at := slices.IndexFunc(want, func(r record.Record) bool { return string(r.Key) == "7 1" })
+	x, err := l.Rewriter().NewErasure(eraser, want[at].Offset)
+	check(t, err)
+	if needed, err := x.Needed(); !needed {
+		t.Fatal("nothing to erase:", err)
+	}
+	check(t, x.Seal())
+	check(t, x.Copy())
+	check(t, x.Commit())
+	x.Close()
 	var buffer []byte
 	for i, r := range want {
 		got, ok := l.RecordAt(r.Offset, places[i], &buffer)

@@ -3,6 +3,7 @@ package storage
 import (
 	"cmp"
 	"errors"
+	"path"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -14,12 +15,19 @@ import (
 
 // Log is the log of one partition. It has one writer at a time: the goroutine that holds the partition's mutex. That
 // mutex is not part of Log; the caller provides it.
+//
+// Log itself appends, reads, truncates and flushes, and it alone changes the list of segments. All other work belongs
+// to parts, which have their own state and see the log only through an interface.
 type Log struct {
-	dir     *Directory
-	tp      kafka.TopicPartition
+	home
 	id      kafka.TopicID
-	path    string
 	options atomic.Pointer[Options]
+
+	epochs     epochs
+	flaws      flaws
+	timestamps Timestamps
+	retainer   Retainer
+	rewriter   Rewriter
 
 	// Written by the log's writer, read without a lock.
 	segments atomic.Pointer[[]*segment] // never empty; replaced, never modified
@@ -30,24 +38,14 @@ type Log struct {
 	unstable atomic.Int64 // see FirstUnstable
 	synced   atomic.Int64 // everything below it is on disk in the log's own files, and not only in the journal
 	size     atomic.Int64
-	epochs   atomic.Pointer[[]epochStart]
 	broken   atomic.Pointer[failure] // set once, when the log is damaged and goes offline
 
-	flawed atomic.Bool // some segment has or had a flaw
-	cut    atomic.Pointer[Cut]
-
 	highWatermark atomic.Int64
-	rewrittenTo   atomic.Int64  // see compactedMark
-	cleanedTo     atomic.Int64  // the first offset that has not been compacted
 	checkpointed  atomic.Int64  // upper bound on the recovery point in the checkpoint file
 	recoverable   atomic.Int64  // lower bound on the recovery point in the checkpoint file
 	dirty         atomic.Bool   // the flusher has to sync the log
 	generation    atomic.Uint64 // counts segment truncations, compactions and deletions; changed only with mu held
 	onDurable     atomic.Pointer[func(int64)]
-
-	cleaning    sync.Mutex  // held during a compaction
-	epochsFile  sync.Mutex  // held while leader-epoch-checkpoint is written
-	epochsDirty atomic.Bool // some epochs have not been written to leader-epoch-checkpoint yet
 
 	mu          sync.Mutex // held while the segment list is replaced; guards the fields below
 	closed      bool
@@ -63,11 +61,42 @@ type Log struct {
 	counted atomic.Int64 // how many of this log's producers are charged to Directory.producers
 
 	// Used by the writer only.
-	producers     *producers
-	snapshots     []int64        // offsets of the snapshot files, ascending
-	sinceSnapshot int64          // bytes appended since the last snapshot
-	batches       []record.Batch // staged for the next write
-	buffers       [][]byte       // the same batches, for the vectored write
+	producers *ProducerTable
+	snapshots snapshots
+	batches   []record.Batch // staged for the next write
+	buffers   [][]byte       // the same batches, for the vectored write
+}
+
+// home is where a log's files are.
+type home struct {
+	dir  *Directory
+	tp   kafka.TopicPartition
+	path string
+}
+
+// segmentSource is what every part may see of its log. None of it needs a lock.
+type segmentSource interface {
+	Options() *Options
+	LogStart() int64
+	End() int64
+	list() []*segment
+	endOf(*segment) int64
+	usable() error
+	unreadable(*segment, error) error
+}
+
+// newLog returns a log without segments.
+func (d *Directory) newLog(tp kafka.TopicPartition, id kafka.TopicID, options Options) *Log {
+	l := &Log{home: home{d, tp, path.Join(d.path, tp.String())}, id: id}
+	l.options.Store(&options)
+	l.stable.size = -1
+	l.epochs.starts.Store(&[]epochStart{})
+	l.flaws = flaws{home: &l.home}
+	l.timestamps = Timestamps{dir: d, log: l}
+	l.retainer = Retainer{log: l, timestamps: &l.timestamps}
+	l.rewriter = Rewriter{home: &l.home, log: l, timestamps: &l.timestamps, flaws: &l.flaws}
+	l.snapshots = snapshots{home: &l.home, log: l}
+	return l
 }
 
 // stablePart describes how much of the active segment is durable: the first size bytes of the segment with the given
@@ -95,7 +124,7 @@ func (l *Log) unreadable(s *segment, err error) error {
 		}
 		l.fail(err)
 		if errors.Is(err, errCorruptLog) {
-			l.recordFlaw(s, flawFrom(s.base, l.endOf(s), 0, err.Error()))
+			l.flaws.record(s, flawFrom(s.base, l.endOf(s), 0, err.Error()))
 		} else {
 			l.dir.health.fileUnreadable(s.path+logSuffix, err)
 		}
@@ -151,6 +180,15 @@ func (l *Log) TopicID() kafka.TopicID          { return l.id }
 func (l *Log) Directory() *Directory           { return l.dir }
 func (l *Log) Options() *Options               { return l.options.Load() }
 
+// Timestamps returns the part that searches the log by time.
+func (l *Log) Timestamps() *Timestamps { return &l.timestamps }
+
+// Retainer returns the part that deletes expired segments.
+func (l *Log) Retainer() *Retainer { return &l.retainer }
+
+// Rewriter returns the part that compacts the log, and erases records in it.
+func (l *Log) Rewriter() *Rewriter { return &l.rewriter }
+
 // SetOptions replaces the log's options. The caller must hold the partition's mutex.
 func (l *Log) SetOptions(o Options) {
 	if old := l.options.Swap(&o); old.AckAfterSync && !o.AckAfterSync {
@@ -176,6 +214,9 @@ func (l *Log) End() int64 { return l.end.Load() }
 
 // Durable returns the offset below which everything is on stable storage.
 func (l *Log) Durable() int64 { return l.durable.Load() }
+
+// syncedEnd returns the offset below which everything is on disk in the log's own files.
+func (l *Log) syncedEnd() int64 { return l.synced.Load() }
 
 // Size returns the size of all segments in bytes.
 func (l *Log) Size() int64 { return l.size.Load() }
@@ -231,7 +272,7 @@ func (l *Log) tryRoll(base, nowMs int64) error {
 		return err
 	}
 	if err = old.seal(); err == nil {
-		err = l.writeSnapshot(base)
+		err = l.snapshots.write(l.producers, base)
 	}
 	if err != nil {
 		// The old segment will grow past base, so the new file must not stay: it would hide these records after a restart.
@@ -302,8 +343,8 @@ func (l *Log) RollIfDue(nowMs int64) error {
 
 // close closes the log's files. Readers that hold a Range can still read it.
 func (l *Log) close() {
-	l.epochsFile.Lock() // wait until leader-epoch-checkpoint is written
-	defer l.epochsFile.Unlock()
+	l.epochs.file.Lock() // wait until leader-epoch-checkpoint is written
+	defer l.epochs.file.Unlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed {

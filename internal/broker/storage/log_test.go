@@ -255,7 +255,7 @@ func (w *model) compare(t *testing.T, l *Log, random *rand.Rand, ms int64) {
 		at := ms - random.Int64N(2000)
 		limit := w.start + random.Int64N(w.end-w.start+1)
 		i := slices.IndexFunc(w.lines, func(r logRecord) bool { return r.ms >= at && r.offset < limit })
-		found, ok, err := l.OffsetForTimestamp(at, limit)
+		found, ok, err := l.Timestamps().OffsetForTimestamp(at, limit)
 		if err != nil || ok != (i >= 0) || ok && (found.Offset != w.lines[i].offset || found.Timestamp != w.lines[i].ms || found.LeaderEpoch != w.lines[i].epoch) {
 			t.Fatalf("lookup of time %d below offset %d: got %+v, %v, %v; want record %d of %v", at, limit, found, ok, err, i, w.lines)
 		}
@@ -265,7 +265,7 @@ func (w *model) compare(t *testing.T, l *Log, random *rand.Rand, ms int64) {
 				largest = i
 			}
 		}
-		found, ok, err = l.MaxTimestamp(limit)
+		found, ok, err = l.Timestamps().MaxTimestamp(limit)
 		if err != nil || ok != (largest >= 0) || ok && found.Offset != w.lines[largest].offset {
 			t.Fatalf("largest timestamp below offset %d: got %+v, %v, %v; want record %d of %v", limit, found, ok, err, largest, w.lines)
 		}

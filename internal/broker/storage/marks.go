@@ -21,11 +21,11 @@ const (
 )
 
 // readMark returns the offset of a mark. names lists the log's directory. An unreadable mark counts as missing.
-func (l *Log) readMark(names []string, mark string) (offset int64, ok bool) {
+func readMark(fs vfs.FS, dir string, names []string, mark string) (offset int64, ok bool) {
 	if !slices.Contains(names, mark) {
 		return 0, false
 	}
-	data, _ := vfs.ReadFile(l.dir.fs, path.Join(l.path, mark), 4096)
+	data, _ := vfs.ReadFile(fs, path.Join(dir, mark), 4096)
 	lines, err := decodeCheckpoint(data)
 	if err != nil || len(lines) != 1 {
 		return 0, false
@@ -39,20 +39,8 @@ func encodeMark(offset int64) []byte {
 }
 
 // writeMark writes a mark durably.
-func (l *Log) writeMark(mark string, offset int64) error {
-	return vfs.WriteFile(l.dir.essential, path.Join(l.path, mark), encodeMark(offset))
-}
-
-// markCompacted records that there may be gaps below an offset.
-func (l *Log) markCompacted(to int64) error {
-	if to <= l.rewrittenTo.Load() {
-		return nil
-	}
-	err := l.writeMark(compactedMark, to)
-	if err == nil {
-		l.rewrittenTo.Store(to)
-	}
-	return err
+func writeMark(fs vfs.FS, dir, mark string, offset int64) error {
+	return vfs.WriteFile(fs, path.Join(dir, mark), encodeMark(offset))
 }
 
 // settleRescan writes the rescan mark of a log that recovery has found damaged, or removes that of an intact log once
@@ -60,7 +48,7 @@ func (l *Log) markCompacted(to int64) error {
 func (r *recovery) settleRescan() error {
 	l := r.log
 	if r.report.Damaged && !r.rescan {
-		return l.writeMark(rescanMark, r.durable)
+		return writeMark(l.dir.essential, l.path, rescanMark, r.durable)
 	}
 	if r.report.Damaged || !r.rescan {
 		return nil
@@ -68,7 +56,7 @@ func (r *recovery) settleRescan() error {
 	err := l.syncDamaged()
 	l.durable.Store(l.synced.Load())
 	if err == nil {
-		err = vfs.WriteFile(l.dir.essential, path.Join(l.path, leaderEpochFile), l.encodeEpochs())
+		err = vfs.WriteFile(l.dir.essential, path.Join(l.path, leaderEpochFile), l.epochs.encode())
 	}
 	if err == nil {
 		err = errors.Join(l.dir.fs.Remove(path.Join(l.path, rescanMark)), l.dir.fs.SyncDir(l.path))

@@ -219,10 +219,10 @@ func (m *Move) copyBytes(s *segment, from vfs.File, name string, at, n int64) er
 // caller must cancel the move.
 func (m *Move) Finish() (*Log, error) {
 	old := m.source
-	if !old.cleaning.TryLock() {
+	if !old.rewriter.mu.TryLock() {
 		return nil, nil
 	}
-	defer old.cleaning.Unlock()
+	defer old.rewriter.mu.Unlock()
 	if n, err := m.Copy(MoveBytes); err != nil || n >= MoveBytes {
 		return nil, err
 	}
@@ -249,7 +249,7 @@ func (m *Move) Finish() (*Log, error) {
 	// no batches yet.
 	l.producers = old.producers
 	l.limitProducers()
-	l.setEpochs(old.epochList())
+	l.epochs.set(old.epochs.list())
 	l.highWatermark.Store(old.HighWatermark())
 	l.updateUnstable()
 	return l, nil
@@ -261,7 +261,7 @@ func (m *Move) copyState() error {
 	if err := m.copyIndexes(old.active()); err != nil {
 		return err
 	}
-	for _, offset := range old.snapshots {
+	for _, offset := range old.snapshots.offsets {
 		if m.copies[offset] == nil {
 			if err := m.copyFile(old.active(), snapshotName(old.path, offset)); err != nil {
 				return err
@@ -270,9 +270,9 @@ func (m *Move) copyState() error {
 	}
 	files := []vfs.FileContent{
 		{Name: snapshotName(m.path, old.End()), Data: old.producers.encode()},
-		{Name: path.Join(m.path, leaderEpochFile), Data: old.encodeEpochs()},
+		{Name: path.Join(m.path, leaderEpochFile), Data: old.epochs.encode()},
 	}
-	if to := old.rewrittenTo.Load(); to > 0 {
+	if to := old.rewriter.rewrittenTo.Load(); to > 0 {
 		files = append(files, vfs.FileContent{Name: path.Join(m.path, compactedMark), Data: encodeMark(to)})
 	}
 	return vfs.WriteFiles(m.to.fs, files)
@@ -296,7 +296,7 @@ func (m *Move) open() (*Log, error) {
 		return nil, kafka.KafkaStorageError
 	}
 	d.checkpoints.expect(old.tp, lastOffsets{recoveryPoint: old.End(), logStart: old.LogStart(),
-		highWatermark: min(old.HighWatermark(), old.End()), cleanerOffset: old.cleanedTo.Load()})
+		highWatermark: min(old.HighWatermark(), old.End()), cleanerOffset: old.rewriter.cleanedTo.Load()})
 	l, report, err := d.OpenLog(old.tp, old.id, *old.Options())
 	switch {
 	case err != nil:

@@ -114,7 +114,7 @@ func TestMoveKeepsProducersTransactionsAndCompaction(t *testing.T) {
 		mustAppend(t, l, 1, markerBatch(aborting, false, 0))
 		if rt.run(); i == 30 {
 			l.SetHighWatermark(l.End())
-			stats, err := l.Clean(rt.now.UnixMilli(), l.End())
+			stats, err := l.Rewriter().Clean(rt.now.UnixMilli(), l.End())
 			if err != nil || stats.Segments == 0 {
 				t.Fatal(stats, err)
 			}

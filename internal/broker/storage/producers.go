@@ -12,10 +12,10 @@ import (
 // flight (KIP-98).
 const producerWindow = 5
 
-// producers is the state of the idempotent producers that write to a log. It is derived from the log alone, so all
+// ProducerTable is the state of the idempotent producers that write to a log. It is derived from the log alone, so all
 // replicas have the same state, except that each of them expires producers at a slightly different time. Guarded by the
 // partition's mutex.
-type producers struct {
+type ProducerTable struct {
 	byID    map[int64]*producerState
 	undoLog []undoEntry // how to revert the staged batches if their write fails, oldest first
 	// open holds the first offsets of all open transactions, in ascending order. ended holds the transactions whose
@@ -30,7 +30,7 @@ type producers struct {
 const OwnEpoch = 1 << 30
 
 // enter notes the leader epoch of the next batch. No transaction is open when a partition opens.
-func (p *producers) enter(epoch int32) {
+func (p *ProducerTable) enter(epoch int32) {
 	if epoch >= OwnEpoch && !p.own {
 		clear(p.byID)
 		p.own = true
@@ -38,7 +38,7 @@ func (p *producers) enter(epoch int32) {
 }
 
 // abandon ends all open transactions. Their records have been deleted.
-func (p *producers) abandon() {
+func (p *ProducerTable) abandon() {
 	for _, s := range p.sorted() {
 		p.undoLog = append(p.undoLog, undoEntry{s, *s, false})
 		p.setFirstOffset(s, -1)
@@ -73,12 +73,12 @@ type undoEntry struct {
 	created bool
 }
 
-func newProducers() *producers { return &producers{byID: map[int64]*producerState{}} }
+func newProducers() *ProducerTable { return &ProducerTable{byID: map[int64]*producerState{}} }
 
 // check validates a client's batch before the log assigns offsets to it (KIP-98, KIP-360). It returns nil and None if
 // the batch can be written, the earlier copy if the batch is a duplicate, and an error code if the batch is out of
 // order, from an old epoch, or outside the producer's open transaction.
-func (p *producers) check(b record.Batch) (repeated *producerBatch, code kafka.ErrorCode) {
+func (p *ProducerTable) check(b record.Batch) (repeated *producerBatch, code kafka.ErrorCode) {
 	producer, first, delta := b.Producer(), b.BaseSequence(), b.LastOffsetDelta()
 	s := p.byID[producer.ID]
 	if s == nil {
@@ -110,7 +110,7 @@ func (p *producers) check(b record.Batch) (repeated *producerBatch, code kafka.E
 
 // checkCoordinator validates a batch that a coordinator on this node writes for a producer. Such a batch has no
 // sequence number, so only its epoch is checked.
-func (p *producers) checkCoordinator(producer kafka.Producer) kafka.ErrorCode {
+func (p *ProducerTable) checkCoordinator(producer kafka.Producer) kafka.ErrorCode {
 	if s := p.byID[producer.ID]; s != nil && producer.Epoch < s.epoch {
 		return kafka.InvalidProducerEpoch
 	}
@@ -118,10 +118,10 @@ func (p *producers) checkCoordinator(producer kafka.Producer) kafka.ErrorCode {
 }
 
 // clearUndo makes all changes so far permanent.
-func (p *producers) clearUndo() { p.undoLog = p.undoLog[:0] }
+func (p *ProducerTable) clearUndo() { p.undoLog = p.undoLog[:0] }
 
 // undo reverts all changes since clearUndo.
-func (p *producers) undo() {
+func (p *ProducerTable) undo() {
 	for _, u := range slices.Backward(p.undoLog) {
 		p.setFirstOffset(u.state, u.before.txnFirstOffset)
 		if u.created {
@@ -135,7 +135,7 @@ func (p *producers) undo() {
 
 // apply updates the producer's state with a batch whose offsets are set. If the batch is a marker that ends a
 // transaction, apply returns that transaction and true.
-func (p *producers) apply(b record.Batch) (ended endedTransaction, ok bool) {
+func (p *ProducerTable) apply(b record.Batch) (ended endedTransaction, ok bool) {
 	producer := b.Producer()
 	if p.enter(b.LeaderEpoch()); producer.ID < 0 {
 		if b.Skips() {
@@ -170,7 +170,7 @@ func (p *producers) apply(b record.Batch) (ended endedTransaction, ok bool) {
 }
 
 // replay is like apply, but for a batch that is already in the log. The undo method does not revert this change.
-func (p *producers) replay(b record.Batch) (ended endedTransaction, ok bool) {
+func (p *ProducerTable) replay(b record.Batch) (ended endedTransaction, ok bool) {
 	if ended, ok = p.apply(b); ok {
 		p.ended = append(p.ended, ended)
 	}
@@ -179,7 +179,7 @@ func (p *producers) replay(b record.Batch) (ended endedTransaction, ok bool) {
 }
 
 // sorted returns the states sorted by producer id.
-func (p *producers) sorted() []*producerState {
+func (p *ProducerTable) sorted() []*producerState {
 	list := make([]*producerState, 0, len(p.byID))
 	for _, s := range p.byID { // any order
 		list = append(list, s)
@@ -202,23 +202,26 @@ type ActiveProducer struct {
 	TxnStartOffset   int64 // -1 means none
 }
 
+// ProducerTable returns what the log remembers of its producers. The caller must hold the partition's mutex for as long
+// as it uses the table.
+func (l *Log) ProducerTable() *ProducerTable { return l.producers }
+
 // HasBatches reports whether the log remembers a batch from the producer's current epoch, so that it can check the
-// sequence number of the next one. The caller must hold the partition's mutex.
-func (l *Log) HasBatches(producer int64) bool {
-	s := l.producers.byID[producer]
+// sequence number of the next one.
+func (p *ProducerTable) HasBatches(producer int64) bool {
+	s := p.byID[producer]
 	return s != nil && s.count > 0
 }
 
 // InSequence reports whether a batch repeats or directly follows the batches that the log remembers from its producer.
-// The caller must hold the partition's mutex.
-func (l *Log) InSequence(b record.Batch) bool {
-	_, code := l.producers.check(b)
-	return code == kafka.None && l.HasBatches(b.Producer().ID)
+func (p *ProducerTable) InSequence(b record.Batch) bool {
+	_, code := p.check(b)
+	return code == kafka.None && p.HasBatches(b.Producer().ID)
 }
 
-// Holds reports whether a batch repeats one that the log remembers. The caller must hold the partition's mutex.
-func (l *Log) Holds(b record.Batch) bool {
-	repeated, _ := l.producers.check(b)
+// Holds reports whether a batch repeats one that the log remembers.
+func (p *ProducerTable) Holds(b record.Batch) bool {
+	repeated, _ := p.check(b)
 	return repeated != nil
 }
 
@@ -285,7 +288,7 @@ func (l *Log) countProducers(n int) {
 
 // keepLatest evicts all producers except those with an open transaction and, of the rest, the n that wrote most
 // recently.
-func (p *producers) keepLatest(n int) {
+func (p *ProducerTable) keepLatest(n int) {
 	idle := slices.DeleteFunc(p.sorted(), func(s *producerState) bool { return s.txnFirstOffset >= 0 })
 	slices.SortStableFunc(idle, func(a, b *producerState) int { return cmp.Compare(b.lastOffset(), a.lastOffset()) })
 	for _, s := range idle[min(n, len(idle)):] {
@@ -301,11 +304,10 @@ func (s *producerState) lastOffset() int64 {
 	return s.batches[s.count-1].lastOffset
 }
 
-// HighestProducerID returns the highest id below limit among the log's producers, or -1. The caller must hold the
-// partition's mutex.
-func (l *Log) HighestProducerID(limit int64) int64 {
+// HighestID returns the highest id below limit among the log's producers, or -1.
+func (p *ProducerTable) HighestID(limit int64) int64 {
 	highest := int64(-1)
-	for id := range l.producers.byID { // any order
+	for id := range p.byID { // any order
 		if id < limit {
 			highest = max(highest, id)
 		}

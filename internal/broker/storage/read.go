@@ -120,9 +120,9 @@ func (l *Log) Read(from int64, maxBytes int, limit int64, atLeastOne bool) (Rang
 		if found {
 			return r, nil
 		}
-		if i < len(list)-1 && l.neverCompacted(s.base) && l.segments.Load() == segments {
+		if i < len(list)-1 && l.rewriter.neverCompacted(s.base) && l.segments.Load() == segments {
 			if s.flaw.Load() == nil {
-				l.setFlaw(s, flawFrom(from, next, size, gapReason(s, from, next)))
+				l.flaws.set(s, flawFrom(from, next, size, gapReason(s, from, next)))
 			}
 			return Range{}, kafka.KafkaStorageError
 		}

@@ -95,16 +95,13 @@ func (d *Directory) failToOpen(err error) {
 
 func (d *Directory) newRecovery(tp kafka.TopicPartition, id kafka.TopicID, options Options) *recovery {
 	last := d.offsetsOf(tp)
-	l := &Log{dir: d, tp: tp, id: id, path: path.Join(d.path, tp.String())}
-	l.options.Store(&options)
-	l.epochs.Store(&[]epochStart{})
-	l.cleanedTo.Store(last.cleanerOffset)
+	l := d.newLog(tp, id, options)
+	l.rewriter.cleanedTo.Store(last.cleanerOffset)
 	// A checkpointed high watermark never exceeds the synced offset, so everything below it was synced, even if the
 	// recovery point file is lost.
 	durable := max(last.recoveryPoint, last.highWatermark)
 	l.checkpointed.Store(durable)
 	l.recoverable.Store(durable)
-	l.stable.size = -1
 	return &recovery{log: l, last: last, durable: durable, promised: durable, start: last.logStart,
 		report: RecoveryReport{Unclean: !d.identity.cleanStart}}
 }
@@ -118,13 +115,13 @@ func (r *recovery) register() *Log {
 	}
 	l.highWatermark.Store(max(last.highWatermark, l.logStart.Load()))
 	if d.checkpoints.cleanerOffsetsLost && len(l.list()) > 1 {
-		_ = l.markCompacted(l.End()) // any gap may come from compaction; after an error, it is reported as damage
+		_ = l.rewriter.markCompacted(l.End()) // any gap may come from compaction; after an error, it is reported as damage
 	}
 	l.limitProducers()
 	l.updateUnstable()
 	if r.logReport(); r.report.Suspect && !r.report.Damaged {
 		r.cut.From, r.cut.Reason, r.cut.generation = l.End(), r.report.Reason, l.generation.Load()
-		l.cut.Store(new(r.cut))
+		l.rewriter.cut.Store(new(r.cut))
 	}
 	d.journal.logOpened(tp)
 	d.mu.Lock()
@@ -199,11 +196,11 @@ func (r *recovery) open() error {
 	case id != l.id:
 		return fmt.Errorf("%s has topic id %s, not %s: %w", l.path, id, l.id, ErrTopicIDMismatch)
 	}
-	if to, ok := l.readMark(names, compactedMark); ok {
-		l.rewrittenTo.Store(to)
+	if to, ok := readMark(l.dir.fs, l.path, names, compactedMark); ok {
+		l.rewriter.rewrittenTo.Store(to)
 	}
 	swapping := slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, swapSuffix) })
-	if names, err = l.finishSwaps(names); err != nil {
+	if names, err = l.rewriter.finishSwaps(names); err != nil {
 		return err
 	}
 	end, err := l.dir.journal.replay(l, r.durable)
@@ -216,7 +213,7 @@ func (r *recovery) open() error {
 			return err
 		}
 	}
-	if from, ok := l.readMark(names, rescanMark); ok {
+	if from, ok := readMark(l.dir.fs, l.path, names, rescanMark); ok {
 		r.rescan, r.durable = true, min(r.durable, from)
 	}
 	list, err := r.listSegments(names)
@@ -252,7 +249,7 @@ func (r *recovery) startEmpty(at int64) error {
 	l.durable.Store(at)
 	l.synced.Store(at)
 	l.stable = stablePart{at, 0}
-	if len(l.snapshots) == 0 {
+	if len(l.snapshots.offsets) == 0 {
 		l.flushedAt = l.version()
 	}
 	return nil
@@ -276,7 +273,7 @@ func (r *recovery) replaceMissing(names []string) ([]string, error) {
 			continue
 		}
 		at, exists := slices.BinarySearch(names, stem+logSuffix)
-		if base, ok := parseSegmentName(stem + logSuffix); ok && !exists && base < r.promised && l.neverCompacted(base) {
+		if base, ok := parseSegmentName(stem + logSuffix); ok && !exists && base < r.promised && l.rewriter.neverCompacted(base) {
 			if err := vfs.WriteFile(l.dir.essential, path.Join(l.path, stem+logSuffix), nil); err != nil {
 				return nil, err
 			}
@@ -293,7 +290,7 @@ func (r *recovery) listSegments(names []string) ([]*segment, error) {
 	var list []*segment
 	for _, name := range names {
 		if offset, ok := parseSnapshotName(name); ok {
-			l.snapshots = append(l.snapshots, offset)
+			l.snapshots.offsets = append(l.snapshots.offsets, offset)
 		}
 		log, isAborted := strings.CutSuffix(name, abortedSuffix)
 		if strings.HasSuffix(name, ".tmp") || isAborted && !slices.Contains(names, log+logSuffix) {
@@ -312,7 +309,7 @@ func (r *recovery) listSegments(names []string) ([]*segment, error) {
 		}
 		s.size.Store(size)
 		if _, flawed := slices.BinarySearch(names, path.Base(s.path)+flawSuffix); flawed {
-			l.loadFlaw(s)
+			l.flaws.load(s)
 		}
 		if aborted, err := fs.Size(s.path + abortedSuffix); err == nil {
 			s.abortedSize.Store(aborted)
@@ -321,7 +318,7 @@ func (r *recovery) listSegments(names []string) ([]*segment, error) {
 		}
 		list = append(list, s)
 	}
-	slices.Sort(l.snapshots)
+	slices.Sort(l.snapshots.offsets)
 	slices.SortFunc(list, func(a, b *segment) int { return int(min(max(a.base-b.base, -1), 1)) })
 	for len(list) > 1 && list[1].base <= r.start {
 		for _, name := range list[0].files() {
@@ -360,7 +357,7 @@ func (r *recovery) load(list []*segment) error {
 		if epochs, err = r.scanEpochs(list); err != nil {
 			return err
 		}
-		l.epochsDirty.Store(true)
+		l.epochs.dirty.Store(true)
 	}
 	// The log's start is checkpointed before retention removes a file. Only a full truncation can leave an older start
 	// in the checkpoint, and it empties the list of epochs before the recovery point can pass that start.
@@ -369,9 +366,9 @@ func (r *recovery) load(list []*segment) error {
 	for n := len(epochs); n > 0 && epochs[n-1].start >= r.durable; n-- {
 		epochs = epochs[:n-1] // scan adds them again if their batches are still there
 	}
-	l.epochs.Store(&epochs)
+	l.epochs.starts.Store(&epochs)
 	var from int64
-	if l.producers, from, err = l.loadSnapshot(max(r.durable, list[0].base)); err != nil {
+	if l.producers, from, err = l.snapshots.load(max(r.durable, list[0].base)); err != nil {
 		return err
 	}
 	if err := r.replayProducers(list, from); err != nil {
@@ -388,7 +385,7 @@ func (r *recovery) load(list []*segment) error {
 		// means that a segment was lost. Compaction also leaves gaps, but only below the recovery point. If the
 		// recovery points are lost, a gap may come from compaction, so the segments after it are kept.
 		far := i > first && list[i-1].size.Load() == 0 && s.base-end > farGap
-		compacted := l.dir.checkpoints.recoveryPointsLost || (r.rescan || far) && !l.neverCompacted(end)
+		compacted := l.dir.checkpoints.recoveryPointsLost || (r.rescan || far) && !l.rewriter.neverCompacted(end)
 		if cut := r.report.TruncatedBytes > 0 || r.report.Suspect; i > first && (cut || s.base != end && !compacted) {
 			if end < r.promised {
 				break // the log is damaged, so leave its files untouched
@@ -435,11 +432,11 @@ func (r *recovery) sealPrevious(s *segment) error {
 func (r *recovery) finish(list []*segment, end int64) error {
 	l := r.log
 	if !r.report.Damaged {
-		known := len(l.snapshots)
-		if err := l.dropSnapshotsAfter(end); err != nil {
+		known := len(l.snapshots.offsets)
+		if err := l.snapshots.dropAfter(end); err != nil {
 			return err
 		}
-		if known > len(l.snapshots) {
+		if known > len(l.snapshots.offsets) {
 			if err := l.dir.fs.SyncDir(l.path); err != nil {
 				return err
 			}

@@ -16,7 +16,7 @@ func TestRetentionByTime(t *testing.T) {
 	o.RetentionMs = 30_000
 	_, _, _, l := newFilledLog(t, o, 60)
 	segments := len(l.list())
-	n, err := l.DeleteExpired(60_000, 60)
+	n, err := l.Retainer().DeleteExpired(60_000, 60)
 	if err != nil || n == 0 || len(l.list()) != segments-n || l.LogStart() != l.list()[0].base {
 		t.Fatal(n, err)
 	}
@@ -24,10 +24,10 @@ func TestRetentionByTime(t *testing.T) {
 	if l.LogStart() > 30 || l.LogStart() < 15 {
 		t.Fatalf("log starts at %d", l.LogStart())
 	}
-	if n, err := l.DeleteExpired(1e9, 40); err != nil || l.LogStart() > 40 {
+	if n, err := l.Retainer().DeleteExpired(1e9, 40); err != nil || l.LogStart() > 40 {
 		t.Fatalf("%d segments %v, log start %d above the high watermark", n, err, l.LogStart())
 	}
-	if _, err := l.DeleteExpired(1e9, 60); err != nil || l.LogStart() != 60 || l.End() != 60 || l.Size() != 0 {
+	if _, err := l.Retainer().DeleteExpired(1e9, 60); err != nil || l.LogStart() != 60 || l.End() != 60 || l.Size() != 0 {
 		t.Fatalf("start %d end %d size %d %v", l.LogStart(), l.End(), l.Size(), err)
 	}
 	if a := appendOne(t, l, 0, batch(1, kv{"a", "b"})); a.BaseOffset != 60 {
@@ -40,7 +40,7 @@ func TestRetentionBySize(t *testing.T) {
 	o.RetentionBytes = 3000
 	_, fs, d, l := newFilledLog(t, o, 60)
 	before := l.Size()
-	if _, err := l.DeleteExpired(1, 60); err != nil || l.Size() > 4000 || l.Size() < 3000 {
+	if _, err := l.Retainer().DeleteExpired(1, 60); err != nil || l.Size() > 4000 || l.Size() < 3000 {
 		t.Fatalf("size %d of %d, %v", l.Size(), before, err)
 	}
 	if err := d.RemoveDeleted(1e15); err != nil {
@@ -78,7 +78,7 @@ func TestClosedDirectoryIsNotChanged(t *testing.T) {
 	o := smallSegments()
 	o.RetentionMs = 30_000
 	_, fs, d, l := newFilledLog(t, o, 60)
-	if n, err := l.DeleteExpired(60_000, 60); err != nil || n == 0 {
+	if n, err := l.Retainer().DeleteExpired(60_000, 60); err != nil || n == 0 {
 		t.Fatal(n, err)
 	}
 	if err := d.Checkpoint(); err != nil {
@@ -220,7 +220,7 @@ func TestPowerCutAfterAllSegmentsHaveExpired(t *testing.T) {
 		} else {
 			mustAppend(t, l, 0, batch(1, kv{"not", "synced"}))
 		}
-		_, err := l.DeleteExpired(1e9, l.End())
+		_, err := l.Retainer().DeleteExpired(1e9, l.End())
 		if removed {
 			err = errors.Join(err, d.Checkpoint(), d.RemoveDeleted(2e9))
 		} else {
@@ -272,12 +272,12 @@ func TestEndedTransactionStaysEndedWhenItsMarkerIsDropped(t *testing.T) {
 		mustAppend(t, l, 0, record.NewMarkerBatch(options, record.Marker{Commit: true}, 1))
 		rt.run()
 		check(t, l.DeleteRecordsBefore(2))
-		_, err := l.DeleteExpired(1, 2)
+		_, err := l.Retainer().DeleteExpired(1, 2)
 		check(t, err)
 		check(t, d.Checkpoint())
 		for range 100 {
 			again, _ := openLog(t, openDirectory(t, rt, fs.Crash(rt.rand)), o)
-			if _, open := again.OpenTransaction(7); open || tiered && !again.HasBatches(7) {
+			if _, open := again.ProducerTable().OpenTransaction(7); open || tiered && !again.ProducerTable().HasBatches(7) {
 				t.Errorf("tiered=%v: the producers are %+v", tiered, again.Producers())
 				break
 			}
@@ -292,7 +292,7 @@ func TestRetentionDeletesWhatAllNodesWould(t *testing.T) {
 		o := smallSegments()
 		o.RetentionMs, o.RetentionBytes, o.OtherRetentions = own.Ms, own.Bytes, others
 		_, _, _, l := newFilledLog(t, o, 60)
-		if _, err := l.DeleteExpired(60_000, 60); err != nil {
+		if _, err := l.Retainer().DeleteExpired(60_000, 60); err != nil {
 			t.Fatal(err)
 		}
 		return l.LogStart()

@@ -39,14 +39,14 @@ type Cut struct {
 }
 
 // Cut returns what recovery has removed from the log, or nil.
-func (l *Log) Cut() *Cut { return l.cut.Load() }
+func (r *Rewriter) Cut() *Cut { return r.cut.Load() }
 
 // ForgetCut makes Cut return nil.
-func (l *Log) ForgetCut() { l.cut.Store(nil) }
+func (r *Rewriter) ForgetCut() { r.cut.Store(nil) }
 
 // restorable returns the log's Cut if the log still ends there.
-func (l *Log) restorable() *Cut {
-	if c := l.cut.Load(); c != nil && c.From == l.end.Load() && c.generation == l.generation.Load() {
+func (r *Rewriter) restorable() *Cut {
+	if c := r.cut.Load(); c != nil && c.From == r.log.End() && c.generation == r.log.Generation() {
 		return c
 	}
 	return nil
@@ -62,11 +62,14 @@ type remains struct {
 
 // salvage is one run over a log's segments.
 type salvage struct {
-	log      *Log
-	maxEpoch int32
-	write    bool
-	lost     []OffsetRange
-	end      int64 // the offset after everything that has been salvaged
+	rewriter  *Rewriter
+	epochs    *epochs
+	producers *ProducerTable // nil unless write is set
+	known     int64          // the log has had all offsets below it
+	maxEpoch  int32
+	write     bool
+	lost      []OffsetRange
+	end       int64 // the offset after everything that has been salvaged
 
 	epoch     int32 // of the last intact batch
 	timestamp int64
@@ -74,9 +77,14 @@ type salvage struct {
 	aborted []endedTransaction // whose markers are in the current segment, at or after end
 }
 
+func newSalvage(l *Log, maxEpoch int32) *salvage {
+	return &salvage{rewriter: &l.rewriter, epochs: &l.epochs, maxEpoch: max(maxEpoch, l.LatestEpoch()),
+		known: max(l.End(), l.Durable(), l.syncedEnd())}
+}
+
 // Loss returns the offsets that Salvage would give up. It changes nothing. maxEpoch is the partition's leader epoch.
-func (l *Log) Loss(maxEpoch int32) ([]OffsetRange, error) {
-	s := salvage{log: l, maxEpoch: max(maxEpoch, l.LatestEpoch())}
+func (d *Directory) Loss(l *Log, maxEpoch int32) ([]OffsetRange, error) {
+	s := newSalvage(l, maxEpoch)
 	err := s.run()
 	return s.lost, err
 }
@@ -84,11 +92,12 @@ func (l *Log) Loss(maxEpoch int32) ([]OffsetRange, error) {
 // Salvage removes the damage from a log's files, and closes the log, which must be offline. The next OpenLog finds an
 // intact log with the same start and end. Salvage returns the offsets whose records are lost. After an error, the log
 // is still open and offline.
-func (d *Directory) Salvage(l *Log, maxEpoch int32) ([]OffsetRange, error) {
-	s := salvage{log: l, maxEpoch: max(maxEpoch, l.LatestEpoch()), write: true}
-	err := d.closeAfter(l, func() (end int64, err error) {
-		if c := l.restorable(); c != nil { // recovery has never seen the batches that come back
-			err = l.writeMark(rescanMark, c.From)
+func (d *Directory) Salvage(l *Log, maxEpoch int32) (lost []OffsetRange, err error) {
+	err = d.closeAfter(l, func() (end int64, err error) {
+		s := newSalvage(l, maxEpoch)
+		s.write, s.producers = true, l.producers
+		if c := l.rewriter.restorable(); c != nil { // recovery has never seen the batches that come back
+			err = writeMark(l.dir.essential, l.path, rescanMark, c.From)
 		}
 		if err == nil {
 			err = s.run()
@@ -99,9 +108,10 @@ func (d *Directory) Salvage(l *Log, maxEpoch int32) ([]OffsetRange, error) {
 		if err == nil {
 			err = d.fs.SyncDir(l.path)
 		}
+		lost = s.lost
 		return s.end, err
 	})
-	return s.lost, err
+	return lost, err
 }
 
 // CloseOffline closes a suspended log, so that OpenLog can open it again.
@@ -111,8 +121,8 @@ func (d *Directory) CloseOffline(l *Log) error {
 
 // closeAfter syncs a log that is offline, lets change work on its files, and closes it. change returns the log's end.
 func (d *Directory) closeAfter(l *Log, change func() (end int64, err error)) error {
-	l.cleaning.Lock()
-	defer l.cleaning.Unlock()
+	l.rewriter.mu.Lock()
+	defer l.rewriter.mu.Unlock()
 	if d.Failed() != nil {
 		return kafka.KafkaStorageError
 	}
@@ -134,15 +144,13 @@ func (d *Directory) closeAfter(l *Log, change func() (end int64, err error)) err
 	defer d.checkpoints.writing.Unlock()
 	d.release(l)
 	d.checkpoints.expect(l.tp, lastOffsets{recoveryPoint: end, logStart: l.LogStart(),
-		highWatermark: min(l.HighWatermark(), end), cleanerOffset: l.cleanedTo.Load()})
+		highWatermark: min(l.HighWatermark(), end), cleanerOffset: l.rewriter.cleanedTo.Load()})
 	return nil
 }
 
 func (s *salvage) run() error {
-	l := s.log
-	all := l.remains()
-	known := max(l.end.Load(), l.durable.Load(), l.synced.Load())
-	s.timestamp = l.dir.runtime.Now().UnixMilli()
+	all, known := s.rewriter.remains(), s.known
+	s.timestamp = s.rewriter.dir.runtime.Now().UnixMilli()
 	for i, r := range all {
 		limit, last := r.base+math.MaxInt32, i == len(all)-1
 		if !last {
@@ -163,18 +171,18 @@ func (s *salvage) run() error {
 }
 
 // remains lists the segments that the log should have.
-func (l *Log) remains() (all []remains) {
-	list := l.list()
-	if start := l.logStart.Load(); start < list[0].base {
-		all = append(all, remains{base: start, path: segmentPath(l.path, start)})
+func (r *Rewriter) remains() (all []remains) {
+	list := r.log.list()
+	if start := r.log.LogStart(); start < list[0].base {
+		all = append(all, remains{base: start, path: segmentPath(r.path, start)})
 	}
 	for _, s := range list {
 		all = append(all, remains{base: s.base, path: s.path, segment: s})
 	}
-	if c := l.restorable(); c != nil {
+	if c := r.restorable(); c != nil {
 		all[len(all)-1].suspect = c.tail
 		for _, base := range c.segments {
-			all = append(all, remains{base: base, path: segmentPath(l.path, base), suspect: true})
+			all = append(all, remains{base: base, path: segmentPath(r.path, base), suspect: true})
 		}
 	}
 	return all
@@ -188,14 +196,14 @@ func (s *salvage) intact(seg *segment, limit int64) bool {
 		return false
 	}
 	defer file.Release()
-	check := Scrub{log: s.log, segment: seg, size: seg.size.Load(), limit: limit}
-	_, err = check.read(file, math.MaxInt64)
-	return err == nil && check.flaw == nil && seg.flaw.Load() == nil && (check.next == limit || !s.log.neverCompacted(seg.base))
+	check := Scrub{segment: seg, size: seg.size.Load(), limit: limit}
+	_, err = check.read(file, math.MaxInt64, s.epochs.latest())
+	return err == nil && check.flaw == nil && seg.flaw.Load() == nil && (check.next == limit || !s.rewriter.neverCompacted(seg.base))
 }
 
 // segment salvages one segment. Its offsets are below limit, and it had all offsets below end.
 func (s *salvage) segment(r remains, limit, end int64, last bool) (err error) {
-	out := &segmentWriter{fs: s.log.dir.fs, path: r.path, enabled: s.write}
+	out := &segmentWriter{fs: s.rewriter.dir.fs, path: r.path, enabled: s.write}
 	defer func() { err = out.close(err) }()
 	s.end, s.aborted = r.base, nil
 	if r.segment != nil && s.write {
@@ -212,7 +220,7 @@ func (s *salvage) segment(r remains, limit, end int64, last bool) (err error) {
 		}
 	}
 	if r.suspect {
-		open := func() (vfs.File, error) { return s.log.dir.fs.Open(r.path + logSuffix + suspectSuffix) }
+		open := func() (vfs.File, error) { return s.rewriter.dir.fs.Open(r.path + logSuffix + suspectSuffix) }
 		if end, err = s.copyFrom(open, math.MaxInt64, out, limit, end); err != nil {
 			return err
 		}
@@ -223,7 +231,7 @@ func (s *salvage) segment(r remains, limit, end int64, last bool) (err error) {
 	if end-r.base > math.MaxInt32 {
 		return fmt.Errorf("more than %d offsets are missing after %s: restore some of the segments", math.MaxInt32, r.path+logSuffix)
 	}
-	if last || r.segment == nil || s.log.neverCompacted(r.segment.base) {
+	if last || r.segment == nil || s.rewriter.neverCompacted(r.segment.base) {
 		s.lose(s.end, end)
 	}
 	if err := s.restoreAborts(out, end); err != nil || s.end == end {
@@ -241,7 +249,7 @@ func (s *salvage) restoreAborts(out *segmentWriter, to int64) error {
 			continue
 		}
 		options.Producer = kafka.Producer{ID: e.producer}
-		if p := s.log.producers.byID[e.producer]; p != nil {
+		if p := s.producers.byID[e.producer]; p != nil {
 			options.Producer.Epoch, marker.CoordinatorEpoch = p.epoch, p.coordinatorEpoch
 		}
 		if err := s.writeMarker(out, e.marker, options, marker); err != nil {
@@ -272,7 +280,7 @@ func (s *salvage) copyFrom(open func() (vfs.File, error), size int64, out *segme
 	}
 	c := newChecker(file, 0, min(size, actual), s.end, limit, s.maxEpoch)
 	defer c.close()
-	c.epoch = max(s.epoch, s.log.EpochAt(s.end-1))
+	c.epoch = max(s.epoch, s.epochs.at(s.end-1))
 	for s.epoch = c.epoch; !c.done(); {
 		v, err := c.check()
 		if err != nil {
@@ -310,7 +318,7 @@ func (s *salvage) copyFrom(open func() (vfs.File, error), size int64, out *segme
 
 // lose records lost offsets. It merges adjacent ranges, and leaves out offsets that had been deleted anyway.
 func (s *salvage) lose(from, to int64) {
-	from = max(from, s.log.LogStart())
+	from = max(from, s.rewriter.log.LogStart())
 	if n := len(s.lost); n > 0 && from <= s.lost[n-1].To {
 		s.lost[n-1].To = max(s.lost[n-1].To, to)
 	} else if from < to {

@@ -54,7 +54,7 @@ func TestEveryFlippedBitIsFoundAndCostsOneBatch(t *testing.T) {
 		if _, err := tryReadAll(l, 500); !errors.Is(err, kafka.KafkaStorageError) {
 			t.Fatalf("seed %d: a consumer reads past the flaw: %v", seed, err)
 		}
-		announced, _ := l.Loss(0)
+		announced, _ := l.Directory().Loss(l, 0)
 		l.TakeOffline("repair")
 		lost, err := d.Salvage(l, 0)
 		if err != nil || !slices.Equal(lost, announced) || len(lost) > 1 || len(lost) == 1 && lost[0].To != lost[0].From+1 {
@@ -98,7 +98,7 @@ func TestCompactionLeavesNoFlawsAndKeepsDamageVisible(t *testing.T) {
 	o := smallSegments()
 	o.Compact = true
 	rt, fs, _, l := newFilledLog(t, o, 40)
-	if _, err := l.Clean(1, l.End()); err != nil {
+	if _, err := l.Rewriter().Clean(1, l.End()); err != nil {
 		t.Fatal(err)
 	}
 	l.SetOptions(smallSegments())
@@ -114,7 +114,7 @@ func TestCompactionLeavesNoFlawsAndKeepsDamageVisible(t *testing.T) {
 	f, _ := fs.Open(damaged.path + logSuffix)
 	defer f.Release()
 	_, _ = f.WriteAt([]byte("x"), record.HeaderSize+20)
-	if _, err := l.Clean(1, l.End()); err == nil || l.Flaw() == nil || l.Offline() {
+	if _, err := l.Rewriter().Clean(1, l.End()); err == nil || l.Flaw() == nil || l.Offline() {
 		t.Fatalf("compaction of a damaged batch: %v, flaw %v, offline %v", err, l.Flaw(), l.Offline())
 	}
 }
@@ -298,7 +298,7 @@ func TestCompactionIsRememberedAfterCrash(t *testing.T) {
 	o := smallSegments()
 	o.Compact = true
 	rt, fs, _, l := newFilledLog(t, o, 40)
-	if _, err := l.Clean(1, l.End()); err != nil {
+	if _, err := l.Rewriter().Clean(1, l.End()); err != nil {
 		t.Fatal(err)
 	}
 	l, _ = openLog(t, openDirectory(t, rt, fs.Crash(rand.New(rand.NewPCG(1, 0)))), smallSegments())

@@ -34,7 +34,7 @@ func (r *recovery) scan(s *segment, file vfs.File, position, end, producersFrom 
 		}
 		r.report.BatchesScanned++
 		if epoch := b.LeaderEpoch(); epoch > l.LatestEpoch() {
-			l.startEpoch(epoch, b.BaseOffset())
+			l.epochs.begin(epoch, b.BaseOffset())
 		}
 		if b.BaseOffset() >= producersFrom {
 			if ended, ok := l.producers.replay(b); ok {
@@ -102,7 +102,7 @@ func (r *recovery) invalidBatch(s *segment, file vfs.File, position, end int64, 
 	if end < r.promised || overwritten(tail, end) {
 		l.size.Add(size)
 		r.markDamaged(where)
-		l.recordFlaw(s, flawFrom(end, max(r.promised, l.endOf(s)), position, where))
+		l.flaws.record(s, flawFrom(end, max(r.promised, l.endOf(s)), position, where))
 		return nil
 	}
 	r.report.Reason = where

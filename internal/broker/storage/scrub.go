@@ -40,12 +40,12 @@ func (s *Scrub) Step(maxBytes int64) (read int64, done bool) {
 	}
 	file, err := s.segment.openByName() // which notices a file that has been removed
 	if err == nil {
-		read, err = s.read(file, maxBytes)
+		read, err = s.read(file, maxBytes, l.LatestEpoch())
 		_ = file.Release()
 	}
 	switch {
 	case errors.Is(err, vfs.ErrNotExist):
-		l.setFlaw(s.segment, flawFrom(s.segment.base, s.limit, 0, s.segment.path+logSuffix+" is missing"))
+		l.flaws.set(s.segment, flawFrom(s.segment.base, s.limit, 0, s.segment.path+logSuffix+" is missing"))
 		s.segment = nil
 	case err != nil:
 		_ = l.unreadable(s.segment, err)
@@ -83,12 +83,12 @@ func (s *Scrub) nextSegment() bool {
 	}
 }
 
-func (s *Scrub) read(file vfs.File, maxBytes int64) (read int64, err error) {
+func (s *Scrub) read(file vfs.File, maxBytes int64, latestEpoch int32) (read int64, err error) {
 	if !s.whole && s.position == 0 {
 		s.position, s.next = s.segment.lastIndexed(file, s.size)
 	}
 	start := s.position
-	c := newChecker(file, s.position, s.size, s.next, s.limit, max(s.log.LatestEpoch(), 0))
+	c := newChecker(file, s.position, s.size, s.next, s.limit, max(latestEpoch, 0))
 	defer c.close()
 	for !c.done() && c.w.position-start < maxBytes {
 		v, err := c.check()
@@ -121,13 +121,13 @@ func (s *Scrub) found(f Flaw) {
 
 func (s *Scrub) finishSegment() {
 	l, seg := s.log, s.segment
-	if s.sealed && s.next < s.limit && l.neverCompacted(seg.base) {
+	if s.sealed && s.next < s.limit && l.rewriter.neverCompacted(seg.base) {
 		s.found(flawFrom(s.next, s.limit, s.size, gapReason(seg, s.next, s.limit)))
 	}
 	if s.segment = nil; s.flaw != nil {
-		l.setFlaw(seg, *s.flaw)
+		l.flaws.set(seg, *s.flaw)
 	} else if s.whole {
-		l.clearFlaw(seg)
+		l.flaws.clear(seg)
 	}
 }
 

@@ -43,7 +43,7 @@ const (
 
 var errBadSnapshot = errors.New("damaged producer snapshot")
 
-func (p *producers) encode() []byte {
+func (p *ProducerTable) encode() []byte {
 	list := p.sorted()
 	out := make([]byte, snapshotHeader, snapshotHeader+8+len(list)*(snapshotEntrySize+4*snapshotEarlier))
 	binary.BigEndian.PutUint16(out, snapshotVersion)
@@ -82,7 +82,7 @@ func (p *producers) encode() []byte {
 	return out
 }
 
-func decodeProducers(data []byte) (*producers, error) {
+func decodeProducers(data []byte) (*ProducerTable, error) {
 	if len(data) < snapshotHeader+4 || binary.BigEndian.Uint16(data) != snapshotVersion ||
 		binary.BigEndian.Uint32(data[2:]) != crc32.Checksum(data[snapshotHeader:], record.Castagnoli) {
 		return nil, errBadSnapshot
@@ -120,7 +120,7 @@ func decodeProducers(data []byte) (*producers, error) {
 	return p, p.decodeEarlier(rest)
 }
 
-func (p *producers) decodeEarlier(rest []byte) error {
+func (p *ProducerTable) decodeEarlier(rest []byte) error {
 	if len(rest) < 4 {
 		return nil // written by Kafka
 	}
@@ -161,120 +161,147 @@ func parseSnapshotName(name string) (int64, bool) {
 	return offset, err == nil && offset >= 0
 }
 
-// writeSnapshot writes a snapshot for the log end offset.
-func (l *Log) writeSnapshot(end int64) error {
-	if err := vfs.ReplaceFile(l.dir.fs, snapshotName(l.path, end), l.producers.encode(), l.Options().Tiered && end == l.list()[0].base); err != nil {
-		return err
-	}
-	if n := len(l.snapshots); n == 0 || l.snapshots[n-1] != end {
-		l.snapshots = append(l.snapshots, end)
-	}
-	l.sinceSnapshot = 0
-	return l.pruneSnapshots()
+// snapshots keeps track of a log's snapshot files. Only the log's writer uses it.
+type snapshots struct {
+	*home
+	log      segmentSource
+	offsets  []int64 // of the files, ascending
+	appended int64   // bytes since the last snapshot
 }
 
-// keepSnapshot makes the snapshot at the base of a segment durable, before a tiered log drops the segments that it could
+// write writes a snapshot for the log end offset.
+func (s *snapshots) write(p *ProducerTable, end int64) error {
+	irreplaceable := s.log.Options().Tiered && end == s.log.list()[0].base
+	if err := vfs.ReplaceFile(s.dir.fs, snapshotName(s.path, end), p.encode(), irreplaceable); err != nil {
+		return err
+	}
+	if n := len(s.offsets); n == 0 || s.offsets[n-1] != end {
+		s.offsets = append(s.offsets, end)
+	}
+	s.appended = 0
+	return s.prune()
+}
+
+// keep makes the snapshot at the base of a segment durable, before a tiered log drops the segments that it could
 // be rebuilt from. Their records live on in the bucket, so their retries must still be recognized.
-func (l *Log) keepSnapshot(base int64) error {
-	name := snapshotName(l.path, base)
-	if _, found, _ := l.loadSnapshot(base); found == base {
-		file, err := l.dir.fs.Open(name)
+func (s *snapshots) keep(base int64) error {
+	name := snapshotName(s.path, base)
+	if _, found, _ := s.load(base); found == base {
+		file, err := s.dir.fs.Open(name)
 		if err != nil {
 			return err
 		}
-		return errors.Join(file.Sync(), file.Release(), l.dir.fs.SyncDir(l.path))
+		return errors.Join(file.Sync(), file.Release(), s.dir.fs.SyncDir(s.path))
 	}
-	state, err := l.ProducersAt(base)()
+	state, err := s.stateAt(base)()
 	if err == nil {
-		err = vfs.WriteFile(l.dir.essential, name, state)
+		err = vfs.WriteFile(s.dir.essential, name, state)
 	}
-	if i, known := slices.BinarySearch(l.snapshots, base); err == nil && !known {
-		l.snapshots = slices.Insert(l.snapshots, i, base)
+	if i, known := slices.BinarySearch(s.offsets, base); err == nil && !known {
+		s.offsets = slices.Insert(s.offsets, i, base)
 	}
 	return err
 }
 
-// snapshotIfDue writes a snapshot each time the log has grown by snapshotEveryBytes. This limits how much data recovery
+// writeIfDue writes a snapshot each time the log has grown by snapshotEveryBytes. This limits how much data recovery
 // must read to rebuild the producer state.
-func (l *Log) snapshotIfDue() {
-	if l.sinceSnapshot < snapshotEveryBytes {
+func (s *snapshots) writeIfDue(p *ProducerTable) {
+	if s.appended < snapshotEveryBytes {
 		return
 	}
-	if err := l.writeSnapshot(l.end.Load()); err != nil {
-		l.dir.health.diskError(err) // the append itself succeeded: the batches are in the log
+	if err := s.write(p, s.log.End()); err != nil {
+		s.dir.health.diskError(err) // the append itself succeeded: the batches are in the log
 	}
 }
 
-// pruneSnapshots removes snapshots that are no longer useful. It keeps the last two, and those at the start of a
+// prune removes snapshots that are no longer useful. It keeps the last two, and those at the start of a
 // segment, which are needed to rebuild the producer state after a truncation. Of the snapshots at or below the log
 // start offset, it keeps only the last.
-func (l *Log) pruneSnapshots() error {
-	list := l.list()
-	start := l.logStart.Load()
-	if l.Options().Tiered {
-		start = list[0].base // see keepSnapshot
+func (s *snapshots) prune() error {
+	list := s.log.list()
+	start := s.log.LogStart()
+	if s.log.Options().Tiered {
+		start = list[0].base // see keep
 	}
 	var keep []int64
-	for i, offset := range l.snapshots {
-		needed := i >= len(l.snapshots)-2
+	for i, offset := range s.offsets {
+		needed := i >= len(s.offsets)-2
 		if at := findSegment(list, offset); list[at].base == offset {
 			needed = true
 		}
-		if offset <= start && i+1 < len(l.snapshots) && l.snapshots[i+1] <= start {
+		if offset <= start && i+1 < len(s.offsets) && s.offsets[i+1] <= start {
 			needed = false
 		}
 		if needed {
 			keep = append(keep, offset)
 			continue
 		}
-		if offset < start && l.Options().Tiered { // until the next checkpoint, a crash brings back the segments that start from it
-			l.dir.deletions.add(deletion{name: snapshotName(l.path, offset)})
+		if offset < start && s.log.Options().Tiered { // until the next checkpoint, a crash brings back the segments that start from it
+			s.dir.deletions.add(deletion{name: snapshotName(s.path, offset)})
 			continue
 		}
-		if err := l.dir.fs.Remove(snapshotName(l.path, offset)); err != nil && !errors.Is(err, vfs.ErrNotExist) {
+		if err := s.dir.fs.Remove(snapshotName(s.path, offset)); err != nil && !errors.Is(err, vfs.ErrNotExist) {
 			return err
 		}
 	}
-	l.snapshots = keep
+	s.offsets = keep
 	return nil
 }
 
-// dropSnapshotsAfter removes the snapshots for offsets above end, which is the new end of the log. The caller must sync
+// dropAfter removes the snapshots for offsets above end, which is the new end of the log. The caller must sync
 // the directory.
-func (l *Log) dropSnapshotsAfter(end int64) error {
-	for _, offset := range slices.Backward(l.snapshots) {
+func (s *snapshots) dropAfter(end int64) error {
+	for _, offset := range slices.Backward(s.offsets) {
 		if offset <= end {
 			break
 		}
-		if err := l.dir.fs.Remove(snapshotName(l.path, offset)); err != nil && !errors.Is(err, vfs.ErrNotExist) {
+		if err := s.dir.fs.Remove(snapshotName(s.path, offset)); err != nil && !errors.Is(err, vfs.ErrNotExist) {
 			return err
 		}
-		l.snapshots = l.snapshots[:len(l.snapshots)-1]
+		s.offsets = s.offsets[:len(s.offsets)-1]
 	}
 	return nil
 }
 
-// loadSnapshot returns the newest usable snapshot at or below the given offset, along with the snapshot's offset. If
+// load returns the newest usable snapshot at or below the given offset, along with the snapshot's offset. If
 // there is none, it returns an empty state and the log's first offset.
-func (l *Log) loadSnapshot(most int64) (*producers, int64, error) {
-	for _, offset := range slices.Backward(l.snapshots) {
+func (s *snapshots) load(most int64) (*ProducerTable, int64, error) {
+	for _, offset := range slices.Backward(s.offsets) {
 		if offset > most {
 			continue
 		}
-		data, err := vfs.ReadFile(l.dir.fs, snapshotName(l.path, offset), 1<<30)
+		data, err := vfs.ReadFile(s.dir.fs, snapshotName(s.path, offset), 1<<30)
 		if err != nil && !errors.Is(err, vfs.ErrNotExist) {
 			return nil, 0, err
 		}
 		if p, err := decodeProducers(data); err == nil {
-			if offset < l.list()[0].base { // their markers may be gone; later records open them again
-				for _, s := range p.byID { // any order
-					p.setFirstOffset(s, -1)
+			if offset < s.log.list()[0].base { // their markers may be gone; later records open them again
+				for _, state := range p.byID { // any order
+					p.setFirstOffset(state, -1)
 				}
 			}
 			return p, offset, nil
 		}
-		l.dir.logger.Warn("producer snapshot is missing or damaged; using an older snapshot or rebuilding from the log",
-			"partition", l.tp.String(), "offset", offset)
+		s.dir.logger.Warn("producer snapshot is missing or damaged; using an older snapshot or rebuilding from the log",
+			"partition", s.tp.String(), "offset", offset)
 	}
-	return newProducers(), l.list()[0].base, nil
+	return newProducers(), s.log.list()[0].base, nil
+}
+
+// stateAt is Log.ProducersAt.
+func (s *snapshots) stateAt(offset int64) func() ([]byte, error) {
+	p, from, err := s.load(offset)
+	list := s.log.list()
+	return func() ([]byte, error) {
+		if err != nil {
+			return nil, err
+		}
+		err := walkHeaders(list, from, func(b record.Batch) bool {
+			if b.LastOffset() < offset {
+				p.replay(b)
+			}
+			return b.LastOffset() < offset
+		})
+		return p.encode(), err
+	}
 }

@@ -56,15 +56,15 @@ func (d *Directory) PrepareStray(l *Log, id kafka.TopicID) (Stray, error) {
 	err := l.syncDamaged()
 	s := Stray{StoredPartition: StoredPartition{l.tp, id}, Start: l.LogStart(), End: l.End(), LeaderEpoch: l.LatestEpoch(),
 		LastEpoch: l.EpochAt(l.End() - 1), Size: l.Size(), offsets: lastOffsets{recoveryPoint: l.synced.Load(), logStart: l.LogStart(),
-			highWatermark: min(l.HighWatermark(), l.synced.Load()), cleanerOffset: l.cleanedTo.Load()}}
+			highWatermark: min(l.HighWatermark(), l.synced.Load()), cleanerOffset: l.rewriter.cleanedTo.Load()}}
 	if err == nil {
 		files := []vfs.FileContent{{Name: path.Join(l.path, strayFile), Data: s.encode()}}
 		if !l.Damaged() {
-			files = append(files, vfs.FileContent{Name: path.Join(l.path, leaderEpochFile), Data: l.encodeEpochs()})
+			files = append(files, vfs.FileContent{Name: path.Join(l.path, leaderEpochFile), Data: l.epochs.encode()})
 		}
-		l.epochsFile.Lock()
+		l.epochs.file.Lock()
 		err = vfs.WriteFiles(d.essential, files)
-		l.epochsFile.Unlock()
+		l.epochs.file.Unlock()
 	}
 	d.checkpoints.writing.Lock()
 	defer d.checkpoints.writing.Unlock()

@@ -3,6 +3,7 @@ package storage
 import (
 	"errors"
 	"io"
+	"slices"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/protocol/record"
@@ -15,26 +16,33 @@ type TimestampOffset struct {
 	LeaderEpoch int32
 }
 
+// Timestamps searches a log by time, and finds the age of its segments (age.go). What it learns stays with each segment.
+// Its methods need no lock.
+type Timestamps struct {
+	dir *Directory
+	log segmentSource
+}
+
 var errFound = errors.New("found")
 
 // OffsetForTimestamp returns the first record whose timestamp is at least ms. It ignores records with offsets at or
 // above limit.
-func (l *Log) OffsetForTimestamp(ms, limit int64) (found TimestampOffset, ok bool, err error) {
-	if err := l.usable(); err != nil {
+func (t *Timestamps) OffsetForTimestamp(ms, limit int64) (found TimestampOffset, ok bool, err error) {
+	if err := t.log.usable(); err != nil {
 		return found, false, err
 	}
 	for {
-		segments := l.segments.Load()
-		limit := min(limit, l.end.Load())
-		start := l.logStart.Load()
+		list := t.log.list()
+		limit := min(limit, t.log.End())
+		start := t.log.LogStart()
 		var failed error
 		var at *segment
-		for _, s := range *segments {
+		for _, s := range list {
 			at = s
 			if s.base >= limit {
 				break
 			}
-			found, ok, failed = l.searchTime(s, ms, start, limit)
+			found, ok, failed = t.searchTime(s, ms, start, limit)
 			if failed != nil || ok {
 				break
 			}
@@ -42,13 +50,13 @@ func (l *Log) OffsetForTimestamp(ms, limit int64) (found TimestampOffset, ok boo
 		if failed == nil {
 			return found, ok, nil
 		}
-		if l.segments.Load() == segments {
-			return found, false, l.unreadable(at, failed)
+		if slices.Equal(t.log.list(), list) {
+			return found, false, t.log.unreadable(at, failed)
 		}
 	}
 }
 
-func (l *Log) searchTime(s *segment, ms, start, limit int64) (found TimestampOffset, ok bool, err error) {
+func (t *Timestamps) searchTime(s *segment, ms, start, limit int64) (found TimestampOffset, ok bool, err error) {
 	file, err := s.acquire()
 	if err != nil {
 		return found, false, err
@@ -59,7 +67,7 @@ func (l *Log) searchTime(s *segment, ms, start, limit int64) (found TimestampOff
 	if err != nil {
 		return found, false, err
 	}
-	hidden, err := l.hidesTime(s, largest, ms)
+	hidden, err := t.hidesTime(s, largest, ms)
 	if err != nil || largest < ms && !hidden {
 		return found, false, err
 	}
@@ -86,7 +94,7 @@ func (l *Log) searchTime(s *segment, ms, start, limit int64) (found TimestampOff
 			if err != nil {
 				return found, false, err
 			}
-			found, ok, err = l.firstRecord(b, limit, func(r record.Record) bool { return r.Timestamp >= ms && r.Offset >= start })
+			found, ok, err = t.firstRecord(b, limit, func(r record.Record) bool { return r.Timestamp >= ms && r.Offset >= start })
 			if err != nil || ok {
 				return found, ok, err
 			}
@@ -104,8 +112,8 @@ func undecodable(err error) bool {
 
 // firstRecord returns the first record of a batch for which match returns true. It ignores records with offsets at or
 // above limit. A batch that cannot be decoded counts as a single record.
-func (l *Log) firstRecord(b record.Batch, limit int64, match func(record.Record) bool) (found TimestampOffset, ok bool, err error) {
-	err = b.Records(l.decompression(), func(r record.Record) error {
+func (t *Timestamps) firstRecord(b record.Batch, limit int64, match func(record.Record) bool) (found TimestampOffset, ok bool, err error) {
+	err = b.Records(t.decompression(), func(r record.Record) error {
 		if r.Offset < limit && match(r) {
 			found, ok = TimestampOffset{r.Offset, r.Timestamp, b.LeaderEpoch()}, true
 			return errFound
@@ -123,30 +131,30 @@ func (l *Log) firstRecord(b record.Batch, limit int64, match func(record.Record)
 }
 
 // decompression returns the limits for reading the records of compressed batches.
-func (l *Log) decompression() record.Decompression {
-	return record.DecompressionFor(int(l.Options().MaxMessageBytes), l.dir.decompression)
+func (t *Timestamps) decompression() record.Decompression {
+	return record.DecompressionFor(int(t.log.Options().MaxMessageBytes), t.dir.decompression)
 }
 
 // MaxTimestamp returns the record with the largest timestamp, or the first such record if there are several. It ignores
 // records with offsets at or above limit.
-func (l *Log) MaxTimestamp(limit int64) (found TimestampOffset, ok bool, err error) {
-	if err := l.usable(); err != nil {
+func (t *Timestamps) MaxTimestamp(limit int64) (found TimestampOffset, ok bool, err error) {
+	if err := t.log.usable(); err != nil {
 		return found, false, err
 	}
-	limit = min(limit, l.end.Load())
+	limit = min(limit, t.log.End())
 	largest := int64(record.NoTimestamp)
-	list := l.list()
+	list := t.log.list()
 	for i, s := range list {
 		if s.base >= limit {
 			break
 		}
 		whole := i+1 < len(list) && list[i+1].base <= limit
-		ms, err := l.largestTimeBelow(s, limit, whole)
+		ms, err := t.largestTimeBelow(s, limit, whole)
 		if err != nil && s.isRetired() {
-			return l.MaxTimestamp(limit) // the segment was truncated, compacted or deleted during the lookup
+			return t.MaxTimestamp(limit) // the segment was truncated, compacted or deleted during the lookup
 		}
 		if err != nil {
-			return found, false, l.unreadable(s, err)
+			return found, false, t.log.unreadable(s, err)
 		}
 		largest = max(largest, ms)
 	}
@@ -155,7 +163,7 @@ func (l *Log) MaxTimestamp(limit int64) (found TimestampOffset, ok bool, err err
 	}
 	// A batch keeps its largest timestamp when that record is erased, so bisect for the largest that a record has.
 	for low, ms := int64(0), largest; ; ms = low + (largest-low)/2 {
-		switch next, exists, err := l.OffsetForTimestamp(ms, limit); {
+		switch next, exists, err := t.OffsetForTimestamp(ms, limit); {
 		case err != nil || exists && next.Timestamp >= largest:
 			return next, exists, err
 		case exists:
@@ -170,15 +178,15 @@ func (l *Log) MaxTimestamp(limit int64) (found TimestampOffset, ok bool, err err
 
 // largestTimeBelow returns the largest timestamp among the segment's records with offsets below limit. Callers pass
 // whole=true if they know that the entire segment is below limit.
-func (l *Log) largestTimeBelow(s *segment, limit int64, whole bool) (int64, error) {
+func (t *Timestamps) largestTimeBelow(s *segment, limit int64, whole bool) (int64, error) {
 	file, err := s.acquire()
 	if err != nil {
 		return -1, err
 	}
 	defer file.Release()
 	size := s.size.Load()
-	largest, start := int64(record.NoTimestamp), l.logStart.Load()
-	if whole = whole || limit >= l.end.Load(); whole && s.base >= start {
+	largest, start := int64(record.NoTimestamp), t.log.LogStart()
+	if whole = whole || limit >= t.log.End(); whole && s.base >= start {
 		return s.largestTime(file, size)
 	}
 	w := newWalker(file, 0, size)
@@ -196,7 +204,7 @@ func (l *Log) largestTimeBelow(s *segment, limit int64, whole bool) (int64, erro
 			if err != nil {
 				return -1, err
 			}
-			if _, _, err := l.firstRecord(b, limit, func(r record.Record) bool {
+			if _, _, err := t.firstRecord(b, limit, func(r record.Record) bool {
 				if r.Offset >= start {
 					largest = max(largest, r.Timestamp)
 				}
@@ -208,6 +216,50 @@ func (l *Log) largestTimeBelow(s *segment, limit int64, whole bool) (int64, erro
 		}
 		w.skip(header)
 	}
+}
+
+func (t *Timestamps) largestOf(s *segment) (int64, error) {
+	file, err := s.acquire()
+	if err != nil {
+		return -1, t.log.unreadable(s, err)
+	}
+	defer file.Release()
+	ms, err := s.largestTime(file, s.size.Load())
+	if err != nil {
+		return -1, t.log.unreadable(s, err)
+	}
+	return ms, nil
+}
+
+// firstOf returns the largest timestamp in a sealed segment's first batch, or -1 if there is none.
+func (t *Timestamps) firstOf(s *segment) (int64, error) {
+	file, err := s.acquire()
+	if err != nil {
+		return -1, t.log.unreadable(s, err)
+	}
+	defer file.Release()
+	w := newWalker(file, 0, s.size.Load())
+	defer w.close()
+	b, err := s.nextBatch(&w)
+	switch {
+	case errors.Is(err, io.EOF): // compaction has removed all batches
+		return -1, nil
+	case err != nil:
+		return -1, t.log.unreadable(s, err)
+	}
+	return b.MaxTimestamp(), nil
+}
+
+// FindRecord returns the first record in some batches for which match returns true. It may ignore batches whose timestamps
+// are all below ms, and offsets from limit on.
+func (t *Timestamps) FindRecord(batches []byte, ms, limit int64, match func(record.Record) bool) (found TimestampOffset, ok bool, err error) {
+	err = record.Split(batches, func(b record.Batch) (err error) {
+		if !ok && (b.MaxTimestamp() >= ms || b.MayMisstateTime()) {
+			found, ok, err = t.firstRecord(b, limit, match)
+		}
+		return err
+	})
+	return found, ok, err
 }
 
 // largestTime returns the largest timestamp in a segment. If it is not cached yet, largestTime computes it from the

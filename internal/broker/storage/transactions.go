@@ -59,7 +59,7 @@ type AbortedTransaction struct {
 
 // checkMarker returns an error if a marker must not be written. version is the transaction version that the producer
 // uses. With version 2 (KIP-890), each marker has a higher epoch than the records of its transaction.
-func (p *producers) checkMarker(b record.Batch, version int8) kafka.ErrorCode {
+func (p *ProducerTable) checkMarker(b record.Batch, version int8) kafka.ErrorCode {
 	s, epoch := p.byID[b.Producer().ID], b.Producer().Epoch
 	marker, ok := b.Marker()
 	switch {
@@ -77,7 +77,7 @@ func (p *producers) checkMarker(b record.Batch, version int8) kafka.ErrorCode {
 
 // endTransaction applies a marker to its producer's state. ok is false if the producer has no open transaction, or
 // the marker is invalid.
-func (p *producers) endTransaction(s *producerState, b record.Batch) (ended endedTransaction, ok bool) {
+func (p *ProducerTable) endTransaction(s *producerState, b record.Batch) (ended endedTransaction, ok bool) {
 	marker, valid := b.Marker()
 	if !valid {
 		return endedTransaction{}, false
@@ -97,7 +97,7 @@ func (p *producers) endTransaction(s *producerState, b record.Batch) (ended ende
 
 // setFirstOffset sets the first offset of the producer's open transaction. A value of -1 means that no transaction is
 // open.
-func (p *producers) setFirstOffset(s *producerState, first int64) {
+func (p *ProducerTable) setFirstOffset(s *producerState, first int64) {
 	if i, found := slices.BinarySearch(p.open, s.txnFirstOffset); found {
 		p.open = slices.Delete(p.open, i, i+1)
 	}
@@ -110,7 +110,7 @@ func (p *producers) setFirstOffset(s *producerState, first int64) {
 
 // firstUnstable returns the first unstable offset, or math.MaxInt64 if there is none. It forgets transactions whose
 // markers are below the high watermark.
-func (p *producers) firstUnstable(highWatermark int64) int64 {
+func (p *ProducerTable) firstUnstable(highWatermark int64) int64 {
 	first := int64(math.MaxInt64)
 	if len(p.open) > 0 {
 		first = p.open[0]
@@ -135,16 +135,16 @@ func (l *Log) updateUnstable() { l.unstable.Store(l.producers.firstUnstable(l.hi
 
 // InTransaction reports whether a transactional batch needs no verification by the transaction coordinator: its
 // transaction is already open in this log, or the batch is a duplicate or will be rejected. Any other batch opens a
-// transaction, which the coordinator has to verify first. The caller must hold the partition's mutex.
-func (l *Log) InTransaction(b record.Batch) bool {
-	s := l.producers.byID[b.Producer().ID]
+// transaction, which the coordinator has to verify first.
+func (p *ProducerTable) InTransaction(b record.Batch) bool {
+	s := p.byID[b.Producer().ID]
 	if s == nil {
 		return false
 	}
 	if s.txnFirstOffset >= 0 && s.epoch == b.Producer().Epoch {
 		return true
 	}
-	seen, code := l.producers.check(b)
+	seen, code := p.check(b)
 	return seen != nil || code != kafka.None
 }
 
@@ -185,7 +185,7 @@ func (l *Log) writeAborted(s *segment, ended []endedTransaction) error {
 
 // undoAborted truncates the segment's aborted transaction index to an earlier size after the corresponding markers
 // could not be written. If the entries stayed in the file, the node would read them after a restart.
-func (l *Log) undoAborted(s *segment, size int64) {
+func (s *segment) undoAborted(size int64, h *health) {
 	if s.abortedSize.Load() == size {
 		return
 	}
@@ -195,7 +195,7 @@ func (l *Log) undoAborted(s *segment, size int64) {
 		file.Release()
 	}
 	if err != nil {
-		l.dir.health.fail(fmt.Errorf("truncate %s after a write failed: %w", s.path+abortedSuffix, err))
+		h.fail(fmt.Errorf("truncate %s after a write failed: %w", s.path+abortedSuffix, err))
 	}
 }
 

@@ -218,7 +218,7 @@ func TestReadCommittedMatchesModel(t *testing.T) {
 				rt.run()
 				l.SetHighWatermark(l.Durable())
 				now += random.Int64N(2 * options.ProducerExpirationMs)
-				if _, err := l.Clean(now, min(l.HighWatermark(), l.FirstUnstable())); err != nil {
+				if _, err := l.Rewriter().Clean(now, min(l.HighWatermark(), l.FirstUnstable())); err != nil {
 					t.Fatal(err)
 				}
 			case n < 19:
@@ -285,7 +285,7 @@ func TestCompactionRemovesTransactions(t *testing.T) {
 		}
 		rt.run()
 		l.SetHighWatermark(l.End())
-		if _, err := l.Clean(run.now, l.End()); err != nil {
+		if _, err := l.Rewriter().Clean(run.now, l.End()); err != nil {
 			t.Fatal(err)
 		}
 		var left []int64
@@ -367,7 +367,7 @@ func TestFullOffsetMapDoesNotRevealAbortedRecords(t *testing.T) {
 	last := mustAppend(t, l, 0, batch(1_700_000_000_000, kv{"k", "v"})).LastOffset
 	rt.run()
 	l.SetHighWatermark(l.End())
-	cleaned, err := l.Clean(1, l.End())
+	cleaned, err := l.Rewriter().Clean(1, l.End())
 	if err != nil || cleaned.Segments != 1 || cleaned.FirstDirtyOffset != 700_000 {
 		t.Fatalf("%+v, error %v", cleaned, err)
 	}

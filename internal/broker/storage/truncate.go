@@ -19,7 +19,7 @@ func (l *Log) Truncate(to int64) (end int64, err error) {
 		return l.end.Load(), err
 	}
 	if to >= l.end.Load() {
-		l.truncateEpochs(to) // drop an epoch in which this node was the leader but wrote nothing
+		l.epochs.truncate(to) // drop an epoch in which this node was the leader but wrote nothing
 		return l.end.Load(), nil
 	}
 	list := l.list()
@@ -86,7 +86,7 @@ func (l *Log) lowerRecoveryPoint(to int64) error {
 	start := l.logStart.Load()
 	l.logStart.Store(min(start, to)) // the log start offset may lie within a batch that will be removed
 	l.mu.Unlock()
-	l.cleanedTo.Store(min(l.cleanedTo.Load(), to))
+	l.rewriter.cleanedTo.Store(min(l.rewriter.cleanedTo.Load(), to))
 	if err := l.leaveJournal(); err != nil {
 		return l.dir.health.diskError(err)
 	}
@@ -191,8 +191,8 @@ func (l *Log) loadTruncated(s *segment, known *index, size, end int64) error {
 	l.size.Add(size)
 	s.size.Store(size)
 
-	l.truncateEpochs(end)
-	if err := l.dropSnapshotsAfter(end); err != nil {
+	l.epochs.truncate(end)
+	if err := l.snapshots.dropAfter(end); err != nil {
 		return err
 	}
 	if err := l.dir.fs.SyncDir(l.path); err != nil {
@@ -203,7 +203,7 @@ func (l *Log) loadTruncated(s *segment, known *index, size, end int64) error {
 
 // reloadProducers rebuilds the producer state from the newest snapshot and the log after it.
 func (l *Log) reloadProducers(end int64) error {
-	p, from, err := l.loadSnapshot(end)
+	p, from, err := l.snapshots.load(end)
 	if err != nil {
 		return err
 	}
@@ -273,7 +273,7 @@ func (l *Log) removeDropped() (err error) {
 	return l.dir.fs.SyncDir(l.path)
 }
 
-func (l *Log) replaceAll(list []*segment, at int64, known *producers) error {
+func (l *Log) replaceAll(list []*segment, at int64, known *ProducerTable) error {
 	fs := l.dir.fs
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -286,14 +286,14 @@ func (l *Log) replaceAll(list []*segment, at int64, known *producers) error {
 			return err
 		}
 	}
-	if err := l.dropSnapshotsAfter(-1); err != nil {
+	if err := l.snapshots.dropAfter(-1); err != nil {
 		return err
 	}
 	if len(known.byID) > 0 {
 		if err := vfs.WriteFile(l.dir.essential, snapshotName(l.path, at), known.encode()); err != nil {
 			return err
 		}
-		l.snapshots = append(l.snapshots, at)
+		l.snapshots.offsets = append(l.snapshots.offsets, at)
 	}
 	s, err := l.createSegment(at, l.dir.runtime.Now().UnixMilli())
 	if err != nil {
@@ -313,6 +313,6 @@ func (l *Log) replaceAll(list []*segment, at int64, known *producers) error {
 	l.end.Store(at)
 	l.durable.Store(at)
 	l.synced.Store(at)
-	l.setEpochs(nil)
+	l.epochs.set(nil)
 	return nil
 }

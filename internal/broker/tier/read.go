@@ -154,7 +154,7 @@ func (v View) OffsetForTimestamp(log *storage.Log, ms int64) (found storage.Time
 		}
 		data, err := v.load(p, v.Reader)
 		if err == nil {
-			found, ok, err = log.FindRecord(data[:p.Batches], ms, p.to, func(r record.Record) bool { return r.Timestamp >= ms && r.Offset >= p.from })
+			found, ok, err = log.Timestamps().FindRecord(data[:p.Batches], ms, p.to, func(r record.Record) bool { return r.Timestamp >= ms && r.Offset >= p.from })
 		}
 		return !ok, err
 	})
@@ -180,7 +180,7 @@ func (v View) LargestTimestamp(log *storage.Log, atLeast int64) (int64, error) {
 		}
 		data, err := v.load(p, v.Reader)
 		if err == nil {
-			_, _, err = log.FindRecord(data[:p.Batches], largest, p.to, func(r record.Record) bool {
+			_, _, err = log.Timestamps().FindRecord(data[:p.Batches], largest, p.to, func(r record.Record) bool {
 				if r.Offset >= p.from {
 					largest = max(largest, r.Timestamp)
 				}

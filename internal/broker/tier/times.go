@@ -34,7 +34,7 @@ func (v View) largestTime(log *storage.Log, p piece) (int64, error) {
 	}
 	largest = record.NoTimestamp
 	err = record.Split(data[:p.Batches], func(b record.Batch) error {
-		largest = max(largest, log.LargestTime(b, record.NoTimestamp))
+		largest = max(largest, log.Timestamps().LargestTime(b, record.NoTimestamp))
 		return nil
 	})
 	if err != nil {

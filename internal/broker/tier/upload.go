@@ -125,7 +125,7 @@ func (u *upload) readChunk() ([]byte, error) {
 	_ = record.Split(data, func(b record.Batch) error { // AppendChecked has split them before
 		largest := b.MaxTimestamp()
 		if largest < 0 {
-			largest = u.log.LargestTime(b, record.NoTimestamp)
+			largest = u.log.Timestamps().LargestTime(b, record.NoTimestamp)
 		}
 		c.MaxTime = max(c.MaxTime, largest)
 		return nil

@@ -1,0 +1,41 @@
+package replica
+
+import "slices"
+
+// waiter is a fetch request or a watcher that a partition wakes when there may be something new to read.
+type waiter interface{ wake() }
+
+// parked has the waiters of a partition, whose lock guards it. Consumers wait for the high watermark to advance, and
+// followers also wait for the log to grow.
+type parked struct{ consumers, followers waiters }
+
+// like returns the list in which a request waits.
+func (p *parked) like(r *FetchRequest) *waiters {
+	if r.Follower != nil {
+		return &p.followers
+	}
+	return &p.consumers
+}
+
+// wakeAll queues a wakeup for all waiters, so that they read again.
+func (p *parked) wakeAll(done *completions) {
+	done.fetches = append(append(done.fetches, p.consumers...), p.followers...)
+}
+
+// wakeFollowers is like wakeAll, for records that are not committed yet.
+func (p *parked) wakeFollowers(done *completions) {
+	done.fetches = append(done.fetches, p.followers...)
+}
+
+type waiters []waiter
+
+func (list *waiters) add(w waiter) { *list = append(*list, w) }
+
+// remove may change the order of the others.
+func (list *waiters) remove(w waiter) {
+	if i := slices.Index(*list, w); i >= 0 {
+		last := len(*list) - 1
+		(*list)[i], (*list)[last] = (*list)[last], nil
+		*list = (*list)[:last]
+	}
+}
