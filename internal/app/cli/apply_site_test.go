@@ -18,6 +18,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 	"github.com/gregorhq/gregor/test/harness"
 )
 
@@ -27,7 +28,7 @@ const siteSecret = "hunter2-hunter2"
 type site struct {
 	*testing.T
 	sh       *shell
-	login    admin.Connection
+	login    kit.Connection
 	settings string // the file with the login
 	web, dir string
 }
@@ -37,7 +38,7 @@ func startSite(t *testing.T) site {
 	static := config.Static{"listeners": "127.0.0.1:0", "authorizer.class.name": apptest.StandardAuthorizer,
 		"super.users": "User:ANONYMOUS"}
 	d := apptest.StartConnectors(t, host.Config{FS: vfs.NewMemory(), Dir: "/data", Static: static}, "")
-	return newSite(t, admin.Connection{Bootstrap: []string{d.Addresses()[0].String()}}, d.Web.URL())
+	return newSite(t, kit.Connection{Bootstrap: []string{d.Addresses()[0].String()}}, d.Web.URL())
 }
 
 func startSecureSite(t *testing.T) site {
@@ -47,7 +48,7 @@ func startSecureSite(t *testing.T) site {
 	return newSite(t, login, d.Web.URL())
 }
 
-func newSite(t *testing.T, login admin.Connection, web string) site {
+func newSite(t *testing.T, login kit.Connection, web string) site {
 	s := site{T: t, sh: newShell(t), login: login, web: web, dir: t.TempDir()}
 	s.settings = s.file("login.properties", login.JavaProperties())
 	s.file("secret", siteSecret)
@@ -55,7 +56,7 @@ func newSite(t *testing.T, login admin.Connection, web string) site {
 }
 
 func (s site) as(user string) site {
-	s.login.SASL = &admin.SASL{Mechanism: "SCRAM-SHA-512", User: user, Password: siteSecret}
+	s.login.SASL = &kit.SASL{Mechanism: "SCRAM-SHA-512", User: user, Password: siteSecret}
 	return newSite(s.T, s.login, s.web)
 }
 

@@ -19,7 +19,7 @@ import (
 	"github.com/gregorhq/gregor/internal/app/host"
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/protocol/config"
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 	"github.com/gregorhq/gregor/test/harness"
 )
 
@@ -101,7 +101,7 @@ func (s site) behindProxy(answered func(*http.Request)) site {
 }
 
 func plainSite(t *testing.T, addresses ...string) site {
-	return newSite(t, admin.Connection{Bootstrap: addresses}, "")
+	return newSite(t, kit.Connection{Bootstrap: addresses}, "")
 }
 
 func TestApplyMarksWhatLosesRecords(t *testing.T) {

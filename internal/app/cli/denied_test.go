@@ -25,6 +25,7 @@ import (
 	"github.com/gregorhq/gregor/internal/security/pki"
 	"github.com/gregorhq/gregor/internal/security/pki/pkitest"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // guarded is a secure node with users of few permissions.
@@ -110,7 +111,7 @@ func (g *guarded) addUser(name string) {
 func (g *guarded) cheapenLogins(client *kadm.Client) {
 	for _, user := range append(slices.Collect(maps.Keys(limitedUsers)), host.AdminUser) {
 		text := apptest.ReadFile(g.t, vfs.OS(false), g.settings(user))
-		settings, err := admin.ParseClientProperties(text)
+		settings, err := kit.ParseClientProperties(text)
 		if err == nil {
 			cheap := kadm.UpsertSCRAM{User: user, Mechanism: kadm.ScramSha256, Iterations: 4096, Password: settings.SASL.Password}
 			_, err = client.AlterUserSCRAMs(g.t.Context(), nil, []kadm.UpsertSCRAM{cheap})

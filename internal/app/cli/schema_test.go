@@ -10,14 +10,14 @@ import (
 
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/internal/app/cli/command"
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 	"github.com/gregorhq/gregor/internal/service/registry"
 )
 
 // startRegistry starts a schema registry for the broker's cluster and returns its URL.
 func startRegistry(t *testing.T, broker *gregortest.Broker) string {
 	t.Helper()
-	g := registry.New(registry.Options{Client: admin.Clients(broker.Addr(), nil), Logger: slog.New(slog.DiscardHandler)})
+	g := registry.New(registry.Options{Client: kit.Clients(broker.Addr(), nil), Logger: slog.New(slog.DiscardHandler)})
 	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { g.Serve(w, r, r.URL.EscapedPath(), nil) }))
 	t.Cleanup(func() {
 		web.Close()

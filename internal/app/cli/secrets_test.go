@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
 	saslplain "github.com/twmb/franz-go/pkg/sasl/plain"
 
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 	"github.com/gregorhq/gregor/test/harness"
 )
 
@@ -71,7 +71,7 @@ func TestSecretsStaySecret(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
 	defer cancel()
-	other, err := admin.ParseClientProperties(read(secrets + "admin.properties"))
+	other, err := kit.ParseClientProperties(read(secrets + "admin.properties"))
 	if err != nil {
 		t.Fatal(err)
 	}

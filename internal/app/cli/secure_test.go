@@ -26,6 +26,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/server/porttest"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 	"github.com/gregorhq/gregor/test/harness"
 )
 
@@ -94,7 +95,7 @@ func (h machine) options(file string) []kgo.Opt {
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	connection, err := admin.ParseClientProperties(string(text))
+	connection, err := kit.ParseClientProperties(string(text))
 	if err != nil {
 		h.t.Fatal(err)
 	}
@@ -205,7 +206,7 @@ func (h machine) adminSalt() string {
 	if err != nil {
 		h.t.Fatal(err)
 	}
-	settings, err := admin.ParseClientProperties(string(text))
+	settings, err := kit.ParseClientProperties(string(text))
 	if err != nil {
 		h.t.Fatal(err)
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 func TestGroupCommandsShowStreamsGroups(t *testing.T) {
@@ -22,7 +22,7 @@ func TestGroupCommandsShowStreamsGroups(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	none, coordinator := []kmsg.TaskIDs{}, admin.NewCoordinator(client, "app")
+	none, coordinator := []kmsg.TaskIDs{}, kit.NewCoordinator(client, "app")
 	join := &kmsg.StreamsGroupHeartbeatRequest{Group: "app", MemberID: "m", ActiveTasks: none, StandbyTasks: none,
 		WarmupTasks: none, Topology: &kmsg.StreamsGroupHeartbeatRequestTopology{
 			Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{{SubtopologyID: "0",

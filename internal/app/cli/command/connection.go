@@ -20,6 +20,7 @@ import (
 	"github.com/gregorhq/gregor/internal/app/setup"
 	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // Connection holds the flags for connecting to a cluster, plus -o.
@@ -28,7 +29,7 @@ type Connection struct {
 	Timeout                           time.Duration
 	Output                            string
 
-	OwnKey *admin.TLS // for "gregor health": the TLS settings for the node on this machine
+	OwnKey *kit.TLS // for "gregor health": the TLS settings for the node on this machine
 
 	cmd *cobra.Command // the one that has the flags
 
@@ -62,8 +63,8 @@ const ClientVariable = "GREGOR_CLIENT"
 // --context and --bootstrap, so that a saved password is never sent to a different cluster by accident. If the user has
 // given no connection settings and this machine runs a node of a secure cluster, Resolve uses the settings of that
 // cluster's admin.
-func (c *Connection) Resolve() (admin.Connection, error) {
-	var found admin.Connection
+func (c *Connection) Resolve() (kit.Connection, error) {
+	var found kit.Connection
 	var err error
 	env := c.Environment()
 	bootstrap, file := env.Get("GREGOR_BOOTSTRAP"), c.CommandConfig
@@ -93,10 +94,10 @@ func (c *Connection) Resolve() (admin.Connection, error) {
 	}
 	switch {
 	case c.Bootstrap != "":
-		found.Bootstrap = admin.SplitAddresses(c.Bootstrap)
+		found.Bootstrap = kit.SplitAddresses(c.Bootstrap)
 	case len(found.Bootstrap) > 0:
 	case bootstrap != "":
-		found.Bootstrap = admin.SplitAddresses(bootstrap)
+		found.Bootstrap = kit.SplitAddresses(bootstrap)
 	default:
 		found.Bootstrap = []string{env.Defaults.Bootstrap}
 	}
@@ -149,8 +150,8 @@ func (c *Connection) Service(flag, variable, usual string) (s Service, err error
 	return s, nil
 }
 
-func fromProperties(file string, base admin.Connection) (admin.Connection, error) {
-	read, err := textfile.Read(file, func(data []byte) (admin.Connection, error) { return admin.ParseClientProperties(string(data)) })
+func fromProperties(file string, base kit.Connection) (kit.Connection, error) {
+	read, err := textfile.Read(file, func(data []byte) (kit.Connection, error) { return kit.ParseClientProperties(string(data)) })
 	if err != nil {
 		return base, UsageError{Err: err}
 	}
@@ -172,8 +173,8 @@ func (c *Connection) Dial(ctx context.Context, options ...kgo.Opt) (*kgo.Client,
 	}
 	// If no seed answers at once, they are tried in turn, so the timeout is divided among them.
 	each := min(max(c.Timeout/time.Duration(len(found.Bootstrap)), 200*time.Millisecond), 10*time.Second)
-	base = append(base, kgo.ClientID("gregor"), kgo.SoftwareNameAndVersion("gregor", SoftwareVersion()),
-		kgo.DialTimeout(each), kgo.RequestTimeoutOverhead(each), kgo.RetryTimeout(c.Timeout), kgo.MetadataMinAge(100*time.Millisecond))
+	base = append(base, kit.Named("gregor", SoftwareVersion())...)
+	base = append(base, kgo.DialTimeout(each), kgo.RequestTimeoutOverhead(each), kgo.RetryTimeout(c.Timeout), kgo.MetadataMinAge(100*time.Millisecond))
 	if found.TLS == nil { // certificates name single nodes
 		base = append(base, kgo.Dialer(dialRepeatedly(each)))
 	}
@@ -181,7 +182,7 @@ func (c *Connection) Dial(ctx context.Context, options ...kgo.Opt) (*kgo.Client,
 	base = append(base, kgo.AlwaysRetryEOF())
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	client, err := admin.NewClientContext(ctx, append(base, options...)...)
+	client, err := kit.NewClientContext(ctx, append(base, options...)...)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", c.Address, err)
 	}

@@ -15,13 +15,13 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/internal/protocol/config"
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // contexts holds the contents of the saved connections file.
 type contexts struct {
-	Current  string                      `json:"current"`
-	Contexts map[string]admin.Connection `json:"contexts"`
+	Current  string                    `json:"current"`
+	Contexts map[string]kit.Connection `json:"contexts"`
 }
 
 // ContextsFile returns the path of the file with the saved connections.
@@ -32,7 +32,7 @@ func (e Environment) ContextsFile() (string, error) {
 
 // loadContexts reads the saved connections. If there is no file or no home directory, the result is empty.
 func (e Environment) loadContexts() (contexts, error) {
-	saved := contexts{Contexts: map[string]admin.Connection{}}
+	saved := contexts{Contexts: map[string]kit.Connection{}}
 	name, err := e.ContextsFile()
 	if err != nil {
 		return saved, nil
@@ -48,7 +48,7 @@ func (e Environment) loadContexts() (contexts, error) {
 		return saved, fmt.Errorf("read saved connections from %s: %w", name, err)
 	}
 	if saved.Contexts == nil { // the file says null
-		saved.Contexts = map[string]admin.Connection{}
+		saved.Contexts = map[string]kit.Connection{}
 	}
 	return saved, nil
 }
@@ -85,7 +85,7 @@ func (c contexts) save(env Environment) error {
 
 func (c contexts) names() []string { return slices.Sorted(maps.Keys(c.Contexts)) }
 
-func (c contexts) find(name string) (admin.Connection, error) {
+func (c contexts) find(name string) (kit.Connection, error) {
 	found, ok := c.Contexts[name]
 	if ok {
 		return found, nil
@@ -96,26 +96,26 @@ func (c contexts) find(name string) (admin.Connection, error) {
 	return found, WrongUsage("context %q does not exist; see \"gregor context list\"", name)
 }
 
-func (e Environment) savedContext(name string) (admin.Connection, error) {
+func (e Environment) savedContext(name string) (kit.Connection, error) {
 	saved, err := e.loadContexts()
 	if err != nil {
-		return admin.Connection{}, err
+		return kit.Connection{}, err
 	}
 	return saved.find(name)
 }
 
 // currentContext returns the saved connection that $GREGOR_CONTEXT names, or else the current one. The result is empty
 // if neither is set.
-func (e Environment) currentContext() (admin.Connection, error) {
+func (e Environment) currentContext() (kit.Connection, error) {
 	saved, err := e.loadContexts()
 	if err != nil {
-		return admin.Connection{}, err
+		return kit.Connection{}, err
 	}
 	if name := e.Get("GREGOR_CONTEXT"); name != "" {
 		return saved.find(name)
 	}
 	if saved.Current == "" {
-		return admin.Connection{}, nil
+		return kit.Connection{}, nil
 	}
 	return saved.find(saved.Current)
 }
@@ -145,8 +145,8 @@ type contextFlags struct {
 	bootstrap, properties          string
 	tls, skipVerify, passwordStdin bool
 	replace                        bool
-	certificates                   admin.TLS
-	login                          admin.SASL
+	certificates                   kit.TLS
+	login                          kit.SASL
 }
 
 func contextCreate() *cobra.Command {
@@ -181,7 +181,7 @@ func contextCreate() *cobra.Command {
 	f.BoolVar(&o.passwordStdin, "password-stdin", false, "read the password from standard input and save it")
 	f.StringVar(&o.properties, "command-config", "", "import a Java client's properties `FILE`")
 	f.BoolVar(&o.replace, "replace", false, "replace an existing context with the same name")
-	CompleteValues(c, "mechanism", admin.Mechanisms...)
+	CompleteValues(c, "mechanism", kit.Mechanisms...)
 	return c
 }
 
@@ -205,8 +205,8 @@ func (o *contextFlags) run(cmd *cobra.Command, name string) error {
 	return err
 }
 
-func (o *contextFlags) connection(cmd *cobra.Command) (admin.Connection, error) {
-	var conn admin.Connection
+func (o *contextFlags) connection(cmd *cobra.Command) (kit.Connection, error) {
+	var conn kit.Connection
 	if o.properties != "" {
 		var err error
 		if conn, err = fromProperties(o.properties, conn); err != nil {
@@ -220,12 +220,12 @@ func (o *contextFlags) connection(cmd *cobra.Command) (admin.Connection, error) 
 		}
 	}
 	if o.bootstrap != "" {
-		conn.Bootstrap = admin.SplitAddresses(o.bootstrap)
+		conn.Bootstrap = kit.SplitAddresses(o.bootstrap)
 	}
 	if len(conn.Bootstrap) == 0 {
 		return conn, WrongUsage("missing address: give -b HOST:PORT")
 	}
-	if o.tls || o.skipVerify || o.certificates != (admin.TLS{}) {
+	if o.tls || o.skipVerify || o.certificates != (kit.TLS{}) {
 		o.certificates.SkipVerify = o.skipVerify
 		for _, file := range []*string{&o.certificates.CA, &o.certificates.Cert, &o.certificates.Key} {
 			absolute(file)
@@ -247,7 +247,7 @@ func (o *contextFlags) connection(cmd *cobra.Command) (admin.Connection, error) 
 	}
 	check := conn
 	if o.login.PasswordEnv != "" { // the variable may not be set yet
-		check.SASL = &admin.SASL{Mechanism: o.login.Mechanism, User: o.login.User}
+		check.SASL = &kit.SASL{Mechanism: o.login.Mechanism, User: o.login.User}
 	}
 	if _, err := check.Options(); err != nil {
 		return conn, UsageError{Err: err}

@@ -19,6 +19,7 @@ import (
 	"github.com/gregorhq/gregor/internal/app/host"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // securing is the result of "gregor cluster secure".
@@ -30,7 +31,7 @@ type securing struct {
 	More    bool                    `json:"more_clients,omitempty"` // there were more clients than the nodes can track
 	dir     string                  // the data directory of the node to restart
 	first   bool                    // the node to restart is the first node to get keys
-	conn    admin.Connection        // the connection that the command uses
+	conn    kit.Connection          // the connection that the command uses
 }
 
 type invitedNode struct {
@@ -244,7 +245,7 @@ func openCluster(s *command.Session, bootstrap []string) ([]admin.Broker, error)
 	if open, err := openAddresses(s.Ctx, bootstrap); len(open) == 0 {
 		return nil, err
 	}
-	client, err := admin.NewClientContext(s.Ctx, kgo.SeedBrokers(bootstrap...), kgo.ClientID(ownClientID))
+	client, err := kit.NewClientContext(s.Ctx, kgo.SeedBrokers(bootstrap...), kgo.ClientID(ownClientID))
 	if err != nil {
 		return nil, err
 	}

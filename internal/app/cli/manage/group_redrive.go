@@ -19,6 +19,7 @@ import (
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/service/follow"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 func groupRedrive(c *command.Connection) *cobra.Command {
@@ -79,7 +80,7 @@ type redrive struct {
 	sources map[admin.TopicPartition]bool
 	batch   []*kgo.Record // the most recently read batch of original records
 	batchID follow.ID     // of the topic that batch is from
-	targets admin.Destinations
+	targets kit.Destinations
 	// otherTopic has the first dead letter of each partition that was skipped because its topic has another id.
 	otherTopic map[int32]int64
 }
@@ -109,7 +110,7 @@ func (r *redrive) run() error {
 		return err
 	}
 	dial := func(options ...kgo.Opt) (*kgo.Client, error) { return s.Flags.Dial(s.Ctx, options...) }
-	if err := reader.Open(dial, kgo.RecordPartitioner(admin.ExplicitPartitioner{Partitioner: kgo.StickyKeyPartitioner(nil)}),
+	if err := reader.Open(dial, kgo.RecordPartitioner(kit.ExplicitPartitioner{Partitioner: kgo.StickyKeyPartitioner(nil)}),
 		kgo.RecordDeliveryTimeout(max(s.Flags.Timeout, time.Second))); err != nil {
 		return err
 	}

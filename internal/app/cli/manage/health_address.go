@@ -9,13 +9,13 @@ import (
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/protocol/config"
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // localAddress returns the address on which a node would listen if it were started with the command's environment
 // variables. If there are several, it prefers one that uses neither TLS nor SASL. For a TLS listener of a Kafka image,
 // it also returns settings that present the node's own certificate.
-func localAddress(env command.Environment) (string, *admin.TLS) {
+func localAddress(env command.Environment) (string, *kit.TLS) {
 	var image config.Static
 	if kafkaEnv, _ := strconv.ParseBool(env.Get("GREGOR_KAFKA_ENV")); kafkaEnv {
 		image = env.ImageSettings()
@@ -23,7 +23,7 @@ func localAddress(env command.Environment) (string, *admin.TLS) {
 	protocols := config.ListenerProtocols(cmp.Or(image["listener.security.protocol.map"], env.Get("GREGOR_LISTENER_SECURITY_PROTOCOL_MAP")))
 	controllers := config.SplitList(strings.ToUpper("CONTROLLER," + image["controller.listener.names"])) // a node does not open these
 	var secure string
-	var ownKey *admin.TLS
+	var ownKey *kit.TLS
 	for _, listener := range config.SplitList(cmp.Or(env.Get("GREGOR_LISTEN"), image["listeners"], env.Get("GREGOR_LISTENERS"))) {
 		name, address, named := strings.Cut(listener, "://")
 		if name = strings.ToUpper(name); !named {
@@ -40,7 +40,7 @@ func localAddress(env command.Environment) (string, *admin.TLS) {
 		switch cmp.Or(protocols[name], name) {
 		case "SSL":
 			if image["listeners"] != "" && ownKey == nil {
-				secure, ownKey = address, admin.TLSProperties(image.ForListener(name))
+				secure, ownKey = address, kit.TLSProperties(image.ForListener(name))
 				ownKey.CA, ownKey.SkipVerify = "", true // the address is the node's own, and the command sends no secret
 			}
 			fallthrough

@@ -16,7 +16,7 @@ import (
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
-	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 func linkCreate(c *command.Connection) *cobra.Command {
@@ -67,7 +67,7 @@ func sourceFlags(cmd *cobra.Command, request *wire.LinkCommand) *cobra.Command {
 				return command.UsageError{Err: err}
 			}
 		}
-		spec.From = strings.Join(admin.SplitAddresses(cmp.Or(*from, spec.Settings["bootstrap.servers"])), ",")
+		spec.From = strings.Join(kit.SplitAddresses(cmp.Or(*from, spec.Settings["bootstrap.servers"])), ",")
 		if spec.From == "" && request.Action == wire.CreateLink {
 			return command.WrongUsage("missing --from HOST:PORT")
 		} else if spec.From == "" && spec.Settings == nil {
@@ -85,7 +85,7 @@ func sourceSettings(data []byte) (map[string]string, error) {
 	} else if len(keys) == 0 {
 		return nil, errors.New("the file has no settings; for a source without TLS and login, write security.protocol=PLAINTEXT")
 	}
-	return admin.InlineFiles(keys)
+	return kit.InlineFiles(keys)
 }
 
 func defineLink(s *command.Session, request wire.LinkCommand) error {

@@ -17,6 +17,7 @@ import (
 	"github.com/gregorhq/gregor/internal/app/host"
 	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // User returns the command "gregor user".
@@ -82,7 +83,7 @@ JSON fields: user, password (unless read from a file), settings (the directory, 
 			if created.Settings = cmp.Or(dir, args[0]); !plainName.MatchString(args[0]) {
 				return command.WrongUsage("invalid user name %q: use letters, digits, '.', '_', '@' and '-', or set the password with --password-file", args[0])
 			}
-			connection.SASL = &admin.SASL{Mechanism: "SCRAM-SHA-512", User: args[0], Password: password}
+			connection.SASL = &kit.SASL{Mechanism: "SCRAM-SHA-512", User: args[0], Password: password}
 			if connection.Bootstrap, err = s.Admin.Addresses(s.Ctx); err != nil {
 				return err
 			}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // Bench returns the command "gregor bench".
@@ -83,8 +84,8 @@ JSON fields: records, bytes, seconds, records_per_second, mb_per_second, latency
 
 func (b *benchOptions) check() error {
 	switch {
-	case b.size < 0 || b.size > largestBatch:
-		return command.WrongUsage("--size must be between 0 and %d (got %d)", largestBatch, b.size)
+	case b.size < 0 || b.size > kit.LargestBatch:
+		return command.WrongUsage("--size must be between 0 and %d (got %d)", kit.LargestBatch, b.size)
 	case b.records < 1:
 		return command.WrongUsage("--records must be at least 1 (got %d)", b.records)
 	}

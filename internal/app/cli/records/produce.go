@@ -21,6 +21,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // produceOptions holds the options of the produce command.
@@ -239,7 +240,7 @@ func (o *produceOptions) options(cmd *cobra.Command, values []string) ([]kgo.Opt
 		}
 		options = append(options, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	case o.json || strings.Contains(o.format, "%p"):
-		options = append(options, kgo.RecordPartitioner(admin.ExplicitPartitioner{Partitioner: kgo.StickyKeyPartitioner(nil)}))
+		options = append(options, kgo.RecordPartitioner(kit.ExplicitPartitioner{Partitioner: kgo.StickyKeyPartitioner(nil)}))
 	}
 	return options, nil
 }
@@ -359,10 +360,7 @@ func (o *produceOptions) textMode() (mode textfile.Mode, isText bool) {
 	return mode, !bytes.ContainsRune(literals, 0)
 }
 
-const (
-	defaultMaxBatch = 1 << 20
-	largestBatch    = 64 << 20
-)
+const defaultMaxBatch = 1 << 20
 
 // prepare makes sure that the topic exists and looks up the rules that its records must satisfy.
 func (o *produceOptions) prepare(ctx context.Context, cmd *cobra.Command, topic string) (rules admin.RecordRules, err error) {
@@ -415,6 +413,6 @@ func (o *produceOptions) prepare(ctx context.Context, cmd *cobra.Command, topic 
 			}
 		}
 	}
-	rules.MaxBytes = min(max(rules.MaxBytes, 1024), largestBatch)
+	rules.MaxBytes = min(max(rules.MaxBytes, 1024), kit.LargestBatch)
 	return rules, nil
 }

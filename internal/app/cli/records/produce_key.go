@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
-	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/keyed"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // checkExpect validates --expect.
@@ -39,7 +39,7 @@ func (p *production) fitCopy(source recordSource, r *kgo.Record) {
 	if json, is := source.(*jsonSource); !p.rules.Indexed || is && !json.copied {
 		return
 	}
-	if r.Partition = -1; admin.RemoveConditions(r) && !p.removedConditions {
+	if r.Partition = -1; kit.RemoveConditions(r) && !p.removedConditions {
 		p.removedConditions = true
 		fmt.Fprintln(p.notices, "gregor: leaving out the input's headers expected-offset and append; use --expect for a condition")
 	}

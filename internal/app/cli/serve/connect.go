@@ -11,6 +11,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -24,8 +25,8 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/worker"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
-	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // Connectors returns the connectors that nodes and workers provide. See builtin.Plugins for its arguments.
@@ -136,7 +137,7 @@ func runWorker(c *command.Connection, cmd *cobra.Command, options worker.Options
 	}
 	base = append(base, kgo.AlwaysRetryEOF()) // Dial has checked the TLS and SASL settings
 	options.Client = func(more ...kgo.Opt) (*kgo.Client, error) {
-		return admin.NewClient(append(append(base[:len(base):len(base)], kgo.ClientID("gregor-connect"), kgo.SoftwareNameAndVersion("gregor", command.SoftwareVersion())), more...)...)
+		return kit.NewClient(slices.Concat(base, kit.Named("gregor-connect", command.SoftwareVersion()), more)...)
 	}
 	listener, err := net.Listen("tcp", address)
 	if err != nil {

@@ -10,9 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
-	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/console"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
+	"github.com/gregorhq/gregor/internal/service/kit"
 	"github.com/gregorhq/gregor/internal/service/monitor"
 )
 
@@ -63,7 +63,7 @@ func serveConsole(ctx context.Context, c *command.RegistryFlags, cmd *cobra.Comm
 	name, _, _ := strings.Cut(c.Address, ",")
 	watching := monitor.Options{Connect: connect}
 	options := console.Options{Name: name, Version: command.SoftwareVersion(), ReadOnly: !allowChanges,
-		Connect: func(console.Client) admin.Connect { return connect }}
+		Connect: func(console.Client) kit.Connect { return connect }}
 	if c.URL != "" || c.Environment().Get(command.RegistryVariable) != "" { // a registry at the usual address may belong to another cluster
 		registry, err := openRegistry(ctx, c)
 		if err != nil {
@@ -90,7 +90,7 @@ func serveConsole(ctx context.Context, c *command.RegistryFlags, cmd *cobra.Comm
 }
 
 // clientFactory checks that a broker answers, and returns a function that creates further clients without that check.
-func clientFactory(ctx context.Context, c *command.Connection) (admin.Connect, error) {
+func clientFactory(ctx context.Context, c *command.Connection) (kit.Connect, error) {
 	client, err := c.Dial(ctx)
 	if err != nil {
 		return nil, err
@@ -102,6 +102,6 @@ func clientFactory(ctx context.Context, c *command.Connection) (admin.Connect, e
 	}
 	base := append(client.Opts(), kgo.SeedBrokers(found.Bootstrap...)) // that client has only the seed that has answered
 	return func(options ...kgo.Opt) (*kgo.Client, error) {
-		return admin.NewClient(append(base[:len(base):len(base)], options...)...)
+		return kit.NewClient(append(base[:len(base):len(base)], options...)...)
 	}, nil
 }
