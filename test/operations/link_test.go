@@ -88,7 +88,7 @@ func skipPurged(c *cluster) {
 	client := c.Client()
 	defer client.Close()
 	c.Eventually("the repartition topic is copied", func() bool {
-		links, _ := admin.New(client, harness.Patience).Links(c.Context()) // it is tried again
+		links, _ := admin.New(client, harness.Patience).Links.List(c.Context()) // it is tried again
 		return len(links) == 1 && slices.ContainsFunc(links[0].Topics, func(t wire.LinkedTopic) bool {
 			purged := strings.HasSuffix(t.Topic, "-repartition")
 			if purged && t.State == wire.Failed {

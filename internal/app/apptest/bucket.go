@@ -57,7 +57,7 @@ func (b *Browser) BackUp() {
 	for _, action := range []wire.BackupAction{wire.StartBackup, wire.BackUpNow} {
 		// With this interval, no step is writing to the bucket when the test removes it.
 		command := wire.BackupCommand{Action: action, IntervalMs: (10 * time.Minute).Milliseconds()}
-		if _, err := brokers.ControlBackup(b.T.Context(), command, time.Minute, func(wire.BackupStatus) {}); err != nil {
+		if _, err := brokers.Backups.ControlBackup(b.T.Context(), command, time.Minute, func(wire.BackupStatus) {}); err != nil {
 			b.T.Fatal(err)
 		}
 	}

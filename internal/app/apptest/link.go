@@ -14,7 +14,7 @@ func (b *Browser) Link(name string) {
 	source.Fill(name, 3)
 	command := wire.LinkCommand{Action: wire.CreateLink, Name: name,
 		Spec: wire.LinkSpec{From: source.Daemon.Addresses()[0].String(), Topics: []string{name}}}
-	if _, err := admin.New(b.Kafka(), time.Minute).ControlLink(b.T.Context(), command, time.Minute, nil); err != nil {
+	if _, err := admin.New(b.Kafka(), time.Minute).Links.ControlLink(b.T.Context(), command, time.Minute, nil); err != nil {
 		b.T.Fatal(err)
 	}
 	b.Until("GET /metrics", `gregor_link_lag_offsets{link="`+name+`"} 0`)

@@ -130,7 +130,7 @@ func (s site) generateKafka(r *rand.Rand) {
 			Principal: pickOne(r, "User:CN=a, O=b", "User:no", "Role:yes"), Host: pickOne(r, "*", "192.0.2.1"),
 			Operation: auth.AllOperations + auth.Operation(r.IntN(13)), Permission: pickOne(r, auth.Allow, auth.Deny)})
 	}
-	s.check(brokers.CreateACLs(s.Context(), acls))
+	s.check(brokers.Access.CreateACLs(s.Context(), acls))
 	s.do("config set --broker-defaults log.retention.ms=%d", 1e9+r.IntN(1e9))
 	s.do("config set --group a:b consumer.session.timeout.ms=%d", 50000+r.IntN(100))
 	s.do("config set --client-metrics m metrics=a.,b.")

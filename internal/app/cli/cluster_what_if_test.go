@@ -54,14 +54,14 @@ func TestDrainFinishesWithoutItsCommandAndWithoutAutomaticMoves(t *testing.T) {
 	client := admin.New(lagClient(t, cluster.Brokers[0].Addr()), time.Minute)
 	sh.must("", "topic", "create", "small", "-p", "6", "-r", "1")
 	sh.must("", "topic", "create", "everywhere", "-p", "1", "-r", "2")
-	if err := client.ControlPlacement(t.Context(), wire.PlacementCommand{Action: wire.DrainNodes, Nodes: []int32{1}, AtOnce: 1}); err != nil {
+	if err := client.Placement.ControlPlacement(t.Context(), wire.PlacementCommand{Action: wire.DrainNodes, Nodes: []int32{1}, AtOnce: 1}); err != nil {
 		t.Fatal(err)
 	}
 	sh.within(time.Minute, func(r result) bool {
 		return strings.Contains(r.stderr, "cannot drain node 1: everywhere-0")
 	}, "partition", "moves")
 	sh.must("", "topic", "delete", "everywhere")
-	layout, err := client.Layout(t.Context())
+	layout, err := client.Placement.Layout(t.Context())
 	if err != nil || slices.ContainsFunc(layout.Partitions, func(p placement.Partition) bool { return p.IsOn(1) }) {
 		t.Errorf("layout: %+v, %v", layout, err)
 	}

@@ -145,7 +145,7 @@ func startGuarded(t *testing.T) *guarded {
 	}
 	t.Cleanup(client.Close)
 	commits := map[admin.TopicPartition]admin.Commit{{Topic: "u"}: {Offset: 1}}
-	err = errors.Join(admin.New(client, time.Minute).Commit(t.Context(), "readers", commits), client.BeginTransaction(),
+	err = errors.Join(admin.New(client, time.Minute).Groups.Commit(t.Context(), "readers", commits), client.BeginTransaction(),
 		client.ProduceSync(t.Context(), &kgo.Record{Topic: "u"}).FirstErr())
 	if err != nil {
 		t.Fatal(err)

@@ -29,7 +29,7 @@ func TestChangesFailWithTheirChecks(t *testing.T) {
 	}
 	defer client.Close()
 	brokers := admin.New(client, time.Minute)
-	if brokers.ResetGroup(t.Context(), "g", []admin.OffsetReset{{Topic: "t"}}, false) == nil {
+	if brokers.Groups.ResetGroup(t.Context(), "g", []admin.OffsetReset{{Topic: "t"}}, false) == nil {
 		t.Error("a group of an unknown type was reset")
 	}
 	if brokers.RecordRules(t.Context(), "t").Unknown == nil {

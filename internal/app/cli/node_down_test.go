@@ -35,7 +35,7 @@ func TestWhatAStoppedNodeHoldsIsNotReportedAsAbsent(t *testing.T) {
 	until("status", 0, "healthy")
 	until("topic create u -p 1 -r 3", 0, "")
 	commits := map[admin.TopicPartition]admin.Commit{{Topic: "u"}: {}}
-	if err := admin.New(b.Kafka(), time.Minute).Commit(t.Context(), "readers", commits); err != nil {
+	if err := admin.New(b.Kafka(), time.Minute).Groups.Commit(t.Context(), "readers", commits); err != nil {
 		t.Fatal(err)
 	}
 	until("partition move __consumer_offsets --to 2 --wait", 0, "")

@@ -87,14 +87,14 @@ func (n resetNode) commit(group, metadata string, topics ...string) {
 	for _, topic := range topics {
 		commits[admin.TopicPartition{Topic: topic}] = admin.Commit{Offset: 3, Metadata: &metadata}
 	}
-	if err := n.admin.Commit(n.Context(), group, commits); err != nil {
+	if err := n.admin.Groups.Commit(n.Context(), group, commits); err != nil {
 		n.Fatal(err)
 	}
 }
 
 func (n resetNode) wantCommit(group string, offset int64, metadata string) {
 	n.Helper()
-	commits, err := n.admin.Commits(n.Context(), group)
+	commits, err := n.admin.Groups.Commits(n.Context(), group)
 	got, ok := commits[admin.TopicPartition{Topic: "in"}]
 	if !ok {
 		n.Fatalf("group %s has no offset (error: %v)", group, err)
@@ -138,7 +138,7 @@ func (n resetNode) count(id string, protocol streams.GroupProtocol) (last int64)
 		n.Fatal(err)
 	}
 	err = harness.Await(n.Context(), time.Minute, harness.Until("the group is empty", func() bool {
-		g, err := n.admin.Group(n.Context(), id)
+		g, err := n.admin.Groups.Describe(n.Context(), id)
 		return err == nil && len(g.Members) == 0
 	}))
 	if err != nil {

@@ -85,12 +85,12 @@ func TestChangeOfReplicasContinuesAMoveInProgress(t *testing.T) {
 		return strings.Contains(r.stdout, "2,1,0") && strings.Contains(r.stdout, "replication  2")
 	}, "topic", "describe", "t")
 
-	plan, err := client.PlanReplication(t.Context(), []string{"t"}, 2, nil)
+	plan, err := client.Placement.PlanReplication(t.Context(), []string{"t"}, 2, nil)
 	if err != nil || len(plan.Moves) > 0 {
 		t.Fatalf("a second plan has moves: %+v, %v", plan, err)
 	}
 	restarted := false
-	err = client.AwaitReplication(t.Context(), plan, func(p admin.ReplicationProgress) {
+	err = client.Placement.AwaitReplication(t.Context(), plan, func(p admin.ReplicationProgress) {
 		if !restarted && slices.Equal(p.Waiting, []int32{2}) && p.Done == 0 {
 			restarted = true
 			cluster.Brokers[2].Restart()
@@ -120,12 +120,12 @@ func TestChangeOfReplicasEndsWithItsMove(t *testing.T) {
 			sh.must(strings.Repeat(strings.Repeat("x", 999)+"\n", 1000), "produce", topic)
 		}
 		sh.within(time.Minute, succeeds, "topic", "alter", topic, "-r", "3", "--no-wait")
-		plan, err := client.PlanReplication(t.Context(), []string{topic}, 3, nil)
+		plan, err := client.Placement.PlanReplication(t.Context(), []string{topic}, 3, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		err = client.AwaitReplication(ctx, plan, func(admin.ReplicationProgress) {
+		err = client.Placement.AwaitReplication(ctx, plan, func(admin.ReplicationProgress) {
 			for _, command := range commands {
 				sh.must("", strings.Fields(command)...)
 			}

@@ -52,7 +52,7 @@ func TestRegistryFollowsALink(t *testing.T) {
 			control := func(action wire.LinkAction) {
 				t.Helper()
 				command := wire.LinkCommand{Action: action, Name: "old", Spec: wire.LinkSpec{From: source.Addresses()[0].String()}}
-				if _, err := admin.New(client, time.Minute).ControlLink(t.Context(), command, time.Minute, nil); err != nil {
+				if _, err := admin.New(client, time.Minute).Links.ControlLink(t.Context(), command, time.Minute, nil); err != nil {
 					t.Fatal(err)
 				}
 			}

@@ -44,7 +44,7 @@ func TestUserNeeds(t *testing.T) {
 	if err := use(); err != nil {
 		t.Errorf("in observe mode: %v", err)
 	}
-	needs, silent, err := root.Needs(t.Context(), "alice", time.Now().Add(-time.Hour))
+	needs, silent, err := root.Access.Needs(t.Context(), "alice", time.Now().Add(-time.Hour))
 	if err != nil || len(silent) > 0 {
 		t.Fatal(silent, err)
 	}
@@ -52,10 +52,10 @@ func TestUserNeeds(t *testing.T) {
 	if want := (admin.Grant{Produce: []string{"words"}, Consume: []string{"words"}, Groups: []string{"readers"}}); !reflect.DeepEqual(grant, want) {
 		t.Errorf("needs %+v, want %+v", grant, want)
 	}
-	if later, _, err := root.Needs(t.Context(), "alice", time.Now().Add(time.Hour)); err != nil || len(later) > 0 {
+	if later, _, err := root.Access.Needs(t.Context(), "alice", time.Now().Add(time.Hour)); err != nil || len(later) > 0 {
 		t.Errorf("with a start time in the future: got needs %v and error %v, want neither", later, err)
 	}
-	if _, err := root.GrantACLs(t.Context(), "User:alice", grant, auth.Allow); err != nil {
+	if _, err := root.Access.GrantACLs(t.Context(), "User:alice", grant, auth.Allow); err != nil {
 		t.Fatal(err)
 	}
 	mode("enforce")

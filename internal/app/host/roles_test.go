@@ -53,37 +53,37 @@ func TestRoles(t *testing.T) {
 	}
 	grant := admin.Grant{Produce: []string{"words"}}
 
-	do(root.CreateRole(t.Context(), "billing"))
-	_, err := root.GrantACLs(t.Context(), "Role:billing", grant, auth.Allow)
+	do(root.Access.CreateRole(t.Context(), "billing"))
+	_, err := root.Access.GrantACLs(t.Context(), "Role:billing", grant, auth.Allow)
 	do(err)
 	if err := produce(); !errors.Is(err, kerr.TopicAuthorizationFailed) {
 		t.Errorf("without the role: %v", err)
 	}
-	do(root.ChangeMembers(t.Context(), "billing", []string{"alice"}, true))
+	do(root.Access.ChangeMembers(t.Context(), "billing", []string{"alice"}, true))
 	if err := produce(); err != nil {
 		t.Errorf("with the role: %v", err)
 	}
-	why, err := root.Decide(t.Context(), "alice", auth.Write, auth.Topic, "words")
+	why, err := root.Access.Decide(t.Context(), "alice", auth.Write, auth.Topic, "words")
 	do(err)
 	if !why.Allowed || !slices.ContainsFunc(why.ACLs, func(a admin.ACL) bool { return a.Principal == "Role:billing" }) {
 		t.Errorf("the decision does not name the role: %+v", why)
 	}
-	do(root.ChangeMembers(t.Context(), "billing", []string{"alice"}, false))
+	do(root.Access.ChangeMembers(t.Context(), "billing", []string{"alice"}, false))
 	if err := produce(); !errors.Is(err, kerr.TopicAuthorizationFailed) {
 		t.Errorf("after the role was revoked: %v", err)
 	}
-	do(root.ChangeMembers(t.Context(), "billing", []string{"alice"}, true))
-	do(root.DeleteRole(t.Context(), "billing"))
+	do(root.Access.ChangeMembers(t.Context(), "billing", []string{"alice"}, true))
+	do(root.Access.DeleteRole(t.Context(), "billing"))
 	if err := produce(); !errors.Is(err, kerr.TopicAuthorizationFailed) {
 		t.Errorf("after the role was deleted: %v", err)
 	}
 
 	// A user that may change configs must not be able to give itself a role, or to disable authorization.
-	_, err = root.GrantACLs(t.Context(), "User:alice", admin.Grant{Others: []admin.Right{{Operation: auth.AlterConfigs, Resource: auth.Cluster, Name: auth.ClusterName},
+	_, err = root.Access.GrantACLs(t.Context(), "User:alice", admin.Grant{Others: []admin.Right{{Operation: auth.AlterConfigs, Resource: auth.Cluster, Name: auth.ClusterName},
 		{Operation: auth.Describe, Resource: auth.Cluster, Name: auth.ClusterName}}}, auth.Allow)
 	do(err)
 	asAlice, observe, retention := admin.New(alice, 10*time.Second), "observe", "1000"
-	if err := asAlice.ChangeMembers(t.Context(), "admin", []string{"alice"}, true); !errors.Is(err, kerr.ClusterAuthorizationFailed) {
+	if err := asAlice.Access.ChangeMembers(t.Context(), "admin", []string{"alice"}, true); !errors.Is(err, kerr.ClusterAuthorizationFailed) {
 		t.Errorf("grant itself a role: %v", err)
 	}
 	if err := asAlice.AlterConfigs(t.Context(), admin.AllBrokers, []admin.ConfigChange{{Key: "authorizer.mode", Value: &observe}}, false); !errors.Is(err, kerr.ClusterAuthorizationFailed) {
@@ -101,16 +101,16 @@ func TestRoles(t *testing.T) {
 	}
 
 	// Built-in roles
-	if _, err := root.GrantACLs(t.Context(), "Role:reader", grant, auth.Allow); err == nil || !strings.Contains(err.Error(), "built in") {
+	if _, err := root.Access.GrantACLs(t.Context(), "Role:reader", grant, auth.Allow); err == nil || !strings.Contains(err.Error(), "built in") {
 		t.Errorf("change a built-in role: %v", err)
 	}
-	do(root.ChangeMembers(t.Context(), "reader", []string{"alice"}, true))
+	do(root.Access.ChangeMembers(t.Context(), "reader", []string{"alice"}, true))
 	if err := produce(); !errors.Is(err, kerr.TopicAuthorizationFailed) {
 		t.Errorf("produce as a reader: %v", err)
 	}
 	offsets, err := kadm.NewClient(alice).ListEndOffsets(t.Context(), "words")
 	do(errors.Join(err, offsets.Error()))
-	do(root.ChangeMembers(t.Context(), "admin", []string{"alice"}, true))
+	do(root.Access.ChangeMembers(t.Context(), "admin", []string{"alice"}, true))
 	if err := produce(); err != nil {
 		t.Errorf("produce as an admin: %v", err)
 	}

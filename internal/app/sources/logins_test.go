@@ -48,7 +48,7 @@ func connect(t *testing.T, options ...kgo.Opt) *kgo.Client {
 func startSecure(t *testing.T) (address, authority string, client *kgo.Client) {
 	d := apptest.Start(t, apptest.Secure(t, ""))
 	client = connect(t, apptest.AsAdmin(t, d)...)
-	expect(t, admin.New(client, time.Minute).CreateUser(t.Context(), "alice", "hush-hush-hush", false), "")
+	expect(t, admin.New(client, time.Minute).Access.CreateUser(t.Context(), "alice", "hush-hush-hush", false), "")
 	pem, err := os.ReadFile(apptest.AdminLogin(t, d).TLS.CA)
 	expect(t, err, "")
 	return d.Addresses()[0].String(), string(pem), client
@@ -107,7 +107,7 @@ func TestMissingRightsAreNamed(t *testing.T) {
 	expect(t, err, "")
 	destination := admin.New(connect(t, kgo.SeedBrokers(gregortest.Start(t).Addr())), time.Minute)
 	create := func() error {
-		_, err := destination.ControlLink(t.Context(), wire.LinkCommand{Action: wire.CreateLink, Name: "old", Spec: spec(t, address, alice+trusting(authority))}, time.Minute, nil)
+		_, err := destination.Links.ControlLink(t.Context(), wire.LinkCommand{Action: wire.CreateLink, Name: "old", Spec: spec(t, address, alice+trusting(authority))}, time.Minute, nil)
 		return err
 	}
 	for _, step := range []struct {

@@ -110,7 +110,7 @@ func TestRegistryInCluster(t *testing.T) {
 	// It takes a while for new nodes to become voters. Until they do, the cluster cannot survive the loss of the first
 	// node.
 	voters := func() (n int) {
-		if quorum := admin.New(client, time.Minute).Quorum(t.Context()); quorum != nil {
+		if quorum := admin.New(client, time.Minute).Nodes.Quorum(t.Context()); quorum != nil {
 			for _, m := range quorum.Members {
 				if quorum.IsVoter(m.Node) {
 					n++

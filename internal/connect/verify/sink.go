@@ -200,7 +200,7 @@ func (r *round) awaitSink(ctx context.Context, ends map[int32]int64) error {
 	brokers := admin.New(r.brokers, brokerTimeout)
 	least, advanced := int64(-1), time.Now()
 	for pause := pollInterval; ; pause = min(2*pause, time.Second) {
-		committed, err := brokers.Committed(ctx, r.sink.Group)
+		committed, err := brokers.Groups.Committed(ctx, r.sink.Group)
 		if err != nil {
 			return fmt.Errorf("read the offsets of the sink %s: %w", r.Sink, err)
 		}

@@ -35,7 +35,7 @@ func (w *Worker) sinkLag(ctx context.Context, name string, config connect.Config
 	ctx, cancel := context.WithTimeout(ctx, lagTimeout)
 	defer cancel()
 	sink := diagnose.Connector{Topics: config.List("topics"), TopicsRegex: config["topics.regex"]}
-	g, err := admin.New(w.client, lagTimeout).SinkGroup(ctx, name, sink.Reads())
+	g, err := admin.New(w.client, lagTimeout).Groups.SinkGroup(ctx, name, sink.Reads())
 	if err != nil {
 		return stored, &lag{Error: admin.Explain(err, "").Error()}
 	}

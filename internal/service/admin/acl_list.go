@@ -17,7 +17,7 @@ type ListedACL struct {
 }
 
 // ListACLs returns the ACLs that a filter selects, in the order of CompareACLs.
-func (c *Client) ListACLs(ctx context.Context, filter auth.Filter) ([]ListedACL, error) {
+func (c *AccessClient) ListACLs(ctx context.Context, filter auth.Filter) ([]ListedACL, error) {
 	acls, err := c.ACLs(ctx, filter.Type)
 	slices.SortFunc(acls, CompareACLs)
 	list := []ListedACL{}
@@ -42,7 +42,7 @@ func (g Grant) ACLs(principal string, permission auth.Permission) []auth.ACL {
 }
 
 // DeleteACLs deletes exactly the given ACLs, as far as they exist.
-func (c *Client) DeleteACLs(ctx context.Context, acls []auth.ACL) error {
+func (c *AccessClient) DeleteACLs(ctx context.Context, acls []auth.ACL) error {
 	request := kmsg.NewPtrDeleteACLsRequest()
 	for _, a := range acls {
 		request.Filters = append(request.Filters, kmsg.DeleteACLsRequestFilter{

@@ -108,13 +108,13 @@ func (g Grant) acls(principal string, permission auth.Permission) (acls []auth.A
 
 // GrantACLs creates the ACLs that allow or deny the operations in g for a principal, such as User:alice. It returns the
 // number of ACLs.
-func (c *Client) GrantACLs(ctx context.Context, principal string, g Grant, permission auth.Permission) (int, error) {
+func (c *AccessClient) GrantACLs(ctx context.Context, principal string, g Grant, permission auth.Permission) (int, error) {
 	acls := g.acls(principal, permission)
 	return len(acls), c.CreateACLs(ctx, acls)
 }
 
 // CreateACLs creates ACLs. ACLs that already exist are left unchanged.
-func (c *Client) CreateACLs(ctx context.Context, acls []auth.ACL) error {
+func (c *AccessClient) CreateACLs(ctx context.Context, acls []auth.ACL) error {
 	req := kmsg.NewPtrCreateACLsRequest()
 	for _, a := range acls {
 		req.Creations = append(req.Creations, kmsg.CreateACLsRequestCreation{
@@ -132,7 +132,7 @@ func (c *Client) CreateACLs(ctx context.Context, acls []auth.ACL) error {
 }
 
 // ACLs returns all ACLs for a resource type.
-func (c *Client) ACLs(ctx context.Context, resource auth.ResourceType) (acls []auth.ACL, err error) {
+func (c *AccessClient) ACLs(ctx context.Context, resource auth.ResourceType) (acls []auth.ACL, err error) {
 	req := kmsg.NewPtrDescribeACLsRequest()
 	req.ResourceType, req.ResourcePatternType = kmsg.ACLResourceType(resource), kmsg.ACLResourcePatternTypeAny
 	req.Operation, req.PermissionType = kmsg.ACLOperationAny, kmsg.ACLPermissionTypeAny
@@ -158,7 +158,7 @@ func aclOf(r kmsg.DescribeACLsResponseResource, e kmsg.DescribeACLsResponseResou
 
 // RevokeACLs deletes the ACLs for the rights in the grant, or all ACLs of the principal if the grant is empty. It
 // returns the number of deleted ACLs.
-func (c *Client) RevokeACLs(ctx context.Context, principal string, g Grant) (deleted int, err error) {
+func (c *AccessClient) RevokeACLs(ctx context.Context, principal string, g Grant) (deleted int, err error) {
 	filter := func(a auth.ACL) kmsg.DeleteACLsRequestFilter {
 		f := kmsg.DeleteACLsRequestFilter{ResourceType: kmsg.ACLResourceType(a.Type), ResourcePatternType: kmsg.ACLResourcePatternType(a.Pattern),
 			Principal: &principal, Operation: kmsg.ACLOperation(a.Operation), PermissionType: kmsg.ACLPermissionTypeAny}
@@ -211,7 +211,7 @@ type Decision struct {
 
 // Decide determines whether the ACLs allow a user to perform an operation on a resource. ACLs that are limited to
 // certain hosts do not affect Decision.Allowed. Decide does not take the cluster's super users into account.
-func (c *Client) Decide(ctx context.Context, user string, o auth.Operation, resource auth.ResourceType, name string) (*Decision, error) {
+func (c *AccessClient) Decide(ctx context.Context, user string, o auth.Operation, resource auth.ResourceType, name string) (*Decision, error) {
 	req := kmsg.NewPtrDescribeACLsRequest()
 	req.ResourceType, req.ResourceName, req.ResourcePatternType = kmsg.ACLResourceType(resource), &name, kmsg.ACLResourcePatternTypeMatch
 	req.Operation, req.PermissionType = kmsg.ACLOperationAny, kmsg.ACLPermissionTypeAny

@@ -38,7 +38,7 @@ func (c *Client) StrayTopics(ctx context.Context) (topics []StrayTopic, down []i
 		node int32
 	}
 	var all []replica
-	brokers, err := c.probed(ctx)
+	brokers, err := c.Nodes.probed(ctx)
 	for _, b := range brokers {
 		if !b.Examined() {
 			down = append(down, b.ID)
@@ -114,7 +114,7 @@ func (c *Client) Adopt(ctx context.Context, t StrayTopic, name string, configs m
 
 // adoptPartitions increases a topic's number of partitions.
 func (c *Client) adoptPartitions(ctx context.Context, t StrayTopic, name string, from, to int32, replicas int) error {
-	cluster, err := c.brokers(ctx)
+	cluster, err := c.Nodes.brokers(ctx)
 	var nodes []int32
 	for _, b := range cluster.Brokers {
 		nodes = append(nodes, b.ID)

@@ -12,24 +12,24 @@ import (
 
 // ControlBackup carries out a command, and returns the state after it. It calls progress while it waits, and gives up if
 // the cluster has reported an error for the duration of patience.
-func (c *Client) ControlBackup(ctx context.Context, command wire.BackupCommand, patience time.Duration, progress func(wire.BackupStatus)) (wire.BackupStatus, error) {
+func (c *BackupClient) ControlBackup(ctx context.Context, command wire.BackupCommand, patience time.Duration, progress func(wire.BackupStatus)) (wire.BackupStatus, error) {
 	outcome, err := c.controlBackup(ctx, command, patience, progress)
 	return backupStatus(outcome), err
 }
 
 // ResumeCluster carries out a wire.ResumeCluster command. It also returns the differences when they make it fail.
-func (c *Client) ResumeCluster(ctx context.Context, command wire.BackupCommand, patience time.Duration) (
+func (c *BackupClient) ResumeCluster(ctx context.Context, command wire.BackupCommand, patience time.Duration) (
 	wire.BackupStatus, []wire.Difference, error,
 ) {
 	outcome, err := c.controlBackup(ctx, command, patience, func(wire.BackupStatus) {})
 	return backupStatus(outcome), outcome.Differences, err
 }
 
-func (c *Client) controlBackup(ctx context.Context, command wire.BackupCommand, patience time.Duration, progress func(wire.BackupStatus)) (
+func (c *BackupClient) controlBackup(ctx context.Context, command wire.BackupCommand, patience time.Duration, progress func(wire.BackupStatus)) (
 	wire.Outcome, error,
 ) {
 	command.Ticket = rand.Uint64()
-	return c.control(ctx, order{tag: wire.BackupTag, command: command, patience: patience, watch: func(o wire.Outcome) string {
+	return c.nodes.control(ctx, order{tag: wire.BackupTag, command: command, patience: patience, watch: func(o wire.Outcome) string {
 		progress(backupStatus(o))
 		return backupStatus(o).Error
 	}})
@@ -38,8 +38,8 @@ func (c *Client) controlBackup(ctx context.Context, command wire.BackupCommand, 
 func backupStatus(o wire.Outcome) wire.BackupStatus { return *cmp.Or(o.Backup, new(wire.BackupStatus)) }
 
 // Backup returns the state of the cluster's backup.
-func (c *Client) Backup(ctx context.Context) (status wire.BackupStatus, err error) {
-	brokers, err := c.probed(ctx)
+func (c *BackupClient) Backup(ctx context.Context) (status wire.BackupStatus, err error) {
+	brokers, err := c.nodes.probed(ctx)
 	for _, b := range brokers {
 		if own := b.Health.Backup; own != nil && (own.Controller || !status.Controller && own.Newest >= status.Newest) {
 			status = *own
@@ -52,14 +52,14 @@ func (c *Client) Backup(ctx context.Context) (status wire.BackupStatus, err erro
 }
 
 // controllerAmong reports whether the active controller is one of the examined brokers.
-func (c *Client) controllerAmong(ctx context.Context, brokers []Broker) bool {
-	q := c.Quorum(ctx)
+func (c *BackupClient) controllerAmong(ctx context.Context, brokers []Broker) bool {
+	q := c.nodes.Quorum(ctx)
 	return q != nil && slices.ContainsFunc(brokers, func(b Broker) bool { return b.ID == q.Leader && b.Examined() })
 }
 
 // Bucket returns the bucket of the first node that reports one, or nil.
-func (c *Client) Bucket(ctx context.Context) (found *wire.BucketHealth, err error) {
-	brokers, err := c.probed(ctx)
+func (c *BackupClient) Bucket(ctx context.Context) (found *wire.BucketHealth, err error) {
+	brokers, err := c.nodes.probed(ctx)
 	for _, b := range brokers {
 		found = cmp.Or(found, b.Health.Bucket)
 	}
@@ -67,8 +67,8 @@ func (c *Client) Bucket(ctx context.Context) (found *wire.BucketHealth, err erro
 }
 
 // AdoptBucket carries out a wire.AdoptBucket or wire.ForgetBucket command, and returns what it changes, which may be nothing.
-func (c *Client) AdoptBucket(ctx context.Context, command wire.BackupCommand, patience time.Duration) ([]string, error) {
+func (c *BackupClient) AdoptBucket(ctx context.Context, command wire.BackupCommand, patience time.Duration) ([]string, error) {
 	command.Ticket = rand.Uint64()
-	outcome, err := c.control(ctx, order{tag: wire.BackupTag, command: command, patience: patience, watch: func(wire.Outcome) string { return "" }})
+	outcome, err := c.nodes.control(ctx, order{tag: wire.BackupTag, command: command, patience: patience, watch: func(wire.Outcome) string { return "" }})
 	return outcome.Messages, err
 }

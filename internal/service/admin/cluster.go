@@ -27,7 +27,7 @@ type Cluster struct {
 	Brokers    []Broker  `json:"brokers"`
 	Features   []Feature `json:"features"`
 	Quorum     *Quorum   `json:"quorum"` // nil if the cluster does not report it
-	// NotChecked is set only by Client.Cluster. If it has the quorum, Controller may be any broker.
+	// NotChecked is set only by NodeClient.Cluster. If it has the quorum, Controller may be any broker.
 	NotChecked diagnose.NotChecked `json:"not_checked,omitempty"`
 }
 
@@ -98,14 +98,14 @@ func (q *Quorum) IsVoter(id int32) bool {
 }
 
 // Describe returns the cluster's id, controller and brokers. It does not check whether the brokers are reachable.
-func (c *Client) Describe(ctx context.Context) (Cluster, error) {
+func (c *NodeClient) Describe(ctx context.Context) (Cluster, error) {
 	d, err := c.brokers(ctx)
 	return d, Explain(err, "")
 }
 
 // Cluster describes the cluster. It also contacts every broker that is not fenced. While the quorum has no leader, the
 // cluster fences no brokers, so a missing response is the only sign that a broker is down.
-func (c *Client) Cluster(ctx context.Context) (Cluster, error) {
+func (c *NodeClient) Cluster(ctx context.Context) (Cluster, error) {
 	d, err := c.brokersFromAny(ctx)
 	if err != nil {
 		return d, err
@@ -145,7 +145,7 @@ func (d *Cluster) addIntents() {
 }
 
 // Addresses returns the addresses of all brokers, as HOST:PORT.
-func (c *Client) Addresses(ctx context.Context) ([]string, error) {
+func (c *NodeClient) Addresses(ctx context.Context) ([]string, error) {
 	d, err := c.brokers(ctx)
 	var all []string
 	for _, b := range d.Brokers {
@@ -155,12 +155,12 @@ func (c *Client) Addresses(ctx context.Context) ([]string, error) {
 }
 
 // brokers sends a DescribeCluster request (KIP-700), or a Metadata request if the cluster does not support that.
-func (c *Client) brokers(ctx context.Context) (Cluster, error) {
+func (c *NodeClient) brokers(ctx context.Context) (Cluster, error) {
 	return c.brokersFrom(ctx, c.kafka)
 }
 
 // brokersFrom is like brokers, but sends the DescribeCluster request to the given broker.
-func (c *Client) brokersFrom(ctx context.Context, broker kmsg.Requestor) (Cluster, error) {
+func (c *NodeClient) brokersFrom(ctx context.Context, broker kmsg.Requestor) (Cluster, error) {
 	d := Cluster{Features: []Feature{}, Brokers: []Broker{}}
 	request := kmsg.NewPtrDescribeClusterRequest()
 	request.IncludeFencedBrokers = true
@@ -196,7 +196,7 @@ const probeTimeout = 3 * time.Second
 
 // probe concurrently asks all unfenced brokers to describe their log directories. It marks the brokers that do not
 // respond as unreachable.
-func (c *Client) probe(ctx context.Context, brokers []Broker) {
+func (c *NodeClient) probe(ctx context.Context, brokers []Broker) {
 	ctx, cancel := context.WithTimeout(ctx, min(c.timeout, probeTimeout))
 	defer cancel()
 	var all sync.WaitGroup
@@ -251,7 +251,7 @@ func features(ctx context.Context, broker kmsg.Requestor) ([]Feature, error) {
 }
 
 // Quorum describes the metadata quorum, or returns nil if the cluster does not report it.
-func (c *Client) Quorum(ctx context.Context) *Quorum {
+func (c *NodeClient) Quorum(ctx context.Context) *Quorum {
 	q, _ := describeQuorum(ctx, c.kafka)
 	return q
 }
@@ -311,45 +311,8 @@ func describeQuorum(ctx context.Context, broker kmsg.Requestor) (*Quorum, error)
 // stopDetectionTimeout is how long the cluster may take to notice that a node has stopped.
 const stopDetectionTimeout = 2 * time.Second
 
-// RemoveNode removes a stopped node from the cluster. It returns an error if the node is still serving, because the
-// node would simply register again. Unless discard is set, it returns an *OnlyCopyError if the node has the only copy of
-// a partition.
-func (c *Client) RemoveNode(ctx context.Context, id int32, discard bool) error {
-	for deadline := time.Now().Add(stopDetectionTimeout); ; {
-		cluster, err := c.brokers(ctx)
-		if err != nil {
-			return err
-		}
-		if !slices.ContainsFunc(cluster.Brokers, func(b Broker) bool { return b.ID == id && !b.Fenced }) {
-			break
-		}
-		if time.Now().After(deadline) {
-			if q := c.Quorum(ctx); q != nil && q.Leader < 0 { // no controller can notice that the node has stopped
-				return fmt.Errorf("cannot remove node %d while the cluster has no controller: start the voters that are down, "+
-					"or see \"gregor cluster recover --help\" if they are lost for good", id)
-			}
-			return fmt.Errorf("node %d is serving: stop it first", id)
-		}
-		if err := pause(ctx); err != nil {
-			return err
-		}
-	}
-	if !discard {
-		if err := c.CheckOnlyCopies(ctx, id); err != nil {
-			return err
-		}
-	}
-	request := kmsg.NewPtrUnregisterBrokerRequest()
-	request.BrokerID = id
-	response, err := request.RequestWith(ctx, c.kafka)
-	if err != nil {
-		return err
-	}
-	return refusal(response.ErrorCode, response.ErrorMessage)
-}
-
 // RemoveVoter takes a node out of the metadata quorum and waits until it has left.
-func (c *Client) RemoveVoter(ctx context.Context, id int32) error {
+func (c *NodeClient) RemoveVoter(ctx context.Context, id int32) error {
 	request := kmsg.NewPtrRemoveRaftVoterRequest()
 	request.VoterID = id
 	response, err := request.RequestWith(ctx, c.kafka)
@@ -372,7 +335,7 @@ func (c *Client) RemoveVoter(ctx context.Context, id int32) error {
 
 // AddVoter allows a node that was removed with RemoveVoter to vote again. The node becomes a voter only if the quorum
 // needs another voter.
-func (c *Client) AddVoter(ctx context.Context, id int32) error {
+func (c *NodeClient) AddVoter(ctx context.Context, id int32) error {
 	request := kmsg.NewPtrAddRaftVoterRequest()
 	request.VoterID, request.TimeoutMillis = id, int32(c.timeout.Milliseconds())
 	response, err := request.RequestWith(ctx, c.kafka)
@@ -398,4 +361,22 @@ func pause(ctx context.Context) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+}
+
+// probed returns the cluster's brokers, with the state of their disks and data. It fails if no broker reports that.
+func (c *NodeClient) probed(ctx context.Context) ([]Broker, error) {
+	cluster, err := c.brokers(ctx)
+	if err != nil {
+		return nil, err
+	}
+	c.probe(ctx, cluster.Brokers)
+	if slices.ContainsFunc(cluster.Brokers, Broker.Examined) {
+		return cluster.Brokers, nil
+	}
+	for _, b := range cluster.Brokers {
+		if b.refusal != nil {
+			return nil, withCode(b.refusal, "cannot read the state of the nodes: %s", NodeReason(b.ID, b.refusal))
+		}
+	}
+	return nil, errors.New(`no node answers at the address that it advertises: see "gregor doctor"`)
 }

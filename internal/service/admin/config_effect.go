@@ -74,7 +74,7 @@ func (c *Client) readBack(ctx context.Context, of Resource, changes []ConfigChan
 	defer cancel()
 	readings := []*configReading{{of: of}}
 	if of == AllBrokers {
-		cluster, err := c.brokers(ctx)
+		cluster, err := c.Nodes.brokers(ctx)
 		if err != nil {
 			return []*configReading{{of: of, err: err}}
 		}

@@ -42,7 +42,7 @@ var AllBrokers = Resource{kmsg.ConfigResourceTypeBroker, ""}
 
 // AnyBroker returns the config resource for an arbitrary unfenced broker.
 func (c *Client) AnyBroker(ctx context.Context) (Resource, error) {
-	cluster, err := c.brokers(ctx)
+	cluster, err := c.Nodes.brokers(ctx)
 	if err != nil {
 		return Resource{}, err
 	}

@@ -8,7 +8,7 @@ import (
 
 // consumerGroup describes a group that uses the consumer protocol (KIP-848). Kafka's DescribeGroups API only describes
 // classic groups.
-func (c *Client) consumerGroup(ctx context.Context, name string) (Group, error) {
+func (c *GroupClient) consumerGroup(ctx context.Context, name string) (Group, error) {
 	groups, err := c.admin.DescribeConsumerGroups(ctx, name)
 	if err != nil {
 		return Group{}, err
@@ -21,7 +21,7 @@ func (c *Client) consumerGroup(ctx context.Context, name string) (Group, error) 
 }
 
 // withOffsets adds the offsets and the lag to the description of a consumer group or a streams group.
-func (c *Client) withOffsets(ctx context.Context, described kadm.DescribedConsumerGroup, kind string) (Group, error) {
+func (c *GroupClient) withOffsets(ctx context.Context, described kadm.DescribedConsumerGroup, kind string) (Group, error) {
 	name := described.Group
 	offsets, err := c.admin.FetchOffsets(ctx, name)
 	if err != nil {
@@ -60,7 +60,7 @@ func (c *Client) withOffsets(ctx context.Context, described kadm.DescribedConsum
 }
 
 // lagOf returns how far each offset lags behind the end of its partition.
-func (c *Client) lagOf(ctx context.Context, offsets kadm.OffsetResponses) (kadm.GroupLag, error) {
+func (c *GroupClient) lagOf(ctx context.Context, offsets kadm.OffsetResponses) (kadm.GroupLag, error) {
 	topics := offsets.Offsets().TopicsSet().Topics()
 	if len(topics) == 0 {
 		return nil, nil

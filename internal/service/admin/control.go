@@ -29,7 +29,7 @@ type order struct {
 
 // control repeats a command until its outcome is final, or until it has not advanced for the duration of patience. It
 // returns the last outcome.
-func (c *Client) control(ctx context.Context, o order) (wire.Outcome, error) {
+func (c *NodeClient) control(ctx context.Context, o order) (wire.Outcome, error) {
 	var nodes []Broker
 	for working := time.Now(); ; {
 		outcome, err := c.askAny(ctx, &nodes, o)
@@ -55,7 +55,7 @@ func (c *Client) control(ctx context.Context, o order) (wire.Outcome, error) {
 }
 
 // askAny sends a command to the first node that answers, and drops those before it. It fills an empty list.
-func (c *Client) askAny(ctx context.Context, nodes *[]Broker, o order) (outcome wire.Outcome, err error) {
+func (c *NodeClient) askAny(ctx context.Context, nodes *[]Broker, o order) (outcome wire.Outcome, err error) {
 	if len(*nodes) == 0 {
 		var cluster Cluster
 		cluster, err = c.brokers(ctx)
@@ -81,7 +81,7 @@ func (r *slowRequest) Timeout() int32          { return r.millis }
 func (r *slowRequest) SetTimeout(millis int32) { r.millis = millis }
 
 // askTagged sends an AlterReplicaLogDirs request, and returns the outcome under a tag of its response.
-func (c *Client) askTagged(ctx context.Context, node int32, request kmsg.Request, tag uint32) (outcome wire.Outcome, err error) {
+func (c *NodeClient) askTagged(ctx context.Context, node int32, request kmsg.Request, tag uint32) (outcome wire.Outcome, err error) {
 	response, err := c.kafka.Broker(int(node)).Request(ctx, request)
 	if err == nil && !wire.Tag(&response.(*kmsg.AlterReplicaLogDirsResponse).UnknownTags, tag, &outcome) {
 		outcome.Error = "the node has refused the request: it needs a current version of Gregor, and the permission to alter the cluster"

@@ -19,7 +19,7 @@ import (
 const maxDiagnosticsBytes = 256 << 20
 
 // Diagnostics returns one of a node's files for a bug report. A profile delays the client's other requests to the node.
-func (c *Client) Diagnostics(ctx context.Context, node Broker, q wire.DiagnosticsQuery) ([]byte, error) {
+func (c *NodeClient) Diagnostics(ctx context.Context, node Broker, q wire.DiagnosticsQuery) ([]byte, error) {
 	var answer wire.Diagnostics
 	question := nodeQuery{tag: wire.DiagnosticsTag, value: q, takes: time.Duration(q.Seconds) * time.Second, needs: "Alter"}
 	if err := c.queryNode(ctx, node, question, &answer); err != nil {
@@ -57,7 +57,7 @@ func (r *slowQuery) Timeout() int32          { return r.millis }
 func (r *slowQuery) SetTimeout(millis int32) { r.millis = millis }
 
 // queryNode decodes a node's answer, or returns the reason why there is none.
-func (c *Client) queryNode(ctx context.Context, node Broker, q nodeQuery, answer any) error {
+func (c *NodeClient) queryNode(ctx context.Context, node Broker, q nodeQuery, answer any) error {
 	if node.Fenced {
 		return errors.New("it is down")
 	}

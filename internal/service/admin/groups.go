@@ -16,7 +16,7 @@ import (
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 )
 
-// ListedGroup is the group summary that Groups returns.
+// ListedGroup is the group summary that GroupClient.List returns.
 type ListedGroup struct {
 	Group       string `json:"group"`
 	State       string `json:"state"`
@@ -24,9 +24,9 @@ type ListedGroup struct {
 	Coordinator int32  `json:"coordinator"`
 }
 
-// Groups returns all groups, sorted by name. If some brokers do not respond, it returns the groups from the remaining
+// List returns all groups, sorted by name. If some brokers do not respond, it returns the groups from the remaining
 // brokers along with ErrIncomplete.
-func (c *Client) Groups(ctx context.Context) ([]ListedGroup, error) {
+func (c *GroupClient) List(ctx context.Context) ([]ListedGroup, error) {
 	groups, err := c.admin.ListGroups(ctx)
 	if err != nil && ignorePartialFailure(err) != nil {
 		return nil, err
@@ -34,7 +34,7 @@ func (c *Client) Groups(ctx context.Context) ([]ListedGroup, error) {
 	if err != nil {
 		err = ErrIncomplete
 	} else {
-		err = c.checkCoordinators(ctx, diagnose.PartGroups)
+		err = c.topics.checkCoordinators(ctx, diagnose.PartGroups)
 	}
 	list := []ListedGroup{}
 	for _, g := range groups.Sorted() {
@@ -90,8 +90,8 @@ type GroupOffset struct {
 	unfinished int64  // see diagnose.Cursor
 }
 
-// Group returns a group. It fails with a NotFoundError if the group does not exist.
-func (c *Client) Group(ctx context.Context, name string) (Group, error) {
+// Describe returns a group. It fails with a NotFoundError if the group does not exist.
+func (c *GroupClient) Describe(ctx context.Context, name string) (Group, error) {
 	g, err := c.describeGroup(ctx, name)
 	if err != nil {
 		return g, err
@@ -102,8 +102,8 @@ func (c *Client) Group(ctx context.Context, name string) (Group, error) {
 	return groups[0], err
 }
 
-// describeGroup is like Group, but leaves out the lags.
-func (c *Client) describeGroup(ctx context.Context, name string) (Group, error) {
+// describeGroup is like Describe, but leaves out the lags.
+func (c *GroupClient) describeGroup(ctx context.Context, name string) (Group, error) {
 	lags, err := c.admin.Lag(ctx, name)
 	if err != nil {
 		return Group{}, err
@@ -134,7 +134,7 @@ func (c *Client) describeGroup(ctx context.Context, name string) (Group, error) 
 
 // DescribeGroups returns groups without their offsets, in the given order. For groups that use the consumer protocol,
 // it does not return members either. It omits groups that no longer exist or that the user is not allowed to see.
-func (c *Client) DescribeGroups(ctx context.Context, names ...string) ([]Group, error) {
+func (c *GroupClient) DescribeGroups(ctx context.Context, names ...string) ([]Group, error) {
 	classic, err := c.admin.DescribeGroups(ctx, names...)
 	if err != nil {
 		return nil, err
@@ -162,10 +162,10 @@ func (c *Client) DescribeGroups(ctx context.Context, names ...string) ([]Group, 
 	return groups, nil
 }
 
-// Lags returns all groups with their offsets and lags, sorted by name. Like Groups, it may return ErrIncomplete.
-func (c *Client) Lags(ctx context.Context) ([]Group, error) {
+// Lags returns all groups with their offsets and lags, sorted by name. Like List, it may return ErrIncomplete.
+func (c *GroupClient) Lags(ctx context.Context) ([]Group, error) {
 	groups := []Group{}
-	listed, incomplete := c.Groups(ctx)
+	listed, incomplete := c.List(ctx)
 	if len(listed) == 0 {
 		return groups, incomplete
 	}
@@ -271,7 +271,7 @@ func (e *InUseError) Error() string {
 }
 
 // RemoveMember removes a member from its group, as if it had left.
-func (c *Client) RemoveMember(ctx context.Context, group, member string) error {
+func (c *GroupClient) RemoveMember(ctx context.Context, group, member string) error {
 	request := kmsg.NewPtrLeaveGroupRequest()
 	request.Group, request.MemberID = group, member
 	request.Members = []kmsg.LeaveGroupRequestMember{{MemberID: member}}
@@ -287,7 +287,7 @@ func (c *Client) RemoveMember(ctx context.Context, group, member string) error {
 }
 
 // DeleteGroup deletes a group and all of its committed offsets. It fails if the group has members.
-func (c *Client) DeleteGroup(ctx context.Context, name string) error {
+func (c *GroupClient) DeleteGroup(ctx context.Context, name string) error {
 	g, err := c.describeGroup(ctx, name)
 	if err != nil {
 		return err
@@ -298,7 +298,7 @@ func (c *Client) DeleteGroup(ctx context.Context, name string) error {
 
 // DeleteGroupOffsets deletes the offsets that a group has committed for a topic. It fails if the group's members
 // subscribe to the topic.
-func (c *Client) DeleteGroupOffsets(ctx context.Context, name, topic string) error {
+func (c *GroupClient) DeleteGroupOffsets(ctx context.Context, name, topic string) error {
 	g, err := c.describeGroup(ctx, name)
 	if err != nil {
 		return err
@@ -335,7 +335,7 @@ type Commit struct {
 }
 
 // Commits returns the offsets that a group has committed.
-func (c *Client) Commits(ctx context.Context, group string) (map[TopicPartition]Commit, error) {
+func (c *GroupClient) Commits(ctx context.Context, group string) (map[TopicPartition]Commit, error) {
 	answers, err := c.admin.FetchOffsets(ctx, group)
 	if err == nil {
 		err = answers.Error()
@@ -353,7 +353,7 @@ func (c *Client) Commits(ctx context.Context, group string) (map[TopicPartition]
 }
 
 // Committed returns the offsets that a group has committed, without their metadata.
-func (c *Client) Committed(ctx context.Context, group string) (map[TopicPartition]int64, error) {
+func (c *GroupClient) Committed(ctx context.Context, group string) (map[TopicPartition]int64, error) {
 	commits, err := c.Commits(ctx, group)
 	if err != nil {
 		return nil, err
@@ -366,7 +366,7 @@ func (c *Client) Committed(ctx context.Context, group string) (map[TopicPartitio
 }
 
 // Commit commits offsets on behalf of a group, which must have no members.
-func (c *Client) Commit(ctx context.Context, group string, offsets map[TopicPartition]Commit) error {
+func (c *GroupClient) Commit(ctx context.Context, group string, offsets map[TopicPartition]Commit) error {
 	commits := kadm.Offsets{}
 	for p, one := range offsets { // any order
 		o := kadm.Offset{Topic: p.Topic, Partition: p.Partition, At: one.Offset, LeaderEpoch: -1}
@@ -398,7 +398,7 @@ type OffsetReset struct {
 
 // PlanReset returns the offsets that a group would have after a reset to a position, without changing anything. If
 // partitions is empty, it covers all partitions with committed offsets. If create is set, the group need not exist.
-func (c *Client) PlanReset(ctx context.Context, name string, partitions []TopicPartition, to Position, create bool) ([]OffsetReset, error) {
+func (c *GroupClient) PlanReset(ctx context.Context, name string, partitions []TopicPartition, to Position, create bool) ([]OffsetReset, error) {
 	g, err := c.describeGroup(ctx, name)
 	var missing *NotFoundError
 	if err != nil && (!create || !errors.As(err, &missing)) {
@@ -412,7 +412,7 @@ func (c *Client) PlanReset(ctx context.Context, name string, partitions []TopicP
 }
 
 // PreviewReset is like PlanReset, but also works while the group has members. It also returns the number of members.
-func (c *Client) PreviewReset(ctx context.Context, name string, partitions []TopicPartition, to Position) (
+func (c *GroupClient) PreviewReset(ctx context.Context, name string, partitions []TopicPartition, to Position) (
 	plan []OffsetReset, members int, err error) {
 	g, err := c.describeGroup(ctx, name)
 	if err == nil {
@@ -421,7 +421,7 @@ func (c *Client) PreviewReset(ctx context.Context, name string, partitions []Top
 	return plan, len(g.Members), err
 }
 
-func (c *Client) planReset(ctx context.Context, g Group, partitions []TopicPartition, to Position) (
+func (c *GroupClient) planReset(ctx context.Context, g Group, partitions []TopicPartition, to Position) (
 	[]OffsetReset, error) {
 	committed := map[TopicPartition]*int64{}
 	for _, o := range g.Offsets {
@@ -433,7 +433,7 @@ func (c *Client) planReset(ctx context.Context, g Group, partitions []TopicParti
 	if len(partitions) == 0 {
 		return nil, fmt.Errorf("group %q has no committed offsets: specify the topics to reset", g.Group)
 	}
-	s, err := c.span(ctx, to, topicsOf(partitions))
+	s, err := c.topics.span(ctx, to, topicsOf(partitions))
 	if err != nil {
 		return nil, err
 	}
@@ -462,7 +462,7 @@ func (c *Client) planReset(ctx context.Context, g Group, partitions []TopicParti
 	if to.Kind == AtOffset && beyond == len(partitions) {
 		return nil, beyondEnd(to.N, partitions, s)
 	}
-	for i, records := range c.CountRanges(ctx, passed, true) {
+	for i, records := range c.topics.CountRanges(ctx, passed, true) {
 		plan[i].Records = records
 	}
 	return plan, nil
@@ -470,7 +470,7 @@ func (c *Client) planReset(ctx context.Context, g Group, partitions []TopicParti
 
 // ResetGroup commits the offsets in plan. The group must have no members. If the group does not exist, the share
 // argument determines whether it is created as a share group.
-func (c *Client) ResetGroup(ctx context.Context, name string, plan []OffsetReset, share bool) error {
+func (c *GroupClient) ResetGroup(ctx context.Context, name string, plan []OffsetReset, share bool) error {
 	g, err := c.describeGroup(ctx, name)
 	if _, missing := errors.AsType[*NotFoundError](err); err != nil && !missing {
 		return err // the group's type is unknown

@@ -27,7 +27,7 @@ func (d Disk) Full() bool { return kafka.DiskFull(d.Total, d.Free) }
 func (d Disk) Low() bool { return d.Total > 0 && d.Free >= 0 && d.Free < d.Total/20 }
 
 // disks asks a broker for its log directories (KIP-827), and sets its Health.
-func (c *Client) disks(ctx context.Context, b *Broker) ([]Disk, error) {
+func (c *NodeClient) disks(ctx context.Context, b *Broker) ([]Disk, error) {
 	request := disksRequest()
 	wire.SetTag(&request.UnknownTags, wire.HealthTag, true)
 	response, err := request.RequestWith(ctx, c.kafka.Broker(int(b.ID)))
@@ -67,7 +67,7 @@ func disksOf(response *kmsg.DescribeLogDirsResponse) ([]Disk, error) {
 }
 
 // DiskProblems returns a message for each disk that is full, hangs or has failed.
-func (c *Client) DiskProblems(ctx context.Context) []string {
+func (c *NodeClient) DiskProblems(ctx context.Context) []string {
 	cluster, err := c.brokers(ctx)
 	if err != nil {
 		return nil
@@ -102,7 +102,7 @@ func hungDisks(brokers []Broker) (all []wire.HungDisk) {
 // CheckNode returns an error unless the client's first seed broker responds and its disks are healthy and have free
 // space. It does not look at the rest of the cluster. The error matches kerr.ClusterAuthorizationFailed if the broker
 // responds, but the user may not see its disks.
-func (c *Client) CheckNode(ctx context.Context) error {
+func (c *NodeClient) CheckNode(ctx context.Context) error {
 	seeds := c.kafka.SeedBrokers()
 	if len(seeds) == 0 {
 		return fmt.Errorf("no broker to check")
@@ -131,7 +131,7 @@ func (c *Client) CheckNode(ctx context.Context) error {
 }
 
 // checkHung returns an error if one of the hung disks that a node has reported is its own.
-func (c *Client) checkHung(ctx context.Context, node kmsg.Requestor, hung []wire.HungDisk) error {
+func (c *NodeClient) checkHung(ctx context.Context, node kmsg.Requestor, hung []wire.HungDisk) error {
 	if len(hung) == 0 {
 		return nil
 	}

@@ -8,19 +8,21 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/gregorhq/gregor/internal/cluster/placement"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // ControlPlacement carries out a command. It does not wait for the moves that follow from it.
-func (c *Client) ControlPlacement(ctx context.Context, command wire.PlacementCommand) error {
-	_, err := c.control(ctx, order{tag: wire.PlacementTag, command: command, takes: probeTimeout, patience: c.timeout,
+func (c *PlacementClient) ControlPlacement(ctx context.Context, command wire.PlacementCommand) error {
+	_, err := c.nodes.control(ctx, order{tag: wire.PlacementTag, command: command, takes: probeTimeout, patience: c.timeout,
 		watch: func(wire.Outcome) string { return "" }})
 	return err
 }
 
 // WatchLayout calls done with one layout after another, until it returns true or an error. The context needs no deadline.
-func (c *Client) WatchLayout(ctx context.Context, done func(*Layout) (bool, error)) error {
+func (c *PlacementClient) WatchLayout(ctx context.Context, done func(*Layout) (bool, error)) error {
 	for {
 		began := time.Now()
 		l, err := c.Layout(ctx)
@@ -67,7 +69,7 @@ func (e *OnlyCopyError) Error() string {
 }
 
 // CheckOnlyCopies returns an *OnlyCopyError if a registered node has the only copy of a partition.
-func (c *Client) CheckOnlyCopies(ctx context.Context, id int32) error {
+func (c *PlacementClient) CheckOnlyCopies(ctx context.Context, id int32) error {
 	l, err := c.Layout(ctx)
 	if err != nil {
 		return fmt.Errorf("cannot check whether node %d has the only copy of a partition: %w", id, err)
@@ -100,4 +102,41 @@ func (e *OnlyCopyError) findSurvivors(c placement.Cluster) {
 	slices.Sort(e.Survivors)
 	slices.Sort(e.Electable)
 	e.Survivors, e.Electable = slices.Compact(e.Survivors), slices.Compact(e.Electable)
+}
+
+// RemoveNode removes a stopped node from the cluster. It returns an error if the node is still serving, because the
+// node would simply register again. Unless discard is set, it returns an *OnlyCopyError if the node has the only copy of
+// a partition.
+func (c *PlacementClient) RemoveNode(ctx context.Context, id int32, discard bool) error {
+	for deadline := time.Now().Add(stopDetectionTimeout); ; {
+		cluster, err := c.nodes.brokers(ctx)
+		if err != nil {
+			return err
+		}
+		if !slices.ContainsFunc(cluster.Brokers, func(b Broker) bool { return b.ID == id && !b.Fenced }) {
+			break
+		}
+		if time.Now().After(deadline) {
+			if q := c.nodes.Quorum(ctx); q != nil && q.Leader < 0 { // no controller can notice that the node has stopped
+				return fmt.Errorf("cannot remove node %d while the cluster has no controller: start the voters that are down, "+
+					"or see \"gregor cluster recover --help\" if they are lost for good", id)
+			}
+			return fmt.Errorf("node %d is serving: stop it first", id)
+		}
+		if err := pause(ctx); err != nil {
+			return err
+		}
+	}
+	if !discard {
+		if err := c.CheckOnlyCopies(ctx, id); err != nil {
+			return err
+		}
+	}
+	request := kmsg.NewPtrUnregisterBrokerRequest()
+	request.BrokerID = id
+	response, err := request.RequestWith(ctx, c.kafka)
+	if err != nil {
+		return err
+	}
+	return refusal(response.ErrorCode, response.ErrorMessage)
 }

@@ -20,13 +20,13 @@ type Cursor struct {
 }
 
 // LagsAt returns the lag of each cursor.
-func (c *Client) LagsAt(ctx context.Context, cursors []Cursor) []diagnose.Amount {
+func (c *GroupClient) LagsAt(ctx context.Context, cursors []Cursor) []diagnose.Amount {
 	ranges := make([]Range, len(cursors))
 	for i, one := range cursors {
 		from, to := one.Unread()
 		ranges[i] = Range{TopicPartition: one.TopicPartition, From: from, To: to}
 	}
-	lags := c.CountRanges(ctx, ranges, true)
+	lags := c.topics.CountRanges(ctx, ranges, true)
 	for i, one := range cursors {
 		lags[i] = one.Lag(lags[i])
 	}
@@ -48,7 +48,7 @@ func (o GroupOffset) Amount() diagnose.Amount {
 
 // SinkGroup returns the group of a sink connector that reads the topics for which reads returns true. The group need
 // not exist.
-func (c *Client) SinkGroup(ctx context.Context, connector string, reads func(topic string) bool) (Group, error) {
+func (c *GroupClient) SinkGroup(ctx context.Context, connector string, reads func(topic string) bool) (Group, error) {
 	g, err := c.describeGroup(ctx, diagnose.SinkGroupPrefix+connector)
 	if missing := (*NotFoundError)(nil); err != nil && !errors.As(err, &missing) {
 		return g, err
@@ -61,7 +61,7 @@ func (c *Client) SinkGroup(ctx context.Context, connector string, reads func(top
 
 // addSinks tells the groups of sink connectors which topics they read. The brokers do not know that before a sink's
 // first commit.
-func (c *Client) addSinks(ctx context.Context, groups []Group) {
+func (c *GroupClient) addSinks(ctx context.Context, groups []Group) {
 	if !slices.ContainsFunc(groups, func(g Group) bool { return strings.HasPrefix(g.Group, diagnose.SinkGroupPrefix) }) {
 		return
 	}
@@ -78,7 +78,7 @@ func (c *Client) addSinks(ctx context.Context, groups []Group) {
 }
 
 // addLags gives groups an offset for each partition of their topics, and sets the lags.
-func (c *Client) addLags(ctx context.Context, groups []Group) error {
+func (c *GroupClient) addLags(ctx context.Context, groups []Group) error {
 	if err := c.addPartitions(ctx, groups); err != nil {
 		return err
 	}
@@ -92,7 +92,7 @@ func (c *Client) addLags(ctx context.Context, groups []Group) error {
 	}
 	var listed span
 	if len(unlisted) > 0 {
-		listed, _ = c.span(ctx, Position{}, topicsOf(unlisted)) // each partition gets its own error below
+		listed, _ = c.topics.span(ctx, Position{}, topicsOf(unlisted)) // each partition gets its own error below
 	}
 	var cursors []Cursor
 	for _, g := range groups {
@@ -125,7 +125,7 @@ func (c *Client) addLags(ctx context.Context, groups []Group) error {
 
 // addPartitions adds the partitions of the groups' topics that have neither a commit nor a member. It removes those of
 // deleted topics.
-func (c *Client) addPartitions(ctx context.Context, groups []Group) error {
+func (c *GroupClient) addPartitions(ctx context.Context, groups []Group) error {
 	var names []string
 	for _, g := range groups {
 		names = append(names, topicsOf(g.partitions())...)
@@ -179,7 +179,7 @@ const maxAskedForConnectors = 3
 
 // Connectors returns the connectors that the cluster's nodes run, sorted by name. It fails with ErrConnectorsUnknown if
 // the brokers are not Gregor's, or if the client may not describe the cluster.
-func (c *Client) Connectors(ctx context.Context) ([]diagnose.Connector, error) {
+func (c *GroupClient) Connectors(ctx context.Context) ([]diagnose.Connector, error) {
 	brokers := append(c.kafka.SeedBrokers()[:1:1], c.kafka.DiscoveredBrokers()...)
 	for _, broker := range brokers[:min(len(brokers), 1+maxAskedForConnectors)] {
 		request := disksRequest()

@@ -61,7 +61,7 @@ func (l *Layout) Knows(id int32) bool {
 }
 
 // Layout returns the current layout. It takes at most the client's timeout.
-func (c *Client) Layout(ctx context.Context) (l *Layout, err error) {
+func (c *PlacementClient) Layout(ctx context.Context) (l *Layout, err error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	var answer placement.Layout
@@ -105,9 +105,9 @@ func askLayout(ctx context.Context, broker kmsg.Requestor) (answer placement.Lay
 // Any broker's metadata can be behind the controller's, so a plan could miss a topic or a move that the previous command
 // has just finished. A Gregor node catches up before it relays a response of the controller. Its metadata is therefore
 // current once the same node has listed the reassignments.
-func (c *Client) askOneBroker(ctx context.Context, read func(broker kmsg.Requestor) error) error {
+func (c *PlacementClient) askOneBroker(ctx context.Context, read func(broker kmsg.Requestor) error) error {
 	for {
-		cluster, err := c.brokers(ctx)
+		cluster, err := c.nodes.brokers(ctx)
 		if err != nil {
 			return err
 		}
@@ -136,12 +136,12 @@ func (b *watchedBroker) Request(ctx context.Context, request kmsg.Request) (kmsg
 }
 
 // assembleLayout uses only Kafka's requests.
-func (c *Client) assembleLayout(ctx context.Context, broker kmsg.Requestor) (*Layout, error) {
+func (c *PlacementClient) assembleLayout(ctx context.Context, broker kmsg.Requestor) (*Layout, error) {
 	partitions, err := currentPartitions(ctx, broker)
 	if err != nil {
 		return nil, err
 	}
-	cluster, err := c.brokersFrom(ctx, broker)
+	cluster, err := c.nodes.brokersFrom(ctx, broker)
 	if err != nil {
 		return nil, err
 	}
@@ -149,7 +149,7 @@ func (c *Client) assembleLayout(ctx context.Context, broker kmsg.Requestor) (*La
 	for _, b := range cluster.Brokers {
 		l.Brokers = append(l.Brokers, placement.Broker{ID: b.ID, Rack: *cmp.Or(b.Rack, new("")), Down: b.Fenced})
 	}
-	if quorum := c.Quorum(ctx); quorum != nil {
+	if quorum := c.nodes.Quorum(ctx); quorum != nil {
 		for _, m := range quorum.Members {
 			if quorum.IsVoter(m.Node) {
 				l.Voters = append(l.Voters, m.Node)
@@ -196,7 +196,7 @@ func byName(partitions []placement.Partition) map[TopicPartition]*placement.Part
 }
 
 // addMinInSync reads min.insync.replicas for all partitions. A topic without its own value gets at least largestDefault.
-func (c *Client) addMinInSync(ctx context.Context, l *Layout, largestDefault int) error {
+func (c *PlacementClient) addMinInSync(ctx context.Context, l *Layout, largestDefault int) error {
 	request := kmsg.NewPtrDescribeConfigsRequest()
 	for _, p := range l.Partitions {
 		if p.Number == 0 {

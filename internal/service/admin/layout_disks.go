@@ -17,13 +17,13 @@ import (
 
 // logDirsTimeout returns how long addDisks waits for the brokers. It is short, because a broker with a hung disk never
 // answers, but grows with the client's timeout, because one with many partitions answers late.
-func (c *Client) logDirsTimeout() time.Duration {
+func (c *PlacementClient) logDirsTimeout() time.Duration {
 	return min(max(2*time.Second, c.timeout/15), c.timeout/2)
 }
 
 // addDisks adds the disks, the sizes and the cordons (KIP-1066) of the brokers that answer, and lists the other running
 // brokers in Unmeasured.
-func (c *Client) addDisks(ctx context.Context, l *Layout) {
+func (c *PlacementClient) addDisks(ctx context.Context, l *Layout) {
 	ctx, cancel := context.WithTimeout(ctx, c.logDirsTimeout())
 	defer cancel()
 	dirs := make([][]kmsg.DescribeLogDirsResponseDir, len(l.Brokers))

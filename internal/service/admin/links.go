@@ -12,7 +12,7 @@ import (
 
 // ControlLink carries out a command, and returns its last outcome, even with an error. It calls progress, which may be
 // nil, while it waits. It gives up after errors, or obstacles to a promotion, have lasted for the duration of patience.
-func (c *Client) ControlLink(ctx context.Context, command wire.LinkCommand, patience time.Duration, progress func(wire.Outcome)) (wire.Outcome, error) {
+func (c *LinkClient) ControlLink(ctx context.Context, command wire.LinkCommand, patience time.Duration, progress func(wire.Outcome)) (wire.Outcome, error) {
 	command.Ticket = rand.Uint64()
 	promotes := command.Action == wire.PromoteLink && !command.DryRun
 	o := order{tag: wire.LinkTag, command: command, takes: 5 * time.Second, patience: patience, watch: func(outcome wire.Outcome) string {
@@ -27,7 +27,7 @@ func (c *Client) ControlLink(ctx context.Context, command wire.LinkCommand, pati
 	if command.Action == wire.CreateLink || command.Action == wire.UpdateLink || command.Action == wire.DeleteLink {
 		o.takes = time.Minute // the node asks each broker of the source, or changes each topic
 	}
-	outcome, err := c.control(ctx, o)
+	outcome, err := c.nodes.control(ctx, o)
 	if promotes && err != nil && (outcome.Again || ctx.Err() != nil) && c.withdrawPromotion(ctx, command) {
 		err = RefusedError(`the promotion has begun, and goes on: see "gregor link status ` + command.Name + `"`)
 	}
@@ -36,17 +36,17 @@ func (c *Client) ControlLink(ctx context.Context, command wire.LinkCommand, pati
 
 // withdrawPromotion replaces the request with a dry run, because it would stay valid for a few seconds. It reports
 // whether that was too late.
-func (c *Client) withdrawPromotion(ctx context.Context, command wire.LinkCommand) (begun bool) {
+func (c *LinkClient) withdrawPromotion(ctx context.Context, command wire.LinkCommand) (begun bool) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), probeTimeout)
 	defer cancel()
 	command.DryRun = true
-	outcome, _ := c.askAny(ctx, new([]Broker), order{tag: wire.LinkTag, command: command})
+	outcome, _ := c.nodes.askAny(ctx, new([]Broker), order{tag: wire.LinkTag, command: command})
 	return outcome.Link != nil && slices.ContainsFunc(outcome.Link.Topics, func(t wire.LinkedTopic) bool { return t.State == wire.Promoting })
 }
 
-// Links returns the state of all links, sorted by name.
-func (c *Client) Links(ctx context.Context) ([]wire.LinkStatus, error) {
-	brokers, err := c.probed(ctx)
+// List returns the state of all links, sorted by name.
+func (c *LinkClient) List(ctx context.Context) ([]wire.LinkStatus, error) {
+	brokers, err := c.nodes.probed(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -58,12 +58,12 @@ func (c *Client) Links(ctx context.Context) ([]wire.LinkStatus, error) {
 	if !slices.ContainsFunc(brokers, func(b Broker) bool { return b.HasHealth }) {
 		return []wire.LinkStatus{}, nil // only Gregor has links
 	}
-	quorum := c.Quorum(ctx)
+	quorum := c.nodes.Quorum(ctx)
 	if quorum == nil || quorum.Leader < 0 {
 		return nil, errors.New("cannot read the links: that needs an active controller, and the permission to describe the cluster")
 	}
 	controller := Broker{ID: quorum.Leader} // only the controller's answer shows that there are none
-	_, err = c.disks(ctx, &controller)
+	_, err = c.nodes.disks(ctx, &controller)
 	return append([]wire.LinkStatus{}, controller.Health.Links...), Explain(err, "")
 }
 
@@ -74,9 +74,9 @@ type TopicLink struct {
 }
 
 // TopicLinks returns the links of topics.
-func (c *Client) TopicLinks(ctx context.Context) (map[string]*TopicLink, error) {
+func (c *LinkClient) TopicLinks(ctx context.Context) (map[string]*TopicLink, error) {
 	all := map[string]*TopicLink{}
-	links, err := c.Links(ctx)
+	links, err := c.List(ctx)
 	for _, l := range links {
 		for _, t := range l.Topics {
 			if t.State != wire.Unlinked {

@@ -33,7 +33,7 @@ func (n Need) Right() Right { return n.right }
 // Needs returns the operations that a user has attempted since the given time and that no ACL allows. With
 // authorizer.mode=observe, the cluster allowed them anyway. Needs queries all brokers, because each one knows only
 // about its own clients. The "silent" result lists the brokers that did not respond.
-func (c *Client) Needs(ctx context.Context, user string, since time.Time) (needs []Need, silent []int32, err error) {
+func (c *AccessClient) Needs(ctx context.Context, user string, since time.Time) (needs []Need, silent []int32, err error) {
 	return c.refusals(ctx, "User:"+user, since)
 }
 
@@ -47,7 +47,7 @@ type AnonymousClient struct {
 // AnonymousClients returns the clients that have used the cluster without a login since the given time. A broker
 // remembers such clients only if it has an authorizer. The "more" result is true if there were too many clients for a
 // broker to remember all of them.
-func (c *Client) AnonymousClients(ctx context.Context, since time.Time) (all []AnonymousClient, more bool, err error) {
+func (c *AccessClient) AnonymousClients(ctx context.Context, since time.Time) (all []AnonymousClient, more bool, err error) {
 	found, silent, err := c.refusals(ctx, auth.WithoutLogin, since)
 	if err == nil && len(silent) > 0 {
 		err = fmt.Errorf("broker %d did not respond", silent[0])
@@ -65,8 +65,8 @@ func (c *Client) AnonymousClients(ctx context.Context, since time.Time) (all []A
 // refusals returns the operations that a principal has attempted since the given time and that no ACL allows. For
 // auth.WithoutLogin, it returns clients instead: their addresses and ids are in Need.Name. It fails if no broker
 // responds.
-func (c *Client) refusals(ctx context.Context, principal string, since time.Time) (needs []Need, silent []int32, err error) {
-	cluster, err := c.brokers(ctx)
+func (c *AccessClient) refusals(ctx context.Context, principal string, since time.Time) (needs []Need, silent []int32, err error) {
+	cluster, err := c.nodes.brokers(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -109,7 +109,7 @@ func (c *Client) refusals(ctx context.Context, principal string, since time.Time
 	return needs, silent, nil
 }
 
-func (c *Client) refusalsAt(ctx context.Context, broker int32, principal string) (needs []Need, err error) {
+func (c *AccessClient) refusalsAt(ctx context.Context, broker int32, principal string) (needs []Need, err error) {
 	request := kmsg.NewPtrDescribeConfigsRequest()
 	request.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: auth.RefusalsResource, ResourceName: principal}}
 	response, err := request.RequestWith(ctx, c.kafka.Broker(int(broker)))

@@ -89,12 +89,3 @@ func (c *Client) ConfiguredLike(ctx context.Context, like Resource) (names []str
 	}
 	return names, codeError(response.ErrorCode, nil)
 }
-
-// SupportsRoles reports whether the cluster has roles, which Apache Kafka does not.
-func (c *Client) SupportsRoles(ctx context.Context) (bool, error) {
-	_, err := c.ConfiguredLike(ctx, roleResource(""))
-	if errors.Is(err, errors.ErrUnsupported) {
-		return false, nil
-	}
-	return err == nil, err
-}

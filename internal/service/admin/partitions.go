@@ -38,11 +38,11 @@ func (c *Client) Partitions(ctx context.Context, names ...string) ([]Partition, 
 	if err != nil {
 		return nil, nil, err
 	}
-	cluster, err := c.brokers(ctx)
+	cluster, err := c.Nodes.brokers(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
-	c.probe(ctx, cluster.Brokers)
+	c.Nodes.probe(ctx, cluster.Brokers)
 	removeDownBrokers(topics, cluster.Brokers)
 	markOfflineReplicas(topics, cluster.Brokers)
 	partitions := []Partition{}

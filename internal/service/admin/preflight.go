@@ -24,11 +24,6 @@ func (c *Client) CheckAddPartitions(ctx context.Context, topic string, total int
 	return Explain(answers[topic].Err, answers[topic].ErrMessage)
 }
 
-// CheckRoleName returns an error if the cluster would not create a role with this name.
-func (c *Client) CheckRoleName(ctx context.Context, name string) error {
-	return c.AlterConfigs(ctx, roleResource(name), []ConfigChange{{kafka.RoleExists, new("true")}}, true)
-}
-
 // CheckClusterOperation returns an error unless the client may perform an operation on the cluster.
 func (c *Client) CheckClusterOperation(ctx context.Context, o auth.Operation) error {
 	request := kmsg.NewPtrDescribeClusterRequest()
@@ -57,7 +52,7 @@ func (c *Client) CheckDeleteTopic(ctx context.Context, topic string) error {
 // CheckSeesAllTopics returns an error unless the client may describe every topic. Brokers leave the other topics out of
 // their lists without a sign. The check therefore asks for each name that an ACL mentions, and for one that none does.
 func (c *Client) CheckSeesAllTopics(ctx context.Context) error {
-	acls, err := c.ACLs(ctx, auth.Topic)
+	acls, err := c.Access.ACLs(ctx, auth.Topic)
 	if errors.Is(err, kerr.SecurityDisabled) {
 		return nil
 	} else if err != nil {

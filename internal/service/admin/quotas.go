@@ -116,7 +116,7 @@ func (q *Quota) Limit() string {
 }
 
 // Quotas returns all client quotas: first those of users, then those of client ids, and then those of addresses.
-func (c *Client) Quotas(ctx context.Context) ([]Quota, error) {
+func (c *AccessClient) Quotas(ctx context.Context) ([]Quota, error) {
 	resp, err := kmsg.NewPtrDescribeClientQuotasRequest().RequestWith(ctx, c.kafka)
 	if err != nil {
 		return nil, Explain(err, "")
@@ -157,7 +157,7 @@ func compareNames(a, b *string) int {
 }
 
 // SetQuotas changes quotas that all belong to the same entity. A value of 0 removes a quota.
-func (c *Client) SetQuotas(ctx context.Context, quotas []Quota) error {
+func (c *AccessClient) SetQuotas(ctx context.Context, quotas []Quota) error {
 	var entry kmsg.AlterClientQuotasRequestEntry
 	for kind, field := range quotas[0].names() {
 		if name := *field; name != nil {

@@ -25,7 +25,7 @@ type Reassignment struct {
 }
 
 // Reassignments returns all reassignments in progress.
-func (c *Client) Reassignments(ctx context.Context) ([]Reassignment, error) {
+func (c *PlacementClient) Reassignments(ctx context.Context) ([]Reassignment, error) {
 	return listReassignments(ctx, c.kafka)
 }
 
@@ -52,7 +52,7 @@ func listReassignments(ctx context.Context, broker kmsg.Requestor) ([]Reassignme
 const noteMovesTimeout = time.Second
 
 // NoteMoves tells the topics which of their replicas are about to go. It does nothing if the cluster does not say.
-func (c *Client) NoteMoves(ctx context.Context, topics []Topic) {
+func (c *PlacementClient) NoteMoves(ctx context.Context, topics []Topic) {
 	isBehind := func(p Partition) bool { return len(p.ISR) < len(p.Replicas) }
 	if !slices.ContainsFunc(topics, func(t Topic) bool { return slices.ContainsFunc(t.Partitions, isBehind) }) {
 		return // a move ends when all its replicas are in sync
@@ -73,7 +73,7 @@ func (c *Client) NoteMoves(ctx context.Context, topics []Topic) {
 }
 
 // CancelReassignments stops the given reassignments. Their partitions revert to their previous replicas.
-func (c *Client) CancelReassignments(ctx context.Context, partitions []TopicPartition) error {
+func (c *PlacementClient) CancelReassignments(ctx context.Context, partitions []TopicPartition) error {
 	var moves []placement.Move
 	for _, p := range partitions {
 		moves = append(moves, placement.Move{Topic: p.Topic, Partition: p.Partition})
@@ -83,7 +83,7 @@ func (c *Client) CancelReassignments(ctx context.Context, partitions []TopicPart
 
 // alterAssignments sends one request for moves that have the same reason, and returns the first error. A move to nil
 // cancels a reassignment. It is no error if there is none.
-func (c *Client) alterAssignments(ctx context.Context, moves []placement.Move) error {
+func (c *PlacementClient) alterAssignments(ctx context.Context, moves []placement.Move) error {
 	request := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 	request.TimeoutMillis = int32(c.timeout.Milliseconds())
 	request.AllowReplicationFactorChange = slices.ContainsFunc(moves, func(m placement.Move) bool {
@@ -121,7 +121,7 @@ func (c *Client) alterAssignments(ctx context.Context, moves []placement.Move) e
 // the replication factor has changed since the move was planned.
 //
 // Moves without a reason count as a user's choice.
-func (c *Client) Reassign(ctx context.Context, moves []placement.Move) error {
+func (c *PlacementClient) Reassign(ctx context.Context, moves []placement.Move) error {
 	byReason := map[placement.Reason][]placement.Move{}
 	for _, m := range moves {
 		byReason[m.Reason] = append(byReason[m.Reason], m)
@@ -144,7 +144,7 @@ var ErrMovesContinue = errors.New("interrupted; the cluster will finish the move
 
 // Move moves partitions, waits until all replicas are copied, and makes the first replica of each partition its leader.
 // The context needs no deadline, because the client's timeout limits each request.
-func (c *Client) Move(ctx context.Context, moves []placement.Move) error {
+func (c *PlacementClient) Move(ctx context.Context, moves []placement.Move) error {
 	var partitions []TopicPartition
 	for _, m := range moves {
 		partitions = append(partitions, TopicPartition{Topic: m.Topic, Partition: m.Partition})
@@ -179,7 +179,7 @@ func (c *Client) Move(ctx context.Context, moves []placement.Move) error {
 		return fmt.Errorf("%s-%d: %w", missed.Topic, missed.Partition, ErrOvertaken)
 	}
 	return c.withTimeout(ctx, func(ctx context.Context) error {
-		_, err := c.ElectLeaders(ctx, partitions, false)
+		_, err := c.topics.ElectLeaders(ctx, partitions, false)
 		return err
 	})
 }
@@ -188,7 +188,7 @@ func (c *Client) Move(ctx context.Context, moves []placement.Move) error {
 var ErrOvertaken = errors.New("its move was cancelled or replaced")
 
 // CheckPlan returns ErrOvertaken unless all partitions are still where their moves begin.
-func (c *Client) CheckPlan(ctx context.Context, moves []placement.Move) error {
+func (c *PlacementClient) CheckPlan(ctx context.Context, moves []placement.Move) error {
 	changed, err := c.notAt(ctx, moves, func(m placement.Move) []int32 { return m.From })
 	if changed != nil {
 		return fmt.Errorf("%s-%d: %w", changed.Topic, changed.Partition, ErrOvertaken)
@@ -197,7 +197,7 @@ func (c *Client) CheckPlan(ctx context.Context, moves []placement.Move) error {
 }
 
 // notAt returns a move whose partition is neither on the expected brokers nor on its way there, or nil.
-func (c *Client) notAt(
+func (c *PlacementClient) notAt(
 	ctx context.Context, moves []placement.Move, expected func(placement.Move) []int32,
 ) (*placement.Move, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
@@ -222,7 +222,7 @@ func (c *Client) notAt(
 }
 
 // withTimeout runs a request with the client's timeout.
-func (c *Client) withTimeout(ctx context.Context, f func(context.Context) error) error {
+func (c *PlacementClient) withTimeout(ctx context.Context, f func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	return f(ctx)

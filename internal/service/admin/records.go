@@ -9,6 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/service/follow"
@@ -283,4 +285,34 @@ func (c *Client) Ranges(ctx context.Context, partitions []TopicPartition, from P
 // Unread returns the ranges that still contain records. See kit.Unread.
 func (c *Client) Unread(ctx context.Context, ranges []Range, committed bool) ([]Range, error) {
 	return kit.Unread(ctx, c.kafka, ranges, committed)
+}
+
+// BatchAt returns the records of the batch that contains an offset, from that offset on. The record at the offset
+// itself is missing if it has been deleted. BatchAt also returns the id of the topic that it has read.
+func (c *Client) BatchAt(ctx context.Context, tp TopicPartition, offset int64) ([]*kgo.Record, follow.ID, error) {
+	fail := func(err error) ([]*kgo.Record, follow.ID, error) {
+		return nil, follow.ID{}, fmt.Errorf("read offset %d of %s-%d: %w", offset, tp.Topic, tp.Partition, Explain(err, ""))
+	}
+	topics, err := c.admin.ListTopics(ctx, tp.Topic)
+	t := topics[tp.Topic]
+	if err = cmp.Or(err, t.Err); err != nil {
+		return fail(err)
+	}
+	req, partition := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
+	// A broker returns at least one whole batch.
+	partition.Partition, partition.FetchOffset, partition.PartitionMaxBytes = tp.Partition, offset, 1
+	req.MaxBytes, req.Topics = 1, []kmsg.FetchRequestTopic{{Topic: tp.Topic, TopicID: t.ID,
+		Partitions: []kmsg.FetchRequestTopicPartition{partition}}}
+	answer, err := c.FetchPartition(ctx, t.Partitions[tp.Partition].Leader, *req)
+	if errors.Is(err, kerr.OffsetOutOfRange) {
+		return nil, follow.ID(t.ID), nil
+	} else if err != nil {
+		return fail(err)
+	}
+	options := kgo.ProcessFetchPartitionOpts{Topic: tp.Topic, Partition: tp.Partition, Offset: offset}
+	fetched, _ := kgo.ProcessFetchPartition(options, answer, kgo.DefaultDecompressor(), nil)
+	if fetched.Err != nil {
+		return fail(fetched.Err)
+	}
+	return fetched.Records, follow.ID(t.ID), nil
 }

@@ -24,7 +24,7 @@ func (c *Client) ExplainRefusal(ctx context.Context, err error, topics ...string
 		}
 		return err
 	}
-	links, _ := c.TopicLinks(ctx) // without them, the explanation is less specific
+	links, _ := c.Links.TopicLinks(ctx) // without them, the explanation is less specific
 	for _, topic := range topics {
 		if l := links[topic]; l != nil && !l.State.Open() {
 			return Explain(err, fmt.Sprintf(`the link %s copies this topic from another cluster: write there, or run "gregor link promote %[1]s"`, l.Name))

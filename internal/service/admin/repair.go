@@ -24,27 +24,9 @@ type Repair struct {
 	Error     string     `json:"error,omitempty"`
 }
 
-// probed returns the cluster's brokers, with the state of their disks and data. It fails if no broker reports that.
-func (c *Client) probed(ctx context.Context) ([]Broker, error) {
-	cluster, err := c.brokers(ctx)
-	if err != nil {
-		return nil, err
-	}
-	c.probe(ctx, cluster.Brokers)
-	if slices.ContainsFunc(cluster.Brokers, Broker.Examined) {
-		return cluster.Brokers, nil
-	}
-	for _, b := range cluster.Brokers {
-		if b.refusal != nil {
-			return nil, withCode(b.refusal, "cannot read the state of the nodes: %s", NodeReason(b.ID, b.refusal))
-		}
-	}
-	return nil, errors.New(`no node answers at the address that it advertises: see "gregor doctor"`)
-}
-
 // Repairs returns the damaged replicas of the partitions, or of all partitions if the list is nil.
 func (c *Client) Repairs(ctx context.Context, partitions []TopicPartition) ([]Repair, diagnose.NotChecked, error) {
-	brokers, err := c.probed(ctx)
+	brokers, err := c.Nodes.probed(ctx)
 	repairs := []Repair{}
 	for _, b := range brokers {
 		for _, f := range b.Health.Faults {

@@ -35,8 +35,8 @@ func (p *ReplicationPlan) Shrinks() bool {
 // PlanReplication plans how each partition of the topics gets the given number of replicas; see placement.Plan.Resize.
 // configs are changes that the caller is going to make to the same topics. If the number is not possible, the error
 // wraps kerr.InvalidReplicationFactor.
-func (c *Client) PlanReplication(ctx context.Context, names []string, replicas int, configs []ConfigChange) (*ReplicationPlan, error) {
-	if _, err := c.Topics(ctx, names...); err != nil {
+func (c *PlacementClient) PlanReplication(ctx context.Context, names []string, replicas int, configs []ConfigChange) (*ReplicationPlan, error) {
+	if _, err := c.topics.Topics(ctx, names...); err != nil {
 		return nil, err
 	}
 	l, err := c.Layout(ctx)
@@ -47,7 +47,7 @@ func (c *Client) PlanReplication(ctx context.Context, names []string, replicas i
 	plan, partitions := l.Plan(), byName(l.Partitions)
 	for _, name := range names {
 		if partitions[TopicPartition{Topic: name, Partition: 0}] == nil {
-			return nil, c.topicNotFound(ctx, name)
+			return nil, c.topics.topicNotFound(ctx, name)
 		}
 		if stuck := plan.Resize(name, replicas, placement.Scope{}); len(stuck) > 0 {
 			return nil, l.resizeError(partitions[TopicPartition{Topic: name, Partition: stuck[0].Partition}], stuck[0].Obstacle, replicas)
@@ -97,9 +97,9 @@ func (l *Layout) tooFew(topic string, replicas int) error {
 // CheckMinInSync returns an error if a topic's min.insync.replicas is above the given number of replicas, once the
 // configs are changed. A cluster would never finish such a reassignment, or would refuse writes after it. If the user
 // may not see the topic's configs, the check is left to the cluster.
-func (c *Client) CheckMinInSync(ctx context.Context, topic string, replicas int, changes []ConfigChange) error {
+func (c *PlacementClient) CheckMinInSync(ctx context.Context, topic string, replicas int, changes []ConfigChange) error {
 	const key = "min.insync.replicas"
-	entries, err := c.Configs(ctx, TopicResource(topic))
+	entries, err := c.topics.Configs(ctx, TopicResource(topic))
 	if err != nil && !errors.Is(err, kerr.TopicAuthorizationFailed) {
 		return err
 	}
@@ -138,7 +138,7 @@ const metadataLag = 2 * time.Second
 
 // AwaitReplication waits until all partitions of a plan that has been started have their replicas, and the new ones are
 // in sync. It calls report after each look. The context needs no deadline.
-func (c *Client) AwaitReplication(ctx context.Context, plan *ReplicationPlan, report func(ReplicationProgress)) error {
+func (c *PlacementClient) AwaitReplication(ctx context.Context, plan *ReplicationPlan, report func(ReplicationProgress)) error {
 	for onCourse := time.Now(); ; {
 		var progress ReplicationProgress
 		var stray *placement.Partition
@@ -175,11 +175,11 @@ func (c *Client) AwaitReplication(ctx context.Context, plan *ReplicationPlan, re
 
 // awaitVoters gives nodes that have just joined a moment to become voters. Until they are, the cluster cannot elect one
 // of the new replicas if the first node fails.
-func (c *Client) awaitVoters(ctx context.Context) {
+func (c *PlacementClient) awaitVoters(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, min(c.timeout, 5*time.Second))
 	defer cancel()
 	for {
-		if q := c.Quorum(ctx); q == nil || len(q.Joining) == 0 || pause(ctx) != nil {
+		if q := c.nodes.Quorum(ctx); q == nil || len(q.Joining) == 0 || pause(ctx) != nil {
 			return
 		}
 	}
@@ -230,7 +230,7 @@ func currentTopics(ctx context.Context, broker kmsg.Requestor, names ...string) 
 
 // ReplicaSizes returns the size in bytes of each replica of some partitions, by partition and broker. It leaves out
 // brokers that do not respond.
-func (c *Client) ReplicaSizes(ctx context.Context, partitions []TopicPartition) map[TopicPartition]map[int32]int64 {
+func (c *PlacementClient) ReplicaSizes(ctx context.Context, partitions []TopicPartition) map[TopicPartition]map[int32]int64 {
 	ctx, cancel := context.WithTimeout(ctx, min(c.timeout, probeTimeout))
 	defer cancel()
 	sizes := map[TopicPartition]map[int32]int64{}

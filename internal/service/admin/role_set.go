@@ -9,7 +9,7 @@ import (
 
 // SetRole adds and removes members atomically, whatever the role has now. If exists is set, it creates the role if
 // necessary. Otherwise, the role ends with its last member. The role's ACLs stay.
-func (c *Client) SetRole(ctx context.Context, name string, exists bool, add, remove []string) error {
+func (c *AccessClient) SetRole(ctx context.Context, name string, exists bool, add, remove []string) error {
 	changes := []ConfigChange{{Key: kafka.RoleExists}}
 	if exists && auth.BuiltInRoles[name] == nil {
 		changes[0].Value = new("true")
@@ -20,5 +20,5 @@ func (c *Client) SetRole(ctx context.Context, name string, exists bool, add, rem
 	for _, user := range remove {
 		changes = append(changes, ConfigChange{Key: member(user)})
 	}
-	return c.AlterConfigs(ctx, roleResource(name), changes, false)
+	return c.configs.AlterConfigs(ctx, roleResource(name), changes, false)
 }

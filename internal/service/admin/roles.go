@@ -31,7 +31,7 @@ func member(user string) string {
 }
 
 // Roles returns all roles, sorted by name.
-func (c *Client) Roles(ctx context.Context) ([]Role, error) {
+func (c *AccessClient) Roles(ctx context.Context) ([]Role, error) {
 	list := kmsg.NewPtrListConfigResourcesRequest()
 	list.ResourceTypes = []int8{int8(kafka.RoleResource)}
 	listed, err := list.RequestWith(ctx, c.kafka)
@@ -76,7 +76,7 @@ func (c *Client) Roles(ctx context.Context) ([]Role, error) {
 }
 
 // Role returns one role. It fails with a NotFoundError if the role does not exist.
-func (c *Client) Role(ctx context.Context, name string) (Role, error) {
+func (c *AccessClient) Role(ctx context.Context, name string) (Role, error) {
 	roles, err := c.Roles(ctx)
 	if err != nil {
 		return Role{}, err
@@ -93,7 +93,7 @@ func (c *Client) Role(ctx context.Context, name string) (Role, error) {
 
 // rolesOf returns the roles of a user. If the cluster does not support roles, as is the case with Apache Kafka, it
 // returns no roles and no error.
-func (c *Client) rolesOf(ctx context.Context, user string) (names []string, err error) {
+func (c *AccessClient) rolesOf(ctx context.Context, user string) (names []string, err error) {
 	roles, err := c.Roles(ctx)
 	var refused *kerr.Error
 	if errors.As(err, &refused) && refused != kerr.ClusterAuthorizationFailed && !refused.Retriable {
@@ -110,16 +110,16 @@ func (c *Client) rolesOf(ctx context.Context, user string) (names []string, err 
 }
 
 // CreateRole creates a role that has no permissions or members yet.
-func (c *Client) CreateRole(ctx context.Context, name string) error {
+func (c *AccessClient) CreateRole(ctx context.Context, name string) error {
 	if role, err := c.Role(ctx, name); err == nil {
 		return fmt.Errorf("role %q already exists", role.Role)
 	}
 	yes := "true"
-	return c.AlterConfigs(ctx, roleResource(name), []ConfigChange{{kafka.RoleExists, &yes}}, false)
+	return c.configs.AlterConfigs(ctx, roleResource(name), []ConfigChange{{kafka.RoleExists, &yes}}, false)
 }
 
 // ChangeMembers adds users to a role, or removes them.
-func (c *Client) ChangeMembers(ctx context.Context, name string, users []string, add bool) error {
+func (c *AccessClient) ChangeMembers(ctx context.Context, name string, users []string, add bool) error {
 	role, err := c.Role(ctx, name)
 	if err != nil {
 		return err
@@ -134,11 +134,11 @@ func (c *Client) ChangeMembers(ctx context.Context, name string, users []string,
 		}
 		changes = append(changes, change)
 	}
-	return c.AlterConfigs(ctx, roleResource(name), changes, false)
+	return c.configs.AlterConfigs(ctx, roleResource(name), changes, false)
 }
 
 // DeleteRole deletes a role and its permissions.
-func (c *Client) DeleteRole(ctx context.Context, name string) error {
+func (c *AccessClient) DeleteRole(ctx context.Context, name string) error {
 	role, err := c.Role(ctx, name)
 	if err != nil {
 		return err
@@ -153,11 +153,11 @@ func (c *Client) DeleteRole(ctx context.Context, name string) error {
 	for _, user := range role.Members {
 		changes = append(changes, ConfigChange{Key: member(user)})
 	}
-	return c.AlterConfigs(ctx, roleResource(name), changes, false)
+	return c.configs.AlterConfigs(ctx, roleResource(name), changes, false)
 }
 
 // RoleACLs returns the permissions of a role.
-func (c *Client) RoleACLs(ctx context.Context, name string) (acls []ACL, err error) {
+func (c *AccessClient) RoleACLs(ctx context.Context, name string) (acls []ACL, err error) {
 	acls = []ACL{}
 	for _, a := range auth.BuiltInRoles[name] {
 		acls = append(acls, readable(&a))
@@ -180,4 +180,18 @@ func (c *Client) RoleACLs(ctx context.Context, name string) (acls []ACL, err err
 		}
 	}
 	return acls, nil
+}
+
+// SupportsRoles reports whether the cluster has roles, which Apache Kafka does not.
+func (c *AccessClient) SupportsRoles(ctx context.Context) (bool, error) {
+	_, err := c.configs.ConfiguredLike(ctx, roleResource(""))
+	if errors.Is(err, errors.ErrUnsupported) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// CheckRoleName returns an error if the cluster would not create a role with this name.
+func (c *AccessClient) CheckRoleName(ctx context.Context, name string) error {
+	return c.configs.AlterConfigs(ctx, roleResource(name), []ConfigChange{{kafka.RoleExists, new("true")}}, true)
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // SetSCRAMPassword sets a user's password for the named mechanisms only. It creates the user if necessary.
-func (c *Client) SetSCRAMPassword(ctx context.Context, user, password string, mechanisms []string) error {
+func (c *AccessClient) SetSCRAMPassword(ctx context.Context, user, password string, mechanisms []string) error {
 	for _, m := range scramMechanisms {
 		if !slices.Contains(mechanisms, m.String()) {
 			continue

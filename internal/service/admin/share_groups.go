@@ -10,10 +10,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/gregorhq/gregor/internal/service/follow"
 )
 
 // ShareType is the Type of a share group (KIP-932).
@@ -21,7 +17,7 @@ const ShareType = "share"
 
 // otherGroup describes a group that DescribeGroups does not know: a consumer protocol group, a streams group or a share
 // group.
-func (c *Client) otherGroup(ctx context.Context, name string) (Group, error) {
+func (c *GroupClient) otherGroup(ctx context.Context, name string) (Group, error) {
 	g, err := c.consumerGroup(ctx, name)
 	if errors.Is(err, kerr.GroupIDNotFound) {
 		g, err = c.streamsGroup(ctx, name)
@@ -34,7 +30,7 @@ func (c *Client) otherGroup(ctx context.Context, name string) (Group, error) {
 
 // shareGroup describes a share group. The Committed field of its offsets holds the start offset. Several members can
 // read a partition, so the Member and Client fields list all of them, separated by commas.
-func (c *Client) shareGroup(ctx context.Context, name string) (Group, error) {
+func (c *GroupClient) shareGroup(ctx context.Context, name string) (Group, error) {
 	groups, err := c.admin.DescribeShareGroups(ctx, name)
 	described := groups[name]
 	if err = cmp.Or(err, described.Err); err != nil {
@@ -82,7 +78,7 @@ func shareOffsetOf(from kadm.ShareOffset, readers []Member) GroupOffset {
 }
 
 // resetShareGroup sets the start offsets of a share group, and creates the group if necessary.
-func (c *Client) resetShareGroup(ctx context.Context, name string, plan []OffsetReset) error {
+func (c *GroupClient) resetShareGroup(ctx context.Context, name string, plan []OffsetReset) error {
 	offsets := kadm.Offsets{}
 	for _, p := range plan {
 		offsets.AddOffset(p.Topic, p.Partition, p.After, -1)
@@ -98,34 +94,4 @@ func (c *Client) resetShareGroup(ctx context.Context, name string, plan []Offset
 		return fmt.Errorf("set the offsets of group %q: %w", name, Explain(err, ""))
 	}
 	return nil
-}
-
-// BatchAt returns the records of the batch that contains an offset, from that offset on. The record at the offset
-// itself is missing if it has been deleted. BatchAt also returns the id of the topic that it has read.
-func (c *Client) BatchAt(ctx context.Context, tp TopicPartition, offset int64) ([]*kgo.Record, follow.ID, error) {
-	fail := func(err error) ([]*kgo.Record, follow.ID, error) {
-		return nil, follow.ID{}, fmt.Errorf("read offset %d of %s-%d: %w", offset, tp.Topic, tp.Partition, Explain(err, ""))
-	}
-	topics, err := c.admin.ListTopics(ctx, tp.Topic)
-	t := topics[tp.Topic]
-	if err = cmp.Or(err, t.Err); err != nil {
-		return fail(err)
-	}
-	req, partition := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
-	// A broker returns at least one whole batch.
-	partition.Partition, partition.FetchOffset, partition.PartitionMaxBytes = tp.Partition, offset, 1
-	req.MaxBytes, req.Topics = 1, []kmsg.FetchRequestTopic{{Topic: tp.Topic, TopicID: t.ID,
-		Partitions: []kmsg.FetchRequestTopicPartition{partition}}}
-	answer, err := c.FetchPartition(ctx, t.Partitions[tp.Partition].Leader, *req)
-	if errors.Is(err, kerr.OffsetOutOfRange) {
-		return nil, follow.ID(t.ID), nil
-	} else if err != nil {
-		return fail(err)
-	}
-	options := kgo.ProcessFetchPartitionOpts{Topic: tp.Topic, Partition: tp.Partition, Offset: offset}
-	fetched, _ := kgo.ProcessFetchPartition(options, answer, kgo.DefaultDecompressor(), nil)
-	if fetched.Err != nil {
-		return fail(fetched.Err)
-	}
-	return fetched.Records, follow.ID(t.ID), nil
 }

@@ -16,7 +16,7 @@ import (
 const brokerHeadStart = 500 * time.Millisecond
 
 // brokersFromAny is like brokers, but a silent broker does not hold it up.
-func (c *Client) brokersFromAny(ctx context.Context) (Cluster, error) {
+func (c *NodeClient) brokersFromAny(ctx context.Context) (Cluster, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	type answer struct {
@@ -48,7 +48,7 @@ func (c *Client) brokersFromAny(ctx context.Context) (Cluster, error) {
 }
 
 // informant returns where to send requests that any broker can answer, given the result of probe.
-func (c *Client) informant(brokers []Broker) kmsg.Requestor {
+func (c *NodeClient) informant(brokers []Broker) kmsg.Requestor {
 	serving := slices.IndexFunc(brokers, func(b Broker) bool { return b.State == Serving })
 	anyUnreachable := slices.ContainsFunc(brokers, func(b Broker) bool { return b.State == Unreachable })
 	if serving < 0 || !anyUnreachable {

@@ -17,7 +17,7 @@ const StreamsType = "streams"
 
 // streamsGroup describes a streams group. It reports the input partitions of each member's active tasks as that
 // member's assigned partitions.
-func (c *Client) streamsGroup(ctx context.Context, name string) (Group, error) {
+func (c *GroupClient) streamsGroup(ctx context.Context, name string) (Group, error) {
 	coordinator := kit.NewCoordinator(c.kafka, name)
 	resp, err := coordinator.Request(ctx, &kmsg.StreamsGroupDescribeRequest{Groups: []string{name}})
 	if err != nil {

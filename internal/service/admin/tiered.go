@@ -56,7 +56,7 @@ func (c *Client) ExplainRead(ctx context.Context, tp TopicPartition, err error) 
 		return err
 	}
 	leader := Broker{ID: p.Leader}
-	if _, failed := c.disks(ctx, &leader); failed != nil || leader.Health.Bucket == nil {
+	if _, failed := c.Nodes.disks(ctx, &leader); failed != nil || leader.Health.Bucket == nil {
 		return err
 	}
 	if mayBeGap {
@@ -80,7 +80,7 @@ func explainGap(err error, tp TopicPartition, gaps []string) error {
 
 // Tiered returns what a topic has in the bucket, or nil if no broker reports that.
 func (c *Client) Tiered(ctx context.Context, topic string) (*diagnose.Tiered, error) {
-	brokers, err := c.probed(ctx)
+	brokers, err := c.Nodes.probed(ctx)
 	s := diagnose.Snapshot{Time: time.Now()}
 	for _, b := range brokers {
 		s.Nodes = append(s.Nodes, diagnose.Node{Health: b.Health})

@@ -75,7 +75,7 @@ func CheckTopQuery(q *wire.UsageQuery) error {
 }
 
 // Top measures the traffic on all nodes at once, and returns up to limit rows. Callers must show Top.Missing.
-func (c *Client) Top(ctx context.Context, q wire.UsageQuery, limit int) (Top, error) {
+func (c *NodeClient) Top(ctx context.Context, q wire.UsageQuery, limit int) (Top, error) {
 	listing, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	cluster, err := c.brokers(listing)

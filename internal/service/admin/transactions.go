@@ -20,7 +20,7 @@ type Transaction struct {
 	State       string `json:"state"`
 	Coordinator int32  `json:"coordinator"`
 	Producer    int64  `json:"producer"`
-	// The fields below are set only by Client.Transaction.
+	// The fields below are set only by TransactionClient.Describe.
 	Epoch      *int16        `json:"epoch,omitempty"`
 	TimeoutMs  int32         `json:"timeout_ms,omitempty"`
 	Started    *time.Time    `json:"started,omitempty"` // nil if the producer has not begun a transaction
@@ -33,9 +33,9 @@ type PartitionID struct {
 	Partition int32  `json:"partition"`
 }
 
-// Transactions returns the state of all transactional ids, sorted by id. Like Groups, it may return an incomplete list
+// List returns the state of all transactional ids, sorted by id. Like GroupClient.List, it may return an incomplete list
 // together with ErrIncomplete.
-func (c *Client) Transactions(ctx context.Context) ([]Transaction, error) {
+func (c *TransactionClient) List(ctx context.Context) ([]Transaction, error) {
 	listed, err := c.admin.ListTransactions(ctx, nil, nil)
 	if err != nil && ignorePartialFailure(err) != nil {
 		return nil, err
@@ -43,7 +43,7 @@ func (c *Client) Transactions(ctx context.Context) ([]Transaction, error) {
 	if err != nil {
 		err = ErrIncomplete
 	} else {
-		err = c.checkCoordinators(ctx, diagnose.PartTransactions)
+		err = c.topics.checkCoordinators(ctx, diagnose.PartTransactions)
 	}
 	list := []Transaction{}
 	for _, t := range listed.Sorted() {
@@ -52,8 +52,8 @@ func (c *Client) Transactions(ctx context.Context) ([]Transaction, error) {
 	return list, err
 }
 
-// Transaction returns the state of a transactional id. It fails with a NotFoundError if no coordinator knows the id.
-func (c *Client) Transaction(ctx context.Context, id string) (Transaction, error) {
+// Describe returns the state of a transactional id. It fails with a NotFoundError if no coordinator knows the id.
+func (c *TransactionClient) Describe(ctx context.Context, id string) (Transaction, error) {
 	described, err := c.admin.DescribeTransactions(ctx, id)
 	if err != nil {
 		return Transaction{}, err
@@ -77,9 +77,9 @@ func (c *Client) Transaction(ctx context.Context, id string) (Transaction, error
 	return t, nil
 }
 
-func (c *Client) transactionNotFound(ctx context.Context, id string) error {
+func (c *TransactionClient) transactionNotFound(ctx context.Context, id string) error {
 	e := &NotFoundError{Kind: "transactional id", Name: id}
-	known, _ := c.Transactions(ctx)
+	known, _ := c.List(ctx)
 	for _, t := range known {
 		e.Known = append(e.Known, t.ID)
 	}
@@ -88,8 +88,8 @@ func (c *Client) transactionNotFound(ctx context.Context, id string) error {
 
 // AbortTransaction aborts the open transaction of a transactional id, if there is one. It also fences the current
 // producer, which cannot write until it is restarted.
-func (c *Client) AbortTransaction(ctx context.Context, id string) error {
-	if _, err := c.Transaction(ctx, id); err != nil {
+func (c *TransactionClient) AbortTransaction(ctx context.Context, id string) error {
+	if _, err := c.Describe(ctx, id); err != nil {
 		return err // otherwise the request below would create the id
 	}
 	request := kmsg.NewPtrInitProducerIDRequest()
@@ -125,14 +125,14 @@ type HangingTransaction struct {
 // HangingTransactions returns the hanging transactions in the given topics. If no topics are given, it searches all of
 // them. It returns only transactions that have not written anything for at least the duration quiet. It may
 // return them together with ErrMayBeOpen.
-func (c *Client) HangingTransactions(ctx context.Context, quiet time.Duration, topics ...string) ([]HangingTransaction, error) {
+func (c *TransactionClient) HangingTransactions(ctx context.Context, quiet time.Duration, topics ...string) ([]HangingTransaction, error) {
 	found, err := c.admin.ListTopicsWithInternal(ctx, topics...)
 	if err != nil {
 		return nil, err
 	}
 	for _, topic := range topics {
 		if err := found[topic].Err; errors.Is(err, kerr.UnknownTopicOrPartition) {
-			return nil, c.topicNotFound(ctx, topic)
+			return nil, c.topics.topicNotFound(ctx, topic)
 		} else if err != nil {
 			return nil, fmt.Errorf("topic %q: %w", topic, Explain(err, ""))
 		}
@@ -176,12 +176,12 @@ func (c *Client) HangingTransactions(ctx context.Context, quiet time.Duration, t
 var ErrMayBeOpen = errors.New("cannot tell hanging transactions from open ones")
 
 // checkAllTransactionsListed returns ErrMayBeOpen if the coordinators' lists may lack some transactions.
-func (c *Client) checkAllTransactionsListed(ctx context.Context) error {
-	if missing, _ := c.MissingCoordinators(ctx, diagnose.PartTransactions); len(missing) > 0 {
+func (c *TransactionClient) checkAllTransactionsListed(ctx context.Context) error {
+	if missing, _ := c.topics.MissingCoordinators(ctx, diagnose.PartTransactions); len(missing) > 0 {
 		return fmt.Errorf("%w: %s", ErrMayBeOpen, missing[0].Why)
 	}
 	// Only a permission for all ids matches this name.
-	if _, err := c.Transaction(ctx, "*"); errors.Is(err, kerr.TransactionalIDAuthorizationFailed) {
+	if _, err := c.Describe(ctx, "*"); errors.Is(err, kerr.TransactionalIDAuthorizationFailed) {
 		return fmt.Errorf("%w: that needs the permission to describe all transactional ids", ErrMayBeOpen)
 	} else if err != nil && !errors.As(err, new(*NotFoundError)) {
 		return fmt.Errorf("%w: %s", ErrMayBeOpen, Reason(err))
@@ -190,7 +190,7 @@ func (c *Client) checkAllTransactionsListed(ctx context.Context) error {
 }
 
 // openPartitions returns the partitions of the open transactions known to the coordinators, keyed by producer id.
-func (c *Client) openPartitions(ctx context.Context) (map[int64]kadm.TopicsSet, error) {
+func (c *TransactionClient) openPartitions(ctx context.Context) (map[int64]kadm.TopicsSet, error) {
 	listed, err := c.admin.ListTransactions(ctx, nil, []string{"Ongoing", "PrepareCommit", "PrepareAbort"})
 	if err != nil || len(listed) == 0 {
 		return nil, err // without a list from every coordinator, live transactions would seem to hang
@@ -220,7 +220,7 @@ func partitionsByProducer(described kadm.DescribedTransactions) (map[int64]kadm.
 }
 
 // AbortHanging aborts a hanging transaction in its partition.
-func (c *Client) AbortHanging(ctx context.Context, t HangingTransaction) error {
+func (c *TransactionClient) AbortHanging(ctx context.Context, t HangingTransaction) error {
 	partitions := kadm.TopicsSet{}
 	partitions.Add(t.Topic, t.Partition)
 	responses, err := c.admin.WriteTxnMarkers(ctx, kadm.TxnMarkers{

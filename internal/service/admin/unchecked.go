@@ -107,7 +107,7 @@ const NoCoordinator = "some have no coordinator, because a node or its disk is d
 // MissingCoordinators says why the running brokers may not list all groups or transactions. They do not report that
 // themselves. certain is false if the user may not see whether other nodes have taken over from one that is down.
 func (c *Client) MissingCoordinators(ctx context.Context, part diagnose.Part) (missing diagnose.NotChecked, certain bool) {
-	cluster, err := c.brokers(ctx)
+	cluster, err := c.Nodes.brokers(ctx)
 	if err != nil {
 		missing.Add(part, Reason(err))
 		return missing, false

@@ -24,7 +24,7 @@ const PasswordIterations = 16384
 var scramMechanisms = []kadm.ScramMechanism{kadm.ScramSha256, kadm.ScramSha512}
 
 // Users returns all users, sorted by name.
-func (c *Client) Users(ctx context.Context) ([]User, error) {
+func (c *AccessClient) Users(ctx context.Context) ([]User, error) {
 	described, err := c.admin.DescribeUserSCRAMs(ctx)
 	if err != nil {
 		return nil, Explain(err, "")
@@ -48,7 +48,7 @@ func userOf(d kadm.DescribedUserSCRAM) User {
 }
 
 // user returns one user. It fails with a NotFoundError if the user does not exist.
-func (c *Client) user(ctx context.Context, name string) (kadm.DescribedUserSCRAM, error) {
+func (c *AccessClient) user(ctx context.Context, name string) (kadm.DescribedUserSCRAM, error) {
 	described, err := c.admin.DescribeUserSCRAMs(ctx, name)
 	if err != nil {
 		return kadm.DescribedUserSCRAM{}, Explain(err, "")
@@ -67,7 +67,7 @@ func (c *Client) user(ctx context.Context, name string) (kadm.DescribedUserSCRAM
 
 // CreateUser creates a user that can log in with any mechanism. If the user already exists, CreateUser changes the
 // password if replace is set, and fails otherwise.
-func (c *Client) CreateUser(ctx context.Context, name, password string, replace bool) error {
+func (c *AccessClient) CreateUser(ctx context.Context, name, password string, replace bool) error {
 	_, err := c.user(ctx, name)
 	var missing *NotFoundError
 	if err == nil && !replace {
@@ -88,7 +88,7 @@ func (c *Client) CreateUser(ctx context.Context, name, password string, replace 
 }
 
 // DeleteUser deletes a user. It fails with a NotFoundError if the user does not exist.
-func (c *Client) DeleteUser(ctx context.Context, name string) error {
+func (c *AccessClient) DeleteUser(ctx context.Context, name string) error {
 	d, err := c.user(ctx, name)
 	if err != nil {
 		return err
@@ -107,7 +107,7 @@ func (c *Client) DeleteUser(ctx context.Context, name string) error {
 
 // EndTokens expires the delegation tokens that a user owns, created or can renew, because the user knows the
 // passwords of those tokens.
-func (c *Client) EndTokens(ctx context.Context, user string) error {
+func (c *AccessClient) EndTokens(ctx context.Context, user string) error {
 	tokens, err := c.admin.DescribeDelegationTokens(ctx, kadm.Principal{Type: auth.Anonymous.Type, Name: user})
 	if err != nil {
 		return Explain(err, "")

@@ -13,12 +13,12 @@ import (
 // WhatIf returns what happens if some nodes of a layout fail. It asks the other nodes what "gregor status" asks them, because
 // a replica that is in sync may still be unable to work. If wholeRacks is set, the lost nodes stand for their racks, to which
 // any node without a rack may belong. WhatIf returns an error if it cannot tell.
-func (c *Client) WhatIf(ctx context.Context, l *Layout, lost []int32, wholeRacks bool) (placement.Forecast, error) {
-	described, err := c.brokers(ctx)
+func (c *PlacementClient) WhatIf(ctx context.Context, l *Layout, lost []int32, wholeRacks bool) (placement.Forecast, error) {
+	described, err := c.nodes.brokers(ctx)
 	if err != nil {
 		return placement.Forecast{}, err
 	}
-	c.probe(ctx, described.Brokers)
+	c.nodes.probe(ctx, described.Brokers)
 	if largest := largestMinInSync(described.Brokers, lost); !l.FromController || largest > 0 {
 		if err := c.addMinInSync(ctx, l, largest); err != nil {
 			return placement.Forecast{}, fmt.Errorf("read min.insync.replicas: %w", err)
@@ -62,7 +62,7 @@ func largestMinInSync(brokers []Broker, lost []int32) (largest int) {
 
 // impairments returns what keeps the replicas of a probed broker from working. refused says that its last write has failed
 // for lack of space.
-func (c *Client) impairments(ctx context.Context, l *Layout, b Broker, refused bool) (all []placement.Impairment) {
+func (c *PlacementClient) impairments(ctx context.Context, l *Layout, b Broker, refused bool) (all []placement.Impairment) {
 	faulty := map[placement.Name]bool{}
 	for _, f := range b.Health.Faults {
 		faulty[placement.Name{Topic: f.Topic, Partition: f.Partition}] = true
@@ -83,7 +83,7 @@ func (c *Client) impairments(ctx context.Context, l *Layout, b Broker, refused b
 
 // replicasOn returns a broker's replicas, except those that are known to be on other disks than the bad ones. A failed disk
 // does not list its own.
-func (c *Client) replicasOn(ctx context.Context, l *Layout, b Broker, isBad func(Disk) bool) map[placement.Name]bool {
+func (c *PlacementClient) replicasOn(ctx context.Context, l *Layout, b Broker, isBad func(Disk) bool) map[placement.Name]bool {
 	names := map[placement.Name]bool{}
 	for i := range l.Partitions {
 		if p := &l.Partitions[i]; p.IsOn(b.ID) {

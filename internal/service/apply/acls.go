@@ -78,7 +78,7 @@ func (p *planner) createACLs(at position, batch []auth.ACL) {
 	if slices.ContainsFunc(batch, func(a auth.ACL) bool { return a.NeverMatches() }) {
 		c.warn("a host name never matches: use an IP address")
 	}
-	c.then(func(ctx context.Context) error { return p.Admin.CreateACLs(ctx, batch) })
+	c.then(func(ctx context.Context) error { return p.Admin.Access.CreateACLs(ctx, batch) })
 	p.addNeeding(auth.Alter, at, c)
 }
 
@@ -102,7 +102,7 @@ func (p *planner) deleteACLs(acls []auth.ACL) {
 	p.access.removed = append(p.access.removed, acls...)
 	for _, batch := range batches(acls) {
 		c := deletion(removeAccess, "acls", batch[0].Principal, func(ctx context.Context) error {
-			return p.Admin.DeleteACLs(ctx, batch)
+			return p.Admin.Access.DeleteACLs(ctx, batch)
 		})
 		if batch[0].Permission == auth.Deny {
 			c.phase = removeDenials

@@ -52,14 +52,14 @@ type state struct {
 
 func (c *Cluster) state(ctx context.Context) *state {
 	s := &state{Cluster: c, ctx: ctx, passwords: map[string]map[string]bool{}}
-	s.described = sync.OnceValues(func() (admin.Cluster, error) { return c.Admin.Describe(ctx) })
+	s.described = sync.OnceValues(func() (admin.Cluster, error) { return c.Admin.Nodes.Describe(ctx) })
 	s.seesAll = sync.OnceValue(func() error { return c.Admin.CheckSeesAllTopics(ctx) })
 	s.topics = sync.OnceValues(s.readTopics)
 	s.brokerConfigs = sync.OnceValues(s.readBrokerConfigs)
 	s.inheritances = sync.OnceValues(s.readInheritances)
-	s.isGregor = sync.OnceValues(func() (bool, error) { return c.Admin.SupportsRoles(ctx) })
+	s.isGregor = sync.OnceValues(func() (bool, error) { return c.Admin.Access.SupportsRoles(ctx) })
 	s.links = sync.OnceValues(s.readLinks)
-	s.acls = sync.OnceValues(func() ([]auth.ACL, error) { return c.Admin.ACLs(ctx, auth.AnyResource) })
+	s.acls = sync.OnceValues(func() ([]auth.ACL, error) { return c.Admin.Access.ACLs(ctx, auth.AnyResource) })
 	s.roles = sync.OnceValues(s.readRoles)
 	s.subjects = sync.OnceValues(s.readSubjects)
 	s.connectors = sync.OnceValues(s.readConnectors)
@@ -71,7 +71,7 @@ func (s *state) readLinks() (map[string]*wire.LinkStatus, error) {
 	if gregor, err := s.isGregor(); !gregor {
 		return nil, err
 	}
-	links, err := s.Admin.Links(s.ctx)
+	links, err := s.Admin.Links.List(s.ctx)
 	copied := map[string]*wire.LinkStatus{}
 	for _, l := range links {
 		for _, t := range l.Topics {

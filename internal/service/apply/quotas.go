@@ -55,7 +55,7 @@ func limitText(q admin.Quota) string {
 
 // readQuotas returns the quotas by entity and name. It notes those that a file cannot express.
 func (s *state) readQuotas(n notes) (map[string]map[string]admin.Quota, error) {
-	list, err := s.Admin.Quotas(s.ctx)
+	list, err := s.Admin.Access.Quotas(s.ctx)
 	all := map[string]map[string]admin.Quota{}
 	isStar := func(name *string) bool { return name != nil && *name == "*" }
 	for _, q := range list {
@@ -127,7 +127,7 @@ func (p *planner) planLimits(c *Change, want limits, entity admin.Quota, have ma
 		}
 	}
 	if len(changes) > 0 {
-		c.then(func(ctx context.Context) error { return p.Admin.SetQuotas(ctx, changes) })
+		c.then(func(ctx context.Context) error { return p.Admin.Access.SetQuotas(ctx, changes) })
 	}
 	p.addNeeding(auth.AlterConfigs, want.position, c)
 }

@@ -17,7 +17,7 @@ func (s *state) readRoles() (map[string]admin.Role, error) {
 	if gregor, err := s.isGregor(); !gregor {
 		return nil, err
 	}
-	list, err := s.Admin.Roles(s.ctx)
+	list, err := s.Admin.Access.Roles(s.ctx)
 	all := map[string]admin.Role{}
 	for _, r := range list {
 		all[r.Role] = r
@@ -70,10 +70,10 @@ func (p *planner) planRole(want role, have admin.Role) {
 		c.detail("add members: %s", strings.Join(added, ", "))
 	}
 	if c.Action == Create {
-		p.check(want.position, c, p.Admin.CheckRoleName(p.ctx, want.Name))
+		p.check(want.position, c, p.Admin.Access.CheckRoleName(p.ctx, want.Name))
 	}
 	if c.Action == Create || len(added) > 0 {
-		c.then(func(ctx context.Context) error { return p.Admin.SetRole(ctx, want.Name, true, added, nil) })
+		c.then(func(ctx context.Context) error { return p.Admin.Access.SetRole(ctx, want.Name, true, added, nil) })
 	}
 	p.addNeeding(auth.Alter, want.position, c)
 
@@ -83,7 +83,7 @@ func (p *planner) planRole(want role, have admin.Role) {
 	if len(removed) > 0 {
 		c := change(want.position, removeDenials, "role", want.Name, true) // a role can deny, too
 		c.detail("remove members: %s", strings.Join(removed, ", "))
-		c.then(func(ctx context.Context) error { return p.Admin.SetRole(ctx, want.Name, true, nil, removed) })
+		c.then(func(ctx context.Context) error { return p.Admin.Access.SetRole(ctx, want.Name, true, nil, removed) })
 		p.addNeeding(auth.Alter, want.position, c)
 	}
 	if len(added)+len(removed) > 0 {
@@ -98,7 +98,7 @@ func (p *planner) pruneRole(r admin.Role) error {
 	}
 	p.access.members[r.Role] = nil
 	c := deletion(removeDenials, "role", r.Role, func(ctx context.Context) error {
-		return p.Admin.SetRole(ctx, r.Role, false, nil, r.Members)
+		return p.Admin.Access.SetRole(ctx, r.Role, false, nil, r.Members)
 	})
 	if len(r.Members) > 0 {
 		c.detail("members: %s", strings.Join(r.Members, ", "))

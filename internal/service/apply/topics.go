@@ -26,7 +26,7 @@ func (s *state) readTopics() (map[string]*liveTopic, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.Admin.NoteMoves(s.ctx, list)
+	s.Admin.Placement.NoteMoves(s.ctx, list)
 	all := map[string]*liveTopic{}
 	var resources []admin.Resource
 	for _, t := range list {
@@ -151,7 +151,7 @@ func (p *planner) planReplicas(c *Change, want topic, t *liveTopic, changes []ad
 	if replicas == 0 || !differs {
 		return
 	}
-	moves, err := p.Admin.PlanReplication(p.ctx, []string{t.Name}, replicas, changes)
+	moves, err := p.Admin.Placement.PlanReplication(p.ctx, []string{t.Name}, replicas, changes)
 	onCourse := err == nil && len(moves.Moves) == 0
 	othersWait := len(changes) > 0 || int(want.Partitions) > len(t.Partitions)
 	if onCourse && !othersWait {
@@ -173,14 +173,14 @@ func (p *planner) planReplicas(c *Change, want topic, t *liveTopic, changes []ad
 func (p *planner) replicate(ctx context.Context, topic string, replicas int, changes []admin.ConfigChange) error {
 	start, cancel := context.WithTimeout(ctx, p.Timeout)
 	defer cancel()
-	plan, err := p.Admin.PlanReplication(start, []string{topic}, replicas, changes)
+	plan, err := p.Admin.Placement.PlanReplication(start, []string{topic}, replicas, changes)
 	if err != nil {
 		return err
 	}
-	if err := p.Admin.Reassign(start, plan.Moves); err != nil {
+	if err := p.Admin.Placement.Reassign(start, plan.Moves); err != nil {
 		return err
 	}
-	return p.Admin.AwaitReplication(ctx, plan, func(now admin.ReplicationProgress) {
+	return p.Admin.Placement.AwaitReplication(ctx, plan, func(now admin.ReplicationProgress) {
 		p.plan.report(fmt.Sprintf(", %d of %d partitions done", now.Done, now.Partitions))
 	})
 }

@@ -10,7 +10,7 @@ import (
 var allMechanisms = []string{"SCRAM-SHA-256", "SCRAM-SHA-512"}
 
 func (e *exporter) exportUsers() error {
-	users, err := e.Admin.Users(e.ctx)
+	users, err := e.Admin.Access.Users(e.ctx)
 	if err != nil {
 		return err
 	}
@@ -28,7 +28,7 @@ func (e *exporter) exportUsers() error {
 func (p *planner) isOperator(name string) bool { return name == auth.AdminUser || name == p.User }
 
 func (p *planner) planUsers() error {
-	users, err := p.Admin.Users(p.ctx)
+	users, err := p.Admin.Access.Users(p.ctx)
 	if err != nil {
 		return err
 	}
@@ -48,7 +48,7 @@ func (p *planner) planUsers() error {
 		}
 		if p.prunes("user "+name, reason) {
 			deleted++
-			c := deletion(removeAccess, "user", name, func(ctx context.Context) error { return p.Admin.DeleteUser(ctx, name) })
+			c := deletion(removeAccess, "user", name, func(ctx context.Context) error { return p.Admin.Access.DeleteUser(ctx, name) })
 			p.addNeeding(auth.Alter, position{}, c)
 		}
 	}
@@ -75,7 +75,7 @@ func (p *planner) planUser(want user, mechanisms []string) {
 	}
 	c.detail("password: from %s", want.Password.source())
 	all := slices.Concat(want.Mechanisms, mechanisms) // no mechanism keeps the old password
-	c.then(func(ctx context.Context) error { return p.Admin.SetSCRAMPassword(ctx, want.Name, password, all) })
+	c.then(func(ctx context.Context) error { return p.Admin.Access.SetSCRAMPassword(ctx, want.Name, password, all) })
 	p.addNeeding(auth.Alter, want.position, c)
 }
 

@@ -237,7 +237,7 @@ func (r *Reader) left(ctx context.Context) ([]admin.Range, error) {
 	brokers := admin.New(r.Client(), r.query.Timeout)
 	left := slices.Collect(maps.Values(r.unread))
 	if r.query.Group != "" {
-		committed, err := brokers.Committed(ctx, r.query.Group)
+		committed, err := brokers.Groups.Committed(ctx, r.query.Group)
 		if err != nil {
 			return nil, err
 		}

@@ -134,10 +134,10 @@ func (c *call) rules() (*admin.Client, *rules, error) {
 		return nil, nil, err
 	}
 	r := &rules{}
-	if r.acls, err = brokers.ACLs(c.ctx, auth.AnyResource); errors.Is(err, kerr.SecurityDisabled) {
+	if r.acls, err = brokers.Access.ACLs(c.ctx, auth.AnyResource); errors.Is(err, kerr.SecurityDisabled) {
 		return brokers, r, nil
 	} else if r.checks = true; err == nil && c.Host != nil {
-		r.roles, err = brokers.Roles(c.ctx)
+		r.roles, err = brokers.Access.Roles(c.ctx)
 	}
 	for _, role := range r.roles {
 		r.acls = append(r.acls, auth.BuiltInRoles[role.Role]...)
@@ -169,7 +169,7 @@ func (c *call) allUsers() (map[string]*User, error) {
 		}
 		return users[name]
 	}
-	withPassword, err := brokers.Users(c.ctx)
+	withPassword, err := brokers.Access.Users(c.ctx)
 	for _, u := range withPassword {
 		user(u.User).Password = true
 	}
@@ -208,7 +208,7 @@ func (c *call) denials(user string) ([]admin.Need, error) {
 		c.notChecked.Add(diagnose.PartDenials, "that needs the permission DescribeConfigs on the cluster")
 		return nil, nil
 	}
-	needs, silent, err := admin.New(c.kafka, timeout).Needs(c.ctx, user, time.Now().Add(-24*time.Hour))
+	needs, silent, err := admin.New(c.kafka, timeout).Access.Needs(c.ctx, user, time.Now().Add(-24*time.Hour))
 	if len(silent) > 0 {
 		c.notChecked.Add(diagnose.PartDenials, diagnose.NodesAreDown(silent))
 	}
@@ -272,7 +272,7 @@ func (c *call) createUser(u *NewUser) (result CreatedUser, err error) {
 		}
 		maps.Copy(result.Files, settings.SettingsFiles())
 	}
-	return result, admin.New(c.kafka, timeout).CreateUser(c.ctx, u.Name, result.Password, u.Replace)
+	return result, admin.New(c.kafka, timeout).Access.CreateUser(c.ctx, u.Name, result.Password, u.Replace)
 }
 
 // alter makes a change that needs the Alter permission on the cluster. It is meant for changes that do not affect the
@@ -295,7 +295,7 @@ func (c *call) deleteUser() (Change, error) {
 	if c.Principal.String() == userPrefix+name {
 		result.warn("This is your own user.")
 	}
-	return c.alter(result, func(brokers *admin.Client) error { return brokers.DeleteUser(c.ctx, name) })
+	return c.alter(result, func(brokers *admin.Client) error { return brokers.Access.DeleteUser(c.ctx, name) })
 }
 
 func (c *call) roles() (List[Role], error) {
@@ -320,7 +320,7 @@ func (c *call) createRole(r *NewRole) (Change, error) {
 		return Change{}, conflict("role_exists", "choose another name", "role %q already exists", r.Name)
 	}
 	result := c.change(diagnose.Command("role", "create", r.Name), "The role %s has no rights or members yet.", r.Name)
-	return c.alter(result, func(brokers *admin.Client) error { return brokers.CreateRole(c.ctx, r.Name) })
+	return c.alter(result, func(brokers *admin.Client) error { return brokers.Access.CreateRole(c.ctx, r.Name) })
 }
 
 func (c *call) deleteRole() (Change, error) {
@@ -329,7 +329,7 @@ func (c *call) deleteRole() (Change, error) {
 		return Change{}, conflict("role_built_in", "remove its members instead", "role %q is built in", name)
 	}
 	return c.alter(c.change(diagnose.Command("role", "delete", name), "The members of %s lose its rights.", name),
-		func(brokers *admin.Client) error { return brokers.DeleteRole(c.ctx, name) })
+		func(brokers *admin.Client) error { return brokers.Access.DeleteRole(c.ctx, name) })
 }
 
 func (c *call) changeMember() (Change, error) {
@@ -339,7 +339,7 @@ func (c *call) changeMember() (Change, error) {
 		result = c.change(diagnose.Command("role", "remove", role, user), "%s loses the rights of the role %s.", user, role)
 	}
 	return c.alter(result, func(brokers *admin.Client) error {
-		return brokers.ChangeMembers(c.ctx, role, []string{user}, add)
+		return brokers.Access.ChangeMembers(c.ctx, role, []string{user}, add)
 	})
 }
 
@@ -388,12 +388,12 @@ func (c *call) grant(g *Grant) (Change, error) {
 	return c.alter(result, func(brokers *admin.Client) (err error) {
 		switch verb {
 		case "allow":
-			_, err = brokers.GrantACLs(c.ctx, g.Principal, parsed, auth.Allow)
+			_, err = brokers.Access.GrantACLs(c.ctx, g.Principal, parsed, auth.Allow)
 		case "deny":
-			_, err = brokers.GrantACLs(c.ctx, g.Principal, parsed, auth.Deny)
+			_, err = brokers.Access.GrantACLs(c.ctx, g.Principal, parsed, auth.Deny)
 		default:
 			var deleted int
-			if deleted, err = brokers.RevokeACLs(c.ctx, g.Principal, parsed); err == nil && deleted == 0 {
+			if deleted, err = brokers.Access.RevokeACLs(c.ctx, g.Principal, parsed); err == nil && deleted == 0 {
 				return &Error{Status: http.StatusNotFound, Code: "not_found", Message: g.Principal + " has no such ACL"}
 			}
 		}
@@ -423,7 +423,7 @@ func (c *call) explainAccess() (e Explanation, err error) {
 	e.Rules = rules.where(func(a *auth.ACL) bool {
 		return slices.Contains(principals, a.Principal) && covers(a, right.Resource, right.Name)
 	})
-	decision, err := brokers.Decide(c.ctx, name, right.Operation, right.Resource, right.Name)
+	decision, err := brokers.Access.Decide(c.ctx, name, right.Operation, right.Resource, right.Name)
 	if err != nil {
 		return e, err
 	}

@@ -125,7 +125,7 @@ func TestConsoleWarnsAboutStateOfStreamApplication(t *testing.T) {
 		t.Fatal(err)
 	}
 	for group, want := range map[string]string{"app": "gregor streams reset app", "billing": `"warnings":[]`} {
-		if err := brokers.ResetGroup(t.Context(), group, []admin.OffsetReset{{Topic: "orders"}}, false); err != nil {
+		if err := brokers.Groups.ResetGroup(t.Context(), group, []admin.OffsetReset{{Topic: "orders"}}, false); err != nil {
 			t.Fatal(err)
 		}
 		b.Until("GET /v1/groups/"+group, `"orders"`)

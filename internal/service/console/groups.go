@@ -119,7 +119,7 @@ func (c *call) deleteGroup() (Change, error) {
 		diagnose.Count(len(g.Positions), "partition"))
 	result.Warnings = append(result.Warnings, c.stateWarnings(g.Name)...)
 	return c.apply(result,
-		func(brokers *admin.Client) error { return brokers.DeleteGroup(c.ctx, g.Name) },
+		func(brokers *admin.Client) error { return brokers.Groups.DeleteGroup(c.ctx, g.Name) },
 		func(v *monitor.View) bool { return v.Group(g.Name) == nil })
 }
 
@@ -148,7 +148,7 @@ func (c *call) removeMember() (Change, error) {
 	result := c.change("", "%s leaves %s, and the other members take over its %s.", m.Name, g.Name,
 		diagnose.Count(m.Partitions, "partition"))
 	result.warn("If the consumer is still running, it joins again.")
-	return c.apply(result, func(brokers *admin.Client) error { return brokers.RemoveMember(c.ctx, g.Name, m.ID) }, nil)
+	return c.apply(result, func(brokers *admin.Client) error { return brokers.Groups.RemoveMember(c.ctx, g.Name, m.ID) }, nil)
 }
 
 // target returns the position to move the offsets to, and the equivalent arguments for "gregor group reset".
@@ -192,10 +192,10 @@ func (c *call) moveOffsets(m *OffsetMove) (result MovedOffsets, err error) {
 	brokers := admin.New(c.kafka, timeout)
 	warnings := c.stateWarnings(name)
 	for began := time.Now(); ; {
-		plan, members, err := brokers.PreviewReset(c.ctx, name, partitions, to)
+		plan, members, err := brokers.Groups.PreviewReset(c.ctx, name, partitions, to)
 		if err == nil && !c.dryRun {
-			if plan, err = brokers.PlanReset(c.ctx, name, partitions, to, false); err == nil {
-				err = brokers.ResetGroup(c.ctx, name, plan, false)
+			if plan, err = brokers.Groups.PlanReset(c.ctx, name, partitions, to, false); err == nil {
+				err = brokers.Groups.ResetGroup(c.ctx, name, plan, false)
 			}
 		}
 		var inUse *admin.InUseError

@@ -143,7 +143,7 @@ func (c *call) controlLink(command wire.LinkCommand, effect string) (Change, wir
 		return result, l, err
 	}
 	command.Name = l.Name
-	outcome, err := brokers.ControlLink(c.ctx, command, timeout*2/3, nil)
+	outcome, err := brokers.Links.ControlLink(c.ctx, command, timeout*2/3, nil)
 	if outcome.Link != nil {
 		l = *outcome.Link
 	}

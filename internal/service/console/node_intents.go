@@ -33,7 +33,7 @@ func (c *call) nodeToMark(fallback string) (int32, *admin.Layout, error) {
 	if err != nil {
 		return 0, nil, err
 	}
-	layout, err := brokers.Layout(c.ctx)
+	layout, err := brokers.Placement.Layout(c.ctx)
 	if err != nil || layout.FromController {
 		return n.ID, layout, err
 	}
@@ -50,7 +50,7 @@ func nodeCommand(verb string, id int32, flags ...string) string {
 
 // mark sends a command for one node, and waits until the controller's report shows it.
 func (c *call) mark(result Change, command wire.PlacementCommand, shows func(wire.NodeBalance) bool) (Change, error) {
-	send := func(brokers *admin.Client) error { return brokers.ControlPlacement(c.ctx, command) }
+	send := func(brokers *admin.Client) error { return brokers.Placement.ControlPlacement(c.ctx, command) }
 	return c.apply(result, send, func(v *monitor.View) bool {
 		reported, _ := v.NodeBalance(command.Nodes[0])
 		return shows(reported)
@@ -130,7 +130,7 @@ func (c *call) beginMaintenance(m *Maintenance) (Change, error) {
 	if err != nil {
 		return Change{}, err
 	}
-	if forecast, err := brokers.WhatIf(c.ctx, layout, []int32{id}, false); err != nil {
+	if forecast, err := brokers.Placement.WhatIf(c.ctx, layout, []int32{id}, false); err != nil {
 		result.warn("Whether it is safe to stop node %d was not checked: %v.", id, err)
 	} else if !forecast.Safe() {
 		result.warn("It is not safe to stop node %d now. %s", id, strings.Join(c.effectSentences(forecast), " "))

@@ -148,7 +148,7 @@ func (c *call) removeNode() (Change, error) {
 		return Change{}, err
 	}
 	var only *admin.OnlyCopyError
-	if err := brokers.CheckOnlyCopies(c.ctx, n.ID); err != nil && !errors.As(err, &only) {
+	if err := brokers.Placement.CheckOnlyCopies(c.ctx, n.ID); err != nil && !errors.As(err, &only) {
 		return Change{}, err
 	}
 	result := c.change(nodeCommand("remove", n.ID), "Node %s is no longer part of the cluster.", id)
@@ -167,7 +167,7 @@ func (c *call) removeNode() (Change, error) {
 		e.Command = nodeCommand("drain", n.ID)
 		return Change{}, e
 	}
-	return c.apply(result, func(brokers *admin.Client) error { return brokers.RemoveNode(c.ctx, n.ID, discard) },
+	return c.apply(result, func(brokers *admin.Client) error { return brokers.Placement.RemoveNode(c.ctx, n.ID, discard) },
 		func(v *monitor.View) bool { return v.Node(n.ID) == nil || v.Node(n.ID).Unlisted })
 }
 
@@ -280,7 +280,7 @@ func (c *call) abort() (Change, error) {
 	if err != nil {
 		return Change{}, err
 	}
-	t, err := brokers.Transaction(c.ctx, id)
+	t, err := brokers.Transactions.Describe(c.ctx, id)
 	if err != nil {
 		return Change{}, err
 	} else if t.State != "Ongoing" {
@@ -289,5 +289,5 @@ func (c *call) abort() (Change, error) {
 	result := c.change(diagnose.Command("txn", "abort", id), "The records of the open transaction in %s are aborted.",
 		diagnose.Count(len(t.Partitions), "partition"))
 	result.warn("The producer cannot write until it is restarted.")
-	return c.apply(result, func(brokers *admin.Client) error { return brokers.AbortTransaction(c.ctx, id) }, nil)
+	return c.apply(result, func(brokers *admin.Client) error { return brokers.Transactions.AbortTransaction(c.ctx, id) }, nil)
 }

@@ -21,7 +21,7 @@ func (c *call) quotas() (List[Quotas], error) {
 	if err != nil {
 		return List[Quotas]{}, err
 	}
-	quotas, err := brokers.Quotas(c.ctx)
+	quotas, err := brokers.Access.Quotas(c.ctx)
 	if err != nil {
 		return List[Quotas]{}, err
 	}
@@ -71,5 +71,5 @@ func (c *call) setQuotas(want *Quotas) (Change, error) {
 	if err != nil {
 		return result, err
 	}
-	return result, brokers.SetQuotas(c.ctx, changes)
+	return result, brokers.Access.SetQuotas(c.ctx, changes)
 }

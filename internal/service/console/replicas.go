@@ -39,7 +39,7 @@ func (c *call) changeReplication(change *Replication) (Change, error) {
 	if n < 1 || n > math.MaxInt16 {
 		return Change{}, invalid("replicas", "replicas must be from 1 to the number of nodes (got %d)", n)
 	}
-	plan, err := brokers.PlanReplication(c.ctx, []string{t.Name}, n, nil)
+	plan, err := brokers.Placement.PlanReplication(c.ctx, []string{t.Name}, n, nil)
 	if err != nil {
 		return Change{}, explainPlan("replicas", err)
 	}
@@ -64,7 +64,7 @@ func (c *call) movePartition(change *Assignment) (Change, error) {
 	if err := checkNodes(v, change.Nodes, from); err != nil {
 		return Change{}, err
 	} else if len(change.Nodes) < len(from) {
-		if err := brokers.CheckMinInSync(c.ctx, t.Name, len(change.Nodes), nil); err != nil {
+		if err := brokers.Placement.CheckMinInSync(c.ctx, t.Name, len(change.Nodes), nil); err != nil {
 			return Change{}, explainPlan("nodes", err)
 		}
 	}
@@ -130,12 +130,12 @@ func (c *call) startMoves(v *monitor.View, t *diagnose.Topic, moves []placement.
 	if len(moves[0].To) == 1 && len(v.Nodes) > 1 {
 		result.warn("With one replica, a partition is unavailable whenever its node is down.")
 	}
-	return c.apply(result, func(brokers *admin.Client) error { return brokers.Reassign(c.ctx, moves) }, nil)
+	return c.apply(result, func(brokers *admin.Client) error { return brokers.Placement.Reassign(c.ctx, moves) }, nil)
 }
 
 // reassignments returns the moves of a topic that are in progress, and their partitions.
 func (c *call) reassignments(brokers *admin.Client, topic string) ([]admin.Reassignment, []admin.TopicPartition, error) {
-	all, err := brokers.Reassignments(c.ctx)
+	all, err := brokers.Placement.Reassignments(c.ctx)
 	all = slices.DeleteFunc(all, func(r admin.Reassignment) bool { return r.Topic != topic })
 	return all, convert(all, func(r *admin.Reassignment) admin.TopicPartition {
 		return admin.TopicPartition{Topic: topic, Partition: r.Partition}
@@ -158,7 +158,7 @@ func (c *call) moves() (List[Move], error) {
 	if err != nil || len(current) == 0 {
 		return whole[Move](nil), err
 	}
-	sizes := brokers.ReplicaSizes(c.ctx, partitions)
+	sizes := brokers.Placement.ReplicaSizes(c.ctx, partitions)
 	reasons := map[int32]string{}
 	if reported := movesOf(v); reported != nil {
 		for _, m := range reported.Items {
@@ -224,5 +224,5 @@ func (c *call) cancelMoves() (Change, error) {
 	}
 	return c.apply(c.change(command, "%s %s back to the previous replicas.", diagnose.Count(len(partitions), "partition"),
 		diagnose.Verb(len(partitions), "goes", "go")),
-		func(brokers *admin.Client) error { return brokers.CancelReassignments(c.ctx, partitions) }, nil)
+		func(brokers *admin.Client) error { return brokers.Placement.CancelReassignments(c.ctx, partitions) }, nil)
 }

@@ -40,5 +40,5 @@ func (c *call) top() (admin.Top, error) {
 	if err != nil {
 		return admin.Top{}, err
 	}
-	return brokers.Top(c.ctx, query, limit)
+	return brokers.Nodes.Top(c.ctx, query, limit)
 }

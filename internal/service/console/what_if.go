@@ -22,7 +22,7 @@ func (c *call) whatIf() (Forecast, error) {
 	if err != nil {
 		return Forecast{}, err
 	}
-	layout, err := brokers.Layout(c.ctx)
+	layout, err := brokers.Placement.Layout(c.ctx)
 	if err != nil {
 		return Forecast{}, err
 	}
@@ -30,7 +30,7 @@ func (c *call) whatIf() (Forecast, error) {
 	if err != nil {
 		return Forecast{}, err
 	}
-	f, err := brokers.WhatIf(c.ctx, layout, lost, c.parameter("rack") != "")
+	f, err := brokers.Placement.WhatIf(c.ctx, layout, lost, c.parameter("rack") != "")
 	if err != nil {
 		return Forecast{}, err
 	}

@@ -190,7 +190,7 @@ func (s *consumer) subscribe(topics []string, pattern bool) error {
 // assign makes the consumer read partitions without being a member of its group.
 func (s *consumer) assign(ctx context.Context, brokers *admin.Client, partitions []admin.TopicPartition) error {
 	s.stop()
-	committed, err := brokers.Committed(ctx, s.key.group)
+	committed, err := brokers.Groups.Committed(ctx, s.key.group)
 	if err != nil {
 		return err
 	}
@@ -284,7 +284,7 @@ func (s *consumer) commitByName(ctx context.Context, offsets map[admin.TopicPart
 		}
 	}
 	if len(verified) > 0 {
-		if err := admin.New(s.reader.Client(), timeout).Commit(ctx, s.key.group, verified); err != nil {
+		if err := admin.New(s.reader.Client(), timeout).Groups.Commit(ctx, s.key.group, verified); err != nil {
 			return err
 		}
 	}

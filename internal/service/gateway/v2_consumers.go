@@ -336,7 +336,7 @@ func (c *call) getCommitted(s *consumer) error {
 	if err != nil {
 		return err
 	}
-	commits, err := c.brokers.Commits(c.r.Context(), s.key.group)
+	commits, err := c.brokers.Groups.Commits(c.r.Context(), s.key.group)
 	if err != nil {
 		return err
 	}

@@ -142,7 +142,7 @@ func (c *call) number(name string) (int32, error) {
 }
 
 func (c *call) clusterResource() (object, error) {
-	cluster, err := c.brokers.Describe(c.r.Context())
+	cluster, err := c.brokers.Nodes.Describe(c.r.Context())
 	if err != nil {
 		return nil, err
 	}
@@ -178,7 +178,7 @@ func (c *call) brokerResource(b admin.Broker) object {
 
 // serving returns the brokers that are not fenced.
 func (c *call) serving() ([]admin.Broker, error) {
-	cluster, err := c.brokers.Describe(c.r.Context())
+	cluster, err := c.brokers.Nodes.Describe(c.r.Context())
 	return slices.DeleteFunc(cluster.Brokers, func(b admin.Broker) bool { return b.Fenced }), err
 }
 

@@ -38,7 +38,7 @@ func (c *call) groupResource(g admin.Group) object {
 const maxDescribed = 200
 
 func (c *call) listGroups() error {
-	groups, err := c.brokers.Groups(c.r.Context())
+	groups, err := c.brokers.Groups.List(c.r.Context())
 	if err != nil {
 		return err
 	}
@@ -50,7 +50,7 @@ func (c *call) listGroups() error {
 	}
 	return c.list("ConsumerGroup", func(yield func(object) bool) {
 		for some := range slices.Chunk(names, maxDescribed) {
-			described, err := c.brokers.DescribeGroups(c.r.Context(), some...)
+			described, err := c.brokers.Groups.DescribeGroups(c.r.Context(), some...)
 			if err != nil {
 				panic(http.ErrAbortHandler) // the response has begun, so it is too late to send an error status
 			}
@@ -65,7 +65,7 @@ func (c *call) listGroups() error {
 
 // group returns the group that the URL path names, with its offsets.
 func (c *call) group() (admin.Group, error) {
-	return c.brokers.Group(c.r.Context(), c.r.PathValue("group"))
+	return c.brokers.Groups.Describe(c.r.Context(), c.r.PathValue("group"))
 }
 
 func (c *call) getGroup() error {

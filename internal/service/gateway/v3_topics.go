@@ -218,7 +218,7 @@ func (c *call) listReplicasOfBroker() error {
 // getReassignments returns the reassignments in progress for one partition or for all of them. In the path, "-" stands
 // for all topics or all partitions.
 func (c *call) getReassignments() error {
-	moves, err := c.brokers.Reassignments(c.r.Context())
+	moves, err := c.brokers.Placement.Reassignments(c.r.Context())
 	if err != nil {
 		return err
 	}

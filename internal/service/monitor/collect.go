@@ -80,7 +80,7 @@ func (c *collection) connectors(ctx context.Context) []diagnose.Connector {
 	if c.Topic(ConnectorsTopic) == nil && !mayBeHidden {
 		return nil
 	}
-	reported, err := c.brokers.Connectors(ctx)
+	reported, err := c.brokers.Groups.Connectors(ctx)
 	if c.showConnectors {
 		c.Connectors, c.ConnectorsUnknown = reported, err != nil
 		if err != nil {
@@ -97,7 +97,7 @@ const ConnectorsTopic = "_connect-configs"
 func (c *collection) layout(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 3*stepTimeout) // includes waiting for brokers that do not answer
 	defer cancel()
-	cluster, err := c.brokers.Cluster(ctx)
+	cluster, err := c.brokers.Nodes.Cluster(ctx)
 	if err != nil {
 		return err
 	}

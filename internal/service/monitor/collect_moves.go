@@ -12,7 +12,7 @@ import (
 
 // markMoves finds out which of the replicas that are out of sync are only being added.
 func (c *collection) markMoves(ctx context.Context) {
-	moves, err := c.brokers.Reassignments(ctx)
+	moves, err := c.brokers.Placement.Reassignments(ctx)
 	if err != nil {
 		c.miss(diagnose.PartMoves, admin.Reason(err))
 	}

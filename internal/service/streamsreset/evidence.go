@@ -48,7 +48,7 @@ func (c *Client) survey(ctx context.Context, r Request) (*survey, error) {
 	for _, t := range topics {
 		s.topics[t.Name] = t
 	}
-	groups, err := c.admin.Groups(ctx)
+	groups, err := c.admin.Groups.List(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("list the groups: %w", err)
 	}
@@ -127,7 +127,7 @@ func (s *survey) rivals(ctx context.Context, topic string) ([]*application, erro
 // describe collects the evidence about an application, which need not exist.
 func (s *survey) describe(ctx context.Context, id string) (*application, error) {
 	a := &application{id: id, committed: map[string]bool{}, inputs: map[string]bool{}, internal: map[string]bool{}}
-	group, err := s.client.admin.Group(ctx, id)
+	group, err := s.client.admin.Groups.Describe(ctx, id)
 	switch {
 	case err == nil:
 		a.group, a.hasGroup = group, true
@@ -193,7 +193,7 @@ func (c *Client) addTopology(ctx context.Context, a *application) error {
 
 // commits returns the offsets of a group, which need not exist.
 func (c *Client) commits(ctx context.Context, group string) (map[admin.TopicPartition]admin.Commit, error) {
-	commits, err := c.admin.Commits(ctx, group)
+	commits, err := c.admin.Groups.Commits(ctx, group)
 	if errors.Is(err, kerr.GroupIDNotFound) {
 		return nil, nil
 	}

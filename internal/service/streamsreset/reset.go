@@ -111,7 +111,7 @@ func (c *Client) Plan(ctx context.Context, r Request) (*Plan, error) {
 		}
 		return plan, nil
 	}
-	plan.Offsets, err = c.admin.PlanReset(ctx, r.Application, inputs, r.To, true)
+	plan.Offsets, err = c.admin.Groups.PlanReset(ctx, r.Application, inputs, r.To, true)
 	if err != nil {
 		return nil, err
 	}
@@ -191,7 +191,7 @@ func (c *Client) checkCanCommit(ctx context.Context, p *Plan) error {
 	if len(inputs) == 0 {
 		return nil
 	}
-	return c.admin.Commit(ctx, p.Application, inputs)
+	return c.admin.Groups.Commit(ctx, p.Application, inputs)
 }
 
 // deleteTopics deletes the planned topics of some kinds. The brokers delete the group's offsets in them, too.
@@ -218,7 +218,7 @@ func (c *Client) moveOffsets(ctx context.Context, p *Plan) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
-	return c.admin.ResetGroup(ctx, p.Application, p.Offsets, false)
+	return c.admin.Groups.ResetGroup(ctx, p.Application, p.Offsets, false)
 }
 
 func isNotFound(err error) bool {

@@ -227,7 +227,7 @@ func (b bench) watchAge(highest *time.Duration) (stop func()) {
 				return
 			case <-time.After(250 * time.Millisecond):
 			}
-			if s, _ := client.Backup(b.Context()); s.Running {
+			if s, _ := client.Backups.Backup(b.Context()); s.Running {
 				*highest = max(*highest, time.Since(time.UnixMilli(max(s.Newest, s.StartedAt))))
 			}
 		}

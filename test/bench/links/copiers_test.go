@@ -35,13 +35,13 @@ func (b bench) link() *copier {
 	c.start = func(l load) (string, func()) {
 		created := make(chan error, 1) // the copy begins before the command returns
 		go func() {
-			_, err := client.ControlLink(b.Context(), wire.LinkCommand{Action: wire.CreateLink, Name: "copy",
+			_, err := client.Links.ControlLink(b.Context(), wire.LinkCommand{Action: wire.CreateLink, Name: "copy",
 				Spec: wire.LinkSpec{From: b.source, Topics: []string{l.topic()}}}, time.Minute, nil)
 			created <- err
 		}()
 		return l.topic(), func() {
 			b.check(<-created)
-			_, err := client.ControlLink(b.Context(), wire.LinkCommand{Action: wire.DeleteLink, Name: "copy", Discard: true}, time.Minute, nil)
+			_, err := client.Links.ControlLink(b.Context(), wire.LinkCommand{Action: wire.DeleteLink, Name: "copy", Discard: true}, time.Minute, nil)
 			b.check(err)
 		}
 	}

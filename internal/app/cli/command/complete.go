@@ -56,7 +56,7 @@ func (c *Connection) CompleteOneTopic(cmd *cobra.Command, args []string, typed s
 // CompleteGroups completes the names of groups.
 func (c *Connection) CompleteGroups(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 	return c.Complete(cmd, func(ctx context.Context, client *admin.Client) (names []string) {
-		groups, _ := client.Groups(ctx)
+		groups, _ := client.Groups.List(ctx)
 		for _, g := range groups {
 			if !slices.Contains(args, g.Group) {
 				names = append(names, g.Group)
@@ -69,7 +69,7 @@ func (c *Connection) CompleteGroups(cmd *cobra.Command, args []string, _ string)
 // CompleteTransactions completes transactional ids.
 func (c *Connection) CompleteTransactions(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 	return c.Complete(cmd, func(ctx context.Context, client *admin.Client) (ids []string) {
-		transactions, _ := client.Transactions(ctx)
+		transactions, _ := client.Transactions.List(ctx)
 		for _, t := range transactions {
 			if !slices.Contains(args, t.ID) {
 				ids = append(ids, t.ID)
@@ -82,7 +82,7 @@ func (c *Connection) CompleteTransactions(cmd *cobra.Command, args []string, _ s
 // CompleteBrokers completes the ids of brokers.
 func (c *Connection) CompleteBrokers(cmd *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
 	return c.Complete(cmd, func(ctx context.Context, client *admin.Client) (ids []string) {
-		cluster, _ := client.Cluster(ctx)
+		cluster, _ := client.Nodes.Cluster(ctx)
 		for _, b := range cluster.Brokers {
 			ids = append(ids, fmt.Sprintf("%d\t%s", b.ID, b.Address()))
 		}
@@ -133,7 +133,7 @@ func CompleteValues(cmd *cobra.Command, flag string, values ...string) {
 // CompleteUsers completes the names of users.
 func (c *Connection) CompleteUsers(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 	return c.Complete(cmd, func(ctx context.Context, client *admin.Client) (names []string) {
-		users, _ := client.Users(ctx)
+		users, _ := client.Access.Users(ctx)
 		for _, u := range users {
 			if !slices.Contains(args, u.User) {
 				names = append(names, u.User)
@@ -146,7 +146,7 @@ func (c *Connection) CompleteUsers(cmd *cobra.Command, args []string, _ string) 
 // CompleteRoles completes the names of roles.
 func (c *Connection) CompleteRoles(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 	return c.Complete(cmd, func(ctx context.Context, client *admin.Client) (names []string) {
-		roles, _ := client.Roles(ctx)
+		roles, _ := client.Access.Roles(ctx)
 		for _, r := range roles {
 			if !slices.Contains(args, r.Role) {
 				names = append(names, r.Role)

@@ -62,7 +62,7 @@ JSON fields of each item: permission, principal, host, operation, resource, name
 }
 
 func printACLs(s *command.Session, filter auth.Filter) error {
-	list, err := s.Admin.ListACLs(s.Ctx, filter)
+	list, err := s.Admin.Access.ListACLs(s.Ctx, filter)
 	if err != nil {
 		return err
 	}

@@ -38,7 +38,7 @@ func Backup() *cobra.Command {
 func backupStatus(c *command.Connection) *cobra.Command {
 	return c.Command(&cobra.Command{Use: "status", Short: "Show which moments can be restored", Example: "  gregor backup status", Args: command.NoArguments},
 		func(s *command.Session, _ []string) error {
-			status, err := s.Admin.Backup(s.Ctx)
+			status, err := s.Admin.Backups.Backup(s.Ctx)
 			if err != nil {
 				return err
 			}
@@ -50,7 +50,7 @@ func backupAction(c *command.Connection, name, short string, request func() wire
 	return c.LongCommand(&cobra.Command{Use: name, Short: short, Example: "  gregor backup " + name, Args: command.NoArguments},
 		func(s *command.Session, _ []string) error {
 			bar := command.NewBar(s.Cmd.ErrOrStderr())
-			status, err := s.Admin.ControlBackup(s.Ctx, request(), c.Timeout, func(b wire.BackupStatus) {
+			status, err := s.Admin.Backups.ControlBackup(s.Ctx, request(), c.Timeout, func(b wire.BackupStatus) {
 				if b.PendingBytes > 0 {
 					bar.Show(b.CopiedBytes, b.CopiedBytes+b.PendingBytes)
 				}

@@ -28,7 +28,7 @@ func backupAdopt(c *command.Connection) *cobra.Command {
 		Args:    command.NoArguments,
 	}, func(s *command.Session, _ []string) error {
 		request := wire.BackupCommand{Action: wire.AdoptBucket, DryRun: dryRun || !yes, Discard: discard}
-		changes, err := s.Admin.AdoptBucket(s.Ctx, request, c.Timeout)
+		changes, err := s.Admin.Backups.AdoptBucket(s.Ctx, request, c.Timeout)
 		if err != nil {
 			return err
 		}
@@ -37,7 +37,7 @@ func backupAdopt(c *command.Connection) *cobra.Command {
 				return err
 			}
 			request.DryRun = false
-			if changes, err = s.Admin.AdoptBucket(s.Ctx, request, c.Timeout); err != nil {
+			if changes, err = s.Admin.Backups.AdoptBucket(s.Ctx, request, c.Timeout); err != nil {
 				return err
 			}
 		}

@@ -31,7 +31,7 @@ JSON fields: forgotten, changes.`,
 		Args:    command.NoArguments,
 	}, func(s *command.Session, _ []string) error {
 		request := wire.BackupCommand{Action: wire.ForgetBucket, DryRun: dryRun || !yes}
-		changes, err := s.Admin.AdoptBucket(s.Ctx, request, c.Timeout)
+		changes, err := s.Admin.Backups.AdoptBucket(s.Ctx, request, c.Timeout)
 		if err != nil {
 			return err
 		}
@@ -40,7 +40,7 @@ JSON fields: forgotten, changes.`,
 				return err
 			}
 			request.DryRun = false
-			if changes, err = s.Admin.AdoptBucket(s.Ctx, request, c.Timeout); err != nil {
+			if changes, err = s.Admin.Backups.AdoptBucket(s.Ctx, request, c.Timeout); err != nil {
 				return err
 			}
 		}

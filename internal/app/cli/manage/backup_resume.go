@@ -26,7 +26,7 @@ delete records, or if the backup cannot start.`,
 		Example: "  gregor backup resume",
 		Args:    command.NoArguments,
 	}, func(s *command.Session, _ []string) error {
-		status, differences, refusal := s.Admin.ResumeCluster(s.Ctx, request, c.Timeout)
+		status, differences, refusal := s.Admin.Backups.ResumeCluster(s.Ctx, request, c.Timeout)
 		if refusal != nil && differences == nil {
 			return refusal
 		}

@@ -43,7 +43,7 @@ JSON fields: id, controller, brokers (id, host, port, rack, fenced, state, drain
   gregor cluster describe -o json | jq -r .id`,
 		Args: command.NoArguments,
 	}, func(s *command.Session, _ []string) error {
-		d, err := s.Admin.Cluster(s.Ctx)
+		d, err := s.Admin.Nodes.Cluster(s.Ctx)
 		if err != nil {
 			return err
 		}

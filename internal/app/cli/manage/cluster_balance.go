@@ -98,7 +98,7 @@ func (m *mover) readLayout(s *command.Session) (*admin.Layout, error) {
 	if m.atOnce < 1 {
 		return nil, command.WrongUsage("--at-once must be at least 1 (got %d)", m.atOnce)
 	}
-	layout, err := s.Admin.Layout(s.Ctx)
+	layout, err := s.Admin.Placement.Layout(s.Ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -119,9 +119,9 @@ func printDryRun(s *command.Session, moves []placement.Move) error {
 // carryOut makes moves a few at a time, and returns those that it has finished.
 func (m *mover) carryOut(s *command.Session, moves []placement.Move) (done []placement.Move, _ error) {
 	for part := range slices.Chunk(moves, m.atOnce) {
-		err := s.Admin.CheckPlan(s.Ctx, part)
+		err := s.Admin.Placement.CheckPlan(s.Ctx, part)
 		if err == nil {
-			err = s.Admin.Move(s.Ctx, part)
+			err = s.Admin.Placement.Move(s.Ctx, part)
 		}
 		if err != nil {
 			return done, fmt.Errorf("stopped after moving %d of %s: %w", len(done), command.Plural(len(moves), "partition"), err)

@@ -64,7 +64,7 @@ func (m *mover) drain(s *command.Session, nodes []int32) error {
 		}
 		return errors.Join(printMoves(s, moved), drainError(layout, stuck))
 	}
-	if err := s.Admin.ControlPlacement(s.Ctx, wire.PlacementCommand{Action: wire.DrainNodes, Nodes: nodes, AtOnce: m.atOnce}); err != nil {
+	if err := s.Admin.Placement.ControlPlacement(s.Ctx, wire.PlacementCommand{Action: wire.DrainNodes, Nodes: nodes, AtOnce: m.atOnce}); err != nil {
 		return err
 	}
 	return awaitDrain(s, nodes, layout)
@@ -112,7 +112,7 @@ func awaitDrain(s *command.Session, nodes []int32, before *admin.Layout) error {
 	held := partitionsOn(before, nodes)
 	reported, advanced := time.Now(), time.Now()
 	after := before
-	err := s.Admin.WatchLayout(s.Ctx, func(now *admin.Layout) (bool, error) {
+	err := s.Admin.Placement.WatchLayout(s.Ctx, func(now *admin.Layout) (bool, error) {
 		after = now
 		undone := now.BrokersWhere(func(b placement.Broker) bool { return !b.Drained && slices.Contains(nodes, b.ID) })
 		if len(undone) > 0 {
@@ -144,7 +144,7 @@ func awaitDrain(s *command.Session, nodes []int32, before *admin.Layout) error {
 // noteDrains tells of drains that have not finished. Small partitions move faster than the controller starts their moves, so
 // such a drain has no move in progress for most of its time.
 func noteDrains(s *command.Session) {
-	layout, err := s.Admin.Layout(s.Ctx)
+	layout, err := s.Admin.Placement.Layout(s.Ctx)
 	if err != nil {
 		s.Notice("drains were not checked: %v", err)
 		return
@@ -205,7 +205,7 @@ JSON fields: nodes, done.`,
 		if err != nil {
 			return err
 		}
-		if err := s.Admin.ControlPlacement(s.Ctx, wire.PlacementCommand{Action: wire.UndrainNodes, Nodes: nodes}); err != nil {
+		if err := s.Admin.Placement.ControlPlacement(s.Ctx, wire.PlacementCommand{Action: wire.UndrainNodes, Nodes: nodes}); err != nil {
 			return err
 		}
 		return printNodes(s, nodes, "may have replicas again")

@@ -45,7 +45,7 @@ JSON fields: invitation. With --revoke, the only field is "revoked".`,
 		if connection.TLS == nil || connection.TLS.CA == "" {
 			return errors.New("this cluster needs no invitations: start the new node with --join " + strings.Join(connection.Bootstrap, ","))
 		}
-		addresses, err := s.Admin.Addresses(s.Ctx)
+		addresses, err := s.Admin.Nodes.Addresses(s.Ctx)
 		if err != nil {
 			return err
 		}

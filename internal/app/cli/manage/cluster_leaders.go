@@ -17,7 +17,7 @@ const electionInterval = 500 * time.Millisecond
 func restoreLeaders(s *command.Session) error {
 	deadline := time.Now().Add(s.Flags.Timeout)
 	for first := true; ; first = false {
-		layout, err := s.Admin.Layout(s.Ctx)
+		layout, err := s.Admin.Placement.Layout(s.Ctx)
 		if err != nil {
 			return err
 		}

@@ -35,7 +35,7 @@ JSON fields: nodes, done.`,
 		if !end {
 			return beginMaintenance(s, nodes, time.Duration(duration))
 		}
-		if err := s.Admin.ControlPlacement(s.Ctx, wire.PlacementCommand{Action: wire.EndMaintenance, Nodes: nodes}); err != nil {
+		if err := s.Admin.Placement.ControlPlacement(s.Ctx, wire.PlacementCommand{Action: wire.EndMaintenance, Nodes: nodes}); err != nil {
 			return err
 		}
 		return printNodes(s, nodes, "out of maintenance")
@@ -48,18 +48,18 @@ JSON fields: nodes, done.`,
 
 func beginMaintenance(s *command.Session, nodes []int32, duration time.Duration) error {
 	begin := wire.PlacementCommand{Action: wire.BeginMaintenance, Nodes: nodes, ForMs: duration.Milliseconds()}
-	if err := s.Admin.ControlPlacement(s.Ctx, begin); err != nil {
+	if err := s.Admin.Placement.ControlPlacement(s.Ctx, begin); err != nil {
 		return err
 	}
 	var latest *admin.Layout
-	err := s.Admin.WatchLayout(s.Ctx, func(layout *admin.Layout) (bool, error) {
+	err := s.Admin.Placement.WatchLayout(s.Ctx, func(layout *admin.Layout) (bool, error) {
 		latest = layout
 		return !hasLeadersToGive(layout), nil
 	})
 	if err != nil {
 		return err
 	}
-	if forecast, err := s.Admin.WhatIf(s.Ctx, latest, nodes, false); err != nil {
+	if forecast, err := s.Admin.Placement.WhatIf(s.Ctx, latest, nodes, false); err != nil {
 		s.Notice("warning: whether it is safe to stop %s was not checked: %v", nodesText(nodes), err)
 	} else if !forecast.Safe() {
 		s.Notice("warning: it is not safe to stop %s now: %s", nodesText(nodes), harmText(forecast))

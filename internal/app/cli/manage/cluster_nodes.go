@@ -42,12 +42,12 @@ JSON fields: node, done.`,
 			return err
 		}
 		if vote {
-			if err := s.Admin.RemoveVoter(s.Ctx, id); err != nil {
+			if err := s.Admin.Nodes.RemoveVoter(s.Ctx, id); err != nil {
 				return doneIf(errors.Is(err, kerr.VoterNotFound), err)
 			}
 			return printNode(s, id, "removed from the quorum")
 		}
-		if err := s.Admin.RemoveNode(s.Ctx, id, discard); err != nil {
+		if err := s.Admin.Placement.RemoveNode(s.Ctx, id, discard); err != nil {
 			return doneIf(errors.Is(err, kerr.BrokerIDNotRegistered), err)
 		}
 		if connection, err := c.Resolve(); err == nil && connection.TLS != nil {
@@ -77,7 +77,7 @@ JSON fields: node, done.`,
 		if err != nil {
 			return err
 		}
-		if err := s.Admin.AddVoter(s.Ctx, id); err != nil {
+		if err := s.Admin.Nodes.AddVoter(s.Ctx, id); err != nil {
 			return doneIf(errors.Is(err, kerr.DuplicateVoter), err)
 		}
 		return printNode(s, id, "allowed to vote again")

@@ -101,7 +101,7 @@ clients than the nodes can track).`,
 // prepareNode creates the secrets for the node on this machine. For the first node, which needs no invitation, it also
 // creates the admin user.
 func prepareNode(s *command.Session, result *securing, invitation string) error {
-	cluster, err := s.Admin.Cluster(s.Ctx)
+	cluster, err := s.Admin.Nodes.Cluster(s.Ctx)
 	if err != nil {
 		return err
 	}
@@ -122,7 +122,7 @@ func prepareNode(s *command.Session, result *securing, invitation string) error 
 	if !result.first {
 		return nil
 	}
-	if err := s.Admin.CreateUser(s.Ctx, host.AdminUser, password, existed); err != nil {
+	if err := s.Admin.Access.CreateUser(s.Ctx, host.AdminUser, password, existed); err != nil {
 		if !existed {
 			err = errors.Join(err, host.DiscardSecrets(result.dir))
 		}
@@ -156,7 +156,7 @@ func checkListeners(s *command.Session, node int32) error {
 // secureCluster invites the nodes that have no secrets yet. If all nodes have their secrets, it lists the clients that
 // do not log in. If finish is true, it instead requires all clients to log in, and rotates the admin's credentials.
 func secureCluster(s *command.Session, result *securing, finish bool) error {
-	cluster, err := s.Admin.Cluster(s.Ctx)
+	cluster, err := s.Admin.Nodes.Cluster(s.Ctx)
 	if err != nil {
 		return err
 	}
@@ -195,7 +195,7 @@ func secureCluster(s *command.Session, result *securing, finish bool) error {
 		result.State = "secure"
 	case !finish:
 		result.State = "ready"
-		clients, more, err := s.Admin.AnonymousClients(s.Ctx, time.Now().Add(-anonymousPeriod))
+		clients, more, err := s.Admin.Access.AnonymousClients(s.Ctx, time.Now().Add(-anonymousPeriod))
 		if err != nil {
 			return err
 		}
@@ -226,13 +226,13 @@ func secureCluster(s *command.Session, result *securing, finish bool) error {
 		// The admin's initial credentials were sent unencrypted, so an attacker who intercepted them could log in. New
 		// credentials for the same password use a different salt, which invalidates the old ones. The password does not
 		// change, so the admin settings on all nodes stay valid.
-		if err := s.Admin.CreateUser(s.Ctx, host.AdminUser, result.conn.SASL.Password, true); err != nil {
+		if err := s.Admin.Access.CreateUser(s.Ctx, host.AdminUser, result.conn.SASL.Password, true); err != nil {
 			return fmt.Errorf("replace the admin's credentials: %w; run this command again", err)
 		}
 		// An attacker who logged in with the old credentials can create delegation tokens until the nodes close the
 		// attacker's connection. Wait for that to happen, then expire the admin's tokens.
 		time.Sleep(time.Second)
-		if err := s.Admin.EndTokens(s.Ctx, host.AdminUser); err != nil {
+		if err := s.Admin.Access.EndTokens(s.Ctx, host.AdminUser); err != nil {
 			return fmt.Errorf("expire the admin's delegation tokens: %w; run this command again", err)
 		}
 	}
@@ -250,7 +250,7 @@ func openCluster(s *command.Session, bootstrap []string) ([]admin.Broker, error)
 		return nil, err
 	}
 	defer client.Close()
-	cluster, err := admin.New(client, s.Flags.Timeout).Cluster(s.Ctx)
+	cluster, err := admin.New(client, s.Flags.Timeout).Nodes.Cluster(s.Ctx)
 	return cluster.Brokers, err
 }
 

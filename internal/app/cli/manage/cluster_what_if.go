@@ -38,7 +38,7 @@ func whatIf(s *command.Session, lose []string, forGood bool) error {
 	if len(lose) == 0 {
 		return command.WrongUsage("missing --lose: name a node or a rack")
 	}
-	layout, err := s.Admin.Layout(s.Ctx)
+	layout, err := s.Admin.Placement.Layout(s.Ctx)
 	if err != nil {
 		return err
 	}
@@ -52,7 +52,7 @@ func whatIf(s *command.Session, lose []string, forGood bool) error {
 		lost, wholeRacks = append(lost, nodes...), wholeRacks || isRack
 	}
 	slices.Sort(lost)
-	f, err := s.Admin.WhatIf(s.Ctx, layout, slices.Compact(lost), wholeRacks)
+	f, err := s.Admin.Placement.WhatIf(s.Ctx, layout, slices.Compact(lost), wholeRacks)
 	if err != nil {
 		return err
 	}

@@ -44,7 +44,7 @@ JSON fields of each item: group, state, type, coordinator; --lag adds members, l
 		if lag {
 			return listLags(s, matches)
 		}
-		groups, err := s.Admin.Groups(s.Ctx)
+		groups, err := s.Admin.Groups.List(s.Ctx)
 		missing, err := coordinated(s, diagnose.PartGroups, err)
 		if err != nil {
 			return err
@@ -78,7 +78,7 @@ func listLags(s *command.Session, matches func(string) bool) error {
 		UpTo    bool  `json:"lag_up_to,omitempty"`
 		Unknown bool  `json:"lag_unknown,omitempty"`
 	}
-	groups, err := s.Admin.Lags(s.Ctx)
+	groups, err := s.Admin.Groups.Lags(s.Ctx)
 	missing, err := coordinated(s, diagnose.PartGroups, err)
 	if err != nil {
 		return err
@@ -136,10 +136,10 @@ JSON fields of each item: group, topic (empty for all), deleted, error.`,
 		for _, name := range args {
 			warning := stateWarning(s, name)
 			if len(topics) == 0 {
-				note(name, "", s.Admin.DeleteGroup(s.Ctx, name))
+				note(name, "", s.Admin.Groups.DeleteGroup(s.Ctx, name))
 			}
 			for _, topic := range topics {
-				note(name, topic, s.Admin.DeleteGroupOffsets(s.Ctx, name, topic))
+				note(name, topic, s.Admin.Groups.DeleteGroupOffsets(s.Ctx, name, topic))
 			}
 			changed := slices.ContainsFunc(outcomes, func(o outcome) bool { return o.Group == name && o.Deleted })
 			if changed && warning != "" {

@@ -33,7 +33,7 @@ JSON fields of each item: group, state, type, assignor, coordinator, lag, lag_up
 	}, func(s *command.Session, args []string) error {
 		list := []admin.Group{}
 		for _, name := range args {
-			g, err := s.Admin.Group(s.Ctx, name)
+			g, err := s.Admin.Groups.Describe(s.Ctx, name)
 			if err != nil {
 				return err
 			}

@@ -159,7 +159,7 @@ func (r *redrive) plan() (*browse.Reader, error) {
 	s := r.session
 	ctx, cancel := context.WithTimeout(s.Ctx, s.Flags.Timeout)
 	defer cancel()
-	g, err := s.Admin.Group(ctx, r.Group)
+	g, err := s.Admin.Groups.Describe(ctx, r.Group)
 	if err != nil {
 		return nil, err
 	}
@@ -181,7 +181,7 @@ func (r *redrive) plan() (*browse.Reader, error) {
 	if r.Topic == "" {
 		return nil, fmt.Errorf("group %q has no dead letter topic: set its config %s", r.Group, key)
 	}
-	committed, err := s.Admin.Committed(ctx, r.progressGroup())
+	committed, err := s.Admin.Groups.Committed(ctx, r.progressGroup())
 	if err != nil {
 		return nil, err
 	}
@@ -229,7 +229,7 @@ func (r *redrive) commit(tp admin.TopicPartition, next int64) error {
 	if err := r.reader.Verify(ctx, tp.Topic); err != nil {
 		return err
 	}
-	return s.Admin.Commit(ctx, r.progressGroup(), map[admin.TopicPartition]admin.Commit{tp: {Offset: next}})
+	return s.Admin.Groups.Commit(ctx, r.progressGroup(), map[admin.TopicPartition]admin.Commit{tp: {Offset: next}})
 }
 
 // original returns the record to produce for a dead letter, or nil if there is none.

@@ -56,7 +56,7 @@ JSON fields of each item: topic, partition, before (null if nothing was committe
 				return err
 			}
 		}
-		plan, err := s.Admin.PlanReset(s.Ctx, args[0], partitions, position, create)
+		plan, err := s.Admin.Groups.PlanReset(s.Ctx, args[0], partitions, position, create)
 		var missing *admin.NotFoundError
 		if errors.As(err, &missing) && missing.Kind == "group" {
 			if near := config.Nearest(missing.Name, missing.Known); near != "" {
@@ -72,7 +72,7 @@ JSON fields of each item: topic, partition, before (null if nothing was committe
 		}
 		if dryRun {
 			s.Notice("dry run: nothing was changed")
-		} else if err := s.Admin.ResetGroup(s.Ctx, args[0], plan, share); err != nil {
+		} else if err := s.Admin.Groups.ResetGroup(s.Ctx, args[0], plan, share); err != nil {
 			return err
 		}
 		return s.Print(plan, func(w *strings.Builder) error { return writeOffsetResets(w, plan) })

@@ -46,7 +46,7 @@ func completeLinks(c *command.Connection) cobra.CompletionFunc {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
 		return c.Complete(cmd, func(ctx context.Context, brokers *admin.Client) (names []string) {
-			links, _ := brokers.Links(ctx)
+			links, _ := brokers.Links.List(ctx)
 			for _, l := range links {
 				names = append(names, l.Name)
 			}
@@ -59,7 +59,7 @@ func completeLinks(c *command.Connection) cobra.CompletionFunc {
 func controlLink(s *command.Session, request wire.LinkCommand) (wire.Outcome, error) {
 	bar := command.NewBar(s.Cmd.ErrOrStderr())
 	bar.Say("waiting for the cluster")
-	outcome, err := s.Admin.ControlLink(s.Ctx, request, s.Flags.Timeout, func(o wire.Outcome) {
+	outcome, err := s.Admin.Links.ControlLink(s.Ctx, request, s.Flags.Timeout, func(o wire.Outcome) {
 		switch {
 		case o.Error != "":
 			bar.Say("waiting: " + o.Error)

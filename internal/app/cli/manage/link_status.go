@@ -26,7 +26,7 @@ reason, at_risk, aborted, configs_left_out, opened), groups, moved_groups, acls,
 differences (kind, topic, group, name, there, here, effect, remedy).`,
 		Example: "  gregor link status\n  gregor link status old -o json", Args: command.AtMost(1), ValidArgsFunction: completeLinks(c),
 	}, func(s *command.Session, args []string) error {
-		links, err := s.Admin.Links(s.Ctx)
+		links, err := s.Admin.Links.List(s.Ctx)
 		if err != nil {
 			return err
 		} else if len(args) == 0 {

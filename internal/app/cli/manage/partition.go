@@ -198,16 +198,16 @@ JSON fields of each item: topic, partition, from, to.`,
 		}
 		if !dryRun {
 			// The user has chosen these replicas too.
-			if err := s.Admin.Reassign(s.Ctx, staying); err != nil {
+			if err := s.Admin.Placement.Reassign(s.Ctx, staying); err != nil {
 				return err
 			}
 		}
 		switch {
 		case dryRun || len(moves) == 0:
 		case wait:
-			err = s.Admin.Move(s.Ctx, moves)
+			err = s.Admin.Placement.Move(s.Ctx, moves)
 		default:
-			err = s.Admin.Reassign(s.Ctx, moves)
+			err = s.Admin.Placement.Reassign(s.Ctx, moves)
 		}
 		if err != nil {
 			return err
@@ -243,7 +243,7 @@ JSON fields of each item: topic, partition, replicas, adding, removing.`,
 		if all == (len(args) > 0) {
 			return command.WrongUsage("use either topic names or --all")
 		}
-		moves, err := s.Admin.Reassignments(s.Ctx)
+		moves, err := s.Admin.Placement.Reassignments(s.Ctx)
 		if err != nil {
 			return err
 		}
@@ -260,7 +260,7 @@ JSON fields of each item: topic, partition, replicas, adding, removing.`,
 		for _, m := range moves {
 			partitions = append(partitions, admin.TopicPartition{Topic: m.Topic, Partition: m.Partition})
 		}
-		if err := s.Admin.CancelReassignments(s.Ctx, partitions); err != nil {
+		if err := s.Admin.Placement.CancelReassignments(s.Ctx, partitions); err != nil {
 			return err
 		}
 		return s.Print(moves, func(w *strings.Builder) error {

@@ -50,11 +50,11 @@ func (m runningMove) progress() string {
 }
 
 func runningMoves(s *command.Session) ([]runningMove, error) {
-	reassignments, err := s.Admin.Reassignments(s.Ctx)
+	reassignments, err := s.Admin.Placement.Reassignments(s.Ctx)
 	if err != nil || len(reassignments) == 0 {
 		return []runningMove{}, err
 	}
-	layout, err := s.Admin.Layout(s.Ctx)
+	layout, err := s.Admin.Placement.Layout(s.Ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -65,7 +65,7 @@ func runningMoves(s *command.Session) ([]runningMove, error) {
 			moving[name], names = p, append(names, name)
 		}
 	}
-	sizes := s.Admin.ReplicaSizes(s.Ctx, names)
+	sizes := s.Admin.Placement.ReplicaSizes(s.Ctx, names)
 	var moves []runningMove
 	for _, r := range reassignments {
 		name := admin.TopicPartition{Topic: r.Topic, Partition: r.Partition}
@@ -139,7 +139,7 @@ JSON fields of each item: topic, partition, replicas, placed_by (user or unknown
 				return t
 			})
 		}
-		if err := s.Admin.ControlPlacement(s.Ctx, wire.PlacementCommand{Action: wire.ReleasePartitions, Topics: topics}); err != nil {
+		if err := s.Admin.Placement.ControlPlacement(s.Ctx, wire.PlacementCommand{Action: wire.ReleasePartitions, Topics: topics}); err != nil {
 			return err
 		}
 		return s.Print(pinned, func(w *strings.Builder) error {
@@ -162,7 +162,7 @@ func pinnedPartitions(s *command.Session, topics []string) ([]pinnedPartition, e
 	if _, err := s.Admin.Topics(s.Ctx, topics...); err != nil {
 		return nil, err
 	}
-	layout, err := s.Admin.Layout(s.Ctx)
+	layout, err := s.Admin.Placement.Layout(s.Ctx)
 	if err != nil {
 		return nil, err
 	}

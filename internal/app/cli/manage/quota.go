@@ -102,7 +102,7 @@ func setQuotas(c *command.Connection, entity func(args []string) (admin.Quota, e
 // noteOutranked names the quotas that keep new ones from having an effect.
 func noteOutranked(s *command.Session, changes []admin.Quota) {
 	const shown = 3
-	existing, err := s.Admin.Quotas(s.Ctx)
+	existing, err := s.Admin.Access.Quotas(s.Ctx)
 	if err != nil {
 		s.Notice("not checked whether other quotas take precedence: %v", err)
 	}
@@ -124,7 +124,7 @@ func noteOutranked(s *command.Session, changes []admin.Quota) {
 }
 
 func changeQuotas(s *command.Session, changes []admin.Quota) error {
-	if err := s.Admin.SetQuotas(s.Ctx, changes); err != nil {
+	if err := s.Admin.Access.SetQuotas(s.Ctx, changes); err != nil {
 		return err
 	}
 	return s.Print(changes, func(w *strings.Builder) error { return quotaTable(changes).Write(w) })
@@ -143,7 +143,7 @@ func quotaDelete(c *command.Connection) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		quotas, err := s.Admin.Quotas(s.Ctx)
+		quotas, err := s.Admin.Access.Quotas(s.Ctx)
 		if err != nil {
 			return err
 		}
@@ -167,7 +167,7 @@ func quotaList(c *command.Connection) *cobra.Command {
 		Example: `  gregor quota list`,
 		Args:    command.NoArguments,
 	}, func(s *command.Session, _ []string) error {
-		quotas, err := s.Admin.Quotas(s.Ctx)
+		quotas, err := s.Admin.Access.Quotas(s.Ctx)
 		if err != nil {
 			return err
 		}

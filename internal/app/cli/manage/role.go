@@ -43,7 +43,7 @@ func roleCreate(c *command.Connection) *cobra.Command {
 		Example: `  gregor role create billing`,
 		Args:    command.Exactly(1, "role name"),
 	}, func(s *command.Session, args []string) error {
-		if err := s.Admin.CreateRole(s.Ctx, args[0]); err != nil {
+		if err := s.Admin.Access.CreateRole(s.Ctx, args[0]); err != nil {
 			return doneIf(says(err, fmt.Sprintf("role %q already exists", args[0])), err)
 		}
 		return changedRole(s, args[0], "created role %s", command.Cell(args[0]))
@@ -92,7 +92,7 @@ func roleMembers(c *command.Connection, add bool, use *cobra.Command) *cobra.Com
 		if err != nil {
 			return err
 		}
-		if err := s.Admin.ChangeMembers(s.Ctx, args[0], users, add); err != nil {
+		if err := s.Admin.Access.ChangeMembers(s.Ctx, args[0], users, add); err != nil {
 			return err
 		}
 		change := "removed %s from role %s"
@@ -108,7 +108,7 @@ func membersToChange(s *command.Session, name string, users []string) ([]string,
 	if lenient, _ := s.Cmd.Flags().GetBool(command.IfExists); !lenient {
 		return users, nil
 	}
-	role, err := s.Admin.Role(s.Ctx, name)
+	role, err := s.Admin.Access.Role(s.Ctx, name)
 	if err != nil {
 		return nil, doneIf(isMissing(err), err)
 	}
@@ -129,11 +129,11 @@ operation, resource, name).`,
 		Args:              command.Exactly(1, "role name"),
 		ValidArgsFunction: c.CompleteRoles,
 	}, func(s *command.Session, args []string) error {
-		role, err := s.Admin.Role(s.Ctx, args[0])
+		role, err := s.Admin.Access.Role(s.Ctx, args[0])
 		if err != nil {
 			return err
 		}
-		acls, err := s.Admin.RoleACLs(s.Ctx, args[0])
+		acls, err := s.Admin.Access.RoleACLs(s.Ctx, args[0])
 		if err != nil {
 			return err
 		}
@@ -159,7 +159,7 @@ JSON fields of each item: role, members, built_in.`,
 		Example: `  gregor role list`,
 		Args:    command.NoArguments,
 	}, func(s *command.Session, _ []string) error {
-		roles, err := s.Admin.Roles(s.Ctx)
+		roles, err := s.Admin.Access.Roles(s.Ctx)
 		if err != nil {
 			return err
 		}
@@ -183,7 +183,7 @@ func roleDelete(c *command.Connection) *cobra.Command {
 		Args:              command.Exactly(1, "role name"),
 		ValidArgsFunction: c.CompleteRoles,
 	}, func(s *command.Session, args []string) error {
-		if err := s.Admin.DeleteRole(s.Ctx, args[0]); err != nil {
+		if err := s.Admin.Access.DeleteRole(s.Ctx, args[0]); err != nil {
 			return doneIf(isMissing(err), c.Explain(err))
 		}
 		return changedRole(s, args[0], "deleted role %s", command.Cell(args[0]))

@@ -305,7 +305,7 @@ Exit status: 0 healthy, 1 not healthy, 2 usage error.`,
 				ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 				defer cancel()
 				state := "is healthy"
-				if err := admin.New(client, c.Timeout).CheckNode(ctx); errors.Is(err, kerr.ClusterAuthorizationFailed) {
+				if err := admin.New(client, c.Timeout).Nodes.CheckNode(ctx); errors.Is(err, kerr.ClusterAuthorizationFailed) {
 					state = "answers; its disks were not checked: " + admin.Reason(err)
 				} else if err != nil {
 					return fmt.Errorf("%s is not healthy: %w", c.Address, c.Explain(err))

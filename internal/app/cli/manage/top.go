@@ -94,7 +94,7 @@ func (t *top) run(s *command.Session, _ []string) error {
 		s.Notice("measuring for %v", &t.duration)
 	}
 	for {
-		result, err := s.Admin.Top(s.Ctx, t.query, t.limit)
+		result, err := s.Admin.Nodes.Top(s.Ctx, t.query, t.limit)
 		switch {
 		case s.Ctx.Err() != nil && t.watch:
 			return nil

@@ -71,7 +71,7 @@ func topicList(c *command.Connection) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		s.Admin.NoteMoves(s.Ctx, topics)
+		s.Admin.Placement.NoteMoves(s.Ctx, topics)
 		list := []topicSummary{}
 		for _, t := range topics {
 			if (internal || !t.Internal) && (len(args) == 0 || strings.Contains(t.Name, args[0])) {

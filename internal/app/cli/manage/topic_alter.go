@@ -85,7 +85,7 @@ func alterTopics(s *command.Session, names []string, a alteration) error {
 	plan := &admin.ReplicationPlan{}
 	err := timedStep(s, func(s *command.Session) (err error) {
 		if topics, err = checkAlteration(s, names, a); err == nil && a.replicas > 0 {
-			plan, err = s.Admin.PlanReplication(s.Ctx, names, int(a.replicas), a.configs)
+			plan, err = s.Admin.Placement.PlanReplication(s.Ctx, names, int(a.replicas), a.configs)
 		}
 		return err
 	})
@@ -160,11 +160,11 @@ const progressInterval = 2 * time.Second
 
 // replicate starts the moves of a plan, and reports their progress if it waits for them.
 func replicate(s *command.Session, plan *admin.ReplicationPlan, wait bool) error {
-	if err := timedStep(s, func(s *command.Session) error { return s.Admin.Reassign(s.Ctx, plan.Moves) }); err != nil || !wait {
+	if err := timedStep(s, func(s *command.Session) error { return s.Admin.Placement.Reassign(s.Ctx, plan.Moves) }); err != nil || !wait {
 		return err
 	}
 	last, reported := "", time.Now()
-	return s.Admin.AwaitReplication(s.Ctx, plan, func(p admin.ReplicationProgress) {
+	return s.Admin.Placement.AwaitReplication(s.Ctx, plan, func(p admin.ReplicationProgress) {
 		text := fmt.Sprintf("%d of %s done", p.Done, command.Plural(p.Partitions, "partition"))
 		if len(p.Waiting) > 0 {
 			text += "; waiting for " + nodesText(p.Waiting) + " to catch up"

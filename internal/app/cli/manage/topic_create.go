@@ -119,7 +119,7 @@ func createTopic(s *command.Session, t admin.NewTopic, keys []string, ifNotExist
 		if err != nil {
 			return created, err
 		}
-		s.Admin.NoteMoves(s.Ctx, topics)
+		s.Admin.Placement.NoteMoves(s.Ctx, topics)
 		existing := summarize(topics[0])
 		noticeOtherSettings(s, t, keys, existing)
 		return admin.CreatedTopic{Topic: t.Name, Partitions: int32(existing.Partitions), Replication: int16(existing.Replication), ID: existing.ID}, nil

@@ -70,12 +70,12 @@ JSON fields of each item: topic, id, internal, partitions, replication, size, ti
 		if err != nil {
 			return err
 		}
-		s.Admin.NoteMoves(s.Ctx, topics)
+		s.Admin.Placement.NoteMoves(s.Ctx, topics)
 		list := []describedTopic{}
 		for _, t := range topics {
 			list = append(list, describeTopic(s, t))
 		}
-		links, err := s.Admin.TopicLinks(s.Ctx)
+		links, err := s.Admin.Links.TopicLinks(s.Ctx)
 		for i, t := range topics {
 			list[i].Link = links[t.Name]
 			list[i].note(diagnose.PartLinks, err)

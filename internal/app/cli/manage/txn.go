@@ -39,7 +39,7 @@ JSON fields of each item: id, state, coordinator, producer.`,
   gregor txn list billing -o json`,
 		Args: command.AtMost(1),
 	}, func(s *command.Session, args []string) error {
-		transactions, err := s.Admin.Transactions(s.Ctx)
+		transactions, err := s.Admin.Transactions.List(s.Ctx)
 		missing, err := coordinated(s, diagnose.PartTransactions, err)
 		if err != nil {
 			return err
@@ -75,7 +75,7 @@ func txnDescribe(c *command.Connection) *cobra.Command {
 	}, func(s *command.Session, args []string) error {
 		list := []admin.Transaction{}
 		for _, id := range args {
-			t, err := s.Admin.Transaction(s.Ctx, id)
+			t, err := s.Admin.Transactions.Describe(s.Ctx, id)
 			if err != nil {
 				return err
 			}
@@ -133,7 +133,7 @@ JSON fields of each item: id, aborted, error.`,
 		outcomes, failures := []outcome{}, []error(nil)
 		for _, id := range args {
 			o := outcome{ID: id, Aborted: true}
-			if err := c.Explain(s.Admin.AbortTransaction(s.Ctx, id)); err != nil {
+			if err := c.Explain(s.Admin.Transactions.AbortTransaction(s.Ctx, id)); err != nil {
 				o = outcome{ID: id, Error: err.Error()}
 				failures = append(failures, err)
 			}
@@ -165,7 +165,7 @@ JSON fields of each item: topic, partition, producer, epoch, coordinator_epoch, 
 		Args:              cobra.ArbitraryArgs,
 		ValidArgsFunction: c.CompleteTopics,
 	}, func(s *command.Session, args []string) error {
-		list, err := s.Admin.HangingTransactions(s.Ctx, quiet, args...)
+		list, err := s.Admin.Transactions.HangingTransactions(s.Ctx, quiet, args...)
 		if errors.Is(err, admin.ErrMayBeOpen) {
 			if !allowsUnchecked(s) {
 				return command.ExitError{Status: statusUnchecked, Err: fmt.Errorf("%w; --%s accepts that", err, allowUncheckedFlag)}
@@ -177,7 +177,7 @@ JSON fields of each item: topic, partition, producer, epoch, coordinator_epoch, 
 		var failures []error
 		if abort {
 			for _, t := range list {
-				if err := s.Admin.AbortHanging(s.Ctx, t); err != nil {
+				if err := s.Admin.Transactions.AbortHanging(s.Ctx, t); err != nil {
 					failures = append(failures, err)
 				}
 			}

@@ -84,7 +84,7 @@ JSON fields: user, password (unless read from a file), settings (the directory, 
 				return command.WrongUsage("invalid user name %q: use letters, digits, '.', '_', '@' and '-', or set the password with --password-file", args[0])
 			}
 			connection.SASL = &kit.SASL{Mechanism: "SCRAM-SHA-512", User: args[0], Password: password}
-			if connection.Bootstrap, err = s.Admin.Addresses(s.Ctx); err != nil {
+			if connection.Bootstrap, err = s.Admin.Nodes.Addresses(s.Ctx); err != nil {
 				return err
 			}
 			if !replace {
@@ -93,7 +93,7 @@ JSON fields: user, password (unless read from a file), settings (the directory, 
 				}
 			}
 		}
-		if err := s.Admin.CreateUser(s.Ctx, args[0], password, replace); err != nil {
+		if err := s.Admin.Access.CreateUser(s.Ctx, args[0], password, replace); err != nil {
 			if created.Settings != "" && !replace {
 				err = errors.Join(err, os.RemoveAll(created.Settings))
 			}
@@ -127,7 +127,7 @@ JSON fields: user, password (unless read from a file), settings (the directory, 
 }
 
 func checkNoUser(s *command.Session, name string) error {
-	users, err := s.Admin.Users(s.Ctx)
+	users, err := s.Admin.Access.Users(s.Ctx)
 	if slices.ContainsFunc(users, func(u admin.User) bool { return u.User == name }) {
 		return command.AlreadyDone(fmt.Errorf("user %q already exists", name))
 	}
@@ -144,7 +144,7 @@ func userList(c *command.Connection) *cobra.Command {
   gregor user list -o json`,
 		Args: command.AtMost(1),
 	}, func(s *command.Session, args []string) error {
-		users, err := s.Admin.Users(s.Ctx)
+		users, err := s.Admin.Access.Users(s.Ctx)
 		if err != nil {
 			return err
 		}
@@ -180,7 +180,7 @@ func userDelete(c *command.Connection) *cobra.Command {
 		outcomes, failures := []outcome{}, []error(nil)
 		for _, name := range args {
 			o := outcome{User: name, Deleted: true}
-			if err := s.Admin.DeleteUser(s.Ctx, name); missingOK && isMissing(err) {
+			if err := s.Admin.Access.DeleteUser(s.Ctx, name); missingOK && isMissing(err) {
 				o.Deleted = false
 				s.Notice("%v", err)
 			} else if err = c.Explain(err); err != nil {

@@ -74,7 +74,7 @@ func grant(c *command.Connection, h holder, permission auth.Permission, use *cob
 		if isEmpty(g) {
 			return command.WrongUsage("nothing to change: use --produce, --consume, --group, --right or --admin")
 		}
-		n, err := s.Admin.GrantACLs(s.Ctx, h.principal(args[0]), *g, permission)
+		n, err := s.Admin.Access.GrantACLs(s.Ctx, h.principal(args[0]), *g, permission)
 		if err != nil {
 			return err
 		}
@@ -122,7 +122,7 @@ func revoke(c *command.Connection, h holder, use *cobra.Command) *cobra.Command 
 		if isEmpty(g) != all {
 			return command.WrongUsage("use either --all or at least one of --produce, --consume, --group, --right or --admin")
 		}
-		deleted, err := s.Admin.RevokeACLs(s.Ctx, h.principal(args[0]), *g)
+		deleted, err := s.Admin.Access.RevokeACLs(s.Ctx, h.principal(args[0]), *g)
 		if err != nil {
 			return err
 		}
@@ -160,7 +160,7 @@ name).`,
 		if err != nil {
 			return err
 		}
-		d, err := s.Admin.Decide(s.Ctx, args[0], operation, resource, name)
+		d, err := s.Admin.Access.Decide(s.Ctx, args[0], operation, resource, name)
 		if err != nil {
 			return err
 		}

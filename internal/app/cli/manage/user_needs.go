@@ -29,7 +29,7 @@ JSON fields of each item: operation, resource, name, times, last.`,
 		Args:              command.Exactly(1, "user name"),
 		ValidArgsFunction: c.CompleteUsers,
 	}, func(s *command.Session, args []string) error {
-		needs, silent, err := s.Admin.Needs(s.Ctx, args[0], time.Now().Add(-last))
+		needs, silent, err := s.Admin.Access.Needs(s.Ctx, args[0], time.Now().Add(-last))
 		if err != nil {
 			return err
 		}

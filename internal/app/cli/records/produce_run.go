@@ -118,7 +118,7 @@ func (p *production) explainStall(work context.Context) {
 func (p *production) diskProblems(ctx context.Context) []string {
 	ctx, cancel := context.WithTimeout(ctx, stalledAfter)
 	defer cancel()
-	return admin.New(p.client, stalledAfter).DiskProblems(ctx)
+	return admin.New(p.client, stalledAfter).Nodes.DiskProblems(ctx)
 }
 
 // each reads all records, completes and encodes them, and passes them to send.

@@ -83,11 +83,11 @@ JSON fields: cluster, intact, moments, oldest, newest, objects, bytes, damaged, 
 }
 
 func (v *verify) runConnected(s *command.Session, _ []string) error {
-	status, err := s.Admin.Backup(s.Ctx)
+	status, err := s.Admin.Backups.Backup(s.Ctx)
 	if err != nil {
 		return err
 	}
-	health, err := s.Admin.Bucket(s.Ctx)
+	health, err := s.Admin.Backups.Bucket(s.Ctx)
 	switch {
 	case err != nil:
 		return err

@@ -321,7 +321,7 @@ func (d *doctor) checkCluster(ctx context.Context) {
 }
 
 func (d *doctor) checkTransactions(ctx context.Context) {
-	hanging, err := admin.New(d.client, d.Timeout).HangingTransactions(ctx, hangingAfter)
+	hanging, err := admin.New(d.client, d.Timeout).Transactions.HangingTransactions(ctx, hangingAfter)
 	if errors.Is(err, kerr.TopicAuthorizationFailed) {
 		d.skip("transaction", "hanging transactions", "that needs the permission to read each topic")
 	} else if err != nil {

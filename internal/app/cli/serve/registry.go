@@ -71,7 +71,7 @@ func serveRegistry(ctx context.Context, c *command.Connection, cmd *cobra.Comman
 	if err != nil {
 		return err
 	}
-	cluster, err := admin.New(client, c.Timeout).Cluster(ctx)
+	cluster, err := admin.New(client, c.Timeout).Nodes.Cluster(ctx)
 	if client.Close(); err != nil {
 		return c.Explain(err)
 	}

@@ -207,7 +207,7 @@ func (c *topicComparison) readGroups() {
 }
 
 func (c *topicComparison) takesPositions(name string, share bool) bool {
-	g, err := c.Admin.Group(c.Ctx, name)
+	g, err := c.Admin.Groups.Describe(c.Ctx, name)
 	if _, missing := errors.AsType[*admin.NotFoundError](err); missing {
 		return true
 	}
@@ -224,7 +224,7 @@ func (c *topicComparison) readACLs() error {
 			c.there.ACLs = append(c.there.ACLs, own)
 		}
 	}
-	all, err := c.Admin.ACLs(c.Ctx, auth.AnyResource)
+	all, err := c.Admin.Access.ACLs(c.Ctx, auth.AnyResource)
 	if errors.Is(err, kerr.SecurityDisabled) && len(c.there.ACLs) == 0 {
 		return nil
 	}
@@ -258,7 +258,7 @@ func (c *topicComparison) readQuotas() error {
 		}
 		return true
 	})
-	quotas, err := c.Admin.Quotas(c.Ctx)
+	quotas, err := c.Admin.Access.Quotas(c.Ctx)
 	for _, q := range quotas {
 		entity := entityOf(q)
 		if c.here.Quotas[entity] == nil {

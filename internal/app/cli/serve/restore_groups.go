@@ -78,9 +78,9 @@ func (t *restoredTopic) restoreGroups(s *command.Session, state *backup.TopicSta
 		}
 		var err error
 		if groups[group].Share {
-			err = s.Admin.ResetGroup(s.Ctx, group, plan, true)
+			err = s.Admin.Groups.ResetGroup(s.Ctx, group, plan, true)
 		} else {
-			err = s.Admin.Commit(s.Ctx, group, commits)
+			err = s.Admin.Groups.Commit(s.Ctx, group, commits)
 		}
 		if err != nil {
 			t.SkippedGroups[group] = fmt.Sprintf("%v; its members may skip records, so stop them and reset it to%s", err, text)

@@ -148,7 +148,7 @@ func (r *restore) planTopic(s *command.Session, image *metadata.Image, name stri
 		}
 	}
 	configs[config.Restoring] = new("true")
-	nodes, err := s.Admin.Addresses(s.Ctx)
+	nodes, err := s.Admin.Nodes.Addresses(s.Ctx)
 	if err != nil {
 		return admin.NewTopic{}, err
 	}

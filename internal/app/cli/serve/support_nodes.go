@@ -37,7 +37,7 @@ func (d *doctor) collectNodes(ctx context.Context, seconds int) []*part {
 	client := admin.New(d.client, partTimeout)
 	listing, cancel := context.WithTimeout(ctx, partTimeout)
 	defer cancel()
-	cluster, err := client.Describe(listing)
+	cluster, err := client.Nodes.Describe(listing)
 	if err != nil {
 		return []*part{{name: everything, err: err}}
 	}
@@ -61,7 +61,7 @@ func collectNode(ctx context.Context, client *admin.Client, node admin.Broker, s
 			query.Seconds = seconds
 		}
 		p := &part{name: fmt.Sprintf("node-%d/%s", node.ID, file.name)}
-		p.data, p.err = client.Diagnostics(ctx, node, query)
+		p.data, p.err = client.Nodes.Diagnostics(ctx, node, query)
 		parts = append(parts, p)
 		if i == 0 && p.err != nil { // the other files would fail in the same way, perhaps each after a timeout
 			p.name = fmt.Sprintf("the log, metrics and profiles of node %d", node.ID)

@@ -14,7 +14,7 @@ import (
 // copyACLs copies the ACLs of mirrored topics. Like MirrorMaker, it skips prefixed ACLs, wildcard ACLs and ACLs that
 // allow writing.
 func (t *task) copyACLs(ctx context.Context) ([]connect.SourceRecord, error) {
-	wanted, err := admin.New(t.source, requestTimeout).ACLs(ctx, auth.Topic)
+	wanted, err := admin.New(t.source, requestTimeout).Access.ACLs(ctx, auth.Topic)
 	switch {
 	case errors.Is(err, kerr.SecurityDisabled):
 		return nil, nil
@@ -25,7 +25,7 @@ func (t *task) copyACLs(ctx context.Context) ([]connect.SourceRecord, error) {
 		return nil, err
 	}
 	target := admin.New(t.target, requestTimeout)
-	listed, err := target.ACLs(ctx, auth.Topic)
+	listed, err := target.Access.ACLs(ctx, auth.Topic)
 	if errors.Is(err, kerr.SecurityDisabled) {
 		return nil, nil
 	} else if err != nil {
@@ -44,7 +44,7 @@ func (t *task) copyACLs(ctx context.Context) ([]connect.SourceRecord, error) {
 	if len(missing) == 0 {
 		return nil, nil
 	}
-	return nil, target.CreateACLs(ctx, missing)
+	return nil, target.Access.CreateACLs(ctx, missing)
 }
 
 // remoteACL converts an ACL from the source cluster to the corresponding ACL for the target. It returns false if the

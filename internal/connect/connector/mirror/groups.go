@@ -99,7 +99,7 @@ func (t *task) openSyncs(ctx context.Context) (topic string, connectTo kit.Conne
 // translateAll returns a checkpoint for each committed offset that has changed. If sync.group.offsets.enabled is set,
 // it also commits the offsets on the target.
 func (g *groups) translateAll(ctx context.Context) ([]connect.SourceRecord, error) {
-	listed, err := admin.New(g.source, requestTimeout).Groups(ctx)
+	listed, err := admin.New(g.source, requestTimeout).Groups.List(ctx)
 	if err != nil && !errors.Is(err, admin.ErrIncomplete) {
 		return nil, err
 	}

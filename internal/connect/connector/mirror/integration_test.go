@@ -61,11 +61,11 @@ func testLagInApacheKafka(t *testing.T, b broker) {
 	cluster := admin.New(client(t, b), time.Minute)
 	want := func(committed int64, lag diagnose.Amount) {
 		t.Helper()
-		if err := cluster.Commit(t.Context(), "marked", map[admin.TopicPartition]admin.Commit{{Topic: "marked"}: {Offset: committed}}); err != nil {
+		if err := cluster.Groups.Commit(t.Context(), "marked", map[admin.TopicPartition]admin.Commit{{Topic: "marked"}: {Offset: committed}}); err != nil {
 			t.Fatal(err)
 		}
 		connecttest.Eventually(t, func() bool {
-			g, err := cluster.Group(t.Context(), "marked")
+			g, err := cluster.Groups.Describe(t.Context(), "marked")
 			watched := monitor.Examine(t.Context(), client(t, b), monitor.Options{}).Group("marked")
 			return err == nil && admin.OrUnknown(g.Offsets[0].End) > 2 && g.Amount() == lag && watched != nil && watched.Progress().Amount() == lag
 		}, fmt.Sprintf("the lag at offset %d is not %+v", committed, lag))

@@ -224,7 +224,7 @@ func TestHiddenTopicMakesLagUnknown(t *testing.T) {
 	createTopic(t, m.source, "payments", 1)
 	for _, topic := range []string{"orders", "payments"} {
 		deny := auth.ACL{Type: auth.Topic, Pattern: auth.Literal, Name: topic, Principal: "User:*", Host: "*", Operation: auth.AllOperations, Permission: auth.Deny}
-		if err := admin.New(client(t, m.source), time.Minute).CreateACLs(t.Context(), []auth.ACL{deny}); err != nil {
+		if err := admin.New(client(t, m.source), time.Minute).Access.CreateACLs(t.Context(), []auth.ACL{deny}); err != nil {
 			t.Fatal(err)
 		}
 	}

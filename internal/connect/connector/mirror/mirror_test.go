@@ -321,7 +321,7 @@ func TestRefusedTopic(t *testing.T) {
 	acl := auth.ACL{Type: auth.Topic, Pattern: auth.Literal, Name: "orders", Principal: "User:*", Host: "*", Operation: auth.AllOperations, Permission: auth.Allow}
 	denied := acl
 	denied.Operation, denied.Permission = auth.Alter, auth.Deny
-	if err := admin.New(client(t, target), time.Minute).CreateACLs(t.Context(), []auth.ACL{acl, denied}); err != nil {
+	if err := admin.New(client(t, target), time.Minute).Access.CreateACLs(t.Context(), []auth.ACL{acl, denied}); err != nil {
 		t.Fatal(err)
 	}
 	createTopic(t, source, "orders", 2) // so the connector has to add a partition
@@ -340,7 +340,7 @@ func TestACLsAreCopied(t *testing.T) {
 	acl := func(topic string, o auth.Operation, p auth.Permission) auth.ACL {
 		return auth.ACL{Type: auth.Topic, Pattern: auth.Literal, Name: topic, Principal: "User:ann", Host: "*", Operation: o, Permission: p}
 	}
-	err := admin.New(client(t, source), time.Minute).CreateACLs(t.Context(), []auth.ACL{acl("orders", auth.Write, auth.Allow), acl("orders", auth.Delete, auth.Deny),
+	err := admin.New(client(t, source), time.Minute).Access.CreateACLs(t.Context(), []auth.ACL{acl("orders", auth.Write, auth.Allow), acl("orders", auth.Delete, auth.Deny),
 		acl("orders", auth.AllOperations, auth.Allow), acl("*", auth.Describe, auth.Allow), acl("__internal", auth.Read, auth.Allow)})
 	if err != nil {
 		t.Fatal(err)
@@ -349,7 +349,7 @@ func TestACLsAreCopied(t *testing.T) {
 	connecttest.Create(t, url, "old", fast(source, "Mirror", nil))
 	var got []auth.ACL
 	connecttest.Eventually(t, func() bool {
-		got, err = admin.New(client(t, target), time.Minute).ACLs(t.Context(), auth.Topic)
+		got, err = admin.New(client(t, target), time.Minute).Access.ACLs(t.Context(), auth.Topic)
 		return err == nil && len(got) > 0
 	}, "there are no ACLs")
 	for _, want := range []auth.ACL{acl("orders", auth.Delete, auth.Deny), acl("orders", auth.Read, auth.Allow)} {

@@ -263,7 +263,7 @@ func lag(ctx context.Context, config connect.Config, positions func(map[string]a
 		}
 		cursors[i].TopicPartition = l.TopicPartition
 	}
-	for i, amount := range source.LagsAt(ctx, cursors) {
+	for i, amount := range source.Groups.LagsAt(ctx, cursors) {
 		lags[i].Records, lags[i].UpTo = amount.N, amount.UpTo
 		l := logs[i]
 		partitions, timed := delayed[l.Topic]

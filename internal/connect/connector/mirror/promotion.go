@@ -28,7 +28,7 @@ func linksFrom(ctx context.Context, source, target *kgo.Client) (map[string]wire
 	if err != nil {
 		return nil, admin.Explain(err, "")
 	}
-	links, err := admin.New(source, requestTimeout).Links(ctx)
+	links, err := admin.New(source, requestTimeout).Links.List(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("find the offsets of the promotion: %w", err)
 	}

@@ -31,7 +31,7 @@ func TestWayBackCopiesOnlyWhatIsNew(t *testing.T) {
 	old, moved := linkable{apptest.StartConsole(t)}, linkable{apptest.StartConsole(t, "link.sync.interval.ms=200")}
 	control := func(command wire.LinkCommand) {
 		command.Name = "old"
-		if _, err := admin.New(client(t, moved), time.Minute).ControlLink(t.Context(), command, time.Minute, nil); err != nil {
+		if _, err := admin.New(client(t, moved), time.Minute).Links.ControlLink(t.Context(), command, time.Minute, nil); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -86,7 +86,7 @@ func promoted(t *testing.T, fill func(old broker)) (m *migration, old broker) {
 	fill(old)
 	create := wire.LinkCommand{Name: "old", Action: wire.CreateLink, Spec: wire.LinkSpec{From: old.Addr()}}
 	for _, command := range []wire.LinkCommand{create, {Name: "old", Action: wire.PromoteLink}} {
-		if _, err := admin.New(client(t, moved), time.Minute).ControlLink(t.Context(), command, time.Minute, nil); err != nil {
+		if _, err := admin.New(client(t, moved), time.Minute).Links.ControlLink(t.Context(), command, time.Minute, nil); err != nil {
 			t.Fatal(err)
 		}
 	}
