@@ -245,23 +245,34 @@ func (c *webConsole) subjects(ctx context.Context) (subjects []string, err error
 	return subjects, err
 }
 
-// connectorStates asks this node's worker, which knows the states of all connectors.
+// connectorStates returns the states of all connectors, in which no task runs unless the brokers confirm it.
 func (c *webConsole) connectorStates(ctx context.Context) ([]diagnose.Connector, error) {
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout) // the rest of the snapshot matters most during an outage
+	defer cancel()
+	return c.askWorker(ctx, monitor.ConnectorsPath+"&expand=check")
+}
+
+// askWorker asks this node's worker, which knows the states of all connectors.
+func (c *webConsole) askWorker(ctx context.Context, path string) ([]diagnose.Connector, error) {
 	if c.connectors == nil || c.connectors.idle() {
 		return nil, nil
 	} else if c.connectors.metrics() == nil {
-		return nil, errors.New("the worker is starting")
+		return nil, errWorkerStarting
 	}
-	status, body := getFrom(ctx, monitor.ConnectorsPath, func(w http.ResponseWriter, r *http.Request) {
+	status, body := getFrom(ctx, path, func(w http.ResponseWriter, r *http.Request) {
 		c.connectors.serve(w, r, func(auth.Operation) bool { return true })
 	})
-	if status != http.StatusOK {
+	if gaveUp := status == 0; gaveUp {
+		return nil, errWorkerStarting
+	} else if status != http.StatusOK {
 		return nil, fmt.Errorf("the worker answered with status %d", status)
 	}
 	return monitor.ParseConnectors(body)
 }
 
-// reportTimeout limits how long a Kafka client waits for the states of the connectors.
+var errWorkerStarting = errors.New("the worker is starting")
+
+// reportTimeout limits how long a snapshot or a Kafka client waits for the states of the connectors.
 const reportTimeout = 2 * time.Second
 
 // reportConnectors implements api.ConnectorStates.
@@ -269,7 +280,7 @@ func (c *webConsole) reportConnectors(done func(json.RawMessage)) {
 	go func() {
 		ctx, cancel := context.WithTimeout(c.connectors.ctx, reportTimeout)
 		defer cancel()
-		states, err := c.connectorStates(ctx)
+		states, err := c.askWorker(ctx, monitor.ConnectorsPath) // clients show only failures and topics, which need no check
 		if err != nil {
 			done(nil)
 			return

@@ -26,6 +26,10 @@ func (w *Worker) read(r *http.Request, f func(name string, c *connector) (answer
 }
 
 func (w *Worker) getConnectors(r *http.Request) (answer, error) {
+	check, err := w.checkStatuses(r)
+	if err != nil {
+		return answer{}, err
+	}
 	w.state.mu.Lock()
 	defer w.state.mu.Unlock()
 	names := []string{}
@@ -34,6 +38,9 @@ func (w *Worker) getConnectors(r *http.Request) (answer, error) {
 			names = append(names, name)
 		}
 	}
+	if len(names) == 0 && check.hasFailed() {
+		return answer{}, connectorsUnknown(check.failure)
+	}
 	slices.Sort(names)
 	expand := r.URL.Query()["expand"]
 	if len(expand) == 0 {
@@ -41,7 +48,7 @@ func (w *Worker) getConnectors(r *http.Request) (answer, error) {
 	}
 	return ok(object(func(yield func(string, any) bool) {
 		for _, name := range names {
-			if one := w.expanded(name, expand); one != nil && !yield(name, one) {
+			if one := w.expanded(name, expand, check); one != nil && !yield(name, one) {
 				return
 			}
 		}
@@ -50,7 +57,7 @@ func (w *Worker) getConnectors(r *http.Request) (answer, error) {
 
 // expanded returns the status of a connector, its configuration, or both. It returns nil if the connector has been
 // deleted.
-func (w *Worker) expanded(name string, parts []string) map[string]any {
+func (w *Worker) expanded(name string, parts []string, check *statusCheck) map[string]any {
 	w.state.mu.Lock()
 	defer w.state.mu.Unlock()
 	c := w.state.connectors[name]
@@ -59,7 +66,7 @@ func (w *Worker) expanded(name string, parts []string) map[string]any {
 	}
 	one := map[string]any{}
 	if slices.Contains(parts, "status") {
-		one["status"] = w.statusOf(name, c)
+		one["status"] = w.statusOf(name, c, check)
 	}
 	if slices.Contains(parts, "info") {
 		one["info"] = w.infoOf(name, c)
@@ -131,11 +138,11 @@ func (s status) reported(id *int) reportedStatus {
 	return r
 }
 
-func (w *Worker) statusOf(name string, c *connector) map[string]any {
+func (w *Worker) statusOf(name string, c *connector, check *statusCheck) map[string]any {
 	tasks, waiting := []reportedStatus{}, []int(nil)
 	for i := range c.tasks {
 		if s, ok := w.state.statuses[taskID{name, i}.statusKey()]; ok {
-			tasks = append(tasks, s.reported(&i))
+			tasks = append(tasks, check.ofTask(taskID{name, i}, s).reported(&i))
 		} else {
 			waiting = append(waiting, i)
 		}
@@ -144,7 +151,7 @@ func (w *Worker) statusOf(name string, c *connector) map[string]any {
 	if !ok {
 		s.State = unassigned
 	}
-	all := map[string]any{"name": name, "connector": s.reported(nil), "tasks": tasks, "type": w.kind(c.config)}
+	all := map[string]any{"name": name, "connector": check.ofConnector(s).reported(nil), "tasks": tasks, "type": w.kind(c.config)}
 	// Only Gregor has the fields below, so they are left out unless there is something to say.
 	if len(tasks) > 0 && len(waiting) > 0 {
 		all["waiting_tasks"] = waiting
@@ -155,12 +162,21 @@ func (w *Worker) statusOf(name string, c *connector) map[string]any {
 	if list := w.mismatches(name); len(list) > 0 {
 		all["mismatches"] = list
 	}
+	if check.hasFailed() {
+		all["not_checked"] = check.notChecked()
+	}
 	return all
 }
 
 func (w *Worker) getStatus(r *http.Request) (answer, error) {
-	a, err := w.read(r, func(name string, c *connector) (answer, error) { return ok(w.statusOf(name, c)) })
+	check, err := w.checkStatuses(r)
 	if err != nil {
+		return answer{}, err
+	}
+	a, err := w.read(r, func(name string, c *connector) (answer, error) { return ok(w.statusOf(name, c, check)) })
+	if err != nil && check.hasFailed() {
+		return a, connectorsUnknown(check.failure)
+	} else if err != nil {
 		return a, httpapi.Errorf(http.StatusNotFound, "No status found for connector %s", r.PathValue("name"))
 	}
 	return a, nil
@@ -377,7 +393,7 @@ func (w *Worker) postRestart(r *http.Request) (answer, error) {
 		return answer{status: http.StatusNoContent}, nil
 	}
 	a, err := w.read(r, func(name string, c *connector) (answer, error) {
-		s := w.statusOf(name, c)
+		s := w.statusOf(name, c, nil)
 		mark := func(r *reportedStatus) {
 			if !command.OnlyFailed || r.State == failed {
 				r.State, r.Trace = restarting, ""

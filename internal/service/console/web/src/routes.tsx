@@ -88,7 +88,7 @@ const routes: Route[] = [
   {
     path: '/connectors/:name',
     page: (c) => <ConnectorPage name={c} />,
-    load: (_, c) => fetched(path`/connect/connectors/${c}/status`),
+    load: (_, c) => fetched(path`/connect/connectors/${c}/status?expand=check`),
   },
   {
     path: '/create/connector',

@@ -3,6 +3,7 @@
 import { some } from '../lib/format'
 import { parse, type Tree, unquoted } from '../lib/json'
 import type { Tone } from '../parts/state'
+import type { Unchecked } from './types'
 
 export interface Part {
   /** The number of a task; absent for the connector itself. */
@@ -20,6 +21,8 @@ export interface Status {
   /** The numbers of the tasks that have no status yet, if others have one. */
   waiting_tasks?: number[]
   warnings?: { option: string; message: string; refused?: boolean }[]
+  /** Why the brokers could not confirm the states. What was RUNNING is then UNKNOWN. */
+  not_checked?: Unchecked[]
   /** The tables of a database source whose copies may be wrong. */
   mismatches?: { table: string; reason: string; rebuild?: boolean; sinks?: string[] }[]
 }
@@ -131,8 +134,10 @@ export function stateOf(s: Status): [word: string, tone: Tone] {
   const failed = failures(s).length
   if (s.connector.state === 'FAILED') return ['Failed', 'bad']
   if (failed) return [`${failed} ${failed === 1 ? 'task' : 'tasks'} failed`, 'bad']
+  if (s.connector.state === 'UNKNOWN') return ['Unknown', 'off']
   // A task has no status until it has started, which may mean waiting for the other system.
-  if (s.connector.state === 'RUNNING' && s.tasks.length === 0) return ['No running tasks', 'off']
+  const isIdle = s.tasks.every((t) => t.state === 'UNASSIGNED')
+  if (s.connector.state === 'RUNNING' && isIdle) return ['No running tasks', 'off']
   const words: Record<string, string> = { RUNNING: 'Running', PAUSED: 'Paused', STOPPED: 'Stopped' }
   return [words[s.connector.state] ?? 'Starting', s.connector.state === 'RUNNING' ? '' : 'off']
 }

@@ -16,7 +16,7 @@ import { Flow, Trouble, useControl } from './connectors'
 
 export function ConnectorPage({ name }: { name: string }) {
   return (
-    <Await page query={useLive<Status>(path`/connect/connectors/${name}/status`)}>
+    <Await page query={useLive<Status>(path`/connect/connectors/${name}/status?expand=check`)}>
       {(status) => <Loaded status={status} />}
     </Await>
   )

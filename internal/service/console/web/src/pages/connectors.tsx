@@ -29,6 +29,7 @@ function headline(all: Connector[]) {
   const bad = all.filter(failed).length
   const running = all.filter((c) => stateOf(c.status)[1] === '').length
   if (all.length === 0) return 'No connectors yet'
+  if (all.some((c) => c.status.not_checked)) return `${f.plural(all.length, 'connector')}, state unknown`
   const state = bad
     ? `${bad === 1 ? 'one' : bad} with a failure`
     : `${running === all.length && running > 1 ? 'all' : running} running`
@@ -39,7 +40,7 @@ export const activityPath = '/v1/connectors'
 
 /** For administrators, the request includes each connector's settings, which name its source and destination. */
 export const connectorsPath = (may: string[]) =>
-  `/connect/connectors?expand=status${may.includes('alter') ? '&expand=info' : ''}`
+  `/connect/connectors?expand=status&expand=check${may.includes('alter') ? '&expand=info' : ''}`
 
 type Activities = Map<string, ConnectorActivity>
 
