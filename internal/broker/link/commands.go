@@ -50,10 +50,12 @@ func (s *Service) execute(t *task, c wire.LinkCommand) (wire.Outcome, error) {
 	link, exists := t.Image().Link(c.Name)
 	running := s.running(c.Name)
 	switch {
+	case errors.Is(err, errExists): // older clients match the words of these two
+		return wire.Outcome{Refusal: wire.AlreadyExists, Error: fmt.Sprintf("the link %s already exists", c.Name)}, nil
 	case err != nil:
 		return wire.Outcome{}, err
 	case !exists:
-		return wire.Outcome{}, refuse("there is no link %q", c.Name)
+		return wire.Outcome{Refusal: wire.NotFound, Error: fmt.Sprintf("there is no link %q", c.Name)}, nil
 	case running == nil:
 		return wire.Outcome{}, errOutdated
 	}

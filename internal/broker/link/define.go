@@ -24,6 +24,8 @@ const (
 	maxSpecBytes = 512 << 10
 )
 
+var errExists = errors.New("the link already exists")
+
 // define creates a link or changes its connection, once the source has shown that it will work.
 func define(t *task, c wire.LinkCommand) error {
 	old, exists := t.Image().Link(c.Name)
@@ -32,7 +34,7 @@ func define(t *task, c wire.LinkCommand) error {
 	case exists && old.Ticket == c.Ticket, !exists && c.Action == wire.UpdateLink:
 		return nil
 	case exists && c.Action == wire.CreateLink:
-		return refuse("the link %s already exists", c.Name)
+		return errExists
 	case exists && cmp.Or(c.Spec.From, old.From) != old.From && c.Spec.Settings == nil && old.Settings["sasl.mechanism"] != "":
 		return refuse("the stored login is not sent to a new address: give --source-config again")
 	case exists:

@@ -47,6 +47,7 @@ type Outcome struct {
 	// Again asks the client to repeat the request after a moment. Error then says why, unless the work is merely under way.
 	Again  bool          `json:"again,omitempty"`
 	Error  string        `json:"error,omitempty"`
+	Refusal Refusal `json:"refusal,omitempty"`
 	Backup *BackupStatus `json:"backup,omitempty"`
 	// Link is the state after a LinkCommand, with the obstacles that concern it. Messages say what was given up.
 	Link         *LinkStatus   `json:"link,omitempty"`
@@ -55,6 +56,16 @@ type Outcome struct {
 	// Differences are those between a restored cluster and its backup, after ResumeCluster.
 	Differences []Difference `json:"differences,omitempty"`
 }
+
+// Refusal is the code of an Outcome's error, for the errors that clients tell apart. Older nodes send none, and drop it
+// from an outcome that they relay.
+type Refusal string
+
+// The refusals.
+const (
+	AlreadyExists Refusal = "already_exists"
+	NotFound      Refusal = "not_found"
+)
 
 // Import adds batches from a backup, at their offsets, to a topic with restore.in.progress=true. It is safe to repeat.
 type Import struct {

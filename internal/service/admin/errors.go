@@ -9,6 +9,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
+// These errors mark a refusal whose only reason is that something exists already, or does not exist. Test for them with
+// errors.Is.
+var (
+	ErrExists   = errors.New("already exists")
+	ErrNotFound = errors.New("does not exist")
+)
+
 // NotFoundError is returned for something that does not exist, such as a topic.
 type NotFoundError struct {
 	Kind  string // what does not exist, such as "topic" or "transactional id"
@@ -17,6 +24,9 @@ type NotFoundError struct {
 }
 
 func (e *NotFoundError) Error() string { return fmt.Sprintf("%s %q does not exist", e.Kind, e.Name) }
+
+// Is makes a NotFoundError match ErrNotFound.
+func (e *NotFoundError) Is(target error) bool { return target == ErrNotFound }
 
 // BrokerError is a broker's error code with an explanation. errors.Is matches a BrokerError against its code.
 type BrokerError struct {
@@ -41,7 +51,7 @@ func Explain(err error, message string) error {
 	return &BrokerError{code, strings.TrimSuffix(message, ".")}
 }
 
-// coded wraps a broker's error code and replaces its message. errors.Is still matches the code.
+// coded wraps an error code and replaces its message. errors.Is still matches the code.
 type coded struct {
 	text string
 	code error

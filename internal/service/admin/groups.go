@@ -305,7 +305,7 @@ func (c *GroupClient) DeleteGroupOffsets(ctx context.Context, name, topic string
 	}
 	partitions := slices.DeleteFunc(g.partitions(), func(p TopicPartition) bool { return p.Topic != topic })
 	if len(partitions) == 0 {
-		return fmt.Errorf("group %q has no offsets in topic %q", name, topic)
+		return withCode(ErrNotFound, "group %q has no offsets in topic %q", name, topic)
 	}
 	if g.Type == ShareType {
 		answers, err := c.admin.DeleteShareGroupOffsets(ctx, name, topic)

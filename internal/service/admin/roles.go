@@ -112,7 +112,7 @@ func (c *AccessClient) rolesOf(ctx context.Context, user string) (names []string
 // CreateRole creates a role that has no permissions or members yet.
 func (c *AccessClient) CreateRole(ctx context.Context, name string) error {
 	if role, err := c.Role(ctx, name); err == nil {
-		return fmt.Errorf("role %q already exists", role.Role)
+		return withCode(ErrExists, "role %q already exists", role.Role)
 	}
 	yes := "true"
 	return c.configs.AlterConfigs(ctx, roleResource(name), []ConfigChange{{kafka.RoleExists, &yes}}, false)

@@ -71,7 +71,7 @@ func (c *AccessClient) CreateUser(ctx context.Context, name, password string, re
 	_, err := c.user(ctx, name)
 	var missing *NotFoundError
 	if err == nil && !replace {
-		return fmt.Errorf("user %q already exists", name)
+		return withCode(ErrExists, "user %q already exists", name)
 	} else if err != nil && !errors.As(err, &missing) {
 		return err
 	}
