@@ -156,7 +156,7 @@ Client commands connect to the first of these that is set: -b, --context or --co
 $GREGOR_BOOTSTRAP; the current context ("gregor context"). Otherwise, they log in as the admin if a secure node runs on
 this machine. The default is 127.0.0.1:9092.
 
-Exit status: 0 on success, 1 on failure, 2 for a usage error, 4 if nothing was found but not everything was checked.`,
+` + exitStatusHelp(),
 		Example: `  gregor start
   gregor topic create words
   gregor produce words < /usr/share/dict/words
@@ -197,6 +197,14 @@ Exit status: 0 on success, 1 on failure, 2 for a usage error, 4 if nothing was f
 	root.SetGlobalNormalizationFunc(kafkaFlagNames)
 	markUsageErrors(root)
 	return root
+}
+
+func exitStatusHelp() string {
+	text := "Exit status:"
+	for _, row := range command.ExitStatuses {
+		text += fmt.Sprintf("\n  %d  %s", row.Status, row.Meaning)
+	}
+	return text
 }
 
 // kafkaFlagNames accepts the flag names used by Kafka's own tools. Flags that correspond to positional arguments in

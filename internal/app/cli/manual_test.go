@@ -5,6 +5,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/gregorhq/gregor/internal/app/cli/command"
 )
 
 // guides maps commands to their pages, relative to docs/use.
@@ -56,18 +58,29 @@ func commandRows() string {
 }
 
 func TestManualListsAllCommands(t *testing.T) {
-	t.Parallel()
-	const page, header = "../../../docs/use/cli.md", "| command | what it does | subcommands |\n|--|--|--|\n"
+	checkManualTable(t, "| command | what it does | subcommands |\n|--|--|--|\n", commandRows())
+}
+
+func TestManualListsAllExitStatuses(t *testing.T) {
+	var rows []string
+	for _, row := range command.ExitStatuses {
+		rows = append(rows, fmt.Sprintf("| %d | %s |", row.Status, strings.ReplaceAll(row.Meaning, `"`, "`")))
+	}
+	checkManualTable(t, "| exit status | meaning |\n|--|--|\n", strings.Join(rows, "\n"))
+}
+
+// checkManualTable compares or rewrites the rows below a header. Its callers share a file, so they do not run in parallel.
+func checkManualTable(t *testing.T, header, want string) {
+	const page = "../../../docs/use/cli.md"
 	text, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)
 	}
 	before, table, found := strings.Cut(string(text), header)
 	if !found {
-		t.Fatalf("%s has no table of commands", page)
+		t.Fatalf("%s has no table with the header %q", page, header)
 	}
 	rows, after, _ := strings.Cut(table, "\n\n")
-	want := commandRows()
 	if rows == want {
 		return
 	}

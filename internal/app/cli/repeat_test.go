@@ -1,8 +1,14 @@
 package cli
 
 import (
+	"encoding/json"
+	"fmt"
+	"net/http"
 	"strings"
+	"sync/atomic"
 	"testing"
+
+	"github.com/gregorhq/gregor/internal/app/cli/command"
 )
 
 func TestWritingCommandsCanBeRepeated(t *testing.T) {
@@ -36,4 +42,32 @@ func TestWritingCommandsCanBeRepeated(t *testing.T) {
 	if r := run("", "context", "delete", "never-saved", "--if-exists"); r.status != 0 {
 		t.Error(r.text())
 	}
+}
+
+// The worker has other words than Kafka Connect, and rebalances during the first attempt to create a connector.
+func TestRepeatedConnectorCommandsDoNotDependOnTheWorkersWords(t *testing.T) {
+	t.Parallel()
+	var rebalanced atomic.Bool
+	worker := "http://" + serveAt(t, func(w http.ResponseWriter, r *http.Request) {
+		var posted struct{ Name string }
+		_ = json.NewDecoder(r.Body).Decode(&posted) // most requests have no body
+		switch request := r.Method + " " + r.URL.Path; {
+		case request == "GET /connectors":
+			fmt.Fprint(w, `["old"]`)
+		case request == "POST /connectors" && posted.Name == "new" && rebalanced.Swap(true):
+			w.WriteHeader(http.StatusCreated)
+			fmt.Fprint(w, `{"name":"new"}`)
+		case request == "POST /connectors":
+			http.Error(w, `{"message":"no"}`, http.StatusConflict)
+		default:
+			http.Error(w, `{"message":"Connector gone not found"}`, http.StatusNotFound)
+		}
+	})
+	sh := newShell(t)
+	sh.set(command.ConnectVariable, worker)
+	sh.want("connector create name=old --if-not-exists", 0, "nothing was changed")
+	sh.want("connector create name=new --if-not-exists", 0, "created connector new")
+	sh.want("connector delete other --if-exists", 0, "nothing was changed")
+	sh.want("connector delete old --if-exists", 1)
+	sh.want("connector delete gone --if-exists --connect "+worker+"/wrong", 1)
 }

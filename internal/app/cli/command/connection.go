@@ -3,7 +3,6 @@ package command
 import (
 	"cmp"
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -34,6 +33,7 @@ type Connection struct {
 	cmd *cobra.Command // the one that has the flags
 
 	Address string // where the command connects, for messages
+	named   bool   // whether the user has named the cluster, in a flag, a variable or a context
 	tls     bool   // whether it connects with TLS
 	implied string // the settings file that it uses although the user has named none, or ""
 	file    string // the settings file that it uses, or ""
@@ -92,6 +92,7 @@ func (c *Connection) Resolve() (kit.Connection, error) {
 	if c.stale {
 		found, _ = host.WithAdminCertificate(found, file)
 	}
+	c.named = c.implied == "" && (c.Bootstrap != "" || bootstrap != "" || len(found.Bootstrap) > 0)
 	switch {
 	case c.Bootstrap != "":
 		found.Bootstrap = kit.SplitAddresses(c.Bootstrap)
@@ -114,40 +115,6 @@ func (c *Connection) Resolve() (kit.Connection, error) {
 	found.TLS = cmp.Or(found.TLS, c.OwnKey)
 	c.Address, c.tls = strings.Join(found.Bootstrap, ","), found.TLS != nil
 	return found, nil
-}
-
-// Service describes how a command reaches one of a node's HTTP services. It uses the same credentials as for brokers.
-type Service struct {
-	URL            string
-	TLS            *tls.Config // nil for the default
-	User, Password string      // "" for none
-}
-
-// Service returns the URL and credentials of an HTTP service. The URL is the value of flag or, if that is empty, of the
-// named environment variable. If neither is set, the URL points to usual, the service's default HOST:PORT address.
-func (c *Connection) Service(flag, variable, usual string) (s Service, err error) {
-	conn, err := c.Resolve()
-	if err != nil {
-		return s, err
-	}
-	if ownNode := cmp.Or(flag, c.Environment().Get(variable)) == ""; ownNode {
-		conn, _ = host.WithAdminCertificate(conn, c.file) // it works whatever the password is
-	}
-	s.URL = "http://" + usual
-	if conn.TLS != nil {
-		s.URL = "https://" + usual
-		if s.TLS, err = conn.TLS.Config(); err != nil {
-			return s, err
-		}
-	}
-	if conn.SASL != nil {
-		s.User = conn.SASL.User
-		if s.Password, err = conn.SASL.Secret(); err != nil {
-			return s, err
-		}
-	}
-	s.URL = strings.TrimSuffix(cmp.Or(flag, c.Environment().Get(variable), s.URL), "/")
-	return s, nil
 }
 
 func fromProperties(file string, base kit.Connection) (kit.Connection, error) {
@@ -256,6 +223,3 @@ func packageHint() string {
 	}
 	return ""
 }
-
-// ConnectVariable is the environment variable that commands read if --connect is not set.
-const ConnectVariable = "GREGOR_CONNECT"

@@ -15,12 +15,6 @@ import (
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
-// The exit statuses other than 0.
-const (
-	StatusFailed = 1
-	StatusUsage  = 2
-)
-
 // ExitError ends the command with the given status. Err may be nil if there is nothing left to print.
 type ExitError struct {
 	Status int

@@ -62,7 +62,9 @@ func (r *RegistryFlags) Client() (*sr.Client, error) {
 		return nil, err
 	}
 	options := []sr.ClientOpt{sr.URLs(to.URL)}
-	if to.TLS != nil {
+	if to.IsGuess {
+		options = append(options, sr.HTTPClient(&http.Client{Transport: r.Transport(RegistryAPI, to), Timeout: r.Timeout}))
+	} else if to.TLS != nil {
 		options = append(options, sr.DialTLSConfig(to.TLS))
 	}
 	if to.User != "" {
@@ -77,6 +79,9 @@ func ExplainRegistry(err error) error {
 	var response *sr.ResponseError
 	var answer struct {
 		Message string `json:"message"`
+	}
+	if wrong, ok := errors.AsType[WrongServiceError](err); ok {
+		return wrong
 	}
 	if !errors.As(err, &response) {
 		var failed *url.Error

@@ -12,9 +12,6 @@ import (
 	"github.com/gregorhq/gregor/internal/service/apply"
 )
 
-// statusDrift is the exit status of a dry run that has found changes.
-const statusDrift = 3
-
 type applyFlags struct {
 	sectionFlags
 	options apply.Options
@@ -93,7 +90,7 @@ func printDrift(s *command.Session, plan *apply.Plan) error {
 		return err
 	})
 	if len(plan.Changes) > 0 && (err == nil || command.IsReaderGone(err)) {
-		return command.ExitError{Status: statusDrift}
+		return command.ExitError{Status: command.StatusDrift}
 	}
 	return err
 }

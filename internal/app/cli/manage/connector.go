@@ -45,7 +45,8 @@ func Connector() *cobra.Command {
 		Short: "List, create, pause, restart and delete connectors",
 		Long: `Connectors copy records between topics and other systems. They run on the cluster's nodes.
 
-These commands also work with Kafka Connect.`,
+Without --connect, the commands use the API on this machine, unless it belongs to another cluster than the one that you
+have named. They also work with Kafka Connect.`,
 		Example: `  gregor connector create orders.json
   gregor connector list
   gregor connector status orders`,
@@ -68,7 +69,7 @@ func (f *connectorFlags) session(ctx context.Context, cmd *cobra.Command) (*conn
 	if err != nil {
 		return nil, err
 	}
-	return &connectorSession{ctx, cmd, f, to, &http.Client{Transport: &http.Transport{TLSClientConfig: to.TLS}}}, nil
+	return &connectorSession{ctx, cmd, f, to, &http.Client{Transport: f.Transport(command.ConnectAPI, to)}}, nil
 }
 
 func (f *connectorFlags) command(c *cobra.Command, run func(s *connectorSession, args []string) error) *cobra.Command {
@@ -140,9 +141,16 @@ func (s *connectorSession) request(method, path string, body, into any) (status 
 			refusal.Message = fmt.Sprintf("%s returned status %d: %s", s.to.URL, status,
 				strings.TrimSpace(string(response)))
 		}
-		refused := errors.New(refusal.Message)
-		if status != http.StatusConflict || strings.Contains(refusal.Message, "already exists") {
+		refused := &connectRefusal{status, refusal.Message}
+		if status != http.StatusConflict {
 			return 0, refused
+		}
+		var posted struct{ Name string }
+		creates := method == http.MethodPost && path == "/connectors" && json.Unmarshal(text, &posted) == nil
+		if creates { // the status is the same for a name that is taken and for a rebalance
+			if exists, _ := s.exists(strings.TrimSpace(posted.Name)); exists {
+				return 0, command.AlreadyDone(&connectRefusal{status, "Connector " + posted.Name + " already exists"})
+			}
 		}
 		select {
 		case <-ctx.Done():
@@ -150,6 +158,29 @@ func (s *connectorSession) request(method, path string, body, into any) (status 
 		case <-time.After(connectorRetry):
 		}
 	}
+}
+
+// connectRefusal is an error response of the REST API. Its status is the only code that Kafka Connect sends.
+type connectRefusal struct {
+	status  int
+	message string
+}
+
+func (e *connectRefusal) Error() string { return e.message }
+
+func (s *connectorSession) exists(name string) (bool, error) {
+	var names []string
+	err := s.call(http.MethodGet, "", nil, &names)
+	return slices.Contains(names, name), err
+}
+
+// isGone reports whether a request has failed because a connector does not exist. A wrong URL gives the same status.
+func (s *connectorSession) isGone(name string, err error) bool {
+	if refused, ok := errors.AsType[*connectRefusal](err); !ok || refused.status != http.StatusNotFound {
+		return false
+	}
+	exists, err := s.exists(name)
+	return err == nil && !exists
 }
 
 func (s *connectorSession) send(ctx context.Context, method, address string, body []byte) (status int, response []byte, err error) {
@@ -162,7 +193,9 @@ func (s *connectorSession) send(ctx context.Context, method, address string, bod
 		request.SetBasicAuth(s.to.User, s.to.Password)
 	}
 	answered, err := s.web.Do(request)
-	if command.IsRefused(err) {
+	if wrong, ok := errors.AsType[command.WrongServiceError](err); ok {
+		return 0, nil, wrong
+	} else if command.IsRefused(err) {
 		return 0, nil, fmt.Errorf("cannot connect to %s: connection refused; start a node with \"gregor start\", or choose another address with --connect URL", s.to.URL)
 	} else if err != nil {
 		return 0, nil, fmt.Errorf("cannot reach %s: %w", s.to.URL, err)
@@ -180,6 +213,8 @@ type connectorState struct {
 	Error    string      `json:"error"`
 	Tasks    []taskState `json:"tasks"`
 	Warnings []string    `json:"warnings"`
+	// NotChecked says why the states are "unknown".
+	NotChecked diagnose.NotChecked `json:"not_checked,omitempty"`
 }
 
 type taskState struct {
@@ -202,10 +237,11 @@ type reportedState struct {
 	Waiting    []int `json:"waiting_tasks"`
 	Warnings   []struct{ Message string }
 	Mismatches []diagnose.Mismatch
+	NotChecked diagnose.NotChecked `json:"not_checked"`
 }
 
 func (r reportedState) state() connectorState {
-	c := connectorState{r.Name, r.Type, strings.ToLower(r.Connector.State), r.Connector.Trace, []taskState{}, []string{}}
+	c := connectorState{r.Name, r.Type, strings.ToLower(r.Connector.State), r.Connector.Trace, []taskState{}, []string{}, r.NotChecked}
 	for _, t := range r.Tasks {
 		c.Tasks = append(c.Tasks, taskState{t.ID, strings.ToLower(t.State), t.Worker, t.Trace, t.Progress})
 	}
@@ -246,6 +282,8 @@ func (c connectorState) condition() string {
 		return "has failed"
 	case failed > 0:
 		return fmt.Sprintf("has %s out of %d", command.Plural(failed, "failed task"), all)
+	case c.State == "unknown":
+		return "is in an unknown state"
 	case c.State != "running":
 		return "is " + c.State
 	case idle == all:
@@ -254,6 +292,20 @@ func (c connectorState) condition() string {
 		return fmt.Sprintf("runs only %d of its %d tasks", all-idle, all)
 	}
 	return "is running"
+}
+
+func (c connectorState) tasksText() string {
+	if unknown := c.count("unknown"); unknown > 0 {
+		return fmt.Sprintf("%d/%d unknown", unknown, len(c.Tasks))
+	}
+	return fmt.Sprintf("%d/%d running", c.count("running"), len(c.Tasks))
+}
+
+// noteUnchecked says on standard error why states are unknown. All states of one response have the same reason.
+func (s *connectorSession) noteUnchecked(c connectorState) {
+	for _, u := range c.NotChecked {
+		fmt.Fprintln(s.cmd.ErrOrStderr(), "gregor: not checked:", command.Cell(u))
+	}
 }
 
 // reason returns the first line of the first error.
@@ -273,14 +325,16 @@ func connectorList(f *connectorFlags) *cobra.Command {
 		Use:     "list",
 		Aliases: []string{"ls"},
 		Short:   "List connectors and their states",
-		Long:    `JSON fields of each item: name, type, state, error, tasks (task, state, worker, error, progress), warnings.`,
+		Long: `A state is "unknown" if the brokers cannot confirm that the connector runs.
+
+JSON fields of each item: name, type, state, error, tasks (task, state, worker, error, progress), warnings, not_checked.`,
 		Example: `  gregor connector list
   gregor connector list -o json`,
 		Args:              command.NoArguments,
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}, func(s *connectorSession, _ []string) error {
 		var all map[string]struct{ Status reportedState }
-		if err := s.call(http.MethodGet, "?expand=status", nil, &all); err != nil {
+		if err := s.call(http.MethodGet, "?expand=status&expand=check", nil, &all); err != nil {
 			return err
 		}
 		list := []connectorState{}
@@ -291,10 +345,13 @@ func connectorList(f *connectorFlags) *cobra.Command {
 			fmt.Fprintln(s.cmd.ErrOrStderr(), "gregor: no connectors")
 			return nil
 		}
+		if len(list) > 0 {
+			s.noteUnchecked(list[0])
+		}
 		return command.PrintResult(s.cmd, s.flags.Output, list, func(w *strings.Builder) error {
 			t := command.NewTable("CONNECTOR", "TYPE", "STATE", "TASKS", "ERROR")
 			for _, c := range list {
-				t.Add(c.Name, c.Type, c.State, fmt.Sprintf("%d/%d running", c.count("running"), len(c.Tasks)), c.reason())
+				t.Add(c.Name, c.Type, c.State, c.tasksText(), c.reason())
 			}
 			return t.Write(w)
 		})
@@ -306,15 +363,16 @@ func connectorStatus(f *connectorFlags) *cobra.Command {
 		Use:     "status CONNECTOR",
 		Aliases: []string{"describe"},
 		Short:   "Show the state of a connector and its tasks, with errors and progress",
-		Long:    `JSON fields: name, type, state, error, tasks (task, state, worker, error, progress), warnings.`,
+		Long:    `JSON fields: name, type, state, error, tasks (task, state, worker, error, progress), warnings, not_checked.`,
 		Example: `  gregor connector status orders`,
 		Args:    command.Exactly(1, "connector"),
 	}, func(s *connectorSession, args []string) error {
 		var reported reportedState
-		if err := s.call(http.MethodGet, "/"+url.PathEscape(args[0])+"/status", nil, &reported); err != nil {
+		if err := s.call(http.MethodGet, "/"+url.PathEscape(args[0])+"/status?expand=check", nil, &reported); err != nil {
 			return err
 		}
 		c := reported.state()
+		s.noteUnchecked(c)
 		return command.PrintResult(s.cmd, s.flags.Output, c, func(w *strings.Builder) error {
 			fmt.Fprintf(w, "%s is a %s and %s.\n", c.Name, c.Type, c.condition())
 			if c.Error != "" {
@@ -380,7 +438,7 @@ JSON fields: name, config.`,
 			err = s.call(http.MethodPost, "", map[string]any{"name": sent["name"], "config": sent}, &created)
 		}
 		if err != nil {
-			return doneIf(says(err, "Connector "+sent["name"]+" already exists"), err)
+			return err
 		}
 		var reported reportedState
 		_ = s.call(http.MethodGet, "/"+url.PathEscape(created.Name)+"/status", nil, &reported) // Kafka Connect may have none yet
@@ -429,7 +487,7 @@ func connectorChange(f *connectorFlags, verb, short, done, method, path string) 
 		Args:    command.Exactly(1, "connector"),
 	}, func(s *connectorSession, args []string) error {
 		if err := s.call(method, strings.TrimSuffix("/"+url.PathEscape(args[0])+"/"+path, "/"), nil, nil); err != nil {
-			return doneIf(says(err, "Connector "+args[0]+" not found"), err)
+			return doneIf(s.isGone(args[0], err), err)
 		}
 		return command.PrintResult(s.cmd, s.flags.Output, map[string]string{"name": args[0], "result": done}, func(w *strings.Builder) error {
 			fmt.Fprintf(w, "%s: %s\n", args[0], done)

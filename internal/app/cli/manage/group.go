@@ -125,7 +125,7 @@ JSON fields of each item: group, topic (empty for all), deleted, error.`,
 		outcomes, failures := []outcome{}, []error(nil)
 		note := func(group, topic string, err error) {
 			o := outcome{Group: group, Topic: topic, Deleted: err == nil}
-			if missingOK && (isMissing(err) || says(err, "has no offsets in topic")) {
+			if missingOK && isMissing(err) {
 				s.Notice("%v", err)
 			} else if err = c.Explain(err); err != nil {
 				o.Error = err.Error()

@@ -211,7 +211,7 @@ func linkDelete(c *command.Connection) *cobra.Command {
 	cmd := linkAction(c, request, &cobra.Command{Use: "delete NAME", Short: "Delete a link, and keep its open topics", Example: "  gregor link delete old"},
 		func(s *command.Session, request wire.LinkCommand) error {
 			if _, err := controlLink(s, request); err != nil {
-				return doneIf(says(err, fmt.Sprintf("there is no link %q", request.Name)), err)
+				return doneIf(isMissing(err), err)
 			}
 			return s.Print(map[string]any{"name": request.Name, "deleted": true}, func(w *strings.Builder) error {
 				_, err := fmt.Fprintln(w, "deleted link", request.Name)

@@ -36,7 +36,7 @@ Filters are regular expressions that match whole names, separated by commas.`,
 			request.Spec.Configs[key] = *values[key]
 		}
 		err = defineLink(s, request)
-		return doneIf(says(err, "the link "+request.Name+" already exists"), err)
+		return doneIf(isTaken(err), err)
 	})
 	f, spec := cmd.Flags(), &request.Spec
 	f.Var((*filters)(&spec.Topics), "topics", "copy only the topics that match `FILTERS`")

@@ -2,7 +2,6 @@ package manage
 
 import (
 	"errors"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -26,7 +25,6 @@ func doneIf(condition bool, err error) error {
 	return err
 }
 
-func isMissing(err error) bool { return errors.As(err, new(*admin.NotFoundError)) }
+func isMissing(err error) bool { return errors.Is(err, admin.ErrNotFound) }
 
-// says recognizes a refusal that has no code of its own.
-func says(err error, text string) bool { return err != nil && strings.Contains(err.Error(), text) }
+func isTaken(err error) bool { return errors.Is(err, admin.ErrExists) }

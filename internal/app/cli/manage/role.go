@@ -44,7 +44,7 @@ func roleCreate(c *command.Connection) *cobra.Command {
 		Args:    command.Exactly(1, "role name"),
 	}, func(s *command.Session, args []string) error {
 		if err := s.Admin.Access.CreateRole(s.Ctx, args[0]); err != nil {
-			return doneIf(says(err, fmt.Sprintf("role %q already exists", args[0])), err)
+			return doneIf(isTaken(err), err)
 		}
 		return changedRole(s, args[0], "created role %s", command.Cell(args[0]))
 	})

@@ -21,9 +21,6 @@ import (
 	"github.com/gregorhq/gregor/internal/service/monitor"
 )
 
-// statusUnreachable is the exit status of "gregor status" if no broker answers.
-const statusUnreachable = 3
-
 // Status returns the command "gregor status".
 func Status() *cobra.Command {
 	c := &command.Connection{}
@@ -63,7 +60,7 @@ details, which lists the problems and warnings with their causes and remedies.`,
 		case status.Status == degraded:
 			return command.ExitError{Status: command.StatusFailed}
 		case status.Status == inconclusive && !allowsUnchecked(s):
-			return command.ExitError{Status: statusUnchecked}
+			return command.ExitError{Status: command.StatusUnchecked}
 		}
 		return nil
 	})
@@ -72,7 +69,7 @@ details, which lists the problems and warnings with their causes and remedies.`,
 		err := run(cmd, args)
 		var unreachable command.UnreachableError
 		if errors.As(err, &unreachable) {
-			return command.ExitError{Status: statusUnreachable, Err: err}
+			return command.ExitError{Status: command.StatusUnreachable, Err: err}
 		}
 		return err
 	}

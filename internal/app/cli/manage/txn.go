@@ -168,7 +168,7 @@ JSON fields of each item: topic, partition, producer, epoch, coordinator_epoch, 
 		list, err := s.Admin.Transactions.HangingTransactions(s.Ctx, quiet, args...)
 		if errors.Is(err, admin.ErrMayBeOpen) {
 			if !allowsUnchecked(s) {
-				return command.ExitError{Status: statusUnchecked, Err: fmt.Errorf("%w; --%s accepts that", err, allowUncheckedFlag)}
+				return command.ExitError{Status: command.StatusUnchecked, Err: fmt.Errorf("%w; --%s accepts that", err, allowUncheckedFlag)}
 			}
 			s.Notice("%v", err)
 		} else if err != nil {

@@ -13,12 +13,9 @@ import (
 
 // This file prints answers that are incomplete.
 
-// statusUnchecked is the exit status of a command that has found nothing, but could not look everywhere.
-const statusUnchecked = 4
-
 const allowUncheckedFlag = "allow-unchecked"
 
-// withAllowUnchecked adds the flag that turns statusUnchecked into success.
+// withAllowUnchecked adds the flag that turns command.StatusUnchecked into success.
 func withAllowUnchecked(cmd *cobra.Command) *cobra.Command {
 	cmd.Flags().Bool(allowUncheckedFlag, false, "succeed even if something could not be checked")
 	return cmd
@@ -39,7 +36,7 @@ func noteUnchecked(s *command.Session, n int, missing diagnose.NotChecked) error
 		return nil
 	}
 	err := errors.New("found nothing, but the answer is incomplete; --" + allowUncheckedFlag + " accepts that")
-	return command.ExitError{Status: statusUnchecked, Err: err}
+	return command.ExitError{Status: command.StatusUnchecked, Err: err}
 }
 
 // writeUnchecked writes the paragraph about what a description leaves out.

@@ -367,10 +367,14 @@ func (d *doctor) getJSON(ctx context.Context, path string, into any) error {
 	return json.Unmarshal(body, into)
 }
 
+func (d *doctor) httpService() (command.Service, error) {
+	own := d.Connection // a copy, because the service method modifies it and requests may run concurrently
+	return own.Service(d.url, consoleVariable, d.Environment().Defaults.HTTP)
+}
+
 // get requests a path from the node's HTTP port, and returns the response body.
 func (d *doctor) get(ctx context.Context, path string) ([]byte, error) {
-	own := d.Connection // a copy, because the service method modifies it and requests may run concurrently
-	s, err := own.Service(d.url, consoleVariable, d.Environment().Defaults.HTTP)
+	s, err := d.httpService()
 	if err != nil {
 		return nil, err
 	}

@@ -24,6 +24,8 @@ import (
 // partTimeout is how long each part of a support archive may take, in addition to any time spent profiling.
 const partTimeout = 10 * time.Second
 
+const firstMetricsFile = "metrics-before.txt"
+
 // part is a file in a support archive.
 type part struct {
 	name string
@@ -75,6 +77,10 @@ func (d *doctor) support(ctx context.Context, cmd *cobra.Command, name string, s
 	}
 	parts := d.collect(ctx, seconds)
 	var missing []byte
+	if doubt := d.doubtAboutHTTP(parts); doubt != "" {
+		fmt.Fprintln(cmd.ErrOrStderr(), "gregor:", doubt)
+		missing = fmt.Appendln(missing, doubt)
+	}
 	for _, p := range parts {
 		if p.err != nil {
 			line := command.Cell(fmt.Sprintf("left out %s: %v", p.name, p.err))
@@ -130,6 +136,20 @@ func (d *doctor) collect(ctx context.Context, seconds int) []*part {
 	return append(parts, ofNodes...)
 }
 
+// doubtAboutHTTP returns a warning if the parts from the HTTP port may describe another cluster than the named one, or "".
+func (d *doctor) doubtAboutHTTP(parts []*part) string {
+	hasAnswered := slices.ContainsFunc(parts, func(p *part) bool { return p.name == firstMetricsFile && p.err == nil })
+	if d.view != nil || !hasAnswered {
+		return ""
+	}
+	s, err := d.httpService()
+	if err != nil || !s.IsGuess {
+		return ""
+	}
+	return fmt.Sprintf("no broker answers at %s, so the metrics and profiles from %s may be those of another cluster; "+
+		"name the node's HTTP port with --console URL", d.Address, s.URL)
+}
+
 // mayUseHTTP reports whether the HTTP port has answered, or has not been tried.
 func (d *doctor) mayUseHTTP() bool { return d.view == nil || d.http == nil }
 
@@ -167,7 +187,7 @@ func (d *doctor) nodeParts(measure time.Duration) (parts []*part) {
 			return d.get(ctx, path)
 		}})
 	}
-	add("metrics-before.txt", "/metrics", 0)
+	add(firstMetricsFile, "/metrics", 0)
 	add("metrics-after.txt", "/metrics?detail=partition", measure)
 	add("nodes.json", "/v1/nodes", 0)
 	add("changes.json", "/v1/changes?limit=500", 0)

@@ -1,0 +1,136 @@
+package cli
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/gregorhq/gregor/gregortest"
+	"github.com/gregorhq/gregor/internal/app/cli/command"
+)
+
+// serveAt returns the address of a server for the duration of the test.
+func serveAt(t *testing.T, handler http.HandlerFunc) string {
+	server := httptest.NewServer(handler)
+	t.Cleanup(server.Close)
+	return server.Listener.Addr().String()
+}
+
+// shellBeside returns a shell on a machine whose usual ports belong to a site.
+func shellBeside(s site) *shell {
+	forward := func(path string) string {
+		to, err := url.Parse(s.web + path)
+		s.check(err)
+		return serveAt(s.T, httputil.NewSingleHostReverseProxy(to).ServeHTTP)
+	}
+	sh := newShell(s.T)
+	sh.env.Defaults = command.Addresses{Bootstrap: s.login.Bootstrap[0], HTTP: forward(""),
+		Connect: forward("/connect"), Registry: forward("/registry")}
+	return sh
+}
+
+// want checks the exit status and the output of a command line.
+func (sh *shell) want(line string, status int, parts ...string) result {
+	sh.t.Helper()
+	r := sh.run("", strings.Fields(line)...)
+	if r.status != status {
+		sh.t.Errorf("%s: want status %d, got\n%s", line, status, r.text())
+	}
+	contains(sh.t, r.text(), parts...)
+	return r
+}
+
+func TestCommandsDoNotUseTheServicesOfAnotherCluster(t *testing.T) {
+	t.Parallel()
+	local, other := startSite(t), gregortest.Start(t).Addr()
+	sh, schema := shellBeside(local), local.file("s.avsc", `"int"`)
+	local.do("connector create name=kept connector.class=Counter")
+	local.do("schema register kept %s", schema)
+	sh.want("topic create t -p 1 -b "+other, 0)
+	sh.must("\x00\x00\x00\x00\x01\x02", "produce", "t", "--whole", "-b", other)
+
+	for line, flag := range map[string]string{
+		"connector list": "--connect", "connector list -o json": "--connect", "connector status kept": "--connect",
+		"connector delete kept --if-exists": "--connect", "connector create name=new connector.class=Counter": "--connect",
+		"schema list": "--registry", "schema delete kept --if-exists": "--registry", "schema register new " + schema: "--registry",
+		"produce t 1 --value-schema " + schema: "--registry", "consume t -e --decode schema": "--registry",
+		"topic erase t -y --key 1 --key-schema kept": "--registry",
+	} {
+		sh.want(line+" -b "+other, 1, "belongs to the cluster", other, flag+" URL")
+	}
+	if r := sh.run("", "__complete", "connector", "delete", "-b", other, ""); strings.Contains(r.stdout, "kept") {
+		t.Errorf("completion offers another cluster's connectors: %s", r.stdout)
+	}
+	sh.want("connector list --command-config "+local.file("other.properties", "bootstrap.servers="+other), 1, "--connect URL")
+	sh.want("context create other -b "+other, 0)
+	sh.want("connector list", 1, "--connect URL")
+	sh.want("context delete other", 0)
+	sh.set("GREGOR_BOOTSTRAP", other)
+	sh.want("connector list", 1, "--connect URL")
+	sh.want("connector list -b "+freeAddress(t), 1, "cannot tell whether", "connection refused", "--connect URL")
+	local.want("connector list", 0, "kept", "!new")
+	local.want("schema list", 0, "kept", "!new", "!t-value")
+}
+
+func TestCommandsUseTheUsualPortsOfTheirOwnCluster(t *testing.T) {
+	t.Parallel()
+	local, down := startSite(t), freeAddress(t)
+	sh := shellBeside(local)
+	local.do("connector create name=kept connector.class=Counter")
+	local.do("schema register kept %s", local.file("s.avsc", `"int"`))
+	works := func(flags string) {
+		t.Helper()
+		for _, line := range []string{"connector list ", "schema list "} {
+			contains(t, sh.must("", strings.Fields(line+flags)...), "kept")
+		}
+	}
+	works("")
+	works("-b " + local.login.Bootstrap[0])
+	sh.env.Defaults.Bootstrap = down
+	works("")
+	works("-b " + down)
+	works("-b " + local.login.Bootstrap[0])
+
+	other := " -b " + gregortest.Start(t).Addr()
+	sh.want("connector list --connect "+local.web+"/connect"+other, 0, "kept")
+	sh.want("schema list --registry "+local.web+"/registry"+other, 0, "kept")
+	sh.set(command.ConnectVariable, local.web+"/connect")
+	sh.set(command.RegistryVariable, local.web+"/registry")
+	works(other)
+}
+
+func TestRegistryThatDoesNotNameItsCluster(t *testing.T) {
+	t.Parallel()
+	sh := newShell(t)
+	sh.start()
+	answerWith := func(status int) {
+		sh.env.Defaults.Registry = serveAt(t, func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/v1/metadata/id" {
+				w.WriteHeader(status)
+			}
+			fmt.Fprint(w, "[]")
+		})
+	}
+	answerWith(http.StatusNotFound)
+	sh.want("schema list", 0, "does not say whether it belongs", "--registry URL")
+	answerWith(http.StatusServiceUnavailable)
+	sh.want("schema list", 1, "cannot tell whether", "503", "--registry URL")
+}
+
+func TestSupportSaysWhenTheHTTPPortMayBeAnotherClusters(t *testing.T) {
+	t.Parallel()
+	sh, dir := newShell(t), t.TempDir()
+	sh.env.Defaults.HTTP = serveAt(t, func(http.ResponseWriter, *http.Request) {})
+	const doubt = "may be those of another cluster"
+	for i, flags := range []string{"-b " + freeAddress(t), "", "-b " + freeAddress(t) + " --console http://" + sh.env.Defaults.HTTP} {
+		r := sh.want(fmt.Sprintf("support %s --seconds 1 --data-dir %s %s", filepath.Join(dir, fmt.Sprint(i)), dir, flags), 0)
+		if strings.Contains(r.stderr, doubt) != (i == 0) {
+			t.Errorf("%s: %s", flags, r.stderr)
+		}
+	}
+}
