@@ -45,10 +45,10 @@ type BackupCommand struct {
 // Outcome is the result of a command or an Import. It is a success if Error is empty and Again is not set.
 type Outcome struct {
 	// Again asks the client to repeat the request after a moment. Error then says why, unless the work is merely under way.
-	Again  bool          `json:"again,omitempty"`
-	Error  string        `json:"error,omitempty"`
-	Refusal Refusal `json:"refusal,omitempty"`
-	Backup *BackupStatus `json:"backup,omitempty"`
+	Again   bool          `json:"again,omitempty"`
+	Error   string        `json:"error,omitempty"`
+	Refusal Refusal       `json:"refusal,omitempty"`
+	Backup  *BackupStatus `json:"backup,omitempty"`
 	// Link is the state after a LinkCommand, with the obstacles that concern it. Messages say what was given up.
 	Link         *LinkStatus   `json:"link,omitempty"`
 	Verification *Verification `json:"verification,omitempty"`
