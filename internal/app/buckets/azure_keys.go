@@ -2,11 +2,10 @@ package buckets
 
 import (
 	"cmp"
+	"context"
 	"encoding/base64"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"os"
@@ -15,6 +14,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/base/textfile"
+	"github.com/gregorhq/gregor/internal/security/oauth"
 )
 
 // azureKeys authorizes requests in one of four ways.
@@ -32,7 +32,7 @@ func findAzureKeys(options url.Values) (k azureKeys, err error) {
 	switch auth := options.Get("auth"); auth {
 	case "":
 	case "identity":
-		return azureKeys{identity: &azureIdentity{client: http.Client{Transport: newTransport(), Timeout: stallTimeout}}}, nil
+		return azureKeys{identity: newAzureIdentity()}, nil
 	default:
 		return k, fmt.Errorf("the bucket URL has auth=%s: use auth=identity, or leave it out", auth)
 	}
@@ -67,61 +67,40 @@ func (k azureKeys) signature() (url.Values, error) {
 
 const (
 	storageResource = "https://storage.azure.com/"
-	// renewBefore is how long before its end a token is renewed.
-	renewBefore = 5 * time.Minute
-	// askEvery limits the requests to the token service.
+	// askEvery limits the requests to a token service that fails.
 	askEvery = time.Second
 )
 
 // azureIdentity gets tokens for the workload identity of a pod, or else for the managed identity of the machine.
 type azureIdentity struct {
-	client http.Client
+	tokens oauth.Client
 
-	mu            sync.Mutex
-	token         string
-	ends, askedAt time.Time
-	err           error // of the last request
+	mu       sync.Mutex
+	failedAt time.Time
+	err      error // of the last request
+}
+
+func newAzureIdentity() *azureIdentity {
+	client := &http.Client{Transport: newTransport(), Timeout: stallTimeout}
+	return &azureIdentity{tokens: oauth.Client{HTTP: client, Request: tokenRequest}}
 }
 
 func (i *azureIdentity) bearer() (string, error) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	if time.Until(i.ends) < renewBefore && time.Since(i.askedAt) >= askEvery {
-		i.err = i.renew()
-		i.askedAt = time.Now()
+	if time.Since(i.failedAt) < askEvery {
+		return "", i.err
 	}
-	if i.err != nil && !time.Now().Before(i.ends) {
-		return "", fmt.Errorf("cannot get a token for the identity: %w", i.err)
-	}
-	return i.token, nil
-}
-
-func (i *azureIdentity) renew() error {
-	request, err := tokenRequest()
+	token, err := i.tokens.Token(context.Background())
 	if err != nil {
-		return err
+		i.failedAt, i.err = time.Now(), fmt.Errorf("cannot get a token for the identity: %w", err)
+		return "", i.err
 	}
-	response, err := i.client.Do(request)
-	if err != nil {
-		return err
-	}
-	defer response.Body.Close()
-	var answer struct {
-		Token   string      `json:"access_token"`
-		Seconds json.Number `json:"expires_in"` // one of the services sends a string
-		Error   string      `json:"error_description"`
-	}
-	_ = json.NewDecoder(io.LimitReader(response.Body, 1<<20)).Decode(&answer) // the checks below cover a wrong answer
-	seconds, err := answer.Seconds.Int64()
-	if response.StatusCode != http.StatusOK || answer.Token == "" || err != nil {
-		return fmt.Errorf("%s answers with status %d: %s", request.URL.Host, response.StatusCode, cmp.Or(answer.Error, "no token"))
-	}
-	i.token, i.ends = answer.Token, time.Now().Add(time.Duration(seconds)*time.Second)
-	return nil
+	return token, nil
 }
 
 // tokenRequest follows the variables that Azure's own libraries read.
-func tokenRequest() (*http.Request, error) {
+func tokenRequest(ctx context.Context) (*http.Request, error) {
 	client, file := os.Getenv("AZURE_CLIENT_ID"), os.Getenv("AZURE_FEDERATED_TOKEN_FILE")
 	if file == "" {
 		query := url.Values{"api-version": {"2018-02-01"}, "resource": {storageResource}}
@@ -129,7 +108,7 @@ func tokenRequest() (*http.Request, error) {
 			query.Set("client_id", client)
 		}
 		host := strings.TrimSuffix(cmp.Or(os.Getenv("AZURE_POD_IDENTITY_AUTHORITY_HOST"), "http://169.254.169.254"), "/")
-		request, err := http.NewRequest(http.MethodGet, host+"/metadata/identity/oauth2/token?"+query.Encode(), nil)
+		request, err := http.NewRequestWithContext(ctx, http.MethodGet, host+"/metadata/identity/oauth2/token?"+query.Encode(), nil)
 		if err == nil {
 			request.Header.Set("Metadata", "true")
 		}
@@ -144,7 +123,7 @@ func tokenRequest() (*http.Request, error) {
 		"client_assertion":      {strings.TrimSpace(string(assertion))}}
 	host := strings.TrimSuffix(cmp.Or(os.Getenv("AZURE_AUTHORITY_HOST"), "https://login.microsoftonline.com"), "/")
 	address := host + "/" + url.PathEscape(os.Getenv("AZURE_TENANT_ID")) + "/oauth2/v2.0/token"
-	request, err := http.NewRequest(http.MethodPost, address, strings.NewReader(form.Encode()))
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, address, strings.NewReader(form.Encode()))
 	if err == nil {
 		request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	}

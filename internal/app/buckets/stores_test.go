@@ -289,7 +289,7 @@ func TestAzureIdentities(t *testing.T) {
 				http.Error(w, `{"error_description":"no such identity"}`, http.StatusBadRequest)
 				return
 			}
-			fmt.Fprintf(w, `{"access_token":"t%d","expires_in":"%d"}`, issued, map[int]int{2: 60, 3: 3600}[issued])
+			fmt.Fprintf(w, `{"access_token":"t%d","expires_in":"%s"}`, issued, map[int]string{2: "0.000000001", 3: "3600"}[issued])
 		})
 		isolate(t, "AZURE_STORAGE_ACCOUNT=a", "AZURE_CLIENT_ID=client", "AZURE_TENANT_ID=tenant",
 			"AZURE_AUTHORITY_HOST="+tokens, "AZURE_POD_IDENTITY_AUTHORITY_HOST="+tokens)
@@ -298,7 +298,7 @@ func TestAzureIdentities(t *testing.T) {
 		}
 		s := open(t, startAzure(t, func(r *http.Request) string { return r.Header.Get("Authorization") }, "Bearer t3")+"&auth=identity")
 		for _, want := range []string{"no such identity", "its key, token or role", "<nil>", "<nil>"} {
-			s.(*azure).keys.identity.askedAt = time.Time{}
+			s.(*azure).keys.identity.failedAt = time.Time{}
 			expectError(t, s.Delete("name"), want)
 		}
 	}

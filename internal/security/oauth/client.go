@@ -41,6 +41,9 @@ type Client struct {
 	DefaultLifetime time.Duration
 	// HTTP sends the requests. If it is nil, TokenURL must pass CheckURL.
 	HTTP *http.Client
+	// Request makes the request for a provider that wants other proof than a secret. If it is set, TokenURL, ID, Secret,
+	// Scope and Style are not used.
+	Request func(context.Context) (*http.Request, error)
 
 	mu              sync.Mutex
 	token           string
@@ -59,7 +62,7 @@ type RefusalError struct {
 
 func (e *RefusalError) Error() string {
 	start := fmt.Sprintf("the OAuth provider returned %d %s", e.Status, http.StatusText(e.Status))
-	if e.Code == "" {
+	if e.Code == "" && e.Description == "" {
 		return start + " without the field " + e.field
 	}
 	return fmt.Sprintf("%s: %.500q", start, strings.TrimSpace(e.Code+" "+e.Description))
@@ -99,7 +102,15 @@ func (c *Client) Forget(token string) bool {
 }
 
 func (c *Client) ask(ctx context.Context) (token string, lifetime time.Duration, _ error) {
-	response, err := c.send(ctx)
+	newRequest := c.Request
+	if newRequest == nil {
+		newRequest = c.requestWithSecret
+	}
+	request, err := newRequest(ctx)
+	if err != nil {
+		return "", 0, err
+	}
+	response, err := cmp.Or(c.HTTP, &providerClient).Do(request)
 	if err != nil {
 		return "", 0, err
 	}
@@ -116,6 +127,9 @@ func (c *Client) ask(ctx context.Context) (token string, lifetime time.Duration,
 		refusal := &RefusalError{Status: response.StatusCode, Header: response.Header, field: field}
 		refusal.Code, _ = answer["error"].(string)
 		refusal.Description, _ = answer["error_description"].(string)
+		if c.Request != nil {
+			return "", 0, refusal
+		}
 		return "", 0, fmt.Errorf("%w: check the URL, the client's id and secret, and the scope", refusal)
 	}
 	seconds, err := strconv.ParseFloat(fmt.Sprint(answer["expires_in"]), 64) // some providers send a string
@@ -125,7 +139,7 @@ func (c *Client) ask(ctx context.Context) (token string, lifetime time.Duration,
 	return token, c.DefaultLifetime, nil
 }
 
-func (c *Client) send(ctx context.Context) (*http.Response, error) {
+func (c *Client) requestWithSecret(ctx context.Context) (*http.Request, error) {
 	if c.HTTP == nil {
 		if err := CheckURL(c.TokenURL); err != nil {
 			return nil, err
@@ -151,5 +165,5 @@ func (c *Client) send(ctx context.Context) (*http.Response, error) {
 	case EscapedInHeader:
 		request.SetBasicAuth(url.QueryEscape(c.ID), url.QueryEscape(c.Secret))
 	}
-	return cmp.Or(c.HTTP, &providerClient).Do(request)
+	return request, nil
 }
