@@ -35,7 +35,7 @@ type App struct {
 	globals     *globals
 	lifetime    context.Context // done Config.StopTimeout after the app has begun to stop
 	reconnected reconnection
-	diskMemory  *disk.Budget
+	openOnDisk  disk.Opener
 
 	brokers   *brokers
 	deployer  *deployer
@@ -115,7 +115,7 @@ func NewApp(t *Topology, c Config) (*App, error) {
 	a.restorer = &restorer{config: &a.config, brokers: a.brokers, layout: a.layout.Load, progress: map[TaskID]RestoreMetrics{}}
 	a.locator = &locator{group: c.ApplicationID, brokers: a.brokers, layout: a.layout.Load}
 	a.stateDirs = newStateDirs(c)
-	a.diskMemory = disk.NewBudget(c.DiskStoreMemory)
+	a.openOnDisk = disk.NewOpener(c.DiskStoreMemory)
 	a.transactionTimeout = c.TransactionTimeout
 	a.rejecting = rejectingTopics{}
 	a.lastMetrics.Store(&Metrics{ApplicationID: c.ApplicationID})

@@ -163,7 +163,7 @@ func (a *App) taskConfig(partition int32) taskConfig {
 	c.Partitions, c.cache, c.lifetime, c.admit = a.outputs.partitionsOf, a.cache, a.lifetime, a.outputs.admit
 	c.openDatabase = func(dir string) (store.Database, error) {
 		withState := slices.DeleteFunc(a.layout.Load().tasks(), func(id TaskID) bool { return !a.hasState(id) })
-		return a.diskMemory.OpenDatabase(dir, len(withState))
+		return a.openOnDisk(dir, len(withState))
 	}
 	return c
 }

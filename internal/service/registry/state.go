@@ -8,8 +8,6 @@ import (
 	"math"
 	"strings"
 
-	"github.com/tidwall/btree"
-
 	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
@@ -19,14 +17,14 @@ import (
 type state struct {
 	complete bool // whether the topic has been read to its end once
 
-	subjects *btree.BTreeG[*version] // by subject and version
-	ids      *btree.BTreeG[*version] // by context, ID, subject and version
-	guids    *btree.BTreeG[*version] // by GUID, context, ID, subject and version
-	uses     *btree.BTreeG[use]
-	maxIDs   btree.Map[string, int] // the highest ID so far, by context
-	keptIDs  btree.Map[string, int] // the ID in the reserved subject, by context; see keepHighestID
-	settings btree.Map[string, settings]
-	modes    btree.Map[string, string]
+	subjects sortedSet[*version] // by subject and version
+	ids      sortedSet[*version] // by context, ID, subject and version
+	guids    sortedSet[*version] // by GUID, context, ID, subject and version
+	uses     sortedSet[use]
+	maxIDs   sortedMap[int] // the highest ID so far, by context
+	keptIDs  sortedMap[int] // the ID in the reserved subject, by context; see keepHighestID
+	settings sortedMap[settings]
+	modes    sortedMap[string]
 }
 
 // use records that one version (by) refers to the version with the given subject and number.
@@ -49,10 +47,6 @@ func byID(a, b *version) int {
 	return cmp.Or(strings.Compare(one, other), cmp.Compare(a.ID, b.ID), bySubject(a, b))
 }
 
-func index[T any](compare func(a, b T) int) *btree.BTreeG[T] {
-	return btree.NewBTreeGOptions(func(a, b T) bool { return compare(a, b) < 0 }, btree.Options{NoLocks: true})
-}
-
 func newState() *state {
 	return &state{
 		subjects: index(bySubject), ids: index(byID),
@@ -60,13 +54,14 @@ func newState() *state {
 		uses: index(func(a, b use) int {
 			return cmp.Or(strings.Compare(a.subject, b.subject), cmp.Compare(a.version, b.version), bySubject(a.by, b.by))
 		}),
+		maxIDs: newMap[int](), keptIDs: newMap[int](), settings: newMap[settings](), modes: newMap[string](),
 	}
 }
 
 // copy returns a state that can be changed. It must not be called concurrently on the same state.
 func (s *state) copy() *state {
-	return &state{s.complete, s.subjects.Copy(), s.ids.Copy(), s.guids.Copy(), s.uses.Copy(), *s.maxIDs.Copy(), *s.keptIDs.Copy(),
-		*s.settings.Copy(), *s.modes.Copy()}
+	return &state{s.complete, copySet(s.subjects), copySet(s.ids), copySet(s.guids), copySet(s.uses),
+		copyMap(s.maxIDs), copyMap(s.keptIDs), copyMap(s.settings), copyMap(s.modes)}
 }
 
 // decode reads a record from the topic. It returns nil for record types that the registry does not use.

@@ -27,13 +27,20 @@ type Budget struct {
 // NewBudget returns a budget of the given size.
 func NewBudget(bytes int64) *Budget { return &Budget{bytes: bytes} }
 
-// processBudget serves the tasks that run outside an app.
-var processBudget = NewBudget(DefaultMemory)
+// An Opener opens one of at most n databases that share a Budget. A memtable cannot shrink when more databases are opened.
+// Unlike a Budget, it shows none of Pebble's generic types, which every application would compile again.
+type Opener func(dir string, n int) (store.Database, error)
 
-// OpenDatabase opens one of at most n databases. A memtable cannot shrink when more databases are opened.
-func (b *Budget) OpenDatabase(dir string, n int) (store.Database, error) {
-	return b.openDatabase(dir, n)
+// NewOpener returns an opener with a budget of the given size.
+//
+//go:noinline
+func NewOpener(bytes int64) Opener {
+	b := NewBudget(bytes)
+	return func(dir string, n int) (store.Database, error) { return b.openDatabase(dir, n) }
 }
+
+// openForProcess serves the tasks that run outside an app.
+var openForProcess = NewOpener(DefaultMemory)
 
 // memTableBytes gives memtables half of the cache. A database has two: one is written while the other is flushed.
 func (b *Budget) memTableBytes(databases int) uint64 {

@@ -9,5 +9,5 @@ type Backend struct{}
 
 // OpenDatabase opens or creates the database in a directory, or in memory if dir is empty.
 func (Backend) OpenDatabase(dir string) (store.Database, error) {
-	return processBudget.OpenDatabase(dir, 1)
+	return openForProcess(dir, 1)
 }

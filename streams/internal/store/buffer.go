@@ -12,8 +12,17 @@ import (
 // Buffer holds at most one record per key, ordered by time. A key keeps its position when its record is replaced.
 type Buffer struct {
 	places map[string]int64
-	queue  *btree.BTreeG[BufferedRecord]
+	queue  bufferQueue
 	bytes  int64
+}
+
+// bufferQueue is a B-tree of records.
+type bufferQueue interface {
+	Get(BufferedRecord) (BufferedRecord, bool)
+	Set(BufferedRecord) (BufferedRecord, bool)
+	Delete(BufferedRecord) (BufferedRecord, bool)
+	Min() (BufferedRecord, bool)
+	Len() int
 }
 
 // BufferedRecord is a record in a [Buffer].
@@ -24,6 +33,8 @@ type BufferedRecord struct {
 }
 
 // NewBuffer returns an empty buffer.
+//
+//go:noinline
 func NewBuffer() *Buffer {
 	return &Buffer{places: map[string]int64{}, queue: btree.NewBTreeG(func(a, b BufferedRecord) bool {
 		return cmp.Or(cmp.Compare(a.Time, b.Time), cmp.Compare(a.Key, b.Key)) < 0

@@ -6,6 +6,8 @@ import (
 )
 
 // NewLRU returns an in-memory store that holds at most max rows. It calls evicted for each row that it evicts.
+//
+//go:noinline
 func NewLRU(max int, evicted func(key []byte)) KeyValue {
 	return &lru{max: max, evicted: evicted, order: list.New(), places: map[string]*list.Element{}}
 }

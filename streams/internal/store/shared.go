@@ -6,6 +6,8 @@ import (
 )
 
 // Shared makes a store safe for concurrent use. All stores of one Database must have the same lock.
+//
+//go:noinline
 func Shared(rows KeyValue, lock *sync.RWMutex) KeyValue {
 	s := &shared{rows: rows, lock: lock, getLock: lock}
 	if _, onlyReads := rows.(*memory); onlyReads {

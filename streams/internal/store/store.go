@@ -6,6 +6,9 @@
 //
 // This package implements the in-memory stores. Package diskstore provides the same stores on disk, behind the same
 // interfaces.
+//
+// The B-trees stay behind interfaces, and the constructors are not inlined. Otherwise, Go would compile all methods of
+// these generic types again in each package of each application.
 package store
 
 import "iter"
@@ -24,6 +27,8 @@ type KeyValue interface {
 }
 
 // NewKeyValue returns an in-memory store.
+//
+//go:noinline
 func NewKeyValue() KeyValue { return &memory{} }
 
 type memory struct{ rows Rows }

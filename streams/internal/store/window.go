@@ -226,6 +226,8 @@ type Window interface {
 }
 
 // NewWindow returns an in-memory store. If timeIndex is set, it keeps an index by time, which makes FetchAll fast.
+//
+//go:noinline
 func NewWindow(e Expiry, timeIndex bool) Window { return &window{newSpans(e, timeIndex)} }
 
 type window struct{ rows SpanStore }
@@ -281,6 +283,8 @@ type Session interface {
 }
 
 // NewSession returns an in-memory store. If timeIndex is set, it keeps an index by time, which makes FindAll fast.
+//
+//go:noinline
 func NewSession(e Expiry, timeIndex bool) Session { return &session{newSpans(e, timeIndex)} }
 
 type session struct{ rows SpanStore }
