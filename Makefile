@@ -8,8 +8,9 @@ SECONDS_EACH ?= 60
 DURATION ?= 20m
 
 export CGO_ENABLED = 0
-# With the same flags, building, vetting and testing compile each dependency only once.
-export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
+# With the same flags, building, vetting and testing compile each dependency only once. The linker would drop the
+# debugger's tables anyway, and they cost a tenth of the compiler's time.
+export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -gcflags=all=-dwarf=false
 
 .PHONY: help build bento run test test-long race lint fuzz simulate simulate-balance simulate-mutants abuse chaos upgrade operations guides released streams-kills connect-kills compat differential compat-streams record-streams record-connect integration bench bench-chart bench-streams bench-connect bench-console bench-browser bench-quotas bench-timed cross clean
 
@@ -61,6 +62,7 @@ run: build ## start a node that keeps its data in ./data
 # Many tests wait for timeouts, so more of them run at once than there are cores. "make lint" runs vet.
 CORES := $(shell getconf _NPROCESSORS_ONLN)
 test: ## run the tests
+	@GO=$(GO) scripts/compile-for-tests
 	$(GO) test -vet=off -p $$(($(CORES) + 1)) -parallel $$(($(CORES) + 4)) ./...
 
 test-long: ## run the tests with ten times as many random inputs; PACKAGES selects packages
