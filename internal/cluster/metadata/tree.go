@@ -29,8 +29,11 @@ func ascend[V any](t *tree[V], from string, visit func(key string, value V) bool
 	t.untyped.ascend(from, func(key string, value any) bool { return visit(key, value.(V)) })
 }
 
-// scan is ascend from the first key.
-func scan[V any](t *tree[V], visit func(key string, value V) bool) { ascend(t, "", visit) }
+// scan is like ascend from the first key. If it called ascend, it would be too large to inline, and visit would escape to
+// the heap in other packages.
+func scan[V any](t *tree[V], visit func(key string, value V) bool) {
+	t.untyped.ascend("", func(key string, value any) bool { return visit(key, value.(V)) })
+}
 
 func length[V any](t *tree[V]) int { return t.untyped.len() }
 
