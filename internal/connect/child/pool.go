@@ -46,8 +46,9 @@ type Options struct {
 
 // Pool runs jobs in child processes. It has no process while it has no job.
 type Pool struct {
-	options Options
-	reaped  sync.WaitGroup
+	options   Options
+	probeTime time.Duration
+	reaped    sync.WaitGroup
 
 	mu        sync.Mutex
 	processes map[group]*member
@@ -84,7 +85,8 @@ type attempt struct {
 
 // NewPool returns a pool. The caller must close it.
 func NewPool(options Options) *Pool {
-	return &Pool{options: options, processes: map[group]*member{}, suspects: map[string]group{}, culprits: map[string]group{}}
+	return &Pool{options: options, probeTime: probeTime,
+		processes: map[group]*member{}, suspects: map[string]group{}, culprits: map[string]group{}}
 }
 
 // Job is work for a child.
@@ -249,6 +251,7 @@ func (p *Pool) start(g group) (*member, error) {
 	m := &member{Process: process, group: g, link: newLink(own), jobs: map[uint64]*attempt{}, gone: make(chan struct{})}
 	p.processes[g] = m
 	p.options.Logger.Info("started a process for connectors", "pid", c.Process.Pid)
+	p.reaped.Go(func() { p.watch(m) })
 	p.reaped.Go(func() {
 		defer close(m.gone)
 		m.link.serve(func(kind byte, conn *net.UnixConn) { p.options.Accept(m.link.closed, kind, conn) })

@@ -46,7 +46,10 @@ func Parent() (*Link, error) {
 
 // Serve calls job on a new goroutine for each call of Pool.Run. It returns when the parent has gone.
 func (l *Link) Serve(job func(ctx context.Context, conn net.Conn)) {
-	l.serve(func(_ byte, conn *net.UnixConn) {
+	l.serve(func(kind byte, conn *net.UnixConn) {
+		if kind == probeKind {
+			return
+		}
 		var number [8]byte
 		if _, err := io.ReadFull(conn, number[:]); err == nil {
 			labels := pprof.Labels(jobLabel, strconv.FormatUint(binary.BigEndian.Uint64(number[:]), 10))
