@@ -63,6 +63,10 @@ func TestCommandsDoNotUseTheServicesOfAnotherCluster(t *testing.T) {
 	} {
 		sh.want(line+" -b "+other, 1, "belongs to the cluster", other, flag+" URL")
 	}
+	sh.want("topic create _schemas -p 1 -b "+other, 0)
+	if r := sh.run("", "export", "-b", other); !strings.Contains(r.stderr, "--registry URL") || strings.Contains(r.stderr, "unable to GET") {
+		t.Errorf("export says: %s", r.stderr)
+	}
 	if r := sh.run("", "__complete", "connector", "delete", "-b", other, ""); strings.Contains(r.stdout, "kept") {
 		t.Errorf("completion offers another cluster's connectors: %s", r.stdout)
 	}
@@ -120,6 +124,20 @@ func TestRegistryThatDoesNotNameItsCluster(t *testing.T) {
 	sh.want("schema list", 0, "does not say whether it belongs", "--registry URL")
 	answerWith(http.StatusServiceUnavailable)
 	sh.want("schema list", 1, "cannot tell whether", "503", "--registry URL")
+	answerWith(http.StatusForbidden)
+	sh.want("schema list", 1, "refuses this user", "403")
+}
+
+func TestStatesThatAServerDoesNotConfirmAreMarked(t *testing.T) {
+	t.Parallel()
+	older := serveAt(t, func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprint(w, `{"name":"c","type":"sink","connector":{"state":"RUNNING"},"tasks":[{"id":0,"state":"RUNNING"}]}`)
+	})
+	newShell(t).want("connector status c --connect http://"+older, 0, "is running", "not checked", "even if its worker has died")
+
+	current := startSite(t)
+	current.do("connector create name=c connector.class=Counter")
+	current.want("connector status c", 0, "!even if its worker has died")
 }
 
 func TestSupportSaysWhenTheHTTPPortMayBeAnotherClusters(t *testing.T) {

@@ -164,6 +164,8 @@ func (w *Worker) statusOf(name string, c *connector, check *statusCheck) map[str
 	}
 	if check.hasFailed() {
 		all["not_checked"] = check.notChecked()
+	} else if check != nil {
+		all["checked"] = true
 	}
 	return all
 }

@@ -475,7 +475,8 @@ func (w *Worker) deleteStatus(key string) {
 }
 
 func (w *Worker) produceStatus(key string, value []byte) {
-	w.client.Produce(context.Background(), kit.Stamp(&kgo.Record{Topic: w.options.StatusTopic, Key: []byte(key), Value: value}), func(r *kgo.Record, err error) {
+	stamped := kit.Stamp(&kgo.Record{Topic: w.options.StatusTopic, Key: []byte(key), Value: value})
+	w.client.Produce(context.Background(), stamped, func(r *kgo.Record, err error) {
 		if err != nil {
 			w.logger.Warn("cannot write connector status", "key", key, "error", err)
 			return

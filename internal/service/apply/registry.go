@@ -3,6 +3,7 @@ package apply
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -79,6 +80,12 @@ func (s *state) readSubjects() (map[string][]*liveVersion, error) {
 	return all, err
 }
 
+// remedyNamer is an error that already says what to do.
+type remedyNamer interface {
+	error
+	NamesRemedy()
+}
+
 func (s *state) checkRegistry() error {
 	if s.RegistryNamed {
 		return nil
@@ -86,7 +93,11 @@ func (s *state) checkRegistry() error {
 	var id struct {
 		Scope struct{ Clusters map[string]string }
 	}
-	if err := s.Registry.Do(s.ctx, http.MethodGet, "/v1/metadata/id", nil, &id); err != nil {
+	err := s.Registry.Do(s.ctx, http.MethodGet, "/v1/metadata/id", nil, &id)
+	if explained, ok := errors.AsType[remedyNamer](err); ok {
+		return explained
+	}
+	if err != nil {
 		return fmt.Errorf("%w; give the registry's address with --registry URL", err)
 	}
 	return s.checkService(id.Scope.Clusters["kafka-cluster"], "--registry")

@@ -78,6 +78,12 @@ var (
 // WrongServiceError says that a command has not used a service, because it belongs or may belong to another cluster.
 type WrongServiceError struct{ error }
 
+// NamesRemedy marks an error to which callers need add no advice.
+func (WrongServiceError) NamesRemedy() {}
+
+// refusedLogin is a service's answer to a user whom it does not know, or who lacks a permission.
+type refusedLogin struct{ error }
+
 // Transport returns a transport for a service. If the service's URL is a guess, the transport sends no request until it
 // has checked the guess.
 func (c *Connection) Transport(api API, s Service) http.RoundTripper {
@@ -120,8 +126,9 @@ func (t *checkedTransport) check(ctx context.Context) (err error) {
 
 func (t *checkedTransport) compareClusters(ctx context.Context) error {
 	service := fmt.Sprintf("the %s at %s", t.api.name, t.service.URL)
-	remedy := fmt.Sprintf("give the address of that cluster's %s with %s URL, such as http://NODE:9464%s",
-		t.api.name, t.api.flag, t.api.onNodes)
+	scheme, _, _ := strings.Cut(t.service.URL, "://")
+	remedy := fmt.Sprintf("give the address of that cluster's %s with %s URL, such as %s://NODE:9464%s",
+		t.api.name, t.api.flag, scheme, t.api.onNodes)
 	undecided := func(cause error) error {
 		return WrongServiceError{fmt.Errorf("cannot tell whether %s belongs to the cluster at %s: %v; %s",
 			service, t.brokers.Address, cause, remedy)}
@@ -130,6 +137,9 @@ func (t *checkedTransport) compareClusters(ctx context.Context) error {
 	switch {
 	case IsRefused(err): // the caller knows what to suggest
 		return err
+	case errors.As(err, new(refusedLogin)): // another address helps only if this one is wrong
+		return WrongServiceError{fmt.Errorf("%s refuses this user: %v; if it is not that of the cluster at %s, give %s URL",
+			service, err, t.brokers.Address, t.api.flag)}
 	case err != nil:
 		return undecided(err)
 	case served == "": // some other vendors' registries never say
@@ -183,6 +193,8 @@ func (t *checkedTransport) servedCluster(ctx context.Context) (string, error) {
 		return cmp.Or(answer.Cluster, answer.Scope.Clusters["kafka-cluster"]), invalid
 	case http.StatusNotFound:
 		return "", nil
+	case http.StatusUnauthorized, http.StatusForbidden:
+		return "", refusedLogin{errors.New(cmp.Or(answer.Message, response.Status))}
 	}
 	return "", errors.New(cmp.Or(answer.Message, response.Status))
 }

@@ -213,7 +213,7 @@ type connectorState struct {
 	Error    string      `json:"error"`
 	Tasks    []taskState `json:"tasks"`
 	Warnings []string    `json:"warnings"`
-	// NotChecked says why the states are "unknown".
+	// NotChecked says why the states are not confirmed.
 	NotChecked diagnose.NotChecked `json:"not_checked,omitempty"`
 }
 
@@ -238,10 +238,14 @@ type reportedState struct {
 	Warnings   []struct{ Message string }
 	Mismatches []diagnose.Mismatch
 	NotChecked diagnose.NotChecked `json:"not_checked"`
+	Checked    bool                // Kafka Connect and older nodes set neither
 }
 
 func (r reportedState) state() connectorState {
 	c := connectorState{r.Name, r.Type, strings.ToLower(r.Connector.State), r.Connector.Trace, []taskState{}, []string{}, r.NotChecked}
+	if !r.Checked && len(r.NotChecked) == 0 {
+		c.NotChecked.Add(diagnose.PartConnectors, "this server reports each task's last state, even if its worker has died since")
+	}
 	for _, t := range r.Tasks {
 		c.Tasks = append(c.Tasks, taskState{t.ID, strings.ToLower(t.State), t.Worker, t.Trace, t.Progress})
 	}
@@ -301,7 +305,7 @@ func (c connectorState) tasksText() string {
 	return fmt.Sprintf("%d/%d running", c.count("running"), len(c.Tasks))
 }
 
-// noteUnchecked says on standard error why states are unknown. All states of one response have the same reason.
+// noteUnchecked says on standard error why states are not confirmed. All states of one response have the same reason.
 func (s *connectorSession) noteUnchecked(c connectorState) {
 	for _, u := range c.NotChecked {
 		fmt.Fprintln(s.cmd.ErrOrStderr(), "gregor: not checked:", command.Cell(u))
