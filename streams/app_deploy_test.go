@@ -69,6 +69,16 @@ func TestIncompatibleDeployIsRefused(t *testing.T) {
 	}
 }
 
+func TestStrayRecordDoesNotHideTheManifest(t *testing.T) {
+	t.Parallel()
+	c := startInOut(t)
+	c.sendKeys("a")
+	c.runToEnd(streams.Config{}, storeOf(serde.Int64))
+	c.send("app-gregor-manifest-changelog", "stray", "null", time.Now().UnixMilli())
+	c.flush()
+	c.run(streams.Config{}, storeOf(serde.Float64)).wantFailure("from int64 to float64")
+}
+
 func TestUnreadableRowIsNoBadRecord(t *testing.T) {
 	t.Parallel()
 	c := startInOut(t, "dead")

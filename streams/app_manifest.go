@@ -75,7 +75,7 @@ func (p *deployer) readManifest(ctx context.Context) (manifest.Manifest, error) 
 			return manifest.Manifest{}, err
 		}
 		for r := range fetches.RecordsAll() {
-			if !r.Attrs.IsControl() { // a mirror may have copied the topic in transactions
+			if !r.Attrs.IsControl() && string(r.Key) == manifest.Key { // a mirror may have copied the topic in transactions
 				last = r.Value
 			}
 			left.advance(r)
