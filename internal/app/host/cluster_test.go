@@ -19,6 +19,7 @@ import (
 	"github.com/gregorhq/gregor/internal/app/host"
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 // TestRollingRestart restarts the nodes of a cluster one at a time while a client produces. The restarted nodes must
@@ -181,6 +182,10 @@ func TestClientsStayOnTheirListener(t *testing.T) {
 	}
 	first := apptest.Start(t, host.Config{FS: vfs.NewMemory(), Dir: "/data", Static: static("")})
 	second := apptest.Start(t, host.Config{FS: vfs.NewMemory(), Dir: "/data", Static: static(first.Addresses()[1].String())})
+	harness.Eventually(t, "the first node knows that the second one serves", func() bool {
+		b := first.Node.Image().Broker(1)
+		return b != nil && !b.Fenced
+	})
 	for i, name := range []string{"OUT", "IN"} {
 		want := map[int32]string{0: first.Addresses()[i].String(), 1: second.Addresses()[i].String()}
 		client, err := kgo.NewClient(kgo.SeedBrokers(want[0]))
