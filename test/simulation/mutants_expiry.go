@@ -13,7 +13,9 @@ import (
 type opinionBug func(p *process, from peer.Address, answer map[string]any) map[string]any
 
 // forgeOpinion applies a bug to the answer, if the request asks for an opinion.
-func (p *process) forgeOpinion(bug opinionBug, to peer.Address, request kmsg.Request, answered func(kmsg.Response, error)) func(kmsg.Response, error) {
+func (p *process) forgeOpinion(
+	bug opinionBug, to peer.Address, request kmsg.Request, answered func(kmsg.Response, error),
+) func(kmsg.Response, error) {
 	if r, ok := request.(*wire.ServiceRequest); !ok || r.Call != wire.ReportOpinion {
 		return answered
 	}
