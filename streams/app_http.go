@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/gregorhq/gregor/internal/base/timetext"
 	"github.com/gregorhq/gregor/streams/internal/engine"
 )
 
@@ -376,6 +377,9 @@ func parseTime(text string, absent int64) (int64, error) {
 		return absent, nil
 	}
 	if ms, err := strconv.ParseInt(text, 10, 64); err == nil {
+		if timetext.LooksLikeSeconds(ms) {
+			return 0, queryError{fmt.Errorf("invalid time %d: it looks like seconds; use %d, or RFC 3339 for a time in 1970", ms, 1000*ms)}
+		}
 		return ms, nil
 	}
 	at, err := time.Parse(time.RFC3339Nano, text)

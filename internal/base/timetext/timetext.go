@@ -94,12 +94,17 @@ func ParseDate(text string, location *time.Location) (time.Time, error) {
 
 // ParseMoment parses a date, a number of milliseconds since 1970, a duration that counts back from now, or a time of day,
 // which is the last one before now. The text may begin with "@", as in a position. The location is that of now.
+//
+// It refuses a number that is probably not in milliseconds, and a duration with a plus sign.
 func ParseMoment(text string, now time.Time) (time.Time, error) {
 	plain := strings.TrimPrefix(strings.TrimSpace(text), "@")
 	if ms, err := strconv.ParseInt(plain, 10, 64); err == nil && ms >= 0 {
-		return time.UnixMilli(ms), nil
+		return time.UnixMilli(ms), checkMilliseconds(ms)
 	}
 	if d, err := ParseDuration(strings.TrimSuffix(plain, " ago")); err == nil {
+		if forward, ok := strings.CutPrefix(plain, "+"); ok && d != 0 {
+			return time.Time{}, fmt.Errorf("invalid time %q: a duration counts back from now; use -%s for the past, or a date", text, forward)
+		}
 		return now.Add(-d.Abs()), nil
 	}
 	if t, err := ParseDate(plain, now.Location()); err == nil {

@@ -1,6 +1,7 @@
 package timetext
 
 import (
+	"strings"
 	"testing"
 	"time"
 )
@@ -35,6 +36,7 @@ func TestParseMoment(t *testing.T) {
 		"2026-12-28T03:25":              "2026-12-28T02:25:00.000Z",
 		"@2026-12-28":                   "2026-12-27T23:00:00.000Z",
 		"@1706702400000":                "2024-01-31T12:00:00.000Z",
+		"@0":                            "1970-01-01T00:00:00.000Z",
 		"@-1h":                          "2026-12-28T10:00:00.007Z",
 		"5 min ago":                     "2026-12-28T10:55:00.007Z",
 		"11:30":                         "2026-12-28T10:30:00.000Z",
@@ -47,6 +49,29 @@ func TestParseMoment(t *testing.T) {
 	for _, text := range []string{"", "@", "yesterday", "-5", "2026-02-30", "2026-12-28 03:25 CST", "12/28/2026", "25:00"} {
 		if got, err := ParseMoment(text, now); err == nil {
 			t.Errorf("%q gives %v", text, got)
+		}
+	}
+}
+
+func TestSlipsAreRefusedWithTheRightSpelling(t *testing.T) {
+	for text, want := range map[string]string{
+		"@1706702400":          "seconds, but a number counts milliseconds since 1970; for 2024-01-31T12:00:00Z, use 1706702400000",
+		"@1706702400123456":    "microseconds, but a number counts milliseconds since 1970; for 2024-01-31T12:00:00Z, use 1706702400123",
+		"@1706702400123456789": "nanoseconds, but a number counts milliseconds since 1970; for 2024-01-31T12:00:00Z, use 1706702400123",
+		"@20240131":            "this is 1970-01-01T05:37:20.131Z",
+		"@+1h":                 "use -1h",
+		"+7d":                  "use -7d",
+	} {
+		if _, err := ParseMoment(text, time.Now()); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: got %v, want %q", text, err, want)
+		}
+	}
+}
+
+func TestMonths(t *testing.T) {
+	for text, want := range map[string]int{"6m": 6, "@-18m": 18, "3 m ago": 3, "36m": 36, "30m": 0, "90m": 0, "6min": 0, "6m0s": 0, "6ms": 0, "1h6m": 0, "": 0} {
+		if got := Months(text); got != want {
+			t.Errorf("%q: got %d, want %d", text, got, want)
 		}
 	}
 }

@@ -24,6 +24,11 @@ func ParsePosition(text string, now time.Time) (admin.Position, error) {
 	case "latest", "end":
 		return admin.Position{Kind: admin.Latest}, nil
 	}
+	if rest, ok := strings.CutPrefix(text, "@ "); ok { // in a URL's query, "@+1h" arrives with a space
+		if _, err := timetext.ParseDuration("+" + rest); err == nil {
+			text = "@+" + rest
+		}
+	}
 	if strings.HasPrefix(text, "@") {
 		at, err := timetext.ParseMoment(text[1:], now.Local())
 		return admin.Position{Kind: admin.AtTime, N: at.UnixMilli()}, err

@@ -167,7 +167,7 @@ func (m *OffsetMove) target() (admin.Position, []string, error) {
 		shift := admin.Position{Kind: admin.FromGroup, N: m.By}
 		return shift, []string{"--topic", topic, "--to", fmt.Sprintf("%+d", m.By)}, nil
 	}
-	to, err := position("to", m.To)
+	to, err := pastPosition("to", m.To)
 	return to, []string{"--topic", topic, "--to", m.To}, err
 }
 
@@ -249,6 +249,15 @@ func (c *call) moved(plan []admin.OffsetReset, members int) MovedOffsets {
 // position parses a position in a partition.
 func position(field, text string) (admin.Position, error) {
 	p, err := browse.ParsePosition(diagnose.Clip(text, 100), time.Now())
+	if err != nil {
+		return p, invalid(field, "%v", err)
+	}
+	return p, nil
+}
+
+// pastPosition parses the position of a change, which must not be a time in the future.
+func pastPosition(field, text string) (admin.Position, error) {
+	p, err := browse.ParsePastPosition(diagnose.Clip(text, 100), time.Now())
 	if err != nil {
 		return p, invalid(field, "%v", err)
 	}

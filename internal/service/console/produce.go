@@ -96,7 +96,7 @@ func produceCommand(r *kgo.Record) string {
 
 func (c *call) deleteRecords() (Change, error) {
 	name := c.r.PathValue("topic")
-	before, err := position("before", c.parameter("before"))
+	before, err := pastPosition("before", c.parameter("before"))
 	numbers, err2 := c.partitionParameter()
 	if err = cmp.Or(err, err2, c.need(auth.Delete, auth.Topic, name)); err != nil {
 		return Change{}, err
@@ -108,6 +108,9 @@ func (c *call) deleteRecords() (Change, error) {
 	_, partitions, err := c.choosePartitions(name, numbers)
 	if err != nil {
 		return Change{}, err
+	}
+	if err := browse.CheckTrimUnit(c.ctx, brokers, partitions, c.parameter("before")); err != nil {
+		return Change{}, invalid("before", "%v", err)
 	}
 	plan, err := brokers.PlanTrim(c.ctx, partitions, before)
 	if err != nil {

@@ -17,14 +17,18 @@ import (
 // Backup returns the command "gregor backup".
 func Backup() *cobra.Command {
 	c := new(command.Connection)
-	var retention, interval time.Duration
-	start := backupAction(c, "start", "Start the backup, or change its settings", func() wire.BackupCommand {
-		return wire.BackupCommand{Action: wire.StartBackup, RetentionMs: retention.Milliseconds(), IntervalMs: interval.Milliseconds()}
+	var retention retentionFlag
+	var interval time.Duration
+	start := backupAction(c, "start", "Start the backup, or change its settings", func(s *command.Session) (wire.BackupCommand, error) {
+		request := wire.BackupCommand{Action: wire.StartBackup, RetentionMs: retention.milliseconds(), IntervalMs: interval.Milliseconds()}
+		return request, retention.checkUnit(s)
 	})
-	start.Flags().Var((*command.Duration)(&retention), "retention", "how far back a restore can go (at first 7d)")
+	start.Flags().Var(&retention, "retention", "how far back a restore can go (at first 7d)")
 	start.Flags().Var((*command.Duration)(&interval), "interval", "time between two restorable moments (at first 5s)")
 	plain := func(action wire.BackupAction, short string) *cobra.Command {
-		return backupAction(c, string(action), short, func() wire.BackupCommand { return wire.BackupCommand{Action: action} })
+		return backupAction(c, string(action), short, func(*command.Session) (wire.BackupCommand, error) {
+			return wire.BackupCommand{Action: action}, nil
+		})
 	}
 	cmd := command.Family(&cobra.Command{Use: "backup", Short: "Back up the cluster to its bucket, continuously",
 		Example: "  gregor backup start\n  gregor backup status"}, start, backupStatus(c), backupAdopt(c), backupForget(c),
@@ -46,11 +50,15 @@ func backupStatus(c *command.Connection) *cobra.Command {
 		})
 }
 
-func backupAction(c *command.Connection, name, short string, request func() wire.BackupCommand) *cobra.Command {
+func backupAction(c *command.Connection, name, short string, prepare func(*command.Session) (wire.BackupCommand, error)) *cobra.Command {
 	return c.LongCommand(&cobra.Command{Use: name, Short: short, Example: "  gregor backup " + name, Args: command.NoArguments},
 		func(s *command.Session, _ []string) error {
+			request, err := prepare(s)
+			if err != nil {
+				return err
+			}
 			bar := command.NewBar(s.Cmd.ErrOrStderr())
-			status, err := s.Admin.Backups.ControlBackup(s.Ctx, request(), c.Timeout, func(b wire.BackupStatus) {
+			status, err := s.Admin.Backups.ControlBackup(s.Ctx, request, c.Timeout, func(b wire.BackupStatus) {
 				if b.PendingBytes > 0 {
 					bar.Show(b.CopiedBytes, b.CopiedBytes+b.PendingBytes)
 				}

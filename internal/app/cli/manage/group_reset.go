@@ -96,7 +96,7 @@ func writeOffsetResets(w *strings.Builder, plan []admin.OffsetReset) error {
 	return t.Write(w)
 }
 
-// parseResetPosition is like browse.ParsePosition, but +N and -N count from the committed offset. It also accepts "offset N",
+// parseResetPosition is like browse.ParsePastPosition, but +N and -N count from the committed offset. It also accepts "offset N",
 // "shift N" and "timestamp T", which resemble --to-offset, --shift-by and --to-datetime in Kafka's own tool.
 func parseResetPosition(text string, now time.Time) (admin.Position, error) {
 	words := strings.Fields(strings.NewReplacer("=", " ", "offset:", "offset ", "shift:", "shift ").Replace(text))
@@ -121,7 +121,7 @@ func parseResetPosition(text string, now time.Time) (admin.Position, error) {
 			return admin.Position{Kind: admin.FromGroup, N: n}, nil
 		}
 	}
-	position, err := browse.ParsePosition(text, now)
+	position, err := browse.ParsePastPosition(text, now)
 	if err != nil && text[0] != '@' {
 		err = fmt.Errorf("invalid --to %q: use earliest, latest, N, +N, -N or @TIME", text)
 	}

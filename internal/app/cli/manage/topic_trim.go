@@ -38,12 +38,18 @@ JSON fields of each item: topic, partition, before (old first offset), after (ne
 		Args:              command.AtLeast(1, "topic name"),
 		ValidArgsFunction: c.CompleteTopics,
 	}, func(s *command.Session, args []string) error {
-		position, err := browse.ParsePosition(before, time.Now())
+		position, err := browse.ParsePastPosition(before, time.Now())
+		if err != nil && strings.HasPrefix(before, "@") {
+			return command.WrongUsage("--before: %v", err)
+		}
 		if err != nil || position.Kind != admin.AtOffset && position.Kind != admin.AtTime && position.Kind != admin.Latest {
 			return command.WrongUsage("invalid --before %q: use an offset, @TIME or latest", before)
 		}
 		partitions, err := s.Partitions(args)
 		if err != nil {
+			return err
+		}
+		if err := browse.CheckTrimUnit(s.Ctx, s.Admin, partitions, before); err != nil {
 			return err
 		}
 		plan, err := s.Admin.PlanTrim(s.Ctx, partitions, position)

@@ -63,7 +63,8 @@ A format can contain:
 Each field ends at the text that follows it in the format, such as \t, or at the end of the line if nothing follows. If
 a key or value is preceded by its length (%K or %V), exactly that many bytes are read. %t and %o are ignored.
 
-A line that does not fit the delimiter or the format is an error, and so is a workbook. --lenient turns these checks off.
+A line that does not fit the delimiter or the format is an error, and so are a workbook and a timestamp in seconds.
+--lenient turns these checks off.
 
 ` + csvHelp + `
 
@@ -199,7 +200,7 @@ func producerOptions(codec, acks string) ([]kgo.Opt, error) {
 // options checks the flags, and returns the client options that they require. It neither reads the input nor connects.
 func (o *produceOptions) options(cmd *cobra.Command, values []string) ([]kgo.Opt, error) {
 	options, err := producerOptions(o.codec, o.acks)
-	if err = cmp.Or(err, o.checkExpect(cmd), o.checkCSV(cmd)); err != nil {
+	if err = cmp.Or(err, o.checkExpect(cmd), o.checkCSV(cmd), o.checkExpiry()); err != nil {
 		return nil, err
 	}
 	ways := 0
@@ -254,17 +255,21 @@ func (o *produceOptions) source(in *produceInput, limit int) (recordSource, erro
 	keys := keySplitter{delimiter: delimiter, lenient: o.lenient, optional: o.keyGiven}
 	switch {
 	case o.json:
-		return newJSONSource(in, o.keySchema != "", o.valueSchema != ""), nil
+		return newJSONSource(in, o.keySchema != "", o.valueSchema != "", o.lenient), nil
 	case in.values != nil:
 		return &valueSource{values: in.values, keys: keys}, nil
 	case o.whole:
 		return &wholeSource{in.parts, limit}, nil
 	case o.format != "":
 		format, err := newFormatSource(s, o.format)
-		if err == nil && !o.lenient {
+		if err != nil {
+			return nil, err
+		}
+		format.lenient = o.lenient
+		if !o.lenient {
 			format.checkLines()
 		}
-		return format, err
+		return format, nil
 	}
 	return &lineSource{scanner: s, keys: keys, skipBlank: o.valueSchema != "" && !o.tombstones}, nil
 }
@@ -403,6 +408,9 @@ func (o *produceOptions) prepare(ctx context.Context, cmd *cobra.Command, topic 
 		}
 		if err := checkTimed(s.Notice, topic, rules); err != nil {
 			return rules, err
+		}
+		if o.delay.isPast() {
+			s.Notice("warning: --delay %s has passed, so the records are delivered at once", o.delay.text)
 		}
 	}
 	if rules.MaxBytes == 0 {

@@ -50,6 +50,27 @@ func (d *deadline) addHeader(r *kgo.Record, key string) {
 		10)})
 }
 
+// isPast reports whether the flag is an absolute time that has passed.
+func (d *deadline) isPast() bool { return !d.at.IsZero() && d.at.Before(time.Now()) }
+
+// checkExpiry refuses an expiry in the past.
+func (o *produceOptions) checkExpiry() error {
+	if !o.expires.isPast() {
+		return nil
+	}
+	return fmt.Errorf("--expires %s has passed, so no consumer would get the records: use a later time, or a duration such as 1h; "+
+		"to write them anyway, use -H %s=%d", timetext.Format(o.expires.at), kafka.ExpiresAt, o.expires.at.UnixMilli())
+}
+
+// checkTimestamp refuses a record's timestamp that is probably in seconds.
+func checkTimestamp(ms int64) error {
+	if !timetext.LooksLikeSeconds(ms) {
+		return nil
+	}
+	return fmt.Errorf("the timestamp %d looks like seconds, but counts milliseconds, so retention would delete the record as one from 1970: "+
+		"use %d, or add --lenient", ms, 1000*ms)
+}
+
 // addTimes adds the headers for --delay and --expires.
 func (o *produceOptions) addTimes(r *kgo.Record) {
 	o.delay.addHeader(r, kafka.DeliverAt)

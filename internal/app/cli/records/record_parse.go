@@ -114,8 +114,9 @@ func (k *keySplitter) split(r *kgo.Record, text []byte, unit string, number int)
 // formatSource reads records in the format given by --format, such as '%k\t%v\n'.
 type formatSource struct {
 	*scanner
-	steps []step
-	line  int // of the next field; 0 unless lines are checked
+	steps   []step
+	line    int  // of the next field; 0 unless lines are checked
+	lenient bool // accept timestamps that look like seconds
 }
 
 // step reads one field of a record, and the text that follows it.
@@ -219,6 +220,11 @@ func (f *formatSource) next(r *kgo.Record) error {
 				return err
 			}
 		}
+		if s.verb == 'T' && !f.lenient {
+			if err := checkTimestamp(r.Timestamp.UnixMilli()); err != nil {
+				return err
+			}
+		}
 	}
 	return nil
 }
@@ -304,6 +310,7 @@ func parseHeaders(r *kgo.Record, text string) error {
 type jsonSource struct {
 	decoder                *json.Decoder
 	keySchema, valueSchema bool
+	lenient                bool
 	copied                 bool // the last record had an offset, so it comes from a topic
 }
 
@@ -323,10 +330,10 @@ type jsonInput struct {
 	} `json:"headers"`
 }
 
-func newJSONSource(in io.Reader, keySchema, valueSchema bool) *jsonSource {
+func newJSONSource(in io.Reader, keySchema, valueSchema, lenient bool) *jsonSource {
 	d := json.NewDecoder(in)
 	d.DisallowUnknownFields()
-	return &jsonSource{decoder: d, keySchema: keySchema, valueSchema: valueSchema}
+	return &jsonSource{decoder: d, keySchema: keySchema, valueSchema: valueSchema, lenient: lenient}
 }
 
 func (s *jsonSource) next(r *kgo.Record) error {
@@ -361,6 +368,9 @@ func (s *jsonSource) next(r *kgo.Record) error {
 	}
 	if in.Timestamp != nil {
 		r.Timestamp = time.UnixMilli(*in.Timestamp)
+		if !s.copied && !s.lenient {
+			return checkTimestamp(*in.Timestamp)
+		}
 	}
 	return nil
 }
