@@ -157,6 +157,13 @@ func (fs *processFS) Rename(from, to string) error {
 	return fs.FS.Rename(from, to)
 }
 
+func (fs *processFS) Link(from, to string) error {
+	if err := fs.beforeChange("link", to); err != nil {
+		return err
+	}
+	return fs.FS.Link(from, to)
+}
+
 func (fs *processFS) MkdirAll(name string) error {
 	if err := fs.beforeChange("mkdir", name); err != nil {
 		return err

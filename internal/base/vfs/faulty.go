@@ -136,6 +136,13 @@ func (f *Faulty) Rename(from, to string) error {
 	return f.inner.Rename(from, to)
 }
 
+func (f *Faulty) Link(from, to string) error {
+	if _, err := f.check("link", to); err != nil {
+		return err
+	}
+	return f.inner.Link(from, to)
+}
+
 func (f *Faulty) MkdirAll(name string) error {
 	if _, err := f.check("mkdir", name); err != nil {
 		return err

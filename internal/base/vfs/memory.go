@@ -28,8 +28,8 @@ type Memory struct {
 
 // Change is a call that changes a Memory or makes data durable.
 type Change struct {
-	Op   string // "create", "remove", "removeall", "rename", "mkdir", "write", "truncate", "sync", "syncdir"
-	Name string // for "rename", the new name
+	Op   string // "create", "remove", "removeall", "rename", "link", "mkdir", "write", "truncate", "sync", "syncdir"
+	Name string // for "rename" and "link", the new name
 }
 
 // NewMemory returns an empty file system.
@@ -223,6 +223,22 @@ func (m *Memory) Rename(from, to string) error {
 	}
 	toParent.changeEntries(entryChange{add: toLast, node: found})
 	fromParent.changeEntries(entryChange{remove: fromLast})
+	return nil
+}
+
+func (m *Memory) Link(from, to string) error {
+	m.notify("link", to)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	_, found, _ := m.find(from)
+	parent, taken, last := m.find(to)
+	if found == nil || parent == nil {
+		return pathError("link", from, ErrNotExist)
+	}
+	if taken != nil {
+		return pathError("link", to, ErrExist)
+	}
+	parent.changeEntries(entryChange{add: last, node: found})
 	return nil
 }
 

@@ -53,6 +53,8 @@ func (o *osFS) Rename(from, to string) error {
 	return o.removals.without(to, func() error { return os.Rename(from, to) })
 }
 
+func (o *osFS) Link(from, to string) error { return os.Link(from, to) }
+
 func (o *osFS) List(dir string) ([]string, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {

@@ -48,6 +48,8 @@ type FS interface {
 	RemoveAll(name string) error
 	// Rename moves a file or directory. It replaces an existing file.
 	Rename(from, to string) error
+	// Link gives a file a second name on the same file system. It returns ErrExist if that name is taken.
+	Link(from, to string) error
 	// MkdirAll creates a directory and its missing parents.
 	MkdirAll(name string) error
 	// List returns the names in a directory in sorted order. Names of directories end with a slash.

@@ -145,6 +145,11 @@ func (w *Watched) Rename(from, to string) error {
 	return w.inner.Rename(from, to)
 }
 
+func (w *Watched) Link(from, to string) error {
+	defer w.diskOf(to).quick.begin().end()
+	return w.inner.Link(from, to)
+}
+
 func (w *Watched) MkdirAll(name string) error {
 	defer w.diskOf(name).quick.begin().end()
 	return w.inner.MkdirAll(name)

@@ -42,6 +42,10 @@ const (
 	// Likewise, these hold the Rotation, and a Removal under the id of its node.
 	RotationResource ResourceType = 113
 	RemovalResource  ResourceType = 114
+	// Likewise, these hold a TrashEntry under its id, an EarlierRetention under its topic's name, and the TrashSettings.
+	TrashResource            ResourceType = 115
+	EarlierRetentionResource ResourceType = 116
+	TrashSettingsResource    ResourceType = 117
 )
 
 // Resource is something that has configs: a topic, a broker, a group, a client metrics subscription, a role

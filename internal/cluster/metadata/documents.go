@@ -42,6 +42,8 @@ func decodeDocument(r *ConfigRecord) (any, error) {
 		return decodeAs[BucketEpoch](r.Value)
 	case Resource{LedgerResource, ""}:
 		return decodeAs[Ledger](r.Value)
+	case Resource{TrashSettingsResource, ""}:
+		return decodeAs[TrashSettings](r.Value)
 	}
 	switch r.Resource.Type {
 	case LinkResource:
@@ -58,6 +60,10 @@ func decodeDocument(r *ConfigRecord) (any, error) {
 		return decodeAs[Rotation](r.Value)
 	case RemovalResource:
 		return decodeAs[Removal](r.Value)
+	case TrashResource:
+		return decodeAs[TrashEntry](r.Value)
+	case EarlierRetentionResource:
+		return decodeAs[EarlierRetention](r.Value)
 	}
 	return nil, nil
 }
@@ -110,6 +116,12 @@ func (d *Delta) setDocument(r *ConfigRecord) {
 		d.next.rotation = orZero(value)
 	case *Removal:
 		put(&d.next.removals, r.Resource.Name, orZero(value))
+	case *TrashEntry:
+		d.next.trash.setEntry(r.Resource.Name, value)
+	case *EarlierRetention:
+		d.next.trash.setEarlier(r.Resource.Name, value)
+	case *TrashSettings:
+		d.next.trash.settings = orZero(value)
 	case *Intent:
 		if value == nil {
 			drop(&d.next.intents, r.Resource.Name)

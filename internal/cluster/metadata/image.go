@@ -59,6 +59,7 @@ type Image struct {
 	rotation    Rotation
 	removals    tree[Removal] // by node id
 	intents     tree[Intent]  // by node id
+	trash       trash
 
 	partitions int // in all topics
 

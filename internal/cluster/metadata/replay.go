@@ -24,7 +24,7 @@ func (i *Image) Delta() *Delta {
 			tokens: copyTree(&i.tokens), quotaVersion: i.quotaVersion, quotaEntities: i.quotaEntities, deleted: i.deleted.copy(),
 			tiers: i.tiers.copy(), archive: i.archive, bucketEpoch: i.bucketEpoch,
 			links: i.links.copy(), erasures: i.erasures.copy(), intents: copyTree(&i.intents), keyChecks: copyTree(&i.keyChecks),
-			rotation: i.rotation, removals: copyTree(&i.removals),
+			rotation: i.rotation, removals: copyTree(&i.removals), trash: i.trash.copy(),
 		},
 		ownTopics: map[kafka.TopicID]*Topic{}, ownPartitions: map[*Partition]bool{},
 		topics: map[kafka.TopicID]bool{}, partitions: map[PartitionID]bool{}, configs: map[Resource]bool{},

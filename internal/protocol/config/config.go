@@ -159,6 +159,7 @@ var topicSynonyms = func() map[string][]Synonym {
 		"compression.type":                one("compression.type"),
 		"compression.zstd.level":          one("compression.zstd.level"),
 		"delete.retention.ms":             one("log.cleaner.delete.retention.ms"),
+		TrashRetention:                    one(TrashRetention),
 		"file.delete.delay.ms":            one("log.segment.delete.delay.ms"),
 		"flush.messages":                  one("log.flush.interval.messages"),
 		"flush.ms":                        {{"log.flush.interval.ms", 1}, {"log.flush.scheduler.interval.ms", 1}},

@@ -51,6 +51,15 @@ const (
 
 	CheckKeys ServiceCall = "check keys" // from the active controller's node to all nodes
 
+	RelayTrashCommand ServiceCall = "trash command"      // to the active controller's node
+	RelayTrashQuery   ServiceCall = "trash query"        // likewise
+	KeepRecords       ServiceCall = "keep records"       // from a leader to there, before it trims
+	ReportTrash       ServiceCall = "report trash"       // from there to all nodes
+	ReadTrash         ServiceCall = "read trash"         // from the leader of a topic that is being restored to a node with a copy
+	NoteOutcomes      ServiceCall = "note outcomes"      // from a transaction coordinator to the active controller's node
+	CheckTransactions ServiceCall = "check transactions" // from there to all nodes, before a restore ends
+	RestorePositions  ServiceCall = "restore positions"  // likewise
+
 	ReportOpinion ServiceCall = "report opinion" // from each node to all others: its time, and its settings about deletions
 
 	RelayPlacement ServiceCall = "placement"   // to the active controller
@@ -83,7 +92,7 @@ func (r *ServiceRequest) MaxWait() time.Duration {
 	if r.Call == CopyBatches || r.Call == FindTail {
 		return 2 * time.Minute
 	}
-	if r.Call == RelayLinkCommand || r.Call == DescribeLayout {
+	if r.Call == RelayLinkCommand || r.Call == DescribeLayout || r.Call == RelayTrashCommand || r.Call == RelayTrashQuery || r.Call == KeepRecords {
 		return 20 * time.Second
 	}
 	return 0
