@@ -167,9 +167,15 @@ func (s site) check(err error) {
 	}
 }
 
+var exportedFrom = regexp.MustCompile(`(?m)^exported-from: .*\n`)
+
+// withoutOrigin makes an export fit any cluster.
+func withoutOrigin(export string) string { return exportedFrom.ReplaceAllString(export, "") }
+
+// wantExport compares the export with that of any cluster.
 func (s site) wantExport(flags, want string) {
 	s.Helper()
-	if got := s.do("export %s", flags); got != want {
+	if got := s.do("export %s", flags); withoutOrigin(got) != withoutOrigin(want) {
 		s.Fatalf("got\n%s\nwant\n%s", got, want)
 	}
 }

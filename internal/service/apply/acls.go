@@ -58,7 +58,18 @@ func (p *planner) planACLs() error {
 		p.createACLs(positions[batch[0]], batch)
 	}
 	extra := without(have, want)
-	return p.pruneACLs(extra, len(have)-len(extra))
+	named := without(have, extra)
+	usual := slices.DeleteFunc(slices.Clone(named), func(a auth.ACL) bool { return !isUsual(a) })
+	return p.pruneACLs(extra, p.evidence(len(named), len(usual)))
+}
+
+// isUsual reports whether many clusters have an ACL, so that it does not tell them apart.
+func isUsual(a auth.ACL) bool {
+	return isForBrokers(a) || a.Principal == principalOf(auth.AdminUser).String()
+}
+
+func isForBrokers(a auth.ACL) bool {
+	return a.Type == auth.Cluster && a.Operation == auth.ClusterAction && a.Permission == auth.Allow
 }
 
 func (p *planner) createACLs(at position, batch []auth.ACL) {
@@ -86,7 +97,7 @@ func (p *planner) pruneACLs(extra []auth.ACL, named int) error {
 	slices.SortFunc(extra, admin.CompareACLs)
 	extra = slices.DeleteFunc(extra, func(a auth.ACL) bool {
 		reason := ""
-		if a.Type == auth.Cluster && a.Operation == auth.ClusterAction && a.Permission == auth.Allow {
+		if isForBrokers(a) {
 			reason = "brokers may need it"
 		}
 		return !p.prunes(describeACL(a)+" for "+a.Principal, reason)

@@ -42,7 +42,7 @@ type state struct {
 	brokerConfigs func() (map[string]admin.Config, error)
 	inheritances  func() ([]*inheritance, error)
 	isGregor      func() (bool, error)
-	links         func() (map[string]*wire.LinkStatus, error)
+	links         func() (map[string]*topicLink, error)
 	acls          func() ([]auth.ACL, error)
 	roles         func() (map[string]admin.Role, error)
 	subjects      func() (map[string][]*liveVersion, error)
@@ -66,17 +66,31 @@ func (c *Cluster) state(ctx context.Context) *state {
 	return s
 }
 
-// readLinks returns the link of each topic that a link still copies.
-func (s *state) readLinks() (map[string]*wire.LinkStatus, error) {
+// topicLink is the link from which a topic has come.
+type topicLink struct {
+	*wire.LinkStatus
+	open bool // the topic was promoted or has failed over, so this may be its only copy
+}
+
+// reason says why a prune keeps what the link has brought.
+func (l *topicLink) reason() string {
+	if l.open {
+		return "the link " + l.Name + " has copied it; add it to the files before you delete the link"
+	}
+	return "the link " + l.Name + " copies it"
+}
+
+// readLinks returns the link of each topic that has one.
+func (s *state) readLinks() (map[string]*topicLink, error) {
 	if gregor, err := s.isGregor(); !gregor {
 		return nil, err
 	}
 	links, err := s.Admin.Links.List(s.ctx)
-	copied := map[string]*wire.LinkStatus{}
+	copied := map[string]*topicLink{}
 	for _, l := range links {
 		for _, t := range l.Topics {
-			if t.State != wire.Unlinked && !t.State.Open() {
-				copied[t.Topic] = &l
+			if t.State != wire.Unlinked {
+				copied[t.Topic] = &topicLink{&l, t.State.Open()}
 			}
 		}
 	}

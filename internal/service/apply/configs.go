@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -26,13 +27,18 @@ func parseResource(text string) (r admin.Resource, ok bool) {
 	return admin.AllBrokers, text == brokerDefaults
 }
 
+func errDown(broker int32) error {
+	return fmt.Errorf("broker %d is down, and only it can describe its configs: start it, remove it from the cluster, "+
+		"or choose the other sections with --only", broker)
+}
+
 // listResources returns everything other than a topic that may have configs. After an error, the list is incomplete.
 func (s *state) listResources() ([]string, error) {
 	names := []string{brokerDefaults}
 	cluster, failure := s.described()
 	for _, b := range cluster.Brokers {
 		if b.Fenced {
-			failure = fmt.Errorf("broker %d is down, and only it can describe its configs", b.ID)
+			failure = errDown(b.ID)
 			continue
 		}
 		names = append(names, fmt.Sprint("broker:", b.ID))
@@ -117,6 +123,9 @@ func (p *planner) planConfigs() error {
 		want[r.Resource] = r
 	}
 	for _, name := range sortedKeys(want) { // the defaults come before single brokers
+		if !p.canDescribe(want[name]) {
+			continue
+		}
 		have, err := p.readConfigs([]string{name})
 		if err != nil {
 			p.fail(want[name].position, "read the configs of %s: %v", name, err)
@@ -127,11 +136,37 @@ func (p *planner) planConfigs() error {
 	return nil
 }
 
+// canDescribe reports whether a resource is other than a broker that is gone or down. Files outlive nodes, so the former
+// gets only a note.
+func (p *planner) canDescribe(r resource) bool {
+	if !strings.HasPrefix(r.Resource, "broker:") {
+		return true
+	}
+	cluster, _ := p.described() // Plan has checked the error
+	i := slices.IndexFunc(cluster.Brokers, func(b admin.Broker) bool { return r.Resource == fmt.Sprint("broker:", b.ID) })
+	switch {
+	case i < 0:
+		p.note("not applied, because the cluster has no such node", "config "+r.Resource)
+	case cluster.Brokers[i].Fenced:
+		p.fail(r.position, "%v", errDown(cluster.Brokers[i].ID))
+	default:
+		return true
+	}
+	return false
+}
+
 func (p *planner) planResource(want resource, have stored) {
 	of, _ := parseResource(want.Resource)
 	c := change(want.position, setConfigs, "config", want.Resource, true)
 	p.planDeadLetters(want.position, of, want.Config)
-	changes, complete := p.diff(c, brokerDialect, have, want.Config)
+	d := brokerDialect
+	if strings.HasPrefix(want.Resource, "group:") {
+		var unknown error
+		if d.keeps, unknown = p.linkedGroupConfigs(); unknown != nil {
+			p.fail(want.position, "cannot tell whether a link has set the configs of %s: %v", want.Resource, unknown)
+		}
+	}
+	changes, complete := p.diff(c, d, have, want.Config)
 	if len(changes) == 0 {
 		return
 	}

@@ -16,6 +16,11 @@ type exporter struct {
 // read, and the notes name what it has left out on purpose.
 func (c *Cluster) Export(ctx context.Context, only []string) (*Spec, []string) {
 	e := &exporter{state: c.state(ctx), notes: notes{}}
+	if cluster, err := e.described(); err != nil {
+		e.spec.Incomplete = append(e.spec.Incomplete, fmt.Sprintf("the cluster's id: %v", err))
+	} else {
+		e.spec.ExportedFrom = cluster.ID
+	}
 	exports := map[string]func() error{
 		"topics": e.exportTopics, "configs": e.exportConfigs, "users": e.exportUsers, "roles": e.exportRoles,
 		"acls": e.exportACLs, "quotas": e.exportQuotas, "schemas": e.exportSchemas, "connectors": e.exportConnectors,

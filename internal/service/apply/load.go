@@ -151,6 +151,9 @@ func (l *loader) add(d decoder, root *yaml.Node) {
 	if cluster != "" && cluster != l.spec.Cluster {
 		l.fail(l.spec.of("cluster"), "another file is for the cluster %q", cluster)
 	}
+	if l.spec.fields["exported-from"] > 0 {
+		l.spec.origins = append(l.spec.origins, origin{l.spec.of("exported-from"), l.spec.ExportedFrom})
+	}
 	for _, name := range Sections {
 		l.hasSection = l.hasSection || l.spec.fields[name] > 0
 	}

@@ -23,6 +23,11 @@ type Spec struct {
 	Incomplete []string `yaml:"incomplete,omitempty"`
 	// Cluster is the id of the only cluster to which the files may be applied, or "" for any.
 	Cluster string `yaml:"cluster,omitempty"`
+	// ExportedFrom is the id of the cluster that an export describes. Load keeps that of each file in origins.
+	ExportedFrom string   `yaml:"exported-from,omitempty"`
+	origins      []origin `yaml:"-"`
+	// UnmanagedTopics are kept by a prune. An export lists the topics that it leaves out, because their reason can pass.
+	UnmanagedTopics []string `yaml:"unmanaged-topics,omitempty"`
 
 	Topics     section[topic]     `yaml:"topics,omitempty"`
 	Configs    section[resource]  `yaml:"configs,omitempty"`

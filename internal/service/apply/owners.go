@@ -38,10 +38,12 @@ func (s *state) topicCreators() (map[string]string, error) {
 	creators := map[string]string{}
 	for name, t := range topics {
 		switch {
-		case t.isInternal(), audit != nil && name == *audit:
+		case t.isInternal():
 			creators[name] = internal
-		case links[name] != nil:
-			creators[name] = "the link " + links[name].Name + " copies it"
+		case audit != nil && name == *audit:
+			creators[name] = "takes the audit log"
+		case links[name] != nil && !links[name].open:
+			creators[name] = links[name].reason()
 		case t.own.text(config.Restoring) == "true":
 			creators[name] = "being restored"
 		case connectTopic.MatchString(name), mirrorTopic.MatchString(name):
@@ -65,10 +67,16 @@ func (p *planner) topicOwners() (map[string]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	topics, _ := p.topics()
+	topics, _ := p.topics() // topicCreators has read both
+	links, _ := p.links()
+	for _, name := range p.spec.UnmanagedTopics {
+		owners[name] = cmp.Or(owners[name], "in unmanaged-topics")
+	}
 	for name, t := range topics {
 		switch {
 		case owners[name] != "":
+		case links[name] != nil:
+			owners[name] = links[name].reason()
 		case t.unread != nil:
 			owners[name] = "its configs could not be read"
 		case strings.HasPrefix(name, "_"):
@@ -160,6 +168,31 @@ func (p *planner) checkLinkedACLs(extra []auth.ACL) error {
 	return err
 }
 
+// linkedConfigs returns why a prune keeps the configs of a topic that the files do not name, or "". A link sets the source's
+// defaults on its topics, so files that fit the source lack them.
+func (p *planner) linkedConfigs(topic string) (string, error) {
+	if !p.Prune {
+		return "", nil
+	}
+	links, err := p.links()
+	if link := links[topic]; link != nil {
+		return link.reason(), err
+	}
+	return "", err
+}
+
+// linkedGroupConfigs returns why a prune keeps the configs of all groups, or "".
+func (p *planner) linkedGroupConfigs() (string, error) {
+	if !p.Prune {
+		return "", nil
+	}
+	links, err := p.links()
+	if len(links) == 0 {
+		return "", err
+	}
+	return "the link " + links[sortedKeys(links)[0]].Name + " may have copied it", err
+}
+
 // linkedSchemas returns why a prune keeps all subjects, or "".
 func (p *planner) linkedSchemas() (string, error) {
 	if !p.Prune {
@@ -167,7 +200,7 @@ func (p *planner) linkedSchemas() (string, error) {
 	}
 	links, err := p.links()
 	if link := links[schemasTopic]; link != nil {
-		return "the link " + link.Name + " copies it", err
+		return link.reason(), err
 	}
 	return "", err
 }

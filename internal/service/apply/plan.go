@@ -13,7 +13,7 @@ import (
 type Options struct {
 	Only       []string // the sections to apply; empty for all
 	Prune      bool     // delete what the sections do not name
-	Force      bool     // allow a prune of a whole section, and changes that may lock the user out
+	Force      bool     // allow a prune of a whole section or with another cluster's export, and changes that may lock the user out
 	SetSecrets bool     // set the secrets again that the cluster does not reveal
 	KeepTopics bool     // leave existing topics as they are
 	DryRun     bool     // the plan will not run, so the user needs neither secrets nor the permission to change anything
@@ -107,6 +107,7 @@ type planner struct {
 	plan *Plan
 
 	resets  []func() // these mark the losses in resetTopics, once the defaults are planned
+	pruned  []string // what the plan removes because the files do not name it
 	access  accessChanges
 	allowed map[auth.Operation]error
 }
@@ -123,7 +124,8 @@ func (c *Cluster) Plan(ctx context.Context, spec *Spec, o Options) (*Plan, error
 		return nil, err
 	}
 	if spec.Cluster != "" && spec.Cluster != described.ID {
-		return nil, fmt.Errorf("the files are for the cluster %q, but this is %q", spec.Cluster, described.ID)
+		return nil, fmt.Errorf("the files are for the cluster %q, but this is %q: check the address; "+
+			"for a restored cluster or a standby, change the field cluster", spec.Cluster, described.ID)
 	}
 	p.plan = &Plan{Cluster: described.ID, Changes: []*Change{}, cluster: c, spec: spec, options: o}
 	p.planSections()
@@ -153,6 +155,7 @@ func (p *planner) planSections() {
 	planSection(p, "quotas", p.spec.Quotas, p.planQuotas)
 	planSection(p, "schemas", p.spec.Schemas, p.planSchemas)
 	planSection(p, "connectors", p.spec.Connectors, p.planConnectors)
+	p.checkOrigins()
 	if err := p.checkLockout(); err != nil {
 		p.fail(position{}, "%v", err)
 	}
@@ -224,19 +227,12 @@ func (c *Change) explain(err error) error {
 // prunes reports whether the plan deletes a thing that the files do not name. It does not if there is a reason to keep it.
 func (p *planner) prunes(thing, reason string) bool {
 	switch {
-	case p.Prune && reason != "":
+	case p.Prune && reason == "":
+		p.pruned = append(p.pruned, thing)
+	case p.Prune:
 		p.note("kept ("+reason+")", thing)
-	case !p.Prune && reason == "":
+	case reason == "":
 		p.note("not in the files, and kept without --prune", thing)
 	}
 	return p.Prune && reason == ""
-}
-
-// checkOverlap refuses a prune with files that seem to describe another cluster.
-func (p *planner) checkOverlap(named, deleted int) error {
-	if named == 0 && deleted > 0 && !p.Force {
-		return fmt.Errorf("the files name none of those in the cluster, so --prune would delete all %d: "+
-			"check the path and the cluster, or add --force", deleted)
-	}
-	return nil
 }

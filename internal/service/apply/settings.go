@@ -52,7 +52,8 @@ func keyNamed(name string) *config.Key {
 type dialect struct {
 	canonical func(key, text string) string
 	isSecret  func(key, text string) bool
-	replaces  bool // the files have the whole config, so other keys go even without a prune
+	replaces  bool   // the files have the whole config, so other keys go even without a prune
+	keeps     string // why a prune keeps the keys that the files do not name, or ""
 }
 
 var brokerDialect = dialect{
@@ -142,7 +143,7 @@ func (p *planner) removals(c *Change, d dialect, have stored, want settings) (ch
 		if _, wanted := want[key]; wanted {
 			continue
 		}
-		reason := ""
+		reason := d.keeps
 		if connectionKey.MatchString(key) {
 			reason = "clients may need it to connect"
 		}

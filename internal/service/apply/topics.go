@@ -59,6 +59,7 @@ func (e *exporter) exportTopics() error {
 		case creators[name] == internal:
 		case creators[name] != "":
 			e.note("left out ("+creators[name]+")", "topic "+name)
+			e.spec.UnmanagedTopics = append(e.spec.UnmanagedTopics, name)
 		case t.unread != nil: // without its configs, a copy of the topic could lose records
 			e.note("left out (its configs could not be read)", "topic "+name)
 			failure = t.unread
@@ -100,7 +101,7 @@ func (p *planner) createTopic(want topic) {
 	if want.Replication > 0 {
 		c.detail("replication: %d", want.Replication)
 	}
-	changes, complete := p.diff(c, brokerDialect, nil, want.Config)
+	changes, complete := p.diff(c, brokerDialect, nil, p.configsOfNew(want))
 	request := admin.NewTopic{Name: want.Name, Partitions: cmp.Or(want.Partitions, -1),
 		Replication: cmp.Or(want.Replication, -1), Configs: stored{}.with(changes)}
 	if complete {
@@ -125,7 +126,12 @@ func (p *planner) createTopic(want topic) {
 func (p *planner) alterTopic(want topic, t *liveTopic) {
 	c := change(want.position, setTopics, "topic", want.Name, true)
 	c.identity = t.ID
-	changes, complete := p.diff(c, brokerDialect, t.own, want.Config)
+	d := brokerDialect
+	var unknown error
+	if d.keeps, unknown = p.linkedConfigs(t.Name); unknown != nil {
+		p.fail(want.position, "cannot tell whether a link has set the configs of topic %q: %v", t.Name, unknown)
+	}
+	changes, complete := p.diff(c, d, t.own, p.configsOfExisting(want, t, d))
 	of := admin.TopicResource(t.Name)
 	if complete {
 		err := p.Admin.AlterConfigs(p.ctx, of, changes, true)
@@ -238,6 +244,7 @@ func (p *planner) planDeadLetters(at position, of admin.Resource, want settings)
 func (p *planner) pruneTopics(have map[string]*liveTopic) error {
 	extra, named := unnamed(have, p.spec.Topics, func(t topic) string { return t.Name })
 	extra = slices.DeleteFunc(extra, func(name string) bool { return have[name].isInternal() })
+	usual := slices.DeleteFunc(slices.Clone(p.spec.Topics), func(t topic) bool { return have[t.Name] == nil || !have[t.Name].isInternal() })
 	if p.Prune && p.seesAll() != nil {
 		p.note("not checked", "topics that this user may not describe")
 	}
@@ -260,7 +267,7 @@ func (p *planner) pruneTopics(have map[string]*liveTopic) error {
 		p.check(position{}, c, p.Admin.CheckDeleteTopic(p.ctx, name))
 		p.add(c)
 	}
-	return p.checkOverlap(named, deleted)
+	return p.checkOverlap(p.evidence(named, len(usual)), deleted)
 }
 
 func (p *planner) deleteTopic(ctx context.Context, t *liveTopic) error {

@@ -40,6 +40,9 @@ func (p *planner) planUsers() error {
 		p.planUser(want, have[want.Name])
 	}
 	extra, named := unnamed(have, p.spec.Users, func(u user) string { return u.Name })
+	if have[auth.AdminUser] != nil && !slices.Contains(extra, auth.AdminUser) {
+		named = p.evidence(named, 1)
+	}
 	deleted := 0
 	for _, name := range extra {
 		reason := ""

@@ -44,7 +44,7 @@ JSON fields: cluster, notes, changes (action, kind, name, source, details, loses
 	flags.BoolVar(&f.yes, "yes", false, "do not ask")
 	flags.BoolVar(&o.DryRun, "dry-run", false, "only show the plan")
 	flags.BoolVar(&o.Prune, "prune", false, "delete what the files do not name")
-	flags.BoolVar(&o.Force, "force", false, "allow pruning a whole section, and changes that may lock you out")
+	flags.BoolVar(&o.Force, "force", false, "allow pruning a whole section or with another cluster's export,\nand changes that may lock you out")
 	flags.BoolVar(&o.SetSecrets, "set-secrets", false, "also set the passwords of existing users")
 	flags.BoolVar(&o.KeepTopics, "keep-topics", false, "leave existing topics as they are")
 	f.flags(cmd)

@@ -24,7 +24,8 @@ func Export() *cobra.Command {
 		Use:   "export",
 		Short: "Print topics, permissions and other settings as YAML",
 		Long: `The output is a file for "gregor apply". Its order is stable, and it names environment variables in place of
-secrets. It leaves out internal topics, and those of links and stream applications.
+secrets. It leaves out internal topics. It only lists those of links and stream applications, so that a prune keeps
+them. It has the cluster's id, so that a prune of another cluster needs --force.
 
 If something cannot be read, the file says so, the exit status is 1, and "gregor apply --prune" refuses the file.`,
 		Example: `  gregor export > cluster.yaml

@@ -208,7 +208,10 @@ If the source still works, use "gregor link promote".`,
 
 func linkDelete(c *command.Connection) *cobra.Command {
 	request := &wire.LinkCommand{Action: wire.DeleteLink}
-	cmd := linkAction(c, request, &cobra.Command{Use: "delete NAME", Short: "Delete a link, and keep its open topics", Example: "  gregor link delete old"},
+	cmd := linkAction(c, request, &cobra.Command{Use: "delete NAME", Short: "Delete a link, and keep its open topics",
+		Long: `"gregor apply --prune" keeps a link's topics, with their configs and schemas, while the link exists. If you use that
+command, add them to its files first.`,
+		Example: "  gregor link delete old"},
 		func(s *command.Session, request wire.LinkCommand) error {
 			if _, err := controlLink(s, request); err != nil {
 				return doneIf(isMissing(err), err)
