@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/broker/replica"
+	"github.com/gregorhq/gregor/internal/broker/txn"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
@@ -223,6 +224,10 @@ func handleWriteTxnMarkers(a *API, r *request) {
 			partitions := distinct(t.Partitions, func(number *int32) int32 { return *number })
 			topic := kmsg.NewWriteTxnMarkersResponseMarkerTopic()
 			topic.Topic, topic.Partitions = t.Topic, make([]kmsg.WriteTxnMarkersResponseMarkerTopicPartition, len(partitions))
+			replicas := a.Replicas.TopicNamed(t.Topic)
+			if mayWrite && replicas != nil && a.Image().TrashCount() > 0 {
+				topic.UnknownTags.Set(txn.MarkedTopicTag, replicas.ID[:])
+			}
 			for n, number := range partitions {
 				result := &topic.Partitions[n]
 				result.Partition = number
@@ -231,7 +236,7 @@ func handleWriteTxnMarkers(a *API, r *request) {
 					continue
 				}
 				pending.Add(1)
-				a.writeMarker(&req.Markers[i], t.Topic, number, func(code kafka.ErrorCode) {
+				a.writeMarker(&req.Markers[i], t.Topic, replicas, number, func(code kafka.ErrorCode) {
 					result.ErrorCode = code.Code()
 					done()
 				})
@@ -243,14 +248,14 @@ func handleWriteTxnMarkers(a *API, r *request) {
 	done()
 }
 
-func (a *API) writeMarker(m *kmsg.WriteTxnMarkersRequestMarker, topic string, number int32, done func(kafka.ErrorCode)) {
+func (a *API) writeMarker(m *kmsg.WriteTxnMarkersRequestMarker, topic string, replicas *replica.Topic, number int32, done func(kafka.ErrorCode)) {
 	producer := kafka.Producer{ID: m.ProducerID, Epoch: m.ProducerEpoch}
 	marker := record.Marker{Commit: m.Committed, CoordinatorEpoch: m.CoordinatorEpoch}
 	if topic == kafka.GroupMetadataTopic {
 		a.Groups.WriteMarker(number, producer, marker, m.TransactionVersion, a.limitMarker(done))
 		return
 	}
-	p := a.Replicas.TopicNamed(topic).Partition(number)
+	p := replicas.Partition(number)
 	if p == nil {
 		done(kafka.UnknownTopicOrPartition)
 		return

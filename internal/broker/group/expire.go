@@ -14,8 +14,10 @@ import (
 const maxTombstones = 500
 
 func (m *Machine) scheduleExpiry() {
-	m.Host.After(m.config.OffsetsRetentionCheck, func(*decision) {
+	m.Host.After(m.config.OffsetsRetentionCheck, func(d *decision) {
 		m.scheduleExpiry()
+		m.savePositions(d)
+		m.forgetPositions(d)
 		m.retentionMs = m.config.OffsetsRetention.Milliseconds()
 		if longest := m.config.LongestRetention; longest != nil {
 			m.retentionMs = longest() * time.Minute.Milliseconds()
@@ -57,6 +59,9 @@ func (m *Machine) expiredOffsets(g member.Group, id string, now int64) (expired 
 				continue
 			}
 			from, counts := g.ExpiresFrom(topic, o.committed)
+			if m.inTrash(topic) { // a restored position is new, even if its group has long been empty
+				from = max(from, o.committed)
+			}
 			over := counts && now-from >= m.retentionMs
 			if counts && o.expires >= 0 {
 				over = now >= o.expires
@@ -72,9 +77,13 @@ func (m *Machine) expiredOffsets(g member.Group, id string, now int64) (expired 
 	return expired, kept
 }
 
-// topicsDeleted deletes all offsets of deleted topics.
+// topicsDeleted deletes all offsets of deleted topics. It saves those of the topics that are in the trash.
 func (m *Machine) topicsDeleted(d *decision, topics []string) {
-	m.deleteTopics(d, topics, m.GroupIDs(), m.replayed)
+	others := slices.DeleteFunc(slices.Clone(topics), m.inTrash)
+	if len(others) < len(topics) {
+		m.savePositions(d)
+	}
+	m.deleteTopics(d, others, m.GroupIDs(), m.replayed)
 }
 
 // deleteTopics deletes the given groups' offsets for the given topics, in as many decisions as necessary. It keeps

@@ -39,11 +39,13 @@ type Config struct {
 	RetainFrom func() int64
 	// LongestRetention returns the largest offsets.retention.minutes of all nodes. It may be nil.
 	LongestRetention func() int64
-	Clock            *clock.Majority // nil for the node's own clock
-	Memory           *memory.Pool    // for groups, members and offsets; nil for no limit
-	Consumer         consumer.Config
-	Share            share.Config
-	Streams          streams.Config
+	// Namesakes returns the topics of a name. It may be nil, and may be called from any goroutine.
+	Namesakes func(topic string) Namesakes
+	Clock     *clock.Majority // nil for the node's own clock
+	Memory    *memory.Pool    // for groups, members and offsets; nil for no limit
+	Consumer  consumer.Config
+	Share     share.Config
+	Streams   streams.Config
 }
 
 // GroupVersion is the feature that enables the consumer protocol (KIP-848) at level 1 and above.

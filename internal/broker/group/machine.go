@@ -31,6 +31,8 @@ type Machine struct {
 	// coordinator to confirm the transaction.
 	unconfirmed map[int64]*kmsg.TxnOffsetCommitRequest
 
+	saved savedPositions // of the deleted topics that are in the trash
+
 	// mu guards offsets. All methods that change them run on one loop (see statemachine.Shard), and hold mu for
 	// writing. Other goroutines hold mu for reading.
 	mu      sync.RWMutex
@@ -40,7 +42,7 @@ type Machine struct {
 type decision = member.Decision
 
 func newMachine(config Config, topics member.Topics, pacer *pattern.Pacer, h member.Host) *Machine {
-	m := &Machine{config: config, offsets: map[string]topicOffsets{},
+	m := &Machine{config: config, offsets: map[string]topicOffsets{}, saved: savedPositions{},
 		transactions: map[int64]*transaction{}, unconfirmed: map[int64]*kmsg.TxnOffsetCommitRequest{}}
 	m.Table = member.NewTable(member.Owner{Host: h, Topics: topics, Clock: config.Clock, Memory: config.Memory,
 		HasOffsets: func(id string) bool { return m.offsets[id] != nil },
@@ -65,6 +67,8 @@ func (m *Machine) Replay(at int64, r member.Record) {
 			place := groupPartition{key.Group, kafka.TopicPartition{Topic: key.Topic, Partition: key.Partition}}
 			m.replayOffset(at, place, r)
 		}
+	case keySaved:
+		m.replaySaved(at, r)
 	default:
 		m.consumers.Replay(r)
 		m.shares.Replay(r)
@@ -72,8 +76,11 @@ func (m *Machine) Replay(at int64, r member.Record) {
 	}
 }
 
-// Lead starts the timers.
+// Lead starts the timers, and saves the positions that no earlier coordinator has.
 func (m *Machine) Lead() {
 	m.Table.Lead()
 	m.scheduleExpiry()
+	if len(m.unsaved().tombstones) > 0 {
+		m.Host.After(0, m.savePositions)
+	}
 }

@@ -20,6 +20,7 @@ func (m *Machine) offsetCommit(
 	groupErr := member.FirstError(member.CheckIDs(req.Group), m.checkCommit(req, producer != nil))
 	resp := kmsg.NewPtrOffsetCommitResponse()
 	resp.Version = req.Version
+	m.saveReplaced(d, req)
 	for _, rt := range req.Topics {
 		topic := kmsg.NewOffsetCommitResponseTopic()
 		topic.Topic, topic.TopicID = rt.Topic, rt.TopicID
@@ -105,6 +106,8 @@ func (m *Machine) newOffsetRecord(
 	}
 	if req.Version >= 10 {
 		o.topicID = id
+	} else {
+		o.topicID = m.namesakes(tp.Topic).Current
 	}
 	if req.Version >= 2 && req.Version <= 4 && req.RetentionTimeMillis >= 0 {
 		o.expires = o.committed + req.RetentionTimeMillis

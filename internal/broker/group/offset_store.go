@@ -31,6 +31,7 @@ type groupPartition struct {
 type transaction struct {
 	epoch   int16 // the producer epoch in the latest record
 	offsets map[groupPartition]*offset
+	saved   savedPositions // may be nil
 }
 
 func (m *Machine) replayOffset(at int64, place groupPartition, r member.Record) {
@@ -69,17 +70,25 @@ func (m *Machine) endTransaction(producerID int64, commit bool) {
 			m.setCommitted(place, o)
 		}
 	}
+	m.endSaved(t, commit)
 	delete(m.transactions, producerID)
 }
 
-func (m *Machine) addPending(producer kafka.Producer, place groupPartition, o *offset) {
+// openTransaction returns the transaction of a producer whose record is being replayed.
+func (m *Machine) openTransaction(producer kafka.Producer) *transaction {
 	t := m.transactions[producer.ID]
 	if t == nil {
 		t = &transaction{offsets: map[groupPartition]*offset{}}
 		m.transactions[producer.ID] = t
 	}
+	t.epoch = producer.Epoch
+	return t
+}
+
+func (m *Machine) addPending(producer kafka.Producer, place groupPartition, o *offset) {
+	t := m.openTransaction(producer)
 	m.removePending(t, place)
-	t.epoch, t.offsets[place] = producer.Epoch, o
+	t.offsets[place] = o
 	m.Use(place.size() + o.size())
 	stored := m.stored(place)
 	stored.pending++

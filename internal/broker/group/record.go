@@ -11,7 +11,8 @@ import (
 // Versions of keys and values. The version of a key determines the type of the record. Records of unknown types are
 // ignored.
 const (
-	keyOffset        = 1 // and 0 in records written by old Kafka versions
+	keyOffset        = 1      // and 0 in records written by old Kafka versions
+	keySaved         = 10_000 // a position in a deleted topic; Kafka has no such record
 	valueOffset      = 3
 	valueOffsetID    = 4 // with the topic id
 	valueOffsetUntil = 1 // with an expiry time, which clients can request in OffsetCommit v2 to v4
@@ -80,7 +81,7 @@ type offset struct {
 	metadata    string
 	committed   int64         // Unix milliseconds
 	expires     int64         // Unix milliseconds; -1 to use offsets.retention.minutes
-	topicID     kafka.TopicID // zero if the client identified the topic by name
+	topicID     kafka.TopicID // zero if the client identified the topic by name, and the trash had no topic of that name
 }
 
 func offsetKey(group string, tp kafka.TopicPartition) []byte {
@@ -90,6 +91,10 @@ func offsetKey(group string, tp kafka.TopicPartition) []byte {
 }
 
 func offsetRecord(group string, tp kafka.TopicPartition, o offset) member.Record {
+	return member.Record{Key: offsetKey(group, tp), Value: offsetValue(o)}
+}
+
+func offsetValue(o offset) []byte {
 	value := kmsg.NewOffsetCommitValue()
 	switch {
 	case o.expires >= 0:
@@ -101,7 +106,10 @@ func offsetRecord(group string, tp kafka.TopicPartition, o offset) member.Record
 	}
 	value.Offset, value.LeaderEpoch, value.Metadata = o.offset, o.leaderEpoch, o.metadata
 	value.CommitTimestamp, value.ExpireTimestamp, value.TopicID = o.committed, o.expires, o.topicID
-	return member.Record{Key: offsetKey(group, tp), Value: value.AppendTo(nil)}
+	if value.Version == valueOffsetUntil && !o.topicID.IsZero() {
+		return append(value.AppendTo(nil), o.topicID[:]...) // this version has no field for it, and readers ignore the rest
+	}
+	return value.AppendTo(nil)
 }
 
 func offsetTombstone(group string, tp kafka.TopicPartition) member.Record {
@@ -121,6 +129,9 @@ func readOffset(p []byte) *offset {
 	}
 	if value.Version == valueOffsetUntil {
 		o.expires, o.leaderEpoch = value.ExpireTimestamp, -1
+		if rest := p[len(value.AppendTo(nil)):]; len(rest) == len(o.topicID) {
+			o.topicID = kafka.TopicID(rest)
+		}
 	}
 	return o
 }

@@ -351,10 +351,12 @@ func (n *Node) connect(static config.Layers) {
 	groups.Memory, groups.Share.States = n.o.Memory.Groups, n.connectShares(static)
 	groups.RetainFrom, groups.Clock = n.resumedAt, &n.clock
 	groups.LongestRetention = func() int64 { return n.Agreement.Longest("offsets.retention.minutes") }
+	deleted := &deletedTopics{node: n}
+	groups.Namesakes, groups.Share.Kept = deleted.namesakes, deleted.kept
 	n.Groups = group.NewService(rt, groups, groupTopics{n.publisher}, n.logger)
 	n.lifecycle = newLifecycle(n)
 	producers := txn.NewProducerIDs(n.loss.allocateProducerIDs)
-	verifier := n.connectTransactions(static, producers)
+	verifier := n.connectTransactions(static, producers, deleted)
 	n.publisher.coordinators = map[string]coordinator{kafka.GroupMetadataTopic: n.Groups,
 		kafka.TransactionStateTopic: n.Transactions,
 		kafka.ShareGroupStateTopic:  n.ShareStates}

@@ -29,7 +29,8 @@ func (n *Node) connectShares(static config.Layers) shareStates {
 		PruneInterval:      ms(static.Int("share.coordinator.state.topic.prune.interval.ms")),
 		ColdInterval:       ms(static.Int("share.coordinator.cold.partition.snapshot.interval.ms")),
 		Memory:             n.o.Memory.Groups, Prune: cluster.pruneStateTopic,
-	}, cluster, n.logger)
+		Trashed: func(id kafka.TopicID) bool { return n.publisher.Image().TrashedTopic(id) != nil },
+	}, allTopics{n.publisher}, n.logger)
 	states := sharestate.NewClient(rt, n.id, n.ShareStates, cluster, func() { n.API.AutoCreate(kafka.ShareGroupStateTopic) })
 	n.Shares = share.NewManager(share.Options{
 		Runtime: rt, Node: n.id, Logger: n.logger, Replicas: n.Replicas, States: states, Cluster: cluster,
@@ -84,6 +85,10 @@ func (s shareStates) Initialize(
 func (s shareStates) Delete(partitions []kafka.SharePartition, done func([]kafka.ErrorCode)) {
 	s.client.DoAll(sharestate.Delete, partitions, func(int) sharestate.State { return sharestate.State{} },
 		errorCodes(done))
+}
+
+func (s shareStates) Copy(from []kafka.SharePartition, to kafka.TopicID, epoch int32, done func([]kafka.ErrorCode)) {
+	s.client.Copy(from, to, epoch, errorCodes(done))
 }
 
 func errorCodes(done func([]kafka.ErrorCode)) func([]sharestate.Result) {

@@ -13,13 +13,14 @@ import (
 
 // connectTransactions creates the transaction coordinator. It returns the verifier: before this node appends
 // transactional records to a partition, the verifier makes sure that the transaction includes the partition.
-func (n *Node) connectTransactions(static config.Layers, producers *txn.ProducerIDs) *txn.Verifier {
+func (n *Node) connectTransactions(static config.Layers, producers *txn.ProducerIDs, deleted *deletedTopics) *txn.Verifier {
 	rt := n.o.Runtime
 	cluster := coordinatorCluster{groupTopics{n.publisher}, n, rt.Loop("unreachable nodes")}
 	transactions := txn.ConfigFrom(static)
 	transactions.Memory = n.o.Memory.Groups
 	transactions.FirstProducerID = func() int64 { return n.Image().Archive().FirstProducerID }
 	transactions.Clock = &n.clock
+	transactions.Trash = transactionTrash{cluster, deleted}
 	transactions.LongestExpiration = func() int64 { return n.Agreement.Longest("transactional.id.expiration.ms") }
 	n.Transactions = txn.NewService(rt, transactions, cluster, producers, n.logger)
 	return txn.NewVerifier(rt, cluster, n.Transactions, func() bool {

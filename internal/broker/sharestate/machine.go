@@ -110,6 +110,9 @@ func (m *Machine) apply(d *decision, op Operation, p kafka.SharePartition, arg S
 	case s == nil && (op == Read || op == Write):
 		return Result{Code: kafka.InvalidRequest}
 	case !exists(m.service.topics, p):
+		if copying := op == Read && arg.LeaderEpoch == -1; copying && m.service.keeps(p) {
+			return Result{State: s.State}
+		}
 		return Result{Code: kafka.UnknownTopicOrPartition}
 	case op == Initialize:
 		return Result{Code: m.initialize(d, p, s, arg)}

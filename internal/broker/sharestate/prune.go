@@ -23,22 +23,22 @@ func (m *Machine) schedulePrune() {
 	})
 }
 
-// topicsDeleted deletes the states of partitions that no longer exist.
+// topicsDeleted deletes the states of partitions that neither exist nor are in the trash.
 func (m *Machine) topicsDeleted(d *decision) {
-	gone := slices.DeleteFunc(m.partitions(), func(p kafka.SharePartition) bool { return exists(m.service.topics, p) })
+	gone := slices.DeleteFunc(m.partitions(), m.service.keeps)
 	if len(gone) > 0 {
 		m.sweep(d, gone, false)
 	}
 }
 
-// sweep deletes the states of partitions that no longer exist and, if renew is set, replaces old snapshots. It uses as
+// sweep deletes the states that are no longer needed and, if renew is set, replaces old snapshots. It uses as
 // many decisions as necessary, and then prunes the log.
 func (m *Machine) sweep(d *decision, partitions []kafka.SharePartition, renew bool) {
 	cold := m.host.Now().Add(-m.service.config.ColdInterval).UnixMilli()
 	for size := int64(0); len(partitions) > 0 && size < sweepBytes; partitions = partitions[1:] {
 		switch s := m.states[partitions[0]]; {
 		case s == nil:
-		case !exists(m.service.topics, s.partition):
+		case !m.service.keeps(s.partition):
 			d.Append(Record{partition: s.partition, kind: tombstoneRecord})
 			size += s.size()
 		case renew && s.written <= cold:

@@ -28,6 +28,8 @@ type Config struct {
 	Memory             *memory.Pool  // nil for no limit
 	// Prune deletes the records before an offset from a partition of __share_group_state. It must not block.
 	Prune func(partition int32, offset int64)
+	// Trashed reports whether the trash keeps a deleted topic. Its states can then still be read. It may be nil.
+	Trashed func(kafka.TopicID) bool
 }
 
 // Topics provides topic metadata. Its methods may be called from any goroutine.
@@ -42,6 +44,12 @@ type Topics interface {
 func exists(topics Topics, p kafka.SharePartition) bool {
 	name, ok := topics.NameOf(p.Topic)
 	return ok && p.Partition < topics.PartitionCount(name)
+}
+
+// keeps reports whether the state of a share partition is still needed. A topic enters the trash when it ceases to exist, so
+// the order of the two checks matters.
+func (s *Service) keeps(p kafka.SharePartition) bool {
+	return exists(s.topics, p) || s.config.Trashed != nil && s.config.Trashed(p.Topic)
 }
 
 // State is the durable state of a share partition, or a change to it.

@@ -18,6 +18,7 @@ type Machine struct {
 	markers   *markers
 	producers *ProducerIDs
 	ids       map[string]*transaction
+	began     map[string]int64 // Trash.Version at the beginning of the open transactions, where that is known and not 0
 
 	closed atomic.Bool
 	used   atomic.Int64 // bytes charged to config.Memory; may be read from any goroutine
@@ -31,7 +32,8 @@ type host = statemachine.Host[Record]
 type decision = statemachine.Decision[Record]
 
 func newMachine(config Config, markers *markers, producers *ProducerIDs, h host) *Machine {
-	return &Machine{config: config, markers: markers, producers: producers, host: h, ids: map[string]*transaction{}}
+	return &Machine{config: config, markers: markers, producers: producers, host: h, ids: map[string]*transaction{},
+		began: map[string]int64{}}
 }
 
 // Replay applies a record.
@@ -39,6 +41,9 @@ func (m *Machine) Replay(_ int64, r Record) {
 	old := m.ids[r.id]
 	m.count(r.id, old, -1)
 	m.count(r.id, r.state, 1)
+	if r.state == nil || len(r.state.partitions) == 0 {
+		delete(m.began, r.id)
+	}
 	if r.state == nil {
 		delete(m.ids, r.id)
 		return
@@ -114,7 +119,7 @@ func (m *Machine) finish(d *decision, id string) {
 			m.markers.send(&ending{
 				id: id, producer: t.producer, commit: t.state == prepareCommit, version: t.version,
 				coordinatorEpoch: m.host.Epoch(), cancelled: &m.closed,
-				written: func() { m.host.After(0, func(d *decision) { m.complete(d, id) }) },
+				written: func() { m.host.After(0, func(d *decision) { m.settle(d, id) }) },
 				confirm: func(done func(error)) { m.host.After(0, func(d *decision) { m.confirm(d, id, done) }) },
 			}, t.partitions)
 		}
@@ -176,6 +181,9 @@ func (m *Machine) add(d *decision, a *addition) []kafka.ErrorCode {
 	}
 	if next != nil && !m.hasMemory(maxForPartitions) {
 		return a.all(kafka.CoordinatorNotAvailable)
+	}
+	if next != nil && t.state != ongoing {
+		m.begin(a.id)
 	}
 	m.change(d, a.id, next)
 	return a.all(code)

@@ -17,6 +17,7 @@ import (
 // queued while a request is in flight go into the next one.
 type markers struct {
 	cluster route.Cluster
+	trash   Trash // may be nil
 	logger  *slog.Logger
 	loop    loop.Loop
 
@@ -56,8 +57,8 @@ const (
 	markerRetryDelay = 100 * time.Millisecond
 )
 
-func newMarkers(rt loop.Runtime, cluster route.Cluster, logger *slog.Logger) *markers {
-	m := &markers{cluster: cluster, logger: logger, loop: rt.Loop("transaction markers")}
+func newMarkers(rt loop.Runtime, cluster route.Cluster, trash Trash, logger *slog.Logger) *markers {
+	m := &markers{cluster: cluster, trash: trash, logger: logger, loop: rt.Loop("transaction markers")}
 	m.queue = route.Queue[marker]{Cluster: cluster, Loop: m.loop, Next: nextMarkers, Answered: m.received}
 	return m
 }
@@ -111,7 +112,7 @@ func nextMarkers(waiting []marker) (request kmsg.Request, sent, rest []marker) {
 }
 
 func (m *markers) received(sent []marker, response kmsg.Response) {
-	codes := markerResults(response)
+	codes := markerResults(response, m.trash)
 	for _, one := range sent {
 		code, ok := codes[markerKey{one.producer.ID, one.partition}]
 		if !ok {
@@ -184,7 +185,7 @@ type markerKey struct {
 }
 
 // markerResults returns the per-partition results in a response. The response is nil if the node could not be reached.
-func markerResults(response kmsg.Response) map[markerKey]kafka.ErrorCode {
+func markerResults(response kmsg.Response, trash Trash) map[markerKey]kafka.ErrorCode {
 	codes := map[markerKey]kafka.ErrorCode{}
 	resp, ok := response.(*kmsg.WriteTxnMarkersResponse)
 	if !ok {
@@ -192,6 +193,9 @@ func markerResults(response kmsg.Response) map[markerKey]kafka.ErrorCode {
 	}
 	for _, m := range resp.Markers {
 		for _, topic := range m.Topics {
+			if markedAnother(trash, &topic) {
+				continue // the markers are sent again, until both nodes have the same metadata
+			}
 			for _, p := range topic.Partitions {
 				codes[markerKey{m.ProducerID, kafka.TopicPartition{Topic: topic.Topic, Partition: p.Partition}}] = kafka.ErrorCode(p.ErrorCode)
 			}

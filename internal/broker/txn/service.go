@@ -28,7 +28,7 @@ type Service struct {
 
 // NewService returns a coordinator that does not lead any partition yet.
 func NewService(rt loop.Runtime, config Config, cluster route.Cluster, producers *ProducerIDs, logger *slog.Logger) *Service {
-	markers := newMarkers(rt, cluster, logger)
+	markers := newMarkers(rt, cluster, config.Trash, logger)
 	return &Service{config: config, cluster: cluster, producers: producers, now: rt.Now, loop: rt.Loop("transaction requests"), Coordinator: statemachine.NewCoordinator(statemachine.CoordinatorOptions[Record, *Machine]{
 		Runtime: rt, Topic: kafka.TransactionStateTopic, Codec: codec{}, CommitTimeout: commitTimeout, Logger: logger,
 		Partitions: func() int32 {

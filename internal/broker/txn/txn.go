@@ -37,6 +37,7 @@ type Config struct {
 	FirstProducerID func() int64
 	// LongestExpiration returns the largest transactional.id.expiration.ms of all nodes. It may be nil.
 	LongestExpiration func() int64
+	Trash             Trash           // may be nil
 	Clock             *clock.Majority // nil for the node's own clock
 }
 

@@ -16,8 +16,7 @@ import (
 // The bytes passed to Replay are valid only until it returns.
 type Record struct {
 	Key, Value []byte
-	// Producer is set if the record belongs to a transaction. All records of a decision must have the same producer,
-	// because they are written in one batch, and a batch has only one producer.
+	// Producer is set if the record belongs to a transaction. All records of a batch must have the same producer.
 	Producer *kafka.Producer
 	// Marker is set if the record ends the producer's transaction. Key and Value are then unset.
 	Marker *record.Marker

@@ -14,6 +14,8 @@ type Config struct {
 	// "share." instead of "consumer.". Settings may be called from any goroutine.
 	Settings func(group string) member.Settings
 	States   States
+	// Kept returns the name of a topic that exists, is being restored, or is in the trash. It may be nil.
+	Kept func(id kafka.TopicID) (name string, ok bool)
 }
 
 // States changes the state of share partitions in the share coordinator. Its methods call done once, from any
@@ -24,6 +26,8 @@ type States interface {
 	// partition has a higher epoch.
 	Initialize(partitions []kafka.SharePartition, epoch int32, starts []int64, done func([]kafka.ErrorCode))
 	Delete(partitions []kafka.SharePartition, done func([]kafka.ErrorCode))
+	// Copy initializes the same partitions of another topic with the states of these.
+	Copy(from []kafka.SharePartition, to kafka.TopicID, epoch int32, done func([]kafka.ErrorCode))
 }
 
 // Service implements the APIs of share groups on one node.

@@ -46,15 +46,15 @@ func (g *shareGroup) assignmentRecord(m *shareMember) member.Record {
 	return member.Record{Key: member.Key(keyShareAssignment, g.id, m.id), Value: member.AppendTags(value, nil, nil)}
 }
 
-// partitionsRecord returns the record for the partitions that have state. It omits deleted topics, because the share
-// coordinator deletes their state by itself.
+// partitionsRecord returns the record for the partitions that have state. It omits the deleted topics that are not in
+// the trash, because the share coordinator deletes their state by itself.
 func (g *shareGroup) partitionsRecord(p sharePartitions) member.Record {
 	value := []byte{0, 0}
 	for phase, set := range []topicSet{p.initializing, p.initialized, p.deleting} {
-		ids := set.existing(g.machine.Topics)
+		ids := set.existing(g.machine.nameOf)
 		value = kbin.AppendCompactArrayLen(value, len(ids))
 		for _, id := range ids {
-			name, _ := g.machine.Topics.NameOf(id)
+			name, _ := g.machine.nameOf(id)
 			value = kbin.AppendCompactString(kbin.AppendUuid(value, id), name)
 			if phase < 2 { // topics are deleted as a whole
 				value = kbin.AppendCompactArrayLen(value, len(set[id]))
@@ -93,10 +93,10 @@ func (s topicSet) contains(p assign.Partition) bool {
 	return ok
 }
 
-// existing returns the topics of the set that still exist, sorted by id.
-func (s topicSet) existing(topics member.Topics) []kafka.TopicID {
+// existing returns the topics of the set that have a name, sorted by id.
+func (s topicSet) existing(nameOf func(kafka.TopicID) (string, bool)) []kafka.TopicID {
 	ids := slices.SortedFunc(maps.Keys(s), func(a, b kafka.TopicID) int { return slices.Compare(a[:], b[:]) })
-	return slices.DeleteFunc(ids, func(id kafka.TopicID) bool { _, ok := topics.NameOf(id); return !ok })
+	return slices.DeleteFunc(ids, func(id kafka.TopicID) bool { _, ok := nameOf(id); return !ok })
 }
 
 // Replay applies a record if it belongs to a share group. A group's records can appear in any order, because the log

@@ -250,7 +250,7 @@ func (s *Service) DeleteShareGroupOffsets(
 			}
 			resp.Topics = append(resp.Topics, result)
 		}
-		g.deleteState(d, topics.existing(m.Topics), false, func(code kafka.ErrorCode) { finish(code) })
+		g.deleteState(d, topics.existing(m.Topics.NameOf), false, func(code kafka.ErrorCode) { finish(code) })
 		return nil
 	}, finish)
 }

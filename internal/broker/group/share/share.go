@@ -37,6 +37,8 @@ type shareGroup struct {
 	topicsVersion int64
 	// waitingSince is when the group began to wait for the share coordinator; zero if it is not waiting.
 	waitingSince time.Time
+	// copyError is why the last attempt to give a restored topic its states has failed.
+	copyError kafka.ErrorCode
 }
 
 // shareMember is a member of a share group. Request handlers work on a copy.

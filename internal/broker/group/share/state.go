@@ -260,5 +260,5 @@ func (g *shareGroup) Delete(d *decision, done func(kafka.ErrorCode)) {
 	all := g.partitions.clone().deleting
 	maps.Copy(all, g.partitions.initializing)
 	maps.Copy(all, g.partitions.initialized)
-	g.deleteState(d, all.existing(g.machine.Topics), true, done)
+	g.deleteState(d, all.existing(g.machine.Topics.NameOf), true, done)
 }
