@@ -21,7 +21,8 @@ that have no such replica. If you have a backup of the damaged files, stop the n
 
 Without --accept-loss, the command only shows which offsets would be lost. With it, all intact records keep their
 offsets, consumers skip the lost ones, and the partition is online again. The node rewrites each damaged segment, for
-which it needs as much free space as the segment has, and perhaps a longer --timeout.
+which it needs as much free space as the segment has, and perhaps a longer --timeout. Of older segments without known
+damage, it reads only the ends, so the node may find more damage later.
 
 JSON fields of each item: topic, partition, node, damage, repaired, lost (pairs of first and last offset), note, error.`,
 		Example: `  gregor partition repair
@@ -77,6 +78,9 @@ func writeRepairs(w *strings.Builder, repairs []admin.Repair) {
 			fmt.Fprintf(w, "  %s\n", r.Note)
 		} else if len(r.Lost) == 0 && r.Error == "" {
 			fmt.Fprintf(w, "  %s: no records\n", lost)
+		}
+		if r.Note == "" && r.Error == "" {
+			w.WriteString("  not checked: most of the other segments; the node reads them in the background, and \"gregor status\" reports more damage\n")
 		}
 	}
 }

@@ -18,6 +18,8 @@ import (
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/base/bytesize"
+	"github.com/gregorhq/gregor/internal/base/vfs"
+	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/service/monitor"
 )
 
@@ -65,6 +67,7 @@ collected is listed in missing.txt with the reason, so the command also works on
 
 func (d *doctor) support(ctx context.Context, cmd *cobra.Command, name string, seconds int) error {
 	defer d.close()
+	isDirNamed := d.dataDir != "" || d.file != ""
 	if err := d.examine(ctx); err != nil {
 		return err
 	}
@@ -75,7 +78,7 @@ func (d *doctor) support(ctx context.Context, cmd *cobra.Command, name string, s
 	if command.IsTerminal(cmd.ErrOrStderr()) {
 		fmt.Fprintf(cmd.ErrOrStderr(), "gregor: profiling the nodes for %s\n", command.Plural(seconds, "second"))
 	}
-	parts := d.collect(ctx, seconds)
+	parts := d.collect(ctx, seconds, isDirNamed)
 	var missing []byte
 	if doubt := d.doubtAboutHTTP(parts); doubt != "" {
 		fmt.Fprintln(cmd.ErrOrStderr(), "gregor:", doubt)
@@ -111,14 +114,14 @@ func (d *doctor) support(ctx context.Context, cmd *cobra.Command, name string, s
 }
 
 // collect returns all parts, each with its data or an error.
-func (d *doctor) collect(ctx context.Context, seconds int) []*part {
+func (d *doctor) collect(ctx context.Context, seconds int, isDirNamed bool) []*part {
 	measure := time.Duration(seconds) * time.Second
 	fetch := func(p *part) {
 		ctx, cancel := context.WithTimeout(ctx, partTimeout+measure)
 		defer cancel()
 		p.data, p.err = p.get(ctx)
 	}
-	parts := append(d.localParts(), d.nodeParts(measure)...)
+	parts := append(d.localParts(isDirNamed), d.nodeParts(measure)...)
 	var all sync.WaitGroup
 	for _, p := range parts {
 		all.Go(func() { fetch(p) })
@@ -154,7 +157,7 @@ func (d *doctor) doubtAboutHTTP(parts []*part) string {
 func (d *doctor) mayUseHTTP() bool { return d.view == nil || d.http == nil }
 
 // localParts returns the parts that are collected on this machine or fetched over the Kafka protocol.
-func (d *doctor) localParts() []*part {
+func (d *doctor) localParts(isDirNamed bool) []*part {
 	parts := []*part{
 		{name: "doctor.txt", get: func(context.Context) ([]byte, error) {
 			var w strings.Builder
@@ -162,7 +165,7 @@ func (d *doctor) localParts() []*part {
 			d.write(&w)
 			return []byte(w.String()), nil
 		}},
-		{name: "files.txt", get: func(context.Context) ([]byte, error) { return listFiles(d.dataDir) }},
+		{name: "files.txt", get: func(context.Context) ([]byte, error) { return d.listDataDir(isDirNamed) }},
 	}
 	if d.view == nil {
 		return parts
@@ -195,6 +198,30 @@ func (d *doctor) nodeParts(measure time.Duration) (parts []*part) {
 	add("goroutines.txt", "/debug/pprof/goroutine?debug=1", 0)
 	add("heap.pprof", "/debug/pprof/heap", 0)
 	return parts
+}
+
+// listDataDir lists the data directory below the name of its node. The default directory on this machine may belong to another
+// cluster than the examined one, and is then left out.
+func (d *doctor) listDataDir(isNamed bool) ([]byte, error) {
+	var heading []byte
+	for _, logs := range []string{filepath.Join(d.dataDir, "logs"), d.dataDir} {
+		meta, found, err := storage.ReadMeta(vfs.OS(false), logs)
+		if err != nil {
+			heading = fmt.Appendf(nil, "the directory's cluster is unknown: %v\n", err)
+		}
+		if !found {
+			continue
+		}
+		isForeign := d.view != nil && d.view.ID != "" && d.view.ID != meta.ClusterID
+		if isForeign && !isNamed {
+			return nil, fmt.Errorf("%s belongs to the cluster %q, not %q: run the command on a node, or give --data-dir",
+				d.dataDir, meta.ClusterID, d.view.ID)
+		}
+		heading = fmt.Appendf(nil, "node %d of the cluster %s\n", meta.NodeID, meta.ClusterID)
+		break
+	}
+	list, err := listFiles(d.dataDir)
+	return append(heading, list...), err
 }
 
 func listFiles(dir string) (list []byte, err error) {
