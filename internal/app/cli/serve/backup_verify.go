@@ -31,7 +31,9 @@ an earlier --time or --accept-loss.
 type verify struct {
 	command.Connection
 	from, cluster, keyFile string
-	all                    bool
+	all, requireCurrent    bool
+	asked                  bool   // the cluster has given the bucket
+	stale                  string // why the backup may lack that cluster's newest records
 	lastState              string // as the cluster knows it; empty with --from
 }
 
@@ -46,6 +48,10 @@ type verification struct {
 	Bytes   int64     `json:"bytes"`
 	Damaged []string  `json:"damaged"`
 	More    int       `json:"more_damaged,omitempty"`
+	// Current says whether the backup runs and keeps up. It is nil if the cluster was not asked.
+	Current *bool `json:"current,omitempty"`
+
+	skipped int // the earlier moments that were not read
 }
 
 // BackupVerify returns the command "gregor backup verify".
@@ -55,9 +61,10 @@ func BackupVerify() *cobra.Command {
 		Use:   "verify [--from URL]",
 		Short: "Read all that a restore needs, and name what is damaged",
 		Long: `The command reads the bucket from this machine, and writes nothing. Without --from, it asks the cluster for the
-bucket's URL. It exits with 1 if an object is missing or damaged, or cannot be checked.
+bucket's URL. It exits with 1 if an object is missing or damaged, or cannot be checked. It warns if the backup is off or
+behind; for a scheduled check, add --require-current.
 
-JSON fields: cluster, intact, moments, oldest, newest, objects, bytes, damaged, more_damaged.`,
+JSON fields: cluster, intact, current (absent with --from), moments, oldest, newest, objects, bytes, damaged, more_damaged.`,
 		Example: "  gregor backup verify\n  gregor backup verify --from s3://backups/kafka --all",
 		Args:    command.NoArguments,
 	}, v.runConnected)
@@ -66,6 +73,8 @@ JSON fields: cluster, intact, moments, oldest, newest, objects, bytes, damaged, 
 		switch err := v.CheckOutput(); {
 		case err != nil:
 			return err
+		case v.from != "" && v.requireCurrent:
+			return command.WrongUsage("--require-current asks the cluster: leave out --from")
 		case v.from != "":
 			return v.run(cmd)
 		case cmd.Flags().Changed("from") || v.cluster != "":
@@ -78,6 +87,7 @@ JSON fields: cluster, intact, moments, oldest, newest, objects, bytes, damaged, 
 	f.StringVar(&v.cluster, "cluster", "", "the cluster's `ID`, if several have used the bucket")
 	f.StringVar(&v.keyFile, "bucket-key", "", "the `FILE` with the key of an encrypted bucket")
 	f.BoolVar(&v.all, "all", false, "check every moment, not only the last")
+	f.BoolVar(&v.requireCurrent, "require-current", false, "exit with 1 if the backup is off or behind")
 	v.Flags(cmd, f)
 	return cmd
 }
@@ -106,7 +116,16 @@ func (v *verify) runConnected(s *command.Session, _ []string) error {
 		return errors.New("the cluster does not tell its id: use --from")
 	}
 	v.from, v.cluster, v.lastState = health.URL, *described.ClusterID, status.LastState
-	return v.run(s.Cmd)
+	v.asked, v.stale = true, staleness(status, time.Now())
+	err = v.run(s.Cmd)
+	switch {
+	case v.stale == "":
+	case v.requireCurrent:
+		return errors.Join(err, errors.New(v.stale))
+	default:
+		s.Notice("warning: %s", v.stale)
+	}
+	return err
 }
 
 func (v *verify) run(cmd *cobra.Command) (err error) {
@@ -122,6 +141,7 @@ func (v *verify) run(cmd *cobra.Command) (err error) {
 	if err != nil {
 		return err
 	}
+	moments := len(cuts)
 	if !v.all {
 		cuts = cuts[len(cuts)-1:]
 	}
@@ -129,6 +149,10 @@ func (v *verify) run(cmd *cobra.Command) (err error) {
 	result, err := v.check(source, cuts)
 	if bar.End(); err != nil {
 		return fmt.Errorf("the backup could not be checked: %w", err)
+	}
+	result.skipped = moments - len(cuts)
+	if v.asked {
+		result.Current = new(v.stale == "")
 	}
 	if err := command.PrintResult(cmd, v.Output, result, result.write); err != nil || result.Intact {
 		return err
@@ -182,6 +206,7 @@ func (r verification) write(w *strings.Builder) error {
 	fmt.Fprintf(w, "read %s (%s) for %s\n", command.Plural(int(r.Objects), "object"), bytesize.Format(r.Bytes), moments)
 	if r.Intact {
 		w.WriteString("Nothing is missing or damaged.\n")
+		r.writeLimits(w)
 		return nil
 	}
 	for _, finding := range r.Damaged {
@@ -192,4 +217,17 @@ func (r verification) write(w *strings.Builder) error {
 	}
 	w.WriteString(damageAdvice)
 	return nil
+}
+
+// writeLimits says what an intact result does not cover.
+func (r verification) writeLimits(w *strings.Builder) {
+	if r.skipped > 0 {
+		fmt.Fprintf(w, "Not checked: %s; add --all.\n", command.Plural(r.skipped, "earlier moment"))
+	}
+	switch {
+	case r.Current == nil:
+		w.WriteString("Not checked: whether the cluster has newer records; leave out --from.\n")
+	case !*r.Current:
+		w.WriteString("The backup is off or behind, so it lacks any newer records.\n")
+	}
 }

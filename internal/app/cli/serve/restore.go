@@ -10,6 +10,7 @@ import (
 	"slices"
 	"sort"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -34,8 +35,9 @@ type restore struct {
 	topic, as                            string
 	set                                  []string
 
-	source backup.Source // set by open
-	cuts   []backup.Cut  // likewise
+	source  backup.Source // set by open
+	cuts    []backup.Cut  // likewise
+	leftOut atomic.Int64  // how many losses --accept-loss has reported
 }
 
 // Restore returns the command "gregor restore".
@@ -51,7 +53,7 @@ Before it adds a topic, the command compares its configs, schemas, groups, ACLs 
 It stops at a difference that would skip, misread or delete records.
 
 JSON fields: cluster, time, topics, tiered_objects, new_authority, admin_settings, node_settings, warnings; or topic,
-time, groups, skipped_groups, differences, earlier_topic_time.`,
+time, groups, skipped_groups, differences, earlier_topic_time, incomplete.`,
 		Example: `  gregor restore --from s3://backups/kafka --data-dir ./data
   gregor restore --from s3://backups/kafka --topic orders --as orders-before`,
 		Args: command.NoArguments,
@@ -107,6 +109,7 @@ func (r *restore) run(cmd *cobra.Command) error {
 	if bar.End(); err != nil {
 		return explainLoss(err)
 	}
+	done.Warnings = append(done.Warnings, r.caveats(snapshot)...)
 	return command.PrintResult(cmd, r.Output, done, func(w *strings.Builder) error {
 		start := []string{"start", "--data-dir", r.Dir, "--bucket", cmp.Or(r.bucket, r.from)}
 		if r.keyFile != "" {
@@ -137,7 +140,10 @@ const clockSkew = 5 * time.Minute
 func (r *restore) open(bar *command.Bar, messages io.Writer) (_ *backup.Snapshot, err error) {
 	source := backup.Source{Parallel: inParallel, Progress: bar.Show}
 	if lost := log.New(messages, "left out: ", 0); r.acceptLoss {
-		source.Lost = func(err error) { lost.Print(err) }
+		source.Lost = func(err error) {
+			r.leftOut.Add(1)
+			lost.Print(err)
+		}
 	}
 	until, err := timetext.ParseMoment(r.time, time.Now())
 	if err != nil && r.time != "" {

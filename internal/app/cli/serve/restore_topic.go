@@ -30,6 +30,7 @@ type restoredTopic struct {
 	Differences   []wire.Difference `json:"differences"`
 	// EarlierTopicTime is the last moment of an earlier topic with the same name, if the backup has one.
 	EarlierTopicTime time.Time `json:"earlier_topic_time,omitzero"`
+	Incomplete       bool      `json:"incomplete,omitempty"` // --accept-loss has left something out
 }
 
 func (r *restore) runTopic(s *command.Session, _ []string) error {
@@ -85,9 +86,13 @@ func (r *restore) runTopic(s *command.Session, _ []string) error {
 	if err = cmp.Or(err, s.Admin.EraseBefore(s.Ctx, erasures)); err != nil {
 		return fmt.Errorf("the topic %s is restored, but keeps the tombstones of erased keys: %w; erase those keys again", done.Topic, err)
 	}
+	done.Incomplete = r.leftOut.Load() > 0
 	return s.Print(done, func(w *strings.Builder) error {
 		fmt.Fprintf(w, "restored topic %s as of %s, with the offsets of %s\n", done.Topic, timetext.Format(done.Time),
 			command.Plural(len(done.Groups), "group"))
+		if done.Incomplete {
+			fmt.Fprintln(w, incompleteText(r.leftOut.Load()))
+		}
 		for _, group := range slices.Sorted(maps.Keys(done.SkippedGroups)) {
 			fmt.Fprintf(w, "The offsets of group %s are not restored: %s\n", command.Cell(group), command.Cell(done.SkippedGroups[group]))
 		}
