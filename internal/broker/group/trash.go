@@ -289,7 +289,7 @@ func (s *Service) restorePartition(number int32, r Restore, done func(*wire.Rest
 		return
 	}
 	fail := func(code kafka.ErrorCode) {
-		phrase := fmt.Sprintf("the coordinator of %s-%d (%v)", kafka.GroupMetadataTopic, number, code)
+		phrase := fmt.Sprintf("the coordinator of %s-%d is not ready: %v", kafka.GroupMetadataTopic, number, code)
 		done(&wire.RestoredPositions{Pending: []string{phrase}})
 	}
 	whenCommitted := func(d *decision, next func()) {
@@ -307,13 +307,14 @@ func (s *Service) restorePartition(number int32, r Restore, done func(*wire.Rest
 
 func (m *Machine) restorePositions(d *decision, r Restore) *wire.RestoredPositions {
 	if !r.Running() {
-		return &wire.RestoredPositions{Pending: []string{"a restore that has ended"}}
+		return &wire.RestoredPositions{Pending: []string{"the restore has ended"}}
 	}
 	result := new(wire.RestoredPositions)
 	result.Groups, result.Pending = m.shares.RestoreStates(d, r.From, r.To)
 	for _, id := range slices.Sorted(maps.Keys(m.transactions)) {
 		if places := m.transactions[id].saved.of(r.From); len(places) > 0 {
-			result.Pending = append(result.Pending, fmt.Sprintf("the transaction of producer %d, which has offsets of group %s", id, places[0].group))
+			phrase := fmt.Sprintf("the transaction of producer %d has offsets of the group %s, and has not ended yet", id, places[0].group)
+			result.Pending = append(result.Pending, phrase)
 		}
 	}
 	var records []member.Record

@@ -119,7 +119,7 @@ func (s *Service) CheckTransactions(entry string, done func(wire.RestoredPositio
 			return
 		}
 		fail := func(code kafka.ErrorCode) {
-			done(result{true, []string{fmt.Sprintf("the coordinator of %s-%d (%v)", kafka.TransactionStateTopic, i, code)}})
+			done(result{true, []string{fmt.Sprintf("the coordinator of %s-%d is not ready: %v", kafka.TransactionStateTopic, i, code)}})
 		}
 		p.Decide(func(m *Machine, d *decision) {
 			pending := m.awaitedBy(entry)
@@ -147,7 +147,7 @@ func (s *Service) CheckTransactions(entry string, done func(wire.RestoredPositio
 func (m *Machine) awaitedBy(entry string) (phrases []string) {
 	for _, id := range slices.Sorted(maps.Keys(m.ids)) {
 		if slices.Contains(m.awaiting(id), entry) {
-			phrases = append(phrases, fmt.Sprintf("the end of transaction %q", id))
+			phrases = append(phrases, fmt.Sprintf("the transaction %q was open when the topic was deleted, and has not ended yet", id))
 		}
 	}
 	return phrases

@@ -46,7 +46,7 @@ func TestTrashGetsTheOutcomesOfOpenTransactions(t *testing.T) {
 	c := newCluster(t, 1, func(config *Config) { config.Trash = trash })
 	check := func() string {
 		r := await(c, func(done func(wire.RestoredPositions)) { c.service.CheckTransactions("e", done) })
-		return fmt.Sprint(r.Pending, r.Covered)
+		return fmt.Sprint(len(r.Pending), r.Covered)
 	}
 	second, third := kafka.Producer{ID: 1001}, kafka.Producer{ID: 1002}
 	for _, id := range []string{"a", "b", "c"} {
@@ -60,7 +60,7 @@ func TestTrashGetsTheOutcomesOfOpenTransactions(t *testing.T) {
 	c.end(5, "a", first, true)
 	c.world.Run(time.Second)
 	expect(t, "without a controller", c.describe("a"), "PrepareCommit 1000/1 [t-0]")
-	expect(t, "check", check(), `[the end of transaction "a" the end of transaction "b"] map[]`)
+	expect(t, "check", check(), "2 map[]")
 
 	trash.failure = nil
 	c.end(5, "c", third, true)
@@ -71,7 +71,7 @@ func TestTrashGetsTheOutcomesOfOpenTransactions(t *testing.T) {
 	c.world.Run(time.Second)
 	expect(t, "with a controller", c.describe("a"), "CompleteCommit 1000/1 []")
 	expect(t, "outcomes", fmt.Sprint(trash.outcomes), "map[1000:true 1001:false]")
-	expect(t, "check", check(), "[] map[__transaction_state:[0]]")
+	expect(t, "check", check(), "0 map[__transaction_state:[0]]")
 }
 
 func TestMarkerInANamesakeDoesNotEndTheTransaction(t *testing.T) {

@@ -20,9 +20,9 @@ func (m *Machine) RestoreStates(d *decision, from, to kafka.TopicID) (restored, 
 		case len(g.partitions.initialized[to]) > 0:
 			restored = append(restored, id)
 		default:
-			phrase := "the state of share group " + id
+			phrase := fmt.Sprintf("the progress of the share group %s is not copied yet", id)
 			if g.copyError != kafka.None {
-				phrase = fmt.Sprintf("%s (%v)", phrase, g.copyError)
+				phrase = fmt.Sprintf("%s: %v", phrase, g.copyError)
 			}
 			pending = append(pending, phrase)
 			if m.changingState[id] == nil {
