@@ -112,7 +112,7 @@ func (s *nodeStats) measure() *monitor.Stats {
 	m.AckP50, m.AckP99 = s.p50, s.p99
 	s.mu.Unlock()
 	for _, directory := range s.node.Directories().Online() { // report the fullest directory
-		if total, free, err := directory.Usage(); err == nil && total > 0 {
+		if total, free, err := directory.Room(); err == nil && total > 0 {
 			m.DiskUsed = max(m.DiskUsed, 1-float64(free)/float64(total))
 		}
 	}

@@ -32,7 +32,7 @@ func handleAlterConfigs(a *API, r *request) {
 			letters.note(c.ResourceType, c.ResourceName, one.Name, one.Value)
 		}
 	}
-	a.Controller.AlterConfigs(&req, func(resp *kmsg.AlterConfigsResponse) {
+	a.Controller.AlterConfigsAs(r.actor(), &req, func(resp *kmsg.AlterConfigsResponse) {
 		for _, c := range resp.Resources {
 			letters.result(c.ResourceType, c.ResourceName, c.ErrorCode)
 		}

@@ -31,6 +31,7 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/share"
 	"github.com/gregorhq/gregor/internal/broker/sharestate"
 	"github.com/gregorhq/gregor/internal/broker/telemetry"
+	"github.com/gregorhq/gregor/internal/broker/trash"
 	"github.com/gregorhq/gregor/internal/broker/txn"
 	"github.com/gregorhq/gregor/internal/broker/usage"
 	"github.com/gregorhq/gregor/internal/cluster/controller"
@@ -61,6 +62,7 @@ type Options struct {
 	Liveness         *liveness.Detector
 	Archive          *archive.Service
 	Links            *link.Service
+	Trash            *trash.Service
 	Erasures         *erasure.Service
 	Raft             *raft.Node
 	Producers        *txn.ProducerIDs

@@ -74,6 +74,9 @@ func (r *request) auditChange(before *metadata.Image, resp kmsg.Response) {
 	if r.restored != nil {
 		change.(map[string]any)["Restored"] = r.restored
 	}
+	if r.isPermanent() {
+		change.(map[string]any)["Permanent"] = true
+	}
 	r.recordChange(change, auditSource(r.body))
 }
 

@@ -30,7 +30,7 @@ func handleIncrementalAlterConfigs(a *API, r *request) {
 			}
 		}
 	}
-	a.Controller.IncrementalAlterConfigs(&req, func(resp *kmsg.IncrementalAlterConfigsResponse) {
+	a.Controller.IncrementalAlterConfigsAs(r.actor(), &req, func(resp *kmsg.IncrementalAlterConfigsResponse) {
 		for _, c := range resp.Resources {
 			letters.result(c.ResourceType, c.ResourceName, c.ErrorCode)
 		}

@@ -143,6 +143,9 @@ func (a *API) partition(topic string, number int32) (*replica.Partition, kafka.E
 	if p == nil {
 		return nil, kafka.NotLeaderOrFollower
 	}
+	if p.Settings().Hidden {
+		return nil, kafka.UnknownTopicOrPartition
+	}
 	if code := p.Hung(); code != kafka.None {
 		return nil, code
 	}

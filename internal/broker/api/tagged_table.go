@@ -82,6 +82,26 @@ var taggedTable = []taggedRow{
 			"is empty if the active controller runs an older version.",
 	},
 	{
+		name: "trash", carrier: kmsg.AlterReplicaLogDirs, place: inRequest, tag: wire.TrashTag, cluster: auth.Alter,
+		command: command[wire.TrashCommand, wire.TrashOutcome]{handle: (*API).controlTrash, refusal: refusedTrashCommand, entry: trashEntry},
+		doc: "Restores an entry of [the trash](../operate/trash.md), or empties it. Send and repeat it like `backup`. A restore " +
+			"goes on without you. `replace` also needs Delete on the topic that has the name.",
+	},
+	{
+		name: "list trash", carrier: kmsg.DescribeLogDirs, place: inRequest, tag: wire.ListTrashTag,
+		command: command[wire.TrashQuery, wire.TrashList]{handle: (*API).listTrash, refusal: refusedTrashList},
+		doc: "Lists the entries of the trash, and says whether it would keep the records of `topics`. Send it to any node, and " +
+			"repeat it while the answer has `again`. It leaves out the topics that you may not describe.",
+	},
+	{
+		name: "delete for good", carrier: kmsg.DeleteTopics, place: inRequest, tag: wire.PermanentTag,
+		doc: "The value is `true`. The trash does not keep the topics.",
+	},
+	{
+		name: "trim for good", carrier: kmsg.DeleteRecords, place: inRequest, tag: wire.PermanentTag,
+		doc: "The value is `true`. The trash does not keep the records.",
+	},
+	{
 		name: "erase", carrier: kmsg.DeleteRecords, place: inRequest, tag: wire.EraseTag, topic: auth.Delete,
 		command: command[wire.Erase, wire.Erased]{handle: (*API).erase, refusal: refusedErasure, entry: erasureEntry,
 			topic: func(e wire.Erase) string { return e.Topic }},

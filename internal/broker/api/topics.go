@@ -135,7 +135,7 @@ func handleDeleteTopics(a *API, r *request) {
 	audit := a.Layers(a.Image(), "").String("audit.topic")
 	m := r.mutations(5, false)
 	refused := r.admitDeletions(m, &req)
-	a.Controller.DeleteTopics(&req, func(topic string) (describe, remove bool) {
+	a.Controller.DeleteTopicsAs(r.actor(), &req, func(topic string) (describe, remove bool) {
 		if topic != audit && r.sees(auth.Delete, auth.Cluster, auth.ClusterName) {
 			return true, true
 		}
@@ -207,7 +207,12 @@ func handleDeleteRecords(a *API, r *request) {
 		}
 	}
 	var deletions []*replica.Deletion
+	by := r.actor()
 	for _, t := range req.Topics {
+		var trimmer *replica.Trimmer
+		if !by.Permanent {
+			trimmer = a.Trash.Trimmer(t.Topic, by.User)
+		}
 		topic := kmsg.NewDeleteRecordsResponseTopic()
 		topic.Topic = t.Topic
 		topic.Partitions = make([]kmsg.DeleteRecordsResponseTopicPartition, len(t.Partitions))
@@ -224,10 +229,11 @@ func handleDeleteRecords(a *API, r *request) {
 				continue
 			}
 			left.Add(1)
-			deletions = append(deletions, &replica.Deletion{Partition: p, Offset: want.Offset, Done: func(low int64, code kafka.ErrorCode) {
+			deleted := func(low int64, code kafka.ErrorCode) {
 				part.LowWatermark, part.ErrorCode = low, code.Code()
 				done()
-			}})
+			}
+			deletions = append(deletions, &replica.Deletion{Partition: p, Offset: want.Offset, Trimmer: trimmer, Done: deleted})
 		}
 		resp.Topics = append(resp.Topics, topic)
 	}

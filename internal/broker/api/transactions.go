@@ -256,7 +256,7 @@ func (a *API) writeMarker(m *kmsg.WriteTxnMarkersRequestMarker, topic string, re
 		return
 	}
 	p := replicas.Partition(number)
-	if p == nil {
+	if p == nil || p.Settings().Hidden {
 		done(kafka.UnknownTopicOrPartition)
 		return
 	}

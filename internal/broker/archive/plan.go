@@ -25,6 +25,7 @@ type plan struct {
 	change   metadata.TierChange
 	changes  bool              // the change is needed, even without an upload
 	release  int64             // the local records before it can go
+	trashed  int64             // the records before it have expired under a shortened retention
 	roll     bool              // the active segment is past the local retention, and must be sealed for its upload
 	due      []storage.Segment // to be uploaded
 	doubtful *metadata.Object  // retention waits until it has been read; may be nil
@@ -93,6 +94,10 @@ func makePlan(p *tiered, image *metadata.Image, now int64) (plan, bool) {
 	n.change.Start = expired(n.total)
 	for _, other := range settings.Storage.OtherRetentions {
 		n.change.Start = min(n.change.Start, expired(limits{other.Ms, other.Bytes}))
+	}
+	if earlier := settings.Storage.Earlier; earlier != nil {
+		n.trashed = n.change.Start
+		n.change.Start = min(n.change.Start, expired(limits{earlier.Ms, earlier.Bytes}))
 	}
 	n.changes, n.release = n.change.Start > n.list.Start, n.list.Start
 	if settings.Tiering.CopyDisabled {

@@ -155,6 +155,7 @@ func (w *sweep) run(h bucket.Home) (err error) {
 			if w.uncommitted[name] = true; w.suspects[name] && isGuarded(o) {
 				w.fences = append(w.fences, metadata.TierChange{Fence: true, TierRecord: metadata.TierRecord{Partition: p, Version: o.Version}})
 			}
+		case w.image.TrashKeeps(p, o):
 		case w.only == nil && mayBeListedElsewhere(w.image, p, o):
 		case mayDelete && isDead(oldest, p, o) && isDead(w.image, p, o):
 			err = remove(name)

@@ -101,6 +101,9 @@ func (t *tiering) advance(q *tiered) plan {
 	if err := q.Release(plan.change.Epoch, t.checkedRelease(q, plan, t.releasable(q, plan)), plan.roll); err != nil {
 		t.Logger.Warn("cannot apply the local retention", "partition", q.TopicPartition.String(), "error", err)
 	}
+	if !plan.changes && plan.trashed > q.LogStart() {
+		t.replicas.ExpireIntoTrash(q.Partition, plan.trashed)
+	}
 	if plan.doubtful != nil {
 		t.date(q)
 	}

@@ -36,9 +36,9 @@ func (s Source) OpenLastWith(cuts []Cut, topic string) (*Snapshot, error) {
 }
 
 const (
-	// foreignProducers moves producer ids to a range that no cluster gives out. Otherwise, the next batches of a producer that
+	// ForeignProducers moves producer ids to a range that no cluster gives out. Otherwise, the next batches of a producer that
 	// is still running could look like duplicates.
-	foreignProducers = 1 << 62
+	ForeignProducers = 1 << 62
 	importBytes      = 4 << 20
 )
 
@@ -129,7 +129,7 @@ func (r *topicReader) add(to *partitionImport, b record.Batch) (err error) {
 		return nil
 	}
 	if p := b.Producer(); p.ID >= 0 {
-		if b.SetProducerID(p.ID | foreignProducers); b.Control() {
+		if b.SetProducerID(p.ID | ForeignProducers); b.Control() {
 			delete(to.open, p.ID)
 		} else if b.Transactional() {
 			to.open[p.ID] = p

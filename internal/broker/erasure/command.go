@@ -69,8 +69,12 @@ func admit(e *controller.Editor) error {
 
 func (s *Service) execute(t *loop.Task, c wire.Erase) (wire.Erased, error) {
 	var topic *metadata.Topic
+	first := false
 	err := s.edit(t, func(e *controller.Editor) error {
-		topic = e.Image().Topic(c.Topic)
+		topic = e.Image().WithoutTrashRestores().Topic(c.Topic)
+		if topic == nil && s.eraseInTrash(e, c, &first) {
+			return admit(e)
+		}
 		if err := checkTopic(topic, c.Topic); err != nil {
 			return err
 		}
@@ -81,6 +85,11 @@ func (s *Service) execute(t *loop.Task, c wire.Erase) (wire.Erased, error) {
 	})
 	if err != nil {
 		return wire.Erased{}, err
+	}
+	if topic == nil {
+		state := s.state(inTrash, c)
+		state.First = first
+		return state, nil
 	}
 	if state := s.state(topic.ID, c); state.Recorded {
 		return state, nil
@@ -101,6 +110,9 @@ func (s *Service) state(topic kafka.TopicID, c wire.Erase) wire.Erased {
 	if stage != metadata.ErasureFinished {
 		state = *cmp.Or(s.progress.Load(), &wire.Erased{Working: true})
 		state.Unreached = s.unreached(e, nil, nil)
+	}
+	if _, trashed := image.FindErasure(kafka.HashKey(inTrash, c.Key), c.Ticket); trashed == metadata.ErasurePending && state.Done {
+		state = wire.Erased{Working: true, Unreached: state.Unreached}
 	}
 	mac := hmac.New(sha256.New, image.Ledger().Secret)
 	mac.Write(c.Key)
@@ -141,7 +153,7 @@ func (s *Service) record(
 			}
 		}
 		if state.First = state.Waiting == nil; state.First {
-			s.begin(editor, e)
+			s.begin(editor, append(s.discardTrash(editor, c.Topic, id, c.Ticket, c.Key), e)...)
 		}
 		return nil
 	})

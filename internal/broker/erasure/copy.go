@@ -121,9 +121,14 @@ func (s *Service) executeBefore(t *loop.Task, c wire.EraseBefore) (state wire.Er
 			return err
 		}
 		var e metadata.Erasure
-		if e, state = erasureBefore(topic, c, found); state.First {
-			s.begin(editor, e)
+		if e, state = erasureBefore(topic, c, found); !state.First {
+			return nil
 		}
+		var trashed []metadata.Erasure
+		if !isOwnErasure(editor.Image(), c.Ticket) {
+			trashed = s.discardTrash(editor, c.Topic, topic.ID, c.Ticket, nil)
+		}
+		s.begin(editor, append(trashed, e)...)
 		return nil
 	})
 	return state, err

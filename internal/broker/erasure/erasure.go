@@ -24,9 +24,18 @@ type Options struct {
 	Archive     *archive.Service
 	Controller  *controller.Controller
 	Cluster     route.Nodes
+	Trash       Trash
 	TombstoneMs func(topic string) int64 // delete.retention.ms
 	Image       func() *metadata.Image
 	AfterOffset func(offset int64, f func())
+}
+
+// Trash is what erasures need of the trash, whose entries they discard whole.
+type Trash interface {
+	// DiscardForErasure adds that to a decision, and returns the topics whose records the entries of a name had.
+	DiscardForErasure(e *controller.Editor, topic string) []kafka.TopicID
+	// HoldsDiscarded reports whether this node has not given up their files yet.
+	HoldsDiscarded() bool
 }
 
 // Service is a node's part in erasures. Its exported methods may be called from any goroutine.
@@ -144,7 +153,7 @@ func (s *Service) begin(e *controller.Editor, all ...metadata.Erasure) {
 	for _, one := range all {
 		ledger.Number = max(ledger.Number+1, s.now())
 		one.Number = ledger.Number
-		if e.Add(metadata.Document(metadata.ErasureResource, one.Name(), one)); !fenced[one.Topic] {
+		if e.Add(metadata.Document(metadata.ErasureResource, one.Name(), one)); !fenced[one.Topic] && len(one.Ends) > 0 {
 			e.FenceUploads(e.Image().TopicByID(one.Topic))
 		}
 		fenced[one.Topic] = true

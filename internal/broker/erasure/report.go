@@ -45,9 +45,13 @@ func (s *Service) report(_ question, answer func(report, error)) {
 					r.Unreached[p.Topic] = append(r.Unreached[p.Topic], p.Eraser().Unreached()...)
 				}
 			})
+			holdsTrash := s.Trash.HoldsDiscarded()
 			purged, err := s.Replicas.Purged() // last, because a deleted log resets it
-			if r.Purged = purged; err != nil {
+			if err != nil {
 				r.Problem = err.Error()
+			}
+			if !holdsTrash {
+				r.Purged = purged
 			}
 			answer(r, nil)
 		}

@@ -204,8 +204,13 @@ func (s *Service) unreached(e metadata.Erasure, reports map[kafka.NodeID]report,
 	topic := cmp.Or(image.TopicByID(e.Topic), new(metadata.Topic)).Name
 	if a := image.Archive(); a.Running || a.Newest != 0 {
 		until := time.UnixMilli(s.Replicas.Stamp() + 2*a.RetentionMs).UTC().Format(time.RFC3339)
-		all = append(all, fmt.Sprintf("the backup, in %s/backup/packs/, until about %s; a restore leaves the records out", image.ClusterID(), until))
+		restore := "a restore leaves the records out"
+		if len(e.Ends) == 0 {
+			restore = "a restore of the deleted topic brings the records back"
+		}
+		all = append(all, fmt.Sprintf("the backup, in %s/backup/packs/, until about %s; %s", image.ClusterID(), until, restore))
 	}
+	all = append(all, restoredCopies(image, e.Topic)...)
 	if at := image.Archive().ForgottenAt; at != 0 {
 		all = append(all, "the bucket that was declared lost at "+time.UnixMilli(at).UTC().Format(time.RFC3339)+", if it still exists")
 	}

@@ -23,7 +23,8 @@ func (n *Node) newArchive() *archive.Service {
 
 // features returns the features with which the node registers.
 func (n *Node) features() []metadata.FeatureRange {
-	features := append(api.SupportedFeatures(), metadata.FeatureRange{Name: balance.Feature}, metadata.FeatureRange{Name: agreement.Feature})
+	features := append(api.SupportedFeatures(), metadata.FeatureRange{Name: balance.Feature}, metadata.FeatureRange{Name: agreement.Feature},
+		metadata.FeatureRange{Name: metadata.TrashFeature})
 	if n.o.Bucket == nil {
 		return features
 	}

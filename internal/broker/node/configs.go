@@ -58,6 +58,7 @@ func (t topicSettings) TopicSettings(topic string) replica.Settings {
 			settings.Respect(other)
 		}
 	}
+	mindTrash(&settings, t.image, topic, configs)
 	closeIfLinked(&settings, t.image, topic)
 	if t.check != nil && !kafka.IsInternal(topic) {
 		settings.Limits.Check, settings.Limits.Refused = t.check(topic, configs)
@@ -177,33 +178,33 @@ func leaderRebalanceInterval(l config.Layers) time.Duration {
 type groupTopics struct{ publisher *publisher }
 
 func (g groupTopics) PartitionCount(topic string) int32 {
-	if t := g.publisher.Image().Topic(topic); t != nil {
+	if t := g.publisher.visible.Load().Topic(topic); t != nil {
 		return int32(len(t.Partitions))
 	}
 	return 0
 }
 
 func (g groupTopics) NameOf(id kafka.TopicID) (string, bool) {
-	if t := g.publisher.Image().TopicByID(id); t != nil {
+	if t := g.publisher.visible.Load().TopicByID(id); t != nil {
 		return t.Name, true
 	}
 	return "", false
 }
 
 func (g groupTopics) IDOf(name string) kafka.TopicID {
-	if t := g.publisher.Image().Topic(name); t != nil {
+	if t := g.publisher.visible.Load().Topic(name); t != nil {
 		return t.ID
 	}
 	return kafka.TopicID{}
 }
 
 func (g groupTopics) After(name string, visit func(string) bool) {
-	g.publisher.Image().TopicsFrom(name, func(t *metadata.Topic) bool { return t.Name == name || visit(t.Name) })
+	g.publisher.visible.Load().TopicsFrom(name, func(t *metadata.Topic) bool { return t.Name == name || visit(t.Name) })
 }
 
 func (g groupTopics) Version() int64 { return g.publisher.topicsVersion.Load() }
 
-// bootstrap returns the first metadata batches of a new cluster: its id and its feature levels.
+// bootstrap returns the first metadata batches of a new cluster: its id, its feature levels, and its trash.
 func (n *Node) bootstrap(clusterID string) (batches [][]byte) {
 	delta := metadata.Empty().Delta()
 	delta.Replay(0, &metadata.ClusterID{ID: clusterID})
@@ -212,6 +213,7 @@ func (n *Node) bootstrap(clusterID string) (batches [][]byte) {
 			delta.Replay(0, &metadata.FeatureLevel{Name: f.Name, Level: f.Max})
 		}
 	}
+	delta.Replay(0, n.firstTrashSettings().Record())
 	return snapshotOf(delta.Image(), n.o.Runtime.Now())
 }
 

@@ -210,7 +210,7 @@ func (n *Node) withdrawn() bool { return n.Replicas.Hang().Withdrawn }
 // have applied it.
 func (n *Node) imageForClients() *metadata.Image {
 	if n.withdrawn() {
-		return n.follower.Image()
+		return n.follower.Image().WithoutTrashRestores()
 	}
-	return n.publisher.Image()
+	return n.publisher.visible.Load()
 }

@@ -41,6 +41,7 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/sharestate"
 	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/broker/telemetry"
+	"github.com/gregorhq/gregor/internal/broker/trash"
 	"github.com/gregorhq/gregor/internal/broker/txn"
 	"github.com/gregorhq/gregor/internal/cluster/clock"
 	"github.com/gregorhq/gregor/internal/cluster/controller"
@@ -136,6 +137,7 @@ type Node struct {
 	Links        *link.Service
 	Erasures     *erasure.Service
 	Agreement    *agreement.Service
+	Trash        *trash.Service
 	keyChecks    *keycheck.Service
 
 	o      Options
@@ -361,7 +363,8 @@ func (n *Node) connect(static config.Layers) {
 		kafka.TransactionStateTopic: n.Transactions,
 		kafka.ShareGroupStateTopic:  n.ShareStates}
 	n.Links = n.newLinks()
-	n.Erasures = erasure.New(erasure.Options{Runtime: rt, Replicas: n.Replicas, Archive: n.Archive, Controller: n.Controller,
+	n.Trash = n.newTrash()
+	n.Erasures = erasure.New(erasure.Options{Runtime: rt, Trash: n.Trash, Replicas: n.Replicas, Archive: n.Archive, Controller: n.Controller,
 		Cluster: coordinatorCluster{groupTopics{n.publisher}, n, rt.Loop("erasure requests")}, Image: n.Image,
 		TombstoneMs: n.tombstoneMs, AfterOffset: n.publisher.afterOffset})
 	n.keyChecks = keycheck.New(keycheck.Options{Runtime: rt, Replicas: n.Replicas, Controller: n.Controller,
@@ -371,6 +374,7 @@ func (n *Node) connect(static config.Layers) {
 		ActiveController: n.activeController, Liveness: n.liveness, Raft: n.quorum, Archive: n.Archive, Links: n.Links, Erasures: n.Erasures,
 		Producers: producers, Transactions: n.Transactions, Verifier: verifier, Shares: n.Shares,
 		Calls:       n.serviceCalls(),
+		Trash:       n.Trash,
 		Introduce:   n.contacts.Introduce,
 		Nodes:       nodes,
 		Letters:     n.Shares.Letters,
@@ -465,6 +469,7 @@ func (n *Node) stop(done func(error)) {
 	n.Links.Stop()
 	n.Erasures.Stop()
 	n.keyChecks.Stop()
+	n.Trash.Stop()
 	n.lifecycle.stop()
 	n.directories.StopRecovery()
 	n.publisher.stop(func() {

@@ -19,6 +19,8 @@ type publisher struct {
 	node  *Node
 	loop  loop.Loop // begins to apply deltas, which can wait for a disk
 	image atomic.Pointer[metadata.Image]
+	// visible is image without the topics that clients do not see yet.
+	visible atomic.Pointer[metadata.Image]
 	// topicsVersion is the metadata offset at which topics or partitions were last created or deleted. It is never less
 	// than 1.
 	topicsVersion atomic.Int64
@@ -57,6 +59,7 @@ type offsetWaiter struct {
 func newPublisher(n *Node) *publisher {
 	p := &publisher{node: n, loop: n.o.Runtime.Loop("publisher"), led: map[kafka.TopicPartition]bool{}}
 	p.image.Store(metadata.Empty())
+	p.visible.Store(metadata.Empty())
 	p.topicsVersion.Store(1)
 	return p
 }
@@ -98,6 +101,9 @@ func (p *publisher) next() {
 	p.mu.Unlock()
 	if delta == nil {
 		p.node.Replicas.Reconsider(p.node.topicSettings(p.Image()))
+		if p.strayRemoved {
+			p.node.Trash.Update()
+		}
 		p.loop.Do(p.next)
 		return
 	}
@@ -122,13 +128,18 @@ func (p *publisher) applied(delta *metadata.Delta, image *metadata.Image) {
 	if p.strayRemoved {
 		p.node.API.ApplyLogConfigs(image)
 	}
+	reveals := slices.ContainsFunc(p.Image().TrashRestores(), func(e *metadata.TrashEntry) bool { return image.RestoreInto(e.Restore.TopicID) == nil })
+	p.visible.Store(image.WithoutTrashRestores())
 	p.image.Store(image)
 	p.node.Agreement.Update(image)
 	p.node.Links.Update()
 	p.node.Erasures.Update()
 	p.node.keyChecks.Update()
+	if p.strayRemoved {
+		p.node.Trash.Update()
+	}
 	created := func(u metadata.PartitionUpdate) bool { return u.Old == nil }
-	if len(delta.TopicsDeleted()) > 0 || slices.ContainsFunc(delta.PartitionsChanged(), created) {
+	if len(delta.TopicsDeleted()) > 0 || slices.ContainsFunc(delta.PartitionsChanged(), created) || reveals {
 		p.topicsVersion.Store(max(image.Offset(), 1))
 	}
 	withdraws := delta.UsersChanged() || slices.ContainsFunc(delta.ConfigsChanged(), metadata.Resource.IsWithdrawal)

@@ -9,6 +9,7 @@ func (n *Node) serviceCalls() route.Calls {
 	n.Links.Register(calls)
 	n.Erasures.Register(calls)
 	n.keyChecks.Register(calls)
+	n.Trash.Register(calls)
 	n.Agreement.Register(calls)
 	n.handleLoadReports(calls)
 	n.handleTrashCoordinators(calls)
@@ -26,4 +27,5 @@ func (n *Node) Abandon() {
 	n.Links.Abandon()
 	n.Erasures.Abandon()
 	n.keyChecks.Abandon()
+	n.Trash.Abandon()
 }

@@ -75,6 +75,12 @@ func classOf(request kmsg.Request) peer.Class {
 			return peer.LinkCommands
 		case wire.ReportLink, wire.VerifyPartitions, wire.MarkKey, wire.ReportErasures, wire.ReadTombstones, wire.CheckKeys, wire.ReportLoad:
 			return peer.Links
+		case wire.RelayTrashCommand, wire.RelayTrashQuery, wire.KeepRecords:
+			return peer.LinkCommands
+		case wire.ReportTrash, wire.CheckTransactions, wire.RestorePositions:
+			return peer.Links
+		case wire.ReadTrash:
+			return peer.Tails
 		case wire.RelayCommand:
 			return peer.Forwarded
 		}

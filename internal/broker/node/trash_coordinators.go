@@ -182,8 +182,8 @@ func (n *Node) withEntry(q wire.PositionsQuery, answer func(wire.RestoredPositio
 		switch {
 		case image.Offset() < q.Offset:
 			answer(wire.RestoredPositions{}, kafka.Errorf(kafka.BrokerNotAvailable, "The node is stopping."))
-		case e == nil || !e.Restoring():
-			answer(wire.RestoredPositions{}, kafka.Errorf(kafka.InvalidRequest, "Entry %s of the trash is not being restored.", q.Entry))
+		case e == nil:
+			answer(wire.RestoredPositions{}, kafka.Errorf(kafka.InvalidRequest, "The trash has no entry %s.", q.Entry))
 		default:
 			f(e)
 		}
@@ -204,7 +204,7 @@ func (n *Node) checkTransactions(q wire.PositionsQuery, answer func(wire.Restore
 
 func (n *Node) restorePositions(q wire.PositionsQuery, answer func(wire.RestoredPositions, error)) {
 	n.withEntry(q, answer, func(e *metadata.TrashEntry) {
-		if e.Cause != wire.TopicDeleted || e.Restore.Topic != e.Topic {
+		if e.Cause != wire.TopicDeleted || !e.Restoring() || e.Restore.Topic != e.Topic {
 			answer(wire.RestoredPositions{}, kafka.Errorf(kafka.InvalidRequest, "Positions return only to a deleted topic under its own name."))
 			return
 		}

@@ -15,12 +15,14 @@ import (
 func (m *Manager) Apply(delta *metadata.Delta, configs Configs, done func()) {
 	image := delta.Image()
 	m.eraser.Update(m.Image(), delta, func() { m.image.Store(image) })
+	m.trashing.keepTrimmed(delta, false)
 	for _, topic := range delta.TopicsDeleted() {
 		m.deleteTopic(topic)
 	}
 	m.applyConfigs(delta, configs)
 	updates := m.ownChanges(delta.PartitionsChanged())
 	if m.register(image) { // replicas cannot lead or follow until the node is registered, so update them all now
+		m.trashing.keepTrimmed(delta, true)
 		m.removeReassigned(image)
 		updates = m.ownPartitions(image)
 		m.scrubber.start()
@@ -143,7 +145,7 @@ func (m *Manager) removeReplica(topic *Topic, state *metadata.Partition, witness
 	if p := topic.Partition(state.Number); p != nil {
 		m.logger.Info("removing reassigned replica", "partition", p.TopicPartition.String(), "replicas", state.Replicas)
 		m.removePartition(topic, p)
-		m.deleteReplica(p, witnessed)
+		m.deleteReplica(p, m.endReplica(p), witnessed)
 	}
 }
 
@@ -226,15 +228,25 @@ func (m *Manager) deleteTopic(t *metadata.Topic) {
 	if topic == nil {
 		return
 	}
-	for _, p := range *topic.partitions.Load() {
-		if p != nil {
-			m.deleteReplica(p, false)
+	own := slices.DeleteFunc(slices.Clone(*topic.partitions.Load()), func(p *Partition) bool { return p == nil })
+	if m.Image().TrashedTopic(t.ID) == nil {
+		for _, p := range own {
+			m.deleteReplica(p, m.endReplica(p), false)
 		}
+		return
+	}
+	logs := make([]*storage.Log, len(own))
+	for i, p := range own {
+		logs[i] = m.endReplica(p)
+	}
+	m.trashing.keepDeleted(t.ID, logs...) // together, which takes few syncs
+	for i, p := range own {
+		m.deleteReplica(p, logs[i], false)
 	}
 }
 
-// deleteReplica fails all pending requests for a replica, and deletes its log or sets it aside.
-func (m *Manager) deleteReplica(p *Partition, witnessed bool) {
+// endReplica fails all pending requests for a replica that is being deleted, and returns its log, which may be nil.
+func (m *Manager) endReplica(p *Partition) *storage.Log {
 	var done completions
 	m.reopening.Lock() // so that reopen does not open the log after its deletion
 	p.mu.Lock()
@@ -247,6 +259,11 @@ func (m *Manager) deleteReplica(p *Partition, witnessed bool) {
 	m.reopening.Unlock()
 	m.follow(p)
 	done.run()
+	return log
+}
+
+// deleteReplica deletes the log of a replica that has ended, or sets it aside.
+func (m *Manager) deleteReplica(p *Partition, log *storage.Log, witnessed bool) {
 	if err := m.dropLog(p, log, witnessed); err != nil {
 		m.logger.Error("cannot delete log", "partition", p.TopicPartition.String(), "error", err)
 	}
@@ -265,11 +282,11 @@ func (m *Manager) applyConfigs(delta *metadata.Delta, configs Configs) {
 	var changed []*Topic
 	for _, r := range delta.ConfigsChanged() {
 		switch r.Type {
-		case metadata.TopicResource, metadata.LinkedTopicResource:
+		case metadata.TopicResource, metadata.LinkedTopicResource, metadata.EarlierRetentionResource:
 			if t := m.TopicNamed(r.Name); t != nil && !slices.Contains(changed, t) {
 				changed = append(changed, t)
 			}
-		case metadata.BrokerResource:
+		case metadata.BrokerResource, metadata.TrashSettingsResource:
 			changed = m.topics()
 		}
 	}

@@ -247,7 +247,7 @@ func (m *Manager) removeDamaged(p *Partition, log *storage.Log) error {
 		return m.deleteLog(p, log)
 	}
 	d := log.Directory()
-	total, free, err := d.Usage()
+	total, free, err := d.Room()
 	if err != nil {
 		return err
 	}

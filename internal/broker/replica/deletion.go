@@ -22,6 +22,8 @@ type Deletion struct {
 	Partition *Partition
 	Offset    int64
 	ByLink    bool // only a link may trim a linked topic
+	// Trimmer is set if the trash should keep the records.
+	Trimmer *Trimmer
 	// Done is called once. On success, a crash cannot bring the records back, and lowWatermark is the lowest log start
 	// of all replicas that are live or could be elected.
 	Done func(lowWatermark int64, code kafka.ErrorCode)
@@ -113,10 +115,11 @@ func (d *Deletion) start() {
 
 // deleteCommitted deletes committed records on this node, and then waits for the followers.
 func (m *Manager) deleteCommitted(deletions []*Deletion) {
+	deletions = m.trashing.keepFirst(deletions)
 	var moved []*Partition
 	for _, d := range deletions {
 		d.Partition.mu.Lock()
-		d.own, d.code = d.Partition.deleteTo(&d.Offset)
+		d.own, d.code = d.deleteOwn()
 		d.epoch = d.Partition.leaderEpoch
 		d.Partition.mu.Unlock()
 		if d.code == kafka.None {
@@ -173,26 +176,36 @@ func (d *Deletion) awaitFollowers(timeout time.Duration) {
 	done.run()
 }
 
-// deleteTo deletes the records before an offset from this node's log, and returns the new log start. It replaces an
-// offset of -1 with the high watermark. The partition's lock is held.
-func (p *Partition) deleteTo(offset *int64) (logStart int64, code kafka.ErrorCode) {
+// check returns why the deletion cannot be carried out. It replaces an offset of -1 with the high watermark. The partition's
+// lock is held.
+func (d *Deletion) check() kafka.ErrorCode {
+	p := d.Partition
 	if code := p.leads(-1); code != kafka.None {
+		return code
+	}
+	if s := p.settings.Load(); !s.Storage.Delete && s.Storage.Compact && s.Closed == nil {
+		return kafka.PolicyViolation
+	}
+	watermark := p.watermark.Load()
+	if d.Offset == -1 {
+		d.Offset = watermark
+	}
+	if d.Offset < 0 || d.Offset > watermark {
+		return kafka.OffsetOutOfRange
+	}
+	return kafka.None
+}
+
+// deleteOwn deletes the records from this node's log, and returns the new log start. The partition's lock is held.
+func (d *Deletion) deleteOwn() (logStart int64, code kafka.ErrorCode) {
+	p := d.Partition
+	if code := d.check(); code != kafka.None {
 		return -1, code
 	}
-	log, watermark := p.log.Load(), p.watermark.Load()
-	if s := p.settings.Load(); !s.Storage.Delete && s.Storage.Compact && s.Closed == nil {
-		return -1, kafka.PolicyViolation
-	}
-	if *offset == -1 {
-		*offset = watermark
-	}
-	if *offset < 0 || *offset > watermark {
-		return -1, kafka.OffsetOutOfRange
-	}
-	if list, tiered := p.Tier(); tiered && list.Start < *offset {
+	if list, tiered := p.Tier(); tiered && list.Start < d.Offset {
 		return -1, kafka.OffsetMovedToTieredStorage
 	}
-	if err := log.DeleteRecordsBefore(*offset); err != nil {
+	if err := p.log.Load().DeleteRecordsBefore(d.Offset); err != nil {
 		return -1, kafka.AsErrorCode(err)
 	}
 	return p.LogStart(), kafka.None

@@ -402,6 +402,9 @@ func (p *Partition) read(r *FetchRequest, want *FetchPartition, result *wire.Fet
 	p.mu.Lock()
 	code := p.leads(want.Epoch)
 	leader, epoch := p.leader, p.leaderEpoch
+	if r.Follower == nil && p.settings.Load().Hidden {
+		code = kafka.UnknownTopicOrPartition
+	}
 	follows := code == kafka.NotLeaderOrFollower && r.AnyReplica && p.follows(leader)
 	if follows {
 		code = p.checkLog()

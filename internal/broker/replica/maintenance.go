@@ -62,6 +62,11 @@ func (m *Manager) retain(p *Partition) {
 	} else if n > 0 {
 		m.logger.Info("deleted old segments", "partition", p.TopicPartition.String(), "segments", n, "log_start", log.LogStart())
 	}
+	if log.Options().Earlier != nil && p.leads(-1) == kafka.None {
+		if before, err := log.Retainer().ExpiredBefore(m.confirmedTime(), limit); err == nil && before > log.LogStart() {
+			m.ExpireIntoTrash(p, before)
+		}
+	}
 	m.expireProducers(log)
 }
 

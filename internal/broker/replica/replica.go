@@ -58,6 +58,8 @@ type Settings struct {
 	// Closed is the answer to producers while only Import may write, or nil. Retention and the release of delayed records
 	// wait until the topic opens.
 	Closed *kafka.Error
+	// Hidden is set while the topic is restored from the trash. It is closed then, and does not exist for clients.
+	Hidden bool
 	// Link is the topic's state if a link has closed it, or empty.
 	Link wire.LinkState
 	// CompactionWaits is set while another node would not compact the topic. See Respect.
@@ -182,6 +184,7 @@ type Manager struct {
 	movesReceived     moveBudget
 	proposals         *proposals
 	logStarts         *logStarts
+	trashing          trashing
 	mover             *mover
 	scrubber          *scrubber
 	repairs           loop.Loop          // runs what operators ask for, which can take long
@@ -255,6 +258,7 @@ func New(o Options) *Manager {
 	m.clock = o.Clock
 	m.image.Store(metadata.Empty())
 	m.logStarts = &logStarts{manager: m, loop: o.Runtime.Loop("log starts"), moved: map[*Partition]bool{}}
+	m.trashing.manager = m
 	m.mover = &mover{manager: m, loop: o.Runtime.Loop("move")}
 	m.scrubber = &scrubber{Scrubbing: o.Scrubbing, manager: m, loop: o.Runtime.Loop("scrub")}
 	m.repairs = o.Runtime.Loop("repair")

@@ -41,6 +41,8 @@ func (m *Manager) RemoveStrays(image *metadata.Image) error {
 			own := named != nil && (named.ID == f.TopicID || f.TopicID.IsZero()) && assigned(named.ID, f.Partition)
 			switch {
 			case d.IsOpen(f.TopicPartition) || own && !m.isElsewhere(named.ID, f.Partition, d):
+			case !own && image.TrashedTopic(f.TopicID) != nil:
+				err = m.trashing.keepUnopened(d, f)
 			case own || m.isObsoleteOnDisk(image, d, f):
 				m.logger.Info("removing log of deleted or reassigned partition", "partition", f.TopicPartition.String(),
 					"topic_id", f.TopicID.String(), "directory", d.Path())

@@ -35,6 +35,7 @@ type Directories struct {
 	all        []*Directory // those that could be opened, in the configured order; they may have failed since
 	unopened   []Unopened
 	placements *placements
+	trash      Trash
 
 	cordoned atomic.Pointer[[]string] // see Cordon
 
@@ -60,6 +61,11 @@ func OpenDirectories(rt loop.Runtime, fs vfs.FS, paths []string, config Director
 	for _, dir := range paths[1:] {
 		if err == nil {
 			err = s.add(dir, config)
+		}
+	}
+	for _, d := range s.all {
+		if err == nil {
+			err = s.trash.load(d)
 		}
 	}
 	if err != nil {

@@ -91,7 +91,9 @@ type Directory struct {
 	indexes     *indexCache  // indexes of sealed segments
 	producers   *memory.Pool // the memory for the producers of all logs; see Log.limitProducers
 
-	futures []Future // does not change after open
+	futures      []Future // does not change after open
+	trashEntries []string // that an earlier process has left; see Trash.load
+	trashBytes   atomic.Int64
 
 	stopping atomic.Bool // once set, no more logs are opened
 	// leftovers is set once a log could neither be created nor removed again. The name of its directory may not be
@@ -188,6 +190,8 @@ func (d *Directory) load() error {
 			d.loadFuture(directory)
 		} else if ok && strings.HasSuffix(directory, straySuffix) {
 			d.loadStray(directory)
+		} else if ok {
+			d.noteTrash(directory)
 		}
 	}
 	return nil

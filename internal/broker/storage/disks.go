@@ -36,6 +36,7 @@ func (s *Directories) Disks() (disks []*Disk) {
 			disk.Free = 0
 		}
 		disk.Directories = append(disk.Directories, d)
+		disk.Free += d.TrashBytes() // it gives way
 		disk.Deleting += d.deletions.size()
 		disk.Cordoned = disk.Cordoned && s.Cordoned(d)
 	}
@@ -83,7 +84,7 @@ func (d *deletions) fileSize(name string) int64 {
 func withMostRoom(candidates []*Directory) []*Directory {
 	for _, level := range []planner.Fill{planner.Filling, planner.Tight} {
 		roomy := slices.DeleteFunc(slices.Clone(candidates), func(d *Directory) bool {
-			total, free, err := d.Usage()
+			total, free, err := d.Room()
 			return err != nil || free < total/100*level.FreePercent()
 		})
 		if len(roomy) > 0 {

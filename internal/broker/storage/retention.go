@@ -1,5 +1,7 @@
 package storage
 
+import "slices"
+
 // Retainer decides which segments of a log have expired.
 type Retainer struct {
 	log        retainedLog
@@ -21,23 +23,42 @@ func (r *Retainer) DeleteExpired(nowMs, highWatermark int64) (segments int, err 
 	if err := r.log.usable(); err != nil {
 		return 0, err
 	}
-	o := r.log.Options()
-	count, err := r.countExpired(o.Retention(), nowMs, highWatermark)
-	if err != nil {
+	count, err := r.countExpiredInAll(r.log.Options().Earlier, nowMs, highWatermark)
+	if err != nil || count == 0 {
 		return 0, err
 	}
-	for _, other := range o.OtherRetentions {
+	if err := r.log.dropOldest(count); err != nil {
+		return 0, err
+	}
+	return count, nil
+}
+
+// ExpiredBefore returns the offset up to which DeleteExpired would delete without Options.Earlier. The caller must hold the
+// partition's mutex.
+func (r *Retainer) ExpiredBefore(nowMs, highWatermark int64) (int64, error) {
+	count, err := r.countExpiredInAll(nil, nowMs, highWatermark)
+	if err != nil || count == 0 {
+		return 0, err
+	}
+	return r.log.endOf(r.log.list()[count-1]), nil
+}
+
+// countExpiredInAll returns how many of the oldest segments the retentions of all nodes would drop, and one more unless it is nil.
+func (r *Retainer) countExpiredInAll(more *Retention, nowMs, highWatermark int64) (count int, err error) {
+	o := r.log.Options()
+	if count, err = r.countExpired(o.Retention(), nowMs, highWatermark); err != nil {
+		return 0, err
+	}
+	others := o.OtherRetentions
+	if more != nil {
+		others = append(slices.Clip(others), *more)
+	}
+	for _, other := range others {
 		allowed, err := r.countExpired(other, nowMs, highWatermark)
 		if err != nil {
 			return 0, err
 		}
 		count = min(count, allowed)
-	}
-	if count == 0 {
-		return 0, nil
-	}
-	if err := r.log.dropOldest(count); err != nil {
-		return 0, err
 	}
 	return count, nil
 }

@@ -29,6 +29,9 @@ type Options struct {
 	RetentionBytes int64 // -1 means no limit
 	// OtherRetentions are those of the nodes that differ from this one. A segment expires only if it has in all of them, too.
 	OtherRetentions []Retention
+	// Earlier is the retention from before a user has shortened it, or nil. Retention deletes only what has expired in it, too, and
+	// the leader moves the rest to the trash.
+	Earlier *Retention
 
 	Compact                bool // cleanup.policy includes "compact"
 	DeleteRetentionMs      int64

@@ -82,6 +82,27 @@ func chunkAt(index []byte, offset int64) (c chunk, ok bool) {
 	return chunk{field(i, 0), field(i, 1), field(i, 2), field(i, 3), field(i, 4)}, true
 }
 
+// ReadFrom returns the batches of an object's chunks from an offset on, until they exceed maxBytes, and the offset after them. It
+// blocks.
+func ReadFrom(h bucket.Home, p metadata.PartitionID, o metadata.Object, from int64, maxBytes int) (batches []byte, next int64, _ error) {
+	index, err := h.ReadAt(Name(p, o), o.Size-o.IndexSize, make([]byte, o.IndexSize))
+	if err != nil {
+		return nil, from, err
+	}
+	for next = from; len(batches) < maxBytes; {
+		c, ok := chunkAt(index, next)
+		if !ok {
+			return batches, o.End, nil
+		}
+		data, err := h.ReadAt(Name(p, o), c.Position, make([]byte, c.Size))
+		if err != nil {
+			return nil, from, err
+		}
+		batches, next = append(batches, data[:c.Batches]...), c.End
+	}
+	return batches, next, nil
+}
+
 // ReadAll calls visit with the batches of each chunk of an object, in order. It blocks. retry wraps each download.
 func ReadAll(h bucket.Home, p metadata.PartitionID, o metadata.Object, retry func(func() error) error, visit func(batches []byte) error) error {
 	read := func(position, size int64) (data []byte, err error) {

@@ -34,6 +34,13 @@ type resourceEdit struct {
 func (c *Controller) IncrementalAlterConfigs(
 	req *kmsg.IncrementalAlterConfigsRequest, reply func(*kmsg.IncrementalAlterConfigsResponse),
 ) {
+	c.IncrementalAlterConfigsAs(Actor{}, req, reply)
+}
+
+// IncrementalAlterConfigsAs is like IncrementalAlterConfigs, and tells the trash who makes the change.
+func (c *Controller) IncrementalAlterConfigsAs(
+	by Actor, req *kmsg.IncrementalAlterConfigsRequest, reply func(*kmsg.IncrementalAlterConfigsResponse),
+) {
 	resources := make([]resourceEdit, len(req.Resources))
 	for n, r := range req.Resources {
 		resources[n] = resourceEdit{kind: r.ResourceType, name: r.ResourceName}
@@ -41,7 +48,7 @@ func (c *Controller) IncrementalAlterConfigs(
 			resources[n].edits = append(resources[n].edits, configEdit{k.Name, k.Op, k.Value})
 		}
 	}
-	c.alterConfigs(resources, req.ValidateOnly, func() {
+	c.alterConfigs(by, resources, req.ValidateOnly, func() {
 		resp := kmsg.NewPtrIncrementalAlterConfigsResponse()
 		resp.Version = req.Version
 		for _, r := range resources {
@@ -56,6 +63,11 @@ func (c *Controller) IncrementalAlterConfigs(
 
 // AlterConfigs replaces all configs of a resource.
 func (c *Controller) AlterConfigs(req *kmsg.AlterConfigsRequest, reply func(*kmsg.AlterConfigsResponse)) {
+	c.AlterConfigsAs(Actor{}, req, reply)
+}
+
+// AlterConfigsAs is like AlterConfigs, and tells the trash who makes the change.
+func (c *Controller) AlterConfigsAs(by Actor, req *kmsg.AlterConfigsRequest, reply func(*kmsg.AlterConfigsResponse)) {
 	resources := make([]resourceEdit, len(req.Resources))
 	for n, r := range req.Resources {
 		resources[n] = resourceEdit{kind: r.ResourceType, name: r.ResourceName, replace: true}
@@ -63,7 +75,7 @@ func (c *Controller) AlterConfigs(req *kmsg.AlterConfigsRequest, reply func(*kms
 			resources[n].edits = append(resources[n].edits, configEdit{k.Name, kmsg.IncrementalAlterConfigOpSet, k.Value})
 		}
 	}
-	c.alterConfigs(resources, req.ValidateOnly, func() {
+	c.alterConfigs(by, resources, req.ValidateOnly, func() {
 		resp := kmsg.NewPtrAlterConfigsResponse()
 		resp.Version = req.Version
 		for _, r := range resources {
@@ -76,7 +88,7 @@ func (c *Controller) AlterConfigs(req *kmsg.AlterConfigsRequest, reply func(*kms
 	})
 }
 
-func (c *Controller) alterConfigs(resources []resourceEdit, validateOnly bool, done func()) {
+func (c *Controller) alterConfigs(by Actor, resources []resourceEdit, validateOnly bool, done func()) {
 	c.decide(func(m *machine) (records []metadata.Record) {
 		type key struct {
 			kind kmsg.ConfigResourceType
@@ -101,7 +113,7 @@ func (c *Controller) alterConfigs(resources []resourceEdit, validateOnly bool, d
 				records = append(records, changes...)
 			}
 		}
-		return records
+		return m.withReconfiguration(records, by)
 	}, func(err error) {
 		if err != nil {
 			for n := range resources {
@@ -315,7 +327,7 @@ func (m *machine) checkResource(kind kmsg.ConfigResourceType, name string) (meta
 		if err := kafka.CheckTopicName(name); err != nil {
 			return r, errorFrom(kafka.InvalidTopicException, err)
 		}
-		if m.image().Topic(name) == nil {
+		if t := m.image().Topic(name); t == nil || m.isHidden(t) {
 			return r, kafka.Errorf(kafka.UnknownTopicOrPartition, "The topic '%s' does not exist.", name)
 		}
 	case metadata.BrokerResource:

@@ -66,6 +66,8 @@ type Options struct {
 	// Features are the feature levels that this version of Gregor supports.
 	Features []metadata.FeatureRange
 	Log      *slog.Logger // nil for slog.Default()
+
+	trash Trash // may be nil
 }
 
 // maxRecords limits the partitions and configs that one request may create or change, as in Kafka's controller. A much

@@ -36,7 +36,7 @@ func RestoredImage(old *metadata.Image, cluster string, node kafka.NodeID, at ti
 		case *metadata.RegisterBroker, *metadata.InvitationRecord:
 			return
 		case *metadata.ConfigRecord:
-			if r.Resource.Type == metadata.IntentResource || r.Resource.IsWithdrawal() {
+			if r.Resource.Type == metadata.IntentResource || r.Resource.IsWithdrawal() || r.Resource.Type == metadata.TrashResource {
 				return
 			}
 			if t := r.Resource.Type; t == metadata.QuorumResource || t == metadata.ArchiveResource || t == metadata.BrokerResource && r.Resource.Name != "" {
@@ -63,6 +63,9 @@ func RestoredImage(old *metadata.Image, cluster string, node kafka.NodeID, at ti
 			link.State = wire.Paused
 			delta.Replay(0, link.Record())
 		}
+	}
+	for _, e := range old.TrashRestores() { // the backup has only a part of the new topic, and nothing of the trash
+		delta.Replay(0, &metadata.RemoveTopic{ID: e.Restore.TopicID})
 	}
 	ledger := old.Ledger()
 	for _, e := range erasures {

@@ -184,6 +184,11 @@ func (m *machine) planTopic(plan *topicPlan, t *kmsg.CreateTopicsRequestTopic, p
 	if plan.err = m.checkNewName(t.Topic, planned); plan.err != nil {
 		return
 	}
+	m.planNamedTopic(plan, t)
+}
+
+// planNamedTopic is the part of planTopic that follows the checks of the name.
+func (m *machine) planNamedTopic(plan *topicPlan, t *kmsg.CreateTopicsRequestTopic) {
 	set, apiErr := m.checkNewConfigs(t)
 	if plan.err = apiErr; apiErr != nil {
 		return
@@ -216,6 +221,9 @@ func (m *machine) planTopic(plan *topicPlan, t *kmsg.CreateTopicsRequestTopic, p
 }
 
 func (m *machine) checkNewName(name string, planned map[string]string) *kafka.Error {
+	if m.isHidden(m.image().Topic(name)) {
+		return kafka.Errorf(kafka.TopicAlreadyExists, "Topic '%s' is being restored from the trash.", name)
+	}
 	if m.image().Topic(name) != nil {
 		return kafka.Errorf(kafka.TopicAlreadyExists, "Topic '%s' already exists.", name)
 	}
@@ -356,6 +364,13 @@ func (c *Controller) EnsureTopic(spec TopicSpec, reply func(error)) {
 func (c *Controller) DeleteTopics(
 	req *kmsg.DeleteTopicsRequest, may func(topic string) (describe, remove bool), reply func(*kmsg.DeleteTopicsResponse),
 ) {
+	c.DeleteTopicsAs(Actor{}, req, may, reply)
+}
+
+// DeleteTopicsAs is like DeleteTopics, and tells the trash who deletes.
+func (c *Controller) DeleteTopicsAs(
+	by Actor, req *kmsg.DeleteTopicsRequest, may func(topic string) (describe, remove bool), reply func(*kmsg.DeleteTopicsResponse),
+) {
 	topics := req.Topics
 	if req.Version < 6 {
 		topics = nil
@@ -417,16 +432,13 @@ func (c *Controller) DeleteTopics(
 				apiErr = kafka.Errorf(kafka.InvalidRequest, "the request contains topic %q %d times",
 					topic.Name, times[topic.ID])
 			default:
-				records = append(records, &metadata.RemoveTopic{ID: topic.ID})
-				if topic.Name == schemasTopic {
-					records = append(records, schemaDeletionsRecord(SchemaDeletions(m.image())+1))
-				}
+				records = append(records, m.deleteTopic(topic)...)
 				answer(n, &topic.Name, topic.ID, nil)
 				continue
 			}
 			answer(n, t.Topic, id, apiErr)
 		}
-		return records
+		return m.withDeletions(records, by)
 	}, func(err error) {
 		if err != nil {
 			for n, t := range topics {
@@ -497,7 +509,7 @@ func (c *Controller) CreatePartitions(req *kmsg.CreatePartitionsRequest, reply f
 // request adds to earlier topics.
 func (m *machine) addPartitions(t *kmsg.CreatePartitionsRequestTopic, planned int) ([]metadata.Record, *kafka.Error) {
 	topic := m.image().Topic(t.Topic)
-	if topic == nil {
+	if topic == nil || m.isHidden(topic) {
 		return nil, kafka.Errorf(kafka.UnknownTopicOrPartition, unknownTopic)
 	}
 	has := len(topic.Partitions)

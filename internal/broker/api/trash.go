@@ -1,0 +1,97 @@
+package api
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/broker/trash"
+	"github.com/gregorhq/gregor/internal/cluster/controller"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/security/auth"
+)
+
+// actor returns who makes a request that may destroy records.
+func (r *request) actor() controller.Actor {
+	return controller.Actor{User: AuditText(r.session.principal.String()), Permanent: r.isPermanent()}
+}
+
+// isPermanent reports whether a deletion passes the trash by.
+func (r *request) isPermanent() (permanent bool) {
+	switch req := r.body.(type) {
+	case *kmsg.DeleteTopicsRequest:
+		return len(req.Topics)+len(req.TopicNames) > 0 && wire.Tag(&req.UnknownTags, wire.PermanentTag, &permanent) && permanent
+	case *kmsg.DeleteRecordsRequest:
+		return len(req.Topics) > 0 && wire.Tag(&req.UnknownTags, wire.PermanentTag, &permanent) && permanent
+	}
+	return false
+}
+
+func refusedTrashCommand(err error) wire.TrashOutcome { return wire.TrashOutcome{Error: err.Error()} }
+func refusedTrashList(err error) wire.TrashList       { return wire.TrashList{Error: err.Error()} }
+
+func (a *API) listTrash(r commandRequest, q wire.TrashQuery, done func(wire.TrashList, effect)) {
+	isHidden := func(topic string) bool { return !r.sees(auth.Describe, auth.Topic, topic) }
+	a.Trash.List(q, func(list wire.TrashList) {
+		list.Entries = slices.DeleteFunc(list.Entries, func(e wire.TrashEntry) bool { return isHidden(e.Topic) })
+		list.Forecasts = slices.DeleteFunc(list.Forecasts, func(f wire.TrashForecast) bool { return isHidden(f.Topic) })
+		for i, e := range list.Entries {
+			if e.Restore != nil && isHidden(e.Restore.Topic) {
+				list.Entries[i].Restore = nil
+			} else if e.Restore != nil && !r.sees(auth.Alter, auth.Cluster, auth.ClusterName) {
+				e.Restore.Notes, e.Restore.Problem = nil, "" // they may name groups and transactions
+			}
+		}
+		done(list, unchanged)
+	})
+}
+
+func (a *API) controlTrash(r commandRequest, c wire.TrashCommand, done func(wire.TrashOutcome, effect)) {
+	if c.Replace {
+		if refused, ok := a.admitReplacement(r, c); !ok {
+			done(refused, unchanged)
+			return
+		}
+	}
+	a.Trash.Command(c, r.actor().User, func(o wire.TrashOutcome) {
+		switch {
+		case c.DryRun || o.Error != "" && !o.Again:
+			done(o, unchanged)
+		case o.Again:
+			done(o, unfinished)
+		default:
+			done(o, changed)
+		}
+	})
+}
+
+// admitReplacement applies the rules for deleting a topic to a restore that takes its name.
+func (a *API) admitReplacement(r commandRequest, c wire.TrashCommand) (refused wire.TrashOutcome, ok bool) {
+	e := a.Image().TrashEntry(c.ID)
+	if e == nil && c.As == "" {
+		return wire.TrashOutcome{Error: "the trash has no such entry; see \"gregor trash list\"", Refusal: wire.NotFound}, false
+	}
+	name, configs := c.As, a.Layers(a.Image(), "")
+	if e != nil {
+		name = trash.RestoredName(e, c)
+	}
+	mayDeleteAll := name != configs.String("audit.topic") && r.sees(auth.Delete, auth.Cluster, auth.ClusterName)
+	switch {
+	case !configs.Bool("delete.topic.enable"):
+		return wire.TrashOutcome{Error: "no topic can be replaced while delete.topic.enable is false"}, false
+	case !mayDeleteAll && !r.may(auth.Delete, auth.Topic, name):
+		return wire.TrashOutcome{Error: "replacing a topic needs the permission Delete on it"}, false
+	}
+	return refused, true
+}
+
+func trashEntry(c wire.TrashCommand, o wire.TrashOutcome) map[string]any {
+	entry := map[string]any{"Trash": AuditText(string(c.Action)), "Entry": AuditText(c.ID)}
+	if o.Restore != nil {
+		entry["Topic"], entry["Replace"], entry["Partial"] = o.Restore.Topic, c.Replace, c.Partial
+	}
+	if c.Action == wire.EmptyTrash {
+		entry["Entries"] = len(o.Emptied)
+	}
+	return entry
+}

@@ -1,0 +1,62 @@
+package erasure
+
+// An erasure does not rewrite the trash. It discards the entries of its topic's name, whichever topic had that name. For each
+// deleted topic among them, it records a further erasure without offsets, which is finished like any other: when the nodes have
+// removed their deleted files, and the bucket its objects.
+
+import (
+	"slices"
+
+	"github.com/gregorhq/gregor/internal/cluster/controller"
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+)
+
+// inTrash stands in for the topic in the key's hash of those erasures, so that their command finds them all.
+var inTrash kafka.TopicID
+
+// discardTrash discards the entries of a name, and returns the erasures for their topics, except the one that has the name now.
+func (s *Service) discardTrash(e *controller.Editor, name string, own kafka.TopicID, ticket uint64, key []byte) (all []metadata.Erasure) {
+	for _, id := range s.Trash.DiscardForErasure(e, name) {
+		if id != own {
+			all = append(all, metadata.Erasure{Ticket: ticket, Topic: id, Key: kafka.HashKey(inTrash, key)})
+		}
+	}
+	return all
+}
+
+// eraseInTrash records the erasure for a name without a topic, unless it has been. It returns false if the trash has nothing of it.
+func (s *Service) eraseInTrash(e *controller.Editor, c wire.Erase, first *bool) bool {
+	if isRecorded(e.Image(), inTrash, c) {
+		return true
+	}
+	all := s.discardTrash(e, c.Topic, inTrash, c.Ticket, c.Key)
+	if *first = len(all) > 0; *first {
+		s.begin(e, all...)
+	}
+	return *first
+}
+
+// isOwnErasure reports whether a command repeats an erasure of this cluster, which has discarded what it had to.
+func isOwnErasure(image *metadata.Image, ticket uint64) bool {
+	for e := range image.AllErasures {
+		if uint64(e.Number) == ticket {
+			return true
+		}
+	}
+	return false
+}
+
+// restoredCopies names the topics that were restored from the trash's entries of a topic, under other names.
+func restoredCopies(image *metadata.Image, topic kafka.TopicID) (phrases []string) {
+	for _, e := range image.TrashEntries() {
+		for _, name := range e.RestoredAs {
+			phrase := "the topic " + name + ", which was restored from the trash, unless you have erased the key there too"
+			if e.TopicID == topic && name != e.Topic && image.Topic(name) != nil && !slices.Contains(phrases, phrase) {
+				phrases = append(phrases, phrase)
+			}
+		}
+	}
+	return phrases
+}

@@ -1,0 +1,107 @@
+package trash
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/gregorhq/gregor/internal/base/loop"
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+)
+
+// list answers a query on the active controller's node.
+func (s *Service) list(t *loop.Task, q wire.TrashQuery) (wire.TrashList, error) {
+	image, err := s.current(t)
+	if err != nil {
+		return wire.TrashList{}, err
+	}
+	named := map[string]bool{}
+	var topics []*metadata.Topic
+	var ids []kafka.TopicID
+	for _, name := range q.Topics {
+		if topic := image.Topic(name); topic != nil && !named[name] {
+			topics, ids = append(topics, topic), append(ids, topic.ID)
+		}
+		named[name] = true
+	}
+	entries := slices.DeleteFunc(image.TrashEntries(), func(e *metadata.TrashEntry) bool {
+		return q.ID != "" && e.ID != q.ID || len(named) > 0 && !named[e.Topic]
+	})
+	d := s.newDecision(image)
+	var reports reports
+	if len(entries) > 0 || slices.ContainsFunc(topics, func(topic *metadata.Topic) bool { return d.termsFor(topic).off == "" }) {
+		reports = s.ask(t, image, question{Entries: idsOf(entries), Topics: ids})
+	}
+	list := wire.TrashList{RetentionMs: s.period(image, ""), Entries: []wire.TrashEntry{}}
+	for _, e := range slices.Backward(entries) {
+		if found := reports.stockOf(e); e.Gone != "" || !found.isEmpty() {
+			list.Entries = append(list.Entries, s.describe(found))
+		}
+	}
+	fitting := map[metadata.PartitionID][]kafka.NodeID{}
+	for _, node := range reports.nodes {
+		for _, id := range reports.byNode[node].Fitting {
+			fitting[id] = append(fitting[id], node)
+		}
+	}
+	for _, topic := range topics {
+		list.Forecasts = append(list.Forecasts, d.forecast(topic, fitting))
+	}
+	return list, nil
+}
+
+func (s *Service) describe(found stock) wire.TrashEntry {
+	e := found.entry
+	described := wire.TrashEntry{ID: e.ID, Topic: e.Topic, Cause: e.Cause, User: e.User, At: e.At, Until: e.Until,
+		Gone: cmp.Or(e.Gone, found.gone), Restore: s.describeRestore(e)}
+	if described.Gone != "" {
+		return described
+	}
+	described.Partitions, described.Lacking, described.Why, described.Holders = len(e.Partitions), found.lacking, found.why, found.holders
+	for _, source := range found.sources {
+		described.Records += source.To - source.From
+		described.Bytes += source.Bytes
+	}
+	return described
+}
+
+// forecast says what would become of a topic's records. fitting has the nodes with the room to keep each partition.
+func (d *decision) forecast(t *metadata.Topic, fitting map[metadata.PartitionID][]kafka.NodeID) wire.TrashForecast {
+	terms := d.termsFor(t)
+	f := wire.TrashForecast{Topic: t.Name, NotKept: cmp.Or(terms.off, terms.obstacle)}
+	if isRoutine(t.Name) {
+		f.TrimsNotKept = "the trims of a repartition topic are routine"
+	}
+	if f.NotKept != "" {
+		return f
+	}
+	trial := d.newDecision(d.image)
+	trial.erasing = d.erasing
+	trial.keepTopic(t, "")
+	for _, e := range trial.changed { // any order: there is one
+		f.NotKept = e.Gone
+	}
+	for _, p := range t.Partitions {
+		roomy := fitting[metadata.PartitionID{Topic: t.ID, Partition: p.Number}]
+		if !slices.ContainsFunc(withAllRecords(p), func(node kafka.NodeID) bool { return slices.Contains(roomy, node) }) {
+			f.NotKept = cmp.Or(f.NotKept, fmt.Sprintf("no running node with partition %d has the free space to keep it", p.Number))
+		}
+	}
+	if f.NotKept == "" {
+		f.KeptMs = terms.until - d.now
+	}
+	return f
+}
+
+// listWithoutController answers a query while the active controller has no trash.
+func (s *Service) listWithoutController(q wire.TrashQuery) wire.TrashList {
+	list := wire.TrashList{Entries: []wire.TrashEntry{}}
+	for _, name := range q.Topics {
+		if s.Image().Topic(name) != nil {
+			list.Forecasts = append(list.Forecasts, wire.TrashForecast{Topic: name, NotKept: olderController})
+		}
+	}
+	return list
+}
