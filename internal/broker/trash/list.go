@@ -47,7 +47,11 @@ func (s *Service) list(t *loop.Task, q wire.TrashQuery) (wire.TrashList, error) 
 		}
 	}
 	for _, topic := range topics {
-		list.Forecasts = append(list.Forecasts, d.forecast(topic, fitting))
+		forecast, err := d.forecast(topic, fitting, reports.late)
+		if err != nil {
+			return wire.TrashList{}, err
+		}
+		list.Forecasts = append(list.Forecasts, forecast)
 	}
 	return list, nil
 }
@@ -68,14 +72,15 @@ func (s *Service) describe(found stock) wire.TrashEntry {
 }
 
 // forecast says what would become of a topic's records. fitting has the nodes with the room to keep each partition.
-func (d *decision) forecast(t *metadata.Topic, fitting map[metadata.PartitionID][]kafka.NodeID) wire.TrashForecast {
+// It fails if that depends on a late node.
+func (d *decision) forecast(t *metadata.Topic, fitting map[metadata.PartitionID][]kafka.NodeID, late []kafka.NodeID) (wire.TrashForecast, error) {
 	terms := d.termsFor(t)
 	f := wire.TrashForecast{Topic: t.Name, NotKept: cmp.Or(terms.off, terms.obstacle)}
 	if isRoutine(t.Name) {
 		f.TrimsNotKept = "the trims of a repartition topic are routine"
 	}
 	if f.NotKept != "" {
-		return f
+		return f, nil
 	}
 	trial := d.newDecision(d.image)
 	trial.erasing = d.erasing
@@ -84,15 +89,19 @@ func (d *decision) forecast(t *metadata.Topic, fitting map[metadata.PartitionID]
 		f.NotKept = e.Gone
 	}
 	for _, p := range t.Partitions {
-		roomy := fitting[metadata.PartitionID{Topic: t.ID, Partition: p.Number}]
-		if !slices.ContainsFunc(withAllRecords(p), func(node kafka.NodeID) bool { return slices.Contains(roomy, node) }) {
-			f.NotKept = cmp.Or(f.NotKept, fmt.Sprintf("no running node with partition %d has the free space to keep it", p.Number))
+		replicas, roomy := withAllRecords(p), fitting[metadata.PartitionID{Topic: t.ID, Partition: p.Number}]
+		if slices.ContainsFunc(replicas, func(node kafka.NodeID) bool { return slices.Contains(roomy, node) }) {
+			continue
 		}
+		if at := slices.IndexFunc(replicas, func(node kafka.NodeID) bool { return slices.Contains(late, node) }); at >= 0 {
+			return f, errLate(replicas[at])
+		}
+		f.NotKept = cmp.Or(f.NotKept, fmt.Sprintf("no running node with partition %d has the free space to keep it", p.Number))
 	}
 	if f.NotKept == "" {
 		f.KeptMs = terms.until - d.now
 	}
-	return f
+	return f, nil
 }
 
 // listWithoutController answers a query while the active controller has no trash.

@@ -49,6 +49,9 @@ func (s *Service) restore(t *loop.Task, c command) (wire.TrashOutcome, error) {
 	}
 	reports := s.ask(t, image, question{Entries: []string{e.ID}})
 	found := reports.stockOf(e)
+	if found.mayCome && len(reports.late) > 0 {
+		return wire.TrashOutcome{}, errLate(reports.late[0])
+	}
 	if err := found.check(c.Partial); err != nil {
 		return wire.TrashOutcome{}, err
 	}

@@ -4,6 +4,7 @@ package trash
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"math"
@@ -65,6 +66,13 @@ type reports struct {
 	byNode map[kafka.NodeID]report
 	nodes  []kafka.NodeID // those that have answered, sorted
 	silent []kafka.NodeID // the cluster's other nodes
+	// late has those of them that are running. They will soon either answer or be fenced, so their silence proves nothing yet.
+	late []kafka.NodeID
+}
+
+// errLate makes a client repeat its request.
+func errLate(node kafka.NodeID) error {
+	return fmt.Errorf("node %d has not reported its trash in time", node)
 }
 
 func (s *Service) ask(t *loop.Task, image *metadata.Image, body question) reports {
@@ -74,6 +82,8 @@ func (s *Service) ask(t *loop.Task, image *metadata.Image, body question) report
 	for _, a := range route.AwaitAll[report](t, s.Cluster, q) {
 		if a.Err == nil {
 			r.byNode[a.Node] = a.Value
+		} else if errors.Is(a.Err, route.ErrSilent) {
+			r.late = append(r.late, a.Node)
 		}
 	}
 	r.nodes = slices.Sorted(maps.Keys(r.byNode))
