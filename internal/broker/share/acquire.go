@@ -55,16 +55,37 @@ func (p *partition) windowLimits() (soft, hard int64) {
 // candidates returns the records that a fetch could acquire now, before key ordering is taken into account.
 func (p *partition) candidates() []run {
 	if start := p.replica.LogStart(); start > p.window.start() {
-		if undelivered := p.window.end(); undelivered < start { // the protocol has no way to tell the workers
-			p.g.m.Logger.Warn("records were deleted before a share group read them", "group", p.g.id,
-				"partition", p.replica.TopicPartition, "from", undelivered, "to", start-1)
-		}
+		p.warnOfDeleted(start)
 		p.window.skip(0, start-1) // the records have been deleted
 		p.window.compact()
 	}
 	soft, hard := p.windowLimits()
 	runs := p.window.deliverable(nil, min(p.readLimit(), max(hard, p.window.end())))
 	return slices.DeleteFunc(runs, func(r run) bool { return r.count == 0 && r.first >= soft })
+}
+
+// warnOfDeleted logs the records before the log's start that still wait for a delivery, because the protocol has no way to
+// tell the workers.
+func (p *partition) warnOfDeleted(start int64) {
+	var first, last, retries int64
+	for _, s := range p.window.spans {
+		if s.first >= start || s.state != available || s.count == 0 {
+			continue
+		}
+		if retries == 0 {
+			first = s.first
+		}
+		last = min(s.last, start-1)
+		retries += last - s.first + 1
+	}
+	if retries > 0 {
+		p.g.m.Logger.Warn("records were deleted before a share group retried them", "group", p.g.id,
+			"partition", p.replica.TopicPartition, "from", first, "to", last, "records", retries)
+	}
+	if undelivered := p.window.end(); undelivered < start {
+		p.g.m.Logger.Warn("records were deleted before a share group read them", "group", p.g.id,
+			"partition", p.replica.TopicPartition, "from", undelivered, "to", start-1)
+	}
 }
 
 // mayDeliver reports whether a fetch may find records to acquire.

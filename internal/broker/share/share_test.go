@@ -252,6 +252,23 @@ func TestShareGroupSkipsDeletedRecords(t *testing.T) {
 	q.want(q.progress(), "start 3 lag 1")
 }
 
+func TestDeletedRecordsThatWaitForRetryAreLogged(t *testing.T) {
+	q := newQueue(t, 1, "share.redelivery.delay.ms=60000")
+	var log strings.Builder
+	q.Log = &log
+	a := q.worker("a")
+	q.produce("----")
+	q.want(a.fetch(), "0-3×1")
+	q.want(a.ack(0, 3, release, accept, release, release), kafka.None)
+	q.Request(q.Hosts[0], &kmsg.DeleteRecordsRequest{TimeoutMillis: 1000,
+		Topics: []kmsg.DeleteRecordsRequestTopic{{Topic: "t",
+			Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: 3}}}}})
+	q.want(a.fetch(), "")
+	q.want(a.fetch(), "")
+	q.want(strings.Count(log.String(), "deleted before a share group"), 1)
+	q.want(strings.Contains(log.String(), "from=0 to=2 records=2"), true)
+}
+
 func TestAcknowledgementsSurviveFailures(t *testing.T) {
 	for _, victims := range [][]int{{0}, {1}, {2}, {0, 1, 2}} {
 		q := newQueue(t, 3)

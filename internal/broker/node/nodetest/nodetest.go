@@ -44,6 +44,7 @@ type Cluster struct {
 	Config   config.Static  // shared by all nodes
 	MoreDirs []string       // extra data directories, used by all nodes
 	Memory   *memory.Budget // for the nodes that start from now on; nil for no limit
+	Log      io.Writer      // receives what the nodes log from now on; may be nil
 	Check    record.Check   // checks the records of topic t; may be nil
 	// Bucket returns the bucket of a process; it may be nil.
 	Bucket func(*Process) *archive.Bucket
@@ -268,8 +269,18 @@ func (h *Host) Stop() {
 	h.Kill()
 }
 
+// logWriter writes to the cluster's current Log.
+type logWriter struct{ cluster *Cluster }
+
+func (w logWriter) Write(line []byte) (int, error) {
+	if w.cluster.Log == nil {
+		return len(line), nil
+	}
+	return w.cluster.Log.Write(line)
+}
+
 func (h *Host) logger() *slog.Logger {
-	out := io.Discard
+	var out io.Writer = logWriter{h.Cluster}
 	if os.Getenv("GREGOR_TEST_LOG") != "" {
 		out = os.Stderr
 	}
