@@ -35,7 +35,7 @@ var ioPackages = []string{
 	"internal/broker/node/nodetest", // writes the log of a test
 	"internal/service/admin", "internal/service/browse", "internal/service/console", "internal/service/gateway",
 	"internal/service/follow", "internal/service/httpapi", "internal/service/keyed", "internal/service/kit", "internal/service/monitor",
-	"internal/service/apply", "internal/service/registry", "internal/service/streamsreset",
+	"internal/service/apply", "internal/service/registry", "internal/service/loss", "internal/service/streamsreset",
 	"internal/connect", "internal/app", "cmd", "connect", "eventstore", "gregortest", "streams", "test/harness",
 }
 

@@ -22,6 +22,7 @@ type Client struct {
 	Placement    *PlacementClient
 	Backups      *BackupClient
 	Links        *LinkClient
+	Trash        *TrashClient
 }
 
 // sender is how all clients reach the cluster.
@@ -37,7 +38,7 @@ func New(client *kgo.Client, timeout time.Duration) *Client {
 	s := sender{kafka: client, admin: kadm.NewClient(client), timeout: timeout}
 	s.admin.SetTimeoutMillis(int32(timeout.Milliseconds()))
 	nodes := &NodeClient{s}
-	c := &Client{sender: s, Nodes: nodes, Backups: &BackupClient{nodes}, Links: &LinkClient{s, nodes}}
+	c := &Client{sender: s, Nodes: nodes, Backups: &BackupClient{nodes}, Links: &LinkClient{s, nodes}, Trash: &TrashClient{nodes}}
 	c.Access = &AccessClient{sender: s, nodes: nodes, configs: c}
 	c.Groups = &GroupClient{sender: s, topics: c}
 	c.Transactions = &TransactionClient{sender: s, topics: c}
@@ -92,6 +93,9 @@ type PlacementClient struct {
 
 // BackupClient controls the backup and the bucket.
 type BackupClient struct{ nodes *NodeClient }
+
+// TrashClient lists, restores and discards the entries of the trash.
+type TrashClient struct{ nodes *NodeClient }
 
 // LinkClient controls the links to other clusters.
 type LinkClient struct {

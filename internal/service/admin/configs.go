@@ -57,6 +57,12 @@ func (c *Client) AnyBroker(ctx context.Context) (Resource, error) {
 // Name returns the name of the topic, the group or the broker.
 func (r Resource) Name() string { return r.name }
 
+// IsTopic reports whether the resource is a topic.
+func (r Resource) IsTopic() bool { return r.kind == kmsg.ConfigResourceTypeTopic }
+
+// IsBroker reports whether the resource is one broker or all brokers.
+func (r Resource) IsBroker() bool { return r.kind == kmsg.ConfigResourceTypeBroker }
+
 func (r Resource) String() string {
 	switch {
 	case r.kind == kmsg.ConfigResourceTypeTopic:

@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"slices"
 	"time"
@@ -25,6 +26,8 @@ type order struct {
 	patience time.Duration
 	// watch is called for each outcome that is not final. It returns what keeps the work from advancing, or "".
 	watch func(wire.Outcome) string
+	// answer receives each outcome as it was sent, for commands whose outcomes have further fields. It may be nil.
+	answer *json.RawMessage
 }
 
 // control repeats a command until its outcome is final, or until it has not advanced for the duration of patience. It
@@ -64,7 +67,7 @@ func (c *NodeClient) askAny(ctx context.Context, nodes *[]Broker, o order) (outc
 	for ; len(*nodes) > 0; *nodes = (*nodes)[1:] {
 		request := &slowRequest{millis: int32(o.takes.Milliseconds())}
 		wire.SetTag(&request.UnknownTags, o.tag, o.command)
-		if outcome, err = c.askTagged(ctx, (*nodes)[0].ID, request, o.tag); err == nil {
+		if outcome, err = c.askTagged(ctx, (*nodes)[0].ID, request, o); err == nil {
 			return outcome, nil
 		}
 	}
@@ -80,11 +83,17 @@ type slowRequest struct {
 func (r *slowRequest) Timeout() int32          { return r.millis }
 func (r *slowRequest) SetTimeout(millis int32) { r.millis = millis }
 
-// askTagged sends an AlterReplicaLogDirs request, and returns the outcome under a tag of its response.
-func (c *NodeClient) askTagged(ctx context.Context, node int32, request kmsg.Request, tag uint32) (outcome wire.Outcome, err error) {
+// askTagged sends an AlterReplicaLogDirs request, and returns the outcome under the order's tag of its response.
+func (c *NodeClient) askTagged(ctx context.Context, node int32, request kmsg.Request, o order) (outcome wire.Outcome, err error) {
 	response, err := c.kafka.Broker(int(node)).Request(ctx, request)
-	if err == nil && !wire.Tag(&response.(*kmsg.AlterReplicaLogDirsResponse).UnknownTags, tag, &outcome) {
-		outcome.Error = "the node has refused the request: it needs a current version of Gregor, and the permission to alter the cluster"
+	if err != nil {
+		return outcome, err
 	}
-	return outcome, err
+	tags := &response.(*kmsg.AlterReplicaLogDirsResponse).UnknownTags
+	if !wire.Tag(tags, o.tag, &outcome) {
+		outcome.Error = "the node has refused the request: it needs a current version of Gregor, and the permission to alter the cluster"
+	} else if o.answer != nil {
+		wire.Tag(tags, o.tag, o.answer)
+	}
+	return outcome, nil
 }

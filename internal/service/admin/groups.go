@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -318,6 +319,22 @@ func (c *GroupClient) DeleteGroupOffsets(ctx context.Context, name, topic string
 	return g.deletionError(err)
 }
 
+// CheckDeletion returns an error if a group, or its offsets in a topic if that is not empty, are missing or in use.
+func (c *GroupClient) CheckDeletion(ctx context.Context, name, topic string) error {
+	g, err := c.describeGroup(ctx, name)
+	own := slices.DeleteFunc(slices.Clone(g.Offsets), func(o GroupOffset) bool { return o.Topic != topic })
+	isRead := slices.ContainsFunc(own, func(o GroupOffset) bool { return o.Member != "" })
+	switch {
+	case err != nil:
+		return err
+	case topic != "" && len(own) == 0:
+		return withCode(ErrNotFound, "group %q has no offsets in topic %q", name, topic)
+	case isRead || len(g.Members) > 0 && (topic == "" || g.Type == ShareType):
+		return g.inUse()
+	}
+	return nil
+}
+
 func (g Group) deletionError(err error) error {
 	switch {
 	case err == nil:
@@ -409,6 +426,23 @@ func (c *GroupClient) PlanReset(ctx context.Context, name string, partitions []T
 	}
 	g.Group = name
 	return c.planReset(ctx, g, partitions, to)
+}
+
+// PlanOffsets is like PlanReset, for a given offset in each partition. An offset before a partition's start stays as it
+// is, so that a group can get back exactly what it had.
+func (c *GroupClient) PlanOffsets(ctx context.Context, name string, offsets map[TopicPartition]int64, create bool) ([]OffsetReset, error) {
+	partitions := slices.Collect(maps.Keys(offsets))
+	sortByPartition(partitions, func(p TopicPartition) TopicPartition { return p })
+	plan, err := c.PlanReset(ctx, name, partitions, Position{Kind: Latest}, create)
+	for i, p := range plan {
+		offset, end := offsets[partitions[i]], p.After
+		if offset > end {
+			return nil, withCode(kerr.OffsetOutOfRange, "offset %d is beyond the end of %s-%d, which is at %d", offset, p.Topic, p.Partition, end)
+		}
+		plan[i] = OffsetReset{Topic: p.Topic, Partition: p.Partition, Before: p.Before, After: offset, Change: p.Change + offset - end,
+			Records: diagnose.Amount{Unknown: true}}
+	}
+	return plan, err
 }
 
 // PreviewReset is like PlanReset, but also works while the group has members. It also returns the number of members.

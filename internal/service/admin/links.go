@@ -47,7 +47,7 @@ func linkRefusal(link string, outcome wire.Outcome) error {
 			fmt.Sprintf("there is no link %q", link):        wire.NotFound,
 		}[outcome.Error]
 	}
-	return map[wire.Refusal]error{wire.AlreadyExists: ErrExists, wire.NotFound: ErrNotFound}[code]
+	return refusals[code]
 }
 
 // withdrawPromotion replaces the request with a dry run, because it would stay valid for a few seconds. It reports

@@ -20,7 +20,7 @@ func (c *Client) Import(ctx context.Context, batches wire.Import) error {
 		outcome := wire.Outcome{Again: true, Error: "the partition has no leader"}
 		topics, err := c.Topics(ctx, batches.Topic)
 		if err == nil && len(topics) == 1 && int(batches.Partition) < len(topics[0].Partitions) && topics[0].Partitions[batches.Partition].Leader >= 0 {
-			outcome, err = c.Nodes.askTagged(ctx, topics[0].Partitions[batches.Partition].Leader, request, wire.ImportTag)
+			outcome, err = c.Nodes.askTagged(ctx, topics[0].Partitions[batches.Partition].Leader, request, order{tag: wire.ImportTag})
 		}
 		switch {
 		case err == nil && outcome.Error == "":

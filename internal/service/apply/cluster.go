@@ -14,6 +14,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/loss"
 )
 
 // Cluster is a Kafka cluster with its schema registry and its Connect workers.
@@ -40,7 +41,7 @@ type state struct {
 	seesAll       func() error
 	topics        func() (map[string]*liveTopic, error)
 	brokerConfigs func() (map[string]admin.Config, error)
-	inheritances  func() ([]*inheritance, error)
+	inheritances  func() ([]*loss.Inheritance, error)
 	isGregor      func() (bool, error)
 	links         func() (map[string]*topicLink, error)
 	acls          func() ([]auth.ACL, error)

@@ -5,90 +5,78 @@ package apply
 // planner therefore follows each topic's effective values on each broker through the plan, in the order of the changes.
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/loss"
 )
 
-const (
-	cleanupPolicy   = "cleanup.policy"
-	uncleanElection = "unclean.leader.election.enable"
-)
+const cleanupPolicy = "cleanup.policy"
 
-// cleanupLimits are, by policy, the configs that remove more records when they are lowered.
-var cleanupLimits = map[string][]string{
-	"delete":  {"retention.ms", "retention.bytes"},
-	"compact": {"min.compaction.lag.ms", "delete.retention.ms"},
+// Survey counts the records that a plan deletes, and says whether they can come back.
+func (p *Plan) Survey(ctx context.Context, s loss.Surveyor) loss.Report {
+	var deleted []string
+	for _, c := range p.Changes {
+		if c.Action == Delete && c.Kind == "topic" {
+			deleted = append(deleted, c.Name)
+		}
+	}
+	effects := maps.Clone(p.effects)
+	for _, name := range deleted {
+		delete(effects, name)
+	}
+	return append(s.Deletion(ctx, deleted, false), s.Weigh(ctx, effects)...)
 }
 
-// lossKeys are the topic configs that decide which records stay.
-var lossKeys = slices.Concat([]string{cleanupPolicy, config.Tiered, uncleanElection},
-	cleanupLimits["delete"], cleanupLimits["compact"])
-
-// losses says how a topic loses records when its effective configs change.
-func losses(before, after stored) (found []string) {
-	for _, policy := range config.SplitList(after.text(cleanupPolicy)) {
-		isNew := !strings.Contains(before.text(cleanupPolicy), policy)
-		if isNew && policy == "compact" {
-			found = append(found, "compaction keeps only the last record of each key")
-			continue
-		}
-		for _, key := range cleanupLimits[policy] {
-			old, _ := strconv.ParseInt(before.text(key), 10, 64)
-			limit, err := strconv.ParseInt(after.text(key), 10, 64)
-			tighter := err == nil && limit >= 0 && (isNew || old < 0 || limit < old)
-			if tighter {
-				found = append(found, fmt.Sprintf("%s=%d removes records that are kept now", key, limit))
-			}
-		}
+// readInheritances returns one for each broker. After an error, some are missing.
+func (s *state) readInheritances() ([]*loss.Inheritance, error) {
+	cluster, err := s.described()
+	if err != nil {
+		return nil, err
 	}
-	if before.text(config.Tiered) == "true" && after.text(config.Tiered) != "true" {
-		found = append(found, "the records in the bucket are deleted")
-	}
-	if before.text(uncleanElection) != "true" && after.text(uncleanElection) == "true" {
-		found = append(found, "a replica that lacks records can become the leader")
-	}
-	return found
+	return loss.ReadInheritances(s.ctx, s.Admin, cluster.Brokers)
 }
 
 // brokerLosses collects on which brokers a topic loses records, by the kind of loss.
 type brokerLosses map[string][]string
 
-func (l brokerLosses) add(broker string, before, after stored) {
-	for _, loss := range losses(before, after) {
-		l[loss] = append(l[loss], broker)
+// addLosses notes what a topic loses on a broker when its effective configs change.
+func (p *planner) addLosses(l brokerLosses, topic, broker string, before, after stored) {
+	for _, e := range loss.Effects(before, after) {
+		l[e.Text] = append(l[e.Text], broker)
+		p.plan.effects[topic] = append(p.plan.effects[topic], e)
 	}
 }
 
 // lines names the brokers of a loss unless it occurs on all of them.
 func (l brokerLosses) lines(brokers int) (lines []string) {
-	for _, loss := range sortedKeys(l) {
-		if len(l[loss]) < brokers {
-			loss += " (on " + someOf(l[loss]) + ")"
+	for _, text := range sortedKeys(l) {
+		if len(l[text]) < brokers {
+			text += " (on " + someOf(l[text]) + ")"
 		}
-		lines = append(lines, loss)
+		lines = append(lines, text)
 	}
 	return lines
 }
 
 // markTopicLosses marks what the changes to a topic lose, and advances the topic past them.
 func (p *planner) markTopicLosses(c *Change, t *liveTopic, changes []admin.ConfigChange) {
-	relevant := slices.DeleteFunc(slices.Clone(changes), func(one admin.ConfigChange) bool { return !slices.Contains(lossKeys, one.Key) })
-	own, effective := t.own.with(changes), override(t.effective, stored{}.with(relevant))
+	relevant := slices.DeleteFunc(slices.Clone(changes), func(one admin.ConfigChange) bool { return !slices.Contains(loss.Keys, one.Key) })
+	own, effective := t.own.with(changes), stored(loss.Override(t.effective, stored{}.with(relevant)))
 	if len(relevant) > 0 {
 		brokers, unread := p.inheritances()
 		found := brokerLosses{}
 		for _, b := range brokers {
-			effective = override(b.inherited, own)
-			found.add(b.of.String(), override(b.inherited, t.own), effective)
+			effective = loss.Override(b.Inherited, own)
+			p.addLosses(found, t.Name, b.Of.String(), loss.Override(b.Inherited, t.own), effective)
 		}
 		if len(brokers) == 0 {
-			found.add("", t.effective, effective)
+			p.addLosses(found, t.Name, "", t.effective, effective)
 		}
 		c.Losses = found.lines(len(brokers))
 		if unread != nil && slices.ContainsFunc(relevant, isReset) {
@@ -103,17 +91,6 @@ func (p *planner) markTopicLosses(c *Change, t *liveTopic, changes []admin.Confi
 
 func isReset(c admin.ConfigChange) bool { return c.Value == nil }
 
-// override returns the effective lossKeys of a topic with its own configs.
-func override(inherited, own stored) stored {
-	effective := maps.Clone(inherited)
-	for _, key := range lossKeys {
-		if text := own[key]; text != nil {
-			effective[key] = new(brokerDialect.canonical(key, *text))
-		}
-	}
-	return effective
-}
-
 func warnOfHistoryLoss(c *Change, configs stored) {
 	if limits := admin.HistoryLoss(configs); limits != nil {
 		c.warn("with " + strings.Join(limits, " and ") + ", keys lose their oldest records")
@@ -122,14 +99,14 @@ func warnOfHistoryLoss(c *Change, configs stored) {
 
 // markBrokerLosses marks what the changes to one or all brokers lose in the topics that inherit them.
 func (p *planner) markBrokerLosses(c *Change, of admin.Resource, changes []admin.ConfigChange) {
-	if !slices.ContainsFunc(changes, changesLossKey) {
+	if !slices.ContainsFunc(changes, loss.ChangesDefault) {
 		return
 	}
 	brokers, unreadBrokers := p.inheritances()
 	before := make([]stored, len(brokers))
 	for i, b := range brokers {
-		before[i] = b.inherited
-		b.change(of, changes)
+		before[i] = b.Inherited
+		b.Change(of, changes)
 	}
 	topics, unreadTopics := p.topics()
 	unknown := unreadTopics != nil || p.seesAll() != nil
@@ -138,10 +115,10 @@ func (p *planner) markBrokerLosses(c *Change, of admin.Resource, changes []admin
 		t, found := topics[name], brokerLosses{}
 		unknown = unknown || t.unread != nil
 		for i, b := range brokers {
-			found.add(b.of.String(), override(before[i], t.own), override(b.inherited, t.own))
+			p.addLosses(found, name, b.Of.String(), loss.Override(before[i], t.own), loss.Override(b.Inherited, t.own))
 		}
-		for _, loss := range found.lines(len(brokers)) {
-			affected.note(loss, name)
+		for _, text := range found.lines(len(brokers)) {
+			affected.note(text, name)
 		}
 	}
 	c.Losses = affected.lines()
@@ -151,16 +128,4 @@ func (p *planner) markBrokerLosses(c *Change, of admin.Resource, changes []admin
 	if unreadBrokers != nil {
 		c.Losses = append(c.Losses, fmt.Sprintf("possibly, because a default is unknown: %v", unreadBrokers))
 	}
-}
-
-// changesLossKey reports whether a change to a broker is to the default of one of the lossKeys.
-func changesLossKey(c admin.ConfigChange) bool {
-	for _, key := range lossKeys {
-		for _, synonym := range config.TopicKey(key).Synonyms {
-			if synonym.Name == c.Key {
-				return true
-			}
-		}
-	}
-	return false
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/security/auth"
+	"github.com/gregorhq/gregor/internal/service/loss"
 )
 
 // Options say how far a plan may go.
@@ -95,6 +96,7 @@ type Plan struct {
 	cluster *Cluster
 	spec    *Spec
 	options Options
+	effects map[string][]loss.Effect // by topic
 	report  func(string)
 }
 
@@ -127,7 +129,7 @@ func (c *Cluster) Plan(ctx context.Context, spec *Spec, o Options) (*Plan, error
 		return nil, fmt.Errorf("the files are for the cluster %q, but this is %q: check the address; "+
 			"for a restored cluster or a standby, change the field cluster", spec.Cluster, described.ID)
 	}
-	p.plan = &Plan{Cluster: described.ID, Changes: []*Change{}, cluster: c, spec: spec, options: o}
+	p.plan = &Plan{Cluster: described.ID, Changes: []*Change{}, cluster: c, spec: spec, options: o, effects: map[string][]loss.Effect{}}
 	p.planSections()
 	if err := ctx.Err(); err != nil {
 		return nil, err

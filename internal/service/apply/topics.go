@@ -11,13 +11,14 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/loss"
 )
 
 // liveTopic is a topic in the cluster.
 type liveTopic struct {
 	admin.Topic
 	own       stored
-	effective stored // only the lossKeys
+	effective stored // only the loss.Keys
 	unread    error  // why the configs are unknown
 }
 
@@ -40,7 +41,7 @@ func (s *state) readTopics() (map[string]*liveTopic, error) {
 			t.unread = fmt.Errorf("read the configs of %v: %w", r, err)
 		}
 		for _, c := range configs {
-			if slices.Contains(lossKeys, c.Key) {
+			if slices.Contains(loss.Keys, c.Key) {
 				t.effective[c.Key] = c.Value
 			}
 		}
