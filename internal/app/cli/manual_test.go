@@ -29,6 +29,7 @@ var guides = map[string]string{
 	"support":   "../operate/troubleshooting.md#report-a-bug",
 	"top":       "../operate/top.md",
 	"topic":     "topics.md",
+	"trash":     "../operate/trash.md",
 	"user":      "../secure/acls.md",
 }
 

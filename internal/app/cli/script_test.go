@@ -26,7 +26,7 @@ var rewrite = flag.Bool("rewrite", false, "write the output of commands to testd
 //
 // Text that differs from run to run is replaced with placeholders such as <time>. In a script that begins with
 // "# on disk", DIR is the broker's data directory. A script that begins with "# with a schema registry" also runs a
-// registry.
+// registry. What commands say about losses is left out.
 func TestScripts(t *testing.T) {
 	t.Parallel()
 	scripts, err := filepath.Glob("testdata/*.txt")
@@ -69,7 +69,7 @@ func runScript(t *testing.T, name string) {
 			out.WriteString(strings.TrimSuffix("< "+line, "< ") + map[bool]string{true: "<"}[line == ""] + "\n")
 		}
 		got := sh.run(strings.Join(block.input, "\n"), words(t, strings.ReplaceAll(block.command, "DIR", dir))...)
-		out.WriteString(normalize(got.text(), broker.Addr(), dir))
+		out.WriteString(normalize(got.apartFromLosses().text(), broker.Addr(), dir))
 	}
 	if out.String() == string(text) {
 		return

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -80,10 +81,19 @@ func (sh *shell) start(options ...gregortest.Option) *gregortest.Broker {
 
 func (sh *shell) run(stdin string, args ...string) result { return runIn(sh.env, stdin, args...) }
 
-// must runs a command and returns its output. The command must succeed and print nothing to stderr.
+// lossNotices matches what a command says about a loss, and about how to undo it.
+var lossNotices = regexp.MustCompile(`(?m)^gregor: (to undo: .*\n|((topic|group) \S+|the trash|the backup|connector \S+) (lost|will lose|would lose) .*\n(  .*\n)*)`)
+
+// apartFromLosses leaves out the lossNotices, which have tests of their own.
+func (r result) apartFromLosses() result {
+	r.stderr = lossNotices.ReplaceAllString(r.stderr, "")
+	return r
+}
+
+// must runs a command and returns its output. The command must succeed, and print nothing to stderr but lossNotices.
 func (sh *shell) must(stdin string, args ...string) string {
 	sh.t.Helper()
-	r := sh.run(stdin, args...)
+	r := sh.run(stdin, args...).apartFromLosses()
 	if r.status != 0 || r.stderr != "" {
 		sh.t.Fatalf("gregor %s: status %d\n%s", strings.Join(args, " "), r.status, r.stderr)
 	}

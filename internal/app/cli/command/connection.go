@@ -53,6 +53,16 @@ func (c *Connection) Flags(cmd *cobra.Command, f *pflag.FlagSet) {
 	_ = cmd.RegisterFlagCompletionFunc("bootstrap", cobra.NoFileCompletions)
 }
 
+// Given returns the flags with which the user has chosen the cluster, so that a suggested command reaches the same one.
+func (c *Connection) Given() (flags []string) {
+	for _, f := range [][2]string{{"--context", c.Context}, {"--command-config", c.CommandConfig}, {"-b", c.Bootstrap}} {
+		if f[1] != "" {
+			flags = append(flags, f[:]...)
+		}
+	}
+	return flags
+}
+
 // Environment returns the environment of the running command.
 func (c *Connection) Environment() Environment { return EnvironmentOf(c.cmd) }
 

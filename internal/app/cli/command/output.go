@@ -9,6 +9,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"golang.org/x/term"
 )
 
 // Table prints aligned columns without borders. Numeric columns are right-aligned.
@@ -150,5 +152,6 @@ func IsTerminal(stream any) bool {
 		return false
 	}
 	info, err := f.Stat()
-	return err == nil && info.Mode()&os.ModeCharDevice != 0 && f.Name() != os.DevNull
+	isDevice := err == nil && info.Mode()&os.ModeCharDevice != 0 // as /dev/null is, too
+	return isDevice && term.IsTerminal(int(f.Fd()))
 }

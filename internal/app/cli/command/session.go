@@ -24,15 +24,28 @@ type Session struct {
 	Flags  *Connection
 	Admin  *admin.Client
 	Client *kgo.Client // the one that Admin uses
+
+	restart func() // nil for long-running commands
+}
+
+// RestartTimeout gives a command all of --timeout again, such as after it has waited for the user. It replaces Ctx.
+func (s *Session) RestartTimeout() {
+	if s.restart != nil {
+		s.restart()
+	}
 }
 
 // Command adds the -o flag to a command and connects it to the cluster before it runs. Once it is connected, the
 // Command has to finish within --timeout.
 func (c *Connection) Command(cmd *cobra.Command, run func(s *Session, args []string) error) *cobra.Command {
 	return c.LongCommand(cmd, func(s *Session, args []string) error {
-		ctx, cancel := context.WithTimeout(s.Ctx, c.Timeout)
-		defer cancel()
-		s.Ctx = ctx
+		unlimited, cancel := s.Ctx, func() {}
+		defer func() { cancel() }()
+		s.restart = func() {
+			cancel()
+			s.Ctx, cancel = context.WithTimeout(unlimited, c.Timeout)
+		}
+		s.restart()
 		return run(s, args)
 	})
 }
@@ -51,7 +64,7 @@ func (c *Connection) LongCommand(cmd *cobra.Command, run func(s *Session, args [
 				return err
 			}
 			defer client.Close()
-			return c.Explain(run(&Session{ctx, cmd, c, admin.New(client, c.Timeout), client}, args))
+			return c.Explain(run(&Session{Ctx: ctx, Cmd: cmd, Flags: c, Admin: admin.New(client, c.Timeout), Client: client}, args))
 		})
 	}
 	return cmd

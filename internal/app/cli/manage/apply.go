@@ -10,13 +10,14 @@ import (
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/service/apply"
+	"github.com/gregorhq/gregor/internal/service/loss"
 )
 
 type applyFlags struct {
 	sectionFlags
 	options apply.Options
 	files   []string
-	yes     bool
+	guard
 }
 
 // Apply returns the command "gregor apply".
@@ -47,7 +48,7 @@ JSON fields: cluster, notes, changes (action, kind, name, source, details, loses
 	flags.BoolVar(&o.Force, "force", false, "allow pruning a whole section or with another cluster's export,\nand changes that may lock you out")
 	flags.BoolVar(&o.SetSecrets, "set-secrets", false, "also set the passwords of existing users")
 	flags.BoolVar(&o.KeepTopics, "keep-topics", false, "leave existing topics as they are")
-	f.flags(cmd)
+	f.sectionFlags.flags(cmd)
 	f.OutputFlag(cmd)
 	return cmd
 }
@@ -74,13 +75,20 @@ func (f *applyFlags) run(cmd *cobra.Command) error {
 		if err != nil {
 			return err
 		}
+		f.dryRun = f.options.DryRun
+		report := plan.Survey(s.Ctx, f.surveyor(s))
 		if f.options.DryRun || len(plan.Changes) == 0 {
+			defer f.show(cmd, report, loss.Would)
 			return printDrift(s, plan)
 		}
-		if err := f.approve(s, plan); err != nil {
+		if err := f.approvePlan(s, plan, report); err != nil {
 			return err
 		}
-		return runApplyPlan(s, plan)
+		if err := runApplyPlan(s, plan); err != nil {
+			return err
+		}
+		f.conclude(s, report)
+		return nil
 	})
 }
 
@@ -95,12 +103,12 @@ func printDrift(s *command.Session, plan *apply.Plan) error {
 	return err
 }
 
-// approve shows the plan, and asks unless the command has --yes.
-func (f *applyFlags) approve(s *command.Session, plan *apply.Plan) error {
+// approvePlan shows the plan, and asks unless the command has --yes.
+func (f *applyFlags) approvePlan(s *command.Session, plan *apply.Plan, report loss.Report) error {
 	if !f.yes {
-		question := fmt.Sprintf("%sThis changes the cluster %s at %s.",
-			applyPlanText(plan), command.Cell(plan.Cluster), f.Address)
-		if err := confirm(s.Cmd, question); err != nil {
+		question := fmt.Sprintf("%s%sThis changes the cluster %s at %s.",
+			applyPlanText(plan), lossText(report, loss.Will, ""), command.Cell(plan.Cluster), f.Address)
+		if err := f.insist(s.Cmd, nil, question); err != nil {
 			return err
 		}
 		return plan.CheckCurrent(s.Ctx)

@@ -1,6 +1,7 @@
 package manage
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -19,10 +20,15 @@ func Backup() *cobra.Command {
 	c := new(command.Connection)
 	var retention retentionFlag
 	var interval time.Duration
+	var g guard
 	start := backupAction(c, "start", "Start the backup, or change its settings", func(s *command.Session) (wire.BackupCommand, error) {
 		request := wire.BackupCommand{Action: wire.StartBackup, RetentionMs: retention.milliseconds(), IntervalMs: interval.Milliseconds()}
-		return request, retention.checkUnit(s)
+		if err := retention.checkUnit(s); err != nil {
+			return request, err
+		}
+		return request, retention.approve(s, &g)
 	})
+	g.flags(start, "only show which moments a new retention gives up")
 	start.Flags().Var(&retention, "retention", "how far back a restore can go (at first 7d)")
 	start.Flags().Var((*command.Duration)(&interval), "interval", "time between two restorable moments (at first 5s)")
 	plain := func(action wire.BackupAction, short string) *cobra.Command {
@@ -54,6 +60,9 @@ func backupAction(c *command.Connection, name, short string, prepare func(*comma
 	return c.LongCommand(&cobra.Command{Use: name, Short: short, Example: "  gregor backup " + name, Args: command.NoArguments},
 		func(s *command.Session, _ []string) error {
 			request, err := prepare(s)
+			if errors.Is(err, errDryRun) {
+				return nil
+			}
 			if err != nil {
 				return err
 			}

@@ -1,12 +1,15 @@
 package manage
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/base/timetext"
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
+	"github.com/gregorhq/gregor/internal/service/loss"
 )
 
 // retentionFlag is the value of "backup start --retention". It keeps the text, because "6m" may have been meant as months.
@@ -39,5 +42,21 @@ func (r *retentionFlag) checkUnit(s *command.Session) error {
 			r.text, diagnose.Duration(time.Duration(status.RetentionMs)*time.Millisecond), spellings)
 	}
 	s.Notice("warning: --retention %s counts minutes: %s", r.text, spellings)
+	return nil
+}
+
+// errDryRun ends a backup command that has printed what it would do.
+var errDryRun = errors.New("dry run")
+
+// approve names the moments that the retention gives up, and asks.
+func (r *retentionFlag) approve(s *command.Session, g *guard) error {
+	var report loss.Report
+	if r.Duration > 0 {
+		report = g.surveyor(s).BackupRetention(s.Ctx, time.Duration(r.Duration))
+	}
+	if stop, err := g.stops(s, report); stop {
+		return cmp.Or(err, errDryRun)
+	}
+	g.show(s.Cmd, report, loss.Will)
 	return nil
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/gregorhq/gregor/internal/cluster/placement"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/loss"
 )
 
 func clusterDrain(c *command.Connection) *cobra.Command {
@@ -47,6 +48,7 @@ func (m *mover) drain(s *command.Session, nodes []int32) error {
 			return fmt.Errorf("node %d is not serving and has no replicas", id)
 		}
 	}
+	noteStrandedEntries(s, nodes)
 	plan := layout.Plan()
 	stuck := plan.Evacuate(nodes, placement.ForDrain, placement.Scope{})
 	// Offline partitions must not keep the others from getting their copies back.
@@ -68,6 +70,12 @@ func (m *mover) drain(s *command.Session, nodes []int32) error {
 		return err
 	}
 	return awaitDrain(s, nodes, layout)
+}
+
+// noteStrandedEntries names the entries of the trash that need the nodes. A drain moves only replicas.
+func noteStrandedEntries(s *command.Session, nodes []int32) {
+	report := new(guard).surveyor(s).NodeRemoval(s.Ctx, nodes)
+	fmt.Fprint(s.Cmd.ErrOrStderr(), lossText(report, loss.Would, "gregor: without "+nodesText(nodes)+", "))
 }
 
 // drainError explains the first replica that cannot move. It returns nil if there is none.

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
+	"github.com/gregorhq/gregor/internal/service/loss"
 )
 
 // printNode prints the result of a command that changed a node.
@@ -23,6 +24,7 @@ func printNode(s *command.Session, id int32, done string) error {
 }
 
 func clusterRemove(c *command.Connection) *cobra.Command {
+	var g guard
 	vote, discard := false, false
 	cmd := c.Command(&cobra.Command{
 		Use:   "remove NODE",
@@ -41,6 +43,16 @@ JSON fields: node, done.`,
 		if err != nil {
 			return err
 		}
+		var report loss.Report
+		if discard && !vote {
+			report = g.surveyor(s).OnlyCopies(s.Ctx, id)
+		}
+		if !vote {
+			report = append(report, g.surveyor(s).NodeRemoval(s.Ctx, []int32{id})...)
+		}
+		if stop, err := g.stops(s, report); stop {
+			return err
+		}
 		if vote {
 			if err := s.Admin.Nodes.RemoveVoter(s.Ctx, id); err != nil {
 				return doneIf(errors.Is(err, kerr.VoterNotFound), err)
@@ -50,6 +62,7 @@ JSON fields: node, done.`,
 		if err := s.Admin.Placement.RemoveNode(s.Ctx, id, discard); err != nil {
 			return doneIf(errors.Is(err, kerr.BrokerIDNotRegistered), err)
 		}
+		g.show(s.Cmd, report, loss.Did)
 		if connection, err := c.Resolve(); err == nil && connection.TLS != nil {
 			s.Notice("the node's disk still has its keys: wipe it, or see \"gregor cluster rotate-authority --help\"")
 		}
@@ -57,6 +70,7 @@ JSON fields: node, done.`,
 	})
 	cmd.Flags().BoolVar(&vote, "vote", false, "only remove the node from the metadata quorum")
 	cmd.Flags().BoolVar(&discard, "discard-data", false, "also remove a node that has the only copy of a partition")
+	g.flags(cmd, showLoss)
 	return ifExists("node or its vote", cmd)
 }
 

@@ -7,16 +7,17 @@ import (
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/loss"
 )
 
 func configSet(c *command.Connection) *cobra.Command {
 	var of resourceFlags
-	dryRun := false
+	var g guard
 	cmd := c.Command(&cobra.Command{
 		Use:   "set KEY=VALUE…",
 		Short: "Change the configs of a topic, a broker, all brokers or a group",
 		Long: `The changes are applied atomically and take effect immediately. A key that a broker ignores or does not
-know is reported as "stored", with the reason.
+know is reported as "stored", with the reason. On a terminal, the command asks before it deletes records for good.
 
 JSON fields of each item: key, value, and caveat for such a key.`,
 		Example: `  gregor config set --topic orders retention.ms=3600000
@@ -30,16 +31,16 @@ JSON fields of each item: key, value, and caveat for such a key.`,
 		if err != nil {
 			return err
 		}
-		return changeConfigs(s, &of, changes, dryRun)
+		return changeConfigs(s, &of, changes, &g)
 	})
 	of.flags(cmd, c)
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only check whether the changes are valid")
+	g.flags(cmd, "only check the changes, and show what they would delete")
 	return cmd
 }
 
 func configUnset(c *command.Connection) *cobra.Command {
 	var of resourceFlags
-	dryRun := false
+	var g guard
 	cmd := c.Command(&cobra.Command{
 		Use:     "unset KEY…",
 		Aliases: []string{"delete"},
@@ -54,27 +55,47 @@ func configUnset(c *command.Connection) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return changeConfigs(s, &of, changes, dryRun)
+		return changeConfigs(s, &of, changes, &g)
 	})
 	of.flags(cmd, c)
-	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "only check whether the changes are valid")
+	g.flags(cmd, "only check the changes, and show what they would delete")
 	return cmd
 }
 
-func changeConfigs(s *command.Session, of *resourceFlags, changes []admin.ConfigChange, dryRun bool) error {
+func changeConfigs(s *command.Session, of *resourceFlags, changes []admin.ConfigChange, g *guard) error {
 	resource, err := of.resource(s.Cmd.Flags())
 	if err != nil {
 		return err
 	}
-	if err := alterConfigs(s, resource, changes, dryRun); err != nil {
+	report, err := g.approveConfigs(s, changes, resource)
+	if err != nil {
 		return err
 	}
-	if dryRun {
+	if err := alterConfigs(s, resource, changes, g.dryRun); err != nil {
+		return err
+	}
+	defer g.conclude(s, report)
+	if g.dryRun {
 		s.Notice("dry run: the changes are valid; nothing was changed")
 	}
-	checked := checkEffects(s, resource, changes, dryRun)
+	checked := checkEffects(s, resource, changes, g.dryRun)
 	return s.Print(checked, func(w *strings.Builder) error {
 		writeEffects(w, resource, checked)
 		return nil
 	})
+}
+
+// approveConfigs is guard.approve for changes to configs. It does not ask about changes that the cluster would refuse.
+func (g *guard) approveConfigs(s *command.Session, changes []admin.ConfigChange, resources ...admin.Resource) (report loss.Report, _ error) {
+	for _, of := range resources {
+		own := g.surveyor(s).ConfigChange(s.Ctx, of, changes)
+		s.RestartTimeout()
+		if len(own) > 0 && (g.dryRun || g.mayAsk(s.Cmd)) {
+			if err := timedStep(s, func(s *command.Session) error { return alterConfigs(s, of, changes, true) }); err != nil {
+				return nil, err
+			}
+		}
+		report = append(report, own...)
+	}
+	return report, g.approve(s, report)
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
+	"github.com/gregorhq/gregor/internal/service/loss"
 )
 
 // connectorLag is the number of records that a connector has yet to copy. Kafka Connect does not report it.
@@ -41,6 +42,7 @@ type reportedOffsets struct {
 }
 
 func connectorOffsets(f *connectorFlags) *cobra.Command {
+	var g guard
 	reset := false
 	c := f.command(&cobra.Command{
 		Use:   "offsets CONNECTOR",
@@ -58,8 +60,11 @@ JSON fields of each item: partition, offset, lag (records, up_to, delayed, error
 		Args: command.Exactly(1, "connector"),
 	}, func(s *connectorSession, args []string) error {
 		name, path := args[0], "/"+url.PathEscape(args[0])
+		if g.dryRun && !reset {
+			return command.WrongUsage("--dry-run needs --reset")
+		}
 		if reset {
-			if err := s.call(http.MethodDelete, path+"/offsets", nil, nil); err != nil {
+			if err := s.resetOffsets(&g, name, path); err != nil || g.dryRun {
 				return err
 			}
 		}
@@ -96,7 +101,40 @@ JSON fields of each item: partition, offset, lag (records, up_to, delayed, error
 		return nil
 	})
 	c.Flags().BoolVar(&reset, "reset", false, "delete all offsets")
-	return c
+	return g.flags(c, showLoss)
+}
+
+// resetOffsets deletes a connector's offsets. It prints them, because nothing else remembers them.
+func (s *connectorSession) resetOffsets(g *guard, name, path string) error {
+	var current reportedOffsets
+	unread := s.call(http.MethodGet, path+"/offsets", nil, &current)
+	if unread != nil && g.dryRun {
+		return unread
+	}
+	var positions []string
+	for _, o := range current.Offsets {
+		if string(o.Offset) != "null" {
+			positions = append(positions, readable(o.Partition)+": "+readable(o.Offset))
+		}
+	}
+	const why = "nothing keeps a connector's old offsets"
+	var report loss.Report
+	if unread != nil {
+		report = loss.Irreversible("connector "+name, "its positions", why, "not checked: its offsets ("+unread.Error()+")")
+	} else if len(positions) > 0 {
+		report = loss.Irreversible("connector "+name, command.Plural(len(positions), "position"), why, positions...)
+	}
+	if err := g.ask(s.cmd, report); err != nil {
+		return err
+	}
+	if g.dryRun {
+		return endDryRun(s.cmd, s.flags.Output, report)
+	}
+	if err := s.call(http.MethodDelete, path+"/offsets", nil, nil); err != nil {
+		return err
+	}
+	g.show(s.cmd, report, loss.Did)
+	return nil
 }
 
 func (r reportedOffsets) write(w *strings.Builder, sink bool) error {

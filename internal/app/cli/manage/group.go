@@ -1,9 +1,6 @@
 package manage
 
 import (
-	"errors"
-	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -99,69 +96,4 @@ func listLags(s *command.Session, matches func(string) bool) error {
 		}
 		return t
 	})
-}
-
-func groupDelete(c *command.Connection) *cobra.Command {
-	var topics []string
-	missingOK := false
-	cmd := c.Command(&cobra.Command{
-		Use:     "delete GROUP…",
-		Aliases: []string{"rm"},
-		Short:   "Delete groups, or their offsets for specific topics",
-		Long: `Stop the members of a group first: a group with members cannot be deleted.
-
-JSON fields of each item: group, topic (empty for all), deleted, error.`,
-		Example: `  gregor group delete billing
-  gregor group delete billing --topic orders`,
-		Args:              command.AtLeast(1, "group name"),
-		ValidArgsFunction: c.CompleteGroups,
-	}, func(s *command.Session, args []string) error {
-		type outcome struct {
-			Group   string `json:"group"`
-			Topic   string `json:"topic"`
-			Deleted bool   `json:"deleted"`
-			Error   string `json:"error,omitempty"`
-		}
-		outcomes, failures := []outcome{}, []error(nil)
-		note := func(group, topic string, err error) {
-			o := outcome{Group: group, Topic: topic, Deleted: err == nil}
-			if missingOK && isMissing(err) {
-				s.Notice("%v", err)
-			} else if err = c.Explain(err); err != nil {
-				o.Error = err.Error()
-				failures = append(failures, err)
-			}
-			outcomes = append(outcomes, o)
-		}
-		for _, name := range args {
-			warning := stateWarning(s, name)
-			if len(topics) == 0 {
-				note(name, "", s.Admin.Groups.DeleteGroup(s.Ctx, name))
-			}
-			for _, topic := range topics {
-				note(name, topic, s.Admin.Groups.DeleteGroupOffsets(s.Ctx, name, topic))
-			}
-			changed := slices.ContainsFunc(outcomes, func(o outcome) bool { return o.Group == name && o.Deleted })
-			if changed && warning != "" {
-				s.Notice("warning: %s", warning)
-			}
-		}
-		err := s.Print(outcomes, func(w *strings.Builder) error {
-			for _, o := range outcomes {
-				switch {
-				case !o.Deleted:
-				case o.Topic == "":
-					fmt.Fprintf(w, "deleted group %s\n", command.Cell(o.Group))
-				default:
-					fmt.Fprintf(w, "deleted the offsets of group %s in topic %s\n", command.Cell(o.Group), o.Topic)
-				}
-			}
-			return nil
-		})
-		return errors.Join(append(failures, err)...)
-	})
-	cmd.Flags().BoolVar(&missingOK, command.IfExists, false, "succeed if a group or its offsets do not exist")
-	cmd.Flags().StringSliceVar(&topics, "topic", nil, "delete only the offsets for this `TOPIC`; can be repeated")
-	_ = cmd.RegisterFlagCompletionFunc("topic", c.CompleteTopics)
-	return command.ArgumentFlag(cmd, "group", c.CompleteGroups)
 }

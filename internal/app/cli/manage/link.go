@@ -15,6 +15,7 @@ import (
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/loss"
 )
 
 // Link returns the command "gregor link".
@@ -91,9 +92,11 @@ func linkPause(c *command.Connection) *cobra.Command {
 }
 
 func linkResume(c *command.Connection) *cobra.Command {
+	var g guard
 	request := &wire.LinkCommand{Action: wire.ResumeLink}
 	cmd := linkAction(c, request, &cobra.Command{Use: "resume NAME", Short: "Go on copying paused or failed topics",
-		Example: "  gregor link resume old\n  gregor link resume old --topic orders --discard"}, changeLink)
+		Example: "  gregor link resume old\n  gregor link resume old --topic orders --discard"}, g.discarding(changeLink))
+	g.flags(cmd, showLoss)
 	cmd.Flags().BoolVar(&request.SkipGap, "skip-gap", false, "go on without what the source has deleted")
 	cmd.Flags().BoolVar(&request.Discard, "discard", false, "delete the copy, and copy the topic again")
 	cmd.MarkFlagsMutuallyExclusive("skip-gap", "discard")
@@ -187,11 +190,17 @@ func promoteLink(s *command.Session, request wire.LinkCommand) error {
 }
 
 func linkFailover(c *command.Connection) *cobra.Command {
-	return linkAction(c, &wire.LinkCommand{Action: wire.FailOverLink}, &cobra.Command{Use: "failover NAME", Short: "Open the topics at once, without the source",
+	var g guard
+	cmd := linkAction(c, &wire.LinkCommand{Action: wire.FailOverLink}, &cobra.Command{Use: "failover NAME", Short: "Open the topics at once, without the source",
 		Long: `Open the topics at once, and abort their open transactions. What was not copied is lost. This cannot be undone.
 The command prints what differed at the last contact, and never waits for it.
 If the source still works, use "gregor link promote".`,
 		Example: "  gregor link failover old"}, func(s *command.Session, request wire.LinkCommand) error {
+		if g.dryRun || g.mayAsk(s.Cmd) { // a script's failover must not wait, and the result says the same
+			if stop, err := g.stops(s, g.surveyor(s).Failover(s.Ctx, request.Name, request.Topics)); stop {
+				return err
+			}
+		}
 		outcome, err := controlLink(s, request)
 		if err != nil {
 			return err
@@ -204,15 +213,35 @@ If the source still works, use "gregor link promote".`,
 			return err
 		})
 	})
+	return g.flags(cmd, showLoss)
+}
+
+// discarding guards a command that deletes copies if it has --discard.
+func (g *guard) discarding(run func(*command.Session, wire.LinkCommand) error) func(*command.Session, wire.LinkCommand) error {
+	return func(s *command.Session, request wire.LinkCommand) error {
+		var report loss.Report
+		if request.Discard {
+			report = g.surveyor(s).Discard(s.Ctx, request.Name, request.Topics)
+		}
+		if stop, err := g.stops(s, report); stop {
+			return err
+		}
+		if err := run(s, request); err != nil {
+			return err
+		}
+		g.conclude(s, report)
+		return nil
+	}
 }
 
 func linkDelete(c *command.Connection) *cobra.Command {
+	var g guard
 	request := &wire.LinkCommand{Action: wire.DeleteLink}
 	cmd := linkAction(c, request, &cobra.Command{Use: "delete NAME", Short: "Delete a link, and keep its open topics",
 		Long: `"gregor apply --prune" keeps a link's topics, with their configs and schemas, while the link exists. If you use that
 command, add them to its files first.`,
 		Example: "  gregor link delete old"},
-		func(s *command.Session, request wire.LinkCommand) error {
+		g.discarding(func(s *command.Session, request wire.LinkCommand) error {
 			if _, err := controlLink(s, request); err != nil {
 				return doneIf(isMissing(err), err)
 			}
@@ -220,7 +249,8 @@ command, add them to its files first.`,
 				_, err := fmt.Fprintln(w, "deleted link", request.Name)
 				return err
 			})
-		})
+		}))
+	g.flags(cmd, showLoss)
 	cmd.Flags().BoolVar(&request.Discard, "discard", false, "also delete the copies that are not open")
 	return ifExists("link", cmd)
 }

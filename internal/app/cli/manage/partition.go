@@ -13,6 +13,7 @@ import (
 	"github.com/gregorhq/gregor/internal/cluster/placement"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/service/loss"
 )
 
 // Partition returns the command "gregor partition".
@@ -89,6 +90,7 @@ JSON fields of each item: topic, partition, leader, leader_epoch, replicas, isr,
 }
 
 func partitionElect(c *command.Connection) *cobra.Command {
+	var g guard
 	unclean := false
 	cmd := c.Command(&cobra.Command{
 		Use:   "elect [TOPIC[:PARTITION,…]…]",
@@ -114,6 +116,13 @@ JSON fields of each item: topic, partition, elected, error.`,
 			if partitions, err = s.Partitions(args); err != nil {
 				return err
 			}
+		}
+		var report loss.Report
+		if unclean {
+			report = g.surveyor(s).UncleanElection(s.Ctx, partitions)
+		}
+		if stop, err := g.stops(s, report); stop {
+			return err
 		}
 		elections, err := s.Admin.ElectLeaders(s.Ctx, partitions, unclean)
 		if err != nil {
@@ -149,6 +158,7 @@ JSON fields of each item: topic, partition, elected, error.`,
 		})
 		return errors.Join(append(failures, err)...)
 	})
+	g.flags(cmd, showLoss)
 	cmd.Flags().BoolVar(&unclean, "unclean", false, "elect replicas that are not in sync; can lose records")
 	return command.ArgumentFlag(cmd, "topic", c.CompleteTopics)
 }

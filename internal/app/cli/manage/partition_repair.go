@@ -3,15 +3,18 @@ package manage
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/loss"
 )
 
 func partitionRepair(c *command.Connection) *cobra.Command {
+	var g guard
 	acceptLoss := false
 	cmd := c.LongCommand(&cobra.Command{
 		Use:   "repair [TOPIC[:PARTITION,…]…]",
@@ -46,6 +49,15 @@ JSON fields of each item: topic, partition, node, damage, repaired, lost (pairs 
 		if err := noteUnchecked(s, len(repairs), missing); err != nil {
 			return err
 		}
+		if acceptLoss && g.mayAsk(s.Cmd) {
+			trials := slices.Clone(repairs)
+			for i := range trials {
+				_ = s.Admin.Repair(s.Ctx, &trials[i], true) // the report has the error
+			}
+			if err := g.approve(s, loss.Repairs(trials)); err != nil {
+				return err
+			}
+		}
 		var failures []error
 		for i := range repairs {
 			failures = append(failures, s.Admin.Repair(s.Ctx, &repairs[i], !acceptLoss))
@@ -61,6 +73,7 @@ JSON fields of each item: topic, partition, node, damage, repaired, lost (pairs 
 		return errors.Join(append(failures, err)...)
 	})
 	cmd.Flags().BoolVar(&acceptLoss, "accept-loss", false, "repair the partitions; cannot be undone")
+	g.yesFlag(cmd)
 	return command.ArgumentFlag(withAllowUnchecked(cmd), "topic", c.CompleteTopics)
 }
 

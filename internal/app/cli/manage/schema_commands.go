@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
+	"github.com/gregorhq/gregor/internal/service/loss"
 	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
@@ -211,6 +212,7 @@ JSON fields: compatible, problems.`,
 }
 
 func schemaDelete(r *command.RegistryFlags) *cobra.Command {
+	var g guard
 	version, permanent := 0, false
 	c := withRegistry(r, &cobra.Command{
 		Use:     "delete SUBJECT",
@@ -248,7 +250,18 @@ JSON: the numbers of the deleted versions.`,
 	})
 	c.Flags().IntVar(&version, "version", 0, "delete only this version `NUMBER`")
 	c.Flags().BoolVar(&permanent, "permanent", false, "delete permanently")
-	return c
+	c.PreRunE = func(cmd *cobra.Command, args []string) error { // before --timeout begins
+		if !permanent {
+			return nil
+		}
+		what := "all its versions"
+		if version > 0 {
+			what = fmt.Sprint("version ", version)
+		}
+		return g.ask(cmd, loss.Irreversible("subject "+args[0], what, "--permanent removes schemas for good",
+			"records that use a removed schema can no longer be decoded"))
+	}
+	return g.yesFlag(c)
 }
 
 // isUnknownSchema reports whether err means that a subject or version does not exist.

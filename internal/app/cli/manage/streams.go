@@ -11,6 +11,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/loss"
 	"github.com/gregorhq/gregor/internal/service/streamsreset"
 )
 
@@ -28,9 +29,9 @@ func Streams() *cobra.Command {
 
 // applicationReset is one run of "gregor streams reset".
 type applicationReset struct {
-	request     streamsreset.Request
-	to          string
-	dryRun, yes bool
+	request streamsreset.Request
+	to      string
+	guard
 }
 
 func streamsReset(c *command.Connection) *cobra.Command {
@@ -38,8 +39,8 @@ func streamsReset(c *command.Connection) *cobra.Command {
 	cmd := c.LongCommand(&cobra.Command{
 		Use:   "reset APP",
 		Short: "Make a stream application start over with empty state",
-		Long: `The command deletes the application's internal topics, and then moves its offsets in the input topics. This cannot
-be undone. Stop all instances first. If the command is interrupted, run it again before you start the application.
+		Long: `The command deletes the application's internal topics, and then moves its offsets in the input topics. If the trash
+keeps those topics, the command prints how to undo it. Stop all instances first. If the command is interrupted, run it again before you start the application.
 
 Output topics keep their records. Java instances must clean their state directories before they start again.
 
@@ -60,8 +61,7 @@ deleted), done.`,
 	f.StringSliceVar(&r.request.Inputs, "input-topic", nil, "also move the offsets in this `TOPIC`; can be repeated")
 	f.StringSliceVar(&r.request.Delete, "delete-topic", nil, "treat this `TOPIC` as internal; can be repeated")
 	f.StringSliceVar(&r.request.Keep, "keep-topic", nil, "do not delete this `TOPIC`; can be repeated")
-	f.BoolVar(&r.dryRun, "dry-run", false, "show what would be changed")
-	f.BoolVarP(&r.yes, "yes", "y", false, "do not ask for confirmation")
+	r.flags(cmd, "show what would be changed")
 	for _, flag := range []string{"input-topic", "delete-topic", "keep-topic"} {
 		_ = cmd.RegisterFlagCompletionFunc(flag, c.CompleteTopics)
 	}
@@ -87,8 +87,14 @@ func (r *applicationReset) run(s *command.Session, args []string) error {
 		return err
 	}
 	failure := plan.Check()
-	if failure == nil && !r.dryRun {
-		plan, err = r.confirmed(s, client, plan)
+	var report loss.Report
+	if failure == nil {
+		report = r.survey(s, plan)
+	}
+	if r.dryRun {
+		r.show(s.Cmd, report, loss.Would)
+	} else if failure == nil {
+		plan, err = r.confirmed(s, client, plan, report)
 		if err != nil {
 			return err
 		}
@@ -99,11 +105,21 @@ func (r *applicationReset) run(s *command.Session, args []string) error {
 		return failure
 	}
 	r.advise(s, plan)
+	if report.Irreversible() { // the old offsets do not fit the empty state
+		r.show(s.Cmd, report, loss.Did)
+	} else {
+		r.conclude(s, report)
+	}
 	return err
 }
 
+func (r *applicationReset) survey(s *command.Session, plan *streamsreset.Plan) loss.Report {
+	surveyor := r.surveyor(s)
+	return append(surveyor.Deletion(s.Ctx, plan.Names(streamsreset.Delete), false), surveyor.Reset(s.Ctx, plan.Application, plan.Offsets)...)
+}
+
 // confirmed asks the user, and returns the plan to apply. It plans again, because the answer can take any time.
-func (r *applicationReset) confirmed(s *command.Session, client *streamsreset.Client, shown *streamsreset.Plan) (
+func (r *applicationReset) confirmed(s *command.Session, client *streamsreset.Client, shown *streamsreset.Plan, report loss.Report) (
 	*streamsreset.Plan, error) {
 	if r.yes {
 		return shown, nil
@@ -112,10 +128,10 @@ func (r *applicationReset) confirmed(s *command.Session, client *streamsreset.Cl
 	if err := writeResetPlan(&summary, shown); err != nil {
 		return nil, err
 	}
-	fmt.Fprintf(&summary, "\nThis deletes %s of application %q, and moves %s. It cannot be undone.",
+	fmt.Fprintf(&summary, "\nThis deletes %s of application %q, and moves %s.",
 		command.Plural(len(shown.Names(streamsreset.Delete)), "topic"), shown.Application,
 		command.Plural(len(shown.Offsets), "offset"))
-	if err := confirm(s.Cmd, summary.String()); err != nil {
+	if err := r.insist(s.Cmd, report, summary.String()); err != nil {
 		return nil, err
 	}
 	current, err := client.Plan(s.Ctx, r.request)

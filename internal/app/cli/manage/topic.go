@@ -1,8 +1,6 @@
 package manage
 
 import (
-	"errors"
-	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -88,56 +86,4 @@ func topicList(c *command.Connection) *cobra.Command {
 	})
 	cmd.Flags().BoolVar(&internal, "internal", false, "include Kafka's internal topics")
 	return cmd
-}
-
-func topicDelete(c *command.Connection) *cobra.Command {
-	missingOK := false
-	cmd := c.Command(&cobra.Command{
-		Use:     "delete TOPIC…",
-		Aliases: []string{"rm"},
-		Short:   "Delete topics and all their records",
-		Long: `This cannot be undone.
-
-JSON fields of each item: topic, deleted, error.`,
-		Example: `  gregor topic delete orders
-  gregor topic delete orders payments --if-exists`,
-		Args:              command.AtLeast(1, "topic name"),
-		ValidArgsFunction: c.CompleteTopics,
-	}, func(s *command.Session, args []string) error {
-		type outcome struct {
-			Topic   string `json:"topic"`
-			Deleted bool   `json:"deleted"`
-			Error   string `json:"error,omitempty"`
-		}
-		outcomes, failures := []outcome{}, []error(nil)
-		for _, name := range args {
-			err := s.Admin.DeleteTopic(s.Ctx, name)
-			one := outcome{Topic: name, Deleted: err == nil}
-			var missing *admin.NotFoundError
-			if errors.As(err, &missing) {
-				if err = command.NotFound(missing, "use --if-exists to ignore that"); missingOK {
-					err = nil
-				}
-			}
-			if err != nil {
-				one.Error = err.Error()
-				failures = append(failures, err)
-			}
-			outcomes = append(outcomes, one)
-		}
-		err := s.Print(outcomes, func(w *strings.Builder) error {
-			for _, o := range outcomes {
-				switch {
-				case o.Deleted:
-					fmt.Fprintf(w, "deleted topic %s\n", o.Topic)
-				case o.Error == "":
-					fmt.Fprintf(w, "topic %s does not exist\n", o.Topic)
-				}
-			}
-			return nil
-		})
-		return errors.Join(append(failures, err)...)
-	})
-	cmd.Flags().BoolVar(&missingOK, "if-exists", false, "succeed if a topic does not exist")
-	return command.ArgumentFlag(cmd, "topic", c.CompleteTopics)
 }

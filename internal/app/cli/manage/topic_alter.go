@@ -16,10 +16,11 @@ import (
 
 // alteration is what "topic alter" changes. Numbers that are 0 stay as they are.
 type alteration struct {
-	partitions     int
-	replicas       int16
-	configs        []admin.ConfigChange
-	dryRun, noWait bool
+	partitions int
+	replicas   int16
+	configs    []admin.ConfigChange
+	noWait     bool
+	guard
 }
 
 func topicAlter(c *command.Connection) *cobra.Command {
@@ -66,7 +67,7 @@ topics, the output is a list.`,
 	f.StringArrayVarP(&set, "config", "c", nil, "set `KEY=VALUE`; can be repeated")
 	f.StringArrayVar(&unset, "unset", nil, "reset `KEY` to its default; can be repeated")
 	f.BoolVar(&a.noWait, "no-wait", false, "return before the new replicas are in sync")
-	f.BoolVar(&a.dryRun, "dry-run", false, "show what would change")
+	a.flags(cmd, "show what would change")
 	_ = cmd.RegisterFlagCompletionFunc("config", command.CompleteTopicConfigs)
 	return command.ArgumentFlag(cmd, "topic", c.CompleteTopics)
 }
@@ -89,6 +90,14 @@ func alterTopics(s *command.Session, names []string, a alteration) error {
 		}
 		return err
 	})
+	if err != nil {
+		return err
+	}
+	var resources []admin.Resource
+	for _, name := range names {
+		resources = append(resources, admin.TopicResource(name))
+	}
+	report, err := a.approveConfigs(s, a.configs, resources...)
 	if err == nil && !a.dryRun {
 		err = applyAlteration(s, topics, a, plan)
 	}
@@ -98,6 +107,7 @@ func alterTopics(s *command.Session, names []string, a alteration) error {
 	if a.dryRun {
 		defer s.Notice("dry run: nothing was changed")
 	}
+	defer a.conclude(s, report)
 	return printAlteredTopics(s, topics, a, plan.Moves)
 }
 

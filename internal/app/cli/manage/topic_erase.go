@@ -12,16 +12,19 @@ import (
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/service/loss"
 )
 
 func topicErase(c *command.Connection) *cobra.Command {
 	var flags command.KeyFlags
-	registry, yes := "", false
+	var g guard
+	registry := ""
 	cmd := c.LongCommand(&cobra.Command{
 		Use:   "erase TOPIC --key KEY",
 		Short: "Remove all records of one key from every replica",
 		Long: `The records are removed from the disks of all nodes, and from tiered storage. No offset changes. A tombstone
 tells consumers to delete their copies, and is itself erased after delete.retention.ms. This cannot be undone.
+The erasure also discards the entries of the trash that have the topic's name, even if the topic is gone.
 
 ` + command.KeyHelp + `
 
@@ -45,15 +48,19 @@ unreached.`,
 		ctx, cancel := context.WithTimeout(s.Ctx, c.Timeout)
 		defer cancel()
 		topic := args[0]
-		if _, err := s.Admin.Topics(ctx, topic); err != nil {
-			return err
+		_, missing := s.Admin.Topics(ctx, topic)
+		if missing != nil && !isMissing(missing) {
+			return missing
+		}
+		entries := g.surveyor(s).Erasure(s.Ctx, topic)
+		if missing != nil && len(entries) == 0 {
+			return missing
 		}
 		key, err := flags.Bytes(ctx, command.RegistryFlags{Connection: *c, URL: registry}, topic)
-		if err == nil && !yes {
-			err = confirm(s.Cmd, fmt.Sprintf("All records with the key %.200q will be erased from topic %s. Consumers get a tombstone, "+
-				"which stops sinks that refuse null values. This cannot be undone.", key, topic))
-		}
 		if err != nil {
+			return err
+		}
+		if stop, err := approveErasure(s, &g, topic, key, entries, missing == nil); stop {
 			return err
 		}
 		bar := command.NewBar(s.Cmd.ErrOrStderr())
@@ -62,14 +69,38 @@ unreached.`,
 			return fmt.Errorf("erase from topic %s: %w", topic, err)
 		}
 		return errors.Join(s.Print(state, func(w *strings.Builder) error {
-			writeErased(w, topic, state)
+			if missing != nil && state.Done {
+				fmt.Fprintf(w, "discarded the trash's entries of topic %s\n", topic)
+				writeUnreached(w, state)
+			} else if missing == nil {
+				writeErased(w, topic, state)
+			}
 			return nil
 		}), unfinishedErasure(state))
 	})
 	flags.Flags(cmd, "the `KEY` to erase")
 	cmd.Flags().StringVar(&registry, "registry", "", command.RegistryHelp)
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
+	g.flags(cmd, showLoss)
 	return command.ArgumentFlag(cmd, "topic", c.CompleteTopics)
+}
+
+// approveErasure reports whether the command must end here. It says beforehand which entries of the trash go.
+func approveErasure(s *command.Session, g *guard, topic string, key []byte, entries loss.Report, exists bool) (stop bool, err error) {
+	report, summary := entries, fmt.Sprintf("Topic %s does not exist, so the erasure only discards its entries in the trash.", topic)
+	if exists {
+		report = append(loss.Irreversible("topic "+topic, fmt.Sprintf("all records with the key %.200q", key), "erased records are not kept"), entries...)
+		summary = fmt.Sprintf("All records with the key %.200q will be erased from topic %s. Consumers get a tombstone, "+
+			"which stops sinks that refuse null values. This cannot be undone.", key, topic)
+	}
+	switch {
+	case g.dryRun:
+		return g.stops(s, report)
+	case g.yes:
+		g.show(s.Cmd, entries, loss.Will)
+	default:
+		err = g.insist(s.Cmd, entries, summary)
+	}
+	return err != nil, err
 }
 
 func waitingFor(state wire.Erased) string {
@@ -104,6 +135,10 @@ func writeErased(w *strings.Builder, topic string, state wire.Erased) {
 		fmt.Fprintf(w, "a tombstone holds the key until %s\n", time.UnixMilli(state.TombstonesUntil).UTC().Format(time.RFC3339))
 	}
 	fmt.Fprintf(w, "the key's hash for the audit log is %s\n", command.Cell(state.KeyHash))
+	writeUnreached(w, state)
+}
+
+func writeUnreached(w *strings.Builder, state wire.Erased) {
 	for _, phrase := range state.Unreached {
 		fmt.Fprintf(w, "not reached: %s\n", command.Cell(phrase))
 	}

@@ -110,7 +110,7 @@ func (b *benchOptions) prepare(s *command.Session) (topic string, cleanup func()
 	return topic, func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(s.Ctx), s.Flags.Timeout)
 		defer cancel()
-		if err := s.Admin.DeleteTopic(ctx, topic); err != nil {
+		if err := s.Admin.DeleteTopicPermanently(ctx, topic); err != nil {
 			s.Notice("could not delete benchmark topic %s: %v", topic, err)
 		}
 	}, nil

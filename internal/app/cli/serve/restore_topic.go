@@ -170,7 +170,7 @@ func (t *restoredTopic) finish(s *command.Session, state *backup.TopicState) err
 	for partition, offsets := range state.Ranges {
 		plan = append(plan, admin.Trim{Topic: t.Topic, Partition: int32(partition), After: offsets.Start})
 	}
-	plan, err := s.Admin.Trim(s.Ctx, plan)
+	plan, err := s.Admin.TrimPermanently(s.Ctx, plan)
 	if err != nil {
 		return err
 	}
