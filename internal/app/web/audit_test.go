@@ -19,6 +19,8 @@ import (
 	"github.com/gregorhq/gregor/internal/app/host"
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/console"
 )
 
@@ -87,7 +89,7 @@ func TestEveryChangeIsAudited(t *testing.T) {
 			w.left[route] = true
 		}
 	}
-	for _, walk := range []func(){w.topics, w.proxy, w.access, w.groups, w.schemas, func() { w.connectors(dir) }, w.links, w.nodes} {
+	for _, walk := range []func(){w.topics, w.trash, w.proxy, w.access, w.groups, w.schemas, func() { w.connectors(dir) }, w.links, w.nodes} {
 		walk()
 	}
 	if len(w.left) > 0 {
@@ -98,6 +100,21 @@ func TestEveryChangeIsAudited(t *testing.T) {
 			t.Errorf("unexpected entry %+v", e)
 		}
 	}
+}
+
+func (w *auditWalk) trash() {
+	w.change("POST /v1/topics", `{"name":"slip","partitions":1}`, "created slip")
+	w.Want("POST /v1/topics/slip/records", `{"partition":0,"value":{"text":"hunter2"}}`, "200")
+	w.change("DELETE /v1/topics/slip", "", "deleted slip")
+	id := apptest.Fetch[console.Trash](w.Browser, "GET /v1/trash", "").Items[0].ID
+	w.change("POST /v1/trash/"+id+"/restore", `{"as":"back"}`, "asked to restore back from the entry "+id+" of the trash")
+	w.Until("GET /v1/trash", `"stage":"done"`)
+	if _, err := admin.New(w.Kafka(), time.Minute).Trash.Restore(w.T.Context(), wire.TrashCommand{ID: id}, time.Minute, func(wire.TrashRestore) {}); err != nil {
+		w.T.Fatal(err)
+	}
+	w.next("restored slip from the entry " + id + " of the trash")
+	w.change("DELETE /v1/trash/"+id, "", "discarded the entry "+id+" of the trash")
+	w.change("DELETE /v1/trash", "", "emptied the trash")
 }
 
 func (w *auditWalk) topics() {

@@ -71,7 +71,7 @@ func (l *auditLine) change() (c loggedChange) {
 
 // deed describes a change in words, such as "created orders".
 func (l *auditLine) deed() string {
-	if deed := l.placementDeed(); deed != "" {
+	if deed := cmp.Or(l.placementDeed(), l.trashDeed()); deed != "" {
 		return deed
 	}
 	var change any
@@ -152,6 +152,36 @@ func (l *auditLine) placementDeed() string {
 		deed += " for " + diagnose.Duration(time.Duration(c.ForMs)*time.Millisecond)
 	}
 	return deed
+}
+
+// loggedTrash is a logged wire.TrashCommand.
+type loggedTrash struct {
+	Trash        wire.TrashAction
+	Entry, Topic string
+	Requested    *loggedTrash // in place of the other fields, if the outcome is unknown
+}
+
+// trashDeed describes a wire.TrashCommand. It returns "" for any other change.
+func (l *auditLine) trashDeed() string {
+	var c loggedTrash
+	_ = json.Unmarshal(l.Data.Change, &c) // other changes have other shapes
+	restore, discard, empty := "restored ", "discarded ", "emptied "
+	if c.Requested != nil {
+		c = *c.Requested
+		restore, discard, empty = "asked to restore ", "asked to discard ", "asked to empty "
+	}
+	entry := "the entry " + c.Entry + " of the trash"
+	switch {
+	case c.Trash == wire.RestoreTrash && c.Topic != "":
+		return restore + c.Topic + " from " + entry
+	case c.Trash == wire.RestoreTrash:
+		return restore + entry
+	case c.Trash == wire.EmptyTrash && c.Entry != "":
+		return discard + entry
+	case c.Trash == wire.EmptyTrash:
+		return empty + "the trash"
+	}
+	return ""
 }
 
 func (c loggedChange) roleDeed() string {

@@ -3,7 +3,6 @@ package console
 import (
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
@@ -93,8 +92,8 @@ func (c *call) changeConfig(change *ConfigChange) (Change, error) {
 	for _, key := range slices.Sorted(maps.Keys(change.Config)) {
 		if value := change.Config[key]; value == nil {
 			command = append(command, "--unset", key)
-		} else if command = append(command, "-c", key+"="+*value); deletesMore(t, key, value) {
-			result.warn("Records beyond the new %s are deleted within minutes.", key)
+		} else {
+			command = append(command, "-c", key+"="+*value)
 		}
 	}
 	if result.Command = diagnose.Command(command...); err == nil {
@@ -153,23 +152,14 @@ func (c *call) changeSettings(of admin.Resource, change *ConfigChange, secret fu
 	if err != nil {
 		return result, err
 	}
+	report := surveyor(brokers).ConfigChange(c.ctx, of, changes)
+	result.disclose(report)
 	if err := brokers.AlterConfigs(c.ctx, of, changes, c.dryRun); err != nil || c.dryRun {
 		return result, err
 	}
+	c.offerUndo(&result, brokers, report)
 	if err := brokers.PrepareDeadLetters(c.ctx, of, changes); err != nil {
 		result.warn("The change is made, but %v", err)
 	}
 	return result, nil
-}
-
-// deletesMore reports whether a new value lowers a retention limit.
-func deletesMore(t *diagnose.Topic, key string, value *string) bool {
-	s := summarize(t)
-	empty := s.Records == 0 && !s.RecordsUnknown
-	if value == nil || !strings.HasPrefix(key, "retention.") || empty {
-		return false
-	}
-	before, _ := strconv.ParseInt(t.Config[key], 10, 64)
-	after, err := strconv.ParseInt(*value, 10, 64)
-	return err == nil && after >= 0 && (before <= 0 || after < before)
 }

@@ -3,7 +3,6 @@ package console
 import (
 	"testing"
 
-	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/follow"
 )
@@ -18,15 +17,6 @@ func TestCopyWithHoleFails(t *testing.T) {
 		gap := follow.Event{Kind: follow.Vanished, From: test.from, To: 5}
 		if err := c.gapInCopy(gap, admin.Range{To: 9}, test.policy); (err != nil) != test.fails {
 			t.Errorf("%+v: %v", test, err)
-		}
-	}
-}
-
-func TestLowerRetentionWarnsIfRecordsWereNotCounted(t *testing.T) {
-	for _, unknown := range []bool{false, true} {
-		topic := &diagnose.Topic{Partitions: []diagnose.Partition{{Records: diagnose.Amount{Unknown: unknown}}}}
-		if got := deletesMore(topic, "retention.ms", new("1")); got != unknown {
-			t.Errorf("unknown: %t, warning: %t", unknown, got)
 		}
 	}
 }

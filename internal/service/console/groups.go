@@ -14,6 +14,7 @@ import (
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/service/loss"
 	"github.com/gregorhq/gregor/internal/service/monitor"
 	"github.com/gregorhq/gregor/internal/service/streamsreset"
 )
@@ -118,7 +119,7 @@ func (c *call) deleteGroup() (Change, error) {
 		"%s and its offsets in %s are deleted. A new consumer starts where its auto.offset.reset says.", g.Name,
 		diagnose.Count(len(g.Positions), "partition"))
 	result.Warnings = append(result.Warnings, c.stateWarnings(g.Name)...)
-	return c.apply(result,
+	return c.destroy(result, func(s loss.Surveyor) loss.Report { return s.GroupDeletion(c.ctx, g.Name, "") },
 		func(brokers *admin.Client) error { return brokers.Groups.DeleteGroup(c.ctx, g.Name) },
 		func(v *monitor.View) bool { return v.Group(g.Name) == nil })
 }
@@ -129,7 +130,7 @@ func (c *call) stateWarnings(group string) []string {
 	if warning == "" {
 		return nil
 	}
-	return []string{strings.ToUpper(warning[:1]) + warning[1:] + "."}
+	return []string{sentence(warning)}
 }
 
 func (c *call) removeMember() (Change, error) {
@@ -192,9 +193,11 @@ func (c *call) moveOffsets(m *OffsetMove) (result MovedOffsets, err error) {
 	brokers := admin.New(c.kafka, timeout)
 	warnings := c.stateWarnings(name)
 	for began := time.Now(); ; {
+		var report loss.Report
 		plan, members, err := brokers.Groups.PreviewReset(c.ctx, name, partitions, to)
 		if err == nil && !c.dryRun {
 			if plan, err = brokers.Groups.PlanReset(c.ctx, name, partitions, to, false); err == nil {
+				report = surveyor(brokers).Reset(c.ctx, name, plan)
 				err = brokers.Groups.ResetGroup(c.ctx, name, plan, false)
 			}
 		}
@@ -206,6 +209,7 @@ func (c *call) moveOffsets(m *OffsetMove) (result MovedOffsets, err error) {
 				result.Command = diagnose.Command(append([]string{"group", "reset", name}, arguments...)...)
 			}
 			result.Warnings = append(result.Warnings, warnings...)
+			c.offerUndo(&result.Change, brokers, report)
 			return result, nil
 		} else if !errors.As(err, &inUse) || !m.WhenEmpty || time.Since(began) > emptyTimeout {
 			return result, err

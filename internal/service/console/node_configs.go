@@ -47,7 +47,6 @@ func (c *call) changeNodeConfig(change *ConfigChange) (Change, error) {
 	}
 	result, err := c.changeSettings(admin.BrokerResource(n.ID), change, secretBrokerKey)
 	result.Command = configCommand(change, secretBrokerKey, "--broker", strconv.Itoa(int(n.ID)))
-	warnOfRetention(&result, change)
 	return result, err
 }
 
@@ -60,7 +59,6 @@ func (c *call) changeClusterConfig(change *ConfigChange) (Change, error) {
 		return Change{}, err
 	}
 	result.Command = configCommand(change, secretBrokerKey, "--broker-defaults")
-	warnOfRetention(&result, change)
 	if c.may(auth.DescribeConfigs, auth.Cluster, auth.ClusterName) {
 		c.warnOfOverrides(&result, change)
 	}
@@ -94,14 +92,6 @@ func (c *call) warnOfOverrides(result *Change, change *ConfigChange) {
 	}
 	for _, key := range slices.Sorted(maps.Keys(own)) {
 		result.warn("This does not affect %s, where %s is set separately.", diagnose.Names(own[key]), key)
-	}
-}
-
-func warnOfRetention(result *Change, change *ConfigChange) {
-	for _, key := range slices.Sorted(maps.Keys(change.Config)) {
-		if key == "log.retention.ms" || key == "log.retention.bytes" {
-			result.warn("Topics that do not set their own limit lose the records beyond the new %s within minutes.", key)
-		}
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/loss"
 	"github.com/gregorhq/gregor/internal/service/monitor"
 )
 
@@ -72,6 +73,13 @@ func (c *call) drainNode() (Change, error) {
 	}
 	result := c.change(nodeCommand("drain", id), "%s Node %d gets no replicas until you undo the drain.", planText(plan.Moves()), id)
 	result.Warnings = c.stuckSentences(stuck)
+	brokers, err := c.connect()
+	if err != nil {
+		return Change{}, err
+	}
+	for _, l := range surveyor(brokers).NodeRemoval(c.ctx, nodes) {
+		result.warn("Without node %d, %s.", id, diagnose.Clip(strings.Join(l.Clauses(loss.Would), "; "), 2*maxMessage))
+	}
 	return c.mark(result, wire.PlacementCommand{Action: wire.DrainNodes, Nodes: nodes},
 		func(n wire.NodeBalance) bool { return n.Drained })
 }

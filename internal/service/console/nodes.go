@@ -167,6 +167,8 @@ func (c *call) removeNode() (Change, error) {
 		e.Command = nodeCommand("drain", n.ID)
 		return Change{}, e
 	}
+	result.Irreversible = discard
+	result.disclose(surveyor(brokers).NodeRemoval(c.ctx, []int32{n.ID}))
 	return c.apply(result, func(brokers *admin.Client) error { return brokers.Placement.RemoveNode(c.ctx, n.ID, discard) },
 		func(v *monitor.View) bool { return v.Node(n.ID) == nil || v.Node(n.ID).Unlisted })
 }

@@ -72,7 +72,7 @@ func TestConsoleChangesNodeConfigs(t *testing.T) {
 	}
 	const key = "log.retention.ms"
 	w.Want("PATCH /v1/nodes/0/config", `{"config":{"node.id":"5"}}`, "400", "dynamically")
-	w.Want("PATCH /v1/nodes/0/config", `{"config":{"`+key+`":"3600000"}}`, "gregor config set --broker 0 "+key+"=3600000", "lose the records")
+	w.Want("PATCH /v1/nodes/0/config", `{"config":{"`+key+`":"3600000"}}`, "gregor config set --broker 0 "+key+"=3600000")
 	w.Until("GET /v1/nodes/0/config", `"text":"1 hour","default":"604800000","set":true,"source":"broker"`)
 	w.Want("PATCH /v1/cluster/config", `{"config":{"`+key+`":"10800000"}}`, "config set --broker-defaults", "does not affect node 0")
 	w.Want("PATCH /v1/nodes/0/config", `{"config":{"`+key+`":null}}`, "gregor config unset --broker 0 "+key)

@@ -34,7 +34,7 @@ func (c *call) session() (Session, error) {
 	}
 	if c.Host != nil {
 		s.Kafka, s.Roles = kafka.Level, append(s.Roles, c.Host.Roles(c.Principal)...)
-		s.Features = slices.Concat(s.Features, c.Host.Features(), []string{"stats", "dismiss"})
+		s.Features = slices.Concat(s.Features, c.Host.Features(), []string{"stats", "dismiss", "trash"})
 	}
 	return s, nil
 }

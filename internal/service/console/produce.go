@@ -19,6 +19,7 @@ import (
 	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
 	"github.com/gregorhq/gregor/internal/service/kit"
+	"github.com/gregorhq/gregor/internal/service/loss"
 )
 
 func (c *call) produce(n *NewRecord) (result Produced, err error) {
@@ -124,8 +125,9 @@ func (c *call) deleteRecords() (Change, error) {
 		target += ":" + c.parameter("partition")
 	}
 	amount := total.Records()
-	return c.apply(c.change(diagnose.Command("topic", "trim", target, "--before", c.parameter("before")),
-		"%s of %s %s deleted for good.", strings.ToUpper(amount[:1])+amount[1:], name, diagnose.Verb(total.N, "is", "are")),
+	return c.destroy(c.change(diagnose.Command("topic", "trim", target, "--before", c.parameter("before")),
+		"%s of %s %s deleted.", strings.ToUpper(amount[:1])+amount[1:], name, diagnose.Verb(total.N, "is", "are")),
+		func(s loss.Surveyor) loss.Report { return s.Trim(c.ctx, plan, false) },
 		func(brokers *admin.Client) error {
 			done, err := brokers.Trim(c.ctx, plan)
 			if i := slices.IndexFunc(done, func(t admin.Trim) bool { return t.Error != "" }); i >= 0 {

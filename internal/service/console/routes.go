@@ -107,6 +107,10 @@ func topicRoutes() []route {
 		plain("GET "+topic+"/histogram?buckets&partition", "Count the records by time", (*call).histogram),
 		showing(accepting[Replay](lines[ReplayLine]("POST "+topic+"/replay?on_gap", "Produce the matching records again",
 			(*call).replay))),
+		plain("GET /v1/trash", "List the deleted records that can be restored", (*call).trash),
+		plain("DELETE /v1/trash", "Discard all entries of the trash", (*call).emptyTrash),
+		plain("DELETE /v1/trash/{entry}", "Discard an entry of the trash", (*call).emptyTrash),
+		withBody("POST /v1/trash/{entry}/restore", "Start restoring an entry of the trash as a topic", (*call).restoreEntry),
 		plain("GET /v1/filter?q", "Check a filter", (*call).checkFilter),
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/loss"
 	"github.com/gregorhq/gregor/internal/service/monitor"
 )
 
@@ -249,13 +250,7 @@ func (c *call) deleteTopic() (Change, error) {
 	if err != nil {
 		return Change{}, err
 	}
-	s := summarize(t)
-	records := "its " + diagnose.Count(s.Records, "record")
-	if s.RecordsUpTo || s.RecordsUnknown {
-		records = s.amount().Records()
-	}
-	result := c.change(diagnose.Command("topic", "delete", t.Name), "%s and %s (%s) are deleted for good.", t.Name,
-		records, bytesize.Format(s.Size))
+	result := c.change(diagnose.Command("topic", "delete", t.Name), "%s (%s) is deleted.", t.Name, bytesize.Format(summarize(t).Size))
 	if groups := convert(c.readersByTopic(v)[t.Name], func(r *Reader) string { return r.Group }); len(groups) > 0 {
 		result.warn("%s %s it.", diagnose.Names(groups), diagnose.Verb(len(groups), "reads", "read"))
 	}
@@ -265,7 +260,8 @@ func (c *call) deleteTopic() (Change, error) {
 	if t.Internal {
 		result.warn("The cluster keeps its own state in this topic.")
 	}
-	return c.apply(result, func(brokers *admin.Client) error { return brokers.DeleteTopic(c.ctx, t.Name) },
+	return c.destroy(result, func(s loss.Surveyor) loss.Report { return s.Deletion(c.ctx, []string{t.Name}, false) },
+		func(brokers *admin.Client) error { return brokers.DeleteTopic(c.ctx, t.Name) },
 		func(v *monitor.View) bool { return v.Topic(t.Name) == nil })
 }
 

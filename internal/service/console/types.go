@@ -45,6 +45,10 @@ type Change struct {
 	Effect   string   `json:"effect"`   // what the request does, in full sentences
 	Warnings []string `json:"warnings"` // what the user should know first
 	Command  string   `json:"command"`  // the equivalent gregor command; empty if there is none
+	// Irreversible is set if the change destroys something that cannot be brought back.
+	Irreversible bool `json:"irreversible,omitempty"`
+	// Undo is the gregor command that brings back what the change has destroyed.
+	Undo string `json:"undo,omitempty"`
 }
 
 // Session describes the user and what the console offers.
@@ -56,7 +60,7 @@ type Session struct {
 	ReadOnly  bool     `json:"read_only"`   // the console refuses all changes
 	// May lists the user's operations on the cluster: describe, describe_configs, create, alter and alter_configs.
 	May []string `json:"may"`
-	// Features lists what this cluster offers: messages, schemas, connectors, links, stats, acls, audit and dismiss.
+	// Features lists what this cluster offers: messages, schemas, connectors, links, stats, acls, audit, dismiss and trash.
 	Features  []string `json:"features"`
 	Cluster   string   `json:"cluster"`   // the cluster's name
 	Bootstrap string   `json:"bootstrap"` // the address for Kafka clients

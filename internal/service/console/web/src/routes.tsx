@@ -26,6 +26,7 @@ import { TopPage } from './pages/top'
 import { TopicPage } from './pages/topic'
 import { Topics, topicsQuery } from './pages/topics'
 import { Transactions } from './pages/transactions'
+import { TrashPage } from './pages/trash'
 
 interface Route {
   path: string
@@ -108,6 +109,7 @@ const routes: Route[] = [
   { path: '/nodes/:id/config', page: (n) => <NodePage id={n} config />, crumbs: (n) => [`node ${n}`] },
   { path: '/top', page: () => <TopPage /> },
   { path: '/transactions', page: () => <Transactions />, load: () => listed('/v1/transactions') },
+  { path: '/trash', page: () => <TrashPage />, load: () => fetched('/v1/trash') },
   { path: '/access', page: () => <Access /> },
   { path: '/access/:user', page: (u) => <UserPage name={u} />, load: (_, u) => fetched(path`/v1/users/${u}`) },
   { path: '/quotas', page: () => <QuotasPage />, crumbs: () => ['Quotas'], load: () => listed('/v1/quotas') },

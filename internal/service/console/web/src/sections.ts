@@ -9,6 +9,7 @@ import {
   type LucideIcon,
   Server,
   Shield,
+  Trash2,
   Users,
 } from 'lucide-react'
 import type { Cluster } from './api/types'
@@ -54,6 +55,7 @@ export const sections: Section[] = [
     feature: 'schemas',
     count: (c) => plain(c.schemas),
   },
+  { to: '/trash', label: 'Trash', icon: Trash2, key: 'r', feature: 'trash' },
   {
     to: '/consumers',
     label: 'Consumers',

@@ -43,6 +43,7 @@ const pages: [name: string, path: string, text: string | RegExp][] = [
   ['replicas', '/topics/payments/partitions?do=replicas', 'gregor topic alter payments -r'],
   ['move', '/topics/payments/partitions?move=0', 'gregor partition move payments:0'],
   ['new user', '/access?do=user', 'New user'],
+  ['trash', '/trash', 'The trash keeps'],
   ['transactions', '/transactions', 'read_committed'],
   ['access', '/access', 'May do everything'],
   ['user', '/access/ann', 'read=orders'],

@@ -37,6 +37,8 @@ export interface Change {
   effect: string
   warnings: string[]
   command: string
+  irreversible?: boolean
+  undo?: string
 }
 
 export interface ClientSoftware {
@@ -123,6 +125,8 @@ export interface CreatedTopic {
   effect: string
   warnings: string[]
   command: string
+  irreversible?: boolean
+  undo?: string
   name: string
   partitions: number
   replicas: number
@@ -133,6 +137,8 @@ export interface CreatedUser {
   effect: string
   warnings: string[]
   command: string
+  irreversible?: boolean
+  undo?: string
   password: string
   files: { [key: string]: string }
 }
@@ -373,6 +379,8 @@ export interface MovedOffsets {
   effect: string
   warnings: string[]
   command: string
+  irreversible?: boolean
+  undo?: string
   members: number
   read_again: number
   skipped: number
@@ -496,6 +504,8 @@ export interface Produced {
   effect: string
   warnings: string[]
   command: string
+  irreversible?: boolean
+  undo?: string
   partition: number | null
   offset: string | null
   fits?: string
@@ -793,6 +803,41 @@ export interface Transaction {
   started: string
   timeout_seconds: number
   partitions: TopicPartition[]
+}
+
+export interface Trash {
+  retention_seconds: number
+  items: TrashEntry[]
+}
+
+export interface TrashEntry {
+  id: string
+  topic: string
+  cause: string
+  user: string
+  at: string
+  until: string
+  records: number
+  size: number
+  gone: boolean
+  partial: boolean
+  note: string
+  restore: TrashProgress | null
+}
+
+export interface TrashProgress {
+  topic: string
+  stage: string
+  copied: number
+  size: number
+  notes: string[]
+}
+
+export interface TrashRestore {
+  as?: string
+  replace?: boolean
+  partial?: boolean
+  keep_forever?: boolean
 }
 
 export interface Unchecked {

@@ -6,7 +6,7 @@ import { path } from '../lib/router'
 import { closeDialog, Dialog, useDryRun } from '../parts/dialog'
 import { Choice, Input, Labelled, Select } from '../parts/form'
 import { Note } from '../parts/state'
-import { toast } from '../parts/toast'
+import { toastChange } from '../parts/toast'
 
 const kinds = [
   ['beginning', 'Beginning'],
@@ -37,15 +37,15 @@ function useMove(to: string, body: OffsetMove) {
     waiting.current = new AbortController()
     for (;;) {
       try {
-        return await send('POST', to, { ...body, when_empty: true }, waiting.current.signal)
+        return await send<MovedOffsets>('POST', to, { ...body, when_empty: true }, waiting.current.signal)
       } catch (error) {
         if (detailsOf(error).code !== 'group_in_use') throw error
         await new Promise((done) => setTimeout(done, 500))
       }
     }
   }
-  return useChange(move, () => {
-    toast('The offsets have moved.')
+  return useChange(move, (moved) => {
+    toastChange('The offsets have moved.', moved.undo)
     closeDialog()
   })
 }

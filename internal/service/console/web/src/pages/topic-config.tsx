@@ -154,6 +154,7 @@ function EditSetting({
       method="PATCH"
       path={scope === 'all' ? '/v1/cluster/config' : to}
       body={body}
+      careful={/retention|cleanup|compaction|remote\.storage/.test(key)}
       close={close}
       report={`${key} is changed.`}
     >

@@ -10,7 +10,7 @@ import { useSettled } from '../lib/hooks'
 import { path } from '../lib/router'
 import { Dialog } from '../parts/dialog'
 import { Input, Labelled } from '../parts/form'
-import { toast } from '../parts/toast'
+import { toastChange } from '../parts/toast'
 
 interface Props {
   topics: Topic[]
@@ -54,12 +54,13 @@ function useEach(p: Props, method: string, suffix: string, body: unknown, ready:
     },
   })
   const run = useChange(async () => {
+    const undo: (string | undefined)[] = []
     // A selected row can leave the list and come back. Only a topic that has had its dry run may change.
     for (const { name } of p.topics.filter((t) => names.includes(t.name))) {
-      await send(method, to(name), body)
+      undo.push((await send<Change>(method, to(name), body)).undo)
       p.finished(name)
     }
-    toast(report)
+    toastChange(report, undo.filter(Boolean).join(' && '))
   })
   const changes = settled === current ? preview.data : undefined
   return { changes, error: preview.error ?? run.error, run: run.mutate, disabled: !changes || run.isPending }
@@ -114,13 +115,14 @@ function ChangeSetting(p: Props & { close: () => void }) {
   const body = { config: { [key.trim()]: String(duration ?? value.trim()) } }
   const ready = key.trim() !== '' && value.trim() !== ''
   const { changes, error, run, disabled } = useEach(p, 'PATCH', '/config', body, ready, `Changed ${topics}.`)
+  const danger = [...(changes?.values() ?? [])].some((c) => c.irreversible)
   return (
     <Dialog
       title={`Change a setting of ${topics}`}
       className="large"
       close={p.close}
       error={error}
-      action={{ label: `Change ${topics}`, run, disabled }}
+      action={{ label: `Change ${topics}`, run, disabled, danger, deliberate: danger }}
     >
       <div className="pair">
         <Labelled label="Setting">

@@ -9,7 +9,7 @@ import { setParams } from '../lib/router'
 import { Command } from './command'
 import { Input, Labelled } from './form'
 import { Effect, ErrorNote } from './state'
-import { toast } from './toast'
+import { toastChange } from './toast'
 
 /** A page shows the dialog that the URL parameter "do" names, so that links and the command menu can open it. */
 export const openDialog = (name: string) => () => setParams({ do: name })
@@ -155,6 +155,8 @@ interface ChangeProps<T> {
   /** Whether the form is complete. */
   ready?: boolean
   danger?: boolean
+  /** Whether the change has to wait for its dry run, because that may find a loss. */
+  careful?: boolean
   /** A name that the user has to type first. */
   name?: string
   close?: () => void
@@ -171,11 +173,12 @@ export function ChangeDialog<T extends Change>({ ready = true, close = closeDial
   const run = useChange(
     () => send<T>(p.method, p.path, p.body),
     (result) => {
-      if (p.report) toast(p.report)
+      if (p.report) toastChange(p.report, result.undo)
       ;(p.done ?? close)(result)
     },
   )
-  const confirmed = !p.danger || (preview.fresh && typed === (p.name ?? ''))
+  const danger = p.danger || preview.data?.irreversible
+  const confirmed = !(danger || p.careful) || (preview.fresh && typed === (p.name ?? ''))
   const disabled = !ready || !confirmed || run.isPending || preview.error !== null
   return (
     <Dialog
@@ -183,7 +186,7 @@ export function ChangeDialog<T extends Change>({ ready = true, close = closeDial
       close={close}
       command={preview.data?.command}
       error={preview.error ?? run.error}
-      action={{ label: p.label, run: run.mutate, danger: p.danger, disabled }}
+      action={{ label: p.label, run: run.mutate, danger, disabled, deliberate: danger && !p.danger }}
     >
       {p.children}
       <Effect change={preview.data} />
