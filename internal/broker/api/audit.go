@@ -75,7 +75,7 @@ func (r *request) auditChange(before *metadata.Image, resp kmsg.Response) {
 		change.(map[string]any)["Restored"] = r.restored
 	}
 	if r.isPermanent() {
-		change.(map[string]any)["Permanent"] = true
+		change.(map[string]any)[permanentField] = true
 	}
 	r.recordChange(change, auditSource(r.body))
 }

@@ -40,6 +40,8 @@ func TaggedTable() (all []Tagged) {
 		}
 		if row.setting != nil {
 			t.AuditFields = []string{"Adopted[]." + row.auditField}
+		} else if row.auditField != "" {
+			t.AuditFields = []string{row.auditField}
 		}
 		all = append(all, t)
 	}

@@ -168,6 +168,12 @@ func verdict(row api.Tagged, response kmsg.Response) (failure string, again bool
 		return describe(resp.Topics[0].ErrorCode)
 	case *kmsg.AlterPartitionAssignmentsResponse:
 		return describe(resp.ErrorCode)
+	case *kmsg.DeleteTopicsResponse:
+		return describe(resp.Topics[0].ErrorCode)
+	case *kmsg.DeleteRecordsResponse:
+		if row.Command == nil {
+			return describe(resp.Topics[0].Partitions[0].ErrorCode)
+		}
 	case *kmsg.FetchResponse:
 		return describe(resp.Topics[0].Partitions[0].ErrorCode)
 	}
@@ -193,7 +199,7 @@ func (n *taggedNode) state() string {
 	image := n.Node.Image()
 	backup := image.Archive()
 	state := []any{backup.Running, backup.Held, backup.RetentionMs, image.BucketEpoch().Term, image.Links(),
-		image.Ledger().Number, image.PartitionCount(), len(n.Node.Replicas.Faults())}
+		image.Ledger().Number, image.PartitionCount(), len(n.Node.Replicas.Faults()), image.TrashCount()}
 	for _, topic := range []string{"t", "t-restored"} {
 		p := n.Node.Replicas.TopicNamed(topic).Partition(0)
 		state = append(state, p.LogStart(), p.Log().End())

@@ -94,12 +94,14 @@ var taggedTable = []taggedRow{
 			"repeat it while the answer has `again`. It leaves out the topics that you may not describe.",
 	},
 	{
-		name: "delete for good", carrier: kmsg.DeleteTopics, place: inRequest, tag: wire.PermanentTag,
-		doc: "The value is `true`. The trash does not keep the topics.",
+		name: "delete for good", carrier: kmsg.DeleteTopics, place: inRequest, tag: wire.PermanentTag, topic: auth.Delete,
+		auditField: permanentField,
+		doc:        "The value is `true`. The trash does not keep the topics.",
 	},
 	{
-		name: "trim for good", carrier: kmsg.DeleteRecords, place: inRequest, tag: wire.PermanentTag,
-		doc: "The value is `true`. The trash does not keep the records.",
+		name: "trim for good", carrier: kmsg.DeleteRecords, place: inRequest, tag: wire.PermanentTag, topic: auth.Delete,
+		auditField: permanentField,
+		doc:        "The value is `true`. The trash does not keep the records.",
 	},
 	{
 		name: "erase", carrier: kmsg.DeleteRecords, place: inRequest, tag: wire.EraseTag, topic: auth.Delete,

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"math"
 	"reflect"
 	"regexp"
 	"slices"
@@ -39,6 +40,8 @@ func (n *taggedNode) cases() map[string][]taggedCase {
 			ReplicationFactor: 1}}}
 	}
 	grow := &kmsg.CreatePartitionsRequest{Topics: []kmsg.CreatePartitionsRequestTopic{{Topic: "t-timed", Count: 2}}}
+	trim := &kmsg.DeleteRecordsRequest{TimeoutMillis: 60_000, Topics: []kmsg.DeleteRecordsRequestTopic{
+		{Topic: "t-trimmed", Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Offset: 1}}}}}
 	offsets := kmsg.NewPtrListOffsetsRequest()
 	fill(reflect.ValueOf(offsets).Elem(), n.ids["t"])
 	return map[string][]taggedCase{
@@ -54,10 +57,15 @@ func (n *taggedNode) cases() map[string][]taggedCase {
 			{value: batches, entry: `"Import":true`},
 			{value: wire.Import{Topic: batches.Topic, TopicID: batches.TopicID, From: 9}, failure: "has lost"},
 		},
-		"link":      n.linkCases(),
-		"placement": n.placementCases(),
-		"layout":    {{value: wire.LayoutQuery{}}},
-		"reason":    {{value: "spread"}},
+		"link":       n.linkCases(),
+		"placement":  n.placementCases(),
+		"trash":      n.trashCases(),
+		"list trash": {{value: wire.TrashQuery{Topics: []string{"t"}}}},
+		"delete for good": {{value: true, carrier: &kmsg.DeleteTopicsRequest{TopicNames: []string{"t-doomed"}},
+			before: func() { n.create("t-doomed") }, entry: `"Permanent":true`}},
+		"trim for good": {{value: true, carrier: trim, before: func() { n.create("t-trimmed") }, entry: `"Permanent":true`}},
+		"layout":        {{value: wire.LayoutQuery{}}},
+		"reason":        {{value: "spread"}},
 		"erase": {
 			{value: wire.Erase{Topic: "t", Key: []byte("private"), Ticket: 1}, entry: `"Done":true`},
 			{value: wire.Erase{Topic: "t-absent"}, failure: "does not exist"},
@@ -117,6 +125,19 @@ func (n *taggedNode) backupCases() []taggedCase {
 		{value: wire.BackupCommand{Action: wire.AdoptBucket, Ticket: 3}, entry: `"Backup":"adopt"`},
 		{value: wire.BackupCommand{Action: wire.ForgetBucket, DryRun: true}, before: loseBucket},
 		{value: wire.BackupCommand{Action: wire.ForgetBucket}, entry: `"Backup":"forget"`},
+	}
+}
+
+func (n *taggedNode) trashCases() []taggedCase {
+	e := metadata.TrashEntry{ID: "e", Topic: "t-trashed", Cause: wire.RecordsTrimmed, Until: math.MaxInt64,
+		Partitions: []metadata.TrashedPartition{{From: 5, To: 5}}}
+	add := func() { n.edit(func(*metadata.Image) metadata.Record { return e.Record() }) }
+	return []taggedCase{
+		{value: wire.TrashCommand{Action: wire.RestoreTrash, ID: "e"}, failure: "no entry"},
+		{value: wire.TrashCommand{Action: wire.RestoreTrash, ID: "e", DryRun: true}, before: add},
+		{value: wire.TrashCommand{Action: wire.RestoreTrash, ID: "e", Ticket: 1}, entry: `"Topic":"t-trashed-restored-e"`},
+		{value: wire.TrashCommand{Action: wire.EmptyTrash, DryRun: true}},
+		{value: wire.TrashCommand{Action: wire.EmptyTrash, ID: "e"}, entry: `"Trash":"empty"`},
 	}
 }
 
@@ -194,7 +215,7 @@ func TestTaggedCommandsAreAuthorizedAndAudited(t *testing.T) {
 				c.before()
 			}
 			for _, missing := range row.Needs {
-				setACLs(t, n.admin, grants{"All Topic", "All Cluster", "DENY Create Cluster", "DENY " + missing})
+				setACLs(t, n.admin, grants{"All Topic", "All Cluster", "DENY Create Cluster", "DENY Delete Cluster", "DENY " + missing})
 				n.expectRefusal(c.request(row), "no answer|AUTHORIZATION_FAILED|needs the permission", row)
 			}
 			setACLs(t, n.admin, row.Needs)

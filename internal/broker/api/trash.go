@@ -16,6 +16,9 @@ func (r *request) actor() controller.Actor {
 	return controller.Actor{User: AuditText(r.session.principal.String()), Permanent: r.isPermanent()}
 }
 
+// permanentField marks a deletion that passes the trash by in the audit log.
+const permanentField = "Permanent"
+
 // isPermanent reports whether a deletion passes the trash by.
 func (r *request) isPermanent() (permanent bool) {
 	switch req := r.body.(type) {

@@ -198,7 +198,7 @@ func TestCompactionDuringAnOutageBringsNothingBack(t *testing.T) {
 
 func TestBackupKeepsObjectsForItsRetentionOnly(t *testing.T) {
 	c := newCluster(t, bucket.NewMemory(), nil, 1)
-	c.create("remote.storage.enable=true", "local.retention.bytes=1")
+	c.create("remote.storage.enable=true", "local.retention.bytes=1", "trash.retention.ms=0")
 	c.produce(0, 20)
 	c.command(wire.BackupCommand{Action: wire.StartBackup, IntervalMs: 500, RetentionMs: 10_000})
 	c.settle()

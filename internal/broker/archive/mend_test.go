@@ -128,7 +128,7 @@ func (s undeletable) Delete(name string) error {
 }
 
 func TestSweepGoesOnAfterAFailedDeletion(t *testing.T) {
-	c := newTiered(t, 1)
+	c := newTiered(t, 1, "trash.retention.ms=0")
 	c.produce(0, 10)
 	c.produce(1, 10)
 	c.settle()

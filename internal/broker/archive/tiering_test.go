@@ -18,7 +18,7 @@ import (
 // The expected offsets are those of Kafka 4.4.
 func TestOffsetsOfBothTiers(t *testing.T) {
 	c := newCluster(t, bucket.NewMemory(), nil, 1)
-	c.create("remote.storage.enable=true", "local.retention.bytes=1")
+	c.create("remote.storage.enable=true", "local.retention.bytes=1", "trash.retention.ms=0")
 	expect := func(when string, want ...int64) {
 		t.Helper()
 		equal(t, when, []int64{c.offset(0, -2), c.offset(0, -4), c.offset(0, -5), c.offset(0, -6)}, want)
@@ -79,7 +79,7 @@ func TestFutureTimestampLeavesTheDisk(t *testing.T) {
 
 // KAFKA-19952, Redpanda 7460, 8945 and 26052.
 func TestRetentionAndDeletionDuringAnOutage(t *testing.T) {
-	c := newTiered(t, 1, "retention.ms=6000")
+	c := newTiered(t, 1, "retention.ms=6000", "trash.retention.ms=0")
 	c.produce(0, 10)
 	c.settle()
 	c.down = true

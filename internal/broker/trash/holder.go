@@ -118,7 +118,7 @@ func (h *holder) tidy() {
 func (h *holder) makeRoom(d *storage.Directory) {
 	isShort := func() bool {
 		total, free, err := d.Usage()
-		return err == nil && d.TrashBytes() > 0 && (mustGiveWay(total, free, d.TrashBytes()) || d.Full())
+		return err == nil && d.TrashBytes() > 0 && mustGiveWay(total, free, d.TrashBytes())
 	}
 	if !isShort() {
 		return
