@@ -18,6 +18,7 @@ func (a *API) health() wire.Health {
 		Bucket: a.Archive.Health(), Backup: a.Archive.Backup()}
 	if !a.Replicas.Hang().Stuck { // these wait for the locks of partitions and key indexes
 		h.Faults, h.Links, h.Keys = a.Replicas.Faults(), a.Links.Status(), a.Erasures.Health()
+		h.StalledRestores = a.Trash.Stalled()
 	}
 	if a.Ignored != nil {
 		h.Ignored = a.Ignored()

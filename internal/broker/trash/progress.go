@@ -28,7 +28,9 @@ const (
 	// sourcePatience is how long a restore waits for the node with a source, before it starts again from another copy. It cannot go on
 	// from there, because replicas differ in what they have compacted, and in their last records.
 	sourcePatience = 20 * time.Second
-	maxNotes       = 10
+	// stallTime is longer than the usual timeout of a transaction, for whose end a restore may wait.
+	stallTime = 2 * time.Minute
+	maxNotes  = 10
 )
 
 // progress is what the steering node knows about a restore.
@@ -36,6 +38,7 @@ type progress struct {
 	order
 	copiedBytes int64
 	problem     string
+	movedAt     time.Time // when copiedBytes last changed, or the restore last had no problem
 	silentSince time.Time // of a source's node; zero if all answer
 }
 
@@ -65,6 +68,25 @@ func (s *Service) describeRestore(e *metadata.TrashEntry) *wire.TrashRestore {
 	return described
 }
 
+// Stalled returns the restores that this node steers, and that have been waiting for long.
+func (s *Service) Stalled() []wire.StalledRestore {
+	return *cmp.Or(s.stalled.Load(), new([]wire.StalledRestore))
+}
+
+func (s *Service) noteStalled() {
+	var all []wire.StalledRestore
+	for _, e := range s.Image().TrashRestores() {
+		p := s.restores[e.ID]
+		if p == nil || p.movedAt.IsZero() {
+			continue
+		}
+		if waited := s.Runtime.Now().Sub(p.movedAt); waited > stallTime {
+			all = append(all, wire.StalledRestore{Entry: e.ID, Topic: e.Restore.Topic, WaitedMs: waited.Milliseconds(), Problem: p.problem})
+		}
+	}
+	s.stalled.Store(&all)
+}
+
 func (s *Service) outcome(e *metadata.TrashEntry) wire.TrashOutcome {
 	o := wire.TrashOutcome{Again: e.Restoring(), Restore: s.describeRestore(e)}
 	if o.Restore.Stage == wire.RestoreFailed {
@@ -87,10 +109,13 @@ func (s *Service) steerRestore(t *loop.Task, p *progress) {
 		if p.Topic != e.Restore.TopicID {
 			*p = progress{order: order{Entry: e.ID, Topic: e.Restore.TopicID}}
 		}
-		if err := s.advance(t, image, e, p); err != nil {
+		before := p.copiedBytes
+		err = s.advance(t, image, e, p)
+		if p.problem = ""; err != nil {
 			p.problem = err.Error()
-		} else {
-			p.problem = ""
+		}
+		if err == nil || p.copiedBytes != before || p.movedAt.IsZero() {
+			p.movedAt = s.Runtime.Now()
 		}
 		t.Sleep(progressInterval)
 	}

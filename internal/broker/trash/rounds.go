@@ -26,6 +26,7 @@ func (s *Service) hasWork(image *metadata.Image) bool {
 
 // steer runs a round on the active controller's node, and starts again while there is work. The next round repeats what fails.
 func (s *Service) steer(t *loop.Task) {
+	s.noteStalled()
 	if s.Controller.Active() {
 		for _, e := range s.Image().TrashRestores() {
 			s.progressOf(e)
@@ -37,7 +38,9 @@ func (s *Service) steer(t *loop.Task) {
 	s.steering.Store(false)
 	if s.hasWork(s.Image()) && !s.steering.Swap(true) {
 		s.tasks.Start(s.steer)
+		return
 	}
+	s.stalled.Store(nil)
 }
 
 // expire removes the entries and the earlier retentions whose time is over.

@@ -61,6 +61,7 @@ type Service struct {
 	loop     loop.Loop
 	tasks    *loop.Group // on loop
 	steering atomic.Bool
+	stalled  atomic.Pointer[[]wire.StalledRestore] // as of the last round
 	holder   *holder
 	copier   *copier
 

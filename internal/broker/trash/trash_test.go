@@ -218,6 +218,9 @@ func TestTopicIsHiddenUntilItIsWhole(t *testing.T) {
 	c.send(command)
 	c.World.Run(10 * time.Second)
 	c.expectIn(c.send(command).Restore.Problem, "do not confirm")
+	c.expect(c.Controller().Node().Trash.Stalled(), "[]")
+	c.World.Run(2 * time.Minute)
+	c.expectIn(fmt.Sprint(c.Controller().Node().Trash.Stalled()), "do not confirm")
 	c.expect(c.ask(&kmsg.MetadataRequest{Version: 9}).(*kmsg.MetadataResponse).Topics, "[]")
 	c.expect(c.fetch("t", 0, 0).ErrorCode, fmt.Sprint(kafka.UnknownTopicOrPartition.Code()))
 	c.expectIn(c.command(wire.TrashCommand{Action: wire.EmptyTrash}).Error, "is being restored")
@@ -226,7 +229,7 @@ func TestTopicIsHiddenUntilItIsWhole(t *testing.T) {
 	c.expectIn(c.command(command).Error, "its topic was deleted")
 	c.restart(c.Hosts[2])
 	c.restore(id)
-	c.expect(c.read("t", 0), "[0:a]")
+	c.expect([]any{c.read("t", 0), c.Controller().Node().Trash.Stalled()}, "[[0:a] []]")
 }
 
 func TestTransactionsKeepTheirOutcome(t *testing.T) {

@@ -62,6 +62,9 @@ func (s *Snapshot) Problems() []Problem {
 		add(p)
 	}
 	add(s.stuckErasure())
+	for _, p := range s.stalledRestores() {
+		add(p)
+	}
 	for i := range s.Topics {
 		add(s.misplacedKeys(&s.Topics[i]))
 		add(s.historyAtRisk(&s.Topics[i]))

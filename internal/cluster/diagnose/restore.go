@@ -1,6 +1,10 @@
 package diagnose
 
-import "github.com/gregorhq/gregor/internal/protocol/config"
+import (
+	"time"
+
+	"github.com/gregorhq/gregor/internal/protocol/config"
+)
 
 // unfinishedRestore reports a topic that "gregor restore" has not opened. The cluster cannot know whether the command still runs.
 func (s *Snapshot) unfinishedRestore(t *Topic) *Problem {
@@ -12,4 +16,20 @@ func (s *Snapshot) unfinishedRestore(t *Topic) *Problem {
 	p.remedy(Remedy{Text: "If \"gregor restore\" is still running, wait for it."})
 	p.remedy(Remedy{Text: "Otherwise, delete the topic, and restore it again.", Command: Command("topic", "delete", t.Name)})
 	return p
+}
+
+// stalledRestores reports the restores from the trash that wait for something. Clients do not see their topics.
+func (s *Snapshot) stalledRestores() (all []*Problem) {
+	for _, n := range s.Nodes {
+		for _, r := range n.Health.StalledRestores {
+			waited := time.Duration(r.WaitedMs) * time.Millisecond
+			p := s.problem("trash_restore_stalled", Warning, Subject{"cluster", r.Entry}, "The restore of "+r.Topic+" from the trash ",
+				"has been waiting", " for "+Duration(waited))
+			p.Since, p.Cause = s.Time.Add(-waited), "Clients do not see the topic until it is whole. "+sentence(r.Problem)
+			p.remedy(Remedy{Text: "Remove the cause. The restore then goes on by itself."})
+			p.remedy(Remedy{Text: "Or cancel it. The entry stays in the trash.", Command: Command("topic", "delete", r.Topic)})
+			all = append(all, p)
+		}
+	}
+	return all
 }

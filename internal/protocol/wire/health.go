@@ -56,6 +56,8 @@ type Health struct {
 	// Links is set only by the active controller's node.
 	Links []LinkStatus `json:"links,omitempty"`
 	Keys  *KeyHealth   `json:"keys,omitempty"`
+	// StalledRestores is set only by the active controller's node.
+	StalledRestores []StalledRestore `json:"stalled_restores,omitempty"`
 	// OldClients lists the clients that the node has recently refused for their age.
 	OldClients []OldClient `json:"old_clients,omitempty"`
 	// Balance is set only by the active controller's node.

@@ -128,3 +128,11 @@ type TrashRestore struct {
 	// Notes are sentences about what the restore does not cover.
 	Notes []string `json:"notes,omitempty"`
 }
+
+// StalledRestore is a restore from the trash that has made no progress for minutes.
+type StalledRestore struct {
+	Entry    string `json:"entry"`
+	Topic    string `json:"topic"` // the new one
+	WaitedMs int64  `json:"waited_ms"`
+	Problem  string `json:"problem"`
+}
