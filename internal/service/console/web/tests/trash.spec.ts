@@ -14,6 +14,14 @@ test('a deleted topic comes back from the trash', async ({ page }, info) => {
     run('topic create orders -p 1')
     run('produce orders', 'one\ntwo\nthree\n')
 
+    await page.goto(`http://${address(port + 1)}/topics/orders/config`)
+    await button(page, 'Edit cleanup.policy').click()
+    await page.keyboard.insertText('compact')
+    await page.keyboard.press('Enter')
+    await expect(dialog).toContainText('This cannot be undone')
+    await button(dialog, 'Cancel').click()
+    expect(run('config get --topic orders cleanup.policy')).not.toContain('compact')
+
     await page.goto(`http://${address(port + 1)}/topics/orders?do=delete`)
     await expect(dialog).toContainText('The trash keeps the topic for')
     await button(dialog, /^Delete the topic/).click()

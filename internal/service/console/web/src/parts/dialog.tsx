@@ -1,5 +1,5 @@
 import { X } from 'lucide-react'
-import { type ReactNode, type SyntheticEvent, useLayoutEffect, useRef, useState } from 'react'
+import { type ReactNode, type SyntheticEvent, useEffect, useLayoutEffect, useRef, useState } from 'react'
 import { createPortal } from 'react-dom'
 import { send, useChange, usePreview } from '../api/client'
 import type { Change } from '../api/types'
@@ -178,15 +178,24 @@ export function ChangeDialog<T extends Change>({ ready = true, close = closeDial
     },
   )
   const danger = p.danger || preview.data?.irreversible
-  const confirmed = !(danger || p.careful) || (preview.fresh && typed === (p.name ?? ''))
+  const confirmed = !danger || (preview.fresh && typed === (p.name ?? ''))
   const disabled = !ready || !confirmed || run.isPending || preview.error !== null
+  // A careful change that is submitted before its dry run has ended waits for it, and is dropped if that finds a loss.
+  const input = JSON.stringify([p.path, p.body])
+  const [submitted, setSubmitted] = useState<string>()
+  useEffect(() => {
+    if (submitted === undefined || (submitted === input && !preview.fresh)) return
+    setSubmitted(undefined)
+    if (submitted === input && !danger && !disabled) run.mutate()
+  })
+  const submit = () => (p.careful && !preview.fresh ? setSubmitted(input) : run.mutate())
   return (
     <Dialog
       title={p.title}
       close={close}
       command={preview.data?.command}
       error={preview.error ?? run.error}
-      action={{ label: p.label, run: run.mutate, danger, disabled, deliberate: danger && !p.danger }}
+      action={{ label: p.label, run: submit, danger, disabled, deliberate: danger && !p.danger }}
     >
       {p.children}
       <Effect change={preview.data} />
