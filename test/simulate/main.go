@@ -38,6 +38,8 @@ func main() {
 	link := flag.Bool("link", false, "move the cluster to a second one with a link; with -mutants, plant only its bugs")
 	keys := flag.Bool("keys", false, "add conditional appends and erasures; with -mutants, plant only their bugs")
 	expiry := flag.Bool("expiry", false, "add a short retention, a host with another one, and a wrong clock; with -mutants, plant only their bugs")
+	trash := flag.Bool("trash", false, "delete topics and records, and restore them from the trash; with -mutants, plant only its bugs")
+	mix := flag.Bool("mixed", false, "let each seed add its own choice to the features above")
 	plain := flag.Bool("plain", false, "use none of the features above; by default, each seed chooses its own")
 	balance := flag.Bool("balance", false, "check automatic placement instead; with -mutants, plant only its bugs")
 	mutants := flag.Bool("mutants", false, "check that the simulation finds each planted bug")
@@ -45,14 +47,14 @@ func main() {
 	debug.SetGCPercent(400) // a run allocates heavily, but its live heap is small
 	debug.SetMemoryLimit(2 << 30)
 	if *mutants {
-		os.Exit(findMutants(*bucket, *link, *keys, *balance, *expiry))
+		os.Exit(findMutants(*bucket, *link, *keys, *balance, *expiry, *trash))
 	}
 	if *seed > 0 {
 		*from, *n = *seed, 1
 	}
 	named := simulation.Features{Shares: *shares, Timed: *timed, Directories: *directories, Bucket: *bucket, Link: *link, Keys: *keys,
-		Expiry: *expiry}
-	mixed := named == simulation.Features{} && !*plain && !*balance
+		Expiry: *expiry, Trash: *trash}
+	mixed := (named == simulation.Features{} || *mix) && !*plain && !*balance
 	o := simulation.Options{Faults: *faults, Nodes: *nodes, Features: named, Balance: *balance}
 	if *verbose {
 		o.Log = func(line string) { fmt.Println(line) }
@@ -77,21 +79,21 @@ var repeatedSeeds = flag.Int("twice", 100, "run the first `number` seeds twice, 
 
 var shrink = flag.Bool("shrink", true, "look for the fewest faults with which a seed fails")
 
-// run runs n seeds and returns the exit code. If mixed is set, each seed chooses its features.
+// run runs n seeds and returns the exit code. If mixed is set, each seed adds its own features.
 func run(from uint64, n int, o simulation.Options, mixed bool) int {
 	start := time.Now()
 	var events uint64
 	var simulated time.Duration
 	features, faults, counts := map[string]int{}, map[string]int{}, map[string]int{}
 	failures := 0
-	shown := start
+	shown, named := start, o.Features
 	for seed := from; seed < from+uint64(n); seed++ {
 		if time.Since(shown) > 10*time.Second {
 			shown = time.Now()
 			fmt.Fprintf(os.Stderr, "%d of %d seeds, %d failed\n", seed-from, n, failures)
 		}
 		if mixed {
-			o.Features = simulation.DrawFeatures(seed)
+			o.Features = simulation.DrawFeatures(seed).With(named)
 		}
 		for _, name := range o.Names() {
 			features[name]++
@@ -182,12 +184,12 @@ func format(counts map[string]int) string {
 }
 
 // findMutants runs seeds with each planted bug until a run fails. It returns the exit code.
-func findMutants(onlyBucket, onlyLink, onlyKeys, onlyBalance, onlyExpiry bool) int {
+func findMutants(onlyBucket, onlyLink, onlyKeys, onlyBalance, onlyExpiry, onlyTrash bool) int {
 	missed := 0
 	for i := range simulation.Mutants {
 		m := &simulation.Mutants[i]
 		if onlyBucket && !m.Bucket || onlyLink && m.Linked == nil || onlyKeys && m.Index == nil || onlyBalance && !m.Balance ||
-			onlyExpiry && m.Opinion == nil {
+			onlyExpiry && m.Opinion == nil || onlyTrash && m.Trash == nil {
 			continue
 		}
 		start, found := time.Now(), simulation.Result{}

@@ -123,6 +123,7 @@ func (a *archivist) beforeDelete(path string) {
 	if p, o, ok := tier.ParseName(name); ok {
 		listed, _ := s.latestImage().ObjectAt(p, o.Base)
 		s.expect(listed.ID != o.ID, "the live object %s was deleted", name)
+		s.expect(!s.latestImage().TrashKeeps(p, o), "the object %s was deleted, which the trash keeps", name)
 	}
 	if c, _ := backup.ParseCut(name); c.Complete && a.cut(name).store == nil {
 		if a.cut(name).store = s.store.Clone(); s.events != nil {
@@ -154,9 +155,12 @@ func (a *archivist) checkLists() (count int) {
 // finish deletes a topic and lets the backup expire, after which only live objects may be left. It then restores each cut.
 func (a *archivist) finish() {
 	s, waiting := a.sim, 2
-	a.checkLists()
+	if a.checkLists(); a.stampedAhead() {
+		s.count("backups with moments from a fast clock", 1)
+		return
+	}
 	for _, c := range s.allClients {
-		c.silent = c != a.client
+		c.silent = c != a.client && (s.bin == nil || c != s.bin.client)
 	}
 	a.command(wire.BackupCommand{Action: wire.StartBackup, RetentionMs: 1000}, func() {
 		a.command(wire.BackupCommand{Action: wire.StopBackup}, func() { waiting-- })
@@ -168,14 +172,28 @@ func (a *archivist) finish() {
 			s.expect(false, "objects are left behind: %d are live among %v", a.checkLists(), objects())
 		}
 	}
+	if s.bin != nil {
+		s.bin.searchObjects(objects())
+	}
 	for _, name := range slices.Sorted(maps.Keys(a.cuts)) {
 		s.checkRestore(name, a.cuts[name])
 	}
 }
 
+// stampedAhead reports whether the backup has a moment from the fast clock, which cannot expire during the run. See
+// expiry.stampedAhead.
+func (a *archivist) stampedAhead() bool {
+	last, ok := backup.ParseCut(a.sim.latestImage().Archive().LastCut)
+	return ok && a.sim.expiry != nil && last.Time().After(a.sim.world.Now().Add(time.Hour))
+}
+
 func (a *archivist) deletePlain(done func()) {
 	if a.sim.latestImage().Topic("plain") == nil {
-		done()
+		if a.sim.bin != nil {
+			a.sim.bin.empty(done)
+		} else {
+			done()
+		}
 		return
 	}
 	a.callAny(&kmsg.DeleteTopicsRequest{TimeoutMillis: 1000, TopicNames: []string{"plain"}}, 1, func(kmsg.Response) {

@@ -28,6 +28,9 @@ func (s *simulation) finalChecks() {
 	if s.events != nil {
 		s.events.finish()
 	}
+	if s.bin != nil {
+		s.bin.finish()
+	}
 	if s.archivist != nil {
 		s.archivist.finish()
 	}

@@ -21,6 +21,8 @@ type Features struct {
 	// Expiry adds a topic with a short retention, a host with another retention, and a clock that is a month off. It has no
 	// effect together with Link.
 	Expiry bool
+	// Trash turns the trash on, and adds clients that delete topics and records and restore them.
+	Trash bool
 }
 
 // DrawFeatures returns a seed's own set of features. It uses none of the run's random numbers, so the same seed gives
@@ -36,14 +38,21 @@ func DrawFeatures(seed uint64) Features {
 		Keys:        chance(40),
 		Link:        chance(25),
 		Expiry:      chance(50),
+		Trash:       chance(40),
 	}
+}
+
+// With returns the features that either set has.
+func (f Features) With(g Features) Features {
+	return Features{f.Shares || g.Shares, f.Timed || g.Timed, f.Directories || g.Directories, f.Bucket || g.Bucket, f.Keys || g.Keys,
+		f.Link || g.Link, f.Expiry || g.Expiry, f.Trash || g.Trash}
 }
 
 // Names returns the features as the flags of test/simulate name them.
 func (f Features) Names() (names []string) {
 	all := map[string]bool{
 		"shares": f.Shares, "timed": f.Timed, "directories": f.Directories, "bucket": f.Bucket, "keys": f.Keys, "link": f.Link,
-		"expiry": f.Expiry,
+		"expiry": f.Expiry, "trash": f.Trash,
 	}
 	for _, name := range sortedKeys(all) {
 		if all[name] {
@@ -60,7 +69,7 @@ func (f Features) Names() (names []string) {
 func (m *Mutant) features() Features {
 	return Features{
 		Shares: m.Shares, Timed: m.Timed, Directories: m.Directories, Bucket: m.Bucket, Keys: m.Index != nil, Link: m.Linked != nil,
-		Expiry: m.Opinion != nil,
+		Expiry: m.Opinion != nil, Trash: m.Trash != nil,
 	}
 }
 
@@ -83,5 +92,8 @@ func (s *simulation) addFeatures(f Features) {
 	}
 	if f.Expiry && !f.Link {
 		s.addExpiry()
+	}
+	if f.Trash {
+		s.addTrash()
 	}
 }

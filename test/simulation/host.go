@@ -31,6 +31,8 @@ type host struct {
 	joins      bool          // with an empty disk, the node joins the cluster instead of forming a new one
 	joined     bool          // the node has served clients at least once
 	addedLater bool          // added while the cluster was in use
+	// troubledUntil is when the disk was last replaced, or when a process followed one that had met a disk error.
+	troubledUntil time.Time
 }
 
 func newHost(s *simulation, number int) *host {
@@ -66,6 +68,9 @@ func (h *host) start() {
 	s.processes++
 	p := &process{sim: s, host: h, number: s.processes, clockSkew: h.clockSkew}
 	h.process = p
+	if h.faults.occurred {
+		h.troubledUntil = s.world.Now()
+	}
 	h.faults.startProcess()
 	p.fs = h.filesystem(p)
 	p.Process = s.network.Start(h.address())
@@ -154,4 +159,5 @@ func (h *host) losePower() {
 func (h *host) replaceDisk() {
 	h.sim.fault("empty disk", "on host %d", h.number)
 	h.disk, h.faults, h.joins = vfs.NewMemory(), diskFaults{}, true
+	h.troubledUntil = h.sim.world.Now()
 }

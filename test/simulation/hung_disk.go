@@ -169,7 +169,7 @@ func (i *injector) alone(h *host, begin func(undisturbed func() bool) time.Durat
 		}
 		processes := s.processes
 		undisturbed := func() bool {
-			return !s.healing && s.serving() && s.processes == processes && s.network.Bandwidth == 0 && s.removingVoters == 0 &&
+			return !s.healing && !i.stopped && s.serving() && s.processes == processes && s.network.Bandwidth == 0 && s.removingVoters == 0 &&
 				s.hasQuorumWithout(h)
 		}
 		s.after(begin(undisturbed)+time.Millisecond, func() { i.inTrial = false })

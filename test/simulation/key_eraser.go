@@ -74,9 +74,9 @@ func (k *keyEraser) recorded() []metadata.Erasure {
 
 // finish waits until the tombstones have expired, and then also searches for the keys.
 func (k *keyEraser) finish() {
-	s := k.sim
-	for waited := time.Duration(0); len(s.latestImage().Erasures()) > 0 ||
-		slices.ContainsFunc(k.recorded(), func(e metadata.Erasure) bool { return len(e.Tombstones) > 0 }); waited += 200 * ms {
+	s, topic := k.sim, k.sim.latestImage().Topic(eventsTopic).ID
+	hasTombstones := func(e metadata.Erasure) bool { return e.Topic == topic && len(e.Tombstones) > 0 }
+	for waited := time.Duration(0); len(s.latestImage().Erasures()) > 0 || slices.ContainsFunc(k.recorded(), hasTombstones); waited += 200 * ms {
 		s.expect(waited < convergenceTimeout, "tombstones are left: %+v", k.recorded())
 		s.runFor(200 * ms)
 	}
@@ -114,7 +114,7 @@ func (k *keyEraser) search(keys bool) {
 	}
 	for _, h := range s.hosts {
 		for _, name := range filesIn(h.disk, dataDir) {
-			if data, _ := vfs.ReadFile(h.disk, name, 1<<30); !k.named(name, fmt.Sprintf(" (node %d)", h.number)) {
+			if data, _ := vfs.ReadFile(h.disk, name, 1<<30); !names(k.unreached, name, fmt.Sprintf(" (node %d)", h.number)) {
 				check(fmt.Sprintf("%s on host %d", name, h.number), data)
 			}
 		}
@@ -135,9 +135,9 @@ func (k *keyEraser) search(keys bool) {
 	}
 }
 
-// named reports whether an erasure has said that it cannot reach a node's file.
-func (k *keyEraser) named(file, node string) bool {
-	return slices.ContainsFunc(k.unreached, func(phrase string) bool {
+// names reports whether an erasure has said that it cannot reach a node's file.
+func names(unreached []string, file, node string) bool {
+	return slices.ContainsFunc(unreached, func(phrase string) bool {
 		phrase, ok := strings.CutSuffix(phrase, node)
 		return ok && strings.HasPrefix(file, phrase[strings.LastIndex(phrase, " ")+1:])
 	})

@@ -58,6 +58,8 @@ type Mutant struct {
 	Index func() indexBug
 	// Opinion makes the run one with Features.Expiry, and changes what nodes hear of each other's clocks and settings.
 	Opinion opinionBug
+	// Trash makes the run one with Features.Trash.
+	Trash *TrashBug
 	// Address adds a fault of addresses to the run, and breaks a check of who answers at them.
 	Address *AddressBug
 	// Balance makes the run one of automatic placement.
@@ -65,7 +67,7 @@ type Mutant struct {
 }
 
 // Mutants lists all planted bugs.
-var Mutants = slices.Concat(addressMutants, otherMutants)
+var Mutants = slices.Concat(addressMutants, otherMutants, trashMutants)
 
 var otherMutants = []Mutant{
 	{
@@ -239,6 +241,8 @@ var otherMutants = []Mutant{
 type DiskBug struct {
 	SkipSync         func(name string) bool
 	SkipSyncDir      bool
+	SkipSyncOfDir    func(name string) bool
+	KeepRenamed      func(name string) bool // renaming it has no effect until the last fault
 	SkipTruncate     bool
 	IgnoreSyncErrors bool
 	KeepTruncated    bool // journal entries that make recovery ignore earlier records have no effect
@@ -283,7 +287,17 @@ func (fs *buggyFS) SyncDirs(names []string) error {
 	if fs.bug.SkipSyncDir {
 		return nil
 	}
+	if skip := fs.bug.SkipSyncOfDir; skip != nil {
+		names = slices.DeleteFunc(slices.Clone(names), skip)
+	}
 	return fs.bug.syncResult(fs.FS.SyncDirs(names))
+}
+
+func (fs *buggyFS) Rename(from, to string) error {
+	if keep := fs.bug.KeepRenamed; keep != nil && keep(from) && !fs.FS.(*processFS).process.sim.healing {
+		return nil
+	}
+	return fs.FS.Rename(from, to)
 }
 
 func (fs *buggyFS) SyncFiles(files []vfs.File) error {

@@ -83,7 +83,7 @@ func (p *process) open(admission *node.Admission) {
 		p.startFailed(err)
 		return
 	}
-	if p.node = n; s.source != nil || s.events != nil {
+	if p.node = n; s.source != nil || s.events != nil || s.bin != nil {
 		s.nodes = append(s.nodes, n)
 	}
 	p.Listen(n.API)
@@ -181,6 +181,9 @@ func (p *process) send(to peer.Address, class peer.Class, request kmsg.Request, 
 	}
 	if m := p.sim.options.Mutant; m != nil && m.Opinion != nil {
 		answered = p.forgeOpinion(m.Opinion, to, request, answered)
+	}
+	if m := p.sim.options.Mutant; m != nil && m.Trash != nil {
+		answered = m.Trash.forgeAnswer(p.sim, request, answered)
 	}
 	if m := p.sim.options.Mutant; m != nil && m.NoPause {
 		answered = skipPause(request, answered)

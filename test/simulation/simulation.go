@@ -75,10 +75,11 @@ type simulation struct {
 	archivist *archivist
 	expiry    *expiry     // nil without Options.Expiry
 	events    *eventStore // nil without Options.Keys
+	bin       *bin        // nil without Options.Trash
 
 	prefix string       // of the hosts' names and of the log's lines
 	source *simulation  // the cluster that a link copies, or nil
-	nodes  []*node.Node // all that have run with links or erasures
+	nodes  []*node.Node // all that have run with links, erasures or the trash
 
 	allClients []*client
 	workloads  []workload
@@ -250,6 +251,7 @@ func (s *simulation) addHosts(n int) {
 func (s *simulation) configure(c config.Static) {
 	for _, h := range s.hosts {
 		h.config = maps.Clone(c)
+		h.config[trashRetention] = "0"
 		if m := s.options.Mutant; m != nil {
 			maps.Copy(h.config, m.Config)
 		}

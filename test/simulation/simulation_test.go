@@ -42,7 +42,7 @@ func TestClustersKeepGuaranteesUnderFaults(t *testing.T) {
 			used[name] = true
 		}
 	}
-	for _, name := range (Features{true, true, true, true, true, true, true}).Names() {
+	for _, name := range (Features{true, true, true, true, true, true, true, true}).Names() {
 		if !used[name] {
 			t.Errorf("none of the seeds has the feature %s", name)
 		}
@@ -51,7 +51,7 @@ func TestClustersKeepGuaranteesUnderFaults(t *testing.T) {
 
 func TestSeedsReachEverySetOfFeatures(t *testing.T) {
 	sets := map[Features]bool{}
-	for seed := uint64(1); seed <= 2000; seed++ {
+	for seed := uint64(1); seed <= 50_000; seed++ {
 		sets[DrawFeatures(seed)] = true
 	}
 	if want := 1 << reflect.TypeFor[Features]().NumField(); len(sets) != want {
