@@ -79,6 +79,7 @@ func TestConnectorCommands(t *testing.T) {
 		}
 		sh.untilOutput("read is a source and is "+c[1], "connector", "status", "read")
 	}
+	sh.says("connector offsets read --reset --dry-run", "connector read would lose 1 position", "position=", "cannot be undone")
 	if r := sh.run("", "connector", "offsets", "read", "--reset"); !strings.Contains(r.stdout, "starts from the beginning") {
 		t.Error(r.text())
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/loss"
 )
@@ -140,6 +141,21 @@ func TestOffsetsOfGroupsCanBeSetBack(t *testing.T) {
 		sh.exits(2, "group reset g --offsets "+wrong, "invalid --offsets")
 	}
 	sh.exits(1, "group delete missing --dry-run", "does not exist")
+}
+
+func TestLossesOfPartitionWithoutLeaderAreUnknown(t *testing.T) {
+	t.Parallel()
+	sh := newShell(t)
+	c := gregortest.StartCluster(t, 2)
+	sh.set("GREGOR_BOOTSTRAP", c.Brokers[0].Addr())
+	sh.says("topic create orders -p 2 -r 1")
+	if r := sh.says("partition elect orders --unclean --dry-run"); strings.Contains(r.stderr, "lose") {
+		t.Error(r.text())
+	}
+	c.Brokers[1].Stop()
+	sh.eventually("the records that only its offline replicas have", "partition", "elect", "orders", "--unclean", "--dry-run")
+	sh.says("topic delete orders --dry-run", "an unknown number of records", "has no leader", "cannot be undone")
+	sh.says("cluster remove 1 --discard-data --dry-run", "it has the only copy of orders-")
 }
 
 func TestWhatWasNotCheckedIsNeverNothing(t *testing.T) {

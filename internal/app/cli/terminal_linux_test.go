@@ -154,6 +154,15 @@ func TestNullDeviceIsNoTerminal(t *testing.T) {
 	}
 }
 
+func TestTerminalAsksBeforeTheBucketOrSchemasLoseAnything(t *testing.T) {
+	n := startBackedUp(t)
+	sh := newShell(t)
+	sh.set("GREGOR_BOOTSTRAP", n.Daemon.Addresses()[0].String())
+	sh.fillWithOldRecords("orders", "-c", "remote.storage.enable=true")
+	sh.declines("topic alter orders -c remote.storage.enable=false -c remote.log.delete.on.disable=true", "the records in the bucket are deleted")
+	sh.declines("schema delete orders-value --permanent", "subject orders-value will lose all its versions")
+}
+
 func TestShorterBackupRetentionNamesItsMoments(t *testing.T) {
 	n := startBackedUp(t)
 	sh := newShell(t)

@@ -144,6 +144,18 @@ func TestPruneSaysHowToUndoIt(t *testing.T) {
 	sh.says("consume pay -e", "old older new")
 }
 
+func TestResetOfStreamApplicationCanBeUndone(t *testing.T) {
+	t.Parallel()
+	n := startResetNode(t)
+	const changelog = "app-totals-changelog"
+	n.createInternal(changelog)
+	n.sh.must("a=3\n", "produce", changelog, "--key-delimiter", "=")
+	n.commit("app", streamTime, "in")
+	n.sh.undo(n.sh.says("streams reset app --yes --delete-topic "+changelog, "topic "+changelog+" lost 1 record"))
+	n.sh.says("consume -e "+changelog, "3")
+	n.wantCommit("app", 3, "")
+}
+
 func TestTrashThatIsOffSaysHowToTurnItOn(t *testing.T) {
 	t.Parallel()
 	sh := newShell(t)
