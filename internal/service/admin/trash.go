@@ -37,22 +37,24 @@ func (c *TrashClient) List(ctx context.Context, query wire.TrashQuery) (wire.Tra
 	}
 }
 
-// ask sends a query to the first node that answers.
+// ask sends a query to the first node that answers it. During an upgrade, only some nodes know the query.
 func (c *TrashClient) ask(ctx context.Context, query wire.TrashQuery) (list wire.TrashList, err error) {
 	cluster, err := c.nodes.brokers(ctx)
+	unanswered := errors.New("no node is running")
 	for _, b := range slices.DeleteFunc(cluster.Brokers, func(b Broker) bool { return b.Fenced }) {
 		request := disksRequest()
 		wire.SetTag(&request.UnknownTags, wire.ListTrashTag, query)
 		response, failure := request.RequestWith(ctx, c.nodes.kafka.Broker(int(b.ID)))
-		if err = failure; err != nil {
-			continue
+		switch {
+		case failure != nil:
+			err = failure
+		case wire.Tag(&response.UnknownTags, wire.ListTrashTag, &list):
+			return list, nil
+		default:
+			unanswered = ErrNoTrash
 		}
-		if !wire.Tag(&response.UnknownTags, wire.ListTrashTag, &list) {
-			return list, ErrNoTrash
-		}
-		return list, nil
 	}
-	return list, cmp.Or(err, errors.New("no node is running"))
+	return list, cmp.Or(err, unanswered)
 }
 
 // Restore restores an entry, and returns the last state that it has seen, which is empty if no restore has begun. It calls
