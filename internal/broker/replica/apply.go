@@ -325,6 +325,8 @@ func (p *Partition) configure(settings *Settings) {
 	p.mu.Lock()
 	if old := p.settings.Swap(settings); old != nil && old.Link != "" && settings.Link == "" {
 		p.opensAt = storage.OwnEpoch
+	} else if old != nil && old.Hidden && !settings.Hidden {
+		p.opensAt = RestoredEpoch
 	}
 	if log := p.log.Load(); log != nil {
 		log.SetOptions(settings.Storage)

@@ -90,6 +90,13 @@ func offsetResult(found storage.TimestampOffset, ok bool, err error) (FoundOffse
 	return FoundOffset{found.Offset, found.Timestamp, found.LeaderEpoch}, kafka.None
 }
 
+// RestoredEpoch is the lowest leader epoch of a partition that has been restored from the trash and opened.
+//
+// A consumer that keeps running has a position with an epoch of the deleted topic, and asks where that epoch ends. The restored
+// batches have other epochs, so the usual answer would look like a truncation, and send the consumer back. Therefore the partition
+// opens above all epochs of the deleted one, and all epochs from before its opening end there.
+const RestoredEpoch = storage.OwnEpoch | 1<<29
+
 // EpochEnd returns the largest leader epoch that is not above the given one, and its end offset (KIP-101).
 func (p *Partition) EpochEnd(epoch, clientEpoch int32) (found int32, end int64, code kafka.ErrorCode) {
 	p.mu.Lock()
@@ -100,6 +107,10 @@ func (p *Partition) EpochEnd(epoch, clientEpoch int32) (found int32, end int64, 
 	log := p.log.Load()
 	if epoch == p.leaderEpoch {
 		return epoch, log.End(), kafka.None
+	}
+	if epoch >= 0 && epoch < RestoredEpoch && p.leaderEpoch >= RestoredEpoch {
+		_, end = log.EndOffsetForEpoch(RestoredEpoch - 1)
+		return epoch, end, kafka.None
 	}
 	found, end = log.EndOffsetForEpoch(epoch)
 	return found, end, kafka.None

@@ -58,7 +58,7 @@ type Partition struct {
 	askingForTail bool
 	// holesBefore is the end of the records that a salvage may have lost, and that the bucket still has.
 	holesBefore int64
-	// opensAt is the leader epoch from which producers may write. The settings of a promoted topic arrive a moment before it.
+	// opensAt is the leader epoch from which producers may write. The settings of a promoted or restored topic arrive a moment before it.
 	opensAt int32
 	// committed reports a new high watermark to the state machine that uses this log. It is nil if no state machine
 	// uses the log.

@@ -241,7 +241,7 @@ func (d *decision) keepTopic(t *metadata.Topic, user string) {
 	e := d.newEntry(t, wire.TopicDeleted, user, terms.until)
 	for n, p := range t.Partitions {
 		id, part := metadata.PartitionID{Topic: t.ID, Partition: p.Number}, &e.Partitions[n]
-		part.InSync = withAllRecords(p)
+		part.InSync, part.Epoch = withAllRecords(p), p.LeaderEpoch
 		if list := d.image.Tier(id); list.Objects > 0 {
 			part.From, part.Objects = list.Start, objectsIn(d.image, id, list.Start, list.End)
 		}

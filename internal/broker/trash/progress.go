@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/base/loop"
+	"github.com/gregorhq/gregor/internal/broker/replica"
 	"github.com/gregorhq/gregor/internal/broker/route"
 	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/cluster/controller"
@@ -297,6 +298,11 @@ func (s *Service) finish(t *loop.Task, image *metadata.Image, e *metadata.TrashE
 		r.Groups = len(slices.Compact(slices.Sorted(slices.Values(positions.Groups))))
 		done.Restore, done.RestoredAs = &r, slices.Compact(slices.Sorted(slices.Values(append([]string{r.Topic}, e.RestoredAs...))))
 		d.changed[e.ID] = &done
+		for n, closed := range d.image.TopicByID(r.TopicID).Partitions {
+			open := *closed
+			open.LeaderEpoch, open.PartitionEpoch = max(replica.RestoredEpoch, e.Partitions[n].Epoch+1), closed.PartitionEpoch+1
+			editor.Add(&metadata.PartitionRecord{Topic: r.TopicID, Partition: open})
+		}
 		editor.Add(&metadata.ConfigRecord{Resource: metadata.Resource{Type: metadata.TopicResource, Name: r.Topic}, Key: config.Restoring})
 		return nil
 	})
