@@ -111,7 +111,7 @@ var otherMutants = []Mutant{
 		Disk: &DiskBug{SkipSync: isJournal},
 	},
 	{
-		Name: "journal-stale-frame", Doc: "a reused journal block is read as new", First: 11, Seeds: 100, Nodes: 1,
+		Name: "journal-stale-frame", Doc: "a reused journal block is read as new", First: 13, Seeds: 100, Nodes: 1,
 		Disk: &DiskBug{StaleIsNew: true},
 	},
 	{
@@ -188,11 +188,11 @@ var otherMutants = []Mutant{
 		NodeRequest: removeLastFetchedEpoch,
 	},
 	{
-		Name: "unclean-elections", Doc: "replicas that lack records can become leaders", First: 155, Seeds: 300, Nodes: 3,
+		Name: "unclean-elections", Doc: "replicas that lack records can become leaders", First: 223, Seeds: 300, Nodes: 3,
 		Config: config.Static{"unclean.leader.election.enable": "true"},
 	},
 	{
-		Name: "no-truncation", Doc: "files are never truncated, so torn writes remain", First: 76, Seeds: 200, Nodes: 1,
+		Name: "no-truncation", Doc: "files are never truncated, so torn writes remain", First: 93, Seeds: 200, Nodes: 1,
 		Disk: &DiskBug{SkipTruncate: true},
 	},
 	{
@@ -208,7 +208,7 @@ var otherMutants = []Mutant{
 		ClientRequest: removeOwnedPartitions,
 	},
 	{
-		Name: "stale-upload", Doc: "the controller accepts the upload of a former leader", First: 45, Seeds: 300, Nodes: 3,
+		Name: "stale-upload", Doc: "the controller accepts the upload of a former leader", First: 47, Seeds: 300, Nodes: 3,
 		Bucket: true, Upload: passAsCurrent, Overtaken: true,
 	},
 	{
@@ -216,7 +216,7 @@ var otherMutants = []Mutant{
 		Bucket: true, Upload: releaseAtOnce,
 	},
 	{
-		Name: "cut-without-pause", Doc: "high watermarks go on rising during a cut", First: 543, Seeds: 600, Nodes: 3,
+		Name: "cut-without-pause", Doc: "high watermarks go on rising during a cut", First: 577, Seeds: 600, Nodes: 3,
 		Bucket: true, NoPause: true,
 	},
 	{
