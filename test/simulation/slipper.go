@@ -3,6 +3,7 @@ package simulation
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -334,6 +335,7 @@ func (p *slipper) restore(e *metadata.TrashEntry, c wire.TrashCommand, done func
 		switch p.answer = fmt.Sprintf("%s %+v", o.Error, o.Restore); {
 		case o.Restore != nil && o.Restore.Stage == wire.RestoreDone:
 			p.await(func(i *metadata.Image) bool { return !i.TrashEntry(e.ID).Restoring() }, func() {
+				s.logf("%s: restored %v", p.name, maps.Collect(s.latestImage().Configs(metadata.TrashResource, e.ID).All))
 				done(s.latestImage().TrashEntry(e.ID).Restore.TopicID)
 			})
 			return

@@ -129,6 +129,9 @@ func (w *slipWriter) write(t *slipTopic, shown *metadata.Topic, tx *slipTransact
 					records[i].topic = received()
 				}
 			}
+			if ok && tx != nil {
+				s.logf("%s: %v has written %.30q at offset %d of %s, with id %v", w.name, w.producer, records[0].value, records[0].offset, tp, records[0].topic)
+			}
 			done(ok)
 		})
 	})
@@ -273,7 +276,7 @@ func (w *slipWriter) end(tx *slipTransaction, commit bool) {
 			w.retry(w.initialize)
 			return
 		}
-		if commit {
+		if w.sim.logf("%s: %v has ended its transaction with commit=%v", w.name, w.producer, commit); commit {
 			w.sim.expect(tx.hidden == "", "%s as aborted, but it was committed later", tx.hidden)
 			tx.outcome = committed
 		}
