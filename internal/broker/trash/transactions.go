@@ -7,14 +7,17 @@ package trash
 
 import (
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 
 	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/broker/backup"
 	"github.com/gregorhq/gregor/internal/broker/route"
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // unknownOutcome is the coordinator epoch of the marker for such a transaction, so that the next leader can count it too.
@@ -75,6 +78,9 @@ func (c *partitionCopy) findOutcomes(t *loop.Task, open []kafka.Producer) error 
 		return !known && slices.ContainsFunc(open, func(p kafka.Producer) bool { return p.ID == id })
 	}
 	for slices.ContainsFunc(open, func(p kafka.Producer) bool { return isWanted(p.ID) }) {
+		if c.entry.Cause == wire.TopicDeleted && !c.entry.Restore.Partial { // the source is whole, so nothing follows it
+			return c.readOutcomes(open)
+		}
 		batches, next, err := c.readOnward(t, s.next)
 		switch {
 		case errors.Is(err, errGap):
@@ -150,5 +156,21 @@ func (c *partitionCopy) readOnward(t *loop.Task, from int64) ([]record.Batch, in
 	if live != nil && !leaderHasNone {
 		return nil, from, errors.New("the topic itself, which has the end of a transaction, has no working leader")
 	}
+	if node, ok := c.absentHolder(image, from, inSync); ok && !c.entry.Restore.Partial {
+		return nil, from, fmt.Errorf("node %d may have the end of a transaction, but is down: start it, or remove it from the cluster", node)
+	}
 	return nil, from, missing
+}
+
+// absentHolder returns a node that was not asked for an offset, although an entry says that it may have that.
+func (c *partitionCopy) absentHolder(image *metadata.Image, offset int64, inSync []kafka.NodeID) (kafka.NodeID, bool) {
+	isTrimmed := slices.ContainsFunc(image.TrashOf(c.entry.TopicID), func(e *metadata.TrashEntry) bool {
+		return int(c.Partition) < len(e.Partitions) && e.Partitions[c.Partition].From <= offset && offset < e.Partitions[c.Partition].To
+	})
+	for b := range image.Brokers {
+		if b.Fenced && (isTrimmed || slices.Contains(inSync, b.ID)) {
+			return b.ID, true
+		}
+	}
+	return kafka.NoNode, false
 }
