@@ -39,6 +39,7 @@ func (a *API) listTrash(r commandRequest, q wire.TrashQuery, done func(wire.Tras
 		list.Entries = slices.DeleteFunc(list.Entries, func(e wire.TrashEntry) bool { return isHidden(e.Topic) })
 		list.Forecasts = slices.DeleteFunc(list.Forecasts, func(f wire.TrashForecast) bool { return isHidden(f.Topic) })
 		for i, e := range list.Entries {
+			list.Entries[i].RestoredAs = slices.DeleteFunc(slices.Clone(e.RestoredAs), isHidden)
 			if e.Restore != nil && isHidden(e.Restore.Topic) {
 				list.Entries[i].Restore = nil
 			} else if e.Restore != nil && !r.sees(auth.Alter, auth.Cluster, auth.ClusterName) {

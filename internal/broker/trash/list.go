@@ -59,7 +59,7 @@ func (s *Service) list(t *loop.Task, q wire.TrashQuery) (wire.TrashList, error) 
 func (s *Service) describe(found stock) wire.TrashEntry {
 	e := found.entry
 	described := wire.TrashEntry{ID: e.ID, Topic: e.Topic, Cause: e.Cause, User: e.User, At: e.At, Until: e.Until,
-		Gone: cmp.Or(e.Gone, found.gone), Restore: s.describeRestore(e)}
+		Gone: cmp.Or(e.Gone, found.gone), RestoredAs: e.RestoredAs, Restore: s.describeRestore(e)}
 	if described.Gone != "" {
 		return described
 	}

@@ -55,6 +55,8 @@ type TrashEntry struct {
 	Why     string  `json:"why,omitempty"`
 	// Holders has each distinct set of nodes with whole copies of a partition. The entry is spoilt once all of one set are gone.
 	Holders [][]int32 `json:"holders,omitempty"`
+	// RestoredAs has the names under which it has been restored. An erasure in such a topic discards it, too.
+	RestoredAs []string `json:"restored_as,omitempty"`
 	// Restore is the restore that is running, or else the last one. It may be nil.
 	Restore *TrashRestore `json:"restore,omitempty"`
 }

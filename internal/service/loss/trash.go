@@ -134,7 +134,8 @@ func (s Surveyor) Emptying(ctx context.Context, id string) (Report, error) {
 // that were restored under it.
 func (s Surveyor) Erasure(ctx context.Context, topic string) Report {
 	return s.entriesWhere(ctx, "an erasure discards all entries of its topic", func(e wire.TrashEntry) bool {
-		return e.Topic == topic || e.Restore != nil && e.Restore.Topic == topic
+		restoresIt := e.Restore != nil && e.Restore.Stage == wire.RestoreRunning && e.Restore.Topic == topic
+		return e.Topic == topic || restoresIt || slices.Contains(e.RestoredAs, topic)
 	})
 }
 

@@ -42,7 +42,7 @@ func trashList(c *command.Connection) *cobra.Command {
 has removed. SIZE is that of one copy.
 
 JSON fields of each item: id, topic, cause (deleted, trimmed or retention), user, at_ms, until_ms, gone (why nothing is
-left), partitions, records, bytes, lacking (partitions), why, holders, restore (as in "gregor trash restore").`,
+left), partitions, records, bytes, lacking (partitions), why, holders, restored_as, restore (as in "gregor trash restore").`,
 		Example: `  gregor trash list
   gregor trash list orders -o json`,
 		Args: command.AtMost(1),
