@@ -30,7 +30,10 @@ const (
 // mustGiveWay reports whether the trash takes too much of a disk. On a disk that something else has mostly filled, it may keep what
 // makes little difference.
 func mustGiveWay(total, free, held int64) bool {
-	return total > 0 && (free < total/floorShare || free < total/4 && held > free/4)
+	nearlyFull := free < total/floorShare
+	crowded := free < total/4 && held > free/4
+	exceedsDisk := held > total // a file system in memory is never full
+	return total > 0 && (nearlyFull || crowded || exceedsDisk)
 }
 
 // holder looks after a node's copies.

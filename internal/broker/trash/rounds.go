@@ -63,7 +63,8 @@ func expired(image *metadata.Image, now int64) []*metadata.TrashEntry {
 	return all[:min(len(all), maxPerRound)]
 }
 
-// survey finds the entries of which nothing is left, and those of topics that never had a record.
+// survey finds the entries of which nothing is left, and those of topics that never had a record. It also stores where the
+// deleted topics have ended.
 func (s *Service) survey(t *loop.Task) {
 	asked := s.Image()
 	if asked.TrashCount() == 0 || s.Runtime.Now().Sub(s.surveyedAt).Abs() < surveyInterval {
@@ -73,15 +74,26 @@ func (s *Service) survey(t *loop.Task) {
 	entries := slices.DeleteFunc(asked.TrashEntries(), func(e *metadata.TrashEntry) bool { return e.Gone != "" || e.Restoring() })
 	reports := s.ask(t, asked, question{Entries: idsOf(entries)})
 	var worthless []stock
-	for _, e := range entries {
-		if found := reports.stockOf(e); (found.isEmpty() || found.gone != "") && len(worthless) < maxPerRound {
+	var ended []*metadata.TrashEntry
+	for i := 0; i < len(entries) && len(worthless)+len(ended) < maxPerRound; i++ {
+		if found := reports.stockOf(entries[i]); found.isEmpty() || found.gone != "" {
 			worthless = append(worthless, found)
+		} else if e := reports.withEnds(entries[i]); e != nil {
+			ended = append(ended, e)
 		}
 	}
-	if len(worthless) == 0 {
+	if len(worthless)+len(ended) == 0 {
 		return
 	}
 	_, _ = s.edit(t, func(_ *controller.Editor, d *decision) error {
+		for _, e := range ended {
+			if now := d.entry(e.ID); now != nil && now.Gone == "" {
+				next := *now
+				if next.Partitions = e.Partitions; d.fits(&next) {
+					d.changed[e.ID] = &next
+				}
+			}
+		}
 		for _, found := range worthless {
 			switch e := d.entry(found.entry.ID); {
 			case e == nil || e.Gone != "" || e.Restoring() || !sameRecords(e, found.entry):

@@ -136,6 +136,30 @@ func (r reports) stockOf(e *metadata.TrashEntry) stock {
 	return s
 }
 
+// withEnds returns the entry of a deleted topic with the ends that all its whole copies reach, or nil if it has those already.
+func (r reports) withEnds(e *metadata.TrashEntry) *metadata.TrashEntry {
+	if e.Cause != wire.TopicDeleted {
+		return nil
+	}
+	ended := *e
+	ended.Partitions = slices.Clone(e.Partitions)
+	for n, part := range e.Partitions {
+		var ends []int64
+		for _, node := range part.InSync {
+			if own, has := r.copyOn(node, e.ID, int32(n)); has {
+				ends = append(ends, own.Asked.To)
+			}
+		}
+		if part.To == 0 && len(ends) > 0 {
+			ended.Partitions[n].To = slices.Min(ends) // the others may have records that were never acknowledged
+		}
+	}
+	if sameRecords(&ended, e) {
+		return nil
+	}
+	return &ended
+}
+
 // isEmpty reports whether the entry is that of a topic that has never had a record.
 func (s stock) isEmpty() bool {
 	return len(s.lacking) == 0 && !slices.ContainsFunc(s.sources, func(source metadata.TrashSource) bool { return source.To > 0 })
@@ -184,6 +208,7 @@ func sourceFrom(e *metadata.TrashEntry, n int32, node kafka.NodeID, own storage.
 	wanted, trusted := storage.Span{From: part.From, To: part.To}, true
 	if e.Cause == wire.TopicDeleted {
 		wanted, trusted = own.Asked, slices.Contains(part.InSync, node)
+		wanted.To = max(wanted.To, part.To) // a node may have started from an older copy of its disk
 	}
 	spans := slices.Clone(own.Spans)
 	for _, o := range part.Objects {

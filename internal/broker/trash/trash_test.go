@@ -11,6 +11,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/broker/node/nodetest"
+	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
@@ -165,6 +166,24 @@ func TestReplicaThatWasBehindIsNoSource(t *testing.T) {
 	command.Partial = true
 	c.expectIn(fmt.Sprint(c.command(command).Restore.Notes), "Records are missing")
 	c.expect(c.read("t", 0), "[0:a]")
+}
+
+func TestOlderCopyOfADiskIsNoSource(t *testing.T) {
+	c := newCluster(t)
+	c.write(0, "a")
+	reverted := c.Hosts[2]
+	older := reverted.Disk.Clone()
+	c.write(0, "b")
+	c.delete("t", false)
+	c.World.Run(15 * time.Second)
+	reverted.Kill()
+	c.World.Run(15 * time.Second)
+	reverted.Disk = older
+	c.expect(older.RemoveAll("/gregor/metadata"), "<nil>") // as its refusal to start says
+	reverted.Join(config.Static{"node.id": "2"}, c.Hosts[0])
+	c.Await("the node serves again", reverted.Serves)
+	c.expect(reverted.Node().Directory().TrashBytes() > 0, "true")
+	c.expect(c.newest().Holders, "[[0 1] [0 1 2]]")
 }
 
 func TestRestoreSurvivesACrashAtAnyMoment(t *testing.T) {

@@ -38,7 +38,8 @@ type TrashEntry struct {
 // TrashedPartition is a partition's part of a TrashEntry.
 type TrashedPartition struct {
 	// The entry has the offsets [From, To), of which the last has the leader epoch Epoch. Only the nodes know the offsets of a
-	// deleted topic, so it has just From, the start of its objects, and its last leader epoch.
+	// deleted topic, so it has just From, the start of its objects, and its last leader epoch. Its To is 0 at first, and later an
+	// offset that each whole copy reaches.
 	From  int64 `json:"from,omitempty"`
 	To    int64 `json:"to,omitempty"`
 	Epoch int32 `json:"epoch,omitempty"`
