@@ -30,6 +30,9 @@ func (m *Machine) offsetCommit(
 			partition.Partition = rp.Partition
 			at := groupPartition{req.Group, kafka.TopicPartition{Topic: name, Partition: rp.Partition}}
 			code := member.FirstError(unknown, m.checkPartition(name, rp), groupErr, m.checkMemory(at, producer != nil))
+			if code == kafka.UnknownTopicOrPartition && producer == nil && m.mustRejoin(req, name) {
+				code = kafka.RebalanceInProgress
+			}
 			if code == kafka.None {
 				r := m.newOffsetRecord(req, at.TopicPartition, rt.TopicID, rp)
 				r.Producer = producer

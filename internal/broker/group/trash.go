@@ -318,10 +318,15 @@ func (m *Machine) restorePositions(d *decision, r Restore) *wire.RestoredPositio
 		}
 	}
 	var records []member.Record
-	for _, p := range m.saved.of(r.From) {
+	places := m.saved.of(r.From)
+	for i, p := range places {
 		if g := m.Group(p.group); g != nil && g.Listing().Kind == "share" {
 			result.Notes = append(result.Notes, fmt.Sprintf("Group %s is a share group now, and does not get its offsets back.", p.group))
 			continue
+		}
+		if isFirst := i == 0 || places[i-1].group != p.group; isFirst && m.readsSuccessor(p) {
+			result.Pending = append(result.Pending, fmt.Sprintf(
+				"a member of the group %s still has its position in the topic that is replaced; stop its members if this lasts", p.group))
 		}
 		result.Groups = append(result.Groups, p.group)
 		o := *m.saved[p]
@@ -334,6 +339,29 @@ func (m *Machine) restorePositions(d *decision, r Restore) *wire.RestoredPositio
 	member.AppendInBatches(d, records)
 	result.Groups, result.Notes = slices.Compact(result.Groups), slices.Compact(result.Notes)
 	return result
+}
+
+// holder is a group that knows which partitions its members own.
+type holder interface {
+	Holds(topic string, ids []kafka.TopicID) bool
+}
+
+// readsSuccessor reports whether a group's member may still own a partition of a later topic with the name of a deleted one.
+// Consumers keep their positions by name, so that member would read the restored topic from there, and commit that. It gives the
+// partition up once it notices that the topic is missing.
+func (m *Machine) readsSuccessor(p savedPlace) bool {
+	trashed := m.namesakes(p.Topic).Trashed
+	hasSuccessor := slices.Index(trashed, p.id) < len(trashed)-1
+	g, knows := m.Group(p.group).(holder)
+	return knows && hasSuccessor && g.Holds(p.Topic, trashed) // a member reads by name, also with an earlier id in its assignment
+}
+
+// mustRejoin reports whether a commit comes from a classic member, for a name that a restore may have taken from another topic.
+// Before a Java consumer gives up its partitions, it repeats its commit for as long as the topic is unknown.
+func (m *Machine) mustRejoin(req *kmsg.OffsetCommitRequest, topic string) bool {
+	names, g := m.namesakes(topic), m.Group(req.Group)
+	isRestoring := !names.Current.IsZero() && m.Topics.PartitionCount(topic) == 0
+	return isRestoring && len(names.Trashed) > 1 && req.Generation >= 0 && g != nil && g.Listing().Kind == "classic"
 }
 
 // of returns the places of one topic, sorted.

@@ -100,6 +100,33 @@ func TestPositionsReturnFromTheTrash(t *testing.T) {
 	}
 }
 
+func TestRestoreWaitsForTheReadersOfASuccessor(t *testing.T) {
+	for name, c := range map[string]struct{ own, giveUp []string }{
+		"classic": {[]string{"join A v=3 topics=t", "run 4s", "sync A partitions=A:t/0"},
+			[]string{"join A v=3 topics=t", "run 1s", "sync A partitions=A:u/0"}},
+		"consumer": {[]string{"beat C epoch=0 topics=t"}, []string{"beat C", "run 1100ms", "beat C", "beat C owned="}},
+	} {
+		s := newTrashScenario(t)
+		s.do("commit - t/0:1")
+		first := s.discard("")
+		s.do("topic t 3")
+		s.all(c.own...)
+		s.discard("")
+		if pending := s.restore(first).Pending; len(pending) != 1 {
+			t.Errorf("%s: the restore waits for %q; %q", name, pending, s.output)
+		}
+		if s.output = nil; name == "classic" {
+			if s.do("commit A t/0:0"); !slices.Equal(s.output, []string{"committed: t/0 REBALANCE_IN_PROGRESS"}) {
+				t.Errorf("the member is not told to join again: %q", s.output)
+			}
+		}
+		s.all(c.giveUp...)
+		if result := s.restore(first); result.Pending != nil || len(result.Groups) != 1 {
+			t.Errorf("%s: got %+v; %q", name, result, s.output)
+		}
+	}
+}
+
 func TestLateRestoreOfPositionsKeepsNewCommits(t *testing.T) {
 	s := newTrashScenario(t)
 	s.do("commit - t/0:1")

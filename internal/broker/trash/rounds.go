@@ -72,6 +72,9 @@ func (s *Service) survey(t *loop.Task) {
 	}
 	s.surveyedAt = s.Runtime.Now()
 	entries := slices.DeleteFunc(asked.TrashEntries(), func(e *metadata.TrashEntry) bool { return e.Gone != "" || e.Restoring() })
+	for _, running := range asked.TrashRestores() { // the coordinators find the readers of a replaced topic by its entry, however empty
+		entries = slices.DeleteFunc(entries, func(e *metadata.TrashEntry) bool { return e.Topic == running.Restore.Topic })
+	}
 	reports := s.ask(t, asked, question{Entries: idsOf(entries)})
 	var worthless []stock
 	var ended []*metadata.TrashEntry

@@ -1,0 +1,38 @@
+package consumer
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+)
+
+// Holds reports whether a member may own a partition of a topic with the name. The assignments have no ids.
+func (g *classicGroup) Holds(topic string, _ []kafka.TopicID) bool {
+	if !g.Subscribes(topic) {
+		return false
+	}
+	if g.state != stable { // members may keep their partitions during a rebalance
+		return true
+	}
+	for _, m := range g.members { // any order
+		var assignment kmsg.ConsumerMemberAssignment
+		isTopic := func(t kmsg.ConsumerMemberAssignmentTopic) bool { return t.Topic == topic && len(t.Partitions) > 0 }
+		if assignment.ReadFrom(m.assignment) == nil && slices.ContainsFunc(assignment.Topics, isTopic) {
+			return true
+		}
+	}
+	return false
+}
+
+// Holds reports whether a member may own a partition of a topic with one of the ids.
+func (g *consumerGroup) Holds(_ string, ids []kafka.TopicID) bool {
+	isTopic := func(p ownedPartition) bool { return slices.Contains(ids, p.Topic) }
+	for _, m := range g.members { // any order
+		if slices.ContainsFunc(m.assigned, isTopic) || slices.ContainsFunc(m.revoking, isTopic) {
+			return true
+		}
+	}
+	return false
+}
