@@ -26,6 +26,7 @@ var columns = []column{
 	{name: "recreated-shorter", happen: func(c *cell) { recreate(c, 1) }},
 	{name: "recreated-longer", happen: func(c *cell) { recreate(c, before+3) }, overtakes: true},
 	{name: "restored", happen: restore, overtakes: true},
+	{name: "undeleted", happen: undelete, overtakes: true},
 	{name: "trimmed", happen: trim, overtakes: true},
 	{name: "more-partitions", happen: addPartition},
 	{name: "compaction", happen: compact},

@@ -37,6 +37,7 @@ var rows = []row{
 	{name: "event-store", test: eventStore, refuses: map[string]string{"more-partitions": "key.index.enable"}},
 	{name: "tiering", test: tiering, inNode: true, refuses: map[string]string{"compaction": "compact"}},
 	{name: "backup", test: backedUp, inNode: true},
+	{name: "trash", test: trashed, inNode: true},
 	{name: "streams-stateless", test: reads(statelessApp)},
 	{name: "streams-count", test: reads(countingApp)},
 	{name: "streams-global-table", test: globalTable},
