@@ -105,6 +105,7 @@ chaos: build ## test a real cluster with fault injection for DURATION (20m); SEE
 
 upgrade: build ## upgrade a running cluster from each release to this commit, under load; FROM=commit selects one
 	test/upgrade/run
+	$(GO) test -count=1 -vet=off -tags integration ./test/upgrade -without-trash "$(CURDIR)/$$(scripts/build-commit b6bf960f)"
 
 operations: build skewed ## run operators' bad days with real processes; needs root, to mount small file systems
 	SYSTEMS=s3,azure,kafka,clients,helm test/integration -timeout 20m ./test/operations $(if $(TESTS),-run '$(TESTS)')
@@ -128,6 +129,10 @@ bucket-kills: build ## kill nodes and cut off their bucket for DURATION (20m), t
 .PHONY: link-kills bench-links
 link-kills: build ## move from Apache Kafka with a link while nodes on both sides are killed for DURATION (2m), and from Kafka 2.8
 	SYSTEMS=links test/integration -tags integration,links -timeout 3h -v ./test/operations -run '$(or $(TESTS),TestLink)' -faults $(if $(filter file,$(origin DURATION)),2m,$(DURATION))
+
+.PHONY: trash-kills
+trash-kills: build ## undo deletions, trims and a wrong retention under load, with a dead node and with kills; TESTS=kill-all selects one
+	SYSTEMS=s3,kafka test/integration -tags integration,slips -timeout 20m ./test/operations -run 'TestSlip/$(TESTS)'
 
 .PHONY: event-kills bench-events
 event-kills: build ## race conditional appends of four clients while nodes are killed for DURATION (20m), and check each key's history
