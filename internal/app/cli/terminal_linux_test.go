@@ -80,7 +80,7 @@ func TestTerminalAsksBeforeLossesThatCannotBeUndone(t *testing.T) {
 	sh.declines("topic delete orders", "topic orders will lose 3 records")
 	sh.declines("topic trim orders --before 1", "will lose 1 record")
 	sh.declines("topic alter orders -c retention.ms=3600000", "will lose up to 2 records")
-	sh.declines("config set --topic orders retention.bytes=1", "the oldest of 3 records")
+	sh.declines("config set --topic orders retention.bytes=1", "the oldest segments of its 3 records")
 	sh.declines("config set --topic orders cleanup.policy=compact", "only the last record of each key")
 	sh.declines("config set --broker-defaults log.retention.ms=3600000", "topic orders will lose up to 2 records")
 	sh.declines("config set --broker 0 log.cleanup.policy=compact", "only the last record of each key")

@@ -147,6 +147,7 @@ func (s *Service) edit(t *loop.Task, decide func(*controller.Editor) error) erro
 // begin records erasures, and voids the uploads that are in progress for their topics.
 func (s *Service) begin(e *controller.Editor, all ...metadata.Erasure) {
 	ledger, fenced := e.Image().Ledger(), map[kafka.TopicID]bool{}
+	ledger.BeforeTrash = new(ledger.LastWithoutTrash())
 	for len(ledger.Secret) < 32 {
 		ledger.Secret = binary.BigEndian.AppendUint64(ledger.Secret, s.Runtime.Rand().Uint64())
 	}

@@ -48,14 +48,23 @@ func isOwnErasure(image *metadata.Image, ticket uint64) bool {
 	return false
 }
 
-// restoredCopies names the topics that were restored from the trash's entries of a topic, under other names.
+// restoredCopies names the topics that were restored from the trash's entries of a topic, under other names. Such a copy may
+// be in the trash itself by now.
 func restoredCopies(image *metadata.Image, topic kafka.TopicID) (phrases []string) {
-	for _, e := range image.TrashEntries() {
-		for _, name := range e.RestoredAs {
-			phrase := "the topic " + name + ", which was restored from the trash, unless you have erased the key there too"
-			if e.TopicID == topic && name != e.Topic && image.Topic(name) != nil && !slices.Contains(phrases, phrase) {
-				phrases = append(phrases, phrase)
-			}
+	entries := image.TrashEntries()
+	var names []string
+	for _, e := range entries {
+		if e.TopicID == topic {
+			names = append(names, slices.DeleteFunc(slices.Clone(e.RestoredAs), func(name string) bool { return name == e.Topic })...)
+		}
+	}
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		isKept := func(e *metadata.TrashEntry) bool { return e.Topic == name && e.Gone == "" }
+		if image.Topic(name) != nil {
+			phrases = append(phrases, "the topic "+name+", which was restored from the trash: erase the key there too")
+		} else if slices.ContainsFunc(entries, isKept) {
+			phrases = append(phrases, "the deleted topic "+name+", which was restored from the trash and is in it again: erase the key there too")
 		}
 	}
 	return phrases

@@ -33,6 +33,8 @@ type Namesakes struct {
 	Trashed []kafka.TopicID // the deleted ones that the trash keeps, the oldest first
 	// Current has the name now, even if it is still being restored. It is zero if there is none, or if Trashed is empty.
 	Current kafka.TopicID
+	// Succeeded is set while a deleted topic is being restored whose name another topic has had since.
+	Succeeded bool
 }
 
 func (m *Machine) namesakes(topic string) Namesakes {
@@ -252,7 +254,10 @@ func (m *Machine) forgetPositions(d *decision) {
 
 // Restore describes a deleted topic that comes back from the trash under its own name.
 type Restore struct {
+	Topic    string
 	From, To kafka.TopicID
+	// Ends has the offset at which each partition ends now. A group that was beyond it would skip new records. It may be nil.
+	Ends []int64
 	// Running reports whether clients are still kept from the topic. After that, a late call must not touch their commits.
 	// It may be called from any goroutine.
 	Running func() bool
@@ -310,7 +315,7 @@ func (m *Machine) restorePositions(d *decision, r Restore) *wire.RestoredPositio
 		return &wire.RestoredPositions{Pending: []string{"the restore has ended"}}
 	}
 	result := new(wire.RestoredPositions)
-	result.Groups, result.Pending = m.shares.RestoreStates(d, r.From, r.To)
+	result.Groups, result.Pending = m.shares.RestoreStates(d, r.From, r.To, r.Ends)
 	for _, id := range slices.Sorted(maps.Keys(m.transactions)) {
 		if places := m.transactions[id].saved.of(r.From); len(places) > 0 {
 			phrase := fmt.Sprintf("the transaction of producer %d has offsets of the group %s, and has not ended yet", id, places[0].group)
@@ -318,19 +323,21 @@ func (m *Machine) restorePositions(d *decision, r Restore) *wire.RestoredPositio
 		}
 	}
 	var records []member.Record
-	places := m.saved.of(r.From)
-	for i, p := range places {
+	for _, id := range m.readersOfSuccessor(r.Topic) {
+		phrase := fmt.Sprintf("a member of the group %s still has its position in the topic that is replaced; stop its members if this lasts", id)
+		result.Pending = append(result.Pending, phrase)
+	}
+	for _, p := range m.saved.of(r.From) {
 		if g := m.Group(p.group); g != nil && g.Listing().Kind == "share" {
 			result.Notes = append(result.Notes, fmt.Sprintf("Group %s is a share group now, and does not get its offsets back.", p.group))
 			continue
 		}
-		if isFirst := i == 0 || places[i-1].group != p.group; isFirst && m.readsSuccessor(p) {
-			result.Pending = append(result.Pending, fmt.Sprintf(
-				"a member of the group %s still has its position in the topic that is replaced; stop its members if this lasts", p.group))
-		}
 		result.Groups = append(result.Groups, p.group)
 		o := *m.saved[p]
 		o.committed, o.topicID = m.NowMs(), r.To
+		if int(p.Partition) < len(r.Ends) {
+			o.offset = min(o.offset, r.Ends[p.Partition])
+		}
 		if has := m.stored(p.groupPartition).committed; has == nil || has.topicID != r.To || has.offset != o.offset {
 			records = append(records, offsetRecord(p.group, p.TopicPartition, o))
 		}
@@ -343,25 +350,27 @@ func (m *Machine) restorePositions(d *decision, r Restore) *wire.RestoredPositio
 
 // holder is a group that knows which partitions its members own.
 type holder interface {
-	Holds(topic string, ids []kafka.TopicID) bool
+	Holds(topic string) bool
 }
 
-// readsSuccessor reports whether a group's member may still own a partition of a later topic with the name of a deleted one.
-// Consumers keep their positions by name, so that member would read the restored topic from there, and commit that. It gives the
+// readersOfSuccessor returns the groups whose members may still own a partition of a later topic with the name of a deleted one.
+// Consumers keep their positions by name, so such a member would read the restored topic from there, and commit that. It gives the
 // partition up once it notices that the topic is missing.
-func (m *Machine) readsSuccessor(p savedPlace) bool {
-	trashed := m.namesakes(p.Topic).Trashed
-	hasSuccessor := slices.Index(trashed, p.id) < len(trashed)-1
-	g, knows := m.Group(p.group).(holder)
-	return knows && hasSuccessor && g.Holds(p.Topic, trashed) // a member reads by name, also with an earlier id in its assignment
+func (m *Machine) readersOfSuccessor(topic string) []string {
+	if !m.namesakes(topic).Succeeded {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Clone(m.GroupIDs()), func(id string) bool {
+		g, knows := m.Group(id).(holder)
+		return !knows || !g.Holds(topic)
+	})
 }
 
 // mustRejoin reports whether a commit comes from a classic member, for a name that a restore may have taken from another topic.
 // Before a Java consumer gives up its partitions, it repeats its commit for as long as the topic is unknown.
 func (m *Machine) mustRejoin(req *kmsg.OffsetCommitRequest, topic string) bool {
-	names, g := m.namesakes(topic), m.Group(req.Group)
-	isRestoring := !names.Current.IsZero() && m.Topics.PartitionCount(topic) == 0
-	return isRestoring && len(names.Trashed) > 1 && req.Generation >= 0 && g != nil && g.Listing().Kind == "classic"
+	g := m.Group(req.Group)
+	return m.namesakes(topic).Succeeded && req.Generation >= 0 && g != nil && g.Listing().Kind == "classic"
 }
 
 // of returns the places of one topic, sorted.

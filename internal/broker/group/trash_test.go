@@ -17,6 +17,7 @@ type trashScenario struct {
 	pool      *memory.Pool
 	trashed   []kafka.TopicID
 	restoring kafka.TopicID
+	ends      []int64
 }
 
 func newTrashScenario(t *testing.T) *trashScenario {
@@ -27,9 +28,9 @@ func newTrashScenario(t *testing.T) *trashScenario {
 		case topic != "t" || len(s.trashed) == 0:
 			return Namesakes{}
 		case !s.restoring.IsZero():
-			return Namesakes{s.trashed, s.restoring}
+			return Namesakes{s.trashed, s.restoring, len(s.trashed) > 1}
 		}
-		return Namesakes{s.trashed, s.topics.IDOf("t")}
+		return Namesakes{s.trashed, s.topics.IDOf("t"), false}
 	}
 	s.service.Resign(0)
 	s.service = NewService(s.world, config, s.topics, slog.New(slog.DiscardHandler))
@@ -57,7 +58,7 @@ func (s *trashScenario) restore(from kafka.TopicID) (result wire.RestoredPositio
 	to[15] = s.topics.Incarnations["t"] + 1
 	s.restoring = to
 	running := func() bool { return !s.restoring.IsZero() }
-	s.service.RestorePositions(Restore{From: from, To: to, Running: running}, func(r wire.RestoredPositions) { result = r })
+	s.service.RestorePositions(Restore{Topic: "t", From: from, To: to, Ends: s.ends, Running: running}, func(r wire.RestoredPositions) { result = r })
 	s.world.Run(time.Second)
 	if len(result.Covered[kafka.GroupMetadataTopic]) == 1 {
 		s.restoring = kafka.TopicID{}
@@ -125,6 +126,14 @@ func TestRestoreWaitsForTheReadersOfASuccessor(t *testing.T) {
 			t.Errorf("%s: got %+v; %q", name, result, s.output)
 		}
 	}
+}
+
+func TestPositionsAreNotBeyondAPartialRestore(t *testing.T) {
+	s := newTrashScenario(t)
+	s.do("commit - t/0:6 t/1:6")
+	s.ends = []int64{10, 0, 10}
+	s.restore(s.discard(""))
+	s.wantOffsets(` t/0=6 epoch -1 "" NONE t/1=0 epoch -1 "" NONE`)
 }
 
 func TestLateRestoreOfPositionsKeepsNewCommits(t *testing.T) {

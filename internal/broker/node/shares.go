@@ -87,8 +87,8 @@ func (s shareStates) Delete(partitions []kafka.SharePartition, done func([]kafka
 		errorCodes(done))
 }
 
-func (s shareStates) Copy(from []kafka.SharePartition, to kafka.TopicID, epoch int32, done func([]kafka.ErrorCode)) {
-	s.client.Copy(from, to, epoch, errorCodes(done))
+func (s shareStates) Copy(from []kafka.SharePartition, to kafka.TopicID, ends []int64, epoch int32, done func([]kafka.ErrorCode)) {
+	s.client.Copy(from, to, ends, epoch, errorCodes(done))
 }
 
 func errorCodes(done func([]kafka.ErrorCode)) func([]sharestate.Result) {

@@ -78,6 +78,8 @@ func (t *deletedTopics) namesakes(name string) group.Namesakes {
 	}
 	if current := x.image.Topic(name); current != nil {
 		all.Current = current.ID
+		e := x.image.RestoreInto(current.ID)
+		all.Succeeded = e != nil && e.Topic == name && x.image.WasSucceeded(e.ID)
 	}
 	return all
 }
@@ -210,7 +212,11 @@ func (n *Node) restorePositions(q wire.PositionsQuery, answer func(wire.Restored
 		}
 		to := e.Restore.TopicID
 		running := func() bool { return n.publisher.Image().RestoreInto(to) != nil }
-		n.Groups.RestorePositions(group.Restore{From: e.TopicID, To: to, Running: running}, func(result wire.RestoredPositions) {
+		restore := group.Restore{Topic: e.Topic, From: e.TopicID, To: to, Running: running}
+		for i := 0; e.Restore.Partial && i < len(e.Restore.Sources); i++ {
+			restore.Ends = append(restore.Ends, e.Restore.Sources[i].To)
+		}
+		n.Groups.RestorePositions(restore, func(result wire.RestoredPositions) {
 			// The group coordinators copy the share groups' states, and report those that are pending.
 			for number := range (allTopics{n.publisher}).PartitionCount(kafka.ShareGroupStateTopic) {
 				if n.ShareStates.PartitionNumber(number) != nil {

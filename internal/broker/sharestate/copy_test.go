@@ -3,6 +3,7 @@ package sharestate
 import (
 	"log/slog"
 	"reflect"
+	"slices"
 	"testing"
 	"time"
 
@@ -45,10 +46,17 @@ func TestStatesReturnFromTheTrash(t *testing.T) {
 		t.Errorf("a leader of the deleted topic gets %v", code)
 	}
 	for _, epoch := range []int32{7, 7, 8} {
-		client.Copy([]kafka.SharePartition{old}, restored.Topic, epoch, func([]Result) {})
+		client.Copy([]kafka.SharePartition{old}, restored.Topic, nil, epoch, func([]Result) {})
 		world.Run(time.Second)
 		if got, want := do(Read, restored, State{}), (Result{State: State{epoch, 0, 3, 3, batches}}); !reflect.DeepEqual(got, want) {
 			t.Errorf("got %+v, want %+v", got, want)
+		}
+	}
+	for i, want := range []State{{9, 0, 3, 1, []Batch{{3, 3, Available, 2}, {4, 4, Acknowledged, 1}}}, {StateEpoch: 10, Start: 2}} {
+		client.Copy([]kafka.SharePartition{old}, restored.Topic, []int64{5 - 3*int64(i)}, want.StateEpoch, func([]Result) {})
+		world.Run(time.Second)
+		if got := do(Read, restored, State{}); got.Start != want.Start || !slices.Equal(got.Batches, want.Batches) {
+			t.Errorf("after a partial restore, got %+v, want %+v", got, want)
 		}
 	}
 	trashed = false

@@ -42,6 +42,7 @@ type copied struct {
 	End       int64
 	Done      bool
 	Unknown   int    `json:",omitempty"` // the transactions that it has aborted because their outcome is not known
+	Expired   int64  `json:",omitempty"` // the first offsets, which are older than the topic's retention
 	Unsettled bool   `json:",omitempty"` // it waits for order.Settled
 	Problem   string `json:",omitempty"`
 	Lost      bool   `json:",omitempty"` // the problem is that an object is missing or damaged
@@ -141,6 +142,29 @@ func (c *partitionCopy) run(t *loop.Task) error {
 	if err := c.awaitCommit(t, c.target.Log().End()); err != nil {
 		return err
 	}
+	if err := c.setStart(t); err != nil {
+		return err
+	}
+	return c.countExpired()
+}
+
+func (c *partitionCopy) countExpired() error {
+	retention := c.target.Settings().Storage.Retention().Ms
+	if retention < 0 || c.source.From >= c.source.To {
+		return nil
+	}
+	young, code := c.target.OffsetFor(max(c.stamp()-retention, 0), c.Epoch, false)
+	if code != kafka.None {
+		return fmt.Errorf("the age of its records is not known yet: %w", code)
+	}
+	if young.Offset < 0 {
+		young.Offset = c.source.To
+	}
+	c.Expired = min(young.Offset, c.source.To) - c.source.From
+	return nil
+}
+
+func (c *partitionCopy) setStart(t *loop.Task) error {
 	if c.source.From == 0 {
 		return nil
 	}

@@ -112,6 +112,7 @@ func erasureLimits(image *metadata.Image) map[kafka.TopicID]int64 {
 // newEntry returns an entry without records.
 func (d *decision) newEntry(t *metadata.Topic, cause wire.TrashCause, user string, until int64) *metadata.TrashEntry {
 	e := &metadata.TrashEntry{Topic: t.Name, TopicID: t.ID, Cause: cause, User: user, At: d.now, Grown: d.now, Until: until,
+		Erasure:    d.image.Ledger().Number,
 		Configs:    maps.Collect(d.image.Configs(metadata.TopicResource, t.Name).All),
 		Replicas:   len(t.Partitions[0].Replicas) - len(t.Partitions[0].Removing),
 		Partitions: make([]metadata.TrashedPartition, len(t.Partitions))}
@@ -222,6 +223,7 @@ func partsOf(e *metadata.TrashEntry) (n int) {
 // Deleting implements controller.Trash.
 func (s *Service) Deleting(image *metadata.Image, topics []*metadata.Topic, by controller.Actor) []metadata.Record {
 	d := s.newDecision(image)
+	d.noteSuccessors(topics...)
 	for _, t := range topics {
 		if e := image.RestoreInto(t.ID); e != nil {
 			d.failRestore(e, "its topic was deleted")
@@ -230,6 +232,19 @@ func (s *Service) Deleting(image *metadata.Image, topics []*metadata.Topic, by c
 		}
 	}
 	return d.finish()
+}
+
+// noteSuccessors marks the deleted topics whose names some topics have had since. Consumers may have positions in those.
+func (d *decision) noteSuccessors(topics ...*metadata.Topic) {
+	names := map[string]bool{}
+	for _, t := range topics {
+		names[t.Name] = d.image.RestoreInto(t.ID) == nil
+	}
+	for _, e := range d.image.TrashEntries() {
+		if names[e.Topic] && e.Cause == wire.TopicDeleted && e.Gone == "" && !d.image.WasSucceeded(e.ID) {
+			d.records = append(d.records, metadata.SucceededRecord(e.ID))
+		}
+	}
 }
 
 // keepTopic adds the entry for a topic that is being deleted.
@@ -289,6 +304,13 @@ func (s *Service) DiscardForErasure(editor *controller.Editor, topic string) (to
 	}
 	editor.Add(d.finish()...)
 	return topics
+}
+
+const erasedUnawares = "a version without a trash has erased a key, which may be among them"
+
+// missedErasure reports whether an entry has outlasted an erasure, which happens after a downgrade.
+func missedErasure(image *metadata.Image, e *metadata.TrashEntry) bool {
+	return e.Gone == "" && e.Erasure < image.Ledger().LastWithoutTrash()
 }
 
 // isRoutine reports whether a topic's trims are part of an application's work.

@@ -172,6 +172,14 @@ func (h *holder) report(q question) report {
 		h.mu.Unlock()
 	}
 	r.Fitting = h.fitting(q.Topics)
+	for _, d := range h.Replicas.Directories().All() {
+		if d.Failed() != nil {
+			r.Offline = d.Path()
+		}
+	}
+	for _, d := range h.Replicas.Directories().Unopened() {
+		r.Offline = d.Path
+	}
 	return r
 }
 

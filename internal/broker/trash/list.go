@@ -47,7 +47,7 @@ func (s *Service) list(t *loop.Task, q wire.TrashQuery) (wire.TrashList, error) 
 		}
 	}
 	for _, topic := range topics {
-		forecast, err := d.forecast(topic, fitting, reports.late)
+		forecast, err := d.forecast(topic, fitting, reports)
 		if err != nil {
 			return wire.TrashList{}, err
 		}
@@ -73,7 +73,7 @@ func (s *Service) describe(found stock) wire.TrashEntry {
 
 // forecast says what would become of a topic's records. fitting has the nodes with the room to keep each partition.
 // It fails if that depends on a late node.
-func (d *decision) forecast(t *metadata.Topic, fitting map[metadata.PartitionID][]kafka.NodeID, late []kafka.NodeID) (wire.TrashForecast, error) {
+func (d *decision) forecast(t *metadata.Topic, fitting map[metadata.PartitionID][]kafka.NodeID, reports reports) (wire.TrashForecast, error) {
 	terms := d.termsFor(t)
 	f := wire.TrashForecast{Topic: t.Name, NotKept: cmp.Or(terms.off, terms.obstacle)}
 	if isRoutine(t.Name) {
@@ -93,8 +93,12 @@ func (d *decision) forecast(t *metadata.Topic, fitting map[metadata.PartitionID]
 		if slices.ContainsFunc(replicas, func(node kafka.NodeID) bool { return slices.Contains(roomy, node) }) {
 			continue
 		}
-		if at := slices.IndexFunc(replicas, func(node kafka.NodeID) bool { return slices.Contains(late, node) }); at >= 0 {
+		if at := slices.IndexFunc(replicas, func(node kafka.NodeID) bool { return slices.Contains(reports.late, node) }); at >= 0 {
 			return f, errLate(replicas[at])
+		}
+		if at := slices.IndexFunc(replicas, func(node kafka.NodeID) bool { return slices.Contains(reports.silent, node) }); at >= 0 {
+			f.Unchecked = fmt.Sprintf("partition %d can be restored only once node %d is back, if that has the space", p.Number, replicas[at])
+			continue
 		}
 		f.NotKept = cmp.Or(f.NotKept, fmt.Sprintf("no running node with partition %d has the free space to keep it", p.Number))
 	}

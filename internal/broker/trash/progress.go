@@ -284,9 +284,17 @@ func (s *Service) finish(t *loop.Task, image *metadata.Image, e *metadata.TrashE
 	if len(notes) > maxNotes {
 		notes = append(notes[:maxNotes], fmt.Sprintf("There are %d more such notes.", len(notes)-maxNotes))
 	}
-	unknown := 0
+	if e.Cause == wire.TopicDeleted && e.Restore.Topic == e.Topic && image.WasSucceeded(e.ID) {
+		notes = append(notes, "Restart the consumers that choose their own partitions: they may keep their positions in the replaced topic.")
+	}
+	unknown, expired := 0, int64(0)
 	for _, state := range states {
 		unknown += state.Unknown
+		expired += state.Expired
+	}
+	if expired > 0 {
+		notes = append(notes, fmt.Sprintf("The topic's retention of %s will soon delete up to %s. To keep them, restore the entry "+
+			"again with --as NAME --set retention.ms=-1.", duration(retentionOf(s.Configs(image, e.Restore.Topic)).Ms), diagnose.Count(expired, "record")))
 	}
 	if unknown > 0 {
 		notes = append(notes, fmt.Sprintf("The outcome of %s is not known. Only consumers that read uncommitted records get those.",

@@ -7,7 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
+	"time"
 
 	"github.com/gregorhq/gregor/internal/base/bytesize"
 	"github.com/gregorhq/gregor/internal/base/loop"
@@ -97,7 +99,7 @@ func (s stock) check(partial bool) error {
 	}
 	remedy := "add --partial to restore what is left"
 	if s.mayCome {
-		remedy = "start that node, or " + remedy
+		remedy = "bring that back, or " + remedy
 	}
 	return refuse("%s: %s; %s", s.describeLack(), s.why, remedy)
 }
@@ -120,6 +122,9 @@ func (d *decision) beginRestore(editor *controller.Editor, c command, found stoc
 	if !sameRecords(e, found.entry) {
 		return nil, errChanged
 	}
+	if missedErasure(d.image, e) {
+		return nil, refuse("the records of the entry %s are gone: %s", e.ID, erasedUnawares)
+	}
 	if node := olderNode(d.image); node != "" {
 		return nil, refuse("upgrade all nodes first: %s", node)
 	}
@@ -132,15 +137,20 @@ func (d *decision) beginRestore(editor *controller.Editor, c command, found stoc
 	layers.Topic = config.Static(configs).Layer()
 	_, isChosen := c.Set["retention.ms"]
 	if kept := retentionOf(layers).Ms; kept >= 0 && d.now-e.At > kept && !isChosen {
-		return nil, refuse("all records are older than the topic's retention of %d ms, which would delete them at once: "+
-			"add --set retention.ms=-1", kept)
+		return nil, refuse("all records are older than the topic's retention of %s, which would delete them at once: "+
+			"add --set retention.ms=-1", duration(kept))
 	}
 	r := metadata.TrashRestore{Ticket: c.Ticket, Topic: name, Partial: c.Partial}
 	assignment, err := d.startCopy(editor, e, r, configs, found)
-	if err == nil {
-		err = checkRoom(assignment, found, reports, layers)
+	if err != nil {
+		return nil, err
 	}
-	return d.entry(e.ID), err
+	begun := d.entry(e.ID)
+	if kept := retentionOf(layers).Ms; kept >= 0 && c.DryRun { // the leaders count them after the copy
+		begun.Restore.Notes = append(begun.Restore.Notes, fmt.Sprintf("Not checked: whether records are older than the topic's retention of %s, "+
+			"which would delete them. To keep them, add --set retention.ms=-1.", duration(kept)))
+	}
+	return begun, checkRoom(assignment, found, reports, layers)
 }
 
 // freeName makes sure that a restore can take a name.
@@ -160,6 +170,7 @@ func (d *decision) freeName(editor *controller.Editor, name string, c command) e
 		return &refusal{text: fmt.Sprintf("the topic %s exists", name), code: wire.AlreadyExists}
 	}
 	editor.DeleteTopic(taken)
+	d.noteSuccessors(taken)
 	d.keepTopic(taken, c.User)
 	return nil
 }
@@ -197,6 +208,9 @@ func (d *decision) startCopy(
 	if e.Cause == wire.TopicDeleted && r.Topic != e.Topic {
 		r.Notes = append(r.Notes, "Groups get their positions back only under the topic's own name.")
 	}
+	if e.Cause != wire.TopicDeleted && config.IsTimed(config.Static(configs).Layer()) {
+		r.Notes = append(r.Notes, "The new topic delivers all delayed records among these, also those that the old one has delivered later on.")
+	}
 	running := *e
 	running.Restore = &r
 	d.changed[e.ID] = &running
@@ -224,6 +238,10 @@ func checkRoom(assignment [][]kafka.NodeID, found stock, reports reports, config
 		}
 	}
 	return nil
+}
+
+func duration(ms int64) string {
+	return diagnose.Duration(time.Duration(min(ms, math.MaxInt64/int64(time.Millisecond))) * time.Millisecond)
 }
 
 // sameRecords reports whether an entry has not grown since an earlier state.

@@ -43,7 +43,7 @@ func (s *Service) steer(t *loop.Task) {
 	s.stalled.Store(nil)
 }
 
-// expire removes the entries and the earlier retentions whose time is over.
+// expire removes the entries and the earlier retentions whose time is over, and discards the entries that have missed an erasure.
 func (s *Service) expire(t *loop.Task) {
 	now := s.Clock.Confirmed(s.Runtime.Now())
 	if image := s.Image(); len(expired(image, now)) == 0 && len(s.updateRetentions(image, now)) == 0 {
@@ -51,7 +51,11 @@ func (s *Service) expire(t *loop.Task) {
 	}
 	_, _ = s.edit(t, func(editor *controller.Editor, d *decision) error {
 		for _, e := range expired(d.image, now) {
-			d.remove(e)
+			if missedErasure(d.image, e) {
+				d.discard(e, erasedUnawares)
+			} else {
+				d.remove(e)
+			}
 		}
 		editor.Add(s.updateRetentions(d.image, now)...)
 		return nil
@@ -59,7 +63,9 @@ func (s *Service) expire(t *loop.Task) {
 }
 
 func expired(image *metadata.Image, now int64) []*metadata.TrashEntry {
-	all := slices.DeleteFunc(image.TrashEntries(), func(e *metadata.TrashEntry) bool { return e.Until > now || e.Restoring() })
+	all := slices.DeleteFunc(image.TrashEntries(), func(e *metadata.TrashEntry) bool {
+		return !missedErasure(image, e) && (e.Until > now || e.Restoring())
+	})
 	return all[:min(len(all), maxPerRound)]
 }
 
@@ -72,14 +78,11 @@ func (s *Service) survey(t *loop.Task) {
 	}
 	s.surveyedAt = s.Runtime.Now()
 	entries := slices.DeleteFunc(asked.TrashEntries(), func(e *metadata.TrashEntry) bool { return e.Gone != "" || e.Restoring() })
-	for _, running := range asked.TrashRestores() { // the coordinators find the readers of a replaced topic by its entry, however empty
-		entries = slices.DeleteFunc(entries, func(e *metadata.TrashEntry) bool { return e.Topic == running.Restore.Topic })
-	}
 	reports := s.ask(t, asked, question{Entries: idsOf(entries)})
 	var worthless []stock
 	var ended []*metadata.TrashEntry
 	for i := 0; i < len(entries) && len(worthless)+len(ended) < maxPerRound; i++ {
-		if found := reports.stockOf(entries[i]); found.isEmpty() || found.gone != "" {
+		if found := reports.stockOf(entries[i]); found.isEmpty() || found.gone != "" && reports.haveGivenUp(found.entry) {
 			worthless = append(worthless, found)
 		} else if e := reports.withEnds(entries[i]); e != nil {
 			ended = append(ended, e)

@@ -34,6 +34,8 @@ type question struct {
 type report struct {
 	Copies map[string][]storage.TrashCopy `json:",omitempty"` // by entry, sorted by partition
 	Losses map[string]string              `json:",omitempty"` // why the node lacks records of an entry, as a predicate
+	// Offline is a log directory that has failed or is missing, and may have more copies.
+	Offline string `json:",omitempty"`
 	// Fitting has the node's replicas of the topics that its disks could keep.
 	Fitting []metadata.PartitionID `json:",omitempty"`
 	// Room is how much a restore can write to the node.
@@ -130,10 +132,15 @@ func (r reports) stockOf(e *metadata.TrashEntry) stock {
 			s.holders = append(s.holders, holders)
 		}
 	}
-	if !anything && len(s.lacking) > 0 && len(r.silent) == 0 {
+	if !anything && len(s.lacking) > 0 && !s.mayCome && len(r.silent) == 0 {
 		s.gone = s.why
 	}
 	return s
+}
+
+// haveGivenUp reports whether a node knows that it has lost its copy. Otherwise, the entry may be on a disk that is not mounted.
+func (r reports) haveGivenUp(e *metadata.TrashEntry) bool {
+	return slices.ContainsFunc(r.nodes, func(node kafka.NodeID) bool { return r.byNode[node].Losses[e.ID] != "" })
 }
 
 // withEnds returns the entry of a deleted topic with the ends that all its whole copies reach, or nil if it has those already.
@@ -261,6 +268,11 @@ func (r reports) explain(e *metadata.TrashEntry, n int32) (why string, mayCome b
 	}
 	if at := slices.IndexFunc(r.silent, mayHave); at >= 0 {
 		return fmt.Sprintf("node %d may have the records, but is down or does not answer", r.silent[at]), true
+	}
+	for _, node := range r.nodes {
+		if offline := r.byNode[node].Offline; offline != "" && mayHave(node) {
+			return fmt.Sprintf("node %d may have the records in %s, which has failed or is missing", node, offline), true
+		}
 	}
 	for _, node := range r.nodes {
 		if loss := r.byNode[node].Losses[e.ID]; loss != "" && mayHave(node) {

@@ -11,6 +11,8 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/broker/node/nodetest"
+	"github.com/gregorhq/gregor/internal/cluster/controller"
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
@@ -24,7 +26,7 @@ func TestDeletedTopicReturnsWithItsOffsetsAndConfigs(t *testing.T) {
 	c.write(1, "e")
 	c.trim("t", 0, 1)
 	c.trim("t", 1, 1)
-	c.expect(c.list("t").Forecasts, "[{t 86400000  }]")
+	c.expect(c.list("t").Forecasts, "[{t 86400000   }]")
 	c.delete("t", false)
 
 	e := c.newest()
@@ -144,6 +146,7 @@ func TestRefusalsChangeNothing(t *testing.T) {
 
 	c.expect(restore(wire.TrashCommand{ID: id, Replace: true, Set: map[string]string{"retention.ms": "-1"}}), ": ")
 	c.expect(c.read("t", 0), "[0:old]")
+	c.expect(c.Controller().Node().Image().WasSucceeded(id), "true")
 	c.expect(restore(wire.TrashCommand{ID: c.newest().ID, As: "successor"}), ": ")
 	c.expect(c.read("successor", 0), "[0:new]")
 }
@@ -339,4 +342,90 @@ func TestRestoredTopicLosesTheTombstoneOfAnErasure(t *testing.T) {
 	c.expect(c.read("t", 0), "[1:bob 2:]")
 	c.World.Run(3 * time.Minute)
 	c.expect([]any{c.read("t", 0), c.filesWith("key-ada")}, "[[1:bob] []]")
+}
+
+func TestRestoreNamesTheRecordsThatRetentionWillDelete(t *testing.T) {
+	c := newCluster(t, "retention.ms=60000")
+	c.write(0, "a b")
+	c.World.Run(50 * time.Second)
+	c.write(0, "c")
+	c.delete("t", false)
+	c.World.Run(20 * time.Second)
+	trial := c.command(wire.TrashCommand{Action: wire.RestoreTrash, ID: c.newest().ID, DryRun: true})
+	c.expectIn(fmt.Sprint(trial.Restore.Notes), "--set retention.ms=-1")
+	c.expectIn(fmt.Sprint(c.restore(c.newest().ID).Notes), "will soon delete up to 2 records")
+}
+
+func TestErasureNamesARestoredCopy(t *testing.T) {
+	for want, isDeleted := range map[string]bool{"the topic t-restored-": false, "the deleted topic t-restored-": true} {
+		c := newCluster(t)
+		c.write(0, "ada")
+		c.trim("t", 0, -1)
+		name := c.restore(c.newest().ID).Topic
+		if isDeleted {
+			c.delete(name, false)
+		}
+		c.expectIn(fmt.Sprint(c.Erase("key-ada", 1).Unreached), want)
+	}
+}
+
+func TestErasureByAVersionWithoutATrashDiscardsTheEntries(t *testing.T) {
+	c := newCluster(t)
+	c.write(0, "a")
+	c.trim("t", 0, -1)
+	c.Controller().Node().Controller.Edit(func(e *controller.Editor) error {
+		e.Add(metadata.Document(metadata.LedgerResource, "", metadata.Ledger{Number: 1}))
+		return nil
+	}, func(int64, error) {})
+	c.expectIn(c.command(wire.TrashCommand{Action: wire.RestoreTrash, ID: c.newest().ID}).Error, "has erased a key")
+	c.Await("the files are given up", func() bool { return c.trashBytes() == 0 })
+
+	c.write(0, "b")
+	c.trim("t", 0, -1)
+	c.expect(c.read(c.restore(c.newest().ID).Topic, 0), "[1:b]")
+}
+
+func TestNodeThatIsDownKeepsItsPartitionWhenItReturns(t *testing.T) {
+	c := newCluster(t)
+	c.delete("t", true)
+	c.expect(c.CreateTopic(c.Hosts[0], "t", 1), fmt.Sprint(kafka.None))
+	for n := range int32(3) {
+		c.write(n, "a")
+	}
+	c.Hosts[2].Kill()
+	c.World.Run(20 * time.Second)
+	forecast := c.list("t").Forecasts[0]
+	c.expect(forecast.NotKept, "")
+	c.expectIn(forecast.Unchecked, "once node 2 is back")
+	c.delete("t", false)
+	c.expectIn(c.newest().Why, "node 2 may have the records")
+	c.restart(c.Hosts[2])
+	c.restore(c.newest().ID)
+	c.expect([]any{c.read("t", 0), c.read("t", 1), c.read("t", 2)}, "[[0:a] [0:a] [0:a]]")
+}
+
+func TestMissingDirectoryIsNoLoss(t *testing.T) {
+	for want, hasLogs := range map[string]bool{"/more/logs, which has failed or is missing": true, "have lost them": false} {
+		c := cluster{nodetest.NewCluster(t, 1)}
+		c.MoreDirs = []string{"/more"}
+		h := c.Create()
+		c.expect(c.CreateTopic(h, "t", 1), fmt.Sprint(kafka.None))
+		c.write(0, "a")
+		c.write(1, "b")
+		if hasLogs { // otherwise, the node does not miss the directory, and creates it anew
+			c.expect(c.CreateTopic(h, "other", 1), fmt.Sprint(kafka.None))
+		}
+		c.delete("t", false)
+		h.Stop()
+		c.expect(h.Disk.Rename("/more", "/unmounted"), "<nil>")
+		c.restart(h)
+		c.World.Run(time.Minute)
+		c.expectIn(c.command(wire.TrashCommand{Action: wire.RestoreTrash, ID: c.newest().ID}).Error, want)
+		h.Stop()
+		c.expect(h.Disk.RemoveAll("/more"), "<nil>")
+		c.expect(h.Disk.Rename("/unmounted", "/more"), "<nil>")
+		c.restart(h)
+		c.restore(c.newest().ID)
+		c.expect([]any{c.read("t", 0), c.read("t", 1)}, "[[0:a] [0:b]]")
+	}
 }

@@ -137,7 +137,7 @@ func (d *decision) extensible(t *metadata.Topic, by replica.Trimmer, all []repli
 	if by.Cause == wire.RetentionShortened {
 		isRecent = d.now-last.At < d.period(d.image, t.Name)
 	}
-	if last.Cause != by.Cause || last.User != by.User || last.Restore != nil || !isRecent {
+	if last.Cause != by.Cause || last.User != by.User || last.Restore != nil || !isRecent || missedErasure(d.image, last) {
 		return nil
 	}
 	for _, trim := range all {

@@ -163,6 +163,17 @@ func Erasers(all []Erasure) map[PartitionID]*record.Eraser {
 type Ledger struct {
 	Number int64  `json:"number"` // of the last one
 	Secret []byte `json:"secret"` // for the hashes in the audit log
+	// BeforeTrash is the last erasure that has not discarded entries of the trash. A version without a trash drops the field when it
+	// records an erasure, so nil stands for Number.
+	BeforeTrash *int64 `json:"before_trash,omitempty"`
+}
+
+// LastWithoutTrash returns the number of the last erasure that has not discarded entries of the trash, or 0.
+func (l Ledger) LastWithoutTrash() int64 {
+	if l.BeforeTrash == nil {
+		return l.Number
+	}
+	return *l.BeforeTrash
 }
 
 // Ledger returns the ledger, which is zero before the first erasure.

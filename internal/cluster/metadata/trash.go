@@ -24,6 +24,8 @@ type TrashEntry struct {
 	At    int64 `json:"at_ms"`
 	Grown int64 `json:"grown_ms"`
 	Until int64 `json:"until_ms"`
+	// Erasure is the number of the cluster's last erasure when the entry began.
+	Erasure int64 `json:"erasure,omitempty"`
 	// Gone says why the records have left before their time. The entry then only remains to be listed.
 	Gone string `json:"gone,omitempty"`
 
@@ -263,6 +265,20 @@ func TrashOutcomeRecord(entry string, producer int64, committed bool) Record {
 		outcome = "commit"
 	}
 	return &ConfigRecord{Resource: Resource{TrashResource, entry}, Key: strconv.FormatInt(producer, 10), Value: &outcome}
+}
+
+// succeededKey is one more such config. It marks a deleted topic whose name a later topic has had.
+const succeededKey = "succeeded"
+
+// WasSucceeded reports whether a later topic with the name of an entry's deleted topic has been deleted, too.
+func (i *Image) WasSucceeded(entry string) bool {
+	_, set := i.Config(TrashResource, entry, succeededKey)
+	return set
+}
+
+// SucceededRecord returns the record that stores this.
+func SucceededRecord(entry string) Record {
+	return &ConfigRecord{Resource: Resource{TrashResource, entry}, Key: succeededKey, Value: new("true")}
 }
 
 // RemoveTrashEntry returns the records that remove an entry with its outcomes.

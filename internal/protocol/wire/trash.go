@@ -67,6 +67,8 @@ type TrashForecast struct {
 	// KeptMs is for how long it would keep the records. If it is 0, NotKept says why, as a phrase without a full stop.
 	KeptMs  int64  `json:"kept_ms"`
 	NotKept string `json:"not_kept,omitempty"`
+	// Unchecked says why the trash may not keep all of them after all, as a phrase without a full stop.
+	Unchecked string `json:"unchecked,omitempty"`
 	// TrimsNotKept is set if the topic's trims count as routine.
 	TrimsNotKept string `json:"trims_not_kept,omitempty"`
 }

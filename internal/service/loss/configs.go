@@ -152,13 +152,13 @@ func (s Surveyor) Weigh(ctx context.Context, effects map[string][]Effect) (repor
 	var oversized []string
 	for i, c := range each(all, func(e topicEffect) *cut { return s.exposed(ctx, e) }) {
 		switch e := all[i]; {
-		case c.isEmpty():
+		case c.isEmpty(), c.records == diagnose.Amount{}: // offsets without records, such as erased ones, are no loss
 		case e.Key == retentionMs:
 			c.records.UpTo = c.records.N > 0 // retention removes whole segments
 			expired = append(expired, c)
 		case e.Key == retentionBytes:
 			oversized = append(oversized, e.topic)
-			l := c.loss(fmt.Sprintf("the oldest of %s, until each partition has about %s", c.records.Records(), bytesize.Format(e.Limit)))
+			l := c.loss(fmt.Sprintf("the oldest segments of its %s, as far as a partition then still has %s", c.records.Records(), bytesize.Format(e.Limit)))
 			report = append(report, l)
 		default:
 			l := c.loss("some of " + c.records.Records())

@@ -40,6 +40,9 @@ func (f forecast) decide(l *Loss, cause wire.TrashCause) {
 		l.Irreversible = f.Forecasts[at].TrimsNotKept
 	default:
 		l.KeptMs, l.cause = f.Forecasts[at].KeptMs, cause
+		if doubt := f.Forecasts[at].Unchecked; doubt != "" {
+			l.skip("the trash", doubt)
+		}
 	}
 	for _, e := range f.Entries {
 		if e.Topic == l.topic {
@@ -92,6 +95,18 @@ func (s Surveyor) Undo(ctx context.Context, r Report) (u Undo) {
 		}
 	}
 	return u
+}
+
+// Entries returns the ids of the entries that keep the records of a change that has been made.
+func (s Surveyor) Entries(ctx context.Context, r Report) (ids []string) {
+	ctx, cancel := context.WithTimeout(ctx, s.Patience)
+	defer cancel()
+	kept := slices.DeleteFunc(slices.Clone(r), func(l Loss) bool { return l.KeptMs == 0 })
+	entries := s.awaitEntries(ctx, kept)
+	for _, l := range kept {
+		ids = append(ids, l.newEntries(entries)...)
+	}
+	return ids
 }
 
 // awaitEntries lists the trash until it has an entry for each loss, because the node that answers may be behind.

@@ -162,6 +162,13 @@ func restoreEntry(s *command.Session, g *guard, request wire.TrashCommand) error
 		return explainRestore(s, request, state, err)
 	}
 	g.show(s.Cmd, replaced, loss.Did)
+	if !g.dryRun {
+		s.RestartTimeout()
+		for _, id := range g.surveyor(s).Entries(s.Ctx, replaced) {
+			arguments := append([]string{"trash", "restore", id, "--as", state.Topic + "-replaced"}, s.Flags.Given()...)
+			s.Notice("to read the replaced topic: %s", diagnose.Command(arguments...))
+		}
+	}
 	if hasNewName := request.As != "" || strings.HasSuffix(state.Topic, "-restored-"+request.ID); hasNewName {
 		defer s.Notice(`if you use "gregor apply --prune", add %s to its files, or it deletes the topic`, state.Topic)
 	}

@@ -4,12 +4,10 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // Holds reports whether a member may own a partition of a topic with the name. The assignments have no ids.
-func (g *classicGroup) Holds(topic string, _ []kafka.TopicID) bool {
+func (g *classicGroup) Holds(topic string) bool {
 	if !g.Subscribes(topic) {
 		return false
 	}
@@ -26,9 +24,15 @@ func (g *classicGroup) Holds(topic string, _ []kafka.TopicID) bool {
 	return false
 }
 
-// Holds reports whether a member may own a partition of a topic with one of the ids.
-func (g *consumerGroup) Holds(_ string, ids []kafka.TopicID) bool {
-	isTopic := func(p ownedPartition) bool { return slices.Contains(ids, p.Topic) }
+// Holds reports whether a member may own a partition of a topic with the name, which is missing. The assignments have only ids.
+func (g *consumerGroup) Holds(topic string) bool {
+	if !g.Subscribes(topic) {
+		return false
+	}
+	isTopic := func(p ownedPartition) bool {
+		_, exists := g.machine.Topics.NameOf(p.Topic)
+		return !exists
+	}
 	for _, m := range g.members { // any order
 		if slices.ContainsFunc(m.assigned, isTopic) || slices.ContainsFunc(m.revoking, isTopic) {
 			return true

@@ -27,7 +27,7 @@ type States interface {
 	Initialize(partitions []kafka.SharePartition, epoch int32, starts []int64, done func([]kafka.ErrorCode))
 	Delete(partitions []kafka.SharePartition, done func([]kafka.ErrorCode))
 	// Copy initializes the same partitions of another topic with the states of these.
-	Copy(from []kafka.SharePartition, to kafka.TopicID, epoch int32, done func([]kafka.ErrorCode))
+	Copy(from []kafka.SharePartition, to kafka.TopicID, ends []int64, epoch int32, done func([]kafka.ErrorCode))
 }
 
 // Service implements the APIs of share groups on one node.

@@ -12,7 +12,7 @@ import (
 
 // RestoreStates starts those copies for the groups that lack them. It returns the groups that have them, and a phrase for each
 // of the others.
-func (m *Machine) RestoreStates(d *decision, from, to kafka.TopicID) (restored, pending []string) {
+func (m *Machine) RestoreStates(d *decision, from, to kafka.TopicID, ends []int64) (restored, pending []string) {
 	for _, id := range m.GroupIDs() {
 		g, ok := m.Group(id).(*shareGroup)
 		switch {
@@ -26,18 +26,18 @@ func (m *Machine) RestoreStates(d *decision, from, to kafka.TopicID) (restored, 
 			}
 			pending = append(pending, phrase)
 			if m.changingState[id] == nil {
-				g.copyStates(d, from, to)
+				g.copyStates(d, from, to, ends)
 			}
 		}
 	}
 	return restored, pending
 }
 
-func (g *shareGroup) copyStates(d *decision, from, to kafka.TopicID) {
+func (g *shareGroup) copyStates(d *decision, from, to kafka.TopicID, ends []int64) {
 	m, epoch, numbers := g.machine, g.epoch, g.partitions.initialized[from]
 	sources := g.keys(g.partitions.initialized.partitions(from))
 	m.changeState(d, g.id, func(done func([]kafka.ErrorCode)) {
-		m.config.States.Copy(sources, to, epoch, done)
+		m.config.States.Copy(sources, to, ends, epoch, done)
 	}, func(d *decision, g *shareGroup, codes []kafka.ErrorCode) kafka.ErrorCode {
 		if g.copyError = member.FirstError(codes...); g.copyError != kafka.None {
 			return g.copyError
