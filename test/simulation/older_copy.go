@@ -39,6 +39,7 @@ func (s *simulation) rehearse() {
 func (s *simulation) takeCopy() *olderCopy {
 	const raisesPerNode = 4 // for uploads, the backup, sweeps and erasures
 	c := &olderCopy{simulation: newSimulation(s.rand.Uint64(), Options{Log: s.options.Log}), original: s}
+	s.copies = append(s.copies, c.simulation)
 	c.epoch = s.latestImage().BucketEpoch().Number + int64(raisesPerNode*len(s.hosts))
 	if log := s.options.Log; log != nil {
 		c.options.Log = func(line string) { log(line + " (in the copy)") }

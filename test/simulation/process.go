@@ -83,9 +83,7 @@ func (p *process) open(admission *node.Admission) {
 		p.startFailed(err)
 		return
 	}
-	if p.node = n; s.source != nil || s.events != nil || s.bin != nil {
-		s.nodes = append(s.nodes, n)
-	}
+	p.node, s.nodes = n, append(s.nodes, n)
 	p.Listen(n.API)
 	s.logf("process %d starts on host %d", p.number, h.number)
 	n.Start(func() {
@@ -323,5 +321,8 @@ func (w logWriter) Write(line []byte) (int, error) {
 func (s *simulation) abandonNodes() {
 	for _, n := range s.nodes {
 		n.Abandon()
+	}
+	for _, c := range s.copies {
+		c.abandonNodes()
 	}
 }

@@ -33,6 +33,7 @@ func (s *simulation) checkRestore(name string, want *expectedCut) {
 	snapshot, err := backup.Source{Home: bucket.Home{Store: want.store, Cluster: s.latestImage().ClusterID(), Key: s.store.key}}.Open(cut)
 	s.expect(err == nil, "open a cut: %v", err)
 	r := restored{newSimulation(s.seed, Options{Log: s.options.Log}), s, snapshot, map[*transaction]int{}}
+	defer r.abandonNodes()
 	r.start(want.store)
 	for _, topic := range sortedKeys(s.model.topics) {
 		for _, tp := range partitionsOf(topic, int(s.model.topics[topic].partitions)) {

@@ -77,9 +77,10 @@ type simulation struct {
 	events    *eventStore // nil without Options.Keys
 	bin       *bin        // nil without Options.Trash
 
-	prefix string       // of the hosts' names and of the log's lines
-	source *simulation  // the cluster that a link copies, or nil
-	nodes  []*node.Node // all that have run with links, erasures or the trash
+	prefix string        // of the hosts' names and of the log's lines
+	source *simulation   // the cluster that a link copies, or nil
+	nodes  []*node.Node  // all that have run
+	copies []*simulation // see olderCopy
 
 	allClients []*client
 	workloads  []workload
