@@ -38,7 +38,9 @@ func (m *Manager) opened(p *Partition, log *storage.Log, report storage.Recovery
 		if errors.Is(err, storage.ErrRecoveryStopped) {
 			return
 		}
-		if !known {
+		// Old metadata names an earlier topic with the same name, which a later change deletes.
+		isHistory := !m.registered.Load() && errors.Is(err, storage.ErrTopicIDMismatch)
+		if !known && !isHistory {
 			m.logger.Error("partition offline: cannot open log", "partition", p.TopicPartition.String(), "error", err)
 		}
 		if absence(err) == nil {
