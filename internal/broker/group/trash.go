@@ -326,6 +326,9 @@ func (m *Machine) restorePositions(d *decision, r Restore) *wire.RestoredPositio
 	for _, id := range m.readersOfSuccessor(r.Topic) {
 		phrase := fmt.Sprintf("a member of the group %s still has its position in the topic that is replaced; stop its members if this lasts", id)
 		result.Pending = append(result.Pending, phrase)
+		if g, isClassic := m.Group(id).(remindable); isClassic {
+			g.Remind(d, r.To)
+		}
 	}
 	for _, p := range m.saved.of(r.From) {
 		if g := m.Group(p.group); g != nil && g.Listing().Kind == "share" {
@@ -351,6 +354,11 @@ func (m *Machine) restorePositions(d *decision, r Restore) *wire.RestoredPositio
 // holder is a group that knows which partitions its members own.
 type holder interface {
 	Holds(topic string) bool
+}
+
+// remindable is a group whose members have to be made to look at their topics again.
+type remindable interface {
+	Remind(d *decision, restored kafka.TopicID)
 }
 
 // readersOfSuccessor returns the groups whose members may still own a partition of a later topic with the name of a deleted one.

@@ -1,8 +1,10 @@
 package group
 
 import (
+	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -117,6 +119,10 @@ func TestRestoreWaitsForTheReadersOfASuccessor(t *testing.T) {
 			t.Errorf("%s: the restore waits for %q; %q", name, pending, s.output)
 		}
 		if s.output = nil; name == "classic" {
+			if s.do("heartbeat A"); !strings.Contains(fmt.Sprint(s.output), "REBALANCE_IN_PROGRESS") {
+				t.Errorf("the group does not rebalance: %q", s.output)
+			}
+			s.output = nil
 			if s.do("commit A t/0:0"); !slices.Equal(s.output, []string{"committed: t/0 REBALANCE_IN_PROGRESS"}) {
 				t.Errorf("the member is not told to join again: %q", s.output)
 			}

@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // Holds reports whether a member may own a partition of a topic with the name. The assignments have no ids.
@@ -22,6 +24,15 @@ func (g *classicGroup) Holds(topic string) bool {
 		}
 	}
 	return false
+}
+
+// Remind starts one rebalance for a topic that is being restored. Only the members assign partitions, and librdkafka keeps
+// those of a missing topic until the next rebalance.
+func (g *classicGroup) Remind(d *decision, restored kafka.TopicID) {
+	if g.state == stable && g.remindedOf != restored {
+		g.remindedOf = restored
+		g.rebalance(d)
+	}
 }
 
 // Holds reports whether a member may own a partition of a topic with the name, which is missing. The assignments have only ids.
