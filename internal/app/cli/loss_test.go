@@ -154,7 +154,7 @@ func TestLossesOfPartitionWithoutLeaderAreUnknown(t *testing.T) {
 	}
 	c.Brokers[1].Stop()
 	sh.eventually("the records that only its offline replicas have", "partition", "elect", "orders", "--unclean", "--dry-run")
-	sh.says("topic delete orders --dry-run", "an unknown number of records", "has no leader", "cannot be undone")
+	sh.says("topic delete orders --dry-run", "an unknown number of records", "has no leader", "once node 1 is back", "not certain")
 	sh.says("cluster remove 1 --discard-data --dry-run", "it has the only copy of orders-")
 }
 

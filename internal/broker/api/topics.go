@@ -128,7 +128,15 @@ func handleCreatePartitions(a *API, r *request) {
 func handleDeleteTopics(a *API, r *request) {
 	req := *r.body.(*kmsg.DeleteTopicsRequest)
 	if !a.Layers(a.Image(), "").Bool("delete.topic.enable") {
-		r.reply(refuseDeleteTopics(&req))
+		code := kafka.TopicDeletionDisabled
+		if req.Version < 3 { // older clients do not know it
+			code = kafka.InvalidRequest
+		}
+		r.reply(refuseDeleteTopics(&req, code))
+		return
+	}
+	if r.garblesPermanence(&req.UnknownTags) {
+		r.reply(refuseDeleteTopics(&req, kafka.InvalidRequest))
 		return
 	}
 	// Only super users may delete the audit topic. The Delete permission on the cluster is not sufficient.
@@ -175,14 +183,11 @@ func (r *request) admitDeletions(m *mutations, req *kmsg.DeleteTopicsRequest) (r
 	return refused
 }
 
-func refuseDeleteTopics(req *kmsg.DeleteTopicsRequest) *kmsg.DeleteTopicsResponse {
+func refuseDeleteTopics(req *kmsg.DeleteTopicsRequest, code kafka.ErrorCode) *kmsg.DeleteTopicsResponse {
 	resp := kmsg.NewPtrDeleteTopicsResponse()
 	refuse := func(name *string, id kafka.TopicID) {
 		t := kmsg.NewDeleteTopicsResponseTopic()
-		t.Topic, t.TopicID, t.ErrorCode = name, id, kafka.TopicDeletionDisabled.Code()
-		if req.Version < 3 { // older clients do not know TOPIC_DELETION_DISABLED
-			t.ErrorCode = kafka.InvalidRequest.Code()
-		}
+		t.Topic, t.TopicID, t.ErrorCode = name, id, code.Code()
 		resp.Topics = append(resp.Topics, t)
 	}
 	for i := range req.TopicNames {
@@ -198,6 +203,11 @@ func refuseDeleteTopics(req *kmsg.DeleteTopicsRequest) *kmsg.DeleteTopicsRespons
 // deleted them, or when the request times out.
 func handleDeleteRecords(a *API, r *request) {
 	req := r.body.(*kmsg.DeleteRecordsRequest)
+	if r.garblesPermanence(&req.UnknownTags) {
+		refused, _ := refuseChanges(req)
+		r.reply(refused)
+		return
+	}
 	resp := kmsg.NewPtrDeleteRecordsResponse()
 	var left atomic.Int64
 	left.Store(1) // delays the response until the loop below is done

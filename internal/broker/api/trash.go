@@ -30,6 +30,12 @@ func (r *request) isPermanent() (permanent bool) {
 	return false
 }
 
+// garblesPermanence reports whether a deletion has the tag for that, but not with one clear value.
+func (r *request) garblesPermanence(tags *kmsg.Tags) bool {
+	hasTag := slices.ContainsFunc(r.taggedFields(inRequest, tags), func(f taggedField) bool { return f.tag == wire.PermanentTag })
+	return hasTag && (r.repeatsTag() || !wire.Tag(tags, wire.PermanentTag, new(bool)))
+}
+
 func refusedTrashCommand(err error) wire.TrashOutcome { return wire.TrashOutcome{Error: err.Error()} }
 func refusedTrashList(err error) wire.TrashList       { return wire.TrashList{Error: err.Error()} }
 

@@ -128,7 +128,8 @@ func (p *publisher) applied(delta *metadata.Delta, image *metadata.Image) {
 	if p.strayRemoved {
 		p.node.API.ApplyLogConfigs(image)
 	}
-	reveals := slices.ContainsFunc(p.Image().TrashRestores(), func(e *metadata.TrashEntry) bool { return image.RestoreInto(e.Restore.TopicID) == nil })
+	hasEnded := func(e *metadata.TrashEntry) bool { return image.RestoreInto(e.Restore.TopicID) == nil }
+	reveals := slices.ContainsFunc(p.Image().TrashRestores(), hasEnded)
 	p.visible.Store(image.WithoutTrashRestores())
 	p.image.Store(image)
 	p.node.Agreement.Update(image)

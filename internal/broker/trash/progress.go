@@ -293,8 +293,9 @@ func (s *Service) finish(t *loop.Task, image *metadata.Image, e *metadata.TrashE
 		expired += state.Expired
 	}
 	if expired > 0 {
+		retention := duration(retentionOf(s.Configs(image, e.Restore.Topic)).Ms)
 		notes = append(notes, fmt.Sprintf("The topic's retention of %s will soon delete up to %s. To keep them, restore the entry "+
-			"again with --as NAME --set retention.ms=-1.", duration(retentionOf(s.Configs(image, e.Restore.Topic)).Ms), diagnose.Count(expired, "record")))
+			"again with --as NAME --set retention.ms=-1.", retention, diagnose.Count(expired, "record")))
 	}
 	if unknown > 0 {
 		notes = append(notes, fmt.Sprintf("The outcome of %s is not known. Only consumers that read uncommitted records get those.",

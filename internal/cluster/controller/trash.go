@@ -50,7 +50,9 @@ func (m *machine) withReconfiguration(records []metadata.Record, by Actor) []met
 }
 
 // isHidden reports whether a topic is being restored from the trash, so that clients do not see it yet.
-func (m *machine) isHidden(t *metadata.Topic) bool { return t != nil && m.image().RestoreInto(t.ID) != nil }
+func (m *machine) isHidden(t *metadata.Topic) bool {
+	return t != nil && m.image().RestoreInto(t.ID) != nil
+}
 
 // CreateRestored creates a closed topic with up to the given number of replicas, and returns where they are. If a topic has the
 // name, the caller must have added its deletion.

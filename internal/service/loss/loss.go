@@ -29,6 +29,7 @@ type Loss struct {
 	// Delayed counts the delayed records that are not due yet, in each partition that loses some.
 	Delayed map[int32]diagnose.Amount `json:"-"`
 
+	doubtful       bool              // the trash may not keep the records after all
 	topic, topicID string            // if the loss is of a topic's records
 	cause          wire.TrashCause   // of the entry that will keep them
 	earlier        []wire.TrashEntry // the topic's entries before the change
@@ -79,6 +80,8 @@ func (l Loss) Fate() string {
 	switch {
 	case l.Irreversible != "":
 		return "this cannot be undone: " + l.Irreversible
+	case l.doubtful:
+		return "the trash is not certain to keep the records"
 	case l.KeptMs > 0 && l.cause != wire.TopicDeleted:
 		return "the trash keeps the records for " + duration(l.KeptMs) + ", and can restore them as a new topic"
 	case l.KeptMs > 0:
@@ -95,6 +98,11 @@ type Report []Loss
 // Irreversible reports whether any of the losses cannot be undone.
 func (r Report) Irreversible() bool {
 	return slices.ContainsFunc(r, func(l Loss) bool { return l.Irreversible != "" })
+}
+
+// NeedsConsent reports whether any of the losses is not known to be reversible.
+func (r Report) NeedsConsent() bool {
+	return r.Irreversible() || slices.ContainsFunc(r, func(l Loss) bool { return l.doubtful })
 }
 
 // OfTopic returns the losses of a topic's records.

@@ -42,6 +42,7 @@ func (f forecast) decide(l *Loss, cause wire.TrashCause) {
 		l.KeptMs, l.cause = f.Forecasts[at].KeptMs, cause
 		if doubt := f.Forecasts[at].Unchecked; doubt != "" {
 			l.skip("the trash", doubt)
+			l.doubtful = true
 		}
 	}
 	for _, e := range f.Entries {

@@ -68,7 +68,7 @@ func (g *guard) ask(cmd *cobra.Command, report loss.Report) error {
 	switch {
 	case g.dryRun:
 		g.show(cmd, report, loss.Would)
-	case report.Irreversible() && g.mayAsk(cmd):
+	case report.NeedsConsent() && g.mayAsk(cmd):
 		return g.insist(cmd, report, "")
 	}
 	return nil
