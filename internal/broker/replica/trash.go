@@ -2,6 +2,7 @@ package replica
 
 import (
 	"cmp"
+	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -198,6 +199,9 @@ func (t *trashing) keepUnopened(d *storage.Directory, f storage.StoredPartition)
 	options := storage.DefaultOptions()
 	options.FileDeleteDelayMs = 0
 	log, _, err := d.OpenLog(f.TopicPartition, f.TopicID, options) // its latest records may be only in the journal
+	if errors.Is(err, storage.ErrRecoveryStopped) {
+		return err // the next start keeps it
+	}
 	if err != nil {
 		t.report(t.manager.Image().TrashedTopic(f.TopicID), err)
 		return cmp.Or(d.RemoveStray(f.TopicPartition), err)
