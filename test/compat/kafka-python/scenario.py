@@ -6,7 +6,7 @@ import time
 import kafka
 from kafka import KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.admin import ConfigResource, ConfigResourceType, KafkaAdminClient, NewPartitions, NewTopic
-from kafka.errors import TopicAlreadyExistsError, UnknownTopicOrPartitionError
+from kafka.errors import CommitFailedError, RebalanceInProgressError, TopicAlreadyExistsError, UnknownTopicOrPartitionError
 from kafka.structs import OffsetAndMetadata
 
 BOOTSTRAP = sys.argv[1]
@@ -128,33 +128,59 @@ def by_time():
 
 
 class Member(threading.Thread):
+    """A member of a group. It counts a record in seen once it has committed the record's offset."""
+
+    failures = []  # the errors that ended members
+
     def __init__(self, group, topic, seen):
         super().__init__(daemon=True)
         self.seen, self.has, self.stop = seen, set(), False
         self.consumer = consumer(group_id=group, enable_auto_commit=False, heartbeat_interval_ms=300, session_timeout_ms=10000)
-        # If kafka-python 3 joins before it has the topic's metadata, it assigns no partitions, and never recovers.
-        self.consumer.partitions_for_topic(topic)
         self.consumer.subscribe([topic])
+        # Fetch metadata between subscribing and joining. Otherwise, kafka-python 3 takes its next metadata for a change
+        # and joins again. If poll times out during that join, the client never completes it, and cannot commit.
+        self.consumer.topics()
         self.start()
 
     def run(self):
-        while not self.stop:
-            records = [m for some in self.consumer.poll(100).values() for m in some]
-            if records:
-                self.consumer.commit()  # first, because the test starts a rebalance once all records count as seen
+        try:
+            while not self.stop:
+                self.consume()
+                self.has = {tp.partition for tp in self.consumer.assignment()}
+            self.consumer.close()
+        except Exception as error:
+            Member.failures.append(error)
+
+    def consume(self):
+        polled = self.consumer.poll(100)
+        if not polled:
+            return
+        try:
+            self.consumer.commit()
+        except (CommitFailedError, RebalanceInProgressError):
+            # The partitions' next owners read these records again. That may be this member.
+            for partition, records in polled.items():
+                self.consumer.seek(partition, records[0].offset)
+            return
+        for records in polled.values():
             for m in records:
                 self.seen[m.value] = self.seen.get(m.value, 0) + 1
-            self.has = {tp.partition for tp in self.consumer.assignment()}
-        self.consumer.close()
 
     def shut_down(self):
         self.stop = True
         self.join()
+        Member.raise_failure()
+
+    @staticmethod
+    def raise_failure():
+        if Member.failures:
+            raise Member.failures[0]
 
 
 def until(what, condition):
     deadline = time.time() + 30
     while not condition():
+        Member.raise_failure()
         assert time.time() < deadline, "timed out: " + what
         time.sleep(0.05)
 
@@ -176,8 +202,8 @@ def group():
     until("each member has half of the partitions", lambda: len(one.has) == 2 and len(two.has) == 2 and len(one.has | two.has) == 4)
     send(0, RECORDS)
     until("all records are read", lambda: len(seen) == RECORDS)
-    described = str(admin.describe_consumer_groups(["g"]) if OLD else admin.describe_groups(["g"]))
-    assert "Stable" in described, described
+    describe = admin.describe_consumer_groups if OLD else admin.describe_groups
+    until("the group is stable", lambda: "Stable" in str(describe(["g"])))
     two.shut_down()
     until("the first member has all partitions again", lambda: len(one.has) == 4)
     send(RECORDS, 2 * RECORDS)
