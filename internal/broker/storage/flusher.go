@@ -72,6 +72,7 @@ type flusher struct {
 
 	times loop.Timings // how long each round of syncs took
 	bytes atomic.Int64 // see Directory.Flushes
+	load  loadMeter
 
 	// Used by rounds only.
 	linger time.Duration // the maximum time that the next round lingers
@@ -105,6 +106,7 @@ type flushJob struct {
 
 func (f *flusher) init(h *health, j *journal) {
 	f.health, f.journal, f.round, f.lingerEnd, f.rounds = h, j, f.run, f.endLinger, journalAfter
+	f.load.runtime = f.runtime
 }
 
 // Flush schedules a sync of the log and returns immediately. When the data is durable, the flusher calls the function
@@ -202,6 +204,7 @@ func (f *flusher) run() {
 	if f.health.failure.Load() != nil {
 		return // running stays true, so there will be no other round
 	}
+	f.load.roundBegan(began)
 	limit := 0
 	if f.rounds > 0 {
 		if f.rounds--; f.rounds == 0 {
@@ -223,6 +226,7 @@ func (f *flusher) run() {
 
 	took := f.runtime.Now().Sub(began)
 	f.times.Add(took)
+	f.load.roundEnded(began.Add(took), took, f.group.bytes, int(taken))
 	f.bytes.Add(f.group.bytes)
 	f.group.bytes = 0
 	f.linger = min(max(took/2, minLinger), maxLinger)

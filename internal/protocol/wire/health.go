@@ -69,6 +69,19 @@ type Health struct {
 	// Hung lists the node's hung disks. The active controller's node adds those of the others. While a call on the node is
 	// overdue, it leaves out what it cannot tell without its disks, such as Faults.
 	Hung []HungDisk `json:"hung,omitempty"`
+	// Saturated lists the node's disks that limit its producers.
+	Saturated []SaturatedDisk `json:"saturated,omitempty"`
+}
+
+// SaturatedDisk is a log directory whose disk has been at its limit for the last WindowMs.
+type SaturatedDisk struct {
+	Directory string `json:"directory"`
+	WindowMs  int64  `json:"window_ms"`
+	// BytesPerSecond counts the records that became durable, and not their copies in the journal.
+	BytesPerSecond int64 `json:"bytes_per_second"`
+	// SyncMicros is how long a sync took on average. UsualMicros is how long a small one takes otherwise, or 0 if unknown.
+	SyncMicros  int64 `json:"sync_micros"`
+	UsualMicros int64 `json:"usual_micros,omitempty"`
 }
 
 // HungDisk is a log directory in which a call has exceeded log.dir.hang.timeout.ms.
