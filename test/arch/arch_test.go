@@ -54,7 +54,7 @@ var libraryUsers = map[string][]string{
 	"github.com/klauspost/compress":     {"internal/protocol/record", "internal/service/console", "internal/connect/connector/s3", "internal/connect/connector/mysql"},
 	"github.com/pierrec/lz4":            {"internal/protocol/record"},
 	"github.com/golang/snappy":          {"internal/protocol/record"},
-	"github.com/hanwen/go-fuse/":        {"test/chaos"},
+	"github.com/hanwen/go-fuse/":        {"test/volume"},
 	"software.sslmate.com/":             {"internal/security/auth"},
 	"github.com/pavlo-v-chernykh/":      {"internal/security/auth"},
 	"github.com/youmark/pkcs8":          {"internal/security/auth"},

@@ -165,7 +165,7 @@ func (c *cluster) killAll() {
 // slow disk.
 func (c *cluster) stopTimeout(n *node) time.Duration {
 	if c.disks != nil {
-		if d := c.disks.device(n.id); d != nil && d.isSlow() {
+		if d := c.disks.device(n.id); d != nil && d.IsSlow() {
 			return 3 * time.Minute
 		}
 	}

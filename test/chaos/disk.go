@@ -1,6 +1,10 @@
 package main
 
-import "math/rand/v2"
+import (
+	"math/rand/v2"
+
+	"github.com/gregorhq/gregor/test/volume"
+)
 
 // disks provides one file system per node. The file systems have a limited size, so they can fill up. All faults other
 // than a full disk need a simulated device underneath the file system.
@@ -11,7 +15,7 @@ type disks interface {
 	fill(node int) error
 	free(node int) error
 	// device returns the device backing a disk, or nil.
-	device(node int) *device
+	device(node int) *volume.Device
 	// cutPower cuts and restores power to a disk. Each unflushed sector is lost with probability loss. The node must
 	// not be running.
 	cutPower(node int, random *rand.Rand, loss float64) error

@@ -1,43 +1,20 @@
 package main
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strconv"
-	"time"
-	"unsafe"
 
-	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
+	"github.com/gregorhq/gregor/test/volume"
 )
 
-// inNamespaceVariable is set in the environment of a process that enterMountNamespace has started.
-const inNamespaceVariable = "GREGOR_CHAOS_MOUNTS"
-
-// enterMountNamespace restarts the program in a new mount namespace, unless it is already in one. The kernel
-// removes all mounts in the namespace when its last process exits, even after a crash.
-func enterMountNamespace() error {
-	if os.Getenv(inNamespaceVariable) != "" {
-		return unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, "")
-	}
-	runtime.LockOSThread()
-	defer runtime.UnlockOSThread()
-	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
-		return fmt.Errorf("create a mount namespace: %w", err)
-	}
-	program, err := os.Executable()
-	if err != nil {
-		return err
-	}
-	return unix.Exec(program, os.Args, append(os.Environ(), inNamespaceVariable+"=1"))
-}
+func enterMountNamespace() error { return volume.EnterMountNamespace() }
 
 // newDisks creates a disk for each node under dir. If kind is "device", each disk is an ext4 file system on a
 // fault-injecting device. If it is "tmpfs", each is an in-memory file system whose only fault is running out of space.
@@ -46,13 +23,13 @@ func enterMountNamespace() error {
 func newDisks(kind, dir string, nodes int) (disks, error) {
 	switch kind {
 	case "device":
-		return newExt4Disks(dir, nodes)
+		return newExt4Disks(volume.Cached, dir, nodes)
 	case "tmpfs":
 		return newTmpfsDisks(dir, nodes)
 	case "dir":
 		return nil, nil
 	case "auto":
-		d, err := newExt4Disks(dir, nodes)
+		d, err := newExt4Disks(volume.Cached, dir, nodes)
 		if err == nil {
 			return d, nil
 		}
@@ -86,7 +63,7 @@ func newTmpfsDisks(dir string, nodes int) (disks, error) {
 }
 
 func (d *tmpfsDisks) dir(node int) string                      { return d.dirs[node] }
-func (d *tmpfsDisks) device(int) *device                       { return nil }
+func (d *tmpfsDisks) device(int) *volume.Device                { return nil }
 func (d *tmpfsDisks) cutPower(int, *rand.Rand, float64) error  { return errors.ErrUnsupported }
 func (d *tmpfsDisks) flipBits(int, *rand.Rand, []string) error { return errors.ErrUnsupported }
 func (d *tmpfsDisks) String() string                           { return "a 2 GiB tmpfs per node" }
@@ -109,7 +86,7 @@ func (d *tmpfsDisks) fill(node int) error {
 	}
 	defer f.Close()
 	at := int64(0)
-	for piece := int64(1 << 28); piece >= sectorSize; {
+	for piece := int64(1 << 28); piece >= volume.SectorSize; {
 		switch err := unix.Fallocate(int(f.Fd()), 0, at, piece); {
 		case err == nil:
 			at += piece
@@ -124,48 +101,24 @@ func (d *tmpfsDisks) fill(node int) error {
 
 func (d *tmpfsDisks) close() (err error) {
 	for _, dir := range d.dirs {
-		err = errors.Join(err, unmount(dir))
+		err = errors.Join(err, volume.Unmount(dir))
 	}
 	return err
 }
 
-// unmount unmounts a directory. It retries for a while, because the kernel takes a moment to close the files of a
-// killed process.
-func unmount(dir string) error {
-	var err error
-	for range 50 {
-		if err = unix.Unmount(dir, 0); !errors.Is(err, unix.EBUSY) {
-			break
-		}
-		time.Sleep(100 * time.Millisecond)
-	}
-	if err != nil {
-		return fmt.Errorf("unmount %s: %w", dir, err)
-	}
-	return nil
-}
-
-// ext4Disks are ext4 file systems on fault-injecting devices. Each file system is on a loop device whose backing file
-// lives in a FUSE file system served by this process. Every read, write and flush by ext4 therefore ends up calling a
-// method on the device type.
+// ext4Disks are ext4 file systems on fault-injecting devices.
 type ext4Disks struct {
 	tmpfsDisks // for the methods that need no device
-	all        []*ext4Disk
+	all        []*volume.Volume
 }
 
-type ext4Disk struct {
-	*device
-	fuseDir string
-	store   *os.File
-	server  *fuse.Server
-}
-
-func newExt4Disks(dir string, nodes int) (disks, error) {
+func newExt4Disks(kind volume.Kind, dir string, nodes int) (disks, error) {
 	d := &ext4Disks{}
 	for node := range nodes {
-		err := d.add(dir, node)
+		v, err := volume.New(kind, filepath.Join(dir, "disk-"+strconv.Itoa(node)), diskSize)
 		if err == nil {
-			err = d.test(node, rand.New(rand.NewPCG(1, 1)))
+			d.all, d.dirs = append(d.all, v), append(d.dirs, v.Dir)
+			err = v.CheckPowerCut()
 		}
 		if err != nil {
 			return nil, errors.Join(err, d.close())
@@ -174,195 +127,23 @@ func newExt4Disks(dir string, nodes int) (disks, error) {
 	return d, nil
 }
 
-func (d *ext4Disks) add(dir string, node int) error {
-	name := strconv.Itoa(node)
-	disk := &ext4Disk{fuseDir: filepath.Join(dir, "device-"+name)}
-	at := filepath.Join(dir, "disk-"+name)
-	err := errors.Join(os.MkdirAll(disk.fuseDir, 0o700), os.MkdirAll(at, 0o700))
-	if err != nil {
-		return err
-	}
-	if disk.store, err = createStore(disk.fuseDir+".img", diskSize); err != nil {
-		return err
-	}
-	options := "nodiscard,lazy_itable_init=0,lazy_journal_init=0"
-	if err = runTool("mkfs.ext4", "-q", "-F", "-b", strconv.Itoa(sectorSize), "-m", "0", "-E", options, disk.store.Name()); err != nil {
-		return errors.Join(err, disk.store.Close())
-	}
-	disk.device = newDevice(disk.store)
-	if disk.server, err = serveDevice(disk.device, diskSize, disk.fuseDir); err != nil {
-		return errors.Join(err, disk.store.Close())
-	}
-	d.all, d.dirs = append(d.all, disk), append(d.dirs, at)
-	if err := disk.mount(at); err != nil {
-		d.dirs = d.dirs[:len(d.dirs)-1]
-		return err
-	}
-	return nil
-}
-
-// mount mounts the file system through a free loop device. The kernel frees the device when the file system is
-// unmounted.
-func (d *ext4Disk) mount(at string) error {
-	file, err := unix.Open(filepath.Join(d.fuseDir, deviceFileName), unix.O_RDWR|unix.O_CLOEXEC|unix.O_DIRECT, 0)
-	if err != nil {
-		return fmt.Errorf("open the device's backing file: %w", err)
-	}
-	defer unix.Close(file)
-	control, err := unix.Open("/dev/loop-control", unix.O_RDWR|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return fmt.Errorf("open /dev/loop-control: %w", err)
-	}
-	defer unix.Close(control)
-	for range 20 {
-		number, err := unix.IoctlRetInt(control, unix.LOOP_CTL_GET_FREE)
-		if err != nil {
-			return fmt.Errorf("find a free loop device: %w", err)
-		}
-		err = mountLoop(file, "/dev/loop"+strconv.Itoa(number), at)
-		if !errors.Is(err, unix.EBUSY) {
-			return err
-		}
-		// Another program has taken the loop device.
-	}
-	return errors.New("find a free loop device: lost the race to other programs 20 times")
-}
-
-func mountLoop(file int, path, at string) error {
-	loop, err := unix.Open(path, unix.O_RDWR|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return fmt.Errorf("open %s: %w", path, err)
-	}
-	defer unix.Close(loop)
-	config := &unix.LoopConfig{Fd: uint32(file), Size: sectorSize}
-	config.Info.Flags = unix.LO_FLAGS_AUTOCLEAR | unix.LO_FLAGS_DIRECT_IO
-	if err := unix.IoctlLoopConfigure(loop, config); err != nil {
-		return fmt.Errorf("configure %s: %w", path, err)
-	}
-	if status, err := unix.IoctlLoopGetStatus64(loop); err != nil || status.Flags&unix.LO_FLAGS_DIRECT_IO == 0 {
-		return fmt.Errorf("%s does not support direct I/O, so its cache would survive a power cut (%v)", path, err)
-	}
-	if err := unix.Mount(path, at, "ext4", unix.MS_NOATIME, "errors=continue"); err != nil {
-		return fmt.Errorf("mount %s: %w", path, err)
-	}
-	return nil
-}
-
-func (d *ext4Disks) device(node int) *device { return d.all[node].device }
+func (d *ext4Disks) device(node int) *volume.Device { return d.all[node].Device }
 
 func (d *ext4Disks) String() string {
 	return "a 2 GiB ext4 file system per node, on a fault-injecting device"
 }
 
 func (d *ext4Disks) cutPower(node int, random *rand.Rand, loss float64) error {
-	disk := d.all[node]
-	disk.powerOff() // so that writes made during the unmount do not reach the disk
-	if err := unmount(d.dirs[node]); err != nil {
-		return err
-	}
-	if err := disk.powerOn(random, loss); err != nil {
-		return fmt.Errorf("restore power to a disk: %w", err)
-	}
-	return disk.mount(d.dirs[node])
+	return d.all[node].CutPower(random, loss)
 }
 
-// flipBits unmounts the disk first, so that the files are dropped from the page cache.
 func (d *ext4Disks) flipBits(node int, random *rand.Rand, files []string) error {
-	disk := d.all[node]
-	var offsets []int64
-	for _, path := range files {
-		offset, err := randomDeviceOffset(path, random)
-		if err != nil {
-			return err
-		}
-		if offset >= 0 {
-			offsets = append(offsets, offset)
-		}
-	}
-	if err := unmount(d.dirs[node]); err != nil {
-		return err
-	}
-	for _, offset := range offsets {
-		if err := disk.flipBit(offset, uint(random.IntN(8))); err != nil {
-			return err
-		}
-	}
-	return disk.mount(d.dirs[node])
+	return d.all[node].FlipBits(random, files)
 }
 
-func (d *ext4Disks) close() error {
-	err := d.tmpfsDisks.close()
-	for _, disk := range d.all {
-		err = errors.Join(err, disk.server.Unmount(), disk.store.Close())
+func (d *ext4Disks) close() (err error) {
+	for _, v := range d.all {
+		err = errors.Join(err, v.Close())
 	}
 	return err
-}
-
-// test checks that a power cut keeps synced data and loses unsynced data. If the kernel had another cache between the
-// file system and the device, simulated power cuts would be meaningless.
-func (d *ext4Disks) test(node int, random *rand.Rand) error {
-	synced, unsynced := filepath.Join(d.dir(node), "synced"), filepath.Join(d.dir(node), "unsynced")
-	text := []byte("test")
-	f, err := os.Create(synced)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(text)
-	if err = errors.Join(err, f.Sync(), f.Close(), os.WriteFile(unsynced, text, 0o600), d.cutPower(node, random, 1)); err != nil {
-		return err
-	}
-	got, err := os.ReadFile(synced)
-	if err != nil {
-		return fmt.Errorf("the disk lost synced data in a power cut: %w", err)
-	}
-	if !bytes.Equal(got, text) {
-		return fmt.Errorf("the disk lost synced data in a power cut: the file contains %q instead of %q", got, text)
-	}
-	if _, err := os.Stat(unsynced); err == nil {
-		return errors.New("the disk kept unsynced data in a power cut")
-	} else if !errors.Is(err, os.ErrNotExist) {
-		return err
-	}
-	return os.Remove(synced)
-}
-
-const (
-	fiemapRequest = 0xC020660B // FS_IOC_FIEMAP
-	fiemapSync    = 1
-)
-
-// fiemap is struct fiemap from linux/fiemap.h, with one extent.
-type fiemap struct {
-	start, length                   uint64
-	flags, mapped, count, reserved  uint32
-	logical, physical, extentLength uint64
-	_                               [2]uint64
-	extentFlags                     uint32
-	_                               [3]uint32
-}
-
-// randomDeviceOffset picks a random byte of a file and returns its offset on the device. It returns -1 for an empty
-// file or a hole.
-func randomDeviceOffset(path string, random *rand.Rand) (int64, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return 0, err
-	}
-	defer f.Close()
-	info, err := f.Stat()
-	if err != nil {
-		return 0, err
-	}
-	if info.Size() == 0 {
-		return -1, nil
-	}
-	offset := random.Int64N(info.Size())
-	m := fiemap{start: uint64(offset), length: 1, flags: fiemapSync, count: 1}
-	if _, _, errno := unix.Syscall(unix.SYS_IOCTL, f.Fd(), fiemapRequest, uintptr(unsafe.Pointer(&m))); errno != 0 {
-		return 0, fmt.Errorf("find the extents of %s: %w", path, errno)
-	}
-	if m.mapped == 0 {
-		return -1, nil
-	}
-	return int64(m.physical) + offset - int64(m.logical), nil
 }

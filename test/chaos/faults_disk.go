@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/gregorhq/gregor/test/volume"
 )
 
 var (
@@ -52,8 +54,8 @@ func (i *injector) slowDisk(ctx context.Context, n *node) error {
 	delay := time.Duration(10+i.rand.IntN(1990)) * time.Millisecond
 	i.logf("delay each disk flush on node %d by %v", n.id, delay)
 	device := i.cluster.disks.device(n.id)
-	device.set(deviceFaults{flushDelay: delay})
-	defer device.set(deviceFaults{})
+	device.Set(volume.Faults{FlushDelay: delay})
+	defer device.Set(volume.Faults{})
 	if i.rand.IntN(3) == 0 {
 		return i.addProcessFault(ctx)
 	}
@@ -66,9 +68,9 @@ func (i *injector) hangDisk(ctx context.Context, n *node) {
 	i.logf("node %d's disk hangs", n.id)
 	resumed := make(chan struct{})
 	device := i.cluster.disks.device(n.id)
-	device.set(deviceFaults{flushesWait: resumed})
+	device.Set(volume.Faults{FlushesWait: resumed})
 	i.wait(ctx, 3*time.Second, 25*time.Second)
-	device.set(deviceFaults{})
+	device.Set(volume.Faults{})
 	close(resumed)
 }
 
@@ -90,18 +92,18 @@ func (i *injector) cutPower(ctx context.Context, nodes []*node, longest time.Dur
 // failDisk makes a disk return errors. The node should exit, because it cannot know which of its writes are on disk.
 // The node is then restarted with whatever the disk had flushed before the errors began.
 func (i *injector) failDisk(ctx context.Context, n *node) error {
-	all := []deviceFaults{
-		{failFlushes: true},
-		{failWrites: true},
-		{failWrites: true, failFlushes: true},
-		{failReads: true, failWrites: true, failFlushes: true},
+	all := []volume.Faults{
+		{FailFlushes: true},
+		{FailWrites: true},
+		{FailWrites: true, FailFlushes: true},
+		{FailReads: true, FailWrites: true, FailFlushes: true},
 	}
 	faults := all[i.rand.IntN(len(all))]
-	i.logf("disk errors on node %d: reads %t, writes %t, flushes %t", n.id, faults.failReads, faults.failWrites, faults.failFlushes)
+	i.logf("disk errors on node %d: reads %t, writes %t, flushes %t", n.id, faults.FailReads, faults.FailWrites, faults.FailFlushes)
 	if n.process.Running() {
 		i.cluster.expectExit(n)
 	}
-	i.cluster.disks.device(n.id).set(faults)
+	i.cluster.disks.device(n.id).Set(faults)
 	if n.process.Running() {
 		select {
 		case <-n.exited:

@@ -1,4 +1,4 @@
-package main
+package volume
 
 import (
 	"bytes"
@@ -21,23 +21,23 @@ func (s memoryStore) ReadAt(b []byte, at int64) (int, error) {
 func (s memoryStore) WriteAt(b []byte, at int64) (int, error) { return copy(s[at:], b), nil }
 
 // sectors returns n sectors that are filled with c.
-func sectors(c byte, n int) []byte { return bytes.Repeat([]byte{c}, n*sectorSize) }
+func sectors(c byte, n int) []byte { return bytes.Repeat([]byte{c}, n*SectorSize) }
 
-func newMemoryDevice(size int) *device { return newDevice(memoryStore(sectors(0, size))) }
+func newMemoryDevice(size int) *Device { return NewDevice(Cached, memoryStore(sectors(0, size))) }
 
 func TestPowerCutLosesUnflushedWrites(t *testing.T) {
 	d := newMemoryDevice(8)
 	err := errors.Join(
 		d.write(sectors('a', 2), 0), d.flush(),
-		d.write(sectors('b', 1), 0), d.write(sectors('c', 1), 0), d.write(sectors('d', 1), 4*sectorSize))
-	d.powerOff()
+		d.write(sectors('b', 1), 0), d.write(sectors('c', 1), 0), d.write(sectors('d', 1), 4*SectorSize))
+	d.PowerOff()
 	err = errors.Join(err, d.write(sectors('e', 8), 0), d.flush(), d.powerOn(rand.New(rand.NewPCG(1, 1)), 1))
 	if err != nil {
 		t.Fatal(err)
 	}
-	got := make([]byte, 8*sectorSize)
+	got := make([]byte, 8*SectorSize)
 	if err := d.read(got, 0); err != nil || !bytes.Equal(got, append(sectors('a', 2), sectors(0, 6)...)) {
-		t.Fatalf("%v; sectors 0, 1 and 4 start with %q, %q and %q", err, got[0], got[sectorSize], got[4*sectorSize])
+		t.Fatalf("%v; sectors 0, 1 and 4 start with %q, %q and %q", err, got[0], got[SectorSize], got[4*SectorSize])
 	}
 	if err := errors.Join(d.write(sectors('f', 1), 0), d.read(got[:1], 0)); err != nil || got[0] != 'f' {
 		t.Fatalf("write after the power cut: read %q, %v", got[0], err)
@@ -50,17 +50,17 @@ func TestPowerCutTearsWrite(t *testing.T) {
 	if err := d.write(sectors('a', size), 0); err != nil {
 		t.Fatal(err)
 	}
-	d.powerOff()
+	d.PowerOff()
 	if err := d.powerOn(rand.New(rand.NewPCG(1, 1)), 0.5); err != nil {
 		t.Fatal(err)
 	}
-	got := make([]byte, size*sectorSize)
+	got := make([]byte, size*SectorSize)
 	if err := d.read(got, 0); err != nil {
 		t.Fatal(err)
 	}
 	kept := 0
 	for n := range size {
-		sector := got[n*sectorSize:][:sectorSize]
+		sector := got[n*SectorSize:][:SectorSize]
 		switch {
 		case bytes.Equal(sector, sectors('a', 1)):
 			kept++
@@ -75,20 +75,20 @@ func TestPowerCutTearsWrite(t *testing.T) {
 
 func TestDeviceFailsOnlyFaultyOperations(t *testing.T) {
 	d := newMemoryDevice(2)
-	sector := make([]byte, sectorSize)
-	d.set(deviceFaults{failWrites: true})
+	sector := make([]byte, SectorSize)
+	d.Set(Faults{FailWrites: true})
 	if d.write(sector, 0) == nil || d.flush() != nil || d.read(sector, 0) != nil {
-		t.Error("failWrites must fail writes only")
+		t.Error("FailWrites must fail writes only")
 	}
-	d.set(deviceFaults{failFlushes: true})
+	d.Set(Faults{FailFlushes: true})
 	if d.write(sectors('a', 1), 0) != nil || d.flush() == nil {
-		t.Error("failFlushes must fail flushes only")
+		t.Error("FailFlushes must fail flushes only")
 	}
-	d.set(deviceFaults{failReads: true})
+	d.Set(Faults{FailReads: true})
 	if d.read(sector, 0) == nil {
-		t.Error("failReads must fail reads")
+		t.Error("FailReads must fail reads")
 	}
-	d.powerOff()
+	d.PowerOff()
 	if err := errors.Join(d.powerOn(rand.New(rand.NewPCG(1, 1)), 1), d.read(sector, 0)); err != nil || sector[0] != 0 {
 		t.Errorf("a write survived a failed flush and a power cut: %q, %v", sector[0], err)
 	}

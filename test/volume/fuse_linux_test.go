@@ -1,4 +1,4 @@
-package main
+package volume
 
 import (
 	"bytes"
@@ -15,7 +15,7 @@ type kernel struct {
 }
 
 func newKernel(t *testing.T, size int) kernel {
-	return kernel{t, &deviceFS{fuse.NewDefaultRawFileSystem(), newMemoryDevice(size), int64(size * sectorSize)}}
+	return kernel{t, &deviceFS{fuse.NewDefaultRawFileSystem(), newMemoryDevice(size), int64(size * SectorSize)}}
 }
 
 func (k kernel) write(data []byte, at uint64) fuse.Status {
@@ -38,13 +38,13 @@ func (k kernel) read(size, buffer int, at uint64) ([]byte, fuse.Status) {
 
 func (k kernel) sync() fuse.Status { return k.fs.Fsync(nil, &fuse.FsyncIn{}) }
 
-func TestDeviceFSHasOneFile(t *testing.T) {
+func TestDeviceFSHasTheDeviceFile(t *testing.T) {
 	k := newKernel(t, 8)
 	var entry fuse.EntryOut
 	if status := k.fs.Lookup(nil, &fuse.InHeader{NodeId: fuse.FUSE_ROOT_ID}, deviceFileName, &entry); !status.Ok() {
 		t.Fatal(status)
 	}
-	if entry.NodeId != deviceInode || entry.Attr.Size != 8*sectorSize || entry.Attr.Blocks != 8*sectorSize/statBlockSize || entry.Attr.Mode&fuse.S_IFREG == 0 {
+	if entry.NodeId != deviceInode || entry.Attr.Size != 8*SectorSize || entry.Attr.Blocks != 8*SectorSize/statBlockSize || entry.Attr.Mode&fuse.S_IFREG == 0 {
 		t.Errorf("got file %+v", entry)
 	}
 	for name, parent := range map[string]uint64{"another": fuse.FUSE_ROOT_ID, deviceFileName: deviceInode} {
@@ -65,11 +65,11 @@ func TestDeviceFSHasOneFile(t *testing.T) {
 
 func TestDeviceFSReadsWrittenData(t *testing.T) {
 	k := newKernel(t, 4)
-	if status := k.write(sectors('a', 2), sectorSize); !status.Ok() {
+	if status := k.write(sectors('a', 2), SectorSize); !status.Ok() {
 		t.Fatal(status)
 	}
 	// The kernel's buffer may be larger than the requested size.
-	got, status := k.read(3*sectorSize, 16*sectorSize, 0)
+	got, status := k.read(3*SectorSize, 16*SectorSize, 0)
 	if want := append(sectors(0, 1), sectors('a', 2)...); !status.Ok() || !bytes.Equal(got, want) {
 		t.Errorf("got %d bytes, %v", len(got), status)
 	}
@@ -83,11 +83,11 @@ func TestOnlyFsyncFlushesDevice(t *testing.T) {
 			t.Fatal(statuses)
 		}
 	}
-	k.fs.device.powerOff()
+	k.fs.device.PowerOff()
 	if err := k.fs.device.powerOn(rand.New(rand.NewPCG(1, 1)), 1); err != nil {
 		t.Fatal(err)
 	}
-	if got, status := k.read(sectorSize, sectorSize, 0); !status.Ok() || !bytes.Equal(got, sectors('a', 1)) {
+	if got, status := k.read(SectorSize, SectorSize, 0); !status.Ok() || !bytes.Equal(got, sectors('a', 1)) {
 		t.Errorf("got %q, %v", got[:1], status)
 	}
 }
@@ -95,19 +95,19 @@ func TestOnlyFsyncFlushesDevice(t *testing.T) {
 func TestDeviceFaultsBecomeEIO(t *testing.T) {
 	k := newKernel(t, 2)
 	try := map[string]func() fuse.Status{
-		"read":  func() fuse.Status { _, status := k.read(sectorSize, sectorSize, 0); return status },
+		"read":  func() fuse.Status { _, status := k.read(SectorSize, SectorSize, 0); return status },
 		"write": func() fuse.Status { return k.write(sectors('a', 1), 0) },
 		"flush": k.sync,
 	}
-	for failing, faults := range map[string]deviceFaults{"read": {failReads: true}, "write": {failWrites: true}, "flush": {failFlushes: true}} {
-		k.fs.device.set(faults)
+	for failing, faults := range map[string]Faults{"read": {FailReads: true}, "write": {FailWrites: true}, "flush": {FailFlushes: true}} {
+		k.fs.device.Set(faults)
 		for what, do := range try {
 			if status := do(); (status == fuse.EIO) != (what == failing) || status != fuse.EIO && !status.Ok() {
 				t.Errorf("a device that fails to %s: %s returned %v", failing, what, status)
 			}
 		}
 	}
-	k.fs.device.set(deviceFaults{})
+	k.fs.device.Set(Faults{})
 	for what, do := range try {
 		if status := do(); !status.Ok() {
 			t.Errorf("a device without faults: %s returned %v", what, status)

@@ -1,0 +1,78 @@
+// Command mount runs a command beside emulated cloud volumes, and removes them when the command ends. The variables
+// VOLUME_0, VOLUME_1 and so on name their directories, which only the command and its children can see:
+//
+//	go run ./test/volume/mount -n 3 bash
+//	go run ./test/volume/mount sh -c 'bin/gregor start --data-dir $VOLUME_0/data'
+//
+// The file $VOLUME_0.device/usage counts the bytes and requests. The volumes' contents are in memory.
+package main
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"path/filepath"
+	"strconv"
+	"syscall"
+
+	"github.com/gregorhq/gregor/test/harness"
+	"github.com/gregorhq/gregor/test/volume"
+)
+
+func main() {
+	count := flag.Int("n", 1, "mount this `number` of volumes")
+	gib := flag.Int64("size", 5, "give each volume this many `GiB`")
+	flag.Parse()
+	if flag.NArg() == 0 || *count < 1 || *gib < 1 || *gib > 1024 {
+		fmt.Fprintln(os.Stderr, "mount: invalid arguments: name a command, and use at least 1 volume of 1 to 1024 GiB")
+		os.Exit(2)
+	}
+	err := run(*count, *gib<<30, flag.Args())
+	if err == nil {
+		return
+	}
+	fmt.Fprintln(os.Stderr, "mount:", err)
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() > 0 {
+		os.Exit(exit.ExitCode())
+	}
+	os.Exit(2)
+}
+
+func run(count int, size int64, line []string) (err error) {
+	if err := volume.EnterMountNamespace(); err != nil {
+		return fmt.Errorf("%w; emulated volumes need root", err)
+	}
+	// This process serves the volumes, so it must outlive the command.
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
+	dir, err := os.MkdirTemp("", "gregor-volumes-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	command := exec.Command(line[0], line[1:]...)
+	command.Stdin, command.Stdout, command.Stderr, command.Env = os.Stdin, os.Stdout, os.Stderr, os.Environ()
+	for i := range count {
+		v, failure := volume.New(volume.Cloud, filepath.Join(dir, strconv.Itoa(i)), size)
+		if failure != nil {
+			return failure
+		}
+		defer func() { err = errors.Join(err, v.Close()) }()
+		command.Env = append(command.Env, volume.Variable(i)+"="+v.Dir)
+	}
+	process, err := harness.Start(command, "")
+	if err != nil {
+		return err
+	}
+	for {
+		select {
+		case s := <-signals:
+			_ = process.Signal(s)
+		case <-process.Exited():
+			return process.Err()
+		}
+	}
+}
