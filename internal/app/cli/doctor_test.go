@@ -40,6 +40,33 @@ func TestDoctorWorksWithoutANode(t *testing.T) {
 	}
 }
 
+func TestDoctorLoadsOnlyAVolumeThatNoNodeUses(t *testing.T) {
+	t.Parallel()
+	dir, nowhere := t.TempDir(), freeAddress(t)
+	r := run("", "doctor", "-b", nowhere, "--data-dir", dir)
+	contains(t, r.stdout, "a flush takes", "✓ volume", "one Java producer", "which it writes twice", "ack.durability=memory")
+	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
+		t.Errorf("the directory has %v: %v", left, err)
+	}
+
+	d, err := daemon.Start(t.Context(), host.Config{FS: vfs.OS(false), Dir: dir, Static: config.Static{"listeners": "127.0.0.1:0"}},
+		web.Config{Address: "127.0.0.1:0"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer d.Close()
+	sh := newShell(t)
+	for hint, args := range map[string][]string{
+		"while the node is stopped": {"doctor", "-b", nowhere, "--data-dir", dir},
+		"give the --data-dir":       {"doctor", "-b", d.Addresses()[0].String(), "--console", d.Web.URL()},
+	} {
+		r := sh.run("", args...)
+		if contains(t, r.stdout, "a flush takes", "one Java producer", hint); strings.Contains(r.stdout, "✓ volume") {
+			t.Errorf("%v has loaded the volume:\n%s", args, r.stdout)
+		}
+	}
+}
+
 // profiler is held by the test that profiles this process, which takes one profile at a time.
 var profiler sync.Mutex
 

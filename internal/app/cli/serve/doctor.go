@@ -8,8 +8,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -71,6 +69,9 @@ func Doctor() *cobra.Command {
 		Long: `The command checks the data directory, the limits and the settings of a node on this machine, even if that
 node does not start. It then looks for all problems that the console shows, and for risks such as nodes with
 different versions. Clocks and versions are checked only if a node's HTTP port answers. "?" marks what was not checked.
+
+It times a flush in the data directory, and says what the volume allows. If no node uses the directory, it also
+measures the bandwidth and the request rate, which keeps the volume busy for up to three seconds.
 
 Exit status: 0 if there is no error, 1 if there is one, 2 for a usage error.
 
@@ -158,7 +159,7 @@ func (d *doctor) examine(ctx context.Context) (err error) {
 		}
 	}
 	d.checkSettings()
-	d.checkDisk()
+	d.checkDisk(ctx, d.dataDir != "")
 	d.checkLimits(partitions)
 	if d.http = err; err != nil {
 		d.add("cluster", "error", "%v", err)
@@ -197,58 +198,6 @@ func (d *doctor) checkSettings() {
 	if d.dataDir = cmp.Or(d.dataDir, first); len(static) > 0 && len(notices) == 0 {
 		d.add("settings", "ok", "%s, all valid", command.Plural(len(static), "setting"))
 	}
-}
-
-// slowFlush is the flush time above which the disk noticeably slows down producers.
-const slowFlush = 20 * time.Millisecond
-
-func (d *doctor) checkDisk() {
-	if d.dataDir == "" {
-		d.dataDir, _ = d.Environment().DefaultDataDir() // after an error, use the current directory
-	}
-	dir := d.dataDir
-	for _, err := os.Stat(dir); errors.Is(err, os.ErrNotExist) && dir != filepath.Dir(dir); _, err = os.Stat(dir) {
-		dir = filepath.Dir(dir) // a node would create its directory here
-	}
-	if total, free, err := vfs.OS(false).Usage(dir); err == nil {
-		switch disk, text := (admin.Disk{Total: total, Free: free}), bytesize.Format(free)+" free in "+dir; {
-		case disk.Full():
-			d.add("space", "error", "only %s. Free some space, or enlarge the disk", text)
-		case disk.Low():
-			d.add("space", "warning", "only %s. Shorten retention, or enlarge the disk", text)
-		default:
-			d.add("space", "ok", "%s", text)
-		}
-	} else {
-		d.skip("space", "the free space in "+dir, err.Error())
-	}
-	switch median, worst, err := timeFlushes(dir); {
-	case err != nil:
-		d.add("disk", "error", "%v. Run as the node's user, or choose another directory with --data-dir", err)
-	case median > slowFlush:
-		d.add("disk", "warning", "a flush takes %v, and each write with acks=all waits for one. Use an SSD", median)
-	default:
-		d.add("disk", "ok", "a flush takes %v (slowest: %v)", median, worst)
-	}
-}
-
-// timeFlushes measures how long it takes to append to a temporary file and sync it, as a node does with a log.
-func timeFlushes(dir string) (median, worst time.Duration, err error) {
-	f, err := os.CreateTemp(dir, ".doctor-*")
-	if err != nil {
-		return 0, 0, fmt.Errorf("cannot write to %s: %w", dir, errors.Unwrap(err))
-	}
-	defer os.Remove(f.Name())
-	defer f.Close()
-	var times []time.Duration
-	for start := time.Now(); len(times) < 30 && time.Since(start) < time.Second && err == nil; {
-		began := time.Now()
-		_, err = f.Write(make([]byte, 4096))
-		err = cmp.Or(err, f.Sync())
-		times = append(times, time.Since(began).Round(10*time.Microsecond))
-	}
-	slices.Sort(times)
-	return times[len(times)/2], times[len(times)-1], err
 }
 
 func (d *doctor) checkLimits(partitions int) {
