@@ -151,6 +151,8 @@ func (c *collector) disk(e *emitter) {
 		hung := slices.ContainsFunc(c.Node.HungDisks(), func(h wire.HungDisk) bool { return h.Directory == d.Path() })
 		e.emit("gregor_log_dir_hung", "1 if a log directory's disk hangs, or has done so until recently, 0 otherwise.",
 			bit(hung), "directory", d.Path())
+		e.emit("gregor_log_dir_saturated", "1 if a log directory's disk has limited the producers for 30 seconds, 0 otherwise.",
+			bit(d.Load().Saturated), "directory", d.Path())
 		failed := d.Failed() != nil
 		if e.emit("gregor_log_dir_offline", offline, bit(failed), "directory", d.Path()); !failed {
 			logDirectory(e, d)

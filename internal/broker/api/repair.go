@@ -29,6 +29,7 @@ func (a *API) health() wire.Health {
 	if a.Agreement != nil {
 		h.Agreement = a.Agreement()
 	}
+	h.Saturated = a.saturatedDisks()
 	h.Balance = a.Controller.BalanceStatus()
 	h.OldClients = a.oldClients.list(a.Runtime.Now())
 	for _, s := range a.Replicas.Strays() {

@@ -37,7 +37,8 @@ func (s *Snapshot) Problems() []Problem {
 	add(s.noController())
 	add(s.joiningVoters())
 	nodeRules := []func(*Node) *Problem{
-		s.rackDown, s.nodeDown, s.disk, s.outOfSync, s.stalledDrain, s.certificate, s.clock, s.deletionWaits, s.keyIndex}
+		s.rackDown, s.nodeDown, s.disk, s.outOfSync, s.stalledDrain, s.certificate, s.clock, s.deletionWaits, s.keyIndex,
+		s.saturatedDisk}
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
 		if p := s.hungDisk(n); p != nil {

@@ -1,0 +1,39 @@
+package diagnose
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/base/bytesize"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+)
+
+// saturatedDisk reports a node whose producers wait for a disk that is at its limit. That is only a warning: the cluster
+// works, and a bulk load is meant to reach the limit.
+func (s *Snapshot) saturatedDisk(n *Node) *Problem {
+	if !n.Up() || len(n.Health.Saturated) == 0 {
+		return nil
+	}
+	p := s.nodeProblem("disk_saturated", Warning, n, "has a disk that", "limits its producers", "")
+	for _, d := range n.Health.Saturated {
+		p.addCause(explainSaturation(d))
+	}
+	p.remedy(Remedy{Text: "Give the volume more bandwidth and requests per second, stop other programs that use it, " +
+		"or add a disk or a node.", Label: "See the nodes", Link: "/nodes"})
+	p.remedy(Remedy{Text: "Let the producers compress and send larger batches (compression.type, batch.size and linger.ms). " +
+		"Small appends are written twice."})
+	p.remedy(Remedy{Text: "If a topic may lose its newest records when all of its replicas lose power, set ack.durability=memory " +
+		"on it. Its records are then written once, and producers do not wait for syncs."})
+	return p
+}
+
+func explainSaturation(d wire.SaturatedDisk) string {
+	text := fmt.Sprintf("For the last %s, %s has been busy storing %s of records per second, and a sync has taken %s ms",
+		Duration(time.Duration(d.WindowMs)*time.Millisecond), d.Directory, bytesize.Format(d.BytesPerSecond), milliseconds(d.SyncMicros))
+	if d.UsualMicros > 0 {
+		text += " instead of " + milliseconds(d.UsualMicros) + " ms"
+	}
+	return text + "."
+}
+
+func milliseconds(micros int64) string { return Rate(max(float64(micros)/1000, 0.1)) }
