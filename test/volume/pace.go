@@ -37,6 +37,13 @@ type Traffic struct{ Bytes, Requests int64 }
 // Usage is what a Cloud device has been asked to do since it was created.
 type Usage struct{ Read, Written Traffic }
 
+// BudgetSince returns for how long the fuller of the two budgets has to last to cover the requests since an earlier usage.
+func (u Usage) BudgetSince(earlier Usage) time.Duration {
+	bytes := u.Read.Bytes + u.Written.Bytes - earlier.Read.Bytes - earlier.Written.Bytes
+	requests := u.Read.Requests + u.Written.Requests - earlier.Read.Requests - earlier.Written.Requests
+	return max(time.Duration(bytes)*(time.Second/BytesPerSecond), time.Duration(requests)*(time.Second/RequestsPerSecond))
+}
+
 // pace decides when the requests of a Cloud device complete.
 type pace struct {
 	mu              sync.Mutex

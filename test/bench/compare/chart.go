@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"html"
 	"math"
@@ -15,8 +14,8 @@ import (
 // The chart has a line per main figure and two panels: the figure itself, and the work per second of CPU time. Bars
 // start at the base system's value. The scale is logarithmic, so that a loss looks as large as the same gain.
 const (
-	chartWidth, lineHeight = 980, 24
-	figurePanel, cpuPanel  = 390, 690 // left edges
+	chartWidth, lineHeight = 1040, 24
+	figurePanel, cpuPanel  = 450, 750 // left edges
 	panelWidth             = 210
 	lowest, highest        = 0.25, 8.0 // bars end here; their labels give the true value
 )
@@ -35,24 +34,17 @@ type chart struct {
 	y int // the middle of the current line
 }
 
-// writeChart draws JSON reports into an SVG file.
-func writeChart(path string, files []string) error {
-	if len(files) == 0 {
-		return errors.New(`no reports to draw: name their JSON files, as in make bench-chart REPORTS="a.json b.json"`)
-	}
+// writeChart draws reports into an SVG file: first with the same guarantee, and then with the systems' defaults.
+func writeChart(path string, reports []*report) error {
 	c := &chart{}
-	for _, file := range files {
-		r, err := readReport(file)
-		if err != nil {
-			return err
-		}
-		if c.report(r) == 0 {
-			return fmt.Errorf("%s compares Gregor with no other system: run make bench without SYSTEMS", file)
-		}
+	for _, r := range reports {
+		c.section(r, "the same guarantee", r.withSameGuarantee())
+	}
+	for _, r := range reports {
+		c.section(r, "defaults", r.withDefaults())
 	}
 	c.y += lineHeight
-	c.text(12, "small", "Right of 1×, Gregor is ahead. Bars are ratios of medians, and lines span the rounds. ○ is Gregor with "+
-		"ack.durability=memory. * is noisy or not steady.")
+	c.text(12, "small", "Right of 1×, Gregor is ahead. Bars are ratios of medians, and lines span the rounds. * is noisy or not steady.")
 	return os.WriteFile(path, fmt.Appendf(nil, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" role="img">`+
 		"\n<title>How many times better Gregor does in each workload</title>\n%s\n"+`<rect class="back" width="100%%" height="100%%" rx="6"/>`+"\n%s</svg>\n",
 		chartWidth, c.y+lineHeight, chartStyle, c.String()), 0o644)
@@ -60,14 +52,14 @@ func writeChart(path string, files []string) error {
 
 var figureNames = map[string]string{"start_s": "start time", "idle_mb": "idle memory", "mb_per_s": "MB/s", "p99_ms": "p99"}
 
-// report draws a report, and returns the number of its lines.
-func (c *chart) report(r *report) (lines int) {
-	nodes, base := "One node", strings.Replace(r.Base, "kafka", "warm Kafka", 1)
-	if r.Nodes > 1 {
-		nodes = fmt.Sprintf("%d nodes", r.Nodes)
+// section draws comparisons from one report under a heading.
+func (c *chart) section(r *report, terms string, lines []comparison) {
+	if len(lines) == 0 {
+		return
 	}
+	base := strings.Replace(r.Base, "kafka", "warm Kafka", 1)
 	c.y += lineHeight
-	c.text(12, "head", nodes)
+	c.text(12, "head", r.setting()+": "+terms)
 	c.text(figurePanel, "head", "Times better than "+base)
 	c.text(cpuPanel, "head", "Work per CPU second, likewise")
 	c.y += lineHeight
@@ -75,24 +67,20 @@ func (c *chart) report(r *report) (lines int) {
 		c.text(position(figurePanel, tick)-8, "small", fmt.Sprintf("%g×", tick))
 		c.text(position(cpuPanel, tick)-8, "small", fmt.Sprintf("%g×", tick))
 	}
-	for _, row := range r.Rows {
-		for _, column := range row.Main {
-			own, other := row.of("gregor"), row.of(r.Base)
-			if ratio(own.Turns, other.Turns, column).Rounds == 0 {
-				continue
-			}
-			title := cmp.Or(row.Title, row.Workload)
-			if len(row.Main) > 1 {
-				title += ": " + cmp.Or(figureNames[column], column)
-			}
-			lines, c.y = lines+1, c.y+lineHeight
-			c.text(12, "label", title)
-			c.bar(figurePanel, column, own, other, row.of(gregorMemory))
-			c.bar(cpuPanel, row.cpuColumn(), own, other, row.of(gregorMemory))
+	for _, line := range lines {
+		title := cmp.Or(line.Title, line.Workload)
+		if len(line.Main) > 1 {
+			title += ": " + cmp.Or(figureNames[line.column], line.column)
 		}
+		if guarantee := line.guarantee(); guarantee != "" {
+			title += "; " + guarantee
+		}
+		c.y += lineHeight
+		c.text(12, "label", title)
+		c.bar(figurePanel, line.column, line.own, line.other)
+		c.bar(cpuPanel, line.cpuColumn(), line.own, line.other)
 	}
 	c.y += lineHeight / 2
-	return lines
 }
 
 func position(panel, ratio float64) float64 {
@@ -107,7 +95,7 @@ func better(a, b *result, column string) steady.Summary {
 	return ratio(a.Turns, b.Turns, column)
 }
 
-func (c *chart) bar(panel float64, column string, own, base, memory *result) {
+func (c *chart) bar(panel float64, column string, own, base *result) {
 	s := better(own, base, column)
 	if s.Rounds == 0 {
 		return
@@ -125,9 +113,6 @@ func (c *chart) bar(panel float64, column string, own, base, memory *result) {
 	}
 	fmt.Fprintf(c, `<rect class="%s" x="%.1f" y="%d" width="%.1f" height="14"/>`, class, from, c.y-7, to-from)
 	fmt.Fprintf(c, `<path class="mark" d="M%.1f %dv6m0-3H%.1fm0-3v6"/>`, position(panel, s.Min), c.y-3, position(panel, s.Max))
-	if m := better(memory, base, column); m.Rounds > 0 {
-		fmt.Fprintf(c, `<circle class="mark" cx="%.1f" cy="%d" r="4"/>`, position(panel, m.Median), c.y)
-	}
 	label := fmt.Sprintf("%.2f×", s.Median)
 	if s.Median >= 10 {
 		label = fmt.Sprintf("%.0f×", s.Median)

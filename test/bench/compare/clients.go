@@ -82,7 +82,7 @@ func (b builder) javaProduce(size, clients int) workload {
 		func(c *cluster, d time.Duration) (figures, error) {
 			return b.java.run("produce", c.bootstrap(), c.output, clients, d.Seconds(), size)
 		})
-	w.java = true
+	w.java, w.onlyOutput = true, true
 	return w
 }
 

@@ -33,20 +33,22 @@ type cluster struct {
 	system  system
 	client  *kgo.Client
 	admin   *kadm.Client
+	relays  []net.Listener // see inRacks
 
 	topics        []string // in the order of their creation
 	kept          int      // deleteTopics spares this many
 	names         int      // counts the calls of newName
 	input, output string   // the topics that the current workload reads and writes
-	written       float64  // roughly how many bytes output takes on the disk
-	outputAge     float64  // for how many seconds a warm-up has written to it
+	outputSpec    topicSpec
+	written       float64 // roughly how many bytes output takes on the disk
+	outputAge     float64 // for how many seconds a warm-up has written to it
 }
 
 // node is a node of a cluster. Running its command again restarts it with the same data directory.
 type node struct {
 	id         int
 	port       int
-	dir        string
+	dir, log   string
 	partitions string // the directory that contains the partitions' directories
 	command    func() *exec.Cmd
 	process    *harness.Process // nil while it is down
@@ -59,11 +61,9 @@ func (n *node) addr() string { return "127.0.0.1:" + strconv.Itoa(n.port) }
 
 // start starts a node's process. Its output goes to a log file.
 func (c *cluster) start(n *node) (err error) {
-	n.process, err = c.processes.start(harness.Start, n.command(), n.log())
+	n.process, err = c.processes.start(harness.Start, n.command(), n.log)
 	return err
 }
-
-func (n *node) log() string { return n.dir + ".log" }
 
 // stop sends a signal and waits until the process has exited.
 func (n *node) stop(signal syscall.Signal) {
@@ -95,6 +95,11 @@ func startCluster(cfg config, s system, settings ...string) (_ *cluster, err err
 	}
 	if c.nodes, err = s.makeNodes(cfg, c.dir, settings); err != nil {
 		return nil, err
+	}
+	if cfg.inRacks() {
+		if err := c.startRelays(); err != nil {
+			return nil, err
+		}
 	}
 	// The short intervals keep the client's backoff out of the measurements.
 	c.client, err = kgo.NewClient(kgo.SeedBrokers(c.addrs()...), kgo.MetadataMinAge(10*time.Millisecond),
@@ -279,7 +284,7 @@ func (c *cluster) generate(tool string, args ...any) (figures, error) {
 // printLogs prints the end of each node's log.
 func (c *cluster) printLogs() {
 	for _, n := range c.nodes {
-		text, _ := os.ReadFile(n.log())
+		text, _ := os.ReadFile(n.log)
 		lines := strings.Split(strings.TrimSpace(string(text)), "\n")
 		for _, line := range lines[max(0, len(lines)-5):] {
 			fmt.Fprintf(os.Stderr, "  node %d: %s\n", n.id, line)
@@ -293,6 +298,10 @@ func (c *cluster) discard() {
 	}
 	for _, n := range c.nodes {
 		n.stop(syscall.SIGKILL)
+		_ = os.RemoveAll(n.dir)
+	}
+	for _, listener := range c.relays {
+		_ = listener.Close()
 	}
 	if c.dir != "" {
 		_ = os.RemoveAll(c.dir)

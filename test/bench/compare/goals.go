@@ -132,7 +132,7 @@ func lostRecords(m measured, system string) (string, bool) {
 func throughput(m measured, system string) (string, bool) {
 	var names []string
 	for w := range m {
-		if strings.Contains(w, "-produce-") {
+		if strings.Contains(w, "-produce-") || strings.Contains(w, "-volume-") {
 			names = append(names, w)
 		}
 	}
@@ -140,7 +140,10 @@ func throughput(m measured, system string) (string, bool) {
 	return m.each(names, system, func(w string) (string, bool) {
 		rate, _ := m.median(w, system, "mb_per_s")
 		cpu, _ := m.median(w, system, "cpu_s_per_gb")
-		short := strings.Replace(strings.TrimPrefix(w, "cluster-"), "-produce-", " ", 1) + " B"
+		short := strings.TrimPrefix(w, "cluster-")
+		if client, size, ok := strings.Cut(short, "-produce-"); ok {
+			short = client + " " + size + " B"
+		}
 		rate0, _ := m.median(w, "kafka", "mb_per_s")
 		cpu0, _ := m.median(w, "kafka", "cpu_s_per_gb")
 		if system == "kafka" || rate0 == 0 || cpu0 == 0 {

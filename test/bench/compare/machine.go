@@ -94,10 +94,17 @@ func diskBytes(dir string, field int) (bytes float64, known bool) {
 // waits briefly for the disk to become idle, because a file system may discard deleted blocks after the sync.
 func (c config) settle() {
 	unix.Sync()
+	awaitIdle(c.scratch)
+	for _, dir := range c.volumes {
+		awaitIdle(dir)
+	}
+}
+
+func awaitIdle(dir string) {
 	for deadline := time.Now().Add(time.Second); time.Now().Before(deadline); {
-		before := diskCounters(c.scratch)
+		before := diskCounters(dir)
 		time.Sleep(10 * time.Millisecond)
-		if before == nil || before[inFlightField] == "0" && slices.Equal(before, diskCounters(c.scratch)) {
+		if before == nil || before[inFlightField] == "0" && slices.Equal(before, diskCounters(dir)) {
 			return
 		}
 	}

@@ -21,7 +21,9 @@ type config struct {
 	earlier, from                   string   // binary and commit of an earlier version; "" to compare with Apache Kafka
 	workloads, systems              []string // nil for all
 	rounds                          int
-	cluster                         int // number of nodes; 0 compares single nodes
+	cluster                         int      // number of nodes; 0 compares single nodes
+	disk                            string   // localDisk or volumeDisk
+	volumes                         []string // the directory of each node's volume, if it has one
 	scale, warmUp                   float64
 	checkWarmUp                     bool
 	processes                       *processes
@@ -30,7 +32,7 @@ type config struct {
 
 func main() {
 	var c config
-	var only, systemsOnly, chart string
+	var only, systemsOnly, chart, page string
 	flag.StringVar(&c.cache, "cache", "test/bench/.cache",
 		"`directory` containing the load generators and the Kafka jars")
 	flag.StringVar(&c.gregor, "gregor", "bin/gregor", "measure this `binary`")
@@ -41,15 +43,17 @@ func main() {
 	flag.StringVar(&systemsOnly, "systems", "", "measure only the systems in this semicolon-separated `list`")
 	flag.IntVar(&c.rounds, "rounds", 3, "give each system `n` turns")
 	flag.IntVar(&c.cluster, "cluster", 0, "compare clusters of `n` nodes; 0 compares single nodes")
+	flag.StringVar(&c.disk, "disk", localDisk, "store the data on this `kind` of disk: local, or volume under test/volume/mount")
 	flag.Float64Var(&c.scale, "scale", 1, "multiply the length of each turn and the size of each workload by this `factor`")
 	flag.Float64Var(&c.warmUp, "warmup", 1, "multiply the length of each warm-up by this `factor`")
 	flag.BoolVar(&c.checkWarmUp, "warmup-check", false, "measure Kafka again after twice the warm-up")
 	flag.StringVar(&chart, "chart", "", "draw the JSON reports that the arguments name into this SVG `file`, and measure nothing")
+	flag.StringVar(&page, "page", "", "with -chart, also rewrite the tables in this Markdown `file`")
 	flag.Parse()
 	c.workloads, c.systems = names(only, ","), names(systemsOnly, ";")
 	var err error
 	if chart != "" {
-		err = writeChart(chart, flag.Args())
+		err = publish(chart, page, flag.Args())
 	} else {
 		err = run(c)
 	}
@@ -69,6 +73,11 @@ func (c config) tool(name string) string { return filepath.Join(c.cache, name) }
 func run(c config) (err error) {
 	if err := checkOptions(c); err != nil {
 		return err
+	}
+	if c.onVolumes() {
+		if c.volumes, err = findVolumes(c.nodes()); err != nil {
+			return err
+		}
 	}
 	if c.scratch, err = os.MkdirTemp("", "gregor-bench-"); err != nil {
 		return err

@@ -18,6 +18,7 @@ func (r *report) markdown() string {
 		"`%s` is the share of a turn in which a JVM's compilers had work.\n`%s` is what other programs and the kernel's threads used.\n[The README](../README.md#method) describes the method.\n",
 		r.Base, 100*steady.NoisySpread, jitPercent, otherCores)
 	r.summary(&out)
+	r.limits(&out)
 	r.warmUpCheck(&out)
 	if r.Nodes > 1 && r.Base == "kafka" {
 		out.WriteString(goalsTable(r.measured()))
@@ -75,6 +76,26 @@ func (r *report) summary(out *strings.Builder) {
 			tableRow(out, row.Workload, column, withSpread(summarize(own.Turns, column)), withSpread(summarize(base.Turns, column)),
 				withRange(ratio(own.Turns, base.Turns, column)), withRange(ratio(own.Turns, base.Turns, row.cpuColumn())),
 				withRange(ratio(row.of(gregorMemory).Turns, base.Turns, column)), bold(marks(column, own, base)))
+		}
+	}
+}
+
+// limits says what limited each system on the volumes.
+func (r *report) limits(out *strings.Builder) {
+	if r.Volumes == "" {
+		return
+	}
+	fmt.Fprintf(out, "\n## Limits\n\nThe run used %s.\n`mb_per_s` counts the time until the volumes have all records, and "+
+		"`acked_mb_per_s` only until the last acknowledgement.\n`bytes_per_byte` and `requests_per_mb` are what one volume wrote, for the "+
+		"bytes of record values.\nWhere the limit is **cores**, this machine is too small for the row, and the system with less CPU time "+
+		"gains from that.\n**latency** means that neither the volume's budgets nor the cores were used up.\n\n", r.Volumes)
+	tableHead(out, "workload", "system", "of the volume's budget", "idle cores", "limit")
+	for _, row := range r.Rows {
+		for _, result := range row.Results {
+			if limit := limitOf(result.Turns); limit != "" {
+				tableRow(out, row.Workload, result.System, fmt.Sprintf("%.0f%%", summarize(result.Turns, volumePercent).Median),
+					fmt.Sprintf("%.0f%%", summarize(result.Turns, idlePercent).Median), limit)
+			}
 		}
 	}
 }

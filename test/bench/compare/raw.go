@@ -52,7 +52,7 @@ func (c *cluster) wire(topic string, d time.Duration, args ...any) (figures, err
 }
 
 func rawProduce(name string, s shape) workload {
-	w := workload{name: "raw-produce-" + name, output: topicSpec{partitions: int32(s.partitions)}, run: s.produce,
+	w := workload{name: "raw-produce-" + name, output: topicSpec{partitions: int32(s.partitions)}, run: s.produce, onlyOutput: true,
 		columns: []string{"requests_per_s", "mb_per_s", "cpu_s_per_gb", "cpu_us_per_request", "p50_ms", "p99_ms", "p999_ms", "peak_mb"},
 		title:   fmt.Sprintf("Batches of %d KiB, %d partitions", s.kib, s.partitions),
 		what:    fmt.Sprintf("The raw client, which encodes its requests before the measurement: %v.", s)}

@@ -21,7 +21,8 @@ type report struct {
 	Versions string    `json:"versions"`
 	Command  string    `json:"command"`
 	Nodes    int       `json:"nodes"`
-	Base     string    `json:"base"` // the system that the others are compared with
+	Volumes  string    `json:"volumes,omitempty"` // describes them; "" on the local disk
+	Base     string    `json:"base"`              // the system that the others are compared with
 	Rows     []row     `json:"rows"`
 }
 
@@ -93,8 +94,12 @@ func newReport(c config) *report {
 		}
 	}
 	versions += "; " + firstLine("java", "--version") + "; " + runtime.Version()
-	return &report{Date: time.Now().UTC().Truncate(time.Second), Commit: firstLine("git", "describe", "--always", "--dirty", "--exclude=*"),
+	r := &report{Date: time.Now().UTC().Truncate(time.Second), Commit: firstLine("git", "describe", "--always", "--dirty", "--exclude=*"),
 		Machine: describeMachine(c.scratch), Versions: versions, Command: c.command(), Nodes: c.nodes(), Base: c.base()}
+	if c.onVolumes() {
+		r.Volumes = describeVolumes(c)
+	}
+	return r
 }
 
 // command returns the command that repeats the run.
@@ -107,6 +112,7 @@ func (c config) command() string {
 	}
 	add(len(c.workloads) > 0, " WORKLOADS=%s", strings.Join(c.workloads, ","))
 	add(len(c.systems) > 0, " SYSTEMS='%s'", strings.Join(c.systems, ";"))
+	add(c.onVolumes(), " DISK=%s", c.disk)
 	add(c.cluster > 0, " CLUSTER=%d", c.cluster)
 	add(c.from != "", " FROM=%s", c.from)
 	add(c.rounds != 3 || c.from != "" || c.checkWarmUp, " ROUNDS=%d", c.rounds)
@@ -121,6 +127,9 @@ func (r *report) path(dir string) string {
 	name := r.Date.Format("2006-01-02-150405") + "-" + r.Commit
 	if r.Nodes > 1 {
 		name += fmt.Sprintf("-cluster-%d", r.Nodes)
+	}
+	if r.Volumes != "" {
+		name += "-volume"
 	}
 	return filepath.Join(dir, name)
 }

@@ -57,10 +57,10 @@ func TestChartShowsWinsAndLosses(t *testing.T) {
 	if err := r.save(dir); err != nil {
 		t.Fatal(err)
 	}
-	if err := writeChart(file, []string{r.path(dir) + ".md"}); err == nil {
+	if err := publish(file, "", []string{r.path(dir) + ".md"}); err == nil {
 		t.Error("drew a chart from Markdown")
 	}
-	if err := writeChart(file, []string{r.path(dir) + ".json"}); err != nil {
+	if err := publish(file, "", []string{r.path(dir) + ".json"}); err != nil {
 		t.Fatal(err)
 	}
 	var svg struct {

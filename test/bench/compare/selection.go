@@ -36,6 +36,15 @@ var headlineWorkloads = map[string]headlineWorkload{
 	"retention":                     {},
 	"idle":                          {},
 
+	"volume-1x6":           {check: true, variants: []string{kafkaSynced, gregorMemory}},
+	"volume-1x1":           {},
+	"volume-1x6-retention": {},
+	"volume-sustained":     {},
+	"volume-8x48":          {variants: []string{kafkaSynced}},
+	"volume-8x480":         {},
+	"cluster-volume-1x6":   {check: true, variants: []string{kafkaSynced}},
+	"cluster-volume-8x48":  {},
+
 	"cluster-java-produce-1024":       {check: true},
 	"cluster-java-consume-1024":       {},
 	"cluster-librdkafka-produce-1024": {},
@@ -75,6 +84,8 @@ func checkOptions(c config) error {
 		return fmt.Errorf("invalid SCALE %g: use a factor above 0, up to 1000", c.scale)
 	case !(c.warmUp > 0 && c.warmUp <= 1000):
 		return fmt.Errorf("invalid WARMUP %g: use a factor above 0, up to 1000", c.warmUp)
+	case c.disk != localDisk && c.disk != volumeDisk:
+		return fmt.Errorf("invalid DISK %q: use %s or %s", c.disk, localDisk, volumeDisk)
 	case c.cluster < 0 || c.cluster == 1 || c.cluster > 9:
 		return fmt.Errorf("invalid CLUSTER %d: use 2 to 9 nodes, or omit it to compare single nodes", c.cluster)
 	}

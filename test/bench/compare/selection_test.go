@@ -8,7 +8,7 @@ import (
 )
 
 func options(change func(*config)) config {
-	c := config{gregor: "gregor", rounds: 3, scale: 1, warmUp: 1}
+	c := config{gregor: "gregor", rounds: 3, scale: 1, warmUp: 1, disk: localDisk}
 	change(&c)
 	return c
 }
@@ -29,6 +29,9 @@ func TestInvalidOptionsAreRejected(t *testing.T) {
 		{func(c *config) { c.scale = math.NaN() }, "SCALE"},
 		{func(c *config) { c.warmUp = 0 }, "WARMUP"},
 		{func(c *config) { c.cluster = -3 }, "CLUSTER"},
+		{func(c *config) { c.disk = "cloud" }, "DISK"},
+		{func(c *config) { c.workloads = []string{"volume-1x6"} }, "unknown workload"},
+		{func(c *config) { c.systems, c.cluster, c.disk = []string{kafkaSynced}, 3, volumeDisk }, ""},
 	} {
 		err := checkOptions(options(c.change))
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
@@ -39,8 +42,8 @@ func TestInvalidOptionsAreRejected(t *testing.T) {
 
 func TestHeadlineComparesEachWorkloadWithKafka(t *testing.T) {
 	found := 0
-	for _, nodes := range []int{0, 3} {
-		for _, w := range selectWorkloads(options(func(c *config) { c.workloads, c.cluster = []string{headline}, nodes })) {
+	for _, on := range []config{{disk: localDisk}, {disk: localDisk, cluster: 3}, {disk: volumeDisk}, {disk: volumeDisk, cluster: 3}} {
+		for _, w := range selectWorkloads(options(func(c *config) { c.workloads, c.cluster, c.disk = []string{headline}, on.cluster, on.disk })) {
 			want := append([]string{"gregor", "kafka"}, headlineWorkloads[w.name].variants...)
 			if !slices.EqualFunc(w.systems, want, func(s system, name string) bool { return s.name == name }) || w.title == "" {
 				t.Errorf("%s has the title %q and the systems %v", w.name, w.title, w.systems)

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"maps"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -17,6 +18,10 @@ type system struct {
 	port     int      // of the first node; the other nodes use consecutive ports
 	binary   string   // Gregor's; "" for Kafka
 	settings []string // key=value
+
+	// A variant can also get its guarantee from a topic's configs, and then use the nodes of the system that it varies.
+	varies       *system
+	topicConfigs map[string]string
 }
 
 // Each of these gives the other system's guarantee.
@@ -43,11 +48,25 @@ func systems(c config) []system {
 	if c.earlier != "" {
 		return []system{gregor, {name: c.base(), port: 22092, binary: c.earlier}}
 	}
-	all := []system{gregor, {name: "kafka", port: 22092}}
-	if c.cluster == 0 {
-		all = append(all, system{name: kafkaSynced, port: 23092, settings: []string{"log.flush.interval.messages=1"}})
+	kafka := system{name: "kafka", port: 22092}
+	all := []system{gregor, kafka}
+	if c.cluster == 0 || c.onVolumes() {
+		all = append(all, system{name: kafkaSynced, port: 23092, settings: []string{"log.flush.interval.messages=1"},
+			varies: &kafka, topicConfigs: map[string]string{"flush.messages": "1"}})
 	}
-	return append(all, system{name: gregorMemory, port: 24092, binary: c.gregor, settings: []string{"log.ack.durability=memory"}})
+	return append(all, system{name: gregorMemory, port: 24092, binary: c.gregor, settings: []string{"log.ack.durability=memory"},
+		varies: &gregor, topicConfigs: map[string]string{"ack.durability": "memory"}})
+}
+
+// placeFor returns the system whose nodes run a workload for s, and the topic that each turn writes to. Sharing the
+// nodes spares a variant the warm-up of another JVM.
+func (s system) placeFor(w workload) (host system, output topicSpec) {
+	if s.varies == nil || !w.onlyOutput {
+		return s, w.output
+	}
+	configs := maps.Clone(s.topicConfigs)
+	maps.Copy(configs, w.output.configs)
+	return *s.varies, topicSpec{w.output.partitions, configs}
 }
 
 // promptDeletion returns the settings with which a system frees disk space at once. By default, it would keep minutes
@@ -67,18 +86,29 @@ func (s system) makeNodes(c config, dir string, settings []string) (all []*node,
 		settings = append(settings, "min.insync.replicas=2")
 	}
 	for id := range c.nodes() {
-		n := &node{id: id, port: s.port + id, dir: filepath.Join(dir, "node-"+strconv.Itoa(id))}
+		name := "node-" + strconv.Itoa(id)
+		n := &node{id: id, port: s.port + id, dir: filepath.Join(dir, name), log: filepath.Join(dir, name+".log")}
+		if c.onVolumes() {
+			n.dir = filepath.Join(c.volumes[id], filepath.Base(dir))
+		}
+		own := settings
+		if c.inRacks() {
+			own = slices.Concat(settings, s.rackSettings(n))
+		}
 		if all = append(all, n); !s.jvm() {
-			s.configureGregor(n, all[0], settings)
-		} else if err := s.configureKafka(c, n, settings); err != nil {
+			s.configureGregor(c, n, all[0], own)
+		} else if err := s.configureKafka(c, n, own); err != nil {
 			return nil, err
 		}
 	}
 	return all, nil
 }
 
-func (s system) configureGregor(n, first *node, settings []string) {
-	args := []string{"start", "--data-dir", n.dir, "--node-id", strconv.Itoa(n.id), "--listen", n.addr(), "--http", "off", "--log-level", "warn"}
+func (s system) configureGregor(c config, n, first *node, settings []string) {
+	args := []string{"start", "--data-dir", n.dir, "--node-id", strconv.Itoa(n.id), "--http", "off", "--log-level", "warn"}
+	if !c.inRacks() { // otherwise the settings name the listeners
+		args = append(args, "--listen", n.addr())
+	}
 	for _, setting := range settings {
 		args = append(args, "--set", setting)
 	}
@@ -96,12 +126,12 @@ func (s system) configureKafka(c config, n *node, settings []string) error {
 	if c.nodes() > 1 {
 		var voters []string
 		for id := range c.nodes() {
-			voters = append(voters, fmt.Sprintf("%d@127.0.0.1:%d", id, s.port+100+id))
+			voters = append(voters, fmt.Sprintf("%d@127.0.0.1:%d", id, s.port+controllerPort+id))
 		}
 		lines = []string{
 			"process.roles=broker,controller", "node.id=" + strconv.Itoa(n.id),
 			"controller.quorum.voters=" + strings.Join(voters, ","),
-			fmt.Sprintf("listeners=PLAINTEXT://%s,CONTROLLER://127.0.0.1:%d", n.addr(), n.port+100),
+			fmt.Sprintf("listeners=PLAINTEXT://%s,CONTROLLER://127.0.0.1:%d", n.addr(), n.port+controllerPort),
 			"advertised.listeners=PLAINTEXT://" + n.addr(),
 			"controller.listener.names=CONTROLLER", "log.dirs=" + n.partitions,
 		}

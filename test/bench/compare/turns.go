@@ -25,6 +25,8 @@ type bench struct {
 type entrant struct {
 	system
 	*result
+	host    system    // whose nodes it uses
+	output  topicSpec // the topic of each turn
 	cluster *cluster
 }
 
@@ -38,7 +40,9 @@ func (b *bench) measure(w workload) (row, error) {
 	var entrants []*entrant
 	for _, s := range w.systems {
 		r.Results = append(r.Results, &result{System: s.name})
-		entrants = append(entrants, &entrant{system: s, result: r.Results[len(r.Results)-1]})
+		e := &entrant{system: s, result: r.Results[len(r.Results)-1]}
+		e.host, e.output = s.placeFor(w)
+		entrants = append(entrants, e)
 	}
 	var failures []error
 	each := func(entrants []*entrant, step func(workload, *entrant) error) {
@@ -48,11 +52,12 @@ func (b *bench) measure(w workload) (row, error) {
 			}
 			if err := step(w, e); err != nil {
 				progress("  %-30s failed: %v", e.name, err)
-				e.Failure, failures = err.Error(), append(failures, fmt.Errorf("%s: %s: %w", w.name, e.name, err))
+				failures = append(failures, fmt.Errorf("%s: %s: %w", w.name, e.name, err))
+				failHost(entrants, e.host, err)
 				if e.cluster != nil {
 					e.cluster.printLogs()
 				}
-				b.discard(e.name)
+				b.discard(e.host.name)
 			}
 		}
 	}
@@ -66,8 +71,11 @@ func (b *bench) measure(w workload) (row, error) {
 		}
 		return r, errors.Join(failures...)
 	}
-	each(entrants, b.enter)
+	each(jvmsFirst(entrants), b.enter)
 	for round := range b.rounds {
+		if w.long && round%roundsPerLongTurn != 0 {
+			continue
+		}
 		each(steady.Order(entrants, round), func(w workload, e *entrant) error { return b.turn(w, e, &e.Turns) })
 	}
 	if w.check {
@@ -80,21 +88,43 @@ func (b *bench) measure(w workload) (row, error) {
 	return r, errors.Join(failures...)
 }
 
+// failHost ends a workload for all entrants that use a system's nodes.
+func failHost(entrants []*entrant, host system, err error) {
+	for _, e := range entrants {
+		if e.host.name == host.name {
+			e.Failure = err.Error()
+		}
+	}
+}
+
+// jvmsFirst returns the order of the warm-ups. A new Java client then warms up together with Kafka.
+func jvmsFirst(entrants []*entrant) []*entrant {
+	var jvms, others []*entrant
+	for _, e := range entrants {
+		if e.jvm() {
+			jvms = append(jvms, e)
+		} else {
+			others = append(others, e)
+		}
+	}
+	return append(jvms, others...)
+}
+
 // enter starts the system unless it is running, prepares the workload and warms the system up.
 func (b *bench) enter(w workload, e *entrant) (err error) {
-	if e.cluster = b.running[e.name]; e.cluster == nil {
+	if e.cluster = b.running[e.host.name]; e.cluster == nil {
 		var settings []string
 		if !w.cold() {
 			settings = e.promptDeletion()
 		}
 		if b.tls && !w.fresh {
-			settings = append(settings, tlsSettings(b.config, e.port)...)
+			settings = append(settings, tlsSettings(b.config, e.host.port)...)
 		}
 		b.settle()
-		if e.cluster, err = startCluster(b.config, e.system, settings...); err != nil {
+		if e.cluster, err = startCluster(b.config, e.host, settings...); err != nil {
 			return err
 		}
-		b.running[e.name] = e.cluster
+		b.running[e.host.name] = e.cluster
 	}
 	e.cluster.tls = w.tls
 	if w.prepare != nil {
@@ -122,7 +152,7 @@ func (b *bench) freshTurn(w workload, e *entrant) error {
 	}
 	err := b.turn(w, e, &e.Turns)
 	if err == nil {
-		b.discard(e.name)
+		b.discard(e.host.name)
 	}
 	return err
 }
@@ -133,7 +163,7 @@ const maxPrewarm = 3e9
 // turn measures a system once, on an idle disk and with a new topic, and appends the figures to turns.
 func (b *bench) turn(w workload, e *entrant, turns *[]figures) error {
 	c := e.cluster
-	if err := c.createOutput(w); err != nil {
+	if err := c.createOutput(e.output); err != nil {
 		return err
 	}
 	b.settle()
@@ -168,10 +198,10 @@ func (c config) turnLength() time.Duration {
 }
 
 // createOutput creates the topic that the workload writes to, unless it exists.
-func (c *cluster) createOutput(w workload) error {
-	if w.output.partitions == 0 || c.output != "" {
+func (c *cluster) createOutput(spec topicSpec) error {
+	if spec.partitions == 0 || c.output != "" {
 		return nil
 	}
-	c.output = c.newName("output")
-	return c.createTopic(c.output, w.output)
+	c.output, c.outputSpec = c.newName("output"), spec
+	return c.createTopic(c.output, spec)
 }

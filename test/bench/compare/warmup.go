@@ -44,6 +44,9 @@ func (b *bench) measureCompiling(w workload, c *cluster) func() float64 {
 // JVM is still short of firstMin. newCode is set if a JVM has to compile much that no earlier workload has run.
 func (c config) warmUpRule(brokerNeeds float64, newCode bool) steady.Rule {
 	least, most := max(laterMin, brokerNeeds), float64(laterMax)
+	if c.onVolumes() { // all workloads there run the same code
+		least, most = max(0, brokerNeeds), laterMax/2
+	}
 	if newCode {
 		least = max(least, newCodeMin)
 	}
@@ -63,14 +66,20 @@ func (c config) warmUpRule(brokerNeeds float64, newCode bool) steady.Rule {
 func (b *bench) warm(w workload, e *entrant) (err error) {
 	c := e.cluster
 	var up steady.WarmUp
-	if e.jvm() || w.java {
-		var needs float64
-		if e.jvm() {
-			needs = firstMin - c.warmed/min(b.warmUp, 1)
-		}
-		rule := b.warmUpRule(needs, w.newCode || w.java && b.java.warmed == 0)
+	newClient := w.java && b.java.warmed == 0
+	var needs float64
+	if e.jvm() {
+		needs = firstMin - c.warmed/min(b.warmUp, 1)
+	}
+	hasNothingToCompile := !newClient && (!e.jvm() || w.oldCode && needs <= 0)
+	switch {
+	case b.onVolumes() && hasNothingToCompile:
+		// One window, except that a new node needs some time to prepare its files on a volume.
+		up.Seconds, err = b.runFor(w, e, max(laterMin*min(b.warmUp, 1)-c.warmed, 0.01))
+	case e.jvm() || w.java:
+		rule := b.warmUpRule(needs, w.newCode || newClient)
 		up, err = rule.Warm(func() (steady.Window, error) { return b.window(w, e) })
-	} else {
+	default:
 		up.Seconds, err = b.runFor(w, e, native*min(b.warmUp, 1))
 	}
 	if err != nil {
@@ -119,7 +128,7 @@ func (b *bench) window(w workload, e *entrant) (window steady.Window, err error)
 	if w.pace != "" {
 		pace = w.pace
 	}
-	if err := c.createOutput(w); err != nil {
+	if err := c.createOutput(e.output); err != nil {
 		return window, err
 	}
 	if w.java {
@@ -144,7 +153,8 @@ func (b *bench) window(w workload, e *entrant) (window steady.Window, err error)
 		b.writes, c.written = max(b.writes, writes), c.written+writes*window.Seconds
 		c.outputAge += window.Seconds
 	}
-	if c.written > maxOutput || c.outputAge > maxOutputAge {
+	slowToReplace := b.onVolumes() && e.output.partitions > suitePartitions // a volume takes seconds for it
+	if c.written > maxOutput || c.outputAge > maxOutputAge && !slowToReplace {
 		err = c.deleteTopics()
 	}
 	return window, err

@@ -16,14 +16,17 @@ type workload struct {
 	columns    []string // the first is the workload's main figure
 	leading    int      // the number of main figures, if there are several
 
-	prepare func(c *cluster) error // creates the topics that all turns share
-	output  topicSpec              // each turn gets a new topic like this, named cluster.output
-	run     load
+	prepare    func(c *cluster) error // creates the topics that all turns share
+	output     topicSpec              // each turn gets a new topic like this, named cluster.output
+	run        load
+	onlyOutput bool // the load uses no other topic, so the configs of output decide what an acknowledgement guarantees
+	long       bool // a turn lasts so long that only the first of every roundsPerLongTurn rounds has one
 
 	warm     load   // the load of the warm-up; nil for run
 	pace     string // the figure that has to become steady; "" for the main figure
 	rehearse bool   // a JVM also gets one turn that does not count, because warm differs from run
 	newCode  bool   // the load shares little of the broker's code with producing, so a JVM may need as long as a new one
+	oldCode  bool   // the load is that of an earlier workload, so a JVM that is warm needs no more
 	java     bool   // the load uses the Java client
 
 	fresh bool                     // each turn needs a new cluster, which gets a warm-up only if warm is set
@@ -35,6 +38,8 @@ type workload struct {
 	check   bool // measure Kafka again after twice the warm-up
 }
 
+const roundsPerLongTurn = 3
+
 // cold reports whether the workload measures nodes that have just started.
 func (w workload) cold() bool { return w.fresh && w.warm == nil }
 
@@ -42,6 +47,9 @@ func (w workload) cold() bool { return w.fresh && w.warm == nil }
 // JVM up soonest. Those that need new clusters come last, because they end the running ones.
 func workloads(c config) []workload {
 	b := builder{c}
+	if c.onVolumes() {
+		return b.volumeWorkloads()
+	}
 	var clients []workload
 	for _, size := range []int{1024, 100} {
 		clients = append(clients, b.javaProduce(size, 1), b.javaConsume(size, 1), b.rdkafkaProduce(size), b.rdkafkaConsume(size),
@@ -49,9 +57,7 @@ func workloads(c config) []workload {
 	}
 	clients = append(clients, b.pacedLatency(5000), b.chattyFleet(), b.heavyFleet(), b.fleetLimit())
 	if c.cluster > 0 {
-		for i := range clients {
-			clients[i].name = "cluster-" + clients[i].name
-		}
+		clients = inCluster(clients)
 		for _, w := range []workload{b.failover(), b.groupKills(), b.rolling(), b.frozen(), b.clusterPartitions()} {
 			w.fresh, w.skip = true, isVariant
 			clients = append(clients, b.afterProducing(w))
@@ -67,6 +73,14 @@ func workloads(c config) []workload {
 		smallRecords(), b.backlog(), b.retention(), b.partitions(), b.trickle(),
 		b.idle(), b.connections(), b.idlePartitions(), b.restart(), b.acls("produce"), b.acls("fetch"),
 	})
+}
+
+// inCluster gives workloads the names that they have in a cluster.
+func inCluster(all []workload) []workload {
+	for i := range all {
+		all[i].name = "cluster-" + all[i].name
+	}
+	return all
 }
 
 type builder struct{ config }

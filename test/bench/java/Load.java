@@ -29,10 +29,13 @@ import org.apache.kafka.common.serialization.ByteArraySerializer;
  *
  * <pre>
  * produce  BROKERS TOPIC CLIENTS SECONDS SIZE   send as fast as possible
- * transact BROKERS TOPIC CLIENTS SECONDS SIZE   the same, with a commit every 100 ms
+ * send     BROKERS TOPIC CLIENTS COUNT SIZE     the same, until each client has sent COUNT records
+ * transact BROKERS TOPIC CLIENTS SECONDS SIZE   like produce, with a commit every 100 ms
  * latency  BROKERS TOPIC CLIENTS SECONDS SIZE   send one record at a time, and wait until a consumer has it
  * consume  BROKERS TOPIC CLIENTS COUNT          read COUNT records from the start of the topic
  * </pre>
+ *
+ * The first three take settings of the producer as further words: KEY=VALUE.
  */
 public class Load {
     static final long COMMIT_NANOS = 100_000_000L, SILENCE_NANOS = 30_000_000_000L;
@@ -73,11 +76,14 @@ public class Load {
     static Result run(String[] words, String id) throws Exception {
         String brokers = words[1], topic = words[2];
         if (words[0].equals("consume")) return consume(brokers, topic, Long.parseLong(words[4]));
-        long nanos = (long) (Double.parseDouble(words[4]) * 1e9);
         byte[][] values = values(Integer.parseInt(words[5]));
+        Map<String, Object> settings = new HashMap<>();
+        for (int i = 6; i < words.length; i++) settings.put(words[i].split("=")[0], words[i].split("=")[1]);
+        if (words[0].equals("transact")) settings.put("transactional.id", id);
+        if (words[0].equals("send")) return produce(brokers, topic, Long.MAX_VALUE, Long.parseLong(words[4]), values, settings);
+        long nanos = (long) (Double.parseDouble(words[4]) * 1e9);
         return switch (words[0]) {
-            case "produce" -> produce(brokers, topic, nanos, values, null);
-            case "transact" -> produce(brokers, topic, nanos, values, id);
+            case "produce", "transact" -> produce(brokers, topic, nanos, Long.MAX_VALUE, values, settings);
             case "latency" -> latency(brokers, topic, nanos, values[0]);
             default -> throw new IllegalArgumentException("unknown command " + words[0]);
         };
@@ -104,14 +110,14 @@ public class Load {
         return consumer;
     }
 
-    static Result produce(String brokers, String topic, long nanos, byte[][] values, String transactionalId) throws Exception {
-        boolean transactions = transactionalId != null;
+    static Result produce(String brokers, String topic, long nanos, long count, byte[][] values, Map<String, Object> settings) throws Exception {
+        boolean transactions = settings.containsKey("transactional.id");
         Result result = new Result();
         AtomicReference<Exception> failure = new AtomicReference<>();
         Callback check = (metadata, e) -> {
             if (e != null) failure.compareAndSet(null, e);
         };
-        try (var producer = producer(brokers, transactions ? Map.of("transactional.id", transactionalId) : Map.of())) {
+        try (var producer = producer(brokers, settings)) {
             if (transactions) {
                 producer.initTransactions();
                 producer.beginTransaction();
@@ -120,7 +126,7 @@ public class Load {
             for (var p : producer.partitionsFor(topic)) producer.send(new ProducerRecord<>(topic, p.partition(), null, values[0]), check);
             producer.flush();
             long began = System.nanoTime(), committed = began;
-            for (long now = began; now - began < nanos && failure.get() == null; now = System.nanoTime()) {
+            for (long now = began; now - began < nanos && result.records < count && failure.get() == null; now = System.nanoTime()) {
                 if (transactions && now - committed >= COMMIT_NANOS) {
                     producer.commitTransaction();
                     producer.beginTransaction();

@@ -34,10 +34,10 @@ func main() {
 	if err == nil {
 		return
 	}
-	fmt.Fprintln(os.Stderr, "mount:", err)
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() > 0 {
 		os.Exit(exit.ExitCode())
 	}
+	fmt.Fprintln(os.Stderr, "mount:", err)
 	os.Exit(2)
 }
 
@@ -60,7 +60,11 @@ func run(count int, size int64, line []string) (err error) {
 		if failure != nil {
 			return failure
 		}
-		defer func() { err = errors.Join(err, v.Close()) }()
+		defer func() {
+			if failure := v.Close(); failure != nil {
+				err = fmt.Errorf("%w; the command's result: %v", failure, err)
+			}
+		}()
 		command.Env = append(command.Env, volume.Variable(i)+"="+v.Dir)
 	}
 	process, err := harness.Start(command, "")
