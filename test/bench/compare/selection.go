@@ -9,6 +9,11 @@ import (
 // headline stands for the workloads of docs/performance.md in a list of workloads.
 const headline = "headline"
 
+// writePath stands for the headline workloads that show most of how a node uses the local disk.
+const writePath = "write-path"
+
+var writePathWorkloads = []string{"raw-produce-16k-16-partitions", "java-produce-1024", "java-produce-100", "backlog"}
+
 // headlineWorkload is a member of the headline selection.
 type headlineWorkload struct {
 	variants []string // the systems to measure besides Gregor and Kafka with their defaults
@@ -57,7 +62,9 @@ func selectWorkloads(c config) (selected []workload) {
 	for _, w := range workloads(c) {
 		h, listed := headlineWorkloads[w.name]
 		named := len(c.workloads) == 0 || slices.Contains(c.workloads, w.name)
-		if !named && (!listed || !slices.Contains(c.workloads, headline)) {
+		inHeadline := listed && slices.Contains(c.workloads, headline)
+		inWritePath := slices.Contains(writePathWorkloads, w.name) && slices.Contains(c.workloads, writePath)
+		if !named && !inHeadline && !inWritePath {
 			continue
 		}
 		w.check = c.checkWarmUp && !w.fresh && (named || h.check)
@@ -90,6 +97,9 @@ func checkOptions(c config) error {
 		return fmt.Errorf("invalid CLUSTER %d: use 2 to 9 nodes, or omit it to compare single nodes", c.cluster)
 	}
 	known, knownSystems := []string{headline}, []string(nil)
+	if c.nodes() == 1 && !c.onVolumes() {
+		known = append(known, writePath)
+	}
 	for _, w := range workloads(c) {
 		known = append(known, w.name)
 	}

@@ -56,6 +56,18 @@ func TestHeadlineComparesEachWorkloadWithKafka(t *testing.T) {
 	}
 }
 
+func TestWritePathIsPartOfTheHeadline(t *testing.T) {
+	selected := selectWorkloads(options(func(c *config) { c.workloads = []string{writePath} }))
+	for _, w := range selected {
+		if h, listed := headlineWorkloads[w.name]; !listed || len(w.systems) != 2+len(h.variants) {
+			t.Errorf("%s has the systems %v", w.name, w.systems)
+		}
+	}
+	if len(selected) != len(writePathWorkloads) {
+		t.Errorf("%d of the %d workloads exist", len(selected), len(writePathWorkloads))
+	}
+}
+
 func TestNoWorkloadEndsJVMThatLaterOnesNeed(t *testing.T) {
 	for _, nodes := range []int{0, 3} {
 		all := workloads(options(func(c *config) { c.cluster = nodes }))
