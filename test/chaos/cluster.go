@@ -26,6 +26,7 @@ type cluster struct {
 	dir    string
 	nodes  []*node
 	client *kgo.Client
+	paths  *pathCounts  // nil unless the disks are volumes, which need an observable environment
 	admin  *kadm.Client // uses client
 
 	mu         sync.Mutex
@@ -74,7 +75,7 @@ func (c *cluster) takeViolations() []violation {
 }
 
 // create starts all nodes and creates the topics.
-func (c *cluster) create(ctx context.Context, partitions int) error {
+func (c *cluster) create(ctx context.Context, partitions int, bulk bool) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	for i, n := range c.nodes {
@@ -85,8 +86,12 @@ func (c *cluster) create(ctx context.Context, partitions int) error {
 	if err := c.waitInSync(ctx); err != nil {
 		return err
 	}
-	for name, partitions := range map[string]int{topic: partitions, transactionTopic: transactionPartitions,
-		copyTopic: transactionPartitions, queueTopic: queuePartitions, letterTopic: 1, timedTopic: timedPartitions} {
+	topics := map[string]int{topic: partitions, transactionTopic: transactionPartitions,
+		copyTopic: transactionPartitions, queueTopic: queuePartitions, letterTopic: 1, timedTopic: timedPartitions}
+	if bulk {
+		topics[bulkTopic] = len(bursts)
+	}
+	for name, partitions := range topics {
 		configs := map[string]*string{"min.insync.replicas": new("2")}
 		switch name {
 		case letterTopic:
@@ -114,9 +119,17 @@ func (c *cluster) start(n *node, join bool) error {
 	if join {
 		s.join = slices.Delete(c.addresses(), n.id, n.id+1)
 	}
+	var metrics endpoint
+	if c.paths != nil {
+		metrics = c.env.(observable).metrics(n.id)
+		s.http = metrics.address
+	}
 	process, err := c.env.startNode(n, s)
 	if err != nil {
 		return fmt.Errorf("start node %d: %w", n.id, err)
+	}
+	if c.paths != nil {
+		go c.paths.watch(process, metrics)
 	}
 	exited, expected := make(chan struct{}), new(bool)
 	n.process, n.exited, n.expected, n.paused = process, exited, expected, false

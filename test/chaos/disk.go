@@ -28,3 +28,6 @@ type disks interface {
 
 // diskSize is the size of a disk in bytes. Blocks that were never written take no space.
 const diskSize = 2 << 30
+
+// volumeDisks is the kind of disk that emulates a cloud's volume. It also has room for the bulk topic.
+const volumeDisks, volumeSize = "volume", 4 << 30

@@ -17,13 +17,16 @@ import (
 func enterMountNamespace() error { return volume.EnterMountNamespace() }
 
 // newDisks creates a disk for each node under dir. If kind is "device", each disk is an ext4 file system on a
-// fault-injecting device. If it is "tmpfs", each is an in-memory file system whose only fault is running out of space.
+// fault-injecting device. With "volume", that device behaves like a cloud's.
+// If it is "tmpfs", each is an in-memory file system whose only fault is running out of space.
 // If it is "dir", newDisks returns nil. "auto" uses the first of these kinds that works. If "device" does not work,
 // newDisks also returns an error that explains why, even if another kind does work.
 func newDisks(kind, dir string, nodes int) (disks, error) {
 	switch kind {
 	case "device":
 		return newExt4Disks(volume.Cached, dir, nodes)
+	case volumeDisks:
+		return newExt4Disks(volume.Cloud, dir, nodes)
 	case "tmpfs":
 		return newTmpfsDisks(dir, nodes)
 	case "dir":
@@ -39,7 +42,7 @@ func newDisks(kind, dir string, nodes int) (disks, error) {
 		}
 		return d, err
 	}
-	return nil, fmt.Errorf("unknown disk kind %q: use auto, device, tmpfs or dir", kind)
+	return nil, fmt.Errorf("unknown disk kind %q: use auto, device, volume, tmpfs or dir", kind)
 }
 
 // tmpfsDisks are in-memory disks with no underlying device.
@@ -113,9 +116,12 @@ type ext4Disks struct {
 }
 
 func newExt4Disks(kind volume.Kind, dir string, nodes int) (disks, error) {
-	d := &ext4Disks{}
+	d, size := &ext4Disks{}, int64(diskSize)
+	if kind == volume.Cloud {
+		size = volumeSize
+	}
 	for node := range nodes {
-		v, err := volume.New(kind, filepath.Join(dir, "disk-"+strconv.Itoa(node)), diskSize)
+		v, err := volume.New(kind, filepath.Join(dir, "disk-"+strconv.Itoa(node)), size)
 		if err == nil {
 			d.all, d.dirs = append(d.all, v), append(d.dirs, v.Dir)
 			err = v.CheckPowerCut()
@@ -130,6 +136,9 @@ func newExt4Disks(kind volume.Kind, dir string, nodes int) (disks, error) {
 func (d *ext4Disks) device(node int) *volume.Device { return d.all[node].Device }
 
 func (d *ext4Disks) String() string {
+	if d.all[0].WritesThrough() {
+		return "a 4 GiB ext4 file system per node, on an emulated cloud volume"
+	}
 	return "a 2 GiB ext4 file system per node, on a fault-injecting device"
 }
 

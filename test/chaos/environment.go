@@ -1,6 +1,9 @@
 package main
 
 import (
+	"cmp"
+	"context"
+	"net"
 	"os/exec"
 	"slices"
 	"strconv"
@@ -22,6 +25,15 @@ type environment interface {
 	close()
 }
 
+// observable is an environment in which a node can serve its metrics to this process, whatever the network's faults.
+type observable interface{ metrics(node int) endpoint }
+
+// endpoint is an address on a node's loopback interface, and the way to reach it.
+type endpoint struct {
+	address string
+	dial    func(ctx context.Context, network, address string) (net.Conn, error)
+}
+
 // newEnvironment returns the environment, and its links if they can fail. It may keep files in dir.
 func newEnvironment(o options, dir string) (environment, *links, error) {
 	switch {
@@ -36,6 +48,7 @@ func newEnvironment(o options, dir string) (environment, *links, error) {
 // nodeStart describes one start of a node.
 type nodeStart struct {
 	binary, log string
+	http        string   // where the node serves its metrics; "" for nowhere
 	settings    []string // flags
 	join        []string // empty if the node creates the cluster
 }
@@ -43,7 +56,7 @@ type nodeStart struct {
 // launch starts a node that is no pod. Wrapper is a command that runs gregor.
 func (s nodeStart) launch(wrapper []string, n *node, address string) (*harness.Process, error) {
 	line := slices.Concat(wrapper,
-		[]string{s.binary, "start", "--node-id", strconv.Itoa(n.id), "--data-dir", n.dataDir, "--listen", address, "--http", "off"}, s.settings)
+		[]string{s.binary, "start", "--node-id", strconv.Itoa(n.id), "--data-dir", n.dataDir, "--listen", address, "--http", cmp.Or(s.http, "off")}, s.settings)
 	if len(s.join) > 0 {
 		line = append(line, "--join", strings.Join(s.join, ","))
 	} else {
@@ -53,12 +66,13 @@ func (s nodeStart) launch(wrapper []string, n *node, address string) (*harness.P
 }
 
 // loopback runs nodes on free ports on 127.0.0.1. It cannot inject network faults.
-type loopback struct{ addresses []string }
+type loopback struct{ addresses, httpAddresses []string }
 
 func newLoopback(nodes int) *loopback {
 	l := &loopback{}
 	for range nodes {
 		l.addresses = append(l.addresses, harness.Address())
+		l.httpAddresses = append(l.httpAddresses, harness.Address())
 	}
 	return l
 }
@@ -66,6 +80,10 @@ func newLoopback(nodes int) *loopback {
 func (l *loopback) address(node int) string  { return l.addresses[node] }
 func (l *loopback) clientOptions() []kgo.Opt { return nil }
 func (l *loopback) close()                   {}
+
+func (l *loopback) metrics(node int) endpoint {
+	return endpoint{l.httpAddresses[node], new(net.Dialer).DialContext}
+}
 
 func (l *loopback) startNode(n *node, s nodeStart) (*harness.Process, error) {
 	return s.launch(nil, n, l.address(n.id))

@@ -30,6 +30,9 @@ type injector struct {
 	kinds   []string
 	left    []string // the kinds that have not been used in this round
 	faults  []fault
+
+	bulk        *bulkLoad // nil unless the disks are volumes
+	interrupted int       // the writes that were in flight in power cuts
 }
 
 var (

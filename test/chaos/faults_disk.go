@@ -23,9 +23,11 @@ func (i *injector) injectDiskFault(ctx context.Context, kind string) error {
 		return i.fillDisk(ctx, n)
 	case "power":
 		i.logf("cut power to node %d", n.id)
+		i.interruptWrites(ctx, []*node{n})
 		return i.cutPower(ctx, []*node{n}, 5*time.Second)
 	case "power-all":
 		i.logf("cut power to all nodes")
+		i.interruptWrites(ctx, i.cluster.nodes)
 		return i.cutPower(ctx, i.cluster.nodes, 2*time.Second)
 	case "eio":
 		return i.failDisk(ctx, n)
@@ -72,6 +74,32 @@ func (i *injector) hangDisk(ctx context.Context, n *node) {
 	i.wait(ctx, 3*time.Second, 25*time.Second)
 	device.Set(volume.Faults{})
 	close(resumed)
+}
+
+// interruptWrites begins a power cut on volumes. A volume has no cache, so it can lose only the writes in flight, and a
+// random moment has few of them. The cut therefore comes during a burst. In its last moments, some writes never
+// complete while later ones do, and the nodes may act on those.
+func (i *injector) interruptWrites(ctx context.Context, nodes []*node) {
+	if i.bulk == nil {
+		return
+	}
+	i.bulk.prompt()
+	i.wait(ctx, time.Millisecond, 60*time.Millisecond)
+	cut := make(chan struct{})
+	defer close(cut) // a process cannot exit while it waits for a write
+	for _, n := range nodes {
+		i.cluster.disks.device(n.id).Set(volume.Faults{FlushesWait: cut, Overtaking: 0.7})
+	}
+	i.wait(ctx, 10*time.Millisecond, 100*time.Millisecond)
+	for _, n := range nodes {
+		if n.process.Running() {
+			i.cluster.expectExit(n)
+			_ = n.process.Signal(os.Kill)
+		}
+	}
+	for _, n := range nodes {
+		i.interrupted += i.cluster.disks.device(n.id).PowerOff()
+	}
 }
 
 // cutPower kills nodes, drops some or all writes that their disks had not flushed, and restarts the nodes.

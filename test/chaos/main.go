@@ -17,6 +17,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -60,6 +61,7 @@ func main() {
 	flag.StringVar(&o.sources, "sources", "test/chaos/clients", "find the C and Java client sources in this `directory`")
 	flag.StringVar(&o.cache, "cache", "test/chaos/.cache", "build the C and Java clients in this `directory`")
 	flag.StringVar(&o.disks, "disks", "auto", "store the data on this `kind` of disk: device (all disk faults),\n"+
+		"volume (the same at a cloud's pace, with bursts of large records),\n"+
 		"tmpfs (full disks only), dir (no faults), or auto (the first that\nworks)")
 	flag.BoolVar(&o.keep, "keep", false, "keep the data, logs and history even if there are no violations")
 	flag.Parse()
@@ -69,6 +71,10 @@ func main() {
 	}
 	if o.pods && o.loopback || o.secure && !o.pods {
 		fmt.Fprintln(os.Stderr, "chaos: invalid arguments: -secure needs -pods, which does not work with -loopback")
+		os.Exit(2)
+	}
+	if o.pods && o.disks == volumeDisks {
+		fmt.Fprintln(os.Stderr, "chaos: invalid arguments: -disks volume does not work with -pods, which have no power cuts")
 		os.Exit(2)
 	}
 	err := enterMountNamespace()
@@ -146,13 +152,16 @@ func run(ctx context.Context, o options) (count int, err error) {
 	defer stopWatching()
 	w := &workload{history: newHistory(), partitions: int32(o.partitions), seeds: c.addresses(), access: env.clientOptions()}
 	w.errors.now = w.history.now
+	if o.disks == volumeDisks {
+		w.bulk, c.paths = newBulkLoad(w.history, o.duration), newPathCounts()
+	}
 	client, err := w.newClient("admin")
 	if err != nil {
 		return 0, err
 	}
 	defer client.Close()
 	c.client, c.admin = client, kadm.NewClient(client)
-	if err := c.create(ctx, o.partitions); err != nil {
+	if err := c.create(ctx, o.partitions, w.bulk != nil); err != nil {
 		return 0, fmt.Errorf("%w; end of node 0's log: %s", err, c.nodes[0].process.Tail(500))
 	}
 
@@ -163,6 +172,7 @@ func run(ctx context.Context, o options) (count int, err error) {
 		now:     w.history.now,
 		out:     os.Stdout,
 		kinds:   kinds,
+		bulk:    w.bulk,
 	}
 	i.pods, _ = env.(podEnvironment)
 	defer w.stopPrograms()
@@ -172,12 +182,20 @@ func run(ctx context.Context, o options) (count int, err error) {
 	}
 	stopWatching()
 	violations := append(check(w.history), c.takeViolations()...)
+	if w.bulk != nil {
+		violations = slices.Concat(violations, w.bulk.check(), c.paths.check())
+		fmt.Printf("bulk           %v\nwrite paths    %v\npower cuts     interrupted %d writes\n", w.bulk, c.paths, i.interrupted)
+	}
 	report(os.Stdout, w, i.faults, violations, until)
 	if links != nil {
 		fmt.Println("packets       ", links)
 	}
 	if len(violations) > 0 || o.keep {
-		if err := w.history.write(filepath.Join(dir, "history.jsonl")); err != nil {
+		err := w.history.write(filepath.Join(dir, "history.jsonl"))
+		if w.bulk != nil {
+			err = errors.Join(err, w.bulk.history.write(filepath.Join(dir, "history-bulk.jsonl")))
+		}
+		if err != nil {
 			fmt.Fprintln(os.Stderr, "chaos: write the history:", err)
 		}
 	}
@@ -233,6 +251,11 @@ func runWorkload(ctx context.Context, o options, w *workload, i *injector, comma
 		w.runMembers(consuming, n, mathrand.New(mathrand.NewPCG(o.seed, uint64(2+n))))
 	}
 
+	if w.bulk != nil {
+		if err := w.runBulk(producing, flushing); err != nil {
+			return 0, err
+		}
+	}
 	w.runTransactions(producing, consuming, o.seed)
 	w.runQueues(producing, consuming, o.seed)
 	w.runTimed(producing, consuming, o.seed)
@@ -262,7 +285,7 @@ func runWorkload(ctx context.Context, o options, w *workload, i *injector, comma
 		w.producing.Wait()
 		return errors.Join(err, ctx.Err())
 	})
-	i.expectWithin(ctx, time.Minute, "unreadable-log", w.readLog)
+	i.expectWithin(ctx, time.Minute, "unreadable-log", w.readLogs)
 	i.expectWithin(ctx, time.Minute, "stuck-consumer", w.waitForConsumers)
 	i.expectWithin(ctx, 2*time.Minute, "stuck-copier", w.readCommittedRecords)
 	w.rereadReminders(consuming)

@@ -45,6 +45,8 @@ func (n namespaces) address(node int) string {
 	return netip.AddrPortFrom(n.hosts[node].Address(), port).String()
 }
 
+func (n namespaces) metrics(node int) endpoint { return endpoint{"127.0.0.1:9644", n.hosts[node].Dial} }
+
 func (n namespaces) startNode(started *node, s nodeStart) (*harness.Process, error) {
 	return s.launch(n.hosts[started.id].Enter(), started, n.address(started.id))
 }

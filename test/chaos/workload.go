@@ -34,9 +34,24 @@ type workload struct {
 	access     []kgo.Opt // how a client reaches the nodes
 	errors     errorCounts
 	programs   []*clientProgram
+	bulk       *bulkLoad // nil unless the disks are volumes
 
 	producing, consuming sync.WaitGroup
 	reads                atomic.Int64 // number of records that the consumers have read in total
+}
+
+// stream is a topic whose records are values, and the history of those records.
+type stream struct {
+	topic      string
+	partitions int32
+	history    *history
+	encode     func(value) []byte
+	parse      func([]byte) (value, error)
+}
+
+// main returns the stream that the clients of all libraries share.
+func (w *workload) main() stream {
+	return stream{topic, w.partitions, w.history, value.bytes, parseValue}
 }
 
 // errorCounts counts the errors that clients return to the application. Such errors do not fail the test.
@@ -131,7 +146,7 @@ func (w *workload) produce(ctx, flushing context.Context, id int32, perSecond fl
 			case <-tick.C:
 				if inFlight[partition].Load() < maxInFlight {
 					inFlight[partition].Add(1)
-					w.send(client, value{id, partition, next[partition]}, &inFlight[partition])
+					w.send(client, w.main(), value{id, partition, next[partition]}, &inFlight[partition])
 					next[partition]++
 				}
 			}
@@ -141,14 +156,14 @@ func (w *workload) produce(ctx, flushing context.Context, id int32, perSecond fl
 	return nil
 }
 
-func (w *workload) send(client *kgo.Client, v value, inFlight *atomic.Int32) {
-	s := &send{Value: v, Outcome: pending, Offset: -1, Start: w.history.now()}
-	w.history.locked(func() { w.history.Sends = append(w.history.Sends, s) })
-	record := &kgo.Record{Topic: topic, Partition: v.Partition, Value: v.bytes()}
+func (w *workload) send(client *kgo.Client, to stream, v value, inFlight *atomic.Int32) {
+	s := &send{Value: v, Outcome: pending, Offset: -1, Start: to.history.now()}
+	to.history.locked(func() { to.history.Sends = append(to.history.Sends, s) })
+	record := &kgo.Record{Topic: to.topic, Partition: v.Partition, Value: to.encode(v)}
 	client.Produce(context.Background(), record, func(record *kgo.Record, err error) {
 		inFlight.Add(-1)
-		w.history.locked(func() {
-			s.End = w.history.now()
+		to.history.locked(func() {
+			s.End = to.history.now()
 			if err != nil {
 				s.Outcome, s.Error = unknown, err.Error()
 				return
@@ -361,14 +376,21 @@ func (w *workload) readCommitted(ctx context.Context, admin *kadm.Client) error 
 	return nil
 }
 
-// readLog reads all partitions into the history.
-func (w *workload) readLog(ctx context.Context) error {
-	client, err := w.newClient("log-reader", fromStart(topic, w.partitions))
+// readLogs reads all partitions of the streams into their histories.
+func (w *workload) readLogs(ctx context.Context) error {
+	if w.bulk == nil {
+		return w.readLog(ctx, w.main())
+	}
+	return errors.Join(w.readLog(ctx, w.main()), w.readLog(ctx, w.bulk.stream))
+}
+
+func (w *workload) readLog(ctx context.Context, s stream) error {
+	client, err := w.newClient("log-reader", fromStart(s.topic, s.partitions))
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	ends, err := kadm.NewClient(client).ListEndOffsets(ctx, topic)
+	ends, err := kadm.NewClient(client).ListEndOffsets(ctx, s.topic)
 	if err == nil {
 		err = ends.Error()
 	}
@@ -378,7 +400,7 @@ func (w *workload) readLog(ctx context.Context) error {
 	left := 0 // partitions that have not been read to the end
 	next := map[int32]int64{}
 	ends.Each(func(o kadm.ListedOffset) {
-		w.history.Log[o.Partition] = nil
+		s.history.Log[o.Partition] = nil
 		if o.Offset > 0 {
 			left++
 		}
@@ -389,14 +411,14 @@ func (w *workload) readLog(ctx context.Context) error {
 			return fmt.Errorf("read the log: %w; the next offsets are %v", ctx.Err(), next)
 		}
 		fetches.EachRecord(func(record *kgo.Record) {
-			v, err := parseValue(record.Value)
+			v, err := s.parse(record.Value)
 			if err != nil {
-				w.history.Unexpected = append(w.history.Unexpected,
+				s.history.Unexpected = append(s.history.Unexpected,
 					fmt.Sprintf("final log, offset %d of partition %d: %v", record.Offset, record.Partition, err))
 			}
-			w.history.Log[record.Partition] = append(w.history.Log[record.Partition], entry{record.Offset, v})
+			s.history.Log[record.Partition] = append(s.history.Log[record.Partition], entry{record.Offset, v})
 			next[record.Partition] = record.Offset + 1
-			if end, _ := ends.Lookup(topic, record.Partition); record.Offset == end.Offset-1 {
+			if end, _ := ends.Lookup(s.topic, record.Partition); record.Offset == end.Offset-1 {
 				left--
 			}
 		})
