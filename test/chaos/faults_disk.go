@@ -84,11 +84,11 @@ func (i *injector) interruptWrites(ctx context.Context, nodes []*node) {
 		return
 	}
 	i.bulk.prompt()
-	i.wait(ctx, time.Millisecond, 60*time.Millisecond)
+	i.wait(ctx, time.Millisecond, 30*time.Millisecond)
 	cut := make(chan struct{})
 	defer close(cut) // a process cannot exit while it waits for a write
 	for _, n := range nodes {
-		i.cluster.disks.device(n.id).Set(volume.Faults{FlushesWait: cut, Overtaking: 0.7})
+		i.cluster.disks.device(n.id).Set(volume.Faults{FlushesWait: cut, Overtaking: 0.5})
 	}
 	i.wait(ctx, 10*time.Millisecond, 100*time.Millisecond)
 	for _, n := range nodes {

@@ -26,7 +26,8 @@ var inodes = map[string]uint64{deviceFileName: deviceInode, usageFileName: usage
 
 // serveDevice mounts a deviceFS on a directory. The device then appears as the file "disk" in that directory.
 func serveDevice(d *Device, size int64, dir string) (*fuse.Server, error) {
-	options := &fuse.MountOptions{DirectMountStrict: true, FsName: "gregor-volume", Name: "volume", MaxWrite: 1 << 20, DisableXAttrs: true, MaxBackground: 64}
+	options := &fuse.MountOptions{DirectMountStrict: true, FsName: "gregor-volume", Name: "volume", MaxWrite: 1 << 20,
+		DisableXAttrs: true, MaxBackground: 64, DisableSplice: true} // the largest read does not fit into a pipe
 	if d.WritesThrough() {
 		allowBlockedThreads()
 		options.ExtraCapabilities = fuse.CAP_ASYNC_DIO // without it, the loop device sends one request at a time
