@@ -21,6 +21,10 @@ const (
 	javaInFlight = 5 * 16 << 10
 	// requestsPerSync is what a sync of a file that has grown takes: the data, the file system's journal and its commit.
 	requestsPerSync = 3
+	// A volume with remoteLatency is probably a network's, and has little bandwidth. It needs several milliseconds for
+	// largeReadAhead KiB, and the kernel asks for that much of each partition that a consumer reads.
+	remoteLatency  = 500 * time.Microsecond
+	largeReadAhead = 1024
 )
 
 // checkDisk examines the data directory's volume. isNamed says that the user has chosen the directory.
@@ -38,6 +42,8 @@ func (d *doctor) checkDisk(ctx context.Context, isNamed bool) {
 		return
 	}
 	defer probe.close()
+	kib, setting := readAhead(dir)
+	d.checkReadAhead(latency, kib, setting)
 	switch {
 	case storage.InUse(filepath.Join(d.dataDir, "logs")):
 		d.explainLatency(latency, "To measure the bandwidth too, run this while the node is stopped")
@@ -91,6 +97,14 @@ func (d *doctor) checkLatency(dir string) (probe *volumeProbe, median time.Durat
 		d.add("disk", "ok", "a flush takes %v (slowest: %v)", median, worst)
 	}
 	return probe, median, err == nil
+}
+
+// checkReadAhead warns if syncs would queue behind the reads for a consumer of old records.
+func (d *doctor) checkReadAhead(latency time.Duration, kib int, setting string) {
+	if latency >= remoteLatency && kib >= largeReadAhead {
+		d.add("read-ahead", "warning", "the kernel reads %s KiB ahead, so a consumer of old records can delay the producers' syncs. "+
+			"Write 128 to %s, also after each boot", command.CountText(int64(kib)), setting)
+	}
 }
 
 const (

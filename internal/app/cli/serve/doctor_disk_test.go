@@ -23,6 +23,18 @@ func TestDoctorSaysWhatAVolumeAllows(t *testing.T) {
 	}
 }
 
+func TestDoctorWarnsOfLargeReadAheadOnASlowVolume(t *testing.T) {
+	for _, c := range []struct {
+		latency       time.Duration
+		kib, warnings int
+	}{{time.Millisecond, 2560, 1}, {time.Millisecond, 128, 0}, {time.Millisecond, 0, 0}, {100 * time.Microsecond, 2560, 0}} {
+		var d doctor
+		if d.checkReadAhead(c.latency, c.kib, "read_ahead_kb"); d.count("warning") != c.warnings {
+			t.Errorf("%+v: got %v", c, d.findings)
+		}
+	}
+}
+
 func TestInterruptedMeasurementHasNoResult(t *testing.T) {
 	probe, err := openVolumeProbe(t.TempDir())
 	if err != nil {
