@@ -11,6 +11,7 @@ import (
 	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/broker/node"
+	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/peer"
 	"github.com/gregorhq/gregor/internal/protocol/server"
@@ -68,6 +69,7 @@ func (p *process) open(admission *node.Admission) {
 		Logger:        p.logger(),
 		Failed:        p.nodeFailed,
 		SnapshotBytes: s.snapshotBytes,
+		SlowWrites:    s.overlapsWrites(),
 		Advertised:    func(server.Peer) (string, int32) { return address.Host, int32(address.Port) },
 		Admission:     admission,
 		ClusterName:   s.clusterName(),
@@ -92,6 +94,21 @@ func (p *process) open(admission *node.Admission) {
 			s.logf("process %d serves clients", p.number)
 		}
 	})
+}
+
+// overlapsWrites reports whether the run's nodes keep several writes to a journal in flight. Half of all runs do. The
+// journal's planted bugs are in its own package.
+func (s *simulation) overlapsWrites() bool { return s.seed%2 == 0 && s.options.Mutant == nil }
+
+// countFlushes counts the bytes that became durable in each way.
+func (s *simulation) countFlushes() {
+	for _, n := range s.nodes {
+		for _, d := range n.Directories().All() {
+			for _, path := range storage.FlushPaths {
+				s.count("bytes flushed: "+path.String(), int(d.Flushed(path)))
+			}
+		}
+	}
 }
 
 // startFailed ends a process that could not open its node, and retries later. Any cause other than a disk fault fails

@@ -147,6 +147,7 @@ func (s *simulation) run(scenario func()) (r Result) {
 			s.logf("FAILED: %s", r.Failure)
 		}
 		r.Seed, r.Events, r.Trace, r.Simulated = s.seed, s.world.Steps(), s.world.Trace(), s.world.Now().Sub(sim.Epoch)
+		s.countFlushes()
 		r.Faults, r.Counts = s.faults, s.counts
 	}()
 	defer s.abandonNodes()

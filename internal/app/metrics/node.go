@@ -144,10 +144,14 @@ func (c *collector) disk(e *emitter) {
 		e.count("log_dir_offline", offline, 1, "directory", u.Path)
 	}
 	flushes, flushed := loop.Latencies{}, int64(0)
+	var byPath [len(storage.FlushPaths)]int64
 	for _, d := range c.Node.Directories().All() {
 		times, bytes := d.Flushes()
 		flushes.Merge(&times)
 		flushed += bytes
+		for _, path := range storage.FlushPaths {
+			byPath[path] += d.Flushed(path)
+		}
 		hung := slices.ContainsFunc(c.Node.HungDisks(), func(h wire.HungDisk) bool { return h.Directory == d.Path() })
 		e.emit("gregor_log_dir_hung", "1 if a log directory's disk hangs, or has done so until recently, 0 otherwise.",
 			bit(hung), "directory", d.Path())
@@ -160,6 +164,10 @@ func (c *collector) disk(e *emitter) {
 	}
 	e.histogram("flush_seconds", "Duration of each group commit.", flushes, 2, nil)
 	e.count("flush_bytes_total", "Bytes that syncs have made durable.", flushed)
+	for _, path := range storage.FlushPaths {
+		e.count("flush_path_bytes_total", "Bytes made durable in each way: by the journal (journal; overlapped with earlier writes; "+
+			"as a burst of one log), or by a sync of the segments.", byPath[path], "path", path.String())
+	}
 }
 
 func logDirectory(e *emitter, d *storage.Directory) {

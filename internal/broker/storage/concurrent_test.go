@@ -18,12 +18,13 @@ import (
 // retention and compaction concurrently on a real disk.
 func TestConcurrentReadersSeeWholeBatches(t *testing.T) {
 	for _, compact := range []bool{false, true} {
-		t.Run(fmt.Sprint("compact ", compact), func(t *testing.T) { runEverything(t, compact) })
+		t.Run(fmt.Sprint("compact ", compact), func(t *testing.T) { runEverything(t, compact, false) })
+		t.Run(fmt.Sprint("overlapping rounds, compact ", compact), func(t *testing.T) { runEverything(t, compact, true) })
 	}
 }
 
-func runEverything(t *testing.T, compact bool) {
-	d, err := OpenDirectory(loop.Real(), vfs.OS(false), t.TempDir(), DirectoryConfig{NodeID: 1, Indexes: memory.NewPool(4096)})
+func runEverything(t *testing.T, compact, overlap bool) {
+	d, err := OpenDirectory(loop.Real(), vfs.OS(false), t.TempDir(), DirectoryConfig{NodeID: 1, Indexes: memory.NewPool(4096), SlowWrites: overlap})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -43,6 +43,8 @@ type DirectoryConfig struct {
 	Reserve *vfs.Reserve
 	// Stamp returns the time from which a delete horizon counts, if that is later than the time that Clean gets. It may be nil.
 	Stamp func() int64
+	// SlowWrites makes rounds overlap as they do on a network volume. It is for simulated disks, whose writes take no time.
+	SlowWrites bool
 }
 
 // NewReserve returns the reserve of a log directory.
@@ -133,7 +135,7 @@ func OpenDirectory(rt loop.Runtime, fs vfs.FS, dir string, config DirectoryConfi
 		health: health{
 			runtime: rt, loop: events, logger: logger, path: dir, onFailed: config.OnFailed, unreadable: map[string]int64{},
 		},
-		flusher: flusher{runtime: rt, loop: events, fs: fs},
+		flusher: flusher{runtime: rt, fs: fs, latency: diskLatency{assumeHigh: config.SlowWrites}},
 		indexes: &indexCache{memory: config.Indexes}, producers: config.Producers,
 		logs: map[kafka.TopicPartition]*Log{},
 	}
@@ -142,7 +144,7 @@ func OpenDirectory(rt loop.Runtime, fs vfs.FS, dir string, config DirectoryConfi
 		directory: d, loop: rt.Loop("journal " + dir), growth: rt.Loop("journal growth " + dir), firstSize: firstFileSize,
 		deleted: map[kafka.TopicPartition]uint64{},
 	}
-	d.flusher.init(&d.health, d.journal)
+	d.flusher.init(&d.health, d.journal, events, "flush "+dir)
 	d.tails = tails{loop: rt.Loop("tails " + dir), health: &d.health, reserve: d.reserve, memory: config.Tails}
 	if err := d.open(config); err != nil {
 		return nil, fmt.Errorf("open log directory %s: %w", dir, err)

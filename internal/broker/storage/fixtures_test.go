@@ -54,6 +54,15 @@ func (l manualLoop) After(_ time.Duration, f func()) func() {
 // run runs queued functions until the queue is empty.
 func (s *manualRuntime) run() { s.runSome(1 << 30) }
 
+// swap lets the second queued function overtake the first, as one on another loop may.
+func (s *manualRuntime) swap() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.queue) > 1 {
+		s.queue[0], s.queue[1] = s.queue[1], s.queue[0]
+	}
+}
+
 // runSome runs up to n queued functions.
 func (s *manualRuntime) runSome(n int) {
 	for range n {

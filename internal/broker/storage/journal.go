@@ -53,8 +53,8 @@ const (
 	retryInterval = 10 * time.Millisecond
 )
 
-// journal is the journal of a log directory. The mutex is held while a frame is written, which waits for the disk,
-// but not during a sync.
+// journal is the journal of a log directory. Its mutex may be held while a frame is written, which waits for the disk,
+// but never during a sync.
 type journal struct {
 	directory *Directory
 	loop      loop.Loop // syncs the logs that have data in full files
@@ -64,11 +64,15 @@ type journal struct {
 	// Changed only with mu held. Metrics must not wait for mu, because the disk may be stuck.
 	size atomic.Int64 // total size of all files
 	used atomic.Int64 // size of the frames in the current file and the full ones
+	// breaks counts the writes that failed, and took the frames after them along.
+	breaks atomic.Uint64
 
 	mu       sync.Mutex     // guards the fields below
 	previous uint64         // number of the last valid frame; the next frame links to it
 	last     uint64         // highest frame number so far; exceeds previous if recovery ignored newer frames
-	first    uint64         // journalHeader.first of the last frame
+	written  uint64         // all valid frames up to this number are written
+	synced   uint64         // all valid frames up to this number are synced
+	first    uint64         // journalHeader.first of the last written frame
 	needed   uint64         // journalHeader.first of the last synced frame; recovery needs no older frames
 	current  *journalFile   // nil while the journal has no file
 	full     []*journalFile // files whose logs still need syncing, oldest first
@@ -81,7 +85,9 @@ type journal struct {
 	// deleted maps each partition whose log was deleted to the last frame that may contain its records.
 	deleted map[kafka.TopicPartition]uint64
 
-	buffer  []byte // reused to build each frame
+	inFlight []*outgoingFrame // oldest first; all are in the current file
+
+	buffer  []byte // reused to build each frame without records
 	entries []journalEntry
 }
 
@@ -90,8 +96,7 @@ type journalFile struct {
 	file        vfs.File
 	size        int64
 	used        int64
-	first, last uint64    // numbers of its first and last frames; 0 if it has none
-	unsynced    uint64    // number of the first frame that may be unsynced; 0 if all are synced
+	first, last uint64    // numbers of its first frame and its last written one; 0 if it has none
 	entries     int       // number of entries in its frames
 	logs        []*Log    // logs with records in this file
 	condemned   bool      // it may have erased records, and takes no more
@@ -118,26 +123,6 @@ func (j *journal) start() {
 	}
 }
 
-// commit writes the jobs' records to the journal and syncs it. ok is false if the journal is currently out of space.
-func (j *journal) commit(jobs []flushJob) (ok bool, err error) {
-	for len(jobs) > 0 {
-		count, bytes := 0, 0
-		for count < len(jobs) && (count == 0 || bytes+jobs[count].length <= frameRecords) {
-			bytes += jobs[count].length
-			count++
-		}
-		ok, err := j.append(bytes+journalHeaderSize+count*(journalEntrySize+maxTopicName), func() error { return j.writeJobs(jobs[:count]) })
-		if vfs.IsNoSpace(err) {
-			return false, nil // some file systems need free space even to overwrite a file
-		}
-		if !ok || err != nil {
-			return false, err
-		}
-		jobs = jobs[count:]
-	}
-	return true, j.sync()
-}
-
 // append makes space in the current file for a frame of up to size bytes, then calls write with mu held. It returns
 // false if the journal is currently out of space.
 func (j *journal) append(size int, write func() error) (ok bool, err error) {
@@ -145,7 +130,6 @@ func (j *journal) append(size int, write func() error) (ok bool, err error) {
 		j.mu.Lock()
 		ok, retry, err := j.makeSpace(roundUp(size))
 		if ok {
-			j.reserveBuffer(roundUp(size))
 			err = write()
 		}
 		j.mu.Unlock()
@@ -168,6 +152,9 @@ func (j *journal) append(size int, write func() error) (ok bool, err error) {
 func (j *journal) makeSpace(size int) (ok, retry bool, err error) {
 	if j.current == nil || j.closed {
 		return false, false, nil
+	}
+	if !j.current.available(size) {
+		j.land(j.last)
 	}
 	if j.current.available(size) {
 		return true, false, nil
@@ -206,82 +193,12 @@ func (j *journal) makeSpace(size int) (ok, retry bool, err error) {
 	return true, false, nil
 }
 
-// writeJobs writes one frame with the jobs' records. It skips logs that were truncated or compacted since
-// the round began.
-func (j *journal) writeJobs(jobs []flushJob) error {
-	j.entries = j.entries[:0]
-	for i := range jobs {
-		job := &jobs[i]
-		if job.log.generation.Load() == job.generation {
-			j.entries = append(j.entries, journalEntry{
-				TopicPartition: job.log.tp, id: job.log.id, base: job.active, position: job.size - int64(job.length), length: job.length, end: job.end,
-			})
-		}
-	}
-	j.buffer = appendEntries(j.buffer[:0], j.entries)
-	records, next := len(j.buffer), 0
-	for i := range jobs {
-		job := &jobs[i]
-		if next == len(j.entries) || j.entries[next].TopicPartition != job.log.tp {
-			continue // skipped above
-		}
-		next++
-		at := len(j.buffer)
-		j.buffer = extend(j.buffer, job.length)
-		if _, err := job.file.ReadAt(j.buffer[at:], job.size-int64(job.length)); err != nil {
-			return fmt.Errorf("read records for the journal: %w", err)
-		}
-		if l := job.log; l.journal != j.current {
-			l.journal = j.current
-			j.current.logs = append(j.current.logs, l)
-		}
-	}
-	j.current.entries += len(j.entries)
-	return j.write(records)
-}
-
-// reserveBuffer makes sure that a frame of the given size fits into j.buffer, which then stays aligned.
-func (j *journal) reserveBuffer(size int) {
-	if size > cap(j.buffer) {
-		j.buffer = vfs.Aligned(make([]byte, max(size, min(2*cap(j.buffer), frameRecords))+vfs.DirectBlock))
-	}
-}
-
 // extend appends n bytes to b without initializing them.
 func extend(b []byte, n int) []byte {
 	if need := len(b) + n; need > cap(b) {
 		b = append(make([]byte, 0, max(need, 2*cap(b))), b...)
 	}
 	return b[:len(b)+n]
-}
-
-// write completes the frame in j.buffer, whose record data starts at j.buffer[records], and writes it to the current
-// file. The caller must ensure that there is space.
-func (j *journal) write(records int) error {
-	f := j.current
-	h := journalHeader{number: j.last + 1, previous: j.previous, synced: j.synced()}
-	h.first = j.oldest(h.number)
-	j.buffer = sealFrame(j.buffer, records, h)
-	if err := vfs.WriteDirect(f.file, j.buffer, f.used); err != nil {
-		return fmt.Errorf("write to the journal: %w", err)
-	}
-	j.first = h.first
-	if f.first == 0 {
-		f.first = h.number
-	}
-	if f.unsynced == 0 {
-		f.unsynced = h.number
-	}
-	f.last, j.last, j.previous = h.number, h.number, h.number
-	f.used += int64(len(j.buffer))
-	j.used.Add(int64(len(j.buffer)))
-	return nil
-}
-
-// writeEntries writes a frame without records.
-func (j *journal) writeEntries(entries ...journalEntry) error {
-	j.buffer = appendEntries(j.buffer[:0], entries)
-	return j.write(len(j.buffer))
 }
 
 // oldest returns the number of the oldest frame that recovery needs, given the number of the next frame.
@@ -297,16 +214,6 @@ func (j *journal) oldest(next uint64) uint64 {
 	return next
 }
 
-// synced returns the highest frame number up to which all frames are synced.
-func (j *journal) synced() uint64 {
-	for _, f := range j.files() {
-		if f.unsynced > 0 {
-			return f.unsynced - 1
-		}
-	}
-	return j.previous
-}
-
 // files returns the files that this process has written and that recovery may still need, oldest first.
 func (j *journal) files() []*journalFile {
 	if j.current == nil {
@@ -320,11 +227,11 @@ func (j *journal) sync() error {
 	j.mu.Lock()
 	var files []*journalFile
 	for _, f := range j.files() {
-		if f.unsynced > 0 && f.file.Retain() {
+		if f.last > j.synced && f.file.Retain() {
 			files = append(files, f)
 		}
 	}
-	last, needed := j.last, j.first
+	written, needed := j.written, j.first
 	j.mu.Unlock()
 	var err error
 	for _, f := range files {
@@ -337,15 +244,13 @@ func (j *journal) sync() error {
 	}
 	if err != nil {
 		j.directory.health.fail(fmt.Errorf("sync the journal: %w", err))
+	}
+	if j.directory.Failed() != nil { // after another sync has failed, the success of this one proves nothing
 		return kafka.KafkaStorageError
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	for _, f := range files {
-		if f.unsynced = 0; f.last > last {
-			f.unsynced = last + 1
-		}
-	}
+	j.synced = max(j.synced, written)
 	j.needed = max(j.needed, needed)
 	return nil
 }

@@ -17,7 +17,8 @@ import (
 // a restart.
 type journaledLogs struct {
 	t        testing.TB
-	bug      *journalBug // nil for none
+	bug      *journalBug    // nil for none
+	overlap  *overlapFaults // nil if rounds do not overlap
 	rt       *manualRuntime
 	fs       *vfs.Memory
 	d        *Directory
@@ -55,7 +56,8 @@ func (j *journaledLogs) start() {
 	j.t.Helper()
 	j.rt = newManualRuntime(1)
 	j.logs = make([]*Log, len(j.expected))
-	j.d = openJournaled(j.t, j.rt, &journalBugFS{FS: j.fs, bug: j.bug})
+	j.d = openJournaled(j.t, j.rt, &journalBugFS{FS: j.overlap.disk(j.fs), bug: j.bug})
+	j.d.flusher.latency.assumeHigh = j.overlap != nil
 	for i := range j.logs {
 		j.open(i)
 		j.check(i)
@@ -144,6 +146,8 @@ func (j *journaledLogs) step(random *rand.Rand, sizes []int) (err error) {
 	start := l.LogStart()
 	j.rt.now = j.rt.now.Add(growInterval / 4) // otherwise the journal would keep adding larger files
 	switch n := random.IntN(60); {
+	case n < 20 && j.overlap != nil:
+		j.overlapRounds(random, i, sizes)
 	case n < 36:
 		j.append(i, sizes[random.IntN(len(sizes))])
 	case n < 50:
@@ -205,7 +209,7 @@ func (j *journaledLogs) checkCuts() {
 
 // runWithCrashes runs several processes in sequence. Each uses the disk that its predecessor left after a
 // power cut, a kill or a clean shutdown. runWithCrashes returns a description of the first failure, or "".
-func runWithCrashes(t testing.TB, seed uint64, bug *journalBug) (failure string) {
+func runWithCrashes(t testing.TB, seed uint64, bug *journalBug, overlap *overlapFaults) (failure string) {
 	defer func() {
 		if f, ok := recover().(testFailure); ok {
 			failure = string(f)
@@ -213,12 +217,17 @@ func runWithCrashes(t testing.TB, seed uint64, bug *journalBug) (failure string)
 	}()
 	random := rand.New(rand.NewPCG(seed, 3))
 	j := newJournaledLogs(failureRecorder{t}, 5)
-	j.bug = bug
+	j.bug, j.overlap = bug, overlap
 	if seed%2 == 0 {
 		j.options.SegmentBytes = 64 << 10 << (seed % 8)
 	}
 	sizes := []int{10, 100, 3000, 9000}[:1+random.IntN(4)]
-	for range 8 {
+	processes := 8
+	if overlap != nil {
+		sizes, processes = overlap.sizes, 3
+		j.options.SegmentBytes = 1 << 20
+	}
+	for range processes {
 		j.cutPower(random, 100)
 		j.start()
 		j.d.journal.firstSize = int64(3+random.IntN(3)) * journalBlock
@@ -227,6 +236,7 @@ func runWithCrashes(t testing.TB, seed uint64, bug *journalBug) (failure string)
 				j.t.Fatal(err, j.d.Failed())
 			}
 		}
+		overlap.count(j.d)
 		j.checkCuts()
 		j = j.stop(random)
 	}
@@ -251,7 +261,7 @@ func (j *journaledLogs) stop(random *rand.Rand) *journaledLogs {
 func TestJournaledLogsSurviveRepeatedCrashes(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(15) {
-		if failure := runWithCrashes(t, seed, nil); failure != "" {
+		if failure := runWithCrashes(t, seed, nil, nil); failure != "" {
 			t.Fatalf("seed %d: %s", seed, failure)
 		}
 	}
@@ -278,7 +288,7 @@ func TestPlantedJournalBugsAreFound(t *testing.T) {
 	} {
 		seed, failure := uint64(0), ""
 		for ; seed < 200 && failure == ""; seed++ {
-			failure = runWithCrashes(t, seed, bug)
+			failure = runWithCrashes(t, seed, bug, nil)
 		}
 		if failure == "" {
 			t.Errorf("no seed found the bug: %s", name)

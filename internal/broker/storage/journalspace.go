@@ -216,6 +216,7 @@ func (j *journal) close(clean bool) error {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.closed = true
+	j.land(j.last) // no frame may be written once another process can have the directory
 	for _, f := range j.allFiles() {
 		if released := f.file.Release(); err == nil {
 			err = released
@@ -230,6 +231,7 @@ func (j *journal) close(clean bool) error {
 func (j *journal) remove() error {
 	var last string
 	err := j.appendNow(func() error {
+		j.land(j.last)
 		if j.earlier != nil {
 			j.spare = append(j.spare, j.earlier.files...)
 		}

@@ -76,7 +76,7 @@ func (j *journal) load() error {
 	}
 	if len(chain) > 0 {
 		earlier.first, j.previous = chain[0].number, chain[len(chain)-1].number
-		j.earlier = earlier
+		j.earlier, j.written, j.synced = earlier, j.previous, j.previous
 		j.loop.After(earlierDelay, j.releaseEarlier)
 	}
 	if len(j.spare) > 0 {

@@ -1,0 +1,178 @@
+package storage
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/gregorhq/gregor/internal/base/vfs"
+)
+
+// A frame is written in three steps, so that several writes can be in flight:
+//
+//  1. launch gives it a number and a place, with the journal's mutex held.
+//  2. Its round writes it, without the mutex.
+//  3. land records the result, in the order of the numbers.
+//
+// A sync counts only for frames that have landed, so the synced frames are always an unbroken chain. Whoever needs an
+// earlier frame to land writes it, unless its round has begun to. So nothing waits for a loop, only for the disk.
+//
+// If a write fails, the frames launched after it are useless, because recovery cannot get past the gap. They fail with it.
+// The next frame takes the place of the failed one, but a new number, and links to the last good one.
+
+// outgoingFrame is a frame that has its place in the journal.
+type outgoingFrame struct {
+	journalHeader
+	file     *journalFile
+	position int64
+	bytes    []byte
+
+	once     sync.Once
+	writeErr error
+	err      error // set when it lands: the error of its own write, or of an earlier one
+}
+
+// write writes the frame, or waits for the write that is in progress.
+func (o *outgoingFrame) write() error {
+	o.once.Do(func() {
+		if err := vfs.WriteDirect(o.file.file, o.bytes, o.position); err != nil {
+			o.writeErr = fmt.Errorf("write to the journal: %w", err)
+		}
+	})
+	return o.writeErr
+}
+
+// submit copies the records of the group's small jobs into frames, and writes all but the last, which it returns. The
+// caller must await that frame before it uses the buffer again. The frame is nil if the journal cannot take the records.
+func (j *journal) submit(g *flushGroup, buffer *[]byte) (last *outgoingFrame, err error) {
+	for jobs := g.small; len(jobs) > 0; {
+		if last != nil {
+			if err := j.await(last); err != nil {
+				return nil, err
+			}
+		}
+		count, bytes := 0, 0
+		for count < len(jobs) && (count == 0 || bytes+jobs[count].length <= frameRecords) {
+			bytes += jobs[count].length
+			count++
+		}
+		size := bytes + journalHeaderSize + count*(journalEntrySize+maxTopicName)
+		reserveBuffer(buffer, roundUp(size))
+		last = nil
+		_, err := j.append(size, func() (err error) {
+			if j.breaks.Load() == g.breaks {
+				last, err = j.launchJobs(jobs[:count], *buffer)
+			}
+			return err
+		})
+		if last == nil {
+			return nil, err
+		}
+		jobs = jobs[count:]
+	}
+	return last, nil
+}
+
+// await returns once the frame and all frames before it are written. They still need a sync.
+func (j *journal) await(o *outgoingFrame) error {
+	_ = o.write() // land handles the error
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.land(o.number)
+	return o.err
+}
+
+// launchJobs launches one frame with the jobs' records. It skips logs that were truncated or compacted since the round
+// began. The caller holds mu.
+func (j *journal) launchJobs(jobs []flushJob, buffer []byte) (*outgoingFrame, error) {
+	j.entries = j.entries[:0]
+	for i := range jobs {
+		job := &jobs[i]
+		if job.log.generation.Load() == job.generation {
+			j.entries = append(j.entries, journalEntry{
+				TopicPartition: job.log.tp, id: job.log.id, base: job.active, position: job.size - int64(job.length), length: job.length, end: job.end,
+			})
+		}
+	}
+	buffer = appendEntries(buffer[:0], j.entries)
+	records, next := len(buffer), 0
+	for i := range jobs {
+		job, l := &jobs[i], jobs[i].log
+		if next == len(j.entries) || j.entries[next].TopicPartition != l.tp {
+			continue // skipped above
+		}
+		next++
+		at := len(buffer)
+		buffer = extend(buffer, job.length)
+		if _, err := job.file.ReadAt(buffer[at:], job.size-int64(job.length)); err != nil {
+			return nil, fmt.Errorf("read records for the journal: %w", err)
+		}
+		l.submitted = submittedPart{stablePart{job.active, job.size}, job.end, job.generation, j.breaks.Load()}
+		if l.journal != j.current {
+			l.journal = j.current
+			j.current.logs = append(j.current.logs, l)
+		}
+	}
+	j.current.entries += len(j.entries)
+	return j.launch(buffer, records), nil
+}
+
+// writeEntries writes a frame without records, after all frames in flight. The caller holds mu.
+func (j *journal) writeEntries(entries ...journalEntry) error {
+	j.land(j.last)
+	reserveBuffer(&j.buffer, journalBlock)
+	buffer := appendEntries(j.buffer[:0], entries)
+	o := j.launch(buffer, len(buffer))
+	j.land(o.number)
+	return o.err
+}
+
+// reserveBuffer makes sure that a frame of the given size fits into the buffer, which then stays aligned.
+func reserveBuffer(buffer *[]byte, size int) {
+	if size > cap(*buffer) {
+		*buffer = vfs.Aligned(make([]byte, max(size, min(2*cap(*buffer), frameRecords))+vfs.DirectBlock))
+	}
+}
+
+// launch completes the frame in buffer, whose record data starts at buffer[records], and gives it the next place in
+// the current file. The caller holds mu, and has made sure that there is space.
+func (j *journal) launch(buffer []byte, records int) *outgoingFrame {
+	f := j.current
+	h := journalHeader{number: j.last + 1, previous: j.previous, synced: j.synced}
+	h.first = j.oldest(h.number)
+	o := &outgoingFrame{journalHeader: h, file: f, position: f.used, bytes: sealFrame(buffer, records, h)}
+	if f.first == 0 {
+		f.first = h.number
+	}
+	j.last, j.previous = h.number, h.number
+	f.used += int64(len(o.bytes))
+	j.used.Add(int64(len(o.bytes)))
+	j.inFlight = append(j.inFlight, o)
+	return o
+}
+
+// land waits for the frames in flight up to the given number, and records their results. The caller holds mu.
+func (j *journal) land(upTo uint64) {
+	for len(j.inFlight) > 0 && j.inFlight[0].number <= upTo {
+		o := j.inFlight[0]
+		if err := o.write(); err != nil {
+			j.abandon(err)
+			return
+		}
+		j.written, j.first, o.file.last = o.number, o.first, o.number
+		j.inFlight = slices.Delete(j.inFlight, 0, 1)
+	}
+}
+
+// abandon fails all frames in flight, and takes back their places.
+func (j *journal) abandon(err error) {
+	for _, o := range j.inFlight {
+		_ = o.write() // it must not arrive after the frame that takes its place
+		o.err = err
+		o.file.used -= int64(len(o.bytes))
+		j.used.Add(-int64(len(o.bytes)))
+	}
+	j.previous = j.inFlight[0].previous
+	j.inFlight = nil
+	j.breaks.Add(1)
+}

@@ -1,0 +1,169 @@
+package storage
+
+import (
+	"time"
+
+	"github.com/gregorhq/gregor/internal/base/loop"
+	"github.com/gregorhq/gregor/internal/base/vfs"
+)
+
+// FlushPath is one of the ways in which records become durable.
+type FlushPath int
+
+const (
+	PathJournal    FlushPath = iota // a frame of the journal
+	PathOverlapped                  // a frame that did not wait for the frames before it
+	PathBurst                       // a frame that took more than journalLimit bytes of a log
+	PathSegments                    // a sync of the log's own files
+	pathCount
+)
+
+// FlushPaths lists all paths.
+var FlushPaths = [pathCount]FlushPath{PathJournal, PathOverlapped, PathBurst, PathSegments}
+
+func (p FlushPath) String() string {
+	return [pathCount]string{"journal", "overlapped", "burst", "segments"}[p]
+}
+
+// round makes one group of logs durable, in two steps: collect and complete. The essay in flusher.go explains it. A
+// round is reused, and has a loop of its own, on which it waits for the disk.
+type round struct {
+	flusher       *flusher
+	loop          loop.Loop
+	start, finish func() // r.run and r.complete; stored, because each new method value allocates
+
+	logs     []*Log
+	appends  int32
+	bytes    int64
+	began    time.Time
+	overlaps bool // it began while another round was in flight
+	alone    bool // no other round may begin before it ends
+	heavy    bool // it is limited by the bandwidth of a network volume
+	group    flushGroup
+	frame    *outgoingFrame // the last frame with the group's small jobs; nil if there are none
+	buffer   []byte         // of that frame
+}
+
+func newRound(f *flusher, l loop.Loop) *round {
+	r := &round{flusher: f, loop: l}
+	r.start, r.finish = r.run, r.complete
+	return r
+}
+
+func (r *round) run() {
+	switch {
+	case !r.collect():
+	case r.alone:
+		r.complete()
+	default:
+		r.loop.Do(r.finish) // as a step of its own, so that a simulation can reorder the writes of rounds
+	}
+}
+
+// collect makes a job of each dirty log, and gives the small jobs their place in the journal. One round collects at a
+// time. collect returns false if the directory has failed; there will then be no other round.
+func (r *round) collect() bool {
+	f, g := r.flusher, &r.group
+	r.began = f.runtime.Now()
+	f.take(r)
+	if f.health.failure.Load() != nil {
+		return false
+	}
+	f.load.roundBegan(r.began)
+	far := f.latency.high()
+	limit := f.nextLimit(far)
+	g.breaks = f.journal.breaks.Load()
+	for _, l := range r.logs {
+		l.dirty.Store(false) // before the end is read; see flusher.go
+		l.mu.Lock()
+		g.add(l, limit)
+		l.mu.Unlock()
+	}
+	clear(r.logs)
+	r.bytes = bytesOf(g.small) + bytesOf(g.large)
+	light := f.takenBytes.Add(r.bytes) <= lightLoad && len(g.large) == 0
+	r.heavy = far && r.bytes > heavyLoad
+	switch {
+	case r.heavy:
+		g.enlarge(heavyLimit)
+	case !light:
+		g.enlarge(journalLimit)
+	}
+	var err error
+	if r.frame, err = f.journal.submit(g, &r.buffer); err != nil && !vfs.IsNoSpace(err) {
+		f.health.fail(err)
+		return false
+	}
+	if r.frame == nil {
+		g.enlarge(0)
+	}
+	r.alone = !far || !light || r.frame == nil
+	f.collected(r)
+	return true
+}
+
+// complete waits for the disk, and publishes how far the logs are durable.
+func (r *round) complete() {
+	f := r.flusher
+	err := r.completeSmall()
+	if err == nil {
+		err = r.completeLarge()
+	}
+	if err != nil {
+		f.health.fail(err)
+		return
+	}
+	f.ended(r, f.runtime.Now().Sub(r.began))
+}
+
+func (r *round) completeSmall() error {
+	f, g, frame := r.flusher, &r.group, r.frame
+	if frame == nil {
+		return nil
+	}
+	r.frame = nil
+	began := f.runtime.Now()
+	err := f.journal.await(frame)
+	if vfs.IsNoSpace(err) { // some file systems need free space even to overwrite a file
+		g.enlarge(0)
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	f.latency.wroteFrame(f.runtime.Now().Sub(began), len(frame.bytes))
+	if err := f.journal.sync(); err != nil {
+		return err
+	}
+	for i := range g.small {
+		f.bytes[r.pathOf(&g.small[i])].Add(g.small[i].bytes)
+	}
+	return g.finishSmall()
+}
+
+func (r *round) pathOf(job *flushJob) FlushPath {
+	switch {
+	case job.length > journalLimit:
+		return PathBurst
+	case r.overlaps:
+		return PathOverlapped
+	}
+	return PathJournal
+}
+
+func (r *round) completeLarge() error {
+	f, g := r.flusher, &r.group
+	if len(g.large) == 0 {
+		return nil
+	}
+	began, bytes := f.runtime.Now(), bytesOf(g.large)
+	if r.heavy {
+		g.startWriteback()
+	}
+	err := g.syncFiles(f.fs)
+	if err == nil {
+		f.bytes[PathSegments].Add(bytes)
+		f.latency.syncedFiles(f.runtime.Now().Sub(began), len(g.files), bytes)
+	}
+	return g.finishLarge(f.health, err)
+}
