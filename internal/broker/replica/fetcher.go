@@ -307,10 +307,18 @@ func (f *fetcher) apply(sent *pendingFetch, r *kmsg.FetchResponse, now time.Time
 				continue
 			}
 			q.pace.copied(&f.manager.movesReceived, len(p.RecordBatches), log.End()-q.requested.offset, now)
-			if len(p.RecordBatches) > 0 && !q.partition.Settings().Memory {
+			switch settings := q.partition.Settings(); {
+			case len(p.RecordBatches) == 0:
+			case !settings.Memory:
 				written = append(written, log)
+			case log.End()-log.Durable() >= settings.Storage.FlushMessages:
+				log.Directory().Flush(log)
 			}
 		}
+	}
+	// Only now, so that one sync covers the response. Otherwise, a sync would begin with the first log alone.
+	for _, log := range written {
+		log.Directory().Flush(log)
 	}
 	return records, written
 }

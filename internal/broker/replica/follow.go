@@ -47,6 +47,7 @@ func (p *Partition) readForFollower(r *FetchRequest, want *FetchPartition, resul
 			p.lead.sent(r.Follower.ID, next)
 			pace.copied(&p.manager.movesSent, result.Size(), int64(result.Size()), now)
 		}
+		p.flushIfSent(log)
 	}
 	p.mu.Unlock()
 	done.run()
@@ -146,7 +147,7 @@ const (
 )
 
 // applyFetched applies the leader's response to this replica. The requested argument is the log state that this replica
-// reported in its fetch request.
+// reported in its fetch request. The caller starts the sync.
 func (p *Partition) applyFetched(leader kafka.NodeID, requested logState, r *kmsg.FetchResponseTopicPartition) fetchOutcome {
 	done := completionsPool.Get().(*completions)
 	p.mu.Lock()
@@ -178,8 +179,7 @@ func (p *Partition) applyFetchedLocked(leader kafka.NodeID, requested logState, 
 	case code != kafka.None:
 		return fetchFailed
 	}
-	wrote, err := p.appendFetched(log, r.RecordBatches, r.LogStartOffset)
-	if err != nil {
+	if err := p.appendFetched(log, r.RecordBatches, r.LogStartOffset); err != nil {
 		if err.Error() != p.appendError {
 			p.appendError = err.Error()
 			p.manager.logger.Warn("cannot append records from the leader, retrying", "partition", p.TopicPartition.String(), "leader", int(leader), "error", err)
@@ -192,9 +192,6 @@ func (p *Partition) applyFetchedLocked(leader kafka.NodeID, requested logState, 
 	p.appendError = ""
 	if !p.adoptBounds(log, r, done) {
 		return fetchFailed
-	}
-	if settings := p.settings.Load(); wrote && (!settings.Memory || log.End()-log.Durable() >= settings.Storage.FlushMessages) {
-		log.Directory().FlushAppends(log, 1)
 	}
 	return fetchApplied
 }
@@ -262,7 +259,7 @@ func (p *Partition) startOver(log *storage.Log, at int64, producers []byte) fetc
 }
 
 // appendFetched verifies and appends the batches of a response. leaderStart is where the leader's log starts.
-func (p *Partition) appendFetched(log *storage.Log, data []byte, leaderStart int64) (wrote bool, err error) {
+func (p *Partition) appendFetched(log *storage.Log, data []byte, leaderStart int64) error {
 	var batches []record.Batch
 	for len(data) > 0 {
 		if len(data) < record.HeaderSize {
@@ -270,7 +267,7 @@ func (p *Partition) appendFetched(log *storage.Log, data []byte, leaderStart int
 		}
 		b, err := p.firstFetched(data)
 		if err != nil && len(batches) == 0 {
-			return false, err
+			return err
 		}
 		if err != nil || b == nil {
 			break // append the good batches, and fetch the bad or incomplete one again
@@ -279,7 +276,7 @@ func (p *Partition) appendFetched(log *storage.Log, data []byte, leaderStart int
 		batches = append(batches, b)
 	}
 	if len(batches) == 0 {
-		return false, nil
+		return nil
 	}
 	stats := &p.manager.Stats
 	for _, b := range batches {
@@ -288,9 +285,9 @@ func (p *Partition) appendFetched(log *storage.Log, data []byte, leaderStart int
 	}
 	end := log.End()
 	if first := batches[0]; max(log.LogStart(), leaderStart) >= end && first.BaseOffset() < end && first.LastOffset() >= end {
-		return true, p.startInsideBatch(log, batches, end)
+		return p.startInsideBatch(log, batches, end)
 	}
-	return true, log.AppendAsFollower(p.manager.now(), batches)
+	return log.AppendAsFollower(p.manager.now(), batches)
 }
 
 // firstFetched returns the first batch of a response, or nil if it is incomplete.

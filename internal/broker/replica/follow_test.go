@@ -21,8 +21,8 @@ func TestFollowerStartsInsideBatch(t *testing.T) {
 	}
 	batch := b.Build()
 	p.mu.Lock()
-	_, tooEarly := p.appendFetched(p.Log(), batch, 8)
-	_, err := p.appendFetched(p.Log(), batch, 9)
+	tooEarly := p.appendFetched(p.Log(), batch, 8)
+	err := p.appendFetched(p.Log(), batch, 9)
 	p.mu.Unlock()
 	if start, end := p.Log().LogStart(), p.Log().End(); err != nil || start != 9 || end != 13 {
 		t.Errorf("the log covers offsets [%d, %d): %v", start, end, err)

@@ -138,6 +138,13 @@ func (l *leadership) sent(id kafka.NodeID, end int64) {
 	}
 }
 
+// sentToAll reports whether every follower in the maximal ISR has the record at an offset, or has been sent it.
+func (l *leadership) sentToAll(offset int64) bool {
+	all := true
+	l.maximal(func(f *follower) { all = all && f.validated > offset })
+	return all
+}
+
 // repeatsFetch is called when a follower fetches from an offset. It reports whether the follower has fetched that
 // offset too many times for lost responses to explain it, which suggests that the follower cannot append the records.
 func (l *leadership) repeatsFetch(id kafka.NodeID, offset int64) bool {

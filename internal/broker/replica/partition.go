@@ -49,6 +49,7 @@ type Partition struct {
 	refused   refusedBatches[int64]  // by producer id
 	held      map[int64]*heldBatches // by producer id; see transactions.go
 	waiting   produceQueue
+	postponed postponed
 	parked    parked
 	deletions deletions
 	// savedStart is the durable start of the log, which a follower reports to its leader.
@@ -138,6 +139,7 @@ func (p *Partition) apply(state *metadata.Partition) {
 func (p *Partition) changeState(state *metadata.Partition, done *completions) {
 	p.setState(state)
 	log := p.log.Load()
+	p.flushPostponed(log) // the followers for which it waits may no longer count
 	role := p.roleIn(state)
 	leading := role == roleLeader
 	newEpoch := leading && (p.role != roleLeader || state.LeaderEpoch != p.leaderEpoch)
@@ -305,6 +307,7 @@ func (p *Partition) appendLocked(batches []*Staged, appends []*storage.Append, n
 		batches, appends = p.refuseAcksAll(batches, appends, done)
 	}
 	batches, appends = p.holdUnconfirmed(log, batches, appends, done)
+	from := log.End()
 	if settings.Limits.Keyed {
 		batches = p.appendChecked(log, batches, now, done)
 	} else if len(appends) > 0 {
@@ -312,10 +315,11 @@ func (p *Partition) appendLocked(batches []*Staged, appends []*storage.Append, n
 		_ = log.AppendAsLeader(p.leaderEpoch, now, appends)
 	}
 	logStart := p.LogStart()
-	wrote := 0
+	wrote, bytes := 0, 0
 	for _, s := range batches {
-		if p.appended(s, log, logStart, done) {
+		if size := len(s.Batch); p.appended(s, log, logStart, done) {
 			wrote++
+			bytes += size
 		}
 	}
 	if wrote == 0 {
@@ -323,11 +327,15 @@ func (p *Partition) appendLocked(batches []*Staged, appends []*storage.Append, n
 	}
 	switch directory := log.Directory(); {
 	case done.alone && !settings.Memory:
+		p.postponed = postponed{} // this sync covers them
 		if directory.FlushAlone(log) {
 			done.round = directory
 		}
+	case !settings.Memory && p.mayPostpone(batches):
+		p.postpone(log, from, wrote, bytes)
 	case !settings.Memory || log.End()-log.Durable() >= settings.Storage.FlushMessages:
-		directory.FlushAppends(log, wrote)
+		directory.FlushAppends(log, p.postponed.appends+wrote)
+		p.postponed = postponed{}
 	}
 	p.parked.wakeFollowers(done)
 	if settings.Memory {

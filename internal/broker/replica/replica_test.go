@@ -93,6 +93,7 @@ func (s *fixture) replicate(number int32, id kafka.NodeID) {
 			resp.Results[0].Records.Release()
 		})
 		if from == end {
+			s.world.Run(10 * time.Millisecond) // the leader's own sync may have waited for the fetch
 			return
 		}
 	}
