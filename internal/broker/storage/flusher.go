@@ -133,7 +133,7 @@ func (d *Directory) Flush(l *Log) { d.flusher.schedule(l, 1) }
 func (d *Directory) FlushAppends(l *Log, appends int) { d.flusher.schedule(l, appends) }
 
 // Flushes returns how long the rounds of syncs took, and how many bytes they made durable. The count omits bytes whose
-// segment was rolled before a round synced them.
+// segment was rolled before a round synced them, and a log's first round after a start or a truncation.
 func (d *Directory) Flushes() (loop.Latencies, int64) {
 	var total int64
 	for path := range pathCount {

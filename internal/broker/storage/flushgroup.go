@@ -63,8 +63,12 @@ func (g *flushGroup) addAlways(l *Log, limit int) {
 	if limit > 0 && g.continues(&job) {
 		covered, coveredEnd = l.submitted.stablePart, l.submitted.end
 	}
-	if job.bytes = job.size; covered.base == active.base {
-		job.bytes -= max(covered.size, 0)
+	switch {
+	case covered.size < 0: // after a start or a truncation, most of the segment is durable already
+	case covered.base == active.base:
+		job.bytes = job.size - covered.size
+	default:
+		job.bytes = job.size
 	}
 	// An append may have increased the size after the end offset was loaded. The journal entry would then have more
 	// records than its end offset indicates, so the log's own files are synced.

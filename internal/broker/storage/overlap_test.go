@@ -341,6 +341,20 @@ func TestFlushWithoutNewRecordsSyncsNothing(t *testing.T) {
 	}
 }
 
+func TestOldRecordsDoNotCountAsFlushedAfterAStart(t *testing.T) {
+	l := newTimedLog(t, time.Millisecond)
+	l.append(100_000)
+	l.rt.run()
+	rt := newManualRuntime(2)
+	d := openDirectory(t, rt, l.memory.Clone())
+	again, _ := openLog(t, d, *l.Options())
+	mustAppend(t, again, 0, batch(1, kv{"key", "value"}))
+	rt.run()
+	if _, flushed := d.Flushes(); again.Durable() != again.End() || flushed > 1000 {
+		t.Fatalf("%d bytes count as flushed; durable up to %d of %d", flushed, again.Durable(), again.End())
+	}
+}
+
 // TestDamageBeforeTheLastRoundsIsFound damages each frame in turn. Only the frames that were in flight together at the end
 // may pass for a torn write.
 func TestDamageBeforeTheLastRoundsIsFound(t *testing.T) {
