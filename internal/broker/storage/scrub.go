@@ -60,7 +60,9 @@ func (s *Scrub) Step(maxBytes int64) (read int64, done bool) {
 func (s *Scrub) nextSegment() bool {
 	l := s.log
 	for {
+		l.mu.Lock() // a rewritten segment is in the list before its file has its name
 		segments := l.segments.Load()
+		l.mu.Unlock()
 		list := *segments
 		i := findSegment(list, s.from)
 		if list[i].base < s.from {
