@@ -89,6 +89,8 @@ func (d *doctor) checkLatency(dir string) (probe *volumeProbe, median time.Durat
 		}
 	}
 	switch {
+	case vfs.IsNoSpace(err):
+		d.add("disk", "error", "%v. Free some space, or enlarge the disk", err)
 	case err != nil:
 		d.add("disk", "error", "%v. Run as the node's user, or choose another directory with --data-dir", err)
 	case median > slowFlush:
@@ -113,10 +115,11 @@ const (
 	memoryText = "is the better choice for a topic that needs more, and may lose its newest records if all of its replicas lose power"
 )
 
-// explainLatency says what the latency alone allows, and how to learn the rest.
+// explainLatency says what the latency alone allows, and how to learn the rest. The volume may be busy, so that is no
+// reason to give up durability.
 func (d *doctor) explainLatency(latency time.Duration, howToMeasure string) {
-	d.add("throughput", "ok", oneProducerText+". %s", perSecond(javaInFlight/latency.Seconds()), howToMeasure)
-	d.add("durability", "ok", "ack.durability=memory %s", memoryText)
+	d.add("throughput", "ok", "at this flush time, which includes any wait for other writes, "+oneProducerText+". %s",
+		perSecond(javaInFlight/latency.Seconds()), howToMeasure)
 }
 
 // explainLimits says what a volume allows. The bandwidth is in bytes per second.
