@@ -7,7 +7,8 @@ func (a *API) saturatedDisks() (all []wire.SaturatedDisk) {
 	for _, d := range a.Replicas.Directories().All() {
 		if load := d.Load(); load.Saturated {
 			all = append(all, wire.SaturatedDisk{Directory: d.Path(), WindowMs: load.Window.Milliseconds(),
-				BytesPerSecond: load.BytesPerSecond, SyncMicros: load.Wait.Microseconds(), UsualMicros: load.Usual.Microseconds()})
+				BytesPerSecond: load.BytesPerSecond, JournaledPercent: int(100 * load.Journaled),
+				SyncMicros: load.Wait.Microseconds(), UsualMicros: load.Usual.Microseconds()})
 		}
 	}
 	return all

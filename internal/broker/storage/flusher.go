@@ -268,7 +268,7 @@ func (f *flusher) collected(r *round) {
 // ended learns from a round how long the next ones should linger, and starts one if appends are waiting.
 func (f *flusher) ended(r *round, took time.Duration) {
 	f.times.Add(took)
-	f.load.roundEnded(r.began.Add(took), took, r.bytes, int(r.appends))
+	f.load.roundEnded(r.began.Add(took), took, r.bytes, r.journaled, int(r.appends))
 	f.linger.Store(int64(min(max(took/2, minLinger), maxLinger)))
 	f.takenBytes.Add(-r.bytes)
 	others := f.taken.Add(-r.appends)

@@ -33,6 +33,8 @@ const (
 	// A sync of a file that has grown takes three times as long even on an idle disk.
 	slowdown    = 4
 	minSlowWait = 4 * time.Millisecond
+	// If journalShare of the bytes go to the journal, rounds sync no such files, and half of these times is enough.
+	journalShare = 0.9
 	// smallRound is the most bytes of a round whose time shows the disk's latency, and not its bandwidth.
 	smallRound = 32 << 10
 	// usualRise is the inverse of the share by which the usual time can rise in a second. It doubles in six minutes.
@@ -52,6 +54,7 @@ type Load struct {
 	Saturated      bool
 	Window         time.Duration
 	BytesPerSecond int64         // of records that became durable
+	Journaled      float64       // the share of those bytes that is written twice
 	Wait           time.Duration // the mean time of an append's round
 	Usual          time.Duration // the time of a small round while the disk is not saturated; 0 if unknown
 }
@@ -83,6 +86,7 @@ type loadMeter struct {
 type loadTally struct {
 	busy        time.Duration // with at least one round running
 	bytes       int64
+	journaled   int64
 	appends     int64
 	waited      time.Duration // the sum of each append's round
 	smallRounds int64
@@ -99,12 +103,13 @@ func (m *loadMeter) roundBegan(now time.Time) {
 	m.running++
 }
 
-// roundEnded counts a round that has made appends with a total of bytes durable.
-func (m *loadMeter) roundEnded(now time.Time, took time.Duration, bytes int64, appends int) {
+// roundEnded counts a round that has made appends with a total of bytes durable, and journaled of them through the journal.
+func (m *loadMeter) roundEnded(now time.Time, took time.Duration, bytes, journaled int64, appends int) {
 	m.mu.Lock()
 	m.advance(now)
 	m.running--
 	m.current.bytes += bytes
+	m.current.journaled += journaled
 	m.current.appends += int64(appends)
 	m.current.waited += took * time.Duration(appends)
 	if bytes > 0 && bytes <= smallRound {
@@ -199,12 +204,13 @@ func (m *loadMeter) summary(now time.Time) Load {
 		sum.add(&m.past[i])
 	}
 	return Load{Saturated: sum.slow(window, m.usual) && sum.hadCPU(), Window: window,
-		BytesPerSecond: sum.bytes / loadSeconds, Wait: sum.wait(), Usual: m.usual}
+		BytesPerSecond: sum.bytes / loadSeconds, Journaled: sum.journaledShare(), Wait: sum.wait(), Usual: m.usual}
 }
 
 func (t *loadTally) add(other *loadTally) {
 	t.busy += other.busy
 	t.bytes += other.bytes
+	t.journaled += other.journaled
 	t.appends += other.appends
 	t.waited += other.waited
 	t.timers += other.timers
@@ -213,11 +219,17 @@ func (t *loadTally) add(other *loadTally) {
 
 func (t *loadTally) wait() time.Duration { return t.waited / time.Duration(max(t.appends, 1)) }
 
+func (t *loadTally) journaledShare() float64 { return float64(t.journaled) / float64(max(t.bytes, 1)) }
+
 // slow reports whether several appends were waiting for unusually slow rounds during nearly all of a period.
 func (t *loadTally) slow(period, usual time.Duration) bool {
 	busy := t.busy.Seconds() >= busyShare*period.Seconds()
 	several := t.waited.Seconds() >= minWaiting*period.Seconds()
-	return busy && several && t.wait() >= max(slowdown*usual, minSlowWait)
+	unusual := max(slowdown*usual, minSlowWait)
+	if t.journaledShare() >= journalShare {
+		unusual /= 2
+	}
+	return busy && several && t.wait() >= unusual
 }
 
 // hadCPU reports whether timers have shown that waiting for a core cannot explain the time of the rounds.

@@ -32,16 +32,17 @@ type round struct {
 	loop          loop.Loop
 	start, finish func() // r.run and r.complete; stored, because each new method value allocates
 
-	logs     []*Log
-	appends  int32
-	bytes    int64
-	began    time.Time
-	overlaps bool // it began while another round was in flight
-	alone    bool // no other round may begin before it ends
-	heavy    bool // it is limited by the bandwidth of a network volume
-	group    flushGroup
-	frame    *outgoingFrame // the last frame with the group's small jobs; nil if there are none
-	buffer   []byte         // of that frame
+	logs      []*Log
+	appends   int32
+	bytes     int64
+	journaled int64 // the part of bytes that goes to the journal
+	began     time.Time
+	overlaps  bool // it began while another round was in flight
+	alone     bool // no other round may begin before it ends
+	heavy     bool // it is limited by the bandwidth of a network volume
+	group     flushGroup
+	frame     *outgoingFrame // the last frame with the group's small jobs; nil if there are none
+	buffer    []byte         // of that frame
 }
 
 func newRound(f *flusher, l loop.Loop) *round {
@@ -97,6 +98,7 @@ func (r *round) collect() bool {
 	if r.frame == nil {
 		g.enlarge(0)
 	}
+	r.journaled = bytesOf(g.small)
 	r.alone = !far || !light || r.frame == nil
 	f.collected(r)
 	return true

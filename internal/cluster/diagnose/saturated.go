@@ -2,6 +2,7 @@ package diagnose
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/base/bytesize"
@@ -20,12 +21,18 @@ func (s *Snapshot) saturatedDisk(n *Node) *Problem {
 	}
 	p.remedy(Remedy{Text: "Give the volume more bandwidth and requests per second, stop other programs that use it, " +
 		"or add a disk or a node.", Label: "See the nodes", Link: "/nodes"})
-	p.remedy(Remedy{Text: "Let the producers compress and send larger batches (compression.type, batch.size and linger.ms). " +
-		"Small appends are written twice."})
+	p.remedy(Remedy{Text: "Let the producers compress their batches (compression.type), if they do not yet."})
+	if !slices.ContainsFunc(n.Health.Saturated, writesTwice) {
+		return p
+	}
+	p.remedy(Remedy{Text: "Let the producers send larger batches (batch.size and linger.ms). Small appends are written twice."})
 	p.remedy(Remedy{Text: "If a topic may lose its newest records when all of its replicas lose power, set ack.durability=memory " +
 		"on it. Its records are then written once, and producers do not wait for syncs."})
 	return p
 }
+
+// writesTwice reports whether a disk would gain noticeably if its records were written only once.
+func writesTwice(d wire.SaturatedDisk) bool { return d.JournaledPercent >= 20 }
 
 func explainSaturation(d wire.SaturatedDisk) string {
 	text := fmt.Sprintf("For the last %s, %s has been busy storing %s of records per second, and a sync has taken %s ms",

@@ -79,6 +79,8 @@ type SaturatedDisk struct {
 	WindowMs  int64  `json:"window_ms"`
 	// BytesPerSecond counts the records that became durable, and not their copies in the journal.
 	BytesPerSecond int64 `json:"bytes_per_second"`
+	// JournaledPercent is the share of those records that is written twice.
+	JournaledPercent int `json:"journaled_percent,omitempty"`
 	// SyncMicros is how long a sync took on average. UsualMicros is how long a small one takes otherwise, or 0 if unknown.
 	SyncMicros  int64 `json:"sync_micros"`
 	UsualMicros int64 `json:"usual_micros,omitempty"`
