@@ -30,6 +30,8 @@ type leadership struct {
 	since time.Time // when that epoch started
 	// endTransfer ends the current transfer; it is nil if there is none.
 	endTransfer func()
+	// failedSuccessor is the voter to which the last transfer of this epoch timed out, or 0.
+	failedSuccessor uint64
 	// diskLag holds the index of a committed entry that is not on this leader's own disk yet, and the time at which the
 	// leader noticed the lag. The index is 0 if there is no such entry.
 	diskLag struct {
@@ -46,7 +48,7 @@ func (l *leadership) update(epoch int32, leads bool) {
 		l.onLeader(ended, false)
 	}
 	if leads && l.epoch == 0 {
-		l.epoch, l.since = epoch, l.runtime.Now()
+		l.epoch, l.since, l.failedSuccessor = epoch, l.runtime.Now(), 0
 		l.onLeader(epoch, true)
 	}
 	if l.epoch == 0 && l.endTransfer != nil {
@@ -64,6 +66,7 @@ func (l *leadership) transfer(to uint64, done func()) {
 	}
 	stopTimer = l.raftLoop.After(transferTimeout, func() {
 		if l.endTransfer != nil {
+			l.failedSuccessor = to
 			l.endTransfer()
 		}
 	})

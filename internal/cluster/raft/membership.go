@@ -255,7 +255,9 @@ func (m *membership) transferLeadership(done func()) {
 	if m.leadership.epoch != 0 && m.peers.directory != nil {
 		s := m.core.quorumState()
 		for _, one := range m.candidates(m.peers.directory.Brokers(), s) {
-			if one.ready && one.alive && one.id != m.core.id && slices.Contains(s.members.voters, one.id) {
+			suitable := one.ready && one.alive && one.id != m.core.id && slices.Contains(s.members.voters, one.id)
+			hasFailed := one.id == m.leadership.failedSuccessor // perhaps its disk hangs
+			if suitable && (!hasFailed || successor == 0) {
 				successor = one.id
 			}
 		}
