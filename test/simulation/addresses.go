@@ -144,15 +144,15 @@ func (s *simulation) addressBug() *AddressBug {
 
 var addressMutants = []Mutant{
 	{
-		Name: "any-node-will-do", Doc: "a connection stays open to any node of the cluster", First: 29, Seeds: 60, Nodes: 3,
+		Name: "any-node-will-do", Doc: "a connection stays open to any node of the cluster", First: 30, Seeds: 60, Nodes: 3,
 		Address: &AddressBug{fault: (*injector).swapAddresses, AnyNode: true},
 	},
 	{
-		Name: "stale-name-believed", Doc: "a node that a stale name leads to counts as having moved there", First: 29, Seeds: 150, Nodes: 3,
+		Name: "stale-name-believed", Doc: "a node that a stale name leads to counts as having moved there", First: 49, Seeds: 150, Nodes: 3,
 		Address: &AddressBug{fault: (*injector).staleName, AnyAddress: true},
 	},
 	{
-		Name: "claim-without-name", Doc: "a cluster claims the node that has got a member's old address", First: 14, Seeds: 60, Nodes: 3,
+		Name: "claim-without-name", Doc: "a cluster claims the node that has got a member's old address", First: 15, Seeds: 60, Nodes: 3,
 		Address: &AddressBug{fault: (*injector).reuseAddress, AnyAddress: true},
 	},
 	{

@@ -75,7 +75,7 @@ var otherMutants = []Mutant{
 		Opinion: trustOwnClock(+1),
 	},
 	{
-		Name: "slow-clock-trusted", Doc: "a leader stamps records with its own clock", First: 4, Seeds: 40, Nodes: 3,
+		Name: "slow-clock-trusted", Doc: "a leader stamps records with its own clock", First: 10, Seeds: 40, Nodes: 3,
 		Opinion: trustOwnClock(-1),
 	},
 	{
@@ -96,7 +96,7 @@ var otherMutants = []Mutant{
 	},
 	{
 		Name: "traffic-ignored", Doc: "leaders do not follow the traffic",
-		First: 1, Seeds: 40, Nodes: 6, Balance: true, Config: config.Static{"auto.leader.rebalance.min.bytes.per.second": "1000000000"},
+		First: 3, Seeds: 40, Nodes: 6, Balance: true, Config: config.Static{"auto.leader.rebalance.min.bytes.per.second": "1000000000"},
 	},
 	{
 		Name: "ack-before-sync", Doc: "neither the journal nor log files are synced", First: 1, Seeds: 20, Nodes: 1,
@@ -111,15 +111,15 @@ var otherMutants = []Mutant{
 		Disk: &DiskBug{SkipSync: isJournal},
 	},
 	{
-		Name: "journal-stale-frame", Doc: "a reused journal block is read as new", First: 13, Seeds: 100, Nodes: 1,
+		Name: "journal-stale-frame", Doc: "a reused journal block is read as new", First: 20, Seeds: 100, Nodes: 1,
 		Disk: &DiskBug{StaleIsNew: true},
 	},
 	{
-		Name: "journal-keeps-truncated", Doc: "recovery replays records that were truncated", First: 296, Seeds: 600, Nodes: 3,
+		Name: "journal-keeps-truncated", Doc: "recovery replays records that were truncated", First: 333, Seeds: 600, Nodes: 3,
 		Disk: &DiskBug{KeepTruncated: true},
 	},
 	{
-		Name: "ack-before-commit", Doc: "acks=all works like acks=1", First: 7, Seeds: 100, Nodes: 1,
+		Name: "ack-before-commit", Doc: "acks=all works like acks=1", First: 10, Seeds: 100, Nodes: 1,
 		ClientRequest: replaceAcksAll,
 	},
 	{
@@ -172,11 +172,11 @@ var otherMutants = []Mutant{
 		Config: config.Static{"log.ack.durability": "memory"},
 	},
 	{
-		Name: "followers-lie", Doc: "followers report records as durable before they are on disk", First: 2, Seeds: 30, Nodes: 3,
+		Name: "followers-lie", Doc: "followers report records as durable before they are on disk", First: 5, Seeds: 30, Nodes: 3,
 		NodeRequest: reportAllDurable, Fault: (*injector).failOverToUnsyncedLogs,
 	},
 	{
-		Name: "hang-unreported", Doc: "heartbeats do not name hung disks", First: 22, Seeds: 100, Nodes: 3,
+		Name: "hang-unreported", Doc: "heartbeats do not name hung disks", First: 27, Seeds: 100, Nodes: 3,
 		NodeRequest: hideHungDisks,
 	},
 	{
@@ -184,11 +184,11 @@ var otherMutants = []Mutant{
 		NodeRequest: hideSlowDisks,
 	},
 	{
-		Name: "no-divergence", Doc: "followers do not report the epoch of their last record", First: 28, Seeds: 50, Nodes: 3,
+		Name: "no-divergence", Doc: "followers do not report the epoch of their last record", First: 35, Seeds: 50, Nodes: 3,
 		NodeRequest: removeLastFetchedEpoch,
 	},
 	{
-		Name: "unclean-elections", Doc: "replicas that lack records can become leaders", First: 223, Seeds: 300, Nodes: 3,
+		Name: "unclean-elections", Doc: "replicas that lack records can become leaders", First: 307, Seeds: 300, Nodes: 3,
 		Config: config.Static{"unclean.leader.election.enable": "true"},
 	},
 	{
@@ -196,7 +196,7 @@ var otherMutants = []Mutant{
 		Disk: &DiskBug{SkipTruncate: true},
 	},
 	{
-		Name: "offsets-aborted", Doc: "offsets of committed transactions are lost", First: 37, Seeds: 50, Nodes: 3,
+		Name: "offsets-aborted", Doc: "offsets of committed transactions are lost", First: 40, Seeds: 50, Nodes: 3,
 		NodeRequest: abortOffsets,
 	},
 	{
@@ -204,11 +204,11 @@ var otherMutants = []Mutant{
 		NodeRequest: commitAlways,
 	},
 	{
-		Name: "no-revocation", Doc: "the coordinator does not wait for members to give up partitions", First: 74, Seeds: 100, Nodes: 1,
+		Name: "no-revocation", Doc: "the coordinator does not wait for members to give up partitions", First: 80, Seeds: 100, Nodes: 1,
 		ClientRequest: removeOwnedPartitions,
 	},
 	{
-		Name: "stale-upload", Doc: "the controller accepts the upload of a former leader", First: 47, Seeds: 300, Nodes: 3,
+		Name: "stale-upload", Doc: "the controller accepts the upload of a former leader", First: 59, Seeds: 300, Nodes: 3,
 		Bucket: true, Upload: passAsCurrent, Overtaken: true,
 	},
 	{
@@ -216,8 +216,8 @@ var otherMutants = []Mutant{
 		Bucket: true, Upload: releaseAtOnce,
 	},
 	{
-		Name: "cut-without-pause", Doc: "high watermarks go on rising during a cut", First: 577, Seeds: 600, Nodes: 3,
-		Bucket: true, NoPause: true,
+		Name: "cut-without-pause", Doc: "high watermarks go on rising during a cut", First: 23, Seeds: 200, Nodes: 3,
+		Bucket: true, NoPause: true, Fault: (*injector).backUpOften,
 	},
 	{
 		Name: "unguarded-copy", Doc: "an older copy of the cluster takes itself for the bucket's owner", First: 1, Seeds: 50, Nodes: 1,

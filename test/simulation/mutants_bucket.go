@@ -77,6 +77,18 @@ func skipPause(request kmsg.Request, answered func(kmsg.Response, error)) func(k
 	}
 }
 
+// backUpOften asks for several cuts, and disturbs nothing, so that many transactions run during them.
+func (i *injector) backUpOften() {
+	s := i.sim
+	for range 3 {
+		s.after(s.between(0, 2000*ms), func() {
+			if !s.healing {
+				s.archivist.command(wire.BackupCommand{Action: wire.BackUpNow, Ticket: s.rand.Uint64()}, func() {})
+			}
+		})
+	}
+}
+
 // unguarded keeps the markers and probes of an older copy in a store of their own, so that the copy sees no other owner.
 type unguarded struct {
 	bucket.Store

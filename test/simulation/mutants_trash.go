@@ -42,7 +42,7 @@ var trashMutants = []Mutant{
 		Trash: &TrashBug{Answer: reportLaggingCopies},
 	},
 	{
-		Name: "outcomes-lost", Doc: "transactions that were open in a deleted topic are aborted", First: 1, Seeds: 50, Nodes: 3,
+		Name: "outcomes-lost", Doc: "transactions that were open in a deleted topic are aborted", First: 3, Seeds: 50, Nodes: 3,
 		Trash: &TrashBug{}, NodeRequest: abortOutcomes,
 	},
 	{
