@@ -290,6 +290,9 @@ func (h *holder) readOnward(to []byte, q readRequest) (_ []byte, next int64, _ e
 		if batches, next, err := h.read(to, q); !errors.Is(err, storage.ErrNotInTrash) {
 			return batches, next, err
 		}
+		if _, inBucket := objectAt(e, q.ID.Partition, q.From); inBucket { // the asking node would have read them there
+			missing = errors.New("the records are in the bucket, under an entry that the asking node has not seen yet")
+		}
 		for _, c := range h.files().Copies(e.ID) {
 			if e.Cause == wire.TopicDeleted && c.Partition == q.ID.Partition && c.Asked.To <= q.From {
 				return to, endOfTopic, nil
