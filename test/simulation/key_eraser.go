@@ -75,7 +75,11 @@ func (k *keyEraser) recorded() []metadata.Erasure {
 // finish waits until the tombstones have expired, and then also searches for the keys.
 func (k *keyEraser) finish() {
 	s, topic := k.sim, k.sim.latestImage().Topic(eventsTopic).ID
-	hasTombstones := func(e metadata.Erasure) bool { return e.Topic == topic && len(e.Tombstones) > 0 }
+	// Without a majority of right clocks at hand, a node takes the later time, so a tombstone can stay a month longer.
+	isLate := func(e metadata.Erasure) bool {
+		return s.expiry != nil && s.expiry.wrong != nil && len(e.Tombstones) > 0 && e.Due > s.world.Now().Add(wrongBy/2).UnixMilli()
+	}
+	hasTombstones := func(e metadata.Erasure) bool { return e.Topic == topic && len(e.Tombstones) > 0 && !isLate(e) }
 	for waited := time.Duration(0); len(s.latestImage().Erasures()) > 0 || slices.ContainsFunc(k.recorded(), hasTombstones); waited += 200 * ms {
 		s.expect(waited < convergenceTimeout, "tombstones are left: %+v", k.recorded())
 		s.runFor(200 * ms)
@@ -83,7 +87,7 @@ func (k *keyEraser) finish() {
 	for _, e := range k.recorded() {
 		k.unreached = append(k.unreached, e.Unreached...)
 	}
-	k.search(true)
+	k.search(!slices.ContainsFunc(k.recorded(), isLate))
 }
 
 // forbidden returns the erased values, and if keys is set, the erased keys that nobody can have written since.

@@ -263,7 +263,13 @@ func (p *slipper) logStarts() []int64 {
 	starts := p.knownStarts()
 	for _, h := range p.sim.hosts {
 		for n := 0; n < len(starts) && h.serves(); n++ {
-			if r := h.process.node.Replicas.TopicByID(p.topic.current()).Partition(int32(n)); r != nil && r.Log() != nil {
+			r := h.process.node.Replicas.TopicByID(p.topic.current()).Partition(int32(n))
+			if r == nil || r.Log() == nil {
+				continue
+			}
+			// A follower that has not seen the newest objects takes the start of its local log for that of the partition.
+			missesObjects := h.process.node.Image().Tier(r.ID()).End < p.sim.latestImage().Tier(r.ID()).End
+			if !missesObjects || r.CheckLeader(-1) == kafka.None {
 				starts[n] = max(starts[n], r.LogStart())
 			}
 		}
