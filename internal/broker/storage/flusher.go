@@ -41,8 +41,8 @@ import (
 //   - Under a light load, latency is the limit. An append would wait for the round in progress and then for its own, so
 //     rounds overlap: the next one begins as soon as this one has its frame. The journal also takes bursts, which are
 //     appends above journalLimit, because it needs one write where a growing file needs three.
-//   - Under a heavy load, bandwidth is the limit, and the second copy halves it. The journal takes only the smallest appends.
-//   - In between, and on a local disk, one round runs at a time.
+//   - Under more load, bandwidth is the limit. Smaller rounds would only send more logs through the journal, whose second
+//     copy halves that bandwidth. So one round runs at a time, as on a local disk.
 //
 // A round has two steps (round.go). It collects its jobs and gives its frame a place in the journal; only one round does
 // that at a time. Then it waits for the disk. Four rules keep overlapping rounds safe:
@@ -66,10 +66,6 @@ const (
 	// lightLoad is the most bytes in flight at which rounds wait for a network volume's latency, and not for its
 	// bandwidth. It is about half of what such a volume writes during one sync of a file that has grown.
 	lightLoad = 256 << 10
-	// A round of more than heavyLoad bytes waits for a network volume's bandwidth. It writes only logs with up to
-	// heavyLimit bytes to the journal: one more file to sync then costs a request, and no time of its own.
-	heavyLoad  = 4 << 20
-	heavyLimit = 16 << 10
 	// maxRounds is the most rounds in flight. A fourth gains little, and at 1 ms a write, four would use more than the
 	// 3,000 requests a second that common volumes allow.
 	maxRounds = 3

@@ -2,7 +2,6 @@ package storage
 
 import (
 	"errors"
-	"math"
 	"slices"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
@@ -187,14 +186,6 @@ func releaseAll(files []vfs.File) (err error) {
 		}
 	}
 	return err
-}
-
-// startWriteback hands the data of all files to the disk. Only a few files are synced at a time, and each of these syncs
-// would otherwise wait for its data, and then for its own commit of the file system's metadata.
-func (g *flushGroup) startWriteback() {
-	for _, file := range g.files {
-		file.StartWriteback(0, math.MaxInt32) // no segment is larger
-	}
 }
 
 // syncFiles syncs the files of the large jobs. Before that, it syncs the directories in which files were created.

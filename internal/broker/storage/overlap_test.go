@@ -285,34 +285,6 @@ func TestJournalTakesBurstsOnlyUnderLightLoadOnASlowDisk(t *testing.T) {
 	}
 }
 
-func TestHeavyRoundOnASlowDiskWritesOnlyTheSmallestAppendsTwice(t *testing.T) {
-	l := newTimedLog(t, time.Millisecond)
-	sizes := []int{100, 2 * heavyLimit}
-	var others []*Log
-	for i := range sizes {
-		other, _, err := l.dir.OpenLog(partitionNumber(i), ordersA, *l.Options())
-		if err != nil {
-			t.Fatal(err)
-		}
-		mustAppend(t, other, 0, batch(1, kv{"key", "the first append syncs the new file"}))
-		others = append(others, other)
-	}
-	l.rt.run()
-	for i, size := range sizes {
-		mustAppend(t, others[i], 0, batch(1, kv{"key", strings.Repeat("v", size)}))
-	}
-	for range 9 {
-		l.append(heavyLoad / 8)
-	}
-	l.rt.run()
-	for i, other := range others {
-		inOwnFile := other.syncedEnd() == other.End()
-		if other.Durable() != other.End() || inOwnFile != (sizes[i] > heavyLimit) {
-			t.Errorf("an append of %d bytes: durable up to %d, synced up to %d, of %d", sizes[i], other.Durable(), other.syncedEnd(), other.End())
-		}
-	}
-}
-
 func TestLatencyIsLearnedFromSmallWrites(t *testing.T) {
 	var latency diskLatency
 	for range slowWrites {

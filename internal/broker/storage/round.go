@@ -39,7 +39,6 @@ type round struct {
 	began     time.Time
 	overlaps  bool // it began while another round was in flight
 	alone     bool // no other round may begin before it ends
-	heavy     bool // it is limited by the bandwidth of a network volume
 	group     flushGroup
 	frame     *outgoingFrame // the last frame with the group's small jobs; nil if there are none
 	buffer    []byte         // of that frame
@@ -83,11 +82,7 @@ func (r *round) collect() bool {
 	clear(r.logs)
 	r.bytes = bytesOf(g.small) + bytesOf(g.large)
 	light := f.takenBytes.Add(r.bytes) <= lightLoad && len(g.large) == 0
-	r.heavy = far && r.bytes > heavyLoad
-	switch {
-	case r.heavy:
-		g.enlarge(heavyLimit)
-	case !light:
+	if !light {
 		g.enlarge(journalLimit)
 	}
 	var err error
@@ -159,9 +154,6 @@ func (r *round) completeLarge() error {
 		return nil
 	}
 	began, bytes := f.runtime.Now(), bytesOf(g.large)
-	if r.heavy {
-		g.startWriteback()
-	}
 	err := g.syncFiles(f.fs)
 	if err == nil {
 		f.bytes[PathSegments].Add(bytes)
