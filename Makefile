@@ -171,8 +171,8 @@ record-connect: ## record the expected results of the converters and transformat
 bench: build ## compare with Apache Kafka on this machine; WORKLOADS=headline selects the main workloads, CLUSTER=3 compares clusters of 3 nodes
 	test/bench/run
 
-bench-chart: ## draw docs/images/performance.svg; REPORTS="a.json b.json" names reports of make bench
-	$(GO) run ./test/bench/compare -chart docs/images/performance.svg $(REPORTS)
+bench-chart: ## write the chart and the tables of docs/performance.md; REPORTS="a.json b.json" names reports of make bench
+	$(GO) run ./test/bench/compare -chart docs/images/performance.svg -page docs/performance.md $(REPORTS)
 
 bench-streams: build ## benchmark streams against Java Kafka Streams; BENCH_FLAGS="-loads join,restore" selects loads
 	test/bench/streams/run $(BENCH_FLAGS)
