@@ -98,7 +98,7 @@ func (fs *processFS) nextError(op, name string) error {
 			err := e.err
 			h.faults.errors = append(h.faults.errors[:i], h.faults.errors[i+1:]...)
 			h.faults.occurred = true
-			rewritten := strings.Contains(name, "/keys-") && strings.HasSuffix(name, ".tmp") // the key index tries again with a new file
+			rewritten := strings.Contains(name, "/keys-") && strings.HasSuffix(name, ".tmp")         // the key index tries again with a new file
 			if op == "sync" && strings.Contains(name, "/logs/") && !rewritten && s.moreDirs == nil { // other directories keep working
 				fs.process.syncFailedAt = s.world.Now()
 			}
