@@ -24,7 +24,7 @@ func (n *Node) newArchive() *archive.Service {
 // features returns the features with which the node registers.
 func (n *Node) features() []metadata.FeatureRange {
 	features := append(api.SupportedFeatures(), metadata.FeatureRange{Name: balance.Feature}, metadata.FeatureRange{Name: agreement.Feature},
-		metadata.FeatureRange{Name: metadata.TrashFeature})
+		metadata.FeatureRange{Name: metadata.TrashFeature}, metadata.FeatureRange{Name: metadata.RacksFeature})
 	if n.o.Bucket == nil {
 		return features
 	}

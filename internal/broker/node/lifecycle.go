@@ -22,6 +22,7 @@ type lifecycle struct {
 	node     *Node
 	loop     loop.Loop
 	interval time.Duration // broker.heartbeat.interval.ms
+	rack     string        // broker.rack
 	// incarnation identifies this process. It is the same in every registration attempt, because the controller may
 	// have accepted an attempt whose response was lost.
 	incarnation [16]byte
@@ -35,6 +36,7 @@ type lifecycle struct {
 	started      bool
 	serving      bool
 	stopped      bool
+	addingRack   bool      // a request of addWithheldRack is in flight
 	refusedSince time.Time // when the controller began rejecting this node; zero if it has not
 	shuttingDown func()    // called when the controlled shutdown is over; nil if none is in progress
 	cancel       func()    // cancels the next heartbeat or registration
@@ -71,6 +73,7 @@ func newLifecycle(n *Node) *lifecycle {
 	for i := range l.incarnation {
 		l.incarnation[i] = byte(n.o.Runtime.Rand().Uint32())
 	}
+	l.rack = n.layers.of(metadata.Empty(), "").String("broker.rack")
 	l.loadRegistration()
 	return l
 }
@@ -95,12 +98,7 @@ func (l *lifecycle) register() {
 		l.registered(notRegistered, err)
 		return
 	}
-	meta := l.node.Directory().Meta()
-	broker := metadata.Broker{ID: l.node.id, BootSequence: uint64(meta.BootSeq), Incarnation: l.incarnation, Endpoints: l.node.o.Endpoints,
-		Rack: l.node.layers.of(metadata.Empty(), "").String("broker.rack"), Directories: []metadata.DirectoryID{metadata.DirectoryID(meta.DirectoryID)},
-		Features: l.node.features(), RaftID: l.node.quorum.ID()}
-	request := controller.RegistrationRequest(controller.Registration{Broker: broker, Cluster: l.node.ClusterID(),
-		PreviousEpoch: l.stored.Epoch, ShutDown: l.stored.ShutDown})
+	request := l.registration(l.rackToRegister())
 	l.node.activeController.Call(request, func(response kmsg.Response, err error) {
 		l.loop.Do(func() {
 			if err != nil {
@@ -110,6 +108,15 @@ func (l *lifecycle) register() {
 			l.registered(controller.RegistrationReply(response.(*kmsg.BrokerRegistrationResponse)))
 		})
 	})
+}
+
+func (l *lifecycle) registration(rack string) *kmsg.BrokerRegistrationRequest {
+	meta := l.node.Directory().Meta()
+	broker := metadata.Broker{ID: l.node.id, BootSequence: uint64(meta.BootSeq), Incarnation: l.incarnation, Endpoints: l.node.o.Endpoints,
+		Rack: rack, Directories: []metadata.DirectoryID{metadata.DirectoryID(meta.DirectoryID)},
+		Features: l.node.features(), RaftID: l.node.quorum.ID()}
+	return controller.RegistrationRequest(controller.Registration{Broker: broker, Cluster: l.node.ClusterID(),
+		PreviousEpoch: l.stored.Epoch, ShutDown: l.stored.ShutDown})
 }
 
 func (l *lifecycle) registered(epoch int64, err error) {
@@ -199,6 +206,7 @@ func (l *lifecycle) heartbeatAnswered(response kmsg.Response, err error) {
 	if err == nil {
 		l.node.disks.fenced.Store(reply.IsFenced)
 		l.confirm(!reply.IsFenced)
+		l.addWithheldRack()
 	}
 	switch {
 	case l.shuttingDown != nil && (err != nil || reply.ShouldShutdown):
@@ -247,6 +255,9 @@ func (l *lifecycle) heartbeatDelay() time.Duration {
 func (l *lifecycle) serve() {
 	l.node.serving.Store(true)
 	l.node.ignored.list() // logs them
+	if l.rackToRegister() != l.rack {
+		l.node.logger.Info("the rack takes effect when the other nodes are upgraded", "rack", l.rack)
+	}
 	if l.ready != nil && l.node.serves() {
 		l.ready()
 	}

@@ -172,7 +172,9 @@ func (r *round) improve() {
 	}
 	budget := placement.NewBudget(r.atOnce() - inProgress)
 	mayMend := func(p *placement.Partition) bool { return p.Owner == placement.Planner && movesUnnoticed(p) }
-	r.plan.MendRacks(placement.Scope{Only: mayMend, Budget: budget})
+	if r.knowsAllRacks() {
+		r.plan.MendRacks(placement.Scope{Only: mayMend, Budget: budget})
+	}
 	recipients := r.nodesWhere(func(n *node) bool { return n.awaitsReplicas && !n.Down && !n.Maintenance })
 	if len(recipients) > 0 {
 		r.fill(recipients, budget)
@@ -186,6 +188,12 @@ func (r *round) improve() {
 	case !r.awaitsPartitions():
 		r.decision.Filled = recipients
 	}
+}
+
+// knowsAllRacks reports whether each node that may keep replicas has a rack. A rolling restart that adds racks can pause between
+// nodes for any length of time, and a move that is planned with some of the racks may have to be made again.
+func (r *round) knowsAllRacks() bool {
+	return !slices.ContainsFunc(r.nodes, func(n *node) bool { return n.Rack == "" && !n.Down && !n.Drained })
 }
 
 // fill gives new nodes their share. Internal and restored topics also get the replicas for which there were too few nodes.

@@ -206,6 +206,30 @@ func TestOnlyThePlannersPartitionsMoveForRacks(t *testing.T) {
 	}
 }
 
+func TestNothingMovesForRacksUntilAllBrokersHaveOne(t *testing.T) {
+	c := newRebalancingCluster(t, 4)
+	c.createPlanned(assigned("t", []int32{1, 2}))
+	addRack := func(id kafka.NodeID, rack string) {
+		before := *c.image().Broker(id)
+		b := c.broker(id)
+		b.Rack = rack
+		if _, err := c.register(b); err != nil {
+			t.Fatal(err)
+		}
+		if after := c.image().Broker(id); after.Rack != rack || after.Epoch != before.Epoch || after.Fenced {
+			t.Errorf("broker %d has changed from %+v to %+v", id, before, after)
+		}
+		c.heartbeats(30, 1, 2, 3, 4)
+	}
+	addRack(1, "a")
+	addRack(2, "a")
+	addRack(3, "b")
+	c.expect(t, c.reassignments())
+	c.mustCreate(topic("meanwhile", 1, 4))
+	addRack(4, "a")
+	c.expect(t, c.reassignments(), "t-0 [1 3 2]+[3]-[2]")
+}
+
 func TestJoinMovesOlderPlacementsButNotChosenOnes(t *testing.T) {
 	c := newRebalancingCluster(t, 1)
 	c.mustCreate(assigned("chosen", slices.Repeat([][]int32{{1}}, 9)...), assigned("older", []int32{1}))

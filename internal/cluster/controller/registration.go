@@ -68,7 +68,7 @@ func (m *machine) register(r Registration) ([]metadata.Record, *kafka.Error) {
 		switch {
 		case b.BootSequence == old.BootSequence && b.Incarnation == old.Incarnation:
 			m.session(old)
-			return nil, nil // a retry
+			return addRack(old, b.Rack), nil // a retry
 		case m.alive(old) && !sameDirectories(&b, old) && (b.RaftID != old.RaftID || b.RaftID == 0):
 			// A process with the same raft id has the same metadata directory: it is the same node, without its logs.
 			return nil, kafka.Errorf(kafka.DuplicateBrokerRegistration,
@@ -107,6 +107,17 @@ func (m *machine) register(r Registration) ([]metadata.Record, *kafka.Error) {
 	delete(m.sessions, b.ID)
 	delete(m.reservations, b.ID)
 	return append(records, &metadata.RegisterBroker{Broker: b}), nil
+}
+
+// addRack returns the record that gives a running broker the rack that it has withheld at first, if there is one. The broker
+// keeps its epoch and its state.
+func addRack(registered *metadata.Broker, rack string) []metadata.Record {
+	if registered.Rack != "" || rack == "" {
+		return nil
+	}
+	b := *registered
+	b.Rack = rack
+	return []metadata.Record{&metadata.RegisterBroker{Broker: b}}
 }
 
 // forgetConfigs returns the records that remove the dynamic configs of a broker. They were meant for an earlier node with

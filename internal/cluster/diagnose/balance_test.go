@@ -14,7 +14,7 @@ func racked(racks string, replicas ...int32) *Snapshot {
 	s := &Snapshot{Time: healthy().Time}
 	balance := &wire.BalanceStatus{Automatic: true}
 	for id, rack := range racks {
-		s.Nodes = append(s.Nodes, Node{ID: int32(id), State: "serving", Rack: strings.Trim(string(rack), "-")})
+		s.Nodes = append(s.Nodes, Node{ID: int32(id), Address: "127.0.0.1:9092", State: "serving", Rack: strings.Trim(string(rack), "-")})
 		balance.Nodes = append(balance.Nodes, wire.NodeBalance{Node: int32(id)})
 	}
 	for _, id := range replicas {
@@ -84,6 +84,21 @@ func TestVotersInOneRack(t *testing.T) {
 func TestNodeWithoutARack(t *testing.T) {
 	expectOnly(t, racked("aa-", 0, 1, 2).voting(0, 1, 2), "rack_missing", "warning: Node 2 has no rack", "broker.rack")
 	expectOnly(t, racked("aab-", 0, 1, 2), "rack_missing") // no spread would help
+}
+
+func TestMoreThanThreeMachinesNeedRacks(t *testing.T) {
+	at := func(racks, address string) *Snapshot {
+		s := racked(racks, 0, 1, 2)
+		s.Nodes[1].Address = address
+		return s
+	}
+	expectOnly(t, at("----", "10.0.0.2:9092"), "no_racks", "warning: The 4 nodes have no racks", "broker.rack", "same name")
+	expectOnly(t, at("------", "gregor-1.gregor:9092"), "no_racks")
+	expectOnly(t, at("---", "10.0.0.2:9092"), "")
+	expectOnly(t, at("aaaaaa", "10.0.0.2:9092").voting(0, 1, 2, 3, 4), "")
+	for _, local := range []string{"127.0.0.2:9092", "[::1]:9092", "localhost:9092"} {
+		expectOnly(t, at("----", local), "")
+	}
 }
 
 func TestHungDiskExplainsItsEffects(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -48,18 +49,43 @@ func (s *Snapshot) fullestRack(ids []int32) (rack string, most int) {
 	return rack, most
 }
 
-// missingRacks reports the nodes without a rack, if others have one.
+// missingRacks reports the nodes without a rack.
 func (s *Snapshot) missingRacks() *Problem {
 	ids := idsOf(s.nodesWhere(func(n *Node) bool { return n.Rack == "" && !n.Unlisted }))
-	if len(ids) == 0 || !slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.Rack != "" }) {
+	if len(ids) == 0 {
 		return nil
+	}
+	if !slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.Rack != "" }) {
+		return s.noRacks(len(ids))
 	}
 	p := s.problem("rack_missing", Warning, Subject{"cluster", ""},
 		Verb(len(ids), "Node ", "Nodes ")+Names(ids)+Verb(len(ids), " has ", " have "), "no rack", "")
 	p.Cause = "Other nodes have one. A node without a rack may be in any of theirs, so the loss of a rack may stop more than it seems."
+	p.addCause("No replica moves to another rack by itself until each node has one.")
 	p.remedy(Remedy{Text: "Restart " + Verb(len(ids), "it", "each of them") + " with --set broker.rack=NAME, and then spread the replicas.",
 		Command: Command("cluster", "spread")})
 	return p
+}
+
+// noRacks reports a cluster whose nodes all lack a rack. Up to three nodes have a replica of each partition anyway, and nodes on
+// one machine fail together whatever their racks are.
+func (s *Snapshot) noRacks(nodes int) *Problem {
+	isElsewhere := func(n Node) bool { return !n.Unlisted && !isLoopback(n.Address) }
+	if nodes <= racksForQuorum || !slices.ContainsFunc(s.Nodes, isElsewhere) {
+		return nil
+	}
+	p := s.problem("no_racks", Warning, Subject{"cluster", ""}, "The "+Count(nodes, "node")+" have ", "no racks", "")
+	p.Cause = "The cluster cannot tell which nodes fail together. The loss of one zone may take two replicas of a partition, " +
+		"or most voters, and stop writes."
+	p.remedy(Remedy{Text: "Restart the nodes one at a time, each with its zone or rack in --set broker.rack=NAME. " +
+		"The replicas then spread by themselves."})
+	p.remedy(Remedy{Text: "If all nodes are in one zone, give them all the same name."})
+	return p
+}
+
+func isLoopback(address string) bool {
+	at, err := netip.ParseAddrPort(address)
+	return err == nil && at.Addr().IsLoopback() || strings.HasPrefix(address, "localhost:")
 }
 
 func (s *Snapshot) votersInOneRack() *Problem {
