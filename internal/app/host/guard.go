@@ -10,7 +10,7 @@ import (
 type Guard struct {
 	Identity      *pki.Identity
 	SASL          bool          // whether clients log in; otherwise, they present a certificate
-	Issuer        *oauth.Issuer // nil unless the listener accepts OAuth tokens
+	Issuers       oauth.Issuers // nil unless the listener accepts OAuth tokens
 	CheckPassword func(func())  // as in api.LoginOptions
 	Open          func() bool   // see Host.Open
 }
@@ -19,7 +19,7 @@ type Guard struct {
 func (h *Host) Guard() *Guard {
 	for _, l := range h.Listeners {
 		if setup.UsesTLS(l.Protocol) && h.TLS.authenticates(l) {
-			return &Guard{h.TLS[l.Name], setup.UsesSASL(l.Protocol), h.logins.sasl[l.Name].issuer, h.logins.passwords.Run, h.Open}
+			return &Guard{h.TLS[l.Name], setup.UsesSASL(l.Protocol), h.logins.sasl[l.Name].issuers, h.logins.passwords.Run, h.Open}
 		}
 	}
 	return nil

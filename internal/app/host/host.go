@@ -126,6 +126,9 @@ func (h *Host) assemble(ctx context.Context, c Config, layers config.Layers) (er
 	if h.logins, err = loadSASL(c.Static, h.Listeners); err != nil {
 		return err
 	}
+	for _, identity := range h.TLS { // any order
+		identity.Reserved = h.logins.reserved
+	}
 	if h.Link, err = newPeerLink(c, layers, h.ports, h.TLS); err != nil {
 		return err
 	}

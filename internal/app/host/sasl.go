@@ -25,7 +25,7 @@ var saslMechanisms = []string{auth.ScramSHA512.String(), auth.ScramSHA256.String
 // saslSettings are the settings of a SASL listener.
 type saslSettings struct {
 	mechanisms []string
-	issuer     *oauth.Issuer            // nil without OAUTHBEARER
+	issuers    oauth.Issuers            // nil without OAUTHBEARER
 	lifetimes  map[string]time.Duration // session lifetimes by mechanism; 0 for no limit
 }
 
@@ -34,17 +34,21 @@ type loginState struct {
 	sasl      map[string]saslSettings // by listener
 	users     chan struct{}           // signalled when users change
 	passwords pki.ProcessorShare      // limits password checks
+	reserved  auth.ReservedNames
 }
 
 // loadSASL reads the settings of all SASL listeners.
 func loadSASL(static config.Static, listens []setup.Listener) (*loginState, error) {
 	all := map[string]saslSettings{}
+	reserved := auth.ReservedNames{ServiceAccounts: slices.ContainsFunc(listens, func(l setup.Listener) bool {
+		return oauth.TrustsKubernetes(static.ForMechanism(l.Name, setup.BearerMechanism))
+	})}
 	for _, l := range listens {
 		if !setup.UsesSASL(l.Protocol) {
 			continue
 		}
-		layers := config.Layers{Static: static.ForMechanism(l.Name, setup.BearerMechanism).Layer()}
-		mechanisms, err := enabledMechanisms(layers, setup.UsesTLS(l.Protocol) || setup.IsLoopback(l.Host))
+		settings := static.ForMechanism(l.Name, setup.BearerMechanism)
+		mechanisms, err := enabledMechanisms(settings, setup.UsesTLS(l.Protocol) || setup.IsLoopback(l.Host))
 		if err != nil {
 			return nil, fmt.Errorf("listener %s: sasl.enabled.mechanisms: %w", l.Name, err)
 		}
@@ -54,23 +58,24 @@ func loadSASL(static config.Static, listens []setup.Listener) (*loginState, erro
 			s.lifetimes[m] = time.Duration(own.Int("connections.max.reauth.ms")) * time.Millisecond
 		}
 		if slices.Contains(mechanisms, setup.BearerMechanism) {
-			if s.issuer, err = oauth.NewIssuer(layers); err != nil {
+			if s.issuers, err = oauth.NewIssuers(settings, reserved); err != nil {
 				return nil, fmt.Errorf("listener %s: %w", l.Name, err)
 			}
 		}
 		all[l.Name] = s
 	}
-	return &loginState{all, make(chan struct{}, 1), pki.NewProcessorShare()}, nil
+	return &loginState{all, make(chan struct{}, 1), pki.NewProcessorShare(), reserved}, nil
 }
 
 // enabledMechanisms returns the configured mechanisms, or all safe ones by default. The private argument says whether
 // the listener's connections are safe from eavesdropping, because they use TLS or the loopback interface.
-func enabledMechanisms(l config.Layers, private bool) ([]string, error) {
+func enabledMechanisms(settings config.Static, private bool) ([]string, error) {
+	l := config.Layers{Static: settings.Layer()}
 	if l.Values(config.BrokerKey("sasl.enabled.mechanisms"), false)[0].Source == config.FromDefault {
 		switch {
 		case !private:
 			return saslMechanisms[:2], nil
-		case l.String("sasl.oauthbearer.expected.issuer") == "":
+		case !oauth.Configured(settings):
 			return saslMechanisms[:3], nil
 		}
 		return saslMechanisms, nil

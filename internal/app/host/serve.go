@@ -62,8 +62,8 @@ func (h *Host) serve(ctx context.Context) error {
 		go h.logins.watchUsers(h.closing, h.Server.CloseRevoked)
 	}
 	for _, s := range h.logins.sasl { // any order
-		if s.issuer != nil {
-			go s.issuer.Watch(h.closing, h.Config.Logger)
+		for _, issuer := range s.issuers {
+			go issuer.Watch(h.closing, h.Config.Logger)
 		}
 	}
 	h.Node.OnHungRequests(func(nodes bool) { h.Server.CloseOverdue(hungRequestGrace, nodes) })
@@ -126,7 +126,7 @@ func (h *Host) accept() error {
 		}
 		if s, ok := h.logins.sasl[name]; ok {
 			socket = &saslListener{socket, h.Node.API, &api.LoginOptions{
-				Mechanisms: s.mechanisms, CheckPassword: h.logins.passwords.Run, CheckToken: s.issuer.Check, Lifetimes: s.lifetimes, Nonce: nonce,
+				Mechanisms: s.mechanisms, CheckPassword: h.logins.passwords.Run, CheckToken: s.issuers.Check, Lifetimes: s.lifetimes, Nonce: nonce,
 			}}
 		}
 		if err := h.Server.Serve(name, socket); err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/broker/node"
 	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/security/oauth"
 )
 
 // finish checks the settings of a node, in which those of the block are merged. It returns an error if the node would
@@ -142,7 +143,7 @@ func (b *imageBlock) checkUsers(listens []Listener) error {
 // checkFirstUser returns an error if nobody could connect to a new cluster to create its first user.
 func (b *imageBlock) checkFirstUser(static config.Static, listens []Listener) error {
 	needsNoUser := func(l Listener) bool {
-		return !UsesSASL(l.Protocol) || static.ForMechanism(l.Name, BearerMechanism)["sasl.oauthbearer.expected.issuer"] != ""
+		return !UsesSASL(l.Protocol) || oauth.Configured(static.ForMechanism(l.Name, BearerMechanism))
 	}
 	if b.listens(UsesSASL) && !slices.ContainsFunc(listens, needsNoUser) {
 		return errors.New(b.sources["listeners"] + "all listeners require a login, but a new cluster has no users: " + createUsers)

@@ -194,6 +194,7 @@ const BearerMechanism = "OAUTHBEARER"
 func CheckSecurityKeys(static config.Static, listens []Listener) error {
 	for _, key := range slices.Sorted(maps.Keys(static)) {
 		name, rest := config.SplitListenerKey(key)
+		_, rest = config.SplitIssuerKey(rest)
 		k := config.BrokerKey(rest)
 		isTLS, uses, protocols := strings.HasPrefix(rest, "ssl."), UsesTLS, "SSL or SASL_SSL"
 		if !isTLS {

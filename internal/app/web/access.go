@@ -129,12 +129,12 @@ func (a *httpAccess) login(w http.ResponseWriter, r *http.Request) (*server.Peer
 
 // headerLogin returns the user in the Authorization header. If it returns "", it has written an error response.
 func (a *httpAccess) headerLogin(w http.ResponseWriter, r *http.Request, c *httpConn) string {
-	if token, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer "); ok && a.Issuer != nil {
-		user, end, err := a.Issuer.Check(token)
-		if c.login, c.tokenEnd = nil, end; err != nil {
+	if token, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer "); ok && a.Issuers != nil {
+		bearer, err := a.Issuers.Check(token)
+		if c.login, c.tokenEnd = nil, bearer.End; err != nil {
 			a.refuseLogin(w, r, c, err)
 		}
-		return user
+		return bearer.User
 	}
 	user, password, given := r.BasicAuth()
 	if !given {

@@ -25,6 +25,7 @@ import (
 // node no memory.
 type providerLogin struct {
 	*httpAccess
+	issuer *oauth.Issuer
 	logger *slog.Logger
 	client string
 	urls   atomic.Pointer[oauth.URLs] // nil until they are needed
@@ -39,9 +40,10 @@ func newProviderLogin(a *httpAccess, l config.Layers, logger *slog.Logger) (*pro
 	p := &providerLogin{httpAccess: a, logger: logger, client: l.String("console.oidc.client.id"), asking: make(chan struct{}, 4)}
 	if p.client == "" {
 		return nil, nil
-	} else if a == nil || a.Issuer == nil {
+	} else if a == nil || a.Issuers == nil || a.Issuers[0].Label() != "default" {
 		return nil, errors.New("console.oidc.client.id needs a SASL_SSL listener that accepts OAUTHBEARER: set sasl.oauthbearer.expected.issuer")
 	}
+	p.issuer = a.Issuers[0]
 	secret, err := textfile.Read(l.String("console.oidc.client.secret.file"), textfile.Password)
 	if p.providerSecret = strings.TrimSpace(secret); p.providerSecret == "" {
 		return nil, errors.Join(errors.New("console.oidc.client.secret.file must name a file with the client's secret"), err)
@@ -51,7 +53,7 @@ func newProviderLogin(a *httpAccess, l config.Layers, logger *slog.Logger) (*pro
 
 func (p *providerLogin) register(h *httpHost) {
 	h.handle("GET /login/provider", 0, func(w http.ResponseWriter, _ *http.Request) { // for the login page
-		_ = json.NewEncoder(w).Encode(map[string]string{"issuer": p.Issuer.Rules.Issuer})
+		_ = json.NewEncoder(w).Encode(map[string]string{"issuer": p.issuer.Rules.Issuer})
 	})
 	h.handle("GET /login/start", 0, p.start)
 	h.handle("GET /login/callback", 0, p.finish)
@@ -73,7 +75,7 @@ func (p *providerLogin) discover(ctx context.Context) (*oauth.URLs, error) {
 		return urls, nil
 	}
 	err := p.ask(ctx, func() error {
-		urls, err := p.Issuer.Discover(ctx)
+		urls, err := p.issuer.Discover(ctx)
 		if err == nil {
 			if err = oauth.CheckURL(urls.AuthorizeURL); err == nil {
 				p.urls.Store(&urls)
@@ -167,7 +169,7 @@ func (p *providerLogin) userOf(r *http.Request, verifier string) (string, error)
 		ID string `json:"id_token"`
 	}
 	if err := p.ask(r.Context(), func() error {
-		text, err := oauth.Ask(request)
+		text, err := p.issuer.Ask(request)
 		if err != nil {
 			return err
 		}
@@ -175,8 +177,8 @@ func (p *providerLogin) userOf(r *http.Request, verifier string) (string, error)
 	}); err != nil {
 		return "", err
 	}
-	rules := p.Issuer.Rules
+	rules := p.issuer.Rules
 	rules.Audience = []string{p.client}
-	user, _, err := p.Issuer.CheckWith(&rules, tokens.ID)
-	return user, err
+	bearer, err := p.issuer.CheckWith(rules, tokens.ID)
+	return bearer.User, err
 }

@@ -139,6 +139,10 @@ type API struct {
 	Stats     Stats
 	// Certificates is set by the process that holds the node's certificates.
 	Certificates atomic.Pointer[func() wire.CertificateHealth]
+	// Problems is set by the process that runs the node.
+	Problems atomic.Pointer[func() []wire.HostProblem]
+	// Reserved is set before the first client connects.
+	Reserved auth.ReservedNames
 	// Connectors is set by the process that runs the node's connectors.
 	Connectors atomic.Pointer[ConnectorStates]
 	// Diagnostics is set by the process that has the node's log and metrics.

@@ -25,9 +25,9 @@ type LoginOptions struct {
 	// CheckPassword runs check and returns once it has finished. A check takes a few milliseconds of CPU time, so
 	// CheckPassword may first wait for other checks to finish.
 	CheckPassword func(check func())
-	// CheckToken verifies an OAuth token and returns the user name and the token's expiry time. It may block while the
-	// provider's keys are refreshed.
-	CheckToken func(token string) (user string, end time.Time, err error)
+	// CheckToken verifies an OAuth token and returns the client that it describes. It may block while the provider's keys
+	// are refreshed.
+	CheckToken func(token string) (auth.Bearer, error)
 	// Lifetimes maps each mechanism to how long its logins stay valid. Mechanisms without an entry have no limit.
 	Lifetimes map[string]time.Duration
 	// Nonce returns random bytes that clients cannot predict.
@@ -118,6 +118,9 @@ func (l *Login) succeed(c claim) error {
 	}
 	if c.user == auth.Anonymous.Name { // this user is often made a super user, to let nodes connect without a login
 		return fmt.Errorf("the user name %s is reserved for clients that do not log in", c.user)
+	}
+	if err := l.api.Reserved.Check(c.user); err != nil && c.credential != nil {
+		return err
 	}
 	l.proved.Store(&c)
 	if l.Revoked() { // the user or token may have been removed since the login began
@@ -329,12 +332,12 @@ func (l *Login) bearer(message []byte) (response []byte, err error) {
 	if err != nil {
 		return nil, err
 	}
-	user, end, err := l.options.CheckToken(token)
-	if err == nil && identity != "" && identity != user {
+	bearer, err := l.options.CheckToken(token)
+	if err == nil && identity != "" && identity != bearer.User {
 		err = auth.ErrOtherUser
 	}
 	if err == nil {
-		err = l.succeed(claim{user: user, end: end})
+		err = l.succeed(claim{user: bearer.User, end: bearer.End})
 	}
 	if err != nil {
 		l.refused = err

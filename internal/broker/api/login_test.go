@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -27,7 +26,7 @@ func FuzzLogin(f *testing.F) {
 	options := &api.LoginOptions{
 		Mechanisms:    []string{"PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"},
 		CheckPassword: func(func()) {}, // no password matches, and a check would take too long
-		CheckToken:    func(string) (string, time.Time, error) { return "", time.Time{}, errors.New("invalid token") },
+		CheckToken:    func(string) (auth.Bearer, error) { return auth.Bearer{}, errors.New("invalid token") },
 		Nonce:         func() (n [auth.NonceSize]byte) { return n },
 	}
 	sequence := func(frames ...[]byte) {

@@ -23,6 +23,9 @@ func (a *API) health() wire.Health {
 	if a.Ignored != nil {
 		h.Ignored = a.Ignored()
 	}
+	if report := a.Problems.Load(); report != nil {
+		h.Problems = (*report)()
+	}
 	if report := a.Certificates.Load(); report != nil {
 		h.Certificates = new((*report)())
 	}

@@ -49,6 +49,9 @@ func (s *Snapshot) Problems() []Problem {
 		for _, rule := range nodeRules {
 			add(rule(n))
 		}
+		for _, p := range s.hostProblems(n) {
+			add(p)
+		}
 	}
 	add(s.authority())
 	add(s.rotation())

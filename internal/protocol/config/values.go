@@ -276,6 +276,11 @@ func (s Static) Check() (notices []string, err error) {
 				return nil, UnknownKey(name, keysOfListener(listener))
 			}
 		}
+		if issuer, own := SplitIssuerKey(name); issuer != "" {
+			if k, err = namedIssuerKey(issuer, own); err != nil {
+				return nil, err
+			}
+		}
 		if k == nil {
 			switch {
 			case strings.HasSuffix(name, ".oauthbearer.sasl.jaas.config"):

@@ -71,6 +71,21 @@ type Health struct {
 	Hung []HungDisk `json:"hung,omitempty"`
 	// Saturated lists the node's disks that limit its producers.
 	Saturated []SaturatedDisk `json:"saturated,omitempty"`
+	// Problems are those of the process around the node, such as a service that it cannot reach.
+	Problems []HostProblem `json:"problems,omitempty"`
+}
+
+// HostProblem is a problem that a node describes itself, because no other node's view is needed to judge it.
+type HostProblem struct {
+	Kind     string `json:"kind"`           // such as issuer_keys
+	Name     string `json:"name,omitempty"` // tells apart a node's problems of one kind
+	Critical bool   `json:"critical,omitempty"`
+	// State and Detail follow "Node 1" in a sentence without a full stop.
+	State  string `json:"state"`
+	Detail string `json:"detail,omitempty"`
+	// Cause and Remedy are full sentences.
+	Cause  string `json:"cause"`
+	Remedy string `json:"remedy"`
 }
 
 // SaturatedDisk is a log directory whose disk has been at its limit for the last WindowMs.

@@ -21,6 +21,18 @@ type TokenRules struct {
 	Audience  []string      // a token must name at least one of these audiences
 	UserClaim string        // the claim that holds the user name, such as "sub"
 	Skew      time.Duration // the allowed clock skew between the provider and this node
+
+	GroupClaim GroupClaim
+	// Prefix goes before the names of the user and the groups. Without one, they must not be Reserved.
+	Prefix   string
+	Reserved ReservedNames
+}
+
+// Bearer is the client that a valid token describes.
+type Bearer struct {
+	User   string
+	Groups Groups
+	End    time.Time // when the token expires, extended by the allowed skew
 }
 
 // TokenKeys are the public keys of an OAuth provider.
@@ -38,6 +50,9 @@ func (k ignoredKey) String() string {
 
 // ErrTokenKey is returned when no known key verifies a token's signature. The provider may have rotated its keys.
 var ErrTokenKey = errors.New("the token is not signed with a key from the OAuth provider")
+
+// ErrTokenIssuer is returned when a known key has signed a token, but the token names another issuer.
+var ErrTokenIssuer = errors.New("the token's issuer")
 
 // tokenAlgorithms are the accepted signature algorithms. All of them are asymmetric. With a symmetric algorithm, an
 // attacker could use the public key to sign tokens.
@@ -108,43 +123,83 @@ func parseTokenKey(text []byte) (key jose.JSONWebKey, err error) {
 	return jose.JSONWebKey{KeyID: id}, err
 }
 
-// Verify checks a token. It returns the user name and the token's expiry time, extended by the allowed skew.
-func (r *TokenRules) Verify(token string, keys TokenKeys, now time.Time) (user string, end time.Time, err error) {
+var (
+	errNotJWT = errors.New("the token is not a signed JWT, or uses an algorithm that is not allowed")
+	errClaims = errors.New("the token has invalid claims")
+)
+
+// PeekToken returns two claims of a token without verifying it. They are only good for choosing the rules and the keys.
+func PeekToken(token string) (issuer, subject string, err error) {
 	parsed, err := jwt.ParseSigned(token, tokenAlgorithms)
 	if err != nil {
-		return "", end, errors.New("the token is not a signed JWT, or uses an algorithm that is not allowed")
+		return "", "", errNotJWT
+	}
+	var claims jwt.Claims
+	if err := parsed.UnsafeClaimsWithoutVerification(&claims); err != nil {
+		return "", "", errClaims
+	}
+	return claims.Issuer, claims.Subject, nil
+}
+
+// Verify checks a token, and returns the client that it describes.
+func (r *TokenRules) Verify(token string, keys TokenKeys, now time.Time) (Bearer, error) {
+	parsed, err := jwt.ParseSigned(token, tokenAlgorithms)
+	if err != nil {
+		return Bearer{}, errNotJWT
 	}
 	if !keys.verify(parsed) {
 		for _, key := range keys.ignored {
 			if key.id == parsed.Headers[0].KeyID {
-				return "", end, fmt.Errorf("%w; %v", ErrTokenKey, key)
+				return Bearer{}, fmt.Errorf("%w; %v", ErrTokenKey, key)
 			}
 		}
-		return "", end, ErrTokenKey
+		return Bearer{}, ErrTokenKey
 	}
 	var claims jwt.Claims
 	var all map[string]any
 	if err := parsed.UnsafeClaimsWithoutVerification(&claims, &all); err != nil { // the signature has been verified
-		return "", end, errors.New("the token has invalid claims")
+		return Bearer{}, errClaims
 	}
 	if claims.Expiry == nil || claims.IssuedAt == nil {
-		return "", end, errors.New("the token lacks the exp or iat claim")
+		return Bearer{}, errors.New("the token lacks the exp or iat claim")
+	}
+	audience := claims.Audience
+	// An access token from Amazon Cognito has no audience, and names its client instead. In the tokens of other
+	// providers, client_id does not say whom the token is for.
+	if client, ok := all["client_id"].(string); ok && len(audience) == 0 && all["token_use"] == "access" {
+		audience = jwt.Audience{client}
 	}
 	switch err := claims.ValidateWithLeeway(jwt.Expected{Time: now}, r.Skew); {
 	case r.Issuer == "" || claims.Issuer != r.Issuer:
-		return "", end, fmt.Errorf("the token's issuer is %.100q, want %q", claims.Issuer, r.Issuer)
-	case !r.hasAudience(claims.Audience):
-		return "", end, fmt.Errorf("the token's audience is %.100q, want one of %q", []string(claims.Audience), r.Audience)
+		return Bearer{}, fmt.Errorf("%w is %.100q, want %q", ErrTokenIssuer, claims.Issuer, r.Issuer)
+	case !r.hasAudience(audience):
+		return Bearer{}, fmt.Errorf("the token's audience is %.100q, want one of %q", []string(audience), r.Audience)
 	case errors.Is(err, jwt.ErrExpired):
-		return "", end, errors.New("the token has expired")
+		return Bearer{}, errors.New("the token has expired")
 	case err != nil:
-		return "", end, errors.New("the token is not valid yet")
+		return Bearer{}, errors.New("the token is not valid yet")
 	}
-	user, _ = all[r.UserClaim].(string)
+	return r.bearer(all, claims.Expiry.Time().Add(r.Skew))
+}
+
+// bearer returns the user and the groups in verified claims.
+func (r *TokenRules) bearer(claims map[string]any, end time.Time) (Bearer, error) {
+	user, _ := claims[r.UserClaim].(string)
 	if strings.TrimSpace(user) == "" || len(user) > maxTokenUser || strings.ContainsFunc(user, unicode.IsControl) {
-		return "", end, fmt.Errorf("the token has no valid user name in the %s claim", r.UserClaim)
+		return Bearer{}, fmt.Errorf("the token has no valid user name in the %s claim", r.UserClaim)
 	}
-	return user, claims.Expiry.Time().Add(r.Skew), nil
+	groups, err := r.GroupClaim.Read(claims, r.Prefix)
+	if err != nil {
+		return Bearer{}, err
+	}
+	if r.Prefix == "" {
+		for _, name := range append(groups.Names(), user) {
+			if err := r.Reserved.Check(name); err != nil {
+				return Bearer{}, err
+			}
+		}
+	}
+	return Bearer{User: r.Prefix + user, Groups: groups, End: end}, nil
 }
 
 // verify reports whether one of the keys verifies a token's signature.

@@ -111,7 +111,8 @@ func TestTokens(t *testing.T) {
 		"HMAC with known key":  {signToken(t, jose.HS256, []byte("secret, but 32 bytes or longer.."), "symmetric", base), "not a signed JWT"},
 		"empty":                {"", "not a signed JWT"},
 	} {
-		user, end, err := rules.Verify(c.token, keys, tokenTime)
+		bearer, err := rules.Verify(c.token, keys, tokenTime)
+		user, end := bearer.User, bearer.End
 		if c.want == "" && (err != nil || user != "alice" || !end.After(tokenTime)) || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want) || user != "") {
 			t.Errorf("%s: user %q until %v, %v", name, user, end, err)
 		}
@@ -119,7 +120,7 @@ func TestTokens(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	if _, _, err := (&TokenRules{UserClaim: "sub"}).Verify(sign(with("iss", nil)), keys, tokenTime); err == nil {
+	if _, err := (&TokenRules{UserClaim: "sub"}).Verify(sign(with("iss", nil)), keys, tokenTime); err == nil {
 		t.Error("rules without an issuer accepted a token")
 	}
 	small, err := jose.JSONWebKey{Key: &rsa.PublicKey{N: new(big.Int).SetBit(big.NewInt(1), minRSABits-2, 1), E: 65537}}.MarshalJSON()
@@ -175,8 +176,8 @@ func FuzzBearer(f *testing.F) {
 			return
 		}
 		rules := TokenRules{Issuer: "i", Audience: []string{"a"}, UserClaim: "sub"}
-		if user, _, err := rules.Verify(token, keys, tokenTime); err == nil {
-			t.Errorf("accepted a token for %q without a valid signature", user)
+		if bearer, err := rules.Verify(token, keys, tokenTime); err == nil {
+			t.Errorf("accepted a token for %q without a valid signature", bearer.User)
 		}
 	})
 }
@@ -202,10 +203,10 @@ func TestSloppyKeys(t *testing.T) {
 	}
 	rules := TokenRules{Issuer: "issuer", Audience: []string{"kafka"}, UserClaim: "sub"}
 	claims := map[string]any{"iss": "issuer", "aud": "kafka", "sub": "alice", "iat": tokenTime.Unix(), "exp": tokenTime.Unix() + 60}
-	if user, _, err := rules.Verify(signToken(t, jose.RS256, private, "padded", claims), keys, tokenTime); user != "alice" {
-		t.Errorf("got %q, %v", user, err)
+	if bearer, err := rules.Verify(signToken(t, jose.RS256, private, "padded", claims), keys, tokenTime); bearer.User != "alice" {
+		t.Errorf("got %q, %v", bearer.User, err)
 	}
-	_, _, err = rules.Verify(signToken(t, jose.RS256, private, "short", claims), keys, tokenTime)
+	_, err = rules.Verify(signToken(t, jose.RS256, private, "short", claims), keys, tokenTime)
 	if !errors.Is(err, ErrTokenKey) || !strings.Contains(err.Error(), `the key "short" is ignored: it has 1024 bits`) {
 		t.Errorf("got %v", err)
 	}

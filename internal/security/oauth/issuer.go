@@ -13,24 +13,33 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/base/textfile"
-	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/security/auth"
 )
 
-// Issuer is the OAuth provider whose tokens a listener accepts. One goroutine fetches the provider's keys. Logins
+// Issuer is an OAuth provider whose tokens a listener accepts. One goroutine fetches the provider's keys. Logins
 // use the most recently fetched keys. If a token is signed with an unknown key, the login requests a refresh and waits
 // briefly. This lets the provider rotate its keys. The goroutine pauses between fetches, so clients with invalid tokens
 // cannot make it flood the provider with requests.
 type Issuer struct {
+	Name       string // "" for the default issuer and for Kubernetes
 	Rules      auth.TokenRules
+	cluster    *kubernetes   // nil unless the tokens are those of service accounts; then Rules has no Issuer
+	caFile     string        // "" to trust the system's CAs
 	keysURL    string        // the provider's JWKS URL; "" to use discovery
 	interval   time.Duration // between regular fetches
 	pause, max time.Duration // minimum delay between fetches; doubles up to max while the keys are unchanged
 	wanted     chan struct{} // signalled when a login needs newer keys
 
 	mu      sync.Mutex // guards the fields below
-	keys    auth.TokenKeys
+	signer  signer
+	failure error         // of the last fetch
 	fetched chan struct{} // closed after the next fetch
+}
+
+// signer is the result of a fetch.
+type signer struct {
+	issuer string // the iss claim; "" before the first fetch
+	keys   auth.TokenKeys
 }
 
 const (
@@ -41,74 +50,71 @@ const (
 	maxFetched   = 1 << 20
 )
 
-// NewIssuer returns the provider described by a listener's settings. If the provider's keys are in a local file,
-// it loads them immediately.
-func NewIssuer(l config.Layers) (*Issuer, error) {
-	ms := func(key string) time.Duration { return time.Duration(l.Int(key)) * time.Millisecond }
-	t := &Issuer{
-		Rules: auth.TokenRules{Issuer: l.String("sasl.oauthbearer.expected.issuer"), Audience: l.List("sasl.oauthbearer.expected.audience"),
-			UserClaim: l.String("sasl.oauthbearer.sub.claim.name"), Skew: time.Duration(l.Int("sasl.oauthbearer.clock.skew.seconds")) * time.Second},
-		keysURL: l.String("sasl.oauthbearer.jwks.endpoint.url"), interval: ms("sasl.oauthbearer.jwks.endpoint.refresh.ms"),
-		pause: ms("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms"), max: ms("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms"),
-		wanted: make(chan struct{}, 1), fetched: make(chan struct{}),
+// Label names the issuer in logs, metrics and problems.
+func (t *Issuer) Label() string {
+	switch {
+	case t.cluster != nil:
+		return "kubernetes"
+	case t.Name == "":
+		return "default"
 	}
-	if t.Rules.Issuer == "" || len(t.Rules.Audience) == 0 {
-		return nil, errors.New("OAUTHBEARER needs sasl.oauthbearer.expected.issuer and sasl.oauthbearer.expected.audience: set them to the tokens' iss and aud claims")
-	}
-	if skew := l.Int("sasl.oauthbearer.clock.skew.seconds"); skew < 0 || skew > 3600 {
-		return nil, fmt.Errorf("invalid sasl.oauthbearer.clock.skew.seconds %d: must be from 0 to 3600", skew)
-	}
-	for _, key := range []string{"refresh.ms", "retry.backoff.ms", "retry.backoff.max.ms"} {
-		if key = "sasl.oauthbearer.jwks.endpoint." + key; l.Int(key) < 1 {
-			return nil, fmt.Errorf("invalid %s %d: must be at least 1", key, l.Int(key))
-		}
-	}
-	if class := l.String("sasl.server.callback.handler.class"); class != "" && !strings.HasSuffix(class, ".OAuthBearerValidatorCallbackHandler") {
-		return nil, fmt.Errorf("sasl.server.callback.handler.class=%s is not supported: remove the setting", class)
-	}
-	if file, ok := strings.CutPrefix(t.keysURL, "file:"); ok {
-		_, err := t.load(context.Background())
-		if err != nil {
-			err = fmt.Errorf("sasl.oauthbearer.jwks.endpoint.url: %s: %w", file, err)
-		}
-		return t, err
-	}
-	first, key := t.keysURL, "sasl.oauthbearer.jwks.endpoint.url"
-	if first == "" {
-		first, key = t.Rules.Issuer, "sasl.oauthbearer.expected.issuer"
-	}
-	if err := CheckURL(first); err != nil {
-		return nil, fmt.Errorf("%s: %w", key, err)
-	}
-	return t, nil
+	return "issuer." + t.Name
 }
 
-// Check verifies a token, as described for api.LoginOptions.CheckToken.
-func (t *Issuer) Check(token string) (user string, end time.Time, err error) {
-	return t.CheckWith(&t.Rules, token)
+// URL returns the iss claim of the provider, or the address of the API server.
+func (t *Issuer) URL() string {
+	if t.cluster != nil {
+		return t.cluster.server
+	}
+	return t.Rules.Issuer
 }
 
-// CheckWith is like Check, but applies other rules.
-func (t *Issuer) CheckWith(rules *auth.TokenRules, token string) (user string, end time.Time, err error) {
+// State reports whether any fetch of the keys has succeeded, and returns the error of the last one.
+func (t *Issuer) State() (hasKeys bool, failure error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.signer.issuer != "", t.failure
+}
+
+// CheckWith verifies a token with the given rules. If it does not know the token's key, it waits briefly for newer keys.
+func (t *Issuer) CheckWith(rules auth.TokenRules, token string) (auth.Bearer, error) {
 	timeout := time.NewTimer(maxKeyWait)
 	defer timeout.Stop()
 	for {
-		t.mu.Lock()
-		keys, fetched := t.keys, t.fetched
-		t.mu.Unlock()
-		user, end, err = rules.Verify(token, keys, time.Now())
+		bearer, fetched, err := t.verify(rules, token)
 		if !errors.Is(err, auth.ErrTokenKey) {
-			return user, end, err
+			return bearer, err
 		}
-		select {
-		case t.wanted <- struct{}{}:
-		default:
-		}
+		t.wake()
 		select {
 		case <-fetched:
 		case <-timeout.C:
-			return "", end, err
+			if _, failure := t.State(); failure != nil {
+				err = fmt.Errorf("%w; the node cannot fetch the keys: %v", err, failure)
+			}
+			return auth.Bearer{}, err
 		}
+	}
+}
+
+// verify checks a token with the current keys. The channel is closed after the next fetch.
+func (t *Issuer) verify(rules auth.TokenRules, token string) (auth.Bearer, <-chan struct{}, error) {
+	t.mu.Lock()
+	signer, fetched := t.signer, t.fetched
+	t.mu.Unlock()
+	rules.Issuer = signer.issuer
+	bearer, err := rules.Verify(token, signer.keys, time.Now())
+	if t.cluster != nil && errors.Is(err, auth.ErrTokenIssuer) { // a cluster can change its issuer and keep its keys
+		t.wake()
+	}
+	return bearer, fetched, err
+}
+
+// wake asks for a fetch.
+func (t *Issuer) wake() {
+	select {
+	case t.wanted <- struct{}{}:
+	default:
 	}
 }
 
@@ -119,7 +125,7 @@ func (t *Issuer) Watch(closing <-chan struct{}, logger *slog.Logger) {
 		<-closing
 		cancel()
 	}()
-	logger = logger.With("issuer", t.Rules.Issuer)
+	logger = logger.With("issuer", t.URL())
 	pause, failing := t.pause, false
 	for {
 		changed, err := t.load(ctx)
@@ -167,19 +173,27 @@ func sleep(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
 
 // load fetches the keys once, and reports whether they have changed. After an error, the old keys stay valid.
 func (t *Issuer) load(ctx context.Context) (changed bool, err error) {
-	keys, err := t.fetch(ctx)
+	signer, err := t.fetch(ctx)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if err == nil {
-		changed = !reflect.DeepEqual(keys, t.keys)
-		t.keys = keys
+	if t.failure = err; err == nil {
+		changed = !reflect.DeepEqual(signer, t.signer)
+		t.signer = signer
 	}
 	close(t.fetched)
 	t.fetched = make(chan struct{})
 	return changed, err
 }
 
-func (t *Issuer) fetch(ctx context.Context) (keys auth.TokenKeys, err error) {
+func (t *Issuer) fetch(ctx context.Context) (signer, error) {
+	if t.cluster != nil {
+		return t.cluster.fetch(ctx)
+	}
+	keys, err := t.fetchKeys(ctx)
+	return signer{t.Rules.Issuer, keys}, err
+}
+
+func (t *Issuer) fetchKeys(ctx context.Context) (keys auth.TokenKeys, err error) {
 	if file, ok := strings.CutPrefix(t.keysURL, "file:"); ok {
 		text, err := textfile.Read(strings.TrimPrefix(file, "//"), textfile.Decode)
 		if err != nil {
@@ -195,7 +209,7 @@ func (t *Issuer) fetch(ctx context.Context) (keys auth.TokenKeys, err error) {
 		}
 		keysURL = provider.KeysURL
 	}
-	text, err := download(ctx, keysURL)
+	text, err := t.download(ctx, keysURL)
 	if err != nil {
 		return keys, err
 	}

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/security/oauth/oauthtest"
 )
 
@@ -15,14 +15,14 @@ func TestUnknownKeysCauseFewFetches(t *testing.T) {
 	p := oauthtest.StartProvider(t)
 	static := p.Settings()
 	static["sasl.oauthbearer.jwks.endpoint.retry.backoff.ms"] = "3600000"
-	issuer, err := NewIssuer(config.Layers{Static: static.Layer()})
+	issuers, err := NewIssuers(static, auth.ReservedNames{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	closing := make(chan struct{})
 	defer close(closing)
-	go issuer.Watch(closing, slog.New(slog.DiscardHandler))
-	if _, _, err := issuer.Check(p.Token(t, "kafka", time.Hour)); err != nil {
+	go issuers[0].Watch(closing, slog.New(slog.DiscardHandler))
+	if _, err := issuers.Check(p.Token(t, "kafka", time.Hour)); err != nil {
 		t.Fatal(err)
 	}
 	p.Rotate("unknown")
@@ -30,7 +30,7 @@ func TestUnknownKeysCauseFewFetches(t *testing.T) {
 	var logins sync.WaitGroup
 	for range 2000 {
 		logins.Go(func() {
-			if _, _, err := issuer.Check(token); err == nil {
+			if _, err := issuers.Check(token); err == nil {
 				t.Error("accepted a token signed with an unknown key")
 			}
 		})

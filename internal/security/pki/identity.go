@@ -19,7 +19,8 @@ import (
 // connects to other nodes.
 type Identity struct {
 	Listener string
-	Rules    auth.NameRules // turn the subjects of client certificates into user names
+	Rules    auth.NameRules     // turn the subjects of client certificates into user names
+	Reserved auth.ReservedNames // user names that no certificate can have
 	Current  atomic.Pointer[tls.Config]
 
 	settings tlsSettings

@@ -123,6 +123,9 @@ func (c *Conn) authenticate() (kind, name string, err error) {
 	if name == auth.Anonymous.Name { // often a super user, because nodes without TLS connect as this user
 		return "", "", fmt.Errorf("the client certificate %q must not map to user %s", subject, name)
 	}
+	if err := c.identity.Reserved.Check(name); err != nil {
+		return "", "", fmt.Errorf("the client certificate %q: %w", subject, err)
+	}
 	return "", name, nil
 }
 

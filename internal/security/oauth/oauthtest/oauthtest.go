@@ -8,6 +8,7 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"sync"
@@ -25,13 +26,14 @@ type provider struct {
 	*httptest.Server
 	mu                       sync.Mutex
 	key                      jose.JSONWebKey // private
+	claims                   map[string]any
 	down                     bool
 	fetches, running, atOnce int
 }
 
 // StartProvider starts a provider for the duration of a test.
 func StartProvider(t *testing.T) *provider {
-	p := &provider{}
+	p := &provider{claims: map[string]any{}}
 	p.Rotate("first")
 	mux := http.NewServeMux()
 	mux.HandleFunc("/.well-known/openid-configuration", func(w http.ResponseWriter, r *http.Request) {
@@ -93,6 +95,14 @@ func (p *provider) SetDown(down bool) {
 	p.down = down
 }
 
+// SetClaims adds claims to all later access tokens and ID tokens, or replaces their usual ones.
+func (p *provider) SetClaims(claims map[string]any) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	clear(p.claims)
+	maps.Copy(p.claims, claims)
+}
+
 // Token returns a token for alice that expires after the given lifetime. A negative lifetime gives a token that has
 // already expired.
 func (p *provider) Token(t *testing.T, audience string, lifetime time.Duration) string {
@@ -105,7 +115,7 @@ func (p *provider) Token(t *testing.T, audience string, lifetime time.Duration) 
 	}
 	now := time.Now()
 	token, err := jwt.Signed(signer).Claims(jwt.Claims{Issuer: p.URL, Audience: []string{audience}, Subject: "alice",
-		IssuedAt: jwt.NewNumericDate(now), Expiry: jwt.NewNumericDate(now.Add(lifetime))}).Serialize()
+		IssuedAt: jwt.NewNumericDate(now), Expiry: jwt.NewNumericDate(now.Add(lifetime))}).Claims(p.claims).Serialize()
 	if err != nil {
 		t.Fatal(err)
 	}
