@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -78,7 +79,27 @@ func describeUsers(req *kmsg.DescribeUserSCRAMCredentialsRequest, image *metadat
 
 // handleAlterUserScramCredentials creates and deletes users, and changes their passwords (KIP-554).
 func handleAlterUserScramCredentials(a *API, r *request) {
-	a.Controller.AlterUserScramCredentials(r.body.(*kmsg.AlterUserSCRAMCredentialsRequest), func(resp *kmsg.AlterUserSCRAMCredentialsResponse) {
+	req := *r.body.(*kmsg.AlterUserSCRAMCredentialsRequest)
+	refused := a.takeReservedUsers(&req)
+	a.Controller.AlterUserScramCredentials(&req, func(resp *kmsg.AlterUserSCRAMCredentialsResponse) {
+		resp.Results = append(resp.Results, refused...)
 		r.replyApplied(resp)
 	})
+}
+
+// takeReservedUsers removes the users who could never log in with their new password, and returns their results.
+func (a *API) takeReservedUsers(req *kmsg.AlterUserSCRAMCredentialsRequest) (refused []kmsg.AlterUserSCRAMCredentialsResponseResult) {
+	taken := map[string]bool{}
+	for _, u := range req.Upsertions {
+		if err := a.Reserved.Check(u.Name); err != nil && !taken[u.Name] {
+			taken[u.Name] = true
+			refused = append(refused, kmsg.AlterUserSCRAMCredentialsResponseResult{
+				User: u.Name, ErrorCode: kafka.UnacceptableCredential.Code(), ErrorMessage: new(err.Error())})
+		}
+	}
+	req.Upsertions = slices.DeleteFunc(slices.Clone(req.Upsertions),
+		func(u kmsg.AlterUserSCRAMCredentialsRequestUpsertion) bool { return taken[u.Name] })
+	req.Deletions = slices.DeleteFunc(slices.Clone(req.Deletions),
+		func(d kmsg.AlterUserSCRAMCredentialsRequestDeletion) bool { return taken[d.Name] })
+	return refused
 }
