@@ -152,9 +152,15 @@ func TestOAuth(t *testing.T) {
 		{base, "clientSecret"},
 		{good + key + "client.credentials.client.secret=hush2", "401 Unauthorized"},
 		{good + key + "scope=other", "audience"},
-		{good + key + "token.endpoint.url=file://" + t.TempDir() + "/token", "https://"},
+		{good + key + "token.endpoint.url=file://" + t.TempDir() + "/token", "links may not use files"},
+		{good + key + "token.endpoint.url=http://example.com/token", "https://"},
 	} {
 		expect(t, ping(dial(t, "", address, c[0])), c[1])
+	}
+	files, outside := t.TempDir(), t.TempDir()
+	for dir, want := range map[string]string{files: "", outside: "links may only use files in"} {
+		apptest.WriteFile(t, dir+"/token", p.Token(t, "kafka", time.Hour))
+		expect(t, ping(dial(t, files, address, base+key+"token.endpoint.url=file://"+dir+"/token")), want)
 	}
 }
 

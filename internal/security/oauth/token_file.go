@@ -15,8 +15,9 @@ func ReadToken(file string) (string, error) {
 		return "", err
 	}
 	token := strings.TrimSpace(text)
-	if token == "" || strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
-		return "", fmt.Errorf("%s must contain one token and nothing else", file)
+	isForeign := func(r rune) bool { return r <= ' ' || r > '~' }
+	if strings.Count(token, ".") != 2 || strings.ContainsFunc(token, isForeign) { // a wrong path must not send out another secret
+		return "", fmt.Errorf("%s must contain one JWT and nothing else", file)
 	}
 	return token, nil
 }

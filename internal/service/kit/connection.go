@@ -43,17 +43,18 @@ type TLS struct {
 // SASL holds a user's credentials. The password comes from the first of these that is set: the file PasswordFile, the
 // environment variable PasswordEnv, or Password.
 type SASL struct {
-	Mechanism    string `json:"mechanism"` // PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512
+	Mechanism    string `json:"mechanism"` // one of Mechanisms, or BearerMechanism
 	User         string `json:"user"`
 	Password     string `json:"password,omitempty"`
 	PasswordFile string `json:"password_file,omitempty"`
 	PasswordEnv  string `json:"password_env,omitempty"`
 	Token        bool   `json:"token,omitempty"` // User and the password are those of a delegation token
+	OAuth        *OAuth `json:"oauth,omitempty"` // replaces the user and the password
 
 	login sasl.Mechanism // replaces the user and the password; only LinkProperties sets it
 }
 
-// Mechanisms are the supported SASL mechanisms.
+// Mechanisms are the supported SASL mechanisms that use a password.
 var Mechanisms = []string{"PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"}
 
 // Options returns the client options for the connection. It reads any files that c refers to.
@@ -168,6 +169,9 @@ func shortened(value string) string {
 func (s *SASL) mechanism() (sasl.Mechanism, error) {
 	if s.login != nil {
 		return s.login, nil
+	}
+	if s.OAuth != nil {
+		return s.OAuth.mechanism()
 	}
 	password, err := s.Secret()
 	if err != nil {

@@ -47,7 +47,7 @@ func TestParseClientProperties(t *testing.T) {
 		"security.protocol=SASL_SSL\nsasl.mechanism=PLAIN\nsasl.jaas.config=com.sun.security.auth.module.JndiLoginModule required username=x;":                            "login module com.sun.security.auth.module.JndiLoginModule is not supported",
 		"security.protocol=SASL_SSL\nsasl.mechanism=PLAIN\nsasl.login.callback.handler.class=com.example.Handler\nsasl.jaas.config=PlainLoginModule required username=x;": "Java classes are not supported",
 		"security.protocol=SSL\nssl.engine.factory.class=com.example.Factory":                                                                                             "Java classes are not supported",
-		"security.protocol=SASL_SSL\nsasl.mechanism=OAUTHBEARER\nsasl.oauthbearer.token.endpoint.url=file:///etc/passwd":                                                  `"OAUTHBEARER" is not supported`,
+		"security.protocol=SASL_SSL\nsasl.mechanism=OAUTHBEARER\nsasl.oauthbearer.token.endpoint.url=file:token":                                                          "or file:///PATH",
 	} {
 		if _, err := ParseClientProperties(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s\ngot error %v, want %q", text, err, want)

@@ -18,20 +18,20 @@ var (
 		"sasl.oauthbearer.client.credentials.client.id", "sasl.oauthbearer.client.credentials.client.secret"}, pemKeys...)
 )
 
-// LinkProperties is like ClientProperties, for the settings of a link on a node. It adds OAUTHBEARER and AWS_MSK_IAM,
+// LinkProperties is like ClientProperties, for the settings of a link on a node. It adds AWS_MSK_IAM,
 // replaces placeholders, and refuses the files that are not allowed. secrets are the values that messages must not show.
 func LinkProperties(raw map[string]string, files Files) (c Connection, secrets []string, err error) {
 	keys := map[string]string{}
 	for _, key := range slices.Sorted(maps.Keys(raw)) {
 		value, provided := raw[key], []string(nil)
 		switch {
-		case strings.HasSuffix(key, ".class") && slices.Contains(builtInClasses, strings.TrimSpace(value)):
-			continue
 		case slices.Contains(secretKeys, key):
 			value, provided, err = files.Provide(value)
 			secrets = append(append(secrets, value), provided...)
 		case placeholder().MatchString(value) && (strings.HasPrefix(key, "ssl.") || strings.HasPrefix(key, "sasl.")):
 			err = errors.New("only credentials and certificates can have placeholders")
+		case key == TokenURLKey:
+			err = files.Check(TokenFile(value))
 		case key == "ssl.truststore.location" || key == "ssl.keystore.location":
 			if !isInline(value) {
 				err = files.Check(value)

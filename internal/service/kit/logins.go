@@ -1,35 +1,27 @@
 package kit
 
 import (
-	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"maps"
-	"net/url"
 	"os"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/sasl"
 	"github.com/twmb/franz-go/pkg/sasl/aws"
-	bearer "github.com/twmb/franz-go/pkg/sasl/oauth"
 
 	"github.com/gregorhq/gregor/internal/protocol/config"
-	"github.com/gregorhq/gregor/internal/security/oauth"
 )
 
-// linkLogin is like saslProperties, but also knows the mechanisms that call a URL or use the node's own keys.
+// linkLogin is like saslProperties, but also knows the mechanism that uses the node's own keys.
 func linkLogin(keys map[string]string) (*SASL, error) {
 	s := &SASL{Mechanism: strings.ToUpper(strings.TrimSpace(keys["sasl.mechanism"]))}
 	module, err := loginModule(keys)
 	switch {
 	case err != nil:
-	case slices.Contains(Mechanisms, s.Mechanism):
+	case slices.Contains(Mechanisms, s.Mechanism) || s.Mechanism == BearerMechanism:
 		return saslProperties(keys)
-	case s.Mechanism == "OAUTHBEARER":
-		s.login, err = oauthLogin(keys, module)
 	case s.Mechanism == "AWS_MSK_IAM":
 		s.login, err = iamLogin(keys, module)
 	default:
@@ -38,12 +30,13 @@ func linkLogin(keys map[string]string) (*SASL, error) {
 	return s, err
 }
 
-// builtInClasses are the Java classes whose work linkLogin does.
+// builtInClasses are the Java classes whose work this package does.
 var builtInClasses = []string{
 	"org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginCallbackHandler",
 	"org.apache.kafka.common.security.oauthbearer.secured.OAuthBearerLoginCallbackHandler",
 	"org.apache.kafka.common.security.oauthbearer.ClientCredentialsJwtRetriever",
 	"org.apache.kafka.common.security.oauthbearer.DefaultJwtRetriever",
+	"org.apache.kafka.common.security.oauthbearer.FileJwtRetriever",
 	"software.amazon.msk.auth.iam.IAMClientCallbackHandler",
 }
 
@@ -58,41 +51,6 @@ func checkModule(m config.LoginModule, class string, options ...string) error {
 		}
 	}
 	return nil
-}
-
-// tokenTimeout is shorter than a link's patience with a broker, so that the error names the provider.
-const tokenTimeout = 4 * time.Second
-
-// oauthLogin takes the settings of KIP-768 and KIP-1139.
-func oauthLogin(keys map[string]string, m config.LoginModule) (sasl.Mechanism, error) {
-	get := func(key string) string { return strings.TrimSpace(keys["sasl.oauthbearer."+key]) }
-	client := &oauth.Client{TokenURL: get("token.endpoint.url"), Scope: cmp.Or(get("scope"), m.Options["scope"]),
-		ID:     cmp.Or(get("client.credentials.client.id"), m.Options["clientId"]),
-		Secret: cmp.Or(get("client.credentials.client.secret"), m.Options["clientSecret"])}
-	if u, err := url.Parse(client.TokenURL); err != nil || u.User != nil || oauth.CheckURL(client.TokenURL) != nil {
-		return nil, errors.New("sasl.oauthbearer.token.endpoint.url must be an https:// URL without a password")
-	}
-	if client.ID == "" || client.Secret == "" {
-		return nil, errors.New("OAUTHBEARER needs sasl.oauthbearer.client.credentials.client.id and .secret, or clientId and clientSecret in sasl.jaas.config")
-	}
-	if strings.EqualFold(get("header.urlencode"), "true") {
-		client.ID, client.Secret = url.QueryEscape(client.ID), url.QueryEscape(client.Secret)
-	}
-	extensions := map[string]string{}
-	for name, value := range m.Options {
-		if name, ok := strings.CutPrefix(name, "extension_"); ok {
-			extensions[name] = value
-		}
-	}
-	return bearer.Oauth(func(ctx context.Context) (bearer.Auth, error) {
-		ctx, cancel := context.WithTimeout(ctx, tokenTimeout)
-		defer cancel()
-		token, err := client.Token(ctx)
-		if err != nil { // not wrapped, because it would pass for a failure of the broker's connection
-			err = fmt.Errorf("get an OAuth token: %v", err)
-		}
-		return bearer.Auth{Token: token, Extensions: extensions}, err
-	}), checkModule(m, "OAuthBearerLoginModule", "clientId", "clientSecret", "scope")
 }
 
 // iamLogin logs in to Amazon MSK. The region comes from the broker's name, or else from AWS_REGION.

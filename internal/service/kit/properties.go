@@ -21,7 +21,8 @@ func ParseClientProperties(text string) (Connection, error) {
 	return ClientProperties(keys)
 }
 
-// ClientProperties is like ParseClientProperties, but takes settings that are already parsed.
+// ClientProperties is like ParseClientProperties, but takes settings that are already parsed. If they come from
+// a client, the caller must check the files that they name, including TokenFile.
 func ClientProperties(keys map[string]string) (Connection, error) {
 	return connectionProperties(keys, saslProperties)
 }
@@ -38,7 +39,8 @@ func connectionProperties(keys map[string]string, login func(map[string]string) 
 		return c, fmt.Errorf("unknown security.protocol %q: use PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL", protocol)
 	}
 	for _, key := range slices.Sorted(maps.Keys(keys)) {
-		if protocol != "" && protocol != "PLAINTEXT" && strings.HasSuffix(key, ".class") && (strings.HasPrefix(key, "sasl.") || strings.HasPrefix(key, "ssl.")) {
+		namesClass := strings.HasSuffix(key, ".class") && (strings.HasPrefix(key, "sasl.") || strings.HasPrefix(key, "ssl."))
+		if protocol != "" && protocol != "PLAINTEXT" && namesClass && !slices.Contains(builtInClasses, strings.TrimSpace(keys[key])) {
 			return c, fmt.Errorf("%s=%s: Java classes are not supported; remove the setting", key, keys[key])
 		}
 	}
@@ -155,8 +157,12 @@ func saslProperties(keys map[string]string) (*SASL, error) {
 	switch {
 	case err != nil:
 		return nil, err
+	case strings.EqualFold(s.Mechanism, BearerMechanism):
+		tokens, err := oauthProperties(keys, module)
+		return &SASL{Mechanism: BearerMechanism, OAuth: tokens}, err
 	case !slices.Contains(Mechanisms, strings.ToUpper(s.Mechanism)):
-		return nil, fmt.Errorf("sasl.mechanism: %q is not supported; set it to one of %s", s.Mechanism, strings.Join(Mechanisms, ", "))
+		return nil, fmt.Errorf("sasl.mechanism: %q is not supported; set it to one of %s, %s",
+			s.Mechanism, strings.Join(Mechanisms, ", "), BearerMechanism)
 	case module.Class != "" && !module.Is("ScramLoginModule") && !module.Is("PlainLoginModule"):
 		return nil, fmt.Errorf("sasl.jaas.config: the login module %s is not supported; use ScramLoginModule or PlainLoginModule", module.Class)
 	case s.User == "":

@@ -51,8 +51,10 @@ func NewClient(ctx context.Context, c Config) (*Client, error) {
 	if c.ApplicationID == "" {
 		return nil, errors.New("registry: Config.ApplicationID is required")
 	}
+	var tokens *kit.OAuth
 	if c.ClientFile != "" {
-		if err := c.readClientFile(); err != nil {
+		var err error
+		if tokens, err = c.readClientFile(); err != nil {
 			return nil, fmt.Errorf("registry: read Config.ClientFile: %w", err)
 		}
 	}
@@ -64,7 +66,11 @@ func NewClient(ctx context.Context, c Config) (*Client, error) {
 		}
 		servers = append(servers, server)
 	}
-	return (*Client)(remote.NewClient(ctx, c.ApplicationID, servers, c.TLS, cmp.Or(c.Logger, slog.Default()))), nil
+	client := remote.NewClient(ctx, c.ApplicationID, servers, c.TLS, cmp.Or(c.Logger, slog.Default()))
+	if tokens != nil {
+		client.UseTokens(tokens.Authorize)
+	}
+	return (*Client)(client), nil
 }
 
 // parseURL does not quote an invalid address, because it can contain a password.
@@ -83,23 +89,23 @@ func (c *Config) parseURL(address string) (*url.URL, error) {
 	return server, nil
 }
 
-func (c *Config) readClientFile() error {
+func (c *Config) readClientFile() (tokens *kit.OAuth, _ error) {
 	keys, err := textfile.Read(c.ClientFile, config.ParseProperties)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	connection, err := kit.ClientProperties(keys)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if c.User == "" {
 		c.User, c.Password, _ = strings.Cut(keys["basic.auth.user.info"], ":")
 	}
 	if c.User == "" && connection.SASL != nil {
-		c.User, c.Password = connection.SASL.User, connection.SASL.Password
+		c.User, c.Password, tokens = connection.SASL.User, connection.SASL.Password, connection.SASL.OAuth
 	}
 	if c.TLS == nil && connection.TLS != nil {
 		c.TLS, err = connection.TLS.Config()
 	}
-	return err
+	return tokens, err
 }

@@ -35,6 +35,7 @@ type Connection struct {
 	Address string // where the command connects, for messages
 	named   bool   // whether the user has named the cluster, in a flag, a variable or a context
 	tls     bool   // whether it connects with TLS
+	bearer  bool   // whether it logs in with an OAuth token
 	implied string // the settings file that it uses although the user has named none, or ""
 	file    string // the settings file that it uses, or ""
 	stale   bool   // the admin's password in that file has been refused
@@ -124,6 +125,7 @@ func (c *Connection) Resolve() (kit.Connection, error) {
 	}
 	found.TLS = cmp.Or(found.TLS, c.OwnKey)
 	c.Address, c.tls = strings.Join(found.Bootstrap, ","), found.TLS != nil
+	c.bearer = found.SASL != nil && found.SASL.OAuth != nil
 	return found, nil
 }
 
@@ -204,6 +206,8 @@ func (c *Connection) unreachable(err error) error {
 			"or refuses this client's certificate", c.Address)
 	case isClosed(err), strings.Contains(err.Error(), "plaintext connection speaking to a tls endpoint"):
 		reason.error = fmt.Errorf("cannot connect to %s: the connection was closed; perhaps the port needs TLS or SASL (see \"gregor context create --help\")%s", c.Address, packageHint())
+	case errors.Is(err, kerr.SaslAuthenticationFailed) && c.bearer:
+		reason.error = fmt.Errorf("cannot connect to %s: %w", c.Address, err) // the broker says what is wrong with the token
 	case errors.Is(err, kerr.SaslAuthenticationFailed):
 		reason.error = fmt.Errorf("cannot connect to %s: wrong user name or password", c.Address)
 	case errors.Is(err, kerr.IllegalSaslState), errors.Is(err, kerr.UnsupportedSaslMechanism):

@@ -142,11 +142,11 @@ Contexts are saved in gregor/contexts.json in your configuration directory. Only
 
 // contextFlags are the flags of "context create".
 type contextFlags struct {
-	bootstrap, properties          string
-	tls, skipVerify, passwordStdin bool
-	replace                        bool
-	certificates                   kit.TLS
-	login                          kit.SASL
+	bootstrap, properties, tokenFile string
+	tls, skipVerify, passwordStdin   bool
+	replace                          bool
+	certificates                     kit.TLS
+	login                            kit.SASL
 }
 
 func contextCreate() *cobra.Command {
@@ -155,7 +155,7 @@ func contextCreate() *cobra.Command {
 		Use:   "create NAME",
 		Short: "Save a connection and make it the current one",
 		Long: `With --password-file or --password-env, commands read the password each time they connect. With
---password-stdin, the password is saved in the context.
+--password-stdin, the password is saved in the context. With --token-file, they read the token each time they log in.
 
 --ca, --cert and --insecure-skip-verify imply --tls. --command-config imports a Java client's properties file.`,
 		Example: `  gregor context create local -b 127.0.0.1:9092
@@ -163,6 +163,7 @@ func contextCreate() *cobra.Command {
     --tls --user ann --mechanism SCRAM-SHA-512 --password-file ~/.kafka-pw
   gregor context create mutual -b kafka:9093 --ca ca.pem \
     --cert ann.pem --key ann.key
+  gregor context create pod -b gregor:9092 --ca ca.pem --token-file token
   gregor context create java --command-config client.properties`,
 		Args: Exactly(1, "name for the context"),
 		RunE: func(cmd *cobra.Command, args []string) error { return o.run(cmd, args[0]) },
@@ -179,6 +180,7 @@ func contextCreate() *cobra.Command {
 	f.StringVar(&o.login.PasswordFile, "password-file", "", "read the password from this `FILE`")
 	f.StringVar(&o.login.PasswordEnv, "password-env", "", "read the password from this environment `VARIABLE`")
 	f.BoolVar(&o.passwordStdin, "password-stdin", false, "read the password from standard input and save it")
+	f.StringVar(&o.tokenFile, "token-file", "", "log in with the OAuth token that is in `FILE`")
 	f.StringVar(&o.properties, "command-config", "", "import a Java client's properties `FILE`")
 	f.BoolVar(&o.replace, "replace", false, "replace an existing context with the same name")
 	CompleteValues(c, "mechanism", kit.Mechanisms...)
@@ -244,6 +246,13 @@ func (o *contextFlags) connection(cmd *cobra.Command) (kit.Connection, error) {
 		conn.SASL = &o.login
 	} else if cmd.Flags().Changed("mechanism") || o.passwordStdin || o.login.PasswordFile != "" || o.login.PasswordEnv != "" {
 		return conn, WrongUsage("missing user name: give --user USER")
+	}
+	if o.tokenFile != "" {
+		if o.login.User != "" {
+			return conn, WrongUsage("a token names its own user: give either --user or --token-file")
+		}
+		absolute(&o.tokenFile)
+		conn.SASL = &kit.SASL{Mechanism: kit.BearerMechanism, OAuth: &kit.OAuth{File: o.tokenFile}}
 	}
 	check := conn
 	if o.login.PasswordEnv != "" { // the variable may not be set yet

@@ -61,14 +61,11 @@ func (r *RegistryFlags) Client() (*sr.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	options := []sr.ClientOpt{sr.URLs(to.URL)}
+	options := []sr.ClientOpt{sr.URLs(to.URL), sr.PreReq(to.Authorize)}
 	if to.IsGuess {
 		options = append(options, sr.HTTPClient(&http.Client{Transport: r.Transport(RegistryAPI, to), Timeout: r.Timeout}))
 	} else if to.TLS != nil {
 		options = append(options, sr.DialTLSConfig(to.TLS))
-	}
-	if to.User != "" {
-		options = append(options, sr.BasicAuth(to.User, to.Password))
 	}
 	return sr.NewClient(options...)
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/app/host"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // ConnectVariable is the environment variable that commands read if --connect is not set.
@@ -29,8 +30,19 @@ type Service struct {
 	URL            string
 	TLS            *tls.Config // nil for the default
 	User, Password string      // "" for none
+	OAuth          *kit.OAuth  // used if there is no user; may be nil
 	// IsGuess reports that the user has named a cluster but no URL, so that URL may lead to another cluster.
 	IsGuess bool
+}
+
+// Authorize adds the login to a request, if there is one.
+func (s Service) Authorize(r *http.Request) error {
+	if s.User != "" {
+		r.SetBasicAuth(s.User, s.Password)
+	} else if s.OAuth != nil {
+		return s.OAuth.Authorize(r)
+	}
+	return nil
 }
 
 // Service returns the URL and credentials of an HTTP service. The URL is the value of flag or, if that is empty, of the
@@ -53,7 +65,7 @@ func (c *Connection) Service(flag, variable, usual string) (s Service, err error
 		}
 	}
 	if conn.SASL != nil {
-		s.User = conn.SASL.User
+		s.User, s.OAuth = conn.SASL.User, conn.SASL.OAuth
 		if s.Password, err = conn.SASL.Secret(); err != nil {
 			return s, err
 		}
@@ -170,8 +182,8 @@ func (t *checkedTransport) servedCluster(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if t.service.User != "" {
-		request.SetBasicAuth(t.service.User, t.service.Password)
+	if err := t.service.Authorize(request); err != nil {
+		return "", err
 	}
 	response, err := t.Transport.RoundTrip(request)
 	if err != nil {

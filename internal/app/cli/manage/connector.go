@@ -189,8 +189,8 @@ func (s *connectorSession) send(ctx context.Context, method, address string, bod
 		return 0, nil, command.UsageError{Err: err}
 	}
 	request.Header.Set("Content-Type", "application/json")
-	if s.to.User != "" {
-		request.SetBasicAuth(s.to.User, s.to.Password)
+	if err := s.to.Authorize(request); err != nil {
+		return 0, nil, err
 	}
 	answered, err := s.web.Do(request)
 	if wrong, ok := errors.AsType[command.WrongServiceError](err); ok {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -72,6 +73,9 @@ func (g *consoleRegistry) Send(ctx context.Context, method, path string, body []
 	status, answer, err := g.send(ctx, method, path, body)
 	if status == http.StatusUnauthorized { // the pages would ask for a login, which this console does not have
 		err = fmt.Errorf("the schema registry does not accept the login of user %q", g.User)
+		if g.User == "" && g.OAuth != nil {
+			err = errors.New("the schema registry does not accept the OAuth token")
+		}
 	}
 	if err != nil {
 		answer, _ = json.Marshal(map[string]string{"message": command.ExplainRegistry(err).Error()}) // strings can always be encoded
@@ -88,8 +92,8 @@ func (g *consoleRegistry) send(ctx context.Context, method, path string, body []
 		return 0, nil, err
 	}
 	request.Header.Set("Content-Type", "application/vnd.schemaregistry.v1+json")
-	if g.User != "" {
-		request.SetBasicAuth(g.User, g.Password)
+	if err := g.Authorize(request); err != nil {
+		return 0, nil, err
 	}
 	response, err := g.web.Do(request)
 	if err != nil {

@@ -331,8 +331,10 @@ func (d *doctor) get(ctx context.Context, path string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if s.User != "" && request.URL.Scheme == "https" {
-		request.SetBasicAuth(s.User, s.Password)
+	if request.URL.Scheme == "https" {
+		if err := s.Authorize(request); err != nil {
+			return nil, err
+		}
 	}
 	response, err := (&http.Transport{TLSClientConfig: s.TLS, DisableKeepAlives: true}).RoundTrip(request)
 	if err != nil {

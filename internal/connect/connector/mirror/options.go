@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // Names of options that several parts of the package use.
@@ -47,7 +48,9 @@ const byteConverter = "org.apache.kafka.connect.converters.ByteArrayConverter"
 var sourceOptions = []connect.Option{
 	{Name: sourceServers, Required: true, Importance: "HIGH", Group: clusterGroup, Doc: "The addresses of one or more source brokers, such as old-1:9092,old-2:9092. The target is the worker's cluster."},
 	{Name: sourcePrefix + "security.protocol", Default: "PLAINTEXT", Allowed: []string{"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}, Group: clusterGroup, Doc: "Whether the source needs TLS or a login."},
-	{Name: sourcePrefix + "sasl.mechanism", Group: clusterGroup, Doc: "PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512."},
+	{Name: sourcePrefix + "sasl.mechanism", Group: clusterGroup, Doc: "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER."},
+	{Name: sourcePrefix + kit.TokenURLKey, Importance: "LOW", Group: clusterGroup, File: kit.TokenFile, Check: checkTokenURL,
+		Doc: "For OAUTHBEARER: file:///PATH of a token, which the connector reads for each login."},
 	{Name: sourcePrefix + "sasl.jaas.config", Type: connect.PasswordOption, Group: clusterGroup, Doc: `The login, in the form org.apache.kafka.common.security.scram.ScramLoginModule required username="…" password="…";`},
 	{Name: sourcePrefix + "ssl.truststore.type", Default: "PEM", Allowed: storeTypes, Importance: "LOW", Group: clusterGroup, Doc: "The format of ssl.truststore.location."},
 	{Name: sourcePrefix + "ssl.truststore.location", Group: clusterGroup, Doc: "A PEM, JKS or PKCS#12 file with the certificates that the connector trusts. By default, it trusts the system's CAs.", File: pemFile},
@@ -149,6 +152,13 @@ func checkPolicy(class string) error {
 func atLeastOne(text string) error {
 	if (connect.Config{"": text}).Int("") < 1 {
 		return errors.New("it must be at least 1")
+	}
+	return nil
+}
+
+func checkTokenURL(value string) error {
+	if value != "" && kit.TokenFile(value) == "" {
+		return errors.New("use file:///PATH")
 	}
 	return nil
 }

@@ -43,6 +43,9 @@ const (
 // answer at all, and begins with the first server each time. It also reads a response of any size, and takes any JSON
 // with a status below 300 for a registry's answer.
 type Client struct {
+	// authorize adds a login to each request whose URL has none. It may be nil.
+	authorize func(*http.Request) error
+
 	ctx           context.Context
 	applicationID string
 	servers       []*url.URL
@@ -64,6 +67,9 @@ func NewClient(ctx context.Context, applicationID string, servers []*url.URL, se
 	return &Client{ctx: ctx, applicationID: applicationID, servers: servers, http: web, logger: logger}
 }
 
+// UseTokens makes the client log in with authorize. Call it before the first request.
+func (c *Client) UseTokens(authorize func(*http.Request) error) { c.authorize = authorize }
+
 // refusal is a response that is not a success.
 type refusal struct {
 	status  int
@@ -78,7 +84,7 @@ func (r *refusal) Error() string {
 	}
 	switch {
 	case r.status == http.StatusUnauthorized:
-		return text + ": check the user and the password"
+		return text + ": check the user and the password, or the token"
 	case r.status == http.StatusForbidden:
 		return text + ": the user needs Describe on the subject's topic, and Alter to register a schema"
 	case r.Code < 1000 && r.status != http.StatusConflict && !r.isOutage():
@@ -156,6 +162,11 @@ func (c *Client) send(address string, body []byte) (answer Entry, err error) {
 	}
 	request.Close = c.ctx.Err() != nil
 	request.Header.Set("Content-Type", "application/vnd.schemaregistry.v1+json")
+	if c.authorize != nil && request.URL.User == nil {
+		if err := c.authorize(request); err != nil {
+			return answer, err
+		}
+	}
 	response, err := c.http.Do(request)
 	if err != nil {
 		return answer, err
