@@ -155,6 +155,12 @@ func (a *ACL) NeverMatches() bool {
 	return err != nil
 }
 
+// NamesGroup reports whether the ACL is for a group other than WildcardGroup.
+func (a *ACL) NamesGroup() bool {
+	name, isGroup := strings.CutPrefix(a.Principal, GroupType+":")
+	return isGroup && name != WildcardGroup.Name
+}
+
 // parseHost returns the addresses that an ACL's host matches. For "*", it returns the zero prefix.
 func parseHost(host string) (netip.Prefix, error) {
 	if host == "*" {

@@ -47,7 +47,7 @@ func TestValidateACL(t *testing.T) {
 }
 
 func TestACLWithHostNameNeverMatches(t *testing.T) {
-	c := Client{Principal{"User", "u"}, netip.MustParseAddr("127.0.0.1")}
+	c := Client{Principal: Principal{"User", "u"}, Address: netip.MustParseAddr("127.0.0.1")}
 	a := NewAuthorizer(Config{AllowIfNoACL: true}, []ACL{{Topic, Literal, "allowed", "User:u", "localhost", Read, Allow},
 		{Topic, Literal, "denied", "User:u", "localhost", Read, Deny}, {Topic, Literal, "denied", "User:u", "*", Read, Allow}})
 	// As in Kafka, the first ACL still counts as an ACL of its topic.

@@ -23,6 +23,7 @@ type Config struct {
 type Client struct {
 	Principal Principal
 	Address   netip.Addr
+	Groups    Groups
 }
 
 // Authorizer decides which operations clients may perform. It is safe for concurrent use.
@@ -30,17 +31,19 @@ type Client struct {
 // Nodes and super users may do everything, except that only nodes may write to the audit topic. ACLs cannot grant
 // ClusterAction: only nodes need this operation, so the authorizer ignores ACLs for it.
 //
-// An ACL applies to a request if it covers the resource, the principal and the client's address. If any applicable ACL
-// denies the operation, the request is denied. Otherwise, the request is allowed only if at least one applicable ACL
-// allows the operation. To find the applicable ACLs quickly, the authorizer indexes them by principal and then by
-// resource name. The cost of a change does not depend on the number of ACLs, so changes block requests only briefly.
+// An ACL applies to a request if it covers the resource and the client's address, and names the client's principal, one
+// of its groups, or a role of either. If any applicable ACL denies the operation, the request is denied. Otherwise, the
+// request is allowed only if at least one applicable ACL allows the operation. To find the applicable ACLs quickly, the
+// authorizer indexes them by principal and then by resource name. The cost of a change does not depend on the number of
+// ACLs, so changes block requests only briefly.
 type Authorizer struct {
 	config  Config
 	version atomic.Int64 // see Version
 
-	mu    sync.RWMutex // guards the fields below
-	rules map[subject]*rules
-	roles map[Principal][]Principal // by member
+	mu     sync.RWMutex // guards the fields below
+	rules  map[subject]*rules
+	roles  map[Principal][]Principal // by member
+	groups groupRules
 }
 
 // Change is an ACL or a role membership that was added or removed.
@@ -91,7 +94,8 @@ var everyone = Principal{"User", "*"}
 
 // NewAuthorizer returns an authorizer for the given ACLs, which may be in any order. It ignores invalid ACLs.
 func NewAuthorizer(config Config, acls []ACL) *Authorizer {
-	a := &Authorizer{config: config, rules: map[subject]*rules{}, roles: map[Principal][]Principal{}}
+	a := &Authorizer{config: config, rules: map[subject]*rules{}, roles: map[Principal][]Principal{},
+		groups: groupRules{named: map[string]int{}, roles: map[Principal]int{}}}
 	for _, acls := range BuiltInRoles { // any order
 		for i := range acls {
 			a.addRules(&acls[i], false)
@@ -137,6 +141,9 @@ func (a *Authorizer) change(c *Change) {
 // addRules adds or removes the rules for an ACL's principal.
 func (a *Authorizer) addRules(acl *ACL, remove bool) {
 	principal, _ := ParsePrincipal(acl.Principal)
+	if acl.NamesGroup() {
+		a.changeGroupACL(principal.Name, acl, remove)
+	}
 	a.changeRules(subject{resource: acl.Type, principal: principal}, indexed(acl), newGrant(*acl), remove)
 }
 
@@ -283,12 +290,13 @@ func (a *Authorizer) allowedOnAuditTopic(c Client) operationSet {
 	defer a.mu.RUnlock()
 	_, deny := a.find(c, Topic, Literal, a.config.AuditTopic)
 	var allow operationSet
-	for _, principal := range append([]Principal{c.Principal, everyone}, a.roles[c.Principal]...) {
+	a.anyPrincipal(c, func(principal Principal) bool {
 		if r := a.rules[subject{resource: Topic, principal: principal}]; r != nil {
 			x, _ := operationsFor(c.Address.Unmap().WithZone(""), r.literal[a.config.AuditTopic])
 			allow |= x
 		}
-	}
+		return false // visit them all
+	})
 	if allow &= 1<<Read | 1<<Describe; allow&(1<<Read) != 0 {
 		allow |= 1 << Describe
 	}
@@ -329,18 +337,33 @@ func (a *Authorizer) AuthorizeAny(c Client, o Operation, resource ResourceType) 
 		}
 		return false
 	}
-	return permitsAny(c.Principal) || permitsAny(everyone) || slices.ContainsFunc(a.roles[c.Principal], permitsAny)
+	return a.anyPrincipal(c, permitsAny)
 }
 
 // find returns the operations that ACLs allow, and those that they deny, for a client on all resources that a pattern
 // covers. It ignores ACLs that apply to only some of these resources.
 func (a *Authorizer) find(c Client, resource ResourceType, pattern PatternType, name string) (allow, deny operationSet) {
 	address := c.Address.Unmap().WithZone("")
-	for _, principal := range [...]Principal{c.Principal, everyone} {
-		x, y := a.rules[subject{resource: resource, principal: principal}].find(pattern, name, address)
+	allow, deny = a.rules[subject{resource: resource, principal: everyone}].find(pattern, name, address)
+	add := func(member Principal) bool {
+		x, y := a.findFor(member, resource, pattern, name, address)
 		allow, deny = allow|x, deny|y
+		return true
 	}
-	for _, role := range a.roles[c.Principal] {
+	add(c.Principal)
+	a.eachNamedGroup(c.Groups, add)
+	if c.Groups == UnknownGroups {
+		deny |= a.deniedToAnyGroup(resource, pattern, name, address)
+	}
+	return allow, deny
+}
+
+// findFor is like find, but looks only at the ACLs of one user or group, and at those of its roles.
+func (a *Authorizer) findFor(member Principal, resource ResourceType, pattern PatternType, name string, address netip.Addr) (
+	allow, deny operationSet,
+) {
+	allow, deny = a.rules[subject{resource: resource, principal: member}].find(pattern, name, address)
+	for _, role := range a.roles[member] {
 		if role.Name == ReaderRole && resource == Topic && pattern == Literal && a.config.Internal != nil && a.config.Internal(name) {
 			continue
 		}

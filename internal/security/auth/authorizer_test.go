@@ -130,7 +130,7 @@ func TestAuthorizerMatchesOracle(t *testing.T) {
 		}
 		a.Apply(changes, 1)
 		for range 10 {
-			c := Client{Principal{"User", choose(rng, "u u v w root")}, netip.MustParseAddr(choose(rng, "10.0.0.1 ::ffff:10.0.0.2 11.0.0.1 fd00::1 fd00::2%eth0"))}
+			c := Client{Principal: Principal{"User", choose(rng, "u u v w root")}, Address: netip.MustParseAddr(choose(rng, "10.0.0.1 ::ffff:10.0.0.2 11.0.0.1 fd00::1 fd00::2%eth0"))}
 			name, bits := choose(rng, "a aa ab aba abbc b c"), int32(0)
 			for operation := Read; operation <= TwoPhaseCommit; operation++ {
 				want := o.authorize(c, operation, Topic, name)
@@ -175,7 +175,7 @@ func TestHosts(t *testing.T) {
 		a := NewAuthorizer(Config{}, []ACL{{Topic, Literal, "t", "User:*", test.host, Read, Allow}})
 		for i, addresses := range []string{test.inside, test.outside} {
 			for _, address := range strings.Fields(addresses) {
-				if got := a.Authorize(Client{Anonymous, netip.MustParseAddr(address)}, Read, Topic, "t"); got != (i == 0) {
+				if got := a.Authorize(Client{Principal: Anonymous, Address: netip.MustParseAddr(address)}, Read, Topic, "t"); got != (i == 0) {
 					t.Errorf("%s, %s: got %v", test.host, address, got)
 				}
 			}
@@ -194,7 +194,7 @@ func TestInvalidACLsAreIgnored(t *testing.T) {
 // manyACLs returns four ACLs for each of 10,000 users, and the last of these users.
 func manyACLs() (acls []ACL, last Client) {
 	for i := range 10_000 {
-		last = Client{Principal{"User", fmt.Sprintf("user%d", i)}, netip.MustParseAddr("10.0.0.1")}
+		last = Client{Principal: Principal{"User", fmt.Sprintf("user%d", i)}, Address: netip.MustParseAddr("10.0.0.1")}
 		user, name := last.Principal.String(), fmt.Sprintf("team%d.", i)
 		acls = append(acls,
 			ACL{Topic, Prefixed, name, user, "10.0.0.0/8", AllOperations, Allow}, ACL{Topic, Prefixed, name + "secret", user, "*", Read, Deny},

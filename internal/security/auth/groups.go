@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -93,6 +94,20 @@ func (g Groups) All(yield func(name string) bool) {
 
 // Names returns the names in order.
 func (g Groups) Names() []string { return slices.Collect(g.All) }
+
+// State names the form of the value for users and their programs: none, unknown or listed.
+func (g Groups) State() string {
+	switch g {
+	case "":
+		return "none"
+	case UnknownGroups:
+		return "unknown"
+	}
+	return "listed"
+}
+
+// MarshalJSON returns the names as an array.
+func (g Groups) MarshalJSON() ([]byte, error) { return json.Marshal(append([]string{}, g.Names()...)) }
 
 // GroupClaim locates the groups among a token's claims. The zero value means that groups do not count.
 type GroupClaim struct {

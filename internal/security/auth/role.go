@@ -47,6 +47,9 @@ type Membership struct {
 // changeMember adds or removes a membership.
 func (a *Authorizer) changeMember(m Membership, remove bool) {
 	roles, role := a.roles[m.Member], RolePrincipal(m.Role)
+	if m.Member.Type == GroupType && slices.Contains(roles, role) == remove {
+		a.changeGroupRole(m.Member.Name, role, remove)
+	}
 	roles = slices.DeleteFunc(roles, func(p Principal) bool { return p == role })
 	if !remove {
 		roles = append(roles, role)
