@@ -31,21 +31,21 @@ func (l *Link) DialAsNode(ctx context.Context, _, host string) (net.Conn, error)
 }
 
 // DialAs connects to a broker with the permissions of a client that this node has authenticated.
-func (l *Link) DialAs(client auth.Principal, address string) kit.Dial {
+func (l *Link) DialAs(client auth.Identity, address string) kit.Dial {
 	return func(ctx context.Context, network, host string) (net.Conn, error) {
 		conn, err := l.DialAsNode(ctx, network, host)
 		if err != nil {
 			return nil, err
 		}
 		_ = conn.SetDeadline(time.Now().Add(peer.DialTimeout))
-		_, err = conn.Write(wire.AppendRequest(nil, 0, wire.NodeClientID, &wire.ActAsRequest{Principal: client.String(), RemoteHost: address}))
+		_, err = conn.Write(wire.AppendRequest(nil, 0, wire.NodeClientID, &wire.ActAsRequest{Principal: client.Encode(), RemoteHost: address}))
 		if err == nil {
 			// Discarding the frame reader loses no buffered data: the node sends nothing more until the next request.
 			_, err = wire.NewFrameReader(conn).Next()
 		}
 		if err != nil {
 			_ = conn.Close()
-			return nil, fmt.Errorf("node %s rejected an HTTP gateway client; it may be running an older version: %w", host, err)
+			return nil, fmt.Errorf("node %s rejected an HTTP client; it may be running an older version: %w", host, err)
 		}
 		return conn, conn.SetDeadline(time.Time{})
 	}

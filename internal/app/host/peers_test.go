@@ -300,7 +300,7 @@ func TestClientsCannotUseInterNodeAPIs(t *testing.T) {
 func TestClientConnectionsCannotActAsNodes(t *testing.T) {
 	t.Parallel()
 	d := apptest.StartHTTP(t, apptest.Secure(t, ""))
-	conn, err := d.Link.DialAs(auth.Principal{Type: "User", Name: "eve"}, "10.0.0.1")(context.Background(), "tcp", d.Addresses()[0].String())
+	conn, err := d.Link.DialAs(auth.Identity{Principal: auth.Principal{Type: "User", Name: "eve"}}, "10.0.0.1")(context.Background(), "tcp", d.Addresses()[0].String())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -63,7 +63,7 @@ func TestRoles(t *testing.T) {
 	if err := produce(); err != nil {
 		t.Errorf("with the role: %v", err)
 	}
-	why, err := root.Access.Decide(t.Context(), "alice", auth.Write, auth.Topic, "words")
+	why, err := root.Access.Decide(t.Context(), auth.Client{Principal: admin.ParseMember("alice")}, auth.Write, auth.Topic, "words")
 	do(err)
 	if !why.Allowed || !slices.ContainsFunc(why.ACLs, func(a admin.ACL) bool { return a.Principal == "Role:billing" }) {
 		t.Errorf("the decision does not name the role: %+v", why)

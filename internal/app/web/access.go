@@ -116,41 +116,43 @@ func (a *httpAccess) login(w http.ResponseWriter, r *http.Request) (*server.Peer
 	}
 	client := c.peer
 	if a.SASL && client.Type == "" {
-		if client.User, _, _ = a.session(r); client.User == "" {
-			if client.User = a.headerLogin(w, r, c); client.User == "" {
+		user, _ := a.session(r)
+		if user.User == "" {
+			if user = a.headerLogin(w, r, c); user.User == "" {
 				return nil, false
 			}
 		}
+		client.User, client.Groups, client.GroupsEnd = user.User, string(user.Groups), user.End
 	}
 	c.attempt.End()
 	w.Header().Del("Connection")
 	return &client, true
 }
 
-// headerLogin returns the user in the Authorization header. If it returns "", it has written an error response.
-func (a *httpAccess) headerLogin(w http.ResponseWriter, r *http.Request, c *httpConn) string {
+// headerLogin returns the user in the Authorization header. If the name is "", it has written an error response.
+func (a *httpAccess) headerLogin(w http.ResponseWriter, r *http.Request, c *httpConn) auth.Bearer {
 	if token, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer "); ok && a.Issuers != nil {
 		bearer, err := a.Issuers.Check(token)
 		if c.login, c.tokenEnd = nil, bearer.End; err != nil {
 			a.refuseLogin(w, r, c, err)
 		}
-		return bearer.User
+		return bearer
 	}
 	user, password, given := r.BasicAuth()
 	if !given {
 		askForLogin(w, r, "log in with a user name and a password")
-		return ""
+		return auth.Bearer{}
 	}
 	// A proxy may send requests from several clients over one connection, so reuse the last login only if the header
 	// is the same.
 	header := r.Header.Get("Authorization")
 	if c.login == nil || !hmac.Equal([]byte(c.authorization), []byte(header)) || c.login.Revoked() {
 		if !a.checkPassword(w, r, c, user, password) {
-			return ""
+			return auth.Bearer{}
 		}
 		c.authorization = header
 	}
-	return user
+	return auth.Bearer{User: user}
 }
 
 // checkPassword sets c.login. If it returns false, it has written an error response.

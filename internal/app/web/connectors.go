@@ -197,7 +197,7 @@ func (c *connectors) serveClient(w http.ResponseWriter, r *http.Request) {
 	if client == nil {
 		return
 	}
-	r = r.WithContext(c.gate.auditing(r.Context(), principalOf(client), client.RemoteHost))
+	r = r.WithContext(c.gate.auditing(r.Context(), *client))
 	c.serve(w, r, func(o auth.Operation) bool { return c.node.API.MayUseCluster(*client, o) })
 }
 

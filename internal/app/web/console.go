@@ -79,13 +79,13 @@ func (s *Server) newConsole(h *host.Host, l config.Layers, schemas *webRegistry)
 	c.options = console.Options{Monitor: c.monitor, Host: c, Name: c.name, Version: s.stats.version,
 		ReadOnly: l.String("console") == "read-only", HideMessages: l.String("console.messages") == "off", Masks: s.masks,
 		Connect: func(client console.Client) kit.Connect {
-			return kit.Clients(c.link.Own, c.link.DialAs(client.Principal, client.Address))
+			return kit.Clients(c.link.Own, c.link.DialAs(identityOf(gatewayClient(client)), client.Address))
 		}}
 	return c
 }
 
 func gatewayClient(c console.Client) gateway.Client {
-	return gateway.Client{Principal: c.Principal, Host: c.Address}
+	return gateway.Client{Principal: c.Principal, Host: c.Address, Groups: c.Groups}
 }
 
 // get returns the console, and creates it on first use. It returns nil if close was called before the first use.
@@ -184,14 +184,14 @@ func (c *webConsole) Features() []string {
 	return features
 }
 
+// GroupDenial implements console.Host.
+func (c *webConsole) GroupDenial(client console.Client, o auth.Operation, kind auth.ResourceType, name string) string {
+	return c.node.API.GroupDenial(peerOf(gatewayClient(client)), o, kind, name)
+}
+
 // Roles implements console.Host.
-func (c *webConsole) Roles(user auth.Principal) (roles []string) {
-	c.node.Image().Memberships(func(m auth.Membership) {
-		if m.Member == user {
-			roles = append(roles, m.Role)
-		}
-	})
-	return roles
+func (c *webConsole) Roles(client console.Client) []string {
+	return c.node.Image().RolesOf(client.Principal, client.Groups)
 }
 
 // SuperUsers implements console.Host.

@@ -11,7 +11,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.http.Serv
 func (s *Server) ServeOwnMachineOnly()                             { s.gate.ownMachineOnly = true }
 func (s *Server) HasRegistryPort() bool                            { return s.alone[registryPath] != nil }
 func (s *Server) Sign(user string, end int64) string {
-	return s.http.access.sign(user, end, byPassword)
+	return s.http.access.sign(user, end, byPassword, "")
 }
 
 func (s *Server) Worker() *worker.Worker    { return s.connectors.worker }

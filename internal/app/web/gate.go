@@ -24,8 +24,9 @@ type gate struct {
 	// ownMachineOnly is set if the HTTP port would give other machines access without a login, while the Kafka ports
 	// would not. The HTTP APIs then accept only requests from this machine.
 	ownMachineOnly bool
-	ready          func() bool   // whether the node has begun to serve clients
-	audit          *auditlog.Log // may be nil
+	ready          func() bool                   // whether the node has begun to serve clients
+	audit          *auditlog.Log                 // may be nil
+	auditedGroups  func(auth.Groups) auth.Groups // set with audit
 }
 
 // httpClient returns the client that sent a request. Where no login is required, clients have the permissions of
@@ -87,7 +88,8 @@ func (g *gate) apiCaller(w http.ResponseWriter, r *http.Request, names []string)
 		}
 		client = &server.Peer{RemoteHost: host}
 	}
-	caller.Client = console.Client{Principal: principalOf(client), Address: client.RemoteHost}
+	caller.Client = console.Client{Principal: principalOf(client), Address: client.RemoteHost, Groups: auth.Groups(client.Groups)}
+	caller.GroupsEnd = client.GroupsEnd
 	caller.Valid, caller.Local = g.access.stillValid(r), g.local
 	return caller, true
 }
@@ -116,7 +118,7 @@ func principalOf(client *server.Peer) auth.Principal {
 // records them. The schema registry and the connectors have their own state, and report changes through the context.
 
 // auditing returns a context in which the changes that an HTTP client makes are recorded in the audit log.
-func (g *gate) auditing(ctx context.Context, client auth.Principal, host string) context.Context {
+func (g *gate) auditing(ctx context.Context, client server.Peer) context.Context {
 	if g.audit == nil {
 		return ctx
 	}
@@ -127,7 +129,9 @@ func (g *gate) auditing(ctx context.Context, client auth.Principal, host string)
 				details[name] = api.AuditText(value)
 			}
 		}
-		g.audit.Add(api.AuditEvent{Type: api.AuditChange, Subject: c.Kind + "/" + api.AuditText(c.Name), Principal: client.String(),
-			Address: host, Listener: "HTTP", API: c.Route, Granted: true, Change: details})
+		g.audit.Add(api.AuditEvent{Type: api.AuditChange, Subject: c.Kind + "/" + api.AuditText(c.Name),
+			Principal: principalOf(&client).String(),
+			Groups:    g.auditedGroups(auth.Groups(client.Groups)), Address: client.RemoteHost, Listener: "HTTP",
+			API: c.Route, Granted: true, Change: details})
 	})
 }

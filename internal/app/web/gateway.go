@@ -46,7 +46,7 @@ type webGateway struct {
 
 func newGateway(n *node.Node, link *host.Link, clients *gate, schemas *webRegistry, budget *memory.Budget) *webGateway {
 	return &webGateway{gate: clients, Gateway: gateway.New(gateway.Options{
-		Connect: func(c gateway.Client) kit.Connect { return kit.Clients(link.Own, link.DialAs(c.Principal, c.Host)) },
+		Connect: func(c gateway.Client) kit.Connect { return kit.Clients(link.Own, link.DialAs(identityOf(c), c.Host)) },
 		MayRead: func(c gateway.Client, topic string) bool {
 			return n.API.MayUse(peerOf(c), auth.Read, auth.Topic, topic, false)
 		},
@@ -54,7 +54,7 @@ func newGateway(n *node.Node, link *host.Link, clients *gate, schemas *webRegist
 			return schemas.Schema(ctx, id, schemas.mayUseSchemas(peerOf(c)))
 		},
 		Registry: func(ctx context.Context, c gateway.Client, method, path string, body []byte) (int, []byte) {
-			response := schemas.Do(clients.auditing(ctx, c.Principal, c.Host), registry.Request{Method: method, Path: path, Body: body, May: schemas.mayUseSchemas(peerOf(c))})
+			response := schemas.Do(clients.auditing(ctx, peerOf(c)), registry.Request{Method: method, Path: path, Body: body, May: schemas.mayUseSchemas(peerOf(c))})
 			return response.Status, response.Body
 		},
 		ClusterID:     n.ClusterID,
@@ -69,9 +69,15 @@ func newGateway(n *node.Node, link *host.Link, clients *gate, schemas *webRegist
 	})}
 }
 
+// identityOf returns a client as the brokers get it. The groups have no end there: the gateway and the console use the
+// client's connections only for requests whose token has the same groups.
+func identityOf(c gateway.Client) auth.Identity {
+	return auth.Identity{Principal: c.Principal, Groups: c.Groups}
+}
+
 // peerOf converts a gateway client to a server.Peer, as if it had connected to the Kafka port.
 func peerOf(c gateway.Client) server.Peer {
-	p := server.Peer{Listener: "HTTP", RemoteHost: c.Host}
+	p := server.Peer{Listener: "HTTP", RemoteHost: c.Host, Groups: string(c.Groups)}
 	if c.Principal != auth.Anonymous {
 		p.Type, p.User = c.Principal.Type, c.Principal.Name
 	}
@@ -95,7 +101,8 @@ func (g *webGateway) serve(w http.ResponseWriter, r *http.Request) {
 	if strings.HasPrefix(r.RequestURI, gatewayPath+"/") {
 		session.URL += gatewayPath
 	}
-	session.Client = gateway.Client{Principal: principalOf(client), Host: client.RemoteHost}
+	session.Client = gateway.Client{Principal: principalOf(client), Host: client.RemoteHost, Groups: auth.Groups(client.Groups)}
+	session.GroupsEnd = client.GroupsEnd
 	g.Serve(w, r, session)
 }
 
@@ -128,8 +135,10 @@ func (o *otherGateway) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	defer conn.Close()
 	defer context.AfterFunc(r.Context(), func() { _ = conn.Close() })()
+	client := identityOf(o.session.Client)
+	client.GroupsEnd = o.session.GroupsEnd
 	request := &wire.RegistryRequest{Method: r.Method, Path: gatewayPath + r.URL.RequestURI(), Body: body,
-		Header: []string{principalHeader, o.session.Principal.String(), hostHeader, o.session.Host, urlHeader, o.session.URL}}
+		Header: []string{principalHeader, client.Encode(), hostHeader, o.session.Host, urlHeader, o.session.URL}}
 	for name := range r.Header { // any order
 		request.Header = append(request.Header, name, r.Header.Get(name))
 	}
@@ -165,7 +174,7 @@ func headerOf(pairs []string) http.Header {
 func (g *webGateway) answer(path string, r *wire.RegistryRequest) *wire.RegistryResponse {
 	refused := &wire.RegistryResponse{ErrorCode: kafka.InvalidRequest.Code()}
 	header := headerOf(r.Header)
-	principal, err := auth.ParsePrincipal(header.Get(principalHeader))
+	client, err := auth.ParseIdentity(header.Get(principalHeader))
 	if err != nil {
 		return refused
 	}
@@ -177,8 +186,8 @@ func (g *webGateway) answer(path string, r *wire.RegistryRequest) *wire.Registry
 	}
 	request.Header = header
 	w := &recorder{header: http.Header{}}
-	g.Serve(w, request, gateway.Session{Client: gateway.Client{Principal: principal, Host: header.Get(hostHeader)}, Valid: func() bool { return true },
-		URL: header.Get(urlHeader), Forwarded: true})
+	g.Serve(w, request, gateway.Session{Client: gateway.Client{Principal: client.Principal, Host: header.Get(hostHeader), Groups: client.Groups},
+		GroupsEnd: client.GroupsEnd, Valid: func() bool { return true }, URL: header.Get(urlHeader), Forwarded: true})
 	pairs := []string{"Content-Type", w.header.Get("Content-Type")}
 	for _, notice := range w.header.Values(gateway.NoticeHeader) {
 		pairs = append(pairs, gateway.NoticeHeader, notice)

@@ -11,11 +11,13 @@ import (
 	"log/slog"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"sync/atomic"
 
 	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/security/oauth"
 	"github.com/gregorhq/gregor/internal/service/console"
 )
@@ -28,6 +30,7 @@ type providerLogin struct {
 	issuer *oauth.Issuer
 	logger *slog.Logger
 	client string
+	scope  string
 	urls   atomic.Pointer[oauth.URLs] // nil until they are needed
 	asking chan struct{}              // limits requests to the provider, which any client can trigger
 }
@@ -43,7 +46,10 @@ func newProviderLogin(a *httpAccess, l config.Layers, logger *slog.Logger) (*pro
 	} else if a == nil || a.Issuers == nil || a.Issuers[0].Label() != "default" {
 		return nil, errors.New("console.oidc.client.id needs a SASL_SSL listener that accepts OAUTHBEARER: set sasl.oauthbearer.expected.issuer")
 	}
-	p.issuer = a.Issuers[0]
+	p.issuer, p.scope = a.Issuers[0], l.String("console.oidc.scope")
+	if !slices.Contains(strings.Fields(p.scope), "openid") {
+		return nil, fmt.Errorf("invalid console.oidc.scope %q: separate the scopes with spaces, and include openid", p.scope)
+	}
 	secret, err := textfile.Read(l.String("console.oidc.client.secret.file"), textfile.Password)
 	if p.providerSecret = strings.TrimSpace(secret); p.providerSecret == "" {
 		return nil, errors.Join(errors.New("console.oidc.client.secret.file must name a file with the client's secret"), err)
@@ -89,8 +95,7 @@ func (p *providerLogin) discover(ctx context.Context) (*oauth.URLs, error) {
 // loginCookie returns the cookie for a login in progress. Its value is the PKCE verifier, a dot, and the page to return
 // to.
 func (p *providerLogin) loginCookie(value string, seconds int) *http.Cookie {
-	return &http.Cookie{Name: p.cookieName() + "-login", Value: value, Path: "/", MaxAge: seconds, Secure: true,
-		HttpOnly: true, SameSite: http.SameSiteLaxMode}
+	return newCookie(p.cookieName()+"-login", value, seconds)
 }
 
 func digest(text string) string {
@@ -116,7 +121,7 @@ func (p *providerLogin) start(w http.ResponseWriter, r *http.Request) {
 		separator = "&"
 	}
 	http.Redirect(w, r, urls.AuthorizeURL+separator+url.Values{
-		"response_type": {"code"}, "client_id": {p.client}, "redirect_uri": {callbackURL(r)}, "scope": {"openid profile email"},
+		"response_type": {"code"}, "client_id": {p.client}, "redirect_uri": {callbackURL(r)}, "scope": {p.scope},
 		"state": {digest("state " + verifier)}, "code_challenge": {digest(verifier)}, "code_challenge_method": {"S256"},
 	}.Encode(), http.StatusSeeOther)
 }
@@ -149,19 +154,19 @@ func (p *providerLogin) finish(w http.ResponseWriter, r *http.Request) {
 }
 
 // userOf exchanges the code in a request for an ID token, and returns the user that the token names.
-func (p *providerLogin) userOf(r *http.Request, verifier string) (string, error) {
+func (p *providerLogin) userOf(r *http.Request, verifier string) (auth.Bearer, error) {
 	if refusal := r.URL.Query().Get("error"); refusal != "" {
-		return "", fmt.Errorf("the provider refused: %.100q", refusal)
+		return auth.Bearer{}, fmt.Errorf("the provider refused: %.100q", refusal)
 	}
 	urls, err := p.discover(r.Context())
 	if err != nil {
-		return "", err
+		return auth.Bearer{}, err
 	}
 	form := url.Values{"grant_type": {"authorization_code"}, "code": {r.URL.Query().Get("code")},
 		"redirect_uri": {callbackURL(r)}, "code_verifier": {verifier}}
 	request, err := http.NewRequestWithContext(r.Context(), http.MethodPost, urls.TokenURL, strings.NewReader(form.Encode()))
 	if err != nil {
-		return "", err
+		return auth.Bearer{}, err
 	}
 	request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
 	request.SetBasicAuth(url.QueryEscape(p.client), url.QueryEscape(p.providerSecret))
@@ -175,10 +180,9 @@ func (p *providerLogin) userOf(r *http.Request, verifier string) (string, error)
 		}
 		return json.Unmarshal(text, &tokens)
 	}); err != nil {
-		return "", err
+		return auth.Bearer{}, err
 	}
 	rules := p.issuer.Rules
 	rules.Audience = []string{p.client}
-	bearer, err := p.issuer.CheckWith(rules, tokens.ID)
-	return bearer.User, err
+	return p.issuer.CheckWith(rules, tokens.ID)
 }

@@ -28,7 +28,7 @@ func (s *webRegistry) serve(w http.ResponseWriter, r *http.Request) {
 	if client == nil {
 		return
 	}
-	r = r.WithContext(s.gate.auditing(r.Context(), principalOf(client), client.RemoteHost))
+	r = r.WithContext(s.gate.auditing(r.Context(), *client))
 	s.Serve(w, r, cmp.Or(strings.TrimPrefix(r.URL.EscapedPath(), registryPath), "/"), s.mayUseSchemas(*client))
 }
 
@@ -48,7 +48,7 @@ func (s *webRegistry) RoundTrip(r *http.Request) (*http.Response, error) {
 		defer r.Body.Close()
 	}
 	w := &recorder{header: http.Header{}}
-	r = r.WithContext(s.gate.auditing(r.Context(), auth.Principal{Type: auth.NodeType, Name: fmt.Sprint(s.node.ID())}, ""))
+	r = r.WithContext(s.gate.auditing(r.Context(), server.Peer{Type: auth.NodeType, User: fmt.Sprint(s.node.ID())}))
 	s.Serve(w, r, r.URL.EscapedPath(), nil)
 	return w.response(r), nil
 }

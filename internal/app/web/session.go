@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/console"
 )
 
@@ -26,7 +27,7 @@ type origin int
 const (
 	byPassword origin = iota
 	// byProvider is a login through an external identity provider. The node is not notified when the provider removes a
-	// user, so such a session is never extended.
+	// user, so such a session is never extended. If it has groups, it ends with the provider's token.
 	byProvider
 )
 
@@ -36,12 +37,18 @@ func (a *httpAccess) cookieName() string {
 	return fmt.Sprintf("__Host-gregor-%x", sha256.Sum256([]byte(a.node.ClusterID())))[:22]
 }
 
-// sign returns the value of a session cookie, or "" if the user cannot log in with the method that o specifies.
-func (a *httpAccess) sign(user string, end int64, o origin) string {
+// sign returns the value of a session cookie, or "" if the user cannot log in with the method that o specifies. groups
+// is the result of packGroups.
+func (a *httpAccess) sign(user string, end int64, o origin, groups string) string {
 	image := a.node.Image()
 	var secrets []string
 	if o == byProvider && a.providerSecret != "" {
 		secrets = []string{"provider", a.providerSecret}
+		// A session that began without the claim would escape the denials of the user's groups. So would a session with
+		// groups on a node that ignores them.
+		if claim := a.Issuers[0].Rules.GroupClaim.String(); claim != "" || groups != "" {
+			secrets = append(secrets, "\x00"+claim+"\x00"+groups)
+		}
 	} else if o == byPassword {
 		for _, c := range image.Credentials(user) {
 			secrets = append(secrets, string(c.ServerKey))
@@ -63,45 +70,58 @@ func (a *httpAccess) sign(user string, end int64, o origin) string {
 	return claim + "." + base64.RawURLEncoding.EncodeToString(code.Sum(nil))
 }
 
-// session returns the user named in a request's session cookie, or "" if the request has no valid cookie. An
+// session returns the user named in a request's session cookie. The name is "" if the request has no valid cookie. An
 // Authorization header takes precedence over the cookie.
-func (a *httpAccess) session(r *http.Request) (user string, end time.Time, o origin) {
+func (a *httpAccess) session(r *http.Request) (user auth.Bearer, o origin) {
 	cookie, err := r.Cookie(a.cookieName())
 	if err != nil || r.Header.Get("Authorization") != "" {
-		return "", end, o
+		return user, o
 	}
 	encoded, rest, _ := strings.Cut(cookie.Value, ".")
 	expiry, _, _ := strings.Cut(rest, ".")
 	name, _ := base64.RawURLEncoding.DecodeString(encoded) // after an error, the signature does not match
 	seconds, _ := strconv.ParseInt(expiry, 10, 64)
 	for _, o := range []origin{byPassword, byProvider} {
-		want := a.sign(string(name), seconds, o)
+		packed := ""
+		if o == byProvider {
+			packed = a.groupCookies(r)
+		}
+		want := a.sign(string(name), seconds, o, packed)
 		if want != "" && seconds > time.Now().Unix() && hmac.Equal([]byte(want), []byte(cookie.Value)) {
-			return string(name), time.Unix(seconds, 0), o
+			if groups, err := unpackGroups(packed); err == nil {
+				return auth.Bearer{User: string(name), Groups: groups, End: time.Unix(seconds, 0)}, o
+			}
 		}
 	}
-	return "", end, o
+	return user, o
 }
 
-// setCookie starts a session, or ends it if user is empty.
-func (a *httpAccess) setCookie(w http.ResponseWriter, user string, o origin) *http.Cookie {
-	cookie := &http.Cookie{Name: a.cookieName(), Path: "/", MaxAge: -1, Secure: true, HttpOnly: true,
-		SameSite: http.SameSiteLaxMode}
-	if user != "" {
-		cookie.Value, cookie.MaxAge = a.sign(user, time.Now().Add(sessionLifetime).Unix(), o), int(sessionLifetime.Seconds())
+func newCookie(name, value string, seconds int) *http.Cookie {
+	return &http.Cookie{Name: name, Value: value, Path: "/", MaxAge: seconds, Secure: true, HttpOnly: true, SameSite: http.SameSiteLaxMode}
+}
+
+// setCookie starts a session.
+func (a *httpAccess) setCookie(w http.ResponseWriter, user auth.Bearer, o origin) *http.Cookie {
+	now := time.Now()
+	end := now.Add(sessionLifetime)
+	if user.Groups != "" && user.End.Before(end) {
+		end = user.End
 	}
+	packed, seconds := packGroups(user.Groups), max(int(end.Unix()-now.Unix()), 1)
+	cookie := newCookie(a.cookieName(), a.sign(user.User, end.Unix(), o, packed), seconds)
 	http.SetCookie(w, cookie)
+	a.setGroupCookies(w, packed, seconds)
 	return cookie
 }
 
 // renewSession extends a session that was started or last extended over an hour ago. It reports whether the request has
 // a session.
 func (a *httpAccess) renewSession(w http.ResponseWriter, r *http.Request) bool {
-	user, end, o := a.session(r)
-	if user != "" && o == byPassword && time.Until(end) < sessionLifetime-time.Hour {
+	user, o := a.session(r)
+	if user.User != "" && o == byPassword && time.Until(user.End) < sessionLifetime-time.Hour {
 		a.setCookie(w, user, o)
 	}
-	return user != ""
+	return user.User != ""
 }
 
 // changeSession handles the requests that log in and out, and leaves all others alone. After a login, it returns the
@@ -111,7 +131,8 @@ func (a *httpAccess) changeSession(w http.ResponseWriter, r *http.Request) (*htt
 	switch {
 	case r.URL.Path != apiPath+"session" || !secure || !a.SASL:
 	case r.Method == http.MethodDelete:
-		a.setCookie(w, "", byPassword)
+		http.SetCookie(w, newCookie(a.cookieName(), "", -1))
+		a.deleteGroupCookies(w, r)
 		w.WriteHeader(http.StatusNoContent)
 		return nil, false
 	case r.Method == http.MethodPost:
@@ -125,7 +146,7 @@ func (a *httpAccess) changeSession(w http.ResponseWriter, r *http.Request) (*htt
 		r = r.Clone(r.Context())
 		r.Header.Del("Authorization")
 		r.Header.Del("Cookie")
-		r.AddCookie(a.setCookie(w, login.User, byPassword))
+		r.AddCookie(a.setCookie(w, auth.Bearer{User: login.User}, byPassword))
 	}
 	return r, true
 }
@@ -142,7 +163,10 @@ func (a *httpAccess) stillValid(r *http.Request) func() bool {
 	case !a.SASL || c.peer.Type != "":
 		return func() bool { return true }
 	case r.Header.Get("Authorization") == "":
-		return func() bool { user, _, _ := a.session(r); return user != "" }
+		if user, o := a.session(r); o == byProvider { // only time ends it, so each check need not unpack the groups
+			return func() bool { return time.Now().Before(user.End) }
+		}
+		return func() bool { user, _ := a.session(r); return user.User != "" }
 	case c.login == nil: // the request has a token
 		end := c.tokenEnd
 		return func() bool { return time.Now().Before(end) }

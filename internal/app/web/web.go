@@ -139,7 +139,8 @@ func (s *Server) listen(l config.Layers, logger *slog.Logger) error {
 
 // open creates the services, and lets requests through to them.
 func (s *Server) open(h *host.Host, l config.Layers) {
-	if s.gate.audit = h.Audit; s.http.access != nil {
+	s.gate.audit, s.gate.auditedGroups = h.Audit, h.Node.API.AuditedGroups
+	if s.http.access != nil {
 		s.http.access.node = h.Node
 	}
 	schemas := &webRegistry{h.Registry, h.Node, s.gate}

@@ -11,18 +11,21 @@ import (
 // clients when they forward requests (see forward.go).
 func handleActAs(_ *API, r *request) {
 	req := r.body.(*wire.ActAsRequest)
-	p, err := auth.ParsePrincipal(req.Principal)
+	client, err := auth.ParseIdentity(req.Principal)
+	p := client.Principal
 	if err != nil || p.Name == "" || p.Type == auth.InvitationType {
 		r.slot.Abort()
 		return
 	}
 	peer := r.session.peer
 	peer.RemoteHost, peer.Type, peer.User = req.RemoteHost, p.Type, p.Name
+	peer.Groups, peer.GroupsEnd = string(client.Groups), client.GroupsEnd
 	if p == auth.Anonymous {
 		peer.Type, peer.User = "", ""
 	} else if p.Type == auth.Anonymous.Type {
 		peer.Type = ""
 	}
 	r.session.identify(peer)
+	r.session.proxied = true
 	r.reply(&wire.ActAsResponse{})
 }

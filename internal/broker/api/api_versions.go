@@ -106,6 +106,6 @@ func SupportedFeatures() []metadata.FeatureRange {
 		{Name: "transaction.version", Min: 0, Max: 2},
 		{Name: metadata.UserCredentials}, {Name: metadata.ACLFeature}, {Name: metadata.InvitationFeature}, {Name: metadata.RoleFeature},
 		{Name: metadata.DelegationTokens}, {Name: metadata.QuotaFeature}, {Name: kafka.StreamsTagsFeature},
-		{Name: metadata.TimedFeature}, {Name: metadata.LinkFeature}, {Name: metadata.KeysFeature},
+		{Name: metadata.TimedFeature}, {Name: metadata.LinkFeature}, {Name: metadata.KeysFeature}, {Name: metadata.GroupsFeature},
 		{Name: metadata.NoELRFeature, Min: 0, Max: 1}}
 }

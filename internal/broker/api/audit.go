@@ -18,13 +18,15 @@ type AuditEvent struct {
 	Type      AuditType `json:"-"`
 	Subject   string    `json:"-"` // such as "Topic/words"
 	Principal string    `json:"principal,omitempty"`
-	Address   string    `json:"address,omitempty"`
-	Listener  string    `json:"listener,omitempty"`
-	API       string    `json:"api,omitempty"`
-	Operation string    `json:"operation,omitempty"`
-	Granted   bool      `json:"granted"`
-	Reason    string    `json:"reason,omitempty"`
-	Change    any       `json:"change,omitempty"` // what the request changed
+	// Groups has those of the client's groups that an ACL or a role names. The others cannot have affected the request.
+	Groups    auth.Groups `json:"groups,omitempty"`
+	Address   string      `json:"address,omitempty"`
+	Listener  string      `json:"listener,omitempty"`
+	API       string      `json:"api,omitempty"`
+	Operation string      `json:"operation,omitempty"`
+	Granted   bool        `json:"granted"`
+	Reason    string      `json:"reason,omitempty"`
+	Change    any         `json:"change,omitempty"` // what the request changed
 	// Recurs is set for a change that a program may make all day, such as a commit. It names what is changed. The audit
 	// log then writes only some of the events.
 	Recurs string `json:"-"`
@@ -44,8 +46,17 @@ const (
 func (s *session) audit(e AuditEvent) {
 	if s.api.Audit != nil {
 		e.Principal, e.Address, e.Listener = s.principal.String(), s.peer.RemoteHost, s.peer.Listener
+		e.Groups = s.api.AuditedGroups(s.caller().Groups)
 		s.api.Audit(e)
 	}
+}
+
+// AuditedGroups returns the value of AuditEvent.Groups for a client with the given groups.
+func (a *API) AuditedGroups(groups auth.Groups) auth.Groups {
+	if groups == "" || a.Authorizer == nil {
+		return ""
+	}
+	return a.Authorizer().NamedGroups(groups)
 }
 
 // auditChange records the request in the audit log if it changed anything. It takes the names of topics from the

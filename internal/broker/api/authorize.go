@@ -37,7 +37,7 @@ func (r *request) sees(o auth.Operation, resource auth.ResourceType, name string
 }
 
 func (s *session) identity() auth.Client {
-	return auth.Client{Principal: s.principal, Address: s.address}
+	return auth.Client{Principal: s.principal, Address: s.address, Groups: s.caller().Groups}
 }
 
 // mayActAsNode reports whether the client may use the inter-node APIs. Without an authorizer, those APIs are open on
@@ -67,6 +67,20 @@ func (a *API) MayUse(peer server.Peer, o auth.Operation, resource auth.ResourceT
 // MayUseCluster calls MayUse with the cluster as the resource.
 func (a *API) MayUseCluster(peer server.Peer, o auth.Operation) bool {
 	return a.MayUse(peer, o, auth.Cluster, auth.ClusterName, false)
+}
+
+// GroupDenial explains why the groups of a client of another protocol keep it from an operation, or returns "".
+func (a *API) GroupDenial(peer server.Peer, o auth.Operation, resource auth.ResourceType, name string) string {
+	s := session{api: a}
+	s.identify(peer)
+	return s.groupDenial(o, resource, name)
+}
+
+func (s *session) groupDenial(o auth.Operation, resource auth.ResourceType, name string) string {
+	if s.api.Authorizer == nil {
+		return ""
+	}
+	return s.api.Authorizer().GroupDenial(s.identity(), o, resource, name)
 }
 
 func (r *request) may(o auth.Operation, resource auth.ResourceType, name string) bool {

@@ -38,7 +38,7 @@ func (a *API) passToController(r *request, row *row) {
 	}
 	binary.BigEndian.PutUint64(r.token[:8], a.Runtime.Rand().Uint64())
 	binary.BigEndian.PutUint64(r.token[8:], a.Runtime.Rand().Uint64())
-	a.forward(r.session.peer, r.session.principal.String(), r.frame, r.token, timeout, func(answered func(kmsg.Response, error)) {
+	a.forward(r.session.peer, r.session.caller().Encode(), r.frame, r.token, timeout, func(answered func(kmsg.Response, error)) {
 		local := *r
 		local.intercept = func(resp kmsg.Response) {
 			if hasError(resp, kafka.NotController) {
@@ -98,8 +98,8 @@ func (a *API) refuseForController(r *request, row *row, code kafka.ErrorCode, te
 }
 
 // forward sends a client's request to the active controller, and calls answered with the response or an error. The
-// local callback handles the request if the active controller is on this node. The principal is empty for this node's
-// own requests.
+// local callback handles the request if the active controller is on this node. The principal is an encoded
+// auth.Identity, or empty for this node's own requests.
 func (a *API) forward(peer server.Peer, principal string, frame []byte, token [16]byte, timeout time.Duration, local func(func(kmsg.Response, error)), answered func(kmsg.Response, error)) {
 	a.ActiveController.Forward(controller.Forward{
 		Request: wire.ForwardRequest{Listener: peer.Listener, RemoteHost: peer.RemoteHost, Frame: frame, Token: token, Principal: principal},
@@ -135,10 +135,12 @@ func handleForward(a *API, r *request) {
 		principal: r.session.principal, forwarded: true, token: req.Token}
 	s.address, _ = netip.ParseAddr(req.RemoteHost)
 	if req.Principal != "" { // empty for the forwarding node's own requests
-		if s.principal, err = auth.ParsePrincipal(req.Principal); err != nil {
+		client, err := auth.ParseIdentity(req.Principal)
+		if err != nil {
 			refuse(kafka.InvalidRequest)
 			return
 		}
+		s.become(client)
 	}
 	slot := &forwardedSlot{answered: func(frame []byte) {
 		if frame == nil {

@@ -70,6 +70,7 @@ type claim struct {
 	credential *metadata.UserCredential // nil if the client uses an OAuth or delegation token
 	token      string                   // the id of a delegation token; "" for none
 	end        time.Time                // when the token expires; zero for never
+	groups     auth.Groups              // from an OAuth or delegation token
 }
 
 // holds reports whether the metadata still contains the claim's credential or delegation token.
@@ -337,7 +338,7 @@ func (l *Login) bearer(message []byte) (response []byte, err error) {
 		err = auth.ErrOtherUser
 	}
 	if err == nil {
-		err = l.succeed(claim{user: bearer.User, end: bearer.End})
+		err = l.succeed(claim{user: bearer.User, end: bearer.End, groups: bearer.Groups})
 	}
 	if err != nil {
 		l.refused = err
@@ -355,7 +356,18 @@ func (l *Login) delegated(text string, m auth.Mechanism) (c claim, credential au
 		return c, l.credential(nil, text, m)
 	}
 	l.options.CheckPassword(func() { credential = l.api.TokenSecret().Credential(m, t.ID) })
-	return claim{user: t.Owner.Name, token: t.ID, end: time.UnixMilli(t.End)}, credential
+	return claim{user: t.Owner.Name, token: t.ID, end: time.UnixMilli(t.End), groups: delegatedGroups(l.api.Image(), t)}, credential
+}
+
+// delegatedGroups returns the groups that a delegation token's bearer has. A token may lack its owner's groups because another
+// user has created it, or because it is older than the groups claim. It must not lift the owner's denials then, unless the
+// owner can log in without groups anyway.
+func delegatedGroups(image *metadata.Image, t *metadata.DelegationToken) auth.Groups {
+	hasPassword := len(image.Credentials(t.Owner.Name)) > 0
+	if t.Groups == "" && !hasPassword && image.ReadsGroups() {
+		return auth.UnknownGroups
+	}
+	return t.Groups
 }
 
 // find returns the credential for one of the mechanisms, or nil if there is none. Earlier mechanisms take precedence.

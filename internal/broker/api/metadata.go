@@ -68,7 +68,7 @@ func (a *API) answerMetadata(r *request, req *kmsg.MetadataRequest) {
 	}
 	r.reply(resp)
 	if len(missing) > 0 {
-		a.autoCreate(r.session.peer, r.session.principal, missing)
+		a.autoCreate(r.session.peer, r.session.caller(), missing)
 	}
 }
 
@@ -164,12 +164,12 @@ func (a *API) toCreate(req *kmsg.MetadataRequest) []string {
 // AutoCreate starts creating a topic that this node needs. An internal topic gets its own configs instead of the given
 // ones.
 func (a *API) AutoCreate(name string, configs ...kmsg.CreateTopicsRequestTopicConfig) {
-	a.autoCreate(server.Peer{}, auth.Principal{}, []string{name}, configs...)
+	a.autoCreate(server.Peer{}, auth.Identity{}, []string{name}, configs...)
 }
 
 // autoCreate starts creating topics. It does not wait, because clients retry until the topics exist. The audit
 // log names the client, which is the zero value if this node needs the topics.
-func (a *API) autoCreate(peer server.Peer, client auth.Principal, names []string, configs ...kmsg.CreateTopicsRequestTopicConfig) {
+func (a *API) autoCreate(peer server.Peer, client auth.Identity, names []string, configs ...kmsg.CreateTopicsRequestTopicConfig) {
 	create := kmsg.NewPtrCreateTopicsRequest()
 	create.Version, create.TimeoutMillis = 7, int32(forwardTimeout.Milliseconds())
 	var created []string
@@ -189,13 +189,15 @@ func (a *API) autoCreate(peer server.Peer, client auth.Principal, names []string
 	}
 	if len(create.Topics) > 0 {
 		principal := ""
-		if client != (auth.Principal{}) {
-			principal = client.String()
+		if client.Principal != (auth.Principal{}) {
+			principal = client.Encode()
 		}
 		a.askController(peer, principal, create, func(done func()) {
 			a.Controller.CreateTopics(create, func(resp *kmsg.CreateTopicsResponse) {
 				if a.Audit != nil && principal != "" {
-					(&request{session: &session{api: a, peer: peer, principal: client}, body: create}).auditChange(a.Image(), resp)
+					s := &session{api: a, peer: peer}
+					s.become(client)
+					(&request{session: s, body: create}).auditChange(a.Image(), resp)
 				}
 				done()
 			})

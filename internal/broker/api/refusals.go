@@ -75,7 +75,8 @@ func (s *session) refuse(o auth.Operation, resource auth.ResourceType, name stri
 	s.api.refusals.add(refusedOperation{s.principal, o, resource, name}, s.api.Runtime.Now())
 	s.api.Stats.Denied.Add(resource)
 	granted := s.api.observes()
-	s.audit(AuditEvent{Type: AuditAuthorization, Subject: resource.String() + "/" + AuditText(name), Operation: o.String(), Granted: granted})
+	s.audit(AuditEvent{Type: AuditAuthorization, Subject: resource.String() + "/" + AuditText(name), Operation: o.String(), Granted: granted,
+		Reason: s.groupDenial(o, resource, name)})
 	return granted
 }
 

@@ -32,6 +32,8 @@ type session struct {
 	login *Login    // nil if the listener does not use SASL, or the client is a node
 	end   time.Time // when the login expires; zero if it does not
 	again *Login    // the reauthentication in progress, or nil
+	// proxied is set after ActAs. The client is then the one in peer, not the one that has logged in.
+	proxied bool
 
 	counted   time.Time // see countWithoutLogin
 	throttle  throttle
@@ -85,6 +87,7 @@ func (a *API) open(peer server.Peer) *session {
 func (s *session) identify(peer server.Peer) {
 	s.peer, s.principal, s.throttle.resolved = peer, auth.Anonymous, false
 	s.metering.resolved = false
+	s.topics = nil
 	if peer.User != "" {
 		s.principal = auth.Principal{Type: cmp.Or(peer.Type, auth.Anonymous.Type), Name: peer.User}
 	}

@@ -31,8 +31,9 @@ func handleStreamsGroupHeartbeat(a *API, r *request) {
 	client := streams.Client{Client: r.client()}
 	// The client may re-authenticate or disconnect while the topics are being created, so the creator gets its own
 	// session.
-	client.Creator = topicCreator{&request{header: r.header,
-		session: &session{api: a, peer: r.session.peer, principal: r.session.principal, address: r.session.address}}}
+	creator := &session{api: a, peer: r.session.peer, address: r.session.address}
+	creator.become(r.session.caller())
+	client.Creator = topicCreator{&request{header: r.header, session: creator}}
 	confirmFinal(a, func(done func(*kmsg.StreamsGroupHeartbeatResponse)) {
 		a.Groups.StreamsGroupHeartbeat(client, req, done)
 	},

@@ -146,6 +146,12 @@ var taggedTable = []taggedRow{
 			"1 to 60 `seconds`. Profiles need a login or a loopback address. A denial sets the carrier's error code.",
 	},
 	{
+		name: "whoami", carrier: kmsg.DescribeLogDirs, place: inRequest, tag: wire.WhoAmITag,
+		command: command[wire.WhoAmI, wire.Caller]{handle: (*API).describeCaller, refusal: refusedCaller},
+		doc: "Returns your principal, [your groups](../secure/acls.md#groups), and the roles of both. `groups_state` is " +
+			"`listed`, `unknown`, or `none` if groups do not count for your login. Send it to any node.",
+	},
+	{
 		name: "restored from", carrier: kmsg.CreateTopics, place: inTopic, tag: wire.RestoredFromTag, topic: auth.Create,
 		setting: decodeRestoreSource, auditField: restoredFrom,
 		doc: "Tells the audit log what the topic is restored from. The value is a JSON object with the `topic` in the backup, " +

@@ -39,6 +39,9 @@ func handleCreateDelegationToken(a *API, r *request) {
 		answer(&token, kafka.DelegationTokenAuthorizationFailed)
 		return
 	}
+	if caller := r.session.caller(); caller.Groups != "" && token.Owner == caller.Principal {
+		token.Groups, token.MaxEnd = caller.Groups, caller.GroupsEnd.UnixMilli()
+	}
 	a.Controller.CreateToken(token, period(req.MaxLifetimeMillis), answer)
 }
 

@@ -58,7 +58,9 @@ func (c *comparison) addACL(a auth.ACL, there, here string) {
 		verb, tool = "revoke", "--remove"
 	}
 	d.Remedy = "use kafka-acls.sh " + tool
-	if user, isUser := strings.CutPrefix(a.Principal, "User:"); isUser && named && a.Host == "*" && a.Operation != auth.AllOperations {
+	user, isUser := strings.CutPrefix(a.Principal, "User:")
+	isPlain := isUser && !strings.Contains(user, auth.GroupType+":") // the command could take such a name for a group
+	if isPlain && named && a.Host == "*" && a.Operation != auth.AllOperations {
 		d.Remedy = command("user", verb, user, "--right", right)
 	}
 	c.add(d)

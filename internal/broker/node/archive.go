@@ -25,6 +25,9 @@ func (n *Node) newArchive() *archive.Service {
 func (n *Node) features() []metadata.FeatureRange {
 	features := append(api.SupportedFeatures(), metadata.FeatureRange{Name: balance.Feature}, metadata.FeatureRange{Name: agreement.Feature},
 		metadata.FeatureRange{Name: metadata.TrashFeature}, metadata.FeatureRange{Name: metadata.RacksFeature})
+	if n.o.Config.ReadsGroups() {
+		features = append(features, metadata.FeatureRange{Name: metadata.GroupClaimFeature})
+	}
 	if n.o.Bucket == nil {
 		return features
 	}

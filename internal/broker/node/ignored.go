@@ -53,8 +53,12 @@ func (s *ignoredSettings) list() []wire.IgnoredSetting {
 		if a.NeverMatches() {
 			found.add(wire.OfACLs, "host", a.Host, "an ACL whose host is not an IP address, a network or * never matches")
 		}
+		if a.Principal == auth.WildcardGroup.String() {
+			found.add(wire.OfWildcardGroup, "principal", a.Principal, "an ACL for Group:* never matches")
+		}
 		return true
 	})
+	found.addGroupRules(image)
 	for _, one := range found {
 		if i := ignoredList(s.found).index(one.Scope, one.Key); i < 0 || s.found[i].Count < one.Count {
 			s.node.logger.Warn("setting has no effect", "key", one.Key, "set_for", one.Scope, "names", one.Names,
@@ -84,6 +88,21 @@ func (l *ignoredList) add(scope wire.SettingScope, key, name, consequence string
 	if s.Count++; name != "" && len(s.Names) < maxIgnoredNames && !slices.Contains(s.Names, name) {
 		s.Names = append(s.Names, name)
 	}
+}
+
+// addGroupRules adds the nodes on which the ACLs and roles of groups have no effect. Those include the nodes with an
+// older version, which cannot report that themselves.
+func (l *ignoredList) addGroupRules(image *metadata.Image) {
+	if image.GroupRuleCount() == 0 {
+		return
+	}
+	image.Brokers(func(b *metadata.Broker) bool {
+		if !b.ReadsGroups() {
+			l.add(wire.OfGroupRules, "Group:NAME", strconv.Itoa(int(b.ID)),
+				"ACLs and roles for groups neither allow nor deny anything on these nodes, which read no groups from tokens")
+		}
+		return true
+	})
 }
 
 func (l *ignoredList) addBrokerConfigs(n *Node, image *metadata.Image) {

@@ -72,7 +72,7 @@ func (m *machine) checkACL(a *auth.ACL, added int) *kafka.Error {
 	if apiErr := m.checkLevel(metadata.ACLFeature, 0, upgrade); apiErr != nil {
 		return kafka.Errorf(kafka.UnsupportedVersion, "upgrade all nodes before you create ACLs: %s", apiErr.Message)
 	}
-	return nil
+	return m.checkGroupACL(a)
 }
 
 // DeleteACLs deletes all ACLs that match any of the filters. For each filter, the response lists the ACLs that it

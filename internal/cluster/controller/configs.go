@@ -181,6 +181,11 @@ func (m *machine) editConfigs(r *resourceEdit) ([]metadata.Record, *kafka.Error)
 				return nil, apiErr
 			}
 		}
+		if value != nil && resource.Type == metadata.RoleResource {
+			if apiErr := m.checkGroupMember(e.key); apiErr != nil {
+				return nil, apiErr
+			}
+		}
 		switch {
 		case !had:
 			added++

@@ -27,7 +27,8 @@ const (
 )
 
 // CreateToken creates a delegation token for the owner, requester and renewers in t. The token cannot be renewed beyond
-// the given lifetime; 0 selects the maximum.
+// the given lifetime; 0 selects the maximum. For a token with groups, t.MaxEnd is when they stop counting, and the token
+// ends by then.
 func (c *Controller) CreateToken(t metadata.DelegationToken, lifetime time.Duration, reply func(*metadata.DelegationToken, kafka.ErrorCode)) {
 	code := kafka.None
 	c.decide(func(m *machine) []metadata.Record {
@@ -43,7 +44,15 @@ func (c *Controller) CreateToken(t metadata.DelegationToken, lifetime time.Durat
 			lifetime = options.MaxLifetime
 		}
 		now := time.UnixMilli(options.Clock.Stamp(m.options.Runtime.Now()))
-		t.ID, t.Issued, t.MaxEnd = string(id[:]), now.UnixMilli(), now.Add(lifetime).UnixMilli()
+		latest := now.Add(lifetime).UnixMilli()
+		if t.Groups != "" {
+			latest = min(latest, t.MaxEnd)
+			if latest <= now.UnixMilli() {
+				code = kafka.DelegationTokenRequestNotAllowed
+				return nil
+			}
+		}
+		t.ID, t.Issued, t.MaxEnd = string(id[:]), now.UnixMilli(), latest
 		t.End = min(t.MaxEnd, now.Add(options.Lifetime).UnixMilli())
 		return []metadata.Record{&t}
 	}, func(err error) {
@@ -62,28 +71,35 @@ func (m *machine) checkToken(t *metadata.DelegationToken) kafka.ErrorCode {
 			return kafka.InvalidPrincipalType
 		}
 	}
+	all, requested := m.tokenWeights(t.Requester)
 	switch {
 	case t.Owner.Type != auth.Anonymous.Type:
 		return kafka.InvalidPrincipalType
 	case t.Owner.Name == "" || text > maxTokenText:
 		return kafka.InvalidRequest
-	case m.image().TokenCount() >= maxTokens, m.requestedTokens(t.Requester) >= maxTokensPerUser:
+	case all+tokenWeight(t) > maxTokens, requested+tokenWeight(t) > maxTokensPerUser:
 		return kafka.PolicyViolation
 	case m.checkLevel(metadata.DelegationTokens, 0, upgrade) != nil:
+		return kafka.UnsupportedVersion
+	case t.Groups != "" && m.checkLevel(metadata.GroupsFeature, 0, upgrade) != nil:
 		return kafka.UnsupportedVersion
 	}
 	return kafka.None
 }
 
-// requestedTokens returns the number of delegation tokens that a user has requested.
-func (m *machine) requestedTokens(user auth.Principal) (n int) {
+// tokenWeight returns how much a token counts towards the limits. One with many groups takes the memory of several.
+func tokenWeight(t *metadata.DelegationToken) int { return 1 + len(t.Groups)/maxTokenText }
+
+// tokenWeights returns the weight of all delegation tokens, and of those that a user has requested.
+func (m *machine) tokenWeights(user auth.Principal) (all, requested int) {
 	m.image().Tokens(func(t *metadata.DelegationToken) bool {
+		all += tokenWeight(t)
 		if t.Requester == user {
-			n++
+			requested += tokenWeight(t)
 		}
 		return true
 	})
-	return n
+	return all, requested
 }
 
 // RenewToken makes a delegation token expire after a period, or at the end of its maximum lifetime if that is earlier.

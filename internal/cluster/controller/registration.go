@@ -149,6 +149,9 @@ func (m *machine) checkFeatures(b *metadata.Broker) (apiErr *kafka.Error) {
 			return kafka.Errorf(kafka.UnsupportedVersion, "the cluster has key indexes or erasures: upgrade node %d", b.ID)
 		}
 	}
+	if apiErr := m.checkKnowsGroups(b); apiErr != nil {
+		return apiErr
+	}
 	if len(m.image().Links()) > 0 && !supports(b.Features, metadata.LinkFeature, 0) {
 		return kafka.Errorf(kafka.UnsupportedVersion, "the cluster has links: upgrade node %d", b.ID)
 	}

@@ -71,6 +71,10 @@ func (s *Snapshot) ignoredInCluster(setting wire.IgnoredSetting) *Problem {
 		return nil
 	case setting.Scope == wire.OfACLs:
 		return s.unmatchedACLs(setting)
+	case setting.Scope == wire.OfWildcardGroup:
+		return s.wildcardGroup(setting)
+	case setting.Scope == wire.OfGroupRules:
+		return s.ignoredGroups(setting)
 	case setting.Scope == wire.OfTopics, setting.Scope == wire.OfGroups:
 		where, unset = string(setting.Scope)+" "+names[0], append(unset, "--"+string(setting.Scope), names[0])
 		if setting.Count > 1 {

@@ -143,7 +143,7 @@ func newestVersion(kind recordType) byte {
 	switch kind {
 	case typeRegisterBroker, typeBrokerChange:
 		return 3
-	case typePartition, typePartitionChange:
+	case typePartition, typePartitionChange, typeDelegationToken:
 		return 1
 	}
 	return 0

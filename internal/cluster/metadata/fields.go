@@ -342,6 +342,16 @@ func (r *DelegationToken) encode(e *encoder) {
 	e.int(r.Issued)
 	e.int(r.End)
 	e.int(r.MaxEnd)
+	if r.version() >= 1 {
+		e.string(string(r.Groups))
+	}
+}
+
+func (r *DelegationToken) version() byte {
+	if r.Groups != "" {
+		return 1 // not skippable: the token must not work without its groups
+	}
+	return 0
 }
 
 func (r *DelegationToken) decode(d *decoder) {
@@ -350,6 +360,9 @@ func (r *DelegationToken) decode(d *decoder) {
 		r.Renewers = append(r.Renewers, d.principal())
 	}
 	r.Issued, r.End, r.MaxEnd = d.int(64), d.int(64), d.int(64)
+	if d.version >= 1 {
+		r.Groups = auth.Groups(d.string())
+	}
 }
 
 func (e *encoder) principal(p auth.Principal) { e.string(p.Type); e.string(p.Name) }

@@ -175,6 +175,9 @@ type DelegationToken struct {
 	// Issued, End and MaxEnd are in Unix milliseconds. The token expires at End. Renewals can postpone the expiry, but
 	// not beyond MaxEnd.
 	Issued, End, MaxEnd int64
+	// Groups are those of the login in which the owner has requested the token. Nodes that do not support GroupsFeature
+	// cannot read a token that has them.
+	Groups auth.Groups
 }
 
 // ManagedBy reports whether a principal may renew, remove and see the token without further permissions.

@@ -94,6 +94,9 @@ type Peer struct {
 	TLS        bool   // the connection is encrypted
 	User       string // the name from the login or the client's certificate; "" for none
 	Type       string // what the name in User identifies: "" for a user, or another principal type, such as a node
+	// Groups is the auth.Groups value of a client that has logged in elsewhere, such as on the HTTP port. It counts until GroupsEnd.
+	Groups    string
+	GroupsEnd time.Time
 }
 
 // Config limits the resources that connections use.

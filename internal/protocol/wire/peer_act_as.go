@@ -7,7 +7,7 @@ import "github.com/twmb/franz-go/pkg/kmsg"
 // client's principal.
 type ActAsRequest struct {
 	peerMessage
-	Principal  string
+	Principal  string // with the client's groups, if it has any; see auth.Identity
 	RemoteHost string
 }
 

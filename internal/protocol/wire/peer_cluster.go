@@ -121,7 +121,7 @@ type ForwardRequest struct {
 	Token [16]byte
 	// Principal identifies the client whose permissions the active controller checks, such as "User:alice". It is empty
 	// if the request comes from the forwarding node itself, or if that node runs an older version, which does not check
-	// permissions.
+	// permissions. It includes the client's groups, if it has any; see auth.Identity.
 	Principal string
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -109,6 +108,9 @@ func (g Grant) acls(principal string, permission auth.Permission) (acls []auth.A
 // GrantACLs creates the ACLs that allow or deny the operations in g for a principal, such as User:alice. It returns the
 // number of ACLs.
 func (c *AccessClient) GrantACLs(ctx context.Context, principal string, g Grant, permission auth.Permission) (int, error) {
+	if principal == auth.WildcardGroup.String() {
+		return 0, ErrWildcardGroup
+	}
 	acls := g.acls(principal, permission)
 	return len(acls), c.CreateACLs(ctx, acls)
 }
@@ -201,56 +203,6 @@ func readable(a *auth.ACL) ACL {
 		shown.Name += "*"
 	}
 	return shown
-}
-
-// Decision is the result of checking a user's operation against the ACLs.
-type Decision struct {
-	Allowed bool  `json:"allowed"`
-	ACLs    []ACL `json:"acls"` // all ACLs that apply to the user and the resource
-}
-
-// Decide determines whether the ACLs allow a user to perform an operation on a resource. ACLs that are limited to
-// certain hosts do not affect Decision.Allowed. Decide does not take the cluster's super users into account.
-func (c *AccessClient) Decide(ctx context.Context, user string, o auth.Operation, resource auth.ResourceType, name string) (*Decision, error) {
-	req := kmsg.NewPtrDescribeACLsRequest()
-	req.ResourceType, req.ResourceName, req.ResourcePatternType = kmsg.ACLResourceType(resource), &name, kmsg.ACLResourcePatternTypeMatch
-	req.Operation, req.PermissionType = kmsg.ACLOperationAny, kmsg.ACLPermissionTypeAny
-	resp, err := req.RequestWith(ctx, c.kafka)
-	if err == nil {
-		err = codeError(resp.ErrorCode, resp.ErrorMessage)
-	}
-	if err != nil {
-		return nil, explainACLs(Explain(err, ""))
-	}
-	roles, err := c.rolesOf(ctx, user)
-	if err != nil {
-		return nil, err
-	}
-	principal := auth.Principal{Type: auth.Anonymous.Type, Name: user}
-	d, changes := &Decision{ACLs: []ACL{}}, []auth.Change(nil)
-	for _, role := range roles {
-		changes = append(changes, auth.Change{Membership: auth.Membership{Role: role, Member: principal}})
-		for _, a := range auth.BuiltInRoles[role] {
-			if a.Type == resource {
-				d.ACLs = append(d.ACLs, readable(&a))
-			}
-		}
-	}
-	for _, r := range resp.Resources {
-		for _, e := range r.ACLs {
-			role, isRole := strings.CutPrefix(e.Principal, auth.RoleType+":")
-			if e.Principal != "User:*" && e.Principal != principal.String() && !(isRole && slices.Contains(roles, role)) {
-				continue
-			}
-			a := aclOf(r, e)
-			changes = append(changes, auth.Change{ACL: a})
-			d.ACLs = append(d.ACLs, readable(&a))
-		}
-	}
-	decides := auth.NewAuthorizer(auth.Config{}, nil)
-	decides.Apply(changes, 1)
-	d.Allowed = decides.Authorize(auth.Client{Principal: principal}, o, resource, name)
-	return d, nil
 }
 
 // explainACLs replaces a SECURITY_DISABLED error with advice on how to enable an authorizer.

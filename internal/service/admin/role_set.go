@@ -15,10 +15,10 @@ func (c *AccessClient) SetRole(ctx context.Context, name string, exists bool, ad
 		changes[0].Value = new("true")
 	}
 	for _, user := range add {
-		changes = append(changes, ConfigChange{member(user), new("")})
+		changes = append(changes, ConfigChange{ParseMember(user).String(), new("")})
 	}
 	for _, user := range remove {
-		changes = append(changes, ConfigChange{Key: member(user)})
+		changes = append(changes, ConfigChange{Key: ParseMember(user).String()})
 	}
 	return c.configs.AlterConfigs(ctx, roleResource(name), changes, false)
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -18,7 +17,7 @@ import (
 // Role is a set of permissions that users can share.
 type Role struct {
 	Role    string   `json:"role"`
-	Members []string `json:"members"` // user names
+	Members []string `json:"members"` // users and groups; see ParseMember
 	BuiltIn bool     `json:"built_in"`
 }
 
@@ -62,8 +61,8 @@ func (c *AccessClient) Roles(ctx context.Context) ([]Role, error) {
 				return nil, err
 			}
 			for _, one := range r.Configs {
-				if user, ok := strings.CutPrefix(one.Name, member("")); ok {
-					all[r.ResourceName].Members = append(all[r.ResourceName].Members, user)
+				if name, ok := MemberName(one.Name); ok {
+					all[r.ResourceName].Members = append(all[r.ResourceName].Members, name)
 				}
 			}
 		}
@@ -91,22 +90,22 @@ func (c *AccessClient) Role(ctx context.Context, name string) (Role, error) {
 	return Role{}, missing
 }
 
-// rolesOf returns the roles of a user. If the cluster does not support roles, as is the case with Apache Kafka, it
-// returns no roles and no error.
-func (c *AccessClient) rolesOf(ctx context.Context, user string) (names []string, err error) {
+// memberships returns the members of all roles. If the cluster does not support roles, as is the case with Apache Kafka,
+// it returns none and no error.
+func (c *AccessClient) memberships(ctx context.Context) (all []auth.Membership, err error) {
 	roles, err := c.Roles(ctx)
 	var refused *kerr.Error
 	if errors.As(err, &refused) && refused != kerr.ClusterAuthorizationFailed && !refused.Retriable {
 		return nil, nil
 	} else if err != nil {
-		return nil, fmt.Errorf("find the roles of %s: %w", user, err)
+		return nil, fmt.Errorf("find the members of the roles: %w", err)
 	}
 	for _, r := range roles {
-		if slices.Contains(r.Members, user) {
-			names = append(names, r.Role)
+		for _, name := range r.Members {
+			all = append(all, auth.Membership{Role: r.Role, Member: ParseMember(name)})
 		}
 	}
-	return names, nil
+	return all, nil
 }
 
 // CreateRole creates a role that has no permissions or members yet.
@@ -118,7 +117,7 @@ func (c *AccessClient) CreateRole(ctx context.Context, name string) error {
 	return c.configs.AlterConfigs(ctx, roleResource(name), []ConfigChange{{kafka.RoleExists, &yes}}, false)
 }
 
-// ChangeMembers adds users to a role, or removes them.
+// ChangeMembers adds users and groups to a role, or removes them.
 func (c *AccessClient) ChangeMembers(ctx context.Context, name string, users []string, add bool) error {
 	role, err := c.Role(ctx, name)
 	if err != nil {
@@ -126,7 +125,7 @@ func (c *AccessClient) ChangeMembers(ctx context.Context, name string, users []s
 	}
 	var changes []ConfigChange
 	for _, user := range users {
-		change := ConfigChange{Key: member(user)}
+		change := ConfigChange{Key: ParseMember(user).String()}
 		if add {
 			change.Value = new(string)
 		} else if !slices.Contains(role.Members, user) {
@@ -151,7 +150,7 @@ func (c *AccessClient) DeleteRole(ctx context.Context, name string) error {
 	}
 	changes := []ConfigChange{{Key: kafka.RoleExists}}
 	for _, user := range role.Members {
-		changes = append(changes, ConfigChange{Key: member(user)})
+		changes = append(changes, ConfigChange{Key: ParseMember(user).String()})
 	}
 	return c.configs.AlterConfigs(ctx, roleResource(name), changes, false)
 }

@@ -89,6 +89,9 @@ func (p *planner) createACLs(at position, batch []auth.ACL) {
 	if slices.ContainsFunc(batch, func(a auth.ACL) bool { return a.NeverMatches() }) {
 		c.warn("a host name never matches: use an IP address")
 	}
+	if principal == auth.WildcardGroup.String() {
+		c.warn("Group:* never matches: name each group, or use User:*")
+	}
 	c.then(func(ctx context.Context) error { return p.Admin.Access.CreateACLs(ctx, batch) })
 	p.addNeeding(auth.Alter, at, c)
 }

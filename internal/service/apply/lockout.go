@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/gregorhq/gregor/internal/security/auth"
+	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
 // accessChanges is what a plan does to permissions.
@@ -48,7 +49,11 @@ func (p *planner) checkLockout() error {
 	for name, r := range roles {
 		members[name] = r.Members
 	}
-	clients := p.operators(slices.Concat(acls, p.access.added), members)
+	self, err := p.selfWithGroups()
+	if err != nil {
+		return fmt.Errorf("cannot check whether the changes lock this user out: %w; try again, or add --force", err)
+	}
+	clients := p.operators(slices.Concat(acls, p.access.added), members, self)
 	before := authorizer(rules, acls, members)
 	strict := authorizer(auth.Config{}, acls, members)
 	maps.Copy(members, p.access.members)
@@ -64,9 +69,27 @@ func (p *planner) checkLockout() error {
 	return nil
 }
 
+// selfWithGroups returns this client if groups count for its login, and otherwise nil.
+func (p *planner) selfWithGroups() (*auth.Client, error) {
+	if gregor, err := p.isGregor(); !gregor {
+		return nil, err
+	}
+	caller, err := p.Admin.Access.WhoAmI(p.ctx)
+	if errors.Is(err, admin.ErrNoWhoAmI) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	self, err := caller.Client()
+	if self.Groups == "" {
+		return nil, err
+	}
+	return &self, nil
+}
+
 // operators returns the clients that must keep their access. If this client's name is unknown, it may be any user. Its
 // address is always unknown, so it may be any that an ACL for the cluster names.
-func (p *planner) operators(acls []auth.ACL, members map[string][]string) (clients []auth.Client) {
+func (p *planner) operators(acls []auth.ACL, members map[string][]string, self *auth.Client) (clients []auth.Client) {
 	var others []string
 	addresses := []netip.Addr{{}}
 	for _, a := range acls {
@@ -81,9 +104,18 @@ func (p *planner) operators(acls []auth.ACL, members map[string][]string) (clien
 		addresses = append(addresses, address)
 	}
 	for _, name := range sortedKeys(members) {
-		others = append(others, members[name]...)
+		for _, member := range members[name] {
+			if user := admin.ParseMember(member); user.Type != auth.GroupType {
+				others = append(others, user.Name)
+			}
+		}
 	}
-	if p.User != "" {
+	if self != nil {
+		others = nil
+		for _, address := range without(addresses, nil) {
+			clients = append(clients, auth.Client{Principal: self.Principal, Groups: self.Groups, Address: address})
+		}
+	} else if p.User != "" {
 		others = []string{p.User}
 	}
 	for _, name := range without(append(others, auth.AdminUser), nil) {
@@ -103,7 +135,7 @@ func authorizer(rules auth.Config, acls []auth.ACL, members map[string][]string)
 	}
 	for name, users := range members {
 		for _, member := range users {
-			changes = append(changes, auth.Change{Membership: auth.Membership{Role: name, Member: principalOf(member)}})
+			changes = append(changes, auth.Change{Membership: auth.Membership{Role: name, Member: admin.ParseMember(member)}})
 		}
 	}
 	a := auth.NewAuthorizer(rules, nil)

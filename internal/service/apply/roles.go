@@ -69,6 +69,9 @@ func (p *planner) planRole(want role, have admin.Role) {
 	if len(added) > 0 {
 		c.detail("add members: %s", strings.Join(added, ", "))
 	}
+	if slices.Contains(added, auth.WildcardGroup.String()) {
+		p.fail(want.position, "role %q: there is no wildcard for groups; name each group", want.Name)
+	}
 	if c.Action == Create {
 		p.check(want.position, c, p.Admin.Access.CheckRoleName(p.ctx, want.Name))
 	}

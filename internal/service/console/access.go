@@ -87,6 +87,9 @@ func grantOf(principal string, r admin.Right) *Grant {
 // grantCommand returns the CLI command that allows, denies or revokes a grant, or "" if the CLI cannot express it.
 func grantCommand(verb string, g *Grant) string {
 	kind, name, _ := strings.Cut(g.Principal, ":")
+	if member, ok := admin.MemberName(g.Principal); ok {
+		kind, name = auth.Anonymous.Type, member
+	}
 	if kind+":" != userPrefix && (kind+":" != rolePrefix || verb == "deny") || strings.HasPrefix(name, "-") ||
 		slices.ContainsFunc(g.Rights, func(right string) bool { return strings.HasPrefix(right, "all=") }) {
 		return ""
@@ -157,6 +160,12 @@ func covers(a *auth.ACL, resource auth.ResourceType, name string) bool {
 		a.Pattern == auth.Literal && a.Name == "*")
 }
 
+// newUser returns a user or a group without roles and rules. name is as for admin.ParseMember.
+func newUser(name string) *User {
+	return &User{Name: name, Principal: admin.ParseMember(name).String(), Roles: []string{}, Rules: []Rule{}}
+}
+
+// allUsers returns the users and the groups by User.Name.
 func (c *call) allUsers() (map[string]*User, error) {
 	brokers, rules, err := c.rules()
 	if err != nil {
@@ -165,17 +174,17 @@ func (c *call) allUsers() (map[string]*User, error) {
 	users := map[string]*User{}
 	user := func(name string) *User {
 		if users[name] == nil {
-			users[name] = &User{Name: name, Roles: []string{}, Rules: []Rule{}}
+			users[name] = newUser(name)
 		}
 		return users[name]
 	}
 	withPassword, err := brokers.Access.Users(c.ctx)
 	for _, u := range withPassword {
-		user(u.User).Password = true
+		user(admin.UserMember(u.User)).Password = true
 	}
 	if c.offers("acls") {
 		for _, name := range c.Host.SuperUsers() {
-			user(name).Super = true
+			user(admin.UserMember(name)).Super = true
 		}
 	}
 	for _, role := range rules.roles {
@@ -183,9 +192,10 @@ func (c *call) allUsers() (map[string]*User, error) {
 			user(name).Roles = append(user(name).Roles, role.Role)
 		}
 	}
-	for _, rule := range rules.where(func(a *auth.ACL) bool { return strings.HasPrefix(a.Principal, userPrefix) }) {
-		u := user(rule.Principal[len(userPrefix):])
-		u.Rules = append(u.Rules, rule)
+	for _, rule := range rules.where(func(*auth.ACL) bool { return true }) {
+		if name, ok := admin.MemberName(rule.Principal); ok {
+			user(name).Rules = append(user(name).Rules, rule)
+		}
 	}
 	return users, err
 }
@@ -200,15 +210,15 @@ func (c *call) users() (List[User], error) {
 }
 
 // denials returns what the cluster has denied a user in the last day. The call must be connected.
-func (c *call) denials(user string) ([]admin.Need, error) {
-	if !c.offers("acls") {
+func (c *call) denials(user auth.Principal) ([]admin.Need, error) {
+	if !c.offers("acls") || user.Type == auth.GroupType {
 		return nil, nil
 	}
 	if !c.may(auth.DescribeConfigs, auth.Cluster, auth.ClusterName) {
 		c.notChecked.Add(diagnose.PartDenials, "that needs the permission DescribeConfigs on the cluster")
 		return nil, nil
 	}
-	needs, silent, err := admin.New(c.kafka, timeout).Access.Needs(c.ctx, user, time.Now().Add(-24*time.Hour))
+	needs, silent, err := admin.New(c.kafka, timeout).Access.Needs(c.ctx, user.Name, time.Now().Add(-24*time.Hour))
 	if len(silent) > 0 {
 		c.notChecked.Add(diagnose.PartDenials, diagnose.NodesAreDown(silent))
 	}
@@ -221,17 +231,18 @@ func (c *call) user() (UserDetail, error) {
 	if err != nil {
 		return UserDetail{}, err
 	}
-	needs, err := c.denials(name)
+	needs, err := c.denials(admin.ParseMember(name))
 	if err != nil {
 		return UserDetail{}, err
 	}
-	if users[name] == nil && len(needs) == 0 { // users with a certificate or token may appear only in denied requests
+	isGroup := admin.ParseMember(name).Type == auth.GroupType // only the provider knows which groups exist
+	if users[name] == nil && len(needs) == 0 && !isGroup {    // users with a certificate or token may appear only in denied requests
 		return UserDetail{}, &admin.NotFoundError{Kind: "user", Name: name, Known: slices.Collect(maps.Keys(users))}
 	}
 	// The resource names come from the client whose requests were denied, so they cannot be trusted. Leave out names
 	// that end in *, which a grant would treat as prefixes.
 	needs = slices.DeleteFunc(needs, func(n admin.Need) bool { return strings.HasSuffix(n.Name, "*") })
-	return UserDetail{User: *cmp.Or(users[name], &User{Name: name, Roles: []string{}, Rules: []Rule{}}),
+	return UserDetail{User: *cmp.Or(users[name], newUser(name)),
 		Denials: convert(needs, func(n *admin.Need) Denial {
 			return Denial{n.Right().String(), rightText(n.Right()), n.Times, n.Last.UTC()}
 		})}, nil
@@ -249,7 +260,7 @@ func (c *call) createUser(u *NewUser) (result CreatedUser, err error) {
 	}
 	result = CreatedUser{Files: map[string]string{}, Change: c.change(diagnose.Command("user", "create", u.Name),
 		"%s can log in with a password.", u.Name)}
-	if known := users[u.Name]; known != nil && known.Password && !u.Replace {
+	if known := users[admin.UserMember(u.Name)]; known != nil && known.Password && !u.Replace {
 		e := conflict("user_exists", "choose another name, or replace the password", "user %q already exists", u.Name)
 		e.Field = "name"
 		return result, e
@@ -290,6 +301,9 @@ func (c *call) alter(result Change, change func(*admin.Client) error) (Change, e
 
 func (c *call) deleteUser() (Change, error) {
 	name := c.r.PathValue("user")
+	if user := admin.ParseMember(name); user.Type != auth.GroupType {
+		name = user.Name
+	}
 	result := c.change(diagnose.Command("user", "delete", name),
 		"%s can no longer log in with a password, and is disconnected. The user's ACLs and roles remain.", name)
 	if c.Principal.String() == userPrefix+name {
@@ -356,7 +370,7 @@ func (c *call) acls() (List[Rule], error) {
 // parse returns the grant, and a description of its rights.
 func (g *Grant) parse() (parsed admin.Grant, words []string, err error) {
 	if p, err := auth.ParsePrincipal(g.Principal); err != nil || p.Name == "" {
-		return parsed, nil, invalid("principal", "invalid principal %q: use User:NAME or Role:NAME", g.Principal)
+		return parsed, nil, invalid("principal", "invalid principal %q: use User:NAME, Group:NAME or Role:NAME", g.Principal)
 	}
 	parsed = admin.Grant{Produce: g.Produce, Consume: g.Consume, Groups: g.Groups}
 	for i, names := range [][]string{g.Produce, g.Consume, g.Groups, g.Rights} {
@@ -382,6 +396,9 @@ func (c *call) grant(g *Grant) (Change, error) {
 		return Change{}, err
 	}
 	verb := path.Base(c.r.URL.Path)
+	if g.Principal == auth.WildcardGroup.String() && verb != "revoke" {
+		return Change{}, invalid("principal", "%v", admin.ErrWildcardGroup)
+	}
 	effect := map[string]string{"allow": "%s may %s.", "deny": "%s may not %s, whatever else allows it.",
 		"revoke": "The ACLs that allow or forbid %s to %s are deleted."}[verb]
 	result := c.change(grantCommand(verb, g), effect, strings.TrimPrefix(g.Principal, userPrefix), diagnose.Names(words))
@@ -414,22 +431,24 @@ func (c *call) explainAccess() (e Explanation, err error) {
 		return Explanation{Allowed: true, Rules: []Rule{}, Sentence: fmt.Sprintf(
 			"%s may %s, because the cluster does not check permissions.", name, rightText(right))}, err
 	}
-	principals := []string{userPrefix + name, userPrefix + "*"}
-	for _, role := range rules.roles {
-		if slices.Contains(role.Members, name) {
-			principals = append(principals, rolePrefix+role.Role)
-		}
+	subject, err := admin.Subject(name, c.r.URL.Query()["member_of"])
+	if err != nil {
+		return e, invalid("member_of", "%v", err)
 	}
-	e.Rules = rules.where(func(a *auth.ACL) bool {
-		return slices.Contains(principals, a.Principal) && covers(a, right.Resource, right.Name)
-	})
-	decision, err := brokers.Access.Decide(c.ctx, name, right.Operation, right.Resource, right.Name)
+	if subject.Groups == "" && subject.Principal == c.Principal {
+		subject.Groups = c.Groups
+	}
+	decision, err := brokers.Access.Decide(c.ctx, subject, right.Operation, right.Resource, right.Name)
 	if err != nil {
 		return e, err
 	}
-	user := Client{Principal: auth.Principal{Type: auth.Anonymous.Type, Name: name}}
+	e.Rules = rules.where(func(a *auth.ACL) bool { return decision.Includes(a) })
+	user := Client{Principal: subject.Principal, Groups: subject.Groups}
 	e.Allowed = decision.Allowed || c.Host != nil && c.Host.May(user, right.Operation, right.Resource, right.Name, true)
 	e.conclude(name, right, decision.Allowed)
+	if len(decision.OtherGroups) > 0 && subject.Groups == "" {
+		e.Sentence += " This leaves out the rules for groups: " + diagnose.Names(decision.OtherGroups) + "."
+	}
 	return e, nil
 }
 
@@ -460,7 +479,7 @@ func (e *Explanation) conclude(user string, right admin.Right, byACL bool) {
 		if !slices.ContainsFunc(e.Rules, func(r Rule) bool { return r.Host != "*" }) {
 			e.Sentence = fmt.Sprintf("%s may not %s, because no ACL allows it.", user, rightText(right))
 		}
-		e.Grant = grantOf(userPrefix+user, right)
+		e.Grant = grantOf(admin.ParseMember(user).String(), right)
 		e.Command = grantCommand("allow", e.Grant)
 	}
 }

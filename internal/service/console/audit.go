@@ -70,6 +70,9 @@ func (l *auditLine) entry(node int32) AuditEntry {
 		e.Sentence = user + " " + l.deed()
 	case "authorization":
 		e.Sentence = fmt.Sprintf("%s lacked the %s permission on %s", user, d.Operation, l.Subject)
+		if d.Reason != "" {
+			e.Sentence += ": " + d.Reason
+		}
 	case "authentication":
 		e.Sentence = fmt.Sprintf("A login from %s failed: %s", d.Address, d.Reason)
 	default:

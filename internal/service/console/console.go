@@ -51,6 +51,7 @@ const (
 type Client struct {
 	Principal auth.Principal
 	Address   string // the IP address
+	Groups    auth.Groups
 }
 
 // Caller is what the node knows about the sender of a request.
@@ -60,6 +61,7 @@ type Caller struct {
 	HasCookie bool        // the client has logged in with POST /v1/session
 	Local     bool        // only this machine can reach the console's port
 	Bootstrap string      // the address at which the client reaches the Kafka port
+	GroupsEnd time.Time   // when the token with the client's groups expires
 }
 
 // Host is the node that a console runs in.
@@ -69,8 +71,10 @@ type Host interface {
 	May(c Client, o auth.Operation, resource auth.ResourceType, name string, quiet bool) bool
 	// Features returns the features that the node offers, out of schemas, connectors, acls and audit.
 	Features() []string
-	// Roles returns the roles of a user.
-	Roles(auth.Principal) []string
+	// GroupDenial explains why a client's groups keep it from an operation. It returns "" if they do not.
+	GroupDenial(c Client, o auth.Operation, resource auth.ResourceType, name string) string
+	// Roles returns the roles of a user and of its groups.
+	Roles(Client) []string
 	// SuperUsers returns the names of the users that need no ACLs.
 	SuperUsers() []string
 	// Config returns the value of a cluster-wide config, or "" if it is not set.

@@ -143,6 +143,10 @@ func (c *call) need(o auth.Operation, resource auth.ResourceType, name string) e
 		return nil
 	}
 	right := admin.Right{Operation: o, Resource: resource, Name: diagnose.Clip(name, 300)}
+	if reason := c.Host.GroupDenial(c.Client, o, resource, name); reason != "" { // no grant would help
+		return &Error{Status: http.StatusForbidden, Code: "forbidden", Message: "you may not " + rightText(right) + ": " + reason,
+			Hint: "ask an administrator about your groups"}
+	}
 	return &Error{Status: http.StatusForbidden, Code: "forbidden", Message: "you may not " + rightText(right),
 		Hint: "ask an administrator to allow it", Command: grantCommand("allow", grantOf(c.Principal.String(), right))}
 }

@@ -86,6 +86,7 @@ var parameterDocs = map[string]string{
 	"format":    "ndjson (the default), which \"gregor produce --json\" reads, or csv.",
 	"buckets":   "The number of time intervals. The response has fewer if the topic takes a long time to examine.",
 	"user":      "The name of a user.",
+	"member_of": "A group in the user's OAuth token; can be repeated. For your own user, the default is your groups.",
 	"right":     "OPERATION=RESOURCE, such as read=orders, read=group:billing or alter=cluster.",
 	"by":        "Only entries for actions by this user.",
 	"on":        "Only entries that mention this name.",

@@ -29,11 +29,15 @@ func (c *call) session() (Session, error) {
 	if c.Principal != auth.Anonymous {
 		s.User = c.Principal.Name
 	}
+	s.GroupsState, s.Groups = c.Groups.State(), append([]string{}, c.Groups.Names()...)
+	if c.Groups != "" {
+		s.GroupsUntil = new(c.GroupsEnd.UTC())
+	}
 	if !c.HideMessages {
 		s.Features = append(s.Features, "messages")
 	}
 	if c.Host != nil {
-		s.Kafka, s.Roles = kafka.Level, append(s.Roles, c.Host.Roles(c.Principal)...)
+		s.Kafka, s.Roles = kafka.Level, append(s.Roles, c.Host.Roles(c.Client)...)
 		s.Features = slices.Concat(s.Features, c.Host.Features(), []string{"stats", "dismiss", "trash"})
 	}
 	return s, nil

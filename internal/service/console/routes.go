@@ -130,7 +130,7 @@ func accessRoutes() []route {
 		withBody("POST /v1/access/allow", "Allow operations", (*call).grant),
 		withBody("POST /v1/access/deny", "Deny operations, even if other ACLs allow them", (*call).grant),
 		withBody("POST /v1/access/revoke", "Remove the ACLs that allow or deny operations", (*call).grant),
-		plain("GET /v1/access/explain?user&right", "Say whether a user may do something, and why", (*call).explainAccess),
+		plain("GET /v1/access/explain?user&right&member_of", "Say whether a user may do something, and why", (*call).explainAccess),
 		plain("GET /v1/quotas"+listParameters, "List client quotas", (*call).quotas),
 		withBody("PATCH /v1/quotas", "Set or remove the quotas of a user, a client id or an address", (*call).setQuotas),
 		plain("GET /v1/audit"+listParameters+"&by&on", "List the newest entries of all audit logs", (*call).audit),

@@ -53,11 +53,16 @@ type Change struct {
 
 // Session describes the user and what the console offers.
 type Session struct {
-	User      string   `json:"user"` // empty if the port needs no login
-	Roles     []string `json:"roles"`
+	User      string   `json:"user"`        // empty if the port needs no login
+	Roles     []string `json:"roles"`       // of the user and of its groups
 	CanLogOut bool     `json:"can_log_out"` // the user has logged in with POST /v1/session
 	Local     bool     `json:"local"`       // only this machine can reach the port
 	ReadOnly  bool     `json:"read_only"`   // the console refuses all changes
+	// GroupsState is listed if the user's OAuth token names its groups, unknown if it lacks the configured claim, and none
+	// if groups do not count for the login.
+	GroupsState string     `json:"groups_state"`
+	Groups      []string   `json:"groups"`
+	GroupsUntil *time.Time `json:"groups_until,omitempty"` // when the token expires, and the session with it
 	// May lists the user's operations on the cluster: describe, describe_configs, create, alter and alter_configs.
 	May []string `json:"may"`
 	// Features lists what this cluster offers: messages, schemas, connectors, links, stats, acls, audit, dismiss and trash.

@@ -2,13 +2,14 @@ package console
 
 import "time"
 
-// User is a user that has a password, a role or an ACL.
+// User is a user that has a password, a role or an ACL, or a group that has a role or an ACL.
 type User struct {
-	Name     string   `json:"name"`
-	Password bool     `json:"password"` // the user can log in with a password
-	Super    bool     `json:"super"`    // the user is in super.users, and may do everything
-	Roles    []string `json:"roles"`
-	Rules    []Rule   `json:"rules"` // the user's own ACLs
+	Name      string   `json:"name"`      // Group:NAME for a group
+	Principal string   `json:"principal"` // such as User:ann or Group:analysts
+	Password  bool     `json:"password"`  // the user can log in with a password
+	Super     bool     `json:"super"`     // the user is in super.users, and may do everything
+	Roles     []string `json:"roles"`
+	Rules     []Rule   `json:"rules"` // the user's own ACLs
 }
 
 // UserDetail describes a user.
@@ -52,7 +53,7 @@ type CreatedUser struct {
 
 // Grant is a set of rights. Names may end in * to cover all names with that prefix.
 type Grant struct {
-	Principal string   `json:"principal"` // such as User:ann or Role:billing
+	Principal string   `json:"principal"` // such as User:ann, Group:analysts or Role:billing
 	Produce   []string `json:"produce,omitempty"`
 	Consume   []string `json:"consume,omitempty"`
 	Groups    []string `json:"groups,omitempty"`
@@ -63,7 +64,7 @@ type Grant struct {
 type Role struct {
 	Name    string   `json:"name"`
 	BuiltIn bool     `json:"built_in"`
-	Members []string `json:"members"`
+	Members []string `json:"members"` // as in User.name
 	Rules   []Rule   `json:"rules"`
 }
 

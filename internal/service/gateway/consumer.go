@@ -42,6 +42,8 @@ type consumer struct {
 	memory  decompressor
 	saved   time.Time // when offsets were last committed automatically
 	at      *positions
+	// groupsEnd is when the latest token with the creator's groups expires. It is zero if the creator has no groups.
+	groupsEnd time.Time
 }
 
 // consumerOptions are the settings that a client chooses.
@@ -87,17 +89,39 @@ func (s *consumer) lock(ctx context.Context) error {
 
 func (s *consumer) unlock() {
 	if !s.closed {
-		s.idle.Reset(checkInterval)
+		s.idle.Reset(s.nextCheck())
 	}
 	s.turn <- struct{}{}
 }
 
+// nextCheck returns how long expire can wait.
+func (s *consumer) nextCheck() time.Duration {
+	if s.client.Groups == "" {
+		return checkInterval
+	}
+	return min(checkInterval, time.Until(s.groupsEnd))
+}
+
+// confirmGroups lets the consumer last as long as a request's token. If that token has other groups than the consumer
+// acts with, it closes the consumer and returns false. The caller holds the lock.
+func (s *consumer) confirmGroups(request Session) bool {
+	if request.Groups != s.client.Groups {
+		s.close()
+		return false
+	}
+	if request.GroupsEnd.After(s.groupsEnd) {
+		s.groupsEnd = request.GroupsEnd
+	}
+	return true
+}
+
 // expire closes the consumer if no request has used it for too long, or if another node now hosts the consumers of its
 // group. The client can no longer reach such a consumer, but the consumer would hold on to partitions that other group
-// members could read.
+// members could read. It also closes a consumer whose groups no longer count.
 func (s *consumer) expire() {
 	if s.lock(context.Background()) == nil {
-		if time.Since(s.used) >= consumerTimeout || s.gateway.Elsewhere(s.key.group, Session{}) != nil {
+		groupsExpired := s.client.Groups != "" && !time.Now().Before(s.groupsEnd)
+		if groupsExpired || time.Since(s.used) >= consumerTimeout || s.gateway.Elsewhere(s.key.group, Session{}) != nil {
 			s.close()
 		}
 		s.unlock()

@@ -57,6 +57,7 @@ const (
 type Client struct {
 	Principal auth.Principal
 	Host      string // the IP address
+	Groups    auth.Groups
 }
 
 // Options configures a gateway.
@@ -87,7 +88,13 @@ type Session struct {
 	URL   string      // the address at which the client reaches the gateway
 	// Forwarded means that the client sent the request to another node, which forwarded it.
 	Forwarded bool
+	GroupsEnd time.Time // when the token with the client's groups expires
 }
+
+// groupsExpired reports whether the client has groups that no longer count. Unlike Valid, it is cheap enough for each record.
+func (s *Session) groupsExpired() bool { return s.Groups != "" && !time.Now().Before(s.GroupsEnd) }
+
+var errLoginEnded = httpapi.NewError(http.StatusUnauthorized, "log in again")
 
 // Gateway answers requests. It is safe for concurrent use.
 type Gateway struct {

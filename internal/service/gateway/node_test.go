@@ -259,7 +259,7 @@ func TestGatewayWriteEndsWithoutBroker(t *testing.T) {
 	d, _ := apptest.StartGateway(t, "orders")
 	connect := d.Web.Gateway().Connect
 	d.Web.Gateway().Connect = func(c gateway.Client) kit.Connect {
-		l := &lostConnection{dial: d.Link.DialAs(c.Principal, c.Host)}
+		l := &lostConnection{dial: d.Link.DialAs(auth.Identity{Principal: c.Principal}, c.Host)}
 		return func(options ...kgo.Opt) (*kgo.Client, error) {
 			return connect(c)(append(options, kgo.Dialer(l.connect), kgo.WithHooks(l))...)
 		}

@@ -193,6 +193,9 @@ func (c *call) send(ctx context.Context, reader *browse.Reader, filter *browse.F
 		if err != nil {
 			return err
 		}
+		if c.groupsExpired() {
+			return errLoginEnded
+		}
 		for _, e := range happened {
 			if err := c.report(e, onGap, out); err != nil {
 				return err
@@ -236,7 +239,7 @@ func (c *call) send(ctx context.Context, reader *browse.Reader, filter *browse.F
 		if now := time.Now(); now.Sub(alive) >= aliveInterval {
 			alive = now
 			if !c.Valid() {
-				return httpapi.NewError(http.StatusUnauthorized, "log in again")
+				return errLoginEnded
 			}
 			err = out.alive()
 		}

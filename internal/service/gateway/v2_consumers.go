@@ -101,6 +101,9 @@ func (c *call) withConsumer(answer func(*call, *consumer) error) error {
 		s.used = time.Now()
 		s.unlock()
 	}()
+	if !s.confirmGroups(c.Session) {
+		return httpapi.NewError(codeNoConsumer, "Consumer instance not found. It was closed because your groups have changed.")
+	}
 	return answer(c, s)
 }
 
@@ -173,6 +176,7 @@ func (c *call) createConsumer() error {
 func (c *call) addConsumer(name string, o consumerOptions) error {
 	g := c.gateway
 	s := &consumer{gateway: g, key: c.consumerKey(name), client: c.Client, options: o, turn: make(chan struct{}, 1), used: time.Now(), at: newPositions()}
+	s.groupsEnd = c.GroupsEnd
 	s.turn <- struct{}{}
 	s.decoder = browse.Decoder{Format: browse.Schema, Form: schema.Standard, Schemas: func(ctx context.Context, id int) (*schema.Schema, error) { return g.lookUpSchema(ctx, s.client, id) }}
 	g.mu.Lock()
@@ -194,7 +198,7 @@ func (c *call) addConsumer(name string, o consumerOptions) error {
 		return httpapi.NewError(42901, "this node has too many consumers at the moment")
 	}
 	g.consumers[s.key] = s
-	s.idle = time.AfterFunc(checkInterval, s.expire)
+	s.idle = time.AfterFunc(s.nextCheck(), s.expire)
 	return nil
 }
 

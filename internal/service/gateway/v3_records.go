@@ -117,9 +117,13 @@ func (c *call) produceStream() error {
 	}()
 	checked := time.Now()
 	for err == nil {
+		if c.groupsExpired() {
+			err = errLoginEnded
+			break
+		}
 		if now := time.Now(); now.Sub(checked) >= aliveInterval {
 			if checked = now; !c.Valid() {
-				err = httpapi.NewError(http.StatusUnauthorized, "log in again")
+				err = errLoginEnded
 				break
 			}
 		}

@@ -53,7 +53,7 @@ JSON fields of each item: permission, principal, host, operation, resource, name
 		}
 		return printACLs(s, filter)
 	})
-	cmd.Flags().StringVar(&user, "user", "", "only the ACLs that name this `USER`")
+	cmd.Flags().StringVar(&user, "user", "", "only the ACLs that name this `USER`, or Group:NAME")
 	cmd.Flags().StringVar(&role, "role", "", "only the ACLs that name this `ROLE`")
 	cmd.MarkFlagsMutuallyExclusive("user", "role")
 	_ = cmd.RegisterFlagCompletionFunc("user", c.CompleteUsers)

@@ -70,17 +70,21 @@ func roleRevoke(c *command.Connection) *cobra.Command {
 }
 
 func roleAdd(c *command.Connection) *cobra.Command {
-	return roleMembers(c, true, &cobra.Command{Use: "add ROLE USER…", Short: "Add users to a role",
-		Example: `  gregor role add billing alice bob`})
+	return roleMembers(c, true, &cobra.Command{Use: "add ROLE USER…", Short: "Add users or groups to a role",
+		Example: `  gregor role add billing alice bob
+  gregor role add reader Group:analysts`})
 }
 
 func roleRemove(c *command.Connection) *cobra.Command {
-	return roleMembers(c, false, &cobra.Command{Use: "remove ROLE USER…", Short: "Remove users from a role",
+	return roleMembers(c, false, &cobra.Command{Use: "remove ROLE USER…", Short: "Remove users or groups from a role",
 		Example: `  gregor role remove billing bob`})
 }
 
 func roleMembers(c *command.Connection, add bool, use *cobra.Command) *cobra.Command {
-	use.Long, use.Args = `JSON fields: role.`, command.AtLeast(2, "role or user name")
+	use.Long = `USER may be Group:NAME, which stands for all users whose OAuth token has that group.
+
+JSON fields: role.`
+	use.Args = command.AtLeast(2, "role or user name")
 	use.ValidArgsFunction = func(cmd *cobra.Command, args []string, text string) ([]string, cobra.ShellCompDirective) {
 		if len(args) == 0 {
 			return c.CompleteRoles(cmd, args, text)

@@ -29,7 +29,8 @@ func User() *cobra.Command {
 		Example: `  gregor user create alice
   gregor user allow alice --consume orders --group billing
   gregor user why alice read orders`,
-	}, userCreate(c), userList(c), userDelete(c), userAllow(c), userDeny(c), userRevoke(c), userWhy(c), userNeeds(c), userLimit(c))
+	}, userCreate(c), userList(c), userDelete(c), userAllow(c), userDeny(c), userRevoke(c), userWhy(c), userNeeds(c), userLimit(c),
+		userWhoAmI(c))
 	c.Flags(user, user.PersistentFlags())
 	return user
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/admin"
 )
@@ -15,6 +16,11 @@ const grantHelp = `A TOPIC or GROUP may end in * to include all names with that 
 ordinary ACLs, so kafka-acls lists them too.
 
 JSON fields: user or role, acls (the number of rules).`
+
+// userGrantHelp is grantHelp for the commands that also take a group.
+const userGrantHelp = `USER may be Group:NAME, which stands for all users whose OAuth token has that group.
+
+` + grantHelp
 
 func grantFlags(cmd *cobra.Command, g *admin.Grant) {
 	f := cmd.Flags()
@@ -56,13 +62,20 @@ func roleHolder(c *command.Connection) holder {
 }
 
 func (h holder) principal(name string) string {
+	if h.kind == auth.Anonymous.Type {
+		return admin.ParseMember(name).String()
+	}
 	return auth.Principal{Type: h.kind, Name: name}.String()
 }
 
 // changedACLs prints the result of a command that changes ACLs.
 func changedACLs(s *command.Session, change string, h holder, name string, n int) error {
+	holder := h.word + " " + name
+	if group, isGroup := strings.CutPrefix(h.principal(name), auth.GroupType+":"); isGroup {
+		holder = "group " + group
+	}
 	return s.Print(map[string]any{h.word: name, "acls": n}, func(w *strings.Builder) error {
-		_, err := fmt.Fprintf(w, "%s %s for %s %s\n", change, command.Plural(n, "rule"), h.word, command.Cell(name))
+		_, err := fmt.Fprintf(w, "%s %s for %s\n", change, command.Plural(n, "rule"), command.Cell(holder))
 		return err
 	})
 }
@@ -88,9 +101,10 @@ func userAllow(c *command.Connection) *cobra.Command {
 	return grant(c, userHolder(c), auth.Allow, &cobra.Command{
 		Use:   "allow USER",
 		Short: "Allow a user to produce, consume or administer",
-		Long:  grantHelp,
+		Long:  userGrantHelp,
 		Example: `  gregor user allow alice --produce orders
   gregor user allow alice --consume 'orders*' --group billing
+  gregor user allow Group:analysts --consume orders
   gregor user allow carol --admin`,
 	})
 }
@@ -99,8 +113,9 @@ func userDeny(c *command.Connection) *cobra.Command {
 	return grant(c, userHolder(c), auth.Deny, &cobra.Command{
 		Use:   "deny USER",
 		Short: "Deny a user access, even if another rule allows it",
-		Long:  grantHelp,
+		Long:  userGrantHelp,
 		Example: `  gregor user deny alice --consume orders-secret
+  gregor user deny Group:contractors --consume payroll
   gregor user deny '*' --produce audit`,
 	})
 }
@@ -109,7 +124,7 @@ func userRevoke(c *command.Connection) *cobra.Command {
 	return revoke(c, userHolder(c), &cobra.Command{
 		Use:   "revoke USER",
 		Short: "Remove rules added with \"allow\" or \"deny\"",
-		Long:  grantHelp,
+		Long:  userGrantHelp,
 		Example: `  gregor user revoke alice --produce orders
   gregor user revoke alice --all`,
 	})
@@ -134,7 +149,8 @@ func revoke(c *command.Connection, h holder, use *cobra.Command) *cobra.Command 
 }
 
 func userWhy(c *command.Connection) *cobra.Command {
-	return c.Command(&cobra.Command{
+	var groups []string
+	cmd := c.Command(&cobra.Command{
 		Use:   "why USER OPERATION RESOURCE",
 		Short: "Show whether a user may perform an operation, and which rules apply",
 		Long: `OPERATION is a Kafka operation, such as read, write, create, delete, describe or
@@ -145,10 +161,14 @@ The answer ignores host-specific rules and includes the rules for the user's
 roles. Super users may do anything, but this command cannot tell who they are:
 only the broker configuration lists them. For them, the answer can be wrong.
 
+The cluster sees a user's groups only in that user's token, so give them with
+--member-of. USER may also be Group:NAME.
+
 JSON fields: allowed, acls (permission, principal, host, operation, resource,
-name).`,
+name), other_groups (those that you left out, and that have rules here).`,
 		Example: `  gregor user why alice write orders
-  gregor user why alice read group:billing`,
+  gregor user why alice read group:billing
+  gregor user why alice read payroll --member-of contractors`,
 		Args:              command.Exactly(3, "user name, operation or resource"),
 		ValidArgsFunction: c.CompleteUsers,
 	}, func(s *command.Session, args []string) error {
@@ -160,9 +180,17 @@ name).`,
 		if err != nil {
 			return err
 		}
-		d, err := s.Admin.Access.Decide(s.Ctx, args[0], operation, resource, name)
+		client, err := admin.Subject(args[0], groups)
+		if err != nil {
+			return command.UsageError{Err: err}
+		}
+		d, err := s.Admin.Access.Decide(s.Ctx, client, operation, resource, name)
 		if err != nil {
 			return err
+		}
+		if len(d.OtherGroups) > 0 && client.Groups == "" {
+			s.Notice("the answer leaves out the rules for groups (%s): give the user's groups with --member-of",
+				command.Cell(diagnose.Names(d.OtherGroups)))
 		}
 		return s.Print(d, func(w *strings.Builder) error {
 			verdict := "denied"
@@ -177,12 +205,14 @@ name).`,
 			return aclTable(d.ACLs).Write(w)
 		})
 	})
+	cmd.Flags().StringArrayVar(&groups, "member-of", nil, "answer for a user whose token has the group `NAME`; can be repeated")
+	return cmd
 }
 
 func aclTable(acls []admin.ACL) *command.Table {
 	rows := command.NewTable("PERMISSION", "OPERATION", "RESOURCE", "NAME", "USER", "HOST")
 	for _, a := range acls {
-		user := strings.TrimPrefix(a.Principal, "User:")
+		user, _ := admin.MemberName(a.Principal)
 		if role, ok := strings.CutPrefix(a.Principal, auth.RoleType+":"); ok {
 			user = "role " + role
 		}

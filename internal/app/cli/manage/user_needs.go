@@ -56,7 +56,7 @@ JSON fields of each item: operation, resource, name, times, last.`,
 					command.Cell(args[0]), last)
 				return err
 			}
-			fmt.Fprint(w, "gregor user allow "+shellWord(args[0]))
+			fmt.Fprint(w, "gregor user allow "+shellWord(admin.UserMember(args[0])))
 			for _, flag := range []struct {
 				name   string
 				values []string

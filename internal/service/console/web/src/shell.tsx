@@ -15,6 +15,7 @@ import { Menu } from './parts/menu'
 import { Shortcuts } from './parts/shortcuts'
 import { Empty, Failure } from './parts/state'
 import { Toasts, toast, toastError } from './parts/toast'
+import { WhoAmI } from './parts/whoami'
 import { findRoute } from './routes'
 import { sectionOf, sections } from './sections'
 
@@ -170,6 +171,7 @@ function useShellKeys(up: string | false, open: (what: 'finder' | 'shortcuts') =
 function Side({ cluster, showShortcuts }: { cluster?: Cluster; showShortcuts: () => void }) {
   const session = useSession()
   const current = sectionOf(useStore(address).path)
+  const [whoami, setWhoami] = useState(false)
   const anonymous = session.local ? 'open, on this machine only' : 'open, without a login'
   return (
     <nav className="side" aria-label="Main">
@@ -177,7 +179,8 @@ function Side({ cluster, showShortcuts }: { cluster?: Cluster; showShortcuts: ()
         <Beetle />
         <span className="word">Gregor</span>
       </div>
-      <Preferences showShortcuts={showShortcuts} />
+      <Preferences showShortcuts={showShortcuts} showWhoami={() => setWhoami(true)} />
+      {whoami && <WhoAmI close={() => setWhoami(false)} />}
       {sections
         .filter((s) => !s.feature || session.has(s.feature))
         .map((s) => {
@@ -205,7 +208,7 @@ function Side({ cluster, showShortcuts }: { cluster?: Cluster; showShortcuts: ()
   )
 }
 
-function Preferences({ showShortcuts }: { showShortcuts: () => void }) {
+function Preferences({ showShortcuts, showWhoami }: { showShortcuts: () => void; showWhoami: () => void }) {
   const session = useSession()
   const chosen = useStore(theme)
   const themes = [
@@ -224,6 +227,7 @@ function Preferences({ showShortcuts }: { showShortcuts: () => void }) {
         { label: 'Local time instead of UTC', checked: localTime.get(), run: () => localTime.set(!localTime.get()) },
         '-',
         { label: 'Keyboard shortcuts', icon: Keyboard, run: showShortcuts },
+        !!session.user && { label: 'Who am I?', icon: UserRound, run: showWhoami },
         session.can_log_out && { label: 'Log out', icon: LogOut, run: logOut },
       ]}
     >

@@ -653,6 +653,9 @@ export interface Session {
   can_log_out: boolean
   local: boolean
   read_only: boolean
+  groups_state: string
+  groups: string[]
+  groups_until?: string
   may: string[]
   features: string[]
   cluster: string
@@ -853,6 +856,7 @@ export interface UncountedNode {
 
 export interface User {
   name: string
+  principal: string
   password: boolean
   super: boolean
   roles: string[]
@@ -861,6 +865,7 @@ export interface User {
 
 export interface UserDetail {
   name: string
+  principal: string
   password: boolean
   super: boolean
   roles: string[]

@@ -13,8 +13,9 @@ import { RowButton, Table } from '../parts/table'
 
 const nameOf = (principal: string) =>
   principal
-    .replace(/^User:/, '')
     .replace(/^Role:/, 'role ')
+    .replace(/^Group:/, 'group ')
+    .replace(/^User:/, '')
     .replace(/^\*$/, 'every user')
 
 export function Rules({ rules, principals, fixed }: { rules: Rule[]; principals?: boolean; fixed?: boolean }) {
@@ -160,7 +161,7 @@ export function WhyDialog(p: { user?: string }) {
     >
       <div className="question">
         <Labelled label="User">
-          <Input first={!p.user} value={user} set={setUser} placeholder="ann" />
+          <Input first={!p.user} value={user} set={setUser} placeholder="ann, or Group:analysts" />
         </Labelled>
         <Labelled label={operation.includes('group') ? 'Group' : 'Topic'}>
           <Input first={!!p.user} value={name} set={setName} placeholder="orders" />

@@ -95,6 +95,7 @@ function Secured() {
             Why denied?
           </Opener>
         )}
+        {admin && <Opener dialog="group">Group…</Opener>}
         {admin && (
           <Opener dialog="user" className="primary">
             <Plus />
@@ -130,7 +131,21 @@ function Secured() {
       </Await>
       {dialog === 'why' && <WhyDialog />}
       {dialog === 'user' && <NewUser />}
+      {dialog === 'group' && <OpenGroup />}
     </>
+  )
+}
+
+/** OpenGroup leads to the page of a group. The list has only the groups that a rule or a role names already. */
+function OpenGroup() {
+  const [name, setName] = useState('')
+  const open = () => go(path`/access/${`Group:${name.trim()}`}`)
+  return (
+    <Dialog title="Permissions of a group" action={{ label: 'Open', run: open, disabled: name.trim() === '' }}>
+      <Labelled label="Name" help="Write it as in your users' OAuth tokens.">
+        <Input first value={name} set={setName} placeholder="analysts" />
+      </Labelled>
+    </Dialog>
   )
 }
 
@@ -295,9 +310,13 @@ function NewUser({ existing }: { existing?: string }) {
   )
 }
 
-function describe({ password, roles, super: unlimited }: User) {
+const isGroup = (user: User) => user.principal.startsWith('Group:')
+
+function describe(user: User) {
+  const { password, roles, super: unlimited } = user
   if (unlimited) return 'A super user may do everything, whatever the rules say.'
   const has = roles.length ? `the ${roles.length > 1 ? 'roles' : 'role'} ${f.some(roles)}` : 'no role'
+  if (isGroup(user)) return `Stands for all users whose OAuth token has this group, and has ${has}.`
   return `${password ? 'Logs in with a password' : 'Has no password'}, and has ${has}.`
 }
 
@@ -319,13 +338,15 @@ export function UserPage({ name }: { name: string }) {
                 Allow
               </Opener>
             )}
-            <Menu
-              label="More actions"
-              items={[
-                admin && { label: 'New password…', icon: KeyRound, run: openDialog('password') },
-                admin && { label: 'Delete the user…', icon: Trash2, run: openDialog('delete') },
-              ]}
-            />
+            {!isGroup(user) && (
+              <Menu
+                label="More actions"
+                items={[
+                  admin && { label: 'New password…', icon: KeyRound, run: openDialog('password') },
+                  admin && { label: 'Delete the user…', icon: Trash2, run: openDialog('delete') },
+                ]}
+              />
+            )}
           </Head>
           {user.denials.length > 0 && <Denials user={user} />}
           <Section title="Rules">
@@ -333,8 +354,8 @@ export function UserPage({ name }: { name: string }) {
           </Section>
           {admin && <Memberships user={user} />}
           {dialog === 'why' && <WhyDialog user={name} />}
-          {dialog === 'grant' && <GrantDialog principal={`User:${name}`} />}
-          {dialog === 'password' && <NewUser existing={name} />}
+          {dialog === 'grant' && <GrantDialog principal={user.principal} />}
+          {dialog === 'password' && <NewUser existing={user.principal.replace(/^User:/, '')} />}
           {dialog === 'delete' && (
             <ChangeDialog
               danger
@@ -378,7 +399,7 @@ function Denials({ user }: { user: UserDetail }) {
           </div>
         ))}
       </div>
-      {right && <GrantDialog principal={`User:${user.name}`} right={right} close={() => setRight(undefined)} />}
+      {right && <GrantDialog principal={user.principal} right={right} close={() => setRight(undefined)} />}
     </Section>
   )
 }

@@ -1,0 +1,60 @@
+package metadata
+
+import (
+	"slices"
+
+	"github.com/gregorhq/gregor/internal/security/auth"
+)
+
+// These features have only level 0.
+const (
+	// GroupsFeature is advertised by the brokers that apply the ACLs of groups, and can read a delegation token with groups.
+	GroupsFeature = "user.groups"
+	// GroupClaimFeature is advertised by the brokers that are configured to read groups from OAuth tokens.
+	GroupClaimFeature = "user.groups.claim"
+)
+
+// ReadsGroups reports whether the broker has GroupClaimFeature.
+func (b *Broker) ReadsGroups() bool {
+	return slices.Contains(b.Features, FeatureRange{Name: GroupClaimFeature})
+}
+
+// ReadsGroups reports whether any broker reads groups from OAuth tokens.
+func (i *Image) ReadsGroups() (reads bool) {
+	i.Brokers(func(b *Broker) bool {
+		reads = b.ReadsGroups()
+		return !reads
+	})
+	return reads
+}
+
+// GroupRuleCount returns the number of ACLs and role memberships that name a group other than auth.WildcardGroup.
+func (i *Image) GroupRuleCount() (n int) {
+	i.ACLs(func(a *auth.ACL) bool {
+		if a.NamesGroup() {
+			n++
+		}
+		return true
+	})
+	i.Memberships(func(m auth.Membership) {
+		if m.Member.Type == auth.GroupType {
+			n++
+		}
+	})
+	return n
+}
+
+// RolesOf returns the roles that a user has by itself or through its groups, in name order.
+func (i *Image) RolesOf(user auth.Principal, groups auth.Groups) (roles []string) {
+	members := map[auth.Principal]bool{user: true}
+	for name := range groups.All {
+		members[auth.GroupPrincipal(name)] = true
+	}
+	i.Memberships(func(m auth.Membership) {
+		if members[m.Member] {
+			roles = append(roles, m.Role)
+		}
+	})
+	slices.Sort(roles)
+	return slices.Compact(roles)
+}

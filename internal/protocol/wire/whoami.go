@@ -1,0 +1,27 @@
+package wire
+
+// WhoAmITag is a tagged field of DescribeLogDirs. The request has a WhoAmI, and the response a Caller.
+const WhoAmITag = 10_030
+
+// WhoAmI asks a node what it knows about the client.
+type WhoAmI struct{}
+
+// Caller describes a client to itself.
+type Caller struct {
+	Principal string `json:"principal"`
+	// GroupsState is "listed" if Groups has the user's groups, "unknown" if the login should name them but does not, and
+	// "none" if groups do not count for the login.
+	GroupsState string   `json:"groups_state"`
+	Groups      []string `json:"groups"`
+	GroupsEndMs int64    `json:"groups_end_ms,omitempty"` // when the token with the groups expires
+	Roles       []string `json:"roles"`                   // of the user and of its groups
+	Error       string   `json:"error,omitempty"`
+}
+
+// The scopes of an IgnoredSetting that stands for the ACLs and role memberships of groups.
+const (
+	// OfWildcardGroup counts the ACLs for Group:*.
+	OfWildcardGroup SettingScope = "wildcard-group"
+	// OfGroupRules names the nodes that do not read groups from tokens, although ACLs or roles name groups.
+	OfGroupRules SettingScope = "group-rules"
+)

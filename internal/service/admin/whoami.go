@@ -1,0 +1,72 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/security/auth"
+)
+
+// Caller is what a node knows about this client.
+type Caller struct {
+	User        string     `json:"user"`
+	Principal   string     `json:"principal"`
+	GroupsState string     `json:"groups_state"` // see auth.Groups.State
+	Groups      []string   `json:"groups"`
+	GroupsUntil *time.Time `json:"groups_until,omitempty"`
+	Roles       []string   `json:"roles"` // of the user and of its groups
+}
+
+// ErrNoWhoAmI is the error for a cluster that cannot describe its clients.
+var ErrNoWhoAmI = errors.New("this cluster does not tell clients who they are: it is Apache Kafka, or an older version of Gregor")
+
+// WhoAmI asks the first node that knows the question. During an upgrade, only some nodes do.
+func (c *AccessClient) WhoAmI(ctx context.Context) (Caller, error) {
+	cluster, err := c.nodes.brokers(ctx)
+	unanswered := errors.New("no node is running")
+	for _, b := range slices.DeleteFunc(cluster.Brokers, func(b Broker) bool { return b.Fenced }) {
+		request := disksRequest()
+		wire.SetTag(&request.UnknownTags, wire.WhoAmITag, wire.WhoAmI{})
+		response, failure := request.RequestWith(ctx, c.kafka.Broker(int(b.ID)))
+		var answer wire.Caller
+		switch {
+		case failure != nil:
+			err = Explain(failure, "")
+		case wire.Tag(&response.UnknownTags, wire.WhoAmITag, &answer):
+			return callerOf(answer)
+		default:
+			unanswered = ErrNoWhoAmI
+		}
+	}
+	return Caller{}, cmp.Or(err, unanswered)
+}
+
+func callerOf(answer wire.Caller) (Caller, error) {
+	if answer.Error != "" {
+		return Caller{}, RefusedError(answer.Error)
+	}
+	principal, err := auth.ParsePrincipal(answer.Principal)
+	caller := Caller{User: principal.Name, Principal: answer.Principal, GroupsState: answer.GroupsState, Groups: answer.Groups,
+		Roles: answer.Roles}
+	if answer.GroupsEndMs != 0 {
+		caller.GroupsUntil = new(time.UnixMilli(answer.GroupsEndMs).UTC())
+	}
+	return caller, err
+}
+
+// Client returns the caller in the form that an authorizer takes, without an address.
+func (c Caller) Client() (client auth.Client, err error) {
+	if client.Principal, err = auth.ParsePrincipal(c.Principal); err != nil {
+		return client, err
+	}
+	if c.GroupsState == auth.UnknownGroups.State() {
+		client.Groups = auth.UnknownGroups
+	} else if len(c.Groups) > 0 {
+		client.Groups, err = auth.NewGroups(c.Groups...)
+	}
+	return client, err
+}
