@@ -107,6 +107,9 @@ func (t *Issuer) verify(rules auth.TokenRules, token string) (auth.Bearer, <-cha
 	if t.cluster != nil && errors.Is(err, auth.ErrTokenIssuer) { // a cluster can change its issuer and keep its keys
 		t.wake()
 	}
+	if bearer.User == auth.Anonymous.Name { // often a super user, and the HTTP port has no check of its own
+		return auth.Bearer{}, fetched, fmt.Errorf("the user name %s is reserved for clients that do not log in", bearer.User)
+	}
 	return bearer, fetched, err
 }
 

@@ -119,6 +119,7 @@ func TestIssuersCannotProveEachOthersNames(t *testing.T) {
 		wantLogin(t, all, ours(claims{"sub": name}), name)
 	}
 	wantRefusal(t, all, ours(claims{"sub": "issuer:partner:alice"}), "reserved")
+	wantRefusal(t, all, ours(claims{"sub": "ANONYMOUS"}), "reserved")
 	wantRefusal(t, all, ours(claims{"sub": "issuer:removed:alice"}), "reserved")
 	wantRefusal(t, all, ours(claims{"groups": []string{"issuer:partner:ops"}}), "reserved")
 	wantRefusal(t, all, theirs(claims{"aud": "kafka"}), "audience")

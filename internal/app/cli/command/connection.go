@@ -207,7 +207,8 @@ func (c *Connection) unreachable(err error) error {
 	case isClosed(err), strings.Contains(err.Error(), "plaintext connection speaking to a tls endpoint"):
 		reason.error = fmt.Errorf("cannot connect to %s: the connection was closed; perhaps the port needs TLS or SASL (see \"gregor context create --help\")%s", c.Address, packageHint())
 	case errors.Is(err, kerr.SaslAuthenticationFailed) && c.bearer:
-		reason.error = fmt.Errorf("cannot connect to %s: %w", c.Address, err) // the broker says what is wrong with the token
+		sentences := strings.Split(err.Error(), "Authentication failed: ") // the last one is the broker's
+		reason.error = fmt.Errorf("cannot connect to %s: the broker refuses the token: %s", c.Address, sentences[len(sentences)-1])
 	case errors.Is(err, kerr.SaslAuthenticationFailed):
 		reason.error = fmt.Errorf("cannot connect to %s: wrong user name or password", c.Address)
 	case errors.Is(err, kerr.IllegalSaslState), errors.Is(err, kerr.UnsupportedSaslMechanism):
