@@ -25,9 +25,9 @@ import (
 // what they may do, and the same limits apply to clients that have not logged in.
 type httpAccess struct {
 	*host.Guard
-	server         *server.Server
-	node           *node.Node // nil until the node is open
-	providerSecret string     // "" unless browsers can log in through an OAuth provider
+	server    *server.Server
+	node      *node.Node // nil until the node is open
+	providers providerLogins
 }
 
 // listen returns a TLS listener for clients that authenticate. While an existing cluster is being migrated to TLS and

@@ -11,6 +11,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/url"
+	"path"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -22,7 +23,7 @@ import (
 	"github.com/gregorhq/gregor/internal/service/console"
 )
 
-// providerLogin logs browser users in through the OAuth provider whose tokens the Kafka listener accepts. It uses
+// providerLogin logs browser users in through an OAuth provider whose tokens the Kafka listener accepts. It uses
 // OpenID Connect's authorization code flow with PKCE. A login in progress is stored only in a cookie, so it costs the
 // node no memory.
 type providerLogin struct {
@@ -30,6 +31,7 @@ type providerLogin struct {
 	issuer *oauth.Issuer
 	logger *slog.Logger
 	client string
+	secret string
 	scope  string
 	urls   atomic.Pointer[oauth.URLs] // nil until they are needed
 	asking chan struct{}              // limits requests to the provider, which any client can trigger
@@ -38,31 +40,28 @@ type providerLogin struct {
 // loginSeconds is how long a user has to fill in the provider's forms.
 const loginSeconds = 600
 
-// newProviderLogin returns nil if logins through a provider are not configured. The argument a may be nil.
-func newProviderLogin(a *httpAccess, l config.Layers, logger *slog.Logger) (*providerLogin, error) {
+// newProviderLogin returns nil if logins through the issuer with this name are not configured. The argument a may be nil.
+func newProviderLogin(a *httpAccess, name string, l config.Layers, logger *slog.Logger) (*providerLogin, error) {
 	p := &providerLogin{httpAccess: a, logger: logger, client: l.String("console.oidc.client.id"), asking: make(chan struct{}, 4)}
 	if p.client == "" {
 		return nil, nil
-	} else if a == nil || a.Issuers == nil || a.Issuers[0].Label() != "default" {
-		return nil, errors.New("console.oidc.client.id needs a SASL_SSL listener that accepts OAUTHBEARER: set sasl.oauthbearer.expected.issuer")
 	}
-	p.issuer, p.scope = a.Issuers[0], l.String("console.oidc.scope")
-	if !slices.Contains(strings.Fields(p.scope), "openid") {
-		return nil, fmt.Errorf("invalid console.oidc.scope %q: separate the scopes with spaces, and include openid", p.scope)
+	key := func(key string) string { return config.IssuerKey(name, key) }
+	if a != nil {
+		p.issuer = a.Issuers.Provider(name)
+	}
+	if p.issuer == nil {
+		return nil, fmt.Errorf("%s needs a SASL_SSL listener that accepts OAUTHBEARER: set %s",
+			key("console.oidc.client.id"), key("sasl.oauthbearer.expected.issuer"))
+	}
+	if p.scope = l.String("console.oidc.scope"); !slices.Contains(strings.Fields(p.scope), "openid") {
+		return nil, fmt.Errorf("invalid %s %q: separate the scopes with spaces, and include openid", key("console.oidc.scope"), p.scope)
 	}
 	secret, err := textfile.Read(l.String("console.oidc.client.secret.file"), textfile.Password)
-	if p.providerSecret = strings.TrimSpace(secret); p.providerSecret == "" {
-		return nil, errors.Join(errors.New("console.oidc.client.secret.file must name a file with the client's secret"), err)
+	if p.secret = strings.TrimSpace(secret); p.secret == "" {
+		return nil, errors.Join(fmt.Errorf("%s must name a file with the client's secret", key("console.oidc.client.secret.file")), err)
 	}
 	return p, nil
-}
-
-func (p *providerLogin) register(h *httpHost) {
-	h.handle("GET /login/provider", 0, func(w http.ResponseWriter, _ *http.Request) { // for the login page
-		_ = json.NewEncoder(w).Encode(map[string]string{"issuer": p.issuer.Rules.Issuer})
-	})
-	h.handle("GET /login/start", 0, p.start)
-	h.handle("GET /login/callback", 0, p.finish)
 }
 
 // ask runs a request to the provider, as soon as the limit on concurrent requests allows.
@@ -103,8 +102,14 @@ func digest(text string) string {
 	return base64.RawURLEncoding.EncodeToString(sum[:])
 }
 
-func callbackURL(r *http.Request) string {
-	return "https://" + r.Host + console.BasePath(r) + "login/callback"
+// callbackURL and state differ between providers, so that none of them can get a code that another has issued
+// (RFC 9700, section 4.4).
+func (p *providerLogin) callbackURL(r *http.Request) string {
+	return "https://" + r.Host + console.BasePath(r) + path.Join("login/callback", p.issuer.Name)
+}
+
+func (p *providerLogin) state(verifier string) string {
+	return digest("state" + p.issuer.Name + " " + verifier)
 }
 
 // start sends the browser to the provider.
@@ -121,8 +126,8 @@ func (p *providerLogin) start(w http.ResponseWriter, r *http.Request) {
 		separator = "&"
 	}
 	http.Redirect(w, r, urls.AuthorizeURL+separator+url.Values{
-		"response_type": {"code"}, "client_id": {p.client}, "redirect_uri": {callbackURL(r)}, "scope": {p.scope},
-		"state": {digest("state " + verifier)}, "code_challenge": {digest(verifier)}, "code_challenge_method": {"S256"},
+		"response_type": {"code"}, "client_id": {p.client}, "redirect_uri": {p.callbackURL(r)}, "scope": {p.scope},
+		"state": {p.state(verifier)}, "code_challenge": {digest(verifier)}, "code_challenge_method": {"S256"},
 	}.Encode(), http.StatusSeeOther)
 }
 
@@ -133,7 +138,7 @@ func (p *providerLogin) finish(w http.ResponseWriter, r *http.Request) {
 	if cookie, err := r.Cookie(p.loginCookie("", 0).Name); err == nil {
 		verifier, page, _ = strings.Cut(cookie.Value, ".")
 	}
-	if !secure || verifier == "" || r.URL.Query().Get("state") != digest("state "+verifier) {
+	if !secure || verifier == "" || r.URL.Query().Get("state") != p.state(verifier) {
 		refuseHTTP(w, r, http.StatusBadRequest, "this login has expired, or another browser started it: open the console, and log in again")
 		return
 	}
@@ -163,13 +168,13 @@ func (p *providerLogin) userOf(r *http.Request, verifier string) (auth.Bearer, e
 		return auth.Bearer{}, err
 	}
 	form := url.Values{"grant_type": {"authorization_code"}, "code": {r.URL.Query().Get("code")},
-		"redirect_uri": {callbackURL(r)}, "code_verifier": {verifier}}
+		"redirect_uri": {p.callbackURL(r)}, "code_verifier": {verifier}}
 	request, err := http.NewRequestWithContext(r.Context(), http.MethodPost, urls.TokenURL, strings.NewReader(form.Encode()))
 	if err != nil {
 		return auth.Bearer{}, err
 	}
 	request.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	request.SetBasicAuth(url.QueryEscape(p.client), url.QueryEscape(p.providerSecret))
+	request.SetBasicAuth(url.QueryEscape(p.client), url.QueryEscape(p.secret))
 	var tokens struct {
 		ID string `json:"id_token"`
 	}

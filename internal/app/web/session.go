@@ -42,11 +42,11 @@ func (a *httpAccess) cookieName() string {
 func (a *httpAccess) sign(user string, end int64, o origin, groups string) string {
 	image := a.node.Image()
 	var secrets []string
-	if o == byProvider && a.providerSecret != "" {
-		secrets = []string{"provider", a.providerSecret}
+	if p := a.providers.of(user); o == byProvider && p != nil {
+		secrets = []string{"provider", p.secret}
 		// A session that began without the claim would escape the denials of the user's groups. So would a session with
 		// groups on a node that ignores them.
-		if claim := a.Issuers[0].Rules.GroupClaim.String(); claim != "" || groups != "" {
+		if claim := p.issuer.Rules.GroupClaim.String(); claim != "" || groups != "" {
 			secrets = append(secrets, "\x00"+claim+"\x00"+groups)
 		}
 	} else if o == byPassword {

@@ -88,7 +88,7 @@ func (s *Server) Attach(h *host.Host) (host.Hooks, error) {
 		return hooks, nil
 	}
 	hooks.Telemetry = new(telemetry.Store)
-	if err := s.listen(l, h.Config.Logger); err != nil {
+	if err := s.listen(h.Config.Static, h.Config.Logger); err != nil {
 		return hooks, err
 	}
 	s.gate.local = s.http.local()
@@ -111,11 +111,14 @@ func isPlainAndPublic(l setup.Listener) bool {
 
 // listen opens the HTTP port, and the ports where tools expect single APIs. If one of the latter is unavailable, the
 // node carries on without it.
-func (s *Server) listen(l config.Layers, logger *slog.Logger) error {
-	if p, err := newProviderLogin(s.http.access, l, logger); err != nil {
+func (s *Server) listen(static config.Static, logger *slog.Logger) error {
+	providers, err := newProviderLogins(s.http.access, static, logger)
+	if err != nil {
 		return err
-	} else if p != nil {
-		p.register(s.http)
+	}
+	if len(providers) > 0 {
+		s.http.access.providers = providers
+		providers.register(s.http)
 	}
 	// Nodes with random ports may share a machine, so they skip the well-known ports.
 	if err := s.http.listen(s.config.Address); err != nil || strings.HasSuffix(s.config.Address, ":0") {

@@ -14,7 +14,7 @@ const issuerPrefix = "issuer."
 var issuerKeys = []string{
 	"sasl.oauthbearer.expected.issuer", "sasl.oauthbearer.expected.audience", "sasl.oauthbearer.sub.claim.name",
 	"sasl.oauthbearer.groups.claim.name", "sasl.oauthbearer.jwks.endpoint.url", "sasl.oauthbearer.ca.file",
-	"console.oidc.client.id", "console.oidc.client.secret.file",
+	"console.oidc.client.id", "console.oidc.client.secret.file", "console.oidc.scope",
 }
 
 const maxIssuerName = 64

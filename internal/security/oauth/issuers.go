@@ -53,6 +53,16 @@ func (all Issuers) Check(token string) (auth.Bearer, error) {
 	return auth.Bearer{}, refusal
 }
 
+// Provider returns a named issuer, or the default issuer for "". It returns nil if there is none.
+func (all Issuers) Provider(name string) *Issuer {
+	for _, t := range all {
+		if t.Name == name && t.cluster == nil {
+			return t
+		}
+	}
+	return nil
+}
+
 // ReadsGroups reports whether any issuer has a groups claim.
 func (all Issuers) ReadsGroups() bool {
 	return slices.ContainsFunc(all, func(t *Issuer) bool { return t.Rules.GroupClaim.String() != "" })

@@ -6,6 +6,8 @@ import { Beetle } from '../parts/beetle'
 import { Input, Labelled } from '../parts/form'
 import { ErrorNote } from '../parts/state'
 
+type Provider = { name: string; issuer: string }
+
 export function Login() {
   const [user, setUser] = useState('')
   const [password, setPassword] = useState('')
@@ -13,8 +15,9 @@ export function Login() {
     mutationFn: () => send('POST', sessionPath, { user, password }),
     onSuccess: () => queries.resetQueries(), // another user may have used this tab
   })
-  const provider = useLive<{ issuer: string }>('/login/provider', { every: false }).data
+  const providers = useLive<{ providers?: Provider[] }>('/login/provider', { every: false }).data?.providers
   const { path, search } = address.get()
+  const page = search.size ? `${path}?${search}` : path
   const submit = (e: SyntheticEvent) => {
     e.preventDefault()
     login.mutate()
@@ -43,14 +46,16 @@ export function Login() {
         <button type="submit" className="button primary" disabled={login.isPending}>
           Log in
         </button>
-        {provider && (
+        {providers?.map(({ name, issuer }) => (
           <a
+            key={name}
             className="button"
-            href={href(withParams('/login/start', { page: search.size ? `${path}?${search}` : path }))}
+            href={href(withParams(name ? `/login/start/${name}` : '/login/start', { page }))}
           >
-            Log in with {new URL(provider.issuer).host}
+            Log in with {new URL(issuer).host}
+            {name && ` (${name})`}
           </a>
-        )}
+        ))}
       </form>
     </main>
   )
