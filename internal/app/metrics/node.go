@@ -196,12 +196,22 @@ func (c *collector) replication(e *emitter) {
 	const copied = "Bytes of record batches received from leaders and sent to followers."
 	e.count("replication_bytes_total", copied, stats.BytesReplicated.Load(), "direction", "in")
 	e.count("replication_bytes_total", copied, stats.BytesToFollowers.Load(), "direction", "out")
+	sentByRack(e, "consumer", stats.ToConsumers.Load())
+	sentByRack(e, "follower", stats.ToFollowers.Load())
 	e.emit("gregor_replica_lag_seconds", "Time since the slowest out-of-sync follower was last caught up.",
 		n.Replicas.ReplicaLag().Seconds())
 	e.count("metadata_offset", "Metadata offset that this node has applied.", n.Image().Offset())
 	e.count("metadata_epoch", "Epoch of the metadata quorum.", int64(n.Quorum().Epoch))
 	e.emit("gregor_metadata_behind_seconds", "How long this node has lagged behind the committed metadata.",
 		n.MetadataBehind().Seconds())
+}
+
+func sentByRack(e *emitter, receiver string, sent wire.RackBytes) {
+	const name, help = "rack_sent_bytes_total", "Bytes of record batches that this node has sent, by where the receiver is. " +
+		"That is unknown unless both state a rack."
+	e.count(name, help, sent.SameRack, "to", receiver, "in", "same_rack")
+	e.count(name, help, sent.OtherRack, "to", receiver, "in", "other_rack")
+	e.count(name, help, sent.Unknown, "to", receiver, "in", "unknown")
 }
 
 func (c *collector) shares(e *emitter) {

@@ -57,6 +57,7 @@ func newGateway(n *node.Node, link *host.Link, clients *gate, schemas *webRegist
 			response := schemas.Do(clients.auditing(ctx, peerOf(c)), registry.Request{Method: method, Path: path, Body: body, May: schemas.mayUseSchemas(peerOf(c))})
 			return response.Status, response.Body
 		},
+		Rack:          n.API.Layers(n.Image(), "").String("broker.rack"),
 		ClusterID:     n.ClusterID,
 		CreatesTopics: func() bool { return n.API.Layers(n.Image(), "").Bool("auto.create.topics.enable") },
 		Elsewhere: func(group string, s gateway.Session) http.RoundTripper {

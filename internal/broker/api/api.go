@@ -93,8 +93,6 @@ type Options struct {
 	Features []metadata.FeatureRange
 	// Authorizer returns the authorizer with the latest ACLs. It is nil if authorization is disabled.
 	Authorizer func() *auth.Authorizer
-	// RackAware directs consumers to replicas in their own racks (replica.selector.class).
-	RackAware bool
 	// Serving reports whether the node serves clients. A starting node serves other nodes before it serves clients. If
 	// Serving is nil, the node always serves clients.
 	Serving func() bool

@@ -45,9 +45,6 @@ func handleFetch(a *API, r *request) {
 			fetch.MaxBytes, fetch.MinBytes = min(fetch.MaxBytes, burst), min(fetch.MinBytes, burst)
 		}
 	}
-	if a.RackAware {
-		fetch.Rack = req.Rack
-	}
 	a.Replicas.Fetch(fetch, func(resp *replica.FetchResponse) {
 		if resp.Error != kafka.None {
 			refuseFetch(r, req, resp.Error)
@@ -80,6 +77,11 @@ func fetchRequest(req *kmsg.FetchRequest, follower *replica.Follower) *replica.F
 		MinBytes: req.MinBytes, MaxBytes: req.MaxBytes, ReadCommitted: req.IsolationLevel == 1,
 		Follower: follower, AnyReplica: req.Version >= 11, OldClient: req.Version < 11,
 	}
+	if follower == nil {
+		f.Rack = req.Rack
+	} else {
+		req.UnknownTags.Each(func(key uint32, _ []byte) { f.ServesConsumers = f.ServesConsumers || key == wire.ServesConsumersTag })
+	}
 	if req.Version < 7 {
 		f.SessionID, f.SessionEpoch = 0, replica.FinalEpoch
 	}
@@ -87,7 +89,8 @@ func fetchRequest(req *kmsg.FetchRequest, follower *replica.Follower) *replica.F
 		for _, p := range t.Partitions {
 			f.Partitions = append(f.Partitions, replica.FetchPartition{Topic: t.Topic, ID: t.TopicID, Number: p.Partition,
 				Epoch: max(p.CurrentLeaderEpoch, -1), Offset: p.FetchOffset, LastEpoch: p.LastFetchedEpoch, MaxBytes: p.PartitionMaxBytes,
-				Follows: follower != nil, Watermark: p.HighWatermark, LogStart: p.LogStartOffset, Durable: durableTag(&p.UnknownTags)})
+				Follows: follower != nil, Watermark: p.HighWatermark, LogStart: p.LogStartOffset,
+				Durable: offsetTag(&p.UnknownTags, wire.DurableOffsetTag), LocalStart: offsetTag(&p.UnknownTags, wire.LocalStartTag)})
 		}
 	}
 	for _, t := range req.ForgottenTopics {
@@ -98,15 +101,15 @@ func fetchRequest(req *kmsg.FetchRequest, follower *replica.Follower) *replica.F
 	return f
 }
 
-// durableTag returns the offset up to which a follower has synced its log, or -1 if the request does not contain it.
-func durableTag(tags *kmsg.Tags) int64 {
-	durable := int64(-1)
+// offsetTag returns the offset in a tagged field of a follower's request, or -1 if the request does not contain it.
+func offsetTag(tags *kmsg.Tags, tag uint32) int64 {
+	offset := int64(-1)
 	tags.Each(func(key uint32, value []byte) {
-		if key == wire.DurableOffsetTag && len(value) == 8 {
-			durable = int64(binary.BigEndian.Uint64(value))
+		if key == tag && len(value) == 8 {
+			offset = int64(binary.BigEndian.Uint64(value))
 		}
 	})
-	return durable
+	return offset
 }
 
 // refuseFetch fails the whole request. Versions before 7 have no top-level error code, so the error is set on every

@@ -33,6 +33,7 @@ func (a *API) health() wire.Health {
 		h.Agreement = a.Agreement()
 	}
 	h.Saturated = a.saturatedDisks()
+	h.Sent = &wire.RackTraffic{Consumers: a.Replicas.Stats.ToConsumers.Load(), Followers: a.Replicas.Stats.ToFollowers.Load()}
 	h.Balance = a.Controller.BalanceStatus()
 	h.OldClients = a.oldClients.list(a.Runtime.Now())
 	for _, s := range a.Replicas.Strays() {

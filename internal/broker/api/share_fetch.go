@@ -81,6 +81,7 @@ func answerShareFetch(a *API, r *request, resp *share.Response, limit quota.Quot
 			size += part.Size
 		}
 		if size > before {
+			a.Replicas.CountSharedByRack(size - before)
 			if t := a.Replicas.TopicByID(p.Topic); t != nil {
 				t.CountShared(p.Number, size-before)
 			}

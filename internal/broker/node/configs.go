@@ -52,6 +52,7 @@ func (t topicSettings) TopicSettings(topic string) replica.Settings {
 	settings := replica.SettingsFrom(configs)
 	settings.Storage.Tiered = t.layers.bucket && configs.TopicBool(config.Tiered) && !kafka.IsInternal(topic)
 	settings.Limits.Keyed = settings.Limits.Keyed && !kafka.IsInternal(topic)
+	settings.FetchFromFollower = fetchesFromFollowers(t.image, configs)
 	if t.others != nil {
 		for _, other := range t.others() {
 			other.Topic = configs.Topic
@@ -204,7 +205,7 @@ func (g groupTopics) After(name string, visit func(string) bool) {
 
 func (g groupTopics) Version() int64 { return g.publisher.topicsVersion.Load() }
 
-// bootstrap returns the first metadata batches of a new cluster: its id, its feature levels, and its trash.
+// bootstrap returns the first metadata batches of a new cluster: its id, its feature levels, and its defaults.
 func (n *Node) bootstrap(clusterID string) (batches [][]byte) {
 	delta := metadata.Empty().Delta()
 	delta.Replay(0, &metadata.ClusterID{ID: clusterID})
@@ -214,7 +215,20 @@ func (n *Node) bootstrap(clusterID string) (batches [][]byte) {
 		}
 	}
 	delta.Replay(0, n.firstTrashSettings().Record())
+	delta.Replay(0, fetchFromFollowersByDefault())
 	return snapshotOf(delta.Image(), n.o.Runtime.Now())
+}
+
+// fetchFromFollowersByDefault is the record with which a new cluster sends consumers to their own racks. A cluster that an
+// earlier version has created lacks it, and keeps its consumers with the leaders.
+func fetchFromFollowersByDefault() metadata.Record {
+	return &metadata.ConfigRecord{Resource: metadata.Resource{Type: metadata.FirstDefaultsResource}, Key: config.FetchFromFollower,
+		Value: new("true")}
+}
+
+func fetchesFromFollowers(image *metadata.Image, configs config.Layers) bool {
+	_, byDefault := image.Config(metadata.FirstDefaultsResource, "", config.FetchFromFollower)
+	return configs.FetchesFromFollowers(byDefault)
 }
 
 func snapshotOf(image *metadata.Image, now time.Time) (batches [][]byte) {

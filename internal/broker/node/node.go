@@ -385,8 +385,8 @@ func (n *Node) connect(static config.Layers) {
 		CommittedOffset: n.publisher.committedOffset,
 		Quorum:          n.describeQuorum, Features: api.SupportedFeatures(), Serving: n.serves, Memory: n.o.Memory.Connections, Observe: n.o.Observe,
 		Authorizer: n.authorizer, Admit: n.o.Admit, Audit: n.o.Audit, Registry: n.o.Registry, TokenSecret: n.o.TokenSecret,
-		RackAware: static.String("replica.selector.class") == rackAwareSelector, Telemetry: n.o.Telemetry,
-		Logger: n.logger, LogLevel: n.o.LogLevel, MetadataLost: n.loss.found.Load, Ignored: n.ignored.list,
+		Telemetry: n.o.Telemetry,
+		Logger:    n.logger, LogLevel: n.o.LogLevel, MetadataLost: n.loss.found.Load, Ignored: n.ignored.list,
 		Agreement: n.Agreement.Health,
 		Quotas: quota.NewLedger(time.Duration(static.Int("quota.window.size.seconds"))*time.Second,
 			time.Duration(min(static.Int("controller.quota.window.num")*static.Int("controller.quota.window.size.seconds"), math.MaxInt32))*time.Second),
@@ -394,10 +394,6 @@ func (n *Node) connect(static config.Layers) {
 	n.API.ApplyLogConfigs(n.Image())
 	n.background = newBackgroundTasks(n, static)
 }
-
-// rackAwareSelector is the only replica selector that Kafka provides (KIP-392). Any other selector is a user-supplied
-// Java class.
-const rackAwareSelector = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
 
 // typedCall returns Client.Call for one type of request.
 func typedCall[Q kmsg.Request, R kmsg.Response](c *controller.Client) func(Q, func(R, error)) {

@@ -48,3 +48,16 @@ func TestFollowerGetsNewWatermarkWithoutRecords(t *testing.T) {
 		t.Errorf("the follower has the high watermark %d", got)
 	}
 }
+
+func TestFollowerThatServesConsumersGetsNewWatermarkAtOnce(t *testing.T) {
+	s := newFixture(t, 1, []kafka.NodeID{1, 2}, nil)
+	s.send(s.produce(-1, 1000, 1, 0))
+	got := int64(-1)
+	f := &FetchRequest{Follower: &Follower{ID: 2, Epoch: 7}, ServesConsumers: true, SessionEpoch: FinalEpoch, ByTopicID: true,
+		MinBytes: 1, MaxWait: time.Minute}
+	f.Partitions = []FetchPartition{{ID: topicT, Epoch: -1, Offset: 1, LastEpoch: -1, Follows: true}}
+	s.manager.Fetch(f, func(r *FetchResponse) { got = r.Results[0].HighWatermark })
+	if s.world.Run(watermarkDelay / 2); got != 1 {
+		t.Errorf("the follower has the high watermark %d", got)
+	}
+}

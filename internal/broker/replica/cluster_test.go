@@ -539,7 +539,7 @@ func TestAcknowledgedRecordsReachAllReplicas(t *testing.T) {
 }
 
 func TestConsumersFetchFromTheirRack(t *testing.T) {
-	c := newCluster(t, 1, 3, nil)
+	c := newCluster(t, 1, 3, func(s *replica.Settings) { s.FetchFromFollower = true })
 	c.run(20)
 	c.heal()
 	leader, p := c.leader(), c.follower.Image().Partition("orders", 0)

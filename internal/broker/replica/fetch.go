@@ -21,10 +21,11 @@ type FetchPartition struct {
 	MaxBytes  int32
 	// Follows is set in a follower's request. The next fields then describe the follower's own log: its high
 	// watermark (KIP-1166), its start, and its durable end.
-	Follows   bool
-	Watermark int64
-	LogStart  int64
-	Durable   int64 // -1 if the follower did not send it
+	Follows    bool
+	Watermark  int64
+	LogStart   int64
+	Durable    int64 // -1 if the follower did not send it
+	LocalStart int64 // see wire.LocalStartTag
 
 	partition   *Partition // nil if this node has no replica; unavailable then holds the error
 	unavailable kafka.ErrorCode
@@ -54,6 +55,8 @@ type FetchRequest struct {
 	Access Access
 	// Follower is the replicating broker that sent the request; nil for a consumer.
 	Follower *Follower
+	// ServesConsumers is set if consumers read from that follower.
+	ServesConsumers bool
 	// AnyReplica allows a follower to serve the consumer. Rack is the consumer's rack, or empty (KIP-392).
 	AnyReplica bool
 	Rack       string
@@ -222,7 +225,7 @@ func (r *FetchRequest) read() (complete bool) {
 		}
 		if want.Follows && result.HighWatermark > want.Watermark {
 			r.newWatermark = true
-			complete = complete || !r.manager.delaysWatermarks(r)
+			complete = complete || !r.delaysWatermarks()
 		}
 		if n := result.Size(); n > 0 {
 			first = false
@@ -290,6 +293,7 @@ func (r *FetchRequest) count() {
 	if r.Follower != nil {
 		m.Stats.BytesToFollowers.Add(int64(bytes))
 	}
+	r.countByRack(bytes)
 }
 
 // throttle makes a parked request end after d at the latest.
@@ -408,8 +412,15 @@ func (p *Partition) read(r *FetchRequest, want *FetchPartition, result *wire.Fet
 	follows := code == kafka.NotLeaderOrFollower && r.AnyReplica && p.follows(leader)
 	if follows {
 		code = p.checkLog()
-	} else if code == kafka.None && r.Rack != "" {
+	}
+	switch {
+	case code != kafka.None || r.Rack == "":
+	case !follows:
 		result.PreferredReplica = p.replicaInRack(r.Rack, want.Offset)
+	case p.servesRack(want.Offset):
+		p.manager.servedAsFollowerAt.set(p.manager.rt.Now())
+	default:
+		result.PreferredReplica = leader
 	}
 	p.mu.Unlock()
 	if code != kafka.None {
@@ -420,7 +431,7 @@ func (p *Partition) read(r *FetchRequest, want *FetchPartition, result *wire.Fet
 		return
 	}
 	want.fromLeader = !follows
-	if follows && p.manager.remote != nil {
+	if follows && p.manager.remote != nil && result.PreferredReplica < 0 {
 		defer func() { // this node may not know yet that the leader has moved the records to the bucket
 			if want.Offset < p.log.Load().LogStart() && r.Follower == nil {
 				result.Release()
@@ -453,8 +464,8 @@ func (p *Partition) read(r *FetchRequest, want *FetchPartition, result *wire.Fet
 		return
 	}
 	switch {
-	case follows && want.Offset > watermark:
-		// The leader may have committed records beyond this follower's high watermark.
+	case follows && want.Offset > watermark && (r.Rack == "" || want.Offset > log.End()):
+		// The leader may have committed records beyond this follower's high watermark. A consumer that it has sent here waits.
 		result.Error = kafka.OffsetNotAvailable
 	case want.Offset > log.End():
 		result.Error = r.beyondLogEnd()

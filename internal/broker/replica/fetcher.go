@@ -34,6 +34,8 @@ type fetcher struct {
 	leader   kafka.NodeID
 	loop     loop.Loop
 	reporter *reporter
+	// answeredAt is when the leader last answered without an error. Other goroutines read it.
+	answeredAt moment
 
 	partitions []*fetchedPartition // ordered by topic and partition
 	index      map[sessionKey]*fetchedPartition
@@ -87,6 +89,7 @@ func (f *fetcher) addNow(p *Partition) {
 		q := &fetchedPartition{partition: p, key: sessionKey{id: p.TopicID, number: p.TopicPartition.Partition}, watermark: -1}
 		f.partitions = slices.Insert(f.partitions, at, q)
 		f.index[q.key] = q
+		p.fetcher.Store(f)
 	}
 	f.urgent = true
 	f.fetch()
@@ -161,6 +164,9 @@ func (f *fetcher) request() *kmsg.FetchRequest {
 		r.MaxWaitMillis = 0 // do not wait: without a session, the request could not be interrupted to add a partition
 	}
 	now := m.rt.Now()
+	if m.servesConsumers(now) {
+		r.UnknownTags.Set(wire.ServesConsumersTag, nil)
+	}
 	var earliest time.Time
 	fetched := 0
 	for _, q := range f.partitions {
@@ -228,6 +234,9 @@ func appendFetchPartition(r *kmsg.FetchRequest, q *fetchedPartition, maxBytes in
 	p.Partition, p.CurrentLeaderEpoch, p.FetchOffset, p.LastFetchedEpoch = q.key.number, at.epoch, at.offset, at.lastEpoch
 	p.LogStartOffset, p.PartitionMaxBytes, p.HighWatermark = at.logStart, maxBytes, at.watermark
 	p.UnknownTags.Set(wire.DurableOffsetTag, binary.BigEndian.AppendUint64(nil, uint64(at.durable)))
+	if at.localStart > at.logStart {
+		p.UnknownTags.Set(wire.LocalStartTag, binary.BigEndian.AppendUint64(nil, uint64(at.localStart)))
+	}
 	t := &r.Topics[len(r.Topics)-1]
 	t.Partitions = append(t.Partitions, p)
 }
@@ -274,6 +283,7 @@ func (f *fetcher) answered(sent *pendingFetch, response kmsg.Response, err error
 		f.setSession(r.SessionID)
 	}
 	now := f.manager.rt.Now()
+	f.answeredAt.set(now)
 	records, written := f.apply(sent, r, now)
 	if f.session == 0 && records == 0 {
 		f.pause() // without a session, the leader answers immediately, even if there is nothing new

@@ -2,7 +2,6 @@ package replica
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -25,6 +24,7 @@ func (p *Partition) readForFollower(r *FetchRequest, want *FetchPartition, resul
 	if code == kafka.None && result.DivergingEpoch < 0 {
 		now := p.manager.rt.Now()
 		p.lead.fetched(r.Follower.ID, r.Follower.Epoch, want.Offset, want.Durable, want.LogStart, log.End(), now)
+		p.lead.follower(r.Follower.ID).localStart = want.LocalStart
 		p.completeDeletions(done)
 		p.advance(log, done)
 		p.propose(done)
@@ -91,6 +91,8 @@ type logState struct {
 	watermark int64
 	durable   int64
 	moveRate  int64 // see Partition.moveRate; not sent
+	// localStart is the first offset on the disk. Retention and tiering move it, but not logStart.
+	localStart int64
 }
 
 // logState returns the state of the log for the next fetch from a leader. ok is false if this node does not follow that
@@ -103,7 +105,7 @@ func (p *Partition) logState(leader kafka.NodeID) (state logState, ok bool) {
 		return logState{}, false
 	}
 	return logState{epoch: p.leaderEpoch, offset: log.End(), lastEpoch: log.LatestEpoch(), logStart: p.savedStart,
-		watermark: p.watermark.Load(), durable: log.Durable(), moveRate: p.moveRate(p.manager.node)}, true
+		watermark: p.watermark.Load(), durable: log.Durable(), moveRate: p.moveRate(p.manager.node), localStart: log.LogStart()}, true
 }
 
 // follows reports whether this node follows a leader. The partition's lock is held.
@@ -117,24 +119,6 @@ func (p *Partition) checkLog() kafka.ErrorCode {
 		return kafka.KafkaStorageError
 	}
 	return kafka.None
-}
-
-// replicaInRack returns an in-sync follower in the client's rack that has the offset (KIP-392). It returns NoNode if
-// there is none, or if the leader is in that rack, too. The partition's lock is held.
-func (p *Partition) replicaInRack(rack string, offset int64) kafka.NodeID {
-	image := p.manager.image.Load()
-	if own := image.Broker(p.manager.node); own == nil || own.Rack == rack || offset < p.log.Load().LogStart() {
-		return kafka.NoNode
-	}
-	best, end := kafka.NodeID(kafka.NoNode), int64(-1)
-	for i := range p.lead.followers {
-		f := &p.lead.followers[i]
-		b := image.Broker(f.id)
-		if b.Active() && b.Rack == rack && f.fetched && f.validated >= offset && f.validated > end && slices.Contains(p.lead.isr, f.id) {
-			best, end = f.id, f.validated
-		}
-	}
-	return best
 }
 
 // fetchOutcome says how to continue after a response from the leader.
@@ -329,9 +313,6 @@ func (p *Partition) startInsideBatch(log *storage.Log, batches []record.Batch, s
 // usually arrive in time, which halves the number of fetch requests.
 const watermarkDelay = 5 * time.Millisecond
 
-// delaysWatermarks reports whether watermarkDelay applies to a request. It does not in a cluster with racks, where
-// consumers read from followers and would see the delay.
-func (m *Manager) delaysWatermarks(r *FetchRequest) bool {
-	own := m.image.Load().Broker(m.node)
-	return r.Follower != nil && own != nil && own.Rack == ""
-}
+// delaysWatermarks reports whether watermarkDelay applies to a request. It does not if consumers read from the follower,
+// because they would see the delay.
+func (r *FetchRequest) delaysWatermarks() bool { return r.Follower != nil && !r.ServesConsumers }

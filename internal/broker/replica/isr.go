@@ -38,6 +38,7 @@ type follower struct {
 	end         int64 // the end of its log at its last fetch
 	durable     int64 // the offset up to which its log is on its disk
 	logStart    int64 // the durable start of its log; -1 if unknown
+	localStart  int64 // the first offset on its disk, if that is above logStart
 
 	caughtUp  time.Time // when it last had all records
 	lastEnd   int64     // the end of the leader's log when the follower last fetched

@@ -31,6 +31,8 @@ type Partition struct {
 	eraser         *eraser.Replica
 	// clientBytes counts what clients have written to this replica, and read from it while it was the leader.
 	clientBytes atomic.Int64
+	// fetcher is the last one that has replicated this partition, or nil.
+	fetcher atomic.Pointer[fetcher]
 
 	mu          sync.Mutex
 	role        role

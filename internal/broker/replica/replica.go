@@ -64,6 +64,8 @@ type Settings struct {
 	Link wire.LinkState
 	// CompactionWaits is set while another node would not compact the topic. See Respect.
 	CompactionWaits bool
+	// FetchFromFollower makes the leader send consumers to the replicas in their own racks.
+	FetchFromFollower bool
 }
 
 // Configs provides each topic's settings.
@@ -130,6 +132,7 @@ type Fetching struct {
 // Stats counts requests and replication. See also Traffic.
 type Stats struct {
 	ConditionalAppends, Conflicts, KeyReads atomic.Int64
+	ToConsumers, ToFollowers                RackBytes
 
 	BytesToFollowers atomic.Int64
 	BytesReplicated  atomic.Int64 // from leaders to this node
@@ -205,6 +208,9 @@ type Manager struct {
 	raising       atomic.Bool // raiseEpochs is scheduled
 	warnedOfFiles atomic.Bool
 	strayProducer atomic.Int64 // the highest producer id in the logs that this process has set aside
+
+	// servedAsFollowerAt is when a follower replica last answered a consumer that states a rack.
+	servedAsFollowerAt moment
 
 	linking sync.Mutex
 	links   map[kafka.NodeID]*link

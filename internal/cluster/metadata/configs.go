@@ -46,6 +46,9 @@ const (
 	TrashResource            ResourceType = 115
 	EarlierRetentionResource ResourceType = 116
 	TrashSettingsResource    ResourceType = 117
+	// FirstDefaultsResource holds, under the empty name, the broker defaults that a cluster has because of the version that
+	// created it. The config APIs cannot read or change it.
+	FirstDefaultsResource ResourceType = 118
 )
 
 // Resource is something that has configs: a topic, a broker, a group, a client metrics subscription, a role

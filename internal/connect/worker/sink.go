@@ -71,6 +71,7 @@ func (t *task) sink(ctx context.Context, config connect.Config, plugin *connect.
 	group, instance := "connect-"+t.id.Connector, strconv.Itoa(t.id.Task)
 	options := []kgo.Opt{
 		kgo.InstanceID(instance), topics, kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.RecordPartitioner(newPartitioner()),
+		kgo.Rack(t.options.Rack),
 		kgo.OnPartitionsRevoked(func(ctx context.Context, _ *kgo.Client, revoked map[string][]int32) {
 			if err := s.commit(ctx); err != nil {
 				t.logger.Warn("cannot commit the offsets of revoked partitions, so another task will write some records again", "error", err)

@@ -37,6 +37,9 @@ type Options struct {
 	Children *Children
 	// Client returns a client for the cluster.
 	Client kit.Connect `json:"-"`
+	// Rack is the worker's rack or zone, or empty. Only sinks state it. The worker's other readers must see the latest records,
+	// so they stay with the leaders.
+	Rack string
 	// URL is where the other workers of the group reach this one. Transport sends requests to them; nil for plain HTTP.
 	URL       string
 	Transport http.RoundTripper `json:"-"`

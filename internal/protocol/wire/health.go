@@ -71,6 +71,8 @@ type Health struct {
 	Hung []HungDisk `json:"hung,omitempty"`
 	// Saturated lists the node's disks that limit its producers.
 	Saturated []SaturatedDisk `json:"saturated,omitempty"`
+	// Sent is nil if the node is too old to report it.
+	Sent *RackTraffic `json:"sent,omitempty"`
 	// Problems are those of the process around the node, such as a service that it cannot reach.
 	Problems []HostProblem `json:"problems,omitempty"`
 }

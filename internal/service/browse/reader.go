@@ -28,7 +28,9 @@ type Query struct {
 	// offset are new, and are read from offset 0.
 	Resume *follow.Cursor
 	// Group is the consumer group to join; "" for none. The caller commits the offsets.
-	Group   string
+	Group string
+	// Rack is the reader's rack, or empty. A query with an end ignores it, because a follower may not have the end yet.
+	Rack    string
 	Timeout time.Duration // how long brokers may take to answer
 }
 
@@ -103,6 +105,9 @@ func (r *Reader) Open(dial func(...kgo.Opt) (*kgo.Client, error), options ...kgo
 	options = append(options, kgo.FetchMaxWait(r.wait))
 	if r.query.Committed {
 		options = append(options, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	}
+	if r.query.To == nil && r.query.Rack != "" {
+		options = append(options, kgo.Rack(r.query.Rack))
 	}
 	if r.query.Group != "" {
 		options = append(options, kgo.ConsumeTopics(r.query.Topics...))

@@ -160,7 +160,8 @@ func (s *consumer) start(o follow.Options, cursors ...follow.Cursor) error {
 		return err
 	}
 	o.Dial = s.gateway.Connect(s.client)
-	o.Client = append(o.Client, kgo.FetchMaxBytes(maxFetch), kgo.FetchMaxPartitionBytes(maxFetch), kgo.WithDecompressor(&s.memory))
+	o.Client = append(o.Client, kgo.FetchMaxBytes(maxFetch), kgo.FetchMaxPartitionBytes(maxFetch), kgo.WithDecompressor(&s.memory),
+		kgo.Rack(s.gateway.Rack))
 	reader, err := follow.Open(o, cursors...)
 	if err != nil {
 		s.gateway.leave(s.client)

@@ -77,6 +77,8 @@ type Options struct {
 	Elsewhere func(group string, s Session) http.RoundTripper
 	// CreatesTopics reports whether brokers create a topic on its first use.
 	CreatesTopics func() bool
+	// Rack is the node's rack, or empty. Consumers state it, and so do streams that have no end.
+	Rack string
 	// MaxStreams limits how many streams and consumers read records at the same time.
 	MaxStreams int
 }

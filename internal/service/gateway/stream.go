@@ -38,7 +38,7 @@ const (
 // stream sends the records of a topic, or those of one key.
 func (c *call) stream() error {
 	topic, values := c.r.PathValue("topic"), c.r.URL.Query()
-	q := browse.Query{Topics: []string{topic}, Timeout: timeout}
+	q := browse.Query{Topics: []string{topic}, Rack: c.gateway.Rack, Timeout: timeout}
 	now := time.Now()
 	var err error
 	if from := values.Get("from"); from != "" {

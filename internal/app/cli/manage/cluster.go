@@ -38,7 +38,7 @@ func clusterDescribe(c *command.Connection) *cobra.Command {
 		Short: "Show a cluster's brokers, disks, metadata quorum and features",
 		Long: `A fenced broker is registered but does not serve clients, usually because it is down. An unreachable broker does not respond to this client. Old versions of Kafka do not report all of these details.
 
-JSON fields: id, controller, brokers (id, host, port, rack, fenced, state, drained, maintenance_until, disks (directory, total, free, error)), features (feature, level, supported), quorum (leader, epoch, high_watermark, members (node, role, log_end_offset, lag)), not_checked (part, what, why).`,
+JSON fields: id, controller, brokers (id, host, port, rack, fenced, state, drained, maintenance_until, disks (directory, total, free, error)), sent (nodes, consumers and followers (same_rack, other_rack, unknown)), features (feature, level, supported), quorum (leader, epoch, high_watermark, members (node, role, log_end_offset, lag)), not_checked (part, what, why).`,
 		Example: `  gregor cluster describe
   gregor cluster describe -o json | jq -r .id`,
 		Args: command.NoArguments,
@@ -49,8 +49,9 @@ JSON fields: id, controller, brokers (id, host, port, rack, fenced, state, drain
 		}
 		described := struct {
 			admin.Cluster
-			Controller *int32 `json:"controller"`
-		}{d, knownController(d.Controller, d.NotChecked)}
+			Controller *int32       `json:"controller"`
+			Sent       *rackTraffic `json:"sent,omitempty"`
+		}{d, knownController(d.Controller, d.NotChecked), sumRackTraffic(d.Brokers)}
 		return s.Print(described, func(w *strings.Builder) error {
 			err := writeCluster(w, d)
 			writeUnchecked(w, d.NotChecked)
@@ -66,6 +67,9 @@ func writeCluster(w *strings.Builder, d admin.Cluster) error {
 		t.Add(strconv.Itoa(int(b.ID)), b.Address(), b.Rack, brokerStateText(b), disksText(b.Disks))
 	}
 	if err := t.Write(w); err != nil {
+		return err
+	}
+	if err := writeRackTraffic(w, d.Brokers); err != nil {
 		return err
 	}
 	if q := d.Quorum; q != nil {
