@@ -47,6 +47,9 @@ func TestCommandsLogInWithATokenFile(t *testing.T) {
 		admin.within(time.Minute, func(r result) bool { return strings.Contains(r.stdout, outage+partner.URL) == wanted }, "status", "-o", "json")
 	}
 	reports(true)
+	_, page := apptest.Get(t, apptest.WebClient(t, d), d.Web.URL()+"/metrics", host.AdminUser, login.SASL.Password)
+	contains(t, page, `gregor_token_issuer_up{issuer="default",listener="SASL_SSL"} 1`,
+		`gregor_token_issuer_up{issuer="issuer.partner",listener="SASL_SSL"} 0`)
 	partner.SetDown(false)
 	reports(false)
 

@@ -120,6 +120,16 @@ func (c *collector) security(e *emitter) {
 		e.count("certificate_expiry_timestamp_seconds", "When a listener's certificate expires, in Unix seconds.",
 			identity.Expiry().Unix(), "use", listener)
 	}
+	for listener, issuers := range c.Issuers { // any order
+		for _, issuer := range issuers {
+			up := int64(0)
+			if hasKeys, failure := issuer.State(); hasKeys && failure == nil {
+				up = 1
+			}
+			e.count("token_issuer_up", "Whether the last request for an issuer's keys has succeeded.", up,
+				"issuer", issuer.Label(), "listener", listener)
+		}
+	}
 	if c.Audit != nil {
 		e.count("audit_entries_dropped_total", "Entries that are missing from the audit log.", c.Audit.Dropped())
 	}

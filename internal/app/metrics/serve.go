@@ -25,6 +25,7 @@ import (
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/connect/worker"
 	"github.com/gregorhq/gregor/internal/protocol/server"
+	"github.com/gregorhq/gregor/internal/security/oauth"
 	"github.com/gregorhq/gregor/internal/security/pki"
 	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/monitor"
@@ -38,6 +39,7 @@ type Sources struct {
 	Requests *RequestCounts
 	Memory   *memory.Budget
 	TLS      map[string]*pki.Identity // by listener
+	Issuers  map[string]oauth.Issuers // by listener
 	Audit    *auditlog.Log            // may be nil
 	Registry *registry.Registry
 	Monitor  *monitor.Monitor

@@ -186,7 +186,7 @@ func (s *Server) handleMonitoring(h *host.Host) {
 	checks := &healthChecks{node: h.Node, ready: h.Ready, started: s.stats.started}
 	scrape := metrics.Handler(metrics.Sources{
 		Node: h.Node, Server: h.Server, Requests: &s.requests, Memory: h.Memory, TLS: h.TLS, Audit: h.Audit, Registry: h.Registry,
-		Monitor: s.console.monitor, Version: s.stats.version, Started: s.stats.started,
+		Monitor: s.console.monitor, Version: s.stats.version, Started: s.stats.started, Issuers: h.Issuers(),
 		NotReady: checks.notReady, Connectors: s.connectors.metrics, Searches: s.console.activity, Problems: s.console.problems,
 		Gaps: func() map[string]*follow.Tally {
 			return map[string]*follow.Tally{"console": s.console.gaps(), "gateway": &s.gateway.Gaps, "registry": &h.Registry.Gaps}
