@@ -210,15 +210,19 @@ cross: ## build for Linux and macOS, amd64 and arm64, into dist/; TARGETS=OS/ARC
 	done
 
 # The packager is a module of its own. It needs bin/gregor for the man pages and the completions.
-.PHONY: packages packages-check
-packages: build cross ## build packages, archives, an image and a Helm chart into dist/packages; TARGETS as for cross
+.PHONY: packages packages-check testcontainers-check
+packages: build cross ## build packages, archives, images and a Helm chart into dist/packages; TARGETS as for cross
 	$(GO) run -C packaging/release . -root ../.. -version $(VERSION) \
 		-time $(or $(SOURCE_DATE_EPOCH),$(shell git log -1 --format=%ct)) $(TARGETS)
 
 packages-check: ## install and start the packages for this machine in scratch roots; CHECKS=name,… selects checks
 	$(MAKE) packages TARGETS=linux/$(shell $(GO) env GOARCH)
-	$(GO) test -C packaging/release .
+	$(GO) test -C packaging/release ./...
 	test/packages/run
+
+testcontainers-check: ## start the image with the Kafka modules of Testcontainers; MODULES=go,java,node,python selects some
+	$(MAKE) packages TARGETS=linux/$(shell $(GO) env GOARCH)
+	test/packages/testcontainers/run
 
 clean: ## remove bin and dist
 	rm -rf bin dist

@@ -45,13 +45,13 @@ func (r *release) archive(t target) error {
 // noticesFile contains the licences of the libraries in a binary. Most of them must be distributed with the binary.
 const noticesFile = "third-party.txt"
 
-// notices returns the contents of noticesFile.
-func notices(binary []byte) ([]byte, error) {
+// notices returns the contents of noticesFile. The binary was built in the module at moduleDir.
+func notices(binary []byte, moduleDir string) ([]byte, error) {
 	info, err := buildinfo.Read(bytes.NewReader(binary))
 	if err != nil {
 		return nil, err
 	}
-	arguments := []string{"list", "-m", "-f", "{{.Path}} {{.Dir}}"}
+	arguments := []string{"list", "-C", moduleDir, "-m", "-f", "{{.Path}} {{.Dir}}"}
 	for _, module := range info.Deps {
 		arguments = append(arguments, module.Path)
 	}

@@ -16,6 +16,7 @@ type file struct {
 	mode  int64
 	data  []byte
 	owner int
+	link  string // the target, if it is a symbolic link
 }
 
 func text(name string, data []byte) file { return file{name: name, mode: 0o644, data: data} }
@@ -55,6 +56,9 @@ func (r *release) tar(prefix string, files []file) []byte {
 			Uid: f.owner, Gid: f.owner, ModTime: r.time}
 		if strings.HasSuffix(f.name, "/") {
 			h.Typeflag = tar.TypeDir
+		}
+		if f.link != "" {
+			h.Typeflag, h.Linkname, h.Mode = tar.TypeSymlink, f.link, 0o777
 		}
 		must(0, w.WriteHeader(h))
 		must(w.Write(f.data))

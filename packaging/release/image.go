@@ -20,6 +20,19 @@ const (
 	ociType   = "application/vnd.oci.image."
 )
 
+// image describes a container image.
+type image struct {
+	name, tag string // it also gets the release's version as a tag
+	file      string // the start of the archive's name
+	config    object
+	layers    func(target) ([][]byte, error) // tar archives
+}
+
+func (r *release) mainImage() image {
+	return image{name: "gregor", tag: "latest", file: "gregor-image", config: r.imageConfig(),
+		layers: func(t target) ([][]byte, error) { return [][]byte{r.layer(t)}, nil }}
+}
+
 // imageConfig says how a container runs. The Dockerfile has the same settings.
 func (r *release) imageConfig() object {
 	return object{
@@ -58,9 +71,9 @@ func (r *release) layer(t target) []byte {
 	})
 }
 
-// image writes an OCI image layout as a tar file, with an image for each target. The file also has the manifest.json
-// that older versions of "docker load" need. Those versions load the first target as gregor:latest.
-func (r *release) image(targets []target) error {
+// writeImage writes an OCI image layout as a tar file, with an image for each target. The file also has the manifest.json
+// that older versions of "docker load" need. Those versions give the image's tag to the first target.
+func (r *release) writeImage(m image, targets []target) error {
 	if len(targets) == 0 {
 		return nil
 	}
@@ -76,24 +89,34 @@ func (r *release) image(targets []target) error {
 	}
 	var manifests, forDocker []object
 	for i, t := range targets {
-		plain := r.layer(t)
-		layer, layerName := blob("layer.v1.tar+gzip", compress(plain, gzip.DefaultCompression))
+		archives, err := m.layers(t)
+		if err != nil {
+			return err
+		}
+		var layers []object
+		var layerNames, diffIDs []string
+		for _, plain := range archives {
+			layer, name := blob("layer.v1.tar+gzip", compress(plain, gzip.DefaultCompression))
+			layers = append(layers, layer)
+			layerNames = append(layerNames, name)
+			diffIDs = append(diffIDs, fmt.Sprintf("sha256:%x", sha256.Sum256(plain)))
+		}
 		config, configName := blob("config.v1+json", encode(object{
-			"os": t.os, "architecture": t.arch, "created": r.time, "config": r.imageConfig(),
-			"rootfs": object{"type": "layers", "diff_ids": []string{fmt.Sprintf("sha256:%x", sha256.Sum256(plain))}}}))
+			"os": t.os, "architecture": t.arch, "created": r.time, "config": m.config,
+			"rootfs": object{"type": "layers", "diff_ids": diffIDs}}))
 		manifest, _ := blob("manifest.v1+json", encode(object{"schemaVersion": 2,
-			"mediaType": ociType + "manifest.v1+json", "config": config, "layers": []object{layer}}))
+			"mediaType": ociType + "manifest.v1+json", "config": config, "layers": layers}))
 		manifest["platform"] = object{"os": t.os, "architecture": t.arch}
-		tags := []string{"gregor:" + r.version + "-" + t.arch}
+		tags := []string{m.name + ":" + r.version + "-" + t.arch}
 		if i == 0 {
-			tags = append(tags, "gregor:"+r.version, "gregor:latest")
+			tags = append(tags, m.name+":"+r.version, m.name+":"+m.tag)
 		}
 		manifests = append(manifests, manifest)
-		forDocker = append(forDocker, object{"Config": configName, "Layers": []string{layerName}, "RepoTags": tags})
+		forDocker = append(forDocker, object{"Config": configName, "Layers": layerNames, "RepoTags": tags})
 	}
 	all, _ := blob("index.v1+json", index(manifests))
-	all["annotations"] = object{"org.opencontainers.image.ref.name": "latest",
-		"io.containerd.image.name": "docker.io/library/gregor:latest"}
+	all["annotations"] = object{"org.opencontainers.image.ref.name": m.tag,
+		"io.containerd.image.name": "docker.io/library/" + m.name + ":" + m.tag}
 	files = append(files, text("index.json", index([]object{all})), text("manifest.json", encode(forDocker)))
-	return r.write("gregor-image-"+r.version+".tar", r.tar("", files))
+	return r.write(m.file+"-"+r.version+".tar", r.tar("", files))
 }

@@ -1,4 +1,4 @@
-// Release turns built binaries into packages, archives, a container image, a Helm chart and a Homebrew formula. "make
+// Release turns built binaries into packages, archives, container images, a Helm chart and a Homebrew formula. "make
 // packages" runs it. It is a separate module, so that its libraries stay out of Gregor's go.mod.
 //
 // The same binaries, version and time always give the same files.
@@ -96,7 +96,12 @@ func (r *release) build(platforms []string) error {
 			return err
 		}
 	}
-	if err := errors.Join(r.image(linux), r.chart(), r.compose(), r.formula(all)); err != nil {
+	for _, one := range []image{r.mainImage(), r.testcontainersImage()} {
+		if err := r.writeImage(one, linux); err != nil {
+			return err
+		}
+	}
+	if err := errors.Join(r.chart(), r.compose(), r.formula(all)); err != nil {
 		return err
 	}
 	var sums []byte
@@ -116,7 +121,7 @@ func (r *release) load(platform string) (t target, err error) {
 		t.sbom, err = r.sbom(t.binary)
 	}
 	if err == nil {
-		t.notices, err = notices(t.binary)
+		t.notices, err = notices(t.binary, ".")
 	}
 	return t, err
 }

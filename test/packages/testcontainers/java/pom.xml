@@ -1,0 +1,11 @@
+<project xmlns="http://maven.apache.org/POM/4.0.0">
+  <!-- This project has no code. It lists the jars that Start.java needs. -->
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>gregor.packages</groupId>
+  <artifactId>testcontainers</artifactId>
+  <version>1</version>
+  <dependencies>
+    <dependency><groupId>org.testcontainers</groupId><artifactId>testcontainers-kafka</artifactId><version>2.0.5</version></dependency>
+    <dependency><groupId>org.slf4j</groupId><artifactId>slf4j-simple</artifactId><version>1.7.36</version></dependency>
+  </dependencies>
+</project>
