@@ -15,7 +15,8 @@
 // The broker runs the same code as in production, but keeps its data in memory unless the [OnDisk] option is set. It
 // uses the production defaults, with four exceptions: neither consumer groups nor streams groups wait for more members
 // before their first rebalance, and the topics __consumer_offsets and __share_group_state have only 5 partitions each.
-// Change these and other settings with [With]. The broker has no HTTP port, runs no connectors and calls no webhooks.
+// Change these and other settings with [With]. The broker runs no connectors, calls no webhooks, and has no HTTP port
+// except that of [Broker.RegistryURL].
 package gregortest
 
 import (
@@ -28,6 +29,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -44,6 +46,9 @@ type Broker struct {
 	setup setup
 	port  int
 	admin string // path of the admin's settings file, if the broker is secure
+
+	registryOnce sync.Once
+	registryURL  string
 }
 
 type setup struct {

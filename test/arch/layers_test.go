@@ -153,7 +153,8 @@ func TestPlantedImportsAreFound(t *testing.T) {
 
 // unwanted lists what a package must not import, not even through others of our packages.
 var unwanted = map[string][]string{
-	"gregortest":       {"internal/service/console", "internal/service/gateway", "internal/connect", "cel.dev", "github.com/prometheus"},
+	"gregortest": {"internal/service/console", "internal/service/gateway", "internal/connect", "cel.dev", "github.com/prometheus",
+		"internal/app/web", "net/http/httptest"},
 	"streams":          {"internal/base/vfs", "internal/base/offheap", "github.com/prometheus"},
 	"eventstore":       {"internal/base/vfs", "internal/base/offheap"},
 	"connect":          {"internal/base/vfs", "internal/base/offheap", "internal/protocol", "internal/service"},
