@@ -96,6 +96,10 @@ func nodeOf(v *monitor.View, n *diagnose.Node) Node {
 	if n.DiskTotal > 0 && n.DiskFree >= 0 {
 		node.DiskTotal, node.DiskUsed = new(n.DiskTotal), new(n.DiskTotal-n.DiskFree)
 	}
+	if sent := n.Health.Sent; sent != nil && n.Rack != "" {
+		node.ConsumersAcross, node.FollowersAcross = new(sent.Consumers.OtherRack), new(sent.Followers.OtherRack)
+		node.ConsumersUnknown = new(sent.Consumers.Unknown)
+	}
 	if u := v.Usage[n.ID]; u != nil {
 		node.Started, node.Cores, node.CPU = knownTime(u.Started), known(u.Cores), known(u.CPU)
 		node.MemoryUsed, node.MemoryTotal, node.Connections = known(u.MemoryUsed), known(u.MemoryTotal), known(u.Connections)

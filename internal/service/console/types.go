@@ -192,6 +192,11 @@ type Node struct {
 	Connections *int       `json:"connections"`
 	BytesIn     *float64   `json:"bytes_in"`
 	BytesOut    *float64   `json:"bytes_out"`
+	// These count the bytes that the node has sent to other racks since it started. They are null if it has no rack, or does not
+	// report them. ConsumersUnknown is for the consumers that state no rack.
+	ConsumersAcross  *int64 `json:"consumers_across_racks"`
+	FollowersAcross  *int64 `json:"followers_across_racks"`
+	ConsumersUnknown *int64 `json:"consumers_without_rack"`
 	// CertificateExpires is the earliest expiry time among the node's TLS certificates.
 	CertificateExpires *time.Time `json:"certificate_expires"`
 }

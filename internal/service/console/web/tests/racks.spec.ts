@@ -52,6 +52,7 @@ test('nodes are grouped by rack, and one is drained', async ({ page }, info) => 
   const rack = (name: string) => page.locator('section', { has: page.getByRole('heading', { name: `Rack ${name}` }) })
   await expect(rack('c').locator('.node')).toHaveCount(2)
   await expect(rack('c')).toContainText('draining')
+  await expect(rack('a')).toContainText('to followers in other racks')
   await expect(rack('b')).toContainText('maintenance')
   await expect(page.getByRole('table', { name: 'Moves' })).toContainText('a node is drained')
   await expectAccessible(page)

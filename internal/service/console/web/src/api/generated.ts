@@ -442,6 +442,9 @@ export interface Node {
   connections: number | null
   bytes_in: number | null
   bytes_out: number | null
+  consumers_across_racks: number | null
+  followers_across_racks: number | null
+  consumers_without_rack: number | null
   certificate_expires: string | null
 }
 

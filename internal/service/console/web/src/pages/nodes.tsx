@@ -49,6 +49,15 @@ function trafficOf(nodes: Node[]) {
   return `${f.byteRate(written)} in, ${f.byteRate(read)} out`
 }
 
+function crossingOf(nodes: Node[]) {
+  if (nodes.some((n) => n.consumers_across_racks === null)) return ''
+  const total = (of: (n: Node) => number | null) => f.bytes(f.sum(nodes, (n) => of(n) ?? 0))
+  const consumers = total((n) => n.consumers_across_racks)
+  const followers = total((n) => n.followers_across_racks)
+  const unknown = total((n) => n.consumers_without_rack)
+  return `Since the nodes started: ${consumers} to consumers and ${followers} to followers in other racks, ${unknown} to consumers without a rack`
+}
+
 export function NodesPage() {
   const session = useSession()
   const dialog = useParam('do')
@@ -153,6 +162,7 @@ function Rack({ name, all }: { name: string; all: Node[] }) {
   const asking = useParam('do') === dialog
   const nodes = all.filter((n) => n.rack === name)
   const totals = [f.plural(nodes.length, 'node'), f.bytes(f.sum(nodes, (n) => n.size)), trafficOf(nodes)]
+  const crossing = crossingOf(nodes)
   const ask = mayAsk && (
     <Opener dialog={dialog} className="small">
       What if it fails?
@@ -161,6 +171,7 @@ function Rack({ name, all }: { name: string; all: Node[] }) {
   return (
     <Section title={name ? `Rack ${name}` : 'No rack'} more={ask}>
       <p className="muted rack-totals">{totals.filter(Boolean).join(', ')}</p>
+      {crossing && <p className="muted rack-totals">{crossing}</p>}
       <NodeList nodes={nodes} all={all} />
       {asking && <WhatIf kind="rack" name={name} />}
     </Section>
