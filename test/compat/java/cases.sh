@@ -167,6 +167,11 @@ java_tokens() {
 java_oauth() {
 	java_new
 	oauth SaslAuthenticationException 'KafkaException.*|LoginException|IOException' java_client
+	step "log in with a token from a file"
+	curl -fsS --noproxy '*' -u alice:secret -d '' "$ISSUER/token" |
+		python3 -c 'import json, sys; print(json.load(sys.stdin)["access_token"], end="")' >token
+	from_file() { KAFKA_SASL_OAUTHBEARER_TOKEN_ENDPOINT_URL=file://$PWD/token "$@"; }
+	is "$(bearer nobody wrong from_file java_client by-SCRAM-SHA-256)" "$(seq 5)"
 	step "reauthenticate while producing"
 	bearer alice secret java_client by-PLAIN >/dev/null # writes client.properties
 	local out
