@@ -55,7 +55,7 @@ var areas = []struct {
 	{"packaging", []string{"monitoring"}},
 	{"internal/app", []string{
 		"auditlog buckets buckets/buckettest csvfile logtail rotation setup sources",
-		"host metrics",
+		"host kubernetes metrics",
 		"web",
 		"daemon",
 		"apptest cli/command",

@@ -13,18 +13,21 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/app/host"
+	"github.com/gregorhq/gregor/internal/app/kubernetes"
 	"github.com/gregorhq/gregor/internal/app/setup"
 	"github.com/gregorhq/gregor/internal/app/web"
 	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // Options are the settings of a process.
 type Options struct {
 	setup.Options
 	// Authority is the directory for host.WithAuthority; "" for none.
-	Authority string
-	Web       web.Config
-	LogLevel  *slog.LevelVar // as in host.Config
+	Authority  string
+	Kubernetes kubernetes.Options
+	Web        web.Config
+	LogLevel   *slog.LevelVar // as in host.Config
 }
 
 // Run runs a node until ctx is done or the process receives SIGINT or SIGTERM, even during startup, and then shuts the
@@ -62,17 +65,20 @@ const minInterruptDelay = 300 * time.Millisecond
 // run runs a node until ctx is done or the node fails.
 func run(ctx context.Context, o Options, logger *slog.Logger, started func(d *Daemon, dir string)) error {
 	began := time.Now()
+	var problems func() []wire.HostProblem
+	if o.Kubernetes != (kubernetes.Options{}) {
+		pod, err := locate(ctx, &o, logger)
+		if err != nil {
+			return unlessStopped(ctx, err, logger)
+		}
+		problems = pod.Problems
+	}
 	stopProbes := answerProbes(o)
 	defer stopProbes()
 	if o.Authority != "" {
 		var err error
-		o.Options, err = host.WithAuthority(ctx, o.Options, o.Authority, logger)
-		if err != nil && err == ctx.Err() {
-			logger.Info("stopped before the node was ready")
-			return nil
-		}
-		if err != nil {
-			return err
+		if o.Options, err = host.WithAuthority(ctx, o.Options, o.Authority, logger); err != nil {
+			return unlessStopped(ctx, err, logger)
 		}
 	}
 	static, notices, err := o.Resolve()
@@ -90,11 +96,11 @@ func run(ctx context.Context, o Options, logger *slog.Logger, started func(d *Da
 	o.Web.Guarded = o.ImageAsksForSecurity()
 	d, err := start(ctx, host.Config{Static: static, Dir: dir, Logger: logger, LogLevel: o.LogLevel, Secure: o.Secure,
 		Insecure: o.Insecure, Create: o.Create, ClusterSize: o.ClusterSize, ClusterName: o.ClusterName,
-		AdminPasswordFile: o.AdminPasswordFile, KafkaEnv: o.KafkaEnv}, o.Web, stopProbes)
+		AdminPasswordFile: o.AdminPasswordFile, CertificateNames: o.CertificateNames, KafkaEnv: o.KafkaEnv,
+		Problems: problems}, o.Web, stopProbes)
 	if err != nil {
 		if err == ctx.Err() {
-			logger.Info("stopped before the node was ready")
-			return nil
+			return unlessStopped(ctx, err, logger)
 		}
 		return explainPermission(err, append([]string{dir}, config.SplitList(static["log.dirs"])...))
 	}
@@ -121,6 +127,15 @@ func run(ctx context.Context, o Options, logger *slog.Logger, started func(d *Da
 	return nil
 }
 
+// unlessStopped returns the error of a step of the start, or nil if a signal has ended that step.
+func unlessStopped(ctx context.Context, err error, logger *slog.Logger) error {
+	if err != ctx.Err() {
+		return err
+	}
+	logger.Info("stopped before the node was ready")
+	return nil
+}
+
 // answerProbes calls web.AnswerProbes for a node with --authority that has no secrets yet. It leaves errors to the start
 // of the node, which needs the same settings and the same port.
 func answerProbes(o Options) (stop func()) {
@@ -133,7 +148,7 @@ func answerProbes(o Options) (stop func()) {
 	if err != nil || setup.Exists(filepath.Join(dir, setup.SecretsName)) {
 		return none
 	}
-	if stop, err = web.AnswerProbes(o.Web.Address); err != nil {
+	if stop, err = web.AnswerProbes(o.Web.Address, true); err != nil {
 		return none
 	}
 	return stop

@@ -27,7 +27,7 @@ import (
 // directory named by the keys argument. Such nodes need no invitation from the operator, so they can all have the same
 // settings, as the pods of a StatefulSet do. If a new node is going to create the cluster, WithAuthority writes that
 // node's secrets. Any other new node uses the authority's key to create its own invitation. A node that already belongs
-// to a cluster needs the directory only after it has missed a rotation.
+// to a cluster needs the directory only after it has missed a rotation, or has been removed.
 func WithAuthority(ctx context.Context, o setup.Options, keys string, logger *slog.Logger) (setup.Options, error) {
 	static, _, err := o.Resolve()
 	if err != nil {
@@ -74,14 +74,15 @@ func WithAuthority(ctx context.Context, o setup.Options, keys string, logger *sl
 }
 
 // withReplacedAuthority adds an invitation if the directory keys has another authority than the node's secrets. The
-// cluster decides which of them is out of date.
+// cluster decides which of them is out of date. It also adds one for a node that the cluster has removed.
 func withReplacedAuthority(o setup.Options, keys, secrets string, seeds []string) setup.Options {
 	mounted, err := pki.ReadAuthority(keys)
 	if err != nil || len(seeds) == 0 {
 		return o
 	}
 	own, err := pki.OpenSecrets(secrets)
-	if err == nil && own.Trust().Issuer.Fingerprint() != mounted.Fingerprint() {
+	replaced := err == nil && own.Trust().Issuer.Fingerprint() != mounted.Fingerprint()
+	if replaced || setup.Exists(filepath.Join(secrets, removedFile)) {
 		o.Set = append(slices.Clip(o.Set), "join="+invite(mounted, seeds))
 	}
 	return o

@@ -37,11 +37,15 @@ type Config struct {
 	KafkaEnv bool
 	// AdminPasswordFile holds the admin's password for a new secure cluster. If it is empty, the password is random.
 	AdminPasswordFile string
+	// CertificateNames are further host names and IP addresses for a secure node's certificate, such as a bootstrap address.
+	CertificateNames []string
 	// Secrets is the directory that holds a secure node's keys. It is always on the real disk, even if FS is set. If
 	// empty, it defaults to the secrets directory inside the data directory.
 	Secrets string
 	// Bucket is for tiered storage and the backup; nil for none.
 	Bucket *archive.Bucket
+	// Problems returns what the process has found wrong with the node's surroundings, and may be nil. Any goroutine may call it.
+	Problems func() []wire.HostProblem
 	// Attach adds a service to the node, and may be nil. Start calls it when the ports are bound and the certificates
 	// loaded, but before it opens the node. AttachedAddress is where the service listens, as HOST:PORT, so that a secure
 	// node's certificate can cover it.

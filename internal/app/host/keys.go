@@ -43,6 +43,12 @@ func (k *Keys) prepareSecrets(ctx context.Context, c Config, p *ports) (err erro
 	if l, _, err := setup.ParseAddress(c.AttachedAddress); err == nil {
 		all = append(slices.Clip(p.Listeners), l)
 	}
+	for _, name := range c.CertificateNames {
+		if net.ParseIP(name) == nil && !hostName.MatchString(name) {
+			return fmt.Errorf("invalid --certificate-name %q: use a host name or an IP address, without a port", name)
+		}
+		all = append(slices.Clip(all), setup.Listener{Host: name})
+	}
 	k.Hosts, k.address = p.certificateHosts(all), *p.addresses[0].(*net.TCPAddr)
 	defer func() {
 		if err == nil {

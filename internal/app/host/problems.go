@@ -8,5 +8,8 @@ import (
 
 // problems returns what is wrong with the things that the process holds for its node.
 func (h *Host) problems() []wire.HostProblem {
-	return slices.Concat(h.issuerProblems())
+	if h.Config.Problems == nil {
+		return h.issuerProblems()
+	}
+	return slices.Concat(h.issuerProblems(), h.Config.Problems())
 }

@@ -30,6 +30,9 @@ import (
 const (
 	// invitedFile, in the secrets directory, has the name of the last invitation that the node has used.
 	invitedFile = "invited"
+	// removedFile, in the secrets directory, says that the cluster has removed the node. If an operator starts it again with
+	// --authority, as when a StatefulSet grows again, the node invites itself.
+	removedFile = "removed"
 	// rejoinTime is how long a node tries an invitation at each address.
 	rejoinTime = 5 * time.Second
 )
@@ -89,7 +92,7 @@ func (g grant) replaceSecrets(dir string) error {
 			return err
 		}
 	}
-	return nil
+	return os.RemoveAll(filepath.Join(dir, removedFile))
 }
 
 // refusalCheckInterval is how often a node without a controller asks whether it has been shut out.
@@ -116,7 +119,8 @@ func (h *Host) watchRefusals() {
 		others := h.Node.OtherNodes()
 		switch {
 		case refusals[pki.Removed] > 0:
-			h.fail(fmt.Errorf("node %d has been removed from the cluster: %s", h.Node.ID(), remedy))
+			err := fmt.Errorf("node %d has been removed from the cluster: %s, or with --authority", h.Node.ID(), remedy)
+			h.fail(errors.Join(err, pki.WriteSecret(filepath.Join(h.Config.Secrets, removedFile), nil)))
 			return
 		case refusals[pki.LeftOut] > others/2 && h.Node.Quorum().LeaderNode == kafka.NoNode:
 			h.fail(fmt.Errorf("node %d has missed a replacement of the certificate authority: %s", h.Node.ID(), remedy))

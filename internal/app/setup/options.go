@@ -38,6 +38,9 @@ type Options struct {
 	ClusterName       string // as in host.Config
 	AdminPasswordFile string // as in host.Config
 
+	CertificateNames []string // as in host.Config
+	DefaultRack      string   // broker.rack, unless anything else sets that
+
 	root string // for tests: the directory in which KafkaEnv looks for the files of Kafka's images; "" for /
 }
 
@@ -124,7 +127,7 @@ func (o Options) Resolve() (static config.Static, notices []string, err error) {
 		override("listeners", strings.Join(o.Listen, ","))
 	}
 	if len(o.Advertise) > 0 {
-		override("advertised.listeners", strings.Join(o.Advertise, ","))
+		override("advertised.listeners", addUpPorts(strings.Join(o.Advertise, ",")))
 	}
 	if o.NodeID >= 0 {
 		override("node.id", strconv.Itoa(o.NodeID))
@@ -143,6 +146,9 @@ func (o Options) Resolve() (static config.Static, notices []string, err error) {
 			return nil, nil, err
 		}
 	}
+	if static["broker.rack"] == "" && o.DefaultRack != "" {
+		override("broker.rack", o.DefaultRack)
+	}
 	if err := addLogDirs(static, o.LogDirs); err != nil {
 		return nil, nil, err
 	}
@@ -159,6 +165,19 @@ func (o Options) Resolve() (static config.Static, notices []string, err error) {
 	}
 	more, err = block.finish(static, from, o.Secure)
 	return static, append(notices, more...), err
+}
+
+var portSum = regexp.MustCompile(`:(\d{1,5})\+(\d{1,5})\b`)
+
+// addUpPorts replaces each port of the form BASE+N by the sum. The pods of a StatefulSet have the same arguments, in which
+// Kubernetes can insert a pod's number, but cannot calculate.
+func addUpPorts(addresses string) string {
+	return portSum.ReplaceAllStringFunc(addresses, func(sum string) string {
+		terms := portSum.FindStringSubmatch(sum)
+		base, _ := strconv.Atoi(terms[1])
+		offset, _ := strconv.Atoi(terms[2])
+		return ":" + strconv.Itoa(base+offset)
+	})
 }
 
 // ImageAsksForSecurity reports whether the environment block of a Kafka image has a listener with TLS or logins.

@@ -58,6 +58,9 @@ Settings use the same names as in Kafka. In order of precedence, they come from:
 			if o.NodeID < 0 && cmd.Flags().Changed("node-id") {
 				return command.WrongUsage("--node-id must be at least 0 (got %d)", o.NodeID)
 			}
+			if err := o.Kubernetes.Check(); err != nil {
+				return command.UsageError{Err: err}
+			}
 			static, _, err := o.Resolve()
 			if err != nil {
 				return command.UsageError{Err: err}
@@ -98,6 +101,13 @@ Settings use the same names as in Kafka. In order of precedence, they come from:
 		"create or join a secure cluster with the files ca.pem and ca.key in `DIR`, without an invitation")
 	f.StringVar(&o.AdminPasswordFile, "admin-password-file", "",
 		"read the admin's password for a new secure cluster from `FILE` (default: a random password)")
+	f.StringArrayVar(&o.CertificateNames, "certificate-name", nil,
+		"also put `HOST` into a secure node's certificate, such as that of a load balancer; can be repeated")
+	f.StringVar(&o.Kubernetes.Node, "kubernetes-node", "", "in a pod, use the zone of the Node `NAME` as the rack")
+	f.StringVar(&o.Kubernetes.Service, "kubernetes-service", "",
+		"in a pod, advertise the load balancer of a Service on a listener: `LISTENER=NAME`")
+	f.StringVar(&o.Kubernetes.Bootstrap, "kubernetes-bootstrap", "",
+		"in a pod, also put the load balancer of the Service `NAME` into the certificate")
 	f.StringVar(&o.Bucket, "bucket", "", "keep tiered topics and the backup at `URL`:\ns3://, azblob:// or file://")
 	f.StringVar(&o.BucketKey, "bucket-key", "", "encrypt the bucket's objects with the key in `FILE`")
 	f.BoolVar(&o.KafkaEnv, "kafka-env", false,
