@@ -333,6 +333,26 @@ func (c *NodeClient) RemoveVoter(ctx context.Context, id int32) error {
 	}
 }
 
+// KeepFromVoting is like RemoveVoter, but also keeps a node that does not vote from taking the place of a voter.
+func (c *NodeClient) KeepFromVoting(ctx context.Context, id int32) error {
+	if err := c.RemoveVoter(ctx, id); !errors.Is(err, kerr.VoterNotFound) {
+		return err
+	}
+	request := kmsg.NewPtrUnregisterControllerRequest()
+	request.ControllerID = id
+	response, err := request.RequestWith(ctx, c.kafka)
+	if err == nil {
+		err = refusal(response.ErrorCode, response.ErrorMessage)
+	}
+	if err != nil {
+		return err
+	}
+	if err := c.RemoveVoter(ctx, id); !errors.Is(err, kerr.VoterNotFound) { // it may have got a vote meanwhile
+		return err
+	}
+	return nil
+}
+
 // AddVoter allows a node that was removed with RemoveVoter to vote again. The node becomes a voter only if the quorum
 // needs another voter.
 func (c *NodeClient) AddVoter(ctx context.Context, id int32) error {

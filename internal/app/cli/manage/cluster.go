@@ -27,7 +27,7 @@ func Cluster() *cobra.Command {
   gregor cluster drain 3
   gregor cluster remove 3`,
 	}, clusterDescribe(c), clusterSpread(c), clusterDrain(c), clusterUndrain(c), clusterMaintenance(c), clusterWhatIf(c),
-		clusterRemove(c), clusterAdd(c), clusterInvite(c), clusterSecure(c), clusterRotateAuthority(c), clusterRecover())
+		clusterRemove(c), clusterShrink(c), clusterAdd(c), clusterInvite(c), clusterSecure(c), clusterRotateAuthority(c), clusterRecover())
 	c.Flags(group, group.PersistentFlags())
 	return group
 }

@@ -1,0 +1,190 @@
+package manage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/gregorhq/gregor/internal/app/cli/command"
+	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/loss"
+)
+
+// stopPatience is how long --remove waits for nodes to stop. It exceeds the grace period of the chart's pods.
+const stopPatience = 4 * time.Minute
+
+// shrinker is one run of "gregor cluster shrink".
+type shrinker struct {
+	mover
+	size                              int
+	domain                            string
+	remove, discardTrash, allowOutage bool
+
+	answered bool // the cluster has said which nodes it has
+}
+
+func clusterShrink(c *command.Connection) *cobra.Command {
+	k := &shrinker{}
+	cmd := k.flags(c.LongCommand(&cobra.Command{
+		Use:   "shrink SIZE",
+		Short: "Prepare the nodes with the ids from SIZE upwards to stop for good",
+		Long: `The command drains these nodes, and takes their votes. They can then all stop at once. With --remove, it also waits until they have stopped, and removes them. The Helm chart runs it before and after it lowers the number of pods.
+
+To keep the nodes after all, run "gregor cluster undrain" and "gregor cluster add" for them.` + movesHelp,
+		Example: `  gregor cluster shrink 3 --dry-run
+  gregor cluster shrink 3
+  gregor cluster shrink 3 --remove`,
+		Args: command.Exactly(1, "number of nodes"),
+	}, func(s *command.Session, _ []string) error { return k.shrink(s) }))
+	connected := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
+		if k.size, err = strconv.Atoi(args[0]); err != nil || k.size < 1 {
+			return command.WrongUsage("invalid size %q: use the number of nodes that stay, at least 1", args[0])
+		}
+		if !k.allowOutage {
+			return connected(cmd, args)
+		}
+		if k.domain == "" {
+			return command.WrongUsage("--allow-outage needs --domain")
+		}
+		return k.despiteOutage(cmd, func() error { return connected(cmd, args) })
+	}
+	f := cmd.Flags()
+	f.BoolVar(&k.remove, "remove", false, "also wait until the nodes have stopped, and remove them")
+	f.BoolVar(&k.discardTrash, "discard-trash", false, "go on although entries of the trash need these nodes")
+	f.StringVar(&k.domain, "domain", "", "leave out nodes whose host names are not in `DOMAIN`")
+	f.BoolVar(&k.allowOutage, "allow-outage", false, "succeed without an answer from the cluster if DOMAIN has at most SIZE addresses")
+	return cmd
+}
+
+// despiteOutage keeps a check that runs before every upgrade from blocking the first installation, or the repair of a
+// broken cluster. The domain of a StatefulSet has an address for each pod.
+func (k *shrinker) despiteOutage(cmd *cobra.Command, shrink func() error) error {
+	pods, unknown := countAddresses(cmd.Context(), k.domain)
+	if unknown == nil && pods == 0 {
+		fmt.Fprintf(cmd.ErrOrStderr(), "gregor: %s has no addresses, so no node runs that could be drained\n", k.domain)
+		return nil
+	}
+	err := shrink()
+	if err == nil || k.answered || unknown != nil || pods > k.size {
+		return err
+	}
+	fmt.Fprintf(cmd.ErrOrStderr(), "gregor: the cluster was not checked: %s\ngregor: going on, because %s has only %s\n",
+		command.PrintableLines(err.Error()), k.domain, command.Plural(pods, "pod"))
+	return nil
+}
+
+func countAddresses(ctx context.Context, name string) (int, error) {
+	addresses, err := net.DefaultResolver.LookupHost(ctx, name)
+	if failure, ok := errors.AsType[*net.DNSError](err); ok && failure.IsNotFound {
+		return 0, nil
+	}
+	return len(addresses), err
+}
+
+func (k *shrinker) shrink(s *command.Session) error {
+	leaving, err := k.leavingNodes(s)
+	if err != nil {
+		return err
+	}
+	k.answered = true
+	if len(leaving) == 0 {
+		s.Notice("the cluster has no node with an id of %d or more", k.size)
+		return printMoves(s, nil)
+	}
+	if err := k.checkTrash(s, leaving); err != nil {
+		return err
+	}
+	if err := k.drain(s, leaving); err != nil || k.dryRun {
+		return err
+	}
+	if err := takeVotes(s, leaving); err != nil {
+		return err
+	}
+	if !k.remove {
+		s.Notice("%s can stop now; afterwards, run this command again with --remove", nodesText(leaving))
+		return nil
+	}
+	return removeStopped(s, leaving)
+}
+
+// leavingNodes also fails if the cluster has no controller, because its list of nodes may then be out of date.
+func (k *shrinker) leavingNodes(s *command.Session) (leaving []int32, _ error) {
+	if _, err := s.Admin.Placement.Layout(s.Ctx); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(s.Ctx, s.Flags.Timeout)
+	defer cancel()
+	cluster, err := s.Admin.Nodes.Describe(ctx)
+	if err != nil {
+		return nil, err
+	}
+	inDomain := func(b admin.Broker) bool { return k.domain == "" || strings.HasSuffix(b.Host, "."+k.domain) }
+	if !slices.ContainsFunc(cluster.Brokers, inDomain) {
+		return nil, fmt.Errorf(`no node advertises a name in %s: see "gregor cluster describe"`, k.domain)
+	}
+	for _, b := range cluster.Brokers {
+		if int(b.ID) >= k.size && inDomain(b) {
+			leaving = append(leaving, b.ID)
+		}
+	}
+	return leaving, nil
+}
+
+// checkTrash refuses where a drain only warns, because nobody reads the output of a job that has succeeded.
+func (k *shrinker) checkTrash(s *command.Session, leaving []int32) error {
+	if k.discardTrash {
+		return nil
+	}
+	report := new(guard).surveyor(s).NodeRemoval(s.Ctx, leaving)
+	if len(report) == 0 {
+		return nil
+	}
+	fmt.Fprint(s.Cmd.ErrOrStderr(), lossText(report, loss.Would, "gregor: without "+nodesText(leaving)+", "))
+	return errors.New(`the trash needs these nodes: restore what you want to keep, and run "gregor trash empty"; or add --discard-trash`)
+}
+
+func takeVotes(s *command.Session, nodes []int32) error {
+	// The highest id goes first, so that a vote does not pass to a node that is about to lose it.
+	for _, id := range slices.Backward(nodes) {
+		ctx, cancel := context.WithTimeout(s.Ctx, s.Flags.Timeout)
+		err := s.Admin.Nodes.KeepFromVoting(ctx, id)
+		cancel()
+		if err != nil {
+			return fmt.Errorf("take the vote of node %d: %w", id, err)
+		}
+	}
+	return nil
+}
+
+func removeStopped(s *command.Session, nodes []int32) error {
+	ctx, cancel := context.WithTimeout(s.Ctx, stopPatience)
+	defer cancel()
+	running := nodes
+	s.Notice("waiting for %s to stop", nodesText(nodes))
+	err := s.Admin.Placement.WatchLayout(ctx, func(now *admin.Layout) (bool, error) {
+		running = slices.DeleteFunc(slices.Clone(nodes), func(id int32) bool { return !now.Knows(id) || slices.Contains(now.Down(), id) })
+		return len(running) == 0, nil
+	})
+	if err != nil {
+		return fmt.Errorf("wait for %s to stop: %w", nodesText(running), err)
+	}
+	for _, id := range nodes {
+		ctx, cancel := context.WithTimeout(s.Ctx, s.Flags.Timeout)
+		err := s.Admin.Placement.RemoveNode(ctx, id, false)
+		cancel()
+		if err != nil && !errors.Is(err, kerr.BrokerIDNotRegistered) {
+			return fmt.Errorf("remove node %d: %w", id, err)
+		}
+	}
+	s.Notice("removed %s", nodesText(nodes))
+	return nil
+}
