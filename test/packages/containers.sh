@@ -154,7 +154,7 @@ check_compose() {
 	eventually has '"words"' curl -fsS http://localhost:9464/v1/topics
 }
 
-# start_kubernetes starts an API server. It validates objects, but nothing runs them.
+# start_kubernetes [FLAG…] starts an API server. It validates objects, but nothing runs them.
 start_kubernetes() {
 	etcd --data-dir "$work/etcd" --unsafe-no-fsync 2>"$work/etcd.out" &
 	openssl genrsa -out "$work/accounts.key" 2048 2>/dev/null
@@ -162,7 +162,7 @@ start_kubernetes() {
 	kube-apiserver --etcd-servers http://127.0.0.1:2379 --cert-dir "$work" --token-auth-file "$work/tokens" \
 		--advertise-address 10.0.0.1 --service-cluster-ip-range 10.1.0.0/24 --service-account-issuer https://test \
 		--service-account-key-file "$work/accounts.key" --service-account-signing-key-file "$work/accounts.key" \
-		2>"$work/kubernetes.log" &
+		"$@" 2>"$work/kubernetes.log" &
 	kubernetes=$!
 	eventually kube create namespace shop
 	kube label namespace shop pod-security.kubernetes.io/warn=restricted >/dev/null
@@ -175,22 +175,25 @@ apply() { kube apply --dry-run=server --validate=strict --warnings-as-errors -o 
 
 domain=gregor-nodes.shop.svc.cluster.local
 
+# prepare_pod NUMBER creates the host and the settings for a pod of the StatefulSet in objects.json.
+prepare_pod() {
+	new_host "$1" "gregor-$1.$domain" gregor gregor.shop.svc
+	mkdir -m 700 "$work/data$1/lost+found"
+	# As the kubelet does, resolve the variables and then expand $(NAME) in the arguments.
+	jq --arg i "$1" '.items[] | select(.kind == "StatefulSet").spec.template.spec.containers[0] |
+		{"metadata.name": "gregor-\($i)", "spec.nodeName": "machine",
+			"metadata.labels[\u0027apps.kubernetes.io/pod-index\u0027]": $i} as $fields |
+		(.env | map({key: .name, value: (.value // $fields[.valueFrom.fieldRef.fieldPath] // "")}) |
+			from_entries + {KUBERNETES_SERVICE_HOST: "10.0.0.1", KUBERNETES_SERVICE_PORT: "6443"}) as $env |
+		{args: [.args[] | gsub("\\$\\((?<name>\\w+)\\)"; $env[.name])],
+			env: [$env | to_entries[] | .key + "=" + .value]}' \
+		"$work/objects.json" >"$work/spec$1.json"
+}
+
 # start_pods starts the pods of the StatefulSet in objects.json, in reverse order.
 start_pods() {
 	local i
-	for i in 0 1 2; do
-		new_host $i "gregor-$i.$domain" gregor gregor.shop.svc
-		mkdir -m 700 "$work/data$i/lost+found"
-		# As the kubelet does, resolve the variables and then expand $(NAME) in the arguments.
-		jq --arg i $i '.items[] | select(.kind == "StatefulSet").spec.template.spec.containers[0] |
-			{"metadata.name": "gregor-\($i)",
-				"metadata.labels[\u0027apps.kubernetes.io/pod-index\u0027]": $i} as $fields |
-			(.env | map({key: .name, value: (.value // $fields[.valueFrom.fieldRef.fieldPath])}) |
-				from_entries) as $env |
-			{args: [.args[] | gsub("\\$\\((?<name>\\w+)\\)"; $env[.name])],
-				env: [$env | to_entries[] | .key + "=" + .value]}' \
-			"$work/objects.json" >"$work/spec$i.json"
-	done
+	for i in 0 1 2; do prepare_pod $i; done
 	for i in 2 1 0; do start $i; done
 }
 

@@ -1,4 +1,5 @@
 nodes: 3
+drainOnScaleDown: true # before an upgrade or a rollback lowers nodes, a Job moves the replicas and votes off those pods
 # While this is true, the first pod creates a cluster if all pods answer that their volumes are empty, and a change of
 # nodes restarts the pods. Set it to false after the installation.
 createCluster: true
@@ -15,6 +16,8 @@ resources:
 nodeSelector: {}
 tolerations: []
 clusterDomain: cluster.local
+# Each pod's zone is its rack. Before Kubernetes 1.35, a pod learns its zone only with readNodes, which needs a ClusterRole.
+zones: {readNodes: false}
 
 config: {} # Kafka's settings, such as {min.insync.replicas: 2}
 env: [] # further variables, such as GREGOR_NOTIFY_WEBHOOK_URL from a Secret
@@ -33,10 +36,22 @@ bucket:
 security:
   enabled: false # TLS, logins and ACLs; choose before you install
   createSecret: true # the Secret NAME-keys, with the cluster's certificate authority and the admin's password
+  serviceAccountAudience: "" # such as gregor: pods then log in with a token of their service account for this audience
 # Each user's password comes from the key "password" in its Secret. The rights are as in "gregor user allow".
 users: [] # such as {name: shop, secret: shop-kafka, produce: [orders], consume: [orders], groups: [shop]}
 
-# This policy admits only pods in the release's namespace and in the listed ones.
+# A second listener, for clients outside Kubernetes.
+external:
+  type: "" # loadbalancer, nodeport, tlsroute or portforward
+  domain: "" # gives the names NAME.DOMAIN to bootstrap and NAME-0.DOMAIN and so on; tlsroute needs it, loadbalancer may have it
+  host: "" # for nodeport: a name or an address that leads to the machines of Kubernetes
+  port: 0 # 0 for 9094 (loadbalancer), 30010 and the following ones (nodeport), 443 (tlsroute), or 19092 and following (portforward)
+  annotations: {} # of the Services, such as your cloud's for an internal load balancer
+  sources: [] # for loadbalancer: the networks that may connect, such as [10.0.0.0/8]
+  gateway: {} # for tlsroute, such as {name: edge, namespace: infra, sectionName: tls}; without it, route the names yourself
+  insecure: false # allow outside clients although security is off
+
+# This policy admits only pods in the release's namespace and in the listed ones, and anyone to the port for outside clients.
 networkPolicy:
   enabled: true
   namespaces: [] # of your programs, Prometheus and the ingress controller

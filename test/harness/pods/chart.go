@@ -2,6 +2,7 @@ package pods
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -12,10 +13,14 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// object has the fields that this package uses of a StatefulSet, a Service, a Secret and a PodDisruptionBudget.
+// object has the fields that this package uses of a StatefulSet, a Job, a Service, a TLSRoute, a Secret and a
+// PodDisruptionBudget.
 type object struct {
 	Kind     string
-	Metadata struct{ Name string }
+	Metadata struct {
+		Name        string
+		Annotations map[string]string
+	}
 	Data     map[string]string
 	Spec     struct {
 		Replicas            int
@@ -24,6 +29,22 @@ type object struct {
 		Template            struct{ Spec podSpec }
 
 		PublishNotReadyAddresses bool `yaml:"publishNotReadyAddresses"`
+		Selector                 struct {
+			Pod string `yaml:"statefulset.kubernetes.io/pod-name"`
+		}
+		Ports []struct {
+			Port       int
+			NodePort   int    `yaml:"nodePort"`
+			TargetPort string `yaml:"targetPort"`
+		}
+
+		Hostnames []string
+		Rules     []struct {
+			Backends []struct {
+				Name string
+				Port int
+			} `yaml:"backendRefs"`
+		}
 
 		MaxUnavailable int `yaml:"maxUnavailable"`
 	}
@@ -36,6 +57,14 @@ type podSpec struct {
 		Name   string
 		Secret struct {
 			Name string `yaml:"secretName"`
+		}
+		Projected struct {
+			Sources []struct {
+				Secret struct {
+					Name  string
+					Items []struct{ Key, Path string }
+				}
+			}
 		}
 	}
 }
@@ -82,8 +111,8 @@ func (c chart) all(kind string) (objects []object) {
 
 func (c chart) statefulSet() object { return c.all("StatefulSet")[0] }
 
-// render renders the repository's chart. Each value is an argument of Helm's --set.
-func render(release string, values []string) (chart, error) {
+// render renders the chart at a path, or the repository's if that is empty. Each value is an argument of Helm's --set.
+func render(path, release string, values []string) (chart, error) {
 	root, err := repositoryRoot()
 	if err != nil {
 		return nil, err
@@ -92,7 +121,8 @@ func render(release string, values []string) (chart, error) {
 	if err != nil {
 		helm = filepath.Join(root, "test/compat/.cache/integration/helm/bin/helm")
 	}
-	command := exec.Command(helm, "template", release, filepath.Join(root, "packaging/helm/gregor"), "--namespace", namespace)
+	path = cmp.Or(path, filepath.Join(root, "packaging/helm/gregor"))
+	command := exec.Command(helm, "template", release, path, "--namespace", namespace)
 	for _, value := range values {
 		command.Args = append(command.Args, "--set", value)
 	}

@@ -3,6 +3,7 @@ package pods
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -20,7 +21,13 @@ const enterContainer = `root=$0; hostname "$1"; shift
 while [ "$1" != -- ]; do mount --rbind "$1" "$root$2"; shift 2; done
 shift; exec env -i "$@"`
 
-func (p *Pod) spec() podSpec        { return p.release.chart.statefulSet().Spec.Template.Spec }
+func (p *Pod) spec() podSpec {
+	if p.job != nil {
+		return *p.job
+	}
+	return p.release.chart.statefulSet().Spec.Template.Spec
+}
+
 func (p *Pod) container() container { return p.spec().Containers[0] }
 
 // Command returns a command that runs gregor in the pod, as kubectl exec does. The pod must have been started.
@@ -72,7 +79,13 @@ func (p *Pod) writeRoot() (err error) {
 	}
 	secrets := map[string]map[string]string{} // by volume
 	for _, volume := range p.spec().Volumes {
-		secrets[volume.Name] = p.release.secrets[volume.Secret.Name]
+		secrets[volume.Name] = map[string]string{}
+		maps.Copy(secrets[volume.Name], p.release.secrets[volume.Secret.Name])
+		for _, source := range volume.Projected.Sources {
+			for _, item := range source.Secret.Items {
+				secrets[volume.Name][item.Path] = p.release.secrets[source.Secret.Name][item.Key]
+			}
+		}
 	}
 	directories := p.sharedDirectories()
 	for _, mount := range p.container().Mounts {

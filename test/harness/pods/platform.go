@@ -5,7 +5,7 @@
 // kubelet and the controllers: nothing starts, restarts or moves unless the caller says so.
 //
 // There are no virtual addresses. A Service's name resolves to all its pods, and Release.Endpoints says which of them
-// Kubernetes would send connections to. The chart's Jobs and its NetworkPolicy have no effect.
+// Kubernetes would send connections to. The NetworkPolicy has no effect, and Jobs run only in Release.RunHooks.
 //
 // Platform, Release and Pod return errors, so suites that are programs can use them. Cluster builds on them for tests.
 package pods

@@ -36,6 +36,7 @@ type Pod struct {
 
 	release *Release
 	root    string
+	job     *podSpec // nil in the StatefulSet
 }
 
 // KafkaAddress returns the address that the pod advertises.
@@ -150,14 +151,19 @@ func (p *Pod) Get(path string) (status int, body string) {
 	return p.get(request)
 }
 
-// get sends a request as the kubelet does: from the pod's own machine, and without checking the certificate.
-func (p *Pod) get(request probe) (status int, body string) {
-	var address netip.AddrPort
+// port returns the number of a port of the container, or 0 if it has no such port.
+func (p *Pod) port(name string) uint16 {
 	for _, port := range p.container().Ports {
-		if port.Name == request.Get.Port {
-			address = netip.AddrPortFrom(p.Host.Address(), port.Number)
+		if port.Name == name {
+			return port.Number
 		}
 	}
+	return 0
+}
+
+// get sends a request as the kubelet does: from the pod's own machine, and without checking the certificate.
+func (p *Pod) get(request probe) (status int, body string) {
+	address := netip.AddrPortFrom(p.Host.Address(), p.port(request.Get.Port))
 	transport := &http.Transport{DisableKeepAlives: true, DialContext: p.Host.Dial, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}
 	client := http.Client{Timeout: time.Duration(request.TimeoutSeconds) * time.Second, Transport: transport}
 	response, err := client.Get(strings.ToLower(request.Get.Scheme) + "://" + address.String() + request.Get.Path)

@@ -23,6 +23,8 @@ type Release struct {
 	*Platform
 	Name string // of the StatefulSet, and of the Service for clients
 	Pods []*Pod
+	// Chart is the path of the chart for the next upgrade; empty for the repository's.
+	Chart string
 
 	release string
 	values  []string
@@ -43,7 +45,7 @@ func (p *Platform) Install(name string, values ...string) (*Release, error) {
 // release gains do not run yet. Those that it loses are stopped, and keep their volumes.
 func (r *Release) Upgrade(values ...string) error {
 	values = slices.Concat(r.values, values)
-	rendered, err := render(r.release, values)
+	rendered, err := render(r.Chart, r.release, values)
 	if err != nil {
 		return err
 	}
@@ -168,6 +170,9 @@ func (r *Release) publish() {
 		}
 	}
 	for _, service := range r.chart.all("Service") {
+		if service.Spec.Selector.Pod != "" {
+			continue // only proxies use it
+		}
 		r.DNS.Set(service.Metadata.Name+"."+serviceDomain, all...)
 	}
 }

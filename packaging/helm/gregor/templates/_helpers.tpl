@@ -9,6 +9,28 @@
 {{ include "gregor.name" . }}-nodes.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end }}
 
+{{/* All names of the Services for clients, with commas between them. */}}
+{{- define "gregor.serviceNames" -}}
+{{- $names := list }}
+{{- range $service := list (include "gregor.name" .) (print (include "gregor.name" .) "-ready") }}
+{{- $long := printf "%s.%s.svc" $service $.Release.Namespace }}
+{{- $names = concat $names (list $service (print $service "." $.Release.Namespace) $long (print $long "." $.Values.clusterDomain)) }}
+{{- end }}
+{{- join "," $names }}
+{{- end }}
+
+{{/* Not empty if the pods read their machines' zones from the API server. */}}
+{{- define "gregor.readsNodes" -}}
+{{- if (.Values.zones | default dict).readNodes }}true{{ end }}
+{{- end }}
+
+{{/* The nodes' service account, or nothing for the namespace's default one, to which the chart gives no rights. */}}
+{{- define "gregor.account" -}}
+{{- $account := .Values.serviceAccount | default dict }}
+{{- $needsRights := or (include "gregor.readsNodes" .) (include "gregor.external" . | fromJson).readsServices }}
+{{- if $account.name }}{{ $account.name }}{{ else if or $account.create $needsRights }}{{ include "gregor.name" . }}{{ end }}
+{{- end }}
+
 {{- define "gregor.selector" -}}
 app.kubernetes.io/name: gregor
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
@@ -26,7 +48,6 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end }}
 
 {{- define "gregor.pod" -}}
-automountServiceAccountToken: false
 enableServiceLinks: false
 securityContext:
   runAsNonRoot: true
@@ -58,7 +79,7 @@ number of nodes, so adding one does not restart the others.
 {{- end }}
 {{- end }}
 
-{{/* A node's certificate has the name of its pod, but not that of the service. */}}
+{{/* For the Jobs. They can meet pods from before an upgrade, whose certificates lack the name of the Service. */}}
 {{- define "gregor.bootstrap" -}}
 {{- if .Values.security.enabled }}
 {{- slice (include "gregor.seeds" . | splitList ",") 0 (min 3 .Values.nodes | int) | join "," }}

@@ -60,6 +60,7 @@ spec:
   template:
     spec:
       {{- include "gregor.pod" . | nindent 6 }}
+      automountServiceAccountToken: false
       restartPolicy: OnFailure
       containers:
         - name: apply

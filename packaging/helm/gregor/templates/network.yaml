@@ -46,6 +46,11 @@ spec:
             matchLabels:
               kubernetes.io/metadata.name: {{ quote . }}
         {{- end }}
+    {{- if (include "gregor.external" . | fromJson).exposed }}
+    # Load balancers and proxies replace the client's address, so the policy cannot tell their clients apart.
+    - ports:
+        - {port: 9094, protocol: TCP}
+    {{- end }}
 {{- end }}
 {{- if .Values.console.ingress.host }}
 {{- with .Values.console.ingress }}

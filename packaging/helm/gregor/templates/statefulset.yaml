@@ -1,24 +1,19 @@
 {{- $name := include "gregor.name" . }}
 {{- $domain := include "gregor.domain" . }}
-{{- $hosts := list }}
-{{- range $service := list $name (print $name "-ready") }}
-{{- $long := printf "%s.%s.svc" $service $.Release.Namespace }}
-{{- $hosts = concat $hosts (list $service (print $service "." $.Release.Namespace) $long (print $long "." $.Values.clusterDomain)) }}
-{{- end }}
+{{- $external := include "gregor.external" . | fromJson }}
+{{- $hosts := include "gregor.serviceNames" . | splitList "," }}
 {{- $hosts = append $hosts .Values.console.ingress.host | compact }}
 {{- $scheme := ternary "HTTPS" "HTTP" .Values.security.enabled }}
 {{- /* An upgrade with --reuse-values lacks the values that the earlier chart did not have. */}}
 {{- $bucket := .Values.bucket | default dict }}
-{{- $serviceAccount := .Values.serviceAccount | default dict }}
-{{- $account := $serviceAccount.name | default (ternary $name "" ($serviceAccount.create | default false)) }}
-{{- if $serviceAccount.create }}
-apiVersion: v1
-kind: ServiceAccount
-metadata:
-  name: {{ $account | quote }}
-  labels: {{- include "gregor.labels" . | nindent 4 }}
-  annotations: {{ toJson $serviceAccount.annotations }}
----
+{{- $readsNodes := include "gregor.readsNodes" . }}
+{{- $audience := .Values.security.serviceAccountAudience }}
+{{- if and $audience (not .Values.security.enabled) }}
+{{- fail "security.serviceAccountAudience needs a secure cluster: set security.enabled=true" }}
+{{- end }}
+{{- $ownVariables := dict }}
+{{- range .Values.env }}
+{{- $_ := set $ownVariables .name true }}
 {{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -45,7 +40,8 @@ spec:
         {{- end }}
     spec:
       {{- include "gregor.pod" . | nindent 6 }}
-      {{- with $account }}
+      automountServiceAccountToken: {{ or $readsNodes $external.readsServices $audience | empty | not }}
+      {{- with include "gregor.account" . }}
       serviceAccountName: {{ . | quote }}
       {{- end }}
       terminationGracePeriodSeconds: 180
@@ -71,7 +67,17 @@ spec:
             - --insecure
             {{- end }}
             - --node-id=$(POD_INDEX)
+            {{- if $external.type }}
+            {{- include "gregor.externalArguments" . | trim | nindent 12 }}
+            {{- else }}
             - --advertise=$(POD_NAME).{{ $domain }}:9092
+            {{- end }}
+            {{- if $readsNodes }}
+            - --kubernetes-node=$(NODE_NAME)
+            {{- end }}
+            {{- with $audience }}
+            - {{ print "--set=sasl.oauthbearer.kubernetes.audience=" . | quote }}
+            {{- end }}
             - --join={{ include "gregor.seeds" . }}
             - --create-cluster={{ .Values.createCluster }}
             {{- if and .Values.createCluster (lt (int .Values.nodes) 3) }}
@@ -94,6 +100,19 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: POD_INDEX
               valueFrom: {fieldRef: {fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']"}}
+            {{- if $readsNodes }}
+            - name: NODE_NAME
+              valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+            {{- end }}
+            {{- if not (hasKey $ownVariables "GREGOR_BROKER_RACK") }}
+            # From Kubernetes 1.35, a pod gets this label from its machine. Before that, the variable is empty.
+            - name: GREGOR_BROKER_RACK
+              valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
+            {{- end }}
+            {{- if and .Values.security.enabled (not (hasKey $ownVariables "GREGOR_CERTIFICATE_NAME")) }}
+            # An image from before this flag ignores the variable, but would refuse the flag.
+            - {name: GREGOR_CERTIFICATE_NAME, value: {{ include "gregor.serviceNames" . | quote }}}
+            {{- end }}
             {{- if $bucket.azureTokenSecret }}
             - {name: AZURE_STORAGE_SAS_TOKEN_FILE, value: /azure-token/token}
             {{- end }}
@@ -103,6 +122,9 @@ spec:
           ports:
             - {name: kafka, containerPort: 9092}
             - {name: http, containerPort: 9464}
+            {{- if $external.type }}
+            - {name: external, containerPort: 9094}
+            {{- end }}
           # There is no startup probe: /livez succeeds while the node starts, which may take any time.
           livenessProbe:
             httpGet: {path: /livez, port: http, scheme: {{ $scheme }}}
