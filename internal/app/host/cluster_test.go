@@ -105,13 +105,14 @@ func (f *fetchedFrom) OnFetchBatchRead(m kgo.BrokerMetadata, _ string, _ int32, 
 	f.node.Store(m.NodeID)
 }
 
-// With Kafka's rack-aware replica selector, a consumer with client.rack reads from the replica in its rack (KIP-392).
+// Unless a replica selector says otherwise, a consumer with client.rack reads from the replica in its rack (KIP-392).
 // Followers also answer DescribeProducers requests (KIP-664).
 func TestConsumerReadsFromItsRack(t *testing.T) {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	for selector, nearby := range map[string]bool{"org.apache.kafka.common.replica.RackAwareReplicaSelector": true, "": false} { // any order
+	const kafkas = "org.apache.kafka.common.replica."
+	for selector, nearby := range map[string]bool{kafkas + "RackAwareReplicaSelector": true, kafkas + "LeaderSelector": false, "": true} { // any order
 		first := apptest.Start(t, host.Config{FS: vfs.NewMemory(), Dir: "/data", Static: config.Static{"listeners": "127.0.0.1:0", "broker.rack": "a", "replica.selector.class": selector}})
 		address := first.Addresses()[0].String()
 		apptest.Start(t, host.Config{FS: vfs.NewMemory(), Dir: "/data", Static: config.Static{"listeners": "127.0.0.1:0", "join": address, "broker.rack": "b", "replica.selector.class": selector}})
