@@ -72,6 +72,7 @@ var otherCommands = map[string][]string{
 	"writes an archive with the findings of doctor":                  {"support"},
 	"measures, so that no two answers agree; its own tests deny it":  {"top"},
 	"lists ids, which differ; TestTrashFollowsPermissions denies it": {"trash list"},
+	"needs no permission, and answers each user differently":         {"user whoami"},
 	"runs a server": {"connect", "console", "registry", "start"},
 	"needs no cluster": {
 		"cluster recover", "completion bash", "completion fish", "completion powershell", "completion zsh",

@@ -18,12 +18,13 @@ import (
 )
 
 // A connection caches what it may do with the topics that it fetches.
-func TestReauthenticationReplacesTheGroups(t *testing.T) {
+func TestAConnectionHasOnlyTheGroupsOfItsCurrentToken(t *testing.T) {
 	t.Parallel()
 	provider := oauthtest.StartProvider(t)
 	settings := provider.Settings()
 	maps.Copy(settings, config.Static{"listeners": "PLAINTEXT://127.0.0.1:0,SASL_PLAINTEXT://127.0.0.1:0", "super.users": "User:ANONYMOUS",
-		"authorizer.class.name": apptest.StandardAuthorizer, "sasl.oauthbearer.groups.claim.name": "$.realm_access.roles"})
+		"authorizer.class.name": apptest.StandardAuthorizer, "sasl.oauthbearer.groups.claim.name": "$.realm_access.roles",
+		"sasl.oauthbearer.clock.skew.seconds": "0"})
 	d := startWithUsers(t, settings)
 	apptest.CreateTopics(t, d, nil, 1, 1, "words")
 	root, err := kgo.NewClient(kgo.SeedBrokers(d.Addresses()[0].String()))
@@ -59,5 +60,26 @@ func TestReauthenticationReplacesTheGroups(t *testing.T) {
 		if got := kafka.ErrorCode(response.(*kmsg.FetchResponse).Topics[0].Partitions[0].ErrorCode); got != step.want {
 			t.Errorf("with the groups %q: got %v, want %v", step.groups, got, step.want)
 		}
+	}
+
+	// Kafka's clients log in again in time. This one does not.
+	provider.SetClaims(map[string]any{"realm_access": map[string]any{"roles": "staff"}})
+	for lifetime := 2 * time.Second; ; lifetime *= 2 {
+		client = dialRaw(t, d.Addresses()[1].String())
+		token := provider.Token(t, "kafka", lifetime)
+		end := time.Now().Add(lifetime)
+		_, _ = client.call(&kmsg.SASLHandshakeRequest{Version: 1, Mechanism: "OAUTHBEARER"})
+		message := []byte("n,,\x01auth=Bearer " + token + "\x01\x01")
+		response, err := client.call(&kmsg.SASLAuthenticateRequest{Version: 1, SASLAuthBytes: message})
+		if err != nil || lifetime > time.Minute {
+			t.Fatal(response, err)
+		}
+		if refusal := response.(*kmsg.SASLAuthenticateResponse).SASLAuthBytes; len(refusal) == 0 {
+			time.Sleep(time.Until(end))
+			break
+		}
+	}
+	if _, err := client.call(fetch); err == nil {
+		t.Error("a fetch was answered after the token had expired")
 	}
 }

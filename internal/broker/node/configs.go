@@ -93,8 +93,10 @@ func (c configs) Check(kind metadata.ResourceType, name, key, value string) erro
 	case metadata.ClientMetricsResource:
 		return telemetry.CheckConfig(key, value)
 	case metadata.RoleResource:
-		if p, err := auth.ParsePrincipal(key); key != metadata.RoleExists && (err != nil || p.Type != auth.Anonymous.Type || len(key) > maxMember) {
-			return fmt.Errorf("invalid role member %q: use User:NAME", key)
+		p, err := auth.ParsePrincipal(key)
+		isUserOrGroup := p.Type == auth.Anonymous.Type || p.Type == auth.GroupType && p.Name != "" && p != auth.WildcardGroup
+		if key != metadata.RoleExists && (err != nil || !isUserOrGroup || len(key) > maxMember) {
+			return fmt.Errorf("invalid role member %q: use User:NAME, or Group:NAME without a wildcard", key)
 		}
 		return nil
 	}

@@ -130,7 +130,8 @@ func TestOlderNodesRefuseAnIdentityWithGroups(t *testing.T) {
 			t.Errorf("%+v as a principal: %v", want, err)
 		}
 	}
-	for _, text := range []string{"", "groups.", "groups.VXNlcjph.Pw", "groups.VXNlcjph.Pw.x", "groups.VXNlcjph.YQ.", "groups.YQ.Pw.", "groups.!.Pw."} {
+	const userA = "groups.VXNlcjph"
+	for _, text := range []string{"", "groups.", userA + ".Pw", userA + ".Pw.x", userA + ".YQ.", "groups.YQ.Pw.", "groups.!.Pw."} {
 		if got, err := ParseIdentity(text); err == nil {
 			t.Errorf("%q was parsed as %+v", text, got)
 		}

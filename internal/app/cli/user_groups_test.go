@@ -1,0 +1,89 @@
+package cli
+
+import (
+	"maps"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/gregorhq/gregor/gregortest"
+	"github.com/gregorhq/gregor/internal/app/apptest"
+	"github.com/gregorhq/gregor/internal/security/oauth/oauthtest"
+)
+
+func TestCommandsTakeGroups(t *testing.T) {
+	t.Parallel()
+	provider, c := oauthtest.StartProvider(t), apptest.Secure(t, "")
+	settings := provider.Settings()
+	delete(settings, "listeners")
+	maps.Copy(c.Static, settings)
+	c.Static["sasl.oauthbearer.groups.claim.name"] = "cognito:groups"
+	d := apptest.StartHTTP(t, c)
+	admin, alice, dir := newShell(t), newShell(t), t.TempDir()
+	admin.set("GREGOR_CLIENT", d.AdminSettings())
+	logIn := func(groups any) {
+		provider.SetClaims(map[string]any{"cognito:groups": groups})
+		apptest.WriteFile(t, filepath.Join(dir, "token"), provider.Token(t, "kafka", time.Hour))
+	}
+	logIn([]string{"staff", "contractors"})
+	login := apptest.AdminLogin(t, d)
+	alice.want("context create work -b "+login.Bootstrap[0]+" --ca "+login.TLS.CA+" --token-file "+filepath.Join(dir, "token"), 0)
+
+	admin.want("topic create orders payroll -p 1", 0)
+	admin.want("role create clerks", 0)
+	admin.want("role allow clerks --produce *", 0)
+	admin.want("role add clerks Group:staff User:Group:staff", 0)
+	admin.want("role add admin Group:platform", 0)
+	admin.want("user deny Group:contractors --produce payroll", 0, "set 1 rule for group contractors")
+	admin.want("user deny Group:* --produce payroll", 1, "no wildcard for groups")
+	admin.want("role add clerks Group:*", 1, "without a wildcard")
+	admin.want("role show clerks", 0, "Group:staff, User:Group:staff")
+	admin.want("role remove clerks User:Group:staff", 0)
+	admin.want("acl list --user Group:contractors", 0, "DENY", "Group:contractors")
+	admin.want("user why alice write payroll", 0, "denied; no rule", "contractors, platform and staff", "--member-of")
+	admin.want("user why alice write payroll --member-of staff", 0, "allowed;", "role clerks")
+	admin.want("user why Group:staff write payroll --member-of contractors", 0, "denied;", "Group:contractors")
+	admin.want("user whoami", 0, "user    admin\ngroups  none: the cluster reads no groups from this login\n")
+	if status := admin.must("", "status"); strings.Contains(status, "Permissions for groups") {
+		t.Errorf("although the node reads groups, the status is:\n%s", status)
+	}
+
+	alice.want("user whoami", 0, "user    alice\ngroups  contractors\n        staff\nuntil   2", "roles   clerks\n")
+	alice.want("user whoami -o json", 0, `"principal": "User:alice"`, `"groups_state": "listed"`, `"groups_until": "2`, `"clerks"`)
+	alice.want("produce orders one", 0)
+	alice.want("produce payroll one", 1, "TOPIC_AUTHORIZATION_FAILED")
+	logIn(nil)
+	alice.want("user whoami", 0, "groups  unknown: ", "roles   none\n")
+	logIn("a,b")
+	alice.want("user whoami", 1)
+
+	exported := admin.must("", "export", "--only", "roles,acls")
+	file := filepath.Join(dir, "access.yaml")
+	apptest.WriteFile(t, file, exported)
+	admin.want("user revoke Group:contractors --all", 0)
+	admin.want("role delete clerks", 0)
+	logIn([]string{"platform"})
+	alice.want("apply -f "+file+" --yes", 0, "Group:staff", "Group:contractors")
+	if again := admin.must("", "export", "--only", "roles,acls"); again != exported {
+		t.Errorf("the export was\n%s\nand is now\n%s", exported, again)
+	}
+	apptest.WriteFile(t, file, strings.Replace(exported, "Group:platform", "Group:others", 1))
+	alice.want("apply -f "+file+" --prune --yes", 1, "would lock out User:alice")
+}
+
+func TestStatusShowsRulesForGroupsThatHaveNoEffect(t *testing.T) {
+	t.Parallel()
+	sh := newShell(t)
+	sh.start(gregortest.With("authorizer.class.name", apptest.StandardAuthorizer), gregortest.With("super.users", "User:ANONYMOUS"))
+	file := filepath.Join(t.TempDir(), "acls.yaml")
+	apptest.WriteFile(t, file, "acls:\n  - {principal: 'Group:*', consume: [t]}\n  - {principal: 'Group:a', consume: [t]}\n")
+	sh.want("apply -f "+file+" --yes", 0, "Group:* never matches")
+	sh.untilOutput("1 ACL for Group:* never matches", "status")
+	sh.untilOutput("Permissions for groups have no effect on node 0", "status")
+	sh.want("user revoke Group:* --all", 0, "removed 1 rule")
+	sh.want("user revoke Group:a --all", 0, "removed 1 rule")
+	sh.within(time.Minute, func(r result) bool {
+		return !strings.Contains(r.text(), "roup:") && !strings.Contains(r.text(), "for groups")
+	}, "status")
+}
