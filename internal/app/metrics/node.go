@@ -110,6 +110,10 @@ func (c *collector) security(e *emitter) {
 	for resource, n := range api.Stats.Denied.Load() { // any order
 		e.count("denied_total", "Operations that no ACL allowed.", n, "kind", strings.ToLower(resource.String()))
 	}
+	for state, n := range api.Stats.DeniedByGroup.Load() { // any order
+		e.count("denied_by_group_total", "Operations that an ACL denied to a user's group, or to any group if the user's are unknown.",
+			n, "groups", state)
+	}
 	for kind := range quota.Kinds {
 		throttled := &api.Throttled[kind]
 		e.count("throttles_total", "Times that a quota delayed a client.", throttled.Count.Load(), "kind", kind.String())

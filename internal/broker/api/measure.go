@@ -18,6 +18,8 @@ type Stats struct {
 	Results [128]struct{ Failed, Denied, Throttled atomic.Int64 }
 	// Denied counts the operations that no ACL allowed, by the type of their resource.
 	Denied loop.Tally[auth.ResourceType]
+	// DeniedByGroup counts those of them that an ACL denied to a group, by the auth.Groups.State of the client.
+	DeniedByGroup loop.Tally[string]
 	// Logins and FailedLogins count SASL logins by mechanism.
 	Logins, FailedLogins loop.Tally[string]
 }

@@ -74,9 +74,13 @@ func (f *refusals) add(r refusedOperation, now time.Time) {
 func (s *session) refuse(o auth.Operation, resource auth.ResourceType, name string) bool {
 	s.api.refusals.add(refusedOperation{s.principal, o, resource, name}, s.api.Runtime.Now())
 	s.api.Stats.Denied.Add(resource)
+	reason := s.groupDenial(o, resource, name)
+	if reason != "" {
+		s.api.Stats.DeniedByGroup.Add(s.caller().Groups.State())
+	}
 	granted := s.api.observes()
 	s.audit(AuditEvent{Type: AuditAuthorization, Subject: resource.String() + "/" + AuditText(name), Operation: o.String(), Granted: granted,
-		Reason: s.groupDenial(o, resource, name)})
+		Reason: reason})
 	return granted
 }
 
