@@ -21,8 +21,8 @@ type object struct {
 		Name        string
 		Annotations map[string]string
 	}
-	Data     map[string]string
-	Spec     struct {
+	Data map[string]string
+	Spec struct {
 		Replicas            int
 		ServiceName         string `yaml:"serviceName"`
 		PodManagementPolicy string `yaml:"podManagementPolicy"`
