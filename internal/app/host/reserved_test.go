@@ -58,7 +58,7 @@ func TestPasswordsAndCertificatesCannotProveReservedNames(t *testing.T) {
 			}
 		}
 	}
-	for user, allowed := range map[string]bool{"alice": true, account: false, "issuer:partner:alice": false} {
+	for user, allowed := range map[string]bool{"alice": true, account: false, "issuer:partner:alice": true} {
 		secure := ca.Client(t, ca.Issue(t, pkitest.CertificateFor(user, later)))
 		if err := apptest.Ping(t, d.Addresses()[2].String(), kgo.DialTLSConfig(secure)); (err == nil) != allowed {
 			t.Errorf("the certificate of %s: got %v", user, err)

@@ -43,6 +43,7 @@ func loadSASL(static config.Static, listens []setup.Listener) (*loginState, erro
 	reserved := auth.ReservedNames{ServiceAccounts: slices.ContainsFunc(listens, func(l setup.Listener) bool {
 		return oauth.TrustsKubernetes(static.ForMechanism(l.Name, setup.BearerMechanism))
 	})}
+	reserved.Issuers = len(static.Issuers()) > 0
 	for _, l := range listens {
 		if !setup.UsesSASL(l.Protocol) {
 			continue

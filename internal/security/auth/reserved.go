@@ -18,15 +18,17 @@ func IssuerPrefix(name string) string { return issuerPrefix + name + ":" }
 
 // ReservedNames says which names a password, a certificate or a token of the default issuer cannot prove.
 //
-// The names of named issuers are reserved even on a node that has none, because their permissions outlast the settings.
-// Those of service accounts are not, because the default issuer may itself be a Kubernetes cluster.
+// A node that uses neither feature reserves nothing, so existing users keep their names. The default issuer may itself be a
+// Kubernetes cluster.
 type ReservedNames struct {
+	// Issuers is set if the node has any named issuer. It covers all names, because permissions outlast an issuer's settings.
+	Issuers bool
 	ServiceAccounts bool
 }
 
 // Check returns an error if the name of a user or a group is reserved.
 func (r ReservedNames) Check(name string) error {
-	if rest, ok := strings.CutPrefix(name, issuerPrefix); ok && strings.Contains(rest, ":") {
+	if rest, ok := strings.CutPrefix(name, issuerPrefix); r.Issuers && ok && strings.Contains(rest, ":") {
 		return fmt.Errorf("the name %.100q is reserved: names like issuer:NAME:… come only from the tokens of that issuer", name)
 	}
 	if r.ServiceAccounts && strings.HasPrefix(name, ServiceAccountPrefix) {

@@ -29,7 +29,7 @@ func load(settings ...config.Static) (Issuers, error) {
 	if _, err := all.Check(); err != nil {
 		return nil, err
 	}
-	return NewIssuers(all, auth.ReservedNames{ServiceAccounts: TrustsKubernetes(all)})
+	return NewIssuers(all, auth.ReservedNames{Issuers: len(all.Issuers()) > 0, ServiceAccounts: TrustsKubernetes(all)})
 }
 
 // watch is like load, but keeps the keys current. It returns once each issuer has answered or failed.
