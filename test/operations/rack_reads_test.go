@@ -175,8 +175,8 @@ func TestSinksAndTheGatewayReadFromTheirNodesRack(t *testing.T) {
 		c.Eventually("the consumer has all records", c.Succeeds(fmt.Sprintf(poll, gateway, records)))
 	})
 	expect("same_rack", "a sink", func() {
-		c.Run("gregor connector create name=sink connector.class=FileStreamSink topics=t file=%s/sunk "+
-			"value.converter=org.apache.kafka.connect.storage.StringConverter", c.Home)
+		c.Run("gregor connector create --connect http://%s/connect name=sink connector.class=FileStreamSink topics=t file=%s/sunk "+
+			"value.converter=org.apache.kafka.connect.storage.StringConverter", c.Nodes[0].HTTP, c.Home)
 		c.Eventually("the file has all records", c.Succeeds(fmt.Sprintf("test $(wc -l < sunk) = %d", records)))
 	})
 	if crossed := sentBytes(c, "consumer", "other_rack"); crossed > 0 {
