@@ -22,7 +22,7 @@ func IssuerPrefix(name string) string { return issuerPrefix + name + ":" }
 // Kubernetes cluster.
 type ReservedNames struct {
 	// Issuers is set if the node has any named issuer. It covers all names, because permissions outlast an issuer's settings.
-	Issuers bool
+	Issuers         bool
 	ServiceAccounts bool
 }
 
