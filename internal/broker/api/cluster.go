@@ -54,6 +54,7 @@ func handleDescribeCluster(a *API, r *request) {
 	if req.IncludeClusterAuthorizedOperations {
 		resp.ClusterAuthorizedOperations = r.clusterOperations()
 	}
+	tagNodes(&resp.UnknownTags, wire.OtherListenersTag, a.onOtherListeners(image, r.session.peer))
 	r.reply(resp)
 }
 

@@ -51,6 +51,16 @@ func (a *API) liveBrokers(image *metadata.Image, peer server.Peer) []wire.Endpoi
 	return live
 }
 
+// onOtherListeners returns the running brokers that liveBrokers leaves out.
+func (a *API) onOtherListeners(image *metadata.Image, peer server.Peer) (ids []kafka.NodeID) {
+	for b := range image.Brokers {
+		if _, ok := a.endpoint(image, peer, b.ID); !ok && !b.Fenced {
+			ids = append(ids, b.ID)
+		}
+	}
+	return ids
+}
+
 func addEndpoint(list []wire.Endpoint, e wire.Endpoint) []wire.Endpoint {
 	if slices.ContainsFunc(list, func(other wire.Endpoint) bool { return other.Node == e.Node }) {
 		return list

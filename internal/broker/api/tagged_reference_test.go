@@ -70,7 +70,7 @@ func valuesOf(t *testing.T, typ reflect.Type) (values []string) {
 func TestEveryTagHasARow(t *testing.T) {
 	excused := []string{
 		"DurableOffsetTag", "LeaderEpochTag", "LocalStartTag", "ServesConsumersTag", // between nodes
-		"JoiningVotersTag", "DisplacedNodesTag", "OutdatedNodesTag", "LeftOutNodesTag", "KeyRecordsTag", // in responses
+		"JoiningVotersTag", "DisplacedNodesTag", "OutdatedNodesTag", "LeftOutNodesTag", "KeyRecordsTag", "OtherListenersTag", // in responses
 		"ImportDataTag", // part of an import
 	}
 	table, err := os.ReadFile("tagged_table.go")

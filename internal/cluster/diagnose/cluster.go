@@ -28,6 +28,9 @@ func (s *Snapshot) Problems() []Problem {
 		p.remedy(recoverRemedy)
 		return []Problem{*p}
 	}
+	if p := s.missingListener(); p != nil {
+		return []Problem{*p}
+	}
 	all := []Problem{}
 	add := func(p *Problem) {
 		if p != nil && p.Severity != Info {

@@ -35,6 +35,9 @@ type Snapshot struct {
 	NotChecked NotChecked    // what the snapshot lacks; the reasons name no topic or group
 	LagLimit   time.Duration // how far a group may be behind before that is a problem
 
+	// OnOtherListeners are running nodes that lack the listener through which the snapshot was taken.
+	OnOtherListeners []int32
+
 	Nodes  []Node  // by id
 	Topics []Topic // by name
 	Groups []Group // by name

@@ -8,6 +8,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
+// OtherListenersTag is a tagged field of a DescribeCluster response. It holds the ids of the running nodes that the response
+// leaves out because they lack the client's listener, as int32 values.
+const OtherListenersTag = 10_000
+
 // Tagged fields of a DescribeQuorum response. Each holds node ids, as int32 values, and is absent if there are none.
 const (
 	// JoiningVotersTag lists the nodes that are about to become voters.

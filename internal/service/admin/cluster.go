@@ -29,6 +29,8 @@ type Cluster struct {
 	Quorum     *Quorum   `json:"quorum"` // nil if the cluster does not report it
 	// NotChecked is set only by NodeClient.Cluster. If it has the quorum, Controller may be any broker.
 	NotChecked diagnose.NotChecked `json:"not_checked,omitempty"`
+	// OnOtherListeners are running nodes that Brokers lacks, because they do not have the listener that this client uses.
+	OnOtherListeners []int32 `json:"-"`
 }
 
 // Broker is a broker that is registered with the cluster.
@@ -167,6 +169,7 @@ func (c *NodeClient) brokersFrom(ctx context.Context, broker kmsg.Requestor) (Cl
 	response, err := request.RequestWith(ctx, broker)
 	if err == nil && response.ErrorCode == 0 {
 		d.ID, d.Controller = response.ClusterID, response.ControllerID
+		readNodeLists(&response.UnknownTags, map[uint32]*[]int32{wire.OtherListenersTag: &d.OnOtherListeners})
 		for _, b := range response.Brokers {
 			d.Brokers = append(d.Brokers, Broker{ID: b.NodeID, Host: b.Host, Port: b.Port, Rack: b.Rack, Fenced: b.IsFenced})
 		}
@@ -278,11 +281,7 @@ func describeQuorum(ctx context.Context, broker kmsg.Requestor) (*Quorum, error)
 	d := &Quorum{Leader: p.LeaderID, Epoch: p.LeaderEpoch, HighWatermark: p.HighWatermark, Members: []QuorumMember{}}
 	lists := map[uint32]*[]int32{wire.JoiningVotersTag: &d.Joining, wire.DisplacedNodesTag: &d.Displaced, wire.OutdatedNodesTag: &d.Outdated,
 		wire.LeftOutNodesTag: &d.LeftOut}
-	response.UnknownTags.Each(func(tag uint32, field []byte) {
-		for list := lists[tag]; list != nil && len(field) >= 4; field = field[4:] {
-			*list = append(*list, int32(binary.BigEndian.Uint32(field)))
-		}
-	})
+	readNodeLists(&response.UnknownTags, lists)
 	end := p.HighWatermark
 	for _, m := range p.CurrentVoters {
 		if m.ReplicaID == p.LeaderID {
@@ -331,6 +330,15 @@ func (c *NodeClient) RemoveVoter(ctx context.Context, id int32) error {
 			return fmt.Errorf("node %d has not left the quorum yet", id)
 		}
 	}
+}
+
+// readNodeLists appends the node ids in each tagged field to the list for its tag.
+func readNodeLists(tags *kmsg.Tags, lists map[uint32]*[]int32) {
+	tags.Each(func(tag uint32, field []byte) {
+		for list := lists[tag]; list != nil && len(field) >= 4; field = field[4:] {
+			*list = append(*list, int32(binary.BigEndian.Uint32(field)))
+		}
+	})
 }
 
 // KeepFromVoting is like RemoveVoter, but also keeps a node that does not vote from taking the place of a voter.

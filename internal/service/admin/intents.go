@@ -113,7 +113,8 @@ func (c *PlacementClient) RemoveNode(ctx context.Context, id int32, discard bool
 		if err != nil {
 			return err
 		}
-		if !slices.ContainsFunc(cluster.Brokers, func(b Broker) bool { return b.ID == id && !b.Fenced }) {
+		isListed := slices.ContainsFunc(cluster.Brokers, func(b Broker) bool { return b.ID == id && !b.Fenced })
+		if !isListed && !slices.Contains(cluster.OnOtherListeners, id) {
 			break
 		}
 		if time.Now().After(deadline) {

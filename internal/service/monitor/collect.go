@@ -102,6 +102,7 @@ func (c *collection) layout(ctx context.Context) error {
 		return err
 	}
 	c.ID, c.Controller, c.Brokers, c.Quorum = cluster.ID, cluster.Controller, cluster.Brokers, cluster.Quorum
+	c.OnOtherListeners = cluster.OnOtherListeners
 	c.NotChecked = cluster.NotChecked.Of(diagnose.PartHealth, diagnose.PartQuorum)
 	for _, b := range cluster.Brokers {
 		n := nodeOf(b)

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
+	"github.com/gregorhq/gregor/internal/cluster/placement"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/loss"
 )
@@ -24,9 +25,10 @@ const stopPatience = 4 * time.Minute
 // shrinker is one run of "gregor cluster shrink".
 type shrinker struct {
 	mover
-	size                              int
-	domain                            string
-	remove, discardTrash, allowOutage bool
+	size                          int
+	domain                        string
+	remove, allowOutage           bool
+	discardTrash, allowFewerRacks bool
 
 	answered bool // the cluster has said which nodes it has
 }
@@ -60,6 +62,7 @@ To keep the nodes after all, run "gregor cluster undrain" and "gregor cluster ad
 	f := cmd.Flags()
 	f.BoolVar(&k.remove, "remove", false, "also wait until the nodes have stopped, and remove them")
 	f.BoolVar(&k.discardTrash, "discard-trash", false, "go on although entries of the trash need these nodes")
+	f.BoolVar(&k.allowFewerRacks, "allow-fewer-racks", false, "go on although the nodes that stay are in too few racks")
 	f.StringVar(&k.domain, "domain", "", "leave out nodes whose host names are not in `DOMAIN`")
 	f.BoolVar(&k.allowOutage, "allow-outage", false, "succeed without an answer from the cluster if DOMAIN has at most SIZE addresses")
 	return cmd
@@ -91,14 +94,21 @@ func countAddresses(ctx context.Context, name string) (int, error) {
 }
 
 func (k *shrinker) shrink(s *command.Session) error {
-	leaving, err := k.leavingNodes(s)
+	layout, err := s.Admin.Placement.Layout(s.Ctx) // fails without a controller, when any list of nodes may be out of date
 	if err != nil {
 		return err
 	}
 	k.answered = true
+	leaving, err := k.leavingNodes(s, layout)
+	if err != nil {
+		return err
+	}
 	if len(leaving) == 0 {
 		s.Notice("the cluster has no node with an id of %d or more", k.size)
 		return printMoves(s, nil)
+	}
+	if err := k.checkRacks(layout, leaving); err != nil {
+		return err
 	}
 	if err := k.checkTrash(s, leaving); err != nil {
 		return err
@@ -116,10 +126,11 @@ func (k *shrinker) shrink(s *command.Session) error {
 	return removeStopped(s, leaving)
 }
 
-// leavingNodes also fails if the cluster has no controller, because its list of nodes may then be out of date.
-func (k *shrinker) leavingNodes(s *command.Session) (leaving []int32, _ error) {
-	if _, err := s.Admin.Placement.Layout(s.Ctx); err != nil {
-		return nil, err
+// leavingNodes takes the nodes from the controller's layout, because a client is told only of those that have its listener.
+func (k *shrinker) leavingNodes(s *command.Session, layout *admin.Layout) ([]int32, error) {
+	leaving := layout.BrokersWhere(func(b placement.Broker) bool { return int(b.ID) >= k.size })
+	if k.domain == "" || len(leaving) == 0 {
+		return leaving, nil
 	}
 	ctx, cancel := context.WithTimeout(s.Ctx, s.Flags.Timeout)
 	defer cancel()
@@ -127,16 +138,37 @@ func (k *shrinker) leavingNodes(s *command.Session) (leaving []int32, _ error) {
 	if err != nil {
 		return nil, err
 	}
-	inDomain := func(b admin.Broker) bool { return k.domain == "" || strings.HasSuffix(b.Host, "."+k.domain) }
-	if !slices.ContainsFunc(cluster.Brokers, inDomain) {
+	isElsewhere := func(b admin.Broker) bool { return !strings.HasSuffix(b.Host, "."+k.domain) }
+	elsewhere := slices.DeleteFunc(slices.Clone(cluster.Brokers), func(b admin.Broker) bool { return !isElsewhere(b) })
+	if len(elsewhere) == len(cluster.Brokers) {
 		return nil, fmt.Errorf(`no node advertises a name in %s: see "gregor cluster describe"`, k.domain)
 	}
-	for _, b := range cluster.Brokers {
-		if int(b.ID) >= k.size && inDomain(b) {
-			leaving = append(leaving, b.ID)
+	return slices.DeleteFunc(leaving, func(id int32) bool {
+		return slices.ContainsFunc(elsewhere, func(b admin.Broker) bool { return b.ID == id })
+	}), nil
+}
+
+// safeRacks is how many racks a cluster needs to survive the loss of one.
+const safeRacks = 3
+
+// checkRacks refuses to give up a rack that the cluster needs. The nodes with the lowest ids need not be in different ones.
+// Drained nodes do not count, so a run with the override lets the chart's Job pass afterwards.
+func (k *shrinker) checkRacks(layout *admin.Layout, leaving []int32) error {
+	before, after := map[string]bool{}, map[string]bool{}
+	for _, b := range layout.Brokers {
+		if b.Rack == "" || b.Drained {
+			continue
+		}
+		before[b.Rack] = true
+		if !slices.Contains(leaving, b.ID) {
+			after[b.Rack] = true
 		}
 	}
-	return leaving, nil
+	if k.allowFewerRacks || len(after) >= min(len(before), safeRacks, k.size) {
+		return nil
+	}
+	return fmt.Errorf(`the nodes that stay are in %s of %d, so the loss of one would stop the cluster: keep more nodes, `+
+		`or first run "gregor cluster shrink %d --allow-fewer-racks"`, command.Plural(len(after), "rack"), len(before), k.size)
 }
 
 // checkTrash refuses where a drain only warns, because nobody reads the output of a job that has succeeded.
@@ -149,7 +181,7 @@ func (k *shrinker) checkTrash(s *command.Session, leaving []int32) error {
 		return nil
 	}
 	fmt.Fprint(s.Cmd.ErrOrStderr(), lossText(report, loss.Would, "gregor: without "+nodesText(leaving)+", "))
-	return errors.New(`the trash needs these nodes: restore what you want to keep, and run "gregor trash empty"; or add --discard-trash`)
+	return errors.New(`the trash needs these nodes: restore what you want to keep, and run "gregor trash empty ID"; or add --discard-trash`)
 }
 
 func takeVotes(s *command.Session, nodes []int32) error {
