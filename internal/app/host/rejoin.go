@@ -119,7 +119,7 @@ func (h *Host) watchRefusals() {
 		others := h.Node.OtherNodes()
 		switch {
 		case refusals[pki.Removed] > 0:
-			err := fmt.Errorf("node %d has been removed from the cluster: %s, or with --authority", h.Node.ID(), remedy)
+			err := fmt.Errorf("node %d has been removed from the cluster: %s (a node with --authority only has to start again)", h.Node.ID(), remedy)
 			h.fail(errors.Join(err, pki.WriteSecret(filepath.Join(h.Config.Secrets, removedFile), nil)))
 			return
 		case refusals[pki.LeftOut] > others/2 && h.Node.Quorum().LeaderNode == kafka.NoNode:

@@ -101,7 +101,7 @@ Settings use the same names as in Kafka. In order of precedence, they come from:
 		"create or join a secure cluster with the files ca.pem and ca.key in `DIR`, without an invitation")
 	f.StringVar(&o.AdminPasswordFile, "admin-password-file", "",
 		"read the admin's password for a new secure cluster from `FILE` (default: a random password)")
-	f.StringArrayVar(&o.CertificateNames, "certificate-name", nil,
+	f.StringSliceVar(&o.CertificateNames, "certificate-name", nil,
 		"also put `HOST` into a secure node's certificate, such as that of a load balancer; can be repeated")
 	f.StringVar(&o.Kubernetes.Node, "kubernetes-node", "", "in a pod, use the zone of the Node `NAME` as the rack")
 	f.StringVar(&o.Kubernetes.Service, "kubernetes-service", "",

@@ -68,10 +68,7 @@ The values of external, checked and completed, as JSON. It adds:
 {{- end }}
 {{- if and .Values.security.enabled $e.bootstrap }}
 # On the command line, this flag replaces its variable.
-- --certificate-name={{ $e.bootstrap }}
-{{- range include "gregor.serviceNames" . | splitList "," }}
-- --certificate-name={{ . }}
-{{- end }}
+- --certificate-name={{ $e.bootstrap }},$(GREGOR_CERTIFICATE_NAME)
 {{- end }}
 {{- end }}
 
