@@ -87,3 +87,49 @@ func TestStatusShowsRulesForGroupsThatHaveNoEffect(t *testing.T) {
 		return !strings.Contains(r.text(), "roup:") && !strings.Contains(r.text(), "for groups")
 	}, "status")
 }
+
+func TestCommandsPointOutRulesThatDoLess(t *testing.T) {
+	t.Parallel()
+	sh := newShell(t)
+	sh.start(gregortest.With("authorizer.class.name", apptest.StandardAuthorizer), gregortest.With("super.users", "User:ANONYMOUS"))
+	sh.want("user deny User:zed --consume t", 0, "did you mean zed?")
+	sh.want("user deny group:ops --consume t", 0, "did you mean Group:ops?")
+	sh.want("user why ann read t --member-of a,b", 0, "counts as one group")
+
+	sh.want("role add admin sre", 0)
+	sh.want("user deny sre --right delete=victim", 0, "escapes the denial")
+	sh.untilOutput("allowed; these rules", "user", "why", "sre", "delete", "victim")
+	sh.want("user deny sre --right delete=cluster", 0)
+	sh.untilOutput("denied; these rules", "user", "why", "sre", "delete", "victim")
+}
+
+func TestStatusShowsIssuerWhoseGroupsAreNotRead(t *testing.T) {
+	t.Parallel()
+	company, partner := oauthtest.StartProvider(t), oauthtest.StartProvider(t)
+	c := apptest.Secure(t, "")
+	settings := company.Settings()
+	delete(settings, "listeners")
+	maps.Copy(c.Static, settings)
+	c.Static["sasl.oauthbearer.groups.claim.name"] = "groups"
+	c.Static["issuer.partner.sasl.oauthbearer.expected.issuer"] = partner.URL
+	c.Static["issuer.partner.sasl.oauthbearer.expected.audience"] = "kafka"
+	d := apptest.StartHTTP(t, c)
+	admin, user := newShell(t), newShell(t)
+	admin.set("GREGOR_CLIENT", d.AdminSettings())
+	admin.want("user deny Group:contractors --produce payroll", 0)
+	admin.want("user deny Group:issuer:partner:contractors --produce payroll", 0)
+	admin.untilOutput("ignores the permissions of Group:issuer:partner:contractors", "status")
+	admin.want("user revoke Group:issuer:partner:contractors --all", 0)
+	admin.within(time.Minute, func(r result) bool { return !strings.Contains(r.text(), "ignores the permissions") }, "status")
+
+	// A grant would not help this user, and "user needs" says why.
+	login, file := apptest.AdminLogin(t, d), filepath.Join(t.TempDir(), "token")
+	company.SetClaims(map[string]any{"groups": []string{"contractors"}})
+	apptest.WriteFile(t, file, company.Token(t, "kafka", time.Hour))
+	user.want("context create own -b "+login.Bootstrap[0]+" --ca "+login.TLS.CA+" --token-file "+file, 0)
+	admin.want("topic create payroll -p 1", 0)
+	admin.want("user allow alice --produce payroll", 0)
+	admin.want("user allow alice --produce orders", 0)
+	user.want("produce payroll one", 1)
+	admin.want("user needs alice", 0, "is denied to Group:contractors")
+}

@@ -8,8 +8,9 @@ import (
 
 // problems returns what is wrong with the things that the process holds for its node.
 func (h *Host) problems() []wire.HostProblem {
+	own := slices.Concat(h.issuerProblems(), h.groupClaimProblems())
 	if h.Config.Problems == nil {
-		return h.issuerProblems()
+		return own
 	}
-	return slices.Concat(h.issuerProblems(), h.Config.Problems())
+	return append(own, h.Config.Problems()...)
 }

@@ -2,6 +2,7 @@ package metadata
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/gregorhq/gregor/internal/security/auth"
 )
@@ -30,18 +31,23 @@ func (i *Image) ReadsGroups() (reads bool) {
 
 // GroupRuleCount returns the number of ACLs and role memberships that name a group other than auth.WildcardGroup.
 func (i *Image) GroupRuleCount() (n int) {
+	i.GroupRules(func(string) { n++ })
+	return n
+}
+
+// GroupRules calls visit with the group of each such ACL and membership.
+func (i *Image) GroupRules(visit func(group string)) {
 	i.ACLs(func(a *auth.ACL) bool {
 		if a.NamesGroup() {
-			n++
+			visit(strings.TrimPrefix(a.Principal, auth.GroupType+":"))
 		}
 		return true
 	})
 	i.Memberships(func(m auth.Membership) {
 		if m.Member.Type == auth.GroupType {
-			n++
+			visit(m.Member.Name)
 		}
 	})
-	return n
 }
 
 // RolesOf returns the roles that a user has by itself or through its groups, in name order.

@@ -16,6 +16,16 @@ const (
 // IssuerPrefix returns the prefix of the users and groups of a named issuer. The name must not contain a colon.
 func IssuerPrefix(name string) string { return issuerPrefix + name + ":" }
 
+// IssuerOf returns the named issuer whose prefix a user or a group has, or "" if it has none.
+func IssuerOf(name string) string {
+	rest, hasPrefix := strings.CutPrefix(name, issuerPrefix)
+	issuer, _, hasName := strings.Cut(rest, ":")
+	if !hasPrefix || !hasName {
+		return ""
+	}
+	return issuer
+}
+
 // ReservedNames says which names a password, a certificate or a token of the default issuer cannot prove.
 //
 // A node that uses neither feature reserves nothing, so existing users keep their names. The default issuer may itself be a

@@ -48,6 +48,25 @@ func Subject(name string, groups []string) (client auth.Client, err error) {
 func (c *AccessClient) Decide(ctx context.Context, client auth.Client, o auth.Operation, resource auth.ResourceType, name string) (
 	*Decision, error,
 ) {
+	d, err := c.decide(ctx, client, o, resource, name)
+	if err != nil || d.Allowed || !(Right{o, resource, name}).FollowsFromCluster() {
+		return d, err
+	}
+	onCluster, err := c.decide(ctx, client, o, auth.Cluster, auth.ClusterName)
+	if err != nil || onCluster.Allowed {
+		return onCluster, err
+	}
+	return d, nil
+}
+
+// FollowsFromCluster reports whether the same right on the cluster is enough, even against a denial for the resource.
+func (r Right) FollowsFromCluster() bool {
+	return r.Resource == auth.Topic && (r.Operation == auth.Create || r.Operation == auth.Delete)
+}
+
+func (c *AccessClient) decide(ctx context.Context, client auth.Client, o auth.Operation, resource auth.ResourceType, name string) (
+	*Decision, error,
+) {
 	stored, err := c.covering(ctx, resource, name)
 	if err != nil {
 		return nil, err

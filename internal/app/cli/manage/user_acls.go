@@ -2,6 +2,7 @@ package manage
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -90,6 +91,10 @@ func grant(c *command.Connection, h holder, permission auth.Permission, use *cob
 		n, err := s.Admin.Access.GrantACLs(s.Ctx, h.principal(args[0]), *g, permission)
 		if err != nil {
 			return err
+		}
+		noteTypeInName(s, h.principal(args[0]))
+		if permission == auth.Deny {
+			noteClusterRights(s, *g)
 		}
 		return changedACLs(s, "set", h, args[0], n)
 	})
@@ -187,6 +192,9 @@ name), other_groups (those that you left out, and that have rules here).`,
 		d, err := s.Admin.Access.Decide(s.Ctx, client, operation, resource, name)
 		if err != nil {
 			return err
+		}
+		if i := slices.IndexFunc(groups, func(group string) bool { return strings.Contains(group, ",") }); i >= 0 {
+			s.Notice("%q counts as one group: repeat --member-of for several", groups[i])
 		}
 		if len(d.OtherGroups) > 0 && client.Groups == "" {
 			s.Notice("the answer leaves out the rules for groups (%s): give the user's groups with --member-of",

@@ -43,6 +43,7 @@ JSON fields of each item: operation, resource, name, times, last.`,
 		if needs == nil {
 			needs = []admin.Need{}
 		}
+		noteDenials(s, args[0], needs)
 		for _, r := range admin.GrantFor(needs).Others {
 			if r.Resource == auth.Topic && r.Operation == auth.Describe {
 				s.Notice("the program was stopped before it could use the topic %s; if it writes or reads it, add --produce %[2]s or --consume %[2]s",
