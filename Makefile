@@ -105,11 +105,17 @@ chaos: build ## test a real cluster with fault injection for DURATION (20m); SEE
 
 upgrade: build ## upgrade a running cluster from each release to this commit, under load; FROM=commit selects one
 	test/upgrade/run
-	$(GO) test -count=1 -vet=off -tags integration ./test/upgrade -without-trash "$(CURDIR)/$$(scripts/build-commit b6bf960f)" \
-		-impatient "$(CURDIR)/$$(scripts/build-commit 25e9b930)"
+	$(GO) test -count=1 -vet=off -tags integration ./test/upgrade -without-trash "$(CURDIR)/$$(scripts/build-commit b6bf960f)"
 
 operations: build skewed ## run operators' bad days with real processes; needs root, to mount small file systems
 	SYSTEMS=s3,azure,kafka,clients,helm test/integration -timeout 20m ./test/operations $(if $(TESTS),-run '$(TESTS)')
+
+.PHONY: platform
+WITHOUT_ZONES = $(CURDIR)/$$(scripts/build-commit 25e9b930)
+platform: build ## upgrade and shrink the chart's pods under load, and reach them through HAProxy; needs root and kcat
+	SYSTEMS=kafka,helm test/integration -tags integration,platform ./test/operations \
+		-run 'TestChartUpgrade|TestSixPods|TestClientsBehind' -without-zones "$(WITHOUT_ZONES)"
+	$(GO) test -count=1 -vet=off -tags integration,platform ./test/upgrade -run TestUpgradeThatAddsRacks -impatient "$(WITHOUT_ZONES)"
 
 .PHONY: hung-disks
 hung-disks: build ## measure how long a hung disk pauses producers; fails at 15 s, and needs root and strace

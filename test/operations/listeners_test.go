@@ -27,7 +27,7 @@ func TestCommandsThroughListenerThatOnlyOneNodeHas(t *testing.T) {
 	if out, err := c.Try("gregor cluster remove 1 --discard-data -b " + outside); err == nil || !strings.Contains(out, "is serving") {
 		t.Errorf("the removal of a running node: %v", err)
 	}
-	c.Find(c.Run("gregor cluster shrink 1 --discard-trash -b "+outside), "nodes 1, 2 can stop now")
+	c.Find(c.Run("gregor cluster shrink 1 --discard-trash -b %s", outside), "nodes 1, 2 can stop now")
 	c.Nodes[1].Stop()
 	c.Nodes[2].Stop()
 	c.ExpectAll("single")

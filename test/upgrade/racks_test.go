@@ -1,4 +1,4 @@
-//go:build integration
+//go:build integration && platform
 
 package main
 
@@ -22,7 +22,7 @@ var impatient = flag.String("impatient", "", "path of a released binary whose co
 // The nodes restart from the last to the first, as pods do, so the active controller is the last to be upgraded.
 func TestUpgradeThatAddsRacksMovesNothingUntilAllNodesHaveOne(t *testing.T) {
 	if *impatient == "" {
-		t.Fatal(`run this test with "make upgrade"`)
+		t.Fatal(`run this test with "make platform"`)
 	}
 	t.Parallel()
 	const racks, settleDelay = "abcabc", 200 * time.Millisecond
