@@ -156,7 +156,7 @@ var addressMutants = []Mutant{
 		Address: &AddressBug{fault: (*injector).reuseAddress, AnyAddress: true},
 	},
 	{
-		Name: "join-without-name", Doc: "a new node joins the cluster that has got a seed's old address", First: 65, Seeds: 200, Nodes: 3,
+		Name: "join-without-name", Doc: "a new node joins the cluster that has got a seed's old address", First: 124, Seeds: 200, Nodes: 3,
 		Address: &AddressBug{fault: (*injector).reuseAddress, JoinsAny: true},
 	},
 }

@@ -115,7 +115,7 @@ var otherMutants = []Mutant{
 		Disk: &DiskBug{StaleIsNew: true},
 	},
 	{
-		Name: "journal-keeps-truncated", Doc: "recovery replays records that were truncated", First: 333, Seeds: 600, Nodes: 3,
+		Name: "journal-keeps-truncated", Doc: "recovery replays records that were truncated", First: 361, Seeds: 600, Nodes: 3,
 		Disk: &DiskBug{KeepTruncated: true},
 	},
 	{
@@ -184,7 +184,7 @@ var otherMutants = []Mutant{
 		NodeRequest: hideSlowDisks,
 	},
 	{
-		Name: "no-divergence", Doc: "followers do not report the epoch of their last record", First: 35, Seeds: 50, Nodes: 3,
+		Name: "no-divergence", Doc: "followers do not report the epoch of their last record", First: 36, Seeds: 50, Nodes: 3,
 		NodeRequest: removeLastFetchedEpoch,
 	},
 	{
