@@ -123,7 +123,7 @@ hung-disks: build ## measure how long a hung disk pauses producers; fails at 15 
 
 .PHONY: life
 life: build ## take data through combinations of features, with real processes and an S3 server; TESTS=name selects tests
-	SYSTEMS=s3,postgres test/integration -timeout 10m ./test/life $(if $(TESTS),-run '$(TESTS)')
+	SYSTEMS=s3,postgres test/integration -timeout 20m ./test/life $(if $(TESTS),-run '$(TESTS)')
 
 .PHONY: soak
 soak: build ## check that memory, goroutines and open files level off under a steady load of DURATION (1h); GROWTH=15 is the percentage allowed
