@@ -13,6 +13,7 @@ import (
 // batch contains changes of the same kind to one table.
 type batch struct {
 	table     table
+	ownRows   string    // for an update, a deletion or a truncation: see sink.ownRows
 	fields    []string  // the names of a row's cells
 	unsent    []string  // the fields that hold the placeholder for an unchanged value
 	columns   []*column // the columns to write

@@ -38,14 +38,13 @@ func (s *sink) Locate(ctx context.Context, name string) (place string, _ error) 
 	query, args := "SELECT file || ' ' || lower(?) FROM pragma_database_list WHERE name = 'main'", []any{t.name()}
 	switch s.db.name() {
 	case postgresName:
-		query = `SELECT concat_ws(' ', extract(epoch FROM pg_postmaster_start_time()), current_database(), to_regclass($1)::oid)`
-		args = []any{t.quoted(s.db)}
+		query, args = postgresPlace, []any{t.quoted(s.db)}
 	case mysqlName:
 		query = `SELECT CONCAT_WS(' ', @@hostname, @@port, @@datadir, LOWER(COALESCE(NULLIF(?, ''), DATABASE())), LOWER(?))`
 		args = []any{t.schema(), t.name()}
 	}
 	err := s.db.QueryRowContext(ctx, query, args...).Scan(&place)
-	return place, err
+	return place + "/", err
 }
 
 // OpenTable implements debezium.Target.
@@ -63,6 +62,9 @@ func (s *sink) OpenTable(ctx context.Context, sample *connect.Record) (debezium.
 	if err := t.matchColumns(ctx, r); err != nil {
 		return nil, err
 	}
+	if err := t.checkAccess(ctx); err != nil {
+		return nil, err
+	}
 	if len(t.found) == 0 {
 		return t, nil
 	}
@@ -71,7 +73,10 @@ func (s *sink) OpenTable(ctx context.Context, sample *connect.Record) (debezium.
 	}
 	if err := t.createStaging(ctx); err != nil {
 		t.Close()
-		return nil, fmt.Errorf("create a temporary table like %s; the sink's user needs that permission: %w", t.table, err)
+		if isDenied(err) {
+			err = fmt.Errorf("the sink's user needs SELECT and CREATE TEMPORARY TABLES: %w", err)
+		}
+		return nil, fmt.Errorf("create a temporary table like %s: %w", t.table, err)
 	}
 	return t, nil
 }
@@ -116,10 +121,14 @@ func (t *comparedTable) createStaging(ctx context.Context) error {
 	for _, c := range t.present {
 		names = append(names, "t."+db.quote(c.name))
 	}
+	key := ""
+	if db.name() == mysqlName { // sql_require_primary_key also applies to temporary tables
+		key = " (" + db.quote(rowNumber) + " INT NOT NULL PRIMARY KEY)"
+	}
 	for _, statement := range []string{
 		"DROP " + t.temporary() + "TABLE IF EXISTS " + t.stagingName(),
-		fmt.Sprintf("CREATE TEMPORARY TABLE %s AS SELECT %s FROM (SELECT 1) one LEFT JOIN %s t ON 1 = 0 LIMIT 0",
-			t.staging.quoted(db), strings.Join(names, ", "), t.table.quoted(db)),
+		fmt.Sprintf("CREATE TEMPORARY TABLE %s%s AS SELECT %s FROM (SELECT 1) one LEFT JOIN %s t ON 1 = 0 LIMIT 0",
+			t.staging.quoted(db), key, strings.Join(names, ", "), t.table.quoted(db)),
 	} {
 		if _, err := t.conn.ExecContext(ctx, statement); err != nil {
 			return err
@@ -168,12 +177,12 @@ func (t *comparedTable) spelled(value string, c *column) string {
 	return "CASE typeof(" + value + ") WHEN 'real' THEN quote(" + value + ") ELSE CAST(" + value + " AS BLOB) END"
 }
 
-func (t *comparedTable) selectFrom(from table) string {
+func (t *comparedTable) selectFrom(from string) string {
 	values := make([]string, len(t.present))
 	for i, c := range t.present {
 		values[i] = t.spelled(t.sink.db.quote(c.name), c)
 	}
-	return "SELECT " + strings.Join(values, ", ") + " FROM " + from.quoted(t.sink.db)
+	return "SELECT " + strings.Join(values, ", ") + " FROM " + from
 }
 
 // readValues calls visit with the values of each row of a query. A column that the table lacks is null.
@@ -222,6 +231,10 @@ func (t *comparedTable) Scan(ctx context.Context, visit func(debezium.StoredRow)
 	case len(now) == 0:
 		return nil
 	}
+	from, err := t.sink.ownRows(ctx, conn, t.table)
+	if err != nil {
+		return err
+	}
 	visitValues := func(values []debezium.StoredValue) error { return visit(debezium.StoredRow{Values: values}) }
-	return t.readValues(ctx, conn, visitValues, t.selectFrom(t.table))
+	return t.readValues(ctx, conn, visitValues, t.selectFrom(from))
 }

@@ -160,5 +160,5 @@ func (t *comparedTable) stage(ctx context.Context, all []rendering) (query strin
 		return "", nil, err
 	}
 	_, err = db.write(ctx, t.conn, b)
-	return t.selectFrom(t.staging) + order, nil, err
+	return t.selectFrom(t.staging.quoted(db)) + order, nil, err
 }

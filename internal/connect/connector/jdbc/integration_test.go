@@ -24,6 +24,7 @@ func TestPostgreSQL(t *testing.T) {
 	testServer(t, s)
 	for name, test := range map[string]func(*testing.T, system){
 		"objects": testObjects, "change records": testPostgresChanges, "errors": testPostgresErrors, "names": testPostgresNames, "odd values": testPostgresValues,
+		"inheritance": testInheritance, "hidden rows": testHiddenRows,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, s) })
 	}
@@ -54,6 +55,7 @@ func TestMariaDB(t *testing.T) {
 	t.Run("errors", func(t *testing.T) { testMariaDBErrors(t, s) })
 	t.Run("odd values", func(t *testing.T) { testMariaDBValues(t, s) })
 	t.Run("catalog", func(t *testing.T) { testCatalog(t, s) })
+	t.Run("hidden columns", func(t *testing.T) { testHiddenColumns(t, s) })
 }
 
 func TestMySQL(t *testing.T) {
@@ -66,6 +68,8 @@ func TestMySQL(t *testing.T) {
 	t.Run("drops", func(t *testing.T) { testDrops(t, s) })
 	t.Run("truncation", func(t *testing.T) { testTruncation(t, s) })
 	t.Run("foreign keys", func(t *testing.T) { testForeignKeys(t, s) })
+	t.Run("hidden columns", func(t *testing.T) { testHiddenColumns(t, s) })
+	t.Run("required key", func(t *testing.T) { testRequiredPrimaryKey(t, s) })
 }
 
 func postgresOf(p *connecttest.Postgres) system {

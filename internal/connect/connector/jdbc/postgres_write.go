@@ -56,7 +56,7 @@ func (d *postgres) write(ctx context.Context, conn *sql.Conn, b *batch) (int64, 
 	statement += " SELECT " + strings.Join(values, ", ") + " FROM " + rows
 	switch {
 	case b.deleted:
-		statement = fmt.Sprintf("DELETE FROM %s t USING %s WHERE %s", target, rows, strings.Join(equal, " AND "))
+		statement = fmt.Sprintf("DELETE FROM %s t USING %s WHERE %s", b.ownRows, rows, strings.Join(equal, " AND "))
 	case b.upsert && len(set) == 0:
 		statement += fmt.Sprintf(" ON CONFLICT (%s) DO NOTHING", strings.Join(names[:b.keys], ", "))
 	case b.upsert:
@@ -64,9 +64,9 @@ func (d *postgres) write(ctx context.Context, conn *sql.Conn, b *batch) (int64, 
 	case b.update:
 		// Keys with different text can be equal, such as 1.0 and 1.00. UPDATE would then take any one of the rows.
 		rows = fmt.Sprintf("(SELECT DISTINCT ON (%s) * FROM %s ORDER BY %[1]s, %[3]s DESC) r", strings.Join(values[:b.keys], ", "), rows, d.quote(rowNumber))
-		statement = fmt.Sprintf("UPDATE %s t SET %s FROM %s WHERE %s", target, strings.Join(set, ", "), rows, strings.Join(equal, " AND "))
+		statement = fmt.Sprintf("UPDATE %s t SET %s FROM %s WHERE %s", b.ownRows, strings.Join(set, ", "), rows, strings.Join(equal, " AND "))
 		if len(set) == 0 { // there is nothing to change
-			statement = fmt.Sprintf("SELECT FROM %s t, %s WHERE %s", target, rows, strings.Join(equal, " AND "))
+			statement = fmt.Sprintf("SELECT FROM %s t, %s WHERE %s", b.ownRows, rows, strings.Join(equal, " AND "))
 		}
 	}
 	result, err := conn.ExecContext(ctx, statement, args...)

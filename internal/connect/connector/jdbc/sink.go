@@ -230,6 +230,9 @@ func (s *sink) transaction(ctx context.Context, records []*connect.Record, from,
 		return err
 	}
 	defer conn.Close()
+	if err := s.findOwnRows(ctx, conn, batches); err != nil {
+		return err
+	}
 	if len(batches) == 1 && s.db.atomic() && !batches[0].mustExist {
 		return s.write(ctx, conn, batches[0])
 	}
@@ -255,7 +258,7 @@ func (s *sink) transaction(ctx context.Context, records []*connect.Record, from,
 
 func (s *sink) write(ctx context.Context, conn *sql.Conn, b *batch) error {
 	if b.truncate {
-		_, err := conn.ExecContext(ctx, "DELETE FROM "+b.table.quoted(s.db))
+		_, err := conn.ExecContext(ctx, "DELETE FROM "+b.ownRows)
 		if err != nil {
 			return &writeError{b, err}
 		}
