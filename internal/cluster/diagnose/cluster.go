@@ -85,6 +85,8 @@ func (s *Snapshot) Problems() []Problem {
 		add(s.connector(&s.Connectors[i]))
 		add(s.noTasks(&s.Connectors[i]))
 		add(s.waitingTasks(&s.Connectors[i]))
+		add(s.connectorOutage(&s.Connectors[i]))
+		add(s.connectorWarnings(&s.Connectors[i]))
 		add(s.ignoredOptions(&s.Connectors[i]))
 		add(s.mismatchedTables(&s.Connectors[i]))
 	}

@@ -54,7 +54,7 @@ func (s *Snapshot) noTasks(c *Connector) *Problem {
 
 // waitingTasks reports tasks that no worker has taken, or that do not get as far as running.
 func (s *Snapshot) waitingTasks(c *Connector) *Problem {
-	waiting := c.Waiting()
+	waiting := slices.DeleteFunc(c.Waiting(), func(t Task) bool { return t.Outage != "" }) // see connectorOutage
 	if c.State != "RUNNING" || len(waiting) == 0 || s.Time.Sub(c.Changed) < taskStartTime {
 		return nil
 	}
@@ -64,6 +64,40 @@ func (s *Snapshot) waitingTasks(c *Connector) *Problem {
 		waiting[0].ID, strings.ToLower(waiting[0].State))
 	p.remedy(Remedy{Text: "Look for the connector's name in the nodes' logs, remove the cause, and restart the connector.",
 		Command: Command("connector", "restart", c.Name), Label: "See the connector", Link: "/connectors/" + url.PathEscape(c.Name)})
+	return p
+}
+
+// connectorOutage reports tasks that keep retrying an error.
+func (s *Snapshot) connectorOutage(c *Connector) *Problem {
+	stalled := slices.DeleteFunc(slices.Clone(c.Tasks), func(t Task) bool { return t.Outage == "" })
+	if len(stalled) == 0 {
+		return nil
+	}
+	p := s.problem("connector_outage", Warning, Subject{"connector", c.Name},
+		c.Name+" has ", Count(len(stalled), "task")+" that "+Verb(len(stalled), "keeps", "keep")+" retrying", "")
+	p.Cause = fmt.Sprintf("Task %d: %s", stalled[0].ID, sentence(stalled[0].Outage))
+	p.remedy(Remedy{Text: "Remove the cause. The connector then continues by itself.",
+		Command: Command("connector", "status", c.Name), Label: "See the connector", Link: "/connectors/" + url.PathEscape(c.Name)})
+	return p
+}
+
+// connectorWarnings reports what the tasks of a connector have found to put data at risk.
+func (s *Snapshot) connectorWarnings(c *Connector) *Problem {
+	var causes []string
+	for _, t := range c.Tasks {
+		for _, warning := range t.Warnings {
+			if cause := sentence(warning); !slices.Contains(causes, cause) {
+				causes = append(causes, cause)
+			}
+		}
+	}
+	if len(causes) == 0 {
+		return nil
+	}
+	p := s.problem("connector_risks_data", Warning, Subject{"connector", c.Name}, c.Name+" may ", "lose or change data", "")
+	p.Cause = strings.Join(causes, " ")
+	p.remedy(Remedy{Text: "Remove the cause, and then restart the connector.",
+		Command: Command("connector", "status", c.Name), Label: "See the connector", Link: "/connectors/" + url.PathEscape(c.Name)})
 	return p
 }
 

@@ -83,17 +83,23 @@ func TestEachFailureIsOneProblem(t *testing.T) {
 		{func(s *Snapshot) { s.Nodes[0].CertificateExpires = s.Time }, []string{"critical", "expired certificate"}},
 		{func(s *Snapshot) { s.Nodes[0].ClockAhead = -4 * time.Second }, []string{"Node 0 has a clock that is 4 s behind"}},
 		{func(s *Snapshot) {
-			s.Connectors = []Connector{{Name: "sink", Tasks: []Task{{0, "RUNNING", ""}, {1, "FAILED", "refused\n\tat x"}}}}
+			s.Connectors = []Connector{{Name: "sink", Tasks: []Task{{ID: 0, State: "RUNNING"}, {ID: 1, State: "FAILED", Trace: "refused\n\tat x"}}}}
 		}, []string{"sink has a failed task. Task 1: refused. 1 other task has not failed."}},
 		{func(s *Snapshot) {
 			s.Connectors = []Connector{{Name: "sink", State: "RUNNING", Changed: s.Time.Add(-time.Minute)},
 				{Name: "new", State: "RUNNING", Changed: s.Time}, {Name: "stopped", State: "STOPPED"},
-				{Name: "fine", State: "RUNNING", Tasks: []Task{{0, "RUNNING", ""}}}}
+				{Name: "fine", State: "RUNNING", Tasks: []Task{{ID: 0, State: "RUNNING"}}}}
 		}, []string{"warning: sink has no running tasks"}},
 		{func(s *Snapshot) {
-			tasks := []Task{{0, "RUNNING", ""}, {1, "UNASSIGNED", ""}}
+			tasks := []Task{{ID: 0, State: "RUNNING"}, {ID: 1, State: "UNASSIGNED"}}
 			s.Connectors = []Connector{{Name: "sink", State: "RUNNING", Tasks: tasks}, {Name: "new", State: "RUNNING", Tasks: tasks, Changed: s.Time}}
 		}, []string{"warning: sink has 1 task that does not run", "Task 1 is unassigned"}},
+		{func(s *Snapshot) {
+			s.Connectors = []Connector{{Name: "sink", State: "RUNNING", Tasks: []Task{{State: "RESTARTING", Outage: "refused"}}}}
+		}, []string{"warning: sink has 1 task that keeps retrying", "Task 0: refused."}},
+		{func(s *Snapshot) {
+			s.Connectors = []Connector{{Name: "in", State: "RUNNING", Tasks: []Task{{State: "RUNNING", Warnings: []string{"QoS is 0"}}}}}
+		}, []string{"warning: in may lose or change data", "QoS is 0."}},
 		{func(s *Snapshot) {
 			s.Connectors = []Connector{{Name: "sink", State: "PAUSED", Ignored: []string{"mode has no effect: it is always exact"}}}
 		}, []string{"warning: sink ignores 1 option", "The option mode has no effect: it is always exact."}},

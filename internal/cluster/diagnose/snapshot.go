@@ -266,6 +266,8 @@ func (c *Connector) Waiting() (tasks []Task) {
 type Task struct {
 	ID           int
 	State, Trace string
+	Outage       string   `json:",omitempty"` // the error that the task keeps retrying
+	Warnings     []string `json:",omitempty"` // how the task may lose or change data, with remedies
 }
 
 // Transaction is an open transaction.

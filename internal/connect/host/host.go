@@ -22,6 +22,10 @@ type Host struct {
 	StateTopics []string                         // see HasState
 	OnSkip      func(topic string, reason error) // see Skip; nil outside a task
 	OnMismatch  func(Mismatch)                   // see ReportMismatch; nil outside a task
+	OnWarning   func(text string)                // see Warn; nil outside a task
+	// Routes returns the name that the transformations give to each topic of a sink, as far as the name alone tells. It
+	// includes the topics of the connector's other tasks. Only Put may call it. It is nil outside a sink's task.
+	Routes func() map[string]string
 }
 
 type hostKey struct{}
@@ -54,6 +58,14 @@ func (h Host) SkipRecord(r *connect.Record, reason error) {
 		reason = fmt.Errorf("the record at offset %d of partition %d: %w", *r.Offset, *r.Partition, reason)
 	}
 	h.Skip(cmp.Or(r.Origin, r.Topic), reason)
+}
+
+// Warn logs a warning, and shows it in the task's status until the task is stopped. The text is a clause that says how data
+// can go wrong, and a remedy. Warn ignores repeats, and can be called concurrently. Outside a task, it does nothing.
+func (h Host) Warn(text string) {
+	if h.OnWarning != nil {
+		h.OnWarning(text)
+	}
 }
 
 // Guard calls f and turns a panic into an error. Connectors use it on the goroutines that they start, so that a panic

@@ -7,7 +7,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/plugin"
 )
 
-// withSkip makes the Host in ctx count skipped records, and store mismatches, for this task.
+// withSkip makes the Host in ctx count skipped records, and store mismatches and warnings, for this task.
 func (t *task) withSkip(ctx context.Context) context.Context {
 	h := host.Of(ctx)
 	h.OnSkip = func(topic string, reason error) {
@@ -15,6 +15,11 @@ func (t *task) withSkip(ctx context.Context) context.Context {
 		t.skipped.add(topic, reason)
 	}
 	h.OnMismatch = t.reportMismatch
+	h.OnWarning = func(text string) {
+		if t.trouble.warn(text) {
+			t.logger.Warn("the connector may lose or change data", "reason", text)
+		}
+	}
 	return host.With(ctx, h)
 }
 

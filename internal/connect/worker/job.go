@@ -119,6 +119,7 @@ func merged(connector, task map[string]string) map[string]string {
 const (
 	askRunning  = "running"  // the task has started
 	askProgress = "progress" // see connect.Reporter
+	askTrouble  = "trouble"  // see question.Trouble
 	askTrack    = "track"    // a topic that the task uses
 	askCatchUp  = "catch up" // read the positions that the task's previous instance wrote
 	askPosition = "position" // the canonical form of a source partition
@@ -133,9 +134,10 @@ const (
 
 // question is what a task asks of its worker.
 type question struct {
-	Kind   string
-	Text   string  `json:",omitempty"`
-	Counts *counts `json:",omitempty"`
+	Kind    string
+	Text    string   `json:",omitempty"`
+	Counts  *counts  `json:",omitempty"`
+	Trouble *Trouble `json:",omitempty"`
 }
 
 type reply struct {
@@ -155,7 +157,7 @@ func (w *Worker) reply(ctx context.Context, j job, q question) (r reply, err err
 	case askRunning:
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		if w.reported[id.statusKey()].Progress != "" { // it is that of the task's previous instance
+		if last := w.reported[id.statusKey()]; last.Progress != "" || !last.isZero() { // it is that of the task's previous instance
 			delete(w.reported, id.statusKey())
 		}
 		w.report(id.statusKey(), running, nil)
@@ -165,6 +167,12 @@ func (w *Worker) reply(ctx context.Context, j job, q question) (r reply, err err
 		if status := w.reported[id.statusKey()]; status.State == running {
 			status.Progress = q.Text
 			w.writeStatus(id.statusKey(), status)
+		}
+	case askTrouble:
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		if ctx.Err() == nil { // the status of a stopped task may have been deleted
+			w.reportTrouble(id, *q.Trouble)
 		}
 	case askTrack:
 		err = w.track(id, q.Text)

@@ -128,10 +128,11 @@ type reportedStatus struct {
 	Version  string `json:"version,omitempty"`
 	Trace    string `json:"trace,omitempty"`
 	Progress string `json:"progress,omitempty"`
+	Trouble
 }
 
 func (s status) reported(id *int) reportedStatus {
-	r := reportedStatus{ID: id, State: s.State, WorkerID: s.WorkerID, Version: s.Version, Progress: s.Progress}
+	r := reportedStatus{ID: id, State: s.State, WorkerID: s.WorkerID, Version: s.Version, Progress: s.Progress, Trouble: s.Trouble}
 	if s.Trace != nil {
 		r.Trace = *s.Trace
 	}

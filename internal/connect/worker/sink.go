@@ -50,6 +50,10 @@ type sinkRun struct {
 
 // sink copies records from Kafka to an external system.
 func (t *task) sink(ctx context.Context, config connect.Config, plugin *connect.Plugin) error {
+	s := &sinkRun{task: t, config: config, last: map[string]map[int32]*kgo.Record{}}
+	h := host.Of(ctx)
+	h.Routes = s.routes
+	ctx = host.With(ctx, h)
 	sink, err := plugin.Sink(ctx, config)
 	if err != nil {
 		return err
@@ -59,7 +63,7 @@ func (t *task) sink(ctx context.Context, config connect.Config, plugin *connect.
 			t.logger.Warn("cannot close the sink", "error", err)
 		}
 	}()
-	s := &sinkRun{task: t, config: config, sink: sink, last: map[string]map[int32]*kgo.Record{}}
+	s.sink = sink
 	s.unread = map[connect.Partition]offsetRange{}
 	s.gone = map[string]bool{}
 	topics := kgo.ConsumeTopics(config.List("topics")...)
@@ -103,6 +107,18 @@ func (t *task) sink(ctx context.Context, config connect.Config, plugin *connect.
 	s.reader.Client().CloseAllowingRebalance()
 	t.leave(last, group, instance, member)
 	return err
+}
+
+// routes implements host.Host.Routes.
+func (s *sinkRun) routes() map[string]string {
+	routes := map[string]string{}
+	for _, topic := range s.reader.Client().GetConsumeTopics() {
+		probe := &connect.Record{Topic: topic, Origin: topic, Partition: new(int32), Offset: new(int64)}
+		if routed, err := s.pipeline.chain.Apply(probe); err == nil && routed != nil {
+			routes[topic] = routed.Topic
+		}
+	}
+	return routes
 }
 
 // metadataOptions returns the client options that say how often a sink refreshes its metadata.
@@ -191,7 +207,8 @@ func (s *sinkRun) copy(ctx context.Context) error {
 				return err
 			}
 		}
-		if time.Now().After(due) || keeper != nil && keeper.Full() {
+		commits := time.Now().After(due) || keeper != nil && keeper.Full()
+		if commits {
 			if err := s.commit(ctx); err != nil && ctx.Err() == nil { // a stopping task commits once more
 				s.logger.Warn("cannot commit offsets", "error", err)
 			}
@@ -203,6 +220,9 @@ func (s *sinkRun) copy(ctx context.Context) error {
 		s.mu.Unlock()
 		if err != nil {
 			return err
+		}
+		if commits {
+			s.trouble.recovered()
 		}
 	}
 	return nil
@@ -285,6 +305,7 @@ func (s *sinkRun) deliver(ctx context.Context, batch []*connect.Record, original
 		case errors.As(err, &retry):
 			s.activity.Retries.Add(1)
 			s.logger.Warn("retrying the sink's batch", "pause", pause, "error", err)
+			s.trouble.retrying(err)
 			select {
 			case <-ctx.Done():
 				return false, nil
@@ -299,6 +320,9 @@ func (s *sinkRun) deliver(ctx context.Context, batch []*connect.Record, original
 			}
 		case err != nil:
 			return false, err
+		}
+		if hasRetried := pause > minRetryPause; hasRetried {
+			s.trouble.recovered()
 		}
 		break
 	}

@@ -71,6 +71,7 @@ type status struct {
 	Generation int     `json:"generation"`
 	Version    string  `json:"version,omitempty"`
 	Progress   string  `json:"progress,omitempty"` // only Gregor has this field; see connect.Reporter
+	Trouble
 }
 
 // sourcePosition is what Kafka Connect calls a source offset, together with its source partition (see

@@ -43,6 +43,10 @@ type task struct {
 	keys        map[string][]byte // by canonical source partition: the key of the record that stores its position
 	progress    string            // the last progress that the task has reported
 	progressAt  time.Time         // and when
+
+	trouble       troubleLog
+	started       bool // the current attempt has got as far as running
+	couldNotStart bool // the previous one has not
 }
 
 // kafkaError is an error that may go away when the task restarts.
@@ -57,7 +61,7 @@ func (t *task) run(ctx context.Context, raw map[string]string) error {
 	if err != nil {
 		return err
 	}
-	t.skipped.logger = t.logger
+	t.skipped.logger, t.trouble.ask = t.logger, t.ask
 	defer t.skipped.flush()
 	ctx = t.withSkip(ctx)
 	t.transaction.longest = timeoutOf(config) * 3 / 4
@@ -81,6 +85,8 @@ func (t *task) run(ctx context.Context, raw map[string]string) error {
 		}
 		t.activity.Retries.Add(1)
 		t.logger.Warn("restarting the task", "error", err)
+		t.trouble.retrying(err)
+		t.couldNotStart, t.started = !t.started, false
 		select {
 		case <-ctx.Done():
 			return nil
@@ -94,7 +100,12 @@ func (t *task) run(ctx context.Context, raw map[string]string) error {
 // running reports that the task has started, which clears its progress.
 func (t *task) running() {
 	t.progress, t.progressAt = "", time.Time{}
+	t.started = true
+	if t.couldNotStart { // other errors may come back when the task does its work
+		t.trouble.recovered()
+	}
 	_, _ = t.ask(question{Kind: askRunning})
+	t.trouble.resend()
 }
 
 // progressInterval is the minimum time between two progress reports. Each report is a record in the status topic.
@@ -256,6 +267,7 @@ func (t *task) source(ctx context.Context, config connect.Config, plugin *connec
 		}
 		polled = t.withMismatches(polled)
 		if len(polled) == 0 || ctx.Err() != nil {
+			t.trouble.recovered()
 			continue
 		}
 		t.activity.Transfers.since(started)
@@ -267,6 +279,7 @@ func (t *task) source(ctx context.Context, config connect.Config, plugin *connec
 				return err
 			}
 		}
+		t.trouble.recovered()
 	}
 	return nil
 }

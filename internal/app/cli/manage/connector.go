@@ -232,6 +232,8 @@ type reportedState struct {
 	Tasks      []struct {
 		ID                     int
 		State, Trace, Progress string
+		Outage                 string
+		Warnings               []string
 		Worker                 string `json:"worker_id"`
 	}
 	Waiting    []int `json:"waiting_tasks"`
@@ -248,6 +250,14 @@ func (r reportedState) state() connectorState {
 	}
 	for _, t := range r.Tasks {
 		c.Tasks = append(c.Tasks, taskState{t.ID, strings.ToLower(t.State), t.Worker, t.Trace, t.Progress})
+		if t.Outage != "" {
+			c.Warnings = append(c.Warnings, fmt.Sprintf("task %d keeps retrying: %s", t.ID, t.Outage))
+		}
+		for _, warning := range t.Warnings {
+			if !slices.Contains(c.Warnings, warning) {
+				c.Warnings = append(c.Warnings, warning)
+			}
+		}
 	}
 	for _, id := range r.Waiting {
 		c.Tasks = append(c.Tasks, taskState{Task: id, State: "unassigned"})

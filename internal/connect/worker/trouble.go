@@ -1,0 +1,102 @@
+package worker
+
+// A task that retries for ever is RUNNING, as in Kafka Connect, although it copies nothing. Its status therefore also has
+// the error that it retries, and what its connector warns about.
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	// outageDelay is how long errors must last to be an outage. A single retry is no reason for a user to act.
+	outageDelay = 3 * time.Second
+	// outageInterval is the minimum time between two reports of one outage. Its errors often differ, if only in a port.
+	outageInterval = 30 * time.Second
+	// keptWarnings limits the size of a status.
+	keptWarnings = 10
+)
+
+// Trouble is what is wrong with a task that has not failed. Only Gregor's statuses have these fields.
+type Trouble struct {
+	Outage   string   `json:"outage,omitempty"`   // the error that the task keeps retrying
+	Warnings []string `json:"warnings,omitempty"` // see host.Host.Warn
+}
+
+func (t Trouble) isZero() bool { return t.Outage == "" && len(t.Warnings) == 0 }
+
+// troubleLog keeps a task's status up to date. It is safe for concurrent use.
+type troubleLog struct {
+	ask func(question) (reply, error)
+
+	mu       sync.Mutex
+	current  Trouble
+	since    time.Time // of the first error in a row; zero if the last attempt has succeeded
+	reported time.Time // when the outage was last reported
+}
+
+// send reports the current trouble. The caller holds l.mu.
+func (l *troubleLog) send() {
+	_, _ = l.ask(question{Kind: askTrouble, Trouble: new(l.current)}) // fails only if the worker is gone
+}
+
+// retrying notes an error after which the task tries again.
+func (l *troubleLog) retrying(err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.since.IsZero() {
+		l.since = time.Now()
+	}
+	if time.Since(l.since) < outageDelay || time.Since(l.reported) < outageInterval {
+		return
+	}
+	l.current.Outage, l.reported = fmt.Sprintf("%.2000s", err), time.Now()
+	l.send()
+}
+
+// recovered notes that the task has done what it was retrying.
+func (l *troubleLog) recovered() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.since, l.reported = time.Time{}, time.Time{}
+	if l.current.Outage != "" {
+		l.current.Outage = ""
+		l.send()
+	}
+}
+
+// warn adds a warning, and reports whether it is new.
+func (l *troubleLog) warn(text string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.current.Warnings) == keptWarnings || slices.Contains(l.current.Warnings, text) {
+		return false
+	}
+	l.current.Warnings = append(l.current.Warnings, text)
+	l.send()
+	return true
+}
+
+// resend reports the trouble again, after the worker has written a fresh status.
+func (l *troubleLog) resend() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !l.current.isZero() {
+		l.send()
+	}
+}
+
+// reportTrouble adds trouble to a task's status. The caller holds w.mu.
+func (w *Worker) reportTrouble(id taskID, trouble Trouble) {
+	s := w.reported[id.statusKey()]
+	if s.State != running { // the task has not got as far as that
+		if trouble.Outage == "" {
+			return
+		}
+		s = status{State: restarting, WorkerID: w.ID(), Version: w.options.Version}
+	}
+	s.Trouble = trouble
+	w.writeStatus(id.statusKey(), s)
+}
