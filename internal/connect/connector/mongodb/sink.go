@@ -335,6 +335,9 @@ func (s *settings) write(ctx context.Context, writes []write, rejected connect.R
 				if slices.Contains(collectionCodes, e.Code) || slices.Contains(temporaryCodes, e.Code) { // the document is not the cause
 					return err
 				}
+				if !slices.Contains(documentCodes, e.Code) {
+					return &connect.RetryError{Err: fmt.Errorf("a write has failed with the code %d: %s", e.Code, e.Message)}
+				}
 				rejected[batch[e.Index].record] = writeError(e.WriteError)
 				if ordered { // the server has not tried the remaining writes
 					done = e.Index + 1
@@ -349,6 +352,17 @@ func (s *settings) write(ctx context.Context, writes []write, rejected connect.R
 		s.most = 0
 	}
 	return nil
+}
+
+// documentCodes are the codes of the errors that a document causes.
+var documentCodes = []int{
+	2, 9, 14, 15, 22, 241, // invalid values, and values that are nested too deeply
+	28, 40, 52, 55, 56, 57, 15998, 16410, 16411, 16412, 16746, 31250, 40176, 40352, 40353, // invalid and conflicting field names
+	53, 54, 61, 66, 31025, // the id and the shard key
+	121,                 // a validator
+	11000, 11001, 12582, // duplicate keys
+	171, 13026, 13027, 13067, 13068, 16755, 16756, 16766, 16804, 17261, 17262, 17280, // values that an index cannot hold
+	10003, codeTooLarge, 17419, 17420, // too large
 }
 
 // writeError returns the reason why the server has refused a document. If a validator has refused it, only the details

@@ -90,7 +90,13 @@ func isMalformed(err error) bool {
 type result struct {
 	Status int
 	Error  cause
+	// FailureStore is "used" if Elasticsearch has refused the document, and stored it elsewhere. The status is then 201.
+	FailureStore string `json:"failure_store"`
 }
+
+// bulkPath asks for only the fields of result.
+const bulkPath = "/_bulk?filter_path=items.*.status,items.*.failure_store," +
+	"items.*.error.type,items.*.error.reason,items.*.error.caused_by.reason"
 
 // write sends as many of the remaining actions as fit into one request, and removes those that are done from s.actions.
 func (s *sink) write(ctx context.Context) error {
@@ -98,7 +104,7 @@ func (s *sink) write(ctx context.Context) error {
 	if count == 0 {
 		return err
 	}
-	text, err := s.send(ctx, "POST", "/_bulk?filter_path=items.*.status,items.*.error.type,items.*.error.reason,items.*.error.caused_by.reason", body)
+	text, err := s.send(ctx, "POST", bulkPath, body)
 	tooLarge := hasStatus(err, http.StatusRequestEntityTooLarge)
 	switch {
 	case tooLarge && count > 1: // Put calls write again, which then sends fewer actions
@@ -159,6 +165,11 @@ func (s *sink) settle(items []map[string]result) (err error) {
 		for operation, r := range item {
 			if waiting[[2]string{a.index, a.id}] { // later changes of a document have to come after the one that failed
 				again = append(again, a)
+				continue
+			}
+			if r.Status < 300 && r.FailureStore == "used" {
+				reason := fmt.Errorf("the data stream %s has refused the document; search %[1]s::failures for the reason", a.index)
+				s.refuse(a.record, reason, skips(s.config["behavior.on.malformed.documents"]))
 				continue
 			}
 			if r.Status < 300 || operation == "delete" && r.Status == http.StatusNotFound {

@@ -35,8 +35,10 @@ var (
 // classify returns the class of an error. The status alone does not tell: a closed index has the same status as a bad
 // document, and a full disk can have that of a missing permission.
 func classify(status int, c cause) class {
+	// Some of the parser's errors have the status 500. But so has the general mapper_exception, if a mapping update times out.
+	isOutage := transient.Status(status) && (status != http.StatusInternalServerError || c.Type == "mapper_exception")
 	switch {
-	case slices.Contains(documentErrors, c.Type):
+	case slices.Contains(documentErrors, c.Type) && !isOutage:
 		return badDocument
 	case c.Type == "index_closed_exception" || c.Type == "cluster_block_exception" || c.Type == "index_create_block_exception" || transient.Status(status):
 		return temporary

@@ -96,3 +96,26 @@ func TestOneDocumentFailsWholeRequest(t *testing.T) {
 		t.Errorf("wrote %d documents: %v", written, err)
 	}
 }
+
+func TestItemsThatDependOnStatus(t *testing.T) {
+	for item, want := range map[string]string{
+		`"status":500,"error":{"type":"mapper_exception"}`:         "retried",
+		`"status":429,"error":{"type":"mapper_parsing_exception"}`: "retried",
+		`"status":400,"error":{"type":"mapper_exception"}`:         "rejected",
+		`"status":500,"error":{"type":"not_x_content_exception"}`:  "rejected",
+		`"status":201,"failure_store":"used"`:                      "rejected",
+	} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			shown := item
+			if !strings.Contains(r.URL.Query().Get("filter_path"), "items.*.failure_store") {
+				shown, _, _ = strings.Cut(item, `,"failure_store"`)
+			}
+			fmt.Fprintf(w, `{"items":[{"index":{%s}}]}`, shown)
+		}))
+		defer server.Close()
+		sink := connecttest.OpenSink(t, search.Plugins("1")[0], connect.Config{"connection.url": server.URL})
+		if err := sink.Put(t.Context(), []*connect.Record{connecttest.Record("t", 0, "k", map[string]any{})}); connecttest.Outcome(err) != want {
+			t.Errorf("%s: the record is not %s: %v", item, want, err)
+		}
+	}
+}
