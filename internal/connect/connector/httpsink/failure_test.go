@@ -49,7 +49,7 @@ func collect(t *testing.T) (url string, requests func() []string) {
 
 func TestStatuses(t *testing.T) {
 	for want, statuses := range map[string][]int{
-		"written": {200, 204}, "rejected": {400, 404, 409, 413, 422}, "retried": {408, 423, 425, 429, 500, 503}, "failed": {304, 401, 403, 405, 501, 505},
+		"written": {200, 204}, "rejected": {400, 409, 413, 422}, "retried": {404, 408, 423, 425, 429, 500, 503}, "failed": {304, 401, 403, 405, 501, 505},
 	} {
 		for _, status := range statuses {
 			if err := put(t, answer(t, status, ""), "k", nil); connecttest.Outcome(err) != want {
@@ -59,6 +59,49 @@ func TestStatuses(t *testing.T) {
 	}
 	if err := put(t, answer(t, 200, ""), "k", map[string]string{"http.headers.additional": "no name:x"}); connecttest.Outcome(err) != "failed" {
 		t.Errorf("an invalid header gives %v", err)
+	}
+}
+
+// TestWhoIsToBlame sends a record until the server has given each of its responses.
+func TestWhoIsToBlame(t *testing.T) {
+	const noResponse = 0
+	for name, test := range map[string]struct {
+		path     string
+		options  connect.Config
+		value    any
+		statuses []int
+		body     string
+		want     string
+	}{
+		"slow first try":      {"/", nil, "v", []int{noResponse, 409, 409, 200}, "", "retried retried retried written"},
+		"proxy gives up":      {"/", nil, "v", []int{504, 409, 200}, "", "retried retried written"},
+		"try of another task": {"/", nil, "v", []int{409, 200}, "A request is outstanding for this Idempotency-Key", "retried written"},
+		"real conflict":       {"/", nil, "v", []int{429, 409}, "", "retried rejected"},
+		"already deleted":     {"/${key}", connect.Config{"behavior.on.null.values": "delete"}, nil, []int{404, 410}, "", "written written"},
+		"deleted by value":    {"/${key}", connect.Config{"request.method": "DELETE"}, "v", []int{404}, "", "written"},
+		"unknown key":         {"/${key}", nil, "v", []int{404}, "", "rejected"},
+		"chosen statuses":     {"/", connect.Config{"reject.on.status.codes": "404, 500"}, "v", []int{404, 500}, "", "rejected rejected"},
+	} {
+		statuses := make(chan int, 1)
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			status := <-statuses
+			if status == noResponse {
+				panic(http.ErrAbortHandler)
+			}
+			http.Error(w, test.body, status)
+		}))
+		defer server.Close()
+		config := connect.Config{"http.api.url": server.URL + test.path}
+		maps.Copy(config, test.options)
+		sink := connecttest.OpenSink(t, confluent, config)
+		var outcomes []string
+		for _, status := range test.statuses {
+			statuses <- status
+			outcomes = append(outcomes, connecttest.Outcome(sink.Put(t.Context(), []*connect.Record{connecttest.Record("t", 0, "k", test.value)})))
+		}
+		if got := strings.Join(outcomes, " "); got != test.want {
+			t.Errorf("%s: got %s, want %s", name, got, test.want)
+		}
 	}
 }
 

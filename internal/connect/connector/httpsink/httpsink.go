@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -27,6 +28,8 @@ import (
 func Plugins(version string) []*connect.Plugin {
 	batches, login := "Batches", "Login"
 	common := []connect.Option{
+		{Name: rejectOption, Type: connect.ListOption, Importance: "LOW", Check: checkStatuses,
+			Doc: "Statuses with which the server always blames the record, such as 404. The connector then rejects it and does not try again."},
 		{Name: "batch.prefix", Group: batches, Doc: "The text before the records when batching is enabled."},
 		{Name: "batch.suffix", Group: batches, Doc: "The text after the records when batching is enabled."},
 		{Name: "oauth2.client.id", Group: login, Doc: "The connector's OAuth client id."},
@@ -94,6 +97,17 @@ func tokenProperty(name string) connect.Option {
 	return connect.Option{Name: name, Default: "access_token", Importance: "LOW", Group: "Login", Doc: "The field of the OAuth provider's response that contains the token."}
 }
 
+const rejectOption = "reject.on.status.codes"
+
+func checkStatuses(text string) error {
+	for _, item := range (connect.Config{"": text}).List("") {
+		if status, err := strconv.Atoi(item); err != nil || status < 400 || status > 599 {
+			return errors.New("use statuses from 400 to 599, such as 404,409")
+		}
+	}
+	return nil
+}
+
 func checkURL(text string) error {
 	if u, err := url.Parse(text); err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" {
 		return errors.New("use a URL such as https://example.org/orders")
@@ -108,11 +122,12 @@ type settings struct {
 	timeout                   time.Duration
 	batch                     int // the maximum number of records in a request
 	prefix, separator, suffix string
-	login                     *login // nil without OAuth
-	usesKey                   bool   // whether the URL or headers contain the record key
-	array                     bool   // whether the body is a JSON array
-	nulls                     string // behavior.on.null.values, in lower case
-	skipErrors                bool   // whether to skip the records that the server rejects
+	login                     *login   // nil without OAuth
+	usesKey                   bool     // whether the URL or headers contain the record key
+	array                     bool     // whether the body is a JSON array
+	nulls                     string   // behavior.on.null.values, in lower case
+	skipErrors                bool     // whether to skip the records that the server rejects
+	rejecting                 []string // rejectOption
 }
 
 func aiven(config connect.Config) settings {
@@ -132,7 +147,7 @@ func aiven(config connect.Config) settings {
 	case "oauth2":
 		s.login = newLogin(config, config["oauth2.access.token.url"], config["oauth2.client.authorization.mode"], config["oauth2.response.token.property"])
 	}
-	return s.complete()
+	return s.complete(config)
 }
 
 func confluent(config connect.Config) settings {
@@ -153,10 +168,11 @@ func confluent(config connect.Config) settings {
 	case "OAUTH2":
 		s.login = newLogin(config, config["oauth2.token.url"], config["oauth2.client.auth.mode"], config["oauth2.token.property"])
 	}
-	return s.complete()
+	return s.complete(config)
 }
 
-func (s settings) complete() settings {
+func (s settings) complete(config connect.Config) settings {
+	s.rejecting = config.List(rejectOption)
 	s.usesKey = strings.Contains(fmt.Sprint(s.url, s.headers), "${key}")
 	return s
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"strings"
+	"time"
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/convert"
@@ -19,6 +20,9 @@ type item struct {
 	record *connect.Record
 	key    string
 	body   []byte
+
+	inDoubt  bool      // the server may be working on an earlier request with the record
+	conflict time.Time // when the server first said so
 }
 
 var errNoValue = errors.New("the record has no value")

@@ -10,7 +10,9 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/gregorhq/gregor/connect"
@@ -37,28 +39,41 @@ func (s *sink) write(ctx context.Context, q *queue, count int) (err error) {
 			return err
 		}
 	}
+	first := &q.items[0]
 	response, text, err := s.send(ctx, q.items[:count], token)
 	if err != nil {
+		first.inDoubt = true
 		return err
 	}
 	status := response.StatusCode
 	if s.login != nil && status != http.StatusUnauthorized {
 		s.login.accepted()
 	}
-	if status < 300 {
+	isAbsent := status == http.StatusNotFound || status == http.StatusGone
+	isDeletion := first.record.Value == nil || s.method == http.MethodDelete && s.usesKey
+	isBlamed := slices.Contains(s.rejecting, strconv.Itoa(status))
+	if status < 300 || isAbsent && isDeletion && !isBlamed {
 		q.items = q.items[count:]
 		return nil
 	}
 	err = fmt.Errorf("the server returned %s: %.500s", response.Status, text)
 	switch {
+	case isBlamed:
 	case transient.Status(status):
+		first.inDoubt = first.inDoubt || status >= 500 // a proxy may have given up before the server
 		transient.Wait(ctx, response.Header)
 		return &connect.RetryError{Err: err}
+	case status == http.StatusConflict && first.mayBeInProgress(response.Header, text):
+		transient.Wait(ctx, response.Header)
+		return &connect.RetryError{Err: fmt.Errorf("%w; it may still be working on an earlier request with this record", err)}
+	case isAbsent && !s.usesKey: // all of the topic's records have this URL, and a proxy says this while it has no route
+		return &connect.RetryError{Err: fmt.Errorf("%w; check the URL, or set %s=%d if the record is the cause", err, rejectOption, status)}
 	case status == http.StatusUnauthorized && s.login != nil && s.login.forget(token):
 		return &connect.RetryError{Err: err}
 	case status < 400 || status >= 500 || slices.Contains(general, status):
 		return err // the records did not cause this error, so stop the task
-	case count == 1:
+	}
+	if count == 1 {
 		s.refuse(q.items[0], err)
 		q.items = q.items[1:]
 		return nil
@@ -67,6 +82,22 @@ func (s *sink) write(ctx context.Context, q *queue, count int) (err error) {
 		return err
 	}
 	return s.write(ctx, q, count-count/2)
+}
+
+// conflictPatience is how long a server may work on a request. A conflict that lasts longer has another cause.
+const conflictPatience = 5 * time.Minute
+
+// mayBeInProgress reports whether a response with the status 409 can mean that an earlier request with the same
+// Idempotency-Key has not ended. If another task has sent that request, only the response can tell.
+func (one *item) mayBeInProgress(header http.Header, body []byte) bool {
+	saysSo := header.Get("Retry-After") != "" || bytes.Contains(bytes.ToLower(body), []byte("idempoten"))
+	if !one.inDoubt && !saysSo {
+		return false
+	}
+	if one.conflict.IsZero() {
+		one.conflict = time.Now()
+	}
+	return time.Since(one.conflict) < conflictPatience
 }
 
 // refuse handles a record that the server does not accept.
