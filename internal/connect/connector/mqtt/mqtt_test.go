@@ -13,6 +13,7 @@ import (
 	"github.com/eclipse/paho.golang/paho"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/testkit/connecttest"
 )
 
@@ -194,7 +195,7 @@ func TestPanicFailsTask(t *testing.T) {
 }
 
 func TestReasonCodes(t *testing.T) {
-	for code, want := range map[byte]string{0x00: "written", 0x10: "written", 0x80: "retried", 0x87: "failed", 0x90: "rejected", 0x91: "retried", 0x97: "retried", 0x99: "rejected"} {
+	for code, want := range map[byte]string{0x00: "written", 0x10: "written", 0x80: "retried", 0x83: "retried", 0x87: "failed", 0x90: "rejected", 0x91: "retried", 0x97: "retried", 0x99: "rejected"} {
 		address := listen(t, func(received packets.Packet) []io.WriterTo {
 			switch p := received.(type) {
 			case *packets.Connect:
@@ -207,6 +208,69 @@ func TestReasonCodes(t *testing.T) {
 		sink := connecttest.OpenSink(t, Plugins("1")[1], connect.Config{"mqtt.server.uri": address})
 		if err := sink.Put(t.Context(), []*connect.Record{{Topic: "t", Value: "x"}}); connecttest.Outcome(err) != want {
 			t.Errorf("%#x: the record is not %s: %v", code, want, err)
+		}
+	}
+}
+
+func TestRetryDoesNotRepeatMessages(t *testing.T) {
+	var repeats, refusals atomic.Int32
+	address := listen(t, func(received packets.Packet) []io.WriterTo {
+		switch p := received.(type) {
+		case *packets.Connect:
+			return []io.WriterTo{&packets.Connack{Properties: &packets.Properties{}}}
+		case *packets.Publish:
+			answer := &packets.Puback{PacketID: p.PacketID, Properties: &packets.Properties{}}
+			if string(p.Payload) == "first" {
+				repeats.Add(1)
+			} else if refusals.Add(1) == 1 {
+				answer.ReasonCode = packets.PubackQuotaExceeded
+			}
+			return []io.WriterTo{answer}
+		}
+		return nil
+	})
+	sink := connecttest.OpenSink(t, Plugins("1")[1], connect.Config{"mqtt.server.uri": address})
+	for _, want := range []string{"retried", "written"} {
+		err := sink.Put(t.Context(), []*connect.Record{{Topic: "t", Value: "first"}, {Topic: "t", Value: "second"}})
+		if connecttest.Outcome(err) != want {
+			t.Fatalf("the records are not %s: %v", want, err)
+		}
+	}
+	if repeats.Load() != 1 || refusals.Load() != 2 {
+		t.Errorf("the first message was sent %d times, and the second %d times", repeats.Load(), refusals.Load())
+	}
+}
+
+func TestPublisherWithoutAcknowledgementsIsReported(t *testing.T) {
+	for _, test := range []struct {
+		published byte
+		option    string
+		warns     bool
+	}{{0, "1", true}, {1, "1", false}, {0, "0", false}} {
+		address := listen(t, func(received packets.Packet) []io.WriterTo {
+			if _, isLogin := received.(*packets.Connect); !isLogin {
+				return nil
+			}
+			return []io.WriterTo{&packets.Connack{SessionPresent: true, Properties: &packets.Properties{}},
+				&packets.Publish{Topic: "a", QoS: test.published, PacketID: 1, Properties: &packets.Properties{}}}
+		})
+		var warning string
+		ctx := host.With(t.Context(), host.Host{OnWarning: func(text string) { warning = text }})
+		config := connect.Config{
+			"mqtt.server.uri": address, "mqtt.topics": "a", "mqtt.qos": test.option, "mqtt.connect.timeout.seconds": "30",
+		}
+		source, err := newSource(ctx, config, func(map[string]any) map[string]any { return nil })
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer source.Close()
+		for records := []connect.SourceRecord(nil); len(records) == 0 || records[0].Key == nil; {
+			if records, err = source.Poll(ctx); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if strings.Contains(warning, "QoS 0") != test.warns {
+			t.Errorf("QoS %d, mqtt.qos=%s: got the warning %q", test.published, test.option, warning)
 		}
 	}
 }

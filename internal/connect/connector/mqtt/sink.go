@@ -38,10 +38,14 @@ type sink struct {
 	// singly is true if the last attempt to write a batch failed. Servers close the connection if they do not accept a
 	// message, so the next attempt sends one message at a time, to find out whether one of them is the cause.
 	singly bool
+
+	// After an error, Put receives the same records again.
+	done     int // how many of the first records have been written or rejected
+	rejected connect.Rejected
 }
 
 func newSink(ctx context.Context, config connect.Config) (connect.Sink, error) {
-	s := &sink{config: config, topic: config["mqtt.topic"], values: convert.NewPlain(), timeout: timeout(config)}
+	s := &sink{config: config, topic: config["mqtt.topic"], values: convert.NewPlain(), timeout: timeout(config), rejected: connect.Rejected{}}
 	return s, s.connect(ctx)
 }
 
@@ -87,8 +91,8 @@ func (s *sink) Close() error {
 }
 
 // Put sends all records, and then waits for the acknowledgements. After a temporary error, the worker calls Put again
-// with the same records, and Put sends all of them again. Resending only the failed records could leave an older
-// message as the last one in its MQTT topic.
+// with the same records, and Put continues with the first one that has failed. Resending only the failed records could
+// leave an older message as the last one in its MQTT topic.
 func (s *sink) Put(ctx context.Context, records []*connect.Record) error {
 	if err := s.connect(ctx); err != nil {
 		return err
@@ -97,11 +101,13 @@ func (s *sink) Put(ctx context.Context, records []*connect.Record) error {
 	if s.singly {
 		write = s.writeSingly
 	}
-	rejected, err := write(ctx, records)
+	err := write(ctx, records)
 	if s.singly = err != nil; err != nil {
 		_ = s.Close()
 		return err
 	}
+	rejected := s.rejected
+	s.done, s.rejected = 0, connect.Rejected{}
 	if len(rejected) > 0 {
 		return rejected
 	}
@@ -114,34 +120,31 @@ var badMessage = []byte{
 }
 
 // writeSingly is like write, but waits for the acknowledgement of each message before it sends the next one.
-func (s *sink) writeSingly(ctx context.Context, records []*connect.Record) (connect.Rejected, error) {
-	rejected := connect.Rejected{}
-	for i := range records {
+func (s *sink) writeSingly(ctx context.Context, records []*connect.Record) error {
+	for s.done < len(records) {
 		if err := s.connect(ctx); err != nil {
-			return nil, err
+			return err
 		}
-		one, err := s.write(ctx, records[i:i+1])
-		if one[0] != nil {
-			rejected[i] = one[0]
-		}
+		err := s.write(ctx, records[:s.done+1])
 		if err == nil {
 			continue
 		}
 		if !transient.Is(err) {
-			return nil, err
+			return err
 		}
 		select {
 		case <-time.After(time.Second): // the library reports the reason code after it has closed the connection
-			return nil, err
+			return err
 		case code := <-s.goodbye:
 			if !slices.Contains(badMessage, code) || qos(s.config) == 0 { // without acknowledgements, an earlier message can be the cause
-				return nil, dismissed(code)
+				return dismissed(code)
 			}
-			rejected[i] = fmt.Errorf("the server does not accept the topic or the payload; it closed the connection with reason code %#x", code)
+			s.rejected[s.done] = fmt.Errorf("the server does not accept the topic or the payload; it closed the connection with reason code %#x", code)
+			s.done++
 			_ = s.Close()
 		}
 	}
-	return rejected, nil
+	return nil
 }
 
 // sent is a message that the server has to acknowledge.
@@ -151,46 +154,49 @@ type sent struct {
 	answer <-chan packets.ControlPacket
 }
 
-func (s *sink) write(ctx context.Context, records []*connect.Record) (connect.Rejected, error) {
-	rejected := connect.Rejected{}
+// write sends the records from s.done on, and advances s.done as the acknowledgements arrive.
+func (s *sink) write(ctx context.Context, records []*connect.Record) error {
 	var unacknowledged []sent
-	for i, r := range records {
-		message, err := s.message(r)
+	for i := s.done; i < len(records); i++ {
+		message, err := s.message(records[i])
 		if err != nil {
-			rejected[i] = err
+			s.rejected[i] = err
 			continue
 		}
+		delete(s.rejected, i) // the server of an earlier attempt may have had other limits
 		next := sent{record: i, topic: message.Topic}
 		if message.QoS > 0 {
 			limited, cancel := context.WithTimeout(ctx, s.timeout)
 			next.answer, err = s.state.AddToSession(limited, message) // blocks if too many are in flight
 			cancel()
 			if err != nil {
-				return nil, &connect.RetryError{Err: fmt.Errorf("send a message: %w", err)}
+				return &connect.RetryError{Err: fmt.Errorf("send a message: %w", err)}
 			}
 			unacknowledged = append(unacknowledged, next)
 		}
 		if _, err = message.WriteTo(s.client.conn); err != nil {
-			return nil, &connect.RetryError{Err: fmt.Errorf("send a message: %w", err)}
+			return &connect.RetryError{Err: fmt.Errorf("send a message: %w", err)}
 		}
 	}
 	for _, m := range unacknowledged {
 		select {
 		case <-ctx.Done():
-			return nil, ctx.Err()
+			return ctx.Err()
 		case <-time.After(s.timeout):
-			return nil, &connect.RetryError{Err: errors.New("timed out waiting for the server to acknowledge a message")}
+			return &connect.RetryError{Err: errors.New("timed out waiting for the server to acknowledge a message")}
 		case answer := <-m.answer:
 			refusal, err := outcome(answer, m.topic)
 			if err != nil {
-				return nil, err
+				return err
 			}
 			if refusal != nil {
-				rejected[m.record] = refusal
+				s.rejected[m.record] = refusal
 			}
+			s.done = m.record + 1
 		}
 	}
-	return rejected, nil
+	s.done = len(records)
+	return nil
 }
 
 // outcome interprets the server's response to a message. refusal is the reason the server rejected this message; err is
@@ -214,7 +220,7 @@ func outcome(answer packets.ControlPacket, topic string) (refusal, err error) {
 		return nil, fmt.Errorf("the user is not authorized to publish to MQTT topic %s", topic)
 	case code == packets.PubackQuotaExceeded:
 		return nil, &connect.RetryError{Err: errors.New("the server's message quota is exceeded")}
-	case code == packets.PubackUnspecifiedError || code == packets.PubrecPacketIdentifierInUse || code == packets.PubcompPacketIdentifierNotFound:
+	case code != packets.PubackTopicNameInvalid && code != packets.PubackPayloadFormatInvalid && code != packets.DisconnectPacketTooLarge:
 		return nil, &connect.RetryError{Err: fmt.Errorf("the server failed to take a message, with reason code %#x", code)}
 	}
 	return fmt.Errorf("the server rejected the message with reason code %#x", code), nil

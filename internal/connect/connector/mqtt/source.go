@@ -60,6 +60,8 @@ const (
 type source struct {
 	topic      string
 	qos        byte
+	host       host.Host
+	lossless   bool // the configuration asks for all messages, and none has come with QoS 0 so far
 	inbox      *inbox
 	sessions   []*session
 	subscribed chan subscriptions // the result of subscribe; nil until Poll has started subscribe
@@ -89,7 +91,8 @@ type message struct {
 }
 
 func newSource(ctx context.Context, config connect.Config, positions func(map[string]any) map[string]any) (connect.Source, error) {
-	s := &source{topic: config["kafka.topic"], qos: qos(config), inbox: newInbox(), lost: make(chan error, 1)}
+	s := &source{topic: config["kafka.topic"], qos: qos(config), inbox: newInbox(), lost: make(chan error, 1), host: host.Of(ctx)}
+	s.lossless = s.qos > 0 && !config.Bool("mqtt.clean.session.enabled")
 	prefix := cmp.Or(config["mqtt.client.id"], "gregor-"+config["name"])
 	tasks, own := max(config.Int("tasks.max"), 1), config.Int(host.TaskOption)
 	for n := own; n < host.MaxTasks; n += tasks {
@@ -291,6 +294,11 @@ func (s *source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 	records := make([]connect.SourceRecord, len(s.taken))
 	for i, m := range s.taken {
 		records[i].Record = connect.Record{Topic: s.topic, KeySchema: textSchema, Key: m.Topic, ValueSchema: bytesSchema, Value: m.Payload}
+		if m.QoS == 0 && s.lossless {
+			s.lossless = false
+			s.host.Warn(fmt.Sprintf("messages on MQTT topics such as %.200q are published with QoS 0, so they are lost while the connector "+
+				"is disconnected; publish them with QoS 1, or read them with a connector that has mqtt.qos=0", m.Topic))
+		}
 		if m.Properties != nil {
 			for _, p := range m.Properties.User {
 				records[i].Headers = append(records[i].Headers, connect.Header{Name: p.Key, Schema: textSchema, Value: p.Value})
