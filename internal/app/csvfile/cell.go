@@ -48,11 +48,14 @@ var booleans = map[string]bool{
 }
 
 // appendValue appends the JSON of a cell. A field that accepts text gets the cell as it is, whatever else it accepts.
-func (p *cellParser) appendValue(out []byte, cell string, shape *schema.Shape, line int) ([]byte, error) {
+func (p *cellParser) appendValue(out []byte, row Row, column int, shape *schema.Shape) ([]byte, error) {
 	accepts := func(kinds schema.Kinds) bool { return shape.Kinds&kinds != 0 }
+	cell, line := row.Cells[column], row.Line
 	trimmed := strings.TrimSpace(cell)
-	isNull := p.Null != nil && cell == *p.Null
-	isEmpty := trimmed == "" && !accepts(schema.KindText) || cell == "" && p.Null == nil
+	// Quotes tell text from null. They mean nothing for other fields, because some programs quote every cell.
+	isText := row.isQuoted(column) && accepts(schema.KindText) && !accepts(schema.KindSymbol)
+	isNull := p.isNull(cell, isText)
+	isEmpty := trimmed == "" && !accepts(schema.KindText) || cell == "" && p.Null == nil && !isText
 	switch {
 	case isEmpty && accepts(schema.KindNull), isNull && (accepts(schema.KindNull) || !shape.Optional):
 		return append(out, "null"...), nil

@@ -67,6 +67,13 @@ type Reader struct {
 type Row struct {
 	Line  int // on which the row starts
 	Cells []string
+
+	quoted []int // the indexes of the cells in quotes, in order
+}
+
+func (r Row) isQuoted(column int) bool {
+	_, found := slices.BinarySearch(r.quoted, column)
+	return found
 }
 
 // Open reads a table up to its first row.
@@ -151,7 +158,7 @@ func (r *Reader) Next() (Row, error) {
 			return row, fmt.Errorf("line %d: column %d has the value %.60q, but no name on line %d; name it, or use --header-line and --columns",
 				row.Line, i+1, cell, r.HeaderLine)
 		}
-		if r.spaced && i > 0 {
+		if r.spaced && i > 0 && !row.isQuoted(i) {
 			row.Cells[i] = strings.TrimLeft(cell, " ")
 		}
 	}

@@ -280,3 +280,27 @@ func TestEachFormatOfSchemaTypesItsColumns(t *testing.T) {
 	}
 	expect(t, "a column too many", convert("id,tax\n1,2\n", Options{}, avro, Notation{}), `error: the schema has no field for the column "tax"`)
 }
+
+func TestQuotedCellIsText(t *testing.T) {
+	s := parse(t, schema.Avro, `{"type":"record","name":"r","fields":[{"name":"id","type":"int"},{"name":"s","type":["null","string"]},
+		{"name":"n","type":["null","long"]},{"name":"e","type":["null",{"type":"enum","name":"e","symbols":["A"]}]}]}`)
+	for _, c := range []struct {
+		row  string
+		null *string
+		want string
+	}{
+		{`1,,,`, nil, "null"},
+		{`1,"",,`, nil, `""`},
+		{`1,"",,`, new(""), `""`},
+		{`"1","","",""`, nil, `""`},
+		{`"1","","",""`, new(`""`), "null"},
+		{`1,NULL,NULL,NULL`, new("NULL"), "null"},
+		{`"1","NULL","NULL","NULL"`, new("NULL"), `"NULL"`},
+		{`"1","NULL","NULL","NULL"`, new(`"NULL"`), "null"},
+	} {
+		got := convert("id,s,n,e\n"+c.row, Options{}, s, Notation{Null: c.null})
+		expect(t, c.row, got, `{"id":1,"s":`+c.want+`,"n":null,"e":null}`)
+	}
+	const spaced = "a, b\nx, \" y\"\n"
+	expect(t, spaced, convert(spaced, Options{}, nil, Notation{}), `{"a":"x","b":" y"}`)
+}

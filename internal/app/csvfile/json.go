@@ -17,7 +17,25 @@ type Notation struct {
 	DecimalMark byte   // '.' or ','
 	DateOrder   string // "dmy" or "mdy"
 	Zone        *time.Location
-	Null        *string // the text of a null; if it is nil, an empty cell is null where the schema allows that
+	// Null is the text of a null. If it is nil, an empty cell is null where the schema allows that. In a field that takes
+	// text, a quoted cell is text, unless Null is in quotes too.
+	Null *string
+}
+
+// IsNull reports whether a cell is n.Null, rather than text.
+func (n Notation) IsNull(row Row, column int) bool {
+	return n.isNull(row.Cells[column], row.isQuoted(column))
+}
+
+func (n Notation) isNull(cell string, quoted bool) bool {
+	if n.Null == nil {
+		return false
+	}
+	null := *n.Null
+	if len(null) >= 2 && null[0] == '"' && null[len(null)-1] == '"' {
+		return cell == null[1:len(null)-1]
+	}
+	return cell == null && !quoted
 }
 
 // Encoder turns some columns of each row into JSON.
@@ -73,6 +91,7 @@ func list(names []string) string { return fmt.Sprintf("%.40q", names[:min(len(na
 
 // KeyEncoder returns an encoder for some columns. Without a shape, all cells are text.
 func (r *Reader) KeyEncoder(columns []int, shape *schema.Shape, n Notation) (*Encoder, error) {
+	n.Null = nil // callers refuse a row without a key
 	if shape == nil || shape.Kinds == schema.KindNested {
 		return r.encoder(columns, nil, shape, n)
 	} else if len(columns) > 1 {
@@ -137,12 +156,11 @@ func (e *Encoder) Encode(row Row) (out []byte, err error) {
 	out = append(make([]byte, 0, size), '{')
 	for i := range e.fields {
 		f := &e.fields[i]
-		cell := row.Cells[f.column]
 		if len(out) > 1 {
 			out = append(out, ',')
 		}
 		before := len(out)
-		out, err = e.cells.appendValue(append(out, f.prefix...), cell, &f.Shape, row.Line)
+		out, err = e.cells.appendValue(append(out, f.prefix...), row, f.column, &f.Shape)
 		if err == errOmit {
 			out = out[:max(1, before-1)]
 		} else if err != nil {

@@ -25,6 +25,7 @@ type splitter struct {
 	start   int    // the line of the current row
 	size    int    // the bytes of the current row so far
 	cell    []byte
+	quoted  bool // the cell was in quotes
 }
 
 // quotingError means that the text is not CSV with this separator. With another one, it may be.
@@ -69,6 +70,9 @@ func (s *splitter) next() (Row, error) {
 		if s.legacy && bytes.ContainsRune(s.cell, utf8.RuneError) {
 			return row, fmt.Errorf("line %d has bytes that --encoding does not define; choose another encoding", s.line)
 		}
+		if s.quoted {
+			row.quoted = append(row.quoted, len(row.Cells))
+		}
 		row.Cells = append(row.Cells, string(s.cell))
 		if err == io.EOF {
 			return row, nil
@@ -81,7 +85,7 @@ func (s *splitter) next() (Row, error) {
 
 // readCell reads a cell into s.cell, and returns the byte that ends it.
 func (s *splitter) readCell() (end byte, err error) {
-	s.cell = s.cell[:0]
+	s.cell, s.quoted = s.cell[:0], false
 	for onlySpaces := true; ; {
 		c, err := s.read()
 		switch {
@@ -98,7 +102,7 @@ func (s *splitter) endsCell(c byte) bool { return c == s.separator || c == '\n' 
 
 // readQuoted is like readCell, after the opening quote.
 func (s *splitter) readQuoted() (end byte, err error) {
-	s.cell = s.cell[:0]
+	s.cell, s.quoted = s.cell[:0], true
 	opened := s.line
 	for {
 		c, err := s.read()

@@ -22,6 +22,7 @@ const (
 	KindLocalTime // a date and a time without a time zone
 	KindInstant   // a date and a time with a time zone
 	KindNested    // an array or an object
+	KindSymbol    // beside KindText: the text is never empty, such as an enum's or a UUID's
 )
 
 // Shape says what a value accepts, for callers that make JSON from untyped text. It does not have all constraints:
@@ -94,7 +95,7 @@ func (t *avroType) kinds() (kinds Kinds) {
 		case strings.HasSuffix(l.Name, "decimal"):
 			return KindNumber
 		case !l.Unit.IsTime():
-			return KindText
+			return KindText | KindSymbol
 		case l.Unit == Days:
 			return KindDate
 		case l.Unit.clock:
@@ -113,8 +114,10 @@ func (t *avroType) kinds() (kinds Kinds) {
 		return KindInteger
 	case "float", "double":
 		return KindNumber
-	case "string", "bytes", "fixed", "enum":
+	case "string", "bytes":
 		return KindText
+	case "fixed", "enum":
+		return KindText | KindSymbol
 	case "union":
 		for _, branch := range t.types {
 			kinds |= branch.kinds()
@@ -157,6 +160,9 @@ func (n *jsonNode) kinds(known map[*jsonNode]Kinds) Kinds {
 	case "enum":
 		for _, item := range n.value.items {
 			kinds |= item.kinds()
+		}
+		if !slices.ContainsFunc(n.value.items, func(item *value) bool { return item.kind == text && item.text == "" }) {
+			kinds |= KindSymbol
 		}
 	case "ref", "anyOf", "oneOf":
 		for _, part := range n.parts {
@@ -256,8 +262,10 @@ func protobufKinds(field protoreflect.FieldDescriptor) Kinds {
 		return KindBoolean
 	case protoreflect.FloatKind, protoreflect.DoubleKind:
 		return KindNumber
-	case protoreflect.StringKind, protoreflect.BytesKind, protoreflect.EnumKind:
+	case protoreflect.StringKind, protoreflect.BytesKind:
 		return KindText
+	case protoreflect.EnumKind:
+		return KindText | KindSymbol
 	case protoreflect.MessageKind, protoreflect.GroupKind:
 		return messageKinds(field.Message())
 	}
@@ -275,7 +283,7 @@ func messageKinds(m protoreflect.MessageDescriptor) Kinds {
 	case TimestampMessage:
 		return KindInstant
 	case "google.protobuf.Duration":
-		return KindText
+		return KindText | KindSymbol
 	}
 	if isWrapperMessage(m) {
 		return protobufKinds(m.Fields().Get(0))

@@ -211,8 +211,8 @@ func (e *schemaEncoder) shape() *schema.Shape {
 func (s *csvSource) fill(r *kgo.Record, row csvfile.Row) (err error) {
 	r.Partition = -1
 	for _, column := range s.keyColumns {
-		cell, null := row.Cells[column], s.o.csv.notation.Null
-		if strings.TrimSpace(cell) == "" || null != nil && cell == *null {
+		cell := row.Cells[column]
+		if strings.TrimSpace(cell) == "" || s.o.csv.notation.IsNull(row, column) {
 			return fmt.Errorf("the key column %q has no value", s.table.Columns[column])
 		}
 		r.Key = []byte(cell)
