@@ -44,7 +44,8 @@ func (q *statement) alter(ctx context.Context, s tokens) error {
 	if ignores {
 		q.mode &^= strictModes
 	}
-	if ignores && s.has("UNIQUE", "PRIMARY", "CHECK") {
+	// IGNORE drops the rows that break a constraint, that fit no partition, or that become duplicates as a column changes.
+	if ignores && s.has("UNIQUE", "PRIMARY", "CHECK", "FOREIGN", "PARTITION", "MODIFY", "CHANGE", "CONVERT") {
 		if err := q.fill(ctx, name, "ALTER IGNORE TABLE may have deleted rows"); err != nil {
 			return err
 		}

@@ -29,11 +29,15 @@ var (
 func TestTablesChange(t *testing.T) {
 	onBoth(t, func(t *testing.T, server *connecttest.MariaDB) {
 		server.Run("SET GLOBAL innodb_flush_log_at_trx_commit = 0, GLOBAL sync_binlog = 0, GLOBAL lock_wait_timeout = 30")
-		for name, test := range map[string]func(scene){
+		scenes := map[string]func(scene){
 			"statements": statements, "late_records": lateRecords, "new_tables": newTables, "earlier_release": earlierRelease,
 			"lost_masks": lostMasks, "documents": documents, "transactions": transactions, "purged": purged,
-			"declarations": declarations,
-		} {
+			"declarations": declarations, "changed_masks": changedMasks,
+		}
+		if strings.HasSuffix(t.Name(), "MySQL") {
+			scenes["tagged_gtids"] = taggedGTIDs
+		}
+		for name, test := range scenes {
 			t.Run(name, func(t *testing.T) {
 				server.Run("CREATE DATABASE " + name + " CHARACTER SET utf8mb4")
 				test(scene{t, server, name})
@@ -155,6 +159,9 @@ var mariadbChanges = []change{
 	{"ALTER TABLE @ NOWAIT ADD COLUMN IF NOT EXISTS v int NOT NULL, DROP IF EXISTS z, CHANGE IF EXISTS y x int, ADD SYSTEM VERSIONING", ""},
 	{"CREATE OR REPLACE TABLE @ (id int PRIMARY KEY)", "@: replaced"},
 	{"SET STATEMENT lock_wait_timeout = 9 FOR ALTER IGNORE TABLE @ ADD UNIQUE (n)", "@: may have deleted rows"},
+	{"ALTER IGNORE TABLE @ PARTITION BY LIST (id) (PARTITION a VALUES IN (1))", "@: may have deleted rows"},
+	{"ALTER IGNORE TABLE @ MODIFY v varchar(9) COLLATE utf8mb4_unicode_ci", "@: may have deleted rows"},
+	{"ALTER IGNORE TABLE @ ADD w int, ADD KEY (n)", ""},
 	{partitioned + "ALTER TABLE @ CONVERT PARTITION a TO TABLE @a", "@: rows moved, @a: rows moved"},
 	{mixed + "CREATE TABLE @a SELECT 1 n", "@a: binlog_format"},
 	{"SELECT 9 INTO OUTFILE '@'; SET binlog_format = STATEMENT; LOAD DATA INFILE '@' INTO TABLE @ (id)", "@: binlog_format"},

@@ -47,8 +47,7 @@ func (s *stream) handle(ctx context.Context, event []byte) error {
 			err = s.begin(start, e)
 		}
 	case *replication.GtidTaggedLogEvent:
-		s.gtids = nil // the library does not support tagged GTIDs, so a restart must use the file position
-		err = s.begin(start, nil)
+		err = s.begin(start, taggedEvent{e})
 	case *replication.TableMapEvent:
 		err = s.describe(ctx, e, event)
 	case *replication.QueryEvent:
@@ -192,8 +191,8 @@ func (s *stream) advance(file string, at int64) {
 			for domain, last := range s.gtid.(*mysql.MariadbGTIDSet).Sets {
 				set.Sets[domain] = last
 			}
-		case *mysql.MysqlGTIDSet:
-			_ = set.Add(*s.gtid.(*mysql.MysqlGTIDSet))
+		case *taggedSet:
+			set.add(s.gtid)
 		}
 		s.now.gtids = s.gtids.String()
 	}

@@ -29,6 +29,8 @@ type knownTable struct {
 	Key      []string      `json:"key,omitempty"`     // of the records
 	ReadAt   debezium.Mark `json:"read_at,omitzero"`  // the end of the log when the catalog gave the description
 
+	Treatments debezium.Treatments `json:"treatments"`
+
 	Filled     bool `json:"filled,omitempty"`     // the table has had rows
 	Created    bool `json:"created,omitempty"`    // the stream has seen all of its life
 	Unfollowed bool `json:"unfollowed,omitempty"` // the filter has excluded it since
@@ -138,8 +140,13 @@ func (h *history) take() []connect.SourceRecord {
 // put stores a description.
 func (h *history) put(name tableName, t knownTable) {
 	t.Database, t.Key = name.database, h.keyOf(name, t)
+	t.Treatments = h.treatments(name, t)
 	h.Set(name.String(), t)
 	delete(h.strangers, name)
+}
+
+func (h *history) treatments(name tableName, t knownTable) debezium.Treatments {
+	return h.source.changes.Treatments(h.source.filter, name.database, name.name, namesOf(t.Columns), nil)
 }
 
 // keyOf returns the columns of the records' key.
@@ -216,9 +223,15 @@ func (h *history) resume(ctx context.Context) (err error) {
 	}
 	for _, key := range h.Tables() {
 		t, _ := h.Get(key)
-		if !h.source.follows(t.Database, strings.TrimPrefix(key, t.Database+".")) {
+		name := tableName{t.Database, strings.TrimPrefix(key, t.Database+".")}
+		if !h.source.follows(name.database, name.name) {
 			t.Unfollowed = true
 		}
+		treatments := h.treatments(name, t)
+		if reason, rebuild := treatments.Since(t.Treatments, namesOf(t.Columns), t.Key); reason != "" && t.Filled && !t.Unfollowed {
+			h.report(host.Mismatch{Table: key, Reason: reason, Rebuild: rebuild, Event: fmt.Sprint(eventAt(h.startedAt), treatments)})
+		}
+		t.Treatments = treatments
 		if h.startedAt.Before(t.ReadAt) { // it is a place in the log of another server
 			t.ReadAt = debezium.Mark{}
 		}

@@ -49,6 +49,9 @@ func plugin(class, name string) *connect.Plugin {
 			file("database.ssl.keystore", "A PEM, PKCS#12 or JKS file with the connector's certificate and its key."),
 			{Name: "database.ssl.keystore.password", Type: connect.PasswordOption, Group: database, Doc: "The password of database.ssl.keystore."},
 			{Name: "snapshot.mode", Default: "initial", Allowed: []string{"initial", "always", "initial_only", "no_data", "when_needed"}, Group: database, Doc: "When to copy existing rows: at the first start (initial), at each start (always), once, without following changes afterwards (initial_only), never (no_data), or at the first start and when the database has deleted changes that the connector still needs (when_needed)."},
+			{Name: incompleteOption, Default: "fail", Check: debezium.OneOf("fail", "ignore"), Group: database,
+				Doc: "Whether a new connector fails, and a running one reports its tables, if the server leaves replicated changes or " +
+					"followed databases out of its binary log (fail), or not (ignore). Debezium lacks this option."},
 			{Name: "bigint.unsigned.handling.mode", Check: debezium.OneOf("long", "precise"), Group: database, Doc: "How to represent BIGINT UNSIGNED. With \"long\", values of 2^63 and above become negative. If it is not set, they are errors."},
 		}, debezium.Options("database", "shop.orders")...),
 	}
@@ -62,6 +65,7 @@ type source struct {
 	batch    *debezium.Batch
 	catalog  *catalog
 	history  *history
+	coverage *coverage
 	logger   *slog.Logger
 	snapshot *snapshot // nil once the snapshot is complete
 	stream   *stream   // nil during the snapshot
@@ -105,6 +109,12 @@ func (s *source) connect(ctx context.Context, position place) error {
 		return err
 	}
 	mode := s.config["snapshot.mode"]
+	s.coverage = &coverage{source: s}
+	if position.file == "" && mode != "initial_only" {
+		if err := s.coverage.check(ctx); err != nil {
+			return err
+		}
+	}
 	switch {
 	case position.file != "" && mode == "initial_only":
 		return nil

@@ -20,6 +20,10 @@ type place struct {
 	server uint32 // the server that executed the transaction
 }
 
+// taggedField replaces the field "gtids" if the set has tags. Earlier releases carry such a set along in "gtids" without advancing
+// it, so there it may be older than the file position.
+const taggedField = "tagged_gtids"
+
 // placeOf parses a source offset written by this connector or by Debezium. It returns the zero place if a snapshot is
 // needed.
 func placeOf(position map[string]any) (p place) {
@@ -28,14 +32,18 @@ func placeOf(position map[string]any) (p place) {
 		return p
 	}
 	p.file, _ = position["file"].(string)
-	p.gtids, _ = position["gtids"].(string)
+	if p.gtids, _ = position["gtids"].(string); p.gtids == "" || hasTags(p.gtids) {
+		p.gtids, _ = position[taggedField].(string)
+	}
 	p.begin, p.events, p.rows, p.second, p.server = number("pos"), number("event"), number("row"), number("ts_sec"), uint32(number("server_id"))
 	return p
 }
 
 func (p place) position() map[string]any {
 	position := map[string]any{"file": p.file, "pos": p.begin, "ts_sec": p.second, "server_id": int64(p.server)}
-	if p.gtids != "" {
+	if hasTags(p.gtids) {
+		position[taggedField] = p.gtids
+	} else if p.gtids != "" {
 		position["gtids"] = p.gtids
 	}
 	if p.events > 0 {

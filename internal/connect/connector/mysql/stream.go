@@ -68,11 +68,11 @@ func (s *source) follow(from place) error {
 	}
 	s.stream = n
 	if from.gtids != "" {
-		if n.gtids, err = mysql.ParseGTIDSet(flavor, from.gtids); err == nil {
+		if n.gtids, err = parseGTIDs(flavor, from.gtids); err == nil {
 			n.events, err = n.syncer.StartSyncGTID(n.gtids.Clone())
 			return err
 		}
-		n.gtids = nil // tagged GTIDs, which the library does not support
+		n.gtids, n.now.gtids, n.reached.gtids = nil, "", "" // a set that does not advance must not be stored again
 	}
 	if from.begin > math.MaxUint32 {
 		return fmt.Errorf("the binary log %s is larger than 4 GiB, and the protocol cannot address positions beyond that; enable GTIDs on the server", from.file)
@@ -94,6 +94,9 @@ func (s *stream) read(ctx context.Context) ([]connect.SourceRecord, error) {
 	for !batch.Full() {
 		wait := time.Millisecond // if there are records, wait only for those that follow immediately
 		if len(batch.Records) == 0 {
+			if err := s.source.coverage.watch(ctx); err != nil {
+				return nil, err
+			}
 			if beat := changes.Heartbeat(s.reached.position()); beat != nil {
 				s.source.runHeartbeatQuery(ctx)
 				batch.Add(0, beat...)
