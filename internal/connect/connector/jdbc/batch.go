@@ -44,7 +44,9 @@ func (b *batch) add(values *values, r *row) error {
 	for i, column := range b.columns {
 		c := &r.columns[b.cells[i]]
 		var err error
-		if converted[i], err = values.convert(c.schema, c.value, column); err != nil {
+		values.inKey = i < b.keys
+		converted[i], err = values.convert(c.schema, c.value, column)
+		if values.inKey = false; err != nil {
 			return fmt.Errorf("field %s: %w", c.name, err)
 		}
 	}

@@ -40,7 +40,9 @@ const (
 	decimalKind      // an exact number
 	affineKind       // SQLite stores text that looks like a number as an integer or a floating-point number
 	moneyKind
+	integerKind
 	singleKind // a 32-bit floating-point number
+	doubleKind
 	dateKind
 	clockKind // a time of day
 	localKind // a timestamp without a time zone

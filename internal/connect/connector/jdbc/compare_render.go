@@ -14,7 +14,8 @@ import (
 // rendering is a record on its way through the database.
 type rendering struct {
 	result *debezium.StoredRow
-	params []any // for the columns that the table has
+	params []any  // for the columns that the table has
+	cells  []cell // for each field
 }
 
 func (t *comparedTable) Render(ctx context.Context, records []*connect.Record) ([]debezium.StoredRow, error) {
@@ -30,6 +31,9 @@ func (t *comparedTable) Render(ctx context.Context, records []*connect.Record) (
 		if err := t.spell(ctx, all); err != nil {
 			return nil, err
 		}
+		for _, r := range all {
+			t.markChanged(r)
+		}
 	}
 	for i := range results {
 		if results[i].Deleted {
@@ -42,7 +46,7 @@ func (t *comparedTable) Render(ctx context.Context, records []*connect.Record) (
 // convert returns the parameters for a row, and marks the values that the database will not see.
 func (t *comparedTable) convert(r *row, result *debezium.StoredRow) rendering {
 	*result = debezium.StoredRow{Values: make([]debezium.StoredValue, len(t.fields)), Deleted: r.deleted}
-	converted := rendering{result: result}
+	converted := rendering{result: result, params: make([]any, 0, len(t.present)), cells: make([]cell, len(t.fields))}
 	for i, name := range t.fields {
 		var f cell
 		if i < len(r.columns) && r.columns[i].name == name {
@@ -50,6 +54,7 @@ func (t *comparedTable) convert(r *row, result *debezium.StoredRow) rendering {
 		} else if at := slices.IndexFunc(r.columns, func(c cell) bool { return c.name == name }); at >= 0 {
 			f = r.columns[at]
 		}
+		converted.cells[i] = f
 		value, c := &result.Values[i], t.columns[i]
 		var param any
 		var err error
@@ -70,6 +75,16 @@ func (t *comparedTable) convert(r *row, result *debezium.StoredRow) rendering {
 		}
 	}
 	return converted
+}
+
+// markChanged marks the values of a row that the database has taken, but has not kept.
+func (t *comparedTable) markChanged(r rendering) {
+	for i, f := range r.cells {
+		value := &r.result.Values[i]
+		if t.columns[i] != nil && !value.Unsent && !value.Unwritable && !t.sink.values.survives(f, t.columns[i], *value) {
+			*value = debezium.StoredValue{Text: convert.FormatText(f.schema, f.value), Unwritable: true}
+		}
+	}
 }
 
 // spell fills in the database's text for the parameters. If the database refuses a value, spell bisects the rows to find it.

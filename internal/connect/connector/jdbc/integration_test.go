@@ -12,6 +12,7 @@ import (
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/internal/connect/connector/jdbc"
+	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/connect/testkit/connecttest"
 	"github.com/gregorhq/gregor/internal/connect/testkit/workertest"
 )
@@ -28,6 +29,7 @@ func TestPostgreSQL(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) { test(t, s) })
 	}
+	t.Run("losses", func(t *testing.T) { testPostgresLosses(t, s) })
 	t.Run("settings", func(t *testing.T) { testPostgresSettings(t, p) })
 	t.Run("no encoding", func(t *testing.T) { testNoEncoding(t, p) })
 	t.Run("commit order", func(t *testing.T) { testCommitOrder(t, p) })
@@ -68,8 +70,39 @@ func TestMySQL(t *testing.T) {
 	t.Run("drops", func(t *testing.T) { testDrops(t, s) })
 	t.Run("truncation", func(t *testing.T) { testTruncation(t, s) })
 	t.Run("foreign keys", func(t *testing.T) { testForeignKeys(t, s) })
+	t.Run("losses", func(t *testing.T) { testMySQLLosses(t, s) })
 	t.Run("hidden columns", func(t *testing.T) { testHiddenColumns(t, s) })
 	t.Run("required key", func(t *testing.T) { testRequiredPrimaryKey(t, s) })
+}
+
+func testPostgresLosses(t *testing.T, s system) {
+	zonedTime, document := debezium.Named(connect.TypeString, "time.ZonedTime"), debezium.Named(connect.TypeString, "data.Json")
+	testLosses(t, s,
+		decimalFor("real", "1234567.89", "lost"),
+		decimalFor("real", "0.1", "kept"),
+		pairing{"time", zonedTime, "12:00:00+02:00", "lost"},
+		pairing{"timetz", zonedTime, "12:00:00+02:00", "kept"},
+		pairing{"time", connect.TimestampSchema(), time.UnixMilli(1700000000123), "lost"},
+		pairing{"jsonb", document, `{"b": 1e2, "a": 12345678901234567890.123456789}`, "kept"},
+		pairing{"jsonb", document, `{"a": 1, "a": 2}`, "changed"},
+		pairing{"real[]", &connect.Schema{Type: connect.TypeArray, Items: of(connect.TypeInt32)}, []any{int32(16777217)}, "lost"},
+		textFor("timestamp", "2024-02-29T12:00:00+02:00", "lost"),
+		textFor("timestamp", "2024-02-29T12:00:00Z", "kept"),
+		textFor("date", "2024-02-29 12:00:00", "lost"),
+		textFor("varchar(3)", "abc  ", "changed"),
+		textFor("name", strings.Repeat("x", 64), "changed"),
+		textFor("tstzrange", `["2026-10-25 02:30:00+02",)`, "kept"))
+}
+
+func testMySQLLosses(t *testing.T, s system) {
+	document := debezium.Named(connect.TypeString, "data.Json")
+	testLosses(t, s,
+		decimalFor("float", "1234567.89", "lost"),
+		pairing{"json", document, `{"n": 12345678901234567890.123456789}`, "lost"},
+		pairing{"json", document, `{"b": 18446744073709551615, "a": [0.10, "12345678901234567890.123456789"]}`, "kept"},
+		pairing{"year", of(connect.TypeInt32), int32(42), "changed"},
+		pairing{"binary(3)", of(connect.TypeBytes), []byte{1}, "changed"},
+		textFor("enum('a')", "A", "changed"))
 }
 
 func postgresOf(p *connecttest.Postgres) system {

@@ -97,7 +97,7 @@ func (d *postgres) columns(ctx context.Context, db querier, t table) ([]column, 
 			c.digits = ((c.modifier-4)&0x7ff ^ 1024) - 1024 // the scale has 11 bits, with a sign
 		case c.kind == moneyKind:
 			c.digits = 2
-		case c.kind == clockKind || c.kind == localKind || c.kind == zonedKind || c.kind == intervalKind:
+		case c.kind == clockKind || c.kind == localKind || c.kind == zonedKind || c.kind == intervalKind || c.dataType == "timetz":
 			c.digits = min(c.modifier&0xffff, 6)
 		}
 	}
@@ -114,6 +114,7 @@ func (*postgres) tables(ctx context.Context, db querier, schema string) ([]liste
 var postgresKinds = map[string]kind{
 	"numeric": decimalKind, "money": moneyKind, "float4": singleKind, "date": dateKind, "time": clockKind, "timestamp": localKind, "timestamptz": zonedKind,
 	"interval": intervalKind, "json": jsonKind, "jsonb": jsonKind, "hstore": hstoreKind, "bit": bitsKind, "varbit": bitsKind,
+	"int2": integerKind, "int4": integerKind, "int8": integerKind, "float8": doubleKind,
 	"point": pointKind, "geometry": geometryKind, "geography": geometryKind,
 }
 

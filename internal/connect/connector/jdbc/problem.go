@@ -63,6 +63,7 @@ func alterationHint(err error) string {
 // postgresProblems classifies SQLSTATE codes, and classes of them. A code takes precedence over its class.
 var postgresProblems = map[string]problem{
 	"08":    temporary, // connections
+	"2200H": temporary, // a sequence is used up
 	"25006": temporary, // the server is read-only, as during a failover
 	"25P03": temporary, // idle_in_transaction_session_timeout
 	"25P04": temporary, // transaction_timeout
@@ -86,6 +87,10 @@ var postgresProblems = map[string]problem{
 	"P0":    badRecord, // a trigger has raised an exception
 }
 
+// serverLimits are the functions of PostgreSQL that report limits which no row has caused: it has run out of transaction ids
+// until the next VACUUM, or a table has its largest size.
+var serverLimits = []string{"GetNewTransactionId", "GetNewMultiXactId", "mdextend", "mdzeroextend", "ExtendBufferedRelShared"}
+
 func (*postgres) classify(err error) problem {
 	var refused *pgconn.PgError
 	if !errors.As(err, &refused) {
@@ -99,6 +104,8 @@ func (*postgres) classify(err error) problem {
 		return badRecord // a syntax error that is not in a statement, but in a value such as a tsquery
 	case refused.Code == "42501" && refused.Routine == "ExecWithCheckOptions":
 		return badRecord // row-level security
+	case refused.Code == "54000" && slices.Contains(serverLimits, refused.Routine):
+		return temporary
 	}
 	if p, ok := postgresProblems[refused.Code]; ok {
 		return p

@@ -71,6 +71,7 @@ type sink struct {
 
 	changeTopics map[string]bool            // the topics that have had change records
 	seen         map[string]map[string]bool // by table: the folded names of all columns that it has had while the task ran
+	shared       sharedTables
 
 	// After an error, Put receives the same records again, so the sink remembers which of them it has already handled.
 	done     int              // how many records have been written or rejected
@@ -89,7 +90,7 @@ func newSink(ctx context.Context, config connect.Config) (connect.Sink, error) {
 		upsert:  insertMode == "upsert", update: insertMode == "update", size: config.Int("batch.size"),
 		unsent: debezium.Placeholder(config["unavailable.value.placeholder"]), host: host.Of(ctx),
 		known: map[string]*target{}, tables: map[string]string{}, rejected: connect.Rejected{},
-		changeTopics: map[string]bool{}, seen: map[string]map[string]bool{},
+		changeTopics: map[string]bool{}, seen: map[string]map[string]bool{}, shared: sharedTables{topics: map[string]string{}},
 	}
 	if s.keyMode == "kafka" && len(s.keys) == 0 {
 		s.keys = kafkaFields
@@ -113,6 +114,7 @@ func newSink(ctx context.Context, config connect.Config) (connect.Sink, error) {
 func (s *sink) Close() error { return s.db.Close() }
 
 func (s *sink) Put(ctx context.Context, records []*connect.Record) error {
+	s.warnOfSharedTables(records)
 	for from := 0; from < len(records); from += s.size {
 		to := min(from+s.size, len(records))
 		err := s.put(ctx, records, from, to)

@@ -83,6 +83,8 @@ func (sqlite) kindOf(dataType string) kind {
 		return clockKind
 	case "numeric", "decimal", "integer", "int", "bigint":
 		return affineKind
+	case "real", "float", "double", "double precision":
+		return doubleKind
 	case "json", "jsonb":
 		return jsonKind
 	}

@@ -25,14 +25,21 @@ type values struct {
 	record   *connect.Record // the record that the values are from
 	objects  convert.Plain
 	keepNull bool // null stays null in optional fields that have a default
+	inKey    bool // the value is part of the record's key
+}
+
+// orDefault returns the value that a field stands for.
+func (v *values) orDefault(schema *connect.Schema, value any) any {
+	if value == nil && schema != nil && !(v.keepNull && schema.Optional) {
+		return schema.Default
+	}
+	return value
 }
 
 // convert converts a value for a column. A list becomes a PostgreSQL array literal if the column has an array type, and
 // JSON otherwise.
 func (v *values) convert(schema *connect.Schema, value any, c *column) (any, error) {
-	if value == nil && schema != nil && !(v.keepNull && schema.Optional) {
-		value = schema.Default
-	}
+	value = v.orDefault(schema, value)
 	if c.delimiter == "" {
 		return v.scalar(schema, value, c)
 	}
@@ -59,7 +66,7 @@ func (v *values) scalar(schema *connect.Schema, value any, c *column) (any, erro
 		}
 		return v.text(x, c)
 	case int64:
-		if c.kind == otherKind {
+		if c.kind == otherKind || c.kind == integerKind {
 			return value, nil
 		}
 		return v.integer(x, c)
@@ -91,6 +98,9 @@ func (v *values) scalar(schema *connect.Schema, value any, c *column) (any, erro
 	text, err := v.objects.Encode(schema, value)
 	if err == nil && c.kind == hstoreKind {
 		return v.text(string(text), c)
+	}
+	if err == nil && c.kind == jsonKind {
+		err = v.checkDocument(string(text), c)
 	}
 	return string(text), err
 }
@@ -138,7 +148,7 @@ func (v *values) logical(schema *connect.Schema, value any, c *column) (any, err
 
 var (
 	errTimeOfDay    = errors.New("the column holds only the date of the timestamp")
-	errRepeatedTime = errors.New("the column has no time zone, and the clocks of db.timezone show this time twice")
+	errRepeatedTime = errors.New("the column has no time zone, and the clocks of db.timezone show this time twice, unlike those of UTC")
 	errNoType       = errors.New("the converter has dropped the type of this change record's value; use a converter with schemas, and set connect.meta.data=true for Protobuf")
 )
 
@@ -150,13 +160,18 @@ func (v *values) moment(schema *connect.Schema, t time.Time, c *column) (any, er
 	wall := t.UTC()
 	if v.db.zone != time.UTC && !debezium.Zoneless(schema) {
 		if wall = wallClock(t, v.db.zone); !inZone(wall, v.db.zone).Equal(t) {
-			if err := v.db.rounds(c, errRepeatedTime); err != nil {
+			if err := v.loses(c, errRepeatedTime); err != nil {
 				return nil, err
 			}
 		}
 	}
 	if c.kind == dateKind && !wall.Truncate(24*time.Hour).Equal(wall) {
-		if err := v.db.rounds(c, errTimeOfDay); err != nil {
+		if err := v.loses(c, errTimeOfDay); err != nil {
+			return nil, err
+		}
+	}
+	if c.kind == clockKind && v.db.name() != sqliteName {
+		if err := v.loses(c, errOnlyTime); err != nil {
 			return nil, err
 		}
 	}
@@ -168,6 +183,14 @@ func (v *values) text(s string, c *column) (any, error) {
 	switch {
 	case c.kind == jsonKind && !json.Valid([]byte(s)):
 		return nil, fmt.Errorf("the column has type %s, but the string is not valid JSON", c.dataType)
+	case c.kind == jsonKind:
+		return s, v.checkDocument(s, c)
+	case c.holdsNumbers():
+		return s, v.checkNumber(s, c)
+	case c.kind == dateKind || c.kind == clockKind || c.kind == localKind:
+		if err := v.checkReading(s, c); err != nil {
+			return nil, err
+		}
 	case c.kind == hstoreKind && strings.HasPrefix(s, "{") && json.Valid([]byte(s)):
 		return hstore(s)
 	case c.kind == zonedKind && v.db.name() == mysqlName: // the session is not in db.timezone, and takes no offset
@@ -187,7 +210,7 @@ func (v *values) rounded(text string, c *column) (any, error) {
 	if c.digits == anyDigits || fractionDigits(text) <= c.digits {
 		return text, nil
 	}
-	return text, v.db.rounds(c, fmt.Errorf("the column keeps only %d digits after the decimal point", c.digits))
+	return text, v.losesDigits(c)
 }
 
 // fractionDigits returns how many digits a number or time needs after the decimal point. The result is negative for a
@@ -217,6 +240,8 @@ func (v *values) integer(n int64, c *column) (any, error) {
 	switch c.kind {
 	case textKind, decimalKind:
 		return v.rounded(strconv.FormatInt(n, 10), c)
+	case singleKind, doubleKind:
+		return n, v.checkInteger(n, c)
 	case dateKind, clockKind, localKind, zonedKind, intervalKind:
 		if hasHeader(v.record, "__debezium.") { // the database would read the number in another unit
 			return nil, errNoType
@@ -240,7 +265,7 @@ func (v *values) checkFloat(f float64, size int, c *column) error {
 	}
 	if single := float64(float32(f)); c.kind == singleKind && single != f && !math.IsInf(single, 0) {
 		if shortest, _ := strconv.ParseFloat(strconv.FormatFloat(single, 'g', -1, 32), 64); shortest != f {
-			return v.db.rounds(c, errSingle)
+			return v.loses(c, errSingle)
 		}
 	}
 	return nil
@@ -253,12 +278,7 @@ var (
 
 func (v *values) decimal(d connect.Decimal, c *column) (any, error) {
 	text, _ := debezium.Text(anyDecimal, d)
-	if c.kind == affineKind && len(strings.Trim(strings.Replace(text, ".", "", 1), "-0")) > sqliteDigits {
-		if _, err := strconv.ParseInt(text, 10, 64); err != nil {
-			return text, v.db.rounds(c, errSQLiteReal)
-		}
-	}
-	return v.rounded(text, c)
+	return v.text(text, c)
 }
 
 func (v *values) bytes(b []byte, c *column) (any, error) {
@@ -301,7 +321,7 @@ func (v *values) interval(micros int64, c *column) (any, error) {
 		}
 	}
 	if micros%unit != 0 {
-		if err := v.db.rounds(c, errors.New("the interval has smaller units than the column keeps")); err != nil {
+		if err := v.loses(c, errors.New("the interval has smaller units than the column keeps")); err != nil {
 			return nil, err
 		}
 	}
@@ -372,10 +392,7 @@ func (v *values) array(schema *connect.Schema, items []any, c *column) (string, 
 			}
 			continue
 		}
-		if item == nil && itemSchema != nil && !(v.keepNull && itemSchema.Optional) {
-			item = itemSchema.Default
-		}
-		value, err := v.scalar(itemSchema, item, c)
+		value, err := v.scalar(itemSchema, v.orDefault(itemSchema, item), c)
 		if err != nil {
 			return "", err
 		}

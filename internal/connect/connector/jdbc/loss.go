@@ -1,0 +1,139 @@
+package jdbc
+
+// The databases take many values that they cannot keep, and say nothing. These checks foresee that for precision.loss.
+// A verification does not rely on them; see compare_value.go.
+
+import (
+	"errors"
+	"fmt"
+	"math/bits"
+	"strconv"
+	"strings"
+)
+
+var (
+	errDouble   = errors.New("the column keeps only the 53 bits of a double-precision number")
+	errPadding  = errors.New("the column holds a number, so it drops the leading zeros, plus sign or spaces of the text")
+	errJSON     = errors.New("the column keeps only the 53 bits of a double-precision number for a number in the document")
+	errOffset   = errors.New("the column drops the offset from UTC")
+	errOnlyTime = errors.New("the column holds only the time of the timestamp")
+)
+
+// loses handles a value that its column cannot keep. In a key, that is always an error, because two rows could become one.
+func (v *values) loses(c *column, reason error) error {
+	if v.inKey || c.key {
+		return fmt.Errorf("%w, so rows with different keys could become one; give the column a type that holds the values, "+
+			"or convert the field with a transformation", reason)
+	}
+	return v.db.rounds(c, reason)
+}
+
+// floatBits returns the size of a floating-point column, or 0 for another one.
+func (c *column) floatBits() int {
+	switch c.kind {
+	case singleKind:
+		return 32
+	case doubleKind:
+		return 64
+	}
+	return 0
+}
+
+func (c *column) holdsNumbers() bool {
+	return c.kind == integerKind || c.kind == decimalKind || c.kind == affineKind || c.kind == moneyKind || c.floatBits() > 0
+}
+
+func (v *values) losesBits(c *column) error {
+	if c.kind == singleKind {
+		return v.loses(c, errSingle)
+	}
+	return v.loses(c, errDouble)
+}
+
+// checkInteger checks a whole number for a floating-point column.
+func (v *values) checkInteger(n int64, c *column) error {
+	size, kept := uint64(n), 53
+	if n < 0 {
+		size = -size
+	}
+	if c.kind == singleKind {
+		kept = 24
+	}
+	if bits.Len64(size)-bits.TrailingZeros64(size) > kept {
+		return v.losesBits(c)
+	}
+	return nil
+}
+
+// checkNumber checks text for a column that holds numbers. The database decides about text that is no number.
+func (v *values) checkNumber(text string, c *column) error {
+	n, ok := parseNumeral(text)
+	switch {
+	case !ok:
+		return nil
+	case n.padded:
+		return v.loses(c, errPadding)
+	case n.digits != "" && c.digits != anyDigits && -n.exponent > c.digits:
+		return v.losesDigits(c)
+	case c.floatBits() > 0 && !fitsFloat(text, n, c.floatBits()):
+		return v.losesBits(c)
+	case c.kind == affineKind && len(n.digits)-strings.Count(n.digits, ".") > sqliteDigits:
+		if _, err := strconv.ParseInt(text, 10, 64); err != nil {
+			return v.loses(c, errSQLiteReal)
+		}
+	}
+	return nil
+}
+
+func (v *values) losesDigits(c *column) error {
+	return v.loses(c, fmt.Errorf("the column keeps only %d digits after the decimal point", c.digits))
+}
+
+// fitsFloat reports whether a floating-point number with 32 or 64 bits keeps a number, of which n is the parsed text.
+func fitsFloat(text string, n numeral, size int) bool {
+	const safeExponent = 30
+	safeDigits := 15
+	if size == 32 {
+		safeDigits = 6
+	}
+	if len(n.digits) <= safeDigits && n.exponent > -safeExponent && n.exponent < safeExponent {
+		return true
+	}
+	f, err := strconv.ParseFloat(text, size)
+	return err == nil && n.isFloat(f, size)
+}
+
+// checkDocument checks valid JSON for a JSON column. MySQL has only 64-bit integers and floating-point numbers in those.
+func (v *values) checkDocument(document string, c *column) error {
+	if v.db.name() != mysqlName {
+		return nil
+	}
+	for text := range jsonNumbers(document) {
+		if n, _ := parseNumeral(text); !fitsFloat(text, n, 64) && !fitsInteger(text) {
+			return v.loses(c, errJSON)
+		}
+	}
+	return nil
+}
+
+func fitsInteger(text string) bool {
+	_, notSigned := strconv.ParseInt(text, 10, 64)
+	_, notUnsigned := strconv.ParseUint(text, 10, 64)
+	return notSigned == nil || notUnsigned == nil
+}
+
+// checkReading checks text for a column that holds a date, a time or a timestamp, without a time zone.
+func (v *values) checkReading(text string, c *column) error {
+	r, ok := parseReading(text)
+	switch {
+	case !ok || v.db.name() == sqliteName: // SQLite keeps the text
+		return nil
+	case c.kind == clockKind && r.hasDate:
+		return v.loses(c, errOnlyTime)
+	case c.kind == dateKind && (r.seconds != 0 || r.nanos != 0):
+		return v.loses(c, errTimeOfDay)
+	case r.hasOffset && v.db.name() == postgresName && !r.impliesOffset(v.db.zone): // MySQL converts or refuses it
+		return v.loses(c, errOffset)
+	}
+	return nil
+}
