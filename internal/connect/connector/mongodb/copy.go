@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"regexp"
+	"slices"
 	"strings"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -24,14 +25,23 @@ type copier struct {
 	position    map[string]any // nil after read has returned it
 	collections []collection   // the collections that the copier has not opened yet
 	cursor      *mongo.Cursor
+	keyFields   []string // of the cursor's collection
 }
 
 // collection is the name of a collection.
 type collection struct{ database, name string }
 
+func (c collection) String() string { return c.database + "." + c.name }
+
 // newCopier finds the collections to copy. The caller has opened the change stream, but has not read from it yet.
-func (s *source) newCopier(ctx context.Context) (*copier, error) {
+func (s *source) newCopier(ctx context.Context) (_ *copier, err error) {
 	c := &copier{source: s, position: map[string]any{"_id": s.position()["_id"], "copy": "true"}}
+	c.collections, err = s.existingCollections(ctx)
+	return c, err
+}
+
+// existingCollections returns the collections that a copy includes.
+func (s *source) existingCollections(ctx context.Context) (all []collection, _ error) {
 	expression, err := regexp.Compile(cmp.Or(s.config["startup.mode.copy.existing.namespace.regex"], s.config["copy.existing.namespace.regex"]))
 	if err != nil {
 		return nil, mistake{err}
@@ -52,15 +62,15 @@ func (s *source) newCopier(ctx context.Context) (*copier, error) {
 		}
 		for _, name := range names {
 			if !strings.HasPrefix(name, "system.") && expression.MatchString(database+"."+name) {
-				c.collections = append(c.collections, collection{database, name})
+				all = append(all, collection{database, name})
 			}
 		}
 	}
-	return c, nil
+	return all, nil
 }
 
 // pipeline returns the stages that turn documents into insert events, surrounded by the user's own stages.
-func (c collection) pipeline(config connect.Config) ([]bson.D, error) {
+func (c collection) pipeline(config connect.Config, keyFields []string) ([]bson.D, error) {
 	first, err := parsePipeline(cmp.Or(config["startup.mode.copy.existing.pipeline"], config["copy.existing.pipeline"]))
 	if err != nil {
 		return nil, mistake{err}
@@ -69,12 +79,13 @@ func (c collection) pipeline(config connect.Config) ([]bson.D, error) {
 	if err != nil {
 		return nil, err
 	}
+	last = slices.DeleteFunc(last, isSplitStage)                                          // only a change stream can have it
 	literal := func(text string) bson.D { return bson.D{{Key: "$literal", Value: text}} } // a leading $ would mean a field path
 	event := bson.D{
 		{Key: "_id", Value: bson.D{{Key: "_id", Value: "$_id"}, {Key: "copyingData", Value: true}}},
 		{Key: "operationType", Value: "insert"},
 		{Key: "ns", Value: bson.D{{Key: "db", Value: literal(c.database)}, {Key: "coll", Value: literal(c.name)}}},
-		{Key: "documentKey", Value: bson.D{{Key: "_id", Value: "$_id"}}},
+		{Key: "documentKey", Value: keyExpression(keyFields)},
 		{Key: "fullDocument", Value: "$$ROOT"},
 	}
 	return append(append(first, bson.D{{Key: "$replaceRoot", Value: bson.D{{Key: "newRoot", Value: event}}}}), last...), nil
@@ -94,7 +105,11 @@ func (c *copier) read(ctx context.Context) ([]connect.SourceRecord, error) {
 				break
 			}
 			next := c.collections[0]
-			pipeline, err := next.pipeline(c.source.config)
+			var err error
+			if c.keyFields, err = c.source.keyFields(ctx, next); err != nil {
+				return nil, err
+			}
+			pipeline, err := next.pipeline(c.source.config, c.keyFields)
 			if err != nil {
 				return nil, err
 			}
@@ -110,7 +125,7 @@ func (c *copier) read(ctx context.Context) ([]connect.SourceRecord, error) {
 			c.close(ctx)
 			continue
 		}
-		r, err := c.source.record(c.cursor.Current)
+		r, err := c.source.record(c.cursor.Current, c.keyFields)
 		if err != nil {
 			return nil, err
 		}

@@ -155,7 +155,8 @@ func explain(err error) error {
 	case temporary || !known:
 		return &connect.RetryError{Err: err}
 	case refused.HasErrorCode(codeTooLarge):
-		return fmt.Errorf("a change event or a request has more than 16 MB; in a source, remove updateDescription or large fields with the pipeline option: %w", err)
+		return fmt.Errorf("a change event or a request has more than 16 MB; in a source, end the pipeline option with "+
+			`{"%s": {}}, or remove large fields with it: %w`, splitStage, err)
 	case refused.HasErrorCode(codeNoReplicaSet):
 		return fmt.Errorf("the server is not part of a replica set, and only replica sets have change streams; start it with --replSet: %w", err)
 	case slices.ContainsFunc([]int{codeHistoryLost, codeChangeStreamFatal, codeInvalidResumeToken}, refused.HasErrorCode):

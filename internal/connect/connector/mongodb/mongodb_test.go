@@ -217,7 +217,8 @@ func TestCheckSink(t *testing.T) {
 }
 
 func TestCopyPipeline(t *testing.T) {
-	stages, err := collection{"shop", "$cmd"}.pipeline(connect.Config{"pipeline": `[{"$match": {"operationType": "insert"}}]`, "startup.mode.copy.existing.pipeline": `[{"$match": {"a": 1}}]`})
+	config := connect.Config{"pipeline": `[{"$match": {"operationType": "insert"}}]`, "startup.mode.copy.existing.pipeline": `[{"$match": {"a": 1}}]`}
+	stages, err := collection{"shop", "$cmd"}.pipeline(config, []string{"_id"})
 	if err != nil || len(stages) != 3 || stages[0][0].Key != "$match" || stages[1][0].Key != "$replaceRoot" || stages[2][0].Key != "$match" {
 		t.Errorf("got %v, %v", stages, err)
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"go.mongodb.org/mongo-driver/v2/bson"
@@ -15,6 +16,7 @@ import (
 	"go.mongodb.org/mongo-driver/v2/mongo/readpref"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/host"
 )
 
 const (
@@ -98,7 +100,11 @@ type source struct {
 	server    struct {
 		SetName        string `bson:"setName"`
 		MaxWireVersion int    `bson:"maxWireVersion"`
+		Message        string `bson:"msg"`
 	}
+	host   host.Host
+	keys   *keyLedger // nil unless keys can have the fields of a shard key
+	splits bool       // the pipeline splits large events
 
 	copy     *copier // nil if there are no documents left to copy
 	stream   *mongo.ChangeStream
@@ -109,6 +115,7 @@ type source struct {
 
 func newSource(ctx context.Context, config connect.Config, positions func(map[string]any) map[string]any) (connect.Source, error) {
 	s := &source{config: config, partition: partition(config), key: newEncoder(config, "key"), value: newEncoder(config, "value")}
+	s.host = host.Of(ctx)
 	var err error
 	if s.topics, err = newTopics(config); err != nil {
 		return nil, err
@@ -133,7 +140,11 @@ func newSource(ctx context.Context, config connect.Config, positions func(map[st
 		err = s.follow(ctx)
 	}
 	mode := config["startup.mode"]
-	if err == nil && (mode == "copy_existing" || mode == "latest" && config.Bool("copy.existing")) && (position == nil || copying) {
+	copies := mode == "copy_existing" || mode == "latest" && config.Bool("copy.existing")
+	if err == nil {
+		err = s.openKeys(ctx, positions, copies && position != nil)
+	}
+	if err == nil && copies && (position == nil || copying) {
 		s.copy, err = s.newCopier(ctx)
 	}
 	if err != nil {
@@ -179,10 +190,16 @@ func (s *source) follow(ctx context.Context) error {
 	if s.stream != nil {
 		return nil
 	}
+	return s.watch(ctx, nil)
+}
+
+// watch opens a change stream at a time, or else where the source is to begin.
+func (s *source) watch(ctx context.Context, at *bson.Timestamp) error {
 	pipeline, err := parsePipeline(s.config["pipeline"])
 	if err != nil {
 		return err
 	}
+	s.splits = slices.ContainsFunc(pipeline, isSplitStage)
 	if pipeline == nil {
 		pipeline = []bson.D{}
 	}
@@ -194,7 +211,7 @@ func (s *source) follow(ctx context.Context) error {
 	} else if mode != "" {
 		o.SetFullDocument(options.FullDocument(mode))
 	}
-	if mode := s.config["change.stream.full.document.before.change"]; mode != "" {
+	if mode := s.config["change.stream.full.document.before.change"]; mode != "" && mode != "default" { // the server lacks that value
 		o.SetFullDocumentBeforeChange(options.FullDocument(mode))
 	}
 	if s.needsPaths() {
@@ -202,7 +219,9 @@ func (s *source) follow(ctx context.Context) error {
 		pipeline = append(first, pipeline...)
 		o.SetShowExpandedEvents(true)
 	}
-	if s.resume != nil {
+	if at != nil {
+		o.SetStartAtOperationTime(at)
+	} else if s.resume != nil {
 		o.SetStartAfter(s.resume)
 	} else if s.config["startup.mode"] == "timestamp" {
 		start, err := parseTime(s.config["startup.mode.timestamp.start.at.operation.time"])
@@ -235,6 +254,9 @@ func (s *source) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 	if len(records) > 0 && s.moves != nil {
 		records, s.moves = append(s.moves, records...), nil
 	}
+	if len(records) > 0 && s.keys != nil {
+		records = append(records, s.keys.Records()...)
+	}
 	return records, explain(err)
 }
 
@@ -259,12 +281,19 @@ func (s *source) read(ctx context.Context) ([]connect.SourceRecord, error) {
 	}
 	var records []connect.SourceRecord
 	for size := 0; len(records) < max(s.config.Int("poll.max.batch.size"), 1) && size < largestBatch && s.stream.TryNext(ctx); {
-		r, err := s.record(s.stream.Current)
+		event, err := s.wholeEvent(ctx)
+		if errors.Is(err, errMidEvent) {
+			event, err = s.rereadEvent(ctx)
+		}
+		if err != nil {
+			return nil, err
+		}
+		r, err := s.record(event, nil)
 		if err != nil {
 			return nil, err
 		}
 		records = append(records, r)
-		size += len(s.stream.Current)
+		size += len(event)
 		if s.stream.RemainingBatchLength() == 0 {
 			break
 		}
@@ -307,15 +336,16 @@ func (s *source) store() []connect.SourceRecord {
 	return []connect.SourceRecord{{Source: s.partition, Position: position}}
 }
 
-// record returns the record for an event. The record has no topic if the event should not be published.
-func (s *source) record(event bson.Raw) (r connect.SourceRecord, err error) {
+// record returns the record for an event. The record has no topic if the event should not be published. keyFields is as
+// for keyLedger.note.
+func (s *source) record(event bson.Raw, keyFields []string) (r connect.SourceRecord, err error) {
 	database, _ := event.Lookup("ns", "db").StringValueOK()
-	collection, _ := event.Lookup("ns", "coll").StringValueOK()
+	name, _ := event.Lookup("ns", "coll").StringValueOK()
 	if database == "" {
 		if endsStream(event) {
 			return r, nil
 		}
-		if database, collection = s.config["database"], cmp.Or(collection, s.config["collection"]); database == "" || collection == "" {
+		if database, name = s.config["database"], cmp.Or(name, s.config["collection"]); database == "" || name == "" {
 			return r, mistake{errors.New("an event does not name its collection; the pipeline must keep the ns field")}
 		}
 	}
@@ -323,23 +353,57 @@ func (s *source) record(event bson.Raw) (r connect.SourceRecord, err error) {
 	content := event
 	if s.config.Bool("publish.full.document.only") {
 		content, _ = event.Lookup("fullDocument").DocumentOK()
+		if content == nil && !hasKey {
+			s.reportUnpublished(event, collection{database, name})
+		}
 		if content == nil && (!hasKey || !s.config.Bool("publish.full.document.only.tombstone.on.delete")) {
 			return r, nil
 		}
+	}
+	if hasKey && s.keys != nil {
+		s.keys.note(collection{database, name}, key, keyFields)
 	}
 	if !hasKey || !s.config.Bool("change.stream.document.key.as.key") {
 		if key, err = bson.Marshal(bson.D{{Key: "_id", Value: event.Lookup("_id")}}); err != nil {
 			return r, mistake{fmt.Errorf("the pipeline must keep the _id field of each event: %w", err)}
 		}
 	}
-	r.Topic = s.topics.of(database, collection)
+	r.Topic = s.topics.of(database, name)
 	if r.KeySchema, r.Key, err = s.key.encode(key); err == nil && content != nil {
 		r.ValueSchema, r.Value, err = s.value.encode(content)
 	}
 	if err != nil {
-		r.Err = fmt.Errorf("change to document %s in %s.%s: %w", key, database, collection, err)
+		r.Err = fmt.Errorf("change to document %s in %s.%s: %w", key, database, name, err)
 	}
 	return r, nil
+}
+
+// reportUnpublished reports the collections that an event without a record leaves different from their topics. The server sends
+// a drop for each collection of a dropped database.
+func (s *source) reportUnpublished(event bson.Raw, from collection) {
+	report := func(n collection, reason string) {
+		reason += ", and publish.full.document.only has no record for that"
+		s.host.ReportMismatch(host.Mismatch{Table: n.String(), Reason: reason, Event: tokenOf(event)})
+	}
+	switch kind, _ := event.Lookup("operationType").StringValueOK(); kind {
+	case "drop":
+		report(from, "the collection was dropped")
+	case "rename":
+		var to collection
+		to.database, _ = event.Lookup("to", "db").StringValueOK()
+		to.name, _ = event.Lookup("to", "coll").StringValueOK()
+		if isTemporary := strings.HasPrefix(from.name, "tmp.agg_out."); s.follows(from) && !isTemporary { // $out fills such a collection
+			report(from, "the collection was renamed to "+to.String())
+		}
+		if s.follows(to) {
+			report(to, from.String()+" was renamed to this collection")
+		}
+	}
+}
+
+// follows reports whether the stream has the changes of a collection.
+func (s *source) follows(n collection) bool {
+	return cmp.Or(s.config["database"], n.database) == n.database && cmp.Or(s.config["collection"], n.name) == n.name
 }
 
 // endsStream reports whether an event is of the type "invalidate". A pipeline can remove the type, so endsStream looks

@@ -16,23 +16,50 @@ import (
 type MongoDB struct {
 	server
 	*mongo.Client
+	options []string
 }
 
 // StartMongoDB starts a server without authentication.
 func StartMongoDB(t testing.TB) *MongoDB {
 	t.Helper()
-	m := &MongoDB{server: newServer(t, "mongodb")}
-	m.Start()
-	t.Cleanup(m.Kill)
-	client, err := mongo.Connect(options.Client().ApplyURI(m.URI()))
-	if err != nil {
+	return startMongoDB(t)
+}
+
+// StartShardedMongoDB starts a cluster, and returns its router, which cannot be restarted. The configuration server is also its shard.
+func StartShardedMongoDB(t testing.TB) *MongoDB {
+	t.Helper()
+	shard, router := startMongoDB(t, "--configsvr"), &MongoDB{server: newServer(t, "mongodb")}
+	router.launch(router.command(os.Getenv("GREGOR_MONGODB")+"/mongos", "--configdb", fmt.Sprintf("test/127.0.0.1:%d", shard.Port),
+		"--port", strconv.Itoa(router.Port), "--bind_ip", "127.0.0.1", "--nounixsocket", "--setParameter", "enableTestCommands=1"))
+	t.Cleanup(router.Kill)
+	router.connect()
+	router.awaitPrimary()
+	addShard := bson.D{{Key: "transitionFromDedicatedConfigServer", Value: 1}}
+	if err := router.Database("admin").RunCommand(t.Context(), addShard).Err(); err != nil {
 		t.Fatal(err)
 	}
+	return router
+}
+
+func (m *MongoDB) connect() {
+	m.t.Helper()
+	client, err := mongo.Connect(options.Client().ApplyURI(m.URI()))
+	if err != nil {
+		m.t.Fatal(err)
+	}
 	m.Client = client
-	t.Cleanup(func() { _ = client.Disconnect(context.Background()) })
+	m.t.Cleanup(func() { _ = client.Disconnect(context.Background()) })
+}
+
+func startMongoDB(t testing.TB, flags ...string) *MongoDB {
+	t.Helper()
+	m := &MongoDB{server: newServer(t, "mongodb"), options: flags}
+	m.Start()
+	t.Cleanup(m.Kill)
+	m.connect()
 	member := bson.D{{Key: "_id", Value: 0}, {Key: "host", Value: fmt.Sprintf("127.0.0.1:%d", m.Port)}}
 	initiate := bson.D{{Key: "replSetInitiate", Value: bson.D{{Key: "_id", Value: "test"}, {Key: "members", Value: bson.A{member}}}}}
-	if err := client.Database("admin").RunCommand(t.Context(), initiate).Err(); err != nil {
+	if err := m.Database("admin").RunCommand(t.Context(), initiate).Err(); err != nil {
 		t.Fatal(err)
 	}
 	m.awaitPrimary()
@@ -51,7 +78,11 @@ func (m *MongoDB) Start() {
 	if bin == "" {
 		m.t.Fatal("MongoDB is not installed; use make integration")
 	}
-	m.launch(m.command(bin+"/mongod", "--dbpath", m.dir, "--port", strconv.Itoa(m.Port), "--bind_ip", "127.0.0.1", "--replSet", "test", "--wiredTigerCacheSizeGB", "0.25", "--nounixsocket"))
+	flags := []string{
+		"--dbpath", m.dir, "--port", strconv.Itoa(m.Port), "--bind_ip", "127.0.0.1", "--replSet", "test",
+		"--wiredTigerCacheSizeGB", "0.25", "--nounixsocket", "--setParameter", "periodicNoopIntervalSecs=1",
+	}
+	m.launch(m.command(bin+"/mongod", append(flags, m.options...)...))
 	if m.Client != nil {
 		m.awaitPrimary()
 	}
