@@ -119,6 +119,7 @@ func TestSnapshotShowsProgress(t *testing.T) {
 	u := start(t)
 	db := connecttest.StartPostgres(t)
 	db.Run("CREATE TABLE orders AS SELECT id FROM generate_series(1, 1000000) id;\nANALYZE orders")
+	db.Run("ALTER TABLE orders REPLICA IDENTITY FULL")
 	// With such small batches, the snapshot cannot finish before the test does.
 	u.run(fmt.Sprintf("connector create name=shop connector.class=PostgresConnector topic.prefix=shop database.hostname=127.0.0.1 database.port=%d "+
 		"database.user=postgres database.dbname=postgres max.batch.size=2", db.Port))

@@ -53,6 +53,7 @@ func TestAgainstDebezium(t *testing.T) {
 				return map[string]string{
 					"connector.class": "io.debezium.connector.postgresql.PostgresConnector", "plugin.name": "pgoutput", "slot.name": name, "publication.name": name,
 					"database.port": strconv.Itoa(d.Port), "database.user": "postgres", "database.dbname": "postgres", "interval.handling.mode": "numeric",
+					"publication.blocked.writes": "allow",
 				}
 			},
 			options: map[string]string{"interval.handling.mode": "string", "publish.via.partition.root": "true"},

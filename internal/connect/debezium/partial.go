@@ -63,5 +63,6 @@ func Available(schema *connect.Schema, value any) Row {
 // Unsent returns the error for a field that has the placeholder, if the sink cannot keep the earlier value for the given
 // reason.
 func Unsent(field, reason string) error {
-	return fmt.Errorf("%s: the database did not send this unchanged value, and the sink cannot keep the earlier one because %s; set REPLICA IDENTITY FULL on the source table", field, reason)
+	return fmt.Errorf("%s: the database did not send this unchanged value, and the sink cannot keep the earlier one because %s; "+
+		"set REPLICA IDENTITY FULL on the source table and its partitions", field, reason)
 }

@@ -48,7 +48,7 @@ func renamedMask(s scene) {
 }
 
 func bystander(s scene) {
-	options := connect.Config{"table.include.list": "public.t"}
+	options := connect.Config{"table.include.list": "public.t", blockedWrites: "refuse"}
 	s.run("CREATE TABLE other (x int)")
 	s.refused(options, nil, "such as public.other; set publication.autocreate.mode=filtered")
 	options["publication.autocreate.mode"] = "filtered"

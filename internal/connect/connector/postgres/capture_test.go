@@ -34,6 +34,8 @@ func TestCapture(t *testing.T) {
 		"changes_while_stopped": changesWhileStopped, "changes_while_running": changesWhileRunning, "newly_followed": newlyFollowed,
 		"left_out": leftOutOfPublication, "late_default": lateDefault, "renamed_mask_pattern": renamedMaskPattern,
 		"old_server": failoverOnOldServer, "renamed_masked_table": renamedMaskedTable, "large_deferred_update": largeDeferredUpdate,
+		"keyless": keylessTables, "snapshot_only": snapshotOnly, "partition_identity": partitionIdentity,
+		"unlogged_partition": unloggedPartition, "changed_masks": changedMasks,
 	} {
 		t.Run(name, func(t *testing.T) {
 			encoding := map[string]string{"latin1": "LATIN1", "sql_ascii": "SQL_ASCII"}[name]
@@ -65,6 +67,7 @@ func (s scene) dropSlot() {
 func (s scene) try(options connect.Config, position map[string]any) (*connecttest.Capture, error) {
 	s.released()
 	config := connect.Config{"topic.prefix": "p", "database.hostname": "127.0.0.1", "database.port": strconv.Itoa(s.server.Port), "database.user": "postgres", "database.dbname": s.name}
+	config[blockedWrites] = "allow" // many tables of these tests have no key
 	maps.Copy(config, options)
 	return connecttest.StartCapture(s.T, postgres.Plugin(), config, position)
 }

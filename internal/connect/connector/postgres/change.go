@@ -42,7 +42,7 @@ func (s *stream) records(ctx context.Context, t *table, op string, oldType uint8
 			return changes.Placeholder.Value(t.Row.Fields[column].Schema)
 		}
 		after, fault = t.row(tuple(row), missing)
-		if fault == nil && oldType != pglogrepl.UpdateMessageTupleTypeOld && oldKey != nil && debezium.KeyChanged(oldKey, t.Key(after)) {
+		if fault == nil && oldKey != nil && debezium.KeyChanged(oldKey, t.Key(after)) {
 			if err := s.fetchUnchanged(ctx, t, old, row); err != nil {
 				return nil, err
 			}
@@ -72,7 +72,7 @@ func (s *stream) fetchUnchanged(ctx context.Context, t *table, old, row *pglogre
 		}
 		if inKey {
 			conditions = append(conditions, identifier(c.name)+" = "+literal(string(value.Data)))
-		} else if value.DataType == pglogrepl.TupleDataTypeToast {
+		} else if value.DataType == pglogrepl.TupleDataTypeToast && old.Columns[c.index].DataType != pglogrepl.TupleDataTypeText {
 			names, unchanged = append(names, identifier(c.name)), append(unchanged, value)
 		}
 	}

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/jackc/pglogrepl"
+
+	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
 
 // description is what the ledger keeps of a table. The unexported fields are set only if it comes from the catalog.
@@ -18,9 +20,13 @@ type description struct {
 	Member   string            `json:"member,omitempty"`
 	LeftOut  string            `json:"left_out,omitempty"` // the operations that the publication lacks, and the connector wants
 	Files    map[uint32]uint32 `json:"files,omitempty"`    // of the table, or of each of its partitions, by id
+	Toasts   map[uint32]uint32 `json:"toasts,omitempty"`   // their TOAST tables
 	Columns  []attribute       `json:"columns,omitempty"`  // with the dropped ones
 	Key      []string          `json:"key,omitempty"`      // of the records
 	KeyIndex uint32            `json:"key_index,omitempty"`
+
+	Treatments debezium.Treatments `json:"treatments"`
+	Generated  []string            `json:"generated,omitempty"` // the names that generated columns have had, outside column lists
 
 	Seen    int64    `json:"seen,omitempty"` // the oldest transaction that was running when the catalog said this
 	Flagged flagged  `json:"flagged,omitzero"`
@@ -31,6 +37,8 @@ type description struct {
 	since         []stamp                  // the commands after which the database sends changes under this name
 	leaves        map[uint32]*catalogTable // as in Files
 	hidesTruncate bool                     // the publication does not send TRUNCATE
+	silentIDs     []uint32                 // the partitions whose changes are not logged
+	silent        string                   // the reason for the mismatch that they cause
 }
 
 // flagged is how far the log had got when a table's last mismatch was reported, which covers all changes before that.
@@ -55,6 +63,8 @@ type attribute struct {
 	// their rows the default in its schema.
 	Pending bool `json:"pending,omitempty"`
 	Filled  bool `json:"filled,omitempty"` // a pending column has a value in the rows that are older than it
+	// Nested has the types in the column's values, by id: the labels of an enumeration, or a hash of a composite type's attributes.
+	Nested map[uint32]string `json:"nested,omitempty"`
 
 	definition definition
 	defaulted  stamp   // when it got its default
@@ -93,9 +103,9 @@ func (d *description) sentNames() (names []string) {
 
 // digest returns a hash of what the catalog says.
 func (d *description) digest() uint32 {
-	text := fmt.Append(nil, d.ID, d.Member, d.LeftOut, d.Files, d.Key, d.KeyIndex)
+	text := fmt.Append(nil, d.ID, d.Member, d.LeftOut, d.Files, d.Toasts, d.Key, d.KeyIndex, d.Treatments == nil, d.Treatments)
 	for _, a := range d.Columns {
-		text = fmt.Append(text, a.Number, a.Xid, a.Default, a.Labels, a.inRecords())
+		text = fmt.Append(text, a.Number, a.Xid, a.Default, a.Labels, a.Nested, a.inRecords())
 	}
 	return crc32.ChecksumIEEE(text)
 }
@@ -106,18 +116,20 @@ type stamp struct{ xid, command int64 }
 // catalogTable is any table of the database.
 type catalogTable struct {
 	listed
-	file, keyIndex    uint32
-	keyColumns        string // their numbers
-	identified        bool   // it has a replica identity
-	written           stamp  // its row in pg_class
-	named, attached   stamp
-	attachments       []stamp  // of this partition and those above it, up to the table that names its changes
-	parent            uint32   // if it is a partition
-	parents           []uint32 // also by inheritance
-	member            string   // identifies its own entry in the publication
-	joined            stamp    // that entry
-	publishedColumns  []string // their numbers; nil for all
-	publishedChildren map[uint32]*catalogTable
+	file, toast, keyIndex uint32
+	keyColumns            string // their numbers
+	identified            bool   // it has a replica identity
+	hasFullIdentity       bool
+	obstacle              obstacle
+	written               stamp // its row in pg_class
+	named, attached       stamp
+	attachments           []stamp  // of this partition and those above it, up to the table that names its changes
+	parent                uint32   // if it is a partition
+	parents               []uint32 // also by inheritance
+	member                string   // identifies its own entry in the publication
+	joined                stamp    // that entry
+	publishedColumns      []string // their numbers; nil for all
+	publishedChildren     map[uint32]*catalogTable
 }
 
 // catalogState is what one snapshot shows of the catalog.
@@ -128,7 +140,9 @@ type catalogState struct {
 	followed map[string]*description
 
 	hasPublication, viaRoot, hidesTruncate bool
-	leftOut                                string
+	sendsWrites                            bool // UPDATE or DELETE
+	sendsStored                            bool // stored generated columns
+	leftOut, comment                       string
 }
 
 // describe reads the catalog. The connection must be in a transaction with one snapshot. Unlike pg_publication_tables, the
@@ -136,6 +150,9 @@ type catalogState struct {
 func (s *source) describe(ctx context.Context) (*catalogState, error) {
 	c := &catalogState{tables: map[uint32]*catalogTable{}, followed: map[string]*description{}}
 	if err := s.readTables(ctx, c); err != nil {
+		return nil, err
+	}
+	if err := s.readIdentities(ctx, c); err != nil {
 		return nil, err
 	}
 	if err := s.readPublication(ctx, c); err != nil {
@@ -162,7 +179,13 @@ func (s *source) describe(ctx context.Context) (*catalogState, error) {
 	for _, l := range all {
 		c.followed[l.String()] = c.newDescription(l)
 	}
-	return c, s.readColumns(ctx, c)
+	if err := s.readSilentPartitions(ctx, c); err != nil {
+		return nil, err
+	}
+	if err := s.readColumns(ctx, c); err != nil {
+		return nil, err
+	}
+	return c, s.readNestedTypes(ctx, c)
 }
 
 func (s *source) readTables(ctx context.Context, c *catalogState) error {
@@ -175,7 +198,8 @@ func (s *source) readTables(ctx context.Context, c *catalogState) error {
 	c.lsn, c.snapshot = pglogrepl.LSN(number(end[0][0])), end[0][1]
 	// Renaming a table also renames its row type, which few other statements touch.
 	rows, err := query(ctx, s.catalog.conn, `SELECT c.oid, nspname, relname, relkind, relpersistence, relfilenode, c.xmin, c.cmin,
-		t.xmin, t.cmin, indexrelid, indkey[0:indnkeyatts-1], relreplident IN ('f', 'i') OR relreplident = 'd' AND indimmediate
+		t.xmin, t.cmin, indexrelid, indkey[0:indnkeyatts-1], relreplident IN ('f', 'i') OR relreplident = 'd' AND indimmediate,
+		reltoastrelid
 		FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace JOIN pg_type t ON t.oid = reltype
 		LEFT JOIN pg_index ON indrelid = c.oid AND indisprimary
 		WHERE relkind IN ('r', 'p') AND relpersistence <> 't' AND nspname NOT IN ('pg_catalog', 'information_schema')`)
@@ -185,7 +209,7 @@ func (s *source) readTables(ctx context.Context, c *catalogState) error {
 	for _, r := range rows {
 		t := &catalogTable{
 			file: uint32(number(r[5])), written: stampOf(r[6:]), named: stampOf(r[8:]), keyIndex: uint32(number(r[10])), keyColumns: r[11],
-			identified: r[12] == "t", publishedChildren: map[uint32]*catalogTable{},
+			identified: r[12] == "t", toast: uint32(number(r[13])), publishedChildren: map[uint32]*catalogTable{},
 		}
 		t.relation = relation{id: uint32(number(r[0])), schema: r[1], name: r[2]}
 		t.partitioned, t.unlogged = r[3] == "p", r[4] == "u"
@@ -216,12 +240,14 @@ func numbers(array string) []string {
 // readOperations reads which changes the publication sends. It returns the publication's row, or nil if there is none.
 func (s *source) readOperations(ctx context.Context, c *catalogState) ([]string, error) {
 	found, err := query(ctx, s.catalog.conn, `SELECT oid, puballtables, to_jsonb(p) ->> 'pubviaroot', pubtruncate,
-		pubinsert, pubupdate, pubdelete FROM pg_publication p WHERE pubname = `+literal(s.config["publication.name"]))
+		pubinsert, pubupdate, pubdelete, to_jsonb(p) ->> 'pubgencols', obj_description(oid, 'pg_publication')
+		FROM pg_publication p WHERE pubname = `+literal(s.config["publication.name"]))
 	if err != nil || len(found) == 0 {
 		return nil, err
 	}
 	p := found[0]
 	c.hasPublication, c.viaRoot, c.hidesTruncate = true, p[2] == "true", p[3] != "t"
+	c.sendsWrites, c.sendsStored, c.comment = p[5] == "t" || p[6] == "t", p[7] == "s", p[8]
 	var leftOut []string
 	for i, statement := range []string{"INSERT", "UPDATE", "DELETE"} {
 		if p[4+i] != "t" && !s.changes.Skips("cud"[i:i+1]) {
@@ -306,9 +332,12 @@ func (c *catalogState) newDescription(l listed) *description {
 	}
 	d.since = append(d.since, entry.joined)
 	d.Member, d.LeftOut, d.KeyIndex, d.Files = entry.member, c.leftOut, t.keyIndex, map[uint32]uint32{}
-	d.leaves, d.hidesTruncate = t.publishedChildren, c.hidesTruncate
+	d.leaves, d.hidesTruncate, d.Toasts = t.publishedChildren, c.hidesTruncate, map[uint32]uint32{}
 	for id, leaf := range d.leaves {
 		d.Files[id] = leaf.file
+		if leaf.toast != 0 {
+			d.Toasts[id] = leaf.toast
+		}
 	}
 	return d
 }
@@ -350,7 +379,9 @@ func (s *source) readColumns(ctx context.Context, c *catalogState) error {
 		}
 	}
 	for _, id := range ids {
-		s.findKey(c.tables[id], owners[id])
+		d := owners[id]
+		s.findKey(c.tables[id], d)
+		d.Treatments = s.changes.Treatments(s.filter, d.schema, d.name, d.sentNames(), d.ancestors)
 	}
 	return nil
 }
@@ -366,6 +397,9 @@ func (s *source) newAttribute(t *catalogTable, d *description, r []string) attri
 	a.defaulted, a.Unsent = stampOf(r[14:]), a.definition.generated
 	if len(t.publishedColumns) > 0 {
 		a.Unsent = !slices.Contains(t.publishedColumns, r[1])
+	}
+	if a.definition.generated && a.Unsent {
+		d.Generated = append(d.Generated, a.Name)
 	}
 	a.Excluded = !s.filter.Column(d.schema, d.name, a.Name, d.ancestors...)
 	return a

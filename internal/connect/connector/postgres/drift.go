@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -47,6 +48,11 @@ func isSameType(a, b uint32) bool {
 // continueFrom adds to a description from the catalog what only the earlier one knows.
 func (d *description) continueFrom(old *description) {
 	d.Flagged, d.Empty, d.Retired = old.Flagged, old.Empty, slices.Clone(old.Retired)
+	for _, name := range old.Generated[max(0, len(old.Generated)-maxRetired):] {
+		if d.named(name) == nil {
+			d.Generated = append(d.Generated, name)
+		}
+	}
 	isSameTable := d.ID == old.ID
 	keepsColumns := !slices.ContainsFunc(old.Key, func(name string) bool { return d.named(name) == nil })
 	if isSameTable && d.Key == nil && keepsColumns { // the key may be back before a row changes
@@ -96,6 +102,9 @@ func (d *drift) find(ctx context.Context) (finding, error) {
 	if d.old.LeftOut != "" && d.now.LeftOut == "" && !d.skipsLeftOut() {
 		return because("the publication left out %s for a while", d.old.LeftOut), nil
 	}
+	if f := d.treatments(); f.reason != "" {
+		return f, nil
+	}
 	if f, err := d.files(ctx); f.reason != "" || err != nil {
 		return f, err
 	}
@@ -113,6 +122,44 @@ func (d *drift) find(ctx context.Context) (finding, error) {
 			return d.ifAny(ctx, d.now.listed, "true", f)
 		case len(d.rewritten()) > 0: // the log shows the other changes of a table whose rows it has yet to bring
 			return d.ifAny(ctx, d.now.listed, fromRewrite(d.rewritten(), []uint32{a.Xid}), f)
+		}
+	}
+	return d.unloggedWrites(ctx)
+}
+
+// treatments looks for a column that the connector's options now hide in another way.
+func (d *drift) treatments() finding {
+	if d.old.Empty {
+		return finding{}
+	}
+	isNew := func(name string) bool { return d.old.named(name) == nil || d.old.named(name).Unsent }
+	reason, rebuild := d.now.Treatments.Since(d.old.Treatments, slices.DeleteFunc(d.now.sentNames(), isNew), d.now.Key)
+	return finding{reason, rebuild}
+}
+
+// unloggedWrites looks for a rewrite that no change of a column explains. That is all that SET UNLOGGED and SET LOGGED leave
+// behind, and the log lacks what was written in between.
+func (d *drift) unloggedWrites(ctx context.Context) (finding, error) {
+	unexplained, keepsColumns := "true", true
+	for _, a := range d.now.Columns {
+		if old := d.old.column(a.Number); old == nil || old.Xid != a.Xid {
+			unexplained += fmt.Sprintf(" AND NOT xmin = '%d'::xid", a.Xid)
+			keepsColumns = false
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(d.now.Files)) {
+		if file := cmp.Or(d.old.Files[id], id); file == d.now.Files[id] { // a table's first file has its number
+			continue
+		}
+		leaf := d.now.leaves[id]
+		rewritten := because("ALTER TABLE has rewritten %s, and the log lacks the changes if it was unlogged before", leaf.relation)
+		// Unlike TRUNCATE and VACUUM FULL, a rewrite replaces the TOAST table. That shows even if no row does.
+		from, to := d.old.Toasts[id], d.now.Toasts[id]
+		if hasNewToast := from != 0 && to != 0 && from != to; hasNewToast && keepsColumns && !d.old.Empty {
+			return rewritten, nil
+		}
+		if f, err := d.ifAny(ctx, leaf.listed, unexplained+" AND "+copiedByRewrite(id), rewritten); f.reason != "" || err != nil {
+			return f, err
 		}
 	}
 	return finding{}, nil
@@ -184,7 +231,7 @@ func (d *drift) rewritten() (ids []uint32) {
 // files looks for rows that came or went with a partition, and for truncations that the database does not send.
 func (d *drift) files(ctx context.Context) (finding, error) {
 	for id := range d.old.Files {
-		if d.now.leaves[id] == nil && !d.old.Empty {
+		if d.now.leaves[id] == nil && !d.old.Empty && !slices.Contains(d.now.silentIDs, id) {
 			return because("a partition was detached or dropped"), nil
 		}
 	}
@@ -204,7 +251,7 @@ func (d *drift) files(ctx context.Context) (finding, error) {
 	}
 	for _, id := range rewritten {
 		leaf := d.now.leaves[id]
-		if hasOldRows, err := d.sample.any(ctx, leaf.listed, before(leaf.written)); !hasOldRows {
+		if hasOldRows, err := d.sample.any(ctx, leaf.listed, before(leaf.written)+" OR "+copiedByRewrite(id)); !hasOldRows {
 			return because("%s was truncated, and the publication does not send that", leaf.relation), err
 		}
 	}
@@ -225,6 +272,8 @@ func (d *drift) column(ctx context.Context, a attribute) (finding, error) {
 		return retyped(a.Name, false), nil
 	case !strings.HasPrefix(a.Labels, old.Labels):
 		return because("a label of the type of the column %s was renamed", a.Name), nil
+	case !a.keepsNested(old):
+		return because("ALTER TYPE has changed the attributes or labels of a type in the column %s", a.Name), nil
 	case a.Pending && a.Filled && old.Default != a.Default:
 		return unsentDefault(a.Name), nil
 	case len(rewritten) > 0 && old.Xid != a.Xid:

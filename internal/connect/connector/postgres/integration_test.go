@@ -41,6 +41,7 @@ func (d *database) follow(url string, options map[string]string) {
 	config := map[string]string{
 		"connector.class": "io.debezium.connector.postgresql.PostgresConnector", "plugin.name": "pgoutput", "topic.prefix": "p",
 		"database.hostname": "127.0.0.1", "database.port": strconv.Itoa(d.Port), "database.user": "postgres", "database.password": "x", "database.dbname": "postgres",
+		blockedWrites: "allow",
 	}
 	for key, value := range options {
 		config[key] = value

@@ -56,6 +56,9 @@ func Plugin() *connect.Plugin {
 				Doc: "Whether standbys get the slot, so that the connector can continue on a promoted one. Needs PostgreSQL 17."},
 			option("publication.name", "dbz_publication", "The name of the publication."),
 			option("publication.autocreate.mode", "all_tables", "Which tables a new publication includes. \"all_tables\" requires a superuser, and \"filtered\" requires the user to own the tables. With \"filtered\", the connector also adds missing tables to an existing publication.", "all_tables", "filtered", "disabled"),
+			{Name: blockedOption, Default: "refuse", Group: database, Check: debezium.OneOf("refuse", "allow"),
+				Doc: "Whether the connector may publish a table in which PostgreSQL then refuses UPDATE and DELETE, such as one without a " +
+					"primary key that only gets INSERT. Debezium lacks this option."},
 			{Name: "publish.via.partition.root", Type: connect.BoolOption, Default: "false", Group: database, Doc: "Whether a new publication reports the rows of a partitioned table under that table's name, instead of the names of its partitions."},
 			{Name: "offset.mismatch.strategy", Default: "trust_offset", Group: database, Check: debezium.OneOf("trust_offset", "trust_slot", "trust_greater_lsn", "no_validation"), Doc: "Whether the task fails (trust_offset) or continues (trust_slot) if the replication slot has passed changes that the connector has not written."},
 			{Name: "snapshot.locking.mode", Default: "none", Group: database, Check: debezium.OneOf("none", "shared"), Doc: "When a snapshot locks a table against ALTER TABLE, TRUNCATE and VACUUM FULL: when it starts to read the table (none), or at its own start (shared). With \"none\", such a statement can make the snapshot start over."},
@@ -86,6 +89,9 @@ type source struct {
 	resuming     bool          // the task continues from a stored position
 	confirmable  pglogrepl.LSN // the position of the slot at the start, or the stored bound on it if that is later
 	slotPosition pglogrepl.LSN // the LSN at which the snapshot was taken
+
+	// unpublishedRoots is set if a snapshot copies partitioned tables under their own names without publishing them.
+	unpublishedRoots bool
 
 	lastOrigin lastOrigin
 }

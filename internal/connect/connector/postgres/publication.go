@@ -64,8 +64,26 @@ func (s *source) tables(ctx context.Context) (all []listed, err error) {
 			all = append(all, l)
 		}
 	}
+	if s.unpublishedRoots {
+		markRoots(all, parents)
+	}
 	markCovered(all, parents)
 	return all, nil
+}
+
+// markRoots marks the partitioned tables that a publication with publish_via_partition_root would name.
+func markRoots(all []listed, parents map[uint32]uint32) {
+	isSelected := map[uint32]bool{}
+	for _, l := range all {
+		isSelected[l.id] = true
+	}
+	for i, l := range all {
+		isRoot := l.partitioned
+		for id := parents[l.id]; id != 0; id = parents[id] {
+			isRoot = isRoot && !isSelected[id]
+		}
+		all[i].published = l.published || isRoot
+	}
 }
 
 // markCovered sets listed.covered. parents maps each partition to its partitioned table.
@@ -88,6 +106,11 @@ func markCovered(all []listed, parents map[uint32]uint32) {
 // columns. Before version 18, PostgreSQL sends no generated columns, even though it may list them as published.
 func (s *source) sentColumns(ctx context.Context, l listed) (columns []definition, key []string, err error) {
 	columns, key, err = s.catalog.columns(ctx, l.id)
+	if err == nil && slices.ContainsFunc(columns, func(d definition) bool { return d.generated }) {
+		var withheld []string
+		withheld, _, err = s.withheld(ctx, l.id)
+		columns = slices.DeleteFunc(columns, func(d definition) bool { return slices.Contains(withheld, d.name) })
+	}
 	return slices.DeleteFunc(columns, func(d definition) bool {
 		if d.generated && s.catalog.major() < 18 {
 			return !s.snapshotOnly || l.columns != nil && !slices.Contains(l.columns, d.name)
@@ -100,36 +123,38 @@ func (s *source) sentColumns(ctx context.Context, l listed) (columns []definitio
 // missing tables to an existing publication, because the connector's filters may have changed.
 func (s *source) createPublication(ctx context.Context) error {
 	name, mode := s.config["publication.name"], s.config["publication.autocreate.mode"]
-	found, err := query(ctx, s.catalog.conn, "SELECT puballtables, to_jsonb(p) ->> 'pubviaroot' FROM pg_publication p WHERE pubname = "+literal(name))
-	if err != nil || len(found) > 0 && (mode != "filtered" || found[0][0] == "t") {
+	found, err := query(ctx, s.catalog.conn, "SELECT to_jsonb(p) ->> 'pubviaroot' FROM pg_publication p WHERE pubname = "+literal(name))
+	switch {
+	case err != nil:
 		return err
-	}
-	if err := s.checkWritesGoOn(ctx, mode); err != nil {
-		return err
-	}
-	tables := "ALL TABLES"
-	switch mode {
-	case "disabled":
+	case len(found) == 0 && mode == "disabled":
 		return fmt.Errorf("there is no publication %s; create it, or change publication.autocreate.mode", name)
-	case "filtered":
-		names, err := s.unpublished(ctx, len(found) > 0 && found[0][1] == "true" || len(found) == 0 && s.config.Bool("publish.via.partition.root"))
-		tables = "TABLE " + strings.Join(names, ", ")
-		switch {
-		case err != nil:
-			return err
-		case len(names) == 0 && len(found) == 0:
-			return errors.New("no table matches the connector's filters; a partitioned table needs publish.via.partition.root=true")
-		case len(names) == 0:
-			return nil
-		case len(found) > 0:
-			_, err = query(ctx, s.catalog.conn, "ALTER PUBLICATION "+identifier(name)+" ADD "+tables)
+	case s.snapshotOnly: // it reads no changes
+		s.unpublishedRoots = s.config.Bool("publish.via.partition.root")
+		if len(found) > 0 {
+			s.unpublishedRoots = mode == "filtered" && found[0][0] == "true"
+		}
+		return nil
+	case len(found) > 0:
+		return s.watch.prepare(ctx)
+	}
+	tables, isAdded := "ALL TABLES", func(*catalogTable) bool { return true }
+	if mode == "filtered" {
+		if tables, isAdded, err = s.filteredTables(ctx); err != nil {
 			return err
 		}
 	}
-	if s.config.Bool("publish.via.partition.root") {
-		tables += " WITH (publish_via_partition_root = true)"
+	if err := s.checkWritesGoOn(ctx, isAdded); err != nil {
+		return err
 	}
-	_, err = query(ctx, s.catalog.conn, "CREATE PUBLICATION "+identifier(name)+" FOR "+tables)
+	sql := "CREATE PUBLICATION " + identifier(name) + " FOR " + tables
+	if s.config.Bool("publish.via.partition.root") {
+		sql += " WITH (publish_via_partition_root = true)"
+	}
+	if s.catalog.major() >= 18 {
+		sql += "; " + s.sendStoredSQL("")
+	}
+	_, err = query(ctx, s.catalog.conn, sql)
 	var refused *pgconn.PgError
 	if errors.As(err, &refused) && refused.Code == "42501" && mode == "all_tables" {
 		return fmt.Errorf("%w; set publication.autocreate.mode=filtered, which only requires the user to own the tables", err)
@@ -137,42 +162,23 @@ func (s *source) createPublication(ctx context.Context) error {
 	return err
 }
 
-// checkWritesGoOn looks for the tables without a replica identity, in which a publication makes UPDATE and DELETE fail. It logs
-// those that the user has selected, and returns an error for the others.
-func (s *source) checkWritesGoOn(ctx context.Context, mode string) error {
-	rows, err := query(ctx, s.catalog.conn, `SELECT nspname, relname FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
-		WHERE pg_relation_is_publishable(c.oid) AND relkind = 'r' AND relreplident <> 'f' AND NOT EXISTS (SELECT FROM pg_index
-			WHERE indrelid = c.oid AND (relreplident = 'd' AND indisprimary AND indimmediate OR indisreplident)) ORDER BY 1, 2`)
-	var bystanders []string
-	for _, r := range rows {
-		if s.follows(r[0], r[1]) {
-			s.logger.Warn("a published table needs a primary key or REPLICA IDENTITY FULL for UPDATE and DELETE", "table", r[0]+"."+r[1])
-		} else if mode == "all_tables" {
-			bystanders = append(bystanders, r[0]+"."+r[1])
-		}
-	}
-	if len(bystanders) > 0 {
-		return fmt.Errorf("a publication for all tables would make UPDATE and DELETE fail in those without a replica identity, such as %s; "+
-			"set publication.autocreate.mode=filtered, or create the publication yourself", strings.Join(bystanders[:min(len(bystanders), 10)], ", "))
-	}
-	return err
-}
-
-// unpublished returns the selected tables that a filtered publication lacks. viaRoot says whether the publication names
-// partitioned tables instead of their partitions.
-func (s *source) unpublished(ctx context.Context, viaRoot bool) (names []string, err error) {
+// filteredTables returns the clause with the tables of a new filtered publication, and a function that recognizes them.
+func (s *source) filteredTables(ctx context.Context) (clause string, isAdded func(*catalogTable) bool, _ error) {
 	all, err := s.tables(ctx)
 	if err != nil {
-		return nil, err
+		return "", nil, err
 	}
-	members, err := query(ctx, s.catalog.conn, "SELECT prrelid FROM pg_publication_rel JOIN pg_publication p ON p.oid = prpubid WHERE pubname = "+literal(s.config["publication.name"]))
+	var names []string
+	ids := map[uint32]bool{}
 	for _, l := range all {
-		member := slices.ContainsFunc(members, func(m []string) bool { return uint32(number(m[0])) == l.id })
-		if !l.published && !l.covered && !member && !l.unlogged && (viaRoot || !l.partitioned) {
-			names = append(names, l.rows())
+		if !l.unlogged && (s.config.Bool("publish.via.partition.root") || !l.partitioned) {
+			names, ids[l.id] = append(names, l.rows()), true
 		}
 	}
-	return names, err
+	if len(names) == 0 {
+		return "", nil, errors.New("no table matches the connector's filters; a partitioned table needs publish.via.partition.root=true")
+	}
+	return "TABLE " + strings.Join(names, ", "), func(t *catalogTable) bool { return ids[t.id] }, nil
 }
 
 // checkPublication checks that the database can send what the records promise. It logs each problem. At the connector's
@@ -189,6 +195,8 @@ func (s *source) checkPublication(ctx context.Context, first bool) error {
 		names = append(names, l.String())
 		switch {
 		case l.published || l.covered:
+		case s.watch.waiting[l.String()] != nil:
+			silent = append(silent, errors.New(s.watch.whyWaiting(l.String())))
 		case l.unlogged:
 			silent = append(silent, fmt.Errorf("the table %s is unlogged; run ALTER TABLE %s SET LOGGED", l.relation, l.quoted()))
 		case l.partitioned:
@@ -241,8 +249,20 @@ func (s *source) checkIdentities(ctx context.Context, all []listed) (problems []
 	for _, r := range rows {
 		identities[uint32(number(r[0]))] = append(identities[uint32(number(r[0]))], r[1])
 	}
+	if rows, err = query(ctx, s.catalog.conn, "SELECT oid FROM pg_class WHERE relkind = 'p' AND relreplident = 'f'"); err != nil {
+		return nil, err
+	}
+	var full []uint32
+	for _, r := range rows {
+		full = append(full, uint32(number(r[0])))
+	}
 	for _, l := range all {
 		t := &table{relation: l.relation, inStream: inStream{identity: identities[l.id]}}
+		if l.published && l.partitioned {
+			if err := s.narrowIdentity(ctx, t, slices.Contains(full, l.id)); err != nil {
+				return nil, err
+			}
+		}
 		if !l.published || t.identity == nil {
 			continue
 		}

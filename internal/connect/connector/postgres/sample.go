@@ -73,3 +73,10 @@ func fromRewrite(tables []uint32, altered []uint32) string {
 	}
 	return condition
 }
+
+// copiedByRewrite is like fromRewrite, but leaves out the rows that a transaction has inserted after a TRUNCATE. A rewrite copies
+// the rows no later than it changes the catalog.
+func copiedByRewrite(table uint32) string {
+	return fmt.Sprintf(`cmin::text::bigint <= (SELECT min(c.cmin::text::bigint) FROM pg_class c WHERE c.xmin = r.xmin
+		AND c.oid = ANY (ARRAY(SELECT indexrelid FROM pg_index WHERE indrelid = %d) || %[1]d::oid))`, table)
+}

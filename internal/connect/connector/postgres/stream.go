@@ -269,6 +269,10 @@ func (s *stream) define(ctx context.Context, m *pglogrepl.RelationMessage) error
 	if !s.source.follows(m.Namespace, m.RelationName) {
 		return nil
 	}
+	withheld, err := s.withhold(ctx, m)
+	if err != nil {
+		return err
+	}
 	isCurrent, err := s.catchUp(ctx, m)
 	if err != nil {
 		return err
@@ -313,13 +317,16 @@ func (s *stream) define(ctx context.Context, m *pglogrepl.RelationMessage) error
 	if err != nil {
 		return err
 	}
-	t.isCurrent = isCurrent
+	t.isCurrent, t.withheld, t.identity = isCurrent, withheld, identity
 	if m.ReplicaIdentity == 'f' && key != nil && slices.Equal(t.key, key) {
 		if t.deferrable, err = s.source.catalog.hasDeferrableKey(ctx, m.RelationID); err != nil {
 			return err
 		}
 	}
-	if t.identity = identity; len(identity) > 0 && t.unidentified() != nil {
+	if err := s.source.narrowIdentity(ctx, t, m.ReplicaIdentity == 'f'); err != nil {
+		return err
+	}
+	if len(identity) > 0 && t.unidentified() != nil {
 		s.source.logger.Warn("changes of a table's key are not reported", "problem", t.unidentified())
 	}
 	s.tables[m.RelationID] = t
@@ -336,6 +343,9 @@ func (s *stream) change(ctx context.Context, at pglogrepl.LSN, relation uint32, 
 	r := s.resume
 	written := s.done || r.xid == s.now.xid && (at < r.change || at == r.change && s.now.count <= r.count)
 	t := s.tables[relation]
+	if t != nil {
+		oldType = t.fit(oldType, old, row)
+	}
 	var stays stayer
 	if t != nil && t.deferrable && !s.done {
 		stays = s.shared.apply(t, old, row)
@@ -380,6 +390,21 @@ func (s *stream) change(ctx context.Context, at pglogrepl.LSN, relation uint32, 
 	s.source.batch.Add(0, s.metadata.Add(s.transactionID(), s.transaction.CommitTime, t.Table, records)...)
 	s.reached = s.now
 	return nil
+}
+
+// fit removes the withheld columns from the rows of a change, and returns what the old row really is: the database calls it
+// whole if the partitioned table has REPLICA IDENTITY FULL, even if the partition has logged only its key.
+func (t *table) fit(oldType uint8, old, row *pglogrepl.TupleData) uint8 {
+	if old != nil {
+		old.Columns = without(old.Columns, t.withheld)
+	}
+	if row != nil {
+		row.Columns = without(row.Columns, t.withheld)
+	}
+	if old != nil && len(t.narrow) > 0 {
+		return pglogrepl.UpdateMessageTupleTypeKey
+	}
+	return oldType
 }
 
 // transactionID returns the current transaction's id for its metadata: its number and the LSN of its commit.

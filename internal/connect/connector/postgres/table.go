@@ -175,6 +175,8 @@ type inStream struct {
 	deferrable bool     // the key is, and the database sends whole old rows
 	isCurrent  bool     // the ledger was at least as new as this definition
 	hasRecord  bool
+	narrow     []string // the partitions that lack REPLICA IDENTITY FULL
+	withheld   []int    // the indexes of the columns that the database sends, and that the definition lacks
 }
 
 type column struct {
@@ -251,8 +253,12 @@ func (s *source) keyOf(r relation, definitions []definition, primary []string) (
 func (t *table) unidentified() error {
 	for _, name := range t.key {
 		if !slices.Contains(t.identity, name) {
+			remedy := "run ALTER TABLE " + t.quoted() + " REPLICA IDENTITY FULL"
+			if len(t.narrow) > 0 {
+				remedy += " and the same for its partitions " + some(t.narrow)
+			}
 			return fmt.Errorf("the replica identity of %s lacks the key column %s, so the database does not say which key a change removes; "+
-				"run ALTER TABLE %s REPLICA IDENTITY FULL, or set message.key.columns=%[1]s:%[4]s", t.relation, name, t.quoted(), strings.Join(t.identity, ","))
+				"%s, or set message.key.columns=%[1]s:%[4]s", t.relation, name, remedy, strings.Join(t.identity, ","))
 		}
 	}
 	return nil

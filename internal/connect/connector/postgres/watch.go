@@ -42,6 +42,10 @@ type watch struct {
 	ledger *debezium.Ledger[description]
 	tables map[string]*description // as in the ledger
 
+	blockedSince map[string]time.Time     // when warnOfBlocked first found each of its current warnings
+	waiting      map[string]*catalogTable // for a table that cannot be published yet: it or its partition with an obstacle
+	silent       map[string]string        // description.silent as last reported
+
 	isFirst    bool                  // no earlier task has left a ledger
 	refiltered bool                  // the last task selected tables with other options
 	lsn        pglogrepl.LSN         // the end of the log at the last look
@@ -51,13 +55,14 @@ type watch struct {
 	remindAt   time.Time
 	reported   bool            // since the last batch
 	joining    map[string]bool // the tables that were too busy to be added to the publication at the last look
-	refused    map[uint32]bool // the tables that the connector has failed to add to the publication
+	refused    map[uint32]bool // the tables that the connector has failed to add to the publication; 0 for the publication
 }
 
 func (s *source) newWatch(ctx context.Context, positions func(map[string]any) map[string]any) *watch {
 	w := &watch{
 		source: s, host: host.Of(ctx), ledger: debezium.OpenLedger[description](s.config, positions),
 		tables: map[string]*description{}, refused: map[uint32]bool{},
+		silent: map[string]string{},
 	}
 	for _, name := range w.ledger.Tables() {
 		if d, ok := w.ledger.Get(name); ok {
@@ -156,12 +161,8 @@ func (w *watch) look(ctx context.Context, needed string) error {
 		return err
 	}
 	w.due = time.Now().Add(max(lookInterval, lookShare*time.Since(started)))
-	if grown, err := w.growPublication(ctx, c); err != nil {
+	if c, err = w.mend(ctx, c, false); err != nil {
 		return err
-	} else if grown {
-		if c, err = w.read(ctx); err != nil {
-			return err
-		}
 	}
 	if w.ledger.IsNew {
 		w.adopt(c)
@@ -180,8 +181,32 @@ func (w *watch) look(ctx context.Context, needed string) error {
 	}
 	w.refiltered = false
 	w.noteAbsent(c)
+	w.warnOfBlocked(c, false)
 	w.remind(c)
 	return nil
+}
+
+// prepare brings an existing publication up to date when the task starts.
+func (w *watch) prepare(ctx context.Context) error {
+	c, err := w.read(ctx)
+	if err != nil {
+		return err
+	}
+	if c, err = w.mend(ctx, c, true); err == nil {
+		w.warnOfBlocked(c, true)
+	}
+	return err
+}
+
+// mend gives the publication the option and the tables that it lacks, and returns the catalog after that.
+func (w *watch) mend(ctx context.Context, c *catalogState, atStart bool) (*catalogState, error) {
+	if err := w.sendStored(ctx, c); err != nil {
+		return nil, err
+	}
+	if grown, err := w.growPublication(ctx, c, atStart); !grown {
+		return c, err
+	}
+	return w.read(ctx)
 }
 
 // update replaces a table's description, and reports what the difference means.
@@ -247,7 +272,7 @@ func (w *watch) checkRenamedMasks(old, now *description) error {
 func (w *watch) noteUnpublished(name string, old, now *description) {
 	isExpected := !now.covered && w.source.spellsOut(name)
 	isKnown := old != nil && old.ID == now.ID && old.Member == ""
-	if isKnown || old == nil && !isExpected || w.joining[name] {
+	if isKnown || old == nil && !isExpected || w.joining[name] || old == nil && w.waiting[name] != nil {
 		return
 	}
 	if old == nil {
@@ -295,38 +320,60 @@ func (w *watch) noteAbsent(c *catalogState) {
 	}
 }
 
-// remind reports the tables of a publication that leaves out operations.
+// remind reports the tables of a publication that leaves out operations, and those with partitions whose changes are not logged.
 func (w *watch) remind(c *catalogState) {
-	if c.leftOut == "" || time.Now().Before(w.remindAt) {
-		return
-	}
-	w.remindAt = time.Now().Add(remindInterval)
-	reason := w.source.leavesOut(c.leftOut)
+	isDue := !time.Now().Before(w.remindAt)
 	for _, name := range c.names() {
-		if c.followed[name].published {
-			w.report(host.Mismatch{Table: name, Reason: reason, Event: "left out at " + c.lsn.String()})
+		d := c.followed[name]
+		leavesOut := isDue && d.published && c.leftOut != ""
+		if leavesOut {
+			w.report(host.Mismatch{Table: name, Reason: w.source.leavesOut(c.leftOut), Event: "left out at " + c.lsn.String()})
+		}
+		isSilent := d.silent != "" && (isDue || d.silent != w.silent[name])
+		if isSilent {
+			w.report(host.Mismatch{Table: name, Reason: d.silent, Event: "not logged at " + c.lsn.String()})
+		}
+		if w.silent[name] = d.silent; d.silent == "" {
+			delete(w.silent, name)
+		}
+		if isDue && (leavesOut || isSilent) {
+			w.remindAt = time.Now().Add(remindInterval)
 		}
 	}
 }
 
-// growPublication adds new tables to a filtered publication. It waits until a table has a replica identity, because UPDATE and
-// DELETE would otherwise fail.
-func (w *watch) growPublication(ctx context.Context, c *catalogState) (grown bool, _ error) {
+// growPublication adds new tables to a filtered publication. It leaves a table out while UPDATE and DELETE would fail in it. At the
+// start, it waits for locks and returns every error, so that a snapshot has all tables.
+func (w *watch) growPublication(ctx context.Context, c *catalogState, atStart bool) (grown bool, _ error) {
 	s := w.source
+	w.joining, w.waiting = map[string]bool{}, map[string]*catalogTable{}
 	if s.config["publication.autocreate.mode"] != "filtered" || !c.hasPublication {
 		return false, nil
 	}
-	w.joining = map[string]bool{}
 	for _, name := range c.names() {
 		d := c.followed[name]
 		t := c.tables[d.ID]
 		isMissing := !d.published && !d.covered && !d.unlogged && c.topMember(t) == nil && (c.viaRoot || !d.partitioned)
 		isAddedWithParent := c.viaRoot && t.parent != 0 && c.followed[c.tables[t.parent].String()] != nil
-		if !isMissing || isAddedWithParent || !t.identified || w.refused[d.ID] {
+		if !isMissing || isAddedWithParent || w.refused[d.ID] {
 			continue
 		}
-		_, err := query(ctx, s.catalog.conn, fmt.Sprintf("SET LOCAL synchronous_commit = local; %s; ALTER PUBLICATION %s ADD TABLE %s",
-			briefLock, identifier(s.config["publication.name"]), d.rows()))
+		if blocked := c.wouldBlock(func(added *catalogTable) bool { return added == t }); len(blocked) > 0 && !s.mayBlockWrites() {
+			w.waiting[name] = blocked[0]
+			continue
+		}
+		isBareRoot := d.partitioned && !t.identified // its next partition may have no replica identity
+		if isBareRoot && !atStart {
+			continue
+		}
+		sql := fmt.Sprintf("ALTER PUBLICATION %s ADD TABLE %s", identifier(s.config["publication.name"]), d.rows())
+		if !atStart {
+			sql = "SET LOCAL synchronous_commit = local; " + briefLock + "; " + sql
+		}
+		_, err := query(ctx, s.catalog.conn, sql)
+		if err != nil && atStart {
+			return false, err
+		}
 		switch _, isRefused := explain(err).(*pgconn.PgError); {
 		case err == nil:
 			grown = true

@@ -26,6 +26,8 @@ const (
 	empty       = "CREATE TABLE @ (id int PRIMARY KEY, v text)"
 	partitioned = "CREATE TABLE @ (id int PRIMARY KEY) PARTITION BY LIST (id); CREATE TABLE @_1 PARTITION OF @ FOR VALUES IN (1); " +
 		"CREATE TABLE @_2 PARTITION OF @ FOR VALUES IN (2); INSERT INTO @ VALUES (1), (2)"
+	composite = "CREATE TYPE @_e AS ENUM ('a'); CREATE TYPE @_c AS (a int, e @_e); CREATE DOMAIN @_d AS @_c[]; " +
+		"CREATE TABLE @ AS SELECT ARRAY[(1, 'a')::@_c]::@_d AS d"
 )
 
 // tableChanges can be told from the catalog, or from the log when the connector reads it late.
@@ -54,6 +56,17 @@ var tableChanges = []tableChange{
 	{plain, "ALTER TABLE @ RENAME TO off_@; DELETE FROM off_@; ALTER TABLE off_@ RENAME TO @", "while it had the name"},
 	{plain, "ALTER TABLE @ SET UNLOGGED", "make it a logged table"},
 	{"CREATE TYPE @_e AS ENUM ('a'); CREATE TABLE @ AS SELECT 'a'::@_e AS e", "ALTER TYPE @_e RENAME VALUE 'a' TO 'b'", "a label"},
+	{plain, "ALTER TABLE @ SET UNLOGGED; INSERT INTO @ VALUES (3); ALTER TABLE @ SET LOGGED", "if it was unlogged"},
+	{empty, "BEGIN; ALTER TABLE @ SET UNLOGGED; INSERT INTO @ VALUES (3); ALTER TABLE @ SET LOGGED; COMMIT", "if it was unlogged"},
+	{plain, "ALTER TABLE @ SET UNLOGGED; DELETE FROM @ WHERE id = 1; ALTER TABLE @ SET LOGGED; ALTER TABLE @ ADD x int",
+		"if it was unlogged"},
+	{partitioned, "ALTER TABLE @_1 SET UNLOGGED; UPDATE @ SET id = id; ALTER TABLE @_1 SET LOGGED", "if it was unlogged"},
+	{partitioned, "CREATE UNLOGGED TABLE @_3 PARTITION OF @ DEFAULT; INSERT INTO @ VALUES (3); ALTER TABLE @_3 SET LOGGED",
+		"if it was unlogged"},
+	{empty + "; INSERT INTO @ VALUES (1)", "ALTER TABLE @ SET UNLOGGED; DELETE FROM @; ALTER TABLE @ SET LOGGED", "if it was unlogged"},
+	{composite, "ALTER TYPE @_c DROP ATTRIBUTE a", "ALTER TYPE has changed"},
+	{composite, "ALTER TYPE @_c ADD ATTRIBUTE b int", "ALTER TYPE has changed"},
+	{composite, "ALTER TYPE @_e RENAME VALUE 'a' TO 'b'", "ALTER TYPE has changed"},
 	{strings.ReplaceAll(plain, "@", "off_@"), "ALTER TABLE off_@ RENAME TO @", "had rows before"},
 	{"SELECT 1", plain + "; ALTER TABLE @ RENAME v TO w", "was renamed"},
 	{"SELECT 1", plain + "; ALTER TABLE @ ALTER n TYPE int USING n * 100", "had rows before"},
@@ -77,6 +90,10 @@ var tableChanges = []tableChange{
 	{plain, "ALTER TABLE @ DROP CONSTRAINT @_pkey; ALTER TABLE @ ADD PRIMARY KEY (id)", ""},
 	{plain, "ALTER TABLE @ REPLICA IDENTITY FULL; UPDATE @ SET n = 3", ""},
 	{"CREATE TYPE @_e AS ENUM ('b'); CREATE TABLE @ AS SELECT 'b'::@_e AS e", "ALTER TYPE @_e ADD VALUE 'a' BEFORE 'b'", ""},
+	{composite, "ALTER TYPE @_c RENAME ATTRIBUTE a TO b; ALTER TYPE @_e ADD VALUE 'b' BEFORE 'a'", ""},
+	{empty, "DO $$ BEGIN TRUNCATE @;INSERT INTO @ VALUES (1);END $$", ""},
+	{plain, "ALTER TABLE @ ADD x int GENERATED ALWAYS AS (n * 2) STORED", ""},
+	{empty + "; INSERT INTO @ VALUES (1)", "VACUUM FULL @", ""},
 	{"SELECT 1", empty, ""},
 	{"SELECT 1", plain + "; VACUUM FULL @", ""},
 	{"SELECT 1", "CREATE TABLE @ AS SELECT 1 AS n", ""},
@@ -166,6 +183,7 @@ func changesWhileRunning(s scene) {
 
 func joiningTable(s scene) {
 	options := connect.Config{"publication.autocreate.mode": "filtered", "table.include.list": "public.t,public.n.*"}
+	options[blockedWrites] = "refuse"
 	s.run(strings.ReplaceAll(plain, "@", "t"))
 	c := s.start(options)
 	s.run("UPDATE t SET n = 3 WHERE id = 1")

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -22,6 +23,8 @@ type Capture struct {
 
 	// Mismatches has what the source has reported. ExpectMismatch removes from it.
 	Mismatches chan host.Mismatch
+	// Warnings has the source's warnings, without repeats. ExpectWarning removes from it.
+	Warnings chan string
 
 	t       testing.TB
 	ctx     context.Context
@@ -38,7 +41,13 @@ func StartCapture(t testing.TB, plugin *connect.Plugin, options connect.Config, 
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
 	mismatches := make(chan host.Mismatch, 1000)
-	ctx = host.With(ctx, host.Host{OnMismatch: func(m host.Mismatch) { mismatches <- m }})
+	warnings, warned := make(chan string, 1000), sync.Map{}
+	warn := func(text string) {
+		if _, isRepeat := warned.LoadOrStore(text, true); !isRepeat {
+			warnings <- text
+		}
+	}
+	ctx = host.With(ctx, host.Host{OnMismatch: func(m host.Mismatch) { mismatches <- m }, OnWarning: warn})
 	source, err := plugin.Source(ctx, config, func(source map[string]any) map[string]any {
 		if field := privateField(source); field != "" {
 			private, _ := position[field].(map[string]any)
@@ -50,7 +59,7 @@ func StartCapture(t testing.TB, plugin *connect.Plugin, options connect.Config, 
 		return nil, err
 	}
 	t.Cleanup(func() { _ = source.Close() })
-	return &Capture{Source: source, Position: position, Mismatches: mismatches, t: t, ctx: ctx}, nil
+	return &Capture{Source: source, Position: position, Mismatches: mismatches, Warnings: warnings, t: t, ctx: ctx}, nil
 }
 
 // privatePartition begins the fields of Capture.Position that have the position of a private partition.
@@ -95,6 +104,21 @@ func (c *Capture) ExpectMismatch(want ...string) {
 		}
 		if !matches(got, pattern) {
 			c.t.Fatalf("\n got the mismatch %s\nwant %s", got, pattern)
+		}
+	}
+}
+
+// ExpectWarning polls until the source has given the next warnings. In want, "…" matches any text.
+func (c *Capture) ExpectWarning(want ...string) {
+	c.t.Helper()
+	for _, pattern := range want {
+		for len(c.Warnings) == 0 {
+			if err := c.Poll(); err != nil {
+				c.t.Fatalf("got the error %v, want the warning %s", err, pattern)
+			}
+		}
+		if got := <-c.Warnings; !matches(got, pattern) {
+			c.t.Fatalf("\n got the warning %s\nwant %s", got, pattern)
 		}
 	}
 }
