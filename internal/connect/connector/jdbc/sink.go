@@ -212,7 +212,8 @@ const (
 
 func unsentError(fields []string, obstacle, remedy string) error {
 	return fmt.Errorf("field %s: the source did not send the unchanged value, and %s; %s; "+
-		"to prevent this in later changes, set REPLICA IDENTITY FULL on the source table", strings.Join(fields, ", field "), obstacle, remedy)
+		"to prevent this in later changes, set REPLICA IDENTITY FULL on the source table and its partitions",
+		strings.Join(fields, ", field "), obstacle, remedy)
 }
 
 // hasHeader reports whether a record has a header whose name begins with prefix.
