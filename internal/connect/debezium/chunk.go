@@ -26,8 +26,11 @@ type Database interface {
 type ChunkReader interface {
 	// Read returns up to limit rows after a cursor. They have every change that Poll has returned before the call. It begins
 	// at the first row if the cursor is zero, or belongs to another key. After an error, the reader must be closed.
+	// With the limit 0, it counts the table's rows instead.
 	Read(ctx context.Context, table string, after Cursor, limit int) (*Chunk, error)
-	// Tables returns the names of the tables that the connector follows.
+	// Keys calls visit with the record key of each row. It uses one query, with no cursor and no order.
+	Keys(ctx context.Context, table string, visit func(key *connect.Struct) error) error
+	// Tables returns the names of the tables that the connector follows, also those that it may not read.
 	Tables(ctx context.Context) ([]string, error)
 	// Omission returns a clause that says why the database does not send some changes that the connector wants, or "".
 	Omission(ctx context.Context) (string, error)
@@ -47,6 +50,7 @@ type Chunk struct {
 	// Mark is a place in the log after every change that the rows have.
 	Mark     Mark
 	Estimate int64 // of the table's rows; 0 if unknown
+	Count    int64 // of the table's rows, by the database; only set for the limit 0
 	Template *Template
 
 	bytes int

@@ -354,6 +354,7 @@ func (c *catalog) complete(ctx context.Context, name tableName, logged, known []
 	}
 	for i := range logged {
 		d := &logged[i]
+		d.unlisted = !slices.ContainsFunc(present, func(p definition) bool { return p.name == d.name })
 		if err := c.decodeAll(ctx, d.collation, d.labels); err != nil {
 			return nil, err
 		}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/go-mysql-org/go-mysql/replication"
 
+	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
 
@@ -44,6 +45,7 @@ type chunkReader struct {
 	source   *source
 	conn     *sql.Conn
 	streamed *atomic.Pointer[transaction]
+	stored   *debezium.Ledger[knownTable] // see storedTables
 }
 
 // Horizon implements debezium.Database.
@@ -52,7 +54,7 @@ func (s *source) Horizon() *debezium.Horizon { return &s.batch.Horizon }
 // OpenChunks implements debezium.Database.
 func (s *source) OpenChunks(ctx context.Context) (debezium.ChunkReader, error) {
 	own := &source{config: s.config, filter: s.filter, changes: debezium.NewChanges(s.config, s.connector, originFields...)}
-	own.changes.Placeholder = ""
+	own.changes.Placeholder, own.positions = "", s.positions
 	r := &chunkReader{source: own, streamed: &s.streamed}
 	if err := r.open(ctx); err != nil {
 		r.Close()
@@ -66,6 +68,13 @@ func (r *chunkReader) open(ctx context.Context) (err error) {
 		return err
 	}
 	if r.conn, err = r.source.catalog.db.Conn(ctx); err != nil {
+		return err
+	}
+	limit := "max_execution_time" // counting a large table takes long
+	if r.source.catalog.mariadb {
+		limit = "max_statement_time"
+	}
+	if _, err = r.conn.ExecContext(ctx, "SET SESSION "+limit+" = 0"); err != nil {
 		return err
 	}
 	_, err = r.conn.ExecContext(ctx, "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ")
@@ -99,7 +108,14 @@ func (r *chunkReader) Read(ctx context.Context, name string, after debezium.Curs
 
 func (r *chunkReader) Tables(ctx context.Context) (names []string, _ error) {
 	all, err := r.source.catalog.tables(ctx, r.source.follows)
+	if err != nil {
+		return nil, explain(err)
+	}
 	for _, t := range all {
+		names = append(names, t.String())
+	}
+	denied, err := r.deniedTables(ctx, slices.Sorted(slices.Values(names)))
+	for _, t := range denied {
 		names = append(names, t.String())
 	}
 	return names, explain(err)
@@ -160,32 +176,45 @@ func (r *chunkReader) lock(ctx context.Context, name string) (tableName, error) 
 	}
 	at := slices.Index(followed, name)
 	if at < 0 {
-		return tableName{}, debezium.UnknownTable(name, followed)
+		return tableName{}, r.unlistedError(ctx, name, followed)
 	}
 	if _, err = r.conn.ExecContext(ctx, "START TRANSACTION READ ONLY"); err == nil {
 		_, err = query(ctx, r.conn, "SELECT 1 FROM "+all[at].quoted()+" LIMIT 0")
 	}
+	if hasNumber(err, tableDenied, columnDenied) {
+		err = deniedTable(all[at])
+	}
 	return all[at], err
 }
 
-func (r *chunkReader) read(ctx context.Context, qualified string, after debezium.Cursor, limit int) (*debezium.Chunk, error) {
+// openTable locks a table, and describes it.
+func (r *chunkReader) openTable(ctx context.Context, qualified string) (*table, keyOrder, error) {
 	s := r.source
 	name, err := r.lock(ctx, qualified)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	definitions, primary, err := s.catalog.columns(ctx, name)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
+	}
+	if err := r.checkAccess(ctx, name, definitions); err != nil {
+		return nil, nil, err
 	}
 	t, err := s.newTable(ctx, name, definitions, primary)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	key, err := s.orderOf(name, definitions, primary)
+	return t, key, err
+}
+
+func (r *chunkReader) read(ctx context.Context, qualified string, after debezium.Cursor, limit int) (*debezium.Chunk, error) {
+	t, key, err := r.openTable(ctx, qualified)
 	if err != nil {
 		return nil, err
 	}
+	name := t.tableName
 	chunk := &debezium.Chunk{Next: debezium.Cursor{Key: key.String()}}
 	if after.Key != chunk.Next.Key {
 		after.Values = nil
@@ -193,6 +222,11 @@ func (r *chunkReader) read(ctx context.Context, qualified string, after debezium
 	// The estimate is only for progress reports, so errors are ignored.
 	_ = r.conn.QueryRowContext(ctx, "SELECT table_rows FROM information_schema.tables WHERE table_schema = ? AND table_name = ?",
 		name.database, name.name).Scan(&chunk.Estimate)
+	if limit == 0 {
+		if err := r.conn.QueryRowContext(ctx, "SELECT COUNT(*) FROM "+name.quoted()).Scan(&chunk.Count); err != nil {
+			return nil, err
+		}
+	}
 	columns := key.cursorColumns()
 	for i := range t.columns {
 		t.columns[i].index = len(columns)
@@ -208,6 +242,49 @@ func (r *chunkReader) read(ctx context.Context, qualified string, after debezium
 	}
 	_, err = r.conn.ExecContext(ctx, "COMMIT")
 	return chunk, err
+}
+
+func (r *chunkReader) Keys(ctx context.Context, name string, visit func(key *connect.Struct) error) error {
+	return explain(r.keys(ctx, name, visit))
+}
+
+func (r *chunkReader) keys(ctx context.Context, name string, visit func(key *connect.Struct) error) error {
+	t, key, err := r.openTable(ctx, name)
+	if err != nil {
+		return err
+	}
+	columns := slices.Repeat([]string{"NULL"}, len(t.columns))
+	values, into := make([]any, len(columns)), make([]any, len(columns))
+	for i, c := range t.columns {
+		t.columns[i].index, into[i] = i, &values[i]
+		if slices.Contains(namesOf(key), c.name) {
+			columns[i] = identifier(c.name)
+		}
+	}
+	// As for a chunk, the parameter makes it a prepared statement, so the values have the same types.
+	rows, err := r.conn.QueryContext(ctx, "SELECT "+strings.Join(columns, ", ")+" FROM "+t.quoted()+" WHERE ?", 1)
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+	origin := r.source.origin(t, moment{time: time.Now(), snapshot: "incremental"})
+	for rows.Next() {
+		if err := rows.Scan(into...); err != nil {
+			return err
+		}
+		record := r.source.records(t, "r", nil, values, origin)[0]
+		if record.Err != nil {
+			return record.Err
+		}
+		if err := visit(record.Key.(*connect.Struct)); err != nil {
+			return err
+		}
+	}
+	if err := rows.Err(); err != nil {
+		return err
+	}
+	_, err = r.conn.ExecContext(ctx, "COMMIT")
+	return err
 }
 
 // scan adds rows to a chunk. Each begins with the values of its cursor.

@@ -28,6 +28,7 @@ type definition struct {
 
 	// The description of a table's rows in the binary log lacks these.
 	sqlType    string // as in information_schema, such as "varchar"
+	charset    string // of a text; only the catalog has it
 	length     int    // the most characters of a string, or 0
 	digits     int    // one more than the decimals to which a floating-point type rounds, or 0
 	counter    bool   // AUTO_INCREMENT
@@ -36,6 +37,7 @@ type definition struct {
 	// Only the binary log provides these.
 	collation          uint64 // of the strings
 	compressed, hidden bool
+	unlisted           bool // the catalog lacks the column, because it is gone or the user may not read it
 }
 
 // label matches a value in the definition of an enumeration.
@@ -51,7 +53,7 @@ func unescape(s string) string {
 // newDefinition returns the definition of a column from the values in information_schema.columns. full is the complete
 // type, including its size and other attributes.
 func newDefinition(name, kind, full string, size, scale int, charset string) definition {
-	d := definition{name: name, kind: kind, sqlType: kind}
+	d := definition{name: name, kind: kind, sqlType: kind, charset: charset}
 	if (kind == "float" || kind == "double") && strings.Contains(full, ",") {
 		d.digits = scale + 1
 	}

@@ -241,6 +241,9 @@ func (s *stream) define(ctx context.Context, name tableName, e *replication.Tabl
 	if key, err = s.source.catalog.complete(ctx, name, definitions, known.Columns, key); err != nil {
 		return nil, err
 	}
+	if err := history.reportDenied(ctx, name, known, definitions); err != nil {
+		return nil, err
+	}
 	isCurrent := !known.isAhead(s.mark())
 	if isCurrent {
 		history.recallMasks(name, known)

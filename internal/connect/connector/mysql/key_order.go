@@ -36,6 +36,9 @@ func (s *source) orderOf(t tableName, columns []definition, primary []string) (o
 func (o keyOrder) String() (text string) {
 	for _, d := range o {
 		text += fmt.Sprintf("%q %s %q ", d.name, d.kind, d.labels)
+		if d.needsOwnBytes() {
+			text += d.charset + " "
+		}
 	}
 	return text
 }
@@ -47,6 +50,12 @@ func (d definition) sortsAsNumber() bool {
 
 func (d definition) isBinary() bool { return d.kind == "binary" || d.kind == "blob" }
 
+// needsOwnBytes reports whether a cursor must keep a text in the column's character set. On the way through UTF-8, it could come
+// back as other bytes, which have another place in the order.
+func (d definition) needsOwnBytes() bool {
+	return d.kind == "text" && !strings.HasPrefix(d.charset, "utf8")
+}
+
 // cursorColumns returns the expressions for the values of a cursor.
 func (o keyOrder) cursorColumns() (expressions []string) {
 	for _, d := range o {
@@ -55,6 +64,8 @@ func (o keyOrder) cursorColumns() (expressions []string) {
 			form = "CAST(%s + 0 AS CHAR)"
 		} else if d.isBinary() {
 			form = "%s"
+		} else if d.needsOwnBytes() {
+			form = "CAST(%s AS BINARY)"
 		}
 		expressions = append(expressions, fmt.Sprintf(form, identifier(d.name)))
 	}
@@ -68,6 +79,8 @@ func (d definition) literal(value []byte) string {
 		return string(value)
 	case d.isBinary():
 		return fmt.Sprintf("_binary X'%x'", value)
+	case d.needsOwnBytes():
+		return fmt.Sprintf("_%s X'%x'", d.charset, value)
 	}
 	return fmt.Sprintf("_utf8mb4 X'%x'", value)
 }

@@ -72,6 +72,8 @@ type source struct {
 
 	transactions *debezium.Transactions // nil without provide.transaction.metadata
 
+	positions func(source map[string]any) map[string]any // as committed
+
 	connector string                      // mariadb or mysql
 	streamed  atomic.Pointer[transaction] // the last one that the stream has begun
 }
@@ -88,6 +90,7 @@ func newSource(ctx context.Context, connector string, config connect.Config, pos
 	if s.filter, err = debezium.NewFilter(config, "database"); err != nil {
 		return nil, err
 	}
+	s.positions = positions
 	position := positions(s.changes.Source)
 	s.transactions = s.changes.Transactions(position)
 	s.history = &history{Ledger: debezium.OpenLedger[knownTable](config, positions), source: s, host: host.Of(ctx), strangers: map[tableName]bool{}}
@@ -142,6 +145,12 @@ func (s *source) warnOfIdleIncludes(ctx context.Context) error {
 		names = append(names, t.String())
 	}
 	for _, expression := range s.filter.IdleIncludes(names) {
+		if t, isPlain := namedTable(expression); isPlain {
+			if denied, err := denies(ctx, s.catalog.db, t, "1"); err == nil && denied {
+				s.logger.Warn("a table in table.include.list cannot be copied", "error", deniedTable(t))
+				continue
+			}
+		}
 		s.logger.Warn("an expression in table.include.list matches no table; use the form database.table", "expression", expression)
 	}
 	return nil

@@ -154,6 +154,9 @@ func sizeOf(values []any) (size int) {
 // open starts reading the next table.
 func (n *snapshot) open(ctx context.Context) error {
 	name := n.tables[0]
+	if err := n.source.checkSnapshotColumns(ctx, n.conn, name); err != nil {
+		return err
+	}
 	definitions, key, err := n.source.catalog.columns(ctx, name)
 	if err != nil {
 		return err

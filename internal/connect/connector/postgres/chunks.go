@@ -4,13 +4,16 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/jackc/pglogrepl"
+	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
 
@@ -18,6 +21,8 @@ import (
 type chunkReader struct {
 	source   *source
 	streamed *streamed
+	order    keyOrder // of the last table
+	orderKey string   // for which order was read
 }
 
 // Horizon implements debezium.Database.
@@ -50,7 +55,7 @@ func (r *chunkReader) Read(ctx context.Context, name string, after debezium.Curs
 	if err == nil {
 		chunk.Mark, err = r.mark(ctx)
 	}
-	return chunk, explain(restart(err))
+	return chunk, explain(restart(explainDenial(name, err)))
 }
 
 func (r *chunkReader) Tables(ctx context.Context) (names []string, _ error) {
@@ -99,7 +104,20 @@ func (r *chunkReader) lock(ctx context.Context, name string) (listed, error) {
 	return listed{}, debezium.UnknownTable(name, followed)
 }
 
-func (r *chunkReader) read(ctx context.Context, name string, after debezium.Cursor, limit int) (*debezium.Chunk, error) {
+// publishedRows returns the FROM and WHERE clauses for the rows whose changes the database sends, without the word FROM.
+func (l listed) publishedRows() string {
+	return fmt.Sprintf("%s WHERE (%s)", l.rows(), cmp.Or(l.condition, "true"))
+}
+
+// lockedTable is a table whose definition cannot change until the reader commits.
+type lockedTable struct {
+	*table  // its rows have only the columns of the records
+	from    listed
+	primary []string
+	keyText string // see debezium.Cursor.Key
+}
+
+func (r *chunkReader) open(ctx context.Context, name string) (*lockedTable, error) {
 	s := r.source
 	l, err := r.lock(ctx, name)
 	if err != nil {
@@ -109,40 +127,75 @@ func (r *chunkReader) read(ctx context.Context, name string, after debezium.Curs
 	if err != nil {
 		return nil, err
 	}
-	t, err := s.newTable(ctx, l.relation, columns, primary)
-	if err != nil {
+	t := &lockedTable{from: l, primary: primary, keyText: fmt.Sprint(l.id)}
+	if t.table, err = s.newTable(ctx, l.relation, columns, primary); err != nil {
 		return nil, err
 	}
 	if err := debezium.CheckChunkKey(name, t.key, primary); err != nil {
 		return nil, err
 	}
-	chunk := &debezium.Chunk{Estimate: l.estimate, Next: debezium.Cursor{Key: fmt.Sprint(l.id)}}
-	var key []int // indexes into t.columns
 	for _, part := range primary {
-		at := slices.IndexFunc(t.columns, func(c column) bool { return c.name == part })
-		key = append(key, at)
-		chunk.Next.Key += fmt.Sprintf(" %q %d", part, columns[t.columns[at].index].typeID)
+		at := slices.IndexFunc(columns, func(d definition) bool { return d.name == part })
+		t.keyText += fmt.Sprintf(" %q %d", part, columns[at].typeID)
+	}
+	if t.keyText != r.orderKey {
+		if r.order, err = s.catalog.orderOf(ctx, l.relation, primary); err != nil {
+			return nil, err
+		}
+		r.orderKey = t.keyText
+	}
+	for _, part := range r.order {
+		t.keyText += part.encoding
+	}
+	for i := range t.columns {
+		t.columns[i].index = i
+	}
+	return t, nil
+}
+
+// origin returns the "source" field for a row. As in Debezium, such a row has no place in the log.
+func (r *chunkReader) origin(t *table, at time.Time) *connect.Struct {
+	return r.source.origin(t, moment{time: at, snapshot: "incremental"}).Set("txId", nil).Set("lsn", nil).Set("sequence", nil)
+}
+
+// withoutIndexes makes the queries of a transaction read the table itself, so that they do not repeat the errors of a damaged index.
+const withoutIndexes = `SET LOCAL enable_seqscan = on; SET LOCAL enable_indexscan = off; SET LOCAL enable_indexonlyscan = off;
+	SET LOCAL enable_bitmapscan = off`
+
+func (r *chunkReader) read(ctx context.Context, name string, after debezium.Cursor, limit int) (*debezium.Chunk, error) {
+	s, now := r.source, time.Now()
+	t, err := r.open(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	chunk := &debezium.Chunk{Estimate: t.from.estimate, Next: debezium.Cursor{Key: t.keyText}}
+	chunk.Template = s.changes.Template(t.Table, r.origin(t.table, now))
+	if limit == 0 {
+		count, err := query(ctx, s.catalog.conn, withoutIndexes+"; SELECT count(*) FROM "+t.from.publishedRows()+"; COMMIT")
+		if err != nil {
+			return nil, err
+		}
+		chunk.Count = number(count[0][0])
+		return chunk, nil
 	}
 	if after.Key != chunk.Next.Key {
 		after.Values = nil
 	}
-	for i := range t.columns { // the query selects only these columns
-		t.columns[i].index = i
+	var names []string
+	for _, c := range t.columns {
+		names = append(names, identifier(c.name))
 	}
-	rows := s.catalog.conn.ExecParams(ctx, chunkQuery(t, l, primary, after.Values != nil, limit), after.Values, nil, nil, nil)
-	m := moment{time: time.Now(), snapshot: "incremental"}
-	chunk.Template = s.changes.Template(t.Table, s.origin(t, m).Set("txId", nil).Set("lsn", nil).Set("sequence", nil))
+	rows := s.catalog.conn.ExecParams(ctx, r.order.query(t.from, names, after.Values != nil, limit), after.Values, nil, nil, nil)
 	for !chunk.Full() && rows.NextRow() {
 		values, size := rows.Values(), 0
-		for _, v := range values {
+		for _, v := range values[:len(names)] {
 			size += len(v)
 		}
 		chunk.Next.Values = chunk.Next.Values[:0]
-		for _, at := range key {
-			chunk.Next.Values = append(chunk.Next.Values, bytes.Clone(values[at]))
+		for _, v := range values[len(names):] {
+			chunk.Next.Values = append(chunk.Next.Values, bytes.Clone(v))
 		}
-		// As in Debezium, such a row has no place in the log.
-		chunk.Add(size, s.existingRow(t, values, s.origin(t, m).Set("txId", nil).Set("lsn", nil).Set("sequence", nil)))
+		chunk.Add(size, s.existingRow(t.table, values, r.origin(t.table, now)))
 	}
 	if _, err := rows.Close(); err != nil {
 		return nil, err
@@ -151,20 +204,50 @@ func (r *chunkReader) read(ctx context.Context, name string, after debezium.Curs
 	return chunk, err
 }
 
-// chunkQuery returns the query for a table's next rows. If it continues, its parameters are the values of the last key.
-func chunkQuery(t *table, l listed, primary []string, continues bool, limit int) string {
-	var names, key, parameters []string
-	for _, c := range t.columns {
-		names = append(names, identifier(c.name))
+func (r *chunkReader) Keys(ctx context.Context, name string, visit func(key *connect.Struct) error) error {
+	return explain(restart(explainDenial(name, r.keys(ctx, name, visit))))
+}
+
+func (r *chunkReader) keys(ctx context.Context, name string, visit func(key *connect.Struct) error) error {
+	s := r.source
+	t, err := r.open(ctx, name)
+	if err != nil {
+		return err
 	}
-	for i, name := range primary {
-		key, parameters = append(key, identifier(name)), append(parameters, fmt.Sprint("$", i+1))
+	names := slices.Repeat([]string{"NULL"}, len(t.columns))
+	for i, c := range t.columns {
+		if slices.Contains(t.primary, c.name) {
+			names[i] = identifier(c.name)
+		}
 	}
-	order, condition := strings.Join(key, ", "), cmp.Or(l.condition, "true")
-	if continues {
-		condition = fmt.Sprintf("(%s) AND (%s) > (%s)", condition, order, strings.Join(parameters, ", "))
+	if _, err := query(ctx, s.catalog.conn, withoutIndexes); err != nil {
+		return err
 	}
-	return fmt.Sprintf("SELECT %s FROM %s WHERE %s ORDER BY %s LIMIT %d", strings.Join(names, ", "), l.rows(), condition, order, limit)
+	origin := r.origin(t.table, time.Now())
+	rows := s.catalog.conn.ExecParams(ctx, "SELECT "+strings.Join(names, ", ")+" FROM "+t.from.publishedRows(), nil, nil, nil, nil)
+	for rows.NextRow() {
+		record := s.existingRow(t.table, rows.Values(), origin)
+		if record.Err != nil {
+			return record.Err
+		}
+		if err := visit(record.Key.(*connect.Struct)); err != nil {
+			return err
+		}
+	}
+	if _, err := rows.Close(); err != nil {
+		return err
+	}
+	_, err = query(ctx, s.catalog.conn, "COMMIT")
+	return err
+}
+
+// explainDenial adds the remedy to an error about a missing privilege.
+func explainDenial(table string, err error) error {
+	refused, fromServer := errors.AsType[*pgconn.PgError](err)
+	if fromServer && refused.Code == "42501" && refused.Routine == "aclcheck_error" {
+		return fmt.Errorf("%w; grant the connector's user USAGE on the schema of %s, and SELECT on each column that it publishes", err, table)
+	}
+	return err
 }
 
 // mark returns the end of the log. The stream reads only what is on disk, so it forces out a part that is not, with a message
