@@ -272,7 +272,8 @@ func TestVerifyAfterEvents(t *testing.T) {
 				{"verify source public.t --dismiss", "", 1, "has reported no change"},
 				{"verify source --sink sink --repair", "no", 1, "nothing was changed"},
 				{"verify source public.t --sink sink --last", "", 1, "differs"},
-				{"verify source --sink sink --repair", "yes", 0, "(?s)repaired.*written 1 row again"},
+				{"verify source --sink sink --repair", "yes", 0, "(?s)repaired.*written 1 row again.*saved 1 .*gregor-repairs.db.public.t"},
+				{"verify source --no-save", "", 2, "needs --repair"},
 				{"verify source --sink sink -o json", "", 0, `"equal": true`},
 			} {
 				var out strings.Builder
@@ -338,6 +339,8 @@ func TestVerifyAfterEvents(t *testing.T) {
 				"transforms.one.regex": `db\.public\..*`, "transforms.one.replacement": "db.public.t",
 			}, nil)
 			r.execute("CREATE TABLE u (LIKE t INCLUDING ALL)", "ALTER PUBLICATION dbz_publication SET TABLE t, u", "INSERT INTO u VALUES (100, 0)")
+			r.expectEqual(r.verifyTable("t", "sink", true))
+			r.unlogged("DELETE FROM u")
 			v := r.verifyTable("t", "sink", true)
 			if v.Equal || v.Deleted > 0 || v.Copies[0].Undecided != 1 || v.Copies[1].Undecided != 1 {
 				t.Fatalf("the result is %+v", v)
@@ -351,6 +354,8 @@ func TestVerifyAfterEvents(t *testing.T) {
 				"connector.class": "JdbcSinkConnector", "topics": "db.public.u", "table.name.format": r.copy, "connection.url": otherAddress,
 			})
 			r.awaitCopy(11)
+			r.expectEqual(r.verifyTable("t", "sink", true))
+			r.unlogged("DELETE FROM u")
 			if v := r.verifyTable("t", "sink", true); v.Deleted > 0 || v.Copies[1].Undecided != 1 {
 				t.Fatalf("with a second sink for the table, the result is %+v", v)
 			}

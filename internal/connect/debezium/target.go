@@ -12,7 +12,8 @@ type Target interface {
 	connect.Sink
 	// TableOf returns the name of the table for a record.
 	TableOf(r *connect.Record) string
-	// Locate returns a text that is the same for a table, whichever address and name a sink uses for it.
+	// Locate returns a text that is the same for a table, whichever address and name a sink uses for it. If one table stores
+	// rows in another, such as a partition, its text is a prefix of the other's.
 	Locate(ctx context.Context, table string) (string, error)
 	// OpenTable opens the table for a record that is no deletion. The table need not exist. Nothing changes it.
 	OpenTable(ctx context.Context, sample *connect.Record) (TargetTable, error)
@@ -26,6 +27,8 @@ type TargetTable interface {
 	Render(ctx context.Context, records []*connect.Record) ([]StoredRow, error)
 	// Scan reads all rows. It returns ErrAltered if the table has other columns than when it was opened.
 	Scan(ctx context.Context, visit func(StoredRow) error) error
+	// ScanWhole is like Scan, but it also passes all columns of the row. The StoredRow has only the key.
+	ScanWhole(ctx context.Context, visit func(key StoredRow, columns []string, values []StoredValue) error) error
 	Close()
 }
 

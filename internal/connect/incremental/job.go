@@ -2,6 +2,7 @@ package incremental
 
 import (
 	"context"
+	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -25,13 +26,15 @@ type Job struct {
 type Stream struct {
 	Database  debezium.Database
 	chunkSize int
+	prefix    string // of the topics
 	unsent    debezium.Placeholder
 	steps     chan *step
 	progress  atomic.Pointer[string]
 
 	// Only Poll uses these fields.
 	watch   func(changes []connect.SourceRecord)
-	window  *window // nil outside a scan
+	scan    *scan   // nil outside a scan
+	window  *window // of the scan
 	closing *step   // waits until the stream has passed the mark of the window's chunk
 }
 
@@ -83,17 +86,25 @@ type Rows struct {
 	Current []connect.SourceRecord // the rows that no change has replaced
 	Read    int                    // the number of rows in the chunk
 	Last    bool                   // the table has no more rows
+	Tally   Tally                  // for a scan that continues after this chunk
 }
 
-// Scan reads a table from a cursor to its end. It calls take at the close of each window, and has the records that it returns
-// written. An error ends the scan. The first window has no rows. The next chunk is read while the one before is written.
-func (s *Stream) Scan(ctx context.Context, table string, after debezium.Cursor, take func(Rows) ([]connect.SourceRecord, error)) error {
+// Scan reads a table. It calls take at the close of each window, and has the records that it returns written. An error ends the
+// scan. The first and the last window have no rows. The next chunk is read while the one before is written.
+func (s *Stream) Scan(ctx context.Context, table string, take func(Rows) ([]connect.SourceRecord, error)) error {
+	return s.scanAfter(ctx, table, debezium.Cursor{}, Tally{}, take)
+}
+
+// scanAfter continues a scan, or begins one if the cursor is zero.
+func (s *Stream) scanAfter(
+	ctx context.Context, table string, after debezium.Cursor, tally Tally, take func(Rows) ([]connect.SourceRecord, error),
+) error {
 	reader, err := s.Database.OpenChunks(ctx)
 	if err != nil {
 		return err
 	}
 	defer reader.Close()
-	c := &scan{stream: s, after: after, take: take}
+	c := &scan{stream: s, table: table, topic: debezium.TopicOf(s.prefix, table), after: after, tally: tally, take: take}
 	if err := s.Do(ctx, c.begin); err != nil {
 		return err
 	}
@@ -112,54 +123,91 @@ func (s *Stream) Scan(ctx context.Context, table string, after debezium.Cursor, 
 
 // scan is a call of Scan. It always has one open window.
 type scan struct {
-	stream *Stream
-	take   func(Rows) ([]connect.SourceRecord, error)
-	after  debezium.Cursor
-	limit  int // of the window's rows
-	ended  bool
-	err    error // of take
+	stream       *Stream
+	table, topic string
+	take         func(Rows) ([]connect.SourceRecord, error)
+	after        debezium.Cursor
+	tally        Tally
+	loops        loopFinder
+	limit        int  // of the window's rows; 0 for a count
+	hasAllRows   bool // only the last count is left
+	ended        bool
+	err          error
 }
 
 func (c *scan) begin() []connect.SourceRecord {
+	c.stream.scan = c
 	c.openWindow(0)
 	return nil
 }
 
 func (c *scan) end() []connect.SourceRecord {
-	c.stream.window, c.ended = nil, true
+	c.stream.scan, c.stream.window, c.ended = nil, nil, true
 	return nil
 }
 
+// openWindow opens the next window. One for a count is spoiled from the start, so that it keeps no changes, and never pauses the stream.
 func (c *scan) openWindow(limit int) {
-	c.stream.window = &window{unsent: c.stream.unsent, openedAt: time.Now(), closesAt: -1}
+	c.stream.window = &window{unsent: c.stream.unsent, openedAt: time.Now(), closesAt: -1, spoiled: limit == 0}
 	c.limit = limit
 }
 
 // closeWindow returns the records to write, and opens the next window.
-func (c *scan) closeWindow() []connect.SourceRecord {
-	w, size := c.stream.window, c.stream.chunkSize
+func (c *scan) closeWindow() (records []connect.SourceRecord) {
+	w := c.stream.window
 	if w.spoiled && c.limit > 0 {
 		c.openWindow((c.limit + 1) / 2)
 		return nil
 	}
 	count := len(w.chunk.Records)
-	if count > 0 {
-		c.after = w.chunk.Next
+	if c.limit == 0 {
+		c.err = c.takeCount(w.chunk.Count)
+	} else {
+		c.err = c.advance(w.chunk)
 	}
-	switch {
-	case w.chunk.Full(): // the database has sent the other rows in vain
-		c.openWindow(count)
-	case count < c.limit:
-		c.end()
-	case count > 0:
-		c.openWindow(min(2*count, size))
-	default:
-		c.openWindow(size)
+	if c.err == nil {
+		records, c.err = c.take(Rows{Chunk: w.chunk, Current: w.rows(), Read: count, Last: c.ended, Tally: c.tally})
 	}
-	records, err := c.take(Rows{Chunk: w.chunk, Current: w.rows(), Read: count, Last: c.ended})
-	if err != nil {
-		c.err = err
+	if c.err != nil {
 		return c.end()
 	}
 	return records
+}
+
+// takeCount goes on after the first or the last window.
+func (c *scan) takeCount(rows int64) error {
+	if c.hasAllRows {
+		c.end()
+		return c.tally.check(c.table, rows)
+	}
+	if c.tally.First == 0 {
+		c.tally.First = rows
+	}
+	c.openWindow(c.stream.chunkSize)
+	return nil
+}
+
+// advance goes on after a chunk with rows, or one that has found none.
+func (c *scan) advance(chunk *debezium.Chunk) error {
+	count := len(chunk.Records)
+	if chunk.Next.Key != c.after.Key { // the reader has begun at the first row
+		c.tally.Read, c.loops = 0, loopFinder{}
+	}
+	c.tally.Read += int64(count)
+	if count > 0 {
+		if c.loops.repeats(c.after, chunk.Next) {
+			return fmt.Errorf("a chunk of %s has ended with the same key as an earlier one; %s", c.table, orderRemedy)
+		}
+		c.after = chunk.Next
+	}
+	switch {
+	case chunk.Full(): // the database has sent the other rows in vain
+		c.openWindow(count)
+	case count < c.limit:
+		c.hasAllRows = true
+		c.openWindow(0)
+	default:
+		c.openWindow(min(2*count, c.stream.chunkSize))
+	}
+	return nil
 }

@@ -36,6 +36,7 @@ type Snapshot struct {
 	Estimate int64           `json:"estimate,omitempty"`
 	Error    string          `json:"error,omitempty"`
 	After    debezium.Cursor `json:"after,omitzero"`
+	Tally    Tally           `json:"tally,omitzero"`
 }
 
 // Record returns the record that stores the snapshot.
@@ -58,30 +59,39 @@ func RowsOf(read, estimate int64) string {
 func (s Snapshot) Job(tolerant bool) Job {
 	return Job{ID: s.ID, Run: func(ctx context.Context, stream *Stream) error {
 		stream.SetProgress(s.Progress())
-		err := stream.Scan(ctx, s.Table, s.After, func(rows Rows) ([]connect.SourceRecord, error) {
+		take := func(rows Rows) ([]connect.SourceRecord, error) {
 			if err := FirstRefusal(rows.Current); err != nil && !tolerant {
 				return nil, err
 			}
 			s.advance(rows)
 			stream.SetProgress(s.Progress())
 			return append(rows.Current, s.Record()), nil
-		})
+		}
+		isContinued := s.After.Values != nil
+		if s.Tally == (Tally{}) { // an earlier release has stored none
+			s.Tally.Read = s.Rows
+		}
+		err := stream.scanAfter(ctx, s.Table, s.After, s.Tally, take)
+		if isContinued && errors.Is(err, ErrMiscounted) { // the tally lacks the changes during the interruption
+			s.Rows, s.After = 0, debezium.Cursor{}
+			err = stream.Scan(ctx, s.Table, take)
+		}
 		if _, temporary := errors.AsType[*connect.RetryError](err); err == nil || temporary || ctx.Err() != nil {
 			return err
 		}
-		s.State, s.Error, s.After = Failed, err.Error(), debezium.Cursor{}
+		s.State, s.Error, s.After, s.Tally = Failed, err.Error(), debezium.Cursor{}, Tally{}
 		return stream.Write(ctx, s.Record())
 	}}
 }
 
 func (s *Snapshot) advance(rows Rows) {
-	s.State, s.Estimate = Copying, rows.Chunk.Estimate
+	s.State, s.Estimate, s.Tally = Copying, rows.Chunk.Estimate, rows.Tally
 	s.Rows += int64(rows.Read)
 	if rows.Read > 0 {
 		s.After = rows.Chunk.Next
 	}
 	if rows.Last {
-		s.State, s.After = Done, debezium.Cursor{}
+		s.State, s.After, s.Tally = Done, debezium.Cursor{}, Tally{}
 	}
 }
 

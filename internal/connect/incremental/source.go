@@ -12,7 +12,8 @@
 // This is the watermark method of Netflix's DBLog, with places in the log for the marks, so it changes no table.
 //
 // A scan begins with a window without rows. A change from before the request may be just what it is meant to correct,
-// for example after ALTER TABLE has rewritten the values, and so must not replace a row.
+// for example after ALTER TABLE has rewritten the values, and so must not replace a row. In that window and in a last one, the
+// database counts the rows; see tally.go.
 package incremental
 
 import (
@@ -158,6 +159,9 @@ func (s *Source) receive(b batch) ([]connect.SourceRecord, error) {
 	if j := s.job; j != nil && j.window != nil && !j.window.spoiled {
 		j.window.observe(b.records)
 	}
+	if j := s.job; j != nil && j.scan != nil {
+		j.scan.tally.observe(j.scan.topic, b.records)
+	}
 	if j := s.job; j != nil && j.watch != nil {
 		j.watch(b.records)
 	}
@@ -200,7 +204,7 @@ func (s *Source) followQueue() error {
 func (s *Source) startJob(job Job) {
 	stream := &Stream{
 		Database: s.db, steps: make(chan *step), chunkSize: min(max(s.config.Int(debezium.ChunkSizeOption), 1), maxChunkSize),
-		unsent: debezium.Placeholder(s.config["unavailable.value.placeholder"]),
+		unsent: debezium.Placeholder(s.config["unavailable.value.placeholder"]), prefix: s.config["topic.prefix"],
 	}
 	stream.SetProgress("")
 	ctx, stop := context.WithCancel(s.ctx)

@@ -115,13 +115,15 @@ func (r *round) compare(ctx context.Context) error {
 	}
 	// Other sinks are asked only if that matters, because their databases may be slow or down.
 	r.table.doubt = cmp.Or(r.table.doubt, r.topic.doubt)
+	r.table.siblings = slices.Clone(r.topic.siblings)
 	r.table.findDoubt = func() string { return r.doubtSinkTable(ctx, r.encoded) }
 	return r.compareCopy(ctx, &r.table.compared, r.addToSinkHistory, r.judgeSink)
 }
 
 func (r *round) compareCopy(ctx context.Context, c *compared, add func(*history, entry), judge func(*history) (Kind, []string)) error {
 	var h history
-	var extra []key
+	var onlyInCopy strays
+	defer onlyInCopy.entries.close()
 	visit := func(value []byte) { add(&h, parseEntry(value)) }
 	err := byKey(merge(c.found.sorted(), c.expected.sorted()), visit, func(k key) error {
 		if h.rows > 1 {
@@ -132,26 +134,22 @@ func (r *round) compareCopy(ctx context.Context, c *compared, add func(*history,
 		if kind == Extra && c.doubt == "" && c.findDoubt != nil {
 			c.doubt, c.findDoubt = c.findDoubt(), nil
 		}
-		if kind == Extra && c.doubt != "" {
-			kind = Undecided
-			c.note("keys that the table lacks are undecided, because " + c.doubt)
-		}
-		if kind != "" {
-			c.add(kind, k, columns)
-		}
-		if kind != "" && h.want != nil && r.mayRepair {
+		isResent := kind != "" && h.want != nil && r.mayRepair
+		if isResent {
 			r.repair.resend(h.source)
 		}
-		if kind == Extra && r.Repair {
-			extra = append(extra, k)
+		if isResent || kind == Extra && r.mayRepair && c.doubt == "" {
+			c.noteReplaced(k, h.parts)
 		}
 		h = history{parts: h.parts[:0]}
-		if len(extra) < pieceSize {
-			return ctx.Err()
+		switch kind {
+		case "":
+		case Extra:
+			return cmp.Or(ctx.Err(), onlyInCopy.add(k))
+		default:
+			c.add(kind, k, columns)
 		}
-		err := r.doom(ctx, c, extra)
-		extra = extra[:0]
-		return err
+		return ctx.Err()
 	})
 	if err != nil {
 		return err
@@ -160,7 +158,7 @@ func (r *round) compareCopy(ctx context.Context, c *compared, add func(*history,
 		c.note("NULL turns into a column's default on the way; set replace.null.with.default=false for the sink and for JSON " +
 			"converters, and ignore.default.for.nullables=true for Avro")
 	}
-	return r.doom(ctx, c, extra)
+	return r.judgeStrays(ctx, c, &onlyInCopy)
 }
 
 func (r *round) addToTopicHistory(h *history, e entry) {

@@ -24,6 +24,8 @@ func (p *repair) resend(source uint64) {
 	p.wanted.add(source)
 }
 
+func (p *repair) hasDoomed() bool { return len(p.doomed.entries)+len(p.doomed.runs) > 0 }
+
 // watch returns the function that notes the keys of a table's changes.
 func (p *repair) watch(table *debezium.Template) func([]connect.SourceRecord) {
 	return func(changes []connect.SourceRecord) {
@@ -100,6 +102,12 @@ func (r *round) doomSpelled(ctx context.Context, c *compared, extra []key, s spe
 
 // writeRepair reports whether it has written anything.
 func (r *round) writeRepair(ctx context.Context) (bool, error) {
+	if r.repair.wanted == nil && !r.repair.hasDoomed() {
+		return false, nil
+	}
+	if err := r.save(ctx); err != nil {
+		return false, err
+	}
 	before := r.Deleted + r.Resent
 	if err := r.writeDeletions(ctx); err != nil {
 		return false, err
@@ -111,7 +119,7 @@ func (r *round) writeRepair(ctx context.Context) (bool, error) {
 // writeDeletions deletes the doomed keys whose history ends without a row. For a key of the sink, only this check shows that the
 // table does not have it in another spelling.
 func (r *round) writeDeletions(ctx context.Context) error {
-	if len(r.repair.doomed.entries)+len(r.repair.doomed.runs) == 0 {
+	if !r.repair.hasDoomed() {
 		return nil
 	}
 	var keys []key
@@ -165,7 +173,7 @@ func (r *round) writeRows(ctx context.Context) error {
 		return nil
 	}
 	read := int64(0)
-	err := r.stream.Scan(ctx, r.Table, debezium.Cursor{}, func(rows incremental.Rows) ([]connect.SourceRecord, error) {
+	err := r.stream.Scan(ctx, r.Table, func(rows incremental.Rows) ([]connect.SourceRecord, error) {
 		if err := incremental.FirstRefusal(rows.Current); err != nil {
 			return nil, err
 		}

@@ -35,7 +35,9 @@ type compared struct {
 	// doubt is set if a key that the table lacks may still belong in the copy. It says why.
 	doubt         string
 	findDoubt     func() string // looks for one at the first such key; may be nil
-	replacesNulls bool          // see restoreNulls
+	siblings      []string      // the source's other tables whose rows are known to go to the copy; they are also a doubt
+	replaced      replaced
+	replacesNulls bool // see restoreNulls
 	// project returns what each record means for the copy. The key is empty if it means nothing.
 	project func(ctx context.Context, records []written) ([]row, error)
 }
@@ -178,7 +180,7 @@ func (r *round) read(ctx context.Context) (err error) {
 func (r *round) scan(ctx context.Context, rec *recorder) error {
 	r.Rows = 0
 	var own error
-	err := r.stream.Scan(ctx, r.Table, debezium.Cursor{}, func(rows incremental.Rows) ([]connect.SourceRecord, error) {
+	err := r.stream.Scan(ctx, r.Table, func(rows incremental.Rows) ([]connect.SourceRecord, error) {
 		if !rec.begun {
 			rec.begun, r.mismatch = true, r.task.LastMismatch(r.Table)
 		}

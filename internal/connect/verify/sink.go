@@ -64,50 +64,43 @@ func (r *round) doubtSinkTable(ctx context.Context, sample written) string {
 	if err != nil {
 		return "the table's database is not known: " + err.Error()
 	}
-	if doubt := r.table.otherTopic(ctx, r.sink, sample, place); doubt != "" {
-		return doubt
-	}
+	doubt := r.otherTopics(ctx, r.sink, sample, place)
 	others, err := r.task.OtherSinks(r.Sink)
 	if err != nil {
-		return "the other sinks are not known: " + err.Error()
+		return cmp.Or(doubt, "the other sinks are not known: "+err.Error())
 	}
 	for _, name := range others {
 		other, err := r.task.OpenSink(ctx, name)
 		if err != nil {
-			return fmt.Sprintf("the tables of the sink %s are not known: %v", name, err)
+			return cmp.Or(doubt, fmt.Sprintf("the tables of the sink %s are not known: %v", name, err))
 		}
-		doubt := r.table.otherTopic(ctx, other, sample, place)
+		doubt = cmp.Or(doubt, r.otherTopics(ctx, other, sample, place))
 		other.Close()
-		if doubt != "" {
-			return doubt
-		}
 	}
-	return ""
+	return doubt
 }
 
-// otherTopic returns a doubt if a sink may write the records of another topic to the table, which is at the given place.
-func (c *sinkCopy) otherTopic(ctx context.Context, sink *Sink, sample written, place string) string {
-	unqualified := func(table string) string { return strings.ToLower(table[strings.LastIndexByte(table, '.')+1:]) }
-	for _, topic := range sink.Topics {
+// otherTopics returns a doubt if a sink may write the records of other topics to the table, which is at the given place, or to one that
+// shares rows with it. It adds the tables of those topics to the siblings.
+func (r *round) otherTopics(ctx context.Context, sink *Sink, sample written, place string) (doubt string) {
+	for _, topic := range slices.Compact(slices.Sorted(slices.Values(sink.Topics))) {
 		if topic == sample.Topic {
 			continue
 		}
 		table, err := sink.tableFor(topic, sample)
-		if err == nil && unqualified(table) != unqualified(c.Name) {
-			continue
-		}
 		other := ""
 		if err == nil {
 			other, err = sink.Locate(ctx, table)
 		}
 		if err != nil {
-			return fmt.Sprintf("the table for the topic %s is not known: %v", topic, err)
+			return cmp.Or(doubt, fmt.Sprintf("the table for the topic %s is not known: %v", topic, err))
 		}
-		if other == place {
-			return fmt.Sprintf("the table also has the records of %s", topic)
+		if strings.HasPrefix(other, place) || strings.HasPrefix(place, other) {
+			doubt = cmp.Or(doubt, "the table also has the records of "+topic)
+			r.table.siblings = append(r.table.siblings, r.topic.tablesByTopic[topic]...)
 		}
 	}
-	return ""
+	return doubt
 }
 
 // tableFor returns the table to which a sink writes a topic. The sample is a record of another topic, so the sink's
@@ -164,7 +157,7 @@ func (c *sinkCopy) rowsOf(ctx context.Context, records []written) ([]row, error)
 	return rows, nil
 }
 
-func (c *sinkCopy) rowOf(s debezium.StoredRow) row {
+func (c *sinkCopy) keyOf(s debezium.StoredRow) key {
 	parts := make([]part, c.keys)
 	for i := range parts {
 		parts[i] = part{c.fields[i], s.Values[i].Text}
@@ -172,7 +165,11 @@ func (c *sinkCopy) rowOf(s debezium.StoredRow) row {
 			parts[i].text = string(appendText(nil, nil))
 		}
 	}
-	result := row{key: keyOfParts(parts)}
+	return keyOfParts(parts)
+}
+
+func (c *sinkCopy) rowOf(s debezium.StoredRow) row {
+	result := row{key: c.keyOf(s)}
 	if s.Deleted {
 		return result
 	}

@@ -37,6 +37,8 @@ type topicCopy struct {
 	writer   []byte // the value of writerHeader in the source's own records
 	database any    // their source.db, if they have one
 
+	tablesByTopic map[string][]string // the source's other tables
+
 	partitions  uint32
 	compacted   bool
 	trimmed     bool            // the topic's first records are gone
@@ -78,7 +80,7 @@ func (r *round) openTopic(twins []written, tables []string) (*topicCopy, error) 
 	}
 	c.columns, c.defaults = pick(c.columns, stable), pick(c.defaults, stable)
 	c.database = databaseOf(decoded.Value)
-	c.doubt = r.otherTableIn(c.Name, tables)
+	r.findOtherTables(c, tables)
 	if skipped := r.task.Config["skipped.operations"]; strings.Contains(skipped, "d") {
 		c.doubt = "skipped.operations leaves out deletions"
 	}
@@ -89,8 +91,9 @@ func (r *round) openTopic(twins []written, tables []string) (*topicCopy, error) 
 	return c, err
 }
 
-// otherTableIn returns a doubt if the records of another table may go to a topic.
-func (r *round) otherTableIn(topic string, tables []string) string {
+// findOtherTables notes where the records of the other tables go. It sets a doubt if some may go to this topic.
+func (r *round) findOtherTables(c *topicCopy, tables []string) {
+	c.tablesByTopic = map[string][]string{}
 	for _, other := range tables {
 		if other == r.Table {
 			continue
@@ -99,13 +102,14 @@ func (r *round) otherTableIn(topic string, tables []string) string {
 		probe.Topic = debezium.TopicOf(r.task.Config["topic.prefix"], other)
 		routed, err := r.pipeline.Transform(&probe)
 		if err != nil {
-			return fmt.Sprintf("the topic of the table %s is not known", other)
-		}
-		if routed != nil && routed.Topic == topic {
-			return fmt.Sprintf("the topic also has the rows of %s", other)
+			c.doubt = cmp.Or(c.doubt, fmt.Sprintf("the topic of the table %s is not known", other))
+		} else if routed != nil {
+			c.tablesByTopic[routed.Topic] = append(c.tablesByTopic[routed.Topic], other)
 		}
 	}
-	return ""
+	if c.siblings = c.tablesByTopic[c.Name]; c.siblings != nil {
+		c.doubt = "the topic also has the rows of " + c.siblings[0]
+	}
 }
 
 func header(r *kgo.Record, name string) []byte {

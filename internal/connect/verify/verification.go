@@ -22,6 +22,7 @@ type Verification struct {
 	Table  string `json:"table"`
 	Sink   string `json:"sink,omitempty"`
 	Repair bool   `json:"repair,omitempty"`
+	NoSave bool   `json:"no_save,omitempty"` // the repair does not save what it replaces
 	// SinkOptional is set if the user has not named the table, so it is no error if the sink does not read it.
 	SinkOptional bool `json:"sink_optional,omitempty"`
 	// LeavesOut names the other sinks that must be compared too, before the table's mismatches are resolved.
@@ -34,9 +35,11 @@ type Verification struct {
 	Rows  int64             `json:"rows"`
 	// Copies has the result for the topic, and then that for the sink.
 	Copies  []Copy `json:"copies,omitempty"`
-	Found   []Copy `json:"found,omitempty"`   // the same before a repair
-	Resent  int64  `json:"resent,omitempty"`  // the rows that a repair has written
-	Deleted int64  `json:"deleted,omitempty"` // the keys that it has deleted
+	Found   []Copy `json:"found,omitempty"`    // the same before a repair
+	Resent  int64  `json:"resent,omitempty"`   // the rows that a repair has written
+	Deleted int64  `json:"deleted,omitempty"`  // the keys that it has deleted
+	Saved   int64  `json:"saved,omitempty"`    // the records and rows that it has saved before it replaced them
+	SavedTo string `json:"saved_to,omitempty"` // the topic that has those
 }
 
 // Record returns the record that stores the verification.

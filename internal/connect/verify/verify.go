@@ -13,8 +13,8 @@
 // Rows go through the connectors' own transformations and converters first, so a mask or a renamed field is no difference.
 //
 // A repair writes only to the topic, through the task. It scans the table again and keeps the rows that were wrong, so none of
-// them is older than a change before it. It deletes a key only if the history ends without a row, and no change has touched
-// the key since. Another round then proves the result.
+// them is older than a change before it. It deletes a key only if the history ends without a row, a second query does not find
+// it (extra.go), and no change has touched it since. It first saves what it replaces (save.go). Another round then proves the result.
 package verify
 
 import (
@@ -45,6 +45,8 @@ type Task struct {
 	Client      kit.Connect
 	NewPipeline func() (Pipeline, error)
 	OpenSink    func(ctx context.Context, name string) (*Sink, error)
+	// CreateTopic creates a topic with one partition, unless it exists.
+	CreateTopic func(ctx context.Context, client *kgo.Client, name string, configs map[string]*string) error
 
 	// OtherWriters returns the other source connectors that have written to a topic.
 	OtherWriters func(topic string) ([]string, error)
@@ -191,13 +193,15 @@ func (j *job) reportMismatches() {
 
 // compareAndRepair runs rounds, and returns the number of the last mismatch that the final one has covered.
 func (j *job) compareAndRepair(ctx context.Context) (mismatch int64, _ error) {
-	repairs, alterations := 0, 0
+	repairs, alterations, hasMiscounted := 0, 0, false
 	for {
 		r := &round{job: j, mayRepair: j.Repair && repairs < maxRepairs}
 		repaired, err := r.run(ctx)
 		switch {
 		case errors.Is(err, debezium.ErrAltered) && alterations < maxAlterations:
 			alterations++
+		case errors.Is(err, incremental.ErrMiscounted) && !hasMiscounted: // changes without records can cause that too
+			hasMiscounted = true
 		case err != nil || !repaired:
 			return r.mismatch, err
 		default:

@@ -108,7 +108,7 @@ func (w *Worker) readSnapshots(r *http.Request) (queue []incremental.Snapshot, e
 		return w.checkChunks(name, c, "takes no incremental snapshots")
 	})
 	for i := range queue {
-		queue[i].After = debezium.Cursor{}
+		queue[i].After, queue[i].Tally = debezium.Cursor{}, incremental.Tally{}
 	}
 	return queue, err
 }

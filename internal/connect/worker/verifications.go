@@ -66,6 +66,7 @@ func (w *Worker) postVerifications(r *http.Request) (answer, error) {
 		Tables []string `json:"tables"`
 		Sink   string   `json:"sink"`
 		Repair bool     `json:"repair"`
+		NoSave bool     `json:"no_save"`
 	}
 	if err := decodeBody(r, &request); err != nil {
 		return answer{}, err
@@ -88,6 +89,7 @@ func (w *Worker) postVerifications(r *http.Request) (answer, error) {
 	var added []verify.Verification
 	for i, id := range newJobIDs(len(request.Tables)) {
 		v := verify.Verification{ID: id, Table: request.Tables[i], Sink: request.Sink, Repair: request.Repair, State: incremental.Waiting}
+		v.NoSave = request.NoSave
 		added, entries = append(added, v), append(entries, entryOf(v.Record()))
 	}
 	return w.store(r, entries, added)

@@ -23,6 +23,9 @@ func (t *task) forVerifications(config connect.Config) *verify.Task {
 		OtherWriters: func(topic string) ([]string, error) { return t.askNames(askWriters, topic) },
 		OtherSinks:   func(except string) ([]string, error) { return t.askNames(askTableSinks, except) },
 		NewPipeline:  func() (verify.Pipeline, error) { return t.newDryPipeline(config) },
+		CreateTopic: func(ctx context.Context, client *kgo.Client, name string, configs map[string]*string) error {
+			return createTopic(ctx, client, name, newTopic{1, topicSettings(config, name).replication, configs})
+		},
 	}
 }
 

@@ -17,8 +17,8 @@ import (
 )
 
 type verifyFlags struct {
-	sink                               string
-	repair, yes, last, cancel, dismiss bool
+	sink                                       string
+	repair, noSave, yes, last, cancel, dismiss bool
 }
 
 func connectorVerify(f *connectorFlags) *cobra.Command {
@@ -28,7 +28,7 @@ func connectorVerify(f *connectorFlags) *cobra.Command {
 		Short: "Compare a source's tables with their topics and copies",
 		Long: `Works for PostgreSQL, MariaDB and MySQL sources, while the tables are being written. Without tables, it compares all. It exits with status 0 only if every key is known to be equal. The connector goes on after Ctrl-C.
 
-JSON fields of each item: id, table, sink, repair, state, error, ended, equal, rows, leaves_out, resent, deleted, and copies and found (kind, name, missing, extra, different, undecided, expired, notes, keys (kind, key, columns)). Found is the result before a repair.`,
+JSON fields of each item: id, table, sink, repair, state, error, ended, equal, rows, leaves_out, resent, deleted, saved, saved_to, and copies and found (kind, name, missing, extra, different, undecided, expired, notes, keys (kind, key, columns)). Found is the result before a repair.`,
 		Example: `  gregor connector verify shop
   gregor connector verify shop public.orders --sink copy --repair`,
 		Args: command.AtLeast(1, "connector"),
@@ -36,6 +36,7 @@ JSON fields of each item: id, table, sink, repair, state, error, ended, equal, r
 	flags := cmd.Flags()
 	flags.StringVar(&o.sink, "sink", "", "also compare the tables of the JDBC sink with this `name`")
 	flags.BoolVar(&o.repair, "repair", false, "write wrong rows to the topic again, and delete extra keys")
+	flags.BoolVar(&o.noSave, "no-save", false, "repair without saving the replaced rows to a topic")
 	flags.BoolVarP(&o.yes, "yes", "y", false, "repair without asking")
 	flags.BoolVar(&o.last, "last", false, "show the last results instead")
 	flags.BoolVar(&o.cancel, "cancel", false, "end all verifications that wait or run")
@@ -50,6 +51,8 @@ JSON fields of each item: id, table, sink, repair, state, error, ended, equal, r
 func (o *verifyFlags) run(s *connectorSession, name string, tables []string) error {
 	path := "/" + url.PathEscape(name)
 	switch {
+	case o.noSave && !o.repair:
+		return command.WrongUsage("--no-save needs --repair")
 	case o.dismiss:
 		return s.dismissMismatches(path, tables)
 	case o.cancel && len(tables) > 0:
@@ -70,9 +73,9 @@ func (o *verifyFlags) run(s *connectorSession, name string, tables []string) err
 		}
 		return s.printVerifications(results)
 	}
-	results, err := s.verify(path, tables, o.sink, o.repair && o.yes)
+	results, err := s.verify(path, tables, o.sink, o.repair && o.yes, o.noSave)
 	if err == nil && o.repair && !o.yes {
-		results, err = s.repairIfConfirmed(path, results)
+		results, err = s.repairIfConfirmed(path, results, o.noSave)
 	}
 	if err != nil {
 		return err
@@ -81,12 +84,12 @@ func (o *verifyFlags) run(s *connectorSession, name string, tables []string) err
 }
 
 // verify asks for verifications, and returns their results.
-func (s *connectorSession) verify(path string, tables []string, sink string, repair bool) ([]verify.Verification, error) {
+func (s *connectorSession) verify(path string, tables []string, sink string, repair, noSave bool) ([]verify.Verification, error) {
 	if _, err := s.runningProgress(path); err != nil {
 		return nil, err
 	}
 	var requests []verify.Verification
-	body := map[string]any{"tables": tables, "sink": sink, "repair": repair}
+	body := map[string]any{"tables": tables, "sink": sink, "repair": repair, "no_save": noSave}
 	if err := s.call(http.MethodPost, path+"/verifications", body, &requests); err != nil {
 		return nil, err
 	}
@@ -123,7 +126,7 @@ func withoutListings(all []verify.Verification) []verify.Verification {
 }
 
 // repairIfConfirmed returns the results with those of a repair in place of the unequal ones.
-func (s *connectorSession) repairIfConfirmed(path string, results []verify.Verification) ([]verify.Verification, error) {
+func (s *connectorSession) repairIfConfirmed(path string, results []verify.Verification, noSave bool) ([]verify.Verification, error) {
 	differs := func(v verify.Verification) bool { return v.State == incremental.Done && !v.Equal }
 	if !slices.ContainsFunc(results, differs) {
 		return results, nil
@@ -134,6 +137,9 @@ func (s *connectorSession) repairIfConfirmed(path string, results []verify.Verif
 	}
 	summary.WriteString("\nThe repair writes the missing, different and undecided rows to their topics again, also those whose keys you " +
 		"have erased there.\nIt DELETES the extra keys. Every consumer of the topics gets these records.")
+	if !noSave {
+		summary.WriteString("\nIt first saves what it deletes or overwrites in the copies above to the topics gregor-repairs.TOPIC.")
+	}
 	if err := confirm(s.cmd, summary.String()); err != nil {
 		return nil, err
 	}
@@ -141,7 +147,7 @@ func (s *connectorSession) repairIfConfirmed(path string, results []verify.Verif
 		if !differs(v) {
 			continue
 		}
-		repaired, err := s.verify(path, []string{v.Table}, v.Sink, true)
+		repaired, err := s.verify(path, []string{v.Table}, v.Sink, true, noSave)
 		if err != nil {
 			return nil, err
 		}

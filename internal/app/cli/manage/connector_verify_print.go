@@ -75,6 +75,10 @@ func writeDetails(w *strings.Builder, v verify.Verification) error {
 	if v.Resent+v.Deleted > 0 {
 		say("the repair has written %s again, and deleted %s.", command.Plural(v.Resent, "row"), command.Plural(v.Deleted, "key"))
 	}
+	if v.Saved > 0 {
+		say("it has first saved %s that it could replace; to read them, run: gregor consume %s -e -o json",
+			command.Plural(v.Saved, "old row"), v.SavedTo)
+	}
 	if v.State != incremental.Done {
 		say("%s", strings.TrimSuffix(string(v.State)+": "+v.Error, ": "))
 	}

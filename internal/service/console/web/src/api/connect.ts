@@ -39,6 +39,9 @@ export interface Verification {
   copies?: Copy[]
   /** The copies before a repair. */
   found?: Copy[]
+  /** How many old rows a repair has saved, and in which topic. */
+  saved?: number
+  saved_to?: string
 }
 
 export interface Copy {

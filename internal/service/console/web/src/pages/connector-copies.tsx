@@ -110,7 +110,7 @@ export function Verifications({ status: { name }, config }: { status: Status; co
               untitled: true,
               className: 'num',
               cell: (r) =>
-                (r.of.error || (r.copy && unequal(r.copy) > 0)) && (
+                (r.of.error || r.of.saved_to || (r.copy && unequal(r.copy) > 0)) && (
                   <RowButton label="Details…" name={r.copy?.name ?? r.of.table} run={openDialog(`result-${r.id}`)} />
                 ),
             },
@@ -137,6 +137,12 @@ function Details({ connector, result: { of, copy } }: { connector: string; resul
               {f.sentence(text)}
             </p>
           ),
+      )}
+      {of.saved_to && (
+        <>
+          <p className="wrap">The repair has first saved {f.plural(of.saved ?? 0, 'old row')} that it could replace.</p>
+          <Command text={f.shell('gregor', 'consume', of.saved_to, '-e', '-o', 'json')} />
+        </>
       )}
       {copy?.keys && (
         <>
