@@ -3,6 +3,7 @@ package group
 import (
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/broker/group/member"
@@ -52,6 +53,10 @@ func (m *Machine) expireOffsets(d *decision, id string) {
 
 func (m *Machine) expiredOffsets(g member.Group, id string, now int64) (expired []kafka.TopicPartition, kept int) {
 	for topic, partitions := range m.offsets[id] { // any order
+		if m.isRedrivePosition(id, topic) {
+			kept += len(partitions)
+			continue
+		}
 		for number, stored := range partitions { // any order
 			o := stored.committed
 			if o == nil || stored.pending > 0 { // an open transaction may replace the offset
@@ -104,4 +109,10 @@ func (m *Machine) deleteTopics(d *decision, topics, groups []string, upTo int64)
 			}
 		}
 	}
+}
+
+// isRedrivePosition reports whether a group's offsets in a topic say which dead letters have been returned. They last as
+// long as the topic, because the next redrive would otherwise run finished jobs again.
+func (m *Machine) isRedrivePosition(group, topic string) bool {
+	return strings.HasSuffix(group, kafka.RedriveSuffix) && m.config.HasDeadLetters != nil && m.config.HasDeadLetters(topic)
 }

@@ -39,6 +39,8 @@ type Config struct {
 	RetainFrom func() int64
 	// LongestRetention returns the largest offsets.retention.minutes of all nodes. It may be nil.
 	LongestRetention func() int64
+	// HasDeadLetters reports whether share groups may write dead letters to a topic. It may be nil.
+	HasDeadLetters func(topic string) bool
 	// Namesakes returns the topics of a name. It may be nil, and may be called from any goroutine.
 	Namesakes func(topic string) Namesakes
 	Clock     *clock.Majority // nil for the node's own clock

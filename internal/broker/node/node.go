@@ -355,6 +355,9 @@ func (n *Node) connect(static config.Layers) {
 	groups.Memory, groups.Share.States = n.o.Memory.Groups, n.connectShares(static)
 	groups.RetainFrom, groups.Clock = n.resumedAt, &n.clock
 	groups.LongestRetention = func() int64 { return n.Agreement.Longest("offsets.retention.minutes") }
+	groups.HasDeadLetters = func(topic string) bool {
+		return n.layers.of(n.Image(), topic).TopicBool("errors.deadletterqueue.group.enable")
+	}
 	deleted := &deletedTopics{node: n}
 	groups.Namesakes, groups.Share.Kept = deleted.namesakes, deleted.kept
 	n.Groups = group.NewService(rt, groups, groupTopics{n.publisher}, n.logger)

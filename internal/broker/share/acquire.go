@@ -54,6 +54,7 @@ func (p *partition) windowLimits() (soft, hard int64) {
 
 // candidates returns the records that a fetch could acquire now, before key ordering is taken into account.
 func (p *partition) candidates() []run {
+	p.retime()
 	if start := p.replica.LogStart(); start > p.window.start() {
 		p.warnOfDeleted(start)
 		p.window.skip(0, start-1) // the records have been deleted

@@ -1,7 +1,9 @@
 package share
 
 import (
+	"encoding/binary"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -9,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/broker/deadletter"
+	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/broker/tier"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
@@ -101,30 +104,34 @@ func (p *partition) letterPartition(name string) (deadletter.Target, error) {
 // The batch is nil while the first record is being read from the bucket.
 func (p *partition) buildLetters(spans []span, maxBytes int) (batch record.Batch, last int64) {
 	builder, now := record.NewBuilder(record.DefaultBatchOptions()), p.g.m.Replicas.Stamp()
-	overhead, full := 350+len(p.g.id)+len(p.replica.Topic), false
+	overhead, full := 400+len(p.g.id)+len(p.replica.Topic), false
 	for _, s := range spans {
 		next := s.first
-		add := func(key, value []byte, more ...record.Header) {
-			if record.HeaderSize+overhead+len(key)+len(value) > maxBytes {
+		add := func(key, value []byte, more, copied []record.Header) {
+			room := maxBytes - record.HeaderSize - overhead
+			if len(key)+len(value)+sizeOf(copied) > room {
+				copied = nil
+			}
+			if len(key)+len(value) > room {
 				key, value = nil, nil
 			}
-			size := builder.Size() + overhead + len(key) + len(value)
+			size := builder.Size() + overhead + len(key) + len(value) + sizeOf(copied)
 			if full = builder.Len() > 0 && size > min(maxBytes, maxLetterBytes); !full {
-				builder.Add(now, key, value, append(p.letterHeaders(next, s.status), more...)...)
+				builder.Add(now, key, value, slices.Concat(p.letterHeaders(next, s.status), more, copied)...)
 				last, next = next, next+1
 			}
 		}
 		addEmpty := func(to int64) bool {
 			for next < to && !full {
-				add(nil, nil)
+				add(nil, nil, nil, nil)
 			}
 			return !full
 		}
 		if p.g.settings().CopyRecords {
 			// An unreadable record is treated like a deleted one.
-			err := p.readRecords(max(s.first, p.replica.LogStart()), s.last+1, func(r record.Record) bool {
+			err := p.readRecords(max(s.first, p.replica.LogStart()), s.last+1, func(b record.Batch, r record.Record) bool {
 				if addEmpty(r.Offset) {
-					add(r.Key, r.Value, p.expiryHeader(r)...)
+					add(r.Key, r.Value, append(p.expiryHeader(r), p.transactionHeader(b)...), copyHeaders(r))
 				}
 				return !full
 			})
@@ -165,6 +172,50 @@ func (p *partition) expiryHeader(r record.Record) []record.Header {
 		return nil
 	}
 	return []record.Header{{Key: kafka.DeadLetterExpiresAt, Value: strconv.AppendInt(nil, r.Times().ExpiresAt, 10)}}
+}
+
+// maxCopiedHeaders limits the number of headers in a copy. A small compressed batch can expand to millions of them.
+const maxCopiedHeaders = 1000
+
+// copyHeaders returns the dead letter headers that hold a record's own, or nil if it has too many. The prefix keeps them
+// from taking effect in the dead letter topic, and from passing for the broker's.
+func copyHeaders(r record.Record) []record.Header {
+	if r.HeaderCount() > maxCopiedHeaders {
+		return nil
+	}
+	copied := []record.Header{{Key: kafka.DeadLetterHeaders, Value: strconv.AppendInt(nil, int64(r.HeaderCount()), 10)}}
+	for _, h := range r.Headers() {
+		copied = append(copied, record.Header{Key: kafka.DeadLetterHeader + h.Key, Value: h.Value})
+	}
+	return copied
+}
+
+// sizeOf returns at least the number of bytes that headers take up in a record.
+func sizeOf(headers []record.Header) (size int) {
+	for _, h := range headers {
+		size += len(h.Key) + len(h.Value) + 2*binary.MaxVarintLen32
+	}
+	return size
+}
+
+// transactionHeader returns a dead letter header if a batch's transaction is not known to have committed. Once the record is
+// deleted, only this header keeps "gregor group redrive" from giving its copy to readers of committed records.
+func (p *partition) transactionHeader(b record.Batch) []record.Header {
+	if !b.Transactional() || p.g.settings().ReadCommitted {
+		return nil
+	}
+	state := "open"
+	if b.LastOffset() < p.replica.LastStableOffset() {
+		found, aborted, err := p.replica.Read(b.BaseOffset(), 1, b.LastOffset()+1, true, true)
+		found.Release()
+		switch aborted := storage.AbortedTransactions(aborted); {
+		case aborted.Contain(b):
+			state = "aborted"
+		case err == nil:
+			return nil
+		}
+	}
+	return []record.Header{{Key: kafka.DeadLetterTransaction, Value: []byte(state)}}
 }
 
 // lettersSent handles the result of producing the dead letters of the records in the spans, up to offset last.

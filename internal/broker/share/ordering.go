@@ -102,7 +102,7 @@ func (p *partition) indexKeys() error {
 		k.hashes = append(k.hashes, make([]uint64, max(to-k.end(), 0))...)
 	}
 	fill(min(p.replica.LogStart(), limit))
-	if err := p.readRecords(k.end(), limit, func(r record.Record) bool {
+	if err := p.readRecords(k.end(), limit, func(_ record.Batch, r record.Record) bool {
 		if fill(r.Offset + 1); r.Key != nil {
 			h := fnv.New64a()
 			_, _ = h.Write(r.Key)
@@ -124,7 +124,7 @@ var errEnough = errors.New("enough records")
 
 // readRecords calls visit for each record with an offset in the range [from, to), until visit returns false. A record
 // is valid only during the call.
-func (p *partition) readRecords(from, to int64, visit func(record.Record) bool) error {
+func (p *partition) readRecords(from, to int64, visit func(record.Batch, record.Record) bool) error {
 	limits := record.DecompressionFor(p.replica.Settings().Limits.MaxBytes, p.g.m.Replicas.Directory().Decompression())
 	var buffer []byte
 	for from < to {
@@ -142,7 +142,7 @@ func (p *partition) readRecords(from, to int64, visit func(record.Record) bool) 
 				return nil
 			}
 			return b.Records(limits, func(r record.Record) error {
-				if r.Offset >= to || r.Offset >= from && !visit(r) {
+				if r.Offset >= to || r.Offset >= from && !visit(b, r) {
 					return errEnough
 				}
 				return nil

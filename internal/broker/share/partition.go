@@ -42,6 +42,7 @@ type partition struct {
 
 	timerAt   int64 // when the timer fires, in Unix nanoseconds; 0 if there is none
 	stopTimer func()
+	delays    [2]time.Duration // the first and the longest redelivery delay, as of the last call to retime
 
 	sendingLetters bool
 	letterFailures int // consecutive permanent errors
@@ -103,6 +104,7 @@ func (p *partition) load() {
 		switch r.Code {
 		case kafka.None:
 			p.loaded, p.stateEpoch = true, r.StateEpoch
+			p.delays = [2]time.Duration{p.g.settings().RedeliveryDelay, p.g.settings().MaxDelay}
 			p.window = newWindow(start, r.Batches, p.g.settings(), p.g.m.Runtime.Now())
 			// A new start offset must be stored before the first delivery. Otherwise the next leader might choose a
 			// later start offset.
@@ -184,6 +186,16 @@ func (p *partition) settle() {
 	idle := !p.loaded || !p.writing && !p.sendingLetters && !p.window.has(acquired) && !p.window.has(archiving)
 	if len(p.subscribers) == 0 && idle {
 		p.close(reloading)
+	}
+}
+
+// retime applies a change of the redelivery delay to the records that already wait.
+func (p *partition) retime() {
+	s := p.g.settings()
+	if delays := [2]time.Duration{s.RedeliveryDelay, s.MaxDelay}; delays != p.delays {
+		p.delays = delays
+		p.window.retime(s)
+		p.wake() // sets the timer
 	}
 }
 

@@ -187,6 +187,22 @@ func TestRedeliveryDelayDoubles(t *testing.T) {
 	}
 }
 
+func TestWaitingRecordsGetANewRedeliveryDelay(t *testing.T) {
+	q := newQueue(t, 1, "share.redelivery.delay.ms=60000")
+	a := q.worker("a")
+	q.produce("-")
+	q.want(a.fetch(), "0-0×1")
+	released := q.World.Now()
+	q.want(a.ack(0, 0, release), kafka.None)
+	q.ConfigureGroup("share.redelivery.delay.ms=5000")
+	a.startFetch(time.Minute)
+	q.want(a.fetched(), "0-0×2")
+	q.want(q.World.Now().Sub(released).Truncate(100*time.Millisecond), 5*time.Second)
+	q.want(a.ack(0, 0, release), kafka.None)
+	q.ConfigureGroup("share.redelivery.delay.ms=0")
+	q.want(a.fetch(), "0-0×3")
+}
+
 func TestRecordsWithSameKeyAreDeliveredOneAtATime(t *testing.T) {
 	q := newQueue(t, 1, "share.key.ordering.enable=true")
 	a, b := q.worker("a"), q.worker("b")

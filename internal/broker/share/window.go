@@ -32,7 +32,9 @@ type status struct {
 	// until is when the lock of acquired records expires, or when available records can be delivered again. It is in
 	// Unix nanoseconds, and 0 if it does not apply.
 	until int64
-	count int16 // deliveries so far
+	// released is when the wait of available records began, if until is set.
+	released int64
+	count    int16 // deliveries so far
 	// batch is the number of records that were first delivered together with these; see acquisition.isolation. It is 0
 	// for records that have not been delivered, or are done.
 	batch    int16
@@ -62,7 +64,8 @@ func newWindow(start int64, stored []sharestate.Batch, s *Settings, now time.Tim
 		w.change(max(b.First, start), b.Last, func(st *status) {
 			st.state, st.count, st.rejected = b.State, b.Count, b.State == archiving && b.Count < s.DeliveryLimit
 			if b.State == available || b.State == acquired {
-				st.state, st.until = available, redeliveryTime(b.Count, s, now)
+				st.state = available
+				st.wait(s, now.UnixNano())
 				if b.Count > 0 {
 					st.batch = int16(min(b.Last-b.First+1, maxWindow))
 				}
@@ -73,11 +76,21 @@ func newWindow(start int64, stored []sharestate.Batch, s *Settings, now time.Tim
 	return w
 }
 
-func redeliveryTime(count int16, s *Settings, now time.Time) int64 {
-	if count == 0 || s.RedeliveryDelay == 0 {
-		return 0
+// wait sets when available records can be delivered again.
+func (st *status) wait(s *Settings, released int64) {
+	st.released, st.until = 0, 0
+	if st.count > 0 && s.RedeliveryDelay > 0 {
+		st.released, st.until = released, released+int64(s.delay(st.count))
 	}
-	return now.Add(s.delay(count)).UnixNano()
+}
+
+// retime gives the records that wait for a redelivery the delay of new settings.
+func (w *window) retime(s *Settings) {
+	for i := range w.spans {
+		if st := &w.spans[i].status; st.state == available && st.until != 0 {
+			st.wait(s, st.released)
+		}
+	}
 }
 
 // start returns the offset of the first record that is not done.
@@ -161,7 +174,8 @@ func (st *status) release(s *Settings, now time.Time) {
 		st.giveUp(s, false)
 		return
 	}
-	*st = status{state: available, count: st.count, batch: st.batch, until: redeliveryTime(st.count, s, now), dirty: true}
+	*st = status{state: available, count: st.count, batch: st.batch, dirty: true}
+	st.wait(s, now.UnixNano())
 }
 
 // giveUp archives records. If the group has a dead letter topic, they stay in the archiving state until their dead
@@ -192,7 +206,7 @@ func (w *window) expire(s *Settings, now time.Time) {
 			st.release(s, now)
 			w.dirty = true
 		default:
-			st.until = 0
+			st.released, st.until = 0, 0
 		}
 	}
 }

@@ -52,4 +52,13 @@ const (
 	DeadLetterExpiresAt = "__dlq.errors.expires.at"
 	// DeadLetterTopicID is the id of the original topic. Only Gregor writes it.
 	DeadLetterTopicID = "__dlq.errors.topic.id"
+	// DeadLetterHeaders exists only in Gregor, and marks a whole copy. It is the number of the record's own headers, whose
+	// names follow the prefix DeadLetterHeader.
+	DeadLetterHeaders = "__dlq.errors.headers"
+	DeadLetterHeader  = "__dlq.errors.header."
+	// DeadLetterTransaction exists only in Gregor. A copy has it if its record's transaction was "aborted" or still "open".
+	DeadLetterTransaction = "__dlq.errors.transaction"
 )
+
+// RedriveSuffix follows the name of a share group in the name of the consumer group that has the progress of its redrives.
+const RedriveSuffix = "-redrive"
