@@ -218,11 +218,11 @@ func (c *webConsole) Registry(ctx context.Context, client console.Client, path s
 }
 
 // Schema implements console.Host.
-func (c *webConsole) Schema(ctx context.Context, client console.Client, id int) (*schema.Schema, error) {
+func (c *webConsole) Schema(ctx context.Context, client console.Client, of schema.Identity) (*schema.Schema, error) {
 	if c.node.Image().Topic(registry.Topic) == nil { // common: binary values often only appear to have a schema id
 		return nil, nil
 	}
-	return c.registry.Schema(ctx, id, c.registry.mayUseSchemas(peerOf(gatewayClient(client))))
+	return c.registry.Schema(ctx, of, c.registry.mayUseSchemas(peerOf(gatewayClient(client))))
 }
 
 // TLS implements console.Host.

@@ -19,6 +19,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/server"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/security/auth"
+	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/console"
 	"github.com/gregorhq/gregor/internal/service/gateway"
 	"github.com/gregorhq/gregor/internal/service/kit"
@@ -50,12 +51,21 @@ func newGateway(n *node.Node, link *host.Link, clients *gate, schemas *webRegist
 		MayRead: func(c gateway.Client, topic string) bool {
 			return n.API.MayUse(peerOf(c), auth.Read, auth.Topic, topic, false)
 		},
-		Schema: func(ctx context.Context, c gateway.Client, id int) (*schema.Schema, error) {
-			return schemas.Schema(ctx, id, schemas.mayUseSchemas(peerOf(c)))
+		Schema: func(ctx context.Context, c gateway.Client, of schema.Identity) (*schema.Schema, error) {
+			return schemas.Schema(ctx, of, schemas.mayUseSchemas(peerOf(c)))
 		},
 		Registry: func(ctx context.Context, c gateway.Client, method, path string, body []byte) (int, []byte) {
 			response := schemas.Do(clients.auditing(ctx, peerOf(c)), registry.Request{Method: method, Path: path, Body: body, May: schemas.mayUseSchemas(peerOf(c))})
 			return response.Status, response.Body
+		},
+		Rules: func(topic string) admin.RecordRules {
+			image := n.Image()
+			if image.Topic(topic) == nil {
+				return admin.RecordRules{}
+			}
+			configs := n.API.Layers(image, topic)
+			return admin.RecordRules{MaxBytes: int(min(configs.TopicInt("max.message.bytes"), configs.TopicInt("segment.bytes"))),
+				Timed: configs.TopicBool("timed.delivery.enable"), Indexed: configs.TopicBool("key.index.enable")}
 		},
 		Rack:          n.API.Layers(n.Image(), "").String("broker.rack"),
 		ClusterID:     n.ClusterID,
@@ -189,7 +199,7 @@ func (g *webGateway) answer(path string, r *wire.RegistryRequest) *wire.Registry
 	w := &recorder{header: http.Header{}}
 	g.Serve(w, request, gateway.Session{Client: gateway.Client{Principal: client.Principal, Host: header.Get(hostHeader), Groups: client.Groups},
 		GroupsEnd: client.GroupsEnd, Valid: func() bool { return true }, URL: header.Get(urlHeader), Forwarded: true})
-	pairs := []string{"Content-Type", w.header.Get("Content-Type")}
+	pairs := []string{"Content-Type", w.header.Get("Content-Type"), gateway.OfferHeader, w.header.Get(gateway.OfferHeader)}
 	for _, notice := range w.header.Values(gateway.NoticeHeader) {
 		pairs = append(pairs, gateway.NoticeHeader, notice)
 	}

@@ -17,7 +17,7 @@ const maxChanges = 10
 func (t *topicConverter) incompatible(ctx context.Context, subject string, s *connect.Schema, refusal error) error {
 	what := "the schema has changed"
 	if latest, err := t.client.SchemaByVersion(ctx, subject, -1); err == nil {
-		if old, err := t.load(ctx, latest.Schema); err == nil {
+		if old, err := t.load(ctx, latest); err == nil {
 			if changes := changedFields(nil, old.schema(), s, map[*connect.Schema]bool{}); changes != nil {
 				what = strings.Join(changes[:min(len(changes), maxChanges)], ", ")
 			}

@@ -29,7 +29,7 @@ const ownCaches = "Gregor limits its caches by their memory use"
 var registryOptions = []connect.OtherOptions{
 	{Treatment: connect.Implemented, Names: []string{
 		"schema.registry.url", "auto.register.schemas", "use.latest.version", "normalize.schemas", "key.subject.name.strategy", "value.subject.name.strategy",
-		"basic.auth.user.info", "bearer.auth.token",
+		"basic.auth.user.info", "bearer.auth.token", "schema.context",
 	}},
 	{Treatment: connect.Harmless, Reason: ownCaches, Names: []string{"max.schemas.per.subject", "schemas.cache.config", "latest.cache.size", "missing.*.cache.ttl.sec", "missing.cache.size"}},
 	{Treatment: connect.Harmless, Reason: "the worker retries until the registry responds", Names: []string{

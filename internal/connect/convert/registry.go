@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/service/lookup"
 	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
@@ -31,10 +32,17 @@ type registered struct {
 	register  bool // new schemas are registered
 	latest    bool // all values are written with the subject's latest schema
 	normalize bool
+	context   string // of the subjects; empty if the registry chooses it
 
 	topics  map[string]*topicConverter
-	written map[int]decoder // by schema id
-	kept    cost            // estimated memory used by all cached schemas
+	written map[topicSchema]decoder
+	kept    cost // estimated memory used by all cached schemas
+}
+
+// topicSchema is a schema id in the records of a topic. In another topic, it may belong to another context.
+type topicSchema struct {
+	topic string
+	id    int
 }
 
 // decoder reads values with one schema. If connectors do not support the schema, err says why.
@@ -71,7 +79,8 @@ const (
 // newRegistered returns a converter constructor. The create function parses the format's options.
 func newRegistered(create func(config map[string]string) (format, error)) func(map[string]string, Options) (Converter, error) {
 	return func(config map[string]string, o Options) (Converter, error) {
-		c := &registered{key: o.Key, topics: map[string]*topicConverter{}, written: map[int]decoder{}}
+		c := &registered{key: o.Key, context: config["schema.context"], topics: map[string]*topicConverter{},
+			written: map[topicSchema]decoder{}}
 		var err error
 		for _, option := range []struct {
 			name    string
@@ -239,7 +248,7 @@ func (t *topicConverter) newEncoder(s *connect.Schema) (e encoder, err error) {
 		return e, fmt.Errorf("subject %s: %w", subject, explainRegistry(err))
 	}
 	if t.latest {
-		if e.coder, err = t.load(ctx, found.Schema); err != nil {
+		if e.coder, err = t.load(ctx, found); err != nil {
 			return e, err
 		}
 		if c, ok := e.coder.(*jsonSchemaCoder); ok { // the other formats write each value as its registered type
@@ -258,7 +267,7 @@ func (t *topicConverter) invalid(err error) error {
 
 // subject returns the subject for values whose type has the given full record name.
 func (t *topicConverter) subject(record string) string {
-	return t.strategy.Subject(t.topic, t.key, record)
+	return schema.Qualify(t.context, t.strategy.Subject(t.topic, t.key, record))
 }
 
 func typeOf(f schema.Format) sr.SchemaType {
@@ -289,27 +298,36 @@ func (t *topicConverter) Decode(data []byte) (*connect.Schema, any, error) {
 }
 
 // decoder returns the decoder for the schema with the given registry id.
-func (r *registered) decoder(id int) decoder {
-	c, ok := r.written[id]
+func (t *topicConverter) decoder(id int) decoder {
+	c, ok := t.written[topicSchema{t.topic, id}]
 	if ok {
 		return c
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), registryTimeout)
 	defer cancel()
-	found, err := r.client.SchemaByID(ctx, id)
-	if err != nil {
-		return decoder{err: explainRegistry(err)}
+	parsed, missing, err := t.lookup().Schema(ctx, t.identity(id))
+	if errors.Is(err, schema.ErrAmbiguous) { // not the record's fault
+		err = &connect.RetryError{Err: fmt.Errorf("%w; choose one with the converter's schema.context, where . is the default context", err)}
 	}
-	c.coder, c.err = r.load(ctx, found)
-	var temporary *connect.RetryError
-	if errors.As(c.err, &temporary) {
-		return c
+	if _, temporary := errors.AsType[*connect.RetryError](err); temporary || missing {
+		return decoder{err: err}
 	}
-	if len(r.written) >= maxSchemas {
-		clear(r.written)
+	if c.err = err; err == nil {
+		c.coder, c.err = t.open(parsed)
 	}
-	r.written[id] = c
+	if len(t.written) >= maxSchemas+len(t.topics) {
+		clear(t.written)
+	}
+	t.written[topicSchema{t.topic, id}] = c
 	return c
+}
+
+func (t *topicConverter) identity(id int) schema.Identity {
+	return schema.IdentityIn(t.topic, t.key, id).In(t.context)
+}
+
+func (r *registered) lookup() lookup.Registry {
+	return lookup.Registry{Client: r.client, Explain: explainRegistry}
 }
 
 // versioned returns s with its Version set to the version number that the schema has in the topic's subject. Some sinks
@@ -324,13 +342,14 @@ func (t *topicConverter) versioned(id int, s *connect.Schema) (*connect.Schema, 
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), registryTimeout)
 	defer cancel()
-	all, err := t.client.SchemaVersionsByID(ctx, id)
+	all, err := t.client.SchemaVersionsByID(sr.WithParams(ctx, sr.ShowDeleted, sr.Subject(t.identity(id).Subject)), id)
 	if err != nil {
 		return nil, explainRegistry(err)
 	}
 	versioned := *s
 	for _, one := range all {
-		if one.Subject == t.subject("") {
+		context, _ := schema.ContextOf(one.Subject)
+		if schema.Qualify(context, one.Subject) == schema.Qualify(context, t.subject("")) {
 			versioned.Version = one.Version
 		}
 	}
@@ -341,31 +360,21 @@ func (t *topicConverter) versioned(id int, s *connect.Schema) (*connect.Schema, 
 	return &versioned, nil
 }
 
-// load returns a coder for a schema from the registry.
-func (r *registered) load(ctx context.Context, found sr.Schema) (coder, error) {
-	if found.Type != typeOf(r.format.name()) {
-		return nil, fmt.Errorf("the schema has type %s, but the converter needs %s", found.Type, r.format.name())
-	}
-	parsed, err := schema.Load(Stored(found), func(to schema.Reference) (schema.Stored, error) {
-		other, err := r.client.SchemaByVersion(ctx, to.Subject, to.Version)
-		if err != nil {
-			return schema.Stored{}, explainRegistry(err)
-		}
-		return Stored(other.Schema), nil
-	})
+// load returns a coder for a version that the registry has returned.
+func (r *registered) load(ctx context.Context, found sr.SubjectSchema) (coder, error) {
+	parsed, err := r.lookup().Load(ctx, found)
 	if err != nil {
 		return nil, err
 	}
-	return r.format.open(parsed, &r.kept)
+	return r.open(parsed)
 }
 
-// Stored converts a schema from a registry's client for schema.Load.
-func Stored(s sr.Schema) schema.Stored {
-	stored := schema.Stored{Format: schema.Format(s.Type.String()), Text: s.Schema}
-	for _, r := range s.References {
-		stored.References = append(stored.References, schema.Reference(r))
+// open returns a coder for a schema from the registry.
+func (r *registered) open(s *schema.Schema) (coder, error) {
+	if s.Format() != r.format.name() {
+		return nil, fmt.Errorf("the schema has type %s, but the converter needs %s", s.Format(), r.format.name())
 	}
-	return stored
+	return r.format.open(s, &r.kept)
 }
 
 // explainRegistry returns a *connect.RetryError unless the registry rejects the schema or does not have it. In these

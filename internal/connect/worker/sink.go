@@ -76,6 +76,7 @@ func (t *task) sink(ctx context.Context, config connect.Config, plugin *connect.
 	options := []kgo.Opt{
 		kgo.InstanceID(instance), topics, kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.RecordPartitioner(newPartitioner()),
 		kgo.Rack(t.options.Rack),
+		kgo.ProducerBatchMaxBytes(kit.LargestBatch), // each dead letter is sent alone, so its topic decides what is too large
 		kgo.OnPartitionsRevoked(func(ctx context.Context, _ *kgo.Client, revoked map[string][]int32) {
 			if err := s.commit(ctx); err != nil {
 				t.logger.Warn("cannot commit the offsets of revoked partitions, so another task will write some records again", "error", err)

@@ -34,7 +34,7 @@ type task struct {
 	pipeline *pipeline
 	topics   map[string]bool  // topics that the task has used
 	highest  map[string]int32 // by topic: the highest partition that a record has named
-	limits   sync.Map         // by topic: the size of the largest batch, as an int32
+	limits   kit.BatchLimits
 	targets  kit.Destinations
 
 	transaction transaction
@@ -199,8 +199,9 @@ func (t *task) readLimit(ctx context.Context, client *kgo.Client, topic string) 
 	if !isKnown {
 		return false, nil
 	}
-	old, _ := t.limits.Swap(topic, int32(limit))
-	return old != int32(limit), nil
+	old := t.limits.Of(topic)
+	t.limits.Set(topic, limit)
+	return t.limits.Of(topic) != old, nil
 }
 
 // isTooLarge reports whether a broker has refused a batch because of max.message.bytes or segment.bytes.
@@ -208,16 +209,9 @@ func isTooLarge(err error) bool {
 	return errors.Is(err, kerr.MessageTooLarge) || errors.Is(err, kerr.RecordListTooLarge)
 }
 
-func (t *task) limit(topic string) int32 {
-	if limit, ok := t.limits.Load(topic); ok {
-		return limit.(int32)
-	}
-	return kit.DefaultBatch
-}
-
 // source copies records from an external system to Kafka.
 func (t *task) source(ctx context.Context, config connect.Config, plugin *connect.Plugin) error {
-	options := []kgo.Opt{kgo.RecordPartitioner(newPartitioner()), kgo.ProducerBatchCompression(compression(config)), kgo.ProducerBatchMaxBytesFn(t.limit)}
+	options := []kgo.Opt{kgo.RecordPartitioner(newPartitioner()), kgo.ProducerBatchCompression(compression(config)), kgo.ProducerBatchMaxBytesFn(t.limits.Of)}
 	if t.options.ExactlyOnce {
 		options = append(options, kgo.TransactionalID(t.options.transactionalID(t.id)), kgo.TransactionTimeout(timeoutOf(config)))
 	}

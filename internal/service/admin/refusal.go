@@ -9,6 +9,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 )
 
+// TimedRules says what a topic with timed delivery requires of records.
+const TimedRules = "deliver-at and expires-at must be in Unix milliseconds or RFC 3339, " +
+	"and deliver-at must be before expires-at and within timed.delivery.max.delay.ms"
+
 // ExplainRefusal adds the reason to a producer's error if one of the topics takes no writes or has a key index, because
 // the client library drops the broker's message. It names the link if the user may describe the cluster.
 // It returns other errors as they are.
@@ -21,6 +25,9 @@ func (c *Client) ExplainRefusal(ctx context.Context, err error, topics ...string
 	if errors.Is(err, kerr.InvalidRecord) {
 		if slices.ContainsFunc(topics, func(topic string) bool { return c.RecordRules(ctx, topic).Indexed }) {
 			return Explain(err, "a record was rejected: "+KeyIndexRules)
+		}
+		if slices.ContainsFunc(topics, func(topic string) bool { return c.RecordRules(ctx, topic).Timed }) {
+			return Explain(err, "a record was rejected: "+TimedRules)
 		}
 		return err
 	}

@@ -47,7 +47,7 @@ func TestFiltersCompareLogicalTypes(t *testing.T) {
 		}
 		for _, filters := range []map[string]bool{common, c.filters} {
 			for text, want := range filters {
-				f, err := ParseFilter(text, func(context.Context, int) (*schema.Schema, error) { return s, nil })
+				f, err := ParseFilter(text, func(context.Context, schema.Identity) (*schema.Schema, error) { return s, nil })
 				if err != nil {
 					t.Fatal(text, err)
 				}

@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"time"
 	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -38,8 +39,33 @@ func ParseFormat(name string) (Format, error) {
 // maxSchemas limits the number of schemas that a Decoder caches.
 const maxSchemas = 64
 
-// Schemas returns the schema with the given id, or nil if there is none.
-type Schemas func(ctx context.Context, id int) (*schema.Schema, error)
+// missingTime is how long a Decoder remembers that an id has no schema.
+const missingTime = 10 * time.Second
+
+// Schemas returns the schema with an identity, or nil if there is none.
+type Schemas func(context.Context, schema.Identity) (*schema.Schema, error)
+
+// Part is the keys or the values of a topic. The same schema id can mean another schema in another part.
+type Part struct {
+	Topic string
+	Key   bool
+}
+
+// KeysOf returns the part with a topic's keys.
+func KeysOf(topic string) Part { return Part{Topic: topic, Key: true} }
+
+// ValuesOf returns the part with a topic's values.
+func ValuesOf(topic string) Part { return Part{Topic: topic} }
+
+type idInPart struct {
+	Part
+	id int
+}
+
+type cachedSchema struct {
+	schema *schema.Schema // nil if there was none
+	asked  time.Time
+}
 
 // Decoder renders keys and values in a given format. Data that is not in that format is shown as text. A Decoder is not
 // safe for concurrent use.
@@ -48,13 +74,13 @@ type Decoder struct {
 	Schemas Schemas     // needed only for the Schema format
 	Form    schema.Form // of the JSON in the Schema format
 
-	known map[int]*schema.Schema // cached schemas by id; the value is nil if an id has no schema
+	known map[idInPart]cachedSchema
 	line  bytes.Buffer
 }
 
 // Decode returns a key or value rendered in d.Format, and whether the result is JSON. An error means that the registry
-// did not respond.
-func (d *Decoder) Decode(ctx context.Context, data []byte) (shown []byte, isJSON bool, err error) {
+// did not respond, or is schema.ErrAmbiguous.
+func (d *Decoder) Decode(ctx context.Context, of Part, data []byte) (shown []byte, isJSON bool, err error) {
 	switch {
 	case data == nil:
 		return nil, false, nil
@@ -65,12 +91,12 @@ func (d *Decoder) Decode(ctx context.Context, data []byte) (shown []byte, isJSON
 	case d.Format != Schema || SchemaID(data) == 0:
 		return data, false, nil
 	}
-	s, err := d.Schema(ctx, SchemaID(data))
+	s, err := d.Schema(ctx, of, SchemaID(data))
 	if s == nil {
 		return data, false, err
 	}
 	_, encoded, _ := schema.CutID(data)
-	if decoded, err := s.Decode(encoded, d.Form); err == nil {
+	if decoded, err := s.Decode(encoded, d.Form); err == nil && utf8.Valid(decoded) {
 		return decoded, true, nil
 	}
 	return data, false, nil
@@ -83,19 +109,19 @@ func SchemaID(data []byte) int {
 }
 
 // Schema is like d.Schemas, but caches the result.
-func (d *Decoder) Schema(ctx context.Context, id int) (*schema.Schema, error) {
-	s, known := d.known[id]
-	if known {
-		return s, nil
+func (d *Decoder) Schema(ctx context.Context, of Part, id int) (*schema.Schema, error) {
+	cached, known := d.known[idInPart{of, id}]
+	if known && (cached.schema != nil || time.Since(cached.asked) < missingTime) {
+		return cached.schema, nil
 	}
-	s, err := d.Schemas(ctx, id)
+	s, err := d.Schemas(ctx, schema.IdentityIn(of.Topic, of.Key, id))
 	if err != nil {
 		return nil, fmt.Errorf("read schema %d: %w", id, err)
 	}
 	if d.known == nil || len(d.known) >= maxSchemas {
-		d.known = map[int]*schema.Schema{}
+		d.known = map[idInPart]cachedSchema{}
 	}
-	d.known[id] = s
+	d.known[idInPart{of, id}] = cachedSchema{s, time.Now()}
 	return s, nil
 }
 
@@ -122,10 +148,10 @@ type header struct {
 func (d *Decoder) AppendJSON(ctx context.Context, to []byte, r *kgo.Record) ([]byte, error) {
 	j := record{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Timestamp: r.Timestamp.UnixMilli(), Headers: []header{}}
 	var err error
-	if j.Key, j.KeyBase64, err = d.field(ctx, r.Key); err != nil {
+	if j.Key, j.KeyBase64, err = d.field(ctx, KeysOf(r.Topic), r.Key); err != nil {
 		return nil, err
 	}
-	if j.Value, j.ValueBase64, err = d.field(ctx, r.Value); err != nil {
+	if j.Value, j.ValueBase64, err = d.field(ctx, ValuesOf(r.Topic), r.Value); err != nil {
 		return nil, err
 	}
 	for _, h := range r.Headers {
@@ -142,8 +168,8 @@ func (d *Decoder) AppendJSON(ctx context.Context, to []byte, r *kgo.Record) ([]b
 
 // field converts a key or value for use in a JSON record. It sets at most one of two results: either value, which holds
 // the data itself, or base, which holds the data in base64.
-func (d *Decoder) field(ctx context.Context, data []byte) (value any, base string, err error) {
-	shown, isJSON, err := d.Decode(ctx, data)
+func (d *Decoder) field(ctx context.Context, of Part, data []byte) (value any, base string, err error) {
+	shown, isJSON, err := d.Decode(ctx, of, data)
 	switch {
 	case err != nil:
 		return nil, "", err

@@ -24,9 +24,13 @@ const maxFilter = 1024
 // Record is a record that was read. Its bytes are valid only until the function that receives it returns.
 type Record struct {
 	batch.Record
+	Topic     string
 	Partition int32
 	// Transaction is Aborted or Open if consumers that read only committed records do not see this one.
 	Transaction string
+	// ProducerID and Codec are those of the record's batch. Only a Source without OnlyKey sets them.
+	ProducerID int64
+	Codec      batch.Codec
 
 	headers []batch.Header // if the record comes from a kgo.Record, or a Mask has changed its headers
 }
@@ -137,11 +141,11 @@ func (f *Filter) Match(ctx context.Context, r *Record) (bool, error) {
 	if f == nil {
 		return true, nil
 	}
-	key, err := f.decode(ctx, r.Key)
+	key, err := f.decode(ctx, KeysOf(r.Topic), r.Key)
 	if err != nil {
 		return false, err
 	}
-	value, err := f.decode(ctx, r.Value)
+	value, err := f.decode(ctx, ValuesOf(r.Topic), r.Value)
 	if err != nil {
 		return false, err
 	}
@@ -156,12 +160,12 @@ func (f *Filter) Match(ctx context.Context, r *Record) (bool, error) {
 	return true, nil
 }
 
-func (f *Filter) decode(ctx context.Context, data []byte) (content, error) {
-	shown, hasSchema, err := f.decoder.Decode(ctx, data)
+func (f *Filter) decode(ctx context.Context, of Part, data []byte) (content, error) {
+	shown, hasSchema, err := f.decoder.Decode(ctx, of, data)
 	if !hasSchema {
 		return content{data: shown}, err
 	}
-	s, err := f.decoder.Schema(ctx, SchemaID(data))
+	s, err := f.decoder.Schema(ctx, of, SchemaID(data))
 	if err != nil {
 		return content{}, err
 	}
@@ -177,7 +181,7 @@ func (f *Filter) MatchKafka(ctx context.Context, k *kgo.Record) (bool, error) {
 }
 
 func fromKafka(k *kgo.Record) *Record {
-	r := &Record{Partition: k.Partition,
+	r := &Record{Topic: k.Topic, Partition: k.Partition,
 		Record: batch.Record{Offset: k.Offset, Timestamp: k.Timestamp.UnixMilli(), Key: k.Key, Value: k.Value}}
 	for _, h := range k.Headers {
 		r.headers = append(r.headers, batch.Header(h))

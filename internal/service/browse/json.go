@@ -3,6 +3,7 @@ package browse
 import (
 	"bytes"
 	"encoding/json"
+	"iter"
 	"reflect"
 	"strconv"
 	"strings"
@@ -86,6 +87,24 @@ func eachMember(object []byte, visit func(name, value []byte) bool) {
 		value, rest = cutValue(rest)
 		if name, ok := unquote(quoted); !ok || len(value) == 0 || !visit(name, value) {
 			return
+		}
+	}
+}
+
+// Members yields the name and the value of each member of a JSON object, and nothing for other text.
+func Members(object []byte) iter.Seq2[[]byte, []byte] {
+	return func(yield func(name, value []byte) bool) { eachMember(skipSpace(object), yield) }
+}
+
+// Elements yields the elements of a JSON array, and nothing for other text.
+func Elements(array []byte) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		if len(array) == 0 || array[0] != '[' {
+			return
+		}
+		element, rest := cutValue(skipSpace(array[1:]))
+		for len(element) > 0 && yield(element) {
+			element, rest = cutValue(rest)
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	batch "github.com/gregorhq/gregor/internal/protocol/record"
 	"github.com/gregorhq/gregor/internal/service/schema"
 )
@@ -90,14 +91,14 @@ func (m *Mask) apply(ctx context.Context, r *Record) (err error) {
 	if f := m.fields.under("headers"); f != nil {
 		headers := append([]batch.Header{}, r.Headers()...)
 		for i, h := range headers {
-			if f.under(h.Key) != nil {
+			if f.under(h.Key) != nil || f.under(strings.TrimPrefix(h.Key, kafka.DeadLetterHeader)) != nil {
 				headers[i].Value = []byte(masked)
 			}
 		}
 		r.headers = headers
 	}
-	if r.Key, err = m.hide(ctx, r.Key, m.fields.under("key")); err == nil {
-		r.Value, err = m.hide(ctx, r.Value, m.fields.under("value"))
+	if r.Key, err = m.hide(ctx, KeysOf(r.Topic), r.Key, m.fields.under("key")); err == nil {
+		r.Value, err = m.hide(ctx, ValuesOf(r.Topic), r.Value, m.fields.under("value"))
 	}
 	return err
 }
@@ -107,11 +108,11 @@ func (m *Mask) HidesKey() bool { return m != nil && m.fields.under("key") != nil
 
 // hide masks the given fields in data. If data is not a JSON object or array, all of it is masked, because the fields
 // could be anywhere in it.
-func (m *Mask) hide(ctx context.Context, data []byte, f fields) ([]byte, error) {
+func (m *Mask) hide(ctx context.Context, of Part, data []byte, f fields) ([]byte, error) {
 	if f == nil || data == nil {
 		return data, nil
 	}
-	text, hasSchema, err := m.decoder.Decode(ctx, data)
+	text, hasSchema, err := m.decoder.Decode(ctx, of, data)
 	if text = skipSpace(text); err != nil || f.all() || !json.Valid(text) || text[0] != '{' && text[0] != '[' {
 		return []byte(masked), err
 	}
@@ -119,7 +120,7 @@ func (m *Mask) hide(ctx context.Context, data []byte, f fields) ([]byte, error) 
 	if !hasSchema {
 		return shown, nil
 	}
-	s, err := m.decoder.Schema(ctx, SchemaID(data))
+	s, err := m.decoder.Schema(ctx, of, SchemaID(data))
 	if err != nil || s.Format() != schema.Protobuf {
 		return shown, err
 	}

@@ -56,7 +56,7 @@ func TestPathsFollowTheSchema(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		schemas := func(context.Context, int) (*schema.Schema, error) { return s, nil }
+		schemas := func(context.Context, schema.Identity) (*schema.Schema, error) { return s, nil }
 		data, err := s.Encode([]byte(c.value), schema.Readable)
 		if err != nil {
 			t.Fatal(err)

@@ -149,7 +149,7 @@ func (s *Source) fetch(ctx context.Context, partition int32, from, to int64, com
 // visitBatches visits the records of a response, and returns the offset after its last complete batch.
 func (s *Source) visitBatches(ctx context.Context, p *fetched, from, to int64, visit func(*Record) error) (
 	int64, error) {
-	r, next, aborted := Record{Partition: p.Partition}, from, abortedTransactions{}
+	r, next, aborted := Record{Topic: s.topic, Partition: p.Partition}, from, abortedTransactions{}
 	for _, t := range p.AbortedTransactions {
 		aborted[t.ProducerID] = append(aborted[t.ProducerID], t.FirstOffset)
 	}
@@ -177,6 +177,7 @@ func (s *Source) visitBatches(ctx context.Context, p *fetched, from, to int64, v
 			break
 		}
 		if err == nil {
+			r.ProducerID, r.Codec = b.Producer().ID, b.Codec()
 			if r.Transaction = aborted.state(b, p.LastStableOffset); !b.Control() {
 				err = b.Records(batch.Decompression{MaxBytes: maxBatch}, each)
 			}

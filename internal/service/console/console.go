@@ -192,6 +192,7 @@ type call struct {
 
 	cleanUp []func()
 	kafka   *kgo.Client // nil until it is needed
+	limits  kit.BatchLimits
 }
 
 func (c *Console) answer(w http.ResponseWriter, r *http.Request, route route) {
@@ -265,7 +266,7 @@ func (c *call) connectEntered() (*admin.Client, error) {
 	if c.kafka == nil {
 		client, err := c.Connect(c.Client)(kgo.ClientID(monitor.ClientID), kgo.ProducerLinger(0),
 			kgo.RecordPartitioner(kit.ExplicitPartitioner{Partitioner: kgo.StickyKeyPartitioner(nil)}),
-			kgo.UnknownTopicRetries(1), kgo.RecordDeliveryTimeout(timeout), kgo.MaxBufferedBytes(4*maxBody))
+			kgo.UnknownTopicRetries(1), kgo.RecordDeliveryTimeout(timeout), kgo.ProducerBatchMaxBytesFn(c.limits.Of))
 		if err != nil {
 			return nil, err
 		}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -25,13 +26,18 @@ const (
 	maxColumns, columnBytes = 20, 200
 )
 
-// schemas returns a function that looks up schemas with the user's permissions, or nil if there is no registry.
+// schemas returns a function that looks up schemas with the user's permissions, or nil if there is no registry. A record
+// whose id could mean several schemas is shown as bytes.
 func (c *call) schemas() browse.Schemas {
 	if c.registry() == nil {
 		return nil
 	}
-	return func(ctx context.Context, id int) (*schema.Schema, error) {
-		return c.registry().Schema(ctx, c.Client, id)
+	return func(ctx context.Context, of schema.Identity) (*schema.Schema, error) {
+		s, err := c.registry().Schema(ctx, c.Client, of)
+		if errors.Is(err, schema.ErrAmbiguous) {
+			return nil, nil
+		}
+		return s, err
 	}
 }
 
@@ -67,9 +73,9 @@ func (p *presenter) record(r *browse.Record) (shown Record, err error) {
 	shown = Record{Partition: r.Partition, Offset: r.Offset, Time: r.Time(), Size: r.Size(), Transaction: r.Transaction,
 		Headers: []Header{}}
 	var key, value []byte
-	if shown.Key, key, err = p.content(r.Key); err != nil {
+	if shown.Key, key, err = p.content(browse.KeysOf(r.Topic), r.Key); err != nil {
 		return shown, err
-	} else if shown.Value, value, err = p.content(r.Value); err != nil {
+	} else if shown.Value, value, err = p.content(browse.ValuesOf(r.Topic), r.Value); err != nil {
 		return shown, err
 	}
 	if p.topic != "" && shown.Value != nil && shown.Value.Format == "base64" {
@@ -122,8 +128,8 @@ func headerOf(key string, value []byte) Header {
 }
 
 // content converts a key or value for display. It also returns the decoded data in full.
-func (p *presenter) content(data []byte) (*Content, []byte, error) {
-	decoded, hasSchema, err := p.decoder.Decode(p.ctx, data)
+func (p *presenter) content(of browse.Part, data []byte) (*Content, []byte, error) {
+	decoded, hasSchema, err := p.decoder.Decode(p.ctx, of, data)
 	if data == nil || err != nil {
 		return nil, nil, err
 	}
@@ -131,7 +137,7 @@ func (p *presenter) content(data []byte) (*Content, []byte, error) {
 	c := &Content{Format: "text", Text: string(start), Size: len(data), Truncated: len(start) < len(decoded)}
 	switch {
 	case hasSchema:
-		s, err := p.decoder.Schema(p.ctx, browse.SchemaID(data))
+		s, err := p.decoder.Schema(p.ctx, of, browse.SchemaID(data))
 		if err != nil {
 			return nil, nil, err
 		}
@@ -203,7 +209,7 @@ func (c *call) encodeWithSchema(subject, field string, v *Content) (data []byte,
 	if c.registry() == nil {
 		return nil, "", unsupported("encoding with a schema")
 	}
-	found := registered{ID: v.SchemaID}
+	found := registered{Subject: subject, ID: v.SchemaID}
 	if v.SchemaID == 0 {
 		status, body := c.registry().Registry(c.ctx, c.Client, "/subjects/"+url.PathEscape(subject)+"/versions/latest")
 		if status != http.StatusOK || json.Unmarshal(body, &found) != nil {
@@ -222,8 +228,10 @@ func (c *call) encodeWithSchema(subject, field string, v *Content) (data []byte,
 	if fits = fmt.Sprintf("%s v%d", subject, found.Version); found.Version == 0 {
 		fits = fmt.Sprint("schema ", found.ID)
 	}
-	s, err := c.registry().Schema(c.ctx, c.Client, found.ID)
-	if err != nil {
+	s, err := c.registry().Schema(c.ctx, c.Client, schema.Identity{ID: found.ID, Subject: found.Subject, Assumed: v.SchemaID != 0})
+	if errors.Is(err, schema.ErrAmbiguous) {
+		return nil, "", invalid(field, "%v: use gregor produce with the subject", err)
+	} else if err != nil {
 		return nil, "", err
 	} else if s == nil {
 		return nil, "", invalid(field, "there is no schema with id %d", found.ID)

@@ -51,12 +51,18 @@ func (c *call) produce(n *NewRecord) (result Produced, err error) {
 		result.warn("A record without a value deletes its key from a compacted topic.")
 	}
 	if !c.dryRun {
+		c.readLimit(name)
 		err = admin.New(c.kafka, timeout).ExplainRefusal(c.ctx, c.kafka.ProduceSync(c.ctx, kit.StampForTimeout(r)).FirstErr(), name)
 		result.Partition, result.Offset = &r.Partition, &r.Offset
 	} else if r.Key != nil && n.Partition == nil {
 		result.Partition = new(int32(kgo.StickyKeyPartitioner(nil).ForTopic(name).Partition(r, len(topic.Partitions))))
 	}
 	return result, err
+}
+
+// readLimit lets the request's client write batches that are as large as a topic allows, if the user may read its configs.
+func (c *call) readLimit(topic string) {
+	c.limits.Set(topic, admin.New(c.kafka, timeout).RecordRules(c.ctx, topic).MaxBytes)
 }
 
 func (c *call) newRecord(topic string, n *NewRecord) (r *kgo.Record, fits string, err error) {
@@ -144,6 +150,8 @@ const (
 	errorHeaders = "__connect.errors."
 	// maxTargets limits the number of topics that one replay writes to.
 	maxTargets = 100
+	// maxReplayBuffer is how many bytes a replay may have on their way.
+	maxReplayBuffer = 8 << 20
 )
 
 // replaying is a replay in progress.
@@ -226,6 +234,7 @@ func (r *replaying) addTarget(topic string) error {
 	}
 	_, _, err := r.choosePartitions(topic, nil)
 	r.line.Topics = append(r.line.Topics, topic)
+	r.readLimit(topic)
 	return err
 }
 
@@ -268,6 +277,9 @@ func (r *replaying) copy(original *browse.Record) error {
 		defer r.mu.Unlock()
 		r.line.Sent, r.failed = r.line.Sent+int64(count(err == nil)), cmp.Or(r.failed, err)
 	})
+	if r.kafka.BufferedProduceBytes() > maxReplayBuffer { // the client's own limit would refuse a larger record
+		return r.kafka.Flush(r.ctx)
+	}
 	return nil
 }
 

@@ -14,7 +14,7 @@ type Schemas interface {
 	// Registry sends a GET request to the schema registry, and returns the status and the body of the response.
 	Registry(ctx context.Context, c Client, path string) (int, []byte)
 	// Schema returns a schema, or nil if it does not exist or the client may not see it.
-	Schema(ctx context.Context, c Client, id int) (*schema.Schema, error)
+	Schema(ctx context.Context, c Client, of schema.Identity) (*schema.Schema, error)
 }
 
 // Registry is the schema registry of a console that runs outside a node.

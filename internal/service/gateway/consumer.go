@@ -42,18 +42,21 @@ type consumer struct {
 	memory  decompressor
 	saved   time.Time // when offsets were last committed automatically
 	at      *positions
+	offered *ticket // of the last poll, if its records may still be on offer
 	// groupsEnd is when the latest token with the creator's groups expires. It is zero if the creator has no groups.
 	groupsEnd time.Time
 }
 
 // consumerOptions are the settings that a client chooses.
 type consumerOptions struct {
-	format     string // one of formats
-	reset      string // where to start without a committed offset: earliest, latest or none
-	onGap      follow.Policy
-	autoCommit bool
-	minBytes   int
-	wait       time.Duration // how long to wait for records
+	format        string // one of formats
+	reset         string // where to start without a committed offset: earliest, latest or none
+	onGap         follow.Policy
+	autoCommit    bool
+	committed     bool   // records of open and aborted transactions are left out
+	schemaContext string // of the schema ids; empty if the registry chooses it
+	minBytes      int
+	wait          time.Duration // how long to wait for records
 }
 
 const (
@@ -130,6 +133,7 @@ func (s *consumer) expire() {
 
 // close removes the consumer. The caller holds the lock.
 func (s *consumer) close() {
+	s.offered.close(false)
 	s.stop()
 	s.closed = true
 	s.gateway.mu.Lock()
@@ -162,6 +166,9 @@ func (s *consumer) start(o follow.Options, cursors ...follow.Cursor) error {
 	o.Dial = s.gateway.Connect(s.client)
 	o.Client = append(o.Client, kgo.FetchMaxBytes(maxFetch), kgo.FetchMaxPartitionBytes(maxFetch), kgo.WithDecompressor(&s.memory),
 		kgo.Rack(s.gateway.Rack))
+	if s.options.committed {
+		o.Client = append(o.Client, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	}
 	reader, err := follow.Open(o, cursors...)
 	if err != nil {
 		s.gateway.leave(s.client)

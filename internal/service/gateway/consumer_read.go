@@ -109,8 +109,8 @@ type recordV2 struct {
 func (s *consumer) encodeRecord(ctx context.Context, r *kgo.Record) ([]byte, error) {
 	v := recordV2{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset}
 	var err error
-	if v.Key, err = s.decode(ctx, r.Key); err == nil {
-		v.Value, err = s.decode(ctx, r.Value)
+	if v.Key, err = s.decode(ctx, browse.KeysOf(r.Topic), r.Key); err == nil {
+		v.Value, err = s.decode(ctx, browse.ValuesOf(r.Topic), r.Value)
 	}
 	if errors.Is(err, errUndecodable) {
 		err = httpapi.Errorf(codeUndecodable, "the record at offset %d of %s-%d is not in %s format: skip it with POST …/positions", r.Offset, r.Topic, r.Partition, s.options.format)
@@ -127,21 +127,20 @@ func (s *consumer) encodeRecord(ctx context.Context, r *kgo.Record) ([]byte, err
 var errUndecodable = errors.New("the data is in a different format")
 
 // decode returns a key or value in a form that can be marshaled as JSON.
-func (s *consumer) decode(ctx context.Context, data []byte) (any, error) {
+func (s *consumer) decode(ctx context.Context, of browse.Part, data []byte) (any, error) {
 	switch {
 	case data == nil:
 		return nil, nil
 	case s.options.format == "binary":
 		return data, nil // becomes base64
-	case s.options.format == "json":
-		if json.Valid(data) {
-			return json.RawMessage(data), nil
-		} else if utf8.Valid(data) { // plain text, such as an unquoted key
-			return string(data), nil
-		}
+	case s.options.format == "json" && !utf8.Valid(data): // json.Valid does not check that
 		return nil, errUndecodable
+	case s.options.format == "json" && json.Valid(data):
+		return json.RawMessage(data), nil
+	case s.options.format == "json": // plain text, such as an unquoted key
+		return string(data), nil
 	}
-	shown, isJSON, err := s.decoder.Decode(ctx, data)
+	shown, isJSON, err := s.decoder.Decode(ctx, of, data)
 	if err == nil && !isJSON {
 		err = errUndecodable
 	}

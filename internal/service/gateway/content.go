@@ -14,6 +14,7 @@ import (
 	"sync"
 	"unicode/utf8"
 
+	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
 	"github.com/gregorhq/gregor/internal/service/schema"
 )
@@ -159,13 +160,25 @@ type registered struct {
 	parsed *schema.Schema
 }
 
-// schemaCache caches parsed schemas by GUID.
+// cacheKey tells schemas apart. The GUID covers only the names of references, which may have been deleted and registered
+// again, or belong to another context.
+type cacheKey struct {
+	context, guid, format string
+	id                    int
+}
+
+func (r *registered) key() cacheKey {
+	context, _ := schema.ContextOf(r.Subject)
+	return cacheKey{context, r.GUID, r.Format, r.ID}
+}
+
+// schemaCache caches parsed schemas.
 type schemaCache struct {
 	large sync.Mutex    // held while large data is encoded, or a large schema is parsed
 	work  chan struct{} // limits how many schemas and values are processed at the same time
 
-	mu    sync.Mutex                // guards the fields below
-	known map[string]*schema.Schema // by format and GUID
+	mu    sync.Mutex // guards the fields below
+	known map[cacheKey]*schema.Schema
 	size  int
 }
 
@@ -188,7 +201,7 @@ func (s *schemaCache) limit(size int) (done func()) {
 // schema.
 func (s *schemaCache) parse(r *registered, read func() (*schema.Schema, error)) (err error) {
 	s.mu.Lock()
-	r.parsed = s.known[r.Format+r.GUID]
+	r.parsed = s.known[r.key()]
 	s.mu.Unlock()
 	if r.parsed != nil {
 		return nil
@@ -200,9 +213,9 @@ func (s *schemaCache) parse(r *registered, read func() (*schema.Schema, error)) 
 	defer s.mu.Unlock()
 	size := len(r.parsed.Canonical())
 	if s.size += size; s.known == nil || s.size > maxSchemaBytes {
-		s.known, s.size = map[string]*schema.Schema{}, size
+		s.known, s.size = map[cacheKey]*schema.Schema{}, size
 	}
-	s.known[r.Format+r.GUID] = r.parsed
+	s.known[r.key()] = r.parsed
 	return nil
 }
 
@@ -234,7 +247,10 @@ func (c *call) findSchema(topic string, key bool, v *content) (*registered, erro
 	if err != nil {
 		return nil, err
 	}
-	if err := c.gateway.schemas.parse(found, func() (*schema.Schema, error) { return c.schemaWithID(found.ID) }); err != nil {
+	read := func() (*schema.Schema, error) {
+		return c.schemaOf(schema.Identity{ID: found.ID, Subject: found.Subject})
+	}
+	if err := c.gateway.schemas.parse(found, read); err != nil {
 		return nil, err
 	}
 	if format := schemaTypes[v.Type]; format != "" && format != found.parsed.Format() {
@@ -244,18 +260,30 @@ func (c *call) findSchema(topic string, key bool, v *content) (*registered, erro
 }
 
 // lookUpSchema calls Options.Schema. It drops the code of the registry's errors, which means something else in this API.
-func (g *Gateway) lookUpSchema(ctx context.Context, c Client, id int) (*schema.Schema, error) {
-	s, err := g.Schema(ctx, c, id)
+func (g *Gateway) lookUpSchema(ctx context.Context, c Client, of schema.Identity) (*schema.Schema, error) {
+	s, err := g.Schema(ctx, c, of)
 	if _, coded := errors.AsType[*httpapi.Error](err); coded {
 		err = errors.New(err.Error())
 	}
 	return s, err
 }
 
-func (c *call) schemaWithID(id int) (*schema.Schema, error) {
-	s, err := c.gateway.lookUpSchema(c.r.Context(), c.Client, id)
+// schemasOf returns the schemas for the records that a client reads. It has chosen their context with the named setting,
+// or left that empty.
+func (g *Gateway) schemasOf(c Client, schemaContext, setting string) browse.Schemas {
+	return func(ctx context.Context, of schema.Identity) (*schema.Schema, error) {
+		s, err := g.lookUpSchema(ctx, c, of.In(schemaContext))
+		if errors.Is(err, schema.ErrAmbiguous) {
+			err = httpapi.Errorf(schema.CodeAmbiguous, "%v; choose one with %s, where . is the default context", err, setting)
+		}
+		return s, err
+	}
+}
+
+func (c *call) schemaOf(of schema.Identity) (*schema.Schema, error) {
+	s, err := c.gateway.lookUpSchema(c.r.Context(), c.Client, of)
 	if err == nil && s == nil {
-		err = httpapi.Errorf(codeInvalidSchema, "there is no schema with ID %d", id)
+		err = httpapi.Errorf(codeInvalidSchema, "there is no schema with ID %d", of.ID)
 	}
 	return s, err
 }
@@ -285,7 +313,7 @@ func (c *call) subject(topic string, key bool, v *content) (string, error) {
 			err = httpapi.NewError(codeInvalidSchema, "invalid schema: "+err.Error())
 		}
 	case v.ID != 0:
-		named, err = c.schemaWithID(v.ID)
+		named, err = c.schemaOf(schema.Identity{ID: v.ID})
 	default:
 		err = invalid(fmt.Errorf("strategy %s requires a schema or schema_id", v.Strategy))
 	}
@@ -319,11 +347,13 @@ func (c *call) version(subject, version string) (*registered, error) {
 // versionWithID returns the subject's version that has the given schema ID.
 func (c *call) versionWithID(subject string, id int) (*registered, error) {
 	var all []registered
-	if _, err := c.askRegistry(http.MethodGet, fmt.Sprintf("/schemas/ids/%d/versions", id), nil, &all); err != nil {
+	exact := schema.Qualify(schema.DefaultContext, subject)
+	path := fmt.Sprintf("/schemas/ids/%d/versions?subject=%s", id, url.QueryEscape(exact))
+	if _, err := c.askRegistry(http.MethodGet, path, nil, &all); err != nil {
 		return nil, err
 	}
 	for _, one := range all {
-		if one.Subject == subject {
+		if schema.Qualify(schema.DefaultContext, one.Subject) == exact {
 			return c.version(subject, strconv.Itoa(one.Version))
 		}
 	}

@@ -46,11 +46,8 @@ const (
 	// maxClientStreams limits the number of streams per client. A v2 API consumer that reads records also counts as a
 	// stream.
 	maxClientStreams = 16
-	// maxBody is the maximum size of a v1 API request. It is slightly above the brokers' default limit on record size.
-	maxBody = 1 << 20
-	// maxJSON is the maximum size of a request to the other APIs, in which records may be base64-encoded. In a stream
-	// of records, the limit applies to each record.
-	maxJSON = 2 << 20
+	// maxBody is the maximum size of a request. In a stream of records, the limit applies to each record.
+	maxBody = 2 << 20
 )
 
 // Client identifies the sender of a request.
@@ -66,8 +63,8 @@ type Options struct {
 	Connect func(Client) kit.Connect
 	// MayRead reports whether a client may read a topic. Brokers check this, too, but only after a stream has begun.
 	MayRead func(c Client, topic string) bool
-	// Schema returns the schema with the given ID, or nil if it does not exist or the client may not see it.
-	Schema func(ctx context.Context, c Client, id int) (*schema.Schema, error)
+	// Schema returns the schema with an identity, or nil if it does not exist or the client may not see it.
+	Schema func(ctx context.Context, c Client, of schema.Identity) (*schema.Schema, error)
 	// Registry sends a request to the schema registry's REST API, and returns the HTTP status and the response.
 	Registry func(ctx context.Context, c Client, method, path string, body []byte) (int, []byte)
 	// ClusterID returns the Kafka cluster ID.
@@ -77,6 +74,8 @@ type Options struct {
 	Elsewhere func(group string, s Session) http.RoundTripper
 	// CreatesTopics reports whether brokers create a topic on its first use.
 	CreatesTopics func() bool
+	// Rules returns what a topic requires of records, or zero if it does not exist. It must be fast, and may be nil.
+	Rules func(topic string) admin.RecordRules
 	// Rack is the node's rack, or empty. Consumers state it, and so do streams that have no end.
 	Rack string
 	// MaxStreams limits how many streams and consumers read records at the same time.
@@ -107,11 +106,11 @@ type Gateway struct {
 	routed   sync.Once // fills mux and methods
 	mux      *http.ServeMux
 	methods  map[string][]string // the methods for each path
-	bodies   *httpapi.Bodies     // reads v1 API requests, whose body is a record
-	requests *httpapi.Bodies     // reads requests to the other APIs, whose body is JSON
+	requests *httpapi.Bodies     // reads the bodies of requests
 	closing  context.Context     // canceled by Close
 	stop     context.CancelFunc
 	schemas  schemaCache
+	tickets  sync.Map // by id: *ticket
 
 	mu        sync.Mutex // guards the fields below
 	clients   map[Client]*connected
@@ -129,12 +128,16 @@ type connected struct {
 	uses   int         // the number of requests that are using the Kafka client
 	idle   *time.Timer // closes the Kafka client; nil while the client is in use
 	seen   seenTopics
+	limits kit.BatchLimits
 }
 
 // New returns a gateway.
 func New(o Options) *Gateway {
-	g := &Gateway{Options: o, mux: http.NewServeMux(), methods: map[string][]string{}, bodies: httpapi.NewBodies(maxBody), requests: httpapi.NewBodies(maxJSON),
+	g := &Gateway{Options: o, mux: http.NewServeMux(), methods: map[string][]string{}, requests: httpapi.NewBodies(maxBody),
 		clients: map[Client]*connected{}, consumers: map[consumerKey]*consumer{}, streams: map[Client]int{}, ended: make(chan struct{})}
+	if g.Rules == nil {
+		g.Rules = func(string) admin.RecordRules { return admin.RecordRules{} }
+	}
 	g.closing, g.stop = context.WithCancel(context.Background())
 	g.schemas.work = make(chan struct{}, max(runtime.GOMAXPROCS(0)/2, 1)) // leaves CPU time for the broker
 	return g
@@ -159,13 +162,17 @@ type call struct {
 	r       *http.Request
 	own     *connected
 	brokers *admin.Client
-	release func() // releases the memory for the body; nil if the body was not read
+	ticket  *ticket // nil unless another node has forwarded the request, and will report its outcome
+	release func()  // releases the memory for the body; nil if the body was not read
 }
 
 type callKey struct{}
 
 // Serve handles a client's request. A stream ends when the client's login is no longer valid.
 func (g *Gateway) Serve(w http.ResponseWriter, r *http.Request, s Session) {
+	if s.Forwarded && g.receiveOutcome(r.Header) {
+		return
+	}
 	g.routed.Do(g.addRoutes)
 	handler := http.Handler(g.mux)
 	if strings.HasPrefix(r.URL.Path, "/kafka/v3/") { // as in Confluent Server
@@ -196,7 +203,7 @@ func (g *Gateway) handle(pattern string, answer func(*call) error) {
 		c := r.Context().Value(callKey{}).(*call)
 		c.w, c.r = w, r
 		var err error
-		if c.own, err = g.acquire(c.Client); err == nil {
+		if c.own, err = g.acquireFor(c.Client, r); err == nil {
 			defer g.release(c.own)
 			defer func() {
 				if c.release != nil {
@@ -218,6 +225,19 @@ func (g *Gateway) handle(pattern string, answer func(*call) error) {
 
 var errStopping = httpapi.NewError(http.StatusServiceUnavailable, "this node is stopping: use another one, or try again later")
 
+// acquireFor is like acquire. If the request may write to a topic, the connections know how large its batches can be.
+func (g *Gateway) acquireFor(c Client, r *http.Request) (*connected, error) {
+	topic := r.PathValue("topic")
+	for {
+		own, err := g.acquire(c)
+		if err != nil || topic == "" || r.Method != http.MethodPost || !own.limits.Set(topic, g.Rules(topic).MaxBytes) {
+			return own, err
+		}
+		g.discard(own) // its Kafka client would keep the old limit
+		g.release(own)
+	}
+}
+
 // acquire connects a client, or returns its open connections. The caller must call release.
 func (g *Gateway) acquire(c Client) (*connected, error) {
 	g.mu.Lock()
@@ -230,12 +250,13 @@ func (g *Gateway) acquire(c Client) (*connected, error) {
 		if len(g.clients) >= maxClients {
 			return nil, httpapi.NewError(42901, "too many clients are using this node")
 		}
+		own = &connected{client: c}
 		kafka, err := g.Connect(c)(kgo.RecordPartitioner(kit.ExplicitPartitioner{Partitioner: kgo.StickyKeyPartitioner(nil)}),
-			kgo.ProducerLinger(0), kgo.UnknownTopicRetries(1), kgo.MaxBufferedBytes(4*maxBody))
+			kgo.ProducerLinger(0), kgo.UnknownTopicRetries(1), kgo.MaxBufferedBytes(2*maxBody), kgo.ProducerBatchMaxBytesFn(own.limits.Of))
 		if err != nil {
 			return nil, err
 		}
-		own = &connected{client: c, kafka: kafka, keys: keyed.New(kafka)}
+		own.kafka, own.keys = kafka, keyed.New(kafka)
 		g.clients[c] = own
 	}
 	if own.idle != nil {
@@ -320,8 +341,10 @@ func explain(err error) *httpapi.Error {
 		code = 40403
 	case errors.Is(err, kerr.TopicAuthorizationFailed), errors.Is(err, kerr.GroupAuthorizationFailed), errors.Is(err, kerr.ClusterAuthorizationFailed):
 		code = 40301
-	case errors.As(err, &large), errors.Is(err, kerr.MessageTooLarge), errors.Is(err, kerr.RecordListTooLarge):
-		return httpapi.NewError(http.StatusRequestEntityTooLarge, "the request or a record in it is too large")
+	case errors.As(err, &large):
+		return httpapi.Errorf(http.StatusRequestEntityTooLarge, "the request or a record in it is too large: the limit is %d MiB", maxBody>>20)
+	case errors.Is(err, kerr.MessageTooLarge), errors.Is(err, kerr.RecordListTooLarge):
+		return httpapi.NewError(http.StatusRequestEntityTooLarge, "the record is too large for the topic's max.message.bytes")
 	case errors.Is(err, context.DeadlineExceeded):
 		return httpapi.NewError(http.StatusGatewayTimeout, "the cluster did not answer in time")
 	case errors.As(err, &refused) && refused.Retriable:
@@ -368,7 +391,7 @@ func (c *call) decode(into any) error {
 		}
 		body = []byte(text)
 	}
-	return explainJSON(json.Unmarshal(body, into))
+	return explainJSON(json.Unmarshal(body, &checked{into, c.ignoresUnknown()}))
 }
 
 // explainJSON returns an error for the client, or nil if err is nil.

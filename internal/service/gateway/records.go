@@ -32,6 +32,9 @@ type produced struct {
 
 // produce writes the request body as a record's value.
 func (c *call) produce() error {
+	if err := c.checkParameters("key", "partition"); err != nil {
+		return err
+	}
 	query := c.r.URL.Query()
 	record := &kgo.Record{Topic: c.r.PathValue("topic"), Partition: -1}
 	if query.Has("key") {
@@ -55,7 +58,7 @@ func (c *call) produce() error {
 		}
 	}
 	slices.SortStableFunc(record.Headers, func(a, b kgo.RecordHeader) int { return strings.Compare(a.Key, b.Key) })
-	body, release, err := c.gateway.bodies.Read(c.w, c.r)
+	body, release, err := c.gateway.requests.Read(c.w, c.r)
 	if err != nil {
 		return err
 	}
@@ -84,7 +87,8 @@ type writer struct {
 	// creates is set if the writer has a missing topic created. refused is the reason why brokers do not create it.
 	creates bool
 	refused error
-	// obstacle is the likely reason why the topic rejects records: its key index, or dead letters that it cannot write.
+	// obstacle is the likely reason why the topic rejects records: its key index, its timed delivery, or dead letters
+	// that it cannot write.
 	obstacle     error
 	findRefusal  sync.Once
 	refusal      error // why the topic takes no writes
@@ -150,10 +154,11 @@ func (w *writer) cleanUp(err error) error {
 		return w.refusal
 	case errors.Is(err, kerr.InvalidRecord): // the Kafka client drops the broker's explanation
 		w.findObstacle.Do(func() {
-			if w.brokers.RecordRules(w.r.Context(), w.topic).Indexed {
+			rules := w.gateway.Rules(w.topic)
+			if rules.Indexed {
 				w.obstacle = errors.New(admin.KeyIndexRules)
-			} else {
-				w.obstacle = w.brokers.DeadLetterObstacle(w.r.Context(), w.topic)
+			} else if w.obstacle = w.brokers.DeadLetterObstacle(w.r.Context(), w.topic); w.obstacle == nil && rules.Timed {
+				w.obstacle = errors.New(admin.TimedRules)
 			}
 		})
 		if e := explain(err); w.obstacle != nil {

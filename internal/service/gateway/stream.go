@@ -71,9 +71,7 @@ func (c *call) stream() error {
 	default:
 		return invalid(fmt.Errorf("invalid isolation %q: use uncommitted or committed", isolation))
 	}
-	decoder := browse.Decoder{Form: schema.Bare, Schemas: func(ctx context.Context, id int) (*schema.Schema, error) {
-		return c.gateway.lookUpSchema(ctx, c.Client, id)
-	}}
+	decoder := browse.Decoder{Form: schema.Bare, Schemas: c.gateway.schemasOf(c.Client, values.Get("schema_context"), "schema_context")}
 	if decoder.Format, err = browse.ParseFormat(values.Get("format")); err != nil {
 		return invalid(err)
 	}

@@ -1,12 +1,10 @@
 package gateway
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/json"
-	"io"
 	"net/http"
 	"net/url"
 	"slices"
@@ -35,46 +33,6 @@ const (
 
 var errNoConsumer = httpapi.NewError(codeNoConsumer, "Consumer instance not found.")
 
-// handleGroup is like handle, for requests that concern a group's consumers. One node hosts all consumers in a group,
-// and the other nodes forward such requests to it, so clients can use any node.
-func (g *Gateway) handleGroup(pattern string, answer func(*call) error) {
-	g.handle(pattern, func(c *call) error {
-		if !c.Forwarded {
-			if other := g.Elsewhere(c.r.PathValue("group"), c.Session); other != nil {
-				return c.forward(other)
-			}
-		}
-		return explainV2(answer(c))
-	})
-}
-
-// forward sends the request to another node, and passes that node's response on to the client.
-func (c *call) forward(to http.RoundTripper) error {
-	body, release, err := c.gateway.requests.Read(c.w, c.r)
-	if err != nil {
-		return err
-	}
-	defer release()
-	address := url.URL{Scheme: "http", Host: "node", Path: c.r.URL.Path, RawPath: c.r.URL.RawPath, RawQuery: c.r.URL.RawQuery}
-	request, err := http.NewRequestWithContext(c.r.Context(), c.r.Method, address.String(), bytes.NewReader(body))
-	if err != nil {
-		return err
-	}
-	for _, name := range []string{"Accept", "Content-Type"} {
-		request.Header.Set(name, c.r.Header.Get(name))
-	}
-	response, err := to.RoundTrip(request)
-	if err != nil {
-		return httpapi.NewError(http.StatusBadGateway, "cannot forward the request to the node that hosts this group's consumers: "+err.Error())
-	}
-	defer response.Body.Close()
-	c.w.Header().Set("Content-Type", response.Header.Get("Content-Type"))
-	c.w.Header()[NoticeHeader] = response.Header[NoticeHeader]
-	c.w.WriteHeader(response.StatusCode)
-	_, _ = io.Copy(&deadlineWriter{c.w, http.NewResponseController(c.w)}, response.Body)
-	return nil
-}
-
 // consumerKey returns the key of the named consumer in the group from the request path. The key includes the client's
 // principal, so a client can reach only its own consumers.
 func (c *call) consumerKey(name string) consumerKey {
@@ -101,6 +59,10 @@ func (c *call) withConsumer(answer func(*call, *consumer) error) error {
 		s.used = time.Now()
 		s.unlock()
 	}()
+	s.awaitOutcome()
+	if err := c.r.Context().Err(); err != nil { // the client has gone while it waited
+		return err
+	}
 	if !s.confirmGroups(c.Session) {
 		return httpapi.NewError(codeNoConsumer, "Consumer instance not found. It was closed because your groups have changed.")
 	}
@@ -119,21 +81,38 @@ func (s *scalar) UnmarshalJSON(text []byte) error {
 	return json.Unmarshal(text, (*string)(s))
 }
 
+type newConsumer struct {
+	ID         string `json:"id"`
+	Name       string `json:"name"`
+	Format     string `json:"format"`
+	Context    string `json:"schema.context"`
+	Reset      string `json:"auto.offset.reset"`
+	OnGap      string `json:"on.gap"`
+	AutoCommit scalar `json:"auto.commit.enable"`
+	// EnableAutoCommit is AutoCommit as Kafka's clients and Strimzi's bridge name it.
+	EnableAutoCommit scalar `json:"enable.auto.commit"`
+	Isolation        string `json:"isolation.level"`
+	MinBytes         scalar `json:"fetch.min.bytes"`
+	Wait             scalar `json:"consumer.request.timeout.ms"`
+}
+
+// tolerates allows the settings of other proxies, unless they seem to decide which records the client gets.
+func (newConsumer) tolerates(field string) bool {
+	mentions := func(word string) bool { return strings.Contains(strings.ToLower(field), word) }
+	decides := slices.ContainsFunc([]string{"commit", "offset", "reset", "isolation", "gap", "context"}, mentions)
+	return !decides || mentions("interval")
+}
+
 func (c *call) createConsumer() error {
-	var request struct {
-		ID         string `json:"id"`
-		Name       string `json:"name"`
-		Format     string `json:"format"`
-		Reset      string `json:"auto.offset.reset"`
-		OnGap      string `json:"on.gap"`
-		AutoCommit scalar `json:"auto.commit.enable"`
-		MinBytes   scalar `json:"fetch.min.bytes"`
-		Wait       scalar `json:"consumer.request.timeout.ms"`
-	}
+	var request newConsumer
 	if err := c.decode(&request); err != nil {
 		return err
 	}
 	o := consumerOptions{format: strings.ToLower(cmp.Or(request.Format, "binary")), reset: cmp.Or(request.Reset, "latest")}
+	o.schemaContext, o.committed = request.Context, strings.EqualFold(request.Isolation, "read_committed")
+	if !o.committed && request.Isolation != "" && !strings.EqualFold(request.Isolation, "read_uncommitted") {
+		return httpapi.NewError(codeInvalidConfig, "Invalid consumer configuration: isolation.level must be read_committed or read_uncommitted")
+	}
 	if formats[o.format] == "" {
 		return httpapi.NewError(http.StatusUnprocessableEntity, "Invalid format type.")
 	}
@@ -147,7 +126,7 @@ func (c *call) createConsumer() error {
 	if o.onGap == "" && o.reset == "none" { // as in Kafka, the client wants no reset after a gap either
 		o.onGap = follow.Stop
 	}
-	if o.autoCommit, err = strconv.ParseBool(string(cmp.Or(request.AutoCommit, "true"))); err != nil {
+	if o.autoCommit, err = strconv.ParseBool(string(cmp.Or(request.AutoCommit, request.EnableAutoCommit, "true"))); err != nil {
 		return httpapi.NewError(codeInvalidConfig, "Invalid consumer configuration: auto.commit.enable must be true or false")
 	}
 	if o.minBytes, err = strconv.Atoi(string(cmp.Or(request.MinBytes, "-1"))); err != nil {
@@ -178,7 +157,7 @@ func (c *call) addConsumer(name string, o consumerOptions) error {
 	s := &consumer{gateway: g, key: c.consumerKey(name), client: c.Client, options: o, turn: make(chan struct{}, 1), used: time.Now(), at: newPositions()}
 	s.groupsEnd = c.GroupsEnd
 	s.turn <- struct{}{}
-	s.decoder = browse.Decoder{Format: browse.Schema, Form: schema.Standard, Schemas: func(ctx context.Context, id int) (*schema.Schema, error) { return g.lookUpSchema(ctx, s.client, id) }}
+	s.decoder = browse.Decoder{Format: browse.Schema, Form: schema.Standard, Schemas: g.schemasOf(s.client, o.schemaContext, "schema.context")}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	own := 0
@@ -215,11 +194,16 @@ func (c *call) deleteConsumer(s *consumer) error {
 // errMixed is the error for clients that both subscribe to topics and assign partitions.
 var errMixed = httpapi.NewError(codeIllegalState, "Illegal state: Subscription to topics, partitions and pattern are mutually exclusive")
 
+type subscription struct {
+	Topics  items[string] `json:"topics"`
+	Pattern string        `json:"topic_pattern"`
+}
+
+// tolerates allows everything, because a request with neither field is refused.
+func (subscription) tolerates(string) bool { return true }
+
 func (c *call) subscribe(s *consumer) error {
-	var request struct {
-		Topics  items[string] `json:"topics"`
-		Pattern string        `json:"topic_pattern"`
-	}
+	var request subscription
 	if err := c.decode(&request); err != nil {
 		return err
 	}
@@ -264,6 +248,11 @@ type partitionRequest struct {
 	Partition int32   `json:"partition"`
 	Offset    int64   `json:"offset"`
 	Metadata  *string `json:"metadata"`
+}
+
+// tolerates lets a client name a position with the record that it has received.
+func (partitionRequest) tolerates(field string) bool {
+	return slices.Contains([]string{"key", "value", "headers"}, field)
 }
 
 func (p partitionRequest) name() admin.TopicPartition {
@@ -462,8 +451,17 @@ func (c *call) readRecords(s *consumer) error {
 		}
 	}
 	c.w.Header().Set("Content-Type", contentType)
-	if _, err := (&deadlineWriter{c.w, http.NewResponseController(c.w)}).Write(answer); err == nil {
-		s.at.advance(records)
+	if c.ticket != nil && len(records) > 0 {
+		c.w.Header().Set(OfferHeader, "true")
+	}
+	at := s.at
+	take := func() { at.advance(records) }
+	switch delivered := c.deliver(http.StatusOK, answer); {
+	case delivered && c.ticket != nil && len(records) > 0:
+		c.ticket.take.Store(&take)
+		s.offered = c.ticket
+	case delivered:
+		take()
 	}
 	return nil
 }

@@ -104,6 +104,9 @@ func (c *call) listACLs() error {
 	})
 }
 
+// tolerates allows everything, because an ACL that lacks a field is refused.
+func (acl) tolerates(string) bool { return true }
+
 func (c *call) createACL() error {
 	a := new(acl)
 	if err := c.decode(a); err != nil {

@@ -85,10 +85,20 @@ func (c *call) change(changes []admin.ConfigChange, dryRun bool) error {
 	return err
 }
 
+// newConfig is a config in a request. Without a value, it returns to its default.
+type newConfig struct {
+	Name  string  `json:"name"`
+	Value *string `json:"value"`
+}
+
+// tolerates lets a client send a config as the gateway has returned it.
+func (newConfig) tolerates(field string) bool {
+	return slices.Contains(describing, field) || strings.HasPrefix(field, "is_") ||
+		slices.Contains([]string{"source", "synonyms", "topic_name", "broker_id", "config_type"}, field)
+}
+
 func (c *call) putConfig() error {
-	var request struct {
-		Value *string `json:"value"`
-	}
+	var request newConfig
 	if err := c.decode(&request); err != nil {
 		return err
 	}
@@ -102,9 +112,8 @@ func (c *call) deleteConfig() error {
 func (c *call) alterConfigs() error {
 	var request struct {
 		Data items[struct {
-			Name      string  `json:"name"`
-			Value     *string `json:"value"`
-			Operation string  `json:"operation"`
+			newConfig
+			Operation string `json:"operation"`
 		}] `json:"data"`
 		DryRun bool `json:"validate_only"`
 	}

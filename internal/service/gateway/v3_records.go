@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -35,6 +36,11 @@ type recordRequest struct {
 	Key       *content        `json:"key"`
 	Value     *content        `json:"value"`
 	Timestamp *time.Time      `json:"timestamp"`
+}
+
+// tolerates allows what the URL says too.
+func (recordRequest) tolerates(field string) bool {
+	return field == "cluster_id" || field == "topic_name"
 }
 
 type headerV3 struct {
@@ -98,10 +104,13 @@ func (w *writer) record(r *recordRequest, response *recordResponse) (record *kgo
 // status is 200 even if records fail. With the strict=true parameter, the HTTP status reflects the result of the first
 // record.
 func (c *call) produceStream() error {
+	if err := c.checkNoRecordParameters(); err != nil {
+		return err
+	}
 	parts := c.gateway.requests.Parts(c.w, c.r, stallTimeout)
 	defer parts.Next()
 	text := &unmarked{Reader: parts}
-	stream := &recordStream{parts: parts, rest: text, decoder: json.NewDecoder(text)}
+	stream := &recordStream{parts: parts, rest: text, decoder: json.NewDecoder(text), lenient: c.ignoresUnknown()}
 	request, err := stream.next()
 	if err == io.EOF {
 		return httpapi.NewError(codeNoRecord, "the request has no record")
@@ -201,6 +210,7 @@ type recordStream struct {
 	rest    io.Reader // what the decoder reads
 	decoder *json.Decoder
 	end     int64 // the decoder's input offset at the end of the previous record
+	lenient bool  // unknown fields are ignored
 }
 
 // free releases the memory for the record that next returned most recently.
@@ -217,7 +227,7 @@ func (s *recordStream) free() {
 // next returns the next record, or io.EOF. The caller must call free when it no longer needs the record.
 func (s *recordStream) next() (*recordRequest, error) {
 	request := new(recordRequest)
-	err := s.decoder.Decode(request)
+	err := s.decoder.Decode(&checked{request, s.lenient})
 	var large *http.MaxBytesError
 	switch {
 	case err == nil, err == io.EOF:
@@ -247,7 +257,7 @@ func (c *call) produceBatch() error {
 	var request struct {
 		Entries items[entry] `json:"entries"`
 	}
-	if err := c.decode(&request); err != nil {
+	if err := cmp.Or(c.checkNoRecordParameters(), c.decode(&request)); err != nil {
 		return err
 	}
 	if n := len(request.Entries); n == 0 || n > maxEntries {

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
@@ -43,21 +44,34 @@ func (c *call) getTopic() error {
 	return err
 }
 
+type newTopic struct {
+	Name        string `json:"topic_name"`
+	Partitions  *int32 `json:"partitions_count"`
+	Replication *int16 `json:"replication_factor"`
+	Assignments items[struct {
+		Partition int32        `json:"partition_id"`
+		Brokers   items[int32] `json:"broker_ids"`
+	}] `json:"replicas_assignments"`
+	Configs items[newConfig] `json:"configs"`
+	DryRun  bool             `json:"validate_only"`
+}
+
+func (newTopic) tolerates(field string) bool {
+	return slices.Contains(describing, field) || field == "is_internal" || field == "authorized_operations"
+}
+
+// partitionCount asks for more partitions.
+type partitionCount struct {
+	Partitions int `json:"partitions_count"`
+}
+
+// tolerates allows all but validate_only, which the request lacks. A misspelt count is an error anyway.
+func (partitionCount) tolerates(field string) bool {
+	return !strings.Contains(strings.ToLower(field), "validate")
+}
+
 func (c *call) createTopic() error {
-	var request struct {
-		Name        string `json:"topic_name"`
-		Partitions  *int32 `json:"partitions_count"`
-		Replication *int16 `json:"replication_factor"`
-		Assignments items[struct {
-			Partition int32        `json:"partition_id"`
-			Brokers   items[int32] `json:"broker_ids"`
-		}] `json:"replicas_assignments"`
-		Configs items[struct {
-			Name  string  `json:"name"`
-			Value *string `json:"value"`
-		}] `json:"configs"`
-		DryRun bool `json:"validate_only"`
-	}
+	var request newTopic
 	if err := c.decode(&request); err != nil {
 		return err
 	}
@@ -96,9 +110,7 @@ func (c *call) createTopic() error {
 }
 
 func (c *call) addPartitions() error {
-	var request struct {
-		Partitions int `json:"partitions_count"`
-	}
+	var request partitionCount
 	if err := c.decode(&request); err != nil {
 		return err
 	}

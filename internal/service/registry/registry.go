@@ -10,9 +10,11 @@ package registry
 import (
 	"context"
 	"errors"
+	"fmt"
 	"iter"
 	"log/slog"
 	"net/http"
+	"net/url"
 	"runtime"
 	"strconv"
 	"strings"
@@ -161,21 +163,26 @@ func (g *Registry) Do(ctx context.Context, r Request) Response {
 	}
 }
 
-// Schema returns the schema with the given ID, or nil if it does not exist or the client may not see it. The "may"
+// Schema returns the schema with an identity, or nil if it does not exist or the client may not see it. The "may"
 // callback checks the client's permissions, like Request.May.
-func (g *Registry) Schema(ctx context.Context, id int, may func(auth.Operation, string, bool) bool) (*schema.Schema, error) {
+func (g *Registry) Schema(ctx context.Context, of schema.Identity, may func(auth.Operation, string, bool) bool) (*schema.Schema, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	c := &call{Request: Request{May: may}, registry: g, ctx: ctx, context: defaultContext, rest: strconv.Itoa(id)}
+	c := &call{Request: Request{May: may}, registry: g, ctx: ctx, context: defaultContext, rest: strconv.Itoa(of.ID),
+		query: url.Values{"subject": {of.Subject}, "unique": {strconv.FormatBool(of.Assumed)}}}
 	defer c.release()
 	var err error
 	if c.state, err = g.loaded(ctx); err != nil {
 		return nil, err
 	}
 	all, err := c.withID(true)
-	if err == errNoSchema {
+	refused, isAnswer := errors.AsType[*httpapi.Error](err)
+	switch {
+	case err == errNoSchema:
 		return nil, nil
-	} else if err != nil {
+	case isAnswer && refused.Code == schema.CodeAmbiguous:
+		return nil, fmt.Errorf("%w: %s", schema.ErrAmbiguous, refused.Message)
+	case err != nil:
 		return nil, err
 	}
 	return c.parse(all[0])

@@ -115,7 +115,7 @@ func (s *state) apply(r *record) {
 		}
 	case *version:
 		s.remove(s.version(v.Subject, v.Version))
-		s.add(v)
+		s.add(s.withReferencesFound(v))
 	case *settings:
 		s.settings.Set(subject, *v)
 	case *modeValue:

@@ -34,8 +34,8 @@ type answer struct {
 }
 
 func (v *version) answer() *answer {
-	return &answer{Subject: v.Subject, Version: v.Version, ID: v.ID, GUID: v.guid.String(), Format: v.Format, References: v.References,
-		Metadata: v.Metadata, RuleSet: v.RuleSet, Schema: v.Schema, Written: v.written, Deleted: &v.Deleted}
+	return &answer{Subject: v.Subject, Version: v.Version, ID: v.ID, GUID: v.guid.String(), Format: v.Format,
+		References: v.namedReferences(), Metadata: v.Metadata, RuleSet: v.RuleSet, Schema: v.Schema, Written: v.written, Deleted: &v.Deleted}
 }
 
 func (c *call) noSubject() error {
@@ -207,9 +207,9 @@ func (c *call) withID(deleted bool) ([]*version, error) {
 	if err != nil {
 		return nil, httpapi.Errorf(codeNotFound, "invalid ID %q: use a number", c.rest)
 	}
-	context := c.context
-	if subject := c.query.Get("subject"); subject != "" {
-		context, _ = splitSubject(qualify(context, subject))
+	context, err := c.contextOfID(id)
+	if err != nil {
+		return nil, err
 	}
 	var all []*version
 	for range 2 {
@@ -363,7 +363,7 @@ func (c *call) submitted() (*submission, *candidate, error) {
 	latest := c.state.latest(c.subject)
 	repeats := s.Schema == "" && latest != nil // reuse the latest schema, with new metadata or rules
 	if repeats {
-		s.Schema, s.Format, s.References = latest.Schema, latest.Format, latest.References
+		s.Schema, s.Format, s.References = latest.Schema, latest.Format, latest.namedReferences()
 	}
 	v := version{Subject: c.subject, Format: cmp.Or(s.Format, schema.Avro), References: slices.Clone(s.References), Schema: s.Schema,
 		Metadata: compact(s.Metadata), RuleSet: compact(s.RuleSet)}

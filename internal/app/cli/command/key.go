@@ -79,7 +79,7 @@ func (k *KeyFlags) Bytes(ctx context.Context, registry RegistryFlags, topic stri
 		fmt.Fprintf(k.cmd.ErrOrStderr(), "gregor: this covers only keys written with version %d of %s, which has the versions %v; "+
 			"name another with --key-schema %[2]s:VERSION\n", found.Version, Cell(found.Subject), versions)
 	}
-	parsed, err := SchemaByID(ctx, client, found.ID)
+	parsed, err := FindSchema(ctx, client, schema.Identity{ID: found.ID, Subject: found.Subject})
 	if err != nil {
 		return nil, err
 	} else if parsed == nil {

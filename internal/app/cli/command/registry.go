@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/gregorhq/gregor/internal/app/setup"
-	"github.com/gregorhq/gregor/internal/connect/convert"
+	"github.com/gregorhq/gregor/internal/service/lookup"
 	"github.com/gregorhq/gregor/internal/service/schema"
 )
 
@@ -95,18 +95,11 @@ func ExplainRegistry(err error) error {
 	return fmt.Errorf("the schema registry rejected the request: %s", strings.TrimSpace(string(response.Raw)))
 }
 
-// SchemaByID returns a schema with its references resolved, or nil if the registry does not have that schema.
-func SchemaByID(ctx context.Context, client *sr.Client, id int) (*schema.Schema, error) {
-	text, err := client.SchemaByID(ctx, id)
-	var response *sr.ResponseError
-	if errors.As(err, &response) && response.StatusCode == http.StatusNotFound {
+// FindSchema returns a schema with its references resolved, or nil if the registry does not have that schema.
+func FindSchema(ctx context.Context, client *sr.Client, of schema.Identity) (*schema.Schema, error) {
+	s, missing, err := lookup.Registry{Client: client, Explain: ExplainRegistry}.Schema(ctx, of)
+	if missing {
 		return nil, nil
 	}
-	if err != nil {
-		return nil, ExplainRegistry(err)
-	}
-	return schema.Load(convert.Stored(text), func(r schema.Reference) (schema.Stored, error) {
-		target, err := client.SchemaByVersion(sr.WithParams(ctx, sr.ShowDeleted), r.Subject, r.Version)
-		return convert.Stored(target.Schema), ExplainRegistry(err)
-	})
+	return s, err
 }

@@ -24,7 +24,7 @@ type consumeOptions struct {
 	decode, registry, where                       string
 	json, exitAtEnd, follow, fromBeginning, regex bool
 	count                                         int64
-	partitions                                    string
+	partitions, schemaContext                     string
 	key                                           command.KeyFlags
 	last                                          bool
 	onGap                                         follow.Policy
@@ -116,6 +116,7 @@ Keys and values that are not valid UTF-8 appear in key_base64 and value_base64.`
 	o.key.Flags(c, "print the records of this `KEY`, and exit")
 	f.BoolVar(&o.last, "last", false, "with --key, print only its last record")
 	f.StringVar(&o.registry, "registry", "", command.RegistryHelp)
+	f.StringVar(&o.schemaContext, "schema-context", "", "the registry's `CONTEXT` that the records' schema ids belong to")
 	f.StringVar(&o.null, "null-value", "", "print this `TEXT` for a null key or value")
 	f.StringVar(&o.offset, "offset", "beginning", "`WHERE` to start: beginning, end, N, -N or @TIME")
 	f.StringVar(&o.until, "until", "", "`WHERE` to stop: end, N, -N or @TIME")
@@ -199,7 +200,13 @@ func (o *consumeOptions) check(cmd *cobra.Command) (err error) {
 		if err != nil {
 			return err
 		}
-		o.decoder.Schemas = func(ctx context.Context, id int) (*schema.Schema, error) { return command.SchemaByID(ctx, client, id) }
+		o.decoder.Schemas = func(ctx context.Context, of schema.Identity) (*schema.Schema, error) {
+			s, err := command.FindSchema(ctx, client, of.In(o.schemaContext))
+			if errors.Is(err, schema.ErrAmbiguous) {
+				err = fmt.Errorf("%w; choose one with --schema-context, where . is the default context", err)
+			}
+			return s, err
+		}
 	}
 	if o.filter, err = browse.ParseFilter(o.where, o.decoder.Schemas); err != nil {
 		return fmt.Errorf("--where: %w", err)

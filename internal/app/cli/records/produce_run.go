@@ -253,10 +253,7 @@ func (p *production) failure(err error, acknowledged string) error {
 	case errors.Is(err, kerr.InvalidRecord) && p.rules.Indexed:
 		return fmt.Errorf("a record was rejected: %w; %s; %s", admin.Explain(err, ""), admin.KeyIndexRules, acknowledged)
 	case errors.Is(err, kerr.InvalidRecord) && p.rules.Timed:
-		return fmt.Errorf("a record was rejected: %w; deliver-at and expires-at must be in "+
-			"Unix milliseconds or RFC 3339, and deliver-at must be before expires-at and within "+
-			"timed.delivery.max.delay.ms; %s",
-			admin.Explain(err, ""), acknowledged)
+		return fmt.Errorf("a record was rejected: %w; %s; %s", admin.Explain(err, ""), admin.TimedRules, acknowledged)
 	case errors.Is(err, kerr.InvalidRecord) && p.o.valueSchema == "":
 		return fmt.Errorf("a record was rejected: %w; if the topic accepts only records with a schema, use --value-schema; %s", admin.Explain(err, ""), acknowledged)
 	}

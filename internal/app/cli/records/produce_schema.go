@@ -103,9 +103,9 @@ func (o *produceOptions) encoder(ctx context.Context, cmd *cobra.Command, name, 
 		if err != nil {
 			return nil, fmt.Errorf("there is no file %s, and reading the latest schema of subject %[1]s failed: %w", name, command.ExplainRegistry(err))
 		}
-		e.id = latest.ID
+		e.id, subject = latest.ID, latest.Subject
 	}
-	e.schema, err = command.SchemaByID(ctx, client, e.id)
+	e.schema, err = command.FindSchema(ctx, client, schema.Identity{ID: e.id, Subject: subject})
 	if err == nil && e.schema == nil {
 		err = fmt.Errorf("schema %d was just deleted", e.id)
 	}

@@ -22,10 +22,10 @@ func newFormatPrinter(format, null string, d *browse.Decoder) (recordPrinter, er
 	return func(ctx context.Context, to []byte, r *kgo.Record) ([]byte, error) {
 		shown := *r
 		var err error
-		if shown.Key, _, err = d.Decode(ctx, r.Key); err != nil {
+		if shown.Key, _, err = d.Decode(ctx, browse.KeysOf(r.Topic), r.Key); err != nil {
 			return nil, err
 		}
-		if shown.Value, _, err = d.Decode(ctx, r.Value); err != nil {
+		if shown.Value, _, err = d.Decode(ctx, browse.ValuesOf(r.Topic), r.Value); err != nil {
 			return nil, err
 		}
 		for i := range pieces {

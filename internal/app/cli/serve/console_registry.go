@@ -57,10 +57,10 @@ func (g *consoleRegistry) subjects(ctx context.Context) ([]string, error) {
 }
 
 // Schema implements console.Schemas.
-func (g *consoleRegistry) Schema(ctx context.Context, _ console.Client, id int) (*schema.Schema, error) {
+func (g *consoleRegistry) Schema(ctx context.Context, _ console.Client, of schema.Identity) (*schema.Schema, error) {
 	ctx, cancel := context.WithTimeout(ctx, g.timeout)
 	defer cancel()
-	return command.SchemaByID(ctx, g.client, id)
+	return command.FindSchema(ctx, g.client, of)
 }
 
 // Registry implements console.Schemas.
