@@ -140,7 +140,7 @@ func redrive(c *cell) reader {
 	c.topic = "dlq." + c.topic
 	c.configs["errors.deadletterqueue.group.enable"] = "true"
 	c.encode = func(letter *kgo.Record) {
-		for name, value := range map[string]any{"group": r.jobs, "topic": r.jobs, "partition": 0, "offset": 0} {
+		for name, value := range map[string]any{"group": r.jobs, "topic": r.jobs, "partition": 0, "offset": 0, "headers": 0} {
 			letter.Headers = append(letter.Headers, kgo.RecordHeader{Key: "__dlq.errors." + name, Value: fmt.Append(nil, value)})
 		}
 	}

@@ -1,0 +1,199 @@
+package redrive
+
+import (
+	"encoding/base64"
+	"encoding/binary"
+	"errors"
+	"math"
+	"slices"
+	"sort"
+	"strings"
+
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/service/admin"
+)
+
+// position is how far the letters of one partition have been returned. next is stored as a committed offset, and the rest
+// as its metadata. A plain offset, as earlier releases and "gregor group reset" commit it, is a position too.
+type position struct {
+	partition int32
+	next      int64   // the letters before it are finished, unless they are kept or in the intent
+	kept      offsets // letters to try again
+	doubtful  offsets // kept letters that an interrupted run may have returned
+	intent    intent  // has none of the kept letters
+}
+
+// intent describes the batches of a round, any of which may have arrived.
+type intent struct {
+	producer kafka.Producer
+	batches  []intendedBatch
+}
+
+type intendedBatch struct {
+	target
+	from    int64 // the batch is at or after this offset
+	letters offsets
+}
+
+// target is a partition that gets records.
+type target struct {
+	topicID   uint64 // the first half of it
+	partition int32
+}
+
+func (i intent) letters() (all offsets) {
+	for _, b := range i.batches {
+		for _, s := range b.letters {
+			all.add(s.from, s.to)
+		}
+	}
+	return all
+}
+
+func (p *position) hasUnfinished() bool { return len(p.kept) > 0 || len(p.intent.batches) > 0 }
+
+func (p *position) keep(offset int64) {
+	p.kept.add(offset, offset+1)
+	p.next = max(p.next, offset+1)
+}
+
+// finish notes that the letters in [from, to) need no other try.
+func (p *position) finish(from, to int64) {
+	p.kept.remove(from, to)
+	p.doubtful.remove(from, to)
+}
+
+// moveTo follows a gap. If the log was cut back, the offsets after its end will belong to other letters.
+func (p *position) moveTo(next int64) {
+	p.next = next
+	p.finish(next, math.MaxInt64)
+	for i := range p.intent.batches {
+		p.intent.batches[i].letters.remove(next, math.MaxInt64)
+	}
+}
+
+// maxKeptSpans is the number of separate ranges of kept letters at which a run stops. The metadata of an offset has room
+// for 4,096 characters by default, and an intent needs a third of that.
+const maxKeptSpans = 500
+
+func (p *position) isFull() bool { return len(p.kept)+len(p.doubtful) > maxKeptSpans }
+
+var errTooManyKept = errors.New("too many separate dead letters are kept to remember more: " +
+	"remove the causes, or give these letters up with --skip all")
+
+// The metadata is a prefix and then, in base64, these unsigned varints: the kept letters, the doubtful ones, the producer's
+// id and epoch, and for each batch its topic id, partition, first offset and letters. A set of letters is the number of its
+// spans, and for each the distance from the previous one and its length.
+const (
+	anyFormat  = "gregor-redrive-"
+	thisFormat = anyFormat + "1:"
+)
+
+func (p *position) metadata() string {
+	if !p.hasUnfinished() {
+		return ""
+	}
+	var b []byte
+	put := func(n uint64) { b = binary.AppendUvarint(b, n) }
+	putSet := func(set offsets) {
+		put(uint64(len(set)))
+		last := int64(0)
+		for _, s := range set {
+			put(uint64(s.from - last))
+			put(uint64(s.to - s.from))
+			last = s.to
+		}
+	}
+	putSet(p.kept)
+	putSet(p.doubtful)
+	put(uint64(p.intent.producer.ID))
+	put(uint64(p.intent.producer.Epoch))
+	for _, one := range p.intent.batches {
+		put(one.topicID)
+		put(uint64(one.partition))
+		put(uint64(one.from))
+		putSet(one.letters)
+	}
+	return thisFormat + base64.RawURLEncoding.EncodeToString(b)
+}
+
+func parsePosition(partition int32, commit admin.Commit) (*position, error) {
+	p := &position{partition: partition, next: commit.Offset}
+	if commit.Metadata == nil || !strings.HasPrefix(*commit.Metadata, anyFormat) {
+		return p, nil
+	}
+	text, ok := strings.CutPrefix(*commit.Metadata, thisFormat)
+	if !ok {
+		return nil, errors.New("was stored by a newer Gregor: use that one")
+	}
+	b, err := base64.RawURLEncoding.DecodeString(text)
+	damaged := err != nil
+	get := func() uint64 {
+		n, size := binary.Uvarint(b)
+		damaged = damaged || size <= 0
+		b = b[max(size, 0):]
+		return n
+	}
+	getSet := func() (set offsets) {
+		last := int64(0)
+		for n := get(); n > 0 && !damaged; n-- {
+			from := last + int64(get())
+			last = from + int64(get())
+			damaged = damaged || from < 0 || last <= from
+			set.add(from, last)
+		}
+		return set
+	}
+	p.kept, p.doubtful = getSet(), getSet()
+	p.intent.producer = kafka.Producer{ID: int64(get()), Epoch: int16(get())}
+	for len(b) > 0 && !damaged {
+		p.intent.batches = append(p.intent.batches, intendedBatch{target{get(), int32(get())}, int64(get()), getSet()})
+	}
+	if damaged {
+		return nil, errors.New(`is damaged: choose one with "gregor group reset"`)
+	}
+	return p, nil
+}
+
+// offsets is a set. Its spans are sorted, and neither overlap nor touch.
+type offsets []span
+
+type span struct{ from, to int64 } // to is not included
+
+func (o offsets) has(offset int64) bool {
+	i := sort.Search(len(o), func(i int) bool { return o[i].to > offset })
+	return i < len(o) && o[i].from <= offset
+}
+
+func (o offsets) count() (n int64) {
+	for _, s := range o {
+		n += s.to - s.from
+	}
+	return n
+}
+
+func (o *offsets) add(from, to int64) {
+	spans := *o
+	first := sort.Search(len(spans), func(i int) bool { return spans[i].to >= from })
+	end := first
+	for ; end < len(spans) && spans[end].from <= to; end++ {
+		from, to = min(from, spans[end].from), max(to, spans[end].to)
+	}
+	*o = slices.Replace(spans, first, end, span{from, to})
+}
+
+func (o *offsets) remove(from, to int64) {
+	spans := *o
+	first := sort.Search(len(spans), func(i int) bool { return spans[i].to > from })
+	end := first
+	var rest []span
+	for ; end < len(spans) && spans[end].from < to; end++ {
+		if s := spans[end]; s.from < from {
+			rest = append(rest, span{s.from, from})
+		}
+		if s := spans[end]; s.to > to {
+			rest = append(rest, span{to, s.to})
+		}
+	}
+	*o = slices.Replace(spans, first, end, rest...)
+}

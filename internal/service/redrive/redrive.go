@@ -1,0 +1,350 @@
+// Package redrive returns the dead letters of a share group to their topics, each exactly once. It is a Kafka client.
+//
+// The simple way is to produce some records and then commit the position in the dead letter topic. A kill between the two
+// runs the jobs twice. A transaction does not help, because share groups deliver aborted records by default.
+//
+// So a run works in rounds. A round takes a new producer id, and first stores its intent with the position: that id, and for
+// each partition the letters of one batch and the partition's end. Then it sends the batches. A run that finds an intent
+// looks for that producer id after those ends. It sends the batches that it does not find with the same id and sequence
+// number, so the broker drops one of the two if the first is still on its way. If the records that would tell are gone, the
+// letters are in doubt, and the user decides. Runs exclude each other through the group that has the position: see lease.
+//
+// A letter that cannot be returned now does not hold up the others. The position lists it, and each run tries it again.
+package redrive
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/service/follow"
+	"github.com/gregorhq/gregor/internal/service/kit"
+)
+
+// Options configures a run.
+type Options struct {
+	Group   string
+	Client  *kgo.Client // with acks=all
+	Connect kit.Connect // for the client that reads the letters
+	Timeout time.Duration
+	DryRun  bool
+	OnGap   follow.Policy
+	// AnyTopic trusts the offsets in a topic that has another id than the letter names.
+	AnyTopic bool
+	Accept   []Risk
+	// Skip lists letters to give up. With SkipKept, so are all that would be kept.
+	Skip     []Place
+	SkipKept bool
+	Notice   func(format string, args ...any)
+}
+
+// Place is where a letter is in the dead letter topic.
+type Place struct {
+	Partition int32
+	Offset    int64
+}
+
+// Result counts the letters of a run.
+type Result struct {
+	Group    string `json:"group"`
+	Topic    string `json:"topic"`
+	Returned int    `json:"returned"`
+	Skipped  int    `json:"skipped"`
+	Kept     int    `json:"kept"`
+	// OtherTopic means that some letters were skipped only because their topic has another id.
+	OtherTopic bool `json:"-"`
+}
+
+type run struct {
+	Options
+	Result  Result
+	brokers *admin.Client
+	letters admin.Topic // the dead letter topic
+	lease   *lease      // nil in a dry run
+
+	positions map[int32]*position
+	topics    topics
+	seen      seen
+}
+
+// Run returns the dead letters that have been written so far. The result also counts what a failed run has done.
+func Run(ctx context.Context, o Options) (Result, error) {
+	r := &run{Options: o, Result: Result{Group: o.Group}, brokers: admin.New(o.Client, o.Timeout)}
+	r.topics = topics{client: o.Client, brokers: r.brokers, timeout: o.Timeout, known: map[string]*topic{}}
+	err := r.run(ctx)
+	return r.Result, err
+}
+
+func (r *run) run(ctx context.Context) error {
+	if err := r.describeGroup(ctx); err != nil {
+		return err
+	}
+	reader, err := r.plan(ctx)
+	if err != nil || reader.Finished() && len(reader.Missed) == 0 && !r.hasUnfinished() {
+		return err
+	}
+	if !r.DryRun {
+		if r.lease, err = takeLease(ctx, r.Client, r.Group+kafka.RedriveSuffix, r.letters, r.Timeout); err != nil {
+			return err
+		}
+		defer r.lease.release(ctx)
+		if reader, err = r.plan(ctx); err != nil { // another run may have gone on until now
+			return err
+		}
+	}
+	if err := r.passGaps(ctx, reader.Missed); err != nil {
+		return err
+	}
+	for _, partition := range slices.Sorted(maps.Keys(r.positions)) {
+		if err := r.finishEarlierRuns(ctx, r.positions[partition]); err != nil {
+			return err
+		}
+	}
+	if reader.Finished() {
+		return nil
+	}
+	if err := r.recall(ctx); err != nil {
+		return err
+	}
+	return r.readNewLetters(ctx, reader)
+}
+
+// describeGroup finds the group's dead letter topic, and the topics that it reads.
+func (r *run) describeGroup(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
+	defer cancel()
+	g, err := r.brokers.Groups.Describe(ctx, r.Group)
+	if err != nil {
+		return err
+	}
+	if g.Type != admin.ShareType {
+		return fmt.Errorf("group %q is not a share group, so it has no dead letters", r.Group)
+	}
+	r.topics.read = map[string][]int32{}
+	for _, o := range g.Offsets {
+		r.topics.read[o.Topic] = append(r.topics.read[o.Topic], o.Partition)
+	}
+	const key = "errors.deadletterqueue.topic.name"
+	configs, err := r.brokers.Configs(ctx, admin.GroupResource(r.Group))
+	if err != nil {
+		return err
+	}
+	if i := slices.IndexFunc(configs, func(c admin.Config) bool { return c.Key == key && c.Value != nil }); i >= 0 {
+		r.Result.Topic = *configs[i].Value
+	}
+	if r.Result.Topic == "" {
+		return fmt.Errorf("group %q has no dead letter topic: set its config %s", r.Group, key)
+	}
+	found, err := r.brokers.FreshTopics(ctx, r.Result.Topic)
+	if err == nil {
+		r.letters = found[0]
+	}
+	return err
+}
+
+// plan reads the positions, and returns a reader for the letters after them.
+func (r *run) plan(ctx context.Context) (*browse.Reader, error) {
+	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
+	defer cancel()
+	commits, err := r.brokers.Groups.Commits(ctx, r.Group+kafka.RedriveSuffix)
+	if err != nil {
+		return nil, err
+	}
+	r.positions = map[int32]*position{}
+	resume := &follow.Cursor{ID: browse.TopicID(r.letters), Next: map[int32]int64{}}
+	for tp, commit := range commits { // any order
+		if tp.Topic != r.letters.Name {
+			continue
+		}
+		if r.positions[tp.Partition], err = parsePosition(tp.Partition, commit); err != nil {
+			return nil, fmt.Errorf("the position of group %s%s in %s-%d %w", r.Group, kafka.RedriveSuffix, tp.Topic, tp.Partition, err)
+		}
+		resume.Next[tp.Partition] = commit.Offset
+	}
+	return browse.Plan(ctx, r.brokers, browse.Query{Topics: []string{r.letters.Name}, To: &admin.Position{Kind: admin.Latest},
+		Resume: resume, Timeout: r.Timeout})
+}
+
+func (r *run) hasUnfinished() bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(r.positions)), (*position).hasUnfinished)
+}
+
+func (r *run) position(partition int32) *position {
+	if r.positions[partition] == nil {
+		r.positions[partition] = &position{partition: partition}
+	}
+	return r.positions[partition]
+}
+
+// store makes a position durable. It fails if another run has taken over.
+func (r *run) store(ctx context.Context, p *position) error {
+	if r.DryRun {
+		return nil
+	}
+	return r.lease.commit(ctx, p.partition, p.next, p.metadata())
+}
+
+// passGaps reports the gaps among the letters and moves past them, or returns the gap at which the user wants to stop.
+func (r *run) passGaps(ctx context.Context, events []follow.Event) error {
+	for _, e := range events {
+		if r.OnGap.StopsAt(e) {
+			return fmt.Errorf("%w; stopped because of --on-gap stop", e)
+		} else if e.EndsTopic() {
+			return fmt.Errorf("%w: run the command again", e)
+		}
+		r.Notice("%v", e)
+		if e.Moves() {
+			p := r.position(e.Partition)
+			p.moveTo(e.To)
+			if err := r.store(ctx, p); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// finishEarlierRuns completes the round that was interrupted, if any, and then tries the letters that were kept.
+func (r *run) finishEarlierRuns(ctx context.Context, p *position) error {
+	if !p.hasUnfinished() {
+		return nil
+	}
+	waiting := slices.Clone(p.kept)
+	interrupted, doubtful, err := r.recover(ctx, p)
+	if err != nil {
+		return err
+	}
+	for _, s := range doubtful {
+		waiting.add(s.from, s.to)
+	}
+	if err := r.tryAgain(ctx, &round{position: p, resumes: interrupted}, interrupted.letters()); err != nil {
+		return err
+	}
+	return r.tryAgain(ctx, &round{position: p}, waiting)
+}
+
+// tryAgain handles some of the letters that the position keeps.
+func (r *run) tryAgain(ctx context.Context, round *round, letters offsets) error {
+	p, source := round.position, browse.NewSource(r.Client, r.letters, r.Timeout)
+	for _, s := range letters {
+		next := s.from
+		forgetUpTo := func(offset int64) {
+			if next < offset {
+				r.Notice("offsets %d to %d of %s-%d were deleted before they were returned", next, offset-1, r.letters.Name, p.partition)
+				p.finish(next, offset)
+			}
+		}
+		err := source.Scan(ctx, p.partition, s.from, s.to, func(record *browse.Record) error {
+			forgetUpTo(record.Offset)
+			next = record.Offset + 1
+			k, err := record.Kafka(r.letters.Name)
+			if err != nil {
+				return err
+			}
+			return r.handle(ctx, round, parseLetter(k))
+		})
+		if err != nil {
+			return err
+		}
+		forgetUpTo(s.to)
+	}
+	return r.complete(ctx, round)
+}
+
+func (r *run) readNewLetters(ctx context.Context, reader *browse.Reader) error {
+	if err := reader.Open(r.Connect); err != nil {
+		return err
+	}
+	defer reader.Client().Close()
+	for finished := false; !finished; {
+		events, batches, err := reader.Poll(ctx)
+		if err != nil {
+			return err
+		}
+		if err := r.passGaps(ctx, events); err != nil {
+			return err
+		}
+		for _, b := range batches {
+			if err := r.handleNew(ctx, b); err != nil {
+				return err
+			}
+		}
+		if finished = reader.Finished(); len(batches) == 0 {
+			if finished, err = reader.CheckEnd(ctx); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (r *run) handleNew(ctx context.Context, b browse.Batch) error {
+	p := r.position(b.Partition)
+	round := &round{position: p}
+	for _, record := range b.Records {
+		if p.isFull() { // perhaps only with the round's letters
+			if err := r.complete(ctx, round); err != nil {
+				return err
+			} else if p.isFull() {
+				return errTooManyKept
+			}
+		}
+		l := parseLetter(record)
+		if l.group != r.Group {
+			p.next = record.Offset + 1
+		} else if first, twice := r.seen.add(l); twice {
+			r.setAside(p, l, skip("it repeats offset %d of partition %d", first.Offset, first.Partition))
+		} else if err := r.handle(ctx, round, l); err != nil {
+			return err
+		}
+	}
+	return r.complete(ctx, round)
+}
+
+// handle adds a letter to the round, or sets it aside.
+func (r *run) handle(ctx context.Context, round *round, l *letter) error {
+	p := round.position
+	if l.group != r.Group { // the topic was restored, and has another letter at this offset
+		p.finish(l.Offset, l.Offset+1)
+		return nil
+	}
+	job, obstacle, err := r.judge(ctx, l, p.doubtful.has(l.Offset))
+	if err != nil {
+		return fmt.Errorf("offset %d of %s-%d: %w", l.Offset, r.letters.Name, l.Partition, err)
+	}
+	if obstacle != nil {
+		r.setAside(p, l, obstacle)
+		return nil
+	}
+	if !round.hasRoom(job) {
+		if err := r.complete(ctx, round); err != nil {
+			return err
+		}
+	}
+	p.keep(l.Offset) // until it has arrived
+	round.add(job)
+	return nil
+}
+
+// setAside tells the user why a letter is not returned, and notes in the position whether to try it again.
+func (r *run) setAside(p *position, l *letter, o *obstacle) {
+	verb := "skipping"
+	if o.fate == kept && !r.SkipKept {
+		verb = "keeping"
+		r.Result.Kept++
+	} else {
+		r.Result.Skipped++
+	}
+	r.Notice("%s offset %d of %s-%d: %s", verb, l.Offset, r.letters.Name, l.Partition, o.why)
+	p.keep(l.Offset)
+	if o.fate == final || r.SkipKept {
+		p.finish(l.Offset, l.Offset+1)
+	}
+}
