@@ -126,7 +126,7 @@ func TestHTTPConsumerCommitsAutomaticallyThroughAbandonedPolls(t *testing.T) {
 	if status, answer := h.send(time.Minute, "DELETE", httpInstance, ""); status != http.StatusNoContent {
 		t.Fatalf("%d %s", status, answer)
 	}
-	if got := h.Run("gregor group describe readers -o json"); !strings.Contains(got, `"lag": 0`) {
-		t.Errorf("not all records are committed: %s", got)
+	if got := h.Run("gregor group describe readers -o json"); strings.Count(got, `"lag": 0`) != 4 {
+		t.Errorf("the group or one of its three partitions has a lag: %s", got)
 	}
 }
