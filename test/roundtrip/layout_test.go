@@ -107,10 +107,8 @@ func newLayout(name, shape string, key []keyType, restricted bool, random *rand.
 		l.create = append(l.create, "CREATE TABLE @_a ("+primary+") INHERITS (@)", "CREATE TABLE @_b ("+primary+") INHERITS (@_a)")
 		l.tables, filled = []string{name, name + "_a", name + "_b"}, []string{"@", "@_a", "@_b"}
 	case "root", "partitions", "merged":
-		l.create = []string{table + " PARTITION BY HASH (k0)"}
-		for i, suffix := range []string{"_a", "_b"} {
-			l.create = append(l.create, fmt.Sprintf("CREATE TABLE @%s PARTITION OF @ FOR VALUES WITH (MODULUS 2, REMAINDER %d)", suffix, i))
-		}
+		l.create = []string{table + " PARTITION BY LIST (k0)", "CREATE TABLE @_b PARTITION OF @ DEFAULT"}
+		l.create = append(l.create, "CREATE TABLE @_a PARTITION OF @ FOR VALUES IN ("+strings.Join(key[0].values[:3], ", ")+")")
 		if shape != "root" {
 			l.tables = []string{name + "_a", name + "_b"}
 		}

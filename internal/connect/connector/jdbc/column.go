@@ -26,6 +26,7 @@ type column struct {
 	modifier  int    // the type modifier, such as the length of a bit string
 	noCopy    bool   // COPY cannot write to the table: it is a view, or has row-level security
 	rowType   string // the table's type, with a schema if the name alone means another type
+	equals    string // the operator, with a schema if that of an extension is not in search_path
 }
 
 // anyDigits is column.digits for a type that does not round.

@@ -130,3 +130,10 @@ func testRequiredPrimaryKey(t *testing.T, s system) {
 		t.Errorf("got %v, %v", got, err)
 	}
 }
+
+func testKeyOfExtension(t *testing.T, s system) {
+	s.run(t, `CREATE SCHEMA apart; CREATE EXTENSION ltree SCHEMA apart; CREATE TABLE paths (id apart.ltree PRIMARY KEY);
+		INSERT INTO paths VALUES ('a'), ('a.b')`)
+	put(t, openSink(t, s, upserts("pk.mode", "record_key", "delete.enabled", "true")), record("paths", 0, "a", nil))
+	s.expect(t, "SELECT * FROM paths", "a.b")
+}

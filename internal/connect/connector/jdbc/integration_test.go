@@ -25,7 +25,7 @@ func TestPostgreSQL(t *testing.T) {
 	testServer(t, s)
 	for name, test := range map[string]func(*testing.T, system){
 		"objects": testObjects, "change records": testPostgresChanges, "errors": testPostgresErrors, "names": testPostgresNames, "odd values": testPostgresValues,
-		"inheritance": testInheritance, "hidden rows": testHiddenRows,
+		"inheritance": testInheritance, "hidden rows": testHiddenRows, "key of an extension": testKeyOfExtension,
 	} {
 		t.Run(name, func(t *testing.T) { test(t, s) })
 	}

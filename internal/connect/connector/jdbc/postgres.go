@@ -82,13 +82,16 @@ const postgresColumns = `WITH RECURSIVE c AS (
 		EXISTS (SELECT FROM pg_index WHERE indrelid = attrelid AND indisprimary AND attnum = ANY (indkey)),
 		COALESCE(to_jsonb(a) ->> 'attgenerated', '') <> '', COALESCE(to_jsonb(a) ->> 'attidentity', '') = 'a',
 		delimiter, modifier, relkind = 'v' OR row_security_active(attrelid), format_type(reltype, NULL),
-		typname = 'citext' OR EXISTS (SELECT FROM pg_collation l WHERE l.oid = attcollation AND to_jsonb(l) ->> 'collisdeterministic' = 'false')
+		typname = 'citext' OR EXISTS (SELECT FROM pg_collation l WHERE l.oid = attcollation AND to_jsonb(l) ->> 'collisdeterministic' = 'false'),
+		COALESCE((SELECT format('OPERATOR(%s.=)', oprnamespace::regnamespace) FROM pg_operator o
+			WHERE (oprname, oprleft, oprright, oprnamespace) = ('=', t.oid, t.oid, typnamespace) AND delimiter = ''
+			AND NOT pg_operator_is_visible(o.oid) AND has_schema_privilege(oprnamespace, 'USAGE')), '=')
 	FROM c JOIN pg_attribute a USING (attnum) JOIN pg_type t ON t.oid = type JOIN pg_class r ON r.oid = attrelid
 	WHERE attrelid = to_regclass($1) ORDER BY attnum, depth DESC`
 
 func (d *postgres) columns(ctx context.Context, db querier, t table) ([]column, error) {
 	more := func(c *column) []any {
-		return []any{&c.identity, &c.delimiter, &c.modifier, &c.noCopy, &c.rowType, &c.loose}
+		return []any{&c.identity, &c.delimiter, &c.modifier, &c.noCopy, &c.rowType, &c.loose, &c.equals}
 	}
 	columns, err := readColumns(ctx, db, d, t, more, postgresColumns, t.quoted(d))
 	for i := range columns {

@@ -32,7 +32,7 @@ func (d *postgres) write(ctx context.Context, conn *sql.Conn, b *batch) (int64, 
 	var equal, set []string
 	for i, name := range names {
 		if i < b.keys {
-			equal = append(equal, "t."+name+" = "+values[i])
+			equal = append(equal, "t."+name+" "+b.columns[i].equals+" "+values[i])
 		} else if b.upsert {
 			set = append(set, name+" = EXCLUDED."+name)
 		} else {
