@@ -14,6 +14,7 @@ import (
 	"encoding/json"
 	"maps"
 	"math"
+	"net/netip"
 	"regexp"
 	"slices"
 	"strconv"
@@ -149,10 +150,7 @@ func (s stored) isString(original string) bool {
 	case dateKind, clockKind, localKind, zonedKind:
 		return s.isReading(original)
 	case intervalKind:
-		want, ok := parseISOSpan(original)
-		if !ok {
-			want, ok = parseSpan(original)
-		}
+		want, ok := parseAnySpan(original)
 		return ok && s.isSpan(want)
 	}
 	if s.c.holdsNumbers() {
@@ -172,10 +170,14 @@ func (s stored) isString(original string) bool {
 		return strings.EqualFold(s.text, original)
 	case "inet", "cidr":
 		return s.text == original+"/32" || s.text == original+"/128"
+	case "inet6":
+		want, notAddress := netip.ParseAddr(original)
+		found, err := netip.ParseAddr(s.text)
+		return notAddress == nil && err == nil && found == want
 	case "bytea":
 		return s.isBytes([]byte(original))
 	case "": // a range, a row or an array
-		return inUTC(s.text) == inUTC(original)
+		return withoutStyle(s.text) == withoutStyle(original)
 	}
 	return false
 }

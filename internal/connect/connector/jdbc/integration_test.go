@@ -91,6 +91,8 @@ func testPostgresLosses(t *testing.T, s system) {
 		textFor("date", "2024-02-29 12:00:00", "lost"),
 		textFor("varchar(3)", "abc  ", "changed"),
 		textFor("name", strings.Repeat("x", 64), "changed"),
+		textFor("interval[]", "{P1Y-2DT3.5S,PT0S,PT-1H}", "kept"),
+		textFor("interval(0)[]", "{PT3.5S}", "changed"),
 		textFor("tstzrange", `["2026-10-25 02:30:00+02",)`, "kept"))
 }
 

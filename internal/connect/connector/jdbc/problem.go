@@ -104,6 +104,8 @@ func (*postgres) classify(err error) problem {
 		return badRecord // a syntax error that is not in a statement, but in a value such as a tsquery
 	case refused.Code == "42501" && refused.Routine == "ExecWithCheckOptions":
 		return badRecord // row-level security
+	case refused.Code == "XX000" && refused.File == "hstore_io.c":
+		return badRecord // before PostgreSQL 16, a syntax error in an hstore has no code of its own
 	case refused.Code == "54000" && slices.Contains(serverLimits, refused.Routine):
 		return temporary
 	}

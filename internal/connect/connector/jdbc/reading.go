@@ -1,6 +1,7 @@
 package jdbc
 
 import (
+	"fmt"
 	"regexp"
 	"strconv"
 	"strings"
@@ -207,14 +208,30 @@ func parseISOSpan(text string) (total span, ok bool) {
 	return total.normalized(), s.ended()
 }
 
-var printedInstant = regexp.MustCompile(`\d{4,}-\d\d-\d\d \d\d:\d\d:\d\d(\.\d+)?[-+]\d\d(:\d\d){0,2}( BC)?`)
+var (
+	printedInstant = regexp.MustCompile(`\d{4,}-\d\d-\d\d \d\d:\d\d:\d\d(\.\d+)?[-+]\d\d(:\d\d){0,2}( BC)?`)
+	printedSpan    = regexp.MustCompile(`[\\"]*(\bPT?-?\d[-.\dYMDTHS]+|([-+]?\d+ (year|mon|day)s? ?|[-+]?\d+:\d\d:\d\d(\.\d+)?)+)[\\"]*`)
+)
 
-// inUTC rewrites the points in time within a PostgreSQL range, row or array, whose offsets are those of a session.
-func inUTC(text string) string {
-	return printedInstant.ReplaceAllStringFunc(text, func(printed string) string {
+// withoutStyle rewrites the parts of a PostgreSQL range, row or array that depend on the session: points in time and intervals.
+func withoutStyle(text string) string {
+	text = printedInstant.ReplaceAllStringFunc(text, func(printed string) string {
 		if r, ok := parseReading(printed); ok {
-			return r.instant(time.UTC).String()
+			return fmt.Sprint("@", r.instant(time.UTC).Unix(), ".", r.nanos)
 		}
 		return printed
 	})
+	return printedSpan.ReplaceAllStringFunc(text, func(printed string) string {
+		if s, ok := parseAnySpan(strings.Trim(printed, `\"`)); ok {
+			return fmt.Sprint(s)
+		}
+		return printed
+	})
+}
+
+func parseAnySpan(text string) (span, bool) {
+	if strings.HasPrefix(text, "P") {
+		return parseISOSpan(text)
+	}
+	return parseSpan(text)
 }
