@@ -28,9 +28,9 @@ func TestMovedRows(t *testing.T) {
 	})
 	for name, topics := range map[string]string{"whole": "root.public.t", "split": "parts.public.t0,parts.public.t1"} {
 		r.connector(name, r.login(g), map[string]string{
-			"connector.class": "JdbcSinkConnector", "topics": topics, "table.name.format": g.copies() + "." + name, "errors.tolerance": "none",
+			"connector.class": "JdbcSinkConnector", "topics": topics, "table.name.format": g.copies() + "." + name,
 			"insert.mode": "upsert", "pk.mode": "record_key", "delete.enabled": "true", "auto.create": "true",
-			"tasks.max": fmt.Sprint(1 + strings.Count(topics, ",")),
+			"errors.tolerance": "none", "tasks.max": fmt.Sprint(1 + strings.Count(topics, ",")),
 		})
 	}
 	warnings := func(name string) string {

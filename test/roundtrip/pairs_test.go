@@ -272,6 +272,7 @@ func (r *pairRun) postgresComparisons(from, to tables.Type) (all []string) {
 		element("CASE WHEN ? LIKE '-%' THEN to_char(1 - left(?, 5)::int, 'FM0000') || substr(?, 6) || ' BC' ELSE ltrim(?, '+') END")
 	case "point":
 		element("point((?::text::jsonb ->> 'x')::float8, (?::text::jsonb ->> 'y')::float8)")
+		element("point((to_jsonb(?) ->> 'x')::float8, (to_jsonb(?) ->> 'y')::float8)")
 	case "hstore":
 		element("(SELECT COALESCE(hstore(array_agg(key), array_agg(value)), '') FROM jsonb_each_text(?::text::jsonb) HAVING ? IS NOT NULL)")
 	case "bit":

@@ -83,7 +83,8 @@ func TestEachFailureIsOneProblem(t *testing.T) {
 		{func(s *Snapshot) { s.Nodes[0].CertificateExpires = s.Time }, []string{"critical", "expired certificate"}},
 		{func(s *Snapshot) { s.Nodes[0].ClockAhead = -4 * time.Second }, []string{"Node 0 has a clock that is 4 s behind"}},
 		{func(s *Snapshot) {
-			s.Connectors = []Connector{{Name: "sink", Tasks: []Task{{ID: 0, State: "RUNNING"}, {ID: 1, State: "FAILED", Trace: "refused\n\tat x"}}}}
+			tasks := []Task{{ID: 0, State: "RUNNING"}, {ID: 1, State: "FAILED", Trace: "refused\n\tat x"}}
+			s.Connectors = []Connector{{Name: "sink", Tasks: tasks}}
 		}, []string{"sink has a failed task. Task 1: refused. 1 other task has not failed."}},
 		{func(s *Snapshot) {
 			s.Connectors = []Connector{{Name: "sink", State: "RUNNING", Changed: s.Time.Add(-time.Minute)},

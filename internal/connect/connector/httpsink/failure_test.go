@@ -97,7 +97,8 @@ func TestWhoIsToBlame(t *testing.T) {
 		var outcomes []string
 		for _, status := range test.statuses {
 			statuses <- status
-			outcomes = append(outcomes, connecttest.Outcome(sink.Put(t.Context(), []*connect.Record{connecttest.Record("t", 0, "k", test.value)})))
+			err := sink.Put(t.Context(), []*connect.Record{connecttest.Record("t", 0, "k", test.value)})
+			outcomes = append(outcomes, connecttest.Outcome(err))
 		}
 		if got := strings.Join(outcomes, " "); got != test.want {
 			t.Errorf("%s: got %s, want %s", name, got, test.want)

@@ -29,7 +29,7 @@ func Plugins(version string) []*connect.Plugin {
 	batches, login := "Batches", "Login"
 	common := []connect.Option{
 		{Name: rejectOption, Type: connect.ListOption, Importance: "LOW", Check: checkStatuses,
-			Doc: "Statuses with which the server always blames the record, such as 404. The connector then rejects it and does not try again."},
+			Doc: "Statuses with which the server always blames the record, such as 404. The connector then rejects it."},
 		{Name: "batch.prefix", Group: batches, Doc: "The text before the records when batching is enabled."},
 		{Name: "batch.suffix", Group: batches, Doc: "The text after the records when batching is enabled."},
 		{Name: "oauth2.client.id", Group: login, Doc: "The connector's OAuth client id."},

@@ -95,8 +95,8 @@ func (mysqlDialect) tables(ctx context.Context, db querier, schema string) ([]li
 
 var mysqlKinds = map[string]kind{
 	"char": textKind, "varchar": textKind, "decimal": decimalKind, "float": singleKind, "bit": bitsKind, "json": jsonKind,
-	"tinyint": integerKind, "smallint": integerKind, "mediumint": integerKind, "int": integerKind, "bigint": integerKind, "double": doubleKind,
-	"date": dateKind, "time": clockKind, "datetime": localKind, "timestamp": zonedKind,
+	"tinyint": integerKind, "smallint": integerKind, "mediumint": integerKind, "int": integerKind, "bigint": integerKind,
+	"double": doubleKind, "date": dateKind, "time": clockKind, "datetime": localKind, "timestamp": zonedKind,
 	"geometry": geometryKind, "point": geometryKind, "linestring": geometryKind, "polygon": geometryKind, "multipoint": geometryKind,
 	"multilinestring": geometryKind, "multipolygon": geometryKind, "geometrycollection": geometryKind, "geomcollection": geometryKind,
 }

@@ -267,7 +267,8 @@ func testPostgresErrors(t *testing.T, s system) {
 	s.expect(t, "SELECT id FROM errors ORDER BY id", "a b d f")
 	s.run(t, "CREATE EXTENSION IF NOT EXISTS hstore; CREATE TABLE stores (id int PRIMARY KEY, h hstore)")
 	expectRejected(t, sink, 0, "field h: ", object("stores", "id", int64(1), "h", "plain"))
-	s.run(t, "CREATE TABLE counted (id int PRIMARY KEY, n serial); ALTER SEQUENCE counted_n_seq MAXVALUE 2; SELECT setval('counted_n_seq', 2)")
+	s.run(t, "CREATE TABLE counted (id int PRIMARY KEY, n serial)")
+	s.run(t, "ALTER SEQUENCE counted_n_seq MAXVALUE 2; SELECT setval('counted_n_seq', 2)")
 	expectRetry(t, sink, object("counted", "id", int64(1)), func() { s.run(t, "ALTER SEQUENCE counted_n_seq NO MAXVALUE") })
 }
 

@@ -13,7 +13,8 @@ import (
 
 func TestOnlyKnownErrorsRejectDocuments(t *testing.T) {
 	const internalError, shardNotFound, throttled, duplicateKey, invalid = 1, 70, 16500, 11000, 121
-	for code, isDocument := range map[int]bool{internalError: false, shardNotFound: false, throttled: false, duplicateKey: true, invalid: true} {
+	codes := map[int]bool{internalError: false, shardNotFound: false, throttled: false, duplicateKey: true, invalid: true}
+	for code, isDocument := range codes {
 		s := &settings{Config: connect.Config{}}
 		s.send = func(context.Context, []mongo.WriteModel, ...options.Lister[options.BulkWriteOptions]) (*mongo.BulkWriteResult, error) {
 			return nil, mongo.BulkWriteException{WriteErrors: []mongo.BulkWriteError{{WriteError: mongo.WriteError{Code: code}}}}

@@ -45,7 +45,8 @@ type sink struct {
 }
 
 func newSink(ctx context.Context, config connect.Config) (connect.Sink, error) {
-	s := &sink{config: config, topic: config["mqtt.topic"], values: convert.NewPlain(), timeout: timeout(config), rejected: connect.Rejected{}}
+	s := &sink{config: config, topic: config["mqtt.topic"], values: convert.NewPlain(), timeout: timeout(config)}
+	s.rejected = connect.Rejected{}
 	return s, s.connect(ctx)
 }
 
@@ -139,7 +140,8 @@ func (s *sink) writeSingly(ctx context.Context, records []*connect.Record) error
 			if !slices.Contains(badMessage, code) || qos(s.config) == 0 { // without acknowledgements, an earlier message can be the cause
 				return dismissed(code)
 			}
-			s.rejected[s.done] = fmt.Errorf("the server does not accept the topic or the payload; it closed the connection with reason code %#x", code)
+			s.rejected[s.done] = fmt.Errorf("the server does not accept the topic or the payload; "+
+				"it closed the connection with reason code %#x", code)
 			s.done++
 			_ = s.Close()
 		}

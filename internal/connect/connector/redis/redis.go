@@ -99,8 +99,7 @@ func (s *sink) connect(ctx context.Context) (err error) {
 	if err != nil {
 		s.conn = nil
 		isBadPath := strings.HasPrefix(err.Error(), "invalid database") // the library's error has no type
-		isBadLogin := hasCode(err, []string{"ERR invalid", "ERR AUTH", "ERR Client sent AUTH", "ERR DB index", "ERR SELECT", "ERR wrong number"})
-		if isBadPath || isBadLogin {
+		if isBadPath || hasCode(err, badLogin) {
 			return err
 		}
 		return explain(err)
@@ -130,6 +129,7 @@ var (
 		"ERR value is not a valid float", "ERR resulting score is not a number", "ERR string exceeds maximum allowed size",
 		"ERR Elements are too large", "SYNTAXERR", "LIMIT", // the last two are from Valkey's JSON module
 	}
+	badLogin  = []string{"ERR invalid", "ERR AUTH", "ERR Client sent AUTH", "ERR DB index", "ERR SELECT", "ERR wrong number"}
 	wrongType = []string{"WRONGTYPE", "Existing key has wrong Redis type"}
 )
 

@@ -114,7 +114,8 @@ func TestItemsThatDependOnStatus(t *testing.T) {
 		}))
 		defer server.Close()
 		sink := connecttest.OpenSink(t, search.Plugins("1")[0], connect.Config{"connection.url": server.URL})
-		if err := sink.Put(t.Context(), []*connect.Record{connecttest.Record("t", 0, "k", map[string]any{})}); connecttest.Outcome(err) != want {
+		err := sink.Put(t.Context(), []*connect.Record{connecttest.Record("t", 0, "k", map[string]any{})})
+		if connecttest.Outcome(err) != want {
 			t.Errorf("%s: the record is not %s: %v", item, want, err)
 		}
 	}
