@@ -150,6 +150,11 @@ func Dismissal(source, table string) Remedy {
 
 // Remedies returns what makes the copies of a source's table equal again: one remedy for each sink.
 func (m Mismatch) Remedies(source string) (remedies []Remedy) {
+	if m.Unverifiable {
+		text := "To copy " + m.Table + " again, stop the connector, delete the topic, reset the offsets, and resume it. " +
+			"The connector must be set to copy existing data."
+		return []Remedy{{Text: text, Command: Command("connector", "offsets", source, "--reset")}}
+	}
 	text := "Compare " + m.Table + " with its copies, and repair them."
 	if m.Rebuild {
 		text = "Stop the sinks of " + m.Table + ", delete its topic, drop their tables, and resume them. Then copy it again."

@@ -236,6 +236,7 @@ type Connector struct {
 type Mismatch struct {
 	Table, Reason string
 	Rebuild       bool     // records cannot mend the copies, because keys have other columns, bytes or partitions
+	Unverifiable  bool     `json:",omitempty"` // the source cannot compare the table with its copies
 	Sinks         []string // those that keep a copy in a database
 }
 

@@ -7,6 +7,8 @@ type Mismatch struct {
 	Reason string `json:"reason"`
 	// Rebuild is set if records cannot mend the copies, because keys have other columns, bytes or partitions.
 	Rebuild bool `json:"rebuild,omitempty"`
+	// Unverifiable is set by sources that "gregor connector verify" cannot compare. A dismissal or a reset ends their mismatches.
+	Unverifiable bool `json:"unverifiable,omitempty"`
 	// Event tells this change from other changes of the table, for example by its place in the log. A restarted task can
 	// find a change again. If its event is the same, a mismatch that has been resolved stays resolved.
 	Event string `json:"-"`

@@ -34,10 +34,11 @@ type storedMismatches struct {
 }
 
 type storedMismatch struct {
-	Number  int64  `json:"number"`
-	Event   string `json:"event"`
-	Reason  string `json:"reason"`
-	Rebuild bool   `json:"rebuild,omitempty"`
+	Number       int64  `json:"number"`
+	Event        string `json:"event"`
+	Reason       string `json:"reason"`
+	Rebuild      bool   `json:"rebuild,omitempty"`
+	Unverifiable bool   `json:"unverifiable,omitempty"`
 }
 
 func (s storedMismatches) lastNumber() int64 {
@@ -90,7 +91,7 @@ func (t *task) reportMismatch(m host.Mismatch) {
 		return
 	}
 	t.logger.Warn("a table may differ from its topic; run gregor connector verify", "table", m.Table, "reason", m.Reason)
-	stored.Latest = append(stored.Latest, storedMismatch{stored.lastNumber() + 1, m.Event, m.Reason, m.Rebuild})
+	stored.Latest = append(stored.Latest, storedMismatch{stored.lastNumber() + 1, m.Event, m.Reason, m.Rebuild, m.Unverifiable})
 	stored.Latest = stored.Latest[max(len(stored.Latest)-keptMismatches, 0):]
 	log.byTable[m.Table] = stored
 	if !slices.Contains(log.unstored, m.Table) {
@@ -198,7 +199,7 @@ func summarize(table string, open []storedMismatch) host.Mismatch {
 			reasons = append(reasons, open[at].Reason)
 		}
 	}
-	return host.Mismatch{Table: table, Reason: strings.Join(reasons, "; and "), Rebuild: rebuild >= 0}
+	return host.Mismatch{Table: table, Reason: strings.Join(reasons, "; and "), Rebuild: rebuild >= 0, Unverifiable: open[0].Unverifiable}
 }
 
 // deleteMismatches dismisses the mismatches of a table that cannot be verified, for example because it is gone.

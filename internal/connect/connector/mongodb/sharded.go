@@ -121,9 +121,9 @@ func (l *keyLedger) note(c collection, key bson.Raw, possible []string) {
 		fields = append(fields, e.Key())
 	}
 	if known != nil {
-		reason := fmt.Sprintf("its keys now have the fields (%s), but earlier records may have (%s), and no tombstone removes those; "+
-			"delete its topic, and reset the connector's offsets to copy it again", strings.Join(fields, ", "), strings.Join(known, ", "))
-		l.host.ReportMismatch(host.Mismatch{Table: c.String(), Reason: reason, Rebuild: true})
+		reason := fmt.Sprintf("its keys now have the fields (%s), but earlier records may have (%s), and no tombstone removes those",
+			strings.Join(fields, ", "), strings.Join(known, ", "))
+		l.host.ReportMismatch(host.Mismatch{Table: c.String(), Reason: reason, Rebuild: true, Unverifiable: true})
 	}
 	l.fields[c] = slices.Compact(slices.Sorted(slices.Values(slices.Concat(known, fields, possible))))
 	l.Set(c.String(), l.fields[c])

@@ -383,7 +383,7 @@ func (s *source) record(event bson.Raw, keyFields []string) (r connect.SourceRec
 func (s *source) reportUnpublished(event bson.Raw, from collection) {
 	report := func(n collection, reason string) {
 		reason += ", and publish.full.document.only has no record for that"
-		s.host.ReportMismatch(host.Mismatch{Table: n.String(), Reason: reason, Event: tokenOf(event)})
+		s.host.ReportMismatch(host.Mismatch{Table: n.String(), Reason: reason, Unverifiable: true, Event: tokenOf(event)})
 	}
 	switch kind, _ := event.Lookup("operationType").StringValueOK(); kind {
 	case "drop":

@@ -24,7 +24,7 @@ export interface Status {
   /** Why the brokers could not confirm the states. What was RUNNING is then UNKNOWN. */
   not_checked?: Unchecked[]
   /** The tables of a database source whose copies may be wrong. */
-  mismatches?: { table: string; reason: string; rebuild?: boolean; sinks?: string[] }[]
+  mismatches?: { table: string; reason: string; rebuild?: boolean; unverifiable?: boolean; sinks?: string[] }[]
 }
 
 /** Verification is the comparison of a source's table with its copies. */

@@ -23,9 +23,11 @@ export function Mismatches({ status: { name, mismatches } }: { status: Status })
             <div className="stack wrap" style={{ gap: 8, minWidth: 0 }}>
               <div>
                 <b>{m.table}</b>: {m.reason}.{' '}
-                {m.rebuild && 'First stop its sinks, delete its topic, drop their tables, and resume them.'}
+                {m.unverifiable
+                  ? 'To copy it again, stop the connector, delete the topic, reset the offsets, and resume it.'
+                  : m.rebuild && 'First stop its sinks, delete its topic, drop their tables, and resume them.'}
               </div>
-              {(m.sinks ?? [undefined]).map((sink) => (
+              {(m.unverifiable ? [] : (m.sinks ?? [undefined])).map((sink) => (
                 <Command key={sink ?? ''} text={repair(m.table, sink)} />
               ))}
               <span className="muted">If the table is gone, has no primary key, or need not be equal:</span>
