@@ -206,22 +206,24 @@ func (c *call) getOffsets() error {
 
 // produceRequestV2 contains records, which all have the same format.
 type produceRequestV2 struct {
-	Records       items[newRecordV2] `json:"records"`
-	KeySchema     string             `json:"key_schema"`
-	KeySchemaID   int                `json:"key_schema_id"`
-	ValueSchema   string             `json:"value_schema"`
-	ValueSchemaID int                `json:"value_schema_id"`
+	Records items[struct {
+		consumedFields
+		Key       json.RawMessage `json:"key"`
+		Value     json.RawMessage `json:"value"`
+		Partition *int32          `json:"partition"`
+		Headers   items[headerV2] `json:"headers"`
+	}] `json:"records"`
+	KeySchema     string `json:"key_schema"`
+	KeySchemaID   int    `json:"key_schema_id"`
+	ValueSchema   string `json:"value_schema"`
+	ValueSchemaID int    `json:"value_schema_id"`
 }
 
-type newRecordV2 struct {
-	Key       json.RawMessage `json:"key"`
-	Value     json.RawMessage `json:"value"`
-	Partition *int32          `json:"partition"`
-	Headers   items[headerV2] `json:"headers"`
-}
+// consumedFields is embedded in a record to write.
+type consumedFields struct{}
 
 // tolerates lets a client write a record as a consumer has returned it.
-func (newRecordV2) tolerates(field string) bool { return field == "topic" || field == "offset" }
+func (consumedFields) tolerates(field string) bool { return field == "topic" || field == "offset" }
 
 // headerV2 is a record header, as in Strimzi's bridge.
 type headerV2 struct {

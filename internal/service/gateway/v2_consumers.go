@@ -81,30 +81,32 @@ func (s *scalar) UnmarshalJSON(text []byte) error {
 	return json.Unmarshal(text, (*string)(s))
 }
 
-type newConsumer struct {
-	ID         string `json:"id"`
-	Name       string `json:"name"`
-	Format     string `json:"format"`
-	Context    string `json:"schema.context"`
-	Reset      string `json:"auto.offset.reset"`
-	OnGap      string `json:"on.gap"`
-	AutoCommit scalar `json:"auto.commit.enable"`
-	// EnableAutoCommit is AutoCommit as Kafka's clients and Strimzi's bridge name it.
-	EnableAutoCommit scalar `json:"enable.auto.commit"`
-	Isolation        string `json:"isolation.level"`
-	MinBytes         scalar `json:"fetch.min.bytes"`
-	Wait             scalar `json:"consumer.request.timeout.ms"`
-}
+// otherSettings is embedded in the settings of a new consumer.
+type otherSettings struct{}
 
 // tolerates allows the settings of other proxies, unless they seem to decide which records the client gets.
-func (newConsumer) tolerates(field string) bool {
+func (otherSettings) tolerates(field string) bool {
 	mentions := func(word string) bool { return strings.Contains(strings.ToLower(field), word) }
 	decides := slices.ContainsFunc([]string{"commit", "offset", "reset", "isolation", "gap", "context"}, mentions)
 	return !decides || mentions("interval")
 }
 
 func (c *call) createConsumer() error {
-	var request newConsumer
+	var request struct {
+		otherSettings
+		ID         string `json:"id"`
+		Name       string `json:"name"`
+		Format     string `json:"format"`
+		Context    string `json:"schema.context"`
+		Reset      string `json:"auto.offset.reset"`
+		OnGap      string `json:"on.gap"`
+		AutoCommit scalar `json:"auto.commit.enable"`
+		// EnableAutoCommit is AutoCommit as Kafka's clients and Strimzi's bridge name it.
+		EnableAutoCommit scalar `json:"enable.auto.commit"`
+		Isolation        string `json:"isolation.level"`
+		MinBytes         scalar `json:"fetch.min.bytes"`
+		Wait             scalar `json:"consumer.request.timeout.ms"`
+	}
 	if err := c.decode(&request); err != nil {
 		return err
 	}
@@ -194,16 +196,17 @@ func (c *call) deleteConsumer(s *consumer) error {
 // errMixed is the error for clients that both subscribe to topics and assign partitions.
 var errMixed = httpapi.NewError(codeIllegalState, "Illegal state: Subscription to topics, partitions and pattern are mutually exclusive")
 
-type subscription struct {
-	Topics  items[string] `json:"topics"`
-	Pattern string        `json:"topic_pattern"`
-}
+// anyFields is embedded in a request that is refused anyway if a field is misspelt.
+type anyFields struct{}
 
-// tolerates allows everything, because a request with neither field is refused.
-func (subscription) tolerates(string) bool { return true }
+func (anyFields) tolerates(string) bool { return true }
 
 func (c *call) subscribe(s *consumer) error {
-	var request subscription
+	var request struct {
+		anyFields
+		Topics  items[string] `json:"topics"`
+		Pattern string        `json:"topic_pattern"`
+	}
 	if err := c.decode(&request); err != nil {
 		return err
 	}

@@ -44,19 +44,10 @@ func (c *call) getTopic() error {
 	return err
 }
 
-type newTopic struct {
-	Name        string `json:"topic_name"`
-	Partitions  *int32 `json:"partitions_count"`
-	Replication *int16 `json:"replication_factor"`
-	Assignments items[struct {
-		Partition int32        `json:"partition_id"`
-		Brokers   items[int32] `json:"broker_ids"`
-	}] `json:"replicas_assignments"`
-	Configs items[newConfig] `json:"configs"`
-	DryRun  bool             `json:"validate_only"`
-}
+// topicFields is embedded in a new topic, which may have the fields of a described one.
+type topicFields struct{}
 
-func (newTopic) tolerates(field string) bool {
+func (topicFields) tolerates(field string) bool {
 	return slices.Contains(describing, field) || field == "is_internal" || field == "authorized_operations"
 }
 
@@ -71,7 +62,18 @@ func (partitionCount) tolerates(field string) bool {
 }
 
 func (c *call) createTopic() error {
-	var request newTopic
+	var request struct {
+		topicFields
+		Name        string `json:"topic_name"`
+		Partitions  *int32 `json:"partitions_count"`
+		Replication *int16 `json:"replication_factor"`
+		Assignments items[struct {
+			Partition int32        `json:"partition_id"`
+			Brokers   items[int32] `json:"broker_ids"`
+		}] `json:"replicas_assignments"`
+		Configs items[newConfig] `json:"configs"`
+		DryRun  bool             `json:"validate_only"`
+	}
 	if err := c.decode(&request); err != nil {
 		return err
 	}
