@@ -29,6 +29,9 @@ func (c *call) contextOfID(id int) (string, error) {
 		}
 		own, all = c.state.candidates(id, subject)
 	}
+	if rival := c.state.withTypeName(id); len(own) > 0 && rival != nil {
+		own = append(own, rival)
+	}
 	inDefault := func(v *version) bool { return contextOf(v) == defaultContext }
 	best := own
 	if len(own) == 0 && slices.ContainsFunc(all, inDefault) {
@@ -70,6 +73,18 @@ func (s *state) candidates(id int, subject string) (own, all []*version) {
 		}
 	}
 	return own, all
+}
+
+// withTypeName returns a version with the ID in the default context whose subject belongs to no topic, or nil. With
+// RecordNameStrategy, any topic can have its records.
+func (s *state) withTypeName(id int) (found *version) {
+	s.withID(defaultContext, id, func(v *version) bool {
+		if topicOf(v.Subject) == v.Subject {
+			found = v
+		}
+		return found == nil
+	})
+	return found
 }
 
 // standsFor reports whether a name is the subject, or one that TopicRecordNameStrategy gives to the subject's topic.
