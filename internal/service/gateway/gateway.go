@@ -202,8 +202,11 @@ func (g *Gateway) handle(pattern string, answer func(*call) error) {
 	g.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 		c := r.Context().Value(callKey{}).(*call)
 		c.w, c.r = w, r
-		var err error
-		if c.own, err = g.acquireFor(c.Client, r); err == nil {
+		err := c.checkSafeguards()
+		if err == nil {
+			c.own, err = g.acquireFor(c.Client, r)
+		}
+		if err == nil {
 			defer g.release(c.own)
 			defer func() {
 				if c.release != nil {

@@ -28,6 +28,8 @@ func TestUnknownFieldsAreRefused(t *testing.T) {
 	for request, name := range map[string]string{
 		v1 + "?Key=x a":     "Key",
 		v1 + "?delay=10m a": "delay",
+		"DELETE /v3/clusters/$ID/topics/t?dry_run=true":                           "dry_run",
+		"GET /v1/topics/t/records?until=end&isolation.level=read_committed":       "isolation.level",
 		v2 + ` as avro {"value_schema_id":11,"records":[{"my_field":12}]}`:        "records.my_field",
 		v2 + ` as json {"records":[{"value":1},{"key":"ann","payload":{"n":6}}]}`: "records.payload",
 		v2 + ` as json {"records":[{"headers":[{"name":"k"}]}]}`:                  "records.headers.name",
@@ -123,6 +125,21 @@ func TestJSONConsumerStopsAtInvalidUTF8(t *testing.T) {
 	poll := consume(b, "t", "g", "json", "")
 	wantPolled(b, poll, `"offset":0}]`)
 	wantPolled(b, poll, `"error_code":50002,"message":"the record at offset 1`)
+}
+
+func TestCommitOfAnEmptyListCommitsNothing(t *testing.T) {
+	t.Parallel()
+	b := apptest.StartConsole(t)
+	b.Fill("t", 0)
+	wantFromProxy(b, "POST /v1/topics/t/records?partition=0 1", "200")
+	wantPolled(b, consume(b, "t", "g", "json", `,"enable.auto.commit":false`), `"offset":0`)
+	const offsets = " /consumers/g/instances/i/offsets as v2"
+	const committed = "GET" + offsets + ` {"partitions":[{"topic":"t","partition":0}]}`
+	wantFromProxy(b, "POST"+offsets+` {"offsets":[]}`, "200")
+	wantFromProxy(b, "POST"+offsets+` {"offsets":[{"topic":"t","partition":0}]}`, "missing offset")
+	wantFromProxy(b, committed, `{"offsets":[]}`)
+	wantFromProxy(b, "POST"+offsets, "200")
+	wantFromProxy(b, committed, `"offset":1`)
 }
 
 func TestSchemasInContexts(t *testing.T) {

@@ -64,6 +64,25 @@ func (c *call) checkNoRecordParameters() error {
 	return nil
 }
 
+// checkSafeguards returns an error if a parameter asks for a protection that the request would not get: a dry run of a change,
+// or an isolation level that is spelt in another way.
+func (c *call) checkSafeguards() error {
+	if c.r.URL.RawQuery == "" || c.ignoresUnknown() {
+		return nil
+	}
+	for name, values := range c.r.URL.Query() { // any order
+		plain := strings.NewReplacer("_", "", "-", "", ".", "").Replace(strings.ToLower(name))
+		asksForDryRun := (plain == "dryrun" || plain == "validateonly") && values[0] != "false"
+		switch {
+		case asksForDryRun && c.r.Method != http.MethodGet:
+			return unknown("parameter", name, []string{"validate_only in the body, where the request has that field"})
+		case strings.HasPrefix(plain, "isolation") && name != "isolation":
+			return unknown("parameter", name, []string{"isolation=committed for a stream, or isolation.level for a new consumer"})
+		}
+	}
+	return nil
+}
+
 // checked decodes JSON into a request, and refuses the fields that the request has no place for.
 type checked struct {
 	into    any

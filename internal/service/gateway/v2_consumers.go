@@ -249,7 +249,7 @@ func (c *call) unsubscribe(s *consumer) error {
 type partitionRequest struct {
 	Topic     string  `json:"topic"`
 	Partition int32   `json:"partition"`
-	Offset    int64   `json:"offset"`
+	Offset    *int64  `json:"offset"`
 	Metadata  *string `json:"metadata"`
 }
 
@@ -302,21 +302,35 @@ func (c *call) getAssignments(s *consumer) error {
 	return c.replyV2(object{"partitions": partitions})
 }
 
-func (c *call) commitOffsets(s *consumer) error {
+// decodeOffsets reads a request that contains offsets. The result is nil if it has no list, not if the list is empty.
+func (c *call) decodeOffsets() ([]partitionRequest, error) {
 	var request struct {
-		Offsets items[partitionRequest] `json:"offsets"`
+		Offsets *items[partitionRequest] `json:"offsets"`
 	}
-	if err := c.decode(&request); err != nil {
+	if err := c.decode(&request); err != nil || request.Offsets == nil {
+		return nil, err
+	}
+	for _, o := range *request.Offsets {
+		if o.Offset == nil {
+			return nil, httpapi.Errorf(http.StatusUnprocessableEntity, "missing offset for partition %d of %.300q", o.Partition, o.Topic)
+		}
+	}
+	return append([]partitionRequest{}, *request.Offsets...), nil
+}
+
+func (c *call) commitOffsets(s *consumer) error {
+	named, err := c.decodeOffsets()
+	if err != nil {
 		return err
 	}
 	if s.reader == nil {
 		return errNoPartitions
 	}
 	offsets := s.at.uncommitted()
-	if len(request.Offsets) > 0 {
+	if named != nil {
 		clear(offsets)
-		for _, o := range request.Offsets { // the client names the last record that it has processed
-			offsets[o.name()] = admin.Commit{Offset: o.Offset + 1, Metadata: o.Metadata}
+		for _, o := range named { // the client names the last record that it has processed
+			offsets[o.name()] = admin.Commit{Offset: *o.Offset + 1, Metadata: o.Metadata}
 		}
 	}
 	if err := s.commit(c.r.Context(), offsets); err != nil {
@@ -346,18 +360,16 @@ func (c *call) getCommitted(s *consumer) error {
 }
 
 func (c *call) seek(s *consumer) error {
-	var request struct {
-		Offsets items[partitionRequest] `json:"offsets"`
-	}
-	if err := c.decode(&request); err != nil {
+	named, err := c.decodeOffsets()
+	if err != nil {
 		return err
 	}
 	to := map[admin.TopicPartition]int64{}
-	for _, o := range request.Offsets {
-		if o.Offset < 0 {
-			return httpapi.Errorf(http.StatusUnprocessableEntity, "invalid offset %d: use 0 or more", o.Offset)
+	for _, o := range named {
+		if *o.Offset < 0 {
+			return httpapi.Errorf(http.StatusUnprocessableEntity, "invalid offset %d: use 0 or more", *o.Offset)
 		}
-		to[o.name()] = o.Offset
+		to[o.name()] = *o.Offset
 	}
 	return c.seekTo(s, to)
 }
