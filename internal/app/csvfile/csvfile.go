@@ -171,6 +171,8 @@ var totalLabels = []string{"total", "totals", "grand total", "sum"}
 func (r *Reader) nextData() (row Row, err error) {
 	if r.ahead != nil {
 		row, err, r.ahead = *r.ahead, r.failure, nil
+	} else if len(r.Columns) == 1 {
+		row, err = r.rows.nextFilledOrQuoted()
 	} else {
 		row, err = r.rows.nextFilled()
 	}

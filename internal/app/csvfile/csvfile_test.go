@@ -301,6 +301,8 @@ func TestQuotedCellIsText(t *testing.T) {
 		got := convert("id,s,n,e\n"+c.row, Options{}, s, Notation{Null: c.null})
 		expect(t, c.row, got, `{"id":1,"s":`+c.want+`,"n":null,"e":null}`)
 	}
+	const single = "name\n\"\"\n\n"
+	expect(t, single, convert(single, Options{}, nil, Notation{}), `{"name":""}`)
 	const spaced = "a, b\nx, \" y\"\n"
 	expect(t, spaced, convert(spaced, Options{}, nil, Notation{}), `{"a":"x","b":" y"}`)
 }

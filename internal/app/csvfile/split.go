@@ -59,6 +59,15 @@ func (s *splitter) nextFilled() (Row, error) {
 	}
 }
 
+// nextFilledOrQuoted is for a table with one column, where quotes tell a row with empty text from an empty line.
+func (s *splitter) nextFilledOrQuoted() (Row, error) {
+	for {
+		if row, err := s.next(); err != nil || used(row.Cells) > 0 || row.isQuoted(0) {
+			return row, err
+		}
+	}
+}
+
 func (s *splitter) next() (Row, error) {
 	s.start, s.size = s.line, 0
 	row := Row{Line: s.line}
