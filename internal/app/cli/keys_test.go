@@ -140,3 +140,24 @@ func TestRedriveRemovesConditions(t *testing.T) {
 	sh.must("", "group", "redrive", "workers")
 	contains(t, sh.must("", "consume", "jobs", "--key", "ann", "--last", "-f", `%o %v %h\n`), "1 job h=1\n")
 }
+
+func TestRedriveKeepsTheCopyOfAnErasedKey(t *testing.T) {
+	t.Parallel()
+	sh := newShell(t)
+	b := sh.start()
+	sh.createIndexed("jobs")
+	sh.must("", "config", "set", "--group", "workers", "errors.deadletterqueue.topic.name=dlq.jobs",
+		"errors.deadletterqueue.copy.record.enable=true", "share.auto.offset.reset=earliest")
+	sh.must("", "produce", "jobs", "-k", "ann", "secret")
+	worker, err := kgo.NewClient(kgo.SeedBrokers(b.Addr()), kgo.ShareGroup("workers"), kgo.ConsumeTopics("jobs"),
+		kgo.FetchMaxWait(20*time.Millisecond))
+	if err != nil {
+		t.Fatal(err)
+	}
+	worker.PollFetches(t.Context()).EachRecord(func(r *kgo.Record) { r.Ack(kgo.AckReject) })
+	worker.Close()
+	sh.eventually("secret", "consume", "dlq.jobs", "-e")
+	sh.says("topic erase jobs --key ann --yes")
+	sh.exits(1, "group redrive workers", "--accept erased", "kept 1 dead letter")
+	sh.says("group redrive workers --skip all", "returned 0 records", "skipped 1 dead letter")
+}

@@ -240,6 +240,7 @@ type RecordRules struct {
 	KeyRequired bool  // the topic is compacted
 	Timed       bool  // the topic has timed delivery
 	Indexed     bool  // the topic has a key index
+	Diverts     bool  // the topic makes dead letters of records that fail its validation
 	Unknown     error // why the rules could not be read; nil if they were
 }
 
@@ -258,6 +259,8 @@ func (c *Client) RecordRules(ctx context.Context, topic string) RecordRules {
 			rules.Indexed = isTrue(e.Value)
 		case "timed.delivery.enable":
 			rules.Timed = strings.EqualFold(*e.Value, "true")
+		case "schema.validation.on.error":
+			rules.Diverts = strings.EqualFold(*e.Value, "dead-letter")
 		case "cleanup.policy":
 			rules.KeyRequired = strings.Contains(*e.Value, "compact")
 		}

@@ -49,6 +49,7 @@ type original struct {
 	hasHeaders  bool   // otherwise, they are unknown
 	transaction string // as in browse.Record
 	codec       record.Codec
+	erased      bool // this is a copy, and the record has been removed from the middle of its log
 }
 
 func parseLetter(r *kgo.Record) *letter {
@@ -86,11 +87,12 @@ const (
 	NoHeaders   Risk = "no-headers"  // only a copy without the headers is left
 	Compacted   Risk = "compacted"   // the record would become the latest value of its key
 	Uncommitted Risk = "uncommitted" // the outcome of the record's transaction is unknown
+	Erased      Risk = "erased"      // the record's key may have been erased
 	Repeat      Risk = "repeat"      // an interrupted run may have returned the record
 )
 
 // Risks lists all risks.
-var Risks = []Risk{NoHeaders, Compacted, Uncommitted, Repeat}
+var Risks = []Risk{NoHeaders, Compacted, Uncommitted, Erased, Repeat}
 
 // obstacle is why a letter is not returned.
 type obstacle struct {
@@ -151,10 +153,10 @@ func (r *run) judge(ctx context.Context, l *letter, doubtful bool) (*job, *obsta
 
 // find returns the record that a letter stands for, from its copy or from its topic.
 func (r *run) find(ctx context.Context, t *topic, l *letter) (*original, *obstacle, error) {
-	if l.copy != nil && l.copy.hasHeaders && l.copy.transaction != browse.Open {
+	if l.copy != nil && l.copy.hasHeaders && l.copy.key == nil && l.copy.transaction != browse.Open {
 		return l.copy, nil, nil
 	}
-	stored, err := r.topics.recordAt(ctx, t, l.origin.partition, l.origin.offset)
+	stored, isHole, err := r.topics.recordAt(ctx, t, l.origin.partition, l.origin.offset)
 	switch {
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
 		return nil, keep("you may not read topic %s", t.Name), nil
@@ -167,6 +169,7 @@ func (r *run) find(ctx context.Context, t *topic, l *letter) (*original, *obstac
 	case l.copy != nil && stored != nil && !otherTopic && bytes.Equal(stored.key, l.copy.key) && bytes.Equal(stored.value, l.copy.value):
 		return stored, nil, nil
 	case l.copy != nil:
+		l.copy.erased = isHole && !otherTopic && l.copy.key != nil
 		r.Result.OtherTopic = r.Result.OtherTopic || otherTopic && stored != nil && !r.accepts(NoHeaders) && !l.copy.hasHeaders
 		return l.copy, nil, nil
 	case otherTopic:
@@ -189,6 +192,7 @@ func (r *run) weigh(t *topic, o *original, doubtful bool) *obstacle {
 	}{
 		{Repeat, doubtful, "an interrupted run may have returned it, and the records that would show that are gone or denied"},
 		{Uncommitted, o.transaction == browse.Open, "the transaction of the original record is not known to have committed"},
+		{Erased, o.erased, "the original record was removed, so its key may have been erased"},
 		{NoHeaders, !o.hasHeaders, "the original record is gone, and the copy lacks whatever headers it had"},
 		{Compacted, t.rules.KeyRequired, "its topic is compacted, so it would replace any newer value of its key"},
 	} {

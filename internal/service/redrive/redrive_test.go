@@ -96,6 +96,20 @@ func TestCompactedTopicNeedsConsent(t *testing.T) {
 	q.expect(q.redrive(Options{Accept: []Risk{Compacted}}, "lamps"), "bad20", 0)
 }
 
+func TestDivertedRecordsAreKept(t *testing.T) {
+	q := newQueue(t)
+	q.create("jobs", 1)
+	q.produce(newJobRecord("jobs", 0, "no schema", 0), &kgo.Record{Topic: "jobs"})
+	q.reject(2, "jobs")
+	q.create("jobs.dlq", 1, "errors.deadletterqueue.group.enable=true")
+	q.set(admin.TopicResource("jobs"), "schema.validation.on.error=dead-letter", "confluent.value.schema.validation=true")
+	if got := q.redrive(Options{}, "jobs"); got.err != nil || got.Returned != 1 || got.Kept != 1 || len(got.records) != 1 {
+		t.Fatalf("%+v", got)
+	}
+	q.set(admin.TopicResource("jobs"), "confluent.value.schema.validation=false")
+	q.expect(q.redrive(Options{}, "jobs"), "no schema", 0)
+}
+
 func TestLettersWaitForARecreatedTopic(t *testing.T) {
 	q := newQueue(t)
 	q.create("jobs", 3)

@@ -36,8 +36,10 @@ type round struct {
 }
 
 type batch struct {
-	jobs  []*job
-	bytes int
+	jobs     []*job
+	bytes    int
+	base     int64  // the offset of the first record once it has arrived, or -1 if the broker does not say
+	diverted []*job // the topic has accepted the batch without these
 }
 
 func (r *round) batchFor(j *job) *batch {
@@ -104,8 +106,11 @@ func (r *run) deliver(ctx context.Context, p *position, batches []*batch, resume
 	for i, b := range batches {
 		switch _, isRefusal := errors.AsType[refusal](results[i]); {
 		case results[i] == nil:
-			r.Result.Returned += len(b.jobs)
+			r.Result.Returned += len(b.jobs) - len(b.diverted)
 			p.finishAll(b.letters())
+			for _, j := range b.diverted {
+				r.setAside(p, j.letter, keep("it fails the validation of topic %s, which has made a dead letter of it", j.topic.Name))
+			}
 		case errors.Is(results[i], errTaken) && resumes.batchLike(b) != nil:
 			p.finishAll(resumes.batchLike(b).letters)
 		case isRefusal:
@@ -211,11 +216,27 @@ var errTaken = errors.New("the interrupted run's batch has arrived")
 // send appends a batch. It may be called from any goroutine.
 func (r *run) send(ctx context.Context, b *batch, producer kafka.Producer) error {
 	first := b.jobs[0]
-	err := r.produce(ctx, first, b.encode(producer, first.codec))
+	err := r.produce(ctx, b, b.encode(producer, first.codec))
 	_, isRefusal := errors.AsType[refusal](err)
 	if isRefusal && errors.Is(err, kerr.MessageTooLarge) && len(b.jobs) == 1 && first.codec == record.Uncompressed {
-		err = r.produce(ctx, first, b.encode(producer, record.Gzip)) // a copy does not say how the original was made to fit
+		err = r.produce(ctx, b, b.encode(producer, record.Gzip)) // a copy does not say how the original was made to fit
 	}
+	if err == nil && first.topic.rules.Diverts && b.base >= 0 {
+		err = r.findDiverted(ctx, b)
+	}
+	return err
+}
+
+// findDiverted reads a batch back. A topic that sets invalid records aside leaves their offsets empty, and reports no error.
+func (r *run) findDiverted(ctx context.Context, b *batch) error {
+	first, left := b.jobs[0], slices.Clone(b.jobs)
+	source := browse.NewSource(r.Client, first.topic.Topic, r.Timeout)
+	source.Gap = func(e follow.Event) error { return e }
+	err := source.Scan(ctx, first.partition, b.base, b.base+int64(len(b.jobs)), func(record *browse.Record) error {
+		left[record.Offset-b.base] = nil
+		return nil
+	})
+	b.diverted = slices.DeleteFunc(left, func(j *job) bool { return j == nil })
 	return err
 }
 
@@ -229,8 +250,9 @@ func (b *batch) encode(producer kafka.Producer, codec record.Codec) record.Batch
 	return builder.Build()
 }
 
-// produce sends a batch to a job's partition until it has an answer. kgo's producer would choose the id and the batches itself.
-func (r *run) produce(ctx context.Context, to *job, encoded record.Batch) error {
+// produce sends a batch until it has an answer. kgo's producer would choose the id and the batches itself.
+func (r *run) produce(ctx context.Context, b *batch, encoded record.Batch) error {
+	to := b.jobs[0]
 	topic, attempts, inDoubt := to.topic.Topic, 0, false
 	return retry(ctx, r.Timeout, func(ctx context.Context) error {
 		if attempts++; attempts > 1 {
@@ -253,6 +275,9 @@ func (r *run) produce(ctx context.Context, to *job, encoded record.Batch) error 
 		response, err := request.RequestWith(ctx, r.Client.Broker(int(topic.Partitions[i].Leader)))
 		if err == nil {
 			err = outcomeOf(response, inDoubt)
+		}
+		if err == nil {
+			b.base = response.Topics[0].Partitions[0].BaseOffset
 		}
 		inDoubt = true // a refusal says nothing about the attempts before it
 		return err

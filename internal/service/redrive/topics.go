@@ -12,6 +12,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/browse"
+	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
@@ -83,16 +84,21 @@ const (
 	maxCachedBytes            = 32 << 20
 )
 
-// recordAt returns the record at an offset, or nil if there is none.
-func (all *topics) recordAt(ctx context.Context, t *topic, partition int32, offset int64) (*original, error) {
+// recordAt returns the record at an offset, or nil if there is none. isHole means that the log has the offset, but no record there.
+func (all *topics) recordAt(ctx context.Context, t *topic, partition int32, offset int64) (_ *original, isHole bool, _ error) {
 	want := origin{topic: t.Name, partition: partition, offset: offset}
 	if o := all.records[want]; o != nil || int(partition) >= len(t.Partitions) {
-		return o, nil
+		return o, false, nil
 	}
 	if all.records == nil || all.bytes > maxCachedBytes {
 		all.records, all.bytes = map[origin]*original{}, 0
 	}
 	before := all.bytes
+	inLog := true
+	t.source.Gap = func(follow.Event) error {
+		inLog = false
+		return nil
+	}
 	start := t.source.Read
 	t.source.Fetched = func() error { // later batches may be slow to get, or unreadable
 		if t.source.Read > start {
@@ -102,7 +108,8 @@ func (all *topics) recordAt(ctx context.Context, t *topic, partition int32, offs
 	}
 	err := t.source.Scan(ctx, partition, offset, offset+readAhead, func(r *browse.Record) error {
 		headers := r.Headers()
-		o := &original{r.Key, r.Value, headers, len(headers) == r.HeaderCount(), r.Transaction, r.Codec}
+		o := &original{key: r.Key, value: r.Value, headers: headers, hasHeaders: len(headers) == r.HeaderCount(),
+			transaction: r.Transaction, codec: r.Codec}
 		all.records[origin{topic: t.Name, partition: partition, offset: r.Offset}] = o.clone()
 		if all.bytes += o.size(); all.bytes-before > readAheadBytes {
 			return browse.ErrStop
@@ -110,7 +117,15 @@ func (all *topics) recordAt(ctx context.Context, t *topic, partition int32, offs
 		return nil
 	})
 	if o := all.records[want]; o != nil {
-		return o, nil
+		return o, false, nil
 	}
-	return nil, err
+	if err != nil || !inLog {
+		return nil, false, err
+	}
+	ends, err := all.brokers.EndOffsets(ctx, t.Name)
+	if err != nil {
+		return nil, false, err
+	}
+	end, err := ends.Of(t.Name, partition)
+	return nil, offset < end, err
 }

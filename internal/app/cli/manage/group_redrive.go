@@ -33,6 +33,7 @@ again, until you give them up with --skip. With --accept, it returns letters in 
   no-headers   the record is gone, and its copy has no headers
   compacted    the record would replace a newer value of its key
   uncommitted  the record's transaction is not known to have committed
+  erased       the record's key may have been erased
   repeat       an interrupted run may have returned the record
 
 JSON fields: group, topic (of the dead letters), returned, skipped, kept.`,
