@@ -352,7 +352,9 @@ func lostMasks(s scene) {
 			s.Errorf("got the error %v", err)
 		}
 	}
-	expectStop(s.resume(nil, connect.Config{option: "t.v"}))
+	unmatched := s.resume(nil, connect.Config{option: "t.v"})
+	expectStop(unmatched)
+	unmatched.Source.Close() // as the worker does; its snapshot would block the changes below
 	c := s.resume(nil, connect.Config{option: `.*\.v`})
 	s.drain(c)
 	s.run("ALTER TABLE t RENAME COLUMN v TO w")
