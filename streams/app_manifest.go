@@ -38,15 +38,30 @@ func (p *deployer) manifestFor(d *topicLayout) manifest.Manifest {
 	}
 	for name, f := range m.Stores {
 		if !f.DiskOnly {
-			m.Stores[name] = locate(f, name+"-changelog")
+			f = locate(f, name+"-changelog")
+		}
+		f.Inputs = d.inputsOf(p.topology.originsOf(p.topology.writersOf(name)...))
+		m.Stores[name] = f
+	}
+	for _, n := range p.topology.nodes {
+		if n.writer != nil {
+			f := locate(m.Repartitions[n.topics[0]], n.topics[0])
+			f.Inputs = d.inputsOf(p.topology.originsOf(n))
+			m.Repartitions[n.topics[0]] = f
 		}
 	}
-	for name, f := range m.Repartitions {
-		m.Repartitions[name] = locate(f, name)
-	}
-	m.Inputs = map[string]manifest.Input{}
-	for _, topic := range d.sources {
-		m.Inputs[topic] = manifest.Input{ID: shortID(d.ids[topic]), Partitions: d.partitions[topic]}
+	m.Inputs, m.Globals = map[string]manifest.Input{}, map[string]manifest.Input{}
+	for _, n := range p.topology.nodes {
+		if n.kind != sourceNode {
+			continue
+		}
+		inputs := m.Inputs
+		if n.global {
+			inputs = m.Globals
+		}
+		for _, topic := range d.topicsOf(n, *p.config) {
+			inputs[topic] = manifest.Input{ID: shortID(d.ids[topic]), Partitions: d.partitions[topic], Use: p.topology.useOf(n)}
+		}
 	}
 	return m
 }

@@ -66,7 +66,7 @@ func joinGlobal[K, V, GK, GV, R any](s *Stream[K, V], g *GlobalTable[GK, GV], ke
 			}
 		}
 	})
-	n.wantsNullKeys = left
+	n.wantsNullKeys, n.globalStore = left, rows.stores[0]
 	return &Stream[K, R]{b: s.b, node: n, keys: s.keys, rekeyed: s.rekeyed}
 }
 

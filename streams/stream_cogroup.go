@@ -72,6 +72,7 @@ func cogroup[K, KR, A any](c *CogroupedStream[K, A], keys serde.Serde[K], store,
 	for i, p := range c.parts {
 		name := c.b.nodeNameWithSuffix(given, "-cogroup-agg-"+strconv.Itoa(i), cogroupAggregate)
 		nodes = append(nodes, add(p, name, parents[i]))
+		nodes[i].sharesStores = true
 	}
 	c.b.requireCopartitioning(parents...)
 	name := c.b.nodeNameWithSuffix(given, "-cogroup-merge", cogroupMerge)

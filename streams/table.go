@@ -172,7 +172,7 @@ func (s *sourceTable[K, V]) start(parent *node) func(t *streamTask, at *nodeInst
 
 func (s *sourceTable[K, V]) addTo(b *Builder, name string, parent *node) {
 	s.b = b
-	s.node = &node{name: name, kind: processorNode, parents: []*node{parent}, global: s.global}
+	s.node = &node{name: name, kind: processorNode, parents: []*node{parent}, global: s.global, makesTable: true}
 	s.node.start = s.start(parent)
 	b.add(s.node)
 	if s.handle.name != "" || s.global {

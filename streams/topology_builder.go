@@ -102,6 +102,11 @@ type node struct {
 	fillsTable, looksUp bool // on the table's or the stream's side of a stream-table join
 	joinsRepartitioned  bool // the join also reads a repartition topic
 
+	// See topology_lineage.go.
+	makesTable   bool   // its records become the rows of a table
+	sharesStores bool   // it writes to its stores together with other such nodes
+	globalStore  string // the global table that it looks up rows in
+
 	// See task_calls.go.
 	concurrent   bool
 	followsCalls bool // the node is concurrent, or downstream of such a node

@@ -15,7 +15,8 @@ const (
 	TopicSuffix = "-" + TopicName
 	// Key is the key of the record.
 	Key = "manifest"
-	// Version is the only version of the format.
+	// Version is the only version of the format. Fields are only added. An earlier release drops those that it does not
+	// know when it writes the manifest, so a missing field means "unknown".
 	Version = 1
 )
 
@@ -24,7 +25,8 @@ type Manifest struct {
 	Version      int              `json:"version"`
 	Stores       map[string]State `json:"stores"`
 	Repartitions map[string]State `json:"repartitions"`
-	Inputs       map[string]Input `json:"inputs,omitempty"`
+	Inputs       map[string]Input `json:"inputs,omitempty"`  // the topics that the group reads, with the repartition topics
+	Globals      map[string]Input `json:"globals,omitempty"` // the topics of global tables, which have no offsets
 }
 
 // State describes the records of a store or a repartition topic.
@@ -41,6 +43,10 @@ type State struct {
 	Topic   string `json:"topic,omitempty"`    // empty for a store without its own changelog
 	TopicID int64  `json:"topic_id,omitempty"` // see follow.ID.Short
 	Adopted bool   `json:"adopted,omitempty"`  // the topic is older than the first manifest
+
+	// Inputs are the topics that the records are computed from, also through repartition topics and lookups in other
+	// stores. They are keys of the manifest's Inputs or Globals, sorted, and never repartition topics.
+	Inputs []string `json:"inputs,omitempty"`
 }
 
 // Format is the stored form of a serde.Format, which converts to it.
@@ -54,7 +60,19 @@ type Format struct {
 type Input struct {
 	ID         int64 `json:"topic_id"`
 	Partitions int32 `json:"partitions"`
+	Use        Use   `json:"use,omitempty"`
 }
+
+// Use is what an application reads an input for. It is empty if the manifest is from a release that did not say.
+type Use string
+
+// The uses of an input.
+const (
+	Stream      Use = "stream"
+	Table       Use = "table" // its records become the rows of a table, which is whole only if it is read from its start
+	Global      Use = "global"
+	Repartition Use = "repartition"
+)
 
 // Encode returns the manifest as JSON. Equal manifests have equal bytes.
 func (m Manifest) Encode() []byte {

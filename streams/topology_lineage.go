@@ -1,0 +1,80 @@
+package streams
+
+import (
+	"slices"
+
+	"github.com/gregorhq/gregor/internal/service/manifest"
+)
+
+// This file finds what a store is computed from, and what an input is read for.
+
+// writersOf returns the nodes that write to a store. The first node that has a store is the one that it was made for.
+// Later nodes only look up rows, unless they are processors or parts of a cogroup like the first.
+func (t *Topology) writersOf(store string) (writers []*node) {
+	for _, n := range t.nodes {
+		if slices.Contains(n.stores, store) && (len(writers) == 0 || writers[0].sharesStores && n.sharesStores) {
+			writers = append(writers, n)
+		}
+	}
+	return writers
+}
+
+// originsOf returns the sources of external topics that the results of the nodes depend on, also through repartition
+// topics and stores.
+func (t *Topology) originsOf(nodes ...*node) []*node {
+	return t.sourcesAbove(nodes, func(n *node) (writers []*node) {
+		for _, store := range append(slices.Clip(n.stores), n.globalStore) {
+			writers = append(writers, t.writersOf(store)...)
+		}
+		return writers
+	})
+}
+
+// sourcesAbove follows parents, repartition topics and the given edges to the sources of external topics.
+func (t *Topology) sourcesAbove(nodes []*node, edges func(*node) []*node) (sources []*node) {
+	seen := map[*node]bool{nil: true}
+	for left := slices.Clone(nodes); len(left) > 0; left = left[1:] {
+		n := left[0]
+		if seen[n] {
+			continue
+		}
+		seen[n] = true
+		if n.kind == sourceNode && !n.internal {
+			sources = append(sources, n)
+		}
+		left = append(append(append(left, n.parents...), n.writer), edges(n)...)
+	}
+	return sources
+}
+
+// useOf returns what a source is read for.
+func (t *Topology) useOf(source *node) manifest.Use {
+	switch {
+	case source.global:
+		return manifest.Global
+	case source.internal:
+		return manifest.Repartition
+	case t.becomesTable(source):
+		return manifest.Table
+	}
+	return manifest.Stream
+}
+
+// becomesTable reports whether the records of a node reach TableFrom or ToTable without passing a node with state.
+func (t *Topology) becomesTable(n *node) bool {
+	if n.makesTable || len(n.stores) > 0 {
+		return n.makesTable
+	}
+	return slices.ContainsFunc(t.nodes, func(next *node) bool {
+		return (next.writer == n || slices.Contains(n.children, next)) && t.becomesTable(next)
+	})
+}
+
+// inputsOf returns the sorted topics of sources that read external topics.
+func (d *topicLayout) inputsOf(sources []*node) (topics []string) {
+	for _, n := range sources {
+		topics = append(append(topics, n.topics...), d.matched[n]...)
+	}
+	slices.Sort(topics)
+	return topics
+}
