@@ -42,7 +42,8 @@ type App struct {
 	restorer  *restorer
 	locator   *locator
 	stateDirs *stateDirs
-	outputs   *outputTopics // nil before Run
+	keeper    *positionKeeper // changes only between sessions
+	outputs   *outputTopics   // nil before Run
 
 	logger      *slog.Logger
 	warnings    warnings
@@ -278,6 +279,7 @@ func (a *App) process(ctx context.Context) error {
 	} else if err == nil && !errors.Is(a.failure, ctx.Err()) {
 		err = a.failure
 	}
+	a.keeper.finish(a.producer)
 	a.standbys.close()
 	if e := a.closeTasks(a.allTasks()); err == nil {
 		err = e

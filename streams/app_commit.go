@@ -28,6 +28,7 @@ func (a *App) commit(ctx context.Context) error {
 	if err := a.flush(ctx, tasks); err != nil {
 		return a.abortOn(err)
 	}
+	a.keeper.afterWrites(a.layout.Load(), tasks)
 	offsets := a.offsetsToCommit(tasks)
 	dirty := slices.ContainsFunc(tasks, func(t *runningTask) bool { return t.out.dirty })
 	if len(offsets.Topics) == 0 && !dirty {
@@ -77,6 +78,7 @@ func (a *App) flush(ctx context.Context, tasks []*runningTask) error {
 		}
 	}
 	a.counts.busy += time.Since(start)
+	a.keeper.beforeWrites(a.layout.Load(), tasks)
 	if err := a.awaitWrites(ctx, tasks); err != nil {
 		return err
 	}

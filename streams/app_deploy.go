@@ -8,12 +8,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/manifest"
-	"github.com/gregorhq/gregor/streams/internal/layout"
 )
 
 // An application's state has three parts that must belong together: the internal topics, the committed offsets, and the
@@ -28,6 +28,8 @@ type deployer struct {
 	logger     *slog.Logger
 	warnings   *warnings
 	reportGaps func(...follow.Event) error
+
+	blockedSince time.Time // see commitMoves
 }
 
 // deployment is what a session starts from.
@@ -35,6 +37,7 @@ type deployment struct {
 	layout   *topicLayout
 	identity stateIdentity
 	inputs   map[string]manifest.Input // see deploy.originalInputs
+	keeper   *positionKeeper
 }
 
 // deploy is one check.
@@ -45,16 +48,30 @@ type deploy struct {
 	layout   *topicLayout
 	commits  kadm.OffsetResponses
 	before   manifest.Manifest
+	now      manifest.Manifest // what the checks have found out about the state; it has no topic ids yet
+	kept     *keptPositions    // nil until a check needs them
+
+	changes []StateChange // that affect existing records
+	notes   []func()      // log the warnings
+	moves   kadm.Offsets  // to commit before the start
 }
 
 // prepare checks the state, creates the missing internal topics, and stores the manifest. last is the layout of the
 // previous session, or nil.
 func (p *deployer) prepare(ctx context.Context, last *topicLayout) (*deployment, error) {
+	d := &deploy{deployer: p, last: last}
+	var err error
+	// The offsets come first. Another instance that is starting creates its topics and its manifest before it commits.
+	if len(p.topology.stores) > 0 {
+		if d.commits, err = p.brokers.allCommits(ctx); err != nil {
+			return nil, err
+		}
+	}
 	cluster, err := p.brokers.admin.Metadata(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("streams: list topics: %w", err)
 	}
-	d := &deploy{deployer: p, last: last, existing: cluster.Topics}
+	d.existing = cluster.Topics
 	if d.layout, err = planTopics(p.topology, *p.config, d.existing); err != nil {
 		return nil, err
 	}
@@ -67,7 +84,7 @@ func (p *deployer) prepare(ctx context.Context, last *topicLayout) (*deployment,
 	if err := d.layout.complete(ctx, p.brokers.admin, d.existing, p.topology, *p.config); err != nil {
 		return nil, err
 	}
-	m := p.manifestFor(d.layout)
+	m := p.locate(d.now, d.layout)
 	identity := stateIdentity{cluster: cluster.Cluster, adopted: map[string]bool{}}
 	for name, f := range m.Stores {
 		old := d.before.Stores[name]
@@ -78,14 +95,19 @@ func (p *deployer) prepare(ctx context.Context, last *topicLayout) (*deployment,
 		}
 	}
 	hasState := len(m.Stores)+len(m.Repartitions) > 0
-	startsAtEnd := slices.Contains(slices.Collect(maps.Values(d.layout.fromEnd)), true) // see firstOffset
-	if hasState || startsAtEnd || d.before.Version > 0 {
+	if hasState || d.layout.startsAtEnd() || d.before.Version > 0 {
 		identity.manifest, err = p.writeManifest(ctx, d.existing, d.before, m)
 		if err := p.manifestError(err); err != nil {
 			return nil, err
 		}
 	}
-	return &deployment{d.layout, identity, d.originalInputs(m.Inputs)}, nil
+	keeper, err := d.newPositionKeeper(ctx, identity.manifest.Short())
+	return &deployment{d.layout, identity, d.originalInputs(m.Inputs), keeper}, err
+}
+
+// startsAtEnd reports whether an input skips the records that are older than the application; see firstOffset.
+func (d *topicLayout) startsAtEnd() bool {
+	return slices.Contains(slices.Collect(maps.Values(d.fromEnd)), true)
 }
 
 // originalInputs returns the inputs without the topics and partitions that have appeared while the app was stopped.
@@ -106,99 +128,97 @@ func (d *deploy) originalInputs(current map[string]manifest.Input) map[string]ma
 
 func (d *deploy) check(ctx context.Context) (err error) {
 	if d.existing.Has(d.config.manifestTopic()) {
-		// The offsets come first. Another instance that is starting writes the manifest before it commits.
-		if d.commits, err = d.brokers.allCommits(ctx); err != nil {
-			return err
+		if len(d.topology.stores) == 0 {
+			if d.commits, err = d.brokers.allCommits(ctx); err != nil {
+				return err
+			}
 		}
 		d.before, err = d.readManifest(ctx)
 		if err := d.manifestError(err); err != nil {
 			return err
 		}
 	}
-	changes, err := d.harmfulChanges(ctx)
-	if err != nil {
-		return fmt.Errorf("streams: check the state: %w", err)
+	d.now = d.manifestFor(d.layout)
+	for _, check := range []func(context.Context) error{d.recoverOffsets, d.checkFormats, d.checkChangelogs, d.checkSources, d.checkSchemas} {
+		if err := check(ctx); err != nil {
+			return fmt.Errorf("streams: check the state: %w", err)
+		}
 	}
-	if err := refuse(d.config.ApplicationID, changes, d.config.AllowStateChanges); err != nil {
+	if err := d.refusal(); err != nil {
 		return layoutError{err}
-	}
-	for _, c := range changes {
-		d.logger.Warn("Config.AllowStateChanges allows a change", "name", c.Name, "difference", c.Difference)
 	}
 	if err := d.reportGaps(d.recreatedInputs()...); err != nil {
 		return layoutError{err}
 	}
+	if err := d.commitMoves(ctx); err != nil {
+		return err
+	}
+	for _, c := range d.changes {
+		d.logger.Warn("Config.AllowStateChanges allows a change", "name", c.Name, "difference", c.Difference)
+	}
+	for _, log := range d.notes {
+		log()
+	}
 	return nil
 }
 
-// harmfulChanges returns the changes that affect existing records.
-func (d *deploy) harmfulChanges(ctx context.Context) (harmful []StateChange, err error) {
-	now := d.manifestFor(d.layout)
-	for _, c := range changesBetween(d.before, now) {
-		holds, err := d.holdsRecords(ctx, c.before.Topic)
-		if err != nil {
-			return nil, err
-		}
-		if holds || c.before.DiskOnly {
-			harmful = append(harmful, c)
-		}
+// warn logs a warning if the start goes ahead.
+func (d *deploy) warn(message string, args ...any) {
+	d.notes = append(d.notes, func() { d.logger.Warn(message, args...) })
+}
+
+func (d *deploy) refusal() error {
+	return refuse(d.config.ApplicationID, d.changes, d.config.AllowStateChanges)
+}
+
+func (d *deploy) hasChange(name string) bool {
+	return slices.ContainsFunc(d.changes, func(c StateChange) bool { return c.Name == name })
+}
+
+// refuseIfHeld adds a change, unless there are no records that it could affect.
+func (d *deploy) refuseIfHeld(ctx context.Context, c StateChange) error {
+	holds, err := d.holdsState(ctx, c.before)
+	if holds && err == nil {
+		d.changes = append(d.changes, c)
 	}
-	for _, name := range slices.Sorted(maps.Keys(now.Stores)) {
-		old, known := d.before.Stores[name]
-		if !known && d.before.Version > 0 && d.hasProcessed() && len(harmful) == 0 {
-			d.logger.Warn("a store is new, and lacks the input that has already been processed", "store", name)
+	return err
+}
+
+func (d *deploy) holdsState(ctx context.Context, f stateFormat) (bool, error) {
+	if f.DiskOnly {
+		return true, nil
+	}
+	return d.holdsRecords(ctx, f.Topic)
+}
+
+// checkChangelogs finds the stores whose changelog is gone, although their input will not be read again.
+func (d *deploy) checkChangelogs(ctx context.Context) (err error) {
+	for _, name := range slices.Sorted(maps.Keys(d.now.Stores)) {
+		old := d.before.Stores[name]
+		lost := old.Topic != "" && !d.isIntact(old)
+		if lost && !d.hasProcessed() {
+			if lost, err = d.skipsInput(ctx); err != nil {
+				return err
+			}
 		}
-		if old.Topic == "" {
+		if !lost {
 			continue
 		}
-		c, err := d.missingPart(ctx, old)
+		holds, err := d.holdsRecords(ctx, old.Topic) // a copy on another cluster has another id, but all records
 		if err != nil {
-			return nil, err
+			return err
 		}
-		if c != nil {
-			c.Name = name
-			harmful = append(harmful, *c)
+		if !holds {
+			d.changes = append(d.changes, StateChange{Name: name, Remedy: "restore the topic from a backup",
+				Difference: "the changelog " + old.Topic + " was deleted, so the store would start empty"})
 		}
 	}
-	return harmful, nil
+	return nil
 }
 
-// missingPart returns a change if the changelog of a store or the offsets are gone, but not both.
-func (d *deploy) missingPart(ctx context.Context, store stateFormat) (*StateChange, error) {
-	lostChangelog := isReplaced(d.existing, store.Topic, store.TopicID)
-	if lostChangelog && !d.hasProcessed() {
-		var err error
-		if lostChangelog, err = d.skipsInput(ctx); err != nil {
-			return nil, err
-		}
-	}
-	lostOffsets := len(d.commits) == 0 && d.rereadsInput()
-	if !lostChangelog && !lostOffsets {
-		return nil, nil
-	}
-	holds, err := d.holdsRecords(ctx, store.Topic) // a copy on another cluster has another id, but all records
-	if err == nil && lostOffsets && holds {
-		d.commits, err = d.brokers.allCommits(ctx) // another instance may just have started
-	}
-	switch {
-	case err != nil:
-		return nil, err
-	case lostChangelog && !holds:
-		return &StateChange{Difference: "the changelog " + store.Topic + " was deleted, so the store would start empty",
-			Remedy: "restore the topic from a backup"}, nil
-	case lostOffsets && holds && len(d.commits) == 0:
-		return &StateChange{Difference: "the group's offsets were deleted or have expired, so the store would get input twice or miss some",
-			Remedy: `set the offsets with "gregor group reset"`}, nil
-	}
-	return nil, nil
-}
-
-// hasProcessed reports whether an offset was committed after a record. A reset of the offsets removes their metadata.
+// hasProcessed reports whether an offset was committed after a record.
 func (d *deploy) hasProcessed() (processed bool) {
-	d.commits.Each(func(o kadm.OffsetResponse) {
-		metadata, ok := layout.ParseOffsetMetadata(o.Metadata)
-		processed = processed || ok && o.At > 0 && metadata.Time >= 0
-	})
+	d.commits.Each(func(o kadm.OffsetResponse) { processed = processed || followsRecord(o.Offset) })
 	return processed
 }
 

@@ -96,6 +96,7 @@ func TestHalfOfTheStateIsRefused(t *testing.T) {
 	config := streams.Config{StateDir: t.TempDir(), MetadataMaxAge: ms(200)}
 	c.runToEnd(config, countOnDisk)
 	c.check(c.admin.DeleteGroup(t.Context(), "app"))
+	c.check(c.admin.DeleteTopic(t.Context(), "app-gregor-positions-changelog"))
 	c.run(config, countOnDisk).wantFailure("offsets were deleted")
 
 	c.check(c.admin.DeleteTopic(t.Context(), "app-n-changelog"))

@@ -30,7 +30,11 @@ func isReplaced(existing kadm.TopicDetails, topic string, id int64) bool {
 
 // manifestFor returns the topology's manifest, with its topics on the cluster.
 func (p *deployer) manifestFor(d *topicLayout) manifest.Manifest {
-	m := p.topology.manifest()
+	return p.locate(p.topology.manifest(), d)
+}
+
+// locate adds the topics on the cluster to a manifest of the topology.
+func (p *deployer) locate(m manifest.Manifest, d *topicLayout) manifest.Manifest {
 	locate := func(f stateFormat, name string) stateFormat {
 		f.Topic = p.config.topic(name, true)
 		f.TopicID, f.Partitions = shortID(d.ids[f.Topic]), int(max(d.partitions[f.Topic], d.changelogs[f.Topic]))
@@ -68,42 +72,52 @@ func (p *deployer) manifestFor(d *topicLayout) manifest.Manifest {
 
 // readManifest returns the application's manifest, or the zero value if it has none.
 func (p *deployer) readManifest(ctx context.Context) (manifest.Manifest, error) {
-	ctx, cancel := context.WithTimeout(ctx, manifestTimeout)
-	defer cancel()
-	topic := p.config.manifestTopic()
-	s, err := p.brokers.describe(ctx, follow.Cursor{Topic: topic, Next: map[int32]int64{0: 0}, Fixed: true})
-	log := s.Logs[0]
-	if err != nil || log.Start == log.End {
-		return manifest.Manifest{}, err
-	}
-	client, err := p.brokers.newRestoreClient(follow.Offsets{topic: {0: kgo.NewOffset().At(log.Start)}})
-	if err != nil {
-		return manifest.Manifest{}, err
-	}
-	defer client.Close()
-	left := unread{}
-	left.add(partition{topic, 0}, log.Start, log.End)
 	var last []byte
-	for len(left) > 0 {
-		fetches := p.brokers.pollUnread(ctx, client, left)
-		if err := errors.Join(ctx.Err(), firstFatalError(fetches)); err != nil {
-			return manifest.Manifest{}, err
+	err := p.brokers.readPartition(ctx, partition{p.config.manifestTopic(), 0}, 0, func(r *kgo.Record) bool {
+		if string(r.Key) == manifest.Key {
+			last = r.Value
 		}
-		for r := range fetches.RecordsAll() {
-			if !r.Attrs.IsControl() && string(r.Key) == manifest.Key { // a mirror may have copied the topic in transactions
-				last = r.Value
-			}
-			left.advance(r)
-		}
-	}
-	if last == nil {
-		return manifest.Manifest{}, nil
+		return true
+	})
+	if err != nil || last == nil {
+		return manifest.Manifest{}, err
 	}
 	m, err := parseManifest(last)
 	if err != nil {
 		return m, layoutError{fmt.Errorf("%w; to start without a check of the state, delete the topic", err)}
 	}
 	return m, nil
+}
+
+// readPartition passes the records from an offset to the end to visit, until that returns false.
+func (b *brokers) readPartition(ctx context.Context, p partition, from int64, visit func(*kgo.Record) bool, options ...kgo.Opt) error {
+	ctx, cancel := context.WithTimeout(ctx, manifestTimeout)
+	defer cancel()
+	s, err := b.describe(ctx, follow.Cursor{Topic: p.topic, Next: map[int32]int64{p.number: 0}, Fixed: true})
+	log := s.Logs[p.number]
+	if from = max(from, log.Start); err != nil || from >= log.End {
+		return err
+	}
+	client, err := b.newRestoreClient(follow.Offsets{p.topic: {p.number: kgo.NewOffset().At(from)}}, options...)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	left := unread{}
+	left.add(p, from, log.End)
+	for len(left) > 0 {
+		fetches := b.pollUnread(ctx, client, left)
+		if err := errors.Join(ctx.Err(), firstFatalError(fetches)); err != nil {
+			return err
+		}
+		for r := range fetches.RecordsAll() {
+			if !r.Attrs.IsControl() && !visit(r) {
+				return nil
+			}
+			left.advance(r)
+		}
+	}
+	return nil
 }
 
 // writeManifest replaces the manifest "before". It returns the id of the topic.
@@ -151,13 +165,16 @@ func (p *deployer) recordInputs(ctx context.Context, existing kadm.TopicDetails,
 // manifestError returns nil if the cluster denies the application its manifest. Such an application ran before there were
 // manifests, so it keeps running, with a warning.
 func (p *deployer) manifestError(err error) error {
-	denied := errors.Is(err, kerr.TopicAuthorizationFailed) || errors.Is(err, kerr.ClusterAuthorizationFailed) ||
-		errors.Is(err, kerr.PolicyViolation)
-	if denied {
+	if isDenied(err) {
 		p.warnings.log("changes to the state are not checked: the application needs Create, Read and Write on a topic",
 			"topic", p.config.manifestTopic(), "error", err)
 	} else if err != nil {
 		return fmt.Errorf("streams: topic %s: %w", p.config.manifestTopic(), err)
 	}
 	return nil
+}
+
+func isDenied(err error) bool {
+	return errors.Is(err, kerr.TopicAuthorizationFailed) || errors.Is(err, kerr.ClusterAuthorizationFailed) ||
+		errors.Is(err, kerr.PolicyViolation)
 }

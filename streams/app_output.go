@@ -27,6 +27,10 @@ type taskOutput struct {
 	logged    map[string]*changelogPosition // for each on-disk store
 	rejecting rejectingTopics
 
+	// See app_positions.go.
+	ends          changelogEnds
+	positionsKept bool
+
 	// Without transactions, changelog records are held until the brokers have the results. A changelog that is ahead
 	// would lose results: after a restart, a window or a buffered record is gone, although it was never emitted.
 	holds     bool
@@ -59,6 +63,7 @@ func (e *writeError) Unwrap() error { return transactionError{e.err} }
 const maxHeldBytes = 16 << 20
 
 func (p *taskOutput) Log(m engine.Message) {
+	p.ends.noteLogged(m.Topic)
 	if !p.holds {
 		p.produce(&m, p.onLogged)
 		return
@@ -98,7 +103,10 @@ func (p *taskOutput) start(client *kgo.Client) {
 	p.onLogged = func(r *kgo.Record, err error) {
 		if err != nil {
 			p.err.CompareAndSwap(nil, &writeError{topic: r.Topic, changelog: true, err: err})
-		} else if at := p.logged[r.Topic]; at != nil {
+			return
+		}
+		p.ends.noteWritten(r)
+		if at := p.logged[r.Topic]; at != nil {
 			at.last.Store(r)
 			at.next.Store(r.Offset + 1) // callbacks for a partition run in record order
 		}

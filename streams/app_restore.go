@@ -126,6 +126,7 @@ func (r *restorer) changelogsToRestore(ctx context.Context, t *runningTask) (fro
 	if err != nil {
 		return nil, nil, err
 	}
+	t.out.ends = newChangelogEnds(ends)
 	from, left = map[string]map[int32]kgo.Offset{}, unread{}
 	for topic, at := range positions {
 		if at < ends[topic] {

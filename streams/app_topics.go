@@ -44,7 +44,7 @@ func (a *App) prepare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	a.restorer.identity = d.identity
+	a.restorer.identity, a.keeper = d.identity, d.keeper
 	a.locator.setOriginalInputs(d.inputs)
 	a.layout.Store(d.layout)
 	return nil

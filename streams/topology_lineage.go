@@ -1,6 +1,7 @@
 package streams
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/gregorhq/gregor/internal/service/manifest"
@@ -77,4 +78,51 @@ func (d *topicLayout) inputsOf(sources []*node) (topics []string) {
 	}
 	slices.Sort(topics)
 	return topics
+}
+
+// sourcesReaching returns the sources whose records reach a store, with those of the repartition topics on the way.
+func (t *Topology) sourcesReaching(store string) (sources []*node) {
+	sources = sourcesOf(t.writersOf(store)...)
+	for i := 0; i < len(sources); i++ {
+		if sources[i].writer == nil {
+			continue
+		}
+		for _, n := range sourcesOf(sources[i].writer) {
+			if !slices.Contains(sources, n) {
+				sources = append(sources, n)
+			}
+		}
+	}
+	return sources
+}
+
+// storesByInput returns, for each topic that the group reads, the sorted stores that its records reach.
+func (t *Topology) storesByInput(d *topicLayout, c Config) map[string][]string {
+	stores := map[string][]string{}
+	for _, name := range slices.Sorted(maps.Keys(t.stores)) {
+		for _, n := range t.sourcesReaching(name) {
+			for _, topic := range d.topicsOf(n, c) {
+				stores[topic] = append(stores[topic], name)
+			}
+		}
+	}
+	return stores
+}
+
+// isTable reports whether the rows of a store are the records of its inputs, with no other state in between.
+func (t *Topology) isTable(store string) bool {
+	writers := t.writersOf(store)
+	passesState := func(source *node) bool { return !t.becomesTable(source) }
+	return len(writers) > 0 && writers[0].makesTable && !slices.ContainsFunc(t.sourcesReaching(store), passesState)
+}
+
+// isOnlyLookedUp reports whether the records of a table's topic do nothing but fill its store.
+func (t *Topology) isOnlyLookedUp(store string) bool {
+	table := t.writersOf(store)[0]
+	source := table.parents[0]
+	return len(table.children) == 0 && source.kind == sourceNode && !source.internal && len(source.children) == 1
+}
+
+func (t *Topology) matchesPattern(topic string) bool {
+	return slices.ContainsFunc(t.nodes, func(n *node) bool { return n.pattern != nil && n.pattern.MatchString(topic) })
 }

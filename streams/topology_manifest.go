@@ -17,8 +17,18 @@ import (
 type stateFormat = manifest.State
 
 func formatOf[K, V any](kind string, keys serde.Serde[K], values serde.Serde[V]) stateFormat {
-	return stateFormat{Kind: kind, Key: manifest.Format(serde.FormatOf(keys)), Value: manifest.Format(serde.FormatOf(values))}
+	f := stateFormat{Kind: kind, Key: storedFormat(keys), Value: storedFormat(values)}
+	f.Key.Traits = nil // any change to a key is refused
+	return f
 }
+
+func storedFormat[T any](s serde.Serde[T]) manifest.Format {
+	f := serde.FormatOf(s)
+	return manifest.Format{Name: f.Name, Type: f.Type, Fields: f.Fields, Traits: f.Traits, Serde: s}
+}
+
+// keyValueKind is the kind of store whose rows never expire.
+const keyValueKind = "key-value store"
 
 // manifest describes the state that outlasts a task, and that cannot be read again from an input.
 func (t *Topology) manifest() manifest.Manifest {
@@ -84,8 +94,9 @@ func (e *StateError) Error() string {
 	for _, c := range e.Changes {
 		fmt.Fprintf(&text, "  %s: %s; %s\n", c.Name, c.Difference, c.Remedy)
 	}
-	fmt.Fprintf(&text, `To compute the state again from the input, stop all instances and run "gregor streams reset %s". `, e.ApplicationID)
-	text.WriteString("To start anyway, add the names above to Config.AllowStateChanges.")
+	fmt.Fprintf(&text, `To compute the state again from the input that is left, stop all instances and run "gregor streams reset %s"; `,
+		e.ApplicationID)
+	text.WriteString("its --dry-run says what is missing. To start anyway, add the names above to Config.AllowStateChanges.")
 	return text.String()
 }
 
@@ -135,6 +146,8 @@ func stateDifferences(f, next stateFormat) (all []string) {
 	}
 	if difference := valueDifference(f.Value, next.Value); difference != "" {
 		all = append(all, "in the values, "+difference)
+	} else if difference := olderRowDifference(f, next.Value); difference != "" {
+		all = append(all, "in the values of older rows, "+difference)
 	}
 	if f.Windows != next.Windows {
 		all = append(all, fmt.Sprintf("the windows have changed from %q to %q", f.Windows, next.Windows))
@@ -163,46 +176,10 @@ func valueDifference(old, next manifest.Format) string {
 		return ""
 	case bothNamed && old.Name != next.Name:
 		return fmt.Sprintf("the serde has changed from %s to %s", old.Name, next.Name)
-	case bothNamed && strings.HasPrefix(old.Name, "registry-"):
-		return "" // each value names its own schema
 	case !canRead(next.Name, old.Type, next.Type):
 		return fmt.Sprintf("the type has changed from %s to %s", old.Type, next.Type)
 	case !bothNamed:
 		return ""
 	}
 	return fieldDifference(old, next)
-}
-
-// fieldDifference accepts that fields are added or removed. Both at once looks like a new name for a field, which would
-// be read as zero.
-func fieldDifference(old, next manifest.Format) string {
-	before, now := fieldTypes(old), fieldTypes(next)
-	oldPaths, newPaths := slices.Sorted(maps.Keys(before)), slices.Sorted(maps.Keys(now))
-	for _, path := range oldPaths {
-		if kind, kept := now[path]; kept && !canRead(next.Name, before[path], kind) {
-			return fmt.Sprintf("the field %s has changed from %s to %s", path, before[path], kind)
-		}
-	}
-	removed, added := without(oldPaths, newPaths), without(newPaths, oldPaths)
-	if len(removed) > 0 && len(added) > 0 {
-		return fmt.Sprintf("the field %s is gone and %s is new, so it would start empty", removed[0], added[0])
-	}
-	return ""
-}
-
-// fieldTypes returns the types by path. Package json matches names without regard to case.
-func fieldTypes(f manifest.Format) map[string]string {
-	types := map[string]string{}
-	for _, field := range f.Fields {
-		if space := strings.LastIndexByte(field, ' '); space >= 0 {
-			types[strings.ToLower(field[:space])], _, _ = strings.Cut(field[space+1:], ",")
-		}
-	}
-	return types
-}
-
-func canRead(encoding, written, read string) bool {
-	widened := encoding == "json" && written == "integer" && read == "number" ||
-		encoding == "protobuf" && strings.Replace(written, "int32", "int64", 1) == read
-	return written == read || written == "any" || read == "any" || widened
 }

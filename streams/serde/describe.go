@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/gregorhq/gregor/streams/serde/internal/protofield"
 )
 
 // A Format describes the bytes that a serde writes. An application records the formats of its stores, and refuses to
@@ -21,6 +23,10 @@ type Format struct {
 	Type string `json:"type,omitempty"`
 	// Fields has the form "PATH TYPE" or "PATH TYPE,OPTIONS" for each field, in the order in which they are written.
 	Fields []string `json:"fields,omitempty"`
+	// Traits have the form "PATH TRAIT", and say what else decides whether a field can be read: "required" if it has no
+	// default, "nullable", "omitted" if a zero is not written, "repeated", "alias=OLD", and in Protobuf "name=NAME" and
+	// "type=TYPE".
+	Traits []string `json:"traits,omitempty"`
 }
 
 // FormatOf returns the format of a serde.
@@ -124,7 +130,7 @@ func protoFormatOf[T any]() Format {
 	}
 	fields := protoFields(message.ProtoReflect().Descriptor(), "", maxFieldDepth-1)
 	slices.Sort(fields)
-	return Format{Name: "protobuf", Fields: fields}
+	return Format{Name: "protobuf", Fields: fields, Traits: protofield.Traits(message.ProtoReflect().Descriptor())}
 }
 
 func protoFields(message protoreflect.MessageDescriptor, path string, depth int) (fields []string) {

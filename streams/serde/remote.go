@@ -17,6 +17,15 @@ type Remote[T any] interface {
 	Ready(b []byte) bool
 }
 
+// Registered is a [Remote] serde that writes the id of its schema. An application records the ids in its stores, and
+// refuses to start if the registry has lost or changed them.
+type Registered interface {
+	// SchemaID returns the id that Encode writes, and registers the schema if necessary. 0 stands for no id.
+	SchemaID() (int, error)
+	// KnowsSchema reports whether the registry has a schema with this id that Decode can use.
+	KnowsSchema(id int) (bool, error)
+}
+
 // ForTopic calls the method of a [Remote] serde, and returns any other serde unchanged.
 func ForTopic[T any](s Serde[T], topic string, isKey bool) Serde[T] {
 	if remote, ok := s.(Remote[T]); ok {
@@ -35,4 +44,18 @@ func (n nullableRemote[T]) Ready(b []byte) bool { return n.remote.Ready(b) }
 
 func (n nullableRemote[T]) ForTopic(topic string, isKey bool) Serde[*T] {
 	return Nullable(n.remote.ForTopic(topic, isKey))
+}
+
+func (n nullableRemote[T]) SchemaID() (int, error) {
+	if registered, ok := n.remote.(Registered); ok {
+		return registered.SchemaID()
+	}
+	return 0, nil
+}
+
+func (n nullableRemote[T]) KnowsSchema(id int) (bool, error) {
+	if registered, ok := n.remote.(Registered); ok {
+		return registered.KnowsSchema(id)
+	}
+	return true, nil
 }

@@ -5,6 +5,7 @@ package manifest
 import (
 	"encoding/json"
 	"fmt"
+	"strings"
 )
 
 const (
@@ -27,6 +28,8 @@ type Manifest struct {
 	Repartitions map[string]State `json:"repartitions"`
 	Inputs       map[string]Input `json:"inputs,omitempty"`  // the topics that the group reads, with the repartition topics
 	Globals      map[string]Input `json:"globals,omitempty"` // the topics of global tables, which have no offsets
+	// Retired has the stores that have left the topology, while their rows still exist.
+	Retired map[string]State `json:"retired,omitempty"`
 }
 
 // State describes the records of a store or a repartition topic.
@@ -47,13 +50,32 @@ type State struct {
 	// Inputs are the topics that the records are computed from, also through repartition topics and lookups in other
 	// stores. They are keys of the manifest's Inputs or Globals, sorted, and never repartition topics.
 	Inputs []string `json:"inputs,omitempty"`
+	// From has, for the inputs whose records reach a store, the offset in each partition at which they began to. See
+	// [Positions] for how far they have been read.
+	From map[string][]int64 `json:"from,omitempty"`
+	// Earlier has the other formats that the values of old rows can have, oldest first.
+	Earlier []Format `json:"earlier,omitempty"`
 }
 
-// Format is the stored form of a serde.Format, which converts to it.
+// Format is the stored form of a serde.Format.
 type Format struct {
 	Name   string   `json:"name,omitempty"`
 	Type   string   `json:"type,omitempty"`
 	Fields []string `json:"fields,omitempty"`
+	Traits []string `json:"traits,omitempty"`
+
+	SchemaID int `json:"schema_id,omitempty"` // in the registry; only a running application sets it
+	Serde    any `json:"-"`                   // the serde itself, in the manifest of a topology
+}
+
+// Fingerprint returns what follows "APP-schema-" in the subject of the format's schema, or "" if it has none.
+func (f Format) Fingerprint() string {
+	for _, field := range f.Fields {
+		if fingerprint, found := strings.CutPrefix(field, "(schema) "); found {
+			return fingerprint
+		}
+	}
+	return ""
 }
 
 // Input describes a source topic.

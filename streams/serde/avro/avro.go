@@ -90,6 +90,7 @@ func newSerde[T any](client *registry.Client, o options) (serde.Serde[T], error)
 	return remote.NewSerde((*remote.Client)(client), remote.Codec[T]{
 		Name:   "avro",
 		Fields: fieldsOf(own, "", map[*schema.AvroType]bool{}),
+		Traits: traitsOf(own, "", map[*schema.AvroType]bool{}),
 		Source: source,
 		Encode: func(dst []byte, v T) ([]byte, error) {
 			out, err := encode(dst, reflect.ValueOf(&v).Elem(), 0)

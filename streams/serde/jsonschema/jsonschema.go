@@ -75,6 +75,7 @@ func newSerde[T any](client *registry.Client, o options) (serde.Serde[T], error)
 	return remote.NewSerde((*remote.Client)(client), remote.Codec[T]{
 		Name:   "jsonschema",
 		Fields: serde.FormatOf(serde.JSON[T]()).Fields,
+		Traits: known.traits(reflect.TypeFor[T](), "", nil),
 		Source: source,
 		Encode: func(dst []byte, v T) ([]byte, error) {
 			data, err := json.Marshal(&v)

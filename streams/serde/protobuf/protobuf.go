@@ -18,6 +18,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/service/schema"
 	"github.com/gregorhq/gregor/streams/serde"
+	"github.com/gregorhq/gregor/streams/serde/internal/protofield"
 	"github.com/gregorhq/gregor/streams/serde/internal/remote"
 	"github.com/gregorhq/gregor/streams/serde/registry"
 )
@@ -71,6 +72,7 @@ func newSerde[T proto.Message](client *registry.Client, own protoreflect.Message
 	return remote.NewSerde((*remote.Client)(client), remote.Codec[T]{
 		Name:   "protobuf",
 		Fields: fieldsOf(own.Descriptor()),
+		Traits: protofield.Traits(own.Descriptor()),
 		Source: source,
 		Encode: func(dst []byte, v T) ([]byte, error) {
 			if any(v) == nil || v.ProtoReflect().Descriptor() != own.Descriptor() {

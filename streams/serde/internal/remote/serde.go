@@ -16,6 +16,7 @@ type Decoder[T any] func(data []byte) (T, error)
 type Codec[T any] struct {
 	Name   string   // such as "avro"
 	Fields []string // see serde.Format
+	Traits []string // likewise
 	Source *Source
 	// Encode appends the bytes after the schema id.
 	Encode func(dst []byte, v T) ([]byte, error)
@@ -95,10 +96,20 @@ func (f *framed[T]) ForTopic(topic string, isKey bool) serde.Serde[T] {
 	return &bound
 }
 
+func (f *framed[T]) SchemaID() (int, error) { return f.ids.get(f.subject) }
+
+func (f *framed[T]) KnowsSchema(id int) (bool, error) {
+	_, err := f.decoders.get(id)
+	if errors.Is(err, serde.ErrUnavailable) {
+		return false, err
+	}
+	return err == nil, nil
+}
+
 // Format ends with the fingerprint, because names, defaults and documentation change the schema id, too.
 func (f *framed[T]) Format() serde.Format {
 	fields := append(slices.Clone(f.codec.Fields), "(schema) "+f.codec.Source.fingerprint)
-	return serde.Format{Name: "registry-" + f.codec.Name, Fields: fields}
+	return serde.Format{Name: "registry-" + f.codec.Name, Fields: fields, Traits: f.codec.Traits}
 }
 
 func cutID(b []byte) (id int, data []byte, ok bool) {

@@ -1,0 +1,300 @@
+package streams
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/gregorhq/gregor/internal/service/manifest"
+	"github.com/gregorhq/gregor/streams/internal/layout"
+)
+
+// All stores of an application share the group's offsets. A store that is new, that has other inputs than before, or that
+// was not in the last version may therefore not have seen the input up to these offsets:
+//
+//   - A table that is only looked up reads its topic again. Any other table is refused, because that would repeat results.
+//   - Any other store is refused if it comes back with old rows. If it is new, or has other inputs, it gets a warning.
+
+// isIntact reports whether the rows of a store can still be those that a manifest describes.
+func (d *deploy) isIntact(f stateFormat) bool {
+	return f.DiskOnly || !isReplaced(d.existing, f.Topic, f.TopicID)
+}
+
+// retired returns the description of a store that was not in the last version, but still has its changelog.
+func (d *deploy) retired(name string) (stateFormat, bool) {
+	f, found := d.before.Retired[name]
+	return f, found && d.isIntact(f)
+}
+
+// retiredStores returns the stores that have left the topology, now or earlier.
+func (d *deploy) retiredStores() map[string]stateFormat {
+	retired := map[string]stateFormat{}
+	maps.Copy(retired, d.before.Retired)
+	maps.Copy(retired, d.before.Stores)
+	maps.DeleteFunc(retired, func(name string, f stateFormat) bool {
+		_, present := d.now.Stores[name]
+		return present || !d.isIntact(f)
+	})
+	return retired
+}
+
+// storeCheck compares one store with what it was built from.
+type storeCheck struct {
+	*deploy
+	name    string
+	old     stateFormat // zero if no manifest knows the store
+	sources []*node     // whose records reach the store
+	isTable bool
+	holds   bool // it has rows
+	wasAway bool // it was not in the last version
+}
+
+// checkSources checks what the stores were built from, and notes where the new ones begin.
+func (d *deploy) checkSources(ctx context.Context) error {
+	for _, name := range slices.Sorted(maps.Keys(d.now.Stores)) {
+		if err := d.checkSourcesOf(ctx, name); err != nil {
+			return err
+		}
+	}
+	d.now.Retired = d.retiredStores()
+	return nil
+}
+
+func (d *deploy) checkSourcesOf(ctx context.Context, name string) (err error) {
+	f := d.now.Stores[name]
+	old, known := d.before.Stores[name]
+	retired, returns := d.retired(name)
+	if returns {
+		old = retired
+	}
+	f.From = maps.Clone(old.From)
+	defer func() { d.now.Stores[name] = f }()
+	s := &storeCheck{deploy: d, name: name, old: old, sources: d.topology.sourcesReaching(name), wasAway: !known}
+	removed, added := s.changedInputs(f.Inputs)
+	if known && d.isIntact(old) && len(removed)+len(added) == 0 {
+		return nil
+	}
+	s.isTable = d.topology.isTable(name)
+	if s.holds, err = d.holdsRecords(ctx, f.Topic); err != nil {
+		return err
+	}
+	s.holds = s.holds || f.DiskOnly && (known || returns)
+	if adopted := d.before.Version == 0 && (d.existing.Has(f.Topic) || f.DiskOnly); adopted {
+		return nil
+	}
+	flowing := d.layout.inputsOf(slices.DeleteFunc(slices.Clone(s.sources), func(n *node) bool { return n.internal }))
+	gained := slices.DeleteFunc(slices.Clone(flowing), func(topic string) bool { return !slices.Contains(added, topic) })
+	switch {
+	case known && !d.isIntact(old) && !s.holds: // see checkChangelogs
+		f.From, gained = nil, flowing
+	case !s.holds:
+		f.From, gained = nil, flowing
+		err = s.checkMissed(ctx, flowing)
+	case s.wasAway:
+		s.reportChangedInputs(removed, without(added, gained))
+		err = s.checkMissed(ctx, flowing)
+	default:
+		s.reportChangedInputs(removed, without(added, gained))
+		err = s.checkMissed(ctx, gained)
+	}
+	if err != nil {
+		return err
+	}
+	return s.noteStarts(ctx, &f, gained)
+}
+
+// changedInputs leaves out the topics that a pattern has gained or lost by itself.
+func (s *storeCheck) changedInputs(now []string) (removed, added []string) {
+	if len(s.old.Inputs) == 0 {
+		return nil, nil
+	}
+	matched := slices.Concat(slices.Collect(maps.Values(s.layout.matched))...)
+	removed = slices.DeleteFunc(without(s.old.Inputs, now), func(topic string) bool {
+		return s.topology.matchesPattern(topic) && !s.existing.Has(topic)
+	})
+	added = slices.DeleteFunc(without(now, s.old.Inputs), func(topic string) bool {
+		_, wasRead := s.before.Inputs[topic]
+		return wasRead && slices.Contains(matched, topic)
+	})
+	return removed, added
+}
+
+// reportChangedInputs reports the rows of a store that were computed with other topics.
+func (s *storeCheck) reportChangedInputs(removed, lookedUp []string) {
+	switch {
+	case len(removed) > 0 && s.isTable:
+		s.changes = append(s.changes, StateChange{Name: s.name,
+			Difference: "the table has rows from " + strings.Join(removed, " and ") + ", which it no longer reads",
+			Remedy:     "to fill it anew, give its store another name, and allow the change for this one"})
+	case len(removed) > 0:
+		s.warn("a store keeps rows that were computed from topics that no longer feed it", "store", s.name, "topics", removed)
+	}
+	if len(lookedUp) > 0 {
+		s.warn("a store keeps rows that were computed without its new inputs", "store", s.name, "topics", lookedUp)
+	}
+}
+
+// drift is how the group's offsets differ from what a store has seen. Its offsets are those at which the store is.
+type drift struct {
+	missed, repeated kadm.Offsets
+	unknown          bool // the store has rows, but no positions
+	chosen           bool // a user or the topology has chosen to skip the missed records
+}
+
+func (s *storeCheck) checkMissed(ctx context.Context, topics []string) error {
+	isStale := s.holds && s.wasAway
+	if isStale && !s.isTable { // another store may have got a backlog in a repartition topic
+		for _, n := range s.sources {
+			if n.internal {
+				topics = append(slices.Clip(topics), s.config.topic(n.topics[0], true))
+			}
+		}
+	}
+	drift, err := s.driftIn(ctx, topics)
+	if err != nil {
+		return err
+	}
+	missed := slices.Sorted(maps.Keys(drift.missed))
+	switch {
+	case drift.unknown:
+		s.warn("a store is back with its old rows, and lacks the input that was processed without it", "store", s.name)
+	case len(missed) == 0:
+	case s.isTable && drift.chosen:
+		s.warn("a table lacks the records before the group's offsets", "store", s.name, "topics", missed)
+	case s.isTable && s.topology.isOnlyLookedUp(s.name):
+		s.logger.Info("reading a topic again to fill a table", "store", s.name, "topics", missed)
+		drift.missed.Each(func(o kadm.Offset) { s.move(partition{o.Topic, o.Partition}, o.At, "") })
+	case s.isTable:
+		s.changes = append(s.changes, StateChange{Name: s.name,
+			Difference: "the table lacks the records of " + strings.Join(missed, " and ") + " that were processed without it",
+			Remedy:     s.resetCommand(drift.missed) + ", which also gives these records to the other operators again"})
+	case isStale:
+		remedy := fmt.Sprintf(`to start it empty, run "gregor topic delete %s"`, s.now.Stores[s.name].Topic)
+		if s.now.Stores[s.name].DiskOnly {
+			remedy = "to start it empty, give it another name"
+		}
+		s.changes = append(s.changes, StateChange{Name: s.name, Remedy: remedy,
+			Difference: "the store is stale: it lacks the records of " + strings.Join(missed, " and ") + " that were processed without it"})
+	case s.holds:
+		s.warn("a store has new inputs, and lacks their records that have already been processed", "store", s.name, "topics", missed)
+	case s.hasProcessed(), s.before.Version > 0 && !s.layout.startsAtEnd(): // after a reset to a time, all stores are new
+		s.warn("a store is new, and lacks the input that has already been processed", "store", s.name, "topics", missed)
+	}
+	if len(drift.repeated) > 0 && s.holds && !s.isTable {
+		s.changes = append(s.changes, StateChange{Name: s.name, Remedy: s.resetCommand(drift.repeated),
+			Difference: "the group's offsets were set back while the store was away, so it would get records twice"})
+	}
+	return nil
+}
+
+func (s *storeCheck) resetCommand(offsets kadm.Offsets) string {
+	return fmt.Sprintf(`stop all instances and run "gregor group reset %s --create%s"`, s.config.ApplicationID, offsetsFlags(offsets))
+}
+
+// driftIn compares the group's offsets in some topics with the store's positions, or else with the start of the logs.
+func (s *storeCheck) driftIn(ctx context.Context, topics []string) (drift drift, err error) {
+	topics = slices.DeleteFunc(slices.Clone(topics), func(topic string) bool { return len(s.commits[topic]) == 0 })
+	if len(topics) == 0 {
+		return drift, nil
+	}
+	kept, err := s.positions(ctx)
+	if err != nil {
+		return drift, err
+	}
+	hasPositions := s.hasPositions(kept)
+	if s.holds && s.wasAway && !hasPositions {
+		drift.unknown = s.hasProcessed()
+		return drift, nil
+	}
+	drift.chosen = true
+	unseen := unread{}
+	for _, topic := range topics {
+		logs, err := s.logsOf(ctx, topic)
+		if err != nil {
+			return drift, err
+		}
+		for n, log := range logs.Logs {
+			p := partition{topic, n}
+			commit, committed := s.commitOf(p)
+			at, hasSeen := kept.seen[storeInput{s.name, p}]
+			if hasSeen = hasSeen && hasPositions; !hasSeen {
+				at = log.Start
+			}
+			// Instances that have the store may be running, so its position and the commit need not be of one moment.
+			isCurrent := hasSeen && slices.Contains(kept.inputs[p].Feeds, s.name) && s.before.Inputs[topic].Use != ""
+			switch {
+			case !committed, commit.At == at, isCurrent && followsRecord(commit):
+			case commit.At < at && hasSeen:
+				drift.repeated.Add(kadm.Offset{Topic: topic, Partition: n, At: at})
+			case at < log.Start:
+				drift.missed.Add(kadm.Offset{Topic: topic, Partition: n, At: log.Start})
+			default:
+				unseen.add(p, at, min(commit.At, log.End))
+			}
+		}
+	}
+	starts := maps.Clone(unseen)
+	s.brokers.dropHollow(ctx, s.brokers.client, unseen)
+	for p := range unseen {
+		drift.missed.Add(kadm.Offset{Topic: p.topic, Partition: p.number, At: starts[p].From})
+	}
+	drift.missed.Each(func(o kadm.Offset) {
+		commit, _ := s.commitOf(partition{o.Topic, o.Partition})
+		drift.chosen = drift.chosen && (!followsRecord(commit) || s.layout.fromEnd[o.Topic])
+	})
+	return drift, nil
+}
+
+// hasPositions reports whether the kept positions are those of the store's present rows.
+func (s *storeCheck) hasPositions(kept *keptPositions) bool {
+	f := s.now.Stores[s.name]
+	for p := range kept.changelogs {
+		if p.topic == f.Topic {
+			return true
+		}
+	}
+	for in := range kept.seen {
+		if f.DiskOnly && s.holds && in.store == s.name {
+			return true
+		}
+	}
+	return false
+}
+
+// followsRecord reports whether an offset was committed after a record. A reset of the offsets removes their metadata.
+func followsRecord(o kadm.Offset) bool {
+	metadata, ok := layout.ParseOffsetMetadata(o.Metadata)
+	return ok && o.At > 0 && metadata.Time >= 0
+}
+
+// noteStarts records where the records of some topics begin to reach a store.
+func (s *storeCheck) noteStarts(ctx context.Context, f *manifest.State, topics []string) error {
+	for _, topic := range topics {
+		if f.From[topic] != nil {
+			continue
+		}
+		logs, err := s.logsOf(ctx, topic)
+		if err != nil {
+			return err
+		}
+		from := make([]int64, len(logs.Logs))
+		for n := range from {
+			log := logs.Logs[int32(n)]
+			from[n] = log.Start
+			if commit, committed := s.commitOf(partition{topic, int32(n)}); committed {
+				from[n] = max(commit.At, log.Start)
+			} else if _, wasRead := s.before.Inputs[topic]; s.layout.fromEnd[topic] && (wasRead || s.before.Version == 0) {
+				from[n] = log.End
+			}
+		}
+		if f.From == nil {
+			f.From = map[string][]int64{}
+		}
+		f.From[topic] = from
+	}
+	return nil
+}
