@@ -45,6 +45,8 @@ type App struct {
 	keeper    *positionKeeper // changes only between sessions
 	outputs   *outputTopics   // nil before Run
 
+	placements *placements
+
 	logger      *slog.Logger
 	warnings    warnings
 	state       atomic.Pointer[State]
@@ -60,6 +62,8 @@ type App struct {
 	producer           *kgo.Client
 	transactionalID    string
 	transactionTimeout time.Duration
+	transactionBegan   time.Time
+	fencedAt           time.Time     // see leaveTwin
 	busyAtCommit       time.Duration // a.counts.busy when the transaction began
 	addsOffsets        bool          // the brokers lack KIP-890, so AddOffsetsToTxn must precede offset commits
 
@@ -105,6 +109,7 @@ func NewApp(t *Topology, c Config) (*App, error) {
 	if err := c.check(t); err != nil {
 		return nil, err
 	}
+	c.ClientOptions = slices.Concat([]kgo.Opt{kgo.ClientID(c.ApplicationID)}, c.ClientOptions) // a later option wins
 	a := &App{topology: t, config: c, cache: &cacheBudget{max: c.CacheMaxBytes}, tasks: map[TaskID]*runningTask{}, starting: map[TaskID]context.CancelFunc{},
 		early: map[partition][]kgo.FetchPartition{}, unknown: map[partition]bool{}, ready: make(chan *runningTask)}
 	a.standbys = newStandbys(a)
@@ -116,6 +121,7 @@ func NewApp(t *Topology, c Config) (*App, error) {
 	a.restorer = &restorer{config: &a.config, brokers: a.brokers, layout: a.layout.Load, progress: map[TaskID]RestoreMetrics{}}
 	a.locator = &locator{group: c.ApplicationID, brokers: a.brokers, layout: a.layout.Load}
 	a.stateDirs = newStateDirs(c)
+	a.placements = newPlacements(a)
 	a.openOnDisk = disk.NewOpener(c.DiskStoreMemory)
 	a.transactionTimeout = c.TransactionTimeout
 	a.rejecting = rejectingTopics{}
@@ -166,14 +172,19 @@ func (a *App) runSessions(ctx context.Context) (err error) {
 		return err
 	}
 	defer a.brokers.close()
-	a.outputs = newOutputTopics(a.lifetime, a.brokers, a.config.metadataMinAge())
+	a.outputs = newOutputTopics(ctx, a.lifetime, a.brokers, a.config.metadataMinAge())
+	a.checkOutputs(ctx)
+	defer a.claimStateDir()()
+	defer a.placements.watch()()
 	defer a.closeGlobals()
 	for first := true; ; first = false {
 		err = a.runSession(ctx, a.brokers.client)
 		if !errors.Is(err, errRejoin) && (first || !errors.Is(err, ctx.Err()) || err == nil) {
 			return err
 		}
-		a.warnings.log("joining the group again", "reason", err)
+		if !errors.Is(err, errOtherMembers) {
+			a.warnings.log("joining the group again", "reason", err)
+		}
 		a.setState(StateJoining)
 		if a.globals.failure() != nil {
 			a.closeGlobals()
@@ -260,6 +271,7 @@ func (a *App) process(ctx context.Context) error {
 	watching.Wait()
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	err = a.withCommit(err)
 	for _, cancel := range a.starting {
 		cancel()
 	}
@@ -320,6 +332,9 @@ func (a *App) options() []kgo.Opt {
 // application can configure a longer timeout.
 const maxTakeoverWait = 5 * time.Minute
 
+// errOtherMembers ends a session whose group has members with a different protocol.
+var errOtherMembers = fmt.Errorf("%w once its other members have stopped", errRejoin)
+
 // fatalError is like firstFatalError, but ignores errors caused by members with a different protocol until those
 // members have had time to leave the group.
 func (a *App) fatalError(fetches kgo.Fetches) error {
@@ -332,8 +347,13 @@ func (a *App) fatalError(fetches kgo.Fetches) error {
 	if a.refusedSince.IsZero() {
 		a.refusedSince = time.Now()
 	}
-	if waiting := time.Since(a.refusedSince) < maxTakeoverWait; waiting && a.mayRejoin {
-		return errRejoin
+	waiting := time.Since(a.refusedSince) < maxTakeoverWait
+	if waiting {
+		a.warnings.log("waiting for the group's other members to stop: they run a version with other inputs or stores, "+
+			"or another program", "at_most", maxTakeoverWait)
+	}
+	if waiting && a.mayRejoin {
+		return errOtherMembers
 	} else if waiting {
 		return nil
 	}

@@ -95,8 +95,8 @@ func (a *App) flush(ctx context.Context, tasks []*runningTask) error {
 }
 
 func (a *App) awaitWrites(ctx context.Context, tasks []*runningTask) error {
-	if err := a.producer.Flush(ctx); err != nil {
-		return fmt.Errorf("streams: flush producer: %w", err)
+	if err := a.flushProducer(ctx, tasks); err != nil {
+		return err
 	}
 	for _, t := range tasks {
 		if err := t.writeFailure(); err != nil {

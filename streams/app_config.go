@@ -68,7 +68,7 @@ type Config struct {
 	// OnRestoreEnd is called when a task has restored its stores.
 	OnRestoreEnd func(task TaskID, records int, took time.Duration)
 	// StateDir is the directory for on-disk stores (state.dir). Required if the topology has such stores. Each task
-	// uses a subdirectory. Instances must not share a directory.
+	// uses a subdirectory. An instance that finds the directory in use takes a subdirectory, with a warning.
 	StateDir string
 	// StateCleanupDelay is how long a task's directory is kept after the task has moved to another instance
 	// (state.cleanup.delay.ms). If the task moves back to this instance in the meantime, it only reads the part of its
@@ -77,7 +77,8 @@ type Config struct {
 	// CacheMaxBytes is the combined size limit for all store caches (statestore.cache.max.bytes). The default is 10
 	// MiB. If it is negative, caching is disabled.
 	CacheMaxBytes int64
-	// ClientOptions are added to the options of every Kafka client, for example to configure TLS and SASL.
+	// ClientOptions are added to the options of every Kafka client, for example to configure TLS and SASL. The client
+	// id is the ApplicationID, unless they include kgo.ClientID.
 	ClientOptions []kgo.Opt
 	// Logger receives warnings, such as of gaps, aborts and discarded state. Routine events have the level Debug. The
 	// default is slog.Default().

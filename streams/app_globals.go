@@ -22,6 +22,7 @@ import (
 type globals struct {
 	app     *App
 	reader  *follow.Follower
+	merge   timeMerge
 	out     taskOutput // for dead letters
 	task    *streamTask
 	stop    context.CancelFunc
@@ -39,6 +40,7 @@ func (a *App) startGlobals(ctx context.Context) (g *globals, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("streams: read global tables: %w", err)
 	}
+	a.placements.forget(a.layout.Load().globals)
 	g = &globals{app: a}
 	if g.task, err = a.openGlobalTask(&g.out); err != nil {
 		return nil, err
@@ -49,6 +51,7 @@ func (a *App) startGlobals(ctx context.Context) (g *globals, err error) {
 		return nil, errors.Join(err, g.task.Close())
 	}
 	g.out.start(g.reader.Client())
+	g.merge.client = g.reader.Client()
 	g.counts.Store(&TaskMetrics{})
 	ctx, g.stop = context.WithCancel(ctx)
 	err = g.task.start(time.Now())
@@ -101,7 +104,7 @@ func (a *App) openGlobalTask(out *taskOutput) (*streamTask, error) {
 	config := a.taskConfig(0)
 	config.cache = &cacheBudget{}
 	if a.config.StateDir != "" {
-		config.StateDir = filepath.Join(a.config.StateDir, a.config.ApplicationID, "global-stores")
+		config.StateDir = filepath.Join(a.stateDirs.root, "global-stores")
 		if err := os.RemoveAll(config.StateDir); err != nil {
 			return nil, err
 		}
@@ -128,16 +131,18 @@ func (g *globals) read(ctx context.Context, wait time.Duration, left unread) err
 	if err := errors.Join(ctx.Err(), firstFatalError(fetches), g.handle(events), g.task.Tick(time.Now())); err != nil {
 		return err
 	}
-	for r := range fetches.RecordsAll() {
-		if !r.Attrs.IsControl() {
-			if err := g.task.Process(message(r)); err != nil {
-				return err
-			}
+	fetches.EachPartition(func(f kgo.FetchTopicPartition) {
+		if len(f.Records) > 0 {
+			g.app.placements.observe(f.Topic, f.Records)
+			g.merge.add(f)
+			left.advance(f.Records[len(f.Records)-1])
 		}
-		left.advance(r)
-	}
+	})
 	if fetches.Empty() && polling.Err() != nil {
 		g.app.brokers.dropHollow(ctx, g.app.brokers.client, left)
+	}
+	if err := g.merge.release(left, func(r *kgo.Record) error { return g.task.Process(message(r)) }); err != nil {
+		return err
 	}
 	g.counts.Store(&TaskMetrics{Dropped: g.task.dropped, Nodes: g.task.nodeMetrics()})
 	if err := g.out.err.Load(); err != nil {

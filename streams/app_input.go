@@ -101,6 +101,7 @@ func (a *App) take(ctx context.Context, f kgo.FetchTopicPartition) {
 	if isMissing(f.Err) {
 		a.brokers.requestTopicCheck()
 	}
+	a.placements.observe(f.Topic, f.Records)
 	p := partition{f.Topic, f.Partition}
 	id, ok := a.layout.Load().taskOf(p)
 	if t := a.tasks[id]; ok && t != nil && t.queues[p] != nil {

@@ -26,6 +26,7 @@ type partition struct {
 
 // topicLayout describes a topology's topics on the cluster. It determines which task reads which partitions.
 type topicLayout struct {
+	topology      *Topology
 	partitions    map[string]int32    // partition count of each topic
 	topics        map[int][]string    // topics that each subtopology reads
 	subtopologyOf map[string]int      // subtopology that reads each topic
@@ -95,6 +96,7 @@ func (d *topicLayout) complete(ctx context.Context, admin *kadm.Client, existing
 // planTopics determines the partition count of each topic, given the topics that already exist on the cluster.
 func planTopics(t *Topology, c Config, existing kadm.TopicDetails) (*topicLayout, error) {
 	d := &topicLayout{partitions: map[string]int32{}, topics: map[int][]string{}, subtopologyOf: map[string]int{}, repartition: map[string]bool{}, fromEnd: map[string]bool{}, matched: map[*node][]string{}}
+	d.topology = t
 	d.collectTopics(t, c)
 	if err := d.matchPatterns(t, existing); err != nil {
 		return nil, err
@@ -300,7 +302,8 @@ func (t *Topology) checkCopartition(d *topicLayout, c Config) error {
 					first = topic
 				}
 				if d.partitions[topic] != d.partitions[first] {
-					errs = append(errs, fmt.Errorf("%s: cannot join topics %s and %s: they have %d and %d partitions", same.position, first, topic, d.partitions[first], d.partitions[topic]))
+					errs = append(errs, fmt.Errorf("%s: cannot join topics %s and %s: they have %d and %d partitions: %s",
+						same.position, first, topic, d.partitions[first], d.partitions[topic], d.joinRemedy(first, topic, c)))
 				}
 			}
 		}
@@ -334,9 +337,8 @@ func (d *topicLayout) checkPartitions(existing kadm.TopicDetails, c Config) erro
 			needed = d.partitions[topic]
 		}
 		if has := len(existing[topic].Partitions); needed > 0 && existing[topic].Err == nil && has != int(needed) {
-			return layoutError{fmt.Errorf("streams: internal topic %s has %d partitions, but the topology needs %d: "+
-				`reset the application with "gregor streams reset %s"; if an input has grown, one key can now be in two of `+
-				"its partitions, so first add Repartition(WithPartitions(n)) after that source", topic, has, needed, c.ApplicationID)}
+			return layoutError{fmt.Errorf("streams: internal topic %s has %d partitions, but the topology needs %d: %s",
+				topic, has, needed, d.growthRemedy(topic, int32(has), c))}
 		}
 	}
 	return nil

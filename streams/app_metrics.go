@@ -23,9 +23,12 @@ type Metrics struct {
 	State         State
 	Gaps          int64 // see GapError
 	MissedRecords int64 // offsets that were deleted before the app read them
-	Tasks         []TaskMetrics
-	Restoring     []RestoreMetrics
-	Standbys      []StandbyMetrics
+	// MisplacedInputs are the topics in which this instance has found keys in other partitions than a join or a store
+	// needs. The log has the likely cause and a remedy.
+	MisplacedInputs []string
+	Tasks           []TaskMetrics
+	Restoring       []RestoreMetrics
+	Standbys        []StandbyMetrics
 
 	// Deprecated: Use ApplicationID.
 	Application string
@@ -45,7 +48,13 @@ type TaskMetrics struct {
 	Processed int64 // processed input records (process-total)
 	// Dropped counts late records, records without a required key or value, and records that an error handler skipped
 	// (dropped-records-total).
-	Dropped          int64
+	Dropped int64
+	// Late counts the records that ErrorHandlers.OnLate is for, and those that reach a stream-stream join after possible
+	// partners have expired.
+	Late int64
+	// JoinMisses counts the lookups that found no row, in inner and left joins of a stream with a table or a global table,
+	// and in foreign-key joins.
+	JoinMisses       int64
 	Punctuations     int64         // punctuations that were run (punctuate-total)
 	ChangelogRecords int64         // records written to changelogs
 	Buffered         int           // records waiting to be processed (active-buffer-count)
@@ -101,7 +110,10 @@ type StandbyMetrics struct {
 }
 
 // taskCounts are the counters of a task. They must not be read while the task is running.
-type taskCounts struct{ processed, punctuated, logged int64 }
+type taskCounts struct {
+	processed, punctuated, logged int64
+	late, misses                  tally
+}
 
 // appCounts are the counters of an app, guarded by its mutex.
 type appCounts struct {
@@ -125,6 +137,7 @@ func (a *App) Metrics() Metrics {
 	m := a.lastMetrics.Load().clone()
 	m.State = a.State()
 	m.Gaps, m.MissedRecords = a.gaps.Totals()
+	m.MisplacedInputs = a.placements.misplaced()
 	m.fillDeprecated()
 	return m
 }
@@ -163,6 +176,7 @@ func (a *App) measure() Metrics {
 func (t *runningTask) metrics() TaskMetrics {
 	m := TaskMetrics{ID: t.id, Processed: t.counts.processed, Dropped: t.dropped, Punctuations: t.counts.punctuated, ChangelogRecords: t.counts.logged,
 		Buffered: t.buffered, Restored: t.restoredRecords, RestoreTime: t.restoreTook}
+	m.Late, m.JoinMisses = t.counts.late.count, t.counts.misses.count
 	if t.streamTime >= 0 {
 		m.StreamTime = time.UnixMilli(t.streamTime)
 	}

@@ -7,7 +7,7 @@ import (
 )
 
 // ErrStoreUnavailable is returned by queries if no task on this instance has the store, or if the answer may be in a
-// task that is restoring its state.
+// task that is restoring its state or that runs on another instance. Test for it with errors.Is.
 var ErrStoreUnavailable = errors.New("streams: store is not available: its tasks are on other instances or are restoring their state")
 
 // query calls the ask callback on each local task that has the store, until ask returns true. No records are processed
@@ -18,8 +18,9 @@ func (a *App) query(store string, ask func(t *streamTask) (enough bool)) error {
 	return a.askTasks(store, ask)
 }
 
-// queryWhole is like query, but fails if ask has not had enough and a local part of the store is missing.
-func (a *App) queryWhole(store string, ask func(t *streamTask) (enough bool)) error {
+// queryWhole is like query, but fails if ask has not had enough and a local part of the store is missing. If none is,
+// checkOthers says whether the answer needs the parts on other instances.
+func (a *App) queryWhole(store string, checkOthers func() error, ask func(t *streamTask) (enough bool)) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	enough := false
@@ -27,10 +28,13 @@ func (a *App) queryWhole(store string, ask func(t *streamTask) (enough bool)) er
 		enough = ask(t)
 		return enough
 	})
-	if err == nil && !enough && a.lacksPartOf(store) {
+	if err != nil || enough {
+		return err
+	}
+	if a.lacksPartOf(store) {
 		return ErrStoreUnavailable
 	}
-	return err
+	return checkOthers()
 }
 
 func (a *App) askTasks(store string, ask func(t *streamTask) (enough bool)) error {
@@ -76,20 +80,38 @@ func (t *streamTask) runQuery(ask func(t *streamTask) bool) (enough bool, err er
 	return ask(t), nil
 }
 
-// Query returns the value of a key from this instance's tasks (Java's interactive queries). It waits for the records
-// that are being processed, or for a commit, but not for a backlog.
+// Query returns the value of a key (Java's interactive queries). It waits for the records that are being processed, or for
+// a commit, but not for a backlog.
+//
+// If the key may be on another instance, the error wraps [ErrStoreUnavailable]. [KVStore.Locate] finds that instance, and
+// [App.QueryHandler] forwards queries to it.
 func (s KVStore[K, V]) Query(a *App, key K) (value V, ok bool, err error) {
-	err = a.queryWhole(s.name, func(t *streamTask) bool {
+	err = a.queryWhole(s.name, func() error { return a.confirmAbsence(s.name, key) }, func(t *streamTask) bool {
 		value, ok = s.Open(t).Get(key)
 		return ok
 	})
 	return value, ok, err
 }
 
-// QueryAll calls visit for each row in this instance's tasks, until visit returns false. No records are processed in
-// the meantime.
+// QueryAll calls visit for each row, until visit returns false. No records are processed in the meantime. If other
+// instances have a part of the store, it visits the local rows, and returns an error that wraps [ErrStoreUnavailable].
 func (s KVStore[K, V]) QueryAll(a *App, visit func(K, V) bool) error {
-	return a.queryWhole(s.name, func(t *streamTask) bool {
+	return s.queryRows(a, visit, func() error {
+		if a.hasPartElsewhere(s.name) {
+			return fmt.Errorf("%w: other instances have rows of store %s: use QueryLocal for those of this one, or App.QueryHandler for all",
+				ErrStoreUnavailable, s.name)
+		}
+		return nil
+	})
+}
+
+// QueryLocal is like [KVStore.QueryAll], but asks only for the rows in this instance's tasks.
+func (s KVStore[K, V]) QueryLocal(a *App, visit func(K, V) bool) error {
+	return s.queryRows(a, visit, func() error { return nil })
+}
+
+func (s KVStore[K, V]) queryRows(a *App, visit func(K, V) bool, checkOthers func() error) error {
+	return a.queryWhole(s.name, checkOthers, func(t *streamTask) bool {
 		for k, v := range s.Open(t).All() {
 			if !visit(k, v) {
 				return true
@@ -99,10 +121,11 @@ func (s KVStore[K, V]) QueryAll(a *App, visit func(K, V) bool) error {
 	})
 }
 
-// Query calls visit for each of a key's windows whose start time is in [from, to], until visit returns false.
+// Query calls visit for each of a key's windows whose start time is in [from, to], until visit returns false. It has the
+// errors of [KVStore.Query].
 func (s WindowStore[K, V]) Query(a *App, key K, from, to time.Time, visit func(start time.Time, v V) bool) error {
 	found := false
-	err := a.queryWhole(s.name, func(t *streamTask) bool {
+	err := a.queryWhole(s.name, func() error { return a.confirmAbsence(s.name, key) }, func(t *streamTask) bool {
 		for start, v := range s.Open(t).Fetch(key, from, to) {
 			found = true
 			if !visit(start, v) {

@@ -31,6 +31,7 @@ const batchOverhead = 61 + 4
 // outputTopics knows the limits and the partitions of the topics that tasks write to. It is safe for concurrent use.
 type outputTopics struct {
 	brokers       *brokers
+	running       context.Context // ends the wait for a missing topic
 	lifetime      context.Context // ends the wait for the brokers
 	maxAge        time.Duration   // of the cached numbers
 	maxBatchBytes func(topic string) int32
@@ -39,9 +40,9 @@ type outputTopics struct {
 }
 
 // newOutputTopics needs brokers that are open.
-func newOutputTopics(lifetime context.Context, b *brokers, maxAge time.Duration) *outputTopics {
+func newOutputTopics(running, lifetime context.Context, b *brokers, maxAge time.Duration) *outputTopics {
 	maxBatchBytes := b.client.OptValue(kgo.ProducerBatchMaxBytesFn).(func(string) int32)
-	return &outputTopics{brokers: b, lifetime: lifetime, maxAge: maxAge, maxBatchBytes: maxBatchBytes}
+	return &outputTopics{brokers: b, running: running, lifetime: lifetime, maxAge: maxAge, maxBatchBytes: maxBatchBytes}
 }
 
 // admit implements taskConfig.admit.
@@ -155,7 +156,12 @@ func (p *taskOutput) sendAlone(m engine.Message) {
 		}
 		answer <- err
 	})
-	_ = p.client.Flush(context.Background()) // fails only with its context
+	ctx, cancel := context.WithTimeout(context.Background(), commitTimeout)
+	defer cancel()
+	if p.client.Flush(ctx) != nil { // fails only with its context
+		p.err.CompareAndSwap(nil, &writeError{topic: m.Topic, err: errStalled})
+		panic(nodeError{notTheRecord{p.err.Load()}, producing})
+	}
 	if err := <-answer; isRejection(err) {
 		p.rejecting[m.Topic] = time.Now()
 		panic(nodeError{fmt.Errorf("write to %s: %w", m.Topic, err), producing})

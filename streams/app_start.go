@@ -161,6 +161,7 @@ func (a *App) openFresh(id TaskID, reason error) (*runningTask, error) {
 func (a *App) taskConfig(partition int32) taskConfig {
 	c := a.config.forTask(partition, time.Now())
 	c.Partitions, c.cache, c.lifetime, c.admit = a.outputs.partitionsOf, a.cache, a.lifetime, a.outputs.admit
+	c.awaitOutput, c.warnings = a.outputs.awaitOutput, &a.warnings
 	c.openDatabase = func(dir string) (store.Database, error) {
 		withState := slices.DeleteFunc(a.layout.Load().tasks(), func(id TaskID) bool { return !a.hasState(id) })
 		return a.openOnDisk(dir, len(withState))

@@ -64,9 +64,13 @@ type warnings struct {
 const warningInterval = time.Minute
 
 func (w *warnings) log(message string, args ...any) {
-	if last, ok := w.logged.Load(message); ok && time.Since(last.(time.Time)) < warningInterval {
-		return
+	if w.isDue(message) {
+		w.logger.Warn(message, args...)
 	}
-	w.logged.Store(message, time.Now())
-	w.logger.Warn(message, args...)
+}
+
+// isDue reports whether the caller may log a message now.
+func (w *warnings) isDue(message string) bool {
+	last, logged := w.logged.LoadOrStore(message, time.Now())
+	return !logged || time.Since(last.(time.Time)) >= warningInterval && w.logged.CompareAndSwap(message, last, time.Now())
 }

@@ -2,7 +2,9 @@ package streams
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"sync"
@@ -125,5 +127,15 @@ func (a *App) CleanUp() error {
 	if a.config.StateDir == "" {
 		return nil
 	}
-	return os.RemoveAll(filepath.Join(a.config.StateDir, a.config.ApplicationID))
+	dir := filepath.Join(a.config.StateDir, a.config.ApplicationID)
+	others, _ := fs.Glob(os.DirFS(dir), "instance-[0-9]*") // the pattern is valid
+	for _, name := range append(others, ".") {
+		release, err := lockDir(filepath.Join(dir, name))
+		if errors.Is(err, errLocked) {
+			return fmt.Errorf("streams: an instance is using %s: stop it before CleanUp", dir)
+		} else if err == nil {
+			defer release()
+		}
+	}
+	return os.RemoveAll(dir)
 }

@@ -2,11 +2,8 @@ package streams
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -43,6 +40,9 @@ func (a *App) abortOn(err error) error {
 	if failed, ok := errors.AsType[*writeError](err); ok && errors.Is(failed, kerr.UnknownTopicID) && !a.config.ExactlyOnce {
 		return fmt.Errorf("%w: %v", errRejoin, err) // only a new client finds a topic that was created again
 	}
+	if errors.Is(err, errStalled) && !a.config.ExactlyOnce {
+		return fmt.Errorf("%w: %v", errRejoin, err)
+	}
 	if a.isolateRejection(err) {
 		a.aborted = true
 		return nil
@@ -52,6 +52,9 @@ func (a *App) abortOn(err error) error {
 	}
 	a.aborted = true
 	a.logger.Warn("aborting the transaction: the tasks restart from the last commit", "error", err)
+	if err := a.leaveTwin(err); err != nil {
+		return err
+	}
 	a.fitTransactionTimeout()
 	return a.postponeCommit(err)
 }
@@ -72,7 +75,7 @@ func isTransient(err error) bool {
 
 // startTransactions creates the transactional producer.
 func (a *App) startTransactions(ctx context.Context, features *kmsg.ApiVersionsResponse) error {
-	if err := a.setTransactionalID(); err != nil {
+	if err := a.setTransactionalID(false); err != nil {
 		return err
 	}
 	a.addsOffsets = featureLevel(features, "transaction.version") < 2
@@ -80,24 +83,6 @@ func (a *App) startTransactions(ctx context.Context, features *kmsg.ApiVersionsR
 	defer a.mu.Unlock()
 	a.aborted = false
 	return a.newProducer(ctx)
-}
-
-// setTransactionalID chooses the transactional ID of this instance. The ID is stored in the state directory, so that an
-// instance that restarts after a crash aborts its old transaction immediately. Without a state directory, the restarted
-// instance gets a new ID, and its tasks have to wait until that transaction times out.
-func (a *App) setTransactionalID() error {
-	id := []byte(rand.Text())
-	if a.config.StateDir != "" {
-		dir := filepath.Join(a.config.StateDir, a.config.ApplicationID)
-		path := filepath.Join(dir, "instance-id")
-		if saved, err := os.ReadFile(path); err == nil && len(saved) == len(id) {
-			id = saved
-		} else if err := errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(path, id, 0o644)); err != nil {
-			return fmt.Errorf("streams: write instance id: %w", err)
-		}
-	}
-	a.transactionalID = a.config.ApplicationID + "-" + string(id)
-	return nil
 }
 
 // newProducer creates a producer and begins a transaction. This aborts the open transaction of an earlier producer with
@@ -117,7 +102,7 @@ func (a *App) newProducer(ctx context.Context) error {
 	a.producer, a.busyAtCommit = producer, a.counts.busy
 	for {
 		if _, _, err = producer.ProducerID(ctx); err == nil {
-			err = producer.BeginTransaction()
+			a.transactionBegan, err = time.Now(), producer.BeginTransaction()
 		}
 		if err == nil || !isTransient(err) || ctx.Err() != nil {
 			break
@@ -159,7 +144,7 @@ func (a *App) closeProducer() {
 // endWrites makes sure that no record of the current tasks reaches a changelog while their successors restore it.
 func (a *App) endWrites(ctx context.Context) error {
 	if !a.config.ExactlyOnce {
-		return a.producer.Flush(ctx)
+		return a.abortOn(a.flushProducer(ctx, nil))
 	}
 	a.producer.Close()
 	return a.newProducer(ctx)
@@ -219,6 +204,7 @@ func (a *App) endTransaction(ctx context.Context, offsets *kmsg.OffsetCommitRequ
 	if err := a.producer.EndTransaction(ctx, kgo.TryCommit); err != nil {
 		return nil, fmt.Errorf("streams: end transaction: %w", transactionError{err})
 	}
+	a.transactionBegan = time.Now()
 	if err := a.producer.BeginTransaction(); err != nil {
 		return nil, fmt.Errorf("streams: begin transaction: %w", transactionError{err})
 	}

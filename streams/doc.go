@@ -28,6 +28,21 @@
 //
 // The package works with any Kafka cluster. Package streamstest tests a topology without a cluster.
 //
+// # The names to use
+//
+// The index below also has the names of the first release, such as From, Join and New. They still work, but are
+// deprecated. These are the current ones:
+//
+//   - Read: [NewTopic], [StreamFrom], [StreamFromPattern], [TableFrom], [GlobalTableFrom]
+//   - Transform: [MapValues], [Map], [FlatMapValues], [SelectKey], [Stream.Filter], [MapValuesConcurrently], [Process]
+//   - Join: [JoinStreamTable], [JoinStreamGlobalTable], [JoinStreams], [JoinTables], [JoinTablesOnForeignKey]
+//   - Aggregate: [GroupBy], [Stream.GroupByKey], [GroupedStream.Count], [Aggregate], [CountByWindow], [AggregateByWindow]
+//   - Store: [NewKVStore], [NewWindowStore], [NewSessionStore]
+//   - Write: [Stream.To], [Stream.ToFunc]
+//   - Run: [NewBuilder], [NewApp], [Config], [ErrorHandlers], [App.Metrics], [KVStore.Query]
+//
+// All options begin with With, such as [WithName].
+//
 // # Topics and stores
 //
 // A [Topic] describes a topic and its types. A [KVStore], [WindowStore] or [SessionStore] describes a state store.

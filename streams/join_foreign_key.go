@@ -90,6 +90,7 @@ func joinForeign[K, V, FK, FV, R any](left *Table[K, V], right *Table[FK, FV], f
 	sink = b.nodeNameWithSuffix(o.name, "-subscription-response-sink", "KTABLE-SINK-")
 	source = b.nodeNameWithSuffix(o.name, "-subscription-response-source", "KTABLE-SOURCE-")
 	answered := j.pipeResponses(b, []*node{lookUp, changed}, sink, source, responses)
+	answered.placedLike = left.node
 	b.requireCopartitioning(left.node, answered)
 	resolve := j.addResolve(b, b.nodeNameWithSuffix(o.name, "-subscription-response-resolver", foreignPrefix+"SUBSCRIPTION-RESPONSE-RESOLVER-PROCESSOR-"), answered)
 	return foreignResult[K, R](b, o, resolve, left.keys)
@@ -238,6 +239,10 @@ func (j *foreignJoin[K, V, FK, FV, R]) addLookUp(b *Builder, name string, from *
 			var row timestamped[FV]
 			if r.key.ok {
 				row = foreigns.get(r.key.v)
+			}
+			subscribes := s.Instruction == layout.PropagateIfPresent || s.Instruction == layout.PropagateAlways
+			if subscribes && r.key.ok && !row.ok {
+				t.countMiss(name)
 			}
 			time := r.time
 			if row.ok {

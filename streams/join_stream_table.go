@@ -51,7 +51,7 @@ func joinGlobal[K, V, GK, GV, R any](s *Stream[K, V], g *GlobalTable[GK, GV], ke
 	rows := g.table.impl.getterSupplier()
 	name := s.b.nodeName(optionsOf(opts).name, "KSTREAM-LEFTJOIN-") // Java uses this name for inner joins too
 	n := addNode(s.b, name, []*node{s.node}, nil, func(t *streamTask, out *forwarder[K, R]) func(*rec[K, V]) {
-		l := lookup[K, V, GK, GV, R]{task: t, left: left, join: f, rows: rows.open(t), out: out, nulls: nullsOf[R]()}
+		l := lookup[K, V, GK, GV, R]{task: t, node: name, left: left, join: f, rows: rows.open(t), out: out, nulls: nullsOf[R]()}
 		globals := nullsOf[GK]()
 		l.key = func(r *rec[K, V]) opt[GK] {
 			k, ok := key(r.key.v, r.value.v)
@@ -104,7 +104,7 @@ func joinTable[K, V, T, R any](given *Stream[K, V], table *Table[K, T], left boo
 		source.looksUp = true
 	}
 	n := addNode(b, name, []*node{s.node}, stores, func(t *streamTask, out *forwarder[K, R]) func(*rec[K, V]) {
-		l := lookup[K, V, K, T, R]{task: t, left: left, join: f, rows: rows.open(t), out: out, nulls: nullsOf[R]()}
+		l := lookup[K, V, K, T, R]{task: t, node: name, left: left, join: f, rows: rows.open(t), out: out, nulls: nullsOf[R]()}
 		l.key = func(r *rec[K, V]) opt[K] { return r.key }
 		if buffer == "" {
 			return func(r *rec[K, V]) {
@@ -136,6 +136,7 @@ func joinTable[K, V, T, R any](given *Stream[K, V], table *Table[K, T], left boo
 // lookup joins records with the rows of a table.
 type lookup[K, V, TK, T, R any] struct {
 	task  *streamTask
+	node  string
 	left  bool
 	key   func(*rec[K, V]) opt[TK]
 	join  func(K, V, opt[T]) R
@@ -161,6 +162,9 @@ func (l *lookup[K, V, TK, T, R]) do(r *rec[K, V]) {
 			row = l.rows.asOf(k.v, r.time)
 		} else {
 			row = l.rows.get(k.v)
+		}
+		if !row.ok {
+			l.task.countMiss(l.node)
 		}
 	}
 	if row.ok || l.left {

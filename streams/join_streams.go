@@ -291,6 +291,9 @@ func (s *joinSide[K, V, V2, R]) process(r *rec[K, V]) {
 	if s.unmatched != nil && r.time == *s.unmatched.observed { // only records that advance stream time can close windows
 		s.sendUnmatched(r)
 	}
+	if r.time-s.before+1 < s.other.rows.Oldest() {
+		s.task.countLateInJoin(r.time)
+	}
 	key := encoded(s.keys, r.key.v)
 	partners := s.other.rows.Fetch(key, max(0, r.time-s.before), max(0, r.time+s.after))
 	for _, p := range partners {

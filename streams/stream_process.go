@@ -52,6 +52,7 @@ func ProcessValues[K, V, V2 any](s *Stream[K, V], supplier func() Processor[K, V
 
 func addProcessor[K, V, K2, V2 any](s *Stream[K, V], name string, supplier func() Processor[K, V, K2, V2], fixed bool, stores []StateStore) *node {
 	n := &node{name: name, kind: processorNode, parents: []*node{s.node}, position: callerPosition(), sharesStores: true}
+	n.choosesKeys = true
 	for _, h := range stores {
 		n.connect(h.define(s.b, n.position))
 	}

@@ -26,6 +26,7 @@ func (s *Stream[K, V]) to(topic Topic[K, V], target string, name func(Record[K, 
 		connect(s.node, at, func(r *rec[K, V]) {
 			m := engine.Message{Topic: name(r.toRecord()), Timestamp: r.time, Headers: r.headers}
 			if m.Topic != bound.name {
+				must(t.requireOutput(m.Topic))
 				bound = NewTopic(m.Topic, serde.ForTopic(topic.keys, m.Topic, true), serde.ForTopic(topic.values, m.Topic, false))
 			}
 			m.Key, m.Value = encodeOutput(t, bound.keys, r.key), encodeOutput(t, bound.values, r.value)
@@ -121,6 +122,7 @@ func addInternalTopic[K, V any](b *Builder, parents []*node, sink, source string
 	b.add(n)
 	b.repartitions = append(b.repartitions, repartitionTopic{topic.name, partitions, formatOf("repartition topic", topic.keys, topic.values)})
 	s := &node{name: source, kind: sourceNode, topics: []string{topic.name}, internal: true, writer: n}
+	setKeySerde(s, topic.keys)
 	b.topics[topic.name] = s
 	s.start = func(t *streamTask, at *nodeInstance) { startSource(t, at, s.topics, true, topic) }
 	return b.add(s)

@@ -71,6 +71,7 @@ func addSource[K, V any](b *Builder, name string, topics []string, topic Topic[K
 	if topic.keys == nil || topic.values == nil {
 		b.fail("topic %q has no serdes: pass them to NewTopic", topic.name)
 	}
+	setKeySerde(n, topic.keys)
 	n.start = func(t *streamTask, at *nodeInstance) { startSource(t, at, topics, false, topic) }
 	return b.add(n)
 }

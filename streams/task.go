@@ -66,6 +66,8 @@ type taskConfig struct {
 	globalStores map[string]any
 	openDatabase func(dir string) (store.Database, error)
 	admit        func(topic string, size int, ahead time.Duration) error // see streamTask.rejection
+	awaitOutput  func(topic string) error                                // see streamTask.requireOutput
+	warnings     *warnings
 }
 
 // forTask returns the settings that an app and a test driver share.
@@ -114,6 +116,8 @@ type streamTask struct {
 	started    bool
 	globalLock sync.RWMutex // guards the rows of the task's own global stores, which other tasks read
 	spare      []byte       // see encodeOutput
+
+	knownOutputs map[string]bool // see requireOutput
 
 	recordContext
 	commit     bool

@@ -1,6 +1,7 @@
 package streams
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"runtime"
@@ -64,6 +65,7 @@ func (e notTheRecord) Unwrap() error { return e.error }
 // late passes the current record to the handler for late records. The caller has counted it as dropped, and has nothing
 // more to do with it.
 func (t *streamTask) late() {
+	t.countLate()
 	if t.config.Errors.OnLate != nil {
 		panic(nodeError{ErrLate, lateness})
 	}
@@ -89,7 +91,8 @@ type RecordError struct {
 	Err       error
 	Stack     string // stack trace, if Err was a panic
 
-	noInput bool // the error occurred in a punctuation or during a commit
+	noInput bool   // the error occurred in a punctuation or during a commit
+	handler string // the field of ErrorHandlers that has let the error stop the task, if any
 }
 
 type failureKind int
@@ -106,7 +109,11 @@ func (e *RecordError) Error() string {
 	if e.noInput {
 		return fmt.Sprintf("streams: node %s failed in a punctuation or during a commit: %v", e.Node, e.Err)
 	}
-	return fmt.Sprintf("streams: node %s failed at %s-%d offset %d: %v", e.Node, e.Topic, e.Partition, e.Offset, e.Err)
+	text := fmt.Sprintf("streams: node %s failed at %s-%d offset %d: %v", e.Node, e.Topic, e.Partition, e.Offset, e.Err)
+	if e.handler != "" {
+		text += fmt.Sprintf("; to get past the record, let Config.Errors.%s return Skip or DeadLetter", e.handler)
+	}
+	return text
 }
 
 // Unwrap returns the error of the function or serde that failed.
@@ -156,10 +163,14 @@ func (p *nodeInstance) failed(err error, kind failureKind, stack string) {
 	}
 	handlers := &t.config.Errors
 	ask := [...]func(*RecordError) ErrorAction{handlers.OnProcess, handlers.OnDecode, handlers.OnEncode, handlers.OnLate}[kind]
-	if ask == nil || errors.As(err, &notTheRecord{}) || errors.Is(err, serde.ErrUnavailable) {
+	if errors.As(err, &notTheRecord{}) || errors.Is(err, serde.ErrUnavailable) {
 		panic(taskError{e})
 	}
-	switch ask(e) {
+	action := Fail
+	if ask != nil {
+		action = ask(e)
+	}
+	switch action {
 	case Skip:
 	case DeadLetter:
 		if t.config.Errors.DeadLetterTopic == "" {
@@ -168,6 +179,7 @@ func (p *nodeInstance) failed(err error, kind failureKind, stack string) {
 		}
 		t.sendDeadLetter(e)
 	default:
+		e.handler = [...]string{"OnProcess", "OnDecode", "OnEncode", "OnLate"}[kind]
 		panic(taskError{e})
 	}
 	if kind != lateness {
@@ -181,7 +193,7 @@ func (t *streamTask) sendDeadLetter(e *RecordError) {
 		m.Headers = append(m.Headers, Header{Key: "__streams.errors.timestamp", Value: strconv.AppendInt(nil, m.Timestamp, 10)})
 		m.Timestamp = engine.NoTimestamp
 	}
-	if err := t.rejection(m.Topic, sizeOf(m.Key, m.Value, m.Headers), m.Timestamp); err != nil {
+	if err := cmp.Or(t.requireOutput(m.Topic), t.rejection(m.Topic, sizeOf(m.Key, m.Value, m.Headers), m.Timestamp)); err != nil {
 		e.Err = fmt.Errorf("%w (no dead letter was written: %w)", e.Err, err)
 		panic(taskError{e})
 	}

@@ -107,6 +107,12 @@ type node struct {
 	sharesStores bool   // it writes to its stores together with other such nodes
 	globalStore  string // the global table that it looks up rows in
 
+	// See app_placement.go and app_query_location.go.
+	choosesKeys bool  // a processor of the application, whose stores can have any keys
+	placedLike  *node // for a source whose records are sent to the tasks of that node, whatever their keys
+	remoteKeys  bool  // a source whose key serde is a serde.Remote
+	encodeKey   func(key any) ([]byte, error)
+
 	// See task_calls.go.
 	concurrent   bool
 	followsCalls bool // the node is concurrent, or downstream of such a node

@@ -130,7 +130,7 @@ func changesIn(before, now map[string]stateFormat) (changes []StateChange) {
 		}
 		remedy := "keep it in the topology"
 		if added := without(slices.Sorted(maps.Keys(now)), names); len(added) > 0 {
-			remedy = fmt.Sprintf("if it has become %s, give that the old name", strings.Join(added, " or "))
+			remedy = renameRemedy(name, old.Kind, added)
 		}
 		changes = append(changes, StateChange{name, "the topology no longer has this " + old.Kind, remedy, old})
 	}

@@ -29,6 +29,7 @@ var (
 	state         = newDesc("state", "1 for the current state of the instance.", "state")
 	gaps          = newDesc("input_gaps_total", "Number of times that input has vanished before it was read.")
 	missed        = newDesc("input_missed_records_total", "Input records that were deleted before they were read.")
+	misplaced     = newDesc("input_misplaced_keys", "1 for each input that has keys in other partitions than a join or a store needs.", "topic")
 	polled        = newDesc("poll_records_total", "Records fetched from source topics.")
 	processTime   = newDesc("process_seconds_total", "Time spent processing records.")
 	commits       = newDesc("commit_seconds", "Number and duration of offset commits.")
@@ -39,6 +40,8 @@ var (
 	tasks         = newDesc("tasks", "Number of tasks on this instance, by state.", "state")
 	processed     = newDesc("task_process_total", "Input records that the task has processed.", "task")
 	dropped       = newDesc("task_dropped_records_total", "Records that the task has dropped: late, without a required key or value, or skipped by an error handler.", "task")
+	late          = newDesc("task_late_records_total", "Records that came too late for their windows or a table's history.", "task")
+	joinMisses    = newDesc("task_join_misses_total", "Lookups of joins that found no row in a table.", "task")
 	punctuated    = newDesc("task_punctuate_total", "Punctuations that the task has run.", "task")
 	logged        = newDesc("task_changelog_records_total", "Records that the task has written to changelogs.", "task")
 	buffered      = newDesc("task_active_buffer_count", "Records that are waiting for the task to process them.", "task")
@@ -98,6 +101,9 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	app.withLabels(string(m.State)).gauge(state, 1)
 	app.counter(gaps, float64(m.Gaps))
 	app.counter(missed, float64(m.MissedRecords))
+	for _, topic := range m.MisplacedInputs {
+		app.withLabels(topic).gauge(misplaced, 1)
+	}
 	app.counter(polled, float64(m.PolledRecords))
 	app.counter(processTime, m.ProcessTime.Seconds())
 	out <- prometheus.MustNewConstSummary(commits, uint64(m.Commits), m.CommitTime.Seconds(), nil, m.ApplicationID)
@@ -126,6 +132,8 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 func collectTask(at emitter, t streams.TaskMetrics) {
 	at.counter(processed, float64(t.Processed))
 	at.counter(dropped, float64(t.Dropped))
+	at.counter(late, float64(t.Late))
+	at.counter(joinMisses, float64(t.JoinMisses))
 	at.counter(punctuated, float64(t.Punctuations))
 	at.counter(logged, float64(t.ChangelogRecords))
 	at.gauge(buffered, float64(t.Buffered))

@@ -13,9 +13,10 @@ type fixed streams.Metrics
 
 func (m fixed) Metrics() streams.Metrics { return streams.Metrics(m) }
 
-func TestCollectorExportsStandbys(t *testing.T) {
+// gather returns each metric under its name and each of its label values.
+func gather(t *testing.T, metrics fixed) map[string]float64 {
 	registry := prometheus.NewRegistry()
-	registry.MustRegister(streamsprom.NewCollector(fixed{Standbys: []streams.StandbyMetrics{{ID: streams.TaskID{Partition: 3}, Restored: 7}}}))
+	registry.MustRegister(streamsprom.NewCollector(metrics))
 	families, err := registry.Gather()
 	if err != nil {
 		t.Fatal(err)
@@ -28,6 +29,19 @@ func TestCollectorExportsStandbys(t *testing.T) {
 			}
 		}
 	}
+	return got
+}
+
+func TestCollectorExportsSilentLosses(t *testing.T) {
+	got := gather(t, fixed{MisplacedInputs: []string{"customers"}, Tasks: []streams.TaskMetrics{{Late: 2, JoinMisses: 3}}})
+	if got["kafka_streams_input_misplaced_keys customers"] != 1 || got["kafka_streams_task_late_records_total 0_0"] != 2 ||
+		got["kafka_streams_task_join_misses_total 0_0"] != 3 {
+		t.Errorf("got metrics %v", got)
+	}
+}
+
+func TestCollectorExportsStandbys(t *testing.T) {
+	got := gather(t, fixed{Standbys: []streams.StandbyMetrics{{ID: streams.TaskID{Partition: 3}, Restored: 7}}})
 	if got["kafka_streams_tasks standby"] != 1 || got["kafka_streams_task_update_total 0_3"] != 7 {
 		t.Errorf("got metrics %v", got)
 	}

@@ -27,7 +27,9 @@ func In[K, V any](d *Driver, topic streams.Topic[K, V]) *Input[K, V] {
 }
 
 // Deprecated: Use [NewOutput].
-func Out[K, V any](d *Driver, topic streams.Topic[K, V]) *Output[K, V] { return NewOutput(d, topic) }
+func Out[K, V any](d *Driver, topic streams.Topic[K, V]) *Output[K, V] {
+	return &Output[K, V]{d, topic}
+}
 
 // Feed processes a record that is given as bytes. It returns the error that stopped the task.
 //

@@ -172,8 +172,13 @@ type Output[K, V any] struct {
 	topic streams.Topic[K, V]
 }
 
-// NewOutput returns an output topic.
+// NewOutput returns an output topic. It fails the test if the topology cannot write to the topic, and it is not the dead
+// letter topic of [WithConfig].
 func NewOutput[K, V any](d *Driver, topic streams.Topic[K, V]) *Output[K, V] {
+	d.t.Helper()
+	if !d.raw.Writes(topic.Name()) {
+		d.t.Fatalf("streamstest: the topology does not write to topic %s", topic.Name())
+	}
 	return &Output[K, V]{d, topic}
 }
 

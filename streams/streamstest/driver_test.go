@@ -24,3 +24,27 @@ func TestInputSendsNilAsNull(t *testing.T) {
 		t.Errorf("got %+v, want a null value and then an empty one", got)
 	}
 }
+
+func TestOutputNeedsATopicThatTheTopologyWrites(t *testing.T) {
+	topic := func(name string) streams.Topic[string, string] {
+		return streams.NewTopic(name, serde.String, serde.String)
+	}
+	b := streams.NewBuilder()
+	streams.StreamFrom(b, topic("in")).Repartition(streams.WithName("moved")).To(topic("out"))
+	topology, err := b.Build()
+	if err != nil {
+		t.Fatal(err)
+	}
+	config := streams.Config{Errors: streams.ErrorHandlers{DeadLetterTopic: "letters"}}
+	d := streamstest.NewDriver(streamstest.PanicOnFailure, topology, streamstest.WithConfig(config))
+	defer d.Close()
+	for _, name := range []string{"out", "letters", "test-moved-repartition"} {
+		streamstest.NewOutput(d, topic(name)).Want()
+	}
+	defer func() {
+		if got := recover(); got != "streamstest: the topology does not write to topic uot" {
+			t.Errorf("got %v", got)
+		}
+	}()
+	streamstest.NewOutput(d, topic("uot"))
+}

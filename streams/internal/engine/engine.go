@@ -54,6 +54,8 @@ type Task interface {
 	Restore(Message) error
 	// Reads reports whether the task reads a topic.
 	Reads(topic string) bool
+	// Writes reports whether the task can write to a topic other than a changelog.
+	Writes(topic string) bool
 	// Sources returns the topics that the topology names as sources. It omits topics that are subscribed to by pattern.
 	Sources() []string
 	// Dropped returns the number of dropped records: late ones, those without a required key or value, and those that

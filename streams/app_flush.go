@@ -1,0 +1,44 @@
+package streams
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+)
+
+// errStalled means that records were not acknowledged in time. Only a new client gives them up.
+var errStalled = errors.New("the brokers have not acknowledged the records in time")
+
+// flushCheckInterval is how often a flush that waits looks for a reason to give up.
+const flushCheckInterval = time.Second
+
+// flushProducer waits until the brokers have answered all writes. It gives up once the transaction cannot be committed
+// anymore, or without transactions after commitTimeout.
+func (a *App) flushProducer(ctx context.Context, tasks []*runningTask) error {
+	start, limit := time.Now(), commitTimeout
+	if a.config.ExactlyOnce {
+		limit = a.transactionTimeout
+	}
+	for {
+		waiting, cancel := context.WithTimeout(ctx, flushCheckInterval)
+		err := a.producer.Flush(waiting)
+		cancel()
+		if err == nil {
+			return nil
+		} else if ctx.Err() != nil {
+			return fmt.Errorf("streams: flush producer: %w", ctx.Err())
+		}
+		for _, t := range tasks {
+			if err := t.writeFailure(); err != nil && a.config.ExactlyOnce {
+				return err
+			}
+		}
+		if time.Since(start) > limit {
+			return fmt.Errorf("streams: flush producer for %v: %w", limit, transactionError{errStalled})
+		}
+		if time.Since(start) > quietRetryTime {
+			a.warnings.log("waiting for the brokers to acknowledge records", "records", a.producer.BufferedProduceRecords())
+		}
+	}
+}

@@ -1,0 +1,112 @@
+package streams
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// If a topic has grown, a key's old row is in one partition and its new row in another. Applied as they are fetched, either
+// could come last. So while an instance fills its global stores, it merges the partitions by timestamp. Each partition keeps
+// its own order.
+
+// maxMergeBytes is the size of all waiting records at which the partitions that have enough of them pause.
+const maxMergeBytes = 32 << 20
+
+// recordOverhead is about the size of a kgo.Record.
+const recordOverhead = 200
+
+// timeMerge holds the fetched records of global topics until it is their turn.
+type timeMerge struct {
+	client *kgo.Client
+	runs   []*mergeRun
+}
+
+// mergeRun has the waiting records of one partition.
+type mergeRun struct {
+	partition
+	waiting []*kgo.Record
+	bytes   int
+	paused  bool
+}
+
+func mergeSize(r *kgo.Record) int { return recordOverhead + len(r.Key) + len(r.Value) }
+
+func (m *timeMerge) runOf(p partition) *mergeRun {
+	i := slices.IndexFunc(m.runs, func(run *mergeRun) bool { return run.partition == p })
+	if i < 0 {
+		i, m.runs = len(m.runs), append(m.runs, &mergeRun{partition: p})
+	}
+	return m.runs[i]
+}
+
+func (m *timeMerge) add(f kgo.FetchTopicPartition) {
+	run := m.runOf(partition{f.Topic, f.Partition})
+	for _, r := range f.Records {
+		if !r.Attrs.IsControl() {
+			run.waiting = append(run.waiting, r)
+			run.bytes += mergeSize(r)
+		}
+	}
+}
+
+// release passes on the records that no unread record can precede. With nothing left to read, these are all.
+func (m *timeMerge) release(left unread, process func(*kgo.Record) error) error {
+	defer m.pauseLongRuns()
+	for p := range left {
+		if len(m.runOf(p).waiting) == 0 {
+			return nil
+		}
+	}
+	for {
+		run := m.earliest()
+		if run == nil {
+			return nil
+		}
+		r := run.waiting[0]
+		run.waiting[0] = nil
+		run.waiting, run.bytes = run.waiting[1:], run.bytes-mergeSize(r)
+		if err := process(r); err != nil {
+			return err
+		}
+		if len(run.waiting) > 0 {
+			continue
+		}
+		if _, hasMore := left[run.partition]; hasMore {
+			return nil
+		}
+	}
+}
+
+// earliest returns the run whose first record is the oldest, or nil. In a tie, the longest run goes first, so that none
+// has to pause.
+func (m *timeMerge) earliest() (first *mergeRun) {
+	for _, run := range m.runs {
+		if len(run.waiting) == 0 {
+			continue
+		}
+		order := -1
+		if first != nil {
+			order = run.waiting[0].Timestamp.Compare(first.waiting[0].Timestamp)
+		}
+		if order < 0 || order == 0 && run.bytes > first.bytes {
+			first = run
+		}
+	}
+	return first
+}
+
+func (m *timeMerge) pauseLongRuns() {
+	for _, run := range m.runs {
+		pause := run.bytes > maxMergeBytes/len(m.runs)
+		if pause == run.paused {
+			continue
+		}
+		partitions := map[string][]int32{run.topic: {run.number}}
+		if run.paused = pause; pause {
+			m.client.PauseFetchPartitions(partitions)
+		} else {
+			m.client.ResumeFetchPartitions(partitions)
+		}
+	}
+}

@@ -1,0 +1,92 @@
+package streams
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Adding partitions to a topic moves its keys, so it mends no difference in partition counts. The remedy is always to
+// repartition the larger topic. If that has grown, its keys then return to the tasks that have their state.
+
+// repartitionRemedy says how to bring the keys of a source's topic into n partitions.
+func repartitionRemedy(topic string, source *node, n int32) string {
+	if source.internal {
+		return fmt.Sprintf("give the repartition topic %s WithPartitions(%d)", topic, n)
+	}
+	for _, table := range source.children {
+		if !table.makesTable || source.shared {
+			continue
+		}
+		store := ""
+		if len(table.stores) > 0 {
+			store = fmt.Sprintf("NewKVStore(%q, keys, values)", table.stores[0])
+		}
+		return fmt.Sprintf("read the table %s with StreamFrom(b, topic).Repartition(WithPartitions(%d)).ToTable(%s)", topic, n, store)
+	}
+	return fmt.Sprintf("add Repartition(WithPartitions(%d)) after the source of %s", n, topic)
+}
+
+// sourceOf returns the node that reads a topic.
+func (d *topicLayout) sourceOf(topic string, c Config) *node {
+	i := slices.IndexFunc(d.topology.nodes, func(n *node) bool { return n.kind == sourceNode && slices.Contains(d.topicsOf(n, c), topic) })
+	return d.topology.nodes[i]
+}
+
+// joinRemedy says how to join two topics that have different numbers of partitions.
+func (d *topicLayout) joinRemedy(one, other string, c Config) string {
+	changeOther := d.partitions[other] > d.partitions[one]
+	if d.repartition[one] != d.repartition[other] {
+		changeOther = d.repartition[other]
+	}
+	if changeOther {
+		one, other = other, one
+	}
+	return repartitionRemedy(one, d.sourceOf(one, c), d.partitions[other]) + "; do not add partitions to a topic, which moves its keys"
+}
+
+// growthRemedy says how to go on with an internal topic that has another number of partitions than the topology needs.
+func (d *topicLayout) growthRemedy(internal string, has int32, c Config) string {
+	subtopology := d.subtopologyOf[internal]
+	for g := range d.topics {
+		if d.topology.changelogsOf(g, c)[internal] != nil {
+			subtopology = g
+		}
+	}
+	var steps []string
+	for _, topic := range d.inputsLargerThan(has, subtopology, c) {
+		steps = append(steps, repartitionRemedy(topic, d.sourceOf(topic, c), has))
+	}
+	reset := fmt.Sprintf(`"gregor streams reset %s"`, c.ApplicationID)
+	if len(steps) == 0 {
+		return "undo the change to the number of partitions, or run " + reset
+	}
+	return fmt.Sprintf("an input has grown, so one key can be in two of its partitions: %s. That keeps the state; "+
+		"run %s as well only if the producers do not use Java's partitioner", strings.Join(steps, ", and "), reset)
+}
+
+// inputsLargerThan returns the sorted external topics that give a subtopology more than n tasks.
+func (d *topicLayout) inputsLargerThan(n int32, subtopology int, c Config) (larger []string) {
+	var upstream []string
+	for _, topic := range d.topics[subtopology] {
+		if d.partitions[topic] <= n {
+			continue
+		}
+		source := d.sourceOf(topic, c)
+		if !source.internal {
+			larger = append(larger, topic)
+			continue
+		}
+		configured := slices.ContainsFunc(d.topology.repartitions, func(r repartitionTopic) bool {
+			return r.name == source.topics[0] && r.partitions > 0
+		})
+		if !configured {
+			upstream = append(upstream, d.inputsOf(d.topology.sourcesAbove([]*node{source}, func(*node) []*node { return nil }))...)
+		}
+	}
+	if len(larger) == 0 { // otherwise, the repartition topics follow the topics that they are joined with
+		larger = slices.DeleteFunc(upstream, func(topic string) bool { return d.partitions[topic] <= n })
+	}
+	slices.Sort(larger)
+	return slices.Compact(larger)
+}

@@ -1,0 +1,28 @@
+//go:build linux || darwin || freebsd || netbsd || openbsd
+
+package streams
+
+import (
+	"errors"
+	"os"
+	"syscall"
+)
+
+// lockFile locks a file until release is called or the process ends. It returns errLocked if the file is locked already.
+func lockFile(path string) (release func(), err error) {
+	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o644)
+	if err != nil {
+		return nil, err
+	}
+	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
+		_ = f.Close()
+		if errors.Is(err, syscall.EWOULDBLOCK) {
+			return nil, errLocked
+		}
+		return nil, &os.PathError{Op: "lock", Path: path, Err: err}
+	}
+	return func() {
+		_ = syscall.Flock(int(f.Fd()), syscall.LOCK_UN) // a child process that is just starting shares the descriptor
+		_ = f.Close()
+	}, nil
+}

@@ -1,0 +1,214 @@
+package streams_test
+
+import (
+	"fmt"
+	"hash/crc32"
+	"hash/fnv"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/internal/service/streamsreset"
+	"github.com/gregorhq/gregor/streams"
+)
+
+// logBook keeps what an app logs.
+type logBook struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (l *logBook) Write(p []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.Write(p)
+}
+
+func (l *logBook) String() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return strings.ReplaceAll(l.text.String(), `\"`, `"`)
+}
+
+func (l *logBook) logger() *slog.Logger { return slog.New(slog.NewTextHandler(l, nil)) }
+
+func (l *logBook) waitFor(t *testing.T, texts ...string) {
+	t.Helper()
+	for deadline := time.Now().Add(30 * time.Second); ; time.Sleep(20 * time.Millisecond) {
+		if !slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(l.String(), text) }) {
+			return
+		} else if time.Now().After(deadline) {
+			t.Fatalf("the log lacks one of %q:\n%s", texts, l)
+		}
+	}
+}
+
+// These are franz-go's own versions of other clients' partitioners.
+var (
+	murmurHash kgo.PartitionerHasher
+	kcatHash   = kgo.PartitionerHasher(func(key []byte, n int) int { return int(crc32.ChecksumIEEE(key) % uint32(n)) })
+	saramaHash = kgo.SaramaCompatHasher(func(key []byte) uint32 {
+		h := fnv.New32a()
+		h.Write(key)
+		return h.Sum32()
+	})
+	lastDigitHash = kgo.PartitionerHasher(func(key []byte, n int) int { return int(key[len(key)-1]) % n })
+)
+
+// sendRows writes the keys k0 to kN with one value, and returns them as a table. The producer knows of n partitions.
+func (c *cluster) sendRows(topic string, hash kgo.PartitionerHasher, n, keys int, value string, at int64) map[string]string {
+	c.t.Helper()
+	client, err := kgo.NewClient(kgo.SeedBrokers(c.addr), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0))
+	c.check(nil, err)
+	defer client.Close()
+	partitioner := kgo.StickyKeyPartitioner(hash).ForTopic(topic)
+	rows := map[string]string{}
+	var records []*kgo.Record
+	for i := range keys {
+		r := &kgo.Record{Topic: topic, Key: fmt.Append(nil, "k", i), Value: []byte(value), Timestamp: time.UnixMilli(at)}
+		if value == "null" {
+			r.Value = nil
+		}
+		r.Partition = int32(partitioner.Partition(r, n))
+		records, rows[string(r.Key)] = append(records, r), value
+	}
+	c.check(nil, client.ProduceSync(c.t.Context(), records...).FirstErr())
+	return rows
+}
+
+func (c *cluster) grow(topic string, partitions int) {
+	c.check(c.admin.UpdatePartitions(c.t.Context(), partitions, topic))
+}
+
+// resetAsAdvised does what "gregor streams reset app" does.
+func (c *cluster) resetAsAdvised() {
+	c.t.Helper()
+	resetter := streamsreset.New(c.client, time.Minute)
+	plan, err := resetter.Plan(c.t.Context(), streamsreset.Request{Application: "app"})
+	c.check(nil, err)
+	c.check(nil, resetter.Apply(c.t.Context(), plan))
+}
+
+// joinPayments joins payments with customers. A side with a positive number of partitions is read as the remedies say.
+func joinPayments(paymentPartitions, customerPartitions int) func(*streams.Builder) {
+	return func(b *streams.Builder) {
+		var customers *streams.Table[string, string]
+		if customerPartitions > 0 {
+			customers = stream(b, "customers").Repartition(streams.WithPartitions(customerPartitions)).ToTable(kv("rows"))
+		} else {
+			customers = table(b, "customers", kv("rows"))
+		}
+		payments := stream(b, "payments")
+		if paymentPartitions > 0 {
+			payments = payments.Repartition(streams.WithPartitions(paymentPartitions))
+		}
+		streams.JoinStreamTable(payments, customers, func(_, p, c string) string { return p + c }).To(topicOf("out"))
+	}
+}
+
+func paid(keys int, value string) map[string]string {
+	want := map[string]string{}
+	for i := range keys {
+		want[fmt.Sprint("k", i)] = value
+	}
+	return want
+}
+
+func TestTopicsThatAgreeOnAPartitionerJoinWithoutAWarning(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, map[string]int32{"customers": 4, "payments": 4, "left": 4, "right": 4, "out": 1, "foreign": 1})
+	c.sendRows("customers", kcatHash, 4, 100, "c", 1)
+	c.sendRows("payments", kcatHash, 4, 100, "p", 2)
+	c.sendRows("left", lastDigitHash, 4, 100, "k1", 1) // a foreign-key join answers to the left row's own partition
+	c.sendRows("right", murmurHash, 4, 100, "r", 1)
+	log := new(logBook)
+	r := c.run(streams.Config{Logger: log.logger()}, func(b *streams.Builder) {
+		joinPayments(0, 0)(b)
+		foreign := func(_, v string) (string, bool) { return v, true }
+		streams.JoinTablesOnForeignKey(table(b, "left"), table(b, "right"), foreign, rowOf).ToStream().To(topicOf("foreign"))
+	})
+	c.waitForTable("out", paid(100, "pc"))
+	c.waitForTable("foreign", paid(100, "r"))
+	r.close()
+	if strings.Contains(log.String(), "misplaced") {
+		t.Error(log)
+	}
+}
+
+func TestGlobalTableOfAGrownTopicHasTheNewestRows(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, map[string]int32{"customers": 3, "copy": 3, "payments": 1, "out": 1})
+	c.sendRows("customers", murmurHash, 2, 60, "old", 1)
+	c.sendRows("customers", murmurHash, 3, 60, "new", 2)
+	c.sendRows("customers", murmurHash, 3, 20, "null", 3)
+	c.sendRows("payments", murmurHash, 1, 60, "p", 4)
+	lookUpIn := func(topic string) func(*streams.Builder) {
+		return func(b *streams.Builder) {
+			rows := streams.GlobalTableFrom(b, topicOf(topic))
+			streams.JoinStreamGlobalTable(stream(b, "payments"), rows, func(k, _ string) (string, bool) { return k, true }, rowOf).To(topicOf("out"))
+		}
+	}
+	log := new(logBook)
+	r := c.run(streams.Config{Logger: log.logger()}, lookUpIn("customers"))
+	waitUntil(t, "all payments", func() bool { return totalOf(r, func(m streams.TaskMetrics) int64 { return m.Processed }) == 60 })
+	if misses := totalOf(r, func(m streams.TaskMetrics) int64 { return m.JoinMisses }); misses != 20 {
+		t.Errorf("got %d misses for 20 deleted rows", misses)
+	}
+	want := paid(60, "new")
+	for key := range paid(20, "") {
+		delete(want, key)
+	}
+	c.waitForTable("out", want)
+	log.waitFor(t, "a global table has misplaced keys", "write the current rows to a new topic")
+	r.close()
+
+	want = c.sendRows("copy", murmurHash, 3, 60, "copied", 5)
+	c.sendRows("payments", murmurHash, 1, 60, "p", 6)
+	r = c.run(streams.Config{}, lookUpIn("copy"))
+	c.waitForTable("out", want)
+	if got := r.app.Metrics().MisplacedInputs; got != nil {
+		t.Errorf("got the misplaced inputs %v after the remedy", got)
+	}
+}
+
+func totalOf(r *instance, count func(streams.TaskMetrics) int64) (total int64) {
+	for _, task := range r.app.Metrics().Tasks {
+		total += count(task)
+	}
+	return total
+}
+
+func TestLateRecordsAndJoinMissesAreCountedAndLoggedOnce(t *testing.T) {
+	t.Parallel()
+	c := startInOut(t, "rows", "other")
+	c.send("other", "secret", "secret", 1000)
+	c.send("in", "secret", "secret", 1001)
+	c.flush()
+	log := new(logBook)
+	r := c.run(streams.Config{Logger: log.logger()}, func(b *streams.Builder) {
+		in := stream(b, "in")
+		streams.CountByWindow(in.GroupByKey().WindowedBy(streams.Tumbling(ms(10))), streams.WindowStore[string, int64]{})
+		streams.JoinStreamTable(in, table(b, "rows"), first, streams.WithName("lookup"))
+		streams.JoinStreams(in, stream(b, "other"), streams.Within(ms(10)), first)
+	})
+	processed := func(m streams.TaskMetrics) int64 { return m.Processed }
+	waitUntil(t, "the punctual records", func() bool { return totalOf(r, processed) == 2 })
+	for range 30 {
+		c.send("in", "secret", "secret", 5)
+	}
+	c.flush()
+	waitUntil(t, "the late records", func() bool { return totalOf(r, processed) == 32 })
+	if m := r.app.Metrics().Tasks[0]; m.Late != 60 || m.JoinMisses != 31 {
+		t.Errorf("got %d late records and %d misses, want 30 for each of two operators, and 31", m.Late, m.JoinMisses)
+	}
+	text := log.String()
+	if strings.Count(text, "too late") != 1 || strings.Count(text, "finds no row") != 1 || strings.Contains(text, "secret") {
+		t.Error(text)
+	}
+	log.waitFor(t, "topic=in partition=0 offset=1 ", "node=lookup")
+}
