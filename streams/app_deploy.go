@@ -7,7 +7,6 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -127,6 +126,9 @@ func (d *deploy) originalInputs(current map[string]manifest.Input) map[string]ma
 }
 
 func (d *deploy) check(ctx context.Context) (err error) {
+	if err := d.checkNoUndo(); err != nil {
+		return err
+	}
 	if d.existing.Has(d.config.manifestTopic()) {
 		if len(d.topology.stores) == 0 {
 			if d.commits, err = d.brokers.allCommits(ctx); err != nil {
@@ -298,8 +300,10 @@ func (d *deploy) checkRetention(ctx context.Context, name string, f stateFormat)
 		d.logger.Debug("the retention of a changelog was not checked", "topic", f.Topic, "error", err)
 		return nil
 	}
-	if !s.windowed && strings.Contains(configs["cleanup.policy"], "delete") && configs["retention.ms"] != "-1" {
-		d.logger.Warn("retention can delete the rows of a store: set the topic's cleanup.policy to compact", "topic", f.Topic)
+	if !s.windowed {
+		if err := d.checkRowsKept(ctx, name, f.Topic, configs); err != nil {
+			return err
+		}
 	}
 	key := "retention.ms"
 	if s.versioned {

@@ -54,6 +54,7 @@ func (p *deployer) locate(m manifest.Manifest, d *topicLayout) manifest.Manifest
 			m.Repartitions[n.topics[0]] = f
 		}
 	}
+	m.IdleTimeout = p.config.IdleTimeout.Milliseconds()
 	m.Inputs, m.Globals = map[string]manifest.Input{}, map[string]manifest.Input{}
 	for _, n := range p.topology.nodes {
 		if n.kind != sourceNode {
@@ -64,7 +65,8 @@ func (p *deployer) locate(m manifest.Manifest, d *topicLayout) manifest.Manifest
 			inputs = m.Globals
 		}
 		for _, topic := range d.topicsOf(n, *p.config) {
-			inputs[topic] = manifest.Input{ID: shortID(d.ids[topic]), Partitions: d.partitions[topic], Use: p.topology.useOf(n)}
+			inputs[topic] = manifest.Input{ID: shortID(d.ids[topic]), Partitions: d.partitions[topic], Use: p.topology.useOf(n),
+				WallClock: n.wallClock}
 		}
 	}
 	return m

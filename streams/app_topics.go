@@ -121,8 +121,7 @@ func (a *App) abandon(ctx context.Context, topic string, internal bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if internal {
-		a.fail(fmt.Errorf(`streams: the internal topic %s was deleted: restore it, or run "gregor streams reset %s"`,
-			topic, a.config.ApplicationID))
+		a.fail(fmt.Errorf("streams: the internal topic %s was deleted: restore it, or %s", topic, resetAdvice(a.config.ApplicationID)))
 		return
 	}
 	for _, t := range a.tasks {

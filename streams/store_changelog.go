@@ -47,7 +47,7 @@ func decodeRow[T any](c *changelog, s serde.Serde[T], n nulls[T], b []byte) opt[
 	if err == nil {
 		return n.some(v)
 	}
-	err = fmt.Errorf(`decode a row of store %s: %w; use the serde that wrote it, or run "gregor streams reset"`, c.store, err)
+	err = fmt.Errorf("decode a row of store %s: %w; use the serde that wrote it, or %s", c.store, err, resetAdvice("APP"))
 	if !allows(c.task.config.AllowStateChanges, c.store) {
 		err = notTheRecord{err}
 	}

@@ -30,6 +30,8 @@ type Manifest struct {
 	Globals      map[string]Input `json:"globals,omitempty"` // the topics of global tables, which have no offsets
 	// Retired has the stores that have left the topology, while their rows still exist.
 	Retired map[string]State `json:"retired,omitempty"`
+	// IdleTimeout is set if the wall clock closes windows when no input arrives.
+	IdleTimeout int64 `json:"idle_timeout_ms,omitempty"`
 }
 
 // State describes the records of a store or a repartition topic.
@@ -83,6 +85,7 @@ type Input struct {
 	ID         int64 `json:"topic_id"`
 	Partitions int32 `json:"partitions"`
 	Use        Use   `json:"use,omitempty"`
+	WallClock  bool  `json:"wall_clock,omitempty"` // its records get the time at which they are read
 }
 
 // Use is what an application reads an input for. It is empty if the manifest is from a release that did not say.

@@ -1,0 +1,49 @@
+package streams
+
+// This file has what an application says about resets, and about state that has been damaged from outside.
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/gregorhq/gregor/internal/service/manifest"
+)
+
+// resetAdvice is the remedy of last resort in an error. It promises no more than the input that the topics still have.
+func resetAdvice(applicationID string) string {
+	return fmt.Sprintf(`run "gregor streams reset %s" to compute the state again from the input that is left (--dry-run says what is missing)`,
+		applicationID)
+}
+
+// checkNoUndo refuses state that "gregor streams undo" has restored only in part.
+func (d *deploy) checkNoUndo() error {
+	id := d.config.ApplicationID
+	if !d.existing.Has(id + manifest.UndoSuffix) {
+		return nil
+	}
+	return layoutError{fmt.Errorf(`streams: topic %s exists, so the undo of a reset is not finished, and the state may not fit the `+
+		`offsets: run "gregor streams undo" again, or %s`, id+manifest.UndoSuffix, resetAdvice(id))}
+}
+
+// checkRowsKept warns if the changelog of a store without windows has lost records to anything but compaction, or can.
+func (d *deploy) checkRowsKept(ctx context.Context, store, topic string, configs map[string]string) error {
+	if !strings.Contains(configs["cleanup.policy"], "delete") {
+		return nil
+	}
+	s, err := d.logsOf(ctx, topic)
+	if err != nil {
+		return fmt.Errorf("streams: topic %s: %w", topic, err)
+	}
+	var deleted int64
+	for _, log := range s.Logs {
+		deleted += log.Start
+	}
+	if deleted > 0 {
+		d.logger.Warn("rows of a store were deleted from its changelog: set the topic's cleanup.policy to compact, and "+
+			resetAdvice(d.config.ApplicationID), "store", store, "topic", topic, "offsets", deleted)
+	} else if configs["retention.ms"] != "-1" {
+		d.logger.Warn("retention can delete the rows of a store: set the topic's cleanup.policy to compact", "topic", topic)
+	}
+	return nil
+}
