@@ -65,7 +65,7 @@ var otherCommands = map[string][]string{
 		"partition cancel", "partition elect", "partition move", "partition release",
 		"produce", "quota delete", "quota set", "restore",
 		"role add", "role allow", "role create", "role delete", "role remove", "role revoke",
-		"schema delete", "schema register", "streams reset",
+		"schema delete", "schema register", "streams reset", "streams undo",
 		"topic alter", "topic create", "topic delete", "topic erase", "topic trim", "trash empty", "trash restore", "txn abort",
 		"user allow", "user create", "user delete", "user deny", "user limit", "user revoke",
 	},

@@ -217,7 +217,7 @@ func TestStreamsResetDeletesOnlyOwnTopics(t *testing.T) {
 	n.want(1, "streams reset orders-v2 -y", `orders-v2-totals-changelog changelog undecided it may belong to group "orders"`)
 	n.wantCommit("orders", 3, streamTime)
 
-	n.want(0, "streams reset orders -y --to 1 --keep-topic "+strings.Join(plan.Names(streamsreset.Undecided), ","),
+	n.want(0, "streams reset orders -y --to latest --keep-topic "+strings.Join(plan.Names(streamsreset.Undecided), ","),
 		"orders-price-changelog 0 3 0", "orders-users-repartition 0 3 0")
 	left := n.sh.must("", "topic", "list")
 	for topic, action := range actions {
@@ -225,7 +225,7 @@ func TestStreamsResetDeletesOnlyOwnTopics(t *testing.T) {
 			t.Errorf("the action for %s is %s, but the topics are:\n%s", topic, action, left)
 		}
 	}
-	n.wantCommit("orders", 1, "")
+	n.wantCommit("orders", 0, "GregorTableInput")
 	n.wantCommit("orders-v2", 3, streamTime)
 }
 

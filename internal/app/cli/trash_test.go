@@ -153,7 +153,7 @@ func TestResetOfStreamApplicationCanBeUndone(t *testing.T) {
 	n.commit("app", streamTime, "in")
 	n.sh.undo(n.sh.says("streams reset app --yes --delete-topic "+changelog, "topic "+changelog+" lost 1 record"))
 	n.sh.says("consume -e "+changelog, "3")
-	n.wantCommit("app", 3, "")
+	n.wantCommit("app", 3, streamTime)
 }
 
 func TestTrashThatIsOffSaysHowToTurnItOn(t *testing.T) {

@@ -34,6 +34,7 @@ type Loss struct {
 	cause          wire.TrashCause   // of the entry that will keep them
 	earlier        []wire.TrashEntry // the topic's entries before the change
 	revert         []Command         // what undoes the change, apart from a restore
+	covered        bool              // revert includes the restore
 }
 
 // Command holds the arguments of a gregor command.

@@ -67,6 +67,15 @@ func (u Undo) Line(flags ...string) string {
 	return strings.Join(lines, " && ")
 }
 
+// UndoneBy returns the report of a change that one command undoes as a whole, in place of a command for each loss.
+func (r Report) UndoneBy(c Command) (whole Report) {
+	for _, l := range r {
+		l.revert, l.covered = []Command{c}, true
+		whole = append(whole, l)
+	}
+	return whole
+}
+
 // Undo returns the way back from the losses of a change that has been made.
 func (s Surveyor) Undo(ctx context.Context, r Report) (u Undo) {
 	ctx, cancel := context.WithTimeout(ctx, s.Patience)
@@ -78,7 +87,7 @@ func (s Surveyor) Undo(ctx context.Context, r Report) (u Undo) {
 				u.Commands = append(u.Commands, c)
 			}
 		}
-		if l.KeptMs > 0 && l.cause != wire.RetentionShortened {
+		if l.KeptMs > 0 && l.cause != wire.RetentionShortened && !l.covered {
 			kept = append(kept, l)
 		}
 	}

@@ -3,6 +3,7 @@ package streamsreset
 import (
 	"context"
 	"encoding/base64"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"maps"
@@ -14,6 +15,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/kit"
+	"github.com/gregorhq/gregor/internal/service/manifest"
 )
 
 // survey is what a cluster knows about an application, and about those with similar ids.
@@ -24,6 +26,10 @@ type survey struct {
 	groups  []string
 	app     *application
 	others  map[string]*application // by id; filled on demand
+
+	// Only the plan of a reset sets these.
+	commits map[admin.TopicPartition]admin.Commit
+	journal *journal // of a run that was cut off, or nil
 }
 
 // application is the evidence about one application id.
@@ -33,10 +39,14 @@ type application struct {
 	hasGroup  bool
 	committed map[string]bool // the topics in which the group has offsets
 	timed     bool            // the offsets carry stream time
+	marked    map[string]bool // the topics whose offsets carry the tableMark
 
 	declared bool // a manifest or the topology of a streams group lists the topics below
 	inputs   map[string]bool
 	internal map[string]bool
+
+	manifest      manifest.Manifest
+	ownChangelogs map[string]bool // the inputs that serve as the changelogs of their tables
 }
 
 func (c *Client) survey(ctx context.Context, r Request) (*survey, error) {
@@ -62,9 +72,9 @@ func (c *Client) survey(ctx context.Context, r Request) (*survey, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, name := range r.Inputs {
+	for _, name := range slices.Concat(r.Inputs, r.Tables, r.Streams) {
 		if s.app.internal[name] {
-			return nil, fmt.Errorf("invalid --input-topic %q: the application lists it as an internal topic", name)
+			return nil, fmt.Errorf("invalid input topic %q: the application lists it as an internal topic", name)
 		}
 		if _, err := c.admin.FreshTopics(ctx, name); err != nil {
 			return nil, err
@@ -126,7 +136,8 @@ func (s *survey) rivals(ctx context.Context, topic string) ([]*application, erro
 
 // describe collects the evidence about an application, which need not exist.
 func (s *survey) describe(ctx context.Context, id string) (*application, error) {
-	a := &application{id: id, committed: map[string]bool{}, inputs: map[string]bool{}, internal: map[string]bool{}}
+	a := &application{id: id, committed: map[string]bool{}, inputs: map[string]bool{}, internal: map[string]bool{},
+		marked: map[string]bool{}, ownChangelogs: map[string]bool{}}
 	group, err := s.client.admin.Groups.Describe(ctx, id)
 	switch {
 	case err == nil:
@@ -139,6 +150,7 @@ func (s *survey) describe(ctx context.Context, id string) (*application, error) 
 	for _, o := range a.group.Offsets {
 		a.committed[o.Topic] = true
 		a.timed = a.timed || holdsStreamTime(o.Metadata)
+		a.marked[o.Topic] = a.marked[o.Topic] || o.Metadata == tableMark
 	}
 	if a.group.Type == admin.StreamsType {
 		if err := s.client.addTopology(ctx, a); err != nil {
@@ -183,7 +195,9 @@ func (c *Client) addTopology(ctx context.Context, a *application) error {
 			a.inputs[topic] = true
 		}
 		for _, t := range slices.Concat(sub.RepartitionSourceTopics, sub.StateChangelogTopics) {
-			if !a.inputs[t.Topic] { // a table can use its input as its changelog
+			if a.inputs[t.Topic] { // a table can use its input as its changelog
+				a.ownChangelogs[t.Topic] = true
+			} else {
 				a.internal[t.Topic] = true
 			}
 		}
@@ -202,11 +216,16 @@ func (c *Client) commits(ctx context.Context, group string) (map[admin.TopicPart
 
 // holdsStreamTime reports whether the metadata of a commit starts like Java's TopicPartitionMetadata: a version and a time.
 func holdsStreamTime(metadata string) bool {
+	_, ok := streamTime(metadata)
+	return ok
+}
+
+func streamTime(metadata string) (ms int64, ok bool) {
 	b, err := base64.StdEncoding.DecodeString(metadata)
 	if err != nil || len(b) < 9 {
-		return false
+		return 0, false
 	}
-	return b[0] == 1 || b[0] == 2
+	return int64(binary.BigEndian.Uint64(b[1:])), b[0] == 1 || b[0] == 2
 }
 
 // canBeApplication reports whether a stream application can have a group of this type. A group that has only ever had
@@ -218,15 +237,19 @@ func canBeApplication(g admin.Group) bool {
 // hasLibraryConfigs reports whether a topic has the configs that both libraries set on each internal topic. Users seldom
 // set the timestamp type to CreateTime, since that is the default.
 func (c *Client) hasLibraryConfigs(ctx context.Context, topic string) (bool, error) {
+	own, err := c.ownConfigs(ctx, topic)
+	timestamps := own["message.timestamp.type"]
+	return timestamps != nil && *timestamps == "CreateTime" && own["cleanup.policy"] != nil, err
+}
+
+// ownConfigs returns the configs that are set on a topic itself.
+func (c *Client) ownConfigs(ctx context.Context, topic string) (map[string]*string, error) {
 	configs, err := c.admin.Configs(ctx, admin.TopicResource(topic))
-	if err != nil {
-		return false, err
-	}
-	own := map[string]string{}
+	own := map[string]*string{}
 	for _, config := range configs {
 		if config.Source == "topic" && config.Value != nil {
-			own[config.Key] = *config.Value
+			own[config.Key] = config.Value
 		}
 	}
-	return own["message.timestamp.type"] == "CreateTime" && own["cleanup.policy"] != "", nil
+	return own, err
 }

@@ -1,25 +1,34 @@
 package streamsreset
 
 import (
+	"bytes"
+	"cmp"
 	"context"
-	"fmt"
+	"encoding/json"
+	"maps"
+	"regexp"
 	"slices"
+	"strconv"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/manifest"
 )
 
 // addManifest adds the topics that an application's manifest lists. After an error, it has added nothing.
 func (c *Client) addManifest(ctx context.Context, a *application) error {
-	value, err := c.lastManifest(ctx, a.id+manifestSuffix)
-	if err != nil || value == nil {
+	last, err := c.lastRecords(ctx, a.id+manifestSuffix)
+	if err != nil || last[manifest.Key] == nil || last[manifest.Key].Value == nil {
 		return err
 	}
-	m, err := manifest.Parse(value)
+	m, err := manifest.Parse(last[manifest.Key].Value)
 	if err != nil {
 		return err
 	}
-	a.declared = true
+	a.declared, a.manifest = true, m
 	for _, repartition := range m.Repartitions {
 		a.internal[repartition.Topic] = true
 	}
@@ -28,7 +37,7 @@ func (c *Client) addManifest(ctx context.Context, a *application) error {
 			a.inputs[topic] = true
 		}
 	}
-	for _, store := range m.Stores {
+	for _, store := range slices.AppendSeq(slices.Collect(maps.Values(m.Stores)), maps.Values(m.Retired)) {
 		if store.Topic != "" && !a.inputs[store.Topic] {
 			a.internal[store.Topic] = true
 		}
@@ -36,30 +45,56 @@ func (c *Client) addManifest(ctx context.Context, a *application) error {
 	return nil
 }
 
-// lastManifest returns the value of the newest manifest in a topic, or nil if there is none.
-func (c *Client) lastManifest(ctx context.Context, topic string) ([]byte, error) {
-	const maxSearched = 100 // offsets; only transaction markers and stray records can follow the manifest
-	ends, err := c.admin.EndOffsets(ctx, topic)
+// keptPositions returns how far a Go application has read its inputs, according to its own copy of the group's offsets.
+func (s *survey) keptPositions(ctx context.Context) (map[admin.TopicPartition]int64, error) {
+	offsets := map[admin.TopicPartition]int64{}
+	if _, exists := s.topics[s.app.id+positionsSuffix]; !exists {
+		return offsets, nil
+	}
+	last, err := s.client.lastRecords(ctx, s.app.id+positionsSuffix)
+	for _, r := range last { // any order
+		var p manifest.Positions
+		if json.Unmarshal(r.Value, &p) != nil || p.ManifestID != shortID(s.topics[s.app.id+manifestSuffix].ID) {
+			continue
+		}
+		for _, in := range p.Inputs {
+			at := admin.TopicPartition{Topic: in.Topic, Partition: p.Partition}
+			offsets[at] = max(offsets[at], in.Offset)
+		}
+	}
+	return offsets, err
+}
+
+// shortID returns a topic's id in the form that a manifest has.
+func shortID(id string) int64 {
+	parsed, _ := kafka.ParseTopicID(id) // an old broker has no ids
+	return follow.ID(parsed).Short()
+}
+
+var topicIDField = regexp.MustCompile(`("(?:topic|manifest)_id":\s*)(\d+)`)
+
+// renumber makes the records of a restored manifest or of its positions name the restored topics, which have new ids. It
+// edits the text, so that the fields of a later release stay.
+func (c *Client) renumber(ctx context.Context, topic string, newIDs map[int64]int64) error {
+	reading, cancel := context.WithTimeout(ctx, c.timeout)
+	defer cancel()
+	last, err := c.lastRecords(reading, topic)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	end, err := ends.Of(topic, 0)
-	if err != nil {
-		return nil, err
+	replace := func(field []byte) []byte {
+		parts := topicIDField.FindSubmatch(field)
+		old, _ := strconv.ParseInt(string(parts[2]), 10, 64)
+		if id, restored := newIDs[old]; restored {
+			return strconv.AppendInt(slices.Clone(parts[1]), id, 10)
+		}
+		return field
 	}
-	for offset := end - 1; offset >= 0; offset-- {
-		if end-offset > maxSearched {
-			return nil, fmt.Errorf("none of the last %d records is a manifest", maxSearched)
-		}
-		records, _, err := c.admin.BatchAt(ctx, admin.TopicPartition{Topic: topic}, offset)
-		if err != nil {
-			return nil, err
-		}
-		for _, r := range slices.Backward(records) {
-			if string(r.Key) == manifest.Key {
-				return r.Value, nil
-			}
+	var records []*kgo.Record
+	for _, r := range slices.SortedFunc(maps.Values(last), func(a, b *kgo.Record) int { return cmp.Compare(a.Offset, b.Offset) }) {
+		if value := topicIDField.ReplaceAllFunc(r.Value, replace); !bytes.Equal(value, r.Value) {
+			records = append(records, &kgo.Record{Key: r.Key, Value: value})
 		}
 	}
-	return nil, nil
+	return c.write(ctx, topic, records...)
 }

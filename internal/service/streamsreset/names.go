@@ -15,12 +15,18 @@ const (
 	Changelog    Kind = "changelog"
 	Repartition  Kind = "repartition"
 	Subscription Kind = "subscription" // a repartition topic of a foreign-key join
+	Positions    Kind = "positions"    // how far the stores of a Go application have read
 	Manifest     Kind = "manifest"
 )
 
-var deletionOrder = []Kind{Changelog, Repartition, Subscription, Manifest}
+var deletionOrder = []Kind{Changelog, Repartition, Subscription, Positions, Manifest}
 
-const manifestSuffix = manifest.TopicSuffix
+const (
+	manifestSuffix  = manifest.TopicSuffix
+	positionsSuffix = manifest.PositionsSuffix
+	journalSuffix   = manifest.ResetSuffix
+	undoSuffix      = manifest.UndoSuffix
+)
 
 // nameFormats match what follows "APP-" in the name of an internal topic. They capture the store's or operator's name.
 var nameFormats = []struct {
@@ -50,6 +56,9 @@ func parseName(app, topic string) (kind Kind, stem string) {
 	}
 	if strings.HasSuffix(topic, manifestSuffix) {
 		return Manifest, ""
+	}
+	if strings.HasSuffix(topic, positionsSuffix) {
+		return Positions, ""
 	}
 	for _, format := range nameFormats {
 		if match := format.pattern.FindStringSubmatch(rest); match != nil {

@@ -16,6 +16,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/gregorhq/gregor/internal/service/manifest"
 )
 
 // Action is what a reset does with a topic.
@@ -64,7 +66,7 @@ func (s *survey) judgeAll(ctx context.Context) []Topic {
 				kind = Changelog
 			}
 		}
-		if kind == "" {
+		if kind == "" || manifest.IsJournal(name) {
 			continue
 		}
 		v, err := s.judge(ctx, name, kind, stem)
@@ -87,6 +89,10 @@ func (s *survey) judge(ctx context.Context, topic string, kind Kind, stem string
 		return protect("it is an input"), nil
 	case topic == s.app.id+manifestSuffix:
 		return verdict(Delete, "it is the application's manifest"), nil
+	case topic == s.app.id+positionsSuffix:
+		return verdict(Delete, "it has the positions of the application's stores"), nil
+	case kind == Positions:
+		return protect("it belongs to application %q", strings.TrimSuffix(topic, positionsSuffix)), nil
 	case kind == Manifest:
 		return protect("it belongs to application %q", strings.TrimSuffix(topic, manifestSuffix)), nil
 	case !strings.HasPrefix(topic, s.app.id+"-"):

@@ -1,13 +1,15 @@
-// Package streamsreset makes a stream application, written in Go or Java, start over with empty state. It needs only
-// Kafka's public protocol.
+// Package streamsreset makes a stream application, written in Go or Java, start over with empty state. That needs only
+// Kafka's public protocol. Undoing it needs Gregor's trash.
 //
 // A reset is several requests, and can stop after any of them. If the offsets moved first, an application that started
 // after half a reset would add its input to the old state a second time. The order is therefore:
 //
-//  1. Delete the changelogs.
-//  2. Delete the repartition topics. Until then, the group's offsets in them are evidence for the changelogs' owner.
-//  3. Move the offsets of the input topics.
-//  4. Delete the manifest. Until then, it makes a Go application refuse to start without its changelogs.
+//  1. Write the journal, for an undo.
+//  2. Delete the changelogs.
+//  3. Delete the repartition topics. Until then, the group's offsets in them are evidence for the changelogs' owner.
+//  4. Move the offsets of the input topics.
+//  5. Delete the positions and the manifest. Until then, a Go application refuses to start without its changelogs.
+//  6. Delete the journal.
 //
 // Each step runs only if all earlier ones have succeeded, and leaves the evidence that a second run needs.
 package streamsreset
@@ -16,7 +18,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -25,6 +26,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/manifest"
 )
 
 // Client resets the applications of one cluster.
@@ -42,10 +44,13 @@ func New(c *kgo.Client, timeout time.Duration) *Client {
 // Request says which application to reset, and what the user knows about its topics.
 type Request struct {
 	Application string
-	To          admin.Position
-	Inputs      []string // input topics, in addition to those that the cluster knows of
-	Delete      []string // internal topics of the application; they need not exist any more
-	Keep        []string // topics that must stay
+	To          admin.Position // where the streams resume; tables are read from their start
+	Inputs      []string       // input topics, in addition to those that the cluster knows of
+	Delete      []string       // internal topics of the application; they need not exist any more
+	Keep        []string       // topics that must stay
+	Tables      []string       // inputs that fill tables
+	Streams     []string       // inputs that do not
+	AcceptLoss  bool           // reset even if the state cannot be computed again
 }
 
 // Plan is what a reset changes.
@@ -55,6 +60,16 @@ type Plan struct {
 	Topics      []Topic             `json:"topics"` // in the order of their deletion
 	Done        bool                `json:"done"`
 
+	Inputs      []Input      `json:"inputs"`
+	Missing     []Missing    `json:"missing"`
+	Differences []Difference `json:"differences"`
+	Warnings    []string     `json:"warnings"`
+	// Irreversible says why the reset cannot be undone even if the trash keeps its topics. It is usually empty.
+	Irreversible string `json:"-"`
+	// Undo is the id that Client.Undo takes. Apply sets it if the trash has kept everything.
+	Undo string `json:"undo,omitempty"`
+
+	survey     *survey
 	onlyTopics bool // the application has no group and no manifest, so it is unknown once its topics are deleted
 }
 
@@ -70,14 +85,27 @@ func (p *Plan) Names(action Action) []string {
 }
 
 // Check returns an error if the user has yet to decide about a topic. It is not safe to keep such a topic and go on: if
-// it does hold the application's state, the application counts its input twice.
+// it does hold the application's state, the application counts its input twice. Check also fails if the state cannot be
+// computed again, unless the user accepts that.
 func (p *Plan) Check() error {
 	undecided := p.Names(Undecided)
 	if len(undecided) == 0 {
-		return nil
+		return p.checkMissing()
 	}
 	return fmt.Errorf("nothing was changed: cannot tell whether application %q owns %s; decide with --delete-topic or --keep-topic",
 		p.Application, strings.Join(undecided, ", "))
+}
+
+func (p *Plan) checkMissing() error {
+	if len(p.Missing) == 0 || p.survey.request.AcceptLoss {
+		return nil
+	}
+	var clauses []string
+	for _, m := range p.Missing {
+		clauses = append(clauses, m.Text)
+	}
+	return fmt.Errorf("nothing was changed: the state of application %q cannot be computed again: %s; "+
+		"to go on with the input that is left, add --accept-loss", p.Application, strings.Join(clauses, ", and "))
 }
 
 // Plan returns what a reset would change. It fails if the application is running or unknown.
@@ -91,7 +119,13 @@ func (c *Client) Plan(ctx context.Context, r Request) (*Plan, error) {
 	if err := checkStopped(s.app.group); err != nil {
 		return nil, err
 	}
-	plan := &Plan{Application: r.Application, Offsets: []admin.OffsetReset{}, Topics: s.judgeAll(ctx)}
+	if s.commits, err = c.commits(ctx, r.Application); err != nil {
+		return nil, err
+	}
+	if err := s.findJournal(ctx); err != nil {
+		return nil, err
+	}
+	plan := &Plan{Application: r.Application, Topics: s.judgeAll(ctx), Irreversible: s.irreversible(), survey: s}
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
@@ -99,39 +133,27 @@ func (c *Client) Plan(ctx context.Context, r Request) (*Plan, error) {
 		return nil, err
 	}
 	hasTopics := len(plan.Names(Keep)) < len(plan.Topics)
-	if !s.app.hasGroup && !hasTopics {
+	_, undoing := s.topics[r.Application+undoSuffix]
+	if !s.app.hasGroup && !hasTopics && s.journal == nil && !undoing {
 		return nil, &admin.NotFoundError{Kind: "application", Name: r.Application, Known: s.groups}
 	}
 	_, hasManifest := s.topics[r.Application+manifestSuffix]
 	plan.onlyTopics = !s.app.hasGroup && !hasManifest
-	inputs := s.inputPartitions(plan)
-	if len(inputs) == 0 {
-		if r.To.Kind != admin.Earliest {
-			return nil, fmt.Errorf("the input topics of application %q are unknown: name them with --input-topic", r.Application)
-		}
-		return plan, nil
+	if plan.Inputs, err = s.judgeInputs(ctx, plan); err != nil {
+		return nil, err
 	}
-	plan.Offsets, err = c.admin.Groups.PlanReset(ctx, r.Application, inputs, r.To, true)
+	if len(plan.Inputs) == 0 && r.To.Kind != admin.Earliest {
+		return nil, fmt.Errorf("the input topics of application %q are unknown: name them with --input-topic", r.Application)
+	}
+	h, err := s.history(ctx, plan)
 	if err != nil {
 		return nil, err
 	}
-	return plan, nil
-}
-
-// inputPartitions returns all partitions of the existing input topics, including those without a committed offset.
-func (s *survey) inputPartitions(plan *Plan) []admin.TopicPartition {
-	internal := slices.Concat(plan.Names(Delete), plan.Names(Undecided))
-	var partitions []admin.TopicPartition
-	for _, name := range slices.Sorted(maps.Keys(s.topics)) {
-		isRead := s.app.inputs[name] || s.app.committed[name]
-		if !isRead || s.app.internal[name] || slices.Contains(internal, name) {
-			continue
-		}
-		for _, p := range s.topics[name].Partitions {
-			partitions = append(partitions, admin.TopicPartition{Topic: name, Partition: p.Partition})
-		}
+	if plan.Offsets, err = s.planOffsets(ctx, plan.Inputs); err != nil {
+		return nil, err
 	}
-	return partitions
+	plan.Missing, plan.Differences, plan.Warnings = s.missing(ctx, plan, h), s.differences(plan), s.tableWarnings(plan, h)
+	return plan, ctx.Err()
 }
 
 // checkStopped returns an error unless g can be the group of a stopped application. The zero Group can.
@@ -154,19 +176,40 @@ func (c *Client) Apply(ctx context.Context, p *Plan) error {
 	if err := c.checkCanCommit(ctx, p); err != nil {
 		return fmt.Errorf("nothing was changed: %w", err)
 	}
+	j, err := c.beginJournal(ctx, p)
+	if err != nil {
+		return fmt.Errorf("nothing was changed: %w", err)
+	}
 	// These errors do not wrap their cause, so that the advice survives callers that reword a timeout.
 	const unfinished = "the reset is not finished: %v; run it again%s before you start the application"
+	var withTables, withOffsets string // without a journal, the user has to carry these over to the next run
+	if j == nil {
+		withOffsets = " with --to +0, as the offsets have moved,"
+		if tables := p.inputsFor(manifest.Table); len(tables) > 0 {
+			withTables = " with --table-topic " + strings.Join(tables, ",")
+		}
+	}
 	if err := c.deleteTopics(ctx, p, Changelog, Repartition, Subscription); err != nil {
-		return fmt.Errorf(unfinished, err, "")
+		return fmt.Errorf(unfinished, err, withTables)
 	}
 	if err := c.moveOffsets(ctx, p); err != nil {
-		if p.onlyTopics {
+		if p.onlyTopics && j == nil {
 			return fmt.Errorf(`the state is deleted, but the offsets are not set: %v; set them with "gregor group reset --create"`, err)
 		}
-		return fmt.Errorf(unfinished, err, "")
+		return fmt.Errorf(unfinished, err, withTables)
 	}
-	if err := c.deleteTopics(ctx, p, Manifest); err != nil {
-		return fmt.Errorf(unfinished, err, " with --to +0, as the offsets have moved,")
+	if err := c.deleteTopics(ctx, p, Positions, Manifest); err != nil {
+		return fmt.Errorf(unfinished, err, withOffsets)
+	}
+	if _, undoing := p.survey.topics[p.Application+undoSuffix]; undoing {
+		if err := c.deleteTopic(ctx, p.Application+undoSuffix); err != nil {
+			return fmt.Errorf(unfinished, err, withOffsets)
+		}
+	}
+	if j != nil {
+		if err := c.endJournal(ctx, p, j); err != nil {
+			return fmt.Errorf(unfinished, err, "")
+		}
 	}
 	p.Done = true
 	return nil
@@ -200,10 +243,7 @@ func (c *Client) deleteTopics(ctx context.Context, p *Plan, kinds ...Kind) error
 		if t.Action != Delete || !slices.Contains(kinds, t.Kind) {
 			continue
 		}
-		step, cancel := context.WithTimeout(ctx, c.timeout)
-		err := c.admin.DeleteTopic(step, t.Name)
-		cancel()
-		if err != nil && !isNotFound(err) {
+		if err := c.deleteTopic(ctx, t.Name); err != nil {
 			return err
 		}
 		p.Topics[i].Deleted = true
@@ -211,14 +251,33 @@ func (c *Client) deleteTopics(ctx context.Context, p *Plan, kinds ...Kind) error
 	return nil
 }
 
-// moveOffsets commits the new offsets. They have no metadata, so the application forgets its stream time.
+// deleteTopic deletes a topic if it exists.
+func (c *Client) deleteTopic(ctx context.Context, name string) error {
+	ctx, cancel := context.WithTimeout(ctx, c.timeout)
+	defer cancel()
+	if err := c.admin.DeleteTopic(ctx, name); !isNotFound(err) {
+		return err
+	}
+	return nil
+}
+
+// moveOffsets commits the new offsets. Their metadata has no time, so the application forgets its stream time.
 func (c *Client) moveOffsets(ctx context.Context, p *Plan) error {
 	if len(p.Offsets) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
-	return c.admin.Groups.ResetGroup(ctx, p.Application, p.Offsets, false)
+	tables := p.inputsFor(manifest.Table)
+	commits := map[admin.TopicPartition]admin.Commit{}
+	for _, o := range p.Offsets {
+		commit := admin.Commit{Offset: o.After}
+		if slices.Contains(tables, o.Topic) {
+			commit.Metadata = new(tableMark)
+		}
+		commits[admin.TopicPartition{Topic: o.Topic, Partition: o.Partition}] = commit
+	}
+	return c.admin.Groups.Commit(ctx, p.Application, commits)
 }
 
 func isNotFound(err error) bool {

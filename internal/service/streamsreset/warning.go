@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
+	"github.com/gregorhq/gregor/internal/service/manifest"
 )
 
 // Warning returns what a user has to know before moving or deleting only the offsets of a group, without a full stop. It
@@ -69,7 +70,7 @@ func (c *Client) mayHaveState(ctx context.Context, group string) (bool, error) {
 		return false, err
 	}
 	for _, t := range topics {
-		if kind, _ := parseName(group, t.Name); kind == Changelog {
+		if kind, _ := parseName(group, t.Name); kind == Changelog && !manifest.IsJournal(t.Name) {
 			return true, nil
 		}
 	}
