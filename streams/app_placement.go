@@ -196,6 +196,24 @@ func (c *placements) observe(topic string, records []*kgo.Record) {
 	p.records += int64(len(records))
 }
 
+// observeRows samples the restored rows of a task's tables. Their topics may have no new records for a long time.
+func (c *placements) observeRows(t *streamTask) {
+	for _, n := range t.nodes {
+		if !n.makesTable || len(n.stores) == 0 {
+			continue
+		}
+		source := n.parents[0]
+		if len(source.topics) != 1 || source.internal || !source.plainKeys {
+			continue
+		}
+		var records []*kgo.Record
+		for _, key := range t.sampleKeys(n.stores[0], source.encodeKey) {
+			records = append(records, &kgo.Record{Key: key, Partition: t.id.Partition})
+		}
+		c.observe(source.topics[0], records)
+	}
+}
+
 func (p *placement) observe(key []byte, hash uint64, partition int32) {
 	if partition < p.partitions && !p.source.internal { // the layout can be older than the record
 		p.add(key, hash, partition)

@@ -119,6 +119,19 @@ func paid(keys int, value string) map[string]string {
 	return want
 }
 
+func TestRestoredTableShowsItsPartitioner(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, map[string]int32{"customers": 4, "payments": 4, "out": 1})
+	c.sendRows("customers", kcatHash, 4, 100, "c", 1)
+	r := c.run(streams.Config{}, joinPayments(0, 0))
+	waitUntil(t, "the table", func() bool { return totalOf(r, func(m streams.TaskMetrics) int64 { return m.Processed }) == 100 })
+	r.close()
+	log := new(logBook)
+	c.run(streams.Config{Logger: log.logger()}, joinPayments(0, 0))
+	c.sendRows("payments", murmurHash, 4, 100, "p", 2)
+	log.waitFor(t, "misplaced keys", "topic=customers", "librdkafka's CRC32")
+}
+
 func TestTopicsThatAgreeOnAPartitionerJoinWithoutAWarning(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, map[string]int32{"customers": 4, "payments": 4, "left": 4, "right": 4, "out": 1, "foreign": 1})

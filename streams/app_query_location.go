@@ -118,7 +118,7 @@ func (a *App) tasksOfKey(store string, key any) (possible []TaskID, known bool, 
 	}
 	fits, known := a.partitionersOfSources(sources, len(tasks))
 	known = known && !writer.choosesKeys
-	if !known || fits != ownPartitioner {
+	if !known || slices.ContainsFunc(sources, func(s *node) bool { return !s.internal }) {
 		rows := a.patternOfRows(store, encodeKey, len(tasks))
 		fits &= rows.fits
 		known = known || rows.isCertain() || len(rows.keys) > 0 && !writer.choosesKeys
@@ -160,20 +160,31 @@ func (a *App) partitionersOfSources(sources []*node, tasks int) (fits partitione
 func (a *App) patternOfRows(store string, encodeKey func(any) ([]byte, error), tasks int) keyPattern {
 	pattern := newKeyPattern(int32(tasks))
 	for _, t := range a.allTasks() {
-		rows, ok := t.stores[store].(interface{ firstKeys(n int) []any })
-		if !ok || len(pattern.keys) == certainty {
-			continue
+		if len(pattern.keys) == certainty {
+			break
 		}
-		_, _ = t.runQuery(func(*streamTask) bool { // rows that cannot be read are no evidence
-			for _, key := range rows.firstKeys(certainty) {
-				if encoded, err := encodeKey(key); err == nil && len(encoded) > 0 {
-					pattern.add(encoded, maphash.Bytes(a.placements.seed, encoded), t.id.Partition)
-				}
-			}
-			return true
-		})
+		for _, key := range t.sampleKeys(store, encodeKey) {
+			pattern.add(key, maphash.Bytes(a.placements.seed, key), t.id.Partition)
+		}
 	}
 	return pattern
+}
+
+// sampleKeys returns the first keys of a key-value store, as its input encodes them.
+func (t *streamTask) sampleKeys(store string, encodeKey func(any) ([]byte, error)) (keys [][]byte) {
+	rows, ok := t.stores[store].(interface{ firstKeys(n int) []any })
+	if !ok {
+		return nil
+	}
+	_, _ = t.runQuery(func(*streamTask) bool { // rows that cannot be read are no evidence
+		for _, key := range rows.firstKeys(certainty) {
+			if encoded, err := encodeKey(key); err == nil && len(encoded) > 0 {
+				keys = append(keys, encoded)
+			}
+		}
+		return true
+	})
+	return keys
 }
 
 // firstKeys returns up to n keys. A versioned store cannot list any.
@@ -192,6 +203,7 @@ func (s *typedKV[K, V]) firstKeys(n int) (keys []any) {
 // setKeySerde tells a source how its topics encode keys.
 func setKeySerde[K any](source *node, keys serde.Serde[K]) {
 	_, source.remoteKeys = keys.(serde.Remote[K])
+	source.plainKeys = slices.Contains([]string{"string", "bytes", "int16", "int32", "int64"}, serde.FormatOf(keys).Name)
 	source.encodeKey = func(key any) ([]byte, error) {
 		if w, ok := key.(interface{ innerKey() any }); ok {
 			if _, wanted := key.(K); !wanted {

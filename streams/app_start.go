@@ -132,6 +132,7 @@ func (a *App) newTask(ctx context.Context, id TaskID, t *runningTask) (*runningT
 	if err := t.start(time.Now()); err != nil {
 		return nil, errors.Join(err, t.Close())
 	}
+	a.placements.observeRows(t.streamTask)
 	t.ctx = ctx
 	t.restoredRecords, t.restoreTook = int64(restored), time.Since(start)
 	a.logger.Debug("started a task", "task", id, "restored", restored, "took", t.restoreTook)

@@ -111,6 +111,7 @@ type node struct {
 	choosesKeys bool  // a processor of the application, whose stores can have any keys
 	placedLike  *node // for a source whose records are sent to the tasks of that node, whatever their keys
 	remoteKeys  bool  // a source whose key serde is a serde.Remote
+	plainKeys   bool  // a source whose keys have only one encoding, unlike JSON
 	encodeKey   func(key any) ([]byte, error)
 
 	// See task_calls.go.
