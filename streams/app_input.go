@@ -35,8 +35,7 @@ func (a *App) reportGaps(events ...follow.Event) error {
 		a.gaps.Add(e)
 		a.logger.Warn("the input has a gap", "error", gap)
 		if ask := a.config.Errors.OnGap; ask != nil && ask(gap) == Fail {
-			return fmt.Errorf(`streams: %w: to go on, let ErrorHandlers.OnGap return Skip, or run "gregor streams reset %s"`,
-				gap, a.config.ApplicationID)
+			return fmt.Errorf("streams: %w: to go on, let ErrorHandlers.OnGap return Skip, or %s", gap, resetAdvice(a.config.ApplicationID))
 		}
 	}
 	return nil

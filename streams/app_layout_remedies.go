@@ -57,12 +57,12 @@ func (d *topicLayout) growthRemedy(internal string, has int32, c Config) string 
 	for _, topic := range d.inputsLargerThan(has, subtopology, c) {
 		steps = append(steps, repartitionRemedy(topic, d.sourceOf(topic, c), has))
 	}
-	reset := fmt.Sprintf(`"gregor streams reset %s"`, c.ApplicationID)
+	reset := resetAdvice(c.ApplicationID)
 	if len(steps) == 0 {
-		return "undo the change to the number of partitions, or run " + reset
+		return "undo the change to the number of partitions, or " + reset
 	}
 	return fmt.Sprintf("an input has grown, so one key can be in two of its partitions: %s. That keeps the state; "+
-		"run %s as well only if the producers do not use Java's partitioner", strings.Join(steps, ", and "), reset)
+		"only if the producers do not use Java's partitioner, also %s", strings.Join(steps, ", and "), reset)
 }
 
 // inputsLargerThan returns the sorted external topics that give a subtopology more than n tasks.

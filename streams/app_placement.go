@@ -2,7 +2,6 @@ package streams
 
 import (
 	"context"
-	"fmt"
 	"hash/maphash"
 	"log/slog"
 	"maps"
@@ -292,8 +291,7 @@ func (c *placements) report() {
 		}
 		p.problem, p.loggedAt = fault+cause, time.Now()
 		message := "an input has misplaced keys, so joins miss records and stores can have a key twice"
-		remedy := fmt.Sprintf(`%s; then run "gregor streams reset %s" to compute the state and the results again`,
-			repartitionRemedy(p.topic, p.source, partitions), c.config.ApplicationID)
+		remedy := repartitionRemedy(p.topic, p.source, partitions) + "; then " + resetAdvice(c.config.ApplicationID)
 		if p.source.global {
 			message = "a global table has misplaced keys, so timestamps decide between rows, and deleted rows can come back"
 			remedy = "write the current rows to a new topic, and read that"

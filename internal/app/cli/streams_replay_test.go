@@ -15,7 +15,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/manifest"
 	"github.com/gregorhq/gregor/internal/service/streamsreset"
 	"github.com/gregorhq/gregor/streams"
 	"github.com/gregorhq/gregor/streams/diskstore"
@@ -32,7 +34,19 @@ type shop struct {
 }
 
 func startShop(t *testing.T, customerConfigs string) *shop {
-	s := &shop{resetNode: startResetNode(t), totals: streams.NewKVStore("totals", serde.String, serde.Int64)}
+	return startResetNode(t).newShop(customerConfigs)
+}
+
+func startResetCluster(t *testing.T) resetNode {
+	cluster := gregortest.StartCluster(t, 3, gregortest.With("group.initial.rebalance.delay.ms", "0"))
+	n := resetNode{T: t, sh: newShell(t), addr: cluster.Seeds()[0]}
+	n.sh.set("GREGOR_BOOTSTRAP", cluster.Addrs())
+	n.admin = admin.New(n.client(), time.Minute)
+	return n
+}
+
+func (n resetNode) newShop(customerConfigs string) *shop {
+	s := &shop{resetNode: n, totals: streams.NewKVStore("totals", serde.String, serde.Int64)}
 	s.config = streams.Config{ApplicationID: "shop", Brokers: []string{s.addr}, CommitInterval: 20 * time.Millisecond, CacheMaxBytes: -1}
 	s.want(0, "topic create payments -p 1")
 	s.want(0, "topic create customers -p 1 "+customerConfigs)
@@ -163,6 +177,34 @@ func TestResetWithoutManifestLooksForTables(t *testing.T) {
 	n.want(0, reset+"-y --table-topic named", " named 0 3 0", "unnamed 0 0 0") // the remedy also works afterwards
 }
 
+func TestResetOfStateFromAnEarlierRelease(t *testing.T) {
+	t.Parallel()
+	s := startShop(t, "")
+	s.send("payments", 8, 0)
+	s.wantTotal(8)
+	m, err := manifest.Parse([]byte(s.sh.must("", "consume", "shop"+manifest.TopicSuffix, "-e")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, store := range m.Stores {
+		store.Inputs, store.From = nil, nil
+		m.Stores[name] = store
+	}
+	for name, in := range m.Inputs {
+		in.Use = ""
+		m.Inputs[name] = in
+	}
+	s.writeManifest("shop", strings.ReplaceAll(string(m.Encode()), "\n", ""))
+	s.want(0, "topic delete shop"+manifest.PositionsSuffix)
+	s.want(0, "streams reset shop --to latest --dry-run", "customers 0 4 0", "cannot tell whether topic payments fills a table")
+
+	s.want(0, "topic trim payments --before 3")
+	s.want(1, "streams reset shop -y", "has lost 3 of the 8 offsets")
+	s.send("payments", 1, 0)
+	s.wantTotal(9)
+	s.want(1, "streams reset shop -y", "has lost 3 of the 9 offsets", "payments stream the manifest says so")
+}
+
 func TestResetRefusesStateThatCannotBeComputedAgain(t *testing.T) {
 	t.Parallel()
 	s := startShop(t, "-c cleanup.policy=compact")
@@ -256,13 +298,15 @@ func TestCountsGoOnAfterResetAndUndo(t *testing.T) {
 	for _, onDisk := range []bool{false, true} {
 		t.Run(fmt.Sprint("disk=", onDisk), func(t *testing.T) {
 			t.Parallel()
-			s := startShop(t, "")
-			s.config.StateDir = t.TempDir()
+			var s *shop
 			if onDisk {
+				s = startResetCluster(t).newShop("")
 				s.totals, s.config.ExactlyOnce, s.config.GroupProtocol = s.totals.WithBackend(diskstore.Pebble), true, streams.StreamsProtocol
 			} else {
+				s = startShop(t, "")
 				s.config.GroupProtocol = streams.ClassicProtocol
 			}
+			s.config.StateDir = t.TempDir()
 			withStore := func(name string, wanted bool) {
 				s.more = func(_ *streams.Builder, payments *streams.Stream[string, string]) {
 					some := payments.Filter(func(_, _ string) bool { return wanted })
