@@ -17,6 +17,7 @@ import (
 
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit"
 	"github.com/gregorhq/gregor/internal/service/manifest"
 	"github.com/gregorhq/gregor/internal/service/streamsreset"
 	"github.com/gregorhq/gregor/streams"
@@ -175,6 +176,23 @@ func TestResetWithoutManifestLooksForTables(t *testing.T) {
 	}
 	n.want(0, reset+"-y --stream-topic compacted", "compacted 0 3 3", "--table-topic named")
 	n.want(0, reset+"-y --table-topic named", " named 0 3 0", "unnamed 0 0 0") // the remedy also works afterwards
+
+	// With topology optimization, Java reports the input of a table as its changelog.
+	join := kmsg.NewPtrStreamsGroupHeartbeatRequest()
+	join.Group, join.MemberID, join.ProcessID, join.RebalanceTimeoutMillis = "group", "member", new("process"), 1000
+	join.ActiveTasks, join.StandbyTasks, join.WarmupTasks = []kmsg.TaskIDs{}, []kmsg.TaskIDs{}, []kmsg.TaskIDs{}
+	join.Topology = &kmsg.StreamsGroupHeartbeatRequestTopology{Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{
+		{SubtopologyID: "0", SourceTopics: []string{"named"}, StateChangelogTopics: []kmsg.TopicInfo{{Topic: "named"}}}}}
+	leave := kmsg.NewPtrStreamsGroupHeartbeatRequest()
+	leave.Group, leave.MemberID, leave.MemberEpoch = "group", "member", -1
+	coordinator := kit.NewCoordinator(n.client(), "group")
+	for _, request := range []kmsg.Request{join, leave} {
+		response, err := coordinator.Request(t.Context(), request)
+		if err != nil || response.(*kmsg.StreamsGroupHeartbeatResponse).ErrorCode != 0 {
+			t.Fatalf("%v: %+v", err, response)
+		}
+	}
+	n.want(0, "streams reset group --to latest --dry-run", "named table the group's topology", "named 0 - 0")
 }
 
 func TestResetOfStateFromAnEarlierRelease(t *testing.T) {
@@ -259,7 +277,8 @@ func TestResetNeedsNoFlagIfNothingIsLost(t *testing.T) {
 	byMinute := streams.StreamFrom(b, stringTopic("clicks")).GroupByKey().WindowedBy(streams.Tumbling(time.Minute))
 	streams.CountByWindow(byMinute, streams.NewWindowStore("minutes", serde.String, serde.Int64))
 	streams.StreamFrom(b, stringTopic("in")).ForEach(func(_, _ string) {})
-	if err := n.runToEnd(b, streams.Config{ApplicationID: "go", Brokers: []string{n.addr}, CommitInterval: 20 * time.Millisecond}); err != nil {
+	config := streams.Config{ApplicationID: "go", Brokers: []string{n.addr}, CommitInterval: 20 * time.Millisecond}
+	if err := n.runToEnd(b, config); err != nil {
 		t.Fatal(err)
 	}
 	n.want(0, "topic trim in --before latest")
