@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
+	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/loss"
 	"github.com/gregorhq/gregor/internal/service/schema"
 )
@@ -219,7 +220,8 @@ func schemaDelete(r *command.RegistryFlags) *cobra.Command {
 		Aliases: []string{"rm"},
 		Short:   "Delete a subject or one of its versions",
 		Long: `Applications can still read records that use a deleted schema. With --permanent, the versions are removed
-for good and those records can no longer be decoded.
+for good and those records can no longer be decoded. If the state of a stream application has the schema, the command
+needs --yes or a confirmation.
 
 JSON: the numbers of the deleted versions.`,
 		Example: `  gregor schema delete orders-value --version 2
@@ -258,10 +260,33 @@ JSON: the numbers of the deleted versions.`,
 		if version > 0 {
 			what = fmt.Sprint("version ", version)
 		}
-		return g.ask(cmd, loss.Irreversible("subject "+args[0], what, "--permanent removes schemas for good",
-			"records that use a removed schema can no longer be decoded"))
+		report := loss.Irreversible("subject "+args[0], what, "--permanent removes schemas for good",
+			"records that use a removed schema can no longer be decoded")
+		state := stateWithSchema(cmd, &r.Connection, &g, args[0])
+		report = append(report, state...)
+		if isInUse := len(state) > 0 && len(state[0].NotChecked) == 0; isInUse && !g.yes {
+			return g.insist(cmd, report, "")
+		}
+		err := g.ask(cmd, report)
+		if err == nil && len(state) > 0 {
+			g.show(cmd, state, loss.Does)
+		}
+		return err
 	}
 	return g.yesFlag(c)
+}
+
+// stateWithSchema returns the state of a stream application that depends on a subject.
+func stateWithSchema(cmd *cobra.Command, c *command.Connection, g *guard, subject string) loss.Report {
+	if !loss.MayHoldState(subject) {
+		return nil
+	}
+	client, err := c.Dial(cmd.Context())
+	if err != nil {
+		return loss.UncheckedState(subject, err)
+	}
+	defer client.Close()
+	return g.surveyor(&command.Session{Cmd: cmd, Flags: c, Admin: admin.New(client, c.Timeout)}).SchemaRemoval(cmd.Context(), subject)
 }
 
 // isUnknownSchema reports whether err means that a subject or version does not exist.
