@@ -31,9 +31,12 @@ import (
 
 func (c Config) positionsTopic() string { return c.ApplicationID + manifest.PositionsSuffix }
 
-// positionsConfig has small segments, because brokers do not compact the newest one.
+// positionsConfig is that of a changelog, by which the reset of an earlier release recognizes the topic. Its segments are
+// small, because brokers do not compact the newest one.
 func positionsConfig() map[string]*string {
-	return map[string]*string{"cleanup.policy": ptr("compact"), "segment.bytes": ptr("8388608")}
+	config := changelogConfig(&storeNode{})
+	config["segment.bytes"] = ptr("8388608")
+	return config
 }
 
 // changelogEnd follows the end of one of a task's changelogs.
