@@ -141,7 +141,8 @@ func (d *deploy) check(ctx context.Context) (err error) {
 		}
 	}
 	d.now = d.manifestFor(d.layout)
-	for _, check := range []func(context.Context) error{d.recoverOffsets, d.checkFormats, d.checkChangelogs, d.checkSources, d.checkSchemas} {
+	checks := []func(context.Context) error{d.recoverOffsets, d.checkFormats, d.checkChangelogs, d.checkSources, d.checkSchemas}
+	for _, check := range checks {
 		if err := check(ctx); err != nil {
 			return fmt.Errorf("streams: check the state: %w", err)
 		}

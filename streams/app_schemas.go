@@ -110,7 +110,8 @@ func (d *deploy) eachState(visit func(name string, old stateFormat, f *stateForm
 	return nil
 }
 
-func (d *deploy) findLostSchemas(ctx context.Context, name string, old stateFormat, reader manifest.Format, written ...manifest.Format) error {
+func (d *deploy) findLostSchemas(ctx context.Context, name string, old stateFormat, reader manifest.Format,
+	written ...manifest.Format) error {
 	registered, ok := reader.Serde.(serde.Registered)
 	for _, f := range written {
 		if !ok || f.SchemaID == 0 || f.Name != reader.Name {

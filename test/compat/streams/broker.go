@@ -68,8 +68,8 @@ func (b *broker) topics(ctx context.Context, app string) (map[string]int, error)
 	}
 	mine := map[string]int{}
 	for _, t := range resp.Topics {
-		if *t.Topic == app+"-gregor-manifest-changelog" {
-			continue // only Go has it
+		if *t.Topic == app+"-gregor-manifest-changelog" || *t.Topic == app+"-gregor-positions-changelog" {
+			continue // only Go has them
 		}
 		if strings.HasPrefix(*t.Topic, app+".") || strings.HasPrefix(*t.Topic, app+"-") {
 			mine[*t.Topic] = len(t.Partitions)
