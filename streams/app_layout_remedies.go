@@ -11,18 +11,16 @@ import (
 
 // repartitionRemedy says how to bring the keys of a source's topic into n partitions.
 func repartitionRemedy(topic string, source *node, n int32) string {
-	if source.internal {
+	isTable := source.pattern == nil && slices.ContainsFunc(source.children, func(n *node) bool { return n.makesTable })
+	switch {
+	case source.internal && strings.HasSuffix(topic, tableRepartitionSuffix):
+		return fmt.Sprintf("change the table behind %s to WithRepartition(%d)", topic, n)
+	case source.internal:
 		return fmt.Sprintf("give the repartition topic %s WithPartitions(%d)", topic, n)
-	}
-	for _, table := range source.children {
-		if !table.makesTable || source.shared {
-			continue
-		}
-		store := ""
-		if len(table.stores) > 0 {
-			store = fmt.Sprintf("NewKVStore(%q, keys, values)", table.stores[0])
-		}
-		return fmt.Sprintf("read the table %s with StreamFrom(b, topic).Repartition(WithPartitions(%d)).ToTable(%s)", topic, n, store)
+	case isTable && !source.shared:
+		return fmt.Sprintf("read the table %s with the option WithRepartition(%d)", topic, n)
+	case isTable:
+		return fmt.Sprintf("read %s with TableFrom and the option WithRepartition(%d) instead of ToTable", topic, n)
 	}
 	return fmt.Sprintf("add Repartition(WithPartitions(%d)) after the source of %s", n, topic)
 }
@@ -62,7 +60,8 @@ func (d *topicLayout) growthRemedy(internal string, has int32, c Config) string 
 		return "undo the change to the number of partitions, or " + reset
 	}
 	return fmt.Sprintf("an input has grown, so one key can be in two of its partitions: %s. That keeps the state; "+
-		"only if the producers do not use Java's partitioner, also %s", strings.Join(steps, ", and "), reset)
+		"only if the app has run since the input grew, or the producers do not use Java's partitioner, also %s",
+		strings.Join(steps, ", and "), reset)
 }
 
 // inputsLargerThan returns the sorted external topics that give a subtopology more than n tasks.

@@ -5,6 +5,7 @@ import (
 	"hash/crc32"
 	"hash/fnv"
 	"log/slog"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -97,12 +98,7 @@ func (c *cluster) resetAsAdvised() {
 // joinPayments joins payments with customers. A side with a positive number of partitions is read as the remedies say.
 func joinPayments(paymentPartitions, customerPartitions int) func(*streams.Builder) {
 	return func(b *streams.Builder) {
-		var customers *streams.Table[string, string]
-		if customerPartitions > 0 {
-			customers = stream(b, "customers").Repartition(streams.WithPartitions(customerPartitions)).ToTable(kv("rows"))
-		} else {
-			customers = table(b, "customers", kv("rows"))
-		}
+		customers := table(b, "customers", streams.WithRepartition(customerPartitions))
 		payments := stream(b, "payments")
 		if paymentPartitions > 0 {
 			payments = payments.Repartition(streams.WithPartitions(paymentPartitions))
@@ -117,6 +113,47 @@ func paid(keys int, value string) map[string]string {
 		want[fmt.Sprint("k", i)] = value
 	}
 	return want
+}
+
+func TestJoinNoticesAnotherPartitioner(t *testing.T) {
+	t.Parallel()
+	const tableRemedy = "read the table customers with the option WithRepartition(4)"
+	for name, test := range map[string]struct {
+		customers, payments  kgo.PartitionerHasher
+		keys                 int
+		topic, cause, advice string
+		remedy               func(*streams.Builder)
+	}{
+		"table":    {kcatHash, murmurHash, 100, "customers", "librdkafka's CRC32", tableRemedy, joinPayments(0, 4)},
+		"few keys": {kcatHash, murmurHash, 6, "customers", "librdkafka's CRC32", tableRemedy, joinPayments(0, 4)},
+		"stream": {murmurHash, saramaHash, 100, "payments", "Sarama's and kafka-go's FNV-1a",
+			"add Repartition(WithPartitions(4)) after the source of payments", joinPayments(4, 0)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := startCluster(t, map[string]int32{"customers": 4, "payments": 4, "out": 1})
+			c.sendRows("customers", test.customers, 4, test.keys, "c", 1)
+			c.sendRows("payments", test.payments, 4, test.keys, "p", 2)
+			log := new(logBook)
+			r := c.run(streams.Config{Logger: log.logger()}, joinPayments(0, 0))
+			log.waitFor(t, "misplaced keys", "topic="+test.topic, test.cause, test.advice, `"gregor streams reset app"`, "a join finds no row")
+			if got := r.app.Metrics().MisplacedInputs; !slices.Equal(got, []string{test.topic}) {
+				t.Errorf("got the misplaced inputs %v", got)
+			}
+			r.close()
+
+			c.resetAsAdvised()
+			r = c.run(streams.Config{}, test.remedy)
+			waitUntil(t, "all records", func() bool {
+				return totalOf(r, func(m streams.TaskMetrics) int64 { return m.Processed }) == int64(3*test.keys)
+			})
+			c.sendRows("payments", test.payments, 4, test.keys, "q", 3)
+			c.waitForTable("out", paid(test.keys, "qc"))
+			if got := r.app.Metrics().MisplacedInputs; got != nil {
+				t.Errorf("got the misplaced inputs %v after the remedy", got)
+			}
+		})
+	}
 }
 
 func TestRestoredTableShowsItsPartitioner(t *testing.T) {
@@ -150,6 +187,64 @@ func TestTopicsThatAgreeOnAPartitionerJoinWithoutAWarning(t *testing.T) {
 	r.close()
 	if strings.Contains(log.String(), "misplaced") {
 		t.Error(log)
+	}
+}
+
+// Each error's remedy keeps the state.
+func TestRemediesForGrownInputs(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, map[string]int32{"customers": 2, "payments": 2, "out": 1})
+	c.sendRows("customers", murmurHash, 2, 50, "c", 1)
+	c.sendRows("payments", murmurHash, 2, 50, "p", 2)
+	r := c.run(streams.Config{}, joinPayments(0, 0))
+	c.waitForTable("out", paid(50, "pc"))
+	r.close()
+
+	const streamRemedy = "add Repartition(WithPartitions(2)) after the source of payments"
+	const tableRemedy = "read the table customers with the option WithRepartition(2)"
+	c.grow("payments", 3)
+	c.sendRows("payments", murmurHash, 3, 50, "q", 3)
+	c.run(streams.Config{}, joinPayments(0, 0)).wantFailure("they have 3 and 2 partitions", streamRemedy, "do not add partitions")
+	r = c.run(streams.Config{}, joinPayments(2, 0))
+	c.waitForTable("out", paid(50, "qc"))
+	r.close()
+
+	c.grow("customers", 3)
+	c.sendRows("customers", murmurHash, 3, 25, "d", 4)
+	c.run(streams.Config{}, joinPayments(0, 0)).wantFailure("-changelog has 2 partitions", streamRemedy, tableRemedy)
+	r = c.run(streams.Config{}, joinPayments(2, 2))
+	waitUntil(t, "the updates", func() bool { return totalOf(r, func(m streams.TaskMetrics) int64 { return m.Processed }) == 2*25 })
+	c.sendRows("payments", murmurHash, 3, 50, "r", 5)
+	want := paid(50, "rc")
+	for key := range paid(25, "") {
+		want[key] = "rd"
+	}
+	c.waitForTable("out", want)
+}
+
+func TestGrownTableIsNoticed(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, map[string]int32{"customers": 3})
+	c.sendRows("customers", murmurHash, 2, 6, "old", 1)
+	c.sendRows("customers", murmurHash, 3, 6, "new", 2)
+	log := new(logBook)
+	r := c.run(streams.Config{Logger: log.logger()}, func(b *streams.Builder) { table(b, "customers", kv("rows")) })
+	log.waitFor(t, "one key is in two partitions", "when the topic had 2 of its 3 partitions", "WithRepartition(3)")
+	r.close()
+
+	c.resetAsAdvised()
+	c.sendRows("customers", murmurHash, 2, 200, "old", 1) // more keys, so that some arrive in the wrong order
+	want := c.sendRows("customers", murmurHash, 3, 200, "new", 3)
+	for key := range c.sendRows("customers", murmurHash, 3, 50, "null", 2) { // within a partition, time does not count
+		delete(want, key)
+	}
+	r = c.run(streams.Config{}, func(b *streams.Builder) { table(b, "customers", kv("rows"), streams.WithRepartition(3)) })
+	const records = 6 + 6 + 200 + 200 + 50
+	waitUntil(t, "all records", func() bool { return totalOf(r, func(m streams.TaskMetrics) int64 { return m.Processed }) == 2*records })
+	got := map[string]string{}
+	c.check(nil, kv("rows").QueryAll(r.app, func(k, v string) bool { got[k] += v; return true }))
+	if !maps.Equal(got, want) {
+		t.Errorf("got %v\nwant %v", got, want)
 	}
 }
 

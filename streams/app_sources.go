@@ -146,6 +146,9 @@ type drift struct {
 }
 
 func (s *storeCheck) checkMissed(ctx context.Context, topics []string) error {
+	if writers := s.topology.writersOf(s.name); len(writers) > 0 && writers[0].ordersRows() {
+		return nil // the table behind it has its own check
+	}
 	isStale := s.holds && s.wasAway
 	if isStale && !s.isTable { // another store may have got a backlog in a repartition topic
 		for _, n := range s.sources {

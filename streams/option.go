@@ -9,12 +9,13 @@ import (
 type Option interface{ apply(*options) }
 
 type options struct {
-	name       string
-	storeName  string
-	store      any // a KVStore
-	partitions int
-	grace      *time.Duration
-	stores     []StateStore
+	name        string
+	storeName   string
+	store       any // a KVStore
+	partitions  int
+	repartition int
+	grace       *time.Duration
+	stores      []StateStore
 }
 
 func optionsOf(all []Option) (o options) {
@@ -40,6 +41,12 @@ func WithStoreName(name string) Option { return optionFunc(func(o *options) { o.
 // default, a repartition topic that is joined with another topic gets the same number of partitions as that topic. Any
 // other repartition topic gets the highest partition count among its upstream topics.
 func WithPartitions(n int) Option { return optionFunc(func(o *options) { o.partitions = n }) }
+
+// WithRepartition makes [TableFrom] or [AddReadOnlyStore] read its topic through a repartition topic with n partitions. Use
+// it if the topic has grown, has another partitioner than Java's, or has another number of partitions than a topic that it
+// is joined with. If a key is in several partitions of the topic, the record with the later timestamp wins. For that, the
+// table has a second store, with a few bytes for each key that it has ever had. Java has no such option.
+func WithRepartition(n int) Option { return optionFunc(func(o *options) { o.repartition = n }) }
 
 // WithJoinGrace makes a stream-table join wait for late updates to the table: it buffers the stream's records until
 // stream time has advanced by d (Joined.withGracePeriod, KIP-923). The table must be versioned; see

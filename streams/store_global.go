@@ -9,8 +9,8 @@ func AddReadOnlyStore[K, V any](b *Builder, topic Topic[K, V], rows KVStore[K, V
 		return
 	}
 	table := TableFrom(b, topic, append(opts, rows)...)
-	table.node.parents[0].fillsTable = true
-	if s := b.stores[rows.name]; s != nil {
+	sourcesOf(table.node)[0].fillsTable = true
+	if s := b.stores[rows.name]; s != nil && optionsOf(opts).repartition <= 0 {
 		s.changelog, s.logged = topic.name, true
 	}
 }

@@ -205,7 +205,7 @@ func (s KVStore[K, V]) withDefaultSerdes(keys serde.Serde[K], values serde.Serde
 }
 
 // TableFrom reads a topic as a table (StreamsBuilder.table). Pass a [KVStore] to query the table or to make it
-// versioned.
+// versioned, and [WithRepartition] if its keys are not in the partitions that a join needs.
 func TableFrom[K, V any](b *Builder, topic Topic[K, V], opts ...Option) *Table[K, V] {
 	o := optionsOf(opts)
 	handle, _ := storeOption[K, V](b, o)
@@ -215,6 +215,9 @@ func TableFrom[K, V any](b *Builder, topic Topic[K, V], opts ...Option) *Table[K
 		t.name = b.nextStoreName(topic.name + "-")
 	}
 	source := addSource(b, b.nextName("KSTREAM-SOURCE-"), []string{topic.name}, topic)
+	if o.repartition > 0 {
+		source = repartitionRows(b, source, topic, o.repartition, handle.backend)
+	}
 	t.addTo(b, b.nodeName(o.name, "KTABLE-SOURCE-"), source)
 	return &Table[K, V]{b, t.node, topic.keys, topic.values, t}
 }

@@ -63,7 +63,7 @@ func (t *Topology) useOf(source *node) manifest.Use {
 
 // becomesTable reports whether the records of a node reach TableFrom or ToTable without passing a node with state.
 func (t *Topology) becomesTable(n *node) bool {
-	if n.makesTable || len(n.stores) > 0 {
+	if n.makesTable || len(n.stores) > 0 && !n.ordersRows() {
 		return n.makesTable
 	}
 	return slices.ContainsFunc(t.nodes, func(next *node) bool {

@@ -1,0 +1,69 @@
+package streams
+
+import (
+	"encoding/binary"
+	"slices"
+	"strings"
+
+	"github.com/gregorhq/gregor/streams/serde"
+)
+
+// If a table's topic has grown, a key's old row is in one partition and its update in another. Repartition and ToTable would
+// bring both to one task, but in any order, so the old row could win, or outlive its tombstone.
+//
+// WithRepartition therefore marks each record with the partition that it comes from, and keeps the partition and the
+// timestamp of each key's last update in a store. Records from that partition apply in their order, as in any table. A record
+// from another partition applies only if it is not older.
+
+const (
+	originHeader = "__streams.source.partition"
+	// tableRepartitionSuffix follows the name of the table's topic. No name is generated, so none shifts.
+	tableRepartitionSuffix = "-table-repartition"
+	newestSuffix           = tableRepartitionSuffix + "-newest"
+)
+
+// repartitionRows sends the records of a table's source through a repartition topic, and returns the node that passes them on.
+func repartitionRows[K, V any](b *Builder, source *node, topic Topic[K, V], partitions int, backend StoreBackend) *node {
+	name := topic.name + tableRepartitionSuffix
+	marked := addNode(b, name+"-mark", []*node{source}, nil, func(t *streamTask, out *forwarder[K, V]) func(*rec[K, V]) {
+		origin := Header{Key: originHeader, Value: binary.BigEndian.AppendUint32(nil, uint32(t.config.Partition))}
+		return func(r *rec[K, V]) {
+			if !r.key.ok {
+				t.drop()
+				return
+			}
+			out.forward(&rec[K, V]{r.key, r.value, r.time, append(slices.Clip(r.headers), origin)})
+		}
+	})
+	moved := addInternalTopic(b, []*node{marked}, name+"-sink", name+"-source", NewTopic(name, topic.keys, topic.values), partitions,
+		func(r *rec[K, V]) (key, value []byte, partition int32) {
+			return encode(topic.keys, r.key), encode(topic.values, r.value), -1
+		})
+
+	origins := NewKVStore(topic.name+"-table-origins", topic.keys, serde.Int32)
+	origins.backend = backend
+	origins.addTo(b, origins.name, "")
+	return addNode(b, topic.name+newestSuffix, []*node{moved}, []string{origins.name}, func(t *streamTask, out *forwarder[K, V]) func(*rec[K, V]) {
+		state := stateOf[*typedKV[K, int32]](t, origins.name)
+		return func(r *rec[K, V]) {
+			headers, from := cutOrigin(r.headers)
+			if last := state.get(r.key.v); last.ok && last.v != from && r.time < last.time {
+				return
+			}
+			state.put(r.key.v, opt[int32]{from, true}, r.time, r.time)
+			out.forward(&rec[K, V]{r.key, r.value, r.time, headers})
+		}
+	})
+}
+
+// ordersRows reports whether the node's store only decides which of a table's records is the newest.
+func (n *node) ordersRows() bool { return strings.HasSuffix(n.name, newestSuffix) }
+
+// cutOrigin removes the last header, and returns the partition in it, or -1 if it has none.
+func cutOrigin(headers []Header) (rest []Header, partition int32) {
+	last := len(headers) - 1
+	if last < 0 || headers[last].Key != originHeader || len(headers[last].Value) != 4 {
+		return headers, -1
+	}
+	return headers[:last:last], int32(binary.BigEndian.Uint32(headers[last].Value))
+}
