@@ -115,9 +115,19 @@ func (b *brokers) describe(ctx context.Context, c follow.Cursor) (s follow.State
 // listEnds returns the offsets up to which partitions can be read, as far as their leaders answer. With
 // Config.ExactlyOnce, these are the last stable offsets.
 func (b *brokers) listEnds(ctx context.Context, inputs []partition) map[partition]int64 {
+	ends := map[partition]int64{}
+	b.addEnds(ctx, ends, inputs, b.config.ExactlyOnce)
+	return ends
+}
+
+// addEnds adds the last stable offsets or the high watermarks of partitions, as far as their leaders answer.
+func (b *brokers) addEnds(ctx context.Context, ends map[partition]int64, inputs []partition, stable bool) {
+	if len(inputs) == 0 {
+		return
+	}
 	const latest, readCommitted = -1, 1
 	req := kmsg.NewPtrListOffsetsRequest()
-	if b.config.ExactlyOnce {
+	if stable {
 		req.IsolationLevel = readCommitted
 	}
 	for topic, numbers := range byTopic(inputs) {
@@ -129,8 +139,10 @@ func (b *brokers) listEnds(ctx context.Context, inputs []partition) map[partitio
 		}
 		req.Topics = append(req.Topics, asked)
 	}
-	ends := map[partition]int64{}
 	for _, shard := range b.client.RequestSharded(ctx, req) {
+		if errors.Is(shard.Err, context.Canceled) {
+			continue
+		}
 		if shard.Err != nil {
 			b.warnings.log("waiting for the brokers", "error", shard.Err)
 			continue
@@ -143,7 +155,6 @@ func (b *brokers) listEnds(ctx context.Context, inputs []partition) map[partitio
 			}
 		}
 	}
-	return ends
 }
 
 func (b *brokers) allCommits(ctx context.Context) (commits kadm.OffsetResponses, err error) {

@@ -73,6 +73,9 @@ func (a *App) commit(ctx context.Context) error {
 func (a *App) flush(ctx context.Context, tasks []*runningTask) error {
 	start := time.Now()
 	for _, t := range tasks {
+		if err := t.letTimePass(); err != nil {
+			return err
+		}
 		if err := t.Flush(); err != nil {
 			return err
 		}
@@ -199,10 +202,10 @@ func (t *runningTask) changelogOffsets() map[string]int64 {
 
 // progress returns what to commit for an input. The times of the operators go to all inputs, so they never disagree.
 func (t *runningTask) progress(q *inputQueue) (offset int64, metadata string, changed bool) {
-	offset, metadata = q.next, t.commitMetadata(q.topic)
-	if offset < 0 {
+	if offset = q.next; offset < 0 {
 		offset = q.committed
 	}
+	metadata = t.commitMetadata(q.topic, t.marksOf(q, offset))
 	// Older brokers take commits by name, and must not get the offset of a deleted topic for its successor.
 	newTimes := offset >= 0 && metadata != q.metadata && !q.missing
 	return offset, metadata, offset != q.committed || newTimes

@@ -29,11 +29,15 @@ type Config struct {
 	ExactlyOnce bool
 	// CommitInterval is the time between commits (commit.interval.ms). The default is 30 seconds, or 100 milliseconds
 	// with ExactlyOnce. Without ExactlyOnce, the app commits earlier if some megabytes of changes to stores are waiting.
+	// With windows or joins behind a repartition topic, it commits at least once a second, unless it has cached stores.
 	CommitInterval time.Duration
 	// MaxTaskIdle is how long a task waits for records on an empty input while other inputs have records, so that it
 	// can process them in timestamp order (max.task.idle.ms, KIP-695). If it is 0, a task waits only for records that
 	// the broker already has. If it is negative, tasks never wait.
 	MaxTaskIdle time.Duration
+	// IgnoreUpstreamTime lets the windows and joins behind a repartition topic go on while upstream tasks still have earlier
+	// records, as in Java. A backlog then gives other results than live input. A negative MaxTaskIdle implies it.
+	IgnoreUpstreamTime bool
 	// Workers is the number of tasks that run at the same time (num.stream.threads). The default is GOMAXPROCS.
 	Workers int
 	// EmitInterval is the minimum time between checks for closed windows and for unmatched records in stream-stream

@@ -92,6 +92,7 @@ func (l *locator) position(ctx context.Context, client *kgo.Client, t *runningTa
 			q.metadata = *o.Metadata
 			t.resumeFrom(p.topic, q.metadata)
 		}
+		t.resumeMarks(q)
 	}
 	return nil
 }

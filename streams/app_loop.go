@@ -27,10 +27,12 @@ type pace struct {
 	polled, committed time.Time
 	backlog           bool // the last round ran out of time
 	calling           bool // results of concurrent calls are due
+	watch             upstreamWatch
+	sleep             time.Duration // until the watch has something to do
 }
 
 func (a *App) loop(ctx context.Context) error {
-	p := &pace{committed: time.Now()}
+	p := &pace{committed: time.Now(), sleep: roundTime}
 	f := &follower{member: a.member, unread: map[partition]bool{}}
 	for ctx.Err() == nil {
 		if a.member != nil {
@@ -58,7 +60,7 @@ func (a *App) poll(ctx context.Context, p *pace) kgo.Fetches {
 	if p.backlog && time.Since(p.polled) < busyPollInterval {
 		return nil
 	}
-	wait := roundTime
+	wait := p.sleep
 	if p.backlog || p.calling {
 		wait = shortPoll
 	}
@@ -73,7 +75,7 @@ func (a *App) poll(ctx context.Context, p *pace) kgo.Fetches {
 func (a *App) round(ctx context.Context, fetches kgo.Fetches, p *pace) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	p.backlog, p.calling = false, false
+	p.backlog, p.calling, p.sleep = false, false, roundTime
 	a.addReadyTasks(ctx)
 	if g := a.group.Load(); g != nil && a.config.Standbys > 0 && a.member == nil {
 		a.standbys.update(ctx, g.Standbys)
@@ -102,11 +104,13 @@ func (a *App) round(ctx context.Context, fetches kgo.Fetches, p *pace) error {
 		return a.restartTasks(ctx) // after take, so that the restarted tasks do not get records from the old positions
 	}
 	if !a.paused.Load() {
+		a.takeObservation(&p.watch)
 		if err := a.runTasks(ctx, p); err != nil {
 			return a.abortOn(err)
 		}
+		p.sleep = a.planObservation(ctx, &p.watch)
 	}
-	wanted := time.Since(p.committed) >= a.config.CommitInterval
+	wanted := time.Since(p.committed) >= a.commitInterval(&p.watch)
 	heldBytes := 0
 	for _, t := range a.tasks {
 		heldBytes += t.out.heldBytes
@@ -138,6 +142,7 @@ func (a *App) addReadyTasks(ctx context.Context) {
 			a.tasks[t.id] = t
 			t.out.start(a.producer)
 			t.sortInputs()
+			t.followUpstream(a.topology.planTime(a.layout.Load(), a.config))
 			a.deliverEarly(ctx, t)
 		default:
 			return

@@ -111,8 +111,8 @@ type StandbyMetrics struct {
 
 // taskCounts are the counters of a task. They must not be read while the task is running.
 type taskCounts struct {
-	processed, punctuated, logged int64
-	late, misses                  tally
+	processed, punctuated, logged, repartitionedBytes int64
+	late, misses                                      tally
 }
 
 // appCounts are the counters of an app, guarded by its mutex.

@@ -45,9 +45,9 @@ func (t *runningTask) nextInput(maxIdle time.Duration) (first *inputQueue) {
 	waits := false
 	for _, q := range t.inputs {
 		switch {
-		case len(q.waiting) == 0:
+		case q.head() == nil:
 			waits = t.waitsFor(q, maxIdle) || waits
-		case q.source.ready != nil && !q.source.ready(q.waiting[0].Key, q.waiting[0].Value):
+		case !q.isReady():
 			waits = true
 		case first == nil || t.headTime(q) < t.headTime(first):
 			first = q
@@ -70,12 +70,20 @@ func (t *runningTask) waitsFor(q *inputQueue, maxIdle time.Duration) bool {
 	return !t.endsKnown || q.isBehind() || maxIdle > 0 && time.Since(q.idleSince) < maxIdle
 }
 
+// isReady reports whether the next record can be decoded without waiting.
+func (q *inputQueue) isReady() bool {
+	return q.source.ready == nil || q.source.ready(q.head().Key, q.head().Value)
+}
+
 // isBehind reports whether the broker has records that have not been fetched.
 func (q *inputQueue) isBehind() bool { return q.first >= 0 && q.listed > max(q.fetched, q.hollow) }
 
 // headTime returns the timestamp of the first waiting record. It is computed only when the record is first in the
 // queue, because a timestamp extractor may depend on the records before it.
 func (t *runningTask) headTime(q *inputQueue) int64 {
+	if q.sorter != nil { // a repartition topic has no extractor
+		return q.head().Timestamp.UnixMilli()
+	}
 	if q.timed {
 		return q.time
 	}
@@ -99,7 +107,7 @@ const (
 func (t *runningTask) needsEnds(c *Config) bool {
 	due := time.Since(t.endsAskedAt) >= endsInterval
 	if t.buffered == 0 {
-		return c.IdleTimeout > 0 && due
+		return (c.IdleTimeout > 0 || t.leavesMarks) && due
 	}
 	return len(t.inputs) > 1 && c.MaxTaskIdle >= 0 && (!t.endsKnown || due)
 }

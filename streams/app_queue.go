@@ -31,6 +31,11 @@ type inputQueue struct {
 	listed    int64     // end offset when the task last asked for it
 	hollow    int64     // there is no record between fetched and this offset
 	idleSince time.Time // when the task began waiting for the next record; zero if it is not waiting
+
+	// See app_order_held.go.
+	upstream *upstream
+	sorts    bool
+	sorter   *sorter // its records come before the waiting ones
 }
 
 func newQueue(p partition) *inputQueue {
@@ -42,11 +47,11 @@ func newQueue(p partition) *inputQueue {
 const maxBufferedRecords, maxBufferedBytes = 5000, 4 << 20
 
 func (q *inputQueue) isFull() bool {
-	return len(q.waiting) > maxBufferedRecords || q.bytes > maxBufferedBytes
+	return len(q.waiting) > maxBufferedRecords || q.bytes > maxBufferedBytes || q.sorter.isFull()
 }
 
 func (q *inputQueue) hasRoom() bool {
-	return len(q.waiting) < maxBufferedRecords/2 && q.bytes < maxBufferedBytes/2
+	return len(q.waiting) < maxBufferedRecords/2 && q.bytes < maxBufferedBytes/2 && !q.sorter.isFull()
 }
 
 // restartFrom returns the offset from which the input is read again if its task restarts, or -1 if it is not known.
@@ -81,8 +86,36 @@ func (q *inputQueue) push(records []*kgo.Record) (added int) {
 	return added
 }
 
-// pop removes the first record, which has been processed.
+// head returns the record that is processed next, or nil.
+func (q *inputQueue) head() *kgo.Record {
+	if q.sorter != nil {
+		if r := q.sorter.head(); r != nil {
+			return r
+		}
+	}
+	if len(q.waiting) == 0 {
+		return nil
+	}
+	return q.waiting[0]
+}
+
+// settle moves q.next to the first record that has not been processed, wherever the sorter has it.
+func (q *inputQueue) settle() {
+	next := q.fetched
+	if len(q.waiting) > 0 {
+		next = q.waiting[0].Offset
+	}
+	if q.first >= 0 {
+		q.next = q.sorter.lowestOffset(next)
+	}
+}
+
+// pop removes the head, which has been processed. The caller settles an input that has a sorter.
 func (q *inputQueue) pop() {
+	if q.sorter != nil && len(q.sorter.batch) > 0 {
+		q.sorter.pop()
+		return
+	}
 	r := q.waiting[0]
 	q.waiting[0] = nil
 	q.waiting, q.timed = q.waiting[1:], false
@@ -94,13 +127,20 @@ func (q *inputQueue) pop() {
 // skipMarkers advances q.next to the end of the fetched records if only transaction markers remain in between.
 // Otherwise, the committed offset would never reach the end of a transactional input.
 func (q *inputQueue) skipMarkers() {
-	if len(q.waiting) == 0 {
+	switch {
+	case len(q.waiting) > 0:
+	case q.sorter != nil:
+		q.settle()
+	default:
 		q.next = q.fetched
 	}
 }
 
 // moveTo makes the input continue at an offset, after the records that are waiting.
 func (q *inputQueue) moveTo(offset int64) {
+	if offset < q.fetched {
+		q.sorter.forgetProgress()
+	}
 	q.fetched, q.listed, q.hollow = offset, 0, 0
 	q.skipMarkers()
 }

@@ -159,6 +159,7 @@ func (s *standbys) poll() {
 		if time.Since(s.saved) > standbySaveInterval {
 			s.saved = time.Now()
 			for id, t := range s.copies {
+				s.followHorizon(t)
 				if errors.Join(t.saveCopy(), t.beginRestore()) != nil {
 					s.drop(id)
 				}
@@ -166,6 +167,16 @@ func (s *standbys) poll() {
 		}
 		s.mu.Unlock()
 	}
+}
+
+// followHorizon lets the rows of a copy expire as far as the task has committed. If that fails, they stay longer.
+func (s *standbys) followHorizon(t *runningTask) {
+	if t.config.horizon == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	defer cancel()
+	_ = s.app.locator.position(ctx, s.app.brokers.client, t, slices.Collect(maps.Keys(t.queues)))
 }
 
 // apply applies fetched changelog records to the corresponding copy.

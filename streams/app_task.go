@@ -27,6 +27,15 @@ type runningTask struct {
 	endsAskedAt time.Time
 	caughtUp    bool // the brokers have said in this round that there is no more input
 
+	// See app_watermark.go.
+	leavesMarks  bool
+	isHeld       bool  // an input has an upstream or a sorter
+	looksUp      bool  // such an input is one side of a stream-table join
+	maySort      bool  // all instances can take over from a sorter
+	watermark    int64 // no record that the task has yet to process is earlier
+	observedEnds map[partition]int64
+	lead         *lead
+
 	restoredRecords int64 // records read from changelogs when the task started
 	restoreTook     time.Duration
 }
@@ -44,7 +53,7 @@ func (t *runningTask) run(turn context.Context, a *App) error {
 		return err
 	}
 	t.ranAt = time.Now()
-	if err := t.tick(t.ranAt, t.caughtUp && t.buffered == 0); err != nil {
+	if err := t.tick(t.ranAt, t.caughtUp && t.buffered == 0 && t.isUpstreamIdle()); err != nil {
 		return err
 	}
 	t.caughtUp = false
@@ -53,12 +62,16 @@ func (t *runningTask) run(turn context.Context, a *App) error {
 			return err
 		}
 	}
-	for t.buffered > 0 {
-		q := t.nextInput(a.config.MaxTaskIdle)
+	next := t.nextInput
+	if t.isHeld {
+		next = t.nextHeldInput
+	}
+	for t.buffered > 0 && !t.lead.mustPause() {
+		q := next(a.config.MaxTaskIdle)
 		if q == nil {
 			break
 		}
-		if err := t.processFrom(q.source, message(q.waiting[0])); err != nil {
+		if err := t.processFrom(q.source, message(q.head())); err != nil {
 			return err
 		}
 		q.pop()
@@ -67,13 +80,20 @@ func (t *runningTask) run(turn context.Context, a *App) error {
 			break
 		}
 	}
+	t.lead.note(t.streamTime)
 	for _, q := range t.inputs {
+		if q.sorter != nil {
+			q.settle()
+		}
 		if q.paused && q.hasRoom() {
 			q.paused = false
 			a.resume(q.partition)
 		}
 	}
-	return nil
+	if t.hasCaches || len(t.calls) > 0 {
+		return nil // these have to be flushed before time passes, so it passes at the next commit
+	}
+	return t.letTimePass()
 }
 
 func message(r *kgo.Record) engine.Message {

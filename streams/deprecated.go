@@ -503,7 +503,7 @@ func (t *Topology) NewTask(c TaskConfig, out Output, subtopologies ...int) (*Tas
 // Progress returns the metadata to commit with a topic's offset.
 //
 // Deprecated: An [App] commits this metadata itself.
-func (t *streamTask) Progress(topic string) string { return t.commitMetadata(topic) }
+func (t *streamTask) Progress(topic string) string { return t.commitMetadata(topic, nil) }
 
 // Resume continues from the result of an earlier task's Progress.
 //

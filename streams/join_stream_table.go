@@ -115,10 +115,12 @@ func joinTable[K, V, T, R any](given *Stream[K, V], table *Table[K, T], left boo
 		}
 		state := stateOf[*graceBuffer[K, V]](t, buffer)
 		grace := o.grace.Milliseconds()
-		t.advances = append(t.advances, func(to int64) {
+		advance := func(to int64) {
 			*state.observed = max(*state.observed, to)
 			state.evict(grace, l.do)
-		})
+		}
+		t.advances = append(t.advances, advance)
+		state.clock = t.heldClock(buffer, advance)
 		return func(r *rec[K, V]) {
 			if !l.usable(r) {
 				return
@@ -130,6 +132,9 @@ func joinTable[K, V, T, R any](given *Stream[K, V], table *Table[K, T], left boo
 		}
 	})
 	n.wantsNullKeys = left
+	if o.grace != nil {
+		n.delay = o.grace.Milliseconds()
+	}
 	return &Stream[K, R]{b: b, node: n, keys: s.keys, rekeyed: false}
 }
 
@@ -181,6 +186,7 @@ type graceBuffer[K, V any] struct {
 	log      changelog
 	seq      *int64 // sequence number of the last buffered record
 	observed *int64 // highest timestamp so far
+	clock    *heldClock
 }
 
 func addGraceBuffer[K, V any](b *Builder, name string, keys serde.Serde[K], values serde.Serde[V]) {
@@ -201,7 +207,7 @@ func (s *graceBuffer[K, V]) restore(m engine.Message) error {
 		return err
 	}
 	s.rows.Put(m.Key, m.Value)
-	*s.observed, *s.seq = max(*s.observed, time), max(*s.seq, int64(seq))
+	*s.observed, *s.seq = max(*s.observed, s.task.config.horizon.Limit(time)), max(*s.seq, int64(seq))
 	return nil
 }
 
@@ -212,7 +218,7 @@ func (s *graceBuffer[K, V]) put(r *rec[K, V], grace int64) bool {
 	if k == nil || *s.observed-grace > r.time {
 		return false
 	}
-	*s.observed = max(*s.observed, r.time)
+	*s.observed = max(*s.observed, s.clock.observe(r.time))
 	*s.seq = (*s.seq + 1) & math.MaxInt32
 	key := layout.TimeFirstKey(r.time, k, int32(*s.seq))
 	in := s.task.origin()

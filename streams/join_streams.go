@@ -89,6 +89,9 @@ func joinStreams[K, V1, V2, R any](left *Stream[K, V1], right *Stream[K, V2], w 
 	})
 	this.wantsNullKeys, other.wantsNullKeys = kind != innerJoin, kind != innerJoin
 	merge := addNode(b, names.merge, []*node{this, other}, nil, func(t *streamTask, out *forwarder[K, R]) func(*rec[K, R]) { return out.forward })
+	if kind != innerJoin {
+		merge.delay = max(j.before, j.after) + j.grace
+	}
 	b.requireCopartitioning(left.node, right.node)
 	return &Stream[K, R]{b: b, node: merge, keys: keys}
 }
@@ -201,6 +204,7 @@ type unmatchedRecords struct {
 	rows     store.KeyValue // layout.UnmatchedKey -> layout.AppendUnmatched
 	log      changelog
 	observed *int64 // stream time; nil until the first side starts
+	clock    *heldClock
 	lowest   *int64
 	scanned  bool  // false after a restart, when lowest does not reflect the rows yet
 	next     int64 // wall clock time of the next check for closed windows
@@ -265,6 +269,7 @@ func startSide[K, V, V2, R, L, M any](s *joinSide[K, V, V2, R], out *forwarder[K
 		u.lowest, _ = s.task.operatorTime(j.unmatchedStore+"/lowest", math.MaxInt64)
 		s.task.deferredEmits = append(s.task.deferredEmits, func() { s.sendUnmatched(&rec[K, V]{time: s.task.streamTime}) })
 		s.task.advances = append(s.task.advances, s.advance)
+		u.clock = s.task.heldClock(j.unmatchedStore, s.catchUp)
 	}
 	ls, rs := nullsOf[L](), nullsOf[M]()
 	s.unmatchedResult = func(left bool, key opt[K], value []byte) opt[R] {
@@ -278,7 +283,7 @@ func startSide[K, V, V2, R, L, M any](s *joinSide[K, V, V2, R], out *forwarder[K
 
 func (s *joinSide[K, V, V2, R]) process(r *rec[K, V]) {
 	if s.unmatched != nil {
-		*s.unmatched.observed = max(*s.unmatched.observed, r.time)
+		*s.unmatched.observed = max(*s.unmatched.observed, s.unmatched.clock.observe(r.time))
 	}
 	if s.outer && !r.key.ok && r.value.ok {
 		s.forward(r, r.value, opt[V2]{}, r.time)
@@ -334,15 +339,22 @@ func (s *joinSide[K, V, V2, R]) sendUnmatched(r *rec[K, V]) {
 		// window had closed.)
 		return
 	}
-	s.scanUnmatched(r)
+	s.scanUnmatched(r, math.MaxInt64)
 }
 
 func (s *joinSide[K, V, V2, R]) advance(to int64) {
 	*s.unmatched.observed = max(*s.unmatched.observed, to)
-	s.scanUnmatched(&rec[K, V]{time: s.task.streamTime})
+	s.scanUnmatched(&rec[K, V]{time: s.task.streamTime}, math.MaxInt64)
 }
 
-func (s *joinSide[K, V, V2, R]) scanUnmatched(r *rec[K, V]) {
+// catchUp is like advance, but is called often. So it leaves out the records whose windows cannot have closed.
+func (s *joinSide[K, V, V2, R]) catchUp(to int64) {
+	*s.unmatched.observed = max(*s.unmatched.observed, to)
+	s.scanUnmatched(&rec[K, V]{time: s.task.streamTime}, *s.unmatched.observed-min(s.before, s.after)-s.grace)
+}
+
+// scanUnmatched emits the results of closed windows, for records before a time.
+func (s *joinSide[K, V, V2, R]) scanUnmatched(r *rec[K, V], before int64) {
 	u := s.unmatched
 	u.scanned = true
 	u.next = s.task.now + s.task.config.EmitInterval.Milliseconds()
@@ -363,7 +375,7 @@ func (s *joinSide[K, V, V2, R]) scanUnmatched(r *rec[K, V]) {
 			// u.lowest becomes the timestamp of the record at which the scan stops. The timestamp of the first
 			// remaining record would be more precise, but then results would be emitted at different times than in
 			// Java.
-			if *u.lowest = time; leftOpen && rightOpen {
+			if *u.lowest = time; leftOpen && rightOpen || time >= before {
 				return // no later record can have a closed window
 			}
 			if open {

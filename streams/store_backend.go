@@ -91,12 +91,13 @@ func (t *streamTask) openSupplied(n *storeNode, open func(TaskID, string) (Bytes
 func (t *streamTask) openVersioned(n *storeNode, history int64) store.Versioned {
 	if db := t.databaseFor(n); db != nil {
 		requireLayout(db, n, versionedRows)
-		return db.Versioned(n.name, history)
+		return db.Versioned(n.name, history, t.config.horizon)
 	}
-	return store.NewVersioned(history)
+	return store.NewVersioned(history, t.config.horizon)
 }
 
 func (t *streamTask) openWindow(n *storeNode, e store.Expiry, timeIndex bool) store.Window {
+	e.Horizon = t.config.horizon
 	if db := t.databaseFor(n); db != nil {
 		requireLayout(db, n, spanLayout(timeIndex))
 		return db.Window(n.name, e, timeIndex)
@@ -105,6 +106,7 @@ func (t *streamTask) openWindow(n *storeNode, e store.Expiry, timeIndex bool) st
 }
 
 func (t *streamTask) openSession(n *storeNode, e store.Expiry, timeIndex bool) store.Session {
+	e.Horizon = t.config.horizon
 	if db := t.databaseFor(n); db != nil {
 		requireLayout(db, n, spanLayout(timeIndex))
 		return db.Session(n.name, e, timeIndex)

@@ -188,9 +188,11 @@ func (g *GroupedTable[K, V]) through(sink, source, topic string, keys serde.Serd
 		return change[V]{decode(vs, nulls, now), decode(vs, nulls, was), true}, nil
 	})
 	t := Topic[K, change[V]]{name: topic, keys: ks, values: serde.WithFormat(changes, serde.FormatOf(vs))}
-	return addInternalTopic(g.b, []*node{g.node}, sink, source, t, g.partitions, func(r *update[K, V]) (key, value []byte, partition int32) {
+	n := addInternalTopic(g.b, []*node{g.node}, sink, source, t, g.partitions, func(r *update[K, V]) (key, value []byte, partition int32) {
 		value, err := layout.Change(encode(vs, r.value.v.new), encode(vs, r.value.v.old))
 		must(err)
 		return encode(ks, r.key), value, -1
 	})
+	n.carriesChanges = true
+	return n
 }

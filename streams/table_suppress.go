@@ -61,8 +61,10 @@ func (t *Table[K, V]) Suppress(s Suppression, opts ...Option) *Table[K, V] {
 			state: stateOf[*suppressBuffer[K, V]](task, storeName)}
 		p.observed, _ = task.operatorTime(storeName, -1)
 		task.advances = append(task.advances, p.advance)
+		p.clock = task.heldClock(storeName, p.advance)
 		return p.process
 	})
+	node.delay, node.waitsForWindows = wait, s.closes
 	return &Table[K, V]{t.b, node, t.keys, t.values, n}
 }
 
@@ -189,6 +191,7 @@ type suppressor[K, V any] struct {
 	out      *forwarder[K, change[V]]
 	state    *suppressBuffer[K, V]
 	observed *int64
+	clock    *heldClock
 	name     string
 }
 
@@ -204,7 +207,7 @@ func (p *suppressor[K, V]) process(r *update[K, V]) {
 	p.state.admit(key, row)
 	p.state.rows.Put(place, key, row)
 	p.state.dirty[string(key)] = true
-	p.advance(r.time)
+	p.advance(p.clock.observe(r.time))
 	for p.full() {
 		if !p.buffer.EmitEarlyWhenFull {
 			must(fmt.Errorf("%s: suppression buffer is full: %d records, %d bytes: raise the limits in BufferConfig or set EmitEarlyWhenFull", p.name, p.state.rows.Len(), p.state.rows.Bytes()))

@@ -63,6 +63,7 @@ type taskConfig struct {
 
 	// Only an app sets these.
 	lifetime     context.Context // of concurrent calls
+	horizon      *store.Horizon  // see task_horizon.go
 	globalStores map[string]any
 	openDatabase func(dir string) (store.Database, error)
 	admit        func(topic string, size int, ahead time.Duration) error // see streamTask.rejection
@@ -134,6 +135,8 @@ type streamTask struct {
 	timesDropped   bool              // there are too many operators to commit their times
 	deferredEmits  []func()
 	advances       []func(to int64) // each moves an operator's time without a record
+	heldClocks     []*heldClock     // upstream first
+	hasCaches      bool
 }
 
 // recordContext is what operators can know about the current record, besides the record itself.
@@ -267,7 +270,7 @@ func (t *streamTask) processFrom(s *source, m engine.Message) (err error) {
 	t.input, t.hasInput = m, true
 	s.receive(m)
 	t.hasInput = false
-	t.punctuate(StreamTime, t.streamTime)
+	t.punctuate(StreamTime, t.heldTime())
 	return nil
 }
 

@@ -47,6 +47,7 @@ func newRecordCache[K, A any](t *streamTask, cached bool, log *changelog) *recor
 		return nil
 	}
 	c := &recordCache[K, A]{task: t, log: log, rows: map[string]*cachedRow[K, A]{}}
+	t.hasCaches = true
 	t.flushes, t.closes = append(t.flushes, c.flush), append(t.closes, c.close)
 	return c
 }

@@ -13,7 +13,8 @@ type PunctuationType int
 const (
 	// StreamTime advances with the timestamps of records. The first record triggers a punctuation. After that, a
 	// punctuation is due at the end of each interval. If a record advances stream time by several intervals, the
-	// punctuation runs only once. Unlike in Java, a restart causes no extra punctuation.
+	// punctuation runs only once. Unlike in Java, a restart causes no extra punctuation. Behind a repartition
+	// topic, it also waits until the upstream tasks have reached its time.
 	StreamTime PunctuationType = iota
 	// WallClockTime advances in real time. The first punctuation is due one interval after it was scheduled. Missed
 	// punctuations are skipped.
@@ -34,8 +35,8 @@ type punctuation struct {
 func (t *streamTask) schedule(clock PunctuationType, p *punctuation) (cancel func()) {
 	if clock == WallClockTime {
 		p.due = t.now + p.interval
-	} else if resumes := !t.started && t.streamTime >= 0; resumes {
-		p.due = nextDue(0, p.interval, t.streamTime)
+	} else if resumes := !t.started && t.heldTime() >= 0; resumes {
+		p.due = nextDue(0, p.interval, t.heldTime())
 	}
 	t.clocks[clock] = append(t.clocks[clock], p)
 	return func() { p.canceled = true }

@@ -55,13 +55,16 @@ func (t *streamTask) closeTime(store string, expired int64) *int64 {
 }
 
 // commitMetadata returns the metadata to commit with a topic's offset: the partition time, the time up to which results
-// of closed windows have been emitted, and the times of the operators. It uses Java's encoding (KIP-568).
-func (t *streamTask) commitMetadata(topic string) string {
+// of closed windows have been emitted, and the times of the operators. It uses Java's encoding (KIP-568). For the marks,
+// see app_marks.go.
+func (t *streamTask) commitMetadata(topic string, marks map[string]int64) string {
 	time, ok := t.partition[topic]
 	if !ok {
 		time = -1
 	}
-	entries := maps.Clone(t.emitted)
+	needed := maps.Clone(t.emitted)
+	maps.Copy(needed, marks)
+	entries := maps.Clone(needed)
 	for key, at := range t.times {
 		entries[key] = *at
 	}
@@ -69,7 +72,7 @@ func (t *streamTask) commitMetadata(topic string) string {
 		return text
 	}
 	t.timesDropped = true
-	return layout.OffsetMetadata{Time: time, Emitted: t.emitted}.Encode()
+	return layout.OffsetMetadata{Time: time, Emitted: needed}.Encode()
 }
 
 // resumeFrom restores the times in the result of commitMetadata. It ignores metadata in an unrecognized format.

@@ -27,7 +27,10 @@ type subtopology struct {
 func newTopology(b *Builder) *Topology {
 	markNullKeyUsers(b.nodes)
 	markCallOrder(b.nodes)
-	return &Topology{nodes: b.nodes, stores: b.stores, repartitions: b.repartitions, subtopologies: subtopologiesOf(b), wrapper: b.wrapper, copartitions: b.copartitions}
+	t := &Topology{nodes: b.nodes, stores: b.stores, repartitions: b.repartitions, subtopologies: subtopologiesOf(b), wrapper: b.wrapper,
+		copartitions: b.copartitions}
+	t.markAwaitedSources()
+	return t
 }
 
 // markNullKeyUsers sets wantsNullKeys on all nodes upstream of a left or outer join (KIP-962). It relies on the order

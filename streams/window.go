@@ -264,10 +264,20 @@ type closeEmitter struct {
 	slack     int64
 	next      int64  // wall clock time, in ms, at which results are next due
 	closeTime *int64 // see streamTask.closeTime
+	clock     *heldClock
 }
 
 func newCloseEmitter(t *streamTask, store string, on bool, slack, expired int64) closeEmitter {
 	return closeEmitter{enabled: on, task: t, store: store, slack: slack, closeTime: t.closeTime(store, expired)}
+}
+
+// followHorizon lets windows close only up to the task's horizon. When that moves, their results do not wait for
+// Config.EmitInterval, because the operators after this one move on too.
+func (c *closeEmitter) followHorizon(advance func(to int64)) {
+	c.clock = c.task.heldClock(c.store, func(to int64) {
+		c.next = 0
+		advance(to)
+	})
 }
 
 // emittedUntil returns the time up to which the results of closed windows have been emitted, or -1 if none have. The

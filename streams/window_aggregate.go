@@ -98,11 +98,15 @@ func addWindowAggregate[K, V, A any](b *Builder, name string, parent *node, s st
 		a := &windowAggregate[K, V, A]{closeEmitter: emitter, step: s, w: w, table: table, state: state, nulls: nullsOf[V](), out: out}
 		t.deferredEmits = append(t.deferredEmits, func() { a.advance(-1) })
 		t.advances = append(t.advances, a.advance)
+		a.followHorizon(a.advance)
 		a.state.cache.setForwarder(out, &table.old)
 		return a.process
 	})
 	b.stores[table.store].format.Windows = w.describe()
-	n.grace, n.hasGrace = w.grace(), true
+	n.grace, n.hasGrace, n.windowSize = w.grace(), true, w.size()
+	if w.emitOnClose {
+		n.delay, n.waitsForWindows = n.grace, true
+	}
 	return n
 }
 
@@ -113,7 +117,7 @@ func (a *windowAggregate[K, V, A]) process(r *rec[K, V]) {
 		return
 	}
 	a.state.log.admit(nil, nil, r.time) // a timestamp that cannot be stored must not close windows
-	closeTime := max(*a.closeTime, r.time-a.w.grace())
+	closeTime := max(*a.closeTime, a.clock.observe(r.time)-a.w.grace())
 	*a.closeTime = closeTime
 	if !a.w.segmentedExpiry && a.due(closeTime) { // emit first: adding r may expire windows
 		a.sendClosed(r, closeTime)

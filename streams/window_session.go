@@ -105,10 +105,14 @@ func addSessionAggregate[K, V, A any](b *Builder, name string, parent *node, ini
 		a.state.cache.setForwarder(out, &table.old)
 		t.deferredEmits = append(t.deferredEmits, func() { a.advance(-1) })
 		t.advances = append(t.advances, a.advance)
+		a.followHorizon(a.advance)
 		return a.process
 	})
 	b.stores[table.store].format.Windows = "sessions with a gap of " + w.gap.String()
 	n.grace, n.hasGrace = w.grace.Milliseconds()+w.gap.Milliseconds(), true
+	if onClose {
+		n.delay = n.grace
+	}
 	return n
 }
 
@@ -118,7 +122,7 @@ func (a *sessionAggregate[K, V, A]) process(r *rec[K, V]) {
 		return
 	}
 	a.state.log.admit(nil, nil, r.time) // a timestamp that cannot be stored must not close sessions
-	closeTime := max(*a.closeTime, r.time-a.w.retention())
+	closeTime := max(*a.closeTime, a.clock.observe(r.time)-a.w.retention())
 	*a.closeTime = closeTime
 	if !a.segmentedExpiry && a.due(closeTime) { // emit before this record expires any sessions
 		a.sendClosed(r, closeTime)

@@ -267,13 +267,13 @@ func TestVersionsMatchMemory(t *testing.T) {
 	for seed := range uint64(2 * rounds) {
 		random := rand.New(rand.NewPCG(seed, 6))
 		o := newTestDatabase(t)
-		v, twin := o.db.Versioned("v", 20), store.NewVersioned(20)
+		v, twin := o.db.Versioned("v", 20, nil), store.NewVersioned(20, nil)
 		now := int64(0)
 		for i := range 300 {
 			if random.IntN(40) == 0 {
 				o.commit(int64(i))
 				o.reopen()
-				v = o.db.Versioned("v", 20)
+				v = o.db.Versioned("v", 20, nil)
 			}
 			now += random.Int64N(4)
 			at := max(0, now-random.Int64N(30))

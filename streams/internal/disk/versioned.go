@@ -8,14 +8,15 @@ import (
 )
 
 // Versioned implements store.Database.
-func (d *database) Versioned(name string, history int64) store.Versioned {
-	return &versioned{history: history, observed: d.Number(name, "observed", -1), rows: d.table(name)}
+func (d *database) Versioned(name string, history int64, h *store.Horizon) store.Versioned {
+	return &versioned{history: history, horizon: h, observed: d.Number(name, "observed", -1), rows: d.table(name)}
 }
 
 // versioned implements store.Versioned. Rows are ordered by key and time. The first byte of a value is 0 for a
 // tombstone and 1 otherwise.
 type versioned struct {
 	history  int64
+	horizon  *store.Horizon
 	observed *int64
 	rows     *table
 }
@@ -49,7 +50,7 @@ func (v *versioned) Put(key, value []byte, time int64) (kept, latest bool) {
 	if time < v.oldest() {
 		return false, false
 	}
-	*v.observed = max(*v.observed, time)
+	*v.observed = max(*v.observed, v.horizon.Limit(time))
 	row := []byte{0}
 	if value != nil {
 		row = append([]byte{1}, value...)

@@ -72,8 +72,8 @@ func timeKey(time, rest int64, key string) []byte {
 }
 
 func (s *spans) Put(row store.Span) (kept bool) {
-	if row.Time > *s.observed {
-		*s.observed = row.Time
+	if at := s.expiry.Horizon.Limit(row.Time); at > *s.observed {
+		*s.observed = at
 		s.expire()
 	}
 	if row.Time < s.OldestStored() {

@@ -12,7 +12,7 @@ import "errors"
 // for the processor node, restore or query that used the store.
 type Database interface {
 	KeyValue(name string) KeyValue
-	Versioned(name string, history int64) Versioned
+	Versioned(name string, history int64, h *Horizon) Versioned
 	// For the meaning of timeIndex, see NewWindow and NewSession.
 	Window(name string, e Expiry, timeIndex bool) Window
 	Session(name string, e Expiry, timeIndex bool) Session

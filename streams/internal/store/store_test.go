@@ -14,7 +14,7 @@ func TestVersionedMatchesModel(t *testing.T) {
 	for seed := range uint64(200) {
 		random := rand.New(rand.NewPCG(seed, 2))
 		const history = 20
-		s := NewVersioned(history)
+		s := NewVersioned(history, nil)
 		var all []Version
 		now, observed := int64(0), int64(-1)
 		for i := range 100 {

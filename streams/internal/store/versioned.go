@@ -26,14 +26,15 @@ type Versioned interface {
 }
 
 // NewVersioned returns an in-memory store. history is how long it keeps old versions, in milliseconds.
-func NewVersioned(history int64) Versioned {
-	return &versioned{history: history, observed: -1, keys: map[string][]Version{}}
+func NewVersioned(history int64, h *Horizon) Versioned {
+	return &versioned{history: history, horizon: h, observed: -1, keys: map[string][]Version{}}
 }
 
 // versioned contains the versions of each key, ordered by time. Versions that were valid only before the start of the
 // history are deleted.
 type versioned struct {
 	history  int64
+	horizon  *Horizon
 	observed int64
 	keys     map[string][]Version
 }
@@ -49,7 +50,7 @@ func (v *versioned) Put(key, value []byte, time int64) (kept, latest bool) {
 	if time < v.oldest() {
 		return false, false
 	}
-	v.observed = max(v.observed, time)
+	v.observed = max(v.observed, v.horizon.Limit(time))
 	versions := v.keys[string(key)]
 	i := sort.Search(len(versions), func(i int) bool { return versions[i].Time >= time })
 	if i < len(versions) && versions[i].Time == time {

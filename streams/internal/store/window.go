@@ -20,6 +20,7 @@ const minSegment = 60_000
 type Expiry struct {
 	Retention int64
 	Exactly   bool
+	Horizon   *Horizon
 }
 
 // SegmentSize returns the length of a segment in milliseconds.
@@ -107,7 +108,7 @@ func (e Expiry) Segment(time int64) int64 {
 }
 
 func (s *spans) Put(row Span) (kept bool) {
-	s.observed = max(s.observed, row.Time)
+	s.observed = max(s.observed, s.expiry.Horizon.Limit(row.Time))
 	s.expire()
 	if row.Time < s.OldestStored() {
 		return false

@@ -1,0 +1,193 @@
+package streams
+
+import (
+	"math"
+	"slices"
+	"time"
+)
+
+// For a task that waits for upstream tasks, an input at its end is not enough: an earlier record may still be on its way.
+// So a record of another input also waits until the watermark has passed it. See app_watermark.go.
+
+// followUpstream prepares a task that is about to run.
+func (t *runningTask) followUpstream(plan *timePlan) {
+	t.leavesMarks = len(plan.awaited) > 0
+	if len(plan.readers[t.id.Subtopology]) > 0 {
+		t.lead = &lead{written: &t.counts.repartitionedBytes}
+	}
+	for _, q := range t.inputs {
+		source := q.source.node
+		if t.config.horizon != nil && slices.Contains(plan.awaited, source) {
+			q.upstream = &upstream{interleaved: plan.isInterleaved(source)}
+			q.upstream.time, q.upstream.horizon = t.watermark, int64(*t.config.horizon)
+			t.looksUp = t.looksUp || source.looksUp || source.fillsTable
+		}
+		// The changes of a table's row must stay in order, whatever their timestamps.
+		q.sorts = q.upstream != nil && len(t.inputs) > 1 && (source.looksUp || source.fillsTable) && !source.carriesChanges
+		if q.sorts && q.sorter == nil {
+			q.sorter = newSorter()
+		}
+		t.isHeld = t.isHeld || q.upstream != nil || q.sorter != nil
+	}
+}
+
+// nextHeldInput is like nextInput, but also waits for upstream tasks.
+func (t *runningTask) nextHeldInput(maxIdle time.Duration) *inputQueue {
+	if q := t.inputWithBatch(); q != nil {
+		return ifReady(q)
+	}
+	if t.looksUp && t.observedEnds == nil {
+		return nil // it does not know yet whether it may sort
+	}
+	for _, q := range t.inputs {
+		if !t.needsSorting(q) {
+			continue
+		}
+		t.buffered -= q.sortWaiting()
+		if len(q.sorter.batch) > 0 {
+			return ifReady(q)
+		}
+		if q.sorter.resuming {
+			return nil
+		}
+	}
+	first := t.nextInput(maxIdle)
+	if first == nil {
+		return nil
+	}
+	if blocker := t.blockerOf(first); blocker != nil {
+		if t.sortsNow(blocker) || len(blocker.waiting) == 0 {
+			return nil
+		}
+		return ifReady(blocker) // its watermark moves only if it is read on, and the horizon keeps the windows open
+	}
+	if s := first.sorter; s != nil && s.held.Len() > 0 {
+		s.startBatch(first.fetched, t.batchLimit(first))
+		return ifReady(first)
+	}
+	return first
+}
+
+func (t *runningTask) inputWithBatch() *inputQueue {
+	for _, q := range t.inputs {
+		if q.sorter != nil && len(q.sorter.batch) > 0 {
+			return q
+		}
+	}
+	return nil
+}
+
+func ifReady(q *inputQueue) *inputQueue {
+	if !q.isReady() {
+		return nil
+	}
+	return q
+}
+
+func (t *runningTask) sortsNow(q *inputQueue) bool { return q.sorts && t.maySort }
+
+// needsSorting reports whether an input's records have to go through its sorter. They do not while nothing can come between them.
+func (t *runningTask) needsSorting(q *inputQueue) bool {
+	if q.sorter == nil {
+		return false
+	}
+	if q.sorter.resuming || q.sorter.held.Len() > 0 {
+		return true
+	}
+	return t.sortsNow(q) && len(q.waiting) > 0 && slices.ContainsFunc(t.inputs, func(other *inputQueue) bool {
+		return other != q && (other.upstream != nil || other.head() != nil)
+	})
+}
+
+// blockerOf returns an input that may still get a record that belongs before the head of q, or nil.
+func (t *runningTask) blockerOf(q *inputQueue) *inputQueue {
+	readsOn := q.upstream != nil && !t.sortsNow(q)
+	if readsOn || t.looksUp && !t.maySort {
+		return nil
+	}
+	at := t.headTime(q)
+	for _, other := range t.inputs {
+		u := other.upstream
+		if other == q || u == nil || at <= t.lastBefore(q, other, u.time) {
+			continue
+		}
+		other.countFrontiers()
+		switch {
+		case at <= t.lastBefore(q, other, u.time):
+		case q.head().Offset < u.cleared[q.partition]:
+			u.time = at + 1
+		case !u.interleaved && other.head() != nil: // its records are in order, and that one is later
+		case other.sorter.isFull():
+			t.config.warnings.log("too many records wait to be sorted, so some may be joined with a later row of a table",
+				"task", t.id, "topic", other.topic)
+		default:
+			return other
+		}
+	}
+	return nil
+}
+
+// lastBefore returns the highest timestamp with which a record of q comes before one of another input at the given time.
+func (t *runningTask) lastBefore(q, other *inputQueue, at int64) int64 {
+	if winsTies := slices.Index(t.inputs, q) < slices.Index(t.inputs, other); winsTies || at == math.MinInt64 {
+		return at
+	}
+	return at - 1
+}
+
+// batchLimit returns the time up to which the sorted records of q come before all others.
+func (t *runningTask) batchLimit(q *inputQueue) int64 {
+	limit := int64(math.MaxInt64)
+	if !t.sortsNow(q) {
+		return limit
+	}
+	for _, other := range t.inputs {
+		if other != q && other.head() != nil {
+			limit = min(limit, t.lastBefore(q, other, t.headTime(other)))
+		}
+		if other != q && other.upstream != nil {
+			limit = min(limit, t.lastBefore(q, other, other.upstream.time))
+		}
+	}
+	return max(limit, q.sorter.lowestTime())
+}
+
+// awaitsUpstream reports whether an observation could let the task go on.
+func (t *runningTask) awaitsUpstream() bool {
+	return t.config.horizon != nil && (t.buffered > 0 || t.heldTime() < t.streamTime)
+}
+
+// letTimePass moves the task's watermark and horizon as far as all inputs allow.
+func (t *runningTask) letTimePass() error {
+	if t.config.horizon == nil || t.observedEnds == nil {
+		return nil
+	}
+	watermark, horizon := int64(math.MaxInt64), int64(math.MaxInt64)
+	for _, q := range t.inputs {
+		lowest := q.sorter.lowestTime()
+		switch {
+		case q.upstream != nil:
+			q.countFrontiers()
+			watermark, horizon = min(watermark, q.upstream.time), min(horizon, q.upstream.horizon)
+		case len(q.waiting) > 0:
+			lowest = min(lowest, t.headTime(q))
+		case t.isBehindObservation(q):
+			lowest = min(lowest, t.partition[q.topic])
+		}
+		watermark, horizon = min(watermark, lowest), min(horizon, lowest)
+	}
+	if watermark == math.MaxInt64 { // the topics have changed, and the task no longer waits for any
+		watermark, horizon = t.streamTime, t.streamTime
+	}
+	t.watermark = max(t.watermark, watermark)
+	return t.moveHorizon(horizon)
+}
+
+func (t *runningTask) isBehindObservation(q *inputQueue) bool {
+	return q.first >= 0 && max(q.fetched, q.hollow) < t.observedEnds[q.partition]
+}
+
+// isUpstreamIdle reports whether the tasks before this one had nothing left to do at the last observation.
+func (t *runningTask) isUpstreamIdle() bool {
+	return !slices.ContainsFunc(t.inputs, func(q *inputQueue) bool { return q.upstream != nil && !q.upstream.idle })
+}

@@ -1,0 +1,203 @@
+package streams
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"github.com/tidwall/btree"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// A record that is joined with a table has to come after the earlier updates, and before the later ones. In a repartition
+// topic, it can be behind later records of another upstream task. So a sorter holds the fetched records, and hands out
+// batches: all records up to the time of the task's next other input. Within a batch, they keep the order of the log.
+//
+// Some records beyond the first unprocessed one are then done. The commit has the offset of that first record, and its
+// metadata says which to skip. Two cuts suffice, because a batch includes all times of the one before it. Java and earlier
+// releases would process those records again, so nothing is sorted while the application has commits from them.
+
+// cut is the set of the records before an offset whose timestamps are at most a time.
+type cut struct{ end, time int64 }
+
+func (c cut) has(r *kgo.Record) bool { return r.Offset < c.end && r.Timestamp.UnixMilli() <= c.time }
+
+// sortProgress says which records are done: all of the earlier cut, and those of the current one before the cursor.
+type sortProgress struct {
+	earlier, current cut
+	cursor           int64
+}
+
+func (p *sortProgress) isDone(r *kgo.Record) bool {
+	return p.earlier.has(r) || p.current.has(r) && r.Offset < p.cursor
+}
+
+// entries returns the fields by their names in a commit.
+func (p *sortProgress) entries() map[string]*int64 {
+	const prefix = operatorTimePrefix + "sort."
+	return map[string]*int64{prefix + "end0": &p.earlier.end, prefix + "time0": &p.earlier.time,
+		prefix + "end1": &p.current.end, prefix + "time1": &p.current.time, prefix + "cursor": &p.cursor}
+}
+
+// sorter holds the records of an input that have left its queue, but are not processed yet.
+type sorter struct {
+	sortProgress
+	held      *btree.BTreeG[heldRecord]
+	batch     []*kgo.Record // what is left of the current cut
+	batchTime int64         // the lowest timestamp that the batch began with
+	bytes     int
+	skipped   bool  // the current cut has left records behind
+	highest   int64 // the highest offset that may be done
+	resuming  bool  // the records of the current cut are being fetched again
+}
+
+type heldRecord struct {
+	time   int64
+	record *kgo.Record
+}
+
+func newSorter() *sorter {
+	less := func(x, y heldRecord) bool {
+		return x.time < y.time || x.time == y.time && x.record.Offset < y.record.Offset
+	}
+	return &sorter{held: btree.NewBTreeGOptions(less, btree.Options{NoLocks: true}), highest: -1}
+}
+
+// maxSortedBytes limits a sorter. app_lead.go keeps it far below, unless a backlog was written without that limit.
+const maxSortedBytes = 128 << 20
+
+func (s *sorter) isFull() bool { return s != nil && s.bytes > maxSortedBytes && !s.resuming }
+
+func heldSize(r *kgo.Record) int { return len(r.Key) + len(r.Value) + recordOverhead }
+
+// head returns the next record of the batch, or else the earliest one, or nil.
+func (s *sorter) head() *kgo.Record {
+	if len(s.batch) > 0 {
+		return s.batch[0]
+	}
+	earliest, _ := s.held.Min()
+	return earliest.record
+}
+
+// lowestTime returns a time that no record of the sorter is before.
+func (s *sorter) lowestTime() int64 {
+	lowest := int64(math.MaxInt64)
+	if s == nil {
+		return lowest
+	}
+	if earliest, ok := s.held.Min(); ok {
+		lowest = earliest.time
+	}
+	if len(s.batch) > 0 {
+		lowest = min(lowest, s.batchTime)
+	}
+	return lowest
+}
+
+// lowestOffset returns the offset of the sorter's first record, or the given one if that is lower.
+func (s *sorter) lowestOffset(lowest int64) int64 {
+	if len(s.batch) > 0 {
+		lowest = min(lowest, s.batch[0].Offset)
+	}
+	s.held.Scan(func(h heldRecord) bool {
+		lowest = min(lowest, h.record.Offset)
+		return true
+	})
+	return lowest
+}
+
+// sortWaiting moves the waiting records to the sorter. It returns how many of them an earlier owner has processed.
+func (q *inputQueue) sortWaiting() (done int) {
+	s := q.sorter
+	for _, r := range q.waiting {
+		if s.resuming && s.isDone(r) {
+			done++
+			continue
+		}
+		s.held.Set(heldRecord{r.Timestamp.UnixMilli(), r})
+		s.bytes += heldSize(r)
+	}
+	q.waiting, q.bytes, q.timed = nil, 0, false
+	logIsShorter := q.end >= 0 && q.end < s.current.end
+	if s.resuming && (max(q.fetched, q.hollow) >= s.current.end || logIsShorter) {
+		s.resuming = false
+		s.fillBatch()
+	}
+	return done
+}
+
+// startBatch hands out the records up to a time. All records before the end have been sorted.
+func (s *sorter) startBatch(end, upTo int64) {
+	s.earlier = cut{}
+	if s.skipped {
+		s.earlier, upTo = s.current, max(upTo, s.current.time)
+	}
+	s.current = cut{end, upTo}
+	highest := s.fillBatch()
+	s.current.time = max(s.earlier.time, highest) // the next cut has to include this one, so it is no higher than it must be
+	s.cursor = s.batch[0].Offset
+}
+
+// fillBatch takes the records of the current cut, and returns their highest timestamp.
+func (s *sorter) fillBatch() (highest int64) {
+	s.batchTime = s.lowestTime()
+	var beyond []heldRecord
+	for h, ok := s.held.Min(); ok && h.time <= s.current.time; h, ok = s.held.Min() {
+		s.held.PopMin()
+		if s.current.has(h.record) {
+			s.batch, highest = append(s.batch, h.record), h.time
+		} else {
+			beyond = append(beyond, h)
+		}
+	}
+	for _, h := range beyond {
+		s.held.Set(h)
+	}
+	slices.SortFunc(s.batch, func(x, y *kgo.Record) int { return cmp.Compare(x.Offset, y.Offset) })
+	s.skipped = false
+	s.held.Scan(func(h heldRecord) bool {
+		s.skipped = h.record.Offset < s.current.end
+		return !s.skipped
+	})
+	return highest
+}
+
+// pop removes the first record of the batch, which has been processed.
+func (s *sorter) pop() {
+	r := s.batch[0]
+	s.batch[0] = nil
+	s.batch = s.batch[1:]
+	s.bytes -= heldSize(r)
+	s.cursor, s.highest = r.Offset+1, max(s.highest, r.Offset)
+}
+
+// forgetProgress is called when the log was cut back, so that its offsets will belong to other records.
+func (s *sorter) forgetProgress() {
+	if s != nil {
+		s.sortProgress, s.highest, s.skipped, s.resuming = sortProgress{}, -1, false, false
+	}
+}
+
+// describe adds the progress to the entries of a commit, if records beyond its offset are done.
+func (s *sorter) describe(entries map[string]int64, offset int64) {
+	if s == nil || s.highest < offset {
+		return
+	}
+	for name, field := range s.entries() {
+		entries[name] = *field
+	}
+}
+
+// resumeSorter returns a sorter that goes on after a commit, or nil if the commit describes none.
+func resumeSorter(entries map[string]int64) *sorter {
+	s := newSorter()
+	for name, field := range s.entries() {
+		value, ok := entries[name]
+		if !ok {
+			return nil
+		}
+		*field = value
+	}
+	s.resuming, s.highest = true, s.current.end-1
+	return s
+}

@@ -1,0 +1,321 @@
+package streams
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"slices"
+	"time"
+)
+
+// How time crosses a repartition topic
+//
+// Each partition of a repartition topic interleaves the records of all upstream tasks. When these work off a backlog, one
+// can be hours ahead of another. If the highest timestamp were the reader's time, the slower task's records would all be
+// late. So the reader needs a watermark: a time before which no more records will come.
+//
+// The topic cannot carry it, because Java would not understand such a record. But each task commits its time with its
+// offsets (app_marks.go), after its results are written. So an instance reads the group's commits, and then the ends of all
+// topics. That gives a frontier: once the reader has come to the repartition topic's end as it was then, nothing can follow
+// that is earlier than the slowest upstream task with a backlog.
+//
+// "Backlog" needs care. A busy input always has some, and its clock may be days off; it must not hold up the others for
+// ever. A sweep therefore fixes the ends of the inputs, and waits only for the tasks that have not come that far. Whatever
+// is written later is taken to be later. Where one repartition topic feeds another, its ends are fixed once its own
+// writers are done. When all are done, the sweep is complete: everything that was there at its start has arrived, whatever
+// its timestamp, and a new sweep begins. An idle input is done at once. Each observation also makes a sweep of its own,
+// which is what keeps a live application's delay to one commit.
+//
+// Three things follow from the watermark:
+//   - Windows close and rows expire only up to it (task_horizon.go). Their records need not wait, and keep their order.
+//   - A task's other inputs wait for it, and the records that are joined with a table are sorted (app_order_held.go).
+//   - A task that gets far ahead of its readers' time pauses (app_lead.go).
+
+// A frontier is a promise about a partition of a repartition topic. It counts once the records before end are consumed.
+type frontier struct {
+	end  int64
+	time int64 // no later record comes from an input before this time
+	// horizon is lower than time if upstream operators hold results back, like the final result of a window.
+	horizon int64
+	// cleared is set by a complete sweep: the task's records before these offsets need not wait for any other.
+	cleared map[partition]int64
+}
+
+// sweep follows the input that existed at one moment on its way to a repartition topic.
+type sweep struct {
+	source      *node
+	ends        map[partition]int64
+	streamTimes map[*runningTask]int64        // of this instance's tasks, at the start
+	existed     int64                         // the highest timestamp that is known to have been in the inputs at the start
+	laterEnds   map[*node]map[partition]int64 // of the repartition topics on the way whose writers are done
+	reached     map[partition]int64           // the stream time of a task when it had come to the end of an input
+
+	slowest      partition
+	slowestMark  mark
+	slowestSince time.Time
+}
+
+func newSweep(plan *timePlan, source *node, o *observation, streamTimes map[*runningTask]int64) *sweep {
+	s := &sweep{source: source, ends: o.ends, streamTimes: streamTimes, laterEnds: map[*node]map[partition]int64{},
+		reached: map[partition]int64{}}
+	for _, origin := range originsOfSource(source) {
+		for _, p := range plan.partitions[origin] {
+			s.existed = max(s.existed, o.marks[p].streamTime)
+		}
+	}
+	return s
+}
+
+// unfinished returns the inputs from which records of the sweep have yet to reach a repartition topic.
+func (s *sweep) unfinished(plan *timePlan, o *observation, source *node) (inputs []partition) {
+	for _, f := range source.feeders {
+		if f.internal && s.laterEnds[f] == nil {
+			if earlier := s.unfinished(plan, o, f); len(earlier) > 0 {
+				inputs = append(append(inputs, earlier...), o.busy(plan.partitions[f])...)
+				continue
+			}
+			s.laterEnds[f] = o.ends
+		}
+		ends := s.ends
+		if f.internal {
+			ends = s.laterEnds[f]
+		}
+		for _, p := range plan.partitions[f] {
+			m := o.marks[p]
+			if !f.internal && m.offset < ends[p] {
+				s.existed = max(s.existed, m.streamTime)
+			}
+			if !s.isDone(p, m, ends[p]) {
+				inputs = append(inputs, p)
+			}
+		}
+	}
+	return inputs
+}
+
+// isDone reports whether a task has processed an input up to an end, and its horizon holds no result of that back.
+func (s *sweep) isDone(p partition, m mark, end int64) bool {
+	if m.offset < end {
+		return false
+	}
+	if _, known := s.reached[p]; !known {
+		s.reached[p] = m.streamTime
+	}
+	return m.horizon >= s.reached[p]
+}
+
+// busy returns the inputs whose tasks have records to process, or results to release.
+func (o *observation) busy(inputs []partition) []partition {
+	return slices.DeleteFunc(slices.Clone(inputs), func(p partition) bool {
+		m := o.marks[p]
+		return m.offset >= o.ends[p] && m.horizon >= m.streamTime
+	})
+}
+
+// advance gives the tasks that read the sweep's topic their next frontier. It reports whether the sweep is complete.
+func (s *sweep) advance(plan *timePlan, o *observation, tasks map[TaskID]*runningTask) (complete bool) {
+	unfinished := s.unfinished(plan, o, s.source)
+	complete = len(unfinished) == 0
+	watermark := s.existed
+	if !complete {
+		slowest := slices.MinFunc(unfinished, func(x, y partition) int { return cmp.Compare(o.marks[x].time, o.marks[y].time) })
+		watermark = min(watermark, o.marks[slowest].time)
+		if slowest != s.slowest || o.marks[slowest] != s.slowestMark {
+			s.slowest, s.slowestMark, s.slowestSince = slowest, o.marks[slowest], time.Now()
+		}
+	}
+	for _, p := range plan.partitions[s.source] {
+		t := tasks[TaskID{s.source.subtopology, p.number}]
+		if t == nil || t.queues[p] == nil {
+			continue
+		}
+		f := frontier{end: o.ends[p], time: watermark, horizon: watermark - s.source.holdback}
+		if complete {
+			before := s.streamTimes[t]
+			f.time, f.horizon, f.cleared = max(watermark, before)+1, max(f.horizon, before), s.ends
+		}
+		t.queues[p].upstream.add(f)
+	}
+	return complete
+}
+
+// upstream is what a task knows of the tasks that write to one of its inputs. It is nil if the task does not wait for them.
+type upstream struct {
+	frontier               // all promises that count
+	pending     []frontier // ordered by their ends
+	interleaved bool
+	idle        bool // the last sweep was complete
+}
+
+// maxPendingFrontiers limits the memory of a task that is far behind. Its time then moves in larger steps.
+const maxPendingFrontiers = 256
+
+func (u *upstream) add(f frontier) {
+	if u == nil {
+		return
+	}
+	u.idle = f.cleared != nil
+	if n := len(u.pending); n > 0 && u.pending[n-1].end >= f.end {
+		u.pending[n-1].include(f)
+		return
+	}
+	if len(u.pending) == maxPendingFrontiers {
+		for i := range maxPendingFrontiers / 2 {
+			u.pending[2*i+1].include(u.pending[2*i])
+			u.pending[i] = u.pending[2*i+1]
+		}
+		u.pending = u.pending[:maxPendingFrontiers/2]
+	}
+	u.pending = append(u.pending, f)
+}
+
+// include adds the promise of a frontier whose end is no later.
+func (f *frontier) include(other frontier) {
+	f.time, f.horizon = max(f.time, other.time), max(f.horizon, other.horizon)
+	if other.cleared != nil {
+		f.cleared = other.cleared
+	}
+}
+
+// countFrontiers accepts the promises whose records have been processed or sorted.
+func (q *inputQueue) countFrontiers() {
+	position := max(q.fetched, q.hollow)
+	if len(q.waiting) > 0 {
+		position = q.waiting[0].Offset
+	} else if q.first < 0 { // the client has chosen to start at the end
+		position = math.MaxInt64
+	}
+	u := q.upstream
+	for len(u.pending) > 0 && u.pending[0].end <= position {
+		u.include(u.pending[0])
+		u.pending = u.pending[1:]
+	}
+}
+
+// upstreamWatch makes the observations of one session. Only the main loop uses it.
+type upstreamWatch struct {
+	plan    *timePlan
+	sweeps  map[*node]*sweep
+	askedAt time.Time
+	answer  chan *observation // nil unless an observation is under way
+	// streamTimes are those of the tasks when that observation began.
+	streamTimes map[*runningTask]int64
+	hurried     bool // a task of the application is about to pause
+}
+
+// slowWatchInterval is the time between observations while no task of the instance waits for one.
+const slowWatchInterval = time.Second
+
+// watchInterval returns the time between observations.
+func (a *App) watchInterval() time.Duration {
+	for _, t := range a.tasks {
+		if t.awaitsUpstream() || t.lead.needsNews() {
+			return min(max(a.config.CommitInterval/5, 10*time.Millisecond), 100*time.Millisecond)
+		}
+	}
+	return slowWatchInterval
+}
+
+// takeObservation applies an observation, if one has arrived.
+func (a *App) takeObservation(w *upstreamWatch) {
+	select {
+	case o := <-w.answer:
+		w.answer = nil
+		if o != nil {
+			a.applyObservation(w, o)
+		}
+	default:
+	}
+}
+
+// planObservation starts an observation if one is due. It returns how long the main loop may sleep.
+func (a *App) planObservation(ctx context.Context, w *upstreamWatch) (sleep time.Duration) {
+	if w.answer != nil {
+		return min(max(time.Since(w.askedAt), shortPoll), roundTime)
+	}
+	if layout := a.layout.Load(); w.plan == nil || w.plan.layout != layout {
+		w.plan, w.sweeps = a.topology.planTime(layout, a.config), map[*node]*sweep{}
+	}
+	if len(w.plan.awaited) == 0 || len(a.tasks) == 0 {
+		return roundTime
+	}
+	if left := a.watchInterval() - time.Since(w.askedAt); left > 0 {
+		return min(max(left, shortPoll), roundTime)
+	}
+	a.startObservation(ctx, w)
+	return shortPoll
+}
+
+func (a *App) startObservation(ctx context.Context, w *upstreamWatch) {
+	w.askedAt, w.answer, w.streamTimes = time.Now(), make(chan *observation, 1), map[*runningTask]int64{}
+	for _, t := range a.tasks {
+		w.streamTimes[t] = t.streamTime
+	}
+	clientChooses := map[string]bool{}
+	for _, topic := range w.plan.layout.sources {
+		clientChooses[topic] = a.clientChooses(topic)
+	}
+	plan, answer := w.plan, w.answer
+	a.opening.Go(func() {
+		o, err := a.observe(ctx, plan, clientChooses)
+		if err != nil && ctx.Err() == nil {
+			a.warnings.log("cannot tell how far the other tasks are, so time stands still behind repartition topics", "error", err)
+		}
+		answer <- o
+	})
+}
+
+// stuckTime is how long a task can have a backlog and commit nothing new, before the tasks that wait for it say so.
+const stuckTime = time.Minute
+
+func (a *App) applyObservation(w *upstreamWatch, o *observation) {
+	for _, source := range w.plan.awaited {
+		if long := w.sweeps[source]; long != nil && long.advance(w.plan, o, a.tasks) {
+			delete(w.sweeps, source)
+		}
+		fresh := newSweep(w.plan, source, o, w.streamTimes)
+		if !fresh.advance(w.plan, o, a.tasks) && w.sweeps[source] == nil {
+			w.sweeps[source] = fresh
+		}
+		if s := w.sweeps[source]; s != nil && time.Since(s.slowestSince) > stuckTime+a.config.CommitInterval {
+			id, _ := w.plan.layout.taskOf(s.slowest)
+			a.warnings.log("windows and joins wait for a task that has a backlog, but does not move: see whether it restores, is paused or fails",
+				"task", id, "topic", s.slowest.topic, "partition", s.slowest.number, "offset", s.slowestMark.offset, "end", o.ends[s.slowest])
+		}
+	}
+	w.hurried = false
+	hasForeigners := false
+	for p, m := range o.marks {
+		id, _ := w.plan.layout.taskOf(p)
+		isOwn := a.tasks[id] != nil || a.starting[id] != nil
+		hasForeigners = hasForeigners || m.foreign && !isOwn
+		w.hurried = w.hurried || m.ahead
+	}
+	for _, t := range a.tasks {
+		t.observedEnds, t.maySort = o.ends, !hasForeigners
+		t.lead.confirm(o.timeOfReaders(w.plan, t.id.Subtopology))
+	}
+}
+
+// Commits carry the tasks' times, so they must not be rare. Only an application with caches notices them, because they
+// flush. It keeps its interval, unless a task is about to pause.
+const markInterval, hurriedMarkInterval = time.Second, 100 * time.Millisecond
+
+// commitInterval returns the time between commits.
+func (a *App) commitInterval(w *upstreamWatch) time.Duration {
+	interval := a.config.CommitInterval
+	if w.plan == nil || len(w.plan.awaited) == 0 {
+		return interval
+	}
+	hurried, hasCaches := w.hurried, false
+	for _, t := range a.tasks {
+		hurried, hasCaches = hurried || t.lead.isLarge(), hasCaches || t.hasCaches
+	}
+	switch {
+	case hurried:
+		return min(interval, hurriedMarkInterval)
+	case hasCaches:
+		return interval
+	}
+	return min(interval, markInterval)
+}
