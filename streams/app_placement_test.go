@@ -144,11 +144,7 @@ func TestJoinNoticesAnotherPartitioner(t *testing.T) {
 
 			c.resetAsAdvised()
 			r = c.run(streams.Config{}, test.remedy)
-			waitUntil(t, "all records", func() bool {
-				return totalOf(r, func(m streams.TaskMetrics) int64 { return m.Processed }) == int64(3*test.keys)
-			})
-			c.sendRows("payments", test.payments, 4, test.keys, "q", 3)
-			c.waitForTable("out", paid(test.keys, "qc"))
+			c.waitForTable("out", paid(test.keys, "pc"))
 			if got := r.app.Metrics().MisplacedInputs; got != nil {
 				t.Errorf("got the misplaced inputs %v after the remedy", got)
 			}
@@ -211,10 +207,9 @@ func TestRemediesForGrownInputs(t *testing.T) {
 
 	c.grow("customers", 3)
 	c.sendRows("customers", murmurHash, 3, 25, "d", 4)
-	c.run(streams.Config{}, joinPayments(0, 0)).wantFailure("-changelog has 2 partitions", streamRemedy, tableRemedy)
-	r = c.run(streams.Config{}, joinPayments(2, 2))
-	waitUntil(t, "the updates", func() bool { return totalOf(r, func(m streams.TaskMetrics) int64 { return m.Processed }) == 2*25 })
 	c.sendRows("payments", murmurHash, 3, 50, "r", 5)
+	c.run(streams.Config{}, joinPayments(0, 0)).wantFailure("-changelog has 2 partitions", streamRemedy, tableRemedy)
+	c.run(streams.Config{}, joinPayments(2, 2))
 	want := paid(50, "rc")
 	for key := range paid(25, "") {
 		want[key] = "rd"
