@@ -43,7 +43,8 @@ func repartitionRows[K, V any](b *Builder, source *node, topic Topic[K, V], part
 	origins := NewKVStore(topic.name+"-table-origins", topic.keys, serde.Int32)
 	origins.backend = backend
 	origins.addTo(b, origins.name, "")
-	return addNode(b, topic.name+newestSuffix, []*node{moved}, []string{origins.name}, func(t *streamTask, out *forwarder[K, V]) func(*rec[K, V]) {
+	stores := []string{origins.name}
+	return addNode(b, topic.name+newestSuffix, []*node{moved}, stores, func(t *streamTask, out *forwarder[K, V]) func(*rec[K, V]) {
 		state := stateOf[*typedKV[K, int32]](t, origins.name)
 		return func(r *rec[K, V]) {
 			headers, from := cutOrigin(r.headers)
