@@ -38,6 +38,8 @@ func TestMain(m *testing.M) {
 	if config.ExactlyOnce = os.Getenv(exactlyOnceEnv) != ""; config.ExactlyOnce {
 		config.Standbys = 1
 		countOnce(b)
+	} else if setting := os.Getenv(replayEnv); setting != "" {
+		configureReplay(&config, b, setting)
 	} else if os.Getenv(keepRowsEnv) != "" {
 		config.CommitInterval = 5 * time.Second
 		stream(b, "in").GroupByKey().Reduce(func(_, v string) string { return v }, kv("rows").WithBackend(diskstore.Pebble))

@@ -59,6 +59,8 @@ type TaskMetrics struct {
 	ChangelogRecords int64         // records written to changelogs
 	Buffered         int           // records waiting to be processed (active-buffer-count)
 	StreamTime       time.Time     // highest timestamp so far; zero before the first record
+	HeldBack         time.Duration // how far windows stay behind StreamTime, because upstream tasks may have earlier records
+	Ahead            bool          // the task pauses until the tasks behind its repartition topics have caught up
 	Restored         int64         // records read from changelogs when the task started
 	RestoreTime      time.Duration // how long the task took to restore its stores
 	DiskBytes        int64         // disk space used by the task's stores
@@ -180,6 +182,10 @@ func (t *runningTask) metrics() TaskMetrics {
 	if t.streamTime >= 0 {
 		m.StreamTime = time.UnixMilli(t.streamTime)
 	}
+	if held := t.heldTime(); held > 0 { // before that, an upstream task has yet to say what its time is
+		m.HeldBack = time.Duration(t.streamTime-held) * time.Millisecond
+	}
+	m.Ahead = t.lead.mustPause()
 	if t.db != nil {
 		m.DiskBytes = t.db.Size()
 	}

@@ -46,6 +46,8 @@ var (
 	logged        = newDesc("task_changelog_records_total", "Records that the task has written to changelogs.", "task")
 	buffered      = newDesc("task_active_buffer_count", "Records that are waiting for the task to process them.", "task")
 	streamTime    = newDesc("task_stream_time_seconds", "Highest timestamp that the task has seen, in seconds since the Unix epoch.", "task")
+	heldBack      = newDesc("task_held_back_seconds", "How far the task's windows stay behind its stream time, for upstream tasks.", "task")
+	ahead         = newDesc("task_ahead", "1 while the task pauses for the tasks behind its repartition topics.", "task")
 	restored      = newDesc("task_restore_total", "Records that the task has restored from changelogs.", "task")
 	remaining     = newDesc("task_restore_remaining_records", "Changelog offsets that the task still has to read before it starts.", "task")
 	updated       = newDesc("task_update_total", "Records that this instance has read from changelogs for its copy of the task's stores.", "task")
@@ -139,6 +141,12 @@ func collectTask(at emitter, t streams.TaskMetrics) {
 	at.gauge(buffered, float64(t.Buffered))
 	if !t.StreamTime.IsZero() {
 		at.gauge(streamTime, float64(t.StreamTime.UnixMilli())/1000)
+	}
+	at.gauge(heldBack, t.HeldBack.Seconds())
+	if t.Ahead {
+		at.gauge(ahead, 1)
+	} else {
+		at.gauge(ahead, 0)
 	}
 	at.counter(restored, float64(t.Restored))
 	at.gauge(restoreTook, t.RestoreTime.Seconds())

@@ -1,0 +1,52 @@
+package streams
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// Fetches, batches and restarts from a commit come in any order.
+func TestSorterHandsOutEachRecordOnceThroughRestarts(t *testing.T) {
+	for seed := range uint64(500) {
+		random := rand.New(rand.NewPCG(seed, 0))
+		var log []*kgo.Record
+		for offset := range int64(60) {
+			log = append(log, &kgo.Record{Offset: offset, Timestamp: time.UnixMilli(offset/2 + random.Int64N(20))})
+		}
+		processed := make([]int, len(log))
+		q := &inputQueue{end: -1, sorter: newSorter()}
+		for q.next < int64(len(log)) {
+			switch s := q.sorter; random.IntN(8) {
+			case 0, 1:
+				if left := log[q.fetched:]; len(left) > 0 {
+					q.push(slices.Clone(left[:1+random.IntN(min(len(left), 15))]))
+				}
+			case 2:
+				entries := map[string]int64{}
+				s.describe(entries, q.next)
+				if q = (&inputQueue{end: -1, next: q.next, fetched: q.next, sorter: resumeSorter(entries)}); q.sorter == nil {
+					q.sorter = newSorter()
+				}
+			default:
+				if len(s.batch) == 0 {
+					q.sortWaiting()
+				}
+				if len(s.batch) == 0 && s.held.Len() > 0 && !s.resuming {
+					s.startBatch(q.fetched, s.lowestTime()+random.Int64N(6))
+				}
+				if len(s.batch) > 0 {
+					processed[q.head().Offset]++
+					q.pop()
+				}
+			}
+			q.settle()
+		}
+		if slices.Min(processed) != 1 || slices.Max(processed) != 1 {
+			t.Fatalf("seed %d: the records were processed %v times", seed, processed)
+		}
+	}
+}
