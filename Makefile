@@ -105,7 +105,8 @@ chaos: build ## test a real cluster with fault injection for DURATION (20m); SEE
 
 upgrade: build ## upgrade a running cluster from each release to this commit, under load; FROM=commit selects one
 	test/upgrade/run
-	$(GO) test -count=1 -vet=off -tags integration ./test/upgrade -without-trash "$(CURDIR)/$$(scripts/build-commit b6bf960f)"
+	$(GO) test -count=1 -vet=off -tags integration ./test/upgrade -without-trash "$(CURDIR)/$$(scripts/build-commit b6bf960f)" \
+		-released-app "$(CURDIR)/$$(scripts/build-commit b6bf960f test/upgrade/testdata/payments)"
 
 operations: build skewed ## run operators' bad days with real processes; needs root, to mount small file systems
 	SYSTEMS=s3,azure,kafka,clients,helm test/integration -timeout 20m ./test/operations $(if $(TESTS),-run '$(TESTS)')

@@ -57,7 +57,7 @@ func (t *runningTask) nextHeldInput(maxIdle time.Duration) *inputQueue {
 	}
 	if blocker := t.blockerOf(first); blocker != nil {
 		if t.sortsNow(blocker) || len(blocker.waiting) == 0 {
-			return nil
+			return t.inputWithHarmlessGaps()
 		}
 		return ifReady(blocker) // its watermark moves only if it is read on, and the horizon keeps the windows open
 	}

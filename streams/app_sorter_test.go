@@ -35,7 +35,10 @@ func TestSorterHandsOutEachRecordOnceThroughRestarts(t *testing.T) {
 				if len(s.batch) == 0 {
 					q.sortWaiting()
 				}
-				if len(s.batch) == 0 && s.held.Len() > 0 && !s.resuming {
+				mayStart := len(s.batch) == 0 && s.held.Len() > 0 && !s.resuming
+				if mayStart && s.skipped && s.lowestOffset(s.highest) < s.highest && random.IntN(4) == 0 {
+					s.startGapBatch()
+				} else if mayStart {
 					s.startBatch(q.fetched, s.lowestTime()+random.Int64N(6))
 				}
 				if len(s.batch) > 0 {
