@@ -258,7 +258,7 @@ func TestQueryDoesNotDenyAKeyDuringARestore(t *testing.T) {
 	if n, ok, err := counts("n").Query(r.app, "a"); !errors.Is(err, streams.ErrStoreUnavailable) {
 		t.Errorf("got %d, %v, %v", n, ok, err)
 	}
-	if err := counts("n").QueryAll(r.app, func(string, int64) bool { return true }); !errors.Is(err, streams.ErrStoreUnavailable) {
+	if err := counts("n").QueryLocal(r.app, func(string, int64) bool { return true }); !errors.Is(err, streams.ErrStoreUnavailable) {
 		t.Errorf("got %v for all rows", err)
 	}
 	finish()

@@ -82,7 +82,7 @@ func (q *inputQueue) isBehind() bool { return q.first >= 0 && q.listed > max(q.f
 // queue, because a timestamp extractor may depend on the records before it.
 func (t *runningTask) headTime(q *inputQueue) int64 {
 	if q.sorter != nil { // a repartition topic has no extractor
-		return q.head().Timestamp.UnixMilli()
+		return millisOf(q.head())
 	}
 	if q.timed {
 		return q.time

@@ -237,7 +237,7 @@ func TestGrownTableIsNoticed(t *testing.T) {
 	const records = 6 + 6 + 200 + 200 + 50
 	waitUntil(t, "all records", func() bool { return totalOf(r, func(m streams.TaskMetrics) int64 { return m.Processed }) == 2*records })
 	got := map[string]string{}
-	c.check(nil, kv("rows").QueryAll(r.app, func(k, v string) bool { got[k] += v; return true }))
+	c.check(nil, kv("rows").QueryLocal(r.app, func(k, v string) bool { got[k] += v; return true }))
 	if !maps.Equal(got, want) {
 		t.Errorf("got %v\nwant %v", got, want)
 	}

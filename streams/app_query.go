@@ -93,25 +93,10 @@ func (s KVStore[K, V]) Query(a *App, key K) (value V, ok bool, err error) {
 	return value, ok, err
 }
 
-// QueryAll calls visit for each row, until visit returns false. No records are processed in the meantime. If other
-// instances have a part of the store, it visits the local rows, and returns an error that wraps [ErrStoreUnavailable].
-func (s KVStore[K, V]) QueryAll(a *App, visit func(K, V) bool) error {
-	return s.queryRows(a, visit, func() error {
-		if a.hasPartElsewhere(s.name) {
-			return fmt.Errorf("%w: other instances have rows of store %s: use QueryLocal for those of this one, or App.QueryHandler for all",
-				ErrStoreUnavailable, s.name)
-		}
-		return nil
-	})
-}
-
-// QueryLocal is like [KVStore.QueryAll], but asks only for the rows in this instance's tasks.
+// QueryLocal calls visit for each row in this instance's tasks, until visit returns false. No records are processed in
+// the meantime. [App.QueryHandler] lists the rows of all instances.
 func (s KVStore[K, V]) QueryLocal(a *App, visit func(K, V) bool) error {
-	return s.queryRows(a, visit, func() error { return nil })
-}
-
-func (s KVStore[K, V]) queryRows(a *App, visit func(K, V) bool, checkOthers func() error) error {
-	return a.queryWhole(s.name, checkOthers, func(t *streamTask) bool {
+	return a.queryWhole(s.name, func() error { return nil }, func(t *streamTask) bool {
 		for k, v := range s.Open(t).All() {
 			if !visit(k, v) {
 				return true

@@ -29,9 +29,6 @@ func TestQueryForAKeyOfAnotherInstanceIsAnError(t *testing.T) {
 	}
 	first := c.run(streams.Config{QueryURL: "http://first"}, build)
 	waitUntil(t, "all records", func() bool { return totalOf(first, func(m streams.TaskMetrics) int64 { return m.Processed }) == 4*keys })
-	if err := kv("java").QueryAll(first.app, func(_, _ string) bool { return true }); err != nil {
-		t.Errorf("a single instance: %v", err)
-	}
 	second := c.run(streams.Config{QueryURL: "http://second"}, build) // which sees no input, only its rows
 	apps := map[string]*streams.App{"http://first": first.app, "http://second": second.app}
 	waitUntil(t, "divided tasks", func() bool { return len(first.app.Tasks()) == 8 && len(second.app.Tasks()) == 8 })
@@ -78,9 +75,6 @@ func TestQueryForAKeyOfAnotherInstanceIsAnError(t *testing.T) {
 	}
 	rows := 0
 	for _, app := range apps {
-		if err := kv("java").QueryAll(app, func(_, _ string) bool { return true }); !errors.Is(err, streams.ErrStoreUnavailable) {
-			t.Errorf("got %v for a part of all rows", err)
-		}
 		c.check(nil, kv("java").QueryLocal(app, func(_, _ string) bool { rows++; return true }))
 	}
 	if rows != keys {

@@ -48,7 +48,7 @@ func (l *deployLog) warnedStores() (names []string) {
 
 func rowsIn[V any](r *instance, store streams.KVStore[string, V], show func(V) string) (map[string]string, error) {
 	rows := map[string]string{}
-	err := store.QueryAll(r.app, func(key string, v V) bool {
+	err := store.QueryLocal(r.app, func(key string, v V) bool {
 		rows[key] = show(v)
 		return true
 	})

@@ -2,10 +2,10 @@ package streams
 
 import (
 	"cmp"
+	"container/heap"
 	"math"
 	"slices"
 
-	"github.com/tidwall/btree"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -20,7 +20,7 @@ import (
 // cut is the set of the records before an offset whose timestamps are at most a time.
 type cut struct{ end, time int64 }
 
-func (c cut) has(r *kgo.Record) bool { return r.Offset < c.end && r.Timestamp.UnixMilli() <= c.time }
+func (c cut) has(r *kgo.Record) bool { return r.Offset < c.end && millisOf(r) <= c.time }
 
 // sortProgress says which records are done: all of the earlier cut, and those of the current one before the cursor.
 type sortProgress struct {
@@ -42,7 +42,7 @@ func (p *sortProgress) entries() map[string]*int64 {
 // sorter holds the records of an input that have left its queue, but are not processed yet.
 type sorter struct {
 	sortProgress
-	held      *btree.BTreeG[heldRecord]
+	held      byTime
 	batch     []*kgo.Record // what is left of the current cut
 	batchTime int64         // the lowest timestamp that the batch began with
 	bytes     int
@@ -51,16 +51,23 @@ type sorter struct {
 	resuming  bool  // the records of the current cut are being fetched again
 }
 
-type heldRecord struct {
-	time   int64
-	record *kgo.Record
-}
+func newSorter() *sorter { return &sorter{highest: -1} }
 
-func newSorter() *sorter {
-	less := func(x, y heldRecord) bool {
-		return x.time < y.time || x.time == y.time && x.record.Offset < y.record.Offset
-	}
-	return &sorter{held: btree.NewBTreeGOptions(less, btree.Options{NoLocks: true}), highest: -1}
+func millisOf(r *kgo.Record) int64 { return r.Timestamp.UnixMilli() }
+
+// byTime is a heap whose first record is the earliest.
+type byTime []*kgo.Record
+
+func (h byTime) Len() int           { return len(h) }
+func (h byTime) Less(i, j int) bool { return millisOf(h[i]) < millisOf(h[j]) }
+func (h byTime) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
+func (h *byTime) Push(r any)        { *h = append(*h, r.(*kgo.Record)) }
+
+func (h *byTime) Pop() any {
+	last := len(*h) - 1
+	r := (*h)[last]
+	(*h)[last], *h = nil, (*h)[:last]
+	return r
 }
 
 // maxSortedBytes limits a sorter. app_lead.go keeps it far below, unless a backlog was written without that limit.
@@ -75,8 +82,10 @@ func (s *sorter) head() *kgo.Record {
 	if len(s.batch) > 0 {
 		return s.batch[0]
 	}
-	earliest, _ := s.held.Min()
-	return earliest.record
+	if len(s.held) > 0 {
+		return s.held[0]
+	}
+	return nil
 }
 
 // lowestTime returns a time that no record of the sorter is before.
@@ -85,8 +94,8 @@ func (s *sorter) lowestTime() int64 {
 	if s == nil {
 		return lowest
 	}
-	if earliest, ok := s.held.Min(); ok {
-		lowest = earliest.time
+	if len(s.held) > 0 {
+		lowest = millisOf(s.held[0])
 	}
 	if len(s.batch) > 0 {
 		lowest = min(lowest, s.batchTime)
@@ -99,10 +108,9 @@ func (s *sorter) lowestOffset(lowest int64) int64 {
 	if len(s.batch) > 0 {
 		lowest = min(lowest, s.batch[0].Offset)
 	}
-	s.held.Scan(func(h heldRecord) bool {
-		lowest = min(lowest, h.record.Offset)
-		return true
-	})
+	for _, r := range s.held {
+		lowest = min(lowest, r.Offset)
+	}
 	return lowest
 }
 
@@ -114,7 +122,7 @@ func (q *inputQueue) sortWaiting() (done int) {
 			done++
 			continue
 		}
-		s.held.Set(heldRecord{r.Timestamp.UnixMilli(), r})
+		heap.Push(&s.held, r)
 		s.bytes += heldSize(r)
 	}
 	q.waiting, q.bytes, q.timed = nil, 0, false
@@ -141,24 +149,20 @@ func (s *sorter) startBatch(end, upTo int64) {
 // fillBatch takes the records of the current cut, and returns their highest timestamp.
 func (s *sorter) fillBatch() (highest int64) {
 	s.batchTime = s.lowestTime()
-	var beyond []heldRecord
-	for h, ok := s.held.Min(); ok && h.time <= s.current.time; h, ok = s.held.Min() {
-		s.held.PopMin()
-		if s.current.has(h.record) {
-			s.batch, highest = append(s.batch, h.record), h.time
+	var beyond []*kgo.Record
+	for len(s.held) > 0 && millisOf(s.held[0]) <= s.current.time {
+		r := heap.Pop(&s.held).(*kgo.Record)
+		if s.current.has(r) {
+			s.batch, highest = append(s.batch, r), millisOf(r)
 		} else {
-			beyond = append(beyond, h)
+			beyond = append(beyond, r)
 		}
 	}
-	for _, h := range beyond {
-		s.held.Set(h)
+	for _, r := range beyond {
+		heap.Push(&s.held, r)
 	}
 	slices.SortFunc(s.batch, func(x, y *kgo.Record) int { return cmp.Compare(x.Offset, y.Offset) })
-	s.skipped = false
-	s.held.Scan(func(h heldRecord) bool {
-		s.skipped = h.record.Offset < s.current.end
-		return !s.skipped
-	})
+	s.skipped = slices.ContainsFunc(s.held, func(r *kgo.Record) bool { return r.Offset < s.current.end })
 	return highest
 }
 

@@ -2,6 +2,7 @@ package streams
 
 import (
 	"math"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -47,14 +48,8 @@ func (t *runningTask) waitingKeys(q *inputQueue) (keys map[string]bool, known bo
 	return keys, true
 }
 
-func (s *sorter) isInGap(r *kgo.Record) bool { return r.Offset <= s.highest }
-
-func (s *sorter) hasInGaps(keys map[string]bool) (found bool) {
-	s.held.Scan(func(h heldRecord) bool {
-		found = s.isInGap(h.record) && keys[string(h.record.Key)]
-		return !found
-	})
-	return found
+func (s *sorter) hasInGaps(keys map[string]bool) bool {
+	return slices.ContainsFunc(s.held, func(r *kgo.Record) bool { return r.Offset < s.highest && keys[string(r.Key)] })
 }
 
 // startGapBatch hands out all records before the highest offset that is done.

@@ -87,7 +87,7 @@ func (r *instance) wantState(store string, want int64) {
 	r.t.Helper()
 	got := map[string]int64{}
 	for deadline := time.Now().Add(30 * time.Second); len(got) < 5 && time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
-		_ = counts(store).QueryAll(r.app, func(k string, n int64) bool { got[k] = n; return true }) // fails until the tasks are ready
+		_ = counts(store).QueryLocal(r.app, func(k string, n int64) bool { got[k] = n; return true }) // fails until the tasks are ready
 	}
 	for k := range strings.SplitSeq("abcde", "") {
 		if got[k] != want {

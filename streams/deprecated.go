@@ -557,3 +557,6 @@ func (m *Metrics) fillDeprecated() {
 		m.Restoring[i].Task = m.Restoring[i].ID
 	}
 }
+
+// Deprecated: Use [KVStore.QueryLocal]. This also visits only the rows of this instance.
+func (s KVStore[K, V]) QueryAll(a *App, visit func(K, V) bool) error { return s.QueryLocal(a, visit) }

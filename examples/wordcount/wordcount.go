@@ -88,7 +88,7 @@ func showTopWords(ctx context.Context, s *demo.Demo, app *streams.App) error {
 
 // topWords returns the n most frequent words counted by this instance of the app.
 func topWords(app *streams.App, n int) (most []count, err error) {
-	err = words.QueryAll(app, func(word string, times int64) bool {
+	err = words.QueryLocal(app, func(word string, times int64) bool {
 		most = append(most, count{word, times})
 		return true
 	})

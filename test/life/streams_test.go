@@ -62,7 +62,7 @@ func countingApp(c *cell) reader {
 		byValue.Repartition(streams.WithPartitions(2)).GroupByKey().Count(counts)
 	}
 	a.stored = func() (values []string, err error) {
-		err = counts.QueryAll(a.app, func(value string, n int64) bool {
+		err = counts.QueryLocal(a.app, func(value string, n int64) bool {
 			values = append(values, slices.Repeat([]string{value}, int(n))...)
 			return true
 		})
