@@ -37,8 +37,8 @@ func (t *runningTask) marksOf(q *inputQueue, offset int64) map[string]int64 {
 		return nil
 	}
 	entries := map[string]int64{markOffset: offset}
-	if t.config.horizon != nil {
-		entries[markTime], entries[markHorizon] = t.watermark, int64(*t.config.horizon)
+	if t.hasUpstream {
+		entries[markTime], entries[markHorizon] = t.watermark, t.heldTime()
 	}
 	if q.head() == nil && q.hollow > q.fetched {
 		entries[markDrained] = q.hollow

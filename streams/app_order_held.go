@@ -17,18 +17,28 @@ func (t *runningTask) followUpstream(plan *timePlan) {
 	}
 	for _, q := range t.inputs {
 		source := q.source.node
-		if t.config.horizon != nil && slices.Contains(plan.awaited, source) {
-			q.upstream = &upstream{interleaved: plan.isInterleaved(source)}
-			q.upstream.time, q.upstream.horizon = t.watermark, int64(*t.config.horizon)
-			t.looksUp = t.looksUp || source.looksUp || source.fillsTable
+		if slices.Contains(plan.awaited, source) {
+			q.upstream = &upstream{frontier: frontier{time: t.watermark, horizon: -1}, interleaved: plan.isInterleaved(source)}
+			t.hasUpstream = true
 		}
-		// The changes of a table's row must stay in order, whatever their timestamps.
-		q.sorts = q.upstream != nil && len(t.inputs) > 1 && (source.looksUp || source.fillsTable) && !source.carriesChanges
+		meetsTable := q.isInterleaved() && len(t.inputs) > 1 && (source.looksUp || source.fillsTable)
+		t.looksUp = t.looksUp || meetsTable
+		q.sorts = meetsTable && !source.carriesChanges // the changes of a row stay in order, whatever their timestamps
 		if q.sorts && q.sorter == nil {
 			q.sorter = newSorter()
 		}
 		t.isHeld = t.isHeld || q.upstream != nil || q.sorter != nil
 	}
+}
+
+func (q *inputQueue) isInterleaved() bool { return q.upstream != nil && q.upstream.interleaved }
+
+// earliestToCome returns a time that no record behind the head of an input is before, by what is known of its upstream tasks.
+func (t *runningTask) earliestToCome(q *inputQueue) int64 {
+	if !q.isInterleaved() && q.head() != nil {
+		return max(q.upstream.time, t.headTime(q))
+	}
+	return q.upstream.time
 }
 
 // nextHeldInput is like nextInput, but also waits for upstream tasks.
@@ -101,14 +111,14 @@ func (t *runningTask) needsSorting(q *inputQueue) bool {
 
 // blockerOf returns an input that may still get a record that belongs before the head of q, or nil.
 func (t *runningTask) blockerOf(q *inputQueue) *inputQueue {
-	readsOn := q.upstream != nil && !t.sortsNow(q)
+	readsOn := q.isInterleaved() && !t.sortsNow(q)
 	if readsOn || t.looksUp && !t.maySort {
 		return nil
 	}
 	at := t.headTime(q)
 	for _, other := range t.inputs {
 		u := other.upstream
-		if other == q || u == nil || at <= t.lastBefore(q, other, u.time) {
+		if other == q || u == nil || at <= t.lastBefore(q, other, t.earliestToCome(other)) {
 			continue
 		}
 		other.countFrontiers()
@@ -116,7 +126,6 @@ func (t *runningTask) blockerOf(q *inputQueue) *inputQueue {
 		case at <= t.lastBefore(q, other, u.time):
 		case q.head().Offset < u.cleared[q.partition]:
 			u.time = at + 1
-		case !u.interleaved && other.head() != nil: // its records are in order, and that one is later
 		case other.sorter.isFull():
 			t.config.warnings.log("too many records wait to be sorted, so some may be joined with a later row of a table",
 				"task", t.id, "topic", other.topic)
@@ -146,7 +155,7 @@ func (t *runningTask) batchLimit(q *inputQueue) int64 {
 			limit = min(limit, t.lastBefore(q, other, t.headTime(other)))
 		}
 		if other != q && other.upstream != nil {
-			limit = min(limit, t.lastBefore(q, other, other.upstream.time))
+			limit = min(limit, t.lastBefore(q, other, t.earliestToCome(other)))
 		}
 	}
 	return max(limit, q.sorter.lowestTime())
@@ -154,12 +163,12 @@ func (t *runningTask) batchLimit(q *inputQueue) int64 {
 
 // awaitsUpstream reports whether an observation could let the task go on.
 func (t *runningTask) awaitsUpstream() bool {
-	return t.config.horizon != nil && (t.buffered > 0 || t.heldTime() < t.streamTime)
+	return t.hasUpstream && (t.buffered > 0 || t.heldTime() < t.streamTime)
 }
 
 // letTimePass moves the task's watermark and horizon as far as all inputs allow.
 func (t *runningTask) letTimePass() error {
-	if t.config.horizon == nil || t.observedEnds == nil {
+	if t.observedEnds == nil || !t.hasUpstream && t.config.horizon == nil {
 		return nil
 	}
 	watermark, horizon := int64(math.MaxInt64), int64(math.MaxInt64)
@@ -168,7 +177,7 @@ func (t *runningTask) letTimePass() error {
 		switch {
 		case q.upstream != nil:
 			q.countFrontiers()
-			watermark, horizon = min(watermark, q.upstream.time), min(horizon, q.upstream.horizon)
+			watermark, horizon = min(watermark, t.earliestToCome(q)), min(horizon, q.upstream.horizon)
 		case len(q.waiting) > 0:
 			lowest = min(lowest, t.headTime(q))
 		case t.isBehindObservation(q):

@@ -174,7 +174,7 @@ func (a *App) openTask(id TaskID) (*runningTask, error) {
 	out := &taskOutput{logged: map[string]*changelogPosition{}, holds: !a.config.ExactlyOnce, rejecting: a.rejecting}
 	config := a.taskConfig(id.Partition)
 	config.StateDir = a.stateDirs.of(id)
-	if a.topology.planTime(a.layout.Load(), a.config).holds(id.Subtopology) {
+	if a.topology.planTime(a.layout.Load(), a.config).needsHorizon(id.Subtopology) {
 		config.horizon = new(store.Horizon(-1))
 	}
 	if a.globals != nil {

@@ -29,8 +29,9 @@ type runningTask struct {
 
 	// See app_watermark.go.
 	leavesMarks  bool
+	hasUpstream  bool  // it waits for other tasks
 	isHeld       bool  // an input has an upstream or a sorter
-	looksUp      bool  // such an input is one side of a stream-table join
+	looksUp      bool  // an interleaved input is one side of a stream-table join
 	maySort      bool  // all instances can take over from a sorter
 	watermark    int64 // no record that the task has yet to process is earlier
 	observedEnds map[partition]int64

@@ -37,7 +37,7 @@ func (t *streamTask) heldTime() int64 { return t.config.horizon.Limit(t.streamTi
 // moveHorizon lets time pass. It moves one clock after the other, so that an operator has all results of those before it
 // when its own windows close.
 func (t *streamTask) moveHorizon(to int64) (err error) {
-	if to <= int64(*t.config.horizon) {
+	if t.config.horizon == nil || to <= int64(*t.config.horizon) {
 		return nil
 	}
 	defer t.recoverError(&err)

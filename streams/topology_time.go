@@ -67,7 +67,7 @@ func (t *Topology) reaches(from, to int) bool {
 type timePlan struct {
 	layout     *topicLayout
 	partitions map[*node][]partition // of each source
-	awaited    []*node               // the sources whose tasks hold their time back
+	awaited    []*node               // the sources whose tasks wait for those upstream
 	inputs     []partition           // all that the group reads
 	// readers has, for each subtopology that reads only external topics, the awaited sources that its records reach.
 	readers map[int][]*node
@@ -107,18 +107,18 @@ func (t *Topology) planTime(d *topicLayout, c Config) *timePlan {
 	return plan
 }
 
-// isInterleaved reports whether a partition of a repartition topic has records from several input partitions.
+// isInterleaved reports whether a partition of a repartition topic has the records of several upstream tasks.
 func (p *timePlan) isInterleaved(source *node) bool {
-	count := 0
-	for _, origin := range originsOfSource(source) {
-		count += len(p.partitions[origin])
-	}
-	return count > 1
+	return slices.ContainsFunc(source.feeders, func(f *node) bool {
+		hasSeveralTasks := slices.ContainsFunc(p.partitions[f], func(in partition) bool { return in.number > 0 })
+		return hasSeveralTasks || p.isInterleaved(f)
+	})
 }
 
-// holds reports whether the tasks of a subtopology hold their time back.
-func (p *timePlan) holds(subtopology int) bool {
-	return slices.ContainsFunc(p.awaited, func(n *node) bool { return n.subtopology == subtopology })
+// needsHorizon reports whether the tasks of a subtopology hold their time back. If each input has only one writer, it is
+// enough to wait for them. The same records are then late in every run, and in Java.
+func (p *timePlan) needsHorizon(subtopology int) bool {
+	return slices.ContainsFunc(p.awaited, func(n *node) bool { return n.subtopology == subtopology && p.isInterleaved(n) })
 }
 
 // originsOfSource returns the sources of external topics whose records reach a source, once for each way there.
