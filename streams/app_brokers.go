@@ -116,8 +116,14 @@ func (b *brokers) describe(ctx context.Context, c follow.Cursor) (s follow.State
 // Config.ExactlyOnce, these are the last stable offsets.
 func (b *brokers) listEnds(ctx context.Context, inputs []partition) map[partition]int64 {
 	ends := map[partition]int64{}
-	b.addEnds(ctx, ends, inputs, b.config.ExactlyOnce)
+	b.addEnds(ctx, ends, inputs, b.readsCommitted())
 	return ends
+}
+
+// readsCommitted reports whether the app's clients wait for open transactions. Config.ClientOptions can ask for that too.
+func (b *brokers) readsCommitted() bool {
+	const readCommitted = int8(1)
+	return b.config.ExactlyOnce || b.client.OptValue(kgo.FetchIsolationLevel) == readCommitted
 }
 
 // addEnds adds the last stable offsets or the high watermarks of partitions, as far as their leaders answer.

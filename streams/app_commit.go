@@ -17,11 +17,14 @@ import (
 
 // commit flushes the tasks' results and changelog records, and then commits their offsets. This order ensures that a
 // crash between the two steps loses nothing. With Config.ExactlyOnce, both happen in one transaction.
-func (a *App) commit(ctx context.Context) error {
+func (a *App) commit(ctx context.Context) error { return a.commitTasks(ctx, a.allTasks()) }
+
+// commitTasks commits some of the tasks. With Config.ExactlyOnce, it has to be all.
+func (a *App) commitTasks(ctx context.Context, tasks []*runningTask) error {
 	if a.aborted {
 		return nil // the tasks restart from the last commit
 	}
-	start, tasks := time.Now(), a.allTasks()
+	start := time.Now()
 	for _, t := range tasks {
 		t.moved = false
 	}

@@ -29,7 +29,7 @@ type Config struct {
 	ExactlyOnce bool
 	// CommitInterval is the time between commits (commit.interval.ms). The default is 30 seconds, or 100 milliseconds
 	// with ExactlyOnce. Without ExactlyOnce, the app commits earlier if some megabytes of changes to stores are waiting.
-	// With windows or joins behind a repartition topic, it commits at least once a second, unless it has cached stores.
+	// With windows or joins behind a repartition topic, tasks without cached stores commit at least once a second.
 	CommitInterval time.Duration
 	// MaxTaskIdle is how long a task waits for records on an empty input while other inputs have records, so that it
 	// can process them in timestamp order (max.task.idle.ms, KIP-695). If it is 0, a task waits only for records that

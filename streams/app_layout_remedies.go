@@ -33,11 +33,7 @@ func (d *topicLayout) sourceOf(topic string, c Config) *node {
 
 // joinRemedy says how to join two topics that have different numbers of partitions.
 func (d *topicLayout) joinRemedy(one, other string, c Config) string {
-	changeOther := d.partitions[other] > d.partitions[one]
-	if d.repartition[one] != d.repartition[other] {
-		changeOther = d.repartition[other]
-	}
-	if changeOther {
+	if d.partitions[other] > d.partitions[one] {
 		one, other = other, one
 	}
 	return repartitionRemedy(one, d.sourceOf(one, c), d.partitions[other]) + "; do not add partitions to a topic, which moves its keys"

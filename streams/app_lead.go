@@ -2,6 +2,7 @@ package streams
 
 import (
 	"math"
+	"slices"
 	"time"
 )
 
@@ -27,7 +28,7 @@ type lead struct {
 	movedAt     time.Time // when that time last moved, or the task last ran
 }
 
-// leadStep is a task's stream time when it had written some bytes.
+// leadStep is a task's time when it had written some bytes.
 type leadStep struct{ written, time int64 }
 
 func (l *lead) exceeds(bytes int64) bool { return l != nil && *l.written-l.confirmed > bytes }
@@ -40,7 +41,7 @@ func (l *lead) isLarge() bool { return l.exceeds(maxLead / 2) }
 func (l *lead) mustPause() bool { return l.exceeds(maxLead) }
 
 // note is called when the task has run.
-func (l *lead) note(streamTime int64) {
+func (l *lead) note(at int64) {
 	if l == nil {
 		return
 	}
@@ -48,8 +49,8 @@ func (l *lead) note(streamTime int64) {
 	if n := len(l.steps); n > 0 {
 		last = l.steps[n-1].written
 	}
-	if *l.written-last > maxLead/64 {
-		l.steps, l.movedAt = append(l.steps, leadStep{*l.written, streamTime}), time.Now()
+	if *l.written-last > maxLead/64 || *l.written > last && l.mustPause() {
+		l.steps, l.movedAt = append(l.steps, leadStep{*l.written, at}), time.Now()
 	}
 }
 
@@ -61,8 +62,11 @@ func (l *lead) confirm(readersTime int64) {
 		l.readersTime, l.movedAt = readersTime, time.Now()
 	}
 	outOfPatience := l.mustPause() && time.Since(l.movedAt) > leadPatience
-	for len(l.steps) > 0 && (l.steps[0].time <= readersTime || outOfPatience) {
-		l.confirmed, l.steps = l.steps[0].written, l.steps[1:]
+	for i, step := range slices.Backward(l.steps) { // the task's time can have gone back
+		if step.time <= readersTime || outOfPatience {
+			l.confirmed, l.steps = step.written, l.steps[i+1:]
+			return
+		}
 	}
 }
 

@@ -119,7 +119,7 @@ func (a *App) round(ctx context.Context, fetches kgo.Fetches, p *pace) error {
 		p.calling = p.calling || len(t.calls) > 0
 	}
 	if !wanted {
-		return nil
+		return a.commitMarks(ctx, &p.watch, p.committed)
 	}
 	p.committed = time.Now()
 	if p.calling { // the commit waits for the calls, and that time must not shorten the next interval

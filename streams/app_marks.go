@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -25,7 +27,7 @@ const (
 type mark struct {
 	offset     int64 // everything before it has been processed, and the results are written
 	streamTime int64
-	time       int64 // no record that the task has yet to process is earlier
+	time       int64 // see outputTime
 	horizon    int64 // see task_horizon.go; results for later times may still be held back
 	ahead      bool  // the task is about to pause; see app_lead.go
 	foreign    bool  // Java or an earlier release has committed this
@@ -36,10 +38,7 @@ func (t *runningTask) marksOf(q *inputQueue, offset int64) map[string]int64 {
 	if !t.leavesMarks && q.sorter == nil {
 		return nil
 	}
-	entries := map[string]int64{markOffset: offset}
-	if t.hasUpstream {
-		entries[markTime], entries[markHorizon] = t.watermark, t.heldTime()
-	}
+	entries := map[string]int64{markOffset: offset, markTime: t.outputTime(), markHorizon: t.heldTime()}
 	if q.head() == nil && q.hollow > q.fetched {
 		entries[markDrained] = q.hollow
 	}
@@ -48,6 +47,14 @@ func (t *runningTask) marksOf(q *inputQueue, offset int64) map[string]int64 {
 	}
 	q.sorter.describe(entries, offset)
 	return entries
+}
+
+// outputTime returns the time from which the task expects to write its next records.
+func (t *runningTask) outputTime() int64 {
+	if t.hasUpstream {
+		return t.watermark - t.recent.shift()
+	}
+	return t.recent.ofInput() - t.recent.shift()
 }
 
 // parseMarks returns the entries of a commit, or nil if it has none that count.
@@ -63,16 +70,19 @@ func (t *runningTask) resumeMarks(q *inputQueue) {
 	metadata, hasTime := layout.ParseOffsetMetadata(q.metadata)
 	entries := parseMarks(q.committed, metadata)
 	q.sorter = resumeSorter(entries)
-	if horizon, wasHeld := entries[markHorizon]; wasHeld {
-		t.config.horizon.Raise(horizon)
-		t.watermark = max(t.watermark, entries[markTime])
+	if entries != nil {
+		t.config.horizon.Raise(entries[markHorizon])
+		t.watermark = entries[markTime]
 	} else if hasTime {
 		t.config.horizon.Raise(metadata.Time)
+		t.watermark = t.streamTime
 	}
+	t.recent.timestamps = [2]int64{t.watermark, t.watermark}
 }
 
 // observation is the state of the whole application. The commits were read before the ends.
 type observation struct {
+	at    time.Time
 	marks map[partition]mark
 	ends  map[partition]int64
 }
@@ -85,7 +95,7 @@ func (a *App) observe(ctx context.Context, plan *timePlan, clientChooses map[str
 	if err := cmp.Or(err, commits.Error()); err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
 		return nil, err
 	}
-	o := &observation{marks: map[partition]mark{}}
+	o := &observation{at: time.Now(), marks: map[partition]mark{}}
 	if o.ends, err = a.endsOf(ctx, plan); err != nil {
 		return nil, err
 	}
@@ -108,8 +118,8 @@ func (a *App) observe(ctx context.Context, plan *timePlan, clientChooses map[str
 	for p, m := range o.marks {
 		id, _ := plan.layout.taskOf(p)
 		m.streamTime, m.time, m.horizon = streamTimes[id], streamTimes[id], streamTimes[id]
-		if horizon, held := entries[p][markHorizon]; held {
-			m.time, m.horizon = max(entries[p][markTime], 0), max(horizon, 0)
+		if own := entries[p]; own != nil {
+			m.time, m.horizon = max(own[markTime], 0), max(own[markHorizon], 0)
 		}
 		o.marks[p] = m
 	}
@@ -121,7 +131,7 @@ func (a *App) observe(ctx context.Context, plan *timePlan, clientChooses map[str
 func (a *App) endsOf(ctx context.Context, plan *timePlan) (map[partition]int64, error) {
 	var stable, all []partition
 	for _, p := range plan.inputs {
-		if a.config.ExactlyOnce && !plan.layout.repartition[p.topic] {
+		if a.brokers.readsCommitted() && !plan.layout.repartition[p.topic] {
 			stable = append(stable, p)
 		} else {
 			all = append(all, p)
@@ -136,4 +146,38 @@ func (a *App) endsOf(ctx context.Context, plan *timePlan) (map[partition]int64, 
 		}
 	}
 	return ends, nil
+}
+
+// Commits carry the tasks' times, so they must not be rare. Only a task with caches notices them, because they flush. It
+// keeps its interval, unless some task is about to pause.
+const markInterval, hurriedMarkInterval = time.Second, 100 * time.Millisecond
+
+// commitInterval returns the time between commits of all tasks.
+func (a *App) commitInterval(w *upstreamWatch) time.Duration {
+	interval := a.config.CommitInterval
+	if !w.isNeeded() {
+		return interval
+	}
+	hurried, hasCaches := w.hurried, false
+	for _, t := range a.tasks {
+		hurried, hasCaches = hurried || t.lead.isLarge(), hasCaches || t.hasCaches
+	}
+	switch {
+	case hurried:
+		return min(interval, hurriedMarkInterval)
+	case hasCaches:
+		return interval
+	}
+	return min(interval, markInterval)
+}
+
+// commitMarks commits the tasks without caches, between the commits of all tasks. In a transaction, that would not help:
+// their records become visible only with those of the others.
+func (a *App) commitMarks(ctx context.Context, w *upstreamWatch, committedAll time.Time) error {
+	isDue := time.Since(committedAll) >= markInterval && time.Since(w.markedAt) >= markInterval
+	if !isDue || !w.isNeeded() || a.config.ExactlyOnce {
+		return nil
+	}
+	defer func() { w.markedAt = time.Now() }()
+	return a.commitTasks(ctx, slices.DeleteFunc(a.allTasks(), func(t *runningTask) bool { return t.hasCaches }))
 }

@@ -18,10 +18,10 @@ func (t *runningTask) followUpstream(plan *timePlan) {
 	for _, q := range t.inputs {
 		source := q.source.node
 		if slices.Contains(plan.awaited, source) {
-			q.upstream = &upstream{frontier: frontier{time: t.watermark, horizon: -1}, interleaved: plan.isInterleaved(source)}
+			q.upstream = &upstream{frontier: frontier{horizon: -1}, interleaved: plan.isInterleaved(source)}
 			t.hasUpstream = true
 		}
-		meetsTable := q.isInterleaved() && len(t.inputs) > 1 && (source.looksUp || source.fillsTable)
+		meetsTable := q.isInterleaved() && (source.looksUp || source.fillsTable)
 		t.looksUp = t.looksUp || meetsTable
 		q.sorts = meetsTable && !source.carriesChanges // the changes of a row stay in order, whatever their timestamps
 		if q.sorts && q.sorter == nil {
@@ -105,7 +105,7 @@ func (t *runningTask) needsSorting(q *inputQueue) bool {
 		return true
 	}
 	return t.sortsNow(q) && len(q.waiting) > 0 && slices.ContainsFunc(t.inputs, func(other *inputQueue) bool {
-		return other != q && (other.upstream != nil || other.head() != nil)
+		return q.meets(other) || other != q && other.head() != nil
 	})
 }
 
@@ -115,17 +115,13 @@ func (t *runningTask) blockerOf(q *inputQueue) *inputQueue {
 	if readsOn || t.looksUp && !t.maySort {
 		return nil
 	}
-	at := t.headTime(q)
 	for _, other := range t.inputs {
-		u := other.upstream
-		if other == q || u == nil || at <= t.lastBefore(q, other, t.earliestToCome(other)) {
+		if !q.meets(other) || t.precedes(q, other) {
 			continue
 		}
 		other.countFrontiers()
 		switch {
-		case at <= t.lastBefore(q, other, u.time):
-		case q.head().Offset < u.cleared[q.partition]:
-			u.time = at + 1
+		case t.precedes(q, other):
 		case other.sorter.isFull():
 			t.config.warnings.log("too many records wait to be sorted, so some may be joined with a later row of a table",
 				"task", t.id, "topic", other.topic)
@@ -136,9 +132,32 @@ func (t *runningTask) blockerOf(q *inputQueue) *inputQueue {
 	return nil
 }
 
+// meets reports whether the records of q have to wait for the upstream tasks of an input, which may be q itself.
+func (q *inputQueue) meets(other *inputQueue) bool {
+	return other.upstream != nil && (other != q || q.joinsItself())
+}
+
+// joinsItself reports whether an input is looked up in a table that is made from its own records.
+func (q *inputQueue) joinsItself() bool {
+	return q.sorts && q.source.node.looksUp && q.source.node.fillsTable
+}
+
+// precedes reports whether the head of q comes before all records that are still on their way to another input.
+func (t *runningTask) precedes(q, other *inputQueue) bool {
+	u, offset := other.upstream, q.head().Offset
+	if offset < u.cleared[q.partition] {
+		return true
+	}
+	if !u.interleaved && other.head() != nil { // its records are in order, and the first is later
+		return true
+	}
+	wasObserved := u.observed != nil && offset < u.observed.ends[q.partition]
+	return wasObserved && t.headTime(q) <= t.lastBefore(q, other, u.time)
+}
+
 // lastBefore returns the highest timestamp with which a record of q comes before one of another input at the given time.
 func (t *runningTask) lastBefore(q, other *inputQueue, at int64) int64 {
-	if winsTies := slices.Index(t.inputs, q) < slices.Index(t.inputs, other); winsTies || at == math.MinInt64 {
+	if winsTies := slices.Index(t.inputs, q) <= slices.Index(t.inputs, other); winsTies || at == math.MinInt64 {
 		return at
 	}
 	return at - 1
@@ -149,6 +168,9 @@ func (t *runningTask) batchLimit(q *inputQueue) int64 {
 	limit := int64(math.MaxInt64)
 	if !t.sortsNow(q) {
 		return limit
+	}
+	if q.joinsItself() {
+		return q.sorter.lowestTime()
 	}
 	for _, other := range t.inputs {
 		if other != q && other.head() != nil {
@@ -188,7 +210,7 @@ func (t *runningTask) letTimePass() error {
 	if watermark == math.MaxInt64 { // the topics have changed, and the task no longer waits for any
 		watermark, horizon = t.streamTime, t.streamTime
 	}
-	t.watermark = max(t.watermark, watermark)
+	t.watermark = watermark
 	return t.moveHorizon(horizon)
 }
 

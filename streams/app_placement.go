@@ -201,6 +201,7 @@ func (c *placements) observeRows(t *streamTask) {
 		if !n.makesTable || len(n.stores) == 0 {
 			continue
 		}
+		c.checkRepartitionedRows(t, n)
 		source := n.parents[0]
 		if len(source.topics) != 1 || source.internal || !source.plainKeys {
 			continue
@@ -210,6 +211,22 @@ func (c *placements) observeRows(t *streamTask) {
 			records = append(records, &kgo.Record{Key: key, Partition: t.id.Partition})
 		}
 		c.observe(source.topics[0], records)
+	}
+}
+
+// checkRepartitionedRows warns of rows from before a table was repartitioned, which have stayed in their old tasks.
+func (c *placements) checkRepartitionedRows(t *streamTask, table *node) {
+	sources := keySources(table)
+	if len(sources) != 1 || !sources[0].internal || sources[0].remoteKeys {
+		return
+	}
+	rows := newKeyPattern(c.layout().partitions[c.config.topic(sources[0].topics[0], true)])
+	for _, key := range t.sampleKeys(table.stores[0], sources[0].encodeKey) {
+		rows.add(key, maphash.Bytes(c.seed, key), t.id.Partition)
+	}
+	if rows.fits&ownPartitioner == 0 {
+		c.logger.Warn("a table has rows in the wrong tasks from before it was repartitioned, so joins miss them",
+			"store", table.stores[0], "task", t.id, "remedy", resetAdvice(c.config.ApplicationID))
 	}
 }
 

@@ -315,3 +315,33 @@ func TestLateRecordsAndJoinMissesAreCountedAndLoggedOnce(t *testing.T) {
 	}
 	log.waitFor(t, "topic=in partition=0 offset=1 ", "node=lookup")
 }
+
+func TestRepartitionWithoutAResetNamesTheTable(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, map[string]int32{"customers": 4, "payments": 4, "out": 1})
+	c.sendRows("customers", murmurHash, 3, 50, "c", 1)
+	r := c.run(streams.Config{}, joinPayments(0, 0))
+	waitUntil(t, "all records", func() bool { return totalOf(r, func(m streams.TaskMetrics) int64 { return m.Processed }) == 50 })
+	r.close()
+	log := new(logBook)
+	r = c.run(streams.Config{Logger: log.logger()}, joinPayments(0, 4))
+	log.waitFor(t, "a table has rows in the wrong tasks", "gregor streams reset app")
+	r.close()
+
+	c.resetAsAdvised()
+	c.sendRows("payments", murmurHash, 4, 50, "p", 2)
+	r = c.run(streams.Config{}, joinPayments(0, 4))
+	c.waitForTable("out", paid(50, "pc"))
+	r.close()
+	log = new(logBook)
+	c.run(streams.Config{Logger: log.logger()}, joinPayments(0, 4)).waitUntilRunning()
+	if text := log.String(); text != "" {
+		t.Errorf("after the remedy: %s", text)
+	}
+}
+
+func TestGrownTableIsRepartitionedRatherThanItsStream(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, map[string]int32{"customers": 3, "payments": 2, "out": 1})
+	c.run(streams.Config{}, joinPayments(2, 0)).wantFailure("read the table customers with the option WithRepartition(2)")
+}

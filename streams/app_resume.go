@@ -181,7 +181,10 @@ func (d *deploy) storesAhead(ctx context.Context, kept *keptPositions) (names []
 		if !holds {
 			continue
 		}
-		ahead, err := d.lacksPosition(ctx, kept, old)
+		ahead := len(old.Inputs) == 0 // an earlier release has written the manifest, and kept no positions
+		if !ahead {
+			ahead, err = d.lacksPosition(ctx, kept, old)
+		}
 		if err == nil && !ahead {
 			ahead, err = d.changelogHasMoved(ctx, kept, old.Topic)
 		}

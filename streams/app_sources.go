@@ -75,6 +75,9 @@ func (d *deploy) checkSourcesOf(ctx context.Context, name string) (err error) {
 	defer func() { d.now.Stores[name] = f }()
 	s := &storeCheck{deploy: d, name: name, old: old, sources: d.topology.sourcesReaching(name), wasAway: !known}
 	removed, added := s.changedInputs(f.Inputs)
+	if f.Former, err = s.formerInputs(ctx, removed); err != nil {
+		return err
+	}
 	if known && d.isIntact(old) && len(removed)+len(added) == 0 {
 		return nil
 	}
@@ -105,6 +108,29 @@ func (d *deploy) checkSourcesOf(ctx context.Context, name string) (err error) {
 		return err
 	}
 	return s.noteStarts(ctx, &f, gained)
+}
+
+// formerInputs returns the topics that the store has rows from, although they are no inputs any more or were created again.
+// A reset has to know of them for as long as the rows last.
+func (s *storeCheck) formerInputs(ctx context.Context, removed []string) (map[string]int64, error) {
+	left := slices.Clone(removed)
+	for _, gap := range s.recreatedInputs() {
+		if slices.Contains(s.old.Inputs, gap.Topic) {
+			left = append(left, gap.Topic)
+		}
+	}
+	if rowsExpire := s.old.Retention > 0; rowsExpire || len(left)+len(s.old.Former) == 0 {
+		return nil, nil
+	}
+	if holds, err := s.holdsState(ctx, s.old); !holds || err != nil {
+		return nil, err
+	}
+	former := map[string]int64{}
+	for _, topic := range left {
+		former[topic] = s.before.Inputs[topic].ID
+	}
+	maps.Copy(former, s.old.Former)
+	return former, nil
 }
 
 // changedInputs leaves out the topics that a pattern has gained or lost by itself.

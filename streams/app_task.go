@@ -81,7 +81,7 @@ func (t *runningTask) run(turn context.Context, a *App) error {
 			break
 		}
 	}
-	t.lead.note(t.streamTime)
+	t.lead.note(t.outputTime())
 	for _, q := range t.inputs {
 		if q.sorter != nil {
 			q.settle()

@@ -70,7 +70,7 @@ func (b *brokers) dropHollow(ctx context.Context, client *kgo.Client, left unrea
 	if len(left) == 0 {
 		return
 	}
-	ranges, err := kit.Unread(ctx, client, slices.Collect(maps.Values(left)), b.config.ExactlyOnce)
+	ranges, err := kit.Unread(ctx, client, slices.Collect(maps.Values(left)), b.readsCommitted())
 	if err != nil {
 		return
 	}

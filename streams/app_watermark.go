@@ -33,8 +33,11 @@ import (
 
 // A frontier is a promise about a partition of a repartition topic. It counts once the records before end are consumed.
 type frontier struct {
-	end  int64
-	time int64 // no later record comes from an input before this time
+	end int64
+	// No later record comes from an input before this time. That is said only to the records that the observation has seen:
+	// after a wrong timestamp, or for a backfill, the next promise is lower.
+	time     int64
+	observed *observation
 	// horizon is lower than time if upstream operators hold results back, like the final result of a window.
 	horizon int64
 	// cleared is set by a complete sweep: the task's records before these offsets need not wait for any other.
@@ -60,7 +63,7 @@ func newSweep(plan *timePlan, source *node, o *observation, streamTimes map[*run
 		reached: map[partition]int64{}}
 	for _, origin := range originsOfSource(source) {
 		for _, p := range plan.partitions[origin] {
-			s.existed = max(s.existed, o.marks[p].streamTime)
+			s.existed = max(s.existed, o.marks[p].time)
 		}
 	}
 	return s
@@ -83,7 +86,7 @@ func (s *sweep) unfinished(plan *timePlan, o *observation, source *node) (inputs
 		for _, p := range plan.partitions[f] {
 			m := o.marks[p]
 			if !f.internal && m.offset < ends[p] {
-				s.existed = max(s.existed, m.streamTime)
+				s.existed = max(s.existed, m.time)
 			}
 			if !s.isDone(p, m, ends[p]) {
 				inputs = append(inputs, p)
@@ -129,10 +132,9 @@ func (s *sweep) advance(plan *timePlan, o *observation, tasks map[TaskID]*runnin
 		if t == nil || t.queues[p] == nil {
 			continue
 		}
-		f := frontier{end: o.ends[p], time: watermark, horizon: watermark - s.source.holdback}
+		f := frontier{end: o.ends[p], observed: o, time: watermark, horizon: watermark - s.source.holdback}
 		if complete {
-			before := s.streamTimes[t]
-			f.time, f.horizon, f.cleared = max(watermark, before)+1, max(f.horizon, before), s.ends
+			f.horizon, f.cleared = max(f.horizon, s.streamTimes[t]), s.ends
 		}
 		t.queues[p].upstream.add(f)
 	}
@@ -171,10 +173,14 @@ func (u *upstream) add(f frontier) {
 
 // include adds the promise of a frontier whose end is no later.
 func (f *frontier) include(other frontier) {
-	f.time, f.horizon = max(f.time, other.time), max(f.horizon, other.horizon)
-	if other.cleared != nil {
+	isNewer := f.observed == nil || other.observed.at.After(f.observed.at)
+	if isNewer || other.observed == f.observed && other.time > f.time {
+		f.time, f.observed = other.time, other.observed
+	}
+	if other.cleared != nil && (other.observed == f.observed || f.cleared == nil) {
 		f.cleared = other.cleared
 	}
+	f.horizon = max(f.horizon, other.horizon)
 }
 
 // countFrontiers accepts the promises whose records have been processed or sorted.
@@ -192,16 +198,26 @@ func (q *inputQueue) countFrontiers() {
 	}
 }
 
+// observed is the result of App.observe.
+type observed struct {
+	*observation
+	err error
+}
+
 // upstreamWatch makes the observations of one session. Only the main loop uses it.
 type upstreamWatch struct {
-	plan    *timePlan
-	sweeps  map[*node]*sweep
-	askedAt time.Time
-	answer  chan *observation // nil unless an observation is under way
+	plan         *timePlan
+	sweeps       map[*node]*sweep
+	askedAt      time.Time
+	markedAt     time.Time // see commitMarks
+	failingSince time.Time
+	answer       chan observed // nil unless an observation is under way
 	// streamTimes are those of the tasks when that observation began.
 	streamTimes map[*runningTask]int64
 	hurried     bool // a task of the application is about to pause
 }
+
+func (w *upstreamWatch) isNeeded() bool { return w.plan != nil && len(w.plan.awaited) > 0 }
 
 // slowWatchInterval is the time between observations while no task of the instance waits for one.
 const slowWatchInterval = time.Second
@@ -221,8 +237,14 @@ func (a *App) takeObservation(w *upstreamWatch) {
 	select {
 	case o := <-w.answer:
 		w.answer = nil
-		if o != nil {
-			a.applyObservation(w, o)
+		switch {
+		case o.err == nil:
+			w.failingSince = time.Time{}
+			a.applyObservation(w, o.observation)
+		case w.failingSince.IsZero(): // brokers may not know a new topic yet
+			w.failingSince = time.Now()
+		case time.Since(w.failingSince) > endsTimeout:
+			a.warnings.log("cannot tell how far the other tasks are, so time stands still behind repartition topics", "error", o.err)
 		}
 	default:
 	}
@@ -236,7 +258,7 @@ func (a *App) planObservation(ctx context.Context, w *upstreamWatch) (sleep time
 	if layout := a.layout.Load(); w.plan == nil || w.plan.layout != layout {
 		w.plan, w.sweeps = a.topology.planTime(layout, a.config), map[*node]*sweep{}
 	}
-	if len(w.plan.awaited) == 0 || len(a.tasks) == 0 {
+	if !w.isNeeded() || len(a.tasks) == 0 {
 		return roundTime
 	}
 	if left := a.watchInterval() - time.Since(w.askedAt); left > 0 {
@@ -247,7 +269,7 @@ func (a *App) planObservation(ctx context.Context, w *upstreamWatch) (sleep time
 }
 
 func (a *App) startObservation(ctx context.Context, w *upstreamWatch) {
-	w.askedAt, w.answer, w.streamTimes = time.Now(), make(chan *observation, 1), map[*runningTask]int64{}
+	w.askedAt, w.answer, w.streamTimes = time.Now(), make(chan observed, 1), map[*runningTask]int64{}
 	for _, t := range a.tasks {
 		w.streamTimes[t] = t.streamTime
 	}
@@ -258,10 +280,7 @@ func (a *App) startObservation(ctx context.Context, w *upstreamWatch) {
 	plan, answer := w.plan, w.answer
 	a.opening.Go(func() {
 		o, err := a.observe(ctx, plan, clientChooses)
-		if err != nil && ctx.Err() == nil {
-			a.warnings.log("cannot tell how far the other tasks are, so time stands still behind repartition topics", "error", err)
-		}
-		answer <- o
+		answer <- observed{o, err}
 	})
 }
 
@@ -295,27 +314,4 @@ func (a *App) applyObservation(w *upstreamWatch, o *observation) {
 		t.observedEnds, t.maySort = o.ends, !hasForeigners
 		t.lead.confirm(o.timeOfReaders(w.plan, t.id.Subtopology))
 	}
-}
-
-// Commits carry the tasks' times, so they must not be rare. Only an application with caches notices them, because they
-// flush. It keeps its interval, unless a task is about to pause.
-const markInterval, hurriedMarkInterval = time.Second, 100 * time.Millisecond
-
-// commitInterval returns the time between commits.
-func (a *App) commitInterval(w *upstreamWatch) time.Duration {
-	interval := a.config.CommitInterval
-	if w.plan == nil || len(w.plan.awaited) == 0 {
-		return interval
-	}
-	hurried, hasCaches := w.hurried, false
-	for _, t := range a.tasks {
-		hurried, hasCaches = hurried || t.lead.isLarge(), hasCaches || t.hasCaches
-	}
-	switch {
-	case hurried:
-		return min(interval, hurriedMarkInterval)
-	case hasCaches:
-		return interval
-	}
-	return min(interval, markInterval)
 }

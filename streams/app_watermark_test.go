@@ -58,28 +58,132 @@ func TestBacklogBehindARepartitionIsCountedWhole(t *testing.T) {
 	})
 }
 
+// joinLimits emits the limit that each payment is joined with.
+func joinLimits(b *streams.Builder) {
+	byName := streams.SelectKey(stream(b, "payments"), func(_, v string) string { return v[:3] })
+	limits := streams.TableFrom(b, topicOf("limits"), kv("limits"))
+	joined := streams.JoinStreamTable(byName, limits, func(_, v, limit string) string { return v + "=" + limit })
+	streams.Map(joined, func(_, v string) (payment, limit string) {
+		payment, limit, _ = strings.Cut(v, "=")
+		return payment, limit
+	}).To(topicOf("out"))
+}
+
 func TestBacklogIsJoinedWithTheRowsOfItsTime(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, map[string]int32{"payments": 3, "limits": 3, "out": 1})
+	for _, afterWrongTimestamp := range []bool{false, true} {
+		c := startCluster(t, map[string]int32{"payments": 3, "limits": 3, "out": 1})
+		producer, want := c.manualClient(), map[string]string{}
+		c.send("limits", "ann", "1000", 0)
+		c.flush()
+		if afterWrongTimestamp {
+			for partition := range int32(3) {
+				sendTo(producer, "payments", partition, "ann", 86_400_000)
+			}
+			want["ann"] = "1000"
+			r := c.run(streams.Config{}, joinLimits)
+			waitUntil(t, "all records", func() bool { return totalOf(r, func(m streams.TaskMetrics) int64 { return m.Processed }) == 7 })
+			r.close()
+		}
+		c.send("limits", "ann", "5000", 20_500)
+		c.flush()
+		for i := 1; i <= 40; i++ {
+			sendTo(producer, "payments", int32(i%3), fmt.Sprint("ann ", i), int64(i)*1000)
+			want[fmt.Sprint("ann ", i)] = map[bool]string{true: "1000", false: "5000"}[i <= 20]
+		}
+		c.check(nil, producer.Flush(t.Context()))
+		c.run(streams.Config{}, joinLimits)
+		c.waitForTable("out", want)
+	}
+}
+
+func TestCacheOfAnotherTaskDelaysNoJoin(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, map[string]int32{"payments": 3, "limits": 3, "other": 1, "out": 1})
 	c.send("limits", "ann", "1000", 0)
-	c.send("limits", "ann", "5000", 20_500)
 	c.flush()
+	c.run(streams.Config{CommitInterval: time.Hour}, func(b *streams.Builder) {
+		joinLimits(b)
+		stream(b, "other").GroupByKey().Count(counts("n").WithCaching())
+	}).waitUntilRunning()
+	want := map[string]string{}
+	for i := range 3 {
+		c.send("limits", "ann", fmt.Sprint(i), int64(10*i+5))
+		c.flush()
+		c.send("payments", "", fmt.Sprint("ann ", i), int64(10*i+6))
+		want[fmt.Sprint("ann ", i)] = fmt.Sprint(i)
+		c.waitForTable("out", want)
+	}
+}
+
+func TestBacklogIsJoinedWithItsOwnCountsInOrder(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, map[string]int32{"in": 3, "out": 1})
 	producer, want := c.manualClient(), map[string]string{}
-	for i := 1; i <= 40; i++ {
-		sendTo(producer, "payments", int32(i%3), fmt.Sprint("ann ", i), int64(i)*1000)
-		want[fmt.Sprint("ann ", i)] = map[bool]string{true: "1000", false: "5000"}[i <= 20]
+	for i := 1; i <= 90; i++ {
+		sendTo(producer, "in", int32(i%3), fmt.Sprint(i), int64(i))
+		want[fmt.Sprint(i)] = fmt.Sprint(i)
 	}
 	c.check(nil, producer.Flush(t.Context()))
 	c.run(streams.Config{}, func(b *streams.Builder) {
-		byName := streams.SelectKey(stream(b, "payments"), func(_, v string) string { return v[:3] })
-		limits := streams.TableFrom(b, topicOf("limits"), kv("limits"))
-		joined := streams.JoinStreamTable(byName, limits, func(_, v, limit string) string { return v + "=" + limit })
-		streams.Map(joined, func(_, v string) (payment, limit string) {
-			payment, limit, _ = strings.Cut(v, "=")
-			return payment, limit
+		all := streams.SelectKey(stream(b, "in"), func(_, _ string) string { return "all" }).WithSerdes(plain, plain).Repartition()
+		joined := streams.JoinStreamTable(all, all.GroupByKey().Count(counts("n")), func(_, v string, n int64) string { return fmt.Sprint(v, "=", n) })
+		streams.Map(joined, func(_, v string) (value, count string) {
+			value, count, _ = strings.Cut(v, "=")
+			return value, count
 		}).To(topicOf("out"))
 	})
 	c.waitForTable("out", want)
+}
+
+func TestOpenTransactionOfAnInputStallsNoWindow(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, map[string]int32{"in": 2, "out": 1})
+	open, err := kgo.NewClient(kgo.SeedBrokers(c.addr), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.TransactionalID("open"),
+		kgo.TransactionTimeout(5*time.Minute))
+	c.check(nil, err)
+	defer open.Close()
+	c.check(nil, open.BeginTransaction())
+	sendTo(open, "in", 0, "a", 0)
+	c.check(nil, open.Flush(t.Context()))
+	producer := c.manualClient()
+	sendTo(producer, "in", 1, "a", 0)
+	sendTo(producer, "in", 1, "a", 60_000)
+	config := streams.Config{ClientOptions: []kgo.Opt{kgo.FetchIsolationLevel(kgo.ReadCommitted())}}
+	c.run(config, func(b *streams.Builder) { countMinutes(stream(b, "in")) })
+	c.waitForTable("out", map[string]string{"a0": "1"})
+}
+
+// anHourEarlier gives each record the time of its event.
+type anHourEarlier struct {
+	context *streams.ProcessorContext[string, string]
+}
+
+func (p *anHourEarlier) Init(c *streams.ProcessorContext[string, string]) error {
+	p.context = c
+	return nil
+}
+
+func (p *anHourEarlier) Process(r streams.Record[string, string]) error {
+	r.Timestamp = r.Timestamp.Add(-time.Hour)
+	p.context.Forward(r)
+	return nil
+}
+
+func TestTimestampsOfAProcessorCrossARepartition(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, map[string]int32{"in": 2, "out": 1})
+	producer := c.manualClient()
+	for second := range int64(300) {
+		sendTo(producer, "in", 0, "a, slowly", (3600+second)*1000)
+		sendTo(producer, "in", 1, "a", (3600+second)*1000)
+	}
+	c.check(nil, producer.Flush(t.Context()))
+	c.run(streams.Config{}, func(b *streams.Builder) {
+		in := stream(b, "in").Peek(func(_, v string) { time.Sleep(time.Duration(len(v)/2) * time.Millisecond) })
+		countMinutes(streams.Process(in, func() streams.Processor[string, string, string, string] { return new(anHourEarlier) }))
+	})
+	c.waitForTable("out", map[string]string{"a0": "120", "a1": "120", "a2": "120", "a3": "120"})
 }
 
 // The busy partition never lacks a record to process, and its timestamps stay in the first minute.

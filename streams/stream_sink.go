@@ -115,6 +115,9 @@ func addInternalTopic[K, V any](b *Builder, parents []*node, sink, source string
 			connect(p, at, func(r *rec[K, V]) {
 				m := engine.Message{Topic: name, Timestamp: r.time, Headers: r.headers}
 				m.Key, m.Value, m.Partition = write(r)
+				if n.followsProcessor && t.hasInput {
+					t.recent.noteOutput(r.time)
+				}
 				t.counts.repartitionedBytes += int64(len(m.Key) + len(m.Value) + recordOverhead)
 				t.send(m)
 			})

@@ -135,7 +135,8 @@ type streamTask struct {
 	timesDropped   bool              // there are too many operators to commit their times
 	deferredEmits  []func()
 	advances       []func(to int64) // each moves an operator's time without a record
-	heldClocks     []*heldClock     // upstream first
+	recent         recentTime
+	heldClocks     []*heldClock // upstream first
 	hasCaches      bool
 }
 

@@ -126,3 +126,19 @@ func (t *streamTask) emitDeferred() (err error) {
 func (t *streamTask) isFarAhead(at int64) bool {
 	return t.config.MaxTimestampAhead > 0 && at-t.now > t.config.MaxTimestampAhead.Milliseconds()
 }
+
+// recentTime says where a task is in its inputs. Unlike stream time, it recovers from a wrong timestamp.
+type recentTime struct {
+	timestamps [2]int64 // of the last two records, so that a single outlier does not count
+	shifts     [2]int64 // how far processors have moved back the timestamps of the last two repartitioned records
+}
+
+func (r *recentTime) noteInput(timestamp int64) { r.timestamps = [2]int64{r.timestamps[1], timestamp} }
+
+func (r *recentTime) noteOutput(timestamp int64) {
+	r.shifts = [2]int64{r.shifts[1], r.timestamps[1] - timestamp}
+}
+
+func (r *recentTime) ofInput() int64 { return min(r.timestamps[0], r.timestamps[1]) }
+
+func (r *recentTime) shift() int64 { return max(r.shifts[0], r.shifts[1], 0) }

@@ -115,14 +115,15 @@ type node struct {
 	encodeKey   func(key any) ([]byte, error)
 
 	// See topology_time.go. Times are in milliseconds.
-	subtopology     int
-	feeders         []*node // for the source of a repartition topic: the sources whose records are written to it
-	awaited         bool    // such a source, if its tasks wait for the time of the upstream tasks
-	carriesChanges  bool    // such a source, if it has the old and new values of rows
-	delay           int64   // how far behind its time the node emits results
-	waitsForWindows bool    // it also holds them for the size of a window
-	windowSize      int64   // of the windows of the node, or of those before it
-	holdback        int64   // the sum of these delays, from the external topics to the node
+	subtopology      int
+	feeders          []*node // for the source of a repartition topic: the sources whose records are written to it
+	awaited          bool    // such a source, if its tasks wait for the time of the upstream tasks
+	carriesChanges   bool    // such a source, if it has the old and new values of rows
+	delay            int64   // how far behind its time the node emits results
+	waitsForWindows  bool    // it also holds them for the size of a window
+	followsProcessor bool    // a processor of the application, before it in its task, may have changed timestamps
+	windowSize       int64   // of the windows of the node, or of those before it
+	holdback         int64   // the sum of these delays, from the external topics to the node
 
 	// See task_calls.go.
 	concurrent   bool

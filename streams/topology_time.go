@@ -14,6 +14,7 @@ func (t *Topology) markAwaitedSources() {
 	for _, n := range t.nodes { // each node comes after its parents and its writer
 		for _, p := range n.parents {
 			n.holdback, n.windowSize = max(n.holdback, p.holdback), max(n.windowSize, p.windowSize)
+			n.followsProcessor = n.followsProcessor || p.followsProcessor || p.choosesKeys
 		}
 		if n.writer != nil {
 			n.feeders, n.holdback = sourcesOf(n.writer), n.writer.holdback

@@ -255,6 +255,14 @@ func TestResetRefusesStateThatCannotBeComputedAgain(t *testing.T) {
 	s.want(0, "topic delete payments")
 	s.want(0, "topic create payments -p 1")
 	s.want(1, "streams reset shop -y", "topic payments was deleted after the application read it", "--accept-loss")
+	for _, total := range []int64{7, 8} { // the store keeps its rows, however often the application runs
+		s.send("payments", 1, 0)
+		s.wantTotal(total)
+		s.want(1, "streams reset shop -y", "topic payments was deleted after the application read it", "--accept-loss")
+	}
+	s.want(0, "streams reset shop -y --accept-loss")
+	s.wantTotal(2)
+	s.plan(0, "shop")
 }
 
 func TestResetNeedsNoFlagIfNothingIsLost(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/service/manifest"
 	"github.com/gregorhq/gregor/streams"
 	"github.com/gregorhq/gregor/streams/serde"
 	"github.com/gregorhq/gregor/streams/serde/avro"
@@ -119,4 +120,16 @@ func TestRemedyForLostOffsetsWorksAsPrinted(t *testing.T) {
 	n.want(0, "topic delete app-gregor-positions-changelog")
 	runRemedy("latest")
 	n.wantNextCount(url, 4)
+
+	m, err := manifest.Parse([]byte(n.sh.must("", "consume", "app"+manifest.TopicSuffix, "-n", "1", "--from-beginning")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, store := range m.Stores { // as an earlier release writes it, which may have processed input without changing a store
+		store.Inputs = nil
+		m.Stores[name] = store
+	}
+	n.writeManifest("app", strings.ReplaceAll(string(m.Encode()), "\n", ""))
+	runRemedy("latest")
+	n.wantNextCount(url, 5)
 }

@@ -55,6 +55,8 @@ type State struct {
 	// From has, for the inputs whose records reach a store, the offset in each partition at which they began to. See
 	// [Positions] for how far they have been read.
 	From map[string][]int64 `json:"from,omitempty"`
+	// Former has the ids of the topics that rows were computed from, but that the store no longer gets records of.
+	Former map[string]int64 `json:"former,omitempty"`
 	// Earlier has the other formats that the values of old rows can have, oldest first.
 	Earlier []Format `json:"earlier,omitempty"`
 }

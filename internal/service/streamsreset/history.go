@@ -109,10 +109,16 @@ func (h *history) storesFrom(topic string) (names []string) {
 // missing returns what a replay lacks, sorted by topic.
 func (s *survey) missing(ctx context.Context, plan *Plan, h *history) []Missing {
 	all := []Missing{}
-	for topic := range s.app.inputs { // any order: sorted below
+	deleted := s.deletedFormerInputs(h)
+	for topic := range s.app.inputs {
 		if stores := h.storesFrom(topic); len(stores) > 0 && s.wasDeleted(topic) {
-			all = append(all, Missing{Topic: topic, Stores: stores, Text: "topic " + topic + " was deleted after the application read it"})
+			deleted[topic] = append(deleted[topic], stores...)
 		}
+	}
+	for topic, stores := range deleted { // any order: sorted below
+		slices.Sort(stores)
+		text := "topic " + topic + " was deleted after the application read it"
+		all = append(all, Missing{Topic: topic, Stores: slices.Compact(stores), Text: text})
 	}
 	for _, in := range plan.Inputs {
 		stores := h.storesFrom(in.Topic)
@@ -140,6 +146,19 @@ func (s *survey) missing(ctx context.Context, plan *Plan, h *history) []Missing 
 	}
 	slices.SortFunc(all, func(a, b Missing) int { return strings.Compare(a.Topic, b.Topic) })
 	return all
+}
+
+// deletedFormerInputs returns, for each topic that is gone although the application has run since, the stores with its rows.
+func (s *survey) deletedFormerInputs(h *history) map[string][]string {
+	stores := map[string][]string{}
+	for name, store := range h.stores {
+		for topic, id := range store.Former {
+			if now, exists := s.topics[topic]; !exists || follow.FromShort(id).Differs(follow.FromShort(shortID(now.ID))) {
+				stores[topic] = append(stores[topic], name)
+			}
+		}
+	}
+	return stores
 }
 
 // wasDeleted reports whether the topic that the application has read under a name is gone.
