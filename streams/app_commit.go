@@ -319,6 +319,7 @@ func (a *App) closeTasks(tasks []*runningTask) error {
 	var errs []error
 	for _, t := range tasks {
 		a.aborted = a.aborted || a.config.ExactlyOnce && t.out.dirty
+		a.warnOfGaps(t)
 		delete(a.tasks, t.id)
 		errs = append(errs, t.close())
 	}

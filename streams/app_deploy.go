@@ -2,6 +2,7 @@ package streams
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -50,6 +51,8 @@ type deploy struct {
 	now      manifest.Manifest // what the checks have found out about the state; it has no topic ids yet
 	kept     *keptPositions    // nil until a check needs them
 
+	isSecondLook bool // see errTopicsUnseen
+
 	changes []StateChange // that affect existing records
 	notes   []func()      // log the warnings
 	moves   kadm.Offsets  // to commit before the start
@@ -58,7 +61,24 @@ type deploy struct {
 // prepare checks the state, creates the missing internal topics, and stores the manifest. last is the layout of the
 // previous session, or nil.
 func (p *deployer) prepare(ctx context.Context, last *topicLayout) (*deployment, error) {
-	d := &deploy{deployer: p, last: last}
+	result, err := (&deploy{deployer: p, last: last}).run(ctx)
+	if !errors.Is(err, errTopicsUnseen) {
+		return result, err
+	}
+	select {
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	case <-time.After(rejoinDelay):
+		return (&deploy{deployer: p, last: last, isSecondLook: true}).run(ctx)
+	}
+}
+
+// errTopicsUnseen means that the manifest names a changelog that the list of topics lacks. Another instance may have created
+// both in between.
+var errTopicsUnseen = errors.New("the manifest is newer than the list of topics")
+
+func (d *deploy) run(ctx context.Context) (*deployment, error) {
+	p := d.deployer
 	var err error
 	// The offsets come first. Another instance that is starting creates its topics and its manifest before it commits.
 	if len(p.topology.stores) > 0 {
@@ -138,6 +158,11 @@ func (d *deploy) check(ctx context.Context) (err error) {
 		d.before, err = d.readManifest(ctx)
 		if err := d.manifestError(err); err != nil {
 			return err
+		}
+	}
+	for _, f := range d.before.Stores {
+		if f.Topic != "" && !d.isIntact(f) && !d.isSecondLook {
+			return errTopicsUnseen
 		}
 	}
 	d.now = d.manifestFor(d.layout)

@@ -3,6 +3,7 @@ package streams_test
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -179,5 +180,30 @@ func TestKeyMustKeepItsJSONOptions(t *testing.T) {
 	})
 	if got := fmt.Sprint(after.CheckManifest(before.Manifest())); !strings.Contains(got, "in the keys") || strings.Contains(got, "values") {
 		t.Error(got)
+	}
+}
+
+// One instance lists the topics before another creates a changelog, and reads the manifest afterwards.
+func TestInstancesThatAddAStoreStartTogether(t *testing.T) {
+	t.Parallel()
+	c := startInOut(t)
+	c.sendKeys("a")
+	for stores := 1; stores <= 3; stores++ {
+		var instances []*instance
+		for range 4 {
+			instances = append(instances, c.run(streams.Config{}, func(b *streams.Builder) {
+				for i := range stores {
+					stream(b, "in").GroupByKey().Count(counts(fmt.Sprint("n", i)))
+				}
+			}))
+			time.Sleep(time.Millisecond)
+		}
+		waitUntil(t, "the task runs", func() bool {
+			return slices.ContainsFunc(instances, func(r *instance) bool { return len(r.app.Tasks()) > 0 })
+		})
+		time.Sleep(700 * time.Millisecond) // for a commit, and for the others' checks
+		for _, r := range instances {
+			r.close()
+		}
 	}
 }

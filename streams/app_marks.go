@@ -35,9 +35,6 @@ type mark struct {
 
 // marksOf returns the entries to commit with an offset.
 func (t *runningTask) marksOf(q *inputQueue, offset int64) map[string]int64 {
-	if !t.leavesMarks && q.sorter == nil {
-		return nil
-	}
 	entries := map[string]int64{markOffset: offset, markTime: t.outputTime(), markHorizon: t.heldTime()}
 	if q.head() == nil && q.hollow > q.fetched {
 		entries[markDrained] = q.hollow
@@ -76,6 +73,7 @@ func (t *runningTask) resumeMarks(q *inputQueue) {
 	} else if hasTime {
 		t.config.horizon.Raise(metadata.Time)
 		t.watermark = t.streamTime
+		t.moved = true // commit at once, because other tasks wait to see that this release has taken over
 	}
 	t.recent.timestamps = [2]int64{t.watermark, t.watermark}
 }

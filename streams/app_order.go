@@ -107,7 +107,7 @@ const (
 func (t *runningTask) needsEnds(c *Config) bool {
 	due := time.Since(t.endsAskedAt) >= endsInterval
 	if t.buffered == 0 {
-		return (c.IdleTimeout > 0 || t.leavesMarks) && due
+		return (c.IdleTimeout > 0 || t.isWatched) && due
 	}
 	return len(t.inputs) > 1 && c.MaxTaskIdle >= 0 && (!t.endsKnown || due)
 }

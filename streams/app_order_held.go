@@ -11,7 +11,7 @@ import (
 
 // followUpstream prepares a task that is about to run.
 func (t *runningTask) followUpstream(plan *timePlan) {
-	t.leavesMarks = len(plan.awaited) > 0
+	t.isWatched = len(plan.awaited) > 0
 	if len(plan.readers[t.id.Subtopology]) > 0 {
 		t.lead = &lead{written: &t.counts.repartitionedBytes}
 	}
@@ -46,8 +46,8 @@ func (t *runningTask) nextHeldInput(maxIdle time.Duration) *inputQueue {
 	if q := t.inputWithBatch(); q != nil {
 		return ifReady(q)
 	}
-	if t.looksUp && t.observedEnds == nil {
-		return nil // it does not know yet whether it may sort
+	if t.looksUp && t.sorting == sortUndecided {
+		return nil
 	}
 	for _, q := range t.inputs {
 		if !t.needsSorting(q) {
@@ -94,7 +94,7 @@ func ifReady(q *inputQueue) *inputQueue {
 	return q
 }
 
-func (t *runningTask) sortsNow(q *inputQueue) bool { return q.sorts && t.maySort }
+func (t *runningTask) sortsNow(q *inputQueue) bool { return q.sorts && t.sorting == sortAllowed }
 
 // needsSorting reports whether an input's records have to go through its sorter. They do not while nothing can come between them.
 func (t *runningTask) needsSorting(q *inputQueue) bool {
@@ -112,7 +112,7 @@ func (t *runningTask) needsSorting(q *inputQueue) bool {
 // blockerOf returns an input that may still get a record that belongs before the head of q, or nil.
 func (t *runningTask) blockerOf(q *inputQueue) *inputQueue {
 	readsOn := q.isInterleaved() && !t.sortsNow(q)
-	if readsOn || t.looksUp && !t.maySort {
+	if readsOn || t.looksUp && t.sorting == sortForbidden {
 		return nil
 	}
 	for _, other := range t.inputs {

@@ -28,11 +28,11 @@ type runningTask struct {
 	caughtUp    bool // the brokers have said in this round that there is no more input
 
 	// See app_watermark.go.
-	leavesMarks  bool
-	hasUpstream  bool  // it waits for other tasks
-	isHeld       bool  // an input has an upstream or a sorter
-	looksUp      bool  // an interleaved input is one side of a stream-table join
-	maySort      bool  // all instances can take over from a sorter
+	isWatched    bool // some task of the application waits for others
+	hasUpstream  bool // it waits for other tasks
+	isHeld       bool // an input has an upstream or a sorter
+	looksUp      bool // an interleaved input is one side of a stream-table join
+	sorting      sortPermit
 	watermark    int64 // no record that the task has yet to process is earlier
 	observedEnds map[partition]int64
 	lead         *lead

@@ -214,6 +214,7 @@ type upstreamWatch struct {
 	answer       chan observed // nil unless an observation is under way
 	// streamTimes are those of the tasks when that observation began.
 	streamTimes map[*runningTask]int64
+	foreigners  foreigners
 	hurried     bool // a task of the application is about to pause
 }
 
@@ -303,15 +304,12 @@ func (a *App) applyObservation(w *upstreamWatch, o *observation) {
 		}
 	}
 	w.hurried = false
-	hasForeigners := false
-	for p, m := range o.marks {
-		id, _ := w.plan.layout.taskOf(p)
-		isOwn := a.tasks[id] != nil || a.starting[id] != nil
-		hasForeigners = hasForeigners || m.foreign && !isOwn
+	for _, m := range o.marks {
 		w.hurried = w.hurried || m.ahead
 	}
+	sorting := a.sortPermit(w, o)
 	for _, t := range a.tasks {
-		t.observedEnds, t.maySort = o.ends, !hasForeigners
+		t.observedEnds, t.sorting = o.ends, sorting
 		t.lead.confirm(o.timeOfReaders(w.plan, t.id.Subtopology))
 	}
 }

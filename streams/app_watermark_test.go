@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/streams"
 	"github.com/gregorhq/gregor/streams/internal/layout"
 	"github.com/gregorhq/gregor/streams/serde"
@@ -95,6 +96,29 @@ func TestBacklogIsJoinedWithTheRowsOfItsTime(t *testing.T) {
 		c.run(streams.Config{}, joinLimits)
 		c.waitForTable("out", want)
 	}
+}
+
+// The commits are those of an earlier release, or of Java. One instance is slow to start its tasks.
+func TestBacklogIsJoinedInOrderRightAfterAnUpgrade(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, map[string]int32{"payments": 4, "limits": 4, "out": 1}, gregortest.With("group.initial.rebalance.delay.ms", "1000"))
+	producer, want, commits := c.manualClient(), map[string]string{}, kadm.Offsets{}
+	for n := range int32(4) {
+		commits.Add(kadm.Offset{Topic: "payments", Partition: n, LeaderEpoch: -1, Metadata: layout.OffsetMetadata{Time: -1}.Encode()})
+	}
+	c.check(nil, c.admin.CommitAllOffsets(t.Context(), "app", commits))
+	for i := range 200 {
+		name := fmt.Sprint("no", i%8)
+		c.send("limits", name, fmt.Sprint(i), int64(2*i))
+		sendTo(producer, "payments", int32(i%3), fmt.Sprint(name, " ", i), int64(2*i+1))
+		want[fmt.Sprint(name, " ", i)] = fmt.Sprint(i)
+	}
+	c.flush()
+	c.check(nil, producer.Flush(t.Context()))
+	slowly := func(streams.TaskID, int, time.Duration) { time.Sleep(time.Second) }
+	c.run(streams.Config{GroupProtocol: streams.ClassicProtocol, OnRestoreEnd: slowly}, joinLimits)
+	c.run(streams.Config{GroupProtocol: streams.ClassicProtocol}, joinLimits)
+	c.waitForTable("out", want)
 }
 
 func TestCacheOfAnotherTaskDelaysNoJoin(t *testing.T) {
