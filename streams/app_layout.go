@@ -187,7 +187,8 @@ func (d *topicLayout) matchPatterns(t *Topology, existing kadm.TopicDetails) err
 				if existing[topic].Err != nil || existing[topic].IsInternal || !n.pattern.MatchString(topic) || slices.Contains(named, topic) {
 					continue
 				}
-				if strings.HasSuffix(topic, manifest.TopicName) || strings.HasSuffix(topic, manifest.PositionsSuffix) || manifest.IsJournal(topic) {
+				describesState := strings.HasSuffix(topic, manifest.TopicName) || strings.HasSuffix(topic, manifest.PositionsSuffix)
+				if describesState || manifest.IsJournal(topic) {
 					continue
 				}
 				if other := matchedBy[topic]; other != nil {

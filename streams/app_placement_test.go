@@ -253,7 +253,8 @@ func TestGlobalTableOfAGrownTopicHasTheNewestRows(t *testing.T) {
 	lookUpIn := func(topic string) func(*streams.Builder) {
 		return func(b *streams.Builder) {
 			rows := streams.GlobalTableFrom(b, topicOf(topic))
-			streams.JoinStreamGlobalTable(stream(b, "payments"), rows, func(k, _ string) (string, bool) { return k, true }, rowOf).To(topicOf("out"))
+			ownKey := func(k, _ string) (string, bool) { return k, true }
+			streams.JoinStreamGlobalTable(stream(b, "payments"), rows, ownKey, rowOf).To(topicOf("out"))
 		}
 	}
 	log := new(logBook)

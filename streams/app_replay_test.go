@@ -77,8 +77,9 @@ type replayCase struct {
 func newReplay(t *testing.T, seed uint64) *replayCase {
 	topics := map[string]int32{"a": 3, "b": 3, "rows": 3, "live.out": 1, "backlog.out": 1}
 	r := &replayCase{seed: seed, random: rand.New(rand.NewPCG(seed, 3)), want: map[string]string{},
-		input:   replayInput(seed, time.Now().Add(-time.Hour).Truncate(time.Hour)),
-		cluster: startCluster(t, topics, gregortest.With("group.min.session.timeout.ms", "1000"), gregortest.With("trash.retention.ms", "3600000"))}
+		input: replayInput(seed, time.Now().Add(-time.Hour).Truncate(time.Hour)),
+		cluster: startCluster(t, topics, gregortest.With("group.min.session.timeout.ms", "1000"),
+			gregortest.With("trash.retention.ms", "3600000"))}
 	b := streams.NewBuilder()
 	t.Log(strings.Join(buildReplay(b, seed, "out", 0), ", "))
 	topology, err := b.Build()

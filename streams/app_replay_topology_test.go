@@ -53,7 +53,8 @@ func (g *replayTopology) choose(options ...string) string {
 
 func (g *replayTopology) rekey(s numbers) numbers {
 	salt := g.random.IntN(1000)
-	return streams.SelectKey(s, func(_, v string) string { return fmt.Sprint("k", (parseNumber(v)+salt)/3%replayKeys) }).WithSerdes(plain, plain)
+	byValue := func(_, v string) string { return fmt.Sprint("k", (parseNumber(v)+salt)/3%replayKeys) }
+	return streams.SelectKey(s, byValue).WithSerdes(plain, plain)
 }
 
 func (g *replayTopology) build(output string) {

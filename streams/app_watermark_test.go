@@ -151,7 +151,8 @@ func TestBacklogIsJoinedWithItsOwnCountsInOrder(t *testing.T) {
 	c.check(nil, producer.Flush(t.Context()))
 	c.run(streams.Config{}, func(b *streams.Builder) {
 		all := streams.SelectKey(stream(b, "in"), func(_, _ string) string { return "all" }).WithSerdes(plain, plain).Repartition()
-		joined := streams.JoinStreamTable(all, all.GroupByKey().Count(counts("n")), func(_, v string, n int64) string { return fmt.Sprint(v, "=", n) })
+		counted := all.GroupByKey().Count(counts("n"))
+		joined := streams.JoinStreamTable(all, counted, func(_, v string, n int64) string { return fmt.Sprint(v, "=", n) })
 		streams.Map(joined, func(_, v string) (value, count string) {
 			value, count, _ = strings.Cut(v, "=")
 			return value, count

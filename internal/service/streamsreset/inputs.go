@@ -159,8 +159,10 @@ func (s *survey) tableWarnings(plan *Plan, h *history) []string {
 		}
 		hasState := len(h.stores) > 0 || s.journal.hasChangelog()
 		if skipped > 0 && hasState {
-			warnings = append(warnings, fmt.Sprintf("cannot tell whether topic %[1]s fills a table, which would lack the rows of its first %[2]s: "+
-				"if it does, reset with --table-topic %[1]s, and otherwise with --stream-topic %[1]s", topic, diagnose.Count(skipped, "offset")))
+			warnings = append(warnings, fmt.Sprintf(
+				"cannot tell whether topic %[1]s fills a table, which would lack the rows of its first %[2]s: "+
+					"if it does, reset with --table-topic %[1]s, and otherwise with --stream-topic %[1]s",
+				topic, diagnose.Count(skipped, "offset")))
 		}
 	}
 	return warnings
