@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/gregorhq/gregor/streams/internal/filelock"
 )
 
 // An instance's identity is its state directory, which has the stores on disk and the transactional ID. Two instances with
@@ -19,14 +21,12 @@ import (
 // If one directory is a copy of the other, no lock helps. Each instance then sees its producer fenced again and again,
 // although no transaction has timed out, and takes a new ID.
 
-var errLocked = errors.New("the file is locked")
-
 // claim moves s.root to the first directory that no other instance uses, and keeps it until release is called.
 func (s *stateDirs) claim(c Config) (release func(), err error) {
 	first := filepath.Join(c.StateDir, c.ApplicationID)
 	s.root = first
 	for n := 2; ; n++ {
-		if release, err = lockDir(s.root); !errors.Is(err, errLocked) {
+		if release, err = lockDir(s.root); !errors.Is(err, filelock.ErrLocked) {
 			return release, err
 		}
 		s.root = filepath.Join(first, fmt.Sprint("instance-", n))
@@ -38,7 +38,7 @@ func lockDir(dir string) (release func(), err error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
 	}
-	return lockFile(filepath.Join(dir, "instance-lock"))
+	return filelock.Lock(filepath.Join(dir, "instance-lock"))
 }
 
 // claimStateDir gives the instance a state directory of its own, if it keeps anything there.

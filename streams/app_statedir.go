@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"sync"
 	"time"
+
+	"github.com/gregorhq/gregor/streams/internal/filelock"
 )
 
 // stateDirs has the state directories of an instance's tasks. It lets only one task or cleanup use each at a time.
@@ -131,7 +133,7 @@ func (a *App) CleanUp() error {
 	others, _ := fs.Glob(os.DirFS(dir), "instance-[0-9]*") // the pattern is valid
 	for _, name := range append(others, ".") {
 		release, err := lockDir(filepath.Join(dir, name))
-		if errors.Is(err, errLocked) {
+		if errors.Is(err, filelock.ErrLocked) {
 			return fmt.Errorf("streams: an instance is using %s: stop it before CleanUp", dir)
 		} else if err == nil {
 			defer release()

@@ -51,7 +51,7 @@ var areas = []struct {
 		"testkit/connecttest",
 	}},
 	{"connect", []string{"plugin plugintest"}},
-	{"streams", []string{"serde/internal/protofield", "internal/engine internal/layout serde", "internal/store", "internal/disk",
+	{"streams", []string{"serde/internal/protofield", "internal/engine internal/filelock internal/layout serde", "internal/store", "internal/disk",
 		".", "diskstore streamsprom streamstest"}},
 	{"streams/serde", []string{"debezium internal/gotype internal/remote", "registry", "avro jsonschema protobuf registrytest"}},
 	{"packaging", []string{"monitoring"}},

@@ -74,7 +74,7 @@ func (s *shop) total() int64 {
 	b := streams.NewBuilder()
 	payments := streams.StreamFrom(b, stringTopic("payments"))
 	customers := streams.TableFrom(b, stringTopic("customers"))
-	joined := streams.JoinTable(payments, customers, func(_, payment, _ string) string { return payment })
+	joined := streams.JoinStreamTable(payments, customers, func(_, payment, _ string) string { return payment })
 	all := streams.GroupBy(joined.WithSerdes(serde.String, serde.String), func(_, _ string) string { return "all" })
 	all.Count(s.totals).ToStream().ForEach(func(_ string, n int64) { last.Store(n) })
 	if s.more != nil {
