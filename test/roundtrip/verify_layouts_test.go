@@ -447,7 +447,5 @@ func testPartialGrants(t *testing.T, s server) {
 	}
 	r.awaitSame("t", "t")
 	r.awaitSame("u", "u")
-	if got := r.mismatches(); len(got) > 0 {
-		t.Errorf("after the remedy, the warnings are %+v", got)
-	}
+	r.await("source", func() bool { return len(r.mismatches()) == 0 })
 }

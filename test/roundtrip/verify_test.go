@@ -26,6 +26,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/testkit/tables"
 	"github.com/gregorhq/gregor/internal/connect/testkit/workertest"
 	"github.com/gregorhq/gregor/internal/connect/verify"
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 // verifyTable returns the result of a verification by the connector "source".
@@ -245,13 +246,16 @@ func TestVerifyAfterEvents(t *testing.T) {
 				{"sink", true, "second"}, {"second", false, ""},
 			} {
 				r.verifyTable("t", step.sink, step.repair)
-				var waiting []string
-				for _, m := range r.mismatches() {
-					waiting = append(waiting, m.Sinks...)
-				}
-				if got := strings.Join(waiting, " "); got != step.want {
-					t.Fatalf("after %+v, the warning waits for %q", step, got)
-				}
+				harness.Retry(t, func() error { // the result is stored under another key, and can be read first
+					var waiting []string
+					for _, m := range r.mismatches() {
+						waiting = append(waiting, m.Sinks...)
+					}
+					if got := strings.Join(waiting, " "); got != step.want {
+						return fmt.Errorf("after %+v, the warning waits for %q", step, got)
+					}
+					return nil
+				})
 			}
 		},
 		"command": func(t *testing.T, start func(converter, map[string]string, map[string]string) *copyRun) {
@@ -389,9 +393,7 @@ func TestVerifyAfterEvents(t *testing.T) {
 			_, err := r.cluster.DeleteTopic(t.Context(), r.topic)
 			r.check(err)
 			r.expectEqual(r.verifyTable("t", "sink", true))
-			if got := r.mismatches(); len(got) > 0 {
-				t.Fatalf("after the remedy, the mismatches are %+v", got)
-			}
+			r.await("source", func() bool { return len(r.mismatches()) == 0 })
 		},
 		"nulls": func(t *testing.T, start func(converter, map[string]string, map[string]string) *copyRun) {
 			r := start(converters[0], nil, nil) // the sink replaces nulls
