@@ -84,10 +84,12 @@ kcat_cluster() {
 		partition=$(led_by $id lines)
 		step "kill -9 of node $id, the leader of partition $partition, while kcat produces"
 		[ -n "$partition" ] || die "node $id leads no partition"
+		: >reading
 		kcat -b "$BOOTSTRAPS" -C -t lines -p "$partition" -o beginning -q -u >reading 2>reading.log &
 		reader=$!
 		{
 			head -n $((lines / 6)) part-$id
+			until_true 30 test -s reading >&2 # kcat exits if the node dies during its first request for metadata
 			node_down $id
 			tail -n +$((lines / 6 + 1)) part-$id
 		} | tee -a "want-$partition" | kcat -b "$BOOTSTRAPS" -P -t lines -p "$partition" -X enable.idempotence=true -X linger.ms=5
