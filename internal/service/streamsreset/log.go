@@ -116,7 +116,8 @@ func (c *Client) produce(ctx context.Context, topic string, batch record.Batch) 
 	id, _ := kafka.ParseTopicID(t.ID) // an old broker has no ids
 	request := kmsg.NewPtrProduceRequest()
 	request.Acks, request.TimeoutMillis = -1, int32(c.timeout.Milliseconds())
-	request.Topics = []kmsg.ProduceRequestTopic{{Topic: topic, TopicID: id, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch}}}}
+	firstPartition := []kmsg.ProduceRequestTopicPartition{{Records: batch}}
+	request.Topics = []kmsg.ProduceRequestTopic{{Topic: topic, TopicID: id, Partitions: firstPartition}}
 	response, err := request.RequestWith(ctx, c.kafka.Broker(int(t.Partitions[0].Leader)))
 	if err != nil {
 		return err
