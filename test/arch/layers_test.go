@@ -36,8 +36,8 @@ var areas = []struct {
 		"node/nodetest",
 	}},
 	{"test/simulation", []string{"."}},
-	{"internal/service", []string{"follow httpapi keyed manifest schema", "kit lookup", "admin", "browse loss streamsreset",
-		"apply monitor redrive", "console gateway registry"}},
+	{"internal/service", []string{"follow httpapi keyed manifest schema", "kit lookup", "admin", "browse loss streamsapp streamsreset",
+		"apply monitor redrive", "flow", "console gateway registry"}},
 	{"eventstore", []string{"."}},
 	{"connect", []string{"."}},
 	{"internal/connect", []string{
