@@ -44,7 +44,8 @@ export default defineConfig({
         entryFileNames: 'app.js',
         chunkFileNames: '[name].js',
         assetFileNames: '[name][extname]',
-        codeSplitting: { groups: [{ name: 'core', test: /node_modules/ }] },
+        // The layout library stays in layout.js, which only pages with a drawing load.
+        codeSplitting: { groups: [{ name: 'core', test: /node_modules[\\/](?!@dagrejs)/ }] },
       },
       // Libraries mark modules for React Server Components, which the console does not use.
       onLog: (level, log, report) => (log.code === 'MODULE_LEVEL_DIRECTIVE' ? undefined : report(level, log)),

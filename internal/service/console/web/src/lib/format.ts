@@ -135,6 +135,10 @@ export function some(names: string[], most = 2) {
   return names.length > 1 ? `${names.slice(0, -1).join(', ')} and ${names.at(-1)}` : names.join('')
 }
 
+/** visible writes control characters, and those that reverse or hide text, as escapes. */
+export const visible = (name: string) =>
+  name.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, (c) => `\\u${c.codePointAt(0)!.toString(16).padStart(4, '0')}`)
+
 export const capital = (text: string) => text.charAt(0).toUpperCase() + text.slice(1)
 
 /** sentence turns an error message of the API into a sentence. */
