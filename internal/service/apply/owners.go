@@ -12,7 +12,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/security/auth"
-	"github.com/gregorhq/gregor/internal/service/streamsreset"
+	"github.com/gregorhq/gregor/internal/service/streamsapp"
 )
 
 const (
@@ -48,7 +48,7 @@ func (s *state) topicCreators() (map[string]string, error) {
 			creators[name] = "being restored"
 		case connectTopic.MatchString(name), mirrorTopic.MatchString(name):
 			creators[name] = "named like the state of Connect"
-		case streamsreset.LooksInternal(name):
+		case streamsapp.LooksInternal(name):
 			creators[name] = "named like the state of a stream application"
 		}
 	}

@@ -32,6 +32,8 @@ type Manifest struct {
 	Retired map[string]State `json:"retired,omitempty"`
 	// IdleTimeout is set if the wall clock closes windows when no input arrives.
 	IdleTimeout int64 `json:"idle_timeout_ms,omitempty"`
+	// Topologies has those of the last few versions that have started, the latest last. Only a running application sets it.
+	Topologies []Topology `json:"topologies,omitempty"`
 }
 
 // State describes the records of a store or a repartition topic.

@@ -9,6 +9,7 @@ import (
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/manifest"
+	"github.com/gregorhq/gregor/internal/service/streamsapp"
 )
 
 // Difference is a reason why a replay can give other results than the first run, even if no input is missing.
@@ -53,7 +54,9 @@ func (s *survey) differences(plan *Plan) []Difference {
 	return all
 }
 
-func isDeletedRepartition(t Topic) bool { return t.Kind == Repartition && t.Action == Delete }
+func isDeletedRepartition(t Topic) bool {
+	return t.Kind == streamsapp.Repartition && t.Action == Delete
+}
 
 // formerPartitions returns how many partitions an input had when the state was made, or 0 if that is not known.
 func (s *survey) formerPartitions(input string, plan *Plan) (n int) {
@@ -64,7 +67,7 @@ func (s *survey) formerPartitions(input string, plan *Plan) (n int) {
 		return 0 // the changelogs may have their partition counts from other topics
 	}
 	for _, t := range plan.Topics {
-		if t.Kind == Changelog && t.Action == Delete {
+		if t.Kind == streamsapp.Changelog && t.Action == Delete {
 			n = max(n, len(s.topics[t.Name].Partitions))
 		}
 	}

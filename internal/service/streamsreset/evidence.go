@@ -2,8 +2,6 @@ package streamsreset
 
 import (
 	"context"
-	"encoding/base64"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"maps"
@@ -16,6 +14,7 @@ import (
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/kit"
 	"github.com/gregorhq/gregor/internal/service/manifest"
+	"github.com/gregorhq/gregor/internal/service/streamsapp"
 )
 
 // survey is what a cluster knows about an application, and about those with similar ids.
@@ -116,7 +115,7 @@ func (s *survey) lookUp(ctx context.Context, names ...string) error {
 // rivals returns the other groups and applications that can own a topic with this name, longest id first.
 func (s *survey) rivals(ctx context.Context, topic string) ([]*application, error) {
 	var rivals []*application
-	for _, id := range possibleOwners(topic) {
+	for _, id := range streamsapp.PossibleOwners(topic) {
 		_, hasManifest := s.topics[id+manifestSuffix]
 		exists := hasManifest || slices.Contains(s.groups, id)
 		if id == s.app.id || !exists {
@@ -149,7 +148,7 @@ func (s *survey) describe(ctx context.Context, id string) (*application, error) 
 	}
 	for _, o := range a.group.Offsets {
 		a.committed[o.Topic] = true
-		a.timed = a.timed || holdsStreamTime(o.Metadata)
+		a.timed = a.timed || streamsapp.HoldsStreamTime(o.Metadata)
 		a.marked[o.Topic] = a.marked[o.Topic] || o.Metadata == tableMark
 	}
 	if a.group.Type == admin.StreamsType {
@@ -186,23 +185,16 @@ func (c *Client) addTopology(ctx context.Context, a *application) error {
 	if err := coordinator.Check(groups[0].ErrorCode, groups[0].ErrorMessage); err != nil {
 		return err
 	}
-	if groups[0].Topology == nil {
-		return nil
-	}
-	for _, sub := range groups[0].Topology.Subtopologies {
-		a.declared = true
-		for _, topic := range sub.SourceTopics {
-			a.inputs[topic] = true
-		}
-		for _, t := range slices.Concat(sub.RepartitionSourceTopics, sub.StateChangelogTopics) {
-			if a.inputs[t.Topic] { // a table can use its input as its changelog
-				a.ownChangelogs[t.Topic] = true
-			} else {
-				a.internal[t.Topic] = true
-			}
-		}
-	}
+	a.add(streamsapp.TopicsOfGroup(groups[0].Topology))
 	return nil
+}
+
+// add notes the topics that an application declares.
+func (a *application) add(declared streamsapp.Topics) {
+	a.declared = a.declared || declared.Complete
+	maps.Copy(a.inputs, declared.Inputs)
+	maps.Copy(a.internal, declared.Internal)
+	maps.Copy(a.ownChangelogs, declared.OwnChangelogs)
 }
 
 // commits returns the offsets of a group, which need not exist.
@@ -212,20 +204,6 @@ func (c *Client) commits(ctx context.Context, group string) (map[admin.TopicPart
 		return nil, nil
 	}
 	return commits, err
-}
-
-// holdsStreamTime reports whether the metadata of a commit starts like Java's TopicPartitionMetadata: a version and a time.
-func holdsStreamTime(metadata string) bool {
-	_, ok := streamTime(metadata)
-	return ok
-}
-
-func streamTime(metadata string) (ms int64, ok bool) {
-	b, err := base64.StdEncoding.DecodeString(metadata)
-	if err != nil || len(b) < 9 {
-		return 0, false
-	}
-	return int64(binary.BigEndian.Uint64(b[1:])), b[0] == 1 || b[0] == 2
 }
 
 // canBeApplication reports whether a stream application can have a group of this type. A group that has only ever had

@@ -17,6 +17,7 @@ import (
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/manifest"
+	"github.com/gregorhq/gregor/internal/service/streamsapp"
 )
 
 // Missing is input that the state was built from, and that is gone.
@@ -47,7 +48,7 @@ func (s *survey) history(ctx context.Context, plan *Plan) (*history, error) {
 	h := &history{logs: logs, stores: map[string]manifest.State{}}
 	hasRecords := func(p admin.TopicPartition) bool { return logs[p].End > logs[p].Start }
 	for _, t := range plan.Topics {
-		if t.Action == Delete && t.Kind == Changelog && slices.ContainsFunc(s.partitionsOf(t.Name), hasRecords) {
+		if t.Action == Delete && t.Kind == streamsapp.Changelog && slices.ContainsFunc(s.partitionsOf(t.Name), hasRecords) {
 			name := strings.TrimSuffix(strings.TrimPrefix(t.Name, s.app.id+"-"), "-changelog")
 			store, current := s.app.manifest.Stores[name]
 			if !current {
@@ -219,7 +220,7 @@ func (s *survey) hasExpired(ctx context.Context, p admin.TopicPartition, h *hist
 	if !committed || retention == 0 {
 		return false
 	}
-	now, timed := streamTime(*commit.Metadata)
+	now, timed := streamsapp.StreamTime(*commit.Metadata)
 	// The first offsets can be transaction markers.
 	for offset, last := h.logs[p].Start, min(h.logs[p].Start+10, h.logs[p].End); timed && offset < last; offset++ {
 		records, _, err := s.client.admin.BatchAt(ctx, p, offset)

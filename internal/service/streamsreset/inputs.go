@@ -17,6 +17,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/manifest"
+	"github.com/gregorhq/gregor/internal/service/streamsapp"
 )
 
 // Unknown is the use of an input that may be a stream or a table.
@@ -85,9 +86,9 @@ func (s *survey) useOf(in Input, plan *Plan) (use manifest.Use, reason string) {
 // changelogOfTable returns the changelog that is named after an input, as that of a table without a name is, or "".
 func (s *survey) changelogOfTable(input string, plan *Plan) string {
 	for _, t := range plan.Topics {
-		kind, stem := parseName(s.app.id, t.Name)
-		source := sourceStoreName.FindStringSubmatch(stem)
-		if kind == Changelog && t.Action != Keep && source != nil && source[1] == input {
+		kind, stem := streamsapp.ParseName(s.app.id, t.Name)
+		source, found := streamsapp.SourceOfStore(stem)
+		if kind == streamsapp.Changelog && t.Action != Keep && found && source == input {
 			return t.Name
 		}
 	}

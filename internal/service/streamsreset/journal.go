@@ -22,6 +22,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/manifest"
+	"github.com/gregorhq/gregor/internal/service/streamsapp"
 )
 
 // journalKey is the key of the record with the journal itself. Each commit has a record before it, so that none is too large.
@@ -44,7 +45,7 @@ type journal struct {
 type savedTopic struct {
 	Name        string             `json:"topic"`
 	ID          string             `json:"id"`
-	Kind        Kind               `json:"kind"`
+	Kind        streamsapp.Kind    `json:"kind"`
 	Partitions  int32              `json:"partitions"`
 	Replication int16              `json:"replication"`
 	Configs     map[string]*string `json:"configs"`
@@ -70,7 +71,7 @@ func (j *journal) useOf(input string) manifest.Use {
 }
 
 func (j *journal) hasChangelog() bool {
-	return j != nil && slices.ContainsFunc(j.Topics, func(t savedTopic) bool { return t.Kind == Changelog && t.Length > 0 })
+	return j != nil && slices.ContainsFunc(j.Topics, func(t savedTopic) bool { return t.Kind == streamsapp.Changelog && t.Length > 0 })
 }
 
 func (j *journal) topic(name string) (savedTopic, bool) {
@@ -114,7 +115,7 @@ func (j *journal) isOutdated(s *survey) bool {
 func (c *Client) readJournal(ctx context.Context, topic string) (*journal, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
-	last, err := c.lastRecords(ctx, topic)
+	last, err := streamsapp.LastRecords(ctx, c.admin, topic)
 	if err != nil || last[journalKey] == nil {
 		return nil, err
 	}

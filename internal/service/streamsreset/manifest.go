@@ -16,11 +16,12 @@ import (
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/manifest"
+	"github.com/gregorhq/gregor/internal/service/streamsapp"
 )
 
 // addManifest adds the topics that an application's manifest lists. After an error, it has added nothing.
 func (c *Client) addManifest(ctx context.Context, a *application) error {
-	last, err := c.lastRecords(ctx, a.id+manifestSuffix)
+	last, err := streamsapp.LastRecords(ctx, c.admin, a.id+manifestSuffix)
 	if err != nil || last[manifest.Key] == nil || last[manifest.Key].Value == nil {
 		return err
 	}
@@ -28,20 +29,8 @@ func (c *Client) addManifest(ctx context.Context, a *application) error {
 	if err != nil {
 		return err
 	}
-	a.declared, a.manifest = true, m
-	for _, repartition := range m.Repartitions {
-		a.internal[repartition.Topic] = true
-	}
-	for topic := range m.Inputs {
-		if !a.internal[topic] {
-			a.inputs[topic] = true
-		}
-	}
-	for _, store := range slices.AppendSeq(slices.Collect(maps.Values(m.Stores)), maps.Values(m.Retired)) {
-		if store.Topic != "" && !a.inputs[store.Topic] {
-			a.internal[store.Topic] = true
-		}
-	}
+	a.manifest = m
+	a.add(streamsapp.TopicsOfManifest(m, a.inputs))
 	return nil
 }
 
@@ -51,7 +40,7 @@ func (s *survey) keptPositions(ctx context.Context) (map[admin.TopicPartition]in
 	if _, exists := s.topics[s.app.id+positionsSuffix]; !exists {
 		return offsets, nil
 	}
-	last, err := s.client.lastRecords(ctx, s.app.id+positionsSuffix)
+	last, err := streamsapp.LastRecords(ctx, s.client.admin, s.app.id+positionsSuffix)
 	for _, r := range last { // any order
 		var p manifest.Positions
 		if json.Unmarshal(r.Value, &p) != nil || p.ManifestID != shortID(s.topics[s.app.id+manifestSuffix].ID) {
@@ -78,7 +67,7 @@ var topicIDField = regexp.MustCompile(`("(?:topic|manifest)_id":\s*)(\d+)`)
 func (c *Client) renumber(ctx context.Context, topic string, newIDs map[int64]int64) error {
 	reading, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
-	last, err := c.lastRecords(reading, topic)
+	last, err := streamsapp.LastRecords(reading, c.admin, topic)
 	if err != nil {
 		return err
 	}

@@ -1,25 +1,12 @@
 package streamsreset
 
 import (
-	"regexp"
-	"strings"
-
 	"github.com/gregorhq/gregor/internal/service/manifest"
+	"github.com/gregorhq/gregor/internal/service/streamsapp"
 )
 
-// Kind is the purpose of an internal topic, according to its name.
-type Kind string
-
-// The kinds of internal topics.
-const (
-	Changelog    Kind = "changelog"
-	Repartition  Kind = "repartition"
-	Subscription Kind = "subscription" // a repartition topic of a foreign-key join
-	Positions    Kind = "positions"    // how far the stores of a Go application have read
-	Manifest     Kind = "manifest"
-)
-
-var deletionOrder = []Kind{Changelog, Repartition, Subscription, Positions, Manifest}
+var deletionOrder = []streamsapp.Kind{streamsapp.Changelog, streamsapp.Repartition, streamsapp.Subscription, streamsapp.Positions,
+	streamsapp.Manifest}
 
 const (
 	manifestSuffix  = manifest.TopicSuffix
@@ -27,57 +14,3 @@ const (
 	journalSuffix   = manifest.ResetSuffix
 	undoSuffix      = manifest.UndoSuffix
 )
-
-// nameFormats match what follows "APP-" in the name of an internal topic. They capture the store's or operator's name.
-var nameFormats = []struct {
-	kind    Kind
-	pattern *regexp.Regexp
-}{
-	{Changelog, regexp.MustCompile(`^(.+)-subscription-store-changelog$`)},
-	{Changelog, regexp.MustCompile(`^(.+)-changelog$`)},
-	{Repartition, regexp.MustCompile(`^(.+)-repartition$`)},
-	{Subscription, regexp.MustCompile(`^(.+)-subscription-(?:registration|response)-topic$`)},
-	{Subscription, regexp.MustCompile(`^(.*KTABLE-FK-JOIN-SUBSCRIPTION-(?:REGISTRATION|RESPONSE)-\d+)-topic$`)},
-}
-
-var (
-	// generatedName matches the names that the libraries give to stores and operators that the user has not named.
-	generatedName = regexp.MustCompile(`^(?:KSTREAM|KTABLE|COGROUPKSTREAM)-[A-Z-]+-\d{10}(?:-store)?$`)
-	// sourceStoreName matches the generated name of a table's store, and captures the topic that the table reads.
-	sourceStoreName = regexp.MustCompile(`^(.+?)-?STATE-STORE-\d{10}$`)
-)
-
-// parseName returns the kind of a topic, and the name of its store or operator, supposing that it belongs to app. The
-// kind is empty if no internal topic of app can have that name.
-func parseName(app, topic string) (kind Kind, stem string) {
-	rest, ok := strings.CutPrefix(topic, app+"-")
-	if !ok {
-		return "", ""
-	}
-	if strings.HasSuffix(topic, manifestSuffix) {
-		return Manifest, ""
-	}
-	if strings.HasSuffix(topic, positionsSuffix) {
-		return Positions, ""
-	}
-	for _, format := range nameFormats {
-		if match := format.pattern.FindStringSubmatch(rest); match != nil {
-			return format.kind, match[1]
-		}
-	}
-	return "", ""
-}
-
-// possibleOwners returns the ids of all applications that can have an internal topic with this name, longest first.
-func possibleOwners(topic string) []string {
-	var ids []string
-	for end := len(topic) - 1; end > 0; end-- {
-		if kind, _ := parseName(topic[:end], topic); kind != "" {
-			ids = append(ids, topic[:end])
-		}
-	}
-	return ids
-}
-
-// LooksInternal reports whether a stream application can have an internal topic with this name.
-func LooksInternal(topic string) bool { return len(possibleOwners(topic)) > 0 }

@@ -18,6 +18,7 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/service/manifest"
+	"github.com/gregorhq/gregor/internal/service/streamsapp"
 )
 
 // Action is what a reset does with a topic.
@@ -32,9 +33,9 @@ const (
 
 // Topic is a topic that is named like one of the application's internal topics.
 type Topic struct {
-	Name string `json:"topic"`
-	ID   string `json:"id"`
-	Kind Kind   `json:"kind"`
+	Name string          `json:"topic"`
+	ID   string          `json:"id"`
+	Kind streamsapp.Kind `json:"kind"`
 	Verdict
 	Deleted bool `json:"deleted"`
 }
@@ -59,11 +60,11 @@ func protect(format string, args ...any) Verdict {
 func (s *survey) judgeAll(ctx context.Context) []Topic {
 	topics := []Topic{}
 	for name, t := range s.topics {
-		kind, stem := parseName(s.app.id, name)
+		kind, stem := streamsapp.ParseName(s.app.id, name)
 		if kind == "" && s.app.internal[name] {
-			kind = Repartition
+			kind = streamsapp.Repartition
 			if strings.HasSuffix(name, "-changelog") {
-				kind = Changelog
+				kind = streamsapp.Changelog
 			}
 		}
 		if kind == "" || manifest.IsJournal(name) {
@@ -82,7 +83,7 @@ func (s *survey) judgeAll(ctx context.Context) []Topic {
 	return topics
 }
 
-func (s *survey) judge(ctx context.Context, topic string, kind Kind, stem string) (Verdict, error) {
+func (s *survey) judge(ctx context.Context, topic string, kind streamsapp.Kind, stem string) (Verdict, error) {
 	listed := s.app.internal[topic]
 	switch {
 	case s.app.inputs[topic]:
@@ -91,9 +92,9 @@ func (s *survey) judge(ctx context.Context, topic string, kind Kind, stem string
 		return verdict(Delete, "it is the application's manifest"), nil
 	case topic == s.app.id+positionsSuffix:
 		return verdict(Delete, "it has the positions of the application's stores"), nil
-	case kind == Positions:
+	case kind == streamsapp.Positions:
 		return protect("it belongs to application %q", strings.TrimSuffix(topic, positionsSuffix)), nil
-	case kind == Manifest:
+	case kind == streamsapp.Manifest:
 		return protect("it belongs to application %q", strings.TrimSuffix(topic, manifestSuffix)), nil
 	case !strings.HasPrefix(topic, s.app.id+"-"):
 		return verdict(Undecided, "the application lists it, but its name has another prefix"), nil
@@ -122,15 +123,15 @@ func (s *survey) judge(ctx context.Context, topic string, kind Kind, stem string
 }
 
 // judgeUnlisted decides about a topic that no application lists as internal.
-func (s *survey) judgeUnlisted(ctx context.Context, topic string, kind Kind, stem string, rivals []*application) (Verdict, error) {
-	if kind == Changelog && s.app.committed[topic] { // the libraries commit no offsets in changelogs
+func (s *survey) judgeUnlisted(ctx context.Context, topic string, kind streamsapp.Kind, stem string, rivals []*application) (Verdict, error) {
+	if kind == streamsapp.Changelog && s.app.committed[topic] { // the libraries commit no offsets in changelogs
 		return verdict(Keep, "the group reads it as an input"), nil
 	}
-	tied := s.app.isTiedTo(topic)
-	generated := generatedName.MatchString(stem)
+	tied := streamsapp.IsTied(s.app.id, topic, s.app.committed)
+	generated := streamsapp.IsGenerated(stem)
 	for _, rival := range rivals {
-		_, rivalStem := parseName(rival.id, topic)
-		rivalTied := rival.isTiedTo(topic) || generatedName.MatchString(rivalStem)
+		_, rivalStem := streamsapp.ParseName(rival.id, topic)
+		rivalTied := streamsapp.IsTied(rival.id, topic, rival.committed) || streamsapp.IsGenerated(rivalStem)
 		hasUnknownTopics := !rival.declared && canBeApplication(rival.group)
 		hasLongerID := len(rival.id) > len(s.app.id)
 		switch {
@@ -153,19 +154,6 @@ func (s *survey) judgeUnlisted(ctx context.Context, topic string, kind Kind, ste
 	}
 	first, _, _ := strings.Cut(stem, "-")
 	return verdict(Undecided, "it may belong to an application such as %q", s.app.id+"-"+first), nil
-}
-
-// isTiedTo reports whether the group has offsets in a repartition topic, or in the topic that feeds a changelog's store.
-func (a *application) isTiedTo(topic string) bool {
-	kind, stem := parseName(a.id, topic)
-	if kind != Changelog {
-		return a.committed[topic]
-	}
-	if source := sourceStoreName.FindStringSubmatch(stem); source != nil && a.committed[source[1]] {
-		return true
-	}
-	prefix := a.id + "-" + stem
-	return a.committed[prefix+"-repartition"] || a.committed[prefix+"-subscription-registration-topic"]
 }
 
 // applyChoices replaces verdicts with the user's.

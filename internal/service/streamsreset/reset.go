@@ -27,6 +27,7 @@ import (
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/manifest"
+	"github.com/gregorhq/gregor/internal/service/streamsapp"
 )
 
 // Client resets the applications of one cluster.
@@ -189,7 +190,7 @@ func (c *Client) Apply(ctx context.Context, p *Plan) error {
 			withTables = " with --table-topic " + strings.Join(tables, ",")
 		}
 	}
-	if err := c.deleteTopics(ctx, p, Changelog, Repartition, Subscription); err != nil {
+	if err := c.deleteTopics(ctx, p, streamsapp.Changelog, streamsapp.Repartition, streamsapp.Subscription); err != nil {
 		return fmt.Errorf(unfinished, err, withTables)
 	}
 	if err := c.moveOffsets(ctx, p); err != nil {
@@ -198,7 +199,7 @@ func (c *Client) Apply(ctx context.Context, p *Plan) error {
 		}
 		return fmt.Errorf(unfinished, err, withTables)
 	}
-	if err := c.deleteTopics(ctx, p, Positions, Manifest); err != nil {
+	if err := c.deleteTopics(ctx, p, streamsapp.Positions, streamsapp.Manifest); err != nil {
 		return fmt.Errorf(unfinished, err, withOffsets)
 	}
 	if _, undoing := p.survey.topics[p.Application+undoSuffix]; undoing {
@@ -238,7 +239,7 @@ func (c *Client) checkCanCommit(ctx context.Context, p *Plan) error {
 }
 
 // deleteTopics deletes the planned topics of some kinds. The brokers delete the group's offsets in them, too.
-func (c *Client) deleteTopics(ctx context.Context, p *Plan, kinds ...Kind) error {
+func (c *Client) deleteTopics(ctx context.Context, p *Plan, kinds ...streamsapp.Kind) error {
 	for i, t := range p.Topics {
 		if t.Action != Delete || !slices.Contains(kinds, t.Kind) {
 			continue

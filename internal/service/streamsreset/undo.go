@@ -26,6 +26,7 @@ import (
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/streamsapp"
 )
 
 // Undone is the result of an undo.
@@ -214,7 +215,7 @@ func (u *undo) restoreTopics(ctx context.Context) error {
 		u.result.Deleted = append(u.result.Deleted, t.Name)
 	}
 	for _, t := range u.journal.Topics {
-		if t.Kind != Manifest && t.Kind != Positions {
+		if t.Kind != streamsapp.Manifest && t.Kind != streamsapp.Positions {
 			continue
 		}
 		if err := u.renumber(ctx, t.Name, newIDs); err != nil {

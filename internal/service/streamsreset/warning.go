@@ -6,6 +6,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/service/manifest"
+	"github.com/gregorhq/gregor/internal/service/streamsapp"
 )
 
 // Warning returns what a user has to know before moving or deleting only the offsets of a group, without a full stop. It
@@ -44,7 +45,7 @@ func (c *Client) findChangelog(ctx context.Context, group string) (*Topic, error
 	var doubtful *Topic
 	for _, t := range s.judgeAll(ctx) {
 		switch {
-		case t.Kind != Changelog:
+		case t.Kind != streamsapp.Changelog:
 		case t.Action == Delete:
 			return &t, nil
 		case t.Action == Undecided && isApplication:
@@ -61,7 +62,7 @@ func (c *Client) mayHaveState(ctx context.Context, group string) (bool, error) {
 		return false, err
 	}
 	for _, commit := range commits {
-		if holdsStreamTime(*commit.Metadata) {
+		if streamsapp.HoldsStreamTime(*commit.Metadata) {
 			return true, nil
 		}
 	}
@@ -70,7 +71,7 @@ func (c *Client) mayHaveState(ctx context.Context, group string) (bool, error) {
 		return false, err
 	}
 	for _, t := range topics {
-		if kind, _ := parseName(group, t.Name); kind == Changelog && !manifest.IsJournal(t.Name) {
+		if kind, _ := streamsapp.ParseName(group, t.Name); kind == streamsapp.Changelog && !manifest.IsJournal(t.Name) {
 			return true, nil
 		}
 	}
