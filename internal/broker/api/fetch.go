@@ -39,6 +39,9 @@ func handleFetch(a *API, r *request) {
 		if req.UnknownTags.Len() > 0 && wire.Tag(&req.UnknownTags, wire.StoredTag, &fetch.Stored) {
 			fetch.SeesHidden = r.sees(auth.Describe, auth.Cluster, auth.ClusterName)
 		}
+		if inspects := req.UnknownTags.Len() > 0 && wire.Tag(&req.UnknownTags, wire.InspectTag, new(bool)); !inspects {
+			fetch.Meter = r.reader()
+		}
 		fetch.MaxBytes = min(fetch.MaxBytes, int32(a.Layers(a.Image(), "").Int("fetch.max.bytes")))
 		if limit = r.session.throttle.quotas[quota.Fetch]; limit.Rate > 0 { // smaller responses, shorter throttling
 			burst := int32(min(a.Quotas.Burst(limit), math.MaxInt32))

@@ -175,6 +175,7 @@ func handleOffsetCommit(a *API, r *request) {
 		return
 	}
 	a.Groups.OffsetCommit(req, func(resp *kmsg.OffsetCommitResponse) {
+		r.countCommits(req, resp)
 		resp.Topics = append(resp.Topics, refused...)
 		r.reply(resp)
 	})

@@ -8,7 +8,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/broker/usage"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/record"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/security/quota"
@@ -23,6 +25,11 @@ func (a *API) readKey(r commandRequest, q wire.KeyQuery, done func(wire.KeyPage,
 	page, err := wire.KeyPage{}, error(missing)
 	if missing == kafka.None {
 		page, err = p.ReadKey(q)
+		records := 0.0
+		if len(page.Batch) >= record.HeaderSize {
+			records = float64(record.Batch(page.Batch).Count())
+		}
+		r.reader().Use(a.Runtime.Now(), usage.Use{Topic: p.TopicID, Access: usage.Reads}, records, len(page.Batch))
 	}
 	if err != nil {
 		page = refusedPage(err)

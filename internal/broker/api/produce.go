@@ -43,6 +43,7 @@ type producedTopic struct {
 	partitions       int
 	bytes            int    // of its batches
 	found            string // its name, or "" if this node does not have it
+	foundID          kafka.TopicID
 }
 
 var produceRequests sync.Pool
@@ -115,7 +116,7 @@ func (r *produceRequest) stageTopic(parsed *wire.Produce, named wire.ProduceTopi
 	place := r.addTopic(named)
 	topic, code := r.find(named)
 	if topic != nil {
-		r.topics[place].found = topic.Name
+		r.topics[place].found, r.topics[place].foundID = topic.Name, topic.ID
 	}
 	readOnly := topic != nil && kafka.IsInternal(topic.Name) && string(clientID) != adminClient
 	mayWrite := r.mayWrite(topic, named)
@@ -345,6 +346,7 @@ func (r *produceRequest) release(responseSize int) {
 		}
 	}
 	r.api.Stats.count(wire.KeyProduce, code, r.throttle)
+	r.countWrites()
 	if r.receipt.wantsTopics() {
 		r.countTopics()
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // With schema.validation.on.error=dead-letter, the records that fail schema validation go to the topic TOPIC.dlq
@@ -171,7 +172,7 @@ func (r *produceRequest) sendLetters() {
 			done()
 			continue
 		}
-		r.api.Letters.Write(l.target, l.records, letterTimeout, func(err error) {
+		r.api.Letters.Write(wire.TopicLettersClient+r.topics[s.Topic].found, l.target, l.records, letterTimeout, func(err error) {
 			if err != nil {
 				s.Err, s.Message = kafka.RequestTimedOut, "the dead letters could not be written to "+l.target.Topic+": "+err.Error()
 			}

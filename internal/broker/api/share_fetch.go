@@ -36,6 +36,7 @@ func handleShareFetch(a *API, r *request) {
 		return
 	}
 	q.Fetch, q.Strict, q.MaxWait = true, req.ShareAcquireMode == 1, time.Duration(req.MaxWaitMillis)*time.Millisecond
+	q.Meter = r.reader()
 	q.MinBytes, q.MaxBytes, q.MaxRecords, q.BatchSize = req.MinBytes, req.MaxBytes, req.MaxRecords, req.BatchSize
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {

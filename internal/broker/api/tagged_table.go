@@ -140,6 +140,13 @@ var taggedTable = []taggedRow{
 			"`sort`. Topics that you may not describe are named `(hidden)`. A denial sets the carrier's error code.",
 	},
 	{
+		name: "topic use", carrier: kmsg.DescribeLogDirs, place: inRequest, tag: wire.TopicUseTag,
+		command: command[wire.TopicUseQuery, wire.TopicUseReport]{handle: (*API).describeTopicUse, refusal: refusedTopicUse},
+		doc: "Says who has used `topics` (all if there are none) on the node, and when. Send it to each node. An age of -1 means " +
+			"that no use is known. A topic is unused for the shortest `quiet_ms` of the nodes that have not `joined` since. It " +
+			"leaves out the topics and groups that you may not describe. `clients` needs Describe on the cluster.",
+	},
+	{
 		name: "diagnostics", carrier: kmsg.DescribeLogDirs, place: inRequest, tag: wire.DiagnosticsTag, cluster: auth.Alter,
 		command: command[wire.DiagnosticsQuery, wire.Diagnostics]{handle: (*API).collectDiagnostics, refusal: refusedDiagnostics},
 		doc: "Returns one of the node's files for [a bug report](../operate/troubleshooting.md#report-a-bug). `cpu` takes " +
@@ -199,6 +206,10 @@ var taggedTable = []taggedRow{
 		cluster: auth.Describe, topic: auth.Read,
 		doc: "The value is `true`. The response has the batches as they are stored, including delayed ones. Only topics that " +
 			"hide records from consumers need the permission on the cluster.",
+	},
+	{
+		name: "inspect", carrier: kmsg.Fetch, place: inRequest, tag: wire.InspectTag, topic: auth.Read,
+		doc: "The value is `true`. The fetch does not count as a use of its topics.",
 	},
 	{
 		name: "stored batches probe", carrier: kmsg.ListGroups, place: inRequest, tag: wire.StoredTag,

@@ -81,7 +81,9 @@ func (n *taggedNode) cases() map[string][]taggedCase {
 		"diagnostics": {
 			{value: wire.DiagnosticsQuery{Part: wire.RecentLog}},
 		},
-		"whoami": {{value: wire.WhoAmI{}}},
+		"topic use": {{value: wire.TopicUseQuery{}}},
+		"inspect":   {{value: true, carrier: fetchFrom(12, "t", kafka.TopicID{}, 0, 0)}},
+		"whoami":    {{value: wire.WhoAmI{}}},
 		"restored from": {
 			{value: wire.RestoreSource{Topic: "a", Time: time.Unix(60, 0)}, carrier: create("t-b"),
 				entry: `"Restored":[{"From":{"Time":"1970-01-01T00:01:00Z","Topic":"a"},"Topic":"t-b"}]`},

@@ -162,6 +162,7 @@ func handleTxnOffsetCommit(a *API, r *request) {
 		a.Verifier.Verify(req.TransactionalID, producer, offsets, req.Version >= 5, done)
 	}
 	a.Groups.TxnOffsetCommit(req, confirm, func(resp *kmsg.TxnOffsetCommitResponse) {
+		r.countTxnCommits(req, resp)
 		resp.Topics = append(resp.Topics, refused...)
 		r.reply(resp)
 	})

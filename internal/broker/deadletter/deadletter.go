@@ -39,6 +39,8 @@ type Writer struct {
 	Decompression *memory.Gate
 	// AutoCreate starts creating a topic.
 	AutoCreate func(name string, configs ...kmsg.CreateTopicsRequestTopicConfig)
+	// Written is told about each batch that has been written. It may be nil.
+	Written func(topic kafka.TopicID, clientID string, records, bytes int)
 }
 
 // Target is a partition that takes dead letters.
@@ -88,12 +90,19 @@ func (w *Writer) Check(to Target, batch record.Batch, nowMs int64) error {
 }
 
 // Write produces a batch with acks=all, and calls done once, asynchronously. The timeout is how long the target's
-// leader waits for its followers.
-func (w *Writer) Write(to Target, batch record.Batch, timeout time.Duration, done func(error)) {
+// leader waits for its followers. clientID says where the dead letters come from.
+func (w *Writer) Write(clientID string, to Target, batch record.Batch, timeout time.Duration, done func(error)) {
 	req := &kmsg.ProduceRequest{Version: 12, Acks: -1, TimeoutMillis: int32(timeout.Milliseconds()),
 		Topics: []kmsg.ProduceRequestTopic{{Topic: to.Topic,
 			Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: to.partition.Number, Records: batch}}}}}
-	w.Cluster.Send(to.partition.Leader, req, func(resp kmsg.Response, _ error) { done(produceError(resp)) })
+	records, bytes := int(batch.Count()), len(batch)
+	w.Cluster.Send(to.partition.Leader, req, func(resp kmsg.Response, _ error) {
+		err := produceError(resp)
+		if err == nil && w.Written != nil {
+			w.Written(to.image.Topic(to.Topic).ID, clientID, records, bytes)
+		}
+		done(err)
+	})
 }
 
 // produceError returns the error in the response to a produce request for one partition.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/base/loop"
+	"github.com/gregorhq/gregor/internal/broker/usage"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 )
 
@@ -56,6 +57,8 @@ func newBackgroundTasks(n *Node, l config.Layers) *backgroundTasks {
 		n.Replicas.Checkpoint()
 		n.loss.save()
 	})
+	b.add("topic use", usage.TickInterval, n.topicUse.tick)
+	b.add("topic use file", usage.TickInterval, n.topicUse.saveIfDue)
 	b.add("followers", followerCheckInterval, func() {
 		if n.Clustered() {
 			n.Replicas.CheckReplicas()

@@ -165,6 +165,7 @@ type Node struct {
 	background       *backgroundTasks
 	disks            *diskWatch
 	loss             metadataLoss
+	topicUse         topicUse
 	ignored          ignoredSettings
 	logDirs          controller.LogDirs
 	// reserve is the space for the writes that lead out of a full disk, in the first log directory.
@@ -395,6 +396,7 @@ func (n *Node) connect(static config.Layers) {
 			time.Duration(min(static.Int("controller.quota.window.num")*static.Int("controller.quota.window.size.seconds"), math.MaxInt32))*time.Second),
 	})
 	n.API.ApplyLogConfigs(n.Image())
+	n.topicUse.open(n)
 	n.background = newBackgroundTasks(n, static)
 }
 
@@ -478,6 +480,7 @@ func (n *Node) stop(done func(error)) {
 		n.Replicas.Close()
 		n.Controller.Resign()
 		n.loss.save()
+		n.topicUse.stop()
 		err := n.directories.Close()
 		n.quorum.Close(func(closing error) { done(errors.Join(err, closing)) })
 	})

@@ -132,6 +132,7 @@ func (p *publisher) applied(delta *metadata.Delta, image *metadata.Image) {
 	reveals := slices.ContainsFunc(p.Image().TrashRestores(), hasEnded)
 	p.visible.Store(image.WithoutTrashRestores())
 	p.image.Store(image)
+	p.node.topicUse.applied(image)
 	p.node.Agreement.Update(image)
 	p.node.Links.Update()
 	p.node.Erasures.Update()

@@ -6,6 +6,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/broker/tier"
+	"github.com/gregorhq/gregor/internal/broker/usage"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
@@ -29,7 +30,9 @@ type FetchPartition struct {
 
 	partition   *Partition // nil if this node has no replica; unavailable then holds the error
 	unavailable kafka.ErrorCode
-	fromLeader  bool // this node led the partition at the last read
+	fromLeader  bool    // this node led the partition at the last read
+	markerShare float32 // see density
+	offsets     int64   // how many the last read has found
 }
 
 // FetchRequest is one fetch request (KIP-74, KIP-227, KIP-392). The exported fields describe the request; the caller
@@ -53,6 +56,8 @@ type FetchRequest struct {
 	ReadCommitted bool
 	// Access decides which topics the client may read; nil for all.
 	Access Access
+	// Meter counts the use of the topics; it may be nil.
+	Meter *usage.Meter
 	// Follower is the replicating broker that sent the request; nil for a consumer.
 	Follower *Follower
 	// ServesConsumers is set if consumers read from that follower.
@@ -294,6 +299,30 @@ func (r *FetchRequest) count() {
 		m.Stats.BytesToFollowers.Add(int64(bytes))
 	}
 	r.countByRack(bytes)
+	if r.Meter != nil {
+		r.countUse()
+	}
+}
+
+// countUse counts a read of each topic in the request or its session. A consumer that gets nothing depends on the topic too.
+func (r *FetchRequest) countUse() {
+	now := r.manager.rt.Now()
+	records, bytes, used := 0.0, 0, false
+	for i := range r.response.Results {
+		want, size := &r.reading[i], r.response.Results[i].Size()
+		used = used || want.partition != nil
+		if size > 0 {
+			records += float64(want.offsets) * float64(1-want.markerShare)
+			bytes += size
+		}
+		if i+1 < len(r.response.Results) && r.reading[i+1].ID == want.ID {
+			continue
+		}
+		if used {
+			r.Meter.Use(now, usage.Use{Topic: want.ID, Access: usage.Reads}, records, bytes)
+		}
+		records, bytes, used = 0, 0, false
+	}
 }
 
 // throttle makes a parked request end after d at the latest.
@@ -406,6 +435,7 @@ func (p *Partition) read(r *FetchRequest, want *FetchPartition, result *wire.Fet
 	p.mu.Lock()
 	code := p.leads(want.Epoch)
 	leader, epoch := p.leader, p.leaderEpoch
+	want.markerShare, want.offsets = p.density.markerShare(), 0
 	if r.Follower == nil && p.settings.Load().Hidden {
 		code = kafka.UnknownTopicOrPartition
 	}
@@ -485,7 +515,9 @@ func (p *Partition) read(r *FetchRequest, want *FetchPartition, result *wire.Fet
 	case r.Stored:
 		p.readStored(r, log, want, result, maxBytes, limit, atLeastOne)
 	case filtered, r.OldClient && p.manager.eraser.Used(): // kafka-go panics at two empty batches
-		p.readVisible(r, log, *want, result, maxBytes, limit, atLeastOne)
+		visible := *want
+		p.readVisible(r, log, &visible, result, maxBytes, limit, atLeastOne)
+		want.offsets = visible.offsets
 	case r.OldClient:
 		p.sendRange(r, log, want, result, maxBytes, limit, atLeastOne)
 	default:
@@ -563,7 +595,7 @@ func (p *Partition) readRange(want *FetchPartition, result *wire.FetchResult, ma
 		clearBounds(result)
 		return want.Offset
 	}
-	result.Records = wireRange(found)
+	result.Records, want.offsets = wireRange(found), max(found.NextOffset-want.Offset, 0)
 	for _, t := range aborted {
 		result.Aborted = append(result.Aborted, wire.AbortedTransaction(t))
 	}

@@ -266,6 +266,7 @@ func (p *Partition) appendFetched(log *storage.Log, data []byte, leaderStart int
 	for _, b := range batches {
 		stats.BytesReplicated.Add(int64(len(b)))
 		p.refused.written(b.Producer().ID, b)
+		p.density.add(b)
 	}
 	end := log.End()
 	if first := batches[0]; max(log.LogStart(), leaderStart) >= end && first.BaseOffset() < end && first.LastOffset() >= end {

@@ -56,6 +56,10 @@ func (p *Partition) appendImported(log *storage.Log, batches []record.Batch, don
 		p.traffic.RecordsIn.Add(int64(b.Count()))
 		p.clientBytes.Add(int64(len(b)))
 		p.traffic.BytesIn.Add(int64(len(b)))
+		p.density.add(b)
+	}
+	if len(batches) > 0 && p.manager.OnImport != nil {
+		p.manager.OnImport(p.TopicID)
 	}
 	err := log.AppendAsFollower(p.manager.now(), batches)
 	log.Directory().Flush(log)

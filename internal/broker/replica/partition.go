@@ -35,6 +35,7 @@ type Partition struct {
 	fetcher atomic.Pointer[fetcher]
 
 	mu          sync.Mutex
+	density     density
 	role        role
 	leaderEpoch int32
 	leader      kafka.NodeID
@@ -373,6 +374,8 @@ func (p *Partition) appended(s *Staged, log *storage.Log, logStart int64, done *
 	s.LogStart = logStart
 	if !s.Duplicate {
 		wrote = true
+		s.AppendedRecords, s.AppendedBytes = int32(s.Batch.Count()), int32(len(s.Batch))
+		p.density.add(s.Batch)
 		stats := p.traffic
 		stats.BatchesIn.Add(1)
 		stats.RecordsIn.Add(int64(s.Batch.Count()))

@@ -28,20 +28,22 @@ type Produce struct {
 // Staged is a produce request's batch for one partition, and its result.
 type Staged struct {
 	storage.Append
-	Topic      int   // index of the topic in the request
-	Number     int32 // the partition number
-	LogStart   int64 // -1 on error
-	Message    string
-	Records    []record.RecordError
-	Conflict   bool         // a condition does not hold
-	keys       *keys.Append // nil unless the topic has a key index
-	partition  *Partition
-	request    *Produce
-	order      int   // position among the connection's staged batches
-	epoch      int32 // the leader epoch in which the log refused the batch
-	confirmed  bool  // the transaction coordinator has confirmed the batch's transaction
-	replicated bool  // the last replica to store the batch was a follower, not the leader
-	undecided  bool  // it is not known yet whether the topic accepts the records; see record.ValidationResult.Undecided
+	Topic    int   // index of the topic in the request
+	Number   int32 // the partition number
+	LogStart int64 // -1 on error
+	Message  string
+	Records  []record.RecordError
+	Conflict bool // a condition does not hold
+	// AppendedRecords and AppendedBytes are 0 unless this request has added the batch to the log.
+	AppendedRecords, AppendedBytes int32
+	keys                           *keys.Append // nil unless the topic has a key index
+	partition                      *Partition
+	request                        *Produce
+	order                          int   // position among the connection's staged batches
+	epoch                          int32 // the leader epoch in which the log refused the batch
+	confirmed                      bool  // the transaction coordinator has confirmed the batch's transaction
+	replicated                     bool  // the last replica to store the batch was a follower, not the leader
+	undecided                      bool  // it is not known yet whether the topic accepts the records; see record.ValidationResult.Undecided
 }
 
 // StillRefused reports whether this node has led the partition ever since the log refused the batch. If it has, the

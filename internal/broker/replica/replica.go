@@ -148,6 +148,9 @@ type Stats struct {
 
 // Manager manages the replicas of this node.
 type Manager struct {
+	// OnImport is told when a link or a restore writes to a topic. It may be set before the first call of Apply.
+	OnImport func(kafka.TopicID)
+
 	Stats          Stats
 	deletedTraffic Totals // the total traffic of deleted topics; guarded by mu
 

@@ -82,7 +82,7 @@ const maxCopiedBytes = 2 * delay.MaxVisibleBytes
 // kafka-python 2.0, would deliver the placeholder as a record. Such clients therefore get no batch at all, and keep
 // fetching from the same offset. Their connection remembers where the hidden records end, so that the next fetch
 // resumes reading there.
-func (p *Partition) readVisible(r *FetchRequest, log *storage.Log, want FetchPartition, result *wire.FetchResult,
+func (p *Partition) readVisible(r *FetchRequest, log *storage.Log, want *FetchPartition, result *wire.FetchResult,
 	maxBytes int, limit int64, atLeastOne bool) {
 	id := metadata.PartitionID{Topic: p.TopicID, Partition: want.Number}
 	hidden := hiddenFrom{want.Offset, log.LatestEpoch()}
@@ -91,7 +91,7 @@ func (p *Partition) readVisible(r *FetchRequest, log *storage.Log, want FetchPar
 		want.Offset = r.Connection.skipHidden(id, hidden)
 	}
 	maxBytes = min(maxBytes, delay.MaxVisibleBytes, max(maxCopiedBytes-r.copied, 0))
-	next := p.readRange(&want, result, maxBytes, limit, atLeastOne)
+	next := p.readRange(want, result, maxBytes, limit, atLeastOne)
 	var one [1]storage.Range
 	parts, copied, err := p.manager.visible(one[:0], log, result.Records, want.Offset)
 	result.Records = wire.Range{}

@@ -15,6 +15,7 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/tier"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // A record that is rejected or reaches the delivery limit becomes a dead letter in three steps (KIP-1191): the share
@@ -80,7 +81,7 @@ func (p *partition) produceLetters(spans []span) {
 		done(deadletter.ErrUnavailable)
 		return
 	}
-	p.g.m.Letters.Write(target, batch, letterTimeout, done)
+	p.g.m.Letters.Write(wire.GroupLettersClient+p.g.id, target, batch, letterTimeout, done)
 }
 
 // letterPartition returns the partition for the dead letters.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/broker/replica"
 	"github.com/gregorhq/gregor/internal/broker/sharestate"
+	"github.com/gregorhq/gregor/internal/broker/usage"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
@@ -22,6 +23,8 @@ type Request struct {
 	Renews bool
 	// MayRead reports whether the client may read a topic; nil for all topics. It is called from another goroutine.
 	MayRead func(topic string) bool
+	// Meter counts the use of the topics; it may be nil.
+	Meter *usage.Meter
 
 	// Fetch is set for ShareFetch, which adds Partitions to the session. The fields after Fetch apply only to
 	// ShareFetch.
@@ -287,5 +290,31 @@ func (f *fetch) finish() {
 		f.stopTimer()
 	}
 	slices.SortFunc(f.results, func(a, b Result) int { return a.compare(b.PartitionID) })
+	if f.Meter != nil {
+		f.countUse()
+	}
 	f.done(&Response{LockDuration: f.session.g.settings().LockDuration, Results: f.results})
+}
+
+// countUse counts a read of each topic in the session. A member that gets nothing depends on the topic too.
+func (f *fetch) countUse() {
+	now, use := f.session.g.m.Runtime.Now(), usage.Use{Access: usage.Reads, Group: f.Group}
+	for _, sub := range f.session.subscriptions {
+		if sub.partition != nil && sub.id.Topic != use.Topic {
+			use.Topic = sub.id.Topic
+			f.Meter.Use(now, use, 0, 0)
+		}
+	}
+	for _, result := range f.results {
+		records, bytes := int64(0), 0
+		for _, a := range result.Acquired {
+			records += a.Last - a.First + 1
+		}
+		for _, part := range result.Records {
+			bytes += part.Size
+		}
+		if use.Topic = result.Topic; bytes > 0 {
+			f.Meter.Use(now, use, float64(records), bytes)
+		}
+	}
 }

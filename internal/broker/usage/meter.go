@@ -13,12 +13,15 @@ type Meter struct {
 	Key    wire.UsageKey
 	ledger *Ledger
 	place  *list.Element
+	// client is the id under which topics are used, and family its folded form. Ledger.mu guards family.
+	client, family string
 
-	mu     sync.Mutex
-	total  wire.Usage
-	topics []topicUsage   // only while a measurement needs them
-	index  map[string]int // of topics
-	closed bool
+	mu      sync.Mutex
+	total   wire.Usage
+	topics  []topicUsage   // only while a measurement needs them
+	index   map[string]int // of topics
+	tallies map[Use]*tally
+	closed  bool
 }
 
 type topicUsage struct {
@@ -29,6 +32,7 @@ type topicUsage struct {
 // Open returns a new meter, which the caller must close.
 func (l *Ledger) Open(user, clientID, address string) *Meter {
 	m := &Meter{Key: wire.UsageKey{User: Name(user), ClientID: Name(clientID), Address: Name(address)}, ledger: l}
+	m.client = Name(clientID)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	m.place = l.meters.PushBack(m)
@@ -97,6 +101,7 @@ func (m *Meter) empty() {
 	m.mu.Lock()
 	total, topics := m.total, m.topics
 	m.total, m.topics, m.index = wire.Usage{}, nil, nil
+	m.emptyTallies()
 	m.mu.Unlock()
 
 	key := m.Key

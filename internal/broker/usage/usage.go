@@ -3,7 +3,7 @@
 // A shared map from clients to counters would need a lock for each request, and would grow with each new client id. So each
 // connection counts in its own Meter. The Ledger empties a meter when its connection closes, and all meters when a
 // measurement begins or ends. A measurement knows in advance how to group and rank the traffic, so one table of a fixed size
-// is enough for it. Nothing runs in the background.
+// is enough for it. It also knows who uses each topic, and when; see uses.go. Nothing runs in the background.
 //
 // Ledger.mu is taken before Meter.mu.
 package usage
@@ -44,6 +44,8 @@ type Ledger struct {
 	meters         list.List
 	measurements   []*Measurement
 	users, clients *series
+	rows           rows
+	watch          watch
 }
 
 // NewLedger returns a ledger without meters.

@@ -138,6 +138,7 @@ func fetchCounts(ctx context.Context, leader *kgo.Broker, all []*Tally) {
 func fetchOnce(ctx context.Context, leader *kgo.Broker, open []*fetching) (advanced bool) {
 	request, asked := kmsg.NewPtrFetchRequest(), map[TopicPartition]*fetching{}
 	request.MaxBytes, request.IsolationLevel, request.SessionEpoch = fetchBytes, 1, -1
+	wire.SetTag(&request.UnknownTags, wire.InspectTag, true)
 	names, places := map[[16]byte]string{}, map[string]int{}
 	for _, f := range open {
 		t := f.same[0]

@@ -19,7 +19,7 @@ type Uses struct {
 // TopicUse says when a topic was last used. The times are by the caller's clock, and zero if no use is known.
 type TopicUse struct {
 	LastWrite, LastRead time.Time
-	// Unused is for how long the cluster has watched the topic without seeing a use.
+	// Unused is for how long the cluster has watched the topic without seeing a use. It is 0 while a node is missing.
 	Unused time.Duration
 }
 

@@ -8,6 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // A fetch below the high watermark can return neither records nor an error for two reasons. Compaction may have removed
@@ -15,10 +17,12 @@ import (
 // asks where the local log starts (KIP-405).
 
 // SendFetch sends a request for one partition.
+// The fetch only inspects the topic, so it does not count as a use.
 func SendFetch(ctx context.Context, client *kgo.Client, leader int32, request *kmsg.FetchRequest) (*kmsg.FetchResponseTopicPartition, error) {
 	if leader < 0 {
 		return nil, kerr.LeaderNotAvailable
 	}
+	wire.SetTag(&request.UnknownTags, wire.InspectTag, true)
 	response, err := request.RequestWith(ctx, client.Broker(int(leader)))
 	switch {
 	case err != nil:
