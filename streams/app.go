@@ -117,7 +117,7 @@ func NewApp(t *Topology, c Config) (*App, error) {
 	a.warnings.logger = a.logger
 	a.brokers = &brokers{config: &a.config, warnings: &a.warnings, topicCheck: make(chan struct{}, 1)}
 	a.deployer = &deployer{topology: t, config: &a.config, brokers: a.brokers, logger: a.logger, warnings: &a.warnings,
-		reportGaps: a.reportGaps}
+		reportGaps: a.reportGaps, published: t.published(a.config)}
 	a.restorer = &restorer{config: &a.config, brokers: a.brokers, layout: a.layout.Load, progress: map[TaskID]RestoreMetrics{}}
 	a.locator = &locator{group: c.ApplicationID, brokers: a.brokers, layout: a.layout.Load}
 	a.stateDirs = newStateDirs(c)

@@ -23,6 +23,7 @@ import (
 // deployer makes these checks, and keeps the manifest up to date. Only one goroutine at a time uses it.
 type deployer struct {
 	topology   *Topology
+	published  manifest.Topology
 	config     *Config
 	brokers    *brokers
 	logger     *slog.Logger
@@ -115,10 +116,12 @@ func (d *deploy) run(ctx context.Context) (*deployment, error) {
 	}
 	hasState := len(m.Stores)+len(m.Repartitions) > 0
 	if hasState || d.layout.startsAtEnd() || d.before.Version > 0 {
-		identity.manifest, err = p.writeManifest(ctx, d.existing, d.before, m)
+		identity.manifest, err = d.publishWithManifest(ctx, m)
 		if err := p.manifestError(err); err != nil {
 			return nil, err
 		}
+	} else {
+		d.publishAlone(ctx)
 	}
 	keeper, err := d.newPositionKeeper(ctx, identity.manifest.Short())
 	return &deployment{d.layout, identity, d.originalInputs(m.Inputs), keeper}, err

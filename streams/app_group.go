@@ -10,12 +10,14 @@ import (
 
 // memberInfo is what an instance tells the group leader when it joins.
 type memberInfo struct {
+	Topology string   `json:"topology,omitempty"` // the id of its manifest.Topology
 	URL      string   `json:"url,omitempty"`      // see Config.QueryURL
 	Standbys []TaskID `json:"standbys,omitempty"` // the tasks for which the instance has a standby
 }
 
 // groupInfo is what the group leader tells an instance, in addition to its partitions.
 type groupInfo struct {
+	Active   []TaskID            `json:"active,omitempty"`   // the tasks assigned to the instance; only the console reads this
 	Standbys []TaskID            `json:"standbys,omitempty"` // the standby tasks assigned to the instance
 	Tasks    map[string][]TaskID `json:"tasks,omitempty"`    // the tasks of each instance that has a URL
 }
@@ -49,15 +51,16 @@ func (p assignmentPlan) IntoSyncAssignment() []kmsg.SyncGroupRequestGroupAssignm
 // infosOf returns the groupInfo for each member ID. known[i] is the memberInfo of members[i], and owners[id] is the
 // index of the member that task id is assigned to.
 func (t *taskBalancer) infosOf(members []kmsg.JoinGroupResponseMember, known []memberInfo, owners map[TaskID]int) map[string]groupInfo {
-	tasks := map[string][]TaskID{}
+	tasks, active := map[string][]TaskID{}, make([][]TaskID, len(members))
 	for id, owner := range owners {
+		active[owner] = append(active[owner], id)
 		if url := known[owner].URL; url != "" {
 			tasks[url] = append(tasks[url], id)
 		}
 	}
 	infos := map[string]groupInfo{}
 	for i, standbys := range assignStandbys(owners, known, t.standbys, t.hasState) {
-		infos[members[i].MemberID] = groupInfo{standbys, tasks}
+		infos[members[i].MemberID] = groupInfo{Active: active[i], Standbys: standbys, Tasks: tasks}
 	}
 	return infos
 }
@@ -106,7 +109,7 @@ func (a *App) hasState(id TaskID) bool {
 
 // memberInfo returns what this instance tells the group leader.
 func (a *App) memberInfo() memberInfo {
-	m := memberInfo{URL: a.config.QueryURL}
+	m := memberInfo{Topology: a.deployer.published.ID, URL: a.config.QueryURL}
 	for _, s := range a.standbys.metrics() {
 		m.Standbys = append(m.Standbys, s.ID)
 	}

@@ -74,13 +74,7 @@ func (p *deployer) locate(m manifest.Manifest, d *topicLayout) manifest.Manifest
 
 // readManifest returns the application's manifest, or the zero value if it has none.
 func (p *deployer) readManifest(ctx context.Context) (manifest.Manifest, error) {
-	var last []byte
-	err := p.brokers.readPartition(ctx, partition{p.config.manifestTopic(), 0}, 0, func(r *kgo.Record) bool {
-		if string(r.Key) == manifest.Key {
-			last = r.Value
-		}
-		return true
-	})
+	last, err := p.readRecord(ctx, manifest.Key)
 	if err != nil || last == nil {
 		return manifest.Manifest{}, err
 	}
@@ -89,6 +83,17 @@ func (p *deployer) readManifest(ctx context.Context) (manifest.Manifest, error) 
 		return m, layoutError{fmt.Errorf("%w; to start without a check of the state, delete the topic", err)}
 	}
 	return m, nil
+}
+
+// readRecord returns the last value of a key in the manifest's topic, or nil.
+func (p *deployer) readRecord(ctx context.Context, key string) (last []byte, err error) {
+	err = p.brokers.readPartition(ctx, partition{p.config.manifestTopic(), 0}, 0, func(r *kgo.Record) bool {
+		if string(r.Key) == key {
+			last = r.Value
+		}
+		return true
+	})
+	return last, err
 }
 
 // readPartition passes the records from an offset to the end to visit, until that returns false.
@@ -124,6 +129,11 @@ func (b *brokers) readPartition(ctx context.Context, p partition, from int64, vi
 
 // writeManifest replaces the manifest "before". It returns the id of the topic.
 func (p *deployer) writeManifest(ctx context.Context, existing kadm.TopicDetails, before, m manifest.Manifest) (follow.ID, error) {
+	return p.writeRecord(ctx, existing, manifest.Key, before.Encode(), m.Encode())
+}
+
+// writeRecord replaces the value "before" of a key in the manifest's topic. It returns the id of the topic.
+func (p *deployer) writeRecord(ctx context.Context, existing kadm.TopicDetails, key string, before, value []byte) (follow.ID, error) {
 	ctx, cancel := context.WithTimeout(ctx, manifestTimeout)
 	defer cancel()
 	topic := p.config.manifestTopic()
@@ -133,7 +143,7 @@ func (p *deployer) writeManifest(ctx context.Context, existing kadm.TopicDetails
 		}
 	}
 	s, err := p.brokers.describe(ctx, follow.Cursor{Topic: topic, Fixed: true})
-	if err != nil || bytes.Equal(before.Encode(), m.Encode()) {
+	if err != nil || bytes.Equal(before, value) {
 		return s.ID, err
 	}
 	client, err := kit.NewClient(append(p.config.producerOptions(), p.config.ClientOptions...)...)
@@ -142,7 +152,7 @@ func (p *deployer) writeManifest(ctx context.Context, existing kadm.TopicDetails
 	}
 	defer client.Close()
 	defer context.AfterFunc(ctx, client.Close)() // an idempotent producer does not give up on a record that it has sent
-	err = client.ProduceSync(ctx, &kgo.Record{Topic: topic, Key: []byte(manifest.Key), Value: m.Encode()}).FirstErr()
+	err = client.ProduceSync(ctx, &kgo.Record{Topic: topic, Key: []byte(key), Value: value}).FirstErr()
 	if err != nil && ctx.Err() != nil {
 		err = ctx.Err()
 	}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/service/kit"
+	"github.com/gregorhq/gregor/internal/service/manifest"
 )
 
 // In a streams group (KIP-1071), the broker assigns the tasks. franz-go does not implement that protocol, so a member
@@ -202,6 +203,7 @@ func (m *member) request() *kmsg.StreamsGroupHeartbeatRequest {
 		req.ClientTags = []kmsg.StreamsGroupHeartbeatRequestClientTag{
 			{Key: kafka.SessionTimeoutTag, Value: fmt.Sprint(config.SessionTimeout.Milliseconds())},
 			{Key: kafka.StandbysTag, Value: fmt.Sprint(config.Standbys)},
+			{Key: manifest.TopologyTag, Value: m.app.deployer.published.ID},
 		}
 	}
 	return req

@@ -150,6 +150,7 @@ type storeNode struct {
 	uniqueKeys bool         // each key is written once, so changelog records are deleted by retention but not compacted
 	versioned  bool         // the changelog is compacted only after a delay
 	retention  int64        // how long windows or versions are kept, in milliseconds
+	windowSize int64        // of an aggregation's windows, in milliseconds
 	global     bool
 	position   string
 	open       func(t *streamTask) any

@@ -102,7 +102,7 @@ func addWindowAggregate[K, V, A any](b *Builder, name string, parent *node, s st
 		a.state.cache.setForwarder(out, &table.old)
 		return a.process
 	})
-	b.stores[table.store].format.Windows = w.describe()
+	b.stores[table.store].format.Windows, b.stores[table.store].windowSize = w.describe(), w.size()
 	n.grace, n.hasGrace, n.windowSize = w.grace(), true, w.size()
 	if w.emitOnClose {
 		n.delay, n.waitsForWindows = n.grace, true

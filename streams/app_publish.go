@@ -1,0 +1,153 @@
+package streams
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/gregorhq/gregor/internal/service/follow"
+	"github.com/gregorhq/gregor/internal/service/manifest"
+)
+
+// An app publishes its topology for the console and "gregor flow"; see manifest/topology.go. Nothing else depends on it, so
+// a cluster that refuses it does not keep the app from starting.
+
+const (
+	// keptTopologies is how many versions of an application a manifest describes.
+	keptTopologies = 3
+	// maxPublishedBytes limits the JSON of a topology's nodes, so that the manifest fits in a record.
+	maxPublishedBytes = 64 << 10
+	// publishTimeout limits how long publishing can delay the start of an app that needs no manifest.
+	publishTimeout = 5 * time.Second
+)
+
+var nodeKinds = map[kind]string{sourceNode: "source", processorNode: "processor", sinkNode: "sink"}
+
+// published describes the topology with the names that its topics have in the cluster.
+func (t *Topology) published(c Config) manifest.Topology {
+	p := manifest.Topology{DeadLetters: c.Errors.DeadLetterTopic, WindowKeys: map[string]manifest.WindowKey{}}
+	p.Outputs, p.ChoosesOutputs = t.fixedOutputs()
+	slices.Sort(p.Outputs)
+	p.Outputs = slices.Compact(p.Outputs)
+	for i, g := range t.subtopologies {
+		for _, n := range g.nodes {
+			p.Nodes = append(p.Nodes, publishedNode(n, i, c))
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(t.stores)) {
+		s := t.stores[name]
+		store := manifest.Store{Name: name, Kind: s.format.Kind, Windows: s.format.Windows, Changelog: s.changelog, Global: s.global}
+		if s.logged && !s.global && s.changelog == "" {
+			store.Changelog = c.topic(name+"-changelog", true)
+			if key, found := windowKeyOf(s.format, s.windowSize); found {
+				p.WindowKeys[store.Changelog] = key
+			}
+		}
+		p.Stores = append(p.Stores, store)
+	}
+	for _, r := range t.repartitions {
+		if key, found := windowKeyOf(r.format, 0); found {
+			p.WindowKeys[c.topic(r.name, true)] = key
+		}
+	}
+	text, _ := json.Marshal(p) // it has only plain fields
+	digest := sha256.Sum256(text)
+	if p.ID = hex.EncodeToString(digest[:8]); len(text) > maxPublishedBytes {
+		p.Nodes = nil
+	}
+	return p
+}
+
+func publishedNode(n *node, subtopology int, c Config) manifest.Node {
+	p := manifest.Node{Name: n.name, Kind: nodeKinds[n.kind], Subtopology: subtopology, Stores: slices.Sorted(slices.Values(n.stores))}
+	for _, topic := range n.topics {
+		p.Topics = append(p.Topics, c.topic(topic, n.internal))
+	}
+	if topic, fixed := strings.CutPrefix(n.target, "topic: "); fixed {
+		p.Topics = []string{c.topic(topic, n.internal)}
+	}
+	if n.pattern != nil {
+		p.Pattern = n.pattern.String()
+	}
+	for _, child := range byName(n.children) {
+		p.Next = append(p.Next, child.name)
+	}
+	p.Stores, p.Next = slices.Compact(p.Stores), slices.Compact(p.Next)
+	return p
+}
+
+// windowKeyOf returns the window at the end of the keys in a changelog or a repartition topic. size is that of a store's windows.
+func windowKeyOf(f stateFormat, size int64) (key manifest.WindowKey, found bool) {
+	switch f.Kind {
+	case "window store", "join store":
+		key = manifest.WindowKey{Layout: manifest.StartSequence, Size: size}
+	case "session store":
+		key = manifest.WindowKey{Layout: manifest.EndStart}
+	case "join buffer", "subscription store": // their changelogs have other fields around the key
+	default:
+		if keys, ok := f.Key.Serde.(interface{ windowKey() manifest.WindowKey }); ok {
+			key = keys.windowKey()
+		}
+	}
+	if key.Size >= maxRetention {
+		key.Size = 0
+	}
+	return key, key.Layout != ""
+}
+
+// topologies returns those to publish. Only the first session of an instance moves its own to the end, so versions that
+// run side by side do not take turns.
+func (d *deploy) topologies(before []manifest.Topology) []manifest.Topology {
+	isOwn := func(t manifest.Topology) bool { return t.ID == d.published.ID }
+	if d.last != nil && slices.ContainsFunc(before, isOwn) {
+		return before
+	}
+	all := append(slices.DeleteFunc(slices.Clone(before), isOwn), d.published)
+	return all[max(len(all)-keptTopologies, 0):]
+}
+
+// publishWithManifest writes a manifest with the topology, or without it if the cluster refuses that.
+func (d *deploy) publishWithManifest(ctx context.Context, m manifest.Manifest) (follow.ID, error) {
+	m.Topologies = d.topologies(d.before.Topologies)
+	id, err := d.writeManifest(ctx, d.existing, d.before, m)
+	switch {
+	case errors.Is(err, kerr.MessageTooLarge), errors.Is(err, kerr.RecordListTooLarge):
+		m.Topologies = nil
+	case isDenied(err) && d.before.Version > 0: // no write is needed if the rest is unchanged
+		m.Topologies = d.before.Topologies
+	default:
+		return id, err
+	}
+	d.logger.Info("the topology is not published, so the console cannot draw it", "error", err)
+	return d.writeManifest(ctx, d.existing, d.before, m)
+}
+
+// publishAlone publishes the topology of an app that needs no manifest.
+func (d *deploy) publishAlone(ctx context.Context) {
+	if d.last != nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, publishTimeout)
+	defer cancel()
+	var last []byte
+	var err error
+	if d.existing.Has(d.config.manifestTopic()) {
+		last, err = d.readRecord(ctx, manifest.StatelessKey)
+	}
+	before, _ := manifest.Parse(last) // what cannot be read is replaced
+	now := manifest.Manifest{Version: manifest.Version, Topologies: d.topologies(before.Topologies)}
+	if err == nil {
+		_, err = d.writeRecord(ctx, d.existing, manifest.StatelessKey, last, now.Encode())
+	}
+	if err != nil {
+		d.logger.Info("the topology is not published, so the console cannot draw it", "topic", d.config.manifestTopic(), "error", err)
+	}
+}
