@@ -71,7 +71,7 @@ var otherCommands = map[string][]string{
 	},
 	"starts a job on a node, which refuses it as a whole":            {"connector verify", "link verify"},
 	"writes an archive with the findings of doctor":                  {"support"},
-	"measures, so that no two answers agree; its own tests deny it":  {"top"},
+	"measures, so that no two answers agree; its own tests deny it":  {"top", "flow"},
 	"lists ids, which differ; TestTrashFollowsPermissions denies it": {"trash list"},
 	"needs no permission, and answers each user differently":         {"user whoami"},
 	"runs a server": {"connect", "console", "registry", "start"},

@@ -98,7 +98,7 @@ var sections = []struct {
 	{"Run a node:", []string{"start", "health", "doctor", "support"}},
 	{"Work with records:", []string{"topic", "produce", "consume", "group", "streams", "txn", "schema", "registry",
 		"connect", "connector"}},
-	{"Operate a cluster:", []string{"status", "top", "console", "cluster", "link", "backup", "restore", "trash", "partition", "config",
+	{"Operate a cluster:", []string{"status", "top", "flow", "console", "cluster", "link", "backup", "restore", "trash", "partition", "config",
 		"user", "role", "quota", "acl", "export", "apply", "bench", "dump"}},
 	{"Other commands:", []string{"context", "generate", "completion", "version"}},
 }
@@ -116,7 +116,7 @@ func builders(connectors serve.Connectors) map[string]func() *cobra.Command {
 		"topic": manage.Topic, "partition": manage.Partition, "config": manage.Config, "group": manage.Group,
 		"txn": manage.Txn, "streams": manage.Streams, "schema": manage.Schema, "connector": manage.Connector,
 		"user": manage.User, "role": manage.Role, "quota": manage.Quota, "acl": manage.ACL,
-		"export": manage.Export, "apply": manage.Apply, "trash": manage.Trash,
+		"export": manage.Export, "apply": manage.Apply, "trash": manage.Trash, "flow": manage.Flow,
 		"context": command.Context, "generate": generateCommand, "version": versionCommand,
 	}
 }

@@ -17,6 +17,7 @@ var guides = map[string]string{
 	"connector": "connectors/README.md",
 	"console":   "console.md",
 	"doctor":    "../operate/troubleshooting.md",
+	"flow":      "flow.md",
 	"link":      "../start/migrate.md",
 	"partition": "../operate/repair.md",
 	"quota":     "../operate/quotas.md",

@@ -76,6 +76,7 @@ func newConnectors(h *host.Host, own Config, l config.Layers, clients *gate, sch
 		options.Children = &worker.Children{Args: own.ConnectorArgs, MemoryBytes: memory, ClientID: kit.OwnClients + "connect", Dial: h.Link.DialAsNode, Broker: h.Link.Own}
 	}
 	options.OnlyOwn = true
+	options.NamesTasks = true
 	options.Rack = l.String("broker.rack")
 	options.Registry = convert.Registry{URL: "http://registry", Transport: schemas}
 	options.Client, options.URL = h.Link.ClientsAsNode().As(kit.OwnClients+"connect"), "http://"+h.Link.Own

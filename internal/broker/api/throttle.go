@@ -57,7 +57,7 @@ func (s *session) quotasOf(image *metadata.Image, clientID []byte) quota.Quotas 
 	if image.QuotaEntityCount() == 0 || s.principal.Type == auth.NodeType || string(clientID) == wire.NodeClientID && s.mayActAsNode() {
 		return quota.Quotas{}
 	}
-	return quota.Resolve(quotaStore(image), s.principal.Name, string(clientID))
+	return quota.Resolve(quotaStore(image), s.principal.Name, wire.SharedClientID(string(clientID)))
 }
 
 // Delay implements server.Throttler. It also finds the quotas that apply to the request.

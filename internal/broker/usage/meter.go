@@ -31,7 +31,7 @@ type topicUsage struct {
 
 // Open returns a new meter, which the caller must close.
 func (l *Ledger) Open(user, clientID, address string) *Meter {
-	m := &Meter{Key: wire.UsageKey{User: Name(user), ClientID: Name(clientID), Address: Name(address)}, ledger: l}
+	m := &Meter{Key: wire.UsageKey{User: Name(user), ClientID: Name(wire.SharedClientID(clientID)), Address: Name(address)}, ledger: l}
 	m.client = Name(clientID)
 	l.mu.Lock()
 	defer l.mu.Unlock()

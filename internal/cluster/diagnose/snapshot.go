@@ -227,9 +227,19 @@ type Connector struct {
 	Mismatches         []Mismatch `json:",omitempty"`
 	Topics             []string   // the topics that a sink reads
 	TopicsRegex        string     // or a pattern for their whole names
+	Writes             []string   `json:",omitempty"` // the topics that a source has written to
+	DeadLetters        string     `json:",omitempty"` // the topic for the records that a sink cannot copy
+	System             *System    `json:",omitempty"`
 	// Changed is when the connector appeared, or its state or its number of tasks or of waiting tasks changed. It is zero
 	// if that was before the first snapshot.
 	Changed time.Time
+}
+
+// System is what a connector copies from or to.
+type System struct {
+	ID      string // the same for connectors with the same address
+	Product string // such as PostgreSQL
+	Name    string // of the database or the bucket, if that is known
 }
 
 // Mismatch is a table of a source that may differ from its topic, or from the copies that sinks keep.

@@ -15,6 +15,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/incremental"
 	"github.com/gregorhq/gregor/internal/connect/verify"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // The kinds of jobs.
@@ -63,7 +64,7 @@ func (o *Options) perform(ctx context.Context, j job, activity *Activity, ask fu
 		case lagJob:
 			result.Lags, err = o.measure(ctx, j)
 		default:
-			t := &task{options: o, ask: ask, id: j.Task, activity: activity, logger: o.Logger.With("connector", j.Task.Connector, "task", j.Task.Task)}
+			t := &task{options: o.forTasksOf(j.Task.Connector), ask: ask, id: j.Task, activity: activity, logger: o.Logger.With("connector", j.Task.Connector, "task", j.Task.Task)}
 			err = t.run(ctx, j.Config)
 		}
 		return err
@@ -228,4 +229,14 @@ func (w *Worker) track(id taskID, topic string) error {
 	value, err := marshal(map[string]any{"topic": map[string]any{"name": topic, "connector": id.Connector, "task": id.Task, "discoverTimestamp": time.Now().UnixMilli()}})
 	w.produceStatus("status-topic-"+topic+":connector-"+id.Connector, value)
 	return err
+}
+
+// forTasksOf returns the options for the tasks of a connector.
+func (o *Options) forTasksOf(connector string) *Options {
+	if !o.NamesTasks {
+		return o
+	}
+	named := *o
+	named.Client = o.Client.As(wire.ConnectorClientID(connector))
+	return &named
 }

@@ -71,6 +71,9 @@ func (w *Worker) expanded(name string, parts []string, check *statusCheck) map[s
 	if slices.Contains(parts, "info") {
 		one["info"] = w.infoOf(name, c)
 	}
+	if slices.Contains(parts, "topics") { // Kafka Connect ignores this part
+		one["topics"] = slices.Clone(w.state.topics[name])
+	}
 	return one
 }
 

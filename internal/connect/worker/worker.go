@@ -37,6 +37,8 @@ type Options struct {
 	Children *Children
 	// Client returns a client for the cluster.
 	Client kit.Connect `json:"-"`
+	// NamesTasks puts the connector's name in the client ids of its tasks. See wire.ConnectorClientID.
+	NamesTasks bool
 	// Rack is the worker's rack or zone, or empty. Only sinks state it. The worker's other readers must see the latest records,
 	// so they stay with the leaders.
 	Rack string

@@ -37,6 +37,7 @@ import (
 	"github.com/gregorhq/gregor/internal/service/httpapi"
 	"github.com/gregorhq/gregor/internal/service/kit"
 	"github.com/gregorhq/gregor/internal/service/monitor"
+	"github.com/gregorhq/gregor/internal/service/streamsapp"
 )
 
 const (
@@ -120,6 +121,8 @@ type Console struct {
 	// as the value's size.
 	encoding  sync.Mutex
 	readBytes atomic.Int64 // see Activity
+	flowFacts flowFacts
+	apps      streamsapp.Cache
 
 	// Gaps counts the gaps that searches, live streams, downloads and replays have met.
 	Gaps follow.Tally

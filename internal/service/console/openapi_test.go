@@ -55,6 +55,9 @@ func TestOpenAPIIsCurrent(t *testing.T) {
 var parameterDocs = map[string]string{
 	"discard_data": "true to remove a node although it has the only copy of a partition.",
 
+	"around": "The id of a box, such as topic:orders. The map has only what is upstream and downstream of it.",
+	"depth":  "How many arrows to follow from the boxes that around or q choose. The default is all.",
+
 	"group_by":  "One or more of user, client-id, address and topic, separated by commas. The default is user,client-id.",
 	"measure":   "What to rank by: bytes (the default), in, out, requests, errors, throttled or connections.",
 	"client_id": "A client id.",
@@ -201,7 +204,7 @@ func comments(t *testing.T) map[string]string {
 		return strings.Join(strings.Fields(groups[0].Text()+groups[len(groups)-1].Text()), " ")
 	}
 	files, _ := filepath.Glob("types*.go")
-	for _, name := range append(files, "../../cluster/diagnose/problem.go", "../admin/top.go") {
+	for _, name := range append(files, "../../cluster/diagnose/problem.go", "../admin/top.go", "../flow/map.go") {
 		file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.ParseComments)
 		if err != nil {
 			t.Fatal(err)

@@ -47,14 +47,14 @@ type Box struct {
 	// Folded lists the internal topics of an application, which have no boxes.
 	Folded []string `json:"folded,omitempty"`
 	// Problems are those of "gregor status" that arise here, the worst first.
-	Problems []Problem `json:"problems,omitempty"`
+	Problems []BoxProblem `json:"problems,omitempty"`
 	// LastWrite and LastRead are those of a topic. They are absent if it has had none since it is watched.
 	LastWrite *time.Time `json:"last_write,omitempty"`
 	LastRead  *time.Time `json:"last_read,omitempty"`
 }
 
-// Problem is the short form of a diagnose.Problem.
-type Problem struct {
+// BoxProblem is the short form of a diagnose.Problem.
+type BoxProblem struct {
 	Severity diagnose.Severity `json:"severity"`
 	Summary  string            `json:"summary"`
 }

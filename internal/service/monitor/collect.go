@@ -315,7 +315,7 @@ func (c *collection) offsets(ctx context.Context, node int32, timestamp int64, s
 
 // watchedConfigs are the topic configs that a snapshot includes.
 var watchedConfigs = []string{"cleanup.policy", "key.index.enable", "message.timestamp.type", "min.insync.replicas", "restore.in.progress",
-	"retention.bytes", "retention.ms", "remote.storage.enable", "timed.delivery.enable"}
+	"retention.bytes", "retention.ms", "remote.storage.enable", "schema.validation.on.error", "timed.delivery.enable"}
 
 func (c *collection) configs(ctx context.Context) {
 	request := kmsg.NewPtrDescribeConfigsRequest()

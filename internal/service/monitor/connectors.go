@@ -11,7 +11,7 @@ import (
 )
 
 // ConnectorsPath is the resource of Kafka Connect's REST API that ParseConnectors reads.
-const ConnectorsPath = "/connectors?expand=status&expand=info"
+const ConnectorsPath = "/connectors?expand=status&expand=info&expand=topics"
 
 // ParseConnectors returns the connectors in a response, sorted by name.
 func ParseConnectors(body []byte) (all []diagnose.Connector, err error) {
@@ -20,6 +20,7 @@ func ParseConnectors(body []byte) (all []diagnose.Connector, err error) {
 			Type   string
 			Config map[string]string
 		}
+		Topics []string
 		Status struct {
 			Connector  struct{ State, Trace string }
 			Tasks      []diagnose.Task
@@ -38,7 +39,11 @@ func ParseConnectors(body []byte) (all []diagnose.Connector, err error) {
 		if info := byName[name].Info; info.Type == "sink" {
 			c.TopicsRegex = info.Config["topics.regex"]
 			c.Topics = strings.FieldsFunc(info.Config["topics"], func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
+			c.DeadLetters = info.Config["errors.deadletterqueue.topic.name"]
+		} else {
+			c.Writes = byName[name].Topics
 		}
+		c.System = systemOf(byName[name].Info.Config)
 		for _, id := range s.Waiting {
 			c.Tasks = append(c.Tasks, diagnose.Task{ID: id, State: "UNASSIGNED"})
 		}

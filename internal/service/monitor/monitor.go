@@ -83,6 +83,7 @@ type Monitor struct {
 	interval time.Duration // between snapshots while the monitor is in use
 	next     chan struct{} // closed when the next snapshot to begin has finished
 	history  history
+	shared   *kgo.Client // see Client
 }
 
 // New returns a monitor. It does not connect yet.
@@ -106,8 +107,25 @@ func Examine(ctx context.Context, client *kgo.Client, o Options) *View {
 func (m *Monitor) Close() {
 	m.mu.Lock()
 	m.stop()
+	shared := m.shared
 	m.mu.Unlock()
 	m.running.Wait()
+	if shared != nil {
+		shared.Close()
+	}
+}
+
+// Client returns a client that may describe everything, for facts that only some pages need. The monitor closes it.
+func (m *Monitor) Client() (_ *kgo.Client, err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.ctx.Err() != nil {
+		return nil, ErrClosed
+	}
+	if m.shared == nil {
+		m.shared, err = m.options.Connect(kgo.ClientID(ClientID), kgo.RequestRetries(1))
+	}
+	return m.shared, err
 }
 
 // ErrClosed is returned after Close.

@@ -1,5 +1,18 @@
 // Generated from the Go types by "make console". Do not edit.
 
+export interface Arrow {
+  from: string
+  to: string
+  records: number | null
+  bytes: number | null
+  last_used?: string
+  lag?: number
+  lag_up_to?: boolean
+  lag_seconds?: number
+  behind?: boolean
+  clients?: Client[]
+}
+
 export interface Assignment {
   nodes: number[]
 }
@@ -22,6 +35,23 @@ export interface Backup {
   age_seconds: number | null
 }
 
+export interface Box {
+  id: string
+  kind: string
+  name: string
+  detail?: string
+  user?: string
+  folded?: string[]
+  problems?: BoxProblem[]
+  last_write?: string
+  last_read?: string
+}
+
+export interface BoxProblem {
+  severity: string
+  summary: string
+}
+
 export interface Bucket {
   url: string
   failing: boolean
@@ -39,6 +69,11 @@ export interface Change {
   command: string
   irreversible?: boolean
   undo?: string
+}
+
+export interface Client {
+  user: string
+  client_id: string
 }
 
 export interface ClientSoftware {
@@ -194,6 +229,12 @@ export interface Explanation {
 
 export interface FilterCheck {
   filter: string
+}
+
+export interface FlowMap {
+  boxes: Box[]
+  arrows: Arrow[]
+  incomplete: string[]
 }
 
 export interface Forecast {

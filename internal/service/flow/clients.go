@@ -1,0 +1,135 @@
+package flow
+
+import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/service/admin"
+)
+
+// addClients puts the traffic of each client on an arrow.
+func (b *builder) addClients() {
+	o := b.findOwners()
+	written := map[string]float64{}
+	for _, use := range b.facts.Uses.Clients {
+		if use.Access == admin.Writes && b.topics[use.Topic] != "" {
+			b.arrow(b.writerBox(o, use), b.topics[use.Topic]).add(use, 1)
+			written[use.Topic] += use.Records
+		}
+	}
+	for _, use := range b.facts.Uses.Clients {
+		if use.Access == admin.Reads && b.topics[use.Topic] != "" {
+			b.addReader(o, use, written[use.Topic])
+		}
+	}
+}
+
+// writerBox returns the id of a writer's box. It returns "" for the dead letters of something that is not on the map.
+func (b *builder) writerBox(o *owners, use admin.ClientUse) string {
+	if topic, ok := strings.CutPrefix(use.ClientID, wire.TopicLettersClient); ok && use.User == "" {
+		return b.topics[topic]
+	}
+	if group, ok := strings.CutPrefix(use.ClientID, wire.GroupLettersClient); ok && use.User == "" {
+		return b.groups[group]
+	}
+	if name, ok := wire.ConnectorOf(use.ClientID); ok && b.boxes[connectorID(name)] != nil {
+		return connectorID(name)
+	}
+	if id := b.groups[o.groupOfWriter(use)]; id != "" {
+		return id
+	}
+	if owner := b.boxes[b.topics[use.Topic]]; owner.Kind == Application {
+		return owner.ID // only an application writes to its changelogs
+	}
+	return b.addClient(Producer, use)
+}
+
+// addReader draws a client's reads of a topic, to which records are written at the given rate.
+func (b *builder) addReader(o *owners, use admin.ClientUse, written float64) {
+	topic := b.topics[use.Topic]
+	if name, ok := wire.ConnectorOf(use.ClientID); ok && b.boxes[connectorID(name)] != nil {
+		checksOwnOutput := b.arrows[ends{connectorID(name), topic}] != nil
+		if !checksOwnOutput {
+			b.arrow(topic, connectorID(name)).add(use, 1)
+		}
+		return
+	}
+	var readers []string
+	for _, group := range o.groupsOfReader(use) {
+		if g := b.snapshot.Group(group); g != nil {
+			b.addGroup(g)
+		}
+		if id := b.groups[group]; id != "" {
+			readers = append(readers, id)
+		}
+	}
+	if len(readers) == 0 {
+		readers = []string{b.addClient(Consumer, use)}
+	}
+	// Groups whose readers look alike have equal shares of the traffic if each of them keeps up.
+	expected := written * float64(len(readers))
+	allKeepUp := math.Abs(use.Records-expected) <= expected/10
+	for _, id := range readers {
+		d := b.arrow(topic, id)
+		d.add(use, 1/float64(len(readers)))
+		d.uncounted = d.uncounted || len(readers) > 1 && use.Records > 0 && !allKeepUp
+	}
+}
+
+// addClient returns the id of the box of a client that belongs to nothing else.
+func (b *builder) addClient(kind Kind, use admin.ClientUse) string {
+	folded := wire.FoldClientID(use.ClientID)
+	id := string(kind) + ":" + strconv.Quote(use.User) + ":" + folded
+	name := cmp.Or(use.ClientID, noClientID)
+	if box := b.add(Box{ID: id, Kind: kind, Name: name, User: use.User}); box.Name != name {
+		box.Name = folded
+	}
+	return id
+}
+
+const noClientID = "(no client id)"
+
+// add counts a share of a client's traffic.
+func (d *draft) add(use admin.ClientUse, share float64) {
+	d.count(use.Records*share, use.Bytes*share, use.Last)
+	if d.clients == nil {
+		d.clients = clientSet{}
+	}
+	d.clients.add(use)
+}
+
+// maxClients limits the clients that an arrow lists.
+const maxClients = 10
+
+// clientSet has the clients of an arrow, by their folded ids.
+type clientSet map[Client]*clientSum
+
+type clientSum struct {
+	Client
+	records float64
+}
+
+func (s clientSet) add(use admin.ClientUse) {
+	key := Client{use.User, wire.FoldClientID(use.ClientID)}
+	if s[key] == nil {
+		s[key] = &clientSum{Client: Client{use.User, use.ClientID}}
+	} else if s[key].ClientID != use.ClientID {
+		s[key].Client = key
+	}
+	s[key].records += use.Records
+}
+
+func (s clientSet) list() (clients []Client) {
+	sums := slices.SortedFunc(maps.Values(s), func(a, b *clientSum) int {
+		return cmp.Or(cmp.Compare(b.records, a.records), cmp.Compare(a.User, b.User), cmp.Compare(a.ClientID, b.ClientID))
+	})
+	for _, sum := range sums[:min(len(sums), maxClients)] {
+		clients = append(clients, sum.Client)
+	}
+	return clients
+}
