@@ -30,7 +30,7 @@ const contentPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; 
 
 // pageRoots lists the first path segment of each page in web/src/routes.tsx.
 var pageRoots = []string{
-	"", "access", "audit", "connectors", "consumers", "create", "links", "nodes", "quotas", "schemas", "topics",
+	"", "access", "audit", "connectors", "consumers", "create", "flow", "links", "nodes", "quotas", "schemas", "topics",
 	"top", "transactions", "trash",
 }
 

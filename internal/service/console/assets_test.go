@@ -98,6 +98,21 @@ func TestFirstPageFitsItsBudget(t *testing.T) {
 	}
 }
 
+func TestLayoutLibraryIsServedButNotWithTheFirstPage(t *testing.T) {
+	const ofLibrary = "network-simplex"
+	h := assets()
+	files := firstPageFiles(t, h)
+	for _, file := range files {
+		if strings.Contains(getAsset(h, file).Body.String(), ofLibrary) {
+			t.Errorf("%s contains the layout library", file)
+		}
+	}
+	directory := files[0][:strings.LastIndex(files[0], "/")]
+	if w := getAsset(h, directory+"/layout.js"); !strings.Contains(w.Body.String(), ofLibrary) {
+		t.Errorf("layout.js lacks the layout library (status %d)", w.Code)
+	}
+}
+
 func TestProxyPrefixCannotInjectMarkupOrAnotherHost(t *testing.T) {
 	h := assets()
 	for prefix, want := range map[string]string{

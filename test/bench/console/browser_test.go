@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -27,8 +28,9 @@ func (v view) median() float64 { return slices.Sorted(slices.Values(v.Millis))[l
 
 // walk makes Chromium visit the console's views, and returns their timings. views[0] is the initial page load, and
 // bytes is how much the browser downloaded for that page.
-func (b *bench) walk() (views []view, bytes float64) {
-	browser := exec.CommandContext(b.Context(), "node", "tests/measure.mjs", strings.TrimSuffix(b.node.URL, "/connect"))
+func (b *bench) walk(args ...string) (views []view, bytes float64) {
+	args = append([]string{"tests/measure.mjs", strings.TrimSuffix(b.node.URL, "/connect")}, args...)
+	browser := exec.CommandContext(b.Context(), "node", args...)
 	browser.Dir, browser.Stderr = "../../../internal/service/console/web", os.Stderr
 	output, err := browser.Output()
 	if err != nil {
@@ -71,7 +73,8 @@ func (b *bench) browser() {
 		if i > 0 {
 			b.start()
 		}
-		b.populate(max(int(float64(c.topics)**scale), 20))
+		topics := max(int(float64(c.topics)**scale), 20)
+		b.populate(topics)
 		b.fillFirstTopic()
 		time.Sleep(time.Duration(float64(c.settle) * *scale))
 		views, bytes := b.walk()
@@ -82,5 +85,36 @@ func (b *bench) browser() {
 		b.AtMost("the first page, with "+c.size, 1000, first.median(), " ms",
 			fmt.Sprintf("with an empty cache; %.0f ms for the node's first visitor", first.Millis[0]))
 		b.AtMost("the slowest later view, with "+c.size, c.target, slowest.median(), " ms", slowest.Name)
+		if i > 0 {
+			b.flowMap(topics)
+		}
+	}
+}
+
+// flowMap measures the map of the data flow, while the groups come to read more and more topics.
+func (b *bench) flowMap(topics int) {
+	admin, random := kadm.NewClient(b.client), rand.New(rand.NewPCG(1, 2))
+	for _, shape := range []struct {
+		name string
+		more func() []int // the topics that a group also reads
+	}{
+		{"separate pairs", nil},
+		{"one topic that all groups read", func() []int { return []int{0} }},
+		{"a tangle", func() []int { return random.Perm(topics)[:3] }},
+	} {
+		if shape.more != nil {
+			for group := range topics {
+				offsets := kadm.Offsets{}
+				for _, topic := range shape.more() {
+					offsets.AddOffset(fmt.Sprintf("topic-%03d", topic), 0, 0, -1)
+				}
+				b.check(admin.CommitAllOffsets(b.Context(), fmt.Sprintf("group-%03d", group), offsets))
+			}
+			time.Sleep(time.Duration(float64(20*time.Second) * *scale)) // until the node's snapshot has these commits
+		}
+		views, _ := b.walk("flow")
+		for _, v := range views[1:] {
+			b.AtMost(v.Name+", with "+shape.name, 1000, v.median(), " ms", fmt.Sprintf("%d topics and groups", topics))
+		}
 	}
 }

@@ -11,6 +11,7 @@ import { Audit } from './pages/audit'
 import { ConnectorPage } from './pages/connector'
 import { NewConnector } from './pages/connector-form'
 import { activityPath, Connectors, connectorsPath } from './pages/connectors'
+import { FlowPage, flowPath } from './pages/flow'
 import { GroupPage } from './pages/group'
 import { Groups, groupsQuery } from './pages/groups'
 import { LinkPage } from './pages/link'
@@ -24,6 +25,7 @@ import { SchemaPage, versionsPath } from './pages/schema'
 import { Schemas } from './pages/schemas'
 import { TopPage } from './pages/top'
 import { TopicPage } from './pages/topic'
+import { neighboursPath } from './pages/topic-flow'
 import { Topics, topicsQuery } from './pages/topics'
 import { Transactions } from './pages/transactions'
 import { TrashPage } from './pages/trash'
@@ -48,6 +50,7 @@ function loadTab(search: URLSearchParams, t: string, tab: string) {
     loadTopic(search, t),
     tab === 'partitions' && listed(to, { sort: search.get('sort') ?? 'partition' }),
     tab === 'consumers' && listed(to),
+    tab === 'consumers' && fetched(neighboursPath(t)),
   ])
 }
 
@@ -69,6 +72,7 @@ const loadSchema = (_: unknown, s: string) => fetched(versionsPath(s))
 
 const routes: Route[] = [
   { path: '/', page: () => <Overview />, load: () => fetched('/v1/cluster', ...Object.values(overviewPaths)) },
+  { path: '/flow', page: () => <FlowPage />, load: (search) => fetched(flowPath(search.get('internal'))) },
   { path: '/topics', page: () => <Topics />, load: (search) => listed('/v1/topics', topicsQuery(search)) },
   { path: '/create/topic', page: () => <Topics creating />, crumbs: () => [] },
   { path: '/topics/:topic', page: (t) => <TopicPage name={t} tab="" />, load: loadTopic, open: openTopic },

@@ -11,6 +11,7 @@ import {
   Shield,
   Trash2,
   Users,
+  Waypoints,
 } from 'lucide-react'
 import type { Cluster } from './api/types'
 import { exact } from './lib/format'
@@ -36,6 +37,7 @@ const plain = (n: number): [string] => [n ? exact(n) : '']
 
 export const sections: Section[] = [
   { to: '/', label: 'Overview', icon: Activity, key: 'o' },
+  { to: '/flow', label: 'Flow', icon: Waypoints, key: 'f' },
   {
     to: '/topics',
     label: 'Topics',

@@ -1,5 +1,5 @@
 // Walks through the console at the URL in the first argument, and prints as JSON how long each view took.
-// test/bench/console runs it, and has created the topics and groups.
+// test/bench/console runs it, and has created the topics and groups. With the second argument "flow", it visits the map.
 
 import { execSync } from 'node:child_process'
 import { chromium } from '@playwright/test'
@@ -10,7 +10,7 @@ const table = (label) => `table[aria-label="${label}"] tbody tr`
 const overview = [table('Busiest topics'), table('Groups furthest behind'), '.stats']
 
 /** Each step has a name, what to click or type, and the elements that the complete view has. */
-const steps = [
+const pageSteps = [
   ['topics', { click: link('/topics') }, [table('Topics')]],
   ['messages', { click: link('/topics/topic-000') }, ['.records tr[aria-rowindex]', '.detail .value']],
   ['partitions', { click: link('/topics/topic-000/partitions') }, [table('Partitions')]],
@@ -30,6 +30,13 @@ const steps = [
   ['a name in that menu', { type: 'topic-01' }, ['[role=option] b']],
 ]
 
+const flowSteps = [
+  ['the map', { click: link('/flow') }, ['.graph-box']],
+  ['a search in the map', { focus: '.filter input', type: 'group-019' }, ['.graph-box.marked']],
+]
+
+const steps = process.argv[3] === 'flow' ? flowSteps : pageSteps
+
 /** This runs in the page. painted resolves to the time at which the browser has drawn a frame with all elements. */
 function watch(first) {
   window.painted = (selectors) =>
@@ -47,8 +54,9 @@ function watch(first) {
 }
 
 /** This runs in the page. The pointer does not rest on a link first, so no data is fetched ahead of the click. */
-async function act([{ click, type }, selectors]) {
+async function act([{ click, focus, type }, selectors]) {
   const began = performance.now()
+  if (focus) document.querySelector(focus).focus()
   if (click) document.querySelector(click).click()
   else document.execCommand('insertText', false, type)
   return (await window.painted(selectors)) - began

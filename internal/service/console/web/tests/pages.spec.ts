@@ -10,6 +10,8 @@ const search = new URLSearchParams({
 
 const pages: [name: string, path: string, text: string | RegExp][] = [
   ['overview', '/', 'Busiest topics'],
+  ['flow', '/flow', 'orders-to-archive'],
+  ['nothing found in the flow', '/flow?q=paymnets', 'No name on the map matches'],
   ['topics', '/topics', 'customer-profiles'],
   ['no topic found', '/topics?q=paymnets', 'Did you mean payments?'],
   ['new topic', '/create/topic?like=orders', 'New topic like orders'],

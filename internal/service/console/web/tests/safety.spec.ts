@@ -24,11 +24,13 @@ test('hostile content is shown as text', async ({ page }) => {
     await expect(page.locator('main img, main script')).toHaveCount(0)
     await page.keyboard.press('j')
   }
-  await page
-    .getByRole('link', { name: /^Consumers/ })
-    .last()
-    .click()
+  await page.getByRole('link', { name: 'Writers and readers' }).click()
   await page.getByRole('link', { name: group }).click()
+  await expect(page.getByRole('heading', { level: 1 })).toHaveText(group)
+  await page.getByRole('link', { name: 'Show the flow' }).click()
+  await expect(page.locator('.graph-box.marked')).toContainText('<img src=x')
+  await expect(page.locator('main img, main script')).toHaveCount(0)
+  await page.locator('.graph-box.marked').click()
   await expect(page.getByRole('heading', { level: 1 })).toHaveText(group)
   await page.reload()
   await expect(page.getByRole('heading', { level: 1 })).toHaveText(group)

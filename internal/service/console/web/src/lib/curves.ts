@@ -22,6 +22,12 @@ const through = (points: Point[]) =>
     })
     .join('')
 
+/** along returns a point on the path through two points. */
+function along(a: Point, b: Point, t: number): Point {
+  const [across, down] = [1.5 * t * (1 - t) + t ** 3, t * t * (3 - 2 * t)]
+  return { x: a.x + (b.x - a.x) * across, y: a.y + (b.y - a.y) * down }
+}
+
 /** spread moves the columns apart. The boxes keep their size. */
 export function spread(layout: Layout, factor: number): Layout {
   const move = <P extends Point>(p: P) => ({ ...p, x: p.x * factor })
@@ -58,10 +64,14 @@ export function curves({ boxes, arrows }: Layout, ends: [from: number, to: numbe
     const head = `M${tip.x},${tip.y}l${-way * headLength},-3.5v7z`
 
     // Between neighbouring columns, one sweep is calmer than the detour to the place that is reserved for the label.
-    const middle = { x: (start.x + end.x) / 2, y: (start.y + end.y) / 2 }
-    const isDirect = via.length === 1 && way > 0 && isFree(middle)
-    labels.push(isDirect ? middle : label)
-    if (isDirect) return { line: through([start, end]), head, label: middle, level: Math.abs(start.y - end.y) < 8 }
-    return { line: through([start, ...via, end]), head, label, level: false }
+    if (via.length === 1 && way > 0) {
+      const places = [0.5, 0.6, 0.4, 0.7, 0.3, 0.8].map((share) => along(start, end, share))
+      const place = places.find(isFree) ?? places[0]
+      labels.push(place)
+      return { line: through([start, end]), head, label: place, level: Math.abs(start.y - end.y) < 24 }
+    }
+    labels.push(label)
+    const isLevel = via.every((p) => Math.abs(p.y - label.y) < 1) && via.length > 1
+    return { line: through([start, ...via, end]), head, label, level: isLevel }
   })
 }

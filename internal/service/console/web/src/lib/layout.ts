@@ -22,21 +22,33 @@ export interface Layout extends Size {
 /** arrange takes arrows as pairs of indexes into boxes. It leaves no room for an arrow from a box to itself. */
 export function arrange(boxes: Size[], arrows: [from: number, to: number][], label: Size): Layout {
   const graph = new Graph({ multigraph: true })
-  graph.setGraph({ rankdir: 'LR', nodesep: 26, edgesep: 6, ranksep: 8, marginx: 14, marginy: 28 })
+  const nodesep = boxes.length > 14 ? 28 : 48
+  graph.setGraph({ rankdir: 'LR', align: 'UL', nodesep, edgesep: 6, ranksep: 8, marginx: 14, marginy: 40 })
   for (const [i, size] of boxes.entries()) graph.setNode(`${i}`, { ...size })
   for (const [i, [from, to]] of arrows.entries()) {
     if (from !== to) graph.setEdge(`${from}`, `${to}`, { ...label, labelpos: 'c' }, `${i}`)
   }
   layout(graph)
   const { width, height } = graph.graph()
+  const centres = boxes.map((size, i) => ({ ...size, x: graph.node(`${i}`).x, y: graph.node(`${i}`).y }))
+  const columns = Map.groupBy(centres, (box) => box.x)
+
+  // The library is as likely to reverse the order of a column as to keep it.
+  const descents = [...columns.values()].flatMap((column) => column.slice(1).map((box, i) => box.y > column[i].y))
+  const isReversed = descents.filter(Boolean).length < descents.length / 2
+  const upright = ({ x, y }: Point) => ({ x, y: isReversed ? height - y : y })
   return {
     width,
     height,
-    boxes: boxes.map((size, i) => ({ ...size, x: graph.node(`${i}`).x, y: graph.node(`${i}`).y })),
+    boxes: centres.map((box) => ({
+      ...upright(box),
+      width: Math.max(...columns.get(box.x)!.map((other) => other.width)),
+      height: box.height,
+    })),
     arrows: arrows.map(([from, to], i) => {
       if (from === to) return { via: [], label: { x: 0, y: 0 } }
-      const { points, x, y } = graph.edge(`${from}`, `${to}`, `${i}`)
-      return { via: points.slice(1, -1), label: { x, y } }
+      const edge = graph.edge(`${from}`, `${to}`, `${i}`)
+      return { via: edge.points.slice(1, -1).map(upright), label: upright(edge) }
     }),
   }
 }

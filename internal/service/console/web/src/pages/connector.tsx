@@ -5,6 +5,7 @@ import { type Config, failures, type Status, stateOf, tasksOf, withoutSecret } f
 import * as f from '../lib/format'
 import { go, Link, path, useParam } from '../lib/router'
 import { Confirm, closeDialog, Opener, openDialog } from '../parts/dialog'
+import { MapLink } from '../parts/flow'
 import { Menu } from '../parts/menu'
 import { Head, Section } from '../parts/page'
 import { Await } from '../parts/state'
@@ -39,6 +40,7 @@ function Loaded({ status }: { status: Status }) {
   return (
     <>
       <Head title={name} text={text}>
+        <MapLink id={`connector:${name}`} />
         {session.can('alter') && <Actions name={name} word={word} />}
       </Head>
       <Figures status={status} lag={offsets?.lag} />

@@ -7,6 +7,7 @@ import { go, Link, path, useParam, withParams } from '../lib/router'
 import { Chart, Legend, Range, useSeries } from '../parts/chart'
 import { Command } from '../parts/command'
 import { ChangeDialog, Opener, openDialog } from '../parts/dialog'
+import { MapLink } from '../parts/flow'
 import { Menu } from '../parts/menu'
 import { Figure, Head, Meter, Section, Tabs } from '../parts/page'
 import { Events, Why } from '../parts/problem'
@@ -51,6 +52,7 @@ function Loaded({ group, config }: { group: GroupDetail; config?: boolean }) {
   return (
     <>
       <Head title={group.name} text={<Description group={group} />}>
+        <MapLink id={`group:${group.name}`} />
         {movable && <Opener dialog="offsets">Move offsets…</Opener>}
         <Menu
           label="More actions"

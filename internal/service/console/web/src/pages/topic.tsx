@@ -1,22 +1,23 @@
 import { Copy, History, Layers2, Plus, Scissors, Send, Trash2 } from 'lucide-react'
 import { useState } from 'react'
 import { useList, useLive, useSession } from '../api/client'
-import type { Delayed, List, Partition, Reader, Rule, Setting, TopicDetail } from '../api/types'
+import type { Delayed, List, Partition, Rule, Setting, TopicDetail } from '../api/types'
 import * as f from '../lib/format'
 import { useKeys } from '../lib/keys'
 import { go, Link, path, setParams, useParam, withParams } from '../lib/router'
 import { tieredSentence } from '../parts/bucket'
 import { ChangeDialog, Opener, openDialog } from '../parts/dialog'
+import { MapLink } from '../parts/flow'
 import { Input, Labelled } from '../parts/form'
 import { Menu } from '../parts/menu'
 import { Head, Meter, Section, Tabs } from '../parts/page'
-import { Await, Empty, NoneVisible } from '../parts/state'
+import { Await, Empty } from '../parts/state'
 import { type Column, RowButton, Table } from '../parts/table'
 import { Rules } from './access-rules'
-import { GroupState } from './groups'
 import { Messages } from './messages'
 import { Produce } from './produce'
 import { Configuration } from './topic-config'
+import { WritersAndReaders } from './topic-flow'
 import { ChangeReplicas, MovePartition, Moves } from './topic-replicas'
 
 function describe(t: TopicDetail) {
@@ -37,10 +38,10 @@ export function TopicPage({ name, tab }: { name: string; tab: string }) {
   )
 }
 
-const panels: Record<string, typeof Readers> = {
+const panels: Record<string, typeof Partitions> = {
   '': Messages,
   partitions: Partitions,
-  consumers: Readers,
+  consumers: WritersAndReaders,
   delayed: DelayedRecords,
   config: Configuration,
   access: TopicAccess,
@@ -59,7 +60,7 @@ function Loaded({ topic, tab }: { topic: TopicDetail; tab: string }) {
   const tabs = [
     { to: page, label: 'Messages' },
     { to: `${page}/partitions`, label: 'Partitions', count: f.exact(topic.partitions) },
-    { to: `${page}/consumers`, label: 'Consumers', count: topic.groups },
+    { to: `${page}/consumers`, label: 'Writers and readers' },
     timed && { to: `${page}/delayed`, label: 'Delayed' },
     configurable && { to: `${page}/config`, label: 'Configuration', count: set && `${set} set` },
     session.has('acls') && { to: `${page}/access`, label: 'Access' },
@@ -79,6 +80,7 @@ function Loaded({ topic, tab }: { topic: TopicDetail; tab: string }) {
   return (
     <>
       <Head title={topic.name} text={text}>
+        <MapLink id={`topic:${topic.name}`} internal={topic.internal} />
         {produce && (
           <Opener dialog="produce" className="primary">
             <Send />
@@ -286,52 +288,6 @@ function Partitions({ topic }: { topic: TopicDetail }) {
           )}
         </>
       )}
-    </Await>
-  )
-}
-
-function Readers({ topic }: { topic: TopicDetail }) {
-  const [readers, more] = useList<Reader>(path`/v1/topics/${topic.name}/consumers`)
-  return (
-    <Await query={readers}>
-      {({ items, total }) =>
-        total === 0 ? (
-          <NoneVisible
-            what="readers of this topic"
-            title="No consumer group reads this topic"
-            text="A group remembers how far it has read. This command starts one:"
-            command={f.shell('gregor', 'consume', topic.name, '-g', 'readers', '--from-beginning')}
-          />
-        ) : (
-          <Table
-            label="Consumer groups"
-            className="rows fits"
-            rows={items}
-            id={(r) => r.group}
-            total={total}
-            more={more}
-            columns={[
-              {
-                title: 'Consumer group',
-                className: 'name',
-                cell: (r) => (
-                  <Link data-row to={path`/consumers/${r.group}`}>
-                    {r.group}
-                  </Link>
-                ),
-              },
-              { title: 'State', cell: (r) => <GroupState state={r.state} behind={r.behind} /> },
-              { title: 'Members', className: 'num roomy', cell: (r) => f.exact(r.members) },
-              {
-                title: 'Behind',
-                className: 'num',
-                cell: (r) => <span className={r.behind ? 'strong warn' : ''}>{f.known(r.lag_seconds, f.seconds)}</span>,
-              },
-              { title: 'Records to read', className: 'num', cell: (r) => f.lag(r, f.exact) },
-            ]}
-          />
-        )
-      }
     </Await>
   )
 }

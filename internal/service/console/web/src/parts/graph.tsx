@@ -43,6 +43,8 @@ interface Props {
   label: string
   boxes: GraphBox[]
   arrows: GraphArrow[]
+  /** Whether the page's search field leads here. */
+  searched?: boolean
 }
 
 type Ends = [from: number, to: number][]
@@ -88,11 +90,11 @@ function textWidth(text: string, font: string) {
 
 /** sizeOf must match the styles of .graph-box. A long name takes two lines. */
 function sizeOf(name: string, kind: string) {
-  const [padding, icon, oneLine, widest] = [20, 17, 104, 170]
+  const [padding, icon, oneLine, widest] = [20, 17, 88, 160]
   const full = textWidth(name, '550 12px')
-  const wraps = full > oneLine
   const halves = pieces(name).map((_, i, all) => [all.slice(0, i).join(''), all.slice(i).join('')])
   const wrapped = Math.min(...halves.map((lines) => Math.max(...lines.map((line) => textWidth(line, '550 12px')))))
+  const wraps = full > widest || (full > oneLine && wrapped < full)
   const text = Math.max(wraps ? wrapped : full, textWidth(kind, '400 11px') + icon)
   return { width: Math.min(widest, text) + padding, height: wraps ? 62 : 46 }
 }
@@ -110,7 +112,7 @@ function useLayout(boxes: GraphBox[], arrows: GraphArrow[]) {
   const placed = useMemo(() => {
     const [texts, ends] = JSON.parse(shape) as [[string, string][], Ends]
     const sizes = texts.map(([name, kind]) => sizeOf(name, kind))
-    return { ends, tight: loaded!(sizes, ends, { width: 40, height: 26 }) }
+    return { ends, tight: loaded!(sizes, ends, { width: 44, height: 26 }) }
   }, [shape])
   return { ...placed, drawn }
 }
@@ -164,10 +166,11 @@ const dragging = {
 
 const smallestLegible = 0.8
 
-function Drawing({ label, boxes, arrows }: Props) {
+function Drawing({ label, boxes, arrows, searched }: Props) {
   const { tight, ends, drawn } = useLayout(boxes, arrows)
   const [view, room] = useWidth()
-  const factor = Math.min(1.6, Math.max(1, (room - 1) / tight.width))
+  // The arrows of a tall drawing are steep, and need more room between the columns.
+  const factor = Math.min(1.8, Math.max(tight.height > 800 ? 1.4 : 1, (room - 1) / tight.width))
   const layout = useMemo(() => spread(tight, factor), [tight, factor])
   const lines = useMemo(() => curves(layout, ends), [layout, ends])
   const [chosenZoom, setZoom] = useState<number>()
@@ -183,7 +186,8 @@ function Drawing({ label, boxes, arrows }: Props) {
     0,
   )
   const marked = boxes.find((box) => box.marked)
-  const stop = boxes.find((box) => box.id === focused) ?? marked ?? boxes[leftmost]
+  const troubled = boxes.find((box) => box.flag?.tone === 'bad') ?? boxes.find((box) => box.flag)
+  const stop = boxes.find((box) => box.id === focused) ?? marked ?? troubled ?? boxes[leftmost]
   const element = (i: number) => view.current!.querySelectorAll<HTMLElement>('.graph-box')[i]
 
   // Show the box of the tab stop. A refresh must not undo the scrolling of the user.
@@ -246,6 +250,7 @@ function Drawing({ label, boxes, arrows }: Props) {
                 className: `graph-box ${box.look ?? ''} ${box.flag ? `is-${box.flag.tone}` : ''} ${box.marked ? 'marked' : ''}`,
                 style: { left: x - width / 2, top: y - height / 2, width, height },
                 tabIndex: box === stop ? 0 : -1,
+                'data-row': (searched && box === stop) || undefined,
                 title: words.join('\n'),
                 'aria-label': words.join('. '),
                 onKeyDown,
