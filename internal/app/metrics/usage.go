@@ -17,6 +17,8 @@ func (c *collector) usage(e *emitter) {
 	users, clientIDs := c.Node.API.Usage.Totals(int(limit))
 	e.totals("user", "user", wire.ByUser, users)
 	e.totals("client", "client_id", wire.ByClientID, clientIDs)
+	e.count("topic_clients_forgotten_total", "Writers and readers of topics that the node has dropped for lack of room.",
+		c.Node.API.Usage.Forgotten())
 }
 
 func (e *emitter) totals(prefix, label string, by wire.Dimension, totals usage.Totals) {

@@ -77,7 +77,7 @@ func (s Surveyor) named(ctx context.Context, name string) (admin.Topic, error) {
 	return topics[0], nil
 }
 
-// Deletion returns what deleting topics loses. It leaves out those that do not exist, or are empty.
+// Deletion returns what deleting topics loses. It leaves out those that do not exist, or are empty and unused.
 func (s Surveyor) Deletion(ctx context.Context, names []string, permanent bool) Report {
 	return s.deletion(ctx, names, bypassed(permanent))
 }
@@ -145,28 +145,41 @@ func (r Report) Trimmed(done []admin.Trim) (lost Report) {
 
 // examine describes the cuts that remove anything. bypass says why the change passes the trash by, if it does.
 func (s Surveyor) examine(ctx context.Context, cuts []*cut, cause wire.TrashCause, bypass string) Report {
-	cuts = slices.DeleteFunc(cuts, (*cut).isEmpty)
+	if cause != wire.TopicDeleted {
+		cuts = slices.DeleteFunc(cuts, (*cut).isEmpty)
+	}
 	if len(cuts) == 0 {
 		return nil
 	}
+	all := cuts
+	users := sync.OnceValue(func() users { return s.users(ctx, topicsOf(all)) })
+	go users()
+	if cuts = slices.DeleteFunc(slices.Clone(all), (*cut).isEmpty); len(cuts) == 0 {
+		return users().ofEmpty(all)
+	}
 	readers := sync.OnceValue(func() readers { return s.readers(ctx) })
 	go readers()
-	var names []string
-	for _, c := range cuts {
-		names = append(names, c.topic.Name)
-	}
-	trash := s.forecast(ctx, names)
-	return each(cuts, func(c *cut) Loss {
+	trash := s.forecast(ctx, topicsOf(cuts))
+	report := each(cuts, func(c *cut) Loss {
 		l := c.loss(c.records.Records())
 		if cause != wire.RetentionShortened { // retention waits for delayed records
 			s.addDelayed(ctx, &l, c, trash.err == nil)
 		}
 		s.addReaders(ctx, &l, c, readers(), cause == wire.TopicDeleted)
+		users().add(&l)
 		if l.Irreversible = bypass; bypass == "" {
 			trash.decide(&l, cause)
 		}
 		return l
 	})
+	return append(report, users().ofEmpty(all)...)
+}
+
+func topicsOf(cuts []*cut) (names []string) {
+	for _, c := range cuts {
+		names = append(names, c.topic.Name)
+	}
+	return names
 }
 
 // addDelayed counts the delayed records that are not due yet. A leader knows only how many the whole partition has.

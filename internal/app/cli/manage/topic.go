@@ -2,6 +2,7 @@ package manage
 
 import (
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -55,14 +56,19 @@ func summarize(t admin.Topic) topicSummary {
 
 func topicList(c *command.Connection) *cobra.Command {
 	internal := false
+	var unused command.PositiveDuration
 	cmd := c.Command(&cobra.Command{
 		Use:     "list [TEXT]",
 		Aliases: []string{"ls"},
 		Short:   "List topics, or those whose names contain TEXT",
-		Long:    `JSON fields of each item: topic, partitions, replication, internal, id.`,
+		Long: `--unused lists only the topics that nobody has written or read for that long. It counts only the time for which the
+cluster has watched, and leaves out the topics that Gregor or a stream application in use keeps its state in.
+
+JSON fields of each item: topic, partitions, replication, internal, id; --unused adds unused_ms, last_write, last_read.`,
 		Example: `  gregor topic list
   gregor topic list order -o json
-  gregor topic list --internal`,
+  gregor topic list --internal
+  gregor topic list --unused 30d`,
 		Args: command.AtMost(1),
 	}, func(s *command.Session, args []string) error {
 		topics, err := s.Admin.Topics(s.Ctx)
@@ -76,6 +82,9 @@ func topicList(c *command.Connection) *cobra.Command {
 				list = append(list, summarize(t))
 			}
 		}
+		if unused > 0 {
+			return listUnused(s, list, time.Duration(unused))
+		}
 		return s.PrintList(visible(s, "topics", len(list)), len(list), list, func() *command.Table {
 			t := command.NewTable("TOPIC", "PARTITIONS", "REPLICATION")
 			for _, s := range list {
@@ -85,5 +94,7 @@ func topicList(c *command.Connection) *cobra.Command {
 		})
 	})
 	cmd.Flags().BoolVar(&internal, "internal", false, "include Kafka's internal topics")
+	cmd.Flags().Var(&unused, "unused", "list only the topics that nobody has used for this long, such as 30d")
+	cmd.Flags().Lookup("unused").DefValue = "0" // the help leaves this default out
 	return cmd
 }

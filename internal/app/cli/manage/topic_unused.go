@@ -1,0 +1,106 @@
+package manage
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/gregorhq/gregor/internal/app/cli/command"
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/streamsapp"
+)
+
+// unusedTopic is a topic as "topic list --unused" shows it.
+type unusedTopic struct {
+	topicSummary
+	UnusedMs  int64      `json:"unused_ms"`
+	LastWrite *time.Time `json:"last_write"` // nil if none is known
+	LastRead  *time.Time `json:"last_read"`
+}
+
+// listUnused prints the topics that the cluster has watched for a period without seeing a use.
+func listUnused(s *command.Session, topics []topicSummary, period time.Duration) error {
+	uses, err := s.Admin.Nodes.TopicTimes(s.Ctx)
+	if err != nil {
+		return err
+	}
+	if len(uses.Missing) > 0 {
+		m := uses.Missing[0]
+		return fmt.Errorf("cannot tell which topics are unused without node %d: %s", m.Node, m.Reason)
+	}
+	list := []unusedTopic{}
+	var undecided []time.Duration
+	for _, t := range topics {
+		use := uses.Topics[t.Topic]
+		switch {
+		case t.Internal || kafka.IsServiceTopic(t.Topic):
+		case use.Unused >= period:
+			list = append(list, unusedTopic{t, use.Unused.Milliseconds(), knownTime(use.LastWrite), knownTime(use.LastRead)})
+		case time.Since(use.LastWrite) > period && time.Since(use.LastRead) > period:
+			undecided = append(undecided, use.Unused)
+		}
+	}
+	list = withoutLiveState(s, list, uses, period)
+	if n := len(undecided); n > 0 {
+		s.Notice("not checked: %s without a known use %s been watched for only %s%s", diagnose.Count(n, "topic"),
+			diagnose.Verb(n, "has", "have"), diagnose.Duration(slices.Max(undecided)), diagnose.Verb(n, "", " or less"))
+		if len(list) == 0 && s.Flags.Output != "json" {
+			return nil
+		}
+	}
+	return s.PrintList(visible(s, "unused topics", len(list)), len(list), list, func() *command.Table {
+		table := command.NewTable("TOPIC", "PARTITIONS", "REPLICATION", "UNUSED FOR", "LAST WRITE", "LAST READ")
+		for _, t := range list {
+			unused := diagnose.Duration(time.Duration(t.UnusedMs) * time.Millisecond)
+			table.Add(t.Topic, t.Partitions, t.Replication, unused, lastUseText(t.LastWrite), lastUseText(t.LastRead))
+		}
+		return table
+	})
+}
+
+// withoutLiveState removes the internal topics of the stream applications that may be in use. An application reads a
+// changelog only to restore a store, and may not change the store for months.
+func withoutLiveState(s *command.Session, list []unusedTopic, uses admin.Uses, period time.Duration) []unusedTopic {
+	looksInternal := func(t unusedTopic) bool { return streamsapp.LooksInternal(t.Topic) }
+	if !slices.ContainsFunc(list, looksInternal) {
+		return list
+	}
+	groups, err := s.Admin.Groups.Lags(s.Ctx)
+	why := ""
+	if err != nil {
+		why = admin.Reason(err)
+	} else if !s.Admin.Administers(s.Ctx) {
+		why = "you may not be allowed to see all groups"
+	}
+	if why != "" {
+		s.Notice("not checked: the topics that may belong to a stream application (%s)", command.Cell(why))
+		return slices.DeleteFunc(list, looksInternal)
+	}
+	mayBeUsed := func(o admin.GroupOffset) bool {
+		use, exists := uses.Topics[o.Topic]
+		return exists && use.Unused < period
+	}
+	live := map[string]bool{} // an application's id is its group
+	for _, g := range groups {
+		live[g.Group] = len(g.Members) > 0 || slices.ContainsFunc(g.Offsets, mayBeUsed)
+	}
+	return slices.DeleteFunc(list, func(t unusedTopic) bool {
+		return slices.ContainsFunc(streamsapp.PossibleOwners(t.Topic), func(id string) bool { return live[id] })
+	})
+}
+
+func knownTime(t time.Time) *time.Time {
+	if t.IsZero() {
+		return nil
+	}
+	return new(t.UTC().Truncate(time.Second))
+}
+
+func lastUseText(t *time.Time) string {
+	if t == nil {
+		return "not seen"
+	}
+	return diagnose.Duration(time.Since(*t)) + " ago"
+}
