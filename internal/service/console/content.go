@@ -14,6 +14,7 @@ import (
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/service/schema"
+	"github.com/gregorhq/gregor/internal/service/streamsapp"
 )
 
 const (
@@ -47,11 +48,13 @@ type presenter struct {
 	decoder browse.Decoder
 	limit   int // the size in bytes at which content is truncated; see listBytes
 	columns []string
-	topic   string // if set, binary values also get a Reading, which is a guess at their meaning
+	topic   string              // if set, binary values also get a Reading, which is a guess at their meaning
+	split   streamsapp.Splitter // nil unless the keys have windows
 }
 
 func (c *call) presenter(limit int) (*presenter, error) {
 	p := &presenter{ctx: c.ctx, limit: limit, topic: c.r.PathValue("topic")}
+	p.split = c.windowSplitter(p.topic)
 	if c.registry() != nil {
 		p.decoder = browse.Decoder{Format: browse.Schema, Schemas: c.schemas()}
 	}
@@ -81,6 +84,7 @@ func (p *presenter) record(r *browse.Record) (shown Record, err error) {
 	if p.topic != "" && shown.Value != nil && shown.Value.Format == "base64" {
 		shown.Reading = interpret(p.topic, r.Key, r.Value, p.limit)
 	}
+	shown.Window = p.window(r.Topic, r.Key)
 	left := p.limit
 	for _, h := range r.Headers() {
 		if size := headerBytes + len(h.Key) + len(h.Value); size <= left {

@@ -51,7 +51,9 @@ func (c *call) groups() (List[Group], error) {
 			"lag_seconds": func(g *Group) float64 { return orUnknown(g.LagSeconds) },
 			"members":     func(g *Group) float64 { return float64(g.Members) },
 		}})
+	apps := c.applications(listPatience).Applications
 	for i := range list.Items {
+		list.Items[i].Application = apps[list.Items[i].Name] != nil
 		list.Items[i].Trend = c.trend(v, "group", list.Items[i].Name, "lag_seconds")
 	}
 	return list, err
@@ -94,6 +96,7 @@ func (c *call) group() (GroupDetail, error) {
 		}),
 		May: c.operations(auth.Group, g.Name, auth.Read, auth.Delete, auth.DescribeConfigs, auth.AlterConfigs)}
 	slices.Reverse(d.Events)
+	d.Application = c.applications(listPatience).Applications[g.Name] != nil
 	d.Trend = c.trend(v, "group", g.Name, "lag_seconds")
 	return d, nil
 }

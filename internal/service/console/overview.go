@@ -63,6 +63,7 @@ func (c *call) cluster() (Cluster, error) {
 		s.ConnectorsFailed += count(p.Kind == "connector_failed")
 	}
 	s.addTopics(v)
+	s.ApplicationTopics = c.countOwned(v)
 	s.addNodes(v)
 	c.notChecked.Merge(v.NotChecked)
 	isComplete := len(v.NotChecked) == 0
@@ -289,8 +290,13 @@ func (c *call) find() (List[Found], error) {
 	}
 	var matches []match
 	q := strings.ToLower(strings.TrimSpace(c.parameter("q")))
+	apps := c.applications(listPatience)
 	eachName(v, func(kind, path, name string, internal bool, detail func() string) {
+		if kind == "group" && apps.Applications[name] != nil {
+			path = "/applications/"
+		}
 		if rank := closeness(name, q); rank >= 0 {
+			internal = internal || kind == "topic" && c.ownerOf(apps, name) != ""
 			matches = append(matches, match{kind, path, name, 2*rank + count(internal), detail})
 		}
 	})

@@ -65,6 +65,7 @@ func clusterRoutes() []route {
 		plain("POST /v1/links/{link}/failover", "Open a link's topics without its source", (*call).failOverLink),
 		plain("GET /v1/transactions"+listParameters, "List open transactions; sort by started or id", (*call).transactions),
 		plain("DELETE /v1/transactions/{id}", "Abort a transaction", (*call).abort),
+		plain("GET /v1/applications/{app}", "Describe a stream application", (*call).application),
 		plain("GET /v1/groups"+listParameters+"&state", "List groups; sort by lag_seconds, lag, members or name",
 			(*call).groups),
 		plain("GET /v1/groups/{group}", "Describe a group, and say why it lags", (*call).group),
@@ -79,7 +80,7 @@ func clusterRoutes() []route {
 func topicRoutes() []route {
 	const topic, record = "/v1/topics/{topic}", "/v1/topics/{topic}/records/{partition}/{offset}"
 	return []route{
-		plain("GET /v1/topics"+listParameters+"&internal",
+		plain("GET /v1/topics"+listParameters+"&internal&fold",
 			"List topics; sort by name, records_in, bytes_in, size, records, partitions, retention_ms or lag_seconds",
 			(*call).topics),
 		withBody("POST /v1/topics", "Create a topic", (*call).createTopic),

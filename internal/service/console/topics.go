@@ -17,6 +17,7 @@ import (
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/loss"
 	"github.com/gregorhq/gregor/internal/service/monitor"
+	"github.com/gregorhq/gregor/internal/service/streamsapp"
 )
 
 // summarize returns the facts about a topic that do not depend on groups or schemas.
@@ -51,11 +52,16 @@ func (c *call) readersByTopic(v *monitor.View) map[string][]Reader {
 	readers, behind := make(map[string][]Reader, len(v.Topics)), c.behind(v)
 	for _, g := range v.Groups {
 		for topic, p := range g.Topics() {
-			readers[topic] = append(readers[topic], Reader{g.Name, g.State, len(g.Members), p.Lag,
-				LagAccuracy{p.LagUpTo, p.LagUnknown}, seconds(p.Waiting), behind[g.Name] && p.Waiting >= v.LagLimit})
+			readers[topic] = append(readers[topic], readerOf(v, &g, p, behind[g.Name]))
 		}
 	}
 	return readers
+}
+
+// readerOf describes a group's progress in one topic. behind says whether the group's lag is a problem.
+func readerOf(v *monitor.View, g *diagnose.Group, p diagnose.Progress, behind bool) Reader {
+	return Reader{g.Name, g.State, len(g.Members), p.Lag, LagAccuracy{p.LagUpTo, p.LagUnknown}, seconds(p.Waiting),
+		behind && p.Waiting >= v.LagLimit}
 }
 
 // behind returns the groups whose lag is a problem.
@@ -94,6 +100,10 @@ func (c *call) topics() (List[Topic], error) {
 	if err != nil {
 		return List[Topic]{}, err
 	}
+	fold, err := c.flag("fold")
+	if err != nil {
+		return List[Topic]{}, err
+	}
 	v, err := c.view()
 	if err != nil {
 		return List[Topic]{}, err
@@ -101,7 +111,13 @@ func (c *call) topics() (List[Topic], error) {
 	c.dependsOn(v, diagnose.PartSizes, diagnose.PartConfigs, diagnose.PartGroups)
 	readers, links := c.readersByTopic(v), copyingLinks(v)
 	all := convert(v.Topics, func(t *diagnose.Topic) Topic { return topicOf(v, t, readers[t.Name]) })
-	list, err := page(c, slices.DeleteFunc(all, func(t Topic) bool { return t.Internal && !internal }), ordering[Topic]{
+	apps := c.applications(listPatience)
+	all = keep(all, func(t *Topic) bool {
+		t.Application = c.ownerOf(apps, t.Name)
+		isFolded := fold && t.Application != ""
+		return !isFolded && (internal || !t.Internal)
+	})
+	list, err := page(c, all, ordering[Topic]{
 		func(t *Topic) string { return t.Name }, "name", map[string]func(*Topic) float64{
 			"name":        nil,
 			"records_in":  func(t *Topic) float64 { return orUnknown(t.RecordsIn) },
@@ -143,6 +159,9 @@ func (c *call) topic() (TopicDetail, error) {
 		KeySchema: subject(v, t.Name+"-key"), Tiered: v.Tiered(t.Name),
 		May: c.operations(auth.Topic, t.Name, auth.Read, auth.Write, auth.Alter, auth.Delete, auth.DescribeConfigs, auth.AlterConfigs)}
 	d.Link = copyingLinks(v)[t.Name]
+	if streamsapp.LooksInternal(t.Name) {
+		d.Application = c.ownerOf(c.applications(listPatience), t.Name)
+	}
 	d.Trend = c.trend(v, "topic", t.Name, "records_in")
 	return d, nil
 }

@@ -88,12 +88,13 @@ type Cluster struct {
 	Critical int       `json:"critical"` // the number of critical problems
 	Warnings int       `json:"warnings"`
 
-	Nodes           int `json:"nodes"`
-	NodesUp         int `json:"nodes_up"`
-	Topics          int `json:"topics"`           // without internal topics
-	Partitions      int `json:"partitions"`       // of those topics
-	UnderReplicated int `json:"under_replicated"` // partitions of all topics, including internal ones
-	Offline         int `json:"offline"`          // likewise
+	Nodes             int `json:"nodes"`
+	NodesUp           int `json:"nodes_up"`
+	Topics            int `json:"topics"`             // without internal topics
+	ApplicationTopics int `json:"application_topics"` // those of the topics that are internal to a stream application
+	Partitions        int `json:"partitions"`         // of those topics
+	UnderReplicated   int `json:"under_replicated"`   // partitions of all topics, including internal ones
+	Offline           int `json:"offline"`            // likewise
 	// InternalUnderReplicated is how many of the under-replicated partitions belong to internal topics.
 	InternalUnderReplicated int  `json:"internal_under_replicated"`
 	Groups                  int  `json:"groups"`

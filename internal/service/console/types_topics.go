@@ -31,6 +31,8 @@ type Topic struct {
 	RemoteStorage bool `json:"remote_storage"` // the topic is tiered
 	// Link is the link that is copying the topic. It is empty if there is none, or without Describe on the cluster.
 	Link string `json:"link"`
+	// Application is the stream application that the topic is internal to, if the user may describe its group.
+	Application string `json:"application,omitempty"`
 }
 
 // RecordsAccuracy says how accurate the field "records" is.
@@ -147,6 +149,8 @@ type Group struct {
 	Read       *float64  `json:"read"`
 	Behind     bool      `json:"behind"` // the lag is reported as a problem
 	Trend      []float64 `json:"trend"`  // lag_seconds during the last hour; at most 30 values, oldest first
+	// Application is set if the group is that of a stream application; see /v1/applications/{app}.
+	Application bool `json:"application,omitempty"`
 }
 
 // GroupDetail describes a consumer group.
@@ -239,6 +243,8 @@ type Record struct {
 	// Truncated means that a part of the key, value or headers is missing.
 	Truncated bool     `json:"truncated,omitempty"`
 	Reading   *Reading `json:"reading,omitempty"` // an interpretation of the value, if its format is base64
+	// Window is set if the key ends with a window. Key still has all of its bytes.
+	Window *WindowedKey `json:"window,omitempty"`
 }
 
 // Content is a key or a value. It is always text, so that no JSON parser rounds its numbers.

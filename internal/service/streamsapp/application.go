@@ -27,6 +27,7 @@ type Application struct {
 
 	manifest manifest.Manifest
 	topics   Topics
+	windowed map[string]bool // the changelogs of stores with windows or sessions
 	reads    map[string]bool // the topics in which the group has offsets, or that its members read
 }
 
@@ -99,7 +100,13 @@ func (a *Application) summarize(s *diagnose.Snapshot) {
 	if a.Language == "" && hasState { // with state, a Go application has a manifest
 		a.Language = Java
 	}
-	a.Stores = a.stores()
+	a.Stores, a.windowed = a.stores(), map[string]bool{}
+	for _, store := range a.Stores {
+		switch cmp.Or(store.Kind, KindByConfig(s.Topic(store.Changelog))) {
+		case "window store", "session store", "join store", windowedByConfig:
+			a.windowed[store.Changelog] = true
+		}
+	}
 }
 
 func (a *Application) stores() (stores []manifest.Store) {

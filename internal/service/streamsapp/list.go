@@ -58,6 +58,9 @@ type Cache struct {
 	found     *Found
 	groups    map[string]*groupFacts
 	manifests map[string]*published // by application
+
+	backgroundMu sync.Mutex
+	background   *backgroundRun // the latest
 }
 
 // published is the content of a manifest's topic.
@@ -171,4 +174,52 @@ func assemble(s *diagnose.Snapshot, groups map[string]*groupFacts, manifests map
 		}
 	}
 	return found
+}
+
+// FindWithin is like Find, but examines the snapshot in the background. If that takes longer than patience, counted from its
+// start, it returns the applications of an earlier snapshot.
+func (c *Cache) FindWithin(ctx context.Context, client *kgo.Client, s *diagnose.Snapshot, patience time.Duration) *Found {
+	c.backgroundMu.Lock()
+	run := c.background
+	if run == nil || run.isDone() && run.snapshot.Before(s.Time) {
+		run = &backgroundRun{snapshot: s.Time, started: time.Now(), done: make(chan struct{}), earlier: run.result()}
+		c.background = run
+		go func() {
+			run.found = c.Find(ctx, client, s)
+			close(run.done)
+		}()
+	}
+	c.backgroundMu.Unlock()
+	select {
+	case <-run.done:
+	case <-time.After(patience - time.Since(run.started)):
+	}
+	return run.result()
+}
+
+// backgroundRun is the examination of one snapshot.
+type backgroundRun struct {
+	snapshot, started time.Time
+	done              chan struct{}
+	found, earlier    *Found
+}
+
+func (r *backgroundRun) isDone() bool {
+	select {
+	case <-r.done:
+		return true
+	default:
+		return false
+	}
+}
+
+// result returns the newest applications that are known. r may be nil.
+func (r *backgroundRun) result() *Found {
+	switch {
+	case r == nil:
+		return &Found{Err: errors.New("the applications are still being examined")}
+	case r.isDone():
+		return r.found
+	}
+	return r.earlier
 }

@@ -7,6 +7,7 @@ import { subjectsPath } from './api/registry'
 import type { Session, TopicDetail } from './api/types'
 import { type Address, match, onPreload, path } from './lib/router'
 import { Access, UserPage } from './pages/access'
+import { ApplicationPage } from './pages/application'
 import { Audit } from './pages/audit'
 import { ConnectorPage } from './pages/connector'
 import { NewConnector } from './pages/connector-form'
@@ -86,6 +87,11 @@ const routes: Route[] = [
   { path: '/consumers', page: () => <Groups />, load: (search) => listed('/v1/groups', groupsQuery(search)) },
   { path: '/consumers/:group', page: (g) => <GroupPage name={g} />, load: (_, g) => fetched(path`/v1/groups/${g}`) },
   { path: '/consumers/:group/config', page: (g) => <GroupPage name={g} config /> },
+  {
+    path: '/applications/:app',
+    page: (a) => <ApplicationPage name={a} />,
+    load: (_, a) => fetched(path`/v1/applications/${a}`),
+  },
   { path: '/schemas', page: () => <Schemas />, load: () => fetched(subjectsPath) },
   { path: '/schemas/:subject', page: (s) => <SchemaPage subject={s} />, load: loadSchema },
   { path: '/schemas/:subject/changes', page: (s) => <SchemaPage subject={s} changes />, load: loadSchema },

@@ -64,6 +64,7 @@ export const sections: Section[] = [
     icon: Users,
     key: 'c',
     kind: 'group',
+    also: ['/applications'],
     startsGroup: true,
     count: (c) => (c.groups_behind ? [`${exact(c.groups_behind)} behind`, 'warn'] : plain(c.groups)),
   },
@@ -107,7 +108,7 @@ export const sections: Section[] = [
 ]
 
 export const sectionOf = (path: string) =>
-  sections.find((s) => s.also?.includes(path) || s.to === `/${path.split('/')[1]}`)
+  sections.find((s) => s.also?.includes(path) || [s.to, ...(s.also ?? [])].includes(`/${path.split('/')[1]}`))
 
 /** pageOf returns the page that shows a topic, a group or another resource. */
 export function pageOf({ kind, name }: { kind: string; name: string }) {

@@ -1,5 +1,37 @@
 // Generated from the Go types by "make console". Do not edit.
 
+export interface Application {
+  name: string
+  language: string
+  group: Group | null
+  problems: Problem[]
+  published: boolean
+  inputs: ApplicationTopic[]
+  outputs: ApplicationTopic[]
+  chooses_outputs: boolean
+  dead_letters: ApplicationTopic[]
+  internal_topics: ApplicationTopic[]
+  stores: ApplicationStore[]
+  instances: Instance[]
+  topology: Operator[]
+  incomplete: string[]
+  not_checked?: Unchecked[]
+}
+
+export interface ApplicationStore {
+  name: string
+  kind: string
+  windows: string
+  global: boolean
+  changelog: ApplicationTopic | null
+}
+
+export interface ApplicationTopic {
+  name: string
+  topic: Topic | null
+  reading: Reader | null
+}
+
 export interface Arrow {
   from: string
   to: string
@@ -100,6 +132,7 @@ export interface Cluster {
   nodes: number
   nodes_up: number
   topics: number
+  application_topics: number
   partitions: number
   under_replicated: number
   offline: number
@@ -276,6 +309,7 @@ export interface Group {
   read: number | null
   behind: boolean
   trend: number[]
+  application?: boolean
 }
 
 export interface GroupDetail {
@@ -292,6 +326,7 @@ export interface GroupDetail {
   read: number | null
   behind: boolean
   trend: number[]
+  application?: boolean
   coordinator: number
   assignor: string
   caught_up_seconds: number | null
@@ -329,6 +364,17 @@ export interface Histogram {
   from: string | null
   to: string | null
   counts: number[]
+}
+
+export interface Instance {
+  id: string
+  client: string
+  host: string
+  members: number
+  tasks: string[]
+  standbys: string[]
+  tasks_unknown: boolean
+  other_version: boolean
 }
 
 export interface LinkDetail {
@@ -509,6 +555,16 @@ export interface OffsetMove {
   when_empty?: boolean
 }
 
+export interface Operator {
+  name: string
+  kind: string
+  subtopology: number
+  topics: string[]
+  pattern: string
+  stores: string[]
+  next: string[]
+}
+
 export interface Partition {
   partition: number
   leader: number
@@ -617,6 +673,7 @@ export interface Record {
   columns?: { [key: string]: string }
   truncated?: boolean
   reading?: Reading
+  window?: WindowedKey
 }
 
 export interface RecordsLine {
@@ -785,6 +842,7 @@ export interface Topic {
   key_index: boolean
   remote_storage: boolean
   link: string
+  application?: string
 }
 
 export interface TopicChange {
@@ -814,6 +872,7 @@ export interface TopicDetail {
   key_index: boolean
   remote_storage: boolean
   link: string
+  application?: string
   id: string
   nodes: number
   key_schema: string
@@ -916,4 +975,10 @@ export interface UserDetail {
   rules: Rule[]
   denials: Denial[]
   not_checked?: Unchecked[]
+}
+
+export interface WindowedKey {
+  key: Content
+  start: string
+  end: string | null
 }

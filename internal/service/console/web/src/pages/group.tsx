@@ -13,6 +13,7 @@ import { Figure, Head, Meter, Section, Tabs } from '../parts/page'
 import { Events, Why } from '../parts/problem'
 import { Await } from '../parts/state'
 import { RowButton, Table } from '../parts/table'
+import { ApplicationTabs } from './application'
 import { MoveOffsets } from './group-offsets'
 import { Settings } from './topic-config'
 
@@ -61,6 +62,7 @@ function Loaded({ group, config }: { group: GroupDetail; config?: boolean }) {
           ]}
         />
       </Head>
+      {group.application && <ApplicationTabs name={group.name} />}
       {hasSettings(group) && (
         <Tabs
           tabs={[

@@ -31,10 +31,11 @@ export const groupColumns = {
     className: 'name',
     cell: (g) => (
       <>
-        <Link data-row to={path`/consumers/${g.name}`}>
+        <Link data-row to={g.application ? path`/applications/${g.name}` : path`/consumers/${g.name}`}>
           {g.name}
         </Link>{' '}
-        {(g.type === 'share' || g.type === 'streams') && <span className="tag">{g.type}</span>}
+        {g.application && <span className="tag">application</span>}
+        {!g.application && (g.type === 'share' || g.type === 'streams') && <span className="tag">{g.type}</span>}
       </>
     ),
   },

@@ -42,6 +42,13 @@ export function binarySummary(content: Content) {
   return bytes.length === 16 ? hex(bytes, '').replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-') : hex(bytes)
 }
 
+/** windowSummary returns the times of a window, without a date that is today's or that both have. */
+export function windowSummary({ start, end }: NonNullable<Message['window']>) {
+  const time = f.millis(start) % 1000 || (end && f.millis(end) % 1000) ? f.clockMillis : f.clockSeconds
+  if (!end) return `from ${f.when(start, time)}`
+  return `${f.when(start, time)} – ${f.date(start) === f.date(end) ? time(end) : f.when(end, time)}`
+}
+
 function hexDump(base64: string, perRow: number) {
   const bytes = bytesOf(base64, 4096)
   return Array.from({ length: Math.ceil(bytes.length / perRow) }, (_, i) => {
@@ -192,7 +199,7 @@ function Facts({ message: m, word }: { message: Message; word?: string }) {
   const [version] =
     useLive<{ subject: string; version: number }[]>(!!id && `/registry/schemas/ids/${id}/versions`, { every: false })
       .data ?? []
-  const key = m.key && (m.key.format === 'base64' ? binarySummary(m.key) : marked(m.key.text.slice(0, 2000), word))
+  const keyText = (k: Content) => (k.format === 'base64' ? binarySummary(k) : marked(k.text.slice(0, 2000), word))
   return (
     <dl>
       <dt>Time</dt>
@@ -200,7 +207,18 @@ function Facts({ message: m, word }: { message: Message; word?: string }) {
         {f.fullTime(m.time)} <span className="faint">{f.ago(m.time)}</span>
       </dd>
       <dt>Key</dt>
-      <dd className={m.key ? 'mono' : 'faint'}>{m.key ? key : 'none'}</dd>
+      <dd className={m.key ? 'mono' : 'faint'}>{m.key ? keyText(m.window?.key ?? m.key) : 'none'}</dd>
+      {m.window && m.key && (
+        <>
+          <dt>Window</dt>
+          <dd>
+            from {f.fullTime(m.window.start)}
+            {m.window.end && <div>to {f.fullTime(m.window.end)}</div>}
+          </dd>
+          <dt>Whole key</dt>
+          <dd className="mono">{m.key.format === 'base64' ? hex(bytesOf(m.key.text, 2000)) : keyText(m.key)}</dd>
+        </>
+      )}
       {!!id && (
         <>
           <dt>Schema</dt>

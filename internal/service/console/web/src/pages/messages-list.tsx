@@ -8,7 +8,7 @@ import { useKeys } from '../lib/keys'
 import { setParams } from '../lib/router'
 import { JsonLine, marked } from '../parts/code'
 import { More } from '../parts/table'
-import { binarySummary, isJson } from './message'
+import { binarySummary, isJson, windowSummary } from './message'
 
 interface Props {
   records: Message[]
@@ -104,6 +104,7 @@ function Headings({
 }) {
   const widthOf = (least: number, text: (m: Message) => string | undefined) =>
     Math.min(220, 16 + 7.1 * Math.max(least, ...sample.map((m) => text(m)?.length ?? 0)))
+  const windowWidth = 7.1 * Math.max(0, ...sample.map((m) => (m.window ? windowSummary(m.window).length : 0)))
   const title = (column: string) => column.replace(/^value\./, '')
   return (
     <thead>
@@ -115,7 +116,10 @@ function Headings({
         <th className="num place" style={{ width: widthOf(6, (m) => f.exact(m.offset)) }}>
           Offset
         </th>
-        <th className="key-name" style={{ width: widthOf(5, (m) => m.key?.text) + 10 }}>
+        <th
+          className="key-name"
+          style={{ width: widthOf(5, (m) => (m.window?.key ?? m.key)?.text) + 10 + windowWidth }}
+        >
           Key
         </th>
         {columns.map((c) => (
@@ -164,7 +168,10 @@ const Row = memo(function Row({ message: m, word, ...p }: RowProps) {
       </td>
       <td className="num place muted">{m.partition}</td>
       <td className="num place">{f.exact(m.offset)}</td>
-      <td className="key">{m.key && <Brief content={m.key} word={word} length={p.length} />}</td>
+      <td className="key">
+        {m.key && <Brief content={m.window?.key ?? m.key} word={word} length={p.length} />}
+        {m.window && <span className="faint"> {windowSummary(m.window)}</span>}
+      </td>
       {p.columns
         .split(',')
         .filter(Boolean)
@@ -186,9 +193,11 @@ const Row = memo(function Row({ message: m, word, ...p }: RowProps) {
           <Brief content={m.reading?.content ?? m.value} word={word} length={p.length} />
         ) : (
           <span className="faint">
-            {m.key
-              ? `deletes ${m.key.format === 'base64' ? binarySummary(m.key) : m.key.text.slice(0, 100)}`
-              : 'no value'}
+            {m.window
+              ? 'deletes the window'
+              : m.key
+                ? `deletes ${m.key.format === 'base64' ? binarySummary(m.key) : m.key.text.slice(0, 100)}`
+                : 'no value'}
           </span>
         )}
       </td>

@@ -70,6 +70,12 @@ function Loaded({ topic, tab }: { topic: TopicDetail; tab: string }) {
   const text = (
     <>
       {describe(topic)}{' '}
+      {topic.application && (
+        <>
+          It is internal to the application{' '}
+          <Link to={path`/applications/${topic.application}`}>{f.visible(topic.application)}</Link>.{' '}
+        </>
+      )}
       {topic.schema && (
         <>
           Schema: <Link to={path`/schemas/${topic.schema}`}>{topic.schema}</Link>.

@@ -18,6 +18,8 @@ export const topicsQuery = (search: URLSearchParams) => ({
   q: search.get('q') ?? '',
   sort: search.get('sort') ?? 'name',
   internal: search.get('internal') ?? '',
+  // The internal topics of applications are left out too, but a search finds them.
+  fold: search.get('internal') || search.get('q') ? '' : 'true',
 })
 
 /** Marks shows what makes a topic behave differently from others. */
@@ -31,6 +33,13 @@ function Marks({ topic: t }: { topic: Topic }) {
   )
   return (
     <>
+      {t.application && (
+        <>
+          <Link className="tag" to={path`/applications/${t.application}`} title="The application that it belongs to">
+            of {f.visible(t.application)}
+          </Link>{' '}
+        </>
+      )}
       {t.link && mark('linked', `The link ${t.link} copies it from another cluster`)}
       {t.remote_storage && mark('tiered', 'Its older records are in the bucket')}
       {t.key_index && mark('indexed', 'Its records can be read by key')}
@@ -149,6 +158,7 @@ export function Topics({ creating }: { creating?: boolean }) {
   const rows = useFavouritesFirst(topics.data, params.q, !search.has('sort'))
   const c = useLive<Cluster>('/v1/cluster').data
   const { selected, drop, column } = useSelection(rows)
+  const folded = (params.fold && c?.application_topics) || 0
   const writable = !useSession().read_only
   const create = writable && (
     <Link className="button primary" to="/create/topic">
@@ -168,6 +178,7 @@ export function Topics({ creating }: { creating?: boolean }) {
         <Checkbox checked={!!params.internal} set={(on) => setParams({ internal: on ? 'true' : '' })}>
           Internal topics
         </Checkbox>
+        {folded > 0 && <span className="muted">{f.plural(folded, 'topic')} of applications not shown</span>}
         {selected.length > 0 && <Selection topics={selected} finished={drop} />}
       </div>
       <Await query={topics}>

@@ -66,7 +66,7 @@ function actionsOn(found: Found | undefined, s: Session): Result[] {
     label,
     icon,
     bold: found.name,
-    to: `${found.link}?${params}`,
+    to: `${found.kind === 'group' ? path`/consumers/${found.name}` : found.link}?${params}`,
     keys,
   })
   const messages = found.kind === 'topic' && s.has('messages')
