@@ -191,8 +191,8 @@ bench-connect: build ## benchmark connectors and the schema registry; BENCH_FLAG
 bench-console: build ## measure the console's search and pages; BENCH_FLAGS="-loads search -scale 0.2" selects and scales loads
 	$(GO) test -count=1 -vet=off -timeout 30m -tags integration -v ./test/bench/console $(BENCH_FLAGS)
 
-bench-browser: $(WEB)/node_modules ## measure how fast Chromium shows the console's pages; takes three minutes
-	$(MAKE) bench-console BENCH_FLAGS="-loads browser $(BENCH_FLAGS)"
+bench-browser: $(WEB)/node_modules ## measure how fast Chromium shows the console's pages; takes five minutes
+	$(MAKE) bench-console BENCH_FLAGS="-loads browser,flow $(BENCH_FLAGS)"
 
 bench-quotas: build ## check that client quotas hold within 5%; takes two minutes
 	$(GO) test -count=1 -vet=off -tags integration -v ./test/bench/quotas $(BENCH_FLAGS)

@@ -73,8 +73,7 @@ func (b *bench) browser() {
 		if i > 0 {
 			b.start()
 		}
-		topics := max(int(float64(c.topics)**scale), 20)
-		b.populate(topics)
+		b.populate(max(int(float64(c.topics)**scale), 20))
 		b.fillFirstTopic()
 		time.Sleep(time.Duration(float64(c.settle) * *scale))
 		views, bytes := b.walk()
@@ -85,14 +84,13 @@ func (b *bench) browser() {
 		b.AtMost("the first page, with "+c.size, 1000, first.median(), " ms",
 			fmt.Sprintf("with an empty cache; %.0f ms for the node's first visitor", first.Millis[0]))
 		b.AtMost("the slowest later view, with "+c.size, c.target, slowest.median(), " ms", slowest.Name)
-		if i > 0 {
-			b.flowMap(topics)
-		}
 	}
 }
 
 // flowMap measures the map of the data flow, while the groups come to read more and more topics.
-func (b *bench) flowMap(topics int) {
+func (b *bench) flowMap() {
+	topics := max(int(1000**scale), 20)
+	b.populate(topics)
 	admin, random := kadm.NewClient(b.client), rand.New(rand.NewPCG(1, 2))
 	for _, shape := range []struct {
 		name string
@@ -110,8 +108,8 @@ func (b *bench) flowMap(topics int) {
 				}
 				b.check(admin.CommitAllOffsets(b.Context(), fmt.Sprintf("group-%03d", group), offsets))
 			}
-			time.Sleep(time.Duration(float64(20*time.Second) * *scale)) // until the node's snapshot has these commits
 		}
+		time.Sleep(time.Duration(float64(20*time.Second) * *scale)) // until the node's snapshot has these commits
 		views, _ := b.walk("flow")
 		for _, v := range views[1:] {
 			b.AtMost(v.Name+", with "+shape.name, 1000, v.median(), " ms", fmt.Sprintf("%d topics and groups", topics))

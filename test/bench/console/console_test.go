@@ -41,7 +41,7 @@ var (
 )
 
 var loads = map[string]func(*bench){"search": (*bench).search, "needle": (*bench).needle, "large": (*bench).large,
-	"browser": (*bench).browser}
+	"browser": (*bench).browser, "flow": (*bench).flowMap}
 
 // bench holds the node for one load.
 type bench struct {
@@ -59,7 +59,7 @@ func TestTargets(t *testing.T) {
 	}
 	for name := range strings.SplitSeq(*only, ",") {
 		if loads[name] == nil {
-			t.Fatalf("unknown load %q: use search, needle, large or browser", name)
+			t.Fatalf("unknown load %q: use search, needle, large, browser or flow", name)
 		}
 		t.Run(name, func(t *testing.T) {
 			b := &bench{T: t, Report: report}
