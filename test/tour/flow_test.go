@@ -125,12 +125,13 @@ func (p *pipeline) startDatabases() {
 	p.repeat(10, func(int) {
 		fmt.Fprintln(psql, "INSERT INTO orders (paid) SELECT n % 2 = 0 FROM generate_series(1, 20) n;")
 	})
+	const withSchemas = "value.converter=JsonConverter value.converter.schemas.enable=true"
 	create := "gregor connector create --connect http://" + strings.TrimPrefix(p.cluster.Nodes[0].HTTP, "http://") + "/connect "
 	p.cluster.Run(create+"name=shop connector.class=PostgresConnector topic.prefix=shop database.hostname=127.0.0.1 database.port=%d "+
-		"database.user=postgres database.dbname=shop transforms=row transforms.row.type=ExtractNewRecordState", db.Port)
+		"database.user=postgres database.dbname=shop transforms=row transforms.row.type=ExtractNewRecordState "+withSchemas, db.Port)
 	p.cluster.Eventually("the source has created its topic", p.cluster.Succeeds("gregor topic describe shop.public.orders"))
 	p.cluster.Run(create+"name=archive connector.class=JdbcSinkConnector topics=shop.public.orders table.name.format=orders auto.create=true "+
-		"connection.url=jdbc:postgresql://127.0.0.1:%d/warehouse connection.user=postgres", db.Port)
+		"connection.url=jdbc:postgresql://127.0.0.1:%d/warehouse connection.user=postgres "+withSchemas, db.Port)
 }
 
 func (p *pipeline) startGoApplication() {
