@@ -172,8 +172,10 @@ func (p *pipeline) startQueue() {
 
 // checkMaps compares the maps of the command and of each node's console with pipelineArrows.
 func (p *pipeline) checkMaps() error {
-	out, err := p.cluster.Try("gregor flow -o json 2>/dev/null")
-	if err = errors.Join(err, checkMap(out)); err != nil {
+	command := exec.Command(p.cluster.Binary, "flow", "-o", "json")
+	command.Env = p.cluster.Environment()
+	out, err := command.Output()
+	if err = errors.Join(err, checkMap(string(out))); err != nil {
 		return err
 	}
 	for _, node := range p.cluster.Nodes {
