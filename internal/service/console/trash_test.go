@@ -15,7 +15,8 @@ func TestConsoleRestoresFromTheTrash(t *testing.T) {
 	b := apptest.StartConsole(t)
 	b.Want("GET /v1/trash", "", `"retention_seconds":86400`, `"items":[]`)
 	b.Fill("orders", 9)
-	b.Want("DELETE /v1/topics/orders?dry_run=true", "", "Topic orders loses 9 records. The trash keeps the topic for 24 hours.")
+	b.Want("DELETE /v1/topics/orders?dry_run=true", "", "Topic orders loses 9 records. Recently written by",
+		"The trash keeps the topic for 24 hours.")
 	deleted := apptest.Fetch[console.Change](b, "DELETE /v1/topics/orders", "")
 	id, found := strings.CutPrefix(deleted.Undo, "gregor trash restore ")
 	if !found || deleted.Irreversible {
