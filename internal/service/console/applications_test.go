@@ -254,7 +254,8 @@ func TestApplicationFollowsACLs(t *testing.T) {
 	}
 	admin.Want("POST /v1/access/allow", `{"principal":"User:ann","consume":["payments"],"groups":["pay"]}`, "200")
 	got := ann.Want(page, "", `"topics":["payments"]`, `"name":"visits"`, "topics that you may not describe")
-	if slices.ContainsFunc([]string{"totals", "minutes", "spread", "manifest"}, func(name string) bool { return strings.Contains(got, name) }) {
+	hidden := []string{"totals", "minutes", "spread", "manifest"}
+	if slices.ContainsFunc(hidden, func(name string) bool { return strings.Contains(got, name) }) {
 		t.Errorf("the page shows too much: %s", got)
 	}
 

@@ -123,7 +123,8 @@ func (s *survey) judge(ctx context.Context, topic string, kind streamsapp.Kind, 
 }
 
 // judgeUnlisted decides about a topic that no application lists as internal.
-func (s *survey) judgeUnlisted(ctx context.Context, topic string, kind streamsapp.Kind, stem string, rivals []*application) (Verdict, error) {
+func (s *survey) judgeUnlisted(ctx context.Context, topic string, kind streamsapp.Kind, stem string,
+	rivals []*application) (Verdict, error) {
 	if kind == streamsapp.Changelog && s.app.committed[topic] { // the libraries commit no offsets in changelogs
 		return verdict(Keep, "the group reads it as an input"), nil
 	}
