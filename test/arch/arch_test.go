@@ -34,7 +34,7 @@ var ioPackages = []string{
 	"internal/security/awskeys", "internal/security/oauth", "internal/security/pki",
 	"internal/broker/node/nodetest", // writes the log of a test
 	"internal/service/admin", "internal/service/browse", "internal/service/console", "internal/service/gateway",
-	"internal/service/follow", "internal/service/httpapi", "internal/service/keyed", "internal/service/kit", "internal/service/monitor",
+	"internal/service/flow", "internal/service/follow", "internal/service/httpapi", "internal/service/keyed", "internal/service/kit", "internal/service/monitor",
 	"internal/service/apply", "internal/service/registry", "internal/service/loss", "internal/service/streamsapp", "internal/service/streamsreset",
 	"internal/service/lookup", "internal/service/redrive",
 	"internal/connect", "internal/app", "cmd", "connect", "eventstore", "gregortest", "streams", "test/harness",
@@ -71,7 +71,7 @@ var libraryUsers = map[string][]string{
 	"modernc.org/sqlite":                {"internal/connect/connector/jdbc"},
 	"github.com/minio/minio-go/":        {"internal/app/buckets", "internal/security/awskeys", "internal/connect/connector/s3"},
 	"github.com/parquet-go/":            {"internal/connect/connector/s3"},
-	"github.com/twmb/franz-go/pkg/kgo":  {"internal/service/admin", "internal/service/browse", "internal/service/follow", "internal/service/keyed", "internal/service/kit", "internal/service/monitor", "internal/service/redrive", "internal/service/gateway", "internal/service/streamsapp", "internal/service/streamsreset", "internal/app/cli", "internal/app/sources", "streams", "internal/connect", "internal/service/console", "internal/service/registry", "internal/app/apptest", "connect/plugintest", "eventstore", "gregortest", "test/harness"},
+	"github.com/twmb/franz-go/pkg/kgo":  {"internal/service/admin", "internal/service/browse", "internal/service/flow", "internal/service/follow", "internal/service/keyed", "internal/service/kit", "internal/service/monitor", "internal/service/redrive", "internal/service/gateway", "internal/service/streamsapp", "internal/service/streamsreset", "internal/app/cli", "internal/app/sources", "streams", "internal/connect", "internal/service/console", "internal/service/registry", "internal/app/apptest", "connect/plugintest", "eventstore", "gregortest", "test/harness"},
 	"github.com/twmb/franz-go/pkg/sr":   {"internal/app/cli", "internal/service/apply", "internal/service/lookup", "internal/connect"},
 	"github.com/twmb/franz-go/pkg/kadm": {"internal/service/admin", "internal/service/kit", "streams", "internal/connect", "internal/service/console", "internal/service/registry", "internal/app/apptest", "connect/plugintest", "gregortest", "test/harness"},
 }

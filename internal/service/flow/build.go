@@ -201,7 +201,7 @@ func (b *builder) addDeadLetters() {
 			b.deadLetters(b.topics[t.Name], t.Name+config.DeadLetterSuffix)
 		}
 	}
-	for queue, topic := range b.facts.QueueDeadLetters {
+	for queue, topic := range b.facts.QueueDeadLetters { // any order
 		b.deadLetters(b.groups[queue], topic)
 	}
 }
@@ -232,7 +232,7 @@ func writeRate(t *diagnose.Topic) float64 {
 // addExternalSystems adds what connectors copy from or to. The rate is the sum of the connector's topics.
 func (b *builder) addExternalSystems() {
 	traffic := map[string][]*draft{}
-	for key, d := range b.arrows {
+	for key, d := range b.arrows { // any order
 		if b.boxes[key.from].Kind == Source {
 			traffic[key.from] = append(traffic[key.from], d)
 		} else if b.boxes[key.to].Kind == Sink {
@@ -297,7 +297,7 @@ func (b *builder) finish() Map {
 	for _, id := range slices.Sorted(maps.Keys(b.boxes)) {
 		m.Boxes = append(m.Boxes, *b.boxes[id])
 	}
-	for _, d := range b.arrows {
+	for _, d := range b.arrows { // any order
 		if b.facts.countsClients() && !d.uncounted {
 			d.Records, d.Bytes = rounded(d.records), rounded(d.bytes)
 		} else if d.committed >= 0 {
