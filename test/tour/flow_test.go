@@ -63,8 +63,8 @@ func TestMapOfPipeline(t *testing.T) {
 	p.repeat(50, func(int) { fmt.Fprintln(kcat, strings.Repeat("gift ", 400)) }) // long lines, because kcat reads in blocks
 
 	c.Check(harness.AwaitEvery(t.Context(), 2*time.Second, 3*time.Minute, p.checkMaps))
-	t.Logf("gregor flow\n%s", c.Run("gregor flow"))
-	t.Logf("gregor flow paid\n%s", c.Run("gregor flow paid"))
+	c.Run("gregor flow")
+	c.Run("gregor flow paid")
 	t.Logf("the console is at %s", c.Nodes[0].HTTP)
 	time.Sleep(*keepPipeline)
 
@@ -76,6 +76,9 @@ func TestMapOfPipeline(t *testing.T) {
 	restarted := time.Now()
 	c.Check(harness.AwaitEvery(t.Context(), 2*time.Second, 3*time.Minute, p.checkMaps))
 	t.Logf("the map was right %v after the last restart", time.Since(restarted).Round(time.Second))
+	if out := c.Run("gregor flow -o json"); !strings.Contains(out, "A node restarted") {
+		t.Error("the map does not say that quiet clients may be missing")
+	}
 }
 
 type pipeline struct {
@@ -190,7 +193,8 @@ func checkMap(text string) error {
 	if err := json.Unmarshal([]byte(text), &m); err != nil {
 		return err
 	}
-	wrong, missing := m.Incomplete, maps.Clone(pipelineArrows)
+	isAboutRestart := func(sentence string) bool { return strings.HasPrefix(sentence, "A node restarted") }
+	wrong, missing := slices.DeleteFunc(m.Incomplete, isAboutRestart), maps.Clone(pipelineArrows)
 	for _, a := range m.Arrows {
 		from, to := m.Box(a.From), m.Box(a.To)
 		name := fmt.Sprintf("%s %s > %s %s", from.Kind, from.Name, to.Kind, to.Name)

@@ -72,7 +72,7 @@ func TestFlowShowsWhatEachUserMaySee(t *testing.T) {
 	}
 	check([]string{"topic:open", "group:billing", "you need the Describe permission"}, []string{"secret", "payroll", "web-", "copier"})
 	g.do("user allow reader --right describe=cluster", "user allow browser --right describe=cluster")
-	check([]string{"topic:open", "group:billing", "web-*", "connector:copier"}, []string{"secret", "payroll"})
+	check([]string{"topic:open", "group:billing", "web-*", "connector:copier", "not describe every group"}, []string{"secret", "payroll"})
 	g.want("reader", "flow secret-topic", 1, "TOPIC_AUTHORIZATION_FAILED")
 
 	// Quotas and "gregor top" know all connectors by one client id.

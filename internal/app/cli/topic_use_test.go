@@ -138,10 +138,15 @@ func TestUnusedTopicsAreThoseThatNobodyNeeds(t *testing.T) {
 	address := sh.start().Addr()
 	sh.says("topic create old polled queue -p 1")
 	sh.says("produce old a")
-	sh.says("topic list --unused 30d", "not checked: 2 topics without a known use have been watched for only")
+	sh.exits(4, "topic list --unused 30d", "not checked: 2 topics without a known use: watched for only")
+	sh.says("topic list --unused 30d --allow-unchecked")
 	sh.exits(2, "topic list --unused 0s", "greater than 0")
 	sh.says("topic create app-counts-changelog app-counts-repartition -p 1")
 	sh.says("group reset app --create --topic polled --topic app-counts-repartition --to earliest")
+	sh.says("topic create dlq.queue -p 1 -c errors.deadletterqueue.group.enable=true")
+	sh.says("config set --group workers errors.deadletterqueue.topic.name=dlq.queue")
+	sh.says("topic create later -p 1 -c timed.delivery.enable=true")
+	sh.says("produce later a --delay 2h")
 
 	const hostile = "evil\x1b[2J\nname-"
 	for i := range 3 {
@@ -161,6 +166,8 @@ func TestUnusedTopicsAreThoseThatNobodyNeeds(t *testing.T) {
 		return err == nil && len(list) == 1 && list[0]["topic"] == "old" && list[0]["last_write"] != nil && list[0]["last_read"] == nil
 	}, "topic", "list", "--unused", "1s", "-o", "json")
 	sh.says("topic list old --unused 1s", "UNUSED FOR LAST WRITE LAST READ old 1 1", "ago not seen")
+	sh.says("topic list --unused 1ms", "later is idle, but it has delayed records", "dlq.queue is idle, but queue workers sends")
+	sh.says("topic delete dlq.queue --dry-run", "queue workers sends its dead letters there")
 	sh.says("topic delete polled --dry-run", "would lose no records", `recently read by "evil\x1b[*J\nname-*"`)
 	if r := sh.says("topic delete app-counts-changelog --dry-run"); r.stderr != "" {
 		t.Errorf("an unused topic gets the notice %s", r.stderr)

@@ -93,6 +93,7 @@ func (l *Ledger) Restore(now time.Time, data []byte, previous int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	w := &l.watch
+	w.returning = previous != NoEpoch
 	state, ok := decodeState(data)
 	if !ok {
 		w.joining = previous == NoEpoch

@@ -152,7 +152,7 @@ func (l *Ledger) TopicUse(now time.Time, image *metadata.Image, ids []kafka.Topi
 	defer l.mu.Unlock()
 	l.watch.advance(now, image)
 	l.collectAll()
-	report := wire.TopicUseReport{Topics: make([]wire.TopicUse, len(ids)), RememberedMs: min(l.watch.elapsed, remembered).Milliseconds()}
+	report := wire.TopicUseReport{Topics: make([]wire.TopicUse, len(ids))}
 	places := make(map[kafka.TopicID]*wire.TopicUse, len(ids))
 	for i, id := range ids {
 		report.Topics[i], places[id] = l.watch.describe(now, id), &report.Topics[i]

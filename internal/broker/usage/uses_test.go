@@ -197,14 +197,35 @@ func TestTheSavedStateNeverCallsAUsedTopicQuiet(t *testing.T) {
 	}
 	w.run(SaveInterval)
 	state := w.Save(w.now, 1, false)
-	w.visit("c", writeOrders)
+	w.visit("c", readOrders)
 	if w.MustSave() {
 		t.Error("the use of a busy topic makes a save due")
+	}
+	w.visit("c", writeOrders)
+	if !w.MustSave() {
+		t.Error("the first write makes no save due")
 	}
 	w.restart(time.Minute, state, 1)
 	if got := w.report().Topics[0]; got.QuietMs != 0 || got.ReadAgeMs != (SaveInterval+time.Minute).Milliseconds() {
 		t.Errorf("got %+v", got)
 	}
+}
+
+func TestARestartIsReportedWhileClientsCanBeMissing(t *testing.T) {
+	w := newWatcher()
+	expect := func(want time.Duration) {
+		t.Helper()
+		if got := w.report().Topics[0].RestartAgeMs; got != want.Milliseconds() {
+			t.Errorf("got %d ms, want %v", got, want)
+		}
+	}
+	w.run(time.Minute)
+	expect(0)
+	w.restart(time.Second, w.Save(w.now, 1, true), 1)
+	w.run(time.Minute)
+	expect(time.Minute)
+	w.run(remembered)
+	expect(0)
 }
 
 func TestCountingAUseNeedsNeitherMemoryNorTheLedger(t *testing.T) {

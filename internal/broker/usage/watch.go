@@ -22,12 +22,13 @@ const maxStep = 5 * TickInterval
 
 // watch knows when each topic was last used on this node.
 type watch struct {
-	elapsed time.Duration // the stopwatch
-	ticked  time.Time
-	image   *metadata.Image // the last one seen
-	topics  map[kafka.TopicID]*watched
-	nodes   map[kafka.NodeID]uint64 // the raft id of each node, which changes with its disk
-	joining bool                    // the node is new, and has yet to see the topics
+	elapsed   time.Duration // the stopwatch
+	ticked    time.Time
+	image     *metadata.Image // the last one seen
+	topics    map[kafka.TopicID]*watched
+	nodes     map[kafka.NodeID]uint64 // the raft id of each node, which changes with its disk
+	joining   bool                    // the node is new, and has yet to see the topics
+	returning bool                    // the node has run before, and has yet to see the topics
 	// unsaved is set if the saved state overstates how quiet a topic is.
 	unsaved bool
 }
@@ -37,6 +38,7 @@ type watched struct {
 	quietSince  time.Duration // by the stopwatch; negative if it was before this process
 	joined      bool          // see wire.TopicUse.Joined
 	savedQuiet  bool          // the saved state says that the topic is quiet
+	inherited   bool          // an earlier process of this node may have known clients of the topic
 }
 
 func (w *watch) topic(id kafka.TopicID) *watched {
@@ -56,11 +58,12 @@ func (w *watch) note(u Use, at time.Time) {
 		return
 	}
 	t := w.topic(u.Topic)
+	last := &t.read
 	if u.Access == Writes {
-		t.write = later(t.write, at)
-	} else {
-		t.read = later(t.read, at)
+		last = &t.write
 	}
+	w.unsaved = w.unsaved || at.Sub(*last) >= minSavedQuiet
+	*last = later(*last, at)
 	w.restart(t)
 	if at.After(w.ticked) && !w.ticked.IsZero() { // the stopwatch has yet to get there
 		t.quietSince += min(at.Sub(w.ticked), maxStep)
@@ -90,9 +93,12 @@ func (w *watch) followTopics(image *metadata.Image) {
 		if w.topics[t.ID] == nil {
 			w.topic(t.ID).joined = w.joining
 		}
+		if w.returning {
+			w.topics[t.ID].inherited = true
+		}
 		return true
 	})
-	w.joining = false
+	w.joining, w.returning = false, false
 	if len(w.topics) == image.TopicCount() {
 		return
 	}
@@ -128,6 +134,10 @@ func (w *watch) quiet(t *watched) time.Duration { return max(w.elapsed-t.quietSi
 
 func (w *watch) describe(now time.Time, id kafka.TopicID) wire.TopicUse {
 	t := w.topic(id)
-	return wire.TopicUse{ID: id.String(), WriteAgeMs: ageMs(now, t.write), ReadAgeMs: ageMs(now, t.read),
+	use := wire.TopicUse{ID: id.String(), WriteAgeMs: ageMs(now, t.write), ReadAgeMs: ageMs(now, t.read),
 		QuietMs: w.quiet(t).Milliseconds(), Joined: t.joined}
+	if t.inherited && w.elapsed < remembered {
+		use.RestartAgeMs = max(w.elapsed.Milliseconds(), 1)
+	}
+	return use
 }

@@ -39,7 +39,6 @@ type TopicUseReport struct {
 	Topics        []TopicUse `json:"topics"`
 	ClientsDenied bool       `json:"clients_denied,omitempty"`
 	Forgotten     bool       `json:"forgotten,omitempty"`
-	RememberedMs  int64      `json:"remembered_ms"`
 }
 
 // TopicUse is the use of one topic on one node.
@@ -51,8 +50,10 @@ type TopicUse struct {
 	// QuietMs is for how long the node has watched the topic without seeing a use.
 	QuietMs int64 `json:"quiet_ms"`
 	// Joined is set if QuietMs began when the node joined the cluster. Only the older nodes can have seen a use before that.
-	Joined  bool        `json:"joined,omitempty"`
-	Clients []ClientUse `json:"clients,omitempty"`
+	Joined bool `json:"joined,omitempty"`
+	// RestartAgeMs is set if the node has recently restarted, and so has forgotten the topic's earlier clients.
+	RestartAgeMs int64       `json:"restart_age_ms,omitempty"`
+	Clients      []ClientUse `json:"clients,omitempty"`
 }
 
 // ClientUse is one client's use of a topic on one node.

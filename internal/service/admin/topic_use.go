@@ -12,8 +12,6 @@ type Uses struct {
 	Forgotten bool
 	// Missing lists the nodes that did not say what they know. Callers must show it.
 	Missing []UncountedNode
-	// Remembered is the shortest time for which a node knows its clients: since it started, up to a limit.
-	Remembered time.Duration
 }
 
 // TopicUse says when a topic was last used. The times are by the caller's clock, and zero if no use is known.
@@ -21,6 +19,8 @@ type TopicUse struct {
 	LastWrite, LastRead time.Time
 	// Unused is for how long the cluster has watched the topic without seeing a use. It is 0 while a node is missing.
 	Unused time.Duration
+	// Restarted is when a node last forgot the topic's clients. It is zero if they would all be too old by now.
+	Restarted time.Time
 }
 
 // Access is what a client does with a topic.

@@ -68,20 +68,18 @@ func (a *useAnswer) time(ageMs int64) time.Time {
 func sumUses(answers []useAnswer) Uses {
 	uses := Uses{Topics: map[string]TopicUse{}}
 	topics, clients := map[string][]wire.TopicUse{}, map[ClientUse]*traffic{}
-	counted := 0
 	for _, a := range answers {
 		if a.Error != "" {
 			uses.Missing = append(uses.Missing, UncountedNode{a.node, a.Error})
 			continue
 		}
-		if remembered := time.Duration(a.RememberedMs) * time.Millisecond; counted == 0 || remembered < uses.Remembered {
-			uses.Remembered = remembered
-		}
-		counted++
 		uses.ClientsDenied, uses.Forgotten = uses.ClientsDenied || a.ClientsDenied, uses.Forgotten || a.Forgotten
 		for _, t := range a.Topics {
 			sum := uses.Topics[t.Topic]
 			sum.LastWrite, sum.LastRead = laterTime(sum.LastWrite, a.time(t.WriteAgeMs)), laterTime(sum.LastRead, a.time(t.ReadAgeMs))
+			if t.RestartAgeMs > 0 {
+				sum.Restarted = laterTime(sum.Restarted, a.time(t.RestartAgeMs))
+			}
 			uses.Topics[t.Topic], topics[t.Topic] = sum, append(topics[t.Topic], t)
 			for _, c := range t.Clients {
 				key := ClientUse{Topic: t.Topic, User: c.User, ClientID: c.ClientID, Folded: c.Folded, Access: Access(c.Access), Group: c.Group}

@@ -3,6 +3,7 @@ package console
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -49,10 +50,27 @@ func (c *call) flow() (FlowMap, error) {
 	internal = internal || aroundTopic && v.Topic(topic) != nil && v.Topic(topic).Internal
 	shown, _ := c.split(v.Found)
 	m := flow.Build(&v.Snapshot, shown, c.visibleFacts(facts), internal)
+	isHidden := func(g diagnose.Group) bool { return !c.may(auth.Describe, auth.Group, g.Name) }
+	if slices.ContainsFunc(all.Groups, isHidden) {
+		m.Incomplete = append(m.Incomplete, "Not checked: groups: you may not describe every group.")
+	}
 	if !c.r.URL.Query().Has("around") && !c.r.URL.Query().Has("q") {
 		return FlowMap{m}, nil
 	}
 	return FlowMap{m.Around(depth, chosenBoxes(m, around, c.parameter("q"))...)}, nil
+}
+
+// topicNeeds implements loss.Surveyor.Needs.
+func (c *call) topicNeeds(ctx context.Context) (map[string][]string, error) {
+	all, err := c.Monitor.View(ctx)
+	if err != nil {
+		return nil, err
+	}
+	facts, err := c.gatherFlowFacts(all)
+	if err != nil {
+		return nil, err
+	}
+	return flow.Needs(&c.visible(all).Snapshot, c.visibleFacts(facts))
 }
 
 // chosenBoxes returns the box with an id, and those whose names contain a text.

@@ -54,7 +54,9 @@ func (c *call) destroy(result Change, survey func(loss.Surveyor) loss.Report, ch
 	if err != nil {
 		return result, err
 	}
-	report := survey(surveyor(brokers))
+	s := surveyor(brokers)
+	s.Needs = c.topicNeeds
+	report := survey(s)
 	result.disclose(report)
 	if result, err = c.apply(result, change, shows); err == nil {
 		c.offerUndo(&result, brokers, report)

@@ -49,6 +49,8 @@ type builder struct {
 	arrows   map[ends]*draft
 	// topics and groups have the ids of the boxes that stand for them, such as an application's for its changelog.
 	topics, groups map[string]string
+	// crowded lists the topics from which a default client id reads more than its groups explain.
+	crowded []string
 }
 
 type ends struct{ from, to string }

@@ -104,6 +104,26 @@ func TestClientsFindTheirBoxes(t *testing.T) {
 			uses:   []admin.ClientUse{writes("web", "a", 10), reads("kgo", "a", 10)},
 			want:   []string{"producer web > topic a: 10", "topic a > group g: ?", "topic a > group h: ?"},
 		},
+		"groups without members share it too": {
+			groups: []diagnose.Group{group("g", "a", ""), group("h", "a", "")},
+			uses:   []admin.ClientUse{writes("web", "a", 5), reads("kgo", "a", 10), commits("kgo", "a", "g", 0), commits("kgo", "a", "h", 0)},
+			want:   []string{"producer web > topic a: 5", "topic a > group g: 5", "topic a > group h: 5"},
+		},
+		"a group does not get the traffic of a consumer with the same default id": {
+			groups: []diagnose.Group{group("g", "a", "rdkafka")},
+			uses:   []admin.ClientUse{writes("web", "a", 10), reads("rdkafka", "a", 20)},
+			want:   []string{"producer web > topic a: 10", "topic a > group g: ?"},
+		},
+		"nor once the group has stopped": {
+			groups: []diagnose.Group{group("g", "a", "")},
+			uses:   []admin.ClientUse{reads("rdkafka", "a", 10), commits("rdkafka", "a", "g", 30*time.Second)},
+			want:   []string{"topic a > consumer rdkafka: 10", "topic a > group g: 0"},
+		},
+		"a producer with the name of a Java application is not a part of it": {
+			apps: []streamsapp.Summary{{Name: "shop", Language: streamsapp.Java}},
+			uses: []admin.ClientUse{writes("shop", "a", 5)},
+			want: []string{"producer shop > topic a: 5"},
+		},
 		"applications whose ids differ in a number stay apart": {
 			groups: []diagnose.Group{group("app-1", "a", "app-1"), group("app-2", "a", "app-2")},
 			apps:   []streamsapp.Summary{{Name: "app-1"}, {Name: "app-2"}},

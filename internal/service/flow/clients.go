@@ -27,6 +27,11 @@ func (b *builder) addClients() {
 			b.addReader(o, use, written[use.Topic])
 		}
 	}
+	for _, use := range b.facts.Uses.Clients {
+		if d := b.arrows[ends{b.topics[use.Topic], b.groups[use.Group]}]; d != nil && use.Access == admin.Commits {
+			d.count(0, 0, use.Last)
+		}
+	}
 }
 
 // writerBox returns the id of a writer's box. It returns "" for the dead letters of something that is not on the map.
@@ -69,16 +74,34 @@ func (b *builder) addReader(o *owners, use admin.ClientUse, written float64) {
 		}
 	}
 	if len(readers) == 0 {
-		readers = []string{b.addClient(Consumer, use)}
+		b.arrow(topic, b.addClient(Consumer, use)).add(use, 1)
+		return
 	}
 	// Groups whose readers look alike have equal shares of the traffic if each of them keeps up.
 	expected := written * float64(len(readers))
 	allKeepUp := math.Abs(use.Records-expected) <= expected/10
+	isCrowded := b.mayHideReader(use, readers, written)
+	if isCrowded {
+		b.crowded = append(b.crowded, use.Topic)
+	}
+	isUneven := len(readers) > 1 && use.Records > 0 && !allKeepUp
 	for _, id := range readers {
 		d := b.arrow(topic, id)
 		d.add(use, 1/float64(len(readers)))
-		d.uncounted = d.uncounted || len(readers) > 1 && use.Records > 0 && !allKeepUp
+		d.uncounted = d.uncounted || isCrowded || isUneven
 	}
+}
+
+// mayHideReader reports whether a default client id reads so much that a consumer without a group may be using it too.
+func (b *builder) mayHideReader(use admin.ClientUse, groups []string, written float64) bool {
+	if use.Group != "" || written == 0 || !isDefaultID(use.ClientID) {
+		return false
+	}
+	explained := 0.0
+	for _, id := range groups {
+		explained += max(written, b.arrow(b.topics[use.Topic], id).committed)
+	}
+	return use.Records > explained+written*3/4
 }
 
 // addClient returns the id of the box of a client that belongs to nothing else.

@@ -3,6 +3,7 @@ package flow
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -97,6 +98,13 @@ func (b *builder) incomplete() []string {
 		if f.Uses.Forgotten {
 			say("A node has more clients than it can keep track of, so the quietest are missing.")
 		}
+		if at := b.lastRestart(); !at.IsZero() {
+			say("A node restarted %s ago, so clients that have been quiet since then may be missing.", diagnose.Duration(time.Since(at)))
+		}
+		if len(b.crowded) > 0 {
+			say("A reader of %s may be missing, because it has the same default client id as a group. Give each program its own client.id.",
+				diagnose.Names(slices.Compact(b.crowded)))
+		}
 	}
 	if f.applicationsFailure != "" {
 		say("Some applications are shown as groups, or without all of their topics: %s.", f.applicationsFailure)
@@ -110,4 +118,14 @@ func (b *builder) incomplete() []string {
 		}
 	}
 	return sentences
+}
+
+// lastRestart returns when a node last forgot the clients of a topic on the map.
+func (b *builder) lastRestart() (last time.Time) {
+	for topic := range b.topics { // any order
+		if at := b.facts.Uses.Topics[topic].Restarted; at.After(last) {
+			last = at
+		}
+	}
+	return last
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/streamsapp"
 )
 
 // A request for records names a user and a client id, but no group and no application. This file finds those.
@@ -20,6 +21,9 @@ import (
 
 // commitInterval is the longest time that is expected between a group's read and its commit. Connectors commit once a minute.
 const commitInterval = 90 * time.Second
+
+// busyCommitInterval takes its place while a default client id gets records, because another program may have that id.
+const busyCommitInterval = 15 * time.Second
 
 // defaultID matches the client ids that libraries and tools use unless they are given one, after wire.FoldClientID.
 var defaultID = regexp.MustCompile(`^(|rdkafka|kcat|kafkacat|kgo|sarama|kafkajs|ruby-kafka|confluent-kafka-.*|` +
@@ -72,7 +76,9 @@ func (b *builder) findOwners() *owners {
 		apps: map[string]bool{}}
 	for _, app := range b.facts.Applications {
 		o.apps[app.Name] = true
-		o.instances.add("", app.Name, app.Name) // the Go library's client id
+		if app.Language != streamsapp.Java {
+			o.instances.add("", app.Name, app.Name) // the Go library's client id
+		}
 	}
 	for _, g := range b.snapshot.Groups {
 		if g.Type != admin.ShareType { // those requests name their group
@@ -140,10 +146,14 @@ func (o *owners) groupsOfReader(use admin.ClientUse) []string {
 		return []string{app}
 	}
 	groups := slices.Clone(o.members[claimant{use.Topic, use.ClientID, use.Folded}])
+	interval := commitInterval
+	if use.Records > 0 && isDefaultID(use.ClientID) {
+		interval = busyCommitInterval
+	}
 	for _, commit := range o.commits[committer{use.Topic, use.User, wire.FoldClientID(use.ClientID)}] {
-		isSameClient := commit.ClientID == use.ClientID || commit.Folded || use.Folded
-		isRecent := use.Last.Sub(commit.Last) < commitInterval
-		if isSameClient && isRecent && len(groups) == 0 {
+		isSameClient := commit.ClientID == use.ClientID || (commit.Folded || use.Folded) && len(groups) == 0
+		isRecent := use.Last.Sub(commit.Last) < interval
+		if isSameClient && isRecent && !slices.Contains(groups, commit.Group) {
 			groups = append(groups, commit.Group)
 		}
 	}

@@ -116,6 +116,8 @@ type Surveyor struct {
 	Admin *admin.Client
 	// Patience limits the time of one survey.
 	Patience time.Duration
+	// Needs returns clauses about what depends on each topic, even while it is idle. With an error, there may be more. It may be nil.
+	Needs func(context.Context) (map[string][]string, error)
 }
 
 // CheckCurrent returns an error if a name in the report has passed to another topic. Callers check that after a question,

@@ -93,6 +93,8 @@ func bypassed(permanent bool) string {
 func (s Surveyor) deletion(ctx context.Context, names []string, bypass string) Report {
 	ctx, cancel := context.WithTimeout(ctx, s.Patience)
 	defer cancel()
+	needs := sync.OnceValue(func() needs { return s.needs(ctx) })
+	go needs()
 	cuts := each(names, func(name string) *cut {
 		t, err := s.named(ctx, name)
 		if errors.Is(err, admin.ErrNotFound) {
@@ -104,7 +106,8 @@ func (s Surveyor) deletion(ctx context.Context, names []string, bypass string) R
 		c.ends = c.before
 		return c
 	})
-	return s.examine(ctx, cuts, wire.TopicDeleted, bypass)
+	report := s.examine(ctx, cuts, wire.TopicDeleted, bypass)
+	return needs().addTo(report, cuts)
 }
 
 // Trim returns what a planned trim loses.

@@ -60,6 +60,8 @@ func (u users) add(l *Loss) {
 		l.skip(what, "you need the Describe permission on the cluster")
 	case used && u.Forgotten:
 		l.skip("some of "+what, "a node has more clients than it can remember")
+	case used && !use.Restarted.IsZero():
+		l.skip("earlier clients", "a node restarted "+diagnose.Duration(time.Since(use.Restarted))+" ago")
 	}
 }
 

@@ -60,7 +60,7 @@ func (g *guard) surveyor(s *command.Session) loss.Surveyor {
 	if !g.dryRun && !g.mayAsk(s.Cmd) {
 		patience = min(patience, unattendedPatience)
 	}
-	return loss.Surveyor{Admin: s.Admin, Patience: patience}
+	return loss.Surveyor{Admin: s.Admin, Patience: patience, Needs: topicNeeds(s.Client)}
 }
 
 // ask prints the report of a dry run. Otherwise, it asks before a loss that cannot be undone.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/service/flow"
@@ -96,4 +97,12 @@ func missingTopic(s *command.Session, name string) error {
 		return err
 	}
 	return errors.New("the topic is too new to be shown: try again")
+}
+
+// topicNeeds returns a function that finds what depends on each topic of a cluster.
+func topicNeeds(client *kgo.Client) func(context.Context) (map[string][]string, error) {
+	return func(ctx context.Context) (map[string][]string, error) {
+		s := &monitor.Examine(ctx, client, monitor.Options{}).Snapshot
+		return flow.Needs(s, flow.Gather(ctx, client, s, streamsapp.List))
+	}
 }

@@ -62,7 +62,7 @@ func topicList(c *command.Connection) *cobra.Command {
 		Aliases: []string{"ls"},
 		Short:   "List topics, or those whose names contain TEXT",
 		Long: `--unused lists only the topics that nobody has written or read for that long. It counts only the time for which the
-cluster has watched, and leaves out the topics that Gregor or a stream application in use keeps its state in.
+cluster has watched, and leaves out idle topics that something depends on, such as those for dead letters.
 
 JSON fields of each item: topic, partitions, replication, internal, id; --unused adds unused_ms, last_write, last_read.`,
 		Example: `  gregor topic list
@@ -96,5 +96,5 @@ JSON fields of each item: topic, partitions, replication, internal, id; --unused
 	cmd.Flags().BoolVar(&internal, "internal", false, "include Kafka's internal topics")
 	cmd.Flags().Var(&unused, "unused", "list only the topics that nobody has used for this long, such as 30d")
 	cmd.Flags().Lookup("unused").DefValue = "0" // the help leaves this default out
-	return cmd
+	return withAllowUnchecked(cmd)
 }

@@ -1,6 +1,8 @@
 package manage
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -42,13 +44,19 @@ func listUnused(s *command.Session, topics []topicSummary, period time.Duration)
 			undecided = append(undecided, use.Unused)
 		}
 	}
-	list = withoutLiveState(s, list, uses, period)
+	var missing diagnose.NotChecked
 	if n := len(undecided); n > 0 {
-		s.Notice("not checked: %s without a known use %s been watched for only %s%s", diagnose.Count(n, "topic"),
-			diagnose.Verb(n, "has", "have"), diagnose.Duration(slices.Max(undecided)), diagnose.Verb(n, "", " or less"))
-		if len(list) == 0 && s.Flags.Output != "json" {
-			return nil
-		}
+		why := "watched for only " + diagnose.Duration(slices.Max(undecided)) + diagnose.Verb(n, "", " or less")
+		missing = append(missing, diagnose.Unchecked{What: diagnose.Count(n, "topic") + " without a known use", Why: why})
+	}
+	if list, err = withoutLiveState(s, list, uses, period); err != nil {
+		missing = append(missing, diagnose.Unchecked{What: "the topics that may belong to a stream application", Why: err.Error()})
+	}
+	if list, err = withoutNeeded(s, list); err != nil {
+		missing = append(missing, diagnose.Unchecked{What: "whether something depends on the idle topics", Why: err.Error()})
+	}
+	if err := noteUnchecked(s, len(list), missing); err != nil {
+		return err
 	}
 	return s.PrintList(visible(s, "unused topics", len(list)), len(list), list, func() *command.Table {
 		table := command.NewTable("TOPIC", "PARTITIONS", "REPLICATION", "UNUSED FOR", "LAST WRITE", "LAST READ")
@@ -62,10 +70,10 @@ func listUnused(s *command.Session, topics []topicSummary, period time.Duration)
 
 // withoutLiveState removes the internal topics of the stream applications that may be in use. An application reads a
 // changelog only to restore a store, and may not change the store for months.
-func withoutLiveState(s *command.Session, list []unusedTopic, uses admin.Uses, period time.Duration) []unusedTopic {
+func withoutLiveState(s *command.Session, list []unusedTopic, uses admin.Uses, period time.Duration) ([]unusedTopic, error) {
 	looksInternal := func(t unusedTopic) bool { return streamsapp.LooksInternal(t.Topic) }
 	if !slices.ContainsFunc(list, looksInternal) {
-		return list
+		return list, nil
 	}
 	groups, err := s.Admin.Groups.Lags(s.Ctx)
 	why := ""
@@ -75,8 +83,7 @@ func withoutLiveState(s *command.Session, list []unusedTopic, uses admin.Uses, p
 		why = "you may not be allowed to see all groups"
 	}
 	if why != "" {
-		s.Notice("not checked: the topics that may belong to a stream application (%s)", command.Cell(why))
-		return slices.DeleteFunc(list, looksInternal)
+		return slices.DeleteFunc(list, looksInternal), errors.New(why)
 	}
 	mayBeUsed := func(o admin.GroupOffset) bool {
 		use, exists := uses.Topics[o.Topic]
@@ -88,7 +95,41 @@ func withoutLiveState(s *command.Session, list []unusedTopic, uses admin.Uses, p
 	}
 	return slices.DeleteFunc(list, func(t unusedTopic) bool {
 		return slices.ContainsFunc(streamsapp.PossibleOwners(t.Topic), func(id string) bool { return live[id] })
+	}), nil
+}
+
+// withoutNeeded removes the idle topics that something depends on, or that have delayed records. With an error, some of
+// the remaining topics may be needed too.
+func withoutNeeded(s *command.Session, list []unusedTopic) ([]unusedTopic, error) {
+	if len(list) == 0 {
+		return list, nil
+	}
+	topics, err := s.Admin.Topics(s.Ctx)
+	if err != nil {
+		return list, err
+	}
+	byName := map[string]admin.Topic{}
+	for _, t := range topics {
+		byName[t.Name] = t
+	}
+	needs, err := topicNeeds(s.Client)(s.Ctx)
+	list = slices.DeleteFunc(list, func(t unusedTopic) bool {
+		clauses := needs[t.Topic]
+		delayed := s.Admin.Delayed(s.Ctx, byName[t.Topic])
+		if len(delayed) < t.Partitions {
+			err = cmp.Or(err, fmt.Errorf("a leader has not counted the delayed records of %s", t.Topic))
+		}
+		for _, d := range delayed { // any order
+			if d.Pending > 0 {
+				clauses = append(clauses, "it has delayed records that are not due yet")
+			}
+		}
+		if len(clauses) > 0 {
+			s.Notice("%s is idle, but %s", t.Topic, command.Cell(clauses[0]))
+		}
+		return len(clauses) > 0
 	})
+	return list, err
 }
 
 func knownTime(t time.Time) *time.Time {
