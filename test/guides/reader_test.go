@@ -141,7 +141,7 @@ func (r *reader) follow(pages []string, steps map[string]step) {
 			s.before()
 		}
 		if s.want == "" {
-			s.want = regexp.QuoteMeta(c.output)
+			s.want = outputPattern(c.output)
 		}
 		switch {
 		case s.serves:
