@@ -87,8 +87,12 @@ func guideCommands(c, old *cluster) (commands []string) {
 	text, _, _ := strings.Cut(string(page), "## Choose what to copy")
 	text = strings.NewReplacer("old:9092", old.Nodes[0].Address, "new:9092", c.Nodes[0].Address, "127.0.0.1:8093", harness.Address(),
 		"\\\n", "", "\n   ", "\n").Replace(text)
-	for _, block := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllStringSubmatch(text, -1) {
-		commands = append(commands, regexp.MustCompile(`(?s:cat .*?\nEOF)|.+`).FindAllString(block[1], -1)...)
+	for _, block := range regexp.MustCompile("(?s)```(sh|console)\n(.*?)```").FindAllStringSubmatch(text, -1) {
+		for _, line := range regexp.MustCompile(`(?s:cat .*?\nEOF)|.+`).FindAllString(block[2], -1) {
+			if command, prompted := strings.CutPrefix(line, "$ "); prompted || block[1] == "sh" {
+				commands = append(commands, command)
+			}
+		}
 	}
 	return commands
 }
