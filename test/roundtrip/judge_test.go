@@ -28,7 +28,7 @@ import (
 
 // reason is an accepted reason to refuse a row.
 type reason struct {
-	name    string // as in the table in docs/use/connectors/jdbc.md
+	name    string // as in the table in docs/reference/connectors/jdbc.md
 	message string // a part of the error
 	applies func(*group, *table, tables.Column) bool
 }
@@ -65,7 +65,7 @@ var reasons = []reason{
 var plainName = regexp.MustCompile(`^[A-Za-z_]\w*$`)
 
 func TestDocumentationListsReasons(t *testing.T) {
-	text, err := os.ReadFile("../../docs/use/connectors/jdbc.md")
+	text, err := os.ReadFile("../../docs/reference/connectors/jdbc.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -199,7 +199,7 @@ func isPlaceholder(value any) bool {
 
 func TestDifferencesAreDocumented(t *testing.T) {
 	for database, page := range map[tables.Database]string{tables.PostgreSQL: "postgresql.md", tables.MariaDB: "mysql.md"} {
-		text, err := os.ReadFile("../../../docs/use/connectors/" + page)
+		text, err := os.ReadFile("../../../docs/reference/connectors/" + page)
 		if err != nil {
 			t.Fatal(err)
 		}
