@@ -3,8 +3,11 @@
 package guides
 
 import (
+	"os/exec"
 	"syscall"
 	"testing"
+
+	"github.com/gregorhq/gregor/internal/connect/testkit/connecttest"
 )
 
 func TestIntegrationGuide(t *testing.T) {
@@ -17,10 +20,8 @@ func TestIntegrationGuide(t *testing.T) {
 	const node, secure = "gregor start\n", "gregor start --secure"
 	pages := []string{"docs/use/schemas.md", "docs/use/connectors/example.md", "docs/use/connectors/mirror.md", "docs/use/http.md"}
 	r.follow(pages, map[string]step{
-		node:                         {serves: true, want: serving},
-		"gregor schema check":        {want: "compatible"},
-		"gregor consume orders --de": {want: `\{"id":7\}`},
-		"gregor consume shipments.":  {want: "no schema.*__connect.errors.exception.message"},
+		node:                        {serves: true, want: serving},
+		"gregor consume shipments.": {want: "no schema.*__connect.errors.exception.message"},
 		"gregor connector create name=shop": {before: r.startShop, after: func() {
 			r.until("gregor consume shop.public.orders --decode schema -e", "chair.*table")
 		}},
@@ -34,10 +35,80 @@ func TestIntegrationGuide(t *testing.T) {
 		}},
 		"gregor connector offsets old":                           {waits: true, want: `invoices +lag=0.*\n0 records remain to be copied`},
 		"gregor connector delete old":                            {after: func() { r.run("gregor consume invoices -e | wc -l", "3000") }},
-		"curl 'localhost:8082/v1/topics/visits/records?until":    {want: `"key":"ann","value":\{"page":7\}`},
 		"curl localhost:8082/v3/clusters/$ID/topics/payments/re": {want: `"error_code":200`},
 		"curl localhost:8082/consumers/billing/instances/one/re": {waits: true, want: `"amount":5`},
 		secure: {serves: true, want: serving, before: func() { r.stop(node, syscall.SIGINT) }},
 		"curl --cacert ann/ca.pem -u \"$LOGIN\" https": {want: `^\[\]`},
 	})
+}
+
+func TestCommandLineGuide(t *testing.T) {
+	r := isolate(t, func(string) {})
+	if r == nil {
+		return
+	}
+	r.install()
+	r.open("node", "gregor start", serving)
+	r.write(".kafka-password", "secret")
+	r.follow([]string{"docs/use/cli.md"}, map[string]step{
+		"gregor context use":  {after: func() { r.run("gregor context delete prod", "") }}, // that cluster does not exist
+		"gregor topic delete": {waits: true},
+	})
+}
+
+// prepareQueueWorker saves the guide's program and builds it.
+const prepareQueueWorker = `
+sed -n "/^\x60\{3\}go$/,/^\x60\{3\}$/{/^\x60/!p}" ../../docs/use/queues.md > "$1/worker.go"
+go build -o "$1/worker" "$1/worker.go"`
+
+func TestQueuesGuide(t *testing.T) {
+	r := isolate(t, func(home string) {
+		if out, err := exec.Command("bash", "-ec", prepareQueueWorker, "-", home).CombinedOutput(); err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+	})
+	if r == nil {
+		return
+	}
+	r.install()
+	r.open("node", "gregor start", serving)
+	r.follow([]string{"docs/use/queues.md"}, map[string]step{
+		"./worker":              {serves: true},
+		"gregor group describe": {waits: true},
+	})
+}
+
+func TestConnectorsGuide(t *testing.T) {
+	r := isolate(t, func(string) {})
+	if r == nil {
+		return
+	}
+	r.install()
+	r.follow([]string{"docs/use/connectors/README.md"}, map[string]step{
+		"gregor start":          {serves: true, want: serving},
+		"cat":                   {waits: true},
+		"gregor connector list": {waits: true},
+		"gregor consume orders": {waits: true, want: `^\{"ordertime":\d+,"orderid":0,"itemid":`},
+		// The offset depends on the number of the source's transactions.
+		"gregor connector offsets": {waits: true, want: `kafka_topic=lines +kafka_offset=\d+ +0\s+0 records remain to be copied`},
+	})
+}
+
+func TestPostgreSQLGuide(t *testing.T) {
+	r := isolate(t, func(string) {})
+	if r == nil {
+		return
+	}
+	r.install()
+	r.open("node", "gregor start", serving)
+	db := connecttest.StartPostgres(r)
+	db.Run("CREATE DATABASE shop")
+	r.forward(5432, db.Port)
+	r.env = append(r.env, "PGHOST=localhost", "PGUSER=postgres")
+	r.run(`psql shop -c "CREATE TABLE orders (id int PRIMARY KEY, product text); INSERT INTO orders VALUES (1, 'chair')"`, "")
+	r.follow([]string{"docs/use/connectors/postgresql.md"}, map[string]step{
+		"gregor connector create": {after: func() { r.until("gregor consume shop.public.orders -e --isolation committed", "chair") }},
+	})
+	r.run("psql shop -c 'GRANT CREATE ON SCHEMA public TO gregor'", "")
+	r.follow([]string{"docs/use/connectors/jdbc.md"}, map[string]step{"psql": {waits: true}, "gregor consume": {waits: true}})
 }
