@@ -2,15 +2,17 @@ package main
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
+	"flag"
 	"fmt"
-	"net"
-	"net/http"
 	"time"
 
 	"github.com/gregorhq/gregor/examples/internal/demo"
 	"github.com/gregorhq/gregor/streams"
+)
+
+var (
+	httpFlag     = flag.String("http", "127.0.0.1:0", "HOST:PORT for commands and queries; port 0 picks a free one")
+	generateFlag = flag.Bool("generate", true, "simulate customers; set it to false to send your own commands")
 )
 
 func main() {
@@ -23,11 +25,14 @@ func run(ctx context.Context, s *demo.Demo) error {
 	if err != nil {
 		return err
 	}
+	serve := func(ctx context.Context) error { return serveAccounts(ctx, s, reader) }
+	if !*generateFlag {
+		return s.RunAll(ctx, reader.Run, serve)
+	}
 	commands := make(chan Command)
 	customers, writers := &customers{s, commands}, &writers{s: s, commands: commands}
-	if err := s.RunAll(ctx, writers.run, reader.Run, customers.sendCommands,
-		func(ctx context.Context) error { return customers.showAccount(ctx, reader) },
-		func(ctx context.Context) error { return serveAccounts(ctx, s, reader) }); err != nil {
+	if err := s.RunAll(ctx, writers.run, reader.Run, customers.sendCommands, serve,
+		func(ctx context.Context) error { return customers.showAccount(ctx, reader) }); err != nil {
 		return err
 	}
 	s.Printf("%d writers decided again after %d conflicts.", writerCount, writers.conflicts.Load())
@@ -40,37 +45,6 @@ func app(s *demo.Demo, id string, build func() (*streams.Topology, error)) (*str
 		return nil, err
 	}
 	return streams.NewApp(t, streams.Config{ApplicationID: id, Brokers: s.Brokers, CommitInterval: time.Second})
-}
-
-// serveAccounts serves accounts over HTTP until ctx is done: GET /accounts/NAME.
-func serveAccounts(ctx context.Context, s *demo.Demo, reader *streams.App) error {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return err
-	}
-	mux := http.NewServeMux()
-	mux.HandleFunc("GET /accounts/{name}", func(w http.ResponseWriter, r *http.Request) {
-		account, ok, err := accounts.Query(reader, r.PathValue("name"))
-		switch {
-		case err != nil:
-			http.Error(w, err.Error(), http.StatusServiceUnavailable)
-		case !ok:
-			http.Error(w, "no such account", http.StatusNotFound)
-		default:
-			w.Header().Set("Content-Type", "application/json")
-			_ = json.NewEncoder(w).Encode(account)
-		}
-	})
-	server := &http.Server{Handler: mux, ReadHeaderTimeout: 5 * time.Second}
-	s.Printf("To query an account: curl http://%s/accounts/%s", listener.Addr(), accountName(7))
-	go func() {
-		<-ctx.Done()
-		_ = server.Close()
-	}()
-	if err := server.Serve(listener); !errors.Is(err, http.ErrServerClosed) {
-		return err
-	}
-	return nil
 }
 
 // replay recomputes all accounts, starting from the first event as a new reader would, and compares them with the

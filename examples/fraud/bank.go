@@ -14,6 +14,7 @@ import (
 type bank struct {
 	s         *demo.Demo
 	customers int
+	started   time.Time // in whole milliseconds, like the timestamps of records
 
 	mu      sync.Mutex
 	planted map[string]string // for each account with generated fraud, the rule that should detect it
@@ -25,7 +26,8 @@ type bank struct {
 var countries = []string{"NO", "PT", "KE", "JP", "PE"}
 
 func newBank(s *demo.Demo) *bank {
-	return &bank{s: s, customers: max(s.Rate, 1) * 60, planted: map[string]string{}}
+	started := time.Now().Truncate(time.Millisecond)
+	return &bank{s: s, customers: max(s.Rate, 1) * 60, started: started, planted: map[string]string{}}
 }
 
 // openAccounts writes the honest customers' accounts. It is called before the first payment.
@@ -89,9 +91,12 @@ func (b *bank) plantFraud(n int) error {
 	return pay(1, 20_00, "JP")
 }
 
-// showAlerts prints each alert with the time elapsed since the payment.
+// showAlerts prints each alert with the time elapsed since the payment. It leaves out the payments from before this run.
 func (b *bank) showAlerts(ctx context.Context) error {
 	return demo.Consume(ctx, b.s, alerts, func(_ string, a Alert, paid time.Time) bool {
+		if paid.Before(b.started) {
+			return true
+		}
 		late := time.Since(paid).Round(time.Millisecond)
 		b.mu.Lock()
 		defer b.mu.Unlock()

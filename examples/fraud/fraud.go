@@ -5,6 +5,7 @@ package main
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"time"
 
@@ -112,6 +113,8 @@ func (o *deduplicator) Process(r streams.Record[string, Alert]) error {
 
 func money(cents int64) string { return fmt.Sprintf("%d.%02d", cents/100, cents%100) }
 
+var generateFlag = flag.Bool("generate", true, "write accounts and payments; set it to false to write your own")
+
 func main() {
 	demo.Main("fraud generates card payments, some of them fraudulent, and prints the alerts and their delays.", topics, run)
 }
@@ -126,6 +129,10 @@ func run(ctx context.Context, s *demo.Demo) error {
 		return err
 	}
 	bank := newBank(s)
+	if !*generateFlag {
+		s.Printf("Waiting for payments.")
+		return s.RunAll(ctx, app.Run, bank.showAlerts)
+	}
 	if err := bank.openAccounts(ctx); err != nil {
 		return err
 	}
