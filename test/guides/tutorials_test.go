@@ -1,0 +1,116 @@
+//go:build integration && linux
+
+package guides
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"syscall"
+	"testing"
+)
+
+func TestFraudTutorial(t *testing.T) {
+	r := isolateInClone(t)
+	if r == nil {
+		return
+	}
+	const page, busy = "docs/tutorials/fraud.md", "go run ./examples/fraud -brokers localhost:9092 -for 0"
+	const quiet, pay = busy + " -generate=false", `bin/gregor produce payments --key ann '{"id":`
+	r.checkExcerpts(page, "fraud")
+	alerts, delay := r.fencedBlocks(page, "text"), regexp.MustCompile(`\d+ms`)
+	r.follow([]string{page}, map[string]step{
+		"make run":      {serves: true, want: serving},
+		quiet:           {serves: true},
+		pay + `"tv"`:    {after: func() { r.awaitTerminal(quiet, delay.ReplaceAllString(alerts[0], "…")) }},
+		"printf":        {after: func() { r.awaitTerminal(quiet, delay.ReplaceAllString(alerts[1], "…")) }},
+		pay + `"sushi"`: {before: func() { r.stop(quiet, syscall.SIGINT) }},
+		busy:            {serves: true},
+	})
+	r.awaitConsole(page, "/applications/fraud", "/v1/applications/fraud", `
+		[.inputs[].name] == ["accounts", "payments"] and [.outputs[].name] == ["alerts"] and .problems == [] and
+		.group.members == 1 and .group.lag_unknown == false and (.topology | tostring | contains("payments-per-minute"))`)
+}
+
+// installPostgres puts PostgreSQL's programs on the path. Those that refuse to run as root run as the user postgres.
+func (r *reader) installPostgres() {
+	found, _ := filepath.Glob("/usr/lib/postgresql/*/bin")
+	if len(found) == 0 {
+		r.Fatal("PostgreSQL is not installed; use make guides")
+	}
+	bin := found[len(found)-1]
+	for _, name := range []string{"initdb", "pg_ctl"} {
+		script := fmt.Sprintf("#!/bin/sh\nexec setpriv --reuid postgres --regid postgres --clear-groups %s/%s \"$@\"\n", bin, name)
+		r.check(os.WriteFile(filepath.Join(r.home, name), []byte(script), 0o755))
+	}
+	r.run("chmod a+x ~ ~/..; chown postgres .; PATH=~:"+bin+":$PATH", "")
+}
+
+func TestPipelineTutorial(t *testing.T) {
+	r := isolateInClone(t)
+	if r == nil {
+		return
+	}
+	const page = "docs/tutorials/pipeline.md"
+	r.checkExcerpts(page, "orders")
+	r.installPostgres()
+	r.follow([]string{page}, map[string]step{
+		"make run":             {serves: true, want: serving},
+		"bin/gregor consume":   {waits: true},
+		"go run":               {serves: true, want: "customer +[12] +orders"},
+		`psql -c "SELECT name`: {waits: true},
+		"bin/gregor connector delete shop": {before: func() {
+			r.run("curl localhost:8081/subjects/shop.public.orders-value/versions", `^\[1,2\]`)
+			r.awaitConsole(page, "/flow", "/v1/flow", `[
+				"external:source > connector:shop",
+				"connector:shop > topic:shop.public.orders", "topic:shop.public.orders > group:sales",
+				"connector:shop > topic:shop.public.customers", "topic:shop.public.customers > group:sales",
+				"group:sales > topic:customer-totals", "topic:customer-totals > connector:report",
+				"connector:report > external:sink"
+			] - [.arrows[] | "\(.from) > \(.to)" | gsub(":[0-9a-f]{12}"; "")] == [] and
+			[.boxes[] | select(.kind == "consumer").name] == ["gregor", "kgo"]`)
+		}},
+	})
+}
+
+func TestEventSourcingTutorial(t *testing.T) {
+	r := isolateInClone(t)
+	if r == nil {
+		return
+	}
+	const page = "docs/tutorials/event-sourcing.md"
+	const service, history, reset = "go run", "bin/gregor consume", "bin/gregor streams reset"
+	r.checkExcerpts(page, "eventsourcing")
+	r.follow([]string{page}, map[string]step{
+		"make run": {serves: true, want: serving},
+		service:    {serves: true},
+		history:    {want: r.printedExcept(page, history, `atm-\d`)},
+		reset:      {before: func() { r.stop(service, syscall.SIGINT) }},
+
+		"curl localhost:8080/accounts/ann\n": {waits: true},
+	})
+	r.awaitConsole(page, "/topics/events?key=ann", "/v1/topics/events/records?key=ann",
+		`[.records[].value.text | fromjson.kind] == ["refused", "refused", "withdrawn", "withdrawn", "deposited", "opened"]`)
+	r.until("curl 'localhost:9464/v1/topics/events/records?key=account-07'", "opened")
+}
+
+func TestPagesWithGoPrograms(t *testing.T) {
+	r := isolateInClone(t)
+	if r == nil {
+		return
+	}
+	pages := []string{"docs/use/transactions.md", "docs/use/avro.md", "docs/use/joins.md", "docs/use/bad-records.md"}
+	for _, page := range pages {
+		r.savePrograms(page)
+	}
+	r.open("node", "make run", serving)
+	r.follow(pages, map[string]step{
+		// A commit returns before its markers are in the partitions.
+		"bin/gregor consume transfers": {waits: true},
+		"bin/gregor consume receipts":  {waits: true},
+
+		"go run join.go":                {serves: true},
+		"go run double.go numbers-dead": {serves: true},
+	})
+}
