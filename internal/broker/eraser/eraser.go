@@ -48,9 +48,8 @@ type Eraser struct {
 	node    Options
 	loop    loop.Loop
 	pending atomic.Pointer[erasures] // nil for none
-	used    atomic.Bool
-	purged  atomic.Pointer[purge] // the last finished one, or nil
-	problem atomic.Pointer[error] // of the last pass, or nil
+	purged  atomic.Pointer[purge]    // the last finished one, or nil
+	problem atomic.Pointer[error]    // of the last pass, or nil
 
 	// These belong to loop.
 	running bool
@@ -78,9 +77,6 @@ func (p *purge) covers(other *purge) bool {
 // New returns an eraser with nothing to do.
 func New(o Options) *Eraser { return &Eraser{node: o, loop: o.Runtime.Loop("eraser")} }
 
-// Used reports whether the cluster has had an erasure.
-func (e *Eraser) Used() bool { return e.used.Load() }
-
 // Purged returns the last erasure of which the node has no copies in deleted logs, and why its work fails.
 func (e *Eraser) Purged() (number int64, err error) {
 	if last := e.purged.Load(); last != nil && last.deleted == e.node.Directories.DeletedLogs() {
@@ -103,7 +99,6 @@ func (e *Eraser) Update(old *metadata.Image, delta *metadata.Delta, publish func
 		return
 	}
 	all, number := delta.Image().Erasures(), delta.Image().Ledger().Number
-	e.used.Store(true)
 	e.setPending(number, slices.Concat(old.Erasures(), all))
 	publish()
 	e.setPending(number, all)

@@ -208,6 +208,29 @@ func TestOldClientGetsNeitherEmptyBatchesNorMarkers(t *testing.T) {
 	}
 }
 
+// A link or a restore brings empty batches into a cluster that has never erased a key.
+func TestOldClientGetsNoEmptyBatchesOfAnotherCluster(t *testing.T) {
+	source, copied := newCluster(t), newCluster(t)
+	for _, words := range []string{"alice=private", "alice=private", "bob=1"} {
+		source.write(0, words)
+	}
+	source.erase()
+	source.World.Run(3 * time.Minute)
+	p := copied.Leader("t", 0).Node().Replicas.TopicNamed("t").Partition(0)
+	err := record.Split(source.fetch(11, 0, 0, 1<<20), func(b record.Batch) error {
+		return p.Log().AppendAsLeader(p.State().LeaderEpoch, copied.World.Now().UnixMilli(), []*storage.Append{{Batch: b}})
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	copied.write(0, "bob=2")
+	for version, want := range map[int16]string{10: "[1 1]", 11: "[0 0 1 0 1]"} {
+		var counts []int
+		_ = record.Split(copied.fetch(version, 0, 0, 1<<20), func(b record.Batch) error { counts = append(counts, int(b.Count())); return nil })
+		copied.expect(counts, want)
+	}
+}
+
 func TestBatchThatCannotBeDecodedStaysAndIsNamed(t *testing.T) {
 	c, builder := newCluster(t), record.NewBuilder(record.DefaultBatchOptions())
 	builder.Add(c.World.Now().UnixMilli(), nil, []byte("not gzip"))

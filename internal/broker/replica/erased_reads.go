@@ -87,3 +87,17 @@ func skipErased(result *wire.FetchResult, next int64) {
 		result.Records = wireRange(storage.Range{File: vfs.NewBuffer(marker), Size: len(marker)})
 	}
 }
+
+// hasEmptyBatch reports whether a range has a batch without records. Only the batches can tell: links and restores bring
+// them into clusters that have never erased a key.
+func hasEmptyBatch(records wire.Range) (found bool) {
+	if records.Size == 0 {
+		return false
+	}
+	r := storage.Range{File: records.File, Position: records.Position, Size: records.Size}
+	_ = r.Headers(func(_ int64, b record.Batch) bool { // the consumer does not get past a damaged header either
+		found = b.Count() == 0
+		return !found
+	})
+	return found
+}

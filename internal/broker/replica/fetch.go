@@ -514,12 +514,16 @@ func (p *Partition) read(r *FetchRequest, want *FetchPartition, result *wire.Fet
 		result.Error = kafka.ClusterAuthorizationFailed
 	case r.Stored:
 		p.readStored(r, log, want, result, maxBytes, limit, atLeastOne)
-	case filtered, r.OldClient && p.manager.eraser.Used(): // kafka-go panics at two empty batches
-		visible := *want
-		p.readVisible(r, log, &visible, result, maxBytes, limit, atLeastOne)
-		want.offsets = visible.offsets
+	case filtered:
+		p.sendVisible(r, log, want, result, maxBytes, limit, atLeastOne)
 	case r.OldClient:
+		copied := r.copied
 		p.sendRange(r, log, want, result, maxBytes, limit, atLeastOne)
+		if hasEmptyBatch(result.Records) { // kafka-go panics at two of them
+			result.Release()
+			result.Aborted, r.copied = result.Aborted[:0], copied
+			p.sendVisible(r, log, want, result, maxBytes, limit, atLeastOne)
+		}
 	default:
 		skipErased(result, p.sendRange(r, log, want, result, maxBytes, limit, atLeastOne))
 	}

@@ -76,6 +76,14 @@ func (p *Partition) pending() (FoundOffset, kafka.ErrorCode) {
 // batch may exceed the limit.
 const maxCopiedBytes = 2 * delay.MaxVisibleBytes
 
+// sendVisible calls readVisible, and keeps the offset that the consumer has asked for.
+func (p *Partition) sendVisible(r *FetchRequest, log *storage.Log, want *FetchPartition, result *wire.FetchResult,
+	maxBytes int, limit int64, atLeastOne bool) {
+	visible := *want
+	p.readVisible(r, log, &visible, result, maxBytes, limit, atLeastOne)
+	want.offsets = visible.offsets
+}
+
 // readVisible is like readRange, but leaves out delayed and expired records, and empty batches.
 //
 // If no record is left, a placeholder moves the consumer past the hidden ones. Old clients, such as kafka-go and
