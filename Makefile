@@ -1,7 +1,8 @@
 # "make help" lists the targets.
 
 GO      ?= go
-VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
+RELEASE := $(shell sed -n 's/^appVersion: //p' packaging/helm/gregor/Chart.yaml)
+VERSION ?= $(shell git describe --tags --match 'v$(RELEASE)*' --always --dirty 2>/dev/null || echo unknown)
 FLAGS   := -ldflags "-s -w -X github.com/gregorhq/gregor/internal/app/cli.version=$(VERSION)"
 N       ?= 1000
 SECONDS_EACH ?= 60
@@ -219,7 +220,7 @@ cross: ## build for Linux and macOS, amd64 and arm64, into dist/; TARGETS=OS/ARC
 # The packager is a module of its own. It needs bin/gregor for the man pages and the completions.
 .PHONY: packages packages-check testcontainers-check
 packages: build cross ## build packages, archives, images and a Helm chart into dist/packages; TARGETS as for cross
-	$(GO) run -C packaging/release . -root ../.. -version $(VERSION) \
+	$(GO) run -C packaging/release . -root ../.. -version $(VERSION) -source-version $(RELEASE) \
 		-time $(or $(SOURCE_DATE_EPOCH),$(shell git log -1 --format=%ct)) $(TARGETS)
 
 packages-check: ## install and start the packages for this machine in scratch roots; CHECKS=name,… selects checks

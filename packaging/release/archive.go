@@ -111,7 +111,7 @@ func (r *release) chart() error {
 	}
 	for i, f := range files {
 		if f.name == "Chart.yaml" {
-			files[i].data = bytes.ReplaceAll(f.data, []byte("ersion: 0.0.0\n"), []byte("ersion: "+r.version+"\n"))
+			files[i].data = bytes.ReplaceAll(f.data, []byte("ersion: "+r.source+"\n"), []byte("ersion: "+r.version+"\n"))
 		}
 	}
 	monitoring, err := readFiles("packaging/monitoring/alerts.yml", "packaging/monitoring/dashboard.json")

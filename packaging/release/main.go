@@ -24,6 +24,7 @@ import (
 // release holds what all packages share.
 type release struct {
 	version string // a semantic version, without "v"
+	source  string // the version in the source, of which version may be a prerelease
 	time    time.Time
 	url     string            // where the archives will be published
 	manual  []file            // man pages
@@ -44,14 +45,15 @@ func main() {
 	log.SetFlags(0)
 	root := flag.String("root", ".", "the repository")
 	described := flag.String("version", "", "the output of git describe")
+	source := flag.String("source-version", "", "the version in the Helm chart")
 	seconds := flag.Int64("time", 0, "the time of the commit, in Unix seconds")
 	url := flag.String("url", "https://github.com/gregorhq/gregor/releases/download", "where releases are published")
 	flag.Parse()
-	if flag.NArg() == 0 || *seconds <= 0 {
-		log.Fatal(`missing -time or platforms: run "make packages"`)
+	if flag.NArg() == 0 || *seconds <= 0 || *source == "" {
+		log.Fatal(`missing -time, -source-version or platforms: run "make packages"`)
 	}
-	r := &release{time: time.Unix(*seconds, 0).UTC(), sums: map[string]string{}}
-	r.version = packageVersion(*described, r.time)
+	r := &release{source: *source, time: time.Unix(*seconds, 0).UTC(), sums: map[string]string{}}
+	r.version = packageVersion(*described, r.source, r.time)
 	r.url = *url + "/v" + r.version
 	if err := os.Chdir(*root); err != nil {
 		log.Fatal(err)
@@ -63,12 +65,12 @@ func main() {
 
 // packageVersion turns the output of git describe into a version that all package managers accept. A commit without a
 // tag becomes a prerelease of the next version, and later commits sort higher.
-func packageVersion(described string, commit time.Time) string {
+func packageVersion(described, source string, commit time.Time) string {
 	m := regexp.MustCompile(`^v?(\d+\.\d+)\.(\d+)(-(?:alpha|beta|rc)\d+)?(-.+)?$`).FindStringSubmatch(described)
 	suffix := "git" + commit.Format("20060102150405")
 	switch {
 	case m == nil:
-		return "0.0.0-" + suffix
+		return source + "-alpha0." + suffix
 	case m[4] == "":
 		return m[1] + "." + m[2] + m[3]
 	case m[3] != "":

@@ -134,7 +134,7 @@ func defaultsTables(reports []*report) string {
 	var tables []string
 	for _, r := range reports {
 		var out strings.Builder
-		fmt.Fprintf(&out, "**%s**, at commit %s:\n`%s`\n\n", r.setting(), r.Commit, r.Command)
+		fmt.Fprintf(&out, "**%s**, with Gregor %s:\n`%s`\n\n", r.setting(), r.release(), r.Command)
 		head := []string{"workload", "Gregor", "Kafka", "ratio", "CPU"}
 		if r.Volumes != "" {
 			head = append(head, "bytes per byte", "requests per MB", "limit")

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"strings"
 	"time"
@@ -152,4 +153,12 @@ func readReport(path string) (*report, error) {
 		return nil, fmt.Errorf("read %s: %w; use a .json file that make bench wrote", path, err)
 	}
 	return &r, nil
+}
+
+// release returns the first two numbers of the measured version, or the commit of a build that has none.
+func (r *report) release() string {
+	if parts := regexp.MustCompile(`^gregor v?(\d+\.\d+)`).FindStringSubmatch(r.Versions); parts != nil {
+		return parts[1]
+	}
+	return r.Commit
 }
