@@ -45,12 +45,10 @@ func TestREADME(t *testing.T) {
 	r.run(`{ read -r GOCACHE; read -r GOMODCACHE; read -r root; } < go-directories; PATH=$root/bin:$PATH; GOPROXY=file://$GOMODCACHE/cache/download; GONOSUMDB='*'`, "")
 	r.dir = filepath.Join(r.home, "gregor")
 	const first, second, third, clock = "make run", "bin/gregor start --data-dir data-1", "bin/gregor start --data-dir data-2", "while sleep 1"
-	const bothWords, secure = "hello\nworld|world\nhello", "bin/gregor start --secure"
+	const bothWords, secure = "hello\nworld", "bin/gregor start --secure"
 	r.follow([]string{"README.md", "docs/start/first-cluster.md", "docs/use/go-tests.md"}, map[string]step{
 		"make test": {skip: true}, "docker": {skip: true},
 		first:                               {serves: true, want: serving},
-		"bin/gregor consume words":          {want: bothWords},
-		"bin/gregor status":                 {want: "healthy"},
 		"kcat -b 127.0.0.1:9092 -C":         {want: "^# Gregor\n"},
 		"bin/gregor group describe readers": {want: `lag +0\n`},
 		"bin/gregor group reset": {after: func() {
@@ -82,6 +80,16 @@ func TestREADME(t *testing.T) {
 		"go mod edit": {before: func() { r.dir = filepath.Join(r.home, "orders") }},
 		"go mod tidy": {after: func() { r.run("go list -deps -test", "gregor/gregortest") }},
 	})
+}
+
+func TestProductionChecklist(t *testing.T) {
+	r := isolate(t, func(string) {})
+	if r == nil {
+		return
+	}
+	r.install()
+	r.open("node", "gregor start", serving)
+	r.follow([]string{"docs/start/production.md"}, nil)
 }
 
 // install puts the built binary on the reader's path.

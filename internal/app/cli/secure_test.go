@@ -321,6 +321,7 @@ func TestOpenClusterBecomesSecure(t *testing.T) {
 		t.Error("no records were written")
 	}
 
+	contains(t, hosts[0].gregor("doctor", "--production"), "▲ logins")
 	salt := hosts[0].adminSalt()
 	// delegationTokens creates the given number of delegation tokens as the admin, and returns the total number of
 	// tokens that the admin has afterwards.

@@ -1,15 +1,12 @@
 package manage
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -178,7 +175,7 @@ func secureCluster(s *command.Session, result *securing, finish bool) error {
 		}
 		result.Nodes = append(result.Nodes, invitedNode{node.ID, text})
 	}
-	open, err := openAddresses(s.Ctx, addresses)
+	open, err := admin.OpenAddresses(s.Ctx, addresses)
 	if err != nil {
 		return err
 	}
@@ -201,7 +198,7 @@ func secureCluster(s *command.Session, result *securing, finish bool) error {
 		}
 		result.More = more
 		for _, v := range clients {
-			if v.ClientID != ownClientID && v.ClientID != wire.NodeClientID {
+			if v.ClientID != admin.ProbeClientID && v.ClientID != wire.NodeClientID {
 				result.Clients = append(result.Clients, v)
 			}
 		}
@@ -216,7 +213,7 @@ func secureCluster(s *command.Session, result *securing, finish bool) error {
 			case <-s.Ctx.Done():
 				return fmt.Errorf("%s still accepts clients without a login: check the node", strings.Join(open, ", "))
 			}
-			if open, err = openAddresses(s.Ctx, open); err != nil {
+			if open, err = admin.OpenAddresses(s.Ctx, open); err != nil {
 				return err
 			}
 		}
@@ -242,10 +239,10 @@ func secureCluster(s *command.Session, result *securing, finish bool) error {
 // openCluster returns all nodes of a cluster. It connects without logging in, because authenticated clients do not see
 // the nodes that do not support logins yet. If the cluster is already secure, it returns no nodes.
 func openCluster(s *command.Session, bootstrap []string) ([]admin.Broker, error) {
-	if open, err := openAddresses(s.Ctx, bootstrap); len(open) == 0 {
+	if open, err := admin.OpenAddresses(s.Ctx, bootstrap); len(open) == 0 {
 		return nil, err
 	}
-	client, err := kit.NewClientContext(s.Ctx, kgo.SeedBrokers(bootstrap...), kgo.ClientID(ownClientID))
+	client, err := kit.NewClientContext(s.Ctx, kgo.SeedBrokers(bootstrap...), kgo.ClientID(admin.ProbeClientID))
 	if err != nil {
 		return nil, err
 	}
@@ -254,36 +251,8 @@ func openCluster(s *command.Session, bootstrap []string) ([]admin.Broker, error)
 	return cluster.Brokers, err
 }
 
-const (
-	// anonymousPeriod is how far back the list of unauthenticated clients goes.
-	anonymousPeriod = time.Hour
-	// ownClientID is the client id of this command when it does not log in.
-	ownClientID = "gregor-cluster-secure"
-)
-
-// openAddresses returns the addresses of the nodes that are open, which means that they accept clients without TLS. It
-// also returns an error if a node is unreachable or does not answer, because that node may still be open. A node that
-// refuses the connection is not running, so it does not count as open.
-func openAddresses(ctx context.Context, addresses []string) (open []string, unknown error) {
-	for _, address := range addresses {
-		client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.ClientID(ownClientID), kgo.RetryTimeout(time.Second))
-		if err != nil {
-			return nil, err
-		}
-		attempt, cancel := context.WithTimeout(ctx, 3*time.Second)
-		err = client.Ping(attempt)
-		var dial *net.OpError
-		switch {
-		case err == nil:
-			open = append(open, address)
-		case attempt.Err() != nil, errors.As(err, &dial) && dial.Op == "dial" && !errors.Is(err, syscall.ECONNREFUSED):
-			unknown = fmt.Errorf("cannot tell whether %s requires a login: %w; check the node and run this command again", address, err)
-		}
-		cancel()
-		client.Close()
-	}
-	return open, unknown
-}
+// anonymousPeriod is how far back the list of unauthenticated clients goes.
+const anonymousPeriod = time.Hour
 
 func (r *securing) explain(w *strings.Builder) error {
 	switch r.State {

@@ -44,6 +44,7 @@ type finding struct {
 type doctor struct {
 	command.Connection
 	dataDir, file, url, bucket string
+	production                 bool
 
 	findings []finding
 	client   *kgo.Client   // nil if no broker answers
@@ -73,10 +74,14 @@ different versions. Clocks and versions are checked only if a node's HTTP port a
 It times a flush in the data directory, and says what the volume allows. If no node uses the directory, it also
 measures the bandwidth and the request rate, which keeps the volume busy for up to three seconds.
 
+With --production, it also warns of each item of the checklist for production that the cluster does not meet: voters,
+racks, replicas, durability, logins, permissions, the backup and the trash.
+
 Exit status: 0 if there is no error, 1 if there is one, 2 for a usage error.
 
 JSON fields of each item: check, result (ok, warning or error), text, not_checked.`,
 		Example: `  gregor doctor
+  gregor doctor --production
   gregor doctor --data-dir /var/lib/gregor --config server.properties
   gregor doctor -b kafka.example.org:9092 -o json`,
 		Args: command.NoArguments,
@@ -98,6 +103,7 @@ JSON fields of each item: check, result (ok, warning or error), text, not_checke
 		},
 	}
 	d.flags(cmd)
+	cmd.Flags().BoolVar(&d.production, "production", false, "also follow the checklist for production")
 	d.OutputFlag(cmd)
 	return cmd
 }
@@ -166,6 +172,9 @@ func (d *doctor) examine(ctx context.Context) (err error) {
 		return nil
 	}
 	d.checkCluster(ctx)
+	if d.production {
+		d.checkProduction(ctx)
+	}
 	return nil
 }
 

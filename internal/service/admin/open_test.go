@@ -1,4 +1,4 @@
-package manage
+package admin
 
 import (
 	"context"
@@ -18,7 +18,7 @@ func TestSilentNodeDoesNotCountAsSecure(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	address := silent.Addr().String()
-	if open, err := openAddresses(ctx, []string{address}); err == nil || !strings.Contains(err.Error(), address) {
+	if open, err := OpenAddresses(ctx, []string{address}); err == nil || !strings.Contains(err.Error(), address) {
 		t.Errorf("open addresses %v, error %v; want an error that names %s", open, err, address)
 	}
 }
