@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// deprecated reports the first release's metrics that now have other names. docs/operate/upgrade.md lists them.
+// deprecated reports the first release's metrics that now have other names. docs/reference/deprecated.md lists them.
 func (c *collector) deprecated(e *emitter) {
 	count := func(name, successor string, value int64) { e.count(name, "Deprecated: use "+successor+".", value) }
 	server, traffic, image := &c.Server.Stats, c.Node.Replicas.Totals(), c.Node.Image()

@@ -22,7 +22,7 @@ import (
 // acknowledged, the node writes the dead letters, and only then answers the producer. If the dead letters cannot be
 // written, the producer gets a retriable error. The partition ignores the producer's retry as a duplicate, but the node
 // tries again to write the dead letters. This works only if the same records fail validation again during the retry.
-// docs/use/schemas.md describes the case in which they do not.
+// docs/reference/registry.md describes the case in which they do not.
 //
 // A permanent error tells the producer that nothing was appended, so it may reuse the batch's sequence numbers, and the
 // partition would drop those records as duplicates. The node therefore checks before the append whether the dead letter

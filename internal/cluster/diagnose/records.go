@@ -1,7 +1,7 @@
 package diagnose
 
 // This file defines a number of records and a group's lag, for the commands, the console, the metrics and the
-// connectors. docs/operate/monitoring.md states the same for users. storage.Log.Count does the counting.
+// connectors. docs/reference/lag.md states the same for users. storage.Log.Count does the counting.
 
 // Amount is a number of records. Transaction markers, aborted records and those that compaction or retention has removed
 // do not count.

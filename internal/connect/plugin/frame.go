@@ -36,7 +36,7 @@ const (
 )
 
 // message is the header of a frame: a worker's request, a plugin's answer, or a plugin's query for the position at
-// which a source should resume (PositionOf). docs/use/connectors/plugins.md describes the format.
+// which a source should resume (PositionOf). docs/reference/connectors/plugin-protocol.md describes the format.
 type message struct {
 	Request  string            `json:"request,omitempty"`
 	Class    string            `json:"class,omitempty"`
