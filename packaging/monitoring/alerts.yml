@@ -118,6 +118,13 @@ groups:
         annotations:
           summary: "The disk for {{ $labels.directory }} on {{ $labels.instance }} hangs."
           console: "http://{{ $labels.instance }}/nodes"
+      - alert: GregorReplicaFaulty
+        expr: sum by (job, instance) (gregor_faulty_replicas) > 0
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: "Replicas on {{ $labels.instance }} are offline or have lost records."
+          console: "http://{{ $labels.instance }}/"
       - alert: GregorCertificateExpires
         expr: >-
           min by (job, instance) (gregor_certificate_expiry_timestamp_seconds) - time() < 7 * 86400

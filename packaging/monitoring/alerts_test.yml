@@ -72,3 +72,15 @@ tests:
             exp_annotations:
               summary: The loss of one rack would stop clients.
               console: http://a:9464/
+  - interval: 1m
+    input_series:
+      - {series: 'gregor_faulty_replicas{job="shop",instance="damaged:9464",kind="flawed"}', values: 1x20}
+      - {series: 'gregor_faulty_replicas{job="shop",instance="repaired:9464",kind="flawed"}', values: 1x5 0x15}
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: GregorReplicaFaulty
+        exp_alerts:
+          - exp_labels: {severity: critical, job: shop, instance: "damaged:9464"}
+            exp_annotations:
+              summary: "Replicas on damaged:9464 are offline or have lost records."
+              console: "http://damaged:9464/"
