@@ -65,7 +65,10 @@ func TestKillsDuringIncrementalSnapshot(t *testing.T) {
 		}
 		worker.Start()
 	}
-	if await(count + 1); progress.State != incremental.Done {
+	for !progress.State.Ended() {
+		await(progress.Rows + 200)
+	}
+	if progress.State != incremental.Done {
 		t.Fatalf("the snapshot is %+v", progress)
 	}
 	stop()
