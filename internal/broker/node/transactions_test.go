@@ -38,6 +38,12 @@ func TestCommittedTransactionSurvivesItsCoordinator(t *testing.T) {
 		for partition := range int32(3) {
 			// The partition has one record and its marker. The marker may be written twice.
 			c.Await("the record is visible", func() bool { return committedEnd(c, partition) >= 2 })
+			replica := c.Leader("t", partition).Node().Replicas.TopicNamed("t").Partition(partition)
+			records, aborted, err := replica.Read(0, 1<<20, 2, true, true)
+			if err != nil || records.Size == 0 || len(aborted) > 0 {
+				t.Fatalf("seed %d: partition %d has %d bytes, and the aborted transactions %v: %v", seed, partition, records.Size, aborted, err)
+			}
+			records.Release()
 		}
 	}
 }
