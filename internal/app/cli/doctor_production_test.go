@@ -14,7 +14,8 @@ import (
 func TestProductionChecksPassAfterTheirRemedies(t *testing.T) {
 	t.Parallel()
 	sh := newShell(t)
-	cluster := gregortest.StartCluster(t, 3, gregortest.With("trash.retention.ms", "0"), gregortest.With("broker.rack", "a"))
+	cluster := gregortest.StartCluster(t, 3, gregortest.With("trash.retention.ms", "0"), gregortest.With("broker.rack", "a"),
+		gregortest.With("offsets.topic.num.partitions", "1"))
 	sh.set("GREGOR_BOOTSTRAP", cluster.Brokers[0].Addr())
 	sh.says("topic create orders -p 1 -r 2 -c ack.durability=memory -c unclean.leader.election.enable=true")
 	doctor := []string{"doctor", "--production"}
@@ -26,6 +27,14 @@ func TestProductionChecksPassAfterTheirRemedies(t *testing.T) {
 	}
 	for _, check := range []string{"quorum", "replicas", "in-sync", "acks", "elections", "trash"} {
 		sh.eventually("✓ "+check, doctor...)
+	}
+
+	sh.says("group reset readers --create --topic orders --to earliest")
+	sh.says("topic alter __consumer_offsets -c unclean.leader.election.enable=true")
+	sh.says("topic alter orders -c trash.retention.ms=0")
+	sh.says("config set --broker 2 log.ack.durability=memory")
+	for _, warning := range []string{"in topic __consumer_offsets", "deleting orders could not be undone", "on node 2, a power failure"} {
+		sh.eventually(warning, doctor...)
 	}
 
 	cluster.Brokers[2].Stop()
@@ -43,7 +52,7 @@ func TestProductionChecksPassOnlyOnWhatTheUserCanSee(t *testing.T) {
 	out := g.as(host.AdminUser, "doctor --production").stdout
 	contains(t, out, "▲ quorum", "▲ racks", "▲ replicas", "✓ logins", "✓ permissions", "✓ auto-create", "✓ backup")
 	contains(t, g.as("stranger", "doctor --production").stdout,
-		"? quorum", "? replicas", "? in-sync", "? acks", "? elections", "? auto-create", "? logins", "? permissions", "? backup")
+		"? quorum", "? trash", "? in-sync", "? acks", "? elections", "? auto-create", "? logins", "? permissions", "? backup")
 
 	page, err := os.ReadFile("../../../docs/start/production.md")
 	if err != nil {

@@ -240,7 +240,7 @@ func (d *doctor) checkCluster(ctx context.Context) {
 	for _, p := range watched {
 		if i := slices.IndexFunc(problems, func(other diagnose.Problem) bool { return other.ID == p.ID }); i >= 0 {
 			problems[i] = p // prefer the node's version: the node has watched the cluster for longer
-		} else {
+		} else if p.Kind != "node_down" || d.view.Failure != "" { // the console's view can be from before a node's return
 			problems = append(problems, p)
 		}
 	}
