@@ -1,6 +1,6 @@
 // Package plugin runs connectors that are standalone programs, written in any language. A worker starts a process for
-// each task, and exchanges requests and answers over that process's standard input and output. docs/reference/connectors/plugin-protocol.md
-// describes the protocol.
+// each task, and exchanges requests and answers over that process's standard input and output.
+// docs/reference/connectors/plugin-protocol.md describes the protocol.
 package plugin
 
 import (
