@@ -307,6 +307,9 @@ func describeQuorum(ctx context.Context, broker kmsg.Requestor) (*Quorum, error)
 	return d, nil
 }
 
+// ErrStillServing matches the refusal to remove a node that the controller has not fenced.
+var ErrStillServing = errors.New("the node is serving")
+
 // stopDetectionTimeout is how long the cluster may take to notice that a node has stopped.
 const stopDetectionTimeout = 2 * time.Second
 

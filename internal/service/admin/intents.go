@@ -122,7 +122,7 @@ func (c *PlacementClient) RemoveNode(ctx context.Context, id int32, discard bool
 				return fmt.Errorf("cannot remove node %d while the cluster has no controller: start the voters that are down, "+
 					"or see \"gregor cluster recover --help\" if they are lost for good", id)
 			}
-			return fmt.Errorf("node %d is serving: stop it first", id)
+			return withCode(ErrStillServing, "node %d is serving: stop it first", id)
 		}
 		if err := pause(ctx); err != nil {
 			return err

@@ -210,13 +210,24 @@ func removeStopped(s *command.Session, nodes []int32) error {
 		return fmt.Errorf("wait for %s to stop: %w", nodesText(running), err)
 	}
 	for _, id := range nodes {
-		ctx, cancel := context.WithTimeout(s.Ctx, s.Flags.Timeout)
-		err := s.Admin.Placement.RemoveNode(ctx, id, false)
-		cancel()
+		err := removeOnceFenced(ctx, s, id)
 		if err != nil && !errors.Is(err, kerr.BrokerIDNotRegistered) {
 			return fmt.Errorf("remove node %d: %w", id, err)
 		}
 	}
 	s.Notice("removed %s", nodesText(nodes))
 	return nil
+}
+
+// removeOnceFenced tries to remove a node until patience ends. A node counts as down while it is silent or shutting down,
+// but the controller may fence it only when its session expires.
+func removeOnceFenced(patience context.Context, s *command.Session, id int32) error {
+	for {
+		ctx, cancel := context.WithTimeout(s.Ctx, s.Flags.Timeout)
+		err := s.Admin.Placement.RemoveNode(ctx, id, false)
+		cancel()
+		if !errors.Is(err, admin.ErrStillServing) || patience.Err() != nil {
+			return err
+		}
+	}
 }
