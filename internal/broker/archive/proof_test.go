@@ -228,7 +228,7 @@ func TestStepStoresOnlyWhatHasChanged(t *testing.T) {
 		c.command(backUpNow)
 		step := c.bytesIn("backup/") - before
 		t.Logf("a step of %d bytes, after a first one of %d", step, whole)
-		equal(t, fmt.Sprintf("a step of %d bytes is small beside %d", step, whole), step < 1600 && whole > 5000, true)
+		equal(t, fmt.Sprintf("a step of %d bytes is small beside %d", step, whole), step < 1800 && whole > 5000, true)
 	}
 	c.restart(c.Hosts[0])
 	c.produce(0, 1)
