@@ -34,7 +34,7 @@ func Formatted(fs vfs.FS, dir string) (bool, error) {
 	// A meta.properties here belongs to Apache Kafka. Gregor's own is in the logs subdirectory.
 	if _, err := vfs.ReadFile(fs, path.Join(dir, "meta.properties"), maxPeersFile); err == nil {
 		return false, fmt.Errorf("the data directory %s contains Apache Kafka logs, which Gregor cannot take over: "+
-			"use a different --data-dir, and copy the topics, for example with Kafka's MirrorMaker", dir)
+			"use a different --data-dir, and copy the running Kafka cluster with \"gregor link create\"", dir)
 	}
 	_, ok, err := raft.Identify(fs, path.Join(dir, "metadata"))
 	return ok, err
