@@ -79,6 +79,30 @@ func ExampleStream_Split() {
 	// A1 = 20
 }
 
+// This topology counts each user's clicks in windows of five minutes.
+func ExampleCountByWindow() {
+	clicks := streams.NewTopic("clicks", serde.String, serde.String)
+	counts := streams.NewTopic("counts", streams.TimeWindowedSerde(serde.String, 5*time.Minute), serde.Int64)
+	store := streams.NewWindowStore("clicks-per-window", serde.String, serde.Int64)
+	windows := streams.Tumbling(5 * time.Minute).WithGrace(time.Minute)
+
+	d := try(func(b *streams.Builder) {
+		byWindow := streams.StreamFrom(b, clicks).GroupByKey().WindowedBy(windows)
+		streams.CountByWindow(byWindow, store).ToStream().To(counts)
+	})
+	in := streamstest.NewInput(d, clicks)
+	in.Send("ann", "home", second(10))
+	in.Send("ann", "cart", second(310))
+	in.Send("ann", "shop", second(290)) // late, but within the grace period
+	for _, r := range streamstest.NewOutput(d, counts).Read() {
+		fmt.Println(r.Key.Key, r.Key.Start.Unix(), r.Value)
+	}
+	// Output:
+	// ann 0 1
+	// ann 300 1
+	// ann 0 2
+}
+
 // This topology emits each minute's highest temperature just once, ten seconds after the minute has ended.
 func ExampleAggregateByWindow() {
 	readings := streams.NewTopic("readings", serde.String, serde.Int64)
