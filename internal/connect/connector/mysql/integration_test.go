@@ -299,7 +299,12 @@ func TestPurgedLog(t *testing.T) {
 		follow(t, d, url, nil)
 		connecttest.ExpectRows(t, broker.Addr(), "m.test.t", 1)
 		stop()
-		d.Run("INSERT INTO t VALUES (1); FLUSH BINARY LOGS; INSERT INTO t VALUES (2); FLUSH BINARY LOGS; PURGE BINARY LOGS BEFORE NOW() + INTERVAL 1 DAY; INSERT INTO t VALUES (3)")
+		d.Run("INSERT INTO t VALUES (1); FLUSH BINARY LOGS; INSERT INTO t VALUES (2); FLUSH BINARY LOGS")
+		connecttest.Eventually(t, func() bool { // the server keeps a file that it still needs
+			files, _ := d.Query("PURGE BINARY LOGS BEFORE NOW() + INTERVAL 1 DAY; SHOW BINARY LOGS")
+			return len(files) == 1
+		}, "the log was not purged")
+		d.Run("INSERT INTO t VALUES (3)")
 		url, _ = startWorker(t, broker.Addr())
 		if text := trace(t, url); !strings.Contains(text, "snapshot.mode=when_needed") {
 			t.Fatalf("the error does not say what to do: %s", text)
