@@ -235,7 +235,7 @@ func (d *Directory) RemoveDeleted(nowMs int64) error {
 	if d.Failed() != nil {
 		return kafka.KafkaStorageError
 	}
-	defer d.checkQuota()
+	defer d.checkRoom()
 	if d.reserve.Short() {
 		defer d.reserve.Refill()
 	}

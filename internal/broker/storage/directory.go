@@ -221,7 +221,7 @@ func (d *Directory) Usage() (total, free int64, err error) {
 }
 
 // Full reports whether the last write ran out of space. Appends are still attempted, and Full returns false again after
-// an append has succeeded.
+// an append or a test write has succeeded.
 func (d *Directory) Full() bool { return d.health.full.Load() }
 
 // Failed returns the error that took the directory offline, or nil.

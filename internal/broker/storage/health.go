@@ -36,7 +36,7 @@ type health struct {
 
 	failure      atomic.Pointer[failure] // set once; nothing is written, synced or read after that
 	full         atomic.Bool             // the last write failed for lack of space
-	overQuota    atomic.Bool             // a write has exceeded a quota, and checkQuota has found no room since
+	overQuota    atomic.Bool             // a write has exceeded a quota, and checkRoom has found no room since
 	stuck        atomic.Bool             // see Directory.SetStuck
 	fullLoggedMs atomic.Int64            // when setFull last logged a full disk; 0 for never
 

@@ -6,14 +6,15 @@ import (
 	"sync"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
-// This file has the writes that only test a disk: whether it answers, and whether its quota has room again.
+// This file has the writes that only test a disk: whether it answers, and whether it has room again.
 
 const (
 	probeFile      = ".probe"
 	quotaProbeFile = ".quota-probe"
-	// quotaProbeBytes is the room that a quota must have before the directory stops counting as full.
+	// quotaProbeBytes is the room that a disk or its quota must have before the directory stops counting as full.
 	quotaProbeBytes = 1 << 20
 )
 
@@ -73,10 +74,14 @@ func (d *Directory) Touch() {
 	}
 }
 
-// checkQuota finds out whether a quota that was used up has room again. The file system does not tell.
-func (d *Directory) checkQuota() {
-	if !d.health.overQuota.Load() {
+// checkRoom finds out whether a full directory has room again. It may never get an append that would show that, because the
+// controller keeps leaders and new replicas away from it. Only a write can tell, as the free space ignores quotas.
+func (d *Directory) checkRoom() {
+	if !d.Full() && !d.health.overQuota.Load() {
 		return
+	}
+	if total, free, err := d.fs.Usage(d.path); err == nil && kafka.DiskFull(total, free) {
+		return // the test would take the last space from the writes that need it
 	}
 	data := make([]byte, quotaProbeBytes)
 	for i := range data {

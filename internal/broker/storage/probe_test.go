@@ -34,6 +34,20 @@ func TestUsedUpQuotaCountsAsAFullDisk(t *testing.T) {
 	}
 }
 
+func TestDirectoryWithoutAppendsStopsBeingFull(t *testing.T) {
+	_, disk, d, l, _ := newFaultyLog(t)
+	mustAppend(t, l, 0, batch(1, kv{"a", "1"}))
+	disk.Add(vfs.Rule{Op: "write", Err: syscall.ENOSPC, Partial: true})
+	appendRefused(t, l, batch(1, kv{"a", "2"}))
+	if err := d.RemoveDeleted(0); err != nil || !d.Full() {
+		t.Fatalf("while writes fail: %v; full: %t", err, d.Full())
+	}
+	disk.Clear()
+	if err := d.RemoveDeleted(0); err != nil || d.Full() {
+		t.Errorf("with space again: %v; full: %t", err, d.Full())
+	}
+}
+
 func TestTouchLeavesAClosedDirectoryAlone(t *testing.T) {
 	_, disk, d, _, _ := newFaultyLog(t)
 	if err := d.Close(); err != nil {
