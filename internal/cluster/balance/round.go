@@ -175,7 +175,8 @@ func (r *round) improve() {
 	if r.knowsAllRacks() {
 		r.plan.MendRacks(placement.Scope{Only: mayMend, Budget: budget})
 	}
-	recipients := r.nodesWhere(func(n *node) bool { return n.awaitsReplicas && !n.Down && !n.Maintenance })
+	// A full node would get nothing, and then count as filled.
+	recipients := r.nodesWhere(func(n *node) bool { return n.awaitsReplicas && !n.Down && !n.Maintenance && !n.Full })
 	if len(recipients) > 0 {
 		r.fill(recipients, budget)
 	}

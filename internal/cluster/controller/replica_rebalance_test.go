@@ -110,6 +110,21 @@ func TestRebalanceWaitsForInactiveBrokers(t *testing.T) {
 	c.expect(t, c.reassignments(), "t-0 [3 1]+[3]-[1]")
 }
 
+func TestNewBrokerWithFullDiskGetsItsShareLater(t *testing.T) {
+	c := newRebalancingCluster(t, 2)
+	c.createPlanned(assigned("t", []int32{1}, []int32{1}, []int32{2}))
+	c.start(3)
+	for range 30 {
+		if _, err := c.heartbeat(Heartbeat{Broker: 3, DiskFull: true, Epoch: c.epoch[3], Applied: 1 << 40}); err != nil {
+			t.Fatal(err)
+		}
+		c.heartbeats(1, 1, 2)
+	}
+	c.expect(t, c.reassignments())
+	c.heartbeats(12, 1, 2, 3)
+	c.expect(t, c.reassignments(), "t-0 [3 1]+[3]-[1]")
+}
+
 func TestUnregisteringNewBrokerCancelsItsReassignments(t *testing.T) {
 	c := newRebalancingCluster(t, 1)
 	placed := make([][]int32, 40)
