@@ -141,7 +141,7 @@ func (r *trip) verifyAll(request map[string]any) map[string]verify.Verification 
 			own = slices.DeleteFunc(own, func(v verify.Verification) bool { return !strings.HasPrefix(v.ID, requests[0].ID) })
 			return len(slices.DeleteFunc(slices.Clone(own), isWaiting)) > ended
 		})
-		if ended = len(slices.DeleteFunc(slices.Clone(own), isWaiting)); ended < len(own) {
+		if ended = len(slices.DeleteFunc(slices.Clone(own), isWaiting)); !verify.Finished(own) {
 			continue
 		}
 		for _, v := range own {

@@ -32,7 +32,7 @@ type Verification struct {
 	Error string            `json:"error,omitempty"`
 	Ended time.Time         `json:"ended,omitzero"`
 	Equal bool              `json:"equal"` // all keys were decided and equal, after any repair
-	Rows  int64             `json:"rows"`
+	Rows  int64             `json:"rows"`  // or the number of tables, in a request for all of them
 	// Copies has the result for the topic, and then that for the sink.
 	Copies  []Copy `json:"copies,omitempty"`
 	Found   []Copy `json:"found,omitempty"`    // the same before a repair
@@ -44,6 +44,23 @@ type Verification struct {
 
 // Record returns the record that stores the verification.
 func (v Verification) Record() connect.SourceRecord { return host.Stored(PartitionField, v.ID, v) }
+
+// Finished reports whether the verifications of one request have all ended. They are stored in different partitions, so a
+// request for all tables can be seen to end before those that replace it appear.
+func Finished(own []Verification) bool {
+	var listed, seen int64
+	for _, v := range own {
+		switch {
+		case !v.State.Ended():
+			return false
+		case v.Table == "":
+			listed += v.Rows
+		default:
+			seen++
+		}
+	}
+	return seen >= listed
+}
 
 // Latest returns the newest verification of each table with each sink, sorted by table. all must be sorted by id. A request for
 // all tables counts only if it is the newest one, and has not been replaced with one for each.

@@ -147,6 +147,7 @@ func (j *job) listTables(ctx context.Context) (records []connect.SourceRecord, _
 		one.ID, one.Table, one.SinkOptional = fmt.Sprintf("%s-%06d", j.ID, i), table, true
 		records = append(records, one.Record())
 	}
+	j.Rows = int64(len(tables))
 	return records, nil
 }
 

@@ -105,7 +105,7 @@ func (s *connectorSession) verify(path string, tables []string, sink string, rep
 		if most = max(most, len(own)); len(own) < most {
 			return nil, errors.New("a result is gone, because newer verifications have replaced it or the offsets were reset")
 		}
-		if !slices.ContainsFunc(own, func(v verify.Verification) bool { return !v.State.Ended() }) {
+		if verify.Finished(own) {
 			return withoutListings(own), nil
 		}
 		if time.Since(reported) < progressInterval {
