@@ -139,7 +139,16 @@ bucket-kills: build ## kill nodes and cut off their bucket for DURATION (20m), t
 link-kills: build ## move from Apache Kafka with a link while nodes on both sides are killed for DURATION (2m), and from Kafka 2.8
 	SYSTEMS=links test/integration -tags integration,links -timeout 3h -v ./test/operations -run '$(or $(TESTS),TestLink)' -faults $(if $(filter file,$(origin DURATION)),2m,$(DURATION))
 
-.PHONY: trash-kills
+.PHONY: handovers
+handovers: build ## stop nodes and elect leaders under producers with acks=1, in ROUNDS (10) rolling restarts; TESTS=name selects
+	$(GO) test -count=1 -vet=off -v -timeout 20m -tags integration,handovers ./test/upgrade -run '$(or $(TESTS),TestHandover)' \
+		-rounds $(or $(ROUNDS),10) -without-handover "$(CURDIR)/$$(scripts/build-commit 64285856)"
+
+.PHONY: trash-clients trash-kills
+trash-clients: build ## delete a topic and restore it with --replace REPLACEMENTS times (20), under Java and librdkafka clients
+	SYSTEMS=clients test/integration -tags integration,slips -timeout 60m -v ./test/operations -run TestReplaceUnderClients \
+		-replacements $(or $(REPLACEMENTS),20)
+
 trash-kills: build ## undo deletions, trims and a wrong retention under load, with a dead node and with kills; TESTS=kill-all selects one
 	SYSTEMS=s3,kafka test/integration -tags integration,slips -timeout 20m ./test/operations -run 'TestSlip/$(TESTS)'
 

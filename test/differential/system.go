@@ -60,6 +60,7 @@ func startGregor(binary, dir string) (*system, error) {
 	cmd := exec.Command(binary, "start", "--data-dir", filepath.Join(dir, "data"), "--listen",
 		"127.0.0.1:"+strconv.Itoa(port), "--node-id", "1", "--log-level", "warn",
 		"--http", harness.Address(), "--extra-data-dir", filepath.Join(dir, "extra"))
+	cmd.Args = append(cmd.Args, "--set", "trash.retention.ms=0") // the trash makes the producers of a recreated topic retry
 	for _, setting := range settings {
 		cmd.Args = append(cmd.Args, "--set", setting)
 	}

@@ -89,6 +89,22 @@ func TestDamageIsReportedAndRepaired(t *testing.T) {
 	})
 }
 
+func TestOneRemedyRepairsAllDamagedPartitions(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 1)
+	n := c.Nodes[0]
+	c.Run("gregor topic create t u -p 32")
+	c.Produce("t", 320, 10)
+	c.Produce("u", 320, 10)
+	n.Stop()
+	c.Run("truncate -s 0 %s/logs/[tu]-*/*.log", n.Dir)
+	n.Start()
+	status := c.AwaitProblem("and 61 more")
+	c.Run("%s", command(c, status, "gregor partition repair"))
+	c.Run("%s", command(c, status, "gregor partition repair --accept-loss"))
+	c.AwaitHealthy()
+}
+
 func awaitMetric(c *cluster, n *node, line string) {
 	c.Helper()
 	c.Eventually("the metrics have "+line, func() bool {

@@ -116,6 +116,21 @@ func TestFullDiskCanBeFreed(t *testing.T) {
 	})
 }
 
+func TestRemediesThatDeleteRecordsEndAFullDisk(t *testing.T) {
+	t.Parallel()
+	for remedy, policy := range map[string]string{"config set": "delete", "topic trim": "delete", "topic delete": "compact"} {
+		t.Run(remedy, func(t *testing.T) {
+			c := startOnSmallDisks(t, 1)
+			c.Run("gregor topic create t -c segment.bytes=2000000 -c cleanup.policy=%s && gregor topic create other", policy)
+			c.Run("head -c 20M /dev/urandom | base64 -w 1000 | nl -s : | gregor produce t --key-delimiter :")
+			takeRest(c.Nodes[0])
+			c.Run("%s", command(c, c.AwaitProblem("has a full disk"), "gregor "+remedy))
+			c.AwaitHealthy()
+			c.Produce("other", 100, 1000)
+		})
+	}
+}
+
 // Disks do not fill up at the same moment, so the leader has records that a follower cannot store.
 func TestTrimFreesAFollowerThatIsBehind(t *testing.T) {
 	t.Parallel()

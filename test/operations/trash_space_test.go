@@ -100,3 +100,50 @@ func TestTrashGivesWayOnASmallDisk(t *testing.T) {
 	c.Run("gregor trash restore %s --timeout 100s", entries[0].ID)
 	c.ExpectAll("newer")
 }
+
+// leaveFree lets another program take all of a node's disk but the given bytes.
+func leaveFree(n *node, bytes int64) {
+	other := filepath.Join(filepath.Dir(n.Dir), "other")
+	n.Cluster.Run("rm -f %s", other)
+	n.Cluster.Run("fallocate -l %d %s", freeBytes(n)-bytes, other)
+}
+
+func TestDeletionSaysWhatTheTrashWillDo(t *testing.T) {
+	t.Parallel()
+	c := startOnSmallDisks(t, 1)
+	for topic, kilobytes := range map[string]int{"orders": 10, "junk": 14_000, "older": 1500, "newer": 2000} {
+		c.Run("gregor topic create %s -p 1", topic)
+		c.Produce(topic, kilobytes, 1000)
+	}
+	deleteAndAwait := func(topic, gone string) string {
+		out := c.Run("gregor topic delete %s", topic)
+		c.Eventually(gone+" gives way", c.Succeeds("gregor trash list "+gone+" | grep 'needed the space'"))
+		return out
+	}
+	undoOrders := c.Find(c.Run("gregor topic delete orders"), `gregor trash restore \w+`)
+	leaveFree(c.Nodes[0], 15_500_000) // more than a quarter
+	c.Find(c.Run("gregor topic delete junk --dry-run"), `but a restore needs about 14 MB on node 0, which has room for`)
+
+	leaveFree(c.Nodes[0], 10_000_000)
+	older := c.Find(c.Run("gregor topic delete older"), `gregor trash restore (\w+)`)
+	c.Find(c.Run("gregor topic delete newer --dry-run"), "pushes the entry "+older+" out of the trash, with 1,500 records of topic older")
+	undoNewer := c.Find(deleteAndAwait("newer", "older"), `gregor trash restore \w+`)
+	leaveFree(c.Nodes[0], 9_300_000) // the older entry has also freed the space that its segment had reserved
+	if out := deleteAndAwait("junk", "junk"); strings.Contains(out, "push") || !strings.Contains(out, "cannot be undone") {
+		t.Errorf("the forecast was wrong: %s", out)
+	}
+	c.Run("%s && %s", undoOrders, undoNewer)
+	c.ExpectAll("orders", "newer")
+}
+
+func TestRemovalOfAStoppedNodeNamesItsEntries(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 3)
+	for topic, replicas := range map[string]int{"single": 1, "double": 2} {
+		c.Run("gregor topic create %s -p 3 -r %d", topic, replicas)
+		c.Produce(topic, 30, 10)
+		c.Run("gregor topic delete %s", topic)
+	}
+	c.Nodes[2].Stop()
+	c.Find(c.Run("gregor cluster remove 2 --dry-run"), `the trash would lose 1 entry \w+ has at least .* of topic single .* node 2 may have`)
+}

@@ -18,9 +18,10 @@ import (
 	"github.com/gregorhq/gregor/test/harness"
 )
 
-// From format 4 on, the archive also has the only voter of a secure cluster. That cluster has replaced its authority,
+// The archive of secureFormat also has the only voter of a secure cluster. That cluster has replaced its authority,
 // drained node 1 and put it in maintenance, and removed node 2.
 const (
+	secureFormat = 4
 	secureDir    = "secure"
 	rotationFile = "rotation.json" // what the release said about the authority
 	oneVoter     = "--set=controller.quorum.voters.max=1"
@@ -38,7 +39,7 @@ type rotation struct {
 
 func TestStoredSecureClusterGoesOn(t *testing.T) {
 	t.Parallel()
-	dir := filepath.Join(unpack(t, 4), secureDir)
+	dir := filepath.Join(unpack(t, secureFormat), secureDir)
 	data, address := filepath.Join(dir, "data"), harness.Address()
 	start := func(flags ...string) {
 		log, exited := runToday(t, append([]string{"start", "--http", "127.0.0.1:0", "--log-format", "json", oneVoter}, flags...))

@@ -16,12 +16,18 @@ import (
 )
 
 func TestStoredStreamApplicationGoesOn(t *testing.T) {
-	t.Parallel()
-	n := startToday(t, 4, unpack(t, 4))
+	forFormatsFrom(t, 4, testStreamApplicationGoesOn)
+}
+
+func testStreamApplicationGoesOn(t *testing.T, format int) {
+	n := startToday(t, format, unpack(t, format))
 	err := tally.Run(n.ctx(), n.addresses[0], serde.JSON[int64]())
 	refusal, refused := errors.AsType[*streams.StateError](err)
 	if !refused || refusal.Changes[0].Name != tally.Store {
 		t.Fatalf("the stored manifest does not prevent a change of the store's format: %v", err)
+	}
+	if format > 4 { // the application has to go on from its stored positions
+		check(t, must(n.admin.DeleteGroups(n.ctx(), "tally"))(n).Error())
 	}
 
 	ctx, stop := context.WithCancel(t.Context())

@@ -36,6 +36,9 @@ func (n *node) survey() []string {
 		s.links()
 		s.backup()
 	}
+	if n.format > 4 {
+		s.trashEntries()
+	}
 	slices.Sort(s.lines)
 	return slices.Compact(s.lines)
 }

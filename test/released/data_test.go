@@ -18,8 +18,8 @@ import (
 )
 
 // formats lists the data formats. Commit 5c35139 wrote the data of format 1, c7d0e203 that of format 2, 8712d73b
-// that of format 3, and b6bf960f that of format 4.
-var formats = []int{1, 2, 3, 4}
+// that of format 3, b6bf960f that of format 4, and 64285856 that of format 5.
+var formats = []int{1, 2, 3, 4, 5}
 
 // forFormatsFrom runs a test for the given format and each later one, in parallel with other tests.
 func forFormatsFrom(t *testing.T, first int, test func(t *testing.T, format int)) {

@@ -1,7 +1,6 @@
 package released
 
 import (
-	"bytes"
 	"fmt"
 	"os"
 	"os/exec"
@@ -42,6 +41,9 @@ func startRelease(t *testing.T, format int, binary, dir string) release {
 	process := exec.Command(binary, append(startArguments(format, dir), "--set", "log.cleaner.backoff.ms=100")...)
 	if format > 2 {
 		process.Args = append(process.Args, promptRetention...)
+	}
+	if format > 4 {
+		process.Args = append(process.Args, "--set", "trash.retention.ms=3153600000000") // a century; see testdata/data/write
 	}
 	process.Dir, process.Stderr = dir, log
 	running := harness.Launch(t, process)
@@ -93,6 +95,11 @@ func writeArchive(t *testing.T, format int, binary string) {
 	if format > 3 {
 		r.fillStreams()
 		r.fillPatches()
+	}
+	if format > 4 {
+		r.fillTrash()
+	}
+	if format == secureFormat {
 		writeSecureCluster(t, binary, filepath.Join(dir, secureDir))
 	}
 	end := os.Signal(syscall.SIGTERM)
@@ -103,6 +110,10 @@ func writeArchive(t *testing.T, format int, binary string) {
 		r.fillJournal()
 		end = os.Kill
 	}
+	var overlappedValue string
+	if format > 4 {
+		overlappedValue = r.fillOverlappedJournal()
+	}
 	facts := r.survey()
 	r.removeWorkers()
 	if format > 2 {
@@ -111,7 +122,10 @@ func writeArchive(t *testing.T, format int, binary string) {
 	}
 	r.stop(end)
 	if format > 1 {
-		r.loseUnsyncedWrites()
+		r.loseUnsyncedWrites("journal", journalValue)
+	}
+	if format > 4 {
+		r.loseUnsyncedWrites("overlapped", overlappedValue)
 	}
 	if archive := pack(t, dir); !t.Failed() {
 		check(t, os.WriteFile(archiveFile(format), archive, 0o644))
@@ -343,35 +357,5 @@ func (r release) removeWorkers() {
 		for _, m := range r.request(&kmsg.DescribeGroupsRequest{Groups: []string{g.Group}}).(*kmsg.DescribeGroupsResponse).Groups[0].Members {
 			r.request(&kmsg.LeaveGroupRequest{Group: g.Group, Members: []kmsg.LeaveGroupRequestMember{{MemberID: m.MemberID}}})
 		}
-	}
-}
-
-const journalValue = "only the journal has this record"
-
-// fillJournal writes a little to many partitions at once, which the node makes durable through its journal.
-func (r release) fillJournal() {
-	const partitions = 16
-	r.run(fmt.Sprint("topic create journal -p ", partitions))
-	client := r.connect(kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerLinger(100*time.Millisecond))
-	for _, value := range []string{"first", "second", journalValue} {
-		var records []*kgo.Record
-		for p := range int32(partitions) {
-			records = append(records, &kgo.Record{Topic: "journal", Partition: p, Value: []byte(value)})
-		}
-		check(r, client.ProduceSync(r.ctx(), records...).FirstErr())
-	}
-}
-
-// loseUnsyncedWrites cuts off the last batch that fillJournal wrote to each log, as a power failure can.
-func (r release) loseUnsyncedWrites() {
-	logs, copies := r.files("*/logs/journal-*/*.log"), 0
-	for _, name := range r.files("*/logs/*.journal") {
-		copies += bytes.Count(must(os.ReadFile(name))(r), []byte(journalValue))
-	}
-	if copies == 0 || copies != len(logs) {
-		r.Fatalf("the journals have the last records of %d of %d logs", copies, len(logs))
-	}
-	for _, name := range logs {
-		check(r, os.Truncate(name, int64(bytes.Index(must(os.ReadFile(name))(r), []byte(journalValue)))))
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"os"
 	"runtime"
 	"runtime/debug"
+	"slices"
 	"sort"
 	"strings"
 	"time"
@@ -39,10 +40,11 @@ func main() {
 	keys := flag.Bool("keys", false, "add conditional appends and erasures; with -mutants, plant only their bugs")
 	expiry := flag.Bool("expiry", false, "add a short retention, a host with another one, and a wrong clock; with -mutants, plant only their bugs")
 	trash := flag.Bool("trash", false, "delete topics and records, and restore them from the trash; with -mutants, plant only its bugs")
+	writeback := flag.Bool("writeback", false, "make a third of each run's faults failed writebacks")
 	mix := flag.Bool("mixed", false, "let each seed add its own choice to the features above")
 	plain := flag.Bool("plain", false, "use none of the features above; by default, each seed chooses its own")
 	balance := flag.Bool("balance", false, "check automatic placement instead; with -mutants, plant only its bugs")
-	mutants := flag.Bool("mutants", false, "check that the simulation finds each planted bug")
+	mutants := flag.Bool("mutants", false, "check that the simulation finds each planted bug, or those that the arguments name")
 	flag.Parse()
 	debug.SetGCPercent(400) // a run allocates heavily, but its live heap is small
 	debug.SetMemoryLimit(2 << 30)
@@ -55,7 +57,7 @@ func main() {
 	named := simulation.Features{Shares: *shares, Timed: *timed, Directories: *directories, Bucket: *bucket, Link: *link, Keys: *keys,
 		Expiry: *expiry, Trash: *trash}
 	mixed := (named == simulation.Features{} || *mix) && !*plain && !*balance
-	o := simulation.Options{Faults: *faults, Nodes: *nodes, Features: named, Balance: *balance}
+	o := simulation.Options{Faults: *faults, Nodes: *nodes, Features: named, Balance: *balance, Writeback: *writeback}
 	if *verbose {
 		o.Log = func(line string) { fmt.Println(line) }
 	}
@@ -133,6 +135,9 @@ func report(r simulation.Result, o simulation.Options) {
 	if o.Nodes > 0 {
 		flags += fmt.Sprintf(" -nodes %d", o.Nodes)
 	}
+	if o.Writeback {
+		flags += " -writeback"
+	}
 	if o.Balance {
 		flags += " -balance"
 	} else {
@@ -185,11 +190,20 @@ func format(counts map[string]int) string {
 
 // findMutants runs seeds with each planted bug until a run fails. It returns the exit code.
 func findMutants(onlyBucket, onlyLink, onlyKeys, onlyBalance, onlyExpiry, onlyTrash bool) int {
+	for _, name := range flag.Args() {
+		if !slices.ContainsFunc(simulation.Mutants, func(m simulation.Mutant) bool { return m.Name == name }) {
+			fmt.Printf("no planted bug is called %s\n", name)
+			return 2
+		}
+	}
 	missed := 0
 	for i := range simulation.Mutants {
 		m := &simulation.Mutants[i]
 		if onlyBucket && !m.Bucket || onlyLink && m.Linked == nil || onlyKeys && m.Index == nil || onlyBalance && !m.Balance ||
 			onlyExpiry && m.Opinion == nil || onlyTrash && m.Trash == nil {
+			continue
+		}
+		if flag.NArg() > 0 && !slices.Contains(flag.Args(), m.Name) {
 			continue
 		}
 		start, found := time.Now(), simulation.Result{}

@@ -148,15 +148,15 @@ var addressMutants = []Mutant{
 		Address: &AddressBug{fault: (*injector).swapAddresses, AnyNode: true},
 	},
 	{
-		Name: "stale-name-believed", Doc: "a node that a stale name leads to counts as having moved there", First: 49, Seeds: 150, Nodes: 3,
+		Name: "stale-name-believed", Doc: "a node that a stale name leads to counts as having moved there", First: 80, Seeds: 150, Nodes: 3,
 		Address: &AddressBug{fault: (*injector).staleName, AnyAddress: true},
 	},
 	{
-		Name: "claim-without-name", Doc: "a cluster claims the node that has got a member's old address", First: 15, Seeds: 60, Nodes: 3,
+		Name: "claim-without-name", Doc: "a cluster claims the node that has got a member's old address", First: 16, Seeds: 60, Nodes: 3,
 		Address: &AddressBug{fault: (*injector).reuseAddress, AnyAddress: true},
 	},
 	{
-		Name: "join-without-name", Doc: "a new node joins the cluster that has got a seed's old address", First: 124, Seeds: 200, Nodes: 3,
+		Name: "join-without-name", Doc: "a new node joins the cluster that has got a seed's old address", First: 211, Seeds: 200, Nodes: 3,
 		Address: &AddressBug{fault: (*injector).reuseAddress, JoinsAny: true},
 	},
 }

@@ -45,6 +45,9 @@ func (s *simulation) heal() {
 			h.process.resume()
 		}
 		h.faults.clear()
+		if h.faults.unheard {
+			h.kill("before it hears of a failed writeback") // or else the node could fail at any later time
+		}
 		if h.faults.readFailed && !s.multiNode() {
 			h.restart() // there is no other node from which it could copy the partition
 		}

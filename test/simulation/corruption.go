@@ -80,7 +80,7 @@ func (i *injector) allowFaultsWhenInSync(h *host) {
 func (s *simulation) healthy() bool {
 	for _, h := range s.hosts {
 		if !h.serves() || h.process.Paused() || h.process.stopping || h.slowdown != 1 || h.hung != nil ||
-			h.faults.fullDir != "" || h.faults.powerCutAt > 0 || len(h.faults.errors) > 0 {
+			h.faults.fullDir != "" || h.faults.powerCutAt > 0 || len(h.faults.errors) > 0 || h.faults.unheard {
 			return false
 		}
 	}

@@ -19,6 +19,8 @@ var (
 type diskFaults struct {
 	occurred   bool        // the current process has hit a disk error, or may hit one
 	readFailed bool        // a read by the current process failed: partitions stay offline until it restarts
+	unheard    bool        // a writeback has failed, and a sync of the current process may still report that
+	cachedOnly bool        // the cache may have bytes that have failed to reach the disk
 	corrupt    bool        // files have flipped bits
 	fullDir    string      // paths that contain this string are out of space; "" for none
 	errors     []diskError // errors to inject into upcoming operations
@@ -39,7 +41,10 @@ type diskError struct {
 func (d *diskFaults) clear() { d.fullDir, d.errors, d.powerCutAt = "", nil, 0 }
 
 // startProcess clears the error state left by the previous process.
-func (d *diskFaults) startProcess() { d.occurred, d.readFailed = d.fullDir != "" || d.corrupt, false }
+func (d *diskFaults) startProcess() {
+	d.occurred = d.fullDir != "" || d.corrupt
+	d.readFailed, d.unheard = false, false
+}
 
 // hasSpace reports whether a file can be created or can grow.
 func (d *diskFaults) hasSpace(name string) bool {
@@ -191,18 +196,28 @@ func (fs *processFS) SyncDirs(names []string) error {
 // SyncFiles syncs all files together, so they take only as much simulated time as a single sync.
 func (fs *processFS) SyncFiles(files []vfs.File) error {
 	for _, f := range files {
-		if err := fs.beforeChange("sync", f.Name()); err != nil {
-			return err
-		}
 		if wrapped, ok := f.(*processFile); ok {
 			f = wrapped.File
 		}
-		if err := f.Sync(); err != nil {
+		if err := fs.sync(f); err != nil {
 			return err
 		}
 	}
 	fs.process.waitForDisk()
 	return fs.checkAlive()
+}
+
+// sync syncs a file of the host's disk. An injected error loses the file's unsynced writes.
+func (fs *processFS) sync(f vfs.File) error {
+	switch err := fs.beforeChange("sync", f.Name()); err {
+	case nil:
+		return f.Sync()
+	case errDead:
+		return err
+	default:
+		fs.process.host.faults.cachedOnly = true
+		return vfs.FailSync(f, err)
+	}
 }
 
 // Lock locks a file until the lock is closed or the process ends, like a real file lock.
@@ -229,7 +244,13 @@ type processFile struct {
 	fs *processFS
 }
 
-func (f *processFile) ReadAt(p []byte, off int64) (int, error) {
+func (f *processFile) ReadAt(p []byte, off int64) (int, error) { return f.read(f.File.ReadAt, p, off) }
+
+func (f *processFile) ReadDisk(p []byte, off int64) (int, error) {
+	return f.read(f.File.ReadDisk, p, off)
+}
+
+func (f *processFile) read(read func([]byte, int64) (int, error), p []byte, off int64) (int, error) {
 	if err := f.fs.checkAlive(); err != nil {
 		return 0, err
 	}
@@ -237,7 +258,7 @@ func (f *processFile) ReadAt(p []byte, off int64) (int, error) {
 		f.fs.process.host.faults.readFailed = true
 		return 0, err
 	}
-	return f.File.ReadAt(p, off)
+	return read(p, off)
 }
 
 func (f *processFile) Preallocate(offset, length int64) error {
@@ -288,10 +309,7 @@ func (f *processFile) Truncate(size int64) error {
 }
 
 func (f *processFile) Sync() error {
-	if err := f.fs.beforeChange("sync", f.Name()); err != nil {
-		return err
-	}
-	if err := f.File.Sync(); err != nil {
+	if err := f.fs.sync(f.File); err != nil {
 		return err
 	}
 	f.fs.process.waitForDisk()

@@ -49,6 +49,7 @@ func newInjector(s *simulation) *injector {
 		i.kinds = append(i.kinds, (*injector).wrongClock, (*injector).wrongClock)
 	}
 	i.kinds = append(i.kinds, s.addressFaults()...)
+	i.kinds = append(i.kinds, s.writebackFaults(len(i.kinds))...)
 	if m := s.options.Mutant; m != nil && m.Fault != nil {
 		i.kinds = []func(*injector){m.Fault}
 	}

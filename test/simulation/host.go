@@ -72,6 +72,7 @@ func (h *host) start() {
 		h.troubledUntil = s.world.Now()
 	}
 	h.faults.startProcess()
+	h.evictSometimes()
 	p.fs = h.filesystem(p)
 	p.Process = s.network.Start(h.address())
 	if h.joins {

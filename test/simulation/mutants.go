@@ -67,15 +67,15 @@ type Mutant struct {
 }
 
 // Mutants lists all planted bugs.
-var Mutants = slices.Concat(addressMutants, otherMutants, trashMutants)
+var Mutants = slices.Concat(addressMutants, otherMutants, trashMutants, writebackMutants)
 
 var otherMutants = []Mutant{
 	{
-		Name: "fast-clock-trusted", Doc: "a node deletes by its own clock", First: 5, Seeds: 40, Nodes: 3,
+		Name: "fast-clock-trusted", Doc: "a node deletes by its own clock", First: 6, Seeds: 40, Nodes: 3,
 		Opinion: trustOwnClock(+1),
 	},
 	{
-		Name: "slow-clock-trusted", Doc: "a leader stamps records with its own clock", First: 10, Seeds: 40, Nodes: 3,
+		Name: "slow-clock-trusted", Doc: "a leader stamps records with its own clock", First: 12, Seeds: 40, Nodes: 3,
 		Opinion: trustOwnClock(-1),
 	},
 	{
@@ -111,19 +111,19 @@ var otherMutants = []Mutant{
 		Disk: &DiskBug{SkipSync: isJournal},
 	},
 	{
-		Name: "journal-stale-frame", Doc: "a reused journal block is read as new", First: 20, Seeds: 100, Nodes: 1,
+		Name: "journal-stale-frame", Doc: "a reused journal block is read as new", First: 23, Seeds: 100, Nodes: 1,
 		Disk: &DiskBug{StaleIsNew: true},
 	},
 	{
-		Name: "journal-keeps-truncated", Doc: "recovery replays records that were truncated", First: 361, Seeds: 600, Nodes: 3,
+		Name: "journal-keeps-truncated", Doc: "recovery replays records that were truncated", First: 384, Seeds: 600, Nodes: 3,
 		Disk: &DiskBug{KeepTruncated: true},
 	},
 	{
-		Name: "ack-before-commit", Doc: "acks=all works like acks=1", First: 10, Seeds: 100, Nodes: 1,
+		Name: "ack-before-commit", Doc: "acks=all works like acks=1", First: 11, Seeds: 100, Nodes: 1,
 		ClientRequest: replaceAcksAll,
 	},
 	{
-		Name: "metadata-before-sync", Doc: "the metadata log is not synced", First: 1, Seeds: 20, Nodes: 1,
+		Name: "metadata-before-sync", Doc: "the metadata log is not synced", First: 2, Seeds: 20, Nodes: 1,
 		Disk: &DiskBug{SkipSync: func(name string) bool { return strings.Contains(name, "/metadata/wal") }},
 	},
 	{
@@ -139,12 +139,12 @@ var otherMutants = []Mutant{
 		ClientRequest: removeProducerID,
 	},
 	{
-		Name: "release-accepts", Doc: "a share group treats released records as accepted", First: 2, Seeds: 20,
+		Name: "release-accepts", Doc: "a share group treats released records as accepted", First: 3, Seeds: 20,
 		Nodes: 1, Shares: true,
 		Acknowledge: acceptReleased,
 	},
 	{
-		Name: "share-state-lost", Doc: "the share coordinator stores only start offsets", First: 5, Seeds: 100,
+		Name: "share-state-lost", Doc: "the share coordinator stores only start offsets", First: 6, Seeds: 100,
 		Nodes: 3, Shares: true,
 		NodeRequest: removeStateBatches,
 	},
@@ -153,7 +153,7 @@ var otherMutants = []Mutant{
 		ClientRequest: editDueTimes(func(digits []byte) { copy(digits[11:], "00") }),
 	},
 	{
-		Name: "delay-forgotten", Doc: "one in a hundred delayed records is not released", First: 3, Seeds: 20, Nodes: 1,
+		Name: "delay-forgotten", Doc: "one in a hundred delayed records is not released", First: 4, Seeds: 20, Nodes: 1,
 		Timed: true,
 		ClientRequest: editDueTimes(func(digits []byte) {
 			if string(digits[11:]) == "00" {
@@ -172,31 +172,31 @@ var otherMutants = []Mutant{
 		Config: config.Static{"log.ack.durability": "memory"},
 	},
 	{
-		Name: "followers-lie", Doc: "followers report records as durable before they are on disk", First: 5, Seeds: 30, Nodes: 3,
+		Name: "followers-lie", Doc: "followers report records as durable before they are on disk", First: 6, Seeds: 30, Nodes: 3,
 		NodeRequest: reportAllDurable, Fault: (*injector).failOverToUnsyncedLogs,
 	},
 	{
-		Name: "hang-unreported", Doc: "heartbeats do not name hung disks", First: 27, Seeds: 100, Nodes: 3,
+		Name: "hang-unreported", Doc: "heartbeats do not name hung disks", First: 43, Seeds: 100, Nodes: 3,
 		NodeRequest: hideHungDisks,
 	},
 	{
-		Name: "slowness-unreported", Doc: "the controller takes slow disks for fast ones", First: 16, Seeds: 200, Nodes: 3,
+		Name: "slowness-unreported", Doc: "the controller takes slow disks for fast ones", First: 22, Seeds: 200, Nodes: 3,
 		NodeRequest: hideSlowDisks,
 	},
 	{
-		Name: "no-divergence", Doc: "followers do not report the epoch of their last record", First: 36, Seeds: 50, Nodes: 3,
+		Name: "no-divergence", Doc: "followers do not report the epoch of their last record", First: 37, Seeds: 50, Nodes: 3,
 		NodeRequest: removeLastFetchedEpoch,
 	},
 	{
-		Name: "unclean-elections", Doc: "replicas that lack records can become leaders", First: 307, Seeds: 300, Nodes: 3,
+		Name: "unclean-elections", Doc: "replicas that lack records can become leaders", First: 328, Seeds: 300, Nodes: 3,
 		Config: config.Static{"unclean.leader.election.enable": "true"},
 	},
 	{
-		Name: "no-truncation", Doc: "files are never truncated, so torn writes remain", First: 93, Seeds: 200, Nodes: 1,
+		Name: "no-truncation", Doc: "files are never truncated, so torn writes remain", First: 122, Seeds: 200, Nodes: 1,
 		Disk: &DiskBug{SkipTruncate: true},
 	},
 	{
-		Name: "offsets-aborted", Doc: "offsets of committed transactions are lost", First: 40, Seeds: 50, Nodes: 3,
+		Name: "offsets-aborted", Doc: "offsets of committed transactions are lost", First: 44, Seeds: 50, Nodes: 3,
 		NodeRequest: abortOffsets,
 	},
 	{
@@ -204,11 +204,11 @@ var otherMutants = []Mutant{
 		NodeRequest: commitAlways,
 	},
 	{
-		Name: "no-revocation", Doc: "the coordinator does not wait for members to give up partitions", First: 80, Seeds: 100, Nodes: 1,
+		Name: "no-revocation", Doc: "the coordinator does not wait for members to give up partitions", First: 82, Seeds: 100, Nodes: 1,
 		ClientRequest: removeOwnedPartitions,
 	},
 	{
-		Name: "stale-upload", Doc: "the controller accepts the upload of a former leader", First: 59, Seeds: 300, Nodes: 3,
+		Name: "stale-upload", Doc: "the controller accepts the upload of a former leader", First: 82, Seeds: 300, Nodes: 3,
 		Bucket: true, Upload: passAsCurrent, Overtaken: true,
 	},
 	{
@@ -216,15 +216,15 @@ var otherMutants = []Mutant{
 		Bucket: true, Upload: releaseAtOnce,
 	},
 	{
-		Name: "cut-without-pause", Doc: "high watermarks go on rising during a cut", First: 23, Seeds: 200, Nodes: 3,
+		Name: "cut-without-pause", Doc: "high watermarks go on rising during a cut", First: 37, Seeds: 200, Nodes: 3,
 		Bucket: true, NoPause: true, Fault: (*injector).backUpOften,
 	},
 	{
-		Name: "unguarded-copy", Doc: "an older copy of the cluster takes itself for the bucket's owner", First: 1, Seeds: 50, Nodes: 1,
+		Name: "unguarded-copy", Doc: "an older copy of the cluster takes itself for the bucket's owner", First: 2, Seeds: 50, Nodes: 1,
 		Bucket: true, NoGuard: true,
 	},
 	{
-		Name: "producer-ids-collide", Doc: "a promoted topic remembers the producers of its source", First: 14, Seeds: 50, Nodes: 3,
+		Name: "producer-ids-collide", Doc: "a promoted topic remembers the producers of its source", First: 20, Seeds: 50, Nodes: 3,
 		Linked: rememberProducers,
 	},
 	{
@@ -239,14 +239,16 @@ var otherMutants = []Mutant{
 
 // DiskBug makes disk operations report success even though they fail or have no effect.
 type DiskBug struct {
-	SkipSync         func(name string) bool
-	SkipSyncDir      bool
-	SkipSyncOfDir    func(name string) bool
-	KeepRenamed      func(name string) bool // renaming it has no effect until the last fault
-	SkipTruncate     bool
-	IgnoreSyncErrors bool
-	KeepTruncated    bool // journal entries that make recovery ignore earlier records have no effect
-	StaleIsNew       bool // a frame from the last use of a journal file appears as the newest frame
+	SkipSync            func(name string) bool
+	SkipSyncDir         bool
+	SkipSyncOfDir       func(name string) bool
+	KeepRenamed         func(name string) bool // renaming it has no effect until the last fault
+	SkipTruncate        bool
+	IgnoreSyncErrors    bool
+	KeepTruncated       bool // journal entries that make recovery ignore earlier records have no effect
+	StaleIsNew          bool // a frame from the last use of a journal file appears as the newest frame
+	TrustCache          bool // no read bypasses the cache, and a segment gets no bytes that the cache has already
+	TrashIgnoresNoSpace bool // a sync for the trash that fails for lack of space leaves the directory online
 }
 
 func isJournal(name string) bool { return strings.HasSuffix(name, ".journal") }
@@ -255,6 +257,9 @@ func isJournal(name string) bool { return strings.HasSuffix(name, ".journal") }
 // error that is returned after the simulated process has been killed.
 func (b *DiskBug) syncResult(err error) error {
 	if b.IgnoreSyncErrors && errors.Is(err, errIO) {
+		return nil
+	}
+	if b.TrashIgnoresNoSpace && vfs.IsNoSpace(err) && calledByTrash() {
 		return nil
 	}
 	return err
@@ -319,6 +324,9 @@ type buggyFile struct {
 // KeepTruncated, WriteAt changes these frames so that recovery ignores nothing.
 func (f *buggyFile) WriteAt(p []byte, offset int64) (int, error) {
 	const entry, position, upTo = 52, 52 + 28, 52 + 40 // in a frame; see docs/internals/formats/log.md
+	if f.bug.TrustCache && strings.HasSuffix(f.Name(), ".log") && f.cacheHolds(p, offset) {
+		return len(p), nil
+	}
 	if f.bug.KeepTruncated && isJournal(f.Name()) && string(p[:4]) == "gjf1" && int64(binary.BigEndian.Uint64(p[position:])) == -1 {
 		p = slices.Clone(p)
 		binary.BigEndian.PutUint64(p[upTo:], 0)

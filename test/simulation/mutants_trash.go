@@ -26,15 +26,15 @@ func inTrash(name string) bool { return strings.Contains(name, "-trash") }
 
 var trashMutants = []Mutant{
 	{
-		Name: "links-unsynced", Doc: "the directories of the trash are not synced", First: 1, Seeds: 50, Nodes: 1,
+		Name: "links-unsynced", Doc: "the directories of the trash are not synced", First: 3, Seeds: 50, Nodes: 1,
 		Trash: &TrashBug{}, Disk: &DiskBug{SkipSyncOfDir: inTrash}, Fault: (*injector).powerCut,
 	},
 	{
-		Name: "erasure-spares-trash", Doc: "a node keeps the files of an entry that an erasure has discarded", First: 5, Seeds: 50, Nodes: 1,
+		Name: "erasure-spares-trash", Doc: "a node keeps the files of an entry that an erasure has discarded", First: 18, Seeds: 50, Nodes: 1,
 		Trash: &TrashBug{}, Disk: &DiskBug{KeepRenamed: inTrash},
 	},
 	{
-		Name: "sweep-ignores-trash", Doc: "the sweep deletes the objects of a deleted topic", First: 2, Seeds: 50, Nodes: 1,
+		Name: "sweep-ignores-trash", Doc: "the sweep deletes the objects of a deleted topic", First: 3, Seeds: 50, Nodes: 1,
 		Bucket: true, Trash: &TrashBug{Start: sweepTrash},
 	},
 	{

@@ -41,7 +41,9 @@ func (d *recordDeleter) deleteBefore(p *partition, offset int64) {
 	topic := kmsg.NewDeleteRecordsRequestTopic()
 	topic.Topic, topic.Partitions = p.Topic, append(topic.Partitions, part)
 	request.Topics = append(request.Topics, topic)
-	d.call(d.sim.leader(p.TopicPartition), request, int16(d.sim.rand.IntN(3)), func(r kmsg.Response) {
+	leader := d.sim.leader(p.TopicPartition)
+	d.sim.beforeTrim(leader, p.TopicPartition.String())
+	d.call(leader, request, int16(d.sim.rand.IntN(3)), func(r kmsg.Response) {
 		if response, ok := r.(*kmsg.DeleteRecordsResponse); ok {
 			result := response.Topics[0].Partitions[0]
 			switch kafka.ErrorCode(result.ErrorCode) {

@@ -31,6 +31,8 @@ type Options struct {
 	Nodes int
 	// Faults limits the number of faults. A negative value sets no limit.
 	Faults int
+	// Writeback makes about a third of the faults failed writebacks. Otherwise, only every third seed has them.
+	Writeback bool
 	// Features are ignored if there is a Mutant, which has its own. See DrawFeatures.
 	Features
 	// Balance runs the scenario of automatic placement, which has no Features.
@@ -94,6 +96,7 @@ type simulation struct {
 	replacing      *host                       // host being replaced, or nil; it stays down until the injector starts it
 	corrupted      *host                       // host to corrupt, or nil; no other faults until its disk is replaced
 	removingVoters int                         // requests that may still shrink the quorum
+	failNextTrim   bool                        // see failWritebackBeforeTrim
 	noManualMoves  bool                        // only the controller reassigns partitions
 }
 

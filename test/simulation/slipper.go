@@ -223,7 +223,9 @@ func (p *slipper) trim(number int32, before int64, done func()) {
 	p.say("trims %s before offset %d", tp, before)
 	request := &kmsg.DeleteRecordsRequest{TimeoutMillis: 2000, Topics: []kmsg.DeleteRecordsRequestTopic{{Topic: tp.Topic,
 		Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Partition: number, Offset: before}}}}}
-	p.call(p.sim.leader(tp), request, 2, func(r kmsg.Response) {
+	leader := p.sim.leader(tp)
+	p.sim.beforeTrim(leader, tp.String())
+	p.call(leader, request, 2, func(r kmsg.Response) {
 		if response, ok := r.(*kmsg.DeleteRecordsResponse); !ok || response.Topics[0].Partitions[0].ErrorCode != 0 {
 			p.retry(func() { p.trim(number, before, done) })
 			return

@@ -83,6 +83,11 @@ func run(ctx context.Context, from, to string, pause time.Duration) (err error) 
 	if err != nil {
 		return err
 	}
+	// The client reports an error if its coordinator stops during the group's first join, which takes three seconds.
+	consumes := harness.Until("the group consumes", func() bool { return load.consumed.Load() > 0 })
+	if err := harness.Await(ctx, time.Minute, consumes); err != nil {
+		return err
+	}
 	say.Printf("%d nodes on the old version; %s\n", nodeCount, load.progress())
 	// Node 0 is the active controller at first. When it stops for its upgrade, a node running the old version takes
 	// over. Node 0 restarts a second time at the end, when all nodes are running the new version.

@@ -19,7 +19,10 @@ import (
 // SectorSize is the unit that a device writes atomically.
 const SectorSize = 4096
 
-var errIO = errors.New("input/output error")
+var (
+	errIO   = errors.New("input/output error")
+	errFull = errors.New("no space left on device")
+)
 
 // Kind says how a device behaves.
 type Kind int
@@ -68,6 +71,22 @@ type Faults struct {
 	FlushDelay                         time.Duration
 	FlushesWait                        <-chan struct{} // until it is closed, unless it is nil
 	Overtaking                         float64         // the share of flushes that do not wait for FlushesWait
+	// Writes that contain FailWritesOf fail, unless it is empty. That can hit the data of files and spare ext4's own journal,
+	// without which the file system would stop working.
+	FailWritesOf string
+	Full         bool // failing writes report a lack of space, as on a thin volume whose pool is used up
+}
+
+// writeError returns the error for a write, or nil.
+func (f Faults) writeError(p []byte) error {
+	matches := f.FailWritesOf != "" && bytes.Contains(p, []byte(f.FailWritesOf))
+	switch {
+	case !f.FailWrites && !matches:
+		return nil
+	case f.Full:
+		return errFull
+	}
+	return errIO
 }
 
 // delayFlush returns when the faults let a flush complete.
@@ -139,8 +158,11 @@ func (d *Device) writeThrough(r *request) error {
 	switch interrupted := d.end(r); {
 	case interrupted:
 		return nil
-	case faults.FailWrites, faults.FailFlushes:
+	case faults.FailFlushes:
 		return errIO
+	}
+	if err := faults.writeError(r.data); err != nil {
+		return err
 	}
 	_, err := d.store.WriteAt(r.data, r.at)
 	return err
@@ -168,11 +190,11 @@ func (d *Device) end(r *request) (interrupted bool) {
 func (d *Device) writeToCache(p []byte, at int64) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	switch {
-	case d.off:
+	if d.off {
 		return nil
-	case d.faults.FailWrites:
-		return errIO
+	}
+	if err := d.faults.writeError(p); err != nil {
+		return err
 	}
 	for n := at / SectorSize; n*SectorSize < at+int64(len(p)); n++ {
 		if d.unflushed[n] != nil {

@@ -3,6 +3,7 @@ package volume
 import (
 	"encoding/json"
 	"fmt"
+	"syscall"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 )
@@ -108,7 +109,10 @@ func (fs *deviceFS) Write(_ <-chan struct{}, in *fuse.WriteIn, data []byte) (uin
 	if in.NodeId != deviceInode {
 		return 0, fuse.EPERM
 	}
-	if err := fs.device.write(data, int64(in.Offset)); err != nil {
+	switch err := fs.device.write(data, int64(in.Offset)); {
+	case err == errFull:
+		return 0, fuse.Status(syscall.ENOSPC)
+	case err != nil:
 		return 0, fuse.EIO
 	}
 	return uint32(len(data)), fuse.OK

@@ -181,6 +181,14 @@ func (v *Volume) CutPower(random *rand.Rand, loss float64) error {
 	return v.mount()
 }
 
+// Remount empties the page cache by unmounting the file system cleanly and mounting it again. No process may have a file open.
+func (v *Volume) Remount() error {
+	if err := v.unmount(); err != nil {
+		return err
+	}
+	return v.mount()
+}
+
 // FlipBits flips a bit in each of the files, bypassing the file system. It unmounts the volume first, so that the files
 // are dropped from the page cache. No process may have a file open.
 func (v *Volume) FlipBits(random *rand.Rand, files []string) error {

@@ -27,7 +27,7 @@ func TestWhatIfMaintenanceAndRelease(t *testing.T) {
 		{"cluster what-if --lose 0", 0, "too few nodes for 3 replicas"},
 		{"cluster what-if --lose 0 --for-good", 1, "might never be replaced"},
 		{"config set --broker-defaults auto.replica.rebalance.enable=false", 0, ""},
-		{"cluster what-if --lose 0 --for-good", 1, `needs "gregor cluster drain", because auto.replica.rebalance.enable=false`},
+		{"cluster what-if --lose 0 --for-good", 1, `needs "gregor cluster drain 0", because auto.replica.rebalance.enable=false`},
 		{"cluster what-if --lose 1", 2, "both a node and a rack"},
 		{"cluster what-if --lose rack:1", 1, "the quorum would lose its majority, and 3 partitions would go offline"},
 		{"cluster what-if --lose 7", 1, "no node or rack"},

@@ -71,3 +71,19 @@ func TestProductionCheckFindsALenientAuthorizer(t *testing.T) {
 	g.start()
 	contains(t, g.as(host.AdminUser, "doctor --production").stdout, "▲ permissions", "▲ auto-create")
 }
+
+func TestProductionCheckFindsAnAuthorizerThatOnlyObserves(t *testing.T) {
+	t.Parallel()
+	g := newGuarded(t)
+	g.start()
+	for _, scope := range []string{"--broker-defaults", "--broker 0"} {
+		g.do("config set " + scope + " authorizer.mode=observe")
+		out := g.as(host.AdminUser, "doctor --production").stdout
+		warning := regexp.MustCompile(`▲ permissions .*authorizer.mode is observe.* Run: gregor (.*)`).FindStringSubmatch(out)
+		if warning == nil {
+			t.Fatalf("no warning after a change with %s:\n%s", scope, out)
+		}
+		g.do(warning[1])
+		contains(t, g.as(host.AdminUser, "doctor --production").stdout, "✓ permissions")
+	}
+}

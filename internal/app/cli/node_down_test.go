@@ -49,7 +49,7 @@ func TestWhatAStoppedNodeHoldsIsNotReportedAsAbsent(t *testing.T) {
 	until("group list --lag", 4, "no coordinator")
 	until("group list -o json --allow-unchecked", 0, "[]")
 	until("partition repair", 4, "node 2 is down")
-	until("topic adopt", 4, "node 2 is down")
+	until("topic adopt", 4, "node 2 does not answer")
 	until("topic describe u", 0, "sizes: node 2")
 	b.Until("GET /v1/groups", "no coordinator")
 	b.Want("GET /v1/groups/readers", "", "503", "cannot tell whether")

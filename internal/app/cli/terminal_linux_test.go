@@ -123,6 +123,23 @@ func TestTerminalDoesNotAskIfTheTrashKeepsTheRecords(t *testing.T) {
 	sh.declines("trash empty", "the trash will lose 2 entries")
 }
 
+func TestTerminalAsksBeforeAReplacementThatDoesHarm(t *testing.T) {
+	t.Parallel()
+	sh := newShell(t)
+	sh.start()
+	sh.fillWithOldRecords("orders")
+	sh.says("topic delete orders")
+	replace := "trash restore " + sh.entries()[0].ID + " --replace"
+	sh.says("topic create orders -p 3")
+	sh.says("produce orders a")
+	sh.declines(replace, "has 2 partitions less")
+	sh.says("topic delete orders")
+	sh.fillWithOldRecords("orders")
+	sh.isNotAsked(replace)
+	sh.says("consume orders -e", "old older new")
+	sh.declines(replace, "already restored")
+}
+
 func TestQuestionDoesNotUseUpTheTimeout(t *testing.T) {
 	t.Parallel()
 	sh := newShell(t)

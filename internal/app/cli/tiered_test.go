@@ -129,4 +129,7 @@ func TestTieredObjectThatIsDamagedIsNamed(t *testing.T) {
 	for _, path := range []string{"/v1/topics/old/records", "/v1/topics/old/histogram", "/rest/v1/topics/old/records?until=end"} {
 		n.Want("GET "+path, "", name)
 	}
+	n.command("status", 1, `up to its end with "gregor topic trim"`)
+	n.command("topic trim old --before 9", 0)
+	newOperator(t, n.Daemon.Addresses()[0].String()).awaitEnd("object_damaged")
 }

@@ -174,6 +174,48 @@ func TestUnusedTopicsAreThoseThatNobodyNeeds(t *testing.T) {
 	}
 }
 
+func TestIdleTopicsThatClientsWaitForAreNotUnused(t *testing.T) {
+	t.Parallel()
+	sh := newShell(t)
+	address := sh.start().Addr()
+	sh.says("topic create refusing paused open unread finished -p 1 -c max.message.bytes=200")
+	for topic, position := range map[string]string{"unread": "earliest", "finished": "latest"} {
+		sh.says("produce " + topic + " a b")
+		sh.says("group reset stopped --create --topic " + topic + " --to " + position)
+	}
+	openTransaction(t, address, "billing", "open")
+	client := clientNamed(t, address, "shop", kgo.ProducerBatchCompression(kgo.NoCompression()))
+	consumer := admin.New(clientNamed(t, address, "reader"), time.Minute)
+	const want = `gregor: open is idle, but transaction billing is open in it
+gregor: paused is idle, but client "reader" commits offsets of group assigned in it
+gregor: refusing is idle, but client "shop" tries to write to it, and is refused
+gregor: unread is idle, but group stopped has yet to read 2 records of it
+`
+	sh.within(time.Minute, func(r result) bool {
+		if client.ProduceSync(t.Context(), &kgo.Record{Topic: "refusing", Value: make([]byte, 1000)}).FirstErr() == nil {
+			t.Fatal("the topic takes a record that is too large")
+		}
+		commits := map[admin.TopicPartition]admin.Commit{{Topic: "paused"}: {}}
+		if err := consumer.Groups.Commit(t.Context(), "assigned", commits); err != nil {
+			t.Fatal(err)
+		}
+		return r.stderr == want && strings.Count(r.stdout, `"topic"`) == 1 && strings.Contains(r.stdout, "finished")
+	}, "topic", "list", "--unused", "2s", "-o", "json")
+	sh.says("flow refusing", "shop")
+	sh.says("topic delete refusing --dry-run", `recently refused records of "shop"`)
+}
+
+// openTransaction writes a record in a transaction, and does not end it.
+func openTransaction(t *testing.T, address, id, topic string) {
+	producer := clientNamed(t, address, "producer", kgo.TransactionalID(id), kgo.TransactionTimeout(10*time.Minute))
+	if err := producer.BeginTransaction(); err != nil {
+		t.Fatal(err)
+	}
+	if err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: topic}).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+}
+
 func TestUnusedTopicsAreUnknownWithoutANode(t *testing.T) {
 	t.Parallel()
 	sh := newShell(t)

@@ -49,13 +49,32 @@ func TestDeletedTopicComesBackWithThePrintedCommand(t *testing.T) {
 	sh.says("trash restore "+id+" --as copy --set retention.ms=-1 -o json", `"stage": "done"`, "apply --prune")
 	sh.says("config get --topic copy retention.ms", "-1")
 	sh.says("produce orders later")
-	sh.says("trash restore "+id+" --replace", "restored topic orders", "topic orders lost 4 records")
+	sh.exits(1, "trash restore "+id+" --replace", "nothing was changed", "already restored", "--yes")
+	sh.says("consume orders -e", "old older new later")
+	replaced := sh.says("trash restore "+id+" --replace --yes", "restored topic orders", "topic orders lost 4 records")
+	_, read, _ := strings.Cut(replaced.stderr, "to read the replaced topic: gregor ")
+	sh.says(strings.TrimSpace(read))
+	sh.says("consume -e orders-replaced-"+sh.entries()[0].ID, "old older new later")
 
 	sh.says("trash empty --dry-run", "would discard 2 entries", "cannot be undone")
 	sh.exits(2, "trash empty ''", "id is empty")
 	sh.exits(1, "trash empty nothing", "gregor trash list")
 	sh.says("trash empty "+id+" -o json", `"emptied": [ "`+id+`" ]`)
 	sh.says("trash empty", "discarded 1 entry")
+}
+
+func TestScriptNeedsYesToReplaceWhatTheTrashCannotKeep(t *testing.T) {
+	t.Parallel()
+	sh := newShell(t)
+	sh.start()
+	sh.fillWithOldRecords("orders")
+	sh.says("topic delete orders")
+	replace := "trash restore " + sh.entries()[0].ID + " --replace"
+	sh.says("topic create orders -c trash.retention.ms=0")
+	sh.says("produce orders successor")
+	sh.exits(1, replace, "nothing was changed", "cannot be undone", "--yes")
+	sh.says("consume orders -e", "successor")
+	sh.says(replace+" --yes", "restored topic orders")
 }
 
 func TestTrimsAndRetentionCanBeUndone(t *testing.T) {

@@ -270,6 +270,8 @@ func (c *collector) damage(e *emitter) {
 	const repairs = "Damaged replicas that were replaced with a new copy, or repaired with a loss."
 	e.count("replica_repairs_total", repairs, replicas.Stats.Replaced.Load(), "how", "copied")
 	e.count("replica_repairs_total", repairs, replicas.Stats.Repaired.Load(), "how", "loss_accepted")
+	e.count("handover_timeouts_total", "Partitions whose followers did not catch up before a planned change of leader.",
+		replicas.Stats.HandoverTimeouts.Load())
 	e.count("stray_logs", "Logs that this node keeps although the metadata does not know them.", int64(len(replicas.Strays())))
 	e.count("scrub_bytes_total", "Bytes of logs that the scrubber has checked.", replicas.Stats.BytesScrubbed.Load())
 	e.count("scrub_finished_timestamp_seconds", "When the scrubber last finished checking all logs, in Unix seconds, or 0.",

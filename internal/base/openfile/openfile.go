@@ -28,6 +28,14 @@ type File interface {
 	Preallocate(offset, length int64) error
 	// StartWriteback asks the operating system to start writing a range to disk. It does not wait, and is only a hint.
 	StartWriteback(offset, length int64)
+	// ReadDisk is like ReadAt, but bypasses the page cache, after it has written the range's pending changes. It returns
+	// errors.ErrUnsupported if the file system cannot do that. No other call on this open file may run at the same time.
+	ReadDisk(p []byte, offset int64) (int, error)
+	// Evict drops a range from the page cache, except for the pages that are in use or wait to be written.
+	Evict(offset, length int64)
+	// DiscardErrors keeps Sync from reporting the writes that have failed so far. It is for recovery, which does not rely on
+	// the unsynced writes of an earlier process.
+	DiscardErrors()
 	// Retain adds a reference. It returns false if the file is already closed.
 	Retain() bool
 	// Release removes a reference. If it was the last one, Release closes the file and returns the error, if any.

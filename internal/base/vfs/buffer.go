@@ -30,3 +30,6 @@ func (b *Buffer) StartWriteback(_, _ int64)               {}
 func (b *Buffer) Retain() bool                            { return true }
 func (b *Buffer) Release() error                          { return nil }
 func (b *Buffer) Descriptor() (uintptr, bool)             { return 0, false }
+func (b *Buffer) ReadDisk([]byte, int64) (int, error)     { return 0, errors.ErrUnsupported }
+func (b *Buffer) Evict(_, _ int64)                        {}
+func (b *Buffer) DiscardErrors()                          {}

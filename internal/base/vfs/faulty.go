@@ -30,7 +30,7 @@ type Rule struct {
 	seen int
 }
 
-// Faulty wraps a file system and injects faults.
+// Faulty wraps a file system and injects faults. On a Memory, a failed sync loses the file's unsynced writes; see FailSync.
 type Faulty struct {
 	inner FS
 	mu    sync.Mutex
@@ -190,12 +190,12 @@ func (f *Faulty) SyncDirs(dirs []string) error {
 func (f *Faulty) SyncFiles(files []File) error {
 	inner := make([]File, len(files))
 	for i, file := range files {
-		if _, err := f.check("sync", file.Name()); err != nil {
-			return err
-		}
 		inner[i] = file
 		if wrapped, ok := file.(*faultyFile); ok {
 			inner[i] = wrapped.File
+		}
+		if _, err := f.check("sync", file.Name()); err != nil {
+			return FailSync(inner[i], err)
 		}
 	}
 	return f.inner.SyncFiles(inner)
@@ -221,6 +221,13 @@ func (f *faultyFile) ReadAt(p []byte, off int64) (int, error) {
 		return 0, err
 	}
 	return f.File.ReadAt(p, off)
+}
+
+func (f *faultyFile) ReadDisk(p []byte, off int64) (int, error) {
+	if _, err := f.fs.check("read", f.Name()); err != nil {
+		return 0, err
+	}
+	return f.File.ReadDisk(p, off)
 }
 
 func (f *faultyFile) WriteAt(p []byte, off int64) (int, error) {
@@ -256,7 +263,7 @@ func (f *faultyFile) Truncate(size int64) error {
 
 func (f *faultyFile) Sync() error {
 	if _, err := f.fs.check("sync", f.Name()); err != nil {
-		return err
+		return FailSync(f.File, err)
 	}
 	return f.File.Sync()
 }

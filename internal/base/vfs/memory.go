@@ -47,6 +47,7 @@ type node struct {
 	data    []byte
 	stable  []byte
 	pending []fileChange
+	errors  writebackErrors
 
 	// For a directory: the current entries, the durable entries, and the changes since the last sync. The maps are nil
 	// for a file.
@@ -58,6 +59,7 @@ type node struct {
 type fileChange struct {
 	offset int64
 	data   []byte // nil means truncation to offset
+	failed bool   // its writeback has failed, so it changes only the size on disk
 }
 
 // entryChange is a change to a directory's entries. A rename within a directory is a single change, because it is
@@ -85,6 +87,10 @@ func (c fileChange) apply(data []byte) []byte {
 			return data[:c.offset:c.offset]
 		}
 		return append(data, make([]byte, c.offset-int64(len(data)))...)
+	}
+	if c.failed {
+		missing := int(c.offset) + len(c.data) - len(data)
+		return append(data, make([]byte, max(missing, 0))...)
 	}
 	if end := int(c.offset) + len(c.data); end > cap(data) {
 		data = slices.Grow(data, 2*end-len(data)) // append alone would grow a large file by only a quarter
@@ -364,6 +370,9 @@ func (m *Memory) Usage(string) (total, free int64, err error) { return 128 << 20
 
 func (m *Memory) handle(name string, n *node) *memoryFile {
 	f := &memoryFile{m: m, node: n, name: name}
+	if n.errors.heard {
+		f.knownErrors = n.errors.count
+	}
 	f.refs.Store(1)
 	return f
 }
@@ -373,6 +382,8 @@ type memoryFile struct {
 	node *node
 	name string
 	refs atomic.Int32
+
+	knownErrors int // how many of the node's errors Sync will not report; guarded by m.mu
 }
 
 func (f *memoryFile) Name() string { return f.name }
@@ -398,7 +409,7 @@ func (f *memoryFile) WriteAt(p []byte, off int64) (int, error) {
 		return 0, pathError("write", f.name, syscall.EFBIG)
 	}
 	if len(p) > 0 {
-		f.node.write(fileChange{off, append([]byte(nil), p...)})
+		f.node.write(fileChange{offset: off, data: append([]byte(nil), p...)})
 	}
 	return len(p), nil
 }
@@ -437,7 +448,7 @@ func (f *memoryFile) Sync() error {
 	f.m.mu.Lock()
 	defer f.m.mu.Unlock()
 	f.node.sync()
-	return nil
+	return f.takeError()
 }
 
 func (f *memoryFile) Preallocate(int64, int64) error { return nil }

@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -94,7 +95,11 @@ func (o *osFS) SyncDir(dir string) error {
 		return err
 	}
 	defer f.Close()
-	return syncDirectory(f)
+	err = syncDirectory(f)
+	if IsNoSpace(err) {
+		return errors.New(err.Error()) // not wrapped, because callers would retry it like a write
+	}
+	return err
 }
 
 // SyncDirs syncs the directories in parallel.
@@ -183,6 +188,7 @@ type osFile struct {
 	// loans counts the references that Lend has handed out.
 	loans  atomic.Int32
 	direct directFile
+	syncs  syncGuard
 }
 
 func (o *osFS) newFile(f *os.File, err error) (File, error) {
@@ -200,10 +206,16 @@ func (f *osFile) ReadAt(p []byte, off int64) (int, error)     { return f.f.ReadA
 func (f *osFile) WriteAt(p []byte, off int64) (int, error)    { return f.f.WriteAt(p, off) }
 func (f *osFile) Truncate(size int64) error                   { return f.f.Truncate(size) }
 func (f *osFile) Descriptor() (uintptr, bool)                 { return uintptr(f.fd), true }
-func (f *osFile) Sync() error                                 { return syncData(f) }
 func (f *osFile) Preallocate(offset, length int64) error      { return preallocate(f, offset, length) }
 func (f *osFile) StartWriteback(offset, length int64)         { startWriteback(f, offset, length) }
 func (f *osFile) WritevAt(b [][]byte, o int64) (int64, error) { return writev(f, b, o) }
+
+func (f *osFile) Sync() error {
+	if f.direct.only() { // each write has returned its own error, so syncs may overlap
+		return syncData(f)
+	}
+	return f.syncs.do(func() error { return syncData(f) })
+}
 
 func (f *osFile) Size() (int64, error) {
 	info, err := f.f.Stat()

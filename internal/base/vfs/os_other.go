@@ -54,3 +54,7 @@ func writevPlain(w io.WriterAt, buffers [][]byte, offset int64) (int64, error) {
 
 func (f *osFile) writeDirect([]byte, int64) (done bool, err error) { return false, nil }
 func (f *osFile) closeDirect()                                     {}
+
+func (f *osFile) ReadDisk([]byte, int64) (int, error) { return 0, errors.ErrUnsupported }
+func (f *osFile) Evict(_, _ int64)                    {}
+func (f *osFile) DiscardErrors()                      {}

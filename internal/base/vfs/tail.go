@@ -184,6 +184,13 @@ func (t *Tail) Size() (int64, error) {
 	return t.File.Size()
 }
 
+func (t *Tail) ReadDisk(p []byte, offset int64) (int, error) {
+	if err := t.Flush(); err != nil {
+		return 0, err
+	}
+	return t.File.ReadDisk(p, offset)
+}
+
 func (t *Tail) Sync() error {
 	if err := t.Flush(); err != nil {
 		return err

@@ -8,7 +8,7 @@
 //
 // Durability follows POSIX semantics. A file's data is durable after Sync or SyncFiles has returned nil. Its name is
 // durable after a later SyncDir of its directory has returned nil. If a sync fails, the data may be lost even if a
-// later sync succeeds, so callers must not retry a failed sync.
+// later sync succeeds, so callers must not retry a failed sync. That holds across processes too; see settle.go.
 package vfs
 
 import (

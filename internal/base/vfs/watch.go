@@ -225,6 +225,11 @@ func (f *watchedFile) ReadAt(p []byte, offset int64) (int, error) {
 	return f.File.ReadAt(p, offset)
 }
 
+func (f *watchedFile) ReadDisk(p []byte, offset int64) (int, error) {
+	defer f.disk.quick.begin().end()
+	return f.File.ReadDisk(p, offset)
+}
+
 func (f *watchedFile) WriteAt(p []byte, offset int64) (int, error) {
 	defer f.disk.quick.begin().end()
 	f.unsynced.Add(int64(len(p)))

@@ -31,7 +31,8 @@ func handleMetadata(a *API, r *request) {
 	if !r.reserve(size) {
 		return
 	}
-	answer := func() { a.build(size, func() { a.answerMetadata(r, req) }) }
+	hasProduced := r.session.usedAPIs[kmsg.Produce] // the answer may come from another goroutine
+	answer := func() { a.build(size, func() { a.answerMetadata(r, req, hasProduced) }) }
 	if r.missesTopic(req) {
 		a.ActiveController.Barrier(func(bool) { answer() })
 		return
@@ -57,7 +58,7 @@ func (r *request) missesTopic(req *kmsg.MetadataRequest) bool {
 	})
 }
 
-func (a *API) answerMetadata(r *request, req *kmsg.MetadataRequest) {
+func (a *API) answerMetadata(r *request, req *kmsg.MetadataRequest, hasProduced bool) {
 	missing := a.toCreate(req)
 	// As in Kafka, the response is sent before the missing topics are created. It contains UNKNOWN_TOPIC_OR_PARTITION
 	// for them, and clients retry. This way, a client that checks whether a topic was deleted gets the right answer,
@@ -65,6 +66,9 @@ func (a *API) answerMetadata(r *request, req *kmsg.MetadataRequest) {
 	resp := a.metadata(r, req)
 	if a.Authorizer != nil && len(missing) > 0 {
 		missing = r.refuseCreation(resp, missing)
+	}
+	if hasProduced && len(missing) > 0 {
+		a.announceRecreation(resp, missing)
 	}
 	r.reply(resp)
 	if len(missing) > 0 {
@@ -277,6 +281,8 @@ func (r *request) namedTopic(image *metadata.Image, want *kmsg.MetadataRequestTo
 		missing = kafka.UnknownTopicID
 	} else if want.Topic != nil && kafka.CheckTopicName(*want.Topic) != nil {
 		missing = kafka.InvalidTopicException
+	} else if want.Topic != nil && r.session.api.isRestoring(*want.Topic) {
+		missing = kafka.LeaderNotAvailable // librdkafka drops the records for a topic that is unknown
 	}
 	topic := kmsg.NewMetadataResponseTopic()
 	topic.ErrorCode, topic.Topic, topic.TopicID = missing.Code(), want.Topic, want.TopicID

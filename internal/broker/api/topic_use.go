@@ -21,18 +21,21 @@ func (r *request) reader() *usage.Meter {
 	return nil
 }
 
-// countWrites counts the records that the request has appended.
+// countWrites counts the records that the request has appended, and the topics that have refused all of theirs.
 func (r *produceRequest) countWrites() {
 	now, batches := r.api.Runtime.Now(), r.Batches
 	for i := range r.topics {
 		t := &r.topics[i]
-		records, bytes := 0, 0
+		records, bytes, refused := 0, 0, false
 		for j := range t.partitions {
 			records += int(batches[j].AppendedRecords)
 			bytes += int(batches[j].AppendedBytes)
+			refused = refused || refusesWriter(batches[j].Err)
 		}
 		batches = batches[t.partitions:]
 		switch {
+		case bytes == 0 && refused && !t.foundID.IsZero():
+			r.receipt.meter.Use(now, usage.Use{Topic: t.foundID, Access: usage.Refused}, 0, 0)
 		case bytes == 0:
 		case r.receipt.meter == nil:
 			r.api.Usage.NodeWrote(now, t.foundID, "", records, bytes)
@@ -40,6 +43,17 @@ func (r *produceRequest) countWrites() {
 			r.receipt.meter.Use(now, usage.Use{Topic: t.foundID, Access: usage.Writes}, float64(records), bytes)
 		}
 	}
+}
+
+// refusesWriter reports whether an error keeps a topic's own producer from writing. A client without the permission is not
+// one, and a client with outdated metadata goes on at another node.
+func refusesWriter(code kafka.ErrorCode) bool {
+	switch code {
+	case kafka.None, kafka.TopicAuthorizationFailed, kafka.TransactionalIDAuthorizationFailed,
+		kafka.NotLeaderOrFollower, kafka.UnknownTopicOrPartition:
+		return false
+	}
+	return true
 }
 
 // countCommit ties the client to a group in a topic, which is given by its name or else by its id.

@@ -7,6 +7,8 @@ import (
 
 	"github.com/gregorhq/gregor/internal/broker/trash"
 	"github.com/gregorhq/gregor/internal/cluster/controller"
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/security/auth"
 )
@@ -44,6 +46,12 @@ func (a *API) listTrash(r commandRequest, q wire.TrashQuery, done func(wire.Tras
 	a.Trash.List(q, func(list wire.TrashList) {
 		list.Entries = slices.DeleteFunc(list.Entries, func(e wire.TrashEntry) bool { return isHidden(e.Topic) })
 		list.Forecasts = slices.DeleteFunc(list.Forecasts, func(f wire.TrashForecast) bool { return isHidden(f.Topic) })
+		for i, e := range list.PushedOut {
+			if e.RestoredAs, e.Restore = nil, nil; isHidden(e.Topic) {
+				e = wire.TrashEntry{}
+			}
+			list.PushedOut[i] = e
+		}
 		for i, e := range list.Entries {
 			list.Entries[i].RestoredAs = slices.DeleteFunc(slices.Clone(e.RestoredAs), isHidden)
 			if e.Restore != nil && isHidden(e.Restore.Topic) {
@@ -104,4 +112,23 @@ func trashEntry(c wire.TrashCommand, o wire.TrashOutcome) map[string]any {
 		entry["Entries"] = len(o.Emptied)
 	}
 	return entry
+}
+
+// isRestoring reports whether a restore from the trash has taken a name, whose topic clients do not see yet.
+func (a *API) isRestoring(topic string) bool {
+	return slices.ContainsFunc(a.Image().TrashRestores(), func(e *metadata.TrashEntry) bool { return e.Restore.Topic == topic })
+}
+
+// announceRecreation makes a running producer retry for the topics that its request creates again after a deletion that the trash
+// can undo. librdkafka drops its queued records for a topic that has become unknown.
+func (a *API) announceRecreation(resp *kmsg.MetadataResponse, created []string) {
+	returning := map[string]bool{}
+	for _, name := range created {
+		returning[name] = a.Image().TrashHasDeleted(name)
+	}
+	for i := range resp.Topics {
+		if t := &resp.Topics[i]; t.ErrorCode == kafka.UnknownTopicOrPartition.Code() && t.Topic != nil && returning[*t.Topic] {
+			t.ErrorCode = kafka.LeaderNotAvailable.Code()
+		}
+	}
 }

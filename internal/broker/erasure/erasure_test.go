@@ -22,6 +22,7 @@ type cluster struct{ *nodetest.Cluster }
 func newCluster(t *testing.T, configs ...string) cluster {
 	c := cluster{nodetest.NewClusterOfThree(t, 1)}
 	c.expect(c.CreateTopic(c.Hosts[0], "t", 3, append(configs, "delete.retention.ms=30000")...), fmt.Sprint(kafka.None))
+	c.World.Run(100 * time.Millisecond) // only the first node is sure to have opened its logs
 	return c
 }
 

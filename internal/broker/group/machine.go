@@ -31,7 +31,8 @@ type Machine struct {
 	// coordinator to confirm the transaction.
 	unconfirmed map[int64]*kmsg.TxnOffsetCommitRequest
 
-	saved savedPositions // of the deleted topics that are in the trash
+	saved    savedPositions             // of the deleted topics that are in the trash
+	releases map[kafka.TopicID]*release // by the topic that is being restored
 
 	// mu guards offsets. All methods that change them run on one loop (see statemachine.Shard), and hold mu for
 	// writing. Other goroutines hold mu for reading.

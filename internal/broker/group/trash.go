@@ -322,14 +322,10 @@ func (m *Machine) restorePositions(d *decision, r Restore) *wire.RestoredPositio
 			result.Pending = append(result.Pending, phrase)
 		}
 	}
-	var records []member.Record
-	for _, id := range m.readersOfSuccessor(r.Topic) {
-		phrase := fmt.Sprintf("a member of the group %s still has its position in the topic that is replaced; stop its members if this lasts", id)
-		result.Pending = append(result.Pending, phrase)
-		if g, isClassic := m.Group(id).(remindable); isClassic {
-			g.Remind(d, r.To)
-		}
+	for _, id := range m.releaseSuccessor(d, r) {
+		result.Pending = append(result.Pending, fmt.Sprintf("a member of the group %s still has its position in the topic that is replaced", id))
 	}
+	var records []member.Record
 	for _, p := range m.saved.of(r.From) {
 		if g := m.Group(p.group); g != nil && g.Listing().Kind == "share" {
 			result.Notes = append(result.Notes, fmt.Sprintf("Group %s is a share group now, and does not get its offsets back.", p.group))
@@ -349,36 +345,6 @@ func (m *Machine) restorePositions(d *decision, r Restore) *wire.RestoredPositio
 	member.AppendInBatches(d, records)
 	result.Groups, result.Notes = slices.Compact(result.Groups), slices.Compact(result.Notes)
 	return result
-}
-
-// holder is a group that knows which partitions its members own.
-type holder interface {
-	Holds(topic string) bool
-}
-
-// remindable is a group whose members have to be made to look at their topics again.
-type remindable interface {
-	Remind(d *decision, restored kafka.TopicID)
-}
-
-// readersOfSuccessor returns the groups whose members may still own a partition of a later topic with the name of a deleted one.
-// Consumers keep their positions by name, so such a member would read the restored topic from there, and commit that. It gives the
-// partition up once it notices that the topic is missing.
-func (m *Machine) readersOfSuccessor(topic string) []string {
-	if !m.namesakes(topic).Succeeded {
-		return nil
-	}
-	return slices.DeleteFunc(slices.Clone(m.GroupIDs()), func(id string) bool {
-		g, knows := m.Group(id).(holder)
-		return !knows || !g.Holds(topic)
-	})
-}
-
-// mustRejoin reports whether a commit comes from a classic member, for a name that a restore may have taken from another topic.
-// Before a Java consumer gives up its partitions, it repeats its commit for as long as the topic is unknown.
-func (m *Machine) mustRejoin(req *kmsg.OffsetCommitRequest, topic string) bool {
-	g := m.Group(req.Group)
-	return m.namesakes(topic).Succeeded && req.Generation >= 0 && g != nil && g.Listing().Kind == "classic"
 }
 
 // of returns the places of one topic, sorted.

@@ -131,6 +131,38 @@ func TestRestoreWaitsForTheReadersOfASuccessor(t *testing.T) {
 		if result := s.restore(first); result.Pending != nil || len(result.Groups) != 1 {
 			t.Errorf("%s: got %+v; %q", name, result, s.output)
 		}
+		if s.output = nil; name == "classic" {
+			if s.all("run 1s", "heartbeat A"); !strings.Contains(fmt.Sprint(s.output), "REBALANCE_IN_PROGRESS") {
+				t.Errorf("the group does not assign the restored topic: %q", s.output)
+			}
+		}
+	}
+}
+
+func TestRestoreFencesTheReadersThatKeepASuccessor(t *testing.T) {
+	for name, own := range map[string][]string{
+		"classic":  {"join A v=3 topics=t session=45000 rebalance=300000", "run 4s", "sync A partitions=A:t/0"},
+		"consumer": {"beat A epoch=0 topics=t"},
+	} {
+		s := newTrashScenario(t)
+		s.do("commit - t/0:1")
+		first := s.discard("")
+		s.do("topic t 3")
+		s.all(own...)
+		s.discard("")
+		seconds := 0
+		for seconds < 60 && s.restore(first).Pending != nil {
+			seconds++
+		}
+		if seconds < 5 || seconds > 8 {
+			t.Errorf("%s: the restore has waited for %d s", name, seconds)
+		}
+		s.do("elect")
+		s.output = nil
+		if s.do("commit A t/0:50"); !slices.Equal(s.output, []string{"committed: t/0 UNKNOWN_MEMBER_ID"}) {
+			t.Errorf("%s: the member is not fenced: %q", name, s.output)
+		}
+		s.wantOffsets(` t/0=1 epoch -1 "" NONE`)
 	}
 }
 

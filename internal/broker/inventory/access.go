@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/security/quota"
@@ -61,7 +62,7 @@ func (c *comparison) addACL(a auth.ACL, there, here string) {
 	user, isUser := strings.CutPrefix(a.Principal, "User:")
 	isPlain := isUser && !strings.Contains(user, auth.GroupType+":") // the command could take such a name for a group
 	if isPlain && named && a.Host == "*" && a.Operation != auth.AllOperations {
-		d.Remedy = command("user", verb, user, "--right", right)
+		d.Remedy = diagnose.CommandFor("user "+verb, user, "--right", right)
 	}
 	c.add(d)
 }

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
@@ -127,15 +128,15 @@ func (c *comparison) position(group string, tp kafka.TopicPartition) {
 		return
 	}
 	d := wire.Difference{Topic: tp.Topic, Group: group, Name: tp.String(), There: strconv.FormatInt(there, 10), Here: None, Effect: wire.Repeats}
-	words := []string{"group", "reset", group, "--topic", fmt.Sprintf("%s:%d", tp.Topic, tp.Partition), "--to", strconv.FormatInt(want, 10)}
+	flags := []string{"--topic", fmt.Sprintf("%s:%d", tp.Topic, tp.Partition), "--to", strconv.FormatInt(want, 10)}
 	if has {
 		d.Here = strconv.FormatInt(here, 10)
-	} else if words = append(words, "--create"); c.there.Groups[group].Share {
-		words = append(words, "--share")
+	} else if flags = append(flags, "--create"); c.there.Groups[group].Share {
+		flags = append(flags, "--share")
 	}
 	if has && got > want || !has && !atEnd { // without a position, a client starts at the end by default
 		d.Effect = wire.Skips
 	}
-	d.Remedy = command(words...)
+	d.Remedy = diagnose.CommandFor("group reset", group, flags...)
 	c.add(d)
 }

@@ -106,11 +106,11 @@ func (s *sides) addTopics() {
 
 // anotherLink returns the command that copies one more topic.
 func (r *round) anotherLink(topic string) string {
-	line := diagnose.Command("link", "create", r.name+"-"+topic, "--from", r.link.From, "--topics", topic)
+	flags := []string{"--from", r.link.From, "--topics", topic}
 	if len(r.link.Settings) > 0 {
-		line += " --source-config FILE"
+		flags = append(flags, "--source-config", "FILE")
 	}
-	return line
+	return diagnose.CommandFor("link create", r.name+"-"+topic, flags...)
 }
 
 // addSchemas relies on the registry's topic. A copy of it has the source's schemas under the same ids.
@@ -135,7 +135,7 @@ func (s *sides) addSchemas() {
 		return
 	}
 	s.there.Schemas = map[string]string{name: strconv.FormatInt(behind.Lag, 10) + " more offsets"}
-	s.here.Remedies[inventory.Schemas] = diagnose.Command("link", "resume", s.name, "--topic", schemasTopic)
+	s.here.Remedies[inventory.Schemas] = diagnose.CommandFor("link resume", s.name, "--topic", schemasTopic)
 }
 
 func (s *sides) addGroups() {

@@ -279,18 +279,27 @@ func (l *lifecycle) controlledShutdown(done func()) {
 			done()
 			return
 		}
-		if err := l.storeShutdown(); err != nil {
-			l.node.logger.Warn("stopping without a controlled shutdown", "error", err)
-			done()
-			return
-		}
-		l.shuttingDown = done
-		if l.cancel != nil {
-			l.cancel()
-		}
-		l.heartbeat()
-		l.loop.After(shutdownTimeout, l.shutDown)
+		// The controller cannot ask for this, because a stopping node accepts no connections.
+		l.node.askHandovers(l.loop, l.node.ownLeaderships(), func() { l.requestShutdown(done) })
 	})
+}
+
+func (l *lifecycle) requestShutdown(done func()) {
+	if l.stopped || l.shuttingDown != nil {
+		done()
+		return
+	}
+	if err := l.storeShutdown(); err != nil {
+		l.node.logger.Warn("stopping without a controlled shutdown", "error", err)
+		done()
+		return
+	}
+	l.shuttingDown = done
+	if l.cancel != nil {
+		l.cancel()
+	}
+	l.heartbeat()
+	l.loop.After(shutdownTimeout, l.shutDown)
 }
 
 func (l *lifecycle) shutDown() {

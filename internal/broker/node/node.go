@@ -324,7 +324,8 @@ func (n *Node) connect(static config.Layers) {
 		SessionTimeout: ms(static.Int("broker.session.timeout.ms")), LeaderRebalanceInterval: leaderRebalanceInterval(static),
 		Tokens: controller.TokenOptions{MaxLifetime: ms(static.Int("delegation.token.max.lifetime.ms")), Lifetime: ms(static.Int("delegation.token.expiry.time.ms")),
 			CheckInterval: ms(static.Int("delegation.token.expiry.check.interval.ms")), Clock: &n.clock},
-		Balance: n.balanceOptions(nodes), Features: api.SupportedFeatures(), MaxPartitions: n.o.Memory.MaxPartitions})
+		HandOver: func(ending controller.Handovers, done func()) { n.askHandovers(nodes.loop, ending, done) },
+		Balance:  n.balanceOptions(nodes), Features: api.SupportedFeatures(), MaxPartitions: n.o.Memory.MaxPartitions})
 	n.liveness.Subscribe(n.Controller.Suspect)
 	n.activeController = controller.NewClient(controller.ClientOptions{Runtime: rt, Node: n.id, Controller: n.Controller,
 		Leader: n.quorum.Leader, ConfirmLeader: n.quorum.ConfirmLeader, AfterOffset: n.publisher.afterOffset, Network: n.o.Peers,

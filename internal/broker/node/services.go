@@ -11,6 +11,7 @@ func (n *Node) serviceCalls() route.Calls {
 	n.keyChecks.Register(calls)
 	n.Trash.Register(calls)
 	n.Agreement.Register(calls)
+	n.handleHandovers(calls)
 	n.handleLoadReports(calls)
 	n.handleTrashCoordinators(calls)
 	if n.o.Register != nil {

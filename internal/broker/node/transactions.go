@@ -69,6 +69,8 @@ func classOf(request kmsg.Request) peer.Class {
 		return peer.Markers
 	case wire.KeyService:
 		switch request.(*wire.ServiceRequest).Call {
+		case wire.HandOver:
+			return peer.Handovers
 		case wire.CopyBatches:
 			return peer.Copies
 		case wire.RelayLinkCommand, wire.RelayErase, wire.RelayEraseBefore, wire.RelayPlacement, wire.DescribeLayout, wire.RelayRotation:

@@ -201,7 +201,7 @@ func (m *Manager) ensure(updates []metadata.PartitionUpdate, configs Configs) []
 
 func (m *Manager) newPartition(topic *Topic, number int32, configs Configs) *Partition {
 	p := &Partition{TopicPartition: kafka.TopicPartition{Topic: topic.Name, Partition: number}, TopicID: topic.ID, manager: m, leader: kafka.NoNode, leaderEpoch: -1, fetchedFrom: kafka.NoNode,
-		traffic: &topic.Traffic, refused: refusedBatches[int64]{rt: m.rt, limit: maxRefusedBatches}}
+		traffic: &topic.Traffic, refused: refusedBatches{rt: m.rt, limit: maxRefusedBatches}}
 	if topic.settings == nil {
 		settings := configs.TopicSettings(topic.Name)
 		topic.settings = &settings

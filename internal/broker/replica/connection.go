@@ -22,8 +22,8 @@ type Connection struct {
 	staged   []*Staged
 	appends  []*storage.Append
 	done     completions
-	// refused remembers batches for partitions that this node did not have. See refusedBatches.
-	refused refusedBatches[partitionProducer]
+	// refused has each producer's batches that were refused without reaching their partition. See followsRefused.
+	refused map[partitionProducer]refusedRun
 
 	mu      sync.Mutex
 	fetches []*FetchRequest                      // usually at most one
@@ -36,11 +36,12 @@ type TopicRef struct {
 	ID   kafka.TopicID
 }
 
-// noLeaderEpoch is the leader epoch that RefuseMissing stores with a refused batch: a node does not know the epoch of a
-// partition that it does not have. When Stage checks the producer's later batches, it passes epoch 0. Because 0 differs
-// from noLeaderEpoch, refusedBatches assumes that the leader has changed. If the log already has batches from the
-// producer, refusedBatches then lets the later batches through, and the log itself checks their sequence numbers.
-const noLeaderEpoch = -1
+// refusedRun describes the batches of one producer and partition that a connection has refused in a row.
+type refusedRun struct {
+	producerEpoch  int16
+	lowest, latest int32 // sequence numbers
+	hadPartition   bool  // the latest was refused only because it followed the others
+}
 
 // partitionProducer identifies a producer writing to one partition.
 type partitionProducer struct {
@@ -53,7 +54,7 @@ type partitionProducer struct {
 // NewConnection returns the state of a new connection.
 func (m *Manager) NewConnection() *Connection {
 	list := m.connections.Add(1) % deadlineLists
-	return &Connection{manager: m, list: list, refused: refusedBatches[partitionProducer]{rt: m.rt, limit: maxRefusedOnConnection}}
+	return &Connection{manager: m, list: list}
 }
 
 // Produce adds a request whose batches have all been staged or refused. The next Flush appends the staged ones.
@@ -67,26 +68,55 @@ func (c *Connection) RefuseMissing(r *Produce, index int, topic TopicRef, number
 	if len(records) < record.HeaderSize {
 		return
 	}
-	if batch := record.Batch(records); batch.Magic() == record.Magic {
-		producer := batch.Producer()
-		c.refused.add(partitionProducer{string(topic.Name), topic.ID, number, producer.ID}, batch, noLeaderEpoch, code)
+	batch := record.Batch(records)
+	if batch.Magic() != record.Magic || batch.Producer().ID < 0 {
+		return
 	}
+	key := partitionProducer{string(topic.Name), topic.ID, number, batch.Producer().ID}
+	run := refusedRun{producerEpoch: batch.Producer().Epoch, lowest: batch.BaseSequence(), latest: batch.BaseSequence()}
+	if earlier, ok := c.refused[key]; ok && earlier.producerEpoch == run.producerEpoch {
+		run.lowest = min(run.lowest, earlier.lowest)
+	} else if c.refused == nil || len(c.refused) >= maxRefusedOnConnection {
+		c.refused = map[partitionProducer]refusedRun{}
+	}
+	c.refused[key] = run
 }
 
 // Stage validates a batch, which the next Flush then appends. It refuses the batch if an earlier batch from the same
 // producer to this partition was refused on this connection.
 func (c *Connection) Stage(r *Produce, index int, topic TopicRef, p *Partition, batch record.Batch, nowMs int64) {
-	if len(c.refused.byKey) > 0 {
-		producer := batch.Producer()
-		key := partitionProducer{string(topic.Name), topic.ID, p.TopicPartition.Partition, producer.ID}
-		if c.refused.check(key, batch, 0, p.hasBatches(producer.ID)) != kafka.None {
-			// NOT_LEADER_OR_FOLLOWER makes clients refresh their metadata and resend all batches. After
-			// OUT_OF_ORDER_SEQUENCE_NUMBER, some clients would give up.
-			r.Refuse(index, p.TopicPartition.Partition, kafka.NotLeaderOrFollower, "")
-			return
-		}
+	switch number := p.TopicPartition.Partition; {
+	case p.Settings().Hidden:
+		c.RefuseMissing(r, index, topic, number, batch, kafka.UnknownTopicOrPartition)
+	case len(c.refused) > 0 && c.followsRefused(topic, p, batch):
+		// NOT_LEADER_OR_FOLLOWER makes clients refresh their metadata and resend all batches. After
+		// OUT_OF_ORDER_SEQUENCE_NUMBER, some clients would give up.
+		r.Refuse(index, number, kafka.NotLeaderOrFollower, "")
+	default:
+		r.Stage(index, p, batch, nowMs)
 	}
-	r.Stage(index, p, batch, nowMs)
+}
+
+// followsRefused reports whether a batch may have been sent before its producer heard that an earlier one was refused. If so,
+// the caller must refuse it too.
+//
+// Unlike a partition, a connection cannot wait only for the refused batch itself. The producer may have written that to another
+// node, in a topic that has since lost its name to this one. But responses arrive in order, and a producer resends from its
+// oldest unacknowledged batch on. So once its sequence numbers stop rising after such a refusal, no earlier batch is
+// outstanding.
+func (c *Connection) followsRefused(topic TopicRef, p *Partition, batch record.Batch) bool {
+	producer := batch.Producer()
+	key := partitionProducer{string(topic.Name), topic.ID, p.TopicPartition.Partition, producer.ID}
+	run, refused := c.refused[key]
+	sequence := batch.BaseSequence()
+	resends := sequence <= run.lowest || run.hadPartition && sequence <= run.latest
+	if !refused || resends || producer.Epoch != run.producerEpoch || p.hasBatches(producer.ID) {
+		delete(c.refused, key) // from now on, the log checks the sequence
+		return false
+	}
+	run.latest, run.hadPartition = sequence, true
+	c.refused[key] = run
+	return true
 }
 
 // Flush appends all batches that were staged. Requests that do not have to wait are complete when it returns.

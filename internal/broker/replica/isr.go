@@ -19,6 +19,8 @@ type leadership struct {
 	epoch          int32 // leader epoch
 	partitionEpoch int32
 	epochStart     int64          // the end of the log when the epoch began
+	acknowledged   int64          // no record from here on has been acknowledged with acks=1
+	handingOver    bool           // a follower must also have those records to join the ISR; see handover.go
 	deletedTo      int64          // records below it were deleted durably; a replica that still has them must not lead
 	isr            []kafka.NodeID // the ISR in the metadata
 	recovering     bool           // this node was elected although it may lack committed records
@@ -73,7 +75,7 @@ type registrations interface {
 // newLeadership starts a leader epoch. The log covers offsets [logStart, epochStart), and nothing is known about the
 // followers.
 func newLeadership(self kafka.NodeID, state *metadata.Partition, logStart, epochStart int64, now time.Time) *leadership {
-	l := &leadership{self: self, epoch: state.LeaderEpoch, epochStart: epochStart, deletedTo: logStart}
+	l := &leadership{self: self, epoch: state.LeaderEpoch, epochStart: epochStart, acknowledged: epochStart, deletedTo: logStart}
 	l.adopt(state, now)
 	return l
 }
@@ -246,6 +248,9 @@ func (l *leadership) propose(lag lag, end, watermark int64, minISR int, memory b
 // have all committed records, all records from before this epoch, and no records that were deleted durably.
 func (l *leadership) mayJoin(f *follower, watermark int64, memory bool, brokers registrations, now time.Time) bool {
 	held := f.held(memory)
+	if l.handingOver && held < l.acknowledged {
+		return false
+	}
 	return f.fetched && held >= watermark && held >= l.epochStart && f.logStart >= l.deletedTo && !now.Before(f.rejoinAfter) && brokers.eligible(f.id, f.brokerEpoch)
 }
 

@@ -95,7 +95,7 @@ func offsetResult(found storage.TimestampOffset, ok bool, err error) (FoundOffse
 // A consumer that keeps running has a position with an epoch of the deleted topic, and asks where that epoch ends. The restored
 // batches have other epochs, so the usual answer would look like a truncation, and send the consumer back. Therefore the partition
 // opens above all epochs of the deleted one, and all epochs from before its opening end there.
-const RestoredEpoch = storage.OwnEpoch | 1<<29
+const RestoredEpoch = storage.RestoredEpoch
 
 // EpochEnd returns the largest leader epoch that is not above the given one, and its end offset (KIP-101).
 func (p *Partition) EpochEnd(epoch, clientEpoch int32) (found int32, end int64, code kafka.ErrorCode) {

@@ -49,12 +49,13 @@ type Partition struct {
 	fetchedFrom kafka.NodeID        // the leader that this node is fetching from; NoNode for none
 	state       *metadata.Partition // from the most recently applied metadata
 
-	refused   refusedBatches[int64]  // by producer id
+	refused   refusedBatches         // by producer id
 	held      map[int64]*heldBatches // by producer id; see transactions.go
 	waiting   produceQueue
 	postponed postponed
 	parked    parked
 	deletions deletions
+	handover  *handover // nil unless a change of leader is planned
 	// savedStart is the durable start of the log, which a follower reports to its leader.
 	savedStart int64
 	// appendError is why the last records from the leader could not be appended; empty if there was no error.
@@ -151,6 +152,9 @@ func (p *Partition) changeState(state *metadata.Partition, done *completions) {
 		p.parked.wakeAll(done) // waiting clients and followers have to learn about the new leader
 	}
 	p.role, p.leaderEpoch = role, state.LeaderEpoch
+	if p.handover != nil && p.handover.epoch < p.leaderEpoch {
+		p.endHandover(done)
+	}
 	switch {
 	case stepDown:
 		p.lead = nil
@@ -229,6 +233,7 @@ func (p *Partition) propose(done *completions) {
 		return
 	}
 	m, s := p.manager, p.settings.Load()
+	p.lead.handingOver = p.handover != nil
 	proposal := p.lead.propose(m.lag, log.End(), p.watermark.Load(), min(s.MinInsync, p.replicas), s.Memory, m, m.rt.Now())
 	if proposal != nil {
 		done.proposals = append(done.proposals, proposed{p, proposal})
@@ -267,6 +272,7 @@ func (p *Partition) durable(int64) {
 func (p *Partition) failAll(code kafka.ErrorCode, done *completions) {
 	p.waiting.fail(code, done)
 	p.failHeld(code, done)
+	p.handover.answer(done)
 	p.deletions.fail(code, done)
 	p.parked.wakeAll(done)
 }
@@ -303,7 +309,10 @@ func (p *Partition) appendLocked(batches []*Staged, appends []*storage.Append, n
 		p.refuseClosed(cmp.Or(settings.Closed, ErrOpening), batches, done)
 		return
 	}
-	if len(p.refused.byKey) > 0 || settings.Limits.Check != nil {
+	if p.handover != nil {
+		batches, appends = p.refuseAcksOne(batches, appends)
+	}
+	if len(p.refused.byKey) > 0 || settings.Limits.Check != nil || settings.Succeeds {
 		batches, appends = p.refuseSome(log, batches, appends, done)
 	}
 	if p.underMinInSync() {
@@ -381,6 +390,9 @@ func (p *Partition) appended(s *Staged, log *storage.Log, logStart int64, done *
 		stats.RecordsIn.Add(int64(s.Batch.Count()))
 		p.clientBytes.Add(int64(len(s.Batch)))
 		stats.BytesIn.Add(int64(len(s.Batch)))
+	}
+	if s.request.Acks == 1 {
+		p.lead.acknowledged = max(p.lead.acknowledged, s.LastOffset+1)
 	}
 	if s.request.Acks != -1 || s.LastOffset < p.watermark.Load() {
 		done.addBatch(s)

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"slices"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/base/loop"
@@ -10,8 +11,7 @@ import (
 )
 
 // refusedBatches keeps the batches of idempotent producers in order after one of them was refused for a temporary
-// reason: the log was not open yet, the disk was full, too few replicas were in sync, or the partition was not on this
-// node.
+// reason: the log was not open yet, the disk was full, or too few replicas were in sync.
 //
 // An idempotent producer has several batches in flight. If the first is refused and the second accepted, the first can
 // no longer be written. The log does not always notice the gap: it accepts any sequence number from an unknown
@@ -22,12 +22,12 @@ import (
 // OUT_OF_ORDER_SEQUENCE_NUMBER would be wrong: librdkafka then either starts a new epoch, in which it may write records
 // a second time, or gives up.
 //
-// Each partition has a refusedBatches for the batches that it refuses, keyed by producer id. Each connection also has a
-// refusedBatches, for batches sent to partitions that the node does not have, keyed by partition and producer id.
-type refusedBatches[K comparable] struct {
+// Each partition has a refusedBatches for the batches that it refuses, keyed by producer id. Connection.followsRefused
+// covers the batches for partitions that the node does not have.
+type refusedBatches struct {
 	rt    loop.Runtime
 	limit int
-	byKey map[K]refusedBatch
+	byKey map[int64]refusedBatch
 }
 
 type refusedBatch struct {
@@ -51,7 +51,7 @@ const (
 )
 
 // add remembers a refused batch.
-func (r *refusedBatches[K]) add(key K, batch record.Batch, leaderEpoch int32, code kafka.ErrorCode) {
+func (r *refusedBatches) add(key int64, batch record.Batch, leaderEpoch int32, code kafka.ErrorCode) {
 	producer := batch.Producer()
 	if producer.ID < 0 || batch.Control() {
 		return
@@ -61,7 +61,7 @@ func (r *refusedBatches[K]) add(key K, batch record.Batch, leaderEpoch int32, co
 		return
 	}
 	if r.byKey == nil || len(r.byKey) >= r.limit {
-		r.byKey = map[K]refusedBatch{}
+		r.byKey = map[int64]refusedBatch{}
 	}
 	r.byKey[key] = refusedBatch{producer.Epoch, batch.BaseSequence(), leaderEpoch, code, r.rt.Now()}
 }
@@ -70,7 +70,7 @@ func (r *refusedBatches[K]) add(key K, batch record.Batch, leaderEpoch int32, co
 // whether the log has batches from the producer. If it does, and the leader epoch has changed since the refusal, the
 // log alone decides which sequence number comes next, because the log may now contain batches that this node refused
 // and another leader accepted.
-func (r *refusedBatches[K]) check(key K, batch record.Batch, leaderEpoch int32, logKnows bool) kafka.ErrorCode {
+func (r *refusedBatches) check(key int64, batch record.Batch, leaderEpoch int32, logKnows bool) kafka.ErrorCode {
 	old, refused := r.byKey[key]
 	if !refused || batch.Control() { // markers have no sequence numbers
 		return kafka.None
@@ -88,7 +88,7 @@ func (r *refusedBatches[K]) check(key K, batch record.Batch, leaderEpoch int32, 
 // later one, the producer has resent the refused batch to the current leader. The refusal must be forgotten right away:
 // by the time this node leads again, the resent batch may have been deleted from the log, and nothing would show that
 // it was written.
-func (r *refusedBatches[K]) written(key K, batch record.Batch) {
+func (r *refusedBatches) written(key int64, batch record.Batch) {
 	old, refused := r.byKey[key]
 	if epoch := batch.Producer().Epoch; refused && (epoch > old.producerEpoch || epoch == old.producerEpoch && batch.LastSequence() >= old.sequence) {
 		delete(r.byKey, key)
@@ -97,7 +97,7 @@ func (r *refusedBatches[K]) written(key K, batch record.Batch) {
 
 // forgetAll forgets all refusals. A follower calls it when it skips records that the leader has already deleted,
 // because those records may include batches that were refused here and then resent.
-func (r *refusedBatches[K]) forgetAll() { clear(r.byKey) }
+func (r *refusedBatches) forgetAll() { clear(r.byKey) }
 
 // refuse refuses a batch for a temporary reason, and remembers it. The partition's lock is held.
 func (p *Partition) refuse(s *Staged, code kafka.ErrorCode, done *completions) {
@@ -115,11 +115,15 @@ func (p *Partition) reject(s *Staged, code kafka.ErrorCode, done *completions) {
 }
 
 // refuseSome refuses two kinds of batches: those whose validation is still undecided (see record.ValidationResult), and
-// those that follow a refused batch from the same producer. It returns the remaining batches. The partition's lock is
+// those that may follow a refused batch from the same producer. It returns the remaining batches. The partition's lock is
 // held.
 func (p *Partition) refuseSome(log *storage.Log, batches []*Staged, appends []*storage.Append, done *completions) ([]*Staged, []*storage.Append) {
 	kept, keptAppends := batches[:0], appends[:0]
 	for _, s := range batches {
+		if p.mayHaveOvertaken(log, s, kept) {
+			p.refuse(s, kafka.NotLeaderOrFollower, done)
+			continue
+		}
 		producer := s.Batch.Producer().ID
 		if _, refused := p.refused.byKey[producer]; refused && !s.Batch.Control() && log.ProducerTable().InSequence(s.Batch) {
 			// The refused batch may have been a copy of one in the log. Once an earlier attempt is acknowledged, the
@@ -138,4 +142,17 @@ func (p *Partition) refuseSome(log *storage.Log, batches []*Staged, appends []*s
 		kept, keptAppends = append(kept, s), append(keptAppends, &s.Append)
 	}
 	return kept, keptAppends
+}
+
+// mayHaveOvertaken reports whether a producer's first batch in a topic continues its sequence in a deleted one. Earlier batches
+// may still be on their way to the old leader, and could never be written after this one. One refusal makes the producer resend
+// from its oldest batch. accepted has the batches that will be written before s. The partition's lock is held.
+func (p *Partition) mayHaveOvertaken(log *storage.Log, s *Staged, accepted []*Staged) bool {
+	producer := s.Batch.Producer().ID
+	continues := producer >= 0 && s.Batch.BaseSequence() > 0 && !s.Batch.Transactional()
+	if !continues || !p.Settings().Succeeds || log.ProducerTable().HasBatches(producer) {
+		return false
+	}
+	_, wasRefused := p.refused.byKey[producer]
+	return !wasRefused && !slices.ContainsFunc(accepted, func(other *Staged) bool { return other.Batch.Producer().ID == producer })
 }

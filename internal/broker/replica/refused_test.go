@@ -9,11 +9,11 @@ import (
 	"github.com/gregorhq/gregor/test/sim"
 )
 
-func add(r *refusedBatches[int64], s *Staged, leaderEpoch int32, code kafka.ErrorCode) {
+func add(r *refusedBatches, s *Staged, leaderEpoch int32, code kafka.ErrorCode) {
 	r.add(s.Batch.Producer().ID, s.Batch, leaderEpoch, code)
 }
 
-func check(r *refusedBatches[int64], s *Staged, leaderEpoch int32, logKnows bool) kafka.ErrorCode {
+func check(r *refusedBatches, s *Staged, leaderEpoch int32, logKnows bool) kafka.ErrorCode {
 	return r.check(s.Batch.Producer().ID, s.Batch, leaderEpoch, logKnows)
 }
 
@@ -29,7 +29,7 @@ func batchFrom(producer kafka.Producer, sequence int32) *Staged {
 
 func TestRefusedBatchBlocksLaterOnes(t *testing.T) {
 	world := sim.New(1)
-	r := &refusedBatches[int64]{rt: world, limit: 10}
+	r := &refusedBatches{rt: world, limit: 10}
 	one, other := kafka.Producer{ID: 1}, kafka.Producer{ID: 2}
 	add(r, batchFrom(kafka.NoProducer, record.NoSequence), 1, kafka.NotEnoughReplicas)
 	if len(r.byKey) != 0 {
@@ -63,7 +63,7 @@ func TestRefusedBatchBlocksLaterOnes(t *testing.T) {
 // leader epoch changes.
 func TestRefusedBatchBlocksLaterOnesOfKnownProducer(t *testing.T) {
 	world := sim.New(1)
-	r := &refusedBatches[int64]{rt: world, limit: 10}
+	r := &refusedBatches{rt: world, limit: 10}
 	one := kafka.Producer{ID: 1}
 	add(r, batchFrom(one, 0), 4, kafka.NotEnoughReplicas)
 	if check(r, batchFrom(one, 9), 4, true) == kafka.None {
@@ -84,7 +84,7 @@ func TestRefusedBatchBlocksLaterOnesOfKnownProducer(t *testing.T) {
 
 func TestRefusedBatchIsForgottenAfterDeliveryTimeout(t *testing.T) {
 	world := sim.New(1)
-	r := &refusedBatches[int64]{rt: world, limit: 10}
+	r := &refusedBatches{rt: world, limit: 10}
 	one := kafka.Producer{ID: 1}
 	add(r, batchFrom(one, 5), 1, kafka.NotEnoughReplicas)
 	world.Run(2 * time.Minute)
@@ -98,7 +98,7 @@ func TestRefusedBatchIsForgottenAfterDeliveryTimeout(t *testing.T) {
 }
 
 func TestFollowerForgetsResentBatch(t *testing.T) {
-	r := &refusedBatches[int64]{rt: sim.New(1), limit: 10}
+	r := &refusedBatches{rt: sim.New(1), limit: 10}
 	batch := func(epoch int16, sequence int32) *Staged {
 		return batchFrom(kafka.Producer{ID: 7, Epoch: epoch}, sequence)
 	}
@@ -131,4 +131,72 @@ func TestRefusedCopyOfStoredBatchDoesNotBlockTheNext(t *testing.T) {
 	add(&p.refused, batchFrom(producer, 0), p.leaderEpoch, kafka.NotEnoughReplicas)
 	send(2, kafka.NotEnoughReplicas)
 	send(1, kafka.None)
+}
+
+func TestConnectionRefusesUntilTheProducerResends(t *testing.T) {
+	const refused = kafka.NotLeaderOrFollower
+	type step struct {
+		sequence int32
+		want     kafka.ErrorCode
+	}
+	for name, steps := range map[string][]step{
+		"the refused batch comes again": {{11, refused}, {12, refused}, {10, kafka.None}, {11, kafka.None}},
+		"it went to a replaced topic":   {{200, refused}, {201, refused}, {200, kafka.None}, {201, kafka.None}},
+	} {
+		for _, isHidden := range []bool{false, true} {
+			s := newFixture(t, 1, []kafka.NodeID{1}, nil)
+			c, p, topic := s.manager.NewConnection(), s.partition(0), TopicRef{Name: []byte("t")}
+			send := func(sequence int32, isMissing bool) kafka.ErrorCode {
+				r := &request{}
+				r.Done = func() {}
+				r.Begin(1, 1000, 1)
+				if batch := batchFrom(kafka.Producer{ID: 1}, sequence).Batch; isMissing {
+					c.RefuseMissing(&r.Produce, 0, topic, 0, batch, kafka.UnknownTopicOrPartition)
+				} else {
+					c.Stage(&r.Produce, 0, topic, p, batch, s.world.Now().UnixMilli())
+				}
+				c.Produce(&r.Produce)
+				c.Flush()
+				return r.Batches[0].Err
+			}
+			hidden := *p.Settings()
+			hidden.Hidden, hidden.Closed = true, kafka.Errorf(kafka.UnknownTopicOrPartition, "hidden")
+			open := p.settings.Swap(&hidden)
+			send(10, !isHidden)
+			p.settings.Store(open)
+			for _, step := range steps {
+				if got := send(step.sequence, false); got != step.want {
+					t.Errorf("%s, hidden=%t: sequence %d gets %v, want %v", name, isHidden, step.sequence, got, step.want)
+				}
+			}
+		}
+	}
+}
+
+func TestFirstBatchInASuccessorCannotOvertake(t *testing.T) {
+	s := newFixture(t, 1, []kafka.NodeID{1}, nil)
+	p := s.partition(0)
+	settings := *p.Settings()
+	settings.Succeeds = true
+	p.settings.Store(&settings)
+	send := func(producer int64, want kafka.ErrorCode, sequences ...int32) {
+		t.Helper()
+		var all []*request
+		for _, sequence := range sequences {
+			r := &request{}
+			r.Done = func() { r.responses++ }
+			r.Begin(1, 1000, 1)
+			r.Stage(0, p, batchFrom(kafka.Producer{ID: producer}, sequence).Batch, s.world.Now().UnixMilli())
+			all = append(all, r)
+		}
+		s.send(all...)
+		for _, r := range all {
+			s.expect(r, 1, want)
+		}
+	}
+	send(1, kafka.NotLeaderOrFollower, 11, 12)
+	send(1, kafka.None, 10, 11, 12)
+	send(2, kafka.NotLeaderOrFollower, 5)
+	send(2, kafka.None, 5)
+	send(3, kafka.None, 0, 1)
 }

@@ -60,6 +60,8 @@ type Settings struct {
 	Closed *kafka.Error
 	// Hidden is set while the topic is restored from the trash. It is closed then, and does not exist for clients.
 	Hidden bool
+	// Succeeds is set if the trash has an earlier topic with the name. See mayHaveOvertaken.
+	Succeeds bool
 	// Link is the topic's state if a link has closed it, or empty.
 	Link wire.LinkState
 	// CompactionWaits is set while another node would not compact the topic. See Respect.
@@ -144,6 +146,7 @@ type Stats struct {
 	LastScrub        atomic.Int64 // when the scrubber last finished a pass, in Unix seconds; 0 for never
 	Replaced         atomic.Int64 // damaged replicas that were replaced with a new copy
 	Repaired         atomic.Int64 // damaged replicas whose loss an operator has accepted
+	HandoverTimeouts atomic.Int64 // partitions whose followers did not catch up before a planned election
 }
 
 // Manager manages the replicas of this node.

@@ -70,7 +70,7 @@ func (l *Log) AppendAsLeader(epoch int32, nowMs int64, appends []*Append) error 
 			a.AppendTime = b.MaxTimestamp()
 		}
 		if b.Producer().ID >= 0 {
-			seen, code := l.checkProducer(a)
+			seen, code := l.checkProducer(a, epoch)
 			if code != kafka.None {
 				a.reject(code)
 				continue
@@ -118,12 +118,16 @@ func (l *Log) checkReserve() error {
 }
 
 // checkProducer returns the earlier copy of a duplicate batch, or an error if the batch must not be written.
-func (l *Log) checkProducer(a *Append) (seen *producerBatch, code kafka.ErrorCode) {
+func (l *Log) checkProducer(a *Append, epoch int32) (seen *producerBatch, code kafka.ErrorCode) {
 	switch {
 	case a.Batch.Control():
 		return nil, l.producers.checkMarker(a.Batch, a.TransactionVersion)
 	case a.Coordinator:
 		return nil, l.producers.checkCoordinator(a.Batch.Producer())
+	case epoch >= RestoredEpoch:
+		if seen = l.producers.restoredCopy(a.Batch); seen != nil {
+			return seen, kafka.None
+		}
 	}
 	return l.producers.check(a.Batch)
 }
@@ -301,9 +305,8 @@ func (w *appender) write() error {
 		// closeIdle has released the file during this write, so the file may be closed when this function returns. The
 		// file must be synced before it is closed: once it has been reopened, a sync might not report an error from
 		// this write.
-		if err := file.Sync(); err != nil {
-			l.dir.health.fail(err)
-			return kafka.KafkaStorageError
+		if err := l.dir.health.sync(file); err != nil {
+			return err
 		}
 	}
 	if err := s.maintain(file, w.position, w.options); err != nil {
@@ -342,7 +345,7 @@ func (l *Log) writeFailed(file vfs.File, size int64, err error) error {
 	// Without the sync, a crash could mix bytes of this write with those of the next one, which would look like damage.
 	cut := file.Truncate(size)
 	if cut == nil {
-		cut = file.Sync()
+		cut = l.dir.health.sync(file)
 	}
 	if cut != nil {
 		l.dir.health.fail(fmt.Errorf("truncate %s after a write failed: %w", file.Name(), cut))

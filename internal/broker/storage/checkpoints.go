@@ -8,7 +8,10 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
+	"time"
 
+	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
@@ -50,6 +53,10 @@ type checkpoints struct {
 	recoveryPointsLost bool // the recovery point file was missing or damaged; does not change after load
 	logStartsLost      bool // the same for the log start offsets
 	cleanerOffsetsLost bool // and for the cleaner offsets
+
+	flushed atomic.Int64 // the bytes that the directory had flushed when the last checkpoint began
+	early   atomic.Bool  // an early checkpoint or its pause is in progress
+	loop    loop.Loop    // for early checkpoints
 
 	writing sync.Mutex // held while a checkpoint is written; guards the field below
 	closed  bool       // no more checkpoints are written: another process may own the directory
@@ -185,6 +192,36 @@ func (c *checkpoints) close() {
 	c.closed = true
 }
 
+// After a crash, recovery reads the records above the recovery points from the disk, even if they are in the page cache. So a
+// directory that has flushed checkpointBytes writes a checkpoint early, but at most once in each earlyCheckpointPause.
+const (
+	checkpointBytes      = 128 << 20
+	earlyCheckpointPause = time.Second
+)
+
+// checkpointIfBusy starts an early checkpoint in the background, if one is due.
+func (d *Directory) checkpointIfBusy() {
+	c, flushed := &d.checkpoints, d.flushedBytes()
+	if flushed-c.flushed.Load() < checkpointBytes || !c.early.CompareAndSwap(false, true) {
+		return
+	}
+	c.flushed.Store(flushed)
+	c.loop.Do(func() {
+		_ = d.Checkpoint() // it reports its errors to d.health
+		c.loop.After(earlyCheckpointPause, func() {
+			c.early.Store(false)
+			d.checkpointIfBusy()
+		})
+	})
+}
+
+func (d *Directory) flushedBytes() (bytes int64) {
+	for _, path := range FlushPaths {
+		bytes += d.Flushed(path)
+	}
+	return bytes
+}
+
 // Checkpoint writes the leader epochs of each log, then the recovery points, log start offsets, high watermarks and
 // cleaner offsets of all logs. After a crash, recovery reads only what was appended since the last checkpoint.
 func (d *Directory) Checkpoint() error {
@@ -205,6 +242,7 @@ func (d *Directory) checkpoint() error {
 	case d.Failed() != nil:
 		return kafka.KafkaStorageError
 	}
+	d.checkpoints.flushed.Store(d.flushedBytes())
 	deleted := d.deletions.directories()
 	// The offsets of the unopened logs are copied before the open logs are listed. A log that is opened between the two
 	// steps then appears in both sets, and its offsets stay in the files.

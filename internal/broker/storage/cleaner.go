@@ -453,7 +453,7 @@ func (c *compaction) flush(file vfs.File) error {
 	if _, err := file.WriteAt(c.out, c.written); err != nil {
 		return err
 	}
-	if err := file.Sync(); err != nil {
+	if err := syncDraft(file); err != nil {
 		return err
 	}
 	c.written += int64(len(c.out))

@@ -130,7 +130,7 @@ func OpenDirectory(rt loop.Runtime, fs vfs.FS, dir string, config DirectoryConfi
 	d := &Directory{
 		runtime: rt, fs: fs, path: dir, logger: logger, decompression: config.Decompression, stamp: config.Stamp,
 		essential: essential, reserve: config.Reserve,
-		checkpoints: checkpoints{fs: essential, path: dir},
+		checkpoints: checkpoints{fs: essential, path: dir, loop: rt.Loop("checkpoints " + dir)},
 		deletions:   deletions{fs: fs},
 		health: health{
 			runtime: rt, loop: events, logger: logger, path: dir, onFailed: config.OnFailed, unreadable: map[string]int64{},

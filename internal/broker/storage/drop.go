@@ -114,7 +114,7 @@ func (l *Log) syncBefore(offset int64) error {
 		g := flushGroup{files: []vfs.File{file}}
 		g.addAborted(s)
 		for _, f := range g.files {
-			err = errors.Join(err, f.Sync(), f.Release())
+			err = errors.Join(err, l.dir.health.sync(f), f.Release())
 		}
 		if err != nil {
 			l.dir.health.fail(err)

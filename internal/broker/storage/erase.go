@@ -142,7 +142,7 @@ func (x *Erasure) Copy() error {
 		_, unwritten := out.Write(b)
 		return cmp.Or(err, unwritten, x.log.usable())
 	})
-	return cmp.Or(err, out.Flush(), file.Sync())
+	return cmp.Or(err, out.Flush(), syncDraft(file))
 }
 
 // Commit puts the copy in the place of the segment. The caller must hold the partition's mutex.

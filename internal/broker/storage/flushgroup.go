@@ -189,7 +189,7 @@ func releaseAll(files []vfs.File) (err error) {
 }
 
 // syncFiles syncs the files of the large jobs. Before that, it syncs the directories in which files were created.
-func (g *flushGroup) syncFiles(fs vfs.FS) error {
+func (g *flushGroup) syncFiles(fs vfs.FS, h *health) error {
 	var directories []string
 	for i := range g.large {
 		if g.large[i].syncEntries {
@@ -217,7 +217,7 @@ func (g *flushGroup) syncFiles(fs vfs.FS) error {
 			return err
 		}
 	}
-	return fs.SyncFiles(g.files)
+	return h.syncAll(fs, g.files)
 }
 
 // flushLater handles an error from opening a file for a round. If the process has too many open files, the log waits
@@ -261,7 +261,7 @@ func (l *Log) flushed(job *flushJob, synced bool) {
 }
 
 // syncLogs syncs the logs' own files, in groups of the given size. left contains the logs that must be retried because
-// they changed in the meantime.
+// they changed in the meantime. After an error, the directory is offline.
 func (d *Directory) syncLogs(logs []*Log, groupSize int) (left []*Log, err error) {
 	var group flushGroup
 	ends := make([]int64, len(logs))
@@ -274,8 +274,8 @@ func (d *Directory) syncLogs(logs []*Log, groupSize int) (left []*Log, err error
 				logs[i].mu.Unlock()
 			}
 		}
-		if err := group.finishLarge(&d.health, group.syncFiles(d.fs)); err != nil {
-			return nil, err
+		if err := group.finishLarge(&d.health, group.syncFiles(d.fs, &d.health)); err != nil {
+			return nil, d.health.afterSync(err)
 		}
 	}
 	for i, l := range logs {
@@ -305,16 +305,12 @@ func (l *Log) syncFiles() error {
 	if len(group.large) == 0 {
 		return kafka.KafkaStorageError // the log is closed, or a file could not be opened
 	}
-	err := group.syncFiles(l.dir.fs)
+	err := group.syncFiles(l.dir.fs, &l.dir.health)
 	if released := releaseAll(group.files); err == nil {
 		err = released
 	}
 	if vfs.IsTooManyFiles(err) {
 		return l.dir.health.diskError(err)
 	}
-	if err != nil {
-		l.dir.health.fail(err)
-		return kafka.KafkaStorageError
-	}
-	return nil
+	return l.dir.health.afterSync(err)
 }

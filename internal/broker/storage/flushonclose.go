@@ -84,9 +84,6 @@ func logPaths(logs []*Log) []string {
 // syncNow synchronously makes the logs durable in their own files, so that they no longer depend on the journal.
 func (d *Directory) syncNow(logs []*Log) error {
 	left, err := d.syncLogs(logs, d.groupSize())
-	if err != nil {
-		d.health.fail(err)
-	}
 	if err != nil || len(left) > 0 {
 		return kafka.KafkaStorageError
 	}

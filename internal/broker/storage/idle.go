@@ -83,5 +83,5 @@ func (d *Directory) syncAndClose(segments []*segment) (err error) {
 			files = append(files, file)
 		}
 	}
-	return cmp.Or(err, d.fs.SyncFiles(files), releaseAll(files))
+	return cmp.Or(err, d.health.syncAll(d.fs, files), releaseAll(files))
 }

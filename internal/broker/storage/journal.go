@@ -236,7 +236,7 @@ func (j *journal) sync() error {
 	var err error
 	for _, f := range files {
 		if err == nil {
-			err = f.file.Sync()
+			err = j.directory.health.sync(f.file)
 		}
 		if released := f.file.Release(); err == nil {
 			err = released

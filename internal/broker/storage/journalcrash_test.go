@@ -255,6 +255,11 @@ func (j *journaledLogs) stop(random *rand.Rand) *journaledLogs {
 	if n == 1 || n == 2 {
 		next.fs = j.fs.Clone() // killing the process loses only the tails, because the page cache survives
 	}
+	if n == 3 || n == 4 {
+		j.fs.FailWriteback(func(string) bool { return random.IntN(3) > 0 }, vfs.ErrNoSpace)
+		j.kill()
+		next.fs = j.fs
+	}
 	return next
 }
 

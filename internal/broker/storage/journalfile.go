@@ -99,11 +99,12 @@ func roundUp(n int) int { return (n + journalBlock - 1) &^ (journalBlock - 1) }
 // journalFrame is a frame that recovery has read.
 type journalFrame struct {
 	journalHeader
-	entries []journalEntry
-	file    vfs.File
-	records int64 // position of the records in the file
-	intact  bool  // the checksum of the records matches
-	size    int64 // size of the frame, including padding
+	entries  []journalEntry
+	file     vfs.File
+	position int64
+	records  int64 // position of the records in the file
+	intact   bool  // the checksum of the records matches
+	size     int64 // size of the frame, including padding
 }
 
 var errNoFrame = errors.New("no valid frame")
@@ -147,7 +148,7 @@ func readFrame(file vfs.File, position int64, buffer []byte, names map[string]st
 			number: binary.BigEndian.Uint64(b[8:]), previous: binary.BigEndian.Uint64(b[16:]),
 			synced: binary.BigEndian.Uint64(b[24:]), first: binary.BigEndian.Uint64(b[32:]),
 		},
-		file: file, records: position + start, size: int64(roundUp(int(size))),
+		file: file, position: position, records: position + start, size: int64(roundUp(int(size))),
 		intact: crc32.Checksum(b[start:], castagnoli) == binary.BigEndian.Uint32(b[48:]),
 	}
 	var err error

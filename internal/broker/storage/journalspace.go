@@ -121,7 +121,7 @@ func (f *journalFile) fill(at, piece int64) (next int64, err error) {
 	if err := vfs.WriteDirect(f.file, vfs.Aligned(zeros[:])[:piece], at); err != nil {
 		return at, err
 	}
-	return at + piece, f.file.Sync()
+	return at + piece, syncDraft(f.file)
 }
 
 var zeros [urgentFillPiece + vfs.DirectBlock]byte
@@ -188,8 +188,7 @@ func (j *journal) release() {
 	}
 	left, err := j.directory.syncLogs(file.logs, backgroundGroup)
 	if err != nil {
-		j.directory.health.fail(err)
-		return
+		return // the directory is offline
 	}
 	if file.logs = left; len(left) > 0 {
 		j.loop.After(retryInterval, j.release)

@@ -205,7 +205,7 @@ func (m *Move) copyBytes(s *segment, from vfs.File, name string, at, n int64) er
 		_, err = to.WriteAt(buffer, at)
 	}
 	if err == nil {
-		err = to.Sync()
+		err = syncDraft(to)
 	}
 	if err != nil {
 		return m.to.health.diskError(err)

@@ -69,7 +69,7 @@ func (d *Directory) Touch() {
 		return
 	}
 	defer file.Release()
-	if err := file.Sync(); err != nil && !vfs.IsNoSpace(err) {
+	if err := syncDraft(file); err != nil && !vfs.IsNoSpace(err) {
 		d.health.fail(err)
 	}
 }

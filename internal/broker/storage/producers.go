@@ -32,7 +32,9 @@ const OwnEpoch = 1 << 30
 // enter notes the leader epoch of the next batch. No transaction is open when a partition opens.
 func (p *ProducerTable) enter(epoch int32) {
 	if epoch >= OwnEpoch && !p.own {
-		clear(p.byID)
+		if epoch < RestoredEpoch { // otherwise, they are all foreign, and restoredCopy needs them
+			clear(p.byID)
+		}
 		p.own = true
 	}
 }

@@ -25,6 +25,9 @@ import (
 // batches above it, that is, whatever was appended since the checkpoint. Before doing so, it restores the records that
 // were durable in the journal but not yet in the log's own files.
 //
+// After a write error, a batch can be readable without being on the disk, even for the next process. So recovery also
+// compares the batches above the recovery point with the disk, and writes those again that it lacks; see vfs.Settle.
+//
 // The recovery point and the journal also determine what an invalid batch means. If neither of them covers the batch,
 // the batch was never reported as durable, and recovery truncates the log there. Otherwise, durable data is lost, and
 // truncating the log would only hide the loss. The log goes offline instead. Its files are left untouched until an
@@ -89,7 +92,7 @@ func (d *Directory) openLog(tp kafka.TopicPartition, id kafka.TopicID, options O
 // failToOpen takes the directory offline after an error from opening logs, unless the disk is not to blame.
 func (d *Directory) failToOpen(err error) {
 	if !errors.Is(err, ErrTopicIDMismatch) && !vfs.IsNoSpace(err) && !vfs.IsTooManyFiles(err) {
-		d.health.fail(err)
+		d.health.fail(vfs.WithRemountAdvice(err))
 	}
 }
 
@@ -494,8 +497,9 @@ func (r *recovery) loadSegment(s *segment, end, producersFrom int64) (int64, err
 		return end, err
 	}
 	defer file.Release()
+	file.DiscardErrors() // scan repairs what they have done; each would otherwise cost another restart
 	if s.abortedSize.Load() > 0 {
-		if err := s.trimAborted(r.durable); err != nil {
+		if err := r.trimAborted(s); err != nil {
 			return end, err
 		}
 	}
@@ -526,7 +530,7 @@ func (r *recovery) loadSegment(s *segment, end, producersFrom int64) (int64, err
 		}
 	}
 	if !l.dir.identity.cleanStart || r.rescan {
-		if err := s.trimIndexFiles(); err != nil {
+		if err := s.trimIndexFiles(&l.dir.health); err != nil {
 			return end, err
 		}
 	}

@@ -1,10 +1,8 @@
 package storage
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"path"
 	"slices"
@@ -54,13 +52,15 @@ func (j *journal) load() error {
 	}
 	chain, err := findChain(frames)
 	if err != nil {
-		for _, f := range files {
-			_ = f.file.Release()
-		}
+		releaseJournalFiles(files)
 		return fmt.Errorf("the journal in %s is damaged: %w; records that were acknowledged shortly before the crash may be missing. "+
 			"Remove the *%s files to start without these records, "+
 			"or start with an empty data directory, --node-id and --join to copy all data from other nodes",
 			j.directory.path, err, journalSuffix)
+	}
+	if err := j.settle(files, chain); err != nil {
+		releaseJournalFiles(files)
+		return fmt.Errorf("sync the journal: %w", err)
 	}
 	newest := map[vfs.File]uint64{} // for each file, the number of the last frame that recovery needs
 	for _, frame := range chain {
@@ -85,6 +85,34 @@ func (j *journal) load() error {
 	return nil
 }
 
+// settle makes the chain durable, as the frames of this process will state that it is. The previous process may not have
+// synced its last frames, or that sync may have failed.
+func (j *journal) settle(files []*journalFile, chain []*journalFrame) error {
+	for _, f := range files {
+		f.file.DiscardErrors()
+	}
+	for _, frame := range chain {
+		if frame.number <= chain[len(chain)-1].synced {
+			continue
+		}
+		if _, err := vfs.SettleRange(frame.file, frame.position, frame.position+frame.size); err != nil {
+			return err
+		}
+	}
+	for _, f := range files {
+		if j.directory.health.sync(f.file) != nil {
+			return j.directory.Failed()
+		}
+	}
+	return nil
+}
+
+func releaseJournalFiles(files []*journalFile) {
+	for _, f := range files {
+		_ = f.file.Release()
+	}
+}
+
 // readFiles opens the journal files and reads their valid frames.
 func (j *journal) readFiles() (files []*journalFile, frames map[uint64]*journalFrame, err error) {
 	d := j.directory
@@ -100,9 +128,7 @@ func (j *journal) readFiles() (files []*journalFile, frames map[uint64]*journalF
 		}
 		f, err := j.readFile(path.Join(d.path, name), frames, topics)
 		if err != nil {
-			for _, f := range files {
-				_ = f.file.Release()
-			}
+			releaseJournalFiles(files)
 			return nil, nil, fmt.Errorf("read journal file %s: %w", name, err)
 		}
 		files = append(files, f)
@@ -131,11 +157,6 @@ func (j *journal) readFile(name string, frames map[uint64]*journalFrame, topics 
 			_ = file.Release()
 		}
 	}()
-	// The previous process may have written frames without syncing them. The frames that this process writes will state
-	// that those earlier frames are durable, so the file must be synced first.
-	if err := file.Sync(); err != nil {
-		return nil, err
-	}
 	if f.size, err = file.Size(); err != nil {
 		return nil, err
 	}
@@ -228,7 +249,7 @@ func collectParts(chain []*journalFrame) map[kafka.TopicPartition]*earlierLog {
 	return logs
 }
 
-// replay restores a log's records from the journal by writing them to the log's segments, unless they are already
+// replay restores a log's records from the journal by writing them to the log's segments, even if they can be read
 // there. It returns the offset up to which the log must then contain valid batches. The synced argument is the recovery
 // point: the segments already contain all parts below it, so replay skips those. It does not skip a part just because
 // the part is below the log start offset, because recovery reads every batch from the recovery point onward.
@@ -273,15 +294,15 @@ func (j *journal) logOpened(tp kafka.TopicPartition) {
 
 // partWriter writes journaled parts to the segments of one log.
 type partWriter struct {
-	fs              vfs.FS
-	path            string
-	segment         vfs.File
-	base            int64
-	known, expected []byte // buffers for the bytes in the segment and in the journal
+	fs      vfs.FS
+	path    string
+	segment vfs.File
+	base    int64
+	buffer  []byte
 }
 
-// write writes a part, unless the segment already contains the same bytes. If the segment does not exist, write does
-// nothing. Recovery then reports damage if the log ends before the end of the part.
+// write writes a part. If the segment does not exist, write does nothing. Recovery then reports damage if the log ends
+// before the end of the part.
 func (w *partWriter) write(part journalPart) error {
 	if w.segment == nil || w.base != part.base {
 		w.close()
@@ -297,19 +318,16 @@ func (w *partWriter) write(part journalPart) error {
 	if !part.intact {
 		return nil // the segment may still hold the correct bytes; recovery checks them later
 	}
-	w.expected = extend(w.expected[:0], int(part.length))
-	if _, err := part.file.ReadAt(w.expected, part.at); err != nil {
+	w.buffer = extend(w.buffer[:0], int(part.length))
+	if _, err := part.file.ReadAt(w.buffer, part.at); err != nil {
 		return err
 	}
-	w.known = extend(w.known[:0], int(part.length))
-	n, err := w.segment.ReadAt(w.known, part.position)
-	if err != nil && err != io.EOF {
-		return err
+	_, err := w.segment.WriteAt(w.buffer, part.position)
+	if vfs.IsNoSpace(err) {
+		// Some file systems need free space even to overwrite a file. The log must open to be trimmed, and the disk may have
+		// the part already.
+		_, err = vfs.Settle(w.segment, w.buffer, part.position)
 	}
-	if bytes.Equal(w.known[:n], w.expected) {
-		return nil
-	}
-	_, err = w.segment.WriteAt(w.expected, part.position)
 	return err
 }
 
@@ -368,7 +386,6 @@ func (j *journal) syncEarlier() (done bool, err error) {
 	}
 	left, err := d.syncLogs(logs, backgroundGroup)
 	if err != nil {
-		d.health.fail(err)
 		return false, err
 	}
 	// Damaged logs are not synced. The checkpoint records their durable offsets, so that the next start detects the

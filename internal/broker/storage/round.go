@@ -110,6 +110,7 @@ func (r *round) complete() {
 		f.health.fail(err)
 		return
 	}
+	f.journal.directory.checkpointIfBusy()
 	f.ended(r, f.runtime.Now().Sub(r.began))
 }
 
@@ -154,7 +155,7 @@ func (r *round) completeLarge() error {
 		return nil
 	}
 	began, bytes := f.runtime.Now(), bytesOf(g.large)
-	err := g.syncFiles(f.fs)
+	err := g.syncFiles(f.fs, f.health)
 	if err == nil {
 		f.bytes[PathSegments].Add(bytes)
 		f.latency.syncedFiles(f.runtime.Now().Sub(began), len(g.files), bytes)

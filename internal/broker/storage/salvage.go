@@ -389,7 +389,7 @@ func (w *segmentWriter) close(err error) error {
 	}
 	if w.file != nil {
 		if err == nil {
-			err = w.file.Sync()
+			err = syncDraft(w.file)
 		}
 		err = errors.Join(err, w.file.Release())
 	}
@@ -422,7 +422,7 @@ func (l *Log) syncDamaged() error {
 		for _, suffix := range []string{logSuffix, abortedSuffix} {
 			file, err := l.dir.fs.Open(s.path + suffix)
 			if err == nil {
-				err = errors.Join(file.Sync(), file.Release())
+				err = errors.Join(l.dir.health.sync(file), file.Release())
 			}
 			if err != nil && !errors.Is(err, vfs.ErrNotExist) {
 				return err

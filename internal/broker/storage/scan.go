@@ -17,6 +17,7 @@ func (r *recovery) scan(s *segment, file vfs.File, position, end, producersFrom 
 	defer w.close()
 	interval := l.Options().IndexIntervalBytes
 	skip := s.index.Load().len() > 0 && position > 0 // the first batch already has an index entry
+	settled := l.dir.identity.cleanStart && !r.rescan
 	for {
 		if err := r.stopped(); err != nil {
 			return end, err
@@ -31,6 +32,13 @@ func (r *recovery) scan(s *segment, file vfs.File, position, end, producersFrom 
 		}
 		if reason != "" {
 			return end, r.invalidBatch(s, file, w.position, end, reason)
+		}
+		if !settled && b.LastOffset() >= r.durable {
+			if err := r.settle(file, w.position, w.size); err != nil {
+				return end, err
+			}
+			settled, w.filled = true, 0 // only what is read from now on counts
+			continue
 		}
 		r.report.BatchesScanned++
 		if epoch := b.LeaderEpoch(); epoch > l.LatestEpoch() {
@@ -50,6 +58,26 @@ func (r *recovery) scan(s *segment, file vfs.File, position, end, producersFrom 
 		end = b.LastOffset() + 1
 		w.skip(b)
 	}
+}
+
+// settle makes sure that the next sync covers a segment's bytes between two positions.
+func (r *recovery) settle(file vfs.File, from, to int64) error {
+	repaired, err := vfs.SettleRange(file, from, to)
+	if repaired && err == nil {
+		r.log.dir.logger.Warn("rewrote records that the disk had failed to store; check the disk", "file", file.Name())
+	}
+	return err
+}
+
+// trimAborted removes a segment's aborted transactions above the recovery point. scan writes them again.
+func (r *recovery) trimAborted(s *segment) error {
+	file, err := s.acquireAborted()
+	if err != nil {
+		return err
+	}
+	defer file.Release()
+	file.DiscardErrors()
+	return s.trimAborted(r.durable, &r.log.dir.health)
 }
 
 // checkNext reads and checks one batch. If the batch is invalid, reason says why.
@@ -116,7 +144,7 @@ func (r *recovery) invalidBatch(s *segment, file vfs.File, position, end int64, 
 	if err := file.Truncate(position); err != nil {
 		return err
 	}
-	if err := file.Sync(); err != nil {
+	if err := l.dir.health.sync(file); err != nil {
 		return err
 	}
 	s.size.Store(position)

@@ -9,7 +9,8 @@ import (
 
 // Recovery does not read old segments, and fetches send them without looking at them. Damage there would stay unknown
 // until a consumer ran into it, perhaps after the other replicas had been lost too. So the node reads its logs from
-// time to time, and records what it finds as flaws.
+// time to time, and records what it finds as flaws. It reads past the page cache, which can hold good copies of
+// what the disk has lost.
 
 // scrubOpenCost is what opening a segment counts as, in bytes read.
 const scrubOpenCost = 16 << 10
@@ -38,9 +39,15 @@ func (s *Scrub) Step(maxBytes int64) (read int64, done bool) {
 	if l.usable() != nil || (s.segment == nil || s.segment.isRetired()) && !s.nextSegment() {
 		return 0, true
 	}
+	// A failed write of records that are not synced yet is no flaw: the sync reports it, and the next start repairs it.
+	if s.position == 0 && s.limit > l.synced.Load() {
+		if _, err := l.dir.syncLogs([]*Log{l}, 1); err != nil {
+			return 0, true
+		}
+	}
 	file, err := s.segment.openByName() // which notices a file that has been removed
 	if err == nil {
-		read, err = s.read(file, maxBytes, l.LatestEpoch())
+		read, err = s.read(vfs.Uncached(file), maxBytes, l.LatestEpoch())
 		_ = file.Release()
 	}
 	switch {

@@ -286,7 +286,7 @@ func (s *segment) unlink() error {
 // trimIndexFiles removes any stale entries that a truncation or crash left at the end of the index files. The removal
 // must be durable: the segment grows again with different batches, and a later crash must not bring back the old
 // entries.
-func (s *segment) trimIndexFiles() error {
+func (s *segment) trimIndexFiles(h *health) error {
 	for _, file := range []struct {
 		name string
 		size int64
@@ -302,8 +302,9 @@ func (s *segment) trimIndexFiles() error {
 		if err != nil {
 			return err
 		}
+		f.DiscardErrors() // only the new size must be durable; entries are checked when they are read
 		if err = f.Truncate(file.size); err == nil {
-			err = f.Sync()
+			err = h.sync(f)
 		}
 		f.Release()
 		if err != nil {

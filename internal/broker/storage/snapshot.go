@@ -183,16 +183,10 @@ func (s *snapshots) write(p *ProducerTable, end int64) error {
 }
 
 // keep makes the snapshot at the base of a segment durable, before a tiered log drops the segments that it could
-// be rebuilt from. Their records live on in the bucket, so their retries must still be recognized.
+// be rebuilt from. Their records live on in the bucket, so their retries must still be recognized. It writes
+// even an existing snapshot again, because a sync need not report the failed writes of a file that was closed since.
 func (s *snapshots) keep(base int64) error {
 	name := snapshotName(s.path, base)
-	if _, found, _ := s.load(base); found == base {
-		file, err := s.dir.fs.Open(name)
-		if err != nil {
-			return err
-		}
-		return errors.Join(file.Sync(), file.Release(), s.dir.fs.SyncDir(s.path))
-	}
 	state, err := s.stateAt(base)()
 	if err == nil {
 		err = vfs.WriteFile(s.dir.essential, name, state)

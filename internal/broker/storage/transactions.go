@@ -174,11 +174,11 @@ func (l *Log) writeAborted(s *segment, ended []endedTransaction) error {
 	defer file.Release()
 	size := s.abortedSize.Load()
 	if _, err := file.WriteAt(entries, size); err != nil {
-		return cmp.Or(s.truncateAborted(file, size), err)
+		return cmp.Or(s.truncateAborted(file, size, &l.dir.health), err)
 	}
 	s.abortedSize.Store(size + int64(len(entries)))
 	if f := s.aborted.Load(); f == nil || f.File != file {
-		return file.Sync() // closeIdle released the file during this write; see appender.write
+		return l.dir.health.sync(file) // closeIdle released the file during this write; see appender.write
 	}
 	return nil
 }
@@ -191,7 +191,7 @@ func (s *segment) undoAborted(size int64, h *health) {
 	}
 	file, err := s.acquireAborted()
 	if err == nil {
-		err = s.truncateAborted(file, size)
+		err = s.truncateAborted(file, size, h)
 		file.Release()
 	}
 	if err != nil {
@@ -200,12 +200,12 @@ func (s *segment) undoAborted(size int64, h *health) {
 }
 
 // truncateAborted truncates the segment's aborted transaction index. The change is durable when it returns.
-func (s *segment) truncateAborted(file vfs.File, size int64) error {
+func (s *segment) truncateAborted(file vfs.File, size int64, h *health) error {
 	s.abortedSize.Store(size)
 	if err := file.Truncate(size); err != nil {
 		return err
 	}
-	return file.Sync()
+	return h.sync(file)
 }
 
 func (e *endedTransaction) append(b []byte) []byte {
@@ -308,7 +308,7 @@ func findAborted(list []*segment, from, to int64) (found []AbortedTransaction, e
 
 // trimAborted removes the entries for markers at or above the given offset, because those offsets will be reused for
 // other batches. The removal must be durable: a later crash must not bring the old entries back.
-func (s *segment) trimAborted(end int64) error {
+func (s *segment) trimAborted(end int64, h *health) error {
 	file, err := s.acquireAborted()
 	if errors.Is(err, vfs.ErrNotExist) {
 		s.abortedSize.Store(0)
@@ -336,7 +336,7 @@ func (s *segment) trimAborted(end int64) error {
 	if kept == size {
 		return nil
 	}
-	return s.truncateAborted(file, kept)
+	return s.truncateAborted(file, kept, h)
 }
 
 // AbortedTransactions lists the aborted transactions whose markers a reader has not passed yet, in the order of their

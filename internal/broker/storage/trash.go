@@ -22,8 +22,9 @@ import (
 )
 
 const (
-	trashSuffix = "-trash"
-	pieceFormat = "%d-%d-%d-%d-%d-%d-%d" + logSuffix
+	trashSuffix  = "-trash"
+	linkTestFile = ".link-test"
+	pieceFormat  = "%d-%d-%d-%d-%d-%d-%d" + logSuffix
 )
 
 // Span is the offsets [From, To).
@@ -70,6 +71,9 @@ func (s *Directories) Trash() *Trash { return &s.trash }
 func (t *Trash) load(d *Directory) error {
 	for _, entry := range d.trashEntries {
 		names, err := d.fs.List(d.trashPath(entry))
+		if err == nil && !d.CleanStart() { // the previous process may have ended before it synced its links
+			err = d.fs.SyncDir(d.trashPath(entry))
+		}
 		if err != nil {
 			return err
 		}
@@ -149,7 +153,7 @@ func (t *Trash) keepIn(d *Directory, entry string, all []Keeping) (problem error
 	}
 	left, err := d.syncLogs(logs, d.groupSize())
 	if err != nil {
-		return d.health.diskError(err)
+		return err
 	}
 	if err := d.essential.MkdirAll(d.trashPath(entry)); err != nil {
 		return err
@@ -371,6 +375,21 @@ func (t *Trash) Discard(entry string, d *Directory) error {
 		delete(t.entries, entry)
 	}
 	return nil
+}
+
+// CheckLinks returns an error if the trash cannot make a hard link in a log directory. Some network volumes have none.
+func (t *Trash) CheckLinks(d *Directory) error {
+	t.changing.Lock()
+	defer t.changing.Unlock()
+	name := path.Join(d.path, linkTestFile)
+	err := d.fs.Link(path.Join(d.path, metaFile), name)
+	if errors.Is(err, vfs.ErrExist) && d.fs.Remove(name) == nil { // a crash has left it
+		err = d.fs.Link(path.Join(d.path, metaFile), name)
+	}
+	if err != nil {
+		return err
+	}
+	return d.fs.Remove(name)
 }
 
 // TrashBytes returns the size of the records that the directory keeps for the trash.

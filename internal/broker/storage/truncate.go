@@ -58,7 +58,7 @@ func (l *Log) Truncate(to int64) (end int64, err error) {
 		err = file.Truncate(cut.position)
 	}
 	if err == nil {
-		err = file.Sync()
+		err = l.dir.health.sync(file)
 	}
 	if err == nil {
 		err = l.dir.fs.SyncDir(l.path)
@@ -158,10 +158,10 @@ func (l *Log) loadTruncated(s *segment, known *index, size, end int64) error {
 		s.maxTime.Store(x.at(n - 1).maxTime)
 		s.maxLast.Store(s.base + int64(x.at(n-1).maxLast))
 	}
-	if err := s.trimIndexFiles(); err != nil {
+	if err := s.trimIndexFiles(&l.dir.health); err != nil {
 		return err
 	}
-	if err := s.trimAborted(end); err != nil {
+	if err := s.trimAborted(end, &l.dir.health); err != nil {
 		return err
 	}
 	file, err := s.acquire()

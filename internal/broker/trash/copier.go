@@ -12,8 +12,8 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/bucket"
 	"github.com/gregorhq/gregor/internal/base/loop"
-	"github.com/gregorhq/gregor/internal/broker/backup"
 	"github.com/gregorhq/gregor/internal/broker/replica"
+	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
@@ -213,7 +213,7 @@ func prepare(batches []record.Batch, next, end int64) (_ []record.Batch, err err
 	batches = slices.DeleteFunc(batches, func(b record.Batch) bool { return b.BaseOffset() >= next })
 	for i, b := range batches {
 		if id := b.Producer().ID; id >= 0 {
-			b.SetProducerID(id | backup.ForeignProducers)
+			b.SetProducerID(id | storage.ForeignProducers)
 		}
 		if b.LastOffset() >= end {
 			if batches[i], err = b.Before(end); err != nil {

@@ -247,11 +247,11 @@ func (d *decision) noteSuccessors(topics ...*metadata.Topic) {
 	}
 }
 
-// keepTopic adds the entry for a topic that is being deleted.
-func (d *decision) keepTopic(t *metadata.Topic, user string) {
+// keepTopic adds the entry for a topic that is being deleted, and returns its id, or "" if the topic gets none.
+func (d *decision) keepTopic(t *metadata.Topic, user string) string {
 	terms := d.termsFor(t)
 	if terms.off != "" {
-		return
+		return ""
 	}
 	e := d.newEntry(t, wire.TopicDeleted, user, terms.until)
 	for n, p := range t.Partitions {
@@ -262,6 +262,7 @@ func (d *decision) keepTopic(t *metadata.Topic, user string) {
 		}
 	}
 	d.add(e, terms.obstacle)
+	return e.ID
 }
 
 // withAllRecords returns the replicas that have all acknowledged records of a partition, with the leader first.

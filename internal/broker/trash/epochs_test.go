@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // A Java consumer validates its position when it finds the topic again, and goes back to the end of its epoch if that is earlier.
@@ -35,4 +37,28 @@ func TestRunningConsumerSeesNoTruncation(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestEpochsOfARestoredNameKeepRising(t *testing.T) {
+	c := newCluster(t)
+	seen := int32(-1)
+	write := func(topic string) {
+		c.write(0, topic)
+		epoch := c.Leader("t", 0).Node().Image().Topic("t").Partitions[0].LeaderEpoch
+		if epoch <= seen {
+			t.Errorf("the %s topic has the epoch %d after %d", topic, epoch, seen)
+		}
+		seen = epoch
+	}
+	write("first")
+	c.delete("t", false)
+	id := c.newest().ID
+	c.restore(id)
+	write("restored")
+	c.delete("t", false)
+	c.CreateTopic(c.Hosts[0], "t", 3)
+	write("recreated")
+	c.expect(c.command(wire.TrashCommand{Action: wire.RestoreTrash, ID: id, Replace: true}).Error, "")
+	write("replacing")
+	c.expect(c.read("t", 0), "[0:first 1:replacing]")
 }

@@ -1,11 +1,9 @@
 package trash
 
 import (
-	"cmp"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
-	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -20,22 +18,6 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
-const (
-	// watchInterval is how often a node with copies measures its disks. Producers must not fill a quarter of one in that time.
-	watchInterval = 100 * time.Millisecond
-	// A disk is nearly full below 1/floorShare of free space, where "gregor status" begins to warn.
-	floorShare = 20
-)
-
-// mustGiveWay reports whether the trash takes too much of a disk. On a disk that something else has mostly filled, it may keep what
-// makes little difference.
-func mustGiveWay(total, free, held int64) bool {
-	nearlyFull := free < total/floorShare
-	crowded := free < total/4 && held > free/4
-	exceedsDisk := held > total // a file system in memory is never full
-	return total > 0 && (nearlyFull || crowded || exceedsDisk)
-}
-
 // holder looks after a node's copies.
 type holder struct {
 	*Options
@@ -43,13 +25,15 @@ type holder struct {
 	watching, stopped atomic.Bool
 	changed           atomic.Bool // the metadata, since the last look
 	evictions         atomic.Int64
+	freeing           map[*storage.Directory]time.Time // see freeingTime; belongs to loop
 
 	mu     sync.Mutex
 	losses map[string]string // see report.Losses
 }
 
 func newHolder(o *Options) *holder {
-	return &holder{Options: o, loop: o.Runtime.Loop("trash space"), reads: o.Runtime.Loop("trash reads"), losses: map[string]string{}}
+	return &holder{Options: o, loop: o.Runtime.Loop("trash space"), reads: o.Runtime.Loop("trash reads"), losses: map[string]string{},
+		freeing: map[*storage.Directory]time.Time{}}
 }
 
 func (h *holder) files() *storage.Trash { return h.Replicas.Directories().Trash() }
@@ -117,50 +101,8 @@ func (h *holder) tidy() {
 	}
 }
 
-// makeRoom gives up copies while a disk needs their space.
-func (h *holder) makeRoom(d *storage.Directory) {
-	isShort := func() bool {
-		total, free, err := d.Usage()
-		return err == nil && d.TrashBytes() > 0 && mustGiveWay(total, free, d.TrashBytes())
-	}
-	if !isShort() {
-		return
-	}
-	// A file's space is free only when its log has removed its own name for it, too.
-	_ = d.RemoveDeleted(math.MaxInt64) // the next removal reports an error
-	for _, e := range inOrderOfEviction(h.Replicas.Image()) {
-		if bytes, _ := h.files().Bytes(e.ID, d); bytes == 0 || e.Restoring() && !d.LowOnSpace() {
-			continue
-		}
-		if h.stopped.Load() || !isShort() || h.files().Discard(e.ID, d) != nil {
-			return
-		}
-		h.noteLoss(e.ID, "needed the space")
-		h.evictions.Add(1)
-		h.Logger.Warn("giving up an entry of the trash, because the disk needs the space", "entry", e.ID, "topic", e.Topic,
-			"directory", d.Path())
-		_ = d.RemoveDeleted(math.MaxInt64)
-	}
-}
-
-// inOrderOfEviction returns the entries that have been restored, then the others by age, and last those that are being restored.
-func inOrderOfEviction(image *metadata.Image) []*metadata.TrashEntry {
-	rank := func(e *metadata.TrashEntry) int {
-		switch {
-		case e.Restoring():
-			return 2
-		case len(e.RestoredAs) > 0:
-			return 0
-		}
-		return 1
-	}
-	all := image.TrashEntries()
-	slices.SortStableFunc(all, func(a, b *metadata.TrashEntry) int { return cmp.Compare(rank(a), rank(b)) })
-	return all
-}
-
 func (h *holder) report(q question) report {
-	r := report{Copies: map[string][]storage.TrashCopy{}, Losses: map[string]string{}, Room: h.room(q.Entries)}
+	r := report{Copies: map[string][]storage.TrashCopy{}, Losses: map[string]string{}, Room: h.room(q.Entries), Capacity: h.capacity()}
 	for _, id := range q.Entries {
 		if copies := h.files().Copies(id); copies != nil {
 			r.Copies[id] = copies
@@ -171,7 +113,7 @@ func (h *holder) report(q question) report {
 		}
 		h.mu.Unlock()
 	}
-	r.Fitting = h.fitting(q.Topics)
+	r.outlook = h.outlook(q.Topics)
 	for _, d := range h.Replicas.Directories().All() {
 		if d.Failed() != nil {
 			r.Offline = d.Path()
@@ -181,47 +123,6 @@ func (h *holder) report(q question) report {
 		r.Offline = d.Path
 	}
 	return r
-}
-
-// room returns how much the node's disks can take without some entries' space, before they are nearly full.
-func (h *holder) room(entries []string) (room int64) {
-	disks := h.Replicas.Directories().Disks()
-	if disks == nil {
-		return math.MaxInt64 // they cannot be measured; a leader still stops at a full disk
-	}
-	for _, disk := range disks {
-		total, _, _ := disk.Directories[0].Usage() // Disks has just measured it
-		free := disk.Free - total/floorShare
-		for _, d := range disk.Directories {
-			for _, id := range entries {
-				pinned, _ := h.files().Bytes(id, d)
-				free -= pinned
-			}
-		}
-		room += max(free, 0)
-	}
-	return room
-}
-
-// fitting returns the replicas of some topics that would stay in the trash if all were deleted.
-func (h *holder) fitting(topics []kafka.TopicID) (all []metadata.PartitionID) {
-	sizes, replicas := map[*storage.Directory]int64{}, map[*storage.Directory][]metadata.PartitionID{}
-	for _, id := range topics {
-		topic := h.Replicas.TopicByID(id)
-		for n := 0; topic != nil && n < topic.Count(); n++ {
-			if p := topic.Partition(int32(n)); p != nil && p.Log() != nil && !p.Log().Offline() {
-				d := p.Log().Directory()
-				sizes[d] += p.Log().Size()
-				replicas[d] = append(replicas[d], p.ID())
-			}
-		}
-	}
-	for _, d := range h.Replicas.Directories().Online() {
-		if total, free, err := d.Room(); err == nil && (sizes[d] == 0 || !mustGiveWay(total, free, sizes[d])) {
-			all = append(all, replicas[d]...)
-		}
-	}
-	return all
 }
 
 // readRequest asks a node for batches. Its answer is not JSON: it has the next offset in 8 bytes, and then the batches.

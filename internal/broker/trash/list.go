@@ -17,21 +17,24 @@ func (s *Service) list(t *loop.Task, q wire.TrashQuery) (wire.TrashList, error) 
 	if err != nil {
 		return wire.TrashList{}, err
 	}
+	d := s.newDecision(image)
 	named := map[string]bool{}
 	var topics []*metadata.Topic
-	var ids []kafka.TopicID
+	var ids []kafka.TopicID // of those that get an entry
 	for _, name := range q.Topics {
 		if topic := image.Topic(name); topic != nil && !named[name] {
-			topics, ids = append(topics, topic), append(ids, topic.ID)
+			topics = append(topics, topic)
+			if terms := d.termsFor(topic); terms.off == "" && terms.obstacle == "" {
+				ids = append(ids, topic.ID)
+			}
 		}
 		named[name] = true
 	}
 	entries := slices.DeleteFunc(image.TrashEntries(), func(e *metadata.TrashEntry) bool {
 		return q.ID != "" && e.ID != q.ID || len(named) > 0 && !named[e.Topic]
 	})
-	d := s.newDecision(image)
 	var reports reports
-	if len(entries) > 0 || slices.ContainsFunc(topics, func(topic *metadata.Topic) bool { return d.termsFor(topic).off == "" }) {
+	if len(entries) > 0 || len(ids) > 0 {
 		reports = s.ask(t, image, question{Entries: idsOf(entries), Topics: ids})
 	}
 	list := wire.TrashList{RetentionMs: s.period(image, ""), Entries: []wire.TrashEntry{}}
@@ -53,7 +56,40 @@ func (s *Service) list(t *loop.Task, q wire.TrashQuery) (wire.TrashList, error) 
 		}
 		list.Forecasts = append(list.Forecasts, forecast)
 	}
+	list.PushedOut = s.pushedOut(t, d, topics, reports)
 	return list, nil
+}
+
+// pushedOut returns the entries that would lose a partition, or their place in the list, if some topics were deleted.
+func (s *Service) pushedOut(t *loop.Task, trial *decision, topics []*metadata.Topic, outlooks reports) (all []wire.TrashEntry) {
+	for _, topic := range topics {
+		trial.keepTopic(topic, "")
+	}
+	if len(trial.changed) == 0 {
+		return nil
+	}
+	trial.enforceLimits()
+	givenUpBy := map[string][]int32{}
+	for _, node := range outlooks.nodes {
+		for _, id := range outlooks.byNode[node].PushedOut {
+			givenUpBy[id] = append(givenUpBy[id], int32(node))
+		}
+	}
+	isUnlisted := func(e *metadata.TrashEntry) bool { return trial.entry(e.ID) != e }
+	affected := slices.DeleteFunc(trial.image.TrashEntries(), func(e *metadata.TrashEntry) bool {
+		return e.Gone != "" || givenUpBy[e.ID] == nil && !isUnlisted(e)
+	})
+	if len(affected) == 0 {
+		return nil
+	}
+	reports := s.ask(t, trial.image, question{Entries: idsOf(affected)})
+	for _, e := range affected {
+		found := reports.stockOf(e)
+		if described := s.describe(found); !found.isEmpty() && (isUnlisted(e) || described.Needs(givenUpBy[e.ID])) {
+			all = append(all, described)
+		}
+	}
+	return all
 }
 
 func (s *Service) describe(found stock) wire.TrashEntry {
@@ -64,6 +100,7 @@ func (s *Service) describe(found stock) wire.TrashEntry {
 		return described
 	}
 	described.Partitions, described.Lacking, described.Why, described.Holders = len(e.Partitions), found.lacking, found.why, found.holders
+	described.UnknownHolders = found.unknown
 	for _, source := range found.sources {
 		described.Records += source.To - source.From
 		described.Bytes += source.Bytes
@@ -100,12 +137,34 @@ func (d *decision) forecast(t *metadata.Topic, fitting map[metadata.PartitionID]
 			f.Unchecked = fmt.Sprintf("partition %d can be restored only once node %d is back, if that has the space", p.Number, replicas[at])
 			continue
 		}
-		f.NotKept = cmp.Or(f.NotKept, fmt.Sprintf("no running node with partition %d has the free space to keep it", p.Number))
+		f.NotKept = cmp.Or(f.NotKept, reports.whyNotKept(p))
 	}
 	if f.NotKept == "" {
-		f.KeptMs = terms.until - d.now
+		f.KeptMs, f.Shortage = terms.until-d.now, reports.shortage(t)
 	}
 	return f, nil
+}
+
+// whyNotKept explains why none of a partition's replicas would stay in the trash.
+func (r reports) whyNotKept(p *metadata.Partition) string {
+	for _, node := range withAllRecords(p) {
+		if problem := r.byNode[node].Unlinkable; problem != "" {
+			return fmt.Sprintf("the trash needs hard links, which node %d cannot make (%s)", node, problem)
+		}
+	}
+	return fmt.Sprintf("no running node with partition %d has the free space to keep it", p.Number)
+}
+
+// shortage returns a node of a topic that could not take its replicas a second time, or nil.
+func (r reports) shortage(t *metadata.Topic) *wire.TrashShortage {
+	for _, p := range t.Partitions {
+		for _, node := range p.Replicas {
+			if o := r.byNode[node].outlook; o.Needed > o.Left {
+				return &wire.TrashShortage{Node: int32(node), Needed: o.Needed, Room: o.Left}
+			}
+		}
+	}
+	return nil
 }
 
 // listWithoutController answers a query while the active controller has no trash.

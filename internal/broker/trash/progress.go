@@ -58,7 +58,8 @@ func (s *Service) describeRestore(e *metadata.TrashEntry) *wire.TrashRestore {
 	if r == nil {
 		return nil
 	}
-	described := &wire.TrashRestore{Topic: r.Topic, Stage: r.Stage, Bytes: r.Bytes, Problem: r.Problem, Groups: r.Groups, Notes: r.Notes}
+	described := &wire.TrashRestore{Topic: r.Topic, Stage: r.Stage, Bytes: r.Bytes, Problem: r.Problem, Groups: r.Groups, Notes: r.Notes,
+		Replaced: r.Replaced, Incomplete: r.Incomplete}
 	switch r.Stage {
 	case wire.RestoreRunning:
 		p := s.progressOf(e)
@@ -309,7 +310,7 @@ func (s *Service) finish(t *loop.Task, image *metadata.Image, e *metadata.TrashE
 		d.changed[e.ID] = &done
 		for n, closed := range d.image.TopicByID(r.TopicID).Partitions {
 			open := *closed
-			open.LeaderEpoch, open.PartitionEpoch = max(replica.RestoredEpoch, e.Partitions[n].Epoch+1), closed.PartitionEpoch+1
+			open.LeaderEpoch, open.PartitionEpoch = max(replica.RestoredEpoch, r.Epoch, e.Partitions[n].Epoch+1), closed.PartitionEpoch+1
 			editor.Add(&metadata.PartitionRecord{Topic: r.TopicID, Partition: open})
 		}
 		editor.Add(&metadata.ConfigRecord{Resource: metadata.Resource{Type: metadata.TopicResource, Name: r.Topic}, Key: config.Restoring})

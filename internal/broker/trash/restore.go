@@ -66,8 +66,7 @@ func (s *Service) restore(t *loop.Task, c command) (wire.TrashOutcome, error) {
 	})
 	switch {
 	case errors.Is(err, errDryRun):
-		r := begun.Restore
-		return wire.TrashOutcome{Restore: &wire.TrashRestore{Topic: r.Topic, Stage: wire.RestorePlanned, Bytes: r.Bytes, Notes: r.Notes}}, nil
+		return wire.TrashOutcome{Restore: planned(image, begun)}, nil
 	case err != nil:
 		return wire.TrashOutcome{}, err
 	}
@@ -75,6 +74,17 @@ func (s *Service) restore(t *loop.Task, c command) (wire.TrashOutcome, error) {
 	o := s.outcome(begun)
 	o.First = true
 	return o, nil
+}
+
+// planned describes the restore that a dry run has begun.
+func planned(image *metadata.Image, begun *metadata.TrashEntry) *wire.TrashRestore {
+	r := begun.Restore
+	plan := &wire.TrashRestore{Topic: r.Topic, Stage: wire.RestorePlanned, Bytes: r.Bytes, Notes: r.Notes, Incomplete: r.Incomplete}
+	if taken := image.Topic(r.Topic); taken != nil {
+		plan.Repeats = slices.Contains(begun.EarlierTopics, taken.ID)
+		plan.DroppedPartitions = max(len(taken.Partitions)-len(begun.Partitions), 0)
+	}
+	return plan
 }
 
 func checkRestorable(e *metadata.TrashEntry, id string) error {
@@ -129,8 +139,14 @@ func (d *decision) beginRestore(editor *controller.Editor, c command, found stoc
 		return nil, refuse("upgrade all nodes first: %s", node)
 	}
 	name := RestoredName(e, c.TrashCommand)
-	if err := d.freeName(editor, name, c); err != nil {
+	if err := d.checkName(name, c); err != nil {
 		return nil, err
+	}
+	r := metadata.TrashRestore{Ticket: c.Ticket, Topic: name, Partial: c.Partial, Epoch: d.openingEpoch(name)}
+	if taken := d.image.Topic(name); taken != nil {
+		editor.DeleteTopic(taken)
+		d.noteSuccessors(taken)
+		r.Replaced = d.keepTopic(taken, c.User)
 	}
 	configs := restoredConfigs(e, c.Set)
 	layers := d.Configs(d.image, "")
@@ -140,7 +156,6 @@ func (d *decision) beginRestore(editor *controller.Editor, c command, found stoc
 		return nil, refuse("all records are older than the topic's retention of %s, which would delete them at once: "+
 			"add --set retention.ms=-1", duration(kept))
 	}
-	r := metadata.TrashRestore{Ticket: c.Ticket, Topic: name, Partial: c.Partial}
 	assignment, err := d.startCopy(editor, e, r, configs, found)
 	if err != nil {
 		return nil, err
@@ -150,11 +165,16 @@ func (d *decision) beginRestore(editor *controller.Editor, c command, found stoc
 		begun.Restore.Notes = append(begun.Restore.Notes, fmt.Sprintf("Not checked: whether records are older than the topic's retention of %s, "+
 			"which would delete them. To keep them, add --set retention.ms=-1.", duration(kept)))
 	}
-	return begun, checkRoom(assignment, found, reports, layers)
+	needed := neededRoom(assignment, found, reports, layers)
+	if node, ok := reports.crowdedBy(needed); ok {
+		note := fmt.Sprintf("The copy leaves so little space on node %d that the entry may have to leave the trash.", node)
+		begun.Restore.Notes = append(begun.Restore.Notes, note)
+	}
+	return begun, checkRoom(needed, reports)
 }
 
-// freeName makes sure that a restore can take a name.
-func (d *decision) freeName(editor *controller.Editor, name string, c command) error {
+// checkName returns an error unless a restore can take a name.
+func (d *decision) checkName(name string, c command) error {
 	taken := d.image.Topic(name)
 	linked, isLinked := d.image.LinkedTopic(name)
 	switch {
@@ -169,9 +189,6 @@ func (d *decision) freeName(editor *controller.Editor, name string, c command) e
 	case !c.Replace:
 		return &refusal{text: fmt.Sprintf("the topic %s exists", name), code: wire.AlreadyExists}
 	}
-	editor.DeleteTopic(taken)
-	d.noteSuccessors(taken)
-	d.keepTopic(taken, c.User)
 	return nil
 }
 
@@ -199,7 +216,8 @@ func (d *decision) startCopy(
 	for _, source := range r.Sources {
 		r.Bytes += source.Bytes
 	}
-	if len(found.lacking) > 0 {
+	r.Incomplete = len(found.lacking) > 0
+	if r.Incomplete {
 		r.Notes = append(r.Notes, fmt.Sprintf("Records are missing, because %s: %s.", found.describeLack(), found.why))
 	}
 	if got := len(assignment[0]); got < e.Replicas {
@@ -213,12 +231,13 @@ func (d *decision) startCopy(
 	}
 	running := *e
 	running.Restore = &r
+	running.EarlierTopics = slices.DeleteFunc(e.RestoredTopics(), func(id kafka.TopicID) bool { return d.image.TopicByID(id) == nil })
 	d.changed[e.ID] = &running
 	return assignment, nil
 }
 
-// checkRoom returns an error if a running node cannot take its replicas.
-func checkRoom(assignment [][]kafka.NodeID, found stock, reports reports, configs config.Layers) error {
+// neededRoom returns how many bytes a restore copies to each node.
+func neededRoom(assignment [][]kafka.NodeID, found stock, reports reports, configs config.Layers) map[kafka.NodeID]int64 {
 	releasesUploads := configs.TopicBool(config.Tiered) && (configs.LocalLimit("ms") >= 0 || configs.LocalLimit("bytes") >= 0)
 	needed := map[kafka.NodeID]int64{}
 	for n, replicas := range assignment {
@@ -231,6 +250,11 @@ func checkRoom(assignment [][]kafka.NodeID, found stock, reports reports, config
 			needed[node] += source.Bytes
 		}
 	}
+	return needed
+}
+
+// checkRoom returns an error if a running node cannot take its replicas.
+func checkRoom(needed map[kafka.NodeID]int64, reports reports) error {
 	for _, node := range reports.nodes {
 		if room := reports.byNode[node].Room; needed[node] > room {
 			return refuse("the restore needs %s on node %d, which has room for %s: free some space there, or add a node",

@@ -36,11 +36,12 @@ type report struct {
 	Losses map[string]string              `json:",omitempty"` // why the node lacks records of an entry, as a predicate
 	// Offline is a log directory that has failed or is missing, and may have more copies.
 	Offline string `json:",omitempty"`
-	// Fitting has the node's replicas of the topics that its disks could keep.
-	Fitting []metadata.PartitionID `json:",omitempty"`
+	outlook
 	// Room is how much a restore can write to the node.
-	Room   int64
-	Copied []copied `json:",omitempty"`
+	Room int64
+	// Capacity is the size of its disks. Version 0.5 does not report it.
+	Capacity int64    `json:",omitempty"`
+	Copied   []copied `json:",omitempty"`
 }
 
 func (s *Service) report(q question, answer func(report, error)) {
@@ -114,7 +115,8 @@ type stock struct {
 	why     string                 // about the first of these
 	mayCome bool                   // a node that does not answer may have one of them
 	holders [][]int32
-	gone    string // why nothing is left, or ""
+	unknown []int32 // the nodes that may have a lacking partition, but cannot tell
+	gone    string  // why nothing is left, or ""
 }
 
 func (r reports) stockOf(e *metadata.TrashEntry) stock {
@@ -127,6 +129,7 @@ func (r reports) stockOf(e *metadata.TrashEntry) stock {
 			s.lacking = append(s.lacking, int32(n))
 			why, mayCome := r.explain(e, int32(n))
 			s.why, s.mayCome = cmp.Or(s.why, why), s.mayCome || mayCome
+			s.unknown = slices.Compact(slices.Sorted(slices.Values(append(s.unknown, r.unknownHolders(e, int32(n))...))))
 		}
 		if holders != nil && !slices.ContainsFunc(s.holders, func(other []int32) bool { return slices.Equal(other, holders) }) {
 			s.holders = append(s.holders, holders)
@@ -261,11 +264,24 @@ func lastRun(spans []storage.Span, bounds storage.Span) (run storage.Span) {
 	return run
 }
 
+// mayHold reports whether the metadata allows that a node has a whole copy of a partition.
+func mayHold(node kafka.NodeID, e *metadata.TrashEntry, n int32) bool {
+	return e.Cause != wire.TopicDeleted || slices.Contains(e.Partitions[n].InSync, node)
+}
+
+// unknownHolders returns the nodes that may have a partition, and have not reported on all their directories.
+func (r reports) unknownHolders(e *metadata.TrashEntry, n int32) (nodes []int32) {
+	for _, node := range slices.Concat(r.silent, r.nodes) {
+		if report, answered := r.byNode[node]; (!answered || report.Offline != "") && mayHold(node, e, n) {
+			nodes = append(nodes, int32(node))
+		}
+	}
+	return nodes
+}
+
 // explain says why no whole copy of a partition was found, and whether one may still turn up.
 func (r reports) explain(e *metadata.TrashEntry, n int32) (why string, mayCome bool) {
-	mayHave := func(node kafka.NodeID) bool {
-		return e.Cause != wire.TopicDeleted || slices.Contains(e.Partitions[n].InSync, node)
-	}
+	mayHave := func(node kafka.NodeID) bool { return mayHold(node, e, n) }
 	if at := slices.IndexFunc(r.silent, mayHave); at >= 0 {
 		return fmt.Sprintf("node %d may have the records, but is down or does not answer", r.silent[at]), true
 	}

@@ -14,7 +14,7 @@
 // their offsets. Unlike that one, it runs on the nodes. The active controller's node steers it in rounds that need nothing from
 // earlier ones, and each leader goes on where its log ends, so a restore survives any crash.
 //
-// The trash is no backup. Each node gives up its oldest copies when it needs the space, and nothing replaces them.
+// The trash is no backup. Each node gives up copies when it needs the space, and nothing replaces them. See DESIGN.md.
 package trash
 
 import (

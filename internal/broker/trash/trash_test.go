@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"path"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -26,7 +27,7 @@ func TestDeletedTopicReturnsWithItsOffsetsAndConfigs(t *testing.T) {
 	c.write(1, "e")
 	c.trim("t", 0, 1)
 	c.trim("t", 1, 1)
-	c.expect(c.list("t").Forecasts, "[{t 86400000   }]")
+	c.expect(c.list("t").Forecasts, "[{t 86400000    <nil>}]")
 	c.delete("t", false)
 
 	e := c.newest()
@@ -168,6 +169,7 @@ func TestReplicaThatWasBehindIsNoSource(t *testing.T) {
 	c.expectIn(c.command(command).Error, "--partial")
 	command.Partial = true
 	c.expectIn(fmt.Sprint(c.command(command).Restore.Notes), "Records are missing")
+	c.expect(c.newest().Restore.Incomplete, "true")
 	c.expect(c.read("t", 0), "[0:a]")
 }
 
@@ -244,6 +246,8 @@ func TestTopicIsHiddenUntilItIsWhole(t *testing.T) {
 	c.World.Run(2 * time.Minute)
 	c.expectIn(fmt.Sprint(c.Controller().Node().Trash.Stalled()), "do not confirm")
 	c.expect(c.ask(&kmsg.MetadataRequest{Version: 9}).(*kmsg.MetadataResponse).Topics, "[]")
+	byName := &kmsg.MetadataRequest{Version: 9, AllowAutoTopicCreation: true, Topics: []kmsg.MetadataRequestTopic{{Topic: new("t")}}}
+	c.expect(c.ask(byName).(*kmsg.MetadataResponse).Topics[0].ErrorCode, fmt.Sprint(kafka.LeaderNotAvailable.Code()))
 	c.expect(c.fetch("t", 0, 0).ErrorCode, fmt.Sprint(kafka.UnknownTopicOrPartition.Code()))
 	c.expectIn(c.command(wire.TrashCommand{Action: wire.EmptyTrash}).Error, "is being restored")
 
@@ -399,6 +403,7 @@ func TestNodeThatIsDownKeepsItsPartitionWhenItReturns(t *testing.T) {
 	c.expectIn(forecast.Unchecked, "once node 2 is back")
 	c.delete("t", false)
 	c.expectIn(c.newest().Why, "node 2 may have the records")
+	c.expect([]any{c.newest().UnknownHolders, c.newest().Needs([]int32{2})}, "[[2] true]")
 	c.restart(c.Hosts[2])
 	c.restore(c.newest().ID)
 	c.expect([]any{c.read("t", 0), c.read("t", 1), c.read("t", 2)}, "[[0:a] [0:a] [0:a]]")
@@ -428,4 +433,35 @@ func TestMissingDirectoryIsNoLoss(t *testing.T) {
 		c.restore(c.newest().ID)
 		c.expect([]any{c.read("t", 0), c.read("t", 1)}, "[[0:a] [0:b]]")
 	}
+}
+
+func TestResentBatchIsNotWrittenAgainAfterARestore(t *testing.T) {
+	c := newCluster(t)
+	numbered := func(sequence int32, word string) record.Batch {
+		options := record.DefaultBatchOptions()
+		options.Producer, options.Sequence = kafka.Producer{ID: 7}, sequence
+		return c.batch(options, word)
+	}
+	unanswered := numbered(0, "a")
+	c.Append(0, unanswered)
+	c.Append(1, unanswered)
+	c.delete("t", false)
+	c.restore(c.newest().ID)
+	c.write(0, "other")
+	c.expect(c.Append(0, unanswered).BaseOffset, "0")
+	c.Append(0, numbered(1, "b"))
+	c.Append(1, numbered(0, "renumbered"))
+	c.expect([]any{c.read("t", 0), c.read("t", 1)}, "[[0:a 1:other 2:b] [0:a 1:renumbered]]")
+}
+
+func TestForecastTriesAHardLink(t *testing.T) {
+	c := newCluster(t)
+	c.write(0, "a")
+	for _, h := range c.Hosts {
+		c.expect(c.list("t").Forecasts[0].NotKept, "") // one replica is enough
+		h.Faulty.Add(vfs.Rule{Op: "link", Err: syscall.EOPNOTSUPP})
+	}
+	forecast := c.list("t").Forecasts[0]
+	c.expect(forecast.KeptMs, "0")
+	c.expectIn(forecast.NotKept, "needs hard links")
 }

@@ -29,9 +29,10 @@ const (
 	Writes Access = iota
 	Reads
 	Commits
+	Refused // tries to write, and the node refuses the records
 )
 
-var accessNames = [...]string{Writes: wire.Writes, Reads: wire.Reads, Commits: wire.Commits}
+var accessNames = [...]string{Writes: wire.Writes, Reads: wire.Reads, Commits: wire.Commits, Refused: wire.Refused}
 
 // Use says what a client does with which topic.
 type Use struct {

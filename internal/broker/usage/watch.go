@@ -54,7 +54,7 @@ func (w *watch) topic(id kafka.TopicID) *watched {
 }
 
 func (w *watch) note(u Use, at time.Time) {
-	if u.Access == Commits {
+	if u.Access == Commits || u.Access == Refused {
 		return
 	}
 	t := w.topic(u.Topic)

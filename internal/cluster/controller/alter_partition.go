@@ -18,7 +18,8 @@ func (c *Controller) AlterPartition(req *kmsg.AlterPartitionRequest, reply func(
 	resp := kmsg.NewPtrAlterPartitionResponse()
 	resp.Version = req.Version
 	broker := kafka.NodeID(req.BrokerID)
-	c.decide(func(m *machine) []metadata.Record {
+	c.decidePlanned(func(m *machine) []metadata.Record {
+		resp.Topics = nil
 		b := m.image().Broker(broker)
 		if b == nil || b.Epoch != req.BrokerEpoch {
 			resp.ErrorCode = kafka.StaleBrokerEpoch.Code()

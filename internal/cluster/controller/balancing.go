@@ -58,8 +58,9 @@ func (c *Controller) startBalancing(s shard) {
 				b.beginRound()
 			}
 		})
-		return m.keepMaintenance()
+		return nil
 	})
+	repeatPlanned(s, balance.Tick, (*machine).keepMaintenance)
 }
 
 func (m *machine) balanceView() balance.View {
@@ -139,7 +140,7 @@ func (b *balancing) measure(done func(roundResult, error)) {
 func (b *balancing) carryOut(view balance.View, done func(error)) {
 	decision := b.balancer.Plan(view)
 	var started []placement.Move
-	b.shard.Decide(func(m *machine) (records []metadata.Record) {
+	decidePlanned(b.shard.Decide, func(m *machine) (records []metadata.Record) {
 		records, started = m.applyDecision(view.Image, decision)
 		return records
 	}, func(err error) {

@@ -60,6 +60,8 @@ type Options struct {
 	LeaderRebalanceInterval time.Duration
 	// Balance is nil for a controller that plans no moves.
 	Balance *BalanceOptions
+	// HandOver asks leaders to prepare for an election, and calls done after a limited time, from any goroutine. It may be nil.
+	HandOver func(ending Handovers, done func())
 	// MaxPartitions is the number of partitions that fit in this node's memory; 0 means no limit.
 	MaxPartitions int
 	Tokens        TokenOptions

@@ -21,10 +21,11 @@ type Editor struct {
 }
 
 // Edit runs a decision. Nothing changes if it returns an error. done gets the offset of the metadata that has the change.
+// A decision that replaces leaders runs again after their handover.
 func (c *Controller) Edit(decide func(*Editor) error, done func(offset int64, err error)) {
 	var e Editor
 	var refusal error
-	c.decide(func(m *machine) []metadata.Record {
+	c.decidePlanned(func(m *machine) []metadata.Record {
 		e = Editor{m: m}
 		if refusal = decide(&e); refusal != nil {
 			return nil

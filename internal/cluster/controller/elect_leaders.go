@@ -29,7 +29,8 @@ func (c *Controller) ElectLeaders(req *kmsg.ElectLeadersRequest, reply func(*kms
 		reply(resp)
 		return
 	}
-	c.decide(func(m *machine) []metadata.Record {
+	c.decidePlanned(func(m *machine) []metadata.Record {
+		resp.Topics = nil
 		if req.Topics != nil {
 			return m.electNamed(req, resp)
 		}

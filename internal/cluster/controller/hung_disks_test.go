@@ -79,3 +79,20 @@ func TestSessionsDoNotExpireWhileACommitStalls(t *testing.T) {
 		}
 	}
 }
+
+func TestSuspectGetsItsTimeAfterAStalledResponse(t *testing.T) {
+	c := newCluster(t, 3)
+	c.log.held = true
+	c.create(topic("t", 1, 1))
+	c.reportDisks("fff")
+	c.Suspect(1)
+	c.world.Run(suspectTimeout * 3 / 4)
+	c.log.held = false
+	c.log.commit()
+	if c.world.Run(suspectTimeout / 2); c.image().Broker(1).Fenced {
+		t.Fatal("the broker was fenced before it could send another heartbeat")
+	}
+	if c.world.Run(2 * maxSuspectTimeout); !c.image().Broker(1).Fenced {
+		t.Fatal("the silent broker was not fenced")
+	}
+}

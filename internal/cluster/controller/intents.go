@@ -113,7 +113,7 @@ func (m *machine) keepMaintenance() []metadata.Record {
 			continue
 		}
 		if !m.inMaintenance(b.ID) {
-			m.options.Log.Info("maintenance has expired", "broker", b.ID)
+			m.logDecision("maintenance has expired", "broker", b.ID)
 			intent.MaintenanceUntil = 0
 			return append(m.returnLeadersTo([]kafka.NodeID{b.ID}), intent.Record(b.ID))
 		}

@@ -23,7 +23,7 @@ const (
 func startLeaderTimers(s shard, m *machine) {
 	repeat(s, leaderlessInterval, (*machine).electLeaderless)
 	if d := m.options.LeaderRebalanceInterval; d > 0 {
-		repeat(s, d, (*machine).rebalanceLeaders)
+		repeatPlanned(s, d, (*machine).rebalanceLeaders)
 	}
 }
 
@@ -43,7 +43,7 @@ func repeat(s shard, d time.Duration, decide func(*machine) []metadata.Record) {
 func (m *machine) rebalanceLeaders() []metadata.Record {
 	records := m.electPreferred(m.shouldLead)
 	if len(records) > 0 {
-		m.options.Log.Info("moved leaders to preferred replicas", "partitions", len(records))
+		m.logDecision("moved leaders to preferred replicas", "partitions", len(records))
 	}
 	return records
 }

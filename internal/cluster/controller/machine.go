@@ -31,6 +31,8 @@ type machine struct {
 	disks map[int32][]placement.Disk
 	// bucketToken marks the bucket epochs of this controller. It is 0 until the first one.
 	bucketToken uint64
+	// tentative is the running decision if its records may be discarded, and otherwise nil.
+	tentative *plannedDecision
 }
 
 func newMachine(options *Options) *machine {

@@ -32,7 +32,8 @@ func (c *Controller) AlterPartitionReassignments(
 	resp := kmsg.NewPtrAlterPartitionAssignmentsResponse()
 	resp.Version, resp.AllowReplicationFactorChange = req.Version, req.AllowReplicationFactorChange
 	reason := reasonOf(req)
-	c.decide(func(m *machine) []metadata.Record {
+	c.decidePlanned(func(m *machine) []metadata.Record {
+		resp.Topics = nil
 		var changes changeSet
 		displaces := false
 		for _, t := range req.Topics {

@@ -174,7 +174,7 @@ func (m *machine) checkFeatures(b *metadata.Broker) (apiErr *kafka.Error) {
 func (c *Controller) UnregisterBroker(req *kmsg.UnregisterBrokerRequest, reply func(*kmsg.UnregisterBrokerResponse)) {
 	id := kafka.NodeID(req.BrokerID)
 	var apiErr *kafka.Error
-	c.decide(func(m *machine) []metadata.Record {
+	c.decidePlanned(func(m *machine) []metadata.Record {
 		b := m.image().Broker(id)
 		if b == nil {
 			apiErr = kafka.Errorf(kafka.BrokerIDNotRegistered, "broker %d is not registered", id)

@@ -115,7 +115,7 @@ func (m *machine) stopRebalance() []metadata.Record {
 		}
 	}
 	if len(brokers) > 0 {
-		m.options.Log.Info("stopped moving replicas to new brokers", "brokers", brokers, "reason", "an operator reassigned partitions")
+		m.logDecision("stopped moving replicas to new brokers", "brokers", brokers, "reason", "an operator reassigned partitions")
 	}
 	return m.setAwaitingReplicas(brokers, metadata.Cleared)
 }

@@ -274,10 +274,12 @@ func (c *Controller) Suspect(id kafka.NodeID) {
 
 // awaitHeartbeat fences a broker that has been suspected since a time, unless it sends a heartbeat soon.
 func (m *machine) awaitHeartbeat(s shard, id kafka.NodeID, suspect *session, since time.Time) {
+	answered := suspect.answered
 	s.After(min(max(suspectTimeout, 2*suspect.interval), maxSuspectTimeout), func(m *machine) []metadata.Record {
 		b := m.image().Broker(id)
 		silent := b != nil && !b.Fenced && m.session(b) == suspect && !suspect.lastHeartbeat.After(since)
-		if silent && suspect.unanswered > 0 { // the broker may be waiting for the response
+		waitedForResponse := suspect.unanswered > 0 || suspect.answered.After(answered)
+		if silent && waitedForResponse {
 			m.awaitHeartbeat(s, id, suspect, since)
 			return nil
 		}

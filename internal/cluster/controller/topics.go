@@ -75,6 +75,7 @@ func (m *machine) planTopics(token [16]byte, req *kmsg.CreateTopicsRequest) []to
 		seen[t.Topic]++
 	}
 	var plans []topicPlan
+	epochs := m.firstEpochs()
 	tooMany := m.checkPartitionCount(req.Topics, seen)
 	for i := range req.Topics {
 		t := &req.Topics[i]
@@ -91,6 +92,7 @@ func (m *machine) planTopics(token [16]byte, req *kmsg.CreateTopicsRequest) []to
 			plan.id = topicIDFor(token, t.Topic)
 			if !m.planAdoption(&plan, t, planned) {
 				m.planTopic(&plan, t, planned)
+				plan.startAt(epochs[t.Topic])
 			}
 		}
 		if total+len(plan.records) > maxRecords {

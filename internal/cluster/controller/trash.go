@@ -22,6 +22,8 @@ type Actor struct {
 type Trash interface {
 	Deleting(image *metadata.Image, topics []*metadata.Topic, by Actor) []metadata.Record
 	Reconfiguring(image *metadata.Image, changes []metadata.Record, by Actor) []metadata.Record
+	// FirstEpochs returns the names whose next topic starts at a leader epoch above 0, with that epoch.
+	FirstEpochs(image *metadata.Image) map[string]int32
 }
 
 // UseTrash must be called before Lead.
@@ -47,6 +49,27 @@ func (m *machine) withReconfiguration(records []metadata.Record, by Actor) []met
 		return records
 	}
 	return append(records, m.options.trash.Reconfiguring(m.image(), records, by)...)
+}
+
+func (m *machine) firstEpochs() map[string]int32 {
+	if m.options.trash == nil {
+		return nil
+	}
+	return m.options.trash.FirstEpochs(m.image())
+}
+
+// startAt sets the first leader epoch of a new topic, unless that will import its batches from a backup.
+func (p *topicPlan) startAt(epoch int32) {
+	for _, record := range p.records { // the configs come first
+		switch r := record.(type) {
+		case *metadata.ConfigRecord:
+			if r.Key == config.Restoring {
+				return
+			}
+		case *metadata.PartitionRecord:
+			r.Partition.LeaderEpoch = epoch
+		}
+	}
 }
 
 // isHidden reports whether a topic is being restored from the trash, so that clients do not see it yet.

@@ -121,7 +121,7 @@ func (s *Snapshot) explainStalls(p *Problem, stalls []wire.Stall) {
 		p.addCause(fmt.Sprintf("%s%s cannot move, because %s.", Count(stall.Partitions, "replica"), example, ObstacleText(obstacle)))
 		remedy := Remedy{Text: obstacleTexts[obstacle].remedy}
 		if obstacle == placement.Pinned {
-			remedy.Command = Command(append([]string{"partition", "release"}, operands([]string{topic})...)...)
+			remedy.Command = CommandFor("partition release", topic)
 		}
 		if remedy.Text != "" {
 			p.remedy(remedy)

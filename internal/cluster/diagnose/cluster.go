@@ -24,8 +24,8 @@ func (s *Snapshot) Problems() []Problem {
 	if s.Failure != "" {
 		p := s.problem("cluster_unreachable", Critical, Subject{"cluster", ""}, "The cluster ", "does not answer", "")
 		p.Cause = sentence(s.Failure)
-		p.remedy(Remedy{Text: "Check that most nodes are running and can reach each other.", Command: Command("doctor")})
-		p.remedy(recoverRemedy)
+		p.remedy(Remedy{Text: "Check that most nodes are running and can reach each other. " + connectionLimitHint,
+			Command: Command("doctor")})
 		return []Problem{*p}
 	}
 	if p := s.missingListener(); p != nil {
@@ -262,7 +262,7 @@ func (s *Snapshot) longTransaction(t *Transaction) *Problem {
 
 func abortRemedy(t *Transaction) Remedy {
 	return Remedy{Text: "If its producer is stuck, abort the transaction. The producer then has to be restarted.",
-		Command: Command("txn", "abort", t.ID), Label: "See transactions", Link: "/transactions"}
+		Command: CommandFor("txn abort", t.ID), Label: "See transactions", Link: "/transactions"}
 }
 
 func (s *Snapshot) allUp() bool {
@@ -285,10 +285,7 @@ func (s *Snapshot) oneReplica() *Problem {
 	p := s.problem("one_replica", Warning, Subject{"cluster", ""}, Count(n, "topic")+Verb(n, " has ", " have "), "one replica", "")
 	p.Cause = "A node that is down takes a part of " + Names(topics) + " offline, and a lost disk loses its records."
 	replicas := strconv.Itoa(min(s.StayingNodes(), 3))
-	command := Command("topic", "alter", topics[0], "-r", replicas)
-	if strings.HasPrefix(topics[0], "-") {
-		command = Command("topic", "alter", "-r", replicas, "--", topics[0])
-	}
+	command := CommandFor("topic alter", topics[0], "-r", replicas)
 	p.remedy(Remedy{Text: Verb(n, "Add replicas.", "Add replicas to each of them."), Command: command,
 		Label: "Add replicas", Link: "/topics/" + topics[0] + "/partitions?do=replicas"})
 	return p

@@ -11,7 +11,7 @@ func (s *Snapshot) connector(c *Connector) *Problem {
 	failed := slices.DeleteFunc(slices.Clone(c.Tasks), func(t Task) bool { return t.State != "FAILED" })
 	about, path := Subject{"connector", c.Name}, "/connectors/"+url.PathEscape(c.Name)
 	restart := Remedy{Text: "Remove the cause, and then restart what has failed.", Label: "Restart",
-		Command: Command("connector", "restart", c.Name),
+		Command: CommandFor("connector restart", c.Name),
 		Request: &Request{"POST", "/connect" + path + "/restart?includeTasks=true&onlyFailed=true"}}
 	var p *Problem
 	switch {
@@ -63,7 +63,7 @@ func (s *Snapshot) waitingTasks(c *Connector) *Problem {
 	p.Cause = fmt.Sprintf("Task %d is %s and copies no records. It may be unable to reach the other system, or no node has taken it.",
 		waiting[0].ID, strings.ToLower(waiting[0].State))
 	p.remedy(Remedy{Text: "Look for the connector's name in the nodes' logs, remove the cause, and restart the connector.",
-		Command: Command("connector", "restart", c.Name), Label: "See the connector", Link: "/connectors/" + url.PathEscape(c.Name)})
+		Command: CommandFor("connector restart", c.Name), Label: "See the connector", Link: "/connectors/" + url.PathEscape(c.Name)})
 	return p
 }
 
@@ -77,7 +77,7 @@ func (s *Snapshot) connectorOutage(c *Connector) *Problem {
 		c.Name+" has ", Count(len(stalled), "task")+" that "+Verb(len(stalled), "keeps", "keep")+" retrying", "")
 	p.Cause = fmt.Sprintf("Task %d: %s", stalled[0].ID, sentence(stalled[0].Outage))
 	p.remedy(Remedy{Text: "Remove the cause. The connector then continues by itself.",
-		Command: Command("connector", "status", c.Name), Label: "See the connector", Link: "/connectors/" + url.PathEscape(c.Name)})
+		Command: CommandFor("connector status", c.Name), Label: "See the connector", Link: "/connectors/" + url.PathEscape(c.Name)})
 	return p
 }
 
@@ -97,7 +97,7 @@ func (s *Snapshot) connectorWarnings(c *Connector) *Problem {
 	p := s.problem("connector_risks_data", Warning, Subject{"connector", c.Name}, c.Name+" may ", "lose or change data", "")
 	p.Cause = strings.Join(causes, " ")
 	p.remedy(Remedy{Text: "Remove the cause, and then restart the connector.",
-		Command: Command("connector", "status", c.Name), Label: "See the connector", Link: "/connectors/" + url.PathEscape(c.Name)})
+		Command: CommandFor("connector status", c.Name), Label: "See the connector", Link: "/connectors/" + url.PathEscape(c.Name)})
 	return p
 }
 
@@ -145,7 +145,7 @@ func (s *Snapshot) mismatchedTables(c *Connector) *Problem {
 // Dismissal returns the remedy for a source's table that cannot be compared.
 func Dismissal(source, table string) Remedy {
 	return Remedy{Text: "If a table is gone, has no primary key, or need not be equal, dismiss its warning.",
-		Command: Command("connector", "verify", source, table, "--dismiss")}
+		Command: commandForAll("connector verify", []string{source, table}, "--dismiss")}
 }
 
 // Remedies returns what makes the copies of a source's table equal again: one remedy for each sink.
@@ -153,18 +153,18 @@ func (m Mismatch) Remedies(source string) (remedies []Remedy) {
 	if m.Unverifiable {
 		text := "To copy " + m.Table + " again, stop the connector, delete the topic, reset the offsets, and resume it. " +
 			"The connector must be set to copy existing data."
-		return []Remedy{{Text: text, Command: Command("connector", "offsets", source, "--reset")}}
+		return []Remedy{{Text: text, Command: CommandFor("connector offsets", source, "--reset")}}
 	}
 	text := "Compare " + m.Table + " with its copies, and repair them."
 	if m.Rebuild {
 		text = "Stop the sinks of " + m.Table + ", delete its topic, drop their tables, and resume them. Then copy it again."
 	}
-	words := []string{"connector", "verify", source, m.Table, "--repair"}
+	subjects := []string{source, m.Table}
 	if len(m.Sinks) == 0 {
-		return []Remedy{{Text: text, Command: Command(words...)}}
+		return []Remedy{{Text: text, Command: commandForAll("connector verify", subjects, "--repair")}}
 	}
 	for _, sink := range m.Sinks {
-		remedies = append(remedies, Remedy{Text: text, Command: Command(slices.Concat(words, []string{"--sink", sink})...)})
+		remedies = append(remedies, Remedy{Text: text, Command: commandForAll("connector verify", subjects, "--repair", "--sink", sink)})
 	}
 	return remedies
 }

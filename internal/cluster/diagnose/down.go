@@ -1,7 +1,6 @@
 package diagnose
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -16,14 +15,15 @@ func (s *Snapshot) nodeDown(n *Node) *Problem {
 	if n.Up() || s.lostRack(n.Rack) != nil {
 		return nil
 	}
+	if n.Silent() {
+		return s.explainSilence(s.nodeProblem("node_down", Critical, n, "does", "not answer", ""), []*Node{n})
+	}
 	if s.IsRemoved(n) {
 		return s.removedWithReplicas(n)
 	}
 	p, nodes := s.nodeProblem("node_down", Critical, n, "is", "down", ""), []*Node{n}
 	if n.State == "fenced" {
 		p.fact("The controller has taken it out of service.")
-	} else {
-		p.fact("It does not answer at %s.", cmp.Or(n.Address, "its address"))
 	}
 	s.explainEffects(p, nodes)
 	if !s.explainAbsence(n, p) {
@@ -53,6 +53,10 @@ func (s *Snapshot) rackDown(n *Node) *Problem {
 	}
 	p := s.problem("rack_down/"+n.Rack, Critical, Subject{"cluster", ""}, "Rack "+n.Rack+" is ", "down", "")
 	p.Kind = "rack_down"
+	if slices.ContainsFunc(nodes, (*Node).Silent) {
+		p.Sentence, p.Highlight = "Rack "+n.Rack+" does not answer", "not answer"
+		return s.explainSilence(p, nodes)
+	}
 	p.Cause = "Nodes " + Names(idsOf(nodes)) + " are down."
 	s.explainEffects(p, nodes)
 	p.remedy(Remedy{Text: "Check the rack's power and network, and start its nodes again.", Label: "See the nodes", Link: "/nodes"})
@@ -80,11 +84,11 @@ func (s *Snapshot) removedWithReplicas(n *Node) *Problem {
 
 // adviseGivingUp adds the ways to make the offline partitions available without the records on a removed node.
 func (s *Snapshot) adviseGivingUp(p *Problem, offline affected, n *Node) {
-	isAlone := func(_ *Topic, q *Partition) bool { return q.Leader < 0 && slices.Equal(q.Replicas, []int32{n.ID}) }
+	isAlone := func(_ *Topic, q *Partition) bool { return s.isOffline(q) && slices.Equal(q.Replicas, []int32{n.ID}) }
 	alone := s.partitionsWhere(isAlone)
 	if alone.partitions < offline.partitions {
 		shared := s.partitionsWhere(func(t *Topic, q *Partition) bool {
-			return q.Leader < 0 && slices.Contains(q.Replicas, n.ID) && !isAlone(t, q)
+			return s.isOffline(q) && slices.Contains(q.Replicas, n.ID) && !isAlone(t, q)
 		})
 		p.remedy(Remedy{Text: "Otherwise, elect a replica that is behind. This loses the newest records.", Command: electUnclean(shared.topics)})
 	}
@@ -95,7 +99,7 @@ func (s *Snapshot) adviseGivingUp(p *Problem, offline affected, n *Node) {
 }
 
 func electUnclean(topics []string) string {
-	return Command(append([]string{"partition", "elect", "--unclean"}, operands(topics)...)...)
+	return commandForAll("partition elect --unclean", topics)
 }
 
 // adviseElection adds the election of other nodes' replicas, for the partitions that need one of the given nodes.
@@ -122,7 +126,7 @@ func (s *Snapshot) adviseElection(p *Problem, nodes []*Node, needsThem func(*Top
 		return
 	}
 	where := Verb(len(others), "node ", "nodes ") + Names(idsOf(others))
-	if slices.ContainsFunc(others, func(n *Node) bool { return !n.Up() }) {
+	if slices.ContainsFunc(others, (*Node).isDown) {
 		where += ", which you have to start first"
 	}
 	p.remedy(Remedy{Command: electUnclean(electable.topics), Text: fmt.Sprintf(
@@ -152,8 +156,9 @@ func (s *Snapshot) explainEffects(p *Problem, nodes []*Node) (offline affected) 
 	here := func(q *Partition) bool {
 		return slices.ContainsFunc(q.Replicas, func(id int32) bool { return isDown(id) && !slices.Contains(q.Adding, id) })
 	}
-	offline = s.partitionsWhere(func(_ *Topic, q *Partition) bool { return here(q) && q.Leader < 0 })
-	refusing := s.partitionsWhere(func(t *Topic, q *Partition) bool { return here(q) && t.refusesWrites(q) })
+	offline = s.partitionsWhere(func(_ *Topic, q *Partition) bool { return here(q) && s.isOffline(q) })
+	refusing := s.partitionsWhere(func(t *Topic, q *Partition) bool { return here(q) && t.refusesWrites(q) && !s.isInDoubt(q) })
+	doubtful := s.partitionsWhere(func(_ *Topic, q *Partition) bool { return here(q) && s.isInDoubt(q) })
 	all := s.partitionsWhere(func(_ *Topic, q *Partition) bool { return here(q) })
 	if offline.partitions > 0 {
 		p.addCause(fmt.Sprintf("%v can be neither read nor written.", offline))
@@ -166,6 +171,8 @@ func (s *Snapshot) explainEffects(p *Problem, nodes []*Node) (offline affected) 
 	case all.partitions == 0:
 		// Brokers leave out the topics that a user may not describe, without saying that they do.
 		p.addCause("None of the topics that you may see has a replica on it.")
+	case doubtful.partitions > 0:
+		p.addCause(fmt.Sprintf("%v also %s a replica on a node that does not answer.", doubtful, Verb(doubtful.partitions, "has", "have")))
 	case offline.partitions+refusing.partitions == 0:
 		p.addCause(fmt.Sprintf("%s %s %s. Other nodes lead them, so clients can still read and write.",
 			Count(all.partitions, "partition"), Verb(all.partitions, "has", "have"),
@@ -199,7 +206,7 @@ func (s *Snapshot) explainRepair(p *Problem, nodes []*Node) {
 	}
 	p.addCause(s.repairState(first, replicas))
 	isDown := among(nodes)
-	isOffline := func(_ *Topic, q *Partition) bool { return q.Leader < 0 && slices.ContainsFunc(q.Replicas, isDown) }
+	isOffline := func(_ *Topic, q *Partition) bool { return s.isOffline(q) && slices.ContainsFunc(q.Replicas, isDown) }
 	if s.partitionsWhere(isOffline).partitions > 0 {
 		p.addCause("A partition without a leader cannot be repaired.")
 	}
@@ -247,7 +254,7 @@ func (s *Snapshot) adviseRemoval(p *Problem, nodes []*Node) {
 		return
 	}
 	isDown := among(nodes)
-	isStranded := func(_ *Topic, q *Partition) bool { return q.Leader < 0 && slices.ContainsFunc(q.Replicas, isDown) }
+	isStranded := func(_ *Topic, q *Partition) bool { return s.isOffline(q) && slices.ContainsFunc(q.Replicas, isDown) }
 	needsThem := func(t *Topic, q *Partition) bool {
 		hasOtherCopy := slices.ContainsFunc(q.Eligible, func(id int32) bool { return !isDown(id) })
 		return isStranded(t, q) && !hasOtherCopy

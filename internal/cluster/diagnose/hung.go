@@ -35,7 +35,7 @@ func (s *Snapshot) hungDisk(n *Node) *Problem {
 			p.addCause(d.Directory + " answers again, and counts as hung until it has been fast for a while.")
 		}
 	}
-	if n.Up() {
+	if !n.isDown() {
 		s.explainWaiting(p, n)
 	} else {
 		p.addCause("The controller has taken the node out of service.")

@@ -36,13 +36,13 @@ func (s *Snapshot) misplacedKeys(t *Topic) *Problem {
 	p := s.problem("keys_misplaced", Critical, Subject{"topic", t.Name}, t.Name+" ", "refuses reads by key and conditional appends", "")
 	p.Cause = "Some of its records are not in the partition that Java's partitioner chooses for their key, so the index would miss them. " +
 		"Their producer had another partitioner, or the topic had fewer partitions."
-	p.remedy(Remedy{Text: "Create another topic with " + config.KeyIndex + "=true, stop the producers, copy the committed records, " +
-		"and use that topic.",
-		Command: Command("consume", t.Name, "-e", "--isolation", "committed", "--json") + " | " +
-			Command("produce", t.Name+"-by-key", "--json")})
+	p.remedy(Remedy{Text: "Create " + t.Name + "-by-key with " + config.KeyIndex + "=true, stop the producers, " +
+		"copy the committed records, and use that topic.",
+		Command: CommandFor("consume", t.Name, "-e", "--isolation", "committed", "--json") + " | " +
+			CommandFor("produce", t.Name+"-by-key", "--json")})
 	p.remedy(Remedy{Text: "Or turn the index off.", Command: Command("config", "unset", "--topic", t.Name, config.KeyIndex)})
 	p.remedy(Remedy{Text: "Or accept that keys lack those records, and that some of them pass for new.",
-		Command: Command("topic", "alter", t.Name, "-c", config.IgnoreMisplaced+"=true")})
+		Command: CommandFor("topic alter", t.Name, "-c", config.IgnoreMisplaced+"=true")})
 	return p
 }
 
@@ -53,8 +53,8 @@ func (s *Snapshot) historyAtRisk(t *Topic) *Problem {
 	}
 	policy := t.Config["cleanup.policy"]
 	deletes, compacts := strings.Contains(policy, "delete"), strings.Contains(policy, "compact")
-	var causes []string
-	keep, expires := []string{"topic", "alter", t.Name}, false
+	var causes, keep []string
+	expires := false
 	for _, key := range []string{"retention.ms", "retention.bytes"} {
 		value, known := t.Config[key]
 		if !deletes || !known || strings.HasPrefix(value, "-") {
@@ -77,7 +77,7 @@ func (s *Snapshot) historyAtRisk(t *Topic) *Problem {
 	}
 	p := s.problem("key_history_at_risk", Warning, Subject{"topic", t.Name}, "The keys of "+t.Name+" ", "can lose their history", "")
 	p.Cause = strings.Join(causes, " ")
-	p.remedy(Remedy{Text: "Keep all records.", Command: Command(keep...)})
+	p.remedy(Remedy{Text: "Keep all records.", Command: CommandFor("topic alter", t.Name, keep...)})
 	p.remedy(Remedy{Text: "If the loss is intended, set the retention, or cleanup.policy=compact, on the topic itself."})
 	return p
 }
@@ -95,7 +95,8 @@ func (s *Snapshot) Erasures() (state wire.KeyHealth, age time.Duration) {
 // stuckErasure reports erasures that take long, or that cannot finish because a node is down.
 func (s *Snapshot) stuckErasure() *Problem {
 	state, age := s.Erasures()
-	if state.Erasures == 0 || age < maxErasureTime && s.allUp() {
+	anyDown := len(s.nodesWhere((*Node).isDown)) > 0
+	if state.Erasures == 0 || age < maxErasureTime && !anyDown {
 		return nil
 	}
 	p := s.problem("erasure_stuck", Warning, Subject{"cluster", ""},
@@ -109,7 +110,7 @@ func (s *Snapshot) stuckErasure() *Problem {
 		}
 	}
 	p.remedy(Remedy{Text: "Remove the cause. The erasure then goes on by itself."})
-	if !s.allUp() {
+	if anyDown {
 		p.remedy(Remedy{Text: `If a node is lost for good, use "gregor cluster remove", and destroy its disks.`})
 	}
 	return p

@@ -64,7 +64,7 @@ func (s *Snapshot) Lag(g *Group) *Problem {
 		}
 	}
 	l.Cause = fmt.Sprintf("It has %s to read. The oldest is in %s.", total.Amount().Records(), l.partition())
-	l.remedy(Remedy{Text: "Look at the group's partitions and members.", Command: Command("group", "describe", g.Name)})
+	l.remedy(Remedy{Text: "Look at the group's partitions and members.", Command: CommandFor("group describe", g.Name)})
 	return l.Problem
 }
 
@@ -118,7 +118,7 @@ func (l *lag) noMembers() bool {
 	}
 	l.remedy(Remedy{Text: "Start the consumer. It continues where the group stopped."})
 	l.remedy(Remedy{Text: "If the group is no longer needed, delete it.",
-		Command: Command("group", "delete", l.group.Name)})
+		Command: CommandFor("group delete", l.group.Name)})
 	return true
 }
 
@@ -143,10 +143,15 @@ func (l *lag) arrivals() string {
 }
 
 func (l *lag) noLeader() bool {
-	if p := l.s.Partition(l.worst.Topic, l.worst.Partition); p == nil || p.Leader >= 0 {
+	p := l.s.Partition(l.worst.Topic, l.worst.Partition)
+	if p == nil || p.Leader >= 0 {
 		return false
 	}
 	l.Severity = Info // the offline partition is reported as its own problem
+	if l.s.isInDoubt(p) {
+		l.Cause = fmt.Sprintf("No leader of %s answers.", l.partition())
+		return true
+	}
 	l.Cause = fmt.Sprintf("It cannot read %s, which has no leader.", l.partition())
 	l.remedy(Remedy{Text: "Start the nodes that are down.", Label: "See the nodes", Link: "/nodes"})
 	return true
@@ -222,7 +227,7 @@ func (l *lag) stuck() bool {
 	l.remedy(Remedy{Text: fmt.Sprintf("Check the log of %s on %s. It may be failing on this record.",
 		w.Member.Name, w.Member.Host),
 		Label: "See the record", Link: fmt.Sprintf("/topics/%s/%d/%d", w.Topic, w.Partition, w.Committed+w.Lost)})
-	l.remedy(Remedy{Text: "To skip the record, stop the consumers and move the offset.", Command: Command("group", "reset",
+	l.remedy(Remedy{Text: "To skip the record, stop the consumers and move the offset.", Command: CommandFor("group reset",
 		l.group.Name, "--topic", fmt.Sprintf("%s:%d", w.Topic, w.Partition), "--to", fmt.Sprint(w.Committed+w.Lost+1))})
 	return true
 }
@@ -233,7 +238,7 @@ func (l *lag) uncommitted() bool {
 	}
 	l.Cause = fmt.Sprintf("It has %s to read. It has no commit yet in %s, so its position there is unknown.",
 		l.total.Amount().Records(), l.partition())
-	l.remedy(Remedy{Text: "Look at the group's partitions and members.", Command: Command("group", "describe", l.group.Name)})
+	l.remedy(Remedy{Text: "Look at the group's partitions and members.", Command: CommandFor("group describe", l.group.Name)})
 	return true
 }
 
@@ -295,7 +300,7 @@ func (l *lag) tooSlow() bool {
 	l.remedy(Remedy{Text: "Process each record faster."})
 	if t := l.s.Topic(l.worst.Topic); t != nil {
 		l.remedy(Remedy{Text: "Add partitions and consumers. This moves keys to other partitions.",
-			Command: Command("topic", "alter", t.Name, "-p", fmt.Sprint(2*len(t.Partitions))),
+			Command: CommandFor("topic alter", t.Name, "-p", fmt.Sprint(2*len(t.Partitions))),
 			Label:   "See the partitions", Link: "/topics/" + t.Name + "/partitions"})
 	}
 	return true

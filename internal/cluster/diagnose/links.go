@@ -46,7 +46,7 @@ func (r *linkReport) add(kind string, severity Severity, highlight string, topic
 		names = append(names, t.Topic)
 	}
 	p := r.snapshot.problem(kind, severity, Subject{"link", r.Name}, "The link "+r.Name+" ", highlight, strings.TrimRight(" "+Names(names), " "))
-	p.Cause, p.Remedies = cause, append(remedies, Remedy{Text: "See the link's topics.", Command: Command("link", "status", r.Name)})
+	p.Cause, p.Remedies = cause, append(remedies, Remedy{Text: "See the link's topics.", Command: CommandFor("link status", r.Name)})
 	for _, t := range topics[:min(len(topics), 5)] {
 		if t.Lag > 0 {
 			p.fact("The copy of %s lacks %s.", t.Topic, Count(t.Lag, "offset"))
@@ -72,12 +72,12 @@ func (r *linkReport) leftBehind() {
 	if erased := r.where(missesErasure); len(erased) > 0 {
 		topics = append(erased, slices.DeleteFunc(topics, missesErasure)...)
 		remedies = append(remedies, Remedy{Text: "Erase each key here that was erased on the old cluster. Its tombstone there has the key.",
-			Command: Command("topic", "erase", erased[0].Topic, "--key", "KEY")})
+			Command: CommandFor("topic erase", erased[0].Topic, "--key", "KEY")})
 	}
 	remedies = append(remedies,
 		Remedy{Text: "Move the clients that still use the old cluster. Then find the missing offsets, and produce their records here.",
-			Command: Command("link", "verify", r.Name, "--topic", topics[0].Topic)},
-		Remedy{Text: "Delete the link once the old cluster no longer matters.", Command: Command("link", "delete", r.Name)})
+			Command: CommandFor("link verify", r.Name, "--topic", topics[0].Topic)},
+		Remedy{Text: "Delete the link once the old cluster no longer matters.", Command: CommandFor("link delete", r.Name)})
 	r.add("link_source_written", Critical, "has not copied the old cluster's writes to", topics, cause+" "+reasonOf(topics[0]), remedies...)
 }
 
@@ -93,12 +93,15 @@ func (r *linkReport) unreachable(now time.Time) {
 
 func (r *linkReport) stopped() {
 	if topics := r.where(func(t wire.LinkedTopic) bool { return t.State == wire.Failed }); len(topics) > 0 {
-		run := func(action string) string { return Command("link", action, r.Name, "--topic", topics[0].Topic) }
+		topic := topics[0].Topic
 		r.add("link_topic_failed", Critical, "has stopped copying", topics, reasonOf(topics[0]),
-			Remedy{Text: `The copy may hold records that the source has lost. Compare the two, and then see "gregor link resume --help".`, Command: run("verify")},
-			Remedy{Text: "If the source has what you need, delete the copy, and copy the topic again.", Command: run("resume") + " --discard"},
-			Remedy{Text: "If the source has only deleted records before they were copied, go on without them.", Command: run("resume") + " --skip-gap"},
-			Remedy{Text: "Or keep the copy as it is, and open it to producers.", Command: run("failover")})
+			Remedy{Text: `The copy may hold records that the source has lost. Compare the two, and then see "gregor link resume --help".`,
+				Command: CommandFor("link verify", r.Name, "--topic", topic)},
+			Remedy{Text: "If the source has what you need, delete the copy, and copy the topic again.",
+				Command: CommandFor("link resume", r.Name, "--topic", topic, "--discard")},
+			Remedy{Text: "If the source has only deleted records before they were copied, go on without them.",
+				Command: CommandFor("link resume", r.Name, "--topic", topic, "--skip-gap")},
+			Remedy{Text: "Or keep the copy as it is, and open it to producers.", Command: CommandFor("link failover", r.Name, "--topic", topic)})
 	}
 	if topics := r.where(func(t wire.LinkedTopic) bool { return t.State == wire.Unlinked }); len(topics) > 0 {
 		r.add("link_topic_unlinked", Warning, "cannot copy", topics, reasonOf(topics[0]),

@@ -6,12 +6,6 @@ import (
 	"strings"
 )
 
-// recoverRemedy is the way out for a cluster that cannot get a controller.
-var recoverRemedy = Remedy{
-	Text:    "If most voters are lost for good, stop all nodes, and recover the cluster from the data directory of a survivor.",
-	Command: Command("cluster", "recover", "--data-dir", "DIR"),
-}
-
 func (s *Snapshot) noController() *Problem {
 	if s.Controller >= 0 {
 		return nil
@@ -21,7 +15,11 @@ func (s *Snapshot) noController() *Problem {
 		"Topics cannot change, and no partition can get a new leader."
 	p.remedy(Remedy{Text: "Start the nodes that are down. If they have moved, give their new addresses with --join.",
 		Label: "See the nodes", Link: "/nodes"})
-	p.remedy(recoverRemedy)
+	answering := s.nodesWhere(func(n *Node) bool { return n.Up() && slices.Contains(s.Voters, n.ID) })
+	if hasMajority := 2*len(answering) > len(s.Voters); !hasMajority {
+		p.remedy(Remedy{Text: "If most voters are lost for good, stop all nodes, and recover the cluster from the data directory of a survivor.",
+			Command: Command("cluster", "recover", "--data-dir", "DIR")})
+	}
 	return p
 }
 

@@ -15,6 +15,9 @@ import (
 // maxFaultEvidence is how many replicas a problem describes one by one.
 const maxFaultEvidence = 5
 
+// maxRepairedTopics is how many topics a remedy names. The problem stays until the rest has been repaired too.
+const maxRepairedTopics = 20
+
 // dataProblems returns the problems with damaged replicas, strays and topics that only grow.
 func (s *Snapshot) dataProblems() (all []*Problem) {
 	for i := range s.Nodes {
@@ -60,9 +63,9 @@ func (s *Snapshot) onlyCopyDamaged(n *Node) *Problem {
 	default:
 		p.explain(faults, "No other replica has all records. Producers can write, but consumers stop at the damage.")
 	}
-	names = names[:min(len(names), 20)] // the problem stays until the rest has been repaired too
+	partitions := partitionArguments(faults)
 	p.remedy(Remedy{Text: "If you have a backup of the damaged files, stop the node and restore them. " +
-		"Otherwise, see which offsets are lost.", Command: Command(append([]string{"partition", "repair"}, operands(names)...)...),
+		"Otherwise, see which offsets are lost.", Command: commandForAll("partition repair", partitions),
 		Label: "See the partitions", Link: "/topics/" + faults[0].Topic + "/partitions"})
 	for _, other := range s.Nodes {
 		if i := slices.IndexFunc(other.Health.Strays, func(log wire.StrayLog) bool {
@@ -70,21 +73,27 @@ func (s *Snapshot) onlyCopyDamaged(n *Node) *Problem {
 		}); i >= 0 {
 			log := other.Health.Strays[i]
 			p.remedy(Remedy{Text: fmt.Sprintf("Node %d has a copy that may be damaged elsewhere. Make it a topic, to read the offsets there.", other.ID),
-				Command: Command(append([]string{"topic", "adopt", "--as=" + log.Topic + "-damaged"}, operands([]string{log.TopicID})...)...)})
+				Command: CommandFor("topic adopt --as="+log.Topic+"-damaged", log.TopicID)})
 			break
 		}
 	}
 	p.remedy(Remedy{Text: "Give up these offsets, and keep all other records.",
-		Command: Command(append([]string{"partition", "repair", "--accept-loss"}, operands(names)...)...)})
+		Command: commandForAll("partition repair --accept-loss", partitions)})
 	return p
 }
 
-// operands returns the last arguments of a command, so that none of them is mistaken for a flag.
-func operands(names []string) []string {
-	if slices.ContainsFunc(names, func(name string) bool { return strings.HasPrefix(name, "-") }) {
-		return append([]string{"--"}, names...)
+// partitionArguments names the partitions of faults as commands expect them, with one argument for each topic: "t:0,1".
+func partitionArguments(faults []wire.ReplicaFault) (arguments []string) {
+	places := map[string]int{}
+	for _, f := range faults {
+		if i, named := places[f.Topic]; named {
+			arguments[i] += fmt.Sprintf(",%d", f.Partition)
+		} else if len(arguments) < maxRepairedTopics {
+			places[f.Topic] = len(arguments)
+			arguments = append(arguments, fmt.Sprintf("%s:%d", f.Topic, f.Partition))
+		}
 	}
-	return names
+	return arguments
 }
 
 func (s *Snapshot) copyDamaged(n *Node) *Problem {
@@ -149,7 +158,7 @@ func (s *Snapshot) strays() *Problem {
 		", but clients cannot use them."
 	if taken != nil {
 		p.remedy(Remedy{Text: "Another topic has the name " + taken.Topic + " now. Adopt its logs under a new name.",
-			Command: Command(append([]string{"topic", "adopt", "--as=" + taken.Topic + "-adopted"}, operands([]string{taken.TopicID})...)...)})
+			Command: CommandFor("topic adopt --as="+taken.Topic+"-adopted", taken.TopicID)})
 	} else {
 		p.remedy(Remedy{Text: "Turn the logs into topics again.", Command: Command("topic", "adopt", "--all")})
 	}
@@ -163,14 +172,14 @@ func freeSpace(t *Topic) []Remedy {
 		return nil
 	} else if policy != "" && !strings.Contains(policy, "delete") {
 		return []Remedy{{Text: "The topic is compacted, so it can only be deleted as a whole.",
-			Command: Command(append([]string{"topic", "delete"}, operands([]string{t.Name})...)...)}}
+			Command: CommandFor("topic delete", t.Name)}}
 	}
 	half := slices.MaxFunc(t.Partitions, func(a, b Partition) int { return cmp.Compare(a.Size, b.Size) }).Size / 2
 	return []Remedy{{Text: "Keep only the newer half of " + t.Name + ". Retention deletes whole segments.",
 		Command: Command("config", "set", "--topic="+t.Name, fmt.Sprint("retention.bytes=", half)),
 		Label:   "Change retention", Link: "/topics/" + t.Name + "/config"},
 		{Text: "Or delete all of its records.",
-			Command: Command(append([]string{"topic", "trim", "--before", "latest"}, operands([]string{t.Name})...)...)}}
+			Command: CommandFor("topic trim --before latest", t.Name)}}
 }
 
 // growsForEver reports a topic with timed delivery whose only cleanup policy is compaction, which it never gets. The

@@ -14,7 +14,7 @@ func (s *Snapshot) unfinishedRestore(t *Topic) *Problem {
 	p := s.problem("restore_unfinished", Warning, Subject{"topic", t.Name}, "The restore of "+t.Name+" ", "has not ended", "")
 	p.Cause = "Until it ends, the topic has only a part of its records, and refuses writes."
 	p.remedy(Remedy{Text: "If \"gregor restore\" is still running, wait for it."})
-	p.remedy(Remedy{Text: "Otherwise, delete the topic, and restore it again.", Command: Command("topic", "delete", t.Name)})
+	p.remedy(Remedy{Text: "Otherwise, delete the topic, and restore it again.", Command: CommandFor("topic delete", t.Name)})
 	return p
 }
 
@@ -27,7 +27,7 @@ func (s *Snapshot) stalledRestores() (all []*Problem) {
 				"has been waiting", " for "+Duration(waited))
 			p.Since, p.Cause = s.Time.Add(-waited), "Clients do not see the topic until it is whole. "+sentence(r.Problem)
 			p.remedy(Remedy{Text: "Remove the cause. The restore then goes on by itself."})
-			p.remedy(Remedy{Text: "Or cancel it. The entry stays in the trash.", Command: Command("topic", "delete", r.Topic)})
+			p.remedy(Remedy{Text: "Or cancel it. The entry stays in the trash.", Command: CommandFor("topic delete", r.Topic)})
 			all = append(all, p)
 		}
 	}

@@ -16,7 +16,7 @@ func (s *Snapshot) expiringSchemas() *Problem {
 	}
 	p := s.problem("schemas_expire", Warning, Subject{"topic", t.Name}, "The registry can ", "lose schemas", "")
 	p.Cause = "The cleanup.policy of _schemas lets its records be deleted. Records cannot be decoded without their schemas."
-	p.remedy(Remedy{Text: "Keep all schemas.", Command: Command("topic", "alter", t.Name, "-c", "cleanup.policy=compact")})
+	p.remedy(Remedy{Text: "Keep all schemas.", Command: CommandFor("topic alter", t.Name, "-c", "cleanup.policy=compact")})
 	if deleted > 0 {
 		p.fact("The records before offset %d are already deleted.", deleted)
 		p.remedy(Remedy{Text: "Restore the topic from a backup, or import the missing schemas with their ids."})

@@ -3,6 +3,7 @@ package diagnose
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -82,6 +83,20 @@ func Command(arguments ...string) string {
 		line += " " + a
 	}
 	return line
+}
+
+// CommandFor returns the line for a command, such as "topic alter", with its subject and its flags. The subject may begin
+// with a hyphen.
+func CommandFor(command, subject string, flags ...string) string {
+	return commandForAll(command, []string{subject}, flags...)
+}
+
+func commandForAll(command string, subjects []string, flags ...string) string {
+	looksLikeFlag := func(subject string) bool { return strings.HasPrefix(subject, "-") }
+	if slices.ContainsFunc(subjects, looksLikeFlag) {
+		return Command(slices.Concat(strings.Fields(command), flags, []string{"--"}, subjects)...)
+	}
+	return Command(slices.Concat(strings.Fields(command), subjects, flags)...)
 }
 
 // Clip truncates text that is longer than n bytes, and appends an ellipsis to it.

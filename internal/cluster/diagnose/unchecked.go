@@ -96,12 +96,19 @@ func (n NotChecked) Of(parts ...Part) (found NotChecked) {
 func (n NotChecked) Has(parts ...Part) bool { return len(n.Of(parts...)) > 0 }
 
 // NodesAreDown returns the reason for what some nodes cannot report.
-func NodesAreDown(ids []int32) string {
+func NodesAreDown(ids []int32) string { return nodesThat(ids, " is down", " are down") }
+
+// NodesDoNotAnswer is like NodesAreDown, for nodes that may be running.
+func NodesDoNotAnswer(ids []int32) string {
+	return nodesThat(ids, " does not answer", " do not answer")
+}
+
+func nodesThat(ids []int32, one, many string) string {
 	var names []string
 	for _, id := range ids {
 		names = append(names, strconv.Itoa(int(id)))
 	}
-	return Verb(len(ids), "node ", "nodes ") + Names(names) + Verb(len(ids), " is down", " are down")
+	return Verb(len(ids), "node ", "nodes ") + Names(names) + Verb(len(ids), one, many)
 }
 
 // Inconclusive reports whether the quorum or a running node was not examined. A snapshot without problems then does not

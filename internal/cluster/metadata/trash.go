@@ -35,6 +35,8 @@ type TrashEntry struct {
 
 	Restore    *TrashRestore `json:"restore,omitempty"` // the running one, or else the last
 	RestoredAs []string      `json:"restored_as,omitempty"`
+	// EarlierTopics are those of the restores before Restore, as far as they still existed when that began.
+	EarlierTopics []kafka.TopicID `json:"earlier_topics,omitempty"`
 }
 
 // TrashedPartition is a partition's part of a TrashEntry.
@@ -52,16 +54,20 @@ type TrashedPartition struct {
 
 // TrashRestore copies an entry to a new topic.
 type TrashRestore struct {
-	Ticket  uint64            `json:"ticket"`
-	Topic   string            `json:"topic"`
-	TopicID kafka.TopicID     `json:"topic_id"`
-	Stage   wire.RestoreStage `json:"stage"`
-	Sources []TrashSource     `json:"sources,omitempty"` // by partition, while it runs
-	Partial bool              `json:"partial,omitempty"`
-	Bytes   int64             `json:"bytes,omitempty"`
-	Groups  int               `json:"groups,omitempty"`
-	Notes   []string          `json:"notes,omitempty"`
-	Problem string            `json:"problem,omitempty"` // why it has failed
+	Ticket   uint64            `json:"ticket"`
+	Topic    string            `json:"topic"`
+	TopicID  kafka.TopicID     `json:"topic_id"`
+	Stage    wire.RestoreStage `json:"stage"`
+	Sources  []TrashSource     `json:"sources,omitempty"` // by partition, while it runs
+	Partial  bool              `json:"partial,omitempty"`
+	Replaced string            `json:"replaced,omitempty"` // the entry of the topic that had the name
+	Epoch    int32             `json:"epoch,omitempty"`    // the topic opens with at least this leader epoch
+	Bytes    int64             `json:"bytes,omitempty"`
+	Groups   int               `json:"groups,omitempty"`
+	Notes    []string          `json:"notes,omitempty"`
+	Problem  string            `json:"problem,omitempty"` // why it has failed
+
+	Incomplete bool `json:"incomplete,omitempty"` // some partitions had no whole copy
 }
 
 // TrashSource is the copy from which a partition's offsets [From, To) are restored. Those before Local come from the bucket.
@@ -76,6 +82,14 @@ type TrashSource struct {
 // Restoring reports whether a restore of the entry is running.
 func (e *TrashEntry) Restoring() bool {
 	return e.Restore != nil && e.Restore.Stage == wire.RestoreRunning
+}
+
+// RestoredTopics returns the ids of the topics that restores of the entry have created. Some may have been deleted.
+func (e *TrashEntry) RestoredTopics() []kafka.TopicID {
+	if e.Restore == nil {
+		return nil
+	}
+	return append(slices.Clone(e.EarlierTopics), e.Restore.TopicID)
 }
 
 // Record returns the record that stores the entry.
@@ -141,19 +155,21 @@ func (s TrashSettings) Record() Record { return Document(TrashSettingsResource, 
 type trash struct {
 	entries  tree[*TrashEntry] // by id
 	byTopic  tree[*TrashEntry] // by the 16 bytes of the topic id, and then the entry's id; only those that are not gone
+	deleted  tree[*TrashEntry] // those of byTopic that keep a deleted topic, by its name, a slash, and the entry's id
 	earlier  tree[EarlierRetention]
 	settings TrashSettings
 	restores int // that are running
 }
 
 func (t *trash) copy() trash {
-	return trash{copyTree(&t.entries), copyTree(&t.byTopic), copyTree(&t.earlier), t.settings, t.restores}
+	return trash{copyTree(&t.entries), copyTree(&t.byTopic), copyTree(&t.deleted), copyTree(&t.earlier), t.settings, t.restores}
 }
 
 // setEntry stores an entry, or removes it if it is nil.
 func (t *trash) setEntry(id string, e *TrashEntry) {
 	if old, had := drop(&t.entries, id); had {
 		drop(&t.byTopic, string(old.TopicID[:])+id)
+		drop(&t.deleted, old.Topic+"/"+id)
 		if old.Restoring() {
 			t.restores--
 		}
@@ -164,6 +180,9 @@ func (t *trash) setEntry(id string, e *TrashEntry) {
 	put(&t.entries, id, e)
 	if e.Gone == "" {
 		put(&t.byTopic, string(e.TopicID[:])+id, e)
+	}
+	if e.Gone == "" && e.Cause == wire.TopicDeleted {
+		put(&t.deleted, e.Topic+"/"+id, e)
 	}
 	if e.Restoring() {
 		t.restores++
@@ -221,6 +240,15 @@ func (i *Image) TrashedTopic(topic kafka.TopicID) *TrashEntry {
 		}
 	}
 	return nil
+}
+
+// TrashHasDeleted reports whether the trash keeps a deleted topic with a name.
+func (i *Image) TrashHasDeleted(name string) (found bool) {
+	ascend(&i.trash.deleted, name+"/", func(_ string, first *TrashEntry) bool {
+		found = first.Topic == name
+		return false
+	})
+	return found
 }
 
 // TrashKeeps reports whether an entry needs an object, of which only Base and ID have to be set.

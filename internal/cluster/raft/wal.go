@@ -89,6 +89,7 @@ type wal struct {
 	id   uint64
 	file vfs.File
 	size int64  // the end of the last frame
+	last int64  // the start of the last frame that readFrames has found
 	full int64  // the size of the file, with the zeros after the last frame
 	next uint64 // the number of the next frame
 	hard hardState
@@ -325,9 +326,10 @@ func (w *wal) readFile(sequence uint64, last bool, found *walContents, log *slog
 	if err != nil {
 		return fmt.Errorf("open %s: %w", name, err)
 	}
+	file.DiscardErrors() // they concern the last frame, which is settled or removed below
 	data, err := readAll(file)
 	if err != nil {
-		return fmt.Errorf("read %s: %w", name, err)
+		return fmt.Errorf("read %s: %w", name, vfs.WithRemountAdvice(err))
 	}
 	w.files = append(w.files, walFile{sequence: sequence})
 	good, err := w.readFrames(data, sequence, found)
@@ -336,7 +338,8 @@ func (w *wal) readFile(sequence uint64, last bool, found *walContents, log *slog
 			return file.Release()
 		}
 		w.file, w.size, w.full = file, good, int64(len(data))
-		return nil
+		_, err := vfs.Settle(file, data[w.last:], w.last) // the sync of the last frame may have failed
+		return vfs.WithRemountAdvice(err)
 	}
 	if errors.Is(err, errNewer) {
 		return fmt.Errorf("%s at byte %d: %w", name, good, err)
@@ -347,7 +350,7 @@ func (w *wal) readFile(sequence uint64, last bool, found *walContents, log *slog
 	if at := laterFrame(data, good, w.next); at >= 0 {
 		return fmt.Errorf("%w: %s at byte %d: %w, but another frame follows at byte %d", ErrDamaged, name, good, err, at)
 	}
-	log.Warn("found an incomplete write at the end of the metadata log; unless the power has failed, changes are lost",
+	log.Warn("found an incomplete write at the end of the metadata log; unless the power or a write has failed, changes are lost",
 		"file", name, "position", good, "bytes", int64(len(data))-good, "error", err)
 	if good <= walHeaderSize {
 		// The process ended while it was creating the file.
@@ -399,6 +402,7 @@ func (w *wal) readFrames(data []byte, sequence uint64, found *walContents) (good
 		return 0, fmt.Errorf("it is file %d of member %016x, not file %d of member %016x", number, id, sequence, w.id)
 	}
 	at := walHeaderSize
+	w.last = 0
 	for at < len(data) && !isZero(data[at:]) {
 		items, number, ok := parseFrame(data[at:])
 		if !ok {
@@ -409,6 +413,9 @@ func (w *wal) readFrames(data []byte, sequence uint64, found *walContents) (good
 		}
 		if err := w.readItems(items, found); err != nil {
 			return int64(at), err
+		}
+		if at > walHeaderSize { // the first frame is written with the header
+			w.last = int64(at)
 		}
 		w.next = number + 1
 		at += frameHeader + len(items)

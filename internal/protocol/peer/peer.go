@@ -77,6 +77,8 @@ const (
 	// Links is for the requests that steer links and erasures, and LinkCommands for the operators' commands, which wait for those.
 	Links
 	LinkCommands
+	// Handovers is for announcing elections to partition leaders, which respond once their followers have caught up.
+	Handovers
 )
 
 // ErrUnreachable is returned, wrapped, when a node cannot be reached or does not respond. The node may or may not have

@@ -62,6 +62,8 @@ const (
 
 	ReportOpinion ServiceCall = "report opinion" // from each node to all others: its time, and its settings about deletions
 
+	HandOver ServiceCall = "hand over" // from the active controller's node to leaders, or from a stopping node to itself
+
 	RelayPlacement ServiceCall = "placement"   // to the active controller
 	DescribeLayout ServiceCall = "layout"      // likewise
 	ReportLoad     ServiceCall = "report load" // from there to all nodes

@@ -22,7 +22,7 @@ const (
 )
 
 // The values of ClientUse.Access.
-const Writes, Reads, Commits = "writes", "reads", "commits"
+const Writes, Reads, Commits, Refused = "writes", "reads", "commits", "refused"
 
 // RateWindowMs is the age up to which a node reports samples.
 const RateWindowMs = 30_000

@@ -1,5 +1,7 @@
 package wire
 
+import "slices"
+
 // Tagged fields for the trash, like those in health.go. All times are in Unix milliseconds.
 const (
 	// TrashTag in an AlterReplicaLogDirs request holds a TrashCommand. Any node answers with a TrashOutcome.
@@ -33,6 +35,8 @@ type TrashList struct {
 	RetentionMs int64           `json:"retention_ms"`
 	Entries     []TrashEntry    `json:"entries"` // the newest first
 	Forecasts   []TrashForecast `json:"forecasts,omitempty"`
+	// PushedOut has the entries that would give way if all the topics were deleted. Those that the user may not see are empty.
+	PushedOut []TrashEntry `json:"pushed_out,omitempty"`
 }
 
 // TrashEntry describes records that can be restored, or that have left the trash before their time.
@@ -55,10 +59,20 @@ type TrashEntry struct {
 	Why     string  `json:"why,omitempty"`
 	// Holders has each distinct set of nodes with whole copies of a partition. The entry is spoilt once all of one set are gone.
 	Holders [][]int32 `json:"holders,omitempty"`
+	// UnknownHolders may have a lacking partition: they do not answer, or have a log directory that has failed.
+	UnknownHolders []int32 `json:"unknown_holders,omitempty"`
 	// RestoredAs has the names under which it has been restored. An erasure in such a topic discards it, too.
 	RestoredAs []string `json:"restored_as,omitempty"`
 	// Restore is the restore that is running, or else the last one. It may be nil.
 	Restore *TrashRestore `json:"restore,omitempty"`
+}
+
+// Needs reports whether the entry may lose the last whole copy of a partition with the copies on some nodes.
+func (e TrashEntry) Needs(nodes []int32) bool {
+	goes := func(id int32) bool { return slices.Contains(nodes, id) }
+	stays := func(id int32) bool { return !goes(id) }
+	allGo := func(holders []int32) bool { return len(holders) > 0 && !slices.ContainsFunc(holders, stays) }
+	return slices.ContainsFunc(e.Holders, allGo) || slices.ContainsFunc(e.UnknownHolders, goes)
 }
 
 // TrashForecast says what the trash would do if a topic were deleted, trimmed, or given a shorter retention now.
@@ -71,6 +85,15 @@ type TrashForecast struct {
 	Unchecked string `json:"unchecked,omitempty"`
 	// TrimsNotKept is set if the topic's trims count as routine.
 	TrimsNotKept string `json:"trims_not_kept,omitempty"`
+	// Shortage is set if the trash would keep the records, but a restore of all the query's topics would lack the room.
+	Shortage *TrashShortage `json:"shortage,omitempty"`
+}
+
+// TrashShortage says how many bytes a restore needs on a node that has room for fewer.
+type TrashShortage struct {
+	Node   int32 `json:"node"`
+	Needed int64 `json:"needed"`
+	Room   int64 `json:"room"`
 }
 
 // TrashAction is what a TrashCommand asks for.
@@ -129,6 +152,14 @@ type TrashRestore struct {
 	Problem string `json:"problem,omitempty"`
 	// Groups counts the groups that have got their positions back.
 	Groups int `json:"groups"`
+	// Repeats is set in a dry run that would replace a topic that was restored from the same entry.
+	Repeats bool `json:"repeats,omitempty"`
+	// DroppedPartitions says in a dry run how many more partitions the replaced topic has.
+	DroppedPartitions int `json:"dropped_partitions,omitempty"`
+	// Replaced is the entry that keeps the topic that the restore has replaced, if there is one.
+	Replaced string `json:"replaced,omitempty"`
+	// Incomplete is set if some partitions had no whole copy.
+	Incomplete bool `json:"incomplete,omitempty"`
 	// Notes are sentences about what the restore does not cover.
 	Notes []string `json:"notes,omitempty"`
 }

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
@@ -145,7 +143,7 @@ func (c *GroupClient) addPartitions(ctx context.Context, groups []Group) error {
 		g.Offsets = slices.DeleteFunc(g.Offsets, func(o GroupOffset) bool {
 			t, listed := topics[o.Topic]
 			has[TopicPartition{Topic: o.Topic, Partition: o.Partition}] = true
-			return !listed || errors.Is(t.Err, kerr.UnknownTopicOrPartition)
+			return !listed || isUnlisted(t.Err)
 		})
 		own := topicsOf(g.partitions())
 		if g.reads != nil {

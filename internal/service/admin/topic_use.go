@@ -32,6 +32,8 @@ const (
 	Reads  Access = "reads"
 	// Commits ties a client to a group: it commits the group's offsets in the topic, alone or in a transaction. It has no rates.
 	Commits Access = "commits"
+	// Refused means that the client may write to the topic and has tried to, but a node has refused its records.
+	Refused Access = "refused"
 )
 
 // ClientUse is one client's use of one topic, summed over the nodes.

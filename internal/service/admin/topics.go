@@ -66,7 +66,7 @@ func (c *Client) Topics(ctx context.Context, names ...string) ([]Topic, error) {
 	}
 	for _, name := range names {
 		d, ok := details[name]
-		if !ok || errors.Is(d.Err, kerr.UnknownTopicOrPartition) {
+		if !ok || isUnlisted(d.Err) {
 			return nil, c.topicNotFound(ctx, name)
 		}
 		if invalid := kafka.CheckTopicName(name); invalid != nil {
@@ -78,6 +78,12 @@ func (c *Client) Topics(ctx context.Context, names ...string) ([]Topic, error) {
 		topics = append(topics, topicOf(d))
 	}
 	return topics, nil
+}
+
+// isUnlisted reports whether a topic's error in a Metadata response means that the topic is not there. A whole topic has no leader
+// while it is being created, or restored from the trash.
+func isUnlisted(err error) bool {
+	return errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.LeaderNotAvailable)
 }
 
 func (c *Client) topicNotFound(ctx context.Context, name string) error {

@@ -133,6 +133,8 @@ func TrashNote(e wire.TrashEntry) string {
 	}
 	switch r := e.Restore; {
 	case r == nil:
+	case r.Stage == wire.RestoreDone && r.Incomplete:
+		notes = append(notes, "partly restored as "+r.Topic)
 	case r.Stage == wire.RestoreDone:
 		notes = append(notes, "restored as "+r.Topic)
 	case r.Stage == wire.RestoreFailed:
@@ -141,6 +143,9 @@ func TrashNote(e wire.TrashEntry) string {
 		notes = append(notes, fmt.Sprintf("the restore as %s waits: %s", r.Topic, r.Problem))
 	default:
 		notes = append(notes, fmt.Sprintf("restoring as %s, %d%%", r.Topic, min(100*r.CopiedBytes/max(r.Bytes, 1), 100)))
+	}
+	if r := e.Restore; r != nil && r.Replaced != "" {
+		notes = append(notes, "the replaced topic went to "+r.Replaced)
 	}
 	return strings.Join(notes, "; ")
 }

@@ -61,18 +61,21 @@ func refused(part diagnose.Part, brokers []Broker) (missing diagnose.NotChecked)
 	return missing
 }
 
-// unexamined is like refused, but also covers the brokers that are down.
+// unexamined is like refused, but also covers the brokers that are down or do not answer.
 func unexamined(part diagnose.Part, brokers []Broker) diagnose.NotChecked {
 	missing := refused(part, brokers)
-	if down := downIDs(brokers); len(down) > 0 {
+	if down := idsInState(brokers, Fenced); len(down) > 0 {
 		missing.Add(part, diagnose.NodesAreDown(down))
+	}
+	if silent := idsInState(brokers, Unreachable); len(silent) > 0 {
+		missing.Add(part, diagnose.NodesDoNotAnswer(silent))
 	}
 	return missing
 }
 
-func downIDs(brokers []Broker) (ids []int32) {
+func idsInState(brokers []Broker, state BrokerState) (ids []int32) {
 	for _, b := range brokers {
-		if b.State != Serving {
+		if b.State == state {
 			ids = append(ids, b.ID)
 		}
 	}
@@ -112,7 +115,7 @@ func (c *Client) MissingCoordinators(ctx context.Context, part diagnose.Part) (m
 		missing.Add(part, Reason(err))
 		return missing, false
 	}
-	down := downIDs(cluster.Brokers)
+	down := idsInState(cluster.Brokers, Fenced)
 	if len(down) == 0 {
 		return nil, false
 	}

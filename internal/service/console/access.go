@@ -220,7 +220,7 @@ func (c *call) denials(user auth.Principal) ([]admin.Need, error) {
 	}
 	needs, silent, err := admin.New(c.kafka, timeout).Access.Needs(c.ctx, user.Name, time.Now().Add(-24*time.Hour))
 	if len(silent) > 0 {
-		c.notChecked.Add(diagnose.PartDenials, diagnose.NodesAreDown(silent))
+		c.notChecked.Add(diagnose.PartDenials, diagnose.NodesDoNotAnswer(silent))
 	}
 	return needs, err
 }

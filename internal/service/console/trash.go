@@ -74,7 +74,7 @@ func (c *call) restoreEntry(r *TrashRestore) (Change, error) {
 		bytesize.Format(planned.Bytes), planned.Topic)
 	result.Warnings = append(result.Warnings, planned.Notes...)
 	if r.Replace {
-		result.disclose(surveyor(brokers).Deletion(c.ctx, []string{planned.Topic}, false))
+		result.disclose(surveyor(brokers).Replacement(c.ctx, request.ID, planned))
 	}
 	if request.DryRun = c.dryRun; !c.dryRun {
 		_, err = brokers.Trash.StartRestore(c.ctx, request, timeout/3)

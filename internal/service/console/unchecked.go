@@ -24,14 +24,19 @@ func (c *call) dependsOn(v *monitor.View, parts ...diagnose.Part) {
 
 // dependsOnAllNodes notes a part as missing if a node is down.
 func (c *call) dependsOnAllNodes(v *monitor.View, part diagnose.Part) {
-	var down []int32
+	var down, silent []int32
 	for _, n := range v.Nodes {
-		if !n.Up() && !v.IsRemoved(&n) {
+		if n.Silent() {
+			silent = append(silent, n.ID)
+		} else if !n.Up() && !v.IsRemoved(&n) {
 			down = append(down, n.ID)
 		}
 	}
 	if len(down) > 0 {
 		c.notChecked.Add(part, diagnose.NodesAreDown(down))
+	}
+	if len(silent) > 0 {
+		c.notChecked.Add(part, diagnose.NodesDoNotAnswer(silent))
 	}
 }
 

@@ -17,7 +17,8 @@ func (b *builder) addClients() {
 	o := b.findOwners()
 	written := map[string]float64{}
 	for _, use := range b.facts.Uses.Clients {
-		if use.Access == admin.Writes && b.topics[use.Topic] != "" {
+		isWriter := use.Access == admin.Writes || use.Access == admin.Refused
+		if isWriter && b.topics[use.Topic] != "" {
 			b.arrow(b.writerBox(o, use), b.topics[use.Topic]).add(use, 1)
 			written[use.Topic] += use.Records
 		}

@@ -99,7 +99,7 @@ func (l topicList) state(topic string) (State, error) {
 	switch {
 	case !listed:
 		return State{}, errors.New("the broker's response does not contain the topic")
-	case t.ErrorCode == kerr.UnknownTopicOrPartition.Code:
+	case t.ErrorCode == kerr.UnknownTopicOrPartition.Code, t.ErrorCode == kerr.LeaderNotAvailable.Code: // or still being restored
 		return State{}, nil
 	case t.ErrorCode != 0:
 		return State{}, kerr.ErrorForCode(t.ErrorCode)

@@ -170,9 +170,10 @@ func (s Surveyor) Weigh(ctx context.Context, effects map[string][]Effect) (repor
 		trash := s.forecast(ctx, oversized)
 		for i := range report {
 			if report[i].Irreversible == "" {
-				trash.decide(&report[i], wire.RetentionShortened)
+				trash.decide(&report[i], wire.RetentionShortened, 1)
 			}
 		}
+		trash.addPushedOut(report)
 	}
 	return append(s.examine(ctx, expired, wire.RetentionShortened, ""), report...)
 }

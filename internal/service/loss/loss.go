@@ -30,6 +30,8 @@ type Loss struct {
 	Delayed map[int32]diagnose.Amount `json:"-"`
 
 	doubtful       bool              // the trash may not keep the records after all
+	risky          bool              // the change does harm that its undo does not mend
+	shortage       string            // why a restore would lack the room
 	topic, topicID string            // if the loss is of a topic's records
 	cause          wire.TrashCause   // of the entry that will keep them
 	earlier        []wire.TrashEntry // the topic's entries before the change
@@ -83,6 +85,8 @@ func (l Loss) Fate() string {
 		return "this cannot be undone: " + l.Irreversible
 	case l.doubtful:
 		return "the trash is not certain to keep the records"
+	case l.shortage != "":
+		return "the trash keeps the records for " + duration(l.KeptMs) + ", but " + l.shortage
 	case l.KeptMs > 0 && l.cause != wire.TopicDeleted:
 		return "the trash keeps the records for " + duration(l.KeptMs) + ", and can restore them as a new topic"
 	case l.KeptMs > 0:
@@ -103,7 +107,7 @@ func (r Report) Irreversible() bool {
 
 // NeedsConsent reports whether any of the losses is not known to be reversible.
 func (r Report) NeedsConsent() bool {
-	return r.Irreversible() || slices.ContainsFunc(r, func(l Loss) bool { return l.doubtful })
+	return r.Irreversible() || slices.ContainsFunc(r, func(l Loss) bool { return l.doubtful || l.risky || l.shortage != "" })
 }
 
 // OfTopic returns the losses of a topic's records.

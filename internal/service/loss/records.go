@@ -25,6 +25,18 @@ type cut struct {
 
 func (c *cut) isEmpty() bool { return len(c.before) == 0 && c.unread == nil }
 
+// share returns the largest part of a partition's offsets that the cut removes. It is 1 if that is not known.
+func (c *cut) share() (largest float64) {
+	if c.unread != nil {
+		return 1
+	}
+	for n, before := range c.before { // any order
+		end := max(c.ends[n], before)
+		largest = max(largest, float64(before-c.starts[n])/float64(end-c.starts[n]))
+	}
+	return largest
+}
+
 func (c *cut) loss(what string) Loss {
 	l := Loss{Of: "topic " + c.topic.Name, What: what, topic: c.topic.Name, topicID: c.topic.ID}
 	if c.unread != nil {
@@ -171,10 +183,13 @@ func (s Surveyor) examine(ctx context.Context, cuts []*cut, cause wire.TrashCaus
 		s.addReaders(ctx, &l, c, readers(), cause == wire.TopicDeleted)
 		users().add(&l)
 		if l.Irreversible = bypass; bypass == "" {
-			trash.decide(&l, cause)
+			trash.decide(&l, cause, c.share())
 		}
 		return l
 	})
+	if bypass == "" {
+		trash.addPushedOut(report)
+	}
 	return append(report, users().ofEmpty(all)...)
 }
 

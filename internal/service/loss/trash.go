@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/base/bytesize"
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
@@ -25,8 +26,8 @@ func (s Surveyor) forecast(ctx context.Context, topics []string) (f forecast) {
 	return f
 }
 
-// decide says whether the trash will keep the records of a loss.
-func (f forecast) decide(l *Loss, cause wire.TrashCause) {
+// decide says whether the trash will keep the records of a loss, which are about the given share of their topic.
+func (f forecast) decide(l *Loss, cause wire.TrashCause, share float64) {
 	at := slices.IndexFunc(f.Forecasts, func(one wire.TrashForecast) bool { return one.Topic == l.topic })
 	switch {
 	case errors.Is(f.err, admin.ErrNoTrash):
@@ -44,12 +45,56 @@ func (f forecast) decide(l *Loss, cause wire.TrashCause) {
 			l.skip("the trash", doubt)
 			l.doubtful = true
 		}
+		l.addShortage(f.Forecasts[at].Shortage, share)
 	}
 	for _, e := range f.Entries {
 		if e.Topic == l.topic {
 			l.earlier = append(l.earlier, e)
 		}
 	}
+}
+
+// addShortage says so if a restore of the records would lack the room. s may be nil.
+func (l *Loss) addShortage(s *wire.TrashShortage, share float64) {
+	if s == nil {
+		return
+	}
+	if needed := int64(float64(s.Needed) * share); needed > s.Room {
+		l.shortage = fmt.Sprintf("a restore needs about %s on node %d, which has room for %s",
+			bytesize.Format(needed), s.Node, bytesize.Format(s.Room))
+	}
+}
+
+// addPushedOut names the entries that give way to the losses of one change. The forecast is for whole topics.
+func (f forecast) addPushedOut(r Report) {
+	const maxNamed = 10
+	if len(f.PushedOut) == 0 {
+		return
+	}
+	l := &r[max(slices.IndexFunc(r, func(l Loss) bool { return l.KeptMs > 0 }), 0)]
+	l.risky = true
+	verb := "may push"
+	if l.cause == wire.TopicDeleted {
+		verb = "pushes"
+	}
+	named := 0
+	for _, e := range f.PushedOut {
+		if e.ID != "" && named < maxNamed {
+			l.detail("this %s the entry %s out of the trash, with %s", verb, e.ID, contents(e))
+			named++
+		}
+	}
+	if n := len(f.PushedOut) - named; n > 0 {
+		l.detail("this %s %s other %s out of the trash", verb, diagnose.Number(n), diagnose.Verb(n, "entry", "entries"))
+	}
+}
+
+func contents(e wire.TrashEntry) string {
+	records := diagnose.Count(e.Records, "record")
+	if len(e.UnknownHolders) > 0 {
+		return fmt.Sprintf("at least %s of topic %s (%s): %s", records, e.Topic, e.Cause, e.Why)
+	}
+	return fmt.Sprintf("%s of topic %s (%s)", records, e.Topic, e.Cause)
 }
 
 // Undo is the way back from a change that has been made.
@@ -96,27 +141,40 @@ func (s Surveyor) Undo(ctx context.Context, r Report) (u Undo) {
 	}
 	entries := s.awaitEntries(ctx, kept)
 	for _, l := range kept {
-		ids := l.newEntries(entries)
-		if len(ids) == 0 {
+		added := l.newEntries(entries)
+		if len(added) == 0 {
 			u.Notes = append(u.Notes, fmt.Sprintf(`the trash has not listed the records of topic %s: see "gregor trash list"`, l.topic))
 		}
-		for _, id := range ids {
-			u.Commands = append(u.Commands, Command{"trash", "restore", id})
+		for _, e := range added {
+			u.Commands = append(u.Commands, Command{"trash", "restore", e.ID})
+			if len(e.Lacking) > 0 {
+				u.Notes = append(u.Notes, fmt.Sprintf("the entry %s %s", e.ID, admin.TrashNote(e)))
+			}
+		}
+		if note := "free some space first: " + l.shortage; l.shortage != "" && !slices.Contains(u.Notes, note) {
+			u.Notes = append(u.Notes, note)
 		}
 	}
 	return u
 }
 
-// Entries returns the ids of the entries that keep the records of a change that has been made.
-func (s Surveyor) Entries(ctx context.Context, r Report) (ids []string) {
-	ctx, cancel := context.WithTimeout(ctx, s.Patience)
-	defer cancel()
-	kept := slices.DeleteFunc(slices.Clone(r), func(l Loss) bool { return l.KeptMs == 0 })
-	entries := s.awaitEntries(ctx, kept)
-	for _, l := range kept {
-		ids = append(ids, l.newEntries(entries)...)
+// Replacement returns what a planned restore of an entry loses by replacing the topic that has its name.
+func (s Surveyor) Replacement(ctx context.Context, entry string, plan wire.TrashRestore) Report {
+	r := s.Deletion(ctx, []string{plan.Topic}, false)
+	if len(r) == 0 {
+		return nil
 	}
-	return ids
+	l := &r[0]
+	if plan.Repeats {
+		l.detail("the topic was already restored from the entry %s; doing that again takes back what was written and read since", entry)
+		l.risky = true
+	}
+	if n := plan.DroppedPartitions; n > 0 {
+		l.detail("the restored topic has %s less, so running producers fail the records that they have queued for those",
+			diagnose.Count(n, "partition"))
+		l.risky = true
+	}
+	return r
 }
 
 // awaitEntries lists the trash until it has an entry for each loss, because the node that answers may be behind.
@@ -134,17 +192,17 @@ func (s Surveyor) awaitEntries(ctx context.Context, kept Report) (entries []wire
 	return entries
 }
 
-// newEntries returns the ids of the entries that have the records of a loss. A trim may extend an earlier entry.
-func (l Loss) newEntries(entries []wire.TrashEntry) (ids []string) {
+// newEntries returns the entries that have the records of a loss. A trim may extend an earlier entry.
+func (l Loss) newEntries(entries []wire.TrashEntry) (added []wire.TrashEntry) {
 	for _, e := range entries {
 		isUnchanged := func(old wire.TrashEntry) bool {
 			return old.ID == e.ID && old.Until == e.Until && old.Records >= e.Records
 		}
 		if e.Topic == l.topic && e.Cause == l.cause && e.Gone == "" && !slices.ContainsFunc(l.earlier, isUnchanged) {
-			ids = append(ids, e.ID)
+			added = append(added, e)
 		}
 	}
-	return ids
+	return added
 }
 
 // Emptying returns what discarding an entry loses, or all entries if id is empty. It fails if the cluster has no trash.
@@ -164,12 +222,10 @@ func (s Surveyor) Erasure(ctx context.Context, topic string) Report {
 	})
 }
 
-// NodeRemoval returns the entries that lack a partition once some nodes are gone.
+// NodeRemoval returns the entries that may lack a partition once some nodes are gone.
 func (s Surveyor) NodeRemoval(ctx context.Context, nodes []int32) Report {
-	stays := func(id int32) bool { return !slices.Contains(nodes, id) }
-	allGo := func(holders []int32) bool { return len(holders) > 0 && !slices.ContainsFunc(holders, stays) }
 	return s.entriesWhere(ctx, "no other node has all their partitions, and the trash does not move; restore them first",
-		func(e wire.TrashEntry) bool { return slices.ContainsFunc(e.Holders, allGo) })
+		func(e wire.TrashEntry) bool { return e.Needs(nodes) })
 }
 
 func (s Surveyor) entriesWhere(ctx context.Context, why string, affected func(wire.TrashEntry) bool) Report {
@@ -188,7 +244,7 @@ func discarded(entries []wire.TrashEntry, why string) Report {
 	l := Loss{Of: "the trash", Irreversible: why}
 	for _, e := range entries {
 		if e.Gone == "" {
-			l.detail("%s has %s of topic %s (%s)", e.ID, diagnose.Count(e.Records, "record"), e.Topic, e.Cause)
+			l.detail("%s has %s", e.ID, contents(e))
 		}
 	}
 	n := len(l.Details)

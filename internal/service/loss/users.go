@@ -50,6 +50,9 @@ func (u users) add(l *Loss) {
 	use, known := u.Topics[l.topic]
 	u.addAccess(l, admin.Writes, "written", use.LastWrite)
 	u.addAccess(l, admin.Reads, "read", use.LastRead)
+	if names := clientNames(u.byTopic[l.topic], admin.Refused); len(names) > 0 {
+		l.detail("recently refused records of %s", diagnose.Names(names))
+	}
 	const what = "the clients that use it"
 	switch used := u.isUsed(l.topic); {
 	case u.incomplete != "":
@@ -67,7 +70,8 @@ func (u users) add(l *Loss) {
 
 func (u users) isUsed(topic string) bool {
 	use := u.Topics[topic]
-	return time.Since(use.LastWrite) < recentUse || time.Since(use.LastRead) < recentUse
+	wasRefused := slices.ContainsFunc(u.byTopic[topic], func(c admin.ClientUse) bool { return c.Access == admin.Refused })
+	return wasRefused || time.Since(use.LastWrite) < recentUse || time.Since(use.LastRead) < recentUse
 }
 
 func (u users) addAccess(l *Loss, access admin.Access, verb string, last time.Time) {

@@ -58,6 +58,8 @@ func (c *changes) nodes() {
 		switch {
 		case before == nil:
 			c.add("node_joined", about, "Node %d joined the cluster", n.ID)
+		case before.Up() && n.Silent():
+			c.add("node_down", about, "Node %d stopped answering", n.ID)
 		case before.Up() && !n.Up():
 			c.add("node_down", about, "Node %d went down", n.ID)
 		case !before.Up() && n.Up():

@@ -173,7 +173,11 @@ func repairText(f placement.Forecast) string {
 	lack(placement.TooFewNodes, "too few nodes for")
 	lack(placement.NoRoom, "no room for")
 	if f.NeedsDrain {
-		lacks = append(lacks, `needs "gregor cluster drain", because `+f.DrainCause())
+		drain := "gregor cluster drain"
+		for _, id := range f.Nodes {
+			drain += fmt.Sprint(" ", id)
+		}
+		lacks = append(lacks, fmt.Sprintf("needs %q, because %s", drain, f.DrainCause()))
 	}
 	switch {
 	case len(lacks) > 0:

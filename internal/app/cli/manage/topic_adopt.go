@@ -65,7 +65,7 @@ JSON fields of each item: topic, id, partitions, offsets, size, nodes, replaced,
 		if len(args) == 0 && !all {
 			var missing diagnose.NotChecked
 			if len(down) > 0 {
-				missing.Add(diagnose.PartStrays, diagnose.NodesAreDown(down))
+				missing.Add(diagnose.PartStrays, diagnose.NodesDoNotAnswer(down))
 			}
 			if err := noteUnchecked(s, len(strays), missing); err != nil {
 				return err
@@ -78,7 +78,7 @@ JSON fields of each item: topic, id, partitions, offsets, size, nodes, replaced,
 			return err
 		}
 		if len(down) > 0 && len(strays) > 0 && !discard && !force {
-			return fmt.Errorf("node %d is down and may have newer records, which it would drop: start it, or add --force", down[0])
+			return fmt.Errorf("node %d does not answer and may have newer records, which it would drop: bring it back, or add --force", down[0])
 		}
 		outcomes, failures := []adoption{}, []error(nil)
 		for _, t := range strays {

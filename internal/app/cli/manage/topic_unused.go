@@ -11,6 +11,8 @@ import (
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/flow"
+	"github.com/gregorhq/gregor/internal/service/monitor"
 	"github.com/gregorhq/gregor/internal/service/streamsapp"
 )
 
@@ -52,7 +54,7 @@ func listUnused(s *command.Session, topics []topicSummary, period time.Duration)
 	if list, err = withoutLiveState(s, list, uses, period); err != nil {
 		missing = append(missing, diagnose.Unchecked{What: "the topics that may belong to a stream application", Why: err.Error()})
 	}
-	if list, err = withoutNeeded(s, list); err != nil {
+	if list, err = withoutNeeded(s, list, period); err != nil {
 		missing = append(missing, diagnose.Unchecked{What: "whether something depends on the idle topics", Why: err.Error()})
 	}
 	if err := noteUnchecked(s, len(list), missing); err != nil {
@@ -100,7 +102,7 @@ func withoutLiveState(s *command.Session, list []unusedTopic, uses admin.Uses, p
 
 // withoutNeeded removes the idle topics that something depends on, or that have delayed records. With an error, some of
 // the remaining topics may be needed too.
-func withoutNeeded(s *command.Session, list []unusedTopic) ([]unusedTopic, error) {
+func withoutNeeded(s *command.Session, list []unusedTopic, period time.Duration) ([]unusedTopic, error) {
 	if len(list) == 0 {
 		return list, nil
 	}
@@ -112,7 +114,12 @@ func withoutNeeded(s *command.Session, list []unusedTopic) ([]unusedTopic, error
 	for _, t := range topics {
 		byName[t.Name] = t
 	}
-	needs, err := topicNeeds(s.Client)(s.Ctx)
+	snapshot := &monitor.Examine(s.Ctx, s.Client, monitor.Options{}).Snapshot
+	facts := flow.Gather(s.Ctx, s.Client, snapshot, streamsapp.List)
+	needs, err := flow.Needs(snapshot, facts)
+	clientsErr := addWaitingClients(needs, facts.Uses, period)
+	workErr := addUnfinishedWork(needs, snapshot)
+	err = cmp.Or(err, clientsErr, workErr)
 	list = slices.DeleteFunc(list, func(t unusedTopic) bool {
 		clauses := needs[t.Topic]
 		delayed := s.Admin.Delayed(s.Ctx, byName[t.Topic])
@@ -130,6 +137,52 @@ func withoutNeeded(s *command.Session, list []unusedTopic) ([]unusedTopic, error
 		return len(clauses) > 0
 	})
 	return list, err
+}
+
+// addWaitingClients adds the clients that have turned to a topic within the period, without writing or reading. With an
+// error, there may be more.
+func addWaitingClients(needs map[string][]string, uses admin.Uses, period time.Duration) error {
+	for _, c := range uses.Clients {
+		switch {
+		case time.Since(c.Last) > period:
+		case c.Access == admin.Refused:
+			needs[c.Topic] = append(needs[c.Topic], fmt.Sprintf("client %q tries to write to it, and is refused", c.ClientID))
+		case c.Access == admin.Commits:
+			needs[c.Topic] = append(needs[c.Topic], fmt.Sprintf("client %q commits offsets of group %s in it", c.ClientID, c.Group))
+		}
+	}
+	switch {
+	case uses.Topics == nil, len(uses.Missing) > 0:
+		return errors.New("a node has not reported its clients")
+	case uses.ClientsDenied:
+		return errors.New(diagnose.NeedsDescribe)
+	case uses.Forgotten:
+		return errors.New("a node has more clients than it can remember")
+	}
+	return nil
+}
+
+// addUnfinishedWork adds the open transactions, and the groups with unread records. With an error, there may be more.
+func addUnfinishedWork(needs map[string][]string, s *diagnose.Snapshot) (err error) {
+	for _, t := range s.Transactions {
+		for _, p := range t.Partitions {
+			needs[p.Topic] = append(needs[p.Topic], "transaction "+t.ID+" is open in it")
+		}
+	}
+	for _, g := range s.Groups {
+		if g.Incomplete {
+			err = fmt.Errorf("not all offsets of group %s were read", g.Name)
+		}
+		for topic, progress := range g.Topics() {
+			if progress.Lag > 0 || progress.LagUnknown {
+				needs[topic] = append(needs[topic], fmt.Sprintf("group %s has yet to read %s of it", g.Name, progress.Amount().Records()))
+			}
+		}
+	}
+	if missing := s.NotChecked.Of(diagnose.PartTransactions); len(missing) > 0 {
+		return errors.New(missing[0].Why)
+	}
+	return err
 }
 
 func knownTime(t time.Time) *time.Time {

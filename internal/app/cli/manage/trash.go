@@ -42,7 +42,8 @@ func trashList(c *command.Connection) *cobra.Command {
 has removed. SIZE is that of one copy.
 
 JSON fields of each item: id, topic, cause (deleted, trimmed or retention), user, at_ms, until_ms, gone (why nothing is
-left), partitions, records, bytes, lacking (partitions), why, holders, restored_as, restore (as in "gregor trash restore").`,
+left), partitions, records, bytes, lacking (partitions), why, holders, unknown_holders, restored_as,
+restore (as in "gregor trash restore").`,
 		Example: `  gregor trash list
   gregor trash list orders -o json`,
 		Args: command.AtMost(1),
@@ -108,9 +109,11 @@ func trashRestore(c *command.Connection) *cobra.Command {
 records come back with their offsets in a new topic, TOPIC-restored-ID, which keeps them until you delete it.
 
 Clients see the topic when it is complete. After Ctrl-C, the cluster finishes the restore; deleting the topic cancels it.
-The entry stays in the trash until it expires.
+The entry stays in the trash until it expires, or its disks need the space. A script needs --yes to replace a topic that came
+from the same entry, or that the trash cannot keep.
 
-JSON fields: topic, stage, copied_bytes, bytes, problem, groups, notes.`,
+JSON fields: topic, stage, copied_bytes, bytes, problem, groups, replaced (an entry), incomplete, notes; --dry-run adds repeats and
+dropped_partitions.`,
 		Example: `  gregor trash restore ID
   gregor trash restore ID --as orders-old
   gregor trash restore ID --replace`,
@@ -139,14 +142,8 @@ JSON fields: topic, stage, copied_bytes, bytes, problem, groups, notes.`,
 func restoreEntry(s *command.Session, g *guard, request wire.TrashCommand) error {
 	var replaced loss.Report
 	if request.Replace {
-		trial := request
-		trial.DryRun = true
-		planned, err := s.Admin.Trash.Restore(s.Ctx, trial, s.Flags.Timeout, func(wire.TrashRestore) {})
-		if err != nil {
-			return explainRestore(s, request, planned, err)
-		}
-		replaced = g.surveyor(s).Deletion(s.Ctx, []string{planned.Topic}, false)
-		if err := g.approve(s, replaced); err != nil {
+		var err error
+		if replaced, err = approveReplacement(s, g, request); err != nil {
 			return err
 		}
 	}
@@ -158,16 +155,13 @@ func restoreEntry(s *command.Session, g *guard, request wire.TrashCommand) error
 			bar.Show(r.CopiedBytes, r.Bytes)
 		}
 	})
-	if bar.End(); err != nil {
-		return explainRestore(s, request, state, err)
+	bar.End()
+	if hasBegun := state.Stage != "" && !g.dryRun; hasBegun && request.Replace {
+		g.show(s.Cmd, replaced, loss.Did)
+		nameReplaced(s, state, replaced)
 	}
-	g.show(s.Cmd, replaced, loss.Did)
-	if !g.dryRun {
-		s.RestartTimeout()
-		for _, id := range g.surveyor(s).Entries(s.Ctx, replaced) {
-			arguments := append([]string{"trash", "restore", id, "--as", state.Topic + "-replaced"}, s.Flags.Given()...)
-			s.Notice("to read the replaced topic: %s", diagnose.Command(arguments...))
-		}
+	if err != nil {
+		return explainRestore(s, request, state, err)
 	}
 	if hasNewName := request.As != "" || strings.HasSuffix(state.Topic, "-restored-"+request.ID); hasNewName {
 		defer s.Notice(`if you use "gregor apply --prune", add %s to its files, or it deletes the topic`, state.Topic)
@@ -179,6 +173,46 @@ func restoreEntry(s *command.Session, g *guard, request wire.TrashCommand) error
 		writeRestore(w, state)
 		return nil
 	})
+}
+
+// approveReplacement returns what a restore loses by replacing a topic. It fails if that needs a consent that the user does not give.
+func approveReplacement(s *command.Session, g *guard, request wire.TrashCommand) (loss.Report, error) {
+	request.DryRun = true
+	plan, err := s.Admin.Trash.Restore(s.Ctx, request, s.Flags.Timeout, func(wire.TrashRestore) {})
+	if err != nil {
+		return nil, explainRestore(s, request, plan, err)
+	}
+	report := g.surveyor(s).Replacement(s.Ctx, request.ID, plan)
+	isUnattended := !g.yes && !g.dryRun && !g.mayAsk(s.Cmd)
+	if plan.Repeats && isUnattended {
+		return nil, fmt.Errorf("nothing was changed: topic %s was already restored from the entry %s; "+
+			"to do that again, and take back what was written and read since, add --yes", plan.Topic, request.ID)
+	}
+	if report.Irreversible() && isUnattended {
+		return nil, fmt.Errorf("nothing was changed: %s; choose another name with --as NAME, or add --yes",
+			strings.Join(report[0].Clauses(loss.Would), "; "))
+	}
+	return report, g.approve(s, report)
+}
+
+// nameReplaced says how to get the records of the topic that a restore has replaced. It may have got some since its survey.
+func nameReplaced(s *command.Session, state wire.TrashRestore, surveyed loss.Report) {
+	if state.Replaced == "" {
+		if len(surveyed) > 0 && surveyed[0].KeptMs > 0 { // the controller runs version 0.5
+			s.Notice(`the replaced topic is in the trash: see "gregor trash list"`)
+		}
+		return
+	}
+	list, err := s.Admin.Trash.List(s.Ctx, wire.TrashQuery{ID: state.Replaced})
+	switch {
+	case err == nil && len(list.Entries) == 0: // it had no records
+	case err == nil && list.Entries[0].Gone != "":
+		s.Notice("the records of the replaced topic are gone: %s", list.Entries[0].Gone)
+	default:
+		name := fmt.Sprintf("%.200s-replaced-%s", state.Topic, state.Replaced)
+		arguments := append([]string{"trash", "restore", state.Replaced, "--as", name}, s.Flags.Given()...)
+		s.Notice("to read the replaced topic: %s", diagnose.Command(arguments...))
+	}
 }
 
 // explainRestore adds the remedy to the error of a restore.

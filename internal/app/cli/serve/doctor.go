@@ -265,7 +265,7 @@ func (d *doctor) checkCluster(ctx context.Context) {
 		if len(p.Remedies) > 0 {
 			text = strings.TrimSpace(text + " " + p.Remedies[0].Text + " " + p.Remedies[0].Command)
 		}
-		if p.Kind == "no_controller" { // its second remedy is the only way out if the first is impossible
+		if p.Kind == "no_controller" && len(p.Remedies) > 1 { // its second remedy is the only way out if the first is impossible
 			last := p.Remedies[len(p.Remedies)-1]
 			text += " " + last.Text + " See \"gregor cluster recover --help\"."
 		}

@@ -158,6 +158,11 @@ func (p *production) permissions(context.Context) (string, error) {
 	if len(unguarded) > 0 {
 		return naming(unguarded, "every client may do anything on %s. Secure the cluster, or set authorizer.class.name"), nil
 	}
+	observes := func(mode string) bool { return mode == "observe" }
+	const risk = "authorizer.mode is observe, so every user may do anything"
+	if shortfall := p.nodeSetting("authorizer.mode", "enforce", observes, risk); shortfall != "" {
+		return shortfall, nil
+	}
 	// As in Kafka, a node lists this key only if it is set, and may hide the value.
 	lenient := where(p.nodes, "allow.everyone.if.no.acl.found", func(value string) bool { return value != "" && value != "false" })
 	return naming(lenient, "allow.everyone.if.no.acl.found is set on %s. Remove it, so that what has no ACL stays closed"), p.nodesErr

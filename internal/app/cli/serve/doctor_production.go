@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
@@ -57,7 +58,7 @@ func (p *production) readConfigs(ctx context.Context, timeout time.Duration) {
 	defer cancel()
 	for _, n := range p.view.Nodes {
 		if !n.Up() {
-			p.nodesErr = fmt.Errorf("node %d is down", n.ID)
+			p.nodesErr = fmt.Errorf("node %d does not answer", n.ID)
 		} else if configs, err := p.admin.Configs(ctx, admin.BrokerResource(n.ID)); err != nil {
 			p.nodesErr = fmt.Errorf("cannot read the configs of node %d: %v", n.ID, err)
 		} else {
@@ -141,15 +142,21 @@ func naming(names []string, format string) string {
 
 // setting checks the default for new topics, and then each topic. It names the command that sets the safe value.
 func (p *production) setting(nodeKey, topicKey, safe string, isRisky func(string) bool, risk string) (string, error) {
-	err := cmp.Or(p.nodesErr, p.topicsErr)
+	remedy := fmt.Sprintf("gregor topic alter TOPIC -c %s=%s", topicKey, safe)
+	inTopics := naming(where(p.topics, topicKey, isRisky), "in %s, "+risk+". Run: "+remedy)
+	return cmp.Or(p.nodeSetting(nodeKey, safe, isRisky, risk), inTopics), cmp.Or(p.nodesErr, p.topicsErr)
+}
+
+// nodeSetting checks a dynamic config of the nodes. It returns the risk with its remedy, or "".
+func (p *production) nodeSetting(nodeKey, safe string, isRisky func(string) bool, risk string) string {
 	for _, n := range p.nodes {
 		if isRisky(n.values[nodeKey]) && n.sources[nodeKey] == "broker" {
-			return fmt.Sprintf("on %s, %s. Run: gregor config unset --broker ID %s", n.name, risk, nodeKey), err
+			id := strings.TrimPrefix(n.name, "node ")
+			return fmt.Sprintf("on %s, %s. Run: gregor config unset --broker %s %s", n.name, risk, id, nodeKey)
 		}
 	}
 	if len(where(p.nodes, nodeKey, isRisky)) > 0 {
-		return fmt.Sprintf("%s. Run: gregor config set --broker-defaults %s=%s", risk, nodeKey, safe), err
+		return fmt.Sprintf("%s. Run: gregor config set --broker-defaults %s=%s", risk, nodeKey, safe)
 	}
-	remedy := fmt.Sprintf("gregor topic alter TOPIC -c %s=%s", topicKey, safe)
-	return naming(where(p.topics, topicKey, isRisky), "in %s, "+risk+". Run: "+remedy), err
+	return ""
 }

@@ -89,8 +89,6 @@ type classicGroup struct {
 	stopJoinTimer     func()          // stops the timer that ends preparingRebalance; may be nil
 	stopSyncTimer     func()          // stops the timer that removes the members in unsynced; may be nil
 	unsynced          map[string]bool // members that have not sent SyncGroup in this generation
-
-	remindedOf kafka.TopicID // see Remind
 }
 
 func newClassicGroup(m *Machine, id string) *classicGroup {

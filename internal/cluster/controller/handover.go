@@ -1,0 +1,121 @@
+package controller
+
+// A leader that works should hear of an election beforehand, so that its followers can fetch what it has acknowledged with
+// acks=1 (see the file of this name in package replica). Many kinds of decisions replace such a leader. Each could get a
+// first phase in the metadata, but that would need a new record, a second commit, and a way to clean up after a failure.
+//
+// Instead, the controller makes the decision tentatively, and looks at its records. If they replace leaders that work, it
+// discards the records, asks those leaders to hand over, and decides again on the metadata of that later time. Nothing is
+// stored, and other decisions go on meanwhile. Elections after a failure do not take this way, so they never wait.
+// Neither does a controlled shutdown, because the broker has handed over before it asks for one.
+
+import (
+	"time"
+
+	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
+)
+
+// Handovers lists, for each leader, the leader epochs that are about to end.
+type Handovers map[kafka.NodeID][]wire.Leadership
+
+// decider runs a decision, as Controller.decide and the Decide method of a shard do.
+type decider func(decide func(*machine) []metadata.Record, answered func(error))
+
+// plannedDecision is a decision that may replace leaders that work.
+type plannedDecision struct {
+	run      decider
+	decide   func(*machine) []metadata.Record
+	answered func(error)
+
+	asked    map[wire.Leadership]bool
+	deadline time.Time // after it, no further leaders are asked, because the first ones are waiting
+	logs     []func()  // what the current attempt logs if it takes effect
+}
+
+// decidePlanned runs a decision, but lets the leaders that it replaces hand over first. decide may run several times, and
+// only its last records take effect.
+func decidePlanned(run decider, decide func(*machine) []metadata.Record, answered func(error)) {
+	d := &plannedDecision{run: run, decide: decide, answered: answered, asked: map[wire.Leadership]bool{}}
+	d.attempt()
+}
+
+// decidePlanned is the function decidePlanned for a request.
+func (c *Controller) decidePlanned(decide func(*machine) []metadata.Record, answered func(error)) {
+	decidePlanned(c.decide, decide, answered)
+}
+
+func (d *plannedDecision) attempt() {
+	discarded := false
+	d.run(func(m *machine) []metadata.Record {
+		m.tentative, d.logs = d, nil
+		records := d.decide(m)
+		m.tentative = nil
+		if discarded = d.askLeaders(m, records); discarded {
+			return nil
+		}
+		for _, log := range d.logs {
+			log()
+		}
+		return records
+	}, func(err error) {
+		if !discarded {
+			d.answered(err)
+		}
+	})
+}
+
+// askLeaders starts the handovers that the records still need, and reports whether there are any. The next attempt follows them.
+func (d *plannedDecision) askLeaders(m *machine, records []metadata.Record) bool {
+	now := m.options.Runtime.Now()
+	if d.deadline.IsZero() {
+		d.deadline = now.Add(wire.MaxHandoverWait)
+	}
+	if m.options.HandOver == nil || !now.Before(d.deadline) {
+		return false
+	}
+	needed := Handovers{}
+	for _, record := range records {
+		if leader, ending, ok := m.replacedLeader(record); ok && !d.asked[ending] {
+			d.asked[ending] = true
+			needed[leader] = append(needed[leader], ending)
+		}
+	}
+	if len(needed) == 0 {
+		return false
+	}
+	m.options.HandOver(needed, d.attempt)
+	return true
+}
+
+// replacedLeader returns the leader from which a record moves a partition to another replica, if it does so.
+func (m *machine) replacedLeader(record metadata.Record) (leader kafka.NodeID, ending wire.Leadership, ok bool) {
+	change, ok := record.(*metadata.PartitionChange)
+	if !ok || change.Leader == nil || *change.Leader == kafka.NoNode {
+		return kafka.NoNode, ending, false
+	}
+	p := m.image().TopicByID(change.Topic).Partition(change.Partition)
+	if p == nil || p.Leader == *change.Leader || !m.active(p.Leader) {
+		return kafka.NoNode, ending, false
+	}
+	return p.Leader, wire.Leadership{Topic: change.Topic, Partition: p.Number, Epoch: p.LeaderEpoch}, true
+}
+
+// logDecision logs what the running decision does, unless its records are discarded.
+func (m *machine) logDecision(message string, attributes ...any) {
+	log := func() { m.options.Log.Info(message, attributes...) }
+	if m.tentative == nil {
+		log()
+		return
+	}
+	m.tentative.logs = append(m.tentative.logs, log)
+}
+
+// repeatPlanned is like repeat, for a decision that needs decidePlanned.
+func repeatPlanned(s shard, d time.Duration, decide func(*machine) []metadata.Record) {
+	repeat(s, d, func(*machine) []metadata.Record {
+		decidePlanned(s.Decide, decide, func(error) {})
+		return nil
+	})
+}
