@@ -13,7 +13,7 @@ import (
 	"github.com/gregorhq/gregor/streams/serde"
 )
 
-// This file keeps programs working that use the names of the first release. docs/operate/upgrade-go.md lists the few
+// This file keeps programs working that use the names of the first release. docs/reference/deprecated.md lists the few
 // names that Go cannot offer next to the current ones.
 
 // Deprecated: Use [BufferConfig].

@@ -17,7 +17,7 @@ var goapiEdits = []struct{ files, old, new string }{
 	{"examples/", `gregor/examples/internal/stage"`, `gregor/test/released/testdata/goapi/examples/internal/stage"`},
 	{"examples/internal/stage/", `\t"(log/slog|github.com/gregorhq/gregor/internal/\w+)"\n`, ""},
 	{"examples/internal/stage/", `(?s)(\nfunc embed\(.*?\{\n).*?\n\}\n`, "${1}return \"\", nil, errors.New(\"use -brokers\")\n}\n"},
-	// Record.Time is Record.Timestamp; see docs/operate/upgrade-go.md.
+	// Record.Time is Record.Timestamp; see docs/reference/deprecated.md.
 	{"examples/", `\br\.Time\b`, "r.Timestamp"},
 	{"examples/", `, Time: `, ", Timestamp: "},
 }
