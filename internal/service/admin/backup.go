@@ -29,10 +29,10 @@ func (c *BackupClient) controlBackup(ctx context.Context, command wire.BackupCom
 	wire.Outcome, error,
 ) {
 	command.Ticket = rand.Uint64()
-	return c.nodes.control(ctx, order{tag: wire.BackupTag, command: command, patience: patience, watch: func(o wire.Outcome) string {
+	return control(ctx, c.nodes, backupCommand, command, patience, func(o wire.Outcome) string {
 		progress(backupStatus(o))
 		return backupStatus(o).Error
-	}})
+	})
 }
 
 func backupStatus(o wire.Outcome) wire.BackupStatus { return *cmp.Or(o.Backup, new(wire.BackupStatus)) }
@@ -69,6 +69,6 @@ func (c *BackupClient) Bucket(ctx context.Context) (found *wire.BucketHealth, er
 // AdoptBucket carries out a wire.AdoptBucket or wire.ForgetBucket command, and returns what it changes, which may be nothing.
 func (c *BackupClient) AdoptBucket(ctx context.Context, command wire.BackupCommand, patience time.Duration) ([]string, error) {
 	command.Ticket = rand.Uint64()
-	outcome, err := c.nodes.control(ctx, order{tag: wire.BackupTag, command: command, patience: patience, watch: func(wire.Outcome) string { return "" }})
+	outcome, err := control(ctx, c.nodes, backupCommand, command, patience, nil)
 	return outcome.Messages, err
 }

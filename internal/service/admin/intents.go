@@ -16,8 +16,7 @@ import (
 
 // ControlPlacement carries out a command. It does not wait for the moves that follow from it.
 func (c *PlacementClient) ControlPlacement(ctx context.Context, command wire.PlacementCommand) error {
-	_, err := c.nodes.control(ctx, order{tag: wire.PlacementTag, command: command, takes: probeTimeout, patience: c.timeout,
-		watch: func(wire.Outcome) string { return "" }})
+	_, err := control(ctx, c.nodes, placementCommand, command, c.timeout, nil)
 	return err
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/cluster/placement"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/service/kit/tagged"
 )
 
 // Layout is where the replicas of a cluster are, and where they may go.
@@ -68,7 +69,9 @@ func (c *PlacementClient) Layout(ctx context.Context) (l *Layout, err error) {
 	for {
 		waited := answer.Again
 		err = c.askOneBroker(ctx, func(broker kmsg.Requestor) (err error) {
-			if answer, err = askLayout(ctx, broker); err == nil && answer == (placement.Layout{}) {
+			answer, err = tagged.Send(ctx, broker, layoutCommand, wire.LayoutQuery{})
+			olderController := err == nil && answer == (placement.Layout{})
+			if olderController || errors.Is(err, tagged.ErrUnknown) {
 				l, err = c.assembleLayout(ctx, broker)
 			}
 			return err
@@ -87,17 +90,6 @@ func (c *PlacementClient) Layout(ctx context.Context) (l *Layout, err error) {
 		}
 		return l, err
 	}
-}
-
-// askLayout returns a zero answer if the cluster does not know the question.
-func askLayout(ctx context.Context, broker kmsg.Requestor) (answer placement.Layout, _ error) {
-	request := &slowRequest{millis: int32(probeTimeout.Milliseconds())}
-	wire.SetTag(&request.UnknownTags, wire.LayoutTag, wire.LayoutQuery{})
-	response, err := broker.Request(ctx, request)
-	if err == nil {
-		wire.Tag(&response.(*kmsg.AlterReplicaLogDirsResponse).UnknownTags, wire.LayoutTag, &answer)
-	}
-	return answer, err
 }
 
 // askOneBroker calls read with a broker for all of its requests, and again with another one if that broker fails.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/service/kit/tagged"
 )
 
 // ControlLink carries out a command, and returns its last outcome, even with an error. It calls progress, which may be
@@ -16,7 +17,7 @@ import (
 func (c *LinkClient) ControlLink(ctx context.Context, command wire.LinkCommand, patience time.Duration, progress func(wire.Outcome)) (wire.Outcome, error) {
 	command.Ticket = rand.Uint64()
 	promotes := command.Action == wire.PromoteLink && !command.DryRun
-	o := order{tag: wire.LinkTag, command: command, takes: 5 * time.Second, patience: patience, watch: func(outcome wire.Outcome) string {
+	outcome, err := control(ctx, c.nodes, linkCommand, command, patience, func(outcome wire.Outcome) string {
 		if progress != nil {
 			progress(outcome)
 		}
@@ -24,11 +25,7 @@ func (c *LinkClient) ControlLink(ctx context.Context, command wire.LinkCommand, 
 			return "the link cannot be promoted yet"
 		}
 		return ""
-	}}
-	if command.Action == wire.CreateLink || command.Action == wire.UpdateLink || command.Action == wire.DeleteLink {
-		o.takes = time.Minute // the node asks each broker of the source, or changes each topic
-	}
-	outcome, err := c.nodes.control(ctx, o)
+	})
 	if promotes && err != nil && (outcome.Again || ctx.Err() != nil) && c.withdrawPromotion(ctx, command) {
 		err = RefusedError(`the promotion has begun, and goes on: see "gregor link status ` + command.Name + `"`)
 	}
@@ -56,7 +53,7 @@ func (c *LinkClient) withdrawPromotion(ctx context.Context, command wire.LinkCom
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), probeTimeout)
 	defer cancel()
 	command.DryRun = true
-	outcome, _ := c.nodes.askAny(ctx, new([]Broker), order{tag: wire.LinkTag, command: command})
+	outcome, _ := tagged.SendAny(ctx, c.nodes.unfenced(), linkCommand, command)
 	return outcome.Link != nil && slices.ContainsFunc(outcome.Link.Topics, func(t wire.LinkedTopic) bool { return t.State == wire.Promoting })
 }
 

@@ -6,10 +6,9 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/service/kit/tagged"
 )
 
 // Repair is the outcome of repairing a damaged replica.
@@ -51,18 +50,11 @@ func (c *Client) Repair(ctx context.Context, r *Repair, dryRun bool) error {
 }
 
 func (c *Client) repair(ctx context.Context, node int32, repair wire.Repair) (result wire.Repaired, err error) {
-	request := kmsg.NewPtrAlterReplicaLogDirsRequest()
-	wire.SetTag(&request.UnknownTags, wire.RepairTag, repair)
-	response, err := request.RequestWith(ctx, c.kafka.Broker(int(node)))
-	switch {
-	case err != nil:
-		return result, err
-	case !wire.Tag(&response.UnknownTags, wire.RepairTag, &result):
-		return result, errors.New("the node has refused the request, which needs the permission to alter the cluster")
-	case result.Error != "":
-		return result, errors.New(result.Error)
+	result, err = tagged.Send(ctx, c.kafka.Broker(int(node)), repairCommand, repair)
+	if result.Error != "" {
+		err = errors.New(result.Error)
 	}
-	return result, nil
+	return result, err
 }
 
 // markOfflineReplicas corrects partitions for the replicas that their brokers report as offline. The metadata still

@@ -8,7 +8,6 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
@@ -82,14 +81,15 @@ func (c *NodeClient) Top(ctx context.Context, q wire.UsageQuery, limit int) (Top
 	if err != nil {
 		return Top{}, err
 	}
-	question := nodeQuery{tag: wire.UsageTag, value: q, takes: time.Duration(q.ForMs) * time.Millisecond, needs: "Describe"}
 	reports := make([]wire.UsageReport, len(cluster.Brokers))
 	var all sync.WaitGroup
 	for i, node := range cluster.Brokers {
 		all.Go(func() {
-			if err := c.queryNode(ctx, node, question, &reports[i]); err != nil {
-				reports[i].Error = err.Error()
+			report, err := queryNode(ctx, c, node, usageCommand, q)
+			if err != nil {
+				report.Error = err.Error()
 			}
+			reports[i] = report
 		})
 	}
 	all.Wait()

@@ -30,16 +30,15 @@ func (c *NodeClient) topicUse(ctx context.Context, q wire.TopicUseQuery) (Uses, 
 	if err != nil {
 		return Uses{}, err
 	}
-	question := nodeQuery{tag: wire.TopicUseTag, value: q, needs: "Describe"}
 	answers := make([]useAnswer, len(cluster.Brokers))
 	var all sync.WaitGroup
 	for i, node := range cluster.Brokers {
 		all.Go(func() {
-			a := &answers[i]
-			if err := c.queryNode(ctx, node, question, &a.TopicUseReport); err != nil {
-				a.Error = err.Error()
+			report, err := queryNode(ctx, c, node, topicUseCommand, q)
+			if err != nil {
+				report.Error = err.Error()
 			}
-			a.node, a.at = node.ID, time.Now()
+			answers[i] = useAnswer{TopicUseReport: report, node: node.ID, at: time.Now()}
 		})
 	}
 	all.Wait()

@@ -3,27 +3,30 @@ package admin
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/service/kit/tagged"
 )
 
 // ErrNoTrash means that the brokers are not Gregor's, or too old.
 var ErrNoTrash = errors.New("this cluster has no trash")
 
-// List asks for the entries of the trash. It fails with ErrNoTrash if the node that answers does not know the question.
+// List asks for the entries of the trash. It fails with ErrNoTrash if no node knows the question.
 func (c *TrashClient) List(ctx context.Context, query wire.TrashQuery) (wire.TrashList, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.nodes.timeout)
 	defer cancel()
+	nodes := c.nodes.unfenced()
 	for {
-		list, err := c.ask(ctx, query)
+		list, err := tagged.SendAny(ctx, nodes, listTrashCommand, query)
+		if errors.Is(err, tagged.ErrUnknown) {
+			return list, ErrNoTrash
+		}
 		if err != nil {
 			return list, err
 		}
@@ -35,26 +38,6 @@ func (c *TrashClient) List(ctx context.Context, query wire.TrashQuery) (wire.Tra
 		}
 		return list, nil
 	}
-}
-
-// ask sends a query to the first node that answers it. During an upgrade, only some nodes know the query.
-func (c *TrashClient) ask(ctx context.Context, query wire.TrashQuery) (list wire.TrashList, err error) {
-	cluster, err := c.nodes.brokers(ctx)
-	unanswered := errors.New("no node is running")
-	for _, b := range slices.DeleteFunc(cluster.Brokers, func(b Broker) bool { return b.Fenced }) {
-		request := disksRequest()
-		wire.SetTag(&request.UnknownTags, wire.ListTrashTag, query)
-		response, failure := request.RequestWith(ctx, c.nodes.kafka.Broker(int(b.ID)))
-		switch {
-		case failure != nil:
-			err = failure
-		case wire.Tag(&response.UnknownTags, wire.ListTrashTag, &list):
-			return list, nil
-		default:
-			unanswered = ErrNoTrash
-		}
-	}
-	return list, cmp.Or(err, unanswered)
 }
 
 // Restore restores an entry, and returns the last state that it has seen, which is empty if no restore has begun. It calls
@@ -106,18 +89,26 @@ func (c *TrashClient) Empty(ctx context.Context, id string, dryRun bool) ([]stri
 func (c *TrashClient) control(ctx context.Context, command wire.TrashCommand, patience time.Duration, watch func(wire.TrashOutcome) string) (
 	wire.TrashOutcome, error,
 ) {
-	var answer json.RawMessage
-	decoded := func() (o wire.TrashOutcome) {
-		_ = json.Unmarshal(answer, &o) // without an answer, the outcome is empty
-		return o
-	}
 	command.Ticket = rand.Uint64()
-	outcome, err := c.nodes.control(ctx, order{tag: wire.TrashTag, command: command, patience: patience, answer: &answer,
-		watch: func(wire.Outcome) string { return watch(decoded()) }})
+	nodes := c.nodes.unfenced()
+	var last wire.TrashOutcome
+	send := func() (wire.Outcome, error) {
+		answer, err := tagged.SendAny(ctx, nodes, trashCommand, command)
+		if err == nil {
+			last = answer
+		}
+		return wire.Outcome{Again: answer.Again, Error: answer.Error, Refusal: answer.Refusal}, err
+	}
+	outcome, err := awaitOutcome(ctx, patience, send, func(wire.Outcome) string { return watch(last) })
+	if errors.Is(err, tagged.ErrUnknown) { // a denial looks the same, but listing needs no permission
+		if _, listErr := c.List(ctx, wire.TrashQuery{}); errors.Is(listErr, ErrNoTrash) {
+			return last, ErrNoTrash
+		}
+	}
 	if code := refusals[outcome.Refusal]; code != nil && err != nil {
 		err = withCode(errors.Join(err, code), "%v", err)
 	}
-	return decoded(), err
+	return last, err
 }
 
 var refusals = map[wire.Refusal]error{wire.AlreadyExists: ErrExists, wire.NotFound: ErrNotFound}

@@ -1,14 +1,13 @@
 package admin
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/security/auth"
+	"github.com/gregorhq/gregor/internal/service/kit/tagged"
 )
 
 // Caller is what a node knows about this client.
@@ -26,23 +25,14 @@ var ErrNoWhoAmI = errors.New("this cluster does not tell clients who they are: i
 
 // WhoAmI asks the first node that knows the question. During an upgrade, only some nodes do.
 func (c *AccessClient) WhoAmI(ctx context.Context) (Caller, error) {
-	cluster, err := c.nodes.brokers(ctx)
-	unanswered := errors.New("no node is running")
-	for _, b := range slices.DeleteFunc(cluster.Brokers, func(b Broker) bool { return b.Fenced }) {
-		request := disksRequest()
-		wire.SetTag(&request.UnknownTags, wire.WhoAmITag, wire.WhoAmI{})
-		response, failure := request.RequestWith(ctx, c.kafka.Broker(int(b.ID)))
-		var answer wire.Caller
-		switch {
-		case failure != nil:
-			err = Explain(failure, "")
-		case wire.Tag(&response.UnknownTags, wire.WhoAmITag, &answer):
-			return callerOf(answer)
-		default:
-			unanswered = ErrNoWhoAmI
-		}
+	answer, err := tagged.SendAny(ctx, c.nodes.unfenced(), whoAmICommand, wire.WhoAmI{})
+	if errors.Is(err, tagged.ErrUnknown) {
+		return Caller{}, ErrNoWhoAmI
 	}
-	return Caller{}, cmp.Or(err, unanswered)
+	if err != nil {
+		return Caller{}, Explain(err, "")
+	}
+	return callerOf(answer)
 }
 
 func callerOf(answer wire.Caller) (Caller, error) {

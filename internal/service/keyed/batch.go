@@ -78,7 +78,7 @@ func (q *queue) attempt(ctx context.Context, r *route, b *batch) error {
 	req.Acks, req.TimeoutMillis = -1, int32(produceTimeout.Milliseconds())
 	req.Topics = []kmsg.ProduceRequestTopic{{Topic: q.place.Topic, TopicID: r.id,
 		Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: q.place.Partition, Records: b.encoded}}}}
-	resp, err := q.client.ask(ctx, r, q.place.Partition, req)
+	resp, err := q.client.leaderOf(r, q.place.Partition).Request(ctx, req)
 	if err != nil {
 		return err
 	}
@@ -113,7 +113,7 @@ func (q *queue) prepare(ctx context.Context, r *route, key []byte) error {
 	if q.client.kafka.OptValue(kgo.RequiredAcks) != kgo.AllISRAcks() { // kgo puts its own value in every request
 		return fmt.Errorf("%w: it needs a client with acks=all", ErrInvalid)
 	}
-	resp, err := q.client.ask(ctx, r, q.place.Partition, kmsg.NewPtrInitProducerIDRequest())
+	resp, err := q.client.leaderOf(r, q.place.Partition).Request(ctx, kmsg.NewPtrInitProducerIDRequest())
 	if err != nil {
 		return err
 	}

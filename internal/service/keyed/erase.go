@@ -9,10 +9,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/service/kit/tagged"
 )
 
 // eraseInterval is how often Erase asks for the state of its erasure.
 const eraseInterval = 100 * time.Millisecond
+
+var (
+	eraseCommand       = tagged.AnyNode[wire.Erase, wire.Erased]{Carrier: kmsg.DeleteRecords, Tag: wire.EraseTag}
+	eraseBeforeCommand = tagged.AnyNode[wire.EraseBefore, wire.Erased]{Carrier: kmsg.DeleteRecords, Tag: wire.EraseBeforeTag}
+)
 
 // Erase removes a key's records from a topic, and passes each state on the way to progress. It returns when the erasure
 // is done, or when nothing has made progress for the timeout: the caller must check Done. An erasure that is
@@ -20,19 +26,19 @@ const eraseInterval = 100 * time.Millisecond
 func (c *Client) Erase(
 	ctx context.Context, topic string, key []byte, timeout time.Duration, progress func(wire.Erased),
 ) (wire.Erased, error) {
-	return c.erase(ctx, wire.EraseTag, wire.Erase{Topic: topic, Key: key, Ticket: rand.Uint64()}, timeout, progress)
+	return erase(ctx, c, eraseCommand, wire.Erase{Topic: topic, Key: key, Ticket: rand.Uint64()}, timeout, progress)
 }
 
 // EraseBefore is like Erase, for a copy of a topic.
 func (c *Client) EraseBefore(ctx context.Context, e wire.EraseBefore, timeout time.Duration, progress func(wire.Erased)) (wire.Erased, error) {
-	return c.erase(ctx, wire.EraseBeforeTag, e, timeout, progress)
+	return erase(ctx, c, eraseBeforeCommand, e, timeout, progress)
 }
 
-func (c *Client) erase(
-	ctx context.Context, tag uint32, erase any, timeout time.Duration, progress func(wire.Erased),
+func erase[C any](
+	ctx context.Context, c *Client, kind tagged.AnyNode[C, wire.Erased], command C, timeout time.Duration, progress func(wire.Erased),
 ) (state wire.Erased, err error) {
 	for progressed := time.Now(); ; {
-		answer := c.askErase(ctx, tag, erase, timeout)
+		answer := askErase(ctx, c, kind, command, timeout)
 		if answer.Recorded && !state.Recorded || answer.Working {
 			progressed = time.Now()
 		}
@@ -56,27 +62,26 @@ func (c *Client) erase(
 }
 
 // askErase sends one request to any node. If that fails, the erasure is waiting for the cluster.
-func (c *Client) askErase(ctx context.Context, tag uint32, erase any, timeout time.Duration) (state wire.Erased) {
+func askErase[C any](ctx context.Context, c *Client, kind tagged.AnyNode[C, wire.Erased], command C, timeout time.Duration) wire.Erased {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	kind.Takes = func(C) time.Duration { return timeout }
+	state, err := tagged.SendAny(ctx, &tagged.Nodes{List: c.shuffledNodes}, kind, command)
+	if tagged.Ignored(err) {
+		state.Refused = "the cluster cannot erase keys: all its nodes must run a version of Gregor that can"
+	} else if err != nil {
+		state.Waiting = []string{"the cluster: " + err.Error()}
+	}
+	return state
+}
+
+func (c *Client) shuffledNodes(ctx context.Context) (nodes []kmsg.Requestor, _ error) {
 	cluster, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, c.kafka)
 	if err != nil {
-		return wire.Erased{Waiting: []string{"the cluster: " + err.Error()}}
+		return nil, err
 	}
-	err = errors.New("it lists no brokers")
 	for _, i := range rand.Perm(len(cluster.Brokers)) {
-		request := kmsg.NewPtrDeleteRecordsRequest()
-		request.TimeoutMillis = int32(timeout.Milliseconds())
-		wire.SetTag(&request.UnknownTags, tag, erase)
-		var response *kmsg.DeleteRecordsResponse
-		// The Kafka client's own routing would split the request by partition, and drop the tag.
-		if response, err = request.RequestWith(ctx, c.kafka.Broker(int(cluster.Brokers[i].NodeID))); err != nil {
-			continue
-		}
-		if !wire.Tag(&response.UnknownTags, tag, &state) {
-			state.Refused = "the cluster cannot erase keys: all its nodes must run a version of Gregor that can"
-		}
-		return state
+		nodes = append(nodes, c.kafka.Broker(int(cluster.Brokers[i].NodeID)))
 	}
-	return wire.Erased{Waiting: []string{"the cluster: " + err.Error()}}
+	return nodes, nil
 }

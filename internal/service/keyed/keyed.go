@@ -78,12 +78,22 @@ func (c *Client) route(ctx context.Context, topic string, refresh bool) (*route,
 	return r, nil
 }
 
-// ask sends a request to a partition's leader, once.
-func (c *Client) ask(ctx context.Context, r *route, partition int32, req kmsg.Request) (kmsg.Response, error) {
-	if r.leaders[partition] < 0 {
+// leader is a partition's leader. Its id is negative if there is none.
+type leader struct {
+	kafka *kgo.Client
+	id    int32
+}
+
+func (c *Client) leaderOf(r *route, partition int32) leader {
+	return leader{c.kafka, r.leaders[partition]}
+}
+
+// Request sends a request once.
+func (l leader) Request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+	if l.id < 0 {
 		return nil, kerr.LeaderNotAvailable
 	}
-	resp, err := c.kafka.Broker(int(r.leaders[partition])).Request(ctx, req)
+	resp, err := l.kafka.Broker(int(l.id)).Request(ctx, req)
 	return resp, unanswered(err)
 }
 

@@ -3,8 +3,8 @@ package keyed
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -12,6 +12,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/service/kit/tagged"
 )
 
 // Query names a key, and which of its records to read.
@@ -54,21 +55,18 @@ func (c *Client) Pages(ctx context.Context, q Query, visit func(Page) error) (ve
 	}
 }
 
+var readCommand = tagged.OneNode[Query, wire.KeyPage]{
+	Carrier: kmsg.DescribeProducers, Tag: wire.KeyTag,
+	Detach: func(page *wire.KeyPage, tags *kmsg.Tags) { page.Batch = tagged.Field(tags, wire.KeyRecordsTag) },
+}
+
 func (c *Client) readOnce(ctx context.Context, r *route, q Query) (Page, error) {
-	req := kmsg.NewPtrDescribeProducersRequest()
-	wire.SetTag(&req.UnknownTags, wire.KeyTag, q)
-	resp, err := c.ask(ctx, r, kafka.PartitionOf(q.Key, len(r.leaders)), req)
-	if err != nil {
-		if strings.Contains(err.Error(), "broker is too old") { // kgo does not export this error
-			err = ErrUnsupported
-		}
-		return Page{}, err
-	}
-	var page wire.KeyPage
-	tags := &resp.(*kmsg.DescribeProducersResponse).UnknownTags
+	page, err := tagged.Send(ctx, c.leaderOf(r, kafka.PartitionOf(q.Key, len(r.leaders))), readCommand, q)
 	switch {
-	case !wire.Tag(tags, wire.KeyTag, &page):
+	case errors.Is(err, tagged.ErrUnknown):
 		return Page{}, ErrUnsupported
+	case err != nil:
+		return Page{}, err
 	case page.Code == kerr.InvalidRequest.Code:
 		return Page{}, fmt.Errorf("the topic %s has %w: set key.index.enable=true", q.Topic, ErrNoIndex)
 	case page.Code == kerr.TopicAuthorizationFailed.Code:
@@ -76,11 +74,6 @@ func (c *Client) readOnce(ctx context.Context, r *route, q Query) (Page, error) 
 	case page.Code != 0:
 		return Page{}, refusal(page.Code, page.Message)
 	}
-	tags.Each(func(tag uint32, data []byte) {
-		if tag == wire.KeyRecordsTag {
-			page.Batch = data
-		}
-	})
 	fetched, _ := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{Topic: q.Topic, Partition: page.Partition},
 		&kmsg.FetchResponseTopicPartition{Partition: page.Partition, RecordBatches: page.Batch}, decompressor, nil)
 	wholeFrom := *cmp.Or(page.WholeFrom, new(int64(-1)))
