@@ -71,7 +71,7 @@ func TestTrimNamesDelayedRecords(t *testing.T) {
 	sh.says("topic trim jobs --before latest --dry-run -o json", `"delayed": 3`)
 	sh.says("topic trim jobs --before 1 --dry-run", "up to 1 delayed record that")
 	sh.says("topic delete jobs --dry-run", "would delete topic jobs", "would lose "+pending)
-	sh.says("topic trim jobs --before @-1ms", "DELETED DELAYED jobs 0 0 3 0 3", "topic jobs lost "+pending)
+	sh.says("topic trim jobs --before @-1ms", "DELETED DELAYED jobs 0 0 3 0 3", "the trash gets "+pending+" from topic jobs")
 }
 
 func TestTrimNamesUnfinishedJobsAndUnreadRecords(t *testing.T) {
@@ -99,8 +99,8 @@ func TestTrimNamesUnfinishedJobsAndUnreadRecords(t *testing.T) {
 	worker.Close()
 	sh.eventually("share group workers has not finished 2 jobs", "topic", "trim", "jobs", "--before", "latest", "--dry-run")
 	sh.says("topic trim jobs --before 2 --dry-run", "would lose 2 records", "billing has not read 1 record", "not finished up to 2 jobs")
-	sh.says("topic delete jobs --dry-run -o json", `"deleted": false`, `"what": "4 records"`, "the positions of groups billing, workers go")
-	sh.says("topic trim jobs --before latest", "lost 4 records", "billing has not read 3 records", "not finished 2 jobs")
+	sh.says("topic delete jobs --dry-run -o json", `"deleted": false`, `"what": "4 records"`, "the committed offsets of groups billing, workers go")
+	sh.says("topic trim jobs --before latest", "the trash gets 4 records", "billing has not read 3 records", "not finished 2 jobs")
 }
 
 func TestOffsetsOfGroupsCanBeSetBack(t *testing.T) {
@@ -124,8 +124,8 @@ func TestOffsetsOfGroupsCanBeSetBack(t *testing.T) {
 		before := state()
 		for _, change := range []string{"reset %s --to latest --topic orders", "reset %s --to earliest --topic pay:1,2", "delete %s --topic pay", "delete %s"} {
 			line := "group " + fmt.Sprintf(change, group)
-			sh.says(line+" --dry-run", "would lose its position in")
-			r := sh.says(line+" -b "+b.Addr(), "lost its position in", "-b "+b.Addr())
+			sh.says(line+" --dry-run", "would lose its committed offset in")
+			r := sh.says(line+" -b "+b.Addr(), "lost its committed offset in", "-b "+b.Addr())
 			if state := sh.run("", words(t, "group describe "+group+" -o json")...); state.stdout == before {
 				t.Errorf("gregor %s has changed nothing", line)
 			}

@@ -51,7 +51,7 @@ func TestDeletedTopicComesBackWithThePrintedCommand(t *testing.T) {
 	sh.says("produce orders later")
 	sh.exits(1, "trash restore "+id+" --replace", "nothing was changed", "already restored", "--yes")
 	sh.says("consume orders -e", "old older new later")
-	replaced := sh.says("trash restore "+id+" --replace --yes", "restored topic orders", "topic orders lost 4 records")
+	replaced := sh.says("trash restore "+id+" --replace --yes", "restored topic orders", "the trash gets 4 records from topic orders")
 	_, read, _ := strings.Cut(replaced.stderr, "to read the replaced topic: gregor ")
 	sh.says(strings.TrimSpace(read))
 	sh.says("consume -e orders-replaced-"+sh.entries()[0].ID, "old older new later")
@@ -87,7 +87,7 @@ func TestTrimsAndRetentionCanBeUndone(t *testing.T) {
 	sh.says("consume orders-restored-"+sh.entries()[0].ID+" -e", "older")
 
 	sh.fillWithOldRecords("pay", "-c", "retention.ms=864000000")
-	shortened := sh.says("topic alter pay -c retention.ms=0", "lost up to 3 records", "keeps the records", "gregor trash list")
+	shortened := sh.says("topic alter pay -c retention.ms=0", "the trash gets up to 3 records", "keeps the records", "gregor trash list")
 	sh.untilOutput("pay retention ANONYMOUS", "trash", "list")
 	sh.undo(shortened)
 	sh.says("config get --topic pay retention.ms", "864000000")
@@ -96,7 +96,7 @@ func TestTrimsAndRetentionCanBeUndone(t *testing.T) {
 
 	sh.fillWithOldRecords("logs")
 	sh.says("config set --topic logs retention.ms=0 trash.retention.ms=0 --dry-run", "cannot be undone")
-	sh.undo(sh.says("config set --broker-defaults log.retention.ms=3600000", "topic logs lost up to 2 records"))
+	sh.undo(sh.says("config set --broker-defaults log.retention.ms=3600000", "the trash gets up to 2 records from topic logs"))
 	sh.says("config get --topic logs retention.ms", "604800000")
 }
 
@@ -170,7 +170,7 @@ func TestResetOfStreamApplicationCanBeUndone(t *testing.T) {
 	n.createInternal(changelog)
 	n.sh.must("a=3\n", "produce", changelog, "--key-delimiter", "=")
 	n.commit("app", streamTime, "in")
-	n.sh.undo(n.sh.says("streams reset app --yes --delete-topic "+changelog, "topic "+changelog+" lost 1 record"))
+	n.sh.undo(n.sh.says("streams reset app --yes --delete-topic "+changelog, "the trash gets 1 record from topic "+changelog))
 	n.sh.says("consume -e "+changelog, "3")
 	n.wantCommit("app", 3, streamTime)
 }

@@ -66,7 +66,7 @@ func (s Surveyor) group(ctx context.Context, name string) (admin.Group, Report) 
 	if err == nil || errors.Is(err, admin.ErrNotFound) {
 		return g, nil
 	}
-	unknown := Irreversible("group "+name, "its positions", "they are unknown")
+	unknown := Irreversible("group "+name, "its committed offsets", "they are unknown")
 	unknown[0].skip("its offsets", admin.Reason(err))
 	return g, unknown
 }
@@ -76,7 +76,7 @@ func committed(g admin.Group, chosen func(admin.GroupOffset) bool) []admin.Group
 }
 
 func positionsLoss(g admin.Group, lost []admin.GroupOffset) Loss {
-	l := Loss{Of: "group " + g.Group, What: "its position in " + diagnose.Count(len(lost), "partition")}
+	l := Loss{Of: "group " + g.Group, What: "its committed offset in " + diagnose.Count(len(lost), "partition")}
 	if g.Type == admin.ShareType {
 		l.detail("setting the offsets back also delivers the jobs after them that were already finished")
 	}

@@ -68,7 +68,7 @@ const (
 
 // Clauses describes the loss. The first clause says what is lost.
 func (l Loss) Clauses(tense Tense) []string {
-	clauses := append([]string{l.Of + " " + string(tense) + " " + l.What}, l.Details...)
+	clauses := append([]string{l.headline(tense)}, l.Details...)
 	for _, phrase := range l.NotChecked {
 		clauses = append(clauses, "not checked: "+phrase)
 	}
@@ -76,6 +76,14 @@ func (l Loss) Clauses(tense Tense) []string {
 		clauses = append(clauses, fate)
 	}
 	return clauses
+}
+
+func (l Loss) headline(tense Tense) string {
+	inTrash := tense == Did && l.KeptMs > 0 && l.Irreversible == "" && !l.doubtful
+	if inTrash {
+		return "the trash gets " + l.What + " from " + l.Of
+	}
+	return l.Of + " " + string(tense) + " " + l.What
 }
 
 // Fate says whether lost records can come back. It is empty for a loss that a command reverts.

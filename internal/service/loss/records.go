@@ -274,7 +274,7 @@ func (s Surveyor) addReaders(ctx context.Context, l *Loss, c *cut, r readers, de
 		}
 	}
 	if n := len(positioned); n > 0 && deleted {
-		l.detail("the positions of %s %s go with the topic", diagnose.Verb(n, "group", "groups"), strings.Join(positioned, ", "))
+		l.detail("the committed offsets of %s %s go with the topic", diagnose.Verb(n, "group", "groups"), strings.Join(positioned, ", "))
 	}
 	if r.incomplete != "" {
 		l.skip("the groups that read it", r.incomplete)

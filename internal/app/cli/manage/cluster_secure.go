@@ -40,7 +40,7 @@ func clusterSecure(c *command.Connection) *cobra.Command {
 	dir, invitation, finish := "", "", false
 	cmd := c.Command(&cobra.Command{
 		Use:   "secure",
-		Short: "Secure an open cluster while clients are using it",
+		Short: "Secure a cluster while clients are using it",
 		Long: `Switch a cluster to TLS and logins, one step at a time. Each run prepares the
 next step and tells you what to do. Run the command again after each step:
 

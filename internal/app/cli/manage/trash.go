@@ -105,7 +105,7 @@ func trashRestore(c *command.Connection) *cobra.Command {
 	cmd := c.LongCommand(&cobra.Command{
 		Use:   "restore ID",
 		Short: "Restore an entry as a topic",
-		Long: `A deleted topic gets its name back, with its offsets, its configs and its groups' positions. Trimmed and expired
+		Long: `A deleted topic gets its name back, with its offsets, configs and groups' committed offsets. Trimmed and expired
 records come back with their offsets in a new topic, TOPIC-restored-ID, which keeps them until you delete it.
 
 Clients see the topic when it is complete. After Ctrl-C, the cluster finishes the restore; deleting the topic cancels it.
@@ -237,7 +237,7 @@ func writeRestore(w *strings.Builder, r wire.TrashRestore) {
 	}
 	fmt.Fprintf(w, "%s topic %s (%s)", verb, r.Topic, bytesize.Format(r.Bytes))
 	if r.Groups > 0 {
-		fmt.Fprintf(w, ", and the positions of %s", command.Plural(r.Groups, "group"))
+		fmt.Fprintf(w, ", and the committed offsets of %s", command.Plural(r.Groups, "group"))
 	}
 	fmt.Fprintln(w)
 	for _, note := range r.Notes {
