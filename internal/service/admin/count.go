@@ -12,6 +12,7 @@ import (
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
+	"github.com/gregorhq/gregor/internal/service/kit/direct"
 )
 
 // Tally is a range of offsets whose records Count counts. Either offset may be diagnose.Unknown.
@@ -55,7 +56,7 @@ func (c *Client) Count(ctx context.Context, all []*Tally) {
 					return
 				}
 			}
-			fetchCounts(ctx, broker, own)
+			c.fetchCounts(ctx, own)
 		})
 	}
 	running.Wait()
@@ -106,8 +107,8 @@ type fetching struct {
 }
 
 // fetchCounts counts by fetching: short ranges that the leader has not counted, and those with delayed records, of which
-// only a fetch shows whether consumers get them.
-func fetchCounts(ctx context.Context, leader *kgo.Broker, all []*Tally) {
+// only a fetch shows whether consumers get them. The ranges have the same leader.
+func (c *Client) fetchCounts(ctx context.Context, all []*Tally) {
 	var open []*fetching
 	byRange := map[Range]*fetching{}
 	for _, t := range all {
@@ -121,7 +122,7 @@ func fetchCounts(ctx context.Context, leader *kgo.Broker, all []*Tally) {
 	}
 	// Markers are small, so the shortest ranges come first.
 	slices.SortStableFunc(open, func(a, b *fetching) int { return cmp.Compare(a.same[0].To-a.next, b.same[0].To-b.next) })
-	for round := 0; round < fetchRounds && len(open) > 0 && fetchOnce(ctx, leader, open); round++ {
+	for round := 0; round < fetchRounds && len(open) > 0 && c.fetchOnce(ctx, open); round++ {
 		open = slices.DeleteFunc(open, func(f *fetching) bool {
 			rest := diagnose.Between(f.next, f.same[0].To)
 			for _, t := range f.same {
@@ -135,48 +136,37 @@ func fetchCounts(ctx context.Context, leader *kgo.Broker, all []*Tally) {
 }
 
 // fetchOnce advances one range of each partition, and reports whether any has advanced.
-func fetchOnce(ctx context.Context, leader *kgo.Broker, open []*fetching) (advanced bool) {
-	request, asked := kmsg.NewPtrFetchRequest(), map[TopicPartition]*fetching{}
-	request.MaxBytes, request.IsolationLevel, request.SessionEpoch = fetchBytes, 1, -1
-	wire.SetTag(&request.UnknownTags, wire.InspectTag, true)
-	names, places := map[[16]byte]string{}, map[string]int{}
+func (c *Client) fetchOnce(ctx context.Context, open []*fetching) (advanced bool) {
+	var wants []direct.Want
+	var asked []*fetching
+	taken := map[TopicPartition]bool{}
 	for _, f := range open {
 		t := f.same[0]
-		if asked[t.TopicPartition] != nil {
+		if taken[t.TopicPartition] {
 			continue
 		}
-		if _, ok := places[t.Topic]; !ok {
-			id, _ := kafka.ParseTopicID(t.TopicID) // brokers without ids use the name
-			names[id], places[t.Topic] = t.Topic, len(request.Topics)
-			request.Topics = append(request.Topics, kmsg.FetchRequestTopic{Topic: t.Topic, TopicID: id})
-		}
-		topic, one := &request.Topics[places[t.Topic]], kmsg.NewFetchRequestTopicPartition()
-		one.Partition, one.FetchOffset, one.PartitionMaxBytes = t.Partition, f.next, fetchBytes/4
-		topic.Partitions, asked[t.TopicPartition] = append(topic.Partitions, one), f
+		taken[t.TopicPartition] = true
+		id, _ := kafka.ParseTopicID(t.TopicID) // brokers without ids use the name
+		partition := direct.Partition{Topic: t.Topic, TopicID: id, Number: t.Partition, Leader: t.Leader}
+		wants = append(wants, direct.Want{Partition: partition, Offset: f.next, MaxBytes: fetchBytes / 4})
+		asked = append(asked, f)
 	}
-	response, err := request.RequestWith(ctx, leader)
+	answers, err := direct.FetchCommitted(ctx, c.kafka, wants, fetchBytes)
 	if err != nil {
 		return false
 	}
-	for _, topic := range response.Topics {
-		name := cmp.Or(topic.Topic, names[topic.TopicID])
-		for i, p := range topic.Partitions {
-			f := asked[TopicPartition{Topic: name, Partition: p.Partition}]
-			if f == nil {
-				continue
-			}
-			options := kgo.ProcessFetchPartitionOpts{Topic: name, Partition: p.Partition, Offset: f.next, IsolationLevel: kgo.ReadCommitted()}
-			fetched, next := kgo.ProcessFetchPartition(options, &topic.Partitions[i], kgo.DefaultDecompressor(), nil)
-			if fetched.Err != nil || next <= f.next {
-				continue
-			}
-			for _, r := range fetched.Records {
-				if r.Offset < f.same[0].To {
-					f.found++
-				}
-			}
-			f.next, advanced = next, true
+	for i, fetched := range answers { // any order
+		f := asked[i]
+		records, next, err := fetched.Records()
+		if err != nil || next <= f.next {
+			continue
 		}
+		for _, r := range records {
+			if r.Offset < f.same[0].To {
+				f.found++
+			}
+		}
+		f.next, advanced = next, true
 	}
 	return advanced
 }

@@ -10,11 +10,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/kit"
+	"github.com/gregorhq/gregor/internal/service/kit/direct"
 )
 
 // sortByPartition sorts a list by topic and partition.
@@ -298,21 +299,26 @@ func (c *Client) BatchAt(ctx context.Context, tp TopicPartition, offset int64) (
 	if err = cmp.Or(err, t.Err); err != nil {
 		return fail(err)
 	}
-	req, partition := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
-	// A broker returns at least one whole batch.
-	partition.Partition, partition.FetchOffset, partition.PartitionMaxBytes = tp.Partition, offset, 1
-	req.MaxBytes, req.Topics = 1, []kmsg.FetchRequestTopic{{Topic: tp.Topic, TopicID: t.ID,
-		Partitions: []kmsg.FetchRequestTopicPartition{partition}}}
-	answer, err := c.FetchPartition(ctx, t.Partitions[tp.Partition].Leader, *req)
+	partition := direct.Partition{Topic: tp.Topic, TopicID: t.ID, Number: tp.Partition, Leader: t.Partitions[tp.Partition].Leader}
+	fetched, err := c.PartitionReader(partition, direct.Uncommitted, direct.OneBatch).Fetch(ctx, offset)
 	if errors.Is(err, kerr.OffsetOutOfRange) {
 		return nil, follow.ID(t.ID), nil
 	} else if err != nil {
 		return fail(err)
 	}
-	options := kgo.ProcessFetchPartitionOpts{Topic: tp.Topic, Partition: tp.Partition, Offset: offset}
-	fetched, _ := kgo.ProcessFetchPartition(options, answer, kgo.DefaultDecompressor(), nil)
-	if fetched.Err != nil {
-		return fail(fetched.Err)
+	records, _, err := fetched.Records()
+	if err != nil {
+		return fail(err)
 	}
-	return fetched.Records, follow.ID(t.ID), nil
+	return records, follow.ID(t.ID), nil
+}
+
+// Locate returns where to read or write a partition. One that the topic lacks has no leader.
+func (t Topic) Locate(partition int32) direct.Partition {
+	id, _ := kafka.ParseTopicID(t.ID) // an old broker has no ids
+	located := direct.Partition{Topic: t.Name, TopicID: id, Number: partition, Leader: -1}
+	if i := slices.IndexFunc(t.Partitions, func(p Partition) bool { return p.Partition == partition }); i >= 0 {
+		located.Leader = t.Partitions[i].Leader
+	}
+	return located
 }

@@ -9,34 +9,20 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
-	"github.com/gregorhq/gregor/internal/service/kit"
+	"github.com/gregorhq/gregor/internal/service/kit/direct"
 )
 
-// bucketWaitMs is how long a leader holds a fetch that waits for the bucket.
-const bucketWaitMs = 500
-
-// FetchPartition sends a request for one partition to its leader. If the records are in the bucket, it waits for them
-// until the client's timeout. So an empty result means that there is nothing to read.
-func (c *Client) FetchPartition(ctx context.Context, leader int32, request kmsg.FetchRequest) (*kmsg.FetchResponseTopicPartition, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.timeout)
-	defer cancel()
-	want := request.Topics[0].Partitions[0]
-	tp := TopicPartition{Topic: request.Topics[0].Topic, Partition: want.Partition}
-	for pending := false; ; request.MinBytes, request.MaxWaitMillis = 1, bucketWaitMs {
-		waited := pending
-		p, err := kit.SendFetch(ctx, c.kafka, leader, &request)
-		if err == nil {
-			pending, err = kit.AwaitsBucket(ctx, c.kafka, leader, &request, p)
+// PartitionReader returns a reader that explains its errors, and waits for the bucket until the client's timeout.
+func (c *Client) PartitionReader(p direct.Partition, isolation direct.Isolation, maxBytes int32) *direct.Reader {
+	explain := func(ctx context.Context, err error) error {
+		if errors.Is(err, direct.ErrInBucket) {
+			return Explain(kerr.RequestTimedOut, err.Error())
 		}
-		if waited && errors.Is(err, context.DeadlineExceeded) {
-			return nil, Explain(kerr.RequestTimedOut, fmt.Sprintf("offset %d is in the bucket, which is slow or down", want.FetchOffset))
-		} else if err != nil || !pending {
-			return p, c.ExplainRead(ctx, tp, err)
-		}
+		return c.ExplainRead(ctx, TopicPartition{Topic: p.Topic, Partition: p.Number}, err)
 	}
+	return &direct.Reader{Client: c.kafka, Partition: p, Isolation: isolation, MaxBytes: maxBytes, Timeout: c.timeout, Explain: explain}
 }
 
 // ExplainRead adds the names of a partition's missing or damaged objects, or its gap between the tiers, to the error of

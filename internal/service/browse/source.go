@@ -8,12 +8,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	batch "github.com/gregorhq/gregor/internal/protocol/record"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/keyed"
+	"github.com/gregorhq/gregor/internal/service/kit/direct"
 )
 
 const (
@@ -22,8 +22,6 @@ const (
 	maxBatch = 32 << 20
 	// yieldInterval is the number of records between two calls to yield. Visiting that many takes about 0.1 ms.
 	yieldInterval = 256
-	// A fetch that fails for a temporary reason, such as a new leader, is retried after retryPause.
-	retryPause = 100 * time.Millisecond
 )
 
 // Source reads ranges of a topic. Unlike Reader, it sends its own Fetch requests and visits the records inside their
@@ -76,20 +74,20 @@ func (s *Source) Scan(ctx context.Context, partition int32, from, to int64, visi
 	if s.keys != nil {
 		return s.scanKey(ctx, partition, from, to, visit)
 	}
-	// Only a read_committed fetch lists aborted transactions, but such a fetch stops at the first open transaction.
-	for committed, stable := true, int64(0); from < to; {
-		p, err := s.fetch(ctx, partition, from, to, committed)
+	reader := s.brokers.PartitionReader(s.located(partition), direct.PastOpen, minFetch)
+	reader.Relocate = func(ctx context.Context) (direct.Partition, error) { return s.relocate(ctx, partition) }
+	for from < to {
+		reader.MaxBytes = int32(min(max(min(to-from, maxFetch)*s.perOffset, minFetch), maxFetch))
+		p, err := reader.Fetch(ctx, from)
 		next := from
 		switch {
 		case errors.Is(err, kerr.OffsetOutOfRange):
 			next, err = s.outOfRange(ctx, partition, from, to)
+		case p.Again, isTopicGone(err):
 		case err != nil:
-		case !committed && p.LastStableOffset > max(stable, from): // the transaction has ended, perhaps with an abort
-			committed = true
+			err = PartitionError(s.topic, partition, err)
 		case len(p.RecordBatches) > 0:
 			next, err = s.visitBatches(ctx, p, from, to, visit)
-		case committed && p.LastStableOffset < p.HighWatermark:
-			committed, stable = false, p.LastStableOffset
 		default:
 			next = to
 		}
@@ -108,46 +106,34 @@ func (s *Source) Scan(ctx context.Context, partition int32, from, to int64, visi
 	return nil
 }
 
-type fetched = kmsg.FetchResponseTopicPartition
+func (s *Source) located(partition int32) direct.Partition {
+	return direct.Partition{Topic: s.topic, TopicID: s.id, Number: partition, Leader: s.leaders[partition]}
+}
 
-func (s *Source) fetch(ctx context.Context, partition int32, from, to int64, committed bool) (*fetched, error) {
-	ctx, cancel := context.WithTimeout(ctx, s.timeout)
-	defer cancel()
-	request, want := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
-	if committed {
-		request.IsolationLevel = 1
+// relocate looks up a partition's leader again. It fails only if the topic is gone.
+func (s *Source) relocate(ctx context.Context, partition int32) (direct.Partition, error) {
+	topics, err := s.brokers.Topics(ctx, s.topic)
+	switch {
+	case isTopicGone(err):
+		return direct.Partition{}, err
+	case err != nil: // the old leader may come back
+	case s.id.Differs(TopicID(topics[0])):
+		return direct.Partition{}, follow.Event{Kind: follow.Recreated, Topic: s.topic, Partition: follow.WholeTopic}
+	default:
+		s.Locate(topics[0])
 	}
-	request.MaxBytes = int32(min(max(min(to-from, maxFetch)*s.perOffset, minFetch), maxFetch))
-	want.Partition, want.FetchOffset, want.PartitionMaxBytes = partition, from, request.MaxBytes
-	for {
-		request.Topics = []kmsg.FetchRequestTopic{{Topic: s.topic, TopicID: s.id,
-			Partitions: []kmsg.FetchRequestTopicPartition{want}}}
-		p, err := s.brokers.FetchPartition(ctx, s.leaders[partition], *request)
-		var refused *kerr.Error
-		if err == nil {
-			return p, nil
-		} else if errors.As(err, &refused) && !refused.Retriable {
-			return nil, PartitionError(s.topic, partition, err)
-		}
-		select {
-		case <-ctx.Done():
-			return nil, PartitionError(s.topic, partition, err)
-		case <-time.After(retryPause):
-		}
-		var missing *admin.NotFoundError
-		if topics, err := s.brokers.Topics(ctx, s.topic); err == nil {
-			if s.id.Differs(TopicID(topics[0])) {
-				return nil, follow.Event{Kind: follow.Recreated, Topic: s.topic, Partition: follow.WholeTopic}
-			}
-			s.Locate(topics[0])
-		} else if errors.As(err, &missing) {
-			return nil, err
-		}
-	}
+	return s.located(partition), nil
+}
+
+// isTopicGone reports whether an error says that the topic has been deleted, or created again.
+func isTopicGone(err error) bool {
+	_, missing := errors.AsType[*admin.NotFoundError](err)
+	event, isEvent := errors.AsType[follow.Event](err)
+	return missing || isEvent && event.Kind == follow.Recreated
 }
 
 // visitBatches visits the records of a response, and returns the offset after its last complete batch.
-func (s *Source) visitBatches(ctx context.Context, p *fetched, from, to int64, visit func(*Record) error) (
+func (s *Source) visitBatches(ctx context.Context, p direct.Fetched, from, to int64, visit func(*Record) error) (
 	int64, error) {
 	r, next, aborted := Record{Topic: s.topic, Partition: p.Partition}, from, abortedTransactions{}
 	for _, t := range p.AbortedTransactions {

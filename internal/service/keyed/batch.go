@@ -1,7 +1,7 @@
 package keyed
 
 // kgo's producer does not suit conditional appends: it may split one, it fails all of a partition's records after a
-// refusal, and it drops the broker's message. So this file sends Produce requests itself.
+// refusal, and it drops the broker's message. So this file builds and sends batches itself.
 //
 // A plain retry after a lost response would conflict with its own first attempt. The batches are therefore idempotent,
 // and one that may have been written is "in doubt": it is only ever sent again unchanged. The leader looks for a
@@ -12,7 +12,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"time"
 
@@ -22,6 +21,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
+	"github.com/gregorhq/gregor/internal/service/kit/direct"
 )
 
 const (
@@ -58,7 +58,7 @@ func (q *queue) deliver(appends []*pending) {
 		if err != nil {
 			q.mu.Lock()
 			defer q.mu.Unlock()
-			b.inFlight, b.inDoubt, q.trouble = false, b.inDoubt || b.inFlight && mayBeWritten(err), err
+			b.inFlight, b.inDoubt, q.trouble = false, b.inDoubt || b.inFlight && direct.MayBeWritten(err), err
 		}
 		return err
 	})
@@ -74,19 +74,15 @@ func (q *queue) attempt(ctx context.Context, r *route, b *batch) error {
 	if err := q.launch(r, b); err != nil {
 		return err
 	}
-	req := kmsg.NewPtrProduceRequest()
-	req.Acks, req.TimeoutMillis = -1, int32(produceTimeout.Milliseconds())
-	req.Topics = []kmsg.ProduceRequestTopic{{Topic: q.place.Topic, TopicID: r.id,
-		Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: q.place.Partition, Records: b.encoded}}}}
-	resp, err := q.client.leaderOf(r, q.place.Partition).Request(ctx, req)
-	if err != nil {
+	to := direct.Partition{Topic: q.place.Topic, TopicID: r.id, Number: q.place.Partition, Leader: r.leaders[q.place.Partition]}
+	answer, err := direct.Append(ctx, q.client.kafka, to, b.encoded, produceTimeout)
+	if errors.Is(err, direct.ErrNoPartition) {
 		return err
 	}
-	topics := resp.(*kmsg.ProduceResponse).Topics
-	if len(topics) != 1 || len(topics[0].Partitions) != 1 {
-		return errors.New("the broker's response lacks the partition")
+	if err != nil {
+		return unanswered(err)
 	}
-	b.answer = topics[0].Partitions[0]
+	b.answer = answer
 	return refusal(b.answer.ErrorCode, textOf(b.answer.ErrorMessage))
 }
 
@@ -145,21 +141,6 @@ func (q *queue) launch(r *route, b *batch) error {
 	}
 	b.inFlight = true
 	return nil
-}
-
-// mayBeWritten reports whether a Produce request can have had an effect in spite of its error.
-func mayBeWritten(err error) bool {
-	if op, is := errors.AsType[*net.OpError](err); is && op.Op == "dial" {
-		return false
-	}
-	switch code, _ := errors.AsType[*kerr.Error](err); code {
-	case nil, kerr.UnknownServerError:
-		return true
-	case kerr.NotEnoughReplicas, kerr.LeaderNotAvailable, kerr.UnknownTopicID:
-		return false
-	default:
-		return code.Retriable // a leader that steps down answers NOT_LEADER_OR_FOLLOWER for what it has appended
-	}
 }
 
 // settle hands out the results of a batch, and returns the batches to send in its place.

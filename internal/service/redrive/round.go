@@ -16,6 +16,7 @@ import (
 	"github.com/gregorhq/gregor/internal/service/browse"
 	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/kit"
+	"github.com/gregorhq/gregor/internal/service/kit/direct"
 )
 
 // The limits of a round. The first two keep its intent small. A single record may be larger than the others.
@@ -264,31 +265,23 @@ func (r *run) produce(ctx context.Context, b *batch, encoded record.Batch) error
 			}
 			topic = found[0]
 		}
-		i := slices.IndexFunc(topic.Partitions, func(p admin.Partition) bool { return p.Partition == to.partition })
-		if i < 0 || topic.Partitions[i].Leader < 0 {
+		partition := topic.Locate(to.partition)
+		if partition.Leader < 0 { // this leaves no doubt
 			return kerr.LeaderNotAvailable
 		}
-		request := kmsg.NewPtrProduceRequest()
-		request.Acks, request.TimeoutMillis = -1, int32(r.Timeout.Milliseconds())
-		request.Topics = []kmsg.ProduceRequestTopic{{Topic: topic.Name, TopicID: browse.TopicID(topic),
-			Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: to.partition, Records: encoded}}}}
-		response, err := request.RequestWith(ctx, r.Client.Broker(int(topic.Partitions[i].Leader)))
+		answer, err := direct.Append(ctx, r.Client, partition, encoded, r.Timeout)
 		if err == nil {
-			err = outcomeOf(response, inDoubt)
+			err = outcomeOf(answer, inDoubt)
 		}
 		if err == nil {
-			b.base = response.Topics[0].Partitions[0].BaseOffset
+			b.base = answer.BaseOffset
 		}
 		inDoubt = true // a refusal says nothing about the attempts before it
 		return err
 	})
 }
 
-func outcomeOf(response *kmsg.ProduceResponse, inDoubt bool) error {
-	if len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1 {
-		return errNoPartition
-	}
-	answer := response.Topics[0].Partitions[0]
+func outcomeOf(answer kmsg.ProduceResponseTopicPartition, inDoubt bool) error {
 	code := kerr.TypedErrorForCode(answer.ErrorCode)
 	switch code {
 	case nil, kerr.DuplicateSequenceNumber:

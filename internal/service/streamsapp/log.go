@@ -9,13 +9,15 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit/direct"
 )
 
-const retryPause = 100 * time.Millisecond
+const (
+	retryPause = 100 * time.Millisecond
+	fetchBytes = 1 << 20
+)
 
 // LastRecords returns the last committed record of each key in a topic's first partition. It does not wait for an open
 // transaction: after the start of one, it takes only the records that are outside of transactions.
@@ -43,44 +45,19 @@ func readOnce(ctx context.Context, c *admin.Client, name string) (map[string]*kg
 		return nil, err
 	}
 	last := map[string]*kgo.Record{}
-	for _, committed := range []bool{true, false} {
-		for {
-			records, next, err := fetch(ctx, c, topic, offset, committed)
-			if err != nil {
-				return nil, fmt.Errorf("read offset %d of %s: %w", offset, name, admin.Explain(err, ""))
+	// With direct.PastOpen, the result could have half of a transaction that commits meanwhile.
+	for _, isolation := range []direct.Isolation{direct.Committed, direct.Uncommitted} {
+		reader := c.PartitionReader(topic.Locate(0), isolation, fetchBytes)
+		offset, err = reader.ReadToEnd(ctx, offset, func(r *kgo.Record) {
+			if isolation == direct.Committed || !r.Attrs.IsTransactional() {
+				last[string(r.Key)] = r
 			}
-			for _, r := range records {
-				if committed || !r.Attrs.IsTransactional() {
-					last[string(r.Key)] = r
-				}
-			}
-			if next <= offset {
-				break
-			}
-			offset = next
+		})
+		if err != nil {
+			return nil, fmt.Errorf("read offset %d of %s: %w", offset, name, admin.Explain(err, ""))
 		}
 	}
 	return last, nil
-}
-
-// fetch returns some records from an offset on, and the offset after them.
-func fetch(ctx context.Context, c *admin.Client, t admin.Topic, offset int64, committed bool) ([]*kgo.Record, int64, error) {
-	const maxBytes = 1 << 20
-	id, _ := kafka.ParseTopicID(t.ID) // an old broker has no ids
-	request, partition := kmsg.NewFetchRequest(), kmsg.NewFetchRequestTopicPartition()
-	partition.FetchOffset, partition.PartitionMaxBytes = offset, maxBytes
-	request.MaxBytes = maxBytes
-	request.Topics = []kmsg.FetchRequestTopic{{Topic: t.Name, TopicID: id, Partitions: []kmsg.FetchRequestTopicPartition{partition}}}
-	options := kgo.ProcessFetchPartitionOpts{Topic: t.Name, Offset: offset}
-	if committed {
-		request.IsolationLevel, options.IsolationLevel = 1, kgo.ReadCommitted()
-	}
-	answer, err := c.FetchPartition(ctx, t.Partitions[0].Leader, request)
-	if err != nil {
-		return nil, offset, err
-	}
-	fetched, next := kgo.ProcessFetchPartition(options, answer, kgo.DefaultDecompressor(), nil)
-	return fetched.Records, next, fetched.Err
 }
 
 // LedTopic returns a topic whose first partition has a leader.

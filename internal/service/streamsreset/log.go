@@ -5,17 +5,16 @@ package streamsreset
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit/direct"
 	"github.com/gregorhq/gregor/internal/service/streamsapp"
 )
 
@@ -31,10 +30,10 @@ func (c *Client) write(ctx context.Context, topic string, records ...*kgo.Record
 			builder.Add(time.Now().UnixMilli(), records[0].Key, records[0].Value)
 		}
 		batch := builder.Build()
-		err := c.produce(ctx, topic, batch)
-		for (kerr.IsRetriable(err) || isNotFound(err)) && ctx.Err() == nil { // the topic may be new
+		again, err := c.produce(ctx, topic, batch)
+		for again && ctx.Err() == nil {
 			time.Sleep(pollInterval)
-			err = c.produce(ctx, topic, batch)
+			again, err = c.produce(ctx, topic, batch)
 		}
 		if err != nil {
 			return fmt.Errorf("write to topic %s: %w", topic, admin.Explain(err, ""))
@@ -43,22 +42,21 @@ func (c *Client) write(ctx context.Context, topic string, records ...*kgo.Record
 	return nil
 }
 
-func (c *Client) produce(ctx context.Context, topic string, batch record.Batch) error {
+// produce sends a batch at most once. It sets again after a temporary failure that has certainly not written the batch.
+func (c *Client) produce(ctx context.Context, topic string, batch record.Batch) (again bool, _ error) {
 	t, err := streamsapp.LedTopic(ctx, c.admin, topic)
 	if err != nil {
-		return err
+		return kerr.IsRetriable(err) || isNotFound(err), err // the topic may be new
 	}
-	id, _ := kafka.ParseTopicID(t.ID) // an old broker has no ids
-	request := kmsg.NewPtrProduceRequest()
-	request.Acks, request.TimeoutMillis = -1, int32(c.timeout.Milliseconds())
-	firstPartition := []kmsg.ProduceRequestTopicPartition{{Records: batch}}
-	request.Topics = []kmsg.ProduceRequestTopic{{Topic: topic, TopicID: id, Partitions: firstPartition}}
-	response, err := request.RequestWith(ctx, c.kafka.Broker(int(t.Partitions[0].Leader)))
-	if err != nil {
-		return err
+	// A leader that is not ready refuses a batch with the same codes as one that has appended it and then stepped down.
+	// A fetch finds that out without leaving a doubt.
+	probe := direct.Reader{Client: c.kafka, Partition: t.Locate(0), MaxBytes: direct.OneBatch}
+	if _, err := probe.Fetch(ctx, 0); kerr.IsRetriable(err) {
+		return true, err
 	}
-	if len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1 {
-		return errors.New("the broker's response does not contain the partition")
+	answer, err := direct.Append(ctx, c.kafka, probe.Partition, batch, c.timeout)
+	if err == nil {
+		err = kerr.ErrorForCode(answer.ErrorCode)
 	}
-	return kerr.ErrorForCode(response.Topics[0].Partitions[0].ErrorCode)
+	return kerr.IsRetriable(err) && !direct.MayBeWritten(err), err
 }

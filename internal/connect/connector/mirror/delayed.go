@@ -15,11 +15,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/kit/direct"
 )
 
 // delayedOn returns the pending records of the topics that have timed delivery on the source. A fetch does not show them until they
@@ -139,44 +139,22 @@ func (c *copier) readReleases(ctx context.Context, p admin.TopicPartition, due i
 		return err
 	}
 	start, err := starts.Of(p.Topic, p.Partition)
-	own.next = max(own.next, start)
-	for more := true; more && err == nil; {
-		more, err = own.read(ctx, c.target, topics[0], p.Partition)
+	if err != nil {
+		return err
 	}
+	reader := target.PartitionReader(topics[0].Locate(p.Partition), direct.Uncommitted, maxFetch)
+	own.next, err = reader.ReadToEnd(ctx, max(own.next, start), own.add)
 	return err
 }
 
-// read fetches once, and reports whether the partition has more records.
-func (own *ownReleases) read(ctx context.Context, target *kgo.Client, topic admin.Topic, partition int32) (more bool, err error) {
-	id, _ := kafka.ParseTopicID(topic.ID) // only Gregor has timed delivery, and its topics have ids
-	want := kmsg.NewFetchRequestTopicPartition()
-	want.Partition, want.FetchOffset, want.PartitionMaxBytes = partition, own.next, maxFetch
-	request := kmsg.NewPtrFetchRequest()
-	request.MaxBytes, request.SessionEpoch = maxFetch, -1
-	request.Topics = []kmsg.FetchRequestTopic{{Topic: topic.Name, TopicID: id, Partitions: []kmsg.FetchRequestTopicPartition{want}}}
-	response, err := request.RequestWith(ctx, target.Broker(int(topic.Partitions[partition].Leader)))
-	if err != nil {
-		return false, err
+// add takes note of the target's next record.
+func (own *ownReleases) add(r *kgo.Record) {
+	if slices.ContainsFunc(r.Headers, func(h kgo.RecordHeader) bool { return h.Key == originHeader }) {
+		own.lastCopy = r.Offset
+	} else if dueAt(r) != 0 && len(own.offsets) < maxReleases {
+		d := digest(r)
+		own.offsets[d] = append(own.offsets[d], r.Offset)
 	}
-	if len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1 {
-		return false, fmt.Errorf("the target does not answer a fetch from topic %s", topic.Name)
-	}
-	options := kgo.ProcessFetchPartitionOpts{Topic: topic.Name, Partition: partition, Offset: own.next}
-	fetched, next := kgo.ProcessFetchPartition(options, &response.Topics[0].Partitions[0], kgo.DefaultDecompressor(), nil)
-	if fetched.Err != nil {
-		return false, fetched.Err
-	}
-	for _, r := range fetched.Records {
-		if slices.ContainsFunc(r.Headers, func(h kgo.RecordHeader) bool { return h.Key == originHeader }) {
-			own.lastCopy = r.Offset
-		} else if dueAt(r) != 0 && len(own.offsets) < maxReleases {
-			d := digest(r)
-			own.offsets[d] = append(own.offsets[d], r.Offset)
-		}
-	}
-	more = next > own.next && next < fetched.HighWatermark
-	own.next = max(own.next, next)
-	return more, nil
 }
 
 // skipRelease reports whether the target has released a record itself. unwritten says whether copies of earlier records are
