@@ -63,13 +63,20 @@ func Finished(own []Verification) bool {
 }
 
 // Latest returns the newest verification of each table with each sink, sorted by table. all must be sorted by id. A request for
-// all tables counts only if it is the newest one, and has not been replaced with one for each.
+// all tables counts as waiting until each of its tables has a verification. If it has failed, it counts while it is the newest.
 func Latest(all []Verification) []Verification {
 	type subject struct{ table, sink string }
 	latest, seen := []Verification{}, map[subject]bool{}
+	tables := map[string]int64{} // by sink: how many have a verification that is newer than v
 	for i, v := range slices.Backward(all) {
 		about := subject{v.Table, v.Sink}
-		isObsolete := v.Table == "" && (v.State == incremental.Done || i < len(all)-1)
+		if isListed := v.Table == "" && v.State == incremental.Done; isListed && tables[v.Sink] < v.Rows {
+			v.State, v.Ended = incremental.Waiting, time.Time{} // see Finished
+		}
+		if v.Table != "" && !seen[about] {
+			tables[v.Sink]++
+		}
+		isObsolete := v.Table == "" && v.State.Ended() && (v.State == incremental.Done || i < len(all)-1)
 		if !seen[about] && !isObsolete {
 			latest = append(latest, v)
 		}
