@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/gregorhq/gregor/internal/app/host"
 	"github.com/gregorhq/gregor/internal/base/vfs"
@@ -17,9 +18,11 @@ type Cluster struct {
 	Brokers []*Broker
 }
 
-// StartCluster starts a cluster with the given number of brokers, which stop when the test ends. By default, topics
-// have three replicas. In a cluster with fewer than three brokers, they have one replica on each broker. With [OnDisk],
-// each broker uses a subdirectory of the given directory.
+// StartCluster starts a cluster with the given number of brokers, which stop when the test ends. It returns when each
+// broker names all others in its metadata.
+//
+// By default, topics have three replicas. In a cluster with fewer than three brokers, they have one replica on each
+// broker. With [OnDisk], each broker uses a subdirectory of the given directory.
 func StartCluster(t testing.TB, brokers int, options ...Option) *Cluster {
 	t.Helper()
 	c := &Cluster{}
@@ -41,7 +44,29 @@ func StartCluster(t testing.TB, brokers int, options ...Option) *Cluster {
 		}
 		c.Brokers = append(c.Brokers, Start(t, append(slices.Clone(options), own)...))
 	}
+	for _, b := range c.Brokers {
+		b.awaitBrokers(brokers)
+	}
 	return c
+}
+
+// awaitBrokers waits until the broker knows that the given number of brokers serve clients.
+func (b *Broker) awaitBrokers(count int) {
+	b.t.Helper()
+	for deadline := time.Now().Add(time.Minute); b.servingBrokers() < count; time.Sleep(time.Millisecond) {
+		if time.Now().After(deadline) {
+			b.t.Fatalf("gregortest: after a minute, the broker at %s knows only %d of %d brokers", b.Addr(), b.servingBrokers(), count)
+		}
+	}
+}
+
+func (b *Broker) servingBrokers() (count int) {
+	for other := range b.host.Load().Node.Image().Brokers {
+		if !other.Fenced {
+			count++
+		}
+	}
+	return count
 }
 
 // invite returns the address that another broker uses to join, including an invitation if the cluster is secure.

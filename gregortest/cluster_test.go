@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/gregortest"
 )
@@ -84,5 +85,20 @@ func TestJoiningBrokerGetsReplicas(t *testing.T) {
 	ends.Each(func(o kadm.ListedOffset) { sum += o.Offset })
 	if sum != 500 {
 		t.Errorf("got %d of 500 records", sum)
+	}
+}
+
+func TestBrokersOfNewClusterKnowEachOther(t *testing.T) {
+	t.Parallel()
+	c, err := kgo.NewClient(kgo.SeedBrokers(gregortest.StartCluster(t, 5).Seeds()...))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(c.Close)
+	for i, seed := range c.SeedBrokers() {
+		metadata, err := kmsg.NewPtrMetadataRequest().RequestWith(testContext(t), seed)
+		if err != nil || len(metadata.Brokers) != 5 {
+			t.Errorf("broker %d answers %+v, %v", i, metadata, err)
+		}
 	}
 }
