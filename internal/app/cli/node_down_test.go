@@ -74,3 +74,14 @@ func TestSpreadRestoresTheLeadersOfARestartedNode(t *testing.T) {
 	sh.within(time.Minute, func(r result) bool { return strings.Count(r.stdout, `"leaders": 3,`) == 3 },
 		"status", "-o", "json", "-b", address)
 }
+
+func TestDrainedNodeIsShownAfterTheControllerHasStopped(t *testing.T) {
+	t.Parallel()
+	sh, cluster := newShell(t), gregortest.StartCluster(t, 3)
+	sh.set("GREGOR_BOOTSTRAP", cluster.Brokers[2].Addr())
+	sh.says("cluster drain 2")
+	for _, b := range cluster.Brokers[:2] { // the second stop ends the quorum
+		b.Stop()
+		contains(t, sh.run("", "cluster", "describe", "-o", "json").stdout, `"drained": true`)
+	}
+}

@@ -53,3 +53,19 @@ func (a *API) describeLayout(_ commandRequest, query wire.LayoutQuery, done func
 }
 
 func refusedLayout(err error) placement.Layout { return placement.Layout{Error: err.Error()} }
+
+// intents returns wire.Health.Intents.
+func (a *API) intents() (all []wire.NodeBalance) {
+	image := a.Image()
+	for b := range image.Brokers {
+		intent := image.Intent(b.ID)
+		n := wire.NodeBalance{Node: int32(b.ID), Drained: intent.Drained}
+		if intent.InMaintenance(a.Runtime.Now()) {
+			n.MaintenanceUntilMs = intent.MaintenanceUntil
+		}
+		if n.Drained || n.MaintenanceUntilMs > 0 {
+			all = append(all, n)
+		}
+	}
+	return all
+}

@@ -35,6 +35,7 @@ func (a *API) health() wire.Health {
 	h.Saturated = a.saturatedDisks()
 	h.Sent = &wire.RackTraffic{Consumers: a.Replicas.Stats.ToConsumers.Load(), Followers: a.Replicas.Stats.ToFollowers.Load()}
 	h.Balance = a.Controller.BalanceStatus()
+	h.Intents = a.intents()
 	h.OldClients = a.oldClients.list(a.Runtime.Now())
 	for _, s := range a.Replicas.Strays() {
 		h.Strays = append(h.Strays, wire.StrayLog{Topic: s.Topic, TopicID: s.TopicID.String(), Partition: s.Partition,

@@ -22,11 +22,17 @@ func (s *Snapshot) Balance() *wire.BalanceStatus {
 	return nil
 }
 
-// NodeBalance returns the active controller's report on a node, and whether there is one.
+// NodeBalance returns the active controller's report on a node, and whether there is one. Until a new controller has
+// reported, the result only says whether the node is drained or in maintenance.
 func (s *Snapshot) NodeBalance(id int32) (wire.NodeBalance, bool) {
+	nodeOf := func(n *wire.NodeBalance) int32 { return n.Node }
 	if b := s.Balance(); b != nil {
-		if n := find(b.Nodes, id, func(n *wire.NodeBalance) int32 { return n.Node }); n != nil {
+		if n := find(b.Nodes, id, nodeOf); n != nil {
 			return *n, true
+		}
+	} else if controller := s.Node(s.Controller); controller != nil {
+		if n := find(controller.Health.Intents, id, nodeOf); n != nil {
+			return *n, false
 		}
 	}
 	return wire.NodeBalance{}, false

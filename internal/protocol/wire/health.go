@@ -56,6 +56,8 @@ type Health struct {
 	// Links is set only by the active controller's node.
 	Links []LinkStatus `json:"links,omitempty"`
 	Keys  *KeyHealth   `json:"keys,omitempty"`
+	// Intents lists the nodes that are drained or in maintenance, with only those fields. Unlike Balance, every node reports it.
+	Intents []NodeBalance `json:"intents,omitempty"`
 	// StalledRestores is set only by the active controller's node.
 	StalledRestores []StalledRestore `json:"stalled_restores,omitempty"`
 	// OldClients lists the clients that the node has recently refused for their age.

@@ -42,7 +42,7 @@ type Broker struct {
 	Fenced bool        `json:"fenced"`
 	State  BrokerState `json:"state"`
 	Disks  []Disk      `json:"disks"` // its log directories; empty if the broker is fenced or unreachable
-	// Drained and MaintenanceUntil are what an operator intends for the node. Only Gregor's active controller reports them.
+	// Drained and MaintenanceUntil are what an operator intends for the node. Only Gregor reports them.
 	Drained          bool      `json:"drained,omitempty"`
 	MaintenanceUntil time.Time `json:"maintenance_until,omitzero"`
 	// Health is what is wrong with the broker's data. Only Gregor's nodes report it.
@@ -127,15 +127,23 @@ func (c *NodeClient) Cluster(ctx context.Context) (Cluster, error) {
 	return d, nil
 }
 
-// addIntents marks the brokers that the active controller has reported as drained or in maintenance.
-func (d *Cluster) addIntents() {
-	reported := map[int32]wire.NodeBalance{}
+// intents returns the active controller's report on the nodes. A new controller has none yet, and without a quorum there is no
+// controller. The nodes' metadata then says which are drained or in maintenance.
+func (d *Cluster) intents() (intents []wire.NodeBalance) {
 	for _, b := range d.Brokers {
 		if b.ID == d.Controller && b.Health.Balance != nil {
-			for _, n := range b.Health.Balance.Nodes {
-				reported[n.Node] = n
-			}
+			return b.Health.Balance.Nodes
 		}
+		intents = append(intents, b.Health.Intents...)
+	}
+	return intents
+}
+
+// addIntents marks the brokers that are drained or in maintenance.
+func (d *Cluster) addIntents() {
+	reported := map[int32]wire.NodeBalance{}
+	for _, n := range d.intents() {
+		reported[n.Node] = n
 	}
 	for i := range d.Brokers {
 		b := &d.Brokers[i]
