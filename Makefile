@@ -13,40 +13,91 @@ export CGO_ENABLED = 0
 # debugger's tables anyway, and they cost a tenth of the compiler's time.
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -gcflags=all=-dwarf=false
 
-.PHONY: help build bento run test test-long race lint fuzz simulate simulate-balance simulate-mutants abuse chaos upgrade operations guides released streams-kills connect-kills compat differential compat-streams record-streams record-connect integration bench bench-chart bench-streams bench-connect bench-console bench-browser bench-quotas bench-timed cross clean
+# Each of these tests compares a generated file with the code, and rewrites it if it gets -update.
+GENERATING := ./internal/app/cli ./internal/broker/api ./internal/connect/builtin ./internal/protocol/config \
+	./internal/service/console ./test/released
+GENERATORS := TestManualListsAllCommands|Test(Keys|Permissions|TaggedCommands)AreDocumented|TestProtocolIsDocumented
+GENERATORS := $(GENERATORS)|Test(OptionsReference|OpenAPI)IsCurrent|TestFrontEndKnowsTheTypes|TestGoAPIKeepsReleasedEntries
+GENERATORS := $(GENERATORS)|Test(Commands|Configs|HTTPAPIs|JSONFieldsOfCommands|Metrics)AreKept
+MANUAL_CHECKS := TestManualNamesOnlyExistingCommandsAndFlags
 
-help: ## list the targets
-	@grep -hE '^[a-z-]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
+# SELECTED passes on the patterns TESTS and SKIP.
+SELECTED = $(if $(TESTS),-run '$(TESTS)') $(if $(SKIP),-skip '$(SKIP)')
 
-build: ## build bin/gregor, a static binary
-	$(GO) build $(FLAGS) -o bin/gregor ./cmd/gregor
+.DEFAULT_GOAL := help
+.PHONY: $(shell sed -nE 's/^([a-z-]+):.*/\1/p' Makefile)
 
-.PHONY: skewed
-skewed: ## build bin/skewed/gregor, whose clock tests can shift (Linux on amd64)
-	$(GO) build $(FLAGS) -o bin/skewed/gregor ./test/skewed
-
-# -mod=mod updates the plugin's go.mod when Gregor needs newer versions of libraries that both use.
-bento: ## build bin/gregor-connector-bento, the Bento plugin; the first build can take half an hour
-	cd connect/bento && $(GO) build -mod=mod $(FLAGS) -o ../../bin/gregor-connector-bento ./cmd/gregor-connector-bento
-
-.PHONY: bento-test
-bento-test: ## test the Bento plugin, built with only its basic components
-	$(GO) test -C connect/bento -mod=mod -vet=off .
-	$(GO) build -C connect/bento -mod=mod -overlay testdata/overlay.json -o ../../bin/bento-test/ ./cmd/gregor-connector-bento
-	$(GO) test -count=1 -vet=off -tags integration,bento ./internal/connect/plugin -run TestBento -plugins ../../../bin/bento-test
-
-# The built front end is committed, so only these targets need Node.js.
-.PHONY: console console-check console-dev console-test
+# The built front end is committed, so only the console's targets need Node.js.
 WEB := internal/service/console/web
 $(WEB)/node_modules: $(WEB)/package-lock.json
 	cd $(WEB) && npm ci --no-audit --no-fund --loglevel=error && touch node_modules
 
+help:
+	@sed -nE 's/^##@ (.*)/~\1/p; s/^([a-z-]+):.*## /  \1^/p' Makefile | tr '~^' '\n\t' | expand -t 24
+
+##@ Start here
+
+build: ## build bin/gregor, a static binary
+	$(GO) build $(FLAGS) -o bin/gregor ./cmd/gregor
+
+run: build ## start a node that keeps its data in ./data
+	./bin/gregor start --data-dir data
+
+# Many tests wait for timeouts, so more of them run at once than there are cores. "make lint" runs vet.
+CORES := $(shell getconf _NPROCESSORS_ONLN)
+UNCHECKED = -skip '$(GENERATORS)|$(MANUAL_CHECKS)' $$($(GO) list ./... | grep -v '/test/arch$$')
+test: ## run the tests; CHECKED=1 leaves out those of "make check"
+	@GO=$(GO) scripts/compile-for-tests
+	$(GO) test -vet=off -p $$(($(CORES) + 1)) -parallel $$(($(CORES) + 4)) $(if $(CHECKED),$(UNCHECKED),./...)
+
+check: lint ## check formatting, lint, the architecture's rules, the manual's links and the generated files
+	$(GO) test -vet=off ./test/arch
+	$(GO) test -vet=off $(GENERATING) -run '$(GENERATORS)|$(MANUAL_CHECKS)'
+
+generate: ## rewrite the generated pages, and add new names to the lists in test/released
+	$(GO) test -count=1 -vet=off $(GENERATING) -run '$(GENERATORS)' -update
+
+simulate: ## simulate N (1000) clusters with fault injection, starting with SEED (1)
+	$(GO) run ./test/simulate -from $(or $(SEED),1) -n $(N)
+
 console: $(WEB)/node_modules ## build the console's front end into internal/service/console/assets (needs Node.js 20.19)
-	$(GO) test ./internal/service/console -run TestFrontEndKnowsTheTypes -write-typescript
+	$(GO) test -vet=off ./internal/service/console -run TestFrontEndKnowsTheTypes -update
 	cd $(WEB) && npm run --silent build
 
-console-check: console ## lint the front end, and fail if its build differs from what is committed
-	cd $(WEB) && npm run --silent lint
+clean: ## remove bin and dist
+	rm -rf bin dist
+
+##@ Code and simulations
+
+lint: ## gofmt, vet and staticcheck
+	@! gofmt -l $$(git ls-files '*.go') | grep .
+	scripts/lint
+
+lint-python: ## ruff and mypy
+	scripts/lint-python
+
+lint-workflows: ## check the GitHub workflows with actionlint
+	$(GO) run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12 .github/workflows/*.yml
+
+race: ## run the tests with the race detector (needs a C compiler); PACKAGES selects packages
+	CGO_ENABLED=1 $(GO) test -race -vet=off -timeout 20m $(or $(PACKAGES),./...)
+
+test-long: ## run the tests with ten times as many random inputs; PACKAGES selects packages
+	GREGOR_TEST_ROUNDS=10 $(GO) test -vet=off -timeout 30m $(or $(PACKAGES),./...)
+
+fuzz: ## run every fuzz target for SECONDS_EACH seconds (60), or with INPUTS inputs
+	scripts/fuzz $(SECONDS_EACH)
+
+simulate-balance: ## simulate N (1000) clusters that place their replicas while nodes come and go
+	$(GO) run ./test/simulate -balance -twice 10 -n $(N)
+
+simulate-mutants: ## check that the simulation finds planted bugs
+	$(GO) run ./test/simulate -mutants
+
+##@ The console
+
+console-check: $(WEB)/node_modules ## lint the front end, and fail if its build differs from what is committed
+	cd $(WEB) && npm run --silent lint && npm run --silent build
 	@! git status --porcelain internal/service/console/assets | grep . || \
 		{ echo "the built console is out of date: commit these files" >&2; exit 1; }
 
@@ -57,116 +108,7 @@ console-test: $(WEB)/node_modules console ## drive the console with Chromium aga
 	$(MAKE) build
 	cd $(WEB) && npx playwright test $(TESTS)
 
-run: build ## start a node that keeps its data in ./data
-	./bin/gregor start --data-dir data
-
-# Many tests wait for timeouts, so more of them run at once than there are cores. "make lint" runs vet.
-CORES := $(shell getconf _NPROCESSORS_ONLN)
-test: ## run the tests
-	@GO=$(GO) scripts/compile-for-tests
-	$(GO) test -vet=off -p $$(($(CORES) + 1)) -parallel $$(($(CORES) + 4)) ./...
-
-test-long: ## run the tests with ten times as many random inputs; PACKAGES selects packages
-	GREGOR_TEST_ROUNDS=10 $(GO) test -vet=off -timeout 30m $(or $(PACKAGES),./...)
-
-race: ## run the tests with the race detector (needs a C compiler); PACKAGES selects packages
-	CGO_ENABLED=1 $(GO) test -race -vet=off -timeout 20m $(or $(PACKAGES),./...)
-
-lint: ## gofmt, vet and staticcheck
-	@! gofmt -l $$(git ls-files '*.go') | grep .
-	scripts/lint
-
-.PHONY: lint-python lint-workflows
-lint-python: ## ruff and mypy
-	scripts/lint-python
-
-lint-workflows: ## check the GitHub workflows with actionlint
-	$(GO) run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12 .github/workflows/*.yml
-
-fuzz: ## run every fuzz target for SECONDS_EACH seconds (60), or with INPUTS inputs
-	scripts/fuzz $(SECONDS_EACH)
-
-simulate: ## simulate N (1000) clusters with fault injection; each seed chooses its own features
-	$(GO) run ./test/simulate -n $(N)
-
-simulate-balance: ## simulate N (1000) clusters that place their replicas while nodes come and go
-	$(GO) run ./test/simulate -balance -twice 10 -n $(N)
-
-simulate-mutants: ## check that the simulation finds planted bugs
-	$(GO) run ./test/simulate -mutants
-
-abuse: build ## attack a node that has limited memory; ATTACKS=name,… selects attacks
-	$(GO) build -o bin/abuse ./test/abuse
-	bin/abuse -attacks '$(ATTACKS)'
-
-chaos: build ## test a real cluster with fault injection for DURATION (20m); SEED=n chooses the faults, CHAOS_FLAGS=-pods runs the Helm chart
-	$(if $(findstring -pods,$(CHAOS_FLAGS)),SYSTEMS=helm INSTALL_ONLY=1 test/integration)
-	$(GO) build -o bin/chaos ./test/chaos
-	bin/chaos -duration $(DURATION) -seed $(or $(SEED),0) $(CHAOS_FLAGS)
-
-upgrade: build ## upgrade a running cluster from each release to this commit, under load; FROM=commit selects one
-	test/upgrade/run
-	$(GO) test -count=1 -vet=off -tags integration ./test/upgrade -without-trash "$(CURDIR)/$$(scripts/build-commit b6bf960f)" \
-		-released-app "$(CURDIR)/$$(scripts/build-commit b6bf960f test/upgrade/testdata/payments)"
-
-operations: build skewed ## run operators' bad days with real processes; needs root, to mount small file systems
-	SYSTEMS=s3,azure,kafka,clients,helm test/integration -timeout 20m ./test/operations $(if $(TESTS),-run '$(TESTS)')
-
-.PHONY: platform
-WITHOUT_ZONES = $(CURDIR)/$$(scripts/build-commit 25e9b930)
-platform: build ## upgrade and shrink the chart's pods under load, and reach them through HAProxy; needs root and kcat
-	SYSTEMS=kafka,helm test/integration -tags integration,platform ./test/operations \
-		-run 'TestChartUpgrade|TestSixPods|TestClientsBehind' -without-zones "$(WITHOUT_ZONES)"
-	$(GO) test -count=1 -vet=off -tags integration,platform ./test/upgrade -run TestUpgradeThatAddsRacks -impatient "$(WITHOUT_ZONES)"
-
-.PHONY: hung-disks
-hung-disks: build ## measure how long a hung disk pauses producers; fails at 15 s, and needs root and strace
-	SYSTEMS=clients test/integration -tags integration,pauses -v ./test/operations -run TestHungDisk
-
-.PHONY: life
-life: build ## take data through combinations of features, with real processes and an S3 server; TESTS=name selects tests
-	SYSTEMS=s3,postgres test/integration -timeout 20m ./test/life $(if $(TESTS),-run '$(TESTS)')
-
-.PHONY: soak
-soak: build ## check that memory, goroutines and open files level off under a steady load of DURATION (1h); GROWTH=15 is the percentage allowed
-	SYSTEMS=s3 test/integration -timeout 0 -v ./test/soak -duration $(if $(filter file,$(origin DURATION)),1h,$(DURATION)) -growth $(or $(GROWTH),15)
-
-.PHONY: bucket-kills bench-bucket
-bucket-kills: build ## kill nodes and cut off their bucket for DURATION (20m), then delete all disks and restore the cluster
-	SYSTEMS=s3,azure,kafka test/integration -timeout 3h -v ./test/operations -run TestAllDisksAreLost -faults $(DURATION)
-
-.PHONY: link-kills bench-links
-link-kills: build ## move from Apache Kafka with a link while nodes on both sides are killed for DURATION (2m), and from Kafka 2.8
-	SYSTEMS=links test/integration -tags integration,links -timeout 3h -v ./test/operations -run '$(or $(TESTS),TestLink)' -faults $(if $(filter file,$(origin DURATION)),2m,$(DURATION))
-
-.PHONY: handovers
-handovers: build ## stop nodes and elect leaders under producers with acks=1, in ROUNDS (10) rolling restarts; TESTS=name selects
-	$(GO) test -count=1 -vet=off -v -timeout 20m -tags integration,handovers ./test/upgrade -run '$(or $(TESTS),TestHandover)' \
-		-rounds $(or $(ROUNDS),10) -without-handover "$(CURDIR)/$$(scripts/build-commit 64285856)"
-
-.PHONY: trash-clients trash-kills
-trash-clients: build ## delete a topic and restore it with --replace REPLACEMENTS times (20), under Java and librdkafka clients
-	SYSTEMS=clients test/integration -tags integration,slips -timeout 60m -v ./test/operations -run TestReplaceUnderClients \
-		-replacements $(or $(REPLACEMENTS),20)
-
-trash-kills: build ## undo deletions, trims and a wrong retention under load, with a dead node and with kills; TESTS=kill-all selects one
-	SYSTEMS=s3,kafka test/integration -tags integration,slips -timeout 20m ./test/operations -run 'TestSlip/$(TESTS)'
-
-.PHONY: event-kills bench-events
-event-kills: build ## race conditional appends of four clients while nodes are killed for DURATION (20m), and check each key's history
-	SYSTEMS=clients test/integration -timeout 3h -v ./test/operations -run TestWritersRaceOnAccounts -faults $(DURATION)
-
-guides: build ## run the commands of the README and of the guides in docs as they are printed; needs root, kcat, curl and jq
-	SYSTEMS=postgres,s3,kafka,python test/integration -timeout 10m ./test/guides
-
-released: ## add new commands, flags, configs, JSON fields, routes, metrics and Go names to the lists in test/released
-	$(GO) test ./test/released -run 'AreKept|TestGoAPIKeeps' -update -update-goapi
-
-streams-kills: build ## kill and restart instances of a streams application for DURATION (10m); SEED=n repeats a run, EXACTLY_ONCE=1 uses transactions
-	test/chaos/streams/run $(if $(EXACTLY_ONCE),-exactly-once) -duration $(if $(filter file,$(origin DURATION)),10m,$(DURATION)) -seed $(or $(SEED),0)
-
-connect-kills: build ## kill nodes, their connector processes and a database while connectors copy tables for DURATION (20m); SEED=n repeats a run
-	SYSTEMS=postgres test/integration -timeout 3h -v ./test/chaos/connect -duration $(DURATION) -seed $(or $(SEED),0)
+##@ Clients, connectors and the manual
 
 compat: build ## test with other Kafka clients; CASES=name,… selects cases, QUICK=1 runs only the quick ones
 	test/compat/run
@@ -177,14 +119,93 @@ differential: build ## compare responses with Apache Kafka's for DURATION (30m);
 compat-streams: build ## compare streams with Java Kafka Streams on random topologies, on Gregor and Kafka; SEED=n, QUICK=1
 	test/compat/streams/run
 
+integration: build ## test connectors against the real systems, such as PostgreSQL; PACKAGES selects packages
+	test/integration $(PACKAGES) $(if $(PACKAGES),$(SELECTED))
+
+bento-test: ## test the Bento plugin, built with only its basic components
+	$(GO) test -C connect/bento -mod=mod -vet=off .
+	$(GO) build -C connect/bento -mod=mod -overlay testdata/overlay.json -o ../../bin/bento-test/ ./cmd/gregor-connector-bento
+	$(GO) test -count=1 -vet=off -tags integration,bento ./internal/connect/plugin -run TestBento -plugins ../../../bin/bento-test
+
+guides: build ## run the commands of the README and of the guides in docs as they are printed; needs root, kcat, curl and jq
+	SYSTEMS=postgres,s3,kafka,python test/integration -timeout 10m ./test/guides $(SELECTED)
+
 record-streams: ## record the expected results of the streams tests with Java Kafka Streams
 	test/recorder/run
 
-integration: build ## test connectors against the real systems, such as PostgreSQL; PACKAGES selects packages
-	test/integration $(PACKAGES)
-
 record-connect: ## record the expected results of the converters and transformations with Java's Kafka Connect
 	test/recorder/connect/run
+
+##@ Operations, with real processes
+
+operations: build skewed ## run operators' bad days with real processes; needs root, to mount small file systems
+	SYSTEMS=s3,azure,kafka,clients,helm test/integration -timeout 30m ./test/operations $(SELECTED)
+
+life: build ## take data through combinations of features, with real processes and an S3 server; TESTS=name selects tests
+	SYSTEMS=s3,postgres test/integration -timeout 30m ./test/life $(SELECTED)
+
+upgrade: upgrade-nodes upgrade-features ## both of the following
+
+upgrade-nodes: build ## upgrade a running cluster from each release to this commit, under load; FROM=commit selects one
+	test/upgrade/run
+
+upgrade-features: build ## upgrade a stream application, and a cluster without a trash
+	$(GO) test -count=1 -vet=off -tags integration ./test/upgrade -without-trash "$(CURDIR)/$$(scripts/build-commit b6bf960f)" \
+		-released-app "$(CURDIR)/$$(scripts/build-commit b6bf960f test/upgrade/testdata/payments)"
+
+WITHOUT_ZONES = $(CURDIR)/$$(scripts/build-commit 25e9b930)
+platform: build ## upgrade and shrink the chart's pods under load, and reach them through HAProxy; needs root and kcat
+	SYSTEMS=kafka,helm test/integration -tags integration,platform ./test/operations \
+		-run 'TestChartUpgrade|TestSixPods|TestClientsBehind' -without-zones "$(WITHOUT_ZONES)"
+	$(GO) test -count=1 -vet=off -tags integration,platform ./test/upgrade -run TestUpgradeThatAddsRacks -impatient "$(WITHOUT_ZONES)"
+
+hung-disks: build ## measure how long a hung disk pauses producers; fails at 15 s, and needs root and strace
+	SYSTEMS=clients test/integration -tags integration,pauses -v ./test/operations -run TestHungDisk
+
+handovers: build ## stop nodes and elect leaders under producers with acks=1, in ROUNDS (10) rolling restarts; TESTS=name selects
+	$(GO) test -count=1 -vet=off -v -timeout 20m -tags integration,handovers ./test/upgrade -run '$(or $(TESTS),TestHandover)' \
+		-rounds $(or $(ROUNDS),10) -without-handover "$(CURDIR)/$$(scripts/build-commit 64285856)"
+
+trash-clients: build ## delete a topic and restore it with --replace REPLACEMENTS times (20), under Java and librdkafka clients
+	SYSTEMS=clients test/integration -tags integration,slips -timeout 60m -v ./test/operations -run TestReplaceUnderClients \
+		-replacements $(or $(REPLACEMENTS),20)
+
+soak: build ## check that memory, goroutines and open files level off under a steady load of DURATION (1h); GROWTH=15 is the percentage allowed
+	SYSTEMS=s3 test/integration -timeout 0 -v ./test/soak -duration $(if $(filter file,$(origin DURATION)),1h,$(DURATION)) -growth $(or $(GROWTH),15)
+
+skewed: ## build bin/skewed/gregor, whose clock tests can shift (Linux on amd64)
+	$(GO) build $(FLAGS) -o bin/skewed/gregor ./test/skewed
+
+##@ Faults under load
+
+chaos: build ## test a real cluster with fault injection for DURATION (20m); SEED=n chooses the faults, CHAOS_FLAGS=-pods runs the Helm chart
+	$(if $(findstring -pods,$(CHAOS_FLAGS)),SYSTEMS=helm INSTALL_ONLY=1 test/integration)
+	$(GO) build -o bin/chaos ./test/chaos
+	bin/chaos -duration $(DURATION) -seed $(or $(SEED),0) $(CHAOS_FLAGS)
+
+abuse: build ## attack a node that has limited memory; ATTACKS=name,… selects attacks
+	$(GO) build -o bin/abuse ./test/abuse
+	bin/abuse -attacks '$(ATTACKS)'
+
+streams-kills: build ## kill and restart instances of a streams application for DURATION (10m); SEED=n repeats a run, EXACTLY_ONCE=1 uses transactions
+	test/chaos/streams/run $(if $(EXACTLY_ONCE),-exactly-once) -duration $(if $(filter file,$(origin DURATION)),10m,$(DURATION)) -seed $(or $(SEED),0)
+
+connect-kills: build ## kill nodes, their connector processes and a database while connectors copy tables for DURATION (20m); SEED=n repeats a run
+	SYSTEMS=postgres test/integration -timeout 3h -v ./test/chaos/connect -duration $(DURATION) -seed $(or $(SEED),0)
+
+bucket-kills: build ## kill nodes and cut off their bucket for DURATION (20m), then delete all disks and restore the cluster
+	SYSTEMS=s3,azure,kafka test/integration -timeout 3h -v ./test/operations -run TestAllDisksAreLost -faults $(DURATION)
+
+link-kills: build ## move from Apache Kafka with a link while nodes on both sides are killed for DURATION (2m), and from Kafka 2.8
+	SYSTEMS=links test/integration -tags integration,links -timeout 3h -v ./test/operations -run '$(or $(TESTS),TestLink)' -faults $(if $(filter file,$(origin DURATION)),2m,$(DURATION))
+
+trash-kills: build ## undo deletions, trims and a wrong retention under load, with a dead node and with kills; TESTS=kill-all selects one
+	SYSTEMS=s3,kafka test/integration -tags integration,slips -timeout 20m ./test/operations -run 'TestSlip/$(TESTS)'
+
+event-kills: build ## race conditional appends of four clients while nodes are killed for DURATION (20m), and check each key's history
+	SYSTEMS=clients test/integration -timeout 3h -v ./test/operations -run TestWritersRaceOnAccounts -faults $(DURATION)
+
+##@ Benchmarks
 
 bench: build ## compare with Apache Kafka on this machine; WORKLOADS=headline selects the main workloads, CLUSTER=3 compares clusters of 3 nodes
 	test/bench/run
@@ -219,6 +240,12 @@ bench-links: build ## compare a link with MirrorMaker 2, and measure idle linked
 bench-events: build ## compare conditional appends and reads of a key with PostgreSQL and NATS JetStream; takes BENCH_FLAGS
 	test/bench/events/run $(BENCH_FLAGS)
 
+##@ Releases
+
+# -mod=mod updates the plugin's go.mod when Gregor needs newer versions of libraries that both use.
+bento: ## build bin/gregor-connector-bento, the Bento plugin; the first build can take half an hour
+	cd connect/bento && $(GO) build -mod=mod $(FLAGS) -o ../../bin/gregor-connector-bento ./cmd/gregor-connector-bento
+
 TARGETS = linux/amd64 linux/arm64 darwin/amd64 darwin/arm64
 cross: ## build for Linux and macOS, amd64 and arm64, into dist/; TARGETS=OS/ARCHITECTURE selects one
 	@for target in $(TARGETS); do \
@@ -227,7 +254,6 @@ cross: ## build for Linux and macOS, amd64 and arm64, into dist/; TARGETS=OS/ARC
 	done
 
 # The packager is a module of its own. It needs bin/gregor for the man pages and the completions.
-.PHONY: packages packages-check testcontainers-check
 packages: build cross ## build packages, archives, images and a Helm chart into dist/packages; TARGETS as for cross
 	$(GO) run -C packaging/release . -root ../.. -version $(VERSION) -source-version $(RELEASE) \
 		-time $(or $(SOURCE_DATE_EPOCH),$(shell git log -1 --format=%ct)) $(TARGETS)
@@ -241,5 +267,4 @@ testcontainers-check: ## start the image with the Kafka modules of Testcontainer
 	$(MAKE) packages TARGETS=linux/$(shell $(GO) env GOARCH)
 	test/packages/testcontainers/run
 
-clean: ## remove bin and dist
-	rm -rf bin dist
+released: generate # deprecated

@@ -37,7 +37,7 @@ func TestGoAPIKeepsReleasedEntries(t *testing.T) {
 	listed := strings.Split(strings.TrimSpace(string(text)), "\n")
 	listed = slices.DeleteFunc(listed, func(line string) bool { return line == "" || strings.HasPrefix(line, "#") })
 	current := goapiEntries(goapiLoad(t))
-	gone, added := goapiWithout(listed, current), goapiWithout(current, listed)
+	gone, added := without(listed, current), without(current, listed)
 	if len(gone) > 0 {
 		t.Fatalf("these entries of %s have disappeared or changed, which breaks programs that use them:\n\t%s\n"+
 			"Restore them. A renamed entry stays as an alias or a wrapper in deprecated.go. Instead of adding a method to an "+
@@ -46,14 +46,14 @@ func TestGoAPIKeepsReleasedEntries(t *testing.T) {
 	}
 	switch {
 	case len(added) == 0:
-	case *goapiUpdate:
+	case *goapiUpdate || *update:
 		all := slices.Sorted(slices.Values(append(listed, added...)))
 		if err := os.WriteFile(goapiFile, []byte(goapiHeader+strings.Join(all, "\n")+"\n"), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	default:
-		t.Errorf("these entries are not in %s yet:\n\t%s\nIf programs may rely on them from now on, run: "+
-			"go test ./test/released -run TestGoAPI -update-goapi", goapiFile, strings.Join(added, "\n\t"))
+		t.Errorf("these entries are not in %s yet:\n\t%s\nIf programs may rely on them from now on, run make generate",
+			goapiFile, strings.Join(added, "\n\t"))
 	}
 }
 
@@ -98,15 +98,10 @@ func TestGoAPIEntriesChangeOnlyIfProgramsBreak(t *testing.T) {
 			}
 			return goapiEntries([]*types.Package{p})
 		}
-		if gone := goapiWithout(entries(c.before), entries(c.after)); (len(gone) > 0) != c.breaks {
+		if gone := without(entries(c.before), entries(c.after)); (len(gone) > 0) != c.breaks {
 			t.Errorf("from %q to %q: lost entries %q, but breaks is %t", c.before, c.after, gone, c.breaks)
 		}
 	}
-}
-
-// goapiWithout returns the entries of a that b lacks.
-func goapiWithout(a, b []string) []string {
-	return slices.DeleteFunc(slices.Clone(a), func(entry string) bool { return slices.Contains(b, entry) })
 }
 
 // goapiRoots are the directories that contain the public packages.

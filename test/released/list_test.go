@@ -25,7 +25,7 @@ func keep(t *testing.T, file string, found []string, holds func(entry string) bo
 	if len(added) > 0 && *update {
 		writeLines(t, file, append(listed, added...))
 	} else if len(added) > 0 {
-		t.Errorf("%s lacks these new entries; run \"make released\" and commit the file:\n\t%s", file, strings.Join(added, "\n\t"))
+		t.Errorf("%s lacks these new entries; run \"make generate\" and commit the file:\n\t%s", file, strings.Join(added, "\n\t"))
 	}
 }
 

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"flag"
 	"fmt"
 	"os"
 	"regexp"
@@ -46,7 +47,7 @@ var guides = map[string]string{
 
 const referenceIntroduction = `# Commands
 
-<!-- Generated from the help: go test ./internal/app/cli -run TestManualListsAllCommands -rewrite -->
+<!-- Generated from the help: make generate -->
 
 This page has the help of every command. [The command line](../use/cli.md) introduces the common ones, and
 [Rules of the command line](command-rules.md) explains what they all have in common.
@@ -200,10 +201,12 @@ func markdown(text string) string {
 	})
 }
 
+var update = flag.Bool("update", false, "write docs/reference/commands.md")
+
 func TestManualListsAllCommands(t *testing.T) {
 	const page = "../../../docs/reference/commands.md"
 	want := commandReference()
-	if *rewrite {
+	if *update {
 		if err := os.WriteFile(page, []byte(want), 0o644); err != nil {
 			t.Fatal(err)
 		}
@@ -213,6 +216,6 @@ func TestManualListsAllCommands(t *testing.T) {
 		t.Fatal(err)
 	}
 	if string(got) != want {
-		t.Errorf("%s is out of date: run go test ./internal/app/cli -run %s -rewrite", page, t.Name())
+		t.Errorf("%s is out of date: run make generate", page)
 	}
 }

@@ -185,8 +185,7 @@ var apiPermissions = []apiPermission{
 
 const permissionsPage = "../../../docs/reference/permissions.md"
 
-// TestPermissionsAreDocumented compares docs/reference/permissions.md with apiPermissions. To regenerate the page, run "go test
-// ./internal/broker/api -run Documented -update".
+// TestPermissionsAreDocumented compares docs/reference/permissions.md with apiPermissions. "make generate" writes the page.
 func TestPermissionsAreDocumented(t *testing.T) {
 	var b strings.Builder
 	b.WriteString(`# Permissions
@@ -239,7 +238,7 @@ func checkPage(t *testing.T, page, text string) {
 		t.Fatal(err)
 	}
 	if string(got) != text {
-		t.Errorf("%s is out of date: run go test ./internal/broker/api -run Documented -update", page)
+		t.Errorf("%s is out of date: run make generate", page)
 	}
 }
 

@@ -19,7 +19,7 @@ var update = flag.Bool("update", false, "write docs/reference/protocol.md")
 const protocolPage = "../../../docs/reference/protocol.md"
 
 // TestProtocolIsDocumented compares docs/reference/protocol.md with the table of APIs and with the deliberate differences that
-// the differential test allows. "go test ./internal/broker/api -run Documented -update" writes the page.
+// the differential test allows. "make generate" writes the page.
 func TestProtocolIsDocumented(t *testing.T) {
 	want := describeProtocol(t)
 	if *update {
@@ -32,7 +32,7 @@ func TestProtocolIsDocumented(t *testing.T) {
 		t.Fatal(err)
 	}
 	if string(got) != want {
-		t.Errorf("%s is out of date: run go test ./internal/broker/api -run Documented -update", protocolPage)
+		t.Errorf("%s is out of date: run make generate", protocolPage)
 	}
 }
 

@@ -13,7 +13,7 @@ var update = flag.Bool("update", false, "write the tables of docs/reference/conf
 
 const (
 	referencePage = "../../../docs/reference/configuration.md"
-	updateCommand = "go test ./internal/protocol/config -update"
+	updateCommand = "make generate"
 	// marker ends the page's introduction, which is not generated.
 	marker = "<!-- The rest of this page is generated from keys.tsv: " + updateCommand + " -->\n"
 )

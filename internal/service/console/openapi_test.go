@@ -16,7 +16,7 @@ import (
 	"time"
 )
 
-var update = flag.Bool("update", false, "write openapi.json")
+var update = flag.Bool("update", false, "write openapi.json and the front end's types")
 
 // TestOpenAPIIsCurrent generates the API's description from the routes, the types and the types' comments.
 func TestOpenAPIIsCurrent(t *testing.T) {
@@ -48,7 +48,7 @@ func TestOpenAPIIsCurrent(t *testing.T) {
 			t.Fatal(err)
 		}
 	} else if string(text) != openAPI {
-		t.Error("openapi.json is out of date: run go test ./internal/service/console -run OpenAPI -update")
+		t.Error("openapi.json is out of date: run make generate")
 	}
 }
 

@@ -1,7 +1,6 @@
 package console
 
 import (
-	"flag"
 	"fmt"
 	"maps"
 	"os"
@@ -11,8 +10,6 @@ import (
 	"testing"
 	"time"
 )
-
-var writeTypeScript = flag.Bool("write-typescript", false, "generate the front end's types")
 
 // TestFrontEndKnowsTheTypes checks that the front end's generated TypeScript types match the Go types of the API
 // routes.
@@ -30,7 +27,7 @@ func TestFrontEndKnowsTheTypes(t *testing.T) {
 	for _, name := range slices.Sorted(maps.Keys(declared)) {
 		want += fmt.Sprintf("\nexport interface %s {\n%s}\n", name, declared[name])
 	}
-	if *writeTypeScript {
+	if *update {
 		if err := os.WriteFile(file, []byte(want), 0o644); err != nil {
 			t.Fatal(err)
 		}
