@@ -138,11 +138,7 @@ func TestFilesOutliveNodes(t *testing.T) {
 	before, s := plainSite(t, gregortest.StartCluster(t, 2).Seeds()...), plainSite(t, gregortest.Start(t).Addr())
 	before.do("topic create orders -r 1")
 	before.do("config set --broker 1 log.cleaner.threads=2")
-	var export string
-	harness.Eventually(t, "the export has both", func() bool {
-		export = before.sh.run("", before.args("export")...).stdout
-		return strings.Contains(export, "broker:1") && strings.Contains(export, "name: orders") && !strings.Contains(export, "incomplete")
-	})
+	export := before.sh.run("", before.args("export")...).stdout
 	s.apply(export, "--prune --yes", 0, "create topic orders", "the cluster has no such node: config broker:1")
 	s.apply(export, "--prune --dry-run", 0, "no changes", "no such node")
 }

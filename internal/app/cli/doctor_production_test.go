@@ -33,9 +33,7 @@ func TestProductionChecksPassAfterTheirRemedies(t *testing.T) {
 	sh.says("topic alter __consumer_offsets -c unclean.leader.election.enable=true")
 	sh.says("topic alter orders -c trash.retention.ms=0")
 	sh.says("config set --broker 2 log.ack.durability=memory")
-	for _, warning := range []string{"in topic __consumer_offsets", "deleting orders could not be undone", "on node 2, a power failure"} {
-		sh.eventually(warning, doctor...)
-	}
+	contains(t, sh.run("", doctor...).stdout, "in topic __consumer_offsets", "deleting orders could not be undone", "on node 2, a power failure")
 
 	cluster.Brokers[2].Stop()
 	contains(t, sh.run("", doctor...).stdout, "? acks", "? in-sync")

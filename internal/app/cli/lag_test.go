@@ -331,9 +331,8 @@ func TestLostNodeMakesLagUnknown(t *testing.T) {
 		admin.NewTopic{Name: "words", Partitions: -1, Replication: -1, Assignment: map[int32][]int32{0: {2}}}); err != nil {
 		t.Fatal(err)
 	}
-	succeeds := func(r result) bool { return r.status == 0 }
-	sh.within(time.Minute, succeeds, "produce", "words", "a")
-	sh.within(time.Minute, succeeds, "group", "reset", "g", "--create", "--topic", "words", "--to", "earliest")
+	sh.says("produce words a")
+	sh.says("group reset g --create --topic words --to earliest")
 	sh.within(time.Minute, func(r result) bool {
 		return r.status == 0 && strings.Contains(r.stdout, "1 topic has one replica") && strings.Contains(r.stdout, "gregor topic alter words -r 3")
 	}, "status")

@@ -109,7 +109,8 @@ func pauses() func() {
 	}
 }
 
-// within repeats a command until its result is as expected, because a cluster's responses can be slightly stale.
+// within repeats a command until its result is as expected, for effects of work in the background. A command's own
+// change needs no wait: the next command sees it.
 func (sh *shell) within(limit time.Duration, expected func(result) bool, args ...string) result {
 	sh.t.Helper()
 	for deadline, pause := time.Now().Add(limit), pauses(); ; pause() {

@@ -107,7 +107,7 @@ func TestPartitionsAreMovedAndTheirLeadersElected(t *testing.T) {
 	if !strings.Contains(out, to) {
 		t.Error(out)
 	}
-	sh.within(10*time.Second, func(r result) bool { return strings.Contains(r.stdout, "  "+to[:1]+"  "+to) }, "partition", "list", "orders")
+	contains(t, sh.must("", "partition", "list", "orders"), "  "+to[:1]+"  "+to)
 	if out := sh.must("", "consume", "orders", "-e"); out != "a\nb\n" {
 		t.Errorf("consumed %q", out)
 	}

@@ -23,12 +23,11 @@ func (sh *shell) untilReplicas(topic string, n int) {
 	}, "partition", "list", topic, "-o", "json")
 }
 
-// alter runs "topic alter" until it prints want. The node that answers may not know the latest change yet.
+// alter runs "topic alter", which must print want.
 func (sh *shell) alter(want string, args ...string) {
 	sh.t.Helper()
-	sh.within(time.Minute, func(r result) bool {
-		return strings.Contains(strings.Join(strings.Fields(r.stdout+r.stderr), " "), want)
-	}, append([]string{"topic", "alter"}, args...)...)
+	r := sh.run("", append([]string{"topic", "alter"}, args...)...)
+	contains(sh.t, strings.Join(strings.Fields(r.stdout+r.stderr), " "), want)
 }
 
 func TestTopicGetsReplicasWhileTheClusterGrows(t *testing.T) {
@@ -72,18 +71,15 @@ func TestChangeOfReplicasContinuesAMoveInProgress(t *testing.T) {
 	if _, err := client.CreateTopic(t.Context(), admin.NewTopic{Name: "t", Partitions: -1, Replication: -1, Assignment: map[int32][]int32{0: {0}}}); err != nil {
 		t.Fatal(err)
 	}
-	succeeds := func(r result) bool { return r.status == 0 }
-	sh.within(time.Minute, succeeds, "produce", "t", "a")
+	sh.says("produce t a")
 	sh.within(time.Minute, func(r result) bool { return strings.Count(r.stdout, "follower") == 2 }, "cluster", "describe")
 	cluster.Brokers[2].Stop()
 	sh.set("GREGOR_BOOTSTRAP", cluster.Brokers[0].Addr())
-	sh.within(time.Minute, succeeds, "partition", "move", "t", "--to", "2") // it cannot finish
-	sh.alter("COPIES t 0 2 2,1", "t", "-r", "2", "--dry-run")               // not node 0, which the partition is leaving
+	sh.says("partition move t --to 2")                        // it cannot finish
+	sh.alter("COPIES t 0 2 2,1", "t", "-r", "2", "--dry-run") // not node 0, which the partition is leaving
 	sh.alter("topic t is changing to 2 replicas", "t", "-r", "2", "--no-wait")
 
-	sh.within(time.Minute, func(r result) bool {
-		return strings.Contains(r.stdout, "2,1,0") && strings.Contains(r.stdout, "replication  2")
-	}, "topic", "describe", "t")
+	sh.says("topic describe t", "2,1,0", "replication 2")
 
 	plan, err := client.Placement.PlanReplication(t.Context(), []string{"t"}, 2, nil)
 	if err != nil || len(plan.Moves) > 0 {
@@ -109,7 +105,6 @@ func TestChangeOfReplicasEndsWithItsMove(t *testing.T) {
 	cluster := gregortest.StartCluster(t, 3)
 	sh.set("GREGOR_BOOTSTRAP", cluster.Addrs())
 	client := admin.New(lagClient(t, cluster.Brokers[0].Addr()), time.Hour) // the wait must not depend on the timeout
-	succeeds := func(r result) bool { return r.status == 0 }
 	sh.must("", "config", "set", "--broker-defaults", "replica.move.bytes.per.second=1024")
 	for topic, commands := range map[string][]string{
 		"cancelled": {"partition cancel cancelled"},
@@ -119,7 +114,7 @@ func TestChangeOfReplicasEndsWithItsMove(t *testing.T) {
 		for range 8 {
 			sh.must(strings.Repeat(strings.Repeat("x", 999)+"\n", 1000), "produce", topic)
 		}
-		sh.within(time.Minute, succeeds, "topic", "alter", topic, "-r", "3", "--no-wait")
+		sh.says("topic alter " + topic + " -r 3 --no-wait")
 		plan, err := client.Placement.PlanReplication(t.Context(), []string{topic}, 3, nil)
 		if err != nil {
 			t.Fatal(err)

@@ -109,7 +109,7 @@ func TestPermanentDeletionsPassTheTrashBy(t *testing.T) {
 	sh.says("produce orders c d -p 1")
 	sh.says("topic trim orders --before 1 --permanent", "orders 0 0 1 1 orders 1 0 1 1", "--permanent passes the trash by")
 	sh.says("topic delete orders --permanent", "lost 2 records", "cannot be undone")
-	sh.eventually("does not exist", "topic", "describe", "orders")
+	sh.want("topic describe orders", 1, "does not exist")
 	sh.says("topic delete orders --permanent --if-exists", "does not exist")
 	if all := sh.entries(); len(all) > 0 {
 		t.Errorf("%+v", all)

@@ -98,9 +98,9 @@ func TestCommandsPointOutRulesThatDoLess(t *testing.T) {
 
 	sh.want("role add admin sre", 0)
 	sh.want("user deny sre --right delete=victim", 0, "escapes the denial")
-	sh.untilOutput("allowed; these rules", "user", "why", "sre", "delete", "victim")
+	contains(t, sh.run("", "user", "why", "sre", "delete", "victim").text(), "allowed; these rules")
 	sh.want("user deny sre --right delete=cluster", 0)
-	sh.untilOutput("denied; these rules", "user", "why", "sre", "delete", "victim")
+	contains(t, sh.run("", "user", "why", "sre", "delete", "victim").text(), "denied; these rules")
 }
 
 func TestStatusShowsIssuerWhoseGroupsAreNotRead(t *testing.T) {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
-	"github.com/gregorhq/gregor/test/harness"
 )
 
 // authorized holds the options that make brokers check permissions. The test's clients are super users.
@@ -100,10 +99,6 @@ func TestACLs(t *testing.T) {
 			t.Errorf("%s:\ngot  %q\nwant %q", what, got, want)
 		}
 	}
-	same("at once, on the node that answered", describe(other, kmsg.ACLResourcePatternTypeAny, nil), read, write, prefix, every)
-	harness.Eventually(t, "the controller's node has applied the ACLs", func() bool {
-		return len(describe(controller, kmsg.ACLResourcePatternTypeAny, nil)) > 0
-	})
 	for _, p := range []*peer{controller, other} {
 		same("all topics", describe(p, kmsg.ACLResourcePatternTypeAny, nil), read, write, prefix, every)
 		same("this name", describe(p, kmsg.ACLResourcePatternTypeAny, kmsg.StringPtr("orders")), read, write)

@@ -150,6 +150,7 @@ type API struct {
 
 	rows       map[int16]*row
 	advertised []*row
+	fresh      [kmsg.MaxKey + 1]bool // row.fresh by API key, which saves each request a lookup in rows
 	timers     loop.Loop
 	decoding   sync.Mutex // held while a large request is decoded and dispatched
 	diverting  sync.Mutex // held while the dead letters of a produced batch are built
@@ -168,6 +169,8 @@ type API struct {
 	logging       logging
 	// letterWarnings holds the topics and reasons that keepRefused has logged.
 	letterWarnings nameSet
+	// answersStale is set if the last attempt to catch up has failed.
+	answersStale atomic.Bool
 }
 
 // New returns the API of a node.
@@ -189,6 +192,7 @@ func New(o Options) *API {
 		a.rows[row.key.Int16()] = row
 		if row.callers == clients {
 			a.advertised = append(a.advertised, row)
+			a.fresh[row.key] = row.fresh
 		}
 	}
 	return a

@@ -14,16 +14,6 @@ import (
 // (KIP-966).
 func handleDescribeTopicPartitions(a *API, r *request) {
 	req := r.body.(*kmsg.DescribeTopicPartitionsRequest)
-	image := a.Image()
-	if slices.ContainsFunc(req.Topics, func(t kmsg.DescribeTopicPartitionsRequestTopic) bool { return image.Topic(t.Topic) == nil }) {
-		// The topic may have just been created through another node.
-		a.ActiveController.Barrier(func(bool) { a.answerDescribeTopicPartitions(r, req) })
-		return
-	}
-	a.answerDescribeTopicPartitions(r, req)
-}
-
-func (a *API) answerDescribeTopicPartitions(r *request, req *kmsg.DescribeTopicPartitionsRequest) {
 	resp := kmsg.NewPtrDescribeTopicPartitionsResponse()
 	if !validCursor(req) {
 		for _, t := range req.Topics {

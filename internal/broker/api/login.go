@@ -62,6 +62,8 @@ type Login struct {
 	proved atomic.Pointer[claim] // the claim that the client logged in with; nil until then
 	// before is the connection's first login, if this Login is a re-authentication. Otherwise, it is nil.
 	before *Login
+	// catchUp is nil unless the client is a command.
+	catchUp *catchUp
 }
 
 // claim holds the user that a client claims to be, and the credential or token against which that claim is checked.
@@ -91,6 +93,7 @@ func (l *Login) Open(peer server.Peer) server.Session {
 	peer.User = l.user
 	s := l.api.open(peer)
 	s.login, s.end = l, l.end
+	s.hasCaughtUp = l.catchUp != nil
 	s.telemetry.software, s.telemetry.softwareVersion = l.software, l.softwareVersion
 	return s
 }
@@ -175,6 +178,9 @@ func (l *Login) request(frame []byte) (response []byte, err error) {
 	}
 	if l.api.Serving != nil && !l.api.Serving() {
 		return nil, fmt.Errorf("%w: the node is still starting", server.ErrNotReady)
+	}
+	if l.isCatchingUp() {
+		return nil, fmt.Errorf("%w: the node is applying the metadata", server.ErrNotReady)
 	}
 	if h.Version < row.min || h.Version > row.max {
 		return nil, fmt.Errorf("%w: version %d of %s is not supported", wire.ErrMalformed, h.Version, wire.Name(h.Key))

@@ -40,6 +40,9 @@ type session struct {
 	telemetry telemetryState
 	metering  metering
 
+	catchUp     *catchUp // what the next request waits for, or nil
+	hasCaughtUp bool     // the connection has waited at least once
+
 	misdirection       misdirection
 	misdirectionLogged bool
 

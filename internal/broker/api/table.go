@@ -32,6 +32,8 @@ type row struct {
 	changes bool
 	// changesIf is like changes, for APIs of which only some requests are changes. See audit_rules.go.
 	changesIf func(r *request) bool
+	// fresh marks APIs whose answers include every change that was made before the request. See catch_up.go.
+	fresh bool
 	// timeout is how long a controller request waits for an active controller; 0 for forwardTimeout.
 	timeout time.Duration
 
@@ -97,10 +99,10 @@ var table = []row{
 	{key: kmsg.WriteTxnMarkers, min: 1, max: 2, nodesFrom: 1, handle: handleWriteTxnMarkers, changesIf: notFromNode},
 	{key: kmsg.TxnOffsetCommit, min: 0, max: 6, handle: handleTxnOffsetCommit, changesIf: commitsAsNoMember},
 	{key: kmsg.OffsetForLeaderEpoch, min: 2, max: 4, handle: handleOffsetForLeaderEpoch},
-	{key: kmsg.DescribeACLs, min: 1, max: 3, handle: handleDescribeACLs, cluster: auth.Describe},
+	{key: kmsg.DescribeACLs, min: 1, max: 3, handle: handleDescribeACLs, fresh: true, cluster: auth.Describe},
 	{key: kmsg.CreateACLs, min: 1, max: 3, handle: handleCreateACLs, controller: true, cluster: auth.Alter},
 	{key: kmsg.DeleteACLs, min: 1, max: 3, handle: handleDeleteACLs, controller: true, cluster: auth.Alter},
-	{key: kmsg.DescribeConfigs, min: 0, max: 4, handle: handleDescribeConfigs},
+	{key: kmsg.DescribeConfigs, min: 0, max: 4, handle: handleDescribeConfigs, fresh: true},
 	{key: kmsg.AlterConfigs, min: 0, max: 2, handle: handleAlterConfigs, controller: true},
 	{key: kmsg.AlterReplicaLogDirs, min: 1, max: 2, handle: handleAlterReplicaLogDirs, cluster: auth.Alter,
 		changes: true},
@@ -110,16 +112,16 @@ var table = []row{
 	{key: kmsg.CreateDelegationToken, min: 1, max: 3, handle: handleCreateDelegationToken, controller: true, tokens: true},
 	{key: kmsg.RenewDelegationToken, min: 1, max: 2, handle: handleRenewDelegationToken, controller: true, tokens: true},
 	{key: kmsg.ExpireDelegationToken, min: 1, max: 2, handle: handleExpireDelegationToken, controller: true, tokens: true},
-	{key: kmsg.DescribeDelegationToken, min: 1, max: 3, handle: handleDescribeDelegationToken, tokens: true},
+	{key: kmsg.DescribeDelegationToken, min: 1, max: 3, handle: handleDescribeDelegationToken, fresh: true, tokens: true},
 	{key: kmsg.DeleteGroups, min: 0, max: 3, handle: handleDeleteGroups, changes: true},
 	{key: kmsg.ElectLeaders, min: 0, max: 2, handle: handleElectLeaders, controller: true, cluster: auth.Alter},
 	{key: kmsg.IncrementalAlterConfigs, min: 0, max: 1, handle: handleIncrementalAlterConfigs, controller: true},
 	{key: kmsg.AlterPartitionAssignments, min: 0, max: 1, handle: handleAlterPartitionReassignments, controller: true, cluster: auth.Alter},
 	{key: kmsg.ListPartitionReassignments, min: 0, max: 0, handle: handleListPartitionReassignments, controller: true, cluster: auth.Describe},
 	{key: kmsg.OffsetDelete, min: 0, max: 0, handle: handleOffsetDelete, changes: true},
-	{key: kmsg.DescribeClientQuotas, min: 0, max: 1, handle: handleDescribeClientQuotas, cluster: auth.DescribeConfigs},
+	{key: kmsg.DescribeClientQuotas, min: 0, max: 1, handle: handleDescribeClientQuotas, fresh: true, cluster: auth.DescribeConfigs},
 	{key: kmsg.AlterClientQuotas, min: 0, max: 1, handle: handleAlterClientQuotas, controller: true, cluster: auth.AlterConfigs},
-	{key: kmsg.DescribeUserSCRAMCredentials, min: 0, max: 0, handle: handleDescribeUserScramCredentials, cluster: auth.Describe},
+	{key: kmsg.DescribeUserSCRAMCredentials, min: 0, max: 0, handle: handleDescribeUserScramCredentials, fresh: true, cluster: auth.Describe},
 	{key: kmsg.AlterUserSCRAMCredentials, min: 0, max: 0, handle: handleAlterUserScramCredentials, controller: true, cluster: auth.Alter},
 	// An operator should find out quickly that the quorum has no leader, so the request does not wait long for an
 	// election.
@@ -134,8 +136,8 @@ var table = []row{
 	{key: kmsg.ConsumerGroupDescribe, min: 0, max: 1, handle: handleConsumerGroupDescribe},
 	{key: kmsg.GetTelemetrySubscriptions, min: 0, max: 0, handle: handleGetTelemetrySubscriptions, telemetry: true},
 	{key: kmsg.PushTelemetry, min: 0, max: 0, handle: handlePushTelemetry, telemetry: true},
-	{key: kmsg.ListConfigResources, min: 0, max: 1, handle: handleListConfigResources, cluster: auth.DescribeConfigs},
-	{key: kmsg.DescribeTopicPartitions, min: 0, max: 0, handle: handleDescribeTopicPartitions},
+	{key: kmsg.ListConfigResources, min: 0, max: 1, handle: handleListConfigResources, fresh: true, cluster: auth.DescribeConfigs},
+	{key: kmsg.DescribeTopicPartitions, min: 0, max: 0, handle: handleDescribeTopicPartitions, fresh: true},
 	{key: kmsg.ShareGroupHeartbeat, min: 1, max: 1, handle: handleShareGroupHeartbeat},
 	{key: kmsg.ShareGroupDescribe, min: 1, max: 1, handle: handleShareGroupDescribe},
 	{key: kmsg.ShareFetch, min: 1, max: 2, handle: handleShareFetch, quota: quota.Fetch},

@@ -60,8 +60,16 @@ func (s *session) quotasOf(image *metadata.Image, clientID []byte) quota.Quotas 
 	return quota.Resolve(quotaStore(image), s.principal.Name, wire.SharedClientID(string(clientID)))
 }
 
-// Delay implements server.Throttler. It also finds the quotas that apply to the request.
+// Delay implements server.Throttler.
 func (s *session) Delay(frame []byte) time.Duration {
+	if delay := s.quotaDelay(frame); delay > 0 {
+		return delay
+	}
+	return s.catchUpDelay(frame)
+}
+
+// quotaDelay finds the quotas that apply to a request, and returns how long they hold it back.
+func (s *session) quotaDelay(frame []byte) time.Duration {
 	image, t := s.api.Image(), &s.throttle
 	if image.QuotaVersion() == 0 {
 		return 0

@@ -42,6 +42,7 @@ type Client struct {
 
 	barriers       []*wait // Barrier callers waiting for the next request to be sent
 	barrierPending bool    // a barrier request is in flight
+	catchUp        catchUp
 }
 
 // ClientOptions configures a Client.
@@ -60,6 +61,8 @@ type ClientOptions struct {
 	ConfirmLeader func(answer func(leads bool))
 	// AfterOffset runs f when this node has applied the metadata up to an offset.
 	AfterOffset func(offset int64, f func())
+	// AfterApplied runs f when this node has applied the metadata that it knows to be committed.
+	AfterApplied func(f func())
 	// Withdrawn reports whether this node shows its clients metadata that it cannot apply, because its disk hangs. Forward
 	// does not wait for AfterOffset then. It may be nil.
 	Withdrawn func() bool
@@ -182,12 +185,18 @@ func (c *Client) sendBarrier() {
 		}
 	})
 	w.after(barrierTimeout, func() { w.finish(nil, kafka.RequestTimedOut) })
+	c.confirmOffset(barrierTimeout, w.finish)
+}
+
+// confirmOffset asks the active controller for its offset, and waits until this node has applied that. If the controller
+// is on this node, it only confirms that it is active, and the response is nil.
+func (c *Client) confirmOffset(timeout time.Duration, done func(kmsg.Response, error)) {
 	// Any forwarded request will do: only the offset in the response matters. The controller answers this request as
 	// soon as a majority of the voters has confirmed that it is still active. That is quick, so the request uses the
 	// control connection, not the connection for forwarded requests, which can be slow.
 	request := kmsg.NewPtrListPartitionReassignmentsRequest()
 	request.Topics = []kmsg.ListPartitionReassignmentsRequestTopic{}
-	c.forward(peer.Control, Forward{Request: wire.ForwardRequest{Frame: wire.AppendRequest(nil, 0, "", request)[4:]}, Timeout: barrierTimeout,
+	c.forward(peer.Control, Forward{Request: wire.ForwardRequest{Frame: wire.AppendRequest(nil, 0, "", request)[4:]}, Timeout: timeout,
 		Local: func(answered func(kmsg.Response, error)) {
 			c.ConfirmLocal(func(active bool) {
 				if !active {
@@ -196,7 +205,7 @@ func (c *Client) sendBarrier() {
 				}
 				answered(nil, nil)
 			})
-		}}, w.finish)
+		}}, done)
 }
 
 // ConfirmLocal asks a majority of the voters whether this node's controller is the active one, and calls f with the

@@ -2,7 +2,7 @@ package server
 
 import "time"
 
-// Throttler lets a Session delay requests, to enforce quotas.
+// Throttler lets a Session delay requests, such as to enforce quotas.
 type Throttler interface {
 	// Delay is called before Session.Request, with the same frame. If the result is positive, the server reads nothing
 	// from the connection for that long, and then calls Delay again. Responses are still sent in the meantime.

@@ -1,0 +1,109 @@
+package controller
+
+// A node applies the metadata some time after the quorum has committed it, and much later if its disk is slow. Whoever
+// changes something through one node and reads it through another could therefore get the old value.
+//
+// Barrier prevents that for producers and consumers, but gives up too soon for a slow disk. A longer timeout alone would not
+// do: an operator needs answers most when the quorum is lost, and each request of a command would wait for it in vain. So
+// the patience of CatchUp runs from the moment when the node began to catch up, not only from the call. Once it is used up,
+// callers do not wait until the attempt has ended, or the quorum has another leader.
+
+import (
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+)
+
+const (
+	// catchUpPatience is the longest wait in CatchUp. It is shorter than the time after which a command takes a silent node for
+	// unreachable. While no leader is known, the wait is barrierTimeout.
+	catchUpPatience = 2500 * time.Millisecond
+	// catchUpTimeout is how long one attempt lasts.
+	catchUpTimeout = 30 * time.Second
+	patiencePoll   = 50 * time.Millisecond
+)
+
+// catchUp is the state of Client.CatchUp. It is used on the client's loop only.
+type catchUp struct {
+	// next has the callers that need another attempt, because the running one may miss the changes just before their call.
+	next    []*wait
+	running bool
+	// since is when the running attempt began, or when it was first seen with this leader.
+	since  time.Time
+	leader kafka.NodeID
+}
+
+// CatchUp is like Barrier, for the reads of administrators. It also waits for a node whose disk is slow.
+func (c *Client) CatchUp(f func(upToDate bool)) {
+	if c.o.Leader == nil {
+		f(true)
+		return
+	}
+	called := c.o.Runtime.Now()
+	caller := c.wait(func(_ kmsg.Response, err error) { f(err == nil) })
+	var checkPatience func()
+	checkPatience = func() {
+		if c.isOutOfPatience() || c.o.Runtime.Now().Sub(called) >= catchUpPatience {
+			caller.finish(nil, kafka.RequestTimedOut)
+			return
+		}
+		caller.after(patiencePoll, checkPatience)
+	}
+	c.loop.Do(func() {
+		if c.isOutOfPatience() {
+			caller.finish(nil, kafka.RequestTimedOut)
+			return
+		}
+		c.catchUp.next = append(c.catchUp.next, caller)
+		if !c.catchUp.running {
+			c.attemptCatchUp()
+		}
+		caller.after(patiencePoll, checkPatience)
+	})
+}
+
+// isOutOfPatience reports whether waiting for the running attempt is of no use.
+func (c *Client) isOutOfPatience() bool {
+	if c.o.Withdrawn != nil && c.o.Withdrawn() {
+		return true
+	}
+	state, now := &c.catchUp, c.o.Runtime.Now()
+	if !state.running {
+		return false
+	}
+	if leader, _ := c.o.Leader(); leader != state.leader {
+		state.leader, state.since = leader, now
+	}
+	if state.leader == kafka.NoNode {
+		return now.Sub(state.since) >= barrierTimeout
+	}
+	return now.Sub(state.since) >= catchUpPatience
+}
+
+// attemptCatchUp makes one attempt for all callers that still wait.
+func (c *Client) attemptCatchUp() {
+	callers := slices.DeleteFunc(c.catchUp.next, func(w *wait) bool { return w.done })
+	leader, _ := c.o.Leader()
+	c.catchUp = catchUp{running: len(callers) > 0, since: c.o.Runtime.Now(), leader: leader}
+	if !c.catchUp.running {
+		return
+	}
+	attempt := c.wait(func(_ kmsg.Response, err error) {
+		c.attemptCatchUp()
+		for _, caller := range callers {
+			caller.finish(nil, err)
+		}
+	})
+	attempt.after(catchUpTimeout, func() { attempt.finish(nil, kafka.RequestTimedOut) })
+	c.confirmOffset(catchUpTimeout, func(response kmsg.Response, err error) {
+		// The broker on the controller's own node can be behind too.
+		if isLocal := response == nil && err == nil; isLocal {
+			c.o.AfterApplied(func() { attempt.finish(nil, nil) })
+			return
+		}
+		attempt.finish(nil, err)
+	})
+}
