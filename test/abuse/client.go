@@ -11,6 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 const (
@@ -173,7 +175,7 @@ func (c *client) lost(ctx context.Context) (int, error) {
 		return 0, fmt.Errorf("wait for the last records to be acknowledged: %w", err)
 	}
 	missing := 0
-	for end := time.Now().Add(10 * time.Second); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+	consumed := harness.Until("all records are consumed", func() bool {
 		missing = 0
 		c.mu.Lock()
 		for number := range c.acked {
@@ -182,10 +184,9 @@ func (c *client) lost(ctx context.Context) (int, error) {
 			}
 		}
 		c.mu.Unlock()
-		if missing == 0 {
-			break
-		}
-	}
+		return missing == 0
+	})
+	_ = harness.AwaitEvery(ctx, 20*time.Millisecond, 10*time.Second, consumed) // the caller judges what is missing
 	return missing, nil
 }
 

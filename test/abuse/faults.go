@@ -19,7 +19,7 @@ func stopProcess(_ context.Context, n *node) error {
 
 // killWhileCreating kills the node while it is creating 1,000 topics, and restarts it.
 func killWhileCreating(ctx context.Context, n *node) error {
-	t := &target{address: n.address, http: n.http}
+	t := &target{address: n.Address, http: n.HTTP}
 	creating, stop := context.WithCancel(ctx)
 	defer stop()
 	for i := range 10 {
@@ -33,12 +33,12 @@ func killWhileCreating(ctx context.Context, n *node) error {
 	}
 	time.Sleep(300 * time.Millisecond)
 	n.kill()
-	return n.start()
+	return n.Start(ctx)
 }
 
 // fillDisk fills the node's data disk and keeps it full for a few seconds.
 func fillDisk(_ context.Context, n *node) error {
-	name := filepath.Join(n.dir, "data", "filler")
+	name := filepath.Join(n.Dir, "filler")
 	f, err := os.Create(name)
 	if err != nil {
 		return err

@@ -19,6 +19,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 var (
@@ -113,7 +115,7 @@ const recovery = 5 * time.Second
 
 // runAttack starts a node and a client, runs one attack, and compares the client's latency before, during and after it.
 func runAttack(ctx context.Context, a attack) (*result, error) {
-	n, err := startNode(a)
+	n, err := startNode(ctx, a)
 	if err != nil {
 		return nil, err
 	}
@@ -124,7 +126,7 @@ func runAttack(ctx context.Context, a attack) (*result, error) {
 			return nil, err
 		}
 	}
-	c, err := newClient(ctx, n.address, options...)
+	c, err := newClient(ctx, n.Address, options...)
 	if err != nil {
 		return nil, err
 	}
@@ -150,12 +152,11 @@ func runAttack(ctx context.Context, a attack) (*result, error) {
 
 	// Latency is back to normal once its p99 over one second is at or below the threshold.
 	threshold := max(5*r.before.p99(), 50*time.Millisecond)
-	for end := time.Now().Add(recovery); ; {
+	recovered := harness.Until("the latency is normal", func() bool {
 		r.after = c.measure(ctx, time.Second)
-		if r.after.p99() <= threshold || time.Now().After(end) {
-			break
-		}
-	}
+		return r.after.p99() <= threshold
+	})
+	_ = harness.AwaitEvery(ctx, 0, recovery, recovered) // r.after is judged below
 	r.slowestSync = d.slowestSync()
 	if a.fault == nil && r.during.p99() > threshold {
 		r.harm = append(r.harm, fmt.Sprintf("p99 during the attack is %v, want at most %v",
@@ -166,13 +167,13 @@ func runAttack(ctx context.Context, a attack) (*result, error) {
 			r.after.p99().Round(time.Millisecond), threshold.Round(time.Millisecond)))
 	}
 	late := len(r.harm)
-	if !n.process.Running() {
+	if !n.Running() {
 		r.harm = append(r.harm, "the node has stopped")
 	}
 	if r.peakMB = n.peakMB(); r.peakMB > *limitMB {
 		r.harm = append(r.harm, fmt.Sprintf("used %d MB of memory, more than the limit of %d MB", r.peakMB, *limitMB))
 	}
-	if n.process.Running() {
+	if n.Running() {
 		if r.lost, err = c.lost(ctx); err != nil {
 			r.harm = append(r.harm, err.Error())
 		} else if r.lost > 0 {
@@ -195,7 +196,7 @@ func startChild(ctx context.Context, name string, n *node) error {
 	if err != nil {
 		return err
 	}
-	cmd := exec.CommandContext(ctx, "nice", "-n", "15", self, "-attack", name, "-address", n.address, "-http", n.http, "-settings", n.settings(), "-duration", duration.String())
+	cmd := exec.CommandContext(ctx, "nice", "-n", "15", self, "-attack", name, "-address", n.Address, "-http", n.HTTP, "-settings", n.settings(), "-duration", duration.String())
 	cmd.Stderr = os.Stderr
 	return cmd.Run()
 }

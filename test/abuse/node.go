@@ -9,43 +9,43 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
-	"time"
 
 	"github.com/gregorhq/gregor/test/harness"
 )
 
-// node is the process under attack.
+// node is the node under attack, and the limits that its host sets.
 type node struct {
-	address, http string
-	dir           string
-	program       string // the binary
-	cgroup        string // path of the cgroup that limits the node's memory; "" if cgroups are unavailable
-	files         int    // open file limit; 0 for the default
-	secure        bool
-	twoDirs       bool
-	process       *harness.Process
-	mounted       bool
-	peak          int // peak resident memory in MB, across restarts
+	*harness.Broker
+	home    string // holds the data directories and the log
+	cgroup  string // path of the cgroup that limits the node's memory; "" if cgroups are unavailable
+	mounted bool
+	peak    int // peak resident memory in MB, across restarts
 }
 
-func startNode(a attack) (*node, error) {
-	dir, err := os.MkdirTemp("", "abuse-*")
+func startNode(ctx context.Context, a attack) (*node, error) {
+	home, err := os.MkdirTemp("", "abuse-*")
 	if err != nil {
 		return nil, err
 	}
-	n := &node{dir: dir, files: a.files, secure: a.secure, twoDirs: a.twoDirs, program: *program}
-	n.address, n.http = harness.Address(), harness.Address()
+	n := &node{Broker: harness.NewBroker(*program, filepath.Join(home, "data")), home: home}
+	n.LogFile = filepath.Join(home, "log")
+	if a.secure {
+		n.Flags = append(n.Flags, "--secure")
+	}
+	if a.twoDirs {
+		n.Flags = append(n.Flags, "--extra-data-dir", filepath.Join(home, "extra"))
+	}
 	if a.jumps {
-		n.program, err = buildJumpingClock(dir)
+		err = n.ownClock()
 	}
 	if err == nil && a.diskMB > 0 {
 		err = n.mountDisk(a.diskMB)
 	}
 	if err == nil {
-		n.cgroup, err = limitMemory(int64(*limitMB) << 20)
+		err = n.limit(a.files)
 	}
 	if err == nil {
-		err = n.start()
+		err = n.Start(ctx)
 	}
 	if err != nil {
 		n.close()
@@ -54,49 +54,37 @@ func startNode(a attack) (*node, error) {
 	return n, nil
 }
 
-// start runs the node, and waits until it serves clients.
-func (n *node) start() error {
+// limit limits the node's memory and, unless files is 0, its open files.
+func (n *node) limit(files int) (err error) {
+	n.cgroup, err = limitMemory(int64(*limitMB) << 20)
+	if err != nil {
+		return err
+	}
 	script := `exec "$@"`
-	if n.files > 0 {
-		script = fmt.Sprintf("ulimit -n %d; ", n.files) + script
+	if files > 0 {
+		script = fmt.Sprintf("ulimit -n %d; ", files) + script
 	}
 	if n.cgroup != "" {
 		script = fmt.Sprintf("echo $$ >%s/cgroup.procs; ", n.cgroup) + script
 	}
-	command := exec.Command("sh", "-c", script, "sh", n.program, "start", "--data-dir", filepath.Join(n.dir, "data"), "--listen", n.address, "--http", n.http)
-	if n.secure {
-		command.Args = append(command.Args, "--secure")
-	}
-	if n.twoDirs {
-		command.Args = append(command.Args, "--extra-data-dir", filepath.Join(n.dir, "extra"))
-	}
-	process, err := harness.Start(command, filepath.Join(n.dir, "log"))
-	if err != nil {
-		return err
-	}
-	n.process = process
-	return process.Await(context.Background(), 30*time.Second, func() error {
-		if _, err := os.Stat(n.settings()); n.secure && err != nil {
-			return err
-		}
-		return harness.Listening(n.address)()
-	})
+	n.Wrapper = append(n.Wrapper, "sh", "-c", script, "sh")
+	return nil
 }
 
 // settings returns the path of the admin's client settings file.
-func (n *node) settings() string { return filepath.Join(n.dir, "data", "secrets", "admin.properties") }
+func (n *node) settings() string { return filepath.Join(n.Dir, "secrets", "admin.properties") }
 
 // kill terminates the process without a clean shutdown.
 func (n *node) kill() {
 	n.peak = n.peakMB()
-	n.process.Kill()
+	n.Process.Kill()
 }
 
-func (n *node) signal(s syscall.Signal) { _ = n.process.Signal(s) }
+func (n *node) signal(s syscall.Signal) { _ = n.Process.Signal(s) }
 
 // peakMB returns the node's peak resident memory so far, in MB, across restarts.
 func (n *node) peakMB() int {
-	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.process.PID()))
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.Process.PID()))
 	for line := range strings.Lines(string(status)) {
 		if f := strings.Fields(line); len(f) > 1 && f[0] == "VmHWM:" {
 			kb, _ := strconv.Atoi(f[1])
@@ -108,7 +96,7 @@ func (n *node) peakMB() int {
 
 // printLog prints the end of the node's log.
 func (n *node) printLog() {
-	text, _ := os.ReadFile(filepath.Join(n.dir, "log"))
+	text, _ := os.ReadFile(n.LogFile)
 	lines := strings.Split(strings.TrimSpace(string(text)), "\n")
 	for _, line := range lines[max(0, len(lines)-15):] {
 		fmt.Fprintln(os.Stderr, "  node:", line[:min(len(line), 300)])
@@ -116,23 +104,22 @@ func (n *node) printLog() {
 }
 
 func (n *node) close() {
-	n.process.Kill()
+	n.Process.Kill()
 	if n.cgroup != "" {
 		_ = os.Remove(n.cgroup)
 	}
 	if n.mounted {
-		_ = exec.Command("umount", filepath.Join(n.dir, "data")).Run()
+		_ = exec.Command("umount", n.Dir).Run()
 	}
-	_ = os.RemoveAll(n.dir)
+	_ = os.RemoveAll(n.home)
 }
 
 // mountDisk gives the node a small in-memory disk.
 func (n *node) mountDisk(megabytes int) error {
-	data := filepath.Join(n.dir, "data")
-	if err := os.Mkdir(data, 0o755); err != nil {
+	if err := os.Mkdir(n.Dir, 0o755); err != nil {
 		return err
 	}
-	if out, err := exec.Command("mount", "-t", "tmpfs", "-o", fmt.Sprintf("size=%dm", megabytes), "gregor-abuse", data).CombinedOutput(); err != nil {
+	if out, err := exec.Command("mount", "-t", "tmpfs", "-o", fmt.Sprintf("size=%dm", megabytes), "gregor-abuse", n.Dir).CombinedOutput(); err != nil {
 		return fmt.Errorf("mount a small disk (requires root): %w: %s", err, out)
 	}
 	n.mounted = true

@@ -13,7 +13,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/test/harness"
 )
@@ -22,7 +21,6 @@ import (
 type cluster struct {
 	env    environment
 	disks  disks // nil if the nodes use plain directories
-	binary string
 	dir    string
 	nodes  []*node
 	client *kgo.Client
@@ -33,22 +31,25 @@ type cluster struct {
 	violations []violation
 }
 
+// node is a broker, and what the faults have done to it.
 type node struct {
-	id      int
-	dataDir string
-	process *harness.Process
-	exited  chan struct{} // closed when the process has exited, and any violation has been recorded
-	paused  bool
+	harness.Broker
+	id     int
+	exited chan struct{} // closed when the process has exited, and any violation has been recorded
+	paused bool
 	// expected is true once the test expects the process to exit. The cluster's lock guards the value.
 	expected *bool
 }
 
 func newCluster(env environment, d disks, binary, dir string, count int) *cluster {
-	c := &cluster{env: env, disks: d, binary: binary, dir: dir}
+	c := &cluster{env: env, disks: d, dir: dir}
 	for id := range count {
-		n := &node{id: id, dataDir: filepath.Join(dir, "data-"+strconv.Itoa(id))}
+		n := &node{id: id, Broker: harness.Broker{Binary: binary, Detached: true}}
+		n.Set("auto.create.topics.enable=false", "group.initial.rebalance.delay.ms=500", "offsets.topic.replication.factor=3")
+		n.LogFile = filepath.Join(dir, "node-"+strconv.Itoa(id)+".log")
+		n.Dir = filepath.Join(dir, "data-"+strconv.Itoa(id))
 		if d != nil {
-			n.dataDir = filepath.Join(d.dir(id), "data")
+			n.Dir = filepath.Join(d.dir(id), "data")
 		}
 		c.nodes = append(c.nodes, n)
 	}
@@ -112,27 +113,25 @@ func (c *cluster) create(ctx context.Context, partitions int, bulk bool) error {
 // start starts a node. join is false only when the first node starts for the first time, because that start creates the
 // cluster.
 func (c *cluster) start(n *node, join bool) error {
-	s := nodeStart{binary: c.binary, log: c.logFile(n), settings: []string{
-		"--set", "auto.create.topics.enable=false", "--set", "group.initial.rebalance.delay.ms=500",
-		"--set", "offsets.topic.replication.factor=3",
-	}}
+	n.Address = c.env.address(n.id)
+	var others []string
 	if join {
-		s.join = slices.Delete(c.addresses(), n.id, n.id+1)
+		others = slices.Delete(c.addresses(), n.id, n.id+1)
 	}
 	var metrics endpoint
 	if c.paths != nil {
 		metrics = c.env.(observable).metrics(n.id)
-		s.http = metrics.address
+		n.HTTP = metrics.address
 	}
-	process, err := c.env.startNode(n, s)
-	if err != nil {
+	if err := c.env.startNode(n, others); err != nil {
 		return fmt.Errorf("start node %d: %w", n.id, err)
 	}
+	process := n.Process
 	if c.paths != nil {
 		go c.paths.watch(process, metrics)
 	}
 	exited, expected := make(chan struct{}), new(bool)
-	n.process, n.exited, n.expected, n.paused = process, exited, expected, false
+	n.exited, n.expected, n.paused = exited, expected, false
 	go func() {
 		err := process.Err()
 		c.mu.Lock()
@@ -146,10 +145,6 @@ func (c *cluster) start(n *node, join bool) error {
 	return nil
 }
 
-func (c *cluster) logFile(n *node) string {
-	return filepath.Join(c.dir, "node-"+strconv.Itoa(n.id)+".log")
-}
-
 // expectExit allows a node's current process to exit without causing a violation.
 func (c *cluster) expectExit(n *node) {
 	c.mu.Lock()
@@ -158,13 +153,13 @@ func (c *cluster) expectExit(n *node) {
 }
 
 func (c *cluster) kill(n *node) {
-	if n.process == nil {
+	if n.Process == nil {
 		return
 	}
-	if n.process.Running() {
+	if n.Running() {
 		c.expectExit(n)
 	}
-	n.process.Kill()
+	n.Process.Kill()
 	<-n.exited
 }
 
@@ -187,26 +182,26 @@ func (c *cluster) stopTimeout(n *node) time.Duration {
 
 // stop stops a node gracefully.
 func (c *cluster) stop(n *node) {
-	if !n.process.Running() {
+	if !n.Running() {
 		return
 	}
 	c.expectExit(n)
 	timeout := c.stopTimeout(n)
-	if errors.Is(n.process.Stop(timeout), harness.ErrKilled) {
+	if errors.Is(n.Process.Stop(timeout), harness.ErrKilled) {
 		c.violation("slow-stop", "node %d was still running %v after SIGTERM", n.id, timeout)
 	}
 }
 
 func (c *cluster) pause(n *node) {
-	if n.process.Running() {
-		_ = n.process.Signal(syscall.SIGSTOP)
+	if n.Running() {
+		_ = n.Process.Signal(syscall.SIGSTOP)
 		n.paused = true
 	}
 }
 
 func (c *cluster) resume(n *node) {
-	if n.process.Running() && n.paused {
-		_ = n.process.Signal(syscall.SIGCONT)
+	if n.Running() && n.paused {
+		_ = n.Process.Signal(syscall.SIGCONT)
 	}
 	n.paused = false
 }
@@ -215,7 +210,7 @@ func (c *cluster) resume(n *node) {
 func (c *cluster) startAll() error {
 	for _, n := range c.nodes {
 		c.resume(n)
-		if !n.process.Running() {
+		if !n.Running() {
 			if err := c.start(n, true); err != nil {
 				return err
 			}
@@ -224,43 +219,11 @@ func (c *cluster) startAll() error {
 	return nil
 }
 
-// waitInSync waits until all nodes are running and all replicas are in sync. It asks every node, because any one of
-// them may lack the latest metadata.
+// waitInSync waits until the cluster has settled.
 func (c *cluster) waitInSync(ctx context.Context) error {
-	err := harness.AwaitEvery(ctx, 200*time.Millisecond, harness.NoTimeout, func() error { return c.checkInSync(ctx) })
-	if err != nil {
-		return fmt.Errorf("the cluster is not in sync: %w", err)
-	}
-	return nil
-}
-
-func (c *cluster) checkInSync(ctx context.Context) error {
+	var all harness.Brokers
 	for _, n := range c.nodes {
-		if err := c.checkMetadata(ctx, n); err != nil {
-			return fmt.Errorf("node %d: %w", n.id, err)
-		}
+		all = append(all, &n.Broker)
 	}
-	return nil
-}
-
-// checkMetadata checks the metadata that one node returns.
-func (c *cluster) checkMetadata(ctx context.Context, n *node) error {
-	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
-	defer cancel()
-	response, err := kmsg.NewPtrMetadataRequest().RequestWith(ctx, c.client.Broker(n.id))
-	if err != nil {
-		return err
-	}
-	if len(response.Brokers) != len(c.nodes) {
-		return fmt.Errorf("%d of %d nodes are running", len(response.Brokers), len(c.nodes))
-	}
-	for _, t := range response.Topics {
-		for _, p := range t.Partitions {
-			if p.Leader < 0 || len(p.ISR) != len(p.Replicas) {
-				return fmt.Errorf("partition %d of %s: leader %d, replicas %v, in sync %v, error %d",
-					p.Partition, *t.Topic, p.Leader, p.Replicas, p.ISR, p.ErrorCode)
-			}
-		}
-	}
-	return nil
+	return all.Settle(ctx, c.env.clientOptions()...)
 }

@@ -1,11 +1,9 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"net"
 	"os/exec"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -17,7 +15,8 @@ import (
 // environment is where nodes and clients run: in network namespaces, in pods, or on the loopback interface.
 type environment interface {
 	address(node int) string
-	startNode(n *node, s nodeStart) (*harness.Process, error)
+	// startNode starts a node, and sets its Process. Join is empty if the node creates the cluster.
+	startNode(n *node, join []string) error
 	// clientCommand returns the command for the client program with the given name and command line.
 	clientCommand(name string, line []string) *exec.Cmd
 	// clientOptions returns the options with which a client in this process reaches the nodes.
@@ -45,24 +44,13 @@ func newEnvironment(o options, dir string) (environment, *links, error) {
 	return newNamespaces(o)
 }
 
-// nodeStart describes one start of a node.
-type nodeStart struct {
-	binary, log string
-	http        string   // where the node serves its metrics; "" for nowhere
-	settings    []string // flags
-	join        []string // empty if the node creates the cluster
-}
-
-// launch starts a node that is no pod. Wrapper is a command that runs gregor.
-func (s nodeStart) launch(wrapper []string, n *node, address string) (*harness.Process, error) {
-	line := slices.Concat(wrapper,
-		[]string{s.binary, "start", "--node-id", strconv.Itoa(n.id), "--data-dir", n.dataDir, "--listen", address, "--http", cmp.Or(s.http, "off")}, s.settings)
-	if len(s.join) > 0 {
-		line = append(line, "--join", strings.Join(s.join, ","))
-	} else {
-		line = append(line, "--insecure")
+// clusterFlags returns the flags with which a node that is no pod joins or creates the cluster.
+func clusterFlags(n *node, join []string) []string {
+	flags := []string{"--node-id", strconv.Itoa(n.id)}
+	if len(join) == 0 {
+		return append(flags, "--insecure")
 	}
-	return harness.Start(harness.Detached(exec.Command(line[0], line[1:]...)), s.log)
+	return append(flags, "--join", strings.Join(join, ","))
 }
 
 // loopback runs nodes on free ports on 127.0.0.1. It cannot inject network faults.
@@ -85,8 +73,8 @@ func (l *loopback) metrics(node int) endpoint {
 	return endpoint{l.httpAddresses[node], new(net.Dialer).DialContext}
 }
 
-func (l *loopback) startNode(n *node, s nodeStart) (*harness.Process, error) {
-	return s.launch(nil, n, l.address(n.id))
+func (l *loopback) startNode(n *node, join []string) error {
+	return n.Launch(clusterFlags(n, join)...)
 }
 
 func (l *loopback) clientCommand(_ string, line []string) *exec.Cmd {

@@ -92,9 +92,9 @@ func (i *injector) interruptWrites(ctx context.Context, nodes []*node) {
 	}
 	i.wait(ctx, 10*time.Millisecond, 100*time.Millisecond)
 	for _, n := range nodes {
-		if n.process.Running() {
+		if n.Running() {
 			i.cluster.expectExit(n)
-			_ = n.process.Signal(os.Kill)
+			_ = n.Process.Signal(os.Kill)
 		}
 	}
 	for _, n := range nodes {
@@ -128,11 +128,11 @@ func (i *injector) failDisk(ctx context.Context, n *node) error {
 	}
 	faults := all[i.rand.IntN(len(all))]
 	i.logf("disk errors on node %d: reads %t, writes %t, flushes %t", n.id, faults.FailReads, faults.FailWrites, faults.FailFlushes)
-	if n.process.Running() {
+	if n.Running() {
 		i.cluster.expectExit(n)
 	}
 	i.cluster.disks.device(n.id).Set(faults)
-	if n.process.Running() {
+	if n.Running() {
 		select {
 		case <-n.exited:
 		case <-ctx.Done():
@@ -151,8 +151,8 @@ func (i *injector) flipBits(ctx context.Context, n *node) error {
 		return nil
 	}
 	i.cluster.kill(n)
-	files := i.pickFiles(n.dataDir)
-	i.logf("flip bits on node %d in %s", n.id, strings.ReplaceAll(strings.Join(files, ", "), n.dataDir+"/", ""))
+	files := i.pickFiles(n.Dir)
+	i.logf("flip bits on node %d in %s", n.id, strings.ReplaceAll(strings.Join(files, ", "), n.Dir+"/", ""))
 	if err := i.cluster.disks.flipBits(n.id, i.rand, files); err != nil {
 		return err
 	}
@@ -195,7 +195,7 @@ func (i *injector) pickFiles(dir string) (picked []string) {
 func (i *injector) startWithEmptyDisk(ctx context.Context, n *node) error {
 	i.logf("kill -9 node %d and delete its data", n.id)
 	i.cluster.kill(n)
-	if err := os.RemoveAll(n.dataDir); err != nil {
+	if err := os.RemoveAll(n.Dir); err != nil {
 		return err
 	}
 	i.wait(ctx, 100*time.Millisecond, 3*time.Second)

@@ -96,7 +96,7 @@ func (i *injector) loseVolume(ctx context.Context) error {
 	pod := i.pods.Pods[n.id]
 	i.cluster.kill(n)
 	pod.Delete()
-	if err := os.RemoveAll(n.dataDir); err != nil {
+	if err := os.RemoveAll(n.Dir); err != nil {
 		return err
 	}
 	switch i.rand.IntN(3) {

@@ -162,7 +162,7 @@ func run(ctx context.Context, o options) (count int, err error) {
 	defer client.Close()
 	c.client, c.admin = client, kadm.NewClient(client)
 	if err := c.create(ctx, o.partitions, w.bulk != nil); err != nil {
-		return 0, fmt.Errorf("%w; end of node 0's log: %s", err, c.nodes[0].process.Tail(500))
+		return 0, fmt.Errorf("%w; end of node 0's log: %s", err, c.nodes[0].Process.Tail(500))
 	}
 
 	i := &injector{

@@ -7,7 +7,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/gregorhq/gregor/test/harness"
 	"github.com/gregorhq/gregor/test/harness/network"
 )
 
@@ -47,8 +46,9 @@ func (n namespaces) address(node int) string {
 
 func (n namespaces) metrics(node int) endpoint { return endpoint{"127.0.0.1:9644", n.hosts[node].Dial} }
 
-func (n namespaces) startNode(started *node, s nodeStart) (*harness.Process, error) {
-	return s.launch(n.hosts[started.id].Enter(), started, n.address(started.id))
+func (n namespaces) startNode(started *node, join []string) error {
+	started.Wrapper = n.hosts[started.id].Enter()
+	return started.Launch(clusterFlags(started, join)...)
 }
 
 func (n namespaces) clientCommand(_ string, line []string) *exec.Cmd {

@@ -44,14 +44,17 @@ func (e podEnvironment) address(node int) string  { return e.Pods[node].KafkaAdd
 func (e podEnvironment) clientOptions() []kgo.Opt { return e.ClientOptions() }
 func (e podEnvironment) close()                   { e.Close() }
 
-func (e podEnvironment) startNode(n *node, s nodeStart) (*harness.Process, error) {
-	if err := os.MkdirAll(n.dataDir, 0o700); err != nil {
-		return nil, err
+func (e podEnvironment) startNode(n *node, _ []string) error {
+	if err := os.MkdirAll(n.Dir, 0o700); err != nil {
+		return err
 	}
 	pod := e.Pods[n.id]
-	pod.Volume, pod.LogFile, pod.Flags = n.dataDir, s.log, s.settings
-	err := pod.Start()
-	return pod.Process, err
+	pod.Volume, pod.LogFile, pod.Flags = n.Dir, n.LogFile, n.Flags
+	if err := pod.Start(); err != nil {
+		return err
+	}
+	n.Process = pod.Process
+	return nil
 }
 
 func (e podEnvironment) clientCommand(name string, line []string) *exec.Cmd {
@@ -94,7 +97,7 @@ func (c *cluster) watchClusterIDs() (stop func()) {
 	reported := map[string]bool{}
 	look := func() {
 		for _, n := range c.nodes {
-			id := storedClusterID(n.dataDir)
+			id := storedClusterID(n.Dir)
 			if first == "" {
 				first = id
 			}

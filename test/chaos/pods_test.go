@@ -12,7 +12,7 @@ import (
 func TestSecondClusterIsFound(t *testing.T) {
 	c := newCluster(nil, nil, "", t.TempDir(), 3)
 	for id, cluster := range []string{"first", "second"} {
-		dir := filepath.Join(c.nodes[id].dataDir, "logs")
+		dir := filepath.Join(c.nodes[id].Dir, "logs")
 		if err := os.MkdirAll(dir, 0o700); err != nil {
 			t.Fatal(err)
 		}

@@ -99,9 +99,7 @@ func (c *dirClient) move(dir int, topic string, partitions []int32) string {
 			parts = append(parts, fmt.Sprint(p.Partition, " ", kafka.ErrorCode(p.ErrorCode)))
 		}
 	}
-	for end := time.Now().Add(20 * time.Second); strings.Contains(c.list(nil), "IsFuture") && time.Now().Before(end); {
-		time.Sleep(20 * time.Millisecond)
-	}
+	holdsWithin(20*time.Second, 20*time.Millisecond, func() bool { return !strings.Contains(c.list(nil), "IsFuture") })
 	slices.Sort(parts)
 	return strings.Join(parts, " ")
 }

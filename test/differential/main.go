@@ -379,26 +379,20 @@ func (r *runner) restartKafka() error {
 // returns true. It returns false if that takes longer than five seconds.
 func (s *state) refresh(from *system) bool {
 	committed := from.committedMetadata()
-	for deadline := time.Now().Add(5 * time.Second); from.appliedMetadata() < committed || !s.settled(from); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			return false
-		}
-	}
-	return true
+	return holdsWithin(5*time.Second, 10*time.Millisecond, func() bool { return from.appliedMetadata() >= committed && s.settled(from) })
 }
 
 // awaitCreation waits until a system has created the topics named in a Metadata request. Both systems respond before
 // the topics exist. If the topics cannot be created, it gives up after half a second.
 func awaitCreation(in *system, request *kmsg.MetadataRequest, response *kmsg.MetadataResponse) {
 	missing := func(t kmsg.MetadataResponseTopic) bool { return t.ErrorCode == 3 || t.ErrorCode == 5 }
-	for deadline := time.Now().Add(500 * time.Millisecond); slices.ContainsFunc(response.Topics, missing) && time.Now().Before(deadline); {
-		time.Sleep(5 * time.Millisecond)
-		again, err := in.call(request)
-		if err != nil {
-			return
-		}
-		response = again.(*kmsg.MetadataResponse)
+	if !slices.ContainsFunc(response.Topics, missing) {
+		return
 	}
+	holdsWithin(500*time.Millisecond, 5*time.Millisecond, func() bool {
+		again, err := in.call(request)
+		return err != nil || !slices.ContainsFunc(again.(*kmsg.MetadataResponse).Topics, missing)
+	})
 }
 
 // awaitCommit waits until the records of a Produce request are below the high watermark. With acks=1, Gregor's response
@@ -425,9 +419,7 @@ func (s *state) awaitCommit(in *system, request *kmsg.ProduceRequest, response *
 				continue
 			}
 			end := base + int64(record.Batch(p.Records).Count())
-			for deadline := time.Now().Add(responseTimeout); in.highWatermark(name, p.Partition) < end && time.Now().Before(deadline); {
-				time.Sleep(time.Millisecond)
-			}
+			holdsWithin(responseTimeout, time.Millisecond, func() bool { return in.highWatermark(name, p.Partition) >= end })
 		}
 	}
 }

@@ -109,11 +109,10 @@ func newShareClients(s *system, name string) *shareClients {
 		members: [2]shareMember{{id: "AAAAAAAAAAAAAAAAAAAAAg"}, {id: "AAAAAAAAAAAAAAAAAAAAAw"}}}
 	c.topic = s.topicID(name)
 	s.setGroupConfig(name, "share.auto.offset.reset", "earliest")
-	for deadline := time.Now().Add(10 * time.Second); time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
-		if c.beat(&c.members[0], 0); strings.Contains(c.describe(), "assigned") {
-			break
-		}
-	}
+	holdsWithin(10*time.Second, 20*time.Millisecond, func() bool {
+		c.beat(&c.members[0], 0)
+		return strings.Contains(c.describe(), "assigned")
+	})
 	c.beat(&c.members[1], 0)
 	c.produce(3)
 	return c

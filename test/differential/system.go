@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"time"
@@ -52,39 +51,47 @@ func startKafka(jars, dir string) (*system, error) {
 	if out, err := format.CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("format Kafka's data directory: %w: %s", err, out)
 	}
-	return start("kafka", port, dir, kafka.Server(jars, properties, "512m"))
-}
-
-func startGregor(binary, dir string) (*system, error) {
-	port := harness.Port()
-	cmd := exec.Command(binary, "start", "--data-dir", filepath.Join(dir, "data"), "--listen",
-		"127.0.0.1:"+strconv.Itoa(port), "--node-id", "1", "--log-level", "warn",
-		"--http", harness.Address(), "--extra-data-dir", filepath.Join(dir, "extra"))
-	cmd.Args = append(cmd.Args, "--set", "trash.retention.ms=0") // the trash makes the producers of a recreated topic retry
-	for _, setting := range settings {
-		cmd.Args = append(cmd.Args, "--set", setting)
-	}
-	return start("gregor", port, dir, cmd)
-}
-
-// start runs the command and waits until the node coordinates groups and assigns producer ids.
-func start(name string, port int, dir string, cmd *exec.Cmd) (*system, error) {
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return nil, err
-	}
-	process, err := harness.Start(cmd, filepath.Join(dir, "log"))
+	process, err := harness.Start(kafka.Server(jars, properties, "512m"), filepath.Join(dir, "log"))
 	if err != nil {
 		return nil, err
 	}
-	s := &system{name: name, address: "127.0.0.1:" + strconv.Itoa(port), process: process}
-	if err := process.Await(context.Background(), harness.Patience, s.checkReady); err != nil {
+	return newSystem("kafka", "127.0.0.1:"+strconv.Itoa(port), process)
+}
+
+func startGregor(binary, dir string) (*system, error) {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return nil, err
+	}
+	node := harness.NewBroker(binary, filepath.Join(dir, "data"),
+		"--node-id", "1", "--log-level", "warn", "--extra-data-dir", filepath.Join(dir, "extra"))
+	node.LogFile = filepath.Join(dir, "log")
+	node.Set("trash.retention.ms=0") // the trash makes the producers of a recreated topic retry
+	node.Set(settings...)
+	if err := node.Start(context.Background()); err != nil {
+		node.Process.Kill()
+		return nil, err
+	}
+	return newSystem("gregor", node.Address, node.Process)
+}
+
+// newSystem has a node load its coordinators, so that both systems begin a comparison in the same state.
+func newSystem(name, address string, process *harness.Process) (*system, error) {
+	s := &system{name: name, address: address, process: process}
+	if err := process.Await(context.Background(), harness.Patience, s.checkCoordinators); err != nil {
 		s.stop()
 		return nil, fmt.Errorf("%s did not start: %w", name, err)
 	}
 	return s, nil
 }
 
-func (s *system) checkReady() error {
+// holdsWithin waits for a condition, and reports whether it came true. A caller that goes on regardless leaves it to the
+// comparison to show what is missing.
+func holdsWithin(timeout, pause time.Duration, condition func() bool) bool {
+	return harness.AwaitEvery(context.Background(), pause, timeout, harness.Until("the condition holds", condition)) == nil
+}
+
+// checkCoordinators returns nil if the node coordinates groups and assigns producer ids.
+func (s *system) checkCoordinators() error {
 	find := kmsg.NewPtrFindCoordinatorRequest()
 	find.Version, find.CoordinatorKey = 1, "any"
 	response, err := s.call(find)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 // testTransactions sends random sequences of requests to the transaction coordinators of Gregor and Kafka, and reports
@@ -180,17 +182,20 @@ func (c *txnClient) result(code int16, id int64, epoch int16) string {
 
 // retry resends a request while the coordinator is not ready or is still completing the previous transaction.
 func retry[R kmsg.Response](s *system, request kmsg.Request, code func(R) int16) (response R) {
-	for range 500 {
+	err := harness.AwaitEvery(context.Background(), 10*time.Millisecond, 3*responseTimeout, func() error {
 		resp, err := s.call(request)
-		if err == nil {
-			response = resp.(R)
-			switch kafka.ErrorCode(code(response)) {
-			case kafka.ConcurrentTransactions, kafka.CoordinatorLoadInProgress, kafka.CoordinatorNotAvailable, kafka.NotCoordinator:
-			default:
-				return response
-			}
+		if err != nil {
+			return err
 		}
-		time.Sleep(10 * time.Millisecond)
+		response = resp.(R)
+		switch refusal := kafka.ErrorCode(code(response)); refusal {
+		case kafka.ConcurrentTransactions, kafka.CoordinatorLoadInProgress, kafka.CoordinatorNotAvailable, kafka.NotCoordinator:
+			return refusal
+		}
+		return nil
+	})
+	if err != nil {
+		panic(fmt.Sprintf("%s did not handle %T: %v", s.name, request, err))
 	}
-	panic(fmt.Sprintf("%s did not handle %T within 500 attempts", s.name, request))
+	return response
 }

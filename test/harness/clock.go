@@ -7,34 +7,47 @@ import (
 	"time"
 )
 
-// Clock is the wall clock of the processes that have its Variable. Their program must be bin/skewed/gregor, which "make
-// skewed" builds.
+// ClockFile is the path of a file that sets the wall clock of the processes that have its Variable. Their program must be
+// bin/skewed/gregor, which "make skewed" builds. The first Shift creates the file, which must exist when they start.
+type ClockFile string
+
+// Variable returns the environment variable that gives a process this clock, as NAME=VALUE.
+func (f ClockFile) Variable() string { return "CLOCK_SHIFT_FILE=" + string(f) }
+
+// Shift sets the clock to the machine's time plus ahead, in whole seconds. Running processes see that at once.
+func (f ClockFile) Shift(ahead time.Duration) error {
+	// The processes have mapped the file, so it must not be truncated.
+	file, err := os.OpenFile(string(f), os.O_WRONLY|os.O_CREATE, 0o644)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	return binary.Write(file, binary.NativeEndian, int64(ahead/time.Second))
+}
+
+// UseClock gives the node a clock, from its next start on.
+func (b *Broker) UseClock(clock ClockFile) {
+	b.Wrapper = append([]string{"env", clock.Variable()}, b.Wrapper...)
+}
+
+// Clock is a ClockFile that belongs to a test.
 type Clock struct {
-	t    T
-	file string
+	ClockFile
+	t T
 }
 
 // NewClock returns a clock that is right.
 func NewClock(t T) *Clock {
 	t.Helper()
-	c := &Clock{t: t, file: filepath.Join(t.TempDir(), "clock")}
+	c := &Clock{ClockFile: ClockFile(filepath.Join(t.TempDir(), "clock")), t: t}
 	c.Shift(0)
 	return c
 }
 
-// Variable returns the environment variable that gives a process this clock, as NAME=VALUE.
-func (c *Clock) Variable() string { return "CLOCK_SHIFT_FILE=" + c.file }
-
-// Shift sets the clock to the machine's time plus ahead, in whole seconds. Running processes see that at once.
+// Shift is like ClockFile.Shift, but ends the test if it fails.
 func (c *Clock) Shift(ahead time.Duration) {
 	c.t.Helper()
-	// The processes have mapped the file, so it must not be truncated.
-	file, err := os.OpenFile(c.file, os.O_WRONLY|os.O_CREATE, 0o644)
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	defer file.Close()
-	if err := binary.Write(file, binary.NativeEndian, int64(ahead/time.Second)); err != nil {
+	if err := c.ClockFile.Shift(ahead); err != nil {
 		c.t.Fatal(err)
 	}
 }
@@ -42,6 +55,6 @@ func (c *Clock) Shift(ahead time.Duration) {
 // OwnClock gives the node a clock of its own, from its next start on.
 func (n *Node) OwnClock() *Clock {
 	clock := NewClock(n.Cluster.T)
-	n.Wrapper = append([]string{"env", clock.Variable()}, n.Wrapper...)
+	n.UseClock(clock.ClockFile)
 	return clock
 }

@@ -39,7 +39,8 @@ func NewCluster(t testing.TB, binary string) *Cluster {
 	return &Cluster{T: t, Binary: path, Home: t.TempDir(), Acked: map[Position]string{}}
 }
 
-// StartCluster starts nodes as the guide does: the first without --join. It returns when the cluster is healthy.
+// StartCluster starts nodes as the guide does: the first without --join. It returns when the cluster is healthy, and
+// its nodes agree.
 func StartCluster(t testing.TB, binary string, size int, flags ...string) *Cluster {
 	t.Helper()
 	c := NewCluster(t, binary)
@@ -48,15 +49,28 @@ func StartCluster(t testing.TB, binary string, size int, flags ...string) *Clust
 		c.Add(append(slices.Clone(flags), "--join", c.Nodes[0].Address)...).Start()
 	}
 	c.AwaitHealthy()
+	if size > 1 {
+		c.Settle()
+	}
 	return c
 }
 
 // Add adds a node, but does not start it.
 func (c *Cluster) Add(flags ...string) *Node {
 	dir := filepath.Join(c.Home, fmt.Sprintf("data-%d", len(c.Nodes)))
-	n := &Node{Cluster: c, Dir: dir, Address: Address(), HTTP: Address(), Flags: flags}
+	n := &Node{Broker: NewBroker(c.Binary, dir, flags...), Cluster: c}
 	c.Nodes = append(c.Nodes, n)
 	return n
+}
+
+// Settle is like Brokers.Settle, but ends the test if it fails.
+func (c *Cluster) Settle() {
+	c.Helper()
+	var all Brokers
+	for _, n := range c.Nodes {
+		all = append(all, n.Broker)
+	}
+	c.Check(all.Settle(c.Context(), c.Login...))
 }
 
 // Environment returns the variables of a user's shell, with gregor on the path.

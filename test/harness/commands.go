@@ -35,7 +35,7 @@ func (c *Cluster) Run(format string, arguments ...any) string {
 // out of a message. Any run of white space in the text counts as one space, because messages are wrapped.
 func (c *Cluster) Find(text, expression string) string {
 	c.Helper()
-	match := regexp.MustCompile(expression).FindStringSubmatch(strings.Join(strings.Fields(text), " "))
+	match := regexp.MustCompile(expression).FindStringSubmatch(unwrapped(text))
 	if match == nil {
 		c.Fatalf("no match for %q in:\n%s", expression, text)
 	}
@@ -62,7 +62,18 @@ func (c *Cluster) AwaitProblem(words string) (out string) {
 	c.Eventually("gregor status says "+words, func() bool {
 		var err error
 		out, err = c.Try("gregor status --timeout 5s")
-		return err != nil && strings.Contains(strings.Join(strings.Fields(out), " "), words)
+		return err != nil && strings.Contains(unwrapped(out), words)
 	})
 	return out
 }
+
+// AwaitRefusal repeats a command until it prints the given words, and ends the test if the command ever succeeds. It is
+// for a command with a short timeout, which on a busy machine can pass before the command has learned the reason.
+func (c *Cluster) AwaitRefusal(command, words string) {
+	c.Helper()
+	c.Eventually("the command says "+words, func() bool {
+		return strings.Contains(unwrapped(c.Run("! %s", command)), words)
+	})
+}
+
+func unwrapped(text string) string { return strings.Join(strings.Fields(text), " ") }

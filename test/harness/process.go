@@ -1,7 +1,11 @@
 // Package harness runs real processes for tests and benchmarks: Gregor's nodes, and the servers and clients around them.
 //
-// It has two layers. Process and Await return errors, so suites that are programs can use them. Launch, Eventually and
-// Cluster build on those for tests: they end the test when a step fails, and kill their processes when it ends.
+// It has two layers. Process, Await, Broker and Brokers return errors, so suites that are programs can use them. Launch,
+// Eventually, Node and Cluster build on those for tests: they end the test when a step fails, and kill their processes
+// when it ends.
+//
+// A node is ready when it says so at /readyz. A cluster has settled when all its nodes say that no node, leader or
+// replica is missing.
 package harness
 
 import (

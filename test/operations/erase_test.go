@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
-	"net/http"
 	"os"
 	"regexp"
 	"slices"
@@ -81,13 +80,12 @@ func (p *people) expectFindable() {
 // searchWhenReady starts a node, and freezes it for a search as soon as it is ready.
 func (p *people) searchWhenReady(n *node) findings {
 	n.Launch()
-	for deadline := time.Now().Add(harness.Patience); ; time.Sleep(2 * time.Millisecond) {
-		if status, body := n.Get("/readyz"); status == http.StatusOK {
-			break
-		} else if time.Now().After(deadline) || !n.Running() {
-			p.Fatalf("the node is not ready: %s", body)
+	p.Check(harness.AwaitEvery(p.Context(), 2*time.Millisecond, harness.Patience, func() error {
+		if !n.Running() {
+			p.Fatal("the node has exited")
 		}
-	}
+		return n.Ready()
+	}))
 	p.Check(n.Process.Signal(syscall.SIGSTOP))
 	found := searchDisks(p.cluster, erasedValues, n)
 	p.Check(n.Process.Signal(syscall.SIGCONT))

@@ -212,20 +212,17 @@ func TestDeniedPermissionNamesUserAndRemedy(t *testing.T) {
 	c.Produce("t", 10, 10)
 	n.Stop()
 	c.Run("cp $(command -v gregor) . && chmod a+rx . .. gregor")
-	start := func() {
-		n.LaunchCommand([]string{"setpriv", "--reuid=nobody", "--clear-groups", "--regid=65534",
-			"./gregor", "start", "--data-dir", n.Dir, "--listen", n.Address, "--http", n.HTTP})
-	}
+	n.Binary = "./gregor"
+	n.Wrapper = []string{"setpriv", "--reuid=nobody", "--clear-groups", "--regid=65534"}
 	for _, spoil := range []string{"true", "chown root %[1]s/logs/t-0 && chmod 700 %[1]s/logs/t-0"} {
 		c.Run("cd %[1]s && "+spoil, n.Dir)
-		start()
+		n.Launch()
 		message := command(c, n.AwaitExit(), "gregor:")
 		if expect(c, message, "permission denied: the node runs as user nobody"); strings.Contains(message, "cleanly") {
 			t.Errorf("misleading message: %s", message)
 		}
 		c.Run("%s", c.Find(message, "as root, run: (.*)"))
-		start()
-		n.AwaitReady()
+		n.Start()
 		c.ExpectAll("t")
 		n.Stop()
 	}

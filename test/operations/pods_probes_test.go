@@ -124,9 +124,11 @@ func TestPodsStayReadyWhileReplicasMove(t *testing.T) {
 	c := pods.StartCluster(t, *binary, "nodes=2", `config.replica\.move\.bytes\.per\.second=1024`)
 	c.Run("gregor topic create orders -p 2 -r 1")
 	c.Produce("orders", 2000, 10_000)
-	c.Try("timeout 2 gregor cluster drain 1") // the cluster goes on with it
 	isMoving := c.Succeeds(`gregor topic describe orders -o json | jq -e 'any(.[0].partition_list[]; .replicas | length == 2)'`)
-	c.Eventually("a replica is moving", isMoving)
+	c.Eventually("a replica is moving", func() bool {
+		_, _ = c.Try("timeout 2 gregor cluster drain 1") // the cluster goes on with it, if the command got that far
+		return isMoving()
+	})
 	c.Check(c.RollOut(c.Context(), harness.Patience, nil))
 	if !isMoving() {
 		t.Error("the update has waited for the move")

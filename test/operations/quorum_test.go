@@ -66,8 +66,7 @@ func TestMostVotersAreLost(t *testing.T) {
 	survivor.Kill()
 	survivor.Launch() // it waits for a quorum, and serves no clients
 	c.Eventually("the node is alive", func() bool { code, _ := survivor.Get("/healthz"); return code == http.StatusOK })
-	waiting, _ := c.Try("gregor status --timeout 1s")
-	c.Find(waiting, "gregor cluster recover --help")
+	c.AwaitRefusal("gregor status --timeout 1s", "gregor cluster recover --help")
 	survivor.Kill()
 	if _, err := c.Try("echo no | " + command); err == nil {
 		t.Fatal("the command does not wait for a confirmation")

@@ -109,7 +109,7 @@ func TestLeakedAuthorityIsReplacedFromFiles(t *testing.T) {
 	c.Find(c.Run("! gregor cluster invite"), "no node can join")
 	c.Find(c.Run("! %s --leaked --from typo --data-dir data-1", rotate), "typo does not exist")
 	c.Run("%s --leaked --from keys --data-dir data-1", rotate)
-	c.Find(c.Run("! %s --switch --timeout 2s", rotate), "node 2 is not ready")
+	c.AwaitRefusal(rotate+" --switch --timeout 2s", "node 2 is not ready")
 	c.Run("cmp leaked/ca.pem data-2/secrets/ca.pem")
 	c.Run("%s --leaked --from keys --data-dir data-2", rotate)
 	c.Run("%s --switch --from keys", rotate)

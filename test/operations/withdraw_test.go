@@ -54,7 +54,7 @@ func withCertificate(c *cluster, file string) string {
 func expectCertificatesRefused(c *cluster, dir string) {
 	for _, name := range []string{"/secrets/node.pem", "/secrets/admin.pem"} {
 		c.Run("gregor topic list %s", withCertificate(c, c.Nodes[0].Dir+name))
-		c.Find(c.Run("! gregor topic list --timeout 2s %s", withCertificate(c, dir+name)), "cannot connect")
+		c.AwaitRefusal("gregor topic list --timeout 2s "+withCertificate(c, dir+name), "cannot connect")
 	}
 }
 

@@ -41,14 +41,15 @@ func TestStoredSecureClusterGoesOn(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(unpack(t, secureFormat), secureDir)
 	data, address := filepath.Join(dir, "data"), harness.Address()
-	start := func(flags ...string) {
-		log, exited := runToday(t, append([]string{"start", "--http", "127.0.0.1:0", "--log-format", "json", oneVoter}, flags...))
+	start := func(dir, address string, flags ...string) {
+		b := harness.Broker{Dir: dir, Address: address, HTTP: "127.0.0.1:0", Flags: flags}
+		log, exited := runToday(t, b.Arguments("--log-format", "json", oneVoter))
 		awaitServing(t, log, exited)
 	}
 	asAdmin := func(args ...string) string {
 		return gregor(t, append(args, "-b", address, "--command-config", filepath.Join(data, "secrets/admin.properties"))...)
 	}
-	start("--data-dir", data, "--listen", address)
+	start(data, address)
 
 	want := decode[rotation](t, string(must(os.ReadFile(filepath.Join(dir, rotationFile)))(t)))
 	got := decode[rotation](t, gregor(t, "cluster", "rotate-authority", "--status", "--data-dir", data, "-o", "json"))
@@ -64,7 +65,7 @@ func TestStoredSecureClusterGoesOn(t *testing.T) {
 		Drained bool
 	}
 	invitation := decode[struct{ Invitation string }](t, asAdmin("cluster", "invite", "-o", "json")).Invitation
-	start("--data-dir", t.TempDir(), "--listen", harness.Address(), "--node-id", "3", "--join", invitation)
+	start(t.TempDir(), harness.Address(), "--node-id", "3", "--join", invitation)
 	// A controller reports drained nodes only after its balancer's first round.
 	harness.Eventually(t, "nodes 0, 1 and 3 are listed, and only node 1 is drained", func() bool {
 		brokers := decode[struct{ Brokers []broker }](t, asAdmin("cluster", "describe", "-o", "json")).Brokers

@@ -42,14 +42,14 @@ type node struct {
 // startArguments returns the command line for a node with data of the given format in dir. Nothing expires on such a
 // node, so the tests give the same result in any year.
 func startArguments(format int, dir string) []string {
-	args := []string{"start", "--data-dir", filepath.Join(dir, "data"), "--listen", "127.0.0.1:0", "--http", "127.0.0.1:0", "--log-format", "json"}
+	b := harness.Broker{Dir: filepath.Join(dir, "data"), Address: "127.0.0.1:0", HTTP: "127.0.0.1:0", Flags: []string{"--log-format", "json"}}
 	const never, century = "2147483647", "3153600000000"
 	settings := []string{
 		"log.retention.ms=-1", "offsets.retention.minutes=" + never, "offsets.retention.check.interval.ms=" + never,
 		"log.retention.check.interval.ms=" + never, "offsets.topic.num.partitions=2", "group.initial.rebalance.delay.ms=0",
 	}
 	if format > 1 {
-		args = append(args, "--listen", "SASL_PLAINTEXT://127.0.0.1:0", "--extra-data-dir", filepath.Join(dir, "second"))
+		b.Flags = append(b.Flags, "--listen", "SASL_PLAINTEXT://127.0.0.1:0", "--extra-data-dir", filepath.Join(dir, "second"))
 		settings = append(settings, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS",
 			"delegation.token.secret.key=secret", "delegation.token.expiry.check.interval.ms="+never,
 			"delegation.token.max.lifetime.ms="+century, "delegation.token.expiry.time.ms="+century,
@@ -60,13 +60,11 @@ func startArguments(format int, dir string) []string {
 		}
 	}
 	if format > 2 {
-		args = append(args, "--bucket", bucketURL(dir), "--bucket-key", bucketKeyFile(dir))
+		b.Flags = append(b.Flags, "--bucket", bucketURL(dir), "--bucket-key", bucketKeyFile(dir))
 		settings = append(settings, "remote.log.manager.task.interval.ms=200", "link.sync.interval.ms=200", "key.index.memory.bytes=1024")
 	}
-	for _, s := range settings {
-		args = append(args, "--set", s)
-	}
-	return args
+	b.Set(settings...)
+	return b.Arguments()
 }
 
 // promptRetention has the flags with which a node soon removes the files of expired and uploaded segments. Such a node

@@ -25,6 +25,7 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/testkit/connecttest"
 	"github.com/gregorhq/gregor/internal/connect/testkit/tables"
 	"github.com/gregorhq/gregor/internal/connect/testkit/workertest"
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 // snapshotRun is a source that has skipped the existing rows of the table t, and may only read.
@@ -86,17 +87,24 @@ func (r *snapshotRun) request(table string) {
 // await returns the newest snapshot once it meets a condition.
 func (r *snapshotRun) await(holds func(incremental.Snapshot) bool) incremental.Snapshot {
 	r.Helper()
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(5 * time.Millisecond) {
+	var newest incremental.Snapshot
+	err := harness.AwaitEvery(r.Context(), 5*time.Millisecond, harness.Patience, func() error {
 		var queue []incremental.Snapshot
 		r.call("GET", "/snapshots", nil, &queue)
-		newest := queue[len(queue)-1]
+		newest = queue[len(queue)-1]
 		if holds(newest) {
-			return newest
+			return nil
 		}
-		if newest.State.Ended() || time.Now().After(deadline) {
-			r.Fatalf("the snapshot is %+v", newest)
+		err := fmt.Errorf("the snapshot is %+v", newest)
+		if newest.State.Ended() {
+			return harness.Permanent(err)
 		}
+		return err
+	})
+	if err != nil {
+		r.Fatal(err)
 	}
+	return newest
 }
 
 func isDone(n incremental.Snapshot) bool { return n.State == incremental.Done }

@@ -3,7 +3,7 @@
 // Command skewed is gregor with a wall clock that a test can shift while it runs. Only this process sees the shift, in
 // all of its code, TLS included. As on a machine whose clock is set, timers and the monotonic clock are not affected.
 //
-// The variable CLOCK_SHIFT_FILE names a file with the shift in seconds, as a 64-bit integer. harness.Clock writes it.
+// The variable CLOCK_SHIFT_FILE names a file with the shift in seconds, as a 64-bit integer. harness.ClockFile writes it.
 //
 // Linux's time namespaces cannot shift the wall clock, and a changed package time would have every package compiled again.
 // So the program replaces the function through which the Go runtime asks the kernel for the time.

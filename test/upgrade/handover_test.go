@@ -93,12 +93,12 @@ func startNodes(t *testing.T, binaries ...string) *acksOneCluster {
 		if i > 0 {
 			n.Flags = append(n.Flags, "--join", c.Nodes[0].Address)
 		}
-		if binary == currentBinary {
-			binary = c.Binary
+		if binary != currentBinary {
+			n.Binary = binary
 		}
-		n.LaunchCommand(append([]string{binary, "start", "--data-dir", n.Dir, "--listen", n.Address, "--http", n.HTTP}, n.Flags...))
-		n.AwaitReady()
+		n.Start()
 	}
+	c.Settle()
 	c.client = c.Client(kgo.DefaultProduceTopic("t"), kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite(),
 		kgo.ProducerLinger(0), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
 	t.Cleanup(c.client.Close)

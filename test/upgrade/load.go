@@ -40,9 +40,10 @@ type load struct {
 	errors []error
 }
 
-func startLoad(ctx context.Context, addresses []string) (*load, error) {
+func startLoad(ctx context.Context, nodes harness.Brokers) (*load, error) {
+	addresses := nodes.Addresses()
 	l := &load{addresses: addresses, acked: map[string]int{}}
-	// With the default, awaitInSync would see the same cached metadata for five seconds.
+	// With the default, the client would see the same cached metadata for five seconds.
 	client, err := kgo.NewClient(kgo.AlwaysRetryEOF(), kgo.SeedBrokers(addresses...), kgo.MetadataMinAge(20*time.Millisecond))
 	if err != nil {
 		return nil, err
@@ -51,7 +52,7 @@ func startLoad(ctx context.Context, addresses []string) (*load, error) {
 	if _, err := l.admin.CreateTopic(ctx, 6, nodeCount, nil, topic); err != nil {
 		return nil, err
 	}
-	if err := l.awaitInSync(ctx); err != nil {
+	if err := nodes.Settle(ctx); err != nil {
 		return nil, err
 	}
 	var producing, consuming context.Context
@@ -145,16 +146,6 @@ func (l *load) changeTopics(ctx context.Context) error {
 		return errors.Join(err, deleted.Error())
 	}
 	return nil
-}
-
-// awaitInSync waits until all replicas are in sync, as an operator does before upgrading the next node.
-func (l *load) awaitInSync(ctx context.Context) error {
-	return harness.Await(ctx, harness.NoTimeout, harness.Until("the replicas are in sync", func() bool {
-		m, err := l.admin.Metadata(ctx)
-		inSync := err == nil && len(m.Brokers) == nodeCount && len(m.Topics) > 0
-		m.Topics.EachPartition(func(p kadm.PartitionDetail) { inSync = inSync && p.Err == nil && len(p.ISR) == len(p.Replicas) })
-		return inSync
-	}))
 }
 
 // finish stops the clients and compares the topic with what was acknowledged.

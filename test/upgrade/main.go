@@ -11,21 +11,15 @@ import (
 	"flag"
 	"fmt"
 	"log"
-	"net"
 	"os"
-	"os/exec"
 	"os/signal"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/test/harness"
 )
@@ -69,17 +63,12 @@ func run(ctx context.Context, from, to string, pause time.Duration) (err error) 
 		}
 	}()
 	say := log.New(os.Stdout, filepath.Base(from)+": ", 0)
-	c := &cluster{dir: dir}
-	defer c.kill()
-	for i := range nodeCount {
-		c.nodes = append(c.nodes, &node{id: i, address: harness.Address(), data: filepath.Join(dir, "data-"+strconv.Itoa(i))})
+	nodes := harness.NewBrokers(from, dir, nodeCount)
+	defer nodes.Kill()
+	if err := nodes.Start(ctx); err != nil {
+		return err
 	}
-	for _, n := range c.nodes {
-		if err := c.start(ctx, n, from); err != nil {
-			return err
-		}
-	}
-	load, err := startLoad(ctx, c.addresses())
+	load, err := startLoad(ctx, nodes)
 	if err != nil {
 		return err
 	}
@@ -91,23 +80,25 @@ func run(ctx context.Context, from, to string, pause time.Duration) (err error) 
 	say.Printf("%d nodes on the old version; %s\n", nodeCount, load.progress())
 	// Node 0 is the active controller at first. When it stops for its upgrade, a node running the old version takes
 	// over. Node 0 restarts a second time at the end, when all nodes are running the new version.
-	order := append(slices.Clone(c.nodes), c.nodes[0])
-	for _, n := range order {
+	for turn := range nodeCount + 1 {
+		id := turn % nodeCount
+		n := nodes[id]
 		time.Sleep(pause)
 		if err := load.changeTopics(ctx); err != nil {
 			return fmt.Errorf("change topics: %w", err)
 		}
 		began := time.Now()
-		if err := c.stop(n); err != nil {
+		if err := n.Stop(30 * time.Second); err != nil {
 			return err
 		}
-		if err := c.start(ctx, n, to); err != nil {
+		n.Binary = to
+		if err := n.Start(ctx); err != nil {
 			return err
 		}
-		if err := load.awaitInSync(ctx); err != nil {
+		if err := nodes.Settle(ctx); err != nil { // as an operator does before upgrading the next node
 			return err
 		}
-		say.Printf("node %d upgraded in %.1f s; %s\n", n.id, time.Since(began).Seconds(), load.progress())
+		say.Printf("node %d upgraded in %.1f s; %s\n", id, time.Since(began).Seconds(), load.progress())
 	}
 	time.Sleep(pause)
 	if err := load.finish(ctx); err != nil {
@@ -115,65 +106,6 @@ func run(ctx context.Context, from, to string, pause time.Duration) (err error) 
 	}
 	say.Printf("upgraded: %s, none lost or duplicated, no client errors\n", load.progress())
 	return nil
-}
-
-type cluster struct {
-	dir   string
-	nodes []*node
-}
-
-type node struct {
-	id      int
-	address string
-	data    string
-	process *harness.Process
-}
-
-func (c *cluster) addresses() (all []string) {
-	for _, n := range c.nodes {
-		all = append(all, n.address)
-	}
-	return all
-}
-
-// start starts a node and waits until it serves clients.
-func (c *cluster) start(ctx context.Context, n *node, binary string) error {
-	args := []string{"start", "--data-dir", n.data, "--listen", n.address, "--http", "off"}
-	if n.id > 0 {
-		args = append(args, "--join", c.nodes[0].address)
-	}
-	process, err := harness.Start(exec.Command(binary, args...), filepath.Join(c.dir, fmt.Sprintf("node-%d.log", n.id)))
-	if err != nil {
-		return err
-	}
-	n.process = process
-	client, err := kgo.NewClient(kgo.SeedBrokers(n.address))
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	return process.Await(ctx, harness.NoTimeout, harness.Until(fmt.Sprintf("node %d serves clients", n.id), func() bool {
-		brokers, err := kadm.NewClient(client).ListBrokers(ctx)
-		return err == nil && slices.ContainsFunc(brokers, func(b kadm.BrokerDetail) bool {
-			return n.address == net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
-		})
-	}))
-}
-
-func (c *cluster) stop(n *node) error {
-	if !n.process.Running() {
-		return fmt.Errorf("node %d exited on its own: %v", n.id, n.process.Command.ProcessState)
-	}
-	if err := n.process.Stop(30 * time.Second); err != nil {
-		return fmt.Errorf("node %d did not stop cleanly: %w", n.id, err)
-	}
-	return nil
-}
-
-func (c *cluster) kill() {
-	for _, n := range c.nodes {
-		n.process.Kill()
-	}
 }
 
 // sequenceOf returns the producer and the number in a record's value.

@@ -36,8 +36,8 @@ func TestUpgradeThatAddsRacksMovesNothingUntilAllNodesHaveOne(t *testing.T) {
 		if i > 0 {
 			n.Flags = append(n.Flags, "--join", c.Nodes[0].Address)
 		}
-		n.LaunchCommand(append([]string{released, "start", "--data-dir", n.Dir, "--listen", n.Address, "--http", n.HTTP}, n.Flags...))
-		n.AwaitReady()
+		n.Binary = released
+		n.Start()
 	}
 	c.AwaitHealthy()
 	c.Run("gregor topic create t -p 18 -r 3 -c min.insync.replicas=2")
@@ -55,7 +55,8 @@ func TestUpgradeThatAddsRacksMovesNothingUntilAllNodesHaveOne(t *testing.T) {
 	before := fmt.Sprint(replicas())
 	addRack := func(id int) {
 		c.Nodes[id].Stop()
-		c.Nodes[id].Flags = append(c.Nodes[id].Flags, "--set", "broker.rack="+racks[id:id+1])
+		c.Nodes[id].Binary = c.Binary
+		c.Nodes[id].Set("broker.rack=" + racks[id:id+1])
 		c.Nodes[id].Start()
 		c.AwaitHealthy()
 	}

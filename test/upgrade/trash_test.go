@@ -27,8 +27,8 @@ func TestUpgradedClusterDeletesAsBefore(t *testing.T) {
 	}
 	c := harness.NewCluster(t, "../../bin/gregor")
 	start := func(n *harness.Node, binary string) {
-		n.LaunchCommand(append([]string{binary, "start", "--data-dir", n.Dir, "--listen", n.Address, "--http", n.HTTP}, n.Flags...))
-		n.AwaitReady()
+		n.Binary = binary
+		n.Start()
 	}
 	upgrade := func(n *harness.Node) {
 		n.Stop()

@@ -46,33 +46,31 @@ type cluster struct {
 
 // node is a node of a cluster. Running its command again restarts it with the same data directory.
 type node struct {
+	harness.Broker // its Process is nil while it is down
+
 	id         int
 	port       int
-	dir, log   string
 	partitions string // the directory that contains the partitions' directories
 	command    func() *exec.Cmd
-	process    *harness.Process // nil while it is down
 }
 
 // firstTopic has one partition, and exists as long as its cluster.
 const firstTopic = "first"
 
-func (n *node) addr() string { return "127.0.0.1:" + strconv.Itoa(n.port) }
-
 // start starts a node's process. Its output goes to a log file.
 func (c *cluster) start(n *node) (err error) {
-	n.process, err = c.processes.start(harness.Start, n.command(), n.log)
+	n.Process, err = c.processes.start(harness.Start, n.command(), n.LogFile)
 	return err
 }
 
 // stop sends a signal and waits until the process has exited.
 func (n *node) stop(signal syscall.Signal) {
-	if n.process == nil {
+	if n.Process == nil {
 		return
 	}
-	_ = n.process.Signal(signal)
-	_ = n.process.Wait(5 * time.Minute) // Kafka needs minutes to close thousands of logs
-	n.process = nil
+	_ = n.Process.Signal(signal)
+	_ = n.Process.Wait(5 * time.Minute) // Kafka needs minutes to close thousands of logs
+	n.Process = nil
 }
 
 // startCluster starts a system with empty data directories and additional settings, and waits until it has acknowledged
@@ -102,7 +100,7 @@ func startCluster(cfg config, s system, settings ...string) (_ *cluster, err err
 		}
 	}
 	// The short intervals keep the client's backoff out of the measurements.
-	c.client, err = kgo.NewClient(kgo.SeedBrokers(c.addrs()...), kgo.MetadataMinAge(10*time.Millisecond),
+	c.client, err = kgo.NewClient(kgo.SeedBrokers(c.brokers().Addresses()...), kgo.MetadataMinAge(10*time.Millisecond),
 		kgo.RetryBackoffFn(func(int) time.Duration { return pollEvery }))
 	if err != nil {
 		return nil, err
@@ -141,29 +139,22 @@ func (c *cluster) startAll() error {
 			return err
 		}
 	}
-	return c.retry("wait for all nodes", 5*time.Minute, func(context.Context) error {
-		resp := kmsg.NewPtrMetadataResponse()
-		err := call(c.addr(), &kmsg.MetadataRequest{Version: 4, Topics: []kmsg.MetadataRequestTopic{}}, resp)
-		if err == nil && len(resp.Brokers) < len(c.nodes) {
-			err = fmt.Errorf("%d of %d nodes have joined", len(resp.Brokers), len(c.nodes))
-		}
-		return err
-	})
+	return c.retry("wait for all nodes", 5*time.Minute, func(ctx context.Context) error { return c.brokers().Joined(ctx) })
 }
 
 // addr returns the address of the first node that is running.
 func (c *cluster) addr() string {
-	return c.nodes[max(0, slices.IndexFunc(c.nodes, func(n *node) bool { return n.process != nil }))].addr()
+	return c.nodes[max(0, slices.IndexFunc(c.nodes, func(n *node) bool { return n.Process != nil }))].Address
 }
 
-func (c *cluster) addrs() (addrs []string) {
+func (c *cluster) brokers() (all harness.Brokers) {
 	for _, n := range c.nodes {
-		addrs = append(addrs, n.addr())
+		all = append(all, &n.Broker)
 	}
-	return addrs
+	return all
 }
 
-func (c *cluster) bootstrap() string { return strings.Join(c.addrs(), ",") }
+func (c *cluster) bootstrap() string { return strings.Join(c.brokers().Addresses(), ",") }
 
 // retry calls try until it succeeds, a node exits or the timeout has passed. The pauses grow with the time that has
 // passed, so that they add at most a few percent to a measurement.
@@ -171,8 +162,8 @@ func (c *cluster) retry(what string, timeout time.Duration, try func(context.Con
 	pause := func(waited time.Duration) time.Duration { return min(time.Millisecond+waited/30, 5*pollEvery) }
 	err := harness.AwaitPaced(context.Background(), pause, timeout, func() error {
 		for _, n := range c.nodes {
-			if n.process != nil && !n.process.Running() {
-				return harness.Permanent(fmt.Errorf("node %d exited: %v", n.id, n.process.Err()))
+			if n.Process != nil && !n.Process.Running() {
+				return harness.Permanent(fmt.Errorf("node %d exited: %v", n.id, n.Process.Err()))
 			}
 		}
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
@@ -194,7 +185,7 @@ var errNotReady = errors.New("not ready")
 // replicas are in sync.
 func (c *cluster) waitForLeaders(timeout time.Duration, allInSync bool, topics ...string) error {
 	return c.waitForPartitions("wait for leaders and replicas", timeout, topics, func(p kadm.PartitionDetail) bool {
-		return p.Leader >= 0 && c.nodes[p.Leader].process != nil && (!allInSync || len(p.ISR) == len(p.Replicas))
+		return p.Leader >= 0 && c.nodes[p.Leader].Process != nil && (!allInSync || len(p.ISR) == len(p.Replicas))
 	})
 }
 
@@ -234,7 +225,7 @@ func (c *cluster) controller() (leader *node, err error) {
 			return fmt.Errorf("DescribeQuorum returned error %d", resp.ErrorCode)
 		}
 		id := resp.Topics[0].Partitions[0].LeaderID
-		if id < 0 || int(id) >= len(c.nodes) || c.nodes[id].process == nil {
+		if id < 0 || int(id) >= len(c.nodes) || c.nodes[id].Process == nil {
 			return errNotReady
 		}
 		leader = c.nodes[id]
@@ -245,8 +236,8 @@ func (c *cluster) controller() (leader *node, err error) {
 
 func (c *cluster) cpu() (seconds float64) {
 	for _, n := range c.nodes {
-		if n.process != nil {
-			seconds += cputime.Seconds(n.process.PID())
+		if n.Process != nil {
+			seconds += cputime.Seconds(n.Process.PID())
 		}
 	}
 	return seconds
@@ -254,8 +245,8 @@ func (c *cluster) cpu() (seconds float64) {
 
 func (c *cluster) memory(of func(pid int) float64) (mb float64) {
 	for _, n := range c.nodes {
-		if n.process != nil {
-			mb += of(n.process.PID())
+		if n.Process != nil {
+			mb += of(n.Process.PID())
 		}
 	}
 	return mb
@@ -264,7 +255,7 @@ func (c *cluster) memory(of func(pid int) float64) (mb float64) {
 // resetPeak resets the nodes' peak memory to their current usage.
 func (c *cluster) resetPeak() {
 	for _, n := range c.nodes {
-		_ = os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", n.process.PID()), []byte("5"), 0)
+		_ = os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", n.Process.PID()), []byte("5"), 0)
 	}
 }
 
@@ -284,7 +275,7 @@ func (c *cluster) generate(tool string, args ...any) (figures, error) {
 // printLogs prints the end of each node's log.
 func (c *cluster) printLogs() {
 	for _, n := range c.nodes {
-		text, _ := os.ReadFile(n.log)
+		text, _ := os.ReadFile(n.LogFile)
 		lines := strings.Split(strings.TrimSpace(string(text)), "\n")
 		for _, line := range lines[max(0, len(lines)-5):] {
 			fmt.Fprintf(os.Stderr, "  node %d: %s\n", n.id, line)
@@ -298,7 +289,7 @@ func (c *cluster) discard() {
 	}
 	for _, n := range c.nodes {
 		n.stop(syscall.SIGKILL)
-		_ = os.RemoveAll(n.dir)
+		_ = os.RemoveAll(n.Dir)
 	}
 	for _, listener := range c.relays {
 		_ = listener.Close()

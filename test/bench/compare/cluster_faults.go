@@ -106,11 +106,11 @@ func (b builder) frozen() workload {
 				return nil, err
 			}
 			defer p.client.Close()
-			result := figures{"before_mb": c.memory(residentMB) - residentMB(follower.process.PID())}
+			result := figures{"before_mb": c.memory(residentMB) - residentMB(follower.Process.PID())}
 			p.reset()
 			began := time.Now()
-			_ = follower.process.Signal(syscall.SIGSTOP)
-			defer func() { _ = follower.process.Signal(syscall.SIGCONT) }()
+			_ = follower.Process.Signal(syscall.SIGSTOP)
+			defer func() { _ = follower.Process.Signal(syscall.SIGCONT) }()
 			// The node may have responded to some requests just before it stopped, so wait for later acknowledgements.
 			if err := p.waitForAcks(began.Add(100*time.Millisecond), time.Minute); err != nil {
 				return nil, err
@@ -123,9 +123,9 @@ func (b builder) frozen() workload {
 			time.Sleep(time.Until(until))
 			result["longest_ms"] = max(result["longest_ms"], milliseconds(p.pause()))
 			result["p50_ms"], result["p99_ms"] = milliseconds(p.percentile(.5)), milliseconds(p.percentile(.99))
-			result["peak_mb"] = c.memory(peakMB) - peakMB(follower.process.PID())
+			result["peak_mb"] = c.memory(peakMB) - peakMB(follower.Process.PID())
 			began = time.Now()
-			_ = follower.process.Signal(syscall.SIGCONT)
+			_ = follower.Process.Signal(syscall.SIGCONT)
 			if err := c.waitForLeaders(2*time.Minute, true, probed); err != nil {
 				return nil, err
 			}

@@ -233,15 +233,14 @@ func (g *consumerGroup) waitForRecords(t time.Time, timeout time.Duration) error
 // finish waits until the group has consumed all acknowledged records. It returns how many are missing after the
 // timeout, and how many records were consumed more than once.
 func (g *consumerGroup) finish(timeout time.Duration) (missing, twice int) {
-	for deadline := time.Now().Add(timeout); ; time.Sleep(100 * time.Millisecond) {
+	consumed := harness.Until("all records are consumed", func() bool {
 		missing = 0
 		g.mu.Lock()
 		g.eachMissing(func(time.Time) { missing++ })
 		g.mu.Unlock()
-		if missing == 0 || time.Now().After(deadline) {
-			break
-		}
-	}
+		return missing == 0
+	})
+	_ = harness.AwaitEvery(context.Background(), 100*time.Millisecond, timeout, consumed) // the caller judges what is missing
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, partition := range g.consumed {

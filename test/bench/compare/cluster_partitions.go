@@ -50,7 +50,7 @@ func (b builder) clusterPartitions() workload {
 // restartAll stops all nodes gracefully and measures how long they take to start again.
 func (c *cluster) restartAll(result figures, names []string) error {
 	for _, n := range c.nodes {
-		_ = n.process.Signal(syscall.SIGTERM)
+		_ = n.Process.Signal(syscall.SIGTERM)
 	}
 	for _, n := range c.nodes {
 		n.stop(syscall.SIGTERM)

@@ -29,7 +29,7 @@ func (s fleetShape) run(c *cluster, d time.Duration, more ...any) (figures, erro
 	args := []any{"-addr", c.bootstrap(), "-topic", c.output, "-for", d, "-producers", s.producers,
 		"-groups", s.groups, "-members", s.members, "-rate", s.rate, "-burst", s.burst, "-size", s.size}
 	for _, n := range c.nodes {
-		args = append(args, "-pid", n.process.PID())
+		args = append(args, "-pid", n.Process.PID())
 	}
 	return c.generate("fleet", append(args, more...)...)
 }

@@ -66,25 +66,24 @@ func (b builder) groupLeave() workload {
 
 // findCoordinator waits until the group has a coordinator.
 func findCoordinator(addr, group string) error {
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
+	return harness.AwaitEvery(context.Background(), 100*time.Millisecond, time.Minute, func() error {
 		find := kmsg.NewPtrFindCoordinatorRequest()
 		find.Version, find.CoordinatorKeys = 4, []string{group}
 		coordinator := kmsg.NewPtrFindCoordinatorResponse()
 		if err := call(addr, find, coordinator); err != nil {
-			return err
+			return harness.Permanent(err)
 		}
 		describe := kmsg.NewPtrConsumerGroupDescribeRequest()
 		describe.Groups = []string{group}
 		described := kmsg.NewPtrConsumerGroupDescribeResponse()
 		if err := call(addr, describe, described); err != nil {
-			return err
+			return harness.Permanent(err)
 		}
-		if code := described.Groups[0].ErrorCode; code == 69 { // GROUP_ID_NOT_FOUND: the coordinator has loaded its groups
-			return nil
-		} else if time.Now().After(deadline) {
+		if code := described.Groups[0].ErrorCode; code != 69 { // GROUP_ID_NOT_FOUND: the coordinator has loaded its groups
 			return fmt.Errorf("the group has no coordinator: error %d", code)
 		}
-	}
+		return nil
+	})
 }
 
 // heartbeatGroup is a group whose members send heartbeats and acknowledge their assignments, but do not read records.

@@ -39,11 +39,11 @@ const (
 )
 
 func startProbe(c *cluster, topic string, partitions int32) (*probe, error) {
-	client, err := kgo.NewClient(kgo.SeedBrokers(c.addrs()...), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	client, err := kgo.NewClient(kgo.SeedBrokers(c.brokers().Addresses()...), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	if err != nil {
 		return nil, err
 	}
-	p := &probe{client: client, seeds: c.addrs(), topic: topic, partitions: partitions, stop: make(chan struct{}),
+	p := &probe{client: client, seeds: c.brokers().Addresses(), topic: topic, partitions: partitions, stop: make(chan struct{}),
 		last: make([]time.Time, partitions), longest: make([]time.Duration, partitions), acked: make([][]time.Time, partitions)}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()

@@ -22,7 +22,7 @@ func (n *node) addrAt(offset int) string { return "127.0.0.1:" + strconv.Itoa(n.
 
 // rackSettings returns the settings with which a node advertises its relay to the other nodes.
 func (s system) rackSettings(n *node) []string {
-	listeners := fmt.Sprintf("PLAINTEXT://%s,RACKS://%s", n.addr(), n.addrAt(replicationPort))
+	listeners := fmt.Sprintf("PLAINTEXT://%s,RACKS://%s", n.Address, n.addrAt(replicationPort))
 	protocols := "PLAINTEXT:PLAINTEXT,RACKS:PLAINTEXT"
 	if s.jvm() {
 		listeners += ",CONTROLLER://" + n.addrAt(controllerPort)
@@ -31,7 +31,7 @@ func (s system) rackSettings(n *node) []string {
 	return []string{
 		"broker.rack=rack-" + strconv.Itoa(n.id), "inter.broker.listener.name=RACKS",
 		"listeners=" + listeners, "listener.security.protocol.map=" + protocols,
-		fmt.Sprintf("advertised.listeners=PLAINTEXT://%s,RACKS://%s", n.addr(), n.addrAt(relayPort)),
+		fmt.Sprintf("advertised.listeners=PLAINTEXT://%s,RACKS://%s", n.Address, n.addrAt(relayPort)),
 	}
 }
 

@@ -44,7 +44,7 @@ func (s shape) produce(c *cluster, d time.Duration) (figures, error) {
 
 // wire runs the raw client, which measures the node's CPU time itself.
 func (c *cluster) wire(topic string, d time.Duration, args ...any) (figures, error) {
-	f, err := c.generate("wire", append([]any{"-addr", c.addr(), "-pid", c.nodes[0].process.PID(), "-topic", topic, "-seconds", d.Seconds()}, args...)...)
+	f, err := c.generate("wire", append([]any{"-addr", c.addr(), "-pid", c.nodes[0].Process.PID(), "-topic", topic, "-seconds", d.Seconds()}, args...)...)
 	if err == nil {
 		f["cpu_s_per_gb"], f["cpu_us_per_request"] = f["broker_cpu_s_per_gb"], f["broker_cpu_us_per_request"]
 	}

@@ -87,9 +87,12 @@ func (s system) makeNodes(c config, dir string, settings []string) (all []*node,
 	}
 	for id := range c.nodes() {
 		name := "node-" + strconv.Itoa(id)
-		n := &node{id: id, port: s.port + id, dir: filepath.Join(dir, name), log: filepath.Join(dir, name+".log")}
+		n := &node{id: id, port: s.port + id}
+		n.Address = n.addrAt(0)
+		n.LogFile = filepath.Join(dir, name+".log")
+		n.Dir = filepath.Join(dir, name)
 		if c.onVolumes() {
-			n.dir = filepath.Join(c.volumes[id], filepath.Base(dir))
+			n.Dir = filepath.Join(c.volumes[id], filepath.Base(dir))
 		}
 		own := settings
 		if c.inRacks() {
@@ -105,24 +108,24 @@ func (s system) makeNodes(c config, dir string, settings []string) (all []*node,
 }
 
 func (s system) configureGregor(c config, n, first *node, settings []string) {
-	args := []string{"start", "--data-dir", n.dir, "--node-id", strconv.Itoa(n.id), "--http", "off", "--log-level", "warn"}
-	if !c.inRacks() { // otherwise the settings name the listeners
-		args = append(args, "--listen", n.addr())
-	}
-	for _, setting := range settings {
-		args = append(args, "--set", setting)
-	}
+	n.Binary = s.binary
+	n.Flags = []string{"--node-id", strconv.Itoa(n.id), "--log-level", "warn"}
+	n.Set(settings...)
 	if n != first {
-		args = append(args, "--join", first.addr())
+		n.Flags = append(n.Flags, "--join", first.Address)
 	}
-	n.partitions = filepath.Join(n.dir, "logs")
-	n.command = func() *exec.Cmd { return exec.Command(s.binary, args...) }
+	n.partitions = filepath.Join(n.Dir, "logs")
+	launched := n.Broker
+	if c.inRacks() {
+		launched.Address = "" // the settings name the listeners
+	}
+	n.command = func() *exec.Cmd { return launched.Command() }
 }
 
 // configureKafka formats a KRaft node that is both broker and controller. Its heap is that of Kafka's start script.
 func (s system) configureKafka(c config, n *node, settings []string) error {
-	n.partitions = filepath.Join(n.dir, "data")
-	lines := kafka.SingleNode(n.dir, n.port, n.port+1)
+	n.partitions = filepath.Join(n.Dir, "data")
+	lines := kafka.SingleNode(n.Dir, n.port, n.port+1)
 	if c.nodes() > 1 {
 		var voters []string
 		for id := range c.nodes() {
@@ -131,12 +134,12 @@ func (s system) configureKafka(c config, n *node, settings []string) error {
 		lines = []string{
 			"process.roles=broker,controller", "node.id=" + strconv.Itoa(n.id),
 			"controller.quorum.voters=" + strings.Join(voters, ","),
-			fmt.Sprintf("listeners=PLAINTEXT://%s,CONTROLLER://127.0.0.1:%d", n.addr(), n.port+controllerPort),
-			"advertised.listeners=PLAINTEXT://" + n.addr(),
+			fmt.Sprintf("listeners=PLAINTEXT://%s,CONTROLLER://127.0.0.1:%d", n.Address, n.port+controllerPort),
+			"advertised.listeners=PLAINTEXT://" + n.Address,
 			"controller.listener.names=CONTROLLER", "log.dirs=" + n.partitions,
 		}
 	}
-	properties, format, err := kafka.WriteProperties(c.tool("jars"), n.dir, append(lines, settings...))
+	properties, format, err := kafka.WriteProperties(c.tool("jars"), n.Dir, append(lines, settings...))
 	if err != nil {
 		return err
 	}

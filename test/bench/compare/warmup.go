@@ -27,7 +27,7 @@ const jitPercent = "jit_percent"
 func (b *bench) measureCompiling(w workload, c *cluster) func() float64 {
 	before := map[int]float64{}
 	for _, n := range c.nodes {
-		before[n.process.PID()] = steady.CompilerSeconds(n.process.PID())
+		before[n.Process.PID()] = steady.CompilerSeconds(n.Process.PID())
 	}
 	if p := b.java.process; w.java && p != nil {
 		before[p.PID()] = steady.CompilerSeconds(p.PID())

@@ -13,6 +13,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/test/bench/cputime"
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 // copier is a way to copy a topic, with a destination of its own.
@@ -92,17 +93,25 @@ func (b bench) turn(c *copier, l load) (rate, cost float64) {
 	began, before := time.Now(), cpu()
 	topic, discard := c.start(l)
 	defer discard()
-	for deadline, empty := began.Add(2*time.Minute), true; ; time.Sleep(10 * time.Millisecond) {
+	empty := true
+	err := harness.AwaitEvery(b.Context(), 10*time.Millisecond, harness.Patience, func() error {
 		now, used := time.Now(), cpu()
-		switch copied, mb := b.copied(c, topic), float64(l.records*l.size)/1e6; {
+		copied := b.copied(c, topic)
+		switch {
 		case copied == l.records:
-			return mb / time.Since(began).Seconds(), (cpu() - before) * 1e6 / mb
-		case copied > l.records || now.After(deadline):
-			b.Fatalf("%s has %d of %d records", topic, copied, l.records)
+			return nil
+		case copied > l.records:
+			b.Fatalf("%s has %d records instead of %d", topic, copied, l.records)
 		case copied > 0:
 			empty = false
 		case empty:
 			began, before = now, used
 		}
+		return fmt.Errorf("%s has %d of %d records", topic, copied, l.records)
+	})
+	if err != nil {
+		b.Fatal(err)
 	}
+	mb := float64(l.records*l.size) / 1e6
+	return mb / time.Since(began).Seconds(), (cpu() - before) * 1e6 / mb
 }

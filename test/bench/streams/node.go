@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"time"
@@ -22,7 +21,7 @@ type node struct {
 	dir     string // for the node's data and the applications' state
 	epoch   time.Time
 	keys    [][]byte
-	process *harness.Process
+	cluster harness.Brokers
 	client  *kgo.Client
 	admin   *kadm.Client
 }
@@ -52,16 +51,14 @@ func (n *node) start() (err error) {
 	if n.dir, err = os.MkdirTemp("", "bench-streams"); err != nil {
 		return err
 	}
+	b := &harness.Broker{Binary: *gregor, Dir: filepath.Join(n.dir, "node"), Address: *broker, Flags: []string{"--log-level", "warn"}}
 	// The delay is just long enough for all of Java's threads to join the first generation. A restore is charged for it.
-	command := exec.Command(*gregor, "start", "--data-dir", filepath.Join(n.dir, "node"), "--listen", *broker, "--http", "off",
-		"--log-level", "warn", "--set", "group.initial.rebalance.delay.ms=100")
-	command.Stderr = os.Stderr
-	n.process, err = harness.Start(command, "")
-	if err != nil {
+	b.Set("group.initial.rebalance.delay.ms=100")
+	n.cluster = harness.Brokers{b}
+	if err := b.Launch(); err != nil {
 		return err
 	}
-	ctx := context.Background()
-	if err := n.process.Await(ctx, patience, func() error { return n.client.Ping(ctx) }); err != nil {
+	if err := n.cluster.Settle(context.Background()); err != nil {
 		return err
 	}
 	if n.load == restoring {
@@ -77,7 +74,7 @@ func (n *node) start() (err error) {
 
 func (n *node) close() {
 	n.client.Close()
-	n.process.Kill()
+	n.cluster.Kill()
 	_ = os.RemoveAll(n.dir)
 }
 

@@ -7,6 +7,7 @@ package main
 
 import (
 	"bufio"
+	"context"
 	"encoding/binary"
 	"encoding/json"
 	"flag"
@@ -26,6 +27,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/record"
 	"github.com/gregorhq/gregor/internal/protocol/record/recordtest"
 	"github.com/gregorhq/gregor/test/bench/cputime"
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 type options struct {
@@ -250,27 +252,30 @@ func waitForLeaders(o options, batch []byte) error {
 		return err
 	}
 	defer c.Close()
-	deadline := time.Now().Add(time.Minute)
-	_ = c.SetDeadline(deadline.Add(time.Minute))
+	_ = c.SetDeadline(time.Now().Add(2 * time.Minute))
 	r := bufio.NewReader(c)
-	for partition := 0; partition < min(o.conns, o.partitions); {
-		if _, err := c.Write(produceRequest(o, partition, batch)); err != nil {
+	partition := 0
+	return harness.AwaitEvery(context.Background(), 10*time.Millisecond, time.Minute, func() error {
+		for ; partition < min(o.conns, o.partitions); partition++ {
+			if _, err := c.Write(produceRequest(o, partition, batch)); err != nil {
+				return harness.Permanent(err)
+			}
+			frame, err := readFrame(r, nil)
+			if err != nil {
+				return harness.Permanent(err)
+			}
+			code := produceError(o, frame)
+			if code == 0 {
+				continue
+			}
+			err = fmt.Errorf("produce to partition %d of topic %s: error %d: %w", partition, o.topic, code, kerr.ErrorForCode(code))
+			if !kerr.IsRetriable(err) {
+				return harness.Permanent(err)
+			}
 			return err
 		}
-		frame, err := readFrame(r, nil)
-		if err != nil {
-			return err
-		}
-		switch code := produceError(o, frame); {
-		case code == 0:
-			partition++
-		case kerr.IsRetriable(kerr.ErrorForCode(code)) && time.Now().Before(deadline):
-			time.Sleep(10 * time.Millisecond)
-		default:
-			return fmt.Errorf("produce to partition %d of topic %s: error %d: %w", partition, o.topic, code, kerr.ErrorForCode(code))
-		}
-	}
-	return nil
+		return nil
+	})
 }
 
 func produceRequest(o options, partition int, batch []byte) []byte {

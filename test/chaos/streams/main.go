@@ -74,11 +74,13 @@ func run() (err error) {
 	}
 	defer os.RemoveAll(dir)
 	d := &testRun{dir: dir, random: rand.New(rand.NewPCG(*seed, 0)), checker: newChecker(), counts: map[string]int{}}
-	node, err := d.startNode()
-	if err != nil {
+	node := harness.NewBroker(*gregor, filepath.Join(dir, "node"), "--log-level", "warn")
+	cluster := harness.Brokers{node}
+	defer cluster.Kill()
+	if err := cluster.Start(context.Background()); err != nil {
 		return err
 	}
-	defer node.Kill()
+	d.broker = node.Address
 	client, err := kgo.NewClient(kgo.SeedBrokers(d.broker), kgo.RecordPartitioner(kgo.StickyKeyPartitioner(nil)))
 	if err != nil {
 		return err
@@ -127,13 +129,6 @@ func run() (err error) {
 	return d.compareWithJava(client, &d.checker.output)
 }
 
-func (d *testRun) startNode() (*harness.Process, error) {
-	d.broker = harness.Address()
-	node := exec.Command(*gregor, "start", "--data-dir", filepath.Join(d.dir, "node"), "--listen", d.broker, "--http", "off", "--log-level", "warn")
-	node.Stderr = os.Stderr
-	return harness.Start(node, "")
-}
-
 func nameOf(key string) string { return "name of " + key }
 
 // keys is the number of rows in the table that inputs are joined with.
@@ -143,9 +138,6 @@ const keys = 97
 func prepare(client *kgo.Client) error {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	if err := harness.Await(ctx, harness.NoTimeout, func() error { return client.Ping(ctx) }); err != nil {
-		return err
-	}
 	made, err := kadm.NewClient(client).CreateTopics(ctx, 4, 1, nil, lines.Name(), names.Name(), copies.Name(), joined.Name(), sets.Name(), totals.Name())
 	if err := errors.Join(err, made.Error()); err != nil {
 		return err

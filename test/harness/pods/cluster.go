@@ -3,7 +3,6 @@ package pods
 import (
 	"fmt"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/gregorhq/gregor/test/harness"
@@ -88,11 +87,10 @@ func (c *Cluster) Exec(pod *Pod, arguments ...string) (string, error) {
 	return process.Log(), err
 }
 
-// OwnClock gives a pod a clock of its own, from its next start on. See harness.Clock for the program that this needs.
+// OwnClock gives a pod a clock of its own, from its next start on. See harness.ClockFile for the program that this needs.
 func (c *Cluster) OwnClock(pod *Pod) *harness.Clock {
 	clock := harness.NewClock(c.T)
-	_, file, _ := strings.Cut(clock.Variable(), "=")
 	pod.Env = append(pod.Env, clock.Variable())
-	pod.Mounts = append(pod.Mounts, filepath.Dir(file))
+	pod.Mounts = append(pod.Mounts, filepath.Dir(string(clock.ClockFile)))
 	return clock
 }

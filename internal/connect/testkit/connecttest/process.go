@@ -78,9 +78,10 @@ func (p *Process) Children() (pids []int) {
 // StartNode runs "gregor start" on free ports with the given extra flags. The gregor argument is the binary's path.
 func StartNode(t testing.TB, gregor string, flags ...string) *Process {
 	t.Helper()
-	address, host := harness.Address(), harness.Address()
-	p := startProcess(t, "http://"+host+"/connect", append([]string{gregor, "start", "--data-dir", t.TempDir(), "--listen", address, "--http", host}, flags...)...)
-	p.Address = address
+	node := harness.NewBroker(gregor, t.TempDir(), flags...)
+	p := startProcess(t, "http://"+node.HTTP+"/connect", node.Command().Args...)
+	p.Address = node.Address
+	harness.Retry(t, node.Ready)
 	return p
 }
 
