@@ -37,6 +37,8 @@ var known = []struct {
 		"The epoch of the finalized features is an offset in the metadata log. It differs because Gregor's log contains different records.", nil},
 	{regexp.MustCompile(`^AlterUserSCRAMCredentials Results.ErrorCode: 92 -> `), "If a request changes a user's credentials for both SCRAM mechanisms, Kafka returns DUPLICATE_RESOURCE. Gregor changes both.", nil},
 	{regexp.MustCompile(`^(CreateTopics|DescribeConfigs) \S+ \[ack\.durability\]: missing -> present$`), "Only Gregor has the config ack.durability.", nil},
+	{regexp.MustCompile(`^(CreateTopics|DescribeConfigs) \S+ \[trash\.retention\.ms\]: missing -> present$`),
+		"Only Gregor has the config trash.retention.ms, which the test sets.", nil},
 	{regexp.MustCompile(`^DescribeConfigs Resources.Configs.Value \[log\.retention\.ms\]: null -> "604800000"$`), "If log.retention.ms is not set, Gregor returns the effective retention time. Kafka returns null.", nil},
 	{regexp.MustCompile(`^DescribeConfigs Resources.Configs.ConfigSynonyms.(Source|Value) \[node\.id\]`), "In Gregor, node.id has a default.", nil},
 	{regexp.MustCompile(`^DescribeConfigs Resources.(ErrorCode: 42 -> \d+|ErrorMessage: text -> null|Configs \[.*\]: missing -> present)$`),
