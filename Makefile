@@ -10,8 +10,8 @@ DURATION ?= 20m
 
 export CGO_ENABLED = 0
 # With the same flags, building, vetting and testing compile each dependency only once. The linker would drop the
-# debugger's tables anyway, and they cost a tenth of the compiler's time.
-export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -gcflags=all=-dwarf=false
+# debugger's tables anyway, and they cost a tenth of the compiler's time. Collecting its garbage less often saves another sixth.
+export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -gcflags=all=-dwarf=false '-toolexec=env GOGC=400 GOMEMLIMIT=2GiB'
 
 # Each of these tests compares a generated file with the code, and rewrites it if it gets -update.
 GENERATING := ./internal/app/cli ./internal/broker/api ./internal/connect/builtin ./internal/protocol/config \
@@ -43,12 +43,14 @@ build: ## build bin/gregor, a static binary
 run: build ## start a node that keeps its data in ./data
 	./bin/gregor start --data-dir data
 
-# Many tests wait for timeouts, so more of them run at once than there are cores. "make lint" runs vet.
+# Many tests wait for timeouts, so more of them run at once than there are cores. They leave much garbage and little else.
+# "make lint" runs vet, which also compiles the packages without tests.
 CORES := $(shell getconf _NPROCESSORS_ONLN)
-UNCHECKED = -skip '$(GENERATORS)|$(MANUAL_CHECKS)' $$($(GO) list ./... | grep -v '/test/arch$$')
+TESTED = $(shell $(GO) list -e -find -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...)
+UNCHECKED = -skip '$(GENERATORS)|$(MANUAL_CHECKS)' $(filter-out %/test/arch,$(TESTED))
 test: ## run the tests; CHECKED=1 leaves out those of "make check"
 	@GO=$(GO) scripts/compile-for-tests
-	$(GO) test -vet=off -p $$(($(CORES) + 1)) -parallel $$(($(CORES) + 4)) $(if $(CHECKED),$(UNCHECKED),./...)
+	@GOGC=400 $(GO) test -vet=off -p $$(($(CORES) + 1)) -parallel $$(($(CORES) + 4)) $(if $(CHECKED),$(UNCHECKED),$(TESTED))
 
 check: lint ## check formatting, lint, the architecture's rules, the manual's links and the generated files
 	$(GO) test -vet=off ./test/arch
@@ -89,7 +91,7 @@ fuzz: ## run every fuzz target for SECONDS_EACH seconds (60), or with INPUTS inp
 	scripts/fuzz $(SECONDS_EACH)
 
 simulate-balance: ## simulate N (1000) clusters that place their replicas while nodes come and go
-	$(GO) run ./test/simulate -balance -twice 10 -n $(N)
+	$(GO) run ./test/simulate -balance -twice 10 -from $(or $(SEED),1) -n $(N)
 
 simulate-mutants: ## check that the simulation finds planted bugs
 	$(GO) run ./test/simulate -mutants

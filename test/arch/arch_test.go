@@ -84,6 +84,9 @@ type source struct {
 	fset      *token.FileSet
 }
 
+// positions is shared by all files, so that a package can be type-checked without parsing it again.
+var positions = token.NewFileSet()
+
 // parsed is the source tree. All tests share it.
 var parsed = sync.OnceValues(parseTree)
 
@@ -132,9 +135,8 @@ func parseTree() (all []source, err error) {
 
 // parse parses a file. Its path is relative to the repository's root.
 func parse(rel string, text []byte) (source, error) {
-	fset := token.NewFileSet()
-	file, err := parser.ParseFile(fset, rel, text, parser.ParseComments)
-	return source{packageOf(rel), rel, strings.HasSuffix(rel, "_test.go"), file, strings.Split(string(text), "\n"), fset}, err
+	file, err := parser.ParseFile(positions, rel, text, parser.ParseComments)
+	return source{packageOf(rel), rel, strings.HasSuffix(rel, "_test.go"), file, strings.Split(string(text), "\n"), positions}, err
 }
 
 func (s source) imports() (paths []string) {

@@ -96,8 +96,14 @@ func linksOf(t *testing.T, page string) (all []linkTarget) {
 	return all
 }
 
+// knownAnchors has the results of anchorsOf, because many links lead to the same large pages.
+var knownAnchors = map[string][]string{}
+
 // anchorsOf returns the anchors that GitHub gives to the headings of a page.
 func anchorsOf(t *testing.T, page string) (all []string) {
+	if known, ok := knownAnchors[page]; ok {
+		return known
+	}
 	for _, m := range heading.FindAllStringSubmatch(proseOf(t, page), -1) {
 		words := strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-")
 		anchor := words
@@ -106,6 +112,7 @@ func anchorsOf(t *testing.T, page string) (all []string) {
 		}
 		all = append(all, anchor)
 	}
+	knownAnchors[page] = all
 	return all
 }
 
@@ -168,14 +175,7 @@ func TestNoFileHasADatedName(t *testing.T) {
 // TestDocumentationRefersToExistingThings finds references in the documentation to files and tests that have been
 // renamed or removed.
 func TestDocumentationRefersToExistingThings(t *testing.T) {
-	tests := map[string]bool{}
-	for _, s := range sources(t) {
-		for _, d := range s.file.Decls {
-			if f, ok := d.(*ast.FuncDecl); ok && s.test {
-				tests[f.Name.Name] = true
-			}
-		}
-	}
+	tests := testNames(t)
 	for _, page := range repositoryFiles(t, ".md") {
 		text := string(contentOf(t, page))
 		for _, m := range quoted.FindAllStringSubmatch(text, -1) {
@@ -193,4 +193,17 @@ func TestDocumentationRefersToExistingThings(t *testing.T) {
 			}
 		}
 	}
+}
+
+// testNames returns the names of all functions in test files.
+func testNames(t *testing.T) map[string]bool {
+	tests := map[string]bool{}
+	for _, s := range sources(t) {
+		for _, d := range s.file.Decls {
+			if f, ok := d.(*ast.FuncDecl); ok && s.test {
+				tests[f.Name.Name] = true
+			}
+		}
+	}
+	return tests
 }

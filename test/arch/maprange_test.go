@@ -3,8 +3,6 @@ package arch
 import (
 	"errors"
 	"go/ast"
-	"go/parser"
-	"go/token"
 	"go/types"
 	"strings"
 	"testing"
@@ -25,22 +23,15 @@ func TestMapRangesInPurePackagesAreMarked(t *testing.T) {
 }
 
 func checkMapRanges(t *testing.T, pkg []source) {
-	fset := token.NewFileSet()
 	var files []*ast.File
-	var all []source
 	for _, s := range pkg {
-		file, err := parseInto(fset, s)
-		if err != nil {
-			t.Fatal(err)
-		}
-		files = append(files, file)
-		all = append(all, s)
+		files = append(files, s.file)
 	}
 	info := &types.Info{Types: map[ast.Expr]types.TypeAndValue{}}
 	// Imports are not resolved, so maps from other packages have no type here and are not checked. Nearly all ranges
 	// are over a package's own maps.
 	conf := types.Config{Importer: noImports{}, Error: func(error) {}, DisableUnusedImportCheck: true}
-	_, _ = conf.Check(pkg[0].pkg, fset, files, info)
+	_, _ = conf.Check(pkg[0].pkg, positions, files, info)
 	for i, file := range files {
 		ast.Inspect(file, func(n ast.Node) bool {
 			r, ok := n.(*ast.RangeStmt)
@@ -54,9 +45,9 @@ func checkMapRanges(t *testing.T, pkg []source) {
 			if _, isMap := tv.Type.Underlying().(*types.Map); !isMap {
 				return true
 			}
-			line := fset.Position(r.Pos()).Line
-			if !strings.Contains(all[i].lines[line-1], "// any order") {
-				t.Errorf("%s:%d: range over a map: sort the keys, or add the comment // any order", all[i].path, line)
+			line := positions.Position(r.Pos()).Line
+			if !strings.Contains(pkg[i].lines[line-1], "// any order") {
+				t.Errorf("%s:%d: range over a map: sort the keys, or add the comment // any order", pkg[i].path, line)
 			}
 			return true
 		})
@@ -67,8 +58,4 @@ type noImports struct{}
 
 func (noImports) Import(path string) (*types.Package, error) {
 	return nil, errors.New("imports are not resolved")
-}
-
-func parseInto(fset *token.FileSet, s source) (*ast.File, error) {
-	return parser.ParseFile(fset, s.path, strings.Join(s.lines, "\n"), parser.ParseComments)
 }

@@ -31,14 +31,22 @@ func runSeed(seed uint64, o Options) Result {
 	return Run(seed, o)
 }
 
+// The first seeds have all features between them. CI goes on with the next ones, and "make simulate-mutants" checks that the
+// simulation can fail.
 func TestClustersKeepGuaranteesUnderFaults(t *testing.T) {
 	used := map[string]bool{}
-	for seed := uint64(1); seed <= 12*rounds; seed++ {
-		features := DrawFeatures(seed)
-		if r := runSeed(seed, Options{Faults: -1, Features: features}); r.Failure != "" {
+	for seed := uint64(1); seed <= 3*rounds; seed++ {
+		o := Options{Faults: -1, Features: DrawFeatures(seed)}
+		r := runSeed(seed, o)
+		if r.Failure != "" {
 			t.Fatalf("seed %d: %s\nTo reproduce: go run ./test/simulate -seed %d -v", seed, r.Failure, seed)
 		}
-		for _, name := range features.Names() {
+		if seed <= rounds {
+			if again := runSeed(seed, o); again.Trace != r.Trace || again.Events != r.Events {
+				t.Fatalf("seed %d produced two different runs, with %d and %d events", seed, r.Events, again.Events)
+			}
+		}
+		for _, name := range o.Features.Names() {
 			used[name] = true
 		}
 	}
@@ -59,31 +67,4 @@ func TestSeedsReachEverySetOfFeatures(t *testing.T) {
 	}
 }
 
-func TestSameSeedProducesSameRun(t *testing.T) {
-	for seed := uint64(1); seed <= rounds; seed++ {
-		o := Options{Faults: -1, Features: DrawFeatures(seed)}
-		first, second := runSeed(seed, o), runSeed(seed, o)
-		if second.Trace != first.Trace || second.Events != first.Events {
-			t.Fatalf("seed %d produced two different runs, with %d and %d events", seed, first.Events, second.Events)
-		}
-	}
-}
 
-// TestPlantedBugsAreFound covers only the planted bugs that can occur in a single-node cluster, unless
-// GREGOR_TEST_ROUNDS is set. "make simulate-mutants" looks for all planted bugs, and takes about a minute.
-func TestPlantedBugsAreFound(t *testing.T) {
-	for i := range Mutants {
-		m := &Mutants[i]
-		if m.Nodes > 1 && rounds == 1 {
-			continue
-		}
-		t.Run(m.Name, func(t *testing.T) {
-			for seed := m.First; seed < m.First+m.Seeds; seed++ {
-				if runSeed(seed, Options{Faults: -1, Mutant: m}).Failure != "" {
-					return
-				}
-			}
-			t.Errorf("%d seeds did not find this bug: %s", m.Seeds, m.Doc)
-		})
-	}
-}

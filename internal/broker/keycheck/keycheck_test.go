@@ -16,7 +16,7 @@ import (
 // The key a belongs to this partition of three.
 const home = 1
 
-func batch(headers ...record.Header) record.Batch {
+func batchWith(headers ...record.Header) record.Batch {
 	b := record.NewBuilder(record.DefaultBatchOptions())
 	b.Add(record.NoTimestamp, []byte("a"), []byte("value"), headers...)
 	return b.Build()
@@ -30,7 +30,7 @@ func indexed(t *testing.T, partition int32, meanwhile func(*nodetest.Cluster)) *
 		c.Await("the new node serves", c.Join(first).Serves)
 	}
 	c.CreateTopic(first, "t", 1)
-	c.Append(partition, batch())
+	c.Append(partition, batchWith())
 	meanwhile(c)
 	set(c, "key.index.enable", "true")
 	return c
@@ -65,7 +65,7 @@ func expectRefusal(c *nodetest.Cluster) {
 	if page := read(c); !strings.Contains(page.Message, "other partitions") {
 		c.T.Errorf("a read gets %+v", page)
 	}
-	result := c.Append(home, batch(record.Header{Key: kafka.ExpectedOffset, Value: []byte("none")}))
+	result := c.Append(home, batchWith(record.Header{Key: kafka.ExpectedOffset, Value: []byte("none")}))
 	if result.ErrorCode == 0 || !strings.Contains(*result.ErrorMessage, "other partitions") {
 		c.T.Errorf("an append gets %+v", result)
 	}

@@ -1,6 +1,6 @@
 //go:build unix
 
-package keys_test
+package keycheck_test
 
 import (
 	"fmt"

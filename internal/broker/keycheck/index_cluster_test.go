@@ -1,4 +1,7 @@
-package keys_test
+package keycheck_test
+
+// The files index_*_test.go test package keys on whole nodes. Beside its internal tests, they would make Go compile most of
+// the node once more.
 
 import (
 	"fmt"
