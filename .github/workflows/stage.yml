@@ -11,10 +11,17 @@ permissions:
 jobs:
   run:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: ${{ inputs.stage == 'nightly' && 240 || 90 }}
     container:
       image: golang:1.26-bookworm
       options: --privileged --init
+    env:
+      CACHED: |
+        ~/.cache/go-build
+        ~/.cache/staticcheck
+        ~/.npm
+        /go/pkg/mod
+        bin/commits
     steps:
       - uses: actions/checkout@v5.0.0
         with:
@@ -26,9 +33,26 @@ jobs:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
       - run: git config --system --add safe.directory "$PWD"
+      # Each run saves a new entry, and starts from the newest one. Go drops what no build has used for five days.
+      - uses: actions/cache/restore@v4.2.4
+        id: cache
+        with:
+          path: ${{ env.CACHED }}
+          key: ${{ inputs.stage }}-${{ github.run_id }}-${{ github.run_attempt }}
+          restore-keys: ${{ inputs.stage }}-
+      # Installed clients and servers count as current if they exist, so they are kept only while their versions stay the same.
+      - uses: actions/cache@v4.2.4
+        with:
+          path: test/compat/.cache
+          key: installed-${{ inputs.stage }}-${{ hashFiles('test/integration', 'test/compat/**') }}
       - run: .ci/run "$STAGE"
         env:
           STAGE: ${{ inputs.stage }}
+      - uses: actions/cache/save@v4.2.4
+        if: ${{ !cancelled() }}
+        with:
+          path: ${{ env.CACHED }}
+          key: ${{ steps.cache.outputs.cache-primary-key }}
       - uses: actions/upload-artifact@v4.6.2
         if: failure()
         with:

@@ -2,6 +2,7 @@ package arch
 
 import (
 	"maps"
+	"os"
 	"path"
 	"regexp"
 	"slices"
@@ -13,7 +14,7 @@ import (
 // text, and look for a step that runs each make target, nested module, build tag, tagged test and fuzz target.
 
 // notSuites are the make targets that check nothing of their own. The plugin that "bento" builds is tested by "bento-test".
-var notSuites = []string{"help", "run", "clean", "bento", "console-dev", "generate", "released", "upgrade", "bench-chart"}
+var notSuites = []string{"help", "run", "clean", "bento", "console-dev", "generate", "released", "bench-chart"}
 
 // platformTags are the build tags that the Go tool sets.
 var platformTags = []string{"linux", "darwin", "freebsd", "windows", "unix", "amd64", "arm64", "race", "cgo"}
@@ -33,12 +34,16 @@ var (
 	makeRule   = regexp.MustCompile(`(?m)^([a-z][\w-]*):(.*)((?:\n\t.*)*)`)
 	makeCall   = regexp.MustCompile(`(?:\bmake|\$\(MAKE\)) (?:-o \S+ )?([\w-]+)`)
 	stageStep  = regexp.MustCompile(`(?m)^\w+ +\S+ +(.+)`)
+	assignment = regexp.MustCompile(`(?m)^(\w+)='([^']*)'`)
 	tagsFlag   = regexp.MustCompile(`-tags (\S+)`)
 	shellWord  = regexp.MustCompile(`[\w./-]+`)
 	buildLine  = regexp.MustCompile(`(?m)^//go:build (.*)`)
 	buildTag   = regexp.MustCompile(`!?[\w.]+`)
 	fuzzTarget = regexp.MustCompile(`(?m)^func (Fuzz\w*)\(`)
 )
+
+// samplesFile has the variables that steps can use.
+const samplesFile = ".ci/samples"
 
 type rule struct{ prerequisites, recipe string }
 
@@ -90,7 +95,7 @@ type tree map[string]string
 func readTree(t *testing.T) tree {
 	files := tree{}
 	for _, name := range repositoryFiles(t, "") {
-		describesSteps := name == "Makefile" || path.Dir(name) == ".ci/stages"
+		describesSteps := name == "Makefile" || name == samplesFile || path.Dir(name) == ".ci/stages"
 		isGo := path.Ext(name) == ".go" || path.Base(name) == "go.mod"
 		if describesSteps || isGo && !strings.Contains(name, "/testdata/") {
 			files[name] = string(contentOf(t, name))
@@ -113,14 +118,17 @@ func (files tree) rules() map[string]rule {
 }
 
 func (files tree) plan() (steps plan) {
-	rules := files.rules()
+	rules, samples := files.rules(), map[string]string{}
+	for _, m := range assignment.FindAllStringSubmatch(files.code(samplesFile), -1) {
+		samples[m[1]] = m[2]
+	}
 	for name := range files {
 		if path.Dir(name) != ".ci/stages" {
 			continue
 		}
 		for _, m := range stageStep.FindAllStringSubmatch(files.code(name), -1) {
 			var s step
-			s.addCommand(m[1], rules)
+			s.addCommand(os.Expand(m[1], func(name string) string { return samples[name] }), rules)
 			steps = append(steps, s)
 		}
 	}
@@ -179,9 +187,20 @@ func TestEverySuiteIsInAStage(t *testing.T) {
 	}
 }
 
+// A pattern that matches no test passes, so a renamed test would leave its sample unnoticed.
+func TestSamplesNameExistingTests(t *testing.T) {
+	tests := testNames(t)
+	for _, name := range testName.FindAllString(string(contentOf(t, samplesFile)), -1) {
+		if !tests[name] {
+			t.Errorf("%s names %s, which does not exist", samplesFile, name)
+		}
+	}
+}
+
 func TestPlantedSuitesAreFound(t *testing.T) {
 	const nightly, fuzz = ".ci/stages/nightly", "package p\nfunc FuzzNew(f *testing.F) {}"
 	base := readTree(t)
+	maps.DeleteFunc(base, func(name, _ string) bool { return path.Ext(name) == ".go" }) // each case brings its own
 	known := base.unrun()
 	for _, c := range []struct {
 		appended tree
