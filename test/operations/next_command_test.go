@@ -5,6 +5,7 @@ package operations
 import (
 	"flag"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -48,6 +49,9 @@ func TestNextCommandSeesTheChange(t *testing.T) {
 			round++
 			changeAndRead(c, round, c.Nodes[1], slow)
 		}
+		c.Run("gregor user create web%d -b %s", round, c.Nodes[1].Address)
+		c.Run("gregor schema list --command-config web%d/java.properties --registry https://%s/registry", round, slow.HTTP)
+		readAfterBurst(c, round, c.Nodes[1], slow)
 		endDelay()
 	}
 
@@ -72,4 +76,13 @@ func changeAndRead(c *cluster, round int, writer, reader *harness.Node) {
 			c.Errorf("%q has not seen %q: %v", numbered(step.read), numbered(step.change), err)
 		}
 	}
+}
+
+// readAfterBurst leaves the reader many seconds behind. A command asks any node, so it lists the topics several times.
+func readAfterBurst(c *cluster, round int, writer, reader *harness.Node) {
+	c.Run("for n in $(seq 12); do gregor topic create burst%d-$n -p 1 -b %s || exit; done", round, writer.Address)
+	for range 6 {
+		c.Find(c.Run("gregor topic list -b %s", reader.Address), fmt.Sprintf("burst%d-12", round))
+	}
+	c.Run("gregor config get --broker %d log.roll.ms", slices.Index(c.Nodes, reader)) // it returns when the reader has caught up
 }

@@ -66,11 +66,10 @@ func TestStoredSecureClusterGoesOn(t *testing.T) {
 	}
 	invitation := decode[struct{ Invitation string }](t, asAdmin("cluster", "invite", "-o", "json")).Invitation
 	start(t.TempDir(), harness.Address(), "--node-id", "3", "--join", invitation)
-	// A controller reports drained nodes only after its balancer's first round.
-	harness.Eventually(t, "nodes 0, 1 and 3 are listed, and only node 1 is drained", func() bool {
-		brokers := decode[struct{ Brokers []broker }](t, asAdmin("cluster", "describe", "-o", "json")).Brokers
-		return slices.Equal(brokers, []broker{{0, false}, {1, true}, {3, false}})
-	})
+	brokers := decode[struct{ Brokers []broker }](t, asAdmin("cluster", "describe", "-o", "json")).Brokers
+	if want := []broker{{0, false}, {1, true}, {3, false}}; !slices.Equal(brokers, want) {
+		t.Errorf("the nodes are %+v, want %+v", brokers, want)
+	}
 }
 
 // writeSecureCluster has a release run the secure cluster, and leaves its voter's directory in dir.

@@ -16,6 +16,7 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/api"
 	"github.com/gregorhq/gregor/internal/broker/node"
 	"github.com/gregorhq/gregor/internal/protocol/server"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/security/pki"
 	"github.com/gregorhq/gregor/internal/service/console"
@@ -114,6 +115,9 @@ func (a *httpAccess) login(w http.ResponseWriter, r *http.Request) (*server.Peer
 	if !secure {
 		return nil, a.Open() || refuseHTTP(w, r, http.StatusForbidden, needsLogin)
 	}
+	if r.UserAgent() == wire.CommandClientID {
+		a.catchUp(r.Context())
+	}
 	client := c.peer
 	if a.SASL && client.Type == "" {
 		user, _ := a.session(r)
@@ -127,6 +131,16 @@ func (a *httpAccess) login(w http.ResponseWriter, r *http.Request) (*server.Peer
 	c.attempt.End()
 	w.Header().Del("Connection")
 	return &client, true
+}
+
+// catchUp waits until the node knows the users and ACLs that the previous command has changed, through any node.
+func (a *httpAccess) catchUp(ctx context.Context) {
+	ended := make(chan struct{})
+	a.node.API.ActiveController.CatchUp(false, func(bool) { close(ended) })
+	select {
+	case <-ended:
+	case <-ctx.Done():
+	}
 }
 
 // headerLogin returns the user in the Authorization header. If the name is "", it has written an error response.

@@ -93,7 +93,7 @@ func (l *Login) Open(peer server.Peer) server.Session {
 	peer.User = l.user
 	s := l.api.open(peer)
 	s.login, s.end = l, l.end
-	s.hasCaughtUp = l.catchUp != nil
+	s.lastCatchUp = l.catchUp
 	s.telemetry.software, s.telemetry.softwareVersion = l.software, l.softwareVersion
 	return s
 }

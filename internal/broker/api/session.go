@@ -41,7 +41,7 @@ type session struct {
 	metering  metering
 
 	catchUp     *catchUp // what the next request waits for, or nil
-	hasCaughtUp bool     // the connection has waited at least once
+	lastCatchUp *catchUp // the last one that has ended, or nil
 
 	misdirection       misdirection
 	misdirectionLogged bool

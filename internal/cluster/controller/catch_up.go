@@ -7,6 +7,9 @@ package controller
 // do: an operator needs answers most when the quorum is lost, and each request of a command would wait for it in vain. So
 // the patience of CatchUp runs from the moment when the node began to catch up, not only from the call. Once it is used up,
 // callers do not wait until the attempt has ended, or the quorum has another leader.
+//
+// If the controller has answered and the disk does not hang, the node knows that it is behind, and that it is going to catch
+// up. A caller that insists then goes on waiting, because a timeout is better than an answer that lacks some topics.
 
 import (
 	"slices"
@@ -18,11 +21,11 @@ import (
 )
 
 const (
-	// catchUpPatience is the longest wait in CatchUp. It is shorter than the time after which a command takes a silent node for
-	// unreachable. While no leader is known, the wait is barrierTimeout.
+	// catchUpPatience limits the wait of a caller that does not insist. It is shorter than the time after which a command
+	// takes a silent node for unreachable. While no leader is known, the wait is barrierTimeout.
 	catchUpPatience = 2500 * time.Millisecond
-	// catchUpTimeout is how long one attempt lasts.
-	catchUpTimeout = 30 * time.Second
+	// catchUpTimeout is how long one attempt lasts. Clients give up sooner.
+	catchUpTimeout = time.Minute
 	patiencePoll   = 50 * time.Millisecond
 )
 
@@ -31,14 +34,16 @@ type catchUp struct {
 	// next has the callers that need another attempt, because the running one may miss the changes just before their call.
 	next    []*wait
 	running bool
+	// applying is set once the controller has answered the running attempt.
+	applying bool
 	// since is when the running attempt began, or when it was first seen with this leader.
 	since  time.Time
 	leader kafka.NodeID
 }
 
 // CatchUp is like Barrier, for the reads of administrators. It also waits for a node whose disk is slow.
-func (c *Client) CatchUp(f func(upToDate bool)) {
-	if c.o.Leader == nil {
+func (c *Client) CatchUp(insist bool, f func(upToDate bool)) {
+	if c.o.Leader == nil || !c.o.Clustered() {
 		f(true)
 		return
 	}
@@ -46,14 +51,15 @@ func (c *Client) CatchUp(f func(upToDate bool)) {
 	caller := c.wait(func(_ kmsg.Response, err error) { f(err == nil) })
 	var checkPatience func()
 	checkPatience = func() {
-		if c.isOutOfPatience() || c.o.Runtime.Now().Sub(called) >= catchUpPatience {
+		hasWaitedEnough := !insist && c.o.Runtime.Now().Sub(called) >= catchUpPatience
+		if c.isOutOfPatience(insist) || hasWaitedEnough {
 			caller.finish(nil, kafka.RequestTimedOut)
 			return
 		}
 		caller.after(patiencePoll, checkPatience)
 	}
 	c.loop.Do(func() {
-		if c.isOutOfPatience() {
+		if c.isOutOfPatience(insist) {
 			caller.finish(nil, kafka.RequestTimedOut)
 			return
 		}
@@ -66,7 +72,7 @@ func (c *Client) CatchUp(f func(upToDate bool)) {
 }
 
 // isOutOfPatience reports whether waiting for the running attempt is of no use.
-func (c *Client) isOutOfPatience() bool {
+func (c *Client) isOutOfPatience(insist bool) bool {
 	if c.o.Withdrawn != nil && c.o.Withdrawn() {
 		return true
 	}
@@ -79,6 +85,9 @@ func (c *Client) isOutOfPatience() bool {
 	}
 	if state.leader == kafka.NoNode {
 		return now.Sub(state.since) >= barrierTimeout
+	}
+	if insist && state.applying && !c.o.Stuck() {
+		return false
 	}
 	return now.Sub(state.since) >= catchUpPatience
 }
@@ -98,9 +107,17 @@ func (c *Client) attemptCatchUp() {
 		}
 	})
 	attempt.after(catchUpTimeout, func() { attempt.finish(nil, kafka.RequestTimedOut) })
-	c.confirmOffset(catchUpTimeout, func(response kmsg.Response, err error) {
+	applying := func() {
+		c.loop.Do(func() {
+			if !attempt.done {
+				c.catchUp.applying = true
+			}
+		})
+	}
+	c.confirmOffset(catchUpTimeout, applying, func(response kmsg.Response, err error) {
 		// The broker on the controller's own node can be behind too.
 		if isLocal := response == nil && err == nil; isLocal {
+			applying()
 			c.o.AfterApplied(func() { attempt.finish(nil, nil) })
 			return
 		}

@@ -9,12 +9,12 @@ import (
 )
 
 // catchUpOn calls CatchUp, and returns its result and the simulated time that it took.
-func catchUpOn(t *testing.T, c *Client, s *forwardServer) (upToDate bool, took time.Duration) {
+func catchUpOn(t *testing.T, c *Client, s *forwardServer, insist bool) (upToDate bool, took time.Duration) {
 	t.Helper()
 	answered := false
-	c.CatchUp(func(result bool) { upToDate, answered = result, true })
+	c.CatchUp(insist, func(result bool) { upToDate, answered = result, true })
 	for ; !answered; took += time.Millisecond {
-		if took > catchUpPatience+2*patiencePoll {
+		if took > catchUpTimeout {
 			t.Fatal("CatchUp has not answered")
 		}
 		s.world.Run(time.Millisecond)
@@ -24,16 +24,22 @@ func catchUpOn(t *testing.T, c *Client, s *forwardServer) (upToDate bool, took t
 
 func TestCatchUpWaitsForSlowDiskButOnlyOnceForHungDisk(t *testing.T) {
 	c, s, _ := newForwardingClient(t)
-	lag := 2 * time.Second
+	lag := 4 * catchUpPatience
 	c.o.AfterOffset = func(_ int64, f func()) { s.world.Schedule(lag, f) }
-	if upToDate, took := catchUpOn(t, c, s); !upToDate || took < lag {
+	if upToDate, took := catchUpOn(t, c, s, true); !upToDate || took < lag {
 		t.Errorf("with a slow disk: %t after %v", upToDate, took)
 	}
-	lag = time.Hour
-	if upToDate, _ := catchUpOn(t, c, s); upToDate {
-		t.Error("a node with a hung disk is up to date")
+	if upToDate, took := catchUpOn(t, c, s, false); upToDate || took >= lag {
+		t.Errorf("without insisting: %t after %v", upToDate, took)
 	}
-	if upToDate, took := catchUpOn(t, c, s); upToDate || took >= patiencePoll {
+	if upToDate, _ := catchUpOn(t, c, s, true); !upToDate {
+		t.Error("a caller that insists has given up, because an earlier one has")
+	}
+	lag, c.o.Stuck = time.Hour, func() bool { return true }
+	if upToDate, took := catchUpOn(t, c, s, true); upToDate || took > 2*catchUpPatience {
+		t.Errorf("with a hung disk: %t after %v", upToDate, took)
+	}
+	if upToDate, took := catchUpOn(t, c, s, true); upToDate || took >= patiencePoll {
 		t.Errorf("the next caller got %t after %v", upToDate, took)
 	}
 }
@@ -44,14 +50,14 @@ func TestCatchUpHardlyWaitsUntilThereIsALeader(t *testing.T) {
 	c.o.Leader = func() (kafka.NodeID, peer.Address) { return kafka.NoNode, peer.Address{} }
 	var total time.Duration
 	for range 10 {
-		upToDate, took := catchUpOn(t, c, s)
+		upToDate, took := catchUpOn(t, c, s, true)
 		if total += took; upToDate || total > 2*barrierTimeout {
 			t.Fatalf("without a leader: %t after %v in all", upToDate, total)
 		}
 	}
 	s.world.Run(2 * catchUpPatience)
 	c.o.Leader = elected
-	if upToDate, _ := catchUpOn(t, c, s); !upToDate {
+	if upToDate, _ := catchUpOn(t, c, s, true); !upToDate {
 		t.Error("the first caller after the election has not waited")
 	}
 }

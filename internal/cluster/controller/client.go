@@ -63,6 +63,8 @@ type ClientOptions struct {
 	AfterOffset func(offset int64, f func())
 	// AfterApplied runs f when this node has applied the metadata that it knows to be committed.
 	AfterApplied func(f func())
+	// Clustered reports whether there are other nodes, and Stuck whether a disk of this one hangs. Only CatchUp needs them.
+	Clustered, Stuck func() bool
 	// Withdrawn reports whether this node shows its clients metadata that it cannot apply, because its disk hangs. Forward
 	// does not wait for AfterOffset then. It may be nil.
 	Withdrawn func() bool
@@ -109,6 +111,9 @@ type Forward struct {
 	// Local executes the request on this node's controller. If Local reports an error, the Client looks for another
 	// controller.
 	Local func(answered func(kmsg.Response, error))
+
+	// applying is called when a remote controller has answered, before the wait for its offset. It may be nil.
+	applying func()
 }
 
 // Forward makes the active controller handle a client's request. If that controller is on this node, the answered
@@ -138,6 +143,9 @@ func (c *Client) forward(class peer.Class, f Forward, answered func(kmsg.Respons
 			if err != nil || !remote || cannotApply {
 				answered(response, err)
 				return
+			}
+			if f.applying != nil {
+				f.applying()
 			}
 			w := c.wait(answered)
 			w.after(deadline.Sub(c.o.Runtime.Now()), func() { w.finish(r, kafka.RequestTimedOut) })
@@ -185,18 +193,19 @@ func (c *Client) sendBarrier() {
 		}
 	})
 	w.after(barrierTimeout, func() { w.finish(nil, kafka.RequestTimedOut) })
-	c.confirmOffset(barrierTimeout, w.finish)
+	c.confirmOffset(barrierTimeout, nil, w.finish)
 }
 
 // confirmOffset asks the active controller for its offset, and waits until this node has applied that. If the controller
 // is on this node, it only confirms that it is active, and the response is nil.
-func (c *Client) confirmOffset(timeout time.Duration, done func(kmsg.Response, error)) {
+func (c *Client) confirmOffset(timeout time.Duration, applying func(), done func(kmsg.Response, error)) {
 	// Any forwarded request will do: only the offset in the response matters. The controller answers this request as
 	// soon as a majority of the voters has confirmed that it is still active. That is quick, so the request uses the
 	// control connection, not the connection for forwarded requests, which can be slow.
 	request := kmsg.NewPtrListPartitionReassignmentsRequest()
 	request.Topics = []kmsg.ListPartitionReassignmentsRequestTopic{}
 	c.forward(peer.Control, Forward{Request: wire.ForwardRequest{Frame: wire.AppendRequest(nil, 0, "", request)[4:]}, Timeout: timeout,
+		applying: applying,
 		Local: func(answered func(kmsg.Response, error)) {
 			c.ConfirmLocal(func(active bool) {
 				if !active {

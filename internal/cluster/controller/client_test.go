@@ -61,7 +61,8 @@ func newForwardingClient(t *testing.T) (c *Client, s *forwardServer, applied *in
 	active.Listen(s)
 	own := network.Start(peer.Address{Host: "own", Port: 9092})
 	c = NewClient(ClientOptions{Runtime: own, Node: 1, Network: own, Controller: New(Options{Runtime: own, Configs: testConfigs{}}),
-		Leader: func() (kafka.NodeID, peer.Address) { return 2, active.Address },
+		Leader:    func() (kafka.NodeID, peer.Address) { return 2, active.Address },
+		Clustered: func() bool { return true }, Stuck: func() bool { return false },
 		AfterOffset: func(offset int64, f func()) {
 			*applied = max(*applied, offset)
 			f()

@@ -18,6 +18,7 @@ import (
 	"github.com/gregorhq/gregor/internal/app/host"
 	"github.com/gregorhq/gregor/internal/app/setup"
 	"github.com/gregorhq/gregor/internal/base/textfile"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/kit"
 )
@@ -152,7 +153,7 @@ func (c *Connection) Dial(ctx context.Context, options ...kgo.Opt) (*kgo.Client,
 	}
 	// If no seed answers at once, they are tried in turn, so the timeout is divided among them.
 	each := min(max(c.Timeout/time.Duration(len(found.Bootstrap)), 200*time.Millisecond), 10*time.Second)
-	base = append(base, kit.Named("gregor", SoftwareVersion())...)
+	base = append(base, kit.Named(c.clientID(), SoftwareVersion())...)
 	base = append(base, kgo.DialTimeout(each), kgo.RequestTimeoutOverhead(each), kgo.RetryTimeout(c.Timeout), kgo.MetadataMinAge(100*time.Millisecond))
 	if found.TLS == nil { // certificates name single nodes
 		base = append(base, kgo.Dialer(dialRepeatedly(each)))
@@ -182,6 +183,18 @@ func (c *Connection) Dial(ctx context.Context, options ...kgo.Opt) (*kgo.Client,
 		return nil, c.unreachable(err)
 	}
 	return client, nil
+}
+
+// clientID tells the nodes whether the command looks for problems. A node that is far behind with the metadata answers such
+// a command anyway, and lets the others wait.
+func (c *Connection) clientID() string {
+	if c.cmd != nil {
+		switch c.cmd.CommandPath() {
+		case "gregor status", "gregor health", "gregor doctor", "gregor support":
+			return kit.OwnClients + c.cmd.Name()
+		}
+	}
+	return wire.CommandClientID
 }
 
 // unreachable returns an error that explains why no broker responded and what to do about it.

@@ -61,13 +61,13 @@ func (r *RegistryFlags) Client() (*sr.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	options := []sr.ClientOpt{sr.URLs(to.URL), sr.PreReq(to.Authorize)}
+	client := &http.Client{Timeout: r.Timeout}
 	if to.IsGuess {
-		options = append(options, sr.HTTPClient(&http.Client{Transport: r.Transport(RegistryAPI, to), Timeout: r.Timeout}))
+		client.Transport = r.Transport(RegistryAPI, to)
 	} else if to.TLS != nil {
-		options = append(options, sr.DialTLSConfig(to.TLS))
+		client.Transport = &http.Transport{TLSClientConfig: to.TLS, Proxy: http.ProxyFromEnvironment}
 	}
-	return sr.NewClient(options...)
+	return sr.NewClient(sr.URLs(to.URL), sr.PreReq(to.Authorize), sr.HTTPClient(client))
 }
 
 // ExplainRegistry turns an error response from the registry into an error that contains just the response's message. If

@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/app/host"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
@@ -35,8 +36,9 @@ type Service struct {
 	IsGuess bool
 }
 
-// Authorize adds the login to a request, if there is one.
+// Authorize adds the login to a request, if there is one. The user agent makes a node check it against the newest users and ACLs.
 func (s Service) Authorize(r *http.Request) error {
+	r.Header.Set("User-Agent", wire.CommandClientID)
 	if s.User != "" {
 		r.SetBasicAuth(s.User, s.Password)
 	} else if s.OAuth != nil {
