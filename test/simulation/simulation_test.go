@@ -66,5 +66,3 @@ func TestSeedsReachEverySetOfFeatures(t *testing.T) {
 		t.Errorf("the seeds have %d sets of features, want %d", len(sets), want)
 	}
 }
-
-
