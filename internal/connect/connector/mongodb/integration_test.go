@@ -41,10 +41,12 @@ func count(server *connecttest.MongoDB, collection string, filter bson.D) int64 
 
 // TestServerCrashes copies a collection to a topic, and the topic to another collection, and kills the server along the
 // way. The second collection must end up equal to the first.
+//
+// The collection is small, because a server that competes for the cores writes only a few dozen documents a second.
 func TestServerCrashes(t *testing.T) {
 	server, broker := connecttest.StartMongoDB(t), gregortest.Start(t)
 	url, _ := workertest.Start(t, broker.Addr(), mongodb.Plugins("1")...)
-	insert(t, server, "orders", 0, 5000)
+	insert(t, server, "orders", 0, 1000)
 	connecttest.Create(t, url, "in", map[string]string{
 		"connector.class": "com.mongodb.kafka.connect.MongoSourceConnector", "connection.uri": server.URI(), "database": "shop", "collection": "orders", "startup.mode": "copy_existing",
 		"change.stream.full.document": "updateLookup",
@@ -53,20 +55,29 @@ func TestServerCrashes(t *testing.T) {
 		"connector.class": "com.mongodb.kafka.connect.MongoSinkConnector", "connection.uri": server.URI(), "database": "shop", "collection": "copy", "topics": "shop.orders",
 		"change.data.capture.handler": "com.mongodb.kafka.connect.sink.cdc.mongodb.ChangeStreamHandler",
 	})
-	connecttest.Eventually(t, func() bool { return count(server, "copy", bson.D{}) == 5000 }, "documents are missing")
-	insert(t, server, "orders", 5000, 10000)
+	// It looks up one id, because counting would scan the collection again and again, and take the server's time from the sink.
+	awaitCopyOf := func(id int) {
+		t.Helper()
+		isCopied := func() bool { return count(server, "copy", bson.D{{Key: "_id", Value: id}}) == 1 }
+		connecttest.Eventually(t, isCopied, fmt.Sprintf("the copy has not reached document %d", id))
+	}
+	awaitCopyOf(999)
+	insert(t, server, "orders", 1000, 2000)
 	server.Kill()
 	server.Start()
 	orders := server.Database("shop").Collection("orders")
 	if _, err := orders.UpdateMany(t.Context(), bson.D{{Key: "_id", Value: bson.D{{Key: "$lt", Value: 100}}}}, bson.D{{Key: "$set", Value: bson.D{{Key: "n", Value: -1}}}}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := orders.DeleteMany(t.Context(), bson.D{{Key: "_id", Value: bson.D{{Key: "$gte", Value: 9000}}}}); err != nil {
+	if _, err := orders.DeleteMany(t.Context(), bson.D{{Key: "_id", Value: bson.D{{Key: "$gte", Value: 1800}}}}); err != nil {
 		t.Fatal(err)
 	}
-	connecttest.Eventually(t, func() bool {
-		return count(server, "copy", bson.D{}) == 9000 && count(server, "copy", bson.D{{Key: "n", Value: -1}}) == 100
-	}, "changes are missing")
+	// Changes arrive in order. So once the last one is there, anything that is missing has been lost.
+	insert(t, server, "orders", 2000, 2001)
+	awaitCopyOf(2000)
+	if all, updated := count(server, "copy", bson.D{}), count(server, "copy", bson.D{{Key: "n", Value: -1}}); all != 1801 || updated != 100 {
+		t.Errorf("changes are lost: the copy has %d documents, of which %d are updated; want 1801 and 100", all, updated)
+	}
 }
 
 // open starts a task. Options that are not in config get their default values.
