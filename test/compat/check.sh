@@ -36,8 +36,8 @@ text() {
 	if [ ! -s "$all" ]; then
 		mkdir -p "$CACHE/text"
 		find "$(go env GOROOT)/src" -type f -name '*.go' -size -200k -print0 | LC_ALL=C sort -z | xargs -0 cat | tr -d '\000\r' |
-			LC_ALL=C grep -a . >"$all.new"
-		mv "$all.new" "$all"
+			LC_ALL=C grep -a . >"$all.$$"
+		mv "$all.$$" "$all"
 	fi
 	while [ "$(stat -c %s "$1" 2>/dev/null || echo 0)" -lt "$2" ]; do cat "$all" >>"$1"; done
 	head -c "$2" "$1" >"$1.cut"
