@@ -52,7 +52,8 @@ test: ## run the tests; CHECKED=1 leaves out those of "make check"
 	@GO=$(GO) scripts/compile-for-tests
 	@GOGC=400 $(GO) test -vet=off -p $$(($(CORES) + 1)) -parallel $$(($(CORES) + 4)) $(if $(CHECKED),$(UNCHECKED),$(TESTED))
 
-check: lint ## check formatting, lint, the architecture's rules, the manual's links and the generated files
+check: ## check formatting, lint, the architecture's rules, the manual's links and the generated files
+	scripts/lint main
 	$(GO) test -vet=off ./test/arch
 	$(GO) test -vet=off $(GENERATING) -run '$(GENERATORS)|$(MANUAL_CHECKS)'
 
@@ -71,9 +72,8 @@ clean: ## remove bin and dist
 
 ##@ Code and simulations
 
-lint: ## gofmt, vet and staticcheck
-	@! gofmt -l $$(git ls-files '*.go') | grep .
-	scripts/lint
+lint: ## gofmt, vet and staticcheck; PART=others takes only the nested modules and platforms that "make check" leaves out
+	scripts/lint $(PART)
 
 lint-python: ## ruff and mypy
 	scripts/lint-python
