@@ -67,8 +67,9 @@ func stringTopic(name string) streams.Topic[string, string] {
 	return streams.NewTopic(name, serde.String, serde.String)
 }
 
-// total runs the shop until it has read all input, and returns the last count that it has computed, or 0.
-func (s *shop) total() int64 {
+// total runs the shop until it has read all input and has counted at least to a number. It returns the last count that it has
+// computed, or 0. The lag alone does not tell: the input's offsets can be committed before the repartition topic shows a lag.
+func (s *shop) total(atLeast int64) int64 {
 	s.Helper()
 	var last atomic.Int64
 	b := streams.NewBuilder()
@@ -80,7 +81,7 @@ func (s *shop) total() int64 {
 	if s.more != nil {
 		s.more(b, payments)
 	}
-	if err := s.runToEnd(b, s.config); err != nil {
+	if err := s.runUntil(b, s.config, func() bool { return last.Load() >= atLeast }); err != nil {
 		s.Fatal(err)
 	}
 	return last.Load()
@@ -88,6 +89,12 @@ func (s *shop) total() int64 {
 
 // runToEnd runs an application until its group has no lag, or until it fails.
 func (n resetNode) runToEnd(b *streams.Builder, config streams.Config) error {
+	n.Helper()
+	return n.runUntil(b, config, func() bool { return true })
+}
+
+// runUntil is like runToEnd, but also waits for a result.
+func (n resetNode) runUntil(b *streams.Builder, config streams.Config, hasResult func() bool) error {
 	n.Helper()
 	topology, err := b.Build()
 	if err != nil {
@@ -109,7 +116,7 @@ func (n resetNode) runToEnd(b *streams.Builder, config streams.Config) error {
 		}
 	}
 	await("the input is read", func(g admin.Group) bool {
-		return ctx.Err() != nil || len(g.Members) > 0 && len(g.Offsets) > 0 && g.Lag == 0 && !g.LagUnknown
+		return ctx.Err() != nil || len(g.Members) > 0 && len(g.Offsets) > 0 && g.Lag == 0 && !g.LagUnknown && hasResult()
 	})
 	stop()
 	running.Wait()
@@ -119,7 +126,7 @@ func (n resetNode) runToEnd(b *streams.Builder, config streams.Config) error {
 
 func (s *shop) wantTotal(want int64) {
 	s.Helper()
-	if got := s.total(); got != want {
+	if got := s.total(want); got != want {
 		s.Fatalf("the total is %d, want %d", got, want)
 	}
 }
