@@ -146,14 +146,21 @@ func TestResponsesArriveInOrderWithinClass(t *testing.T) {
 	}
 }
 
+// The clock is simulated, because the race detector can need longer than the call's timeout to build the response.
 func TestLargeResponse(t *testing.T) {
-	n := listen(t, "127.0.0.1:0")
-	s := New("gregor-1")
-	defer s.Close()
-	answer, err := ask(s, n.address(), Metadata, "large", "twenty bytes of text")
-	if err != nil || len(answer) != 60<<20 {
-		t.Fatalf("%d bytes, %v", len(answer), err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		s := New("gregor-1")
+		defer s.Close()
+		s.dial = func(string, time.Duration) (net.Conn, error) {
+			client, server := net.Pipe()
+			go new(node).serve(server)
+			return client, nil
+		}
+		answer, err := ask(s, Address{"large", 1}, Metadata, "large", "twenty bytes of text")
+		if err != nil || len(answer) != 60<<20 {
+			t.Fatalf("%d bytes, %v", len(answer), err)
+		}
+	})
 }
 
 // TestLargeRequestOverSlowNetwork sends a request that takes a minute.
