@@ -201,7 +201,10 @@ func TestInstancesThatAddAStoreStartTogether(t *testing.T) {
 		waitUntil(t, "the task runs", func() bool {
 			return slices.ContainsFunc(instances, func(r *instance) bool { return len(r.app.Tasks()) > 0 })
 		})
-		time.Sleep(700 * time.Millisecond) // for a commit, and for the others' checks
+		for _, r := range instances {
+			waitUntil(t, "the instance has passed its checks", func() bool { return r.app.State() != streams.StateJoining })
+		}
+		time.Sleep(700 * time.Millisecond) // for a commit
 		for _, r := range instances {
 			r.close()
 		}
