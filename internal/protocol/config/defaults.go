@@ -6,9 +6,10 @@ import (
 )
 
 // situational lists the keys whose default depends on the node or the cluster, so that the value in keys.tsv is a
-// choice: a new node takes the next free id, topics get up to three replicas, and a secure node has an authorizer and
-// an audit log.
-var situational = map[string]bool{"node.id": true, "default.replication.factor": true, "authorizer.class.name": true, "audit.log.max.bytes": true}
+// choice: a new node takes the next free id, topics get up to three replicas, a secure node has an authorizer and
+// an audit log, and compaction follows the machine.
+var situational = map[string]bool{"node.id": true, "default.replication.factor": true, "authorizer.class.name": true, "audit.log.max.bytes": true,
+	"log.cleaner.threads": true, "log.cleaner.dedupe.buffer.size": true}
 
 // WithoutDefaults drops the keys that have their default, where being set at all would make a difference. Ordinary
 // keys, of which only the value matters, stay, so that DescribeConfigs shows their source as Kafka does.

@@ -203,6 +203,17 @@ func (l Layers) String(name string) string {
 }
 func (l Layers) List(name string) []string { return SplitList(l.Get(BrokerKey(name), false)) }
 
+// Float returns the effective value of a broker key of the type Double.
+func (l Layers) Float(name string) float64 {
+	v, _ := strconv.ParseFloat(l.String(name), 64) // values are validated when they are set
+	return v
+}
+
+// IsSet reports whether a broker key is set anywhere, even if to its default value.
+func (l Layers) IsSet(name string) bool {
+	return l.Values(BrokerKey(name), false)[0].Source != FromDefault
+}
+
 func asInt(value string, k *Key) int64 {
 	if v, err := strconv.ParseInt(strings.TrimSpace(value), 10, 64); err == nil {
 		return v
