@@ -189,6 +189,9 @@ func logDirectory(e *emitter, d *storage.Directory) {
 	size, used := d.Journal()
 	e.count("journal_size_bytes", "Size of a log directory's journal.", size, label...)
 	e.count("journal_used_bytes", "Journal bytes not yet synced to their logs.", used, label...)
+	limit, delayed := d.JournalLimit()
+	e.count("journal_limit_bytes", "Size to which a log directory's journal may grow.", limit, label...)
+	e.emit("gregor_journal_delay_seconds_total", "Time for which a nearly full journal has held up syncs.", delayed.Seconds(), label...)
 	if total, free, err := d.Usage(); err == nil {
 		e.count("disk_size_bytes", "Size of a log directory's disk.", total, label...)
 		e.count("disk_free_bytes", "Free space on a log directory's disk.", free, label...)

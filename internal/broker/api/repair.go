@@ -33,6 +33,7 @@ func (a *API) health() wire.Health {
 		h.Agreement = a.Agreement()
 	}
 	h.Saturated = a.saturatedDisks()
+	h.Problems = append(a.fullJournals(), h.Problems...)
 	h.Sent = &wire.RackTraffic{Consumers: a.Replicas.Stats.ToConsumers.Load(), Followers: a.Replicas.Stats.ToFollowers.Load()}
 	h.Balance = a.Controller.BalanceStatus()
 	h.Intents = a.intents()

@@ -36,6 +36,9 @@ const (
 	maxRemovalInterval = 5 * time.Second
 )
 
+// bookmarkInterval is the least time between two bookmarks of a log.
+const bookmarkInterval = 3 * time.Second
+
 // maxDuration is the longest duration that ms returns.
 const maxDuration = 365 * 24 * time.Hour
 
@@ -57,6 +60,7 @@ func newBackgroundTasks(n *Node, l config.Layers) *backgroundTasks {
 		n.Replicas.Checkpoint()
 		n.loss.save()
 	})
+	b.add("bookmarks", bookmarkInterval, n.Replicas.WriteBookmarks)
 	b.add("topic use", usage.TickInterval, n.topicUse.tick)
 	b.add("topic use file", usage.TickInterval, n.topicUse.saveIfDue)
 	b.add("followers", followerCheckInterval, func() {

@@ -239,6 +239,9 @@ func (d *Directory) RemoveDeleted(nowMs int64) error {
 	if d.reserve.Short() {
 		defer d.reserve.Refill()
 	}
+	if err := d.journal.shrink(); err != nil {
+		return err
+	}
 	urgent := d.LowOnSpace()
 	due := func(item deletion) bool { return item.covered && (item.dueMs <= nowMs || urgent) }
 	dueDirectory := func(item deletion) bool { return item.directory && due(item) && (item.unlisted || !item.emptied) }

@@ -66,8 +66,8 @@ type StoredPartition struct {
 // Locks are taken in this order, and any of them may be skipped:
 //
 //	Rewriter.mu, checkpoints.writing, epochs.file, Log.mu,
-//	then journal.mu,
-//	then at most one of Directory.mu, checkpoints.mu, deletions.mu, health.mu, flusher.mu and segment.mu,
+//	then journal.resizing, journal.mu,
+//	then at most one of Directory.mu, bookmarks.mu, checkpoints.mu, deletions.mu, health.mu, flusher.mu and segment.mu,
 //	then indexCache.mu, or the lock of a vfs.Tail and then tails.mu
 type Directory struct {
 	runtime loop.Runtime
@@ -84,6 +84,7 @@ type Directory struct {
 
 	identity    identity     // who owns the directory, and the lock that keeps other processes out
 	checkpoints checkpoints  // recovery points, log start offsets, high watermarks, cleaner offsets
+	bookmarks   bookmarks    // logs that need a producer snapshot and index entries near their end
 	deletions   deletions    // files and directories that will be removed
 	health      health       // whether the disk is full or has failed
 	prober      prober       // writes that only test the disk
@@ -141,8 +142,8 @@ func OpenDirectory(rt loop.Runtime, fs vfs.FS, dir string, config DirectoryConfi
 	}
 	d.deletions.health, d.deletions.finished.L = &d.health, &d.deletions.mu
 	d.journal = &journal{
-		directory: d, loop: rt.Loop("journal " + dir), growth: rt.Loop("journal growth " + dir), firstSize: firstFileSize,
-		deleted: map[kafka.TopicPartition]uint64{},
+		directory: d, loop: rt.Loop("journal " + dir), firstSize: firstFileSize,
+		deleted: map[kafka.TopicPartition]uint64{}, pass: pass{listed: map[*Log]bool{}},
 	}
 	d.flusher.init(&d.health, d.journal, events, "flush "+dir)
 	d.tails = tails{loop: rt.Loop("tails " + dir), health: &d.health, reserve: d.reserve, memory: config.Tails}

@@ -10,7 +10,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/protocol/record"
 )
 
@@ -210,23 +209,12 @@ func (d *Directory) Purged() (bool, error) {
 			return false, err
 		}
 	}
-	var err error
-	var gone []*journalFile
+	isCondemned := func(f *journalFile) bool { return f.condemned }
+	err := j.removeSpares(isCondemned)
+	j.resizing.Lock() // wait for a removal that has just begun
+	defer j.resizing.Unlock()
 	j.mu.Lock()
-	j.spare = slices.DeleteFunc(j.spare, func(f *journalFile) bool {
-		if f.condemned && f.last < j.needed && !j.closed {
-			gone = append(gone, f)
-			j.size.Add(-f.size)
-		}
-		return slices.Contains(gone, f)
-	})
-	done := !slices.ContainsFunc(j.allFiles(), func(f *journalFile) bool { return f.condemned })
-	j.mu.Unlock()
-	for _, f := range gone {
-		err = cmp.Or(err, f.file.Release(), d.fs.Remove(f.file.Name()))
-	}
-	if err = cmp.Or(err, d.fs.SyncDir(d.path)); err != nil && !vfs.IsTooManyFiles(err) {
-		d.health.fail(err) // the next start finds the file again
-	}
+	defer j.mu.Unlock()
+	done := !slices.ContainsFunc(j.allFiles(), isCondemned)
 	return done, cmp.Or(err, d.Failed())
 }

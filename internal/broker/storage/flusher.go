@@ -107,7 +107,7 @@ type flusher struct {
 	times   loop.Timings            // how long each round of syncs took
 	bytes   [pathCount]atomic.Int64 // see Directory.Flushes
 
-	rounds int // how many more rounds run without the journal; used only by the round that is collecting
+	rounds int // how many more logs are synced without the journal; used only by the round that is collecting
 }
 
 // init gives the first round the directory's loop, and each other round a loop of the given name.
@@ -236,13 +236,12 @@ func (f *flusher) take(r *round) {
 }
 
 // nextLimit returns the most bytes of a log that the collecting round may write to the journal.
-func (f *flusher) nextLimit(far bool) int {
-	if f.rounds > 0 {
-		if f.rounds--; f.rounds == 0 {
-			f.journal.start()
-		}
+func (f *flusher) nextLimit(far bool, logs int) int {
+	if f.rounds >= logs {
+		f.rounds -= logs
 		return 0
 	}
+	f.rounds = 0
 	if far {
 		return lightLoad
 	}

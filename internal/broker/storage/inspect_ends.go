@@ -72,8 +72,12 @@ func inspectJournal(fs vfs.FS, dir string) (map[kafka.TopicPartition]*earlierLog
 	}
 	j := journal{directory: &Directory{fs: fs, path: dir}}
 	files, frames, err := j.readFiles()
+	if err != nil {
+		return nil, nil, err
+	}
 	chain, _ := findChain(frames) // a damaged journal restores nothing: the node starts only without it
-	return collectParts(chain), files, err
+	logs, err := collectParts(chain)
+	return logs, files, err
 }
 
 // find reads the newest segment that has a valid batch, in its file or in the journal's parts.
@@ -100,10 +104,11 @@ func (e *InspectedEnd) find(fs vfs.FS, dir string, parts []journalPart) error {
 		}
 		for _, part := range parts {
 			known := size - part.position
-			if part.base != base || !part.intact || known < 0 || known >= int64(part.length) {
+			if part.base != base || !part.frame.intact || known < 0 || known >= int64(part.length) {
 				continue
 			}
-			w := newScanner(part.file, part.at+known, part.at+int64(part.length))
+			at := part.frame.records + int64(part.at)
+			w := newScanner(part.frame.file, at+known, at+int64(part.length))
 			err := w.each(visit)
 			if w.close(); err != nil && !errors.Is(err, errCorruptLog) {
 				return err

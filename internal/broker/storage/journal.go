@@ -16,41 +16,16 @@ import (
 // the corner cases.
 //
 // The journal consists of several files. Each flush round writes to the current file. When that file is full, a spare
-// file takes its place, and a background task syncs the logs that have data in the full file. The full file then
-// becomes a spare again. While no spare is available, the flusher syncs the logs' own files instead.
-//
-// The journal grows with the load. It creates a small file after the first few flush rounds, and adds a larger file
-// whenever a file fills up in less than growInterval.
+// or a new file takes its place (journalspace.go). A background pass syncs the logs that have data in the full files,
+// which then become spares again (journalpass.go). Without space in the journal, the flusher syncs the logs' own files.
 const (
-	// journalAfter is the number of flush rounds after which a directory creates its journal.
+	// journalAfter is the number of syncs of logs after which a directory begins to use its journal.
 	journalAfter = 32
-	// firstFileSize is the size of the first two files. Each subsequent file is fileGrowth times the size of the
-	// largest so far, up to maxFileSize.
-	firstFileSize = 256 << 10
-	fileGrowth    = 8
-	maxFileSize   = 64 << 20
-	// The journal's total size is limited to maxJournalSize bytes and to 1/diskShare of the disk.
-	maxJournalSize = 256 << 20
-	diskShare      = 50
-	// growInterval is the minimum time that it should take to fill a file. If a file fills up faster, the journal
-	// grows.
-	growInterval = 2 * time.Second
-	// A new file is zero-filled in chunks of fillPiece bytes. After writing each chunk, the journal pauses for the
-	// duration of that write multiplied by fillPause. If the journal runs out of space in the meantime, the next chunk
-	// is urgentFillPiece bytes and is not followed by a pause.
-	fillPiece       = 256 << 10
-	fillPause       = 3
-	urgentFillPiece = 4 << 20
 	// frameRecords is the maximum number of record bytes in a frame. A frame that covers a single log may exceed it.
 	frameRecords = 1 << 20
 	maxTopicName = 249
-	// maxFileEntries is the maximum number of entries in a file. Recovery keeps all entries in memory.
+	// maxFileEntries is the maximum number of entries in a file. Recovery keeps a journalPart for each in memory.
 	maxFileEntries = 100_000
-	// backgroundGroup is how many logs the background task syncs at once. Syncing more would keep the disk busy long
-	// enough for clients to notice.
-	backgroundGroup = 1
-	// retryInterval is the delay before the background task retries syncing a log that is being truncated.
-	retryInterval = 10 * time.Millisecond
 )
 
 // journal is the journal of a log directory. Its mutex may be held while a frame is written, which waits for the disk,
@@ -58,8 +33,12 @@ const (
 type journal struct {
 	directory *Directory
 	loop      loop.Loop // syncs the logs that have data in full files
-	growth    loop.Loop // creates files
-	firstSize int64     // size of the first two files
+	firstSize int64     // size of the smallest files
+
+	resizing sync.Mutex   // held while files are created or removed; taken before mu
+	made     int          // number of files created so far, which names them; guarded by resizing
+	limit    atomic.Int64 // the size to which the journal may grow
+	delayed  atomic.Int64 // the total time for which it has held up rounds
 
 	// Changed only with mu held. Metrics must not wait for mu, because the disk may be stuck.
 	size atomic.Int64 // total size of all files
@@ -77,10 +56,8 @@ type journal struct {
 	current  *journalFile   // nil while the journal has no file
 	full     []*journalFile // files whose logs still need syncing, oldest first
 	spare    []*journalFile
-	made     int  // number of files created so far; used to name them
-	growing  bool // a file is being created
-	short    bool // a frame did not fit; fillSlowly then speeds up and resets this flag
-	closed   bool
+	pass     pass
+	closed   bool            // set with resizing held too
 	earlier  *earlierJournal // frames from the previous process that are still needed, or nil
 	// deleted maps each partition whose log was deleted to the last frame that may contain its records.
 	deleted map[kafka.TopicPartition]uint64
@@ -98,7 +75,8 @@ type journalFile struct {
 	used        int64
 	first, last uint64    // numbers of its first frame and its last written one; 0 if it has none
 	entries     int       // number of entries in its frames
-	logs        []*Log    // logs with records in this file
+	logs        []*Log    // logs whose oldest unsynced records are in this file
+	oversized   bool      // it is too large for the load, and ends as soon as another file can take its place
 	condemned   bool      // it may have erased records, and takes no more
 	since       time.Time // when it became the current file
 }
@@ -109,88 +87,98 @@ func (f *journalFile) available(size int) bool {
 	return f.used+int64(size)+journalBlock <= f.size && f.entries < maxFileEntries && !f.condemned
 }
 
+// occupied returns how much of the file is used up, by bytes or by entries.
+func (f *journalFile) occupied() int64 {
+	return max(f.used, f.size*int64(min(f.entries, maxFileEntries))/maxFileEntries)
+}
+
 // Journal returns the total size of the journal files and the number of bytes in use.
 func (d *Directory) Journal() (size, used int64) {
 	return d.journal.size.Load(), d.journal.used.Load()
 }
 
-// start creates the journal's first file, unless it already exists.
-func (j *journal) start() {
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	if j.current == nil {
-		j.grow()
-	}
+// JournalLimit returns the size to which the journal may grow, and for how long in total it has held up appends because
+// it was nearly full.
+func (d *Directory) JournalLimit() (limit int64, delayed time.Duration) {
+	return d.journal.limit.Load(), time.Duration(d.journal.delayed.Load())
 }
 
 // append makes space in the current file for a frame of up to size bytes, then calls write with mu held. It returns
 // false if the journal is currently out of space.
 func (j *journal) append(size int, write func() error) (ok bool, err error) {
-	for {
+	for mayGrow := true; err == nil; {
+		var found space
 		j.mu.Lock()
-		ok, retry, err := j.makeSpace(roundUp(size))
-		if ok {
+		if found, err = j.makeSpace(roundUp(size), mayGrow); found.ready {
 			err = write()
 		}
 		j.mu.Unlock()
-		if !retry || err != nil {
-			return ok && err == nil, err
-		}
-		if err := j.sync(); err != nil {
-			return false, err
+		switch {
+		case err != nil:
+		case found.afterSync:
+			err = j.sync()
+		case found.afterFile > 0:
+			mayGrow, err = false, j.grow(found.afterFile, fileSizeFor(size))
+		default:
+			return found.ready, nil
 		}
 	}
+	return false, err
 }
 
-// makeSpace ensures that the current file has space for a frame, switching to a spare file if it is full. ok is false
-// if the journal is currently out of space. If retry is true, the caller must sync the journal and try again. The
-// caller must hold mu.
+// space is the result of makeSpace. The zero value means that the journal is out of space.
+type space struct {
+	ready     bool
+	afterSync bool  // try again after a sync of the journal
+	afterFile int64 // try again after adding a file of this size
+}
+
+// makeSpace ensures that the current file has space for a frame, switching to a spare file if it is full. The caller
+// must hold mu.
 //
 // A spare file may still contain frames that recovery would look for, because the header of the last synced frame still
 // lists them as needed (see journalHeader.first). In that case, makeSpace first writes an empty frame whose header no
 // longer lists them. It uses the reserved last block of the full file for that frame.
-func (j *journal) makeSpace(size int) (ok, retry bool, err error) {
-	if j.current == nil || j.closed {
-		return false, false, nil
+func (j *journal) makeSpace(size int, mayGrow bool) (space, error) {
+	switch {
+	case j.closed, j.current == nil && !mayGrow:
+		return space{}, nil
+	case j.current == nil:
+		return space{afterFile: max(j.firstSize, fileSizeFor(size))}, nil
+	case j.current.available(size) && !j.current.oversized:
+		return space{ready: true}, nil
 	}
-	if !j.current.available(size) {
-		j.land(j.last)
+	j.land(j.last)
+	wanted := max(j.nextSize(), fileSizeFor(size))
+	next := j.closestSpare(wanted, fileSizeFor(size))
+	suits := next != nil && next.size >= wanted && next.size < wanted*fileGrowth
+	switch {
+	case !suits && mayGrow:
+		return space{afterFile: wanted}, nil
+	case next == nil:
+		j.current.oversized = false
+		return space{ready: j.current.available(size)}, nil
+	case j.isListed(next):
+		return space{afterSync: true}, j.writeEntries()
 	}
-	if j.current.available(size) {
-		return true, false, nil
-	}
-	best, blocked := -1, false
-	for i, f := range j.spare {
-		if f.size < int64(size)+journalBlock || f.condemned {
-			continue
-		}
-		if f.last >= j.needed && f.last > 0 {
-			blocked = true
-		} else if best < 0 || f.size > j.spare[best].size {
-			best = i
-		}
-	}
-	now := j.directory.runtime.Now()
-	if best < 0 && blocked && j.current.used < j.current.size {
-		return false, true, j.writeEntries()
-	}
-	if best < 0 || now.Sub(j.current.since) < growInterval {
-		j.grow()
-	}
-	if best < 0 {
-		j.short = true
-		return false, false, nil
-	}
+	j.switchTo(next)
+	return space{ready: true}, nil
+}
+
+// isListed reports whether recovery would still look for frames in a spare file. The caller must hold mu.
+func (j *journal) isListed(spare *journalFile) bool { return spare.last > 0 && spare.last >= j.needed }
+
+// switchTo makes a spare file the current one. The caller must hold mu, and no frame may be in flight.
+func (j *journal) switchTo(spare *journalFile) {
 	full := j.current
-	j.current = &journalFile{file: j.spare[best].file, size: j.spare[best].size, since: now}
-	j.spare = slices.Delete(j.spare, best, best+1)
+	j.current = &journalFile{file: spare.file, size: spare.size, since: j.directory.runtime.Now()}
+	j.spare = slices.DeleteFunc(j.spare, func(f *journalFile) bool { return f == spare })
 	if full.first == 0 {
-		j.spare = append(j.spare, full) // it is empty, but too small for this frame
-	} else {
-		j.full = append(j.full, full)
-		j.loop.Do(j.release)
+		j.spare = append(j.spare, full) // it is empty, but too small for the next frame
+		return
 	}
-	return true, false, nil
+	j.full = append(j.full, full)
+	j.startPass()
 }
 
 // extend appends n bytes to b without initializing them.

@@ -145,7 +145,8 @@ func (j *journaledLogs) step(random *rand.Rand, sizes []int) (err error) {
 	l, x := j.logs[i], &j.expected[i]
 	start := l.LogStart()
 	j.rt.now = j.rt.now.Add(growInterval / 4) // otherwise the journal would keep adding larger files
-	switch n := random.IntN(60); {
+	j.bug.dropListed(j.d.journal)
+	switch n := random.IntN(62); {
 	case n < 20 && j.overlap != nil:
 		j.overlapRounds(random, i, sizes)
 	case n < 36:
@@ -168,6 +169,12 @@ func (j *journaledLogs) step(random *rand.Rand, sizes []int) (err error) {
 	case n < 59 && l.Options().Compact:
 		x.cleaned = l.Durable()
 		_, err = l.Rewriter().Clean(1, x.cleaned)
+	case i == 0:
+		j.rt.now = j.rt.now.Add(spareLifetime)
+		err = j.d.journal.shrink()
+	case i == 1:
+		bookmark := Bookmark{Log: l}
+		bookmark.Write()
 	default:
 		_, err = j.d.syncLogs([]*Log{l}, 1)
 	}
@@ -211,8 +218,12 @@ func (j *journaledLogs) checkCuts() {
 // power cut, a kill or a clean shutdown. runWithCrashes returns a description of the first failure, or "".
 func runWithCrashes(t testing.TB, seed uint64, bug *journalBug, overlap *overlapFaults) (failure string) {
 	defer func() {
-		if f, ok := recover().(testFailure); ok {
-			failure = string(f)
+		switch cause := recover().(type) {
+		case nil:
+		case testFailure:
+			failure = string(cause)
+		default:
+			panic(cause)
 		}
 	}()
 	random := rand.New(rand.NewPCG(seed, 3))
@@ -286,6 +297,7 @@ func (failureRecorder) Fatalf(format string, args ...any) {
 func TestPlantedJournalBugsAreFound(t *testing.T) {
 	for name, bug := range map[string]*journalBug{ // any order
 		"files are reused before the logs are synced":        {skipSync: true},
+		"a file is freed one log too early":                  {freeEarly: true},
 		"records that were truncated are replayed":           {keepTruncated: true},
 		"a new log inherits the records of a deleted one":    {keepDeleted: true},
 		"records are durable before the journal is synced":   {skipJournalSync: true},
@@ -303,7 +315,15 @@ func TestPlantedJournalBugsAreFound(t *testing.T) {
 }
 
 // journalBug is a bug that journalBugFS plants.
-type journalBug struct{ skipSync, skipJournalSync, staleIsNew, keepTruncated, keepDeleted bool }
+type journalBug struct{ skipSync, skipJournalSync, staleIsNew, keepTruncated, keepDeleted, freeEarly bool }
+
+// dropListed plants the freeEarly bug.
+func (b *journalBug) dropListed(j *journal) {
+	if b != nil && b.freeEarly && len(j.full) > 0 && len(j.full[0].logs) > 0 {
+		delete(j.pass.listed, j.full[0].logs[0])
+		j.full[0].logs = j.full[0].logs[1:]
+	}
+}
 
 // journalBugFS is a file system that skips syncs or alters writes, as if the journal had the bug.
 type journalBugFS struct {
@@ -348,9 +368,9 @@ func (f journalBugFile) Sync() error {
 	return f.File.Sync()
 }
 
-// hasFrames reports whether a file is a journal file that has been filled and used.
+// hasFrames reports whether a file is a journal file that has been used.
 func hasFrames(f vfs.File) bool {
-	frame, _, _ := readFrame(f, 0, nil, map[string]string{})
+	frame, _, _ := readFrame(f, 0, nil)
 	return frame != nil
 }
 
@@ -360,8 +380,8 @@ func (f journalBugFile) ReadAt(p []byte, offset int64) (int, error) {
 	if !f.fs.bug.staleIsNew || !isJournal(f.Name()) || offset%journalBlock != 0 {
 		return n, err
 	}
-	first, _, _ := readFrame(f.File, 0, nil, map[string]string{})
-	frame, _, _ := readFrame(f.File, offset, nil, map[string]string{})
+	first, _, _ := readFrame(f.File, 0, nil)
+	frame, _, _ := readFrame(f.File, offset, nil)
 	if first != nil && frame != nil && frame.number < first.number {
 		number := frame.number + 1<<32
 		binary.BigEndian.PutUint64(p[8:], number)

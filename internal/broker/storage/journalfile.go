@@ -99,7 +99,6 @@ func roundUp(n int) int { return (n + journalBlock - 1) &^ (journalBlock - 1) }
 // journalFrame is a frame that recovery has read.
 type journalFrame struct {
 	journalHeader
-	entries  []journalEntry
 	file     vfs.File
 	position int64
 	records  int64 // position of the records in the file
@@ -111,13 +110,12 @@ var errNoFrame = errors.New("no valid frame")
 
 // readFrame reads and checks the frame at the given position. It returns errNoFrame if the header or the entries are
 // invalid. If only the records are damaged, it returns the frame with intact set to false. It reads into buffer,
-// growing it if necessary, and returns the buffer for reuse. Topic names are interned in the names map, so that all
-// entries for a topic share one string.
-func readFrame(file vfs.File, position int64, buffer []byte, names map[string]string) (*journalFrame, []byte, error) {
+// growing it if necessary, and returns the buffer for reuse.
+func readFrame(file vfs.File, position int64, buffer []byte) (*journalFrame, []byte, error) {
 	if cap(buffer) < journalBlock {
 		buffer = make([]byte, journalBlock)
 	}
-	b := buffer[:journalBlock]
+	b := buffer[:journalHeaderSize]
 	if n, err := file.ReadAt(b, position); n < len(b) {
 		if err == io.EOF {
 			err = errNoFrame
@@ -151,11 +149,22 @@ func readFrame(file vfs.File, position int64, buffer []byte, names map[string]st
 		file: file, position: position, records: position + start, size: int64(roundUp(int(size))),
 		intact: crc32.Checksum(b[start:], castagnoli) == binary.BigEndian.Uint32(b[48:]),
 	}
-	var err error
-	if frame.entries, err = parseEntries(b[journalHeaderSize:start], records, names); err != nil {
-		return nil, buffer, fmt.Errorf("%s at %d: %w", file.Name(), position, err)
-	}
 	return frame, buffer, nil
+}
+
+// readEntries returns the frame's entries. Topic names are interned in the names map, so that all entries for a topic
+// share one string.
+func (f *journalFrame) readEntries(buffer *[]byte, names map[string]string) ([]journalEntry, error) {
+	*buffer = extend((*buffer)[:0], int(f.records-f.position))
+	b := *buffer
+	if n, err := f.file.ReadAt(b, f.position); n < len(b) {
+		return nil, err
+	}
+	entries, err := parseEntries(b[journalHeaderSize:], int64(binary.BigEndian.Uint32(b[44:])), names)
+	if err != nil || crc32.Checksum(b[8:], castagnoli) != binary.BigEndian.Uint32(b[4:]) {
+		return nil, fmt.Errorf("%s at %d: %w", f.file.Name(), f.position, errNoFrame)
+	}
+	return entries, nil
 }
 
 func parseEntries(b []byte, records int64, names map[string]string) ([]journalEntry, error) {

@@ -1,208 +1,190 @@
 package storage
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"maps"
 	"path"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
-	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
-// This file creates, reuses and removes journal files.
+// The journal's size follows the load. It adds a file whenever it has no suitable spare, and removes the spares that it
+// has not needed for a while.
+//
+// A new file only has its space reserved. During its first use, each sync also updates the file system's metadata, and
+// takes two or three times as long. Filling the file with zeros would avoid that, but would take bandwidth just when the
+// load has risen.
+const (
+	// firstFileSize is the size of the smallest files.
+	firstFileSize = 256 << 10
+	// If a file fills up within growInterval, the next one is fileGrowth times as large, up to maxFileSize.
+	growInterval = 2 * time.Second
+	fileGrowth   = 8
+	maxFileSize  = 64 << 20
+	// MaxJournalSize limits the journal's total size, and so the time of a recovery. The journal also takes at most
+	// 1/diskShare of the disk.
+	MaxJournalSize = 1 << 30
+	diskShare      = 50
+	// manyFiles is the least number of files in a journal at its limit. Space comes back a file at a time.
+	manyFiles = 8
+	// spareLifetime is how long an unused file is kept for the next burst.
+	spareLifetime = 10 * time.Minute
+)
 
-// grow creates another file in the background, unless the journal is at its maximum size. The caller must hold mu.
-func (j *journal) grow() {
-	if !j.growing && !j.closed && j.size.Load() < maxJournalSize {
-		j.growing = true
-		j.growth.Do(func() {
-			file, err := j.createFile(false)
-			if file == nil {
-				j.endGrowth(err)
-				return
-			}
-			j.fillSlowly(file, 0)
-		})
+// fileSizeFor returns the size of the smallest file that takes a frame.
+func fileSizeFor(frame int) int64 { return int64(roundUp(frame) + journalBlock) }
+
+// nextSize returns the size that the file after the current one should have. The caller must hold mu.
+func (j *journal) nextSize() int64 {
+	size := j.current.size
+	filledQuickly := j.directory.runtime.Now().Sub(j.current.since) < growInterval
+	switch {
+	case j.current.oversized, j.current.condemned:
+		size /= fileGrowth
+	case filledQuickly, len(j.full) >= manyFiles:
+		size *= fileGrowth
 	}
+	size = min(size, maxFileSize, j.limit.Load()/manyFiles)
+	return max(size-size%journalBlock, j.firstSize)
 }
 
-// fillSlowly zero-fills a new file, starting at the given position, and adds it to the journal. It pauses after each
-// chunk so as not to keep the disk busy long enough for clients to notice. If the flusher has already run out of
-// journal space, fillSlowly writes larger chunks without pausing, so that the file is ready sooner.
-func (j *journal) fillSlowly(file *journalFile, at int64) {
-	j.mu.Lock()
-	urgent, closed := j.short, j.closed
-	j.short = false
-	j.mu.Unlock()
-	piece, pause := int64(fillPiece), time.Duration(fillPause)
-	if urgent {
-		piece, pause = urgentFillPiece, 0
-	}
-	start := j.directory.runtime.Now()
-	at, err := file.fill(at, piece)
-	if err == nil && at < file.size && !closed {
-		pause *= j.directory.runtime.Now().Sub(start)
-		j.growth.After(pause, func() { j.fillSlowly(file, at) })
-		return
-	}
-	if err == nil {
-		err = j.addFile(file)
-	} else {
-		j.discard(file)
-	}
-	j.endGrowth(err)
-}
-
-func (j *journal) endGrowth(err error) {
-	if err != nil && !errors.Is(err, errClosed) && !vfs.IsNoSpace(err) && !vfs.IsTooManyFiles(err) {
-		j.directory.health.fail(fmt.Errorf("create journal file: %w", err))
-	}
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.growing = false
-}
-
-// addSmallFile creates a small file immediately, even if the journal is at its maximum size or disk space is low.
-func (j *journal) addSmallFile() error {
-	file, err := j.createFile(true)
-	if err != nil {
-		return err
-	}
-	for at := int64(0); at < file.size; {
-		if at, err = file.fill(at, fillPiece); err != nil {
-			j.discard(file)
-			return err
+// closestSpare returns the smallest usable spare file of the wanted size or more, or else the largest of at least the
+// given size, or nil. Of equal files it takes the one that was used last, so that a surplus expires. The caller must hold mu.
+func (j *journal) closestSpare(wanted, least int64) (best *journalFile) {
+	hasBlock := j.current.used+journalBlock <= j.current.size
+	for _, f := range j.spare {
+		canUnlist := hasBlock && f.last < j.oldest(j.last+1)
+		switch {
+		case f.size < least, f.condemned, j.isListed(f) && !canUnlist:
+		case best == nil, best.size < wanted && f.size >= best.size, f.size >= wanted && f.size <= best.size:
+			best = f
 		}
 	}
-	return j.addFile(file)
+	return best
 }
 
-// createFile creates a file, but does not fill it. It returns nil if the journal is at its maximum size or disk space
-// is low. Passing now=true ignores these limits and creates a small file.
-func (j *journal) createFile(now bool) (*journalFile, error) {
-	j.mu.Lock()
+// updateLimit fits the limit to the disk. As that fills up, the journal leaves half of the remaining space to the logs.
+func (j *journal) updateLimit() {
+	if total, free, err := j.directory.Usage(); err == nil {
+		j.limit.Store(min(MaxJournalSize, total/diskShare, (j.size.Load()+free)/2))
+	}
+}
+
+// grow adds a file of the wanted size, or as much of that as the limit allows. If that is less than the given size, or if
+// space or file descriptors are short, it does nothing.
+func (j *journal) grow(wanted, least int64) error {
+	j.updateLimit()
+	room := j.limit.Load() - j.size.Load()
+	if room < max(least, j.firstSize) {
+		return nil
+	}
+	err := j.addFile(min(wanted, room-room%journalBlock))
+	if err == nil || errors.Is(err, errClosed) || vfs.IsNoSpace(err) || vfs.IsTooManyFiles(err) {
+		return nil
+	}
+	return fmt.Errorf("create journal file: %w", err)
+}
+
+// addSmallFile adds a small file, even if the journal is at its limit.
+func (j *journal) addSmallFile() error { return j.addFile(j.firstSize) }
+
+func (j *journal) addFile(size int64) error {
+	j.resizing.Lock()
+	defer j.resizing.Unlock()
 	if j.closed { // another process may already be using the directory
-		j.mu.Unlock()
-		return nil, errClosed
+		return errClosed
 	}
-	name, size, err := j.planFile()
-	if now {
-		size = j.firstSize
-	}
-	j.mu.Unlock()
-	if err != nil || size <= 0 {
-		return nil, err
-	}
-	file, err := j.directory.fs.Create(name)
+	d := j.directory
+	j.made++
+	file, err := d.fs.Create(path.Join(d.path, fmt.Sprintf(journalNamePattern, j.made)))
 	if err != nil {
-		return nil, err
-	}
-	f := &journalFile{file: file, size: size}
-	if err := file.Preallocate(0, size); vfs.IsNoSpace(err) {
-		j.discard(f)
-		return nil, err
-	}
-	return f, nil
-}
-
-// discard removes a file that could not be filled, so that the journal does not use it after a restart.
-func (j *journal) discard(f *journalFile) {
-	_ = f.file.Release()
-	_ = j.directory.fs.Remove(f.file.Name())
-}
-
-// fill writes zeros to the file, so that later writes do not have to update file system metadata. It writes and syncs
-// the range [at, at+piece), stopping at the end of the file, and returns the position at which to continue.
-func (f *journalFile) fill(at, piece int64) (next int64, err error) {
-	piece = min(piece, f.size-at)
-	if err := vfs.WriteDirect(f.file, vfs.Aligned(zeros[:])[:piece], at); err != nil {
-		return at, err
-	}
-	return at + piece, syncDraft(f.file)
-}
-
-var zeros [urgentFillPiece + vfs.DirectBlock]byte
-
-// addFile adds a filled file to the journal.
-func (j *journal) addFile(file *journalFile) error {
-	if err := j.directory.fs.SyncDir(j.directory.path); err != nil {
-		j.discard(file)
 		return err
 	}
-	file.since = j.directory.runtime.Now()
+	if err := j.allocate(file, size); err != nil {
+		_ = file.Release()
+		_ = d.fs.Remove(file.Name())
+		return err
+	}
+	added := &journalFile{file: file, size: size, since: d.runtime.Now()}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.closed {
-		return file.file.Release() // the next process can use the file
+	j.size.Add(size)
+	if j.current == nil {
+		j.current = added
+	} else {
+		j.spare = append(j.spare, added)
 	}
-	j.add(file)
 	return nil
 }
 
-// add adds a new file. The caller must hold mu.
-func (j *journal) add(file *journalFile) {
-	j.size.Add(file.size)
-	if j.current != nil {
-		j.spare = append(j.spare, file)
-		return
+// allocate gives a new file its space, and makes its size and its name durable.
+func (j *journal) allocate(file vfs.File, size int64) error {
+	if err := file.Preallocate(0, size); vfs.IsNoSpace(err) {
+		return err
 	}
-	j.current = file
-	j.grow() // the journal needs a spare file when this one is full
+	if err := file.Truncate(size); err != nil {
+		return err
+	}
+	if err := syncDraft(file); err != nil {
+		return err
+	}
+	return j.directory.fs.SyncDir(j.directory.path)
 }
 
-// planFile chooses the name and size of the next file. The size is zero or negative if the journal is at its maximum
-// size or disk space is low. The caller must hold mu.
-func (j *journal) planFile() (name string, size int64, err error) {
-	size = j.firstSize
-	if all := append(j.files(), j.spare...); len(all) > 1 {
-		for _, f := range all {
-			size = min(max(size, f.size*fileGrowth), maxFileSize)
-		}
+// shrink gives back the space that the load no longer needs, or that the disk cannot spare. It is called periodically.
+func (j *journal) shrink() error {
+	j.updateLimit()
+	now := j.directory.runtime.Now()
+	isSurplus := func(f *journalFile) bool {
+		return f.size > j.firstSize && (now.Sub(f.since) > spareLifetime || j.size.Load() > j.limit.Load())
 	}
-	size = min(size, maxJournalSize-j.size.Load())
-	// Directory.Usage would fail while the directory is stuck, and an error here takes the directory offline.
-	total, free, err := j.directory.fs.Usage(j.directory.path)
-	if j.size.Load()+size > total/diskShare || size > free/2 {
-		size = 0
-	}
-	j.made++
-	return path.Join(j.directory.path, fmt.Sprintf(journalNamePattern, j.made)), size, err
-}
-
-// release syncs the logs that have data in the oldest full file, then turns that file into a spare.
-func (j *journal) release() {
 	j.mu.Lock()
-	if j.closed || len(j.full) == 0 {
-		j.mu.Unlock()
-		return
+	due := j.current != nil && j.earlier == nil
+	if due {
+		j.current.oversized = j.current.size > j.firstSize && now.Sub(j.current.since) > passTime
+		due = j.current.oversized || slices.ContainsFunc(j.spare, isSurplus)
 	}
-	file := j.full[0]
 	j.mu.Unlock()
-	// Sync the file before it becomes a spare. The flusher may still be relying on a sync of this file, and j.sync
-	// skips spare files.
+	if !due {
+		return nil
+	}
+	// This frame ends an oversized file, and says which frames are still needed.
+	if _, err := j.append(journalBlock, func() error { return j.writeEntries() }); err != nil && !vfs.IsNoSpace(err) {
+		return j.directory.health.diskError(err)
+	}
 	if err := j.sync(); err != nil {
-		return
+		return err
 	}
-	left, err := j.directory.syncLogs(file.logs, backgroundGroup)
-	if err != nil {
-		return // the directory is offline
-	}
-	if file.logs = left; len(left) > 0 {
-		j.loop.After(retryInterval, j.release)
-		return
-	}
+	return j.removeSpares(isSurplus)
+}
+
+// removeSpares removes the unwanted spare files, as far as recovery no longer needs them.
+func (j *journal) removeSpares(unwanted func(*journalFile) bool) (err error) {
+	j.resizing.Lock()
+	defer j.resizing.Unlock()
+	var gone []*journalFile
 	j.mu.Lock()
-	defer j.mu.Unlock()
-	if !j.closed && len(j.full) > 0 && j.full[0] == file {
-		j.full = j.full[1:]
-		j.used.Add(-file.used)
-		file.logs = nil
-		j.spare = append(j.spare, file)
-		maps.DeleteFunc(j.deleted, func(_ kafka.TopicPartition, last uint64) bool { return last < j.needed })
+	j.spare = slices.DeleteFunc(j.spare, func(f *journalFile) bool {
+		if j.closed || f.last >= j.needed || !unwanted(f) {
+			return false
+		}
+		gone = append(gone, f)
+		j.size.Add(-f.size)
+		return true
+	})
+	j.mu.Unlock()
+	d := j.directory
+	for _, f := range gone {
+		err = cmp.Or(err, f.file.Release(), d.fs.Remove(f.file.Name()))
 	}
+	if err = cmp.Or(err, d.fs.SyncDir(d.path)); err != nil && !vfs.IsTooManyFiles(err) {
+		d.health.fail(err) // the next start finds the file again
+	}
+	return err
 }
 
 // close closes the journal files. In a clean shutdown, it also removes them. Otherwise it leaves them on disk for
@@ -212,6 +194,8 @@ func (j *journal) close(clean bool) error {
 	if _, used := j.lastFrame(); used && clean {
 		err = j.remove()
 	}
+	j.resizing.Lock()
+	defer j.resizing.Unlock()
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.closed = true

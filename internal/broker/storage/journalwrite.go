@@ -108,10 +108,7 @@ func (j *journal) launchJobs(jobs []flushJob, buffer []byte) (*outgoingFrame, er
 			return nil, fmt.Errorf("read records for the journal: %w", err)
 		}
 		l.submitted = submittedPart{stablePart{job.active, job.size}, job.end, job.generation, j.breaks.Load()}
-		if l.journal != j.current {
-			l.journal = j.current
-			j.current.logs = append(j.current.logs, l)
-		}
+		j.enlist(l)
 	}
 	j.current.entries += len(j.entries)
 	return j.launch(buffer, records), nil

@@ -51,7 +51,9 @@ const (
 // Load describes the rounds of a directory during the last Window.
 type Load struct {
 	// Saturated reports whether the disk is what limits the producers.
-	Saturated      bool
+	Saturated bool
+	// JournalFull reports whether the journal has held up rounds for a third of the window.
+	JournalFull    bool
 	Window         time.Duration
 	BytesPerSecond int64         // of records that became durable
 	Journaled      float64       // the share of those bytes that is written twice
@@ -63,6 +65,7 @@ type Load struct {
 func (d *Directory) Load() Load {
 	load := d.flusher.load.summary(d.runtime.Now())
 	load.Saturated = load.Saturated && d.Failed() == nil
+	load.JournalFull = load.JournalFull && d.Failed() == nil
 	return load
 }
 
@@ -70,16 +73,17 @@ func (d *Directory) Load() Load {
 type loadMeter struct {
 	runtime loop.Runtime
 
-	mu      sync.Mutex
-	running int       // rounds that have begun and not ended
-	counted time.Time // the tallies cover the time until then
-	ends    time.Time // when the current second ends
-	current loadTally
-	past    [loadSeconds]loadTally // a ring
-	oldest  int                    // index in past
-	usual   time.Duration          // see Load.Usual
-	timers  loop.Loop              // nil until the disk has been busy
-	timing  bool                   // a timer is set
+	mu          sync.Mutex
+	running     int       // rounds that have begun and not ended
+	counted     time.Time // the tallies cover the time until then
+	ends        time.Time // when the current second ends
+	current     loadTally
+	past        [loadSeconds]loadTally // a ring
+	oldest      int                    // index in past
+	usual       time.Duration          // see Load.Usual
+	timers      loop.Loop              // nil until the disk has been busy
+	journalFull bool                   // the journal has held up the latest round
+	timing      bool                   // a timer is set
 }
 
 // loadTally sums up a period.
@@ -93,6 +97,7 @@ type loadTally struct {
 	smallTime   time.Duration
 	timers      int64
 	late        time.Duration // the sum of the timers' delays
+	journalFull time.Duration // the part of busy in which the journal held up rounds
 }
 
 // roundBegan counts the start of a round. The caller calls roundEnded for it, unless the directory fails.
@@ -101,6 +106,14 @@ func (m *loadMeter) roundBegan(now time.Time) {
 	defer m.mu.Unlock()
 	m.advance(now)
 	m.running++
+	m.journalFull = false
+}
+
+// journalWasFull notes that the journal holds up the round that has just begun.
+func (m *loadMeter) journalWasFull() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.journalFull = true
 }
 
 // roundEnded counts a round that has made appends with a total of bytes durable, and journaled of them through the journal.
@@ -147,6 +160,9 @@ func (m *loadMeter) countUntil(t time.Time) {
 	}
 	if m.running > 0 {
 		m.current.busy += t.Sub(m.counted)
+	}
+	if m.running > 0 && m.journalFull {
+		m.current.journalFull += t.Sub(m.counted)
 	}
 	m.counted = t
 }
@@ -203,7 +219,7 @@ func (m *loadMeter) summary(now time.Time) Load {
 	for i := range m.past {
 		sum.add(&m.past[i])
 	}
-	return Load{Saturated: sum.slow(window, m.usual) && sum.hadCPU(), Window: window,
+	return Load{Saturated: sum.slow(window, m.usual) && sum.hadCPU(), JournalFull: sum.journalFull >= window/3, Window: window,
 		BytesPerSecond: sum.bytes / loadSeconds, Journaled: sum.journaledShare(), Wait: sum.wait(), Usual: m.usual}
 }
 
@@ -215,6 +231,7 @@ func (t *loadTally) add(other *loadTally) {
 	t.waited += other.waited
 	t.timers += other.timers
 	t.late += other.late
+	t.journalFull += other.journalFull
 }
 
 func (t *loadTally) wait() time.Duration { return t.waited / time.Duration(max(t.appends, 1)) }

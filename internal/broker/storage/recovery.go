@@ -126,11 +126,11 @@ func (r *recovery) register() *Log {
 		r.cut.From, r.cut.Reason, r.cut.generation = l.End(), r.report.Reason, l.generation.Load()
 		l.rewriter.cut.Store(new(r.cut))
 	}
-	d.journal.logOpened(tp)
 	d.mu.Lock()
 	d.logs[tp] = l
 	d.mu.Unlock()
 	d.checkpoints.forget(tp) // only once the log is in d.logs, so that no checkpoint omits it
+	d.journal.logOpened(l)
 	if r.flush {
 		d.Flush(l)
 	}
@@ -457,6 +457,9 @@ func (r *recovery) finish(list []*segment, end int64) error {
 	l.filesMade = 1
 	r.flush = !r.report.Damaged && end > l.durable.Load()
 	if l.dir.identity.cleanStart && !r.rescan && !r.report.Damaged && r.report.TruncatedBytes == 0 {
+		if active := l.active(); end == r.durable { // so its first append can go to the journal
+			l.stable, l.filesSynced = stablePart{active.base, active.size.Load()}, l.filesMade
+		}
 		l.flushedAt = l.version()
 	}
 	return nil
@@ -606,6 +609,13 @@ func (r *recovery) replayProducers(list []*segment, from int64) error {
 	if from >= r.durable {
 		return nil
 	}
+	// After a crash, this index can end long before its segment does. A lookup would then rebuild it from the start.
+	s := list[findSegment(list, r.durable)]
+	x, err := readIndexFiles(s.fs, s.path, s.size.Load())
+	if err != nil {
+		return err
+	}
+	s.index.Store(r.durableEntries(s, x))
 	return r.walkDurable(list, from, func(b record.Batch) { r.log.producers.replay(b) })
 }
 

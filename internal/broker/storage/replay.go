@@ -23,6 +23,14 @@ type earlierJournal struct {
 	files []*journalFile // the files that hold these frames
 	// logs holds the journaled data for each log that this process has not opened yet. Guarded by journal.mu.
 	logs map[kafka.TopicPartition]*earlierLog
+	// opened holds the other logs with journaled data. Guarded by journal.mu.
+	opened []recoveredLog
+}
+
+// recoveredLog is a log with the end that its recovery found.
+type recoveredLog struct {
+	log *Log
+	end int64
 }
 
 // earlierLog holds the journaled data for one log, in the order it was written.
@@ -33,14 +41,12 @@ type earlierLog struct {
 
 // journalPart is a byte range of a segment that is stored in the journal.
 type journalPart struct {
-	base     int64    // base offset of the segment
-	position int64    // position of the bytes in the segment's file
-	end      int64    // the log end offset after these bytes
-	frame    uint64   // number of the frame that contains the bytes
-	file     vfs.File // the journal file that contains the frame
-	at       int64    // position of the bytes in the journal file
+	base     int64         // base offset of the segment
+	position int64         // position of the bytes in the segment's file
+	end      int64         // the log end offset after these bytes
+	frame    *journalFrame // contains the bytes
+	at       int32         // position of the bytes among the frame's records
 	length   int32
-	intact   bool // the checksum of the bytes matches
 }
 
 // load reads the journal left by the previous process. It keeps the frames that are still needed, and makes all files
@@ -66,8 +72,13 @@ func (j *journal) load() error {
 	for _, frame := range chain {
 		newest[frame.file] = frame.number
 	}
-	earlier := &earlierJournal{logs: collectParts(chain)}
+	earlier := &earlierJournal{}
+	if earlier.logs, err = collectParts(chain); err != nil {
+		releaseJournalFiles(files)
+		return fmt.Errorf("read the journal: %w", err)
+	}
 	for _, f := range files {
+		f.since = j.directory.runtime.Now()
 		if f.last = newest[f.file]; f.last > 0 {
 			earlier.files = append(earlier.files, f)
 		} else {
@@ -82,6 +93,7 @@ func (j *journal) load() error {
 	if len(j.spare) > 0 {
 		j.current, j.spare = j.spare[0], j.spare[1:]
 	}
+	j.updateLimit()
 	return nil
 }
 
@@ -121,12 +133,11 @@ func (j *journal) readFiles() (files []*journalFile, frames map[uint64]*journalF
 		return nil, nil, err
 	}
 	frames = map[uint64]*journalFrame{}
-	topics := map[string]string{}
 	for _, name := range names {
 		if !isJournal(name) {
 			continue
 		}
-		f, err := j.readFile(path.Join(d.path, name), frames, topics)
+		f, err := j.readFile(path.Join(d.path, name), frames)
 		if err != nil {
 			releaseJournalFiles(files)
 			return nil, nil, fmt.Errorf("read journal file %s: %w", name, err)
@@ -146,7 +157,7 @@ func (j *journal) readFiles() (files []*journalFile, frames map[uint64]*journalF
 
 // readFile opens a file and adds its valid frames to frames. It skips invalid blocks, because the file may contain
 // partially overwritten frames.
-func (j *journal) readFile(name string, frames map[uint64]*journalFrame, topics map[string]string) (f *journalFile, err error) {
+func (j *journal) readFile(name string, frames map[uint64]*journalFrame) (f *journalFile, err error) {
 	file, err := j.directory.fs.Open(name)
 	if err != nil {
 		return nil, err
@@ -162,8 +173,8 @@ func (j *journal) readFile(name string, frames map[uint64]*journalFrame, topics 
 	}
 	var frame *journalFrame
 	var buffer []byte
-	for at := int64(0); at < f.size; {
-		frame, buffer, err = readFrame(file, at, buffer, topics)
+	for at := int64(0); at+journalBlock <= f.size; {
+		frame, buffer, err = readFrame(file, at, buffer)
 		if errors.Is(err, errNoFrame) {
 			at += journalBlock
 			continue
@@ -221,16 +232,22 @@ func follow(frames map[uint64]*journalFrame, newest *journalFrame) (chain []*jou
 }
 
 // collectParts returns the parts of each log, excluding those that a later frame tells recovery to ignore.
-func collectParts(chain []*journalFrame) map[kafka.TopicPartition]*earlierLog {
+func collectParts(chain []*journalFrame) (map[kafka.TopicPartition]*earlierLog, error) {
+	var buffer []byte
+	topics := map[string]string{}
 	logs := map[kafka.TopicPartition]*earlierLog{}
 	for _, frame := range chain {
-		at := frame.records
-		for i := range frame.entries {
-			e := &frame.entries[i]
+		entries, err := frame.readEntries(&buffer, topics)
+		if err != nil {
+			return nil, err
+		}
+		var at int32
+		for i := range entries {
+			e := &entries[i]
 			l := logs[e.TopicPartition]
 			if e.position == forgottenEntry {
 				if l != nil {
-					l.parts = slices.DeleteFunc(l.parts, func(p journalPart) bool { return p.frame <= uint64(e.end) })
+					l.parts = slices.DeleteFunc(l.parts, func(p journalPart) bool { return p.frame.number <= uint64(e.end) })
 				}
 				continue
 			}
@@ -238,15 +255,12 @@ func collectParts(chain []*journalFrame) map[kafka.TopicPartition]*earlierLog {
 				l = &earlierLog{id: e.id}
 				logs[e.TopicPartition] = l
 			}
-			l.parts = append(l.parts, journalPart{
-				base: e.base, position: e.position, end: e.end, frame: frame.number, file: frame.file, at: at, length: int32(e.length), intact: frame.intact,
-			})
-			at += int64(e.length)
+			l.parts = append(l.parts, journalPart{base: e.base, position: e.position, end: e.end, frame: frame, at: at, length: int32(e.length)})
+			at += int32(e.length)
 		}
-		frame.entries = nil
 	}
 	maps.DeleteFunc(logs, func(_ kafka.TopicPartition, l *earlierLog) bool { return len(l.parts) == 0 })
-	return logs
+	return logs, nil
 }
 
 // replay restores a log's records from the journal by writing them to the log's segments, even if they can be read
@@ -265,9 +279,15 @@ func (j *journal) replay(l *Log, synced int64) (end int64, err error) {
 			continue
 		}
 		end = max(end, part.end)
-		if err := w.write(part); err != nil {
-			return end, fmt.Errorf("recover %s from the journal: %w", l.tp, err)
+		if err = w.add(part); err != nil {
+			break
 		}
+	}
+	if err == nil {
+		err = w.write()
+	}
+	if err != nil {
+		return end, fmt.Errorf("recover %s from the journal: %w", l.tp, err)
 	}
 	return end, nil
 }
@@ -284,26 +304,40 @@ func (j *journal) earlierLog(tp kafka.TopicPartition) *earlierLog {
 
 // logOpened discards the records that the previous process journaled for a log, now that the log is open. The records
 // must not be replayed if the log is closed and reopened, because the log may have changed in the meantime.
-func (j *journal) logOpened(tp kafka.TopicPartition) {
+func (j *journal) logOpened(l *Log) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.earlier != nil {
-		delete(j.earlier.logs, tp)
+	e := j.earlier
+	if e == nil || e.logs[l.tp] == nil {
+		return
+	}
+	delete(e.logs, l.tp)
+	e.opened = append(e.opened, recoveredLog{l, l.End()})
+	if len(e.logs) == 0 && j.size.Load() > maxFileSize { // the load that needed such a journal is about to return
+		j.loop.Do(j.releaseEarlier)
 	}
 }
 
 // partWriter writes journaled parts to the segments of one log.
 type partWriter struct {
-	fs      vfs.FS
-	path    string
-	segment vfs.File
-	base    int64
-	buffer  []byte
+	fs       vfs.FS
+	path     string
+	segment  vfs.File
+	base     int64
+	buffer   []byte // consecutive parts that are not written yet
+	position int64  // where they belong
 }
 
-// write writes a part. If the segment does not exist, write does nothing. Recovery then reports damage if the log ends
-// before the end of the part.
-func (w *partWriter) write(part journalPart) error {
+// add gathers a part for the next write. If the segment does not exist, add does nothing. Recovery then reports damage
+// if the log ends before the end of the part.
+func (w *partWriter) add(part journalPart) error {
+	follows := w.base == part.base && w.position+int64(len(w.buffer)) == part.position
+	if !follows || len(w.buffer) >= scanBufferSize {
+		if err := w.write(); err != nil {
+			return err
+		}
+		w.position = part.position
+	}
 	if w.segment == nil || w.base != part.base {
 		w.close()
 		file, err := w.fs.Open(segmentPath(w.path, part.base) + logSuffix)
@@ -315,19 +349,27 @@ func (w *partWriter) write(part journalPart) error {
 		}
 		w.segment, w.base = file, part.base
 	}
-	if !part.intact {
+	if !part.frame.intact {
 		return nil // the segment may still hold the correct bytes; recovery checks them later
 	}
-	w.buffer = extend(w.buffer[:0], int(part.length))
-	if _, err := part.file.ReadAt(w.buffer, part.at); err != nil {
-		return err
+	gathered := len(w.buffer)
+	w.buffer = extend(w.buffer, int(part.length))
+	_, err := part.frame.file.ReadAt(w.buffer[gathered:], part.frame.records+int64(part.at))
+	return err
+}
+
+// write writes the gathered parts.
+func (w *partWriter) write() error {
+	if len(w.buffer) == 0 {
+		return nil
 	}
-	_, err := w.segment.WriteAt(w.buffer, part.position)
+	_, err := w.segment.WriteAt(w.buffer, w.position)
 	if vfs.IsNoSpace(err) {
 		// Some file systems need free space even to overwrite a file. The log must open to be trimmed, and the disk may have
 		// the part already.
-		_, err = vfs.Settle(w.segment, w.buffer, part.position)
+		_, err = vfs.Settle(w.segment, w.buffer, w.position)
 	}
+	w.buffer = w.buffer[:0]
 	return err
 }
 
@@ -338,7 +380,7 @@ func (w *partWriter) close() {
 	}
 }
 
-// releaseEarlier syncs all logs. After that, the previous process's frames are no longer needed, and the journal can
+// releaseEarlier syncs the recovered logs. After that, the previous process's frames are no longer needed, and the journal can
 // reuse their files. If some logs with records in these frames have not been opened yet, releaseEarlier tries again
 // later.
 func (j *journal) releaseEarlier() {
@@ -374,38 +416,41 @@ func (j *journal) hasEarlier() bool {
 	return !j.closed && j.earlier != nil
 }
 
-// syncEarlier syncs all logs and writes a checkpoint. done is false if the previous process's frames are still needed,
-// for example because some of their logs have not been opened yet.
+// syncEarlier syncs what the logs have recovered, and writes a checkpoint. done is false if the previous process's frames
+// are still needed, for example because some of their logs have not been opened yet.
 func (j *journal) syncEarlier() (done bool, err error) {
 	d := j.directory
+	opened, all := j.recoveredLogs()
+	if !all {
+		return false, nil
+	}
 	var logs []*Log
-	for _, l := range d.Logs() {
-		if l.broken.Load() == nil {
-			logs = append(logs, l)
+	for _, r := range opened {
+		if r.log.broken.Load() == nil && !r.log.isSynced(r.end) {
+			logs = append(logs, r.log)
 		}
 	}
-	left, err := d.syncLogs(logs, backgroundGroup)
+	left, err := d.syncLogs(logs, minStep)
 	if err != nil {
 		return false, err
 	}
 	// Damaged logs are not synced. The checkpoint records their durable offsets, so that the next start detects the
 	// damage without the journal.
-	if d.Checkpoint() != nil || len(left) > 0 {
-		return false, nil
-	}
-	names, err := d.fs.List(d.path)
-	if err != nil {
-		return false, nil
-	}
+	return d.Checkpoint() == nil && len(left) == 0, nil
+}
+
+// recoveredLogs returns the opened logs with data in the previous process's frames, and whether no other such log exists.
+func (j *journal) recoveredLogs() (opened []recoveredLog, all bool) {
+	names, err := j.directory.fs.List(j.directory.path)
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.earlier == nil {
-		return false, nil // the directory was closed in the meantime
+	if err != nil || j.earlier == nil {
+		return nil, false
 	}
 	for tp := range j.earlier.logs { // any order
 		if _, exists := slices.BinarySearch(names, tp.String()+"/"); exists {
-			return false, nil
+			return nil, false
 		}
 	}
-	return true, nil
+	return j.earlier.opened, true
 }

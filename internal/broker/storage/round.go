@@ -71,7 +71,7 @@ func (r *round) collect() bool {
 	}
 	f.load.roundBegan(r.began)
 	far := f.latency.high()
-	limit := f.nextLimit(far)
+	limit := f.nextLimit(far, len(r.logs))
 	g.breaks = f.journal.breaks.Load()
 	for _, l := range r.logs {
 		l.dirty.Store(false) // before the end is read; see flusher.go
@@ -85,10 +85,15 @@ func (r *round) collect() bool {
 	if !light {
 		g.enlarge(journalLimit)
 	}
+	pressed := len(g.small) > 0 && f.journal.slowDown(bytesOf(g.small), len(g.small))
 	var err error
 	if r.frame, err = f.journal.submit(g, &r.buffer); err != nil && !vfs.IsNoSpace(err) {
 		f.health.fail(err)
 		return false
+	}
+	// A few logs are synced about as fast without the journal.
+	if missed := r.frame == nil && len(g.small) > minStep; pressed || missed {
+		f.load.journalWasFull()
 	}
 	if r.frame == nil {
 		g.enlarge(0)

@@ -164,9 +164,16 @@ func parseSnapshotName(name string) (int64, bool) {
 // snapshots keeps track of a log's snapshot files. Only the log's writer uses it.
 type snapshots struct {
 	*home
-	log      segmentSource
+	log      snapshotSource
 	offsets  []int64 // of the files, ascending
 	appended int64   // bytes since the last snapshot
+	queued   bool    // the log waits for a bookmark
+}
+
+// snapshotSource is what the snapshots see of their log.
+type snapshotSource interface {
+	segmentSource
+	recoveryPoints() [3]int64
 }
 
 // write writes a snapshot for the log end offset.
@@ -198,8 +205,12 @@ func (s *snapshots) keep(base int64) error {
 }
 
 // writeIfDue writes a snapshot each time the log has grown by snapshotEveryBytes. This limits how much data recovery
-// must read to rebuild the producer state.
+// must read to rebuild the producer state. Usually, a bookmark comes first.
 func (s *snapshots) writeIfDue(p *ProducerTable) {
+	if !s.queued && s.appended >= max(bookmarkBytes, bookmarkRatio*producerBytes*int64(len(p.byID))) {
+		s.queued = true
+		s.dir.bookmarks.add(s.tp)
+	}
 	if s.appended < snapshotEveryBytes {
 		return
 	}
@@ -208,9 +219,9 @@ func (s *snapshots) writeIfDue(p *ProducerTable) {
 	}
 }
 
-// prune removes snapshots that are no longer useful. It keeps the last two, and those at the start of a
-// segment, which are needed to rebuild the producer state after a truncation. Of the snapshots at or below the log
-// start offset, it keeps only the last.
+// prune removes snapshots that are no longer useful. It keeps the last two, those from which a recovery would start, and
+// those at the start of a segment, which are needed to rebuild the producer state after a truncation. Of the snapshots
+// at or below the log start offset, it keeps only the last.
 func (s *snapshots) prune() error {
 	list := s.log.list()
 	start := s.log.LogStart()
@@ -220,6 +231,9 @@ func (s *snapshots) prune() error {
 	var keep []int64
 	for i, offset := range s.offsets {
 		needed := i >= len(s.offsets)-2
+		for _, point := range s.log.recoveryPoints() {
+			needed = needed || offset <= point && point < s.offsets[i+1]
+		}
 		if at := findSegment(list, offset); list[at].base == offset {
 			needed = true
 		}
