@@ -26,26 +26,26 @@ func (l *Log) DeleteRecordsBefore(offset int64) error {
 		return err
 	}
 	l.logStart.Store(offset)
-	l.dropSegments(findSegment(l.list(), offset), l.dir.runtime.Now().UnixMilli())
+	l.dropSegments(offset, l.dir.runtime.Now().UnixMilli())
 	l.epochs.advance(offset)
 	return nil
 }
 
-// dropOldest drops the first segments. If that is all of them, an empty one takes their place. The caller must hold the
-// partition's mutex.
-func (l *Log) dropOldest(count int) error {
+// dropBefore drops the segments that lie below an offset. If that is all of them, an empty one takes their place. The
+// caller must hold the partition's mutex.
+func (l *Log) dropBefore(offset int64) (segments int, err error) {
 	ownMs := l.dir.runtime.Now().UnixMilli()
-	if count == len(l.list()) {
+	if offset > l.active().base {
 		if err := l.dir.reserve.Use(func() error { return l.tryRoll(l.end.Load(), ownMs) }); err != nil {
-			return l.dir.health.diskError(err)
+			return 0, l.dir.health.diskError(err)
 		}
 	}
-	if err := l.keepProducers(count); err != nil {
-		return err
+	if err := l.keepProducers(findSegment(l.list(), offset)); err != nil {
+		return 0, err
 	}
-	l.dropSegments(count, ownMs)
+	segments = l.dropSegments(offset, ownMs)
 	l.epochs.advance(l.logStart.Load())
-	return nil
+	return segments, nil
 }
 
 // keepProducers prepares a tiered log for the loss of its first segments. On a full disk, deleting matters more.
@@ -58,18 +58,20 @@ func (l *Log) keepProducers(dropped int) error {
 	return nil
 }
 
-// dropSegments removes the first count segments from the list. RemoveDeleted removes their files later, once a
-// checkpoint has recorded the new log start offset.
-func (l *Log) dropSegments(count int, nowMs int64) {
-	if count == 0 {
-		return
+// dropSegments removes the segments that lie below an offset from the list, and returns their number. RemoveDeleted
+// removes their files later, once a checkpoint has recorded the new log start offset.
+func (l *Log) dropSegments(offset, nowMs int64) (count int) {
+	list := l.list()
+	if count = findSegment(list, offset); count == 0 {
+		return 0
 	}
-	if err := l.syncBefore(l.list()[count].base); err != nil {
+	if err := l.syncBefore(list[count].base); err != nil {
 		l.dir.health.diskError(err)
-		return
+		return 0
 	}
 	l.mu.Lock()
-	list := l.list()
+	list = l.list()
+	count = findSegment(list, offset) // compaction may have merged segments meanwhile
 	gone, keep := list[:count], slices.Clone(list[count:])
 	l.logStart.Store(max(l.logStart.Load(), keep[0].base))
 	l.segments.Store(&keep)
@@ -89,6 +91,7 @@ func (l *Log) dropSegments(count int, nowMs int64) {
 	if err := l.snapshots.prune(); err != nil {
 		l.dir.health.diskError(err)
 	}
+	return count
 }
 
 // syncBefore syncs the segments before an offset that the flusher has not reached. Until the next checkpoint, a power cut

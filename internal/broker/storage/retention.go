@@ -12,7 +12,7 @@ type Retainer struct {
 type retainedLog interface {
 	segmentSource
 	Size() int64
-	dropOldest(count int) error
+	dropBefore(offset int64) (segments int, err error)
 }
 
 // DeleteExpired drops the oldest segments if they lie below the log start offset or, with cleanup.policy "delete",
@@ -23,30 +23,23 @@ func (r *Retainer) DeleteExpired(nowMs, highWatermark int64) (segments int, err 
 	if err := r.log.usable(); err != nil {
 		return 0, err
 	}
-	count, err := r.countExpiredInAll(r.log.Options().Earlier, nowMs, highWatermark)
-	if err != nil || count == 0 {
+	before, err := r.expiredInAll(r.log.Options().Earlier, nowMs, highWatermark)
+	if err != nil || before == 0 {
 		return 0, err
 	}
-	if err := r.log.dropOldest(count); err != nil {
-		return 0, err
-	}
-	return count, nil
+	return r.log.dropBefore(before)
 }
 
 // ExpiredBefore returns the offset up to which DeleteExpired would delete without Options.Earlier. The caller must hold the
 // partition's mutex.
 func (r *Retainer) ExpiredBefore(nowMs, highWatermark int64) (int64, error) {
-	count, err := r.countExpiredInAll(nil, nowMs, highWatermark)
-	if err != nil || count == 0 {
-		return 0, err
-	}
-	return r.log.endOf(r.log.list()[count-1]), nil
+	return r.expiredInAll(nil, nowMs, highWatermark)
 }
 
-// countExpiredInAll returns how many of the oldest segments the retentions of all nodes would drop, and one more unless it is nil.
-func (r *Retainer) countExpiredInAll(more *Retention, nowMs, highWatermark int64) (count int, err error) {
+// expiredInAll is like expiredIn for the retentions of all nodes, and one more unless it is nil.
+func (r *Retainer) expiredInAll(more *Retention, nowMs, highWatermark int64) (before int64, err error) {
 	o := r.log.Options()
-	if count, err = r.countExpired(o.Retention(), nowMs, highWatermark); err != nil {
+	if before, err = r.expiredIn(o.Retention(), nowMs, highWatermark); err != nil {
 		return 0, err
 	}
 	others := o.OtherRetentions
@@ -54,17 +47,18 @@ func (r *Retainer) countExpiredInAll(more *Retention, nowMs, highWatermark int64
 		others = append(slices.Clip(others), *more)
 	}
 	for _, other := range others {
-		allowed, err := r.countExpired(other, nowMs, highWatermark)
+		allowed, err := r.expiredIn(other, nowMs, highWatermark)
 		if err != nil {
 			return 0, err
 		}
-		count = min(count, allowed)
+		before = min(before, allowed)
 	}
-	return count, nil
+	return before, nil
 }
 
-// countExpired returns how many of the oldest segments one retention would drop.
-func (r *Retainer) countExpired(limits Retention, nowMs, highWatermark int64) (count int, err error) {
+// expiredIn returns the offset after the segments that one retention would drop, or 0 if there are none. Their number
+// would not do, because compaction may merge segments at any time.
+func (r *Retainer) expiredIn(limits Retention, nowMs, highWatermark int64) (before int64, err error) {
 	list := r.log.list()
 	excess := int64(-1)
 	if limits.Bytes >= 0 {
@@ -89,9 +83,9 @@ func (r *Retainer) countExpired(limits Retention, nowMs, highWatermark int64) (c
 			break
 		}
 		excess -= size
-		count++
+		before = next
 	}
-	return count, nil
+	return before, nil
 }
 
 // ReadExpiring reads the first segment that retention.ms would delete if its headers could be trusted, so that
