@@ -234,20 +234,6 @@ func (w *appender) prepare(b record.Batch, last int64) (written bool, err error)
 	return written, nil
 }
 
-// rollByTime reports whether segment.ms or max.compaction.lag.ms requires a new segment for a batch. The age of a
-// segment is measured by the timestamps of its batches, or by the clock if they have none.
-func (w *appender) rollByTime(b record.Batch) bool {
-	s := w.segment
-	if w.position == 0 {
-		return false
-	}
-	limit := w.options.maxSegmentMs() - s.jitterMs
-	if first, ms := s.firstTimestamp, b.MaxTimestamp(); first >= 0 && ms >= 0 {
-		return ms-first > limit
-	}
-	return w.nowMs-s.createdMs > limit
-}
-
 func (w *appender) stage(b record.Batch, last int64) {
 	l := w.log
 	l.buffers = append(l.buffers, b)
@@ -284,6 +270,9 @@ func (w *appender) write() error {
 	if err := w.store(file); err != nil {
 		s.undoAborted(aborted, &l.dir.health)
 		return l.writeFailed(file, w.position, err)
+	}
+	if w.position == 0 {
+		s.began = beginning{ms: l.dir.runtime.Now().UnixMilli(), known: true}
 	}
 	for _, b := range l.batches {
 		if epoch := b.LeaderEpoch(); epoch > l.LatestEpoch() {

@@ -322,23 +322,10 @@ func (s *segment) activate(l *Log, nowMs int64) {
 	}
 	s.tail.Store(newRing(minRingSize))
 	s.timesKnown.Store(true)
-	s.createdMs = nowMs
+	s.began = beginning{ms: nowMs}
 	if jitter := min(l.Options().SegmentJitterMs, l.Options().maxSegmentMs()); jitter > 0 {
 		s.jitterMs = l.dir.runtime.Rand().Int64N(jitter)
 	}
-}
-
-// RollIfDue starts a new segment if the active one is older than segment.ms or max.compaction.lag.ms allows. The caller
-// must hold the partition's mutex.
-func (l *Log) RollIfDue(nowMs int64) error {
-	if err := l.usable(); err != nil {
-		return err
-	}
-	s := l.active()
-	if s.size.Load() == 0 || nowMs-s.createdMs < l.Options().maxSegmentMs()-s.jitterMs {
-		return nil
-	}
-	return l.roll(l.end.Load(), nowMs)
 }
 
 // close closes the log's files. Readers that hold a Range can still read it.

@@ -245,8 +245,9 @@ func (m *Move) Finish() (*Log, error) {
 		_ = m.to.DeleteLog(l) // if this fails, the copy is left behind as a stray
 		return nil, err
 	}
-	// Some state is only in memory: the transactions that ended above the high watermark, and a leader epoch that has
-	// no batches yet.
+	// Some state is only in memory: the transactions that ended above the high watermark, a leader epoch that has
+	// no batches yet, and the age of the active segment.
+	l.active().began = beginning{ms: old.beganMs(m.to.runtime.Now().UnixMilli()), known: true}
 	l.producers = old.producers
 	l.limitProducers()
 	l.epochs.set(old.epochs.list())

@@ -66,7 +66,7 @@ type segment struct {
 	// Guarded by the partition's mutex, and used only while the segment is active.
 	sinceIndex     int64 // bytes since the last index entry
 	firstTimestamp int64 // largest timestamp of the first batch, from which segment.ms is measured; -1 if there is none
-	createdMs      int64
+	began          beginning
 	jitterMs       int64
 	reserved       int64 // bytes of the file that have disk space reserved
 	writebackEnd   int64 // writeback has been requested up to this position
