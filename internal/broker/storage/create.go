@@ -51,6 +51,9 @@ func (d *Directory) openGroup(group []*Opening) {
 	for _, o := range group {
 		if o.Log == nil { // it exists, or the group has failed; a full disk may still have space for some of the logs
 			o.Log, o.Report, o.Err = d.OpenLog(o.Partition, o.ID, o.Options)
+			if o.Err == nil {
+				o.Log.chargeIndexes()
+			}
 		}
 	}
 }

@@ -26,6 +26,7 @@ type indexEntry struct {
 	last     uint32 // last offset of the batch
 	position uint32 // where the batch starts
 	maxLast  uint32 // last offset of the batch with the largest timestamp so far
+	number   uint32 // of the entry in the .index file
 	maxTime  int64
 }
 
@@ -40,16 +41,19 @@ const (
 type index struct {
 	count  atomic.Int64
 	chunks atomic.Pointer[[]*[indexChunk]indexEntry]
+	// omitted counts the entries that are only in the files; see thinindex.go. It never changes once the index is in use.
+	omitted int64
 }
 
 func (x *index) add(e indexEntry) {
 	n := x.count.Load()
+	e.number = uint32(n + x.omitted)
 	var chunks []*[indexChunk]indexEntry
 	if p := x.chunks.Load(); p != nil {
 		chunks = *p
 	}
 	if n == int64(len(chunks))*indexChunk {
-		more := append(chunks[:len(chunks):len(chunks)], new([indexChunk]indexEntry))
+		more := append(chunks, new([indexChunk]indexEntry)) // readers do not look beyond their own length
 		x.chunks.Store(&more)
 		chunks = more
 	}
@@ -60,6 +64,9 @@ func (x *index) add(e indexEntry) {
 func (x *index) at(i int64) *indexEntry { return &(*x.chunks.Load())[i/indexChunk][i%indexChunk] }
 
 func (x *index) len() int64 { return x.count.Load() }
+
+// total returns the number of entries, including the omitted ones.
+func (x *index) total() int64 { return x.len() + x.omitted }
 
 // lastMatch returns the index of the last entry for which match returns true, or -1. match must return true for a
 // prefix of the entries and false for the rest.
@@ -171,8 +178,9 @@ func appendFile(fs vfs.FS, name string, data []byte, position int64) error {
 type indexCache struct {
 	memory *memory.Pool
 
-	mu    sync.Mutex
-	queue list.List // of *cachedIndex, in the order they are considered for eviction
+	mu     sync.Mutex
+	queue  list.List // of *cachedIndex, in the order they are considered for eviction
+	active int64     // the bytes that the indexes of active segments take
 }
 
 type cachedIndex struct {
@@ -192,7 +200,12 @@ func (c *indexCache) add(s *segment, x *index) {
 	entry := &cachedIndex{s, x, x.len()*indexEntryMemory + 256}
 	s.cached = c.queue.PushBack(entry)
 	c.memory.Add(entry.bytes)
-	for checks := 2 * c.queue.Len(); checks > 0 && c.memory.Free() < 0; checks-- {
+	c.evict(s)
+}
+
+// evict drops indexes other than that of s while memory is low. The caller must hold mu.
+func (c *indexCache) evict(s *segment) {
+	for checks := 2 * c.queue.Len(); checks > 0 && c.queue.Len() > 0 && c.memory.Free() < 0; checks-- {
 		oldest := c.queue.Front()
 		old := oldest.Value.(*cachedIndex)
 		if old.segment == s || old.segment.indexUsed.Swap(false) {
@@ -214,6 +227,7 @@ func (c *indexCache) remove(s *segment) {
 
 // forget removes a segment's entry, if there is one. The caller must hold mu.
 func (c *indexCache) forget(s *segment) {
+	c.setActive(s, 0)
 	if s.cached != nil {
 		entry := c.queue.Remove(s.cached).(*cachedIndex)
 		c.memory.Add(-entry.bytes)

@@ -61,7 +61,7 @@ func (l *Log) RecordAt(offset int64, place record.Place, buffer *[]byte) (r reco
 	defer file.Release()
 	w := window{file, s.size.Load(), buffer}
 	x, err := s.loadIndex(file, w.size)
-	if err != nil {
+	if err != nil || x.omitted > 0 {
 		return r, false
 	}
 	r, ok = w.find(x, s.base, offset, place)

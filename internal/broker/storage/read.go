@@ -291,6 +291,9 @@ func (s *segment) startFromIndex(file vfs.File, size int64, holds func(*indexEnt
 		if int64(e.position) >= size {
 			return 0, nil // the indexed batch was appended after the caller loaded size
 		}
+		if position, ok := s.startFromOmitted(x, i, file, size, holds); ok {
+			return position, nil
+		}
 		last, err := lastOffsetAt(file, int64(e.position), size)
 		if err == nil && last == s.base+int64(e.last) {
 			return int64(e.position), nil

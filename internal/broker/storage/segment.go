@@ -53,6 +53,7 @@ type segment struct {
 	// Guarded by indexCache.mu.
 	cached   *list.Element // this segment's entry in the index cache, or nil
 	uncached bool          // the segment no longer belongs to its log and must not be cached again
+	charged  int64         // the bytes that its index takes while the segment is active
 
 	mu      sync.Mutex // guards retired; also held while opening files and loading the index
 	retired bool
@@ -73,6 +74,7 @@ type segment struct {
 	indexWritten   int64 // number of entries written to the index files
 	timesWritten   int64 // size of the .timeindex file
 	indexedSize    int64 // size of the log when the index files were last written
+	indexChunks    int64 // the full chunks of the index when it was last charged
 }
 
 type openFile struct{ vfs.File }
@@ -178,7 +180,7 @@ func (s *segment) indexBatch(b record.Batch, position, size, interval int64) {
 // size.
 func (s *segment) fits(last, bytes, size int64, o *Options) bool {
 	return size == 0 || size+bytes <= o.SegmentBytes && size+bytes <= math.MaxInt32 && last-s.base <= math.MaxInt32 &&
-		s.index.Load().len()*indexEntrySize < o.IndexBytes
+		s.index.Load().total()*indexEntrySize < o.IndexBytes
 }
 
 // maintain performs periodic upkeep on a growing segment: it reserves disk space, starts writeback, and writes the
@@ -201,27 +203,37 @@ func (s *segment) maintain(file vfs.File, size int64, o *Options) error {
 		file.StartWriteback(s.writebackEnd, size-s.writebackEnd)
 		s.writebackEnd = size
 	}
-	if size-s.indexedSize >= indexFlushBytes {
-		return s.writeIndex(size)
+	return s.maintainIndex(size)
+}
+
+// maintainIndex writes the index if that is due, and keeps it within the memory for indexes.
+func (s *segment) maintainIndex(size int64) (err error) {
+	due := size-s.indexedSize >= indexFlushBytes
+	if due {
+		err = s.writeIndex(size)
 	}
-	return nil
+	if grown := s.index.Load().len()/indexChunk > s.indexChunks; due || grown {
+		s.limitIndex()
+	}
+	return err
 }
 
 // writeIndex appends the new entries to the index files.
 func (s *segment) writeIndex(size int64) error {
 	x := s.index.Load()
 	before := int64(record.NoTimestamp)
-	if s.indexWritten > 0 {
-		before = x.at(s.indexWritten - 1).maxTime
+	from := s.indexWritten - x.omitted
+	if from > 0 {
+		before = x.at(from - 1).maxTime
 	}
-	offsets, times := x.encode(s.indexWritten, before)
+	offsets, times := x.encode(from, before)
 	if err := appendFile(s.fs, indexName(s.path), offsets, s.indexWritten*indexEntrySize); err != nil {
 		return err
 	}
 	if err := appendFile(s.fs, timeIndexName(s.path), times, s.timesWritten); err != nil {
 		return err
 	}
-	s.indexWritten = x.len()
+	s.indexWritten = x.total()
 	s.timesWritten += int64(len(times))
 	s.indexedSize = size
 	return nil

@@ -42,7 +42,7 @@ func (l *Log) Truncate(to int64) (end int64, err error) {
 		return l.end.Load(), l.unreadable(old, err)
 	}
 	end = min(to, cut.base)
-	x, err := old.loadIndex(file, old.size.Load())
+	x, err := old.loadWholeIndex(file, old.size.Load())
 	if err != nil {
 		return l.end.Load(), l.unreadable(old, err)
 	}
@@ -190,6 +190,7 @@ func (l *Log) loadTruncated(s *segment, known *index, size, end int64) error {
 	}
 	l.size.Add(size)
 	s.size.Store(size)
+	_ = s.maintainIndex(size) // after an error, the next append tries again
 
 	l.epochs.truncate(end)
 	if err := l.snapshots.dropAfter(end); err != nil {
