@@ -25,7 +25,7 @@ var areas = []struct {
 	{"internal/broker", []string{
 		"assign inventory route telemetry usage",
 		"agreement deadletter storage",
-		"delay group/member keys tier",
+		"cleaner delay group/member keys tier",
 		"group/consumer group/grouptest group/share group/streams",
 		"eraser group indexer sharestate txn",
 		"backup replica",

@@ -2,11 +2,13 @@ package host
 
 import (
 	"math"
+	"runtime"
 	"sync"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 
 	"github.com/gregorhq/gregor/internal/base/memory"
+	"github.com/gregorhq/gregor/internal/broker/cleaner"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 )
 
@@ -34,14 +36,23 @@ var availableMemory = sync.OnceValues(func() (bytes int64, limited bool) {
 // memoryBudget returns the limits for the memory that this node uses for its clients.
 func memoryBudget(l config.Layers) *memory.Budget {
 	available, _ := AvailableMemory()
-	total := l.Int("memory.budget.bytes")
-	if total < 0 {
-		total = memory.DefaultBudget(available)
-	}
-	budget := memory.NewBudget(total)
+	budget := memory.NewBudget(budgetBytes(l))
 	budget.MaxPartitions = memory.MaxPartitions(available)
 	if n := l.Int("queued.max.request.bytes"); n > 0 {
 		budget.Connections = memory.NewPool(n)
 	}
 	return budget
+}
+
+func budgetBytes(l config.Layers) int64 {
+	if total := l.Int("memory.budget.bytes"); total >= 0 {
+		return total
+	}
+	available, _ := AvailableMemory()
+	return memory.DefaultBudget(available)
+}
+
+// thisMachine returns what the defaults of compaction follow. Only GOMAXPROCS reflects the CPU limit of a container.
+func thisMachine(l config.Layers) cleaner.Machine {
+	return cleaner.Machine{Cores: min(runtime.NumCPU(), runtime.GOMAXPROCS(0)), MemoryBudget: budgetBytes(l)}
 }

@@ -37,7 +37,7 @@ func (c *collector) own(e *emitter) {
 	defer c.mu.Unlock()
 	for _, report := range []func(*emitter){c.health, c.connections, c.requests, c.security, c.memory, c.disk,
 		c.replication, c.damage, c.agreement, c.bucket, c.trash, c.links, c.balance, c.keys, c.topicTraffic, c.rebalances, c.shares,
-		c.services, c.connectors, c.usage} {
+		c.services, c.connectors, c.compaction, c.usage} {
 		report(e)
 	}
 	c.clients(e.out)

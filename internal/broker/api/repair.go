@@ -23,8 +23,9 @@ func (a *API) health() wire.Health {
 	if a.Ignored != nil {
 		h.Ignored = a.Ignored()
 	}
+	h.Problems = a.Replicas.Cleaner().Problems()
 	if report := a.Problems.Load(); report != nil {
-		h.Problems = (*report)()
+		h.Problems = append(h.Problems, (*report)()...)
 	}
 	if report := a.Certificates.Load(); report != nil {
 		h.Certificates = new((*report)())

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/base/loop"
+	"github.com/gregorhq/gregor/internal/broker/cleaner"
 	"github.com/gregorhq/gregor/internal/broker/usage"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 )
@@ -73,9 +74,7 @@ func newBackgroundTasks(n *Node, l config.Layers) *backgroundTasks {
 	}
 	if l.Bool("log.cleaner.enable") {
 		b.add("compaction", ms(l.Int("log.cleaner.backoff.ms")), func() {
-			if n.layers.of(n.Image(), "").Int("log.cleaner.threads") > 0 {
-				n.Replicas.Clean()
-			}
+			n.Replicas.Clean(cleaner.SettingsFrom(n.layers.of(n.Image(), ""), n.o.Machine))
 		})
 	}
 	if every := l.Int("log.flush.interval.ms"); every > 0 && every < math.MaxInt64 {

@@ -31,6 +31,7 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/agreement"
 	"github.com/gregorhq/gregor/internal/broker/api"
 	"github.com/gregorhq/gregor/internal/broker/archive"
+	"github.com/gregorhq/gregor/internal/broker/cleaner"
 	"github.com/gregorhq/gregor/internal/broker/erasure"
 	"github.com/gregorhq/gregor/internal/broker/group"
 	"github.com/gregorhq/gregor/internal/broker/keycheck"
@@ -109,6 +110,8 @@ type Options struct {
 	SlowWrites bool
 	// Memory limits the memory that the node uses for its clients; nil for no limit.
 	Memory *memory.Budget
+	// Machine determines the defaults of compaction.
+	Machine cleaner.Machine
 	// Bucket is for tiered storage and the backup; nil for none.
 	Bucket *archive.Bucket
 	// DialSource connects links with their sources; nil if the node runs none.

@@ -13,6 +13,7 @@ import (
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // setFeature raises or lowers a feature's level, and waits until all nodes know it.
@@ -155,6 +156,7 @@ func TestProducerStateExpiresAtItsOwnInterval(t *testing.T) {
 func TestCompactionNeedsACleanerThread(t *testing.T) {
 	c := nodetest.NewCluster(t, 1)
 	c.Config["log.cleaner.threads"], c.Config["log.cleanup.policy"], c.Config["log.roll.ms"] = "0", "compact", "1000"
+	c.Config["log.cleaner.max.compaction.lag.ms"] = "60000"
 	h := c.Create()
 	if code := c.CreateTopic(h, "t", 1); code != kafka.None {
 		t.Fatal(code)
@@ -171,10 +173,22 @@ func TestCompactionNeedsACleanerThread(t *testing.T) {
 	if size() < 4000 {
 		t.Fatalf("the log was compacted to %d bytes", size())
 	}
+	problems := func() []wire.HostProblem {
+		req := kmsg.NewPtrDescribeLogDirsRequest()
+		req.Version = 5
+		wire.SetTag(&req.UnknownTags, wire.HealthTag, true)
+		var health wire.Health
+		wire.Tag(&c.Request(h, req).(*kmsg.DescribeLogDirsResponse).UnknownTags, wire.HealthTag, &health)
+		return health.Problems
+	}
+	c.World.Run(10 * time.Minute)
+	if found := problems(); len(found) != 1 || found[0].Kind != "compaction_behind" {
+		t.Errorf("the problems are %+v", found)
+	}
 	if code := setBrokerConfig(c, h, "log.cleaner.threads", "1"); code != kafka.None {
 		t.Fatal(code)
 	}
-	if c.World.Run(time.Minute); size() >= 4000 {
-		t.Error("the log was not compacted")
+	if c.World.Run(time.Minute); size() >= 4000 || problems() != nil {
+		t.Errorf("the log has %d bytes, and the problems are %+v", size(), problems())
 	}
 }

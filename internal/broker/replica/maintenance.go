@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/broker/cleaner"
 	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/cluster/clock"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
@@ -106,29 +107,22 @@ func (m *Manager) RemoveDeleted() {
 	}
 }
 
-// Clean compacts the logs that are due for compaction.
-func (m *Manager) Clean() {
+// Clean begins to compact the logs that are due for compaction.
+func (m *Manager) Clean(settings cleaner.Settings) {
 	if !m.registered.Load() {
 		return // as in Retain
 	}
+	var tables []cleaner.Table
 	m.Partitions(func(p *Partition) {
-		log := p.log.Load()
-		if log == nil || log.Offline() || !log.Options().Compact {
-			return
+		if log := p.log.Load(); log != nil && log.Options().Compact {
+			tables = append(tables, cleaner.Table{Log: log, Limit: p.compactionLimit})
 		}
-		now, upTo := m.confirmedTime(), p.compactionLimit()
-		if _, due := log.Rewriter().CleanableRatio(now, upTo); !due {
-			return
-		}
-		cleaned, err := log.Rewriter().Clean(now, upTo)
-		if err != nil {
-			m.logger.Warn("cannot compact log", "partition", p.TopicPartition.String(), "error", err)
-			return
-		}
-		m.logger.Info("compacted log", "partition", p.TopicPartition.String(), "segments", cleaned.Segments,
-			"bytes_before", cleaned.BytesBefore, "bytes_after", cleaned.BytesAfter, "first_dirty_offset", cleaned.FirstDirtyOffset)
 	})
+	m.cleaner.Check(settings, tables)
 }
+
+// Cleaner returns the part that compacts the logs.
+func (m *Manager) Cleaner() *cleaner.Cleaner { return m.cleaner }
 
 // Flush syncs the logs that have records which are not on disk yet (log.flush.interval.ms).
 func (m *Manager) Flush() {

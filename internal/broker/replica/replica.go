@@ -28,6 +28,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/base/memory"
+	"github.com/gregorhq/gregor/internal/broker/cleaner"
 	"github.com/gregorhq/gregor/internal/broker/delay"
 	"github.com/gregorhq/gregor/internal/broker/eraser"
 	"github.com/gregorhq/gregor/internal/broker/indexer"
@@ -173,6 +174,7 @@ type Manager struct {
 	connections atomic.Uint32 // counts the calls of NewConnection
 	indexer     *indexer.Indexer
 	eraser      *eraser.Eraser
+	cleaner     *cleaner.Cleaner
 	timed       *delay.Service
 	remote      *Remote                   // may be nil
 	paused      atomic.Pointer[time.Time] // since when; see Pause
@@ -291,6 +293,7 @@ func New(o Options) *Manager {
 	m.indexer = indexer.New(indexer.Options{Runtime: m.rt, Logger: m.logger, Budget: o.KeyMemory,
 		Registered: m.registered.Load, Stopped: m.stopped.Load})
 	m.eraser = m.newEraser()
+	m.cleaner = cleaner.New(cleaner.Options{Runtime: m.rt, Node: m.node, Logger: m.logger, Confirmed: m.confirmedTime, Stopped: m.stopped.Load})
 	return m
 }
 

@@ -3,12 +3,10 @@ package storage
 import (
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"io"
+	"maps"
 	"math"
-	"runtime"
 	"strings"
-	"time"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/protocol/record"
@@ -21,7 +19,7 @@ import (
 // copy the log without the older records. But that map would grow with the log. Also, a crash during the copy must not
 // lose anything.
 //
-// The map therefore has a fixed size, and holds the keys of the part that compaction has not processed yet (the "dirty"
+// The map therefore has a limited size, and holds the keys of the part that compaction has not processed yet (the "dirty"
 // part). That is enough, because each key is already unique in the part that has been compacted. If the map fills up,
 // this run ends at the offset that it has reached, and the next run continues from there. A run has three steps:
 //
@@ -38,21 +36,8 @@ import (
 // and then for another delete.retention.ms, because consumers that have read such a batch still need the marker.
 //
 // Compaction works on sealed segments below an offset that the caller knows to be committed. It runs concurrently with
-// the writer and readers.
-
-// keyMapBytes is the maximum size of the map. That is enough for 1.25 million keys.
-const keyMapBytes = 32 << 20
-
-// Compaction pauses after each piece of compactionPiece bytes. With these pauses, it uses on average 1/compactionShare
-// of the machine's total CPU capacity, but never more than one core.
-const (
-	compactionPiece    = 64 << 10
-	compactionShare    = 6
-	maxCompactionPause = 100 * time.Millisecond
-)
-
-// errTooManyKeys means that compaction cannot proceed, because the next batch alone fills the map.
-var errTooManyKeys = errors.New("a single batch has more keys than compaction can handle")
+// the writer and readers. A run can take hours, so it neither holds up retention and erasures, nor begins again because
+// of them. It goes through the log by offset, and repeats only the copy whose segments they have changed.
 
 // CleanerStats is the result of one compaction.
 type CleanerStats struct {
@@ -60,40 +45,48 @@ type CleanerStats struct {
 	BytesBefore      int64
 	BytesAfter       int64
 	FirstDirtyOffset int64 // the first offset that has not been compacted
+	MapFull          bool  // the run left dirty records, because their keys did not fit in the map
+	Interrupted      bool  // the run was stopped, or the log was truncated or closed
 }
 
-// CleanableRatio returns the fraction of dirty bytes among the bytes below upTo (the high watermark or last stable
-// offset). due reports whether the log should be compacted now: because the ratio has reached
-// min.cleanable.dirty.ratio, or because the first batch of a dirty segment is older than max.compaction.lag.ms.
-func (r *Rewriter) CleanableRatio(nowMs, upTo int64) (ratio float64, due bool) {
+// Backlog describes the part of a log that may be compacted.
+type Backlog struct {
+	CleanBytes, DirtyBytes int64
+	// Due reports whether the log should be compacted now: because the dirty fraction has reached
+	// min.cleanable.dirty.ratio, or because the first batch of a dirty segment is older than max.compaction.lag.ms.
+	Due bool
+}
+
+// Backlog examines the log below upTo (the high watermark or last stable offset). It does not wait for a compaction.
+func (r *Rewriter) Backlog(nowMs, upTo int64) (b Backlog) {
 	o := r.log.Options()
 	if !o.Compact || r.log.usable() != nil || r.flaws.first(r.log) != nil {
-		return 0, false
+		return b
 	}
-	list := r.log.list()
+	list, cleanedTo := r.log.list(), r.cleanedTo.Load()
 	cleanable, err := r.cleanable(list, nowMs, min(upTo, r.log.syncedEnd()))
 	if err != nil {
-		return 0, false
+		return b
 	}
-	var clean, dirty int64
 	overdue := false
-	for i := range cleanable {
-		s := list[i]
-		if s.base < r.cleanedTo.Load() {
-			clean += s.size.Load()
+	for i, s := range list[:cleanable] {
+		if list[i+1].base <= cleanedTo {
+			b.CleanBytes += s.size.Load()
 			continue
 		}
-		dirty += s.size.Load()
+		clean := s.bytesBelow(cleanedTo) // a run whose map was full has ended inside a segment
+		b.CleanBytes += clean
+		b.DirtyBytes += s.size.Load() - clean
 		if !overdue && o.MaxCompactionLagMs < math.MaxInt64 {
 			ms, err := r.timestamps.firstOf(s)
 			overdue = err == nil && ms >= 0 && nowMs-ms > o.MaxCompactionLagMs
 		}
 	}
-	if dirty == 0 {
-		return 0, false
+	if b.DirtyBytes > 0 {
+		ratio := float64(b.DirtyBytes) / float64(b.CleanBytes+b.DirtyBytes)
+		b.Due = overdue || ratio >= o.MinCleanableDirtyRatio
 	}
-	ratio = float64(dirty) / float64(clean+dirty)
-	return ratio, overdue || ratio >= o.MinCleanableDirtyRatio
+	return b
 }
 
 // cleanable returns the number of segments at the start of the list that may be compacted: they are sealed, below upTo
@@ -124,37 +117,41 @@ func (r *Rewriter) cleanable(list []*segment, nowMs, upTo int64) (int, error) {
 	return 0, nil
 }
 
-// Clean compacts the log below upTo. The caller need not hold the partition's mutex. If another compaction of the same
-// log is running, Clean waits for it to finish. If the log is truncated or deleted during the compaction, Clean stops
-// without an error.
+// Clean is CleanWithin with the default limits.
 func (r *Rewriter) Clean(nowMs, upTo int64) (CleanerStats, error) {
+	return r.CleanWithin(CleanerLimits{MapBytes: DefaultMapBytes, LoadFactor: DefaultLoadFactor}, nowMs, upTo)
+}
+
+// CleanWithin compacts the log below upTo. The caller need not hold the partition's mutex. If another compaction of the
+// same log is running, it waits for that to finish. If the log is truncated or deleted during the compaction, it stops
+// without an error.
+func (r *Rewriter) CleanWithin(limits CleanerLimits, nowMs, upTo int64) (CleanerStats, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if err := r.log.usable(); err != nil {
 		return CleanerStats{}, err
 	}
-	list := r.log.list()
+	r.truncatedTo.Store(math.MaxInt64) // an earlier truncation has lowered the synced end
+	list, from := r.log.list(), r.cleanedTo.Load()
 	count, err := r.cleanable(list, nowMs, min(upTo, r.log.syncedEnd()))
 	if err != nil || count == 0 {
-		return CleanerStats{FirstDirtyOffset: r.cleanedTo.Load()}, err
+		return CleanerStats{FirstDirtyOffset: from}, err
 	}
 	end := list[count].base
-	keys, err := newOffsetMap(end-r.cleanedTo.Load(), keyMapBytes)
+	keys, err := newOffsetMap(end-from, limits.MapBytes, limits.LoadFactor)
 	if err != nil {
-		return CleanerStats{FirstDirtyOffset: r.cleanedTo.Load()}, err
+		return CleanerStats{FirstDirtyOffset: from}, err
 	}
 	defer keys.free()
 	c := compaction{
-		rewriter: r, log: r.log, nowMs: nowMs, options: r.log.Options(), keys: keys,
+		rewriter: r, log: r.log, nowMs: nowMs, options: r.log.Options(), keys: keys, limits: limits,
 		last: map[int64]int64{}, lastMarker: map[int64]int64{}, kept: map[int64]bool{},
-		list: list[:count], listEnd: end, end: end,
+		notedFrom: min(from, end), sealedEnd: end, end: end, piece: workPiece{began: r.dir.runtime.Now()},
 	}
-	err = c.run()
+	err = c.run(from)
 	switch {
-	case errors.Is(err, errRetired) || err != nil && r.log.isClosed():
-		err = nil
-	case errors.Is(err, errTooManyKeys):
-		err = fmt.Errorf("batch at offset %d: %w", c.end, err)
+	case errors.Is(err, errRetired) || errors.Is(err, errInterrupted) || err != nil && r.log.isClosed():
+		c.stats.Interrupted, err = true, nil
 	case errors.Is(err, errCorruptLog):
 		err = r.log.unreadable(c.at, err)
 	case err != nil:
@@ -170,6 +167,8 @@ type compaction struct {
 	log      rewrittenLog
 	nowMs    int64
 	options  *Options
+	limits   CleanerLimits
+	piece    workPiece
 	keys     *offsetMap
 	last     map[int64]int64 // by producer ID: the last offset of the producer's last batch with records
 	// Transaction state, by producer ID: the offset of the last marker, the aborted transactions in marker order, and
@@ -177,9 +176,9 @@ type compaction struct {
 	lastMarker map[int64]int64
 	aborted    map[int64][]endedTransaction
 	kept       map[int64]bool
-	list       []*segment
-	listEnd    int64 // the offset after the last segment in list
-	end        int64 // the first offset that this run does not compact; below listEnd if the map is full
+	notedFrom  int64 // last and lastMarker cover the batches from this offset up to end
+	sealedEnd  int64 // the offset after the last segment that may be compacted
+	end        int64 // the first offset that this run does not compact; below sealedEnd if the map is full
 	stats      CleanerStats
 
 	at      *segment // the segment that is being read
@@ -188,121 +187,70 @@ type compaction struct {
 	out     []byte   // output that is not in the file yet
 }
 
-func (c *compaction) run() error {
+// run compacts a log whose dirty part begins at an offset.
+func (c *compaction) run(from int64) error {
 	if err := c.findAborted(); err != nil {
 		return err
 	}
-	if err := c.readKeys(); err != nil {
+	if err := c.readKeys(from); err != nil {
 		return err
 	}
 	if err := c.log.leaveJournal(); err != nil {
 		return err
 	}
-	if err := c.log.ensureRecoveryPoint(c.listEnd); err != nil {
+	if err := c.log.ensureRecoveryPoint(c.sealedEnd); err != nil {
 		return err
 	}
-	if err := c.rewriter.markCompacted(c.listEnd); err != nil {
+	if err := c.rewriter.markCompacted(c.sealedEnd); err != nil {
 		return err
 	}
-	for len(c.list) > 0 && c.list[0].base < c.end {
-		group := c.group()
-		if err := c.rewrite(group); err != nil {
-			return err
-		}
-		c.list = c.list[len(group):]
+	if err := c.rewriteAll(); err != nil {
+		return err
 	}
-	if c.end > c.rewriter.cleanedTo.Load() {
-		c.rewriter.cleanedTo.Store(c.end)
+	if c.end > from {
+		c.rewriter.cleanedTo.CompareAndSwap(from, c.end) // unless a truncation has lowered it
 	}
+	_ = c.throttle() // the work is done, so it does not matter if the run is stopped
 	return nil
 }
 
-// readKeys fills the map from the dirty part, and finds each producer's last batch.
-func (c *compaction) readKeys() error {
-	from := c.rewriter.cleanedTo.Load()
-	full := false
-	for _, s := range c.list {
-		if err := c.eachBatch(s, func(b record.Batch) error {
-			switch id := b.Producer().ID; {
-			case id < 0:
-			case b.Control():
-				c.lastMarker[id] = b.LastOffset()
-			default:
-				c.last[id] = b.LastOffset()
-			}
-			if full || b.LastOffset() < from || b.Control() || c.isAborted(b) {
-				return nil
-			}
-			err := b.Records(c.rewriter.timestamps.decompression(), func(r record.Record) error {
-				if r.Key != nil && !full && !c.keys.put(r.Key, r.Offset) {
-					full, c.end = true, b.BaseOffset()
-				}
-				return nil
-			})
-			if undecodable(err) {
-				return nil // writeRetained keeps the whole batch
-			}
+// rewriteAll rewrites the segments below c.end, the oldest first.
+func (c *compaction) rewriteAll() error {
+	for from := int64(0); ; {
+		list, err := c.segmentsFrom(from)
+		if err != nil || list[0].base >= c.end {
 			return err
-		}); err != nil {
+		}
+		group, kept := c.group(list), maps.Clone(c.kept)
+		switch err := c.rewrite(group); {
+		case err == nil:
+			from = list[len(group)].base
+		case errors.Is(err, errRetired) && !c.rewriter.inLog(group):
+			c.kept = kept
+		default:
 			return err
 		}
 	}
-	if full && c.end <= from {
-		return errTooManyKeys
-	}
-	return nil
 }
 
-// eachBatch calls visit for each batch of a segment, and pauses regularly. Without the pauses, the latency of other
-// requests would triple on a machine with two cores.
-func (c *compaction) eachBatch(s *segment, visit func(record.Batch) error) error {
-	c.at = s
-	file, err := s.acquire()
-	if err != nil {
-		return err
-	}
-	defer file.Release()
-	w := newScanner(file, 0, s.size.Load())
-	defer w.close()
-	now := c.rewriter.dir.runtime.Now
-	// Each pause is proportional to the time that the preceding piece took. GOMAXPROCS alone does not give the number
-	// of cores, because a node sets GOMAXPROCS higher than that number.
-	pauses := max(float64(compactionShare)/float64(min(runtime.NumCPU(), runtime.GOMAXPROCS(0)))-1, 0)
-	began, bytes := now(), 0
-	return w.each(func(position int64, b record.Batch) error {
-		if b.CRC() != b.ComputeCRC() { // rewriting the batch would give the wrong bytes a valid checksum
-			reason := fmt.Sprintf("%s at position %d: checksum mismatch", file.Name(), position)
-			c.rewriter.flaws.set(s, flawFrom(max(b.BaseOffset(), s.base), min(b.LastOffset()+1, c.log.endOf(s)), position, reason))
-			return errCorruptLog
-		}
-		if bytes += len(b); bytes >= compactionPiece {
-			c.rewriter.dir.runtime.Sleep(min(time.Duration(pauses*float64(now().Sub(began))), maxCompactionPause))
-			began, bytes = now(), 0
-		}
-		return visit(b)
-	})
-}
-
-// group returns the next run of segments that can be merged into one: their total size and their offset range both fit
-// into a single segment.
-func (c *compaction) group() []*segment {
-	var bytes int64
-	for i, s := range c.list {
-		bytes += s.size.Load()
-		next := c.listEnd
-		if i+1 < len(c.list) {
-			next = c.list[i+1].base
-		}
-		if i > 0 && (bytes > c.options.SegmentBytes || s.base >= c.end || next-c.list[0].base > math.MaxInt32) {
-			return c.list[:i]
+// group returns the segments at the start of a list that can be merged into one: their total size and their offset
+// range both fit into a single segment.
+func (c *compaction) group(list []*segment) []*segment {
+	count, bytes := 1, list[0].size.Load()
+	for ; list[count].base < c.end; count++ {
+		bytes += list[count].size.Load()
+		if bytes > c.options.SegmentBytes || list[count+1].base-list[0].base > math.MaxInt32 {
+			break
 		}
 	}
-	return c.list
+	return list[:count]
 }
 
 // rewrite copies a group of segments to <first>.log.cleaned and replaces them with the copy.
 func (c *compaction) rewrite(group []*segment) error {
 	r, fs := c.rewriter, c.rewriter.dir.fs
+	end := r.beginCopy(group)
+	defer end()
 	name := group[0].path + logSuffix + cleanedSuffix
 	if err := fs.Remove(name); err != nil && !errors.Is(err, vfs.ErrNotExist) {
 		return err
@@ -317,7 +265,7 @@ func (c *compaction) rewrite(group []*segment) error {
 	var before int64
 	for _, s := range group {
 		before += s.size.Load()
-		if err = c.eachBatch(s, func(b record.Batch) error { return c.writeRetained(file, b) }); err != nil {
+		if err = c.eachBatch(s, 0, func(b record.Batch) error { return c.writeRetained(file, b) }); err != nil {
 			break
 		}
 	}
@@ -359,6 +307,8 @@ func (c *compaction) writeRetained(file vfs.File, b record.Batch) error {
 	kept, dropped, tombstones := 0, 0, false
 	retained := func(r record.Record) bool {
 		switch {
+		case r.Offset >= c.end:
+			return true
 		case r.Key == nil || c.keys.latest(r.Key) > r.Offset:
 			return false
 		case r.Value == nil:
@@ -380,6 +330,7 @@ func (c *compaction) writeRetained(file vfs.File, b record.Batch) error {
 	} else if err != nil {
 		return err
 	}
+	tombstones = tombstones && b.LastOffset() < c.end // their time counts from the run that finishes the batch
 	stamp := !hasHorizon && (tombstones || dropped > 0 && c.options.StampThinned)
 	switch {
 	case kept == 0:
@@ -417,9 +368,8 @@ func (c *compaction) newHorizon() int64 {
 // the batch header alone. Without that header, the producer's sequence numbers would be lost (KIP-98). If the producer
 // has expired, the header is not needed.
 func (c *compaction) writeEmptied(file vfs.File, b record.Batch) error {
-	id := b.Producer().ID
-	if id < 0 || c.last[id] != b.LastOffset() || c.nowMs-b.MaxTimestamp() >= c.options.ProducerExpirationMs {
-		return nil
+	if needed, err := c.isLastOfLiveProducer(b); err != nil || !needed {
+		return err
 	}
 	return c.write(file, headerOnly(b))
 }
@@ -441,6 +391,7 @@ func (c *compaction) write(file vfs.File, b record.Batch) error {
 	}
 	c.scratch.indexBatch(b, c.written+int64(len(c.out)), int64(len(b)), c.options.IndexIntervalBytes)
 	c.out = append(c.out, b...)
+	c.piece.bytes += int64(len(b))
 	if len(c.out) >= maxWriteBytes {
 		return c.flush(file)
 	}

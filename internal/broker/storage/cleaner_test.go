@@ -2,7 +2,6 @@ package storage
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"math"
 	"testing"
@@ -27,8 +26,8 @@ func TestCompactionKeepsLastRecordOfEachKey(t *testing.T) {
 		t.Fatal(err)
 	}
 	rt.run()
-	if ratio, due := l.Rewriter().CleanableRatio(100, l.End()); ratio != 1 || !due {
-		t.Fatal(ratio, due)
+	if b := l.Rewriter().Backlog(100, l.End()); b.CleanBytes != 0 || !b.Due {
+		t.Fatal(b)
 	}
 	end := l.End()
 	cleaned, err := l.Rewriter().Clean(100, end)
@@ -49,8 +48,8 @@ func TestCompactionKeepsLastRecordOfEachKey(t *testing.T) {
 	if got := values(readAll(t, l, 100)); fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Fatalf("got %v\nwant %v", got, want)
 	}
-	if ratio, due := l.Rewriter().CleanableRatio(100, l.End()); ratio != 0 || due {
-		t.Fatal(ratio, due)
+	if b := l.Rewriter().Backlog(100, l.End()); b.DirtyBytes != 0 || b.Due {
+		t.Fatal(b)
 	}
 	// The tombstone is removed after delete.retention.ms, but not before.
 	for _, now := range []int64{1099, 1100} {
@@ -92,8 +91,8 @@ func TestCompactionKeepsLastRecordOfEachKey(t *testing.T) {
 // Each compaction run rewrites the whole log, which is expensive. A run must therefore not stop early: the offset map
 // must accept keys until it has used all of its memory.
 func TestOffsetMapUsesAllOfItsMemory(t *testing.T) {
-	const slots = 1000
-	m, err := newOffsetMap(math.MaxInt64, slots*offsetSlotSize)
+	const slots = 100_000 // the table grows twice
+	m, err := newOffsetMap(math.MaxInt64, slots*offsetSlotSize, 0.9)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -116,26 +115,6 @@ func TestOffsetMapUsesAllOfItsMemory(t *testing.T) {
 	}
 }
 
-// Compaction must not rewrite the log again and again if it cannot get past a batch.
-func TestCompactionReportsBatchWithTooManyKeys(t *testing.T) {
-	t.Parallel()
-	o := smallSegments()
-	o.Compact, o.Delete = true, false
-	rt, _, _, l := newLog(t, o)
-	builder := record.NewBuilder(record.DefaultBatchOptions())
-	for i := range uint32(keyMapBytes / offsetSlotSize) {
-		builder.Add(1, binary.BigEndian.AppendUint32(nil, i), nil)
-	}
-	mustAppend(t, l, 0, builder.Build())
-	if err := l.Roll(1); err != nil {
-		t.Fatal(err)
-	}
-	rt.run()
-	if cleaned, err := l.Rewriter().Clean(100, l.End()); !errors.Is(err, errTooManyKeys) || cleaned.Segments > 0 || l.Offline() {
-		t.Errorf("%d segments were rewritten, error %v; the log is offline: %v", cleaned.Segments, err, l.Offline())
-	}
-}
-
 // TestCompactionLag checks that max.compaction.lag.ms applies to the age of a segment's first record, not its last, and
 // that the active segment does not stay open for longer than this lag.
 func TestCompactionLag(t *testing.T) {
@@ -152,7 +131,7 @@ func TestCompactionLag(t *testing.T) {
 	}
 	rt.run()
 	for age, want := range map[int64]bool{1000: false, 1001: true} {
-		if _, due := l.Rewriter().CleanableRatio(created+age, l.End()); due != want {
+		if due := l.Rewriter().Backlog(created+age, l.End()).Due; due != want {
 			t.Errorf("after %d ms, the log is due for compaction: %v", age, due)
 		}
 	}

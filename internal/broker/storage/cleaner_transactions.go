@@ -44,10 +44,14 @@ func (c *compaction) writeMarker(file vfs.File, b record.Batch) error {
 	needed := c.kept[id]
 	delete(c.kept, id)
 	horizon, stamped := b.DeleteHorizon()
+	if needed || stamped && c.nowMs < horizon {
+		return c.write(file, b)
+	}
 	// The epoch in a producer's last marker fences batches from older epochs.
-	fences := c.lastMarker[id] == b.LastOffset() && c.nowMs-b.MaxTimestamp() < c.options.ProducerExpirationMs
-	switch {
-	case needed || fences || stamped && c.nowMs < horizon:
+	switch fences, err := c.isLastOfLiveProducer(b); {
+	case err != nil:
+		return err
+	case fences:
 		return c.write(file, b)
 	case stamped:
 		return nil

@@ -184,9 +184,10 @@ func (d *Directory) BeginPurge(logs []*Log) error {
 	err := cmp.Or(d.Checkpoint(), d.RemoveDeleted(math.MaxInt64))
 	for _, l := range logs {
 		if l.dir == d {
-			l.rewriter.mu.Lock() // a compaction in progress has a copy
+			if outdated := l.rewriter.outdatedCopy(); outdated != nil {
+				outdated.done.Wait()
+			}
 			err = cmp.Or(err, d.fs.SyncDir(l.path))
-			l.rewriter.mu.Unlock()
 		}
 	}
 	return err

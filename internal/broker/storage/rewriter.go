@@ -17,6 +17,8 @@ type Rewriter struct {
 	cleanedTo   atomic.Int64 // the first offset that has not been compacted
 	rewrittenTo atomic.Int64 // see compactedMark
 	cut         atomic.Pointer[Cut]
+	copying     atomic.Pointer[groupCopy] // nil unless a compaction is making a copy
+	truncatedTo atomic.Int64              // the lowest offset of a truncation since the last compaction began
 }
 
 // rewrittenLog is what a Rewriter needs of its log.
@@ -35,6 +37,12 @@ type rewrittenLog interface {
 
 	swap(group []*segment, fresh *segment) error
 	replaceSegment(old, fresh *segment, name string) error
+}
+
+// truncated records that the log is about to be truncated. The caller must hold the partition's mutex.
+func (r *Rewriter) truncated(to int64) {
+	r.truncatedTo.Store(min(r.truncatedTo.Load(), to))
+	r.cleanedTo.Store(min(r.cleanedTo.Load(), to))
 }
 
 // CleanedTo returns the first offset that has not been compacted.

@@ -218,7 +218,7 @@ func TestReadCommittedMatchesModel(t *testing.T) {
 				rt.run()
 				l.SetHighWatermark(l.Durable())
 				now += random.Int64N(2 * options.ProducerExpirationMs)
-				if _, err := l.Rewriter().Clean(now, min(l.HighWatermark(), l.FirstUnstable())); err != nil {
+				if _, err := l.Rewriter().CleanWithin(roomFor(1+l.End()%8), now, min(l.HighWatermark(), l.FirstUnstable())); err != nil {
 					t.Fatal(err)
 				}
 			case n < 19:
@@ -353,8 +353,8 @@ func TestFullOffsetMapDoesNotRevealAbortedRecords(t *testing.T) {
 	rt, fs, _, l := newLog(t, o)
 	for from := range uint32(2) {
 		builder := record.NewBuilder(record.DefaultBatchOptions())
-		for i := range uint32(700_000) {
-			builder.Add(1_700_000_000_000, binary.BigEndian.AppendUint32(nil, from*700_000+i), nil)
+		for i := range uint32(700) {
+			builder.Add(1_700_000_000_000, binary.BigEndian.AppendUint32(nil, from*700+i), nil)
 		}
 		mustAppend(t, l, 0, builder.Build())
 	}
@@ -367,11 +367,11 @@ func TestFullOffsetMapDoesNotRevealAbortedRecords(t *testing.T) {
 	last := mustAppend(t, l, 0, batch(1_700_000_000_000, kv{"k", "v"})).LastOffset
 	rt.run()
 	l.SetHighWatermark(l.End())
-	cleaned, err := l.Rewriter().Clean(1, l.End())
-	if err != nil || cleaned.Segments != 1 || cleaned.FirstDirtyOffset != 700_000 {
+	cleaned, err := l.Rewriter().CleanWithin(roomFor(1000), 1, l.End())
+	if err != nil || cleaned.Segments != 1 || cleaned.FirstDirtyOffset != 700 {
 		t.Fatalf("%+v, error %v", cleaned, err)
 	}
-	want := []int64{0, 700_000, last}
+	want := []int64{0, 700, last}
 	if got := consumeCommitted(t, l, l.End(), 1<<30); !slices.Equal(got, want) {
 		t.Errorf("a read_committed consumer sees the batches %v, want %v", got, want)
 	}

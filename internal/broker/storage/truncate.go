@@ -86,7 +86,7 @@ func (l *Log) lowerRecoveryPoint(to int64) error {
 	start := l.logStart.Load()
 	l.logStart.Store(min(start, to)) // the log start offset may lie within a batch that will be removed
 	l.mu.Unlock()
-	l.rewriter.cleanedTo.Store(min(l.rewriter.cleanedTo.Load(), to))
+	l.rewriter.truncated(to)
 	if err := l.leaveJournal(); err != nil {
 		return l.dir.health.diskError(err)
 	}
