@@ -33,7 +33,7 @@ type DirectoryConfig struct {
 	OnFailed func(err error)
 	// Decompression limits the memory for decompressing batches; nil means no limit.
 	Decompression *memory.Gate
-	// Indexes limits the memory for the indexes of sealed segments; nil means 32 MiB.
+	// Indexes limits the memory for the indexes of segments; nil means 32 MiB.
 	Indexes *memory.Pool
 	// Producers limits the memory for the state of idempotent producers; nil means 32 MiB.
 	Producers *memory.Pool
@@ -91,7 +91,7 @@ type Directory struct {
 	flusher     flusher      // group commit
 	journal     *journal     // uses a single sync to make small appends to many logs durable
 	tails       tails        // the memory for records that are not yet in their segments' files
-	indexes     *indexCache  // indexes of sealed segments
+	indexes     *indexCache  // indexes of segments
 	producers   *memory.Pool // the memory for the producers of all logs; see Log.limitProducers
 
 	futures      []Future // does not change after open
