@@ -176,6 +176,10 @@ var otherMutants = []Mutant{
 		NodeRequest: reportAllDurable, Fault: (*injector).failOverToUnsyncedLogs,
 	},
 	{
+		Name: "missed-wakeup", Doc: "a new record does not end the wait of a fetch in a session", First: 1, Seeds: 20, Nodes: 3,
+		ClientRequest: ignoreWakeups,
+	},
+	{
 		Name: "hang-unreported", Doc: "heartbeats do not name hung disks", First: 43, Seeds: 100, Nodes: 3,
 		NodeRequest: hideHungDisks,
 	},

@@ -188,6 +188,7 @@ func (s *simulation) randomScenario() {
 		s.compareReplicas()
 		s.checkLaterHosts()
 	}
+	s.checkWakeup()
 	s.finalChecks()
 }
 
@@ -237,6 +238,9 @@ func (s *simulation) drawConfig() config.Static {
 		c["offsets.topic.replication.factor"] = fmt.Sprint(s.replicationFactor())
 		c["transaction.state.log.replication.factor"] = fmt.Sprint(s.replicationFactor())
 		c["min.insync.replicas"] = draw(1, 2)
+		if s.seed%5 == 0 {
+			c["num.replica.fetchers"] = "2"
+		}
 		c["replica.lag.time.max.ms"] = "3000"
 		c["broker.heartbeat.interval.ms"] = "300"
 		c["broker.session.timeout.ms"] = "2500"

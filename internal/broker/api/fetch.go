@@ -34,7 +34,7 @@ func handleFetch(a *API, r *request) {
 		a.Liveness.Alive(follower.ID)
 	} else {
 		if a.Authorizer != nil {
-			fetch.Access = r.session
+			fetch.Access, fetch.AccessVersion = r.session, r.session.currentAccess()
 		}
 		if req.UnknownTags.Len() > 0 && wire.Tag(&req.UnknownTags, wire.StoredTag, &fetch.Stored) {
 			fetch.SeesHidden = r.sees(auth.Describe, auth.Cluster, auth.ClusterName)

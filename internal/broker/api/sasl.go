@@ -47,7 +47,7 @@ func handleSaslAuthenticate(_ *API, r *request) {
 	case s.again.user != "":
 		s.login.proved.Store(s.again.proved.Load())
 		s.end, s.again = s.again.end, nil
-		s.topics = nil // the new token may have other groups
+		s.forgetAccess() // the new token may have other groups
 	}
 	r.reply(resp)
 }

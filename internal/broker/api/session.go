@@ -58,6 +58,7 @@ type session struct {
 	// aclVersion. See mayUse.
 	topics     map[kafka.TopicID]int32
 	aclVersion int64
+	access     accessVersion
 
 	// Each request forwarded by another node gets its own session, which carries the request's token.
 	forwarded bool
@@ -90,7 +91,7 @@ func (a *API) open(peer server.Peer) *session {
 func (s *session) identify(peer server.Peer) {
 	s.peer, s.principal, s.throttle.resolved = peer, auth.Anonymous, false
 	s.metering.resolved = false
-	s.topics = nil
+	s.forgetAccess()
 	if peer.User != "" {
 		s.principal = auth.Principal{Type: cmp.Or(peer.Type, auth.Anonymous.Type), Name: peer.User}
 	}

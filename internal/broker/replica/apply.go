@@ -200,7 +200,7 @@ func (m *Manager) ensure(updates []metadata.PartitionUpdate, configs Configs) []
 }
 
 func (m *Manager) newPartition(topic *Topic, number int32, configs Configs) *Partition {
-	p := &Partition{TopicPartition: kafka.TopicPartition{Topic: topic.Name, Partition: number}, TopicID: topic.ID, manager: m, leader: kafka.NoNode, leaderEpoch: -1, fetchedFrom: kafka.NoNode,
+	p := &Partition{TopicPartition: kafka.TopicPartition{Topic: topic.Name, Partition: number}, TopicID: topic.ID, manager: m, leader: kafka.NoNode, leaderEpoch: -1,
 		traffic: &topic.Traffic, refused: refusedBatches{rt: m.rt, limit: maxRefusedBatches}}
 	if topic.settings == nil {
 		settings := configs.TopicSettings(topic.Name)
@@ -335,6 +335,8 @@ func (p *Partition) configure(settings *Settings) {
 	}
 	p.schedule()
 	p.attachIndex()
+	p.checkLane()
+	p.parked.wakeSessions(&done)
 	p.mu.Unlock()
 	done.run()
 }

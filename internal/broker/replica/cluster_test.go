@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/broker/api"
 	"github.com/gregorhq/gregor/internal/broker/replica"
@@ -40,6 +41,7 @@ type cluster struct {
 	controller *controller.Controller
 	follower   *metadata.Follower
 	settings   replica.Settings
+	fetching   replica.Fetching
 	brokers    []*broker
 	faults     bool // some requests to the controller, and some of its responses, are lost
 	logger     *slog.Logger
@@ -55,6 +57,29 @@ type broker struct {
 	id      int
 	disk    *vfs.Memory
 	process *process // nil while it is down
+
+	diskDelay time.Duration // before each piece of the log directory's background work, such as a sync
+}
+
+// diskRuntime applies a broker's diskDelay.
+type diskRuntime struct {
+	loop.Runtime
+	broker *broker
+}
+
+func (r diskRuntime) Loop(name string) loop.Loop { return diskLoop{r.Runtime.Loop(name), r.broker} }
+
+type diskLoop struct {
+	loop.Loop
+	broker *broker
+}
+
+func (l diskLoop) Do(f func()) {
+	if delay := l.broker.diskDelay; delay > 0 {
+		l.After(delay, f)
+	} else {
+		l.Loop.Do(f)
+	}
 }
 
 type process struct {
@@ -93,6 +118,7 @@ func newCluster(t *testing.T, seed uint64, brokers int, adjust func(*replica.Set
 		acked: map[int64]string{}, read: map[int64]string{}, failures: map[kafka.ErrorCode]int{}}
 	c.network = sim.NewNetwork(c.world, t.Errorf)
 	c.client = c.network.Start(peer.Address{Host: "client", Port: 1})
+	c.fetching = replica.Fetching{Wait: 500 * time.Millisecond, MaxBytes: 1 << 20, MaxPartitionBytes: 10_000}
 	o := storage.DefaultOptions()
 	o.SegmentBytes = 20_000
 	c.settings = replica.Settings{Storage: o, MinInsync: 2, Limits: record.Limits{MaxBytes: 1 << 20, SegmentBytes: 1 << 20,
@@ -179,7 +205,7 @@ func (b *broker) address() peer.Address {
 func (b *broker) start() {
 	c := b.cluster
 	p := &process{Process: c.network.Start(b.address()), broker: b, epoch: -1, image: metadata.Empty()}
-	directories, err := storage.OpenDirectories(c.world, b.disk, []string{"data/logs"},
+	directories, err := storage.OpenDirectories(diskRuntime{c.world, b}, b.disk, []string{"data/logs"},
 		storage.DirectoryConfig{ClusterID: "c", NodeID: kafka.NodeID(b.id), Logger: c.logger,
 			OnFailed: func(err error) {
 				if !p.Dead() {
@@ -206,7 +232,7 @@ func (b *broker) start() {
 				c.controller.AssignReplicasToDirs(r, func(resp *kmsg.AssignReplicasToDirsResponse) { back(func() { answered(resp, nil) }) })
 			}, func() { answered(nil, errLost) })
 		},
-		Fetching: replica.Fetching{Wait: 500 * time.Millisecond, MaxBytes: 1 << 20, MaxPartitionBytes: 10_000}})
+		Fetching: c.fetching})
 	image := func() *metadata.Image { return p.image }
 	p.Listen(api.New(api.Options{Runtime: c.world, Node: kafka.NodeID(b.id), Image: image, Replicas: p.replicas, Liveness: liveness.New(c.world, image),
 		Controller: c.controller, ActiveController: controller.NewClient(controller.ClientOptions{Runtime: c.world, Controller: c.controller}), Layers: func(*metadata.Image, string) config.Layers { return config.Layers{} },

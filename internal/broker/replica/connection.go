@@ -17,6 +17,7 @@ import (
 // of them. Except for Close, only the goroutine that reads from the connection may call the exported methods.
 type Connection struct {
 	manager  *Manager
+	number   uint32 // tells it from the other connections
 	list     uint32 // index into Manager.deadlines
 	requests []*Produce
 	staged   []*Staged
@@ -53,8 +54,8 @@ type partitionProducer struct {
 
 // NewConnection returns the state of a new connection.
 func (m *Manager) NewConnection() *Connection {
-	list := m.connections.Add(1) % deadlineLists
-	return &Connection{manager: m, list: list}
+	number := m.connections.Add(1)
+	return &Connection{manager: m, number: number, list: number % deadlineLists}
 }
 
 // Produce adds a request whose batches have all been staged or refused. The next Flush appends the staged ones.

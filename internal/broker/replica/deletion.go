@@ -118,10 +118,13 @@ func (m *Manager) deleteCommitted(deletions []*Deletion) {
 	deletions = m.trashing.keepFirst(deletions)
 	var moved []*Partition
 	for _, d := range deletions {
+		var done completions
 		d.Partition.mu.Lock()
 		d.own, d.code = d.deleteOwn()
 		d.epoch = d.Partition.leaderEpoch
+		d.Partition.parked.wakeSessions(&done)
 		d.Partition.mu.Unlock()
+		done.run()
 		if d.code == kafka.None {
 			moved = append(moved, d.Partition)
 		}

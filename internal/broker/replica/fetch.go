@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -31,8 +32,11 @@ type FetchPartition struct {
 	partition   *Partition // nil if this node has no replica; unavailable then holds the error
 	unavailable kafka.ErrorCode
 	fromLeader  bool    // this node led the partition at the last read
+	atEnd       bool    // the last read has found that no records are left for the client
 	markerShare float32 // see density
 	offsets     int64   // how many the last read has found
+
+	entry *sessionPartition // nil unless the request is incremental
 }
 
 // FetchRequest is one fetch request (KIP-74, KIP-227, KIP-392). The exported fields describe the request; the caller
@@ -56,6 +60,8 @@ type FetchRequest struct {
 	ReadCommitted bool
 	// Access decides which topics the client may read; nil for all.
 	Access Access
+	// AccessVersion differs from that of the connection's last request if Access may decide differently.
+	AccessVersion int64
 	// Meter counts the use of the topics; it may be nil.
 	Meter *usage.Meter
 	// Follower is the replicating broker that sent the request; nil for a consumer.
@@ -136,7 +142,13 @@ func (m *Manager) resolve(p *FetchPartition, byID bool) {
 		if int(p.Number) < topic.Count() && p.Number >= 0 {
 			p.unavailable = kafka.NotLeaderOrFollower
 		}
-	} else if code := p.partition.Hung(); code != kafka.None {
+	}
+	p.avoidHungDisk()
+}
+
+// avoidHungDisk replaces the replica with an error if its disk hangs.
+func (p *FetchPartition) avoidHungDisk() {
+	if code := p.partition.Hung(); code != kafka.None {
 		p.partition, p.unavailable = nil, code
 	}
 }
@@ -179,6 +191,7 @@ func mayRepeat(all []FetchPartition) bool {
 // before Fetch returns.
 func (m *Manager) Fetch(r *FetchRequest, done func(*FetchResponse)) {
 	r.manager, r.done = m, done
+	r.signals.Store(1) // keep other goroutines from reading until the first read is done
 	if code := m.sessions.open(r); code != kafka.None {
 		r.response.Error = code
 		done(&r.response)
@@ -195,12 +208,12 @@ func (m *Manager) Fetch(r *FetchRequest, done func(*FetchResponse)) {
 	}
 	if r.session.session == nil {
 		r.reading = dropRepeated(r.reading)
+	} else {
+		r.session.session.resolved(r)
 	}
-	r.signals.Store(1) // keep other goroutines from reading until the first read is done
 	if r.Connection != nil {
 		r.Connection.addFetch(r)
 	}
-	r.response.Results = make([]wire.FetchResult, 0, len(r.reading))
 	if r.read() || r.MaxWait <= 0 {
 		r.finish()
 		return
@@ -208,13 +221,17 @@ func (m *Manager) Fetch(r *FetchRequest, done func(*FetchResponse)) {
 	r.park()
 }
 
-// read reads every partition, and reports whether the response should be sent without waiting for more.
+// read reads the partitions, and reports whether the response should be sent without waiting for more.
 func (r *FetchRequest) read() (complete bool) {
 	r.dropResults()
 	r.throttled, r.beyondEnd, r.copied = 0, false, 0
-	if len(r.reading) == 0 {
+	if s := r.session.session; s != nil {
+		s.beginRead(r)
+		defer s.endRead(r)
+	} else if len(r.reading) == 0 {
 		return true
 	}
+	r.response.Results = slices.Grow(r.response.Results, len(r.reading))
 	left, total, first := int(r.MaxBytes), 0, true
 	for i := range r.reading {
 		want := &r.reading[i]
@@ -232,10 +249,14 @@ func (r *FetchRequest) read() (complete bool) {
 			r.newWatermark = true
 			complete = complete || !r.delaysWatermarks()
 		}
+		withheld := result.Error == kafka.None && !want.atEnd
+		nearlyFull := !first && left < int(want.MaxBytes)
 		if n := result.Size(); n > 0 {
 			first = false
 			total += n
 			left -= n
+		} else if r.Follower != nil && withheld && nearlyFull {
+			left = 0 // the rest is not worth a search in each log of a backlog
 		}
 	}
 	return complete || total >= int(r.MinBytes) || r.copied > 0 // copied records must not stay in memory
@@ -304,7 +325,7 @@ func (r *FetchRequest) count() {
 	}
 }
 
-// countUse counts a read of each topic in the request or its session. A consumer that gets nothing depends on the topic too.
+// countUse counts a read of each topic that the request has read last. A consumer that gets nothing depends on the topic too.
 func (r *FetchRequest) countUse() {
 	now := r.manager.rt.Now()
 	records, bytes, used := 0.0, 0, false
@@ -325,6 +346,17 @@ func (r *FetchRequest) countUse() {
 	}
 }
 
+// countIdleUse counts a read without records for each topic of a request that begins to wait. Its later reads leave out the
+// idle partitions.
+func (r *FetchRequest) countIdleUse() {
+	now := r.manager.rt.Now()
+	for i := range r.reading {
+		if id := r.reading[i].ID; i == 0 || id != r.reading[i-1].ID {
+			r.Meter.Use(now, usage.Use{Topic: id, Access: usage.Reads}, 0, 0)
+		}
+	}
+}
+
 // throttle makes a parked request end after d at the latest.
 func (r *FetchRequest) throttle(d time.Duration) {
 	if r.throttled == 0 || d < r.throttled {
@@ -334,10 +366,14 @@ func (r *FetchRequest) throttle(d time.Duration) {
 
 // park makes the request wait. The requested partitions wake it when they have new data.
 func (r *FetchRequest) park() {
-	for i := range r.reading {
-		if p := r.reading[i].partition; p != nil {
-			p.park(r)
+	if r.session.session == nil {
+		for i := range r.reading {
+			if p := r.reading[i].partition; p != nil {
+				p.park(r)
+			}
 		}
+	} else if r.Meter != nil {
+		r.countIdleUse()
 	}
 	wait := r.MaxWait
 	if r.throttled > 0 {
@@ -385,6 +421,9 @@ func (r *FetchRequest) readAgain(seen int64) {
 func (r *FetchRequest) unpark() {
 	if r.stopTimer != nil {
 		r.stopTimer()
+	}
+	if r.session.session != nil {
+		return
 	}
 	for i := range r.reading {
 		if p := r.reading[i].partition; p != nil {
@@ -506,7 +545,8 @@ func (p *Partition) read(r *FetchRequest, want *FetchPartition, result *wire.Fet
 		clearBounds(result)
 		return
 	}
-	if want.Offset >= limit || maxBytes == 0 && !atLeastOne || r.copied >= maxRemoteBytes {
+	want.atEnd = want.Offset >= limit
+	if want.atEnd || maxBytes == 0 && !atLeastOne || r.copied >= maxRemoteBytes {
 		return
 	}
 	switch filtered := p.settings.Load().Limits.Filtered(); {

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"container/list"
 	"encoding/binary"
 	"slices"
 	"time"
@@ -8,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/base/loop"
-	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/peer"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
@@ -22,27 +22,32 @@ const (
 	fetchRetryDelay = 100 * time.Millisecond
 )
 
-// fetcher replicates from one leader, usually with one request at a time. It keeps a fetch session, so a request
-// contains only the partitions that have changed (KIP-227).
+// fetcher replicates the partitions of one lane, usually with one request at a time. It keeps a fetch session, so a request
+// contains only the partitions that have changed (KIP-227). To find them, it checks those that were added, that were in a
+// response, or that wait for a sync or a delay. The sweep checks the others.
 //
 // A request waits at the leader until there are new records. If a partition is added while a request is waiting, the
 // fetcher immediately sends a second request, which makes the leader answer the first.
 //
 // Everything runs on the fetcher's loop.
 type fetcher struct {
+	lane
 	manager  *Manager
-	leader   kafka.NodeID
 	loop     loop.Loop
 	reporter *reporter
 	// answeredAt is when the leader last answered without an error. Other goroutines read it.
 	answeredAt moment
 
-	partitions []*fetchedPartition // ordered by topic and partition
+	partitions sweep               // of *fetchedPartition
+	active     []*fetchedPartition // the partitions that the next request checks
+	checks     int                 // how many checks there have been
+	steps      steps
 	index      map[sessionKey]*fetchedPartition
 
 	session   int32 // 0 for none
 	epoch     int32 // the session epoch of the next request
 	forgotten []sessionKey
+	inSession int // the number of partitions in the session
 
 	sent    int             // the number of requests so far
 	pending []*pendingFetch // requests in flight, oldest first
@@ -63,6 +68,11 @@ type fetchedPartition struct {
 	notBefore time.Time // the partition is not fetched before this time
 	watermark int64     // the high watermark that the leader last reported; -1 for none
 	pace      pace
+
+	place     *list.Element // in fetcher.partitions; nil after its removal
+	active    bool          // it is in fetcher.active
+	fullTurns bool          // its short first turn is over; see backlog.go
+	maxBytes  int32         // the size limit last sent to the leader
 }
 
 // pendingFetch is a request in flight.
@@ -71,42 +81,55 @@ type pendingFetch struct {
 	session int32
 }
 
-func newFetcher(m *Manager, leader kafka.NodeID, r *reporter) *fetcher {
-	return &fetcher{manager: m, leader: leader, reporter: r, loop: m.rt.Loop("fetch"), index: map[sessionKey]*fetchedPartition{}}
+func newFetcher(m *Manager, l lane, r *reporter) *fetcher {
+	return &fetcher{manager: m, lane: l, reporter: r, loop: m.rt.Loop("fetch"), index: map[sessionKey]*fetchedPartition{}}
 }
 
 // add starts fetching a partition. If the fetcher already has the partition, its next fetch is no longer delayed.
-func (f *fetcher) add(p *Partition) { f.loop.Do(func() { f.addNow(p) }) }
+// watermark is the high watermark that the leader last reported, or -1.
+func (f *fetcher) add(p *Partition, watermark int64) { f.loop.Do(func() { f.addNow(p, watermark) }) }
 
 // remove stops fetching a partition.
 func (f *fetcher) remove(p *Partition) { f.loop.Do(func() { f.removeNow(p) }) }
 
-func (f *fetcher) addNow(p *Partition) {
-	at, found := f.find(p)
-	if found {
-		f.partitions[at].notBefore = time.Time{}
-	} else {
-		q := &fetchedPartition{partition: p, key: sessionKey{id: p.TopicID, number: p.TopicPartition.Partition}, watermark: -1}
-		f.partitions = slices.Insert(f.partitions, at, q)
-		f.index[q.key] = q
-		p.fetcher.Store(f)
+func (f *fetcher) addNow(p *Partition, watermark int64) {
+	key := sessionKey{id: p.TopicID, number: p.Partition}
+	q := f.index[key]
+	if q == nil {
+		q = &fetchedPartition{partition: p, key: key, watermark: watermark}
+		q.place = f.partitions.PushBack(q)
+		f.index[key] = q
+		if len(f.index) == 1 {
+			f.countLane(+1)
+		}
 	}
+	q.notBefore = time.Time{}
+	f.activate(q)
 	f.urgent = true
 	f.fetch()
 }
 
-func (f *fetcher) find(p *Partition) (int, bool) {
-	return slices.BinarySearchFunc(f.partitions, p, func(q *fetchedPartition, p *Partition) int { return q.partition.compare(p) })
-}
-
 func (f *fetcher) removeNow(p *Partition) {
-	at, found := f.find(p)
-	if !found || f.partitions[at].partition != p {
+	q := f.index[sessionKey{id: p.TopicID, number: p.Partition}]
+	if q == nil || q.partition != p {
 		return
 	}
-	f.leaveSession(f.partitions[at])
-	delete(f.index, f.partitions[at].key)
-	f.partitions = slices.Delete(f.partitions, at, at+1)
+	f.leaveSession(q)
+	delete(f.index, q.key)
+	f.partitions.Remove(q.place)
+	q.place = nil
+	if len(f.index) == 0 {
+		f.active, f.steps = nil, steps{}
+		f.countLane(-1)
+	}
+}
+
+// activate makes the next request check a partition.
+func (f *fetcher) activate(q *fetchedPartition) {
+	if !q.active {
+		q.active = true
+		f.active = append(f.active, q)
+	}
 }
 
 // leaveSession removes a partition from the session. While a session contains a partition that the leader cannot serve,
@@ -114,6 +137,7 @@ func (f *fetcher) removeNow(p *Partition) {
 func (f *fetcher) leaveSession(q *fetchedPartition) {
 	if q.inSession {
 		q.inSession = false
+		f.inSession--
 		f.forgotten = append(f.forgotten, q.key)
 	}
 }
@@ -124,7 +148,7 @@ func (f *fetcher) fetch() {
 	if f.closed || f.paused || f.held || len(f.pending) > 0 && !interrupt {
 		return
 	}
-	if len(f.partitions) == 0 {
+	if len(f.index) == 0 {
 		return
 	}
 	address, known := f.manager.address(f.leader)
@@ -141,11 +165,11 @@ func (f *fetcher) fetch() {
 	f.sent++
 	f.epoch = nextEpoch(f.epoch)
 	f.pending = append(f.pending, sent)
-	f.manager.network.Call(address, peer.Records, request, func(response kmsg.Response, err error) {
+	f.manager.network.Call(address, f.class(), request, func(response kmsg.Response, err error) {
 		loop.DoHere(f.loop, func() { // the connection has nothing else to read
 			f.answered(sent, response, err)
 			if recycler, ok := f.manager.network.(peer.Recycler); ok && err == nil {
-				recycler.Recycle(address, response)
+				recycler.Recycle(address, f.class(), response)
 			}
 		})
 	})
@@ -157,7 +181,7 @@ func (f *fetcher) request() *kmsg.FetchRequest {
 	r := kmsg.NewPtrFetchRequest()
 	r.Version = followerFetchVersion
 	r.ReplicaState.ID, r.ReplicaState.Epoch = int32(m.node), m.ownEpoch()
-	r.MaxWaitMillis, r.MinBytes, r.MaxBytes = int32(m.fetching.Wait.Milliseconds()), 1, m.fetching.MaxBytes
+	r.MaxWaitMillis, r.MinBytes, r.MaxBytes = int32(m.fetching.Wait.Milliseconds()), 1, f.maxBytes()
 	r.SessionID, r.SessionEpoch = f.session, f.epoch
 	if f.session == 0 {
 		r.SessionEpoch = InitialEpoch
@@ -167,36 +191,58 @@ func (f *fetcher) request() *kmsg.FetchRequest {
 	if m.servesConsumers(now) {
 		r.UnknownTags.Set(wire.ServesConsumersTag, nil)
 	}
-	var earliest time.Time
-	fetched := 0
-	for _, q := range f.partitions {
-		at, ok := q.partition.logState(f.leader)
-		if ok && !now.Before(q.notBefore) {
-			q.notBefore = now.Add(q.throttle(at, now))
-		}
-		if !ok || now.Before(q.notBefore) {
-			if ok && (earliest.IsZero() || q.notBefore.Before(earliest)) {
-				earliest = q.notBefore
-			}
-			f.leaveSession(q)
-			continue
-		}
-		fetched++
-		if !q.inSession || at != q.requested {
-			q.requested, q.since, q.inSession = at, f.sent, true
-			appendFetchPartition(r, q, m.fetching.MaxPartitionBytes)
-		}
-	}
-	if !earliest.IsZero() {
-		f.wake(earliest, now)
-	}
-	if fetched == 0 {
+	f.appendChanged(r, now)
+	if f.inSession == 0 {
 		return nil // f.forgotten is kept for the next request
 	}
 	if f.session != 0 {
 		f.appendForgotten(r)
 	}
 	return r
+}
+
+// appendChanged checks the active partitions, and adds those to a request that have changed.
+func (f *fetcher) appendChanged(r *kmsg.FetchRequest, now time.Time) {
+	for range f.partitions.due(now, f.manager.sweepPeriod()) {
+		f.activate(f.partitions.next().(*fetchedPartition))
+	}
+	slices.SortFunc(f.active, func(a, b *fetchedPartition) int { return a.partition.compare(b.partition) })
+	var earliest time.Time
+	for _, q := range f.active {
+		q.active = q.place != nil && f.check(r, q, now)
+		delayed := q.active && !q.inSession
+		if delayed && (earliest.IsZero() || q.notBefore.Before(earliest)) {
+			earliest = q.notBefore
+		}
+	}
+	f.active = slices.DeleteFunc(f.active, func(q *fetchedPartition) bool { return !q.active })
+	if !earliest.IsZero() {
+		f.wake(earliest, now)
+	}
+}
+
+// check brings a partition's place in the session up to date. It reports whether the next request must check it again.
+func (f *fetcher) check(r *kmsg.FetchRequest, q *fetchedPartition, now time.Time) (again bool) {
+	f.checks++
+	at, ok := q.partition.logState(f.leader)
+	if ok && !now.Before(q.notBefore) {
+		q.notBefore = now.Add(q.throttle(at, now))
+	}
+	if !ok || now.Before(q.notBefore) {
+		f.leaveSession(q)
+		return ok
+	}
+	if !q.inSession {
+		f.inSession++
+	}
+	if maxBytes := f.maxPartitionBytes(q); !q.inSession || at != q.requested || maxBytes != q.maxBytes {
+		q.requested, q.since, q.inSession = at, f.sent, true
+		q.maxBytes = maxBytes
+		appendFetchPartition(r, q, maxBytes)
+	}
+	awaitsSync := at.durable < at.offset && !q.partition.Settings().Memory
+	behind := at.offset < q.watermark // a throttle may begin to apply
+	return awaitsSync || behind
 }
 
 // throttle returns how long the partition has to wait because of a rate limit.
@@ -289,14 +335,16 @@ func (f *fetcher) answered(sent *pendingFetch, response kmsg.Response, err error
 		f.pause() // without a session, the leader answers immediately, even if there is nothing new
 		return
 	}
-	if records <= maxHeldBytes && len(f.pending) == 0 {
-		f.held = f.reporter.holdFetch(written, now, f.resume)
+	if f.backlog {
+		f.tookStep(records, written, now)
+	} else if records <= maxHeldBytes && len(f.pending) == 0 {
+		f.held = f.reporter.holdFetch(&f.reporter.hold, written, now, f.resume)
 	}
 	f.fetch()
 }
 
 // apply applies a response to its partitions. It returns the size of the records, and the logs that now wait for a sync.
-func (f *fetcher) apply(sent *pendingFetch, r *kmsg.FetchResponse, now time.Time) (records int, written []*storage.Log) {
+func (f *fetcher) apply(sent *pendingFetch, r *kmsg.FetchResponse, now time.Time) (records int, written []logEnd) {
 	for i := range r.Topics {
 		t := &r.Topics[i]
 		for j := range t.Partitions {
@@ -305,12 +353,17 @@ func (f *fetcher) apply(sent *pendingFetch, r *kmsg.FetchResponse, now time.Time
 			if q == nil || q.since > sent.number {
 				continue
 			}
+			f.activate(q)
+			f.steps.countTurn(q, len(p.RecordBatches))
 			records += len(p.RecordBatches)
 			f.manager.throttles.countReceived(&q.partition.Settings().Throttle, q.partition.Partition, len(p.RecordBatches), now)
 			q.watermark = p.HighWatermark
 			outcome := q.partition.applyFetched(f.leader, q.requested, p)
 			if outcome == fetchFailed {
 				q.notBefore = now.Add(fetchRetryDelay)
+			}
+			if q.partition.fetcher.Load() != f {
+				f.removeNow(q.partition) // it has changed lanes, and the next request must not ask for it
 			}
 			log := q.partition.Log()
 			if log == nil || outcome != fetchApplied {
@@ -320,15 +373,15 @@ func (f *fetcher) apply(sent *pendingFetch, r *kmsg.FetchResponse, now time.Time
 			switch settings := q.partition.Settings(); {
 			case len(p.RecordBatches) == 0:
 			case !settings.Memory:
-				written = append(written, log)
+				written = append(written, logEnd{log, log.End()})
 			case log.End()-log.Durable() >= settings.Storage.FlushMessages:
 				log.Directory().Flush(log)
 			}
 		}
 	}
 	// Only now, so that one sync covers the response. Otherwise, a sync would begin with the first log alone.
-	for _, log := range written {
-		log.Directory().Flush(log)
+	for _, w := range written {
+		w.log.Directory().Flush(w.log)
 	}
 	return records, written
 }
@@ -353,8 +406,11 @@ func (f *fetcher) setSession(id int32) {
 
 func (f *fetcher) endSession() {
 	f.session, f.epoch, f.forgotten = 0, 0, nil
-	for _, q := range f.partitions {
+	f.inSession = 0
+	for range f.partitions.Len() {
+		q := f.partitions.next().(*fetchedPartition)
 		q.inSession = false
+		f.activate(q)
 	}
 }
 

@@ -32,8 +32,9 @@ func (p *Partition) readForFollower(r *FetchRequest, want *FetchPartition, resul
 		result.HighWatermark, result.LastStableOffset = watermark, watermark
 		pace := &p.lead.follower(r.Follower.ID).pace
 		wait := pace.wait(&p.manager.movesSent, p.moveRate(r.Follower.ID), log.Size(), want.Offset >= watermark, now)
+		want.atEnd = want.Offset >= log.End()
 		switch end := log.End(); {
-		case want.Offset >= end || maxBytes == 0 && !atLeastOne:
+		case want.atEnd || maxBytes == 0 && !atLeastOne:
 		case p.manager.throttles.delaysSending(&p.Settings().Throttle, p.Partition, r.Follower.ID, p.lead.isr):
 			r.throttle(throttlePause)
 		case wait > 0:
@@ -136,6 +137,12 @@ func (p *Partition) applyFetched(leader kafka.NodeID, requested logState, r *kms
 	done := completionsPool.Get().(*completions)
 	p.mu.Lock()
 	result := p.applyFetchedLocked(leader, requested, r, done)
+	if result == fetchApplied {
+		p.leaderWatermark = r.HighWatermark
+		p.checkLane()
+	} else {
+		p.parked.wakeSessions(done) // the log may have been truncated
+	}
 	p.mu.Unlock()
 	done.run()
 	done.reset()
@@ -194,6 +201,7 @@ func (p *Partition) adoptBounds(log *storage.Log, r *kmsg.FetchResponseTopicPart
 			return false
 		}
 		p.manager.logStarts.add(p)
+		p.parked.wakeSessions(done)
 	}
 	return true
 }

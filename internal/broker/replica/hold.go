@@ -22,24 +22,30 @@ const (
 	maxHold      = 10 * time.Millisecond
 )
 
+// logEnd is where a log ended after a response.
+type logEnd struct {
+	log *storage.Log
+	end int64
+}
+
 // fetchHold is the part of a reporter that holds a fetch. reporter.mu guards it.
 type fetchHold struct {
 	resume func() // nil unless a fetch is held; must not block
-	logs   []*storage.Log
+	limit  time.Duration
+	logs   []logEnd
 	since  time.Time
 	timed  bool // a call of limitHold is scheduled; one timer serves many holds
 }
 
 func (h *fetchHold) isDurable() bool {
-	return !slices.ContainsFunc(h.logs, func(l *storage.Log) bool { return l.Durable() < l.End() })
+	return !slices.ContainsFunc(h.logs, func(l logEnd) bool { return l.log.Durable() < min(l.end, l.log.End()) })
 }
 
-// holdFetch calls resume when the logs are durable, or after maxHold. The caller must then fetch. If the logs are durable
+// holdFetch calls resume when the logs are durable, or after h.limit. The caller must then fetch. If the logs are durable
 // already, it returns false instead.
-func (r *reporter) holdFetch(logs []*storage.Log, now time.Time, resume func()) bool {
+func (r *reporter) holdFetch(h *fetchHold, logs []logEnd, now time.Time, resume func()) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	h := &r.hold
 	if h.logs = logs; h.isDurable() {
 		h.logs = nil
 		return false
@@ -47,27 +53,28 @@ func (r *reporter) holdFetch(logs []*storage.Log, now time.Time, resume func()) 
 	h.resume, h.since = resume, now
 	if !h.timed {
 		h.timed = true
-		r.loop.After(maxHold, r.limitHold)
+		r.loop.After(h.limit, func() { r.limitHold(h) })
 	}
 	return true
 }
 
-// endHold lets the fetch go, which reports all progress so far. The caller holds r.mu.
-func (r *reporter) endHold() {
-	clear(r.dirty)
-	r.hold.resume()
-	r.hold.resume, r.hold.logs = nil, nil
+// endHold lets the fetch go. The caller holds r.mu.
+func (r *reporter) endHold(h *fetchHold) {
+	if h == &r.hold {
+		clear(r.dirty) // this fetch reports all progress for which producers can be waiting
+	}
+	h.resume()
+	h.resume, h.logs = nil, nil
 }
 
-func (r *reporter) limitHold() {
+func (r *reporter) limitHold(h *fetchHold) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	h := &r.hold
-	left := maxHold - r.manager.rt.Now().Sub(h.since)
-	h.timed = h.resume != nil && left > 0 && left <= maxHold // the clock can jump back
+	left := h.limit - r.manager.rt.Now().Sub(h.since)
+	h.timed = h.resume != nil && left > 0 && left <= h.limit // the clock can jump back
 	if h.timed {
-		r.loop.After(left, r.limitHold)
+		r.loop.After(left, func() { r.limitHold(h) })
 	} else if h.resume != nil {
-		r.endHold()
+		r.endHold(h)
 	}
 }

@@ -4,15 +4,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
 // holdAfterAppend appends to two logs, and holds a fetch for them. It returns how often the fetch has been resumed.
 func holdAfterAppend(s *fixture) (r *reporter, resumed *int) {
 	s.send(s.produce(1, 1000, 1, 0, 1))
-	r, resumed = s.manager.link(2).reporter, new(int)
-	if !r.holdFetch([]*storage.Log{s.partition(0).Log(), s.partition(1).Log()}, s.world.Now(), func() { *resumed++ }) {
+	r, resumed = s.manager.link(lane{leader: 2}).reporter, new(int)
+	if !r.holdFetch(&r.hold, []logEnd{{s.partition(0).Log(), 1}, {s.partition(1).Log(), 1}}, s.world.Now(), func() { *resumed++ }) {
 		s.t.Fatal("the fetch is not held, although the records are not durable")
 	}
 	return r, resumed
@@ -30,7 +29,7 @@ func TestHeldFetchReplacesTheReport(t *testing.T) {
 	if *resumed != 1 || r.queued || len(r.dirty) > 0 {
 		t.Fatalf("after the sync: resumed %d times, report queued: %v", *resumed, r.queued)
 	}
-	if r.holdFetch([]*storage.Log{s.partition(0).Log()}, s.world.Now(), nil) {
+	if r.holdFetch(&r.hold, []logEnd{{s.partition(0).Log(), 1}}, s.world.Now(), nil) {
 		t.Error("a fetch is held for a durable log")
 	}
 	s.world.Run(time.Second)

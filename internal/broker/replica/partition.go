@@ -31,7 +31,7 @@ type Partition struct {
 	eraser         *eraser.Replica
 	// clientBytes counts what clients have written to this replica, and read from it while it was the leader.
 	clientBytes atomic.Int64
-	// fetcher is the last one that has replicated this partition, or nil.
+	// fetcher replicates this partition, or is nil. Writers hold mu.
 	fetcher atomic.Pointer[fetcher]
 
 	mu          sync.Mutex
@@ -46,7 +46,6 @@ type Partition struct {
 	absent      error               // the cause, if it is storage.ErrLogLost or storage.ErrDirectoryOffline; else nil
 	damage      damage              // of the current log
 	minEpoch    int32               // the lowest leader epoch in which the replica should lead; see epochs.go
-	fetchedFrom kafka.NodeID        // the leader that this node is fetching from; NoNode for none
 	state       *metadata.Partition // from the most recently applied metadata
 
 	refused   refusedBatches         // by producer id
@@ -56,6 +55,8 @@ type Partition struct {
 	parked    parked
 	deletions deletions
 	handover  *handover // nil unless a change of leader is planned
+	// leaderWatermark is the high watermark that this follower's leader has last reported; -1 for none.
+	leaderWatermark int64
 	// savedStart is the durable start of the log, which a follower reports to its leader.
 	savedStart int64
 	// appendError is why the last records from the leader could not be appended; empty if there was no error.
@@ -151,6 +152,7 @@ func (p *Partition) changeState(state *metadata.Partition, done *completions) {
 	if state.LeaderEpoch != p.leaderEpoch {
 		p.parked.wakeAll(done) // waiting clients and followers have to learn about the new leader
 	}
+	p.parked.wakeSessions(done)
 	p.role, p.leaderEpoch = role, state.LeaderEpoch
 	if p.handover != nil && p.handover.epoch < p.leaderEpoch {
 		p.endHandover(done)

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"cmp"
 	"slices"
 	"sync"
 
@@ -48,29 +47,35 @@ type reporter struct {
 	mu     sync.Mutex
 	dirty  map[*Partition]bool
 	queued bool // a message will be sent, or is in flight
-	hold   fetchHold
+
+	hold, backlogHold fetchHold // of its two fetchers
+}
+
+func newReporter(m *Manager, leader kafka.NodeID) *reporter {
+	r := &reporter{manager: m, leader: leader, loop: m.rt.Loop("report"), dirty: map[*Partition]bool{}}
+	r.hold.limit, r.backlogHold.limit = maxHold, maxBacklogHold
+	return r
 }
 
 // report tells the leader of a partition that more of this follower's log has become durable.
 func (m *Manager) report(p *Partition) {
-	p.mu.Lock()
-	leader := p.leader
-	p.mu.Unlock()
-	if m.network == nil || leader == kafka.NoNode || leader == m.node {
-		return
+	if f := p.fetcher.Load(); f != nil {
+		f.reporter.add(p)
 	}
-	m.link(leader).reporter.add(p)
 }
 
 func (r *reporter) add(p *Partition) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	if h := &r.backlogHold; h.resume != nil && h.isDurable() {
+		r.endHold(h)
+	}
 	r.dirty[p] = true
 	switch {
 	case r.hold.resume == nil:
 		r.queue()
 	case r.hold.isDurable():
-		r.endHold()
+		r.endHold(&r.hold)
 	}
 }
 
@@ -116,61 +121,4 @@ func (r *reporter) sent() {
 	if again {
 		r.send()
 	}
-}
-
-// link connects this node with one leader that it follows.
-type link struct {
-	fetcher  *fetcher
-	reporter *reporter
-}
-
-// link finds or creates the link to a leader.
-func (m *Manager) link(leader kafka.NodeID) *link {
-	m.linking.Lock()
-	defer m.linking.Unlock()
-	l := m.links[leader]
-	if l == nil {
-		reporter := &reporter{manager: m, leader: leader, loop: m.rt.Loop("report"), dirty: map[*Partition]bool{}}
-		l = &link{fetcher: newFetcher(m, leader, reporter), reporter: reporter}
-		m.links[leader] = l
-	}
-	return l
-}
-
-// follow moves a partition to the fetcher of its current leader. If this node is not a follower of the partition,
-// follow only removes the partition from its previous fetcher.
-func (m *Manager) follow(p *Partition) {
-	if m.network == nil {
-		return
-	}
-	p.mu.Lock()
-	leader := p.leader
-	if !p.follows(leader) {
-		leader = kafka.NoNode
-	}
-	before := p.fetchedFrom
-	p.fetchedFrom = leader
-	p.mu.Unlock()
-	if before != kafka.NoNode && before != leader {
-		m.link(before).fetcher.remove(p)
-	}
-	if leader != kafka.NoNode {
-		m.link(leader).fetcher.add(p)
-	}
-}
-
-// allLinks returns the links to all leaders that this node follows or has followed, in node id order.
-func (m *Manager) allLinks() []*link {
-	m.linking.Lock()
-	defer m.linking.Unlock()
-	var all []*link
-	var ids []kafka.NodeID
-	for id := range m.links { // any order
-		ids = append(ids, id)
-	}
-	slices.SortFunc(ids, cmp.Compare[kafka.NodeID])
-	for _, id := range ids {
-		all = append(all, m.links[id])
-	}
-	return all
 }

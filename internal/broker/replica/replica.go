@@ -52,6 +52,8 @@ type Settings struct {
 	// MinInsync is min.insync.replicas.
 	MinInsync int
 	Throttle  Throttle
+	// Fetchers is num.replica.fetchers.
+	Fetchers int
 	// MoveRate is replica.alter.log.dirs.io.max.bytes.per.second.
 	MoveRate int64
 	// Tiering applies if Storage.Tiered is set, which needs Options.Remote.
@@ -221,7 +223,10 @@ type Manager struct {
 	servedAsFollowerAt moment
 
 	linking sync.Mutex
-	links   map[kafka.NodeID]*link
+	links   map[lane]*link
+
+	backlogLanes     atomic.Int32 // how many lanes for backlogs have partitions
+	warnedOfFetchers atomic.Bool
 
 	// reopening is held while a log is reopened, replaced or moved. It guards closed, and must be acquired before any
 	// other lock.
@@ -266,7 +271,7 @@ func New(o Options) *Manager {
 	m := &Manager{rt: o.Runtime, node: o.Node, directories: o.Directories, logger: o.Logger, remote: o.Remote, isOwn: o.IsOwn,
 		delayed: o.Runtime.Loop("delayed"), byName: map[string]*Topic{}, byID: map[kafka.TopicID]*Topic{},
 		network: o.Network, addressOf: o.Address, alterPartition: o.AlterPartition, assignDirectories: o.AssignDirectories, lag: lag{o.MaxLag, o.MaxHold},
-		fetching: o.Fetching, links: map[kafka.NodeID]*link{},
+		fetching: o.Fetching, links: map[lane]*link{},
 		throttles: throttles{node: o.Node, clock: o.Runtime, sent: newLimiter(o.Quota), received: newLimiter(o.Quota)}}
 	m.liveness, m.confirmMetadata, m.confirmTransaction = o.Liveness, o.ConfirmMetadata, o.ConfirmTransaction
 	m.clock = o.Clock
@@ -290,6 +295,7 @@ func New(o Options) *Manager {
 		m.deadlines[i].init(m.rt, m.delayed)
 	}
 	m.sessions = newFetchSessions(o.Runtime, defaultSessions, o.Pool)
+	m.sessions.followerPeriod = m.sweepPeriod()
 	m.indexer = indexer.New(indexer.Options{Runtime: m.rt, Logger: m.logger, Budget: o.KeyMemory,
 		Registered: m.registered.Load, Stopped: m.stopped.Load})
 	m.eraser = m.newEraser()

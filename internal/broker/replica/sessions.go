@@ -2,7 +2,6 @@ package replica
 
 import (
 	"container/list"
-	"slices"
 	"sync"
 	"time"
 
@@ -28,7 +27,8 @@ const (
 // fetchSessions remembers which partitions each client fetches. A client with a session sends only the partitions that
 // it adds, changes or removes, and the response includes only the partitions with something new (KIP-227).
 type fetchSessions struct {
-	rt loop.Runtime
+	rt             loop.Runtime
+	followerPeriod time.Duration // see Manager.sweepPeriod
 
 	memory *memory.Pool // nil for no limit
 
@@ -39,7 +39,7 @@ type fetchSessions struct {
 	consumers list.List // consumer sessions, least recently used first
 }
 
-// fetchSession is the set of partitions that one client fetches, in the order in which they are read.
+// fetchSession is the set of partitions that one client fetches. See also changes.go.
 type fetchSession struct {
 	id       int32
 	recency  *list.Element // in fetchSessions.consumers; nil for a follower. Guarded by fetchSessions.mu.
@@ -49,9 +49,16 @@ type fetchSession struct {
 	mu    sync.Mutex
 	epoch int32 // the session epoch that the next request must have
 	byID  bool  // topics are identified by id
-	list  []*sessionPartition
-	names int64 // total length of the topic names in list
+	all   sweep // of *sessionPartition
+	names int64 // total length of their topic names
 	index map[sessionKey]*sessionPartition
+
+	active    []*sessionPartition // the partitions that the next read includes
+	turns     int64               // the highest turn of a partition
+	latest    *FetchRequest       // nil once it is answered
+	viewpoint viewpoint           // of the latest request
+	timed     bool                // FetchRequest.timed was set for one of the requests
+	closed    bool
 }
 
 type sessionKey struct {
@@ -67,6 +74,15 @@ type sessionPartition struct {
 	watermark int64
 	logStart  int64
 	answered  bool // a response has included the partition, and its latest result was not an error
+
+	session    *fetchSession
+	place      *list.Element // in session.all
+	turn       int64         // partitions are read in this order
+	active     bool          // it is in session.active
+	changed    bool          // it was activated after the last read began
+	forgotten  bool
+	subscribed *subscribers // the list that it has joined last, or nil
+	subscription
 }
 
 // openSession links a fetch request to its session, if it has one.
@@ -125,10 +141,11 @@ func (s *fetchSessions) open(r *FetchRequest) kafka.ErrorCode {
 		r.reading, r.session.create = r.Partitions, r.SessionEpoch == InitialEpoch
 		return kafka.None
 	}
+	now := s.rt.Now()
 	s.mu.Lock()
 	session := s.byID[r.SessionID]
 	if session != nil {
-		session.lastUsed = s.rt.Now()
+		session.lastUsed = now
 		if session.recency != nil {
 			s.consumers.MoveToBack(session.recency)
 		}
@@ -137,18 +154,31 @@ func (s *fetchSessions) open(r *FetchRequest) kafka.ErrorCode {
 	if session == nil {
 		return kafka.FetchSessionIDNotFound
 	}
-	code := session.update(r)
-	if code == kafka.None && len(r.Partitions)+len(r.Forgotten) > 0 && !s.account(session) {
+	earlier, code := session.update(r)
+	if earlier != nil {
+		earlier.Cancel()
+	}
+	if code != kafka.None {
+		return code
+	}
+	if len(r.Partitions)+len(r.Forgotten) > 0 && !s.account(session) {
+		session.end(r)
 		s.remove(session.id)
 		return kafka.FetchSessionIDNotFound // makes the client send a full request
 	}
-	if code == kafka.None && len(r.reading) == 0 {
+	if session.size() == 0 {
+		session.end(r)
 		s.remove(session.id)     // the response carries session id 0
 		r.reading = r.Partitions // as in Kafka, read these partitions even though the request also removes them
 		return kafka.None
 	}
 	r.session.session = session
-	return code
+	period := maxSweepPeriod
+	if r.Follower != nil {
+		period = s.followerPeriod
+	}
+	session.begin(r, now, period)
+	return kafka.None
 }
 
 // account updates the memory charged for a session after partitions were added or removed. It returns false if there is
@@ -167,15 +197,18 @@ func (s *fetchSessions) account(session *fetchSession) bool {
 	return true
 }
 
-// update applies the changes that a request makes to its session.
-func (s *fetchSession) update(r *FetchRequest) kafka.ErrorCode {
+// update applies the changes that a request makes to its session. It returns the request that is still waiting there, if any,
+// which the caller must cancel.
+func (s *fetchSession) update(r *FetchRequest) (earlier *FetchRequest, code kafka.ErrorCode) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
+	case s.closed:
+		return nil, kafka.FetchSessionIDNotFound
 	case s.epoch != r.SessionEpoch:
-		return kafka.InvalidFetchSessionEpoch
+		return nil, kafka.InvalidFetchSessionEpoch
 	case s.byID != r.ByTopicID:
-		return kafka.FetchSessionTopicIDError
+		return nil, kafka.FetchSessionTopicIDError
 	}
 	s.epoch = nextEpoch(s.epoch)
 	for i := range r.Partitions {
@@ -184,11 +217,52 @@ func (s *fetchSession) update(r *FetchRequest) kafka.ErrorCode {
 	if len(r.Forgotten) > 0 {
 		s.forget(r.Forgotten)
 	}
-	r.reading = make([]FetchPartition, len(s.list))
-	for i, p := range s.list {
-		r.reading[i] = p.FetchPartition
+	earlier, s.latest = s.latest, r
+	return earlier, kafka.None
+}
+
+// begin sets the partitions that a request has to resolve.
+func (s *fetchSession) begin(r *FetchRequest, now time.Time, sweepPeriod time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.latest != r {
+		return
 	}
-	return kafka.None
+	due := s.all.due(now, sweepPeriod)
+	if v := r.viewpoint(); v != s.viewpoint {
+		s.viewpoint, due = v, s.all.Len()
+	}
+	for range due {
+		s.activate(s.all.next().(*sessionPartition))
+	}
+	s.listActive(r)
+}
+
+// end is called when a request no longer uses the session.
+func (s *fetchSession) end(r *FetchRequest) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.latest == r {
+		s.latest = nil
+		s.releaseIfUnused()
+	}
+}
+
+// close ends the subscriptions, as soon as no request waits for them.
+func (s *fetchSession) close() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.closed = true
+	s.releaseIfUnused()
+}
+
+func (s *fetchSession) releaseIfUnused() {
+	if !s.closed || s.latest != nil {
+		return
+	}
+	for range s.all.Len() {
+		s.all.next().(*sessionPartition).unsubscribe()
+	}
 }
 
 func (s *fetchSession) key(p *FetchPartition) sessionKey {
@@ -203,12 +277,15 @@ func (s *fetchSession) set(want *FetchPartition) *sessionPartition {
 	key := s.key(want)
 	p := s.index[key]
 	if p == nil {
-		p = &sessionPartition{key: key, watermark: -1, logStart: -1}
+		p = &sessionPartition{key: key, watermark: -1, logStart: -1, session: s}
 		s.index[key] = p
-		s.list = append(s.list, p)
+		p.place = s.all.PushBack(p)
+		s.readLast(p)
 		s.names += int64(len(key.topic))
 	}
 	p.FetchPartition = *want
+	p.entry, p.atEnd = p, false
+	s.activate(p)
 	return p
 }
 
@@ -216,12 +293,15 @@ func (s *fetchSession) set(want *FetchPartition) *sessionPartition {
 func (s *fetchSession) forget(partitions []FetchPartition) {
 	for i := range partitions {
 		key := s.key(&partitions[i])
-		if s.index[key] != nil {
+		if p := s.index[key]; p != nil {
+			p.active, p.forgotten = false, true
+			p.unsubscribe()
+			s.all.Remove(p.place)
 			delete(s.index, key)
 			s.names -= int64(len(key.topic))
 		}
 	}
-	s.list = slices.DeleteFunc(s.list, func(p *sessionPartition) bool { return s.index[p.key] != p })
+	s.dropIdle()
 }
 
 func nextEpoch(epoch int32) int32 {
@@ -237,6 +317,7 @@ func (o *openSession) finish(r *FetchRequest) {
 	case o.session != nil:
 		r.response.SessionID = o.session.id
 		o.session.dropUnchanged(&r.response)
+		o.session.end(r)
 	case o.create:
 		r.response.SessionID = o.sessions.create(r)
 	}
@@ -248,14 +329,13 @@ func (s *fetchSession) dropUnchanged(r *FetchResponse) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	kept := 0
-	served := map[*sessionPartition]bool{}
 	for i := range r.Results {
 		want, result := &r.Partitions[i], &r.Results[i]
-		p := s.index[s.key(want)]
-		if p != nil && result.Records.Size > 0 {
-			served[p] = true
+		p := want.entry
+		if result.Records.Size > 0 {
+			s.readLast(p)
 		}
-		if p == nil || p.update(result) || want.missedUpdate(result) {
+		if p.forgotten || p.update(result) || want.missedUpdate(result) {
 			r.Partitions[kept], r.Results[kept] = *want, *result
 			kept++
 		} else {
@@ -263,7 +343,6 @@ func (s *fetchSession) dropUnchanged(r *FetchResponse) {
 		}
 	}
 	r.Partitions, r.Results = r.Partitions[:kept], r.Results[:kept]
-	s.rotate(served)
 }
 
 // missedUpdate reports whether a follower has an older high watermark or log start than the response. An earlier
@@ -272,26 +351,22 @@ func (p *FetchPartition) missedUpdate(r *wire.FetchResult) bool {
 	return p.Follows && (r.HighWatermark > p.Watermark || r.LogStart > p.LogStart)
 }
 
-func (s *fetchSession) rotate(served map[*sessionPartition]bool) {
-	if len(served) == 0 || len(served) == len(s.list) {
-		return
-	}
-	front, back := make([]*sessionPartition, 0, len(s.list)), make([]*sessionPartition, 0, len(served))
-	for _, p := range s.list {
-		if served[p] {
-			back = append(back, p)
-		} else {
-			front = append(front, p)
-		}
-	}
-	s.list = append(front, back...)
+// readLast moves a partition to the end of the order of reading.
+func (s *fetchSession) readLast(p *sessionPartition) {
+	s.turns++
+	p.turn = s.turns
+}
+
+// isNews reports whether a result has anything new for the client.
+func (p *sessionPartition) isNews(r *wire.FetchResult) bool {
+	return r.Records.Size > 0 || !p.answered || r.Error != kafka.None || r.DivergingEpoch >= 0 || r.PreferredReplica >= 0 ||
+		p.watermark != r.HighWatermark || p.logStart != r.LogStart
 }
 
 // update remembers the offsets that a response reports for the partition, and reports whether the response has anything
 // new for the client.
 func (p *sessionPartition) update(r *wire.FetchResult) (changed bool) {
-	changed = r.Records.Size > 0 || !p.answered || r.Error != kafka.None || r.DivergingEpoch >= 0 || r.PreferredReplica >= 0 ||
-		p.watermark != r.HighWatermark || p.logStart != r.LogStart
+	changed = p.isNews(r)
 	// After an error, the next response has to tell the client that the error has cleared.
 	p.watermark, p.logStart, p.answered = r.HighWatermark, r.LogStart, r.Error == kafka.None
 	return changed
@@ -358,7 +433,7 @@ func (s *fetchSessions) evict(replacement *fetchSession) bool {
 func (s *fetchSession) size() int64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return int64(len(s.list))*partitionBytes + s.names
+	return int64(s.all.Len())*partitionBytes + s.names
 }
 
 func (s *fetchSessions) remove(id int32) {
@@ -371,6 +446,7 @@ func (s *fetchSessions) remove(id int32) {
 
 func (s *fetchSessions) removeLocked(session *fetchSession) {
 	delete(s.byID, session.id)
+	session.close()
 	if session.recency != nil {
 		s.consumers.Remove(session.recency)
 		session.recency = nil

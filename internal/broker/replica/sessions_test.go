@@ -64,9 +64,11 @@ func TestFetchSessionEpochWrapsToOne(t *testing.T) {
 	id := openNew(s, 1)
 	s.byID[id].epoch = math.MaxInt32
 	for _, epoch := range []int32{math.MaxInt32, 1, 2} {
-		if code := s.open(&FetchRequest{SessionID: id, SessionEpoch: epoch}); code != kafka.None {
+		r := &FetchRequest{SessionID: id, SessionEpoch: epoch}
+		if code := s.open(r); code != kafka.None {
 			t.Fatalf("epoch %d: %v", epoch, code)
 		}
+		r.session.finish(r)
 	}
 }
 
@@ -133,6 +135,7 @@ func TestFetchSessionForgetsAddedPartition(t *testing.T) {
 	if code := s.open(r); code != kafka.None || len(r.reading) != 1 || r.reading[0].Topic != "t" {
 		t.Errorf("%v; the session has %+v", code, r.reading)
 	}
+	r.session.finish(r)
 	// If a request leaves the session empty, the session is closed, and the request is served without a session.
 	r = &FetchRequest{SessionID: id, SessionEpoch: 2, Partitions: added, Forgotten: append(added, FetchPartition{Topic: "t"})}
 	if code := s.open(r); code != kafka.None || len(r.reading) != 1 || r.reading[0].Topic != "u" || len(s.byID) != 0 {

@@ -62,6 +62,7 @@ func SettingsFrom(l config.Layers) Settings {
 	}
 	return Settings{Closed: closed, Storage: o, Limits: limits, Memory: !o.AckAfterSync,
 		MinInsync: int(l.TopicInt("min.insync.replicas")),
+		Fetchers:  int(l.Int("num.replica.fetchers")),
 		MoveRate:  l.Int("replica.alter.log.dirs.io.max.bytes.per.second"),
 		Tiering: Tiering{LocalMs: l.LocalLimit("ms"), LocalBytes: l.LocalLimit("bytes"), LagMs: l.CopyLag("ms"), LagBytes: l.CopyLag("bytes"),
 			CopyDisabled: l.TopicBool("remote.log.copy.disable"), FetchRate: l.Int("remote.log.manager.fetch.max.bytes.per.second"),

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -117,8 +116,9 @@ func (p *Partition) RetentionLimit() int64 {
 
 // Wake makes the waiting consumers read again.
 func (p *Partition) Wake() {
+	var done completions
 	p.mu.Lock()
-	done := completions{fetches: slices.Clone(p.parked.consumers)}
+	p.parked.wakeConsumers(&done)
 	p.mu.Unlock()
 	done.run()
 }

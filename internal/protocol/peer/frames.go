@@ -33,9 +33,9 @@ type lentFrame struct {
 }
 
 // Recycle implements Recycler. It knows only the latest response, and leaves earlier ones to the garbage collector.
-func (s *Sockets) Recycle(from Address, response kmsg.Response) {
+func (s *Sockets) Recycle(from Address, class Class, response kmsg.Response) {
 	s.mu.Lock()
-	c := s.connections[target{from, Records}]
+	c := s.connections[target{from, class}]
 	s.mu.Unlock()
 	if c == nil {
 		return

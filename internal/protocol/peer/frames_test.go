@@ -24,9 +24,9 @@ func TestOnlyRecycledResponsesAreOverwritten(t *testing.T) {
 			t.Fatalf("response %d is wrong", i)
 		}
 		if responses = append(responses, r); i%2 == 1 {
-			s.Recycle(to, r)
+			s.Recycle(to, Records, r)
 		} else if i > 0 {
-			s.Recycle(to, responses[i-1]) // a second time, and no longer the latest
+			s.Recycle(to, Records, responses[i-1]) // a second time, and no longer the latest
 		}
 	}
 	for i := 0; i < len(responses); i += 2 {

@@ -79,7 +79,24 @@ const (
 	LinkCommands
 	// Handovers is for announcing elections to partition leaders, which respond once their followers have caught up.
 	Handovers
+	// moreRecords is the first of the further classes that RecordClass returns. It must be the last constant.
+	moreRecords
 )
+
+// RecordClasses is the number of connections on which a follower can fetch from one leader.
+const RecordClasses = 64
+
+// RecordClass returns the class of one of these connections. Number 0 is Records.
+func RecordClass(number int) Class {
+	if number == 0 {
+		return Records
+	}
+	return moreRecords + Class(number-1)
+}
+
+func (c Class) hasRecords() bool {
+	return c == Records || moreRecords <= c && c <= RecordClass(RecordClasses-1)
+}
 
 // ErrUnreachable is returned, wrapped, when a node cannot be reached or does not respond. The node may or may not have
 // handled the request.
@@ -100,8 +117,8 @@ type Network interface {
 	Call(to Address, class Class, request kmsg.Request, answered func(kmsg.Response, error))
 }
 
-// Recycler is a Network that can reuse the memory of responses in the Records class.
+// Recycler is a Network that can reuse the memory of responses in the classes of RecordClass.
 type Recycler interface {
 	// Recycle tells the network that the caller no longer uses the response, nor any bytes from it.
-	Recycle(from Address, response kmsg.Response)
+	Recycle(from Address, class Class, response kmsg.Response)
 }

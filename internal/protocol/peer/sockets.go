@@ -444,7 +444,7 @@ func (c *connection) read(conn net.Conn, wrong error) {
 	in := wire.NewFrameReader(timedConn{conn, &c.progress})
 	var pooled *[]byte
 	buffer := func(size int) []byte {
-		if pooled = nil; c.target.class == Records {
+		if pooled = nil; c.target.class.hasRecords() {
 			pooled = takeFrame(size)
 		}
 		if pooled == nil {
