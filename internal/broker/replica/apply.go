@@ -167,6 +167,7 @@ func (m *Manager) topicFor(t *metadata.Topic) *Topic {
 		topic = &Topic{Name: t.Name, ID: t.ID}
 		topic.partitions.Store(&[]*Partition{})
 		m.byID[t.ID], m.byName[t.Name] = topic, topic
+		m.sorted.Store(nil)
 	}
 	if list := *topic.partitions.Load(); len(list) < len(t.Partitions) {
 		grown := append(slices.Clone(list), make([]*Partition, len(t.Partitions)-len(list))...)
@@ -223,6 +224,7 @@ func (m *Manager) deleteTopic(t *metadata.Topic) {
 	}
 	if m.byName[t.Name] == topic {
 		delete(m.byName, t.Name)
+		m.sorted.Store(nil)
 	}
 	m.mu.Unlock()
 	if topic == nil {

@@ -57,7 +57,7 @@ func (m *Manager) Totals() Totals {
 }
 
 // Topics returns the topics that may have replicas on this node, sorted by name.
-func (m *Manager) Topics() []*Topic { return m.topics() }
+func (m *Manager) Topics() []*Topic { return slices.Clone(m.topics()) }
 
 // ReplicaLag returns the longest time since any out-of-sync follower was last caught up, across the partitions that
 // this node leads. It ignores in-sync followers: while a partition is idle, the leader does not hear from its

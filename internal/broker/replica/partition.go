@@ -62,6 +62,7 @@ type Partition struct {
 	// appendError is why the last records from the leader could not be appended; empty if there was no error.
 	appendError   string
 	askingForTail bool
+	heldByPause   bool // it is in Manager.heldBack
 	// holesBefore is the end of the records that a salvage may have lost, and that the bucket still has.
 	holesBefore int64
 	// opensAt is the leader epoch from which producers may write. The settings of a promoted or restored topic arrive a moment before it.
@@ -192,7 +193,7 @@ func (p *Partition) becomeLeader(log *storage.Log, state *metadata.Partition, do
 // advance raises the leader's high watermark to the end of the records that all in-sync replicas have. It queues
 // completions for the requests that were waiting for those records. The partition's lock is held.
 func (p *Partition) advance(log *storage.Log, done *completions) {
-	if p.role != roleLeader || p.lead == nil || p.manager.paused.Load() != nil {
+	if p.role != roleLeader || p.lead == nil || p.waitsForPause() {
 		return
 	}
 	if p.underMinInSync() {

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"sync"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/broker/storage"
@@ -20,6 +21,7 @@ type Watermark struct {
 // Pause stops the high watermarks of the partitions that this node leads from rising, until Resume or for a limited
 // time, and returns them. It leaves out partitions whose new leader does not know yet what is committed.
 func (m *Manager) Pause(limit time.Duration) (all []Watermark) {
+	all = make([]Watermark, 0, m.countPartitions()) // before the pause, during which producers wait
 	began := new(m.rt.Now())
 	m.paused.Store(began)
 	m.after(limit, func() { m.endPause(began) }) // first, because a partition's lock may be held for long
@@ -33,6 +35,40 @@ func (m *Manager) Pause(limit time.Duration) (all []Watermark) {
 	return all
 }
 
+func (m *Manager) countPartitions() (n int) {
+	m.Partitions(func(*Partition) { n++ })
+	return n
+}
+
+// heldBack lists the partitions whose high watermarks may rise when the pause ends.
+type heldBack struct {
+	mu         sync.Mutex
+	partitions []*Partition
+}
+
+func (h *heldBack) take() (all []*Partition) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	all, h.partitions = h.partitions, nil
+	return all
+}
+
+// waitsForPause reports whether there is a pause, whose end then advances the high watermark. The partition's lock is held.
+func (p *Partition) waitsForPause() bool {
+	m := p.manager
+	if m.paused.Load() == nil {
+		return false
+	}
+	m.heldBack.mu.Lock()
+	defer m.heldBack.mu.Unlock()
+	paused := m.paused.Load() != nil // its end may have taken the list meanwhile
+	if paused && !p.heldByPause {
+		p.heldByPause = true
+		m.heldBack.partitions = append(m.heldBack.partitions, p)
+	}
+	return paused
+}
+
 // Resume ends a pause, and reports whether that had lasted until now.
 func (m *Manager) Resume() bool { return m.endPause(m.paused.Load()) }
 
@@ -42,13 +78,13 @@ func (m *Manager) endPause(began *time.Time) bool {
 	}
 	m.remote.PausedMicros.Add(max(m.rt.Now().Sub(*began).Microseconds(), 0))
 	var busy []*Partition
-	m.Partitions(func(p *Partition) {
+	for _, p := range m.heldBack.take() {
 		if p.mu.TryLock() {
 			p.advanceAndUnlock()
 		} else {
 			busy = append(busy, p)
 		}
-	})
+	}
 	for _, p := range busy {
 		p.mu.Lock()
 		p.advanceAndUnlock()
@@ -58,6 +94,7 @@ func (m *Manager) endPause(began *time.Time) bool {
 
 func (p *Partition) advanceAndUnlock() {
 	var done completions
+	p.heldByPause = false
 	if log := p.log.Load(); log != nil && !log.Offline() {
 		p.advance(log, &done)
 	}

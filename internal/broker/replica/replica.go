@@ -180,7 +180,8 @@ type Manager struct {
 	timed       *delay.Service
 	remote      *Remote                   // may be nil
 	paused      atomic.Pointer[time.Time] // since when; see Pause
-	hang        atomic.Pointer[Hang]      // nil unless a disk hangs
+	heldBack    heldBack
+	hang        atomic.Pointer[Hang] // nil unless a disk hangs
 	// timedReads runs the reads of waiting fetch requests that have to filter records. Manager.visible holds the
 	// copying mutex while it filters a large range of records.
 	timedReads loop.Loop
@@ -236,6 +237,7 @@ type Manager struct {
 	mu     sync.RWMutex
 	byName map[string]*Topic
 	byID   map[kafka.TopicID]*Topic
+	sorted atomic.Pointer[[]*Topic] // the result of topics; a change of byName resets it
 }
 
 // Topic is a topic that may have replicas on this node.
@@ -327,11 +329,15 @@ func (m *Manager) TopicByID(id kafka.TopicID) *Topic {
 	return t
 }
 
-// topics returns all topics, sorted by name.
+// topics returns all topics, sorted by name. The caller must not change the list.
 func (m *Manager) topics() []*Topic {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	return slices.SortedFunc(maps.Values(m.byName), func(a, b *Topic) int { return cmp.Compare(a.Name, b.Name) })
+	if m.sorted.Load() == nil {
+		all := slices.SortedFunc(maps.Values(m.byName), func(a, b *Topic) int { return cmp.Compare(a.Name, b.Name) })
+		m.sorted.Store(&all)
+	}
+	return slices.Clip(*m.sorted.Load())
 }
 
 // Partitions visits all replicas on this node.
