@@ -160,13 +160,14 @@ type API struct {
 	refusals   refusals
 	// withoutLogin lists the clients that have not logged in. It is separate from refusals, the list of denied
 	// operations, so that a flood of entries in one list does not evict entries from the other.
-	withoutLogin  refusals
-	observed      atomic.Int64 // caches the result of a.observes, along with the metadata version
-	subscriptions subscriptions
-	clients       clientCounts
-	oldClients    oldClients
-	unfinished    unfinishedCommands
-	logging       logging
+	withoutLogin     refusals
+	observed         atomic.Int64 // caches the result of a.observes, along with the metadata version
+	subscriptions    subscriptions
+	clients          clientCounts
+	oldClients       oldClients
+	limitedProducers limitedProducers
+	unfinished       unfinishedCommands
+	logging          logging
 	// letterWarnings holds the topics and reasons that keepRefused has logged.
 	letterWarnings nameSet
 	// answersStale is set if the last attempt to catch up has failed.

@@ -28,6 +28,7 @@ type produceRequest struct {
 	correlation int32
 	throttle    int32 // the throttle time for the response, in milliseconds
 	topics      []producedTopic
+	counts      batchCounts
 	result      wire.ProduceResult
 	endpoints   []wire.Endpoint
 	delayed     bool // see mustDelay
@@ -77,6 +78,7 @@ func (s *session) produce(h wire.Header, slot server.Slot, receipt receipt, thro
 	r.topics, r.endpoints, r.confirmed = r.topics[:0], r.endpoints[:0], false
 	r.transactional, r.throttle, r.letterBytes = false, throttle, 0
 	r.receipt = receipt
+	r.counts = batchCounts{}
 	r.Begin(parsed.Acks, parsed.TimeoutMs, parsed.Partitions)
 	if parsed.TransactionalID != nil {
 		r.Transaction = replica.Transaction{ID: s.intern(parsed.TransactionalID), Add: h.Version >= 12, Abortable: h.Version >= 11}
@@ -98,6 +100,9 @@ func (s *session) produce(h wire.Header, slot server.Slot, receipt receipt, thro
 	}
 	if code != kafka.None {
 		r.RefuseAll(code)
+	}
+	if r.Acks != 0 {
+		s.watchBatching(r, h.ClientID)
 	}
 	s.records.Produce(&r.Produce)
 	return nil
@@ -128,6 +133,7 @@ func (r *produceRequest) stageTopic(parsed *wire.Produce, named wire.ProduceTopi
 		}
 		count++
 		size += len(records)
+		r.counts.addBatch(records)
 		if !mayWrite {
 			r.transactional = r.transactional || len(records) >= record.HeaderSize && record.Batch(records).Transactional()
 			r.Refuse(place, number, kafka.TopicAuthorizationFailed, "")
@@ -301,6 +307,7 @@ func (r *produceRequest) answer() {
 		b = w.EndTopic(b)
 	}
 	b = w.End(b, r.throttle, r.endpoints)
+	r.session.batching.answered()
 	slot := r.slot
 	r.release(len(b))
 	slot.Send(b, nil)

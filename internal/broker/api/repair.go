@@ -34,7 +34,11 @@ func (a *API) health() wire.Health {
 		h.Agreement = a.Agreement()
 	}
 	h.Saturated = a.saturatedDisks()
-	h.Problems = append(a.fullJournals(), h.Problems...)
+	fullJournals := a.fullJournals()
+	h.Problems = append(fullJournals, h.Problems...)
+	if diskKeepsUp := len(h.Saturated) == 0 && len(fullJournals) == 0; diskKeepsUp {
+		h.Problems = append(a.limitedProducers.problems(a.Runtime.Now()), h.Problems...)
+	}
 	h.Sent = &wire.RackTraffic{Consumers: a.Replicas.Stats.ToConsumers.Load(), Followers: a.Replicas.Stats.ToFollowers.Load()}
 	h.Balance = a.Controller.BalanceStatus()
 	h.Intents = a.intents()

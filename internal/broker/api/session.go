@@ -39,6 +39,7 @@ type session struct {
 	throttle  throttle
 	telemetry telemetryState
 	metering  metering
+	batching  batching
 
 	catchUp     *catchUp // what the next request waits for, or nil
 	lastCatchUp *catchUp // the last one that has ended, or nil
@@ -83,6 +84,7 @@ func (a *API) Open(peer server.Peer) server.Session {
 func (a *API) open(peer server.Peer) *session {
 	s := &session{api: a, records: a.Replicas.NewConnection(), broker: kafka.NoNode}
 	s.misdirection.clock = a.Runtime
+	s.batching.clock = a.Runtime
 	s.identify(peer)
 	return s
 }
