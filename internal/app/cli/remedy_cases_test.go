@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
+	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
@@ -171,7 +172,12 @@ var problemCases = map[string][]func(s *scene){
 	"settings_differ": {func(s *scene) {
 		s.health.Agreement.Settings = []wire.Disagreement{{Key: "log.retention.ms", Values: []wire.NodesValue{{Value: "-1"}, {Value: "1"}}}}
 	}},
-	"node_ignores_settings": {func(s *scene) { s.ignore(wire.OfBroker, "max.connections", "num.io.threads") }},
+	"node_ignores_settings": {
+		func(s *scene) { s.ignore(wire.OfBroker, "max.connections", "num.io.threads") },
+		func(s *scene) {
+			s.health.Ignored = []wire.IgnoredSetting{{Scope: wire.OfBroker, Key: "num.replica.fetchers", Consequence: config.Dormant}}
+		},
+	},
 	"setting_ignored": {
 		func(s *scene) { s.ignore(wire.OfAllBrokers, "max.connections") },
 		func(s *scene) { s.ignore(wire.OfTopics, "remote.storage.enable") },

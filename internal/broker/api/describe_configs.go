@@ -268,7 +268,10 @@ func (d *describer) broker() (describedConfigs, kafka.ErrorCode, string) {
 	if why := d.checkNode(); why != "" {
 		return nil, kafka.InvalidRequest, why
 	}
+	own, defaults := d.image.Configs(metadata.BrokerResource, strconv.Itoa(int(d.api.Node))), d.image.Configs(metadata.BrokerResource, "")
 	layers := d.api.Layers(d.image, "")
+	// Dormant values are described too. Otherwise, a tool that keeps configs in line with a file would set them again unasked.
+	layers.Broker, layers.DefaultBroker = own.Get, defaults.Get
 	var all describedConfigs
 	for _, k := range config.BrokerKeys() {
 		if values := layers.Values(k, false); d.wants(k.Name) && d.listed(k, values) {
@@ -276,7 +279,6 @@ func (d *describer) broker() (describedConfigs, kafka.ErrorCode, string) {
 			all = append(all, d.entry(k, values, k.Name, k.Scope == config.AtStart))
 		}
 	}
-	own, defaults := d.image.Configs(metadata.BrokerResource, d.want.ResourceName), d.image.Configs(metadata.BrokerResource, "")
 	all = append(all, d.unusedKeys(own, config.FromBroker, nil)...)
 	return append(all, d.unusedKeys(defaults, config.FromDefaultBroker, own)...), kafka.None, ""
 }

@@ -29,8 +29,8 @@ type layers struct {
 // of returns the effective configs of a topic, or of the broker if topic is empty.
 func (l layers) of(image *metadata.Image, topic string) config.Layers {
 	all := config.Layers{
-		Broker:        config.Layer(image.Configs(metadata.BrokerResource, strconv.Itoa(int(l.node))).Get),
-		DefaultBroker: config.Layer(image.Configs(metadata.BrokerResource, "").Get),
+		Broker:        image.AppliedConfigs(strconv.Itoa(int(l.node))),
+		DefaultBroker: image.AppliedConfigs(""),
 		Static:        l.static.Layer(),
 	}
 	if topic != "" {

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strconv"
@@ -110,11 +111,13 @@ func (l *ignoredList) addBrokerConfigs(n *Node, image *metadata.Image) {
 	for _, key := range slices.Sorted(maps.Keys(static)) {
 		l.add(wire.AtStart, key, "", static.IgnoredAtStart(key))
 	}
+	applied := n.layers.of(image, "")
 	for key, value := range image.Configs(metadata.BrokerResource, strconv.Itoa(int(n.id))).All {
-		l.add(wire.OfBroker, key, "", static.IgnoredChange(key, value))
+		l.add(wire.OfBroker, key, "", cmp.Or(static.IgnoredChange(key, value), applied.DormantChange(key, value)))
 	}
+	applied.Broker = nil
 	for key, value := range image.Configs(metadata.BrokerResource, "").All {
-		l.add(wire.OfAllBrokers, key, "", static.IgnoredChange(key, value))
+		l.add(wire.OfAllBrokers, key, "", cmp.Or(static.IgnoredChange(key, value), applied.DormantChange(key, value)))
 	}
 	// A value for all brokers may name the directories of other nodes.
 	cordon := n.layers.of(image, "").Values(config.BrokerKey(config.CordonedLogDirs), false)[0]

@@ -222,7 +222,27 @@ func (m *machine) editConfigs(r *resourceEdit) ([]metadata.Record, *kafka.Error)
 		t := m.image().Topic(resource.Name)
 		records = append(records, m.beginKeyCheck(t.ID, len(t.Partitions))...)
 	}
+	if resource.Type == metadata.BrokerResource {
+		records = m.confirmConfigs(resource, r, records)
+	}
 	return records, nil
+}
+
+// confirmConfigs completes the changes to a broker's configs, so that the values that the request sets are not dormant.
+func (m *machine) confirmConfigs(broker metadata.Resource, r *resourceEdit, changes []metadata.Record) []metadata.Record {
+	// To change one key, AlterConfigs has to repeat all others. That does not ask for them to take effect.
+	if onlyKeepsOthers := r.replace && len(changes) > 0; onlyKeepsOthers {
+		return metadata.WithConfirmations(changes)
+	}
+	for _, e := range r.edits {
+		was, had := m.image().Config(broker.Type, broker.Name, e.key)
+		setsAgain := had && e.op == kmsg.IncrementalAlterConfigOpSet && *e.value == was
+		if setsAgain && m.image().IsDormant(broker.Name, e.key, was) {
+			// Nodes read their configs again when they see this record.
+			changes = append(changes, &metadata.ConfigRecord{Resource: broker, Key: e.key, Value: &was})
+		}
+	}
+	return metadata.WithConfirmations(changes)
 }
 
 // changedBy returns a resource's configs after the changes in records.

@@ -76,7 +76,7 @@ func (testConfigs) Check(_ metadata.ResourceType, _, key, value string) error {
 			return fmt.Errorf("%s must be a number (got %q)", key, value)
 		}
 		return nil
-	case "cleanup.policy", "unclean.leader.election.enable", "timed.delivery.enable":
+	case "cleanup.policy", "unclean.leader.election.enable", "timed.delivery.enable", fetchers, cleaners:
 		return nil
 	}
 	if strings.HasPrefix(key, "plugin.") {

@@ -127,7 +127,7 @@ func (m *machine) forgetConfigs(id kafka.NodeID) (records []metadata.Record) {
 	for key := range m.image().Configs(broker.Type, broker.Name).All {
 		records = append(records, &metadata.ConfigRecord{Resource: broker, Key: key})
 	}
-	return records
+	return metadata.WithConfirmations(records)
 }
 
 func sameDirectories(a, b *metadata.Broker) bool { return slices.Equal(a.Directories, b.Directories) }

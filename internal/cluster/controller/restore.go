@@ -39,7 +39,9 @@ func RestoredImage(old *metadata.Image, cluster string, node kafka.NodeID, at ti
 			if r.Resource.Type == metadata.IntentResource || r.Resource.IsWithdrawal() || r.Resource.Type == metadata.TrashResource {
 				return
 			}
-			if t := r.Resource.Type; t == metadata.QuorumResource || t == metadata.ArchiveResource || t == metadata.BrokerResource && r.Resource.Name != "" {
+			t := r.Resource.Type
+			ofOneBroker := (t == metadata.BrokerResource || t == metadata.ConfirmedResource) && r.Resource.Name != ""
+			if t == metadata.QuorumResource || t == metadata.ArchiveResource || ofOneBroker {
 				return
 			}
 		case *metadata.PartitionRecord:

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
@@ -31,10 +32,13 @@ func (s *Snapshot) ignoredSettings() (problems []*Problem) {
 }
 
 func (s *Snapshot) ignoredByNode(n *Node, settings []wire.IgnoredSetting) *Problem {
-	var keys, causes, static, dynamic []string
+	var keys, causes, static, dynamic, dormant []string
 	for _, one := range settings {
 		if !slices.Contains(keys, one.Key) {
 			keys, causes = append(keys, one.Key), append(causes, one.Key+": "+one.Consequence+".")
+		}
+		if one.Consequence == config.Dormant {
+			dormant = append(dormant, one.Key)
 		}
 		if one.Scope == wire.AtStart {
 			static = append(static, one.Key)
@@ -45,6 +49,9 @@ func (s *Snapshot) ignoredByNode(n *Node, settings []wire.IgnoredSetting) *Probl
 	p := s.problem("node_ignores_settings", Warning, NodeSubject(n.ID), fmt.Sprintf("Node %d ", n.ID),
 		"ignores "+Names(keys), "")
 	p.Cause = strings.Join(causes, " ")
+	if len(dormant) > 0 {
+		p.remedy(setAgain(dormant, "--broker", strconv.Itoa(int(n.ID))))
+	}
 	if len(static) > 0 {
 		p.remedy(Remedy{Text: "Check that you can do without, remove " + Names(static) +
 			" from the node's configuration, and restart the node."})
@@ -86,8 +93,18 @@ func (s *Snapshot) ignoredInCluster(setting wire.IgnoredSetting) *Problem {
 	p := s.problem("setting_ignored/"+string(setting.Scope)+"/"+setting.Key, Warning, Subject{"cluster", ""},
 		setting.Key+" ", "has no effect", "")
 	p.Kind, p.Cause = "setting_ignored", "It is set for "+where+", but "+setting.Consequence+"."
+	if setting.Consequence == config.Dormant {
+		p.remedy(setAgain([]string{setting.Key}, "--broker-defaults"))
+	}
 	p.remedy(Remedy{Text: "Check that you can do without, and remove the setting.", Command: Command(append(unset, setting.Key)...)})
 	return p
+}
+
+// setAgain returns the remedy for dormant configs. It cannot name their values, which a user of the status may not be allowed
+// to read.
+func setAgain(keys []string, flags ...string) Remedy {
+	return Remedy{Text: `Check the stored value. To apply it, repeat it with "gregor config set" when all nodes are upgraded.`,
+		Command: Command(slices.Concat([]string{"config", "get"}, flags, keys)...)}
 }
 
 func (s *Snapshot) unmatchedACLs(setting wire.IgnoredSetting) *Problem {

@@ -49,6 +49,9 @@ const (
 	// FirstDefaultsResource holds, under the empty name, the broker defaults that a cluster has because of the version that
 	// created it. The config APIs cannot read or change it.
 	FirstDefaultsResource ResourceType = 118
+	// ConfirmedResource holds the confirmed values of the BrokerResource with the same name; see Image.AppliedConfigs. The
+	// config APIs cannot read or change it.
+	ConfirmedResource ResourceType = 119
 )
 
 // Resource is something that has configs: a topic, a broker, a group, a client metrics subscription, a role
