@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -23,18 +24,30 @@ const (
 // findPauses returns all pauses that are longer than shortestPause. The until argument is the time at which the
 // producers stopped; anything later is ignored.
 func findPauses(h *history, until time.Duration) []pause {
-	acks := map[int32][]time.Duration{}
+	sends := map[int32][]*send{}
 	for _, s := range h.Sends {
-		if s.Outcome == acked && s.End <= until {
-			acks[s.Value.Partition] = append(acks[s.Value.Partition], s.End)
-		}
+		sends[s.Value.Partition] = append(sends[s.Value.Partition], s)
 	}
 	var all []pause
-	for _, partition := range sortedKeys(acks) {
-		times := append(acks[partition], until)
+	for _, partition := range sortedKeys(sends) {
+		times := []time.Duration{until}
+		for _, s := range sends[partition] {
+			if s.Outcome == acked && s.End <= until {
+				times = append(times, s.End)
+			}
+		}
 		slices.Sort(times)
+		open := sends[partition]
+		slices.SortFunc(open, func(a, b *send) int { return cmp.Compare(a.Start, b.Start) })
 		for i := 1; i < len(times); i++ {
-			if p := (pause{partition, times[i-1], times[i]}); p.length() > shortestPause {
+			for len(open) > 0 && open[0].Outcome != pending && open[0].End <= times[i-1] {
+				open = open[1:]
+			}
+			if len(open) == 0 {
+				break
+			}
+			// One of many partitions may get no record for seconds. A pause begins only when a record waits.
+			if p := (pause{partition, max(times[i-1], open[0].Start), times[i]}); p.length() > shortestPause {
 				all = append(all, p)
 			}
 		}

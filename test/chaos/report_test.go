@@ -35,3 +35,11 @@ func TestPercentile(t *testing.T) {
 		t.Errorf("percentile of no durations: got %v, want 0", got)
 	}
 }
+
+func TestPartitionWithoutRecordsDoesNotPause(t *testing.T) {
+	s := time.Second
+	h := &history{Sends: []*send{{Outcome: acked}, {Outcome: acked, Start: 8 * s, End: 8 * s}, {Outcome: acked, Start: 16 * s, End: 18 * s}}}
+	if got := findPauses(h, 30*s); len(got) != 1 || got[0] != (pause{0, 16 * s, 18 * s}) {
+		t.Errorf("got %v", got)
+	}
+}

@@ -18,7 +18,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#define MAX_PARTITIONS 256
+#define MAX_PARTITIONS 10000
 #define MAX_IN_FLIGHT 64
 #define GROUP "chaos-rdkafka"
 
