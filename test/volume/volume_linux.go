@@ -65,7 +65,9 @@ func format(file *os.File, size int64) error {
 	if err := file.Truncate(size); err != nil {
 		return err
 	}
-	command := exec.Command("mkfs.ext4", "-q", "-F", "-b", strconv.Itoa(SectorSize), "-m", "0",
+	const bytesPerInode, maxInodes = 16 << 10, 327_680 // the tables for more would only take up memory
+	inodes := strconv.FormatInt(min(size/bytesPerInode, maxInodes), 10)
+	command := exec.Command("mkfs.ext4", "-q", "-F", "-b", strconv.Itoa(SectorSize), "-m", "0", "-N", inodes,
 		"-E", "nodiscard,lazy_itable_init=0,lazy_journal_init=0", "/proc/self/fd/3")
 	command.ExtraFiles = []*os.File{file}
 	if output, err := command.CombinedOutput(); err != nil {
@@ -152,6 +154,14 @@ func configureLoop(name string, settings []setting) error {
 		if err := os.WriteFile(path, []byte(s.value), 0); err != nil {
 			return fmt.Errorf("set a loop device to %q: %w", s.value, err)
 		}
+	}
+	return nil
+}
+
+// AllowDirty changes how many bytes the page cache may hold back from a Cloud volume, until it is next unmounted.
+func (v *Volume) AllowDirty(bytes int64) error {
+	if err := configureLoop(v.loop, []setting{{"bdi/max_bytes", strconv.FormatInt(bytes, 10)}}); err != nil {
+		return fmt.Errorf("%w; the kernel allows at most vm.dirty_ratio of the available memory", err)
 	}
 	return nil
 }

@@ -27,6 +27,8 @@ svg{font:13px system-ui,sans-serif;--back:#fff;--text:#1f2328;--grid:#d1d9e0;--a
 text{fill:var(--text,#1f2328)}.head{font-weight:600}.small{font-size:11px}.back{fill:var(--back,#fff)}
 .grid{stroke:var(--grid,#d1d9e0)}.mark{stroke:var(--text,#1f2328);fill:none}
 .ahead{fill:var(--ahead,#54aeff)}.behind{fill:var(--behind,#fb8f44)}
+.middle{text-anchor:middle}polyline.ahead,polyline.behind{fill:none;stroke-width:2}
+polyline.ahead{stroke:var(--ahead,#54aeff)}polyline.behind{stroke:var(--behind,#fb8f44)}
 </style>`
 
 type chart struct {
@@ -45,9 +47,13 @@ func writeChart(path string, reports []*report) error {
 	}
 	c.y += lineHeight
 	c.text(12, "small", "Right of 1×, Gregor is ahead. Bars are ratios of medians, and lines span the rounds. * is noisy or not steady.")
+	return c.save(path, "How many times better Gregor does in each workload", chartWidth, c.y+lineHeight)
+}
+
+func (c *chart) save(path, title string, width, height int) error {
 	return os.WriteFile(path, fmt.Appendf(nil, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 %d %d" role="img">`+
-		"\n<title>How many times better Gregor does in each workload</title>\n%s\n"+`<rect class="back" width="100%%" height="100%%" rx="6"/>`+"\n%s</svg>\n",
-		chartWidth, c.y+lineHeight, chartStyle, c.String()), 0o644)
+		"\n<title>%s</title>\n%s\n"+`<rect class="back" width="100%%" height="100%%" rx="6"/>`+"\n%s</svg>\n",
+		width, height, title, chartStyle, c.String()), 0o644)
 }
 
 var figureNames = map[string]string{"start_s": "start time", "idle_mb": "idle memory", "mb_per_s": "MB/s", "p99_ms": "p99"}

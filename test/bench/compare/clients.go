@@ -77,12 +77,22 @@ func (c *cluster) fill(n, size int) error {
 	return err
 }
 
-func (b builder) javaProduce(size, clients int) workload {
+func (b builder) javaProduce(size, clients int, settings ...any) workload {
 	w := producing("java", "The Java client", "its default settings (acks=all, idempotent, batches of 16 KiB)", size, clients,
 		func(c *cluster, d time.Duration) (figures, error) {
-			return b.java.run("produce", c.bootstrap(), c.output, clients, d.Seconds(), size)
+			return b.java.run(append([]any{"produce", c.bootstrap(), c.output, clients, d.Seconds(), size}, settings...)...)
 		})
 	w.java, w.onlyOutput = true, true
+	return w
+}
+
+const largeBatches = "batch.size=131072"
+
+// withLargeBatches names and describes a workload whose Java producer has the setting largeBatches.
+func withLargeBatches(w workload) workload {
+	w.what = "The same as " + w.name + ", with " + largeBatches + "."
+	w.name += "-large-batches"
+	w.title += ", " + largeBatches
 	return w
 }
 

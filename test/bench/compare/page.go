@@ -6,13 +6,15 @@ import (
 	"fmt"
 	"math"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 
 	"github.com/gregorhq/gregor/test/bench/steady"
 )
 
-// publish draws JSON reports into the chart, and rewrites the tables of the performance page from them.
+// publish draws JSON reports into the chart and the plot beside it, and rewrites the tables of the performance page. It
+// changes only those for which the reports have workloads.
 func publish(chart, page string, files []string) error {
 	if len(files) == 0 {
 		return errors.New(`no reports to draw: name their JSON files, as in make bench-chart REPORTS="a.json b.json"`)
@@ -23,17 +25,29 @@ func publish(chart, page string, files []string) error {
 		if err != nil {
 			return err
 		}
-		if len(r.withDefaults()) == 0 {
-			return fmt.Errorf("%s compares Gregor with no other system: run make bench without SYSTEMS", file)
-		}
 		reports = append(reports, r)
+	}
+	reports = combine(reports)
+	charted := general(reports)
+	for _, r := range charted {
+		if len(r.withDefaults()) == 0 {
+			return fmt.Errorf("the report of %q compares Gregor with no other system: run make bench without SYSTEMS", r.Command)
+		}
 	}
 	if page != "" {
 		if err := writePage(page, reports); err != nil {
 			return err
 		}
 	}
-	return writeChart(chart, reports)
+	for _, r := range reports {
+		if err := writePlot(filepath.Join(filepath.Dir(chart), plotFile), r); err != nil {
+			return err
+		}
+	}
+	if len(charted) == 0 {
+		return nil
+	}
+	return writeChart(chart, charted)
 }
 
 // comparison is a line of the chart and of the page: one figure of Gregor beside that of another system.
@@ -62,10 +76,13 @@ func (r *report) withDefaults() (all []comparison) {
 
 func (r *report) withSameGuarantee() (all []comparison) {
 	for _, row := range r.Rows {
-		all = append(all, row.compare("gregor", kafkaSynced)...)
-		all = append(all, row.compare(gregorMemory, "kafka")...)
+		all = append(all, row.withSameGuarantee()...)
 	}
 	return all
+}
+
+func (r row) withSameGuarantee() []comparison {
+	return append(r.compare("gregor", kafkaSynced), r.compare(gregorMemory, "kafka")...)
 }
 
 // guarantee says which guarantee the two systems share, if they do.
@@ -92,7 +109,7 @@ func (r *report) setting() string {
 	return "One node on the local disk"
 }
 
-// The page's generated parts begin with one of the first two lines, and end with the last.
+// The page's generated parts begin with one of the first two lines or a subject's mark, and end with the last.
 const (
 	sameGuaranteeMark = "<!-- make bench-chart: the same guarantee -->\n"
 	defaultsMark      = "<!-- make bench-chart: defaults -->\n"
@@ -105,13 +122,20 @@ func writePage(path string, reports []*report) error {
 		return err
 	}
 	text := string(content)
-	for mark, tables := range map[string]string{sameGuaranteeMark: sameGuaranteeTable(reports), defaultsMark: defaultsTables(reports)} {
+	parts := map[string]string{sameGuaranteeMark: sameGuaranteeTable(general(reports)), defaultsMark: defaultsTables(general(reports))}
+	for _, s := range subjects {
+		parts[s.mark()] = s.tables(reports)
+	}
+	for mark, tables := range parts {
+		if !blockStart.MatchString(tables) {
+			continue
+		}
 		before, rest, _ := strings.Cut(text, mark)
-		_, after, found := strings.Cut(rest, endMark)
+		old, after, found := strings.Cut(rest, endMark)
 		if !found {
 			return fmt.Errorf("%s has no place for a table: add the lines %q and %q", path, strings.TrimSpace(mark), strings.TrimSpace(endMark))
 		}
-		text = before + mark + "\n" + tables + "\n" + endMark + after
+		text = before + mark + "\n" + keepUncovered(old, tables) + "\n" + endMark + after
 	}
 	return os.WriteFile(path, []byte(text), 0o644)
 }
@@ -134,7 +158,7 @@ func defaultsTables(reports []*report) string {
 	var tables []string
 	for _, r := range reports {
 		var out strings.Builder
-		fmt.Fprintf(&out, "**%s**, with Gregor %s:\n`%s`\n\n", r.setting(), r.release(), r.Command)
+		out.WriteString(r.caption())
 		head := []string{"workload", "Gregor", "Kafka", "ratio", "CPU"}
 		if r.Volumes != "" {
 			head = append(head, "bytes per byte", "requests per MB", "limit")
@@ -153,7 +177,9 @@ func defaultsTables(reports []*report) string {
 }
 
 var units = map[string]string{"mb_per_s": "MB/s", "records_per_s": "records/s", "requests_per_s": "requests/s",
-	"p50_ms": "ms", "p99_ms": "p99 in ms", "start_s": "start time in s", "idle_mb": "idle memory in MB"}
+	"p50_ms": "ms", "p99_ms": "p99 in ms", "start_s": "start time in s", "idle_mb": "idle memory in MB",
+	"transactions_per_s": "transactions/s", "times_alone": "times that beside none", "times_control": "times that of a control",
+	"times_small": "times as many"}
 
 // cells returns the title, both figures, and the ratios of the figure and of the CPU time.
 func (c comparison) cells() []string {
@@ -188,6 +214,9 @@ func (c comparison) both(column, format string) string {
 
 // rounded returns a positive median with three significant digits, and its spread if it has one.
 func rounded(s steady.Summary) string {
+	if s.Rounds == 0 {
+		return missing
+	}
 	exponent := int(math.Floor(math.Log10(s.Median))) - 2
 	text := strconv.FormatFloat(math.Round(s.Median/math.Pow10(exponent))*math.Pow10(exponent), 'f', max(-exponent, 0), 64)
 	for i := len(text) - 3; exponent >= 0 && i > 0; i -= 3 {

@@ -18,10 +18,12 @@ import (
 func (b builder) shareGroup(name string, records float64, flush bool) workload {
 	const workers, size = 10, 1024
 	n, how := b.scaled(records), "and the client sends the acknowledgements with its next request"
+	title := fmt.Sprintf("%d workers share one partition", workers)
 	if flush {
+		title += ", and wait for each acknowledgement"
 		how = "and waits for the broker's confirmation"
 	}
-	return workload{name: name, columns: []string{"records_per_s", "cpu_us_per_record"},
+	return workload{name: name, title: title, columns: []string{"records_per_s", "cpu_us_per_record"},
 		what: fmt.Sprintf("franz-go, %d members of a share group read %d records of %d bytes from one partition. Each "+
 			"accepts its records one by one, %s.", workers, n, size, how),
 		prepare: func(r *cluster) error { return fillQueue(r, n, size) },

@@ -35,6 +35,8 @@ type row struct {
 	Columns  []string  `json:"columns"`
 	Main     []string  `json:"main"` // the columns of the summary and the chart
 	Results  []*result `json:"results"`
+
+	commands []string // that have measured the results; set by combine
 }
 
 // result is what one system did in a workload.

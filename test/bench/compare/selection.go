@@ -12,6 +12,9 @@ const headline = "headline"
 // writePath stands for the headline workloads that show most of how a node uses the local disk.
 const writePath = "write-path"
 
+// busy stands for all workloads whose names begin with it.
+const busy = "busy"
+
 var writePathWorkloads = []string{"raw-produce-16k-16-partitions", "java-produce-1024", "java-produce-100", "backlog"}
 
 // headlineWorkload is a member of the headline selection.
@@ -64,7 +67,8 @@ func selectWorkloads(c config) (selected []workload) {
 		named := len(c.workloads) == 0 || slices.Contains(c.workloads, w.name)
 		inHeadline := listed && slices.Contains(c.workloads, headline)
 		inWritePath := slices.Contains(writePathWorkloads, w.name) && slices.Contains(c.workloads, writePath)
-		if !named && !inHeadline && !inWritePath {
+		inBusy := strings.HasPrefix(w.name, busy) && slices.Contains(c.workloads, busy)
+		if !named && !inHeadline && !inWritePath && !inBusy {
 			continue
 		}
 		w.check = c.checkWarmUp && !w.fresh && (named || h.check)
@@ -99,6 +103,9 @@ func checkOptions(c config) error {
 	known, knownSystems := []string{headline}, []string(nil)
 	if c.nodes() == 1 && !c.onVolumes() {
 		known = append(known, writePath)
+	}
+	if c.nodes() == 1 && c.onVolumes() {
+		known = append(known, busy)
 	}
 	for _, w := range workloads(c) {
 		known = append(known, w.name)

@@ -38,6 +38,19 @@ func (c *cluster) createTopic(name string, spec topicSpec) error {
 	return c.waitForProduce(name)
 }
 
+// createOn is like createTopic for a topic whose partitions all have the given replicas. The first leads, and accepts records
+// without the others.
+func (c *cluster) createOn(name string, partitions int, replicas ...int32) error {
+	spec := topicSpec{int32(partitions), map[string]string{"min.insync.replicas": "1"}}
+	if err := c.requestTopic(name, spec, replicas...); err != nil {
+		return err
+	}
+	if err := c.waitForProduce(name); err != nil {
+		return err
+	}
+	return c.waitForLeaders(5*time.Minute, true, name)
+}
+
 // createMany creates the given number of topics with 100 partitions each, one request at a time, and waits until each
 // partition accepts records.
 func (c *cluster) createMany(topics int) (names []string, err error) {
@@ -55,12 +68,18 @@ func (c *cluster) createMany(topics int) (names []string, err error) {
 	return names, nil
 }
 
-// requestTopic asks for a topic. Kafka answers before the partitions have leaders.
-func (c *cluster) requestTopic(name string, spec topicSpec) error {
+// requestTopic asks for a topic on the given replicas, or on all nodes. Kafka answers before the partitions have leaders.
+func (c *cluster) requestTopic(name string, spec topicSpec, replicas ...int32) error {
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.Version, req.TimeoutMillis = 4, 30_000
 	topic := kmsg.NewCreateTopicsRequestTopic()
 	topic.Topic, topic.NumPartitions, topic.ReplicationFactor = name, spec.partitions, int16(len(c.nodes))
+	if len(replicas) > 0 {
+		topic.NumPartitions, topic.ReplicationFactor = -1, -1
+		for p := range spec.partitions {
+			topic.ReplicaAssignment = append(topic.ReplicaAssignment, kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: p, Replicas: replicas})
+		}
+	}
 	for key, value := range spec.configs {
 		topic.Configs = append(topic.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: &value})
 	}

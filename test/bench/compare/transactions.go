@@ -16,7 +16,8 @@ func (b builder) javaTransactions() workload {
 		return b.java.run("transact", c.bootstrap(), c.output, 1, d.Seconds(), size)
 	})
 	return workload{name: "java-transactions", columns: append(slices.Clone(rates), "of_plain"), output: suite, java: true,
-		what: fmt.Sprintf("The Java client produces records of %d bytes to %d partitions, in transactions that it commits every 100 ms. of_plain is the throughput relative to the same load without transactions, which runs before it in each turn.", size, suitePartitions),
+		title: "The Java client commits 100-byte records every 100 ms",
+		what:  fmt.Sprintf("The Java client produces records of %d bytes to %d partitions, in transactions that it commits every 100 ms. of_plain is the throughput relative to the same load without transactions, which runs before it in each turn.", size, suitePartitions),
 		run: func(c *cluster, d time.Duration) (figures, error) {
 			plain, err := b.java.run("produce", c.bootstrap(), c.output, 1, d.Seconds(), size)
 			if err != nil {
@@ -34,6 +35,7 @@ func (b builder) javaTransactions() workload {
 // smallTransactions measures sequential single-record transactions.
 func (b builder) smallTransactions() workload {
 	return workload{name: "small-transactions", columns: []string{"transactions_per_s", "p50_ms", "p99_ms", "cpu_us_per_transaction"}, output: suite,
+		title: "One record in each transaction, one at a time",
 		what: "franz-go, sequential transactions, each with one 100-byte record. The latency is the time from the start " +
 			"of a transaction until its commit returns.",
 		run: func(c *cluster, d time.Duration) (figures, error) {

@@ -67,13 +67,15 @@ func (b *bench) measure(w workload) (row, error) {
 			b.discard(name)
 		}
 		for round := range b.rounds {
-			each(steady.Order(entrants, round), b.freshTurn)
+			if w.hasTurnIn(round) {
+				each(steady.Order(entrants, round), b.freshTurn)
+			}
 		}
 		return r, errors.Join(failures...)
 	}
 	each(jvmsFirst(entrants), b.enter)
 	for round := range b.rounds {
-		if w.long && round%roundsPerLongTurn != 0 {
+		if !w.hasTurnIn(round) {
 			continue
 		}
 		each(steady.Order(entrants, round), func(w workload, e *entrant) error { return b.turn(w, e, &e.Turns) })
@@ -113,9 +115,9 @@ func jvmsFirst(entrants []*entrant) []*entrant {
 // enter starts the system unless it is running, prepares the workload and warms the system up.
 func (b *bench) enter(w workload, e *entrant) (err error) {
 	if e.cluster = b.running[e.host.name]; e.cluster == nil {
-		var settings []string
-		if !w.cold() {
-			settings = e.promptDeletion()
+		settings := slices.Clone(w.settings)
+		if !w.cold() && !w.keepsData {
+			settings = append(settings, e.promptDeletion()...)
 		}
 		if b.tls && !w.fresh {
 			settings = append(settings, tlsSettings(b.config, e.host.port)...)
@@ -147,6 +149,11 @@ func (b *bench) discard(system string) {
 }
 
 func (b *bench) freshTurn(w workload, e *entrant) error {
+	if w.largeVolumes {
+		if err := b.replaceVolumes(largeVolume); err != nil {
+			return err
+		}
+	}
 	if err := b.enter(w, e); err != nil {
 		return err
 	}

@@ -5,13 +5,19 @@ import (
 	"time"
 )
 
-// volumeWorkloads returns the workloads of DISK=volume. In each, Java producers with their default settings send
+// volumeWorkloads returns the workloads of DISK=volume. In those named volume-*, Java producers send
 // records of 1 KiB as fast as they can.
 func (b builder) volumeWorkloads() []workload {
 	if b.cluster > 0 {
-		return inCluster([]workload{b.onVolume(1, suitePartitions), b.onVolume(8, 48)})
+		all := inCluster([]workload{b.onVolume(1, suitePartitions), b.onVolume(8, 48)})
+		if b.cluster > lateFollower {
+			all = append(all, b.catchUp())
+		}
+		return all
 	}
-	return []workload{b.onVolume(1, suitePartitions), b.onVolume(1, 1), b.volumeRetention(), b.onVolume(8, 48), b.onVolume(8, 480), b.volumeSustained()}
+	all := []workload{b.onVolume(1, suitePartitions), withLargeBatches(b.onVolume(1, suitePartitions, largeBatches)), b.onVolume(1, 1),
+		b.volumeRetention(), b.onVolume(8, 48), b.onVolume(8, 480), b.volumeSustained()}
+	return append(all, b.busyWorkloads()...)
 }
 
 const (
@@ -33,14 +39,14 @@ func counted(n int, noun string) string {
 	return fmt.Sprintf("%d %ss", n, noun)
 }
 
-func (b builder) onVolume(producers, partitions int) workload {
+func (b builder) onVolume(producers, partitions int, settings ...any) workload {
 	produce := func(c *cluster, d time.Duration) (figures, error) {
 		words := []any{"produce", c.bootstrap(), c.output, producers, d.Seconds(), volumeRecordSize}
 		if c.outputSpec.configs["flush.messages"] != "" {
 			// Kafka would need a quarter of a minute for the default queue. This one still fills each batch.
 			words = append(words, "buffer.memory=2097152")
 		}
-		return b.java.run(words...)
+		return b.java.run(append(words, settings...)...)
 	}
 	title := counted(producers, "Java producer") + ", " + counted(partitions, "partition")
 	return workload{name: fmt.Sprintf("volume-%dx%d", producers, partitions), title: title, java: true, onlyOutput: true,

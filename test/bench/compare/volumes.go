@@ -29,6 +29,18 @@ func findVolumes(nodes int) (dirs []string, err error) {
 	return dirs, nil
 }
 
+// largeVolume has room for minutes of load. As on a machine with some memory, the kernel can gather each file's small writes.
+var largeVolume = volume.Shape{Bytes: 100 << 30, DirtyBytes: 2e9}
+
+func (c config) replaceVolumes(shape volume.Shape) error {
+	for _, dir := range c.volumes {
+		if err := volume.Replace(dir, shape); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func describeVolumes(c config) string {
 	text := fmt.Sprintf("an emulated cloud volume for each node (%v a request, %d MB/s, %d requests/s)",
 		volume.Latency, volume.BytesPerSecond/1_000_000, volume.RequestsPerSecond)

@@ -33,12 +33,19 @@ type workload struct {
 	tls   bool                     // the load generators connect with TLS
 	skip  func(system string) bool // reports whether to skip the named system; nil to run on all systems
 
+	// These are for a workload that is fresh.
+	settings     []string // of its nodes
+	keepsData    bool     // it deletes nothing, so its nodes check retention only as often as by default
+	largeVolumes bool     // each turn gets new volumes of the shape largeVolume
+
 	// Set by selectWorkloads.
 	systems []system
 	check   bool // measure Kafka again after twice the warm-up
 }
 
 const roundsPerLongTurn = 3
+
+func (w workload) hasTurnIn(round int) bool { return !w.long || round%roundsPerLongTurn == 0 }
 
 // cold reports whether the workload measures nodes that have just started.
 func (w workload) cold() bool { return w.fresh && w.warm == nil }
@@ -62,16 +69,17 @@ func workloads(c config) []workload {
 			w.fresh, w.skip = true, isVariant
 			clients = append(clients, b.afterProducing(w))
 		}
-		return append(clients, b.simulationSpeed())
+		return append(clients, b.besideIdle(), b.simulationSpeed())
 	}
 	return slices.Concat(b.rawWorkloads(), clients, []workload{
+		withLargeBatches(b.javaProduce(1024, 1, largeBatches)),
 		b.javaProduce(100, 3), b.javaConsume(100, 3), b.javaLatency(), b.pacedLatency(20_000),
 		b.javaProduce(10, 1), b.javaProduce(1000, 1), b.javaProduce(10_000, 1), b.javaProduce(100_000, 1),
 		b.withTLS(b.rdkafkaProduce(1024)), b.withTLS(b.rdkafkaConsume(1024)),
 		b.javaTransactions(), b.smallTransactions(), b.afterProducing(b.groupLeave()), b.cleaner(),
 		b.shareGroup("share-group", 300_000, false), b.shareGroup("share-group-confirmed", 40_000, true),
 		smallRecords(), b.backlog(), b.retention(), b.partitions(), b.trickle(),
-		b.idle(), b.connections(), b.idlePartitions(), b.restart(), b.acls("produce"), b.acls("fetch"),
+		b.idle(), b.connections(), b.idlePartitions(), b.restart(), b.cleanerGrowth(), b.acls("produce"), b.acls("fetch"),
 	})
 }
 

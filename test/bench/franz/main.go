@@ -1,5 +1,5 @@
-// Command franz produces or consumes records with franz-go as fast as possible, and prints the result as a line of
-// JSON.
+// Command franz produces or consumes records with franz-go as fast as possible, or produces them at a fixed rate. It
+// prints the result as a line of JSON.
 package main
 
 import (
@@ -19,27 +19,40 @@ import (
 )
 
 func main() {
-	mode := flag.String("mode", "produce", "produce or consume")
+	mode := flag.String("mode", "produce", "produce, paced or consume")
 	addr := flag.String("addr", "127.0.0.1:9092", "connect to this `address`")
 	topic := flag.String("topic", "franz", "produce to or consume from this `topic`")
 	count := flag.Int64("count", 1_000_000, "produce or consume `n` records")
 	size := flag.Int("size", 100, "size of each record in bytes")
 	keys := flag.Int64("keys", 0, "use `n` distinct record keys; 0 for no keys")
 	limit := flag.Float64("seconds", 0, "produce for `n` seconds instead of -count records")
+	rate := flag.Float64("rate", 1000, "in the mode paced, produce `n` records per second")
+	partitions := flag.Int("partitions", 1, "in the mode paced, produce to `n` partitions")
 	flag.Parse()
+	var result map[string]any
 	var seconds float64
 	var err error
-	if *mode == "consume" {
+	switch *mode {
+	case "paced":
+		result, err = paced{addr: *addr, topic: *topic, partitions: *partitions, size: *size, rate: *rate, seconds: *limit}.run()
+	case "consume":
 		seconds, err = consume(*addr, *topic, *count)
-	} else {
+		result = throughput(*count, *size, seconds)
+	default:
 		*count, seconds, err = produce(*addr, *topic, *count, *limit, *size, *keys)
+		result = throughput(*count, *size, seconds)
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "franz:", err)
 		os.Exit(1)
 	}
-	_ = json.NewEncoder(os.Stdout).Encode(map[string]any{"mode": *mode, "records": *count, "seconds": seconds,
-		"records_per_s": float64(*count) / seconds, "mb_per_s": float64(*count) * float64(*size) / 1e6 / seconds})
+	result["mode"] = *mode
+	_ = json.NewEncoder(os.Stdout).Encode(result)
+}
+
+func throughput(count int64, size int, seconds float64) map[string]any {
+	return map[string]any{"records": count, "seconds": seconds,
+		"records_per_s": float64(count) / seconds, "mb_per_s": float64(count) * float64(size) / 1e6 / seconds}
 }
 
 func produce(addr, topic string, count int64, limit float64, size int, keys int64) (sent int64, seconds float64, err error) {

@@ -56,7 +56,7 @@ func run(count int, size int64, line []string) (err error) {
 	command := exec.Command(line[0], line[1:]...)
 	command.Stdin, command.Stdout, command.Stderr, command.Env = os.Stdin, os.Stdout, os.Stderr, os.Environ()
 	for i := range count {
-		v, failure := volume.New(volume.Cloud, filepath.Join(dir, strconv.Itoa(i)), size)
+		v, failure := newReplaceable(filepath.Join(dir, strconv.Itoa(i)), size)
 		if failure != nil {
 			return failure
 		}
@@ -65,7 +65,7 @@ func run(count int, size int64, line []string) (err error) {
 				err = fmt.Errorf("%w; the command's result: %v", failure, err)
 			}
 		}()
-		command.Env = append(command.Env, volume.Variable(i)+"="+v.Dir)
+		command.Env = append(command.Env, volume.Variable(i)+"="+v.dir)
 	}
 	process, err := harness.Start(command, "")
 	if err != nil {
