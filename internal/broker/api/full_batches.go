@@ -15,9 +15,10 @@ import (
 //
 // The Java producer has at most five requests in flight, each with at most one batch of 16 KiB for a partition. However much
 // it has queued, it then waits for a response, and so for a sync. Full batches alone do not show that, because any busy
-// producer fills them. Five requests in flight do not either, because any burst has them. So a connection measures for how
-// much of a period it has had five in flight, and how much of its data has come in full batches. It reads the clock only
-// when the fifth request arrives and when the wait ends.
+// producer fills them. Five requests in flight do not either, because any burst has them. Nor does the node see five for long:
+// one sync answers several, and others are still on their way. So a connection must show three things over a period: nearly
+// all data comes in full batches, a request is often the fifth in flight, and there is seldom none. Only a connection with
+// full batches reads the clock.
 
 const (
 	defaultBatchSize = 16 << 10
@@ -25,9 +26,10 @@ const (
 	// batchSlack is the room that a full batch may have left, because a producer only estimates its compressed size.
 	batchSlack = 2 << 10
 
-	batchingPeriod = 30 * time.Second
-	// A producer is limited if it has waited for this share of a period, and has sent this share of its bytes in full batches.
-	limitedWaitPercent, limitedFullPercent = 50, 80
+	batchingPeriod      = 30 * time.Second
+	limitedFullPercent  = 90 // of the bytes
+	limitedFifthPercent = 10 // of the requests; it is 20 if the node always answers five at once
+	limitedWaitPercent  = 60 // of the time
 	// With fewer requests in a period, the cluster has stalled, which larger batches do not cure.
 	minLimitedRequests = 300
 	// With larger requests, max.request.size leaves little room for larger batches.
@@ -57,7 +59,8 @@ func (c *batchCounts) addBatch(b record.Batch) {
 type batchingSample struct {
 	batchCounts
 	began, ended time.Time
-	waited       time.Duration // with defaultInFlight requests in flight
+	waited       time.Duration // with requests in flight
+	fifths       int64         // the requests that made it defaultInFlight or more
 	throttled    bool
 }
 
@@ -65,9 +68,10 @@ func (s batchingSample) waitPercent() int64 { return int64(s.waited / (s.ended.S
 
 func (s batchingSample) isLimited() bool {
 	waits := s.waitPercent() >= limitedWaitPercent
+	fillsWindow := 100*s.fifths >= limitedFifthPercent*s.requests
 	fillsBatches := 100*s.fullBytes >= limitedFullPercent*s.bytes
 	hasOtherLimit := s.throttled || s.requests < minLimitedRequests || s.bytes > s.requests*maxLimitedRequestBytes
-	return waits && fillsBatches && !hasOtherLimit
+	return waits && fillsWindow && fillsBatches && !hasOtherLimit
 }
 
 // batching watches the produce requests of one connection. It is safe for concurrent use.
@@ -76,7 +80,7 @@ type batching struct {
 
 	mu           sync.Mutex
 	inFlight     int
-	waitingSince time.Time
+	waitingSince time.Time // the start of the wait that current lacks; zero if there is none
 	current      batchingSample
 }
 
@@ -89,10 +93,16 @@ func (b *batching) received(request batchCounts, throttled bool) (ended batching
 	b.current.fullBytes += request.fullBytes
 	b.current.throttled = b.current.throttled || throttled
 	b.inFlight++
-	if b.inFlight != defaultInFlight {
+	if b.inFlight >= defaultInFlight {
+		b.current.fifths++
+	}
+	if request.fullBytes == 0 {
 		return ended, false
 	}
 	now := b.clock.Now()
+	if !b.waitingSince.IsZero() {
+		b.current.waited += now.Sub(b.waitingSince)
+	}
 	b.waitingSince = now
 	if now.Sub(b.current.began) < batchingPeriod {
 		return ended, false
@@ -107,11 +117,15 @@ func (b *batching) received(request batchCounts, throttled bool) (ended batching
 func (b *batching) answered() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.inFlight == defaultInFlight {
-		b.current.waited += b.clock.Now().Sub(b.waitingSince)
-	}
 	b.inFlight--
+	if b.inFlight == 0 && !b.waitingSince.IsZero() {
+		b.current.waited += b.clock.Now().Sub(b.waitingSince)
+		b.waitingSince = time.Time{}
+	}
 }
+
+// clientWaits reports whether the request is from a client's connection, and gets a response.
+func (r *produceRequest) clientWaits() bool { return r.Acks != 0 && r.receipt.meter != nil }
 
 // watchBatching counts a staged request whose client waits for the response.
 func (s *session) watchBatching(r *produceRequest, clientID []byte) {
@@ -161,8 +175,8 @@ func (p limitedProducer) problem() wire.HostProblem {
 		Name:   p.id,
 		State:  "has a producer that batch.size limits",
 		Detail: fmt.Sprintf("(%q at %s)", p.id, p.host),
-		Cause: fmt.Sprintf("The client sends %s per second in full batches of 16 KiB. For %d%% of the time, it has five requests "+
-			"in flight, and must wait for a response.", bytesize.Format(perSecond), p.waitPercent()),
+		Cause: fmt.Sprintf("The client sends %s per second in full batches of 16 KiB. It keeps reaching its limit of five "+
+			"requests in flight, and waits for responses %d%% of the time.", bytesize.Format(perSecond), p.waitPercent()),
 		Remedy: "If the producer has to be faster, set batch.size=131072 in its configuration.",
 	}
 }

@@ -101,7 +101,7 @@ func (s *session) produce(h wire.Header, slot server.Slot, receipt receipt, thro
 	if code != kafka.None {
 		r.RefuseAll(code)
 	}
-	if r.Acks != 0 {
+	if r.clientWaits() {
 		s.watchBatching(r, h.ClientID)
 	}
 	s.records.Produce(&r.Produce)
@@ -307,7 +307,9 @@ func (r *produceRequest) answer() {
 		b = w.EndTopic(b)
 	}
 	b = w.End(b, r.throttle, r.endpoints)
-	r.session.batching.answered()
+	if r.clientWaits() {
+		r.session.batching.answered()
+	}
 	slot := r.slot
 	r.release(len(b))
 	slot.Send(b, nil)
