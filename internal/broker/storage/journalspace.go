@@ -93,46 +93,59 @@ func (j *journal) grow(wanted, least int64) error {
 func (j *journal) addSmallFile() error { return j.addFile(j.firstSize) }
 
 func (j *journal) addFile(size int64) error {
-	j.resizing.Lock()
-	defer j.resizing.Unlock()
-	if j.closed { // another process may already be using the directory
-		return errClosed
-	}
 	d := j.directory
-	j.made++
-	file, err := d.fs.Create(path.Join(d.path, fmt.Sprintf(journalNamePattern, j.made)))
-	if err != nil {
+	file, err := j.createFile(size)
+	if file == nil {
 		return err
 	}
-	if err := j.allocate(file, size); err != nil {
+	if err == nil {
+		err = syncDraft(file)
+	}
+	if err == nil {
+		err = d.fs.SyncDir(d.path)
+	}
+	j.resizing.Lock()
+	defer j.resizing.Unlock()
+	if j.closed {
+		_ = file.Release() // the next process can use the file
+		return errClosed
+	}
+	if err != nil {
 		_ = file.Release()
 		_ = d.fs.Remove(file.Name())
 		return err
 	}
-	added := &journalFile{file: file, size: size, since: d.runtime.Now()}
-	j.mu.Lock()
-	defer j.mu.Unlock()
-	j.size.Add(size)
-	if j.current == nil {
-		j.current = added
-	} else {
-		j.spare = append(j.spare, added)
-	}
+	j.add(&journalFile{file: file, size: size, since: d.runtime.Now()})
 	return nil
 }
 
-// allocate gives a new file its space, and makes its size and its name durable.
-func (j *journal) allocate(file vfs.File, size int64) error {
+func (j *journal) add(f *journalFile) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.size.Add(f.size)
+	if j.current == nil {
+		j.current = f
+	} else {
+		j.spare = append(j.spare, f)
+	}
+}
+
+// createFile creates a file and reserves its space. If only that fails, it returns the file with the error.
+func (j *journal) createFile(size int64) (vfs.File, error) {
+	j.resizing.Lock()
+	defer j.resizing.Unlock()
+	if j.closed { // another process may already be using the directory
+		return nil, errClosed
+	}
+	j.made++
+	file, err := j.directory.fs.Create(path.Join(j.directory.path, fmt.Sprintf(journalNamePattern, j.made)))
+	if err != nil {
+		return nil, err
+	}
 	if err := file.Preallocate(0, size); vfs.IsNoSpace(err) {
-		return err
+		return file, err
 	}
-	if err := file.Truncate(size); err != nil {
-		return err
-	}
-	if err := syncDraft(file); err != nil {
-		return err
-	}
-	return j.directory.fs.SyncDir(j.directory.path)
+	return file, file.Truncate(size)
 }
 
 // shrink gives back the space that the load no longer needs, or that the disk cannot spare. It is called periodically.
