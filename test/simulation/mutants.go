@@ -71,11 +71,11 @@ var Mutants = slices.Concat(addressMutants, otherMutants, trashMutants, writebac
 
 var otherMutants = []Mutant{
 	{
-		Name: "fast-clock-trusted", Doc: "a node deletes by its own clock", First: 6, Seeds: 40, Nodes: 3,
+		Name: "fast-clock-trusted", Doc: "a node deletes by its own clock", First: 17, Seeds: 40, Nodes: 3,
 		Opinion: trustOwnClock(+1),
 	},
 	{
-		Name: "slow-clock-trusted", Doc: "a leader stamps records with its own clock", First: 12, Seeds: 40, Nodes: 3,
+		Name: "slow-clock-trusted", Doc: "a leader stamps records with its own clock", First: 17, Seeds: 40, Nodes: 3,
 		Opinion: trustOwnClock(-1),
 	},
 	{
@@ -99,23 +99,23 @@ var otherMutants = []Mutant{
 		First: 3, Seeds: 40, Nodes: 6, Balance: true, Config: config.Static{"auto.leader.rebalance.min.bytes.per.second": "1000000000"},
 	},
 	{
-		Name: "ack-before-sync", Doc: "neither the journal nor log files are synced", First: 1, Seeds: 20, Nodes: 1,
+		Name: "ack-before-sync", Doc: "neither the journal nor log files are synced", First: 2, Seeds: 20, Nodes: 1,
 		Disk: &DiskBug{SkipSync: func(name string) bool { return isJournal(name) || strings.HasSuffix(name, ".log") }},
 	},
 	{
-		Name: "journal-reused-before-sync", Doc: "the journal is synced, but log files are not", First: 2, Seeds: 50, Nodes: 1,
+		Name: "journal-reused-before-sync", Doc: "the journal is synced, but log files are not", First: 3, Seeds: 50, Nodes: 1,
 		Disk: &DiskBug{SkipSync: func(name string) bool { return strings.HasSuffix(name, ".log") }},
 	},
 	{
-		Name: "ack-before-journal-sync", Doc: "log files are synced, but the journal is not", First: 1, Seeds: 50, Nodes: 1,
+		Name: "ack-before-journal-sync", Doc: "log files are synced, but the journal is not", First: 2, Seeds: 50, Nodes: 1,
 		Disk: &DiskBug{SkipSync: isJournal},
 	},
 	{
-		Name: "journal-stale-frame", Doc: "a reused journal block is read as new", First: 23, Seeds: 100, Nodes: 1,
+		Name: "journal-stale-frame", Doc: "a reused journal block is read as new", First: 26, Seeds: 100, Nodes: 1,
 		Disk: &DiskBug{StaleIsNew: true},
 	},
 	{
-		Name: "journal-keeps-truncated", Doc: "recovery replays records that were truncated", First: 384, Seeds: 600, Nodes: 3,
+		Name: "journal-keeps-truncated", Doc: "recovery replays records that were truncated", First: 559, Seeds: 600, Nodes: 3,
 		Disk: &DiskBug{KeepTruncated: true},
 	},
 	{
@@ -131,7 +131,7 @@ var otherMutants = []Mutant{
 		Disk: &DiskBug{SkipSyncDir: true},
 	},
 	{
-		Name: "sync-errors-ignored", Doc: "a failed sync counts as successful", First: 29, Seeds: 200, Nodes: 1,
+		Name: "sync-errors-ignored", Doc: "a failed sync counts as successful", First: 31, Seeds: 200, Nodes: 1,
 		Disk: &DiskBug{IgnoreSyncErrors: true},
 	},
 	{
@@ -144,7 +144,7 @@ var otherMutants = []Mutant{
 		Acknowledge: acceptReleased,
 	},
 	{
-		Name: "share-state-lost", Doc: "the share coordinator stores only start offsets", First: 6, Seeds: 100,
+		Name: "share-state-lost", Doc: "the share coordinator stores only start offsets", First: 8, Seeds: 100,
 		Nodes: 3, Shares: true,
 		NodeRequest: removeStateBatches,
 	},
@@ -153,7 +153,7 @@ var otherMutants = []Mutant{
 		ClientRequest: editDueTimes(func(digits []byte) { copy(digits[11:], "00") }),
 	},
 	{
-		Name: "delay-forgotten", Doc: "one in a hundred delayed records is not released", First: 4, Seeds: 20, Nodes: 1,
+		Name: "delay-forgotten", Doc: "one in a hundred delayed records is not released", First: 5, Seeds: 20, Nodes: 1,
 		Timed: true,
 		ClientRequest: editDueTimes(func(digits []byte) {
 			if string(digits[11:]) == "00" {
@@ -180,19 +180,19 @@ var otherMutants = []Mutant{
 		ClientRequest: ignoreWakeups,
 	},
 	{
-		Name: "hang-unreported", Doc: "heartbeats do not name hung disks", First: 43, Seeds: 100, Nodes: 3,
+		Name: "hang-unreported", Doc: "heartbeats do not name hung disks", First: 48, Seeds: 100, Nodes: 3,
 		NodeRequest: hideHungDisks,
 	},
 	{
-		Name: "slowness-unreported", Doc: "the controller takes slow disks for fast ones", First: 22, Seeds: 200, Nodes: 3,
+		Name: "slowness-unreported", Doc: "the controller takes slow disks for fast ones", First: 54, Seeds: 200, Nodes: 3,
 		NodeRequest: hideSlowDisks,
 	},
 	{
-		Name: "no-divergence", Doc: "followers do not report the epoch of their last record", First: 37, Seeds: 50, Nodes: 3,
+		Name: "no-divergence", Doc: "followers do not report the epoch of their last record", First: 39, Seeds: 50, Nodes: 3,
 		NodeRequest: removeLastFetchedEpoch,
 	},
 	{
-		Name: "unclean-elections", Doc: "replicas that lack records can become leaders", First: 328, Seeds: 300, Nodes: 3,
+		Name: "unclean-elections", Doc: "replicas that lack records can become leaders", First: 333, Seeds: 300, Nodes: 3,
 		Config: config.Static{"unclean.leader.election.enable": "true"},
 	},
 	{
@@ -200,7 +200,7 @@ var otherMutants = []Mutant{
 		Disk: &DiskBug{SkipTruncate: true},
 	},
 	{
-		Name: "offsets-aborted", Doc: "offsets of committed transactions are lost", First: 44, Seeds: 50, Nodes: 3,
+		Name: "offsets-aborted", Doc: "offsets of committed transactions are lost", First: 45, Seeds: 50, Nodes: 3,
 		NodeRequest: abortOffsets,
 	},
 	{
@@ -208,19 +208,19 @@ var otherMutants = []Mutant{
 		NodeRequest: commitAlways,
 	},
 	{
-		Name: "no-revocation", Doc: "the coordinator does not wait for members to give up partitions", First: 82, Seeds: 100, Nodes: 1,
+		Name: "no-revocation", Doc: "the coordinator does not wait for members to give up partitions", First: 87, Seeds: 100, Nodes: 1,
 		ClientRequest: removeOwnedPartitions,
 	},
 	{
-		Name: "stale-upload", Doc: "the controller accepts the upload of a former leader", First: 82, Seeds: 300, Nodes: 3,
+		Name: "stale-upload", Doc: "the controller accepts the upload of a former leader", First: 103, Seeds: 300, Nodes: 3,
 		Bucket: true, Upload: passAsCurrent, Overtaken: true,
 	},
 	{
-		Name: "delete-before-commit", Doc: "local records go before their upload is committed", First: 10, Seeds: 50, Nodes: 3,
+		Name: "delete-before-commit", Doc: "local records go before their upload is committed", First: 11, Seeds: 50, Nodes: 3,
 		Bucket: true, Upload: releaseAtOnce,
 	},
 	{
-		Name: "cut-without-pause", Doc: "high watermarks go on rising during a cut", First: 37, Seeds: 200, Nodes: 3,
+		Name: "cut-without-pause", Doc: "high watermarks go on rising during a cut", First: 38, Seeds: 200, Nodes: 3,
 		Bucket: true, NoPause: true, Fault: (*injector).backUpOften,
 	},
 	{

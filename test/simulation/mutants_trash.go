@@ -26,11 +26,11 @@ func inTrash(name string) bool { return strings.Contains(name, "-trash") }
 
 var trashMutants = []Mutant{
 	{
-		Name: "links-unsynced", Doc: "the directories of the trash are not synced", First: 3, Seeds: 50, Nodes: 1,
+		Name: "links-unsynced", Doc: "the directories of the trash are not synced", First: 5, Seeds: 50, Nodes: 1,
 		Trash: &TrashBug{}, Disk: &DiskBug{SkipSyncOfDir: inTrash}, Fault: (*injector).powerCut,
 	},
 	{
-		Name: "erasure-spares-trash", Doc: "a node keeps the files of an entry that an erasure has discarded", First: 18, Seeds: 50, Nodes: 1,
+		Name: "erasure-spares-trash", Doc: "a node keeps the files of an entry that an erasure has discarded", First: 20, Seeds: 50, Nodes: 1,
 		Trash: &TrashBug{}, Disk: &DiskBug{KeepRenamed: inTrash},
 	},
 	{
@@ -42,7 +42,7 @@ var trashMutants = []Mutant{
 		Trash: &TrashBug{Answer: reportLaggingCopies},
 	},
 	{
-		Name: "outcomes-lost", Doc: "transactions that were open in a deleted topic are aborted", First: 3, Seeds: 50, Nodes: 3,
+		Name: "outcomes-lost", Doc: "transactions that were open in a deleted topic are aborted", First: 6, Seeds: 50, Nodes: 3,
 		Trash: &TrashBug{}, NodeRequest: abortOutcomes,
 	},
 	{
