@@ -112,7 +112,8 @@ func TestDeletionSaysWhatTheTrashWillDo(t *testing.T) {
 	t.Parallel()
 	c := startOnSmallDisks(t, 1)
 	for topic, kilobytes := range map[string]int{"orders": 10, "junk": 14_000, "older": 1500, "newer": 2000} {
-		c.Run("gregor topic create %s -p 1", topic)
+		// A larger segment could reserve up to twice its records, depending on the sizes of the first batches.
+		c.Run("gregor topic create %s -p 1 -c segment.bytes=15000000", topic)
 		c.Produce(topic, kilobytes, 1000)
 	}
 	deleteAndAwait := func(topic, gone string) string {
