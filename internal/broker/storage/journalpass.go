@@ -91,7 +91,8 @@ func (j *journal) slowDown(bytes int64, entries int) (pressed bool) {
 		frames := journalFile{size: j.current.size, used: int64(roundUp(int(bytes) + entries*journalEntrySize)), entries: entries}
 		share := float64(frames.occupied()) / float64(j.occupied())
 		lap := p.perLog * time.Duration(len(p.listed))
-		p.owed += time.Duration(pressure * share * float64(lap))
+		withoutJournal := p.perLog * time.Duration(entries) // a journal can be too small to save any syncs
+		p.owed += min(time.Duration(pressure*share*float64(lap)), withoutJournal)
 	}
 	if p.owed >= minDelay {
 		delay, p.owed = min(p.owed, maxDelay), 0

@@ -150,6 +150,9 @@ func (j *journal) createFile(size int64) (vfs.File, error) {
 
 // shrink gives back the space that the load no longer needs, or that the disk cannot spare. It is called periodically.
 func (j *journal) shrink() error {
+	if j.directory.Stuck() { // the caller has other directories to look after
+		return nil
+	}
 	j.updateLimit()
 	now := j.directory.runtime.Now()
 	isSurplus := func(f *journalFile) bool {
