@@ -15,7 +15,7 @@ import (
 
 func TestStatusNamesDormantSettingUntilItIsSetAgainOrRemoved(t *testing.T) {
 	t.Parallel()
-	const key = "num.replica.fetchers"
+	key := "num.replica.fetchers"
 	sh := newShell(t)
 	d := apptest.Start(t, host.Config{FS: vfs.NewMemory(), Dir: "/data", Static: config.Static{"listeners": "127.0.0.1:0"}})
 	sh.set("GREGOR_BOOTSTRAP", d.Addresses()[0].String())
@@ -36,7 +36,7 @@ func TestStatusNamesDormantSettingUntilItIsSetAgainOrRemoved(t *testing.T) {
 		if got := d.Node.API.Layers(d.Node.Image(), "").Int(key); got != applied || strings.Contains(status, key) != reported {
 			t.Fatalf("the node applies %d, want %d; want a problem: %v\n%s", got, applied, reported, status)
 		}
-		return regexp.MustCompile(`config (get|unset) .*`).FindAllString(status, -1)
+		return regexp.MustCompile(`config (get|set|unset) .*`).FindAllString(status, -1)
 	}
 	for broker, flag := range map[string]string{"": "--broker-defaults", "0": "--broker=0"} {
 		storeAsEarlierVersion(broker, "1")
@@ -53,4 +53,11 @@ func TestStatusNamesDormantSettingUntilItIsSetAgainOrRemoved(t *testing.T) {
 		sh.must("", strings.Fields(expect(1, true)[1])...)
 		expect(1, false)
 	}
+
+	// Without the node's value, compaction would be off.
+	key = "log.cleaner.threads"
+	storeAsEarlierVersion("", "0")
+	storeAsEarlierVersion("0", "2")
+	sh.must("", strings.Fields(expect(1, true)[1])...)
+	expect(1, false)
 }

@@ -177,6 +177,9 @@ var problemCases = map[string][]func(s *scene){
 		func(s *scene) {
 			s.health.Ignored = []wire.IgnoredSetting{{Scope: wire.OfBroker, Key: "num.replica.fetchers", Consequence: config.Dormant}}
 		},
+		func(s *scene) {
+			s.health.Ignored = []wire.IgnoredSetting{{Scope: wire.OfBroker, Key: "log.cleaner.threads", Consequence: config.Dormant}}
+		},
 	},
 	"setting_ignored": {
 		func(s *scene) { s.ignore(wire.OfAllBrokers, "max.connections") },

@@ -26,6 +26,7 @@ func (s *Snapshot) saturatedDisk(n *Node) *Problem {
 		return p
 	}
 	p.remedy(Remedy{Text: "Let the producers send larger batches (batch.size and linger.ms). Small appends are written twice."})
+	p.remedy(Remedy{Text: "With a thousand busy partitions or more, enlarge a disk that is below 50 GiB. Its journal then saves more syncs."})
 	p.remedy(Remedy{Text: "If a topic may lose its newest records when all of its replicas lose power, set ack.durability=memory " +
 		"on it. Its records are then written once, and producers do not wait for syncs."})
 	return p

@@ -32,7 +32,7 @@ func (s *Snapshot) ignoredSettings() (problems []*Problem) {
 }
 
 func (s *Snapshot) ignoredByNode(n *Node, settings []wire.IgnoredSetting) *Problem {
-	var keys, causes, static, dynamic, dormant []string
+	var keys, causes, static, dynamic, dormant, kept []string
 	for _, one := range settings {
 		if !slices.Contains(keys, one.Key) {
 			keys, causes = append(keys, one.Key), append(causes, one.Key+": "+one.Consequence+".")
@@ -42,6 +42,8 @@ func (s *Snapshot) ignoredByNode(n *Node, settings []wire.IgnoredSetting) *Probl
 		}
 		if one.Scope == wire.AtStart {
 			static = append(static, one.Key)
+		} else if applied, ok := appliedInstead(one); ok {
+			kept = append(kept, applied)
 		} else {
 			dynamic = append(dynamic, one.Key)
 		}
@@ -51,6 +53,9 @@ func (s *Snapshot) ignoredByNode(n *Node, settings []wire.IgnoredSetting) *Probl
 	p.Cause = strings.Join(causes, " ")
 	if len(dormant) > 0 {
 		p.remedy(setAgain(dormant, "--broker", strconv.Itoa(int(n.ID))))
+	}
+	if len(kept) > 0 {
+		p.remedy(keepApplied(kept, "--broker", strconv.Itoa(int(n.ID))))
 	}
 	if len(static) > 0 {
 		p.remedy(Remedy{Text: "Check that you can do without, remove " + Names(static) +
@@ -96,8 +101,23 @@ func (s *Snapshot) ignoredInCluster(setting wire.IgnoredSetting) *Problem {
 	if setting.Consequence == config.Dormant {
 		p.remedy(setAgain([]string{setting.Key}, "--broker-defaults"))
 	}
+	if applied, ok := appliedInstead(setting); ok {
+		p.remedy(keepApplied([]string{applied}, "--broker-defaults"))
+		return p
+	}
 	p.remedy(Remedy{Text: "Check that you can do without, and remove the setting.", Command: Command(append(unset, setting.Key)...)})
 	return p
+}
+
+// appliedInstead returns KEY=VALUE if a dormant config stands for another value. Removing it would then change what applies.
+func appliedInstead(setting wire.IgnoredSetting) (assignment string, ok bool) {
+	value, ok := config.WhileDormant(setting.Key, "")
+	return setting.Key + "=" + value, ok && setting.Consequence == config.Dormant
+}
+
+func keepApplied(assignments []string, flags ...string) Remedy {
+	return Remedy{Text: "Or store the value that applies in its place.",
+		Command: Command(slices.Concat([]string{"config", "set"}, flags, assignments)...)}
 }
 
 // setAgain returns the remedy for dormant configs. It cannot name their values, which a user of the status may not be allowed
