@@ -183,8 +183,14 @@ func TestRequestTimeQuota(t *testing.T) {
 // TestMutationQuota runs on each of two nodes, so that one of them has to forward the requests.
 func TestMutationQuota(t *testing.T) {
 	t.Parallel()
-	for i, b := range gregortest.StartCluster(t, 2).Brokers {
-		setQuota(t, b, []string{"client-id=test", "user"}[i], "controller_mutation_rate", 0.01)
+	brokers := gregortest.StartCluster(t, 2).Brokers
+	for i, b := range brokers {
+		entity := []string{"client-id=test", "user"}[i]
+		setQuota(t, b, entity, "controller_mutation_rate", 0.01)
+		// The controller's node enforces the quota, and can apply it later than b. A node catches up before it describes quotas.
+		if got := connect(t, brokers[1-i]).quotas(false); !strings.Contains(got, entity) {
+			t.Fatalf("the other node has the quotas %q, want one for %s", got, entity)
+		}
 		topic := func(name string, partitions int32, replicas int16) kmsg.CreateTopicsRequestTopic {
 			return kmsg.CreateTopicsRequestTopic{Topic: fmt.Sprint(name, i), NumPartitions: partitions, ReplicationFactor: replicas}
 		}
