@@ -3,6 +3,7 @@ package storage
 import (
 	"errors"
 	"path"
+	"slices"
 	"sync"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
@@ -24,6 +25,7 @@ var errStuck = errors.New("the disk hangs")
 type prober struct {
 	mu     sync.Mutex // held while a file is written, but not while it is synced
 	closed bool
+	own    []string // the files that this process has created
 }
 
 func (p *prober) close() {
@@ -39,10 +41,7 @@ func (p *prober) write(fs vfs.FS, name string, data []byte) (vfs.File, error) {
 	if p.closed {
 		return nil, errClosed
 	}
-	file, err := fs.Open(name)
-	if errors.Is(err, vfs.ErrNotExist) {
-		file, err = fs.Create(name)
-	}
+	file, err := p.open(fs, name)
 	if err != nil {
 		return nil, err
 	}
@@ -50,6 +49,24 @@ func (p *prober) write(fs vfs.FS, name string, data []byte) (vfs.File, error) {
 		return nil, errors.Join(err, file.Release())
 	}
 	return file, nil
+}
+
+// open opens or creates a file. It replaces one from an earlier process, whose next sync could report an error of that time.
+func (p *prober) open(fs vfs.FS, name string) (vfs.File, error) {
+	file, err := fs.Open(name)
+	switch {
+	case errors.Is(err, vfs.ErrNotExist):
+	case err != nil, slices.Contains(p.own, name):
+		return file, err
+	default:
+		if err := errors.Join(file.Release(), fs.Remove(name)); err != nil {
+			return nil, err
+		}
+	}
+	if !slices.Contains(p.own, name) {
+		p.own = append(p.own, name)
+	}
+	return fs.Create(name)
 }
 
 // SetStuck records whether a call in the directory is overdue. While it is, any lock of its logs may be held for ever.

@@ -76,3 +76,17 @@ func TestStuckDirectoryDoesNotFailWhenItsJournalGrows(t *testing.T) {
 		t.Errorf("the journal has %d bytes, and the directory has failed with %v", size, d.Failed())
 	}
 }
+
+func TestTouchDoesNotHearOfAnEarlierProcess(t *testing.T) {
+	disk := vfs.NewMemory()
+	d := openDirectory(t, newManualRuntime(1), disk)
+	name := d.path + "/" + probeFile
+	file, err := new(prober).write(disk, name, []byte{'x'})
+	check(t, err)
+	check(t, file.Release())
+	if disk.FailWriteback(func(other string) bool { return other == name }, syscall.EIO) != 1 {
+		t.Fatal("the file has no unsynced write")
+	}
+	d.Touch()
+	check(t, d.Failed())
+}
