@@ -345,6 +345,9 @@ func (f *fetcher) answered(sent *pendingFetch, response kmsg.Response, err error
 
 // apply applies a response to its partitions. It returns the size of the records, and the logs that now wait for a sync.
 func (f *fetcher) apply(sent *pendingFetch, r *kmsg.FetchResponse, now time.Time) (records int, written []logEnd) {
+	for _, withdraw := range f.expectTruncations(sent, r) {
+		defer withdraw()
+	}
 	for i := range r.Topics {
 		t := &r.Topics[i]
 		for j := range t.Partitions {
@@ -384,6 +387,27 @@ func (f *fetcher) apply(sent *pendingFetch, r *kmsg.FetchResponse, now time.Time
 		w.log.Directory().Flush(w.log)
 	}
 	return records, written
+}
+
+// expectTruncations announces the truncations that a response asks for, so that they share a checkpoint.
+func (f *fetcher) expectTruncations(sent *pendingFetch, r *kmsg.FetchResponse) (withdrawals []func()) {
+	for i := range r.Topics {
+		t := &r.Topics[i]
+		for j := range t.Partitions {
+			diverging := &t.Partitions[j].DivergingEpoch
+			if diverging.Epoch < 0 {
+				continue
+			}
+			q := f.index[sessionKey{id: t.TopicID, number: t.Partitions[j].Partition}]
+			if q == nil || q.since > sent.number {
+				continue
+			}
+			if log := q.partition.Log(); log != nil {
+				withdrawals = append(withdrawals, log.ExpectTruncation(commonEnd(log, diverging.Epoch, diverging.EndOffset)))
+			}
+		}
+	}
+	return withdrawals
 }
 
 // resume sends the request that was held. Any goroutine may call it.

@@ -210,10 +210,7 @@ func (p *Partition) adoptBounds(log *storage.Log, r *kmsg.FetchResponseTopicPart
 // from the leader's response: epoch is the last leader epoch that the two logs may share, and end is that epoch's end
 // offset in the leader's log.
 func (p *Partition) truncate(log *storage.Log, epoch int32, end int64) fetchOutcome {
-	if own, ownEnd := log.EndOffsetForEpoch(epoch); own >= 0 {
-		end = min(end, ownEnd)
-	}
-	end = min(end, log.End())
+	end = commonEnd(log, epoch, end)
 	if watermark := p.watermark.Load(); end < watermark {
 		// This happens only after an unclean election.
 		p.manager.logger.Error("truncating committed records that the new leader does not have",
@@ -231,6 +228,14 @@ func (p *Partition) truncate(log *storage.Log, epoch int32, end int64) fetchOutc
 	p.manager.logger.Info("truncated log to match the leader", "partition", p.TopicPartition.String(),
 		"leader", int(p.leader), "leader_epoch", p.leaderEpoch, "from", was, "to", cut)
 	return fetchStale
+}
+
+// commonEnd returns the offset to which truncate cuts a log.
+func commonEnd(log *storage.Log, epoch int32, end int64) int64 {
+	if own, ownEnd := log.EndOffsetForEpoch(epoch); own >= 0 {
+		end = min(end, ownEnd)
+	}
+	return min(end, log.End())
 }
 
 // startOver empties the log and starts it where the leader's log starts, because the leader has deleted the records

@@ -236,6 +236,11 @@ func (d *Directory) Checkpoint() error {
 // checkpoint is like Checkpoint, but the caller holds checkpoints.writing, and it returns errClosed once the directory
 // is closed.
 func (d *Directory) checkpoint() error {
+	return d.checkpointAt(func(l *Log) int64 { return l.synced.Load() })
+}
+
+// checkpointAt is like checkpoint, with the given recovery points. None may lie above its log's synced offset.
+func (d *Directory) checkpointAt(recoveryPoint func(*Log) int64) error {
 	switch {
 	case d.checkpoints.closed:
 		return errClosed
@@ -252,7 +257,7 @@ func (d *Directory) checkpoint() error {
 	for i, l := range logs {
 		// The recovery point is read before the epochs are written, so the epoch file contains every epoch that starts
 		// below it.
-		synced[i] = l.synced.Load()
+		synced[i] = recoveryPoint(l)
 	}
 	if err := d.writeEpochs(logs); err != nil {
 		return d.health.diskError(err)

@@ -43,6 +43,7 @@ type Log struct {
 	highWatermark atomic.Int64
 	checkpointed  atomic.Int64  // upper bound on the recovery point in the checkpoint file
 	recoverable   atomic.Int64  // lower bound on the recovery point in the checkpoint file
+	truncatesTo   atomic.Int64  // see ExpectTruncation; 0 for none
 	dirty         atomic.Bool   // the flusher has to sync the log
 	generation    atomic.Uint64 // counts segment truncations, compactions and deletions; changed only with mu held
 	onDurable     atomic.Pointer[func(int64)]

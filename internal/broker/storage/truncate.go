@@ -97,7 +97,24 @@ func (l *Log) lowerRecoveryPoint(to int64) error {
 	if l.checkpointed.Load() <= to && start <= to {
 		return nil
 	}
-	return d.checkpoint()
+	return d.checkpointAt((*Log).expectedRecoveryPoint)
+}
+
+// ExpectTruncation announces a call of Truncate. A truncation can need a checkpoint, which lists all logs, and a former leader
+// truncates thousands of them. One checkpoint serves all that are announced. The caller must call withdraw afterwards.
+func (l *Log) ExpectTruncation(to int64) (withdraw func()) {
+	l.truncatesTo.Store(to)
+	return func() { l.truncatesTo.Store(0) }
+}
+
+// expectedRecoveryPoint returns the recovery point that the announced truncation needs. As that may not happen, committed
+// records stay below the point: compaction relies on it.
+func (l *Log) expectedRecoveryPoint() int64 {
+	to := l.truncatesTo.Load()
+	if to == 0 {
+		return l.synced.Load()
+	}
+	return min(l.synced.Load(), max(to, l.highWatermark.Load()))
 }
 
 func (l *Log) resumeFlushing() {
