@@ -71,7 +71,7 @@ var Mutants = slices.Concat(addressMutants, otherMutants, trashMutants, writebac
 
 var otherMutants = []Mutant{
 	{
-		Name: "fast-clock-trusted", Doc: "a node deletes by its own clock", First: 17, Seeds: 40, Nodes: 3,
+		Name: "fast-clock-trusted", Doc: "a node deletes by its own clock", First: 19, Seeds: 40, Nodes: 3,
 		Opinion: trustOwnClock(+1),
 	},
 	{
@@ -192,7 +192,7 @@ var otherMutants = []Mutant{
 		NodeRequest: removeLastFetchedEpoch,
 	},
 	{
-		Name: "unclean-elections", Doc: "replicas that lack records can become leaders", First: 333, Seeds: 300, Nodes: 3,
+		Name: "unclean-elections", Doc: "replicas that lack records can become leaders", First: 516, Seeds: 300, Nodes: 3,
 		Config: config.Static{"unclean.leader.election.enable": "true"},
 	},
 	{
