@@ -60,6 +60,20 @@ func takeRest(n *node) {
 	})
 }
 
+// startOnFullDisks starts nodes, and waits until they serve. They need not become ready: the disks do not fill up at the same
+// moment, so a follower may lack records that it cannot store.
+func startOnFullDisks(nodes ...*node) {
+	for _, n := range nodes {
+		n.Launch()
+	}
+	for _, n := range nodes {
+		n.Cluster.Eventually("the node at "+n.Address+" serves", func() bool {
+			status, reason := n.Get("/readyz")
+			return status == http.StatusOK || strings.TrimSpace(reason) == "catching up"
+		})
+	}
+}
+
 func TestFullDiskCanBeFreed(t *testing.T) {
 	withOneAndThreeNodes(t, func(t *testing.T, size int) {
 		c := startOnSmallDisks(t, size)
@@ -86,11 +100,11 @@ func TestFullDiskCanBeFreed(t *testing.T) {
 			t.Fatal("the disk is not full")
 		}
 		c.Nodes[0].Kill()
-		c.Nodes[0].Start()
+		startOnFullDisks(c.Nodes[0])
 		fill()
 		stopAll(c)
 		fill()
-		startAll(c)
+		startOnFullDisks(c.Nodes...)
 		c.ExpectAll("a", "b", "c", "filler")
 		expect(c, c.Run("gregor consume a --group readers -n 10 | wc -l"), "10")
 
