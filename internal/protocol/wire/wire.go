@@ -14,6 +14,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"reflect"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -150,12 +151,21 @@ func EndFrame(buffer []byte, extra int64) []byte {
 	return buffer
 }
 
-// AppendResponse encodes a response frame into an empty buffer. The response's version must be set.
+// AppendResponse encodes a response frame into an empty buffer. The response's version must be set. It returns nil
+// if the protocol cannot hold the response.
 func AppendResponse(buffer []byte, correlation int32, response kmsg.Response) []byte {
 	// The client does not know the broker's versions yet, so the response header of ApiVersions is always v0 (KIP-511).
 	flexible := response.IsFlexible() && response.Key() != KeyAPIVersions
 	buffer = BeginFrame(buffer, correlation, flexible)
-	return EndFrame(response.AppendTo(buffer), 0)
+	frame := response.AppendTo(buffer)
+	if frame == nil { // a string is too long
+		shortenMessages(reflect.ValueOf(response))
+		frame = response.AppendTo(buffer)
+	}
+	if frame == nil {
+		return nil
+	}
+	return EndFrame(frame, 0)
 }
 
 // reader reads primitive types from a slice. After the first error, failed is set and all reads return zero values.
