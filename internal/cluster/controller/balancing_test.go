@@ -2,7 +2,9 @@ package controller
 
 import (
 	"errors"
+	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -303,4 +305,43 @@ func TestFailoverDoesNotWaitForThePlanner(t *testing.T) {
 	if c.BalanceStatus() != nil {
 		t.Error("a plan was made on another loop")
 	}
+}
+
+func TestAllLeadersReturnAtOnce(t *testing.T) {
+	const partitions = 2*maxElections + 500
+	c := newRebalancingCluster(t, 2)
+	c.mustCreate(assigned("t", slices.Repeat([][]int32{{1, 2}}, partitions)...))
+	expect := func(when string, leader int) {
+		t.Helper()
+		if got := c.distribution(); !strings.HasSuffix(got, fmt.Sprintf(" map[%d:%d]", leader, partitions)) {
+			t.Fatalf("replicas and leaders %s: %s", when, got)
+		}
+	}
+	c.intend(wire.BeginMaintenance, 1)
+	c.heartbeats(5, 1, 2)
+	expect("in maintenance", 2)
+	c.intend(wire.EndMaintenance, 1)
+	expect("after the maintenance", 1)
+
+	c.intend(wire.BeginMaintenance, 1)
+	c.heartbeats(5, 1, 2)
+	c.decide(func(m *machine) []metadata.Record { return m.forgetIntent(1) }, func(error) {})
+	c.settle()
+	expect("before the check", 2)
+	c.options.LeaderRebalanceInterval = 10 * time.Second
+	c.Lead(3, c.log)
+	c.settle()
+	c.heartbeats(11, 1, 2)
+	expect("after one check", 1)
+}
+
+func TestLeadersReturnToANodeThatCatchesUpAfterItsMaintenance(t *testing.T) {
+	c := newRebalancingCluster(t, 2)
+	c.mustCreate(assigned("t", []int32{1, 2}))
+	c.intend(wire.BeginMaintenance, 1)
+	c.start(1)
+	c.intend(wire.EndMaintenance, 1)
+	c.expectAlter("the restarted replica is in sync", c.proposal("t", 0, 2, 1), kafka.None)
+	c.heartbeats(2, 1, 2)
+	c.expectPartition("t", 0, "replicas=[1 2] isr=[2 1] elr=[] leader=1/2 epoch=3")
 }

@@ -32,6 +32,8 @@ type plannedDecision struct {
 	asked    map[wire.Leadership]bool
 	deadline time.Time // after it, no further leaders are asked, because the first ones are waiting
 	logs     []func()  // what the current attempt logs if it takes effect
+	// rest continues an attempt whose records do not fit into one batch; otherwise it is nil. The answer waits for it.
+	rest func(*machine) []metadata.Record
 }
 
 // decidePlanned runs a decision, but lets the leaders that it replaces hand over first. decide may run several times, and
@@ -49,7 +51,7 @@ func (c *Controller) decidePlanned(decide func(*machine) []metadata.Record, answ
 func (d *plannedDecision) attempt() {
 	discarded := false
 	d.run(func(m *machine) []metadata.Record {
-		m.tentative, d.logs = d, nil
+		m.tentative, d.logs, d.rest = d, nil, nil
 		records := d.decide(m)
 		m.tentative = nil
 		if discarded = d.askLeaders(m, records); discarded {
@@ -60,7 +62,11 @@ func (d *plannedDecision) attempt() {
 		}
 		return records
 	}, func(err error) {
-		if !discarded {
+		switch {
+		case discarded:
+		case err == nil && d.rest != nil:
+			decidePlanned(d.run, d.rest, d.answered)
+		default:
 			d.answered(err)
 		}
 	})

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -51,8 +52,10 @@ func (m *machine) changeIntents(command wire.PlacementCommand) (records []metada
 			intent.Drained, intent.AtOnce = false, 0
 		case wire.BeginMaintenance:
 			intent.MaintenanceUntil = m.options.Runtime.Now().UnixMilli() + command.ForMs
+			delete(m.returning, id)
 		case wire.EndMaintenance:
 			intent.MaintenanceUntil = 0
+			m.returning[id] = m.options.Runtime.Now().Add(returnWindow)
 		default:
 			return nil, kafka.Errorf(kafka.InvalidRequest, "unknown action %.100q", command.Action)
 		}
@@ -121,7 +124,20 @@ func (m *machine) keepMaintenance() []metadata.Record {
 			return records
 		}
 	}
-	return nil
+	return m.returnLateLeaders()
+}
+
+// returnWindow is how long a broker may still be catching up after the end of its maintenance. Later, the periodic check
+// returns its leaders.
+const returnWindow = 5 * time.Minute
+
+func (m *machine) returnLateLeaders() []metadata.Record {
+	now := m.options.Runtime.Now()
+	maps.DeleteFunc(m.returning, func(_ kafka.NodeID, until time.Time) bool { return now.After(until) })
+	if len(m.returning) == 0 {
+		return nil
+	}
+	return m.returnLeadersTo(slices.DeleteFunc(slices.Sorted(maps.Keys(m.returning)), m.inMaintenance))
 }
 
 // release makes the planner the owner of up to maxRecords partitions of some topics, or of all.

@@ -14,7 +14,7 @@ import (
 const (
 	// leaderlessInterval is how often the controller checks for leaderless partitions.
 	leaderlessInterval = 5 * time.Second
-	// maxElections limits the number of elections that one periodic check holds.
+	// maxElections limits the number of elections in one batch of records.
 	maxElections = 1000
 )
 
@@ -41,7 +41,7 @@ func repeat(s shard, d time.Duration, decide func(*machine) []metadata.Record) {
 
 // rebalanceLeaders returns leadership to preferred replicas that are running and in sync.
 func (m *machine) rebalanceLeaders() []metadata.Record {
-	records := m.electPreferred(m.shouldLead)
+	records := m.electPreferred(m.shouldLead, (*machine).rebalanceLeaders)
 	if len(records) > 0 {
 		m.logDecision("moved leaders to preferred replicas", "partitions", len(records))
 	}
@@ -50,11 +50,15 @@ func (m *machine) rebalanceLeaders() []metadata.Record {
 
 // returnLeadersTo makes some brokers the leaders of the partitions for which they are the preferred replicas.
 func (m *machine) returnLeadersTo(brokers []kafka.NodeID) []metadata.Record {
-	return m.electPreferred(func(id kafka.NodeID) bool { return slices.Contains(brokers, id) && m.canAppend(id) })
+	eligible := func(id kafka.NodeID) bool { return slices.Contains(brokers, id) && m.canAppend(id) }
+	return m.electPreferred(eligible, func(m *machine) []metadata.Record {
+		return m.returnLeadersTo(slices.DeleteFunc(slices.Clone(brokers), m.inMaintenance))
+	})
 }
 
-// electPreferred elects up to maxElections preferred replicas that are in sync, on the brokers that are eligible.
-func (m *machine) electPreferred(eligible func(kafka.NodeID) bool) (records []metadata.Record) {
+// electPreferred elects up to maxElections preferred replicas that are in sync, on the brokers that are eligible. If there may
+// be more, a planned decision continues with rest as soon as these are committed.
+func (m *machine) electPreferred(eligible func(kafka.NodeID) bool, rest func(*machine) []metadata.Record) (records []metadata.Record) {
 	for t := range m.image().Topics {
 		for _, p := range t.Partitions {
 			preferred := p.Replicas[0]
@@ -62,9 +66,13 @@ func (m *machine) electPreferred(eligible func(kafka.NodeID) bool) (records []me
 				continue
 			}
 			records = append(records, &metadata.PartitionChange{Topic: t.ID, Partition: p.Number, Leader: new(preferred)})
-			if len(records) == maxElections {
-				return records
+			if len(records) < maxElections {
+				continue
 			}
+			if m.tentative != nil {
+				m.tentative.rest = rest
+			}
+			return records
 		}
 	}
 	return records

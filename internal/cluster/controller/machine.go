@@ -3,6 +3,7 @@ package controller
 import (
 	"crypto/sha256"
 	"strings"
+	"time"
 
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/cluster/placement"
@@ -31,6 +32,8 @@ type machine struct {
 	disks map[int32][]placement.Disk
 	// bucketToken marks the bucket epochs of this controller. It is 0 until the first one.
 	bucketToken uint64
+	// returning says until when a broker whose maintenance has ended gets each partition back as soon as it is in sync.
+	returning map[kafka.NodeID]time.Time
 	// tentative is the running decision if its records may be discarded, and otherwise nil.
 	tentative *plannedDecision
 }
@@ -38,8 +41,8 @@ type machine struct {
 func newMachine(options *Options) *machine {
 	return &machine{
 		options: options, current: metadata.Empty(), topicByMetricName: map[string]string{},
-		lastServed: map[kafka.NodeID]*metadata.Broker{},
-		sessions:   map[kafka.NodeID]*session{}, reservations: map[kafka.NodeID]reservation{}, loads: map[int32]placement.Load{},
+		lastServed: map[kafka.NodeID]*metadata.Broker{}, returning: map[kafka.NodeID]time.Time{},
+		sessions: map[kafka.NodeID]*session{}, reservations: map[kafka.NodeID]reservation{}, loads: map[int32]placement.Load{},
 	}
 }
 
