@@ -80,6 +80,7 @@ type classicGroup struct {
 	byID       map[string]*classicMember // the same members by member id
 	static     map[string]string         // member ids of static members by instance id (KIP-345)
 	pendingIDs map[string]*pendingID
+	departures departures
 
 	// initialDelay is set while a group that was empty waits for more members before its next generation. The delay
 	// does not end early, even if all members have joined.

@@ -94,6 +94,7 @@ func (g *classicGroup) electLeader() bool {
 func (g *classicGroup) startGeneration(d *decision) {
 	g.stopTimers()
 	g.initialDelay, g.joinedDuringDelay = false, false
+	g.departures = departures{}
 	if len(g.members) == 0 {
 		d.Append(g.emptyRecord()) // the replay of this record sets the state to empty
 		return

@@ -42,6 +42,31 @@ func (g *classicGroup) groupValue(members []*classicMember, assignments map[stri
 // departedSession is the session timeout recorded in the log for a member that has left or failed.
 const departedSession = time.Millisecond
 
+// departures decides which departures of a generation get a record. Each record holds the whole group, so one for each member
+// would cost by the square of its size. After the first, a large group writes one whenever it has shrunk by a fixed share. If
+// the coordinator fails in between, the next one waits for the sessions of the others, as Kafka's does.
+type departures struct {
+	recorded   bool
+	unrecorded int
+}
+
+const (
+	// smallGroup is the size up to which a group records every departure.
+	smallGroup = 16
+	// departureShare is how many members may remain for each one whose departure a later record adds.
+	departureShare = 4
+)
+
+// add counts members that have left, and reports whether a record is due.
+func (d *departures) add(left, remaining int) bool {
+	d.unrecorded += left
+	if d.recorded && remaining > smallGroup && d.unrecorded*departureShare < remaining {
+		return false
+	}
+	*d = departures{recorded: true}
+	return true
+}
+
 // recordDeparture writes to the log that members have left the group. Without this record, the log would not change
 // until the resulting rebalance completes. If another node became the coordinator before then, it would find the
 // departed members in the log, give them new sessions and wait for them. No member would consume their partitions until
@@ -56,6 +81,9 @@ func (g *classicGroup) recordDeparture(d *decision, removed []*classicMember) {
 	removed = slices.DeleteFunc(removed, func(m *classicMember) bool { return m.isNew || m.sessionTimeout == departedSession })
 	if len(removed) == 0 {
 		return // the log does not contain the members, or already records their departure
+	}
+	if !g.departures.add(len(removed), len(g.members)) {
+		return
 	}
 	remaining := slices.DeleteFunc(slices.Clone(g.members), func(m *classicMember) bool { return m.isNew })
 	value := g.groupValue(slices.Concat(remaining, removed), nil)

@@ -52,7 +52,7 @@ func NewService(config Config, decide member.Router[*Machine]) *Service {
 //
 // A classic group in memory can be ahead of the log: during a rebalance, the coordinator changes the group's members
 // and starts the next generation in memory. These changes are written to the log only at the end of the rebalance, once
-// the group leader has sent the assignments. Members that leave or fail are recorded immediately; see recordDeparture.
+// the group leader has sent the assignments. Members that leave or fail are recorded too; see recordDeparture.
 // As in Kafka, a new coordinator starts from the log. It knows nothing about a rebalance in progress, such as which
 // members have joined and which requests are waiting.
 type Machine struct {
