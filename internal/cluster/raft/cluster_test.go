@@ -60,6 +60,8 @@ type testNode struct {
 	faulty       *vfs.Faulty   // the disk as the running process sees it
 	slow         time.Duration // this disk's write latency, if higher than cluster.slow
 	unregistered bool          // an operator has removed the broker
+	// inspect may change a raft request before the node gets it, or close the connection. It may be nil.
+	inspect func(r *wire.RaftRequest, size int) error
 }
 
 func newCluster(t *testing.T, seed uint64) *cluster {
@@ -110,7 +112,7 @@ func (c *cluster) start(id kafka.NodeID) *testNode {
 		c.t.Fatal(err)
 	}
 	n.member, c.id = m, m.ClusterID()
-	n.process.Listen(protocol{m})
+	n.process.Listen(protocol{m, n})
 	return n
 }
 
@@ -181,7 +183,10 @@ func (d peerDirectory) Addresses() (all []peer.Address) {
 }
 
 // protocol serves requests from other nodes, as package api does.
-type protocol struct{ m *member }
+type protocol struct {
+	m *member
+	n *testNode
+}
 
 func (p protocol) Open(server.Peer) server.Session { return &session{protocol: p} }
 
@@ -202,6 +207,12 @@ func (s *session) Request(frame []byte, slot server.Slot) error {
 	reply := func(r kmsg.Response) { slot.Send(wire.AppendResponse(nil, h.Correlation, r), nil) }
 	switch r := request.(type) {
 	case *wire.RaftRequest:
+		if s.n.inspect != nil {
+			if err := s.n.inspect(r, len(frame)); err != nil {
+				slot.Abort()
+				return nil
+			}
+		}
 		response := s.m.Receive(r)
 		if response.ErrorCode == 0 {
 			s.from = r.From

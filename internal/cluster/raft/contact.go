@@ -57,6 +57,9 @@ func (n *Node) Receive(r *wire.RaftRequest) *wire.RaftResponse {
 	if !mine { // r.To may be this node's raft id from before its disk was replaced
 		return p.introduce(kafka.UnknownTopicOrPartition)
 	}
+	if r.Part != nil {
+		return n.receivePart(r.Part)
+	}
 	if len(r.Messages) == 0 {
 		return p.introduce(kafka.None)
 	}

@@ -92,10 +92,11 @@ type quorumState struct {
 
 // progress describes how much of the log a member has. The match field is valid only on the leader.
 type progress struct {
-	id    uint64
-	voter bool
-	match uint64    // the last entry that the member is known to have on disk
-	heard time.Time // when this node last received a message from the member
+	id            uint64
+	voter         bool
+	match         uint64    // the last entry that the member is known to have on disk
+	heard         time.Time // when this node last received a message from the member
+	needsSnapshot bool      // valid only on the leader
 }
 
 func newCore(id uint64, o *Options, r *recovered) (c *core, err error) {
@@ -127,7 +128,7 @@ func (c *core) quorumState() quorumState {
 	defer c.mu.Unlock()
 	s := quorumState{state: c.stateLocked(), commit: c.raw.BasicStatus().HardState.GetCommit(), last: c.store.last()}
 	c.raw.WithProgress(func(id uint64, kind etcd.ProgressType, p tracker.Progress) {
-		s.progress = append(s.progress, progress{id, kind == etcd.ProgressTypePeer, p.Match, c.heard[id]})
+		s.progress = append(s.progress, progress{id, kind == etcd.ProgressTypePeer, p.Match, c.heard[id], p.State == tracker.StateSnapshot})
 	})
 	return s
 }

@@ -2,11 +2,13 @@ package raft
 
 import (
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/peer"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 const (
@@ -41,22 +43,26 @@ type messenger struct {
 
 // sendQueue holds the messages that are waiting to be sent to one member.
 type sendQueue struct {
-	inFlight int
-	messages [][]byte
+	inFlight      int
+	messages      [][]byte
+	snapshotPause time.Duration // after the last snapshot, if that has failed
+}
+
+// queue returns the queue of a member. The caller holds mu.
+func (m *messenger) queue(to uint64) *sendQueue {
+	if m.queues[to] == nil {
+		m.queues[to] = &sendQueue{}
+	}
+	return m.queues[to]
 }
 
 func (m *messenger) send(to uint64, message []byte, snapshot bool) {
 	if snapshot {
-		// Use a separate connection, so that heartbeats do not wait behind the snapshot.
-		m.call(to, peer.Metadata, [][]byte{message}, func(err error) { m.core.reportSnapshot(to, err == nil) })
+		m.sendSnapshot(to, message)
 		return
 	}
 	m.mu.Lock()
-	queue := m.queues[to]
-	if queue == nil {
-		queue = &sendQueue{}
-		m.queues[to] = queue
-	}
+	queue := m.queue(to)
 	if len(queue.messages) < maxQueued {
 		queue.messages = append(queue.messages, message)
 	}
@@ -74,7 +80,7 @@ func (m *messenger) flush(to uint64, queue *sendQueue) {
 	queue.messages = nil
 	queue.inFlight++
 	m.mu.Unlock()
-	m.call(to, peer.Quorum, messages, func(err error) {
+	m.call(peer.Quorum, m.peers.request(to, messages), func(_ *wire.RaftResponse, err error) {
 		m.mu.Lock()
 		queue.inFlight--
 		if err != nil {
@@ -89,17 +95,19 @@ func (m *messenger) flush(to uint64, queue *sendQueue) {
 	})
 }
 
-func (m *messenger) call(to uint64, class peer.Class, messages [][]byte, answered func(error)) {
+func (m *messenger) call(class peer.Class, request *wire.RaftRequest, answered func(*wire.RaftResponse, error)) {
+	to := request.To
 	address, ok := m.peers.addressOf(to)
 	if !ok {
-		m.raftLoop.Do(func() { answered(kafka.BrokerNotAvailable) })
+		m.raftLoop.Do(func() { answered(nil, kafka.BrokerNotAvailable) })
 		return
 	}
-	m.network.Call(address, class, m.peers.request(to, messages), func(r kmsg.Response, err error) {
+	m.network.Call(address, class, request, func(r kmsg.Response, err error) {
 		if err = m.peers.answered(to, address, r, err); err != nil {
 			m.reportFailure(to)
 		}
-		answered(err)
+		response, _ := r.(*wire.RaftResponse)
+		answered(response, err)
 	})
 }
 

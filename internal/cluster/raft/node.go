@@ -32,6 +32,7 @@ type Node struct {
 	snapshots *snapshotter
 	reader    *reader
 	transport transport // nil if the node has no peers
+	arriving  assembly
 
 	// Leader and members.
 	elections     *elections
@@ -40,6 +41,7 @@ type Node struct {
 	confirmations *confirmations
 	peers         *peers
 	finder        *finder
+	pace          pace
 
 	// Committed batches.
 	applier *applier
@@ -154,6 +156,7 @@ func (n *Node) connect(o *Options, r *recovered) (err error) {
 	n.applier.advanced = func() { n.pulls.serveParked() }
 	n.snapshots = &snapshotter{env: n.env, core: n.core, applier: n.applier, disk: n.disk,
 		minLog: o.SnapshotBytes, tail: o.tail, members: r.snapshot.members}
+	n.snapshots.size.Store(r.snapshot.size())
 	n.pulls = &pullServer{env: n.env, core: n.core, applier: n.applier, peers: n.peers, observers: map[kafka.NodeID]Observer{}}
 	n.puller = &puller{env: n.env, core: n.core, applier: n.applier, peers: n.peers, network: o.Peers, diskHangs: o.DiskHangs}
 	n.finder = &finder{env: n.env, core: n.core, peers: n.peers, puller: n.puller, network: o.Peers, asking: map[peer.Address]bool{}}
@@ -178,6 +181,8 @@ func (n *Node) tick() {
 	n.stopTicks = n.raftLoop.After(next, n.tick)
 	n.puller.pull()
 	if n.ticks++; n.ticks%maintainTicks == 0 {
+		n.pace.observe(n.core.quorumState(), n.runtime.Now())
+		n.arriving.expire(n.runtime.Now())
 		n.leadership.checkDisk()
 		n.membership.maintain()
 		n.finder.search()

@@ -63,6 +63,13 @@ type snapshot struct {
 	batches [][]byte
 }
 
+func (s snapshot) size() (bytes int64) {
+	for _, batch := range s.batches {
+		bytes += int64(len(batch))
+	}
+	return bytes
+}
+
 func snapshotName(dir string, index uint64) string {
 	return path.Join(dir, fmt.Sprintf("snapshot-%020d", index))
 }

@@ -2,6 +2,7 @@ package raft
 
 import (
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/base/must"
@@ -28,6 +29,8 @@ type snapshotter struct {
 	disk    *disk
 	minLog  int64  // how much the log must grow before a snapshot is due
 	tail    uint64 // see defaultTail
+
+	size atomic.Int64 // of the batches in the last snapshot
 
 	// The fields below are used on the raft loop only.
 
@@ -57,7 +60,13 @@ func (s *snapshotter) write(id snapshotID, m members, dump dumpFunc) {
 	if !s.core.state().running {
 		return
 	}
-	err := writeSnapshot(s.disk.fs, s.disk.dir, id, m, dump)
+	var size int64
+	err := writeSnapshot(s.disk.fs, s.disk.dir, id, m, func(visit func([]byte) error) error {
+		return dump(func(batch []byte) error {
+			size += int64(len(batch))
+			return visit(batch)
+		})
+	})
 	switch {
 	case vfs.IsNoSpace(err), vfs.IsTooManyFiles(err):
 		// Until an attempt succeeds, the log keeps growing, and a new member may have to wait.
@@ -69,6 +78,7 @@ func (s *snapshotter) write(id snapshotID, m members, dump dumpFunc) {
 	case err != nil:
 		s.fail(fmt.Errorf("write a metadata snapshot: %w", err))
 	default:
+		s.size.Store(size)
 		s.diskLoop.Do(func() { s.truncate(id, m) })
 	}
 }
@@ -112,6 +122,7 @@ func (s *snapshotter) install(received snapshot) error {
 			return err
 		}
 	}
+	s.size.Store(received.size())
 	s.core.setMembers(received.members)
 	a.applied = received.id
 	s.logBytes, s.members = a.logBytes, received.members

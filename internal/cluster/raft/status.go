@@ -20,6 +20,8 @@ type Status struct {
 	Observers  []Observer // the nodes that pull committed batches from this node
 	// Joining lists the nodes that do not vote yet, although the quorum needs their votes. Only the leader knows them.
 	Joining []kafka.NodeID
+	// Lagging lists the voters that do not keep up, whether they are running or not. Only the leader knows them.
+	Lagging []kafka.NodeID
 	// Displaced lists the nodes that are down, and at whose address a node of another cluster has answered.
 	Displaced []kafka.NodeID
 }
@@ -63,6 +65,8 @@ func (n *Node) Status() Status {
 		}
 		if p.id == n.identity.raft {
 			m.End, m.Heard = s.End, n.runtime.Now()
+		} else if p.voter && n.pace.lags(q, p, n.runtime.Now()) {
+			s.Lagging = append(s.Lagging, m.Node)
 		}
 		s.Members = append(s.Members, m)
 	}
@@ -104,3 +108,15 @@ func (n *Node) SoleVoter() bool {
 	m := n.core.state().members
 	return len(m.voters) == 1 && m.settledVoter(n.identity.raft)
 }
+
+// LogIsBehind reports whether this node is a voter that lacks committed entries in its own log. It has pulled them, so it
+// serves clients, but it cannot help to commit further ones.
+func (n *Node) LogIsBehind() bool {
+	committed := n.applier.committed()
+	q := n.core.quorumState()
+	isMember := q.hearsLeader(n.runtime.Now()) // a voter that was removed may not know it
+	return isMember && q.members.settledVoter(n.identity.raft) && int64(q.last)+1 < committed
+}
+
+// SnapshotSize returns the bytes of metadata in this node's last snapshot.
+func (n *Node) SnapshotSize() int64 { return n.snapshots.size.Load() }

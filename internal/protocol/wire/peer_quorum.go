@@ -22,6 +22,8 @@ const (
 	OutdatedNodesTag
 	// LeftOutNodesTag lists the nodes that cannot return without an invitation, because the authority was replaced.
 	LeftOutNodesTag
+	// LaggingVotersTag lists the voters that do not store what the leader appends, whether they are running or not.
+	LaggingVotersTag
 )
 
 // RaftRequest carries messages between two members of the metadata quorum. It includes the sender's address, because
@@ -37,6 +39,15 @@ type RaftRequest struct {
 	Generation int64
 	// Node is the node id of the member To. It is valid only if Generation and To are not 0, and is -1 if unknown.
 	Node int32
+	// Part takes the place of Messages for a message that is too large for one request. Older nodes ignore it.
+	Part *RaftPart
+}
+
+// RaftPart is a piece of a message. The pieces follow each other in order.
+type RaftPart struct {
+	Checksum     uint32 // CRC-32C of the whole message
+	Size, Offset int64  // of the whole message, and of Bytes in it
+	Bytes        []byte
 }
 
 // Key implements kmsg.Request.
@@ -66,7 +77,14 @@ func (r *RaftRequest) AppendTo(b []byte) []byte {
 		b = appendCompact(b, m)
 	}
 	b = binary.BigEndian.AppendUint64(b, uint64(r.Generation))
-	return binary.BigEndian.AppendUint32(b, uint32(r.Node))
+	b = binary.BigEndian.AppendUint32(b, uint32(r.Node))
+	if r.Part == nil {
+		return b
+	}
+	b = binary.BigEndian.AppendUint32(b, r.Part.Checksum)
+	b = binary.BigEndian.AppendUint64(b, uint64(r.Part.Size))
+	b = binary.BigEndian.AppendUint64(b, uint64(r.Part.Offset))
+	return appendCompact(b, r.Part.Bytes)
 }
 
 // ReadFrom implements kmsg.Request.
@@ -80,6 +98,9 @@ func (r *RaftRequest) ReadFrom(b []byte) error {
 	if len(in.b) > 0 {
 		r.Generation, r.Node = in.int64(), in.int32()
 	}
+	if len(in.b) > 0 {
+		r.Part = &RaftPart{uint32(in.int32()), in.int64(), in.int64(), in.compactBytes()}
+	}
 	return in.finish("Raft request")
 }
 
@@ -91,6 +112,8 @@ type RaftResponse struct {
 	Generation int64 // as in RaftRequest
 	Node       int32
 	Members    []MemberAddress // the receiver itself, and then the members that it has heard from
+	// Received is how much the receiver has of a message that arrives in parts. It needs Members. Older nodes leave it 0.
+	Received int64
 }
 
 // MemberAddress is the address that a member of the metadata quorum has announced.
@@ -120,6 +143,9 @@ func (r *RaftResponse) AppendTo(b []byte) []byte {
 		b = appendCompact(b, m.Host)
 		b = binary.BigEndian.AppendUint16(b, m.Port)
 	}
+	if r.Received > 0 {
+		b = binary.BigEndian.AppendUint64(b, uint64(r.Received))
+	}
 	return b
 }
 
@@ -132,6 +158,9 @@ func (r *RaftResponse) ReadFrom(b []byte) error {
 		for n := in.arrayLength(false, 11); n > 0; n-- {
 			r.Members = append(r.Members, MemberAddress{uint64(in.int64()), in.string(), uint16(in.int16())})
 		}
+	}
+	if len(in.b) > 0 {
+		r.Received = in.int64()
 	}
 	return in.finish("Raft response")
 }

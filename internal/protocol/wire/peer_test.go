@@ -19,8 +19,9 @@ var peerMessages = []struct {
 	response kmsg.Response
 }{
 	{&ProgressRequest{Broker: 3, BrokerEpoch: 70, Partitions: []Progress{{Topic: [16]byte{1, 2}, Partition: 4, LeaderEpoch: 5, Durable: 1 << 40}}}, &ProgressResponse{}},
-	{&RaftRequest{Cluster: "c", From: 1 << 62, To: 7, Host: "::1", Port: 65535, Messages: [][]byte{[]byte("one"), []byte("two")}, Generation: 1 << 40, Node: 2},
-		&RaftResponse{ErrorCode: 3, Generation: 1, Node: 4, Members: []MemberAddress{{9, "a", 1}, {1 << 62, "b", 2}}}},
+	{&RaftRequest{Cluster: "c", From: 1 << 62, To: 7, Host: "::1", Port: 65535, Messages: [][]byte{[]byte("one"), []byte("two")}, Generation: 1 << 40, Node: 2,
+		Part: &RaftPart{Checksum: 1 << 31, Size: 9, Offset: 5, Bytes: []byte("part")}},
+		&RaftResponse{ErrorCode: 3, Generation: 1, Node: 4, Members: []MemberAddress{{9, "a", 1}, {1 << 62, "b", 2}}, Received: 9}},
 	{&FetchMetadataRequest{Cluster: "c", Node: 2, RaftID: 9, Offset: 1 << 33, MaxBytes: 1 << 20, MaxWaitMillis: 500},
 		&FetchMetadataResponse{ErrorCode: 1, Leader: 3, Host: "h", Port: 9092, Epoch: 4, Committed: 99, Snapshot: true, Batches: []MetadataBatch{{98, []byte("batch")}}}},
 	{&JoinClusterRequest{Cluster: "c", Node: -1, RaftID: 5, Relayed: true, Directory: [16]byte{7}, CertificateRequest: []byte("request")},
@@ -67,7 +68,8 @@ func TestPeerMessagesRoundTrip(t *testing.T) {
 func TestTruncatedPeerMessagesAreRejected(t *testing.T) {
 	// Older releases omit the last fields of some requests, so those requests remain valid if exactly this many bytes
 	// are cut off.
-	appended := map[int16][]int{KeyRaft: {8 + 4}, KeyForward: {len("User:alice") + 1}, KeyJoinCluster: {1, 1 + len("request") + 1}, KeyRegistry: {4 + len("Accept") + 1 + len("text/html") + 1}}
+	const part = 4 + 8 + 8 + len("part") + 1
+	appended := map[int16][]int{KeyRaft: {part, part + 8 + 4}, KeyForward: {len("User:alice") + 1}, KeyJoinCluster: {1, 1 + len("request") + 1}, KeyRegistry: {4 + len("Accept") + 1 + len("text/html") + 1}}
 	for _, pair := range peerMessages {
 		whole := pair.request.AppendTo(nil)
 		for n := range whole {
