@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"runtime"
 	"runtime/metrics"
 	"sync"
@@ -16,16 +17,20 @@ const (
 	calmGCPercent = 40
 	// calmFactor is the ratio of that time to the cost. Early collections thus take about 1% of a core at most.
 	calmFactor = 100
+	// From manyStackBytes on, which takes a few thousand connections, crowdedGCPercent is the high percentage. The garbage of
+	// their start would otherwise set the node's size for minutes.
+	crowdedGCPercent = 50
+	manyStackBytes   = 16 << 20
 )
 
-// collectionPacer switches between the two percentages. Each switch stops all goroutines briefly.
+// collectionPacer switches between the percentages. Each switch stops all goroutines briefly.
 type collectionPacer struct {
 	setPercent func(int) int // debug.SetGCPercent
 
-	mu    sync.Mutex
-	spent time.Duration // on all collections so far
-	timer *time.Timer   // nil before the first collection
-	calm  bool
+	mu      sync.Mutex
+	spent   time.Duration // on all collections so far
+	timer   *time.Timer   // nil before the first collection
+	percent int           // 0 for busyGCPercent, before the first switch
 }
 
 // watch calls collected after the next collection.
@@ -50,14 +55,22 @@ func (p *collectionPacer) collected() {
 func (p *collectionPacer) setCalm(calm bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if calm == p.calm {
-		return
+	percent := busyGCPercent
+	if calm {
+		percent = calmGCPercent
+	} else if stackBytes() >= manyStackBytes {
+		percent = crowdedGCPercent
 	}
-	if p.calm = calm; calm {
-		p.setPercent(calmGCPercent)
-	} else {
-		p.setPercent(busyGCPercent)
+	if percent != cmp.Or(p.percent, busyGCPercent) {
+		p.percent = percent
+		p.setPercent(percent)
 	}
+}
+
+func stackBytes() uint64 {
+	samples := []metrics.Sample{{Name: "/memory/classes/heap/stacks:bytes"}}
+	metrics.Read(samples)
+	return samples[0].Value.Uint64()
 }
 
 // collectionTime returns the CPU time of all collections, except that of processors which had nothing else to do.
