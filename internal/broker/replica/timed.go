@@ -1,8 +1,10 @@
 package replica
 
 import (
+	"io"
 	"slices"
 
+	"github.com/gregorhq/gregor/internal/base/vfs"
 	"github.com/gregorhq/gregor/internal/broker/delay"
 	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
@@ -130,11 +132,19 @@ const largeCopy = 64 << 10
 // visible calls delay.VisibleParts for the records that a fetch has found at an offset.
 func (m *Manager) visible(parts []storage.Range, log *storage.Log, r wire.Range, offset int64) (all []storage.Range, copied int, err error) {
 	if r.Size > largeCopy {
+		pageIn(r)
 		m.copying.Lock()
 		defer m.copying.Unlock()
 	}
 	found := storage.Range{File: r.File, Position: r.Position, Size: r.Size, FirstOffset: offset}
 	return delay.VisibleParts(parts, log, found, m.Reached())
+}
+
+// pageIn reads a range that is not in the page cache, so that other fetches do not wait for the disk behind Manager.copying.
+func pageIn(r wire.Range) {
+	if !vfs.ReadCached(r.File, make([]byte, 1), r.Position+int64(r.Size)-1) {
+		_, _ = io.Copy(io.Discard, io.NewSectionReader(r.File, r.Position, int64(r.Size))) // the next read reports any error
+	}
 }
 
 // hiddenFrom is a consumer's fetch offset, together with the log's latest leader epoch at the time of the fetch.
