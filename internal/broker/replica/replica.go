@@ -171,17 +171,18 @@ type Manager struct {
 	openers     []loop.Loop
 	// creator creates the logs of new partitions, one group at a time. Each log needs several syncs, so creating all at
 	// once would stall all other disk writes.
-	creator     loop.Loop
-	deadlines   [deadlineLists]deadlines
-	connections atomic.Uint32 // counts the calls of NewConnection
-	indexer     *indexer.Indexer
-	eraser      *eraser.Eraser
-	cleaner     *cleaner.Cleaner
-	timed       *delay.Service
-	remote      *Remote                   // may be nil
-	paused      atomic.Pointer[time.Time] // since when; see Pause
-	heldBack    heldBack
-	hang        atomic.Pointer[Hang] // nil unless a disk hangs
+	creator       loop.Loop
+	deadlines     [deadlineLists]deadlines
+	connections   atomic.Uint32 // counts the calls of NewConnection
+	indexer       *indexer.Indexer
+	eraser        *eraser.Eraser
+	cleaner       *cleaner.Cleaner
+	timed         *delay.Service
+	remote        *Remote                   // may be nil
+	paused        atomic.Pointer[time.Time] // since when; see Pause
+	heldBack      heldBack
+	producerSweep producerSweep
+	hang          atomic.Pointer[Hang] // nil unless a disk hangs
 	// timedReads runs the reads of waiting fetch requests that have to filter records. Manager.visible holds the
 	// copying mutex while it filters a large range of records.
 	timedReads loop.Loop

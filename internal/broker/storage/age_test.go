@@ -128,6 +128,7 @@ func TestProducerWithoutATimeIsRemembered(t *testing.T) {
 	if !appendOne(t, l, 0, draft.Bytes()).Duplicate {
 		t.Fatal("a retry was stored twice")
 	}
+	advanceClock(l, RetryWindow)
 	if l.ExpireProducers(today+l.Options().ProducerExpirationMs) != 1 {
 		t.Fatal("the producer does not expire")
 	}

@@ -61,6 +61,7 @@ func (l *Log) AppendAsLeader(epoch int32, nowMs int64, appends []*Append) error 
 	w.position = w.segment.size.Load()
 	w.deferred = w.options.AckAfterSync && !slices.ContainsFunc(appends, func(a *Append) bool { return a.Early })
 	l.producers.clearUndo()
+	l.producers.now = l.dir.producers.now()
 	l.producers.enter(epoch)
 	first := 0 // the first append whose batch has not been written
 	for i, a := range appends {
@@ -155,6 +156,7 @@ func (l *Log) AppendAsFollower(nowMs int64, batches []record.Batch) error {
 	w := appender{log: l, options: l.Options(), nowMs: nowMs, segment: l.active(), next: l.end.Load()}
 	w.position, w.deferred = w.segment.size.Load(), w.options.AckAfterSync
 	l.producers.clearUndo()
+	l.producers.now = l.dir.producers.now()
 	epoch := l.LatestEpoch()
 	for _, b := range batches {
 		if b.BaseOffset() < w.next || b.LeaderEpoch() < epoch {

@@ -37,6 +37,8 @@ type DirectoryConfig struct {
 	Indexes *memory.Pool
 	// Producers limits the memory for the state of idempotent producers; nil means 32 MiB.
 	Producers *memory.Pool
+	// OnManyProducers is called, under a partition's mutex, while the logs should forget idle producers. It may be nil.
+	OnManyProducers func()
 	// Tails lends the memory for records that are not yet in their segments' files; nil means 16 MiB.
 	Tails *memory.Pool
 	// Reserve is the result of NewReserve, if the caller uses the directory's reserve too; otherwise nil.
@@ -82,17 +84,17 @@ type Directory struct {
 	decompression *memory.Gate
 	stamp         func() int64 // see DirectoryConfig
 
-	identity    identity     // who owns the directory, and the lock that keeps other processes out
-	checkpoints checkpoints  // recovery points, log start offsets, high watermarks, cleaner offsets
-	bookmarks   bookmarks    // logs that need a producer snapshot and index entries near their end
-	deletions   deletions    // files and directories that will be removed
-	health      health       // whether the disk is full or has failed
-	prober      prober       // writes that only test the disk
-	flusher     flusher      // group commit
-	journal     *journal     // uses a single sync to make small appends to many logs durable
-	tails       tails        // the memory for records that are not yet in their segments' files
-	indexes     *indexCache  // indexes of segments
-	producers   *memory.Pool // the memory for the producers of all logs; see Log.limitProducers
+	identity    identity      // who owns the directory, and the lock that keeps other processes out
+	checkpoints checkpoints   // recovery points, log start offsets, high watermarks, cleaner offsets
+	bookmarks   bookmarks     // logs that need a producer snapshot and index entries near their end
+	deletions   deletions     // files and directories that will be removed
+	health      health        // whether the disk is full or has failed
+	prober      prober        // writes that only test the disk
+	flusher     flusher       // group commit
+	journal     *journal      // uses a single sync to make small appends to many logs durable
+	tails       tails         // the memory for records that are not yet in their segments' files
+	indexes     *indexCache   // indexes of segments
+	producers   producerLimit // the memory for the producers of all logs
 
 	futures      []Future // does not change after open
 	trashEntries []string // that an earlier process has left; see Trash.load
@@ -136,9 +138,10 @@ func OpenDirectory(rt loop.Runtime, fs vfs.FS, dir string, config DirectoryConfi
 		health: health{
 			runtime: rt, loop: events, logger: logger, path: dir, onFailed: config.OnFailed, unreadable: map[string]int64{},
 		},
-		flusher: flusher{runtime: rt, fs: fs, latency: diskLatency{assumeHigh: config.SlowWrites}},
-		indexes: &indexCache{memory: config.Indexes}, producers: config.Producers,
-		logs: map[kafka.TopicPartition]*Log{},
+		flusher:   flusher{runtime: rt, fs: fs, latency: diskLatency{assumeHigh: config.SlowWrites}},
+		indexes:   &indexCache{memory: config.Indexes},
+		producers: producerLimit{pool: config.Producers, clock: rt, began: rt.Now(), crowded: config.OnManyProducers},
+		logs:      map[kafka.TopicPartition]*Log{},
 	}
 	d.deletions.health, d.deletions.finished.L = &d.health, &d.deletions.mu
 	d.journal = &journal{

@@ -1,8 +1,8 @@
 package storage
 
 import (
-	"cmp"
 	"slices"
+	"time"
 
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
@@ -23,6 +23,11 @@ type ProducerTable struct {
 	open  []int64
 	ended []endedTransaction
 	own   bool // the log has reached OwnEpoch
+
+	// These times are those of producerLimit.now.
+	now    time.Duration // of the current append; 0 while the table is being loaded
+	oldest time.Duration // no producer was last seen before it
+	excess int           // how many producers the log has gained since the memory ran out
 }
 
 // OwnEpoch is the lowest leader epoch of a partition that was copied from another cluster and then opened. A log forgets its
@@ -53,8 +58,9 @@ type producerState struct {
 	count            int8 // number of batches remembered
 	batches          [producerWindow]producerBatch
 	lastTimestamp    int64
-	coordinatorEpoch int32 // coordinator epoch of the last marker
-	txnFirstOffset   int64 // where the open transaction began; -1 if there is none
+	coordinatorEpoch int32         // coordinator epoch of the last marker
+	txnFirstOffset   int64         // where the open transaction began; -1 if there is none
+	seen             time.Duration // when it last wrote, or was loaded; see producerLimit.now
 }
 
 // producerBatch describes a batch in terms of its last record's sequence number and offset.
@@ -152,6 +158,7 @@ func (p *ProducerTable) apply(b record.Batch) (ended endedTransaction, ok bool) 
 		p.byID[producer.ID] = s
 	}
 	p.undoLog = append(p.undoLog, undoEntry{s, *s, fresh})
+	s.seen = p.now
 	if producer.Epoch != s.epoch {
 		s.epoch, s.count = producer.Epoch, 0
 	}
@@ -241,61 +248,23 @@ func (l *Log) Producers() []ActiveProducer {
 }
 
 // ExpireProducers drops the state of producers that have not written for ProducerExpirationMs. It uses the timestamps
-// of their batches, so that all replicas drop the same producers. It returns the number of producers dropped. The
-// caller must hold the partition's mutex.
+// of their batches, so that all replicas drop the same producers. But it keeps one that may still retry, however old
+// its records are. It returns the number of producers dropped. The caller must hold the partition's mutex.
 func (l *Log) ExpireProducers(nowMs int64) (forgotten int) {
 	limit := l.Options().ProducerExpirationMs
+	now := l.dir.producers.now()
 	for id, s := range l.producers.byID { // any order
 		if s.lastTimestamp < 0 { // the time is unknown, so it counts from the first check
 			s.lastTimestamp = nowMs
 		}
-		if s.txnFirstOffset < 0 && nowMs-s.lastTimestamp >= limit {
+		mayRetry := (now - s.seen).Milliseconds() < min(limit, RetryWindow.Milliseconds())
+		if s.txnFirstOffset < 0 && !mayRetry && nowMs-s.lastTimestamp >= limit {
 			delete(l.producers.byID, id)
 			forgotten++
 		}
 	}
 	l.limitProducers()
 	return forgotten
-}
-
-const (
-	// producerBytes is the estimated memory used by one producer's state.
-	producerBytes = 200
-	// minProducers is how many producers a log can remember even when memory is low.
-	minProducers = 16
-)
-
-// limitProducers bounds the memory used for producer state, because clients can use any number of producer ids. If the
-// directory's logs together exceed the memory limit and this log uses more than its fair share, limitProducers evicts
-// the producers that wrote least recently. An evicted producer can keep writing, but the log no longer detects its
-// retries as duplicates. limitProducers must be called whenever the number of producers changes. The caller must hold
-// the partition's mutex.
-func (l *Log) limitProducers() {
-	p, pool := l.producers, l.dir.producers
-	l.countProducers(len(p.byID))
-	if pool.Free() >= 0 {
-		return
-	}
-	share := max(int(pool.Limit()/producerBytes)/max(l.dir.openLogs(), 1), minProducers)
-	if len(p.byID) > share {
-		p.keepLatest(share / 2) // evict more than necessary, so that the slow keepLatest runs rarely
-		l.countProducers(len(p.byID))
-	}
-}
-
-// countProducers charges the memory pool for n producers, replacing the log's previous charge.
-func (l *Log) countProducers(n int) {
-	l.dir.producers.Add(producerBytes * (int64(n) - l.counted.Swap(int64(n))))
-}
-
-// keepLatest evicts all producers except those with an open transaction and, of the rest, the n that wrote most
-// recently.
-func (p *ProducerTable) keepLatest(n int) {
-	idle := slices.DeleteFunc(p.sorted(), func(s *producerState) bool { return s.txnFirstOffset >= 0 })
-	slices.SortStableFunc(idle, func(a, b *producerState) int { return cmp.Compare(b.lastOffset(), a.lastOffset()) })
-	for _, s := range idle[min(n, len(idle)):] {
-		delete(p.byID, s.id)
-	}
 }
 
 // lastOffset returns the offset of the producer's last record, or -1 if the log remembers none of its batches.

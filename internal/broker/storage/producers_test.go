@@ -48,6 +48,7 @@ func TestSequenceNumbersAreChecked(t *testing.T) {
 	if len(list) != 2 || list[1].LastSequence != 5 || list[0].Producer != (kafka.Producer{ID: 7, Epoch: 2}) {
 		t.Errorf("%+v", list)
 	}
+	advanceClock(l, RetryWindow)
 	last := list[1].LastTimestamp + l.Options().ProducerExpirationMs
 	if early, due := l.ExpireProducers(last-1), l.ExpireProducers(last); early != 0 || due != 2 {
 		t.Errorf("%d producers expired too early, %d on time", early, due)
@@ -134,7 +135,7 @@ func TestProducerMemoryIsLimited(t *testing.T) {
 	}
 	for id := int64(2); id < 5000; id++ {
 		mustAppend(t, flooded, 0, idempotentBatch(id, 0, 0, 1))
-		if pool.Free() < 0 {
+		if pool.Free() < -minProducers*producerBytes {
 			t.Fatalf("with producer %d, %d of %d bytes are in use", id, pool.Used(), pool.Limit())
 		}
 	}

@@ -321,7 +321,7 @@ func (l *Log) replaceAll(list []*segment, at int64, known *ProducerTable) error 
 		return err
 	}
 	l.producers = known
-	l.countProducers(len(known.byID))
+	l.limitProducers()
 	l.updateUnstable()
 	l.unsynced = nil
 	l.size.Store(0)
