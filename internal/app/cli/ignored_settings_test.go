@@ -13,12 +13,12 @@ import (
 func TestStatusShowsIgnoredSettings(t *testing.T) {
 	t.Parallel()
 	sh := newShell(t)
-	b := sh.start(gregortest.With("max.connections.per.ip.overrides", "10.0.0.1:0"), gregortest.With("num.io.threads", "3"),
+	b := sh.start(gregortest.With("remote.log.storage.system.enable", "true"), gregortest.With("num.io.threads", "3"),
 		gregortest.With("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
 		gregortest.With("super.users", "User:ANONYMOUS"))
 	sh.must("", "topic", "create", "cold", "-c", "remote.storage.enable=true")
 	sh.must("", "topic", "create", "plain", "-c", "remote.storage.enable=false")
-	sh.must("", "config", "set", "--broker-defaults", "max.connections=500")
+	sh.must("", "config", "set", "--broker-defaults", "config.providers=file")
 	client, err := kgo.NewClient(kgo.SeedBrokers(b.Addr()))
 	if err != nil {
 		t.Fatal(err)
@@ -29,9 +29,9 @@ func TestStatusShowsIgnoredSettings(t *testing.T) {
 	if results, err := kadm.NewClient(client).CreateACLs(t.Context(), acl); err != nil || results[0].Err != nil {
 		t.Fatal(results, err)
 	}
-	remedies := []string{"config unset --topic cold remote.storage.enable", "config unset --broker-defaults max.connections"}
+	remedies := []string{"config unset --topic cold remote.storage.enable", "config unset --broker-defaults config.providers"}
 	status := sh.must("", "status")
-	for _, want := range append([]string{"ignores max.connections.per.ip.overrides", "remote.storage.enable has no effect",
+	for _, want := range append([]string{"ignores remote.log.storage.system.enable", "remote.storage.enable has no effect",
 		"for topic cold, but", "1 ACL never matches", "host1"}, remedies...) {
 		if !strings.Contains(strings.Join(strings.Fields(status), " "), want) {
 			t.Errorf("the status lacks %q:\n%s", want, status)

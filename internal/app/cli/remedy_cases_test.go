@@ -124,6 +124,9 @@ var problemCases = map[string][]func(s *scene){
 	"listener_missing":    {func(s *scene) { s.OnOtherListeners = []int32{1, 2} }},
 	"no_controller":       {func(s *scene) { s.fence(1, 2); s.Controller = diagnose.Unknown }},
 	"voters_joining":      {func(s *scene) { s.Node(3).AwaitsVote = true }},
+	"voter_behind":        {func(s *scene) { s.Node(1).VoteLags = true }},
+	"quorum_lost":         {func(s *scene) { s.Node(1).VoteLags, s.fence(2).VoteLags = true, true }},
+	"limit_near":          {func(s *scene) { s.health.Limits = []wire.Limit{{Name: "acls", Used: 9, Max: 10}} }},
 	"node_down": {
 		func(s *scene) { s.Node(1).State = "unreachable" },
 		func(s *scene) { s.fence(2, 3) },

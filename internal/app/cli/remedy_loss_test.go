@@ -317,12 +317,17 @@ func TestNodeWithoutRoomForConnectionsIsNotDown(t *testing.T) {
 			}
 			t.Cleanup(func() { leaked.Close() })
 		}
-		return strings.Contains(r.stdout, "unreachable")
+		return strings.Contains(r.stdout, "Node 1 has reached its limit on connections")
 	}, "status")
-	contains(t, r.stdout, "degraded", "Node 1 does not answer", "max.connections")
-	for _, unfounded := range []string{"is down", "neither read nor written", "--unclean", "cluster remove"} {
+	contains(t, r.stdout, "127.0.0.1 has", "max.connections")
+	for _, unfounded := range []string{"is down", "does not answer", "neither read nor written", "--unclean", "cluster remove"} {
 		if strings.Contains(r.stdout, unfounded) {
 			t.Errorf("the status says %q:\n%s", unfounded, r.stdout)
 		}
 	}
+	o.says("config set --broker 1 max.connections=1000 -b " + address)
+	if status := o.must("", "status"); strings.Contains(status, "connections") {
+		t.Errorf("the remedy has not helped:\n%s", status)
+	}
+	contains(t, o.must("", "cluster", "limits"), "connections", "1,000", "acls")
 }

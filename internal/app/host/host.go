@@ -43,6 +43,7 @@ type Host struct {
 	watchers   sync.WaitGroup // the goroutines that write secrets
 
 	logins     *loginState
+	limits     limitCache
 	hooks      Hooks
 	endLobbies func()
 	open       atomic.Bool // as in Config

@@ -124,6 +124,7 @@ func (h *Host) openNode(ctx context.Context, c Config, layers config.Layers) (er
 	kit.UseClock(h.Node.Clock())
 	h.Node.API.Certificates.Store(new(h.certificateHealth))
 	h.Node.API.Problems.Store(new(h.problems))
+	h.Node.API.HostLimits.Store(new(h.connectionUse))
 	h.Node.API.Reserved = h.logins.reserved
 	if err := h.identify(auth.NodeIdentity{Cluster: h.Node.ClusterID(), Node: h.Node.ID()}); err != nil {
 		return errors.Join(err, h.stopNode())

@@ -8,7 +8,7 @@ import (
 
 // problems returns what is wrong with the things that the process holds for its node.
 func (h *Host) problems() []wire.HostProblem {
-	own := slices.Concat(h.issuerProblems(), h.groupClaimProblems())
+	own := slices.Concat(h.issuerProblems(), h.groupClaimProblems(), h.connectionLimits().problems, h.memoryProblems())
 	if h.Config.Problems == nil {
 		return own
 	}

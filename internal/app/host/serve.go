@@ -13,26 +13,17 @@ import (
 	"github.com/gregorhq/gregor/internal/security/pki"
 )
 
-// spareFiles is the number of file descriptors that are reserved for purposes other than logs and clients: connections
-// to other nodes, checkpoints, and the HTTP server.
-const spareFiles = 64
-
-// maxConnections returns max.connections, or less if the process's open file limit is low. Half of the file descriptors
-// are reserved for logs.
-func maxConnections(l config.Layers) int {
-	return int(min(l.Int("max.connections"), max(vfs.MaxOpenFiles()/2-spareFiles, spareFiles)))
-}
-
 func (h *Host) newServer(fs vfs.FS, layers config.Layers) *server.Server {
 	return server.New(server.Config{
-		MaxRequestBytes:     int32(layers.Int("socket.request.max.bytes")),
-		OnConnections:       func(n int64) { vfs.CountConnections(fs, n) },
-		Memory:              h.Memory.Connections,
-		MaxIdle:             time.Duration(layers.Int("connections.max.idle.ms")) * time.Millisecond,
-		MaxConnections:      maxConnections(layers),
-		MaxConnectionsPerIP: int(layers.Int("max.connections.per.ip")),
-		FailedLoginDelay:    time.Duration(layers.Int("connection.failed.authentication.delay.ms")) * time.Millisecond,
-		Logger:              h.Config.Logger,
+		MaxRequestBytes:  int32(layers.Int("socket.request.max.bytes")),
+		OnConnections:    func(n int64) { vfs.CountConnections(fs, n) },
+		Memory:           h.Memory.Connections,
+		MaxIdle:          time.Duration(layers.Int("connections.max.idle.ms")) * time.Millisecond,
+		Limits:           func() *server.Limits { return &h.connectionLimits().Limits },
+		ReservedPlaces:   reservedPlaces(),
+		MaxAttempts:      min(int(h.Memory.Connections.Limit()/attemptBytes), filesForClients()/4),
+		FailedLoginDelay: time.Duration(layers.Int("connection.failed.authentication.delay.ms")) * time.Millisecond,
+		Logger:           h.Config.Logger,
 	}, protocol{h})
 }
 

@@ -37,7 +37,7 @@ func (c *collector) own(e *emitter) {
 	defer c.mu.Unlock()
 	for _, report := range []func(*emitter){c.health, c.connections, c.requests, c.security, c.memory, c.disk,
 		c.replication, c.damage, c.agreement, c.bucket, c.trash, c.links, c.balance, c.keys, c.topicTraffic, c.rebalances, c.shares,
-		c.services, c.connectors, c.compaction, c.usage} {
+		c.services, c.connectors, c.compaction, c.usage, c.limits} {
 		report(e)
 	}
 	c.clients(e.out)
@@ -59,10 +59,10 @@ func (c *collector) connections(e *emitter) {
 		e.count("connections", "Open connections.", int64(open[name]), "listener", name)
 		e.count("connections_accepted_total", "Connections accepted.", accepted[name], "listener", name)
 	}
-	const closed = "Connections that the node closed: at a limit, after an error, or because memory was short."
-	e.count("connections_closed_total", closed, stats.Refused.Load(), "reason", "limit")
-	e.count("connections_closed_total", closed, stats.ProtocolErrors.Load(), "reason", "error")
-	e.count("connections_closed_total", closed, stats.Stalled.Load(), "reason", "memory")
+	for reason, n := range stats.Closures() { // any order
+		e.count("connections_closed_total", "Connections that the node has closed, by reason.", n, "reason", reason)
+	}
+	e.count("requests_waiting_for_memory", "Large requests that wait for their turn.", int64(c.Server.WaitingForMemory()))
 	e.count("network_bytes_total", "Bytes on accepted connections.", stats.BytesIn.Load(), "direction", "in")
 	e.count("network_bytes_total", "Bytes on accepted connections.", stats.BytesOut.Load(), "direction", "out")
 }
@@ -150,6 +150,17 @@ func (c *collector) memory(e *emitter) {
 		e.count("memory_used_bytes", "Memory that the node uses for its clients, by purpose.", part.Used(), "use", use)
 		e.count("memory_budget_bytes", "Limit on gregor_memory_used_bytes.", part.Limit(), "use", use)
 	}
+}
+
+func (c *collector) limits(e *emitter) {
+	for _, l := range c.Node.API.Limits() {
+		e.count("limit_used", "How much of a limit is in use.", l.Used, "limit", l.Name)
+		e.count("limit_max", "The highest value that gregor_limit_used can reach.", l.Max, "limit", l.Name)
+	}
+	const help = "Producers that a partition has forgotten for lack of memory. The retries of recent ones can be stored twice."
+	forgotten := c.Node.Directories().ForgottenProducers()
+	e.count("producers_forgotten_total", help, forgotten.Idle, "state", "idle")
+	e.count("producers_forgotten_total", help, forgotten.Recent, "state", "recent")
 }
 
 func (c *collector) disk(e *emitter) {

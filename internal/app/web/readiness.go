@@ -30,6 +30,8 @@ const (
 	// maxVoteWait limits how long after its start a node is not ready because it does not vote. The controller decides
 	// which nodes vote, and it may have a lower controller.quorum.voters.max than this node.
 	maxVoteWait = time.Minute
+	// entryDelay is enough for an entry of the metadata log that is on its way.
+	entryDelay = 200 * time.Millisecond
 	// voterDialTimeout is below the default timeout of a Kubernetes probe.
 	voterDialTimeout = 700 * time.Millisecond
 )
@@ -54,8 +56,20 @@ func (h *healthChecks) notReady() string {
 	if !h.wasReady.Load() && time.Since(h.started) < maxVoteWait && h.node.AwaitsVote() {
 		return "joining the metadata quorum"
 	}
+	if h.voteStaysBehind() {
+		return "catching up with the metadata log"
+	}
 	h.wasReady.Store(true)
 	return ""
+}
+
+// voteStaysBehind looks twice, because a healthy voter may learn of a commit just before it receives the entry.
+func (h *healthChecks) voteStaysBehind() bool {
+	if !h.node.VoteIsBehind() {
+		return false
+	}
+	time.Sleep(entryDelay)
+	return h.node.VoteIsBehind()
 }
 
 // isBehind reports whether one of a node's replicas has to catch up with its leader. A replica that is being added does

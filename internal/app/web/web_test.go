@@ -129,7 +129,9 @@ func TestHTTPWithClientCertificates(t *testing.T) {
 // not lock out other clients.
 func TestHTTPSharesLimitsForLogins(t *testing.T) {
 	t.Parallel()
-	d := apptest.StartHTTP(t, apptest.Secure(t, ""))
+	small := apptest.Secure(t, "")
+	small.Static["memory.budget.bytes"] = "67108864"
+	d := apptest.StartHTTP(t, small)
 	for i := range 400 {
 		address := d.Addresses()[0].String()
 		if i%2 == 0 {

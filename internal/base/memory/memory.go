@@ -16,9 +16,8 @@ const (
 	// budgetPercent is the share of the available memory that clients may use. The rest is for the node's own state,
 	// uncollected garbage and the page cache.
 	budgetPercent = 40
-	// minBudget and maxBudget limit the default budget.
+	// minBudget is the lowest default budget.
 	minBudget = 64 << 20
-	maxBudget = 4 << 30
 )
 
 // Budget contains the limits for the memory that a node uses for its clients.
@@ -30,8 +29,8 @@ type Budget struct {
 	Decompression *Gate
 	// Groups is for coordinator state: consumer groups, their members and offsets, and transactional ids.
 	Groups *Pool
-	// Producers is for the idempotent producer state that logs keep to detect duplicates. When the pool is exhausted,
-	// logs with many producers evict their oldest producers.
+	// Producers is for the idempotent producer state that logs keep to detect duplicates. As the pool fills up,
+	// the logs forget idle producers.
 	Producers *Pool
 	// Indexes is for the indexes of old segments. When the pool is exhausted, idle indexes are evicted and later
 	// reloaded from disk on demand.
@@ -47,7 +46,7 @@ func MaxPartitions(available int64) int { return int(available / 5 / (8 << 10)) 
 // DefaultBudget returns the default budget, in bytes, for a machine or container with the given number of bytes
 // available.
 func DefaultBudget(available int64) int64 {
-	return min(max(available/100*budgetPercent, minBudget), maxBudget)
+	return max(available/100*budgetPercent, minBudget)
 }
 
 // NewBudget divides total bytes among the pools.

@@ -13,6 +13,7 @@ package api
 
 import (
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -139,6 +140,8 @@ type API struct {
 	Certificates atomic.Pointer[func() wire.CertificateHealth]
 	// Problems is set by the process that runs the node.
 	Problems atomic.Pointer[func() []wire.HostProblem]
+	// HostLimits is set by the process that accepts the connections.
+	HostLimits atomic.Pointer[func() []wire.Limit]
 	// Reserved is set before the first client connects.
 	Reserved auth.ReservedNames
 	// Connectors is set by the process that runs the node's connectors.
@@ -152,7 +155,8 @@ type API struct {
 	advertised []*row
 	fresh      [kmsg.MaxKey + 1]bool // row.fresh by API key, which saves each request a lookup in rows
 	timers     loop.Loop
-	decoding   sync.Mutex // held while a large request is decoded and dispatched
+	sharing    sync.Mutex // held while a large request for the share coordinator is decoded and dispatched
+	decoding   sync.Mutex // held while a large request is decoded
 	diverting  sync.Mutex // held while the dead letters of a produced batch are built
 	large      loop.Loop  // builds large responses, one at a time
 	local      loop.Loop  // handles requests that this node sends to itself
@@ -166,6 +170,8 @@ type API struct {
 	clients          clientCounts
 	oldClients       oldClients
 	limitedProducers limitedProducers
+	allTopics        allTopics
+	producerSources  producerSources
 	unfinished       unfinishedCommands
 	logging          logging
 	// letterWarnings holds the topics and reasons that keepRefused has logged.
@@ -210,6 +216,8 @@ type request struct {
 	frame    []byte   // the encoded request; only set for requests to the controller, which may be forwarded
 	token    [16]byte // identifies a request to the controller, which may receive it more than once
 	throttle int32    // the minimum throttle time for the response, in milliseconds
+	// frameSize estimates the encoded response, if that is so large that growing its buffer would cost much.
+	frameSize int
 	// adopted and restored describe the topics that have adopted logs or come from a backup, for the audit log.
 	adopted, restored []map[string]any
 	// If intercept is not nil, reply passes the response to it instead of sending it.
@@ -227,7 +235,12 @@ func (r *request) reply(response kmsg.Response) {
 		raiseThrottle(response, r.throttle)
 	}
 	code := errorOf(response)
-	frame := wire.AppendResponse(r.slot.Buffer(), r.header.Correlation, response)
+	frame := wire.AppendResponse(slices.Grow(r.slot.Buffer(), r.frameSize), r.header.Correlation, response)
+	if frame == nil {
+		r.receipt.answered(0, kafka.InvalidRequest, 0)
+		r.slot.Abort()
+		return
+	}
 	r.session.api.Stats.count(r.header.Key, code, r.throttle)
 	r.receipt.answered(len(frame), code, throttleOf(response))
 	r.slot.Send(frame, nil)

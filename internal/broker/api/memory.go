@@ -19,8 +19,8 @@ const (
 	maxDecodedRatio = 100
 	// largeRequest is the frame size above which a request may need a lot of memory.
 	largeRequest = 32 << 10
-	// Requests whose frames are larger than singleRequest are decoded and dispatched one at a time. A request of
-	// this size can name a hundred topics, so handling many of them in parallel would starve small requests of CPU.
+	// Requests whose frames are larger than singleRequest are decoded one at a time. A request of
+	// this size can name a hundred topics, so decoding many of them in parallel would starve small requests of CPU.
 	singleRequest = 1 << 10
 	// The frame size limit ranges from minMaxFrame on a small machine to maxFrame on a large one. It does not apply to
 	// Produce or to requests from other nodes.

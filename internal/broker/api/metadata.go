@@ -70,6 +70,12 @@ func (a *API) answerMetadata(r *request, req *kmsg.MetadataRequest, hasProduced 
 	if hasProduced && len(missing) > 0 {
 		a.announceRecreation(resp, missing)
 	}
+	if wantsAllTopics(req) {
+		const perTopic, perPartition = 40, 44 // encoded, with three replicas
+		for _, t := range resp.Topics {
+			r.frameSize += perTopic + len(*t.Topic) + perPartition*len(t.Partitions)
+		}
+	}
 	r.reply(resp)
 	if len(missing) > 0 {
 		a.autoCreate(r.session.peer, r.session.caller(), missing)
@@ -253,12 +259,11 @@ func (a *API) metadata(r *request, req *kmsg.MetadataRequest) *kmsg.MetadataResp
 	}
 	if wantsAllTopics(req) {
 		resp.Topics = make([]kmsg.MetadataResponseTopic, 0, image.TopicCount())
-		image.Topics(func(t *metadata.Topic) bool {
-			if r.sees(auth.Describe, auth.Topic, t.Name) {
-				resp.Topics = append(resp.Topics, r.topicMetadata(image, t, req))
+		for _, topic := range a.allTopics.of(image) {
+			if r.sees(auth.Describe, auth.Topic, *topic.Topic) {
+				resp.Topics = append(resp.Topics, r.withOperations(topic, req))
 			}
-			return true
-		})
+		}
 		return resp
 	}
 	for i := range req.Topics {
@@ -273,7 +278,7 @@ func (r *request) namedTopic(image *metadata.Image, want *kmsg.MetadataRequestTo
 	missing := kafka.UnknownTopicOrPartition
 	switch {
 	case found != nil && r.may(auth.Describe, auth.Topic, found.Name):
-		return r.topicMetadata(image, found, req)
+		return r.withOperations(topicMetadata(image, found), req)
 	case found != nil || want.TopicID == [16]byte{} && want.Topic != nil && !r.may(auth.Describe, auth.Topic, *want.Topic):
 		return refusedTopic(want)
 	}
@@ -309,12 +314,17 @@ func refusedTopic(want *kmsg.MetadataRequestTopic) kmsg.MetadataResponseTopic {
 	return topic
 }
 
-func (r *request) topicMetadata(image *metadata.Image, t *metadata.Topic, req *kmsg.MetadataRequest) kmsg.MetadataResponseTopic {
+// withOperations adds what the client may do with a topic, if it has asked for that.
+func (r *request) withOperations(topic kmsg.MetadataResponseTopic, req *kmsg.MetadataRequest) kmsg.MetadataResponseTopic {
+	if req.IncludeTopicAuthorizedOperations {
+		topic.AuthorizedOperations = r.authorizedOperations(auth.Topic, *topic.Topic)
+	}
+	return topic
+}
+
+func topicMetadata(image *metadata.Image, t *metadata.Topic) kmsg.MetadataResponseTopic {
 	topic := kmsg.NewMetadataResponseTopic()
 	topic.Topic, topic.TopicID, topic.IsInternal = kmsg.StringPtr(t.Name), t.ID, kafka.IsInternal(t.Name)
-	if req.IncludeTopicAuthorizedOperations {
-		topic.AuthorizedOperations = r.authorizedOperations(auth.Topic, t.Name)
-	}
 	topic.Partitions = make([]kmsg.MetadataResponseTopicPartition, 0, len(t.Partitions))
 	for _, p := range t.Partitions {
 		part := kmsg.NewMetadataResponseTopicPartition()

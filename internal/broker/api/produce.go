@@ -144,6 +144,7 @@ func (r *produceRequest) stageTopic(parsed *wire.Produce, named wire.ProduceTopi
 			continue
 		}
 		r.session.noteOldFormat(clientID, records)
+		r.session.noteProducer(clientID, records)
 		r.stagePartition(place, topic, number, record.TrimPadding(records), readOnly, now)
 	}
 	r.topics[place].partitions, r.topics[place].bytes = count, size

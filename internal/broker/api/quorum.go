@@ -18,8 +18,8 @@ type QuorumState struct {
 	Epoch             int32
 	HighWatermark     int64
 	Voters, Observers []QuorumReplica
-	// Joining, Displaced, Outdated and LeftOut are the content of wire.JoiningVotersTag and the tags that follow it.
-	Joining, Displaced, Outdated, LeftOut []kafka.NodeID
+	// Joining, Displaced, Outdated, LeftOut and Lagging are the content of wire.JoiningVotersTag and the tags that follow it.
+	Joining, Displaced, Outdated, LeftOut, Lagging []kafka.NodeID
 }
 
 // QuorumReplica is a quorum voter or observer.
@@ -54,6 +54,7 @@ func handleDescribeQuorum(a *API, r *request) {
 	tagNodes(&resp.UnknownTags, wire.DisplacedNodesTag, state.Displaced)
 	tagNodes(&resp.UnknownTags, wire.OutdatedNodesTag, state.Outdated)
 	tagNodes(&resp.UnknownTags, wire.LeftOutNodesTag, state.LeftOut)
+	tagNodes(&resp.UnknownTags, wire.LaggingVotersTag, state.Lagging)
 	for _, v := range state.Voters {
 		node := kmsg.NewDescribeQuorumResponseNode()
 		node.NodeID = int32(v.Node)

@@ -23,7 +23,8 @@ func (a *API) health() wire.Health {
 	if a.Ignored != nil {
 		h.Ignored = a.Ignored()
 	}
-	h.Problems = a.Replicas.Cleaner().Problems()
+	h.Limits = a.Limits()
+	h.Problems = append(a.forgottenProducers(), a.Replicas.Cleaner().Problems()...)
 	if report := a.Problems.Load(); report != nil {
 		h.Problems = append(h.Problems, (*report)()...)
 	}

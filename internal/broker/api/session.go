@@ -54,6 +54,7 @@ type session struct {
 	usedAPIs [kmsg.MaxKey + 1]bool // by API key; see acceptVersion
 
 	transactionalID string // from the last produce request that had one
+	lastNewProducer *int64 // the id that noteProducer has counted last, or nil
 
 	// topics caches the operations that the client may perform on each topic it uses, according to the ACLs as of
 	// aclVersion. See mayUse.
@@ -208,10 +209,17 @@ func (s *session) handle(row *row, h wire.Header, frame []byte, slot server.Slot
 		if err := s.CheckSize(frame, len(frame)); err != nil {
 			return err
 		}
-		s.api.decoding.Lock()
-		defer s.api.decoding.Unlock()
 	}
-	return s.dispatch(row, h, frame, slot, receipt, throttle)
+	if large && row.bounded() { // they reserve no memory, and their handler waits for nothing
+		s.api.sharing.Lock()
+		defer s.api.sharing.Unlock()
+	}
+	body, err := s.api.decode(h, large)
+	if err != nil {
+		return err
+	}
+	s.dispatch(row, frame, &request{session: s, slot: slot, receipt: receipt, header: h, body: body, bodySize: len(h.Body), throttle: throttle})
+	return nil
 }
 
 // admit returns an error if the caller may not use an API now. Otherwise, it counts the request and its client.
@@ -254,33 +262,35 @@ func (s *session) limit(row *row, h wire.Header, frame []byte, slot server.Slot,
 	return len(frame) > single && fromClient && s.follower == nil || len(frame) > largeRequest && row.bounded(), true
 }
 
-// dispatch decodes a request, and passes it to its handler or to the active controller.
-func (s *session) dispatch(row *row, h wire.Header, frame []byte, slot server.Slot, receipt receipt, throttle int32) error {
-	// Decode a copy, because the frame is valid only during this call. The decoded request may live longer, and its
-	// byte slices point into the buffer that it was decoded from.
-	body, err := wire.Decode(h.Key, h.Version, bytes.Clone(h.Body))
-	if err != nil {
-		return err
+// decode decodes a request. Only this step of a large one holds the lock, because its handler may wait for a disk or for memory.
+func (a *API) decode(h wire.Header, large bool) (kmsg.Request, error) {
+	if large {
+		a.decoding.Lock()
+		defer a.decoding.Unlock()
 	}
-	h.ClientID = bytes.Clone(h.ClientID)
-	r := &request{session: s, slot: slot, receipt: receipt, header: h, body: body, bodySize: len(h.Body), throttle: throttle}
-	r.header.Body = nil
-	if receipt.line != nil {
-		receipt.line.addNames("", reflect.ValueOf(body))
+	// Decode a copy, because the frame is valid only for a short time. The decoded request may live longer, and its
+	// byte slices point into the buffer that it was decoded from.
+	return wire.Decode(h.Key, h.Version, bytes.Clone(h.Body))
+}
+
+// dispatch passes a decoded request to its handler or to the active controller.
+func (s *session) dispatch(row *row, frame []byte, r *request) {
+	r.header.ClientID, r.header.Body = bytes.Clone(r.header.ClientID), nil
+	if r.receipt.line != nil {
+		r.receipt.line.addNames("", reflect.ValueOf(r.body))
 	}
 	if row.tokens && !s.mayUseTokens() {
-		r.reply(refusal(body, kafka.DelegationTokenRequestNotAllowed))
-		return nil
+		r.reply(refusal(r.body, kafka.DelegationTokenRequestNotAllowed))
+		return
 	}
-	if response := s.api.disabledProtocol(body); response != nil {
+	if response := s.api.disabledProtocol(r.body); response != nil {
 		r.reply(response)
-		return nil
+		return
 	}
-	if row.controller && !altersLoggers(body) {
+	if row.controller && !altersLoggers(r.body) {
 		r.frame, r.token = bytes.Clone(frame), s.token
 		s.api.passToController(r, row)
-		return nil
+		return
 	}
 	row.serve(s.api, r)
-	return nil
 }

@@ -89,7 +89,7 @@ func handleDescribeShareGroupOffsets(a *API, r *request) {
 	req.Groups = distinct(req.Groups, func(g *kmsg.DescribeShareGroupOffsetsRequestGroup) string { return g.GroupID })
 	size := int64(0)
 	for _, g := range req.Groups {
-		size += a.Groups.SharedPartitions(g.GroupID) * describedShareBytes
+		size += max(a.Groups.SharedPartitions(g.GroupID), 1) * describedShareBytes
 		for _, t := range g.Topics {
 			size += int64(len(t.Partitions)) * describedShareBytes
 		}
@@ -97,10 +97,12 @@ func handleDescribeShareGroupOffsets(a *API, r *request) {
 	if !r.reserve(size) {
 		return
 	}
-	statemachine.Gather(len(req.Groups), func(i int, done func(describedShareGroup)) {
-		describeShareOffsets(a, r, &req.Groups[i], done)
-	}, func(groups []describedShareGroup) {
-		a.build(size, func() { r.reply(&kmsg.DescribeShareGroupOffsetsResponse{Groups: groups}) })
+	a.build(size, func() {
+		statemachine.Gather(len(req.Groups), func(i int, done func(describedShareGroup)) {
+			describeShareOffsets(a, r, &req.Groups[i], done)
+		}, func(groups []describedShareGroup) {
+			a.build(size, func() { r.reply(&kmsg.DescribeShareGroupOffsetsResponse{Groups: groups}) })
+		})
 	})
 }
 

@@ -22,6 +22,18 @@ const (
 	lingerMs = 60_000
 )
 
+// Limits returns how far the erasures are from their limits.
+func Limits(image *metadata.Image) []wire.Limit {
+	const effect = "At the limit, the cluster refuses further erasures."
+	pending, finished := image.ErasureCounts()
+	return []wire.Limit{
+		{Name: "pending_erasures", What: "pending erasures", Used: int64(pending), Max: maxPending, Cluster: true, Effect: effect,
+			Remedy: "Wait until the erasures have finished, and start the nodes that they wait for."},
+		{Name: "erasure_tombstones", What: "erasures whose tombstones are left", Used: int64(finished), Max: maxFinished, Cluster: true,
+			Effect: effect, Remedy: "Wait until the tombstones expire, or lower delete.retention.ms of their topics."},
+	}
+}
+
 // Command starts an erasure on the active controller's node, or asks how far it is.
 func (s *Service) Command(e wire.Erase, done func(wire.Erased)) {
 	if len(e.Key) > maxKeyBytes {

@@ -103,6 +103,7 @@ func ConfigFrom(l config.Layers, live Metadata) Config {
 		Share: share.Config{
 			Enabled:  func() bool { return live.Enabled(ShareVersion) },
 			MaxSize:  int(l.Int("group.share.max.size")),
+			Largest:  new(share.Largest),
 			Settings: func(id string) member.Settings { return memberSettings(live.GroupConfigs(id), "share.") },
 		},
 		Streams: streams.Config{

@@ -117,3 +117,10 @@ func (b *backgroundTasks) stop() {
 		})
 	}
 }
+
+// forgetIdleProducers does nothing while the node starts, when all producers have just been loaded.
+func (n *Node) forgetIdleProducers() {
+	if n.serving.Load() {
+		n.Replicas.ForgetIdleProducers()
+	}
+}

@@ -189,5 +189,8 @@ func (o *Options) setAside(subdirectory string) error {
 	return nil
 }
 
+// VoteIsBehind reports whether this node is a voter whose own metadata log lacks committed entries.
+func (n *Node) VoteIsBehind() bool { return n.quorum.LogIsBehind() }
+
 // AwaitsVote reports whether the metadata quorum is about to make this node a voter.
 func (n *Node) AwaitsVote() bool { return n.quorum.AwaitsVote() }

@@ -312,6 +312,7 @@ func (n *Node) openDirectory(static config.Layers) (err error) {
 		ClusterID: n.quorum.ClusterID(), NodeID: n.id, Logger: n.logger, OnFailed: n.directoryFailed, Reserve: n.reserve,
 		Decompression: n.o.Memory.Decompression, Indexes: n.o.Memory.Indexes, Producers: n.o.Memory.Producers,
 		Tails: n.o.Memory.Connections, Stamp: n.stamp, SlowWrites: n.o.SlowWrites,
+		OnManyProducers: n.forgetIdleProducers,
 	})
 	return err
 }
@@ -546,7 +547,7 @@ func (n *Node) describeQuorum() api.QuorumState {
 		return r
 	}
 	state := api.QuorumState{Leader: s.LeaderNode, Epoch: s.Epoch, HighWatermark: s.Committed,
-		Joining: s.Joining, Displaced: s.Displaced, Outdated: outdatedNodes(image), LeftOut: image.LeftOut()}
+		Joining: s.Joining, Displaced: s.Displaced, Outdated: outdatedNodes(image), LeftOut: image.LeftOut(), Lagging: s.Lagging}
 	for _, m := range s.Members {
 		if r := replicaOf(m.Node, m.End, m.Heard); m.Voter {
 			state.Voters = append(state.Voters, r)

@@ -35,6 +35,10 @@ func (s *reservingSlot) Reserve(bytes int64) bool {
 
 // newSession starts a node, and opens a session on it.
 func newSession(t *testing.T) server.Session {
+	return newServingNode(t).API.Open(server.Peer{Listener: "PLAINTEXT"})
+}
+
+func newServingNode(t *testing.T) *node.Node {
 	n, err := node.Open(node.Options{Runtime: loop.Real(), FS: vfs.OS(false), Dir: t.TempDir(), Config: config.Static{},
 		Advertised: func(server.Peer) (string, int32) { return "127.0.0.1", 9092 }})
 	if err != nil {
@@ -50,7 +54,7 @@ func newSession(t *testing.T) server.Session {
 			t.Error(err)
 		}
 	})
-	return n.API.Open(server.Peer{Listener: "PLAINTEXT"})
+	return n
 }
 
 // openSession calls newSession, and returns a function that sends a request in that session. The function returns the

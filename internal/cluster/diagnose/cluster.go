@@ -38,10 +38,11 @@ func (s *Snapshot) Problems() []Problem {
 		}
 	}
 	add(s.noController())
+	add(s.lostQuorum())
 	add(s.joiningVoters())
 	nodeRules := []func(*Node) *Problem{
 		s.rackDown, s.nodeDown, s.disk, s.outOfSync, s.stalledDrain, s.certificate, s.clock, s.deletionWaits, s.keyIndex,
-		s.saturatedDisk}
+		s.saturatedDisk, s.laggingVoter}
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
 		if p := s.hungDisk(n); p != nil {
@@ -55,6 +56,9 @@ func (s *Snapshot) Problems() []Problem {
 		for _, p := range s.hostProblems(n) {
 			add(p)
 		}
+	}
+	for _, p := range s.nearLimits() {
+		add(p)
 	}
 	add(s.authority())
 	add(s.rotation())
@@ -340,7 +344,7 @@ func Headline(problems int) string {
 func (s *Snapshot) Resilience() string {
 	voters := 0
 	for _, id := range s.Voters {
-		if s.Node(id).Up() {
+		if n := s.Node(id); n.Up() && !n.VoteLags {
 			voters++
 		}
 	}

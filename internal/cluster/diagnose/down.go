@@ -18,6 +18,12 @@ func (s *Snapshot) nodeDown(n *Node) *Problem {
 	if n.Silent() {
 		return s.explainSilence(s.nodeProblem("node_down", Critical, n, "does", "not answer", ""), []*Node{n})
 	}
+	if n.LoadsMetadata {
+		p := s.nodeProblem("node_down", Critical, n, "is", "not in service yet", "")
+		p.Cause = "It is running and answers the controller, but has yet to catch up with the metadata."
+		p.remedy(Remedy{Text: "Wait. If this lasts, see its log and the controller's, and check its disk and network."})
+		return p
+	}
 	if s.IsRemoved(n) {
 		return s.removedWithReplicas(n)
 	}

@@ -23,6 +23,31 @@ func (s *Snapshot) noController() *Problem {
 	return p
 }
 
+// lostQuorum reports a controller that stays in office because most voters answer it, although too few store its changes.
+func (s *Snapshot) lostQuorum() *Problem {
+	lagging := s.nodesWhere(func(n *Node) bool { return n.VoteLags })
+	if len(s.Voters) == 0 || 2*len(lagging) < len(s.Voters) {
+		return nil
+	}
+	p := s.problem("quorum_lost", Critical, Subject{"cluster", ""}, "The metadata quorum has ", "lost its majority", "")
+	p.Cause = "Nodes " + Names(idsOf(lagging)) + " are down, or behind with the metadata. " +
+		"Topics cannot change, and no partition can get a new leader."
+	p.remedy(Remedy{Text: "Start the voters that are down, and keep the controller running.", Command: Command("cluster", "describe")})
+	return p
+}
+
+func (s *Snapshot) laggingVoter(n *Node) *Problem {
+	if !n.VoteLags || !n.Up() {
+		return nil
+	}
+	p := s.nodeProblem("voter_behind", Warning, n, "is", "behind with the metadata log", "")
+	p.Cause = "Until it has caught up, it does not count towards the majority of the metadata quorum."
+	p.remedy(Remedy{Command: Command("cluster", "describe"),
+		Text: "Wait before you stop another voter. If this lasts, see the controller's log, and check the node's disk and network. " +
+			"A node before version 0.6 takes no snapshot above its socket.request.max.bytes."})
+	return p
+}
+
 // commandsWithoutController lists the commands in remedies that work while the cluster has no controller.
 var commandsWithoutController = []string{"cluster recover", "doctor", "partition list", "partition repair", "start", "status", "topic describe",
 	"topic trim", "group describe", "consume", "dump", "connector restart", "txn abort"}

@@ -27,6 +27,8 @@ func TestQuorumProblems(t *testing.T) {
 		want []string
 	}{
 		{Node{State: "serving", AwaitsVote: true}, []string{"warning: Node 2 does not vote yet"}},
+		{Node{State: "serving", VoteLags: true}, []string{"Node 2 is behind with the metadata log"}},
+		{Node{State: "fenced", VoteLags: true, LoadsMetadata: true}, []string{"Node 2 is not in service yet"}},
 		{Node{State: "fenced", Displaced: true}, []string{"Node 2 is down", "second cluster", "gregor start --node-id 2 --join a:1"}},
 		{Node{State: "fenced", Outdated: true}, []string{"was recovered", "--node-id 2 --join a:1", "gregor cluster recover --rejoin"}},
 	} {

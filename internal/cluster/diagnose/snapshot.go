@@ -66,6 +66,8 @@ type Node struct {
 	CertificateExpires time.Time
 	ClockAhead         time.Duration // how far the node's clock is ahead of the clock that took the snapshot
 	AwaitsVote         bool          // the metadata quorum is about to make it a voter
+	VoteLags           bool          // it is a voter that does not keep up with the metadata log
+	LoadsMetadata      bool          // it is such a voter, is fenced, and answers the controller
 	Displaced          bool          // a node of another cluster has answered at its address
 	Outdated           bool          // it has not returned since the metadata quorum was recovered
 	LeftOut            bool          // it has missed a replacement of the certificate authority

@@ -50,8 +50,12 @@ func CheckBrokerChange(name, value string, one bool) error {
 			"set %s in the broker's startup configuration", name)
 	case k.Scope == OneListener && !ofListener:
 		return refuse("These security configs can be dynamically updated only per-listener using the listener prefix: [%s]", name)
-	case !one && (k.Scope == OneBroker || ofListener):
+	case !one && (k.Scope == OneBroker || ofListener && !limitsListener(name)):
 		return refuse("Cannot update these configs at default cluster level, broker id must be specified: [%s]", name)
+	case name == ConnectionOverrides:
+		if _, err := ParseConnectionOverrides(value); err != nil {
+			return err
+		}
 	}
 	return k.checkChange(value)
 }

@@ -146,7 +146,7 @@ func TestUnknownKeysSuggestTheNearest(t *testing.T) {
 	if err := UnknownKey("qqqqqqqqqqqqqqqqqqqqq", TopicKeys()); strings.Contains(err.Error(), "mean") {
 		t.Fatal(err)
 	}
-	notices, err := Static{"num.io.threads": "4", "listener.name.internal.max.connections": "9"}.Check()
+	notices, err := Static{"num.io.threads": "4", "listener.name.internal.num.network.threads": "9"}.Check()
 	if err != nil || len(notices) != 2 {
 		t.Fatal(notices, err)
 	}

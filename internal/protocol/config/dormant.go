@@ -12,6 +12,10 @@ var onceIgnored = map[string]func(stored string) string{
 	"log.cleaner.io.max.bytes.per.second": nil,
 	"log.cleaner.threads":                 atMostOne,
 	"num.replica.fetchers":                nil,
+	MaxConnections:                        nil,
+	MaxConnectionRate:                     nil,
+	MaxConnectionsPerIP:                   nil,
+	ConnectionOverrides:                   nil,
 }
 
 func atMostOne(number string) string {

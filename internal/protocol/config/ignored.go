@@ -30,8 +30,10 @@ func (s Static) IgnoredAtStart(name string) string {
 	listener, rest := SplitListenerKey(name)
 	dirs := Layers{Static: s.Layer()}.List("log.dirs")
 	switch {
-	case listener != "" && rest == "max.connections" && strings.TrimSpace(s[name]) != BrokerKey(rest).Default:
-		return "only max.connections without a listener's name limits connections"
+	case limitsListener(name) && StoredKey(name).Check(s[name]) != nil:
+		return "the value is not a valid number, so the listener has no such limit"
+	case listener != "" && strings.HasPrefix(rest, "max.connection") && !limitsListener(name):
+		return "only max.connections and max.connection.creation.rate apply to a listener, whose name must be in lower case"
 	case name == "metadata.log.dir" && len(dirs) > 0 && strings.TrimSpace(s[name]) == dirs[0]:
 		return ""
 	}
@@ -47,6 +49,8 @@ func (s Static) IgnoredChange(name, value string) string {
 	}
 	listener, rest := SplitListenerKey(name)
 	switch {
+	case limitsListener(name):
+		return ""
 	case k.Unsupported:
 		k.Consequence = strings.TrimSuffix(strings.TrimPrefix(k.Doc, unsupportedPrefix), ".")
 	case listener != "" && k.Consequence == "":

@@ -305,6 +305,8 @@ func (s Static) Check() (notices []string, err error) {
 				return nil, unsupported(name, BrokerKey("sasl.jaas.config"))
 			case listener != "" && BrokerKey(rest) != nil && BrokerKey(rest).Unsupported:
 				return nil, unsupported(name, BrokerKey(rest))
+			case limitsListener(name):
+				continue
 			case prefixed(name):
 				notices = append(notices, fmt.Sprintf("ignoring %s: Gregor does not use it", name))
 				continue

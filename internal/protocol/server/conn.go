@@ -18,10 +18,15 @@ const (
 	// readBufferSize is the size of the buffer for one read. In measurements, 128 to 512 KiB had the lowest cost per
 	// byte.
 	readBufferSize = 256 << 10
+	// A connection reads into small buffers until one is too small. When thousands of clients start, hundreds of
+	// them are in the middle of a request at once.
+	smallBufferSize = 4 << 10
 	// The server stops reading from a connection when maxOutstanding of its requests are waiting for a response, or
 	// when these requests and the unsent responses use more than maxPending bytes.
 	maxOutstanding = 1024
 	maxPending     = 8 << 20
+	// maxNodeRequest is enough for the messages of the metadata quorum, which a low socket.request.max.bytes must not stop.
+	maxNodeRequest = 32 << 20
 	// yieldBytes is how much input a connection handles before it yields to other goroutines. If its requests are
 	// expensive to handle, the connection yields sooner, after yieldTime.
 	yieldBytes = 1 << 20
@@ -40,6 +45,8 @@ const (
 
 var readBuffers = sync.Pool{New: func() any { return new([readBufferSize]byte) }}
 
+var smallBuffers = sync.Pool{New: func() any { return new([smallBufferSize]byte) }}
+
 // conn is one connection.
 type conn struct {
 	server *Server
@@ -55,16 +62,23 @@ type conn struct {
 	attempt   *Attempt      // nil if the client neither uses TLS nor logs in
 	login     Login         // nil if the listener does not require a login
 
+	reservation *reservation // nil if the connection is within the limits
+	// clientDelay is how long after its opening a creation rate lets the connection serve a client. A node does not wait.
+	clientDelay time.Duration
+	counted     atomic.Bool // the reason for its end has been counted
+
 	// buffer[from:to] has been read but not dispatched. Used by the reading goroutine only.
-	buffer   []byte
-	first    [4]byte               // see read
-	pooled   *[readBufferSize]byte // the array behind buffer if it is one of readBuffers, or nil
-	large    bool                  // buffer belongs to largeBuffers
-	from, to int
-	held     holding
-	readN    int // the result of the last read
-	readErr  error
-	readFunc func(fd uintptr) bool // readOnce
+	buffer    []byte
+	first     [4]byte                // see read
+	pooled    *[readBufferSize]byte  // the array behind buffer if it is one of readBuffers, or nil
+	small     *[smallBufferSize]byte // the same for smallBuffers
+	large     bool                   // buffer belongs to largeBuffers
+	readsMuch bool                   // a small buffer was not enough
+	from, to  int
+	held      holding
+	readN     int // the result of the last read
+	readErr   error
+	readFunc  func(fd uintptr) bool // readOnce
 
 	opened     time.Time
 	responded  atomic.Bool  // a response has been sent
@@ -80,10 +94,12 @@ type conn struct {
 	answers     int64 // how many slots have been filled
 	retained    int64 // bytes that requests use until their responses are sent
 	queued      int   // bytes of responses that are ready but not sent
-	paused      bool  // the reading goroutine is waiting for memory
 	draining    bool  // the reading goroutine is dispatching, and will send the responses
 	writing     bool  // a goroutine is sending
 	closed      bool
+	// pausedSince is when the reading goroutine began to wait for memory; otherwise zero.
+	pausedSince time.Time
+	turn        turn // of the last request that has waited in the queue
 	// waitingSince is when the reading goroutine called Waiter.DrainedAlone, measured from opened; otherwise 0.
 	waitingSince time.Duration
 }
@@ -113,16 +129,11 @@ func (c *conn) serve() {
 		c.waiter, _ = c.session.(Waiter)
 		err = c.readLoop()
 	}
+	c.blameError(err)
 	c.close()
 	c.dropBuffer()
-	if c.attempt != nil {
-		c.attempt.End() // in case the connection was closed during the c.pause call above
-	}
 	if c.session != nil {
 		c.session.Closed()
-	}
-	if !errors.Is(err, ErrNotReady) {
-		c.server.protocolError(c.peer, err)
 	}
 }
 
@@ -135,6 +146,10 @@ func (c *conn) readLoop() error {
 		c.moved(c.readN)
 		c.server.Stats.BytesIn.Add(int64(c.readN))
 		sinceYield += c.readN
+		c.readsMuch = c.readsMuch || c.to >= smallBufferSize
+		if c.server.WaitingForMemory() > 0 {
+			c.releaseSpareBuffer() // this request may have to wait too
+		}
 		if err := c.drain(); err != nil {
 			return err
 		}
@@ -171,6 +186,7 @@ func (c *conn) drain() error {
 		if !more {
 			return c.compact()
 		}
+		c.releaseSpareBuffer()
 		c.holdPartial(int64(len(c.buffer))) // the buffer stays in use during the wait, so charge it to the memory pool
 		if !c.awaitCapacity() || !c.pause() {
 			return net.ErrClosed
@@ -219,6 +235,12 @@ func (c *conn) dispatch() (more bool, err error) {
 			return true, nil
 		}
 		frame := c.buffer[c.from+4 : c.from+4+size : c.from+4+size]
+		if !c.screen(frame) {
+			return false, net.ErrClosed
+		}
+		if c.delay > 0 {
+			return true, nil
+		}
 		if c.throttler != nil {
 			if c.delay = c.throttler.Delay(frame); c.delay > 0 {
 				return true, nil
@@ -275,7 +297,8 @@ func (c *conn) isClosed() bool {
 func (c *conn) frameSize() (int, error) {
 	prefix := c.buffer[c.from : c.from+4]
 	size := int32(binary.BigEndian.Uint32(prefix))
-	if size >= 0 && size <= c.server.config.MaxRequestBytes {
+	isAllowed := size <= c.server.config.MaxRequestBytes || size <= maxNodeRequest && c.held.exempt.Load()
+	if size >= 0 && isAllowed {
 		return int(size), nil
 	}
 	switch {
@@ -303,6 +326,9 @@ func (c *conn) compact() error {
 			return err
 		}
 		need = 4 + size
+	}
+	if c.small != nil && c.from+need > smallBufferSize {
+		c.outgrowSmallBuffer()
 	}
 	if need <= len(c.buffer)-c.from && c.from < len(c.buffer)/2 {
 		return nil
@@ -357,6 +383,21 @@ func (c *conn) shrink() {
 	c.replaceBuffer(make([]byte, max(min(2*part, c.requestSize()), part+1)))
 }
 
+// outgrowSmallBuffer moves an incomplete request to a read buffer. The connection uses those from now on.
+func (c *conn) outgrowSmallBuffer() {
+	pooled := readBuffers.Get().(*[readBufferSize]byte)
+	part := copy(pooled[:], c.buffer[c.from:c.to])
+	c.dropBuffer()
+	c.pooled, c.buffer, c.to, c.readsMuch = pooled, pooled[:], part, true
+}
+
+// releaseSpareBuffer gives up the pooled buffer if that is mostly empty, because thousands of connections can wait at once.
+func (c *conn) releaseSpareBuffer() {
+	if part := c.to - c.from; c.pooled != nil && part < smallHolding/2 && part >= c.requestSize() {
+		c.shrink()
+	}
+}
+
 func (c *conn) dropBuffer() {
 	c.returnPooled()
 	c.buffer, c.from, c.to = nil, 0, 0
@@ -368,6 +409,10 @@ func (c *conn) returnPooled() {
 		readBuffers.Put(c.pooled)
 		c.pooled = nil
 	}
+	if c.small != nil {
+		smallBuffers.Put(c.small)
+		c.small = nil
+	}
 	if c.large {
 		largeBuffers.put(c.buffer)
 		c.large = false
@@ -375,9 +420,14 @@ func (c *conn) returnPooled() {
 }
 
 func (c *conn) takeBuffer() {
-	if c.buffer == nil {
+	switch {
+	case c.buffer != nil:
+	case c.readsMuch:
 		c.pooled = readBuffers.Get().(*[readBufferSize]byte)
 		c.buffer = c.pooled[:]
+	default:
+		c.small = smallBuffers.Get().(*[smallBufferSize]byte)
+		c.buffer = c.small[:]
 	}
 }
 
@@ -467,6 +517,8 @@ func (c *conn) readOnce(fd uintptr) bool {
 func (c *conn) holdRest() {
 	switch {
 	case c.held.partial != 0:
+	case c.small != nil:
+		c.holdPartial(smallBufferSize)
 	case c.server.memory.Free() < readBufferSize:
 		c.shrink()
 	default:
@@ -532,6 +584,7 @@ func (c *conn) close() {
 	if !c.closed {
 		c.closed = true
 		_ = c.nc.Close()
+		c.turn.wake()
 		c.progress.Broadcast()
 	}
 	c.mu.Unlock()

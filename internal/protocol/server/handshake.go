@@ -26,10 +26,10 @@ type Attempt struct {
 	timer  *time.Timer // closes the connection if the client takes too long; nil if socket deadlines are used instead
 }
 
-// Clients can open connections and then do nothing, so the number of concurrent TLS handshakes and logins is limited.
-// At the limit, the server accepts no new connections until one of these attempts ends. Once the oldest attempt has
-// taken minHandshakeTime, the server closes its connection to make space for another client. This way, many clients can
-// connect at once, and idle clients cannot lock others out.
+// Handshakes and logins take CPU time, so the server accepts no connection while maxHandshakes of them are younger than
+// minHandshakeTime. Older ones may belong to clients that do nothing, so they hold nobody up. But they may also belong to a crowd
+// of busy clients, which would only start over if they were closed. So the server closes the oldest only when there are
+// Config.MaxAttempts, which bounds their memory.
 const (
 	maxHandshakes    = 256
 	minHandshakeTime = time.Second
@@ -49,6 +49,12 @@ func (c *conn) authenticate() error {
 	if !secure && c.login == nil {
 		c.session = c.server.protocol.Open(c.peer)
 		return nil
+	}
+	if c.attempt == nil { // the connection was delayed
+		c.server.awaitHandshakes()
+		c.server.mu.Lock()
+		c.beginAttempt()
+		c.server.mu.Unlock()
 	}
 	kind, user, err := "", "", error(nil)
 	if secure {
@@ -71,6 +77,14 @@ func (c *conn) authenticate() error {
 		c.session = c.server.protocol.Open(c.peer)
 	}
 	return c.nc.SetDeadline(time.Time{})
+}
+
+// beginAttempt counts the connection's handshake or login, if it needs one. The caller holds Server.mu.
+func (c *conn) beginAttempt() {
+	if _, secure := c.nc.(Authenticator); secure || c.login != nil {
+		c.attempt = &Attempt{server: c.server, peer: c.peer, opened: time.Now(), close: c.close}
+		c.server.attempts = append(c.server.attempts, c.attempt)
+	}
 }
 
 // NewAttempt starts an attempt for a connection that this package does not serve itself, such as one to the HTTP port.
@@ -147,12 +161,27 @@ func (s *Server) mayHandshake() bool {
 	if len(s.attempts) < maxHandshakes || s.closed {
 		return true
 	}
-	oldest := s.attempts[0]
-	if time.Since(oldest.opened) < minHandshakeTime {
+	if time.Since(s.attempts[len(s.attempts)-maxHandshakes].opened) < minHandshakeTime {
 		return false
 	}
+	if len(s.attempts) < s.config.MaxAttempts {
+		return true
+	}
+	oldest := s.attempts[0]
 	s.protocolError(oldest.peer, errTooManyHandshakes)
 	oldest.close()
 	s.attempts = slices.Delete(s.attempts, 0, 1)
 	return true
+}
+
+// SlowAttempts returns the number of handshakes and logins that have taken more than a moment, and its limit.
+func (s *Server) SlowAttempts() (slow, limit int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, a := range s.attempts {
+		if time.Since(a.opened) >= minHandshakeTime {
+			slow++
+		}
+	}
+	return slow, max(s.config.MaxAttempts, maxHandshakes)
 }

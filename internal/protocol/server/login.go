@@ -90,7 +90,7 @@ func (s *Server) CloseRevoked() {
 	defer s.mu.Unlock()
 	for c := range s.conns { // any order
 		if c.login != nil && c.login.Revoked() {
-			c.close()
+			c.closeFor(&s.Stats.Revoked)
 		}
 	}
 }

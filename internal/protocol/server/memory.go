@@ -1,8 +1,6 @@
 package server
 
 import (
-	"net"
-	"strconv"
 	"sync/atomic"
 	"time"
 )
@@ -18,6 +16,8 @@ import (
 //     data too slowly. It also closes connections that hold a lot of memory while the node takes too long to
 //     answer their requests. The clients can reconnect.
 //
+// The same applies while requests wait for their turns (see turns.go), but no connection is closed while their queue advances.
+//
 // Connections from other nodes are exempt until twice the limit is in use, because the cluster depends on them.
 const (
 	// A connection holds little memory if it holds at most smallHolding bytes.
@@ -25,16 +25,14 @@ const (
 	// reliefInterval is how often the server checks connections while memory is short.
 	reliefInterval = 100 * time.Millisecond
 	// In each interval, a client has to send or receive at least minProgress bytes, and at least 1/progressShare of the
-	// bytes that its connection holds. After maxStalls consecutive intervals with less progress, the connection is
-	// closed.
-	minProgress   = 16 << 10
-	progressShare = 100
+	// bytes that its connection holds, which finishes a request within the usual timeout of 30 seconds.
+	// After maxStalls consecutive intervals with less progress, the connection is closed.
+	minProgress   = 2 << 10
+	progressShare = 300
 	maxStalls     = 3
 	// maxWaits is the number of consecutive intervals that a connection may spend waiting for this node's responses.
 	// After that, the connection is closed.
 	maxWaits = 300
-	// reserveTimeout is how long a request waits for memory.
-	reserveTimeout = 5 * time.Second
 	// countingStep is how much the memory for a connection's pending requests and responses must change before the pool
 	// is updated. Updating it for every change would make every response slower.
 	countingStep = 16 << 10
@@ -73,10 +71,19 @@ func (c *conn) holdPending() {
 }
 
 func (c *conn) hold(n int64) {
-	if n != 0 {
-		c.held.bytes.Add(n)
-		c.server.memory.Add(n)
+	if n == 0 {
+		return
 	}
+	s := c.server
+	held := c.held.bytes.Add(n)
+	s.memory.Add(n)
+	if n > 0 {
+		return
+	}
+	if held <= smallHolding && s.favored.Load() == c {
+		s.favored.CompareAndSwap(c, nil)
+	}
+	s.turns.first().wake()
 }
 
 // mayGrow reports whether the connection may get more memory.
@@ -94,40 +101,19 @@ func (c *conn) isExempt() bool {
 func (c *conn) awaitMemory() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.paused = true
+	c.pausedSince = time.Now()
 	for !c.mayGrow() && !c.closed {
 		c.progress.Wait()
 	}
-	c.paused = false
+	c.pausedSince = time.Time{}
 	return !c.closed
-}
-
-// reserve charges the connection for the memory of a request or its response, and waits while memory is short. It
-// reports false if the wait takes too long. The caller must then reject the request.
-func (c *conn) reserve(s *slot, bytes int64) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	s.retains += bytes
-	c.retained += bytes
-	c.holdPending()
-	if c.mayGrow() && c.server.favored.Load() != c {
-		return true
-	}
-	timer := time.AfterFunc(reserveTimeout, c.resume)
-	defer timer.Stop()
-	c.paused = true
-	for deadline := time.Now().Add(reserveTimeout); !c.mayGrow() && !c.closed && time.Now().Before(deadline); {
-		c.progress.Wait()
-	}
-	c.paused = false
-	// The favored connection may make the pool exceed its limit, but not by more than 100%.
-	return c.mayGrow() && c.server.memory.Free() >= -c.server.memory.Limit()
 }
 
 // resume makes the connection check again whether it may get more memory.
 func (c *conn) resume() {
 	c.mu.Lock()
 	c.progress.Broadcast()
+	c.turn.wake()
 	c.mu.Unlock()
 }
 
@@ -143,8 +129,9 @@ func (s *Server) memoryShort() {
 func (s *Server) relieve() {
 	ticker := time.NewTicker(reliefInterval)
 	defer ticker.Stop()
-	for first := true; s.memory.Free() < 0; first = false {
-		s.checkConnections(first)
+	for first := true; s.memory.Free() < 0 || s.WaitingForMemory() > 0; first = false {
+		s.checkConnections(s.turns.fitted.Swap(false) || first)
+		s.turns.first().wake() // others than connections may have freed memory
 		select {
 		case <-s.done:
 			return
@@ -159,47 +146,51 @@ func (s *Server) relieve() {
 	}
 }
 
-// checkConnections closes connections that hold a lot of memory for too long, and selects the favored connection.
-func (s *Server) checkConnections(first bool) {
+// checkConnections closes connections that hold a lot of memory for too long, and favors the one that has waited longest. If
+// lenient is set, the connections only begin a new period of observation.
+func (s *Server) checkConnections(lenient bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	favored := s.favored.Load()
-	var largest, remains *conn
+	favored, keepsFavor := s.favored.Load(), false
+	var next *conn
+	var nextSince time.Time
 	for c := range s.conns { // any order
 		h := &c.held
-		if h.bytes.Load() <= smallHolding || c.isExempt() {
-			h.stalls, h.waits = 0, 0
-			continue
-		}
-		paused := c.check(first)
+		pausedSince := c.check(lenient)
+		paused := !pausedSince.IsZero()
 		switch {
 		case h.stalls >= maxStalls || h.waits >= maxWaits:
-			s.closeForMemory(c)
+			c.blameMemory("memory is short: closed connection that held memory and was too slow", h.bytes.Load())
+			c.close()
 		case c == favored:
-			remains = c
-		case paused && (largest == nil || h.bytes.Load() > largest.held.bytes.Load()):
-			largest = c
+			keepsFavor = paused || c.holdsMuch()
+		case paused && (next == nil || pausedSince.Before(nextSince)):
+			next, nextSince = c, pausedSince
 		}
 	}
-	if remains == nil {
-		if s.favored.Store(largest); largest != nil {
-			largest.resume()
-		}
+	if !keepsFavor && s.favored.CompareAndSwap(favored, next) && next != nil {
+		next.resume()
 	}
 }
 
-// check tracks how long the connection has waited. It reports whether the connection is paused. first is true for the
-// first check after memory becomes short, when there is no earlier check to compare with. The caller holds Server.mu.
-func (c *conn) check(first bool) (paused bool) {
+func (c *conn) holdsMuch() bool { return c.held.bytes.Load() > smallHolding && !c.isExempt() }
+
+// check tracks how long the connection has waited, and lets it read on if it may. It returns c.pausedSince. The caller holds
+// Server.mu.
+func (c *conn) check(lenient bool) (pausedSince time.Time) {
 	h := &c.held
 	moved := h.moved.Load()
 	progress := moved - h.movedBefore
 	h.movedBefore = moved
 	c.mu.Lock()
-	paused, sending := c.paused, c.writing
+	pausedSince, sending := c.pausedSince, c.writing
+	if c.mayGrow() {
+		c.progress.Broadcast()
+	}
 	c.mu.Unlock()
+	awaitsMemory := !pausedSince.IsZero() && !sending
 	switch {
-	case first || paused || progress >= max(minProgress, h.bytes.Load()/progressShare):
+	case lenient || awaitsMemory || !c.holdsMuch() || progress >= max(minProgress, h.bytes.Load()/progressShare):
 		h.stalls, h.waits = 0, 0
 	case sending || h.awaitsRest.Load():
 		h.stalls++
@@ -207,14 +198,5 @@ func (c *conn) check(first bool) (paused bool) {
 		h.stalls = 0
 		h.waits++
 	}
-	return paused
-}
-
-func (s *Server) closeForMemory(c *conn) {
-	s.Stats.Stalled.Add(1)
-	if s.logLimit.allow() {
-		s.config.Logger.Warn("memory is short: closed connection that held memory and made no progress", "listener", c.peer.Listener,
-			"remote", net.JoinHostPort(c.peer.RemoteHost, strconv.Itoa(c.peer.RemotePort)), "bytes", c.held.bytes.Load())
-	}
-	c.close()
+	return pausedSince
 }

@@ -37,8 +37,9 @@ func (c *conn) closeUnlessAnswered(requests int64) {
 	switch {
 	case answered:
 	case writing && isPlain:
+		c.blame(&c.server.Stats.Overdue)
 		_ = plain.CloseWrite() // Close would wait for a sendfile that waits for the disk
 	default:
-		c.close()
+		c.closeFor(&c.server.Stats.Overdue)
 	}
 }

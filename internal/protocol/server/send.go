@@ -84,7 +84,7 @@ func (c *conn) finish(first *slot, abort bool) {
 	c.recycle(first)
 	c.mu.Unlock()
 	if abort || err != nil {
-		c.close()
+		c.closeFor(&c.server.Stats.Aborted) // an error has been counted already
 	}
 }
 
@@ -197,7 +197,7 @@ func (s *sender) sent(n int) {
 func (s *sender) fail(err error) {
 	if s.err == nil {
 		s.err = err
-		s.c.server.protocolError(s.c.peer, err)
+		s.c.blameError(err)
 	}
 }
 

@@ -13,8 +13,6 @@ package server
 
 import (
 	"errors"
-	"fmt"
-	"io"
 	"log/slog"
 	"net"
 	"sync"
@@ -71,7 +69,7 @@ type Slot interface {
 	// too little memory, and the request must be rejected.
 	Reserve(bytes int64) bool
 	// Exempt marks the connection as coming from another node. Such a connection may exceed the memory limit: it can
-	// obtain memory until the total in use is twice the limit.
+	// obtain memory until the total in use is twice the limit. Its requests may have up to maxNodeRequest bytes.
 	Exempt()
 	// Buffer returns an empty buffer in which the response can be built.
 	Buffer() []byte
@@ -101,11 +99,15 @@ type Peer struct {
 
 // Config limits the resources that connections use.
 type Config struct {
-	MaxRequestBytes     int32         // socket.request.max.bytes
-	MaxIdle             time.Duration // connections.max.idle.ms
-	MaxConnections      int           // max.connections
-	MaxConnectionsPerIP int           // max.connections.per.ip
-	FailedLoginDelay    time.Duration // connection.failed.authentication.delay.ms
+	MaxRequestBytes  int32         // socket.request.max.bytes
+	MaxIdle          time.Duration // connections.max.idle.ms
+	FailedLoginDelay time.Duration // connection.failed.authentication.delay.ms
+	// Limits is called for each new connection. It may be nil.
+	Limits func() *Limits
+	// ReservedPlaces is the number of connections that nodes and operators may have beyond the limits.
+	ReservedPlaces int
+	// MaxAttempts limits the handshakes and logins in progress. It counts as at least maxHandshakes.
+	MaxAttempts int
 	// OnConnections is called with 1 after a client has connected, and with -1 after its connection has ended. It may
 	// be nil.
 	OnConnections func(n int64)
@@ -121,10 +123,17 @@ type Stats struct {
 	Accepted       atomic.Int64
 	Refused        atomic.Int64 // connections refused because a connection limit was reached
 	ProtocolErrors atomic.Int64 // connections that were closed because of invalid input, a timeout or an I/O error
-	Stalled        atomic.Int64 // connections that were closed because they held memory when it was short
+	Stalled        atomic.Int64 // connections that were closed because memory was short
+	Idle           atomic.Int64 // closed after connections.max.idle.ms
+	Revoked        atomic.Int64 // closed because their login or their listener is no longer valid
+	Overdue        atomic.Int64 // closed by CloseOverdue
+	Aborted        atomic.Int64 // closed by Slot.Abort
+	Early          atomic.Int64 // closed because of ErrNotReady
 	Requests       atomic.Int64
 	BytesIn        atomic.Int64
 	BytesOut       atomic.Int64
+	// LastStalled is when Stalled last rose, in Unix seconds.
+	LastStalled atomic.Int64
 	// ByListener counts the accepted connections.
 	ByListener loop.Tally[string]
 	// Times holds the latencies of a sample of the requests, by API key. A latency ends when the response is ready.
@@ -150,6 +159,7 @@ type Server struct {
 	memory   *memory.Pool
 	short    chan struct{}        // tells watch that the pool is over its limit
 	favored  atomic.Pointer[conn] // the connection that may continue although memory is short; see memory.go
+	turns    turns
 	logLimit logLimit
 	sendsNow sendAllowance
 	done     chan struct{}  // closed by Close
@@ -161,7 +171,8 @@ type Server struct {
 	closed    bool
 	listeners []net.Listener
 	conns     map[*conn]struct{}
-	perIP     map[string]int
+	places    Occupancy
+	reserved  []*conn    // oldest first
 	attempts  []*Attempt // oldest first
 }
 
@@ -173,8 +184,12 @@ func New(config Config, protocol Protocol) *Server {
 	if config.Logger == nil {
 		config.Logger = slog.New(slog.DiscardHandler)
 	}
+	if config.Limits == nil {
+		config.Limits = func() *Limits { return new(Limits) }
+	}
 	s := &Server{config: config, protocol: protocol, memory: config.Memory,
-		conns: map[*conn]struct{}{}, perIP: map[string]int{}, short: make(chan struct{}, 1), done: make(chan struct{})}
+		conns: map[*conn]struct{}{}, short: make(chan struct{}, 1), done: make(chan struct{})}
+	s.places = Occupancy{map[string]int{}, map[string]int{}, map[string]time.Time{}}
 	s.memory.OnShort(s.memoryShort)
 	s.running.Add(1)
 	go s.watch()
@@ -210,7 +225,7 @@ func (s *Server) CloseConnections(listener string) {
 	defer s.mu.Unlock()
 	for c := range s.conns { // any order
 		if c.peer.Listener == listener {
-			c.close()
+			c.closeFor(&s.Stats.Revoked)
 		}
 	}
 }
@@ -285,75 +300,6 @@ func (s *Server) accept(name string, listener net.Listener) {
 	}
 }
 
-// admit starts serving a connection, unless there are too many. logins is nil if clients do not log in.
-func (s *Server) admit(name string, nc net.Conn, logins LoginListener) {
-	peer := newPeer(name, nc)
-	delay, withinQuota := time.Duration(0), true
-	if limiter, ok := s.protocol.(ConnectionLimiter); ok {
-		delay, withinQuota = limiter.AdmitConnection(peer)
-	}
-	s.mu.Lock()
-	reason := ""
-	switch {
-	case s.closed:
-		reason = "shutting down"
-	case !withinQuota:
-		reason = "the address has exceeded its connection_creation_rate quota"
-	case s.config.MaxConnections > 0 && len(s.conns) >= s.config.MaxConnections:
-		reason = fmt.Sprintf("max.connections (%d) reached", s.config.MaxConnections)
-	case s.config.MaxConnectionsPerIP > 0 && s.perIP[peer.RemoteHost] >= s.config.MaxConnectionsPerIP:
-		reason = fmt.Sprintf("max.connections.per.ip (%d) reached", s.config.MaxConnectionsPerIP)
-	}
-	if reason != "" {
-		s.mu.Unlock()
-		s.Stats.Refused.Add(1)
-		if s.logLimit.allow() {
-			s.config.Logger.Warn("refused connection", "remote", peer.RemoteHost, "reason", reason)
-		}
-		_ = nc.Close()
-		return
-	}
-	c := newConn(s, nc, peer)
-	c.delay = delay
-	if logins != nil {
-		c.login = logins.NewLogin(peer)
-	}
-	s.conns[c] = struct{}{}
-	s.perIP[peer.RemoteHost]++
-	if _, secure := nc.(Authenticator); secure || logins != nil {
-		c.attempt = &Attempt{server: s, peer: peer, opened: c.opened, close: c.close}
-		s.attempts = append(s.attempts, c.attempt)
-	}
-	s.running.Add(1)
-	s.mu.Unlock()
-	s.Stats.Accepted.Add(1)
-	s.Stats.ByListener.Add(peer.Listener)
-	s.count(1)
-	go func() {
-		defer s.running.Done()
-		c.serve()
-		s.remove(c)
-	}()
-}
-
-// count changes the number of open connections by n.
-func (s *Server) count(n int64) {
-	s.Stats.Connections.Add(n)
-	if s.config.OnConnections != nil {
-		s.config.OnConnections(n)
-	}
-}
-
-func (s *Server) remove(c *conn) {
-	s.count(-1)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.conns, c)
-	if s.perIP[c.peer.RemoteHost]--; s.perIP[c.peer.RemoteHost] <= 0 {
-		delete(s.perIP, c.peer.RemoteHost)
-	}
-}
-
 // watch closes connections that are idle, or that hold memory when it is short.
 func (s *Server) watch() {
 	defer s.running.Done()
@@ -382,21 +328,8 @@ func (s *Server) closeIdle(now time.Time) {
 	defer s.mu.Unlock()
 	for c := range s.conns { // any order
 		if c.idleSince(now) > s.config.MaxIdle {
-			c.close()
+			c.closeFor(&s.Stats.Idle)
 		}
-	}
-}
-
-// protocolError logs and counts a connection that is closed because of invalid input, a timeout within a request, or a
-// failed read or write. The log is rate limited, so that clients cannot fill it. A connection that the client closed is
-// neither logged nor counted.
-func (s *Server) protocolError(peer Peer, reason error) {
-	if errors.Is(reason, io.EOF) || errors.Is(reason, net.ErrClosed) || isReset(reason) {
-		return
-	}
-	s.Stats.ProtocolErrors.Add(1)
-	if s.logLimit.allow() {
-		s.config.Logger.Warn("closed connection after an error", "listener", peer.Listener, "remote", net.JoinHostPort(peer.RemoteHost, fmt.Sprint(peer.RemotePort)), "error", reason)
 	}
 }
 

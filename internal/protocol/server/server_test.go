@@ -303,7 +303,7 @@ func TestStalledClientIsDisconnected(t *testing.T) {
 }
 
 func TestConnectionsAboveLimitAreRefused(t *testing.T) {
-	s, c := start(t, Config{MaxConnections: 1})
+	s, c := start(t, limitedTo(Limits{Connections: map[string]int{AllListeners: 1}}, 0))
 	_, _ = c.Write(frame([]byte("x")))
 	readFrame(t, c)
 	second, err := net.Dial("tcp", c.RemoteAddr().String())

@@ -57,6 +57,10 @@ func (s *slot) fill(state slotState, frame []byte, splices []wire.Splice) {
 	}
 	s.state, s.frame, s.splices = state, frame, splices
 	c.queued += s.size()
+	// Only the frame is left of what the request has reserved. Its buffer may be larger than its content.
+	spare := min(s.retains, int64(cap(frame)-len(frame)))
+	c.retained -= s.retains - spare
+	s.retains = spare
 	c.holdPending()
 	if c.answers++; c.answers > firstAnswers && cap(frame) > cap(s.own) && cap(frame) <= maxSlotBuffer {
 		s.own = frame[:0]

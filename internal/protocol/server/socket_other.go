@@ -5,3 +5,6 @@ package server
 import "syscall"
 
 func readSocket(fd uintptr, p []byte) (int, error) { return syscall.Read(int(fd), p) }
+
+// hasHungUp reports false, because only Linux tells that without a read.
+func (c *conn) hasHungUp() bool { return false }

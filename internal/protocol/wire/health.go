@@ -77,6 +77,8 @@ type Health struct {
 	Sent *RackTraffic `json:"sent,omitempty"`
 	// Problems are those of the process around the node, such as a service that it cannot reach.
 	Problems []HostProblem `json:"problems,omitempty"`
+	// Limits lists what can run out as the cluster grows.
+	Limits []Limit `json:"limits,omitempty"`
 }
 
 // HostProblem is a problem that a node describes itself, because no other node's view is needed to judge it.

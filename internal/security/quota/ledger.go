@@ -82,3 +82,11 @@ func (l *Ledger) sweep(now time.Time) {
 		}
 	}
 }
+
+// Accounts returns how many accounts the ledger keeps, and how many it can keep.
+func (l *Ledger) Accounts(now time.Time) (used, limit int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.sweep(now)
+	return int64(len(l.buckets)), maxAccounts
+}

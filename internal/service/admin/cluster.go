@@ -84,6 +84,9 @@ type Quorum struct {
 	Displaced []int32 `json:"-"`
 	Outdated  []int32 `json:"-"`
 	LeftOut   []int32 `json:"-"`
+	Lagging   []int32 `json:"-"`
+	// Heard lists the voters that have answered the leader within the last second.
+	Heard []int32 `json:"-"`
 }
 
 // QuorumMember is a voter or an observer of the metadata quorum.
@@ -288,12 +291,12 @@ func describeQuorum(ctx context.Context, broker kmsg.Requestor) (*Quorum, error)
 	}
 	d := &Quorum{Leader: p.LeaderID, Epoch: p.LeaderEpoch, HighWatermark: p.HighWatermark, Members: []QuorumMember{}}
 	lists := map[uint32]*[]int32{wire.JoiningVotersTag: &d.Joining, wire.DisplacedNodesTag: &d.Displaced, wire.OutdatedNodesTag: &d.Outdated,
-		wire.LeftOutNodesTag: &d.LeftOut}
+		wire.LeftOutNodesTag: &d.LeftOut, wire.LaggingVotersTag: &d.Lagging}
 	readNodeLists(&response.UnknownTags, lists)
-	end := p.HighWatermark
+	end, nowMs := p.HighWatermark, int64(0)
 	for _, m := range p.CurrentVoters {
 		if m.ReplicaID == p.LeaderID {
-			end = m.LogEndOffset
+			end, nowMs = m.LogEndOffset, m.LastFetchTimestamp
 		}
 	}
 	lag := func(offset int64) int64 {
@@ -303,6 +306,9 @@ func describeQuorum(ctx context.Context, broker kmsg.Requestor) (*Quorum, error)
 		return max(end-offset, 0)
 	}
 	for _, m := range p.CurrentVoters {
+		if nowMs > 0 && nowMs-m.LastFetchTimestamp < time.Second.Milliseconds() {
+			d.Heard = append(d.Heard, m.ReplicaID)
+		}
 		role := "follower"
 		if m.ReplicaID == p.LeaderID {
 			role = "leader"

@@ -29,11 +29,19 @@ func (c *PlacementClient) WhatIf(ctx context.Context, l *Layout, lost []int32, w
 	for _, d := range hungDisks(described.Brokers) {
 		cluster.Impaired = append(cluster.Impaired, placement.Impairment{Node: d.Node, Cause: "a hung disk", Voteless: true})
 	}
+	quorum, err := describeQuorum(ctx, c.nodes.informant(described.Brokers))
+	if err != nil && l.FromController {
+		return placement.Forecast{}, fmt.Errorf("describe the metadata quorum: %w", err)
+	}
 	var unchecked []placement.Unchecked
 	for i := range cluster.Brokers {
 		b := &cluster.Brokers[i]
 		if b.Down || slices.Contains(lost, b.ID) {
 			continue
+		}
+		if quorum != nil && slices.Contains(quorum.Lagging, b.ID) {
+			cluster.Impaired = append(cluster.Impaired, placement.Impairment{
+				Node: b.ID, Cause: "a metadata log that is behind", Partitions: map[placement.Name]bool{}, Voteless: true})
 		}
 		at := slices.IndexFunc(described.Brokers, func(other Broker) bool { return other.ID == b.ID })
 		if at < 0 || !described.Brokers[at].Examined() {

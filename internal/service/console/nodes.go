@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/security/auth"
 	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/monitor"
@@ -129,10 +130,19 @@ func (c *call) node() (Node, error) {
 	}
 	for _, n := range nodesOf(v) {
 		if strconv.Itoa(int(n.ID)) == c.r.PathValue("node") {
+			n.Limits = limitsOf(v.Node(n.ID))
 			return n, nil
 		}
 	}
 	return Node{}, &admin.NotFoundError{Kind: "node", Name: c.r.PathValue("node")}
+}
+
+func limitsOf(n *diagnose.Node) []NodeLimit {
+	limits := slices.Clone(n.Health.Limits)
+	slices.SortStableFunc(limits, func(a, b wire.Limit) int { return cmp.Compare(b.Percent(), a.Percent()) })
+	return convert(limits, func(l *wire.Limit) NodeLimit {
+		return NodeLimit{Name: l.Name, What: l.What, Used: l.Used, Max: l.Max, Bytes: l.Bytes, Near: l.IsNear(), Remedy: l.Remedy}
+	})
 }
 
 func (c *call) removeNode() (Change, error) {

@@ -200,6 +200,19 @@ type Node struct {
 	ConsumersUnknown *int64 `json:"consumers_without_rack"`
 	// CertificateExpires is the earliest expiry time among the node's TLS certificates.
 	CertificateExpires *time.Time `json:"certificate_expires"`
+	// Limits is set only in the response about one node, with the fullest first.
+	Limits []NodeLimit `json:"limits,omitempty"`
+}
+
+// NodeLimit is how much of something that can run out is in use.
+type NodeLimit struct {
+	Name   string `json:"name"`
+	What   string `json:"what"` // such as "ACLs"
+	Used   int64  `json:"used"`
+	Max    int64  `json:"max"`
+	Bytes  bool   `json:"bytes"` // the numbers are sizes
+	Near   bool   `json:"near"`  // it needs attention
+	Remedy string `json:"remedy"`
 }
 
 // Quorum is the metadata quorum.

@@ -109,6 +109,8 @@ func (c *collection) layout(ctx context.Context) error {
 		if q := cluster.Quorum; q != nil {
 			n.AwaitsVote, n.Displaced = slices.Contains(q.Joining, b.ID), slices.Contains(q.Displaced, b.ID)
 			n.Outdated, n.LeftOut = slices.Contains(q.Outdated, b.ID), slices.Contains(q.LeftOut, b.ID)
+			n.VoteLags = slices.Contains(q.Lagging, b.ID)
+			n.LoadsMetadata = b.Fenced && n.VoteLags && slices.Contains(q.Heard, b.ID)
 		}
 		c.Nodes = append(c.Nodes, n)
 		if cluster.Quorum != nil && cluster.Quorum.IsVoter(b.ID) {

@@ -26,7 +26,7 @@ func Cluster() *cobra.Command {
   gregor cluster what-if --lose 3
   gregor cluster drain 3
   gregor cluster remove 3`,
-	}, clusterDescribe(c), clusterSpread(c), clusterDrain(c), clusterUndrain(c), clusterMaintenance(c), clusterWhatIf(c),
+	}, clusterDescribe(c), clusterLimits(c), clusterSpread(c), clusterDrain(c), clusterUndrain(c), clusterMaintenance(c), clusterWhatIf(c),
 		clusterRemove(c), clusterShrink(c), clusterAdd(c), clusterInvite(c), clusterSecure(c), clusterRotateAuthority(c), clusterRecover())
 	c.Flags(group, group.PersistentFlags())
 	return group

@@ -121,9 +121,9 @@ type brokerStatus struct {
 
 // degrades reports whether a problem makes a cluster unhealthy. Besides critical problems, out-of-sync replicas also
 // do, because a rolling restart script that waits for a healthy cluster must wait until they have caught up. For
-// the same reason, so does a node that has joined but does not vote yet.
+// the same reason, so does a node that has joined but does not vote yet, and a voter that is behind.
 func degrades(p diagnose.Problem) bool {
-	return p.Severity == diagnose.Critical || p.Kind == "out_of_sync" || p.Kind == "voters_joining"
+	return p.Severity == diagnose.Critical || p.Kind == "out_of_sync" || p.Kind == "voters_joining" || p.Kind == "voter_behind"
 }
 
 func statusOf(v *monitor.View) clusterStatus {

@@ -53,6 +53,7 @@ func (m *Machine) shareHeartbeat(
 // member whose session is nil.
 func (g *shareGroup) findMember(req *kmsg.ShareGroupHeartbeatRequest) (*shareMember, error) {
 	m, limit := g.members[req.MemberID], g.machine.config.MaxSize
+	g.machine.config.Largest.observe(g.id, len(g.members), g.machine.NowMs())
 	switch {
 	case m == nil && req.MemberEpoch != member.JoinEpoch:
 		return nil, kafka.Errorf(kafka.UnknownMemberID, "Member %s is not a member of group %s.", req.MemberID, g.id)

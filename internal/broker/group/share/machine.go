@@ -9,7 +9,8 @@ import (
 type Config struct {
 	// Enabled reports whether the share.version feature is enabled. It may be called from any goroutine.
 	Enabled func() bool
-	MaxSize int // group.share.max.size
+	MaxSize int      // group.share.max.size
+	Largest *Largest // shared by all partitions; may be nil
 	// Settings returns the settings of a group. They are like those of a consumer group, but their keys start with
 	// "share." instead of "consumer.". Settings may be called from any goroutine.
 	Settings func(group string) member.Settings

@@ -533,6 +533,17 @@ export interface Node {
   followers_across_racks: number | null
   consumers_without_rack: number | null
   certificate_expires: string | null
+  limits?: NodeLimit[]
+}
+
+export interface NodeLimit {
+  name: string
+  what: string
+  used: number
+  max: number
+  bytes: boolean
+  near: boolean
+  remedy: string
 }
 
 export interface Nodes {

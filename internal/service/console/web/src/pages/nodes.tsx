@@ -1,7 +1,7 @@
 import { MoveRight, Plus, Scale, Trash2, Undo2, Unplug, Wrench } from 'lucide-react'
 import { Fragment, useState } from 'react'
 import { useLive, useSession } from '../api/client'
-import type { Clients, Node, Nodes, Quorum } from '../api/types'
+import type { Clients, Node, NodeLimit, Nodes, Quorum } from '../api/types'
 import * as f from '../lib/format'
 import { Link, path, useParam } from '../lib/router'
 import { Chart, Spark, useSeries } from '../parts/chart'
@@ -512,7 +512,28 @@ function Activity({ node: n }: { node: Node }) {
           <Disk nodes={[n]} node={n.id} />
         </div>
       )}
+      {n.limits && <Limits limits={n.limits} />}
     </>
+  )
+}
+
+function Limits({ limits }: { limits: NodeLimit[] }) {
+  const amount = (l: NodeLimit, n: number) => (l.bytes ? f.bytes(n) : f.exact(n))
+  return (
+    <Section title="Limits">
+      <Table
+        label="Limits"
+        rows={limits}
+        id={(l) => l.name}
+        columns={[
+          { title: 'Limit on', className: 'name', cell: (l) => l.what },
+          { title: 'Use', cell: (l) => <Meter share={l.max ? l.used / l.max : 0} tone={l.near ? 'warn' : ''} /> },
+          { title: 'Used', className: 'num', cell: (l) => amount(l, l.used) },
+          { title: 'Limit', className: 'num', cell: (l) => amount(l, l.max) },
+          { title: 'If it runs out', className: 'muted prose', cell: (l) => l.remedy },
+        ]}
+      />
+    </Section>
   )
 }
 
