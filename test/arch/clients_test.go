@@ -15,7 +15,7 @@ var (
 	clientCode = []string{"internal/service", "internal/connect", "internal/app", "cmd", "connect", "eventstore", "gregortest", "streams"}
 	// optionTags add to a request or a response that also does its usual work. All other tags belong to commands.
 	optionTags = []string{"AdoptEpochTag", "AdoptTag", "ConnectorsTag", "CountTag", "DisplacedNodesTag", "HealthTag", "InspectTag",
-		"JoiningVotersTag", "LeftOutNodesTag", "OtherListenersTag", "OutdatedNodesTag", "PermanentTag", "ReasonTag", "RestoredFromTag"}
+		"JoiningVotersTag", "LeftOutNodesTag", "LaggingVotersTag", "OtherListenersTag", "OutdatedNodesTag", "PermanentTag", "ReasonTag", "RestoredFromTag"}
 
 	recordRequest = regexp.MustCompile(`^kmsg\.(New|NewPtr)?(Fetch|Produce)Request`)
 	tagConstant   = regexp.MustCompile(`^wire\.\w+Tag$`)

@@ -7,7 +7,7 @@ import (
 
 func TestEachCollectionIsFollowedByBothPercentages(t *testing.T) {
 	percentages := make(chan int, 1000)
-	pacer := &collectionPacer{calm: true, setPercent: func(percent int) int {
+	pacer := &collectionPacer{percent: calmGCPercent, setPercent: func(percent int) int {
 		select {
 		case percentages <- percent:
 		default: // the pacer outlives the test

@@ -3,8 +3,6 @@ package api
 import (
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
@@ -25,7 +23,7 @@ func TestStorageErrorForOldClients(t *testing.T) {
 // send their requests there.
 func TestMetadataForLeaderlessPartition(t *testing.T) {
 	topic := &metadata.Topic{Name: "t", Partitions: []*metadata.Partition{{Number: 0, Leader: kafka.NoNode, LeaderEpoch: 7, Replicas: []kafka.NodeID{1}}}}
-	got := (&request{session: &session{api: &API{}}}).topicMetadata(metadata.Empty(), topic, kmsg.NewPtrMetadataRequest()).Partitions[0]
+	got := topicMetadata(metadata.Empty(), topic).Partitions[0]
 	if got.Leader != -1 || kafka.ErrorCode(got.ErrorCode) != kafka.LeaderNotAvailable || got.LeaderEpoch != 7 || len(got.OfflineReplicas) != 1 {
 		t.Fatalf("%+v", got)
 	}

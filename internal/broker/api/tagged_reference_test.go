@@ -71,6 +71,7 @@ func TestEveryTagHasARow(t *testing.T) {
 	excused := []string{
 		"DurableOffsetTag", "LeaderEpochTag", "LocalStartTag", "ServesConsumersTag", // between nodes
 		"JoiningVotersTag", "DisplacedNodesTag", "OutdatedNodesTag", "LeftOutNodesTag", "KeyRecordsTag", "OtherListenersTag", // in responses
+		"LaggingVotersTag",
 		"ImportDataTag", // part of an import
 	}
 	table, err := os.ReadFile("tagged_table.go")
