@@ -14,6 +14,7 @@ var readings = map[string][]string{
 	"backup status":     {""},
 	"backup verify":     {""},
 	"cluster describe":  {""},
+	"cluster limits":    {""},
 	"cluster spread":    {"--dry-run"},
 	"cluster what-if":   {"--lose 0"},
 	"config get":        {"--topic u --changed", "--broker 0 num.partitions"},

@@ -203,6 +203,9 @@ func (g *guarded) compare(line, field string) {
 			continue
 		}
 		agrees := func() bool {
+			if strings.HasPrefix(line, "cluster limits") { // the numbers and their order change with each connection
+				return r.status == full.status && strings.Count(r.stdout, "\n") == strings.Count(full.stdout, "\n")
+			}
 			return r.status == full.status && answerOf(r, field, limitedUsers["watcher"]) == answerOf(full, field, names)
 		}
 		for tries := 0; !agrees() && tries < 3; tries++ { // the node's own work may have changed the answer

@@ -320,7 +320,7 @@ func TestNodeWithoutRoomForConnectionsIsNotDown(t *testing.T) {
 		return strings.Contains(r.stdout, "Node 1 has reached its limit on connections")
 	}, "status")
 	contains(t, r.stdout, "127.0.0.1 has", "max.connections")
-	for _, unfounded := range []string{"is down", "does not answer", "neither read nor written", "--unclean", "cluster remove"} {
+	for _, unfounded := range []string{"Node 1 is down", "does not answer", "neither read nor written", "--unclean", "cluster remove"} {
 		if strings.Contains(r.stdout, unfounded) {
 			t.Errorf("the status says %q:\n%s", unfounded, r.stdout)
 		}

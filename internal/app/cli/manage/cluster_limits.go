@@ -13,7 +13,8 @@ import (
 // limitReport is the output of "gregor cluster limits".
 type limitReport struct {
 	Limits     []diagnose.NodeLimit `json:"limits"`
-	Unreported []int32              `json:"unreported"`
+	Unreported []int32              `json:"unreported"` // the nodes
+	NotChecked diagnose.NotChecked  `json:"not_checked,omitempty"`
 }
 
 func clusterLimits(c *command.Connection) *cobra.Command {
@@ -22,7 +23,7 @@ func clusterLimits(c *command.Connection) *cobra.Command {
 		Short: "Show how close a cluster and its nodes are to their limits",
 		Long: `The fullest limit comes first. From 80% on, "gregor status" reports a limit with its remedy.
 
-JSON fields: limits (node, name, what, used, max, bytes, cluster, effect, remedy), unreported.`,
+JSON fields: limits (node, name, what, used, max, bytes, cluster, effect, remedy), unreported, not_checked (part, what, why).`,
 		Example: `  gregor cluster limits`,
 		Args:    command.NoArguments,
 	}, func(s *command.Session, _ []string) error {
@@ -30,7 +31,7 @@ JSON fields: limits (node, name, what, used, max, bytes, cluster, effect, remedy
 		if err != nil {
 			return err
 		}
-		report := limitReport{Limits: []diagnose.NodeLimit{}, Unreported: []int32{}}
+		report := limitReport{Limits: []diagnose.NodeLimit{}, Unreported: []int32{}, NotChecked: d.NotChecked.Of(diagnose.PartHealth)}
 		for _, b := range d.Brokers {
 			if len(b.Health.Limits) == 0 {
 				report.Unreported = append(report.Unreported, b.ID)
