@@ -107,6 +107,12 @@ func TestFullDiskCanBeFreed(t *testing.T) {
 		startOnFullDisks(c.Nodes...)
 		c.ExpectAll("a", "b", "c", "filler")
 		expect(c, c.Run("gregor consume a --group readers -n 10 | wc -l"), "10")
+		for _, n := range c.Nodes {
+			if n.Ready() != nil { // its backlog would take the space that the next steps free
+				c.Check(os.Truncate(filepath.Join(filepath.Dir(n.Dir), "other"), 0))
+				n.AwaitReady()
+			}
+		}
 
 		fill()
 		c.Run("%s", command(c, c.AwaitProblem("has a full disk"), "gregor config set --topic=b"))
