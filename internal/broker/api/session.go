@@ -210,7 +210,8 @@ func (s *session) handle(row *row, h wire.Header, frame []byte, slot server.Slot
 			return err
 		}
 	}
-	if large && row.bounded() { // they reserve no memory, and their handler waits for nothing
+	isForShares := row.bounded() || h.Key == kmsg.ShareFetch.Int16() || h.Key == kmsg.ShareAcknowledge.Int16()
+	if large && isForShares { // their handlers copy each partition, and wait for nothing
 		s.api.sharing.Lock()
 		defer s.api.sharing.Unlock()
 	}
@@ -218,7 +219,8 @@ func (s *session) handle(row *row, h wire.Header, frame []byte, slot server.Slot
 	if err != nil {
 		return err
 	}
-	s.dispatch(row, frame, &request{session: s, slot: slot, receipt: receipt, header: h, body: body, bodySize: len(h.Body), throttle: throttle})
+	r := &request{session: s, slot: slot, receipt: receipt, header: h, body: body, bodySize: len(h.Body), throttle: throttle}
+	s.dispatch(row, frame, r)
 	return nil
 }
 
