@@ -155,8 +155,7 @@ type API struct {
 	advertised []*row
 	fresh      [kmsg.MaxKey + 1]bool // row.fresh by API key, which saves each request a lookup in rows
 	timers     loop.Loop
-	sharing    sync.Mutex // held while a large request for a share group is decoded and dispatched
-	decoding   sync.Mutex // held while a large request is decoded
+	decoding   sync.Mutex // held while a large request is decoded; see row.waitsForNothing
 	diverting  sync.Mutex // held while the dead letters of a produced batch are built
 	large      loop.Loop  // builds large responses, one at a time
 	local      loop.Loop  // handles requests that this node sends to itself

@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"fmt"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
@@ -50,6 +52,16 @@ func (a *API) frameLimit() int {
 // bounded reports whether the limits on large requests also apply to other nodes. They do for the share coordinator's
 // APIs, which any client can call on an open listener. A node's own requests to them are smaller than minMaxFrame.
 func (r *row) bounded() bool { return r.nodesFrom == allVersions }
+
+// waitsForNothing reports whether the handler only checks a request and passes it to a loop. Large requests for such APIs are
+// also handled one at a time, which leaves a core to other clients.
+func (r *row) waitsForNothing() bool {
+	switch r.key {
+	case kmsg.ShareFetch, kmsg.ShareAcknowledge, kmsg.ShareGroupHeartbeat, kmsg.CreateTopics:
+		return true
+	}
+	return r.bounded()
+}
 
 // CheckSize returns an error if a client's request exceeds frameLimit. It needs only the start of the frame, so the
 // server can reject such a request without reading it.

@@ -210,12 +210,11 @@ func (s *session) handle(row *row, h wire.Header, frame []byte, slot server.Slot
 			return err
 		}
 	}
-	isForShares := row.bounded() || h.Key == kmsg.ShareFetch.Int16() || h.Key == kmsg.ShareAcknowledge.Int16()
-	if large && isForShares { // their handlers copy each partition, and wait for nothing
-		s.api.sharing.Lock()
-		defer s.api.sharing.Unlock()
+	if large && row.waitsForNothing() {
+		s.api.decoding.Lock()
+		defer s.api.decoding.Unlock()
 	}
-	body, err := s.api.decode(h, large)
+	body, err := s.api.decode(h, large && !row.waitsForNothing())
 	if err != nil {
 		return err
 	}
@@ -264,9 +263,9 @@ func (s *session) limit(row *row, h wire.Header, frame []byte, slot server.Slot,
 	return len(frame) > single && fromClient && s.follower == nil || len(frame) > largeRequest && row.bounded(), true
 }
 
-// decode decodes a request. Only this step of a large one holds the lock, because its handler may wait for a disk or for memory.
-func (a *API) decode(h wire.Header, large bool) (kmsg.Request, error) {
-	if large {
+// decode decodes a request. For a large one whose handler may wait for a disk or for memory, only this step holds the lock.
+func (a *API) decode(h wire.Header, locks bool) (kmsg.Request, error) {
+	if locks {
 		a.decoding.Lock()
 		defer a.decoding.Unlock()
 	}
