@@ -5,6 +5,8 @@ import (
 	"container/heap"
 	"slices"
 	"strings"
+
+	"github.com/gregorhq/gregor/internal/base/affinity"
 )
 
 // Task is the unit of work in a streams group: a subtopology, applied to one partition of each of its input topics.
@@ -49,7 +51,8 @@ type StreamsMember struct {
 //
 // Each task is active on one member. A stateful task also gets up to the given number of standbys, each in a different
 // process. A task stays with a member that has its state, unless that member already has its fair share of tasks. The
-// remaining tasks go to the least loaded member of the least loaded process.
+// remaining tasks go to the least loaded member of the least loaded process. If members report state on disk, package
+// affinity then exchanges tasks to save restores.
 func Sticky(members []StreamsMember, subtopologies []Subtopology, standbys int) []Tasks {
 	result := make([]Tasks, len(members))
 	if len(members) == 0 {
@@ -64,8 +67,12 @@ func Sticky(members []StreamsMember, subtopologies []Subtopology, standbys int) 
 	}
 	standbys = min(standbys, len(p.processes)-1)
 	p.active = fairShare{tasks: len(p.tasks), members: len(members)}
-	p.total = fairShare{tasks: len(p.tasks) + standbys*len(stateful), members: len(members)}
+	total := fairShare{tasks: len(p.tasks) + standbys*len(stateful), members: len(members)}
+	p.total = total
 	p.assignActive()
+	if slices.ContainsFunc(members, func(m StreamsMember) bool { return len(m.Offsets) > 0 }) {
+		p.followState(total)
+	}
 	p.assignStandbys(stateful, standbys)
 	for _, tasks := range result {
 		slices.SortFunc(tasks.Active, Task.Compare)
@@ -78,6 +85,7 @@ func Sticky(members []StreamsMember, subtopologies []Subtopology, standbys int) 
 type taskPlan struct {
 	tasks         []*plannedTask // by subtopology, then by partition
 	processes     workers
+	members       []*worker // by order
 	active, total fairShare
 }
 
@@ -87,6 +95,7 @@ type plannedTask struct {
 	owner    *worker   // the member on which the task was active
 	copies   []*worker // the members that had a standby of the task
 	leftover []holding // the members that report state on disk
+	active   *worker   // the member that gets the active task
 	placed   []*worker // the processes that get the task
 }
 
@@ -175,6 +184,7 @@ func newTaskPlan(members []StreamsMember, subtopologies []Subtopology, result []
 		}
 		w := &worker{order: n, process: processes[m.Process], tasks: &result[i]}
 		w.process.members.Push(w)
+		p.members = append(p.members, w)
 		w.remember(m, byID)
 	}
 	return p
@@ -227,6 +237,41 @@ func (p *taskPlan) assignActive() {
 			p.place(t, p.processes[0].members[0])
 		}
 	}
+}
+
+// followState places the active tasks again.
+func (p *taskPlan) followState(total fairShare) {
+	tasks := make([]affinity.Task, len(p.tasks))
+	for i, t := range p.tasks {
+		tasks[i] = t.affinity()
+	}
+	affinity.Improve(tasks, len(p.members))
+	for _, m := range p.members {
+		m.count, m.process.count, m.tasks.Active = 0, 0, nil
+	}
+	for _, process := range p.processes {
+		heap.Init(&process.members)
+	}
+	heap.Init(&p.processes)
+	p.total = total
+	for i, t := range p.tasks {
+		t.placed = nil
+		p.place(t, p.members[tasks[i].Member])
+	}
+}
+
+func (t *plannedTask) affinity() affinity.Task {
+	described := affinity.Task{Member: t.active.order, Owner: affinity.NoOwner, Stateful: t.stateful}
+	if t.owner != nil {
+		described.Owner = t.owner.order
+	}
+	for _, m := range t.copies {
+		described.Copies = append(described.Copies, affinity.Copy{Member: m.order, Offset: affinity.Current})
+	}
+	for _, h := range t.leftover {
+		described.Copies = append(described.Copies, affinity.Copy{Member: h.member.order, Offset: h.offset})
+	}
+	return described
 }
 
 func (p *taskPlan) assignStandbys(tasks []*plannedTask, standbys int) {
@@ -287,6 +332,7 @@ func (p *taskPlan) place(t *plannedTask, m *worker) {
 	m.process.count++
 	if len(t.placed) == 0 {
 		m.tasks.Active = append(m.tasks.Active, t.Task)
+		t.active = m
 		p.active.reached(m.count)
 	} else {
 		m.tasks.Standby = append(m.tasks.Standby, t.Task)
