@@ -17,30 +17,30 @@ import (
 //
 // The app creates its internal topics itself. The configs here apply only if the broker has to recreate a deleted
 // topic.
-func (a *App) groupTopology() *kmsg.StreamsGroupHeartbeatRequestTopology {
-	layout, t := a.layout.Load(), new(kmsg.StreamsGroupHeartbeatRequestTopology)
+func (s *session) groupTopology() *kmsg.StreamsGroupHeartbeatRequestTopology {
+	layout, t := s.layout.Load(), new(kmsg.StreamsGroupHeartbeatRequestTopology)
 	internal := func(topic string, partitions int32, policy string) kmsg.TopicInfo {
 		return kmsg.TopicInfo{Topic: topic, NumPartitions: partitions,
-			ReplicationFactor: max(a.config.ReplicationFactor, 0),
+			ReplicationFactor: max(s.config.ReplicationFactor, 0),
 			Configs: []kmsg.TopicInfoConfig{{Key: "cleanup.policy", Value: policy},
 				{Key: "retention.ms", Value: "-1"}}}
 	}
 	for _, i := range slices.Sorted(maps.Keys(layout.topics)) {
-		s := kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{SubtopologyID: strconv.Itoa(i)}
+		described := kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{SubtopologyID: strconv.Itoa(i)}
 		for _, topic := range slices.Sorted(slices.Values(layout.topics[i])) {
 			if layout.repartition[topic] {
-				s.RepartitionSourceTopics =
-					append(s.RepartitionSourceTopics, internal(topic, layout.partitions[topic], "delete"))
+				described.RepartitionSourceTopics =
+					append(described.RepartitionSourceTopics, internal(topic, layout.partitions[topic], "delete"))
 			} else {
-				s.SourceTopics = append(s.SourceTopics, topic)
+				described.SourceTopics = append(described.SourceTopics, topic)
 			}
 		}
-		changelogs := a.topology.changelogsOf(i, a.config)
+		changelogs := s.topology.changelogsOf(i, s.config)
 		for _, topic := range slices.Sorted(maps.Keys(changelogs)) {
 			policy := *changelogConfig(changelogs[topic])["cleanup.policy"]
-			s.StateChangelogTopics = append(s.StateChangelogTopics, internal(topic, 0, policy))
+			described.StateChangelogTopics = append(described.StateChangelogTopics, internal(topic, 0, policy))
 		}
-		t.Subtopologies = append(t.Subtopologies, s)
+		t.Subtopologies = append(t.Subtopologies, described)
 	}
 	return t
 }
@@ -56,73 +56,73 @@ type follower struct {
 
 // follow applies the latest assignment, and starts to read the inputs of tasks that are ready. The caller must not
 // hold records that it has polled but not passed to their tasks.
-func (a *App) follow(ctx context.Context, f *follower) error {
+func (s *session) follow(ctx context.Context, f *follower) error {
 	assignment, err := f.member.assignment()
 	if err != nil {
 		return err
 	}
-	if layout := a.layout.Load(); assignment != f.assignment || layout != f.layout {
-		a.apply(ctx, f, assignment, layout)
+	if layout := s.layout.Load(); assignment != f.assignment || layout != f.layout {
+		s.apply(ctx, f, assignment, layout)
 		f.assignment, f.layout = assignment, layout
 		f.member.applied(assignment)
 	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.addReadyTasks(ctx)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.addReadyTasks(ctx)
 	from := map[string]map[int32]kgo.Offset{}
 	for p := range f.unread {
 		id, _ := f.layout.taskOf(p)
-		t := a.tasks[id]
+		t := s.tasks[id]
 		if t == nil {
 			continue
 		}
-		a.extend(ctx, t, p) // the partition may have been created while the task was starting
-		if from[p.topic] == nil {
-			from[p.topic] = map[int32]kgo.Offset{}
+		s.extend(ctx, t, p) // the partition may have been created while the task was starting
+		if from[p.Topic] == nil {
+			from[p.Topic] = map[int32]kgo.Offset{}
 		}
-		from[p.topic][p.number] = kgo.NewOffset().At(t.queues[p].fetched)
+		from[p.Topic][p.Number] = kgo.NewOffset().At(t.queues[p].Fetched)
 		delete(f.unread, p)
 	}
 	if len(from) > 0 {
-		a.client.AddConsumePartitions(from)
+		s.client.AddConsumePartitions(from)
 	}
-	return a.failure
+	return s.failure
 }
 
 // apply stops and starts tasks and standbys to match an assignment.
-func (a *App) apply(ctx context.Context, f *follower, assignment *taskAssignment, layout *topicLayout) {
+func (s *session) apply(ctx context.Context, f *follower, assignment *taskAssignment, layout *topicLayout) {
 	inputs, added, lost := map[partition]bool{}, map[string][]int32{}, map[string][]int32{}
 	for _, id := range assignment.active {
 		partitions := layout.partitionsOf(id)
 		if len(partitions) == 0 { // the broker has newer metadata than this instance
-			a.brokers.requestTopicCheck()
+			s.brokers.RequestTopicCheck()
 		}
 		for _, p := range partitions {
 			if inputs[p] = true; !f.inputs[p] {
-				added[p.topic], f.unread[p] = append(added[p.topic], p.number), true
+				added[p.Topic], f.unread[p] = append(added[p.Topic], p.Number), true
 			}
 		}
 	}
 	for p := range f.inputs {
 		if !inputs[p] {
-			lost[p.topic] = append(lost[p.topic], p.number)
+			lost[p.Topic] = append(lost[p.Topic], p.Number)
 			delete(f.unread, p)
 		}
 	}
 	f.inputs = inputs
 	if len(lost) > 0 {
-		a.brokers.requestTopicCheck() // the broker also takes tasks away if a topic is missing
-		a.revoked(ctx, lost, true)
-		a.client.RemoveConsumePartitions(lost)
+		s.brokers.RequestTopicCheck() // the broker also takes tasks away if a topic is missing
+		s.revoked(ctx, lost, true)
+		s.client.RemoveConsumePartitions(lost)
 	}
 	if len(added) > 0 {
-		a.assigned(ctx, a.client, added)
+		s.assigned(ctx, s.client, added)
 	}
-	a.group.Store(assignment.groupInfo(layout))
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.refusedSince = time.Time{}
-	a.standbys.update(ctx, assignment.standby)
+	s.group.Store(assignment.groupInfo(layout))
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.refusedSince = time.Time{}
+	s.standbys.update(ctx, assignment.standby)
 }
 
 func (t *taskAssignment) groupInfo(layout *topicLayout) *groupInfo {
@@ -130,7 +130,7 @@ func (t *taskAssignment) groupInfo(layout *topicLayout) *groupInfo {
 	for _, e := range t.endpoints {
 		for _, topic := range e.ActivePartitions {
 			for _, n := range topic.Partitions {
-				if id, ok := layout.taskOf(partition{topic.Topic, n}); ok {
+				if id, ok := layout.taskOf(partition{Topic: topic.Topic, Number: n}); ok {
 					info.Tasks[e.UserEndpoint.Host] = append(info.Tasks[e.UserEndpoint.Host], id)
 				}
 			}
@@ -140,9 +140,9 @@ func (t *taskAssignment) groupInfo(layout *topicLayout) *groupInfo {
 }
 
 // committer returns the member id and the generation or epoch with which this instance commits offsets.
-func (a *App) committer() (memberID string, generation int32) {
-	if a.member != nil {
-		return a.memberID, a.member.currentEpoch()
+func (s *session) committer() (memberID string, generation int32) {
+	if s.member != nil {
+		return s.memberID, s.member.currentEpoch()
 	}
-	return a.client.GroupMetadata()
+	return s.client.GroupMetadata()
 }

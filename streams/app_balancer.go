@@ -7,6 +7,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/base/affinity"
 )
 
 // taskBalancer assigns tasks to the members of the consumer group. All partitions of a task go to the same member. A
@@ -73,7 +75,7 @@ func (t *taskBalancer) Balance(b *kgo.ConsumerBalancer, _ map[string]int32) kgo.
 	b.EachMember(func(m *kmsg.JoinGroupResponseMember, meta *kmsg.ConsumerMemberMetadata) {
 		for _, o := range meta.OwnedPartitions {
 			for _, p := range o.Partitions {
-				if id, ok := layout.taskOf(partition{o.Topic, p}); ok {
+				if id, ok := layout.taskOf(partition{Topic: o.Topic, Number: p}); ok {
 					owners[id] = len(members)
 				}
 			}
@@ -82,13 +84,44 @@ func (t *taskBalancer) Balance(b *kgo.ConsumerBalancer, _ map[string]int32) kgo.
 	})
 	plan := b.NewPlan()
 	assigned := assignTasks(layout.tasks(), withStandbys(owners, infos), len(members))
+	t.followState(assigned, owners, infos)
 	for id, member := range assigned {
 		for _, p := range layout.partitionsOf(id) {
-			plan.AddPartition(&members[member], p.topic, p.number)
+			plan.AddPartition(&members[member], p.Topic, p.Number)
 		}
 	}
 	plan.AdjustCooperative(b)
 	return assignmentPlan{plan, t.infosOf(members, infos, assigned)}
+}
+
+// followState changes an assignment so that tasks go where their state is on disk.
+func (t *taskBalancer) followState(assigned, owners map[TaskID]int, members []memberInfo) {
+	copies := map[TaskID][]affinity.Copy{}
+	for i, m := range members {
+		for id, offset := range m.Offsets {
+			copies[id] = append(copies[id], affinity.Copy{Member: i, Offset: offset})
+		}
+	}
+	if len(copies) == 0 {
+		return
+	}
+	for i, m := range members {
+		for _, id := range m.Standbys {
+			copies[id] = append(copies[id], affinity.Copy{Member: i, Offset: affinity.Current})
+		}
+	}
+	ids := slices.SortedFunc(maps.Keys(assigned), TaskID.compare)
+	tasks := make([]affinity.Task, len(ids))
+	for i, id := range ids {
+		tasks[i] = affinity.Task{Member: assigned[id], Owner: affinity.NoOwner, Stateful: t.hasState(id), Copies: copies[id]}
+		if owner, isOwned := owners[id]; isOwned {
+			tasks[i].Owner = owner
+		}
+	}
+	affinity.Improve(tasks, len(members))
+	for i, id := range ids {
+		assigned[id] = tasks[i].Member
+	}
 }
 
 // withStandbys returns a copy of owners in which each unowned task is attributed to a member that has a standby copy of

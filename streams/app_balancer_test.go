@@ -9,6 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/streams/internal/brokers"
 )
 
 func TestIsFatal(t *testing.T) {
@@ -21,8 +23,8 @@ func TestIsFatal(t *testing.T) {
 		&kgo.ErrGroupSession{Err: kerr.InconsistentGroupProtocol}: true,
 		kerr.TopicAuthorizationFailed:                             true,
 	} {
-		if got := isFatal(err); got != want {
-			t.Errorf("isFatal(%v) = %v, want %v", err, got, want)
+		if got := brokers.IsFatal(err); got != want {
+			t.Errorf("brokers.IsFatal(%v) = %v, want %v", err, got, want)
 		}
 	}
 }

@@ -9,7 +9,7 @@ import (
 
 // A commit that fails with a retriable error is postponed. After five minutes of such errors, the app stops.
 func TestPostponedCommitFailsAfterTimeout(t *testing.T) {
-	a := &App{}
+	a := &session{}
 	for range 3 {
 		if err := a.postponeCommit(kerr.NotCoordinator); err != nil {
 			t.Fatal(err)

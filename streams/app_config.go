@@ -28,8 +28,8 @@ type Config struct {
 	// commit. By default, records are processed at least once.
 	ExactlyOnce bool
 	// CommitInterval is the time between commits (commit.interval.ms). The default is 30 seconds, or 100 milliseconds
-	// with ExactlyOnce. Without ExactlyOnce, the app commits earlier if some megabytes of changes to stores are waiting.
-	// With windows or joins behind a repartition topic, tasks without cached stores commit at least once a second.
+	// with ExactlyOnce. The app commits earlier if some megabytes of changes to stores are waiting.
+	// With windows or joins behind a repartition topic, tasks without cached changes commit at least once a second.
 	CommitInterval time.Duration
 	// MaxTaskIdle is how long a task waits for records on an empty input while other inputs have records, so that it
 	// can process them in timestamp order (max.task.idle.ms, KIP-695). If it is 0, a task waits only for records that
@@ -38,6 +38,10 @@ type Config struct {
 	// IgnoreUpstreamTime lets the windows and joins behind a repartition topic go on while upstream tasks still have earlier
 	// records, as in Java. A backlog then gives other results than live input. A negative MaxTaskIdle implies it.
 	IgnoreUpstreamTime bool
+	// MaxUpstreamWait is the longest time that records and windows behind a repartition topic wait for an upstream task that
+	// is behind. They then go on, and TaskMetrics.Unordered counts the records. That also ends the order of a longer replay.
+	// By default, there is no limit.
+	MaxUpstreamWait time.Duration
 	// Workers is the number of tasks that run at the same time (num.stream.threads). The default is GOMAXPROCS.
 	Workers int
 	// EmitInterval is the minimum time between checks for closed windows and for unmatched records in stream-stream
@@ -110,7 +114,8 @@ type Config struct {
 	// it, up to 15 minutes, if processing has outlasted a transaction.
 	TransactionTimeout time.Duration
 	// StopTimeout is how long an app that stops waits for the calls of [MapValuesConcurrently], of which up to five for
-	// one key can be left. It then cancels them, and does not commit. The default is 20 seconds.
+	// one key can be left. It then cancels them, and does not commit. It spends up to a quarter of that time on the
+	// records in its repartition topics. The default is 20 seconds.
 	StopTimeout time.Duration
 
 	// Deprecated: Use ApplicationID.
@@ -176,6 +181,9 @@ func (c Config) check(t *Topology) error {
 			return fmt.Errorf("streams: Config.InternalTopicConfigs cannot set %s, because the state depends on it", key)
 		}
 	}
+	if c.MaxUpstreamWait < 0 {
+		return errors.New("streams: Config.MaxUpstreamWait must not be negative; for no waiting, set Config.IgnoreUpstreamTime")
+	}
 	waitsForCommits := c.ExactlyOnce && len(t.repartitions) > 0
 	if waitsForCommits && c.IdleTimeout > 0 && c.IdleTimeout <= c.CommitInterval {
 		return errors.New("streams: Config.IdleTimeout must be longer than Config.CommitInterval, which delays repartitioned records")
@@ -224,14 +232,6 @@ func (c Config) withDefaults() Config {
 		c.ReplicationFactor = -1
 	}
 	return c
-}
-
-// isolation returns the option that makes clients skip records from aborted transactions if ExactlyOnce is set.
-func (c Config) isolation() kgo.Opt {
-	if c.ExactlyOnce {
-		return kgo.FetchIsolationLevel(kgo.ReadCommitted())
-	}
-	return kgo.FetchIsolationLevel(kgo.ReadUncommitted())
 }
 
 // metadataMinAge is the minimum time between a client's metadata requests. It is shorter than the time between checks

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/service/follow"
+	"github.com/gregorhq/gregor/streams/internal/brokers"
 )
 
 // A write to a topic that does not exist fails only after many seconds, and takes the transaction with it. So the app
@@ -51,15 +52,15 @@ func (a *App) checkOutputs(ctx context.Context) {
 
 // waitFor returns an error if the brokers say that a topic does not exist, and it does not appear in time.
 func (o *outputTopics) waitFor(ctx context.Context, topic string, patience time.Duration) error {
-	if o.brokers.client.OptValue(kgo.AllowAutoTopicCreation) == true {
+	if o.brokers.Kafka.OptValue(kgo.AllowAutoTopicCreation) == true {
 		return nil
 	}
 	missing := fmt.Errorf(`output topic %s does not exist (%w): run "gregor topic create %s", or add kgo.AllowAutoTopicCreation `+
 		"to Config.ClientOptions", topic, kerr.UnknownTopicOrPartition, topic)
 	for start := time.Now(); ; {
 		var s follow.State
-		err := o.brokers.retry(ctx, func() (err error) {
-			s, err = follow.Describe(ctx, o.brokers.client, follow.Cursor{Topic: topic, Fixed: true})
+		err := o.brokers.Retry(ctx, func() (err error) {
+			s, err = follow.Describe(ctx, o.brokers.Kafka, follow.Cursor{Topic: topic, Fixed: true})
 			return err
 		})
 		if err != nil || s.Exists() { // after an error, the write itself fails with the broker's reason
@@ -69,7 +70,7 @@ func (o *outputTopics) waitFor(ctx context.Context, topic string, patience time.
 			return missing
 		}
 		if time.Since(start) > newTopicTime {
-			o.brokers.warnings.log("the app will stop unless a topic is created", "error", missing)
+			o.brokers.Warnings.Log("the app will stop unless a topic is created", "error", missing)
 		}
 		select {
 		case <-ctx.Done():
@@ -81,7 +82,7 @@ func (o *outputTopics) waitFor(ctx context.Context, topic string, patience time.
 
 // awaitOutput implements taskConfig.awaitOutput.
 func (o *outputTopics) awaitOutput(topic string) error {
-	return o.waitFor(o.running, topic, missingTopicTime)
+	return o.waitFor(o.running, topic, brokers.MissingTopicTime)
 }
 
 // maxKnownOutputs limits how many topics a task remembers as existing.

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/gregorhq/gregor/streams/internal/brokers"
 )
 
 // errStalled means that records were not acknowledged in time. Only a new client gives them up.
@@ -15,14 +17,14 @@ const flushCheckInterval = time.Second
 
 // flushProducer waits until the brokers have answered all writes. It gives up once the transaction cannot be committed
 // anymore, or without transactions after commitTimeout.
-func (a *App) flushProducer(ctx context.Context, tasks []*runningTask) error {
+func (s *session) flushProducer(ctx context.Context, tasks []*runningTask) error {
 	start, limit := time.Now(), commitTimeout
-	if a.config.ExactlyOnce {
-		limit = a.transactionTimeout
+	if s.config.ExactlyOnce {
+		limit = s.transactionTimeout
 	}
 	for {
 		waiting, cancel := context.WithTimeout(ctx, flushCheckInterval)
-		err := a.producer.Flush(waiting)
+		err := s.producer.Flush(waiting)
 		cancel()
 		if err == nil {
 			return nil
@@ -30,15 +32,15 @@ func (a *App) flushProducer(ctx context.Context, tasks []*runningTask) error {
 			return fmt.Errorf("streams: flush producer: %w", ctx.Err())
 		}
 		for _, t := range tasks {
-			if err := t.writeFailure(); err != nil && a.config.ExactlyOnce {
+			if err := t.writeFailure(); err != nil && s.config.ExactlyOnce {
 				return err
 			}
 		}
 		if time.Since(start) > limit {
 			return fmt.Errorf("streams: flush producer for %v: %w", limit, transactionError{errStalled})
 		}
-		if time.Since(start) > quietRetryTime {
-			a.warnings.log("waiting for the brokers to acknowledge records", "records", a.producer.BufferedProduceRecords())
+		if time.Since(start) > brokers.QuietRetryTime {
+			s.warnings.Log("waiting for the brokers to acknowledge records", "records", s.producer.BufferedProduceRecords())
 		}
 	}
 }

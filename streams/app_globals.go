@@ -15,12 +15,13 @@ import (
 
 	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/kit"
+	"github.com/gregorhq/gregor/streams/internal/brokers"
 )
 
 // globals fills the global stores of an instance, on a goroutine of its own. All tasks read these stores. A nil *globals
 // stands for a topology without any.
 type globals struct {
-	app     *App
+	app     *instance
 	reader  *follow.Follower
 	merge   timeMerge
 	out     taskOutput // for dead letters
@@ -41,11 +42,11 @@ func (a *App) startGlobals(ctx context.Context) (g *globals, err error) {
 		return nil, fmt.Errorf("streams: read global tables: %w", err)
 	}
 	a.placements.forget(a.layout.Load().globals)
-	g = &globals{app: a}
+	g = &globals{app: &a.instance}
 	if g.task, err = a.openGlobalTask(&g.out); err != nil {
 		return nil, err
 	}
-	options := append(a.config.producerOptions(), a.config.isolation(), kgo.FetchMaxWait(fetchMaxWait))
+	options := append(a.config.producerOptions(), a.brokers.Isolation(), kgo.FetchMaxWait(brokers.FetchMaxWait))
 	g.reader, err = follow.Open(follow.Options{Dial: kit.NewClient, Client: append(options, a.config.ClientOptions...)}, cursors...)
 	if err != nil {
 		return nil, errors.Join(err, g.task.Close())
@@ -67,28 +68,28 @@ func (a *App) startGlobals(ctx context.Context) (g *globals, err error) {
 }
 
 // globalRanges returns the starts of the global topics, and the records that they have now.
-func globalRanges(ctx context.Context, b *brokers, layout *topicLayout) (cursors []follow.Cursor, left unread, err error) {
-	left = unread{}
+func globalRanges(ctx context.Context, b *brokers.Client, layout *topicLayout) (cursors []follow.Cursor, left brokers.Unread, err error) {
+	left = brokers.Unread{}
 	for _, topic := range layout.globals {
 		c := follow.Cursor{Topic: topic, Next: map[int32]int64{}}
 		var partitions []partition
 		for n := range layout.partitions[topic] {
 			c.Next[n] = 0
-			partitions = append(partitions, partition{topic, n})
+			partitions = append(partitions, partition{Topic: topic, Number: n})
 		}
-		s, err := b.describe(ctx, c)
+		s, err := b.Describe(ctx, c)
 		if err != nil {
 			return nil, nil, err
 		}
 		c.Update(s) // the table begins where the log does
 		cursors = append(cursors, c)
-		err = b.retry(ctx, func() error {
-			ends := b.listEnds(ctx, partitions)
+		err = b.Retry(ctx, func() error {
+			ends := b.ListEnds(ctx, partitions)
 			if len(ends) < len(partitions) {
 				return fmt.Errorf("topic %s: %w", topic, kerr.LeaderNotAvailable)
 			}
 			for p, end := range ends {
-				left.add(p, c.Next[p.number], end)
+				left.Add(p, c.Next[p.Number], end)
 			}
 			return nil
 		})
@@ -124,22 +125,22 @@ func (g *globals) follow(ctx context.Context) {
 }
 
 // read waits for one fetch, processes its records, and removes them from the unread ranges.
-func (g *globals) read(ctx context.Context, wait time.Duration, left unread) error {
+func (g *globals) read(ctx context.Context, wait time.Duration, left brokers.Unread) error {
 	polling, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	events, fetches := g.reader.Poll(polling, 0)
-	if err := errors.Join(ctx.Err(), firstFatalError(fetches), g.handle(events), g.task.Tick(time.Now())); err != nil {
+	if err := errors.Join(ctx.Err(), brokers.FirstFatalError(fetches), g.handle(events), g.task.Tick(time.Now())); err != nil {
 		return err
 	}
 	fetches.EachPartition(func(f kgo.FetchTopicPartition) {
 		if len(f.Records) > 0 {
 			g.app.placements.observe(f.Topic, f.Records)
 			g.merge.add(f)
-			left.advance(f.Records[len(f.Records)-1])
+			left.Advance(f.Records[len(f.Records)-1])
 		}
 	})
 	if fetches.Empty() && polling.Err() != nil {
-		g.app.brokers.dropHollow(ctx, g.app.brokers.client, left)
+		g.app.brokers.DropHollow(ctx, g.app.brokers.Kafka, left)
 	}
 	if err := g.merge.release(left, func(r *kgo.Record) error { return g.task.Process(message(r)) }); err != nil {
 		return err
@@ -157,7 +158,7 @@ func (g *globals) handle(events []follow.Event) error {
 		switch e.Kind {
 		case follow.Grown:
 		case follow.Deleted:
-			g.app.brokers.requestTopicCheck()
+			g.app.brokers.RequestTopicCheck()
 		case follow.Unreadable:
 			g.app.logger.Warn("an input cannot be read", "error", e)
 		default:

@@ -4,6 +4,9 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/streams/internal/brokers"
+	"github.com/gregorhq/gregor/streams/internal/order"
 )
 
 // If a topic has grown, a key's old row is in one partition and its new row in another. Applied as they are fetched, either
@@ -12,9 +15,6 @@ import (
 
 // maxMergeBytes is the size of all waiting records at which the partitions that have enough of them pause.
 const maxMergeBytes = 32 << 20
-
-// recordOverhead is about the size of a kgo.Record.
-const recordOverhead = 200
 
 // timeMerge holds the fetched records of global topics until it is their turn.
 type timeMerge struct {
@@ -30,7 +30,7 @@ type mergeRun struct {
 	paused  bool
 }
 
-func mergeSize(r *kgo.Record) int { return recordOverhead + len(r.Key) + len(r.Value) }
+func mergeSize(r *kgo.Record) int { return order.RecordOverhead + len(r.Key) + len(r.Value) }
 
 func (m *timeMerge) runOf(p partition) *mergeRun {
 	i := slices.IndexFunc(m.runs, func(run *mergeRun) bool { return run.partition == p })
@@ -41,7 +41,7 @@ func (m *timeMerge) runOf(p partition) *mergeRun {
 }
 
 func (m *timeMerge) add(f kgo.FetchTopicPartition) {
-	run := m.runOf(partition{f.Topic, f.Partition})
+	run := m.runOf(partition{Topic: f.Topic, Number: f.Partition})
 	for _, r := range f.Records {
 		if !r.Attrs.IsControl() {
 			run.waiting = append(run.waiting, r)
@@ -51,7 +51,7 @@ func (m *timeMerge) add(f kgo.FetchTopicPartition) {
 }
 
 // release passes on the records that no unread record can precede. With nothing left to read, these are all.
-func (m *timeMerge) release(left unread, process func(*kgo.Record) error) error {
+func (m *timeMerge) release(left brokers.Unread, process func(*kgo.Record) error) error {
 	defer m.pauseLongRuns()
 	for p := range left {
 		if len(m.runOf(p).waiting) == 0 {
@@ -102,7 +102,7 @@ func (m *timeMerge) pauseLongRuns() {
 		if pause == run.paused {
 			continue
 		}
-		partitions := map[string][]int32{run.topic: {run.number}}
+		partitions := map[string][]int32{run.Topic: {run.Number}}
 		if run.paused = pause; pause {
 			m.client.PauseFetchPartitions(partitions)
 		} else {

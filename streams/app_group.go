@@ -10,9 +10,10 @@ import (
 
 // memberInfo is what an instance tells the group leader when it joins.
 type memberInfo struct {
-	Topology string   `json:"topology,omitempty"` // the id of its manifest.Topology
-	URL      string   `json:"url,omitempty"`      // see Config.QueryURL
-	Standbys []TaskID `json:"standbys,omitempty"` // the tasks for which the instance has a standby
+	Topology string           `json:"topology,omitempty"` // the id of its manifest.Topology
+	URL      string           `json:"url,omitempty"`      // see Config.QueryURL
+	Standbys []TaskID         `json:"standbys,omitempty"` // the tasks for which the instance has a standby
+	Offsets  map[TaskID]int64 `json:"offsets,omitempty"`  // see offsetsFile
 }
 
 // groupInfo is what the group leader tells an instance, in addition to its partitions.
@@ -101,17 +102,17 @@ func assignStandbys(owners map[TaskID]int, members []memberInfo, copies int, has
 }
 
 // hasState reports whether a task has stores that can be restored from changelogs.
-func (a *App) hasState(id TaskID) bool {
-	return slices.ContainsFunc(a.topology.subtopologies[id.Subtopology].nodes, func(n *node) bool {
-		return slices.ContainsFunc(n.stores, func(name string) bool { return a.topology.stores[name].logged })
+func (in *instance) hasState(id TaskID) bool {
+	return slices.ContainsFunc(in.topology.subtopologies[id.Subtopology].nodes, func(n *node) bool {
+		return slices.ContainsFunc(n.stores, func(name string) bool { return in.topology.stores[name].logged })
 	})
 }
 
 // memberInfo returns what this instance tells the group leader.
-func (a *App) memberInfo() memberInfo {
-	m := memberInfo{Topology: a.deployer.published.ID, URL: a.config.QueryURL}
-	for _, s := range a.standbys.metrics() {
-		m.Standbys = append(m.Standbys, s.ID)
+func (s *session) memberInfo() memberInfo {
+	m := memberInfo{Topology: s.deployer.Published.ID, URL: s.config.QueryURL, Offsets: s.stateDirs.report()}
+	for _, standby := range s.standbys.metrics() {
+		m.Standbys = append(m.Standbys, standby.ID)
 	}
 	return m
 }

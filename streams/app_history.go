@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/service/follow"
+	"github.com/gregorhq/gregor/streams/internal/brokers"
 )
 
 // A cluster that starts from an older copy of its disks keeps all ids, and its logs soon grow past the old offsets again.
@@ -32,26 +33,26 @@ func (r *reconnection) OnBrokerConnect(_ kgo.BrokerMetadata, _ time.Duration, _ 
 }
 
 // verifyCommits ends the session without a commit if the cluster has lost one. It returns false if it cannot tell yet.
-func (a *App) verifyCommits(ctx context.Context) (checked bool) {
-	if len(a.tasks) == 0 || !a.reconnected.Swap(false) {
+func (s *session) verifyCommits(ctx context.Context) (checked bool) {
+	if len(s.tasks) == 0 || !s.reconnected.Swap(false) {
 		return true
 	}
 	queues := map[partition]*inputQueue{}
-	for _, t := range a.tasks {
+	for _, t := range s.tasks {
 		maps.Copy(queues, t.queues)
 	}
 	ctx, cancel := context.WithTimeout(ctx, locateTimeout)
 	defer cancel()
-	committed, err := a.locator.committedOffsets(ctx, a.client, slices.Collect(maps.Keys(queues)))
-	if isRetriable(err) && !isMissing(err) {
-		a.reconnected.Store(true)
+	committed, err := s.locator.committedOffsets(ctx, s.client, slices.Collect(maps.Keys(queues)))
+	if brokers.IsRetriable(err) && !brokers.IsMissing(err) {
+		s.reconnected.Store(true)
 		return false
 	}
 	for p, o := range committed {
 		if q := queues[p]; q != nil && o.Offset >= 0 && o.Offset < q.committed {
-			gap := follow.Event{Kind: follow.CutBack, Topic: p.topic, Partition: p.number, From: q.committed, To: o.Offset}
-			a.fail(a.reportGaps(gap))
-			a.fail(fmt.Errorf("%w: the cluster has gone back to an earlier commit", errRejoin))
+			gap := follow.Event{Kind: follow.CutBack, Topic: p.Topic, Partition: p.Number, From: q.committed, To: o.Offset}
+			s.fail(s.reportGaps(gap))
+			s.fail(fmt.Errorf("%w: the cluster has gone back to an earlier commit", errRejoin))
 		}
 	}
 	return true
@@ -91,6 +92,7 @@ func (t *runningTask) saveAt(offsets map[string]int64) error {
 			*offset, *checksum = r.Offset, checksumOf(r)
 		}
 	}
+	defer t.noteSaved()
 	return t.Save(offsets)
 }
 
@@ -102,23 +104,23 @@ func (r *restorer) verifyLastRecord(ctx context.Context, t *runningTask, changel
 		return nil
 	}
 	from := follow.Offsets{changelog: {t.id.Partition: kgo.NewOffset().At(*offset)}}
-	client, err := r.brokers.newRestoreClient(from, kgo.FetchIsolationLevel(kgo.ReadUncommitted()), kgo.FetchMaxPartitionBytes(1))
+	client, err := r.brokers.NewRestoreClient(from, kgo.FetchIsolationLevel(kgo.ReadUncommitted()), kgo.FetchMaxPartitionBytes(1))
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	left := unread{}
-	left.add(partition{changelog, t.id.Partition}, *offset, *offset+1)
+	left := brokers.Unread{}
+	left.Add(partition{Topic: changelog, Number: t.id.Partition}, *offset, *offset+1)
 	for len(left) > 0 {
-		fetches := r.brokers.pollUnread(ctx, client, left)
-		if err := errors.Join(ctx.Err(), firstFatalError(fetches)); err != nil {
+		fetches := r.brokers.PollUnread(ctx, client, left)
+		if err := errors.Join(ctx.Err(), brokers.FirstFatalError(fetches)); err != nil {
 			return err
 		}
 		for record := range fetches.RecordsAll() {
 			if record.Offset == *offset && checksumOf(record) != *checksum {
 				return errStale
 			}
-			left.advance(record)
+			left.Advance(record)
 		}
 	}
 	return nil

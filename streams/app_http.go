@@ -102,7 +102,7 @@ func (a *App) overview() httpOverview {
 	defer a.mu.Unlock()
 	o := httpOverview{Application: a.config.ApplicationID, Tasks: []string{}, Restoring: []string{}, Stores: []httpStore{}}
 	stores := map[string]*httpStore{}
-	for _, t := range a.allTasks() {
+	for _, t := range a.session.Load().allTasks() {
 		o.Tasks = append(o.Tasks, t.id.String())
 		for name, s := range t.stores {
 			q, ok := s.(queryable)
@@ -116,7 +116,7 @@ func (a *App) overview() httpOverview {
 			stores[name].Tasks = append(stores[name].Tasks, t.id.String())
 		}
 	}
-	for id := range a.starting {
+	for id := range a.session.Load().starting {
 		o.Restoring = append(o.Restoring, id.String())
 	}
 	slices.Sort(o.Restoring)

@@ -54,7 +54,7 @@ func (a *App) collectRemote(r *http.Request, local error, single bool, limit int
 
 // otherInstances returns the URLs of the other instances that run tasks with the given store.
 func (a *App) otherInstances(store string) (urls []string) {
-	g := a.group.Load()
+	g := a.session.Load().group.Load()
 	if g == nil || a.config.QueryURL == "" || a.topology.stores[store].global {
 		return nil
 	}
@@ -78,7 +78,7 @@ func (a *App) hasUnlocatedTask(store string) bool {
 	for _, id := range a.Tasks() {
 		located[id] = true
 	}
-	if g := a.group.Load(); g != nil {
+	if g := a.session.Load().group.Load(); g != nil {
 		for url, tasks := range g.Tasks {
 			for _, id := range tasks {
 				located[id] = located[id] || url != a.config.QueryURL

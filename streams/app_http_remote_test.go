@@ -59,9 +59,9 @@ func TestMissingKeyIsUnavailableWhileTaskRestores(t *testing.T) {
 		for i, url := range c.others {
 			tasks[url] = []TaskID{{0, int32(i + 1)}}
 		}
-		a.group.Store(&groupInfo{Tasks: tasks})
+		a.session.Load().group.Store(&groupInfo{Tasks: tasks})
 		if c.restoring {
-			a.starting[TaskID{}] = func() {}
+			a.session.Load().starting[TaskID{}] = func() {}
 		}
 		w := httptest.NewRecorder()
 		a.QueryHandler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/stores/rows/k", nil))
@@ -89,7 +89,7 @@ func TestQueryIsUnavailableUntilAllTasksAreLocated(t *testing.T) {
 		http.StatusServiceUnavailable: {other.URL: {{0, 0}}, "http://this": {{0, 1}}}, // which has given up that task
 		http.StatusOK:                 {other.URL: {{0, 0}, {0, 1}}},
 	} {
-		a.group.Store(&groupInfo{Tasks: tasks})
+		a.session.Load().group.Store(&groupInfo{Tasks: tasks})
 		w := httptest.NewRecorder()
 		a.QueryHandler().ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/stores/rows", nil))
 		if w.Code != want {

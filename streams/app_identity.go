@@ -65,9 +65,9 @@ func (a *App) claimStateDir() (release func()) {
 // setTransactionalID chooses the transactional ID of this instance. The ID is stored in the state directory, so that an
 // instance that restarts after a crash aborts its old transaction immediately. Without a state directory, the restarted
 // instance gets a new ID, and its tasks have to wait until that transaction times out.
-func (a *App) setTransactionalID(renew bool) error {
+func (s *session) setTransactionalID(renew bool) error {
 	id := []byte(rand.Text())
-	if dir := a.stateDirs.root; dir != "" {
+	if dir := s.stateDirs.root; dir != "" {
 		path := filepath.Join(dir, "instance-id")
 		if saved, err := os.ReadFile(path); err == nil && len(saved) == len(id) && !renew {
 			id = saved
@@ -75,7 +75,7 @@ func (a *App) setTransactionalID(renew bool) error {
 			return fmt.Errorf("streams: write instance id: %w", err)
 		}
 	}
-	a.transactionalID = a.config.ApplicationID + "-" + string(id)
+	s.transactionalID = s.config.ApplicationID + "-" + string(id)
 	return nil
 }
 
@@ -84,18 +84,18 @@ func (a *App) setTransactionalID(renew bool) error {
 const twinTime = time.Minute
 
 // leaveTwin takes a new transactional ID if err shows that another instance has the current one.
-func (a *App) leaveTwin(err error) error {
+func (s *session) leaveTwin(err error) error {
 	fenced := errors.Is(err, kerr.ProducerFenced) || errors.Is(err, kerr.InvalidProducerEpoch)
-	mayHaveTimedOut := time.Since(a.transactionBegan) >= a.transactionTimeout
-	if !fenced || mayHaveTimedOut || a.stateDirs.root == "" {
+	mayHaveTimedOut := time.Since(s.transactionBegan) >= s.transactionTimeout
+	if !fenced || mayHaveTimedOut || s.stateDirs.root == "" {
 		return nil
 	}
-	if time.Since(a.fencedAt) > twinTime {
-		a.fencedAt = time.Now()
+	if time.Since(s.fencedAt) > twinTime {
+		s.fencedAt = time.Now()
 		return nil
 	}
-	a.fencedAt = time.Time{}
-	a.logger.Warn("another instance has this one's transactional id, as after a copy of Config.StateDir: taking a new id",
-		"transactional_id", a.transactionalID)
-	return a.setTransactionalID(true)
+	s.fencedAt = time.Time{}
+	s.logger.Warn("another instance has this one's transactional id, as after a copy of Config.StateDir: taking a new id",
+		"transactional_id", s.transactionalID)
+	return s.setTransactionalID(true)
 }

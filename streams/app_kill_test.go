@@ -42,7 +42,10 @@ func TestMain(m *testing.M) {
 		configureReplay(&config, b, setting)
 	} else if os.Getenv(keepRowsEnv) != "" {
 		config.CommitInterval = 5 * time.Second
-		stream(b, "in").GroupByKey().Reduce(func(_, v string) string { return v }, kv("rows").WithBackend(diskstore.Pebble))
+		if config.ExactlyOnce = os.Getenv(keepRowsEnv) == "once"; config.ExactlyOnce {
+			config.CommitInterval = time.Minute
+		}
+		keepRows(b)
 	} else {
 		collectSets(b)
 	}
@@ -55,6 +58,10 @@ func TestMain(m *testing.M) {
 	}
 	fmt.Fprintln(os.Stderr, "instance:", err)
 	os.Exit(1)
+}
+
+func keepRows(b *streams.Builder) {
+	stream(b, "in").GroupByKey().Reduce(func(_, v string) string { return v }, kv("rows").WithBackend(diskstore.Pebble))
 }
 
 // collectSets stores the set of values for each key. Processing a record twice does not change the result.

@@ -16,13 +16,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/service/manifest"
+	"github.com/gregorhq/gregor/streams/internal/brokers"
+	"github.com/gregorhq/gregor/streams/internal/deploy"
+	"github.com/gregorhq/gregor/streams/internal/engine"
+	"github.com/gregorhq/gregor/streams/internal/order"
 )
 
-// partition is a partition of a topic in Kafka.
-type partition struct {
-	topic  string
-	number int32
-}
+type partition = engine.Partition
 
 // topicLayout describes a topology's topics on the cluster. It determines which task reads which partitions.
 type topicLayout struct {
@@ -37,19 +37,21 @@ type topicLayout struct {
 	matched       map[*node][]string  // topics that each pattern matches
 	ids           map[string][16]byte // IDs of all source topics and changelogs
 	changelogs    map[string]int32    // partition count of each internal changelog
+	storesByInput map[string][]string // the stores that the records of each source topic reach
+	plan          *order.Plan
 }
 
 // taskOf returns the task that reads a partition.
 func (d *topicLayout) taskOf(p partition) (TaskID, bool) {
-	g, ok := d.subtopologyOf[p.topic]
-	return TaskID{g, p.number}, ok
+	g, ok := d.subtopologyOf[p.Topic]
+	return TaskID{g, p.Number}, ok
 }
 
 // partitionsOf returns the partitions that a task reads.
 func (d *topicLayout) partitionsOf(id TaskID) (all []partition) {
 	for _, topic := range d.topics[id.Subtopology] {
 		if id.Partition < d.partitions[topic] {
-			all = append(all, partition{topic, id.Partition})
+			all = append(all, partition{Topic: topic, Number: id.Partition})
 		}
 	}
 	return all
@@ -105,7 +107,7 @@ func planTopics(t *Topology, c Config, existing kadm.TopicDetails) (*topicLayout
 		if detail, ok := existing[topic]; ok && detail.Err == nil {
 			d.partitions[topic] = int32(len(detail.Partitions))
 		} else if !d.repartition[topic] {
-			return nil, layoutError{fmt.Errorf("streams: source topic %s %w", topic, errNoSource)}
+			return nil, brokers.Permanent(fmt.Errorf("streams: source topic %s %w", topic, errNoSource))
 		}
 	}
 	if err := d.resolvePartitions(t, c); err != nil {
@@ -119,6 +121,7 @@ func planTopics(t *Topology, c Config, existing kadm.TopicDetails) (*topicLayout
 			}
 		}
 	}
+	d.storesByInput, d.plan = t.storesByInput(d, c), t.planOrder(d, c)
 	return d, t.checkCopartition(d, c)
 }
 
@@ -129,7 +132,7 @@ func (d *topicLayout) lookUpIDs(ctx context.Context, admin *kadm.Client) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
-	topics := slices.Concat(d.sources, without(slices.Collect(maps.Keys(d.changelogs)), d.sources))
+	topics := slices.Concat(d.sources, deploy.Without(slices.Collect(maps.Keys(d.changelogs)), d.sources))
 	for {
 		d.ids = map[string][16]byte{}
 		existing, err := admin.ListTopics(ctx, topics...)
@@ -192,7 +195,7 @@ func (d *topicLayout) matchPatterns(t *Topology, existing kadm.TopicDetails) err
 					continue
 				}
 				if other := matchedBy[topic]; other != nil {
-					return layoutError{fmt.Errorf("streams: topic %s matches two patterns: at %s and at %s", topic, other.position, n.position)}
+					return brokers.Permanent(fmt.Errorf("streams: topic %s matches two patterns: at %s and at %s", topic, other.position, n.position))
 				}
 				matchedBy[topic] = n
 				d.matched[n] = append(d.matched[n], topic)
@@ -227,7 +230,7 @@ func (d *topicLayout) resolvePartitions(t *Topology, c Config) error {
 	}
 	for _, in := range t.repartitions {
 		if topic := c.topic(in.name, true); d.partitions[topic] == 0 {
-			return layoutError{fmt.Errorf("streams: cannot determine the number of partitions of %s: use WithPartitions", topic)}
+			return brokers.Permanent(fmt.Errorf("streams: cannot determine the number of partitions of %s: use WithPartitions", topic))
 		}
 	}
 	return nil
@@ -310,7 +313,7 @@ func (t *Topology) checkCopartition(d *topicLayout, c Config) error {
 		}
 	}
 	if len(errs) > 0 {
-		return layoutError{errors.Join(errs...)}
+		return brokers.Permanent(errors.Join(errs...))
 	}
 	return nil
 }
@@ -338,8 +341,9 @@ func (d *topicLayout) checkPartitions(existing kadm.TopicDetails, c Config) erro
 			needed = d.partitions[topic]
 		}
 		if has := len(existing[topic].Partitions); needed > 0 && existing[topic].Err == nil && has != int(needed) {
-			return layoutError{fmt.Errorf("streams: internal topic %s has %d partitions, but the topology needs %d: %s",
-				topic, has, needed, d.growthRemedy(topic, int32(has), c))}
+			return brokers.Permanent(fmt.Errorf("streams: internal topic %s has %d partitions, but the topology needs %d: %s",
+				topic, has, needed, d.growthRemedy(topic, int32(has), c)))
+
 		}
 	}
 	return nil
@@ -402,9 +406,6 @@ func repartitionConfig() map[string]*string {
 		"message.timestamp.type": ptr("CreateTime")}
 }
 
-// changelogSlack is how many milliseconds longer than its store a changelog keeps a row.
-const changelogSlack = 24 * 60 * 60 * 1000
-
 // changelogConfig returns the settings that Java uses for changelogs (WindowedChangelogTopicConfig,
 // VersionedChangelogTopicConfig). Brokers keep windows and old versions for a day longer than the store does.
 func changelogConfig(s *storeNode) map[string]*string {
@@ -414,9 +415,9 @@ func changelogConfig(s *storeNode) map[string]*string {
 		if config["cleanup.policy"] = ptr("compact,delete"); s.uniqueKeys {
 			config["cleanup.policy"] = ptr("delete")
 		}
-		config["retention.ms"] = ptr(strconv.FormatInt(s.retention+changelogSlack, 10))
+		config["retention.ms"] = ptr(strconv.FormatInt(s.retention+deploy.ChangelogSlack, 10))
 	case s.versioned:
-		config["min.compaction.lag.ms"] = ptr(strconv.FormatInt(s.retention+changelogSlack, 10))
+		config["min.compaction.lag.ms"] = ptr(strconv.FormatInt(s.retention+deploy.ChangelogSlack, 10))
 	}
 	return config
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/gregorhq/gregor/streams/internal/deploy"
 )
 
 // Adding partitions to a topic moves its keys, so it mends no difference in partition counts. The remedy is always to
@@ -51,7 +53,7 @@ func (d *topicLayout) growthRemedy(internal string, has int32, c Config) string 
 	for _, topic := range d.inputsLargerThan(has, subtopology, c) {
 		steps = append(steps, repartitionRemedy(topic, d.sourceOf(topic, c), has))
 	}
-	reset := resetAdvice(c.ApplicationID)
+	reset := deploy.ResetAdvice(c.ApplicationID)
 	if len(steps) == 0 {
 		return "undo the change to the number of partitions, or " + reset
 	}
@@ -76,7 +78,7 @@ func (d *topicLayout) inputsLargerThan(n int32, subtopology int, c Config) (larg
 			return r.name == source.topics[0] && r.partitions > 0
 		})
 		if !configured {
-			upstream = append(upstream, d.inputsOf(d.topology.sourcesAbove([]*node{source}, func(*node) []*node { return nil }))...)
+			upstream = append(upstream, d.inputsOf(d.topology.inputsReaching(source))...)
 		}
 	}
 	if len(larger) == 0 { // otherwise, the repartition topics follow the topics that they are joined with

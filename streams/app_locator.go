@@ -11,12 +11,13 @@ import (
 
 	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/manifest"
+	"github.com/gregorhq/gregor/streams/internal/brokers"
 )
 
 // locator decides where the reading of an input continues.
 type locator struct {
 	group   string
-	brokers *brokers
+	brokers *brokers.Client
 	layout  func() *topicLayout
 
 	// See firstOffset.
@@ -38,13 +39,13 @@ func (d *topicLayout) cursorAt(topic string, offsets map[int32]int64) follow.Cur
 // locate returns where reading continues after the given offsets, which are negative if there is no commit.
 func (l *locator) locate(ctx context.Context, topic string, offsets map[int32]int64) (map[int32]int64, []follow.Event, error) {
 	c := l.layout().cursorAt(topic, offsets)
-	s, err := l.brokers.describe(ctx, c)
+	s, err := l.brokers.Describe(ctx, c)
 	if err != nil {
 		return nil, nil, err
 	}
 	for n, offset := range offsets {
 		if offset < 0 {
-			c.Next[n] = l.firstOffset(partition{topic, n}, s)
+			c.Next[n] = l.firstOffset(partition{Topic: topic, Number: n}, s)
 		}
 	}
 	c.Latest = len(l.layout().changelogs) > 0 // after a truncation, stores must not count the whole log again
@@ -54,26 +55,26 @@ func (l *locator) locate(ctx context.Context, topic string, offsets map[int32]in
 
 // firstOffset returns where an input without a commit starts. [Latest] skips only what was there before the application.
 func (l *locator) firstOffset(p partition, s follow.State) int64 {
-	original, seen := l.originalInputs[p.topic]
-	isNew := !seen || follow.FromShort(original.ID).Differs(s.ID) || p.number >= original.Partitions
-	if !l.layout().fromEnd[p.topic] || isNew {
-		return s.Logs[p.number].Start
+	original, seen := l.originalInputs[p.Topic]
+	isNew := !seen || follow.FromShort(original.ID).Differs(s.ID) || p.Number >= original.Partitions
+	if !l.layout().fromEnd[p.Topic] || isNew {
+		return s.Logs[p.Number].Start
 	}
 	type key struct {
 		partition
 		id follow.ID
 	}
-	end, _ := l.latestStarts.LoadOrStore(key{p, s.ID}, s.Logs[p.number].End) // the task and the client must agree
+	end, _ := l.latestStarts.LoadOrStore(key{p, s.ID}, s.Logs[p.Number].End) // the task and the client must agree
 	return end.(int64)
 }
 
 // position moves a task's inputs to their committed offsets and restores the committed times.
 func (l *locator) position(ctx context.Context, client *kgo.Client, t *runningTask, inputs []partition) error {
 	var committed map[partition]kmsg.OffsetFetchResponseGroupTopicPartition
-	err := l.brokers.retry(ctx, func() (err error) {
+	err := l.brokers.Retry(ctx, func() (err error) {
 		committed, err = l.committedOffsets(ctx, client, inputs)
-		if isMissing(err) {
-			l.brokers.requestTopicCheck()
+		if brokers.IsMissing(err) {
+			l.brokers.RequestTopicCheck()
 		}
 		return err
 	})
@@ -87,12 +88,14 @@ func (l *locator) position(ctx context.Context, client *kgo.Client, t *runningTa
 		if !ok || o.Offset < 0 {
 			continue
 		}
-		q.committed, q.fetched = o.Offset, o.Offset
+		q.committed = o.Offset
 		if o.Metadata != nil {
 			q.metadata = *o.Metadata
-			t.resumeFrom(p.topic, q.metadata)
+			t.resumeFrom(p.Topic, q.metadata)
 		}
-		t.resumeMarks(q)
+		horizon, hasMarks := t.order.Resume(q.Queue, q.lastCommit())
+		t.config.horizon.Raise(horizon)
+		t.moved = t.moved || !hasMarks && l.layout().plan.HasWaits()
 	}
 	return nil
 }
@@ -102,7 +105,7 @@ func (l *locator) position(ctx context.Context, client *kgo.Client, t *runningTa
 func (l *locator) committedOffsets(ctx context.Context, client *kgo.Client, inputs []partition) (map[partition]kmsg.OffsetFetchResponseGroupTopicPartition, error) {
 	group := kmsg.NewOffsetFetchRequestGroup()
 	group.Group = l.group
-	for name, numbers := range byTopic(inputs) {
+	for name, numbers := range brokers.ByTopic(inputs) {
 		topic := kmsg.NewOffsetFetchRequestGroupTopic()
 		topic.Topic, topic.TopicID, topic.Partitions = name, l.layout().ids[name], numbers
 		group.Topics = append(group.Topics, topic)
@@ -123,7 +126,7 @@ func (l *locator) committedOffsets(ctx context.Context, client *kgo.Client, inpu
 				if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
 					return nil, err
 				}
-				committed[partition{topic.Topic, p.Partition}] = p
+				committed[partition{Topic: topic.Topic, Number: p.Partition}] = p
 			}
 		}
 	}

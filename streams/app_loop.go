@@ -25,38 +25,48 @@ const (
 // pace is what the main loop remembers between rounds.
 type pace struct {
 	polled, committed time.Time
-	backlog           bool // the last round ran out of time
-	calling           bool // results of concurrent calls are due
-	watch             upstreamWatch
+	backlog           bool          // the last round ran out of time
+	calling           bool          // results of concurrent calls are due
+	marked, published time.Time     // see app_progress.go
 	sleep             time.Duration // until the watch has something to do
 }
 
-func (a *App) loop(ctx context.Context) error {
+func (s *session) loop(ctx context.Context) error {
 	p := &pace{committed: time.Now(), sleep: roundTime}
-	f := &follower{member: a.member, unread: map[partition]bool{}}
+	f := &follower{member: s.member, unread: map[partition]bool{}}
 	for ctx.Err() == nil {
-		if a.member != nil {
-			if err := a.follow(ctx, f); err != nil && ctx.Err() == nil {
+		if s.member != nil {
+			if err := s.follow(ctx, f); err != nil && ctx.Err() == nil {
 				return err
 			}
 		}
-		fetches := a.poll(ctx, p)
-		if err := a.fatalError(fetches); err != nil && ctx.Err() == nil {
+		if err := s.step(ctx, p); err != nil {
 			return err
 		}
-		err := a.round(ctx, fetches, p)
-		a.client.AllowRebalance()
-		// After a task's error, a record may be half processed, so the app must not commit.
-		interrupted := ctx.Err() != nil && errors.Is(err, ctx.Err()) && !errors.As(err, new(*RecordError))
-		if err != nil && !interrupted {
-			return err
-		}
-		a.setState(a.workingState())
+		s.setState(s.workingState())
 	}
 	return nil
 }
 
-func (a *App) poll(ctx context.Context, p *pace) kgo.Fetches {
+// step fetches, and does one round. It returns nil if ctx interrupts that.
+func (s *session) step(ctx context.Context, p *pace) error {
+	fetches := s.poll(ctx, p)
+	if err := s.fatalError(fetches); err != nil && ctx.Err() == nil {
+		return err
+	}
+	defer s.client.AllowRebalance()
+	return unlessInterrupted(ctx, s.round(ctx, fetches, p))
+}
+
+func unlessInterrupted(ctx context.Context, err error) error {
+	// After a task's error, a record may be half processed, so the app must not commit.
+	if ctx.Err() != nil && errors.Is(err, ctx.Err()) && !errors.As(err, new(*RecordError)) {
+		return nil
+	}
+	return err
+}
+
+func (s *session) poll(ctx context.Context, p *pace) kgo.Fetches {
 	if p.backlog && time.Since(p.polled) < busyPollInterval {
 		return nil
 	}
@@ -66,84 +76,82 @@ func (a *App) poll(ctx context.Context, p *pace) kgo.Fetches {
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
-	fetches := a.client.PollFetches(ctx)
+	fetches := s.client.PollFetches(ctx)
 	p.polled = time.Now()
 	return fetches
 }
 
 // round passes fetched records to the tasks, runs the tasks, and commits if a commit is due.
-func (a *App) round(ctx context.Context, fetches kgo.Fetches, p *pace) error {
-	a.mu.Lock()
-	defer a.mu.Unlock()
+func (s *session) round(ctx context.Context, fetches kgo.Fetches, p *pace) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	p.backlog, p.calling, p.sleep = false, false, roundTime
-	a.addReadyTasks(ctx)
-	if g := a.group.Load(); g != nil && a.config.Standbys > 0 && a.member == nil {
-		a.standbys.update(ctx, g.Standbys)
+	s.addReadyTasks(ctx)
+	if g := s.group.Load(); g != nil && s.config.Standbys > 0 && s.member == nil {
+		s.standbys.update(ctx, g.Standbys)
 	}
-	verified := a.verifyCommits(ctx)
-	if a.failure != nil {
-		return a.failure
+	verified := s.verifyCommits(ctx)
+	if s.failure != nil {
+		return s.failure
 	}
-	fetches.EachPartition(func(f kgo.FetchTopicPartition) { a.take(ctx, f) })
-	if !verified && !a.aborted { // the offsets of an open transaction cannot be verified before its abort
+	fetches.EachPartition(func(f kgo.FetchTopicPartition) { s.take(ctx, f) })
+	if !verified && !s.aborted { // the offsets of an open transaction cannot be verified before its abort
 		return nil
 	}
-	a.commitAndFail(ctx, a.globals.failure())
-	if a.failure == nil && slices.ContainsFunc(a.allTasks(), func(t *runningTask) bool { return t.moved }) {
-		if err := a.commit(ctx); err != nil { // before any state is written for that position
+	s.commitAndFail(ctx, s.globals.failure())
+	if s.failure == nil && slices.ContainsFunc(s.allTasks(), func(t *runningTask) bool { return t.moved }) {
+		if err := s.commit(ctx); err != nil { // before any state is written for that position
 			return err
 		}
 	}
-	if !a.paused.Load() {
-		a.checkEnds(ctx)
+	if !s.paused.Load() {
+		s.checkEnds(ctx)
 	}
-	if a.failure != nil {
-		return a.failure
+	if s.failure != nil {
+		return s.failure
 	}
-	if a.aborted {
-		return a.restartTasks(ctx) // after take, so that the restarted tasks do not get records from the old positions
+	if s.aborted {
+		return s.restartTasks(ctx) // after take, so that the restarted tasks do not get records from the old positions
 	}
-	if !a.paused.Load() {
-		a.takeObservation(&p.watch)
-		if err := a.runTasks(ctx, p); err != nil {
-			return a.abortOn(err)
+	if !s.paused.Load() {
+		s.takeObservation()
+		if err := s.runTasks(ctx, p); err != nil {
+			return s.abortOn(err)
 		}
-		p.sleep = a.planObservation(ctx, &p.watch)
+		p.sleep = s.planObservation(ctx)
 	}
-	wanted := time.Since(p.committed) >= a.commitInterval(&p.watch)
+	wanted := time.Since(p.committed) >= s.commitInterval()
 	heldBytes := 0
-	for _, t := range a.tasks {
+	for _, t := range s.tasks {
 		heldBytes += t.out.heldBytes
-		diskIsAhead := t.out.holds && t.db != nil && t.db.Uncommitted()
-		wanted = t.CommitWanted() || wanted || diskIsAhead || heldBytes > maxHeldBytes
+		wanted = t.CommitWanted() || wanted || t.diskWantsCommit() || heldBytes > maxHeldBytes
 		p.calling = p.calling || len(t.calls) > 0
 	}
 	if !wanted {
-		return a.commitMarks(ctx, &p.watch, p.committed)
+		return s.publishIfDue(ctx, p)
 	}
 	p.committed = time.Now()
 	if p.calling { // the commit waits for the calls, and that time must not shorten the next interval
 		defer func() { p.committed = time.Now() }()
 	}
-	return a.commit(ctx)
+	return s.commit(ctx)
 }
 
 // addReadyTasks adds the tasks that have restored their state.
-func (a *App) addReadyTasks(ctx context.Context) {
+func (s *session) addReadyTasks(ctx context.Context) {
 	for {
 		select {
-		case t := <-a.ready:
+		case t := <-s.ready:
 			if t.ctx.Err() != nil { // the task was revoked in the meantime, and may be starting again
-				a.fail(t.close())
+				s.fail(t.close())
 				continue
 			}
-			delete(a.starting, t.id)
-			a.restorer.forget(t.id)
-			a.tasks[t.id] = t
-			t.out.start(a.producer)
-			t.sortInputs()
-			t.followUpstream(a.topology.planTime(a.layout.Load(), a.config))
-			a.deliverEarly(ctx, t)
+			delete(s.starting, t.id)
+			s.restorer.forget(t.id)
+			s.tasks[t.id] = t
+			t.out.start(s.producer)
+			t.setInputs(s.layout.Load().plan)
+			s.deliverEarly(ctx, t)
 		default:
 			return
 		}
@@ -151,15 +159,15 @@ func (a *App) addReadyTasks(ctx context.Context) {
 }
 
 // runTasks runs the tasks for roundTime, at most Config.Workers at a time.
-func (a *App) runTasks(ctx context.Context, p *pace) error {
+func (s *session) runTasks(ctx context.Context, p *pace) error {
 	start := time.Now()
 	turn, cancel := context.WithTimeout(ctx, roundTime)
 	defer cancel()
-	tasks := a.allTasks()
+	tasks := s.allTasks()
 	slices.SortStableFunc(tasks, func(x, y *runningTask) int { return x.ranAt.Compare(y.ranAt) })
-	workers := a.config.Workers
-	a.rejecting.expire()
-	if len(a.rejecting) > 0 {
+	workers := s.config.Workers
+	s.rejecting.expire()
+	if len(s.rejecting) > 0 {
 		workers = 1
 	}
 	errs := make([]error, len(tasks))
@@ -168,7 +176,11 @@ func (a *App) runTasks(ctx context.Context, p *pace) error {
 	for range min(workers, len(tasks)) {
 		group.Go(func() {
 			for i := taken.Add(1) - 1; i < int64(len(tasks)); i = taken.Add(1) - 1 {
-				errs[i] = tasks[i].run(turn, a)
+				errs[i] = tasks[i].run(turn)
+				s.resumeInputs(tasks[i])
+				if tasks[i].diskWantsCommit() {
+					cancel()
+				}
 				if turn.Err() != nil {
 					return
 				}
@@ -177,6 +189,6 @@ func (a *App) runTasks(ctx context.Context, p *pace) error {
 	}
 	group.Wait()
 	p.backlog = turn.Err() != nil
-	a.counts.busy += time.Since(start)
+	s.counts.busy += time.Since(start)
 	return errors.Join(errs...)
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/service/kit"
 	"github.com/gregorhq/gregor/internal/service/manifest"
+	"github.com/gregorhq/gregor/streams/internal/brokers"
 )
 
 // In a streams group (KIP-1071), the broker assigns the tasks. franz-go does not implement that protocol, so a member
@@ -33,10 +34,11 @@ var errRejoin = errors.New("the instance has to join its group again")
 
 // member is this instance's membership in a streams group.
 type member struct {
-	app         *App
-	coordinator *kit.Coordinator
-	topology    *kmsg.StreamsGroupHeartbeatRequestTopology
-	wake        chan struct{} // requests a heartbeat
+	session      *session
+	coordinator  *kit.Coordinator
+	topology     *kmsg.StreamsGroupHeartbeatRequestTopology
+	wake         chan struct{} // requests a heartbeat
+	reportsState bool          // Kafka 4.1 and 4.2 refuse the offsets of tasks
 
 	mu            sync.Mutex
 	epoch         int32
@@ -60,7 +62,7 @@ type taskAssignment struct {
 const maxStandbys = 2
 
 // mayUseStreamsGroup reports whether the app should try to join a streams group.
-func (a *App) mayUseStreamsGroup(client *kgo.Client, features *kmsg.ApiVersionsResponse) bool {
+func (s *session) mayUseStreamsGroup(client *kgo.Client, features *kmsg.ApiVersionsResponse) bool {
 	// Config.ClientOptions may ask for static membership in the classic group, or limit the client to older API
 	// versions.
 	versions, _ := client.OptValue(kgo.MaxVersions).(*kversion.Versions)
@@ -68,14 +70,14 @@ func (a *App) mayUseStreamsGroup(client *kgo.Client, features *kmsg.ApiVersionsR
 		versions != nil && !versions.HasKey(kmsg.StreamsGroupHeartbeat.Int16()) {
 		return false
 	}
-	if a.config.GroupProtocol == ClassicProtocol || a.topology.hasPattern() ||
+	if s.config.GroupProtocol == ClassicProtocol || s.topology.hasPattern() ||
 		featureLevel(features, "streams.version") < 1 {
 		return false
 	}
 	hasTags := slices.ContainsFunc(features.SupportedFeatures, func(f kmsg.ApiVersionsResponseSupportedFeature) bool {
 		return f.Name == kafka.StreamsTagsFeature
 	})
-	return a.config.GroupProtocol == StreamsProtocol || hasTags && a.config.Standbys <= maxStandbys
+	return s.config.GroupProtocol == StreamsProtocol || hasTags && s.config.Standbys <= maxStandbys
 }
 
 func featureLevel(features *kmsg.ApiVersionsResponse, name string) int16 {
@@ -89,21 +91,24 @@ func featureLevel(features *kmsg.ApiVersionsResponse, name string) int16 {
 
 // joinStreamsGroup joins the application's streams group. It returns nil if the app has to use the classic protocol,
 // because the group's members use it or because the broker does not accept the topology.
-func (a *App) joinStreamsGroup(ctx context.Context, client *kgo.Client) (*member, error) {
-	if a.memberID == "" { // an instance that joins again replaces its old membership
-		a.memberID = rand.Text()
+func (s *session) joinStreamsGroup(ctx context.Context, client *kgo.Client) (*member, error) {
+	if s.memberID == "" { // an instance that joins again replaces its old membership
+		s.memberID = rand.Text()
 	}
-	m := &member{app: a, coordinator: kit.NewCoordinator(client, a.config.ApplicationID), topology: a.groupTopology(),
-		wake: make(chan struct{}, 1), endpointEpoch: -1, latest: new(taskAssignment)}
+	m := &member{session: s, coordinator: kit.NewCoordinator(client, s.config.ApplicationID), topology: s.groupTopology(),
+		wake: make(chan struct{}, 1), endpointEpoch: -1, latest: new(taskAssignment), reportsState: s.topology.usesStateDir()}
 	for {
 		_, err := m.heartbeat(ctx)
 		switch {
 		case err == nil:
 			return m, nil
+		case errors.Is(err, kerr.InvalidRequest) && m.reportsState:
+			m.reportsState = false
+			continue
 		case errors.Is(err, kerr.GroupIDNotFound), errors.Is(err, kerr.UnsupportedVersion),
 			errors.Is(err, kerr.InvalidRequest), errors.Is(err, kerr.StreamsInvalidTopology):
 			return nil, nil
-		case isFatal(err), errors.As(err, &layoutError{}):
+		case brokers.IsFatal(err), brokers.IsPermanent(err):
 			return nil, err
 		}
 		select {
@@ -133,10 +138,10 @@ func (m *member) run(ctx context.Context) {
 			answered = time.Now()
 		case errors.Is(err, kerr.UnknownMemberID), errors.Is(err, kerr.FencedMemberEpoch),
 			errors.Is(err, kerr.GroupIDNotFound), errors.Is(err, kerr.UnsupportedVersion),
-			time.Since(answered) > max(m.app.config.SessionTimeout, 4*m.interval):
+			time.Since(answered) > max(m.session.config.SessionTimeout, 4*m.interval):
 			m.end(fmt.Errorf("%w: %v", errRejoin, err))
 			return
-		case isFatal(err), errors.As(err, &layoutError{}):
+		case brokers.IsFatal(err), brokers.IsPermanent(err):
 			m.end(err)
 			return
 		}
@@ -154,7 +159,7 @@ func (m *member) end(err error) {
 
 // heartbeat sends one heartbeat, and reports whether the group is changing.
 func (m *member) heartbeat(ctx context.Context) (changing bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, m.app.config.SessionTimeout)
+	ctx, cancel := context.WithTimeout(ctx, m.session.config.SessionTimeout)
 	defer cancel()
 	answer, err := m.coordinator.Request(ctx, m.request())
 	if err != nil {
@@ -162,7 +167,7 @@ func (m *member) heartbeat(ctx context.Context) (changing bool, err error) {
 	}
 	resp := answer.(*kmsg.StreamsGroupHeartbeatResponse)
 	if err := m.coordinator.Check(resp.ErrorCode, resp.ErrorMessage); err != nil {
-		return false, fmt.Errorf("streams: group %s: %w", m.app.config.ApplicationID, err)
+		return false, fmt.Errorf("streams: group %s: %w", m.session.config.ApplicationID, err)
 	}
 	changing = m.accept(resp)
 	for _, s := range resp.Status {
@@ -173,7 +178,7 @@ func (m *member) heartbeat(ctx context.Context) (changing bool, err error) {
 			if s.StatusCode == incorrectlyPartitioned {
 				remedy = " (the next start names the remedy)"
 			}
-			return false, layoutError{fmt.Errorf("streams: group %s: %s%s", m.app.config.ApplicationID, s.StatusDetail, remedy)}
+			return false, brokers.Permanent(fmt.Errorf("streams: group %s: %s%s", m.session.config.ApplicationID, s.StatusDetail, remedy))
 		case delayed:
 			changing = true
 		}
@@ -189,21 +194,27 @@ const rebalanceTimeout = time.Minute
 func (m *member) request() *kmsg.StreamsGroupHeartbeatRequest {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	config, req := &m.app.config, kmsg.NewPtrStreamsGroupHeartbeatRequest()
-	req.Group, req.MemberID, req.MemberEpoch = config.ApplicationID, m.app.memberID, m.epoch
+	config, req := &m.session.config, kmsg.NewPtrStreamsGroupHeartbeatRequest()
+	req.Group, req.MemberID, req.MemberEpoch = config.ApplicationID, m.session.memberID, m.epoch
 	req.ActiveTasks, req.StandbyTasks, req.WarmupTasks =
 		taskLists(m.held.active), taskLists(m.held.standby), taskLists(nil)
 	req.EndpointInformationEpoch = m.endpointEpoch
 	if config.QueryURL != "" { // the whole URL goes into Host, because a host and a port cannot express it
 		req.UserEndpoint = &kmsg.StreamsGroupHeartbeatRequestUserEndpoint{Host: config.QueryURL}
 	}
+	if m.reportsState { // each time, because a coordinator keeps them only in memory
+		req.TaskOffsets = []kmsg.TaskOffset{}
+		for id, sum := range m.session.stateDirs.report() {
+			req.TaskOffsets = append(req.TaskOffsets, kmsg.TaskOffset{SubtopologyID: strconv.Itoa(id.Subtopology), Partition: id.Partition, Offset: sum})
+		}
+	}
 	if m.epoch == 0 {
-		req.Topology, req.ProcessID = m.topology, &m.app.memberID
+		req.Topology, req.ProcessID = m.topology, &m.session.memberID
 		req.RebalanceTimeoutMillis = int32(rebalanceTimeout.Milliseconds())
 		req.ClientTags = []kmsg.StreamsGroupHeartbeatRequestClientTag{
 			{Key: kafka.SessionTimeoutTag, Value: fmt.Sprint(config.SessionTimeout.Milliseconds())},
 			{Key: kafka.StandbysTag, Value: fmt.Sprint(config.Standbys)},
-			{Key: manifest.TopologyTag, Value: m.app.deployer.published.ID},
+			{Key: manifest.TopologyTag, Value: m.session.deployer.Published.ID},
 		}
 	}
 	return req
@@ -218,7 +229,7 @@ func (m *member) accept(resp *kmsg.StreamsGroupHeartbeatResponse) (changed bool)
 		m.changedAt = time.Now()
 	}
 	m.epoch, m.endpointEpoch = resp.MemberEpoch, resp.EndpointInformationEpoch
-	m.interval = min(time.Duration(resp.HeartbeatIntervalMillis)*time.Millisecond, m.app.config.SessionTimeout/4)
+	m.interval = min(time.Duration(resp.HeartbeatIntervalMillis)*time.Millisecond, m.session.config.SessionTimeout/4)
 	next := *m.latest
 	if resp.ActiveTasks != nil {
 		next.active = taskIDs(resp.ActiveTasks)
@@ -276,7 +287,7 @@ func (m *member) leave() {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 	req := kmsg.NewPtrStreamsGroupHeartbeatRequest()
-	req.Group, req.MemberID, req.MemberEpoch = m.app.config.ApplicationID, m.app.memberID, -1
+	req.Group, req.MemberID, req.MemberEpoch = m.session.config.ApplicationID, m.session.memberID, -1
 	_, _ = m.coordinator.Request(ctx, req)
 }
 

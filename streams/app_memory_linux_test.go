@@ -21,28 +21,40 @@ func BenchmarkDiskMemory(b *testing.B) {
 	for _, rows := range []int64{400_000, 4_000_000} {
 		b.Run(fmt.Sprint("rows=", rows), func(b *testing.B) {
 			for b.Loop() {
-				b.ReportMetric(peakMegabytes(b, rows), "peak-MB")
+				b.ReportMetric(storeRows(b, rows, 4, 4, "status", "VmHWM")*1024/1e6, "peak-MB")
 			}
 		})
 	}
 }
 
-func peakMegabytes(b *testing.B, rows int64) float64 {
+// BenchmarkDiskWrites reports what that process writes to disk if one of its tasks gets 30 MB.
+func BenchmarkDiskWrites(b *testing.B) {
+	for _, partitions := range []int32{2, 64} {
+		b.Run(fmt.Sprint("partitions=", partitions), func(b *testing.B) {
+			for b.Loop() {
+				b.ReportMetric(storeRows(b, 300_000, partitions, 1, "io", "\nwrite_bytes")/1e6, "written-MB")
+			}
+		})
+	}
+}
+
+// storeRows returns a field of a file in /proc, once the process has committed all rows.
+func storeRows(b *testing.B, rows int64, partitions, busy int32, file, field string) float64 {
 	check := func(_ any, err error) {
 		if err != nil {
 			b.Fatal(err)
 		}
 	}
 	broker := gregortest.Start(b, gregortest.OnDisk(b.TempDir()), gregortest.With("group.min.session.timeout.ms", "1000"))
-	client, err := kgo.NewClient(kgo.SeedBrokers(broker.Addr()))
+	client, err := kgo.NewClient(kgo.SeedBrokers(broker.Addr()), kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	check(nil, err)
 	defer client.Close()
 	admin := kadm.NewClient(client)
-	check(admin.CreateTopic(b.Context(), 4, 1, nil, "in"))
+	check(admin.CreateTopic(b.Context(), partitions, 1, nil, "in"))
 	sent := kgo.AbortingFirstErrPromise(client)
-	for range rows {
+	for i := range int32(rows) {
 		text := []byte(rand.Text() + rand.Text() + rand.Text() + rand.Text())
-		client.Produce(b.Context(), &kgo.Record{Topic: "in", Key: text[:12], Value: text[12:100]}, sent.Promise())
+		client.Produce(b.Context(), &kgo.Record{Topic: "in", Partition: i % busy, Key: text[:12], Value: text[12:100]}, sent.Promise())
 	}
 	check(nil, sent.Err())
 
@@ -55,7 +67,7 @@ func peakMegabytes(b *testing.B, rows int64) float64 {
 		done = 0
 		offsets.Each(func(o kadm.OffsetResponse) { done += o.At })
 	}
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", command.Process.Pid))
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", command.Process.Pid, file))
 	check(nil, err)
-	return float64(atoi(regexp.MustCompile(`VmHWM:\s+(\d+)`).FindStringSubmatch(string(status))[1])) * 1024 / 1e6
+	return float64(atoi(regexp.MustCompile(field + `:\s+(\d+)`).FindStringSubmatch(string(status))[1]))
 }

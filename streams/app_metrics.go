@@ -67,6 +67,14 @@ type TaskMetrics struct {
 	Inputs           []InputMetrics
 	Nodes            []NodeMetrics
 
+	// UpstreamWait is how long the task's oldest record or window has waited for AwaitedTask, which is behind. It is 0 if
+	// nothing waits for an upstream task.
+	UpstreamWait time.Duration
+	AwaitedTask  TaskID
+	// Unordered counts the records behind a repartition topic that went on before their turn, after Config.MaxUpstreamWait or
+	// for lack of memory, and those that arrived after their turn.
+	Unordered int64
+
 	// Deprecated: Use ID.
 	Task TaskID
 	// Deprecated: Use Punctuations.
@@ -113,8 +121,8 @@ type StandbyMetrics struct {
 
 // taskCounts are the counters of a task. They must not be read while the task is running.
 type taskCounts struct {
-	processed, punctuated, logged, repartitionedBytes int64
-	late, misses                                      tally
+	processed, punctuated, logged int64
+	late, misses                  tally
 }
 
 // appCounts are the counters of an app, guarded by its mutex.
@@ -158,7 +166,7 @@ func (a *App) measure() Metrics {
 	m := Metrics{ApplicationID: a.config.ApplicationID, Paused: a.paused.Load(), PolledRecords: a.counts.polled,
 		ProcessTime: a.counts.busy, Commits: a.counts.commits,
 		CommitTime: a.counts.committing, Aborts: a.counts.aborts, Rebalances: a.counts.rebalances, CacheBytes: a.cache.used.Load(), CacheMaxBytes: a.cache.max}
-	for _, t := range a.allTasks() {
+	for _, t := range a.session.Load().allTasks() {
 		own := t.metrics()
 		if a.globals != nil { // each task shows the nodes of the global stores that it reads
 			shared := a.globals.counts.Load()
@@ -167,32 +175,35 @@ func (a *App) measure() Metrics {
 		}
 		m.Tasks = append(m.Tasks, own)
 	}
-	for id := range a.starting {
-		m.Restoring = append(m.Restoring, a.restorer.progressOf(id))
+	for id := range a.session.Load().starting {
+		m.Restoring = append(m.Restoring, a.session.Load().restorer.progressOf(id))
 	}
-	m.Standbys = a.standbys.metrics()
+	m.Standbys = a.session.Load().standbys.metrics()
 	slices.SortFunc(m.Restoring, func(x, y RestoreMetrics) int { return x.ID.compare(y.ID) })
 	return m
 }
 
 func (t *runningTask) metrics() TaskMetrics {
 	m := TaskMetrics{ID: t.id, Processed: t.counts.processed, Dropped: t.dropped, Punctuations: t.counts.punctuated, ChangelogRecords: t.counts.logged,
-		Buffered: t.buffered, Restored: t.restoredRecords, RestoreTime: t.restoreTook}
+		Buffered: t.order.Buffered(), Restored: t.restoredRecords, RestoreTime: t.restoreTook}
 	m.Late, m.JoinMisses = t.counts.late.count, t.counts.misses.count
 	if t.streamTime >= 0 {
 		m.StreamTime = time.UnixMilli(t.streamTime)
 	}
-	if held := t.heldTime(); held > 0 { // before that, an upstream task has yet to say what its time is
+	if held := t.PassedTime(); held > 0 { // before that, an upstream task has yet to say what its time is
 		m.HeldBack = time.Duration(t.streamTime-held) * time.Millisecond
 	}
-	m.Ahead = t.lead.mustPause()
+	m.Ahead, m.Unordered = t.order.IsAhead(), t.order.Unordered().Total()
+	if w, waits := t.order.Wait(); waits {
+		m.UpstreamWait, m.AwaitedTask = time.Since(w.Since), TaskID(w.Task)
+	}
 	if t.db != nil {
 		m.DiskBytes = t.db.Size()
 	}
 	for p, q := range t.queues {
-		in := InputMetrics{p.topic, p.number, q.next, q.committed, -1}
-		if at := max(q.next, q.committed); q.end >= 0 {
-			in.Lag = max(0, q.end-max(0, at))
+		in := InputMetrics{p.Topic, p.Number, q.Next, q.committed, -1}
+		if at := max(q.Next, q.committed); q.End >= 0 {
+			in.Lag = max(0, q.End-max(0, at))
 		}
 		m.Inputs = append(m.Inputs, in)
 	}

@@ -1,174 +1,120 @@
 package streams
 
 import (
-	"cmp"
 	"context"
 	"maps"
-	"math"
 	"slices"
 	"time"
 
-	"github.com/gregorhq/gregor/internal/service/kit"
+	"github.com/gregorhq/gregor/streams/internal/brokers"
 )
 
-// A task with several inputs processes their records in the order of their timestamps (KIP-695). If one queue is empty,
-// the broker may still have an earlier record for it. So after a fetch, the app asks for the end offsets, and the task
-// goes on only while each empty input is at its end. Without an answer, the task waits: an outage must not change the
-// result of a join.
+// This file does what package order asks for: it reads end offsets, and tells the user of waits and lost order.
 
-// sortInputs orders the inputs for records with equal timestamps: tables before the streams that are joined with them,
-// and otherwise as the topology declares them.
-func (t *runningTask) sortInputs() {
-	for _, q := range t.queues {
-		q.source = t.source(q.topic)
-	}
-	t.inputs = slices.SortedFunc(maps.Values(t.queues), func(x, y *inputQueue) int {
-		m, n := x.source.node, y.source.node
-		return cmp.Or(cmp.Compare(m.tieRank(), n.tieRank()), cmp.Compare(m.id, n.id), cmp.Compare(x.topic, y.topic))
-	})
-	t.endsKnown = false
-}
+const endsTimeout = 5 * time.Second
 
-func (n *node) tieRank() (rank int) {
-	if n.fillsTable {
-		rank--
-	}
-	if n.looksUp {
-		rank++
-	}
-	return rank
-}
-
-// nextInput returns the input whose first record has the lowest timestamp (Java's PartitionGroup), or nil if the task has
-// to wait. For maxIdle, see Config.MaxTaskIdle.
-func (t *runningTask) nextInput(maxIdle time.Duration) (first *inputQueue) {
-	waits := false
-	for _, q := range t.inputs {
-		switch {
-		case q.head() == nil:
-			waits = t.waitsFor(q, maxIdle) || waits
-		case !q.isReady():
-			waits = true
-		case first == nil || t.headTime(q) < t.headTime(first):
-			first = q
-		}
-	}
-	if waits {
-		return nil
-	}
-	return first
-}
-
-// waitsFor reports whether the task has to wait for an empty input.
-func (t *runningTask) waitsFor(q *inputQueue, maxIdle time.Duration) bool {
-	if maxIdle < 0 {
-		return false
-	}
-	if q.idleSince.IsZero() {
-		q.idleSince = time.Now()
-	}
-	return !t.endsKnown || q.isBehind() || maxIdle > 0 && time.Since(q.idleSince) < maxIdle
-}
-
-// isReady reports whether the next record can be decoded without waiting.
-func (q *inputQueue) isReady() bool {
-	return q.source.ready == nil || q.source.ready(q.head().Key, q.head().Value)
-}
-
-// isBehind reports whether the broker has records that have not been fetched.
-func (q *inputQueue) isBehind() bool { return q.first >= 0 && q.listed > max(q.fetched, q.hollow) }
-
-// headTime returns the timestamp of the first waiting record. It is computed only when the record is first in the
-// queue, because a timestamp extractor may depend on the records before it.
-func (t *runningTask) headTime(q *inputQueue) int64 {
-	if q.sorter != nil { // a repartition topic has no extractor
-		return millisOf(q.head())
-	}
-	if q.timed {
-		return q.time
-	}
-	m := message(q.waiting[0])
-	q.time, q.timed = m.Timestamp, true
-	if q.source.time != nil {
-		q.time = q.source.time(m)
-	}
-	if t.isFarAhead(q.time) {
-		q.time = math.MinInt64 // it will be refused, and must not hold up the records behind it
-	}
-	return q.time
-}
-
-const (
-	// endsInterval is how often a task asks again, if it is waiting for records or watching for idle inputs.
-	endsInterval = time.Second
-	endsTimeout  = 5 * time.Second
-)
-
-func (t *runningTask) needsEnds(c *Config) bool {
-	due := time.Since(t.endsAskedAt) >= endsInterval
-	if t.buffered == 0 {
-		return (c.IdleTimeout > 0 || t.isWatched) && due
-	}
-	return len(t.inputs) > 1 && c.MaxTaskIdle >= 0 && (!t.endsKnown || due)
-}
-
-// checkEnds asks for the end offsets of the tasks that need them. It releases a.mu while it waits for the brokers.
-func (a *App) checkEnds(ctx context.Context) {
+// checkEnds asks for the end offsets of the tasks that need them. It releases s.mu while it waits for the brokers.
+func (s *session) checkEnds(ctx context.Context) {
 	var tasks []*runningTask
 	var inputs []partition
-	overdue := unread{} // the inputs whose records should have arrived by now
-	for _, t := range a.tasks {
-		if !t.needsEnds(&a.config) {
+	overdue, now := brokers.Unread{}, time.Now()
+	for _, t := range s.tasks {
+		if !t.order.NeedsEnds(now) {
 			continue
 		}
 		tasks = append(tasks, t)
 		for _, q := range t.inputs {
-			inputs = append(inputs, q.partition)
-			if len(q.waiting) == 0 && q.isBehind() && time.Since(t.endsAskedAt) >= endsInterval {
-				overdue.add(q.partition, q.fetched, q.listed)
-			}
+			inputs = append(inputs, q.Partition)
+			from, to := t.order.Overdue(q.Queue, now)
+			overdue.Add(q.Partition, from, to)
 		}
 	}
 	if len(tasks) == 0 {
 		return
 	}
-	a.mu.Unlock()
+	s.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, endsTimeout)
 	defer cancel()
-	ends := a.brokers.listEnds(ctx, inputs)
+	ends := s.brokers.ListEnds(ctx, inputs)
 	withRecords := maps.Clone(overdue)
-	a.brokers.dropHollow(ctx, a.brokers.client, withRecords)
-	a.mu.Lock()
+	s.brokers.DropHollow(ctx, s.brokers.Kafka, withRecords)
+	s.mu.Lock()
+	now = time.Now()
 	for _, t := range tasks {
 		for _, q := range t.inputs {
-			if withRecords[q.partition] == (kit.Range{}) {
-				q.hollow = max(q.hollow, overdue[q.partition].To)
+			if _, hasRecords := withRecords[q.Partition]; !hasRecords {
+				q.SetEmptyUntil(overdue[q.Partition].To)
 			}
 		}
-		t.setEnds(ends)
+		if !t.order.SetEnds(ends, now) { // producers may be waiting for the same broker
+			t.activeAt = now.UnixMilli()
+		}
 	}
 }
 
-func (t *runningTask) setEnds(ends map[partition]int64) {
-	if time.Since(t.endsAskedAt) >= endsInterval {
-		t.endsAskedAt = time.Now()
+// warnOfDisorder names the parts of the topology for which a backlog gives other results than live input.
+func (in *instance) warnOfDisorder() {
+	if in.config.IgnoreUpstreamTime || in.config.MaxTaskIdle < 0 {
+		return
 	}
-	t.endsKnown = true
-	for _, q := range t.inputs {
-		end, known := ends[q.partition]
-		q.listed = end
-		t.endsKnown = t.endsKnown && known
+	if topics := in.topology.unorderedOutputs(); len(topics) > 0 {
+		in.logger.Warn("windows and joins do not wait for the application's own output, so a backlog can give other results: "+
+			"use Repartition instead of writing and reading a topic", "topics", topics)
 	}
-	t.caughtUp = t.endsKnown && t.buffered == 0 && !slices.ContainsFunc(t.inputs, (*inputQueue).isBehind)
-	if !t.endsKnown { // producers may be waiting for the same broker
-		t.activeAt = time.Now().UnixMilli()
+	for _, name := range slices.Sorted(maps.Keys(in.topology.stores)) {
+		if in.config.CacheMaxBytes > 0 && in.topology.isLookedUpBehindCache(name) {
+			in.logger.Warn("a cache delays and drops the updates of a table, so lookups can wait for a commit, and miss the row of their time: "+
+				"remove WithCaching before the table", "store", name)
+		}
 	}
 }
 
-func byTopic(partitions []partition) map[string][]int32 {
-	numbers := map[string][]int32{}
-	for _, p := range partitions {
-		numbers[p.topic] = append(numbers[p.topic], p.number)
+const (
+	// loggedWait is the age from which a wait is logged. That is no warning, because it is normal in a replay.
+	loggedWait = 10 * time.Second
+	// stuckTime is how long a task can have a backlog and commit nothing new, before the tasks that wait for it warn.
+	stuckTime = time.Minute
+)
+
+func (in *instance) logWait(t *runningTask) {
+	if t.order.CannotSort() {
+		in.warnings.Log("until every task runs with this release, records from a backlog can be joined with later rows of a table")
 	}
-	return numbers
+	w, waits := t.order.Wait()
+	if !waits || time.Since(w.Since) < loggedWait {
+		return
+	}
+	args := []any{"task", TaskID(w.Task), "topic", w.Input.Topic, "partition", w.Input.Number, "lag", w.Lag,
+		"waiting_task", t.id, "waited", time.Since(w.Since).Round(time.Second)}
+	const isBehind = "windows and joins wait for a task that is behind"
+	if time.Since(w.MovedAt) > stuckTime+in.config.CommitInterval {
+		in.warnings.Log("windows and joins wait for a task that has a backlog, but does not move: see whether it restores, is paused or fails",
+			args...)
+	} else if in.warnings.IsDue(isBehind) {
+		in.logger.Info(isBehind, args...)
+	}
+}
+
+func (in *instance) logUnordered(t *runningTask) {
+	before, now := t.unordered, t.order.Unordered()
+	t.unordered = now
+	if now.Overflow > before.Overflow {
+		in.warnings.Log("too many records wait to be sorted, so some may be joined with a later row of a table: "+
+			"mend the task that is behind, and reset the application to compute the results again", "task", t.id, "so_far", now.Total())
+	}
+	if now.Overdue > before.Overdue {
+		in.warnings.Log("records go on out of order, because they have waited for Config.MaxUpstreamWait", "task", t.id, "so_far", now.Total())
+	}
+	const overtaken = "records have crossed a repartition topic after later ones had gone on: a producer's clock may be wrong"
+	if now.Overtaken > before.Overtaken && in.warnings.IsDue(overtaken) {
+		in.logger.Info(overtaken, "task", t.id, "so_far", now.Total())
+	}
+}
+
+// warnOfGaps is called for a task that stops. Config.IgnoreUpstreamTime is how users prepare to go back.
+func (in *instance) warnOfGaps(t *runningTask) {
+	if in.config.IgnoreUpstreamTime && t.order.HasGaps() {
+		in.logger.Warn("a task stops before it has caught up with the records that it took out of turn: "+
+			"Java or an earlier release would repeat them, so run this version until it has no lag", "task", t.id)
+	}
 }

@@ -22,6 +22,7 @@ type taskOutput struct {
 	client    *kgo.Client      // nil until the task runs
 	early     []engine.Message // records that processors emitted during initialization, before client was set
 	dirty     bool             // the task has written records since the last commit
+	stored    atomic.Bool      // the brokers have acknowledged one of them
 	err       atomic.Pointer[writeError]
 	targets   kit.Destinations
 	logged    map[string]*changelogPosition // for each on-disk store
@@ -98,13 +99,16 @@ func (p *taskOutput) start(client *kgo.Client) {
 	p.onSent = func(r *kgo.Record, err error) {
 		if err != nil {
 			p.err.CompareAndSwap(nil, &writeError{topic: r.Topic, err: err})
+			return
 		}
+		p.noteStored()
 	}
 	p.onLogged = func(r *kgo.Record, err error) {
 		if err != nil {
 			p.err.CompareAndSwap(nil, &writeError{topic: r.Topic, changelog: true, err: err})
 			return
 		}
+		p.noteStored()
 		p.ends.noteWritten(r)
 		if at := p.logged[r.Topic]; at != nil {
 			at.last.Store(r)
@@ -115,6 +119,12 @@ func (p *taskOutput) start(client *kgo.Client) {
 		p.produce(&m, p.onLogged)
 	}
 	p.early = nil
+}
+
+func (p *taskOutput) noteStored() {
+	if !p.stored.Load() { // cheaper than a store for each record
+		p.stored.Store(true)
+	}
 }
 
 // spareRecords is how many records share one allocation.
@@ -150,8 +160,8 @@ func (t *runningTask) writeFailure() error {
 	}
 	var inputs strings.Builder
 	for _, q := range t.inputs {
-		if from := q.restartFrom(); q.next > from {
-			fmt.Fprintf(&inputs, ", at offsets %d to %d of %s-%d", from, q.next-1, q.topic, q.number)
+		if from := q.restartFrom(); q.Next > from {
+			fmt.Fprintf(&inputs, ", at offsets %d to %d of %s-%d", from, q.Next-1, q.Topic, q.Number)
 		}
 	}
 	return fmt.Errorf("streams: task %s%s: %w", t.id, inputs.String(), err)

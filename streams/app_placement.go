@@ -11,6 +11,9 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/streams/internal/brokers"
+	"github.com/gregorhq/gregor/streams/internal/deploy"
 )
 
 // A join, a table or an aggregation is right only if all records of a key reach one task. Equal partition counts do not
@@ -226,7 +229,7 @@ func (c *placements) checkRepartitionedRows(t *streamTask, table *node) {
 	}
 	if rows.fits&ownPartitioner == 0 {
 		c.logger.Warn("a table has rows in the wrong tasks from before it was repartitioned, so joins miss them",
-			"store", table.stores[0], "task", t.id, "remedy", resetAdvice(c.config.ApplicationID))
+			"store", table.stores[0], "task", t.id, "remedy", deploy.ResetAdvice(c.config.ApplicationID))
 	}
 }
 
@@ -303,12 +306,12 @@ func (c *placements) report() {
 			continue
 		}
 		cause := p.likelyCause()
-		if p.problem == fault+cause || time.Since(p.loggedAt) < warningInterval {
+		if p.problem == fault+cause || time.Since(p.loggedAt) < brokers.WarningInterval {
 			continue
 		}
 		p.problem, p.loggedAt = fault+cause, time.Now()
 		message := "an input has misplaced keys, so joins miss records and stores can have a key twice"
-		remedy := repartitionRemedy(p.topic, p.source, partitions) + "; then " + resetAdvice(c.config.ApplicationID)
+		remedy := repartitionRemedy(p.topic, p.source, partitions) + "; then " + deploy.ResetAdvice(c.config.ApplicationID)
 		if p.source.global {
 			message = "a global table has misplaced keys, so timestamps decide between rows, and deleted rows can come back"
 			remedy = "write the current rows to a new topic, and read that"

@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/gregorhq/gregor/streams/internal/brokers"
 	"github.com/gregorhq/gregor/streams/serde"
 )
 
@@ -85,14 +86,14 @@ func TestTimeMergePausesAPartitionThatIsAhead(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	m, left := &timeMerge{client: client}, unread{}
-	left.add(partition{"g", 0}, 0, 1)
-	left.add(partition{"g", 1}, 0, 2)
+	m, left := &timeMerge{client: client}, brokers.Unread{}
+	left.Add(partition{Topic: "g", Number: 0}, 0, 1)
+	left.Add(partition{Topic: "g", Number: 1}, 0, 2)
 	var got []int64
 	fetch := func(r *kgo.Record, at int64) (paused []int32) {
 		r.Topic, r.Timestamp = "g", time.UnixMilli(at)
 		m.add(kgo.FetchTopicPartition{Topic: "g", FetchPartition: kgo.FetchPartition{Partition: r.Partition, Records: []*kgo.Record{r}}})
-		left.advance(r)
+		left.Advance(r)
 		_ = m.release(left, func(r *kgo.Record) error {
 			got = append(got, r.Timestamp.UnixMilli())
 			return nil

@@ -7,13 +7,13 @@ import (
 
 // withCommit adds the committed offset to the error of a record that has stopped the app. The records between that offset
 // and the failed one have no lasting results yet, so an operator who moves the group past the record loses them.
-func (a *App) withCommit(err error) error {
+func (s *session) withCommit(err error) error {
 	failed, ok := errors.AsType[*RecordError](err)
 	if !ok || failed.handler == "" || failed.noInput {
 		return err
 	}
-	for _, t := range a.tasks {
-		q := t.queues[partition{failed.Topic, failed.Partition}]
+	for _, t := range s.tasks {
+		q := t.queues[partition{Topic: failed.Topic, Number: failed.Partition}]
 		if q == nil || q.restartFrom() < 0 {
 			continue
 		}

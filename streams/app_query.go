@@ -39,7 +39,7 @@ func (a *App) queryWhole(store string, checkOthers func() error, ask func(t *str
 
 func (a *App) askTasks(store string, ask func(t *streamTask) (enough bool)) error {
 	asked := false
-	for _, t := range a.allTasks() {
+	for _, t := range a.session.Load().allTasks() {
 		if _, ok := t.stores[store]; !ok {
 			continue
 		}
@@ -67,7 +67,7 @@ func (a *App) isRestoring(store string) bool {
 }
 
 func (a *App) lacksPartOf(store string) bool {
-	for id := range a.starting {
+	for id := range a.session.Load().starting {
 		if !a.topology.stores[store].global && a.topology.hasStore(id, store) {
 			return true
 		}

@@ -50,13 +50,11 @@ func (a *App) locateKey(store string, key any) (KeyLocation, error) {
 	return a.locationOf(tasks[0]), nil
 }
 
-func (a *App) isLocal(id TaskID) bool { return a.tasks[id] != nil || a.starting[id] != nil }
-
 func (a *App) locationOf(id TaskID) KeyLocation {
-	if a.isLocal(id) {
+	if a.session.Load().isLocal(id) {
 		return KeyLocation{Task: id, Local: true, URL: a.config.QueryURL}
 	}
-	if g := a.group.Load(); g != nil {
+	if g := a.session.Load().group.Load(); g != nil {
 		for url, tasks := range g.Tasks {
 			if url != a.config.QueryURL && slices.Contains(tasks, id) {
 				return KeyLocation{Task: id, URL: url}
@@ -77,7 +75,7 @@ func (a *App) tasksOfStore(store string) []TaskID {
 
 // hasPartElsewhere reports whether a part of a store belongs to another instance.
 func (a *App) hasPartElsewhere(store string) bool {
-	return !a.topology.stores[store].global && slices.ContainsFunc(a.tasksOfStore(store), func(id TaskID) bool { return !a.isLocal(id) })
+	return !a.topology.stores[store].global && slices.ContainsFunc(a.tasksOfStore(store), func(id TaskID) bool { return !a.session.Load().isLocal(id) })
 }
 
 // confirmAbsence returns an error unless a key that the local tasks lack can be in no other task.
@@ -93,7 +91,7 @@ func (a *App) confirmAbsence(store string, key any) error {
 		return fmt.Errorf("%w: the key belongs to task %s of another instance: find it with Locate, or use App.QueryHandler",
 			ErrStoreUnavailable, at.Task)
 	}
-	if !known || slices.ContainsFunc(tasks, func(id TaskID) bool { return !a.isLocal(id) }) {
+	if !known || slices.ContainsFunc(tasks, func(id TaskID) bool { return !a.session.Load().isLocal(id) }) {
 		return fmt.Errorf("%w: this instance has seen too few keys to rule out that another has this one: use App.QueryHandler",
 			ErrStoreUnavailable)
 	}
@@ -159,7 +157,7 @@ func (a *App) partitionersOfSources(sources []*node, tasks int) (fits partitione
 // patternOfRows looks at the first keys of a key-value store in the local tasks.
 func (a *App) patternOfRows(store string, encodeKey func(any) ([]byte, error), tasks int) keyPattern {
 	pattern := newKeyPattern(int32(tasks))
-	for _, t := range a.allTasks() {
+	for _, t := range a.session.Load().allTasks() {
 		if len(pattern.keys) == certainty {
 			break
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/service/follow"
+	"github.com/gregorhq/gregor/streams/internal/brokers"
 	"github.com/gregorhq/gregor/streams/internal/engine"
 )
 
@@ -30,7 +31,7 @@ const batchOverhead = 61 + 4
 
 // outputTopics knows the limits and the partitions of the topics that tasks write to. It is safe for concurrent use.
 type outputTopics struct {
-	brokers       *brokers
+	brokers       *brokers.Client
 	running       context.Context // ends the wait for a missing topic
 	lifetime      context.Context // ends the wait for the brokers
 	maxAge        time.Duration   // of the cached numbers
@@ -40,8 +41,8 @@ type outputTopics struct {
 }
 
 // newOutputTopics needs brokers that are open.
-func newOutputTopics(running, lifetime context.Context, b *brokers, maxAge time.Duration) *outputTopics {
-	maxBatchBytes := b.client.OptValue(kgo.ProducerBatchMaxBytesFn).(func(string) int32)
+func newOutputTopics(running, lifetime context.Context, b *brokers.Client, maxAge time.Duration) *outputTopics {
+	maxBatchBytes := b.Kafka.OptValue(kgo.ProducerBatchMaxBytesFn).(func(string) int32)
 	return &outputTopics{brokers: b, running: running, lifetime: lifetime, maxAge: maxAge, maxBatchBytes: maxBatchBytes}
 }
 
@@ -63,8 +64,8 @@ func (o *outputTopics) admit(topic string, size int, ahead time.Duration) error 
 
 // maxLeadOf returns how many milliseconds a timestamp in a topic may be ahead, as far as the app can find out.
 func (o *outputTopics) maxLeadOf(ctx context.Context, topic string) (int64, error) {
-	configs, err := o.brokers.configsOf(ctx, topic)
-	if isRetriable(err) {
+	configs, err := o.brokers.ConfigsOf(ctx, topic)
+	if brokers.IsRetriable(err) {
 		return 0, err
 	}
 	limit, err := strconv.ParseInt(configs["message.timestamp.after.max.ms"], 10, 64)
@@ -77,7 +78,7 @@ func (o *outputTopics) maxLeadOf(ctx context.Context, topic string) (int64, erro
 // partitionsOf returns the number of partitions of a topic, for sinks with a partitioner.
 func (o *outputTopics) partitionsOf(topic string) int {
 	n, err := o.partitionCounts.get(o, topic, func(ctx context.Context, topic string) (int64, error) {
-		s, err := follow.Describe(ctx, o.brokers.client, follow.Cursor{Topic: topic, Fixed: true})
+		s, err := follow.Describe(ctx, o.brokers.Kafka, follow.Cursor{Topic: topic, Fixed: true})
 		return int64(s.Partitions), err
 	})
 	if err != nil {
@@ -106,7 +107,7 @@ func (c *topicNumbers) get(o *outputTopics, topic string, load func(context.Cont
 	if n, known := c.numbers[topic]; known {
 		return n, nil
 	}
-	err = o.brokers.retry(o.lifetime, func() (err error) {
+	err = o.brokers.Retry(o.lifetime, func() (err error) {
 		n, err = load(o.lifetime, topic)
 		return err
 	})
@@ -134,16 +135,16 @@ func (r rejectingTopics) expire() {
 }
 
 // isolateRejection reports whether err is a rejection that a handler can decide about once the tasks have restarted.
-func (a *App) isolateRejection(err error) bool {
+func (s *session) isolateRejection(err error) bool {
 	failed, isWrite := errors.AsType[*writeError](err)
-	if !isWrite || !isRejection(failed) || a.config.Errors.OnEncode == nil {
+	if !isWrite || !isRejection(failed) || s.config.Errors.OnEncode == nil {
 		return false
 	}
-	if failed.changelog || failed.topic == a.config.Errors.DeadLetterTopic || errors.As(err, new(*RecordError)) {
+	if failed.changelog || failed.topic == s.config.Errors.DeadLetterTopic || errors.As(err, new(*RecordError)) {
 		return false
 	}
-	a.logger.Warn("a topic has rejected a batch, and now gets one record at a time", "error", err)
-	a.rejecting[failed.topic] = time.Now()
+	s.logger.Warn("a topic has rejected a batch, and now gets one record at a time", "error", err)
+	s.rejecting[failed.topic] = time.Now()
 	return true
 }
 

@@ -29,6 +29,10 @@ func configureReplay(config *streams.Config, b *streams.Builder, setting string)
 	var seed uint64
 	_, _ = fmt.Sscan(setting, &seed, &config.ApplicationID)
 	config.ExactlyOnce, config.SessionTimeout, config.TransactionTimeout = true, 2*time.Second, 5*time.Second
+	if config.ApplicationID == "plain" { // its tasks publish their progress between commits
+		config.ExactlyOnce, config.CommitInterval, config.IdleTimeout = false, 3*time.Second, 5*time.Second
+		config.SessionTimeout = 0
+	}
 	buildReplay(b, seed, config.ApplicationID+".out", time.Millisecond)
 }
 
@@ -57,6 +61,8 @@ func TestEveryRunGivesTheSameResults(t *testing.T) {
 			backlog.killSoon()
 			backlog.wantResults("from a backlog")
 
+			r.start("plain").wantResults("from a backlog, without transactions, and with IdleTimeout")
+
 			r.reset(resetter, "live")
 			r.recreate("live.out")
 			again := r.start("live")
@@ -75,7 +81,7 @@ type replayCase struct {
 }
 
 func newReplay(t *testing.T, seed uint64) *replayCase {
-	topics := map[string]int32{"a": 3, "b": 3, "rows": 3, "live.out": 1, "backlog.out": 1}
+	topics := map[string]int32{"a": 3, "b": 3, "rows": 3, "live.out": 1, "backlog.out": 1, "plain.out": 1}
 	r := &replayCase{seed: seed, random: rand.New(rand.NewPCG(seed, 3)), want: map[string]string{},
 		input: replayInput(seed, time.Now().Add(-time.Hour).Truncate(time.Hour)),
 		cluster: startCluster(t, topics, gregortest.With("group.min.session.timeout.ms", "1000"),

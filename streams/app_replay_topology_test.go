@@ -62,18 +62,30 @@ func (g *replayTopology) build(output string) {
 		streams.WithDefaultBackend(diskstore.Pebble)(g.b)
 	}
 	s := stream(g.b, "a").Peek(func(_, _ string) { time.Sleep(g.perCall) })
+	if g.choose("all records", "filtered") == "filtered" {
+		s = s.Filter(func(_, v string) bool { return parseNumber(v)%5 > 0 })
+	}
+	g.cacheBeside(s.GroupByKey(), "first")
 	s = g.joinTable(s)
 	s = g.joinStream(s)
-	results := g.addUpWindows(g.rekey(s).GroupByKey())
+	grouped := g.rekey(s).Repartition().GroupByKey()
+	g.cacheBeside(grouped, "last")
+	results := g.addUpWindows(grouped)
 	withWindow := func(w streams.Windowed[string]) string {
 		return fmt.Sprintf("%s %d %d", w.Key, w.Start.UnixMilli(), w.End.UnixMilli())
 	}
 	streams.ToStreamWithKey(results, withWindow).To(topicOf(output))
 }
 
+func (g *replayTopology) cacheBeside(grouped *streams.GroupedStream[string, string], name string) {
+	if cached := "a cache in the " + name + " tasks"; g.choose("no cache", cached) == cached {
+		grouped.Count(counts(name).WithCaching()).ToStream().ForEach(func(string, int64) {})
+	}
+}
+
 func (g *replayTopology) joinTable(s numbers) numbers {
 	var table *streams.Table[string, string]
-	switch g.choose("no table", "table", "repartitioned table", "table of sums") {
+	switch g.choose("no table", "table", "repartitioned table", "table of sums", "cached sums") {
 	case "no table":
 		return s
 	case "table":
@@ -81,6 +93,8 @@ func (g *replayTopology) joinTable(s numbers) numbers {
 	case "repartitioned table":
 		next := func(key, _ string) string { return fmt.Sprint("k", (parseNumber(key[1:])+1)%replayKeys) }
 		table = streams.SelectKey(stream(g.b, "rows"), next).ToTable(kv("rows"))
+	case "cached sums":
+		table = g.rekey(stream(g.b, "rows")).GroupByKey().Reduce(addUp, kv("rows").WithCaching())
 	case "table of sums":
 		table = g.rekey(stream(g.b, "rows")).GroupByKey().Reduce(addUp, kv("rows"))
 	}

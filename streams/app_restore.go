@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/service/follow"
+	"github.com/gregorhq/gregor/streams/internal/brokers"
+	"github.com/gregorhq/gregor/streams/internal/deploy"
 )
 
 // errStale means that the rows on disk do not match the changelog, so all rows have to be restored. There are three
@@ -26,19 +28,12 @@ const deleteRetention = 24 * time.Hour
 // tasks can restore at once.
 type restorer struct {
 	config   *Config
-	brokers  *brokers
+	brokers  *brokers.Client
 	layout   func() *topicLayout
-	identity stateIdentity // changes only between sessions, when no task is restoring
+	identity deploy.Identity // set before the first task starts
 
 	mu       sync.Mutex // may be taken under App.mu
 	progress map[TaskID]RestoreMetrics
-}
-
-// beginSession forgets the tasks of the last session.
-func (r *restorer) beginSession() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.progress = map[TaskID]RestoreMetrics{}
 }
 
 func (r *restorer) setProgress(p RestoreMetrics) {
@@ -71,7 +66,7 @@ func (r *restorer) restore(ctx context.Context, t *runningTask) (records int, er
 	if err != nil || len(left) == 0 {
 		return 0, err
 	}
-	client, err := r.brokers.newRestoreClient(from)
+	client, err := r.brokers.NewRestoreClient(from)
 	if err != nil {
 		return 0, err
 	}
@@ -81,56 +76,76 @@ func (r *restorer) restore(ctx context.Context, t *runningTask) (records int, er
 	}
 	ends := map[string]int64{}
 	for p, rest := range left {
-		ends[p.topic] = rest.To
+		ends[p.Topic] = rest.To
 	}
-	for len(left) > 0 {
-		fetches := r.brokers.pollUnread(ctx, client, left)
+	for savedAt := time.Now(); len(left) > 0; {
+		fetches := r.brokers.PollUnread(ctx, client, left)
 		if ctx.Err() != nil {
-			return records, ctx.Err()
+			return records, cmp.Or(t.saveRestored(ends, left), ctx.Err())
 		}
-		if err := firstFatalError(fetches); err != nil {
+		if err := brokers.FirstFatalError(fetches); err != nil {
 			return records, err
 		}
 		n, err := t.restoreAll(fetches, left)
 		if records += n; err != nil {
 			return records, err
 		}
-		r.setProgress(RestoreMetrics{ID: t.id, Restored: int64(records), Remaining: left.offsets()})
+		if time.Since(savedAt) >= restoreSaveInterval {
+			if err := t.saveRestored(ends, left); err != nil {
+				return records, err
+			}
+			if err := t.beginRestore(); err != nil {
+				return records, err
+			}
+			savedAt = time.Now()
+		}
+		r.setProgress(RestoreMetrics{ID: t.id, Restored: int64(records), Remaining: left.Offsets()})
 		if r.config.OnRestoreProgress != nil {
 			r.config.OnRestoreProgress(t.id, records)
 		}
 	}
-	for topic, end := range ends {
+	return records, t.saveRestored(ends, left)
+}
+
+// restoreSaveInterval is how often a restore notes on the disk how far it has come, so that it can resume after a crash.
+const restoreSaveInterval = time.Second
+
+// saveRestored saves the rows that have been restored so far.
+func (t *runningTask) saveRestored(ends map[string]int64, left brokers.Unread) error {
+	for topic, next := range ends {
+		if rest, isUnread := left[partition{Topic: topic, Number: t.id.Partition}]; isUnread {
+			next = rest.From
+		}
 		if logged := t.out.logged[topic]; logged != nil {
-			logged.next.Store(end)
+			logged.next.Store(next)
 		}
 	}
-	return records, t.saveAt(t.changelogOffsets())
+	return t.saveAt(t.changelogOffsets())
 }
 
 // restoreAll applies fetched changelog records to the stores, and removes them from the unread ranges.
-func (t *runningTask) restoreAll(fetches kgo.Fetches, left unread) (records int, err error) {
+func (t *runningTask) restoreAll(fetches kgo.Fetches, left brokers.Unread) (records int, err error) {
 	fetches.EachRecord(func(r *kgo.Record) {
-		if !r.Attrs.IsControl() && r.Offset < left[partition{r.Topic, r.Partition}].To && err == nil {
+		if !r.Attrs.IsControl() && r.Offset < left[partition{Topic: r.Topic, Number: r.Partition}].To && err == nil {
 			err = t.restoreRecord(r)
 			records++
 		}
-		left.advance(r)
+		left.Advance(r)
 	})
 	return records, err
 }
 
 // changelogsToRestore returns the changelogs that a task has to read, and the offsets to start at.
-func (r *restorer) changelogsToRestore(ctx context.Context, t *runningTask) (from map[string]map[int32]kgo.Offset, left unread, err error) {
+func (r *restorer) changelogsToRestore(ctx context.Context, t *runningTask) (from map[string]map[int32]kgo.Offset, left brokers.Unread, err error) {
 	positions, ends, err := r.changelogPositions(ctx, t)
 	if err != nil {
 		return nil, nil, err
 	}
 	t.out.ends = newChangelogEnds(ends)
-	from, left = map[string]map[int32]kgo.Offset{}, unread{}
+	from, left = map[string]map[int32]kgo.Offset{}, brokers.Unread{}
 	for topic, at := range positions {
 		if at < ends[topic] {
-			left.add(partition{topic, t.id.Partition}, at, ends[topic])
+			left.Add(partition{Topic: topic, Number: t.id.Partition}, at, ends[topic])
 			from[topic] = map[int32]kgo.Offset{t.id.Partition: kgo.NewOffset().At(at)}
 		}
 	}
@@ -155,7 +170,7 @@ func (r *restorer) changelogPositions(ctx context.Context, t *runningTask) (posi
 		return nil, nil, err
 	}
 	for _, topic := range topics {
-		if q := t.queues[partition{topic, t.id.Partition}]; q != nil {
+		if q := t.queues[partition{Topic: topic, Number: t.id.Partition}]; q != nil {
 			// The source topic serves as the changelog. Records after the committed offset have not been processed yet,
 			// so do not restore them.
 			ends[topic] = min(ends[topic], q.committed)
@@ -198,20 +213,13 @@ func (t *runningTask) restoredOffset(changelog string) (offset int64, ok, recent
 func (r *restorer) changelogOffsets(ctx context.Context, topics []string, number int32) (starts, ends map[string]int64, err error) {
 	starts, ends = map[string]int64{}, map[string]int64{}
 	for _, topic := range topics {
-		s, err := r.brokers.describe(ctx, r.layout().cursorAt(topic, map[int32]int64{number: 0}))
+		s, err := r.brokers.Describe(ctx, r.layout().cursorAt(topic, map[int32]int64{number: 0}))
 		if err != nil {
 			return nil, nil, err
 		}
 		starts[topic], ends[topic] = s.Logs[number].Start, s.Logs[number].End
 	}
 	return starts, ends, nil
-}
-
-// stateIdentity is what a state directory belongs to, besides the ids of its changelogs.
-type stateIdentity struct {
-	cluster  string          // a cluster that is restored from a backup keeps its topic ids, but not all records
-	manifest follow.ID       // changes when the application is reset
-	adopted  map[string]bool // the changelogs for which a release that saved no ids may have written rows
 }
 
 // claimDatabase marks a task's database with the topics that its rows come from. It returns errStale if they have come
@@ -231,15 +239,15 @@ func (r *restorer) claimDatabase(t *runningTask) error {
 	for topic := range t.inDatabase {
 		id := follow.ID(r.layout().ids[topic])
 		_, hasRows := t.db.Offset(topic)
-		adopted, internal := r.identity.adopted[topic]
+		adopted, internal := r.identity.Adopted[topic]
 		if !claim(topic, id) && hasRows && internal && !adopted && id != (follow.ID{}) {
 			foreign = true
 		}
 	}
 	if len(t.inDatabase) > 0 {
-		claim("the cluster", follow.FromShort(int64(crc32.ChecksumIEEE([]byte(r.identity.cluster)))))
+		claim("the cluster", follow.FromShort(int64(crc32.ChecksumIEEE([]byte(r.identity.Cluster)))))
 	} else {
-		claim("the manifest", r.identity.manifest)
+		claim("the manifest", r.identity.Manifest)
 	}
 	if foreign {
 		return errStale

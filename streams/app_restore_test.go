@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/gregortest"
+	"github.com/gregorhq/gregor/streams/internal/brokers"
 )
 
 // It can take a moment for every broker to learn about a newly created changelog topic.
@@ -32,7 +33,7 @@ func TestChangelogOffsetsWaitForNewTopic(t *testing.T) {
 		}
 		created <- err
 	}()
-	r := &restorer{brokers: &brokers{client: client, warnings: &warnings{logger: slog.Default()}},
+	r := &restorer{brokers: &brokers.Client{Kafka: client, Warnings: &brokers.Warnings{Logger: slog.Default()}},
 		layout: func() *topicLayout { return &topicLayout{} }}
 	starts, ends, err := r.changelogOffsets(t.Context(), []string{"changelog"}, 0)
 	if err != nil || starts["changelog"] != 0 {
@@ -46,9 +47,9 @@ func TestChangelogOffsetsWaitForNewTopic(t *testing.T) {
 // If an instance crashes, the next owners of its tasks have to wait until its transaction times out.
 func TestTaskStartWaitsForTransactionTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // with a fake clock
-		b := &brokers{warnings: &warnings{logger: slog.New(slog.DiscardHandler)}}
+		b := &brokers.Client{Warnings: &brokers.Warnings{Logger: slog.New(slog.DiscardHandler)}}
 		crashed := time.Now()
-		err := b.retry(t.Context(), func() error {
+		err := b.Retry(t.Context(), func() error {
 			if time.Since(crashed) < maxTransactionTimeout {
 				return kerr.UnstableOffsetCommit
 			}

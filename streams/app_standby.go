@@ -17,7 +17,7 @@ import (
 // reads the changelogs for all copies. If a task moves to this instance, the task takes over its copy, and only has to
 // read the changelog records that the copy is missing.
 type standbys struct {
-	app *App
+	session *session
 
 	mu      sync.Mutex
 	client  *kgo.Client // nil until there is a copy
@@ -30,8 +30,8 @@ type standbys struct {
 // standbySaveInterval is the time between commits of the on-disk copies.
 const standbySaveInterval = 30 * time.Second
 
-func newStandbys(a *App) *standbys {
-	return &standbys{app: a, cancels: map[TaskID]context.CancelFunc{}, copies: map[TaskID]*runningTask{}, saved: time.Now()}
+func newStandbys(s *session) *standbys {
+	return &standbys{session: s, cancels: map[TaskID]context.CancelFunc{}, copies: map[TaskID]*runningTask{}, saved: time.Now()}
 }
 
 // update starts and stops copies to match the standby tasks that the group has assigned to this instance.
@@ -47,13 +47,13 @@ func (s *standbys) update(ctx context.Context, assigned []TaskID) {
 		if s.cancels[id] == nil {
 			opening, cancel := context.WithCancel(ctx)
 			s.cancels[id] = cancel
-			s.app.opening.Go(func() { s.add(opening, id) })
+			s.session.opening.Go(func() { s.add(opening, id) })
 		}
 	}
 	s.mu.Unlock()
 	for _, id := range extra {
 		if t := s.take(id); t != nil {
-			s.app.fail(t.close())
+			s.session.fail(t.close())
 		}
 	}
 }
@@ -72,14 +72,14 @@ func (s *standbys) metrics() (all []StandbyMetrics) {
 // add opens a copy and starts reading its changelogs. If that fails, the instance goes without the copy, and the task
 // has to restore its stores from the changelogs if it moves here.
 func (s *standbys) add(ctx context.Context, id TaskID) {
-	release, err := s.app.stateDirs.lock(ctx, id) // waits until the task itself has closed, if it was running here
+	release, err := s.session.stateDirs.lock(ctx, id) // waits until the task itself has closed, if it was running here
 	if err != nil {
 		return
 	}
 	t, from, err := s.open(ctx, id)
 	if err != nil {
 		if ctx.Err() == nil {
-			s.app.logger.Warn("cannot keep a standby", "task", id, "error", err)
+			s.session.logger.Warn("cannot keep a standby", "task", id, "error", err)
 		}
 		release()
 		return
@@ -97,9 +97,9 @@ func (s *standbys) add(ctx context.Context, id TaskID) {
 
 // open opens a copy and returns the offsets at which to start reading its changelogs.
 func (s *standbys) open(ctx context.Context, id TaskID) (t *runningTask, from map[string]map[int32]kgo.Offset, err error) {
-	t, err = s.app.openTask(id)
+	t, err = s.session.openTask(id)
 	if errors.Is(err, store.ErrFormat) {
-		t, err = s.app.openFresh(id, err)
+		t, err = s.session.openFresh(id, err)
 	}
 	for err == nil {
 		if from, err = s.positions(ctx, t); err == nil {
@@ -111,7 +111,7 @@ func (s *standbys) open(ctx context.Context, id TaskID) (t *runningTask, from ma
 		if !errors.Is(err, errStale) {
 			break
 		}
-		t, err = s.app.openFresh(id, err)
+		t, err = s.session.openFresh(id, err)
 	}
 	return nil, nil, err
 }
@@ -119,14 +119,14 @@ func (s *standbys) open(ctx context.Context, id TaskID) (t *runningTask, from ma
 // positions returns the offsets at which to start reading a copy's changelogs. It omits source topics that serve as
 // changelogs, because a store must not contain records that the task has yet to process.
 func (s *standbys) positions(ctx context.Context, t *runningTask) (map[string]map[int32]kgo.Offset, error) {
-	if err := s.app.locator.position(ctx, s.app.client, t, slices.Collect(maps.Keys(t.queues))); err != nil {
+	if err := s.session.locator.position(ctx, s.session.client, t, slices.Collect(maps.Keys(t.queues))); err != nil {
 		return nil, err
 	}
-	at, _, err := s.app.restorer.changelogPositions(ctx, t)
+	at, _, err := s.session.restorer.changelogPositions(ctx, t)
 	from := map[string]map[int32]kgo.Offset{}
 	t.copied = map[string]int64{}
 	for topic, offset := range at {
-		if _, source := t.queues[partition{topic, t.id.Partition}]; !source {
+		if _, source := t.queues[partition{Topic: topic, Number: t.id.Partition}]; !source {
 			t.copied[topic], from[topic] = offset, map[int32]kgo.Offset{t.id.Partition: kgo.NewOffset().At(offset)}
 		}
 	}
@@ -139,7 +139,7 @@ func (s *standbys) consume(from map[string]map[int32]kgo.Offset) {
 		s.client.AddConsumePartitions(from)
 		return
 	}
-	client, err := s.app.brokers.newRestoreClient(from)
+	client, err := s.session.brokers.NewRestoreClient(from)
 	if err != nil {
 		return // cannot happen, because the app has created other clients with these options
 	}
@@ -176,7 +176,7 @@ func (s *standbys) followHorizon(t *runningTask) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	_ = s.app.locator.position(ctx, s.app.brokers.client, t, slices.Collect(maps.Keys(t.queues)))
+	_ = s.session.locator.position(ctx, s.session.brokers.Kafka, t, slices.Collect(maps.Keys(t.queues)))
 }
 
 // apply applies fetched changelog records to the corresponding copy.

@@ -36,15 +36,16 @@ func TestStandbyRereadsChangelogAfterFailedCopy(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	app.client, app.brokers.client, app.brokers.admin = client, client, admin
-	if err := app.prepare(t.Context()); err != nil {
+	session := app.session.Load()
+	session.client, app.brokers.Kafka, app.brokers.Admin = client, client, admin
+	if err := session.prepare(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: "app-latest-changelog", Key: []byte("k"), Value: []byte("v")}).FirstErr(); err != nil {
 		t.Fatal(err)
 	}
 
-	s, id := app.standbys, TaskID{}
+	s, id := session.standbys, TaskID{}
 	defer s.close()
 	for copies := range 2 {
 		s.update(t.Context(), []TaskID{id})

@@ -8,7 +8,7 @@ import (
 
 // The group can assign partitions before kgo.NewClient has returned.
 func TestAssignmentSetsClientBeforeNewClientReturns(t *testing.T) {
-	a, clients := &App{}, make([]*kgo.Client, 2)
+	a, clients := newSession(&instance{}), make([]*kgo.Client, 2)
 	for n := range clients {
 		client, err := kgo.NewClient()
 		if err != nil {

@@ -1,11 +1,5 @@
 package streams
 
-import (
-	"log/slog"
-	"sync"
-	"time"
-)
-
 // State says what an instance is doing (Java's KafkaStreams.State).
 type State string
 
@@ -21,56 +15,38 @@ const (
 )
 
 // State returns the state of the instance. It never waits, so it suits a health check.
-func (a *App) State() State {
-	if s := a.state.Load(); s != nil {
+func (a *App) State() State { return a.currentState() }
+
+func (in *instance) currentState() State {
+	if s := in.state.Load(); s != nil {
 		return *s
 	}
 	return StateCreated
 }
 
-// setState is called by the goroutine of Run, without a.mu.
-func (a *App) setState(to State) {
-	from := a.State()
+// setState is called by the goroutine of Run, without in.mu.
+func (in *instance) setState(to State) {
+	from := in.currentState()
 	if from == to {
 		return
 	}
-	a.state.Store(new(to))
-	a.logger.Debug("the state has changed", "from", from, "to", to)
-	if a.config.OnStateChange != nil {
-		a.config.OnStateChange(from, to)
+	in.state.Store(new(to))
+	in.logger.Debug("the state has changed", "from", from, "to", to)
+	if in.config.OnStateChange != nil {
+		in.config.OnStateChange(from, to)
 	}
 }
 
-func (a *App) workingState() State {
-	a.mu.Lock()
-	defer a.mu.Unlock()
+func (s *session) workingState() State {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	switch {
-	case !a.joined && (a.member == nil || !a.member.isSettled()):
+	case !s.joined && (s.member == nil || !s.member.isSettled()):
 		return StateJoining
-	case len(a.starting) > 0:
+	case len(s.starting) > 0:
 		return StateRestoring
-	case a.paused.Load():
+	case s.paused.Load():
 		return StatePaused
 	}
 	return StateRunning
-}
-
-// warnings logs conditions that last, each at most once in warningInterval.
-type warnings struct {
-	logger *slog.Logger
-	logged sync.Map // message -> time.Time
-}
-
-const warningInterval = time.Minute
-
-func (w *warnings) log(message string, args ...any) {
-	if w.isDue(message) {
-		w.logger.Warn(message, args...)
-	}
-}
-
-// isDue reports whether the caller may log a message now.
-func (w *warnings) isDue(message string) bool {
-	last, logged := w.logged.LoadOrStore(message, time.Now())
-	return !logged || time.Since(last.(time.Time)) >= warningInterval && w.logged.CompareAndSwap(message, last, time.Now())
 }

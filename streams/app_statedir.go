@@ -17,6 +17,7 @@ import (
 type stateDirs struct {
 	root         string        // empty without Config.StateDir
 	cleanupDelay time.Duration // see Config.StateCleanupDelay
+	offsets      sync.Map      // TaskID -> int64; see offsetsFile
 
 	mu    sync.Mutex
 	locks map[TaskID]chan struct{} // has an element while the directory is in use
@@ -74,6 +75,7 @@ func (s *stateDirs) clean(id TaskID, isStarting func(TaskID) bool) {
 	select {
 	case free <- struct{}{}: // no task uses the directory, and the lock keeps tasks out during the deletion
 		defer func() { <-free }()
+		s.offsets.Delete(id)
 		_ = os.RemoveAll(dir) // retried at the next cleanup
 	default:
 	}

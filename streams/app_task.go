@@ -2,41 +2,32 @@ package streams
 
 import (
 	"context"
+	"math"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/streams/internal/engine"
+	"github.com/gregorhq/gregor/streams/internal/order"
 )
 
 // runningTask is a task that an app runs, with its input queues and their positions.
 type runningTask struct {
 	*streamTask
-	ctx      context.Context // done if the task is revoked before it is ready
-	queues   map[partition]*inputQueue
-	buffered int
-	out      *taskOutput
-	release  func()           // releases the state directory
-	copied   map[string]int64 // for each changelog that this instance has read as a standby, the next offset to read
-	ranAt    time.Time        // when the task's last turn began
-	moved    bool             // an input is not where its commit says, although no record has been processed there
+	ctx     context.Context // done if the task is revoked before it is ready
+	queues  map[partition]*inputQueue
+	out     *taskOutput
+	release func()           // releases the state directory
+	copied  map[string]int64 // for each changelog that this instance has read as a standby, the next offset to read
+	ranAt   time.Time        // when the task's last turn began
+	moved   bool             // an input is not where its commit says, although no record has been processed there
 
-	// See app_order.go.
-	inputs      []*inputQueue
-	endsKnown   bool // the end offsets are newer than all waiting records
-	endsAskedAt time.Time
-	caughtUp    bool // the brokers have said in this round that there is no more input
+	order     *order.Task
+	inputs    []*inputQueue   // by rank; empty until the task runs
+	idleUntil time.Time       // the last result of order.IdleUntil that was not zero
+	unordered order.Unordered // as it was last logged
 
-	// See app_watermark.go.
-	isWatched    bool // some task of the application waits for others
-	hasUpstream  bool // it waits for other tasks
-	isHeld       bool // an input has an upstream or a sorter
-	looksUp      bool // an interleaved input is one side of a stream-table join
-	sorting      sortPermit
-	watermark    int64 // no record that the task has yet to process is earlier
-	observedEnds map[partition]int64
-	lead         *lead
-
+	saved           savedOffsets
 	restoredRecords int64 // records read from changelogs when the task started
 	restoreTook     time.Duration
 }
@@ -44,58 +35,112 @@ type runningTask struct {
 // close closes the task and releases its state directory.
 func (t *runningTask) close() error {
 	defer t.release()
+	t.writeOffsetsFile()
 	return t.Close()
+}
+
+// inputQueue is an input with its commit.
+type inputQueue struct {
+	*order.Queue
+	source    *source // nil until the task runs
+	paused    bool
+	committed int64
+	metadata  string // of the committed offset
+	purged    int64  // offset up to which purge has deleted the records of a repartition topic
+	missing   bool   // the broker did not know the topic in the last fetch
+	stopAt    int64  // see app_drain.go
+}
+
+func newQueue(p partition) *inputQueue {
+	return &inputQueue{Queue: order.NewQueue(p), committed: -1, stopAt: math.MaxInt64}
+}
+
+// restartFrom returns the offset from which the input is read again if its task restarts, or -1 if it is not known.
+func (q *inputQueue) restartFrom() int64 {
+	if q.committed >= 0 {
+		return q.committed
+	}
+	return q.First
+}
+
+func (q *inputQueue) lastCommit() order.Commit {
+	return order.Commit{Offset: q.committed, Metadata: q.metadata}
+}
+
+// setInputs is called when the task has started, and when its queues change.
+func (t *runningTask) setInputs(plan *order.Plan) {
+	var queues []*order.Queue
+	for _, q := range t.queues {
+		q.source = t.source(q.Topic)
+		q.Ready, q.HasExtractor = q.source.ready, q.source.time != nil
+		q.TimeOf = func(r *kgo.Record) int64 { return t.timeOf(q.source, r) }
+		queues = append(queues, q.Queue)
+	}
+	t.order.SetInputs(plan, queues)
+	t.inputs = make([]*inputQueue, len(queues))
+	for _, q := range t.queues {
+		t.inputs[q.Rank] = q
+	}
+}
+
+func (t *runningTask) timeOf(s *source, r *kgo.Record) int64 {
+	at := r.Timestamp.UnixMilli()
+	if s.time != nil {
+		at = s.time(message(r))
+	}
+	if t.isFarAhead(at) {
+		return math.MinInt64 // it will be refused, and must not hold up the records behind it
+	}
+	return at
 }
 
 // run runs the punctuations that are due. It then processes records until the inputs are not ready, or until the turn
 // is over and it has processed at least one.
-func (t *runningTask) run(turn context.Context, a *App) error {
+func (t *runningTask) run(turn context.Context) error {
 	if err := t.writeFailure(); err != nil {
 		return err
 	}
 	t.ranAt = time.Now()
-	if err := t.tick(t.ranAt, t.caughtUp && t.buffered == 0 && t.isUpstreamIdle()); err != nil {
+	t.order.Begin(t.ranAt)
+	if err := t.tick(t.ranAt, t.newIdleTime()); err != nil {
 		return err
 	}
-	t.caughtUp = false
-	if t.buffered == 0 {
+	if t.order.Buffered() == 0 {
 		if err := t.emitDeferred(); err != nil {
 			return err
 		}
 	}
-	next := t.nextInput
-	if t.isHeld {
-		next = t.nextHeldInput
-	}
-	for t.buffered > 0 && !t.lead.mustPause() {
-		q := next(a.config.MaxTaskIdle)
-		if q == nil {
+	for next := t.order.Next(); next != nil; next = t.order.Next() {
+		q, r := t.inputs[next.Rank], next.Head()
+		if r.Offset >= q.stopAt {
 			break
 		}
-		if err := t.processFrom(q.source, message(q.head())); err != nil {
+		if err := t.processFrom(q.source, message(r)); err != nil {
 			return err
 		}
-		q.pop()
-		t.buffered--
-		if turn.Err() != nil {
+		t.order.Pop(next)
+		if turn.Err() != nil || t.diskWantsCommit() {
 			break
 		}
 	}
-	t.lead.note(t.outputTime())
-	for _, q := range t.inputs {
-		if q.sorter != nil {
-			q.settle()
-		}
-		if q.paused && q.hasRoom() {
-			q.paused = false
-			a.resume(q.partition)
-		}
+	t.order.End()
+	if len(t.calls) > 0 {
+		return nil // these have to finish before time passes, so it passes at the next commit
 	}
-	if t.hasCaches || len(t.calls) > 0 {
-		return nil // these have to be flushed before time passes, so it passes at the next commit
-	}
-	return t.letTimePass()
+	return t.moveHorizon(t.order.Horizon(), false)
 }
+
+// newIdleTime returns up to when the task is known to have been idle, or zero if that is no news.
+func (t *runningTask) newIdleTime() time.Time {
+	until := t.order.IdleUntil()
+	if !until.After(t.idleUntil) {
+		return time.Time{}
+	}
+	t.idleUntil = until
+	return until
+}
+
+func (t *runningTask) diskWantsCommit() bool { return t.db != nil && t.db.WantsCommit() }
 
 func message(r *kgo.Record) engine.Message {
 	return engine.Message{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset, Key: r.Key, Value: r.Value,

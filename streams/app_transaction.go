@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/gregorhq/gregor/internal/service/kit"
+	"github.com/gregorhq/gregor/streams/internal/brokers"
 )
 
 // With Config.ExactlyOnce, an instance has one transactional producer for all its tasks. One transaction is always
@@ -21,7 +22,7 @@ import (
 // If a transaction cannot be committed, a new producer with the same transactional ID replaces the old one. This aborts
 // the transaction, whatever state it is in. Then all tasks restart from the last commit: they restore their stores and
 // read their inputs again. Stores on disk usually match that commit already, because their rows are written only after
-// the transaction has ended. The exception is a task with too many uncommitted rows to keep in memory: it writes them
+// the transaction has ended. The exception is a task that changes too many rows at once to keep in memory: it writes them
 // earlier, and after an abort it discards its database and restores all rows.
 //
 // When a task moves to another instance, the task has to wait until its previous owner's transaction has ended. Only
@@ -36,27 +37,27 @@ func (e transactionError) Unwrap() error { return e.error }
 // abortOn returns nil if the app can recover from err by aborting the current transaction. The next iteration of the
 // main loop then aborts the transaction and restarts the tasks. Otherwise, or if commits have been failing for too
 // long, abortOn returns err.
-func (a *App) abortOn(err error) error {
-	if failed, ok := errors.AsType[*writeError](err); ok && errors.Is(failed, kerr.UnknownTopicID) && !a.config.ExactlyOnce {
+func (s *session) abortOn(err error) error {
+	if failed, ok := errors.AsType[*writeError](err); ok && errors.Is(failed, kerr.UnknownTopicID) && !s.config.ExactlyOnce {
 		return fmt.Errorf("%w: %v", errRejoin, err) // only a new client finds a topic that was created again
 	}
-	if errors.Is(err, errStalled) && !a.config.ExactlyOnce {
+	if errors.Is(err, errStalled) && !s.config.ExactlyOnce {
 		return fmt.Errorf("%w: %v", errRejoin, err)
 	}
-	if a.isolateRejection(err) {
-		a.aborted = true
+	if s.isolateRejection(err) {
+		s.aborted = true
 		return nil
 	}
-	if !a.config.ExactlyOnce || !errors.As(err, &transactionError{}) || !isTransient(err) {
+	if !s.config.ExactlyOnce || !errors.As(err, &transactionError{}) || !isTransient(err) {
 		return err
 	}
-	a.aborted = true
-	a.logger.Warn("aborting the transaction: the tasks restart from the last commit", "error", err)
-	if err := a.leaveTwin(err); err != nil {
+	s.aborted = true
+	s.logger.Warn("aborting the transaction: the tasks restart from the last commit", "error", err)
+	if err := s.leaveTwin(err); err != nil {
 		return err
 	}
-	a.fitTransactionTimeout()
-	return a.postponeCommit(err)
+	s.fitTransactionTimeout()
+	return s.postponeCommit(err)
 }
 
 // isTransient reports whether the app can continue with a new producer after err.
@@ -74,35 +75,35 @@ func isTransient(err error) bool {
 }
 
 // startTransactions creates the transactional producer.
-func (a *App) startTransactions(ctx context.Context, features *kmsg.ApiVersionsResponse) error {
-	if err := a.setTransactionalID(false); err != nil {
+func (s *session) startTransactions(ctx context.Context, features *kmsg.ApiVersionsResponse) error {
+	if err := s.setTransactionalID(false); err != nil {
 		return err
 	}
-	a.addsOffsets = featureLevel(features, "transaction.version") < 2
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.aborted = false
-	return a.newProducer(ctx)
+	s.addsOffsets = featureLevel(features, "transaction.version") < 2
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.aborted = false
+	return s.newProducer(ctx)
 }
 
 // newProducer creates a producer and begins a transaction. This aborts the open transaction of an earlier producer with
 // the same transactional ID.
-func (a *App) newProducer(ctx context.Context) error {
-	opts := append(a.config.producerOptions(), kgo.WithHooks(&a.reconnected),
-		kgo.TransactionalID(a.transactionalID), kgo.TransactionTimeout(a.transactionTimeout))
-	if a.addsOffsets {
+func (s *session) newProducer(ctx context.Context) error {
+	opts := append(s.config.producerOptions(), kgo.WithHooks(&s.reconnected),
+		kgo.TransactionalID(s.transactionalID), kgo.TransactionTimeout(s.transactionTimeout))
+	if s.addsOffsets {
 		versions := kversion.Stable()
 		versions.SetMaxKeyVersion(int16(kmsg.TxnOffsetCommit), 4) // later versions need transaction version 2
 		opts = append(opts, kgo.MaxVersions(versions))
 	}
-	producer, err := kit.NewClient(append(opts, a.config.ClientOptions...)...)
+	producer, err := kit.NewClient(append(opts, s.config.ClientOptions...)...)
 	if err != nil {
 		return err
 	}
-	a.producer, a.busyAtCommit = producer, a.counts.busy
+	s.producer, s.busyAtCommit = producer, s.counts.busy
 	for {
 		if _, _, err = producer.ProducerID(ctx); err == nil {
-			a.transactionBegan, err = time.Now(), producer.BeginTransaction()
+			s.transactionBegan, err = time.Now(), producer.BeginTransaction()
 		}
 		if err == nil || !isTransient(err) || ctx.Err() != nil {
 			break
@@ -113,7 +114,7 @@ func (a *App) newProducer(ctx context.Context) error {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("streams: start producer %s: %w", a.transactionalID, err)
+		return fmt.Errorf("streams: start producer %s: %w", s.transactionalID, err)
 	}
 	return nil
 }
@@ -123,104 +124,104 @@ const maxTransactionTimeout = 15 * time.Minute
 
 // fitTransactionTimeout raises the timeout if processing has used it up. One record can cause any amount of work, for
 // example by closing many windows, and the next attempt would fail in the same way.
-func (a *App) fitTransactionTimeout() {
-	needed := min(2*(a.counts.busy-a.busyAtCommit)-a.config.CommitInterval, maxTransactionTimeout)
-	if needed > a.transactionTimeout {
-		a.transactionTimeout = needed
-		a.logger.Warn("processing has outlasted the transaction: raising Config.TransactionTimeout", "to", needed)
+func (s *session) fitTransactionTimeout() {
+	needed := min(2*(s.counts.busy-s.busyAtCommit)-s.config.CommitInterval, maxTransactionTimeout)
+	if needed > s.transactionTimeout {
+		s.transactionTimeout = needed
+		s.logger.Warn("processing has outlasted the transaction: raising Config.TransactionTimeout", "to", needed)
 	}
 }
 
 // closeProducer aborts the current transaction, so that other instances do not have to wait for it to time out.
-func (a *App) closeProducer() {
+func (s *session) closeProducer() {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
-	if a.producer.AbortBufferedRecords(ctx) == nil {
-		_ = a.producer.EndTransaction(ctx, kgo.TryAbort)
+	if s.producer.AbortBufferedRecords(ctx) == nil {
+		_ = s.producer.EndTransaction(ctx, kgo.TryAbort)
 	}
-	a.producer.Close()
+	s.producer.Close()
 }
 
 // endWrites makes sure that no record of the current tasks reaches a changelog while their successors restore it.
-func (a *App) endWrites(ctx context.Context) error {
-	if !a.config.ExactlyOnce {
-		return a.abortOn(a.flushProducer(ctx, nil))
+func (s *session) endWrites(ctx context.Context) error {
+	if !s.config.ExactlyOnce {
+		return s.abortOn(s.flushProducer(ctx, nil))
 	}
-	a.producer.Close()
-	return a.newProducer(ctx)
+	s.producer.Close()
+	return s.newProducer(ctx)
 }
 
 // restartTasks aborts the current transaction and restarts all tasks from the last commit.
-func (a *App) restartTasks(ctx context.Context) error {
-	if err := a.endWrites(ctx); err != nil {
+func (s *session) restartTasks(ctx context.Context) error {
+	if err := s.endWrites(ctx); err != nil {
 		return err
 	}
-	for !a.verifyCommits(ctx) && ctx.Err() == nil { // the client is about to return to the commits that the tasks remember
-		a.mu.Unlock()
-		time.Sleep(retryPause)
-		a.mu.Lock()
+	for !s.verifyCommits(ctx) && ctx.Err() == nil { // the client is about to return to the commits that the tasks remember
+		s.mu.Unlock()
+		time.Sleep(brokers.RetryPause)
+		s.mu.Lock()
 	}
-	if a.failure != nil {
-		return a.failure
+	if s.failure != nil {
+		return s.failure
 	}
 	inputs, positions := map[string][]int32{}, map[string]map[int32]kgo.EpochOffset{}
-	for _, t := range a.tasks {
+	for _, t := range s.tasks {
 		for p, q := range t.queues {
-			inputs[p.topic] = append(inputs[p.topic], p.number)
-			if positions[p.topic] == nil {
-				positions[p.topic] = map[int32]kgo.EpochOffset{}
+			inputs[p.Topic] = append(inputs[p.Topic], p.Number)
+			if positions[p.Topic] == nil {
+				positions[p.Topic] = map[int32]kgo.EpochOffset{}
 			}
 			if at := q.restartFrom(); at >= 0 {
-				positions[p.topic][p.number] = kgo.EpochOffset{Epoch: -1, Offset: at}
+				positions[p.Topic][p.Number] = kgo.EpochOffset{Epoch: -1, Offset: at}
 			}
-			a.resume(p)
+			s.resume(p)
 		}
 	}
-	if err := a.closeTasks(a.allTasks()); err != nil {
+	if err := s.closeTasks(s.allTasks()); err != nil {
 		return err
 	}
-	a.aborted = false
-	a.counts.aborts++
-	a.client.SetOffsets(positions)
-	a.startAll(ctx, inputs)
+	s.aborted = false
+	s.counts.aborts++
+	s.client.SetOffsets(positions)
+	s.startAll(ctx, inputs)
 	return nil
 }
 
 // endTransaction commits the records that were written since the last commit, together with the offsets in the request,
 // and begins the next transaction. If it returns errPostponed, the transaction is still open.
-func (a *App) endTransaction(ctx context.Context, offsets *kmsg.OffsetCommitRequest) (deleted map[string]bool, err error) {
+func (s *session) endTransaction(ctx context.Context, offsets *kmsg.OffsetCommitRequest) (deleted map[string]bool, err error) {
 	// Don't cancel the requests when the app stops, because that would leave their outcome unknown.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), a.transactionTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.transactionTimeout)
 	defer cancel()
 	if len(offsets.Topics) > 0 {
-		topics, err := a.addOffsetsToTransaction(ctx, offsets)
+		topics, err := s.addOffsetsToTransaction(ctx, offsets)
 		if err != nil {
 			return nil, fmt.Errorf("streams: commit offsets: %w", transactionError{err})
 		}
-		if deleted, err = a.checkCommit(topics); err != nil {
+		if deleted, err = s.checkCommit(topics); err != nil {
 			return nil, err
 		}
 	}
-	if err := a.producer.EndTransaction(ctx, kgo.TryCommit); err != nil {
+	if err := s.producer.EndTransaction(ctx, kgo.TryCommit); err != nil {
 		return nil, fmt.Errorf("streams: end transaction: %w", transactionError{err})
 	}
-	a.transactionBegan = time.Now()
-	if err := a.producer.BeginTransaction(); err != nil {
+	s.transactionBegan = time.Now()
+	if err := s.producer.BeginTransaction(); err != nil {
 		return nil, fmt.Errorf("streams: begin transaction: %w", transactionError{err})
 	}
 	return deleted, nil
 }
 
 // addOffsetsToTransaction commits offsets as part of the current transaction.
-func (a *App) addOffsetsToTransaction(ctx context.Context, offsets *kmsg.OffsetCommitRequest) ([]kmsg.OffsetCommitResponseTopic, error) {
-	id, epoch, err := a.producer.ProducerID(ctx)
+func (s *session) addOffsetsToTransaction(ctx context.Context, offsets *kmsg.OffsetCommitRequest) ([]kmsg.OffsetCommitResponseTopic, error) {
+	id, epoch, err := s.producer.ProducerID(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if a.addsOffsets {
+	if s.addsOffsets {
 		add := kmsg.NewPtrAddOffsetsToTxnRequest()
-		add.TransactionalID, add.ProducerID, add.ProducerEpoch, add.Group = a.transactionalID, id, epoch, offsets.Group
-		resp, err := add.RequestWith(ctx, a.producer)
+		add.TransactionalID, add.ProducerID, add.ProducerEpoch, add.Group = s.transactionalID, id, epoch, offsets.Group
+		resp, err := add.RequestWith(ctx, s.producer)
 		if err == nil {
 			err = kerr.ErrorForCode(resp.ErrorCode)
 		}
@@ -229,7 +230,7 @@ func (a *App) addOffsetsToTransaction(ctx context.Context, offsets *kmsg.OffsetC
 		}
 	}
 	req := kmsg.NewPtrTxnOffsetCommitRequest()
-	req.TransactionalID, req.ProducerID, req.ProducerEpoch = a.transactionalID, id, epoch
+	req.TransactionalID, req.ProducerID, req.ProducerEpoch = s.transactionalID, id, epoch
 	req.Group, req.MemberID, req.Generation = offsets.Group, offsets.MemberID, offsets.Generation
 	for _, from := range offsets.Topics {
 		topic := kmsg.NewTxnOffsetCommitRequestTopic()
@@ -241,7 +242,7 @@ func (a *App) addOffsetsToTransaction(ctx context.Context, offsets *kmsg.OffsetC
 		}
 		req.Topics = append(req.Topics, topic)
 	}
-	resp, err := req.RequestWith(ctx, a.producer)
+	resp, err := req.RequestWith(ctx, s.producer)
 	if err != nil {
 		return nil, err
 	}

@@ -30,13 +30,14 @@ type appVersion struct {
 	Encoding      int
 	Shape         int  // of the values in that store
 	Counts        bool // a second store counts the payments
+	Stateless     bool // it only copies the payments
 }
 
 var tableWeights = map[string]int64{"": 1, "customers": 2, "customers2": 3}
 
 func (v appVersion) changed(r *rand.Rand) appVersion {
 	pick := func(values ...string) string { return values[r.IntN(len(values))] }
-	switch r.IntN(11) {
+	switch r.IntN(13) {
 	case 0:
 		v.Input = pick("payments", "payments2")
 	case 1:
@@ -55,6 +56,8 @@ func (v appVersion) changed(r *rand.Rand) appVersion {
 		v.Shape = r.IntN(5)
 	case 10:
 		v.Counts = !v.Counts
+	case 11, 12:
+		v.Stateless = !v.Stateless
 	}
 	return v
 }
@@ -81,6 +84,10 @@ func (v appVersion) build(b *streams.Builder, client *registry.Client) map[strin
 	payments := stream(b, v.Input)
 	if v.Repartitioned {
 		payments = payments.Repartition()
+	}
+	if v.Stateless {
+		payments.To(topicOf("out"))
+		return readers
 	}
 	if v.Counts {
 		payments.GroupByKey().Count(counts("counts"))
@@ -161,6 +168,9 @@ func deployAndRollBack(t *testing.T, random *rand.Rand) {
 		t.Logf("deploying %+v", v)
 		// A store that is away counts as stale if a repartition topic before it is in use, even for another input.
 		if i == 2 && older.Repartitioned && newer.Repartitioned && older.Input != newer.Input {
+			d.doubted = true
+		}
+		if older.Input != newer.Input && !sameValues { // sums that are lost, and then read again from the other input, look right
 			d.doubted = true
 		}
 		if !d.deploy(v) {

@@ -1,125 +1,141 @@
 package streams
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/gregorhq/gregor/streams/internal/order"
 )
 
-// The main loop observes the whole application in the background, and passes the results to the sweeps of app_watermark.go.
+// The main loop observes the whole application in the background, and passes the results to package order.
 
-// observed is the result of App.observe.
+// observed is the result of observe.
 type observed struct {
-	*observation
+	*order.Observation
 	err error
 }
 
 // upstreamWatch makes the observations of one session. Only the main loop uses it.
 type upstreamWatch struct {
-	plan         *timePlan
-	sweeps       map[*node]*sweep
+	*order.Watch // nil before the first turn
 	askedAt      time.Time
-	markedAt     time.Time // see commitMarks
 	failingSince time.Time
 	answer       chan observed // nil unless an observation is under way
-	// streamTimes are those of the tasks when that observation began.
-	streamTimes map[*runningTask]int64
-	foreigners  foreigners
-	hurried     bool // a task of the application is about to pause
 }
 
-func (w *upstreamWatch) isNeeded() bool { return w.plan != nil && len(w.plan.awaited) > 0 }
+func (w *upstreamWatch) isNeeded() bool { return w.Watch != nil && w.Plan().HasWaits() }
 
-// slowWatchInterval is the time between observations while no task of the instance waits for one.
-const slowWatchInterval = time.Second
-
-// watchInterval returns the time between observations.
-func (a *App) watchInterval() time.Duration {
-	for _, t := range a.tasks {
-		if t.awaitsUpstream() || t.lead.needsNews() {
-			return min(max(a.config.CommitInterval/5, 10*time.Millisecond), 100*time.Millisecond)
-		}
+func (s *session) orderedTasks() []*order.Task {
+	tasks := make([]*order.Task, 0, len(s.tasks))
+	for _, t := range s.tasks {
+		tasks = append(tasks, t.order)
 	}
-	return slowWatchInterval
+	return tasks
 }
 
 // takeObservation applies an observation, if one has arrived.
-func (a *App) takeObservation(w *upstreamWatch) {
+func (s *session) takeObservation() {
 	select {
-	case o := <-w.answer:
-		w.answer = nil
-		switch {
-		case o.err == nil:
-			w.failingSince = time.Time{}
-			a.applyObservation(w, o.observation)
-		case w.failingSince.IsZero(): // brokers may not know a new topic yet
-			w.failingSince = time.Now()
-		case time.Since(w.failingSince) > endsTimeout:
-			a.warnings.log("cannot tell how far the other tasks are, so time stands still behind repartition topics", "error", o.err)
-		}
+	case o := <-s.watch.answer:
+		s.applyObservation(o)
 	default:
 	}
 }
 
+func (s *session) applyObservation(o observed) {
+	w := &s.watch
+	w.answer = nil
+	switch {
+	case o.err == nil:
+		w.failingSince = time.Time{}
+		w.Apply(o.Observation, s.orderedTasks(), func(id order.TaskID) bool { return s.isLocal(TaskID(id)) }, time.Now())
+	case w.failingSince.IsZero(): // brokers may not know a new topic yet
+		w.failingSince = time.Now()
+	case time.Since(w.failingSince) > endsTimeout:
+		s.warnings.Log("cannot tell how far the other tasks are, so time stands still behind repartition topics", "error", o.err)
+	}
+	for _, t := range s.tasks {
+		s.logWait(t)
+		s.logUnordered(t)
+	}
+}
+
 // planObservation starts an observation if one is due. It returns how long the main loop may sleep.
-func (a *App) planObservation(ctx context.Context, w *upstreamWatch) (sleep time.Duration) {
+func (s *session) planObservation(ctx context.Context) (sleep time.Duration) {
+	w, layout := &s.watch, s.layout.Load()
 	if w.answer != nil {
 		return min(max(time.Since(w.askedAt), shortPoll), roundTime)
 	}
-	if layout := a.layout.Load(); w.plan == nil || w.plan.layout != layout {
-		w.plan, w.sweeps = a.topology.planTime(layout, a.config), map[*node]*sweep{}
+	if w.Watch == nil || w.Plan() != layout.plan {
+		w.Watch = order.NewWatch(layout.plan)
 	}
-	if !w.isNeeded() || len(a.tasks) == 0 {
+	if !w.isNeeded() || len(s.tasks) == 0 {
 		return roundTime
 	}
-	if left := a.watchInterval() - time.Since(w.askedAt); left > 0 {
+	if left := time.Until(w.Due(s.orderedTasks())); left > 0 {
 		return min(max(left, shortPoll), roundTime)
 	}
-	a.startObservation(ctx, w)
+	s.startObservation(ctx, layout)
 	return shortPoll
 }
 
-func (a *App) startObservation(ctx context.Context, w *upstreamWatch) {
-	w.askedAt, w.answer, w.streamTimes = time.Now(), make(chan observed, 1), map[*runningTask]int64{}
-	for _, t := range a.tasks {
-		w.streamTimes[t] = t.streamTime
-	}
-	clientChooses := map[string]bool{}
-	for _, topic := range w.plan.layout.sources {
-		clientChooses[topic] = a.clientChooses(topic)
-	}
-	plan, answer := w.plan, w.answer
-	a.opening.Go(func() {
-		o, err := a.observe(ctx, plan, clientChooses)
+func (s *session) startObservation(ctx context.Context, layout *topicLayout) {
+	w, answer := &s.watch, make(chan observed, 1)
+	w.askedAt, w.answer = time.Now(), answer
+	w.Begin(s.orderedTasks(), w.askedAt)
+	s.opening.Go(func() {
+		o, err := s.observe(ctx, layout)
 		answer <- observed{o, err}
 	})
 }
 
-// stuckTime is how long a task can have a backlog and commit nothing new, before the tasks that wait for it say so.
-const stuckTime = time.Minute
+// observe reads the commits and the ends of all inputs.
+func (s *session) observe(ctx context.Context, layout *topicLayout) (*order.Observation, error) {
+	ctx, cancel := context.WithTimeout(ctx, endsTimeout)
+	defer cancel()
+	fetched, err := s.brokers.Admin.FetchOffsets(ctx, s.config.ApplicationID)
+	if err := cmp.Or(err, fetched.Error()); err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
+		return nil, err
+	}
+	ends, err := s.endsOf(ctx, layout, layout.plan.Inputs)
+	if err != nil {
+		return nil, err
+	}
+	commits := map[partition]order.Commit{}
+	for _, p := range layout.plan.Inputs {
+		if commit, ok := fetched.Lookup(p.Topic, p.Number); ok && commit.At >= 0 {
+			commits[p] = order.Commit{Offset: commit.At, Metadata: commit.Metadata}
+		} else if s.clientChooses(p.Topic) { // it may start at the end, and then commits nothing until a record comes
+			commits[p] = order.Commit{Offset: ends[p]}
+		}
+	}
+	return order.NewObservation(layout.plan, commits, ends), nil
+}
 
-func (a *App) applyObservation(w *upstreamWatch, o *observation) {
-	for _, source := range w.plan.awaited {
-		if long := w.sweeps[source]; long != nil && long.advance(w.plan, o, a.tasks) {
-			delete(w.sweeps, source)
-		}
-		fresh := newSweep(w.plan, source, o, w.streamTimes)
-		if !fresh.advance(w.plan, o, a.tasks) && w.sweeps[source] == nil {
-			w.sweeps[source] = fresh
-		}
-		if s := w.sweeps[source]; s != nil && time.Since(s.slowestSince) > stuckTime+a.config.CommitInterval {
-			id, _ := w.plan.layout.taskOf(s.slowest)
-			a.warnings.log("windows and joins wait for a task that has a backlog, but does not move: "+
-				"see whether it restores, is paused or fails",
-				"task", id, "topic", s.slowest.topic, "partition", s.slowest.number, "offset", s.slowestMark.offset, "end", o.ends[s.slowest])
+// endsOf returns the ends of inputs. For a repartition topic, that includes open transactions: a commit can be visible
+// before the records that belong to it.
+func (in *instance) endsOf(ctx context.Context, layout *topicLayout, inputs []partition) (map[partition]int64, error) {
+	var stable, all []partition
+	readsCommitted := in.brokers.ReadsCommitted()
+	for _, p := range inputs {
+		if readsCommitted && !layout.repartition[p.Topic] {
+			stable = append(stable, p)
+		} else {
+			all = append(all, p)
 		}
 	}
-	w.hurried = false
-	for _, m := range o.marks {
-		w.hurried = w.hurried || m.ahead
+	ends := map[partition]int64{}
+	in.brokers.AddEnds(ctx, ends, stable, true)
+	in.brokers.AddEnds(ctx, ends, all, false)
+	for _, p := range inputs {
+		if _, known := ends[p]; !known {
+			return nil, fmt.Errorf("%s-%d: %w", p.Topic, p.Number, kerr.LeaderNotAvailable)
+		}
 	}
-	sorting := a.sortPermit(w, o)
-	for _, t := range a.tasks {
-		t.observedEnds, t.sorting = o.ends, sorting
-		t.lead.confirm(o.timeOfReaders(w.plan, t.id.Subtopology))
-	}
+	return ends, nil
 }

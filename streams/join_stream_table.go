@@ -131,6 +131,7 @@ func joinTable[K, V, T, R any](given *Stream[K, V], table *Table[K, T], left boo
 			state.evict(grace, l.do)
 		}
 	})
+	n.joinsStream = true
 	n.wantsNullKeys = left
 	if o.grace != nil {
 		n.delay = o.grace.Milliseconds()

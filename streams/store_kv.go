@@ -228,6 +228,7 @@ func (s KVStore[K, V]) addTo(b *Builder, name, where string) {
 		b.fail("store %s cannot combine WithHistory with WithLRU or WithSupplier", name)
 	}
 	n := &storeNode{name: name, logged: !s.unlogged, position: where, stateType: reflect.TypeFor[*typedKV[K, V]](), backend: s.backendOr(b)}
+	n.cached = s.cached && !s.versioned
 	n.format, n.ownBackend = formatOf("key-value store", keys, values), s.backend != nil
 	if s.maxRows > 0 || s.supplier != nil {
 		n.backend = nil
@@ -256,7 +257,7 @@ func (s KVStore[K, V]) addTo(b *Builder, name, where string) {
 			state.rows = store.Shared(state.rows, &t.globalLock)
 		}
 		state.log = t.changelogOf(n, state.restore)
-		state.cache = newRecordCache[K, V](t, s.cached && !s.versioned, &state.log)
+		state.cache = newRecordCache[K, V](t, n.cached, &state.log)
 		return state
 	}
 	b.addStore(n)

@@ -138,10 +138,11 @@ func (s SessionStore[K, V]) addTo(b *Builder, name, where string, retention, ext
 	n := &storeNode{name: name, logged: !s.unlogged, windowed: true, retention: retention, position: where,
 		stateType: reflect.TypeFor[*typedSessions[K, V]](), backend: s.backendOr(b)}
 	n.format = formatOf("session store", keys, values)
+	n.cached = s.cached && !timeIndex
 	n.open = func(t *streamTask) any {
 		state := &typedSessions[K, V]{keys: keys, values: values, nulls: nullsOf[V](), format: t.formatOf(n, s.headers), rows: t.openSession(n, expiry, timeIndex)}
 		state.log = t.changelogOf(n, state.restore)
-		state.cache = newRecordCache[Windowed[K], V](t, s.cached && !timeIndex, &state.log)
+		state.cache = newRecordCache[Windowed[K], V](t, n.cached, &state.log)
 		return state
 	}
 	b.addStore(n)

@@ -1,6 +1,7 @@
 package streams
 
 import (
+	"github.com/gregorhq/gregor/streams/internal/deploy"
 	"github.com/gregorhq/gregor/streams/internal/engine"
 	"github.com/gregorhq/gregor/streams/serde"
 )
@@ -66,26 +67,11 @@ type repartitionSpec[K, V any] struct {
 	partitions int
 }
 
-// isGeneratedName reports whether a name looks like the generated name of a stream operator: it starts with "KSTREAM"
-// and ends with a dash and ten digits. If a repartition topic is named after such an operator, the topic's sink, filter
-// and source nodes get generated names, too.
-func isGeneratedName(s string) bool {
-	if len(s) < 11 || s[len(s)-11] != '-' || len(s) < 7 || s[:7] != "KSTREAM" {
-		return false
-	}
-	for _, c := range s[len(s)-10:] {
-		if c < '0' || c > '9' {
-			return false
-		}
-	}
-	return true
-}
-
 // through adds the repartition topic after parent and returns its source node.
 func (p repartitionSpec[K, V]) through(b *Builder, parent *node, prefix string) *node {
 	sink, filter, source := b.nextName("KSTREAM-SINK-"), b.nextName("KSTREAM-FILTER-"), b.nextName("KSTREAM-SOURCE-")
 	p.topic = prefix + "-repartition"
-	if !isGeneratedName(prefix) {
+	if !deploy.IsGeneratedName(prefix) {
 		sink, filter, source = p.topic+"-sink", p.topic+"-filter", p.topic+"-source"
 	}
 	p.keys, p.values = requireSerde(b, p.keys, "the repartition topic "+p.topic), requireSerde(b, p.values, "the repartition topic "+p.topic)
@@ -116,9 +102,9 @@ func addInternalTopic[K, V any](b *Builder, parents []*node, sink, source string
 				m := engine.Message{Topic: name, Timestamp: r.time, Headers: r.headers}
 				m.Key, m.Value, m.Partition = write(r)
 				if n.followsProcessor && t.hasInput {
-					t.recent.noteOutput(r.time)
+					t.trace.NoteShift(r.time)
 				}
-				t.counts.repartitionedBytes += int64(len(m.Key) + len(m.Value) + recordOverhead)
+				t.trace.NoteWrite(m.Key, m.Value, n.reachesLookup)
 				t.send(m)
 			})
 		}

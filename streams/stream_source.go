@@ -173,7 +173,7 @@ func setTimestamp[K, V any](t *streamTask, topic Topic[K, V], r *rec[K, V], m en
 	}
 	if !global { // global tables do not advance stream time
 		t.streamTime = max(t.streamTime, r.time)
-		t.recent.noteInput(r.time)
+		t.trace.NoteInput(r.time)
 	}
 	return true
 }

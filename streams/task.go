@@ -12,8 +12,10 @@ import (
 	"sync"
 	"time"
 
+	"github.com/gregorhq/gregor/streams/internal/brokers"
 	"github.com/gregorhq/gregor/streams/internal/engine"
 	"github.com/gregorhq/gregor/streams/internal/layout"
+	"github.com/gregorhq/gregor/streams/internal/order"
 	"github.com/gregorhq/gregor/streams/internal/store"
 )
 
@@ -68,7 +70,7 @@ type taskConfig struct {
 	openDatabase func(dir string) (store.Database, error)
 	admit        func(topic string, size int, ahead time.Duration) error // see streamTask.rejection
 	awaitOutput  func(topic string) error                                // see streamTask.requireOutput
-	warnings     *warnings
+	warnings     *brokers.Warnings
 }
 
 // forTask returns the settings that an app and a test driver share.
@@ -135,9 +137,13 @@ type streamTask struct {
 	timesDropped   bool              // there are too many operators to commit their times
 	deferredEmits  []func()
 	advances       []func(to int64) // each moves an operator's time without a record
-	recent         recentTime
-	heldClocks     []*heldClock // upstream first
-	hasCaches      bool
+	trace          order.Trace
+	caches         []*cacheState
+
+	// See task_horizon.go.
+	heldClocks            []*heldClock // upstream first
+	passed                int64        // the horizon of the operators that no cache comes before
+	punctuatesBehindCache bool
 }
 
 // recordContext is what operators can know about the current record, besides the record itself.
@@ -182,7 +188,7 @@ func (t *Topology) openTask(config taskConfig, out engine.Output, groups ...int)
 		stores: map[string]any{}, restores: map[string]func(engine.Message) error{}, now: config.Now.UnixMilli(),
 		times: map[string]*int64{}, committedTimes: map[string]int64{},
 		partition: map[string]int64{}, emitted: map[string]int64{}, inDatabase: map[string]bool{}, cache: config.cache}
-	task.streamTime, task.time = -1, task.now
+	task.streamTime, task.passed, task.time = -1, -1, task.now
 	task.config.lifetime = cmp.Or(config.lifetime, context.Background())
 	maps.Copy(task.stores, config.globalStores)
 	task.id.Partition = config.Partition
@@ -215,6 +221,7 @@ func (t *streamTask) start(now time.Time) (err error) {
 	for _, n := range t.nodes {
 		at := &nodeInstance{task: t, node: n}
 		t.instances = append(t.instances, at)
+		t.punctuatesBehindCache = t.punctuatesBehindCache || n.choosesKeys && n.followsCache
 		n.start(t, at)
 	}
 	t.started, t.activeAt = true, t.now
@@ -271,21 +278,21 @@ func (t *streamTask) processFrom(s *source, m engine.Message) (err error) {
 	t.input, t.hasInput = m, true
 	s.receive(m)
 	t.hasInput = false
-	t.punctuate(StreamTime, t.heldTime())
+	t.punctuate(StreamTime, t.punctuationTime())
 	return nil
 }
 
 // Tick implements engine.Task.
-func (t *streamTask) Tick(now time.Time) error { return t.tick(now, true) }
+func (t *streamTask) Tick(now time.Time) error { return t.tick(now, now) }
 
-// tick closes idle windows only if the caller knows that no input is waiting.
-func (t *streamTask) tick(now time.Time, caughtUp bool) (err error) {
+// tick closes idle windows up to a time at which no input was waiting, unless that is zero.
+func (t *streamTask) tick(now, idleUntil time.Time) (err error) {
 	defer t.recoverError(&err)
 	t.now = max(t.now, now.UnixMilli())
 	t.deliverResults(math.MaxInt)
 	t.punctuate(WallClockTime, t.now)
-	if caughtUp {
-		t.closeIdleWindows()
+	if !idleUntil.IsZero() {
+		t.closeIdleWindows(idleUntil.UnixMilli())
 	}
 	return nil
 }

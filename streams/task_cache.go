@@ -1,6 +1,10 @@
 package streams
 
-import "sync/atomic"
+import (
+	"math"
+	"slices"
+	"sync/atomic"
+)
 
 // cacheBudget limits the total size of an app's record caches.
 type cacheBudget struct {
@@ -11,11 +15,25 @@ type cacheBudget struct {
 func (c *cacheBudget) grow(n int64) { c.used.Add(n) }
 func (c *cacheBudget) full() bool   { return c.used.Load() > c.max }
 
+// cacheState is what a task knows of one of its caches.
+type cacheState struct {
+	dirty    bool
+	earliest int64 // the lowest timestamp that it has yet to forward, or math.MaxInt64
+}
+
+var emptyCache = cacheState{earliest: math.MaxInt64}
+
+// hasCachedChanges reports whether a commit would flush anything from a cache.
+func (t *streamTask) hasCachedChanges() bool {
+	return slices.ContainsFunc(t.caches, func(c *cacheState) bool { return c.dirty || len(t.calls) > 0 })
+}
+
 // recordCache holds back the changes to a store until the next commit, or until the caches are full (Java's
 // CachingKeyValueStore and CachingWindowStore). If a row changes several times, only the last value is written to the
 // changelog and forwarded, together with the value from before the first change. The store itself always has the latest
 // value.
 type recordCache[K, A any] struct {
+	cacheState
 	task  *streamTask
 	log   *changelog
 	rows  map[string]*cachedRow[K, A]
@@ -46,8 +64,8 @@ func newRecordCache[K, A any](t *streamTask, cached bool, log *changelog) *recor
 	if !cached || t.cache.max <= 0 {
 		return nil
 	}
-	c := &recordCache[K, A]{task: t, log: log, rows: map[string]*cachedRow[K, A]{}}
-	t.hasCaches = true
+	c := &recordCache[K, A]{cacheState: emptyCache, task: t, log: log, rows: map[string]*cachedRow[K, A]{}}
+	t.caches = append(t.caches, &c.cacheState)
 	t.flushes, t.closes = append(t.flushes, c.flush), append(t.closes, c.close)
 	return c
 }
@@ -82,6 +100,10 @@ func (c *recordCache[K, A]) put(row cachedRow[K, A], was opt[A]) {
 	c.task.cache.grow(int64(len(row.value) - len(entry.value)))
 	row.old = entry.old
 	*entry = row
+	c.dirty = true
+	if c.out != nil && len(c.out.children) > 0 {
+		c.earliest = min(c.earliest, row.timestamp)
+	}
 	if c.last = entry; c.out == nil { // otherwise, c.deferred calls c.limit after setting the headers
 		c.limit()
 	}
@@ -109,7 +131,7 @@ func (c *recordCache[K, A]) limit() {
 // take empties the cache and returns its changes, ordered by first change.
 func (c *recordCache[K, A]) take() []*cachedRow[K, A] {
 	rows := c.order
-	c.order, c.last = nil, nil
+	c.order, c.last, c.cacheState = nil, nil, emptyCache
 	clear(c.rows)
 	for _, r := range rows {
 		c.task.cache.grow(-int64(len(r.bytes)+len(r.value)) - cachedRowOverhead)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"log/slog"
 	"time"
+
+	"github.com/gregorhq/gregor/streams/internal/brokers"
 )
 
 // Late records and lookups that find no row leave no trace in the results, so a task counts them. The log gives the
@@ -21,7 +23,7 @@ func (c *tally) add(t *streamTask) bool {
 	if t.config.warnings == nil || t.now < c.nextLog {
 		return false
 	}
-	c.nextLog = t.now + warningInterval.Milliseconds()
+	c.nextLog = t.now + brokers.WarningInterval.Milliseconds()
 	return true
 }
 
@@ -49,9 +51,9 @@ func (t *streamTask) countMiss(node string) {
 }
 
 func (t *streamTask) logLoss(level slog.Level, message string, c tally, args ...any) {
-	if w := t.config.warnings; w.isDue(message) {
+	if w := t.config.warnings; w.IsDue(message) {
 		at := t.origin()
 		args = append(args, "task", t.id, "topic", at.Topic, "partition", at.Partition, "offset", at.Offset, "so_far", c.count)
-		w.logger.Log(context.Background(), level, message, args...)
+		w.Logger.Log(context.Background(), level, message, args...)
 	}
 }

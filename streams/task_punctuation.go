@@ -35,8 +35,8 @@ type punctuation struct {
 func (t *streamTask) schedule(clock PunctuationType, p *punctuation) (cancel func()) {
 	if clock == WallClockTime {
 		p.due = t.now + p.interval
-	} else if resumes := !t.started && t.heldTime() >= 0; resumes {
-		p.due = nextDue(0, p.interval, t.heldTime())
+	} else if resumes := !t.started && t.punctuationTime() >= 0; resumes {
+		p.due = nextDue(0, p.interval, t.punctuationTime())
 	}
 	t.clocks[clock] = append(t.clocks[clock], p)
 	return func() { p.canceled = true }

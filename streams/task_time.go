@@ -56,7 +56,7 @@ func (t *streamTask) closeTime(store string, expired int64) *int64 {
 
 // commitMetadata returns the metadata to commit with a topic's offset: the partition time, the time up to which results
 // of closed windows have been emitted, and the times of the operators. It uses Java's encoding (KIP-568). For the marks,
-// see app_marks.go.
+// see package order.
 func (t *streamTask) commitMetadata(topic string, marks map[string]int64) string {
 	time, ok := t.partition[topic]
 	if !ok {
@@ -100,8 +100,8 @@ func (t *streamTask) resumeFrom(topic, progress string) {
 
 // closeIdleWindows lets the operators' times follow the wall clock, Config.IdleTimeout behind it. Stream time itself
 // stays at the last record, so the next pause is measured from a real timestamp again.
-func (t *streamTask) closeIdleWindows() {
-	overdue := t.now - t.activeAt - t.config.IdleTimeout.Milliseconds()
+func (t *streamTask) closeIdleWindows(idleUntil int64) {
+	overdue := idleUntil - t.activeAt - t.config.IdleTimeout.Milliseconds()
 	if t.config.IdleTimeout <= 0 || overdue <= 0 || t.streamTime < 0 {
 		return
 	}
@@ -126,19 +126,3 @@ func (t *streamTask) emitDeferred() (err error) {
 func (t *streamTask) isFarAhead(at int64) bool {
 	return t.config.MaxTimestampAhead > 0 && at-t.now > t.config.MaxTimestampAhead.Milliseconds()
 }
-
-// recentTime says where a task is in its inputs. Unlike stream time, it recovers from a wrong timestamp.
-type recentTime struct {
-	timestamps [2]int64 // of the last two records, so that a single outlier does not count
-	shifts     [2]int64 // how far processors have moved back the timestamps of the last two repartitioned records
-}
-
-func (r *recentTime) noteInput(timestamp int64) { r.timestamps = [2]int64{r.timestamps[1], timestamp} }
-
-func (r *recentTime) noteOutput(timestamp int64) {
-	r.shifts = [2]int64{r.shifts[1], r.timestamps[1] - timestamp}
-}
-
-func (r *recentTime) ofInput() int64 { return min(r.timestamps[0], r.timestamps[1]) }
-
-func (r *recentTime) shift() int64 { return max(r.shifts[0], r.shifts[1], 0) }

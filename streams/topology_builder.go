@@ -122,6 +122,9 @@ type node struct {
 	delay            int64   // how far behind its time the node emits results
 	waitsForWindows  bool    // it also holds them for the size of a window
 	followsProcessor bool    // a processor of the application, before it in its task, may have changed timestamps
+	followsCache     bool    // a cache before it in its task can hold records back
+	reachesLookup    bool    // a source or a sink whose records reach a stream-table join through a repartition topic
+	joinsStream      bool    // it is a stream-table join
 	windowSize       int64   // of the windows of the node, or of those before it
 	holdback         int64   // the sum of these delays, from the external topics to the node
 
@@ -144,6 +147,7 @@ const (
 type storeNode struct {
 	name       string
 	logged     bool
+	cached     bool
 	backend    StoreBackend // nil: in memory
 	changelog  string       // the source topic of a table, if that serves as its changelog
 	windowed   bool         // changelog records are compacted, and also deleted by retention

@@ -48,17 +48,56 @@ func (t *Topology) sourcesAbove(nodes []*node, edges func(*node) []*node) (sourc
 	return sources
 }
 
+// inputsReaching returns the sources of external topics whose records reach the nodes.
+func (t *Topology) inputsReaching(nodes ...*node) []*node {
+	return t.sourcesAbove(nodes, func(*node) []*node { return nil })
+}
+
+// readersOf returns the nodes that only look up rows in a store.
+func (t *Topology) readersOf(store string) []*node {
+	writers := t.writersOf(store)
+	return slices.DeleteFunc(slices.Clone(t.nodes), func(n *node) bool { return !slices.Contains(n.stores, store) || slices.Contains(writers, n) })
+}
+
 // useOf returns what a source is read for.
-func (t *Topology) useOf(source *node) manifest.Use {
+func (t *Topology) useOf(source *node) (manifest.Use, manifest.Lookups) {
 	switch {
 	case source.global:
-		return manifest.Global
+		return manifest.Global, ""
 	case source.internal:
-		return manifest.Repartition
+		return manifest.Repartition, ""
 	case t.becomesTable(source):
-		return manifest.Table
+		return manifest.Table, ""
 	}
-	return manifest.Stream
+	lookups := t.lookupsIn(source)
+	if lookups == manifest.LookedUp {
+		return manifest.Table, lookups
+	}
+	return manifest.Stream, lookups
+}
+
+// lookupsIn says whether the records of other inputs meet rows that come from a source, and that never expire.
+func (t *Topology) lookupsIn(source *node) manifest.Lookups {
+	found := manifest.NotLookedUp
+	for name, s := range t.stores {
+		writers := t.writersOf(name)
+		filling := t.inputsReaching(writers...)
+		if s.windowed || !slices.Contains(filling, source) {
+			continue
+		}
+		if slices.ContainsFunc(t.inputsReaching(t.readersOf(name)...), func(n *node) bool { return !slices.Contains(filling, n) }) {
+			return manifest.LookedUp
+		}
+		if writers[0].choosesKeys && len(filling) > 1 && !t.areTables(filling, source) {
+			found = manifest.PerhapsLookedUp
+		}
+	}
+	return found
+}
+
+// areTables reports whether all sources but one fill tables.
+func (t *Topology) areTables(sources []*node, except *node) bool {
+	return !slices.ContainsFunc(sources, func(n *node) bool { return n != except && !t.becomesTable(n) })
 }
 
 // becomesTable reports whether the records of a node reach TableFrom or ToTable without passing a node with state.
@@ -121,8 +160,4 @@ func (t *Topology) isOnlyLookedUp(store string) bool {
 	table := t.writersOf(store)[0]
 	source := table.parents[0]
 	return len(table.children) == 0 && source.kind == sourceNode && !source.internal && len(source.children) == 1
-}
-
-func (t *Topology) matchesPattern(topic string) bool {
-	return slices.ContainsFunc(t.nodes, func(n *node) bool { return n.pattern != nil && n.pattern.MatchString(topic) })
 }

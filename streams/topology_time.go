@@ -1,8 +1,12 @@
 package streams
 
-import "slices"
+import (
+	"slices"
 
-// This file finds the repartition topics across which time has to travel. app_watermark.go explains why.
+	"github.com/gregorhq/gregor/streams/internal/order"
+)
+
+// This file finds the repartition topics across which time has to travel. Package order explains why.
 
 // markAwaitedSources sets feeders, holdback and awaited on the sources of repartition topics.
 func (t *Topology) markAwaitedSources() {
@@ -15,6 +19,7 @@ func (t *Topology) markAwaitedSources() {
 		for _, p := range n.parents {
 			n.holdback, n.windowSize = max(n.holdback, p.holdback), max(n.windowSize, p.windowSize)
 			n.followsProcessor = n.followsProcessor || p.followsProcessor || p.choosesKeys
+			n.followsCache = n.followsCache || p.followsCache || t.cachesResults(p)
 		}
 		if n.writer != nil {
 			n.feeders, n.holdback = sourcesOf(n.writer), n.writer.holdback
@@ -29,6 +34,46 @@ func (t *Topology) markAwaitedSources() {
 			t.await(n)
 		}
 	}
+	for _, n := range slices.Backward(t.nodes) {
+		if n.writer != nil && (n.looksUp || n.fillsTable || n.reachesLookup) {
+			n.writer.reachesLookup = true
+			for _, f := range n.feeders {
+				f.reachesLookup = true
+			}
+		}
+	}
+}
+
+// cachesResults reports whether a cache holds back what a node forwards. For a processor, it holds back only the changelog.
+func (t *Topology) cachesResults(n *node) bool {
+	return !n.choosesKeys && slices.ContainsFunc(n.stores, func(name string) bool {
+		return t.stores[name].cached && slices.Contains(t.writersOf(name), n)
+	})
+}
+
+// isLookedUpBehindCache reports whether a stream looks up rows whose updates pass a cache, in this task or an earlier one.
+func (t *Topology) isLookedUpBehindCache(store string) bool {
+	isBehindCache := func(n *node) bool { return n.followsCache || n.writer != nil && n.writer.followsCache }
+	isLookedUp := slices.ContainsFunc(t.readersOf(store), func(n *node) bool { return n.joinsStream || n.choosesKeys })
+	return isLookedUp && slices.ContainsFunc(append(t.writersOf(store), t.sourcesReaching(store)...), isBehindCache)
+}
+
+// unorderedOutputs returns the topics that the topology writes, and reads again where their order matters.
+func (t *Topology) unorderedOutputs() (topics []string) {
+	outputs, _ := t.fixedOutputs()
+	for _, n := range t.nodes {
+		feedsAwaited := slices.ContainsFunc(t.nodes, func(later *node) bool { return later.awaited && slices.Contains(later.feeders, n) })
+		if n.kind != sourceNode || n.internal || n.global || !feedsAwaited && !t.usesTime(n.subtopology) {
+			continue
+		}
+		for _, topic := range outputs {
+			isRead := slices.Contains(n.topics, topic) || n.pattern != nil && n.pattern.MatchString(topic)
+			if isRead && !slices.Contains(topics, topic) {
+				topics = append(topics, topic)
+			}
+		}
+	}
+	return topics
 }
 
 // await marks a source and the repartition topics before it. A task cannot wait for records that it has to write itself,
@@ -64,71 +109,27 @@ func (t *Topology) reaches(from, to int) bool {
 	return slices.Contains(found, to)
 }
 
-// timePlan says which tasks wait for which, given the partitions of a layout.
-type timePlan struct {
-	layout     *topicLayout
-	partitions map[*node][]partition // of each source
-	awaited    []*node               // the sources whose tasks wait for those upstream
-	inputs     []partition           // all that the group reads
-	// readers has, for each subtopology that reads only external topics, the awaited sources that its records reach.
-	readers map[int][]*node
-}
-
-func (t *Topology) planTime(d *topicLayout, c Config) *timePlan {
-	plan := &timePlan{layout: d, partitions: map[*node][]partition{}, readers: map[int][]*node{}}
-	readsRepartition := map[int]bool{}
-	for _, n := range t.nodes {
+// planOrder describes the topology to package order.
+func (t *Topology) planOrder(d *topicLayout, c Config) *order.Plan {
+	var sources []*order.Source
+	byNode := map[*node]*order.Source{}
+	for _, n := range t.nodes { // each source comes after its feeders
 		if n.kind != sourceNode || n.global {
 			continue
 		}
+		s := &order.Source{Subtopology: n.subtopology, LooksUp: n.looksUp, FillsTable: n.fillsTable, NeedsTime: n.awaited,
+			CarriesChanges: n.carriesChanges, Holdback: n.holdback}
+		s.FollowsCache = n.writer != nil && n.writer.followsCache && c.CacheMaxBytes > 0
+		for _, f := range n.feeders {
+			s.Feeders = append(s.Feeders, byNode[f])
+		}
 		for _, topic := range d.topicsOf(n, c) {
 			for number := range d.partitions[topic] {
-				plan.partitions[n] = append(plan.partitions[n], partition{topic, number})
+				s.Partitions = append(s.Partitions, partition{Topic: topic, Number: number})
 			}
 		}
-		plan.inputs = append(plan.inputs, plan.partitions[n]...)
-		readsRepartition[n.subtopology] = readsRepartition[n.subtopology] || n.internal
+		sources, byNode[n] = append(sources, s), s
 	}
-	if c.IgnoreUpstreamTime || c.MaxTaskIdle < 0 {
-		return plan
-	}
-	for _, n := range t.nodes {
-		meetsOtherInputs := len(d.topics[n.subtopology]) > 1
-		if n.awaited && (meetsOtherInputs || plan.isInterleaved(n)) {
-			plan.awaited = append(plan.awaited, n)
-		}
-	}
-	for _, n := range plan.awaited {
-		for _, origin := range originsOfSource(n) {
-			if g := origin.subtopology; !readsRepartition[g] && !slices.Contains(plan.readers[g], n) {
-				plan.readers[g] = append(plan.readers[g], n)
-			}
-		}
-	}
-	return plan
-}
-
-// isInterleaved reports whether a partition of a repartition topic has the records of several upstream tasks.
-func (p *timePlan) isInterleaved(source *node) bool {
-	return slices.ContainsFunc(source.feeders, func(f *node) bool {
-		hasSeveralTasks := slices.ContainsFunc(p.partitions[f], func(in partition) bool { return in.number > 0 })
-		return hasSeveralTasks || p.isInterleaved(f)
-	})
-}
-
-// needsHorizon reports whether the tasks of a subtopology hold their time back. If each input has only one writer, it is
-// enough to wait for them. The same records are then late in every run, and in Java.
-func (p *timePlan) needsHorizon(subtopology int) bool {
-	return slices.ContainsFunc(p.awaited, func(n *node) bool { return n.subtopology == subtopology && p.isInterleaved(n) })
-}
-
-// originsOfSource returns the sources of external topics whose records reach a source, once for each way there.
-func originsOfSource(source *node) (origins []*node) {
-	if source.writer == nil {
-		return []*node{source}
-	}
-	for _, f := range source.feeders {
-		origins = append(origins, originsOfSource(f)...)
-	}
-	return origins
+	return order.NewPlan(sources, order.Settings{IgnoreUpstreamTime: c.IgnoreUpstreamTime, MaxTaskIdle: c.MaxTaskIdle,
+		MaxUpstreamWait: c.MaxUpstreamWait, IdleTimeout: c.IdleTimeout, CommitInterval: c.CommitInterval, SessionTimeout: c.SessionTimeout})
 }

@@ -48,6 +48,8 @@ var (
 	streamTime    = newDesc("task_stream_time_seconds", "Highest timestamp that the task has seen, in seconds since the Unix epoch.", "task")
 	heldBack      = newDesc("task_held_back_seconds", "How far the task's windows stay behind its stream time, for upstream tasks.", "task")
 	ahead         = newDesc("task_ahead", "1 while the task pauses for the tasks behind its repartition topics.", "task")
+	upstreamWait  = newDesc("task_upstream_wait_seconds", "Age of the task's wait for an upstream task, while it lasts.", "task", "awaited_task")
+	unordered     = newDesc("task_unordered_records_total", "Records behind a repartition topic that were processed out of turn.", "task")
 	restored      = newDesc("task_restore_total", "Records that the task has restored from changelogs.", "task")
 	remaining     = newDesc("task_restore_remaining_records", "Changelog offsets that the task still has to read before it starts.", "task")
 	updated       = newDesc("task_update_total", "Records that this instance has read from changelogs for its copy of the task's stores.", "task")
@@ -143,6 +145,10 @@ func collectTask(at emitter, t streams.TaskMetrics) {
 		at.gauge(streamTime, float64(t.StreamTime.UnixMilli())/1000)
 	}
 	at.gauge(heldBack, t.HeldBack.Seconds())
+	at.counter(unordered, float64(t.Unordered))
+	if t.UpstreamWait > 0 {
+		at.withLabels(t.AwaitedTask.String()).gauge(upstreamWait, t.UpstreamWait.Seconds())
+	}
 	if t.Ahead {
 		at.gauge(ahead, 1)
 	} else {

@@ -16,8 +16,9 @@ var areas = []struct {
 	dir    string
 	layers []string // each has the directories of its packages, relative to dir
 }{
-	{"internal/base", []string{"bucket bytesize decimal loop memory must offheap openfile pattern textfile textfile/textfiletest timetext", "vfs",
-		"vfs/device"}},
+	{"internal/base", []string{
+		"affinity bucket bytesize decimal loop memory must offheap openfile pattern textfile textfile/textfiletest timetext",
+		"vfs", "vfs/device"}},
 	{"internal/protocol", []string{"kafka", "config record record/recordtest wire", "peer server server/porttest"}},
 	{"test", []string{"harness harness/network sim", "harness/pods"}},
 	{"internal/security", []string{"auth awskeys quota", "oauth oauth/oauthtest pki pki/pkitest"}},
@@ -52,7 +53,8 @@ var areas = []struct {
 		"testkit/connecttest",
 	}},
 	{"connect", []string{"plugin plugintest"}},
-	{"streams", []string{"serde/internal/protofield", "internal/engine internal/filelock internal/layout serde", "internal/store", "internal/disk",
+	{"streams", []string{"serde/internal/protofield", "internal/engine internal/filelock internal/layout serde",
+		"internal/brokers internal/order internal/store", "internal/deploy internal/disk",
 		".", "diskstore streamsprom streamstest"}},
 	{"streams/serde", []string{"debezium internal/gotype internal/remote", "registry", "avro jsonschema protobuf registrytest"}},
 	{"packaging", []string{"monitoring"}},

@@ -32,6 +32,8 @@ type Manifest struct {
 	Retired map[string]State `json:"retired,omitempty"`
 	// IdleTimeout is set if the wall clock closes windows when no input arrives.
 	IdleTimeout int64 `json:"idle_timeout_ms,omitempty"`
+	// MaxUpstreamWait is set if records go on out of order after a time.
+	MaxUpstreamWait int64 `json:"max_upstream_wait_ms,omitempty"`
 	// Topologies has those of the last few versions that have started, the latest last. Only a running application sets it.
 	Topologies []Topology `json:"topologies,omitempty"`
 }
@@ -50,6 +52,9 @@ type State struct {
 	Topic   string `json:"topic,omitempty"`    // empty for a store without its own changelog
 	TopicID int64  `json:"topic_id,omitempty"` // see follow.ID.Short
 	Adopted bool   `json:"adopted,omitempty"`  // the topic is older than the first manifest
+	Table   bool   `json:"table,omitempty"`    // its rows are the records of its inputs, with no other state in between
+	// BehindCache is set if records look up the store's rows, but a cache delays and drops their updates.
+	BehindCache bool `json:"behind_cache,omitempty"`
 
 	// Inputs are the topics that the records are computed from, also through repartition topics and lookups in other
 	// stores. They are keys of the manifest's Inputs or Globals, sorted, and never repartition topics.
@@ -86,11 +91,23 @@ func (f Format) Fingerprint() string {
 
 // Input describes a source topic.
 type Input struct {
-	ID         int64 `json:"topic_id"`
-	Partitions int32 `json:"partitions"`
-	Use        Use   `json:"use,omitempty"`
-	WallClock  bool  `json:"wall_clock,omitempty"` // its records get the time at which they are read
+	ID         int64   `json:"topic_id"`
+	Partitions int32   `json:"partitions"`
+	Use        Use     `json:"use,omitempty"`
+	WallClock  bool    `json:"wall_clock,omitempty"` // its records get the time at which they are read
+	Lookups    Lookups `json:"lookups,omitempty"`
 }
+
+// Lookups says whether other inputs depend on rows that are computed from an input. It is empty if the records are rows
+// themselves, or if the manifest is from a release that did not say.
+type Lookups string
+
+// The kinds of lookups.
+const (
+	NotLookedUp     Lookups = "no"
+	LookedUp        Lookups = "yes"     // so its use is Table
+	PerhapsLookedUp Lookups = "perhaps" // processors share a store with other inputs, and only they know which one writes
+)
 
 // Use is what an application reads an input for. It is empty if the manifest is from a release that did not say.
 type Use string

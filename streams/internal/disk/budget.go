@@ -16,18 +16,24 @@ const minMemTableBytes, maxMemTableBytes = 256 << 10, 64 << 20
 
 // A Budget divides memory among databases. One half is Pebble's block cache, from which Pebble also takes its memtables.
 // The other half holds uncommitted rows, the rows of the last commit, and the batches that write them.
+//
+// Equal shares would give a busy task among many quiet ones tiny files, which compactions rewrite again and again. So the
+// uncommitted rows have one limit for all databases, and a memtable follows its database's part of the recent writes.
 type Budget struct {
 	bytes int64
 	open  atomic.Int64 // the number of databases
+	dirty atomic.Int64 // the uncommitted bytes of those that share their write buffer
 
-	mu    sync.Mutex
-	cache *pebble.Cache // nil while no database is open
+	mu        sync.Mutex
+	cache     *pebble.Cache       // nil while no database is open
+	recent    map[*database]int64 // the bytes that each has written; older ones count less
+	allRecent int64
 }
 
 // NewBudget returns a budget of the given size.
-func NewBudget(bytes int64) *Budget { return &Budget{bytes: bytes} }
+func NewBudget(bytes int64) *Budget { return &Budget{bytes: bytes, recent: map[*database]int64{}} }
 
-// An Opener opens one of at most n databases that share a Budget. A memtable cannot shrink when more databases are opened.
+// An Opener opens one of at most n databases that share a Budget.
 // Unlike a Budget, it shows none of Pebble's generic types, which every application would compile again.
 type Opener func(dir string, n int) (store.Database, error)
 
@@ -43,13 +49,36 @@ func NewOpener(bytes int64) Opener {
 var openForProcess = NewOpener(DefaultMemory)
 
 // memTableBytes gives memtables half of the cache. A database has two: one is written while the other is flushed.
-func (b *Budget) memTableBytes(databases int) uint64 {
-	share := b.bytes / 4 / int64(2*max(databases, 1))
-	return uint64(min(max(share, minMemTableBytes), maxMemTableBytes))
+func (b *Budget) memTableBytes(share float64) int64 {
+	return min(max(int64(float64(b.bytes/8)*share), minMemTableBytes), maxMemTableBytes)
 }
 
-// maxDirtyBytes returns the limit on the uncommitted rows of one database.
-func (b *Budget) maxDirtyBytes() int { return int(b.bytes / 8 / max(b.open.Load(), 1)) }
+// maxDirtyBytes returns the size of all uncommitted rows at which a commit is due.
+func (b *Budget) maxDirtyBytes() int64 { return b.bytes / 8 }
+
+// dirtyShare returns an equal part of that.
+func (b *Budget) dirtyShare() int { return int(b.maxDirtyBytes() / max(b.open.Load(), 1)) }
+
+func (b *Budget) noteWrite(d *database, bytes int64) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.recent[d] += bytes
+	if b.allRecent += bytes; b.allRecent < b.bytes {
+		return
+	}
+	b.allRecent = 0
+	for other := range b.recent {
+		b.recent[other] /= 2
+		b.allRecent += b.recent[other]
+	}
+}
+
+// shareOf returns a database's part of the recent writes, with those that the commit under way has yet to make.
+func (b *Budget) shareOf(d *database) float64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return float64(b.recent[d]) / float64(max(b.allRecent+b.dirty.Load(), 1))
+}
 
 func (b *Budget) join() *pebble.Cache {
 	b.mu.Lock()
@@ -60,9 +89,12 @@ func (b *Budget) join() *pebble.Cache {
 	return b.cache
 }
 
-func (b *Budget) leave() {
+func (b *Budget) leave(d *database) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	b.dirty.Add(-int64(d.counted))
+	b.allRecent -= b.recent[d]
+	delete(b.recent, d)
 	if b.open.Add(-1) == 0 {
 		b.cache.Unref()
 		b.cache = nil

@@ -28,7 +28,8 @@ import (
 // contains rows that were written early. If it does, an app that uses transactions discards the database when the task
 // restarts.
 type database struct {
-	db      *pebble.DB
+	db      *pebble.DB // nil if opening it again has failed
+	dir     string
 	budget  *Budget
 	tables  map[string]*table
 	numbers map[string]*number
@@ -39,6 +40,7 @@ type database struct {
 	early   bool              // the database contains uncommitted rows
 	flushed time.Time         // when Commit last started a memtable flush
 
+	memory
 	restoring *pebble.Batch // receives rows directly while changelogs are restored
 }
 
@@ -66,29 +68,37 @@ const diskFormat = 1
 // openDatabase opens or creates the database in a directory. If dir is empty, the database is in memory. openDatabase
 // returns store.ErrFormat if an existing database has a different format.
 func (b *Budget) openDatabase(dir string, databases int) (*database, error) {
+	d := &database{dir: dir, budget: b, tables: map[string]*table{}, numbers: map[string]*number{},
+		offsets: map[string]int64{}, names: map[string]uint16{}, flushed: time.Now()}
+	d.cache = b.join()
+	if err := d.open(b.memTableBytes(1 / float64(max(databases, 1)))); err != nil {
+		b.leave(d)
+		return nil, err
+	}
+	if err := d.load(); err != nil {
+		b.leave(d)
+		return nil, errors.Join(err, d.db.Close())
+	}
+	return d, nil
+}
+
+func (d *database) open(memTableBytes int64) (err error) {
 	options := &pebble.Options{
-		Cache: b.join(), DisableWAL: true, MemTableSize: b.memTableBytes(databases), MemTableStopWritesThreshold: 3,
+		Cache: d.cache, DisableWAL: true, MemTableSize: uint64(memTableBytes), MemTableStopWritesThreshold: 3,
 		Logger: silentLogger{}, L0CompactionThreshold: 8, L0StopWritesThreshold: 64, LBaseMaxBytes: 256 << 20,
 	}
 	for i := range options.Levels {
 		options.Levels[i].BlockSize = blockSize
 		options.Levels[i].FilterPolicy = bloom.FilterPolicy(bloomBits)
 	}
-	if dir == "" {
+	if d.dir == "" {
 		options.FS, options.MemTableSize = vfs.NewMem(), 1<<20
 	}
-	db, err := pebble.Open(dir, options)
-	if err != nil {
-		b.leave()
-		return nil, fmt.Errorf("open state directory %q: %w", dir, err)
+	if d.db, err = pebble.Open(d.dir, options); err != nil {
+		return fmt.Errorf("open state directory %q: %w", d.dir, err)
 	}
-	d := &database{db: db, budget: b, tables: map[string]*table{}, numbers: map[string]*number{},
-		offsets: map[string]int64{}, names: map[string]uint16{}, flushed: time.Now()}
-	if err := d.load(); err != nil {
-		b.leave()
-		return nil, errors.Join(err, db.Close())
-	}
-	return d, nil
+	d.memTableBytes, d.written = memTableBytes, 0
+	return nil
 }
 
 // silentLogger discards Pebble's log messages, except fatal errors, which panic.
@@ -223,7 +233,11 @@ func (d *database) Commit(offsets map[string]int64) error {
 		}
 		d.restoring = nil
 	}
-	if err := d.write(true); err != nil || time.Since(d.flushed) < flushInterval {
+	wasEarly := d.early // until the next flush, a crash would find that mark
+	if err := d.write(true); err != nil {
+		return err
+	}
+	if err := d.fitMemTable(); err != nil || !wasEarly && time.Since(d.flushed) < flushInterval {
 		return err
 	}
 	// At a low write rate, it can take days for the memtable to fill up and be flushed. Without this periodic flush,
@@ -252,7 +266,8 @@ func (d *database) write(commit bool) error {
 		return err
 	}
 	d.empty = d.empty && b.Empty()
-	d.dirty = 0
+	d.forgetDirty()
+	d.noteWrite(b)
 	if err := b.Commit(pebble.NoSync); err != nil {
 		return fmt.Errorf("write state: %w", err)
 	}
@@ -286,7 +301,12 @@ func (d *database) writeMeta(b *pebble.Batch, offsets bool) (err error) {
 func (d *database) Uncommitted() bool { return d.early }
 
 // Size implements store.Database.
-func (d *database) Size() int64 { return int64(d.db.Metrics().DiskSpaceUsage()) }
+func (d *database) Size() int64 {
+	if d.db == nil {
+		return 0
+	}
+	return int64(d.db.Metrics().DiskSpaceUsage())
+}
 
 // commitRestored writes the batch of restored rows if it is larger than limit bytes.
 func (d *database) commitRestored(limit int) error {
@@ -294,6 +314,7 @@ func (d *database) commitRestored(limit int) error {
 		return nil
 	}
 	d.empty = false
+	d.noteWrite(d.restoring)
 	if err := d.restoring.Commit(pebble.NoSync); err != nil {
 		return fmt.Errorf("write state: %w", err)
 	}
@@ -301,16 +322,12 @@ func (d *database) commitRestored(limit int) error {
 	return nil
 }
 
-// addDirty adds to the count of uncommitted bytes, and writes the rows early if it exceeds the database's share.
-func (d *database) addDirty(bytes int) {
-	if d.dirty += bytes; d.dirty > d.budget.maxDirtyBytes() {
-		check(d.write(false))
-	}
-}
-
 // Close implements store.Database.
 func (d *database) Close() error {
-	defer d.budget.leave()
+	defer d.budget.leave(d)
+	if d.db == nil {
+		return nil
+	}
 	if d.restoring != nil {
 		if err := d.restoring.Close(); err != nil {
 			return err

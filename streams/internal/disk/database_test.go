@@ -194,9 +194,9 @@ func TestUncommittedRowsAreWrittenEarly(t *testing.T) {
 	o := newTestDatabase(t)
 	s := o.db.KeyValue("s")
 	big := bytes.Repeat([]byte("x"), 100_000)
-	for i := range 2 * o.db.budget.maxDirtyBytes() / len(big) {
+	for i := range 2 * o.db.budget.dirtyShare() / len(big) {
 		s.Put(fmt.Append(nil, i), big)
-		if o.db.dirty > o.db.budget.maxDirtyBytes() {
+		if o.db.dirty > o.db.budget.dirtyShare() {
 			t.Fatalf("%d bytes in memory", o.db.dirty)
 		}
 	}

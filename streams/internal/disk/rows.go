@@ -17,6 +17,7 @@ type table struct {
 	prefix        []byte
 	dirty         store.Rows  // uncommitted rows; a nil value marks a deleted row
 	recent        store.Rows  // most recently written rows, kept to speed up reads
+	recentBytes   int         // at least their size
 	deletedRanges [][2][]byte // ranges to delete before the dirty rows are written
 	key           []byte      // buffer for fullKey
 }
@@ -83,7 +84,9 @@ func (s *table) writeTo(b *pebble.Batch) (err error) {
 		return err == nil
 	})
 	if s.dirty.Current().Len() > 0 {
-		s.recent, s.dirty = s.dirty, store.Rows{}
+		s.recent, s.recentBytes, s.dirty = s.dirty, s.disk.dirty, store.Rows{}
+	} else if s.recentBytes > s.disk.budget.dirtyShare() { // another database may need the memory now
+		s.recent, s.recentBytes = store.Rows{}, 0
 	}
 	return err
 }
@@ -148,6 +151,7 @@ type iterator struct {
 	prefix    int
 	from, to  []byte
 	db        *pebble.Iterator // nil if the database has no rows
+	disk      *database
 	inDB      bool
 	dirty     btree.MapIter[string, *store.Row]
 	inDirty   bool
@@ -167,7 +171,8 @@ func (s *table) iterate(dirty *store.Tree, from, to []byte, backwards bool) *ite
 		}
 		it, err := s.disk.db.NewIter(&pebble.IterOptions{LowerBound: append(bytes.Clone(s.prefix), from...), UpperBound: upper})
 		check(err)
-		w.db = it
+		w.db, w.disk = it, s.disk
+		s.disk.iterators.Add(1)
 	}
 	if backwards {
 		w.inDB = w.db != nil && w.db.Last()
@@ -268,6 +273,7 @@ func (w *iterator) nextDirty() {
 
 func (w *iterator) close() {
 	if w.db != nil {
+		w.disk.iterators.Add(-1)
 		check(w.db.Close())
 	}
 }

@@ -17,6 +17,12 @@ import (
 // NoTimestamp marks a [Message] without a timestamp. The producer sets the timestamp when it sends the record.
 const NoTimestamp = math.MinInt64
 
+// Partition is a partition of a topic in Kafka.
+type Partition struct {
+	Topic  string
+	Number int32
+}
+
 // A Message is a record as Kafka stores it. The key and the value are bytes, with nil for null, and the timestamp is in
 // milliseconds.
 type Message struct {

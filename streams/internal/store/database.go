@@ -35,6 +35,10 @@ type Database interface {
 	// Uncommitted reports whether the database on disk may contain changes that were made after the last Commit. The
 	// database writes changes early if there are too many to keep in memory.
 	Uncommitted() bool
+	// ShareWriteBuffer lets the database use the memory for changes that the others of its instance leave unused. In return,
+	// the caller commits them all as soon as WantsCommit returns true.
+	ShareWriteBuffer()
+	WantsCommit() bool
 
 	// Size returns the number of bytes on disk.
 	Size() int64

@@ -1,4 +1,4 @@
-package streams
+package order
 
 import (
 	"cmp"
@@ -34,7 +34,7 @@ func (p *sortProgress) isDone(r *kgo.Record) bool {
 
 // entries returns the fields by their names in a commit.
 func (p *sortProgress) entries() map[string]*int64 {
-	const prefix = operatorTimePrefix + "sort."
+	const prefix = entryPrefix + "sort."
 	return map[string]*int64{prefix + "end0": &p.earlier.end, prefix + "time0": &p.earlier.time,
 		prefix + "end1": &p.current.end, prefix + "time1": &p.current.time, prefix + "cursor": &p.cursor}
 }
@@ -46,6 +46,7 @@ type sorter struct {
 	batch     []*kgo.Record // what is left of the current cut
 	batchTime int64         // the lowest timestamp that the batch began with
 	bytes     int
+	maxBytes  int
 	skipped   bool  // the current cut has left records behind
 	highest   int64 // the highest offset that may be done
 	resuming  bool  // the records of the current cut are being fetched again
@@ -70,12 +71,12 @@ func (h *byTime) Pop() any {
 	return r
 }
 
-// maxSortedBytes limits a sorter. app_lead.go keeps it far below, unless a backlog was written without that limit.
+// maxSortedBytes limits a sorter. lead.go keeps it below, unless a backlog was written without that limit.
 const maxSortedBytes = 128 << 20
 
-func (s *sorter) isFull() bool { return s != nil && s.bytes > maxSortedBytes && !s.resuming }
+func (s *sorter) isFull() bool { return s != nil && s.bytes > s.maxBytes && !s.resuming }
 
-func heldSize(r *kgo.Record) int { return len(r.Key) + len(r.Value) + recordOverhead }
+func heldSize(r *kgo.Record) int { return len(r.Key) + len(r.Value) + RecordOverhead }
 
 // head returns the next record of the batch, or else the earliest one, or nil.
 func (s *sorter) head() *kgo.Record {
@@ -114,24 +115,22 @@ func (s *sorter) lowestOffset(lowest int64) int64 {
 	return lowest
 }
 
-// sortWaiting moves the waiting records to the sorter. It returns how many of them an earlier owner has processed.
-func (q *inputQueue) sortWaiting() (done int) {
+// sortWaiting moves the waiting records to the sorter, without those that an earlier owner has processed.
+func (q *Queue) sortWaiting() {
 	s := q.sorter
 	for _, r := range q.waiting {
 		if s.resuming && s.isDone(r) {
-			done++
 			continue
 		}
 		heap.Push(&s.held, r)
 		s.bytes += heldSize(r)
 	}
 	q.waiting, q.bytes, q.timed = nil, 0, false
-	logIsShorter := q.end >= 0 && q.end < s.current.end
-	if s.resuming && (max(q.fetched, q.hollow) >= s.current.end || logIsShorter) {
+	logIsShorter := q.End >= 0 && q.End < s.current.end
+	if s.resuming && (max(q.Fetched, q.emptyUntil) >= s.current.end || logIsShorter) {
 		s.resuming = false
 		s.fillBatch()
 	}
-	return done
 }
 
 // startBatch hands out the records up to a time. All records before the end have been sorted.

@@ -1,4 +1,4 @@
-package streams
+package deploy
 
 import (
 	"context"
@@ -9,7 +9,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/manifest"
+	"github.com/gregorhq/gregor/streams/internal/brokers"
 	"github.com/gregorhq/gregor/streams/internal/layout"
 )
 
@@ -21,7 +23,7 @@ import (
 
 // isIntact reports whether the rows of a store can still be those that a manifest describes.
 func (d *deploy) isIntact(f stateFormat) bool {
-	return f.DiskOnly || !isReplaced(d.existing, f.Topic, f.TopicID)
+	return f.DiskOnly || !IsReplaced(d.existing, f.Topic, f.TopicID)
 }
 
 // retired returns the description of a store that was not in the last version, but still has its changelog.
@@ -45,10 +47,9 @@ func (d *deploy) retiredStores() map[string]stateFormat {
 // storeCheck compares one store with what it was built from.
 type storeCheck struct {
 	*deploy
-	name    string
-	old     stateFormat // zero if no manifest knows the store
-	sources []*node     // whose records reach the store
-	isTable bool
+	name string
+	old  stateFormat // zero if no manifest knows the store
+	Store
 	holds   bool // it has rows
 	wasAway bool // it was not in the last version
 }
@@ -73,15 +74,17 @@ func (d *deploy) checkSourcesOf(ctx context.Context, name string) (err error) {
 	}
 	f.From = maps.Clone(old.From)
 	defer func() { d.now.Stores[name] = f }()
-	s := &storeCheck{deploy: d, name: name, old: old, sources: d.topology.sourcesReaching(name), wasAway: !known}
+	s := &storeCheck{deploy: d, name: name, old: old, Store: d.layout.Stores[name], wasAway: !known}
 	removed, added := s.changedInputs(f.Inputs)
+	if removed, err = s.withRecords(ctx, removed); err != nil {
+		return err
+	}
 	if f.Former, err = s.formerInputs(ctx, removed); err != nil {
 		return err
 	}
 	if known && d.isIntact(old) && len(removed)+len(added) == 0 {
 		return nil
 	}
-	s.isTable = d.topology.isTable(name)
 	if s.holds, err = d.holdsRecords(ctx, f.Topic); err != nil {
 		return err
 	}
@@ -89,7 +92,7 @@ func (d *deploy) checkSourcesOf(ctx context.Context, name string) (err error) {
 	if adopted := d.before.Version == 0 && (d.existing.Has(f.Topic) || f.DiskOnly); adopted {
 		return nil
 	}
-	flowing := d.layout.inputsOf(slices.DeleteFunc(slices.Clone(s.sources), func(n *node) bool { return n.internal }))
+	flowing := s.Inputs
 	gained := slices.DeleteFunc(slices.Clone(flowing), func(topic string) bool { return !slices.Contains(added, topic) })
 	switch {
 	case known && !d.isIntact(old) && !s.holds: // see checkChangelogs
@@ -98,16 +101,62 @@ func (d *deploy) checkSourcesOf(ctx context.Context, name string) (err error) {
 		f.From, gained = nil, flowing
 		err = s.checkMissed(ctx, flowing)
 	case s.wasAway:
-		s.reportChangedInputs(removed, without(added, gained))
+		s.reportChangedInputs(removed, Without(added, gained))
 		err = s.checkMissed(ctx, flowing)
 	default:
-		s.reportChangedInputs(removed, without(added, gained))
+		s.reportChangedInputs(removed, Without(added, gained))
 		err = s.checkMissed(ctx, gained)
 	}
 	if err != nil {
 		return err
 	}
 	return s.noteStarts(ctx, &f, gained)
+}
+
+// withRecords leaves out the former inputs that have never had a record.
+func (d *deploy) withRecords(ctx context.Context, topics []string) (used []string, err error) {
+	for _, topic := range topics {
+		isEmpty, err := d.allLogs(ctx, topic, func(_ int32, log follow.Log) bool { return log.End == 0 })
+		if err != nil {
+			return nil, err
+		}
+		if !isEmpty {
+			used = append(used, topic)
+		}
+	}
+	return used, nil
+}
+
+// allLogs reports whether an input of the last manifest still exists, and all its partitions pass a test.
+func (d *deploy) allLogs(ctx context.Context, topic string, test func(number int32, log follow.Log) bool) (bool, error) {
+	before, wasRead := d.before.Inputs[topic]
+	if !wasRead || IsReplaced(d.existing, topic, before.ID) {
+		return false, nil
+	}
+	s, err := d.logsOf(ctx, topic)
+	for n, log := range s.Logs {
+		if !test(n, log) {
+			return false, nil
+		}
+	}
+	return err == nil, err
+}
+
+// canBeReadAgain reports whether the topics of a table still have all records that it was filled from.
+func (d *deploy) canBeReadAgain(ctx context.Context, f stateFormat) (bool, error) {
+	if !f.Table || len(f.Former) > 0 || len(f.Inputs) == 0 {
+		return false, nil
+	}
+	for _, topic := range f.Inputs {
+		from := f.From[topic]
+		isWhole, err := d.allLogs(ctx, topic, func(n int32, log follow.Log) bool {
+			return log.Start == 0 || int(n) < len(from) && log.Start <= from[n]
+		})
+		if !isWhole {
+			return false, err
+		}
+	}
+	return true, nil
 }
 
 // formerInputs returns the topics that the store has rows from, although they are no inputs any more or were created again.
@@ -138,13 +187,12 @@ func (s *storeCheck) changedInputs(now []string) (removed, added []string) {
 	if len(s.old.Inputs) == 0 {
 		return nil, nil
 	}
-	matched := slices.Concat(slices.Collect(maps.Values(s.layout.matched))...)
-	removed = slices.DeleteFunc(without(s.old.Inputs, now), func(topic string) bool {
-		return s.topology.matchesPattern(topic) && !s.existing.Has(topic)
+	removed = slices.DeleteFunc(Without(s.old.Inputs, now), func(topic string) bool {
+		return s.layout.matchesPattern(topic) && !s.existing.Has(topic)
 	})
-	added = slices.DeleteFunc(without(now, s.old.Inputs), func(topic string) bool {
+	added = slices.DeleteFunc(Without(now, s.old.Inputs), func(topic string) bool {
 		_, wasRead := s.before.Inputs[topic]
-		return wasRead && slices.Contains(matched, topic)
+		return wasRead && slices.Contains(s.layout.Matched, topic)
 	})
 	return removed, added
 }
@@ -152,8 +200,8 @@ func (s *storeCheck) changedInputs(now []string) (removed, added []string) {
 // reportChangedInputs reports the rows of a store that were computed with other topics.
 func (s *storeCheck) reportChangedInputs(removed, lookedUp []string) {
 	switch {
-	case len(removed) > 0 && s.isTable:
-		s.changes = append(s.changes, StateChange{Name: s.name,
+	case len(removed) > 0 && s.IsTable:
+		s.changes = append(s.changes, Change{Name: s.name,
 			Difference: "the table has rows from " + strings.Join(removed, " and ") + ", which it no longer reads",
 			Remedy:     "to fill it anew, give its store another name, and allow the change for this one"})
 	case len(removed) > 0:
@@ -172,16 +220,12 @@ type drift struct {
 }
 
 func (s *storeCheck) checkMissed(ctx context.Context, topics []string) error {
-	if writers := s.topology.writersOf(s.name); len(writers) > 0 && writers[0].ordersRows() {
+	if s.OrdersRows {
 		return nil // the table behind it has its own check
 	}
 	isStale := s.holds && s.wasAway
-	if isStale && !s.isTable { // another store may have got a backlog in a repartition topic
-		for _, n := range s.sources {
-			if n.internal {
-				topics = append(slices.Clip(topics), s.config.topic(n.topics[0], true))
-			}
-		}
+	if isStale && !s.IsTable { // another store may have got a backlog in a repartition topic
+		topics = slices.Concat(topics, s.Repartitions)
 	}
 	drift, err := s.driftIn(ctx, topics)
 	if err != nil {
@@ -192,13 +236,13 @@ func (s *storeCheck) checkMissed(ctx context.Context, topics []string) error {
 	case drift.unknown:
 		s.warn("a store is back with its old rows, and lacks the input that was processed without it", "store", s.name)
 	case len(missed) == 0:
-	case s.isTable && drift.chosen:
+	case s.IsTable && drift.chosen:
 		s.warn("a table lacks the records before the group's offsets", "store", s.name, "topics", missed)
-	case s.isTable && s.topology.isOnlyLookedUp(s.name):
-		s.logger.Info("reading a topic again to fill a table", "store", s.name, "topics", missed)
-		drift.missed.Each(func(o kadm.Offset) { s.move(partition{o.Topic, o.Partition}, o.At, "") })
-	case s.isTable:
-		s.changes = append(s.changes, StateChange{Name: s.name,
+	case s.IsTable && s.IsOnlyLookedUp:
+		s.Logger.Info("reading a topic again to fill a table", "store", s.name, "topics", missed)
+		drift.missed.Each(func(o kadm.Offset) { s.move(partition{Topic: o.Topic, Number: o.Partition}, o.At, "") })
+	case s.IsTable:
+		s.changes = append(s.changes, Change{Name: s.name,
 			Difference: "the table lacks the records of " + strings.Join(missed, " and ") + " that were processed without it",
 			Remedy:     s.resetCommand(drift.missed) + ", which also gives these records to the other operators again"})
 	case isStale:
@@ -206,22 +250,22 @@ func (s *storeCheck) checkMissed(ctx context.Context, topics []string) error {
 		if s.now.Stores[s.name].DiskOnly {
 			remedy = "to start it empty, give it another name"
 		}
-		s.changes = append(s.changes, StateChange{Name: s.name, Remedy: remedy,
+		s.changes = append(s.changes, Change{Name: s.name, Remedy: remedy,
 			Difference: "the store is stale: it lacks the records of " + strings.Join(missed, " and ") + " that were processed without it"})
 	case s.holds:
 		s.warn("a store has new inputs, and lacks their records that have already been processed", "store", s.name, "topics", missed)
 	case s.hasProcessed(), s.before.Version > 0 && !s.layout.startsAtEnd(): // after a reset to a time, all stores are new
 		s.warn("a store is new, and lacks the input that has already been processed", "store", s.name, "topics", missed)
 	}
-	if len(drift.repeated) > 0 && s.holds && !s.isTable {
-		s.changes = append(s.changes, StateChange{Name: s.name, Remedy: s.resetCommand(drift.repeated),
+	if len(drift.repeated) > 0 && s.holds && !s.IsTable {
+		s.changes = append(s.changes, Change{Name: s.name, Remedy: s.resetCommand(drift.repeated),
 			Difference: "the group's offsets were set back while the store was away, so it would get records twice"})
 	}
 	return nil
 }
 
 func (s *storeCheck) resetCommand(offsets kadm.Offsets) string {
-	return fmt.Sprintf(`stop all instances and run "gregor group reset %s --create%s"`, s.config.ApplicationID, offsetsFlags(offsets))
+	return fmt.Sprintf(`stop all instances and run "gregor group reset %s --create%s"`, s.ApplicationID, offsetsFlags(offsets))
 }
 
 // driftIn compares the group's offsets in some topics with the store's positions, or else with the start of the logs.
@@ -234,55 +278,71 @@ func (s *storeCheck) driftIn(ctx context.Context, topics []string) (drift drift,
 	if err != nil {
 		return drift, err
 	}
+	if s.isPassedByCommits(kept) { // an instance that has the store may be running, and its position on the way
+		if kept, err = s.positionsAgain(ctx); err != nil {
+			return drift, err
+		}
+	}
 	hasPositions := s.hasPositions(kept)
 	if s.holds && s.wasAway && !hasPositions {
 		drift.unknown = s.hasProcessed()
 		return drift, nil
 	}
 	drift.chosen = true
-	unseen := unread{}
+	unseen := brokers.Unread{}
 	for _, topic := range topics {
 		logs, err := s.logsOf(ctx, topic)
 		if err != nil {
 			return drift, err
 		}
 		for n, log := range logs.Logs {
-			p := partition{topic, n}
+			p := partition{Topic: topic, Number: n}
 			commit, committed := s.commitOf(p)
 			at, hasSeen := kept.seen[storeInput{s.name, p}]
 			if hasSeen = hasSeen && hasPositions; !hasSeen {
 				at = log.Start
 			}
-			// Instances that have the store may be running, so its position and the commit need not be of one moment.
+			// Instances that have the store may be running, and the commits were read first. But a commit beyond its position
+			// comes from a version that has kept no positions.
 			isCurrent := hasSeen && slices.Contains(kept.inputs[p].Feeds, s.name) && s.before.Inputs[topic].Use != ""
 			switch {
-			case !committed, commit.At == at, isCurrent && followsRecord(commit):
+			case !committed, commit.At == at, commit.At < at && isCurrent && followsRecord(commit):
 			case commit.At < at && hasSeen:
 				drift.repeated.Add(kadm.Offset{Topic: topic, Partition: n, At: at})
 			case at < log.Start:
 				drift.missed.Add(kadm.Offset{Topic: topic, Partition: n, At: log.Start})
 			default:
-				unseen.add(p, at, min(commit.At, log.End))
+				unseen.Add(p, at, min(commit.At, log.End))
 			}
 		}
 	}
 	starts := maps.Clone(unseen)
-	s.brokers.dropHollow(ctx, s.brokers.client, unseen)
+	s.Brokers.DropHollow(ctx, s.Brokers.Kafka, unseen)
 	for p := range unseen {
-		drift.missed.Add(kadm.Offset{Topic: p.topic, Partition: p.number, At: starts[p].From})
+		drift.missed.Add(kadm.Offset{Topic: p.Topic, Partition: p.Number, At: starts[p].From})
 	}
 	drift.missed.Each(func(o kadm.Offset) {
-		commit, _ := s.commitOf(partition{o.Topic, o.Partition})
-		drift.chosen = drift.chosen && (!followsRecord(commit) || s.layout.fromEnd[o.Topic])
+		commit, _ := s.commitOf(partition{Topic: o.Topic, Number: o.Partition})
+		drift.chosen = drift.chosen && (!followsRecord(commit) || s.layout.FromEnd[o.Topic])
 	})
 	return drift, nil
+}
+
+// isPassedByCommits reports whether the latest position of an input names the store, but the group is further.
+func (s *storeCheck) isPassedByCommits(kept *keptPositions) bool {
+	for p, position := range kept.inputs {
+		if commit, _ := s.commitOf(p); commit.At > position.Offset && slices.Contains(position.Feeds, s.name) {
+			return true
+		}
+	}
+	return false
 }
 
 // hasPositions reports whether the kept positions are those of the store's present rows.
 func (s *storeCheck) hasPositions(kept *keptPositions) bool {
 	f := s.now.Stores[s.name]
 	for p := range kept.changelogs {
-		if p.topic == f.Topic {
+		if p.Topic == f.Topic {
 			return true
 		}
 	}
@@ -314,9 +374,9 @@ func (s *storeCheck) noteStarts(ctx context.Context, f *manifest.State, topics [
 		for n := range from {
 			log := logs.Logs[int32(n)]
 			from[n] = log.Start
-			if commit, committed := s.commitOf(partition{topic, int32(n)}); committed {
+			if commit, committed := s.commitOf(partition{Topic: topic, Number: int32(n)}); committed {
 				from[n] = max(commit.At, log.Start)
-			} else if _, wasRead := s.before.Inputs[topic]; s.layout.fromEnd[topic] && (wasRead || s.before.Version == 0) {
+			} else if _, wasRead := s.before.Inputs[topic]; s.layout.FromEnd[topic] && (wasRead || s.before.Version == 0) {
 				from[n] = log.End
 			}
 		}

@@ -1,4 +1,4 @@
-package streams
+package order
 
 import (
 	"testing"
@@ -10,9 +10,9 @@ import (
 // If the broker has records for an input that the task has not fetched yet, the task waits for them, even if that input
 // has been empty for a long time.
 func TestTaskWaitsForRecordsOnIdleInput(t *testing.T) {
-	idle := &inputQueue{partition: partition{"R", 0}}
-	busy := &inputQueue{partition: partition{"L", 0}, waiting: []*kgo.Record{{}}, source: &source{}}
-	task := &runningTask{streamTask: &streamTask{}, inputs: []*inputQueue{busy, idle}}
+	idle := &Queue{Partition: Partition{Topic: "R"}}
+	busy := &Queue{Partition: Partition{Topic: "L"}, waiting: []*kgo.Record{{}}}
+	task := &Task{plan: &Plan{}, inputs: []*Queue{busy, idle}, now: time.Now()}
 	for _, step := range []struct {
 		name        string
 		end, hollow int64
@@ -25,13 +25,13 @@ func TestTaskWaitsForRecordsOnIdleInput(t *testing.T) {
 		{"compaction has removed it", 1, 1, true},
 		{"the broker has another record", 2, 1, false},
 	} {
-		ends := map[partition]int64{busy.partition: 1}
+		ends := map[Partition]int64{busy.Partition: 1}
 		if step.end >= 0 {
-			ends[idle.partition] = step.end
+			ends[idle.Partition] = step.end
 		}
-		idle.hollow = step.hollow
-		task.setEnds(ends)
-		if ready := task.nextInput(0) == busy; ready != step.ready {
+		idle.emptyUntil = step.hollow
+		task.SetEnds(ends, task.now)
+		if ready := task.Next() == busy; ready != step.ready {
 			t.Errorf("%s: ready is %v", step.name, ready)
 		}
 		idle.idleSince = time.Now().Add(-time.Hour)

@@ -1,4 +1,4 @@
-package streams
+package order
 
 import (
 	"math/rand/v2"
@@ -18,17 +18,17 @@ func TestSorterHandsOutEachRecordOnceThroughRestarts(t *testing.T) {
 			log = append(log, &kgo.Record{Offset: offset, Timestamp: time.UnixMilli(offset/2 + random.Int64N(20))})
 		}
 		processed := make([]int, len(log))
-		q := &inputQueue{end: -1, sorter: newSorter()}
-		for q.next < int64(len(log)) {
+		q := &Queue{End: -1, sorter: newSorter()}
+		for q.Next < int64(len(log)) {
 			switch s := q.sorter; random.IntN(8) {
 			case 0, 1:
-				if left := log[q.fetched:]; len(left) > 0 {
+				if left := log[q.Fetched:]; len(left) > 0 {
 					q.push(slices.Clone(left[:1+random.IntN(min(len(left), 15))]))
 				}
 			case 2:
 				entries := map[string]int64{}
-				s.describe(entries, q.next)
-				if q = (&inputQueue{end: -1, next: q.next, fetched: q.next, sorter: resumeSorter(entries)}); q.sorter == nil {
+				s.describe(entries, q.Next)
+				if q = (&Queue{End: -1, Next: q.Next, Fetched: q.Next, sorter: resumeSorter(entries)}); q.sorter == nil {
 					q.sorter = newSorter()
 				}
 			default:
@@ -39,10 +39,10 @@ func TestSorterHandsOutEachRecordOnceThroughRestarts(t *testing.T) {
 				if mayStart && s.skipped && s.lowestOffset(s.highest) < s.highest && random.IntN(4) == 0 {
 					s.startGapBatch()
 				} else if mayStart {
-					s.startBatch(q.fetched, s.lowestTime()+random.Int64N(6))
+					s.startBatch(q.Fetched, s.lowestTime()+random.Int64N(6))
 				}
 				if len(s.batch) > 0 {
-					processed[q.head().Offset]++
+					processed[q.Head().Offset]++
 					q.pop()
 				}
 			}

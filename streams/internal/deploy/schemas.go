@@ -1,4 +1,4 @@
-package streams
+package deploy
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/gregorhq/gregor/internal/service/manifest"
+	"github.com/gregorhq/gregor/streams/internal/brokers"
 	"github.com/gregorhq/gregor/streams/serde"
 )
 
@@ -18,14 +19,14 @@ const maxEarlierFormats = 16
 
 // checkFormats finds the changes to formats that affect existing records. It notes the formats that old rows can have.
 func (d *deploy) checkFormats(ctx context.Context) error {
-	changes := changesBetween(d.before, d.now)
+	changes := ChangesBetween(d.before, d.now)
 	for _, name := range slices.Sorted(maps.Keys(d.now.Stores)) {
 		if old, returns := d.retired(name); returns {
 			changes = append(changes, changesIn(map[string]stateFormat{name: old}, d.now.Stores)...)
 		}
 	}
 	for _, c := range changes {
-		if err := d.refuseIfHeld(ctx, c); err != nil {
+		if err := d.checkChange(ctx, c); err != nil {
 			return err
 		}
 	}
@@ -54,6 +55,23 @@ func (d *deploy) checkFormats(ctx context.Context) error {
 		}
 		d.now.Stores[name] = f
 	}
+	return nil
+}
+
+// checkChange refuses a change, unless it loses nothing.
+func (d *deploy) checkChange(ctx context.Context, c Change) error {
+	if _, stays := d.now.Stores[c.Name]; stays {
+		return d.refuseIfHeld(ctx, c)
+	}
+	isSpare, err := d.canBeReadAgain(ctx, c.before)
+	if err != nil {
+		return err
+	}
+	if !isSpare {
+		return d.refuseIfHeld(ctx, c)
+	}
+	d.warn("the topology no longer has a table, whose topics still have its rows: delete its changelog if it will not return",
+		"store", c.Name, "changelog", c.before.Topic)
 	return nil
 }
 
@@ -120,7 +138,7 @@ func (d *deploy) findLostSchemas(ctx context.Context, name string, old stateForm
 		known, err := askRegistry(ctx, name, func() (bool, error) { return registered.KnowsSchema(f.SchemaID) })
 		if err == nil && !known {
 			difference := fmt.Sprintf("its records have the schema id %d, which the registry no longer has", f.SchemaID)
-			err = d.refuseIfHeld(ctx, StateChange{name, difference, schemaRemedy(f), old})
+			err = d.refuseIfHeld(ctx, Change{name, difference, schemaRemedy(f), old})
 		}
 		if err != nil {
 			return err
@@ -142,7 +160,7 @@ func (d *deploy) noteSchemaID(ctx context.Context, name string, old stateFormat,
 	}
 	difference := fmt.Sprintf("its records have the schema id %d, but the registry now gives that schema the id %d",
 		written.SchemaID, f.SchemaID)
-	return d.refuseIfHeld(ctx, StateChange{name, difference, schemaRemedy(written), old})
+	return d.refuseIfHeld(ctx, Change{name, difference, schemaRemedy(written), old})
 }
 
 func schemaRemedy(f manifest.Format) string {
@@ -165,7 +183,7 @@ func askRegistry[T any](ctx context.Context, name string, ask func() (T, error))
 		return none, ctx.Err()
 	case err := <-done:
 		if err != nil {
-			return none, layoutError{fmt.Errorf("the schemas of %s: %w", name, err)}
+			return none, brokers.Permanent(fmt.Errorf("the schemas of %s: %w", name, err))
 		}
 		return answer, nil
 	}

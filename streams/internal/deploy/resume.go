@@ -1,6 +1,7 @@
-package streams
+package deploy
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -15,9 +16,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/gregorhq/gregor/internal/service/manifest"
+	"github.com/gregorhq/gregor/streams/internal/brokers"
 )
 
-// This file gives a group that has lost offsets those that app_positions.go has kept. An offset that the group has always
+// This file gives a group that has lost offsets those that positions.go has kept. An offset that the group has always
 // wins, because a user may have set it.
 
 // keptPositions is the content of the positions' topic, as far as it is about the topics that exist now.
@@ -38,13 +40,13 @@ func (d *deploy) positions(ctx context.Context) (*keptPositions, error) {
 		return d.kept, nil
 	}
 	kept := &keptPositions{map[partition]manifest.Position{}, map[storeInput]int64{}, map[partition]manifest.Extent{}}
-	if topic := d.config.positionsTopic(); d.before.Version > 0 && d.existing.Has(topic) {
-		err := d.brokers.readPartition(ctx, partition{topic, 0}, 0, func(r *kgo.Record) bool {
+	if topic := d.positionsTopic(); d.before.Version > 0 && d.existing.Has(topic) {
+		err := d.Brokers.ReadPartition(ctx, partition{Topic: topic, Number: 0}, 0, func(r *kgo.Record) bool {
 			d.addPositions(kept, r.Value)
 			return true
 		}, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 		if isDenied(err) {
-			d.warnings.log(positionsNotKept, "topic", topic, "error", err)
+			d.Brokers.Warnings.Log(positionsNotKept, "topic", topic, "error", err)
 		} else if err != nil {
 			return nil, fmt.Errorf("topic %s: %w", topic, err)
 		}
@@ -53,60 +55,71 @@ func (d *deploy) positions(ctx context.Context) (*keptPositions, error) {
 	return kept, nil
 }
 
+// positionsAgain reads the topic a second time after a pause, once in a deploy.
+func (d *deploy) positionsAgain(ctx context.Context) (*keptPositions, error) {
+	if !d.hasReadAgain {
+		d.kept, d.hasReadAgain = nil, true
+		if err := pause(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return d.positions(ctx)
+}
+
 func (d *deploy) addPositions(kept *keptPositions, value []byte) {
 	var p manifest.Positions
-	if json.Unmarshal(value, &p) != nil || p.ManifestID == 0 || isReplaced(d.existing, d.config.manifestTopic(), p.ManifestID) {
+	if json.Unmarshal(value, &p) != nil || p.ManifestID == 0 || IsReplaced(d.existing, d.manifestTopic(), p.ManifestID) {
 		return
 	}
 	for _, in := range p.Inputs {
-		if isReplaced(d.existing, in.Topic, in.TopicID) {
+		if IsReplaced(d.existing, in.Topic, in.TopicID) {
 			continue
 		}
-		at := partition{in.Topic, p.Partition}
+		at := partition{Topic: in.Topic, Number: p.Partition}
 		kept.inputs[at] = in
 		for _, store := range in.Feeds {
 			kept.seen[storeInput{store, at}] = in.Offset
 		}
 	}
 	for _, changelog := range p.Changelogs {
-		if !isReplaced(d.existing, changelog.Topic, changelog.TopicID) {
-			kept.changelogs[partition{changelog.Topic, p.Partition}] = changelog
+		if !IsReplaced(d.existing, changelog.Topic, changelog.TopicID) {
+			kept.changelogs[partition{Topic: changelog.Topic, Number: p.Partition}] = changelog
 		}
 	}
 }
 
 // commitOf returns the offset at which the group will go on.
 func (d *deploy) commitOf(p partition) (kadm.Offset, bool) {
-	o, ok := d.commits.Lookup(p.topic, p.number)
+	o, ok := d.commits.Lookup(p.Topic, p.Number)
 	return o.Offset, ok && o.At >= 0
 }
 
 // move plans to commit an offset. The later checks take it for committed.
 func (d *deploy) move(p partition, offset int64, metadata string) {
-	o := kadm.Offset{Topic: p.topic, Partition: p.number, At: offset, LeaderEpoch: -1, Metadata: metadata}
-	d.moves.Delete(p.topic, p.number) // Add keeps the higher offset
+	o := kadm.Offset{Topic: p.Topic, Partition: p.Number, At: offset, LeaderEpoch: -1, Metadata: metadata}
+	d.moves.Delete(p.Topic, p.Number) // Add keeps the higher offset
 	d.moves.Add(o)
 	if d.commits == nil {
 		d.commits = kadm.OffsetResponses{}
 	}
-	if d.commits[p.topic] == nil {
-		d.commits[p.topic] = map[int32]kadm.OffsetResponse{}
+	if d.commits[p.Topic] == nil {
+		d.commits[p.Topic] = map[int32]kadm.OffsetResponse{}
 	}
-	d.commits[p.topic][p.number] = kadm.OffsetResponse{Offset: o}
+	d.commits[p.Topic][p.Number] = kadm.OffsetResponse{Offset: o}
 }
 
 // uncommittedInputs returns the partitions without an offset that the state may have been built from.
 func (d *deploy) uncommittedInputs() (all []partition) {
-	for _, topic := range d.layout.sources {
+	for _, topic := range d.layout.Sources {
 		_, wasRead := d.before.Inputs[topic]
 		for name, f := range d.now.Stores {
 			_, known := d.before.Stores[name]
 			_, returns := d.retired(name)
-			wasRead = wasRead || (known || returns) && (d.layout.repartition[topic] || slices.Contains(f.Inputs, topic))
+			wasRead = wasRead || (known || returns) && (d.layout.Repartition[topic] || slices.Contains(f.Inputs, topic))
 		}
 		for n := range int32(len(d.existing[topic].Partitions)) {
-			if _, committed := d.commitOf(partition{topic, n}); wasRead && !committed {
-				all = append(all, partition{topic, n})
+			if _, committed := d.commitOf(partition{Topic: topic, Number: n}); wasRead && !committed {
+				all = append(all, partition{Topic: topic, Number: n})
 			}
 		}
 	}
@@ -116,7 +129,13 @@ func (d *deploy) uncommittedInputs() (all []partition) {
 // stateRemains reports whether the application still has the state of the last manifest. A user who has deleted the
 // changelogs and the offsets wants it to start over.
 func (d *deploy) stateRemains(ctx context.Context) (bool, error) {
-	logged := slices.DeleteFunc(slices.Collect(maps.Values(d.before.Stores)), func(f stateFormat) bool { return f.DiskOnly })
+	stores := slices.Collect(maps.Values(d.before.Stores))
+	for name := range d.now.Stores {
+		if f, returns := d.retired(name); returns && len(d.before.Stores) == 0 {
+			stores = append(stores, f)
+		}
+	}
+	logged := slices.DeleteFunc(slices.Clone(stores), func(f stateFormat) bool { return f.DiskOnly })
 	if slices.ContainsFunc(logged, d.isIntact) {
 		return true, nil
 	}
@@ -125,7 +144,7 @@ func (d *deploy) stateRemains(ctx context.Context) (bool, error) {
 			return holds, err
 		}
 	}
-	return len(logged) == 0 && len(d.before.Stores) > 0, nil
+	return len(logged) == 0 && len(stores) > 0, nil
 }
 
 // recoverOffsets plans to commit the kept positions of the inputs that have no offsets.
@@ -146,7 +165,7 @@ func (d *deploy) recoverOffsets(ctx context.Context) error {
 			return err
 		}
 	}
-	if d.commits, err = d.brokers.allCommits(ctx); err != nil { // another instance may just have started
+	if d.commits, err = d.Brokers.AllCommits(ctx); err != nil { // another instance may just have started
 		return err
 	}
 	if len(d.commits) > 0 {
@@ -156,11 +175,11 @@ func (d *deploy) recoverOffsets(ctx context.Context) error {
 	for _, p := range d.uncommittedInputs() {
 		if position, found := kept.inputs[p]; found {
 			d.move(p, position.Offset, position.Metadata)
-			topics = append(topics, p.topic)
+			topics = append(topics, p.Topic)
 		}
 	}
 	for _, name := range doubtful {
-		d.changes = append(d.changes, StateChange{Name: name, Remedy: d.offsetsRemedy(),
+		d.changes = append(d.changes, Change{Name: name, Remedy: d.offsetsRemedy(),
 			Difference: "the group's offsets were deleted or have expired, and it is not known how far the store has read its input"})
 	}
 	if len(topics) > 0 && len(doubtful) == 0 {
@@ -202,7 +221,7 @@ func (d *deploy) storesAhead(ctx context.Context, kept *keptPositions) (names []
 func (d *deploy) lacksPosition(ctx context.Context, kept *keptPositions, store stateFormat) (bool, error) {
 	for _, topic := range store.Inputs {
 		before, wasRead := d.before.Inputs[topic]
-		if !wasRead || isReplaced(d.existing, topic, before.ID) {
+		if !wasRead || IsReplaced(d.existing, topic, before.ID) {
 			continue
 		}
 		s, err := d.logsOf(ctx, topic)
@@ -210,7 +229,7 @@ func (d *deploy) lacksPosition(ctx context.Context, kept *keptPositions, store s
 			return false, err
 		}
 		for n, log := range s.Logs {
-			if _, found := kept.inputs[partition{topic, n}]; !found && n < before.Partitions && log.End > 0 {
+			if _, found := kept.inputs[partition{Topic: topic, Number: n}]; !found && n < before.Partitions && log.End > 0 {
 				return true, nil
 			}
 		}
@@ -225,9 +244,9 @@ func (d *deploy) changelogHasMoved(ctx context.Context, kept *keptPositions, top
 		return false, err
 	}
 	for n, log := range s.Logs {
-		extent := kept.changelogs[partition{topic, n}]
+		extent := kept.changelogs[partition{Topic: topic, Number: n}]
 		left := extent.Records
-		err := d.brokers.readPartition(ctx, partition{topic, n}, extent.From, func(*kgo.Record) bool {
+		err := d.Brokers.ReadPartition(ctx, partition{Topic: topic, Number: n}, extent.From, func(*kgo.Record) bool {
 			left--
 			return left >= 0
 		})
@@ -240,8 +259,8 @@ func (d *deploy) changelogHasMoved(ctx context.Context, kept *keptPositions, top
 
 // offsetsRemedy returns the commands that give the group offsets again.
 func (d *deploy) offsetsRemedy() string {
-	command := "gregor group reset " + d.config.ApplicationID + " --create"
-	topics := slices.DeleteFunc(slices.Clone(d.layout.sources), func(topic string) bool {
+	command := "gregor group reset " + d.ApplicationID + " --create"
+	topics := slices.DeleteFunc(slices.Clone(d.layout.Sources), func(topic string) bool {
 		_, wasRead := d.before.Inputs[topic]
 		return !wasRead
 	})
@@ -275,27 +294,22 @@ func (d *deploy) commitMoves(ctx context.Context) error {
 	if len(d.moves) == 0 {
 		return nil
 	}
-	results, err := d.brokers.admin.CommitOffsets(ctx, d.config.ApplicationID, d.moves)
+	results, err := d.Brokers.Admin.CommitOffsets(ctx, d.ApplicationID, d.moves)
 	err = errors.Join(err, results.Error())
 	if err == nil {
 		d.blockedSince = time.Time{}
 		return nil
 	}
-	if !isRebalance(err) && !errors.Is(err, kerr.FencedMemberEpoch) {
+	if !brokers.IsRebalance(err) && !errors.Is(err, kerr.FencedMemberEpoch) {
 		return fmt.Errorf("streams: set the group's offsets: %w", err)
 	}
 	if d.blockedSince.IsZero() {
 		d.blockedSince = time.Now()
 	}
 	err = fmt.Errorf("streams: the offsets of %s must be set for the stores, but group %s still has members: stop the other instances",
-		strings.Join(slices.Sorted(maps.Keys(d.moves)), ", "), d.config.ApplicationID)
-	if time.Since(d.blockedSince) > maxTakeoverWait {
-		return layoutError{err}
+		strings.Join(slices.Sorted(maps.Keys(d.moves)), ", "), d.ApplicationID)
+	if time.Since(d.blockedSince) > MaxTakeoverWait {
+		return brokers.Permanent(err)
 	}
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(rejoinDelay):
-		return err
-	}
+	return cmp.Or(pause(ctx), err)
 }

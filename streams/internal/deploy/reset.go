@@ -1,4 +1,4 @@
-package streams
+package deploy
 
 // This file has what an application says about resets, and about state that has been damaged from outside.
 
@@ -8,22 +8,24 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/service/manifest"
+	"github.com/gregorhq/gregor/streams/internal/brokers"
 )
 
-// resetAdvice is the remedy of last resort in an error. It promises no more than the input that the topics still have.
-func resetAdvice(applicationID string) string {
+// ResetAdvice is the remedy of last resort in an error. It promises no more than the input that the topics still have.
+func ResetAdvice(applicationID string) string {
 	return fmt.Sprintf(`run "gregor streams reset %s" to compute the state again from the input that is left (--dry-run says what is missing)`,
 		applicationID)
 }
 
 // checkNoUndo refuses state that "gregor streams undo" has restored only in part.
 func (d *deploy) checkNoUndo() error {
-	id := d.config.ApplicationID
+	id := d.ApplicationID
 	if !d.existing.Has(id + manifest.UndoSuffix) {
 		return nil
 	}
-	return layoutError{fmt.Errorf(`streams: topic %s exists, so the undo of a reset is not finished, and the state may not fit the `+
-		`offsets: run "gregor streams undo" again, or %s`, id+manifest.UndoSuffix, resetAdvice(id))}
+	return brokers.Permanent(fmt.Errorf(`streams: topic %s exists, so the undo of a reset is not finished, and the state may not fit the `+
+		`offsets: run "gregor streams undo" again, or %s`, id+manifest.UndoSuffix, ResetAdvice(id)))
+
 }
 
 // checkRowsKept warns if the changelog of a store without windows has lost records to anything but compaction, or can.
@@ -40,10 +42,10 @@ func (d *deploy) checkRowsKept(ctx context.Context, store, topic string, configs
 		deleted += log.Start
 	}
 	if deleted > 0 {
-		d.logger.Warn("rows of a store were deleted from its changelog: set the topic's cleanup.policy to compact, and "+
-			resetAdvice(d.config.ApplicationID), "store", store, "topic", topic, "offsets", deleted)
+		d.Logger.Warn("rows of a store were deleted from its changelog: set the topic's cleanup.policy to compact, and "+
+			ResetAdvice(d.ApplicationID), "store", store, "topic", topic, "offsets", deleted)
 	} else if configs["retention.ms"] != "-1" {
-		d.logger.Warn("retention can delete the rows of a store: set the topic's cleanup.policy to compact", "topic", topic)
+		d.Logger.Warn("retention can delete the rows of a store: set the topic's cleanup.policy to compact", "topic", topic)
 	}
 	return nil
 }

@@ -1,4 +1,4 @@
-package streams
+package deploy
 
 import (
 	"fmt"
@@ -27,7 +27,7 @@ func fieldDifference(old, next manifest.Format) string {
 	}
 	before, now := comparableFields(old, next)
 	oldPaths, newPaths := slices.Sorted(maps.Keys(before)), slices.Sorted(maps.Keys(now))
-	removed, added := without(oldPaths, newPaths), without(newPaths, oldPaths)
+	removed, added := Without(oldPaths, newPaths), Without(newPaths, oldPaths)
 	if len(removed) > 0 && len(added) > 0 {
 		return fmt.Sprintf("the field %s is gone and %s is new, so it would start empty", removed[0], added[0])
 	}

@@ -1,4 +1,4 @@
-package streams
+package order
 
 import (
 	"math"
@@ -16,10 +16,10 @@ import (
 const maxGapSearch = 10_000
 
 // inputWithHarmlessGaps returns an input whose batch closes its gaps, or nil. The task has nothing else to process.
-func (t *runningTask) inputWithHarmlessGaps() *inputQueue {
+func (t *Task) inputWithHarmlessGaps() *Queue {
 	for _, q := range t.inputs {
 		s := q.sorter
-		onlyLooksUp := q.source.node.looksUp && !q.source.node.fillsTable
+		onlyLooksUp := q.source.LooksUp && !q.source.FillsTable
 		if s == nil || !onlyLooksUp || !s.skipped || s.held.Len() > maxGapSearch || s.lowestOffset(math.MaxInt64) > s.highest {
 			continue
 		}
@@ -33,7 +33,7 @@ func (t *runningTask) inputWithHarmlessGaps() *inputQueue {
 }
 
 // waitingKeys returns the keys of the records of all inputs but q. They are not known while more can be on their way.
-func (t *runningTask) waitingKeys(q *inputQueue) (keys map[string]bool, known bool) {
+func (t *Task) waitingKeys(q *Queue) (keys map[string]bool, known bool) {
 	keys = map[string]bool{}
 	for _, other := range t.inputs {
 		if other == q {
@@ -50,27 +50,23 @@ func (t *runningTask) waitingKeys(q *inputQueue) (keys map[string]bool, known bo
 }
 
 func (s *sorter) hasInGaps(keys map[string]bool) bool {
-	return slices.ContainsFunc(s.held, func(r *kgo.Record) bool { return r.Offset < s.highest && keys[string(r.Key)] })
+	return slices.ContainsFunc(s.held, func(r *kgo.Record) bool { return r.Offset <= s.highest && keys[string(r.Key)] })
 }
 
-// startGapBatch hands out all records before the highest offset that is done.
+// startGapBatch hands out all records up to the highest offset that may be done.
 func (s *sorter) startGapBatch() {
 	s.earlier, s.current = s.current, cut{s.highest + 1, math.MaxInt64}
 	s.fillBatch()
 	s.cursor = s.batch[0].Offset
 }
 
-func (q *inputQueue) hasGaps() bool {
-	return q.sorter != nil && q.sorter.highest >= max(q.next, q.committed)
+// HasGaps reports whether records beyond the offset of the next commit are done.
+func (t *Task) HasGaps() bool {
+	return slices.ContainsFunc(t.inputs, func(q *Queue) bool { return q.sorter != nil && q.sorter.highest >= max(q.Next, 0) })
 }
 
-// warnOfGaps is called for a task that stops. Config.IgnoreUpstreamTime is how users prepare to go back.
-func (a *App) warnOfGaps(t *runningTask) {
-	if a.config.IgnoreUpstreamTime && slices.ContainsFunc(t.inputs, (*inputQueue).hasGaps) {
-		a.logger.Warn("a task stops before it has caught up with the records that it took out of turn: "+
-			"Java or an earlier release would repeat them, so run this version until it has no lag", "task", t.id)
-	}
-}
+// CannotSort reports whether the task's lookups are out of order because Java or an earlier release still runs other tasks.
+func (t *Task) CannotSort() bool { return t.looksUp && t.sorting == sortForbidden }
 
 // sortPermit says whether every instance could take over a task with gaps.
 type sortPermit int
@@ -81,38 +77,34 @@ const (
 	sortForbidden
 )
 
-// foreigners follows the inputs whose last commit is from Java or an earlier release. Right after an upgrade, these belong to
+// oldReleases follows the inputs whose last commit is from Java or an earlier release. Right after an upgrade, these belong to
 // instances that are about to make their first commit. If they stay, or move, such a release is still running.
-type foreigners struct {
-	offsets map[partition]int64
+type oldReleases struct {
+	offsets map[Partition]int64
 	since   time.Time // when their number last changed
 	running bool
 }
 
-func (a *App) sortPermit(w *upstreamWatch, o *observation) sortPermit {
-	f, offsets := &w.foreigners, map[partition]int64{}
+func (r *oldReleases) permit(plan *Plan, o *Observation, isLocal func(TaskID) bool) sortPermit {
+	offsets := map[Partition]int64{}
 	for p, m := range o.marks {
-		id, _ := w.plan.layout.taskOf(p)
-		if !m.foreign || a.isLocal(id) {
+		if !m.foreign || isLocal(plan.taskOf(p)) {
 			continue
 		}
-		before, known := f.offsets[p]
-		hasMoved := known && before != m.offset
-		offsets[p], f.running = m.offset, f.running || hasMoved
+		before, known := r.offsets[p]
+		hasMoved := known && before != m.committed.offset
+		offsets[p], r.running = m.committed.offset, r.running || hasMoved
 	}
-	if len(offsets) != len(f.offsets) {
-		f.since = time.Now()
+	if len(offsets) != len(r.offsets) {
+		r.since = o.at
 	}
-	f.offsets = offsets
+	r.offsets = offsets
 	if len(offsets) == 0 {
-		f.running = false
+		r.running = false
 		return sortAllowed
 	}
-	if f.running = f.running || time.Since(f.since) > a.config.SessionTimeout; !f.running {
+	if r.running = r.running || o.at.Sub(r.since) > plan.settings.SessionTimeout; !r.running {
 		return sortUndecided
-	}
-	if slices.ContainsFunc(a.allTasks(), func(t *runningTask) bool { return t.looksUp }) {
-		a.warnings.log("until every task runs with this release, records from a backlog can be joined with later rows of a table")
 	}
 	return sortForbidden
 }

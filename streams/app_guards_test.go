@@ -1,0 +1,107 @@
+package streams_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/gregortest"
+	"github.com/gregorhq/gregor/streams"
+)
+
+func TestStaleStoreIsRefusedAfterAVersionWithoutStores(t *testing.T) {
+	bothGuarantees(t, func(t *testing.T, config streams.Config) {
+		c, allowing := startInOut(t), config
+		allowing.AllowStateChanges = []string{"n"}
+		stateless := func(b *streams.Builder) { stream(b, "in").To(topicOf("out")) }
+		c.sendKeys("aa")
+		c.wantCount(config, countIn("n"), "n", 2)
+		c.runToEnd(allowing, stateless)
+		c.wantCount(config, countIn("n"), "n", 2) // it has missed nothing
+		c.sendKeys("aa")
+		c.runToEnd(allowing, stateless)
+		c.run(config, countIn("n")).wantFailure("n: the store is stale")
+	})
+}
+
+func TestTableThatCanBeReadAgainMayGo(t *testing.T) {
+	t.Parallel()
+	c, config := startInOut(t, "customers", "empty"), streams.Config{}
+	c.send("customers", "a", "row", 1)
+	for i, name := range []string{"rows", "renamed", "rows"} {
+		c.sendKeys("a")
+		c.wantCount(config, joinWith("customers", name, false), "n", int64(i+1))
+	}
+	c.wantCount(config, countIn("n"), "n", 3, "n") // its rows were computed with the table
+	c.runToEnd(config, joinWith("empty", "none", false))
+	c.wantCount(config, countIn("n"), "n", 3)
+	c.runToEnd(config, joinWith("customers", "rows", false))
+	c.trim("customers", 1)
+	c.run(config, countIn("n")).wantFailure("rows: the topology no longer has")
+}
+
+// Each version has one more filter, which renames its repartition topic.
+func TestStopUnderTrafficDrainsRepartitionTopics(t *testing.T) {
+	bothGuarantees(t, func(t *testing.T, config streams.Config) {
+		c := startCluster(t, map[string]int32{"payments": 2, "limits": 2, "out": 1})
+		c.send("limits", "ann", "5", 1)
+		c.keepBusy("ann", "payments", "payments", "limits")
+		for filters := range 4 {
+			before := c.recordsIn("out")
+			r := c.run(config, func(b *streams.Builder) {
+				for range filters {
+					stream(b, "payments").Filter(func(_, _ string) bool { return true })
+				}
+				joinLimits(b)
+			})
+			waitUntil(t, fmt.Sprint("the results of version ", filters), func() bool {
+				if r.app.State() == streams.StateFailed {
+					t.Fatal(r.wantFailure())
+				}
+				return c.recordsIn("out") > before+60
+			})
+			r.close()
+		}
+	})
+}
+
+func TestOffsetIsCommittedIfItsPositionIsDenied(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, map[string]int32{"in": 1},
+		gregortest.With("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+		gregortest.With("allow.everyone.if.no.acl.found", "true"))
+	c.sendKeys("a")
+	var log deployLog
+	r := c.run(streams.Config{ExactlyOnce: true, Logger: log.logger(t)}, func(b *streams.Builder) {
+		stream(b, "in").Filter(func(key, _ string) bool { return key == "a" }).GroupByKey().Count(counts("n"))
+	})
+	c.waitUntilCommitted(r)
+	c.check(c.admin.CreateACLs(t.Context(), kadm.NewACLs().Topics("app-gregor-positions-changelog").Allow("User:*").AllowHosts("*").
+		Operations(kadm.OpRead).ResourcePatternType(kadm.ACLPatternLiteral)))
+	c.sendKeys("b")
+	c.wantOffset(2)
+	if !log.has("positions of the stores are not kept") {
+		t.Error("the app has not warned")
+	}
+}
+
+func TestOffsetIsCommittedIfItsOnlyResultIsRejected(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, map[string]int32{"in": 1})
+	c.check(c.admin.CreateTopic(t.Context(), 1, 1, map[string]*string{"cleanup.policy": s("compact")}, "out"))
+	c.check(c.client.ProduceSync(t.Context(), &kgo.Record{Topic: "in", Value: []byte("no key")}).First())
+	skip := streams.ErrorHandlers{OnEncode: func(*streams.RecordError) streams.ErrorAction { return streams.Skip }}
+	c.run(streams.Config{ExactlyOnce: true, Errors: skip}, func(b *streams.Builder) { stream(b, "in").To(topicOf("out")) })
+	c.wantOffset(1)
+}
+
+// wantOffset asks the broker, and not the app.
+func (c *cluster) wantOffset(want int64) {
+	c.t.Helper()
+	waitUntil(c.t, fmt.Sprint("the commit of offset ", want), func() bool {
+		commits, _ := c.admin.FetchOffsets(c.t.Context(), "app")
+		return commits["in"][0].At == want
+	})
+}

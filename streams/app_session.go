@@ -1,0 +1,228 @@
+package streams
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/gregorhq/gregor/internal/service/kit"
+	"github.com/gregorhq/gregor/streams/internal/brokers"
+	"github.com/gregorhq/gregor/streams/internal/deploy"
+)
+
+// A session is one membership in the group, with its clients and tasks. If the instance has to join again, it drops all of that.
+type session struct {
+	*instance
+	restorer *restorer
+	standbys *standbys
+	keeper   *deploy.Keeper
+	watch    upstreamWatch
+	opening  sync.WaitGroup // the goroutines that open tasks and standbys, or observe
+	ready    chan *runningTask
+
+	client *kgo.Client // set under mu
+	member *member     // nil unless the group is a streams group
+	// mayRejoin is true if the app can use the streams group protocol. If the app's attempt to join with the classic
+	// protocol is rejected, it then starts a new session, which tries the streams group protocol first.
+	mayRejoin bool
+	group     atomic.Pointer[groupInfo] // the latest assignment
+
+	// producer writes the records of all tasks. It is the same as client unless Config.ExactlyOnce is set; see
+	// app_transaction.go.
+	producer         *kgo.Client // set under mu
+	transactionalID  string
+	transactionBegan time.Time
+	busyAtCommit     time.Duration // counts.busy when the transaction began
+	addsOffsets      bool          // the brokers lack KIP-890, so AddOffsetsToTxn must precede offset commits
+
+	// mu guards the other fields.
+	tasks    map[TaskID]*runningTask
+	starting map[TaskID]context.CancelFunc
+	early    map[partition][]kgo.FetchPartition // records for tasks that are still starting
+	unknown  map[partition]bool                 // assigned partitions that are not in the topic layout yet
+	failure  error
+	aborted  bool // the current transaction cannot be committed, so the tasks have to restart
+	joined   bool // the group has assigned partitions
+	stopping bool // no more tasks start
+	// commitFailingSince is when commits began to fail with retriable errors. It is zero while commits succeed.
+	commitFailingSince time.Time
+	commitFailure      error // the last of those errors
+}
+
+func newSession(in *instance) *session {
+	s := &session{instance: in, tasks: map[TaskID]*runningTask{}, starting: map[TaskID]context.CancelFunc{},
+		early: map[partition][]kgo.FetchPartition{}, unknown: map[partition]bool{}, ready: make(chan *runningTask)}
+	s.restorer = &restorer{config: &in.config, brokers: in.brokers, layout: in.layout.Load, progress: map[TaskID]RestoreMetrics{}}
+	s.standbys = newStandbys(s)
+	return s
+}
+
+// setClient stores the client that is a member of the group. Run calls it, and so does the callback for assigned
+// partitions, because the group may assign partitions before kit.NewClient has returned to Run.
+func (s *session) setClient(client *kgo.Client) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.client == nil {
+		s.client = client
+	}
+	if !s.config.ExactlyOnce {
+		s.producer = s.client
+	}
+}
+
+// run joins the group with one protocol, and processes records until ctx is done or the instance has to leave.
+func (s *session) run(ctx context.Context) error {
+	defer s.opening.Wait()
+	features, err := s.brokers.Features(ctx)
+	if err != nil {
+		return err
+	}
+	if s.config.ExactlyOnce {
+		if err := s.startTransactions(ctx, features); err != nil {
+			return err
+		}
+		defer s.closeProducer()
+	}
+	if s.mayRejoin = s.mayUseStreamsGroup(s.brokers.Kafka, features); s.mayRejoin {
+		if s.member, err = s.joinStreamsGroup(ctx, s.brokers.Kafka); err != nil {
+			return err
+		}
+	}
+	if m := s.member; m != nil {
+		beating, stop := context.WithCancel(context.WithoutCancel(ctx)) // stay in the group until the final commit
+		var heartbeats sync.WaitGroup
+		heartbeats.Go(func() { m.run(beating) })
+		defer func() {
+			stop()
+			heartbeats.Wait()
+			m.leave()
+		}()
+	}
+	client, err := kit.NewClient(s.options()...)
+	if err != nil {
+		return err
+	}
+	s.setClient(client)
+	defer client.CloseAllowingRebalance()
+	return s.process(ctx)
+}
+
+// process runs the main loop. Afterward, it commits unless the loop has failed, and closes all tasks.
+func (s *session) process(ctx context.Context) error {
+	running, stop := context.WithCancel(ctx)
+	defer stop()
+	var watching sync.WaitGroup
+	watching.Go(func() { s.watchTopics(running) })
+	watching.Go(func() { s.stateDirs.cleanPeriodically(running, s.isStarting) })
+	err := s.loop(running)
+	stop()
+	watching.Wait()
+	if err == nil {
+		err = s.drain()
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	err = s.withCommit(err)
+	for _, cancel := range s.starting {
+		cancel()
+	}
+	for _, t := range s.tasks {
+		if err == nil && s.failure == nil && !s.aborted {
+			err = t.Flush() // slow calls must not use up the time for the commit
+		}
+	}
+	if err == nil && s.failure == nil {
+		last, cancel := context.WithTimeout(context.Background(), lastWriteTimeout)
+		defer cancel()
+		s.commitFailure = nil
+		err = s.commit(last)
+		if err == nil && !s.aborted {
+			err = s.commitFailure
+		}
+	} else if err == nil && !errors.Is(s.failure, ctx.Err()) {
+		err = s.failure
+	}
+	if !s.config.ExactlyOnce {
+		s.keeper.Finish(s.producer)
+	}
+	s.standbys.close()
+	if e := s.closeTasks(s.allTasks()); err == nil {
+		err = e
+	}
+	return err
+}
+
+func (s *session) options() []kgo.Opt {
+	opts := append(s.config.producerOptions(),
+		kgo.ConsumeResetOffset(kgo.NoResetOffset().AtStart()),
+		kgo.WithHooks(&s.reconnected),
+		kgo.KeepRetryableFetchErrors(),
+		s.brokers.Isolation(),
+		kgo.KeepControlRecords(),
+		kgo.FetchMaxWait(100*time.Millisecond),
+	)
+	if s.member != nil {
+		return append(opts, s.config.ClientOptions...)
+	}
+	opts = append(opts,
+		kgo.ConsumerGroup(s.config.ApplicationID),
+		kgo.ConsumeTopics(s.layout.Load().sources...),
+		kgo.Balancers(&taskBalancer{s.layout.Load, s.memberInfo, func(g groupInfo) { s.group.Store(&g) }, s.config.Standbys, s.hasState}),
+		kgo.DisableAutoCommit(),
+		kgo.BlockRebalanceOnPoll(),
+		kgo.SessionTimeout(s.config.SessionTimeout),
+		kgo.HeartbeatInterval(s.config.SessionTimeout/4),
+		kgo.OnPartitionsAssigned(s.assigned),
+		kgo.OnPartitionsRevoked(func(ctx context.Context, _ *kgo.Client, lost map[string][]int32) { s.revoked(ctx, lost, true) }),
+		kgo.OnPartitionsLost(func(ctx context.Context, _ *kgo.Client, lost map[string][]int32) { s.revoked(ctx, lost, false) }),
+		kgo.AdjustFetchOffsetsFn(s.startOffsets),
+	)
+	return append(opts, s.config.ClientOptions...)
+}
+
+// errOtherMembers ends a session whose group has members with a different protocol.
+var errOtherMembers = fmt.Errorf("%w once its other members have stopped", errRejoin)
+
+// fatalError is like brokers.FirstFatalError, but ignores errors caused by members with a different protocol until those
+// members have had time to leave the group.
+func (s *session) fatalError(fetches kgo.Fetches) error {
+	err := brokers.FirstFatalError(fetches)
+	if !errors.Is(err, kerr.InconsistentGroupProtocol) {
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.refusedSince.IsZero() {
+		s.refusedSince = time.Now()
+	}
+	waiting := time.Since(s.refusedSince) < deploy.MaxTakeoverWait
+	if waiting {
+		s.warnings.Log("waiting for the group's other members to stop: they run a version with other inputs or stores, "+
+			"or another program", "at_most", deploy.MaxTakeoverWait)
+	}
+	if waiting && s.mayRejoin {
+		return errOtherMembers
+	} else if waiting {
+		return nil
+	}
+	return fmt.Errorf("%w: group %s still has members that are not instances of this application, or that "+
+		"have other source topics or stores: stop them, or use another ApplicationID", err, s.config.ApplicationID)
+}
+
+func (s *session) allTasks() []*runningTask {
+	var all []*runningTask
+	for _, t := range s.tasks {
+		all = append(all, t)
+	}
+	slices.SortFunc(all, func(x, y *runningTask) int { return x.id.compare(y.id) })
+	return all
+}
+
+func (s *session) isLocal(id TaskID) bool { return s.tasks[id] != nil || s.starting[id] != nil }

@@ -1,0 +1,233 @@
+// Package brokers sends the requests of a stream application that are not part of processing, and retries them.
+package brokers
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/service/follow"
+	"github.com/gregorhq/gregor/internal/service/kit"
+	"github.com/gregorhq/gregor/streams/internal/engine"
+)
+
+type partition = engine.Partition
+
+// Config has the fields of streams.Config that a Client needs.
+type Config struct {
+	ApplicationID                  string
+	Brokers                        []string
+	ExactlyOnce                    bool
+	MetadataMinAge, MetadataMaxAge time.Duration
+	ClientOptions                  []kgo.Opt
+}
+
+// Client is safe for concurrent use between Open and Close.
+type Client struct {
+	Kafka      *kgo.Client
+	Admin      *kadm.Client  // uses Kafka
+	TopicCheck chan struct{} // requests a check of the source topics
+	Warnings   *Warnings
+
+	config Config
+}
+
+// New returns a client that is not open yet.
+func New(c Config, w *Warnings) *Client {
+	return &Client{config: c, Warnings: w, TopicCheck: make(chan struct{}, 1)}
+}
+
+// Isolation returns the option that makes clients skip records from aborted transactions if ExactlyOnce is set.
+func (b *Client) Isolation() kgo.Opt {
+	if b.config.ExactlyOnce {
+		return kgo.FetchIsolationLevel(kgo.ReadCommitted())
+	}
+	return kgo.FetchIsolationLevel(kgo.ReadUncommitted())
+}
+
+// Open connects to the cluster.
+func (b *Client) Open(ctx context.Context) (err error) {
+	if err := b.probe(ctx); err != nil {
+		return err
+	}
+	if b.Kafka, err = b.newAdminClient(kgo.AlwaysRetryEOF()); err != nil {
+		return err
+	}
+	b.Admin = kadm.NewClient(b.Kafka)
+	return nil
+}
+
+// Close closes the connections.
+func (b *Client) Close() { b.Kafka.Close() }
+
+// probe fails if the app's settings do not let it reach the cluster.
+//
+// By default, franz-go takes a connection that closes before its first response for wrong TLS or SASL settings, and
+// gives up. That suits only the first client. For all later ones, it means that a broker has stopped, so they retry.
+func (b *Client) probe(ctx context.Context) error {
+	client, err := b.newAdminClient()
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	if _, err := kadm.NewClient(client).BrokerMetadata(ctx); err != nil {
+		return fmt.Errorf("streams: connect: %w", err)
+	}
+	return nil
+}
+
+// adminMetadataAge is short, because the app compares the ids of topics that may just have been created again.
+const adminMetadataAge = 100 * time.Millisecond
+
+func (b *Client) newAdminClient(options ...kgo.Opt) (*kgo.Client, error) {
+	options = append(options, kgo.SeedBrokers(b.config.Brokers...), kgo.MetadataMaxAge(b.config.MetadataMaxAge))
+	options = append(options, kgo.MetadataMinAge(min(b.config.MetadataMinAge, adminMetadataAge)))
+	return kit.NewClient(append(options, b.config.ClientOptions...)...)
+}
+
+// Features returns the features of the cluster. It waits until the brokers respond, because the previous session may
+// have ended after losing contact with them.
+func (b *Client) Features(ctx context.Context) (*kmsg.ApiVersionsResponse, error) {
+	req := kmsg.NewPtrApiVersionsRequest()
+	req.ClientSoftwareName, req.ClientSoftwareVersion = "gregor-streams", "1"
+	for {
+		resp, err := req.RequestWith(ctx, b.Kafka)
+		if err == nil {
+			return resp, nil
+		} else if IsFatal(err) {
+			return nil, fmt.Errorf("streams: get cluster features: %w", err)
+		}
+		select {
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-time.After(RetryPause):
+		}
+	}
+}
+
+// RequestTopicCheck triggers a check of the source topics.
+func (b *Client) RequestTopicCheck() {
+	select {
+	case b.TopicCheck <- struct{}{}:
+	default:
+	}
+}
+
+// Describe returns the logs of a cursor's partitions. It waits for their leaders. If the name belongs to another topic
+// now, it waits for the check of the topics to end the session.
+func (b *Client) Describe(ctx context.Context, c follow.Cursor) (s follow.State, err error) {
+	err = b.Retry(ctx, func() error {
+		s, err = follow.Describe(ctx, b.Kafka, c)
+		switch {
+		case err != nil:
+			return err
+		case !s.Exists() || c.ID.Differs(s.ID):
+			b.RequestTopicCheck()
+			return fmt.Errorf("topic %s: %w", c.Topic, kerr.UnknownTopicID)
+		case len(s.Logs) < len(c.Next):
+			return fmt.Errorf("topic %s: %w", c.Topic, kerr.LeaderNotAvailable)
+		}
+		return nil
+	})
+	return s, err
+}
+
+// ListEnds returns the offsets up to which partitions can be read, as far as their leaders answer. With
+// Config.ExactlyOnce, these are the last stable offsets.
+func (b *Client) ListEnds(ctx context.Context, inputs []partition) map[partition]int64 {
+	ends := map[partition]int64{}
+	b.AddEnds(ctx, ends, inputs, b.ReadsCommitted())
+	return ends
+}
+
+// ReadsCommitted reports whether the app's clients wait for open transactions. Config.ClientOptions can ask for that too.
+func (b *Client) ReadsCommitted() bool {
+	const readCommitted = int8(1)
+	return b.config.ExactlyOnce || b.Kafka.OptValue(kgo.FetchIsolationLevel) == readCommitted
+}
+
+// AddEnds adds the last stable offsets or the high watermarks of partitions, as far as their leaders answer.
+func (b *Client) AddEnds(ctx context.Context, ends map[partition]int64, inputs []partition, stable bool) {
+	if len(inputs) == 0 {
+		return
+	}
+	const latest, readCommitted = -1, 1
+	req := kmsg.NewPtrListOffsetsRequest()
+	if stable {
+		req.IsolationLevel = readCommitted
+	}
+	for topic, numbers := range ByTopic(inputs) {
+		asked := kmsg.ListOffsetsRequestTopic{Topic: topic}
+		for _, n := range numbers {
+			p := kmsg.NewListOffsetsRequestTopicPartition()
+			p.Partition, p.Timestamp = n, latest
+			asked.Partitions = append(asked.Partitions, p)
+		}
+		req.Topics = append(req.Topics, asked)
+	}
+	for _, shard := range b.Kafka.RequestSharded(ctx, req) {
+		if errors.Is(shard.Err, context.Canceled) {
+			continue
+		}
+		if shard.Err != nil {
+			b.Warnings.Log("waiting for the brokers", "error", shard.Err)
+			continue
+		}
+		for _, topic := range shard.Resp.(*kmsg.ListOffsetsResponse).Topics {
+			for _, p := range topic.Partitions {
+				if p.ErrorCode == 0 {
+					ends[partition{Topic: topic.Topic, Number: p.Partition}] = p.Offset
+				}
+			}
+		}
+	}
+}
+
+// AllCommits returns the group's offsets.
+func (b *Client) AllCommits(ctx context.Context) (commits kadm.OffsetResponses, err error) {
+	err = b.Retry(ctx, func() error {
+		commits, err = b.Admin.FetchOffsets(ctx, b.config.ApplicationID)
+		return errors.Join(err, commits.Error())
+	})
+	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
+		return nil, fmt.Errorf("streams: read committed offsets: %w", err)
+	}
+	return commits, nil
+}
+
+// ConfigsOf returns the configs of a topic.
+func (b *Client) ConfigsOf(ctx context.Context, topic string) (map[string]string, error) {
+	described, err := b.Admin.DescribeTopicConfigs(ctx, topic)
+	configs := map[string]string{}
+	for _, resource := range described {
+		err = errors.Join(err, resource.Err)
+		for _, c := range resource.Configs {
+			configs[c.Key] = c.MaybeValue()
+		}
+	}
+	return configs, err
+}
+
+// SetTopicConfig sets one config of a topic.
+func (b *Client) SetTopicConfig(ctx context.Context, topic, key string, value *string) error {
+	results, err := b.Admin.AlterTopicConfigs(ctx, []kadm.AlterConfig{{Name: key, Value: value}}, topic)
+	for _, r := range results {
+		err = errors.Join(err, r.Err)
+	}
+	return err
+}
+
+// ByTopic returns the numbers of the partitions of each topic.
+func ByTopic(partitions []partition) map[string][]int32 {
+	numbers := map[string][]int32{}
+	for _, p := range partitions {
+		numbers[p.Topic] = append(numbers[p.Topic], p.Number)
+	}
+	return numbers
+}

@@ -1,0 +1,39 @@
+package brokers
+
+import (
+	"context"
+	"time"
+)
+
+const (
+	// RetryPause is the time between two attempts.
+	RetryPause = 100 * time.Millisecond
+	// QuietRetryTime is how long retries go on without a warning. Brokers need a moment to learn of a new topic.
+	QuietRetryTime = 5 * time.Second
+	// MissingTopicTime is how long the app waits for a topic that does not exist.
+	MissingTopicTime = time.Minute
+)
+
+// Retry calls f until it succeeds, or fails with an error that is not retriable. It outlasts an outage of any length, and
+// the open transaction of a task's previous owner.
+func (b *Client) Retry(ctx context.Context, f func() error) error {
+	start := time.Now()
+	missingSince := start
+	for {
+		err := f()
+		if !IsMissing(err) {
+			missingSince = time.Now()
+		}
+		if !IsRetriable(err) || time.Since(missingSince) > MissingTopicTime {
+			return err
+		}
+		if time.Since(start) > QuietRetryTime {
+			b.Warnings.Log("waiting for the brokers", "error", err)
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(RetryPause):
+		}
+	}
+}

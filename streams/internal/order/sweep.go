@@ -1,0 +1,116 @@
+package order
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// sweep follows the input that existed at one moment on its way to a repartition topic.
+type sweep struct {
+	source      *Source
+	begunAt     time.Time
+	ends        map[Partition]int64
+	streamTimes map[*Task]int64 // of this instance's tasks, at the start
+
+	existed   int64                           // the highest timestamp that is known to have been in the inputs at the start
+	laterEnds map[*Source]map[Partition]int64 // of the repartition topics on the way whose writers are done
+	reached   map[Partition]int64             // the stream time of a task when it had come to the end of an input
+	laggard   *Laggard                        // nil once the sweep is complete
+}
+
+// Laggard is the slowest of the upstream tasks that have a backlog.
+type Laggard struct {
+	Task    TaskID
+	Input   Partition
+	Lag     int64 // offsets
+	MovedAt time.Time
+
+	mark mark
+}
+
+// backlog is an input from which records of a sweep have yet to arrive.
+type backlog struct {
+	input Partition
+	mark  mark
+}
+
+func newSweep(plan *Plan, source *Source, o *Observation, streamTimes map[*Task]int64) *sweep {
+	s := &sweep{source: source, begunAt: o.at, ends: o.ends, streamTimes: streamTimes,
+		laterEnds: map[*Source]map[Partition]int64{}, reached: map[Partition]int64{}}
+	// The reader's other repartition topics count too. Otherwise, an idle one would hold its time, and their writers would pause.
+	for _, origin := range plan.origins[source.Subtopology] {
+		for _, p := range origin.Partitions {
+			s.existed = max(s.existed, o.marks[p].progress.time)
+		}
+	}
+	return s
+}
+
+// advance applies an observation, and returns the watermark.
+func (s *sweep) advance(plan *Plan, o *Observation) int64 {
+	backlogs := s.backlogs(o, s.source)
+	if len(backlogs) == 0 {
+		s.laggard = nil
+		return s.existed
+	}
+	watermark := min(s.existed, slowestOf(backlogs).mark.time)
+	// A task on the way has a lower time than the one that it waits for, but is not the cause.
+	atOrigins := slices.DeleteFunc(slices.Clone(backlogs), func(b backlog) bool { return plan.byTopic[b.input.Topic].isRepartition() })
+	if len(atOrigins) > 0 {
+		backlogs = atOrigins
+	}
+	slowest, last := slowestOf(backlogs), s.laggard
+	s.laggard = &Laggard{Task: plan.taskOf(slowest.input), Input: slowest.input, Lag: max(o.ends[slowest.input]-slowest.mark.offset, 0),
+		MovedAt: o.at, mark: slowest.mark}
+	if last != nil && last.Input == slowest.input && last.mark == slowest.mark {
+		s.laggard.MovedAt = last.MovedAt
+	}
+	return watermark
+}
+
+func slowestOf(backlogs []backlog) backlog {
+	return slices.MinFunc(backlogs, func(x, y backlog) int { return cmp.Compare(x.mark.time, y.mark.time) })
+}
+
+// backlogs returns those before a repartition topic. The ones that are further upstream come first.
+func (s *sweep) backlogs(o *Observation, source *Source) (all []backlog) {
+	for _, f := range source.Feeders {
+		ends := s.ends
+		if f.isRepartition() {
+			if s.laterEnds[f] == nil {
+				earlier := s.backlogs(o, f)
+				all = append(all, earlier...)
+				if len(earlier) == 0 {
+					s.laterEnds[f] = o.ends
+				}
+			}
+			ends = s.laterEnds[f]
+		}
+		for _, p := range f.Partitions {
+			m := o.marks[p].towards(source)
+			if !f.isRepartition() && m.offset < ends[p] {
+				s.existed = max(s.existed, m.time)
+			}
+			hasBacklog := m.isBusy(o.ends[p])
+			if isFixed := ends != nil; isFixed {
+				hasBacklog = !s.isDone(p, m, ends[p])
+			}
+			if hasBacklog {
+				all = append(all, backlog{p, m})
+			}
+		}
+	}
+	return all
+}
+
+// isDone reports whether a task has processed an input up to an end, and its horizon holds no result of that back.
+func (s *sweep) isDone(p Partition, m mark, end int64) bool {
+	if m.offset < end {
+		return false
+	}
+	if reached, known := s.reached[p]; !known || m.streamTime < reached { // a restart takes progress back
+		s.reached[p] = m.streamTime
+	}
+	return m.horizon >= s.reached[p]
+}
