@@ -496,3 +496,52 @@ func TestResetSaysWhenItCannotBeUndone(t *testing.T) {
 	}
 	n.want(1, "streams undo late nothing", "it has "+strings.Fields(undo)[3])
 }
+
+func TestResetReadsALookedUpAggregateFromItsStart(t *testing.T) {
+	t.Parallel()
+	s := startShop(t, "")
+	s.send("payments", 20, 0)
+	joinAll := func() {
+		var joined atomic.Int64
+		b := streams.NewBuilder()
+		latest := func(_, v string) string { return v }
+		rows := streams.NewKVStore("rows", serde.String, serde.String)
+		customers := streams.StreamFrom(b, stringTopic("customers")).GroupByKey().Reduce(latest, rows)
+		payments := streams.StreamFrom(b, stringTopic("payments"))
+		streams.JoinStreamTable(payments, customers, func(_, v, _ string) string { return v }).ForEach(func(_, _ string) { joined.Add(1) })
+		if err := s.runUntil(b, s.config, func() bool { return joined.Load() == 20 }); err != nil {
+			t.Fatal(err)
+		}
+	}
+	joinAll()
+	s.want(0, "streams reset shop --to @-1d --dry-run --stream-topic customers", "customers 0 4 4")
+	s.want(0, "streams reset shop --to @-1d -y", "customers table other inputs look up", "payments stream")
+	joinAll()
+}
+
+func TestResetDoesNotCountOwnOutputTwice(t *testing.T) {
+	t.Parallel()
+	s := startShop(t, "")
+	s.want(0, "topic create rekeyed -p 1")
+	s.send("payments", 40, 0)
+	s.config.CacheMaxBytes = 0
+	var counted atomic.Int64
+	s.more = func(b *streams.Builder, payments *streams.Stream[string, string]) {
+		payments.To(stringTopic("rekeyed"))
+		again := streams.StreamFrom(b, stringTopic("rekeyed")).Peek(func(_, _ string) { counted.Add(1) })
+		cached := again.GroupByKey().Count(streams.NewKVStore("cached", serde.String, serde.Int64).WithCaching())
+		rows := cached.ToStream().ToTable(streams.NewKVStore("rows", serde.String, serde.Int64))
+		streams.JoinStreamTable(again, rows, func(_, v string, _ int64) string { return v })
+	}
+	s.wantTotal(40)
+	s.want(1, "streams reset shop -y", "nothing was changed", "add --skip-topic rekeyed")
+	s.want(0, "streams reset shop --dry-run --stream-topic rekeyed", "rekeyed stream")
+	s.want(0, "streams reset shop -y --skip-topic rekeyed", "writes and reads topic rekeyed", "a cache drops updates of table rows")
+	s.want(0, "streams reset shop -y", "rekeyed skipped an earlier reset")
+	counted.Store(0)
+	s.wantTotal(40)
+	s.total(0) // the lag of the second topic may have shown too late
+	if n := counted.Load(); n != 40 {
+		t.Errorf("%d records were counted, want 40", n)
+	}
+}

@@ -8,13 +8,12 @@ import (
 
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/service/admin"
-	"github.com/gregorhq/gregor/internal/service/manifest"
 	"github.com/gregorhq/gregor/internal/service/streamsapp"
 )
 
 // Difference is a reason why a replay can give other results than the first run, even if no input is missing.
 type Difference struct {
-	Cause string `json:"cause"` // compacted, global, grown, clock, repartition or not_checked
+	Cause string `json:"cause"` // compacted, global, grown, clock, repartition, own_output, cache or not_checked
 	Topic string `json:"topic,omitempty"`
 	Text  string `json:"text"` // a clause
 }
@@ -28,13 +27,16 @@ func (s *survey) differences(plan *Plan) []Difference {
 		switch {
 		case in.policyErr != nil:
 			add("not_checked", in.Topic, "not checked: whether topic %s is compacted (%s)", in.Topic, admin.Reason(in.policyErr))
-		case in.isCompacted() && in.Use == manifest.Table:
+		case in.isCompacted() && in.isRows:
 			add("compacted", in.Topic, "table %s is compacted, so old records can miss the values that its rows had then", in.Topic)
 		case in.isCompacted():
 			add("compacted", in.Topic, "topic %s is compacted, so only the last record of each key is certain to be read again", in.Topic)
 		}
 		if s.app.manifest.Inputs[in.Topic].WallClock {
 			add("clock", in.Topic, "the records of topic %s get the time at which they are read", in.Topic)
+		}
+		if s.isOwnOutput(in.Topic) {
+			add("own_output", in.Topic, "the application writes and reads topic %s, in which a backlog loses its order", in.Topic)
 		}
 		if before, now := s.formerPartitions(in.Topic, plan), len(s.topics[in.Topic].Partitions); before > 0 && before < now {
 			add("grown", in.Topic, "topic %s has grown from %d to %s, so a key's old and new records can be in different ones",
@@ -43,6 +45,14 @@ func (s *survey) differences(plan *Plan) []Difference {
 	}
 	for _, topic := range slices.Sorted(maps.Keys(s.app.manifest.Globals)) {
 		add("global", topic, "global table %s is loaded first, so old records are joined with its newest rows", topic)
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.app.manifest.Stores)) {
+		if s.app.manifest.Stores[name].BehindCache {
+			add("cache", "", "a cache drops updates of table %s, so old records can miss the values that its rows had then", name)
+		}
+	}
+	if wait := time.Duration(s.app.manifest.MaxUpstreamWait) * time.Millisecond; wait > 0 {
+		add("clock", "", "with its MaxUpstreamWait, the application keeps a backlog in order for only %s", diagnose.Duration(wait))
 	}
 	if idle := time.Duration(s.app.manifest.IdleTimeout) * time.Millisecond; idle > 0 {
 		add("clock", "", "the application closes windows after %s without input, and a replay has no such pauses", diagnose.Duration(idle))

@@ -71,7 +71,7 @@ func (c *Client) survey(ctx context.Context, r Request) (*survey, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, name := range slices.Concat(r.Inputs, r.Tables, r.Streams) {
+	for _, name := range slices.Concat(r.Inputs, r.Tables, r.Streams, r.Skip) {
 		if s.app.internal[name] {
 			return nil, fmt.Errorf("invalid input topic %q: the application lists it as an internal topic", name)
 		}

@@ -123,8 +123,8 @@ func (s *survey) missing(ctx context.Context, plan *Plan, h *history) []Missing 
 	}
 	for _, in := range plan.Inputs {
 		stores := h.storesFrom(in.Topic)
-		onlyCompacted := slices.Equal(in.policy, []string{"compact"}) && in.Use != manifest.Stream
-		if len(stores) == 0 || onlyCompacted || s.wasDeleted(in.Topic) {
+		onlyCompacted := slices.Equal(in.policy, []string{"compact"}) && (in.isRows || in.Use == Unknown)
+		if len(stores) == 0 || in.Use == Skipped || onlyCompacted || s.wasDeleted(in.Topic) {
 			continue
 		}
 		var gone, read int64

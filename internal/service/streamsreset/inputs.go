@@ -5,6 +5,9 @@ package streamsreset
 // A stream can resume anywhere. A table cannot: a reset deletes its rows, and the records before its offset never come
 // again. So tables go back to their start, wherever the user sends the streams. A manifest says which inputs are tables.
 // Without one, there are only signs, and an input that shows none is moved as the user asks, with a warning.
+//
+// An input that the application writes itself gets its records again in a replay, so the old ones would count twice. But only
+// the user knows whether it has other writers, whose records would be lost if it were skipped.
 
 import (
 	"context"
@@ -23,9 +26,15 @@ import (
 // Unknown is the use of an input that may be a stream or a table.
 const Unknown manifest.Use = "unknown"
 
+// Skipped is the use of an input that goes on at its end.
+const Skipped manifest.Use = "skipped"
+
 // tableMark is the metadata with which a reset commits the offsets of a table. The reset deletes all other evidence, so
 // this tells a second reset what the input is for. It is valid Base64, because Java decodes it before it ignores it.
 const tableMark = "GregorTableInput"
+
+// skippedMark is the same for an input that is skipped.
+const skippedMark = "GregorSkipsInput"
 
 // Input is a topic whose offsets a reset moves.
 type Input struct {
@@ -34,6 +43,7 @@ type Input struct {
 	Use    manifest.Use `json:"use"`
 	Reason string       `json:"reason"`
 
+	isRows    bool     // its records are the rows of a table, so only the last of each key counts
 	policy    []string // its cleanup.policy
 	policyErr error    // why that is not known
 }
@@ -52,7 +62,8 @@ func (s *survey) judgeInputs(ctx context.Context, plan *Plan) ([]Input, error) {
 		in := Input{Topic: name, ID: s.topics[name].ID}
 		in.policy, in.policyErr = s.client.cleanupPolicy(ctx, name)
 		in.Use, in.Reason = s.useOf(in, plan)
-		if in.Use != manifest.Stream && slices.Contains(s.request.Streams, name) {
+		in.isRows = in.Use == manifest.Table && s.app.manifest.Inputs[name].Lookups != manifest.LookedUp
+		if in.Use == manifest.Table && slices.Contains(s.request.Streams, name) {
 			return nil, fmt.Errorf("invalid --stream-topic %q: it fills a table: %s", name, in.Reason)
 		}
 		inputs = append(inputs, in)
@@ -61,18 +72,25 @@ func (s *survey) judgeInputs(ctx context.Context, plan *Plan) ([]Input, error) {
 }
 
 func (s *survey) useOf(in Input, plan *Plan) (use manifest.Use, reason string) {
-	declared := s.app.manifest.Inputs[in.Topic].Use
+	declared := s.app.manifest.Inputs[in.Topic]
+	isNamedStream := slices.Contains(s.request.Streams, in.Topic)
 	switch changelog := s.changelogOfTable(in.Topic, plan); {
+	case slices.Contains(s.request.Skip, in.Topic):
+		return Skipped, "--skip-topic names it"
 	case slices.Contains(s.request.Tables, in.Topic):
 		return manifest.Table, "--table-topic names it"
-	case declared != "":
-		return declared, "the manifest says so"
+	case declared.Lookups == manifest.LookedUp && !isNamedStream:
+		return manifest.Table, "other inputs look up rows that come from it; to move it anyway, add --stream-topic " + in.Topic
+	case declared.Use != "" && !s.mayBeLookedUp(in.Topic):
+		return declared.Use, "the manifest says so"
 	case s.app.ownChangelogs[in.Topic]:
 		return manifest.Table, "the group's topology has it as the changelog of a store"
 	case changelog != "":
 		return manifest.Table, "its table has the changelog " + changelog
-	case slices.Contains(s.request.Streams, in.Topic):
+	case isNamedStream:
 		return manifest.Stream, "--stream-topic names it"
+	case s.wasSkipped(in.Topic):
+		return Skipped, "an earlier reset has skipped it"
 	case s.app.marked[in.Topic], s.journal.useOf(in.Topic) == manifest.Table:
 		return manifest.Table, "an earlier reset took it for one"
 	case s.journal.useOf(in.Topic) == manifest.Stream:
@@ -81,6 +99,47 @@ func (s *survey) useOf(in Input, plan *Plan) (use manifest.Use, reason string) {
 		return manifest.Table, "it is compacted; if it is a stream, add --stream-topic " + in.Topic
 	}
 	return Unknown, "the application does not say"
+}
+
+// mayBeLookedUp reports whether other inputs may depend on an aggregate of a topic.
+func (s *survey) mayBeLookedUp(topic string) bool {
+	m := s.app.manifest
+	if declared := m.Inputs[topic]; declared.Lookups != "" || declared.Use != manifest.Stream {
+		return declared.Lookups == manifest.LookedUp || declared.Lookups == manifest.PerhapsLookedUp
+	}
+	hasOtherStreams, fillsRows := false, false // the manifest is from 0.5, which did not say
+	for name, in := range m.Inputs {
+		hasOtherStreams = hasOtherStreams || name != topic && in.Use == manifest.Stream
+	}
+	for _, store := range m.Stores {
+		fillsRows = fillsRows || store.Kind == "key-value store" && slices.Contains(store.Inputs, topic)
+	}
+	return hasOtherStreams && fillsRows
+}
+
+func (s *survey) wasSkipped(topic string) bool {
+	metadata := s.commits[admin.TopicPartition{Topic: topic}].Metadata
+	return metadata != nil && *metadata == skippedMark || s.journal.useOf(topic) == Skipped
+}
+
+// isOwnOutput reports whether the last version of the application writes to a topic.
+func (s *survey) isOwnOutput(topic string) bool {
+	versions := s.app.manifest.Topologies
+	return len(versions) > 0 && slices.Contains(versions[len(versions)-1].Outputs, topic)
+}
+
+// repeatedOutputs returns the inputs whose old records would count twice, and about which the user has not decided.
+func (s *survey) repeatedOutputs(plan *Plan, h *history) (topics []string) {
+	for _, in := range plan.Inputs {
+		isDecided := in.Use == Skipped || slices.Contains(slices.Concat(s.request.Streams, s.request.Tables), in.Topic)
+		isReadAgain := slices.ContainsFunc(plan.Offsets, func(o admin.OffsetReset) bool {
+			return o.Topic == in.Topic && o.After < h.logs[admin.TopicPartition{Topic: o.Topic, Partition: o.Partition}].End
+		})
+		if s.isOwnOutput(in.Topic) && isReadAgain && !isDecided && !in.isRows {
+			topics = append(topics, in.Topic)
+		}
+	}
+	return topics
 }
 
 // changelogOfTable returns the changelog that is named after an input, as that of a table without a name is, or "".
@@ -114,8 +173,11 @@ func (s *survey) planOffsets(ctx context.Context, inputs []Input) ([]admin.Offse
 	partitions := map[admin.Position][]admin.TopicPartition{}
 	for _, in := range inputs {
 		position := to
-		if in.Use == manifest.Table {
+		switch in.Use {
+		case manifest.Table:
 			position = admin.Position{Kind: admin.Earliest}
+		case Skipped:
+			position = admin.Position{Kind: admin.Latest}
 		}
 		partitions[position] = append(partitions[position], s.partitionsOf(in.Topic)...)
 	}

@@ -15,6 +15,7 @@
 package streamsreset
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -51,6 +52,7 @@ type Request struct {
 	Keep        []string       // topics that must stay
 	Tables      []string       // inputs that fill tables
 	Streams     []string       // inputs that do not
+	Skip        []string       // inputs that go on at their end
 	AcceptLoss  bool           // reset even if the state cannot be computed again
 }
 
@@ -71,7 +73,8 @@ type Plan struct {
 	Undo string `json:"undo,omitempty"`
 
 	survey     *survey
-	onlyTopics bool // the application has no group and no manifest, so it is unknown once its topics are deleted
+	repeated   []string // see repeatedOutputs
+	onlyTopics bool     // the application has no group and no manifest, so it is unknown once its topics are deleted
 }
 
 // Names returns the topics for which an action is planned.
@@ -91,10 +94,19 @@ func (p *Plan) Names(action Action) []string {
 func (p *Plan) Check() error {
 	undecided := p.Names(Undecided)
 	if len(undecided) == 0 {
-		return p.checkMissing()
+		return cmp.Or(p.checkRepeated(), p.checkMissing())
 	}
 	return fmt.Errorf("nothing was changed: cannot tell whether application %q owns %s; decide with --delete-topic or --keep-topic",
 		p.Application, strings.Join(undecided, ", "))
+}
+
+func (p *Plan) checkRepeated() error {
+	if len(p.repeated) == 0 {
+		return nil
+	}
+	return fmt.Errorf("nothing was changed: application %q reads its own output, so the old records of %[2]s would count twice: "+
+		"to skip them, with those of any other writer, add --skip-topic %[2]s; to read them, add --stream-topic %[2]s",
+		p.Application, strings.Join(p.repeated, ","))
 }
 
 func (p *Plan) checkMissing() error {
@@ -154,6 +166,7 @@ func (c *Client) Plan(ctx context.Context, r Request) (*Plan, error) {
 		return nil, err
 	}
 	plan.Missing, plan.Differences, plan.Warnings = s.missing(ctx, plan, h), s.differences(plan), s.tableWarnings(plan, h)
+	plan.repeated = s.repeatedOutputs(plan, h)
 	return plan, ctx.Err()
 }
 
@@ -269,12 +282,14 @@ func (c *Client) moveOffsets(ctx context.Context, p *Plan) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
-	tables := p.inputsFor(manifest.Table)
+	tables, skipped := p.inputsFor(manifest.Table), p.inputsFor(Skipped)
 	commits := map[admin.TopicPartition]admin.Commit{}
 	for _, o := range p.Offsets {
 		commit := admin.Commit{Offset: o.After}
 		if slices.Contains(tables, o.Topic) {
 			commit.Metadata = new(tableMark)
+		} else if slices.Contains(skipped, o.Topic) {
+			commit.Metadata = new(skippedMark)
 		}
 		commits[admin.TopicPartition{Topic: o.Topic, Partition: o.Partition}] = commit
 	}

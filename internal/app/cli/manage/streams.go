@@ -48,6 +48,7 @@ If the inputs have lost records that the state was built from, the command says 
 Output topics keep their records. Java instances must clean their state directories before they start again.
 
 If the owner of a topic is in doubt, the command changes nothing until --delete-topic or --keep-topic names the topic.
+If the application reads its own output, --skip-topic or --stream-topic has to name that.
 
 "gregor group reset --help" explains WHERE.
 
@@ -67,9 +68,10 @@ warnings, loss, done, undo (the id for "gregor streams undo").`,
 	f.StringSliceVar(&r.request.Keep, "keep-topic", nil, "do not delete this `TOPIC`; can be repeated")
 	f.StringSliceVar(&r.request.Tables, "table-topic", nil, "this input `TOPIC` fills a table; can be repeated")
 	f.StringSliceVar(&r.request.Streams, "stream-topic", nil, "this input `TOPIC` fills no table; can be repeated")
+	f.StringSliceVar(&r.request.Skip, "skip-topic", nil, "go on at the end of this input `TOPIC`; can be repeated")
 	f.BoolVar(&r.request.AcceptLoss, "accept-loss", false, "reset even if the state cannot be computed again")
 	r.flags(cmd, "show what would be changed")
-	for _, flag := range []string{"input-topic", "delete-topic", "keep-topic", "table-topic", "stream-topic"} {
+	for _, flag := range []string{"input-topic", "delete-topic", "keep-topic", "table-topic", "stream-topic", "skip-topic"} {
 		_ = cmd.RegisterFlagCompletionFunc(flag, c.CompleteTopics)
 	}
 	command.CompleteValues(cmd, "to", "earliest", "latest", "@-1h", "@-1d")
