@@ -2,7 +2,9 @@ package console
 
 import (
 	"cmp"
+	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -112,6 +114,10 @@ func (p *applicationPage) describe() Application {
 			Tasks: append([]string{}, in.Tasks...), Standbys: append([]string{}, in.Standbys...),
 			OtherVersion: d.Published && !in.TasksUnknown && in.Topology != topology.ID}
 	})
+	var err error
+	if d.Waits, err = p.waits(); err != nil {
+		d.Incomplete = append(d.Incomplete, fmt.Sprintf("Whether its tasks wait for each other was not checked: %v.", err))
+	}
 	if len(p.hidden) > 0 {
 		d.Incomplete = append(d.Incomplete, "It also uses topics that you may not describe. They and their stores are left out.")
 	}
@@ -122,6 +128,28 @@ func (p *applicationPage) describe() Application {
 		d.Incomplete = append(d.Incomplete, fmt.Sprintf("Its manifest was not read: %v.", admin.Explain(a.ManifestError, "")))
 	}
 	return d
+}
+
+func (p *applicationPage) waits() ([]UpstreamWait, error) {
+	all := []UpstreamWait{}
+	if p.app.Language != streamsapp.Go || len(p.app.Instances) == 0 {
+		return all, nil
+	}
+	client, err := p.Monitor.Client()
+	if err != nil {
+		return all, err
+	}
+	ctx, cancel := context.WithTimeout(p.ctx, timeout/5)
+	defer cancel()
+	commits, err := admin.New(client, timeout).Groups.Commits(ctx, p.app.Name)
+	waits := streamsapp.Waits{}
+	for _, c := range commits {
+		waits.Add(c.Offset, *c.Metadata)
+	}
+	for _, task := range slices.Sorted(maps.Keys(waits)) {
+		all = append(all, UpstreamWait{Task: task, Seconds: max(time.Since(waits[task]), 0).Round(time.Second).Seconds()})
+	}
+	return all, err
 }
 
 // sees reports whether the user may describe a topic, and notes it if not.

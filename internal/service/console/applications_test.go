@@ -277,3 +277,27 @@ func TestApplicationFollowsACLs(t *testing.T) {
 		t.Errorf("got the error %v", err)
 	}
 }
+
+func TestApplicationNamesTheTaskThatOthersWaitFor(t *testing.T) {
+	t.Parallel()
+	b := apptest.StartConsole(t, quickGroups...)
+	b.Want("POST /v1/topics", `{"name":"payments","partitions":2}`, "200")
+	records := []*kgo.Record{{Topic: "payments", Key: []byte("a"), Value: []byte("fast"), Timestamp: time.Now()}}
+	for range 3000 { // in partition 1
+		records = append(records, &kgo.Record{Topic: "payments", Key: []byte("d"), Value: []byte("slow"), Timestamp: time.UnixMilli(1)})
+	}
+	client, err := kgo.NewClient(kgo.SeedBrokers(b.Daemon.Addresses()[0].String()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	if err := client.ProduceSync(t.Context(), records...).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	runApplication(b, streams.Config{ApplicationID: "pay"}, func(b *streams.Builder) {
+		paid := streams.StreamFrom(b, textTopic("payments")).Peek(func(_, _ string) { time.Sleep(30 * time.Millisecond) })
+		windows := paid.Repartition().GroupByKey().WindowedBy(streams.Tumbling(time.Minute))
+		streams.CountByWindow(windows, streams.NewWindowStore("minutes", serde.String, serde.Int64))
+	})
+	b.Until("GET /v1/applications/pay", `"waits":[{"task":"0_1","seconds":`)
+}

@@ -24,11 +24,18 @@ type Application struct {
 	// Stores of an application in Java are those that have a changelog.
 	Stores    []ApplicationStore `json:"stores"`
 	Instances []Instance         `json:"instances"` // at most 1,000
+	Waits     []UpstreamWait     `json:"waits"`     // those that have lasted some seconds
 	// Topology is empty unless it is published, and small enough for that.
 	Topology []Operator `json:"topology"`
 	// Incomplete has a sentence for each reason why something is missing.
 	Incomplete []string `json:"incomplete"`
 	Coverage
+}
+
+// UpstreamWait says that windows or joins behind a repartition topic wait for a task that is behind.
+type UpstreamWait struct {
+	Task    string  `json:"task"`
+	Seconds float64 `json:"seconds"` // the age of the longest wait for it
 }
 
 // ApplicationTopic is a topic that an application uses.

@@ -2,14 +2,18 @@ package manage
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/service/admin"
+	"github.com/gregorhq/gregor/internal/service/streamsapp"
 )
 
 func groupDescribe(c *command.Connection) *cobra.Command {
@@ -61,6 +65,7 @@ func writeGroup(w *strings.Builder, g admin.Group, showMembers bool) error {
 		fmt.Fprintf(w, "assignor     %s\n", command.Cell(g.Assignor))
 	}
 	fmt.Fprintf(w, "members      %d\nlag          %s\n", len(g.Members), amountText(g.Amount()))
+	writeWaits(w, g)
 	t := command.NewTable("TOPIC", "PARTITION", "COMMITTED", "END", "LAG", "MEMBER", "CLIENT", "HOST")
 	if showMembers && g.Type == admin.StreamsType {
 		t = command.NewTable("MEMBER", "INSTANCE", "CLIENT", "HOST", "TASKS", "STANDBYS")
@@ -88,6 +93,19 @@ func writeGroup(w *strings.Builder, g admin.Group, showMembers bool) error {
 	}
 	w.WriteString("\n")
 	return t.Write(w)
+}
+
+// writeWaits names the tasks of a stream application that others wait for.
+func writeWaits(w *strings.Builder, g admin.Group) {
+	waits := streamsapp.Waits{}
+	for _, o := range g.Offsets {
+		if o.Committed != nil && len(g.Members) > 0 {
+			waits.Add(*o.Committed, o.Metadata)
+		}
+	}
+	for _, task := range slices.Sorted(maps.Keys(waits)) {
+		fmt.Fprintf(w, "waiting      %s for task %s, which is behind\n", diagnose.Duration(max(time.Since(waits[task]), 0).Round(time.Second)), task)
+	}
 }
 
 // noCommit takes the place of the offset that a group has not committed.

@@ -13,6 +13,7 @@ export interface Application {
   internal_topics: ApplicationTopic[]
   stores: ApplicationStore[]
   instances: Instance[]
+  waits: UpstreamWait[]
   topology: Operator[]
   incomplete: string[]
   not_checked?: Unchecked[]
@@ -966,6 +967,11 @@ export interface Unchecked {
 export interface UncountedNode {
   node: number
   reason: string
+}
+
+export interface UpstreamWait {
+  task: string
+  seconds: number
 }
 
 export interface User {

@@ -79,6 +79,7 @@ function Loaded({ app }: { app: Application }) {
       {app.problems.map((problem) => (
         <Why key={problem.id} problem={problem} here={path`/applications/${app.name}`} />
       ))}
+      <Waits app={app} />
       <Section title="Topology">
         {app.topology.length > 0 ? <Topology app={app} /> : <Said>{whyNoTopology(app)}</Said>}
       </Section>
@@ -96,6 +97,19 @@ function Loaded({ app }: { app: Application }) {
       )}
     </>
   )
+}
+
+function Waits({ app }: { app: Application }) {
+  return app.waits.map(({ task, seconds }) => {
+    const instance = app.instances.find((i) => i.tasks.includes(task))
+    return (
+      <Note key={task} tone="">
+        Windows and joins have waited {f.seconds(seconds)} for task {task}
+        {instance && ` on ${instance.host}`}, which is behind. That is normal in a replay. Otherwise, see why that task
+        is slow, or set MaxUpstreamWait.
+      </Note>
+    )
+  })
 }
 
 const Said = ({ children }: { children: ReactNode }) => <p className="muted">{children}</p>
