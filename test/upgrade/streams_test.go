@@ -19,18 +19,29 @@ import (
 	"github.com/gregorhq/gregor/test/harness"
 )
 
-var releasedApp = flag.String("released-app", "", "path of testdata/payments, built with the streams library of a release")
+var releasedApps = flag.String("released-app", "", "paths of testdata/payments, built with the streams libraries of releases, with commas")
+
+func buildToday(t *testing.T, program string) (path string) {
+	path = filepath.Join(t.TempDir(), program)
+	if out, err := exec.Command("go", "build", "-o", path, "./testdata/"+program).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	return path
+}
 
 // Two instances are upgraded, rolled back and upgraded again, one after the other, while payments and updates of their
 // table keep coming.
 func TestStreamApplicationIsReplacedInstanceByInstance(t *testing.T) {
-	if *releasedApp == "" {
+	if *releasedApps == "" {
 		t.Fatal(`run this test with "make upgrade"`)
 	}
-	today := filepath.Join(t.TempDir(), "payments")
-	if out, err := exec.Command("go", "build", "-o", today, "./testdata/payments").CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
+	today := buildToday(t, "payments")
+	for released := range strings.SplitSeq(*releasedApps, ",") {
+		t.Run(filepath.Base(released), func(t *testing.T) { replaceInstances(t, released, today) })
 	}
+}
+
+func replaceInstances(t *testing.T, released, today string) {
 	c := harness.NewCluster(t, "../../bin/gregor")
 	node := c.Add()
 	node.Start()
@@ -45,7 +56,7 @@ func TestStreamApplicationIsReplacedInstanceByInstance(t *testing.T) {
 	go func() { paid <- pay(paying, t, client) }()
 	dirs, instances := []string{t.TempDir(), t.TempDir()}, make([]*harness.Process, 2)
 	got := map[string]int{}
-	for _, program := range []string{*releasedApp, today, *releasedApp, today} {
+	for _, program := range []string{released, today, released, today} {
 		for i, dir := range dirs {
 			if instances[i] != nil {
 				c.Check(instances[i].Stop(harness.Patience))

@@ -50,7 +50,13 @@ public final class Bench {
       b.<String, String>stream(in).groupByKey().reduce((x, v) -> v, Materialized.<String, String, KeyValueStore<Bytes, byte[]>>as("st").withCachingDisabled());
       return;
     }
-    KStream<String, String> s = b.<String, String>stream(in).peek((k, v) -> seen.run());
+    KStream<String, String> s = b.stream(in);
+    String table = "table";
+    if (load.equals("rekey-join")) {
+      table = id + "-table";
+      s = s.selectKey((k, v) -> "r" + k).repartition();
+    }
+    s = s.peek((k, v) -> seen.run());
     Materialized<String, Long, KeyValueStore<Bytes, byte[]>> disk = Materialized.as("st");
     switch (load) {
       case "stateless" -> s.mapValues(v -> v.toUpperCase(Locale.ROOT)).to(out);
@@ -60,8 +66,8 @@ public final class Bench {
       case "count-windows" -> s.groupByKey().windowedBy(TimeWindows.ofSizeWithNoGrace(Duration.ofSeconds(10)))
           .count(Materialized.<String, Long, WindowStore<Bytes, byte[]>>as("st").withCachingDisabled())
           .toStream((w, v) -> w.key()).to(out, longs);
-      case "join" -> {
-        KTable<String, String> t = b.table("table", Materialized.<String, String, KeyValueStore<Bytes, byte[]>>as("st").withCachingDisabled());
+      case "join", "rekey-join" -> {
+        KTable<String, String> t = b.table(table, Materialized.<String, String, KeyValueStore<Bytes, byte[]>>as("st").withCachingDisabled());
         s.join(t, (v, row) -> v.substring(0, 40) + row).to(out);
       }
       default -> throw new IllegalArgumentException(load);

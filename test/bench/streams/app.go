@@ -22,6 +22,7 @@ import (
 
 const (
 	exactlyOnce = "exactly-once" // the same as "count-disk", but with transactions
+	rekeyJoin   = "rekey-join"   // "join" behind a repartition topic, with a table that keeps changing
 	restoring   = "restore"
 )
 
@@ -38,7 +39,12 @@ func build(load, id string, seen func()) (*streams.Topology, error) {
 		streams.StreamFrom(b, input).GroupByKey().Reduce(func(_, v string) string { return v }, streams.NewKVStore("st", serde.String, serde.String).WithBackend(diskstore.Pebble))
 		return b.Build()
 	}
-	s := streams.StreamFrom(b, input).Peek(func(_, _ string) { seen() })
+	s := streams.StreamFrom(b, input)
+	if load == rekeyJoin {
+		rows = streams.NewTopic(id+"-table", serde.String, serde.String)
+		s = streams.SelectKey(s, func(key, _ string) string { return "r" + key }).WithSerdes(serde.String, serde.String).Repartition()
+	}
+	s = s.Peek(func(_, _ string) { seen() })
 	switch load {
 	case "stateless":
 		streams.MapValues(s, strings.ToUpper).To(output)
@@ -52,7 +58,7 @@ func build(load, id string, seen func()) (*streams.Topology, error) {
 		w := s.GroupByKey().WindowedBy(streams.Tumbling(10 * time.Second))
 		t := streams.CountByWindow(w, streams.NewWindowStore("st", serde.String, serde.Int64).WithBackend(diskstore.Pebble))
 		streams.ToStreamWithKey(t, func(w streams.Windowed[string]) string { return w.Key }).To(counts)
-	case "join":
+	case "join", rekeyJoin:
 		t := streams.TableFrom(b, rows, streams.NewKVStore("st", serde.String, serde.String).WithBackend(diskstore.Pebble))
 		streams.JoinStreamTable(s, t, func(_, v, row string) string { return v[:40] + row }).To(output)
 	default:

@@ -25,7 +25,7 @@ const (
 	partitions = 4
 	keys       = 10_000
 	rowSize    = 1024 // in the changelog that "restore" reads
-	allLoads   = "stateless,count-memory,count-disk,count-cached,count-windows,exactly-once,join,restore"
+	allLoads   = "stateless,count-memory,count-disk,count-cached,count-windows,exactly-once,join,rekey-join,restore"
 )
 
 var (

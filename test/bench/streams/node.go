@@ -102,6 +102,19 @@ func (n *node) fillInput(topic string, first, end int64) error {
 	})
 }
 
+// fillTable writes all rows for the new keys of "rekey-join", and then an update for every 1,000 records of fillInput.
+func (n *node) fillTable(topic string, first, end int64) error {
+	const recordsPerUpdate = 1000
+	from := first / recordsPerUpdate
+	if first == 0 {
+		from = -keys
+	}
+	return n.produce(topic, from, end/recordsPerUpdate, func(i int64) *kgo.Record {
+		at := n.epoch.Add(time.Duration(i*recordsPerUpdate/100) * time.Millisecond)
+		return &kgo.Record{Key: append([]byte("r"), n.keys[(i+keys)%keys]...), Value: padding[:40], Timestamp: at}
+	})
+}
+
 func (n *node) fillChangelog() error {
 	if err := n.create(restoring+"-in", restoring+"-st-changelog"); err != nil {
 		return err
@@ -134,9 +147,12 @@ func (n *node) waitForResults(id string, input int64) error {
 	err := harness.Await(context.Background(), patience, func() error {
 		offsets, err := n.admin.FetchOffsets(ctx, id)
 		var committed int64
-		for _, o := range offsets[id+"-in"] {
-			committed += o.At
-		}
+		offsets.Each(func(o kadm.OffsetResponse) {
+			isLastInput := o.Topic == id+"-in" && n.load != rekeyJoin || strings.HasSuffix(o.Topic, "-repartition")
+			if isLastInput {
+				committed += o.At
+			}
+		})
 		if err == nil && committed != input {
 			return fmt.Errorf("%s has committed %d of %d records", id, committed, input)
 		}

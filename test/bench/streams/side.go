@@ -38,7 +38,7 @@ func startSide(n *node, name string) (s *side, err error) {
 	s = &side{node: n, name: name, id: name, state: filepath.Join(n.dir, name)}
 	if n.load == restoring {
 		s.id = restoring // both sides read the same changelog
-	} else if err := n.create(s.id+"-in", s.id+"-out"); err != nil {
+	} else if err := n.create(s.id+"-in", s.id+"-out", s.id+"-table"); err != nil {
 		return nil, err
 	}
 	count := fmt.Sprint(n.passRecords())
@@ -107,5 +107,12 @@ func (s *side) prepare() (float64, error) {
 		return 0, err
 	}
 	s.sent += *records
-	return 120 * float64(*records), s.node.fillInput(s.id+"-in", s.sent-*records, s.sent)
+	written := 120 * float64(*records)
+	if s.node.load == rekeyJoin {
+		written *= 2
+		if err := s.node.fillTable(s.id+"-table", s.sent-*records, s.sent); err != nil {
+			return 0, err
+		}
+	}
+	return written, s.node.fillInput(s.id+"-in", s.sent-*records, s.sent)
 }
