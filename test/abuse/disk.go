@@ -21,6 +21,9 @@ type disk struct {
 // syncInterval is the time between two syncs. It is long enough not to disturb the node.
 const syncInterval = 20 * time.Millisecond
 
+// machinePause is the gap between two syncs that counts as a slow one. A host can stop a whole virtual machine that long.
+const machinePause = 100 * time.Millisecond
+
 func watchDisk() (*disk, error) {
 	file, err := os.CreateTemp("", "abuse-disk-*")
 	if err != nil {
@@ -35,13 +38,16 @@ func (d *disk) run() {
 	ticker := time.NewTicker(syncInterval)
 	defer ticker.Stop()
 	block := make([]byte, 4096)
-	for {
+	for ended := time.Now(); ; ended = time.Now() {
 		select {
 		case <-d.stop:
 			return
 		case <-ticker.C:
 		}
 		began := time.Now()
+		if began.Sub(ended) >= machinePause {
+			began = ended
+		}
 		if _, err := d.file.WriteAt(block, 0); err != nil {
 			continue
 		}

@@ -72,7 +72,7 @@ func runAll(ctx context.Context, out io.Writer) (failed int, err error) {
 		fmt.Fprintf(os.Stderr, "%s: %s\n", a.name, a.about)
 		r, err := runAttack(ctx, a)
 		for n := 1; err == nil && r.diskStalled && n < maxAttempts; n++ {
-			fmt.Fprintf(os.Stderr, "%s: %s; retrying because the disk was slow (syncing a test file took %v)\n",
+			fmt.Fprintf(os.Stderr, "%s: %s; retrying because the machine stalled (syncing a test file took %v)\n",
 				a.name, strings.Join(r.harm, "; "), r.slowestSync.Round(time.Millisecond))
 			r, err = runAttack(ctx, a)
 		}
