@@ -100,7 +100,7 @@ func (d *topicLayout) manifest(c Config) manifest.Manifest {
 	for _, n := range t.nodes {
 		if n.writer != nil {
 			f := locate(m.Repartitions[n.topics[0]], n.topics[0])
-			f.Inputs = d.inputsOf(t.originsOf(n))
+			f.Inputs, f.InCycle = d.inputsOf(t.originsOf(n)), n.inCycle
 			m.Repartitions[n.topics[0]] = f
 		}
 	}

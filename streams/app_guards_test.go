@@ -3,6 +3,7 @@ package streams_test
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -29,7 +30,9 @@ func TestStaleStoreIsRefusedAfterAVersionWithoutStores(t *testing.T) {
 func TestTableThatCanBeReadAgainMayGo(t *testing.T) {
 	t.Parallel()
 	c, config := startInOut(t, "customers", "empty"), streams.Config{}
-	c.send("customers", "a", "row", 1)
+	c.send("customers", "a", "row", time.Now().Add(10*time.Minute).UnixMilli()) // later than the lookups, as after a reload
+	c.flush()
+	c.runToEnd(config, joinWith("customers", "rows", false))
 	for i, name := range []string{"rows", "renamed", "rows"} {
 		c.sendKeys("a")
 		c.wantCount(config, joinWith("customers", name, false), "n", int64(i+1))
@@ -103,5 +106,34 @@ func (c *cluster) wantOffset(want int64) {
 	waitUntil(c.t, fmt.Sprint("the commit of offset ", want), func() bool {
 		commits, _ := c.admin.FetchOffsets(c.t.Context(), "app")
 		return commits["in"][0].At == want
+	})
+}
+
+// The new version starts in a quiet moment, and the old one then gets more input.
+func TestGuardsHoldWhileVersionsOverlap(t *testing.T) {
+	bothGuarantees(t, func(t *testing.T, config streams.Config) {
+		c, allowing := startInOut(t), config
+		allowing.AllowStateChanges = []string{"n"}
+		through := func(name string, stores ...string) func(*streams.Builder) {
+			return func(b *streams.Builder) {
+				stream(b, "in").Repartition(streams.WithName(name)).To(topicOf("out"))
+				countIn(stores...)(b)
+			}
+		}
+		replace := func(old *instance, build func(*streams.Builder), key string) *instance {
+			c.waitUntilCommitted(old)
+			next := c.run(config, build)
+			time.Sleep(ms(700)) // for its first check
+			c.sendKeys(key)
+			c.waitUntilCommitted(old)
+			old.close()
+			return next
+		}
+		c.sendKeys("a")
+		renamed := replace(c.run(config, through("first", "n")), through("second", "n"), "b")
+		c.sendKeys("c")
+		c.waitForTable("out", map[string]string{"a": "v", "b": "v", "c": "v"})
+		renamed.close()
+		replace(c.run(allowing, through("second")), through("second", "n"), "d").wantFailure("n: the store is stale")
 	})
 }

@@ -133,9 +133,13 @@ func TestStartNamesWhatIsNotOrdered(t *testing.T) {
 				stream(b, "in").To(topicOf("own"))
 				rows = rows.ToStream().Repartition().ToTable(kv("moved"))
 			}
-			streams.JoinStreamTable(stream(b, "own"), rows, first).To(topicOf("out"))
+			joined := streams.JoinStreamTable(stream(b, "own"), rows, first).WithSerdes(plain, plain)
+			if isUnordered {
+				joined = streams.JoinStreamTable(joined.Repartition(streams.WithName("back")), rows, first)
+			}
+			joined.To(topicOf("out"))
 		})
-		for _, text := range []string{"WARN", "topics=[own]", "store=moved"} {
+		for _, text := range []string{"WARN", "topics=[own]", "store=moved", "topics=[app-back-repartition]"} {
 			if log.has(text) != isUnordered {
 				t.Errorf("the log has %q: %v", text, !isUnordered)
 			}

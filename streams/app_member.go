@@ -71,22 +71,13 @@ func (s *session) mayUseStreamsGroup(client *kgo.Client, features *kmsg.ApiVersi
 		return false
 	}
 	if s.config.GroupProtocol == ClassicProtocol || s.topology.hasPattern() ||
-		featureLevel(features, "streams.version") < 1 {
+		brokers.FeatureLevel(features, "streams.version") < 1 {
 		return false
 	}
 	hasTags := slices.ContainsFunc(features.SupportedFeatures, func(f kmsg.ApiVersionsResponseSupportedFeature) bool {
 		return f.Name == kafka.StreamsTagsFeature
 	})
 	return s.config.GroupProtocol == StreamsProtocol || hasTags && s.config.Standbys <= maxStandbys
-}
-
-func featureLevel(features *kmsg.ApiVersionsResponse, name string) int16 {
-	for _, f := range features.FinalizedFeatures {
-		if f.Name == name {
-			return f.MaxVersionLevel
-		}
-	}
-	return 0
 }
 
 // joinStreamsGroup joins the application's streams group. It returns nil if the app has to use the classic protocol,

@@ -61,6 +61,17 @@ func (in *instance) warnOfDisorder() {
 		in.logger.Warn("windows and joins do not wait for the application's own output, so a backlog can give other results: "+
 			"use Repartition instead of writing and reading a topic", "topics", topics)
 	}
+	var cyclic []string
+	for _, n := range in.topology.nodes {
+		if n.inCycle {
+			cyclic = append(cyclic, in.config.topic(n.topics[0], true))
+		}
+	}
+	if len(cyclic) > 0 {
+		in.logger.Warn("windows and joins cannot wait for repartition topics that lead back to their own tasks, so a backlog can give "+
+			"other results: this comes from a foreign-key join, or from using one table or stream both before and after a change of key",
+			"topics", cyclic)
+	}
 	for _, name := range slices.Sorted(maps.Keys(in.topology.stores)) {
 		if in.config.CacheMaxBytes > 0 && in.topology.isLookedUpBehindCache(name) {
 			in.logger.Warn("a cache delays and drops the updates of a table, so lookups can wait for a commit, and miss the row of their time: "+
@@ -103,9 +114,11 @@ func (in *instance) logUnordered(t *runningTask) {
 			"mend the task that is behind, and reset the application to compute the results again", "task", t.id, "so_far", now.Total())
 	}
 	if now.Overdue > before.Overdue {
-		in.warnings.Log("records go on out of order, because they have waited for Config.MaxUpstreamWait", "task", t.id, "so_far", now.Total())
+		in.warnings.Log("records go on out of order or windows close early, because they have waited for Config.MaxUpstreamWait",
+			"task", t.id, "so_far", now.Total())
 	}
-	const overtaken = "records have crossed a repartition topic after later ones had gone on: a producer's clock may be wrong"
+	const overtaken = "records have crossed a repartition topic after later ones had gone on: " +
+		"the cause can be a wrong clock, a repeat after a crash, or Config.MaxUpstreamWait"
 	if now.Overtaken > before.Overtaken && in.warnings.IsDue(overtaken) {
 		in.logger.Info(overtaken, "task", t.id, "so_far", now.Total())
 	}

@@ -3,15 +3,17 @@ package streams
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/gregorhq/gregor/streams/internal/order"
 )
 
 // Commits carry the tasks' times, so they must not be rare. But they flush caches, and programs choose how often. So between
-// the commits of all tasks, those without cached changes commit each markInterval, and all publish their progress more often
-// still. In a transaction, neither would help: its records become visible only together.
+// the commits of all tasks, those without cached changes commit, and the others publish their progress. A commit is better: after a
+// crash, a task repeats the records since then, and its readers may have gone on. In a transaction, neither would help, because its
+// records become visible only together.
+
+// markInterval is the time between the commits of tasks that no other waits for, and of those with concurrent calls.
 const markInterval = time.Second
 
 // commitInterval returns the time between commits of all tasks.
@@ -45,14 +47,21 @@ func (s *session) publishIfDue(ctx context.Context, p *pace) error {
 	marksAreDue := min(time.Since(p.committed), time.Since(p.marked)) >= markInterval
 	if marksAreDue {
 		defer func() { p.marked = time.Now() }()
-		if err := s.commitTasks(ctx, slices.DeleteFunc(s.allTasks(), (*runningTask).hasCachedChanges)); err != nil || s.aborted {
-			return err
+	}
+	var flushed, cached []*runningTask
+	for _, t := range s.allTasks() {
+		isWatched := s.watch.Plan().IsWatched(t.id.Subtopology)
+		isDue := marksAreDue || isWatched && (len(t.calls) == 0 || hurry)
+		if isDue && !t.hasCachedChanges() {
+			flushed = append(flushed, t)
+		} else if isDue && isWatched {
+			cached = append(cached, t)
 		}
 	}
-	return s.abortOn(s.publishProgress(ctx, slices.DeleteFunc(s.allTasks(), func(t *runningTask) bool {
-		wouldStallCalls := len(t.calls) > 0 && !marksAreDue && !hurry
-		return wouldStallCalls || !s.watch.Plan().IsWatched(t.id.Subtopology)
-	})))
+	if err := s.commitTasks(ctx, flushed); err != nil || s.aborted {
+		return err
+	}
+	return s.abortOn(s.publishProgress(ctx, cached))
 }
 
 // publishProgress writes out the tasks' results, and repeats their last commits with how far they have come since.

@@ -79,7 +79,7 @@ func (s *session) startTransactions(ctx context.Context, features *kmsg.ApiVersi
 	if err := s.setTransactionalID(false); err != nil {
 		return err
 	}
-	s.addsOffsets = featureLevel(features, "transaction.version") < 2
+	s.addsOffsets = brokers.FeatureLevel(features, "transaction.version") < 2
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.aborted = false

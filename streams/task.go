@@ -135,6 +135,7 @@ type streamTask struct {
 	times          map[string]*int64 // of the operators
 	committedTimes map[string]int64  // for the operators that have not started yet
 	timesDropped   bool              // there are too many operators to commit their times
+	closesIdle     bool              // closeIdleWindows is running
 	deferredEmits  []func()
 	advances       []func(to int64) // each moves an operator's time without a record
 	trace          order.Trace

@@ -105,6 +105,8 @@ func (t *streamTask) closeIdleWindows(idleUntil int64) {
 	if t.config.IdleTimeout <= 0 || overdue <= 0 || t.streamTime < 0 {
 		return
 	}
+	t.closesIdle = true
+	defer func() { t.closesIdle = false }()
 	for _, advance := range t.advances { // upstream first
 		t.flushAll() // a window must not close before its last update has arrived
 		advance(t.streamTime + overdue)

@@ -118,6 +118,7 @@ type node struct {
 	subtopology      int
 	feeders          []*node // for the source of a repartition topic: the sources whose records are written to it
 	awaited          bool    // such a source, if its tasks wait for the time of the upstream tasks
+	inCycle          bool    // such a source, if they should wait but cannot
 	carriesChanges   bool    // such a source, if it has the old and new values of rows
 	delay            int64   // how far behind its time the node emits results
 	waitsForWindows  bool    // it also holds them for the size of a window

@@ -80,6 +80,7 @@ func (t *Topology) unorderedOutputs() (topics []string) {
 // as in a foreign-key join.
 func (t *Topology) await(source *node) {
 	source.awaited = !t.reaches(source.subtopology, source.writer.subtopology)
+	source.inCycle = !source.awaited
 	for _, f := range source.feeders {
 		if f.writer != nil && source.awaited {
 			t.await(f)

@@ -296,7 +296,8 @@ func (c *closeEmitter) due(close int64) bool {
 	if !c.enabled || close <= c.emittedUntil() {
 		return false
 	}
-	if c.task.now < c.next && close-max(c.emittedUntil(), 0) < c.slack {
+	hasWaitedForUpstream := c.clock != nil && c.task.closesIdle
+	if !hasWaitedForUpstream && c.task.now < c.next && close-max(c.emittedUntil(), 0) < c.slack {
 		return false
 	}
 	c.next = c.task.now + c.task.config.EmitInterval.Milliseconds()

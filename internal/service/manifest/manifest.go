@@ -55,6 +55,8 @@ type State struct {
 	Table   bool   `json:"table,omitempty"`    // its rows are the records of its inputs, with no other state in between
 	// BehindCache is set if records look up the store's rows, but a cache delays and drops their updates.
 	BehindCache bool `json:"behind_cache,omitempty"`
+	// InCycle is set if windows or joins cannot wait for a repartition topic, because it leads back to their own tasks.
+	InCycle bool `json:"in_cycle,omitempty"`
 
 	// Inputs are the topics that the records are computed from, also through repartition topics and lookups in other
 	// stores. They are keys of the manifest's Inputs or Globals, sorted, and never repartition topics.

@@ -51,6 +51,11 @@ func (s *survey) differences(plan *Plan) []Difference {
 			add("cache", "", "a cache drops updates of table %s, so old records can miss the values that its rows had then", name)
 		}
 	}
+	for _, name := range slices.Sorted(maps.Keys(s.app.manifest.Repartitions)) {
+		if r := s.app.manifest.Repartitions[name]; r.InCycle {
+			add("repartition", r.Topic, "topic %s leads back to the tasks that write it, so a backlog loses its order there", r.Topic)
+		}
+	}
 	if wait := time.Duration(s.app.manifest.MaxUpstreamWait) * time.Millisecond; wait > 0 {
 		add("clock", "", "with its MaxUpstreamWait, the application keeps a backlog in order for only %s", diagnose.Duration(wait))
 	}

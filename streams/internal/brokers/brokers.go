@@ -231,3 +231,13 @@ func ByTopic(partitions []partition) map[string][]int32 {
 	}
 	return numbers
 }
+
+// FeatureLevel returns the level of a feature in the result of Features, or 0.
+func FeatureLevel(features *kmsg.ApiVersionsResponse, name string) int16 {
+	for _, f := range features.FinalizedFeatures {
+		if f.Name == name {
+			return f.MaxVersionLevel
+		}
+	}
+	return 0
+}

@@ -37,7 +37,7 @@ type Deployer struct {
 	Refuse     func(...Change) error
 	ReportGaps func(...follow.Event) error
 
-	blockedSince time.Time // see commitMoves
+	blockedSince time.Time // see blocked
 }
 
 // Deployment is what a session starts from.
@@ -82,6 +82,8 @@ type deploy struct {
 
 	isSecondLook bool // see errTopicsUnseen
 	hasReadAgain bool // see positionsAgain
+	needsQuiet   bool // see overlap.go
+	isQuiet      bool // no other version was running when the check began
 
 	changes []Change     // that affect existing records
 	notes   []func()     // log the warnings
@@ -91,14 +93,22 @@ type deploy struct {
 // Prepare checks the state, creates the missing internal topics, and stores the manifest. last is the layout of the
 // previous session, or nil.
 func (p *Deployer) Prepare(ctx context.Context, topics Topics, last *Layout) (*Deployment, error) {
-	result, err := (&deploy{Deployer: p, last: last}).run(ctx, topics)
-	if !errors.Is(err, errTopicsUnseen) {
-		return result, err
+	isSecondLook, isQuiet := false, false
+	for {
+		result, err := (&deploy{Deployer: p, last: last, isSecondLook: isSecondLook, isQuiet: isQuiet}).run(ctx, topics)
+		switch {
+		case errors.Is(err, errTopicsUnseen):
+			isSecondLook, err = true, pause(ctx)
+		case errors.Is(err, errMayOverlap):
+			isQuiet, err = true, p.requireQuiet(ctx)
+		case err == nil:
+			p.blockedSince = time.Time{}
+			return result, nil
+		}
+		if err != nil {
+			return nil, err
+		}
 	}
-	if err := pause(ctx); err != nil {
-		return nil, err
-	}
-	return (&deploy{Deployer: p, last: last, isSecondLook: true}).run(ctx, topics)
 }
 
 // errTopicsUnseen means that the manifest names a changelog that the list of topics lacks. Another instance may have created
@@ -192,8 +202,8 @@ func (d *deploy) check(ctx context.Context) (err error) {
 			return fmt.Errorf("streams: check the state: %w", err)
 		}
 	}
-	if err := d.refusal(); err != nil {
-		return brokers.Permanent(err)
+	if err := d.verdict(); err != nil {
+		return err
 	}
 	if err := d.ReportGaps(d.recreatedInputs()...); err != nil {
 		return brokers.Permanent(err)

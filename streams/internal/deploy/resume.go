@@ -1,7 +1,6 @@
 package deploy
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,7 +8,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -297,19 +295,12 @@ func (d *deploy) commitMoves(ctx context.Context) error {
 	results, err := d.Brokers.Admin.CommitOffsets(ctx, d.ApplicationID, d.moves)
 	err = errors.Join(err, results.Error())
 	if err == nil {
-		d.blockedSince = time.Time{}
 		return nil
 	}
 	if !brokers.IsRebalance(err) && !errors.Is(err, kerr.FencedMemberEpoch) {
 		return fmt.Errorf("streams: set the group's offsets: %w", err)
 	}
-	if d.blockedSince.IsZero() {
-		d.blockedSince = time.Now()
-	}
 	err = fmt.Errorf("streams: the offsets of %s must be set for the stores, but group %s still has members: stop the other instances",
 		strings.Join(slices.Sorted(maps.Keys(d.moves)), ", "), d.ApplicationID)
-	if time.Since(d.blockedSince) > MaxTakeoverWait {
-		return brokers.Permanent(err)
-	}
-	return cmp.Or(pause(ctx), err)
+	return d.blocked(ctx, err)
 }

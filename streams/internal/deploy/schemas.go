@@ -60,6 +60,10 @@ func (d *deploy) checkFormats(ctx context.Context) error {
 
 // checkChange refuses a change, unless it loses nothing.
 func (d *deploy) checkChange(ctx context.Context, c Change) error {
+	d.dependsOnQuiet(c.Name)
+	if d.wasRepartition(c.Name) {
+		c.Remedy = "it still has records, so run the last version until it has no lag; otherwise, " + c.Remedy
+	}
 	if _, stays := d.now.Stores[c.Name]; stays {
 		return d.refuseIfHeld(ctx, c)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/gregorhq/gregor/internal/service/manifest"
 	"github.com/gregorhq/gregor/streams/internal/brokers"
 	"github.com/gregorhq/gregor/streams/internal/layout"
+	"github.com/gregorhq/gregor/streams/internal/order"
 )
 
 // All stores of an application share the group's offsets. A store that is new, that has other inputs than before, or that
@@ -93,6 +94,10 @@ func (d *deploy) checkSourcesOf(ctx context.Context, name string) (err error) {
 		return nil
 	}
 	flowing := s.Inputs
+	wasRead := slices.ContainsFunc(flowing, func(topic string) bool { return d.before.Inputs[topic].Partitions > 0 })
+	if s.wasAway && wasRead && (s.holds || s.IsTable) {
+		d.dependsOnQuiet(name)
+	}
 	gained := slices.DeleteFunc(slices.Clone(flowing), func(topic string) bool { return !slices.Contains(added, topic) })
 	switch {
 	case known && !d.isIntact(old) && !s.holds: // see checkChangelogs
@@ -239,8 +244,8 @@ func (s *storeCheck) checkMissed(ctx context.Context, topics []string) error {
 	case s.IsTable && drift.chosen:
 		s.warn("a table lacks the records before the group's offsets", "store", s.name, "topics", missed)
 	case s.IsTable && s.IsOnlyLookedUp:
-		s.Logger.Info("reading a topic again to fill a table", "store", s.name, "topics", missed)
-		drift.missed.Each(func(o kadm.Offset) { s.move(partition{Topic: o.Topic, Number: o.Partition}, o.At, "") })
+		s.notes = append(s.notes, func() { s.Logger.Info("reading a topic again to fill a table", "store", s.name, "topics", missed) })
+		drift.missed.Each(s.readAgain)
 	case s.IsTable:
 		s.changes = append(s.changes, Change{Name: s.name,
 			Difference: "the table lacks the records of " + strings.Join(missed, " and ") + " that were processed without it",
@@ -262,6 +267,15 @@ func (s *storeCheck) checkMissed(ctx context.Context, topics []string) error {
 			Difference: "the group's offsets were set back while the store was away, so it would get records twice"})
 	}
 	return nil
+}
+
+// readAgain moves a table's input back. If the last version had its rows too, they all come before the next lookup.
+func (s *storeCheck) readAgain(from kadm.Offset) {
+	p, metadata := partition{Topic: from.Topic, Number: from.Partition}, ""
+	if commit, _ := s.commitOf(p); s.before.Inputs[p.Topic].Use == manifest.Table {
+		metadata = order.Refill(from.At, commit.At)
+	}
+	s.move(p, from.At, metadata)
 }
 
 func (s *storeCheck) resetCommand(offsets kadm.Offsets) string {

@@ -223,7 +223,10 @@ func (t *Task) horizonOf(u *upstream) int64 {
 	if expired == nil || expired.streamTime <= u.horizon {
 		return u.horizon
 	}
-	u.overtakenUntil = max(u.overtakenUntil, expired.streamTime)
+	if t.operators.HasClocks() {
+		t.waits.unordered.Overdue += expired.records
+		expired.records, u.overtakenUntil = 0, max(u.overtakenUntil, expired.streamTime)
+	}
 	return expired.streamTime
 }
 

@@ -16,11 +16,13 @@ import (
 const (
 	entryPrefix = "~" // cannot begin the name of a store
 
-	markOffset  = manifest.OffsetEntry
-	markTime    = entryPrefix + "time"
-	markHorizon = entryPrefix + "horizon"
-	markDrained = entryPrefix + "drained"
-	markAhead   = entryPrefix + "ahead"
+	markOffset   = manifest.OffsetEntry
+	markTime     = entryPrefix + "time"
+	markHorizon  = entryPrefix + "horizon"
+	markDrained  = entryPrefix + "drained"
+	markAhead    = entryPrefix + "ahead"
+	markRefill   = entryPrefix + "refill"
+	markNoClocks = entryPrefix + "noclocks"
 
 	progressOffset     = entryPrefix + "+at"
 	progressStreamTime = entryPrefix + "+stream"
@@ -44,15 +46,26 @@ type inputMarks struct {
 	committed mark
 	progress  mark // does not hold for the results in caches
 	ahead     bool // the task is about to pause; see lead.go
+	noClocks  bool // its horizon holds no results back
 	foreign   bool // Java or an earlier release has committed this
 }
 
 // towards returns the mark that holds for the records of a repartition topic.
 func (m inputMarks) towards(s *Source) mark {
+	holds := m.progress
 	if s.FollowsCache {
-		return m.committed
+		holds = m.committed
 	}
-	return m.progress
+	if m.noClocks {
+		holds.horizon = holds.streamTime
+	}
+	return holds
+}
+
+// Refill returns the metadata of a commit that moves an input back to an offset. Its records up to the other offset then come
+// before those of all other inputs, whatever their timestamps.
+func Refill(from, until int64) string {
+	return layout.OffsetMetadata{Time: -1, Emitted: map[string]int64{markOffset: from, markRefill: until}}.Encode()
 }
 
 // Marks returns the entries to commit with an offset, once the caches are flushed.
@@ -60,6 +73,9 @@ func (t *Task) Marks(q *Queue, offset int64) map[string]int64 {
 	entries := map[string]int64{markOffset: offset, markTime: t.outputTime(), markHorizon: t.operators.PassedTime()}
 	if end := q.drained(); end > 0 {
 		entries[markDrained] = end
+	}
+	if offset < q.refillUntil {
+		entries[markRefill] = q.refillUntil
 	}
 	q.sorter.describe(entries, offset)
 	t.describeWaits(entries)
@@ -78,9 +94,13 @@ func (q *Queue) drained() int64 {
 const publishedWait = 3 * time.Second
 
 func (t *Task) describeWaits(entries map[string]int64) {
+	delete(entries, markNoClocks)
 	delete(entries, markAhead)
 	delete(entries, manifest.WaitSinceEntry)
 	delete(entries, manifest.WaitTaskEntry)
+	if t.hasUpstream && !t.operators.HasClocks() {
+		entries[markNoClocks] = 1
+	}
 	if t.lead.isLarge() {
 		entries[markAhead] = 1
 	}
@@ -127,7 +147,7 @@ func (t *Task) Resume(q *Queue, c Commit) (horizon int64, hasMarks bool) {
 	metadata, hasTime, hasMarks := c.parse()
 	q.Fetched, q.sorter, horizon = c.Offset, nil, -1
 	if hasMarks {
-		q.sorter = resumeSorter(metadata.Emitted)
+		q.sorter, q.refillUntil = resumeSorter(metadata.Emitted), metadata.Emitted[markRefill]
 		horizon, t.watermark = metadata.Emitted[markHorizon], metadata.Emitted[markTime]
 	} else if hasTime {
 		horizon, t.watermark = metadata.Time, t.operators.StreamTime()
@@ -166,6 +186,7 @@ func NewObservation(plan *Plan, commits map[Partition]Commit, ends map[Partition
 			committed = mark{max(commits[p].Offset, own[markDrained]), streamTime, max(own[markTime], 0), max(own[markHorizon], 0)}
 		}
 		m := inputMarks{committed: committed, progress: committed, ahead: own[markAhead] > 0, foreign: foreign[p]}
+		m.noClocks = own[markNoClocks] > 0
 		if offset, found := own[progressOffset]; found {
 			m.progress = mark{offset, max(own[progressStreamTime], 0), max(own[progressTime], 0), max(own[progressHorizon], 0)}
 		}

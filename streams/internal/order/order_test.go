@@ -237,3 +237,16 @@ func TestGrowthOfWatching(t *testing.T) {
 		t.Errorf("an instance reads %.0f commits a second, and %.0f with ten times the partitions", small, large)
 	}
 }
+
+func TestWindowsThatCloseEarlyAreCounted(t *testing.T) {
+	w := newWorld(t, shape{writers: 2, readers: 1, instances: 1, settings: Settings{MaxUpstreamWait: time.Second}})
+	w.pay(0, "k", 1)
+	w.pay(1, "k", 2)
+	w.pay(1, "k", 3)
+	for range 20 {
+		w.tick(0, nil)
+	}
+	if reader := w.task(TaskID{1, 0}); reader.PassedTime() != 3 || reader.order.Unordered().Overdue != 2 {
+		t.Errorf("the time is %d, with %+v", reader.PassedTime(), reader.order.Unordered())
+	}
+}

@@ -29,9 +29,10 @@ type Queue struct {
 	time    int64 // timestamp of the first waiting record, if timed is set
 	timed   bool
 
-	listed     int64     // end offset when the task last asked for it
-	emptyUntil int64     // there is no record between Fetched and this offset
-	idleSince  time.Time // when the task began waiting for the next record; zero if it is not waiting
+	refillUntil int64     // see Refill
+	listed      int64     // end offset when the task last asked for it
+	emptyUntil  int64     // there is no record between Fetched and this offset
+	idleSince   time.Time // when the task began waiting for the next record; zero if it is not waiting
 
 	// See held.go.
 	upstream *upstream
@@ -163,6 +164,9 @@ func (q *Queue) isBehind() bool { return q.First >= 0 && q.listed > max(q.Fetche
 func (q *Queue) headTime() int64 {
 	if q.sorter != nil { // a repartition topic has no extractor
 		return millisOf(q.Head())
+	}
+	if q.waiting[0].Offset < q.refillUntil {
+		return 0
 	}
 	if !q.timed {
 		q.time, q.timed = q.TimeOf(q.waiting[0]), true

@@ -13,6 +13,7 @@ import (
 type arrival struct {
 	at         time.Time
 	streamTime int64
+	records    int64   // processed since the arrival before it, and not counted as unordered yet
 	ends       []int64 // by Queue.Rank
 }
 
@@ -21,7 +22,7 @@ const minArrivalInterval, arrivalsPerWait = 100 * time.Millisecond, 128
 
 // Unordered counts the records that were not processed in their turn, by cause.
 type Unordered struct {
-	Overdue   int64 // they had waited for Settings.MaxUpstreamWait
+	Overdue   int64 // they or their windows had waited for Settings.MaxUpstreamWait
 	Overflow  int64 // a sorter was full
 	Overtaken int64 // they arrived when later records had gone on
 }
@@ -34,6 +35,7 @@ type waits struct {
 	arrivals  []*arrival // oldest first
 	expired   *arrival   // the latest that need not wait any longer, or nil
 	blocked   bool       // in the last turn, a record had to wait for upstream tasks
+	records   int64      // processed in their turn since the last arrival
 	unordered Unordered
 	forced    *int64 // the field of unordered that counts the current record or batch, or nil if it is in its turn
 }
@@ -42,9 +44,13 @@ type waits struct {
 func (w *waits) forget() { w.arrivals, w.expired = nil, nil }
 
 func (w *waits) expire(now time.Time, limit time.Duration) {
-	for _, a := range w.arrivals {
+	for i, a := range w.arrivals {
 		if limit <= 0 || now.Sub(a.at) < limit {
 			return
+		}
+		if i > 0 { // only the latest is counted
+			earlier := w.arrivals[i-1]
+			a.records, earlier.records = a.records+earlier.records, 0
 		}
 		w.expired = a
 	}
@@ -60,6 +66,7 @@ func (t *Task) noteArrivals() {
 		w.arrivals = w.arrivals[1:]
 	}
 	if !t.awaitsUpstream() {
+		w.records = 0
 		return
 	}
 	if n := len(w.arrivals); n > 0 {
@@ -68,7 +75,8 @@ func (t *Task) noteArrivals() {
 			return
 		}
 	}
-	a := &arrival{at: t.now, streamTime: t.operators.StreamTime()}
+	a := &arrival{at: t.now, streamTime: t.operators.StreamTime(), records: w.records}
+	w.records = 0
 	for _, q := range t.inputs {
 		end := q.Fetched
 		if q.IsFull() { // the rest waits on the broker
@@ -123,6 +131,8 @@ func (t *Task) Unordered() Unordered { return t.waits.unordered }
 func (t *Task) noteOvertaking(q *Queue) {
 	if t.waits.forced != nil {
 		*t.waits.forced++
+	} else {
+		t.waits.records++
 	}
 	for _, other := range t.inputs {
 		isOtherSide := q.source.FillsTable && other.source.LooksUp || q.source.LooksUp && other.source.FillsTable

@@ -107,7 +107,9 @@ func (w *Watch) advance(source *Source, o *Observation, tasks []*Task) {
 		}
 	}
 	if len(open) > maxSweeps {
-		open = slices.Delete(open, 1, 2)
+		isAtOrigins := func(s *sweep) bool { return !w.plan.byTopic[s.laggard.Input.Topic].isRepartition() }
+		dropped := 1 + max(slices.IndexFunc(open[1:], isAtOrigins), 0) // the others are nearer to their end
+		open = slices.Delete(open, dropped, dropped+1)
 	}
 	w.sweeps[source] = open
 	for _, t := range tasks {

@@ -141,7 +141,6 @@ func (s state) clone() state {
 func (s *state) StreamTime() int64                { return s.streamTime }
 func (s *state) PassedTime() int64                { return min(s.passed, s.streamTime) }
 func (s *state) PartitionTime(topic string) int64 { return s.partitionTimes[topic] }
-func (s *state) HasClocks() bool                  { return true }
 
 // worker is a task.
 type worker struct {
@@ -152,6 +151,8 @@ type worker struct {
 	saved  state
 	unsent []*kgo.Record
 }
+
+func (t *worker) HasClocks() bool { return t.id.Subtopology == 1 || t.world.writers%2 == 0 }
 
 // restart drops all since the last commit.
 func (t *worker) restart() {
