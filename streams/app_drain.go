@@ -2,6 +2,7 @@ package streams
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 )
@@ -11,68 +12,72 @@ import (
 //
 // It keeps the order while it does so. A record that waits for upstream tasks is released only by a complete sweep, so the
 // inputs get a moment to reach their ends too. What still waits after that, as in a replay, is left to the task's next owner.
-const (
-	// drainShare is the part of Config.StopTimeout that draining may take. The rest is for concurrent calls.
-	drainShare = 4
-	// drainPatience is how long a drain waits for the brokers, for its inputs, and for records that do not move.
-	drainPatience = time.Second
-)
+
+// drainTimeout leaves most of Config.StopTimeout to concurrent calls.
+func (c Config) drainTimeout() time.Duration { return min(c.StopTimeout/4, lastWriteTimeout) }
+
+// drainPatience is how long a drain waits for the brokers, for its inputs, and for records that do not move.
+func (c Config) drainPatience() time.Duration { return min(c.StopTimeout/20, 3*time.Second) }
 
 // drain is called when the main loop has ended without an error.
 func (s *session) drain() error {
-	ctx, cancel := context.WithTimeout(s.lifetime, s.config.StopTimeout/drainShare)
+	ctx, cancel := context.WithTimeout(s.lifetime, s.config.drainTimeout())
 	defer cancel()
-	if !s.beginDrain(ctx) {
+	if !s.beginDrain() || len(s.repartitionEnds(ctx)) == 0 {
 		return nil
 	}
-	if s.watch.isNeeded() && s.watch.Plan().HoldsRecords() {
-		catchingUp, cancel := context.WithTimeout(ctx, drainPatience)
-		defer cancel()
-		if _, err := s.workOff(ctx, catchingUp, s.isStoppedInput); err != nil {
-			return err
-		}
+	if _, err := s.workOff(ctx, s.lastSweep(ctx), s.config.drainPatience()); err != nil {
+		return err
 	}
 	for range len(s.topology.repartitions) + 1 { // each can feed the next, and other instances may be stopping too
-		s.mu.Lock()
-		s.stopInputsAt(nil)
-		err := s.commitIfSound(ctx)
-		s.mu.Unlock()
-		if err != nil {
+		if err := s.commitIfSound(ctx); err != nil {
 			return unlessInterrupted(ctx, err)
 		}
-		if worked, err := s.workOff(ctx, ctx, s.isRepartition); err != nil || !worked {
+		if worked, err := s.workOff(ctx, s.repartitionEnds(ctx), s.config.drainTimeout()); err != nil || !worked {
 			return err
 		}
 	}
 	return nil
 }
 
-// beginDrain reports whether there can be anything to drain.
-func (s *session) beginDrain(ctx context.Context) bool {
+// beginDrain reports whether the tasks can run.
+func (s *session) beginDrain() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.stopping = true
 	for _, cancel := range s.starting {
 		cancel()
 	}
-	if s.paused.Load() || !s.isSound() {
-		return false
+	return !s.paused.Load() && s.isSound()
+}
+
+// lastSweep makes an observation if records can wait for one. It returns where the inputs have to stop to complete its sweep.
+func (s *session) lastSweep(ctx context.Context) map[partition]int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	layout := s.layout.Load()
+	if !s.watch.isNeeded() || s.watch.Plan() != layout.plan || !layout.plan.HoldsRecords() {
+		return nil
 	}
-	if len(s.ownEnds(ctx, s.isRepartition)) == 0 {
-		return false
+	ctx, cancel := context.WithTimeout(ctx, s.config.drainPatience())
+	defer cancel()
+	s.startObservation(ctx, layout)
+	o := <-s.watch.answer
+	if s.applyObservation(o); o.err != nil {
+		return nil
 	}
-	if layout := s.layout.Load(); s.watch.isNeeded() && s.watch.Plan() == layout.plan {
-		ctx, cancel := context.WithTimeout(ctx, drainPatience)
-		defer cancel()
-		s.startObservation(ctx, layout) // its sweep is the last that the inputs can complete
-		s.applyObservation(<-s.watch.answer)
-	}
-	return true
+	ends := maps.Clone(o.Ends())
+	maps.DeleteFunc(ends, func(p partition, _ int64) bool {
+		return !s.isStoppedInput(p.Topic) || !layout.plan.FeedsRepartition(p.Topic)
+	})
+	return ends
 }
 
 func (s *session) isSound() bool { return s.failure == nil && !s.aborted }
 
 func (s *session) commitIfSound(ctx context.Context) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	if !s.isSound() {
 		return nil
 	}
@@ -90,6 +95,8 @@ func (s *session) isStoppedInput(topic string) bool {
 
 // stopInputsAt stops the inputs without an end at once.
 func (s *session) stopInputsAt(ends map[partition]int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	for _, t := range s.tasks {
 		for p, q := range t.queues {
 			if s.isStoppedInput(p.Topic) {
@@ -99,29 +106,28 @@ func (s *session) stopInputsAt(ends map[partition]int64) {
 	}
 }
 
-// ownEnds returns the ends of the instance's partitions of some topics, or nil if the brokers do not answer.
-func (s *session) ownEnds(ctx context.Context, selects func(topic string) bool) map[partition]int64 {
+// repartitionEnds returns the ends of the instance's partitions of repartition topics, or nil if the brokers do not answer.
+func (s *session) repartitionEnds(ctx context.Context) map[partition]int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	var inputs []partition
 	for _, t := range s.tasks {
 		for p := range t.queues {
-			if selects(p.Topic) {
+			if s.isRepartition(p.Topic) {
 				inputs = append(inputs, p)
 			}
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, drainPatience)
+	ctx, cancel := context.WithTimeout(ctx, s.config.drainPatience())
 	defer cancel()
 	ends, _ := s.endsOf(ctx, s.layout.Load(), inputs)
 	return ends
 }
 
-// workOff runs the tasks up to the present ends of some topics, at most until limit is done. It reports whether there was
-// anything to do, and all of it is done.
-func (s *session) workOff(ctx, limit context.Context, selects func(topic string) bool) (worked bool, err error) {
-	s.mu.Lock()
-	ends := s.ownEnds(ctx, selects)
+// workOff runs the tasks up to some ends, for a limited time. It reports whether there was anything to do, and all of it is done.
+func (s *session) workOff(ctx context.Context, ends map[partition]int64, limit time.Duration) (worked bool, err error) {
 	s.stopInputsAt(ends)
-	s.mu.Unlock()
+	start := time.Now()
 	p := &pace{committed: time.Now(), sleep: shortPoll}
 	var before int64
 	for movedAt := time.Now(); ; worked = true {
@@ -132,7 +138,7 @@ func (s *session) workOff(ctx, limit context.Context, selects func(topic string)
 		if left != before {
 			before, movedAt = left, time.Now()
 		}
-		if !isSound || limit.Err() != nil || time.Since(movedAt) > drainPatience {
+		if !isSound || ctx.Err() != nil || time.Since(start) > limit || time.Since(movedAt) > s.config.drainPatience() {
 			return false, nil
 		}
 		if err := s.step(ctx, p); err != nil {

@@ -51,6 +51,7 @@ func TestStopUnderTrafficDrainsRepartitionTopics(t *testing.T) {
 		c := startCluster(t, map[string]int32{"payments": 2, "limits": 2, "out": 1})
 		c.send("limits", "ann", "5", 1)
 		c.keepBusy("ann", "payments", "payments", "limits")
+		config.StopTimeout = time.Minute
 		for filters := range 4 {
 			before := c.recordsIn("out")
 			r := c.run(config, func(b *streams.Builder) {

@@ -78,7 +78,7 @@ func (r *restorer) restore(ctx context.Context, t *runningTask) (records int, er
 	for p, rest := range left {
 		ends[p.Topic] = rest.To
 	}
-	for savedAt := time.Now(); len(left) > 0; {
+	for fetched := 1; len(left) > 0; fetched++ {
 		fetches := r.brokers.PollUnread(ctx, client, left)
 		if ctx.Err() != nil {
 			return records, cmp.Or(t.saveRestored(ends, left), ctx.Err())
@@ -90,14 +90,13 @@ func (r *restorer) restore(ctx context.Context, t *runningTask) (records int, er
 		if records += n; err != nil {
 			return records, err
 		}
-		if time.Since(savedAt) >= restoreSaveInterval {
+		if fetched%fetchesPerSave == 0 {
 			if err := t.saveRestored(ends, left); err != nil {
 				return records, err
 			}
 			if err := t.beginRestore(); err != nil {
 				return records, err
 			}
-			savedAt = time.Now()
 		}
 		r.setProgress(RestoreMetrics{ID: t.id, Restored: int64(records), Remaining: left.Offsets()})
 		if r.config.OnRestoreProgress != nil {
@@ -107,8 +106,8 @@ func (r *restorer) restore(ctx context.Context, t *runningTask) (records int, er
 	return records, t.saveRestored(ends, left)
 }
 
-// restoreSaveInterval is how often a restore notes on the disk how far it has come, so that it can resume after a crash.
-const restoreSaveInterval = time.Second
+// fetchesPerSave is how often a restore notes on the disk how far it has come, so that it can resume after a crash.
+const fetchesPerSave = 8
 
 // saveRestored saves the rows that have been restored so far.
 func (t *runningTask) saveRestored(ends map[string]int64, left brokers.Unread) error {

@@ -10,6 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
+// ErrOtherInstances marks an error that lasts until other instances of the application have stopped.
+var ErrOtherInstances = errors.New("other instances are running")
+
 type permanent struct{ error }
 
 func (p permanent) Unwrap() error { return p.error }

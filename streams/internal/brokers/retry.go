@@ -2,6 +2,7 @@ package brokers
 
 import (
 	"context"
+	"errors"
 	"time"
 )
 
@@ -27,7 +28,9 @@ func (b *Client) Retry(ctx context.Context, f func() error) error {
 		if !IsRetriable(err) || time.Since(missingSince) > MissingTopicTime {
 			return err
 		}
-		if time.Since(start) > QuietRetryTime {
+		if errors.Is(err, ErrOtherInstances) {
+			b.Warnings.Log("waiting for the other instances to stop", "reason", err)
+		} else if time.Since(start) > QuietRetryTime {
 			b.Warnings.Log("waiting for the brokers", "error", err)
 		}
 		select {

@@ -61,5 +61,5 @@ func (p *Deployer) blocked(ctx context.Context, err error) error {
 	if time.Since(p.blockedSince) > MaxTakeoverWait {
 		return brokers.Permanent(err)
 	}
-	return cmp.Or(pause(ctx), err)
+	return cmp.Or(pause(ctx), fmt.Errorf("%w: %w", brokers.ErrOtherInstances, err))
 }

@@ -163,6 +163,9 @@ type Observation struct {
 	ends  map[Partition]int64
 }
 
+// Ends returns the ends of all inputs. The caller must not change them.
+func (o *Observation) Ends() map[Partition]int64 { return o.ends }
+
 // NewObservation takes the commits and the ends of a plan's inputs. The commits must have been read before the ends.
 func NewObservation(plan *Plan, commits map[Partition]Commit, ends map[Partition]int64) *Observation {
 	o := &Observation{marks: map[Partition]inputMarks{}, ends: ends}
