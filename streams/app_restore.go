@@ -78,7 +78,7 @@ func (r *restorer) restore(ctx context.Context, t *runningTask) (records int, er
 	for p, rest := range left {
 		ends[p.Topic] = rest.To
 	}
-	for fetched := 1; len(left) > 0; fetched++ {
+	for savedAt := time.Now(); len(left) > 0; {
 		fetches := r.brokers.PollUnread(ctx, client, left)
 		if ctx.Err() != nil {
 			return records, cmp.Or(t.saveRestored(ends, left), ctx.Err())
@@ -90,13 +90,14 @@ func (r *restorer) restore(ctx context.Context, t *runningTask) (records int, er
 		if records += n; err != nil {
 			return records, err
 		}
-		if fetched%fetchesPerSave == 0 {
+		if time.Since(savedAt) >= restoreSaveInterval {
 			if err := t.saveRestored(ends, left); err != nil {
 				return records, err
 			}
 			if err := t.beginRestore(); err != nil {
 				return records, err
 			}
+			savedAt = time.Now()
 		}
 		r.setProgress(RestoreMetrics{ID: t.id, Restored: int64(records), Remaining: left.Offsets()})
 		if r.config.OnRestoreProgress != nil {
@@ -106,8 +107,9 @@ func (r *restorer) restore(ctx context.Context, t *runningTask) (records int, er
 	return records, t.saveRestored(ends, left)
 }
 
-// fetchesPerSave is how often a restore notes on the disk how far it has come, so that it can resume after a crash.
-const fetchesPerSave = 8
+// restoreSaveInterval is how often a restore notes on the disk how far it has come, so that it can resume after a crash. Each
+// save makes files overlap, which brings compactions forward.
+const restoreSaveInterval = 5 * time.Second
 
 // saveRestored saves the rows that have been restored so far.
 func (t *runningTask) saveRestored(ends map[string]int64, left brokers.Unread) error {

@@ -60,17 +60,24 @@ func (s *table) Put(key, value []byte) {
 		check(s.disk.commitRestored(restoreBatchBytes))
 		return
 	}
-	if old, replaced := s.dirty.Set(key, value); replaced {
-		s.disk.addDirty(len(value) - len(old))
-	} else {
-		s.disk.addDirty(len(key) + len(value) + 64)
+	s.disk.addDirty(set(&s.dirty, key, value))
+}
+
+// set sets a row, and returns by how many bytes the rows have grown.
+func set(rows *store.Rows, key, value []byte) int {
+	if old, replaced := rows.Set(key, value); replaced {
+		return len(value) - len(old)
 	}
+	return len(key) + len(value) + 64
 }
 
 // writeTo adds uncommitted rows to a batch.
 func (s *table) writeTo(b *pebble.Batch) (err error) {
 	for _, d := range s.deletedRanges {
 		err = errors.Join(err, b.DeleteRange(d[0], d[1], nil))
+	}
+	if len(s.deletedRanges) > 0 {
+		s.recent, s.recentBytes = store.Rows{}, 0
 	}
 	s.deletedRanges = nil
 	s.dirty.Current().Scan(func(key string, row *store.Row) bool {
@@ -83,12 +90,30 @@ func (s *table) writeTo(b *pebble.Batch) (err error) {
 		}
 		return err == nil
 	})
-	if s.dirty.Current().Len() > 0 {
-		s.recent, s.recentBytes, s.dirty = s.dirty, s.disk.dirty, store.Rows{}
-	} else if s.recentBytes > s.disk.budget.dirtyShare() { // another database may need the memory now
-		s.recent, s.recentBytes = store.Rows{}, 0
-	}
+	s.keepRecent()
 	return err
+}
+
+// keepRecent moves the rows that have just been written to s.recent. A few of them do not displace many, as far as the
+// database's share allows, because a table that changes slowly is read all the more.
+func (s *table) keepRecent() {
+	written := s.dirty.Current()
+	bytes := 0
+	if written.Len() > 0 {
+		bytes = s.disk.dirty
+	}
+	if 2*written.Len() >= s.recent.Current().Len() || s.recentBytes+bytes > s.disk.budget.dirtyShare() {
+		s.recent, s.recentBytes, s.dirty = s.dirty, bytes, store.Rows{}
+		return
+	}
+	written.Scan(func(key string, row *store.Row) bool {
+		s.recentBytes += set(&s.recent, []byte(key), row.Value)
+		return true
+	})
+	s.dirty = store.Rows{}
+	if s.disk.iterators.Load() == 0 {
+		s.recent.Index()
+	}
 }
 
 // deleteRange deletes the rows with from <= key < to. Reads may still find these rows for a while, so the caller must
@@ -161,7 +186,8 @@ func (s *table) iterate(dirty *store.Tree, from, to []byte, backwards bool) *ite
 	if s.disk.restoring != nil {
 		check(s.disk.commitRestored(0))
 	}
-	w := &iterator{backwards: backwards, prefix: len(s.prefix), from: from, to: to, dirty: dirty.Iter()}
+	w := &iterator{backwards: backwards, prefix: len(s.prefix), from: from, to: to, dirty: dirty.Iter(), disk: s.disk}
+	s.disk.iterators.Add(1)
 	if !s.disk.empty {
 		upper := append(bytes.Clone(s.prefix), to...)
 		if to == nil {
@@ -171,8 +197,7 @@ func (s *table) iterate(dirty *store.Tree, from, to []byte, backwards bool) *ite
 		}
 		it, err := s.disk.db.NewIter(&pebble.IterOptions{LowerBound: append(bytes.Clone(s.prefix), from...), UpperBound: upper})
 		check(err)
-		w.db, w.disk = it, s.disk
-		s.disk.iterators.Add(1)
+		w.db = it
 	}
 	if backwards {
 		w.inDB = w.db != nil && w.db.Last()
@@ -272,8 +297,8 @@ func (w *iterator) nextDirty() {
 }
 
 func (w *iterator) close() {
+	w.disk.iterators.Add(-1)
 	if w.db != nil {
-		w.disk.iterators.Add(-1)
 		check(w.db.Close())
 	}
 }

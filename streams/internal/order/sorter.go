@@ -2,7 +2,6 @@ package order
 
 import (
 	"cmp"
-	"container/heap"
 	"math"
 	"slices"
 
@@ -43,8 +42,9 @@ func (p *sortProgress) entries() map[string]*int64 {
 type sorter struct {
 	sortProgress
 	held      byTime
-	batch     []*kgo.Record // what is left of the current cut
-	batchTime int64         // the lowest timestamp that the batch began with
+	batch     []heldRecord // what is left of the current cut
+	spare     []heldRecord // the memory of the batch
+	batchTime int64        // the lowest timestamp that the batch began with
 	bytes     int
 	maxBytes  int
 	skipped   bool  // the current cut has left records behind
@@ -56,21 +56,6 @@ func newSorter() *sorter { return &sorter{highest: -1} }
 
 func millisOf(r *kgo.Record) int64 { return r.Timestamp.UnixMilli() }
 
-// byTime is a heap whose first record is the earliest.
-type byTime []*kgo.Record
-
-func (h byTime) Len() int           { return len(h) }
-func (h byTime) Less(i, j int) bool { return millisOf(h[i]) < millisOf(h[j]) }
-func (h byTime) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
-func (h *byTime) Push(r any)        { *h = append(*h, r.(*kgo.Record)) }
-
-func (h *byTime) Pop() any {
-	last := len(*h) - 1
-	r := (*h)[last]
-	(*h)[last], *h = nil, (*h)[:last]
-	return r
-}
-
 // maxSortedBytes limits a sorter. lead.go keeps it below, unless a backlog was written without that limit.
 const maxSortedBytes = 128 << 20
 
@@ -81,10 +66,10 @@ func heldSize(r *kgo.Record) int { return len(r.Key) + len(r.Value) + RecordOver
 // head returns the next record of the batch, or else the earliest one, or nil.
 func (s *sorter) head() *kgo.Record {
 	if len(s.batch) > 0 {
-		return s.batch[0]
+		return s.batch[0].Record
 	}
 	if len(s.held) > 0 {
-		return s.held[0]
+		return s.held[0].Record
 	}
 	return nil
 }
@@ -96,7 +81,7 @@ func (s *sorter) lowestTime() int64 {
 		return lowest
 	}
 	if len(s.held) > 0 {
-		lowest = millisOf(s.held[0])
+		lowest = s.held[0].time
 	}
 	if len(s.batch) > 0 {
 		lowest = min(lowest, s.batchTime)
@@ -110,7 +95,7 @@ func (s *sorter) lowestOffset(lowest int64) int64 {
 		lowest = min(lowest, s.batch[0].Offset)
 	}
 	for _, r := range s.held {
-		lowest = min(lowest, r.Offset)
+		lowest = min(lowest, r.offset)
 	}
 	return lowest
 }
@@ -122,7 +107,7 @@ func (q *Queue) sortWaiting() {
 		if s.resuming && s.isDone(r) {
 			continue
 		}
-		heap.Push(&s.held, r)
+		s.held.push(heldRecord{millisOf(r), r.Offset, r})
 		s.bytes += heldSize(r)
 	}
 	q.waiting, q.bytes, q.timed = nil, 0, false
@@ -148,27 +133,29 @@ func (s *sorter) startBatch(end, upTo int64) {
 // fillBatch takes the records of the current cut, and returns their highest timestamp.
 func (s *sorter) fillBatch() (highest int64) {
 	s.batchTime = s.lowestTime()
-	var beyond []*kgo.Record
-	for len(s.held) > 0 && millisOf(s.held[0]) <= s.current.time {
-		r := heap.Pop(&s.held).(*kgo.Record)
-		if s.current.has(r) {
-			s.batch, highest = append(s.batch, r), millisOf(r)
+	s.batch = s.spare[:0]
+	var beyond []heldRecord
+	for len(s.held) > 0 && s.held[0].time <= s.current.time {
+		r := s.held.pop()
+		if r.offset < s.current.end {
+			s.batch, highest = append(s.batch, r), r.time
 		} else {
 			beyond = append(beyond, r)
 		}
 	}
 	for _, r := range beyond {
-		heap.Push(&s.held, r)
+		s.held.push(r)
 	}
-	slices.SortFunc(s.batch, func(x, y *kgo.Record) int { return cmp.Compare(x.Offset, y.Offset) })
-	s.skipped = slices.ContainsFunc(s.held, func(r *kgo.Record) bool { return r.Offset < s.current.end })
+	s.spare = s.batch
+	slices.SortFunc(s.batch, func(x, y heldRecord) int { return cmp.Compare(x.offset, y.offset) })
+	s.skipped = slices.ContainsFunc(s.held, func(r heldRecord) bool { return r.offset < s.current.end })
 	return highest
 }
 
 // pop removes the first record of the batch, which has been processed.
 func (s *sorter) pop() {
-	r := s.batch[0]
-	s.batch[0] = nil
+	r := s.batch[0].Record
+	s.batch[0] = heldRecord{}
 	s.batch = s.batch[1:]
 	s.bytes -= heldSize(r)
 	s.cursor, s.highest = r.Offset+1, max(s.highest, r.Offset)

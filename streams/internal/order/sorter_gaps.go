@@ -4,8 +4,6 @@ import (
 	"math"
 	"slices"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // A sorter that has skipped records leaves gaps, which only this library can resume from. Mostly, the records in them wait
@@ -50,7 +48,7 @@ func (t *Task) waitingKeys(q *Queue) (keys map[string]bool, known bool) {
 }
 
 func (s *sorter) hasInGaps(keys map[string]bool) bool {
-	return slices.ContainsFunc(s.held, func(r *kgo.Record) bool { return r.Offset <= s.highest && keys[string(r.Key)] })
+	return slices.ContainsFunc(s.held, func(r heldRecord) bool { return r.offset <= s.highest && keys[string(r.Key)] })
 }
 
 // startGapBatch hands out all records up to the highest offset that may be done.

@@ -1,6 +1,10 @@
 package store
 
-import "github.com/tidwall/btree"
+import (
+	"maps"
+
+	"github.com/tidwall/btree"
+)
 
 // A Row holds a value in a tree.
 type Row struct{ Value []byte }
@@ -48,6 +52,13 @@ func (r *Rows) Set(key, value []byte) (old []byte, replaced bool) {
 	}
 	r.hot[name] = row
 	return before.Value, true
+}
+
+// Index finds all rows by their hash from now on, unless there are too many. No snapshot may have them.
+func (r *Rows) Index() {
+	if n := r.tree.Len(); n <= maxHotRows && len(r.hot) < n/2 {
+		r.hot = maps.Collect(r.tree.Scan)
+	}
 }
 
 // Delete removes a key.
