@@ -182,7 +182,7 @@ func (t *step) copy() {
 			t.Secrets = t.Bucket.Secrets()
 		}
 		switch {
-		case t.Prepare(t.Bucket.Key, t.state):
+		case t.Prepare(t.Bucket.Key, &t.state):
 			t.persist(t.isWanted, t.raiseEpoch, unlessFailed(t.fail, t.write))
 		case len(t.goals) > 0: // another copy of the cluster may have written a later state
 			t.checkMarkers(unlessFailed(t.fail, func() { t.commit(t.state) }))

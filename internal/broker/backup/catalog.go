@@ -4,14 +4,15 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 
 	"github.com/gregorhq/gregor/internal/base/bucket"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
-// maxCatalogReads limits the versions of the metadata that one Update reads.
-const maxCatalogReads = 500
+// A backup can have a version of the metadata for each step. But a version has all topics of the earlier ones, unless a topic
+// was deleted in between, or the cluster has gone back to older metadata. So a catalog bisects the versions for these events.
 
 // Catalog lists the topics that a backup has at any of its moments. The zero value is ready for Update.
 type Catalog struct {
@@ -37,7 +38,7 @@ func listMetadata(h bucket.Home) (steps []Number, err error) {
 	return steps, err
 }
 
-// Update reads the versions of the metadata that are new since the last call. After an error, the catalog may lack topics.
+// Update adds the versions of the metadata that are new since the last call. After an error, the catalog may lack topics.
 func (c *Catalog) Update(h bucket.Home) error {
 	steps, err := listMetadata(h)
 	if err != nil {
@@ -47,27 +48,80 @@ func (c *Catalog) Update(h bucket.Home) error {
 		c.read, c.topics = 0, map[kafka.TopicID]cataloged{}
 	}
 	maps.DeleteFunc(c.topics, func(_ kafka.TopicID, t cataloged) bool { return t.last < steps[0] })
-	reads := 0
-	for _, n := range steps {
-		if n <= c.read {
-			continue
-		}
-		if reads++; reads > maxCatalogReads {
-			return fmt.Errorf("its backup has more than %d unread versions of the metadata", maxCatalogReads)
-		}
-		image, _, err := readMetadata(h, State{Metadata: n})
-		if errors.Is(err, bucket.ErrMissing) { // it has expired, and no restore can use it
-			continue
-		} else if err != nil {
+	steps = slices.DeleteFunc(steps, func(n Number) bool { return n <= c.read })
+	if len(steps) == 0 {
+		return nil
+	}
+	first, err := c.addVersion(h, steps[0])
+	if err != nil {
+		return err
+	}
+	last := first
+	if len(steps) > 1 {
+		if last, err = c.addVersion(h, steps[len(steps)-1]); err != nil {
 			return err
 		}
-		image.Topics(func(t *metadata.Topic) bool {
-			c.topics[t.ID] = cataloged{t.Name, n}
-			return true
-		})
-		c.read = n
 	}
+	if err := c.addBetween(h, steps, first, last); err != nil {
+		return err
+	}
+	c.read = steps[len(steps)-1]
 	return nil
+}
+
+// version is what a catalog compares of a version of the metadata.
+type version struct {
+	lastDeleted kafka.TopicID
+	epoch       metadata.BucketEpoch
+	topics      map[kafka.TopicID]bool
+}
+
+// covers reports whether v has the topics of all versions since an earlier one. Either may be nil.
+func (v *version) covers(earlier *version) bool {
+	if v == nil || earlier == nil || v.lastDeleted != earlier.lastDeleted || v.epoch.Term != earlier.epoch.Term {
+		return false
+	}
+	for id := range earlier.topics { // any order
+		if !v.topics[id] {
+			return false
+		}
+	}
+	return true
+}
+
+// addVersion adds the topics of one version. It returns nil if that has expired, so that no restore can use it.
+func (c *Catalog) addVersion(h bucket.Home, n Number) (*version, error) {
+	image, _, err := readMetadata(h, State{Metadata: n})
+	if errors.Is(err, bucket.ErrMissing) {
+		return nil, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	v := &version{lastDeleted: image.LastDeleted(), epoch: image.BucketEpoch(), topics: map[kafka.TopicID]bool{}}
+	for t := range image.Topics {
+		v.topics[t.ID] = true
+		if n >= c.topics[t.ID].last {
+			c.topics[t.ID] = cataloged{t.Name, n}
+		}
+	}
+	return v, nil
+}
+
+// addBetween adds the topics of some versions, of which it has read the first and the last.
+func (c *Catalog) addBetween(h bucket.Home, steps []Number, first, last *version) error {
+	if len(steps) <= 2 || last.covers(first) {
+		return nil
+	}
+	half := len(steps) / 2
+	middle, err := c.addVersion(h, steps[half])
+	if err != nil {
+		return err
+	}
+	if err := c.addBetween(h, steps[:half+1], first, middle); err != nil {
+		return err
+	}
+	return c.addBetween(h, steps[half:], middle, last)
 }
 
 // HasTopic reports whether any topic matches.

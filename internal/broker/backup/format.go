@@ -99,6 +99,13 @@ type State struct {
 
 	stateBase, metadataBase base
 	unsummarized            []summarized
+	outline                 outline // of the metadata; zero if another process has written the state
+}
+
+// outline identifies a version of the metadata, and is cheap to compute however many tiered objects there are.
+type outline struct {
+	rest  string // the hash of everything else
+	tiers metadata.TierStamp
 }
 
 // Pack is an object with the batches of its extents, one after the other.
@@ -213,35 +220,55 @@ type Step struct {
 	next    State
 }
 
-// Prepare reports whether the step changes anything after a state. Only then may the caller call Write.
-func (s *Step) Prepare(key *bucket.Key, previous State) bool {
-	stored := &s.stored
-	hash, delta := sha256.New(), s.Image.Delta()
-	if key != nil {
-		stored.Secrets = s.Secrets
-		hash.Write(s.Secrets)
-	}
-	a := s.Image.Archive()
-	delta.Replay(0, metadata.Archive{Claim: a.Claim, Restores: a.Restores, RetentionMs: a.RetentionMs, IntervalMs: a.IntervalMs}.Record()) // the rest and the offset change with each step
-	delta.Replay(0, metadata.BucketEpoch{Term: s.Image.BucketEpoch().Term}.Record())
-	_ = delta.Image().Snapshot(0, func(batch []byte) error {
+// encodeMetadata returns the content of a metadata object, and its hash.
+func encodeMetadata(image *metadata.Image, secrets []byte) (storedMetadata, []byte) {
+	stored, hash := storedMetadata{Secrets: secrets}, sha256.New()
+	hash.Write(secrets)
+	_ = image.Snapshot(0, func(batch []byte) error {
 		stored.Batches = append(stored.Batches, batch)
 		hash.Write(batch)
 		return nil
 	})
-	s.next = previous
+	return stored, hash.Sum(nil)
+}
+
+// steadyImage returns the step's image without what changes with each step.
+func (s *Step) steadyImage() *metadata.Image {
+	a, delta := s.Image.Archive(), s.Image.Delta()
+	delta.Replay(0, metadata.Archive{Claim: a.Claim, Restores: a.Restores, RetentionMs: a.RetentionMs, IntervalMs: a.IntervalMs}.Record())
+	delta.Replay(0, metadata.BucketEpoch{Term: s.Image.BucketEpoch().Term}.Record())
+	return delta.Image()
+}
+
+// Prepare reports whether the step changes anything after a state. Only then may the caller call Write. Prepare notes in the
+// state what makes the next comparison cheap.
+func (s *Step) Prepare(key *bucket.Key, previous *State) bool {
+	s.next = *previous
 	s.next.Cut, s.next.Partitions = Cut{s.Number, 0, s.Complete}, s.Partitions
-	s.next.MetadataHash, s.next.Secure = hash.Sum(nil), s.Secrets != nil
+	s.next.Secure = s.Secrets != nil
 	s.patches = true
 	for b := range s.Image.Brokers {
 		s.patches = s.patches && slices.Contains(b.Features, metadata.FeatureRange{Name: PatchFeature})
 	}
 	isOutdated := func(base Number) bool { return base != 0 && (base < s.Horizon || !s.patches) }
 	renews := previous.Metadata < s.Horizon || isOutdated(previous.MetadataBase) || isOutdated(previous.stateBase.step)
-	if !bytes.Equal(s.next.MetadataHash, previous.MetadataHash) || renews {
+
+	var secrets []byte
+	if key != nil {
+		secrets = s.Secrets
+	}
+	image := s.steadyImage()
+	rest, tiers := image.WithoutTiers()
+	_, restHash := encodeMetadata(rest, secrets)
+	s.next.outline = outline{string(restHash), tiers}
+	if renews || s.next.outline != previous.outline {
+		s.stored, s.next.MetadataHash = encodeMetadata(image, secrets)
+	}
+	if renews || !bytes.Equal(s.next.MetadataHash, previous.MetadataHash) {
 		s.next.Metadata = s.Number
 		return true
 	}
+	previous.outline = s.next.outline
 	return !slices.Equal(s.Partitions, previous.Partitions) || s.Complete && !previous.Cut.Complete
 }
 

@@ -28,6 +28,15 @@ func (i *Image) WasDeleted(id kafka.TopicID) bool {
 	return ok
 }
 
+// LastDeleted returns the id of the topic that was deleted last, or zero.
+func (i *Image) LastDeleted() kafka.TopicID {
+	count := length(&i.deleted.ids)
+	if count == 0 {
+		return kafka.TopicID{}
+	}
+	return valueAt(&i.deleted.ids, count-1)
+}
+
 func (d *deletedTopics) copy() deletedTopics {
 	return deletedTopics{copyTree(&d.places), copyTree(&d.ids), d.added}
 }

@@ -69,9 +69,21 @@ const NoCut = -1
 type tiers struct {
 	lists   tree[Tier]   // by tierKey with the offset 0
 	objects tree[Object] // by tierKey with the object's end
+	stamp   TierStamp
 }
 
-func (t *tiers) copy() tiers { return tiers{copyTree(&t.lists), copyTree(&t.objects)} }
+// TierStamp is equal for two images only if all their lists are. It has no meaning outside the process.
+type TierStamp struct{ change *byte }
+
+func (t *tiers) copy() tiers { return tiers{copyTree(&t.lists), copyTree(&t.objects), t.stamp} }
+
+// WithoutTiers returns the image without its lists, and their stamp. Together they tell whether an image has changed, at a cost
+// that does not grow with the objects.
+func (i *Image) WithoutTiers() (*Image, TierStamp) {
+	delta := i.Delta()
+	delta.next.tiers = tiers{}
+	return delta.Image(), i.tiers.stamp
+}
 
 const partitionKeySize = 16 + 4
 
@@ -124,6 +136,7 @@ func (d *Delta) changeTier(r *TierRecord) {
 	if image.TopicByID(p.Topic).Partition(p.Partition) == nil {
 		return
 	}
+	image.tiers.stamp = TierStamp{new(byte)}
 	t, objects := image.Tier(p), &image.tiers.objects
 	add := func(o Object) {
 		put(objects, tierName(p, o.End), o)
@@ -162,7 +175,8 @@ func (d *Delta) deleteTiers(t *Topic) {
 	}
 }
 
-// tierRecords calls visit with the records that rebuild a partition's list.
+// tierRecords calls visit with the records that rebuild a partition's list. Only the last has the list's start, version and
+// epoch, so that a change leaves the others as they are, and a backup need not store them again.
 func (i *Image) tierRecords(p PartitionID, visit func(Record)) {
 	t := i.Tier(p)
 	with := func(o *Object) Record {
@@ -170,7 +184,11 @@ func (i *Image) tierRecords(p PartitionID, visit func(Record)) {
 	}
 	if t.Objects > 0 {
 		i.Objects(p, 0, func(o Object) bool {
-			visit(with(&o))
+			if o.End == t.End {
+				visit(with(&o))
+			} else {
+				visit(&TierRecord{Partition: p, Cut: NoCut, Add: &o})
+			}
 			return true
 		})
 	} else if t != (Tier{}) {
