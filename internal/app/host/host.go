@@ -21,6 +21,7 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/node"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/server"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/service/registry"
 )
 
@@ -53,6 +54,8 @@ type Host struct {
 	closing    chan struct{} // closed by Close
 	closeOnce  sync.Once
 	closeErr   error
+
+	attachedProblems atomic.Pointer[func() []wire.HostProblem] // see ReportProblems
 }
 
 // Start starts a node and waits until it is serving clients. If ctx is done first, Start shuts the node down cleanly
@@ -66,6 +69,9 @@ func Start(ctx context.Context, c Config) (*Host, error) {
 	}
 	if c.FS == nil {
 		c.FS = vfs.OS(false)
+	}
+	if err := refuseUnfinishedRestore(c); err != nil {
+		return nil, err
 	}
 	secure, err := c.useSecrets()
 	if err != nil {

@@ -9,8 +9,14 @@ import (
 // problems returns what is wrong with the things that the process holds for its node.
 func (h *Host) problems() []wire.HostProblem {
 	own := slices.Concat(h.issuerProblems(), h.groupClaimProblems(), h.connectionLimits().problems, h.memoryProblems())
+	if attached := h.attachedProblems.Load(); attached != nil {
+		own = append(own, (*attached)()...)
+	}
 	if h.Config.Problems == nil {
 		return own
 	}
 	return append(own, h.Config.Problems()...)
 }
+
+// ReportProblems adds the problems of the attached services to the node's health. The function must not block.
+func (h *Host) ReportProblems(find func() []wire.HostProblem) { h.attachedProblems.Store(&find) }

@@ -1,12 +1,10 @@
 package host
 
 import (
-	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
 	"math/rand/v2"
-	"slices"
 	"time"
 
 	"github.com/gregorhq/gregor/internal/base/bucket"
@@ -24,6 +22,7 @@ import (
 type Restore struct {
 	Dir    string
 	Target bucket.Store // as for node.Restore
+	Bucket string       // the URL of the new cluster's bucket
 	// Authority is a directory with ca.pem and ca.key. It takes precedence over the authority in an encrypted backup.
 	Authority string
 	// AdminPasswordFile gives the admin of a secure cluster a new password, as a new authority always does.
@@ -43,16 +42,17 @@ type Restored struct {
 	Warnings     []string          `json:"warnings,omitempty"`
 }
 
-// Run restores a cut. The directory must be empty or missing.
+// Run restores a cut. The directory must be empty, missing, or that of an unfinished restore.
 func (r Restore) Run(s *backup.Snapshot) (Restored, error) {
 	rt, disk := loop.Real(), vfs.OS(false)
 	done := Restored{Cluster: raft.NewClusterID(rt.Rand()), Time: s.Cut.Time(), Topics: s.Image.TopicCount(), TieredObjects: s.Image.ObjectCount()}
-	names, err := disk.List(r.Dir)
-	if err != nil && !errors.Is(err, vfs.ErrNotExist) {
-		return done, fmt.Errorf("check that %s is empty: %w", r.Dir, err)
+	lock, err := r.takeDirectory(disk)
+	if err != nil {
+		return done, err
 	}
-	if slices.ContainsFunc(names, func(name string) bool { return name != "lost+found/" }) {
-		return done, fmt.Errorf("%s is not empty: restore into a new directory", r.Dir)
+	defer lock.Close()
+	if err := r.noteAttempt(disk, s, &done); err != nil {
+		return done, err
 	}
 	done.noteSettings(s.Image)
 	if err := done.chooseSchemaIDs(s, rt.Rand()); err != nil {
@@ -68,9 +68,9 @@ func (r Restore) Run(s *backup.Snapshot) (Restored, error) {
 	}
 	err = node.Restore(node.Options{Runtime: rt, FS: disk, Dir: r.Dir, ClusterID: done.Cluster, Logger: slog.Default()}, s, r.Target)
 	if err != nil {
-		return done, fmt.Errorf("%w; empty %s before you try again", err, r.Dir)
+		return done, fmt.Errorf("%w; repeat the command to go on", err)
 	}
-	return done, nil
+	return done, endRestore(disk, r.Dir)
 }
 
 // noteSettings leaves out the defaults for all brokers, which are restored with the metadata.

@@ -253,9 +253,35 @@ func (r *logReader) unpack(pack Pack, data []byte) error {
 	return nil
 }
 
-// CopyTiers copies the tiered objects to the directory of a new cluster, and claims it. A nil target is the source's store.
+// Sizes returns how many bytes a cluster's restore reads for its logs, and how many it copies as tiered objects.
+func (s *Snapshot) Sizes() (logs, tiered int64) {
+	for _, p := range s.Partitions {
+		logs += p.Run.Bytes
+		tiered += s.Image.Tier(p.ID).Bytes
+	}
+	return logs, tiered
+}
+
+// Cluster returns the id of the cluster that was backed up.
+func (s *Snapshot) Cluster() string { return s.source.Cluster }
+
+// CopyTiers copies the tiered objects that the directory of a new cluster lacks. It claims the directory first, because an
+// erasure finds copies by their markers. A nil target is the source's store.
 func (s *Snapshot) CopyTiers(target bucket.Store, cluster, claim string) error {
 	from, to := s.source.Home, bucket.Home{Store: cmp.Or(target, s.source.Store), Cluster: cluster, Key: s.source.Key}
+	if err := s.source.try(func() error { return WriteMarker(to, claim) }); err != nil {
+		return err
+	}
+	copied := map[string]bool{}
+	err := s.source.try(func() error {
+		return to.Walk(tier.Directory, func(name string) bool {
+			copied[name] = true
+			return true
+		})
+	})
+	if err != nil {
+		return err
+	}
 	type object struct {
 		name string
 		size int64
@@ -263,7 +289,11 @@ func (s *Snapshot) CopyTiers(target bucket.Store, cluster, claim string) error {
 	var all []object
 	for _, p := range s.Partitions {
 		s.Image.Objects(p.ID, 0, func(o metadata.Object) bool {
-			all = append(all, object{tier.Name(p.ID, o), o.Size})
+			if name := tier.Name(p.ID, o); copied[name] {
+				s.advance(o.Size)
+			} else {
+				all = append(all, object{name, o.Size})
+			}
 			return true
 		})
 	}
@@ -281,5 +311,5 @@ func (s *Snapshot) CopyTiers(target bucket.Store, cluster, claim string) error {
 			s.advance(o.size)
 		}
 	}
-	return s.source.try(func() error { return WriteMarker(to, claim) })
+	return nil
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/gregorhq/gregor/internal/app/cli/command"
 	"github.com/gregorhq/gregor/internal/app/host"
 	"github.com/gregorhq/gregor/internal/base/bucket"
+	"github.com/gregorhq/gregor/internal/base/bytesize"
 	"github.com/gregorhq/gregor/internal/base/timetext"
 	"github.com/gregorhq/gregor/internal/broker/backup"
 	"github.com/gregorhq/gregor/internal/cluster/diagnose"
@@ -105,13 +106,15 @@ func (r *restore) run(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
+	r.Bucket = cmp.Or(r.bucket, r.from)
+	announceCopies(cmd.ErrOrStderr(), snapshot)
 	done, err := r.Run(snapshot)
 	if bar.End(); err != nil {
 		return explainLoss(err)
 	}
 	done.Warnings = append(done.Warnings, r.caveats(snapshot)...)
 	return command.PrintResult(cmd, r.Output, done, func(w *strings.Builder) error {
-		start := []string{"start", "--data-dir", r.Dir, "--bucket", cmp.Or(r.bucket, r.from)}
+		start := []string{"start", "--data-dir", r.Dir, "--bucket", r.Bucket}
 		if r.keyFile != "" {
 			start = append(start, "--bucket-key", r.keyFile)
 		}
@@ -131,6 +134,18 @@ func (r *restore) run(cmd *cobra.Command) error {
 		fmt.Fprintf(w, "Start the node, let the others join, and then resume:\n  %s\n  gregor backup resume\n", diagnose.Command(start...))
 		return nil
 	})
+}
+
+// announceCopies says how much a cluster's restore copies, unless that is over in a moment.
+func announceCopies(messages io.Writer, snapshot *backup.Snapshot) {
+	const largeLogs = 100 << 20
+	logs, tiered := snapshot.Sizes()
+	if tiered == 0 && logs < largeLogs {
+		return
+	}
+	fmt.Fprintf(messages, "Copying %s to the disk, and %s with %s to the new cluster's part of the bucket.\n",
+		bytesize.Format(logs), command.Plural(snapshot.Image.ObjectCount(), "tiered object"), bytesize.Format(tiered))
+	fmt.Fprintln(messages, "If this is interrupted, repeat the command to go on.")
 }
 
 // clockSkew is how far --time may lie in the future.
