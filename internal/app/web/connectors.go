@@ -172,6 +172,23 @@ func (c *connectors) metrics() *worker.Metrics {
 	return &m
 }
 
+// problems reports a worker whose start takes long.
+func (c *connectors) problems() []wire.HostProblem {
+	if !c.mu.TryRLock() { // its plugins are starting
+		return nil
+	}
+	defer c.mu.RUnlock()
+	if !c.running {
+		return nil
+	}
+	progress := c.worker.StartProgress()
+	if progress == "" {
+		return nil
+	}
+	return []wire.HostProblem{{Kind: "connectors_starting", State: "runs no connectors yet", Detail: "because it is reading their positions",
+		Cause: "So far, " + progress + ".", Remedy: "Wait. Later starts are faster once compaction has removed the old positions."}}
+}
+
 // close stops the worker, so that other nodes take over its tasks immediately. It does nothing if c is nil.
 func (c *connectors) close() {
 	if c == nil {

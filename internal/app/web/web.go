@@ -151,6 +151,7 @@ func (s *Server) open(h *host.Host, l config.Layers) {
 	if len(s.config.Connectors) > 0 && s.config.Address != "off" {
 		s.connectors = newConnectors(h, s.config, l, s.gate, schemas)
 		s.mount(connectPath, s.connectors.serveClient)
+		h.ReportProblems(s.connectors.problems)
 	}
 	s.stats.attach(h)
 	s.console = s.newConsole(h, l, schemas)

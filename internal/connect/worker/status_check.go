@@ -6,6 +6,7 @@ package worker
 // tasks the members hold. A dead worker remains a member until its session times out.
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -46,7 +47,7 @@ func (w *Worker) checkStatuses(r *http.Request) (*statusCheck, error) {
 	select {
 	case <-w.ready:
 	default:
-		return nil, connectorsUnknown(errors.New("the worker has not joined its group yet"))
+		return nil, connectorsUnknown(errors.New(cmp.Or(w.StartProgress(), "the worker has not joined its group yet")))
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), checkTimeout)
 	defer cancel()

@@ -16,6 +16,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -107,6 +108,9 @@ type Worker struct {
 
 	children *child.Pool // nil without Options.Children
 
+	replayed   atomic.Int64 // how many records of the three topics the worker has read
+	catchingUp atomic.Bool
+
 	joinedOnce sync.Once
 	ready      chan struct{} // closed when the worker has joined its group for the first time
 
@@ -182,9 +186,10 @@ func (w *Worker) Close() {
 
 // apply applies records from the three topics.
 func (w *Worker) apply(records []*kgo.Record) {
-	for _, r := range records {
+	for _, r := range withoutOutdated(records, w.options.OffsetTopic) {
 		w.state.apply(r)
 	}
+	w.replayed.Add(int64(len(records)))
 	w.wake()
 }
 
@@ -194,6 +199,7 @@ func (w *Worker) Run(ctx context.Context) (err error) {
 	if err = createStateTopics(ctx, w.client, w.options); err != nil {
 		return err
 	}
+	w.keepSegmentsSmall(ctx)
 	if w.topics, err = admin.NewReader(w.options.Client, w.apply); err != nil {
 		return err
 	}
@@ -206,6 +212,7 @@ func (w *Worker) Run(ctx context.Context) (err error) {
 		defer close(tasks)
 		w.reconcileUntil(ctx)
 	}()
+	w.readState(ctx)
 	w.member.run(ctx, w)
 	<-tasks // stop the tasks before leaving, so that the other workers can take them over without a delay
 	w.member.leave()

@@ -29,7 +29,8 @@ type Reader struct {
 	mu        sync.Mutex
 	topics    []string
 	positions map[TopicPartition]int64
-	advanced  chan struct{} // closed when a position changes, or when the reader stops
+	ends      map[TopicPartition]int64 // as the last Sync has found them
+	advanced  chan struct{}            // closed when a position changes, or when the reader stops
 	stopped   bool
 	recreated map[string]error // the events of the topics that the reader has given up
 }
@@ -155,6 +156,9 @@ func (r *Reader) Sync(ctx context.Context) error {
 					ends[TopicPartition{Topic: topic, Partition: id}] = l.Offset
 				}
 			}
+			r.mu.Lock()
+			r.ends = ends
+			r.mu.Unlock()
 			return r.await(ctx, ends)
 		}
 		select { // a new topic may not have leaders yet
@@ -163,6 +167,16 @@ func (r *Reader) Sync(ctx context.Context) error {
 		case <-time.After(readerPause):
 		}
 	}
+}
+
+// Backlog returns how many offsets the last Sync still has to wait for.
+func (r *Reader) Backlog() (offsets int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for tp, end := range r.ends {
+		offsets += max(end-r.positions[tp], 0)
+	}
+	return offsets
 }
 
 // AwaitTransactions waits for the transactions that are currently open in a topic to end. Sync stops at the first open
