@@ -255,7 +255,8 @@ func (s *sink) change(ctx context.Context, t table, r *row, missing []cell, crea
 			return nil, fmt.Errorf("the table %s lacks the column %s, which cannot be added, because existing rows have no value for it; make the field optional, or give it a default", t, c.name)
 		}
 		part := s.db.quote(c.name) + " " + dataType
-		if key || create && !c.schema.Optional {
+		followsSource := s.evolves && r.change // which may drop the column, or let it be null
+		if key || create && !c.schema.Optional && !followsSource {
 			part += " NOT NULL"
 		}
 		if withDefaults && !key {

@@ -143,8 +143,10 @@ var connectionOptions = []connect.Option{
 	{Name: "connection.user", Importance: "HIGH", Group: "Database", Doc: "The user to log in as."},
 	{Name: "connection.password", Type: connect.PasswordOption, Importance: "HIGH", Group: "Database", Doc: "The user's password."},
 	{Name: "db.timezone", Default: "UTC", Group: "Database", Doc: "The time zone for columns that do not have their own.", Check: func(s string) error { _, err := time.LoadLocation(s); return err }},
-	{Name: "precision.loss", Default: "warn", Allowed: []string{"warn", "fail"}, Importance: "LOW", Group: "Database",
-		Doc: "What happens to a number or time with more digits than its destination holds: it is rounded, with one warning for each column (warn), or it is an error of its record (fail)."},
+	{Name: "precision.loss", Default: "warn", Allowed: []string{"warn", "fail", "allow"}, Importance: "LOW", Group: "Database",
+		Doc: "What happens to a number or time with more digits than its destination holds: " +
+			"it is rounded, with a warning in the log and in a sink's status (warn) or only in the log (allow), " +
+			"or it is an error of its record (fail)."},
 }
 
 // database is an open database.

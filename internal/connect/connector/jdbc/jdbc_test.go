@@ -116,6 +116,8 @@ func testDatabase(t *testing.T, s system) {
 	t.Run("truncation", func(t *testing.T) { testTruncation(t, s) })
 	t.Run("deletion first", func(t *testing.T) { testDeletionFirst(t, s) })
 	t.Run("spelling", func(t *testing.T) { testSpelling(t, s) })
+	t.Run("migrations", func(t *testing.T) { testMigrations(t, s) })
+	t.Run("dotted topic", func(t *testing.T) { testDottedTopic(t, s) })
 	t.Run("drops", func(t *testing.T) { testDrops(t, s) })
 }
 

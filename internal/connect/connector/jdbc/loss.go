@@ -4,11 +4,14 @@ package jdbc
 // A verification does not rely on them; see compare_value.go.
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"math/bits"
 	"strconv"
 	"strings"
+
+	"github.com/gregorhq/gregor/connect"
 )
 
 var (
@@ -25,7 +28,53 @@ func (v *values) loses(c *column, reason error) error {
 		return fmt.Errorf("%w, so rows with different keys could become one; give the column a type that holds the values, "+
 			"or convert the field with a transformation", reason)
 	}
+	if !v.db.exact && !c.rounded {
+		v.losses = append(v.losses, loss{c, v.field, reason})
+	}
 	return v.db.rounds(c, reason)
+}
+
+// loss is the first value that a column has not kept.
+type loss struct {
+	column *column
+	field  *connect.Schema // nil if the record has no schema
+	reason error
+}
+
+// reportLosses shows in the task's status which columns change values.
+func (s *sink) reportLosses(ctx context.Context) {
+	losses := s.values.losses
+	s.values.losses = nil
+	if s.config["precision.loss"] == "allow" {
+		return
+	}
+	for _, l := range losses {
+		s.host.Warn(fmt.Sprintf("the column %s of the table %s changes values, because %v; %s, restart the task, and write the rows again "+
+			"(for change records, %s); or accept it with precision.loss=allow",
+			l.column.name, l.column.table, l.reason, s.lossRemedy(ctx, l), repairRemedy))
+	}
+}
+
+// lossRemedy names the statement that gives a column its field's type, if that keeps more.
+func (s *sink) lossRemedy(ctx context.Context, l loss) string {
+	const anyType, mostTimeDigits = "give it a type that holds them", 6
+	c := l.column
+	canKeepMore := c.holdsNumbers() || c.kind == dateKind || c.digits < mostTimeDigits
+	if l.field == nil || !canKeepMore || s.db.name() == sqliteName {
+		return anyType
+	}
+	dataType, err := s.db.typeOf(l.field, false)
+	if err != nil || hasNoMoreDigits(dataType, c) {
+		return anyType
+	}
+	if isWhole := strings.HasSuffix(dataType, "INT"); isWhole { // it would round the fractions that the column has
+		return anyType
+	}
+	statement, err := s.db.alterStatement(ctx, s.db, alteration{c.table, c.name, dataType})
+	if err != nil {
+		return anyType
+	}
+	return "run " + statement
 }
 
 // floatBits returns the size of a floating-point column, or 0 for another one.

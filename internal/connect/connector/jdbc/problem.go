@@ -51,8 +51,9 @@ func alterationHint(err error) string {
 	} else if fromMySQL, ok := errors.AsType[*mysql.MySQLError](err); ok {
 		state, number = string(fromMySQL.SQLState[:]), fromMySQL.Number
 	}
+	fromSQLite, isSQLite := errors.AsType[*sqlitedriver.Error](err)
 	switch {
-	case state == "23502" || number == 1048 || number == 1364:
+	case isSQLite && fromSQLite.Code() == codes.SQLITE_CONSTRAINT_NOTNULL, state == "23502" || number == 1048 || number == 1364:
 		return "; if the source has dropped or renamed the column, or allows null now, let it be null in this table too"
 	case strings.HasPrefix(state, "22") || number == 1265 || number == 1366:
 		return "; if the source has altered the column, change its type in this table too"

@@ -15,6 +15,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/debezium"
+	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/testkit/connecttest"
 )
 
@@ -22,6 +23,8 @@ import (
 func testServer(t *testing.T, s system) {
 	t.Run("repeated hour", func(t *testing.T) { testRepeatedHour(t, s) })
 	t.Run("foreign keys", func(t *testing.T) { testForeignKeys(t, s) })
+	t.Run("older copy", func(t *testing.T) { testOlderCopy(t, s) })
+	t.Run("remedy for rounding", func(t *testing.T) { testRoundingRemedy(t, s) })
 	t.Run("rounding", func(t *testing.T) { testRounding(t, s) })
 }
 
@@ -75,6 +78,43 @@ func testRounding(t *testing.T, s system) {
 	expectRejected(t, openSink(t, s, options), 0, "field n: the column keeps only 2 digits", object("rounded", "id", int64(2), "n", long), object("rounded", "id", int64(3), "n", short))
 	put(t, openSink(t, s, nil), object("rounded", "id", int64(4), "n", long))
 	s.expect(t, "SELECT id, n FROM rounded ORDER BY id", "1|1.00 3|12.34 4|12.35")
+}
+
+// testOlderCopy follows migrations with a table whose columns are NOT NULL.
+func testOlderCopy(t *testing.T, s system) {
+	s.run(t, "CREATE TABLE older (id int PRIMARY KEY, dropped text NOT NULL, nulled int NOT NULL DEFAULT 7, qty int NOT NULL DEFAULT 8)")
+	migrated := changed("older", "id", 1, "nulled", nil, "qty", "2.5")
+	expectRejected(t, openSink(t, s, copyOptions("auto.create", "false")), 0, "older", migrated)
+	put(t, openSink(t, s, copyOptions()), migrated)
+	s.run(t, "INSERT INTO older (id) VALUES (2)")
+	s.expect(t, "SELECT id FROM older WHERE nulled IS NULL AND qty = 2.5 OR nulled = 7 AND qty = 8 ORDER BY id", "1 2")
+	s.expect(t, "SELECT column_name FROM information_schema.columns WHERE table_name = 'older' AND is_nullable = 'NO' ORDER BY 1", "id qty")
+}
+
+// testRoundingRemedy runs the statement that the status has for a column whose type the user has chosen.
+func testRoundingRemedy(t *testing.T, s system) {
+	s.run(t, "CREATE TABLE chosen (id int PRIMARY KEY, price decimal(8,2) NOT NULL)")
+	write := func(mode string) (warning string) {
+		plugin, config := complete(t, s, "JdbcSinkConnector", copyOptions("precision.loss", mode))
+		sink, err := plugin.Sink(host.With(t.Context(), host.Host{OnWarning: func(text string) { warning = text }}), config)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer sink.Close()
+		put(t, sink, changed("chosen", "id", 1, "price", "0.0049"))
+		return warning
+	}
+	if warning := write("allow"); warning != "" {
+		t.Errorf("an accepted loss: %s", warning)
+	}
+	_, remedy, _ := strings.Cut(write("warn"), "; run ")
+	statement, _, _ := strings.Cut(remedy, ", restart")
+	s.expect(t, "SELECT price FROM chosen", "0.00")
+	s.run(t, statement)
+	if warning := write("warn"); warning != "" {
+		t.Errorf("after %s: %s", statement, warning)
+	}
+	s.expect(t, "SELECT price FROM chosen", "0.0049")
 }
 
 // testCommitOrder commits id 2 before id 1.

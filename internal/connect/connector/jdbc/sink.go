@@ -38,7 +38,8 @@ func sinkPlugin(version string) *connect.Plugin {
 			{Name: "pk.fields", Type: connect.ListOption, Group: tables, Doc: "The primary key columns. The default is all fields of the key or value."},
 			{Name: "fields.whitelist", Type: connect.ListOption, Group: tables, Doc: "The value fields to write. The default is all fields."},
 			{Name: "auto.create", Type: connect.BoolOption, Default: "false", Group: tables, Doc: "Whether to create missing tables."},
-			{Name: "auto.evolve", Type: connect.BoolOption, Default: "false", Group: tables, Doc: "Whether to add missing columns."},
+			{Name: "auto.evolve", Type: connect.BoolOption, Default: "false", Group: tables,
+				Doc: "Whether to add missing columns. With auto.create, change records can also widen a column or make it nullable."},
 		}),
 	}
 }
@@ -61,6 +62,7 @@ type sink struct {
 	upsert  bool
 	update  bool
 	deletes bool
+	evolves bool // auto.create and auto.evolve; see evolve.go
 	size    int
 	unsent  debezium.Placeholder
 	host    host.Host
@@ -72,6 +74,7 @@ type sink struct {
 	changeTopics map[string]bool            // the topics that have had change records
 	seen         map[string]map[string]bool // by table: the folded names of all columns that it has had while the task ran
 	shared       sharedTables
+	altered      map[alteration]bool // what the task has tried
 
 	// After an error, Put receives the same records again, so the sink remembers which of them it has already handled.
 	done     int              // how many records have been written or rejected
@@ -87,7 +90,8 @@ func newSink(ctx context.Context, config connect.Config) (connect.Sink, error) {
 	s := &sink{
 		config: config, keys: config.List("pk.fields"), only: config.List("fields.whitelist"), keyMode: keyMode,
 		deletes: config.Bool("delete.enabled"),
-		upsert:  insertMode == "upsert", update: insertMode == "update", size: config.Int("batch.size"),
+		evolves: config.Bool("auto.create") && config.Bool("auto.evolve"), altered: map[alteration]bool{},
+		upsert: insertMode == "upsert", update: insertMode == "update", size: config.Int("batch.size"),
 		unsent: debezium.Placeholder(config["unavailable.value.placeholder"]), host: host.Of(ctx),
 		known: map[string]*target{}, tables: map[string]string{}, rejected: connect.Rejected{},
 		changeTopics: map[string]bool{}, seen: map[string]map[string]bool{}, shared: sharedTables{topics: map[string]string{}},
@@ -143,6 +147,12 @@ func (s *sink) put(ctx context.Context, records []*connect.Record, from, to int)
 	}
 	err := s.transaction(ctx, records, from, to)
 	var failed *writeError
+	if errors.As(err, &failed) {
+		err = cmp.Or(s.allowNull(ctx, failed), err)
+	}
+	if errors.Is(err, errAltered) {
+		return s.put(ctx, records, from, to)
+	}
 	if err != nil && (!errors.As(err, &failed) || failed.err != errNoRow && s.db.classify(err) != badRecord) {
 		return err
 	}
@@ -225,6 +235,7 @@ func hasHeader(r *connect.Record, prefix string) bool {
 func (s *sink) transaction(ctx context.Context, records []*connect.Record, from, to int) error {
 	s.values.session = s.db.sessionZone()
 	batches, err := s.batches(ctx, records, from, to)
+	s.reportLosses(ctx)
 	if err != nil || len(batches) == 0 {
 		return err
 	}
@@ -303,12 +314,15 @@ func (s *sink) batches(ctx context.Context, records []*connect.Record, from, to 
 		b := latest[r.table]
 		if b == nil || !b.takes(r) {
 			if b, err = s.newBatch(ctx, r); err != nil {
-				return nil, err
+				return nil, s.explainName(r.table, records[i].Topic, err)
 			} else if b == nil {
 				continue
 			}
 			batches = append(batches, b)
 			latest[r.table] = b
+		}
+		if err := s.widen(ctx, b, r); err != nil {
+			return nil, err
 		}
 		s.values.record = records[i]
 		if err := b.add(s.values, r); err != nil {
@@ -319,6 +333,15 @@ func (s *sink) batches(ctx context.Context, records []*connect.Record, from, to 
 		b.rows = slices.DeleteFunc(b.rows, func(row []any) bool { return row == nil })
 	}
 	return slices.DeleteFunc(batches, func(b *batch) bool { return len(b.rows) == 0 && !b.truncate }), nil
+}
+
+// explainName adds the remedy to an error about a table that is named after a topic such as shop.public.orders.
+func (s *sink) explainName(table, topic string, err error) error {
+	if strings.Count(topic, ".") < 2 || !strings.Contains(table, topic) || s.db.classify(err) == temporary {
+		return err
+	}
+	return fmt.Errorf("%w; the dots in the topic %s separate a database, a schema and a table, "+
+		"so shorten it with the RegexRouter transformation if you mean only the table", err, topic)
 }
 
 // row is a change to a row of a table. It is valid until the next call to sink.row.

@@ -26,6 +26,9 @@ type values struct {
 	objects  convert.Plain
 	keepNull bool // null stays null in optional fields that have a default
 	inKey    bool // the value is part of the record's key
+
+	field  *connect.Schema // of the value that is being converted
+	losses []loss          // that the task's status has yet to show
 }
 
 // orDefault returns the value that a field stands for.
@@ -39,6 +42,7 @@ func (v *values) orDefault(schema *connect.Schema, value any) any {
 // convert converts a value for a column. A list becomes a PostgreSQL array literal if the column has an array type, and
 // JSON otherwise.
 func (v *values) convert(schema *connect.Schema, value any, c *column) (any, error) {
+	v.field = schema
 	value = v.orDefault(schema, value)
 	if c.delimiter == "" {
 		return v.scalar(schema, value, c)
@@ -277,8 +281,7 @@ var (
 )
 
 func (v *values) decimal(d connect.Decimal, c *column) (any, error) {
-	text, _ := debezium.Text(anyDecimal, d)
-	return v.text(text, c)
+	return v.text(decimalText(d), c)
 }
 
 func (v *values) bytes(b []byte, c *column) (any, error) {
