@@ -41,10 +41,13 @@ func (s *source) follows(schema, table string) bool {
 
 // tables returns the tables that the filters allow. Before PostgreSQL 15, publications lack column lists and row filters.
 func (s *source) tables(ctx context.Context) (all []listed, err error) {
+	// In a plain join, the planner may list the publication again for each table.
+	published := "SELECT jsonb_agg(t) FROM pg_publication_tables t WHERE pubname = " + literal(s.config["publication.name"])
 	rows, err := query(ctx, s.catalog.conn, `SELECT c.oid, nspname, relname, relkind, relpersistence, greatest(reltuples, 0)::bigint,
-		p.pubname IS NOT NULL, to_jsonb(p) ->> 'attnames', to_jsonb(p) ->> 'rowfilter', (SELECT inhparent FROM pg_inherits WHERE inhrelid = c.oid AND relispartition)
+		p.tablename IS NOT NULL, p.attnames, p.rowfilter, (SELECT inhparent FROM pg_inherits WHERE inhrelid = c.oid AND relispartition)
 		FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
-		LEFT JOIN pg_publication_tables p ON (pubname, schemaname, tablename) = (`+literal(s.config["publication.name"])+`, nspname, relname)
+		LEFT JOIN jsonb_to_recordset((`+published+`)) p (schemaname name, tablename name, attnames jsonb, rowfilter text)
+			ON (schemaname, tablename) = (nspname, relname)
 		WHERE relkind IN ('r', 'p') AND relpersistence <> 't' ORDER BY nspname COLLATE "C", relname COLLATE "C"`)
 	if err != nil {
 		return nil, err
