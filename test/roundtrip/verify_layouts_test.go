@@ -53,6 +53,7 @@ func TestVerifyPostgreSQLLayouts(t *testing.T) {
 	t.Run("damaged index", func(t *testing.T) { testDamagedIndex(t, s) })
 	t.Run("moved rows", func(t *testing.T) { testMovedRows(t, s) })
 	t.Run("saved rows", func(t *testing.T) { testSavedRows(t, s) })
+	t.Run("unique indexes", func(t *testing.T) { testUniqueIndexes(t, s) })
 }
 
 func TestVerifyMariaDBLayouts(t *testing.T) { t.Parallel(); testMySQLLayouts(t, startMariaDB(t)) }
@@ -67,6 +68,7 @@ func testMySQLLayouts(t *testing.T, s server) {
 		})
 	}
 	t.Run("partial grants", func(t *testing.T) { testPartialGrants(t, s) })
+	t.Run("unique indexes", func(t *testing.T) { testUniqueIndexes(t, s) })
 }
 
 // startLayoutRun creates a database, in which the user "reader" may read the log, but no table yet.

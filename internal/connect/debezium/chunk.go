@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -22,7 +23,7 @@ type Database interface {
 	OpenChunks(ctx context.Context) (ChunkReader, error)
 }
 
-// ChunkReader reads tables in the order of their primary keys, on a connection of its own.
+// ChunkReader reads tables in the order of an Index, on a connection of its own.
 type ChunkReader interface {
 	// Read returns up to limit rows after a cursor. They have every change that Poll has returned before the call. It begins
 	// at the first row if the cursor is zero, or belongs to another key. After an error, the reader must be closed.
@@ -37,7 +38,7 @@ type ChunkReader interface {
 	Close()
 }
 
-// Cursor is a place in the order of a primary key.
+// Cursor is a place in the order of an Index.
 type Cursor struct {
 	Key    string   `json:"key"` // describes the columns
 	Values [][]byte `json:"values"`
@@ -66,12 +67,36 @@ func (c *Chunk) Add(bytes int, r connect.SourceRecord) {
 // Full reports whether the chunk is too large for more rows.
 func (c *Chunk) Full() bool { return c.bytes >= largestBatch }
 
-// CheckChunkKey returns an error unless the key of a table's records is its primary key. No other key is known to be unique.
-func CheckChunkKey(table string, key, primary []string) error {
-	if len(key) == 0 || !slices.Equal(slices.Sorted(slices.Values(key)), slices.Sorted(slices.Values(primary))) {
-		return fmt.Errorf("the records of %s do not have a primary key as their key; add one, or leave the table out of message.key.columns", table)
+// Index is an index by which a table can be read in chunks: it is unique for all rows at all times, and has no nulls.
+type Index struct {
+	ID      string // "" for the primary key
+	Columns []string
+}
+
+// ChunkIndex returns the index whose columns are the key of a table's records. Unless that is the primary key, it calls others,
+// which returns an id and a name for each column of each other Index, in order.
+func ChunkIndex(table string, key, primary []string, others func() ([][]string, error)) (Index, error) {
+	isKey := func(columns []string) bool {
+		return len(key) > 0 && slices.Equal(slices.Sorted(slices.Values(key)), slices.Sorted(slices.Values(columns)))
 	}
-	return nil
+	if isKey(primary) {
+		return Index{Columns: primary}, nil
+	}
+	rows, err := others()
+	if err != nil {
+		return Index{}, err
+	}
+	columns := map[string][]string{}
+	for _, row := range rows {
+		columns[row[0]] = append(columns[row[0]], row[1])
+	}
+	for _, id := range slices.Sorted(maps.Keys(columns)) {
+		if isKey(columns[id]) {
+			return Index{id, columns[id]}, nil
+		}
+	}
+	return Index{}, fmt.Errorf("the records of %s have no key that is known to be unique; use a primary key, or name the columns of "+
+		"a unique index in message.key.columns: it must be valid, neither partial nor deferrable, and on plain NOT NULL columns", table)
 }
 
 // UnknownTable returns the error for a table that is not among those that a connector follows.

@@ -205,7 +205,7 @@ func (r *chunkReader) openTable(ctx context.Context, qualified string) (*table, 
 	if err != nil {
 		return nil, nil, err
 	}
-	key, err := s.orderOf(name, definitions, primary)
+	key, err := s.orderOf(ctx, name, definitions, primary)
 	return t, key, err
 }
 

@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -8,10 +9,23 @@ import (
 	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
 
-// keyOrder is the columns of a primary key, in the order of its index.
+// keyOrder is the columns of a key, in the order of its index.
 type keyOrder []definition
 
-func (s *source) orderOf(t tableName, columns []definition, primary []string) (order keyOrder, _ error) {
+// uniqueIndexes returns the rows for debezium.ChunkIndex. An index of a prefix or a hash does not count, because the server
+// sorts long values only by their beginning.
+func (c *catalog) uniqueIndexes(ctx context.Context, t tableName) ([][]string, error) {
+	rows, err := query(ctx, c.db, `SELECT index_name, COALESCE(column_name, ''), nullable = '' AND sub_part IS NULL AND index_type = 'BTREE'
+		FROM information_schema.statistics WHERE table_schema = ? AND table_name = ? AND non_unique = 0
+		ORDER BY index_name, seq_in_index`, t.database, t.name)
+	unsuitable := map[string]bool{}
+	for _, row := range rows {
+		unsuitable[row[0]] = unsuitable[row[0]] || row[2] != "1"
+	}
+	return slices.DeleteFunc(rows, func(row []string) bool { return unsuitable[row[0]] }), err
+}
+
+func (s *source) orderOf(ctx context.Context, t tableName, columns []definition, primary []string) (order keyOrder, _ error) {
 	var names []string
 	for _, d := range columns {
 		names = append(names, d.name)
@@ -20,10 +34,11 @@ func (s *source) orderOf(t tableName, columns []definition, primary []string) (o
 	if err != nil {
 		return nil, err
 	}
-	if err := debezium.CheckChunkKey(t.String(), key, primary); err != nil {
+	index, err := debezium.ChunkIndex(t.String(), key, primary, func() ([][]string, error) { return s.catalog.uniqueIndexes(ctx, t) })
+	if err != nil {
 		return nil, err
 	}
-	for _, name := range primary {
+	for _, name := range index.Columns {
 		d := columns[slices.Index(names, name)]
 		if slices.Contains([]string{"float", "float8", "double", "point", "geometry"}, d.kind) {
 			return nil, fmt.Errorf("the key column %s of %s has no exact text, so a query cannot continue after one of its values", name, t)

@@ -113,7 +113,6 @@ func (l listed) publishedRows() string {
 type lockedTable struct {
 	*table  // its rows have only the columns of the records
 	from    listed
-	primary []string
 	keyText string // see debezium.Cursor.Key
 }
 
@@ -127,19 +126,20 @@ func (r *chunkReader) open(ctx context.Context, name string) (*lockedTable, erro
 	if err != nil {
 		return nil, err
 	}
-	t := &lockedTable{from: l, primary: primary, keyText: fmt.Sprint(l.id)}
+	t := &lockedTable{from: l, keyText: fmt.Sprint(l.id)}
 	if t.table, err = s.newTable(ctx, l.relation, columns, primary); err != nil {
 		return nil, err
 	}
-	if err := debezium.CheckChunkKey(name, t.key, primary); err != nil {
+	index, err := debezium.ChunkIndex(name, t.key, primary, func() ([][]string, error) { return s.catalog.uniqueIndexes(ctx, l.id) })
+	if err != nil {
 		return nil, err
 	}
-	for _, part := range primary {
+	for _, part := range index.Columns {
 		at := slices.IndexFunc(columns, func(d definition) bool { return d.name == part })
 		t.keyText += fmt.Sprintf(" %q %d", part, columns[at].typeID)
 	}
 	if t.keyText != r.orderKey {
-		if r.order, err = s.catalog.orderOf(ctx, l.relation, primary); err != nil {
+		if r.order, err = s.catalog.orderOf(ctx, l.relation, index); err != nil {
 			return nil, err
 		}
 		r.orderKey = t.keyText
@@ -216,7 +216,7 @@ func (r *chunkReader) keys(ctx context.Context, name string, visit func(key *con
 	}
 	names := slices.Repeat([]string{"NULL"}, len(t.columns))
 	for i, c := range t.columns {
-		if slices.Contains(t.primary, c.name) {
+		if slices.Contains(t.key, c.name) {
 			names[i] = identifier(c.name)
 		}
 	}

@@ -2,16 +2,18 @@ package postgres
 
 // A chunk has the rows after a cursor in the order of ORDER BY, which is that of the type's operator class. A plain ">" can be another
 // order: it is looked up in search_path, and if the type's own is not there, the server casts the key, for example citext to text.
-// So the condition names the operators of the primary key's index.
+// So the condition names the operators of the key's index.
 
 import (
 	"context"
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
 
-// keyPart is a column of a primary key.
+// keyPart is a column of a key.
 type keyPart struct {
 	name           string // quoted
 	equal, greater string // operators
@@ -20,12 +22,28 @@ type keyPart struct {
 	textType string // to which these bytes are cast
 }
 
-// keyOrder is the columns of a primary key, in the order of its index.
+// keyOrder is the columns of a key, in the order of its index.
 type keyOrder []keyPart
 
-func (c *catalog) orderOf(ctx context.Context, r relation, primary []string) (keyOrder, error) {
-	order := make(keyOrder, len(primary))
-	for i, name := range primary { // an index that is no B-tree has no operators for an order
+// uniqueIndexes returns the rows for debezium.ChunkIndex. An index with its own collation or operator class does not count,
+// because ORDER BY would have another order.
+func (c *catalog) uniqueIndexes(ctx context.Context, table uint32) ([][]string, error) {
+	return query(ctx, c.conn, fmt.Sprintf(`SELECT indexrelid, attname FROM (
+		SELECT indexrelid, attname, n,
+			bool_and(attnotnull AND opcdefault AND attcollation = indcollation[n]) OVER (PARTITION BY indexrelid) AS plain
+		FROM pg_index CROSS JOIN generate_series(0, indnkeyatts - 1) n
+		JOIN pg_attribute ON (attrelid, attnum) = (indrelid, indkey[n]) JOIN pg_opclass c ON c.oid = indclass[n]
+		WHERE indrelid = %d AND indisunique AND indisvalid AND indimmediate AND indpred IS NULL AND indexprs IS NULL
+		) parts WHERE plain ORDER BY indexrelid, n`, table))
+}
+
+func (c *catalog) orderOf(ctx context.Context, r relation, index debezium.Index) (keyOrder, error) {
+	isIndex := "indisprimary"
+	if index.ID != "" {
+		isIndex = "indexrelid = " + index.ID
+	}
+	order := make(keyOrder, len(index.Columns))
+	for i, name := range index.Columns { // an index that is no B-tree has no operators for an order
 		order[i] = keyPart{name: identifier(name), equal: "=", greater: ">"}
 	}
 	rows, err := query(ctx, c.conn, fmt.Sprintf(`SELECT position, amopstrategy, nspname, oprname, has_schema_privilege(n.oid, 'USAGE'),
@@ -33,7 +51,7 @@ func (c *catalog) orderOf(ctx context.Context, r relation, primary []string) (ke
 		JOIN pg_opclass c ON c.oid = class JOIN pg_am m ON m.oid = opcmethod JOIN pg_type t ON t.oid = opcintype
 		JOIN pg_amop ON (amopfamily, amoplefttype, amoprighttype) = (opcfamily, opcintype, opcintype)
 		JOIN pg_operator o ON o.oid = amopopr JOIN pg_namespace n ON n.oid = oprnamespace
-		WHERE indrelid = %d AND indisprimary AND amname = 'btree' AND amopstrategy IN (3, 5)`, r.id))
+		WHERE indrelid = %d AND %s AND amname = 'btree' AND amopstrategy IN (3, 5)`, r.id, isIndex))
 	if err != nil {
 		return nil, err
 	}
