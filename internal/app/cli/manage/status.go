@@ -28,8 +28,9 @@ func Status() *cobra.Command {
 		Use:   "status",
 		Short: "Show the health of a cluster on one screen",
 		Long: `The command lists each problem with its cause and how to fix it. A cluster is healthy if it has no
-critical problems, all replicas are in sync, and no node is waiting to become a voter. A failed connector is a
-critical problem. Warnings, such as a group that is behind or a topic with one replica, do not change the exit status.
+critical problems, all replicas are in sync, and no node is waiting to become a voter or to run connectors. A failed
+connector is a critical problem. Warnings, such as a group that is behind or a topic with one replica, do not change
+the exit status.
 
 The command also lists what it could not check. If that includes the controller or a running node, the status is
 unknown. The role "monitor" has the permissions for all checks.
@@ -121,9 +122,11 @@ type brokerStatus struct {
 
 // degrades reports whether a problem makes a cluster unhealthy. Besides critical problems, out-of-sync replicas also
 // do, because a rolling restart script that waits for a healthy cluster must wait until they have caught up. For
-// the same reason, so does a node that has joined but does not vote yet, and a voter that is behind.
+// the same reason, so does a node that has joined but does not vote yet, a voter that is behind, and a node
+// that is still reading the positions of connectors.
 func degrades(p diagnose.Problem) bool {
-	return p.Severity == diagnose.Critical || p.Kind == "out_of_sync" || p.Kind == "voters_joining" || p.Kind == "voter_behind"
+	isCatchingUp := slices.Contains([]string{"out_of_sync", "voters_joining", "voter_behind", "connectors_starting"}, p.Kind)
+	return p.Severity == diagnose.Critical || isCatchingUp
 }
 
 func statusOf(v *monitor.View) clusterStatus {
