@@ -81,12 +81,12 @@ func testHandover(c *cluster, id int32, calls string) {
 	end := hung.Hang(calls)
 	c.Check(produceDirect())
 	c.Check(produce())
-	out := c.AwaitProblem(fmt.Sprintf("Node %d has a hung disk", id))
-	c.Find(out, "1 partition of alone can be neither read nor written")
+	c.AwaitProblem(fmt.Sprintf("Node %d has a hung disk", id))
+	c.AwaitProblem("1 partition of alone can be neither read nor written") // the hung node learns last that it is fenced
 	c.Eventually("the node tells its clients that others have taken over", func() bool {
 		return !slices.ContainsFunc(partitionsOf(hung, "t"), func(p kadm.PartitionDetail) bool { return slices.Contains(p.ISR, id) })
 	})
-	out, _ = c.Try("gregor status -b " + hung.Address)
+	out, _ := c.Try("gregor status -b " + hung.Address)
 	c.Find(out, fmt.Sprintf("Node %d has a hung disk", id))
 	out, _ = c.Try("gregor cluster what-if --lose 2")
 	c.Find(out, "not safe.*hung disk")

@@ -106,6 +106,9 @@ func TestHungDiskExplainsItsEffects(t *testing.T) {
 	s := racked("---", 0, 1, 2).stop(2)
 	s.Nodes[0].Health.Hung = hung
 	expectOnly(t, s, "disk_hung", "critical: Node 2 has a hung disk", "/data/logs has not returned for 7 s", "out of service")
+	s = racked("---", 2, 1) // the list of nodes is older than the partition
+	s.Nodes[0].Health.Hung, s.Topics[0].Partitions[0].Leader = hung, -1
+	expectOnly(t, s, "disk_hung", "1 partition of t can be neither read nor written")
 	s = racked("---", 2)
 	s.Nodes[0].Health.Hung, s.Nodes[2].Health.Hung, s.Topics = hung, hung, nil
 	if shown := expectOnly(t, s, "disk_hung", "at least half"); strings.Count(shown, "/data/logs") != 1 {

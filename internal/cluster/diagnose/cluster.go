@@ -161,12 +161,12 @@ func (s *Snapshot) partitionsWhere(holds func(*Topic, *Partition) bool) (a affec
 
 func (a affected) String() string { return Count(a.partitions, "partition") + " of " + Names(a.topics) }
 
-// offline reports the partitions without a leader that nodeDown does not explain.
+// offline reports the partitions without a leader that neither nodeDown nor hungDisk explains.
 func (s *Snapshot) offline() *Problem {
 	a := s.partitionsWhere(func(_ *Topic, p *Partition) bool {
 		return p.Leader < 0 && !p.Faulty && !slices.ContainsFunc(p.Replicas, func(id int32) bool {
 			n := s.Node(id)
-			return n != nil && !n.Up()
+			return n != nil && (!n.Up() || len(s.HungDisks(id)) > 0)
 		})
 	})
 	if a.partitions == 0 {

@@ -56,6 +56,11 @@ func (s *Snapshot) explainWaiting(p *Problem, n *Node) {
 	if led := s.partitionsWhere(func(_ *Topic, q *Partition) bool { return q.Leader == n.ID }); led.partitions > 0 {
 		p.addCause(fmt.Sprintf("The node still leads %v, which may take no writes.", led))
 	}
+	// The node may have been fenced between the answers about the nodes and about the topics.
+	isOffline := func(_ *Topic, q *Partition) bool { return s.isOffline(q) && slices.Contains(q.Replicas, n.ID) }
+	if offline := s.partitionsWhere(isOffline); offline.partitions > 0 {
+		p.addCause(fmt.Sprintf("%v can be neither read nor written.", offline))
+	}
 	if len(s.Nodes) == 1 {
 		p.addCause("There is no other replica.")
 		return
