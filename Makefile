@@ -152,10 +152,10 @@ upgrade-nodes: build ## upgrade a running cluster from each release to this comm
 	test/upgrade/run
 
 OLD_PROGRAM = $(CURDIR)/$$(scripts/build-commit $(1) test/upgrade/testdata/$(2))
-upgrade-features: build ## upgrade a stream application, and a cluster without a trash
+upgrade-features: build ## upgrade a stream application, and clusters with and without a trash
 	$(GO) test -count=1 -vet=off -tags integration -v ./test/upgrade $(SELECTED) -without-trash "$(CURDIR)/$$(scripts/build-commit b6bf960f)" \
 		-released-app "$(call OLD_PROGRAM,b6bf960f,payments),$(call OLD_PROGRAM,64285856,payments)" \
-		-unordered-app "$(call OLD_PROGRAM,b6bf960f,alerts)"
+		-unordered-app "$(call OLD_PROGRAM,b6bf960f,alerts)" -small-trash "$(CURDIR)/$$(scripts/build-commit 64285856)"
 
 WITHOUT_ZONES = $(CURDIR)/$$(scripts/build-commit 25e9b930)
 platform: build ## upgrade and shrink the chart's pods under load, and reach them through HAProxy; needs root and kcat

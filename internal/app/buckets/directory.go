@@ -73,7 +73,8 @@ func (d directory) get(name string, offset, length int64) (io.ReadCloser, error)
 	}{io.NewSectionReader(f, offset, length), f}, nil
 }
 
-func (d directory) list(dir string, progress func()) (names []string, err error) {
+// list also removes the unfinished files from some age on.
+func (d directory) list(dir string, age time.Duration, progress func()) (names []string, err error) {
 	err = fs.WalkDir(os.DirFS(string(d)), path.Clean(dir), func(name string, entry fs.DirEntry, err error) error {
 		progress()
 		switch {
@@ -81,7 +82,7 @@ func (d directory) list(dir string, progress func()) (names []string, err error)
 		case !strings.HasPrefix(entry.Name(), unfinishedPrefix):
 			names = append(names, name)
 		default:
-			if info, err := entry.Info(); err == nil && time.Since(info.ModTime()) > abandonedAfter {
+			if info, err := entry.Info(); err == nil && (age == 0 || time.Since(info.ModTime()) > age) {
 				_ = os.Remove(d.file(name)) // the reader of a backup may lack the permission
 			}
 		}

@@ -120,8 +120,14 @@ func (r *mountReader) Close() error {
 
 // List returns a single page, because each further one would have to read the directories again.
 func (m *mount) List(dir, _ string) ([]string, string, error) {
-	names, err := watch(m, m.timeout, func(progress func()) ([]string, error) { return m.dir.list(dir, progress) }, nil)
+	names, err := watch(m, m.timeout, func(progress func()) ([]string, error) { return m.dir.list(dir, abandonedAfter, progress) }, nil)
 	return names, "", err
+}
+
+// Tidy implements bucket.Tidier.
+func (m *mount) Tidy(dir string) error {
+	_, err := watch(m, m.timeout, func(progress func()) ([]string, error) { return m.dir.list(dir, 0, progress) }, nil)
+	return err
 }
 
 func (m *mount) Delete(name string) error {

@@ -59,6 +59,10 @@ func (c *collector) backup(e *emitter) {
 		e.emit("gregor_backup_age_seconds", "Age of the last moment that can be restored.",
 			max(time.Since(time.UnixMilli(status.Newest)).Seconds(), 0))
 	}
+	if status.CheckedAt > 0 {
+		e.emit("gregor_backup_check_age_seconds", "Time since the controller last found all objects of the backup in the bucket.",
+			max(time.Since(time.UnixMilli(status.CheckedAt)).Seconds(), 0))
+	}
 	e.count("backup_cuts_total", "Restorable moments that this node has made as the controller.", a.Stats.Cuts.Load())
 	e.emit("gregor_backup_paused_seconds_total", "Total time that the backup held back high watermarks.",
 		float64(a.Stats.PausedMicros.Load())/1e6)

@@ -42,6 +42,12 @@ type Store interface {
 	Keeps() (setting string, err error)
 }
 
+// Tidier is a Store in which an interrupted write leaves bytes that List does not show.
+type Tidier interface {
+	// Tidy removes those from a directory, to which nobody may be writing.
+	Tidy(dir string) error
+}
+
 // Runner lets code that must not block use a store. It calls work and then done, on any goroutine, but not before it
 // has returned.
 type Runner func(work func(Store), done func())

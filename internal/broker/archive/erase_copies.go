@@ -16,6 +16,7 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/tier"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // maxCopies limits the phrases for a topic, which the metadata stores with each erasure.
@@ -65,7 +66,7 @@ func (s *Service) FindCopies(topics []kafka.TopicID, done func(Copies)) {
 		return c.run()
 	}, func(err error) {
 		if err != nil {
-			c.addToAll(fmt.Sprintf("any copies in the bucket, which could not be checked (%v): repeat the erasure when it works", err))
+			c.addToAll(fmt.Sprintf(wire.UncheckedCopy+"the bucket, which could not be checked (%v): repeat the erasure when it works", err))
 		}
 		done(c.Copies)
 	})
@@ -115,7 +116,7 @@ func (c *copySearch) run() error {
 			continue
 		}
 		if err := c.findIn(bucket.Home{Store: c.own.Store, Cluster: cluster, Key: c.own.Key}); err != nil {
-			c.addToAll(fmt.Sprintf("any copy in %s/ of the bucket, which could not be checked (%v)", cluster, err))
+			c.addToAll(fmt.Sprintf(wire.UncheckedCopy+"%s/ of the bucket, which could not be checked (%v)", cluster, err))
 		}
 	}
 	maps.DeleteFunc(c.catalogs, func(cluster string, _ *backup.Catalog) bool { return !slices.Contains(clusters, cluster) })

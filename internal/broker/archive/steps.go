@@ -32,6 +32,8 @@ type steps struct {
 	pause  time.Duration
 	cancel func() // stops the timer for the next step
 	goals  []*goal
+
+	checkedAt int64 // when checkRecent last looked
 }
 
 // step is the step in progress.
@@ -70,7 +72,7 @@ func (s *steps) begin() {
 		s.state = backup.State{}
 		t.check()
 	case head == s.state.Cut:
-		t.check()
+		t.checkRecent()
 	default:
 		t.load(head)
 	}

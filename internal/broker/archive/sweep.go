@@ -12,8 +12,12 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
-// namesPerInterval paces sweeps, so that they list about one page for each interval, however large the bucket is.
-const namesPerInterval = 1000
+const (
+	// namesPerInterval paces sweeps, so that they list about one page for each interval.
+	namesPerInterval = 1000
+	// minRest and maxRest bound the intervals between two sweeps.
+	minRest, maxRest = 2, 120
+)
 
 // maxFailedDeletes ends a sweep, because the store is then unlikely to take the next request.
 const maxFailedDeletes = 10
@@ -34,6 +38,8 @@ type sweep struct {
 	kept        backup.Kept
 	listed      int
 	broken      error // what the backup lacks
+	audited     bool  // it lacks nothing
+	beganAt     int64
 	uncommitted map[string]bool
 	only        []string // the directories to sweep, or nil for all
 	held        []string // their objects that only the backup needs
@@ -49,14 +55,14 @@ func (s *sweeper) newSweep(image *metadata.Image) *sweep {
 	if late {
 		horizon = time.UnixMilli(0)
 	}
-	return &sweep{sweeper: s, image: image, uncommitted: map[string]bool{}, horizon: horizon, late: late}
+	return &sweep{sweeper: s, image: image, uncommitted: map[string]bool{}, horizon: horizon, late: late, beganAt: s.stamp()}
 }
 
 // start waits longer than rest. If this is a copy of an idle cluster, the original therefore raises the bucket epoch first.
 func (s *sweeper) start() { s.after(s.interval(), func() { s.rest(0) }) }
 
 func (s *sweeper) rest(listed int) {
-	s.after(s.interval()*time.Duration(2+listed/namesPerInterval), func() { s.confirm(s.begin) })
+	s.after(s.interval()*time.Duration(min(minRest+listed/namesPerInterval, maxRest)), func() { s.confirm(s.begin) })
 }
 
 func (s *sweeper) begin(image *metadata.Image) {
@@ -89,13 +95,14 @@ func (s *sweeper) begin(image *metadata.Image) {
 func (w *sweep) commit(err error) {
 	w.suspects = w.uncommitted
 	w.reportUnseen()
+	if w.audited {
+		w.health.change(func() { w.health.steps.CheckedAt = w.beganAt })
+	}
 	for _, fence := range w.fences {
 		w.change(wire.ChangeTier, fence, func(error) {}) // the next sweep tries again
 	}
 	if a := w.Image().Archive(); w.broken != nil && a.Running && w.Active() {
-		w.Logger.Error("the backup has lost an object, copying everything again", "error", w.broken)
-		a.Head, a.Oldest, a.Newest = "", 0, 0
-		w.changeArchive(a, func(error) {})
+		w.startOver(a, w.broken, func(error) {})
 	} else if err == nil {
 		w.noteOldest()
 	}
@@ -128,6 +135,7 @@ func (w *sweep) run(h bucket.Home) (err error) {
 		if err != nil {
 			return err
 		}
+		w.audited = true
 	}
 	a.Running = a.Running || w.late
 	if a.StartedAt != 0 {

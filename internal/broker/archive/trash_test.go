@@ -50,6 +50,21 @@ func TestTrashKeepsBothTiers(t *testing.T) {
 	}
 }
 
+func TestTrashKeepsManyObjectsApartFromTheEntry(t *testing.T) {
+	c := newTiered(t, 1)
+	for len(c.objects("tiered/")) < 130 {
+		c.tier(5)
+	}
+	last := len(c.values[0]) - 10
+	c.deleteBefore(int64(last - 10))
+	c.deleteBefore(int64(last))
+	c.restart(c.Hosts[0])
+	c.settle()
+	equal(t, "objects apart", c.Controller().Node().Image().TrashEntries()[0].ObjectsApart > 100, true)
+	equal(t, "error", c.restoreFromTrash().Error, "")
+	equal(t, "records", c.consume(0, 9000), c.values[0][:last])
+}
+
 func TestObjectsLeaveWithTheirEntry(t *testing.T) {
 	c := newTiered(t, 1, "trash.retention.ms=10000")
 	c.tier(35)

@@ -100,11 +100,13 @@ type State struct {
 	stateBase, metadataBase base
 	unsummarized            []summarized
 	outline                 outline // of the metadata; zero if another process has written the state
+	recent                  recent
+	lists                   map[metadata.TierStamp]*section
 }
 
 // outline identifies a version of the metadata, and is cheap to compute however many tiered objects there are.
 type outline struct {
-	rest  string // the hash of everything else
+	rest  [sha256.Size]byte // the hash of everything else
 	tiers metadata.TierStamp
 }
 
@@ -215,21 +217,9 @@ type Step struct {
 	// Requests and Bytes count what Write has sent.
 	Requests, Bytes int64
 
-	patches bool // all nodes can read them
-	stored  storedMetadata
-	next    State
-}
-
-// encodeMetadata returns the content of a metadata object, and its hash.
-func encodeMetadata(image *metadata.Image, secrets []byte) (storedMetadata, []byte) {
-	stored, hash := storedMetadata{Secrets: secrets}, sha256.New()
-	hash.Write(secrets)
-	_ = image.Snapshot(0, func(batch []byte) error {
-		stored.Batches = append(stored.Batches, batch)
-		hash.Write(batch)
-		return nil
-	})
-	return stored, hash.Sum(nil)
+	patches  bool     // all nodes can read them
+	document document // of the metadata
+	next     State
 }
 
 // steadyImage returns the step's image without what changes with each step.
@@ -259,16 +249,16 @@ func (s *Step) Prepare(key *bucket.Key, previous *State) bool {
 	}
 	image := s.steadyImage()
 	rest, tiers := image.WithoutTiers()
-	_, restHash := encodeMetadata(rest, secrets)
-	s.next.outline = outline{string(restHash), tiers}
+	first := firstSection(rest, secrets)
+	s.next.outline = outline{first.hash, tiers}
 	if renews || s.next.outline != previous.outline {
-		s.stored, s.next.MetadataHash = encodeMetadata(image, secrets)
+		s.encodeMetadata(first, image, previous.lists)
 	}
 	if renews || !bytes.Equal(s.next.MetadataHash, previous.MetadataHash) {
 		s.next.Metadata = s.Number
 		return true
 	}
-	previous.outline = s.next.outline
+	previous.outline, previous.lists = s.next.outline, s.next.lists
 	return !slices.Equal(s.Partitions, previous.Partitions) || s.Complete && !previous.Cut.Complete
 }
 
@@ -287,7 +277,7 @@ func (s *Step) Write(h bucket.Home, previous State) (_ State, err error) {
 		next.stateBase = base{}
 	} else {
 		format = patchFormat
-		if content, next.stateBase, err = s.patch(h, stateKind, next.stateBase, content); err != nil {
+		if content, next.stateBase, err = s.patch(h, stateKind, next.stateBase, document{{data: content}}); err != nil {
 			return previous, err
 		}
 	}
@@ -298,18 +288,27 @@ func (s *Step) Write(h bucket.Home, previous State) (_ State, err error) {
 	if next.unsummarized, err = s.summarize(h, next.unsummarized); err != nil {
 		return previous, err
 	}
-	if err := s.writeJSON(h, fmt.Sprintf(stepFormat, s.Number, previous.Cut.Number, len(s.Packs)), s.Packs); err != nil {
+	if err := s.writeJSON(h, s.name(previous), s.Packs); err != nil {
 		return previous, err
 	}
+	next.recent = previous.recent.with(s, previous)
 	return next, s.write(h, next.Cut.Name(), format, content)
 }
 
+func (s *Step) name(previous State) string {
+	return fmt.Sprintf(stepFormat, s.Number, previous.Cut.Number, len(s.Packs))
+}
+
 func (s *Step) writeMetadata(h bucket.Home, b base) (base, error) {
-	name, flat := metadataName(s.Number), s.stored.flatten()
-	if !s.patches || len(flat) < minPatched {
-		return base{}, s.writeJSON(h, name, s.stored)
+	name := metadataName(s.Number)
+	if !s.patches || s.document.size() < minPatched {
+		stored, err := unflatten(s.document.bytes())
+		if err != nil {
+			return b, err
+		}
+		return base{}, s.writeJSON(h, name, stored)
 	}
-	patch, b, err := s.patch(h, metadataKind, b, flat)
+	patch, b, err := s.patch(h, metadataKind, b, s.document)
 	if err != nil {
 		return b, err
 	}

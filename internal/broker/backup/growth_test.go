@@ -30,18 +30,26 @@ type history struct {
 
 var tieredPartition = metadata.PartitionID{Topic: kafka.TopicID{1}}
 
+// objectsPerPartition gives a million objects a hundred partitions.
+const objectsPerPartition = 10_000
+
 func newHistory(t testing.TB, objects int) *history {
 	h := &history{TB: t, home: bucket.Home{Store: &countedStore{Store: bucket.NewMemory()}, Cluster: "c"}, image: metadata.Empty()}
-	records := []metadata.Record{&metadata.TopicRecord{Name: "tiered", ID: tieredPartition.Topic},
-		&metadata.PartitionRecord{Topic: tieredPartition.Topic}}
-	for range objects {
-		records = append(records, h.upload())
+	records := []metadata.Record{&metadata.TopicRecord{Name: "tiered", ID: tieredPartition.Topic}}
+	for n := range objects {
+		upload := h.upload()
+		upload.Partition.Partition = int32(n / objectsPerPartition)
+		if n%objectsPerPartition == 0 {
+			p := metadata.Partition{Number: upload.Partition.Partition}
+			records = append(records, &metadata.PartitionRecord{Topic: tieredPartition.Topic, Partition: p})
+		}
+		records = append(records, upload)
 	}
 	h.step(records...)
 	return h
 }
 
-func (h *history) upload() metadata.Record {
+func (h *history) upload() *metadata.TierRecord {
 	h.uploads++
 	object := metadata.Object{Base: h.uploads - 1, End: h.uploads, Version: h.uploads - 1, Size: h.uploads * 7919}
 	return &metadata.TierRecord{Partition: tieredPartition, Version: h.uploads, Cut: metadata.NoCut, Add: &object}
@@ -64,7 +72,7 @@ func (h *history) step(records ...metadata.Record) int64 {
 	return s.Bytes
 }
 
-func TestStepsDoNotRepeatTheTieredObjects(t *testing.T) {
+func TestGrowthOfStepsWithTieredObjects(t *testing.T) {
 	cost := func(objects int) (idle float64, written int64) {
 		h := newHistory(t, objects)
 		written = h.step(h.upload())
@@ -80,6 +88,16 @@ func TestStepsDoNotRepeatTheTieredObjects(t *testing.T) {
 	idle, written := cost(2000)
 	if moreIdle, moreWritten := cost(20_000); moreIdle > 2*idle || moreWritten > 3*written {
 		t.Errorf("with ten times the objects: %v allocations instead of %v, and %d bytes instead of %d", moreIdle, idle, moreWritten, written)
+	}
+}
+
+func TestGrowthOfAStepWithOneUpload(t *testing.T) {
+	cost := func(partitions int) float64 {
+		h := newHistory(t, partitions*objectsPerPartition)
+		return testing.AllocsPerRun(2, func() { h.step(h.upload()) })
+	}
+	if few, many := cost(1), cost(6); many > 2*few {
+		t.Errorf("with six times the partitions: %v allocations instead of %v", many, few)
 	}
 }
 

@@ -120,20 +120,15 @@ func encodePatch(base Number, parts []part) []byte {
 }
 
 // patch returns the patch for a document, and the base after it. It first stores a new base if that is due.
-func (s *Step) patch(h bucket.Home, kind string, b base, data []byte) ([]byte, base, error) {
+func (s *Step) patch(h bucket.Home, kind string, b base, d document) ([]byte, base, error) {
 	if b.positions != nil && b.step >= s.Horizon {
-		patch := encodePatch(b.step, b.diff(data))
-		if b.spent += len(patch); b.spent < len(data) {
+		patch := encodePatch(b.step, d.diff(b))
+		if b.spent += len(patch); b.spent < d.size() {
 			return patch, b, nil
 		}
 	}
-	b, at := base{step: s.Number, positions: map[pieceID]int{}, ids: map[int]pieceID{}}, 0
-	for id, piece := range pieces(data) {
-		b.positions[id], b.ids[at] = at, id
-		at += len(piece)
-	}
-	err := s.write(h, baseName(s.Number, kind), patchFormat, encodePatch(0, []part{{fresh: data}}))
-	return encodePatch(s.Number, []part{{size: len(data)}}), b, err
+	err := s.write(h, baseName(s.Number, kind), patchFormat, encodePatch(0, []part{{fresh: d.bytes()}}))
+	return encodePatch(s.Number, []part{{size: d.size()}}), d.asBase(s.Number), err
 }
 
 // readObject returns the format and the uncompressed content of a document's object.
@@ -193,15 +188,7 @@ func applyPatch(base, patch []byte) (document []byte, err error) {
 	return document, err
 }
 
-// flatten returns the metadata as a document that patches well, which Base64 does not.
-func (m storedMetadata) flatten() (data []byte) {
-	for _, field := range append([][]byte{m.Secrets}, m.Batches...) {
-		data = binary.BigEndian.AppendUint32(data, uint32(len(field)))
-		data = append(data, field...)
-	}
-	return data
-}
-
+// unflatten undoes section.addField.
 func unflatten(data []byte) (m storedMetadata, err error) {
 	for first := true; len(data) > 0; first = false {
 		if len(data) < 4 || int(binary.BigEndian.Uint32(data)) > len(data)-4 {

@@ -23,7 +23,7 @@ func TestPatchesGiveTheDocumentBackAndStaySmall(t *testing.T) {
 		at := random.IntN(len(document) - 20)
 		document = slices.Concat(document[:at], text(random.IntN(20)), document[at+random.IntN(20):])
 		s := Step{Number: n + 1}
-		patch, next, err := s.patch(h, stateKind, b, document)
+		patch, next, err := s.patch(h, stateKind, b, []*section{{data: document}})
 		if b = next; err == nil {
 			err = s.write(h, "patch", patchFormat, patch)
 		}

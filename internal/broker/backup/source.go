@@ -272,6 +272,11 @@ func (s *Snapshot) CopyTiers(target bucket.Store, cluster, claim string) error {
 	if err := s.source.try(func() error { return WriteMarker(to, claim) }); err != nil {
 		return err
 	}
+	if store, ok := to.Store.(bucket.Tidier); ok { // no erasure would find what an earlier attempt has left
+		if err := s.source.try(func() error { return store.Tidy(to.Path(tier.Directory)) }); err != nil {
+			return err
+		}
+	}
 	copied := map[string]bool{}
 	err := s.source.try(func() error {
 		return to.Walk(tier.Directory, func(name string) bool {

@@ -31,7 +31,8 @@ func (n *Node) features() []metadata.FeatureRange {
 	if n.o.Bucket == nil {
 		return features
 	}
-	return append(features, metadata.FeatureRange{Name: metadata.BucketFeature}, metadata.FeatureRange{Name: backup.PatchFeature})
+	return append(features, metadata.FeatureRange{Name: metadata.BucketFeature}, metadata.FeatureRange{Name: backup.PatchFeature},
+		metadata.FeatureRange{Name: metadata.TrashObjectsFeature})
 }
 
 // resumedAt returns when the hold after a restore has ended, or a time long ago.

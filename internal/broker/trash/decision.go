@@ -16,9 +16,11 @@ import (
 
 // The entries are in the memory of every node, and those of one decision must fit into a batch of metadata.
 const (
-	maxEntries     = 10_000
-	maxGone        = 1000
-	maxParts       = 200_000 // partitions and objects in all entries
+	maxEntries = 10_000
+	maxGone    = 1000
+	maxParts   = 200_000 // partitions and objects in the documents of all entries
+	// maxOwnObjects is how many objects a new entry has in its document, where version 0.5 can read them too.
+	maxOwnObjects  = 100
 	maxEntryBytes  = 4 << 20
 	maxBatchBytes  = 5 << 20
 	tooLargeToKeep = "the list of its partitions and objects is too large to keep"
@@ -56,9 +58,11 @@ func (o *Options) period(image *metadata.Image, topic string) int64 {
 }
 
 // olderNode returns a phrase about a node that keeps nothing for the trash, or "".
-func olderNode(image *metadata.Image) string {
+func olderNode(image *metadata.Image) string { return nodeWithout(image, metadata.TrashFeature) }
+
+func nodeWithout(image *metadata.Image, feature string) string {
 	for b := range image.Brokers {
-		if !slices.Contains(b.Features, metadata.FeatureRange{Name: metadata.TrashFeature}) {
+		if !b.HasFeature(feature) {
 			return fmt.Sprintf("node %d runs an older version", b.ID)
 		}
 	}
@@ -122,9 +126,9 @@ func (d *decision) newEntry(t *metadata.Topic, cause wire.TrashCause, user strin
 	return e
 }
 
-// fits reports whether an entry can be stored, and counts it if so.
-func (d *decision) fits(e *metadata.TrashEntry) bool {
-	size := len(*e.Record().(*metadata.ConfigRecord).Value)
+// fits reports whether an entry can be stored with some further bytes, and counts it if so.
+func (d *decision) fits(e *metadata.TrashEntry, further int) bool {
+	size := further + len(*e.Record().(*metadata.ConfigRecord).Value)
 	if size > maxEntryBytes || d.bytes+size > maxBatchBytes {
 		return false
 	}
@@ -132,14 +136,44 @@ func (d *decision) fits(e *metadata.TrashEntry) bool {
 	return true
 }
 
-// add stores a new entry. If there is an obstacle, it is only listed.
-func (d *decision) add(e *metadata.TrashEntry, obstacle string) {
-	if obstacle == "" && !d.fits(e) {
-		obstacle = tooLargeToKeep
+// add stores a new entry. If there is an obstacle, it is only listed. listings would store its objects apart.
+func (d *decision) add(e *metadata.TrashEntry, listings []metadata.Record, obstacle string) {
+	isLarge := e.ObjectCount() > maxOwnObjects || d.bytes > maxBatchBytes/4
+	older := nodeWithout(d.image, metadata.TrashObjectsFeature)
+	if isLarge && older == "" {
+		e.ObjectsApart = e.ObjectCount()
 	}
-	if d.changed[e.ID] = e; obstacle != "" {
+	switch {
+	case obstacle != "":
 		d.discard(e, obstacle)
+	case d.store(e, listings):
+	case e.ObjectCount() > 0 && older != "":
+		d.discard(e, tooLargeToKeep+" while "+older)
+	default:
+		d.discard(e, tooLargeToKeep)
 	}
+}
+
+// store stores an entry that has got records, and reports whether it fits.
+func (d *decision) store(e *metadata.TrashEntry, listings []metadata.Record) bool {
+	const listingBytes = 60 // at most
+	if e.ObjectsApart == 0 {
+		listings = nil
+	}
+	if !d.fits(e, len(listings)*listingBytes) {
+		return false
+	}
+	d.changed[e.ID], d.records = e, append(d.records, listings...)
+	return true
+}
+
+// takeObjects gives an entry the objects that have some of a partition's offsets [from, to), and returns the listing for that, if any.
+func (d *decision) takeObjects(e *metadata.TrashEntry, id metadata.PartitionID, from, to int64) []metadata.Record {
+	part := &e.Partitions[id.Partition]
+	if part.Objects = d.image.WithObjects(part.Objects, id, from, to); len(part.Objects) == 0 {
+		return nil
+	}
+	return []metadata.Record{&metadata.TrashObjects{Entry: e.ID, Partition: id, From: from, To: to}}
 }
 
 // discard gives up an entry's records, and keeps it in the list with the reason.
@@ -213,11 +247,11 @@ func (d *decision) enforceLimits() {
 	}
 }
 
-func partsOf(e *metadata.TrashEntry) (n int) {
-	for _, p := range e.Partitions {
-		n += 1 + len(p.Objects)
+func partsOf(e *metadata.TrashEntry) int {
+	if e.ObjectsApart > 0 { // they take less memory than they did in their topic
+		return len(e.Partitions)
 	}
-	return n
+	return len(e.Partitions) + e.ObjectCount()
 }
 
 // Deleting implements controller.Trash.
@@ -228,7 +262,9 @@ func (s *Service) Deleting(image *metadata.Image, topics []*metadata.Topic, by c
 		if e := image.RestoreInto(t.ID); e != nil {
 			d.failRestore(e, "its topic was deleted")
 		} else if !by.Permanent {
-			d.keepTopic(t, by.User)
+			if e := d.entry(d.keepTopic(t, by.User)); e != nil && e.Gone != "" {
+				s.Logger.Warn("the trash cannot keep a deleted topic", "topic", t.Name, "reason", e.Gone)
+			}
 		}
 	}
 	return d.finish()
@@ -254,14 +290,16 @@ func (d *decision) keepTopic(t *metadata.Topic, user string) string {
 		return ""
 	}
 	e := d.newEntry(t, wire.TopicDeleted, user, terms.until)
+	var listings []metadata.Record
 	for n, p := range t.Partitions {
 		id, part := metadata.PartitionID{Topic: t.ID, Partition: p.Number}, &e.Partitions[n]
 		part.InSync, part.Epoch = withAllRecords(p), p.LeaderEpoch
 		if list := d.image.Tier(id); list.Objects > 0 {
-			part.From, part.Objects = list.Start, objectsIn(d.image, id, list.Start, list.End)
+			part.From = list.Start
+			listings = append(listings, d.takeObjects(e, id, list.Start, list.End)...)
 		}
 	}
-	d.add(e, terms.obstacle)
+	d.add(e, listings, terms.obstacle)
 	return e.ID
 }
 
@@ -272,17 +310,6 @@ func withAllRecords(p *metadata.Partition) []kafka.NodeID {
 	}
 	followers := slices.DeleteFunc(slices.Clone(p.ISR), func(id kafka.NodeID) bool { return id == p.Leader })
 	return append([]kafka.NodeID{p.Leader}, followers...)
-}
-
-// objectsIn returns a partition's objects that have some of the offsets [from, to).
-func objectsIn(image *metadata.Image, id metadata.PartitionID, from, to int64) (objects []metadata.Object) {
-	image.Objects(id, from, func(o metadata.Object) bool {
-		if o.Base < to {
-			objects = append(objects, o)
-		}
-		return o.Base < to
-	})
-	return objects
 }
 
 // DiscardForErasure gives up the entries that may have the records of a topic's name, and returns their topics.

@@ -95,7 +95,7 @@ func (s *Service) pushedOut(t *loop.Task, trial *decision, topics []*metadata.To
 func (s *Service) describe(found stock) wire.TrashEntry {
 	e := found.entry
 	described := wire.TrashEntry{ID: e.ID, Topic: e.Topic, Cause: e.Cause, User: e.User, At: e.At, Until: e.Until,
-		Gone: cmp.Or(e.Gone, found.gone), RestoredAs: e.RestoredAs, Restore: s.describeRestore(e)}
+		TopicID: e.TopicID.String(), Gone: cmp.Or(e.Gone, found.gone), RestoredAs: e.RestoredAs, Restore: s.describeRestore(e)}
 	if described.Gone != "" {
 		return described
 	}

@@ -59,7 +59,7 @@ func (s *Service) describeRestore(e *metadata.TrashEntry) *wire.TrashRestore {
 		return nil
 	}
 	described := &wire.TrashRestore{Topic: r.Topic, Stage: r.Stage, Bytes: r.Bytes, Problem: r.Problem, Groups: r.Groups, Notes: r.Notes,
-		Replaced: r.Replaced, Incomplete: r.Incomplete}
+		TopicID: r.TopicID.String(), Replaced: r.Replaced, Incomplete: r.Incomplete}
 	switch r.Stage {
 	case wire.RestoreRunning:
 		p := s.progressOf(e)

@@ -144,9 +144,11 @@ func (d *decision) beginRestore(editor *controller.Editor, c command, found stoc
 	}
 	r := metadata.TrashRestore{Ticket: c.Ticket, Topic: name, Partial: c.Partial, Epoch: d.openingEpoch(name)}
 	if taken := d.image.Topic(name); taken != nil {
-		editor.DeleteTopic(taken)
 		d.noteSuccessors(taken)
 		r.Replaced = d.keepTopic(taken, c.User)
+		editor.Add(d.records...) // they refer to the topic's lists of objects
+		d.records = nil
+		editor.DeleteTopic(taken)
 	}
 	configs := restoredConfigs(e, c.Set)
 	layers := d.Configs(d.image, "")

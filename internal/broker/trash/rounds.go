@@ -95,7 +95,7 @@ func (s *Service) survey(t *loop.Task) {
 		for _, e := range ended {
 			if now := d.entry(e.ID); now != nil && now.Gone == "" {
 				next := *now
-				if next.Partitions = e.Partitions; d.fits(&next) {
+				if next.Partitions = e.Partitions; d.fits(&next, 0) {
 					d.changed[e.ID] = &next
 				}
 			}

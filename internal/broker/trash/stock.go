@@ -222,7 +222,11 @@ func sourceFrom(e *metadata.TrashEntry, n int32, node kafka.NodeID, own storage.
 	}
 	spans := slices.Clone(own.Spans)
 	for _, o := range part.Objects {
-		spans = append(spans, storage.Span{From: o.Base, To: o.End})
+		if last := len(spans) - 1; last >= 0 && spans[last].To == o.Base {
+			spans[last].To = o.End
+		} else {
+			spans = append(spans, storage.Span{From: o.Base, To: o.End})
+		}
 		if e.Cause == wire.TopicDeleted {
 			wanted.To = max(wanted.To, o.End)
 		}

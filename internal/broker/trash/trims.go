@@ -109,14 +109,12 @@ func (d *decision) keepTrims(t *metadata.Topic, by replica.Trimmer, all []replic
 		grown.Grown, grown.Until = d.now, terms.until
 		grown.Partitions = make([]metadata.TrashedPartition, len(t.Partitions))
 		copy(grown.Partitions, last.Partitions)
-		if d.extend(&grown, all); d.fits(&grown) {
-			d.changed[grown.ID] = &grown
+		if d.store(&grown, d.extend(&grown, all)) {
 			return
 		}
 	}
 	e := d.newEntry(t, by.Cause, by.User, terms.until)
-	d.extend(e, all)
-	d.add(e, terms.obstacle)
+	d.add(e, d.extend(e, all), terms.obstacle)
 }
 
 // isListed reports whether the list already says that such records of a topic are not kept.
@@ -151,8 +149,8 @@ func (d *decision) extensible(t *metadata.Topic, by replica.Trimmer, all []repli
 	return last
 }
 
-// extend adds trims to an entry that has its own list of partitions.
-func (d *decision) extend(e *metadata.TrashEntry, all []replica.Trim) {
+// extend adds trims to an entry that has its own list of partitions, and returns the listings of their objects.
+func (d *decision) extend(e *metadata.TrashEntry, all []replica.Trim) (listings []metadata.Record) {
 	for _, trim := range all {
 		part := &e.Partitions[trim.ID.Partition]
 		if part.To == 0 {
@@ -161,9 +159,7 @@ func (d *decision) extend(e *metadata.TrashEntry, all []replica.Trim) {
 		if trim.To > part.To {
 			part.To, part.Epoch = trim.To, trim.Epoch
 		}
-		if listed := objectsIn(d.image, trim.ID, trim.From, part.To); len(listed) > 0 {
-			earlier := slices.DeleteFunc(slices.Clone(part.Objects), func(o metadata.Object) bool { return o.End > listed[0].Base })
-			part.Objects = append(earlier, listed...)
-		}
+		listings = append(listings, d.takeObjects(e, trim.ID, trim.From, part.To)...)
 	}
+	return listings
 }

@@ -40,7 +40,7 @@ func (m *machine) withDeletions(records []metadata.Record, by Actor) []metadata.
 			topics = append(topics, m.image().TopicByID(r.ID))
 		}
 	}
-	return append(records, m.options.trash.Deleting(m.image(), topics, by)...)
+	return append(m.options.trash.Deleting(m.image(), topics, by), records...) // they refer to the topics' lists of objects
 }
 
 // withReconfiguration adds the trash's records to those that change configs.

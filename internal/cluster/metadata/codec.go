@@ -210,6 +210,8 @@ func newRecord(kind recordType) Record {
 		return &ACLRecord{}
 	case typeInvitation:
 		return &InvitationRecord{}
+	case typeTrashObjects:
+		return &TrashObjects{}
 	case typeTier:
 		return &TierRecord{}
 	case typeDelegationToken:

@@ -8,7 +8,7 @@ import (
 )
 
 // Record is one change to the metadata. A record describes a result, not an operation, so replaying it involves no
-// decisions. This file defines all record types but TierRecord.
+// decisions. This file defines all record types but TierRecord and TrashObjects.
 type Record interface {
 	recordType() recordType
 	encode(*encoder)
@@ -37,6 +37,7 @@ const (
 	typeDelegationToken  recordType = 16
 	typeInvitation       recordType = 20
 	typeTier             recordType = 21
+	typeTrashObjects     recordType = 22
 )
 
 // ClusterID sets the cluster id. It is written once, when the cluster is created.

@@ -62,6 +62,8 @@ func (d *Delta) Replay(offset int64, record Record) {
 		d.setConfig(r)
 	case *TierRecord:
 		d.changeTier(r)
+	case *TrashObjects:
+		d.keepObjects(r)
 	case *ProducerIDs:
 		d.next.producerIDs = max(d.next.producerIDs, r.Next)
 	case *FeatureLevel:

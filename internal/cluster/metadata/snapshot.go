@@ -36,6 +36,7 @@ func (i *Image) Records(visit func(Record)) {
 		visit(&RemoveTopic{ID: id})
 		return true
 	})
+	i.trash.objectRecords(visit)
 	scan(&i.configs, func(key string, c *Configs) bool {
 		for k, v := range c.All {
 			visit(&ConfigRecord{resourceOfKey(key), k, &v})
@@ -68,6 +69,10 @@ func (i *Image) Records(visit func(Record)) {
 // Snapshot calls visit with the batches that rebuild the image from scratch, including its offset. There is always at
 // least one batch.
 func (i *Image) Snapshot(now int64, visit func(batch []byte) error) error {
+	return i.snapshotOf(i.Records, now, visit)
+}
+
+func (i *Image) snapshotOf(records func(visit func(Record)), now int64, visit func(batch []byte) error) error {
 	var err error
 	batch := appendHeader(nil, flagSnapshot, i.offset, now)
 	flush := func() {
@@ -76,7 +81,7 @@ func (i *Image) Snapshot(now int64, visit func(batch []byte) error) error {
 		}
 		batch = appendHeader(nil, flagSnapshot, i.offset, now)
 	}
-	i.Records(func(r Record) {
+	records(func(r Record) {
 		if len(batch) > snapshotBatch {
 			flush()
 		}

@@ -67,21 +67,34 @@ func (i *Image) WithoutBucket() kafka.NodeID {
 const NoCut = -1
 
 type tiers struct {
-	lists   tree[Tier]   // by tierKey with the offset 0
-	objects tree[Object] // by tierKey with the object's end
-	stamp   TierStamp
+	lists   tree[Tier]      // by tierKey with the offset 0
+	objects tree[Object]    // by tierKey with the object's end
+	stamps  tree[TierStamp] // of each list, under its key
+	stamp   TierStamp       // of the last change
 }
 
-// TierStamp is equal for two images only if all their lists are. It has no meaning outside the process.
-type TierStamp struct{ change *byte }
+// TierStamp identifies a change of a list, and so the list after it. It has no meaning outside the process.
+type TierStamp struct{ of *PartitionID }
 
-func (t *tiers) copy() tiers { return tiers{copyTree(&t.lists), copyTree(&t.objects), t.stamp} }
+func (t *tiers) copy() tiers {
+	return tiers{copyTree(&t.lists), copyTree(&t.objects), copyTree(&t.stamps), t.stamp}
+}
 
-// WithoutTiers returns the image without its lists, and their stamp. Together they tell whether an image has changed, at a cost
-// that does not grow with the objects.
+// TierStamps calls visit for each list, in a fixed order, until visit returns false.
+func (i *Image) TierStamps(visit func(PartitionID, TierStamp) bool) {
+	scan(&i.tiers.stamps, func(_ string, stamp TierStamp) bool { return visit(*stamp.of, stamp) })
+}
+
+// TierSnapshot is like Snapshot for one list. Its batches can follow those of WithoutTiers.
+func (i *Image) TierSnapshot(p PartitionID, visit func(batch []byte) error) error {
+	return i.snapshotOf(func(add func(Record)) { i.tierRecords(p, add) }, 0, visit)
+}
+
+// WithoutTiers returns the image without its lists and those of the trash, and the stamp of their last change. Together they
+// tell whether an image has changed, at a cost that does not grow with the objects.
 func (i *Image) WithoutTiers() (*Image, TierStamp) {
 	delta := i.Delta()
-	delta.next.tiers = tiers{}
+	delta.next.tiers, delta.next.trash.objects = tiers{}, tree[keptObjects]{}
 	return delta.Image(), i.tiers.stamp
 }
 
@@ -136,7 +149,8 @@ func (d *Delta) changeTier(r *TierRecord) {
 	if image.TopicByID(p.Topic).Partition(p.Partition) == nil {
 		return
 	}
-	image.tiers.stamp = TierStamp{new(byte)}
+	image.tiers.stamp = TierStamp{new(p)}
+	put(&image.tiers.stamps, tierName(p, 0), image.tiers.stamp)
 	t, objects := image.Tier(p), &image.tiers.objects
 	add := func(o Object) {
 		put(objects, tierName(p, o.End), o)
@@ -172,6 +186,7 @@ func (d *Delta) deleteTiers(t *Topic) {
 		p := PartitionID{t.ID, int32(n)}
 		d.changeTier(&TierRecord{Partition: p, Cut: 0})
 		drop(&d.next.tiers.lists, tierName(p, 0))
+		drop(&d.next.tiers.stamps, tierName(p, 0))
 	}
 }
 
@@ -203,10 +218,12 @@ func (r *TierRecord) encode(e *encoder) {
 	for _, v := range []int64{int64(r.Partition.Partition), r.Start, r.Version, int64(r.Epoch), r.Cut} {
 		e.int(v)
 	}
-	if e.bool(r.Add != nil); r.Add == nil {
-		return
+	if e.bool(r.Add != nil); r.Add != nil {
+		r.Add.encode(e)
 	}
-	o := r.Add
+}
+
+func (o *Object) encode(e *encoder) {
 	e.uint(o.ID)
 	for _, v := range []int64{o.Base, o.End, o.Version, o.Size, o.IndexSize, o.MaxTime, o.Uploaded, int64(o.Epoch), int64(o.LastEpoch)} {
 		e.int(v)
@@ -217,7 +234,11 @@ func (r *TierRecord) decode(d *decoder) {
 	r.Partition = PartitionID{d.id(), int32(d.int(32))}
 	r.Start, r.Version, r.Epoch, r.Cut = d.int(64), d.int(64), int32(d.int(32)), d.int(64)
 	if d.bool() {
-		r.Add = &Object{ID: d.uvarint(), Base: d.int(64), End: d.int(64), Version: d.int(64), Size: d.int(64), IndexSize: d.int(64),
-			MaxTime: d.int(64), Uploaded: d.int(64), Epoch: int32(d.int(32)), LastEpoch: int32(d.int(32))}
+		r.Add = new(decodeObject(d))
 	}
+}
+
+func decodeObject(d *decoder) Object {
+	return Object{ID: d.uvarint(), Base: d.int(64), End: d.int(64), Version: d.int(64), Size: d.int(64), IndexSize: d.int(64),
+		MaxTime: d.int(64), Uploaded: d.int(64), Epoch: int32(d.int(32)), LastEpoch: int32(d.int(32))}
 }

@@ -32,6 +32,8 @@ type TrashEntry struct {
 	Configs    map[string]string  `json:"configs,omitempty"`
 	Replicas   int                `json:"replicas,omitempty"`
 	Partitions []TrashedPartition `json:"partitions,omitempty"` // all that the topic had, by number
+	// ObjectsApart counts the objects, if TrashObjects records store them instead of the document.
+	ObjectsApart int `json:"objects_apart,omitempty"`
 
 	Restore    *TrashRestore `json:"restore,omitempty"` // the running one, or else the last
 	RestoredAs []string      `json:"restored_as,omitempty"`
@@ -93,7 +95,7 @@ func (e *TrashEntry) RestoredTopics() []kafka.TopicID {
 }
 
 // Record returns the record that stores the entry.
-func (e *TrashEntry) Record() Record { return Document(TrashResource, e.ID, e) }
+func (e *TrashEntry) Record() Record { return Document(TrashResource, e.ID, e.document()) }
 
 // Retention limits the age and the size of a partition. -1 means no limit.
 type Retention struct {
@@ -156,17 +158,20 @@ type trash struct {
 	entries  tree[*TrashEntry] // by id
 	byTopic  tree[*TrashEntry] // by the 16 bytes of the topic id, and then the entry's id; only those that are not gone
 	deleted  tree[*TrashEntry] // those of byTopic that keep a deleted topic, by its name, a slash, and the entry's id
+	objects  tree[keptObjects] // by keptKey
 	earlier  tree[EarlierRetention]
 	settings TrashSettings
 	restores int // that are running
 }
 
 func (t *trash) copy() trash {
-	return trash{copyTree(&t.entries), copyTree(&t.byTopic), copyTree(&t.deleted), copyTree(&t.earlier), t.settings, t.restores}
+	return trash{copyTree(&t.entries), copyTree(&t.byTopic), copyTree(&t.deleted), copyTree(&t.objects), copyTree(&t.earlier),
+		t.settings, t.restores}
 }
 
 // setEntry stores an entry, or removes it if it is nil.
 func (t *trash) setEntry(id string, e *TrashEntry) {
+	t.joinObjects(id, e)
 	if old, had := drop(&t.entries, id); had {
 		drop(&t.byTopic, string(old.TopicID[:])+id)
 		drop(&t.deleted, old.Topic+"/"+id)

@@ -126,4 +126,6 @@ type BackupStatus struct {
 	CopiedBytes  int64  `json:"copied_bytes,omitempty"`
 	PendingBytes int64  `json:"pending_bytes,omitempty"`
 	Error        string `json:"error,omitempty"` // why the last attempt gave no such moment
+	// CheckedAt is when this node last found all objects of the newest moment in the bucket, or 0 if it has not looked yet.
+	CheckedAt int64 `json:"checked_ms,omitempty"`
 }

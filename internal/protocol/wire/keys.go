@@ -61,6 +61,9 @@ type EraseBefore struct {
 // NoTombstone is the refusal of an EraseBefore whose tombstones the topic no longer has.
 const NoTombstone = "the topic has no tombstone at that offset"
 
+// UncheckedCopy begins the phrases in Erased.Unreached for the parts of the bucket that could not be searched.
+const UncheckedCopy = "any copy in "
+
 // LinkedCopy begins the phrase in Erased.Unreached for a cluster that has fetched the topic through a link.
 const LinkedCopy = "the cluster whose link copies this topic"
 

@@ -41,12 +41,13 @@ type TrashList struct {
 
 // TrashEntry describes records that can be restored, or that have left the trash before their time.
 type TrashEntry struct {
-	ID    string     `json:"id"`
-	Topic string     `json:"topic"`
-	Cause TrashCause `json:"cause"`
-	User  string     `json:"user,omitempty"` // empty if no request has caused it
-	At    int64      `json:"at_ms"`
-	Until int64      `json:"until_ms"`
+	ID      string     `json:"id"`
+	Topic   string     `json:"topic"`
+	TopicID string     `json:"topic_id,omitempty"` // version 0.5 does not report it
+	Cause   TrashCause `json:"cause"`
+	User    string     `json:"user,omitempty"` // empty if no request has caused it
+	At      int64      `json:"at_ms"`
+	Until   int64      `json:"until_ms"`
 	// Gone says why nothing of it is left. The fields below are then empty.
 	Gone string `json:"gone,omitempty"`
 
@@ -143,8 +144,9 @@ const (
 
 // TrashRestore is the state of a restore. Clients do not see its topic until it is done.
 type TrashRestore struct {
-	Topic string       `json:"topic"`
-	Stage RestoreStage `json:"stage"`
+	Topic   string       `json:"topic"`
+	TopicID string       `json:"topic_id,omitempty"` // version 0.5 does not report it
+	Stage   RestoreStage `json:"stage"`
 	// CopiedBytes is an estimate, which reaches Bytes.
 	CopiedBytes int64 `json:"copied_bytes"`
 	Bytes       int64 `json:"bytes"`

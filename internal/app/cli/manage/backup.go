@@ -94,6 +94,7 @@ func writeBackup(w *strings.Builder, b wire.BackupStatus) {
 		line("restorable", "nothing")
 	} else {
 		line("restorable", at(b.Oldest)+" to "+at(b.Newest))
+		line("checked", lastCheck(b))
 	}
 	if b.RetentionMs > 0 {
 		line("retention", diagnose.Duration(time.Duration(b.RetentionMs)*time.Millisecond))
@@ -104,4 +105,12 @@ func writeBackup(w *strings.Builder, b wire.BackupStatus) {
 	if b.Error != "" {
 		line("error", command.Cell(b.Error))
 	}
+}
+
+// lastCheck says how long ago the bucket was seen to have all objects of the backup.
+func lastCheck(b wire.BackupStatus) string {
+	if b.CheckedAt == 0 {
+		return `not as a whole; "gregor backup verify" does that`
+	}
+	return "no object was missing " + diagnose.Duration(max(time.Since(time.UnixMilli(b.CheckedAt)), 0)) + " ago"
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -76,12 +77,12 @@ unreached.`,
 				writeErased(w, topic, state)
 			}
 			return nil
-		}), unfinishedErasure(state))
+		}), cmp.Or(unfinishedErasure(state), uncheckedErasure(s, state)))
 	})
 	flags.Flags(cmd, "the `KEY` to erase")
 	cmd.Flags().StringVar(&registry, "registry", "", command.RegistryHelp)
 	g.flags(cmd, showLoss)
-	return command.ArgumentFlag(cmd, "topic", c.CompleteTopics)
+	return command.ArgumentFlag(withAllowUnchecked(cmd), "topic", c.CompleteTopics)
 }
 
 // approveErasure reports whether the command must end here. It says beforehand which entries of the trash go.
@@ -116,6 +117,16 @@ func unfinishedErasure(state wire.Erased) error {
 		return fmt.Errorf(`the erasure is not done, and goes on by itself (see "gregor status"); waiting for: %s`, waitingFor(state))
 	}
 	return fmt.Errorf("the cluster has not confirmed the erasure, but may have written its tombstone, so run the command again; waiting for: %s", waitingFor(state))
+}
+
+// uncheckedErasure returns an error if the bucket may have copies that the erasure has not named.
+func uncheckedErasure(s *command.Session, state wire.Erased) error {
+	isUnchecked := func(phrase string) bool { return strings.HasPrefix(phrase, wire.UncheckedCopy) }
+	if !slices.ContainsFunc(state.Unreached, isUnchecked) || allowsUnchecked(s) {
+		return nil
+	}
+	err := errors.New("the bucket could not be searched for other copies; --" + allowUncheckedFlag + " accepts that")
+	return command.ExitError{Status: command.StatusUnchecked, Err: err}
 }
 
 func writeErased(w *strings.Builder, topic string, state wire.Erased) {

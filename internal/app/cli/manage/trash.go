@@ -204,6 +204,10 @@ func nameReplaced(s *command.Session, state wire.TrashRestore, surveyed loss.Rep
 		return
 	}
 	list, err := s.Admin.Trash.List(s.Ctx, wire.TrashQuery{ID: state.Replaced})
+	if hadRecords := err != nil || len(list.Entries) > 0; hadRecords {
+		defer s.Notice(`sinks read on where they were before the deletion, which can undo what they got from the replaced topic; ` +
+			`for the copy of a table, "gregor status" gives the repair`)
+	}
 	switch {
 	case err == nil && len(list.Entries) == 0: // it had no records
 	case err == nil && list.Entries[0].Gone != "":
