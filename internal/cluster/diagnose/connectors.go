@@ -144,7 +144,7 @@ func (s *Snapshot) mismatchedTables(c *Connector) *Problem {
 
 // Dismissal returns the remedy for a source's table that cannot be compared.
 func Dismissal(source, table string) Remedy {
-	return Remedy{Text: "If a table is gone, has no primary key, or need not be equal, dismiss its warning.",
+	return Remedy{Text: "If a table is gone, has no unique key, or need not be equal, dismiss its warning.",
 		Command: commandForAll("connector verify", []string{source, table}, "--dismiss")}
 }
 
@@ -154,6 +154,11 @@ func (m Mismatch) Remedies(source string) (remedies []Remedy) {
 		text := "To copy " + m.Table + " again, stop the connector, delete the topic, reset the offsets, and resume it. " +
 			"The connector must be set to copy existing data."
 		return []Remedy{{Text: text, Command: CommandFor("connector offsets", source, "--reset")}}
+	}
+	if m.Obstacle != "" {
+		text := "Keep the topic and the copies of " + m.Table + " for now, because a repair could not fill them again: " + m.Obstacle +
+			". Once that has changed, the status gives the next steps."
+		return []Remedy{{Text: text, Command: CommandFor("connector status", source)}}
 	}
 	text := "Compare " + m.Table + " with its copies, and repair them."
 	if m.Rebuild {

@@ -249,6 +249,7 @@ type Mismatch struct {
 	Table, Reason string
 	Rebuild       bool     // records cannot mend the copies, because keys have other columns, bytes or partitions
 	Unverifiable  bool     `json:",omitempty"` // the source cannot compare the table with its copies
+	Obstacle      string   `json:",omitempty"` // why a rebuild could not copy the table again
 	Sinks         []string // those that keep a copy in a database
 }
 

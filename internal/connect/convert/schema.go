@@ -152,3 +152,18 @@ func (j *jsonSchema) schema(c *jsonConverter) (*connect.Schema, error) {
 	}
 	return s, nil
 }
+
+// ValueText returns a value in the form that a default has in JsonConverter's schemas.
+func ValueText(s *connect.Schema, value any) (string, error) {
+	text, err := new(jsonConverter).appendValue(nil, s, value)
+	return string(text), err
+}
+
+// ParseValue undoes ValueText.
+func ParseValue(s *connect.Schema, text string) (any, error) {
+	value, err := parseJSON([]byte(text))
+	if err != nil {
+		return nil, err
+	}
+	return new(jsonConverter).valueOf(s, value)
+}

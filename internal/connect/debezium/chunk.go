@@ -53,6 +53,7 @@ type Chunk struct {
 	Estimate int64 // of the table's rows; 0 if unknown
 	Count    int64 // of the table's rows, by the database; only set for the limit 0
 	Template *Template
+	IsAhead  bool // the rows have a column that the stored description of the table lacks
 
 	bytes int
 }

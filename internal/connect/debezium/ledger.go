@@ -44,18 +44,29 @@ func OpenLedger[T any](config connect.Config, positions func(source map[string]a
 func OpenOtherLedger[T any](kind string, config connect.Config, positions func(source map[string]any) map[string]any) *Ledger[T] {
 	l := &Ledger[T]{IsNew: true, prefix: config["topic.prefix"], kind: kind}
 	for i := range l.parts {
-		stored := positions(l.source(i, 0))
-		l.IsNew = l.IsNew && stored == nil
-		l.parts[i] = map[string]any{}
-		maps.Copy(l.parts[i], stored)
-		further, _ := stored[piecesField].(int64)
-		for piece := range int(further) {
-			maps.Copy(l.parts[i], positions(l.source(i, piece+1)))
-		}
-		delete(l.parts[i], piecesField)
+		l.load(i, positions)
 	}
 	l.changed[0] = l.IsNew // a ledger without tables must be stored too
 	return l
+}
+
+func (l *Ledger[T]) load(i int, positions func(source map[string]any) map[string]any) {
+	stored := positions(l.source(i, 0))
+	l.IsNew = l.IsNew && stored == nil
+	l.parts[i] = map[string]any{}
+	maps.Copy(l.parts[i], stored)
+	further, _ := stored[piecesField].(int64)
+	for piece := range int(further) {
+		maps.Copy(l.parts[i], positions(l.source(i, piece+1)))
+	}
+	delete(l.parts[i], piecesField)
+}
+
+// Stored returns a table's description as the source has last committed it. It reads only a part of the ledger.
+func Stored[T any](config connect.Config, positions func(source map[string]any) map[string]any, table string) (_ T, found bool) {
+	l := &Ledger[T]{prefix: config["topic.prefix"]}
+	l.load(int(partOf(table)), positions)
+	return l.Get(table)
 }
 
 func (l *Ledger[T]) source(part, piece int) map[string]any {

@@ -22,6 +22,7 @@ type Definition struct {
 	Ancestors []string
 	Columns   []connect.Field
 	Lengths   []int // for each column, the most characters that it can hold, or 0; may be nil
+	Fillings  []any // for each column, the result of Past.Apply; may be nil
 	Key       []string
 }
 
@@ -74,6 +75,9 @@ func (c *Changes) Define(d Definition) (*Table, error) {
 			return nil, fmt.Errorf("the columns %s and %s of %s both become the field %s; set field.name.adjustment.mode=avro_unicode", d.Columns[other].Name, column.Name, t.name, name)
 		}
 		schema, err := c.addRewrites(t, d, i)
+		if err == nil && d.Fillings != nil && d.Fillings[i] != nil {
+			schema, err = t.withFilling(i, schema, d.Fillings[i])
+		}
 		if err != nil {
 			return nil, fmt.Errorf("column %s of %s: %w", column.Name, t.name, err)
 		}

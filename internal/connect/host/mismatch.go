@@ -9,6 +9,8 @@ type Mismatch struct {
 	Rebuild bool `json:"rebuild,omitempty"`
 	// Unverifiable is set by sources that "gregor connector verify" cannot compare. A dismissal or a reset ends their mismatches.
 	Unverifiable bool `json:"unverifiable,omitempty"`
+	// Verify is set if the change has probably kept all values. The task then starts a verification, which only reads.
+	Verify bool `json:"-"`
 	// Event tells this change from other changes of the table, for example by its place in the log. A restarted task can
 	// find a change again. If its event is the same, a mismatch that has been resolved stays resolved.
 	Event string `json:"-"`

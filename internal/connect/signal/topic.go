@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/service/admin"
 )
 
 const (
@@ -185,13 +187,14 @@ func (r *topicReader) seek(ctx context.Context, client *kgo.Client, shape topicS
 	if r.position.TopicID == "" { // without the group, or the permission for it, all signals count as new
 		inherited, _ = cluster.FetchOffsets(ctx, r.group)
 	}
+	isSameTopic := r.position.TopicID == shape.id || r.wasRestored(ctx, client, shape)
 	next, from := topicPosition{TopicID: shape.id, Offsets: map[int32]int64{}}, map[int32]kgo.Offset{}
 	for partition := range int32(shape.partitions) {
 		start, _ := starts.Lookup(r.topic, partition)
 		end, _ := ends.Lookup(r.topic, partition)
 		committed, _ := inherited.Lookup(r.topic, partition)
 		offset, isStored := r.position.Offsets[partition]
-		if !isStored || r.position.TopicID != shape.id {
+		if !isStored || !isSameTopic {
 			offset = max(start.Offset, committed.At)
 		}
 		if offset < start.Offset {
@@ -221,4 +224,11 @@ func (r *topicReader) parse(record *kgo.Record) []signal {
 		s.invalid = fmt.Errorf(`the record at offset %d of %s is not JSON with a "type" and "data": %w`, record.Offset, r.topic, err)
 	}
 	return []signal{s}
+}
+
+// wasRestored reports whether the topic of the position has come back from the trash. Its signals must not run again.
+func (r *topicReader) wasRestored(ctx context.Context, client *kgo.Client, shape topicShape) bool {
+	asInKafka := strings.NewReplacer("+", "-", "/", "_", "=", "").Replace // positions have ids in standard Base64
+	return r.position.TopicID != "" &&
+		admin.New(client, time.Minute).Trash.Lineage(ctx, r.topic, asInKafka(shape.id)).Continues(asInKafka(r.position.TopicID))
 }

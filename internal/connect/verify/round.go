@@ -111,6 +111,9 @@ func (r *round) open(ctx context.Context) error {
 	if err != nil {
 		return sourceError{err}
 	}
+	if r.Unasked && r.shape.Estimate > maxUnaskedRows {
+		return fmt.Errorf(`a table of over %d rows is compared only if you ask for it with "gregor connector verify"`, maxUnaskedRows)
+	}
 	if err := incremental.FirstRefusal(r.shape.Records); err != nil {
 		return err
 	}

@@ -67,7 +67,8 @@ func (r *round) openTopic(twins []written, tables []string) (*topicCopy, error) 
 	for _, f := range fields {
 		c.columns, c.defaults = append(c.columns, f.name), append(c.defaults, null)
 		if f.schema != nil {
-			c.defaults[len(c.defaults)-1] = c.cellOf(f.schema.Default)
+			filling, _ := debezium.Filling(f.schema) // without it, the older rows count as different
+			c.defaults[len(c.defaults)-1] = c.cellOf(filling)
 		}
 	}
 	rows, err := c.rowsOf(r.pipeline, twins)

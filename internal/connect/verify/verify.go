@@ -37,6 +37,8 @@ const (
 	maxRepairs = 3
 	// maxAlterations is how often a round starts over because a table was altered or truncated.
 	maxAlterations = 5
+	// maxUnaskedRows leaves it to the user when a larger table is read, and where its temporary files go.
+	maxUnaskedRows = 10_000_000
 )
 
 // Task is what a verification needs of the source's task. Its functions can be called on any goroutine.

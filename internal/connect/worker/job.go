@@ -129,6 +129,7 @@ const (
 	askSnapshots  = "snapshots"   // the queues of incremental snapshots and verifications
 	askSink       = "sink"        // the name of a sink to compare
 	askCopySinks  = "copy sinks"  // a table
+	askRebuilds   = "rebuilds"    // the tables whose mismatches need one
 	askTableSinks = "table sinks" // the name of a sink to leave out
 	askWriters    = "writers"     // a topic
 )
@@ -206,6 +207,10 @@ func (w *Worker) reply(ctx context.Context, j job, q question) (r reply, err err
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		r.Names = w.copySinks(id.Connector, q.Text)
+	case askRebuilds:
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		r.Names = w.rebuildsOf(id.Connector)
 	case askPosition:
 		s.mu.Lock()
 		defer s.mu.Unlock()

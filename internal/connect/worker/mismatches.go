@@ -16,6 +16,8 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/host"
+	"github.com/gregorhq/gregor/internal/connect/incremental"
+	"github.com/gregorhq/gregor/internal/connect/verify"
 	"github.com/gregorhq/gregor/internal/service/httpapi"
 )
 
@@ -30,7 +32,8 @@ const (
 )
 
 type storedMismatches struct {
-	Latest []storedMismatch `json:"latest"` // the oldest first
+	Latest   []storedMismatch `json:"latest"`             // the oldest first
+	Obstacle string           `json:"obstacle,omitempty"` // see openMismatch
 }
 
 type storedMismatch struct {
@@ -50,16 +53,18 @@ func (s storedMismatches) lastNumber() int64 {
 
 // mismatchLog collects the mismatches that a task's source reports. It is safe for concurrent use.
 type mismatchLog struct {
-	mu       sync.Mutex
-	byTable  map[string]storedMismatches // of the tables that this instance of the source has reported
-	unstored []string                    // tables
+	mu            sync.Mutex
+	byTable       map[string]storedMismatches // of the tables that this instance of the source has reported
+	unstored      []string                    // tables
+	verifications []connect.SourceRecord      // that are yet to be stored
+	hasNewRebuild bool
 }
 
 // reset forgets what an earlier instance of the source has reported. Its last transaction may have been aborted.
 func (l *mismatchLog) reset() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.byTable, l.unstored = map[string]storedMismatches{}, nil
+	l.byTable, l.unstored, l.verifications = map[string]storedMismatches{}, nil, nil
 }
 
 // mismatchesOf returns a table's mismatches. The caller holds t.mismatches.mu.
@@ -86,6 +91,9 @@ func (t *task) reportMismatch(m host.Mismatch) {
 	defer log.mu.Unlock()
 	stored := t.mismatchesOf(m.Table)
 	log.byTable[m.Table] = stored
+	if m.Verify {
+		m.Reason += " (a verification starts by itself, and ends this warning if all values are equal)"
+	}
 	isRepeated := func(old storedMismatch) bool { return old.Event == m.Event && old.Reason == m.Reason }
 	if slices.ContainsFunc(stored.Latest, isRepeated) {
 		return
@@ -93,10 +101,35 @@ func (t *task) reportMismatch(m host.Mismatch) {
 	t.logger.Warn("a table may differ from its topic; run gregor connector verify", "table", m.Table, "reason", m.Reason)
 	stored.Latest = append(stored.Latest, storedMismatch{stored.lastNumber() + 1, m.Event, m.Reason, m.Rebuild, m.Unverifiable})
 	stored.Latest = stored.Latest[max(len(stored.Latest)-keptMismatches, 0):]
-	log.byTable[m.Table] = stored
-	if !slices.Contains(log.unstored, m.Table) {
-		log.unstored = append(log.unstored, m.Table)
+	if m.Rebuild && !m.Unverifiable {
+		stored.Obstacle, log.hasNewRebuild = notCheckedYet, true
 	}
+	if m.Verify {
+		log.verifications = append(log.verifications, t.verificationsOf(m.Table)...)
+	}
+	log.set(m.Table, stored)
+}
+
+// set changes a table's mismatches with the next batch. The caller holds l.mu.
+func (l *mismatchLog) set(table string, stored storedMismatches) {
+	l.byTable[table] = stored
+	if !slices.Contains(l.unstored, table) {
+		l.unstored = append(l.unstored, table)
+	}
+}
+
+// verificationsOf returns the records that ask for the verifications which resolve a table's mismatches.
+func (t *task) verificationsOf(table string) (records []connect.SourceRecord) {
+	r, _ := t.ask(question{Kind: askCopySinks, Text: table}) // without the sinks, the mismatch stays open
+	sinks := r.Names
+	if len(sinks) == 0 {
+		sinks = []string{""}
+	}
+	for i, id := range newJobIDs(len(sinks)) {
+		v := verify.Verification{ID: id, Table: table, Sink: sinks[i], Unasked: true, State: incremental.Waiting}
+		records = append(records, v.Record())
+	}
+	return records
 }
 
 // withMismatches adds the records that store new mismatches to a batch.
@@ -107,13 +140,14 @@ func (t *task) withMismatches(polled []connect.SourceRecord) []connect.SourceRec
 	if len(log.unstored) == 0 {
 		return polled
 	}
-	var records []connect.SourceRecord
+	records := log.verifications
 	for _, table := range log.unstored {
-		r := host.Stored(mismatchField, table, log.byTable[table])
-		r.Provisional = t.transaction.held != nil // on their own, they must not end the transaction of a snapshot
-		records = append(records, r)
+		records = append(records, host.Stored(mismatchField, table, log.byTable[table]))
 	}
-	log.unstored = nil
+	for i := range records {
+		records[i].Provisional = t.transaction.held != nil // on their own, they must not end the transaction of a snapshot
+	}
+	log.unstored, log.verifications = nil, nil
 	return append(records, polled...)
 }
 
@@ -155,6 +189,8 @@ type openMismatch struct {
 	Count int64 `json:"count"`
 	// Sinks are the connectors that keep a copy of the table, and that a verification has yet to compare with it.
 	Sinks []string `json:"sinks,omitempty"`
+	// Obstacle says why a repair could not copy the table again, if it needs a rebuild.
+	Obstacle string `json:"obstacle,omitempty"`
 
 	number int64
 }
@@ -181,10 +217,11 @@ func (w *Worker) mismatches(connector string) []openMismatch {
 		}
 		number := open[len(open)-1].Number
 		sinks := slices.DeleteFunc(w.copySinks(connector, table), func(sink string) bool { return resolvedFor(sink) >= number })
-		all = append(all, openMismatch{
-			Mismatch: summarize(table, open),
-			Count:    number - resolved, Sinks: sinks, number: number,
-		})
+		m := openMismatch{Mismatch: summarize(table, open), Count: number - resolved, Sinks: sinks, number: number}
+		if m.Rebuild {
+			m.Obstacle = stored.Obstacle
+		}
+		all = append(all, m)
 	}
 	slices.SortFunc(all, func(a, b openMismatch) int { return cmp.Compare(a.Table, b.Table) })
 	return all

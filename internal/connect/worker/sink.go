@@ -94,7 +94,7 @@ func (t *task) sink(ctx context.Context, config connect.Config, plugin *connect.
 		return err
 	}
 	if a, ok := sink.(archive); ok {
-		a.UseTopicIDs(func(topic string) [16]byte { return s.reader.ID(topic) })
+		a.UseTopicIDs(func(topic string) [16]byte { return s.reader.ID(topic) }, s.origins)
 	}
 	t.running()
 	err = host.Guard(func() error { return s.copy(ctx) }) // the task must leave its group even after a panic

@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/service/admin"
 	"github.com/gregorhq/gregor/internal/service/follow"
 )
 
@@ -30,9 +32,19 @@ var lossOption = connect.Option{
 // archive is a connect.Keeper that stores records under their offsets, which a recreated topic uses again.
 type archive interface {
 	// UseTopicIDs is called before the first Put. During Put, lookup returns the id of the records' topic.
-	UseTopicIDs(lookup func(topic string) [16]byte)
+	// origins returns the ids of the topics that have come back from the trash as one with an id.
+	UseTopicIDs(lookup func(topic string) [16]byte, origins func(ctx context.Context, topic string, id [16]byte) [][16]byte)
 	// Release makes the next call of Kept write all records of a topic.
 	Release(topic string)
+}
+
+func (s *sinkRun) origins(ctx context.Context, topic string, id [16]byte) (ids [][16]byte) {
+	for _, text := range admin.New(s.reader.Client(), brokerTimeout).Trash.Lineage(ctx, topic, kafka.TopicID(id).String()).Origins {
+		if origin, err := kafka.ParseTopicID(text); err == nil {
+			ids = append(ids, origin)
+		}
+	}
+	return ids
 }
 
 // offsetRange is the offsets [from, to) of a partition.

@@ -46,15 +46,18 @@ type tableTopics struct {
 	ledger    *debezium.Ledger[tableTopic]
 	seen      map[[2]string]*connect.Schema // the last key schema, by the topic before and after the transformations
 	due       time.Time
+	rebuilds  rebuilds
 	reencoded map[string]bool // the tables whose keys have got other bytes since the last check
 }
 
 func (t *task) watchTableTopics(client *kgo.Client, source connect.Source, config connect.Config) *tableTopics {
-	if _, isDatabase := source.(debezium.Database); !isDatabase {
+	db, isDatabase := source.(debezium.Database)
+	if !isDatabase {
 		return nil
 	}
 	ledger := debezium.OpenOtherLedger[tableTopic]("topics", config, t.position)
-	return &tableTopics{task: t, client: client, ledger: ledger, seen: map[[2]string]*connect.Schema{}, reencoded: map[string]bool{}}
+	return &tableTopics{task: t, client: client, ledger: ledger, seen: map[[2]string]*connect.Schema{}, reencoded: map[string]bool{},
+		rebuilds: rebuilds{task: t, db: db, readable: map[string]bool{}}}
 }
 
 // note takes a record that is about to be written, before and after its conversion.
@@ -100,7 +103,11 @@ func (w *tableTopics) keyEncoding(r connect.Record) uint32 {
 
 // check reports the topics that have changed, if that is due.
 func (w *tableTopics) check(ctx context.Context) error {
-	if w == nil || time.Now().Before(w.due) {
+	if w == nil {
+		return nil
+	}
+	defer w.rebuilds.check(ctx)
+	if time.Now().Before(w.due) {
 		return nil
 	}
 	w.due = time.Now().Add(tableTopicsInterval)
@@ -127,10 +134,11 @@ func (w *tableTopics) check(ctx context.Context) error {
 
 func (w *tableTopics) compare(ctx context.Context, table string, before, now tableTopic) {
 	m := host.Mismatch{Table: table, Event: fmt.Sprint(now.ID, " ", now.Partitions, " ", now.Encoding)}
+	if before.ID != "" && before.ID != now.ID {
+		m.Reason = w.explainNewID(ctx, before, now)
+	}
 	switch {
-	case before.ID == "":
-	case before.ID != now.ID:
-		m.Reason = fmt.Sprintf("its topic %s was deleted and created again, and lacks the earlier records", now.Name)
+	case before.ID == "" || m.Reason != "":
 	case w.reencoded[table] && (now.Partitions > 1 || w.mayCompact(ctx, now.Name)):
 		m.Reason = fmt.Sprintf("its keys have got other bytes in %s, so readers can end with a row's old version", now.Name)
 		m.Rebuild = true
@@ -144,6 +152,18 @@ func (w *tableTopics) compare(ctx context.Context, table string, before, now tab
 		w.task.reportMismatch(m)
 	}
 	w.ledger.Set(table, now)
+}
+
+// explainNewID returns what a topic lacks of the earlier one with its name, or "" if it lacks nothing.
+func (w *tableTopics) explainNewID(ctx context.Context, before, now tableTopic) string {
+	lineage := admin.New(w.client, brokerTimeout).Trash.Lineage(ctx, now.Name, now.ID)
+	switch {
+	case lineage.Continues(before.ID) && !lineage.Interrupted:
+		return ""
+	case len(lineage.Origins) > 0:
+		return fmt.Sprintf("its topic %s was restored from the trash without the later changes, so copies may have gone back in time", now.Name)
+	}
+	return fmt.Sprintf("its topic %s was deleted and created again, and lacks the earlier records", now.Name)
 }
 
 // mayCompact reports false only if a topic is known not to be compacted.
@@ -188,4 +208,13 @@ func (w *tableTopics) store(ctx context.Context, positions map[string]connect.So
 	}
 	maps.Copy(positions, lastOfEachSource(w.task.withMismatches(w.ledger.Records())))
 	return nil
+}
+
+// news returns the records that store what a check has found while the source was idle. The trash may have forgotten a topic's
+// lineage by the time of its next change.
+func (w *tableTopics) news(polled []connect.SourceRecord) []connect.SourceRecord {
+	if w == nil || len(polled) > 0 || w.task.transaction.held != nil {
+		return nil
+	}
+	return w.ledger.Records()
 }

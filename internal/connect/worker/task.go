@@ -259,7 +259,7 @@ func (t *task) source(ctx context.Context, config connect.Config, plugin *connec
 		if err := t.tableTopics.check(ctx); err != nil {
 			return err
 		}
-		polled = t.withMismatches(polled)
+		polled = t.withMismatches(append(polled, t.tableTopics.news(polled)...))
 		if len(polled) == 0 || ctx.Err() != nil {
 			t.trouble.recovered()
 			continue

@@ -5,11 +5,13 @@ import (
 	"strings"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
 
 // defaultClause returns the DEFAULT clause for a new column, or "" if the field has no default that the column can hold.
 func (s *sink) defaultClause(t table, field cell, dataType string) string {
-	if field.schema.Default == nil {
+	value, err := debezium.Filling(field.schema)
+	if value == nil && err == nil {
 		return ""
 	}
 	element, isArray := strings.CutSuffix(strings.ToLower(dataType), "[]")
@@ -20,7 +22,9 @@ func (s *sink) defaultClause(t table, field cell, dataType string) string {
 	}
 	converter := *s.values
 	converter.record = &connect.Record{}
-	value, err := converter.convert(field.schema, field.schema.Default, c)
+	if err == nil {
+		value, err = converter.convert(field.schema, value, c)
+	}
 	if err != nil {
 		s.db.warn("the new column cannot hold its field's default", "table", c.table, "column", c.name, "reason", err.Error())
 		return ""

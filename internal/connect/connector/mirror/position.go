@@ -125,11 +125,34 @@ func (t *task) logOf(topic admin.Topic, p admin.Partition) *sourceLog {
 	return &sourceLog{TopicPartition: tp, topicID: topic.ID, epoch: p.LeaderEpoch, at: t.stored(tp), diverges: -1}
 }
 
+// followRestores carries positions over to the topics and the copies that have come back from the trash.
+func (t *task) followRestores(ctx context.Context, logs []*sourceLog) {
+	known := map[string]admin.Lineage{}
+	continues := func(client *kgo.Client, topic, before, now string) bool {
+		if now == "" || !replaced(before, now) {
+			return false
+		}
+		if _, isKnown := known[now]; !isKnown {
+			known[now] = admin.New(client, requestTimeout).Trash.Lineage(ctx, topic, now)
+		}
+		return known[now].Continues(before) && !known[now].Interrupted
+	}
+	for _, l := range logs {
+		if l.at != nil && continues(t.source, l.Topic, l.at.topicID, l.topicID) {
+			l.at.topicID, l.at.epoch, l.unstored = l.topicID, -1, true
+		}
+		if l.at != nil && continues(t.target, t.remote(l.Topic), l.at.copyID, l.copyID) {
+			l.at.copyID, l.unstored = l.copyID, true
+		}
+	}
+}
+
 // examine asks the source for the state of the logs.
 func (t *task) examine(ctx context.Context, logs []*sourceLog) error {
 	if len(logs) == 0 {
 		return nil
 	}
+	t.followRestores(ctx, logs)
 	names, epochs := map[string]bool{}, kadm.OffsetForLeaderEpochRequest{}
 	for _, l := range logs {
 		if names[l.Topic] = true; l.at != nil && l.at.epoch >= 0 && l.at.epoch != l.epoch && !replaced(l.at.topicID, l.topicID) {

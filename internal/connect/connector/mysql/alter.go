@@ -25,6 +25,7 @@ type alteration struct {
 	primary []string     // by the new names
 	keyGone bool         // a clause drops the primary key, or one of its columns
 	keyNew  bool         // a clause adds a primary key
+	added   pasts
 	renamed *tableName
 	reasons []string // why the topic no longer matches
 }
@@ -195,7 +196,7 @@ func (a *alteration) add(s tokens) {
 	if mayExist && !a.ahead && slices.ContainsFunc(namesOf(a.columns), sameName) {
 		return
 	}
-	hasConstant := d.hasDefault || d.defaultUnread
+	hasConstant := d.filling() != nil || d.defaultUnread
 	switch {
 	case !a.carries(d.name):
 	case d.computed || !d.optional && !hasConstant:
@@ -204,6 +205,7 @@ func (a *alteration) add(s tokens) {
 		a.because("the column %s was dropped and added again", d.name)
 	}
 	d.defaultUnsent = a.old.Filled
+	a.noteAdded(d)
 	a.columns = append(a.columns, d.definition)
 	if d.primary {
 		a.primary, a.keyNew = []string{d.name}, true
@@ -312,6 +314,7 @@ func (a *alteration) finish(ctx context.Context) (err error) {
 		a.compareDefaults()
 		rebuild = a.compareKeyTypes(ctx, next)
 	}
+	next.Pasts = a.old.pastsAfter(next.Columns, a.added)
 	hasRows := a.old.hasRows(a.at)
 	if hasNewKey := hasRows && !a.ahead && a.compareKeys(a.name, a.old, next, a.event); hasRows && !hasNewKey && len(a.reasons) > 0 {
 		a.report(host.Mismatch{Table: a.name.String(), Reason: a.reasons[0], Rebuild: rebuild, Event: a.event})
@@ -326,7 +329,8 @@ func (a *alteration) compareDefaults() {
 	for i, old := range a.old.Columns {
 		d := a.columns[i]
 		isSame := old.hasDefault == d.hasDefault && old.ifUnset == d.ifUnset && old.defaultUnread == d.defaultUnread
-		if old.defaultUnsent && d.name != "" && !isSame && a.carries(d.name) {
+		isRemembered := !d.hasDefault && !d.defaultUnread && a.old.Pasts.of(d.name).Filling != nil
+		if old.defaultUnsent && d.name != "" && !isSame && !isRemembered && a.carries(d.name) {
 			a.because("the default of the new column %s changed before a record carried it", d.name)
 		}
 	}

@@ -244,6 +244,7 @@ type table struct {
 	tableName
 	columns   []column // the columns that records contain
 	periodEnd int      // the index of the column that ends a row's period, or -1
+	isAhead   bool     // see debezium.Chunk
 	isNoted   bool     // the table's history knows that it has a record with these columns
 }
 
@@ -273,6 +274,14 @@ func (s *source) newTable(ctx context.Context, name tableName, definitions []def
 	}
 	if described.Key, err = s.filter.Key(name.database, name.name, names, key); err != nil {
 		return nil, err
+	}
+	var known pasts
+	known, t.isAhead = s.pastsOf(name, definitions)
+	described.Fillings = make([]any, len(t.columns))
+	for i, c := range t.columns {
+		if !slices.Contains(described.Key, c.name) {
+			described.Fillings[i] = known.of(c.name).Apply(c.schema, func(text []byte) (any, error) { return c.decode(text) })
+		}
 	}
 	t.Table, err = s.changes.Define(described)
 	return t, err

@@ -43,6 +43,7 @@ type transaction struct {
 // chunkReader implements debezium.ChunkReader. Its source shares no connection and no cache with that of the stream.
 type chunkReader struct {
 	source   *source
+	pacer    debezium.Pacer
 	conn     *sql.Conn
 	streamed *atomic.Pointer[transaction]
 	stored   *debezium.Ledger[knownTable] // see storedTables
@@ -55,7 +56,7 @@ func (s *source) Horizon() *debezium.Horizon { return &s.batch.Horizon }
 func (s *source) OpenChunks(ctx context.Context) (debezium.ChunkReader, error) {
 	own := &source{config: s.config, filter: s.filter, changes: debezium.NewChanges(s.config, s.connector, originFields...)}
 	own.changes.Placeholder, own.positions = "", s.positions
-	r := &chunkReader{source: own, streamed: &s.streamed}
+	r := &chunkReader{source: own, streamed: &s.streamed, pacer: debezium.Pacer{Horizon: s.Horizon()}}
 	if err := r.open(ctx); err != nil {
 		r.Close()
 		return nil, explain(err)
@@ -96,6 +97,10 @@ func (r *chunkReader) Close() {
 }
 
 func (r *chunkReader) Read(ctx context.Context, name string, after debezium.Cursor, limit int) (*debezium.Chunk, error) {
+	return r.pacer.Read(ctx, func() (*debezium.Chunk, error) { return r.readAndMark(ctx, name, after, limit) })
+}
+
+func (r *chunkReader) readAndMark(ctx context.Context, name string, after debezium.Cursor, limit int) (*debezium.Chunk, error) {
 	if err := r.awaitVisible(ctx); err != nil {
 		return nil, explain(err)
 	}
@@ -216,6 +221,7 @@ func (r *chunkReader) read(ctx context.Context, qualified string, after debezium
 	}
 	name := t.tableName
 	chunk := &debezium.Chunk{Next: debezium.Cursor{Key: key.String()}}
+	chunk.IsAhead = t.isAhead && limit > 0
 	if after.Key != chunk.Next.Key {
 		after.Values = nil
 	}

@@ -37,6 +37,7 @@ type knownTable struct {
 
 	Checked []string `json:"checked,omitempty"` // the columns for which the masks were last checked, if they have changed since
 	Dropped []string `json:"dropped,omitempty"` // the last columns that are gone, and that copies may still have
+	Pasts   pasts    `json:"pasts,omitempty"`
 }
 
 // isAhead reports whether the description can already have the effect of a statement at a mark.
@@ -196,7 +197,7 @@ func (h *history) readAll(ctx context.Context) error {
 		}
 		if old, isKnown := h.Get(name.String()); isKnown {
 			h.recallMasks(name, old)
-			t.Filled = t.Filled || old.Filled
+			t.Filled, t.Pasts = t.Filled || old.Filled, old.pastsAfter(t.Columns, nil)
 		}
 		h.put(name, t)
 		delete(gone, name.String())

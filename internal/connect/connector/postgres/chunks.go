@@ -20,6 +20,7 @@ import (
 // chunkReader implements debezium.ChunkReader. Its source shares no connection and no cache with that of the stream.
 type chunkReader struct {
 	source   *source
+	pacer    debezium.Pacer
 	streamed *streamed
 	order    keyOrder // of the last table
 	orderKey string   // for which order was read
@@ -34,9 +35,9 @@ func (s *source) OpenChunks(ctx context.Context) (debezium.ChunkReader, error) {
 	if err != nil {
 		return nil, explain(err)
 	}
-	r := &chunkReader{streamed: &s.streamed, source: &source{
+	r := &chunkReader{streamed: &s.streamed, pacer: debezium.Pacer{Horizon: s.Horizon()}, source: &source{
 		config: s.config, database: s.database, filter: s.filter, changes: debezium.NewChanges(s.config, "postgresql", originFields...),
-		catalog: &catalog{conn: conn, types: map[uint32]pgType{}, modes: s.catalog.modes},
+		catalog: &catalog{conn: conn, types: map[uint32]pgType{}, modes: s.catalog.modes}, positions: s.positions,
 	}}
 	if err := r.source.pinSettings(ctx); err != nil {
 		r.Close()
@@ -48,6 +49,10 @@ func (s *source) OpenChunks(ctx context.Context) (debezium.ChunkReader, error) {
 func (r *chunkReader) Close() { _ = r.source.Close() }
 
 func (r *chunkReader) Read(ctx context.Context, name string, after debezium.Cursor, limit int) (*debezium.Chunk, error) {
+	return r.pacer.Read(ctx, func() (*debezium.Chunk, error) { return r.readAndMark(ctx, name, after, limit) })
+}
+
+func (r *chunkReader) readAndMark(ctx context.Context, name string, after debezium.Cursor, limit int) (*debezium.Chunk, error) {
 	if err := r.streamed.awaitVisible(ctx, r.source.catalog.conn); err != nil {
 		return nil, explain(err)
 	}
@@ -169,6 +174,7 @@ func (r *chunkReader) read(ctx context.Context, name string, after debezium.Curs
 		return nil, err
 	}
 	chunk := &debezium.Chunk{Estimate: t.from.estimate, Next: debezium.Cursor{Key: t.keyText}}
+	chunk.IsAhead = t.isAhead && limit > 0
 	chunk.Template = s.changes.Template(t.Table, r.origin(t.table, now))
 	if limit == 0 {
 		count, err := query(ctx, s.catalog.conn, withoutIndexes+"; SELECT count(*) FROM "+t.from.publishedRows()+"; COMMIT")

@@ -66,6 +66,8 @@ type attribute struct {
 	// Nested has the types in the column's values, by id: the labels of an enumeration, or a hash of a composite type's attributes.
 	Nested map[uint32]string `json:"nested,omitempty"`
 
+	debezium.Past
+
 	definition definition
 	defaulted  stamp   // when it got its default
 	computed   bool    // a rewrite of the table may have given it values
@@ -105,7 +107,7 @@ func (d *description) sentNames() (names []string) {
 func (d *description) digest() uint32 {
 	text := fmt.Append(nil, d.ID, d.Member, d.LeftOut, d.Files, d.Toasts, d.Key, d.KeyIndex, d.Treatments == nil, d.Treatments)
 	for _, a := range d.Columns {
-		text = fmt.Append(text, a.Number, a.Xid, a.Default, a.Labels, a.Nested, a.inRecords())
+		text = fmt.Append(text, a.Number, a.Xid, a.Default, a.Labels, a.Nested, a.inRecords(), a.Optional)
 	}
 	return crc32.ChecksumIEEE(text)
 }
@@ -394,6 +396,7 @@ func (s *source) newAttribute(t *catalogTable, d *description, r []string) attri
 	a.Name, a.Type, a.Modifier, a.Labels = r[2], uint32(number(r[3])), int32(number(r[4])), r[13]
 	a.definition = definition{a.Name, a.Type, a.Modifier, r[7] == "t", r[8], r[9] == "t"}
 	a.Default, a.computed = crc32.ChecksumIEEE([]byte(r[8])), r[8] != "" || r[9] == "t" || r[10] == "t"
+	a.Optional = !a.definition.notNull
 	a.defaulted, a.Unsent = stampOf(r[14:]), a.definition.generated
 	if len(t.publishedColumns) > 0 {
 		a.Unsent = !slices.Contains(t.publishedColumns, r[1])

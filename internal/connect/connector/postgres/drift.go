@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"reflect"
 	"slices"
 	"strings"
 
@@ -25,6 +24,7 @@ const (
 type finding struct {
 	reason  string
 	rebuild bool
+	verify  bool // see host.Mismatch
 }
 
 func because(format string, args ...any) finding {
@@ -32,11 +32,11 @@ func because(format string, args ...any) finding {
 }
 
 func keyChanged(old, now []string) finding {
-	return finding{fmt.Sprintf("the key has changed from (%s) to (%s)", strings.Join(old, ", "), strings.Join(now, ", ")), true}
+	return finding{reason: fmt.Sprintf("the key has changed from (%s) to (%s)", strings.Join(old, ", "), strings.Join(now, ", ")), rebuild: true}
 }
 
 func retyped(column string, inKey bool) finding {
-	return finding{fmt.Sprintf("the type of the column %s has changed", column), inKey}
+	return finding{reason: fmt.Sprintf("the type of the column %s has changed", column), rebuild: inKey}
 }
 
 // isSameType reports whether two types have the same values in records.
@@ -53,6 +53,7 @@ func (d *description) continueFrom(old *description) {
 			d.Generated = append(d.Generated, name)
 		}
 	}
+	d.continuePasts(old)
 	isSameTable := d.ID == old.ID
 	keepsColumns := !slices.ContainsFunc(old.Key, func(name string) bool { return d.named(name) == nil })
 	if isSameTable && d.Key == nil && keepsColumns { // the key may be back before a row changes
@@ -134,7 +135,7 @@ func (d *drift) treatments() finding {
 	}
 	isNew := func(name string) bool { return d.old.named(name) == nil || d.old.named(name).Unsent }
 	reason, rebuild := d.now.Treatments.Since(d.old.Treatments, slices.DeleteFunc(d.now.sentNames(), isNew), d.now.Key)
-	return finding{reason, rebuild}
+	return finding{reason: reason, rebuild: rebuild}
 }
 
 // unloggedWrites looks for a rewrite that no change of a column explains. That is all that SET UNLOGGED and SET LOGGED leave
@@ -275,8 +276,11 @@ func (d *drift) column(ctx context.Context, a attribute) (finding, error) {
 	case !a.keepsNested(old):
 		return because("ALTER TYPE has changed the attributes or labels of a type in the column %s", a.Name), nil
 	case a.Pending && a.Filled && old.Default != a.Default:
-		return unsentDefault(a.Name), nil
-	case len(rewritten) > 0 && old.Xid != a.Xid:
+		if carried, err := d.source.carriesFilling(ctx, d.now, a); !carried || a.Filling == nil {
+			return unsentDefault(a.Name), err
+		}
+	}
+	if len(rewritten) > 0 && old.Xid != a.Xid {
 		f := because("ALTER TABLE has rewritten the values of the column %s", a.Name)
 		return d.ifAny(ctx, d.now.listed, fromRewrite(rewritten, []uint32{a.Xid}), f)
 	}
@@ -299,7 +303,7 @@ func (d *drift) added(ctx context.Context, a attribute) (finding, error) {
 	if a.missing == nil && len(d.rewritten()) > 0 {
 		return d.addedToNewFiles(ctx, a)
 	}
-	if carried, err := d.source.carriesMissing(ctx, d.now, a); !carried && !d.old.Empty {
+	if carried, err := d.source.carriesFilling(ctx, d.now, a); !carried && !d.old.Empty {
 		return unsentDefault(a.Name), err
 	}
 	return finding{}, nil
@@ -311,10 +315,12 @@ func (d *drift) addedToNewFiles(ctx context.Context, a attribute) (finding, erro
 	differs := "value IS NOT NULL"
 	if a.computed {
 		text, isConstant := constantDefault(a.definition)
-		a.missing, differs = &text, "value IS DISTINCT FROM "+literal(text)
-		if carried, err := d.source.carriesMissing(ctx, d.now, a); !carried || !isConstant {
+		a.fill(text)
+		differs = "value IS DISTINCT FROM " + literal(text)
+		if carried, err := d.source.carriesFilling(ctx, d.now, a); !carried || !isConstant {
 			return unsentDefault(a.Name), err
 		}
+		d.now.column(a.Number).fill(text)
 	}
 	isOlder := before(stamp{xid: d.old.Seen}, a.defaulted) + " OR " + fromRewrite(d.rewritten(), []uint32{a.Xid})
 	values := d.sample
@@ -323,17 +329,4 @@ func (d *drift) addedToNewFiles(ctx context.Context, a attribute) (finding, erro
 		return finding{}, err
 	}
 	return unsentDefault(a.Name), nil
-}
-
-// carriesMissing reports whether the default in a column's schema is the value of the rows that are older than the column.
-func (s *source) carriesMissing(ctx context.Context, d *description, a attribute) (bool, error) {
-	if a.missing == nil {
-		return true, nil
-	}
-	converted, err := s.columnType(ctx, d.relation, a.definition)
-	if err != nil {
-		return false, err
-	}
-	value, err := converted.decode(*a.missing)
-	return err == nil && reflect.DeepEqual(value, converted.schema.Default), nil
 }

@@ -99,6 +99,7 @@ func (w *watch) noteRecord(ctx context.Context, t *table, in *pglogrepl.BeginMes
 		}
 	}
 	w.store(name, d)
+	w.noteOptional(t)
 	return nil
 }
 
@@ -151,11 +152,14 @@ func (w *watch) compareLogged(ctx context.Context, t *table, d *description, xid
 		switch isLogged := len(logged) > 0; {
 		case a.Unsent && !(isLogged && logged[0].name == a.Name):
 		case !isLogged && a.inRecords():
-			if carried, err := w.source.carriesMissing(ctx, d, a); !carried {
+			a := d.column(a.Number)
+			if a.missing != nil {
+				a.fill(*a.missing)
+			}
+			if carried, err := w.source.carriesFilling(ctx, d, *a); !carried {
 				return unsentDefault(a.Name), err
 			}
-			a := d.column(a.Number)
-			a.Pending, a.Filled = true, a.Filled || a.missing != nil
+			a.Pending, a.Filled = true, a.Filled || a.Filling != nil
 		case !isLogged:
 		case a.Dropped && !d.couldBe(a, logged[0].name, xid):
 		case a.Dropped && d.named(logged[0].name) != nil:
@@ -163,7 +167,9 @@ func (w *watch) compareLogged(ctx context.Context, t *table, d *description, xid
 		case a.inRecords() && a.Name != logged[0].name:
 			return because("the column %s was renamed to %s", logged[0].name, a.Name), nil
 		case a.inRecords() && !isSameType(a.Type, logged[0].typeID):
-			return retyped(a.Name, false), nil
+			f := retyped(a.Name, false)
+			f.verify = isWider(logged[0].typeID, a.Type) && len(d.Key) > 0
+			return f, nil
 		default:
 			logged = logged[1:]
 		}

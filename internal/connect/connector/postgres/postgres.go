@@ -83,7 +83,8 @@ type source struct {
 	stream       *stream   // nil during the snapshot
 	streamed     streamed
 	watch        *watch
-	timeline     int64 // 0 on a standby
+	positions    func(source map[string]any) map[string]any // as committed
+	timeline     int64                                      // 0 on a standby
 	snapshotOnly bool
 	logger       *slog.Logger
 	resuming     bool          // the task continues from a stored position
@@ -106,7 +107,7 @@ func newSource(ctx context.Context, config connect.Config, positions func(map[st
 	if s.filter, err = debezium.NewFilter(config, "schema"); err != nil {
 		return nil, err
 	}
-	s.watch = s.newWatch(ctx, positions)
+	s.watch, s.positions = s.newWatch(ctx, positions), positions
 	if err := s.connect(ctx, positions(s.changes.Source)); err != nil {
 		_ = s.Close()
 		return nil, explain(err)

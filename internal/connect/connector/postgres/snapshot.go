@@ -41,6 +41,13 @@ func (s *source) newSnapshot(ctx context.Context, name string) (*snapshot, error
 	if err != nil {
 		return nil, err
 	}
+	if !s.snapshotOnly { // the ledger gets the tables as the snapshot sees them
+		c, err := s.describe(ctx)
+		if err != nil {
+			return nil, err
+		}
+		s.watch.adopt(c)
+	}
 	all, err := s.tables(ctx)
 	if err != nil {
 		return nil, err
@@ -71,19 +78,10 @@ func (s *source) newSnapshot(ctx context.Context, name string) (*snapshot, error
 			}
 		}
 	}
-	return n, n.describe(ctx)
+	return n, n.reportOldTopics(ctx)
 }
 
-// describe fills the ledger with the tables as the snapshot sees them, and reports those whose topics are not new.
-func (n *snapshot) describe(ctx context.Context) error {
-	s := n.source
-	if !s.snapshotOnly {
-		c, err := s.describe(ctx)
-		if err != nil {
-			return err
-		}
-		s.watch.adopt(c)
-	}
+func (n *snapshot) reportOldTopics(ctx context.Context) error {
 	var tables []*debezium.Table
 	for _, t := range n.tables {
 		tables = append(tables, t.Table)

@@ -434,6 +434,7 @@ func (s *stream) allowNulls(ctx context.Context, relation uint32, rows []*pglogr
 	wider, err := s.source.newTable(ctx, t.relation, t.definitions, t.key)
 	if err == nil {
 		wider.inStream, s.tables[relation] = t.inStream, wider
+		s.source.watch.noteOptional(wider)
 	}
 	return wider, err
 }

@@ -166,6 +166,7 @@ type table struct {
 
 	definitions []definition // of all columns
 	key         []string
+	isAhead     bool // see debezium.Chunk
 	inStream
 }
 
@@ -196,17 +197,24 @@ func (s *source) newTable(ctx context.Context, r relation, definitions []definit
 		return nil, err
 	}
 	described := debezium.Definition{Container: r.schema, Name: r.name, Ancestors: r.ancestors, Key: t.key}
+	known := s.described(r)
 	for i, d := range definitions {
 		if !s.filter.Column(r.schema, r.name, d.name, r.ancestors...) {
 			continue
 		}
-		converted, err := s.columnType(ctx, r, d)
+		past, isKnown := known.pastOf(d.name)
+		t.isAhead = t.isAhead || !isKnown
+		if slices.Contains(t.key, d.name) {
+			past = debezium.Past{}
+		}
+		converted, filling, err := s.fieldType(ctx, r, d, past)
 		if err != nil {
 			return nil, err
 		}
 		t.columns = append(t.columns, column{converted, d.name, i})
 		described.Columns = append(described.Columns, connect.Field{Name: d.name, Schema: converted.schema})
 		described.Lengths = append(described.Lengths, converted.length)
+		described.Fillings = append(described.Fillings, filling)
 	}
 	t.Table, err = s.changes.Define(described)
 	return t, err

@@ -93,7 +93,7 @@ func (w *watch) flagAt(at pglogrepl.LSN, name string, d *description, f finding)
 	if f.reason == "" {
 		return
 	}
-	w.report(host.Mismatch{Table: name, Reason: f.reason, Rebuild: f.rebuild, Event: at.String()})
+	w.report(host.Mismatch{Table: name, Reason: f.reason, Rebuild: f.rebuild, Verify: f.verify, Event: at.String()})
 	d.Flagged.Any = max(at, w.lsn)
 	if f.rebuild {
 		d.Flagged.Rebuild = d.Flagged.Any
@@ -137,6 +137,7 @@ func (w *watch) adopt(c *catalogState) {
 	for name, d := range c.followed {
 		if old := w.tables[name]; d.published && old != nil {
 			d.Flagged, d.Retired = old.Flagged, old.Retired
+			d.continuePasts(old)
 		}
 		if d.published {
 			w.store(name, d)
@@ -228,7 +229,7 @@ func (w *watch) update(ctx context.Context, name string, now *description, wait 
 		return err
 	}
 	d := &drift{source: w.source, old: old, now: now, sample: sample{conn: w.source.catalog.conn, wait: wait}, refiltered: w.refiltered}
-	f, err := d.find(ctx)
+	f, err := d.judge(ctx)
 	if err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"net/http"
 	"reflect"
+	"slices"
 	"strings"
 
 	"github.com/minio/minio-go/v7"
@@ -25,7 +26,9 @@ const labelHeader = "X-Amz-Meta-Gregor-Origin"
 // origin describes the first record of a file.
 type origin struct {
 	sink   *sink
-	label  string
+	topic  string
+	id     [16]byte
+	millis int64
 	schema *connect.Schema
 	value  any
 }
@@ -39,13 +42,21 @@ func (p *partition) originOf(r *connect.Record) origin {
 	if data, ok := value.([]byte); ok {
 		value = bytes.Clone(data) // do not keep the whole fetch in memory
 	}
-	return origin{sink: p.sink, label: fmt.Sprintf("%x/%d", id, r.Timestamp.UnixMilli()), schema: r.ValueSchema, value: value}
+	return origin{sink: p.sink, topic: p.id.Topic, id: id, millis: r.Timestamp.UnixMilli(), schema: r.ValueSchema, value: value}
+}
+
+func (o origin) label(id [16]byte) string { return fmt.Sprintf("%x/%d", id, o.millis) }
+
+// hasLabel reports whether a label is that of the record, also from before its topic was in the trash.
+func (o origin) hasLabel(ctx context.Context, label string) bool {
+	isOf := func(id [16]byte) bool { return o.label(id) == label }
+	return isOf(o.id) || label != "" && o.sink.origins != nil && slices.ContainsFunc(o.sink.origins(ctx, o.topic, o.id), isOf)
 }
 
 // createOptions returns the options for the request that creates the file.
 func (o *object) createOptions() minio.PutObjectOptions {
 	options := o.store.create
-	options.UserMetadata = map[string]string{labelHeader: o.origin.label}
+	options.UserMetadata = map[string]string{labelHeader: o.origin.label(o.origin.id)}
 	maps.Copy(options.UserMetadata, o.store.create.UserMetadata)
 	return options
 }
@@ -84,7 +95,7 @@ func (o *object) checkName(ctx context.Context) error {
 		return s.explain(err)
 	}
 	label := info.Metadata.Get(labelHeader)
-	same := label == o.origin.label
+	same := o.origin.hasLabel(ctx, label)
 	if label == "" {
 		stored := &body{ctx: ctx, store: s, file: o.name}
 		defer stored.close()

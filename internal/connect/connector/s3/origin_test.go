@@ -2,6 +2,8 @@ package s3
 
 import (
 	"bytes"
+	"context"
+	"errors"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -78,7 +80,9 @@ func writeOneFile(t *testing.T, config connect.Config, id byte, values ...string
 		t.Fatal(err)
 	}
 	s := opened.(*sink)
-	s.UseTopicIDs(func(string) [16]byte { return [16]byte{id} })
+	s.UseTopicIDs(func(string) [16]byte { return [16]byte{id} }, func(context.Context, string, [16]byte) [][16]byte {
+		return map[byte][][16]byte{restoredID: {{1}}}[id]
+	})
 	schema := structOf(connect.Field{Name: "v", Schema: of(connect.TypeString)})
 	for i, value := range values {
 		r := &connect.Record{Topic: "t", Partition: new(int32), Offset: new(int64(i)),
@@ -90,6 +94,18 @@ func writeOneFile(t *testing.T, config connect.Config, id byte, values ...string
 	s.Release("t")
 	_, err = s.Kept(t.Context())
 	return err
+}
+
+// restoredID is the id that the topic 1 gets when it comes back from the trash.
+const restoredID = 3
+
+func TestSinkReplacesItsFileAfterARestore(t *testing.T) {
+	f := new(oneFile)
+	config := f.start(t, "JsonFormat")
+	err := errors.Join(writeOneFile(t, config, 1, "a"), writeOneFile(t, config, restoredID, "a", "later"))
+	if err != nil || !strings.Contains(f.text(), "later") {
+		t.Errorf("the file has %q: %v", f.text(), err)
+	}
 }
 
 func TestSinkReplacesOnlyItsOwnFile(t *testing.T) {

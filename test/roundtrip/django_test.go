@@ -1,0 +1,147 @@
+//go:build integration
+
+package roundtrip
+
+import (
+	"bufio"
+	"database/sql"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/gregorhq/gregor/gregortest"
+	"github.com/gregorhq/gregor/test/harness"
+)
+
+// Django migrates a table under writes. The registry, the converters and the sink have their default treatment of schemas and nulls.
+func TestDjangoMigrationsNeedNoPerson(t *testing.T) {
+	t.Parallel()
+	postgres, mariadb := startPostgres(t), startMariaDB(t)
+	for engine, pair := range map[string][2]server{"postgresql": {postgres, mariadb}, "mysql": {mariadb, postgres}} {
+		t.Run(engine, func(t *testing.T) {
+			t.Parallel()
+			startCrossCopy(t, "from_"+engine, pair[0], pair[1]).migrate(engine)
+		})
+	}
+}
+
+// crossCopy copies the table shop_item to a database of another kind.
+type crossCopy struct {
+	*era
+	target server
+	copyDB *sql.DB
+}
+
+func startCrossCopy(t *testing.T, name string, from, to server) *crossCopy {
+	g := &group{server: from, name: name, zone: "UTC", converter: converter{class: "AvroConverter"}}
+	r := &trip{group: g, T: t, db: from.create(t, g), broker: gregortest.Start(t).Addr(), log: &errorLog{}}
+	c := &crossCopy{era: &era{trip: r}, target: to, copyDB: to.create(t, g)}
+	c.start()
+	return c
+}
+
+func (c *crossCopy) connect() {
+	c.connector("source", c.capture(c.group), map[string]string{"topic.prefix": "db", "errors.tolerance": "none",
+		"topic.creation.default.partitions": "3", "topic.creation.default.replication.factor": "1"})
+	c.connector("sink", c.target.login(c.group), map[string]string{
+		"connector.class": "JdbcSinkConnector", "errors.tolerance": "none", "topics": c.topicOf("shop_item"),
+		"table.name.format": c.copies() + ".shop_item", "insert.mode": "upsert", "pk.mode": "record_key", "delete.enabled": "true",
+		"auto.create": "true", "auto.evolve": "true",
+	})
+}
+
+func (c *crossCopy) migrate(engine string) {
+	login := c.capture(c.group)
+	django := exec.CommandContext(c.Context(), os.Getenv("GREGOR_DJANGO"), "testdata/migrate.py", engine, login["database.port"],
+		login["database.user"], c.name)
+	django.Stderr = os.Stderr
+	next, err := django.StdinPipe()
+	c.check(err)
+	names, err := django.StdoutPipe()
+	c.check(err)
+	c.check(django.Start())
+	for lines := bufio.NewScanner(names); lines.Scan(); fmt.Fprintln(next) {
+		c.Log(lines.Text())
+		switch lines.Text() {
+		case "create":
+			c.connect()
+		case "allow null", "forbid null": // the schemas must come out the same from what is stored
+			c.tell("source", "restart?includeTasks=true")
+			c.expectVerified(false)
+		case "rename":
+			c.awaitMismatch("renamed")
+			c.expectVerified(true)
+		}
+		c.awaitEqual()
+	}
+	c.check(django.Wait())
+}
+
+func (c *crossCopy) expectVerified(repair bool) {
+	c.Helper()
+	if v := c.verifyTable("shop_item", "sink", repair); !v.Equal {
+		c.Fatalf("the result is %+v", v)
+	}
+}
+
+func (c *crossCopy) awaitMismatch(words string) {
+	c.Helper()
+	c.await("source", func() bool { return strings.Contains(fmt.Sprint(c.status("source").Mismatches), words) })
+}
+
+// awaitEqual waits until the databases have the same values in the source's columns, and no warning is left.
+func (c *crossCopy) awaitEqual() {
+	c.Helper()
+	columns := c.column(fmt.Sprintf("SELECT column_name FROM information_schema.columns WHERE table_schema = '%s' "+
+		"AND table_name = 'shop_item' ORDER BY ordinal_position", c.schema(c.group)))
+	want, err := rowTexts(c.db, c.server, "shop_item", columns)
+	c.check(err)
+	harness.Retry(c, func() error {
+		source := c.status("source")
+		for _, task := range append(source.Tasks, c.status("sink").Tasks...) {
+			if task.State == "FAILED" {
+				return harness.Permanent(errors.New(task.Trace))
+			}
+		}
+		got, err := rowTexts(c.copyDB, c.target, c.copies()+".shop_item", columns)
+		if err != nil || len(got) != len(want) || len(source.Mismatches) > 0 {
+			return fmt.Errorf("%d rows of %d (%v), and the mismatches %+v", len(got), len(want), err, source.Mismatches)
+		}
+		for i := range want {
+			if got[i] != want[i] {
+				return fmt.Errorf("the copy has\n%s instead of\n%s", got[i], want[i])
+			}
+		}
+		return nil
+	})
+}
+
+var (
+	spellings = strings.NewReplacer("true", "1", "false", "0", "+00", "", "{}", "[]")
+	fraction  = regexp.MustCompile(`\.\d+`)
+)
+
+// rowTexts returns the rows as their database prints them, without the differences in how the two spell equal values.
+func rowTexts(db *sql.DB, s server, table string, columns []string) (texts []string, _ error) {
+	var shown []string
+	for _, name := range columns {
+		shown = append(shown, "coalesce("+s.show(name)+", 'NULL')")
+	}
+	rows, err := db.Query(fmt.Sprintf("SELECT concat_ws('|', %s) FROM %s ORDER BY id", strings.Join(shown, ", "), table))
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	for rows.Next() {
+		var text string
+		if err := rows.Scan(&text); err != nil {
+			return nil, err
+		}
+		texts = append(texts, fraction.ReplaceAllStringFunc(spellings.Replace(text), func(f string) string { return strings.TrimRight(f, ".0") }))
+	}
+	return texts, rows.Err()
+}
