@@ -19,7 +19,7 @@ func TestCopyIsRightOrTheUserIsTold(t *testing.T) {
 	t.Parallel()
 	postgres, mariadb := startPostgres(t), startMariaDB(t)
 	for name, test := range map[string]func(*crossCopy){
-		"restored": restoreTopic, "multiplied": widenWithOtherValues, "rekeyed": changeKeyWithoutAnIndex,
+		"restored": restoreTopic, "multiplied": widenWithOtherValues, "rekeyed": changeKeyWithoutAnIndex, "deleted": deleteBetweenDefaults,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -86,5 +86,11 @@ func changeKeyWithoutAnIndex(c *crossCopy) {
 	execute(c.T, c.copyDB, "DROP TABLE "+c.copies()+".shop_item")
 	c.tell("sink", "resume")
 	c.expectVerified(true)
+	c.awaitEqual()
+}
+
+func deleteBetweenDefaults(c *crossCopy) {
+	c.execute("INSERT INTO shop_item VALUES (3, 300)", "ALTER TABLE shop_item ADD size int", "DELETE FROM shop_item WHERE id = 3")
+	c.execute("ALTER TABLE shop_item ALTER size SET DEFAULT 8", "UPDATE shop_item SET qty = 101 WHERE id = 1")
 	c.awaitEqual()
 }

@@ -3,6 +3,8 @@ package debezium
 import (
 	"context"
 	"maps"
+	"reflect"
+	"strings"
 	"time"
 
 	"github.com/gregorhq/gregor/connect"
@@ -59,11 +61,34 @@ func (t *Table) withFilling(column int, s *connect.Schema, filling any) (*connec
 			filling = r.change(filling)
 		}
 	}
+	return fill(s, filling)
+}
+
+func fill(s *connect.Schema, filling any) (*connect.Schema, error) {
 	text, err := convert.ValueText(s, filling)
 	filled := *s
-	filled.Parameters = map[string]string{fillingParameter: text}
+	filled.Parameters = map[string]string{}
 	maps.Copy(filled.Parameters, s.Parameters)
+	filled.Parameters[fillingParameter] = text
 	return &filled, err
+}
+
+// Refill is for a transformation that changes the values of a field, and gives it the schema next. If the field belongs to a
+// table's row, it changes the filling alike. One that cannot be changed is in no row that has passed the transformation.
+func Refill(row *connect.Schema, field int, next *connect.Schema, change func(any) (any, error)) *connect.Schema {
+	old := row.Fields[field].Schema
+	_, isFilled := old.Parameters[fillingParameter]
+	filling, err := Filling(old)
+	if err != nil || filling == nil || !isFilled && !strings.HasSuffix(row.Name, ".Value") {
+		return next
+	}
+	if filling, err = change(filling); err != nil || reflect.DeepEqual(filling, next.Default) {
+		return next
+	}
+	if filled, err := fill(next, filling); err == nil {
+		return filled
+	}
+	return next
 }
 
 // Filling returns a field's value in the rows whose last record lacks the field.

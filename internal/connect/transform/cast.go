@@ -74,7 +74,8 @@ func newCast(o *options, p part) function {
 					if err != nil {
 						return nil, fmt.Errorf("%s: %w", f.Name, err)
 					}
-					changed[i].Schema = &connect.Schema{Type: t, Optional: field.Optional, Default: field.Default}
+					field = &connect.Schema{Type: t, Optional: field.Optional, Default: field.Default}
+					changed[i].Schema = p.refill(old, i, field, func(v any) (any, error) { return cast(f.Schema, t, v) })
 				}
 			}
 			return withFields(old, changed)

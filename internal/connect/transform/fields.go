@@ -315,6 +315,17 @@ func newMaskField(o *options, p part) function {
 		}
 		return mask(value)
 	}
+	schemas := derived{}
+	maskFillings := func(old *connect.Schema) (*connect.Schema, error) {
+		changed := *old
+		changed.Fields = slices.Clone(old.Fields)
+		for i, f := range old.Fields {
+			if slices.Contains(names, f.Name) {
+				changed.Fields[i].Schema = p.refill(old, i, f.Schema, masked)
+			}
+		}
+		return &changed, nil
+	}
 	return func(r *connect.Record) (*connect.Record, error) {
 		s, m, err := fields(p.get(r))
 		if err != nil {
@@ -329,7 +340,8 @@ func newMaskField(o *options, p part) function {
 			}
 			return p.set(r, nil, m), nil
 		}
-		result := withDefaults.copyStruct(s, s.Schema)
+		schema, _ := schemas.get(s.Schema, maskFillings)
+		result := withDefaults.copyStruct(s, schema)
 		for i, f := range s.Schema.Fields {
 			if slices.Contains(names, f.Name) {
 				if result.Values[i], err = masked(result.Values[i]); err != nil {
@@ -337,7 +349,7 @@ func newMaskField(o *options, p part) function {
 				}
 			}
 		}
-		return p.set(r, s.Schema, result), nil
+		return p.set(r, schema, result), nil
 	}
 }
 

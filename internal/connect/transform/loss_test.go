@@ -9,6 +9,7 @@ import (
 
 	"github.com/gregorhq/gregor/connect"
 	"github.com/gregorhq/gregor/internal/connect/convert"
+	"github.com/gregorhq/gregor/internal/connect/debezium"
 	"github.com/gregorhq/gregor/internal/connect/transform"
 )
 
@@ -102,5 +103,27 @@ func TestUnusedOptionsAreFound(t *testing.T) {
 func TestExpressionThatEndsInAComment(t *testing.T) {
 	if _, err := transform.New(configOf("RegexRouter", "regex", "(?x)a #b", "replacement", "c")); err == nil || !strings.Contains(err.Error(), "transforms.t.regex") {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestOlderRowsGetTheTransformedValueOfANewColumn(t *testing.T) {
+	for _, column := range []*connect.Schema{
+		{Type: connect.TypeInt64, Default: int64(7)},
+		{Type: connect.TypeInt64, Optional: true, Parameters: map[string]string{"gregor.filling": "7"}},
+	} {
+		row := &connect.Schema{Type: connect.TypeStruct, Name: "db.public.t.Value", Fields: []connect.Field{{Name: "c", Schema: column}}}
+		for want, config := range map[any]map[string]string{
+			"7":      configOf("Cast$Value", "spec", "c:string"),
+			int64(0): configOf("MaskField$Value", "fields", "c"),
+			"1970":   configOf("TimestampConverter$Value", "field", "c", "target.type", "string", "format", "yyyy"),
+		} {
+			r, err := applyTo(t, config, row, &connect.Struct{Schema: row, Values: []any{int64(1)}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got, err := debezium.Filling(r.ValueSchema.Fields[0].Schema); got != want {
+				t.Errorf("%v: got %v, %v; want %v", config, got, err, want)
+			}
+		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"maps"
 
 	"github.com/gregorhq/gregor/connect"
+	"github.com/gregorhq/gregor/internal/connect/debezium"
 )
 
 // part is the part of a record that a transformation changes: true for the key, and false for the value.
@@ -27,6 +28,14 @@ func (p part) set(r *connect.Record, schema *connect.Schema, value any) *connect
 		changed.ValueSchema, changed.Value = schema, value
 	}
 	return &changed
+}
+
+// refill is debezium.Refill, except for keys.
+func (p part) refill(row *connect.Schema, field int, next *connect.Schema, change func(any) (any, error)) *connect.Schema {
+	if p {
+		return next
+	}
+	return debezium.Refill(row, field, next, change)
 }
 
 // fields returns value as a struct if it has a schema, and as a map otherwise.

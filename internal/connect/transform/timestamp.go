@@ -64,7 +64,8 @@ func newTimestampConverter(o *options, p part) function {
 		schema, err = schemas.get(s.Schema, func(old *connect.Schema) (*connect.Schema, error) {
 			changed := append([]connect.Field(nil), old.Fields...)
 			if i := old.Field(field); i >= 0 {
-				changed[i].Schema = c.schema(changed[i].Schema)
+				from := old.Fields[i].Schema
+				changed[i].Schema = p.refill(old, i, c.schema(from), func(v any) (any, error) { return c.convert(from, v) })
 			}
 			return withFields(old, changed)
 		})

@@ -251,7 +251,8 @@ func (s *sink) change(ctx context.Context, t table, r *row, missing []cell, crea
 		// A source of change records reports the values that existing rows lack, and a repair needs the column to send them.
 		isKey := slices.ContainsFunc(r.columns[:r.keys], func(k cell) bool { return k.name == c.name })
 		isRepairable := debezium.TableOf(r.record) != "" && !isKey
-		if !create && !c.schema.Optional && c.schema.Default == nil && !isRepairable {
+		filling, _ := debezium.Filling(c.schema) // defaultClause reports the error
+		if !create && !c.schema.Optional && filling == nil && !isRepairable {
 			return nil, fmt.Errorf("the table %s lacks the column %s, which cannot be added, because existing rows have no value for it; make the field optional, or give it a default", t, c.name)
 		}
 		part := s.db.quote(c.name) + " " + dataType

@@ -3,6 +3,7 @@ package mysql
 import (
 	"cmp"
 	"encoding/hex"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,6 +19,7 @@ type declaration struct {
 	primary   bool
 	generated bool
 	computed  bool   // records do not carry what a new column of this kind gives to existing rows
+	uuid      []byte // the default of such a column, which its field does not get
 	charset   string // in lower case; "" if the statement names none
 }
 
@@ -64,6 +66,10 @@ func (q *statement) declare(s tokens) declaration {
 		d.kind, d.sqlType = "blob", ""
 	}
 	isCarried := value == nil || d.setDefault(value, q.mariadb)
+	if value != nil && d.kind == "uuid" {
+		d.uuid = readUUID(value)
+		isCarried = isCarried || d.uuid != nil
+	}
 	d.computed = !isCarried || d.generated || d.counter || d.endsPeriod
 	return d
 }
@@ -172,6 +178,22 @@ func readLiteral(s tokens) (value literal, ok bool) {
 	return literal{value.text, 10}, err == nil
 }
 
+// readUUID returns a constant as the database prints it, or nil.
+func readUUID(s tokens) []byte {
+	value, isLiteral := readLiteral(s)
+	b, err := hex.DecodeString(strings.ReplaceAll(value.text, "-", ""))
+	if !isLiteral || err != nil || len(b) != 16 {
+		return nil
+	}
+	return fmt.Appendf(nil, "%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
+}
+
+// isTooFine reports whether the server has to shorten a time's fraction. Whether it rounds depends on its settings.
+func (d definition) isTooFine(text string) bool {
+	_, fraction, _ := strings.Cut(text, ".")
+	return len(strings.TrimRight(fraction, "0")) > d.size
+}
+
 // normalize returns a default as information_schema shows it. It fails for the rare forms that only the server can convert.
 func (d definition) normalize(value literal) (text string, ok bool) {
 	if value.base == 16 && d.kind != "bit" {
@@ -207,7 +229,7 @@ func (d definition) normalize(value literal) (text string, ok bool) {
 		return value.text, value.base == 0 && (slices.Contains(d.labels, value.text) || value.text == "")
 	case "time":
 		_, err := micros(value.text)
-		return value.text, err == nil
+		return value.text, err == nil && !d.isTooFine(value.text)
 	case "date", "datetime", "timestamp":
 		return d.normalizeTime(value.text)
 	}
@@ -231,7 +253,7 @@ func (d definition) normalizeTime(text string) (string, bool) {
 		case d.kind == "date":
 			return at.Format(time.DateOnly), true
 		default:
-			return at.Format(time.DateTime + ".999999"), true
+			return at.Format(time.DateTime + ".999999"), !d.isTooFine(text)
 		}
 	}
 	return "", false

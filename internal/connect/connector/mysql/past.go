@@ -16,13 +16,17 @@ func (p pasts) of(column string) debezium.Past { return p[strings.ToLower(column
 
 // pastsAfter returns the pasts of the columns that a table has next.
 func (t *knownTable) pastsAfter(columns []definition, added pasts) pasts {
-	all, wasOptional := pasts{}, map[string]bool{}
+	all, wasOptional, needsDefault := pasts{}, map[string]bool{}, map[string]bool{}
 	for _, d := range t.Columns {
 		wasOptional[d.name] = d.optional
+		needsDefault[d.name] = d.defaultUnsent && (d.hasDefault || d.defaultUnread) && t.Pasts.of(d.name).Filling == nil
 	}
 	for _, d := range columns {
 		past := t.Pasts.of(d.name)
 		past.Optional = past.Optional || wasOptional[d.name] && !d.optional
+		if losesDefault := needsDefault[d.name] && !d.hasDefault && !d.defaultUnread; losesDefault {
+			past.Optional = true // no record has introduced the field with a default
+		}
 		if past != (debezium.Past{}) {
 			all[strings.ToLower(d.name)] = past
 		}
@@ -35,6 +39,8 @@ func (t *knownTable) pastsAfter(columns []definition, added pasts) pasts {
 func (d declaration) filling() *[]byte {
 	switch {
 	case d.computed || d.defaultUnread:
+	case d.uuid != nil:
+		return &d.uuid
 	case d.hasDefault:
 		return new(d.defaultValue())
 	case d.optional:

@@ -70,7 +70,7 @@ func (w *watch) asAdded(r relation, columns []definition) {
 	}
 }
 
-// noteRecord is called before the first record of a table's definition.
+// noteRecord is called before the first record of a table's definition, and before the first one with a new row.
 func (w *watch) noteRecord(ctx context.Context, t *table, in *pglogrepl.BeginMessage) error {
 	name := t.String()
 	d := w.tables[name]
@@ -94,7 +94,7 @@ func (w *watch) noteRecord(ctx context.Context, t *table, in *pglogrepl.BeginMes
 	for _, c := range t.columns {
 		if a := d.named(c.name); a == nil {
 			d.retire(c.name)
-		} else if d.ID == t.id {
+		} else if d.ID == t.id && t.hasRow { // a deletion adds no column to a copy
 			a.Pending, a.Filled = false, false
 		}
 	}

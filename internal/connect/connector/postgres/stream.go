@@ -359,7 +359,8 @@ func (s *stream) change(ctx context.Context, at pglogrepl.LSN, relation uint32, 
 		}
 		return nil
 	}
-	if !t.hasRecord {
+	if !t.hasRecord || !t.hasRow && row != nil {
+		t.hasRow = row != nil
 		if err := s.source.watch.noteRecord(ctx, t, s.transaction); err != nil {
 			return err
 		}

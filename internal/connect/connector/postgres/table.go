@@ -176,6 +176,7 @@ type inStream struct {
 	deferrable bool     // the key is, and the database sends whole old rows
 	isCurrent  bool     // the ledger was at least as new as this definition
 	hasRecord  bool
+	hasRow     bool     // such a record was no deletion
 	narrow     []string // the partitions that lack REPLICA IDENTITY FULL
 	withheld   []int    // the indexes of the columns that the database sends, and that the definition lacks
 }

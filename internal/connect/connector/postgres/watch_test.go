@@ -37,10 +37,10 @@ var tableChanges = []tableChange{
 	{plain, "ALTER TABLE @ ALTER n TYPE bigint USING n * 100", "the type of the column n"},
 	{plain, "ALTER TABLE @ ALTER n TYPE int USING n * 100", "rewritten the values of the column n"},
 	{plain, "ALTER TABLE @ ALTER n TYPE int USING n * 100; ALTER TABLE @ ALTER n SET NOT NULL", "rewritten the values of the column n"},
-	{plain, "ALTER TABLE @ ADD x timestamptz DEFAULT now()", "the column x was added"},
+	{plain, "ALTER TABLE @ ADD x timestamptz DEFAULT now()", ""},
 	{plain, "ALTER TABLE @ ADD x serial", "the column x was added"},
-	{plain, "ALTER TABLE @ ADD x int[] DEFAULT '{1}'", "the column x was added"},
-	{plain, "ALTER TABLE @ ADD x int NOT NULL DEFAULT 1; ALTER TABLE @ ALTER x DROP DEFAULT", "the column x was added"},
+	{plain, "ALTER TABLE @ ADD x int[] DEFAULT '{1}'", ""},
+	{plain, "ALTER TABLE @ ADD x int NOT NULL DEFAULT 1; ALTER TABLE @ ALTER x DROP DEFAULT", ""},
 	{plain, "ALTER TABLE @ ADD x int DEFAULT 1; ALTER TABLE @ ALTER x DROP DEFAULT; VACUUM FULL @", "the column x was added"},
 	{plain, "ALTER TABLE @ ADD x int DEFAULT 1; ALTER TABLE @ ALTER x SET DEFAULT 2; VACUUM FULL @", "the column x was added"},
 	{plain, "ALTER TABLE @ DROP v; ALTER TABLE @ ADD v text", "an earlier one with that name"},
@@ -75,7 +75,7 @@ var tableChanges = []tableChange{
 	{partitioned, "CREATE TABLE off_@ AS SELECT 3 AS id; ALTER TABLE off_@ ALTER id SET NOT NULL; " +
 		"ALTER TABLE @ ATTACH PARTITION off_@ FOR VALUES IN (3)", "attached with rows"},
 	{partitioned, "TRUNCATE @_1", "truncated"},
-	{partitioned, "ALTER TABLE @ ADD x timestamptz DEFAULT now()", "the column x was added"},
+	{partitioned, "ALTER TABLE @ ADD x timestamptz DEFAULT now()", ""},
 
 	{plain, "VACUUM FULL @; CLUSTER @ USING @_pkey; ANALYZE @", ""},
 	{plain, "CREATE INDEX ON @ (v); REINDEX TABLE @; COMMENT ON COLUMN @.v IS 'x'; GRANT SELECT (v) ON @ TO PUBLIC", ""},
