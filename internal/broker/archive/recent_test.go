@@ -44,3 +44,12 @@ func TestLargeBackupNoticesALostPackBetweenItsSweeps(t *testing.T) {
 		})
 	}
 }
+
+func TestBackupStatusKnowsOfALostTieredObject(t *testing.T) {
+	c := newTiered(t, 1)
+	c.tier(35)
+	c.backUp()
+	equal(t, "deletion", c.store.Delete(c.objects("tiered/")[0]), nil)
+	c.World.Run(5 * time.Second)
+	equal(t, "lacks an object", c.Controller().Node().Archive.Backup().LacksTiered, true)
+}

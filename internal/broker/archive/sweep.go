@@ -2,6 +2,7 @@ package archive
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 	"time"
 
@@ -38,7 +39,7 @@ type sweep struct {
 	kept        backup.Kept
 	listed      int
 	broken      error // what the backup lacks
-	audited     bool  // it lacks nothing
+	audited     bool  // it lacks nothing but what is unseen
 	beganAt     int64
 	uncommitted map[string]bool
 	only        []string // the directories to sweep, or nil for all
@@ -96,7 +97,8 @@ func (w *sweep) commit(err error) {
 	w.suspects = w.uncommitted
 	w.reportUnseen()
 	if w.audited {
-		w.health.change(func() { w.health.steps.CheckedAt = w.beganAt })
+		lacks := slices.ContainsFunc(w.unseen, func(u unseen) bool { return len(u.Objects) > 0 })
+		w.health.change(func() { w.health.steps.CheckedAt, w.health.steps.LacksTiered = w.beganAt, lacks })
 	}
 	for _, fence := range w.fences {
 		w.change(wire.ChangeTier, fence, func(error) {}) // the next sweep tries again
@@ -123,7 +125,7 @@ func (w *sweep) run(h bucket.Home) (err error) {
 		w.failed = append(w.failed, err)
 		return nil
 	}
-	a := w.image.Archive()
+	a, isAudited := w.image.Archive(), false
 	if head, ok := backup.ParseCut(a.Head); ok && a.Running && w.only == nil {
 		err = w.surely(h, func() (err error) {
 			w.listed, err = backup.Audit(h, head)
@@ -135,7 +137,7 @@ func (w *sweep) run(h bucket.Home) (err error) {
 		if err != nil {
 			return err
 		}
-		w.audited = true
+		isAudited = true
 	}
 	a.Running = a.Running || w.late
 	if a.StartedAt != 0 {
@@ -183,6 +185,7 @@ func (w *sweep) run(h bucket.Home) (err error) {
 	}
 	if w.only == nil && !w.stopped.Load() {
 		err = w.findUnseen(h)
+		w.audited = isAudited && err == nil
 	}
 	return cmp.Or(err, cmp.Or(w.failed...))
 }

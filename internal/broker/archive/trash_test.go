@@ -1,6 +1,7 @@
 package archive_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -11,11 +12,14 @@ import (
 )
 
 // restoreFromTrash restores the only entry in the place of the topic t.
-func (c *cluster) restoreFromTrash() (o wire.TrashOutcome) {
+func (c *cluster) restoreFromTrash() wire.TrashOutcome { return c.restoreEntry(false) }
+
+func (c *cluster) restoreEntry(partial bool) (o wire.TrashOutcome) {
 	entries := c.Controller().Node().Image().TrashEntries()
 	equal(c.T, "entries", len(entries), 1)
 	req := &kmsg.AlterReplicaLogDirsRequest{Version: 2}
-	wire.SetTag(&req.UnknownTags, wire.TrashTag, wire.TrashCommand{Action: wire.RestoreTrash, ID: entries[0].ID, As: "t", Replace: true})
+	wire.SetTag(&req.UnknownTags, wire.TrashTag,
+		wire.TrashCommand{Action: wire.RestoreTrash, ID: entries[0].ID, As: "t", Replace: true, Partial: partial})
 	for again := 100; again > 0; again-- {
 		o = wire.TrashOutcome{}
 		if wire.Tag(&c.Request(c.Controller(), req).(*kmsg.AlterReplicaLogDirsResponse).UnknownTags, wire.TrashTag, &o); !o.Again {
@@ -80,6 +84,8 @@ func TestRestoreFromTheTrashFailsWithoutAnObject(t *testing.T) {
 	c.tier(35)
 	c.deleteTopic()
 	equal(t, "deletion", c.store.Delete(c.objects("tiered/")[0]), nil)
-	equal(t, "stage", c.restoreFromTrash().Restore.Stage, wire.RestoreFailed)
+	equal(t, "refused", strings.Contains(c.restoreFromTrash().Error, "the bucket lacks the object"), true)
 	equal(t, "topic", c.Controller().Node().Image().Topic("t"), nil)
+	equal(t, "the rest", c.restoreEntry(true).Error, "")
+	equal(t, "records", c.consume(0, 9000), c.values[0][max(c.offset(0, -2), 1):])
 }

@@ -207,7 +207,7 @@ func (s *Service) checkSources(t *loop.Task, e *metadata.TrashEntry, p *progress
 	if !lost && (waiting == nil || s.Runtime.Now().Sub(p.silentSince) < sourcePatience) {
 		return waiting
 	}
-	found := reports.stockOf(e)
+	found := s.stockWithBucket(t, reports, e)
 	switch refused := found.check(e.Restore.Partial); {
 	case len(found.lacking) > 0 && found.mayCome && (refused != nil || !lost):
 		return errors.New(found.why)

@@ -50,7 +50,7 @@ func (s *Service) restore(t *loop.Task, c command) (wire.TrashOutcome, error) {
 		return wire.TrashOutcome{}, err
 	}
 	reports := s.ask(t, image, question{Entries: []string{e.ID}})
-	found := reports.stockOf(e)
+	found := s.stockWithBucket(t, reports, e)
 	if found.mayCome && len(reports.late) > 0 {
 		return wire.TrashOutcome{}, errLate(reports.late[0])
 	}
@@ -166,6 +166,9 @@ func (d *decision) beginRestore(editor *controller.Editor, c command, found stoc
 	if kept := retentionOf(layers).Ms; kept >= 0 && c.DryRun { // the leaders count them after the copy
 		begun.Restore.Notes = append(begun.Restore.Notes, fmt.Sprintf("Not checked: whether records are older than the topic's retention of %s, "+
 			"which would delete them. To keep them, add --set retention.ms=-1.", duration(kept)))
+	}
+	if found.unlisted && c.DryRun {
+		begun.Restore.Notes = append(begun.Restore.Notes, "Not checked: whether the bucket has all objects.")
 	}
 	needed := neededRoom(assignment, found, reports, layers)
 	if node, ok := reports.crowdedBy(needed); ok {

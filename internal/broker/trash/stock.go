@@ -109,14 +109,15 @@ func (r reports) copyOn(node kafka.NodeID, entry string, partition int32) (stora
 
 // stock is what is left of an entry.
 type stock struct {
-	entry   *metadata.TrashEntry
-	sources []metadata.TrashSource // the best for each partition
-	lacking []int32                // the partitions whose source is not whole
-	why     string                 // about the first of these
-	mayCome bool                   // a node that does not answer may have one of them
-	holders [][]int32
-	unknown []int32 // the nodes that may have a lacking partition, but cannot tell
-	gone    string  // why nothing is left, or ""
+	entry    *metadata.TrashEntry
+	sources  []metadata.TrashSource // the best for each partition
+	lacking  []int32                // the partitions whose source is not whole
+	why      string                 // about the first of these
+	mayCome  bool                   // a node that does not answer may have one of them
+	holders  [][]int32
+	unknown  []int32 // the nodes that may have a lacking partition, but cannot tell
+	unlisted bool    // it is not known whether the bucket has the objects
+	gone     string  // why nothing is left, or ""
 }
 
 func (r reports) stockOf(e *metadata.TrashEntry) stock {

@@ -126,6 +126,8 @@ type BackupStatus struct {
 	CopiedBytes  int64  `json:"copied_bytes,omitempty"`
 	PendingBytes int64  `json:"pending_bytes,omitempty"`
 	Error        string `json:"error,omitempty"` // why the last attempt gave no such moment
-	// CheckedAt is when this node last found all objects of the newest moment in the bucket, or 0 if it has not looked yet.
+	// CheckedAt is when this node last looked for all objects of the newest moment in the bucket, or 0.
 	CheckedAt int64 `json:"checked_ms,omitempty"`
+	// LacksTiered is set if a tiered object was missing then.
+	LacksTiered bool `json:"lacks_tiered,omitempty"`
 }

@@ -112,5 +112,9 @@ func lastCheck(b wire.BackupStatus) string {
 	if b.CheckedAt == 0 {
 		return `not as a whole; "gregor backup verify" does that`
 	}
-	return "no object was missing " + diagnose.Duration(max(time.Since(time.UnixMilli(b.CheckedAt)), 0)) + " ago"
+	ago := diagnose.Duration(max(time.Since(time.UnixMilli(b.CheckedAt)), 0)) + " ago"
+	if b.LacksTiered {
+		return ago + `: DAMAGED, a restore would lack tiered records; "gregor backup verify" names them`
+	}
+	return ago + ": the newest moment had all its objects"
 }
