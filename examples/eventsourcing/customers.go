@@ -82,7 +82,7 @@ type row[V any] struct {
 
 // readAll reads a topic from the beginning to its current end.
 func readAll[V any](ctx context.Context, s *demo.Demo, topic streams.Topic[string, V]) (rows []row[V], err error) {
-	client, err := kgo.NewClient(kgo.SeedBrokers(s.Brokers...))
+	client, err := kgo.NewClient(kgo.SeedBrokers(s.Brokers...), kgo.ClientID("tellers"))
 	if err != nil {
 		return nil, err
 	}

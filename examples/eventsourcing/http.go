@@ -19,7 +19,7 @@ import (
 
 // serveAccounts serves accounts over HTTP until ctx is done. GET /accounts/NAME is a query, and POST is a command.
 func serveAccounts(ctx context.Context, s *demo.Demo, reader *streams.App) error {
-	client, err := kgo.NewClient(kgo.SeedBrokers(s.Brokers...))
+	client, err := kgo.NewClient(kgo.SeedBrokers(s.Brokers...), kgo.ClientID("tellers"))
 	if err != nil {
 		return err
 	}

@@ -27,7 +27,7 @@ func (w *writers) run(ctx context.Context) error {
 
 // runOne is one writer. It has its own client, as it would on a machine of its own.
 func (w *writers) runOne(ctx context.Context) error {
-	client, err := kgo.NewClient(kgo.SeedBrokers(w.s.Brokers...))
+	client, err := kgo.NewClient(kgo.SeedBrokers(w.s.Brokers...), kgo.ClientID("tellers"))
 	if err != nil {
 		return err
 	}

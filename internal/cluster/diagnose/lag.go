@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"net/url"
+	"regexp"
 	"slices"
+	"strconv"
 	"time"
 )
 
@@ -49,7 +51,7 @@ func (s *Snapshot) Lag(g *Group) *Problem {
 	// A consumer that began at the end of a partition has nothing to commit there until a record arrives. So a partition
 	// without a commit is a problem only if records have arrived and there is still none.
 	late := Group{Positions: slices.DeleteFunc(slices.Clone(g.Positions), func(p Position) bool {
-		return p.Waiting < s.LagLimit || p.Committed < 0 && p.Stalled < s.LagLimit
+		return p.Waiting < s.lagLimitOf(p.Topic) || p.Committed < 0 && p.Stalled < s.LagLimit
 	})}
 	if len(late.Positions) == 0 {
 		l.Severity = Info
@@ -58,7 +60,7 @@ func (s *Snapshot) Lag(g *Group) *Problem {
 	}
 	l.history()
 	for _, explains := range []func() bool{l.noMembers, l.noLeader, l.heldByTransaction, l.queue, l.rebalancing,
-		l.stuck, l.uncommitted, l.catchingUp, l.onePartition, l.tooSlow} {
+		l.backingOff, l.stuck, l.uncommitted, l.catchingUp, l.onePartition, l.tooSlow} {
 		if explains() {
 			return l.Problem
 		}
@@ -304,4 +306,39 @@ func (l *lag) tooSlow() bool {
 			Label:   "See the partitions", Link: "/topics/" + t.Name + "/partitions"})
 	}
 	return true
+}
+
+// retryTopic matches the topics from which Spring reads a failed record again, after a delay that the name may give in milliseconds.
+var retryTopic = regexp.MustCompile(`-retry(?:-(\d{1,10}))?$`)
+
+// usualBackOff is allowed for a retry topic whose name does not give a longer delay.
+const usualBackOff = time.Hour
+
+func (s *Snapshot) lagLimitOf(topic string) time.Duration {
+	parts := retryTopic.FindStringSubmatch(topic)
+	if parts == nil {
+		return s.LagLimit
+	}
+	ms, _ := strconv.Atoi(parts[1]) // 0 without a number
+	return s.LagLimit + max(usualBackOff, time.Duration(ms)*time.Millisecond)
+}
+
+func (l *lag) backingOff() bool {
+	if l.worst.Member == nil || !retryTopic.MatchString(l.worst.Topic) {
+		return false
+	}
+	l.Cause = fmt.Sprintf("%s looks like a retry topic, whose consumer waits on purpose.", l.worst.Topic)
+	l.remedy(Remedy{Text: "If its back-off is shorter than that, check the consumer's log.", Command: CommandFor("group describe", l.group.Name)})
+	return true
+}
+
+// UncertainGroups returns the groups that may be behind in a partition without a commit. It takes several snapshots to tell.
+func (s *Snapshot) UncertainGroups() (names []string) {
+	isUncertain := func(p Position) bool { return p.Member != nil && p.Committed < 0 && p.Waiting >= s.lagLimitOf(p.Topic) }
+	for _, g := range s.Groups {
+		if slices.ContainsFunc(g.Positions, isUncertain) {
+			names = append(names, g.Name)
+		}
+	}
+	return names
 }

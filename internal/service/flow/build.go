@@ -176,7 +176,7 @@ func (b *builder) addGroups(problems []diagnose.Problem) {
 			d := b.arrow(b.topics[topic], id)
 			d.committed = progress.Read
 			d.LagSeconds = known(progress.Waiting.Seconds())
-			d.Behind = troubled[id] && progress.Waiting >= b.snapshot.LagLimit
+			d.Behind = (troubled[id] || troubled[groupID(g.Name)]) && progress.Waiting >= b.snapshot.LagLimit
 			if !progress.LagUnknown {
 				d.Lag, d.LagUpTo = &progress.Lag, progress.LagUpTo
 			}
@@ -186,6 +186,9 @@ func (b *builder) addGroups(problems []diagnose.Problem) {
 
 // addGroup returns the id of the box that stands for a group.
 func (b *builder) addGroup(g *diagnose.Group) string {
+	if main := b.mainGroupOf(g); b.groups[g.Name] == "" && main != nil {
+		b.groups[g.Name] = b.addGroup(main)
+	}
 	if b.groups[g.Name] == "" {
 		box := b.add(Box{ID: groupID(g.Name), Kind: Group, Name: g.Name, Detail: diagnose.Count(len(g.Members), "member")})
 		if g.Type == admin.ShareType {

@@ -56,6 +56,9 @@ func arrowsOf(m Map) (lines []string) {
 		if a.Records != nil {
 			rate = fmt.Sprint(*a.Records)
 		}
+		if a.Guessed {
+			rate += ", a guess"
+		}
 		lines = append(lines, fmt.Sprintf("%s %s > %s %s: %s", from.Kind, from.Name, to.Kind, to.Name, rate))
 	}
 	slices.Sort(lines)
@@ -82,7 +85,21 @@ func TestClientsFindTheirBoxes(t *testing.T) {
 		"a program with its own id reads and writes in one box": {
 			groups: []diagnose.Group{group("g", "a", "billing")},
 			uses:   []admin.ClientUse{reads("billing", "a", 5), commits("billing", "a", "g", 0), writes("billing", "b", 3)},
-			want:   []string{"group g > topic b: 3", "topic a > group g: 5"},
+			want:   []string{"group g > topic b: 3, a guess", "topic a > group g: 5"},
+		},
+		"a library's name and version is a default id": {
+			groups: []diagnose.Group{group("g", "a", "faststream-0.7.8")},
+			uses:   []admin.ClientUse{commits("faststream-0.7.8", "a", "g", 0), writes("faststream-0.7.8", "b", 3)},
+			want:   []string{"producer faststream-0.7.8 > topic b: 3", "topic a > group g: 0"},
+		},
+		"a Spring producer is named after its application": {
+			groups: []diagnose.Group{group("mail", "a", "consumer-mail-1")},
+			uses:   []admin.ClientUse{writes("mail-producer-1", "b", 3)},
+			want:   []string{"group mail > topic b: 3", "topic a > group mail: 0"},
+		},
+		"a writer that reads back is one box": {
+			uses: []admin.ClientUse{writes("bank", "a", 3), reads("bank", "a", 5)},
+			want: []string{"producer bank > topic a: 3", "topic a > producer bank: 5, a guess"},
 		},
 		"a member that has gone stays with its group": {
 			groups: []diagnose.Group{group("g", "a", ""), group("h", "a", "")},

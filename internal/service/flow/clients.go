@@ -19,7 +19,10 @@ func (b *builder) addClients() {
 	for _, use := range b.facts.Uses.Clients {
 		isWriter := use.Access == admin.Writes || use.Access == admin.Refused
 		if isWriter && b.topics[use.Topic] != "" {
-			b.arrow(b.writerBox(o, use), b.topics[use.Topic]).add(use, 1)
+			d := b.arrow(b.writerBox(o, use), b.topics[use.Topic])
+			group, isGuess := o.groupOfWriter(use)
+			d.Guessed = isGuess && d.From == b.groups[group] && (d.Guessed || d.clients == nil)
+			d.add(use, 1)
 			written[use.Topic] += use.Records
 		}
 	}
@@ -46,8 +49,8 @@ func (b *builder) writerBox(o *owners, use admin.ClientUse) string {
 	if name, ok := wire.ConnectorOf(use.ClientID); ok && b.boxes[connectorID(name)] != nil {
 		return connectorID(name)
 	}
-	if id := b.groups[o.groupOfWriter(use)]; id != "" {
-		return id
+	if group, _ := o.groupOfWriter(use); b.groups[group] != "" {
+		return b.groups[group]
 	}
 	if owner := b.boxes[b.topics[use.Topic]]; owner.Kind == Application {
 		return owner.ID // only an application writes to its changelogs
@@ -73,6 +76,13 @@ func (b *builder) addReader(o *owners, use admin.ClientUse, written float64) {
 		if id := b.groups[group]; id != "" {
 			readers = append(readers, id)
 		}
+	}
+	writer := clientBoxID(Producer, use)
+	if readsBack := b.arrows[ends{writer, topic}] != nil; len(readers) == 0 && readsBack && !isDefaultID(use.ClientID) {
+		d := b.arrow(topic, writer) // as the writer of an event store does
+		d.Guessed = true
+		d.add(use, 1)
+		return
 	}
 	if len(readers) == 0 {
 		b.arrow(topic, b.addClient(Consumer, use)).add(use, 1)
@@ -108,12 +118,16 @@ func (b *builder) mayHideReader(use admin.ClientUse, groups []string, written fl
 // addClient returns the id of the box of a client that belongs to nothing else.
 func (b *builder) addClient(kind Kind, use admin.ClientUse) string {
 	folded := wire.FoldClientID(use.ClientID)
-	id := string(kind) + ":" + strconv.Quote(use.User) + ":" + folded
+	id := clientBoxID(kind, use)
 	name := cmp.Or(use.ClientID, noClientID)
 	if box := b.add(Box{ID: id, Kind: kind, Name: name, User: use.User}); box.Name != name {
 		box.Name = folded
 	}
 	return id
+}
+
+func clientBoxID(kind Kind, use admin.ClientUse) string {
+	return string(kind) + ":" + strconv.Quote(use.User) + ":" + wire.FoldClientID(use.ClientID)
 }
 
 const noClientID = "(no client id)"

@@ -73,6 +73,8 @@ type Arrow struct {
 	LagUpTo    bool     `json:"lag_up_to,omitempty"` // the lag may be lower
 	LagSeconds *float64 `json:"lag_seconds,omitempty"`
 	Behind     bool     `json:"behind,omitempty"` // the lag is a problem
+	// Guessed is set if only a client id suggests that the traffic is that of the program in the box.
+	Guessed bool `json:"guessed,omitempty"`
 	// Clients are those whose traffic the arrow has, the busiest first.
 	Clients []Client `json:"clients,omitempty"`
 }

@@ -41,7 +41,11 @@ func (m Map) Mermaid() string {
 		if a.Records != nil && *a.Records > 0 {
 			label = `|"` + diagnose.Rate(*a.Records) + `/s"|`
 		}
-		fmt.Fprintf(&w, "  n%d -->%s n%d\n", numbers[a.From], label, numbers[a.To])
+		line := "-->"
+		if a.Guessed {
+			line = "-.->"
+		}
+		fmt.Fprintf(&w, "  n%d %s%s n%d\n", numbers[a.From], line, label, numbers[a.To])
 	}
 	return w.String()
 }

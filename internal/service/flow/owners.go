@@ -1,6 +1,7 @@
 package flow
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 	"strings"
@@ -17,7 +18,8 @@ import (
 // A reader belongs to a group if the group has a member with its client id, or if it has committed the group's offsets
 // until about when it last read. A stream application has several clients in each instance, whose ids share a prefix.
 // Any other writer belongs to a group if it has the user and the client id of that group's readers, because it is then
-// the same program. That does not hold for the default id of a library, which unrelated programs share.
+// probably the same program. That does not hold for the default id of a library, which unrelated programs share. No list has all
+// of those, so the arrow is marked as a guess unless the client is named after the group.
 
 // commitInterval is the longest time that is expected between a group's read and its commit. Connectors commit once a minute.
 const commitInterval = 90 * time.Second
@@ -29,7 +31,12 @@ const busyCommitInterval = 15 * time.Second
 var defaultID = regexp.MustCompile(`^(|rdkafka|kcat|kafkacat|kgo|sarama|kafkajs|ruby-kafka|confluent-kafka-.*|` +
 	`(aiokafka|kafka-python|producer|console-producer|console-consumer|perf-producer)(-.*)?|.*segmentio/kafka-go.*|gregor(-.*)?)$`)
 
-func isDefaultID(id string) bool { return defaultID.MatchString(wire.FoldClientID(id)) }
+// versionedID matches an id such as faststream-0.7.8, which names a library.
+var versionedID = regexp.MustCompile(`[-/_ ]v?\d+\.\d+\.\d+([-+a-z].*)?$`)
+
+func isDefaultID(id string) bool {
+	return defaultID.MatchString(wire.FoldClientID(id)) || versionedID.MatchString(id)
+}
 
 // threadOfInstance matches what Kafka Streams appends to the client id of an instance.
 var threadOfInstance = regexp.MustCompile(`-((StreamThread|StateUpdater)-[0-9*]+(-[0-9_*]+)?-(restore-consumer|consumer|producer)|global-consumer)$`)
@@ -64,6 +71,7 @@ func (c claims) only(scope, id string, folded bool) string {
 type owners struct {
 	members   claims // by topic
 	programs  claims // by user
+	services  claims // by user, and the name of a Spring application
 	instances claims // of stream applications
 	commits   map[committer][]admin.ClientUse
 	apps      map[string]bool
@@ -73,7 +81,7 @@ type committer struct{ topic, user, foldedID string }
 
 func (b *builder) findOwners() *owners {
 	o := &owners{members: claims{}, programs: claims{}, instances: claims{}, commits: map[committer][]admin.ClientUse{},
-		apps: map[string]bool{}}
+		apps: map[string]bool{}, services: b.findServices()}
 	for _, app := range b.facts.Applications {
 		o.apps[app.Name] = true
 		if app.Language != streamsapp.Java {
@@ -174,9 +182,11 @@ func groupInJavaID(id string) string {
 }
 
 // groupOfWriter returns the group or the application that a writer is a part of, or "".
-func (o *owners) groupOfWriter(use admin.ClientUse) string {
+func (o *owners) groupOfWriter(use admin.ClientUse) (group string, isGuess bool) {
 	if app := o.applicationOf(use); app != "" {
-		return app
+		return app, false
 	}
-	return o.programs.only(use.User, use.ClientID, use.Folded)
+	program := springProgram(use.ClientID)
+	group = cmp.Or(o.programs.only(use.User, use.ClientID, use.Folded), o.services.only(use.User, program, false))
+	return group, !strings.HasPrefix(use.ClientID, group)
 }

@@ -3,7 +3,9 @@
 
 FLINK_VERSION=$(sed -n 's:.*<flink.version>\(.*\)</flink.version>.*:\1:p' "$COMPAT/apps/pom-flink.xml")
 SPARK_VERSION=$(sed -n 's:.*<spark.version>\(.*\)</spark.version>.*:\1:p' "$COMPAT/apps/pom-spark.xml")
+SPRING_VERSION=$(sed -n 's:.*<spring.version>\(.*\)</spring.version>.*:\1:p' "$COMPAT/apps/pom-spring.xml")
 
+case_add spring-boot spring-boot $SPRING_VERSION quick install_spring spring_boot 300
 case_add streams-exactly-once kafka-streams $KAFKA_VERSION quick install_apps streams_exactly_once 240
 case_add streams-exactly-once-cluster kafka-streams $KAFKA_VERSION full install_apps_cluster streams_exactly_once_cluster 240
 case_nodes streams-exactly-once-cluster 3
@@ -271,4 +273,34 @@ spark_exec() {
 	for package in java.lang java.lang.invoke java.lang.reflect java.io java.net java.nio java.util java.util.concurrent java.util.concurrent.atomic \
 		sun.nio.ch sun.nio.cs sun.security.action sun.util.calendar; do opens+=(--add-opens "java.base/$package=ALL-UNNAMED"); done
 	exec java -Xmx700m "${opens[@]}" -cp "$CACHE/java-program-spark:$CACHE/java/spark-$SPARK_VERSION/*" SparkExactlyOnce "$@"
+}
+
+install_spring() {
+	install_java
+	once "java/spring-$SPRING_VERSION" java_jars "$COMPAT/apps/pom-spring.xml"
+	javac -nowarn -d "$CACHE/java-program-spring" -cp "$CACHE/java/spring-$SPRING_VERSION/*" "$COMPAT/apps/SpringShop.java"
+}
+
+spring_boot() {
+	java_new
+	local last
+	seq 100 >orders
+	grep '0$' orders >letters
+	grep -v '0$' orders >receipts
+	tool ConsoleProducer --bootstrap-server "$BOOTSTRAP" --topic orders <orders >/dev/null
+	spring_exec billing --spring.kafka.producer.transaction-id-prefix=billing- &
+	last=$!
+	step "transactions that roll back leave each record once"
+	copied payments orders
+	spring_exec mail &
+	last=$!
+	step "failed records pass the retry topics, and become dead letters"
+	until_true 90 enough payments-dlt 10
+	same letters back
+	copied receipts receipts
+}
+spring_exec() {
+	exec java -Xmx256m -XX:TieredStopAtLevel=1 -cp "$CACHE/java-program-spring:$CACHE/java/spring-$SPRING_VERSION/*" shop.SpringShop "$@" \
+		--spring.application.name="$1" --spring.kafka.bootstrap-servers="$BOOTSTRAP" --spring.kafka.consumer.group-id="$1" \
+		--spring.kafka.consumer.auto-offset-reset=earliest --spring.kafka.consumer.isolation-level=read_committed >"$1.log" 2>&1
 }

@@ -68,6 +68,9 @@ const maxIndent = 120
 func (t *flowTree) add(id string, through *flow.Arrow, branch, indent string) {
 	box, exits := t.Box(id), t.exits[id]
 	name := branch + diagnose.Clip(box.Name, 100)
+	if through != nil && through.Guessed {
+		name += " (a guess)"
+	}
 	if t.expanded[id] && len(exits) > 0 {
 		name, exits = name+" (see above)", nil
 	}

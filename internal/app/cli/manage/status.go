@@ -137,6 +137,10 @@ func statusOf(v *monitor.View) clusterStatus {
 	if v.Partial || slices.ContainsFunc(v.NotChecked, isDenial) {
 		s.scope = " that you may see"
 	}
+	if groups := v.UncertainGroups(); len(groups) > 0 {
+		s.NotChecked = append(s.NotChecked, diagnose.Unchecked{Part: "uncommitted", What: "the lag of " + diagnose.Names(groups),
+			Why: `a partition has no commit yet; the console and "gregor doctor" can tell whether its records are waiting`})
+	}
 	erasures, _ := v.Erasures()
 	s.Erasures = erasures.Erasures
 	for _, l := range v.Links() {

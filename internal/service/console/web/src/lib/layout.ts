@@ -19,8 +19,11 @@ export interface Layout extends Size {
   arrows: { via: Point[]; label: Point }[]
 }
 
-/** arrange takes arrows as pairs of indexes into boxes. It leaves no room for an arrow from a box to itself. */
-export function arrange(boxes: Size[], arrows: [from: number, to: number][], label: Size): Layout {
+/**
+ * arrange takes arrows as pairs of indexes into boxes. It leaves no room for an arrow from a box to itself. The box with
+ * the index `first` comes into the upper half.
+ */
+export function arrange(boxes: Size[], arrows: [from: number, to: number][], label: Size, first = -1): Layout {
   const graph = new Graph({ multigraph: true })
   const nodesep = boxes.length > 14 ? 28 : 48
   graph.setGraph({ rankdir: 'LR', align: 'UL', nodesep, edgesep: 6, ranksep: 8, marginx: 14, marginy: 40 })
@@ -35,7 +38,8 @@ export function arrange(boxes: Size[], arrows: [from: number, to: number][], lab
 
   // The library is as likely to reverse the order of a column as to keep it.
   const descents = [...columns.values()].flatMap((column) => column.slice(1).map((box, i) => box.y > column[i].y))
-  const isReversed = descents.filter(Boolean).length < descents.length / 2
+  const isReversed =
+    first >= 0 ? centres[first].y > height / 2 : descents.filter(Boolean).length < descents.length / 2
   const upright = ({ x, y }: Point) => ({ x, y: isReversed ? height - y : y })
   return {
     width,

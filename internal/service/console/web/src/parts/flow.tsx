@@ -110,9 +110,9 @@ export function traffic(a: Arrow): GraphArrow {
     from: a.from,
     to: a.to,
     label,
-    note: lag || since || undefined,
+    note: lag || (a.guessed && 'a guess') || since || undefined,
     look: a.behind ? 'warn' : rates.length > 0 ? 'active' : isIdle(a) ? 'idle' : undefined,
-    about: [...words, lagOf(a)].filter(Boolean).join(', '),
+    about: [...words, lagOf(a), a.guessed && 'guessed from a client id'].filter(Boolean).join(', '),
   }
 }
 

@@ -51,7 +51,7 @@ type Ends = [from: number, to: number][]
 
 let loaded: typeof arrange | undefined
 
-/** Graph suits up to about a hundred boxes. It places them again only if their names, kinds or connections change. */
+/** Graph suits up to about a hundred boxes. It places them again only if their names, kinds, connections or first flag change. */
 export function Graph(props: Props) {
   const [state, setState] = useState(loaded ? 'ready' : 'loading')
   useEffect(() => {
@@ -108,11 +108,12 @@ function useLayout(boxes: GraphBox[], arrows: GraphArrow[]) {
   const shape = JSON.stringify([
     boxes.map((box) => [visible(box.name), box.kind]),
     drawn.map((a) => [index.get(a.from), index.get(a.to)]),
+    boxes.findIndex((box) => box.flag),
   ])
   const placed = useMemo(() => {
-    const [texts, ends] = JSON.parse(shape) as [[string, string][], Ends]
+    const [texts, ends, troubled] = JSON.parse(shape) as [[string, string][], Ends, number]
     const sizes = texts.map(([name, kind]) => sizeOf(name, kind))
-    return { ends, tight: loaded!(sizes, ends, { width: 44, height: 26 }) }
+    return { ends, tight: loaded!(sizes, ends, { width: 44, height: 26 }, troubled) }
   }, [shape])
   return { ...placed, drawn }
 }
@@ -190,11 +191,11 @@ function Drawing({ label, boxes, arrows, searched }: Props) {
   const stop = boxes.find((box) => box.id === focused) ?? marked ?? troubled ?? boxes[leftmost]
   const element = (i: number) => view.current!.querySelectorAll<HTMLElement>('.graph-box')[i]
 
-  // Show the box of the tab stop. A refresh must not undo the scrolling of the user.
+  // Show the box of the tab stop. A refresh undoes the scrolling of the user only for a new problem.
   useEffect(() => {
     const { x, y } = layout.boxes[boxes.indexOf(stop)]
     view.current!.scrollTo(x * zoom - room / 2, y * zoom - view.current!.clientHeight / 2)
-  }, [marked?.id, chosenZoom, room > 0])
+  }, [marked?.id, troubled?.id, chosenZoom, room > 0])
 
   function onKeyDown(e: KeyboardEvent) {
     if (e.metaKey || e.ctrlKey || e.altKey) return
