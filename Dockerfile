@@ -9,7 +9,9 @@ COPY . .
 RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w" -o /image/usr/bin/gregor ./cmd/gregor
 RUN cd /image && mkdir -p etc/ssl/certs && cp /etc/ssl/certs/ca-certificates.crt etc/ssl/certs && \
     echo gregor:x:65532:65532::/data:/sbin/nologin > etc/passwd && echo gregor:x:65532: > etc/group && \
-    install -d -m 1777 tmp && install -d -m 0700 -o 65532 -g 65532 data
+    install -d -m 1777 tmp && install -d -m 0700 -o 65532 -g 65532 data && \
+    install -d -o 65532 -g 65532 bitnami bitnami/kafka bitnami/kafka/data kafka \
+        tmp/kafka-logs tmp/kraft-combined-logs var/lib/kafka var/lib/kafka/data
 
 FROM scratch
 COPY --from=build /image /

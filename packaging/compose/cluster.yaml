@@ -7,6 +7,7 @@ name: gregor-cluster
 x-node: &node
   image: ${GREGOR_IMAGE:-gregor}
   command: [start, --insecure, --create-cluster]
+  healthcheck: {test: [CMD, gregor, health], interval: 5s, start_period: 1m}
   restart: unless-stopped
   stop_grace_period: 3m
 

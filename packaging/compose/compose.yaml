@@ -13,6 +13,7 @@ services:
       GREGOR_LISTENER_SECURITY_PROTOCOL_MAP: DOCKER:PLAINTEXT,HOST:PLAINTEXT
     ports: ["127.0.0.1:9092:9092", "127.0.0.1:9464:9464"]
     volumes: ["data:/data"]
+    healthcheck: {test: [CMD, gregor, health], interval: 5s, start_period: 1m}
     restart: unless-stopped
     stop_grace_period: 3m
 volumes:

@@ -60,6 +60,8 @@ func (r *release) layer(t target) []byte {
 		}
 	}
 	dir := func(name string) file { return file{name: name, mode: 0o755} }
+	// A new volume gets the owner of the directory that it is mounted on, and compose files for Kafka's images mount theirs on these.
+	own := func(name string) file { return file{name: name, mode: 0o755, owner: imageUser} }
 	return r.tar("", []file{
 		{name: "data/", mode: 0o700, owner: imageUser},
 		dir("etc/"), dir("etc/ssl/"), dir("etc/ssl/certs/"), text("etc/ssl/certs/ca-certificates.crt", roots),
@@ -68,6 +70,9 @@ func (r *release) layer(t target) []byte {
 		{name: "tmp/", mode: 0o1777},
 		dir("usr/"), dir("usr/bin/"), {name: "usr/bin/gregor", mode: 0o755, data: t.binary},
 		dir("usr/share/"), text("usr/share/"+noticesFile, t.notices),
+		own("bitnami/"), own("bitnami/kafka/"), own("bitnami/kafka/data/"), own("kafka/"),
+		own("tmp/kafka-logs/"), own("tmp/kraft-combined-logs/"),
+		dir("var/"), dir("var/lib/"), own("var/lib/kafka/"), own("var/lib/kafka/data/"),
 	})
 }
 

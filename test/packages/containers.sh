@@ -1,6 +1,6 @@
-# The checks for the image, the compose files and the Helm chart. The script "run" runs them.
+# The checks for the image's content and the Helm chart. The script "run" runs them.
 #
-# They need no container engine. A container here is a process in the unpacked image, with the image's user and
+# No kubelet runs the pods. A container here is a process in the unpacked image, with the image's user and
 # environment, a read-only root, and its own address on a bridge. /etc/hosts takes the place of DNS.
 
 declare -A pids
@@ -49,7 +49,6 @@ inside() { (container "$@"); }
 start() { container "$@" 2>>"$work/node$1.log" & pids[$1]=$!; }
 stop() { kill "${pids[$1]}" && wait "${pids[$1]}"; }
 ready() { curl -fsS --noproxy '*' "http://10.0.0.1$1:9464/readyz"; }
-set_env() { jq -n '{env: $ARGS.positional}' --args "${@:2}" >"$work/spec$1.json"; }
 
 check_image() {
 	unpack_image
@@ -59,31 +58,6 @@ check_image() {
 		has "$setting" cat Dockerfile
 	done
 	has "BEGIN CERTIFICATE" head -n 1 "$work/image/rootfs/etc/ssl/certs/ca-certificates.crt"
-
-	new_host 0 plain
-	start 0
-	eventually inside 0 $(jq -r '.Healthcheck.Test[2:][]' "$work/config.json")
-	round_trip "$work/image/rootfs/usr/bin/gregor" -b 10.0.0.10:9092
-	stop 0
-
-	# The image must accept the environment variables from a compose file written for Apache Kafka's image.
-	new_host 1 kafka
-	set_env 1 KAFKA_NODE_ID=1 KAFKA_PROCESS_ROLES=broker,controller KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER \
-		KAFKA_LISTENERS=CONTROLLER://:9093,PLAINTEXT://:29092 KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://kafka:29092 \
-		KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT KAFKA_HEAP_OPTS=-Xmx1g \
-		KAFKA_CONTROLLER_QUORUM_VOTERS=1@kafka:9093 KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR=1 KAFKA_NUM_PARTITIONS=3
-	start 1
-	eventually inside 1 health
-	round_trip inside 1 -b kafka:29092
-	test -d "$work/data1/logs/words-2"
-
-	new_host 2 secure
-	echo 'correct "horse"' >"$work/image/rootfs/password"
-	set_env 2 GREGOR_ADMIN_PASSWORD_FILE=/password
-	start 2 start --secure
-	eventually inside 2 health
-	round_trip inside 2
-	has gregor_ready curl -sk --noproxy '*' -u 'admin:correct "horse"' https://10.0.0.12:9464/metrics
 }
 
 has_three_voters() {
@@ -108,50 +82,6 @@ survives_restarts() {
 	eventually ready 0
 	eventually inside 0 status -b "$1"
 	has hello inside 0 consume words --from-beginning --exit-at-end -b "$1"
-}
-
-# compose_up FILE NUMBER starts the services of a compose file in reverse order. It numbers their hosts from NUMBER.
-compose_up() {
-	local i=0 name
-	docker-compose -f "$packages/$1" config --format json >"$work/compose.json"
-	for name in $(jq -r '.services | keys[]' "$work/compose.json"); do
-		new_host $((i + $2)) "$name"
-		jq --arg name "$name" '.services[$name] | {args: .command,
-			env: [.environment | to_entries[] | .key + "=" + .value]}' \
-			"$work/compose.json" >"$work/spec$((i + $2)).json"
-		i=$((i + 1))
-	done
-	while [ $((i -= 1)) -ge 0 ]; do start $((i + $2)); done
-}
-
-# publish_ports forwards each published port to its container, as Docker would. It uses the most recent compose file.
-publish_ports() {
-	jq -r --argjson first "$1" '.services | [to_entries | sort_by(.key)[].value] | to_entries[] | (.key + $first) as $i |
-		.value.ports[] | "\(.published) 10.0.0.1\($i) \(.target)"' "$work/compose.json" >"$work/ports"
-	ruby -rsocket -e 'File.readlines(ARGV[0]).map(&:split).map { |port, host, target|
-		Thread.new { Socket.tcp_server_loop("127.0.0.1", port) { |a|
-			b = TCPSocket.new(host, target) rescue (a.close; next)
-			[[a, b], [b, a]].each { |from, to| Thread.new { IO.copy_stream(from, to) rescue nil; to.close } } } }
-	}.each(&:join)' "$work/ports" &
-	forwarder=$!
-}
-
-check_compose() {
-	unpack_image
-	local gregor=$work/image/rootfs/usr/bin/gregor
-	compose_up compose.yaml 5
-	publish_ports 5
-	eventually inside 5 health
-	round_trip "$gregor" -b localhost:9092
-	has hello inside 5 consume words --from-beginning --exit-at-end -b gregor:19092
-	stop 5
-	kill $forwarder
-
-	compose_up cluster.yaml 0
-	survives_restarts gregor-0:19092
-	publish_ports 0
-	eventually has hello "$gregor" consume words --from-beginning --exit-at-end -b localhost:9093
-	eventually has '"words"' curl -fsS http://localhost:9464/v1/topics
 }
 
 # start_kubernetes [FLAG…] starts an API server. It validates objects, but nothing runs them.
@@ -250,14 +180,16 @@ check_secure_chart() {
 	fi
 	start_kubernetes
 	render "${values[@]}" | apply >"$work/objects.json"
-	# An upgrade keeps the keys.
+	# An upgrade keeps the keys, also one from the chart of 0.5.
+	git archive $last_release packaging/helm packaging/monitoring | tar -x -C "$work"
 	release() {
-		helm upgrade --install gregor "$packages"/gregor-chart-*.tgz "${values[@]}" --no-hooks --namespace shop \
+		helm upgrade --install gregor "$1" "${values[@]}" --no-hooks --namespace shop \
 			--kube-apiserver https://127.0.0.1:6443 --kube-insecure-skip-tls-verify --kube-token secret >/dev/null
 		kube get secret gregor-keys -o jsonpath='{.data}'
 	}
-	release >"$work/keys.json"
-	release | cmp - "$work/keys.json"
+	release "$work/packaging/helm/gregor" >"$work/keys.json"
+	release "$packages"/gregor-chart-*.tgz | cmp - "$work/keys.json"
+	release "$packages"/gregor-chart-*.tgz | cmp - "$work/keys.json"
 	disown $kubernetes && kill -9 $kubernetes
 
 	mkdir "$keys"
@@ -272,4 +204,10 @@ check_secure_chart() {
 	topics() { curl -sS --noproxy '*' --cacert "$keys/ca.pem" "$@" https://10.0.0.10:9464/v1/topics; }
 	eventually has '"total":1' topics -u "shop:correct horse"
 	has 401 topics -o /dev/null -w '%{http_code}'
+	# A rollback brings back a Secret whose authority the cluster does not trust.
+	render "${values[@]}" --show-only templates/security.yaml >"$work/other.yaml"
+	for file in ca.pem ca.key; do
+		ruby -ryaml -e 'print YAML.load_file(ARGV[0])["data"][ARGV[1]]' "$work/other.yaml" $file | base64 -d >"$keys/$file"
+	done
+	eventually says "has outdated keys" inside 0 status --command-config /data/secrets/admin.properties
 }

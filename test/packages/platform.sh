@@ -31,11 +31,20 @@ check_chart_forms() {
 	refuses "remove listeners" --set $secure,external.type=loadbalancer,config.listeners=a
 	refuses security.enabled=true --set security.serviceAccountAudience=gregor
 
+	for form in external-dns{,.alpha}.kubernetes.io/hostname Prune=false; do
+		has "$form" render --set $secure,external.type=loadbalancer,external.domain=example.org
+	done
+	[[ $(render --set fixedUser=false) != *65532* ]]
+	mkdir -p "$work/parent/charts" && cp "$packages"/gregor-chart-*.tgz "$work/parent/charts"
+	echo '{apiVersion: v2, name: shop, version: 1.0.0, dependencies: [{name: gregor, version: ">0-0", condition: gregor.enabled}]}' \
+		>"$work/parent/Chart.yaml"
+	has StatefulSet helm template shop "$work/parent" --set gregor.enabled=true
+
 	start_kubernetes --authorization-mode RBAC
 	use_kubernetes
 	kube create -f "$cache/tlsroutes.yaml" >/dev/null
 	eventually kube get tlsroutes
-	for form in zones.readNodes=true zones.readNodes=true,serviceAccount.name=own external.type=portforward \
+	for form in zones.readNodes=true zones.readNodes=true,serviceAccount.name=own external.type=portforward fixedUser=false \
 		external.type=loadbalancer,external.insecure=true \
 		"$secure,external.type=loadbalancer,external.sources={10.0.0.0/8},external.annotations.a=b" \
 		$secure,external.type=loadbalancer,external.domain=example.org \
@@ -55,6 +64,8 @@ check_chart_forms() {
 	kube create rolebinding editor --role editor --user editor >/dev/null
 	install_chart --reuse-values --kube-as-user editor >/dev/null
 	hooks() { install_chart --reuse-values --dry-run=server --set "$1" -o json | jq -c '[.hooks[].events[]] | sort'; }
+	has '["post-rollback","pre-rollback","pre-upgrade"]' hooks nodes=6
+	kube patch statefulset gregor --subresource status --type merge -p '{"status": {"replicas": 6, "readyReplicas": 6}}' >/dev/null
 	has '["post-rollback","pre-rollback"]' hooks nodes=6
 	has '["post-rollback","post-upgrade","pre-rollback","pre-upgrade"]' hooks nodes=3
 }

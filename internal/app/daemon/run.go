@@ -9,6 +9,8 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -65,18 +67,25 @@ const minInterruptDelay = 300 * time.Millisecond
 // run runs a node until ctx is done or the node fails.
 func run(ctx context.Context, o Options, logger *slog.Logger, started func(d *Daemon, dir string)) error {
 	began := time.Now()
-	var problems func() []wire.HostProblem
+	placed, misplaced, err := o.PlaceData()
+	if err != nil {
+		return err
+	}
+	o.Options = placed
+	for _, p := range misplaced {
+		logger.Warn("this node "+p.State+" "+p.Detail, "cause", p.Cause, "remedy", p.Remedy)
+	}
+	problems := func() []wire.HostProblem { return misplaced }
 	if o.Kubernetes != (kubernetes.Options{}) {
 		pod, err := locate(ctx, &o, logger)
 		if err != nil {
 			return unlessStopped(ctx, err, logger)
 		}
-		problems = pod.Problems
+		problems = func() []wire.HostProblem { return slices.Concat(misplaced, pod.Problems()) }
 	}
 	stopProbes := answerProbes(o)
 	defer stopProbes()
 	if o.Authority != "" {
-		var err error
 		if o.Options, err = host.WithAuthority(ctx, o.Options, o.Authority, logger); err != nil {
 			return unlessStopped(ctx, err, logger)
 		}
@@ -97,12 +106,13 @@ func run(ctx context.Context, o Options, logger *slog.Logger, started func(d *Da
 	d, err := start(ctx, host.Config{Static: static, Dir: dir, Logger: logger, LogLevel: o.LogLevel, Secure: o.Secure,
 		Insecure: o.Insecure, Create: o.Create, ClusterSize: o.ClusterSize, ClusterName: o.ClusterName,
 		AdminPasswordFile: o.AdminPasswordFile, CertificateNames: o.CertificateNames, KafkaEnv: o.KafkaEnv,
-		Problems: problems}, o.Web, stopProbes)
+		Authority: o.Authority, Problems: problems}, o.Web, stopProbes)
 	if err != nil {
 		if err == ctx.Err() {
 			return unlessStopped(ctx, err, logger)
 		}
-		return explainPermission(err, append([]string{dir}, config.SplitList(static["log.dirs"])...))
+		err = explainPermission(err, append([]string{dir}, config.SplitList(static["log.dirs"])...), o.KafkaEnv)
+		return o.WithObjections(static, err)
 	}
 	logger.Info("serving", "node", int(d.Node.ID()), "cluster", d.Node.ClusterID(), "listeners", fmt.Sprint(d.Addresses()),
 		"http", d.Web.URL(), "data", dir, "started_in", time.Since(began).Round(time.Millisecond))
@@ -125,6 +135,19 @@ func run(ctx context.Context, o Options, logger *slog.Logger, started func(d *Da
 	}
 	logger.Info("stopped")
 	return nil
+}
+
+// WithObjections adds to the error of a start what else would stop a node with Kafka's settings, so that one edit mends them all.
+func (o Options) WithObjections(static config.Static, err error) error {
+	if o.File == "" && !o.KafkaEnv || o.Secure || o.Authority != "" || static == nil {
+		return err
+	}
+	for _, objection := range host.Objections(host.Config{Static: static, Insecure: o.Insecure, KafkaEnv: o.KafkaEnv}) {
+		if !strings.Contains(err.Error(), objection.Error()) {
+			err = errors.Join(err, objection)
+		}
+	}
+	return err
 }
 
 // unlessStopped returns the error of a step of the start, or nil if a signal has ended that step.

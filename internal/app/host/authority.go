@@ -1,6 +1,7 @@
 package host
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -63,6 +64,7 @@ func WithAuthority(ctx context.Context, o setup.Options, keys string, logger *sl
 		return o, err
 	}
 	join := ""
+	o.ClusterSize = cmp.Or(o.ClusterSize, len(l.List("join")))
 	if first {
 		id := auth.NodeIdentity{Cluster: raft.NewClusterID(loop.Real().Rand()), Node: kafka.NodeID(l.Int("node.id"))}
 		err = createFirst(pki.NewSecrets(secrets, pki.Trust{Issuer: authority}), id, o.AdminPasswordFile)

@@ -37,6 +37,8 @@ type Config struct {
 	KafkaEnv bool
 	// AdminPasswordFile holds the admin's password for a new secure cluster. If it is empty, the password is random.
 	AdminPasswordFile string
+	// Authority is the directory that was given to WithAuthority; "" for none.
+	Authority string
 	// CertificateNames are further host names and IP addresses for a secure node's certificate, such as a bootstrap address.
 	CertificateNames []string
 	// Secrets is the directory that holds a secure node's keys. It is always on the real disk, even if FS is set. If

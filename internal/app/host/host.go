@@ -55,6 +55,7 @@ type Host struct {
 	closeOnce  sync.Once
 	closeErr   error
 
+	staleKeys        atomic.Pointer[wire.HostProblem]          // see watchMountedKeys
 	attachedProblems atomic.Pointer[func() []wire.HostProblem] // see ReportProblems
 }
 
@@ -113,6 +114,9 @@ func Start(ctx context.Context, c Config) (*Host, error) {
 	if h.keeper != nil {
 		h.checkPasswordFile()
 		h.wakeSecrets()
+	}
+	if h.keeper != nil && c.Authority != "" {
+		h.watchers.Go(h.watchMountedKeys)
 	}
 	callHook(h.hooks.Started)
 	return h, nil

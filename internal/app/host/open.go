@@ -1,6 +1,7 @@
 package host
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -106,8 +107,7 @@ func (h *Host) openNode(ctx context.Context, c Config, layers config.Layers) (er
 				"the node, empty its data directory, and start it with --join", "reason", err)
 		}
 		if len(open) > 0 {
-			return fmt.Errorf("clients on other machines could use %s without a login: add --secure for TLS and passwords, or --insecure if you trust everyone "+
-				"on the network, or listen on a loopback address such as 127.0.0.1:9092", strings.Join(open, ", "))
+			return errOpen(open)
 		}
 	}
 	if c.KafkaEnv && !formatted {
@@ -121,6 +121,14 @@ func (h *Host) openNode(ctx context.Context, c Config, layers config.Layers) (er
 		return explainLock(err, c.Dir)
 	}
 	h.Link.node = h.Node
+	if c.KafkaEnv {
+		if err := h.inside().Write(c.FS, c.Dir); err != nil {
+			c.Logger.Warn("commands in this container may need -b HOST:PORT", "error", err)
+		}
+	}
+	if !formatted && o.Admission == nil && c.Create {
+		h.Node.API.AwaitNodes(cmp.Or(c.ClusterSize, len(layers.List("join"))))
+	}
 	kit.UseClock(h.Node.Clock())
 	h.Node.API.Certificates.Store(new(h.certificateHealth))
 	h.Node.API.Problems.Store(new(h.problems))
@@ -148,4 +156,9 @@ func explainLock(err error, dir string) error {
 		return fmt.Errorf("another gregor process is using the data directory %s: stop it, or choose a different directory with --data-dir", dir)
 	}
 	return err
+}
+
+func errOpen(listeners []string) error {
+	return fmt.Errorf("clients on other machines could use %s without a login: add --secure for TLS and passwords, or --insecure if you "+
+		"trust everyone on the network, or listen on a loopback address such as 127.0.0.1:9092", strings.Join(listeners, ", "))
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net"
 	"slices"
 	"strings"
@@ -45,25 +46,39 @@ const noticeInterval = 10 * time.Second
 // newPeerLink returns this node's Link, or an error if the settings call for inter-node connections that cannot
 // work.
 func newPeerLink(c Config, l config.Layers, p *ports, all Certificates) (*Link, error) {
-	internal := p.Listeners[setup.ForNodes(l, p.Listeners)]
-	link := &Link{protocol: internal.Protocol, identity: all[internal.Name], settings: l, logger: c.Logger,
-		Own: peer.Address{Host: p.Endpoints[0].Host, Port: p.Endpoints[0].Port}.String()}
+	link := linkFor(c, l, p.Listeners, all)
+	link.Own = peer.Address{Host: p.Endpoints[0].Host, Port: p.Endpoints[0].Port}.String()
 	link.peers = peer.New(wire.NodeClientID)
+	link.peers.Routes = p.inside().Routes
 	link.peers.Secure = func(to peer.Address, conn net.Conn) (net.Conn, error) { return link.secure(link.node, to, conn) }
-	for _, one := range p.Listeners {
+	return link, link.checkIfNeeded(c, p.Listeners)
+}
+
+// linkFor returns a Link without sockets.
+func linkFor(c Config, l config.Layers, listens []setup.Listener, all Certificates) *Link {
+	internal := listens[setup.ForNodes(l, listens)]
+	link := &Link{protocol: internal.Protocol, identity: all[internal.Name], settings: l, logger: c.Logger}
+	for _, one := range listens {
 		if link.identity == nil { // other nodes may already use TLS
 			link.identity = all[one.Name]
 		}
 	}
+	return link
+}
+
+// checkIfNeeded calls check if the settings expect other nodes.
+func (l *Link) checkIfNeeded(c Config, listens []setup.Listener) error {
+	s, joins := l.settings, len(l.settings.List("join")) > 0
 	// The block of a single Kafka broker has to name a listener for other brokers, although there are none.
-	unrestricted := l.String("authorizer.class.name") == "" || l.Bool("allow.everyone.if.no.acl.found")
-	if c.KafkaEnv && !setup.UsesSASL(internal.Protocol) && len(l.List("join")) == 0 && unrestricted {
-		return link, nil
+	unrestricted := s.String("authorizer.class.name") == "" || s.Bool("allow.everyone.if.no.acl.found")
+	if c.KafkaEnv && !setup.UsesSASL(l.protocol) && !joins && unrestricted {
+		return nil
 	}
-	if strings.EqualFold(internal.Name, l.String("inter.broker.listener.name")) || l.String("security.inter.broker.protocol") != setup.Plaintext || len(l.List("join")) > 0 {
-		return link, link.check()
+	isNamed := strings.EqualFold(listens[setup.ForNodes(s, listens)].Name, s.String("inter.broker.listener.name"))
+	if isNamed || s.String("security.inter.broker.protocol") != setup.Plaintext || joins {
+		return l.check()
 	}
-	return link, nil
+	return nil
 }
 
 // check returns an error if other nodes cannot connect to this one, or if they would refuse its requests.
@@ -78,19 +93,18 @@ func (l *Link) check() error {
 	authorized := l.settings.String("authorizer.class.name") != ""
 	switch {
 	case setup.UsesSASL(l.protocol):
-		return errors.New("other nodes cannot connect to this node, because nodes do not log in: use SASL_SSL with a certificate that has the URI gregor://CLUSTER/node/ID, " +
-			"or name an SSL or PLAINTEXT listener in inter.broker.listener.name")
+		return errors.New("other nodes cannot connect to this node, because nodes do not log in: use SASL_SSL with a certificate that " +
+			"has the URI gregor://CLUSTER/node/ID, or " + l.certificateAdvice())
 	case l.protocol == setup.SSL:
 		current := l.identity.Current.Load()
 		if !authorized || current.ClientAuth == tls.RequestClientCert || current.ClientAuth == tls.NoClientCert {
 			return fmt.Errorf("listener %s: other nodes cannot recognize this node's certificate: use a certificate with the URI gregor://CLUSTER/node/ID, "+
-				"or set ssl.client.auth=required and an authorizer with super.users", l.identity.Listener)
+				"or %s", l.identity.Listener, l.certificateAdvice())
 		}
-		subject, err := auth.DistinguishedName(current.Certificates[0].Leaf.RawSubject)
-		if err != nil {
+		var err error
+		if principal, err = l.certifiedUser(); err != nil {
 			return err
 		}
-		principal.Name, _ = l.identity.Rules.Apply(subject)
 	}
 	if !authorized {
 		return nil
@@ -103,6 +117,43 @@ func (l *Link) check() error {
 		}
 	}
 	return err
+}
+
+// certifiedUser returns the user that this node's certificate makes it for the others.
+func (l *Link) certifiedUser() (auth.Principal, error) {
+	principal := auth.Anonymous
+	subject, err := auth.DistinguishedName(l.identity.Current.Load().Certificates[0].Leaf.RawSubject)
+	principal.Name, _ = l.identity.Rules.Apply(subject)
+	return principal, err
+}
+
+// certificateAdvice returns all that nodes need to know each other by ordinary certificates.
+func (l *Link) certificateAdvice() string {
+	const general = "name an SSL listener with ssl.client.auth=required in inter.broker.listener.name, and add the nodes to super.users"
+	if l.identity == nil {
+		return general
+	}
+	name, protocols := l.identity.Listener, config.ListenerProtocols(l.settings.String("listener.security.protocol.map"))
+	user, err := l.certifiedUser()
+	if err != nil || name == setup.SASLSSL { // that is also the listener of the clients
+		return general
+	}
+	lines := []string{"keep the listener " + name + " for nodes, with these settings and each node's user:",
+		config.ListenerKey(name, "ssl.client.auth") + "=required",
+		"super.users=" + strings.TrimPrefix(l.settings.String("super.users")+";"+user.String(), ";")}
+	if protocols[name] != setup.SSL {
+		var pairs []string
+		protocols[name] = setup.SSL
+		for _, listener := range slices.Sorted(maps.Keys(protocols)) {
+			pairs = append(pairs, listener+":"+protocols[listener])
+		}
+		lines = append(lines, "listener.security.protocol.map="+strings.Join(pairs, ","), "inter.broker.listener.name="+name,
+			"and without security.inter.broker.protocol, or the SASL settings of that listener")
+	}
+	if l.settings.String("authorizer.class.name") == "" {
+		lines = append(lines, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "and with ACLs for the clients")
+	}
+	return strings.Join(lines, "\n  ")
 }
 
 // certifiedNode returns the identity in the inter-node certificate, if the certificate names a node.

@@ -98,6 +98,26 @@ func (p *ports) endpoints(layers config.Layers) []metadata.Endpoint {
 	return slices.Concat(all[internal:internal+1], all[:internal], all[internal+1:])
 }
 
+// inside returns the addresses at which this machine reaches the listeners.
+func (p *ports) inside() setup.Inside {
+	found := setup.Inside{Routes: map[string]string{}}
+	for i, l := range p.Listeners {
+		local := *p.addresses[i].(*net.TCPAddr)
+		if local.IP.IsUnspecified() {
+			local.IP = net.IPv4(127, 0, 0, 1)
+		}
+		e := p.Endpoints[slices.IndexFunc(p.Endpoints, func(e metadata.Endpoint) bool { return e.Listener == l.Name })]
+		advertised, isForNodes := peer.Address{Host: e.Host, Port: e.Port}.String(), l.Name == p.Endpoints[0].Listener
+		if isForNodes || found.Routes[advertised] == "" {
+			found.Routes[advertised] = local.String()
+		}
+		if l.Protocol == setup.Plaintext && (isForNodes || found.Bootstrap == "") {
+			found.Bootstrap = advertised
+		}
+	}
+	return found
+}
+
 // ownAddress reports whether an address refers to one of this process's listeners.
 func (p *ports) ownAddress(a peer.Address) bool {
 	for _, address := range p.addresses {

@@ -9,6 +9,9 @@ import (
 // problems returns what is wrong with the things that the process holds for its node.
 func (h *Host) problems() []wire.HostProblem {
 	own := slices.Concat(h.issuerProblems(), h.groupClaimProblems(), h.connectionLimits().problems, h.memoryProblems())
+	if stale := h.staleKeys.Load(); stale != nil {
+		own = append(own, *stale)
+	}
 	if attached := h.attachedProblems.Load(); attached != nil {
 		own = append(own, (*attached)()...)
 	}

@@ -19,7 +19,8 @@ const PackageDir = "/var/lib/gregor"
 // DefaultDataDir returns the data directory that a node uses when started without flags.
 func (v Variables) DefaultDataDir() (string, error) {
 	if own := v.Get("GREGOR_DATA_DIR"); own != "" {
-		return own, nil
+		o, _, err := Options{DataDir: own, KafkaEnv: v.inImage(), Environ: v}.PlaceData()
+		return o.DataDir, err
 	}
 	return v.userDataDir()
 }

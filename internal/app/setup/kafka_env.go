@@ -92,12 +92,13 @@ func readImageBlock(environ []string, root, ownListeners string, r reading) (*im
 // ImageSettings returns the settings that --kafka-env reads for a node with these variables, or nil if it would
 // refuse them.
 func (v Variables) ImageSettings() config.Static {
-	o := Options{Environ: v, DataDir: v.Get("GREGOR_DATA_DIR")}
+	o, _, _ := Options{Environ: v, DataDir: v.Get("GREGOR_DATA_DIR"), KafkaEnv: true}.PlaceData() // such a node does not start
 	b, err := o.imageBlock(config.Static{"listeners": v.Get("GREGOR_LISTENERS")})
 	if err != nil {
 		return nil
 	}
-	return b.settings
+	valid, _, _ := checked(b.settings, nil)
+	return valid
 }
 
 func (b *imageBlock) set(key, value, source string) {
@@ -131,7 +132,7 @@ func (b *imageBlock) readKeys(ofListeners bool) {
 			suffix, ok := strings.CutPrefix(name, prefix)
 			key := separators.Replace(strings.ToLower(suffix))
 			rest, ofListener := strings.CutPrefix(key, listenerPrefix)
-			if !ok || ofListener != ofListeners || !ofListener && config.BrokerKey(key) == nil {
+			if !ok || ofListener != ofListeners || !ofListener && config.BrokerKey(key) == nil && !strings.HasPrefix(key, providersPrefix) {
 				continue
 			}
 			if ofListener {

@@ -192,6 +192,7 @@ const BearerMechanism = "OAUTHBEARER"
 // CheckSecurityKeys returns an error for TLS and SASL settings that no listener uses. If such settings were ignored,
 // the cluster would silently lack the protection that its operator has configured.
 func CheckSecurityKeys(static config.Static, listens []Listener) error {
+	var unused []error
 	for _, key := range slices.Sorted(maps.Keys(static)) {
 		name, rest := config.SplitListenerKey(key)
 		_, rest = config.SplitIssuerKey(rest)
@@ -211,11 +212,11 @@ func CheckSecurityKeys(static config.Static, listens []Listener) error {
 			return uses(l.Protocol) && (name == "" || strings.EqualFold(l.Name, name))
 		})
 		if !used {
-			return fmt.Errorf("%s has no effect, because there is no listener %swith protocol %s: add one, or remove the setting",
-				key, strings.TrimPrefix(strings.ToUpper(name)+" ", " "), protocols)
+			unused = append(unused, fmt.Errorf("%s has no effect, because there is no listener %swith protocol %s: add one, or remove the setting",
+				key, strings.TrimPrefix(strings.ToUpper(name)+" ", " "), protocols))
 		}
 	}
-	return nil
+	return errors.Join(unused...)
 }
 
 // Seeds returns the addresses of the nodes to join, excluding this node's own addresses.

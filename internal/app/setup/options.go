@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -33,6 +32,7 @@ type Options struct {
 	Flags     []string // flags that environment variables can set, for "did you mean" hints
 
 	KafkaEnv          bool   // KAFKA_ variables in Environ set keys too, and take precedence over GREGOR_ variables
+	ChoseDataDir      bool   // a flag has set DataDir, rather than the variable that the image has
 	Create            bool   // as in host.Config
 	ClusterSize       int    // as in host.Config
 	ClusterName       string // as in host.Config
@@ -51,7 +51,8 @@ var serviceVariable = regexp.MustCompile(`^GREGOR(_[A-Z0-9]+)*?_(SERVICE_HOST|SE
 // setVariable is the environment variable for the --set flag. As with all variables, flags take precedence over it.
 const setVariable = "GREGOR_SET"
 
-// Resolve merges and validates all settings. It also returns a notice for each setting that has no effect.
+// Resolve merges and validates all settings. It also returns a notice for each setting that has no effect. If some settings
+// are invalid, it returns the others with the error.
 func (o Options) Resolve() (static config.Static, notices []string, err error) {
 	static = config.Static{}
 	from := map[string]string{} // where each key was set, for error messages
@@ -79,7 +80,7 @@ func (o Options) Resolve() (static config.Static, notices []string, err error) {
 			continue
 		}
 		switch {
-		case config.BrokerKey(key) != nil:
+		case config.BrokerKey(key) != nil || strings.HasPrefix(key, providersPrefix):
 			static[key], from[key] = value, name+": "
 		case !serviceVariable.MatchString(name):
 			notice := "ignoring unknown variable " + name
@@ -104,7 +105,7 @@ func (o Options) Resolve() (static config.Static, notices []string, err error) {
 		maps.Copy(static, block.settings)
 		maps.Copy(from, block.sources)
 		if _, set := block.settings["log.dirs"]; set && o.DataDir != "" {
-			notices = append(notices, "ignoring "+block.sources["log.dirs"]+"the data is in "+o.DataDir+"; mount your volume there")
+			notices = append(notices, "ignoring "+block.sources["log.dirs"]+"the data is in "+o.DataDir)
 		}
 	}
 	for _, variable := range o.Environ {
@@ -152,10 +153,9 @@ func (o Options) Resolve() (static config.Static, notices []string, err error) {
 	if err := addLogDirs(static, o.LogDirs); err != nil {
 		return nil, nil, err
 	}
-	static = static.WithoutDefaults()
-	more, err := static.Check()
+	static, more, err := checked(static, from)
 	if notices = append(notices, more...); err != nil {
-		return static, notices, locateError(static, from, err)
+		return static, notices, err
 	}
 	if id := (config.Layers{Static: static.Layer()}).Int("node.id"); id < 0 {
 		return nil, nil, fmt.Errorf("%sinvalid node id %d: use a number from 0, or leave the setting out", from["broker.id"], id)
@@ -187,17 +187,4 @@ func (o Options) ImageAsksForSecurity() bool {
 	}
 	block, err := readImageBlock(o.Environ, o.root, "", wholeBlock)
 	return err != nil || block.listens(Protects)
-}
-
-// locateError adds the source of the invalid key to the error, such as a file or an environment variable.
-func locateError(static config.Static, from map[string]string, invalid error) error {
-	for _, key := range slices.Sorted(maps.Keys(static)) {
-		if _, err := (config.Static{key: static[key]}).Check(); err != nil {
-			if value := static[key]; value != strings.Trim(value, `"'`) {
-				err = fmt.Errorf("%w; quotes are part of the value, so remove them", err)
-			}
-			return fmt.Errorf("%s%w", from[key], err)
-		}
-	}
-	return invalid
 }

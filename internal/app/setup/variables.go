@@ -2,6 +2,7 @@ package setup
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -22,4 +23,10 @@ func (v Variables) Lookup(name string) (string, bool) {
 func (v Variables) Get(name string) string {
 	value, _ := v.Lookup(name)
 	return value
+}
+
+// inImage reports whether the variables are those of a container with Gregor's image.
+func (v Variables) inImage() bool {
+	isSet, _ := strconv.ParseBool(v.Get("GREGOR_KAFKA_ENV"))
+	return isSet
 }

@@ -44,7 +44,7 @@ func (g *gate) httpClient(w http.ResponseWriter, r *http.Request) *server.Peer {
 		return nil
 	}
 	host, _, _ := net.SplitHostPort(r.RemoteAddr)
-	if g.ownMachineOnly && !setup.IsLoopback(host) {
+	if g.ownMachineOnly && !isFromOwnMachine(r) {
 		http.Error(w, "this port has no login, so it answers only the node's own machine: "+
 			"give the node a listener with TLS and logins, or start it with --insecure", http.StatusForbidden)
 		return nil
@@ -80,7 +80,7 @@ func (g *gate) apiCaller(w http.ResponseWriter, r *http.Request, names []string)
 			return caller, false
 		}
 		host, _, _ := net.SplitHostPort(r.RemoteAddr)
-		if g.ownMachineOnly && !setup.IsLoopback(host) {
+		if g.ownMachineOnly && !isFromOwnMachine(r) {
 			console.WriteError(w, &console.Error{Status: http.StatusForbidden, Code: "not_protected",
 				Message: "this port has no login, so the console answers only the node's own machine",
 				Hint:    "give the node a listener with TLS and logins, or start it with --insecure"})
@@ -92,6 +92,14 @@ func (g *gate) apiCaller(w http.ResponseWriter, r *http.Request, names []string)
 	caller.GroupsEnd = client.GroupsEnd
 	caller.Valid, caller.Local = g.access.stillValid(r), g.local
 	return caller, true
+}
+
+// isFromOwnMachine also looks at the address that a request went to, because a service mesh delivers those of other machines from
+// a loopback address.
+func isFromOwnMachine(r *http.Request) bool {
+	host, _, _ := net.SplitHostPort(r.RemoteAddr)
+	local, _ := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
+	return setup.IsLoopback(host) && local != nil && local.IP.IsLoopback()
 }
 
 // localName reports whether a request over the loopback interface uses a host name that always belongs to this machine.

@@ -136,6 +136,7 @@ type API struct {
 	Options
 	Throttled [quota.Kinds]ThrottleStats
 	Stats     Stats
+	forming   atomic.Pointer[forming] // nil unless this node has just created a cluster
 	// Certificates is set by the process that holds the node's certificates.
 	Certificates atomic.Pointer[func() wire.CertificateHealth]
 	// Problems is set by the process that runs the node.

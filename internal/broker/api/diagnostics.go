@@ -13,7 +13,8 @@ type DiagnosticsSource func(q wire.DiagnosticsQuery, done func(wire.Diagnostics)
 func (a *API) collectDiagnostics(r commandRequest, q wire.DiagnosticsQuery, done func(wire.Diagnostics, effect)) {
 	source := a.Diagnostics.Load()
 	address, _ := netip.ParseAddr(r.session.peer.RemoteHost) // an invalid address is not a loopback address
-	isStranger := r.session.peer.User == "" && !address.IsLoopback()
+	local, _ := netip.ParseAddr(r.session.peer.LocalHost)    // a service mesh delivers all connections from a loopback address
+	isStranger := r.session.peer.User == "" && (!address.IsLoopback() || !local.IsLoopback())
 	switch {
 	case source == nil:
 		done(wire.Diagnostics{Error: "the program that embeds this node provides no diagnostics"}, unchanged)

@@ -203,7 +203,7 @@ func (a *API) autoCreate(peer server.Peer, client auth.Identity, names []string,
 			principal = client.Encode()
 		}
 		a.askController(peer, principal, create, func(done func()) {
-			a.Controller.CreateTopics(create, func(resp *kmsg.CreateTopicsResponse) {
+			a.createTopics([16]byte{}, create, func(resp *kmsg.CreateTopicsResponse) {
 				if a.Audit != nil && principal != "" {
 					s := &session{api: a, peer: peer}
 					s.become(client)

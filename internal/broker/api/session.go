@@ -288,6 +288,10 @@ func (s *session) dispatch(row *row, frame []byte, r *request) {
 		r.reply(response)
 		return
 	}
+	if response := r.refuseTLSChanges(s.api); response != nil {
+		r.reply(response)
+		return
+	}
 	if row.controller && !altersLoggers(r.body) {
 		r.frame, r.token = bytes.Clone(frame), s.token
 		s.api.passToController(r, row)

@@ -47,7 +47,7 @@ func handleCreateTopics(a *API, r *request) {
 			letters.note(kmsg.ConfigResourceTypeTopic, t.Topic, c.Name, c.Value)
 		}
 	}
-	a.Controller.CreateTopicsOnce(r.token, &req, func(resp *kmsg.CreateTopicsResponse) {
+	a.createTopics(r.token, &req, func(resp *kmsg.CreateTopicsResponse) {
 		for i := range resp.Topics {
 			t := &resp.Topics[i]
 			if letters.result(kmsg.ConfigResourceTypeTopic, t.Topic, t.ErrorCode); t.ErrorCode != 0 {

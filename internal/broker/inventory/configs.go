@@ -101,6 +101,10 @@ func topicEffect(key string, there, here map[string]string) wire.Effect {
 		if gains("compact") || gains("delete") && limited {
 			return wire.Deletes
 		}
+	case "min.insync.replicas":
+		if lower {
+			return wire.Weakens
+		}
 	case config.TimedDelivery:
 		return wire.Misreads
 	}

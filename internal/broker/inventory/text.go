@@ -31,7 +31,8 @@ var kindNames = map[Kind]string{Records: "records", TopicConfig: "topic configs"
 	Position: "positions of groups", GroupConfig: "group configs", ACL: "ACLs", Quota: "quotas", Erasure: "erasures"}
 
 var effectTexts = map[wire.Effect]string{wire.Skips: "; records would be skipped", wire.Misreads: "; records would be misread",
-	wire.Deletes: "; records would be deleted", wire.Repeats: "; records would be read again"}
+	wire.Deletes: "; records would be deleted", wire.Repeats: "; records would be read again",
+	wire.Weakens: "; a protection would be lost"}
 
 // Subject returns what a difference is about, such as "group billing in orders-0".
 func Subject(d wire.Difference) string {

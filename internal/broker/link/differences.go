@@ -197,6 +197,9 @@ func (s *sides) has(topic string) bool {
 func (s *sides) addCluster() {
 	s.there.Settings, s.here.Settings = s.facts.settings.value, inventory.NodeSettings(s.Configs())
 	s.there.Fail(inventory.NodeSetting, s.facts.settings.problem())
+	if s.facts.settings.problem() == nil {
+		s.extra = append(s.extra, inventory.CompareProtection(s.facts.settings.value, s.Configs())...)
+	}
 
 	s.there.Quotas, s.here.Quotas = s.facts.quotas.value, map[string]map[string]float64{}
 	s.there.Fail(inventory.Quota, s.facts.quotas.problem())

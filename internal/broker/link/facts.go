@@ -89,12 +89,19 @@ func (r *round) readSettings(t *task) (map[string]string, error) {
 	}
 	broker := r.layout.brokers[0]
 	request := &kmsg.DescribeConfigsRequest{Version: 4, Resources: []kmsg.DescribeConfigsRequestResource{
-		{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: fmt.Sprint(int32(broker)), ConfigNames: inventory.SettingKeys}}}
+		{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: fmt.Sprint(int32(broker)),
+			ConfigNames: slices.Concat(inventory.SettingKeys, inventory.ProtectionKeys)}}}
 	response, err := call[*kmsg.DescribeConfigsResponse](t, r.source.Call, broker, request)
 	if err != nil || len(response.Resources) != 1 {
 		return nil, cmp.Or(err, errNoAnswer)
 	}
-	return valuesOf(response.Resources[0]), refusal(response.Resources[0].ErrorCode, "DescribeConfigs for the cluster")
+	values := valuesOf(response.Resources[0])
+	for _, c := range response.Resources[0].Configs {
+		if c.IsSensitive && c.Source != kmsg.ConfigSourceDefaultConfig {
+			values[c.Name] = inventory.Hidden
+		}
+	}
+	return values, refusal(response.Resources[0].ErrorCode, "DescribeConfigs for the cluster")
 }
 
 func (r *round) readQuotas(t *task) (map[string]map[string]float64, error) {

@@ -21,6 +21,12 @@ type authorizer struct {
 	mu      sync.Mutex // held while the authorizer's ACLs are updated
 }
 
+// CheckAuthorizer returns the error that Open gives for the settings of the authorizer.
+func CheckAuthorizer(l config.Layers) error {
+	_, err := newAuthorizer(l, nil)
+	return err
+}
+
 // newAuthorizer returns a function that returns the configured authorizer with the current ACLs. The returned function
 // is nil if authorization is disabled. The ACLs come from the committed metadata, even if this node has not yet applied
 // that metadata to its replicas, so revoking a permission takes effect immediately.
@@ -30,12 +36,12 @@ func newAuthorizer(l config.Layers, image func() *metadata.Image) (func() *auth.
 	case "":
 		for _, key := range []string{"super.users", "allow.everyone.if.no.acl.found"} {
 			if l.Values(config.BrokerKey(key), false)[0].Source != config.FromDefault {
-				return nil, fmt.Errorf("%s has no effect without an authorizer: set authorizer.class.name=%s, or remove the setting", key, standardAuthorizer)
+				return nil, fmt.Errorf("%s has no effect without an authorizer: set authorizer.class.name=%s", key, standardAuthorizer)
 			}
 		}
 		return nil, nil
 	default:
-		return nil, fmt.Errorf("authorizer.class.name=%s is not supported: use %s", class, standardAuthorizer)
+		return nil, fmt.Errorf("authorizer.class.name=%s is not supported: set authorizer.class.name=%s, and grant its rights with ACLs", class, standardAuthorizer)
 	}
 	superUsers, err := auth.ParseSuperUsers(l.String("super.users"))
 	if err != nil {

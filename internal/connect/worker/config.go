@@ -5,15 +5,12 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/gregorhq/gregor/connect"
-	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/internal/connect/host"
 	"github.com/gregorhq/gregor/internal/connect/transform"
 	"github.com/gregorhq/gregor/internal/service/kit"
@@ -308,27 +305,9 @@ func (o *Options) resolve(ctx context.Context, raw map[string]string) (context.C
 func Providers(worker map[string]string) (map[string]func(path, key string) (string, error), error) {
 	providers := map[string]func(path, key string) (string, error){}
 	for _, name := range connect.Config(worker).List("config.providers") {
-		class := worker["config.providers."+name+".class"]
-		switch class[strings.LastIndexByte(class, '.')+1:] {
-		case "FileConfigProvider":
-			providers[name] = kit.FromProperties
-		case "DirectoryConfigProvider":
-			providers[name] = func(path, key string) (string, error) {
-				if key != filepath.Base(key) {
-					return "", fmt.Errorf("invalid file name %q", key)
-				}
-				return textfile.Read(filepath.Join(path, key), textfile.Unchanged)
-			}
-		case "EnvVarConfigProvider":
-			providers[name] = func(_, key string) (string, error) {
-				value, ok := os.LookupEnv(key)
-				if !ok {
-					return "", fmt.Errorf("the environment variable %s is not set", key)
-				}
-				return value, nil
-			}
-		default:
-			return nil, fmt.Errorf("config.providers.%s.class: unknown class %q; use FileConfigProvider, DirectoryConfigProvider or EnvVarConfigProvider", name, class)
+		var err error
+		if providers[name], err = kit.Provider(name, worker["config.providers."+name+".class"]); err != nil {
+			return nil, err
 		}
 	}
 	return providers, nil

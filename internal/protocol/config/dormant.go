@@ -1,5 +1,7 @@
 package config
 
+import "strings"
+
 // A release may begin to apply a dynamic broker config that earlier releases stored and ignored. The stored value has never
 // been tried, so an upgrade must not bring it into effect. It is dormant until a client sets it again, which confirms it.
 // See metadata.Image.AppliedConfigs.
@@ -57,4 +59,9 @@ func (l Layers) DormantChange(name, stored string) string {
 		return Dormant
 	}
 	return ""
+}
+
+// IsFixedTLS reports whether a key shapes a listener's TLS, which no dynamic value does.
+func IsFixedTLS(k *Key) bool {
+	return strings.HasPrefix(k.Name, "ssl.") && !k.Ignored && k.Consequence != "" && k.Consequence != harmless
 }

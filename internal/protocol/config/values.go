@@ -305,13 +305,15 @@ func (s Static) Check() (notices []string, err error) {
 				return nil, unsupported(name, BrokerKey("sasl.jaas.config"))
 			case listener != "" && BrokerKey(rest) != nil && BrokerKey(rest).Unsupported:
 				return nil, unsupported(name, BrokerKey(rest))
-			case limitsListener(name):
-				continue
-			case prefixed(name):
-				notices = append(notices, fmt.Sprintf("ignoring %s: Gregor does not use it", name))
+			case limitsListener(name), strings.HasPrefix(name, "config.providers.") && strings.HasSuffix(name, ".class"):
 				continue
 			}
-			return nil, UnknownKey(name, brokerKeys)
+			notice, err := checkForeign(name, s[name])
+			if err != nil {
+				return nil, err
+			}
+			notices = append(notices, notice)
+			continue
 		}
 		if err := k.Check(s[name]); err != nil {
 			return nil, err

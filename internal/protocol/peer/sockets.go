@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,6 +39,8 @@ const (
 
 // Sockets is a Network over TCP, with one connection for each address and class.
 type Sockets struct {
+	// Routes has the addresses that Dial uses in the place of others, such as those that this node advertises. Set it first.
+	Routes map[string]string
 	// Secure authenticates the nodes at both ends of a new connection, and returns the connection to use. The
 	// connection passed to Secure already has a deadline. If Secure is nil, connections are used as they are. The field
 	// must not change after Call has been used.
@@ -96,7 +99,7 @@ type greeted struct {
 // Dial opens a connection that the caller uses for its own requests, with the same checks as for Call. It must reach
 // the very node that is registered with the address.
 func (s *Sockets) Dial(ctx context.Context, to Address) (net.Conn, error) {
-	conn, err := (&net.Dialer{Timeout: DialTimeout}).DialContext(ctx, "tcp", to.String())
+	conn, err := (&net.Dialer{Timeout: DialTimeout}).DialContext(ctx, "tcp", cmp.Or(s.Routes[to.String()], to.String()))
 	if err != nil {
 		return nil, err
 	}

@@ -26,6 +26,7 @@ const (
 	Deletes   Effect = "deletes"
 	Unchecked Effect = "unchecked" // one side could not be read
 	Repeats   Effect = "repeats"
+	Weakens   Effect = "weakens" // a protection is lost
 	Differs   Effect = "differs" // and no record is affected
 )
 

@@ -76,7 +76,9 @@ func checkPrivate(dir string) error {
 		case errors.Is(err, fs.ErrNotExist): // the node has renamed it
 		case err != nil:
 			return err
-		case info.Mode().Perm()&0o077 != 0:
+		case info.Mode().Perm()&0o077 == 0:
+		// For fsGroup, Kubernetes opens all files to the group at each mount.
+		case info.Mode().Perm()&0o007 != 0 || os.Chmod(file, info.Mode().Perm()&0o700) != nil:
 			return fmt.Errorf("other users can read %s: run chmod -R go= %s", file, dir)
 		}
 	}

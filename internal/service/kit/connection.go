@@ -2,12 +2,15 @@ package kit
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl"
@@ -24,6 +27,8 @@ type Connection struct {
 	Bootstrap []string `json:"bootstrap,omitempty"` // HOST:PORT of one or more brokers
 	TLS       *TLS     `json:"tls,omitempty"`
 	SASL      *SASL    `json:"sasl,omitempty"`
+	// Routes has the addresses to dial in the place of others. Certificates must still name the latter.
+	Routes map[string]string `json:"-"`
 }
 
 // TLS holds a client's TLS settings. CA, Cert and Key each name a file in PEM, PKCS#12 or JKS format, or are inline PEM
@@ -60,11 +65,16 @@ var Mechanisms = []string{"PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"}
 // Options returns the client options for the connection. It reads any files that c refers to.
 func (c Connection) Options() ([]kgo.Opt, error) {
 	options := []kgo.Opt{kgo.SeedBrokers(c.Bootstrap...)}
+	var config *tls.Config
 	if c.TLS != nil {
-		config, err := c.TLS.Config()
-		if err != nil {
+		var err error
+		if config, err = c.TLS.Config(); err != nil {
 			return nil, err
 		}
+	}
+	if len(c.Routes) > 0 {
+		options = append(options, kgo.Dialer(c.dialRouted(config)))
+	} else if config != nil {
 		options = append(options, kgo.DialTLSConfig(config))
 	}
 	if c.SASL != nil {
@@ -75,6 +85,22 @@ func (c Connection) Options() ([]kgo.Opt, error) {
 		options = append(options, kgo.SASL(mechanism))
 	}
 	return options, nil
+}
+
+// routedDialTimeout is franz-go's default.
+const routedDialTimeout = 10 * time.Second
+
+// dialRouted returns a dialer that follows c.Routes. config is nil without TLS.
+func (c Connection) dialRouted(config *tls.Config) Dial {
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		plain, routed := &net.Dialer{Timeout: routedDialTimeout}, cmp.Or(c.Routes[address], address)
+		if config == nil {
+			return plain.DialContext(ctx, network, routed)
+		}
+		named := config.Clone()
+		named.ServerName, _, _ = net.SplitHostPort(address) // the dialer reports an invalid address
+		return (&tls.Dialer{NetDialer: plain, Config: named}).DialContext(ctx, network, routed)
+	}
 }
 
 // Config returns a client TLS configuration. It reads any files that t refers to.

@@ -8,8 +8,10 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"sync"
 
+	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 )
 
@@ -104,6 +106,46 @@ func FromProperties(path, key string) (string, error) {
 	value, ok := parsed[key]
 	if !ok {
 		return "", fmt.Errorf("%s has no key %q", path, key)
+	}
+	return value, nil
+}
+
+// ProviderNames returns the providers that the placeholders in a value name.
+func ProviderNames(value string) (names []string) {
+	if !strings.Contains(value, "${") {
+		return nil
+	}
+	for _, parts := range placeholder().FindAllStringSubmatch(value, -1) {
+		names = append(names, parts[1])
+	}
+	return names
+}
+
+// Provider returns what one of Kafka's classes for config.providers does.
+func Provider(name, class string) (func(path, key string) (string, error), error) {
+	switch class[strings.LastIndexByte(class, '.')+1:] {
+	case "FileConfigProvider":
+		return FromProperties, nil
+	case "DirectoryConfigProvider":
+		return fromDirectory, nil
+	case "EnvVarConfigProvider":
+		return fromEnvironment, nil
+	}
+	return nil, fmt.Errorf("config.providers.%s.class: unknown class %q; use FileConfigProvider, DirectoryConfigProvider or "+
+		"EnvVarConfigProvider", name, class)
+}
+
+func fromDirectory(path, key string) (string, error) {
+	if key != filepath.Base(key) {
+		return "", fmt.Errorf("invalid file name %q", key)
+	}
+	return textfile.Read(filepath.Join(path, key), textfile.Unchanged)
+}
+
+func fromEnvironment(_, key string) (string, error) {
+	value, ok := os.LookupEnv(key)
+	if !ok {
+		return "", fmt.Errorf("the environment variable %s is not set", key)
 	}
 	return value, nil
 }

@@ -1,5 +1,7 @@
 nodes: 3
 drainOnScaleDown: true # before an upgrade or a rollback lowers nodes, a Job moves the replicas and votes off those pods
+allowQuorumLoss: false # upgrade although a pod is down, so that replacing another one stops the cluster
+dnsCacheSeconds: 30 # a new pod is not ready until caches have dropped its old address
 # While this is true, the first pod creates a cluster if all pods answer that their volumes are empty, and a change of
 # nodes restarts the pods. Set it to false after the installation.
 createCluster: true
@@ -13,6 +15,7 @@ storage:
 resources:
   requests: {cpu: 250m, memory: 1Gi}
   limits: {memory: 1Gi}
+fixedUser: true # run as user 65532; set it to false on OpenShift, which chooses the user
 nodeSelector: {}
 tolerations: []
 clusterDomain: cluster.local

@@ -92,8 +92,9 @@ type container struct {
 }
 
 type probe struct {
-	Get            struct{ Path, Port, Scheme string } `yaml:"httpGet"`
-	TimeoutSeconds int                                 `yaml:"timeoutSeconds"`
+	Get                 struct{ Path, Port, Scheme string } `yaml:"httpGet"`
+	TimeoutSeconds      int                                 `yaml:"timeoutSeconds"`
+	InitialDelaySeconds int                                 `yaml:"initialDelaySeconds"`
 }
 
 // chart is the objects of a rendered chart.

@@ -38,3 +38,8 @@ func (r *Release) RollOut(ctx context.Context, patience time.Duration, replacing
 	}
 	return nil
 }
+
+// ReadinessDelay returns how long a kubelet waits before it first asks whether a pod is ready. RollOut does not wait for it.
+func (r *Release) ReadinessDelay() time.Duration {
+	return time.Duration(r.chart.statefulSet().Spec.Template.Spec.Containers[0].Readiness.InitialDelaySeconds) * time.Second
+}

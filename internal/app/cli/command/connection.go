@@ -105,12 +105,16 @@ func (c *Connection) Resolve() (kit.Connection, error) {
 		found, _ = host.WithAdminCertificate(found, file)
 	}
 	c.named = c.implied == "" && (c.Bootstrap != "" || bootstrap != "" || len(found.Bootstrap) > 0)
+	inside := env.Inside()
+	found.Routes = inside.Routes
 	switch {
 	case c.Bootstrap != "":
 		found.Bootstrap = kit.SplitAddresses(c.Bootstrap)
 	case len(found.Bootstrap) > 0:
 	case bootstrap != "":
 		found.Bootstrap = kit.SplitAddresses(bootstrap)
+	case inside.Bootstrap != "" && found.TLS == nil && found.SASL == nil:
+		found.Bootstrap = []string{inside.Bootstrap}
 	default:
 		found.Bootstrap = []string{env.Defaults.Bootstrap}
 	}
@@ -156,7 +160,7 @@ func (c *Connection) Dial(ctx context.Context, options ...kgo.Opt) (*kgo.Client,
 	base = append(base, kit.Named(c.clientID(), SoftwareVersion())...)
 	base = append(base, kgo.DialTimeout(each), kgo.RequestTimeoutOverhead(each), kgo.RetryTimeout(c.Timeout), kgo.MetadataMinAge(100*time.Millisecond))
 	if found.TLS == nil { // certificates name single nodes
-		base = append(base, kgo.Dialer(dialRepeatedly(each)))
+		base = append(base, kgo.Dialer(dialRepeatedly(each, found.Routes)))
 	}
 	// Ping reports wrong TLS or SASL settings. After it, a connection that closes at once means that a broker has stopped.
 	base = append(base, kgo.AlwaysRetryEOF())

@@ -1,9 +1,12 @@
 package command
 
 import (
+	"cmp"
 	"context"
 	"net"
 	"time"
+
+	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
 // redialInterval is how long an attempt to connect may go unanswered before another begins beside it.
@@ -12,7 +15,7 @@ const redialInterval = 300 * time.Millisecond
 // dialRepeatedly returns a dialer for addresses that may lead to several nodes, as that of a Kubernetes Service does.
 // Each attempt reaches one of them, and waits in vain if that node's machine has vanished. The first attempt that ends
 // gives the result.
-func dialRepeatedly(timeout time.Duration) func(ctx context.Context, network, address string) (net.Conn, error) {
+func dialRepeatedly(timeout time.Duration, routes map[string]string) kit.Dial {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		type result struct {
 			conn net.Conn
@@ -23,7 +26,7 @@ func dialRepeatedly(timeout time.Duration) func(ctx context.Context, network, ad
 		ctx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
 		attempt := func() {
-			conn, err := new(net.Dialer).DialContext(ctx, network, address)
+			conn, err := new(net.Dialer).DialContext(ctx, network, cmp.Or(routes[address], address))
 			select {
 			case results <- result{conn, err}:
 			case <-returned:

@@ -39,7 +39,7 @@ func (r *RegistryFlags) Flag(c *cobra.Command) {
 
 // Locate returns the registry's address and login. A user and a password in the URL replace those for the brokers.
 func (r *RegistryFlags) Locate() (Service, error) {
-	to, err := r.Service(r.URL, RegistryVariable, r.Environment().Defaults.Registry)
+	to, err := r.ServiceOf(RegistryAPI, r.URL, RegistryVariable, r.Environment().Defaults.Registry)
 	if err != nil {
 		return to, err
 	}

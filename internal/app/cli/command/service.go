@@ -12,9 +12,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -88,6 +90,24 @@ var (
 	ConnectAPI  = API{"Connect API", "--connect", "/", "/connect"}
 	RegistryAPI = API{"schema registry", "--registry", "/v1/metadata/id", "/registry"}
 )
+
+// ServiceOf is like Service. If nothing listens on an API's usual port, it tries the node's HTTP port, which may be the only one
+// that a container has published.
+func (c *Connection) ServiceOf(api API, flag, variable, usual string) (Service, error) {
+	env := c.Environment()
+	if cmp.Or(flag, env.Get(variable)) == "" && IsRefused(knock(usual)) && knock(env.Defaults.HTTP) == nil {
+		usual = env.Defaults.HTTP + api.onNodes
+	}
+	return c.Service(flag, variable, usual)
+}
+
+func knock(address string) error {
+	conn, err := net.DialTimeout("tcp", address, time.Second)
+	if err != nil {
+		return err
+	}
+	return conn.Close()
+}
 
 // WrongServiceError says that a command has not used a service, because it belongs or may belong to another cluster.
 type WrongServiceError struct{ error }

@@ -27,6 +27,7 @@ type shrinker struct {
 	mover
 	size                          int
 	domain                        string
+	beforeUpdate                  bool
 	remove, allowOutage           bool
 	discardTrash, allowFewerRacks bool
 
@@ -63,6 +64,7 @@ To keep the nodes after all, run "gregor cluster undrain" and "gregor cluster ad
 	f.BoolVar(&k.remove, "remove", false, "also wait until the nodes have stopped, and remove them")
 	f.BoolVar(&k.discardTrash, "discard-trash", false, "go on although entries of the trash need these nodes")
 	f.BoolVar(&k.allowFewerRacks, "allow-fewer-racks", false, "go on although the nodes that stay are in too few racks")
+	f.BoolVar(&k.beforeUpdate, "before-update", false, "fail if restarting the nodes from the last to the first would lose the quorum")
 	f.StringVar(&k.domain, "domain", "", "leave out nodes whose host names are not in `DOMAIN`")
 	f.BoolVar(&k.allowOutage, "allow-outage", false, "succeed without an answer from the cluster if DOMAIN has at most SIZE addresses")
 	return cmd
@@ -99,6 +101,9 @@ func (k *shrinker) shrink(s *command.Session) error {
 		return err
 	}
 	k.answered = true
+	if err := k.checkUpdate(layout); err != nil {
+		return err
+	}
 	leaving, err := k.leavingNodes(s, layout)
 	if err != nil {
 		return err
@@ -124,6 +129,26 @@ func (k *shrinker) shrink(s *command.Session) error {
 		return nil
 	}
 	return removeStopped(s, leaving)
+}
+
+// checkUpdate follows the update of a StatefulSet. That waits for each pod that it has replaced, but not for those with lower numbers.
+// A quorum that no restart would leave whole, as that of one voter, has nothing to lose.
+func (k *shrinker) checkUpdate(layout *admin.Layout) error {
+	spare := (len(layout.Voters) - 1) / 2
+	if !k.beforeUpdate || spare <= 0 {
+		return nil
+	}
+	var down []int32
+	for _, id := range slices.Sorted(slices.Values(layout.Voters)) {
+		switch {
+		case slices.Contains(layout.Down(), id):
+			down = append(down, id)
+		case len(down) >= spare && int(id) < k.size:
+			return fmt.Errorf("without %s, the cluster would lose its quorum while an update restarts node %d: bring that back first; "+
+				"if this update is the repair, set the chart's allowQuorumLoss=true for it, or roll back with --no-hooks", nodesText(down), id)
+		}
+	}
+	return nil
 }
 
 // leavingNodes takes the nodes from the controller's layout, because a client is told only of those that have its listener.

@@ -65,7 +65,7 @@ have named. They also work with Kafka Connect.`,
 }
 
 func (f *connectorFlags) session(ctx context.Context, cmd *cobra.Command) (*connectorSession, error) {
-	to, err := f.Service(f.url, command.ConnectVariable, f.Environment().Defaults.Connect)
+	to, err := f.ServiceOf(command.ConnectAPI, f.url, command.ConnectVariable, f.Environment().Defaults.Connect)
 	if err != nil {
 		return nil, err
 	}

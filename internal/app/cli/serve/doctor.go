@@ -193,6 +193,9 @@ func (d *doctor) checkSettings() {
 	env := d.Environment()
 	environ, _ := flagsFromEnvironment(Start(nil).Flags(), env.Variables) // only the settings matter here
 	static, notices, err := setup.Options{File: d.file, Bucket: cmp.Or(d.bucket, env.Get("GREGOR_BUCKET")), Environ: environ, NodeID: -1}.Resolve()
+	if d.file != "" && static != nil {
+		err = errors.Join(append([]error{err}, host.Objections(host.Config{Static: static, Insecure: true})...)...)
+	}
 	if err != nil {
 		d.add("settings", "error", "%v", err)
 		return

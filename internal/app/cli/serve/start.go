@@ -47,6 +47,7 @@ Settings use the same names as in Kafka. In order of precedence, they come from:
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			var err error
 			env := command.EnvironmentOf(cmd)
+			o.ChoseDataDir = cmd.Flags().Changed("data-dir")
 			if o.Environ, err = flagsFromEnvironment(cmd.Flags(), env.Variables); err != nil {
 				return command.UsageError{Err: err}
 			}
@@ -61,9 +62,12 @@ Settings use the same names as in Kafka. In order of precedence, they come from:
 			if err := o.Kubernetes.Check(); err != nil {
 				return command.UsageError{Err: err}
 			}
+			if o.Options, _, err = o.PlaceData(); err != nil {
+				return err
+			}
 			static, _, err := o.Resolve()
 			if err != nil {
-				return command.UsageError{Err: err}
+				return command.UsageError{Err: o.WithObjections(static, err)}
 			}
 			if seeds := len(config.SplitList(static["join"])); cmd.Flags().Changed("cluster-size") && (o.ClusterSize < 1 || o.ClusterSize > max(seeds, 1)) {
 				return command.WrongUsage("--cluster-size must be from 1 to the number of addresses in --join, which is %d (got %d)", seeds, o.ClusterSize)

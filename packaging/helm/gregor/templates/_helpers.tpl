@@ -51,9 +51,11 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 enableServiceLinks: false
 securityContext:
   runAsNonRoot: true
+  {{- if ne (toString .Values.fixedUser) "false" }}
   runAsUser: 65532
   runAsGroup: 65532
   fsGroup: 65532
+  {{- end }}
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: {type: RuntimeDefault}
 imagePullSecrets: {{ toJson .Values.image.pullSecrets }}

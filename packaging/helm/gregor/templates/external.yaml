@@ -15,6 +15,8 @@
 {{- range $i, $target := $targets }}
 {{- $annotations := $e.annotations | default dict | deepCopy }}
 {{- if and $e.domain (eq $e.type "loadbalancer") }}
+{{- $_ := set $annotations "external-dns.kubernetes.io/hostname" (print $target "." $e.domain) }}
+{{- /* ExternalDNS before 0.22 reads this one. */}}
 {{- $_ := set $annotations "external-dns.alpha.kubernetes.io/hostname" (print $target "." $e.domain) }}
 {{- end }}
 ---

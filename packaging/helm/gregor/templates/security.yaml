@@ -7,6 +7,8 @@ metadata:
   labels: {{- include "gregor.labels" . | nindent 4 }}
   annotations:
     helm.sh/resource-policy: keep # the volumes outlive the release, and need these keys
+    argocd.argoproj.io/sync-options: Prune=false,Delete=false
+    argocd.argoproj.io/compare-options: IgnoreExtraneous
 data:
   {{- with (lookup "v1" "Secret" .Release.Namespace $name).data }}
   {{- toYaml . | nindent 2 }}

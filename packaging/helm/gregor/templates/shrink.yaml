@@ -1,19 +1,21 @@
 {{- /*
-The first Job empties the pods that are about to go, and stops the upgrade if it cannot. The second removes their nodes from
-the cluster afterwards.
+The first Job empties the pods that are about to go, and stops the upgrade if it cannot, or if an update would lose the
+quorum. The second removes their nodes from the cluster afterwards.
 
-An upgrade that Helm can see keeps all pods runs neither. But "helm template" cannot look at the StatefulSet, and nobody knows
+An upgrade runs neither if Helm sees that all pods are ready, and stay.
+But "helm template" cannot look at the StatefulSet, and nobody knows
 yet from how many pods a rollback will come back to this revision. In those cases, the Jobs find out for themselves.
 */}}
 {{- $name := include "gregor.name" . }}
-{{- $running := (lookup "apps/v1" "StatefulSet" .Release.Namespace $name).spec }}
+{{- $found := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- $running := $found.spec }}
+{{- $isAtRisk := and $running (not .Values.allowQuorumLoss) (lt (dig "status" "readyReplicas" 0 $found | int) (int $running.replicas)) }}
 {{- $shrinks := and $running (gt (int $running.replicas) (int .Values.nodes)) }}
-{{- $events := ternary (list "upgrade" "rollback") (list "rollback") (or (empty $running) (not (empty $shrinks))) }}
 {{- if ne (toString .Values.drainOnScaleDown) "false" }}
 {{- range $phase, $job := dict "pre" "drain" "post" "remove" }}
-{{- $hooks := list }}
-{{- range $events }}
-{{- $hooks = append $hooks (print $phase "-" .) }}
+{{- $hooks := list (print $phase "-rollback") }}
+{{- if or (empty $running) $shrinks (and $isAtRisk (eq $phase "pre")) }}
+{{- $hooks = prepend $hooks (print $phase "-upgrade") }}
 {{- end }}
 ---
 apiVersion: batch/v1
@@ -44,6 +46,9 @@ spec:
             - --timeout=30s
             {{- if not $shrinks }}
             - --allow-outage
+            {{- end }}
+            {{- if and (eq $phase "pre") (not $.Values.allowQuorumLoss) }}
+            - --before-update
             {{- end }}
             {{- if eq $phase "post" }}
             - --remove

@@ -23,7 +23,8 @@ metadata:
 spec:
   replicas: {{ .Values.nodes }}
   serviceName: {{ $name }}-nodes
-  # No pod is ready until most voters run, so all must start together. Updates still replace one pod at a time.
+  # No pod is ready until most voters run, so all must start together. Updates still replace one pod at a time, but do
+  # not wait for those with lower numbers; see shrink.yaml.
   podManagementPolicy: Parallel
   selector:
     matchLabels: {{- include "gregor.selector" . | nindent 6 }}
@@ -131,9 +132,13 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          # The disruption budget and updates count the pods that are ready, so a pod that fails must soon stop counting.
+          # The disruption budget counts the pods that are ready, so a pod that fails must soon stop counting.
           readinessProbe:
             httpGet: {path: /readyz, port: http, scheme: {{ $scheme }}}
+            {{- if gt (int .Values.nodes) 1 }}
+            # Others may still have the pod's old address. Unlike minReadySeconds, this also holds back evictions.
+            initialDelaySeconds: {{ add 5 (hasKey .Values "dnsCacheSeconds" | ternary .Values.dnsCacheSeconds 30) }}
+            {{- end }}
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 3

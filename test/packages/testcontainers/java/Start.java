@@ -24,6 +24,10 @@ public class Start {
     static void probe(String name, GenericContainer<?> container, Supplier<String> address) throws Exception {
         try (container) {
             container.start();
+            var created = container.execInContainer("gregor", "topic", "create", "inside");
+            if (created.getExitCode() != 0) {
+                throw new IllegalStateException(name + ": " + created.getStderr());
+            }
             if (new ProcessBuilder(System.getenv("PROBE"), name, address.get()).inheritIO().start().waitFor() != 0) {
                 throw new IllegalStateException("the probe has failed for " + name);
             }
