@@ -36,6 +36,10 @@ check_docker_run() {
 	eventually gregor connector list
 
 	says "both /data and /kafka hold a node" docker run --rm -v gregor:/data -v gregor:/kafka gregor
+	says "both /bitnami and /kafka hold a node" docker run --rm -v gregor:/bitnami -v gregor:/kafka gregor
+	id=$(docker run -d -v shared:/kafka -e KAFKA_LOG_DIRS=/kafka/one gregor)
+	round_trip within "$id"
+	says "set KAFKA_LOG_DIRS=/kafka/one again" docker run --rm -v shared:/kafka gregor
 	mkdir "$work/bound"
 	says "chown -R 65532" docker run --rm -v "$work/bound:/data" gregor
 	chown -R 65532 "$work/bound"
@@ -96,11 +100,11 @@ check_image_upgrade() {
 	says "may lose its records" gregor status
 
 	compose stop
-	docker cp kafka:/data - >"$work/data.tar"
+	docker cp kafka:/data/. - >"$work/data.tar"
 	sed -i 's|kafka:/bitnami|moved:/data|; s/{kafka: {}}/{moved: {}}/' "$file"
 	compose down
 	compose create --pull never
-	docker cp -a - kafka:/ <"$work/data.tar"
+	docker cp -a - kafka:/data <"$work/data.tar"
 	up
 	compose down
 	up

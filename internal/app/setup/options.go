@@ -5,6 +5,7 @@ package setup
 import (
 	"fmt"
 	"maps"
+	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -104,7 +105,10 @@ func (o Options) Resolve() (static config.Static, notices []string, err error) {
 		}
 		maps.Copy(static, block.settings)
 		maps.Copy(from, block.sources)
-		if _, set := block.settings["log.dirs"]; set && o.DataDir != "" {
+		dirs, set := block.settings["log.dirs"]
+		if filepath.Base(o.DataDir) == volumeDir && strings.Contains(dirs, filepath.Dir(o.DataDir)) {
+			notices = append(notices, block.sources["log.dirs"]+"all data is in "+o.DataDir+", so keep this value of log.dirs")
+		} else if set && o.DataDir != "" {
 			notices = append(notices, "ignoring "+block.sources["log.dirs"]+"the data is in "+o.DataDir)
 		}
 	}

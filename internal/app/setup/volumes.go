@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -62,12 +63,19 @@ func (m mounts) holding(path string) string {
 	return ""
 }
 
-// forKafka returns the mounts that are meant for Kafka's records, the likeliest first.
+// forKafka returns the mounted directories that are meant for Kafka's records, the likeliest first.
 func (m mounts) forKafka(logDirs []string) (all []string) {
 	for _, dir := range logDirs {
-		all = append(all, m.holding(filepath.Clean(dir)))
+		if volume := m.holding(filepath.Clean(dir)); volume != "" && volume != imageDataDir {
+			all = append(all, filepath.Clean(dir))
+		}
 	}
-	return slices.DeleteFunc(append(all, kafkaVolumes...), func(path string) bool { return m[path] == "" || path == imageDataDir })
+	for _, path := range kafkaVolumes {
+		if m[path] != "" && !slices.Contains(all, path) {
+			all = append(all, path)
+		}
+	}
+	return all
 }
 
 // PlaceData returns the options with the data directory of a node in Gregor's image, and a problem if its records may not outlast
@@ -83,13 +91,20 @@ func (o Options) PlaceData() (_ Options, problems []wire.HostProblem, _ error) {
 		dir := o.nodeIn(volume)
 		switch {
 		case dir != "" && hasNode && o.holdsNode(dir):
-			return o, nil, fmt.Errorf("both %s and %s hold a node: mount only one of them, or choose with --data-dir", imageDataDir, dir)
+			return o, nil, fmt.Errorf("both %s and %s hold a node: mount only one of them, or choose with --data-dir", o.DataDir, dir)
 		case dir != "" && !hasNode:
-			o.DataDir = dir
-			return o, nil, nil
+			o.DataDir, hasNode = dir, o.holdsNode(dir)
 		}
 	}
+	if o.DataDir != imageDataDir {
+		return o, nil, nil
+	}
 	isTemporary := mounted[imageDataDir] == "" || anonymousVolume.MatchString(mounted[imageDataDir])
+	if isTemporary && !hasNode && len(o.kafkaLogDirs()) == 0 {
+		if dir := o.strayNode(mounted); dir != "" {
+			return o, nil, fmt.Errorf("%s holds a node: set KAFKA_LOG_DIRS=%s again, or choose with --data-dir", dir, filepath.Dir(dir))
+		}
+	}
 	if len(volumes) == 0 || !isTemporary && namedVolume.MatchString(mounted[imageDataDir]) {
 		return o, nil, nil
 	}
@@ -106,9 +121,28 @@ func (o Options) PlaceData() (_ Options, problems []wire.HostProblem, _ error) {
 	return o, []wire.HostProblem{{
 		Kind: "volume_unused", State: "may lose its records", Detail: "when its container is removed",
 		Cause: fmt.Sprintf("They are in %s, and not in the volume at %s, because %s.", imageDataDir, volumes[0], why),
-		Remedy: `Stop the container, and run "docker cp CONTAINER:/data - > data.tar". Mount a new named volume at /data, and run ` +
-			`"docker compose down", "docker compose create" and "docker cp -a - CONTAINER:/ < data.tar". Then start it.`,
+		Remedy: `Stop the container, and run "docker cp CONTAINER:/data/. - > data.tar". Mount a new named volume at /data, and run ` +
+			`"docker compose down", "docker compose create" and "docker cp -a - CONTAINER:/data < data.tar". ` +
+			`Then start it, and keep the file until you have seen your topics.`,
 	}}, nil
+}
+
+// strayNode returns the directory of a node that an earlier value of log.dirs has placed, or "".
+func (o Options) strayNode(mounted mounts) string {
+	for _, volume := range slices.Sorted(maps.Keys(mounted)) {
+		if top, _, _ := strings.Cut(volume[1:], "/"); top == "proc" || top == "sys" || top == "dev" {
+			continue
+		}
+		for _, depth := range []string{"", "*", "*/*"} {
+			dirs, _ := filepath.Glob(filepath.Join(o.root, volume, depth, volumeDir)) // an odd name only finds nothing
+			for _, dir := range dirs {
+				if formatted, _ := node.Formatted(vfs.OS(false), dir); formatted {
+					return strings.TrimPrefix(dir, o.root)
+				}
+			}
+		}
+	}
+	return ""
 }
 
 func (o Options) kafkaLogDirs() []string {
@@ -140,6 +174,7 @@ func (o Options) nodeIn(volume string) string {
 func obstacleIn(volume string) (why string) {
 	_ = filepath.WalkDir(volume, func(_ string, entry fs.DirEntry, err error) error { // the function returns no error
 		switch {
+		case errors.Is(err, fs.ErrNotExist):
 		case err != nil || !entry.IsDir() && !strings.HasPrefix(entry.Name(), ".git"):
 			why = "that has other files, such as Kafka's logs"
 			return fs.SkipAll
@@ -148,6 +183,9 @@ func obstacleIn(volume string) (why string) {
 		}
 		return nil
 	})
+	for !Exists(volume) && volume != filepath.Dir(volume) {
+		volume = filepath.Dir(volume)
+	}
 	const writable = 2
 	if why == "" && syscall.Access(volume, writable) != nil {
 		return fmt.Sprintf("user %d may not write there", os.Geteuid())

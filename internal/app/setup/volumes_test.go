@@ -14,7 +14,7 @@ func TestNewNodeGoesWhereItsVolumeIs(t *testing.T) {
 	anonymous := "/var/lib/docker/volumes/" + strings.Repeat("0a", 32) + "/_data"
 	for name, c := range map[string]struct{ data, volume, file, variable, want, why string }{
 		"Bitnami":         {data: anonymous, volume: "/bitnami", file: "/bitnami/kafka/config/log4j.xml", want: "/bitnami/gregor"},
-		"a variable":      {data: anonymous, volume: "/mnt/k", variable: "KAFKA_LOG_DIRS=/mnt/k/logs/", want: "/mnt/k/gregor"},
+		"a variable":      {data: anonymous, volume: "/mnt/k", variable: "KAFKA_LOG_DIRS=/mnt/k/logs/", want: "/mnt/k/logs/gregor"},
 		"another volume":  {data: anonymous, volume: "/tmp", want: "/data"},
 		"Kafka's logs":    {data: anonymous, volume: "/kafka", file: "/kafka/logs/meta.properties", want: "/data", why: "Kafka's logs"},
 		"/data is chosen": {data: "/var/lib/docker/volumes/mine/_data", volume: "/kafka", want: "/data"},
