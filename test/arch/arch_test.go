@@ -31,7 +31,7 @@ func within(directories []string, pkg string) bool {
 var ioPackages = []string{
 	"internal/base/bucket", "internal/base/loop", "internal/base/textfile", "internal/base/vfs",
 	"internal/protocol/peer", "internal/protocol/server",
-	"internal/security/awskeys", "internal/security/oauth", "internal/security/pki",
+	"internal/security/awskeys", "internal/security/kerberos", "internal/security/oauth", "internal/security/pki",
 	"internal/broker/node/nodetest", // writes the log of a test
 	"internal/service/admin", "internal/service/browse", "internal/service/console", "internal/service/gateway",
 	"internal/service/flow", "internal/service/follow", "internal/service/httpapi", "internal/service/keyed", "internal/service/kit", "internal/service/monitor",
@@ -59,6 +59,7 @@ var libraryUsers = map[string][]string{
 	"software.sslmate.com/":             {"internal/security/auth"},
 	"github.com/pavlo-v-chernykh/":      {"internal/security/auth"},
 	"github.com/youmark/pkcs8":          {"internal/security/auth"},
+	"github.com/jcmturner/":             {"internal/security/kerberos"},
 	"github.com/go-jose/":               {"internal/security/auth", "internal/security/oauth/oauthtest"},
 	"github.com/bufbuild/protocompile":  {"internal/service/schema"},
 	"cel.dev/":                          {"internal/service/browse"},

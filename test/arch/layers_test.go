@@ -21,7 +21,7 @@ var areas = []struct {
 		"vfs", "vfs/device"}},
 	{"internal/protocol", []string{"kafka", "config record record/recordtest wire", "peer server server/porttest"}},
 	{"test", []string{"harness harness/network sim", "harness/pods"}},
-	{"internal/security", []string{"auth awskeys quota", "oauth oauth/oauthtest pki pki/pkitest"}},
+	{"internal/security", []string{"auth awskeys quota", "kerberos oauth oauth/oauthtest pki pki/pkitest"}},
 	{"internal/cluster", []string{"clock placement", "metadata statemachine", "balance diagnose liveness", "raft", "controller"}},
 	{"internal/broker", []string{
 		"assign inventory route telemetry usage",
@@ -44,8 +44,8 @@ var areas = []struct {
 	{"connect", []string{"."}},
 	{"internal/connect", []string{
 		"child convert host testkit/tables transient",
-		"debezium plugin testkit/recorded transform",
-		"incremental",
+		"debezium plugin testkit/recorded",
+		"incremental transform",
 		"signal verify",
 		"worker connector/datagen connector/file connector/httpsink connector/jdbc connector/mirror connector/mongodb " +
 			"connector/mqtt connector/mysql connector/postgres connector/redis connector/s3 connector/search",

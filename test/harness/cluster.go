@@ -3,6 +3,7 @@ package harness
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -108,4 +109,9 @@ func (c *Cluster) Check(err error) {
 func (c *Cluster) Eventually(what string, condition func() bool) {
 	c.Helper()
 	Eventually(c.T, what, condition)
+}
+
+// LaunchFromFile starts a node that has all its settings from a server.properties, and no HTTP port. It does not join the cluster.
+func (c *Cluster) LaunchFromFile(file string) *Process {
+	return Launch(c.T, exec.Command(c.Binary, "start", "--http", "off", "--config", file))
 }

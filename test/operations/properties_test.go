@@ -3,8 +3,8 @@
 package operations
 
 import (
+	"cmp"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -14,13 +14,22 @@ import (
 	"github.com/gregorhq/gregor/test/harness"
 )
 
-// propertyAdvice has, for each sample, the words of its errors, and the line that follows them. A line without a value removes its key.
+const (
+	standardAuthorizer = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+	nodeIsSuperUser    = "super.users=User:CN=broker,O=Acme"
+)
+
+// propertyAdvice has, for each sample, the words of its errors, and the line that follows them. A line without a value removes its key,
+// and an empty one stands for the words.
 var propertyAdvice = map[string]map[string]string{
-	"puppet":   {},
-	"ansible":  {},
-	"operator": {},
+	"puppet": {standardAuthorizer: "", "add User:CN=broker,O=Acme to super.users": nodeIsSuperUser},
+	"ansible": {standardAuthorizer: "", nodeIsSuperUser: "", "listener.name.broker.ssl.client.auth=required": "",
+		"listener.security.protocol.map=BROKER:SSL,CONTROLLER:SASL_SSL": "", "the SASL settings of that listener": "sasl.enabled.mechanisms",
+		"controller.protocol .* remove": "sasl.mechanism.controller.protocol",
+		"broker.protocol .* remove":     "sasl.mechanism.inter.broker.protocol"},
+	"operator": {standardAuthorizer: "", nodeIsSuperUser: "", "mechanisms has no effect.* remove": "sasl.enabled.mechanisms"},
 	"resource": {},
-	"hosted":   {},
+	"hosted":   {standardAuthorizer: ""},
 }
 
 func TestKafkasFilesStartAfterOneRoundOfAdvice(t *testing.T) {
@@ -36,13 +45,14 @@ func TestKafkasFilesStartAfterOneRoundOfAdvice(t *testing.T) {
 			text := strings.NewReplacer("@DIR@", dir, "@A@", harness.Address(), "@B@", harness.Address()).Replace(string(sample))
 			start := func() *harness.Process {
 				write("server.properties", text)
-				return harness.Launch(t, exec.Command(c.Binary, "start", "--http", "off", "--config", dir+"/server.properties"))
+				return c.LaunchFromFile(dir + "/server.properties")
 			}
 			node := start()
 			if len(advice) > 0 {
 				c.Eventually("the node refuses the file", func() bool { return !node.Running() })
 				for words, line := range advice {
 					c.Find(node.Log(), "("+words+")")
+					line = cmp.Or(line, words)
 					key, _, hasValue := strings.Cut(line, "=")
 					if text = strings.ReplaceAll(text, "\n"+key+"=", "\n#"); hasValue {
 						text += line + "\n"
@@ -71,8 +81,9 @@ func TestProvidedSecretStaysInTheNode(t *testing.T) {
 	if !strings.Contains(configs, placeholder) {
 		t.Error("a client's placeholder is not plain text")
 	}
-	c.Run("cd %s && gregor doctor --data-dir %s --bundle bundle.tar.gz || true", dir, c.Nodes[0].Dir)
-	for place, text := range map[string]string{"configs": configs, "log": c.Nodes[0].Process.Log(), "bundle": c.Run("zcat %s/bundle.tar.gz", dir)} {
+	c.Run("cd %s && gregor support bundle.zip --seconds 1 --data-dir %s", dir, c.Nodes[0].Dir)
+	bundle := c.Run("cd %s && python3 -m zipfile -e bundle.zip bundle && grep -ra . bundle", dir)
+	for place, text := range map[string]string{"configs": configs, "log": c.Nodes[0].Process.Log(), "bundle": bundle} {
 		if strings.Contains(text, secret) {
 			t.Errorf("the secret is in the %s", place)
 		}

@@ -12,6 +12,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/gregorhq/gregor/gregortest"
 	"github.com/gregorhq/gregor/test/harness"
@@ -58,13 +59,10 @@ func (c *crossCopy) migrate(engine string) {
 	login := c.capture(c.group)
 	django := exec.CommandContext(c.Context(), os.Getenv("GREGOR_DJANGO"), "testdata/migrate.py", engine, login["database.port"],
 		login["database.user"], c.name)
-	django.Stderr = os.Stderr
-	next, err := django.StdinPipe()
+	migrations, err := harness.StartPiped(django, c.TempDir()+"/django.log")
 	c.check(err)
-	names, err := django.StdoutPipe()
-	c.check(err)
-	c.check(django.Start())
-	for lines := bufio.NewScanner(names); lines.Scan(); fmt.Fprintln(next) {
+	defer migrations.Kill()
+	for lines := bufio.NewScanner(migrations.Output); lines.Scan(); fmt.Fprintln(migrations.Input) {
 		c.Log(lines.Text())
 		switch lines.Text() {
 		case "create":
@@ -78,7 +76,9 @@ func (c *crossCopy) migrate(engine string) {
 		}
 		c.awaitEqual()
 	}
-	c.check(django.Wait())
+	if err := migrations.Wait(time.Minute); err != nil {
+		c.Fatal(err, migrations.Log())
+	}
 }
 
 func (c *crossCopy) expectVerified(repair bool) {
@@ -129,6 +129,9 @@ var (
 func rowTexts(db *sql.DB, s server, table string, columns []string) (texts []string, _ error) {
 	var shown []string
 	for _, name := range columns {
+		if _, isMariaDB := s.(mariadbServer); isMariaDB {
+			name = "concat(" + name + ")" // the text of a UUID, and not its bytes
+		}
 		shown = append(shown, "coalesce("+s.show(name)+", 'NULL')")
 	}
 	rows, err := db.Query(fmt.Sprintf("SELECT concat_ws('|', %s) FROM %s ORDER BY id", strings.Join(shown, ", "), table))

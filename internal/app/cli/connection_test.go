@@ -182,7 +182,7 @@ func TestCommandConfigConnectsWithAJavaPropertiesFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	sh.must("", "topic", "create", "t", "--command-config", name)
-	if err := os.WriteFile(name, []byte("security.protocol=SASL_SSL\nsasl.mechanism=GSSAPI\n"), 0o600); err != nil {
+	if err := os.WriteFile(name, []byte("security.protocol=SASL_SSL\nsasl.mechanism=NTLM\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if r := sh.run("", "topic", "list", "--command-config", name); r.status != 2 || !strings.Contains(r.stderr, "sasl.mechanism") {

@@ -68,7 +68,7 @@ var otherCommands = map[string][]string{
 		"role add", "role allow", "role create", "role delete", "role remove", "role revoke",
 		"schema delete", "schema register", "streams reset", "streams undo",
 		"topic alter", "topic create", "topic delete", "topic erase", "topic trim", "trash empty", "trash restore", "txn abort",
-		"user allow", "user create", "user delete", "user deny", "user limit", "user revoke",
+		"user allow", "user create", "user delete", "user deny", "user import", "user limit", "user revoke",
 	},
 	"starts a job on a node, which refuses it as a whole":            {"connector verify", "link verify"},
 	"writes an archive with the findings of doctor":                  {"support"},

@@ -9,6 +9,7 @@ import (
 // problems returns what is wrong with the things that the process holds for its node.
 func (h *Host) problems() []wire.HostProblem {
 	own := slices.Concat(h.issuerProblems(), h.groupClaimProblems(), h.connectionLimits().problems, h.memoryProblems())
+	own = append(own, h.logins.keytabProblems(h.Config.Static, h.Listeners)...)
 	if stale := h.staleKeys.Load(); stale != nil {
 		own = append(own, *stale)
 	}

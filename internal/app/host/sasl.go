@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/security/kerberos"
+
 	"github.com/gregorhq/gregor/internal/app/setup"
 	"github.com/gregorhq/gregor/internal/broker/api"
 	"github.com/gregorhq/gregor/internal/protocol/config"
@@ -26,6 +28,7 @@ var saslMechanisms = []string{auth.ScramSHA512.String(), auth.ScramSHA256.String
 type saslSettings struct {
 	mechanisms []string
 	issuers    oauth.Issuers            // nil without OAUTHBEARER
+	kerberos   *kerberos.Acceptor       // nil without GSSAPI
 	lifetimes  map[string]time.Duration // session lifetimes by mechanism; 0 for no limit
 }
 
@@ -39,7 +42,7 @@ type loginState struct {
 
 // loadSASL reads the settings of all SASL listeners.
 func loadSASL(static config.Static, listens []setup.Listener) (*loginState, error) {
-	all := map[string]saslSettings{}
+	all, replays := map[string]saslSettings{}, new(kerberos.Replays)
 	reserved := auth.ReservedNames{ServiceAccounts: slices.ContainsFunc(listens, func(l setup.Listener) bool {
 		return oauth.TrustsKubernetes(static.ForMechanism(l.Name, setup.BearerMechanism))
 	})}
@@ -49,7 +52,11 @@ func loadSASL(static config.Static, listens []setup.Listener) (*loginState, erro
 			continue
 		}
 		settings := static.ForMechanism(l.Name, setup.BearerMechanism)
-		mechanisms, err := enabledMechanisms(settings, setup.UsesTLS(l.Protocol) || setup.IsLoopback(l.Host))
+		acceptor, err := loadKerberos(static, l.Name, replays)
+		if err != nil {
+			return nil, fmt.Errorf("listener %s: %w", l.Name, err)
+		}
+		mechanisms, err := enabledMechanisms(settings, setup.UsesTLS(l.Protocol) || setup.IsLoopback(l.Host), acceptor != nil)
 		if err != nil {
 			return nil, fmt.Errorf("listener %s: sasl.enabled.mechanisms: %w", l.Name, err)
 		}
@@ -63,6 +70,9 @@ func loadSASL(static config.Static, listens []setup.Listener) (*loginState, erro
 				return nil, fmt.Errorf("listener %s: %w", l.Name, err)
 			}
 		}
+		if slices.Contains(mechanisms, kerberos.Mechanism) {
+			s.kerberos = acceptor
+		}
 		all[l.Name] = s
 	}
 	return &loginState{all, make(chan struct{}, 1), pki.NewProcessorShare(), reserved}, nil
@@ -70,21 +80,28 @@ func loadSASL(static config.Static, listens []setup.Listener) (*loginState, erro
 
 // enabledMechanisms returns the configured mechanisms, or all safe ones by default. The private argument says whether
 // the listener's connections are safe from eavesdropping, because they use TLS or the loopback interface.
-func enabledMechanisms(settings config.Static, private bool) ([]string, error) {
+func enabledMechanisms(settings config.Static, private, hasKeytab bool) ([]string, error) {
 	l := config.Layers{Static: settings.Layer()}
 	if l.Values(config.BrokerKey("sasl.enabled.mechanisms"), false)[0].Source == config.FromDefault {
+		safe := saslMechanisms
 		switch {
 		case !private:
-			return saslMechanisms[:2], nil
+			safe = safe[:2]
 		case !oauth.Configured(settings):
-			return saslMechanisms[:3], nil
+			safe = safe[:3]
 		}
-		return saslMechanisms, nil
+		if hasKeytab {
+			safe = append(slices.Clip(safe), kerberos.Mechanism)
+		}
+		return safe, nil
 	}
 	mechanisms := l.List("sasl.enabled.mechanisms")
 	for _, m := range mechanisms {
-		if !slices.Contains(saslMechanisms, m) {
-			return nil, fmt.Errorf("%s is not supported: use %s", m, strings.Join(saslMechanisms, ", "))
+		if m == kerberos.Mechanism && !hasKeytab {
+			return nil, errNoKeytab
+		}
+		if m != kerberos.Mechanism && !slices.Contains(saslMechanisms, m) {
+			return nil, fmt.Errorf("%s is not supported: use %s, GSSAPI", m, strings.Join(saslMechanisms, ", "))
 		}
 	}
 	if len(mechanisms) == 0 {

@@ -21,7 +21,7 @@ func TestEnabledMechanisms(t *testing.T) {
 		{"0.0.0.0", "sasl.enabled.mechanisms", "SCRAM-SHA-256", "SCRAM-SHA-256"},
 		{"0.0.0.0", "listener.name.sasl_plaintext.sasl.enabled.mechanisms", "SCRAM-SHA-512", "SCRAM-SHA-512"},
 		{"0.0.0.0", "sasl.enabled.mechanisms", "PLAIN", "without encryption"},
-		{"127.0.0.1", "sasl.enabled.mechanisms", "GSSAPI", "GSSAPI is not supported"},
+		{"127.0.0.1", "sasl.enabled.mechanisms", "GSSAPI", "GSSAPI needs a keytab"},
 		{"0.0.0.0", "sasl.enabled.mechanisms", "SCRAM-SHA-256,OAUTHBEARER", "OAUTHBEARER would send secrets"},
 		{"127.0.0.1", "sasl.enabled.mechanisms", "OAUTHBEARER", "needs sasl.oauthbearer.expected.issuer"},
 	} {

@@ -81,7 +81,7 @@ func TestSecureNodeStaysSecure(t *testing.T) {
 			t.Errorf("%s=%s: %v", change.key, change.value, err)
 		}
 	}
-	if err := os.Chmod(filepath.Join(c.Secrets, pki.AuthorityKeyFile), 0o640); err != nil {
+	if err := os.Chmod(filepath.Join(c.Secrets, pki.AuthorityKeyFile), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := host.Start(t.Context(), c); err == nil || !strings.Contains(err.Error(), "chmod") {

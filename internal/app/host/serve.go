@@ -53,6 +53,9 @@ func (h *Host) serve(ctx context.Context) error {
 		go h.logins.watchUsers(h.closing, h.Server.CloseRevoked)
 	}
 	for _, s := range h.logins.sasl { // any order
+		if s.kerberos != nil {
+			go h.watchKeytab(s.kerberos.Keys)
+		}
 		for _, issuer := range s.issuers {
 			go issuer.Watch(h.closing, h.Config.Logger)
 		}
@@ -118,6 +121,7 @@ func (h *Host) accept() error {
 		if s, ok := h.logins.sasl[name]; ok {
 			socket = &saslListener{socket, h.Node.API, &api.LoginOptions{
 				Mechanisms: s.mechanisms, CheckPassword: h.logins.passwords.Run, CheckToken: s.issuers.Check, Lifetimes: s.lifetimes, Nonce: nonce,
+				BeginKerberos: s.beginKerberos(),
 			}}
 		}
 		if err := h.Server.Serve(name, socket); err != nil {

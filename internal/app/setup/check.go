@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -11,7 +12,7 @@ import (
 	"github.com/gregorhq/gregor/internal/service/kit"
 )
 
-const providersPrefix = "config.providers."
+const providersPrefix, mechanismsKey = "config.providers.", "sasl.enabled.mechanisms"
 
 // checked returns the valid settings, with their placeholders replaced. Its error has a line for each of the others, which begins
 // with its source in from. Only a node's own configuration comes here, so no client can make it read a file.
@@ -30,6 +31,9 @@ func checked(raw config.Static, from map[string]string) (valid config.Static, no
 		}
 		maps.Copy(valid, one)
 		notices = append(notices, more...)
+	}
+	if only, isSet := raw[mechanismsKey]; isSet && valid.UsesKerberos() { // Kafka's default then means what it says
+		valid[mechanismsKey] = cmp.Or(valid[mechanismsKey], only)
 	}
 	return valid, append(notices, valid.OtherMeanings()...), errors.Join(invalid...)
 }

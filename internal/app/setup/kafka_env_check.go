@@ -1,6 +1,7 @@
 package setup
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -31,6 +32,7 @@ func (b *imageBlock) finish(static config.Static, from map[string]string, secure
 			delete(static, key) // the data directory has the id, and earlier releases did not read this variable
 		}
 	}
+	b.takeKerberos(static)
 	var problems []error
 	if listens, err := Listeners(l); err == nil && !secure && !Exists(filepath.Join(dir, SecretsName)) {
 		if err := b.checkAdvertised(l, listens, from, Protects); err != nil {
@@ -106,19 +108,39 @@ func (b *imageBlock) checkProtection(listens []Listener) error {
 // jaasOption matches the Java option that names a JAAS file.
 var jaasOption = regexp.MustCompile(`-Djava\.security\.auth\.login\.config==?["']?([^\s"']+)`)
 
+var realmsOption = regexp.MustCompile(`-Djava\.security\.krb5\.conf=["']?([^\s"']+)`)
+
+func isKerberos(m config.LoginModule) bool { return m.Is(config.KerberosModule) }
+
+// takeKerberos turns the Java options of a broker with a keytab into settings.
+func (b *imageBlock) takeKerberos(static config.Static) {
+	if found := jaasOption.FindStringSubmatch(b.variables["KAFKA_OPTS"]); found != nil {
+		file := filepath.Join(b.root, found[1])
+		sections, _ := textfile.Read(file, config.DecodeJAASFile) // checkUsers reports the error
+		for name, modules := range sections {                     // any order
+			if strings.HasSuffix(name, "KafkaServer") && slices.ContainsFunc(modules, isKerberos) && b.listens(UsesSASL) {
+				static[config.JAASFile] = cmp.Or(static[config.JAASFile], file)
+			}
+		}
+	}
+	if !static.UsesKerberos() {
+		return
+	}
+	if found := realmsOption.FindStringSubmatch(b.variables["KAFKA_OPTS"]); found != nil {
+		static[config.RealmsFile] = cmp.Or(static[config.RealmsFile], filepath.Join(b.root, found[1]))
+	}
+	if only := b.settings[mechanismsKey]; only != "" {
+		static[mechanismsKey] = cmp.Or(static[mechanismsKey], only)
+	}
+}
+
 const createUsers = "start with --secure, or add a listener such as PLAINTEXT://127.0.0.1:9094, and create users with \"gregor user create\""
 
 // checkUsers returns an error if the block lists users, because they could not log in.
 func (b *imageBlock) checkUsers(listens []Listener) error {
 	logins := slices.ContainsFunc(listens, func(l Listener) bool { return UsesSASL(l.Protocol) })
 	if found := jaasOption.FindStringSubmatch(b.variables["KAFKA_OPTS"]); found != nil {
-		sections, err := textfile.Read(filepath.Join(b.root, found[1]), func(data []byte) (map[string][]config.LoginModule, error) {
-			text, err := textfile.DecodeLatin1(data)
-			if err != nil {
-				return nil, err
-			}
-			return config.ParseJAASFile(text)
-		})
+		sections, err := textfile.Read(filepath.Join(b.root, found[1]), config.DecodeJAASFile)
 		if err != nil {
 			return fmt.Errorf("KAFKA_OPTS: %w", err)
 		}
@@ -127,7 +149,7 @@ func (b *imageBlock) checkUsers(listens []Listener) error {
 			case !strings.HasSuffix(name, "KafkaServer"): // the other sections are for Java clients
 			case !logins:
 				return fmt.Errorf("KAFKA_OPTS: %s asks for logins, but no listener for clients uses SASL: change the listeners, or remove the option", found[1])
-			case !config.NeedsNothing(sections[name]):
+			case !config.NeedsNothing(slices.DeleteFunc(sections[name], isKerberos)):
 				return fmt.Errorf("KAFKA_OPTS: Gregor does not take users or login modules from %s: remove the option, %s", found[1], createUsers)
 			}
 		}
@@ -143,7 +165,7 @@ func (b *imageBlock) checkUsers(listens []Listener) error {
 // checkFirstUser returns an error if nobody could connect to a new cluster to create its first user.
 func (b *imageBlock) checkFirstUser(static config.Static, listens []Listener) error {
 	needsNoUser := func(l Listener) bool {
-		return !UsesSASL(l.Protocol) || oauth.Configured(static.ForMechanism(l.Name, BearerMechanism))
+		return !UsesSASL(l.Protocol) || static.UsesKerberos() || oauth.Configured(static.ForMechanism(l.Name, BearerMechanism))
 	}
 	if b.listens(UsesSASL) && !slices.ContainsFunc(listens, needsNoUser) {
 		return errors.New(b.sources["listeners"] + "all listeners require a login, but a new cluster has no users: " + createUsers)

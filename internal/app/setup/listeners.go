@@ -201,7 +201,7 @@ func CheckSecurityKeys(static config.Static, listens []Listener) error {
 		if !isTLS {
 			uses, protocols = UsesSASL, "SASL_SSL or SASL_PLAINTEXT"
 		}
-		if k == nil || !config.OfListener(rest) || k.Ignored || strings.TrimSpace(static[key]) == k.Default {
+		if k == nil || !config.OfListener(rest) && !static.IsKerberosLogin(key) || k.Ignored || strings.TrimSpace(static[key]) == k.Default {
 			continue
 		}
 		if strings.HasPrefix(rest, "sasl.oauthbearer.") && (k.Type == config.Int || k.Type == config.Long) ||
@@ -211,7 +211,11 @@ func CheckSecurityKeys(static config.Static, listens []Listener) error {
 		used := slices.ContainsFunc(listens, func(l Listener) bool {
 			return uses(l.Protocol) && (name == "" || strings.EqualFold(l.Name, name))
 		})
-		if !used {
+		other := slices.IndexFunc(listens, func(l Listener) bool { return uses(l.Protocol) })
+		if !used && other >= 0 {
+			unused = append(unused, fmt.Errorf("%s has no effect, because there is no listener %s with protocol %s: did you mean %s?",
+				key, strings.ToUpper(name), protocols, strings.Replace(key, "."+name+".", "."+strings.ToLower(listens[other].Name)+".", 1)))
+		} else if !used {
 			unused = append(unused, fmt.Errorf("%s has no effect, because there is no listener %swith protocol %s: add one, or remove the setting",
 				key, strings.TrimPrefix(strings.ToUpper(name)+" ", " "), protocols))
 		}

@@ -76,7 +76,7 @@ func TestPasswordsAndCertificates(t *testing.T) {
 		{password("${file:" + outside + "/secrets:password}"), "links may only use files in"},
 		{good + "sasl.mechanism=" + secret, "placeholders"},
 		{good + "sasl.jaas.config=" + secret + " required;", "placeholders"},
-		{good + "sasl.mechanism=GSSAPI", "AWS_MSK_IAM"},
+		{good + "sasl.mechanism=NTLM", "AWS_MSK_IAM"},
 		{good + "sasl.login.callback.handler.class=com.example.Handler", "Java classes"},
 		{alice, "does not trust"},
 		{"", "set security.protocol to SSL"},

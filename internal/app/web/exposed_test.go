@@ -1,6 +1,7 @@
 package web
 
 import (
+	"context"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -70,6 +71,7 @@ func TestOpenHTTPPortNeedsInsecure(t *testing.T) {
 		}
 		for client, allowed := range map[string]bool{"127.0.0.1:1": true, "192.0.2.1:1": c.Insecure} {
 			r, w := httptest.NewRequest(http.MethodGet, "http://localhost/v1/session", nil), httptest.NewRecorder()
+			r = r.WithContext(context.WithValue(t.Context(), http.LocalAddrContextKey, &net.TCPAddr{IP: net.IPv6loopback}))
 			r.RemoteAddr = client
 			if s.http.ServeHTTP(w, r); allowed != (w.Code == http.StatusOK) {
 				t.Errorf("insecure %v, client %s: %d %s", c.Insecure, client, w.Code, w.Body)

@@ -134,9 +134,10 @@ type Observer interface {
 // API handles requests from all connections.
 type API struct {
 	Options
-	Throttled [quota.Kinds]ThrottleStats
-	Stats     Stats
-	forming   atomic.Pointer[forming] // nil unless this node has just created a cluster
+	Throttled    [quota.Kinds]ThrottleStats
+	Stats        Stats
+	forming      atomic.Pointer[forming] // nil unless this node has just created a cluster
+	policyLogged atomic.Int64            // the period of policyLogMs with the last line
 	// Certificates is set by the process that holds the node's certificates.
 	Certificates atomic.Pointer[func() wire.CertificateHealth]
 	// Problems is set by the process that runs the node.

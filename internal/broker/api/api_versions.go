@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/broker/group"
+	"github.com/gregorhq/gregor/internal/cluster/controller"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/peer"
@@ -107,5 +108,5 @@ func SupportedFeatures() []metadata.FeatureRange {
 		{Name: metadata.UserCredentials}, {Name: metadata.ACLFeature}, {Name: metadata.InvitationFeature}, {Name: metadata.RoleFeature},
 		{Name: metadata.DelegationTokens}, {Name: metadata.QuotaFeature}, {Name: kafka.StreamsTagsFeature},
 		{Name: metadata.TimedFeature}, {Name: metadata.LinkFeature}, {Name: metadata.KeysFeature}, {Name: metadata.GroupsFeature},
-		{Name: metadata.NoELRFeature, Min: 0, Max: 1}}
+		{Name: controller.PolicyFeature}, {Name: metadata.NoELRFeature, Min: 0, Max: 1}}
 }

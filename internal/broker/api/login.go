@@ -28,6 +28,8 @@ type LoginOptions struct {
 	// CheckToken verifies an OAuth token and returns the client that it describes. It may block while the provider's keys
 	// are refreshed.
 	CheckToken func(token string) (auth.Bearer, error)
+	// BeginKerberos returns the function for the messages of a new login with GSSAPI. It is nil without that mechanism.
+	BeginKerberos func() KerberosStep
 	// Lifetimes maps each mechanism to how long its logins stay valid. Mechanisms without an entry have no limit.
 	Lifetimes map[string]time.Duration
 	// Nonce returns random bytes that clients cannot predict.
@@ -55,7 +57,8 @@ type Login struct {
 	raw                       bool             // SASL messages are raw frames with no header
 	scram                     *auth.ScramLogin // set between the client's two messages
 	claimed                   claim            // the claim that scram verifies
-	refused                   error            // why the OAUTHBEARER token is invalid; the login fails on the next message
+	kerberos                  KerberosStep
+	refused                   error // why the OAUTHBEARER token is invalid; the login fails on the next message
 
 	user   string                // set when the client has logged in
 	end    time.Time             // when the login expires; zero for never
@@ -123,7 +126,7 @@ func (l *Login) succeed(c claim) error {
 	if c.user == auth.Anonymous.Name { // this user is often made a super user, to let nodes connect without a login
 		return fmt.Errorf("the user name %s is reserved for clients that do not log in", c.user)
 	}
-	if err := l.api.Reserved.Check(c.user); err != nil && c.credential != nil {
+	if err := l.api.Reserved.Check(c.user); err != nil && (c.credential != nil || l.mechanism == kerberosMechanism) {
 		return err
 	}
 	l.proved.Store(&c)
@@ -155,10 +158,19 @@ func (l *Login) Request(frame []byte) (response []byte, done bool, err error) {
 }
 
 func (l *Login) request(frame []byte) (response []byte, err error) {
+	if l.isBareTicket(frame) {
+		if l.api.Serving != nil && !l.api.Serving() {
+			return nil, server.ErrNotReady
+		}
+		l.mechanism, l.raw = kerberosMechanism, true
+	}
 	if l.raw {
 		token, err := l.token(frame)
 		if err != nil {
 			return nil, l.failed(err)
+		}
+		if l.mechanism == kerberosMechanism && l.user != "" { // the client has the last word
+			return nil, nil
 		}
 		return append(binary.BigEndian.AppendUint32(nil, uint32(len(token))), token...), nil
 	}
@@ -252,7 +264,7 @@ func (l *Login) authenticate(req *kmsg.SASLAuthenticateRequest) (resp *kmsg.SASL
 	}
 	resp.SASLAuthBytes, resp.ErrorCode = nil, kafka.SaslAuthenticationFailed.Code()
 	text := "Authentication failed: " + err.Error()
-	if errors.Is(err, auth.ErrCredentials) {
+	if errors.Is(err, auth.ErrCredentials) || l.mechanism == kerberosMechanism {
 		text = "Authentication failed during authentication due to invalid credentials with SASL mechanism " + l.mechanism
 	}
 	resp.ErrorMessage = &text
@@ -282,6 +294,8 @@ func (l *Login) token(token []byte) (response []byte, err error) {
 		return nil, l.plain(token)
 	case bearerMechanism:
 		return l.bearer(token)
+	case kerberosMechanism:
+		return l.ticket(token)
 	}
 	if l.scram != nil {
 		if response, err = l.scram.Finish(token); err == nil {

@@ -67,6 +67,9 @@ func (a *API) answerMetadata(r *request, req *kmsg.MetadataRequest, hasProduced 
 	if a.Authorizer != nil && len(missing) > 0 {
 		missing = r.refuseCreation(resp, missing)
 	}
+	if len(missing) > 0 {
+		missing = a.refuseByPolicy(resp, missing)
+	}
 	if hasProduced && len(missing) > 0 {
 		a.announceRecreation(resp, missing)
 	}

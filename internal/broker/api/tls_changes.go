@@ -2,6 +2,8 @@ package api
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -51,9 +53,13 @@ func (r *request) refuseTLSChanges(a *API) kmsg.Response {
 
 // changesTLS is false for the value that applies, which scripts for Kafka set again to have a file reloaded.
 func (a *API) changesTLS(broker, name, value string) bool {
-	_, own := config.SplitListenerKey(name)
+	listener, own := config.SplitListenerKey(name)
 	k := config.BrokerKey(own)
-	if k == nil || !config.IsFixedTLS(k) || broker == "" { // the controller refuses these keys for all brokers
+	if k == nil || !config.IsFixedTLS(k) || config.CheckBrokerChange(name, value, broker != "") != nil { // the controller refuses those
+		return false
+	}
+	isNamed := func(e metadata.Endpoint) bool { return strings.EqualFold(e.Listener, listener) }
+	if self := a.Image().Broker(a.Node); listener != "" && self != nil && !slices.ContainsFunc(self.Endpoints, isNamed) {
 		return false
 	}
 	static := a.Layers(a.Image(), "").Static

@@ -82,6 +82,7 @@ func TestObjectsLeaveWithTheirEntry(t *testing.T) {
 func TestRestoreFromTheTrashFailsWithoutAnObject(t *testing.T) {
 	c := newTiered(t, 1)
 	c.tier(35)
+	c.tier(35)
 	c.deleteTopic()
 	equal(t, "deletion", c.store.Delete(c.objects("tiered/")[0]), nil)
 	equal(t, "refused", strings.Contains(c.restoreFromTrash().Error, "the bucket lacks the object"), true)

@@ -2,6 +2,7 @@ package inventory
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/gregorhq/gregor/internal/protocol/config"
@@ -9,9 +10,9 @@ import (
 )
 
 // ProtectionKeys are the broker configs that decide who a client is, and what it may do. A link copies none of them.
-var ProtectionKeys = []string{"allow.everyone.if.no.acl.found", "alter.config.policy.class.name", "authorizer.class.name",
+var ProtectionKeys = append([]string{"allow.everyone.if.no.acl.found", "alter.config.policy.class.name", "authorizer.class.name",
 	"create.topic.policy.class.name", "principal.builder.class", "sasl.kerberos.principal.to.local.rules", "ssl.principal.mapping.rules",
-	"super.users"}
+	"super.users"}, config.PolicyKeys...)
 
 // Hidden stands for a value that is set, and that the source does not show. Kafka hides those of its authorizer.
 const Hidden = "(hidden)"
@@ -26,10 +27,14 @@ func CompareProtection(there map[string]string, here config.Layers) (all []wire.
 		switch {
 		case theirs == "" || Same(key, theirs, ours) || name == "authorizer.class.name" && ours != "":
 			continue
+		case (name == "super.users" || theirs == "true") && here.String("authorizer.class.name") == "":
+			continue // nobody is denied here
 		case theirs == Hidden:
 			d.Effect, d.Remedy = wire.Differs, "compare it with the source's server.properties"
 		case name == "authorizer.class.name":
 			d.Remedy = command("cluster", "secure")
+		case slices.Contains(config.PolicyKeys, name):
+			d.Remedy = command("config", "set", "--broker-defaults", name+"="+theirs)
 		case key.Unsupported:
 			d.Remedy = strings.TrimSuffix(strings.TrimPrefix(key.Doc, "Not supported: "), ".")
 		case name == "super.users" || theirs == "true":

@@ -13,6 +13,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/cluster/controller"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
+	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 	"github.com/gregorhq/gregor/internal/security/auth"
@@ -190,6 +191,9 @@ func (r *round) findUsers(t *task, acls []auth.ACL) {
 	ignored := r.wish != nil && r.wish.IgnoreUsers
 	if err != nil && !ignored {
 		r.block("source", "", fmt.Errorf("cannot list the source's users, which --ignore-users does not need: %w", err))
+	}
+	if strings.Contains(r.link.Settings["sasl.jaas.config"], config.KerberosModule) && r.Configs().IsSet(config.KerberosService) {
+		acls = nil // their users have tickets for both clusters
 	}
 	for _, a := range acls {
 		if name, ok := strings.CutPrefix(a.Principal, "User:"); ok && a.Permission == auth.Allow && name != "*" && name != "ANONYMOUS" && !strings.Contains(name, "=") {

@@ -35,7 +35,8 @@ func define(t *task, c wire.LinkCommand) error {
 		return nil
 	case exists && c.Action == wire.CreateLink:
 		return errExists
-	case exists && cmp.Or(c.Spec.From, old.From) != old.From && c.Spec.Settings == nil && old.Settings["sasl.mechanism"] != "":
+	case exists && cmp.Or(c.Spec.From, old.From) != old.From && c.Spec.Settings == nil &&
+		old.Settings["sasl.mechanism"]+old.Settings["sasl.jaas.config"] != "":
 		return refuse("the stored login is not sent to a new address: give --source-config again")
 	case exists:
 		link.LinkSpec, link.State, link.WithSchemas = old.LinkSpec, old.State, old.WithSchemas

@@ -269,11 +269,13 @@ func TestSettingsAreCarriedOverOrShown(t *testing.T) {
 	p.expectRefusal("retention.bytes of t: -1 there, 1000 here; records would be deleted")
 	p.new.set("retention.bytes", "-1")
 	equal(t, "differences", texts(p.do(wire.PromoteLink).Link.Differences),
-		`min.insync.replicas of t: 2 there, 1 here | gregor config set --topic t min.insync.replicas=2
+		`min.insync.replicas of t: 2 there, 1 here; a protection would be lost | gregor config set --topic t min.insync.replicas=2
 retention.ms of t: 604800000 there, -1 here | gregor config set --topic t retention.ms=604800000
 producer.id.expiration.ms: 600000 there, 86400000 here | gregor config set --broker-defaults producer.id.expiration.ms=600000
 transaction.max.timeout.ms: 900000 there, 60000 here | restart each node with --set transaction.max.timeout.ms=900000
-quota user=shop producer_byte_rate: 1000000 there, none here | gregor quota set user=shop --produce 1000000`)
+quota user=shop producer_byte_rate: 1000000 there, none here | gregor quota set user=shop --produce 1000000
+authorizer.class.name: org.apache.kafka.metadata.authorizer.StandardAuthorizer there, none here; `+
+			"a protection would be lost | gregor cluster secure")
 }
 
 func TestWhatCannotBeReadIsNotCalledEqual(t *testing.T) {

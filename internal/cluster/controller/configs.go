@@ -28,6 +28,8 @@ type resourceEdit struct {
 	edits   []configEdit
 	replace bool // remove all other keys
 	err     *kafka.Error
+
+	fromClient bool
 }
 
 // IncrementalAlterConfigs changes individual keys (KIP-339).
@@ -104,6 +106,7 @@ func (c *Controller) alterConfigs(by Actor, resources []resourceEdit, validateOn
 				r.err = kafka.Errorf(kafka.InvalidRequest, "the request contains resource %q more than once", r.name)
 				continue
 			}
+			r.fromClient = true
 			changes, apiErr := m.editConfigs(r)
 			if apiErr == nil && len(records)+len(changes) > maxRecords {
 				apiErr = kafka.Errorf(kafka.PolicyViolation,
@@ -213,6 +216,9 @@ func (m *machine) editConfigs(r *resourceEdit) ([]metadata.Record, *kafka.Error)
 	}
 	if resource.Type == metadata.TopicResource && !isRestoring(set.Get) && isRestoring(changedBy(set, records)) {
 		return nil, kafka.Errorf(kafka.InvalidConfig, "%s can be set only when a topic is created", config.Restoring)
+	}
+	if apiErr := m.judgeConfigs(r, set.Get, changedBy(set, records)); apiErr != nil {
+		return nil, apiErr
 	}
 	changes := len(records)
 	if resource.Type == metadata.TopicResource && isTiered(set.Get) && !isTiered(changedBy(set, records)) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/cluster/placement"
+	"github.com/gregorhq/gregor/internal/protocol/config"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
@@ -14,6 +15,9 @@ import (
 // replayed from the metadata log. Everything else exists only on the active controller, and a new controller starts
 // without it.
 type machine struct {
+	parsedPolicy config.Policy
+	policyTexts  []string // from which it was parsed
+
 	options *Options
 	current *metadata.Image
 	delta   *metadata.Delta // changes that are not in current yet; may be nil

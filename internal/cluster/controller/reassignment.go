@@ -149,6 +149,11 @@ func (m *machine) planReassignment(name string, t *metadata.Topic, a kmsg.AlterP
 			return nil, kafka.Errorf(kafka.InvalidReplicationFactor, "The replication factor is changed from %d to %d",
 				len(original), len(target))
 		}
+		if changesCount := len(target) != len(originalReplicas(p)) && len(target) != len(targetReplicas(p)); changesCount {
+			if err := m.policy().For(name).CheckReplicas(len(target)); err != nil {
+				return nil, violation(err)
+			}
+		}
 	}
 	if c, done := m.tryReassignment(t, p, target); done {
 		return c, nil

@@ -152,6 +152,9 @@ func (m *machine) checkFeatures(b *metadata.Broker) (apiErr *kafka.Error) {
 	if apiErr := m.checkKnowsGroups(b); apiErr != nil {
 		return apiErr
 	}
+	if !supports(b.Features, PolicyFeature, 0) && !m.policy().IsEmpty() {
+		return kafka.Errorf(kafka.UnsupportedVersion, "the cluster has a topic policy: upgrade node %d, or unset topic.policy.*", b.ID)
+	}
 	if len(m.image().Links()) > 0 && !supports(b.Features, metadata.LinkFeature, 0) {
 		return kafka.Errorf(kafka.UnsupportedVersion, "the cluster has links: upgrade node %d", b.ID)
 	}

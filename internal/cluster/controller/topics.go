@@ -24,7 +24,7 @@ func (c *Controller) CreateTopicsOnce(
 ) {
 	var plans []topicPlan
 	c.decide(func(m *machine) (records []metadata.Record) {
-		plans = m.planTopics(token, req)
+		plans = m.planTopics(token, req, m.policy())
 		for _, plan := range plans {
 			records = append(records, plan.records...)
 		}
@@ -68,7 +68,7 @@ func (p *topicPlan) response() kmsg.CreateTopicsResponseTopic {
 	return t
 }
 
-func (m *machine) planTopics(token [16]byte, req *kmsg.CreateTopicsRequest) []topicPlan {
+func (m *machine) planTopics(token [16]byte, req *kmsg.CreateTopicsRequest, policy config.Policy) []topicPlan {
 	seen, planned := map[string]int{}, map[string]string{}
 	total, partitions := 0, 0 // running totals of records and new partitions
 	for _, t := range req.Topics {
@@ -93,6 +93,9 @@ func (m *machine) planTopics(token [16]byte, req *kmsg.CreateTopicsRequest) []to
 			if !m.planAdoption(&plan, t, planned) {
 				m.planTopic(&plan, t, planned)
 				plan.startAt(epochs[t.Topic])
+				if err := m.judgeCreation(policy, &plan, t); err != nil {
+					plan = topicPlan{name: t.Topic, err: err}
+				}
 			}
 		}
 		if total+len(plan.records) > maxRecords {
@@ -480,6 +483,9 @@ func (c *Controller) CreatePartitions(req *kmsg.CreatePartitionsRequest, reply f
 			added, apiErr := m.addPartitions(t, partitions)
 			if apiErr == nil && config.IsKeyed(m.image().Configs(metadata.TopicResource, t.Topic).Get) && !hasAdoptEpoch(&t.UnknownTags) {
 				added, apiErr = nil, kafka.Errorf(kafka.InvalidPartitions, "a topic with %s=true keeps its partitions, because its keys would move", config.KeyIndex)
+			}
+			if err := m.policy().For(t.Topic).CheckPartitions(int(t.Count)); err != nil && apiErr == nil && !hasAdoptEpoch(&t.UnknownTags) {
+				added, apiErr = nil, violation(err)
 			}
 			if linked, ok := m.image().LinkedTopic(t.Topic); ok && !linked.State.Open() {
 				added, apiErr = nil, kafka.Errorf(kafka.PolicyViolation, "the link %s copies this topic: add the partitions on its source", linked.Link)

@@ -62,7 +62,7 @@ func (s *Snapshot) ignoredByNode(n *Node, settings []wire.IgnoredSetting) *Probl
 			" from the node's configuration, and restart the node."})
 	}
 	if len(dynamic) > 0 {
-		p.remedy(Remedy{Text: "Check that you can do without, and remove the node's dynamic configs.",
+		p.remedy(Remedy{Text: "Move those that you need to the startup configuration, and remove the node's dynamic configs.",
 			Command: Command(append([]string{"config", "unset", "--broker", strconv.Itoa(int(n.ID))}, dynamic...)...)})
 	}
 	return p

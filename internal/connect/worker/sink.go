@@ -96,8 +96,10 @@ func (t *task) sink(ctx context.Context, config connect.Config, plugin *connect.
 	if a, ok := sink.(archive); ok {
 		a.UseTopicIDs(func(topic string) [16]byte { return s.reader.ID(topic) }, s.origins)
 	}
-	t.running()
-	err = host.Guard(func() error { return s.copy(ctx) }) // the task must leave its group even after a panic
+	if err = checkLetterTopic(ctx, s.reader.Client(), config); err == nil {
+		t.running()
+		err = host.Guard(func() error { return s.copy(ctx) }) // the task must leave its group even after a panic
+	}
 	last, cancel := context.WithTimeout(context.Background(), brokerTimeout)
 	defer cancel()
 	if commitErr := s.commit(last); err == nil {

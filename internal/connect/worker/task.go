@@ -165,11 +165,11 @@ func createTopic(ctx context.Context, client *kgo.Client, name string, settings 
 	} else if found.Has(name) && found[name].Err == nil {
 		return nil
 	}
-	_, err := cluster.CreateTopic(ctx, settings.partitions, settings.replication, settings.configs, name)
+	answer, err := cluster.CreateTopic(ctx, settings.partitions, settings.replication, settings.configs, name)
 	if err == nil || errors.Is(err, kerr.TopicAlreadyExists) {
 		return nil
 	}
-	explained := fmt.Errorf("create topic %s: %w", name, admin.Explain(err, ""))
+	explained := fmt.Errorf("create topic %s: %w", name, admin.Explain(err, answer.ErrMessage))
 	if code := (*kerr.Error)(nil); !errors.As(err, &code) || code.Retriable {
 		return &kafkaError{explained} // for example, there is no controller at the moment
 	}

@@ -1,8 +1,10 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -52,6 +54,12 @@ func CheckBrokerChange(name, value string, one bool) error {
 		return refuse("These security configs can be dynamically updated only per-listener using the listener prefix: [%s]", name)
 	case !one && (k.Scope == OneBroker || ofListener && !limitsListener(name)):
 		return refuse("Cannot update these configs at default cluster level, broker id must be specified: [%s]", name)
+	case one && slices.Contains(PolicyKeys, name):
+		return errNotForAll(name)
+	case slices.Contains(PolicyKeys, name):
+		return cmp.Or(k.checkChange(value), new(Policy).set(name, value))
+	case k.Type == Unknown && strings.HasPrefix(name, "topic.policy."): // a misspelt rule would protect nothing
+		return UnknownKey(name, brokerKeys)
 	case name == ConnectionOverrides:
 		if _, err := ParseConnectionOverrides(value); err != nil {
 			return err

@@ -18,7 +18,7 @@ func (s Static) WithoutDefaults() Static {
 	maps.DeleteFunc(own, func(name, value string) bool {
 		k := BrokerKey(name)
 		switch {
-		case k == nil:
+		case k == nil || name == "sasl.enabled.mechanisms" && s.UsesKerberos():
 			return false
 		case name == "node.id":
 			return strings.TrimSpace(value) == "-1" // Kafka's default

@@ -18,6 +18,11 @@ var onceIgnored = map[string]func(stored string) string{
 	MaxConnectionRate:                     nil,
 	MaxConnectionsPerIP:                   nil,
 	ConnectionOverrides:                   nil,
+	policyConfigs:                         nil,
+	policyExempt:                          nil,
+	policyNames:                           nil,
+	policyPartitions:                      nil,
+	policyReplicas:                        nil,
 }
 
 func atMostOne(number string) string {

@@ -3,8 +3,12 @@ package config
 import (
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/gregorhq/gregor/internal/base/textfile"
 )
 
 // LoginModule is an entry of a JAAS configuration.
@@ -102,6 +106,9 @@ func (p *jaasParser) word(what string, value bool) string {
 	if p.at(`"`) || p.at("'") {
 		return p.quoted()
 	}
+	if !value && strings.HasPrefix(p.rest, "# ") {
+		p.fail(errors.New("a comment begins with //, and not with #"))
+	}
 	if strings.HasPrefix(p.rest, "“") || strings.HasPrefix(p.rest, "‘") {
 		p.fail(errors.New("replace the typographic quotes with \""))
 	}
@@ -170,4 +177,39 @@ func NeedsNothing(modules []LoginModule) bool {
 func onlyScram(text string) bool {
 	modules, err := ParseJAAS(text)
 	return err == nil && len(modules) > 0 && NeedsNothing(modules)
+}
+
+// The keys for Kerberos. The files are system properties in Kafka.
+const (
+	KerberosService = "sasl.kerberos.service.name"
+	KerberosRules   = "sasl.kerberos.principal.to.local.rules"
+	JAASFile        = "java.security.auth.login.config"
+	RealmsFile      = "java.security.krb5.conf"
+)
+
+// KerberosModule is the class of the login module for Kerberos.
+const KerberosModule = "Krb5LoginModule"
+
+// DecodeJAASFile is ParseJAASFile for a file in any usual encoding.
+func DecodeJAASFile(data []byte) (map[string][]LoginModule, error) {
+	text, err := textfile.DecodeLatin1(data)
+	if err != nil {
+		return nil, err
+	}
+	return ParseJAASFile(text)
+}
+
+func isKerberosLogin(name, value string) bool {
+	isPlace := name == "sasl.jaas.config" || strings.HasPrefix(name, listenerPrefix) && strings.HasSuffix(name, ".gssapi.sasl.jaas.config")
+	return isPlace && strings.Contains(value, KerberosModule)
+}
+
+// IsKerberosLogin reports whether a setting can name a keytab.
+func (s Static) IsKerberosLogin(name string) bool {
+	return isKerberosLogin(name, s[name]) || name == JAASFile && s[name] != ""
+}
+
+// UsesKerberos reports whether any setting asks for it.
+func (s Static) UsesKerberos() bool {
+	return s[KerberosService] != "" || slices.ContainsFunc(slices.Sorted(maps.Keys(s)), s.IsKerberosLogin)
 }

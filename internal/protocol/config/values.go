@@ -269,7 +269,7 @@ func (s Static) override(prefix string) Static {
 func SplitListenerKey(key string) (listener, rest string) {
 	if own, ok := strings.CutPrefix(key, listenerPrefix); ok {
 		listener, rest, _ = strings.Cut(own, ".")
-		for _, mechanism := range []string{"oauthbearer.", "plain.", "scram-sha-256.", "scram-sha-512."} {
+		for _, mechanism := range []string{"gssapi.", "oauthbearer.", "plain.", "scram-sha-256.", "scram-sha-512."} {
 			rest = strings.TrimPrefix(rest, mechanism)
 		}
 		return listener, rest
@@ -282,6 +282,12 @@ func (s Static) Check() (notices []string, err error) {
 	for _, name := range slices.Sorted(maps.Keys(s)) {
 		k := BrokerKey(name)
 		listener, rest := SplitListenerKey(name)
+		if isKerberosLogin(name, s[name]) {
+			continue
+		}
+		if slices.Contains(PolicyKeys, name) {
+			return nil, errNotForAll(name)
+		}
 		if listener != "" && OfListener(rest) {
 			if k = BrokerKey(rest); k == nil {
 				return nil, UnknownKey(name, keysOfListener(listener))
@@ -331,7 +337,7 @@ func (s Static) Check() (notices []string, err error) {
 // OfListener reports whether a key can take a listener prefix.
 func OfListener(key string) bool {
 	switch key {
-	case "sasl.enabled.mechanisms", "sasl.server.callback.handler.class", "connections.max.reauth.ms":
+	case "sasl.enabled.mechanisms", "sasl.server.callback.handler.class", "connections.max.reauth.ms", KerberosService, KerberosRules:
 		return true
 	}
 	return strings.HasPrefix(key, "ssl.") || strings.HasPrefix(key, "sasl.oauthbearer.")

@@ -29,7 +29,13 @@ type Login interface {
 	Revoked() bool
 }
 
+// TicketLogin is a Login that may take Kerberos tickets, which are larger than other requests before a login.
+type TicketLogin interface{ TakesTickets() bool }
+
 const (
+	// maxTicketRequest has room for the largest ticket of Active Directory. A server reads at most maxLargeLogins of those that
+	// exceed maxLoginRequest at once.
+	maxTicketRequest, maxLargeLogins = 80 << 10, 64
 	// maxLoginRequest limits the size of a request before the client has logged in. OAuth tokens can exceed 10 KiB.
 	maxLoginRequest = 32 << 10
 	loginTimeout    = 10 * time.Second
@@ -49,8 +55,18 @@ var (
 // sent.
 func (c *conn) logIn() error {
 	_ = c.nc.SetDeadline(time.Now().Add(loginTimeout))
+	isLarge := false
+	defer func() {
+		if isLarge {
+			c.server.largeLogins.Add(-1)
+		}
+	}()
+	admitLarge := func() bool {
+		isLarge = isLarge || c.awaitLargeLogin()
+		return isLarge
+	}
 	for {
-		frame, err := c.readLoginRequest()
+		frame, err := c.readLoginRequest(admitLarge)
 		if errors.Is(err, os.ErrDeadlineExceeded) {
 			return errLoginTimeout
 		} else if err != nil {
@@ -95,14 +111,30 @@ func (s *Server) CloseRevoked() {
 	}
 }
 
-func (c *conn) readLoginRequest() ([]byte, error) {
+// awaitLargeLogin takes one of the places of maxLargeLogins, unless the login times out.
+func (c *conn) awaitLargeLogin() bool {
+	for waited := time.Duration(0); waited < loginTimeout && !c.isClosed(); waited += notReadyRetry {
+		if c.server.largeLogins.Add(1) <= maxLargeLogins {
+			return true
+		}
+		c.server.largeLogins.Add(-1)
+		time.Sleep(notReadyRetry)
+	}
+	return false
+}
+
+func (c *conn) readLoginRequest(admitLarge func() bool) ([]byte, error) {
 	var prefix [4]byte
 	if _, err := io.ReadFull(c.nc, prefix[:]); err != nil {
 		return nil, err
 	}
 	size := int(prefix[0])<<24 | int(prefix[1])<<16 | int(prefix[2])<<8 | int(prefix[3])
-	if size > maxLoginRequest {
+	switch l, ok := c.login.(TicketLogin); {
+	case size <= maxLoginRequest:
+	case !ok || !l.TakesTickets() || size > maxTicketRequest:
 		return nil, errLoginSize
+	case !admitLarge():
+		return nil, errLoginTimeout
 	}
 	frame := make([]byte, size)
 	_, err := io.ReadFull(c.nc, frame)

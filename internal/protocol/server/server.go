@@ -166,6 +166,7 @@ type Server struct {
 	running  sync.WaitGroup // listener and connection goroutines
 
 	failedLogins atomic.Int32 // connections that are still open after a failed login
+	largeLogins  atomic.Int64
 
 	mu        sync.Mutex // guards the fields below
 	closed    bool

@@ -188,5 +188,6 @@ func (o *owners) groupOfWriter(use admin.ClientUse) (group string, isGuess bool)
 	}
 	program := springProgram(use.ClientID)
 	group = cmp.Or(o.programs.only(use.User, use.ClientID, use.Folded), o.services.only(use.User, program, false))
-	return group, !strings.HasPrefix(use.ClientID, group)
+	sharesID := o.programs.only(use.User, use.ClientID, use.Folded) != ""
+	return group, !sharesID || !strings.HasPrefix(use.ClientID, group)
 }

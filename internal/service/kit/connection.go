@@ -19,6 +19,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/textfile"
 	"github.com/gregorhq/gregor/internal/security/auth"
+	"github.com/gregorhq/gregor/internal/security/kerberos"
 )
 
 // Connection describes how to connect to a cluster: the addresses, and how client and broker authenticate each other.
@@ -55,6 +56,9 @@ type SASL struct {
 	PasswordEnv  string `json:"password_env,omitempty"`
 	Token        bool   `json:"token,omitempty"` // User and the password are those of a delegation token
 	OAuth        *OAuth `json:"oauth,omitempty"` // replaces the user and the password
+
+	// Kerberos replaces them too.
+	Kerberos *kerberos.Login `json:"kerberos,omitempty"`
 
 	login sasl.Mechanism // replaces the user and the password; only LinkProperties sets it
 }
@@ -195,6 +199,9 @@ func shortened(value string) string {
 func (s *SASL) mechanism() (sasl.Mechanism, error) {
 	if s.login != nil {
 		return s.login, nil
+	}
+	if s.Kerberos != nil {
+		return s.Kerberos.Mechanism()
 	}
 	if s.OAuth != nil {
 		return s.OAuth.mechanism()

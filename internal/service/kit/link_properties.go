@@ -1,6 +1,7 @@
 package kit
 
 import (
+	"cmp"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
@@ -47,6 +48,9 @@ func LinkProperties(raw map[string]string, files Files) (c Connection, secrets [
 	const jaas = "sasl.jaas.config"
 	if c, err = connectionProperties(keys, linkLogin); err != nil && keys[jaas] != raw[jaas] && strings.HasPrefix(err.Error(), jaas) {
 		err = errors.New(jaas + " is not valid after the placeholders are replaced")
+	}
+	if err == nil {
+		err = cmp.Or(c.CheckOwnTickets(), files.Check(KerberosFile(keys[jaas])))
 	}
 	module, _ := loginModule(keys) // err has the error, if the module is used
 	for _, name := range []string{"password", "clientSecret", "awsSecretAccessKey", "awsSessionToken"} {

@@ -20,12 +20,13 @@ func linkLogin(keys map[string]string) (*SASL, error) {
 	module, err := loginModule(keys)
 	switch {
 	case err != nil:
-	case slices.Contains(Mechanisms, s.Mechanism) || s.Mechanism == BearerMechanism:
+	case slices.Contains(Mechanisms, s.Mechanism) || s.Mechanism == BearerMechanism || usesKerberos(s.Mechanism, module):
 		return saslProperties(keys)
 	case s.Mechanism == "AWS_MSK_IAM":
 		s.login, err = iamLogin(keys, module)
 	default:
-		err = fmt.Errorf("sasl.mechanism: %q is not supported; set it to one of %s, OAUTHBEARER, AWS_MSK_IAM", keys["sasl.mechanism"], strings.Join(Mechanisms, ", "))
+		err = fmt.Errorf("sasl.mechanism: %q is not supported; set it to one of %s, OAUTHBEARER, AWS_MSK_IAM, GSSAPI",
+			keys["sasl.mechanism"], strings.Join(Mechanisms, ", "))
 	}
 	return s, err
 }

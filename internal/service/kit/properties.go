@@ -22,7 +22,7 @@ func ParseClientProperties(text string) (Connection, error) {
 }
 
 // ClientProperties is like ParseClientProperties, but takes settings that are already parsed. If they come from
-// a client, the caller must check the files that they name, including TokenFile.
+// a client, the caller must check the files that they name, including TokenFile and KerberosFile.
 func ClientProperties(keys map[string]string) (Connection, error) {
 	return connectionProperties(keys, saslProperties)
 }
@@ -157,11 +157,13 @@ func saslProperties(keys map[string]string) (*SASL, error) {
 	switch {
 	case err != nil:
 		return nil, err
+	case usesKerberos(s.Mechanism, module):
+		return kerberosProperties(keys, module)
 	case strings.EqualFold(s.Mechanism, BearerMechanism):
 		tokens, err := oauthProperties(keys, module)
 		return &SASL{Mechanism: BearerMechanism, OAuth: tokens}, err
 	case !slices.Contains(Mechanisms, strings.ToUpper(s.Mechanism)):
-		return nil, fmt.Errorf("sasl.mechanism: %q is not supported; set it to one of %s, %s",
+		return nil, fmt.Errorf("sasl.mechanism: %q is not supported; set it to one of %s, %s, GSSAPI",
 			s.Mechanism, strings.Join(Mechanisms, ", "), BearerMechanism)
 	case module.Class != "" && !module.Is("ScramLoginModule") && !module.Is("PlainLoginModule"):
 		return nil, fmt.Errorf("sasl.jaas.config: the login module %s is not supported; use ScramLoginModule or PlainLoginModule", module.Class)

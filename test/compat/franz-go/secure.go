@@ -6,8 +6,12 @@ import (
 	"fmt"
 	"os"
 
+	krb5 "github.com/jcmturner/gokrb5/v8/client"
+	realms "github.com/jcmturner/gokrb5/v8/config"
+	"github.com/jcmturner/gokrb5/v8/keytab"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl"
+	"github.com/twmb/franz-go/pkg/sasl/kerberos"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 )
@@ -31,6 +35,12 @@ func secure(topic string) {
 		"SCRAM-SHA-512": scram.Auth{User: user, Pass: password}.AsSha512Mechanism(),
 	}
 	opts := []kgo.Opt{kgo.DialTLSConfig(config), kgo.DefaultProduceTopic(topic), kgo.ConsumeTopics(topic), kgo.ConsumerGroup("readers")}
+	if os.Getenv("KAFKA_SECURITY_PROTOCOL") == "SASL_PLAINTEXT" {
+		opts = opts[1:]
+	}
+	if os.Getenv("KAFKA_SASL_MECHANISM") == "GSSAPI" {
+		mechanisms["GSSAPI"] = withKeytab()
+	}
 	if m := mechanisms[os.Getenv("KAFKA_SASL_MECHANISM")]; m != nil {
 		opts = append(opts, kgo.SASL(m))
 	}
@@ -46,4 +56,13 @@ func secure(topic string) {
 		fetches.EachRecord(func(r *kgo.Record) { fmt.Println(string(r.Value)) })
 		n += fetches.NumRecords()
 	}
+}
+
+func withKeytab() sasl.Mechanism {
+	table, err := keytab.Load("alice.keytab")
+	must(err)
+	settings, err := realms.Load(os.Getenv("KRB5_CONFIG"))
+	must(err)
+	user := krb5.NewWithKeytab("alice", "EXAMPLE.ORG", table, settings, krb5.DisablePAFXFAST(true))
+	return kerberos.Auth{Client: user, Service: "kafka", PersistAfterAuth: true}.AsMechanism()
 }

@@ -46,6 +46,11 @@ func secure(topic string) {
 		}
 		c.Net.SASL.SCRAMClientGeneratorFunc = func() sarama.SCRAMClient { return &login{hash: hash} }
 	}
+	if c.Net.SASL.Mechanism == sarama.SASLTypeGSSAPI {
+		c.Net.TLS.Enable = os.Getenv("KAFKA_SECURITY_PROTOCOL") == "SASL_SSL"
+		c.Net.SASL.GSSAPI = sarama.GSSAPIConfig{AuthType: sarama.KRB5_KEYTAB_AUTH, KeyTabPath: "alice.keytab", Username: "alice",
+			Realm: "EXAMPLE.ORG", ServiceName: "kafka", KerberosConfigPath: os.Getenv("KRB5_CONFIG"), DisablePAFXFAST: true}
+	}
 	client, err := sarama.NewClient(bootstrap, c)
 	must(err)
 	defer client.Close()

@@ -33,13 +33,14 @@ type Connection struct {
 
 	cmd *cobra.Command // the one that has the flags
 
-	Address string // where the command connects, for messages
-	named   bool   // whether the user has named the cluster, in a flag, a variable or a context
-	tls     bool   // whether it connects with TLS
-	bearer  bool   // whether it logs in with an OAuth token
-	implied string // the settings file that it uses although the user has named none, or ""
-	file    string // the settings file that it uses, or ""
-	stale   bool   // the admin's password in that file has been refused
+	Address  string // where the command connects, for messages
+	named    bool   // whether the user has named the cluster, in a flag, a variable or a context
+	tls      bool   // whether it connects with TLS
+	bearer   bool   // whether it logs in with an OAuth token
+	kerberos bool
+	implied  string // the settings file that it uses although the user has named none, or ""
+	file     string // the settings file that it uses, or ""
+	stale    bool   // the admin's password in that file has been refused
 }
 
 // Flags adds the flags to a command.
@@ -130,6 +131,7 @@ func (c *Connection) Resolve() (kit.Connection, error) {
 	}
 	found.TLS = cmp.Or(found.TLS, c.OwnKey)
 	c.Address, c.tls = strings.Join(found.Bootstrap, ","), found.TLS != nil
+	c.kerberos = found.SASL != nil && found.SASL.Kerberos != nil
 	c.bearer = found.SASL != nil && found.SASL.OAuth != nil
 	return found, nil
 }
@@ -216,6 +218,8 @@ func (c *Connection) unreachable(err error) error {
 		reason.error = fmt.Errorf("cannot connect to %s: unknown host %q", c.Address, dns.Name)
 	case errors.Is(err, context.Canceled):
 		return ErrInterrupted
+	case c.kerberos && (errors.Is(err, context.DeadlineExceeded) || isTimeout(err)):
+		reason.error = fmt.Errorf("cannot connect to %s: the broker or the Kerberos KDC has not answered within %v", c.Address, c.Timeout)
 	case errors.Is(err, context.DeadlineExceeded), isTimeout(err):
 		reason.error = fmt.Errorf("cannot connect to %s: no answer within %v; check the address and the network", c.Address, c.Timeout)
 	case isClosed(err) && c.tls:
@@ -226,6 +230,8 @@ func (c *Connection) unreachable(err error) error {
 	case errors.Is(err, kerr.SaslAuthenticationFailed) && c.bearer:
 		sentences := strings.Split(err.Error(), "Authentication failed: ") // the last one is the broker's
 		reason.error = fmt.Errorf("cannot connect to %s: the broker refuses the token: %s", c.Address, sentences[len(sentences)-1])
+	case errors.Is(err, kerr.SaslAuthenticationFailed) && c.kerberos:
+		reason.error = fmt.Errorf("cannot connect to %s: the broker refuses the Kerberos ticket, and its log says why", c.Address)
 	case errors.Is(err, kerr.SaslAuthenticationFailed):
 		reason.error = fmt.Errorf("cannot connect to %s: wrong user name or password", c.Address)
 	case errors.Is(err, kerr.IllegalSaslState), errors.Is(err, kerr.UnsupportedSaslMechanism):

@@ -144,8 +144,8 @@ func (k *shrinker) checkUpdate(layout *admin.Layout) error {
 		case slices.Contains(layout.Down(), id):
 			down = append(down, id)
 		case len(down) >= spare && int(id) < k.size:
-			return fmt.Errorf("without %s, the cluster would lose its quorum while an update restarts node %d: bring that back first; "+
-				"if this update is the repair, set the chart's allowQuorumLoss=true for it, or roll back with --no-hooks", nodesText(down), id)
+			return fmt.Errorf("without %s, the cluster would lose its quorum while an update restarts another node: bring %[1]s back first; "+
+				"if this update is the repair, set the chart's allowQuorumLoss=true for it, or roll back with --no-hooks", nodesText(down))
 		}
 	}
 	return nil

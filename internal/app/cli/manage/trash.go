@@ -205,7 +205,7 @@ func nameReplaced(s *command.Session, state wire.TrashRestore, surveyed loss.Rep
 	}
 	list, err := s.Admin.Trash.List(s.Ctx, wire.TrashQuery{ID: state.Replaced})
 	if hadRecords := err != nil || len(list.Entries) > 0; hadRecords {
-		defer s.Notice(`sinks read on where they were before the deletion, which can undo what they got from the replaced topic; ` +
+		s.Notice(`sinks read on where they were before the deletion, which can undo what they got from the replaced topic; ` +
 			`for the copy of a table, "gregor status" gives the repair`)
 	}
 	switch {

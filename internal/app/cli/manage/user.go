@@ -30,7 +30,7 @@ func User() *cobra.Command {
   gregor user allow alice --consume orders --group billing
   gregor user why alice read orders`,
 	}, userCreate(c), userList(c), userDelete(c), userAllow(c), userDeny(c), userRevoke(c), userWhy(c), userNeeds(c), userLimit(c),
-		userWhoAmI(c))
+		userWhoAmI(c), userImport(c))
 	c.Flags(user, user.PersistentFlags())
 	return user
 }

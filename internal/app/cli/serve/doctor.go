@@ -197,8 +197,13 @@ func (d *doctor) checkSettings() {
 		err = errors.Join(append([]error{err}, host.Objections(host.Config{Static: static, Insecure: true})...)...)
 	}
 	if err != nil {
-		d.add("settings", "error", "%v", err)
+		for line := range strings.SplitSeq(strings.ReplaceAll(err.Error(), "\n  ", "  "), "\n") {
+			d.add("settings", "error", "%s", line)
+		}
 		return
+	}
+	for _, p := range host.KeytabProblems(static) {
+		d.add("keytab", "warning", "listener %s: %s %s", p.Name, p.Cause, p.Remedy)
 	}
 	for _, notice := range notices {
 		d.add("settings", "warning", "%s", notice)
@@ -279,6 +284,7 @@ func (d *doctor) checkCluster(ctx context.Context) {
 		d.add(p.Subject.Kind, result, "%s", text)
 	}
 	d.checkTransactions(ctx)
+	d.checkPolicy(ctx)
 }
 
 func (d *doctor) checkTransactions(ctx context.Context) {

@@ -45,6 +45,7 @@ func (r *restore) runTopic(s *command.Session, _ []string) error {
 	if err != nil {
 		return err
 	}
+	planned.RestoredFrom = &wire.RestoreSource{Topic: r.topic, Time: done.Time}
 	planned.DryRun = true
 	tried, err := s.Admin.CreateTopic(s.Ctx, planned)
 	if errors.Is(err, kerr.TopicAlreadyExists) && isBeingRestored(s, done.Topic) {
@@ -67,7 +68,6 @@ func (r *restore) runTopic(s *command.Session, _ []string) error {
 	}
 
 	planned.DryRun = false
-	planned.RestoredFrom = &wire.RestoreSource{Topic: r.topic, Time: done.Time}
 	created, err := s.Admin.CreateTopic(s.Ctx, planned)
 	if err != nil {
 		return err

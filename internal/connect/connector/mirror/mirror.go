@@ -122,6 +122,9 @@ func connectSource(config connect.Config, options ...kgo.Opt) (*kgo.Client, erro
 		}
 	}
 	connection, err := kit.ClientProperties(properties)
+	if err == nil {
+		err = connection.CheckOwnTickets()
+	}
 	if err != nil {
 		return nil, err
 	}

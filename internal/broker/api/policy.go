@@ -1,0 +1,41 @@
+package api
+
+import (
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/gregorhq/gregor/internal/protocol/config"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+)
+
+// policyLogMs is the least time between two lines about a refused automatic creation, which clients repeat.
+const policyLogMs = 10_000
+
+// refuseByPolicy returns the missing topics that the controller would create, and gives the others POLICY_VIOLATION. Metadata has
+// no room for the reason, so that goes to the log.
+func (a *API) refuseByPolicy(resp *kmsg.MetadataResponse, missing []string) []string {
+	image := a.Image()
+	l := a.Layers(image, "")
+	policy := config.ReadPolicy(l.String)
+	if policy.IsEmpty() {
+		return missing
+	}
+	partitions, replicas := a.Controller.TopicDefaults(image)
+	refused := map[string]error{}
+	missing = slices.DeleteFunc(missing, func(name string) bool {
+		refused[name] = policy.CheckTopic(name, partitions, replicas, l.TopicString)
+		return refused[name] != nil
+	})
+	for i := range resp.Topics {
+		t := &resp.Topics[i]
+		if t.ErrorCode != kafka.UnknownTopicOrPartition.Code() || t.Topic == nil || refused[*t.Topic] == nil {
+			continue
+		}
+		t.ErrorCode = kafka.PolicyViolation.Code()
+		if period := a.Runtime.Now().UnixMilli() / policyLogMs; a.policyLogged.Swap(period) != period {
+			a.Logger.Warn("a policy keeps a topic from being created automatically", "topic", *t.Topic, "reason", refused[*t.Topic])
+		}
+	}
+	return missing
+}
