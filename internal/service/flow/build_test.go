@@ -95,7 +95,7 @@ func TestClientsFindTheirBoxes(t *testing.T) {
 		"a Spring producer is named after its application": {
 			groups: []diagnose.Group{group("mail", "a", "consumer-mail-1")},
 			uses:   []admin.ClientUse{writes("mail-producer-1", "b", 3)},
-			want:   []string{"group mail > topic b: 3", "topic a > group mail: 0"},
+			want:   []string{"group mail > topic b: 3, a guess", "topic a > group mail: 0"},
 		},
 		"a writer that reads back is one box": {
 			uses: []admin.ClientUse{writes("bank", "a", 3), reads("bank", "a", 5)},
