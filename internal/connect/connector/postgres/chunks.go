@@ -83,7 +83,10 @@ func (r *chunkReader) Omission(ctx context.Context) (string, error) {
 
 // lock begins a transaction in which a table's definition cannot change.
 func (r *chunkReader) lock(ctx context.Context, name string) (listed, error) {
-	all, err := r.source.tables(ctx)
+	all, err := r.source.tablesAround(ctx, name)
+	if err == nil && !slices.ContainsFunc(all, func(l listed) bool { return l.String() == name }) {
+		all, err = r.source.tables(ctx) // for the error
+	}
 	if err != nil {
 		return listed{}, err
 	}

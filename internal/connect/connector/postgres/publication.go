@@ -40,15 +40,24 @@ func (s *source) follows(schema, table string) bool {
 }
 
 // tables returns the tables that the filters allow. Before PostgreSQL 15, publications lack column lists and row filters.
-func (s *source) tables(ctx context.Context) (all []listed, err error) {
+func (s *source) tables(ctx context.Context) ([]listed, error) { return s.tablesAround(ctx, "") }
+
+// tablesAround is like tables. Given a name, it looks only at that table, and at the partitioned ones, which may be above it.
+func (s *source) tablesAround(ctx context.Context, name string) (all []listed, err error) {
+	isWanted, isPublished := "true", "true"
+	if name != "" {
+		isWanted = "(relkind = 'p' OR nspname || '.' || relname = " + literal(name) + ")"
+		isPublished = "(schemaname || '.' || tablename = " + literal(name) + " OR tablename IN (SELECT relname FROM pg_class WHERE relkind = 'p'))"
+	}
 	// In a plain join, the planner may list the publication again for each table.
-	published := "SELECT jsonb_agg(t) FROM pg_publication_tables t WHERE pubname = " + literal(s.config["publication.name"])
+	published := "SELECT jsonb_agg(t) FROM pg_publication_tables t WHERE " + isPublished +
+		" AND pubname = " + literal(s.config["publication.name"])
 	rows, err := query(ctx, s.catalog.conn, `SELECT c.oid, nspname, relname, relkind, relpersistence, greatest(reltuples, 0)::bigint,
 		p.tablename IS NOT NULL, p.attnames, p.rowfilter, (SELECT inhparent FROM pg_inherits WHERE inhrelid = c.oid AND relispartition)
 		FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
 		LEFT JOIN jsonb_to_recordset((`+published+`)) p (schemaname name, tablename name, attnames jsonb, rowfilter text)
 			ON (schemaname, tablename) = (nspname, relname)
-		WHERE relkind IN ('r', 'p') AND relpersistence <> 't' ORDER BY nspname COLLATE "C", relname COLLATE "C"`)
+		WHERE relkind IN ('r', 'p') AND relpersistence <> 't' AND `+isWanted+` ORDER BY nspname COLLATE "C", relname COLLATE "C"`)
 	if err != nil {
 		return nil, err
 	}
