@@ -39,7 +39,7 @@ public class SpringShop {
         @Autowired KafkaTemplate<String, String> kafka;
 
         @RetryableTopic(attempts = "3", backOff = @BackOff(delay = 200, multiplier = 2))
-        @KafkaListener(topics = "payments")
+        @KafkaListener(topics = "payments", groupId = "mail")
         public void mail(String payment) {
             if (Integer.parseInt(payment) % 10 == 0) {
                 throw new IllegalStateException("no address");

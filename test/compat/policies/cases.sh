@@ -52,8 +52,9 @@ policies() {
 	breaks 'topic.policy.names' gregor topic create New
 
 	step "a connector feeds a stream application"
-	breaks 'dead letter queue Dead.*topic.policy.names' gregor connector create --connect "$HTTP/connect" name=write topics=orders \
+	gregor connector create --connect "$HTTP/connect" name=write topics=orders \
 		connector.class=FileStreamSink "file=$WORK/files/out" errors.tolerance=all errors.deadletterqueue.topic.name=Dead
+	until_true 60 refuses_letters
 	echo "policy policy" >files/in
 	gregor connector create --connect "$HTTP/connect" name=read connector.class=FileStreamSource "file=$WORK/files/in" topic=lines \
 		value.converter=org.apache.kafka.connect.storage.StringConverter
@@ -63,3 +64,5 @@ policies() {
 }
 
 has_counted() { kcat -b "$BOOTSTRAP" -C -e -q -t word-counts -f '%k\n' | grep policy; }
+
+refuses_letters() { curl -s "$HTTP/connect/connectors/write/status" | grep "dead letter queue Dead.*topic.policy.names"; }
