@@ -3,7 +3,8 @@ const { execFileSync } = require('node:child_process')
 const { KafkaContainer } = require('@testcontainers/kafka')
 
 async function probe(name, image) {
-  const container = await new KafkaContainer(image).start()
+  // Podman 4.3 lists the image's ports as bindings, and the module waits until all of those are published.
+  const container = await new KafkaContainer(image).withExposedPorts(9092, 9464).start()
   execFileSync(process.env.PROBE, [name, `${container.getHost()}:${container.getMappedPort(9093)}`], { stdio: 'inherit' })
   await container.stop()
 }
