@@ -29,15 +29,15 @@ chance = random.Random(1)
 UNTOUCHED = 10  # these rows get their later columns only from the migrations
 
 
-def add(name, field, **options):
+def add(name: str, field: models.Field, **options: bool) -> migrations.AddField:
     return migrations.AddField("item", name, field, **options)
 
 
-def alter(name, field):
+def alter(name: str, field: models.Field) -> migrations.AlterField:
     return migrations.AlterField("item", name, field)
 
 
-def tags():
+def tags() -> migrations.RunSQL | migrations.AddField:
     if ENGINE == "postgresql":
         return migrations.RunSQL("ALTER TABLE shop_item ADD tags varchar[] DEFAULT '{}' NOT NULL")
     return add("tags", models.JSONField(default=list))
@@ -81,7 +81,7 @@ MIGRATIONS = {
 }
 
 
-def value_of(field, nulls):
+def value_of(field: models.Field, nulls: bool) -> object:
     """Returns a value that needs all of the field's room."""
     if field.null and nulls and chance.random() < 0.4:
         return None
@@ -100,8 +100,8 @@ def value_of(field, nulls):
     }[field.get_internal_type()]()
 
 
-def write(model, nulls=True):
-    def values():
+def write(model: type[models.Model], nulls: bool = True) -> None:
+    def values() -> dict[str, object]:
         return {f.attname: value_of(f, nulls) for f in model._meta.fields if not f.primary_key}
 
     last = model.objects.create(**values()).pk
@@ -110,14 +110,14 @@ def write(model, nulls=True):
         model.objects.filter(pk=chance.randint(UNTOUCHED + 1, 2 * last)).delete()
 
 
-def write_until(done, model, nulls):
+def write_until(done: threading.Event, model: type[models.Model], nulls: bool) -> None:
     while not done.wait(0.002):
         with contextlib.suppress(DatabaseError):  # the old model stops fitting the table
             write(model, nulls)
     connection.close()
 
 
-def main():
+def main() -> None:
     state, model = ProjectState(), None
     for name, operations in MIGRATIONS.items():
         done = threading.Event()
