@@ -38,8 +38,7 @@ export function arrange(boxes: Size[], arrows: [from: number, to: number][], lab
 
   // The library is as likely to reverse the order of a column as to keep it.
   const descents = [...columns.values()].flatMap((column) => column.slice(1).map((box, i) => box.y > column[i].y))
-  const isReversed =
-    first >= 0 ? centres[first].y > height / 2 : descents.filter(Boolean).length < descents.length / 2
+  const isReversed = first >= 0 ? centres[first].y > height / 2 : descents.filter(Boolean).length < descents.length / 2
   const upright = ({ x, y }: Point) => ({ x, y: isReversed ? height - y : y })
   return {
     width,
