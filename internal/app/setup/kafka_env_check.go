@@ -120,6 +120,7 @@ func (b *imageBlock) takeKerberos(static config.Static) {
 		for name, modules := range sections {                     // any order
 			if strings.HasSuffix(name, "KafkaServer") && slices.ContainsFunc(modules, isKerberos) && b.listens(UsesSASL) {
 				static[config.JAASFile] = cmp.Or(static[config.JAASFile], file)
+				delete(b.unused, "KAFKA_OPTS")
 			}
 		}
 	}
