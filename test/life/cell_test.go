@@ -43,6 +43,7 @@ type cell struct {
 	recreated  bool
 
 	restored    bool // the recreated topic has the records of the deleted one
+	undeleted   bool // it has them from the trash
 	groupWarned bool // the restore could not set the position of the cell's group, and has said so
 
 	happened, judged bool

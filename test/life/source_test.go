@@ -28,6 +28,9 @@ type source struct {
 	fed []*record
 }
 
+// isAnotherTopic reports whether a source has to take the topic for a new one. It recognises one from the trash.
+func (c *cell) isAnotherTopic() bool { return c.recreated && !c.undeleted }
+
 // writes returns the test of a source.
 func writes(open func(*cell) *source) func(*cell) {
 	return func(c *cell) { open(c).writeThroughEvent() }
@@ -40,7 +43,7 @@ func (s *source) writeThroughEvent() {
 		}
 		// A task that is stopped before its commit aborts its records, and the next one writes them again.
 		values := strings.Fields(s.Run("gregor consume %s -e --isolation committed --timeout 2m 2>/dev/null", s.topic))
-		if s.refills && s.restored { // it has reported that it copies everything again
+		if s.refills && s.restored && !s.undeleted { // it has reported that it copies everything again
 			values = slices.Compact(slices.Sorted(slices.Values(values)))
 		}
 		return s.hasExactly(values)
@@ -176,9 +179,9 @@ func postgresSource(c *cell) *source {
 		problems, cause := n.problems(), "created again"
 		if c.partitions > 1 {
 			cause = "partitions"
-		} else if !c.recreated && problems != nil {
+		} else if !c.isAnotherTopic() && problems != nil {
 			return wrong("a problem although nothing is wrong: %q", problems)
-		} else if !c.recreated {
+		} else if !c.isAnotherTopic() {
 			return nil
 		}
 		if len(problems) != 1 || linesWith(problems[0], "public."+table+":", cause) == nil {
@@ -195,10 +198,11 @@ func mirrorCopy(c *cell) *source {
 	n := c.mirrorOf(alias, original)
 	add := func(value string) { c.Run("gregor produce %s -k %s %[2]s", original, value) }
 	return &source{connector: n, add: add, refills: true, told: func() error {
-		warnings := n.warnings()
-		if !c.recreated && warnings != nil {
+		learnsNewID := func(line string) bool { return c.undeleted && strings.Contains(line, "UNKNOWN_TOPIC_ID") }
+		warnings := slices.DeleteFunc(n.warnings(), learnsNewID)
+		if !c.isAnotherTopic() && len(warnings) > 0 {
 			return wrong("a warning although nothing is wrong: %q", warnings)
-		} else if c.recreated && len(linesWith(strings.Join(warnings, ""), "created again on the target")) != 1 {
+		} else if c.isAnotherTopic() && len(linesWith(strings.Join(warnings, ""), "created again on the target")) != 1 {
 			return fmt.Errorf("want one report of the new topic, got %q", warnings)
 		}
 		return nil

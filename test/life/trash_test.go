@@ -21,7 +21,7 @@ func (c *cell) trashEntries() (entries []wire.TrashEntry) {
 func undelete(c *cell) {
 	c.write(2)
 	undo := c.Find(c.Run("gregor topic delete %s", c.topic), `gregor trash restore \w+`)
-	c.recreated, c.restored = true, true
+	c.recreated, c.restored, c.undeleted = true, true, true
 	if out := c.Run("%s --timeout 100s", undo); c.mode == stopped && strings.Contains(out, "note:") {
 		c.Errorf("a warning although nothing is wrong: %s", out)
 	}
