@@ -63,6 +63,7 @@ policies() {
 	until_true 90 has_counted
 }
 
-has_counted() { kcat -b "$BOOTSTRAP" -C -e -q -t word-counts -f '%k\n' | grep policy; }
+# The example writes without a pause, so "kcat -e" may never see the end of the topic.
+has_counted() { grep -m 1 -x policy <(timeout 10 kcat -b "$BOOTSTRAP" -C -u -q -t word-counts -f '%k\n'); }
 
 refuses_letters() { curl -s "$HTTP/connect/connectors/write/status" | grep "dead letter queue Dead.*topic.policy.names"; }
