@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/gregorhq/gregor/internal/service/follow"
 	"github.com/gregorhq/gregor/internal/service/kit"
 	"github.com/gregorhq/gregor/streams/internal/brokers"
 	"github.com/gregorhq/gregor/streams/internal/deploy"
@@ -160,7 +161,7 @@ func (s *session) process(ctx context.Context) error {
 }
 
 func (s *session) options() []kgo.Opt {
-	opts := append(s.config.producerOptions(),
+	opts := append(slices.Concat(s.config.producerOptions(), follow.RetryOptions()),
 		kgo.ConsumeResetOffset(kgo.NoResetOffset().AtStart()),
 		kgo.WithHooks(&s.reconnected),
 		kgo.KeepRetryableFetchErrors(),

@@ -115,7 +115,7 @@ func Open(o Options, cursors ...Cursor) (*Follower, error) {
 }
 
 func (f *Follower) dial() error {
-	options := append(slices.Clone(f.options.Client),
+	options := append(slices.Concat(RetryOptions(), f.options.Client),
 		kgo.ConsumeResetOffset(kgo.NoResetOffset()), kgo.KeepControlRecords(), kgo.KeepRetryableFetchErrors())
 	f.mu.Lock() // the group's callbacks wait until the client is stored
 	defer f.mu.Unlock()
