@@ -20,12 +20,8 @@ import { findRoute } from './routes'
 import { sectionOf, sections } from './sections'
 
 export function App() {
-  const [loggedOut, setLoggedOut] = useState(false)
   const session = useLive<Session>(sessionPath, { every: 30_000 })
-  // A query without data forgets its error while it refetches, but the login form has to stay visible.
-  const refused = statusOf(session.error) === 401
-  if (refused !== loggedOut && !session.isFetching) setLoggedOut(refused)
-  if (loggedOut) return <Login />
+  if (statusOf(session.error) === 401) return <Login />
   if (!session.data) return session.error && <Failure page error={session.error} retry={session.refetch} />
   return (
     <SessionContext value={session.data}>

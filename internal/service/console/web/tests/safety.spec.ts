@@ -98,6 +98,15 @@ test('a template keeps a binary key', async ({ page }) => {
   await expect(page.getByRole('textbox', { name: 'Key, in Base64' })).toHaveValue('AQI=')
 })
 
+test('an error stays on the page while the console asks again', async ({ page }) => {
+  await page.goto('/topics/paymnets')
+  const advice = page.getByRole('link', { name: 'Open payments' })
+  await advice.focus()
+  await page.waitForRequest('**/v1/topics/paymnets')
+  await page.waitForRequest('**/v1/topics/paymnets')
+  await expect(advice).toBeFocused()
+})
+
 test('a login is needed, and ends with the logout', async ({ page, context }) => {
   await context.clearCookies()
   await page.goto('/topics/orders')

@@ -98,6 +98,21 @@ export const queries = new QueryClient({
   },
 })
 
+// A query without data forgets its error whenever it asks again. With each poll, the page would replace the error with
+// a skeleton, and the user would lose the focus and any input. So an error on the page stays until the next answer.
+const lastErrors = new WeakMap<object, Error>()
+queries.getQueryCache().subscribe((event) => {
+  const { query } = event
+  const action = event.type === 'updated' ? event.action : undefined
+  if (action?.type === 'success' || query.getObserversCount() === 0) {
+    lastErrors.delete(query)
+  } else if (action?.type === 'error') {
+    lastErrors.set(query, action.error)
+  } else if (action?.type === 'fetch' && lastErrors.has(query)) {
+    query.setState({ status: 'error', error: lastErrors.get(query) })
+  }
+})
+
 export const resource = <T>(path: string) => queryOptions({ queryKey: [path], queryFn: () => get<T>(path) })
 
 // Each refused request adds an entry to the audit log. To avoid flooding that log, polling stops after a refusal.
