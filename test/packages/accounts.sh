@@ -56,7 +56,7 @@ check_service_accounts() {
 		sasl.mechanism=OAUTHBEARER
 		sasl.oauthbearer.token.endpoint.url=file:///token
 	END
-	set_env 1 GREGOR_CLIENT=/client.properties
+	echo '{"env": ["GREGOR_CLIENT=/client.properties"]}' >"$work/spec1.json"
 	pod_token web --audience gregor
 	eventually inside 1 produce orders inside
 	inside 0 produce orders outside --command-config /client.properties -b localhost:9094 >/dev/null 2>&1
