@@ -158,7 +158,6 @@ func (c *call) addConsumer(name string, o consumerOptions) error {
 	g := c.gateway
 	s := &consumer{gateway: g, key: c.consumerKey(name), client: c.Client, options: o, turn: make(chan struct{}, 1), used: time.Now(), at: newPositions()}
 	s.groupsEnd = c.GroupsEnd
-	s.turn <- struct{}{}
 	s.decoder = browse.Decoder{Format: browse.Schema, Form: schema.Standard, Schemas: g.schemasOf(s.client, o.schemaContext, "schema.context")}
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -180,6 +179,7 @@ func (c *call) addConsumer(name string, o consumerOptions) error {
 	}
 	g.consumers[s.key] = s
 	s.idle = time.AfterFunc(s.nextCheck(), s.expire)
+	s.turn <- struct{}{} // only now, because the timer fires at once if the token has just expired
 	return nil
 }
 
