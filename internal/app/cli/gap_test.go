@@ -4,6 +4,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/gregorhq/gregor/test/harness"
 )
 
@@ -45,6 +49,37 @@ func TestConsumeFailsWhenItsTopicIsDeleted(t *testing.T) {
 	sh.must("", "topic", "delete", "t")
 	harness.Eventually(t, "the command exits", func() bool { return !p.Running() })
 	if p.Err() == nil || !strings.Contains(p.Log(), `topic "t" was deleted`) {
+		t.Errorf("the command ended with %v: %s", p.Err(), p.Log())
+	}
+}
+
+func TestConsumeJoinsAgainWhenItsGroupDropsIt(t *testing.T) {
+	t.Parallel()
+	sh := newShell(t)
+	client, err := kgo.NewClient(kgo.SeedBrokers(sh.start().Addr()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	sh.must("", "topic", "create", "t", "-p", "1")
+	sh.must("", "produce", "t", "first")
+	p := sh.process("consume", "t", "-g", "g")
+	harness.Eventually(t, "the record is printed", func() bool { return strings.Contains(p.Log(), "first") })
+
+	groups, err := kadm.NewClient(client).DescribeGroups(t.Context(), "g")
+	if err != nil || len(groups["g"].Members) != 1 {
+		t.Fatalf("the group is %+v: %v", groups, err)
+	}
+	leave := kmsg.LeaveGroupRequest{Group: "g", Members: []kmsg.LeaveGroupRequestMember{{MemberID: groups["g"].Members[0].MemberID}}}
+	if _, err := leave.RequestWith(t.Context(), client); err != nil {
+		t.Fatal(err)
+	}
+	for _, value := range []string{"second", "third"} { // the member fails first to commit, then to send a heartbeat
+		sh.must("", "produce", "t", value)
+		harness.Eventually(t, value+" is printed", func() bool { return strings.Contains(p.Log(), value) || !p.Running() })
+		harness.Eventually(t, "the user is told", func() bool { return strings.Contains(p.Log(), "lost the partitions") || !p.Running() })
+	}
+	if !p.Running() {
 		t.Errorf("the command ended with %v: %s", p.Err(), p.Log())
 	}
 }

@@ -83,7 +83,12 @@ func (t *task) sink(ctx context.Context, config connect.Config, plugin *connect.
 			}
 			s.forget(revoked)
 		}),
-		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, lost map[string][]int32) { s.forget(lost) }),
+		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, lost map[string][]int32) {
+			if len(lost) > 0 {
+				t.logger.Warn("lost the partitions in the group, so some records may be written again")
+			}
+			s.forget(lost)
+		}),
 	}
 	if config["topics.regex"] != "" {
 		options = append(options, kgo.ConsumeRegex())

@@ -103,7 +103,7 @@ func (f *Follower) inspect(fetches kgo.Fetches) (events []Event) {
 // isHandled reports whether the client or the follower deals with an error. An error without a topic is the client's.
 func isHandled(topic string, err error) bool {
 	if topic == "" {
-		return errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded)
+		return errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) || IsDropped(err)
 	}
 	_, truncated := errors.AsType[*kgo.ErrDataLoss](err)
 	return truncated || kerr.IsRetriable(err) || errors.Is(err, kerr.OffsetOutOfRange)

@@ -2,7 +2,9 @@ package follow
 
 import (
 	"context"
+	"errors"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -13,6 +15,12 @@ func (f *Follower) groupOptions() []kgo.Opt {
 	}
 	return []kgo.Opt{kgo.ConsumerGroup(f.options.Group), kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(),
 		kgo.ConsumeStartOffset(start), kgo.AdjustFetchOffsetsFn(f.assigned)}
+}
+
+// IsDropped reports whether err means that the group has gone on without a member, for example because its session has timed
+// out. The client then joins again by itself, and reads from the committed offsets.
+func IsDropped(err error) bool {
+	return errors.Is(err, kerr.UnknownMemberID) || errors.Is(err, kerr.IllegalGeneration) || errors.Is(err, kerr.RebalanceInProgress)
 }
 
 // assigned notes where a member starts to read its new partitions. The offsets of revoked partitions stay in the

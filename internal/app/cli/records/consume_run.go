@@ -65,7 +65,7 @@ func (c *consumption) run(ctx context.Context, cmd *cobra.Command) error {
 	if c.o.group != "" {
 		options = append(options, kgo.WithContext(alive))
 		revoked := func(ctx context.Context, _ *kgo.Client, _ map[string][]int32) { _ = c.commit(ctx, true) }
-		options = append(options, kgo.OnPartitionsRevoked(revoked))
+		options = append(options, kgo.OnPartitionsRevoked(revoked), kgo.OnPartitionsLost(c.lost))
 	}
 	err := c.reader.Open(func(all ...kgo.Opt) (*kgo.Client, error) { return c.o.Dial(ctx, all...) }, options...)
 	if err != nil {
@@ -148,7 +148,10 @@ func (c *consumption) read(ctx context.Context) error {
 		if err := command.AsOutputError(c.out.Flush()); err != nil {
 			return err
 		}
-		if err := c.commit(ctx, len(events) > 0 || len(batches) == 0 && c.o.to != nil); err != nil {
+		err = c.commit(ctx, len(events) > 0 || len(batches) == 0 && c.o.to != nil)
+		if follow.IsDropped(err) {
+			c.notice("the group has refused a commit during a rebalance, so some records may be read again")
+		} else if err != nil {
 			return err
 		}
 		finished := c.reader.Finished()
@@ -227,6 +230,23 @@ func (c *consumption) write(ctx context.Context, b browse.Batch) (finished bool,
 		}
 	}
 	return false, nil
+}
+
+// lost forgets the offsets that the member can no longer commit, because another member may be past them.
+func (c *consumption) lost(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {
+	c.mu.Lock()
+	clear(c.pending)
+	c.mu.Unlock()
+	if len(partitions) > 0 {
+		c.notice("lost the partitions in the group, so some records may be read again")
+	}
+}
+
+// notice prints a line for the user. The client's callbacks may call it too.
+func (c *consumption) notice(text string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	fmt.Fprintf(c.notices, "gregor: %s\n", text)
 }
 
 // commit commits the offsets of the records that a group member has printed. Unless the now argument is true, it does
