@@ -77,6 +77,22 @@ func TestScriptNeedsYesToReplaceWhatTheTrashCannotKeep(t *testing.T) {
 	sh.says(replace+" --yes", "restored topic orders")
 }
 
+func TestReplacementWarnsOfProducersThatKnowTooFewPartitions(t *testing.T) {
+	t.Parallel()
+	sh := newShell(t)
+	sh.start()
+	sh.says("topic create orders -p 3")
+	sh.says("produce orders first")
+	sh.says("topic delete orders")
+	replace := "trash restore " + sh.entries()[0].ID + " --replace"
+	sh.says("topic create orders -p 1")
+	sh.says(replace+" --dry-run", "has fewer partitions")
+	sh.says(replace, "restored topic orders", "has fewer partitions")
+	if r := sh.says(replace + " --yes"); strings.Contains(r.text(), "fewer partitions") {
+		t.Errorf("a warning about as many partitions: %s", r.text())
+	}
+}
+
 func TestTrimsAndRetentionCanBeUndone(t *testing.T) {
 	t.Parallel()
 	sh := newShell(t)

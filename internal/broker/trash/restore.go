@@ -231,6 +231,10 @@ func (d *decision) startCopy(
 	if e.Cause == wire.TopicDeleted && r.Topic != e.Topic {
 		r.Notes = append(r.Notes, "Groups get their positions back only under the topic's own name.")
 	}
+	if taken := d.image.Topic(r.Topic); taken != nil && len(taken.Partitions) < len(e.Partitions) {
+		r.Notes = append(r.Notes, "The replaced topic has fewer partitions. Running producers can take five minutes to find the others, "+
+			"and until then send keys to the wrong partitions: restart them if the order of a key's records matters.")
+	}
 	if e.Cause != wire.TopicDeleted && config.IsTimed(config.Static(configs).Layer()) {
 		r.Notes = append(r.Notes, "The new topic delivers all delayed records among these, also those that the old one has delivered later on.")
 	}
