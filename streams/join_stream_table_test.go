@@ -2,6 +2,7 @@ package streams_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -35,5 +36,37 @@ func TestRecordKeepsItsOffsetThroughBuffers(t *testing.T) {
 	}
 	if !slices.Equal(offsets, []int64{0, 1}) {
 		t.Errorf("got the offsets %v", offsets)
+	}
+}
+
+func TestJoinsOfARekeyedStreamShareItsRepartitionTopic(t *testing.T) {
+	for _, opts := range [][]streams.Option{nil, {streams.WithName("rekeyed")}} {
+		d := run(t, streams.Config{}, func(b *streams.Builder) {
+			s := streams.SelectKey(stream(b, "in"), value, opts...).WithSerdes(plain, plain)
+			row := func(_, _, row string) string { return row }
+			for _, name := range []string{"colours", "sizes"} {
+				streams.JoinStreamTable(s, table(b, name), row).To(topicOf("out"))
+			}
+			streams.JoinStreams(s, s, streams.JoinWindow{Before: ms(1), After: ms(1)}, first).To(topicOf("out"))
+		})
+		streamstest.NewInput(d, topicOf("colours")).Send("shirt", "red", time.UnixMilli(1))
+		streamstest.NewInput(d, topicOf("sizes")).Send("shirt", "large", time.UnixMilli(1))
+		streamstest.NewInput(d, topicOf("in")).Send("order", "shirt", time.UnixMilli(2))
+		var got []string
+		for _, r := range streamstest.NewOutput(d, topicOf("out")).Read() {
+			got = append(got, r.Value)
+		}
+		if want := []string{"red", "large", "shirt"}; !slices.Equal(got, want) {
+			t.Errorf("got %v, want %v", got, want)
+		}
+	}
+}
+
+func TestOperatorsCannotNameTheSameInternalTopic(t *testing.T) {
+	b := streams.NewBuilder()
+	stream(b, "in").Repartition(streams.WithName("same"))
+	streams.GroupTable(table(b, "rows"), bothValues, streams.WithName("same")).Count(counts("counts"))
+	if _, err := b.Build(); err == nil || !strings.Contains(err.Error(), "duplicate internal topic same-repartition") {
+		t.Errorf("got %v", err)
 	}
 }

@@ -94,6 +94,9 @@ func (p repartitionSpec[K, V]) through(b *Builder, parent *node, prefix string) 
 // encodes a record for the topic.
 func addInternalTopic[K, V any](b *Builder, parents []*node, sink, source string, topic Topic[K, V], partitions int,
 	write func(*rec[K, V]) (key, value []byte, partition int32)) *node {
+	if other := b.topics[topic.name]; other != nil && other.internal {
+		b.fail("duplicate internal topic %s: already used at %s; choose another name with WithName", topic.name, other.position)
+	}
 	n := &node{name: sink, kind: sinkNode, parents: parents, target: "topic: " + topic.name, internal: true}
 	n.start = func(t *streamTask, at *nodeInstance) {
 		name := t.topic(topic.name, true)
@@ -132,11 +135,20 @@ func (s *Stream[K, V]) Repartition(opts ...Option) *Stream[K, V] {
 }
 
 // repartitioned sends the stream through a repartition topic if its keys may have changed. Otherwise, it returns the
-// stream itself.
+// stream itself. As in Java, the joins of one stream share a topic unless they have names.
 func (s *Stream[K, V]) repartitioned(prefix string) *Stream[K, V] {
 	if !s.rekeyed {
 		return s
 	}
+	isNamedAfterStream := prefix == s.node.name
+	if isNamedAfterStream && s.node.joinSource != nil {
+		s.b.index += 3 // Java also names a sink, a filter and a source that it does not use
+		return &Stream[K, V]{b: s.b, node: s.node.joinSource, keys: s.keys, values: s.values}
+	}
 	p := repartitionSpec[K, V]{keys: s.keys, values: s.values}
-	return &Stream[K, V]{b: s.b, node: p.through(s.b, s.node, prefix), keys: s.keys, values: s.values}
+	source := p.through(s.b, s.node, prefix)
+	if isNamedAfterStream {
+		s.node.joinSource = source
+	}
+	return &Stream[K, V]{b: s.b, node: source, keys: s.keys, values: s.values}
 }

@@ -94,6 +94,7 @@ type node struct {
 	grace      int64        // a window aggregation's grace period, used by suppressions
 	hasGrace   bool
 	writer     *node // the sink that feeds the source of a repartition topic
+	joinSource *node // the source of the repartition topic that the unnamed joins of this node's stream share
 	// wantsNullKeys is set if this node or a downstream node processes records without a key, as left and outer joins
 	// do.
 	wantsNullKeys bool
