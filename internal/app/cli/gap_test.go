@@ -63,7 +63,8 @@ func TestConsumeJoinsAgainWhenItsGroupDropsIt(t *testing.T) {
 	defer client.Close()
 	sh.must("", "topic", "create", "t", "-p", "1")
 	sh.must("", "produce", "t", "first")
-	p := sh.process("consume", "t", "-g", "g")
+	sh.must("", "group", "reset", "g", "--topic", "t", "--to", "earliest", "--create")
+	p := sh.process("consume", "t", "-g", "g", "--offset", "end")
 	harness.Eventually(t, "the record is printed", func() bool { return strings.Contains(p.Log(), "first") })
 
 	groups, err := kadm.NewClient(client).DescribeGroups(t.Context(), "g")
@@ -74,13 +75,16 @@ func TestConsumeJoinsAgainWhenItsGroupDropsIt(t *testing.T) {
 	if _, err := leave.RequestWith(t.Context(), client); err != nil {
 		t.Fatal(err)
 	}
-	for _, value := range []string{"second", "third"} { // the member fails first to commit, then to send a heartbeat
+	for _, value := range []string{"second", "third"} { // the first may still reach the dropped member
 		sh.must("", "produce", "t", value)
 		harness.Eventually(t, value+" is printed", func() bool { return strings.Contains(p.Log(), value) || !p.Running() })
 		harness.Eventually(t, "the user is told", func() bool { return strings.Contains(p.Log(), "lost the partitions") || !p.Running() })
 	}
 	if !p.Running() {
 		t.Errorf("the command ended with %v: %s", p.Err(), p.Log())
+	}
+	if !strings.Contains(p.Log(), "records may be skipped") {
+		t.Errorf("no warning about partitions that start at their end: %s", p.Log())
 	}
 }
 
