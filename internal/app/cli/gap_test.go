@@ -83,9 +83,6 @@ func TestConsumeJoinsAgainWhenItsGroupDropsIt(t *testing.T) {
 	if !p.Running() {
 		t.Errorf("the command ended with %v: %s", p.Err(), p.Log())
 	}
-	if !strings.Contains(p.Log(), "records may be skipped") {
-		t.Errorf("no warning about partitions that start at their end: %s", p.Log())
-	}
 }
 
 func TestRedriveTrustsAnotherTopicOnlyOnRequest(t *testing.T) {

@@ -114,8 +114,25 @@ func (r *Reader) Open(dial func(...kgo.Opt) (*kgo.Client, error), options ...kgo
 	}
 	r.progressed = time.Now()
 	o := follow.Options{Dial: dial, Client: options, Group: r.query.Group, Latest: r.query.From.Kind == admin.Latest}
+	if o.Latest {
+		o.Assigned = r.startAsPlanned
+	}
 	r.follower, err = follow.Open(o, r.Cursors...)
 	return err
+}
+
+// startAsPlanned starts the partitions without a committed offset at the ends that Plan has found. A member can get a
+// partition much later, or a second time, and the end at that moment would skip the records in between.
+func (r *Reader) startAsPlanned(_ context.Context, _ *kgo.Client, offsets follow.Offsets) error {
+	for _, c := range r.Cursors {
+		for partition, offset := range offsets[c.Topic] { // any order
+			end, planned := c.Next[partition]
+			if planned && offset.EpochOffset().Offset < 0 {
+				offsets[c.Topic][partition] = kgo.NewOffset().At(end)
+			}
+		}
+	}
+	return nil
 }
 
 // Client returns the Kafka client of an open reader. Poll may replace it.

@@ -237,12 +237,8 @@ func (c *consumption) lost(_ context.Context, _ *kgo.Client, partitions map[stri
 	c.mu.Lock()
 	clear(c.pending)
 	c.mu.Unlock()
-	if len(partitions) == 0 {
-		return
-	}
-	c.notice("lost the partitions in the group, so some records may be read again")
-	if c.o.from.Kind == admin.Latest {
-		c.notice("partitions without a committed offset start at their end again, so records may be skipped")
+	if len(partitions) > 0 {
+		c.notice("lost the partitions in the group, so some records may be read again")
 	}
 }
 
