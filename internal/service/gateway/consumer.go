@@ -208,7 +208,7 @@ func (s *consumer) subscribe(topics []string, pattern bool) error {
 			}
 			at.forget(revoked)
 		}),
-		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, lost map[string][]int32) { at.forget(lost) })}
+		kgo.OnPartitionsLost(func(_ context.Context, _ *kgo.Client, lost map[string][]int32) { at.lose(lost) })}
 	if pattern {
 		options = append(options, kgo.ConsumeRegex())
 	}

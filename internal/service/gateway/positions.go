@@ -24,10 +24,13 @@ type positions struct {
 	next      map[admin.TopicPartition]int64
 	committed map[admin.TopicPartition]int64
 	fetched   []*kgo.Record // fetched from Kafka, but not yet returned to the HTTP client; includes markers and gaps
+	// lost contains the positions in the partitions that the consumer had when its group dropped it.
+	lost map[admin.TopicPartition]int64
 }
 
 func newPositions() *positions {
-	return &positions{next: map[admin.TopicPartition]int64{}, committed: map[admin.TopicPartition]int64{}}
+	return &positions{next: map[admin.TopicPartition]int64{}, committed: map[admin.TopicPartition]int64{},
+		lost: map[admin.TopicPartition]int64{}}
 }
 
 func partitionOf(r *kgo.Record) admin.TopicPartition {
@@ -50,6 +53,8 @@ func (at *positions) begin(ctx context.Context, brokers *admin.Client, offsets m
 	for topic, partitions := range offsets { // any order
 		for number, offset := range partitions { // any order
 			p := admin.TopicPartition{Topic: topic, Partition: number}
+			reached, wasLost := at.lost[p]
+			delete(at.lost, p)
 			if n := offset.EpochOffset().Offset; n >= 0 {
 				at.next[p], at.committed[p] = n, n
 				continue
@@ -58,6 +63,9 @@ func (at *positions) begin(ctx context.Context, brokers *admin.Client, offsets m
 			if err != nil {
 				return browse.PartitionError(topic, number, err)
 			}
+			if wasLost && reset == "latest" {
+				n = reached // the end would skip the records that have arrived since
+			}
 			partitions[number] = kgo.NewOffset().At(n)
 			if at.next[p] = n; reset == "none" {
 				at.next[p] = -1
@@ -65,6 +73,22 @@ func (at *positions) begin(ctx context.Context, brokers *admin.Client, offsets m
 		}
 	}
 	return nil
+}
+
+// lose removes the partitions of a consumer that its group has dropped. It keeps their positions for begin, because the
+// consumer can no longer commit them.
+func (at *positions) lose(lost map[string][]int32) {
+	at.mu.Lock()
+	for topic, partitions := range lost { // any order
+		for _, number := range partitions {
+			p := admin.TopicPartition{Topic: topic, Partition: number}
+			if n, reads := at.next[p]; reads {
+				at.lost[p] = n
+			}
+		}
+	}
+	at.mu.Unlock()
+	at.forget(lost)
 }
 
 // forget removes partitions that other members of the group may now own.
@@ -155,6 +179,9 @@ func (at *positions) add(records []*kgo.Record) {
 func (at *positions) addEvent(e follow.Event) {
 	at.mu.Lock()
 	defer at.mu.Unlock()
+	if e.EndsTopic() {
+		maps.DeleteFunc(at.lost, func(p admin.TopicPartition, _ int64) bool { return p.Topic == e.Topic })
+	}
 	if e.Kind == follow.Recreated {
 		at.fetched = slices.DeleteFunc(at.fetched, func(r *kgo.Record) bool { return r.Topic == e.Topic })
 		for p := range at.next { // any order

@@ -5,16 +5,20 @@ import (
 	"errors"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/gregortest"
+	"github.com/gregorhq/gregor/internal/app/apptest"
 	"github.com/gregorhq/gregor/internal/service/gateway"
 	"github.com/gregorhq/gregor/internal/service/kit"
+	"github.com/gregorhq/gregor/test/harness"
 )
 
 // brokenConnection drops a response. Its Write method calls c.meanwhile with the response, then returns an error.
@@ -101,5 +105,41 @@ func TestRevocationDuringReadSkipsNoRecords(t *testing.T) {
 		if len(records) != 1 {
 			t.Errorf("consumer %s got %v", name, records)
 		}
+	}
+}
+
+func TestDroppedConsumerSkipsNoRecords(t *testing.T) {
+	t.Parallel()
+	b := apptest.StartConsole(t)
+	b.Fill("t", 3)
+	client := b.Kafka()
+	member := func() string {
+		groups, err := kadm.NewClient(client).DescribeGroups(t.Context(), "g")
+		if err != nil || len(groups["g"].Members) != 1 {
+			return ""
+		}
+		return groups["g"].Members[0].MemberID
+	}
+	const one = "/rest/consumers/g/instances/one"
+	b.Want("POST /rest/consumers/g", `{"name":"one","auto.offset.reset":"latest","auto.commit.enable":"false"}`, "200 ")
+	b.Want("POST "+one+"/subscription", `{"topics":["t"]}`, "204 ")
+	b.Until("GET "+one+"/assignments", `"partition":0`)
+	if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: "t", Value: []byte("unread")}).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+
+	dropped := member()
+	leave := kmsg.LeaveGroupRequest{Group: "g", Members: []kmsg.LeaveGroupRequestMember{{MemberID: dropped}}}
+	if _, err := leave.RequestWith(t.Context(), client); err != nil || dropped == "" {
+		t.Fatalf("removing the member %q: %v", dropped, err)
+	}
+	harness.Eventually(t, "the consumer joins again", func() bool { return !slices.Contains([]string{"", dropped}, member()) })
+	var records []struct{ Value []byte }
+	harness.Eventually(t, "the consumer gets records", func() bool {
+		records = apptest.Fetch[[]struct{ Value []byte }](b, "GET "+one+"/records", "")
+		return len(records) > 0
+	})
+	if len(records) != 1 || string(records[0].Value) != "unread" {
+		t.Errorf("the consumer got %q", records)
 	}
 }
