@@ -20,6 +20,7 @@ import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.errors.AuthenticationException;
 
 /**
  * A chaos test client built on Kafka's Java client. It runs an idempotent producer, a consumer that reads all
@@ -180,15 +181,23 @@ public class Client {
         p.put("auto.offset.reset", "none");
         print("consumer", client, "\"group\":\"\"");
         try (KafkaConsumer<String, String> kafka = new KafkaConsumer<>(p)) {
-            List<TopicPartition> all = new ArrayList<>();
+            Map<TopicPartition, OffsetAndMetadata> next = new HashMap<>();
             for (int i = 0; i < partitions; i++)
-                all.add(new TopicPartition(topic, i));
-            kafka.assign(all);
-            all.forEach(partition -> kafka.seek(partition, 0));
+                next.put(new TopicPartition(topic, i), new OffsetAndMetadata(0));
+            kafka.assign(next.keySet());
+            next.forEach(kafka::seek);
             while (!stopping) {
                 try {
-                    for (ConsumerRecord<String, String> record : kafka.poll(Duration.ofMillis(100)))
+                    ConsumerRecords<String, String> records = kafka.poll(Duration.ofMillis(100));
+                    for (ConsumerRecord<String, String> record : records)
                         printRead(client, record);
+                    next.putAll(records.nextOffsets());
+                } catch (AuthenticationException e) {
+                    // The client can throw this after it has moved past the records that poll was about to return. It
+                    // does so when its next fetch is for a node whose handshake has failed, as with a stale address.
+                    printError(client, "poll", e);
+                    next.forEach(kafka::seek);
+                    sleep(100);
                 } catch (RuntimeException e) {
                     printError(client, "poll", e);
                     sleep(100);
