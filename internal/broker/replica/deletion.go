@@ -221,11 +221,11 @@ func (p *Partition) completeDeletions(done *completions) {
 		return
 	}
 	low := int64(math.MaxInt64)
-	for i := range p.lead.followers {
-		f := &p.lead.followers[i]
-		b := p.manager.image.Load().Broker(f.id)
-		if b != nil && !b.Fenced || slices.Contains(p.state.ISR, f.id) || slices.Contains(p.state.ELR, f.id) {
-			low = min(low, f.logStart)
+	for i := range p.lead.Followers {
+		f := &p.lead.Followers[i]
+		b := p.manager.image.Load().Broker(f.ID)
+		if b != nil && !b.Fenced || slices.Contains(p.state.ISR, f.ID) || slices.Contains(p.state.ELR, f.ID) {
+			low = min(low, f.LogStart)
 		}
 	}
 	p.deletions.forFollowers = slices.DeleteFunc(p.deletions.forFollowers, func(d *Deletion) bool {
@@ -233,7 +233,7 @@ func (p *Partition) completeDeletions(done *completions) {
 			return false
 		}
 		d.low, d.code = min(low, d.own), kafka.None
-		p.lead.deletedTo = max(p.lead.deletedTo, d.Offset)
+		p.lead.DeletedTo = max(p.lead.DeletedTo, d.Offset)
 		done.deletions = append(done.deletions, d)
 		return true
 	})

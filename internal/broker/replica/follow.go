@@ -23,29 +23,29 @@ func (p *Partition) readForFollower(r *FetchRequest, want *FetchPartition, resul
 	log, code := p.admit(r, want, result)
 	if code == kafka.None && result.DivergingEpoch < 0 {
 		now := p.manager.rt.Now()
-		p.lead.fetched(r.Follower.ID, r.Follower.Epoch, want.Offset, want.Durable, want.LogStart, log.End(), now)
-		p.lead.follower(r.Follower.ID).localStart = want.LocalStart
+		p.lead.Fetched(r.Follower.ID, r.Follower.Epoch, want.Offset, want.Durable, want.LogStart, log.End(), now)
+		p.lead.Follower(r.Follower.ID).LocalStart = want.LocalStart
 		p.completeDeletions(done)
 		p.advance(log, done)
 		p.propose(done)
 		watermark := p.watermark.Load()
 		result.HighWatermark, result.LastStableOffset = watermark, watermark
-		pace := &p.lead.follower(r.Follower.ID).pace
+		pace := p.lead.pace(*r.Follower)
 		wait := pace.wait(&p.manager.movesSent, p.moveRate(r.Follower.ID), log.Size(), want.Offset >= watermark, now)
 		want.atEnd = want.Offset >= log.End()
 		switch end := log.End(); {
 		case want.atEnd || maxBytes == 0 && !atLeastOne:
-		case p.manager.throttles.delaysSending(&p.Settings().Throttle, p.Partition, r.Follower.ID, p.lead.isr):
+		case p.manager.throttles.delaysSending(&p.Settings().Throttle, p.Partition, r.Follower.ID, p.lead.ISR):
 			r.throttle(throttlePause)
 		case wait > 0:
 			r.throttle(wait)
-		case p.lead.repeatsFetch(r.Follower.ID, want.Offset) && log.VerifyBatch(want.Offset) != nil:
+		case p.lead.RepeatsFetch(r.Follower.ID, want.Offset) && log.VerifyBatch(want.Offset) != nil:
 			// The records on this node's disk are damaged. Another replica will take over as the leader.
 			result.Error = kafka.KafkaStorageError
 		default:
 			maxBytes, atLeastOne = pace.step(maxBytes, atLeastOne)
 			next := p.sendRange(r, log, want, result, maxBytes, end, atLeastOne)
-			p.lead.sent(r.Follower.ID, next)
+			p.lead.Sent(r.Follower.ID, next)
 			pace.copied(&p.manager.movesSent, result.Size(), int64(result.Size()), now)
 		}
 		p.flushIfSent(log)
@@ -67,10 +67,10 @@ func (p *Partition) admit(r *FetchRequest, want *FetchPartition, result *wire.Fe
 		return refuse(code)
 	}
 	log := p.log.Load()
-	switch known := p.lead.follower(r.Follower.ID); {
+	switch known := p.lead.Follower(r.Follower.ID); {
 	case known == nil:
 		return refuse(kafka.UnknownTopicOrPartition)
-	case r.Follower.Epoch < known.brokerEpoch:
+	case r.Follower.Epoch < known.BrokerEpoch:
 		return refuse(kafka.StaleBrokerEpoch)
 	}
 	result.LogStart = log.LogStart()

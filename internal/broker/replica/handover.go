@@ -17,6 +17,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/gregorhq/gregor/internal/broker/isr"
 	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
@@ -111,17 +112,17 @@ func (p *Partition) isHandedOver() bool {
 	if p.handover == nil || p.leads(-1) != kafka.None {
 		return true
 	}
-	return p.watermark.Load() >= p.lead.acknowledged || p.successorsHave(p.lead.acknowledged)
+	return p.watermark.Load() >= p.lead.Acknowledged || p.successorsHave(p.lead.Acknowledged)
 }
 
 // successorsHave reports whether all followers that the controller may elect have the records below an offset. The
 // partition's lock is held.
 func (p *Partition) successorsHave(end int64) bool {
 	all := true
-	check := func(f *follower) { all = all && max(f.end, f.durable) >= end }
-	p.lead.maximal(check)
+	check := func(f *isr.Follower) { all = all && max(f.End, f.Durable) >= end }
+	p.lead.Maximal(check)
 	for _, id := range p.state.ELR {
-		if f := p.lead.follower(id); f != nil && p.manager.Image().Broker(id).Active() {
+		if f := p.lead.Follower(id); f != nil && p.manager.Image().Broker(id).Active() {
 			check(f)
 		}
 	}

@@ -127,7 +127,7 @@ func (p *Partition) ReadKey(q wire.KeyQuery) (page wire.KeyPage, err error) {
 	p.mu.Lock()
 	p.attachIndex()
 	code, epoch := p.leads(-1), p.leaderEpoch
-	lags := code == kafka.None && p.watermark.Load() < p.lead.epochStart
+	lags := code == kafka.None && p.watermark.Load() < p.lead.EpochStart
 	r := keyReader{Partition: p, index: p.Index(), key: kafka.HashKey(p.TopicID, q.Key), writer: -1, end: p.watermark.Load()}
 	if r.index != nil {
 		r.open = r.index.Log.Undecided(r.end)

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/gregorhq/gregor/internal/base/vfs"
+	"github.com/gregorhq/gregor/internal/broker/isr"
 	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/record"
@@ -131,7 +132,7 @@ func (p *Partition) Imported(epoch int32) (s Imported, err error) {
 		return s, p.appendImported(log, markers, &done)
 	}
 	s.Settled = settings.Link.Sealed() && s.End == log.End() && !p.underMinInSync()
-	p.lead.maximal(func(f *follower) { s.Settled = s.Settled && f.fetched && f.held(settings.Memory) == s.End })
+	p.lead.Maximal(func(f *isr.Follower) { s.Settled = s.Settled && f.Fetched && f.Held(settings.Memory) == s.End })
 	return s, nil
 }
 

@@ -70,9 +70,9 @@ func (m *Manager) ReplicaLag() (lag time.Duration) {
 		if p.role != roleLeader || p.lead == nil {
 			return
 		}
-		for _, f := range p.lead.followers {
-			if !slices.Contains(p.lead.isr, f.id) {
-				lag = max(lag, now.Sub(f.caughtUp))
+		for _, f := range p.lead.Followers {
+			if !slices.Contains(p.lead.ISR, f.ID) {
+				lag = max(lag, now.Sub(f.CaughtUp))
 			}
 		}
 	})

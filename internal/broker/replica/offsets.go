@@ -31,7 +31,7 @@ func (p *Partition) OffsetFor(timestamp int64, clientEpoch int32, committed bool
 	p.mu.Lock()
 	code, epochStart, epoch := p.leads(clientEpoch), int64(0), p.leaderEpoch
 	if p.lead != nil {
-		epochStart = p.lead.epochStart
+		epochStart = p.lead.EpochStart
 	}
 	p.mu.Unlock()
 	if code != kafka.None {

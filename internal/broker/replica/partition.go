@@ -7,6 +7,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/broker/eraser"
 	"github.com/gregorhq/gregor/internal/broker/indexer"
+	"github.com/gregorhq/gregor/internal/broker/isr"
 	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
@@ -165,7 +166,7 @@ func (p *Partition) changeState(state *metadata.Partition, done *completions) {
 	case newEpoch && log != nil && !log.Offline():
 		p.becomeLeader(log, state, done)
 	case leading && p.lead != nil:
-		p.lead.adopt(state, p.manager.rt.Now())
+		p.lead.Adopt(state, p.manager.rt.Now())
 		p.advance(log, done)
 		p.completeDeletions(done)
 	}
@@ -181,7 +182,7 @@ func (p *Partition) changeState(state *metadata.Partition, done *completions) {
 // becomeLeader makes this node the leader in a new epoch. The partition's lock is held.
 func (p *Partition) becomeLeader(log *storage.Log, state *metadata.Partition, done *completions) {
 	p.continueTier(log)
-	p.lead = newLeadership(p.manager.node, state, log.LogStart(), log.End(), p.manager.rt.Now())
+	p.lead = &leadership{Tracker: isr.NewTracker(p.manager.node, state, log.LogStart(), log.End(), p.manager.rt.Now())}
 	if err := log.AssignEpochStart(state.LeaderEpoch); err != nil {
 		p.manager.logger.Error("cannot save the start of the leader epoch", "partition", p.TopicPartition, "error", err)
 	}
@@ -206,14 +207,14 @@ func (p *Partition) advance(log *storage.Log, done *completions) {
 			end = leo
 		}
 	}
-	if end = p.lead.committed(end, s.Memory); end <= p.watermark.Load() {
+	if end = p.lead.Committed(end, s.Memory); end <= p.watermark.Load() {
 		return
 	}
 	p.raiseWatermark(log, end, done)
 	released := len(done.batches)
 	p.waiting.release(end, p.LogStart(), done)
 	for _, batch := range done.batches[released:] {
-		batch.replicated = !done.flushed && len(p.lead.isr) > 1
+		batch.replicated = !done.flushed && len(p.lead.ISR) > 1
 	}
 	if p.committed != nil {
 		done.commits = append(done.commits, commit{p.committed, end})
@@ -232,12 +233,12 @@ func (p *Partition) raiseWatermark(log *storage.Log, end int64, done *completion
 // propose proposes a new ISR to the controller if necessary. The partition's lock is held.
 func (p *Partition) propose(done *completions) {
 	log := p.log.Load()
-	if p.lead == nil || log == nil || p.replicas < 2 && !p.lead.recovering {
+	if p.lead == nil || log == nil || p.replicas < 2 && !p.lead.Recovering {
 		return
 	}
 	m, s := p.manager, p.settings.Load()
-	p.lead.handingOver = p.handover != nil
-	proposal := p.lead.propose(m.lag, log.End(), p.watermark.Load(), min(s.MinInsync, p.replicas), s.Memory, m, m.rt.Now())
+	p.lead.HandingOver = p.handover != nil
+	proposal := p.lead.Propose(m.lag, log.End(), p.watermark.Load(), min(s.MinInsync, p.replicas), s.Memory, m, m.rt.Now())
 	if proposal != nil {
 		done.proposals = append(done.proposals, proposed{p, proposal})
 	}
@@ -395,7 +396,7 @@ func (p *Partition) appended(s *Staged, log *storage.Log, logStart int64, done *
 		stats.BytesIn.Add(int64(len(s.Batch)))
 	}
 	if s.request.Acks == 1 {
-		p.lead.acknowledged = max(p.lead.acknowledged, s.LastOffset+1)
+		p.lead.Acknowledged = max(p.lead.Acknowledged, s.LastOffset+1)
 	}
 	if s.request.Acks != -1 || s.LastOffset < p.watermark.Load() {
 		done.addBatch(s)

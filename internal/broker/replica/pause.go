@@ -28,7 +28,7 @@ func (m *Manager) Pause(limit time.Duration) (all []Watermark) {
 	m.Partitions(func(p *Partition) {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		if log, end := p.log.Load(), p.watermark.Load(); p.leads(-1) == kafka.None && end >= p.lead.epochStart {
+		if log, end := p.log.Load(), p.watermark.Load(); p.leads(-1) == kafka.None && end >= p.lead.EpochStart {
 			all = append(all, Watermark{p, p.leaderEpoch, log, log.Generation(), min(log.LogStart(), end), end, log.End()})
 		}
 	})

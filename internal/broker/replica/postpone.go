@@ -32,7 +32,7 @@ type postponed struct {
 // mayPostpone reports whether all producers of the batches wait for a follower. The partition's lock is held.
 func (p *Partition) mayPostpone(batches []*Staged) bool {
 	answeredEarly := slices.ContainsFunc(batches, func(s *Staged) bool { return s.Early })
-	return len(p.lead.isr) > 1 && !answeredEarly
+	return len(p.lead.ISR) > 1 && !answeredEarly
 }
 
 // postpone postpones the sync of appends that begin at an offset. The partition's lock is held.
@@ -50,7 +50,7 @@ func (p *Partition) postpone(log *storage.Log, from int64, appends, bytes int) {
 // flushIfSent starts the postponed sync if every follower that counts has been sent its first record. The
 // partition's lock is held.
 func (p *Partition) flushIfSent(log *storage.Log) {
-	if p.postponed.appends > 0 && p.lead.sentToAll(p.postponed.from) {
+	if p.postponed.appends > 0 && p.lead.SentToAll(p.postponed.from) {
 		p.flushPostponed(log)
 	}
 }

@@ -26,7 +26,7 @@ func (p *Partition) progress(id kafka.NodeID, brokerEpoch int64, report *wire.Pr
 	done := completionsPool.Get().(*completions)
 	p.mu.Lock()
 	log := p.log.Load()
-	if p.leads(report.LeaderEpoch) == kafka.None && report.LeaderEpoch == p.leaderEpoch && p.lead.progress(id, brokerEpoch, report.Durable) {
+	if p.leads(report.LeaderEpoch) == kafka.None && report.LeaderEpoch == p.leaderEpoch && p.lead.Progress(id, brokerEpoch, report.Durable) {
 		p.advance(log, done)
 		p.propose(done)
 	}

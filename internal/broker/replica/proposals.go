@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/base/loop"
+	"github.com/gregorhq/gregor/internal/broker/isr"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
 
@@ -19,7 +20,7 @@ const proposalRetryDelay = 50 * time.Millisecond
 // proposed is one partition's proposal.
 type proposed struct {
 	partition *Partition
-	proposal  *proposal
+	proposal  *isr.Proposal
 }
 
 // proposals sends proposed ISRs to the controller. A request contains all current proposals, and only one request is in
@@ -80,10 +81,10 @@ func (m *Manager) alterRequest(batch []proposed) *kmsg.AlterPartitionRequest {
 			r.Topics = append(r.Topics, t)
 		}
 		q := kmsg.NewAlterPartitionRequestTopicPartition()
-		q.Partition, q.LeaderEpoch, q.PartitionEpoch = p.partition.TopicPartition.Partition, p.proposal.leaderEpoch, p.proposal.partitionEpoch
-		for i, id := range p.proposal.isr {
+		q.Partition, q.LeaderEpoch, q.PartitionEpoch = p.partition.TopicPartition.Partition, p.proposal.LeaderEpoch, p.proposal.PartitionEpoch
+		for i, id := range p.proposal.ISR {
 			member := kmsg.NewAlterPartitionRequestTopicPartitionNewEpochISR()
-			member.BrokerID, member.BrokerEpoch = int32(id), p.proposal.brokerEpochs[i]
+			member.BrokerID, member.BrokerEpoch = int32(id), p.proposal.BrokerEpochs[i]
 			q.NewEpochISR = append(q.NewEpochISR, member)
 		}
 		r.Topics[at].Partitions = append(r.Topics[at].Partitions, q)
@@ -138,17 +139,17 @@ func (s *proposals) retry(batch []proposed) {
 func (s *proposals) close() { s.loop.Do(func() { s.closed = true }) }
 
 // isCurrent reports whether a proposal is still the partition's current one.
-func (p *Partition) isCurrent(proposal *proposal) bool {
+func (p *Partition) isCurrent(proposal *isr.Proposal) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.lead != nil && p.lead.proposal == proposal
+	return p.lead != nil && p.lead.Proposal == proposal
 }
 
-func (p *Partition) refuseProposal(proposal *proposal) {
+func (p *Partition) refuseProposal(proposal *isr.Proposal) {
 	var done completions
 	p.mu.Lock()
 	if p.lead != nil {
-		p.lead.refused(proposal)
+		p.lead.Refused(proposal)
 		p.propose(&done)
 	}
 	p.mu.Unlock()

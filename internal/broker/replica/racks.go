@@ -34,14 +34,14 @@ func (p *Partition) replicaInRack(rack string, offset int64) kafka.NodeID {
 	}
 	image, now := m.image.Load(), m.rt.Now()
 	best, end := kafka.NodeID(kafka.NoNode), int64(-1)
-	for i := range p.lead.followers {
-		f := &p.lead.followers[i]
-		b := image.Broker(f.id)
+	for i := range p.lead.Followers {
+		f := &p.lead.Followers[i]
+		b := image.Broker(f.ID)
 		isNear := b.Active() && b.Rack == rack
-		keepsUp := f.fetched && slices.Contains(p.lead.isr, f.id) && now.Sub(f.lastFetch) < m.fetching.Wait+overdueForLeader
-		hasOffset := max(f.logStart, f.localStart) <= offset && offset <= f.validated
-		if isNear && keepsUp && hasOffset && f.validated > end {
-			best, end = f.id, f.validated
+		keepsUp := f.Fetched && slices.Contains(p.lead.ISR, f.ID) && now.Sub(f.LastFetch) < m.fetching.Wait+overdueForLeader
+		hasOffset := max(f.LogStart, f.LocalStart) <= offset && offset <= f.Validated
+		if isNear && keepsUp && hasOffset && f.Validated > end {
+			best, end = f.ID, f.Validated
 		}
 	}
 	return best

@@ -32,6 +32,7 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/delay"
 	"github.com/gregorhq/gregor/internal/broker/eraser"
 	"github.com/gregorhq/gregor/internal/broker/indexer"
+	"github.com/gregorhq/gregor/internal/broker/isr"
 	"github.com/gregorhq/gregor/internal/broker/storage"
 	"github.com/gregorhq/gregor/internal/cluster/clock"
 	"github.com/gregorhq/gregor/internal/cluster/liveness"
@@ -192,7 +193,7 @@ type Manager struct {
 	addressOf         func(*metadata.Broker) (peer.Address, bool)
 	alterPartition    func(*kmsg.AlterPartitionRequest, func(*kmsg.AlterPartitionResponse, error))
 	assignDirectories func(*kmsg.AssignReplicasToDirsRequest, func(*kmsg.AssignReplicasToDirsResponse, error))
-	lag               lag
+	lag               isr.Limits
 	fetching          Fetching
 	throttles         throttles
 	movesSent         moveBudget
@@ -273,7 +274,7 @@ const minOpeners = 16
 func New(o Options) *Manager {
 	m := &Manager{rt: o.Runtime, node: o.Node, directories: o.Directories, logger: o.Logger, remote: o.Remote, isOwn: o.IsOwn,
 		delayed: o.Runtime.Loop("delayed"), byName: map[string]*Topic{}, byID: map[kafka.TopicID]*Topic{},
-		network: o.Network, addressOf: o.Address, alterPartition: o.AlterPartition, assignDirectories: o.AssignDirectories, lag: lag{o.MaxLag, o.MaxHold},
+		network: o.Network, addressOf: o.Address, alterPartition: o.AlterPartition, assignDirectories: o.AssignDirectories, lag: isr.Limits{Max: o.MaxLag, Slow: o.MaxHold},
 		fetching: o.Fetching, links: map[lane]*link{},
 		throttles: throttles{node: o.Node, clock: o.Runtime, sent: newLimiter(o.Quota), received: newLimiter(o.Quota)}}
 	m.liveness, m.confirmMetadata, m.confirmTransaction = o.Liveness, o.ConfirmMetadata, o.ConfirmTransaction
@@ -352,8 +353,8 @@ func (m *Manager) Partitions(visit func(*Partition)) {
 	}
 }
 
-// brokerEpoch returns the epoch of a broker's registration, or -1.
-func (m *Manager) brokerEpoch(id kafka.NodeID) int64 {
+// BrokerEpoch returns the epoch of a broker's registration, or -1.
+func (m *Manager) BrokerEpoch(id kafka.NodeID) int64 {
 	if b := m.image.Load().Broker(id); b != nil {
 		return b.Epoch
 	}
@@ -361,10 +362,10 @@ func (m *Manager) brokerEpoch(id kafka.NodeID) int64 {
 }
 
 // ownEpoch returns the epoch of this node's registration.
-func (m *Manager) ownEpoch() int64 { return m.brokerEpoch(m.node) }
+func (m *Manager) ownEpoch() int64 { return m.BrokerEpoch(m.node) }
 
-// eligible reports whether a broker may join an ISR: it is active, and its registration has the given epoch (KIP-903).
-func (m *Manager) eligible(id kafka.NodeID, brokerEpoch int64) bool {
+// Eligible reports whether a broker may join an ISR: it is active, and its registration has the given epoch (KIP-903).
+func (m *Manager) Eligible(id kafka.NodeID, brokerEpoch int64) bool {
 	b := m.image.Load().Broker(id)
 	return b.Active() && b.Epoch == brokerEpoch
 }

@@ -18,7 +18,7 @@ const maxSweepPeriod = time.Second
 // sweepPeriod returns the period for the sessions of followers. The time at which a follower was last caught up can be
 // that much too early, which must take little from the time that it has to fetch an idle partition's next record.
 func (m *Manager) sweepPeriod() time.Duration {
-	return min(maxSweepPeriod, (m.lag.max-m.fetching.Wait)/10)
+	return min(maxSweepPeriod, (m.lag.Max-m.fetching.Wait)/10)
 }
 
 // sweep holds the partitions of a session, in the order of their next checks.

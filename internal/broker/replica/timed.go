@@ -26,7 +26,7 @@ type scheduler struct {
 func (s *scheduler) wake() { s.running.Wake() }
 
 func (s *scheduler) Append(batch record.Batch) (int64, error) {
-	return s.appendOwn(s.lead.epoch, batch)
+	return s.appendOwn(s.lead.Epoch, batch)
 }
 
 // schedule starts or stops the scheduler after a change of the leadership, the log or the settings. The partition's
