@@ -62,10 +62,11 @@ type Options struct {
 // Service is a node's part in the agreement. Its exported methods may be called from any goroutine.
 type Service struct {
 	Options
-	loop    loop.Loop
-	own     settings
-	known   atomic.Pointer[knowledge]
-	inForce atomic.Pointer[inForce] // a cache
+	loop     loop.Loop
+	own      settings
+	known    atomic.Pointer[knowledge]
+	inForce  atomic.Pointer[inForce] // a cache
+	farthest atomic.Int64            // see RoundTrip
 
 	// The fields below are used on the loop only.
 
@@ -89,6 +90,7 @@ type peer struct {
 	heard    time.Time // the last answer, or else when this process learned of the node
 	answered bool      // at least once
 	opinion  opinion
+	times    answerTimes
 	// absent is set while the cluster has done without the node for longer than Patience.
 	absent bool
 }

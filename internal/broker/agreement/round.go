@@ -64,10 +64,15 @@ func (s *Service) ask(r *round, b *metadata.Broker) {
 	answered := func(answer report, err error) {
 		elapsed := s.Runtime.Now().Sub(r.began)
 		s.loop.Do(func() {
+			p := s.peers[b.ID]
+			isValid := err == nil && answer.Node == b.ID && p != nil
+			if isValid {
+				s.measure(p, elapsed)
+			}
 			if s.round != r {
 				return
 			}
-			if p := s.peers[b.ID]; err == nil && answer.Node == b.ID && p != nil {
+			if isValid {
 				s.note(r, p, answer, elapsed)
 			}
 			r.pending--

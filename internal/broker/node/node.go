@@ -334,7 +334,7 @@ func (n *Node) connect(static config.Layers) {
 	n.activeController = controller.NewClient(controller.ClientOptions{Runtime: rt, Node: n.id, Controller: n.Controller,
 		Leader: n.quorum.Leader, ConfirmLeader: n.quorum.ConfirmLeader, AfterOffset: n.publisher.afterOffset, Network: n.o.Peers,
 		AfterApplied: n.publisher.afterApplied, Clustered: n.Clustered, Stuck: func() bool { return n.Replicas.Hang().Stuck },
-		Withdrawn: n.withdrawn})
+		Withdrawn: n.withdrawn, RoundTrip: n.Agreement.RoundTrip})
 	n.Archive = n.newArchive()
 	n.Replicas = replica.New(replica.Options{Remote: n.Archive.Remote, Runtime: rt, Node: n.id, Directories: n.directories, Logger: n.logger,
 		Clock:       &n.clock,

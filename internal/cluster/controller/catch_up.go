@@ -22,7 +22,7 @@ import (
 
 const (
 	// catchUpPatience limits the wait of a caller that does not insist. It is shorter than the time after which a command
-	// takes a silent node for unreachable. While no leader is known, the wait is barrierTimeout.
+	// takes a silent node for unreachable. While no leader is known, the wait is that of a barrier.
 	catchUpPatience = 2500 * time.Millisecond
 	// catchUpTimeout is how long one attempt lasts. Clients give up sooner.
 	catchUpTimeout = time.Minute
@@ -84,7 +84,7 @@ func (c *Client) isOutOfPatience(insist bool) bool {
 		state.leader, state.since = leader, now
 	}
 	if state.leader == kafka.NoNode {
-		return now.Sub(state.since) >= barrierTimeout
+		return now.Sub(state.since) >= c.barrierLimit()
 	}
 	if insist && state.applying && !c.o.Stuck() {
 		return false

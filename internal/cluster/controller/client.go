@@ -23,6 +23,9 @@ const (
 	// than this, because an earlier barrier request may have to complete first. If there is no active controller, the
 	// node answers Metadata requests from its own metadata after this timeout.
 	barrierTimeout = 250 * time.Millisecond
+	// barrierRoundTrips are added to barrierTimeout: one to the controller, one from there to the voters, and one for a commit
+	// that the request waits behind.
+	barrierRoundTrips = 3
 	// leaderPoll is how often an in-flight request checks whether another node has become the controller.
 	leaderPoll = 200 * time.Millisecond
 )
@@ -68,6 +71,8 @@ type ClientOptions struct {
 	// Withdrawn reports whether this node shows its clients metadata that it cannot apply, because its disk hangs. Forward
 	// does not wait for AfterOffset then. It may be nil.
 	Withdrawn func() bool
+	// RoundTrip returns the measured round trip to the farthest node. It may be nil.
+	RoundTrip func() time.Duration
 	// Network reaches other nodes; it is nil if this node cannot have peers.
 	Network peer.Network
 }
@@ -192,8 +197,17 @@ func (c *Client) sendBarrier() {
 			caller.finish(nil, err)
 		}
 	})
-	w.after(barrierTimeout, func() { w.finish(nil, kafka.RequestTimedOut) })
-	c.confirmOffset(barrierTimeout, nil, w.finish)
+	limit := c.barrierLimit()
+	w.after(limit, func() { w.finish(nil, kafka.RequestTimedOut) })
+	c.confirmOffset(limit, nil, w.finish)
+}
+
+// barrierLimit returns barrierTimeout plus the time that a barrier request spends on the network.
+func (c *Client) barrierLimit() time.Duration {
+	if c.o.RoundTrip == nil {
+		return barrierTimeout
+	}
+	return barrierTimeout + barrierRoundTrips*c.o.RoundTrip()
 }
 
 // confirmOffset asks the active controller for its offset, and waits until this node has applied that. If the controller

@@ -1,0 +1,38 @@
+package agreement
+
+// The rounds also measure the network, because every node asks every other one, which answers at once. One answer says little:
+// it may have waited for a handshake, a busy processor or a lost packet. All of those only add time, so the quickest of
+// several answers counts.
+
+import (
+	"slices"
+	"time"
+)
+
+const (
+	// keptAnswers is how many answers of a node are kept. Deadlines follow the last recentAnswers, so that they adapt sooner.
+	keptAnswers   = 6
+	recentAnswers = 3
+	// maxRoundTrip limits how far one node can stretch the others' deadlines.
+	maxRoundTrip = time.Second
+)
+
+// answerTimes is how long a node's latest answers took, oldest first.
+type answerTimes []time.Duration
+
+func (a answerTimes) last(n int) answerTimes { return a[max(len(a)-n, 0):] }
+
+// RoundTrip returns the round trip to the farthest node, or 0 before the first answer. Deadlines for other nodes grow with it.
+func (s *Service) RoundTrip() time.Duration { return time.Duration(s.farthest.Load()) }
+
+// measure takes the time of an answer, which may have come after the end of its round.
+func (s *Service) measure(p *peer, elapsed time.Duration) {
+	p.times = append(p.times, elapsed).last(keptAnswers)
+	var farthest time.Duration
+	for _, other := range s.peers { // any order
+		if len(other.times) > 0 {
+			farthest = max(farthest, slices.Min(other.times.last(recentAnswers)))
+		}
+	}
+	s.farthest.Store(int64(min(farthest, maxRoundTrip)))
+}
