@@ -68,6 +68,8 @@ type fetchedPartition struct {
 	notBefore time.Time // the partition is not fetched before this time
 	watermark int64     // the high watermark that the leader last reported; -1 for none
 	pace      pace
+	// bytesPerOffset is the average in the last response with records.
+	bytesPerOffset float64
 
 	place     *list.Element // in fetcher.partitions; nil after its removal
 	active    bool          // it is in fetcher.active
@@ -360,6 +362,7 @@ func (f *fetcher) apply(sent *pendingFetch, r *kmsg.FetchResponse, now time.Time
 			f.steps.countTurn(q, len(p.RecordBatches))
 			records += len(p.RecordBatches)
 			f.manager.throttles.countReceived(&q.partition.Settings().Throttle, q.partition.Partition, len(p.RecordBatches), now)
+			f.steps.countGrowth(q, p.HighWatermark)
 			q.watermark = p.HighWatermark
 			outcome := q.partition.applyFetched(f.leader, q.requested, p)
 			if outcome == fetchFailed {
@@ -372,7 +375,10 @@ func (f *fetcher) apply(sent *pendingFetch, r *kmsg.FetchResponse, now time.Time
 			if log == nil || outcome != fetchApplied {
 				continue
 			}
-			q.pace.copied(&f.manager.movesReceived, len(p.RecordBatches), log.End()-q.requested.offset, now)
+			if offsets := log.End() - q.requested.offset; offsets > 0 {
+				q.bytesPerOffset = float64(len(p.RecordBatches)) / float64(offsets)
+				q.pace.copied(&f.manager.movesReceived, len(p.RecordBatches), offsets, now)
+			}
 			switch settings := q.partition.Settings(); {
 			case len(p.RecordBatches) == 0:
 			case !settings.Memory:

@@ -37,8 +37,10 @@ type fetchHold struct {
 	timed  bool // a call of limitHold is scheduled; one timer serves many holds
 }
 
-func (h *fetchHold) isDurable() bool {
-	return !slices.ContainsFunc(h.logs, func(l logEnd) bool { return l.log.Durable() < min(l.end, l.log.End()) })
+func (h *fetchHold) isDurable() bool { return areDurable(h.logs) }
+
+func areDurable(logs []logEnd) bool {
+	return !slices.ContainsFunc(logs, func(l logEnd) bool { return l.log.Durable() < min(l.end, l.log.End()) })
 }
 
 // holdFetch calls resume when the logs are durable, or after h.limit. The caller must then fetch. If the logs are durable
