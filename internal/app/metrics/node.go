@@ -2,6 +2,7 @@ package metrics
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 
@@ -228,6 +229,12 @@ func (c *collector) replication(e *emitter) {
 	sentByRack(e, "follower", stats.ToFollowers.Load())
 	e.emit("gregor_replica_lag_seconds", "Time since the slowest out-of-sync follower was last caught up.",
 		n.Replicas.ReplicaLag().Seconds())
+	for _, waits := range n.Replicas.FollowerWaits() {
+		label := []string{"follower", strconv.Itoa(int(waits.Follower))}
+		e.emit("gregor_follower_wait_seconds_total", "Time for which partitions have waited for one follower alone.",
+			waits.Time.Seconds(), label...)
+		e.count("follower_waits_total", "Records whose wait for one follower alone was timed.", waits.Count, label...)
+	}
 	e.count("metadata_offset", "Metadata offset that this node has applied.", n.Image().Offset())
 	e.count("metadata_epoch", "Epoch of the metadata quorum.", int64(n.Quorum().Epoch))
 	e.emit("gregor_metadata_behind_seconds", "How long this node has lagged behind the committed metadata.",

@@ -3,6 +3,7 @@
 package isr
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -22,7 +23,7 @@ type Tracker struct {
 	partitionEpoch int32
 	EpochStart     int64          // the end of the log when the epoch began
 	Acknowledged   int64          // no record from here on has been acknowledged with acks=1
-	HandingOver    bool           // a follower must also have those records to join the ISR; see handover.go
+	HandingOver    bool           // a follower must also have those records to join the ISR; see replica/handover.go
 	DeletedTo      int64          // records below it were deleted durably; a replica that still has them must not lead
 	ISR            []kafka.NodeID // the ISR in the metadata
 	Recovering     bool           // this node was elected although it may lack committed records
@@ -31,29 +32,39 @@ type Tracker struct {
 	// copy of such a proposal may still reach another controller, which may accept it.
 	unresolved []kafka.NodeID
 	Followers  []Follower // the other replicas, in assignment order
+	admission  admission  // of one of the Followers
+	timedAt    time.Time  // the last call of Propose
 }
 
 // Follower is another replica, as the leader sees it.
 type Follower struct {
 	ID          kafka.NodeID
 	BrokerEpoch int64 // the broker epoch of the process that last fetched; -1 for none
-	Fetched     bool  // it has fetched in this leader epoch, so its log matches the leader's up to validated
+	Fetched     bool  // it has fetched in this leader epoch, so its log matches the leader's up to Validated
 	Validated   int64 // its log matches the leader's up to here, once it has appended the last response
 	End         int64 // the end of its log at its last fetch
 	Durable     int64 // the offset up to which its log is on its disk
 	LogStart    int64 // the durable start of its log; -1 if unknown
-	LocalStart  int64 // the first offset on its disk, if that is above logStart
+	LocalStart  int64 // the first offset on its disk, if that is above LogStart
 
-	CaughtUp  time.Time // when it last had all records
-	lastEnd   int64     // the end of the leader's log when the follower last fetched
 	LastFetch time.Time
+	goal      int64     // it has caught up with the time goalAt when it fetches from here
+	goalAt    time.Time // when the leader's log ended at goal
 
 	sentFrom int64 // the first offset in the last response; -1 for none
 	repeats  int   // how many times it has refetched that offset
 
-	blocking      time.Time // when it became the only follower holding back the high watermark; else zero
-	rejoinBackoff time.Duration
-	rejoinAfter   time.Time // it must not rejoin the ISR before this time
+	wait wait
+	history
+}
+
+// history is the part of a Follower that outlives the follower's process.
+type history struct {
+	CaughtUp   time.Time // it has all records that the leader had then
+	rejoin     backoff
+	admissions backoff
+	leaving    Event // why the pending proposal leaves it out
+	news       News
 }
 
 // Proposal is an ISR that the leader has proposed to the controller. It is resent unchanged, with the same broker
@@ -86,6 +97,7 @@ func (t *Tracker) Adopt(state *metadata.Partition, now time.Time) {
 	if t.ISR != nil && state.PartitionEpoch <= t.partitionEpoch {
 		return
 	}
+	t.noteChanges(state.ISR)
 	t.partitionEpoch, t.ISR = state.PartitionEpoch, state.ISR
 	t.Recovering = state.Recovery == metadata.Recovering
 	t.Proposal, t.unresolved = nil, nil
@@ -98,8 +110,25 @@ func (t *Tracker) Adopt(state *metadata.Partition, now time.Time) {
 		if i := slices.IndexFunc(old, func(f Follower) bool { return f.ID == id }); i >= 0 {
 			t.Followers = append(t.Followers, old[i])
 		} else {
-			t.Followers = append(t.Followers, Follower{ID: id, BrokerEpoch: -1, LogStart: -1, CaughtUp: now})
+			t.Followers = append(t.Followers, Follower{ID: id, BrokerEpoch: -1, LogStart: -1, history: history{CaughtUp: now}})
 		}
+	}
+	if t.Follower(t.admission.follower) == nil {
+		t.admission = admission{}
+	}
+}
+
+// noteChanges compares the ISR with the next one.
+func (t *Tracker) noteChanges(next []kafka.NodeID) {
+	for i := range t.Followers {
+		f := &t.Followers[i]
+		switch was, is := slices.Contains(t.ISR, f.ID), slices.Contains(next, f.ID); {
+		case was && !is:
+			f.news.Event = cmp.Or(f.leaving, LeftUnasked)
+		case is && !was:
+			f.admissions = backoff{}
+		}
+		f.leaving = NoEvent
 	}
 }
 
@@ -122,17 +151,20 @@ func (t *Tracker) Fetched(id kafka.NodeID, brokerEpoch, offset, durable, logStar
 		return // a stale request from an earlier process
 	}
 	if brokerEpoch > f.BrokerEpoch || !f.Fetched {
-		*f = Follower{ID: id, BrokerEpoch: brokerEpoch, Fetched: true, LogStart: -1, sentFrom: -1, CaughtUp: f.CaughtUp, rejoinBackoff: f.rejoinBackoff, rejoinAfter: f.rejoinAfter}
+		*f = Follower{ID: id, BrokerEpoch: brokerEpoch, Fetched: true, LogStart: -1, sentFrom: -1, history: f.history}
 	}
 	f.Validated, f.End, f.LogStart = offset, offset, logStart
 	f.Durable = min(max(f.Durable, durable), offset)
-	switch {
-	case offset >= end:
-		f.CaughtUp = now
-	case f.lastEnd > 0 && offset >= f.lastEnd:
-		f.CaughtUp = f.LastFetch
+	f.LastFetch = now
+	if offset >= f.goal {
+		if f.goalAt.After(f.CaughtUp) {
+			f.CaughtUp = f.goalAt
+		}
+		f.goal, f.goalAt = end, now
 	}
-	f.lastEnd, f.LastFetch = end, now
+	if offset >= end {
+		f.CaughtUp = now
+	}
 }
 
 // Sent remembers the end offset of the records in a response. The follower may report those records as durable before
@@ -192,121 +224,30 @@ func (f *Follower) Held(memory bool) int64 {
 // Maximal visits the followers in the maximal ISR.
 func (t *Tracker) Maximal(visit func(f *Follower)) {
 	for i := range t.Followers {
-		f := &t.Followers[i]
-		if slices.Contains(t.ISR, f.ID) || slices.Contains(t.unresolved, f.ID) ||
-			t.Proposal != nil && slices.Contains(t.Proposal.ISR, f.ID) {
+		if f := &t.Followers[i]; t.counts(f.ID) {
 			visit(f)
 		}
 	}
 }
 
-// Committed returns the offset up to which every member of the maximal ISR has replicated the log. The "own" argument
-// is the corresponding offset for this node.
-func (t *Tracker) Committed(own int64, memory bool) int64 {
-	t.Maximal(func(f *Follower) { own = min(own, f.Held(memory)) })
-	return own
+// counts reports whether a node is in the maximal ISR.
+func (t *Tracker) counts(id kafka.NodeID) bool {
+	proposed := t.Proposal != nil && slices.Contains(t.Proposal.ISR, id)
+	return slices.Contains(t.ISR, id) || proposed || slices.Contains(t.unresolved, id)
 }
 
-// Limits limits how far followers may fall behind.
-type Limits struct {
-	Max  time.Duration // replica.lag.time.max.ms
-	Slow time.Duration // replica.slow.evict.ms: how long a single follower may hold the high watermark back
+// Committed returns the offset up to which every member of the maximal ISR has replicated the log, and so has a follower
+// that is being admitted. The "own" argument is the corresponding offset for this node.
+func (t *Tracker) Committed(own int64, memory bool) int64 {
+	t.Maximal(func(f *Follower) { own = min(own, f.Held(memory)) })
+	if t.Admitting() {
+		own = min(own, t.Follower(t.admission.follower).Held(memory))
+	}
+	return own
 }
 
 // maxRepeats is how many times a follower repeats a fetch before the leader verifies the records.
 const maxRepeats = 3
-
-// A follower that was removed from the ISR for being slow may rejoin only after a backoff. The backoff starts at
-// minRejoinBackoff and doubles each time, up to maxRejoinBackoff.
-const (
-	minRejoinBackoff = 10 * time.Second
-	maxRejoinBackoff = 20 * time.Second
-)
-
-// Propose returns the next proposal for the controller. It returns nil if none is needed, or if one is pending. The end
-// and watermark arguments are the log end offset and the high watermark.
-func (t *Tracker) Propose(lag Limits, end, watermark int64, minISR int, memory bool, brokers Registrations, now time.Time) *Proposal {
-	if t.Proposal != nil {
-		return nil
-	}
-	if t.unresolved != nil {
-		return t.createProposal(t.ISR, brokers)
-	}
-	isr := t.shrunk(lag, end, watermark, minISR, memory, now)
-	for i := range t.Followers {
-		f := &t.Followers[i]
-		if slices.Contains(isr, f.ID) || slices.Contains(t.ISR, f.ID) || !t.mayJoin(f, watermark, memory, brokers, now) {
-			continue
-		}
-		isr = append(slices.Clip(isr), f.ID)
-	}
-	if slices.Equal(isr, t.ISR) && !t.Recovering {
-		return nil
-	}
-	return t.createProposal(isr, brokers)
-}
-
-// mayJoin reports whether a follower may join the ISR. It must be active, its backoff must be over, and its log must
-// have all committed records, all records from before this epoch, and no records that were deleted durably.
-func (t *Tracker) mayJoin(f *Follower, watermark int64, memory bool, brokers Registrations, now time.Time) bool {
-	held := f.Held(memory)
-	if t.HandingOver && held < t.Acknowledged {
-		return false
-	}
-	return f.Fetched && held >= watermark && held >= t.EpochStart && f.LogStart >= t.DeletedTo && !now.Before(f.rejoinAfter) && brokers.Eligible(f.ID, f.BrokerEpoch)
-}
-
-// shrunk returns the ISR without the followers that have fallen behind. If it evicts the follower chosen by t.slowest,
-// it also starts that follower's rejoin backoff.
-func (t *Tracker) shrunk(lag Limits, end, watermark int64, minISR int, memory bool, now time.Time) []kafka.NodeID {
-	slow := t.slowest(lag, end, watermark, minISR, memory, now)
-	return slices.DeleteFunc(slices.Clone(t.ISR), func(id kafka.NodeID) bool {
-		f := t.Follower(id)
-		if f == nil {
-			return false
-		}
-		if id == slow {
-			f.rejoinBackoff = min(max(minRejoinBackoff, f.rejoinBackoff*2), maxRejoinBackoff)
-			f.rejoinAfter = now.Add(f.rejoinBackoff)
-			return true
-		}
-		return f.behind(end, memory) && now.Sub(f.CaughtUp) > lag.Max
-	})
-}
-
-// behind reports whether a follower lacks records. A follower that has all records is in sync, no matter how long ago
-// it last fetched.
-func (f *Follower) behind(end int64, memory bool) bool { return f.Held(memory) < end }
-
-// slowest returns a follower that has been the only one holding back the high watermark for too long. It returns NoNode
-// if there is no such follower, or if the ISR would be too small without it. Kafka removes such a follower only after
-// replica.lag.time.max.ms, and producers have to wait until then.
-func (t *Tracker) slowest(lag Limits, end, watermark int64, minISR int, memory bool, now time.Time) kafka.NodeID {
-	var laggard *Follower
-	laggards := 0
-	t.Maximal(func(f *Follower) {
-		if f.Held(memory) > watermark || watermark >= end {
-			f.blocking = time.Time{}
-			return
-		}
-		laggards++
-		laggard = f
-	})
-	if laggards != 1 {
-		for i := range t.Followers {
-			t.Followers[i].blocking = time.Time{}
-		}
-		return kafka.NoNode
-	}
-	if laggard.blocking.IsZero() {
-		laggard.blocking = now
-	}
-	// An ISR of two members is not shrunk, because only one copy would remain.
-	if now.Sub(laggard.blocking) < lag.Slow || len(t.ISR)-1 < max(minISR, 2) || !slices.Contains(t.ISR, laggard.ID) {
-		return kafka.NoNode
-	}
-	return laggard.ID
-}
 
 func (t *Tracker) createProposal(isr []kafka.NodeID, brokers Registrations) *Proposal {
 	p := &Proposal{ISR: isr, LeaderEpoch: t.Epoch, PartitionEpoch: t.partitionEpoch}

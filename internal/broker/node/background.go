@@ -6,6 +6,7 @@ import (
 
 	"github.com/gregorhq/gregor/internal/base/loop"
 	"github.com/gregorhq/gregor/internal/broker/cleaner"
+	"github.com/gregorhq/gregor/internal/broker/isr"
 	"github.com/gregorhq/gregor/internal/broker/usage"
 	"github.com/gregorhq/gregor/internal/protocol/config"
 )
@@ -23,9 +24,6 @@ type task struct {
 	stopped bool
 	cancel  func()
 }
-
-// followerCheckInterval is how often a leader looks for followers that have fallen behind.
-const followerCheckInterval = 500 * time.Millisecond
 
 // probeInterval is how often a node with several log directories checks that they are still there.
 const probeInterval = 500 * time.Millisecond
@@ -64,7 +62,7 @@ func newBackgroundTasks(n *Node, l config.Layers) *backgroundTasks {
 	b.add("bookmarks", bookmarkInterval, n.Replicas.WriteBookmarks)
 	b.add("topic use", usage.TickInterval, n.topicUse.tick)
 	b.add("topic use file", usage.TickInterval, n.topicUse.saveIfDue)
-	b.add("followers", followerCheckInterval, func() {
+	b.add("followers", isr.CheckInterval, func() {
 		if n.Clustered() {
 			n.Replicas.CheckReplicas()
 		}

@@ -1,6 +1,8 @@
 package replica
 
 import (
+	"time"
+
 	"github.com/gregorhq/gregor/internal/broker/isr"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 )
@@ -8,7 +10,8 @@ import (
 // leadership is a partition's state in one leader epoch in which this node leads it. The partition's lock guards it.
 type leadership struct {
 	*isr.Tracker
-	paces []followerPace
+	paces     []followerPace
+	nextCheck time.Time // see proposals.checkAt
 }
 
 type followerPace struct {

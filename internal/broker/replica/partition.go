@@ -167,6 +167,7 @@ func (p *Partition) changeState(state *metadata.Partition, done *completions) {
 		p.becomeLeader(log, state, done)
 	case leading && p.lead != nil:
 		p.lead.Adopt(state, p.manager.rt.Now())
+		p.manager.followerNews.collect(p)
 		p.advance(log, done)
 		p.completeDeletions(done)
 	}
@@ -238,9 +239,17 @@ func (p *Partition) propose(done *completions) {
 	}
 	m, s := p.manager, p.settings.Load()
 	p.lead.HandingOver = p.handover != nil
-	proposal := p.lead.Propose(m.lag, log.End(), p.watermark.Load(), min(s.MinInsync, p.replicas), s.Memory, m, m.rt.Now())
-	if proposal != nil {
+	view := isr.View{Limits: m.lag, Now: m.rt.Now(), End: log.End(), Watermark: p.watermark.Load(),
+		MinISR: min(s.MinInsync, p.replicas), Memory: s.Memory, Brokers: m}
+	wasAdmitting := p.lead.Admitting()
+	if proposal := p.lead.Propose(&view); proposal != nil {
 		done.proposals = append(done.proposals, proposed{p, proposal})
+	}
+	if wasAdmitting && !p.lead.Admitting() && !log.Offline() {
+		p.advance(log, done)
+	}
+	if deadline := p.lead.Deadline(&view); !deadline.IsZero() {
+		m.proposals.checkAt(p, deadline, view.Now)
 	}
 }
 

@@ -161,11 +161,25 @@ func (p *Partition) refuseProposal(proposal *isr.Proposal) {
 func (m *Manager) CheckReplicas() {
 	m.checkDamage()
 	m.checkStrays()
-	m.Partitions(func(p *Partition) {
-		var done completions
-		p.mu.Lock()
-		p.propose(&done)
-		p.mu.Unlock()
-		done.run()
-	})
+	m.Partitions(m.proposals.check)
+	m.followerNews.log(m.logger, m.lag)
+}
+
+// check applies the time limits to a partition's followers.
+func (s *proposals) check(p *Partition) {
+	var done completions
+	p.mu.Lock()
+	p.propose(&done)
+	s.manager.followerNews.collect(p)
+	p.mu.Unlock()
+	done.run()
+}
+
+// checkAt calls check at a deadline, unless an earlier call is due. The partition's lock is held.
+func (s *proposals) checkAt(p *Partition, deadline, now time.Time) {
+	if due := p.lead.nextCheck; due.After(now) && !due.After(deadline) {
+		return
+	}
+	p.lead.nextCheck = deadline
+	s.loop.After(deadline.Sub(now), func() { s.check(p) })
 }

@@ -121,7 +121,7 @@ type Options struct {
 	// with the error for the producer. If the field is nil, no transaction needs to be confirmed.
 	ConfirmTransaction func(transactionalID string, producer kafka.Producer, partition kafka.TopicPartition, add bool, done func(kafka.ErrorCode))
 	// MaxLag is how long a follower may lag behind and stay in the ISR (replica.lag.time.max.ms). MaxHold is how long
-	// a single follower may keep records from being committed (replica.slow.evict.ms).
+	// a record may wait for a single follower (replica.slow.evict.ms).
 	MaxLag, MaxHold time.Duration
 	Fetching        Fetching
 	// Quota sets the burst and the longest delay of replication throttles. The zero value is Kafka's default.
@@ -194,6 +194,7 @@ type Manager struct {
 	alterPartition    func(*kmsg.AlterPartitionRequest, func(*kmsg.AlterPartitionResponse, error))
 	assignDirectories func(*kmsg.AssignReplicasToDirsRequest, func(*kmsg.AssignReplicasToDirsResponse, error))
 	lag               isr.Limits
+	followerNews      followerNews
 	fetching          Fetching
 	throttles         throttles
 	movesSent         moveBudget
@@ -279,6 +280,7 @@ func New(o Options) *Manager {
 		throttles: throttles{node: o.Node, clock: o.Runtime, sent: newLimiter(o.Quota), received: newLimiter(o.Quota)}}
 	m.liveness, m.confirmMetadata, m.confirmTransaction = o.Liveness, o.ConfirmMetadata, o.ConfirmTransaction
 	m.clock = o.Clock
+	m.followerNews.waits = map[kafka.NodeID]FollowerWaits{}
 	m.image.Store(metadata.Empty())
 	m.logStarts = &logStarts{manager: m, loop: o.Runtime.Loop("log starts"), moved: map[*Partition]bool{}}
 	m.trashing.manager = m
