@@ -10,6 +10,7 @@ import (
 	"github.com/gregorhq/gregor/internal/broker/replica"
 	"github.com/gregorhq/gregor/internal/cluster/metadata"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 // tick is how often a copier looks for new work, and how long it waits after an error.
@@ -169,6 +170,11 @@ func (c *copier) report(question) (all []report) {
 			Unchecked: !p.matches || p.problem != nil || p.LogStart() < p.start, CaughtUp: p.caughtUp, Failed: p.failed}
 		if p.problem != nil {
 			r.Problem = p.problem.Error()
+		}
+		if p.topic.State == wire.Promoting { // an older controller does not check this
+			if err := checkVersions(c.Image(), *p.topic); err != nil {
+				r.Settled, r.Problem = false, err.Error()
+			}
 		}
 		all = append(all, r)
 	}

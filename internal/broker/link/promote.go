@@ -49,7 +49,8 @@ func (r *round) promote(t *task) {
 			return nil
 		}))
 	}
-	if sealed := inState(r.topics(), wire.Promoting); len(sealed) > 0 {
+	awaitsUpgrade := func(topic metadata.LinkedTopic) bool { return checkVersions(r.Image(), topic) != nil }
+	if sealed := slices.DeleteFunc(inState(r.topics(), wire.Promoting), awaitsUpgrade); len(sealed) > 0 {
 		r.hurry.Store(true)
 		r.block("source", "", r.finishPromotion(t, sealed))
 	}
@@ -162,7 +163,7 @@ func open(t *task, topic metadata.LinkedTopic, state wire.LinkState, reports map
 		}
 		for i, old := range e.Image().TopicByID(topic.ID).Partitions {
 			p := *old
-			p.LeaderEpoch, p.PartitionEpoch = (p.LeaderEpoch+1)|storage.OwnEpoch, p.PartitionEpoch+1
+			p.LeaderEpoch, p.PartitionEpoch = storage.PromotedEpoch(p.LeaderEpoch), p.PartitionEpoch+1
 			e.Add(&metadata.PartitionRecord{Topic: topic.ID, Partition: p})
 			now.Aborted += own[i].Aborted
 		}

@@ -24,7 +24,8 @@ func (n *Node) newArchive() *archive.Service {
 // features returns the features with which the node registers.
 func (n *Node) features() []metadata.FeatureRange {
 	features := append(api.SupportedFeatures(), metadata.FeatureRange{Name: balance.Feature}, metadata.FeatureRange{Name: agreement.Feature},
-		metadata.FeatureRange{Name: metadata.TrashFeature}, metadata.FeatureRange{Name: metadata.RacksFeature})
+		metadata.FeatureRange{Name: metadata.TrashFeature}, metadata.FeatureRange{Name: metadata.RacksFeature},
+		metadata.FeatureRange{Name: metadata.ProducerErasFeature})
 	if n.o.Config.ReadsGroups() {
 		features = append(features, metadata.FeatureRange{Name: metadata.GroupClaimFeature})
 	}

@@ -327,6 +327,9 @@ func (p *Partition) configure(settings *Settings) {
 	p.mu.Lock()
 	if old := p.settings.Swap(settings); old != nil && old.Link != "" && settings.Link == "" {
 		p.opensAt = storage.OwnEpoch
+		if opened := p.manager.Image().TopicByID(p.TopicID).Partition(p.Partition); opened != nil {
+			p.opensAt = max(p.opensAt, opened.LeaderEpoch)
+		}
 	} else if old != nil && old.Hidden && !settings.Hidden {
 		p.opensAt = RestoredEpoch
 	}

@@ -202,7 +202,7 @@ type appender struct {
 func (w *appender) prepare(b record.Batch, last int64) (written bool, err error) {
 	l := w.log
 	size := int64(len(b))
-	opens := b.LeaderEpoch() >= OwnEpoch && !l.producers.own // what is staged could not be undone afterwards
+	opens := l.producers.beginsEra(b.LeaderEpoch()) // what is staged could not be undone afterwards
 	far := b.BaseOffset()-w.next > farGap && last == b.LastOffset()
 	roll := far || !w.segment.fits(last, size, w.position+w.bytes, w.options) || w.rollByTime(b)
 	if !roll && !opens && w.bytes+size <= maxWriteBytes && len(l.buffers) < maxWriteBatches {

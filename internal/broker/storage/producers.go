@@ -22,26 +22,12 @@ type ProducerTable struct {
 	// markers have been written but are not yet below the high watermark.
 	open  []int64
 	ended []endedTransaction
-	own   bool // the log has reached OwnEpoch
+	era   int32 // see producereras.go
 
 	// These times are those of producerLimit.now.
 	now    time.Duration // of the current append; 0 while the table is being loaded
 	oldest time.Duration // no producer was last seen before it
 	excess int           // how many producers the log has gained since the memory ran out
-}
-
-// OwnEpoch is the lowest leader epoch of a partition that was copied from another cluster and then opened. A log forgets its
-// producers there, because this cluster gives out the same ids.
-const OwnEpoch = 1 << 30
-
-// enter notes the leader epoch of the next batch. No transaction is open when a partition opens.
-func (p *ProducerTable) enter(epoch int32) {
-	if epoch >= OwnEpoch && !p.own {
-		if epoch < RestoredEpoch { // otherwise, they are all foreign, and restoredCopy needs them
-			clear(p.byID)
-		}
-		p.own = true
-	}
 }
 
 // abandon ends all open transactions. Their records have been deleted.
@@ -159,6 +145,7 @@ func (p *ProducerTable) apply(b record.Batch) (ended endedTransaction, ok bool) 
 	}
 	p.undoLog = append(p.undoLog, undoEntry{s, *s, fresh})
 	s.seen = p.now
+	p.era = eraOf(b.LeaderEpoch()) // it falls if this replica has led without writing, and now fetches older batches
 	if producer.Epoch != s.epoch {
 		s.epoch, s.count = producer.Epoch, 0
 	}

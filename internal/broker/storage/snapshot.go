@@ -30,6 +30,7 @@ import (
 //	count    int32
 //	count × { producerId int64, lastSequence int32, lastOffset int64, offsetDelta int32, timestamp int64 }   oldest first
 //	own      int8    1, only if the log has reached OwnEpoch
+//	era      int32   only if it is above 1
 //
 // Most files are not synced. A torn snapshot fails its checksum, and recovery falls back to an older snapshot or to
 // reading the log.
@@ -75,8 +76,11 @@ func (p *ProducerTable) encode() []byte {
 			out = binary.BigEndian.AppendUint64(out, uint64(b.timestamp))
 		}
 	}
-	if p.own {
+	if p.era > 0 {
 		out = append(out, 1)
+	}
+	if p.era > 1 {
+		out = binary.BigEndian.AppendUint32(out, uint32(p.era))
 	}
 	binary.BigEndian.PutUint32(out[2:], crc32.Checksum(out[snapshotHeader:], record.Castagnoli))
 	return out
@@ -144,7 +148,12 @@ func (p *ProducerTable) decodeEarlier(rest []byte) error {
 		s.count++
 		rest = rest[snapshotEarlier:]
 	}
-	p.own = len(rest) > 0
+	if len(rest) > 0 {
+		p.era = 1
+	}
+	if len(rest) > 4 {
+		p.era = max(p.era, int32(binary.BigEndian.Uint32(rest[1:])))
+	}
 	return nil
 }
 

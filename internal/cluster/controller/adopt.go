@@ -14,8 +14,9 @@ import (
 
 // After metadata has been lost, the brokers' logs can be ahead of it. This file lets the metadata catch up with them.
 
-// maxRaisedEpoch is the highest leader epoch that a request may ask for. It leaves room for later elections.
-const maxRaisedEpoch = math.MaxInt32 / 4 * 3
+// maxRaisedEpoch is the highest leader epoch that a request may ask for. It is above those of restored and promoted topics, and
+// leaves room for later elections.
+const maxRaisedEpoch = math.MaxInt32 - 1<<24
 
 // planAdoption is planTopic for a topic that gets the id of logs that brokers have kept. It returns false for any other
 // topic.

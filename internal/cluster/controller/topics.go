@@ -565,11 +565,13 @@ func (m *machine) addPartitions(t *kmsg.CreatePartitionsRequestTopic, planned in
 		assignment = append(assignment, list)
 	}
 	var records []metadata.Record
+	epoch := m.firstEpochs()[t.Topic]
 	for n, list := range assignment {
 		p, apiErr := m.newPartition(int32(has+n), list, t.Assignment != nil)
 		if apiErr != nil {
 			return nil, apiErr
 		}
+		p.LeaderEpoch = epoch
 		records = append(records, &metadata.PartitionRecord{Topic: topic.ID, Partition: p})
 	}
 	return records, nil
