@@ -45,7 +45,7 @@ func (d *Directory) flushOnClose(logs []*Log) error {
 			if err := l.syncDamaged(); err != nil && !errors.Is(err, vfs.ErrNotExist) {
 				return fmt.Errorf("partition %s is damaged: %w", l.tp, err)
 			}
-		} else if !l.isFlushed() {
+		} else if !l.isFlushed() || l.snapshots.outdated {
 			changed = append(changed, l)
 		}
 	}

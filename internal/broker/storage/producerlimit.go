@@ -159,5 +159,6 @@ func (l *Log) ForgetIdleProducers(idle time.Duration) (forgotten int) {
 	}
 	l.countProducers(len(p.byID))
 	l.dir.producers.count(forgotten, 0)
+	l.snapshots.noteForgotten(forgotten)
 	return forgotten
 }

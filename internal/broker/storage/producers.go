@@ -47,6 +47,7 @@ type producerState struct {
 	coordinatorEpoch int32         // coordinator epoch of the last marker
 	txnFirstOffset   int64         // where the open transaction began; -1 if there is none
 	seen             time.Duration // when it last wrote, or was loaded; see producerLimit.now
+	appliedOffset    int64         // of its last batch or marker; a snapshot has only that of the batch
 }
 
 // producerBatch describes a batch in terms of its last record's sequence number and offset.
@@ -144,7 +145,7 @@ func (p *ProducerTable) apply(b record.Batch) (ended endedTransaction, ok bool) 
 		p.byID[producer.ID] = s
 	}
 	p.undoLog = append(p.undoLog, undoEntry{s, *s, fresh})
-	s.seen = p.now
+	s.seen, s.appliedOffset = p.now, b.LastOffset()
 	p.era = eraOf(b.LeaderEpoch()) // it falls if this replica has led without writing, and now fetches older batches
 	if producer.Epoch != s.epoch {
 		s.epoch, s.count = producer.Epoch, 0
@@ -250,6 +251,7 @@ func (l *Log) ExpireProducers(nowMs int64) (forgotten int) {
 			forgotten++
 		}
 	}
+	l.snapshots.noteForgotten(forgotten)
 	l.limitProducers()
 	return forgotten
 }

@@ -420,6 +420,9 @@ func (r *recovery) load(list []*segment) error {
 	if err = r.finish(list, end); headless {
 		l.logStart.Store(r.start) // the next start must find the damage again
 	}
+	if err == nil && !r.report.Damaged {
+		l.snapshots.dropForgotten(l.producers, from)
+	}
 	return err
 }
 

@@ -40,6 +40,7 @@ const (
 	snapshotEntrySize  = 46
 	snapshotEarlier    = 32 // size of the entry for one of the extra batches
 	snapshotEveryBytes = 16 << 20
+	maxSnapshotBytes   = 1 << 30
 )
 
 var errBadSnapshot = errors.New("damaged producer snapshot")
@@ -114,6 +115,7 @@ func decodeProducers(data []byte) (*ProducerTable, error) {
 		if last.lastSequence >= 0 && last.offsetDelta >= 0 {
 			s.batches[0], s.count = last, 1
 		}
+		s.appliedOffset = last.lastOffset
 		p.byID[s.id] = s
 		if s.txnFirstOffset >= 0 {
 			p.open = append(p.open, s.txnFirstOffset)
@@ -177,6 +179,7 @@ type snapshots struct {
 	offsets  []int64 // of the files, ascending
 	appended int64   // bytes since the last snapshot
 	queued   bool    // the log waits for a bookmark
+	outdated bool    // the log has forgotten producers since the last snapshot
 }
 
 // snapshotSource is what the snapshots see of their log.
@@ -187,14 +190,15 @@ type snapshotSource interface {
 
 // write writes a snapshot for the log end offset.
 func (s *snapshots) write(p *ProducerTable, end int64) error {
-	irreplaceable := s.log.Options().Tiered && end == s.log.list()[0].base
+	// Without any batches in the log, recovery could not rebuild a torn snapshot.
+	irreplaceable := (s.log.Options().Tiered || s.outdated && len(p.byID) > 0) && end == s.log.list()[0].base
 	if err := vfs.ReplaceFile(s.dir.fs, snapshotName(s.path, end), p.encode(), irreplaceable); err != nil {
 		return err
 	}
 	if n := len(s.offsets); n == 0 || s.offsets[n-1] != end {
 		s.offsets = append(s.offsets, end)
 	}
-	s.appended = 0
+	s.appended, s.outdated = 0, false
 	return s.prune()
 }
 
@@ -216,15 +220,21 @@ func (s *snapshots) keep(base int64) error {
 // writeIfDue writes a snapshot each time the log has grown by snapshotEveryBytes. This limits how much data recovery
 // must read to rebuild the producer state. Usually, a bookmark comes first.
 func (s *snapshots) writeIfDue(p *ProducerTable) {
-	if !s.queued && s.appended >= max(bookmarkBytes, bookmarkRatio*producerBytes*int64(len(p.byID))) {
-		s.queued = true
-		s.dir.bookmarks.add(s.tp)
+	if s.appended >= max(bookmarkBytes, bookmarkRatio*producerBytes*int64(len(p.byID))) {
+		s.askForBookmark()
 	}
 	if s.appended < snapshotEveryBytes {
 		return
 	}
 	if err := s.write(p, s.log.End()); err != nil {
 		s.dir.health.diskError(err) // the append itself succeeded: the batches are in the log
+	}
+}
+
+func (s *snapshots) askForBookmark() {
+	if !s.queued {
+		s.queued = true
+		s.dir.bookmarks.add(s.tp)
 	}
 }
 
@@ -287,7 +297,7 @@ func (s *snapshots) load(most int64) (*ProducerTable, int64, error) {
 		if offset > most {
 			continue
 		}
-		data, err := vfs.ReadFile(s.dir.fs, snapshotName(s.path, offset), 1<<30)
+		data, err := vfs.ReadFile(s.dir.fs, snapshotName(s.path, offset), maxSnapshotBytes)
 		if err != nil && !errors.Is(err, vfs.ErrNotExist) {
 			return nil, 0, err
 		}
