@@ -90,7 +90,7 @@ check_image_upgrade() {
 	load_image
 	local file=$work/compose.yaml
 	docker create --name old gregor >/dev/null
-	docker cp "$(scripts/build-commit $last_release)" old:/usr/bin/gregor
+	docker cp "$(scripts/build-commit $release_0_5)" old:/usr/bin/gregor
 	docker commit -q old gregor:old >/dev/null
 	sed 's/image: gregor/&:old/' test/packages/styles/bitnami.yaml >"$file"
 	up

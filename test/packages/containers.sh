@@ -181,7 +181,7 @@ check_secure_chart() {
 	start_kubernetes
 	render "${values[@]}" | apply >"$work/objects.json"
 	# An upgrade keeps the keys, also one from the chart of 0.5.
-	git archive $last_release packaging/helm | tar -x -C "$work"
+	git archive $release_0_5 packaging/helm | tar -x -C "$work"
 	cp packaging/monitoring/{alerts.yml,dashboard.json} "$work/packaging/helm/gregor"
 	release() {
 		helm upgrade --install gregor "$1" "${values[@]}" --no-hooks --namespace shop \

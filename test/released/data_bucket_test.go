@@ -14,7 +14,7 @@ import (
 
 var (
 	// tieredTopics have records that are only in the bucket.
-	tieredTopics = []string{"history", "accounts", "misdated-tiered"}
+	tieredTopics = []string{"history", "accounts", "misdated-tiered", "objects-in-snapshot", "objects-in-log"}
 	// restoredFact leaves out the cluster's id, the members of groups, and the placement on disks.
 	restoredFact = regexp.MustCompile(`^(topic [^_]|partition \S+ (offsets|all|committed)|config |group billing|group workers|user |acl|quota |key )`)
 	// changedByRestore matches the node's own configs, and the end of the partition whose open transaction is aborted.

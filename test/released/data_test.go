@@ -2,6 +2,7 @@ package released
 
 import (
 	"encoding/base64"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -18,8 +19,8 @@ import (
 )
 
 // formats lists the data formats. Commit 5c35139 wrote the data of format 1, c7d0e203 that of format 2, 8712d73b
-// that of format 3, b6bf960f that of format 4, and 64285856 that of format 5.
-var formats = []int{1, 2, 3, 4, 5}
+// that of format 3, b6bf960f that of format 4, 64285856 that of format 5, and 6e943f11 that of format 6.
+var formats = []int{1, 2, 3, 4, 5, 6}
 
 // forFormatsFrom runs a test for the given format and each later one, in parallel with other tests.
 func forFormatsFrom(t *testing.T, first int, test func(t *testing.T, format int)) {
@@ -67,6 +68,9 @@ func TestStoredDataOpensWhole(t *testing.T) {
 			}
 			if format > 2 {
 				n.checkKeyVersions()
+			}
+			if format > 5 {
+				n.checkPolicy()
 			}
 			gregor(t, "status", "-b", n.addresses[0])
 		})
@@ -147,5 +151,12 @@ func (n *node) checkSchemaIDs() {
 	added := decode[schema](n, n.call("POST /registry/subjects/later/versions", `{"schema":"\"bytes\""}`))
 	if slices.Contains(stored, added) {
 		n.Errorf("a new schema got the id %d, which is in use", added.ID)
+	}
+}
+
+// checkPolicy breaks the stored topic policy, which is in effect only together with its stored confirmation.
+func (n *node) checkPolicy() {
+	if _, err := n.admin.CreateTopic(n.ctx(), 65, 1, nil, "too-wide"); !errors.Is(err, kerr.PolicyViolation) {
+		n.Errorf("a topic that breaks the policy got the error %v", err)
 	}
 }

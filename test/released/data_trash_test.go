@@ -76,3 +76,40 @@ func (r release) fillTrash() {
 	r.run("config set --topic shortened retention.ms=1000")
 	r.awaitEmptyDisks(r.dir, "shortened")
 }
+
+// An entry with over 100 objects stores them apart from its document.
+const (
+	discardedPartitions = 10
+	discardedObjects    = 11 // in each partition, with one record each
+)
+
+func TestStoredTrashRestoresManyObjects(t *testing.T) {
+	forFormatsFrom(t, 6, testTrashRestoresManyObjects)
+}
+
+func testTrashRestoresManyObjects(t *testing.T, format int) {
+	n := startToday(t, format, unpack(t, format))
+	for _, topic := range []string{"objects-in-snapshot", "objects-in-log"} {
+		n.command("trash", "restore", n.trash()[topic].ID)
+		for partition := range int32(discardedPartitions) {
+			if got := len(n.read(topic, partition, kgo.ReadUncommitted())); got != discardedObjects {
+				t.Errorf("%s-%d has %d records, want %d", topic, partition, got, discardedObjects)
+			}
+		}
+	}
+}
+
+// discardTiered deletes a topic whose records are only in the bucket.
+func (r release) discardTiered(topic string) {
+	r.run(fmt.Sprintf("topic create %s -p %d -c remote.storage.enable=true -c local.retention.bytes=0", topic, discardedPartitions))
+	for range discardedObjects {
+		var records []*kgo.Record
+		for partition := range int32(discardedPartitions) {
+			records = append(records, &kgo.Record{Topic: topic, Partition: partition, Value: []byte(topic), Timestamp: firstTime})
+		}
+		check(r, r.client.ProduceSync(r.ctx(), records...).FirstErr())
+		r.run("backup now") // otherwise, the files can look empty because the records are only in the journal
+		r.awaitEmptyDisks(r.dir, topic)
+	}
+	r.run("topic delete " + topic)
+}

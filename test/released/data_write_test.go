@@ -77,6 +77,10 @@ func writeArchive(t *testing.T, format int, binary string) {
 		r.fillKeys()
 		r.erase(erasedKeys[0])
 	}
+	if format > 5 {
+		r.run("config set --broker-defaults topic.policy.partitions=..64")
+		r.discardTiered("objects-in-snapshot")
+	}
 	r.forceSnapshot()
 	r.stop(syscall.SIGTERM)
 
@@ -98,6 +102,10 @@ func writeArchive(t *testing.T, format int, binary string) {
 	}
 	if format > 4 {
 		r.fillTrash()
+	}
+	if format > 5 {
+		r.discardTiered("objects-in-log")
+		r.eventually("the age of a segment is stored", func() bool { return len(r.files("*/logs/late-1/segment.time")) > 0 })
 	}
 	if format == secureFormat {
 		writeSecureCluster(t, binary, filepath.Join(dir, secureDir))
