@@ -291,7 +291,8 @@ func (c *collector) damage(e *emitter) {
 	const repairs = "Damaged replicas that were replaced with a new copy, or repaired with a loss."
 	e.count("replica_repairs_total", repairs, replicas.Stats.Replaced.Load(), "how", "copied")
 	e.count("replica_repairs_total", repairs, replicas.Stats.Repaired.Load(), "how", "loss_accepted")
-	e.count("handover_timeouts_total", "Partitions whose followers did not catch up before a planned change of leader.",
+	e.count("handover_timeouts_total",
+		"Partitions whose followers did not catch up before a planned change of leader, or whose leader did not learn its outcome.",
 		replicas.Stats.HandoverTimeouts.Load())
 	e.count("stray_logs", "Logs that this node keeps although the metadata does not know them.", int64(len(replicas.Strays())))
 	e.count("scrub_bytes_total", "Bytes of logs that the scrubber has checked.", replicas.Stats.BytesScrubbed.Load())

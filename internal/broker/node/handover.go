@@ -3,7 +3,6 @@ package node
 import (
 	"errors"
 	"maps"
-	"math"
 	"slices"
 	"time"
 
@@ -46,7 +45,7 @@ func (n *Node) ownLeaderships() controller.Handovers {
 	for t := range n.Replicas.Image().Topics {
 		for _, p := range t.Partitions {
 			if slices.Contains(p.Replicas, n.id) && len(p.Replicas) > 1 {
-				own[n.id] = append(own[n.id], wire.Leadership{Topic: t.ID, Partition: p.Number, Epoch: math.MaxInt32})
+				own[n.id] = append(own[n.id], wire.Leadership{Topic: t.ID, Partition: p.Number, Epoch: wire.AllEpochs})
 			}
 		}
 	}

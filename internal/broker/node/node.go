@@ -348,6 +348,7 @@ func (n *Node) connect(static config.Layers) {
 		AlterPartition:    typedCall[*kmsg.AlterPartitionRequest, *kmsg.AlterPartitionResponse](n.activeController),
 		AssignDirectories: typedCall[*kmsg.AssignReplicasToDirsRequest, *kmsg.AssignReplicasToDirsResponse](n.activeController),
 		ConfirmMetadata:   n.activeController.Barrier,
+		AwaitDecisions:    n.activeController.AwaitDecisions,
 		ConfirmTransaction: func(id string, producer kafka.Producer, tp kafka.TopicPartition, add bool, done func(kafka.ErrorCode)) {
 			n.API.Verifier.Verify(id, producer, tp, add, done)
 		},

@@ -11,7 +11,10 @@ package replica
 //
 // Other batches are appended as usual. Those with acks=all are safe anyway, and those with acks=0 would not be sent again.
 //
-// No message ends a handover whose election does not take place, for example because the controller has failed. It expires.
+// No message ends a handover whose election does not take place, for example because the controller has failed. But time
+// alone proves nothing: the election may wait for its commit, or behind other metadata that this node is slow to apply. So after
+// wire.HandoverLifetime, the leader catches up with all that the controller has decided. If its epoch has not ended then, it goes
+// on. If it cannot catch up, it goes on too, as any leader does without a controller, but it counts and logs the risk.
 
 import (
 	"slices"
@@ -26,8 +29,8 @@ import (
 const (
 	// handoverPoll is how often a handover looks at the followers' progress.
 	handoverPoll = 2 * time.Millisecond
-	// handoverLifetime covers the wait for the followers, and the commit of the election.
-	handoverLifetime = wire.MaxHandoverWait + 2*time.Second
+	// outcomePatience is how long a leader tries to learn the outcome. It covers the election of another controller.
+	outcomePatience = 10 * time.Second
 )
 
 // handover is a partition's state between HandOver and the next leader epoch. The partition's lock guards it.
@@ -59,7 +62,7 @@ func (m *Manager) HandOver(ending []wire.Leadership, done func()) {
 				call.all = append(call.all, p)
 			}
 		}
-		m.after(handoverLifetime, call.expire)
+		m.after(wire.HandoverLifetime, call.askForOutcome)
 		call.behind = slices.Clone(call.all)
 		call.poll()
 	})
@@ -85,10 +88,61 @@ func (c *handoverCall) giveUp() {
 		"partitions", len(c.behind), "first", c.behind[0].TopicPartition.String())
 }
 
-func (c *handoverCall) expire() {
-	c.all = slices.DeleteFunc(c.all, func(p *Partition) bool { return p.expireHandover(c) })
-	if len(c.all) > 0 {
-		c.manager.after(wire.MaxHandoverWait, c.expire)
+// forEachPending calls f, under the partition's lock, for each handover that has neither ended nor been renewed by a later call.
+// It removes the other partitions from c.all.
+func (c *handoverCall) forEachPending(f func(*Partition, *completions)) {
+	c.all = slices.DeleteFunc(c.all, func(p *Partition) bool {
+		var done completions
+		defer done.run()
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		isPending := p.handover != nil && p.handover.call == c && p.role != roleDeleted
+		if isPending {
+			f(p, &done)
+		}
+		return !isPending
+	})
+}
+
+func (c *handoverCall) askForOutcome() {
+	c.keepAnswering()
+	if len(c.all) == 0 {
+		return
+	}
+	m := c.manager
+	m.logger.Info("refusing records with acks=1 until the outcome of a handover is known",
+		"partitions", len(c.all), "first", c.all[0].TopicPartition.String())
+	m.awaitDecisions(outcomePatience, func(known bool) {
+		m.delayed.Do(func() { c.expire(known) })
+	})
+}
+
+// keepAnswering releases the refusals of a long handover from time to time. They hold up the later responses on their
+// connections, and another node may already name the new leader.
+func (c *handoverCall) keepAnswering() {
+	c.forEachPending(func(p *Partition, done *completions) { p.handover.answer(done) })
+	if len(c.all) > 0 && !c.manager.stopped.Load() {
+		c.manager.after(wire.MaxHandoverWait, c.keepAnswering)
+	}
+}
+
+// expire ends the handovers that no election has ended.
+func (c *handoverCall) expire(isOutcomeKnown bool) {
+	m := c.manager
+	var resumed []*Partition
+	c.forEachPending(func(p *Partition, done *completions) {
+		if p.handover.epoch == wire.AllEpochs {
+			return
+		}
+		p.endHandover(done)
+		if p.role == roleLeader {
+			resumed = append(resumed, p)
+		}
+	})
+	if !isOutcomeKnown && len(resumed) > 0 {
+		m.Stats.HandoverTimeouts.Add(int64(len(resumed)))
+		m.logger.Warn("leader goes on without knowing the outcome of its handover: records with acks=1 may be lost",
+			"partitions", len(resumed), "first", resumed[0].TopicPartition.String())
 	}
 }
 
@@ -127,21 +181,6 @@ func (p *Partition) successorsHave(end int64) bool {
 		}
 	}
 	return all
-}
-
-// expireHandover ends the handover, unless a later call has renewed it. It returns false if that has to wait, because the node
-// is applying the election, which takes a while for many partitions.
-func (p *Partition) expireHandover(call *handoverCall) bool {
-	latest := p.manager.Image().TopicByID(p.TopicID).Partition(p.Partition)
-	var done completions
-	p.mu.Lock()
-	steppingDown := p.role == roleLeader && latest != nil && latest.Leader != p.manager.node
-	if p.handover != nil && p.handover.call == call && !steppingDown {
-		p.endHandover(&done)
-	}
-	p.mu.Unlock()
-	done.run()
-	return !steppingDown
 }
 
 // endHandover lets the partition append all batches again, if it still leads. The partition's lock is held.

@@ -116,6 +116,8 @@ type Options struct {
 	// ConfirmMetadata reports whether this node has applied everything that the active controller had applied at the
 	// time of the call.
 	ConfirmMetadata func(answer func(upToDate bool))
+	// AwaitDecisions is the method of controller.Client. Only HandOver needs it.
+	AwaitDecisions func(patience time.Duration, answer func(known bool))
 	// ConfirmTransaction asks the transaction coordinator whether a producer has an open transaction that includes a
 	// partition. If add is set, the coordinator adds the partition to the transaction. ConfirmTransaction calls done
 	// with the error for the producer. If the field is nil, no transaction needs to be confirmed.
@@ -150,7 +152,7 @@ type Stats struct {
 	LastScrub        atomic.Int64 // when the scrubber last finished a pass, in Unix seconds; 0 for never
 	Replaced         atomic.Int64 // damaged replicas that were replaced with a new copy
 	Repaired         atomic.Int64 // damaged replicas whose loss an operator has accepted
-	HandoverTimeouts atomic.Int64 // partitions whose followers did not catch up before a planned election
+	HandoverTimeouts atomic.Int64 // partitions whose followers did not catch up before a planned election, or that missed its outcome
 }
 
 // Manager manages the replicas of this node.
@@ -207,6 +209,7 @@ type Manager struct {
 	repairs           loop.Loop          // runs what operators ask for, which can take long
 	liveness          *liveness.Detector // may be nil
 	confirmMetadata   func(func(upToDate bool))
+	awaitDecisions    func(time.Duration, func(known bool))
 	// confirmTransaction may be nil.
 	confirmTransaction func(string, kafka.Producer, kafka.TopicPartition, bool, func(kafka.ErrorCode))
 
@@ -279,6 +282,7 @@ func New(o Options) *Manager {
 		fetching: o.Fetching, links: map[lane]*link{},
 		throttles: throttles{node: o.Node, clock: o.Runtime, sent: newLimiter(o.Quota), received: newLimiter(o.Quota)}}
 	m.liveness, m.confirmMetadata, m.confirmTransaction = o.Liveness, o.ConfirmMetadata, o.ConfirmTransaction
+	m.awaitDecisions = o.AwaitDecisions
 	m.clock = o.Clock
 	m.followerNews.waits = map[kafka.NodeID]FollowerWaits{}
 	m.image.Store(metadata.Empty())

@@ -8,6 +8,8 @@ package controller
 // discards the records, asks those leaders to hand over, and decides again on the metadata of that later time. Nothing is
 // stored, and other decisions go on meanwhile. Elections after a failure do not take this way, so they never wait.
 // Neither does a controlled shutdown, because the broker has handed over before it asks for one.
+//
+// After wire.HandoverLifetime, a leader that finds no decision goes on. A controller that is later than that asks again.
 
 import (
 	"time"
@@ -16,6 +18,9 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
+
+// maxHandoverRounds is how often a decision asks the same leaders, so that even a very slow controller elects in the end.
+const maxHandoverRounds = 3
 
 // Handovers lists, for each leader, the leader epochs that are about to end.
 type Handovers map[kafka.NodeID][]wire.Leadership
@@ -29,9 +34,10 @@ type plannedDecision struct {
 	decide   func(*machine) []metadata.Record
 	answered func(error)
 
-	asked    map[wire.Leadership]bool
-	deadline time.Time // after it, no further leaders are asked, because the first ones are waiting
-	logs     []func()  // what the current attempt logs if it takes effect
+	asked  map[wire.Leadership]bool
+	began  time.Time // when the first of them was asked
+	rounds int       // how often asked has started empty
+	logs   []func()  // what the current attempt logs if it takes effect
 	// rest continues an attempt whose records do not fit into one batch; otherwise it is nil. The answer waits for it.
 	rest func(*machine) []metadata.Record
 }
@@ -75,10 +81,13 @@ func (d *plannedDecision) attempt() {
 // askLeaders starts the handovers that the records still need, and reports whether there are any. The next attempt follows them.
 func (d *plannedDecision) askLeaders(m *machine, records []metadata.Record) bool {
 	now := m.options.Runtime.Now()
-	if d.deadline.IsZero() {
-		d.deadline = now.Add(wire.MaxHandoverWait)
+	if d.rounds == 0 || now.Sub(d.began) >= wire.HandoverLifetime {
+		clear(d.asked)
+		d.began = now
+		d.rounds++
 	}
-	if m.options.HandOver == nil || !now.Before(d.deadline) {
+	firstLeadersWait := now.Sub(d.began) >= wire.MaxHandoverWait
+	if m.options.HandOver == nil || firstLeadersWait {
 		return false
 	}
 	needed := Handovers{}
@@ -89,6 +98,10 @@ func (d *plannedDecision) askLeaders(m *machine, records []metadata.Record) bool
 		}
 	}
 	if len(needed) == 0 {
+		return false
+	}
+	if d.rounds > maxHandoverRounds {
+		m.options.Log.Warn("handovers expired before the controller could decide: records with acks=1 may be lost", "leaders", len(needed))
 		return false
 	}
 	m.options.HandOver(needed, d.attempt)

@@ -73,6 +73,7 @@ type Process struct {
 	Serving bool
 	Frozen  bool
 	Failure error
+	stalled map[string][]func() // see Stall
 }
 
 // NewCluster returns a cluster without hosts. The test must not be parallel.
