@@ -33,7 +33,8 @@ func (p pair) restoreAndDelete() int32 {
 	c.produce("a=1")
 	c.deleteTopic()
 	request := &kmsg.AlterReplicaLogDirsRequest{Version: 2}
-	wire.SetTag(&request.UnknownTags, wire.TrashTag, wire.TrashCommand{Action: wire.RestoreTrash, ID: c.image().TrashEntries()[0].ID, Ticket: 1})
+	restore := wire.TrashCommand{Action: wire.RestoreTrash, ID: c.image().TrashEntries()[0].ID, Ticket: 1}
+	wire.SetTag(&request.UnknownTags, wire.TrashTag, restore)
 	c.Request(c.Controller(), request)
 	c.Await("the topic is back", func() bool { return c.image().WithoutTrashRestores().Topic("t") != nil })
 	return c.deleteTopic()
@@ -43,7 +44,8 @@ func (p pair) restoreAndDelete() int32 {
 func (c cluster) registerAsOlder() {
 	c.edit(func(e *controller.Editor) error {
 		b := *e.Image().Broker(c.Hosts[len(c.Hosts)-1].ID())
-		b.Features = slices.DeleteFunc(slices.Clone(b.Features), func(f metadata.FeatureRange) bool { return f.Name == metadata.ProducerErasFeature })
+		isNew := func(f metadata.FeatureRange) bool { return f.Name == metadata.ProducerErasFeature }
+		b.Features = slices.DeleteFunc(slices.Clone(b.Features), isNew)
 		e.Add(&metadata.RegisterBroker{Broker: b})
 		return nil
 	})

@@ -36,7 +36,8 @@ func checkVersions(image *metadata.Image, topic metadata.LinkedTopic) error {
 	if len(nodes) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%s: upgrade node %s first, or take that risk with \"gregor link failover %s\"", olderNodesRisk, list(nodes), topic.Link)
+	return fmt.Errorf("%s: upgrade node %s first, or take that risk with \"gregor link failover %s\"",
+		olderNodesRisk, list(nodes), topic.Link)
 }
 
 // warnOfOlderNodes names the topics that have failed over although checkVersions objects.
