@@ -15,7 +15,7 @@ import (
 // loadTimeout is how long the controller waits for a node's load.
 const loadTimeout = 3 * time.Second
 
-func (n *Node) balanceOptions(nodes route.Cluster) *controller.BalanceOptions {
+func (n *Node) balanceOptions(nodes route.Nodes) *controller.BalanceOptions {
 	askLoads := func(l loop.Loop, to []kafka.NodeID, done func([]balance.Report)) {
 		question := route.Question{To: to, Call: wire.ReportLoad, Body: struct{}{}, Timeout: loadTimeout}
 		route.AskAll(l, nodes, question, func(answers []route.Answer[wire.LoadReport]) {

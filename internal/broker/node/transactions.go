@@ -1,6 +1,8 @@
 package node
 
 import (
+	"time"
+
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/base/loop"
@@ -47,6 +49,8 @@ func (c coordinatorCluster) Controller() kafka.NodeID {
 	id, _ := c.node.quorum.Leader()
 	return id
 }
+
+func (c coordinatorCluster) RoundTrip() time.Duration { return c.node.Agreement.RoundTrip() }
 
 func (c coordinatorCluster) Send(to kafka.NodeID, request kmsg.Request, answered func(kmsg.Response, error)) {
 	n := c.node

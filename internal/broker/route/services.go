@@ -17,11 +17,13 @@ import (
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
-// Nodes is a Cluster that also finds the active controller.
+// Nodes is a Cluster that also finds the active controller, and knows how far apart the nodes are.
 type Nodes interface {
 	Cluster
 	// Controller returns the active controller's node, or kafka.NoNode if that is unknown.
 	Controller() kafka.NodeID
+	// RoundTrip returns the measured round trip to the farthest node.
+	RoundTrip() time.Duration
 }
 
 // Calls is the table of the calls that a node answers. It must be complete before the first request.
@@ -63,6 +65,9 @@ func Running(image *metadata.Image) (nodes []kafka.NodeID) {
 	return nodes
 }
 
+// questionRoundTrips is what a call takes on a new connection: TCP, TLS, the greeting and the call itself.
+const questionRoundTrips = 4
+
 // Question is a call to several nodes.
 type Question struct {
 	To   []kafka.NodeID
@@ -70,7 +75,7 @@ type Question struct {
 	// Body goes to all nodes, unless BodyFor is set.
 	Body    any
 	BodyFor func(kafka.NodeID) any
-	// After Timeout, a node fails with ErrSilent. If Extend is set and returns true, the node gets that time again.
+	// After Timeout plus questionRoundTrips, a node fails with ErrSilent. If Extend is set and returns true, it gets Timeout again.
 	Timeout time.Duration
 	Extend  func(kafka.NodeID) bool
 }
@@ -87,7 +92,7 @@ var ErrSilent = errors.New("it does not answer")
 
 // AskAll sends a question to all its nodes at once. It must be called on l. It later calls done there, once, with an answer for
 // each node in the order of q.To.
-func AskAll[A any](l loop.Loop, c Cluster, q Question, done func([]Answer[A])) {
+func AskAll[A any](l loop.Loop, c Nodes, q Question, done func([]Answer[A])) {
 	if len(q.To) == 0 {
 		l.Do(func() { done(nil) })
 		return
@@ -95,7 +100,7 @@ func AskAll[A any](l loop.Loop, c Cluster, q Question, done func([]Answer[A])) {
 	p := &poll[A]{Question: q, loop: l, done: done, waiting: len(q.To)}
 	p.answers = make([]Answer[A], len(q.To))
 	p.settled = make([]bool, len(q.To))
-	p.stopTimer = l.After(q.Timeout, p.expire)
+	p.stopTimer = l.After(q.Timeout+questionRoundTrips*c.RoundTrip(), p.expire)
 	for i, node := range q.To {
 		p.answers[i].Node = node
 		body := q.Body
@@ -109,7 +114,7 @@ func AskAll[A any](l loop.Loop, c Cluster, q Question, done func([]Answer[A])) {
 }
 
 // AwaitAll is AskAll for a task.
-func AwaitAll[A any](t *loop.Task, c Cluster, q Question) (answers []Answer[A]) {
+func AwaitAll[A any](t *loop.Task, c Nodes, q Question) (answers []Answer[A]) {
 	t.Wait(func(done func()) {
 		AskAll(t.Loop(), c, q, func(all []Answer[A]) {
 			answers = all

@@ -16,10 +16,13 @@ import (
 
 // slowNodes is a cluster whose node n answers after n seconds.
 type slowNodes struct {
-	Cluster
-	loop  loop.Loop
-	calls Calls
+	Nodes
+	roundTrip time.Duration
+	loop      loop.Loop
+	calls     Calls
 }
+
+func (c slowNodes) RoundTrip() time.Duration { return c.roundTrip }
 
 func (c slowNodes) Send(to kafka.NodeID, request kmsg.Request, answered func(kmsg.Response, error)) {
 	c.loop.After(time.Duration(to)*time.Second, func() {
@@ -28,9 +31,9 @@ func (c slowNodes) Send(to kafka.NodeID, request kmsg.Request, answered func(kms
 }
 
 // results returns each result that AskAll gives within a minute.
-func results(q Question) (all [][]Answer[int]) {
+func results(q Question, roundTrip time.Duration) (all [][]Answer[int]) {
 	world := sim.New(1)
-	c := slowNodes{loop: world.Loop("nodes"), calls: Calls{}}
+	c := slowNodes{loop: world.Loop("nodes"), calls: Calls{}, roundTrip: roundTrip}
 	Handle(c.calls, "double", func(n int, answer func(int, error)) { answer(2*n, nil) })
 	q.Timeout = 3 * time.Second
 	c.loop.Do(func() {
@@ -50,15 +53,22 @@ func TestAskAllHasOneAnswerForEachNode(t *testing.T) {
 		"[[{5 0 it does not answer} {10 20 <nil>}]]": {To: []kafka.NodeID{5, 10}, BodyFor: own, Extend: last},
 	} {
 		q.Call = "double"
-		if got := fmt.Sprint(results(q)); got != want {
+		if got := fmt.Sprint(results(q, 0)); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}
 }
 
 func TestCallOfALaterVersionIsUnsupported(t *testing.T) {
-	err := results(Question{To: []kafka.NodeID{1}, Call: "later"})[0][0].Err
+	err := results(Question{To: []kafka.NodeID{1}, Call: "later"}, 0)[0][0].Err
 	if !errors.Is(err, kafka.UnsupportedVersion) {
 		t.Errorf("got %v", err)
+	}
+}
+
+func TestAskAllAllowsForDistance(t *testing.T) {
+	answers := results(Question{To: []kafka.NodeID{4, 5}, Call: "double", Body: 1}, 300*time.Millisecond)[0]
+	if answers[0].Err != nil || !errors.Is(answers[1].Err, ErrSilent) {
+		t.Errorf("got %v", answers)
 	}
 }
