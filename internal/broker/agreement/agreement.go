@@ -93,6 +93,9 @@ type peer struct {
 	times    answerTimes
 	// absent is set while the cluster has done without the node for longer than Patience.
 	absent bool
+	fenced bool
+	// answers is set if the latest question that has ended got an answer, and answersFenced if the node was fenced before it.
+	answers, answersFenced bool
 }
 
 // opinion is what another node's settings count for.
@@ -107,6 +110,7 @@ type knowledge struct {
 	verdict
 	absent     []kafka.NodeID
 	unanswered []int32 // running nodes whose silence holds up deletions
+	contacts   []wire.Contact
 }
 
 // New returns a service that allows no deletion by time until it has asked the other nodes.
@@ -151,15 +155,19 @@ func (s *Service) Update(image *metadata.Image) {
 	})
 }
 
-// track makes the peers those of an image, and reports whether one has come, gone or restarted.
+// track makes the peers those of an image, and reports whether one has come, gone, restarted, or been fenced or unfenced.
 func (s *Service) track(image *metadata.Image) (changed bool) {
 	for b := range image.Brokers {
 		p := s.peers[b.ID]
+		if p != nil && p.fenced != b.Fenced {
+			p.fenced, p.answersFenced = b.Fenced, false
+			changed = true
+		}
 		if b.ID == s.Node || p != nil && p.epoch == b.Epoch {
 			continue
 		}
 		if p == nil {
-			p = new(peer)
+			p = &peer{fenced: b.Fenced}
 			s.peers[b.ID] = p
 		}
 		p.epoch, p.heard, p.absent = b.Epoch, s.Runtime.Now(), false
@@ -189,6 +197,9 @@ func (s *Service) publish() {
 	for _, id := range slices.Sorted(maps.Keys(s.peers)) {
 		p := s.peers[id]
 		next.opinions[id] = p.opinion
+		if p.answers {
+			next.contacts = append(next.contacts, p.contact(id))
+		}
 		if p.absent {
 			next.absent = append(next.absent, id)
 		}

@@ -7,6 +7,9 @@ package agreement
 import (
 	"slices"
 	"time"
+
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
+	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
 const (
@@ -35,4 +38,13 @@ func (s *Service) measure(p *peer, elapsed time.Duration) {
 		}
 	}
 	s.farthest.Store(int64(min(farthest, maxRoundTrip)))
+}
+
+// contact describes a node that answers.
+func (p *peer) contact(id kafka.NodeID) wire.Contact {
+	c := wire.Contact{Node: int32(id), AnswersFenced: p.answersFenced}
+	if len(p.times) == keptAnswers {
+		c.RoundTripMicros = slices.Min(p.times).Microseconds()
+	}
+	return c
 }

@@ -66,6 +66,10 @@ func (s *Service) ask(r *round, b *metadata.Broker) {
 		s.loop.Do(func() {
 			p := s.peers[b.ID]
 			isValid := err == nil && answer.Node == b.ID && p != nil
+			if p != nil {
+				p.answers = isValid
+				p.answersFenced = isValid && b.Fenced && p.fenced
+			}
 			if isValid {
 				s.measure(p, elapsed)
 			}

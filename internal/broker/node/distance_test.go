@@ -1,12 +1,14 @@
 package node_test
 
 import (
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/broker/node/nodetest"
+	"github.com/gregorhq/gregor/internal/cluster/diagnose"
 	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/test/sim"
 )
@@ -70,4 +72,69 @@ func TestNearNodeThatIsCutOffAnswersSoon(t *testing.T) {
 	if took := c.World.Now().Sub(began); code != kafka.NotLeaderOrFollower || took > 260*time.Millisecond {
 		t.Errorf("got %v after %v", code, took)
 	}
+}
+
+// expectProblems compares what "gregor status" would say about the nodes.
+func expectProblems(c *nodetest.Cluster, want ...string) {
+	c.T.Helper()
+	s := diagnose.Snapshot{Time: c.World.Now(), Controller: int32(c.Controller().ID())}
+	for b := range c.Controller().Node().Image().Brokers {
+		n := diagnose.Node{ID: int32(b.ID), State: "fenced"}
+		if !b.Fenced {
+			n.State, n.Health.Agreement = "serving", c.Hosts[b.ID].Node().Agreement.Health()
+		}
+		s.Nodes = append(s.Nodes, n)
+	}
+	var got []string
+	for _, p := range s.Problems() {
+		got = append(got, p.Sentence)
+	}
+	if !slices.Equal(got, want) {
+		c.T.Fatalf("the problems are %q, want %q", got, want)
+	}
+}
+
+func TestStatusNamesOnlyANodeThatIsTooFar(t *testing.T) {
+	c := nodetest.NewClusterOfThree(t, 1)
+	spread(c, 201*time.Millisecond)
+	for range 40 { // a busy machine, which stalls for half of the time
+		c.Hosts[1].Freeze()
+		c.World.Run(time.Duration(c.Rand.IntN(400)) * time.Millisecond)
+		c.Hosts[1].Thaw()
+		c.World.Run(200 * time.Millisecond)
+		expectProblems(c)
+	}
+	far := c.Hosts[1].Process.Process
+	c.Network.Latency = func(from, to *sim.Process) time.Duration {
+		if from == far || to == far {
+			return 105 * time.Millisecond
+		}
+		return time.Millisecond
+	}
+	c.World.Run(20 * time.Second)
+	expectProblems(c, "Node 1 is too far from nodes 0 and 2")
+	spread(c, time.Millisecond)
+	expectProblems(c)
+}
+
+func TestNodeThatOnlyTheControllerCannotReachIsNotCalledDown(t *testing.T) {
+	c := nodetest.NewClusterOfThree(t, 1)
+	controller, other := c.Address(c.Controller().Number).Host, c.Address(c.Hosts[2].Number).Host
+	cut := func(isCut bool) {
+		c.Network.Cut(controller, other, isCut)
+		c.Network.Cut(other, controller, isCut)
+	}
+	isFenced := func() bool { return c.Controller().Node().Image().Broker(2).Fenced }
+	cut(true)
+	c.Await("the node is fenced", isFenced)
+	for range 20 {
+		c.World.Run(500 * time.Millisecond)
+		expectProblems(c, "Node 2 is running, but out of service")
+	}
+	cut(false)
+	c.World.Run(10 * time.Second)
+	expectProblems(c)
+	c.Hosts[2].Kill()
+	c.Await("the node is fenced", isFenced)
+	expectProblems(c, "Node 2 is down")
 }

@@ -27,6 +27,9 @@ func (s *Snapshot) nodeDown(n *Node) *Problem {
 	if s.IsRemoved(n) {
 		return s.removedWithReplicas(n)
 	}
+	if witnesses := s.witnesses(n); len(witnesses) > 0 {
+		return s.runsOutOfService(n, witnesses)
+	}
 	p, nodes := s.nodeProblem("node_down", Critical, n, "is", "down", ""), []*Node{n}
 	if n.State == "fenced" {
 		p.fact("The controller has taken it out of service.")
@@ -44,7 +47,7 @@ func (s *Snapshot) nodeDown(n *Node) *Problem {
 // need advice of their own, so their rack does not count as lost.
 func (s *Snapshot) lostRack(rack string) []*Node {
 	nodes := s.nodesWhere(func(n *Node) bool { return n.Rack == rack })
-	differs := func(n *Node) bool { return n.Up() || n.Displaced || n.Outdated || n.LeftOut }
+	differs := func(n *Node) bool { return n.Up() || n.Displaced || n.Outdated || n.LeftOut || len(s.witnesses(n)) > 0 }
 	if rack == "" || len(nodes) < 2 || slices.ContainsFunc(nodes, differs) {
 		return nil
 	}

@@ -103,6 +103,11 @@ func NodesDoNotAnswer(ids []int32) string {
 	return nodesThat(ids, " does not answer", " do not answer")
 }
 
+// NodesAreOutOfService is like NodesAreDown, if one of the nodes is known to run.
+func NodesAreOutOfService(ids []int32) string {
+	return nodesThat(ids, " is out of service", " are out of service")
+}
+
 func nodesThat(ids []int32, one, many string) string {
 	var names []string
 	for _, id := range ids {

@@ -1,6 +1,10 @@
 package wire
 
-import "strconv"
+import (
+	"slices"
+	"strconv"
+	"time"
+)
 
 // Agreement says how a node's clock and settings compare with those of the other nodes.
 type Agreement struct {
@@ -13,6 +17,27 @@ type Agreement struct {
 	// Unanswered lists the running nodes whose long silence holds up deletions.
 	Unanswered []int32        `json:"unanswered,omitempty"`
 	Settings   []Disagreement `json:"settings,omitempty"`
+	// Contacts lists the nodes that answer this one.
+	Contacts []Contact `json:"contacts,omitempty"`
+}
+
+// Contact is what a node knows about the network between itself and another one.
+type Contact struct {
+	Node int32 `json:"node"`
+	// RoundTripMicros is the time of the quickest recent answer. It is 0 while there are too few.
+	RoundTripMicros int64 `json:"round_trip_micros,omitempty"`
+	// AnswersFenced is set if the other node was already fenced when it got the latest question.
+	AnswersFenced bool `json:"answers_fenced,omitempty"`
+}
+
+// RoundTrip returns RoundTripMicros as a duration.
+func (c Contact) RoundTrip() time.Duration {
+	return time.Duration(c.RoundTripMicros) * time.Microsecond
+}
+
+// HearsFenced reports whether one of some fenced nodes answers. It is false for a nil Agreement.
+func (a *Agreement) HearsFenced(nodes ...int32) bool {
+	return a != nil && slices.ContainsFunc(a.Contacts, func(c Contact) bool { return c.AnswersFenced && slices.Contains(nodes, c.Node) })
 }
 
 // Disagreement is a broker config that has different values on the nodes, although no operator has asked for that.

@@ -64,8 +64,12 @@ func refused(part diagnose.Part, brokers []Broker) (missing diagnose.NotChecked)
 // unexamined is like refused, but also covers the brokers that are down or do not answer.
 func unexamined(part diagnose.Part, brokers []Broker) diagnose.NotChecked {
 	missing := refused(part, brokers)
-	if down := idsInState(brokers, Fenced); len(down) > 0 {
-		missing.Add(part, diagnose.NodesAreDown(down))
+	fenced := idsInState(brokers, Fenced)
+	isWitness := func(b Broker) bool { return b.Health.Agreement.HearsFenced(fenced...) }
+	if slices.ContainsFunc(brokers, isWitness) {
+		missing.Add(part, diagnose.NodesAreOutOfService(fenced))
+	} else if len(fenced) > 0 {
+		missing.Add(part, diagnose.NodesAreDown(fenced))
 	}
 	if silent := idsInState(brokers, Unreachable); len(silent) > 0 {
 		missing.Add(part, diagnose.NodesDoNotAnswer(silent))

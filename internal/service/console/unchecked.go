@@ -32,7 +32,10 @@ func (c *call) dependsOnAllNodes(v *monitor.View, part diagnose.Part) {
 			down = append(down, n.ID)
 		}
 	}
-	if len(down) > 0 {
+	isWitness := func(n diagnose.Node) bool { return n.Health.Agreement.HearsFenced(down...) }
+	if slices.ContainsFunc(v.Nodes, isWitness) {
+		c.notChecked.Add(part, diagnose.NodesAreOutOfService(down))
+	} else if len(down) > 0 {
 		c.notChecked.Add(part, diagnose.NodesAreDown(down))
 	}
 	if len(silent) > 0 {

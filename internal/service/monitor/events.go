@@ -61,7 +61,7 @@ func (c *changes) nodes() {
 		case before.Up() && n.Silent():
 			c.add("node_down", about, "Node %d stopped answering", n.ID)
 		case before.Up() && !n.Up():
-			c.add("node_down", about, "Node %d went down", n.ID)
+			c.add("node_down", about, "Node %d went out of service", n.ID)
 		case !before.Up() && n.Up():
 			c.add("node_up", about, "Node %d is up again", n.ID)
 		case was != nil && is != nil && !was.Started.Equal(is.Started):
