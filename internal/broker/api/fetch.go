@@ -48,6 +48,8 @@ func handleFetch(a *API, r *request) {
 			fetch.MaxBytes, fetch.MinBytes = min(fetch.MaxBytes, burst), min(fetch.MinBytes, burst)
 		}
 	}
+	*req = kmsg.FetchRequest{Version: req.Version} // only a session can fail from here on, and its error lists no topics
+	r.shrinkFetch(len(fetch.Partitions) + len(fetch.Forgotten))
 	a.Replicas.Fetch(fetch, func(resp *replica.FetchResponse) {
 		if resp.Error != kafka.None {
 			refuseFetch(r, req, resp.Error)

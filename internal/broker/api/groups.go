@@ -18,7 +18,11 @@ func handleJoinGroup(a *API, r *request) {
 	if r.refused(auth.Read, auth.Group, req.Group) {
 		return
 	}
-	a.Groups.JoinGroup(r.client(), req, func(resp *kmsg.JoinGroupResponse) { r.reply(resp) })
+	// The member waits for others, whose requests need memory too. So only the coordinator's copy stays, in its own budget.
+	r.body = nil
+	client := r.client()
+	client.Taken = func() { r.shrink(0) }
+	a.Groups.JoinGroup(client, req, func(resp *kmsg.JoinGroupResponse) { r.reply(resp) })
 }
 
 // handleSyncGroup returns a member's assignment as soon as the group leader has sent the assignments.

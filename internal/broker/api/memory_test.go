@@ -87,3 +87,28 @@ func TestLargeMetadataResponse(t *testing.T) {
 		t.Errorf("%d topics", len(got.Topics))
 	}
 }
+
+// The members' reservations add up to several times the pool, so the last can join only if the first have returned theirs.
+func TestGroupWithLongSubscriptionsForms(t *testing.T) {
+	const members = 80
+	b := gregortest.Start(t, gregortest.With("memory.budget.bytes", "134217728"), gregortest.With("group.initial.rebalance.delay.ms", "0"))
+	join := &kmsg.JoinGroupRequest{Version: 3, Group: "g", ProtocolType: "test", SessionTimeoutMillis: 60_000, RebalanceTimeoutMillis: 60_000,
+		Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: make([]byte, 70_000)}}}
+	leader, id := connect(t, b), ""
+	until(t, "the first member joins", func() bool {
+		leader.call(&kmsg.FindCoordinatorRequest{CoordinatorKey: "g"})
+		id = leader.call(join).(*kmsg.JoinGroupResponse).MemberID
+		return id != ""
+	})
+	for range members - 1 {
+		connect(t, b).send(join)
+	}
+	until(t, "all others wait for it", func() bool {
+		described := leader.call(&kmsg.DescribeGroupsRequest{Groups: []string{"g"}}).(*kmsg.DescribeGroupsResponse)
+		return len(described.Groups[0].Members) == members
+	})
+	join.MemberID = id
+	if got := len(leader.call(join).(*kmsg.JoinGroupResponse).Members); got != members {
+		t.Errorf("the generation has %d members", got)
+	}
+}

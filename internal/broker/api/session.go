@@ -251,6 +251,11 @@ func (s *session) admit(row *row, h wire.Header, fromClient bool) error {
 // limit reserves the memory for decoding a request; ok is false if there is none. A large request must pass CheckSize,
 // and only one is decoded at a time.
 func (s *session) limit(row *row, h wire.Header, frame []byte, slot server.Slot, fromClient bool) (large, ok bool) {
+	// Only the decoded request names a follower, but its first one must not queue behind clients either.
+	isNodesFetch := h.Key == wire.KeyFetch && string(h.ClientID) == wire.NodeClientID && !s.proxied && s.mayActAsNode()
+	if isNodesFetch {
+		slot.Exempt()
+	}
 	if !fromClient && h.Key != wire.KeyActAs { // after ActAs, the connection serves a client, so limits apply
 		slot.Exempt()
 	} else if !slot.Reserve(decodedSize(frame)) {

@@ -57,6 +57,8 @@ func handleShareFetch(a *API, r *request) {
 		burst := int32(min(a.Quotas.Burst(limit), math.MaxInt32))
 		q.MaxBytes, q.MinBytes = min(q.MaxBytes, burst), min(q.MinBytes, burst)
 	}
+	*req = kmsg.ShareFetchRequest{Version: req.Version}
+	r.shrinkFetch(q.entries())
 	a.Shares.Handle(&q.Request, func(resp *share.Response) {
 		if resp.Failure.Code != kafka.None {
 			fail(resp.Failure)
@@ -149,6 +151,15 @@ func (q *shareRequest) partition(topic kafka.TopicID, number int32) *share.Reque
 		q.places[id], q.Partitions = i, append(q.Partitions, share.RequestPartition{PartitionID: id})
 	}
 	return &q.Partitions[i]
+}
+
+// entries counts the request's partitions and acknowledgements.
+func (q *shareRequest) entries() int {
+	count := len(q.Partitions) + len(q.Forgotten)
+	for i := range q.Partitions {
+		count += len(q.Partitions[i].Acknowledgements)
+	}
+	return count
 }
 
 // otherLeader returns a partition's leader and leader epoch if the request failed because another node leads the

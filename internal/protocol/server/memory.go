@@ -159,7 +159,10 @@ func (s *Server) checkConnections(lenient bool) {
 		pausedSince := c.check(lenient)
 		paused := !pausedSince.IsZero()
 		switch {
-		case h.stalls >= maxStalls || h.waits >= maxWaits:
+		case h.waits >= maxWaits:
+			c.blameMemory("memory is short: closed connection whose request waited too long; raise memory.budget.bytes", h.bytes.Load())
+			c.close()
+		case h.stalls >= maxStalls:
 			c.blameMemory("memory is short: closed connection that held memory and was too slow", h.bytes.Load())
 			c.close()
 		case c == favored:

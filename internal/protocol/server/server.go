@@ -82,6 +82,13 @@ type Slot interface {
 	Abort()
 }
 
+// Shrinker is a Slot that can return reserved memory early. A request that waits for other clients must do so, because their
+// requests may need that memory.
+type Shrinker interface {
+	// Shrink lowers the request's reservation to at most bytes. Any goroutine may call it, but only before the slot is completed.
+	Shrink(bytes int64)
+}
+
 // Peer describes the two ends of a connection.
 type Peer struct {
 	Listener   string // the listener's name, such as PLAINTEXT

@@ -42,6 +42,18 @@ type slot struct {
 func (s *slot) Reserve(bytes int64) bool { return s.conn.reserve(s, bytes) }
 func (s *slot) Exempt()                  { s.conn.held.exempt.Store(true) }
 
+// Shrink implements Shrinker.
+func (s *slot) Shrink(bytes int64) {
+	c := s.conn
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	returned := max(s.retains-bytes, 0)
+	s.retains -= returned
+	c.retained -= returned
+	c.holdPending()
+	c.progress.Signal()
+}
+
 func (s *slot) Buffer() []byte { return s.own[:0] }
 
 func (s *slot) Send(frame []byte, splices []wire.Splice) { s.fill(slotReady, frame, splices) }

@@ -32,6 +32,9 @@ type classicMember struct {
 	session   member.Deadline
 }
 
+// protocolBytes is the size of a protocol without its name and metadata.
+const protocolBytes = 40
+
 type protocol struct {
 	name     string
 	metadata []byte // opaque, never nil
@@ -210,7 +213,7 @@ func (g *classicGroup) afterRemoval(d *decision, removed ...*classicMember) {
 func (g *classicGroup) countMember(m *classicMember) {
 	size := int64(member.Bytes + len(m.id) + len(m.clientID) + len(m.assignment))
 	for _, p := range m.protocols {
-		size += int64(len(p.name) + len(p.metadata))
+		size += int64(protocolBytes + len(p.name) + len(p.metadata))
 	}
 	g.Use(size - m.bytes)
 	m.bytes = size

@@ -10,8 +10,9 @@ import (
 // JoinGroup adds a member to a group. It usually replies when the next generation begins, which can take as long as the
 // rebalance timeout.
 func (s *Service) JoinGroup(c member.Client, req *kmsg.JoinGroupRequest, reply func(*kmsg.JoinGroupResponse)) {
+	version := req.Version // a waiting member keeps answer, which must not keep the request
 	answer := func(resp *kmsg.JoinGroupResponse) {
-		resp.Version = req.Version
+		resp.Version = version
 		reply(resp)
 	}
 	fail := func(code kafka.ErrorCode) { answer(joinFailed(req.MemberID, code)) }
@@ -22,8 +23,13 @@ func (s *Service) JoinGroup(c member.Client, req *kmsg.JoinGroupRequest, reply f
 	case session < s.config.Classic.MinSessionTimeout || session > s.config.Classic.MaxSessionTimeout:
 		fail(kafka.InvalidSessionTimeout)
 	default:
-		s.decide(req.Group, func(m *Machine, d *decision) { m.joinGroup(d, c, req, answer) },
-			func(code kafka.ErrorCode) { answer(joinFailed("", code)) })
+		join := func(m *Machine, d *decision) {
+			if c.Taken != nil {
+				c.Taken()
+			}
+			m.joinGroup(d, c, req, answer)
+		}
+		s.decide(req.Group, join, func(code kafka.ErrorCode) { answer(joinFailed("", code)) })
 	}
 }
 

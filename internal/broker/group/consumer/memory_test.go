@@ -3,10 +3,12 @@ package consumer_test
 import (
 	"fmt"
 	"log/slog"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+	"weak"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -183,4 +185,25 @@ func TestUnusedMemberIDsAreForgotten(t *testing.T) {
 	if !joined {
 		t.Error("a client could not join")
 	}
+}
+
+func TestWaitingMemberIsChargedAndDropsItsRequest(t *testing.T) {
+	world, s, pool := leadWithMemory(1 << 30)
+	grouptest.JoinWithNewID(s, grouptest.JoinRequest("g"), func(*kmsg.JoinGroupResponse) {})
+	world.Run(5 * time.Second)
+	req := grouptest.JoinRequest("g")
+	req.Version = 3
+	req.Protocols = append(req.Protocols, make([]kmsg.JoinGroupRequestProtocol, 1000)...)
+	request := weak.Make(req)
+	s.JoinGroup(member.Client{}, req, func(*kmsg.JoinGroupResponse) { t.Error("the member does not wait") })
+	world.Run(time.Second)
+	for range 100 { // a loop's queue refers to its latest functions
+		s.Heartbeat(&kmsg.HeartbeatRequest{Group: "g"}, func(*kmsg.HeartbeatResponse) {})
+	}
+	world.Run(time.Second)
+	runtime.GC()
+	if isKept := request.Value() != nil; isKept || pool.Used() < 40_000 {
+		t.Errorf("the pool holds %d bytes; the request is kept: %t", pool.Used(), isKept)
+	}
+	runtime.KeepAlive(s)
 }

@@ -85,6 +85,9 @@ type Client struct {
 	// MayDescribe reports whether the client may see a topic. The client's regular expressions match only such topics.
 	// MayDescribe is set only for the consumer protocol.
 	MayDescribe func(topic string) bool
+	// Taken is called before the response, when a JoinGroup request leaves the coordinator's queue. The coordinator then
+	// charges what it keeps to its own pool, and drops the request. Taken may be nil.
+	Taken func()
 }
 
 // Host provides time, randomness and timers.
