@@ -58,7 +58,7 @@ func handleDescribeACLs(a *API, r *request) {
 		r.reply(resp)
 		return
 	}
-	image, size := a.Image(), int64(0)
+	image, size := a.Committed(), int64(0)
 	image.ACLs(func(acl *auth.ACL) bool {
 		if f.Matches(acl) {
 			size += describedACLBytes + int64(len(acl.Name)+len(acl.Principal)+len(acl.Host))

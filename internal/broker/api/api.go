@@ -53,6 +53,7 @@ type Options struct {
 	Runtime    loop.Runtime
 	Node       kafka.NodeID
 	Image      func() *metadata.Image
+	Committed  func() *metadata.Image // ahead of Image while the replicas apply it
 	Replicas   *replica.Manager
 	Groups     *group.Service
 	Controller *controller.Controller // of this node

@@ -8,6 +8,7 @@ package api
 //
 // On a node that is far behind, those reads and a command's requests for topics insist on waiting. All else is answered after
 // a short wait, and so is whatever watches the cluster's health: that is how an operator finds the cause.
+// A describe does not wait for changes that it does not show; see catch_up_shortcut.go.
 //
 // The server holds the request back, as it does for a quota. So the request keeps its place in the connection's order, and
 // its permissions are checked afterwards.
@@ -37,11 +38,15 @@ type catchUp struct {
 	began    time.Time
 	ended    atomic.Bool
 	upToDate bool // valid once ended is set
+	shortcut shortcut
 }
 
 func (a *API) beginCatchUp(insist bool) *catchUp {
 	c := &catchUp{began: a.Runtime.Now()}
 	a.ActiveController.CatchUp(insist, func(upToDate bool) {
+		if c.shortcut.taken.Load() {
+			return
+		}
 		c.upToDate = upToDate
 		c.ended.Store(true)
 		if wasStale := a.answersStale.Swap(!upToDate); !upToDate && !wasStale {
@@ -61,6 +66,10 @@ func (s *session) catchUpDelay(frame []byte) time.Duration {
 		s.catchUp = s.api.beginCatchUp(s.api.insists(frame))
 	}
 	if !s.catchUp.ended.Load() {
+		if s.api.takesShortcut(s.catchUp, frame) {
+			s.catchUp = nil // lastCatchUp stays, because the next request may need more
+			return 0
+		}
 		return max(minCatchUpPoll, s.api.Runtime.Now().Sub(s.catchUp.began)/10)
 	}
 	s.catchUp, s.lastCatchUp = nil, s.catchUp

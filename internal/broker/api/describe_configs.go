@@ -155,7 +155,7 @@ func refuseDescribeConfigs(r *request, req *kmsg.DescribeConfigsRequest, why str
 func (a *API) describeResource(req *kmsg.DescribeConfigsRequest, want *kmsg.DescribeConfigsRequestResource) kmsg.DescribeConfigsResponseResource {
 	resource := kmsg.NewDescribeConfigsResponseResource()
 	resource.ResourceType, resource.ResourceName = want.ResourceType, want.ResourceName
-	d := describer{api: a, image: a.Image(), req: req, want: want}
+	d := describer{api: a, image: a.Committed(), req: req, want: want}
 	code, why := kafka.None, ""
 	switch int8(want.ResourceType) {
 	case int8(metadata.TopicResource):
@@ -206,7 +206,7 @@ func (d *describer) topic() (describedConfigs, kafka.ErrorCode, string) {
 	switch {
 	case kafka.CheckTopicName(name) != nil:
 		return nil, kafka.InvalidTopicException, fmt.Sprintf("%q is not a valid topic name", name)
-	case d.image.Topic(name) == nil:
+	case d.image.Topic(name) == nil || d.api.Image().Topic(name) == nil:
 		return nil, kafka.UnknownTopicOrPartition, ""
 	}
 	layers := d.api.Layers(d.image, name)

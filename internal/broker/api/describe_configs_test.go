@@ -22,7 +22,7 @@ func TestDescribeClientMetricsConfigs(t *testing.T) {
 		t.Fatal(err)
 	}
 	follower.Publish()
-	a := &API{Options: Options{Image: follower.Image}}
+	a := &API{Options: Options{Committed: follower.Image}}
 	want := kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeClientMetrics, ResourceName: "m"}
 	got := a.describeResource(kmsg.NewPtrDescribeConfigsRequest(), &want).Configs
 	if len(got) != 3 || got[0].Name != "interval.ms" || *got[0].Value != value || got[0].Source != 7 ||

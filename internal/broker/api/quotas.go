@@ -24,7 +24,7 @@ func handleDescribeClientQuotas(a *API, r *request) {
 		r.reply(resp)
 		return
 	}
-	image, size := a.Image(), int64(0)
+	image, size := a.Committed(), int64(0)
 	image.ConfiguredResources(metadata.QuotaResource, func(name string, _ *metadata.Configs) bool {
 		size += quotaEntrySize + 2*int64(len(name))
 		return true

@@ -99,7 +99,7 @@ func handleDescribeDelegationToken(a *API, r *request) {
 	}
 	now, size := a.Runtime.Now().UnixMilli(), int64(0)
 	var tokens []*metadata.DelegationToken
-	a.Image().Tokens(func(t *metadata.DelegationToken) bool {
+	a.Committed().Tokens(func(t *metadata.DelegationToken) bool {
 		wanted := req.Owners == nil || owners[t.Owner] || owners[t.Requester] || slices.ContainsFunc(t.Renewers, func(p auth.Principal) bool { return owners[p] })
 		if !wanted || t.End <= now || !t.ManagedBy(r.session.principal) &&
 			!r.session.allowed(auth.Describe, auth.DelegationToken, auth.FormatTokenID(t.ID)) && !r.session.allowed(auth.DescribeTokens, auth.User, t.Owner.String()) {

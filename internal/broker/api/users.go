@@ -12,7 +12,7 @@ import (
 
 // handleDescribeUserScramCredentials lists users and the mechanisms they can log in with (KIP-554).
 func handleDescribeUserScramCredentials(a *API, r *request) {
-	req, image := r.body.(*kmsg.DescribeUserSCRAMCredentialsRequest), a.Image()
+	req, image := r.body.(*kmsg.DescribeUserSCRAMCredentialsRequest), a.Committed()
 	size := describedUsersSize(req, image)
 	if r.reserve(size) {
 		a.build(size, func() { r.reply(describeUsers(req, image)) })

@@ -393,6 +393,7 @@ func (n *Node) connect(static config.Layers) {
 		Letters:     n.Shares.Letters,
 		ShareStates: n.ShareStates,
 		Layers:      n.describedConfigs, Advertised: n.o.Advertised, AfterApplied: n.publisher.afterApplied,
+		Committed:       n.follower.Image,
 		CommittedOffset: n.publisher.committedOffset,
 		Quorum:          n.describeQuorum, Features: api.SupportedFeatures(), Serving: n.serves, Memory: n.o.Memory.Connections, Observe: n.o.Observe,
 		Authorizer: n.authorizer, Admit: n.o.Admit, Audit: n.o.Audit, Registry: n.o.Registry, TokenSecret: n.o.TokenSecret,

@@ -71,6 +71,16 @@ func (c *Client) CatchUp(insist bool, f func(upToDate bool)) {
 	})
 }
 
+// AskOffset calls f with an offset that includes every change acknowledged before the call, and does not wait until this node
+// has applied it. If the active controller is on this node, own supplies the offset. If none answers, f is not called.
+func (c *Client) AskOffset(own func() int64, f func(offset int64)) {
+	c.confirmOffset(catchUpPatience, f, func(response kmsg.Response, err error) {
+		if isLocal := response == nil && err == nil; isLocal {
+			f(own())
+		}
+	})
+}
+
 // isOutOfPatience reports whether waiting for the running attempt is of no use.
 func (c *Client) isOutOfPatience(insist bool) bool {
 	if c.o.Withdrawn != nil && c.o.Withdrawn() {
@@ -114,7 +124,7 @@ func (c *Client) attemptCatchUp() {
 			}
 		})
 	}
-	c.confirmOffset(catchUpTimeout, applying, func(response kmsg.Response, err error) {
+	c.confirmOffset(catchUpTimeout, func(int64) { applying() }, func(response kmsg.Response, err error) {
 		// The broker on the controller's own node can be behind too.
 		if isLocal := response == nil && err == nil; isLocal {
 			applying()

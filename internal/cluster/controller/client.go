@@ -118,7 +118,7 @@ type Forward struct {
 	Local func(answered func(kmsg.Response, error))
 
 	// applying is called when a remote controller has answered, before the wait for its offset. It may be nil.
-	applying func()
+	applying func(offset int64)
 }
 
 // Forward makes the active controller handle a client's request. If that controller is on this node, the answered
@@ -150,7 +150,7 @@ func (c *Client) forward(class peer.Class, f Forward, answered func(kmsg.Respons
 				return
 			}
 			if f.applying != nil {
-				f.applying()
+				f.applying(r.Offset)
 			}
 			w := c.wait(answered)
 			w.after(deadline.Sub(c.o.Runtime.Now()), func() { w.finish(r, kafka.RequestTimedOut) })
@@ -212,7 +212,7 @@ func (c *Client) barrierLimit() time.Duration {
 
 // confirmOffset asks the active controller for its offset, and waits until this node has applied that. If the controller
 // is on this node, it only confirms that it is active, and the response is nil.
-func (c *Client) confirmOffset(timeout time.Duration, applying func(), done func(kmsg.Response, error)) {
+func (c *Client) confirmOffset(timeout time.Duration, applying func(offset int64), done func(kmsg.Response, error)) {
 	// Any forwarded request will do: only the offset in the response matters. The controller answers this request as
 	// soon as a majority of the voters has confirmed that it is still active. That is quick, so the request uses the
 	// control connection, not the connection for forwarded requests, which can be slow.
