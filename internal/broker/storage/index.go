@@ -155,6 +155,38 @@ func readIndexFiles(fs vfs.FS, segment string, size int64) (*index, error) {
 	return decodeIndex(files[0], files[1], size), nil
 }
 
+// timesCheckBytes is about how much of a segment lacksTimes reads.
+const timesCheckBytes = 16 << 10
+
+// lacksTimes reports whether a power cut has kept less of the .timeindex file than of the .index file. The files look the same if
+// the timestamps have stopped rising, so lacksTimes compares the last entry with the batches that lead up to it.
+func (x *index) lacksTimes(file vfs.File, size int64) bool {
+	if x.len() == 0 {
+		return false
+	}
+	last := x.at(x.len() - 1)
+	if last.maxLast == last.last {
+		return false
+	}
+	var from int64
+	if i := x.lastMatch(func(e *indexEntry) bool { return last.position-e.position > timesCheckBytes }); i >= 0 {
+		from = int64(x.at(i).position)
+	}
+	w := newWalker(file, from, size)
+	defer w.close()
+	for w.position <= int64(last.position) {
+		b, err := w.peek()
+		if err != nil {
+			return false // the caller checks the entries that it uses
+		}
+		if b.MaxTimestamp() > last.maxTime {
+			return true
+		}
+		w.skip(b)
+	}
+	return false
+}
+
 // appendFile writes data to a file at the given position, creating the file if necessary.
 func appendFile(fs vfs.FS, name string, data []byte, position int64) error {
 	f, err := fs.Open(name)

@@ -196,3 +196,23 @@ func TestIndexCacheStaysWithinLimit(t *testing.T) {
 		t.Errorf("after the deletion, the cache uses %d bytes: %v", pool.Used(), err)
 	}
 }
+
+func TestLookupByTimeNoticesATornTimeIndex(t *testing.T) {
+	const batches = 20
+	_, fs, d, l := newFilledLog(t, smallSegments(), batches)
+	check(t, l.active().writeIndex(l.active().size.Load()))
+	check(t, d.Checkpoint())
+	left := fs.Clone()
+	for _, s := range l.list() {
+		file, err := left.Open(timeIndexName(s.path))
+		check(t, err)
+		check(t, file.Truncate(timeIndexEntrySize))
+		check(t, file.Release())
+	}
+	l, _ = openLog(t, openDirectory(t, newManualRuntime(1), left), smallSegments())
+	for offset := range int64(batches) {
+		if found, _, err := l.Timestamps().OffsetForTimestamp(offset*1000, batches); err != nil || found.Offset != offset {
+			t.Errorf("the time of offset %d leads to %d: %v", offset, found.Offset, err)
+		}
+	}
+}

@@ -338,7 +338,7 @@ func (s *segment) loadIndex(file vfs.File, size int64) (*index, error) {
 		return nil, err
 	}
 	// If the index ends long before the log does, the index file was not completely written.
-	if reach := size - lastIndexedPosition(x); reach > indexFlushBytes {
+	if reach := size - lastIndexedPosition(x); reach > indexFlushBytes || x.lacksTimes(file, size) {
 		if x, err = scanIndex(file, s.base, size); err != nil {
 			return nil, err
 		}

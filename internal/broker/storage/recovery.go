@@ -514,6 +514,9 @@ func (r *recovery) loadSegment(s *segment, end, producersFrom int64) (int64, err
 		return end, err
 	}
 	x = r.durableEntries(s, x)
+	if !l.dir.identity.cleanStart && x.lacksTimes(file, size) {
+		x = &index{}
+	}
 	s.index.Store(x)
 	s.indexWritten = x.len()
 	s.timesWritten = 0
