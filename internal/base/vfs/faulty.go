@@ -22,6 +22,8 @@ type Rule struct {
 	Times int
 	// Delay is how long the call sleeps before it proceeds.
 	Delay time.Duration
+	// Wait runs before the call proceeds, and may block. It may be nil.
+	Wait func(op, name string)
 	// Err is the error that the call returns. If it is nil, the call is only delayed.
 	Err error
 	// Partial makes a failing write store some of its bytes before it returns Err.
@@ -73,6 +75,9 @@ func (f *Faulty) check(op, name string) (partial bool, err error) {
 	}
 	if match.Delay > 0 {
 		time.Sleep(match.Delay)
+	}
+	if match.Wait != nil {
+		match.Wait(op, name)
 	}
 	if match.Err == nil {
 		return false, nil

@@ -131,9 +131,12 @@ func (r *Rewriter) CleanWithin(limits CleanerLimits, nowMs, upTo int64) (Cleaner
 	if err := r.log.usable(); err != nil {
 		return CleanerStats{}, err
 	}
-	r.truncatedTo.Store(math.MaxInt64) // an earlier truncation has lowered the synced end
+	release := r.log.holdSegments()
+	r.truncatedTo.Store(math.MaxInt64)
 	list, from := r.log.list(), r.cleanedTo.Load()
-	count, err := r.cleanable(list, nowMs, min(upTo, r.log.syncedEnd()))
+	upTo = min(upTo, r.log.syncedEnd(), r.log.FirstUnstable()) // a truncation may have outdated the caller's limit
+	release()
+	count, err := r.cleanable(list, nowMs, upTo)
 	if err != nil || count == 0 {
 		return CleanerStats{FirstDirtyOffset: from}, err
 	}
@@ -207,9 +210,11 @@ func (c *compaction) run(from int64) error {
 	if err := c.rewriteAll(); err != nil {
 		return err
 	}
-	if c.end > from {
-		c.rewriter.cleanedTo.CompareAndSwap(from, c.end) // unless a truncation has lowered it
+	release := c.log.holdSegments()
+	if c.end > from && !c.truncated() {
+		c.rewriter.cleanedTo.Store(c.end)
 	}
+	release()
 	_ = c.throttle() // the work is done, so it does not matter if the run is stopped
 	return nil
 }
@@ -276,7 +281,7 @@ func (c *compaction) rewrite(group []*segment) error {
 		c.scratch.file.Store(&openFile{file})
 		c.scratch.size.Store(c.written)
 		c.scratch.timesKnown.Store(true)
-		err = c.log.swap(group, c.scratch)
+		err = c.swap(group)
 	}
 	if err != nil {
 		file.Release()
@@ -289,6 +294,16 @@ func (c *compaction) rewrite(group []*segment) error {
 	c.stats.BytesBefore += before
 	c.stats.BytesAfter += c.written
 	return nil
+}
+
+// swap puts the finished copy in the place of a group.
+func (c *compaction) swap(group []*segment) error {
+	release := c.log.holdSegments()
+	defer release()
+	if c.truncated() {
+		return errInterrupted
+	}
+	return c.log.swap(group, c.scratch)
 }
 
 // writeRetained writes what remains of a batch: all of it, some of its records, only its header, or nothing. At or

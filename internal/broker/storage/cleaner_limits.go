@@ -72,9 +72,11 @@ func (c *compaction) throttle() error {
 
 func (c *compaction) interrupted() bool {
 	stopped := c.limits.Stopped != nil && c.limits.Stopped()
-	truncated := c.rewriter.truncatedTo.Load() < c.sealedEnd // the map may name records that are gone
-	return stopped || truncated || c.log.usable() != nil
+	return stopped || c.truncated() || c.log.usable() != nil
 }
+
+// truncated reports whether the map may name records that are gone.
+func (c *compaction) truncated() bool { return c.rewriter.truncatedTo.Load() < c.sealedEnd }
 
 // groupCopy is the copy that a compaction is making.
 type groupCopy struct {

@@ -124,7 +124,7 @@ func (c *compaction) eachBatch(s *segment, from int64, visit func(record.Batch) 
 	defer file.Release()
 	w := newScanner(file, from, s.size.Load())
 	defer w.close()
-	return w.each(func(position int64, b record.Batch) error {
+	err = w.each(func(position int64, b record.Batch) error {
 		if b.CRC() != b.ComputeCRC() { // rewriting the batch would give the wrong bytes a valid checksum
 			reason := fmt.Sprintf("%s at position %d: checksum mismatch", file.Name(), position)
 			c.rewriter.flaws.set(s, flawFrom(max(b.BaseOffset(), s.base), min(b.LastOffset()+1, c.log.endOf(s)), position, reason))
@@ -137,4 +137,5 @@ func (c *compaction) eachBatch(s *segment, from int64, visit func(record.Batch) 
 		}
 		return visit(b)
 	})
+	return s.explain(err)
 }

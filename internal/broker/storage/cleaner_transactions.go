@@ -14,12 +14,16 @@ import (
 func (c *compaction) findAborted() error {
 	c.aborted = map[int64][]endedTransaction{}
 	for _, s := range c.log.list() {
-		if _, err := s.findAborted(math.MinInt64, func(e endedTransaction) bool {
+		_, err := s.findAborted(math.MinInt64, func(e endedTransaction) bool {
 			if e.first < c.end {
 				c.aborted[e.producer] = append(c.aborted[e.producer], e)
 			}
 			return true
-		}); err != nil {
+		})
+		if mayLackMarkers := c.rewriter.truncatedTo.Load() < math.MaxInt64; mayLackMarkers {
+			return errInterrupted
+		}
+		if err != nil {
 			return err
 		}
 	}

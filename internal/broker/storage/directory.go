@@ -67,7 +67,7 @@ type StoredPartition struct {
 //
 // Locks are taken in this order, and any of them may be skipped:
 //
-//	Rewriter.mu, checkpoints.writing, epochs.file, Log.mu,
+//	Rewriter.mu, Log.reshaping, checkpoints.writing, epochs.file, Log.mu,
 //	then journal.resizing, journal.mu,
 //	then at most one of Directory.mu, bookmarks.mu, checkpoints.mu, deletions.mu, health.mu, flusher.mu and segment.mu,
 //	then indexCache.mu, or the lock of a vfs.Tail and then tails.mu
@@ -319,6 +319,8 @@ func (d *Directory) IsOpen(tp kafka.TopicPartition) bool {
 // DeleteLog closes a log and renames its directory, so that the partition's name is immediately free. RemoveDeleted
 // removes the files later. No other goroutine may write to the log.
 func (d *Directory) DeleteLog(l *Log) error {
+	release := l.holdSegments()
+	defer release()
 	d.release(l)
 	return d.discard(l.tp, l.Options().FileDeleteDelayMs)
 }

@@ -22,6 +22,8 @@ func (l *Log) DeleteRecordsBefore(offset int64) error {
 	if offset <= l.logStart.Load() {
 		return nil
 	}
+	release := l.holdSegments()
+	defer release()
 	if err := l.keepProducers(findSegment(l.list(), offset)); err != nil {
 		return err
 	}
@@ -32,7 +34,7 @@ func (l *Log) DeleteRecordsBefore(offset int64) error {
 }
 
 // dropBefore drops the segments that lie below an offset. If that is all of them, an empty one takes their place. The
-// caller must hold the partition's mutex.
+// caller must hold the partition's mutex, and the segments.
 func (l *Log) dropBefore(offset int64) (segments int, err error) {
 	ownMs := l.dir.runtime.Now().UnixMilli()
 	if offset > l.active().base {
@@ -70,8 +72,6 @@ func (l *Log) dropSegments(offset, nowMs int64) (count int) {
 		return 0
 	}
 	l.mu.Lock()
-	list = l.list()
-	count = findSegment(list, offset) // compaction may have merged segments meanwhile
 	gone, keep := list[:count], slices.Clone(list[count:])
 	l.logStart.Store(max(l.logStart.Load(), keep[0].base))
 	l.segments.Store(&keep)

@@ -20,6 +20,7 @@ func (h *modTimeHook) ModTime(name string) (time.Time, error) {
 }
 
 func TestRetentionKeepsYoungRecordsThatCompactionMergesMeanwhile(t *testing.T) {
+	useOneProcessor(t)
 	o := DefaultOptions()
 	o.Compact, o.SegmentBytes = true, 150 // two batches
 	rt, fs := newManualRuntime(1), &modTimeHook{FS: vfs.NewMemory()}
@@ -32,15 +33,19 @@ func TestRetentionKeepsYoungRecordsThatCompactionMergesMeanwhile(t *testing.T) {
 	}
 	rt.run()
 	second := l.list()[1].path + logSuffix
+	compacted := make(chan error, 1)
 	fs.lookup = func(name string) {
 		if name != second {
 			return
 		}
-		if _, err := l.Rewriter().Clean(today, 2); err != nil || len(l.list()) != 3 {
-			t.Fatalf("%d segments after the compaction: %v", len(l.list()), err)
-		}
+		go func() {
+			_, err := l.Rewriter().Clean(today, 2)
+			compacted <- err
+		}()
+		letOthersRun()
 	}
 	if _, err := l.Retainer().DeleteExpired(today, l.End()); err != nil || l.LogStart() != 2 {
 		t.Errorf("the log starts at offset %d, want 2: %v", l.LogStart(), err)
 	}
+	check(t, <-compacted)
 }

@@ -61,7 +61,7 @@ type Erasure struct {
 }
 
 // NewErasure returns the erasure for the segment that holds an offset. The caller must hold the partition's mutex,
-// because the last segment looks empty during a truncation.
+// so that the segments and the log's end agree.
 func (r *Rewriter) NewErasure(e *record.Eraser, offset int64) (*Erasure, error) {
 	list := r.log.list()
 	i := findSegment(list, offset)
@@ -105,11 +105,13 @@ func eachBatchOf(s *segment, visit func(record.Batch) error) error {
 	defer file.Release()
 	w := newScanner(file, 0, s.size.Load())
 	defer w.close()
-	return w.each(func(_ int64, b record.Batch) error { return visit(b) })
+	return s.explain(w.each(func(_ int64, b record.Batch) error { return visit(b) }))
 }
 
 // Seal ends the appends to the segment. The caller must hold the partition's mutex.
 func (x *Erasure) Seal() error {
+	release := x.log.holdSegments() // after a move, the mutex does not keep the old log from being deleted
+	defer release()
 	if list := x.log.list(); list[len(list)-1] != x.old {
 		return nil
 	}

@@ -48,6 +48,9 @@ type Log struct {
 	generation    atomic.Uint64 // counts segment truncations, compactions and deletions; changed only with mu held
 	onDurable     atomic.Pointer[func(int64)]
 
+	// reshaping keeps compaction, which lacks the partition's mutex, from replacing segments while the writer decides which to remove.
+	reshaping sync.Mutex
+
 	mu          sync.Mutex // held while the segment list is replaced; guards the fields below
 	closed      bool
 	unsynced    []*segment // sealed segments whose files are not synced
@@ -151,6 +154,19 @@ func (l *Log) usable() error {
 }
 
 func (l *Log) list() []*segment { return *l.segments.Load() }
+
+// settledList is like list, for callers that open the segments' files by name. It waits until a replacement has renamed them.
+func (l *Log) settledList() []*segment {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.list()
+}
+
+// holdSegments waits for a truncation, a deletion or a swap of compacted segments, and prevents others until the caller releases it.
+func (l *Log) holdSegments() (release func()) {
+	l.reshaping.Lock()
+	return l.reshaping.Unlock
+}
 
 func (l *Log) active() *segment {
 	list := l.list()

@@ -86,7 +86,7 @@ func (m *Move) Copy(limit int64) (copied int64, err error) {
 	if m.source.Offline() || m.to.Failed() != nil {
 		return 0, kafka.KafkaStorageError
 	}
-	end, list := m.source.End(), m.source.list()
+	end, list := m.source.End(), m.source.settledList()
 	if err := m.dropOutdated(list); err != nil {
 		return 0, m.to.health.diskError(err)
 	}

@@ -12,6 +12,7 @@ type Retainer struct {
 type retainedLog interface {
 	segmentSource
 	Size() int64
+	holdSegments() (release func())
 	dropBefore(offset int64) (segments int, err error)
 }
 
@@ -23,6 +24,8 @@ func (r *Retainer) DeleteExpired(nowMs, highWatermark int64) (segments int, err 
 	if err := r.log.usable(); err != nil {
 		return 0, err
 	}
+	release := r.log.holdSegments()
+	defer release()
 	before, err := r.expiredInAll(r.log.Options().Earlier, nowMs, highWatermark)
 	if err != nil || before == 0 {
 		return 0, err
@@ -33,6 +36,8 @@ func (r *Retainer) DeleteExpired(nowMs, highWatermark int64) (segments int, err 
 // ExpiredBefore returns the offset up to which DeleteExpired would delete without Options.Earlier. The caller must hold the
 // partition's mutex.
 func (r *Retainer) ExpiredBefore(nowMs, highWatermark int64) (int64, error) {
+	release := r.log.holdSegments()
+	defer release()
 	return r.expiredInAll(nil, nowMs, highWatermark)
 }
 
@@ -56,8 +61,7 @@ func (r *Retainer) expiredInAll(more *Retention, nowMs, highWatermark int64) (be
 	return before, nil
 }
 
-// expiredIn returns the offset after the segments that one retention would drop, or 0 if there are none. Their number
-// would not do, because compaction may merge segments at any time.
+// expiredIn returns the offset after the segments that one retention would drop, or 0 if there are none.
 func (r *Retainer) expiredIn(limits Retention, nowMs, highWatermark int64) (before int64, err error) {
 	list := r.log.list()
 	excess := int64(-1)

@@ -26,6 +26,8 @@ type rewrittenLog interface {
 	segmentSource
 	Generation() uint64
 	VerifyBatch(offset int64) error
+	FirstUnstable() int64
+	holdSegments() (release func())
 	isClosed() bool
 	syncedEnd() int64
 
@@ -39,7 +41,7 @@ type rewrittenLog interface {
 	replaceSegment(old, fresh *segment, name string) error
 }
 
-// truncated records that the log is about to be truncated. The caller must hold the partition's mutex.
+// truncated records that the log is about to be truncated. The caller must hold the log's segments.
 func (r *Rewriter) truncated(to int64) {
 	r.truncatedTo.Store(min(r.truncatedTo.Load(), to))
 	r.cleanedTo.Store(min(r.cleanedTo.Load(), to))

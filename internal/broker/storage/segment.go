@@ -149,6 +149,14 @@ func (s *segment) retire() {
 	s.cache.remove(s)
 }
 
+// explain returns errRetired in the place of an error from a retired segment, whose file a truncation may have changed.
+func (s *segment) explain(err error) error {
+	if err != nil && s.isRetired() {
+		return errRetired
+	}
+	return err
+}
+
 // indexBatch adds a batch to s.tail, unless the segment is sealed. If the log has grown by more than interval bytes
 // since the last index entry, it adds the batch to the index, too. For the active segment, the caller must hold the
 // partition's mutex.

@@ -150,7 +150,7 @@ func (t *Timestamps) MaxTimestamp(limit int64) (found TimestampOffset, ok bool, 
 		}
 		whole := i+1 < len(list) && list[i+1].base <= limit
 		ms, err := t.largestTimeBelow(s, limit, whole)
-		if err != nil && s.isRetired() {
+		if err != nil && !slices.Equal(t.log.list(), list) {
 			return t.MaxTimestamp(limit) // the segment was truncated, compacted or deleted during the lookup
 		}
 		if err != nil {

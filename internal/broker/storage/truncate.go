@@ -22,13 +22,15 @@ func (l *Log) Truncate(to int64) (end int64, err error) {
 		l.epochs.truncate(to) // drop an epoch in which this node was the leader but wrote nothing
 		return l.end.Load(), nil
 	}
+	release := l.holdSegments()
+	defer release()
 	list := l.list()
 	if to == list[0].base && l.Options().Tiered {
 		state, _ := l.ProducersAt(to)() // without it, the log only fails to recognize some retries
-		return to, l.StartAt(to, state)
+		return to, l.startAt(to, state)
 	}
 	if to <= list[0].base || to < l.logStart.Load() {
-		return to, l.TruncateFullyAndStartAt(to)
+		return to, l.startAt(to, nil)
 	}
 	i := findSegment(list, to)
 	old := list[i]
@@ -42,7 +44,7 @@ func (l *Log) Truncate(to int64) (end int64, err error) {
 		return l.end.Load(), l.unreadable(old, err)
 	}
 	end = min(to, cut.base)
-	x, err := old.loadWholeIndex(file, old.size.Load())
+	fresh, err := l.prefixOf(old, file, cut.position, end)
 	if err != nil {
 		return l.end.Load(), l.unreadable(old, err)
 	}
@@ -52,25 +54,66 @@ func (l *Log) Truncate(to int64) (end int64, err error) {
 	}
 	// From here on, an error leaves the log partially truncated, so every error, even a full disk, takes the data
 	// directory offline.
-	fresh := newSegment(l.dir.fs, l.dir.indexes, l.path, old.base)
 	err = l.truncateList(list, i, fresh, end)
 	if err == nil {
-		err = file.Truncate(cut.position)
+		err = l.truncateFiles(fresh, file)
 	}
 	if err == nil {
-		err = l.dir.health.sync(file)
-	}
-	if err == nil {
-		err = l.dir.fs.SyncDir(l.path)
-	}
-	if err == nil {
-		err = l.loadTruncated(fresh, x, cut.position, end)
+		err = l.truncateState(end)
 	}
 	if err != nil {
 		l.dir.health.fail(fmt.Errorf("truncate %s: %w", l.tp, err))
 		return end, kafka.KafkaStorageError
 	}
 	return end, nil
+}
+
+// prefixOf returns an active segment for the first size bytes of another, which end at the given offset. It changes no file. The
+// segment must be complete before it joins the list, because readers do not wait for a truncation.
+func (l *Log) prefixOf(old *segment, file vfs.File, size, end int64) (*segment, error) {
+	known, err := old.loadWholeIndex(file, old.size.Load())
+	if err != nil {
+		return nil, err
+	}
+	s := newSegment(l.dir.fs, l.dir.indexes, l.path, old.base)
+	s.size.Store(size)
+	s.index.Store(known.prefix(size))
+	s.activate(l, l.dir.runtime.Now().UnixMilli())
+	if err := s.completeIndex(file, l.Options().IndexIntervalBytes); err != nil {
+		return nil, err
+	}
+	_, err = old.findAborted(old.base, func(e endedTransaction) bool {
+		if e.marker < end {
+			s.abortedSize.Add(abortedEntrySize)
+		}
+		return e.marker < end
+	})
+	return s, err
+}
+
+// completeIndex indexes the batches from the last entry on, and finds the segment's timestamps.
+func (s *segment) completeIndex(file vfs.File, interval int64) error {
+	x, size := s.index.Load(), s.size.Load()
+	if n := x.len(); n > 0 {
+		s.maxTime.Store(x.at(n - 1).maxTime)
+		s.maxLast.Store(s.base + int64(x.at(n-1).maxLast))
+	}
+	first := newWalker(file, 0, size)
+	if b, err := first.peek(); err == nil {
+		s.firstTimestamp = b.MaxTimestamp()
+	}
+	first.close()
+	w := newWalker(file, lastIndexedPosition(x), size)
+	defer w.close()
+	for w.position < size {
+		b, err := w.peek()
+		if err != nil {
+			return err
+		}
+		s.indexBatch(b, w.position, b.Size(), interval)
+		w.skip(b)
+	}
+	return nil
 }
 
 // lowerRecoveryPoint prepares for a truncation. It lowers the log's durable offset to the given value, both in memory
@@ -143,7 +186,7 @@ func (l *Log) truncateList(list []*segment, i int, fresh *segment, end int64) er
 		return err
 	}
 	fresh.file.Store(&openFile{vfs.NewTail(file)})
-	fresh.index.Store(&index{})
+	l.size.Add(fresh.size.Load())
 	l.segments.Store(&cut)
 	l.end.Store(end)
 	for _, s := range slices.Backward(gone) {
@@ -163,52 +206,38 @@ func (l *Log) truncateList(list []*segment, i int, fresh *segment, end int64) er
 	return nil
 }
 
-// loadTruncated makes a truncated segment the active one, and restores the producer state and leader epochs as of the
-// new end. known is the segment's index from before the truncation.
-func (l *Log) loadTruncated(s *segment, known *index, size, end int64) error {
-	nowMs := l.dir.runtime.Now().UnixMilli()
-	s.index.Store(known.prefix(size))
-	s.activate(l, nowMs)
-	x := s.index.Load()
-	position := lastIndexedPosition(x)
-	if n := x.len(); n > 0 {
-		s.maxTime.Store(x.at(n - 1).maxTime)
-		s.maxLast.Store(s.base + int64(x.at(n-1).maxLast))
-	}
-	if err := s.trimIndexFiles(&l.dir.health); err != nil {
+// truncateFiles cuts the files of a segment from prefixOf to its size.
+func (l *Log) truncateFiles(s *segment, file vfs.File) error {
+	h, size := &l.dir.health, s.size.Load()
+	if err := file.Truncate(size); err != nil {
 		return err
 	}
-	if err := s.trimAborted(end, &l.dir.health); err != nil {
+	if err := h.sync(file); err != nil {
 		return err
 	}
-	file, err := s.acquire()
-	if err != nil {
+	if err := l.dir.fs.SyncDir(l.path); err != nil {
 		return err
 	}
-	defer file.Release()
-	first := newWalker(file, 0, size)
-	if b, err := first.peek(); err == nil {
-		s.firstTimestamp = b.MaxTimestamp()
+	if err := s.trimIndexFiles(h); err != nil {
+		return err
 	}
-	first.close()
-	w := newWalker(file, position, size)
-	defer w.close()
-	skip := position > 0
-	for w.position < size {
-		b, err := w.peek()
-		if err != nil {
-			return err
-		}
-		if skip {
-			s.sinceIndex, skip = 0, false
-		}
-		s.indexBatch(b, w.position, b.Size(), l.Options().IndexIntervalBytes)
-		w.skip(b)
-	}
-	l.size.Add(size)
-	s.size.Store(size)
 	_ = s.maintainIndex(size) // after an error, the next append tries again
 
+	aborted, err := s.acquireAborted()
+	if errors.Is(err, vfs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	defer aborted.Release()
+	if stored, err := aborted.Size(); err != nil || stored == s.abortedSize.Load() {
+		return err
+	}
+	return s.truncateAborted(aborted, s.abortedSize.Load(), h)
+}
+
+// truncateState restores the leader epochs and the producers as of the new end.
+func (l *Log) truncateState(end int64) error {
 	l.epochs.truncate(end)
 	if err := l.snapshots.dropAfter(end); err != nil {
 		return err
@@ -244,6 +273,12 @@ func (l *Log) TruncateFullyAndStartAt(at int64) error { return l.StartAt(at, nil
 // StartAt is like TruncateFullyAndStartAt, but the log then knows the producers in state, which is nil or comes from
 // ProducersAt.
 func (l *Log) StartAt(at int64, state []byte) error {
+	release := l.holdSegments()
+	defer release()
+	return l.startAt(at, state)
+}
+
+func (l *Log) startAt(at int64, state []byte) error {
 	known, err := newProducers(), l.usable()
 	if state != nil && err == nil {
 		known, err = decodeProducers(state)
@@ -295,8 +330,10 @@ func (l *Log) replaceAll(list []*segment, at int64, known *ProducerTable) error 
 	fs := l.dir.fs
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, s := range slices.Backward(list) {
+	for _, s := range list { // all at once: a reader blames its own segment if it cannot read the aborts in a later one
 		s.retire()
+	}
+	for _, s := range slices.Backward(list) {
 		if err := s.unlink(); err != nil {
 			return err
 		}
