@@ -40,6 +40,7 @@ func main() {
 	keys := flag.Bool("keys", false, "add conditional appends and erasures; with -mutants, plant only their bugs")
 	expiry := flag.Bool("expiry", false, "add a short retention, a host with another one, and a wrong clock; with -mutants, plant only their bugs")
 	trash := flag.Bool("trash", false, "delete topics and records, and restore them from the trash; with -mutants, plant only its bugs")
+	unequal := flag.Bool("unequal", false, "give the nodes lasting distances and disks, and judge their recovery under load")
 	writeback := flag.Bool("writeback", false, "make a third of each run's faults failed writebacks")
 	mix := flag.Bool("mixed", false, "let each seed add its own choice to the features above")
 	plain := flag.Bool("plain", false, "use none of the features above; by default, each seed chooses its own")
@@ -55,7 +56,7 @@ func main() {
 		*from, *n = *seed, 1
 	}
 	named := simulation.Features{Shares: *shares, Timed: *timed, Directories: *directories, Bucket: *bucket, Link: *link, Keys: *keys,
-		Expiry: *expiry, Trash: *trash}
+		Expiry: *expiry, Trash: *trash, Unequal: *unequal}
 	mixed := (named == simulation.Features{} || *mix) && !*plain && !*balance
 	o := simulation.Options{Faults: *faults, Nodes: *nodes, Features: named, Balance: *balance, Writeback: *writeback}
 	if *verbose {
@@ -188,7 +189,23 @@ func format(counts map[string]int) string {
 	return strings.Join(all, ", ")
 }
 
-// findMutants runs seeds with each planted bug until a run fails. It returns the exit code.
+// findMutant returns the first run that fails with a planted bug. Its seed must pass without the bug: otherwise, the
+// failure may have another cause, and needs a look either way.
+func findMutant(m *simulation.Mutant) (simulation.Result, error) {
+	for seed := m.First; seed < m.First+m.Seeds; seed++ {
+		found := runSeed(seed, simulation.Options{Faults: -1, Mutant: m})
+		if found.Failure == "" {
+			continue
+		}
+		if control := runSeed(seed, simulation.Options{Faults: -1, Mutant: m, Control: true}); control.Failure != "" {
+			return found, fmt.Errorf("seed %d also fails without it: %s", seed, firstLine(control.Failure))
+		}
+		return found, nil
+	}
+	return simulation.Result{}, fmt.Errorf("%d seeds have passed", m.Seeds)
+}
+
+// findMutants looks for each planted bug. It returns the exit code.
 func findMutants(onlyBucket, onlyLink, onlyKeys, onlyBalance, onlyExpiry, onlyTrash bool) int {
 	for _, name := range flag.Args() {
 		if !slices.ContainsFunc(simulation.Mutants, func(m simulation.Mutant) bool { return m.Name == name }) {
@@ -206,13 +223,11 @@ func findMutants(onlyBucket, onlyLink, onlyKeys, onlyBalance, onlyExpiry, onlyTr
 		if flag.NArg() > 0 && !slices.Contains(flag.Args(), m.Name) {
 			continue
 		}
-		start, found := time.Now(), simulation.Result{}
-		for seed := m.First; seed < m.First+m.Seeds && found.Failure == ""; seed++ {
-			found = runSeed(seed, simulation.Options{Faults: -1, Mutant: m})
-		}
-		if found.Failure == "" {
+		start := time.Now()
+		found, err := findMutant(m)
+		if err != nil {
 			missed++
-			fmt.Printf("%-22s NOT FOUND with %d seeds (%s)\n", m.Name, m.Seeds, m.Doc)
+			fmt.Printf("%-22s NOT FOUND (%s): %v\n", m.Name, m.Doc, err)
 			continue
 		}
 		fmt.Printf("%-22s seed %d, %.1f s: %s\n", m.Name, found.Seed, time.Since(start).Seconds(), firstLine(found.Failure))

@@ -136,7 +136,7 @@ type AddressBug struct {
 }
 
 func (s *simulation) addressBug() *AddressBug {
-	if m := s.options.Mutant; m != nil {
+	if m := s.bug(); m != nil {
 		return m.Address
 	}
 	return nil

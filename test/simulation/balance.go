@@ -112,7 +112,7 @@ func (b *balanceRun) equip(h *host) {
 		b.rackOf[h.id()] = b.racks[h.number%len(b.racks)]
 		h.config["broker.rack"] = b.rackOf[h.id()]
 	}
-	if m := b.options.Mutant; m != nil {
+	if m := b.bug(); m != nil {
 		maps.Copy(h.config, m.Config)
 	}
 }

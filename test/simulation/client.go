@@ -78,7 +78,7 @@ func (c *client) send(to *conn, request kmsg.Request, version int16) (correlatio
 	request.SetVersion(version)
 	c.correlation++
 	frame := c.formatter.AppendRequest(nil, request, c.correlation)
-	if m := c.sim.options.Mutant; m != nil && m.ClientRequest != nil {
+	if m := c.sim.bug(); m != nil && m.ClientRequest != nil {
 		frame = m.ClientRequest(frame)
 	}
 	to.Send(frame)

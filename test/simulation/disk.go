@@ -54,7 +54,7 @@ func (d *diskFaults) hasSpace(name string) bool {
 // filesystem returns the host's disk for a process.
 func (h *host) filesystem(p *process) vfs.FS {
 	fs := &processFS{FS: h.disk, process: p, locked: map[string]bool{}}
-	if m := h.sim.options.Mutant; m != nil && m.Disk != nil {
+	if m := h.sim.bug(); m != nil && m.Disk != nil {
 		return &buggyFS{fs, m.Disk}
 	}
 	return fs

@@ -23,6 +23,9 @@ type Features struct {
 	Expiry bool
 	// Trash turns the trash on, and adds clients that delete topics and records and restore them.
 	Trash bool
+	// Unequal gives the hosts lasting distances and disks of their own, and judges the recovery under writes that never pause. It
+	// has no effect on a single node, or together with Link.
+	Unequal bool
 }
 
 // DrawFeatures returns a seed's own set of features. It uses none of the run's random numbers, so the same seed gives
@@ -39,20 +42,21 @@ func DrawFeatures(seed uint64) Features {
 		Link:        chance(25),
 		Expiry:      chance(50),
 		Trash:       chance(40),
+		Unequal:     chance(40),
 	}
 }
 
 // With returns the features that either set has.
 func (f Features) With(g Features) Features {
 	return Features{f.Shares || g.Shares, f.Timed || g.Timed, f.Directories || g.Directories, f.Bucket || g.Bucket, f.Keys || g.Keys,
-		f.Link || g.Link, f.Expiry || g.Expiry, f.Trash || g.Trash}
+		f.Link || g.Link, f.Expiry || g.Expiry, f.Trash || g.Trash, f.Unequal || g.Unequal}
 }
 
 // Names returns the features as the flags of test/simulate name them.
 func (f Features) Names() (names []string) {
 	all := map[string]bool{
 		"shares": f.Shares, "timed": f.Timed, "directories": f.Directories, "bucket": f.Bucket, "keys": f.Keys, "link": f.Link,
-		"expiry": f.Expiry, "trash": f.Trash,
+		"expiry": f.Expiry, "trash": f.Trash, "unequal": f.Unequal,
 	}
 	for _, name := range sortedKeys(all) {
 		if all[name] {
@@ -69,7 +73,7 @@ func (f Features) Names() (names []string) {
 func (m *Mutant) features() Features {
 	return Features{
 		Shares: m.Shares, Timed: m.Timed, Directories: m.Directories, Bucket: m.Bucket, Keys: m.Index != nil, Link: m.Linked != nil,
-		Expiry: m.Opinion != nil, Trash: m.Trash != nil,
+		Expiry: m.Opinion != nil, Trash: m.Trash != nil, Unequal: m.Unequal,
 	}
 }
 
@@ -95,5 +99,8 @@ func (s *simulation) addFeatures(f Features) {
 	}
 	if f.Trash {
 		s.addTrash()
+	}
+	if f.Unequal && !f.Link && s.multiNode() {
+		s.addLayout()
 	}
 }

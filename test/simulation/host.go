@@ -43,8 +43,10 @@ func (h *host) id() kafka.NodeID { return kafka.NodeID(h.number) }
 
 // address returns the address at which clients and other nodes reach the host's node.
 func (h *host) address() peer.Address {
-	return peer.Address{Host: fmt.Sprint(h.sim.prefix, "host", h.number), Port: 9092}
+	return peer.Address{Host: h.sim.hostName(h.number), Port: 9092}
 }
+
+func (s *simulation) hostName(number int) string { return fmt.Sprint(s.prefix, "host", number) }
 
 // seeds returns the addresses of all other hosts.
 func (h *host) seeds() (all []peer.Address) {

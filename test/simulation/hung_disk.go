@@ -14,6 +14,7 @@ import (
 
 // A slow sync runs other events from inside the call. That does not do for a sync that hangs, because the calls further up
 // the stack, on other hosts, would hang with it. So while a disk hangs, its loops run as coroutines, and a sync suspends them.
+// So do all loops that sync in a run with a layout, where the slowest disk would otherwise set the pace of the others.
 // Writes do not hang here: they hold locks, on which the simulation's only thread would block. test/operations hangs those.
 
 const (
@@ -46,20 +47,30 @@ func (l *processLoop) runSuspendable(f func()) {
 		l.suspend = func() { yield(struct{}{}) }
 		f()
 	})
-	var resume func()
-	resume = func() {
+	if l.resume == nil {
+		p.sim.coroutines = append(p.sim.coroutines, l)
+	}
+	l.resume = func() {
 		previous := p.current
 		l.running, p.current = true, l
 		_, suspended := next()
 		p.current = previous
-		if suspended {
-			p.host.hung.resumes = append(p.host.hung.resumes, resume)
-			return
+		if !suspended {
+			l.running, l.suspend = false, nil
+			l.schedule()
 		}
-		l.running, l.suspend = false, nil
-		l.schedule()
 	}
-	resume()
+	l.resume()
+}
+
+// endCoroutines fails the syncs that are suspended when a run has ended. Their goroutines would keep it in memory. After a
+// violation, they could wait for a lock that the panic has left locked.
+func (s *simulation) endCoroutines() {
+	for _, l := range s.coroutines {
+		if s.ended && l.suspend != nil && l.process.Dead() {
+			l.resume()
+		}
+	}
 }
 
 // hang makes the syncs in some of the host's directories hang for a while, unless some do already.

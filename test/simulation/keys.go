@@ -53,7 +53,7 @@ func (e *eventStore) start() {
 	configs[config.KeyIndex], configs["delete.retention.ms"] = "true", fmt.Sprint(s.rand.IntN(4000))
 	e.createTopic(eventsTopic, e.partitions, configs, func(kafka.TopicID) {
 		e.created = true
-		if m := s.options.Mutant; m != nil && m.Index != nil {
+		if m := s.bug(); m != nil && m.Index != nil {
 			s.tamper(m.Index())
 		}
 	})

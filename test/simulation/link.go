@@ -44,7 +44,7 @@ func (s *simulation) linkScenario() {
 	s.runFor(s.between(0, 2*time.Second))
 	m.await(wire.LinkCommand{Action: wire.CreateLink, Spec: wire.LinkSpec{From: "old"}})
 	m.new.waitUntil(func() bool { return len(m.topics()) == len(s.model.topics) }, "the link's creation", m.String)
-	if mutant := s.options.Mutant; mutant != nil && mutant.Linked != nil {
+	if mutant := s.bug(); mutant != nil && mutant.Linked != nil {
 		mutant.Linked(m.new)
 	}
 	m.watch()

@@ -64,12 +64,27 @@ type Mutant struct {
 	Address *AddressBug
 	// Balance makes the run one of automatic placement.
 	Balance bool
+	// Unequal makes the run one with Features.Unequal.
+	Unequal bool
+}
+
+// bug returns the Mutant whose bug is planted, or nil. What only shapes the scenario uses Options.Mutant, so that the control
+// has it too.
+func (s *simulation) bug() *Mutant {
+	if s.options.Control {
+		return nil
+	}
+	return s.options.Mutant
 }
 
 // Mutants lists all planted bugs.
 var Mutants = slices.Concat(addressMutants, otherMutants, trashMutants, writebackMutants)
 
 var otherMutants = []Mutant{
+	{
+		Name: "last-is-slow", Doc: "leaders do not wait for a follower that is a little slower", First: 1, Seeds: 20, Nodes: 3,
+		Unequal: true, Config: config.Static{"replica.slow.evict.ms": "20"},
+	},
 	{
 		Name: "fast-clock-trusted", Doc: "a node deletes by its own clock", First: 19, Seeds: 40, Nodes: 3,
 		Opinion: trustOwnClock(+1),

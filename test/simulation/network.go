@@ -7,7 +7,7 @@ import (
 )
 
 // latency returns how long a message takes. Messages to or from a client are occasionally very slow. Messages between
-// nodes are slow only while a fault delays that link.
+// nodes take as long as the layout says, unless a fault delays that link.
 func (s *simulation) latency(from, to *sim.Process) time.Duration {
 	if from == s.clients || to == s.clients {
 		if s.rand.IntN(200) == 0 {
@@ -16,7 +16,9 @@ func (s *simulation) latency(from, to *sim.Process) time.Duration {
 		return s.between(20*time.Microsecond, 800*time.Microsecond)
 	}
 	d := s.between(20*time.Microsecond, 800*time.Microsecond)
-	if extra := s.delayed[[2]string{from.Address.Host, to.Address.Host}]; extra > 0 {
+	link := [2]string{from.Address.Host, to.Address.Host}
+	d = max(d, s.distances[link])
+	if extra := s.delayed[link]; extra > 0 {
 		d += s.between(extra/2, extra)
 	}
 	return d

@@ -46,7 +46,7 @@ func (s *simulation) takeCopy() *olderCopy {
 	}
 	c.moreDirs, c.snapshotBytes = s.moreDirs, s.snapshotBytes
 	c.store = &objectStore{Memory: s.store.Memory, sim: c.simulation, key: s.store.key, beforeDelete: c.beforeDelete, beforePut: c.beforePut}
-	if m := s.options.Mutant; m != nil && m.NoGuard {
+	if m := s.bug(); m != nil && m.NoGuard {
 		c.store.markers = s.store.Clone()
 	}
 	c.addHosts(len(s.hosts))

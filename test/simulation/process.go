@@ -188,19 +188,19 @@ func (p *process) Call(to peer.Address, class peer.Class, request kmsg.Request, 
 // send is Call without that delay. If the run has a deliberately planted bug (Options.Mutant), that bug may change the
 // request.
 func (p *process) send(to peer.Address, class peer.Class, request kmsg.Request, answered func(kmsg.Response, error)) {
-	if m := p.sim.options.Mutant; m != nil && m.NodeRequest != nil {
+	if m := p.sim.bug(); m != nil && m.NodeRequest != nil {
 		m.NodeRequest(request)
 	}
-	if m := p.sim.options.Mutant; m != nil && m.Upload != nil {
+	if m := p.sim.bug(); m != nil && m.Upload != nil {
 		p.editUpload(request, m.Upload)
 	}
-	if m := p.sim.options.Mutant; m != nil && m.Opinion != nil {
+	if m := p.sim.bug(); m != nil && m.Opinion != nil {
 		answered = p.forgeOpinion(m.Opinion, to, request, answered)
 	}
-	if m := p.sim.options.Mutant; m != nil && m.Trash != nil {
+	if m := p.sim.bug(); m != nil && m.Trash != nil {
 		answered = m.Trash.forgeAnswer(p.sim, request, answered)
 	}
-	if m := p.sim.options.Mutant; m != nil && m.NoPause {
+	if m := p.sim.bug(); m != nil && m.NoPause {
 		answered = skipPause(request, answered)
 	}
 	if r, ok := request.(*wire.ServiceRequest); ok && r.Call == wire.PauseWatermarks && !p.sim.healing && p.sim.rand.IntN(3) == 0 {
@@ -237,6 +237,7 @@ type processLoop struct {
 	scheduled bool
 	running   bool
 	suspend   func() // set while the loop runs as a coroutine; see runSuspendable
+	resume    func() // continues it
 }
 
 func (l *processLoop) Do(f func()) {
@@ -279,7 +280,7 @@ func (l *processLoop) runNext() {
 	}
 	f := l.queue[0]
 	l.queue = l.queue[1:]
-	if l.hangs() {
+	if l.hangs() || l.syncs && l.process.sim.layout != nil {
 		l.runSuspendable(f)
 		return
 	}
@@ -295,14 +296,20 @@ func (l *processLoop) runNext() {
 func (p *process) waitForDisk() {
 	s := p.sim
 	if l := p.current; l != nil && l.suspend != nil && !p.Dead() && l.hangs() {
+		p.host.hung.resumes = append(p.host.hung.resumes, l.resume)
 		l.suspend()
 		return
 	}
 	if p.Dead() || p.current == nil || !p.current.syncs {
 		return
 	}
+	if l := p.current; s.layout != nil {
+		s.world.Schedule(p.host.syncTime(), l.resume)
+		l.suspend()
+		return
+	}
 	done := false
-	s.world.Schedule(time.Duration(p.host.slowdown*float64(s.between(50*time.Microsecond, 2*time.Millisecond))), func() { done = true })
+	s.world.Schedule(p.host.syncTime(), func() { done = true })
 	waiting := p.current
 	for !done && !p.Dead() && !s.ended {
 		p.current = nil
@@ -336,6 +343,7 @@ func (w logWriter) Write(line []byte) (int, error) {
 
 // abandonNodes frees the tasks that are waiting when a run ends.
 func (s *simulation) abandonNodes() {
+	s.endCoroutines()
 	for _, n := range s.nodes {
 		n.Abandon()
 	}

@@ -189,7 +189,7 @@ func (m *shareMember) acknowledge(to *host, held []*delivery) {
 	}
 	request := &kmsg.ShareAcknowledgeRequest{GroupID: kmsg.StringPtr(shareGroup), MemberID: &m.name,
 		ShareSessionEpoch: session.epoch, Topics: []kmsg.ShareAcknowledgeRequestTopic{topic}}
-	if mutant := s.options.Mutant; mutant != nil && mutant.Acknowledge != nil {
+	if mutant := s.bug(); mutant != nil && mutant.Acknowledge != nil {
 		mutant.Acknowledge(request)
 	}
 	m.call(to, request, int16(1+s.rand.IntN(2)), func(r kmsg.Response) {

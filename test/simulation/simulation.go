@@ -39,6 +39,8 @@ type Options struct {
 	Balance bool
 	// Mutant is a deliberate bug to plant in the nodes, to test that the checks detect it. It is nil for none.
 	Mutant *Mutant
+	// Control runs the Mutant's scenario without its bug.
+	Control bool
 	// Log receives the run's log, line by line. It may be nil.
 	Log func(line string)
 }
@@ -78,6 +80,11 @@ type simulation struct {
 	expiry    *expiry     // nil without Options.Expiry
 	events    *eventStore // nil without Options.Keys
 	bin       *bin        // nil without Options.Trash
+
+	layout     *layout                     // nil without Options.Unequal
+	distances  map[[2]string]time.Duration // the layout's latency from one host name to another
+	busy       *busyWriter                 // nil without a layout
+	coroutines []*processLoop              // the loops that have run as such
 
 	prefix string        // of the hosts' names and of the log's lines
 	source *simulation   // the cluster that a link copies, or nil
@@ -180,6 +187,9 @@ func (s *simulation) randomScenario() {
 	s.addHostLater()
 	s.runFor(length)
 	s.heal()
+	if s.busy != nil {
+		s.busy.checkRecovery()
+	}
 	s.waitUntil(s.converged, "the last fault", s.unfinished)
 	if s.expiry != nil {
 		s.expiry.finish()
@@ -261,7 +271,7 @@ func (s *simulation) configure(c config.Static) {
 	for _, h := range s.hosts {
 		h.config = maps.Clone(c)
 		h.config[trashRetention] = "0"
-		if m := s.options.Mutant; m != nil {
+		if m := s.bug(); m != nil {
 			maps.Copy(h.config, m.Config)
 		}
 		h.config["node.id"] = fmt.Sprint(h.number)

@@ -50,7 +50,7 @@ func TestClustersKeepGuaranteesUnderFaults(t *testing.T) {
 			used[name] = true
 		}
 	}
-	for _, name := range (Features{true, true, true, true, true, true, true, true}).Names() {
+	for _, name := range (Features{true, true, true, true, true, true, true, true, true}).Names() {
 		if !used[name] {
 			t.Errorf("none of the seeds has the feature %s", name)
 		}

@@ -41,7 +41,7 @@ func (s *simulation) addTrash() {
 			s.workloads = append(s.workloads, &slipWriter{client: newClient(s, fmt.Sprint(p.name, "-writer", version)), slipper: p, version: version})
 		}
 	}
-	if m := s.options.Mutant; m != nil && m.Trash.Start != nil {
+	if m := s.bug(); m != nil && m.Trash.Start != nil {
 		m.Trash.Start(s)
 	}
 }
