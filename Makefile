@@ -170,6 +170,10 @@ crowd: build ## take three nodes through a crowd of clients, a leak and a restar
 hung-disks: build ## measure how long a hung disk pauses producers; fails at 15 s, and needs root and strace
 	SYSTEMS=clients test/integration -tags integration,pauses -v ./test/operations -run TestHungDisk
 
+unequal: build ## keep far and slow nodes in sync under load for DURATION (2m), then restart and upgrade them; needs root, kcat and strace
+	SYSTEMS=kafka test/integration -timeout 30m -parallel 3 -v ./test/unequal $(SELECTED) \
+		-duration $(if $(filter file,$(origin DURATION)),2m,$(DURATION)) -impatient "$(CURDIR)/$$(scripts/build-commit 6e943f11)"
+
 handovers: build ## stop nodes and elect leaders under producers with acks=1, in ROUNDS (10) rolling restarts; TESTS=name selects
 	$(GO) test -count=1 -vet=off -v -timeout 20m -tags integration,handovers ./test/upgrade -run '$(or $(TESTS),TestHandover)' \
 		-rounds $(or $(ROUNDS),10) -without-handover "$(CURDIR)/$$(scripts/build-commit 64285856)"
