@@ -19,9 +19,13 @@ type directoryOperator struct{ *client }
 // addDirectories gives all nodes several log directories. It must be called before they start.
 func (s *simulation) addDirectories() {
 	s.moreDirs = moreDirs
+	throttle := "30000"
+	if s.options.Unequal {
+		throttle = "300000" // a move that is slower than the busy writer never ends
+	}
 	for _, h := range s.hosts {
 		if s.rand.IntN(2) == 0 {
-			h.config["replica.alter.log.dirs.io.max.bytes.per.second"] = "30000"
+			h.config["replica.alter.log.dirs.io.max.bytes.per.second"] = throttle
 		}
 	}
 	s.workloads = append(s.workloads, directoryOperator{newClient(s, "directory-operator")})
