@@ -170,8 +170,8 @@ crowd: build ## take three nodes through a crowd of clients, a leak and a restar
 hung-disks: build ## measure how long a hung disk pauses producers; fails at 15 s, and needs root and strace
 	SYSTEMS=clients test/integration -tags integration,pauses -v ./test/operations -run TestHungDisk
 
-unequal: build ## keep far and slow nodes in sync under load for DURATION (2m), then restart and upgrade them; needs root, kcat and strace
-	SYSTEMS=kafka test/integration -timeout 30m -parallel 3 -v ./test/unequal $(SELECTED) \
+unequal: build ## keep far and slow nodes in sync under load for DURATION (2m), then restart and upgrade them; needs root, curl and strace
+	SYSTEMS=kafka,clients test/integration -timeout 30m -parallel 3 -v ./test/unequal $(SELECTED) \
 		-duration $(if $(filter file,$(origin DURATION)),2m,$(DURATION)) -impatient "$(CURDIR)/$$(scripts/build-commit 6e943f11)"
 
 handovers: build ## stop nodes and elect leaders under producers with acks=1, in ROUNDS (10) rolling restarts; TESTS=name selects

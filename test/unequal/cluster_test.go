@@ -89,14 +89,19 @@ func (c cluster) produce() (stop func()) {
 		c.startClient("java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", os.Getenv("GREGOR_KAFKA_JARS")+"/*",
 			"org.apache.kafka.tools.ConsoleProducer", "--bootstrap-server", seeds, "--topic", "t", "--timeout", "5",
 			"--message-send-max-retries", "1000", "--request-timeout-ms", "30000", "--property", "parse.key=true"),
-		c.startClient("kcat", "-P", "-E", "-b", seeds, "-t", "t", "-K", "\t", "-X", "enable.idempotence=true"),
+		c.startClient("../compat/driver", "lines-librdkafka", seeds, "t"),
 	}
+	for i, p := range producers {
+		_, err := fmt.Fprintf(p.Input, "first\t%d\n", i)
+		c.Check(err)
+	}
+	c.Eventually("both producers have written", func() bool { return len(c.Read("t")) == len(producers) })
 	ctx, cancel := context.WithCancel(c.Context())
 	sent := make(chan int, 1)
 	go func() { sent <- feed(ctx, producers) }()
 	return func() {
 		cancel()
-		want := <-sent
+		want := len(producers) + <-sent
 		for _, p := range producers {
 			c.Check(p.Input.Close())
 			c.Check(p.Wait(harness.Patience))

@@ -33,6 +33,9 @@ func TestUnequalNodesStayInSync(t *testing.T) {
 			c := startCluster(t, *binary, layout)
 			stop := c.produce()
 			time.Sleep(*duration)
+			if stored, sent := len(c.Read("t")), int(*duration/ms); stored < sent*8/10 {
+				t.Fatalf("only %d of %d records have arrived", stored, sent)
+			}
 			for _, n := range c.Nodes {
 				metrics := c.Run("curl -sf http://%s/metrics | grep -E '^gregor_(isr_changes|follower_wait)'", n.HTTP)
 				if shrinks := c.Find(metrics, `change="shrink"\} (\d+)`); shrinks != "0" {
