@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -87,8 +88,9 @@ func (w *busyWriter) checkJoins() {
 func (w *busyWriter) checkRecovery() {
 	s := w.sim
 	s.runFor(aftermath)
-	recovered := func() bool { return s.converged() && s.unsteady() == "" }
-	s.waitUntil(recovered, "the last fault, under load", func() string { return s.unfinished() + "; " + s.unsteady() })
+	w.awaitRecovery("the last fault")
+	w.slowestFollower().restart() // it may have joined while a fault held up the others
+	w.awaitRecovery("a restart")
 	before := s.model.partition(busyPartition).end()
 	for range steadyTime / (20 * ms) {
 		s.runFor(20 * ms)
@@ -102,6 +104,25 @@ func (w *busyWriter) checkRecovery() {
 	s.expect(written >= int64(steadyTime/w.interval), "only %d records were written to %s in %v", written, busyPartition, steadyTime)
 	s.count("recoveries under load", 1)
 	w.stopped = true
+}
+
+func (w *busyWriter) awaitRecovery(since string) {
+	s := w.sim
+	recovered := func() bool { return s.converged() && s.unsteady() == "" }
+	s.waitUntil(recovered, since+", under load", func() string { return s.unfinished() + "; " + s.unsteady() })
+}
+
+func (w *busyWriter) slowestFollower() *host {
+	l := w.sim.layout
+	state := w.sim.latestImage().Partition(busyPartition.Topic, 0)
+	delay := func(id kafka.NodeID) time.Duration {
+		if id == state.Leader {
+			return 0
+		}
+		return l.roundTrips[l.sites[state.Leader]][l.sites[id]] + l.syncs[id]
+	}
+	slowest := slices.MaxFunc(state.Replicas, func(a, b kafka.NodeID) int { return cmp.Compare(delay(a), delay(b)) })
+	return w.sim.hosts[slowest]
 }
 
 // unsteady describes a node that is not ready, or returns "". As for the readiness probe, replicas that a move adds do not count.

@@ -10,7 +10,8 @@ import (
 // nodes take as long as the layout says, unless a fault delays that link.
 func (s *simulation) latency(from, to *sim.Process) time.Duration {
 	if from == s.clients || to == s.clients {
-		if s.rand.IntN(200) == 0 {
+		mustNotPause := s.healing && s.busy != nil
+		if s.rand.IntN(200) == 0 && !mustNotPause {
 			return s.between(time.Millisecond, 300*time.Millisecond)
 		}
 		return s.between(20*time.Microsecond, 800*time.Microsecond)
