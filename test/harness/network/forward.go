@@ -11,7 +11,12 @@ import (
 )
 
 const (
-	packetSize = 1500
+	// packetSize is that of a cloud's network. Each packet costs two system calls here. At 1,500 bytes, a busy machine
+	// forwards only a few megabytes a second, and a test times the forwarder instead of the nodes.
+	packetSize = 9000
+	// maxQueued is how many of a host's packets can wait for the forwarder. With the kernel's default of 500, a link without
+	// faults loses packets in bursts.
+	maxQueued = 10_000
 	// maxDelayed limits how many packets can be delayed at once. Beyond that, the forwarder drops new packets, like a
 	// switch whose queue is full.
 	maxDelayed = 20_000

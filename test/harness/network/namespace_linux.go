@@ -111,6 +111,7 @@ func enable(name string, address netip.Addr) error {
 		ioctl(unix.SIOCSIFADDR, func(r *unix.Ifreq) error { return r.SetInet4Addr(address.AsSlice()) })
 		ioctl(unix.SIOCSIFNETMASK, func(r *unix.Ifreq) error { return r.SetInet4Addr([]byte{255, 255, 0, 0}) })
 		ioctl(unix.SIOCSIFMTU, func(r *unix.Ifreq) error { r.SetUint32(packetSize); return nil })
+		ioctl(unix.SIOCSIFTXQLEN, func(r *unix.Ifreq) error { r.SetUint32(maxQueued); return nil })
 	}
 	ioctl(unix.SIOCSIFFLAGS, func(r *unix.Ifreq) error { r.SetUint16(unix.IFF_UP | unix.IFF_RUNNING); return nil })
 	if err != nil {
