@@ -208,7 +208,11 @@ func (i *injector) startWithEmptyDisk(ctx context.Context, n *node) error {
 
 // expectReplaced waits until a node that has started with an empty disk has all its replicas again.
 func (i *injector) expectReplaced(ctx context.Context, n *node) {
-	if err := i.waitInSync(ctx, time.Minute); err != nil && ctx.Err() == nil {
+	start := i.now()
+	switch err := i.waitInSync(ctx, time.Minute); {
+	case err == nil:
+		i.logf("node %d is in sync after %.1fs", n.id, (i.now() - start).Seconds())
+	case ctx.Err() == nil:
 		i.cluster.violation("not-replaced", "node %d, a minute after starting with an empty disk: %v", n.id, err)
 	}
 }
