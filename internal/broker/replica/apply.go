@@ -21,7 +21,8 @@ func (m *Manager) Apply(delta *metadata.Delta, configs Configs, done func()) {
 	}
 	m.applyConfigs(delta, configs)
 	updates := m.ownChanges(delta.PartitionsChanged())
-	if m.register(image) { // replicas cannot lead or follow until the node is registered, so update them all now
+	starting := m.register(image)
+	if starting { // replicas cannot lead or follow until the node is registered, so update them all now
 		m.trashing.keepTrimmed(delta, true)
 		m.removeReassigned(image)
 		updates = m.ownPartitions(image)
@@ -44,9 +45,9 @@ func (m *Manager) Apply(delta *metadata.Delta, configs Configs, done func()) {
 		switch {
 		case p.log.Load() != nil || p.openFailed():
 			p.apply(update.New)
-		// A nil Old means that the partition is new, but only once this process is registered. Before that, Old is also
-		// nil for partitions that the previous process already had.
-		case update.Old == nil && m.registered.Load():
+		// Missing logs are created together, which takes few syncs, and before copying competes for the disk. Only a
+		// starting node has logs to recover.
+		case m.registered.Load() && (!starting || !m.directories.Holds(p.TopicPartition)):
 			fresh, states = append(fresh, p), append(states, update.New)
 		default:
 			left.Add(1)

@@ -172,7 +172,7 @@ type Manager struct {
 	delayed     loop.Loop
 	sessions    *fetchSessions
 	openers     []loop.Loop
-	// creator creates the logs of new partitions, one group at a time. Each log needs several syncs, so creating all at
+	// creator creates the logs of new replicas, one group at a time. Each log needs several syncs, so creating all at
 	// once would stall all other disk writes.
 	creator       loop.Loop
 	deadlines     [deadlineLists]deadlines
