@@ -127,6 +127,7 @@ var problemCases = map[string][]func(s *scene){
 	"voter_behind":        {func(s *scene) { s.Node(1).VoteLags = true }},
 	"quorum_lost":         {func(s *scene) { s.Node(1).VoteLags, s.fence(2).VoteLags = true, true }},
 	"limit_near":          {func(s *scene) { s.health.Limits = []wire.Limit{{Name: "acls", Used: 9, Max: 10}} }},
+	"node_cut_off":        {func(s *scene) { s.health.Agreement.Unreachable = []int32{1} }},
 	"node_distant":        {func(s *scene) { s.health.Agreement.Contacts = []wire.Contact{{Node: 1, RoundTripMicros: 300_000}} }},
 	"node_down": {
 		func(s *scene) {

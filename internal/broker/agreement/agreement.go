@@ -96,6 +96,8 @@ type peer struct {
 	fenced bool
 	// answers is set if the latest question that has ended got an answer, and answersFenced if the node was fenced before it.
 	answers, answersFenced bool
+	// silentSince is when the first question after its last answer, restart or fencing was sent; zero for none.
+	silentSince time.Time
 }
 
 // opinion is what another node's settings count for.
@@ -108,9 +110,10 @@ type opinion struct {
 type knowledge struct {
 	opinions map[kafka.NodeID]opinion
 	verdict
-	absent     []kafka.NodeID
-	unanswered []int32 // running nodes whose silence holds up deletions
-	contacts   []wire.Contact
+	absent      []kafka.NodeID
+	unanswered  []int32 // running nodes whose silence holds up deletions
+	contacts    []wire.Contact
+	unreachable []int32
 }
 
 // New returns a service that allows no deletion by time until it has asked the other nodes.
@@ -161,6 +164,7 @@ func (s *Service) track(image *metadata.Image) (changed bool) {
 		p := s.peers[b.ID]
 		if p != nil && p.fenced != b.Fenced {
 			p.fenced, p.answersFenced = b.Fenced, false
+			p.silentSince = time.Time{}
 			changed = true
 		}
 		if b.ID == s.Node || p != nil && p.epoch == b.Epoch {
@@ -171,6 +175,7 @@ func (s *Service) track(image *metadata.Image) (changed bool) {
 			s.peers[b.ID] = p
 		}
 		p.epoch, p.heard, p.absent = b.Epoch, s.Runtime.Now(), false
+		p.silentSince = time.Time{}
 		p.opinion.ignored = !tellsSettings(b)
 		changed = true
 	}
@@ -199,6 +204,9 @@ func (s *Service) publish() {
 		next.opinions[id] = p.opinion
 		if p.answers {
 			next.contacts = append(next.contacts, p.contact(id))
+		}
+		if p.isUnreachable(s.Runtime.Now()) {
+			next.unreachable = append(next.unreachable, int32(id))
 		}
 		if p.absent {
 			next.absent = append(next.absent, id)

@@ -18,6 +18,8 @@ const (
 	recentAnswers = 3
 	// maxRoundTrip limits how far one node can stretch the others' deadlines.
 	maxRoundTrip = time.Second
+	// maxSilence is how long a node in service may fail to answer before it counts as unreachable.
+	maxSilence = 3 * roundInterval
 )
 
 // answerTimes is how long a node's latest answers took, oldest first.
@@ -38,6 +40,10 @@ func (s *Service) measure(p *peer, elapsed time.Duration) {
 		}
 	}
 	s.farthest.Store(int64(min(farthest, maxRoundTrip)))
+}
+
+func (p *peer) isUnreachable(now time.Time) bool {
+	return !p.fenced && !p.silentSince.IsZero() && now.Sub(p.silentSince) >= maxSilence
 }
 
 // contact describes a node that answers.

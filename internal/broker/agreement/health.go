@@ -30,7 +30,7 @@ func (s *Service) holdsUp(id kafka.NodeID, p *peer) bool {
 func (s *Service) Health() *wire.Agreement {
 	known, image := s.known.Load(), s.Image()
 	h := &wire.Agreement{ClockAheadMs: known.ahead.Milliseconds(), ClocksSplit: known.split, Unanswered: known.unanswered}
-	h.Contacts = known.contacts
+	h.Contacts, h.Unreachable = known.contacts, known.unreachable
 	h.Unconfirmed = s.Clock.Confirmed(s.Runtime.Now()) == clock.Unconfirmed
 	for _, r := range rules {
 		own, others := s.votes(r, image, known)

@@ -61,6 +61,9 @@ func (s *Service) beginRound() {
 
 func (s *Service) ask(r *round, b *metadata.Broker) {
 	r.pending++
+	if p := s.peers[b.ID]; p.silentSince.IsZero() {
+		p.silentSince = r.began
+	}
 	answered := func(answer report, err error) {
 		elapsed := s.Runtime.Now().Sub(r.began)
 		s.loop.Do(func() {
@@ -71,6 +74,7 @@ func (s *Service) ask(r *round, b *metadata.Broker) {
 				p.answersFenced = isValid && b.Fenced && p.fenced
 			}
 			if isValid {
+				p.silentSince = time.Time{}
 				s.measure(p, elapsed)
 			}
 			if s.round != r {

@@ -138,3 +138,15 @@ func TestNodeThatOnlyTheControllerCannotReachIsNotCalledDown(t *testing.T) {
 	c.Await("the node is fenced", isFenced)
 	expectProblems(c, "Node 2 is down")
 }
+
+func TestStatusNamesACutThatTheControllerDoesNotSee(t *testing.T) {
+	c := nodetest.NewClusterOfThree(t, 1)
+	one, other := c.Address(c.Hosts[1].Number).Host, c.Address(c.Hosts[2].Number).Host
+	c.Network.Cut(one, other, true)
+	c.Network.Cut(other, one, true)
+	c.World.Run(15 * time.Second)
+	expectProblems(c, "Node 1 is cut off from node 2", "Node 2 is cut off from node 1")
+	c.Network.RestoreAll()
+	c.World.Run(10 * time.Second)
+	expectProblems(c)
+}

@@ -42,7 +42,7 @@ func (s *Snapshot) Problems() []Problem {
 	add(s.joiningVoters())
 	nodeRules := []func(*Node) *Problem{
 		s.rackDown, s.nodeDown, s.disk, s.outOfSync, s.stalledDrain, s.certificate, s.clock, s.deletionWaits, s.keyIndex,
-		s.saturatedDisk, s.laggingVoter, s.distant}
+		s.saturatedDisk, s.laggingVoter, s.distant, s.cutOff}
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
 		if p := s.hungDisk(n); p != nil {

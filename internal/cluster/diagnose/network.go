@@ -72,6 +72,24 @@ func (s *Snapshot) distant(n *Node) *Problem {
 	return p
 }
 
+// cutOff reports a node that cannot reach others, although all of them reach the controller and so stay in service.
+func (s *Snapshot) cutOff(n *Node) *Problem {
+	if !n.Up() || n.Health.Agreement == nil {
+		return nil
+	}
+	others := slices.DeleteFunc(slices.Clone(n.Health.Agreement.Unreachable), func(id int32) bool {
+		other := s.Node(id)
+		return other == nil || !other.Up()
+	})
+	if len(others) == 0 {
+		return nil
+	}
+	p := s.nodeProblem("node_cut_off", Critical, n, "is", "cut off", " from "+nodeList(others))
+	p.Cause = "They are all running, but cannot copy records from each other. Writes with acks=all can wait or fail."
+	p.remedy(Remedy{Text: "Check the network between them, in both directions.", Label: "See the nodes", Link: "/nodes"})
+	return p
+}
+
 // witnesses returns the nodes that get answers from n although it is fenced. A node with a known reason to be out of service
 // has none, because that reason has its own advice.
 func (s *Snapshot) witnesses(n *Node) (ids []int32) {

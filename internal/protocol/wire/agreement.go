@@ -19,6 +19,8 @@ type Agreement struct {
 	Settings   []Disagreement `json:"settings,omitempty"`
 	// Contacts lists the nodes that answer this one.
 	Contacts []Contact `json:"contacts,omitempty"`
+	// Unreachable lists the nodes that are in service, but have not answered this one for several rounds.
+	Unreachable []int32 `json:"unreachable,omitempty"`
 }
 
 // Contact is what a node knows about the network between itself and another one.
