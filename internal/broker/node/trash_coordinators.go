@@ -141,7 +141,13 @@ func (t transactionTrash) Awaiting(topic string, version, producer int64) (entri
 }
 
 func (t transactionTrash) Note(o txn.Outcome, done func(error)) {
-	route.Relay(t.coordinatorCluster, wire.NoteOutcomes, o, func(_ struct{}, err error) { done(err) })
+	t.node.Trash.AwaitDeletions(o.Entries, func(err error) {
+		if err != nil {
+			done(err)
+			return
+		}
+		route.Relay(t.coordinatorCluster, wire.NoteOutcomes, o, func(_ struct{}, err error) { done(err) })
+	})
 }
 
 // maxOutcomes limits the outcomes in one entry, because all nodes keep them in memory.

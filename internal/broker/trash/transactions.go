@@ -29,6 +29,44 @@ var (
 	errGap       = errors.New("nothing follows")
 )
 
+// AwaitDeletions calls done once the running nodes with whole copies of some entries have deleted their topics, or with an error.
+// Until then, a transaction that is open there must not complete. A leader could add the producer's next records to it, and a
+// restore would give them its outcome.
+func (s *Service) AwaitDeletions(entries []string, done func(error)) {
+	s.tasks.Start(func(t *loop.Task) {
+		image := s.Image()
+		q := route.Question{To: runningHolders(image, entries), Call: wire.ReportTrash,
+			Body: question{Offset: image.Offset()}, Timeout: answerTime}
+		for _, a := range route.AwaitAll[report](t, s.Cluster, q) {
+			if errors.Is(a.Err, route.ErrSilent) {
+				s.Logger.Warn("a transaction waits for a node that has not applied the deletion of its topic", "node", int(a.Node))
+			}
+			if hasNoTrash := errors.Is(a.Err, kafka.UnsupportedVersion); a.Err != nil && !hasNoTrash {
+				done(a.Err)
+				return
+			}
+		}
+		done(nil)
+	})
+}
+
+// runningHolders returns the running nodes that were in sync in a partition of the entries.
+func runningHolders(image *metadata.Image, entries []string) []kafka.NodeID {
+	wasInSync := map[kafka.NodeID]bool{}
+	for _, id := range entries {
+		e := image.TrashEntry(id)
+		if e == nil {
+			continue
+		}
+		for _, p := range e.Partitions {
+			for _, node := range p.InSync {
+				wasInSync[node] = true
+			}
+		}
+	}
+	return slices.DeleteFunc(route.Running(image), func(node kafka.NodeID) bool { return !wasInSync[node] })
+}
+
 // search is how far the search for markers has got.
 type search struct {
 	next      int64

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/gregorhq/gregor/internal/broker/node/nodetest"
+	"github.com/gregorhq/gregor/internal/protocol/kafka"
 	"github.com/gregorhq/gregor/internal/protocol/wire"
 )
 
@@ -43,4 +44,26 @@ func TestRestoreWaitsForTheNodeWithTheEndOfATransaction(t *testing.T) {
 			c.expect([]any{r.Stage, c.read("copy", 0)}, "[done [0:a]]")
 		})
 	}
+}
+
+// A leader that has not heard of the deletion would add the next transaction's records to the open one.
+func TestNextTransactionWaitsUntilTheLeaderKnowsOfTheDeletion(t *testing.T) {
+	c := newCluster(t)
+	p := &nodetest.TransactionalProducer{Cluster: c.Cluster}
+	p.Init()
+	partition := int32(0)
+	for c.Leader("t", partition) == c.Controller() || c.Leader("t", partition) == c.Leader(kafka.TransactionStateTopic, 0) {
+		partition++
+	}
+	p.Produce(partition)
+	leader := c.Leader("t", partition)
+	leader.Process.Stall("publisher", 5*time.Second)
+	c.Request(c.Controller(), &kmsg.DeleteTopicsRequest{Version: 4, TimeoutMillis: 5000, TopicNames: []string{"t"}})
+	c.World.Run(100 * time.Millisecond)
+	p.Commit()
+	p.Init()
+	if leader.Node().Replicas.TopicNamed("t") != nil {
+		t.Fatal("the producer can go on while the leader still appends to the deleted topic")
+	}
+	c.expect(c.read(c.restore(c.newest().ID).Topic, partition), "[0:value]")
 }
