@@ -109,6 +109,11 @@ func (w *busyWriter) checkRecovery() {
 func (w *busyWriter) awaitRecovery(since string) {
 	s := w.sim
 	recovered := func() bool { return s.converged() && s.unsteady() == "" }
+	// Far from its coordinator, a share group with ordered keys works off its backlog slowly. It has time while it gets on.
+	for finished := 0; finished < s.counts[sharedFinished]; {
+		finished = s.counts[sharedFinished]
+		s.runUntil(2*time.Second, recovered)
+	}
 	s.waitUntil(recovered, since+", under load", func() string { return s.unfinished() + "; " + s.unsteady() })
 }
 

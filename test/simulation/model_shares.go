@@ -147,6 +147,7 @@ func (q *queue) acknowledged(d *delivery) {
 		r.released = d
 	} else if r.doneAt.IsZero() {
 		r.doneAt = d.confirmedAt
+		q.sim.count(sharedFinished, 1)
 	}
 	q.sim.count("shared records acknowledged", 1)
 }

@@ -17,6 +17,9 @@ const (
 	shareGroup      = "queue"
 	sharedTopic     = "plain"
 	deadLetterTopic = "dlq.plain"
+
+	// sharedFinished counts each record once, when the group is done with it.
+	sharedFinished = "shared records finished"
 )
 
 // queue configures the share group and holds its model (model_shares.go). After the last fault, it waits until the
